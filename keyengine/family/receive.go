@@ -232,7 +232,7 @@ func (d *decision) salvage(s *Status, carried []MaterialID) {
 	}
 	var fresh []MaterialID
 	for _, id := range s.Held {
-		if has(carried, id) && !lists(d.l.Shared.Materials, id) {
+		if has(carried, id) && !lists(d.l.Shared.Materials, id) && len(d.l.Shared.Materials)+len(fresh) < MaxMaterials {
 			fresh = append(fresh, id)
 		}
 	}

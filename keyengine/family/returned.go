@@ -81,6 +81,9 @@ func (d *decision) inherit() {
 // TakesBack reports whether a status asks the primary of l to count its sender in again: it lives, and knows that it was given up.
 func TakesBack(l *Local, s *Status) bool {
 	m := l.Shared.member(s.From)
+	if s.Applied.Less(s.Inc) { // no record has made such a member, and none could list it
+		return false
+	}
 	return s.State != Deleted && s.Applied == l.Shared.Version && (m == nil || m.Gone || m.Inc.Less(s.Inc))
 }
 

@@ -106,6 +106,8 @@ func (s *Status) Validate() error {
 		return fmt.Errorf("status with %v", s.State)
 	case len(s.Held) > MaxHeld || len(s.Reason) > MaxReason:
 		return errors.New("status is too long")
+	case slices.ContainsFunc(s.Held, MaterialID.IsZero):
+		return errors.New("status has a material without id")
 	}
 	for i := 1; i < len(s.Held); i++ {
 		if s.Held[i-1].Compare(s.Held[i]) >= 0 {

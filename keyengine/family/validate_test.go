@@ -57,6 +57,7 @@ func TestValidateStatus(t *testing.T) {
 		"unknown state":  func(s *Status) { s.State = Deleted + 1 },
 		"holds too much": func(s *Status) { s.Held = make([]MaterialID, MaxHeld+1) },
 		"holds twice":    func(s *Status) { s.Held = []MaterialID{material("m1"), material("m1")} },
+		"holds nameless": func(s *Status) { s.Held = []MaterialID{{}} },
 		"talks too much": func(s *Status) { s.Reason = string(make([]byte, MaxReason+1)) },
 	} {
 		s := good
@@ -72,6 +73,20 @@ func TestValidateStatus(t *testing.T) {
 func FuzzReceive(f *testing.F) {
 	f.Add(canonical.Marshal(settled(Enabled).Shared), canonical.Marshal(StatusOf("B", settled(Enabled))), byte(0))
 	f.Add(canonical.Marshal(updating().Shared), canonical.Marshal(StatusOf("B", settled(Deleted))), byte(3))
+	for _, spoil := range []func(*Status){
+		func(s *Status) { s.Inc.Epoch = 22 }, // newer than all that its Region has applied
+		func(s *Status) { // more than a record may list
+			s.Held = make([]MaterialID, MaxHeld)
+			for i := range s.Held {
+				s.Held[i] = MaterialID{1, byte(i >> 8), byte(i)}
+			}
+		},
+	} {
+		s := settled(Enabled).View[0]
+		s.SV++
+		spoil(&s)
+		f.Add([]byte(nil), canonical.Marshal(s), byte(1))
+	}
 	f.Fuzz(func(t *testing.T, record, status []byte, which byte) {
 		members := []*Local{nil, settled(Enabled), updating(), orphaned(), settled(Creating), settled(PendingReplicaDeletion), settled(Deleted)}
 		l := &Local{}

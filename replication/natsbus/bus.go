@@ -165,6 +165,9 @@ func (s *serving) receive(m *nats.Msg) {
 	if !ok || len(m.Data) > replication.MaxEnvelope {
 		return
 	}
+	if r, ok := s.bus.routes[src]; ok {
+		r.heard()
+	}
 	select {
 	case s.slots <- struct{}{}:
 	case <-s.ctx.Done():

@@ -197,6 +197,27 @@ func TestGoesOnWhenNodesAreDown(t *testing.T) {
 	})
 }
 
+// TestARegionThatSpeaksIsDialedAtOnce: the Region that starts first finds no other. It does not wait for its next try when they are there.
+func TestARegionThatSpeaksIsDialedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var away atomic.Bool
+		a, b := pair(t, memory(), 1, func(c *natsbus.Config) { c.Dial = cuttable(c.Dial, &away) })
+		bustest.Serve(t, a.buses[0], answer("east"))
+		bustest.Serve(t, b.buses[0], answer("west"))
+		away.Store(true)
+		if got, err := ask(t, a.buses[0], west); !errors.Is(err, replication.ErrUnreachable) {
+			t.Fatalf("while it is away: %q, %v", got, err)
+		}
+		away.Store(false)
+		if got, err := ask(t, b.buses[0], east); err != nil || got != "east" {
+			t.Fatalf("its first word: %q, %v", got, err)
+		}
+		if got, err := ask(t, a.buses[0], west); err != nil || got != "west" {
+			t.Errorf("in the same instant: %q, %v", got, err)
+		}
+	})
+}
+
 // TestNodesComeAndGo: the leader is found at a node that came later, and one that went is not asked any more.
 func TestNodesComeAndGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

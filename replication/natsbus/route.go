@@ -136,6 +136,16 @@ func (r *route) passOver(at, nodes int) {
 	}
 }
 
+// heard has nodes dialed again at once that could not be reached: their Region has spoken, so it may be back.
+func (r *route) heard() {
+	nodes, _, _ := r.start()
+	for _, n := range nodes {
+		n.mu.Lock()
+		n.retryAt = time.Time{}
+		n.mu.Unlock()
+	}
+}
+
 func (r *route) close() { r.set(nil) }
 
 // errDialing is why a node is passed over whose connection takes long.

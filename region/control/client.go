@@ -3,6 +3,7 @@ package control
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"strconv"
 	"sync"
 	"syscall"
@@ -40,6 +42,11 @@ type Client struct {
 // Connect makes a client of the node with that name in the cluster of a folder, over a network; nil: TCP. The node need not run; asking it
 // tells.
 func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
+	text, _ := os.ReadFile(d.ClusterFile()) // ReadCluster says what is wrong with it
+	to := target{d, name, sha256.Sum256(text)}
+	if c, ok := known.Load(to); ok {
+		return c.(*Client), nil
+	}
 	file, err := layout.ReadCluster(d)
 	if err != nil {
 		return nil, err
@@ -50,10 +57,6 @@ func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 	}
 	if len(file.Authority) == 0 {
 		return connectPlain(d.Node(name))
-	}
-	to := target{d, file.ID, *node}
-	if c, ok := known.Load(to); ok {
-		return c.(*Client), nil
 	}
 	self, err := trust.Load(d, file, trust.Name{Role: trust.Operator})
 	if err != nil {
@@ -85,8 +88,8 @@ const dialTime = 1500 * time.Millisecond
 
 type target struct {
 	dir     layout.Dir
-	cluster string
-	node    layout.Node
+	node    string
+	cluster [sha256.Size]byte // of cluster.json, which takes longer to parse than a node to answer
 }
 
 // connectPlain finds the admin socket of a node whose cluster has no authority.

@@ -115,6 +115,10 @@ lessons: ## make browser, and every lesson at three widths, by mouse and by keyb
 examples: packages ## the examples of tests that use Meridian: Go, pytest and Node.js, as far as they are installed
 	cluster/examples/run.sh
 
+.PHONY: container
+container: ## the image under podman, killed and started again (root, podman and runc, or says that it was skipped)
+	MERIDIAN_CONTAINER=1 $(GO) test -count=1 -v -run '^TestContainer$$' ./scripts/image
+
 .PHONY: hosts
 hosts: ## three Regions on nine machines, each a network namespace: cut, lost, replaced, upgraded (from BEFORE) and in chaos (root on Linux, iproute2, iptables)
 	MERIDIAN_HOSTS=9 MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GO) test -count=1 -v -run '^TestNineMachines$$' $(E2E)

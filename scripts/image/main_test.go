@@ -123,8 +123,8 @@ func call(address string) error {
 
 // TestContainer runs the image: as another user than root, on a file system that it cannot write to, with a volume that outlives it.
 func TestContainer(t *testing.T) {
-	if _, err := exec.LookPath("podman"); err != nil || os.Getuid() != 0 {
-		t.Skip("podman is not installed, or this is not root")
+	if _, err := exec.LookPath("podman"); err != nil || os.Getuid() != 0 || os.Getenv("MERIDIAN_CONTAINER") == "" {
+		t.Skip("`make container` runs it, as root and with podman")
 	}
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) {
 		t.Skip("the image has no C library, and this test is its own client there: run it with CGO_ENABLED=0")

@@ -16,10 +16,12 @@ const (
 	// Level13 is the feature level from which on key policies and grants remember the unique ids of the users and roles that
 	// they name, and an alias the key that it was pointed at before.
 	Level13 = 13
+	// Level14 is the feature level from which on a Region begins TLS without waiting for the first word of another one's port.
+	Level14 = 14
 )
 
 // FeatureLevel is the newest feature level that this program knows.
-const FeatureLevel = Level13 + testLevels
+const FeatureLevel = Level14 + testLevels
 
 // RaiseLevel lets the log of this Region hold the events of a feature level, for ever: all members of its log must know
 // them. A level that the Region has is no error.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/trust"
@@ -18,6 +19,7 @@ func (n *Node) openBus() error {
 	}
 	settings := natsbus.ServerConfig{
 		Node: c.Node.Name, Region: c.Region.Name, Addr: layout.Bind(c.Node.NATS), Users: users(&c.Cluster), Logger: c.Logger, TLS: n.gate(trust.Node).Config(),
+		Silent: n.allSpeakFirst(),
 	}
 	if _, ok := c.Machine.Network.(*network.TCP); !ok { // the server itself opens no other ports
 		var err error
@@ -37,6 +39,22 @@ func (n *Node) openBus() error {
 	})
 	n.later(n.bus.Close)
 	return nil
+}
+
+// allSpeakFirst says whether no Region has a program that waits for the first word of this node's port.
+func (n *Node) allSpeakFirst() bool {
+	return keyengine.NewView(n.store, n.place()).SharedLevel(n.config.Cluster.Names()) >= keyengine.Level14
+}
+
+// silence has the port for other Regions say nothing before TLS, and reports whether it does so now.
+func (n *Node) silence() bool {
+	n.rereading.Lock()
+	defer n.rereading.Unlock()
+	err := n.visitors.Silence()
+	if err != nil {
+		n.config.Logger.Warn("the port for other Regions still says what it is before TLS", "err", err)
+	}
+	return err == nil
 }
 
 // users are the Regions that may log in.

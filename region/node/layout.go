@@ -52,9 +52,10 @@ func (n *Node) openLayout() error {
 	return nil
 }
 
-// watchLayout reads cluster.json whenever it is another file than before.
+// watchLayout reads cluster.json whenever it is another file than before. It also silences the port for other Regions, once that may be.
 func (n *Node) watchLayout(ctx context.Context) {
 	var seen os.FileInfo
+	var silent bool
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	for {
@@ -65,6 +66,7 @@ func (n *Node) watchLayout(ctx context.Context) {
 				n.config.Logger.Warn("cluster.json is not followed, the nodes stay as they were", "err", err)
 			}
 		}
+		silent = silent || n.allSpeakFirst() && n.silence()
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

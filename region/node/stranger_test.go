@@ -122,6 +122,33 @@ func TestAttackNATSImpostor(t *testing.T) {
 	})
 }
 
+// TestPortsSayNothingToStrangers: the port for other Regions used to name the node and its NATS server's version.
+func TestPortsSayNothingToStrangers(t *testing.T) {
+	c := nodetest.New(t, 1, "us-east-1", "eu-west-1") // on real ports: in a bubble, NATS takes everybody for its own process
+	c.Ready()
+	own, _ := c.File.Node(west)
+	says := func() string {
+		conn := must(c.Network.DialContext(t.Context(), "tcp", own.NATS))(t)
+		defer conn.Close()
+		_, _ = io.WriteString(conn, "PING\r\n") // the server ends the connection at that
+		said, _ := io.ReadAll(conn)
+		return string(said)
+	}
+	c.Eventually("the port is silent", func() bool { return says() == "" })
+	c.Stop(west)
+	c.Start(west)
+	if said := says(); said != "" {
+		t.Errorf("right after a start the port says %.60q", said)
+	}
+	c.Ready()
+	id := create(c, kms.CreateKeyInput{MultiRegion: new(true)}).KeyId
+	ok(t, copyWest(t, c.Client(east), id))
+	c.Eventually("the replica arrives", func() bool {
+		_, err := c.Client(west).DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: id})
+		return err == nil
+	})
+}
+
 // impostor plays a NATS server that accepts every client. It reports the messages that clients send in clear.
 func impostor(l net.Listener, visits chan<- string) {
 	for {
@@ -140,7 +167,7 @@ func impostor(l net.Listener, visits chan<- string) {
 				case bytes.Contains(said, []byte("PUB mr.v1.")):
 					visits <- string(said)
 					return
-				case err != nil:
+				case err != nil || said[0] == 0x16: // a record of TLS, which it cannot answer
 					visits <- ""
 					return
 				case bytes.Contains(b[:n], []byte("PING\r\n")):

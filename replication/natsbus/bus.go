@@ -105,33 +105,28 @@ func (b *Bus) Request(ctx context.Context, dst string, kind replication.Kind, en
 
 // Serve implements replication.Bus.
 func (b *Bus) Serve(h replication.Handler) (stop func(), err error) {
-	closed := make(chan struct{})
-	conn, err := nats.Connect("nats://in-process", nats.InProcessServer(b.config.Server),
-		nats.UserInfo(localUser, b.config.Server.local), nats.Name("leader"), nats.NoReconnect(),
-		nats.ClosedHandler(func(*nats.Conn) { close(closed) }), nats.ErrorHandler(b.logError))
+	conn, err := b.config.Server.conn()
 	if err != nil {
 		return nil, fmt.Errorf("serve: %w", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &serving{bus: b, handler: h, ctx: ctx, slots: make(chan struct{}, maxHandling)}
 	sub, err := conn.Subscribe(questions(b.config.Region), s.receive)
-	if err == nil {
-		err = flush(conn, readyWithin)
-	}
 	if err != nil {
 		cancel()
-		conn.Close()
-		<-closed
 		return nil, fmt.Errorf("serve: %w", err)
 	}
-	return sync.OnceFunc(func() {
+	stop = sync.OnceFunc(func() {
 		_ = sub.Unsubscribe()
 		_ = flush(conn, time.Second) // from here on the server says "no responders"
 		cancel()
 		s.end()
-		conn.Close()
-		<-closed
-	}), nil
+	})
+	if err := flush(conn, readyWithin); err != nil {
+		stop()
+		return nil, fmt.Errorf("serve: %w", err)
+	}
+	return stop, nil
 }
 
 // flush waits until the server has heard all that was said. The library's own time-outs come from a pool of timers, and none may pass from

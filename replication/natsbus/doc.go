@@ -7,6 +7,7 @@
 // It stays with a node that answered.
 //
 // Connections of other processes are secured by TLS, if there is a configuration for it; then both sides know each other.
+// The sender speaks first, so a port can be silent until then.
 // Regions log in with their nkey and may publish under their own name and hear their own inbox,
 // nothing else. The bus is still not trusted: what it carries is signed.
 //

@@ -258,18 +258,14 @@ func (n *node) connect(ctx context.Context) (*nats.Conn, error) {
 func (n *node) dial(done chan struct{}) {
 	c := n.bus.config
 	closed := make(chan struct{})
-	secure := func(*nats.Options) error { return nil }
-	if c.TLS != nil {
-		secure = nats.Secure(c.TLS(n.Addr))
-	}
-	conn, err := nats.Connect("nats://"+n.Addr, secure,
+	conn, err := nats.Connect("nats://"+n.Addr,
 		nats.Name(c.Region), nats.Nkey(c.NKey, c.Sign), nats.SetCustomDialer(dialer{n}),
 		nats.SkipHostLookup(), nats.CustomInboxPrefix(inbox(c.Region)), nats.NoReconnect(), nats.NoEcho(),
 		nats.IgnoreDiscoveredServers(), nats.Timeout(slowestTrip),
 		nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(maxPings),
 		nats.ClosedHandler(func(*nats.Conn) { close(closed) }), nats.ErrorHandler(n.bus.logError))
 
-	if err == nil && (conn.MaxPayload() < maxPayload || !conn.HeadersSupported()) { // which it says before anything is secured
+	if err == nil && (conn.MaxPayload() < maxPayload || !conn.HeadersSupported()) { // which an old one says before anything is secured
 		conn.Close()
 		<-closed
 		err = errors.New("what the server said about itself was changed on the way")
@@ -320,9 +316,15 @@ func (d dialer) Dial(network, addr string) (net.Conn, error) {
 		return nil, err
 	}
 	d.node.mu.Lock()
-	defer d.node.mu.Unlock()
 	if d.node.raw = conn; d.node.ctx.Err() != nil {
 		conn.Close()
 	}
+	d.node.mu.Unlock()
+	if settings := d.node.bus.config.TLS; settings != nil {
+		return secure(ctx, conn, settings(addr))
+	}
 	return conn, nil
 }
+
+// SkipTLSHandshake tells nats.go that Dial has done it.
+func (d dialer) SkipTLSHandshake() bool { return true }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 
 	"github.com/meridian-kms/meridian/replication"
 )
@@ -39,6 +40,7 @@ type ServerConfig struct {
 	Addr   string      // host:port to listen on; port 0 asks the kernel
 	Users  []User      // the Regions of the cluster
 	TLS    *tls.Config // by which other processes come in; nil: in plain
+	Silent bool        // the port says nothing before TLS; programs below feature level 14 wait for its first word
 	Logger *slog.Logger
 	// Listener is the port, where that is not the operating system's; nil: the server opens Addr. StartServer takes it over.
 	Listener net.Listener
@@ -52,6 +54,12 @@ type Server struct {
 	log    *serverLog
 	port   net.Listener // nil: the server's own
 	config ServerConfig
+
+	// The node's own connection is there before the node leads: a silent server lets a new one wait for 50 ms (createClientEx of nats-server).
+	own       *nats.Conn
+	ownErr    error
+	connected chan struct{} // closed when one of these two is set
+	closed    chan struct{} // closed when own has ended
 }
 
 const localUser = "leader"
@@ -68,6 +76,8 @@ func StartServer(c ServerConfig) (*Server, error) {
 	}
 	s.nats.SetLoggerV2(s.log, false, false, false)
 	s.nats.Start()
+	s.connected, s.closed = make(chan struct{}), make(chan struct{})
+	go s.connect()
 	if s.port != nil {
 		go s.accept()
 		return s, nil
@@ -77,6 +87,21 @@ func StartServer(c ServerConfig) (*Server, error) {
 		return nil, fmt.Errorf("nats server: listen on %s: %w", c.Addr, err)
 	}
 	return s, nil
+}
+
+// connect makes the node's own connection. The server ends one that does not keep up, so it is made again whenever it has ended.
+func (s *Server) connect() {
+	defer close(s.connected)
+	s.own, s.ownErr = nats.Connect("nats://in-process", nats.InProcessServer(s.nats), nats.UserInfo(localUser, s.local), nats.Name("leader"),
+		nats.Timeout(readyWithin), nats.MaxReconnects(-1), nats.ReconnectWait(redialFirst), nats.ReconnectBufSize(-1),
+		nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(maxPings), nats.ClosedHandler(func(*nats.Conn) { close(s.closed) }),
+		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { s.log.Errorf("%v", err) }))
+}
+
+// conn returns the node's own connection.
+func (s *Server) conn() (*nats.Conn, error) {
+	<-s.connected
+	return s.own, s.ownErr
 }
 
 // accept brings the server the connections of a port that is not its own, until that is closed.
@@ -108,6 +133,20 @@ func (s *Server) SetUsers(users []User) error {
 	}
 	next := s.config
 	next.Users = users
+	return s.change(next)
+}
+
+// Silence has the port say nothing before TLS from now on. One goroutine calls it or SetUsers at a time.
+func (s *Server) Silence() error {
+	if s.config.Silent {
+		return nil
+	}
+	next := s.config
+	next.Silent = true
+	return s.change(next)
+}
+
+func (s *Server) change(next ServerConfig) error {
 	o, err := s.options(next)
 	if err == nil {
 		err = s.nats.ReloadOptions(o)
@@ -152,7 +191,7 @@ func (s *Server) options(c ServerConfig) (*server.Options, error) {
 		MaxControlLine: 1024, AuthTimeout: slowestTrip.Seconds(),
 		PingInterval: pingInterval, MaxPingsOut: maxPings, WriteDeadline: 2 * time.Second,
 		DisableShortFirstPing: true, // a ping before the visitor's hello has come ends its connection
-		TLSConfig:             c.TLS, TLSTimeout: slowestTrip.Seconds(),
+		TLSConfig:             c.TLS, TLSTimeout: slowestTrip.Seconds(), TLSHandshakeFirst: c.Silent && c.TLS != nil,
 	}
 	for _, u := range c.Users {
 		o.Nkeys = append(o.Nkeys, &server.NkeyUser{Nkey: u.NKey, Permissions: visitor(u.Region)})
@@ -188,19 +227,14 @@ func (s *Server) Addr() string {
 	return s.nats.Addr().String()
 }
 
-// InProcessConn connects to the server without a socket.
-func (s *Server) InProcessConn() (net.Conn, error) {
-	conn, err := s.nats.InProcessConn()
-	if err != nil {
-		return nil, fmt.Errorf("nats server: %w", err)
-	}
-	return conn, nil
-}
-
 // Close ends every connection and waits for the server's goroutines.
 func (s *Server) Close() {
 	if s.port != nil {
 		s.port.Close()
+	}
+	if conn, err := s.conn(); err == nil {
+		conn.Close()
+		<-s.closed
 	}
 	s.nats.Shutdown()
 	s.nats.WaitForShutdown()

@@ -1,0 +1,67 @@
+package natsbus_test
+
+import (
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/replication/bustest"
+	"github.com/meridian-kms/meridian/replication/natsbus"
+)
+
+// TestThePortIsSilentBeforeTLS: a stranger hears nothing once all Regions know that, and other Regions connect before and after.
+func TestThePortIsSilentBeforeTLS(t *testing.T) {
+	web := httptest.NewTLSServer(nil) // for its certificate
+	defer web.Close()
+	trusted := web.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
+	a, b := newRegion(t, east), newRegion(t, west)
+	server, err := natsbus.StartServer(natsbus.ServerConfig{
+		Node: "eu-west-1/1", Region: west, Addr: "127.0.0.1:0", Users: []natsbus.User{{Region: east, NKey: a.nkey}, {Region: west, NKey: b.nkey}},
+		TLS: &tls.Config{Certificates: web.TLS.Certificates, MinVersion: tls.VersionTLS13},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	b.servers = []*natsbus.Server{server}
+	there := natsbus.New(natsbus.Config{Region: west, NKey: b.nkey, Sign: b.key.Sign, Server: server})
+	defer there.Close()
+	bustest.Serve(t, there, answer("here"))
+	connects := func(when string) {
+		t.Helper()
+		here := natsbus.New(natsbus.Config{
+			Region: east, NKey: a.nkey, Sign: a.key.Sign, Peers: map[string][]natsbus.Node{west: b.nodes()},
+			TLS: func(string) *tls.Config {
+				return &tls.Config{RootCAs: trusted, ServerName: "127.0.0.1", MinVersion: tls.VersionTLS13}
+			},
+		})
+		defer here.Close()
+		if got, err := ask(t, here, west); err != nil || got != "here" {
+			t.Errorf("%s: %q, %v", when, got, err)
+		}
+	}
+	hears := func() (string, error) {
+		conn, err := net.Dial("tcp", server.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		word := make([]byte, 4)
+		_ = conn.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
+		n, err := conn.Read(word)
+		return string(word[:n]), err
+	}
+	connects("as with programs of before")
+	if err := server.Silence(); err != nil {
+		t.Fatal(err)
+	}
+	connects("in silence")
+	if word, err := hears(); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("a stranger hears %q, %v", word, err)
+	}
+}

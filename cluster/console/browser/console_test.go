@@ -5,13 +5,18 @@ package browser
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/meridian-kms/meridian/cluster/console"
+	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 const (
@@ -126,6 +131,45 @@ func TestNarrow(t *testing.T) {
 			p.click(`.keys .name a`)
 			p.sees(`#key-says`, "agrees")
 		}
+	}
+}
+
+// TestLostDisks: the page leads where `meridian status` does, and offers no start that cannot work.
+func TestLostDisks(t *testing.T) {
+	var folder layout.Dir
+	w, err := live.InProcess(t.Context(), live.Options{Nodes: 3, Regions: []string{east, west}, Console: func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler {
+		folder = dir
+		return console.New(ctx, dir, program)
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = w.Close() })
+	p := open(t, w.Address()+"/_meridian/", 1440, 900)
+	kill := func(node string) {
+		if err := w.Act(t.Context(), "kill", node); err != nil {
+			t.Fatal(err)
+		}
+	}
+	lose := func(node, says, advice string) {
+		if err := os.RemoveAll(string(folder.Node(node))); err != nil {
+			t.Fatal(err)
+		}
+		p.sees(`#sentence`, says)
+		p.sees(`.advice`, advice)
+		p.until("nothing offers to start it", `![...document.querySelectorAll('button')].some((e) => e.textContent.startsWith('Start'))`)
+		p.accessible(says)
+		p.shot(node)
+	}
+	kill(east + "/1")
+	p.sees(`#next`, "Start it")
+	lose(east+"/1", "1 machine of Virginia is down.", "meridian replace us-east-1/1")
+	kill(east + "/2")
+	lose(east+"/2", "Virginia has lost its disks.", "meridian recover-region us-east-1 --accept-data-loss")
+	p.sees(`.advice`, "That costs changes that only the lost nodes had")
+	p.sees(`.history`, "Virginia went dark")
+	if history := value[string](p, `document.querySelector('.history').textContent`); strings.Contains(history, "runs again") {
+		t.Errorf("no node runs again, and the history says: %s", history)
 	}
 }
 

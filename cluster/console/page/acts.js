@@ -62,6 +62,13 @@ export function commandLine(act) {
   return ['meridian', act.do, ...act.at, act.latency && `--latency ${act.latency}`, act.p && `--p ${act.p}`, act.oneWay && '--one-way'].filter(Boolean).join(' ');
 }
 
+// advised is the act by which the cluster's diagnosis says to start, resume or heal something in a Region; undefined: it does not say so.
+export function advised({ diagnosis = [] }, does, region = '') {
+  const found = diagnosis.map((x) => x.next?.split(' ') ?? []).find(([verb]) => verb === does);
+  const where = found?.slice(1).filter((name) => name.split('/')[0] === region);
+  return found && (where.length || !region) ? { do: does, at: where } : undefined;
+}
+
 // perform does something. What came of it stands below the sentence, and as a bubble at the Region that said it.
 export async function perform(act) {
   if (at()) return; // the past can be looked at, not changed

@@ -192,16 +192,16 @@ func (h *Handler) status(ctx context.Context, c Cluster) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.Diagnosis = s.Advice()
 	now := struct {
 		view.Status
-		Mending []string          `json:"mending"` // commands that mend what is wrong
-		Places  map[string]string `json:"places"`  // what people call the Regions
-	}{s, append([]string{}, s.Mending()...), map[string]string{}}
+		Places map[string]string `json:"places"` // what people call the Regions
+	}{s, map[string]string{}}
 	for _, r := range s.Regions {
 		now.Places[r.Region] = plain.Place(r.Region)
 	}
 	if past, err := c.Events(); err == nil {
-		past.Changed(c.RegionTime(), h.newest.Load(), &s)
+		past.Changed(c.RegionTime(), &s)
 	}
 	h.newest.Store(&s)
 	h.past.Add(c.RegionTime(), now)

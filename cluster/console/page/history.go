@@ -43,7 +43,8 @@ const (
 // History is what happened, in plain English: events of the Regions' logs, faults, and refused calls.
 type History struct {
 	*Feed
-	teller plain.Teller // of the events, which one goroutine adds
+	teller plain.Teller     // of the events, which one goroutine adds
+	wrong  map[string]wrong // at the last look
 }
 
 // NewHistory returns a History that keeps so many entries.
@@ -77,9 +78,10 @@ func (h *History) Refused(r *audit.Record) {
 
 const timeForm = "2006-01-02T15:04:05.000Z07:00"
 
-// Changed adds what broke, or was mended, between two looks at a cluster; before is nil at the first one.
-func (h *History) Changed(atMillis int64, before, after *view.Status) {
-	was, is := wrongs(before), wrongs(after)
+// Changed adds what broke, or was mended, since the last look at the cluster. One goroutine calls it at a time.
+func (h *History) Changed(atMillis int64, after *view.Status) {
+	was, is := h.wrong, wrongs(after, h.wrong)
+	h.wrong = is
 	at := time.UnixMilli(atMillis).UTC().Format(timeForm)
 	for what, w := range is {
 		if _, old := was[what]; !old {
@@ -99,24 +101,22 @@ type wrong struct {
 	broken, mended string
 }
 
-// wrongs are what is broken, by a name for each.
-func wrongs(s *view.Status) map[string]wrong {
+// wrongs are what is broken, by a name for each; known is what was broken before.
+func wrongs(s *view.Status, known map[string]wrong) map[string]wrong {
 	all := map[string]wrong{}
-	if s == nil {
-		return all
-	}
 	for _, f := range s.Faults {
 		all[f.String()] = ofFault(f)
 	}
 	for _, r := range s.Regions {
-		if here := plain.Place(r.Region); r.Leader == "" {
+		here := plain.Place(r.Region)
+		if r.Leader == "" {
 			all[r.Region+" does not answer"] = wrong{[]string{r.Region}, here + " went dark", here + " answers again"}
-			continue
 		}
 		for _, n := range r.Nodes {
-			if n.State != view.Running {
-				node := "Node " + n.Name[strings.LastIndexByte(n.Name, '/')+1:] + " of " + plain.Place(r.Region)
-				all[n.Name+" "+n.State] = wrong{[]string{r.Region}, node + " is " + n.State, node + " runs again"}
+			what := n.Name + " is down"
+			if _, told := known[what]; n.State != view.Running && (told || r.Leader != "") { // a dark Region is one piece of news
+				node := "Node " + n.Name[strings.LastIndexByte(n.Name, '/')+1:] + " of " + here
+				all[what] = wrong{[]string{r.Region}, node + " is " + n.State, node + " runs again"}
 			}
 		}
 	}

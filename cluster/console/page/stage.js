@@ -1,5 +1,5 @@
 // The stage: links between the Regions, the Regions, and what each has of the keys. A Region is a line from its links down to its keys.
-import { choose, commandLine, perform } from './acts.js';
+import { advised, choose, commandLine, perform } from './acts.js';
 import { first, part, yours } from './tell.js';
 import { address, at, chosen, count, draw, nameOf, place, places, span, state, tags, view } from './state.js';
 
@@ -95,19 +95,20 @@ function region(r, i, status) {
   const nodes = r.nodes.map((n) => [`Node ${n.name.split('/')[1]}: ${broken(n) ? n.state : n.name === r.leader ? 'leads' : n.ready ? 'runs' : 'not ready'}`, choose(n.name, nodeChoices(n, n.pid !== status.frontPid))]);
   const together = r.nodes.some((n) => n.pid && n.pid === status.frontPid);
   const now = part();
-  const mine = down.length && !at() && (now ? yours() && now.look?.[0] === r.region : true);
+  const start = advised(status, 'start', r.region);
+  const mine = start && !at() && (now ? yours() && now.look?.[0] === r.region : true);
   const bubble = at() ? null : [state.bubble].find((s) => s?.region === r.region);
   return article({ key: r.region, 'data-region': r.region, class: r.leader ? '' : 'dark' },
     h2(button({
       type: 'button', disabled: at() > 0, title: `What to do with ${place(r.region)}`,
       onClick: choose(`${place(r.region)} ${wait === null ? 'answers no client' : wait === undefined ? '' : `answers in ${wait < 1 ? 'less than 1 ms' : span(wait)}`}`, [
-        ...(together ? [] : [down.length < r.nodes.length && ['Kill all its machines', { do: 'kill', at: [r.region] }]]), down.length > 0 && ['Start it', { do: 'start', at: [r.region] }], ...nodes,
+        ...(together ? [] : [down.length < r.nodes.length && ['Kill all its machines', { do: 'kill', at: [r.region] }]]), start && ['Start it', start], ...nodes,
       ].filter(Boolean)),
     }, place(r.region))),
     place(r.region) === r.region ? null : code(r.region),
     r.leader ? null : p({ class: 'fail' }, 'answers nobody'),
     down.length && r.leader ? p(`${count(down.length, 'node')} down`) : null,
-    mine ? button({ type: 'button', ref: now && seen, class: now ? 'main' : '', onClick: () => perform({ do: 'start', at: [r.region] }) }, `Start ${now || !r.leader ? place(r.region) : 'it'}`) : null,
+    mine ? button({ type: 'button', ref: now && seen, class: now ? 'main' : '', onClick: () => perform(start) }, `Start ${now || !r.leader ? place(r.region) : 'it'}`) : null,
     bubble ? p({ key: bubble.text, class: `bubble ${bubble.refused ? 'no' : ''}` }, bubble.text) : null);
 }
 

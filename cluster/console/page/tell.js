@@ -1,5 +1,5 @@
 // The one place that speaks: what to know now, and the one black button.
-import { ask, commandLine, copies, perform } from './acts.js';
+import { advised, ask, commandLine, copies, perform } from './acts.js';
 import { faultText, linksOf } from './stage.js';
 import { at, chosen, clock, count, draw, go, nameOf, now, place, places, said, span, state, tags } from './state.js';
 
@@ -101,16 +101,19 @@ const next = () => play(nextLesson().name);
 
 // judge says what is the matter, the worst first: the sentence, why, and what mends it.
 function judge(status) {
-  const mend = (does, ...where) => status.mending.map((line) => line.split(' ')).find(([, verb, ...ends]) => verb === does && where.every((w) => ends.length === 0 || ends.some((e) => e.startsWith(w))));
-  const fix = (name, found) => found && { name, act: { do: found[1], at: found.slice(2) }, ends: found.slice(2) };
+  const { diagnosis = [] } = status;
+  const lost = diagnosis.find((x) => x.next?.startsWith('recover-region'));
+  if (lost) return { says: `${place(lost.about)} has lost its disks.`, why: 'Starting it does not help. This is the way on:', kind: 'fail', ends: [lost.about] };
+  const fix = (name, act) => act && { name, act, ends: act.at };
   const dark = status.regions.filter((r) => !r.leader).map((r) => r.region);
   if (dark.length) {
-    return { says: `${places(dark)} ${dark.length === 1 ? 'does' : 'do'} not answer.`, why: 'Too few of its machines can talk to each other. What it had confirmed is safe on its disks.', kind: 'fail', ends: dark, fix: fix(`Start ${place(dark[0])}`, mend('start', dark[0])) ?? fix('Mend the links', mend('heal')) };
+    const mends = fix(`Start ${place(dark[0])}`, advised(status, 'start', dark[0])) ?? fix(`Wake ${place(dark[0])}`, advised(status, 'resume', dark[0])) ?? fix('Mend the links', advised(status, 'heal'));
+    return { says: `${places(dark)} ${dark.length === 1 ? 'does' : 'do'} not answer.`, why: 'Too few of its machines can talk to each other. What it had confirmed is safe on its disks.', kind: 'fail', ends: dark, fix: mends };
   }
   const links = linksOf(status);
   const late = status.waiting.filter((w) => w.oldestMillis > 1500 || links.some((l) => l.waits.includes(w) && l.faults.length)).sort((x, y) => y.oldestMillis - x.oldestMillis)[0];
   const bad = late ? links.find((l) => l.waits.includes(late)) : links.find((l) => l.faults.length);
-  const repair = bad?.faults.length ? fix('Mend the link', mend('heal', ...bad.ends)) ?? { name: 'Mend the link', act: { do: 'heal', at: bad.ends }, ends: bad.ends } : null;
+  const repair = bad?.faults.length ? fix('Mend the link', advised(status, 'heal')) : null;
   if (late) {
     const why = late.paused ? 'The news between them is stopped.' : bad.faults.length ? `The link is ${bad.faults[0].kind === 'partition' ? 'cut' : 'disturbed'}.` : late.delayedKeys ? 'News travels slowly, as it can at AWS.' : 'It is on its way.';
     const fresh = state.keys.rows.filter((r) => r.members[state.keys.regions.indexOf(late.to)]?.promised);
@@ -121,9 +124,22 @@ function judge(status) {
     return { says: cut ? `${places(bad.ends)} are cut apart.` : `The link between ${places(bad.ends)} ${bad.faults.map(faultText).join(', ')}.`.replace(/ (cut|\d+ m?s late)/, ' is $1'), why: 'Nothing waits yet. Ask for a copy on the other side, and it will.', ends: bad.ends, fix: repair };
   }
   const down = status.regions.flatMap((r) => r.nodes).filter((n) => n.state !== 'running');
-  if (down.length) return { says: `${count(down.length, 'machine')} of ${place(down[0].name.split('/')[0])} ${down.length === 1 ? 'is' : 'are'} down.`, why: 'Its other machines go on: a majority is enough.', ends: [down[0].name.split('/')[0]], fix: { name: 'Start it', act: { do: 'start', at: down.map((n) => n.name).slice(0, 9) }, ends: [] } };
-  if (status.faults.length) return { says: 'A Region is disturbed inside.', why: 'Its machines go on while most of them hear each other.', ends: [], fix: { name: 'Mend it', act: { do: 'heal', at: [] }, ends: [] } };
-  return null;
+  if (down.length) {
+    const where = down[0].name.split('/')[0];
+    const mends = fix('Start it', advised(status, 'start', where)) ?? fix('Wake it', advised(status, 'resume', where));
+    return { says: `${count(down.length, 'machine')} of ${place(where)} ${down.length === 1 ? 'is' : 'are'} down.`, why: 'Its other machines go on: a majority is enough.', ends: [where], fix: mends && { ...mends, ends: [] } };
+  }
+  if (status.faults.length) return { says: 'A Region is disturbed inside.', why: 'Its machines go on while most of them hear each other.', ends: [], fix: fix('Mend it', advised(status, 'heal')) };
+  return byHand(status).length ? { says: 'Something needs your hand.', why: 'The Regions go on meanwhile.', ends: [] } : null;
+}
+
+// byHand is the advice that the page has no button for: it loses something, or needs a file or another machine. An election needs nothing.
+const byHand = ({ diagnosis = [] }) => diagnosis.filter((x) => (x.next ? !/^(start|resume|heal)\b/.test(x.next) : !x.else?.startsWith('restart')));
+
+// advice says the same as `meridian status`.
+function advice(x) {
+  const command = (line, cost) => [ul({ class: 'typed' }, li(code({ class: 'answer' }, `meridian ${line}`), copies(() => `meridian ${line}\n`))), cost ? p(`That costs ${cost}.`) : null];
+  return div({ key: x.about, class: 'advice' }, p(b(x.about), `: ${x.says}.`), x.next ? command(x.next, x.cost) : null, x.else ? [p('If that does not help, or never happens:'), command(x.else, x.elseCost)] : null);
 }
 
 // strange is a problem that the lesson did not make: it takes the sentence back.
@@ -199,8 +215,8 @@ function free() {
     ? ['What becomes of your keys when Regions lose each other?', 'Here are three AWS Regions to try it on. They run in this page, and nothing you do reaches AWS.']
     : [state.status.regions.length > 1 ? 'All Regions agree.' : 'All is well.', 'Each has all the news of your keys. Cut a link, and see what changes.'];
   return {
-    words: [big(words[0], problem?.kind), p(words[1])], more: deed ? typed([[deed.line, deed.answer, deed.error]]) : null,
-    acts: [problem?.fix ? main(problem.fix.name, () => perform(problem.fix.act)) : lesson && main(done.size ? lesson.title : 'Show me what happens', () => play(lesson.name), done.size > 0 && 'Lesson')],
+    words: [big(words[0], problem?.kind), p(words[1])], more: [byHand(state.status).map(advice), deed ? typed([[deed.line, deed.answer, deed.error]]) : null],
+    acts: [problem?.fix ? main(problem.fix.name, () => perform(problem.fix.act)) : !problem && lesson && main(done.size ? lesson.title : 'Show me what happens', () => play(lesson.name), done.size > 0 && 'Lesson')],
   };
 }
 

@@ -58,7 +58,11 @@ func (s *Status) Advice() (list []Advice) {
 		list = append(list, Advice{About: "identity file", Says: "it is wrong, and the one before it stays in force: " + wrong + ". Mend it in its place"})
 	}
 	if s.BackupsLate {
-		list = append(list, Advice{About: "backups", Says: "the newest is older than it should be. supervisor.log in the cluster's folder says why", Next: "backup"})
+		says := "the newest is older than it should be. supervisor.log in the cluster's folder says why"
+		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.Backup != nil }) {
+			says = "there are none yet. If the first do not come within a minute, supervisor.log in the cluster's folder says why"
+		}
+		list = append(list, Advice{About: "backups", Says: says, Next: "backup"})
 	}
 	add(len(sealed) > 0, strings.Join(sealed, " "), "cannot open their key rings, and answer nothing", "unseal")
 	var rules []string
@@ -191,17 +195,18 @@ func (r *RegionStatus) advice() (list []Advice) {
 		}
 	}
 	about(NodeStatus.paused, "paused", "resume")
-	const there = ". Start it there, with the command that its machine had"
+	var silent []layout.Awaited
 	for _, n := range r.Nodes {
-		if !n.silent() {
-			continue
+		if n.silent() {
+			silent = append(silent, layout.Awaited{Name: n.Name, Host: n.Host})
 		}
-		a := Advice{About: n.Name, Says: "does not answer from " + n.Host + "; " + works + there}
-		switch {
-		case leader != "":
-			a.Else = "remove " + n.Name
-		case able < majority:
-			a.Else, a.ElseCost = r.goOn()
+	}
+	if len(silent) > 0 {
+		a := onMachines(silent, "no answer from", works)
+		if leader == "" {
+			if a.Else = ""; able < majority {
+				a.Else, a.ElseCost = r.goOn()
+			}
 		}
 		list = append(list, a)
 	}
@@ -217,10 +222,22 @@ func (r *RegionStatus) advice() (list []Advice) {
 			break // one at a time
 		}
 	}
-	for _, m := range r.Awaited {
-		list = append(list, Advice{About: m.Name, Says: "its machine, " + m.Host + ", has not joined yet; " + works + there, Else: "remove " + m.Name})
+	if len(r.Awaited) > 0 {
+		list = append(list, onMachines(r.Awaited, "no node has joined yet from", works))
 	}
 	return list
+}
+
+// onMachines is what to do about nodes whose machines are not there. They are given up one at a time.
+func onMachines(nodes []layout.Awaited, what, works string) Advice {
+	var names, hosts []string
+	for _, n := range nodes {
+		names, hosts = append(names, n.Name), append(hosts, n.Host)
+	}
+	return Advice{
+		About: strings.Join(names, " "), Else: "remove " + names[0],
+		Says: what + " " + strings.Join(hosts, ", ") + "; " + works + ". Run `join` there again",
+	}
 }
 
 // lost is what to do about a Region that lost its majority for ever.

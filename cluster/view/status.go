@@ -152,8 +152,18 @@ func (s *Status) Text() string {
 	list("access key "+DevAccessKey, s.developmentKeys())
 	advice := s.Advice()
 	for _, a := range advice {
-		if a.Cost != "" || a.Next == "" {
-			list("wrong", []string{a.Text(s.program())})
+		if a.Cost == "" && a.Next != "" {
+			continue // the table shows it
+		}
+		list("wrong", []string{a.About + ": " + a.Says})
+		if a.Cost != "" {
+			list("  going on costs", []string{a.Cost})
+		}
+		if a.Else != "" {
+			list("  if that never happens", []string{s.program() + " " + a.Else})
+			if a.ElseCost != "" {
+				list("  that costs", []string{a.ElseCost})
+			}
 		}
 	}
 	next := s.commands(advice)

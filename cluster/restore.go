@@ -113,9 +113,13 @@ func (r *restorer) run(ctx context.Context) error {
 
 // plan looks at every backup, and lays out the cluster.
 func (r *restorer) plan(ctx context.Context) (backups []BackupInfo, points map[string]keystore.Origin, err error) {
-	files, err := Backups(ctx, r.options.Backups...)
-	if err != nil {
-		return nil, nil, err
+	var files []string
+	for _, name := range r.options.Backups {
+		there, err := Backups(ctx, name)
+		if err != nil {
+			return nil, nil, err
+		}
+		files = append(files, newestOf(there)...)
 	}
 	for _, file := range files {
 		b, err := InspectBackup(ctx, file)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -92,6 +93,27 @@ func (c *Cluster) changeSchedule(s Schedule) error {
 // backupStamp is the time in the name of a backup: REGION.TIME.
 const backupStamp = "20060102T150405Z"
 
+// scheduled reads the name of a backup that a schedule made.
+func scheduled(file string) (region string, at time.Time, ok bool) {
+	region, stamp, _ := strings.Cut(filepath.Base(file), ".")
+	at, err := time.Parse(backupStamp, stamp)
+	return region, at, err == nil
+}
+
+// newestOf leaves out the backups of a schedule beside which there is a newer one of the same Region.
+func newestOf(files []string) []string {
+	newest := map[string]time.Time{}
+	for _, file := range files {
+		if region, at, ok := scheduled(file); ok && at.After(newest[region]) {
+			newest[region] = at
+		}
+	}
+	return slices.DeleteFunc(files, func(file string) bool {
+		region, at, ok := scheduled(file)
+		return ok && at.Before(newest[region])
+	})
+}
+
 // BackUpAll backs up every Region as the cluster's schedule says. Each backup is tried by a restore, in a folder that is removed again. Then those
 // go that are too old. A Region that cannot be backed up keeps its old ones.
 func (c *Cluster) BackUpAll(ctx context.Context) (made []BackupInfo, err error) {
@@ -166,9 +188,8 @@ func (c *Cluster) removeOld(ctx context.Context, region string, s *layout.Backup
 		if err != nil {
 			return err
 		}
-		stamp, ours := strings.CutPrefix(f.Name, region+".")
-		at, err := time.Parse(backupStamp, stamp)
-		if ours && err == nil && time.Since(at).Milliseconds() > s.Keep && !strings.HasSuffix(newest.File, "/"+f.Name) {
+		_, at, ok := scheduled(f.Name)
+		if ok && strings.HasPrefix(f.Name, region+".") && time.Since(at).Milliseconds() > s.Keep && !strings.HasSuffix(newest.File, "/"+f.Name) {
 			old = append(old, f.Name)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // TestBackupsByThemselves: all Regions are backed up as the cluster's schedule says, and backups that are too old go, but no other file. Such a
-// backup and a key ring in one file make a cluster, with the ports that it had.
+// backup and a key ring in one file make a cluster, with the ports that it had. Of their whole place, the newest are restored.
 func TestBackupsByThemselves(t *testing.T) {
 	safe := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -60,5 +60,14 @@ func TestBackupsByThemselves(t *testing.T) {
 			t.Errorf("restored %+v, it was %+v", again.File.Regions[0], was)
 		}
 		bubbletest.New(t, bubbletest.Options{Folder: string(again.Dir)}).KMS(west).Opens(blob, "kept")
+
+		must(t, os.Remove(filepath.Join(to, east+".mine")))
+		later := c.KMS(east).Seal(c.KMS(east).Make(false), "later")
+		_, err = c.BackUpAll(ctx)
+		must(t, err)
+		all, _, err := cluster.Restore(ctx, filepath.Join(safe, "all"), cluster.RestoreOptions{Backups: []string{to + "/"}, Keys: []string{filepath.Join(safe, "rings")}},
+			process.Program{Network: memnet.New().Host()}, t.Logf)
+		must(t, err)
+		bubbletest.New(t, bubbletest.Options{Folder: string(all.Dir)}).KMS(east).Opens(later, "later")
 	})
 }

@@ -90,7 +90,8 @@ func (a *app) restore() *cobra.Command {
 		Short: "Make a new cluster from backups",
 		Long: `Makes a new cluster in --data from the backups of one cluster, one backup for each Region, and does not start it. It replays the
 event log of each backup, which must lead to the state that was backed up, and refuses a damaged file. Files may be in S3-compatible
-storage, as for ` + "`meridian backup`" + `. A name that ends with / stands for all files in that place.
+storage, as for ` + "`meridian backup`" + `. A name that ends with / stands for all files in that place; of those that a schedule made,
+the newest of each Region is restored.
 
 The new cluster gets an id of its own, so it cannot be taken for the old one or talk to it. --keyring names folders that hold
 root.key and keystore: the folder of a node, or that of a whole cluster.

@@ -1,6 +1,10 @@
 package node
 
 import (
+	"context"
+	"net"
+	"time"
+
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
@@ -35,10 +39,20 @@ func (n *Node) openBus() error {
 	n.later(server.Close)
 	n.bus = natsbus.New(natsbus.Config{
 		Region: c.Region.Name, NKey: c.Region.NKey, Sign: c.Ring.SignNonce, Server: server, Peers: peers,
-		Dial: c.Faults.Dialer(c.Machine.Network.DialContext), TLS: c.Trust.Client(n.idAt), Fate: c.Faults.Fate, Logger: c.Logger,
+		Dial: c.Faults.Dialer(n.knock), TLS: c.Trust.Client(n.idAt), Fate: c.Faults.Fate, Logger: c.Logger,
 	})
 	n.later(n.bus.Close)
 	return nil
+}
+
+// knockTime is how long another Region's machine has to accept a connection. Linux doubles its pause after each attempt that is not
+// answered (tcp(7), tcp_syn_retries), so one long dial would find a machine up to a minute after it is back.
+const knockTime = 5 * time.Second
+
+func (n *Node) knock(ctx context.Context, network, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, knockTime)
+	defer cancel()
+	return n.config.Machine.Network.DialContext(ctx, network, addr)
 }
 
 // allSpeakFirst says whether no Region has a program that waits for the first word of this node's port.

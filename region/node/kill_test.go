@@ -54,3 +54,22 @@ func TestEveryKeySurvives(t *testing.T) {
 		})
 	}
 }
+
+// TestARegionWithPowerAgainIsReachedSoon: the others were dialing it while it was off, and heard nothing.
+func TestARegionWithPowerAgainIsReachedSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.NewCrashable(t, func(*node.Config) {}, 1, "us-east-1", "eu-west-1")
+		c.Ready()
+		c.CutPower(west, 100, rand.New(rand.NewPCG(1, 1)))
+		c.Stop(east) // with its connections
+		c.Start(east)
+		time.Sleep(20 * time.Second)
+		c.Start(west)
+		c.Ready()
+		back := time.Now()
+		replicated(c, kms.CreateKeyInput{})
+		if took := time.Since(back); took > 10*time.Second {
+			t.Errorf("the first replica took %v", took)
+		}
+	})
+}

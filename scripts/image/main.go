@@ -140,7 +140,7 @@ func write(path, tag string, programs []string) error {
 		return err
 	}
 	_, version, _ := strings.Cut(tag, ":")
-	all.Annotations = map[string]string{"org.opencontainers.image.ref.name": version, "io.containerd.image.name": tag}
+	all.Annotations = map[string]string{"org.opencontainers.image.ref.name": version, "io.containerd.image.name": qualified(tag)}
 	for _, file := range []struct {
 		name string
 		v    any
@@ -256,4 +256,16 @@ func (a *archive) file(name string, b []byte) error {
 	}
 	_, err := io.Copy(a.tar, bytes.NewReader(b))
 	return err
+}
+
+// qualified is a name in the form under which Kubernetes asks containerd for an image. containerd takes the name in the archive as it is.
+func qualified(tag string) string {
+	first, _, several := strings.Cut(tag, "/")
+	switch {
+	case !several:
+		return "docker.io/library/" + tag
+	case first != "localhost" && !strings.ContainsAny(first, ".:"):
+		return "docker.io/" + tag
+	}
+	return tag
 }

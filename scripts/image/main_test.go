@@ -86,6 +86,9 @@ func TestArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 	check(index)
+	if name := index.Manifests[0].Annotations["io.containerd.image.name"]; name != qualified(name) || !strings.HasSuffix(name, "/library/meridian:1") {
+		t.Errorf("Kubernetes would not find the image under the name %s", name)
+	}
 	var both manifest
 	if err := json.Unmarshal(files[blobPath(index.Manifests[0].Digest)], &both); err != nil {
 		t.Fatal(err)

@@ -6,10 +6,10 @@ jobs:
   compare:
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
+      - uses: actions/checkout@v7
         with: { repository: YOUR/meridian, path: meridian, ref: A-COMMIT }   # later ones have more claims
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with: { go-version-file: meridian/go.mod, cache-dependency-path: meridian/go.sum }
       - run: make -C meridian build
       - run: |

@@ -133,7 +133,7 @@ func (c *Cluster) settleMachine(ctx context.Context, req JoinRequest) (w joinRes
 	waits := func(i int) bool { return i >= 0 && c.waitsFor(region.Nodes[i], req.Attempt) }
 	if region.Bootstrapped && !waits(at(region)) {
 		if _, err := c.Client().Leader(ctx, region); err != nil {
-			return w, fmt.Errorf("%w, and takes in no node: see `meridian status` at home", err)
+			return w, fmt.Errorf("%w, and takes in no node: the command status, at home, says what to do", err)
 		}
 	}
 	unlock, err := c.tryRegion(region.Name)

@@ -168,7 +168,7 @@ func (c *Cluster) role(p port) process.Role {
 
 // try returns an error if the port cannot be listened on.
 func (c *Cluster) try(p port) error {
-	l, err := network.Or(c.Program.Network).Listen(p.addr)
+	l, err := network.Or(c.Program.Network).Listen(layout.Bind(p.addr))
 	if err != nil {
 		return err
 	}

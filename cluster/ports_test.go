@@ -2,14 +2,19 @@ package cluster_test
 
 import (
 	"errors"
+	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/network"
+	"github.com/meridian-kms/meridian/region/network/memnet"
 )
 
 // TestOtherAddresses: a cluster that was down goes on at other ports, and where other machines reach it, though its Raft logs name the old
@@ -42,4 +47,28 @@ func TestOtherAddresses(t *testing.T) {
 		kmstest.OK(t, err)
 		next.Sound()
 	})
+}
+
+// TestARestoreNeedsNotBeAtItsName: a Job restores for a home that does not run yet, so the home's name leads nowhere.
+func TestARestoreNeedsNotBeAtItsName(t *testing.T) {
+	safe := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east}, Nodes: 1}})
+		b, err := c.Backup(t.Context(), east, filepath.Join(safe, "backup"))
+		kmstest.OK(t, err)
+		o := cluster.RestoreOptions{Backups: []string{b.File}, Keys: []string{string(c.Dir)}, Hosts: map[string]string{east + "/1": "a.example.com"}}
+		o.ListenPeers = "home.example.com"
+		_, _, err = cluster.Restore(t.Context(), filepath.Join(safe, "again"), o, process.Program{Network: nameless{memnet.New().Host()}}, t.Logf)
+		kmstest.OK(t, err)
+	})
+}
+
+// nameless is a network in which no name is known.
+type nameless struct{ network.Network }
+
+func (n nameless) Listen(addr string) (net.Listener, error) {
+	if strings.Contains(addr, "example.com") {
+		return nil, errors.New("no such host")
+	}
+	return n.Network.Listen(addr)
 }

@@ -1,4 +1,10 @@
-# Restores a cluster into the volume of its home, which must be empty. docs/region-loss.md says when. Name your backups and nodes.
+# Restores the cluster of the folder kubernetes into a new volume for its home. docs/region-loss.md says when. Name your backups and image.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: data-home-0 # the name under which the home's StatefulSet finds it
+spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } }
+---
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -9,20 +15,27 @@ spec:
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
-      securityContext: { runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: { type: RuntimeDefault } }
+      securityContext: { runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: { type: RuntimeDefault } }
       containers:
         - name: restore
           image: meridian
+          imagePullPolicy: IfNotPresent
           command:
             - /bin/meridian
             - restore
-            - s3://backups/friday/
-            - --keyring=/keyrings/us-east-1.keyring
+            - s3://backups/meridian/
+            - --keyring=/keyrings/us-east-1,/keyrings/eu-west-1,/keyrings/ap-southeast-2
             - --data=/data/home
             - --listen-peers=kms.meridian
             - --host=us-east-1/1=node-us-east-1-0.node-us-east-1
             - --host=us-east-1/2=node-us-east-1-1.node-us-east-1
             - --host=us-east-1/3=node-us-east-1-2.node-us-east-1
+            - --host=eu-west-1/1=node-eu-west-1-0.node-eu-west-1
+            - --host=eu-west-1/2=node-eu-west-1-1.node-eu-west-1
+            - --host=eu-west-1/3=node-eu-west-1-2.node-eu-west-1
+            - --host=ap-southeast-2/1=node-ap-southeast-2-0.node-ap-southeast-2
+            - --host=ap-southeast-2/2=node-ap-southeast-2-1.node-ap-southeast-2
+            - --host=ap-southeast-2/3=node-ap-southeast-2-2.node-ap-southeast-2
           envFrom: [{ secretRef: { name: backups } }]
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
           volumeMounts: [{ name: data, mountPath: /data }, { name: keyrings, mountPath: /keyrings, readOnly: true }]

@@ -63,5 +63,6 @@ metadata:
   name: kms
 spec:
   selector: { app: home }
+  clusterIP: None # the name leads to all ports of the home: after a loss, a node there stands in until its Region's pods have joined
   publishNotReadyAddresses: true # nodes join before it is ready
   ports: [{ name: kms, port: 4566, targetPort: kms }, { name: join, port: 5566, targetPort: join }]

@@ -46,6 +46,10 @@ func serve(t *testing.T, args ...string) *served {
 func serveAt(t *testing.T, port int, args ...string) *served {
 	t.Helper()
 	s := &served{cluster{t: t, port: port}, exec.Command(program, append([]string{"serve", "--listen", address(port)}, args...)...)}
+	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
+	ok(t, err)
+	defer out.Close()
+	s.process.Stdout = out
 	s.env = []string{"AWS_ENDPOINT_URL_KMS=http://" + s.door()} // as `env` sets it: commands need no more
 	s.process.Env = cleanEnv()
 	said, err := s.process.StderrPipe()
@@ -65,6 +69,13 @@ func serveAt(t *testing.T, port int, args ...string) *served {
 	}
 	t.Fatalf("serve ended, and said:\n%s", &all)
 	return nil
+}
+
+// printed is what it has written to its standard output.
+func (s *served) printed() string {
+	text, err := os.ReadFile(s.process.Stdout.(*os.File).Name())
+	ok(s.t, err)
+	return string(text)
 }
 
 // reset empties the cluster, and fails the test if that is not answered with a status.
@@ -217,6 +228,9 @@ aws kms decrypt --region eu-west-1 --ciphertext-blob "fileb://$SEALED" --query P
 func TestDropIn(t *testing.T) {
 	t.Parallel()
 	s := serve(t, "--drop-in")
+	if advice := "meridian env --endpoint http://" + s.door(); !strings.Contains(s.printed(), advice) {
+		t.Errorf("a container must advise %s, for its folder is not on the host:\n%s", advice, s.printed())
+	}
 	stranger := func(o *kms.Options) {
 		o.Credentials = credentials.NewStaticCredentialsProvider("AKIAIOSFODNN7EXAMPLE", "whatever", "a token")
 	}

@@ -114,11 +114,15 @@ func (a *app) served(ctx context.Context, c *inprocess.Cluster, stages *dropin.S
 	if folder := string(c.Dir); a.folder() != folder { // another address than the usual, or another cluster here
 		a.data = folder
 	}
-	if err := a.endpoints(c.Cluster); err != nil {
+	door, region := "http://"+c.File.Addr(c.File.Port), c.File.Regions[0].Name
+	next := a.program() + " env"
+	if stages != nil { // in a container, most often: people's machines do not have its folder, and need not have this program
+		next = "meridian env --endpoint " + door
+	}
+	if err := a.endpoints(c.Cluster, next); err != nil {
 		return err
 	}
-	door, region := "http://"+c.File.Addr(c.File.Port), c.File.Regions[0].Name
-	if stages != nil && !a.json { // in a container, most often, and people's machines need not have this program
+	if stages != nil && !a.json {
 		fmt.Fprintf(a.out, "      or, without this program there:\n"+
 			"export AWS_ENDPOINT_URL_KMS=%s\nexport AWS_REGION=%[2]s AWS_DEFAULT_REGION=%[2]s\nexport AWS_ACCESS_KEY_ID=%s\nexport AWS_SECRET_ACCESS_KEY=%s\n",
 			door, region, view.DevAccessKey, view.DevSecretKey)

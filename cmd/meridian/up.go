@@ -102,7 +102,7 @@ func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.D
 		}
 		return err
 	}
-	return a.endpoints(c)
+	return a.endpoints(c, a.program()+" env")
 }
 
 // upHere supervises the cluster in this process until it is told to end. The process has claimed the cluster already. Whatever is missing,
@@ -138,7 +138,7 @@ func (a *app) upHere(ctx context.Context, c *cluster.Cluster, timeout time.Durat
 		err = nil
 	}
 	if err == nil {
-		err = a.endpoints(c)
+		err = a.endpoints(c, a.program()+" env")
 	}
 	if err == nil {
 		err = a.follow(ctx, c, screen)
@@ -190,8 +190,8 @@ func (a *app) follow(ctx context.Context, c *cluster.Cluster, screen *screen) er
 	})
 }
 
-// endpoints prints where the cluster is, and what leads a shell to it.
-func (a *app) endpoints(c *cluster.Cluster) error {
+// endpoints prints where the cluster is, and the command env that leads a shell to it.
+func (a *app) endpoints(c *cluster.Cluster, env string) error {
 	type endpoint struct {
 		Region   string `json:"region"`
 		Endpoint string `json:"endpoint"`
@@ -211,7 +211,7 @@ func (a *app) endpoints(c *cluster.Cluster) error {
 		for _, r := range regions {
 			row("%s\t%s", r.Region, r.Endpoint)
 		}
-	})+"\nnext: eval \"$("+a.program()+" env)\"\n")
+	})+"\nnext: eval \"$("+env+")\"\n")
 }
 
 func (a *app) down() *cobra.Command {

@@ -84,15 +84,17 @@ packages: ## a wheel with a pytest fixture and an npm package, with the program,
 	rm bin/packages/program
 
 SITE := bin/site
+# Without inlining the program is an eighth smaller.
+SMALL := -trimpath -gcflags=all=-l -ldflags '-s -w'
 
 .PHONY: site
-site: ## the console and the stories as a static page, bin/site, that runs the engine in the visitor's browser
+site: ## the console and the stories as a static page, bin/site, that runs the engine in the visitor's browser (needs xz)
 	rm -rf $(SITE) && mkdir -p $(SITE)
 	cp cluster/console/page/*.{js,css,svg,woff2,LICENSE} cluster/playground/page/* "$$($(GO) env GOROOT)/lib/wasm/wasm_exec.js" $(SITE)
 	sed -e 's|/_meridian/console/||' -e 's|^\(<script type="module" src="\)console.js|\1world.js"></script>\n&|' cluster/console/page/index.html >$(SITE)/index.html
-	GOOS=js GOARCH=wasm $(GO) build -trimpath -ldflags '-s -w' -o $(SITE)/playground ./cmd/playground
+	GOOS=js GOARCH=wasm $(GO) build $(SMALL) -o $(SITE)/playground ./cmd/playground
 	$(GO) run ./cmd/playground >$(SITE)/first.json
-	gzip -9 -n <$(SITE)/playground >$(SITE)/playground.bin && rm $(SITE)/playground
+	xz --lzma2=dict=32MiB --check=crc32 <$(SITE)/playground >$(SITE)/playground.bin && rm $(SITE)/playground
 
 .PHONY: test
 test: ## all tests, with the end-to-end tests: about five minutes on two cores
@@ -108,8 +110,9 @@ browser: site ## the console and the site in a real Chromium, by mouse, by keybo
 	MERIDIAN_SITE=$(CURDIR)/$(SITE) MERIDIAN_AXE=$$(realpath -qe $(AXE)) $(GO) test -count=1 -parallel 4 -tags browser ./cluster/console/browser
 
 .PHONY: lessons
-lessons: ## make browser, and every lesson at three widths, by mouse and by keyboard: some minutes
+lessons: ## make browser, and every lesson at three widths, by mouse and by keyboard, and typed with the AWS CLI: some minutes
 	MERIDIAN_LESSONS=all $(MAKE) --no-print-directory browser
+	MERIDIAN_LESSONS=all $(GO) test -count=1 -run '^TestLessonsTyped$$' $(E2E)
 
 .PHONY: examples
 examples: packages ## the examples of tests that use Meridian: Go, pytest and Node.js, as far as they are installed
@@ -261,7 +264,7 @@ lint: ## formatting, vet, staticcheck, outdated idioms, the floors, what must co
 	$(TOOL) staticcheck ./...
 	$(GO) fix -diff ./...
 	$(GO) test -count=1 ./scripts/archtest
-	GOOS=js GOARCH=wasm $(GO) build -o /dev/null ./cmd/playground
+	GOOS=js GOARCH=wasm $(GO) build $(SMALL) -o /dev/null ./cmd/playground
 
 .PHONY: tidy
 tidy: ## go.mod and go.sum say what the code needs, no more and no less

@@ -26,10 +26,6 @@ func typed(st step) string {
 		return typedCall(a, words[3:])
 	case *breaking:
 		return "meridian " + typedFault(a.fault)
-	case *looking:
-		return typedCondition(a.condition)
-	case *task:
-		return typedCondition(a.until)
 	case *advance:
 		return "meridian clock advance " + words[2]
 	case *lagging:
@@ -177,33 +173,4 @@ func typedProxy(host string, words []string) string {
 		return line + " --disable " + words[1]
 	}
 	return line + " --enable " + words[1]
-}
-
-// typedCondition are the commands whose answers show whether a condition holds.
-func typedCondition(c condition) string {
-	describe := func(place, key, path string) string {
-		region, _, _ := strings.Cut(place, "/")
-		return fmt.Sprintf("aws kms describe-key --region %s --key-id %s --query KeyMetadata.%s", region, shell(key), query(path))
-	}
-	switch c := c.(type) {
-	case both:
-		return strings.TrimSpace(typedCondition(c.a) + "\n" + typedCondition(c.b))
-	case state:
-		return describe(c.place, c.key, "KeyState")
-	case field:
-		return describe(c.place, c.key, strings.TrimSuffix(c.path, ".#"))
-	case storeState:
-		return fmt.Sprintf("aws kms describe-custom-key-stores --region %s --custom-key-store-id %s", c.place, shell(c.store))
-	case rotations:
-		return fmt.Sprintf("aws kms list-key-rotations --region %s --key-id %s", c.place, shell(c.key))
-	case decrypting:
-		return fmt.Sprintf("aws kms decrypt --region %s --ciphertext-blob %s", c.place, decoded(c.cipher))
-	case converged:
-		return "meridian lag --wait-converged"
-	case losing:
-		return "meridian loss " + c.region
-	case behind:
-		return "meridian lag --key " + shell(c.key)
-	}
-	return ""
 }

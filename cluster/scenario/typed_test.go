@@ -56,4 +56,9 @@ end`)
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
+	waits := `until aws kms describe-key --region eu-west-1 --key-id "$k" --query 'KeyMetadata.[KeyState,MultiRegionConfiguration.MultiRegionKeyType]' --output text 2>&1 | grep -qw Enabled.REPLICA; do sleep 1; done`
+	want = slices.Insert(want, len(want)-1, waits, "meridian lag --wait-converged")
+	if got := s.Script()[2:]; !slices.Equal(got, want) {
+		t.Errorf("the script is\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
 }

@@ -31,7 +31,8 @@ func site(t *testing.T) string {
 func TestFirstVisit(t *testing.T) {
 	p := open(t, site(t), 1440, 900)
 	p.sees(`#sentence`, "What becomes of your keys")
-	t.Logf("the first sentence stood there after %v ms", value[float64](p, `performance.getEntriesByName('first-contentful-paint')[0]?.startTime ?? 0`))
+	p.until("it is painted", `performance.getEntriesByName('first-contentful-paint').length > 0`)
+	t.Logf("the page was painted after %.0f ms", value[float64](p, `performance.getEntriesByName('first-contentful-paint')[0].startTime`))
 	p.accessible("at first")
 	p.shot("first")
 	p.click(`[aria-label="Cut the link between Virginia and Sydney"]`)

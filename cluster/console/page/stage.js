@@ -180,7 +180,7 @@ function light(e) {
   const from = stage.getBoundingClientRect();
   const link = boxes.length === 2;
   const left = Math.min(...boxes.map((x) => x.left)) - from.left - 12;
-  const right = link ? Math.max(...boxes.map((x) => x.left)) - from.left + 24 : boxes[0].right - from.left;
+  const right = link ? Math.max(...boxes.map((x) => x.left)) - from.left + 24 : boxes[0].right - from.left - 12;
   let top = boxes[0].top - from.top - (cell ? 0 : 12);
   let high = boxes[0].height + (cell ? 0 : 14);
   if (link) {

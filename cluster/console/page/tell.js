@@ -189,13 +189,12 @@ function step(now) {
 }
 
 function end() {
-  const { teaches, aws, page, parts } = state.lesson;
+  const { teaches, aws, page, script } = state.lesson;
   const [, rule, rest] = teaches.match(/^(.*?[.!?])(?: (.*))?$/) ?? [null, teaches];
-  const lines = ['meridian up --detach', 'eval "$(meridian env)"', ...parts.flatMap((x) => x.commands ?? []).map((c) => c.typed)].join('\n');
   const other = nextLesson();
   return {
     words: [big(rule), rest && p(rest)], acts: [backwards(), main(other.title, next, 'Next lesson')],
-    after: section(div({ class: 'head' }, h2('On a real cluster'), copies(() => `${lines}\n`)), pre({ tabindex: 0 }, lines),
+    after: section(div({ class: 'head' }, h2('On a real cluster'), copies(() => `${script.join('\n')}\n`)), pre({ tabindex: 0 }, script.map((line) => text({ class: 'line' }, `${line}\n`))),
       aws ? p({ class: 'aws' }, page ? a({ href: page, target: '_blank', rel: 'noreferrer' }, 'AWS writes') : 'AWS says', `: ${aws.replace(/^[^:]*: /, '')}`) : null,
       button({ type: 'button', class: 'plain', onClick: leave }, 'Go on without a lesson')),
   };

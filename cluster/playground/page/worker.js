@@ -1,5 +1,6 @@
 // Runs the program, which is compressed, and passes on what the page asks it.
-importScripts('wasm_exec.js');
+// Browsers unpack only gzip by themselves, which leaves it two fifths larger.
+importScripts('wasm_exec.js', 'xz.js');
 
 const go = new Go();
 
@@ -17,12 +18,13 @@ function counted(file) {
 async function start() {
   const file = await fetch('playground.bin');
   if (!file.ok) throw new Error(`playground.bin: ${file.status} ${file.statusText}`);
-  const program = new Response(file.body.pipeThrough(counted(file)).pipeThrough(new DecompressionStream('gzip')), { headers: { 'Content-Type': 'application/wasm' } });
+  const program = new Response(new self['xz-decompress'].XzReadableStream(file.body.pipeThrough(counted(file))), { headers: { 'Content-Type': 'application/wasm' } });
   const { instance } = await WebAssembly.instantiateStreaming(program, go.importObject);
   go.run(instance);
   postMessage({ loaded: 1 });
 }
 const started = start();
+started.catch(reportError); // the page hears of errors, but not of promises that fail
 
 addEventListener('message', async ({ data: { id, path, body } }) => {
   await started;

@@ -53,9 +53,10 @@ type Lesson struct {
 	AWS     string            `json:"aws"`  // what AWS's documentation says of it
 	Page    string            `json:"page"` // where; empty: AWS leaves it out
 	Parts   []scenario.Part   `json:"parts"`
-	At      int               `json:"at"`    // the part that people have come to
-	Steps   []scenario.Step   `json:"steps"` // that have ended
-	Names   map[string]string `json:"names"` // of keys, by their ids; also those of the stories before
+	Script  []string          `json:"script,omitempty"` // the same on a real cluster
+	At      int               `json:"at"`               // the part that people have come to
+	Steps   []scenario.Step   `json:"steps"`            // that have ended
+	Names   map[string]string `json:"names"`            // of keys, by their ids; also those of the stories before
 	Playing bool              `json:"playing"`
 	Waits   bool              `json:"waits"`   // for the viewers: to go on, or to do a task
 	Verdict scenario.Verdict  `json:"verdict"` // empty: it has not ended
@@ -65,7 +66,7 @@ type Lesson struct {
 // about is a story before its first step.
 func about(s *scenario.Scenario) Lesson {
 	return Lesson{
-		Name: s.Name, Title: s.Title, Teaches: s.Teaches, AWS: s.AWS, Page: s.Page(), Parts: s.Parts(), Steps: []scenario.Step{}, Playing: true,
+		Name: s.Name, Title: s.Title, Teaches: s.Teaches, AWS: s.AWS, Page: s.Page(), Parts: s.Parts(), Script: s.Script(), Steps: []scenario.Step{}, Playing: true,
 	}
 }
 

@@ -58,6 +58,11 @@ func TestOnceBroken(t *testing.T) {
 		{seed: 4000052923, broke: protocol.NothingStuck},
 		{seed: 4000295645, broke: protocol.NothingStuck},
 		{seed: 4000568405, broke: protocol.NothingStuck},
+		// The judge counted a replica that only a deposed primary had begun to make, when callers had deleted all others.
+		{seed: 5000453286, broke: protocol.NoSilentMaterialLoss},
+		{seed: 5001051999, broke: protocol.NoSilentMaterialLoss},
+		// A restored member ended with its family, although it had taken over since its backup.
+		{seed: 5001555445, broke: protocol.TokenNotLost},
 	} {
 		for _, f := range Run(t.Context(), Options{Base: pinned.seed, Seeds: 1, Hostile: pinned.hostile, Workers: 1}).Failures {
 			t.Errorf("broke %s once: %v", pinned.broke, f)

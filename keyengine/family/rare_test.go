@@ -349,3 +349,31 @@ func TestBornAfterTheEnd(t *testing.T) {
 		t.Errorf("C is %v", c.State)
 	}
 }
+
+// TestRestoredBeforeItTookOver: B is restored to when it was not whole, and hears first that the family has ended. It has forgotten
+// that it was promoted meanwhile. If it ended there, C would be a replica of a primary that is deleted.
+func TestRestoredBeforeItTookOver(t *testing.T) {
+	for name, more := range map[string]string{"it had": "B promote\nB replicate C\nB -> C record\nC finish\n", "it had not": ""} {
+		s := newStage(t)
+		s.tell(`A create m1
+			A replicate B
+			A -> B record bare
+			save B
+			A -> B record
+			B finish
+			A fence B
+			A schedule-deletion 7
+			` + more + `wait 7d
+			A tick
+			restore B
+			reborn B
+			A -> B record
+			B -> C question
+			B -> A question
+			B -> C question`)
+		b := s.local("B")
+		if goesOn := IsPrimary("B", b) && has(b.Held, material("m1")); b.Suspended || goesOn != (more != "") || !goesOn && b.State != Deleted {
+			t.Errorf("%s taken over: B is %v at %v with %v, and awaits %v", name, b.State, b.Shared.Version, b.Held, b.Awaits)
+		}
+	}
+}

@@ -240,6 +240,9 @@ func (d *decision) resume() {
 	if !Resumes(d.here.Region, &d.l) {
 		return
 	}
+	if d.l.Live() && d.l.Shared.Ended && !d.l.Complete { // see stays
+		d.orphan(&ReceiveRecord{Record: d.l.Shared, Signature: d.l.Signature}, d.l.Inc, "")
+	}
 	if d.l.Shared.Primary == d.here.Region && d.l.Live() {
 		d.resumePrimary()
 		return

@@ -27,10 +27,11 @@ func (l *Local) Encrypts() MaterialID {
 
 // stays reports whether this member lives on under a record. It does so if the record counts it in, and where only an
 // operator gave it up. One that the record knows to have ended by its own callers' will was restored to a time before.
-// One that was never whole ends with its family: no member is left that could give it the rest.
+// One that was never whole ends with its family: no member is left that could give it the rest. In a rebirth that waits until
+// all are heard, for the member may have forgotten that it took over.
 func (d *decision) stays(r *Shared) bool {
 	m := r.member(d.here.Region)
-	return d.l.Live() && (m == nil || !m.Gone || m.Fenced || m.Inc.Less(d.l.Inc)) && (d.l.Complete || !r.Ended)
+	return d.l.Live() && (m == nil || !m.Gone || m.Fenced || m.Inc.Less(d.l.Inc)) && (d.l.Complete || !r.Ended || d.l.Suspended)
 }
 
 // Returns reports whether a record would have the member of region return, by the event Returned.

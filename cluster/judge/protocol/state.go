@@ -104,10 +104,13 @@ func (j *Judge) wasLost(id family.MaterialID) bool {
 	return slices.ContainsFunc(j.members, func(m *member) bool { return slices.Contains(m.lost, id) })
 }
 
-// someLive reports whether any member lives. A fenced one does not count if callers deleted the others: it may have been cut
-// off before it had any material, and it ends when it hears of the deletion.
+// someLive reports whether any member lives. If callers deleted the others, a fenced one does not count: it may have been cut
+// off before it had any material, and it ends when it hears of the deletion. So does one that a fenced primary began to make.
 func (j *Judge) someLive(evenFenced bool) bool {
-	return slices.ContainsFunc(j.members, func(m *member) bool { return m.local.Live() && (evenFenced || !m.fenced) })
+	return slices.ContainsFunc(j.members, func(m *member) bool {
+		counts := !m.fenced && (m.local.Complete || !j.forced || j.best.Lists(m.region, m.local.Inc))
+		return m.local.Live() && (evenFenced || counts)
+	})
 }
 
 // numbered judges and notes what a member says about itself from now on.

@@ -103,6 +103,7 @@ func (a *app) front() *cobra.Command {
 			defer end()
 			ctx, cancel := process.Front(c.Dir).WhileThere(ctx)
 			defer cancel()
+			go node.CollectGarbage(ctx)
 			door := frontdoor.New(frontdoor.Config{
 				File: c.File, Dir: c.Dir, Version: buildVersion(), Tracer: tracer, Log: log, Console: console.New(ctx, c.Dir, c.Program),
 			})

@@ -23,20 +23,52 @@ func garbagePercent(used, spare uint64) int {
 	return int(min(max(100*spare/max(used, 1), 50), 400)) / step * step
 }
 
-// collectGarbage keeps the collector at garbagePercent until ctx ends, unless GOGC says what the user wants. A limit in
-// GOMEMLIMIT counts in any case.
+// quietBytes is how little a process allocates in a second in which it has nothing to do.
+const quietBytes = 1 << 20
+
+// rest says when a process gives memory back: once after each piece of work that left garbage, when it has been quiet for two seconds.
+// Go alone would keep that memory for minutes.
+type rest struct {
+	allocated uint64 // until the last look
+	worked    uint64 // bytes allocated in seconds of work, since memory was given back
+	quiet     int    // seconds
+}
+
+// due takes what was allocated until now, once a second.
+func (r *rest) due(allocated, spare uint64) bool {
+	lately := allocated - r.allocated
+	r.allocated, r.quiet = allocated, r.quiet+1
+	if lately > quietBytes {
+		r.worked, r.quiet = r.worked+lately, 0
+	}
+	if r.quiet < 2 || r.worked < spare {
+		return false
+	}
+	r.worked = 0
+	return true
+}
+
+// CollectGarbage tunes the collector of a process without a node as that of a node is, until ctx ends.
+func CollectGarbage(ctx context.Context) { collectGarbage(ctx, spareBytes) }
+
+// collectGarbage keeps the collector at garbagePercent until ctx ends, and gives memory back after work, unless GOGC says what the user
+// wants. A limit in GOMEMLIMIT counts in any case.
 func collectGarbage(ctx context.Context, spare uint64) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
-	used := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
+	var r rest
 	for last := 0; ; {
-		metrics.Read(used)
-		if percent := garbagePercent(used[0].Value.Uint64(), spare); percent != last {
+		metrics.Read(heap)
+		if percent := garbagePercent(heap[0].Value.Uint64(), spare); percent != last {
 			debug.SetGCPercent(percent)
 			last = percent
+		}
+		if r.due(heap[1].Value.Uint64(), spare) {
+			debug.FreeOSMemory()
 		}
 		select {
 		case <-ctx.Done():

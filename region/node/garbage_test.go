@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"runtime/debug"
+	"slices"
 	"testing"
 )
 
@@ -29,5 +30,21 @@ func TestTheUserSaysWhenToCollect(t *testing.T) {
 	collectGarbage(once, spareBytes)
 	if now := debug.SetGCPercent(users); now < 50 || now > 400 {
 		t.Errorf("without GOGC a node collects at %d %%", now)
+	}
+}
+
+// TestMemoryIsGivenBackOnceAfterWork, and neither under load nor by a node that only idles.
+func TestMemoryIsGivenBackOnceAfterWork(t *testing.T) {
+	const idle, busy = 100 << 10, 50 << 20
+	var r rest
+	var allocated uint64
+	var given []int
+	for second, bytes := range slices.Concat(slices.Repeat([]uint64{idle}, 1000), []uint64{busy, busy, idle, busy}, slices.Repeat([]uint64{idle}, 1000)) {
+		if allocated += bytes; r.due(allocated, spareBytes) {
+			given = append(given, second)
+		}
+	}
+	if !slices.Equal(given, []int{1005}) {
+		t.Errorf("memory was given back in the seconds %v", given)
 	}
 }

@@ -17,23 +17,43 @@ type Kind string
 // The kinds of a fault. A place is a Region, a node (us-east-1/2), the node that leads (us-east-1/leader), or the leader
 // and as many others as make a majority (us-east-1/majority).
 const (
-	Kill       Kind = "kill"        // kill -9 of a place, started again when the fault ends
-	Pause      Kind = "pause"       // SIGSTOP of a place, resumed when the fault ends
-	Cut        Kind = "cut"         // nothing passes between two places
-	OneWay     Kind = "one-way"     // nothing passes from one place to another
-	Flap       Kind = "flap"        // two places are cut and healed over and over
-	Isolate    Kind = "isolate"     // a place is cut from everything else
-	Swizzle    Kind = "swizzle"     // all Regions are cut from each other one link at a time, and healed in another order
-	Delay      Kind = "delay"       // messages between two places are late
-	Drop       Kind = "drop"        // messages between two places are lost with a probability
-	Duplicate  Kind = "duplicate"   // messages between two places arrive twice with a probability
-	WipeBroker Kind = "wipe-broker" // every message between Regions is lost
-	Clock      Kind = "clock"       // the time of all Regions jumps ahead
-	Roll       Kind = "roll"        // a Region is restarted node by node
-	Replace    Kind = "replace"     // a node loses its disk: a new member takes its place
-	Add        Kind = "add"         // a Region gets one more node, which is removed when the fault ends
-	Remove     Kind = "remove"      // a node is removed, and another added under its name when the fault ends
+	Kill       Kind = "kill"
+	Pause      Kind = "pause"
+	Cut        Kind = "cut"
+	OneWay     Kind = "one-way"
+	Flap       Kind = "flap"
+	Isolate    Kind = "isolate"
+	Swizzle    Kind = "swizzle"
+	Delay      Kind = "delay"
+	Drop       Kind = "drop"
+	Duplicate  Kind = "duplicate"
+	WipeBroker Kind = "wipe-broker"
+	Clock      Kind = "clock"
+	Roll       Kind = "roll"
+	Replace    Kind = "replace"
+	Add        Kind = "add"
+	Remove     Kind = "remove"
 )
+
+// meanings say what each kind of fault does. A place is a node, a leader, a majority or a Region.
+var meanings = map[Kind]string{
+	Kill:       "a node or Region is killed, and started again when the fault ends",
+	Pause:      "a node or Region stands still until the fault ends",
+	Cut:        "nothing passes between two places",
+	OneWay:     "nothing passes from one place to another",
+	Flap:       "two places are cut and healed over and over",
+	Isolate:    "a place is cut from everything else",
+	Swizzle:    "all Regions are cut from each other one link at a time, and healed in another order",
+	Delay:      "messages between two places are late",
+	Drop:       "messages between two places are lost with a probability",
+	Duplicate:  "messages between two places arrive twice with a probability",
+	WipeBroker: "every message between Regions is lost",
+	Clock:      "the time of all Regions jumps ahead",
+	Roll:       "a Region is restarted node by node",
+	Replace:    "a node loses its disk: a new member takes its place",
+	Add:        "a Region gets one more node, which is removed when the fault ends",
+	Remove:     "a node is removed, and another added under its name when the fault ends",
+}
 
 // A shape is what a kind of fault is made of.
 type shape struct {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"html/template"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
@@ -21,6 +22,21 @@ type page struct {
 	Lags     []picture
 	Rows     []faultRow
 	Doubtful []history.Entry
+	Meanings map[Kind]string // of the faults that came
+}
+
+// questions are what the judges ask.
+var questions = map[string]string{
+	"linearizable": "Do the writes and strong reads of each key, alias and grant fit into one order?",
+	"sessions":     "Does a client read what it wrote or read before?",
+	"fresh":        "Is no answer older than its level of consistency allows?",
+	"decrypts":     "Does every ciphertext decrypt, everywhere?",
+	"converged":    "Do the Regions agree about each key when all is quiet?",
+	"decrypt loop": "Did decryption ever fail in a Region with a majority?",
+	"settled":      "Do the Regions agree within two minutes after the last fault?",
+	"logs":         "Does each node's event log lead to what it holds, and do a Region's nodes hold the same?",
+	"invariants":   "Do the logs keep the invariants of the protocol?",
+	"secrets":      "Is key material or a plaintext in any file, or on a page that needs no signature?",
 }
 
 // A faultRow is a fault in the table of faults.
@@ -36,16 +52,19 @@ type faultRow struct {
 // WriteHTML writes the report as one page that needs nothing else: no script, no font, no other file.
 func (r *Report) WriteHTML(w io.Writer) error {
 	t, err := template.New("report").Funcs(template.FuncMap{
-		"word":    clients.Verdict.Word,
-		"counts":  func(caption string, list []Count) counts { return counts{caption, list} },
-		"seconds": func(d time.Duration) string { return fmt.Sprintf("%.1f s", d.Seconds()) },
-		"millis":  func(d time.Duration) string { return fmt.Sprintf("%d ms", d.Milliseconds()) },
+		"question": func(judge string) string { return questions[judge] },
+		"word":     clients.Verdict.Word,
+		"counts":   func(caption string, list []Count) counts { return counts{caption, list} },
+		"seconds":  func(d time.Duration) string { return fmt.Sprintf("%.1f s", d.Seconds()) },
+		"millis":   func(d time.Duration) string { return fmt.Sprintf("%d ms", d.Milliseconds()) },
 	}).Parse(pageText)
 	if err != nil {
 		return err
 	}
-	p := page{Report: r, Timeline: r.timeline(), Lags: r.lagPictures(), Doubtful: r.unknown}
+	p := page{Report: r, Timeline: r.timeline(), Lags: r.lagPictures(), Doubtful: r.unknown, Meanings: map[Kind]string{}}
 	for i, a := range r.Faults {
+		kind, _, _ := strings.Cut(a.Text, " ")
+		p.Meanings[Kind(kind)] = meanings[Kind(kind)]
 		p.Rows = append(p.Rows, faultRow{i + 1, r.Clock(a.Begin), r.Clock(a.End), a.Text, a.Nodes, a.Error, a.Late})
 	}
 	return t.Execute(w, p)

@@ -48,6 +48,7 @@ type Report struct {
 	For      string    `json:"for"`
 	Shape    Shape     `json:"shape"`
 	Planted  bool      `json:"planted,omitempty"`
+	Lag      string    `json:"lag,omitempty"`          // name of the lag profile
 	Stopped  string    `json:"stoppedAfter,omitempty"` // the load ended early, after so long
 	Schedule string    `json:"schedule"`
 
@@ -76,6 +77,9 @@ func newReport(c *cluster.Cluster, o Options) *Report {
 		Cluster: c.File.ID, Began: time.Now().UTC().Truncate(time.Second),
 		Seed: o.Seed, Clients: o.Clients, Pace: o.Pace.String(), For: o.For.String(), Shape: ShapeOf(c),
 		Planted: o.Plant, Schedule: o.Schedule.String(),
+	}
+	if o.Lag != nil {
+		r.Lag = o.Lag.Name
 	}
 	for _, region := range c.File.Names() {
 		r.Loops = append(r.Loops, &Loop{Region: region, Failures: []LoopFailure{}})

@@ -83,10 +83,12 @@ func TestReport(t *testing.T) {
 	if r.Word() != "ok" || r.Calls != 3 || r.Writes != 1 || r.Leadless["us-east-1"] != time.Second {
 		t.Errorf("%+v", r)
 	}
+	r.Lag = "adversarial"
 	page := pageOf(t, r)
 	for _, want := range []string{
 		"<title>Chaos, seed 7: ok</title>", "v &lt;1&gt;", "cut us-east-1 eu-west-1 for 2s", "us-east-1 → eu-west-1",
 		`<rect class="band links"`, `<rect class="band nodes"`, "prefers-color-scheme: dark", `role="img"`, "no leader: us-east-1",
+		"It asks: Does a client read what it wrote or read before?", "<dt>cut</dt><dd>nothing passes between two places</dd>", "--lag adversarial</pre>",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)

@@ -10,15 +10,34 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// ParsePoint reads a point of the past: a seq of an event log, or a time (RFC 3339).
-func ParsePoint(text string) (control.Point, error) {
+// ParsePoint reads a point of the past: a seq of an event log, a time (RFC 3339), or a time as `meridian events` prints it. Without a date
+// that is the last such time before now, which is Region time.
+func ParsePoint(text string, now time.Time) (control.Point, error) {
 	if seq, err := strconv.ParseUint(text, 10, 64); err == nil && seq > 0 {
 		return control.Point{Seq: seq}, nil
 	}
-	if at, err := time.Parse(time.RFC3339, text); err == nil && at.UnixMilli() > 0 {
-		return control.Point{AtMillis: at.UnixMilli()}, nil
+	for _, form := range []string{time.RFC3339, time.DateTime, time.TimeOnly} {
+		at, err := time.Parse(form, text)
+		if err == nil && form == time.TimeOnly {
+			year, month, day := now.UTC().Date()
+			if at = at.AddDate(year, int(month)-1, day-1); at.After(now) {
+				at = at.AddDate(0, 0, -1)
+			}
+		}
+		if err == nil && at.UnixMilli() > 0 {
+			return control.Point{AtMillis: at.UnixMilli()}, nil
+		}
 	}
-	return control.Point{}, fmt.Errorf("%w: %.80q is neither a seq such as 42 nor a time such as 2026-01-31T12:00:00Z", ErrUsage, text)
+	return control.Point{}, fmt.Errorf("%w: %.80q is neither a seq such as 42 nor a time such as 2026-01-31T12:00:00Z or 13:08:13", ErrUsage, text)
+}
+
+// RegionTime is the Regions' time as far as this machine can tell: its own or the fixed one, and how far that was moved ahead.
+func (c *Client) RegionTime() time.Time {
+	now := time.Now()
+	if at := c.File.Fixed.Clock; at != nil {
+		now = *at
+	}
+	return now.Add(time.Duration(c.File.ClockOffsetSeconds) * time.Second)
 }
 
 // KeyStates asks Regions (none named: all) what they know about a key, now or at a point of the past. Silent names the Regions that

@@ -53,10 +53,7 @@ func (r *running) note(format string, args ...any) {
 	r.said = append(r.said, fmt.Sprintf(format, args...))
 }
 
-// RegionTime is this machine's time, and how far that of the Regions was moved ahead.
-func (r *running) RegionTime() int64 {
-	return time.Now().Add(time.Duration(r.File.ClockOffsetSeconds) * time.Second).UnixMilli()
-}
+func (r *running) RegionTime() int64 { return r.Client.RegionTime().UnixMilli() }
 
 func (r *running) Events() (*page.History, error) {
 	return r.console.recent.follow(r.console.ctx, r.Client)

@@ -147,7 +147,7 @@ func (c *call) judge(r *runner, made world.Call, a world.Answer) error {
 	for _, s := range c.saved {
 		v, ok := language.At(out, s.path)
 		if !ok {
-			return &wrong{want: s.path + " in the answer", got: language.Show(out, r.vars) + typo.Hint(s.path, language.Paths(out, ""))}
+			return &wrong{want: s.path + " in the answer" + typo.Hint(s.path, language.Paths(out, "")), got: language.Show(out, r.vars)}
 		}
 		r.keep(s, v, made, out)
 	}

@@ -66,7 +66,7 @@ func Parse(name, text string) (*Scenario, error) {
 	}
 	switch {
 	case len(wrong) > 0:
-		return nil, errors.Join(wrong...)
+		return nil, fmt.Errorf("%w\ndocs/scenarios.md has the language, and `meridian scenario list` names examples", errors.Join(wrong...))
 	case len(p.blocks) > 0:
 		return nil, fmt.Errorf("%w %s: line %d: %q has no end", ErrSyntax, name, p.blocks[0].open.line, p.blocks[0].open.text)
 	case len(p.s.steps) == 0:

@@ -33,6 +33,7 @@ func (w *world) send(from int, p packet, to string) {
 	p.from, p.to = int8(from), int8(indexOf(to))
 	if w.drop > 0 && w.rng.Float64() < w.drop {
 		w.count("fault: dropped")
+		w.traceLost(&p, "is dropped")
 		return
 	}
 	w.post(p, w.queued(p.from, p.to)+w.travel())
@@ -116,6 +117,7 @@ func (w *world) arrive(p *packet) {
 		l = g.leaders[1]
 	}
 	if l == nil || w.cut[p.from][p.to] || w.paused[p.from][p.to] {
+		w.traceLost(p, "does not get through")
 		return
 	}
 	from := regionNames[p.from]
@@ -263,6 +265,12 @@ func (w *world) traceMessage(m *relay.Message) {
 		w.tracef("%s key %s -> %s: status %s, %d secrets", m.From, m.Ref.KeyID, m.To, body.Status, len(body.Carried))
 	case relay.Question:
 		w.tracef("%s key %s -> %s: what do you have? It is at %v", m.From, m.Ref.KeyID, m.To, body.Applied)
+	}
+}
+
+func (w *world) traceLost(p *packet, how string) {
+	if m, ok := p.event.(*relay.Message); ok && w.trace != nil && m.Ref.KeyID != "" {
+		w.tracef("%s key %s -> %s: a message %s", m.From, m.Ref.KeyID, m.To, how)
 	}
 }
 

@@ -20,6 +20,7 @@ type Options struct {
 	Workers int           // 0: one per processor
 	// MaxFailures stops the run after so many; 0: 10.
 	MaxFailures int
+	Key         string  // Trace shows only this one, "0" or "1"; empty: both
 	Watch       Watcher // learns of each decision; nil: none. Needs Workers: 1
 
 	noAntiEntropy bool // a planted defect: what was lost is never sent again

@@ -77,6 +77,19 @@ func TestSeedRepeats(t *testing.T) {
 	}
 }
 
+// TestATraceOfOneKey shows what was lost on the way, and who holds what in the end.
+func TestATraceOfOneKey(t *testing.T) {
+	var out strings.Builder
+	for seed := range uint64(20) {
+		Trace(seed, Options{Key: "1"}, &out)
+	}
+	for text, want := range map[string]bool{"key 1 -> ": true, "key 0": false, "a message is dropped": true, "key 1  in the end: ": true} {
+		if strings.Contains(out.String(), text) != want {
+			t.Errorf("the trace has %q: %v", text, !want)
+		}
+	}
+}
+
 // TestFailureRepeats: a seed that breaks a promise breaks it in its trace, too, and the failure says how to see it. Nothing is sent again
 // here, so most seeds break one.
 func TestFailureRepeats(t *testing.T) {

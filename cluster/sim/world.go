@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"regexp"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/judge/protocol"
@@ -105,6 +106,9 @@ func (w *world) run(seed uint64) *Failure {
 	} else {
 		w.storm()
 	}
+	if w.trace != nil {
+		w.traceEnd()
+	}
 	w.steps += uint64(w.step)
 	return w.failure
 }
@@ -133,8 +137,26 @@ func (w *world) found(k int, findings []protocol.Finding) {
 }
 
 func (w *world) tracef(format string, args ...any) {
-	if w.trace != nil {
-		fmt.Fprintf(w.trace, "%5d day %3d %8.3fs  %s\n", w.step, (w.now-epochMillis)/86_400_000, w.clock.Seconds(), fmt.Sprintf(format, args...))
+	if w.trace == nil {
+		return
+	}
+	text := fmt.Sprintf(format, args...)
+	if about := aboutKey.FindStringSubmatch(text); about == nil || w.options.Key == "" || about[1] == w.options.Key {
+		fmt.Fprintf(w.trace, "%5d day %3d %8.3fs  %s\n", w.step, (w.now-epochMillis)/86_400_000, w.clock.Seconds(), text)
+	}
+}
+
+// aboutKey finds the key that a line of a trace is about.
+var aboutKey = regexp.MustCompile(`^\w key (\d)`)
+
+// traceEnd says what each Region has of each key.
+func (w *world) traceEnd() {
+	for k := range keyCount {
+		for r, name := range regionNames {
+			if l := w.local(r, k); !l.Shared.Version.IsZero() {
+				w.tracef("%s key %d  in the end: %s; its primary is %s", name, k, family.StatusOf(name, l), l.Shared.Primary)
+			}
+		}
 	}
 }
 

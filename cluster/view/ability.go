@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -29,8 +30,9 @@ type Ability struct {
 	Sign      string `json:"sign"` // or GenerateMac, or DeriveSharedSecret
 	Replicate string `json:"replicate"`
 	Rotate    string `json:"rotate"`
-	Promote   string `json:"promote"`       // to become primary
-	Why       string `json:"why,omitempty"` // of what it cannot do
+	Promote   string `json:"promote"`          // to become primary
+	Why       string `json:"why,omitempty"`    // of what it cannot do
+	Behind    string `json:"behind,omitempty"` // where there would be no primary: a Region with a newer record of the key
 }
 
 // without is what each other Region could do with the key if one were lost.
@@ -51,6 +53,10 @@ func (f *relatives) without(lost string, all []string) (list []Ability) {
 		a := Ability{Key: f.key, Region: region, Role: s.Own.Role, State: s.Own.State}
 		a.use(s, f.inUse())
 		a.manage(f, s, primary, lost, all)
+		if primary == nil && timeline.Older(s.Shared.Version, newest.Shared.Version) {
+			a.Behind = newest.Region
+			a.Why += "; " + newest.Region + " has newer news: promote that one"
+		}
 		list = append(list, a)
 	}
 	return list

@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
@@ -27,6 +28,8 @@ func (l Lags) Text() string {
 			switch {
 			case l.Paused:
 				link = "paused"
+			case l.Cut:
+				link = "cut"
 			case l.LinkUp:
 				link = "up"
 			}
@@ -36,6 +39,18 @@ func (l Lags) Text() string {
 			row("%s\t%s\t%s\t%d\t%d\t%s", l.From, l.To, link, l.PendingKeys, l.DelayedKeys, oldest)
 		}
 	})
+}
+
+// MarkCuts marks the links between Regions that are cut apart. A leader takes five seconds to notice that.
+func (l Lags) MarkCuts(faults []fault.Rule) {
+	for i := range l {
+		from, to := l[i].From, l[i].To
+		if slices.ContainsFunc(faults, func(f fault.Rule) bool {
+			return f.Kind == fault.Partition && (f.A == from && f.B == to || f.A == to && f.B == from) // a request needs its answer
+		}) {
+			l[i].Cut, l[i].LinkUp = true, false
+		}
+	}
 }
 
 // waits says of how many keys one Region has news for another, for how long, and what stands between them.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -38,7 +39,7 @@ Region replays its log from the beginning for that. Each Region has its own reco
 			var at control.Point
 			if asOf != "" {
 				var err error
-				if at, err = client.ParsePoint(asOf); err != nil {
+				if at, err = a.point(asOf); err != nil {
 					return err
 				}
 			}
@@ -62,7 +63,7 @@ Region replays its log from the beginning for that. Each Region has its own reco
 	f := cmd.Flags()
 	f.StringSliceVar(&regions, "region", nil, "only these Regions")
 	a.needless(cmd, "all-regions", "bool", "every Region is asked unless --region names some")
-	f.StringVar(&asOf, "as-of", "", "as it was behind this seq of a Region's event log, or at this time (RFC 3339)")
+	f.StringVar(&asOf, "as-of", "", "as it was behind this seq of a Region's event log, or at this time: RFC 3339, or as events prints it")
 	return cmd
 }
 
@@ -95,7 +96,7 @@ the past, --region names the Region unless KEY is an ARN.`,
 				return a.printComparison(view.Regions(states), silent, true)
 			}
 			for _, point := range args[1:] {
-				_, bad := client.ParsePoint(point)
+				_, bad := a.point(point)
 				if _, ok := c.File.Region(point); !ok && point != "now" && bad != nil {
 					return fmt.Errorf("%w: %.80q is no Region of the cluster, which has %s, and no point of the past such as 42, now or 2026-01-31T12:00:00Z",
 						cluster.ErrUsage, point, strings.Join(c.File.Names(), ", "))
@@ -117,6 +118,15 @@ the past, --region names the Region unless KEY is an ARN.`,
 	return cmd
 }
 
+// point reads a point of the past, also without a cluster: what is no point is refused first.
+func (a *app) point(text string) (control.Point, error) {
+	now := time.Now()
+	if c, err := a.client(); err == nil {
+		now = c.RegionTime()
+	}
+	return client.ParsePoint(text, now)
+}
+
 // diffPast compares two points in the past of one Region.
 func (a *app) diffPast(cmd *cobra.Command, c *client.Client, key client.KeyName, region string, points []string) error {
 	var two []control.KeyState
@@ -124,7 +134,7 @@ func (a *app) diffPast(cmd *cobra.Command, c *client.Client, key client.KeyName,
 		var at control.Point
 		var err error
 		if text != "now" {
-			if at, err = client.ParsePoint(text); err != nil {
+			if at, err = a.point(text); err != nil {
 				return err
 			}
 		}

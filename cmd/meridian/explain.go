@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/policy"
@@ -49,7 +48,7 @@ With a principal, an action and a key, the policy counts in place of the key's o
 				q.Policy = string(text)
 			}
 			if asOf != "" {
-				at, err := client.ParsePoint(asOf)
+				at, err := a.point(asOf)
 				if err != nil {
 					return err
 				}

@@ -71,6 +71,11 @@ func (a *app) askLag(ctx context.Context, c *client.Client, wait bool, timeout t
 		return c.AwaitConverged(ctx)
 	}
 	lags, silent := c.Lag(ctx)
+	faults, err := c.Faults()
+	if err != nil {
+		return nil, err
+	}
+	lags.MarkCuts(faults)
 	if len(c.File.Regions) == 1 && !a.json {
 		a.note("%s is the only Region", c.File.Regions[0].Name)
 	}

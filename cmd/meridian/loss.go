@@ -1,13 +1,11 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"slices"
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
@@ -15,7 +13,7 @@ import (
 const tableShown = 100
 
 func (a *app) loss() *cobra.Command {
-	shown := tableShown
+	shown, key := tableShown, ""
 	cmd := &cobra.Command{
 		Use:   "loss [REGION...]",
 		Short: "Show what would be lost if a Region died now",
@@ -34,13 +32,18 @@ member go with its Region.
 
 Exit code 0: nothing of a multi-Region key would be lost; 1: something would; 3: a Region could not be asked.`,
 		Example: `  meridian loss
-  meridian loss us-east-1
+  meridian loss us-east-1 --key alias/orders
   meridian loss us-east-1 -o json | jq -r '.[].lost[] | .key + " " + .what'
   until meridian loss us-east-1 >/dev/null; do sleep 1; done`,
 		Args:              between(0, 20),
 		ValidArgsFunction: a.targets(false),
-		RunE: with(a.client, func(ctx context.Context, c *client.Client, args []string) error {
-			losses, silent, err := c.Loss(ctx, args)
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx := cmd.Context()
+			c, err := a.onlyKey(ctx, &key, nil)
+			if err != nil {
+				return err
+			}
+			losses, silent, err := c.Loss(ctx, args, key)
 			if err != nil {
 				return err
 			}
@@ -57,8 +60,9 @@ Exit code 0: nothing of a multi-Region key would be lost; 1: something would; 3:
 				return errors.Join(err, errSaid)
 			}
 			return err
-		}),
+		},
 	}
+	cmd.Flags().StringVar(&key, "key", "", "only of this key: its id or an alias, or the ARN of one")
 	cmd.Flags().IntVar(&shown, "limit", shown, "how many lines a table has at most; 0: all")
 	return cmd
 }

@@ -22,11 +22,14 @@ are cut, which Regions fail, and which mistakes operators make. The rules of the
 was broken, and the seed repeats it.`,
 		Example: `  meridian sim --seeds 10000
   meridian sim --for 1m --hostile
-  meridian sim --seed 42 --trace`,
+  meridian sim --seed 42 --trace --key 0`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("seeds") && o.Seeds == 0 {
 				return fmt.Errorf("%w: --seeds 0 would try none; leave it out to try one, or until the end of --for", cluster.ErrUsage)
+			}
+			if o.Key != "" && (!trace || o.Key != "0" && o.Key != "1") {
+				return fmt.Errorf("%w: --key goes with --trace, and a history has the keys 0 and 1", cluster.ErrUsage)
 			}
 			if trace {
 				if o.Seeds > 1 || o.For > 0 {
@@ -47,6 +50,7 @@ was broken, and the seed repeats it.`,
 	f.IntVar(&o.Steps, "steps", 0, "steps with faults in a seed (default 400)")
 	f.BoolVar(&o.Hostile, "hostile", false, "operators err: they promote against a living primary and fence Regions that live")
 	f.BoolVar(&trace, "trace", false, "print the history of one seed")
+	f.StringVar(&o.Key, "key", "", "with --trace: only what concerns this key, 0 or 1")
 	return cmd
 }
 

@@ -198,6 +198,7 @@ type Lag struct {
 	LinkUp       bool   `json:"linkUp"`                 // the other Region answers
 	FeatureLevel uint32 `json:"featureLevel,omitempty"` // of the pair: what messages gained with a higher one is left out
 	Paused       bool   `json:"paused,omitempty"`       // the synchronisation of one of the two stands still
+	Cut          bool   `json:"cut,omitempty"`          // a partition is in force between the two; only commands know that
 	PendingKeys  int    `json:"pendingKeys"`            // keys with something to say
 	OldestMillis int64  `json:"oldestMillis"`           // how long the oldest of them has waited
 	// SaidKeys are those of the pending ones of which all was said: the other Region's word is waited for.

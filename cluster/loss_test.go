@@ -1,0 +1,40 @@
+package cluster_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+)
+
+// TestWhomToPromote: of two replicas, one has missed the primary's last change. The other one is the better heir.
+func TestWhomToPromote(t *testing.T) {
+	const third = "ap-southeast-2"
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Nodes: 1}})
+		key, other := c.KMS(east).Make(true), c.KMS(east).Make(true)
+		for _, id := range []string{key, other} {
+			c.KMS(east).Replicate(id, c.KMS(west))
+			c.KMS(east).Replicate(id, c.KMS(third))
+		}
+		c.Sound()
+		must(t, c.Kill(t.Context(), third+"/1"))
+		_, err := c.KMS(east).EnableKeyRotation(t.Context(), &kms.EnableKeyRotationInput{KeyId: &key})
+		must(t, err)
+		time.Sleep(time.Second)
+		must(t, c.Kill(t.Context(), east+"/1", west+"/1"))
+		must(t, c.Start(t.Context(), third+"/1"))
+		c.Leader(third)
+		must(t, c.Start(t.Context(), west+"/1"))
+		c.Leader(west)
+		losses, _, err := c.Client().Loss(t.Context(), []string{east}, key)
+		must(t, err)
+		if w := losses[0].Without; len(w) != 2 || w[0].Behind != "" || w[1].Region != third || w[1].Behind != west {
+			t.Errorf("without the primary:\n%s", losses.Text(0))
+		}
+	})
+}

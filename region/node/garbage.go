@@ -23,29 +23,42 @@ func garbagePercent(used, spare uint64) int {
 	return int(min(max(100*spare/max(used, 1), 50), 400)) / step * step
 }
 
-// quietBytes is how little a process allocates in a second in which it has nothing to do.
-const quietBytes = 1 << 20
+// A process looks at itself so often that the first calls after a rest have room at once. It rests when it has allocated less than quietBytes
+// between any two looks for two seconds.
+const (
+	garbageLook = 100 * time.Millisecond
+	quietBytes  = 1 << 20
+	restAfter   = int(2 * time.Second / garbageLook)
+)
 
-// rest says when a process gives memory back: once after each piece of work that left garbage, when it has been quiet for two seconds.
+// rest says when a process gives memory back: once after each piece of work that left garbage.
 // Go alone would keep that memory for minutes.
 type rest struct {
 	allocated uint64 // until the last look
-	worked    uint64 // bytes allocated in seconds of work, since memory was given back
-	quiet     int    // seconds
+	worked    uint64 // bytes allocated at work, since memory was given back
+	quiet     int    // looks
 }
 
-// due takes what was allocated until now, once a second.
+// due takes what was allocated until now, at each look.
 func (r *rest) due(allocated, spare uint64) bool {
 	lately := allocated - r.allocated
 	r.allocated, r.quiet = allocated, r.quiet+1
 	if lately > quietBytes {
 		r.worked, r.quiet = r.worked+lately, 0
 	}
-	if r.quiet < 2 || r.worked < spare {
+	if r.quiet < restAfter || r.worked < spare {
 		return false
 	}
 	r.worked = 0
 	return true
+}
+
+// room is how much garbage there may be: a process that rests needs little.
+func (r *rest) room(spare uint64) uint64 {
+	if r.quiet >= restAfter {
+		return spare / 8
+	}
+	return spare
 }
 
 // CollectGarbage tunes the collector of a process without a node as that of a node is, until ctx ends.
@@ -58,17 +71,17 @@ func collectGarbage(ctx context.Context, spare uint64) {
 		return
 	}
 	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
-	tick := time.NewTicker(time.Second)
+	tick := time.NewTicker(garbageLook)
 	defer tick.Stop()
 	var r rest
 	for last := 0; ; {
 		metrics.Read(heap)
-		if percent := garbagePercent(heap[0].Value.Uint64(), spare); percent != last {
-			debug.SetGCPercent(percent)
-			last = percent
-		}
 		if r.due(heap[1].Value.Uint64(), spare) {
 			debug.FreeOSMemory()
+		}
+		if percent := garbagePercent(heap[0].Value.Uint64(), r.room(spare)); percent != last {
+			debug.SetGCPercent(percent)
+			last = percent
 		}
 		select {
 		case <-ctx.Done():

@@ -39,12 +39,16 @@ func TestMemoryIsGivenBackOnceAfterWork(t *testing.T) {
 	var r rest
 	var allocated uint64
 	var given []int
-	for second, bytes := range slices.Concat(slices.Repeat([]uint64{idle}, 1000), []uint64{busy, busy, idle, busy}, slices.Repeat([]uint64{idle}, 1000)) {
+	for look, bytes := range slices.Concat(slices.Repeat([]uint64{idle}, 1000), []uint64{busy, busy, idle, busy}, slices.Repeat([]uint64{idle}, 1000)) {
 		if allocated += bytes; r.due(allocated, spareBytes) {
-			given = append(given, second)
+			given = append(given, look)
 		}
 	}
-	if !slices.Equal(given, []int{1005}) {
-		t.Errorf("memory was given back in the seconds %v", given)
+	if !slices.Equal(given, []int{1003 + restAfter}) {
+		t.Errorf("memory was given back at the looks %v", given)
+	}
+	resting := r.room(spareBytes)
+	if r.due(allocated+busy, spareBytes); resting >= spareBytes || r.room(spareBytes) != spareBytes {
+		t.Errorf("there is room for %d bytes of garbage at rest, and %d at work", resting, r.room(spareBytes))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -465,4 +466,22 @@ func TestServerOutlivesGarbage(t *testing.T) {
 			t.Errorf("%q, %v", got, err)
 		}
 	})
+}
+
+// TestNewUsersWhileItStarts: when its settings change, the server ends connections that have not logged in yet. The node's own may be
+// among them.
+func TestNewUsersWhileItStarts(t *testing.T) {
+	for turns := range 200 {
+		synctest.Test(t, func(t *testing.T) {
+			a := newRegion(t, east)
+			start(t, memory(), 1, nil, a)
+			for range turns % 20 {
+				runtime.Gosched()
+			}
+			if err := a.servers[0].SetUsers(nil); err != nil {
+				t.Fatal(err)
+			}
+			bustest.Serve(t, a.buses[0], answer("here"))
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package natsbus
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"errors"
@@ -58,8 +59,10 @@ type Server struct {
 	// The node's own connection is there before the node leads: a silent server lets a new one wait for 50 ms (createClientEx of nats-server).
 	own       *nats.Conn
 	ownErr    error
-	connected chan struct{} // closed when one of these two is set
-	closed    chan struct{} // closed when own has ended
+	connected chan struct{}   // closed when one of these two is set
+	closed    chan struct{}   // closed when own has ended
+	ending    <-chan struct{} // closed by end
+	end       context.CancelFunc
 }
 
 const localUser = "leader"
@@ -77,6 +80,8 @@ func StartServer(c ServerConfig) (*Server, error) {
 	s.nats.SetLoggerV2(s.log, false, false, false)
 	s.nats.Start()
 	s.connected, s.closed = make(chan struct{}), make(chan struct{})
+	ctx, end := context.WithCancel(context.Background())
+	s.ending, s.end = ctx.Done(), end
 	go s.connect()
 	if s.port != nil {
 		go s.accept()
@@ -89,13 +94,24 @@ func StartServer(c ServerConfig) (*Server, error) {
 	return s, nil
 }
 
-// connect makes the node's own connection. The server ends one that does not keep up, so it is made again whenever it has ended.
+// connect makes the node's own connection, unless the server ends first. A change of its settings ends a connection that has not logged in
+// yet, and it ends one that does not keep up: both are made again.
 func (s *Server) connect() {
 	defer close(s.connected)
-	s.own, s.ownErr = nats.Connect("nats://in-process", nats.InProcessServer(s.nats), nats.UserInfo(localUser, s.local), nats.Name("leader"),
-		nats.Timeout(readyWithin), nats.MaxReconnects(-1), nats.ReconnectWait(redialFirst), nats.ReconnectBufSize(-1),
-		nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(maxPings), nats.ClosedHandler(func(*nats.Conn) { close(s.closed) }),
-		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { s.log.Errorf("%v", err) }))
+	for {
+		s.own, s.ownErr = nats.Connect("nats://in-process", nats.InProcessServer(s.nats), nats.UserInfo(localUser, s.local), nats.Name("leader"),
+			nats.Timeout(readyWithin), nats.MaxReconnects(-1), nats.ReconnectWait(redialFirst), nats.ReconnectBufSize(-1), nats.IgnoreAuthErrorAbort(),
+			nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(maxPings), nats.ClosedHandler(func(*nats.Conn) { close(s.closed) }),
+			nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { s.log.Errorf("%v", err) }))
+		if s.ownErr == nil {
+			return
+		}
+		select {
+		case <-s.ending:
+			return
+		case <-time.After(redialFirst):
+		}
+	}
 }
 
 // conn returns the node's own connection.
@@ -232,6 +248,7 @@ func (s *Server) Close() {
 	if s.port != nil {
 		s.port.Close()
 	}
+	s.end()
 	if conn, err := s.conn(); err == nil {
 		conn.Close()
 		<-s.closed

@@ -79,7 +79,7 @@ func decodeMeta(b []byte) (m Meta, err error) {
 	if err := format.Check("the state", b[0], Format); err != nil {
 		return Meta{}, err
 	}
-	if err := canonical.UnmarshalOwn(b[1:], &m); err != nil {
+	if err := canonical.Unmarshal(b[1:], &m); err != nil {
 		return Meta{}, fmt.Errorf("meta row: %w", err)
 	}
 	return m, nil

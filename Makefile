@@ -271,14 +271,14 @@ tidy: ## go.mod and go.sum say what the code needs, no more and no less
 	$(GO) mod tidy -diff
 	$(GO) mod verify
 
-# `make check TESTED=1` leaves out the tests, for who has just run them.
+# `make check TESTED=1` leaves out the tests, for who has just run them. With FUZZ_TIME=0 no new inputs are tried; the tests have those that are known.
 .PHONY: check
 check: lint tidy ## everything that must hold before a change goes in: lint, generated files, tests, mutants, fuzz
 	scripts/unchanged.sh $(MAKE) --no-print-directory generate
 	$(if $(TESTED),,$(MAKE) --no-print-directory test)
 	$(MAKE) --no-print-directory mutants
 	$(MAKE) --no-print-directory levels
-	$(MAKE) --no-print-directory fuzz
+	$(if $(filter 0,$(FUZZ_TIME)),,$(MAKE) --no-print-directory fuzz)
 
 .PHONY: clean
 clean: ## remove what was built here; a cluster's data in .meridian stays

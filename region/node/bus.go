@@ -62,8 +62,8 @@ func (n *Node) allSpeakFirst() bool {
 
 // silence has the port for other Regions say nothing before TLS, and reports whether it does so now.
 func (n *Node) silence() bool {
-	n.rereading.Lock()
-	defer n.rereading.Unlock()
+	n.rereading <- struct{}{}
+	defer func() { <-n.rereading }()
 	err := n.visitors.Silence()
 	if err != nil {
 		n.config.Logger.Warn("the port for other Regions still says what it is before TLS", "err", err)

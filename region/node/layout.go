@@ -81,8 +81,8 @@ func (n *Node) reread() error {
 	if n.config.Layout == "" {
 		return nil
 	}
-	n.rereading.Lock()
-	defer n.rereading.Unlock()
+	n.rereading <- struct{}{}
+	defer func() { <-n.rereading }()
 	next, err := layout.ReadCluster(n.config.Layout)
 	if err != nil {
 		return err

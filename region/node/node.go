@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"runtime"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -61,7 +60,7 @@ type Node struct {
 	behind  atomic.Pointer[region.Region] // the same, for the store's callback, which is older
 
 	layout    atomic.Pointer[layout.Cluster] // as this node uses it
-	rereading sync.Mutex
+	rereading chan struct{}                  // holds one; no mutex, which would stop virtual time while the bus waits
 	members   *members
 	histories *histories
 	joining   atomic.Bool   // this node's folder does not say yet that it is a member
@@ -74,7 +73,7 @@ type Node struct {
 // Start starts a node. Whatever it started before an error is stopped again; the listeners of c are
 // closed in any case.
 func Start(c Config) (*Node, error) {
-	n := &Node{config: c, started: c.Wall(), turns: httpserver.NewFairQueue(max(2, runtime.GOMAXPROCS(0)))}
+	n := &Node{config: c, rereading: make(chan struct{}, 1), started: c.Wall(), turns: httpserver.NewFairQueue(max(2, runtime.GOMAXPROCS(0)))}
 	n.layout.Store(&n.config.Cluster)
 	n.metrics = metrics.New(metrics.Identity{Region: c.Region.Name, Node: c.Node.Name, Version: c.Version})
 	if c.Throttle != nil {

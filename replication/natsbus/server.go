@@ -1,7 +1,6 @@
 package natsbus
 
 import (
-	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"errors"
@@ -56,20 +55,18 @@ type Server struct {
 	port   net.Listener // nil: the server's own
 	config ServerConfig
 
-	// The node's own connection is there before the node leads: a silent server lets a new one wait for 50 ms (createClientEx of nats-server).
-	own       *nats.Conn
-	ownErr    error
-	connected chan struct{}   // closed when one of these two is set
-	closed    chan struct{}   // closed when own has ended
-	ending    <-chan struct{} // closed by end
-	end       context.CancelFunc
+	// One goroutine at a time changes the server's settings or the node's own connection: a change ends a connection that is logging in.
+	turn   chan struct{}
+	own    *nats.Conn
+	closed chan struct{} // when own has ended
+	ended  bool
 }
 
 const localUser = "leader"
 
 // StartServer starts a node's server and returns when it listens.
 func StartServer(c ServerConfig) (*Server, error) {
-	s := &Server{region: c.Region, local: rand.Text(), log: newServerLog(c.Logger), port: c.Listener, config: c}
+	s := &Server{region: c.Region, local: rand.Text(), log: newServerLog(c.Logger), port: c.Listener, config: c, turn: make(chan struct{}, 1)}
 	o, err := s.options(c)
 	if err == nil {
 		s.nats, err = server.NewServer(o)
@@ -79,10 +76,7 @@ func StartServer(c ServerConfig) (*Server, error) {
 	}
 	s.nats.SetLoggerV2(s.log, false, false, false)
 	s.nats.Start()
-	s.connected, s.closed = make(chan struct{}), make(chan struct{})
-	ctx, end := context.WithCancel(context.Background())
-	s.ending, s.end = ctx.Done(), end
-	go s.connect()
+	go s.conn() // now, and not when the node leads: a silent server lets it wait for 50 ms (createClientEx of nats-server)
 	if s.port != nil {
 		go s.accept()
 		return s, nil
@@ -94,30 +88,29 @@ func StartServer(c ServerConfig) (*Server, error) {
 	return s, nil
 }
 
-// connect makes the node's own connection, unless the server ends first. A change of its settings ends a connection that has not logged in
-// yet, and it ends one that does not keep up: both are made again.
-func (s *Server) connect() {
-	defer close(s.connected)
-	for {
-		s.own, s.ownErr = nats.Connect("nats://in-process", nats.InProcessServer(s.nats), nats.UserInfo(localUser, s.local), nats.Name("leader"),
-			nats.Timeout(readyWithin), nats.MaxReconnects(-1), nats.ReconnectWait(redialFirst), nats.ReconnectBufSize(-1), nats.IgnoreAuthErrorAbort(),
-			nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(maxPings), nats.ClosedHandler(func(*nats.Conn) { close(s.closed) }),
-			nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { s.log.Errorf("%v", err) }))
-		if s.ownErr == nil {
-			return
-		}
-		select {
-		case <-s.ending:
-			return
-		case <-time.After(redialFirst):
-		}
-	}
+// lock waits for the turn, and returns what ends it. It is no mutex, for that would stop virtual time while a connection waits.
+func (s *Server) lock() (unlock func()) {
+	s.turn <- struct{}{}
+	return func() { <-s.turn }
 }
 
-// conn returns the node's own connection.
+// conn returns the node's own connection, and makes it if there is none.
 func (s *Server) conn() (*nats.Conn, error) {
-	<-s.connected
-	return s.own, s.ownErr
+	defer s.lock()()
+	if s.ended {
+		return nil, net.ErrClosed
+	}
+	if s.own == nil || s.own.IsClosed() {
+		closed := make(chan struct{})
+		own, err := nats.Connect("nats://in-process", nats.InProcessServer(s.nats), nats.UserInfo(localUser, s.local), nats.Name("leader"),
+			nats.Timeout(readyWithin), nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { close(closed) }),
+			nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { s.log.Errorf("%v", err) }))
+		if err != nil {
+			return nil, err
+		}
+		s.own, s.closed = own, closed
+	}
+	return s.own, nil
 }
 
 // accept brings the server the connections of a port that is not its own, until that is closed.
@@ -163,6 +156,7 @@ func (s *Server) Silence() error {
 }
 
 func (s *Server) change(next ServerConfig) error {
+	defer s.lock()()
 	o, err := s.options(next)
 	if err == nil {
 		err = s.nats.ReloadOptions(o)
@@ -248,9 +242,9 @@ func (s *Server) Close() {
 	if s.port != nil {
 		s.port.Close()
 	}
-	s.end()
-	if conn, err := s.conn(); err == nil {
-		conn.Close()
+	defer s.lock()()
+	if s.ended = true; s.own != nil {
+		s.own.Close()
 		<-s.closed
 	}
 	s.nats.Shutdown()

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -140,11 +141,12 @@ func TestLabelsTellNothing(t *testing.T) {
 		c.Nodes["us-east-1/1"].Metrics().CalledSTS(fmt.Sprintf("Unheard%d", i), fmt.Sprintf("Code%d", i))
 	}
 	text := get(t, kmsAddr+"/metrics")
+	labels := regexp.MustCompile(`(?m) [-+.\de]+$`).ReplaceAllString(text, "") // a value such as 0.30000000000000004 is no account
 	for what, secret := range map[string]string{
 		"a key id": key, "a material id": aws.ToString(made.KeyMetadata.CurrentKeyMaterialId), "an account": "000000000000",
 		"an alias": "alias", "a description": "words-of", "a context": "context-", "an ARN": "arn:", "an access key": `"test"`, "what a caller made up": "Unheard",
 	} {
-		if strings.Contains(text, secret) {
+		if strings.Contains(labels, secret) {
 			t.Errorf("%s is in the metrics", what)
 		}
 	}

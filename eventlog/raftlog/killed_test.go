@@ -1,8 +1,10 @@
 package raftlog_test
 
 import (
+	"context"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -103,6 +105,47 @@ func TestHeartbeatWhileItCloses(t *testing.T) {
 		}
 		if !wrote.Load() {
 			t.Error("it closed its files before the term was written")
+		}
+	})
+}
+
+// TestQuestionsToALeaderWithASlowDisk: callers give up and ask again while the leader writes. Raft has room for 64 such questions, and with
+// more its heartbeats wait, too.
+func TestQuestionsToALeaderWithASlowDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		own, _ := transport(t, memnet.New())
+		var slow atomic.Bool
+		addr := string(own.LocalAddr())
+		log, err := raftlog.Open(raftlog.Config{
+			Dir: t.TempDir(), ID: "n1", Addr: addr, Transport: own, StateMachine: memoryState(t), Bootstrap: []raftlog.Member{{ID: "n1", Addr: addr, Voter: true}},
+			Fatal: func(err error) { t.Error(err) },
+			OnWrite: func(string) {
+				if slow.Swap(false) {
+					time.Sleep(10 * time.Second)
+				}
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer log.Close()
+		time.Sleep(5 * time.Second)
+		slow.Store(true)
+		go func() { _, _ = log.Append(t.Context(), logtest.AddTo(log.Leadership().Term, "a")) }()
+		synctest.Wait()
+		before := runtime.NumGoroutine()
+		for range 500 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			if log.VerifyLeader(ctx) == nil {
+				t.Fatal("the leader answers while it writes")
+			}
+			cancel()
+		}
+		if waiting := runtime.NumGoroutine() - before; waiting >= 64 {
+			t.Errorf("%d questions wait", waiting)
+		}
+		if err := log.VerifyLeader(t.Context()); err != nil {
+			t.Errorf("after the write: %v", err)
 		}
 	})
 }

@@ -23,7 +23,9 @@ var ErrLostDisk = errors.New("raft log is lost")
 const MaxEntry = 8 << 20
 
 const (
-	maxInFlight    = 256 // appends; a thousand at once have been seen to cost a leader its lease
+	maxInFlight = 256 // appends; a thousand at once have been seen to cost a leader its lease
+	// maxVerifying is below half of the room in Raft's verifyCh (api.go), through which each question goes twice. If that is full, heartbeats wait.
+	maxVerifying   = 24
 	enqueueTimeout = time.Second
 	drainTimeout   = 2 * time.Second
 	barrierPause   = 50 * time.Millisecond
@@ -38,6 +40,7 @@ type Log struct {
 	observer *raft.Observer
 	nudge    chan raft.Observation // one waits at most: each look sees everything
 	slots    chan struct{}         // of appends in flight
+	asking   chan struct{}         // likewise of questions whether this node leads
 	tallies  *tallies
 	applied  atomic.Pointer[[]Member] // the membership, as of the newest entry that changed it and was applied since Open
 
@@ -94,7 +97,7 @@ func Open(cfg Config) (*Log, error) {
 	}
 	l := &Log{
 		cfg: cfg, stores: st, nudge: make(chan raft.Observation, 1), slots: make(chan struct{}, maxInFlight),
-		followed: make(chan struct{}), tallies: new(tallies),
+		asking: make(chan struct{}, maxVerifying), followed: make(chan struct{}), tallies: new(tallies),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	if err := l.start(&cfg); err != nil {
@@ -184,7 +187,20 @@ func appendError(err error) error {
 
 // VerifyLeader implements eventlog.Log.
 func (l *Log) VerifyLeader(ctx context.Context) error {
-	if err := l.await(ctx, func() raft.Future { return l.raft.VerifyLeader() }); err != nil {
+	select {
+	case l.asking <- struct{}{}:
+	case <-ctx.Done():
+		return fmt.Errorf("verify leader: %w", context.Cause(ctx))
+	case <-l.ctx.Done():
+		return fmt.Errorf("verify leader: %w", eventlog.ErrClosed)
+	}
+	err := l.await(ctx, func() raft.Future {
+		defer func() { <-l.asking }() // when Raft has answered, which may be after the caller has left
+		answer := l.raft.VerifyLeader()
+		_ = answer.Error() // await reads it again
+		return answer
+	})
+	if err != nil {
 		return fmt.Errorf("verify leader: %w", leaderError(err))
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"sync"
@@ -74,7 +75,7 @@ type MemberStatus struct {
 type Client struct {
 	port  *Port
 	mu    sync.Mutex
-	pools map[string]*ConnPool // by address
+	pools map[string]*ConnPool // by address; nil after Close
 }
 
 // NewClient returns a Client that dials through port.
@@ -87,6 +88,7 @@ func (c *Client) Close() {
 	for _, w := range c.pools {
 		w.Close()
 	}
+	c.pools = nil
 }
 
 // Forward sends call to the node at addr, headers and body as they are: they are signed. An error
@@ -144,11 +146,14 @@ func get[T any](ctx context.Context, c *Client, addr, path string) (v T, err err
 func (c *Client) ask(ctx context.Context, addr string, r *http.Request, body []byte, more http.Header) (*Answer, error) {
 	c.mu.Lock()
 	w := c.pools[addr]
-	if w == nil {
+	if w == nil && c.pools != nil {
 		w = c.port.PoolTo(addr)
 		c.pools[addr] = w
 	}
 	c.mu.Unlock()
+	if w == nil {
+		return nil, fmt.Errorf("forward: %w", net.ErrClosed)
+	}
 	a, _, err := w.Exchange(ctx, maxWait, r, body, more)
 	if err != nil {
 		return nil, fmt.Errorf("forward: %w", err)

@@ -50,6 +50,7 @@ type ConnPool struct {
 	mu      sync.Mutex
 	session *mux.Session           // nil: there was none yet
 	idle    map[bool][]*pooledConn // by whether they are streams; the one used last is the last
+	closed  bool
 }
 
 // NewConnPool returns the connections that dial opens: with many one for a session, or [ErrNotShared].
@@ -176,11 +177,14 @@ func (w *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		b := mux.Dial(conn)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.session = b
-		return b, nil
+		if w.closed {
+			conn.Close()
+			return nil, net.ErrClosed
+		}
+		w.session = mux.Dial(conn)
+		return w.session, nil
 	})
 	select {
 	case o := <-opened:
@@ -208,6 +212,10 @@ func (w *ConnPool) give(c *pooledConn) {
 	c.ctx, c.used = nil, time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.closed {
+		c.Close()
+		return
+	}
 	idle := w.idle[c.stream]
 	if len(idle) == maxIdle {
 		idle[0].Close()
@@ -220,6 +228,7 @@ func (w *ConnPool) give(c *pooledConn) {
 func (w *ConnPool) Close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.closed = true
 	for _, idle := range w.idle {
 		for _, c := range idle {
 			c.Close()

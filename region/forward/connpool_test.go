@@ -31,6 +31,26 @@ func TestNobodyWaitsForALeavingCaller(t *testing.T) {
 	}
 }
 
+// TestAClosedPoolKeepsNothing: a connection that is dialed or in use while the pool is closed ends with its request.
+func TestAClosedPoolKeepsNothing(t *testing.T) {
+	node := httptest.NewServer(http.NotFoundHandler())
+	defer node.Close()
+	for _, method := range []string{http.MethodGet, http.MethodPost} { // a connection of its own, and a session
+		var w *ConnPool
+		var conn net.Conn
+		w = NewConnPool(func(ctx context.Context, _ bool) (_ net.Conn, err error) {
+			w.Close()
+			conn, err = new(net.Dialer).DialContext(ctx, "tcp", node.Listener.Addr().String())
+			return conn, err
+		})
+		r, _ := http.NewRequestWithContext(t.Context(), method, node.URL+"/", nil)
+		_, _, _ = w.Exchange(t.Context(), time.Minute, r, nil, nil)
+		if err := conn.Close(); !errors.Is(err, net.ErrClosed) {
+			t.Errorf("%s: the connection was left open", method)
+		}
+	}
+}
+
 // TestAQuestionIsAskedAgain where the node was started anew while connections to it waited. One that goes through a fault cannot tell that
 // it has ended.
 func TestAQuestionIsAskedAgain(t *testing.T) {

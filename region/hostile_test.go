@@ -88,13 +88,8 @@ func newHostile(t testing.TB, region string) *hostile {
 	return h
 }
 
-// plant makes material that can be recognised. RSA keys are taken from the provider's own test data:
-// making them takes seconds.
+// plant makes material that can be recognised.
 func plant(spec string) (primitive.Material, error) {
-	if bits, ok := strings.CutPrefix(spec, "RSA_"); ok {
-		der, err := os.ReadFile("../keyengine/primitive/rsa/testdata/" + bits + ".0.der")
-		return primitive.NewMaterial(der), err
-	}
 	random := io.Reader(rand.Reader)
 	if spec == "SYMMETRIC_DEFAULT" || strings.HasPrefix(spec, "HMAC_") {
 		random = io.MultiReader(strings.NewReader(planted), rand.Reader)
@@ -315,23 +310,24 @@ func TestHostileMembers(t *testing.T) {
 	}
 }
 
-// TestHostileMixtures puts hostile values into several members at once, drawn from a seed, for as long
-// as MERIDIAN_HOSTILE says (a second otherwise).
+// TestHostileMixtures puts hostile values into several members at once, drawn from a seed. With MERIDIAN_HOSTILE the seed is a new one, and
+// the test goes on for as long as that says.
 func TestHostileMixtures(t *testing.T) {
-	length := time.Second
+	const least = 500
+	seed, end := uint64(1), time.Now()
 	if text := os.Getenv("MERIDIAN_HOSTILE"); text != "" {
-		var err error
-		if length, err = time.ParseDuration(text); err != nil {
+		length, err := time.ParseDuration(text)
+		if err != nil {
 			t.Fatal(err)
 		}
+		seed, end = mathrand.Uint64(), end.Add(length)
 	}
-	seed := mathrand.Uint64()
 	source := mathrand.New(mathrand.NewPCG(seed, 0))
 	h := newHostile(t, []string{"us-east-1", "cn-north-1"}[source.IntN(2)])
 	model := readModel(t)
 	ops := slices.Collect(kmsapi.Operations())
 	sent := 0
-	for end := time.Now().Add(length); time.Now().Before(end) && !t.Failed(); sent++ {
+	for ; (sent < least || time.Now().Before(end)) && !t.Failed(); sent++ {
 		op := ops[source.IntN(len(ops))]
 		instead := map[string]json.RawMessage{}
 		for name, shape := range model.members(op.Name) {

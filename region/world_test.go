@@ -9,7 +9,9 @@ import (
 	"log/slog"
 	mathrand "math/rand/v2"
 	"net/http"
+	"os"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -156,8 +158,12 @@ func (g generator) Generate(ctx context.Context, _, spec string) (primitive.Mate
 			return primitive.Material{}, ctx.Err()
 		}
 	}
-	g.w.made.Add(1)
+	made := g.w.made.Add(1)
 	g.w.maker.Store(int32(g.node))
+	if bits, ok := strings.CutPrefix(spec, "RSA_"); ok { // making them takes seconds, so the provider's two test keys take turns
+		der, err := os.ReadFile(fmt.Sprintf("../keyengine/primitive/rsa/testdata/%s.%d.der", bits, made%2))
+		return primitive.NewMaterial(der), err
+	}
 	if g.w.plant != nil {
 		return g.w.plant(spec)
 	}

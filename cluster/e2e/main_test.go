@@ -32,9 +32,9 @@ func TestMain(m *testing.M) {
 	os.Exit(run(m))
 }
 
-// build compiles meridian, perhaps with build tags.
+// build compiles meridian, perhaps with build tags. Without the tables for debuggers it is linked in half the time.
 func build(to string, flags ...string) error {
-	cmd := exec.Command("go", append(append([]string{"build"}, flags...), "-o", to, "github.com/meridian-kms/meridian/cmd/meridian")...)
+	cmd := exec.Command("go", append(append([]string{"build", "-ldflags=-s -w"}, flags...), "-o", to, "github.com/meridian-kms/meridian/cmd/meridian")...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the program: %w\n%s", err, out)

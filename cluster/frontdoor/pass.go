@@ -54,8 +54,7 @@ func refusal(id string, fault *kmsapi.Fault) answer {
 // is ready, it waits a little for one.
 func (d *Door) pass(r *http.Request, p *pool, id string, body []byte) answer {
 	began := time.Now()
-	named := http.Header{}
-	named.Set(forward.RequestIDHeader, id) // by it the Region recognises a call that it gets through two nodes
+	named := http.Header{forward.RequestIDHeader: {id}} // by it the Region recognises a call that it gets through two nodes
 	turn := d.tempo.turn
 	if d.mixed.Load() || r.Header.Get(awsjson.ConsistencyHeader) != "" {
 		turn = 0

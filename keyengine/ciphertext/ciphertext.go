@@ -106,6 +106,9 @@ func (b *Blob) Append(dst []byte) []byte {
 	return append(dst, b.Sealed...)
 }
 
+// Size is the room for a blob of a plaintext of so many bytes.
+func Size(plaintext int) int { return usualHead + IVBytes + plaintext + TagBytes }
+
 // Parse takes a blob apart. The Blob refers to b.
 func Parse(b []byte) (*Blob, error) {
 	if len(b) > MaxBytes {

@@ -190,3 +190,22 @@ func TestMemberOfEveryOperation(t *testing.T) {
 		t.Errorf("%d operations take tokens, the service model has 17", n)
 	}
 }
+
+// TestPlainBytesMatch: what is let through without its pattern would have matched it.
+func TestPlainBytesMatch(t *testing.T) {
+	rules := withPlainBytes(constraints)
+	for shape, c := range rules {
+		texts := []string{"", "a", "1", "aa", "11", "é", "a\n", "\xff"}
+		for b := range 128 {
+			texts = append(texts, string(rune(b)), string([]rune{'a', rune(b), '1'}))
+		}
+		for _, s := range texts {
+			if c.allPlain(s) && !c.pattern.MatchString(s) {
+				t.Errorf("%s takes %q", shape, s)
+			}
+		}
+	}
+	if id := rules["KeyIdType"]; !id.allPlain("alias/orders") {
+		t.Error("every call asks the pattern of key ids")
+	}
+}

@@ -20,7 +20,7 @@ type member struct {
 var structures = readStructures()
 
 func readStructures() map[reflect.Type][]member {
-	all := map[reflect.Type][]member{}
+	all, rules := map[reflect.Type][]member{}, withPlainBytes(constraints)
 	var add func(t reflect.Type)
 	add = func(t reflect.Type) {
 		for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice {
@@ -31,10 +31,10 @@ func readStructures() map[reflect.Type][]member {
 		}
 		var members []member
 		for f := range t.Fields() {
-			rule := constraints[f.Tag.Get("shape")]
+			rule := rules[f.Tag.Get("shape")]
 			members = append(members, member{
 				name: f.Name, path: strings.ToLower(f.Name[:1]) + f.Name[1:], field: f.Index[0],
-				required: f.Tag.Get("required") != "", rule: rule, each: constraints[rule.each],
+				required: f.Tag.Get("required") != "", rule: rule, each: rules[rule.each],
 			})
 		}
 		all[t] = members // before the types of its members, which may lead back here

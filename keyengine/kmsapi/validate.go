@@ -2,6 +2,7 @@ package kmsapi
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -32,6 +33,7 @@ type constraint struct {
 	min, max int // of the length, the size or the value; no max: 0
 	source   string
 	pattern  *regexp.Regexp // of source, for the whole value
+	plain    *[256]bool     // bytes of which a value may have any number, so that pattern need not be asked; nil: it must be
 	enum     []string       // in the order in which messages name them
 	listed   []string       // what messages name in place of enum
 	also     []string       // what passes beside enum
@@ -127,13 +129,43 @@ func (v *violations) add(at, shown, demand string) {
 // broken lists the demands that s does not meet, nil if it meets all.
 func (c *constraint) broken(s string) []string {
 	demands := c.outside(utf8.RuneCountInString(s), "length")
-	if c.pattern != nil && !c.pattern.MatchString(s) {
+	if c.pattern != nil && !c.allPlain(s) && !c.pattern.MatchString(s) {
 		demands = append(demands, c.patternDemand())
 	}
 	if c.enum != nil && !slices.Contains(c.enum, s) && !slices.Contains(c.also, s) {
 		demands = append(demands, c.enumDemand())
 	}
 	return demands
+}
+
+// withPlainBytes enters the plain bytes of the patterns that repeat one class of characters, such as those of key ids and policies.
+func withPlainBytes(rules map[string]constraint) map[string]constraint {
+	oneClass := regexp.MustCompile(`^\^?(\[[^\]]+\]|\\p\{ASCII\})[+*]\$?$`)
+	rules = maps.Clone(rules)
+	for shape, c := range rules {
+		if !oneClass.MatchString(c.source) {
+			continue
+		}
+		c.plain = new([256]bool)
+		for b := range byte(utf8.RuneSelf) {
+			c.plain[b] = c.pattern.Match([]byte{b})
+		}
+		rules[shape] = c
+	}
+	return rules
+}
+
+// allPlain says whether s matches without a doubt. A regular expression takes much longer for each byte.
+func (c *constraint) allPlain(s string) bool {
+	if c.plain == nil {
+		return false
+	}
+	for i := range len(s) {
+		if !c.plain[s[i]] {
+			return false
+		}
+	}
+	return s != ""
 }
 
 // outside lists the bounds that n breaks; what is "length" or "value".

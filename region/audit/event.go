@@ -44,7 +44,7 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 		r.goesOn(e, event)
 	}
 	if event.Input != nil {
-		e.parameters = r.structure(event.Input)
+		e.parameters = r.structure(nil, event.Input)
 	}
 	var o object
 	o.begin("")
@@ -52,7 +52,7 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 	case event.Fault != nil:
 		e.code, e.message = event.Fault.Code, clip(event.Fault.Message, maxMessage)
 	case event.Output != nil:
-		e.elements = r.structure(event.Output)
+		e.elements = r.structure(nil, event.Output)
 	case event.API:
 		o.text("keyId", event.Key.String())
 		o.end()
@@ -72,7 +72,7 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 // goesOn enters the caller of the other Region: this Region went on with the call in the caller's name. The entry has
 // the request id of the other Region's. As in AWS's entries, that of UpdatePrimaryRegion has no resources.
 func (r *recorder) goesOn(e *entry, event *Event) {
-	e.identity = identityOf(event.Caller.Named(), service)
+	e.identity = identityOf(nil, event.Caller.Named(), service)
 	e.requestID, e.source, e.agent = event.Caller.RequestID, service, service
 	if event.Name == "UpdatePrimaryRegion" {
 		e.keys = nil

@@ -48,6 +48,10 @@ type recorder struct {
 	config  *Config
 	members *planner
 	end     chain // of the log with what was made by now
+
+	// The record of a call, and room for its parts. The next call has them again.
+	call                   entry
+	identity, asked, added []byte
 }
 
 // Writer returns an encoder of audit records, for callers without a Log: each record ends as a line does. One goroutine
@@ -115,13 +119,16 @@ type entry struct {
 }
 
 func (r *recorder) entryOf(c *Call, keys []arn.Key) *entry {
-	e := &entry{
-		identity: callerIdentity(c.Call), at: c.At, name: c.Operation.Name,
+	r.identity = callerIdentity(r.identity[:0], c.Call)
+	e := &r.call
+	*e = entry{
+		identity: r.identity, at: c.At, name: c.Operation.Name,
 		source: c.Call.SourceIP, agent: agentOf(c.Call), requestID: c.Call.RequestID,
 		readOnly: c.Operation.ReadOnly(), keys: keys, kind: apiCall,
 	}
 	if c.Input != nil {
-		e.parameters, e.also = r.structure(c.Input), r.aliasOf(c)
+		r.asked = r.structure(r.asked[:0], c.Input)
+		e.parameters, e.also = r.asked, r.aliasOf(c)
 	}
 	if c.Fault == nil && keyengine.TracksUse(c.Operation.Name) && len(keys) > 0 {
 		e.id = keyengine.UseEventID(keys[0].String(), c.Call.RequestID) // GetKeyLastUsage names it
@@ -136,18 +143,18 @@ func (r *recorder) entryOf(c *Call, keys []arn.Key) *entry {
 		e.elements = r.elementsOf(c, keys)
 	}
 	if id := materialOf(c.Output); id != "" && e.elements == nil {
-		var o object
+		o := object{r.added[:0]}
 		o.begin("")
 		o.text("keyMaterialId", id)
 		o.end()
-		e.additional = o.b
+		r.added, e.additional = o.b, o.b
 	}
 	return e
 }
 
-// structure writes a request or an answer.
-func (r *recorder) structure(s any) []byte {
-	b := r.members.appendStruct(make([]byte, 0, usual), reflect.ValueOf(s).Elem())
+// structure writes a request or an answer into room that is empty.
+func (r *recorder) structure(room []byte, s any) []byte {
+	b := r.members.appendStruct(slices.Grow(room, usual), reflect.ValueOf(s).Elem())
 	if len(b) > maxParameters {
 		return nil
 	}
@@ -157,7 +164,7 @@ func (r *recorder) structure(s any) []byte {
 // elementsOf writes the answer of an operation that changed something. Those that answer nothing name their key.
 func (r *recorder) elementsOf(c *Call, keys []arn.Key) []byte {
 	if c.Output != nil {
-		if b := r.structure(c.Output); len(b) > len("{}") {
+		if b := r.structure(nil, c.Output); len(b) > len("{}") {
 			return b
 		}
 	}

@@ -38,7 +38,7 @@ func (l *Log) NoteToken(c TokenCall) {
 // appendToken appends the record of a call: two, if the role belongs to another account.
 func (r *recorder) appendToken(b []byte, c *TokenCall) []byte {
 	e := &entry{
-		identity: identityOf(c.Caller, ""), at: c.At, name: c.Name, of: tokenSource, source: c.SourceIP, agent: clip(c.UserAgent, maxAgent),
+		identity: identityOf(nil, c.Caller, ""), at: c.At, name: c.Name, of: tokenSource, source: c.SourceIP, agent: clip(c.UserAgent, maxAgent),
 		requestID: c.RequestID, id: r.config.NewID(), readOnly: true, kind: apiCall, parameters: tokenParameters(c),
 	}
 	account, owner := c.Caller.Who.Account, ""

@@ -9,12 +9,12 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// callerIdentity writes the userIdentity of a caller.
-func callerIdentity(c *kmsapi.Call) []byte {
+// callerIdentity writes the userIdentity of a caller into room that is empty.
+func callerIdentity(room []byte, c *kmsapi.Call) []byte {
 	if who := identity.Of(c); who != nil {
-		return identityOf(who, "")
+		return identityOf(room, who, "")
 	}
-	var o object // no policies are known of it: it calls as its account
+	o := object{room} // no policies are known of it: it calls as its account
 	o.begin("")
 	o.text("type", "Root")
 	o.text("principalId", c.Caller.Account)
@@ -27,8 +27,8 @@ func callerIdentity(c *kmsapi.Call) []byte {
 
 // identityOf writes the userIdentity of a caller. The service invokedBy acts for the caller; empty: the caller acts
 // itself.
-func identityOf(who *identity.Caller, invokedBy string) []byte {
-	var o object
+func identityOf(room []byte, who *identity.Caller, invokedBy string) []byte {
+	o := object{room}
 	o.begin("")
 	o.text("type", kindName(who.Who.Kind))
 	o.text("principalId", who.Who.UserID)

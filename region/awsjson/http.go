@@ -95,7 +95,7 @@ func (h *Handler) TurnAway(w http.ResponseWriter, fault *kmsapi.Fault) {
 
 // write sends an answer whose headers are there.
 func write(w http.ResponseWriter, a Answer) {
-	a.Header.Set("Content-Length", strconv.Itoa(len(a.Body)))
+	a.Header["Content-Length"] = []string{strconv.Itoa(len(a.Body))}
 	w.WriteHeader(a.Status)
 	// An error here means that the client is gone; what was done stays done.
 	_, _ = w.Write(a.Body)

@@ -45,11 +45,11 @@ func visit(ctx context.Context, s *httpserver.Server, until time.Time, r *http.R
 	}
 	header[SourceHeader] = []string{r.RemoteAddr}
 	maps.Copy(header, more)
-	call := (&http.Request{
+	call := &http.Request{
 		Method: r.Method, URL: r.URL, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RequestURI: r.URL.RequestURI(),
 		Host: r.Host, Header: header, Body: io.NopCloser(bytes.NewReader(body)), ContentLength: int64(len(body)),
-	}).WithContext(ctx)
-	status, answer, content, err := s.Answer(call, until)
+	}
+	status, answer, content, err := s.Answer(ctx, call, until)
 	if err != nil {
 		return nil, !errors.Is(err, http.ErrServerClosed), err
 	}

@@ -42,7 +42,7 @@ func TestARequestWithoutAConnection(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			status, header, body, err := s.Answer(r, time.Now().Add(time.Minute))
+			status, header, body, err := s.Answer(r.Context(), r, time.Now().Add(time.Minute))
 			if err == nil && (status != http.StatusOK) != (text == "break") || status != 0 && header.Get("Content-Length") == "" {
 				t.Errorf("%s is answered %d %v", text, status, header)
 			}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/identity"
@@ -40,8 +41,12 @@ func (k *Keeper) lasting(accessKeyID string) (identity.Known, bool) {
 	if !ok || !in.development {
 		return identity.Known{}, false
 	}
-	c := in.directory.RootCaller(k.config.Partition, account)
-	c.AccessKeyID = accessKeyID
+	c := in.lastRoot.Load()
+	if c == nil || c.AccessKeyID != accessKeyID {
+		c = in.directory.RootCaller(k.config.Partition, strings.Clone(account))
+		c.AccessKeyID = strings.Clone(accessKeyID) // it is a part of the request
+		in.lastRoot.Store(c)
+	}
 	return identity.Known{Secret: sigv4.DevelopmentSecret, Caller: c}, true
 }
 

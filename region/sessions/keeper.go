@@ -52,6 +52,8 @@ type content struct {
 	directory   *identity.Directory // nil: there is no file
 	keys        map[string]identity.Known
 	development bool // whether its access keys work
+	// lastRoot is the caller of the development key that was used last, and mostly will be next.
+	lastRoot atomic.Pointer[identity.Caller]
 	text        []byte
 }
 

@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"hash"
 	"net/http"
 	"sync"
 )
@@ -19,10 +20,10 @@ type signingScope struct{ secret, date, region, service string }
 // with what attackers make up.
 type keyCache struct {
 	mu   sync.RWMutex
-	keys map[signingScope][]byte
+	keys map[signingScope]*signingKey
 }
 
-func (c *keyCache) get(s signingScope) []byte {
+func (c *keyCache) get(s signingScope) *signingKey {
 	c.mu.RLock()
 	key, ok := c.keys[s]
 	c.mu.RUnlock()
@@ -33,40 +34,50 @@ func (c *keyCache) get(s signingScope) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.keys == nil || len(c.keys) >= maxKeys {
-		c.keys = map[signingScope][]byte{}
+		c.keys = map[signingScope]*signingKey{}
 	}
 	c.keys[s] = key
 	return key
 }
 
-func (s signingScope) derive() []byte {
+// signingKey has the HMACs of a key that no request uses at the moment. To key one takes longer than to sign with it.
+type signingKey struct{ idle sync.Pool }
+
+// keyed is such an HMAC, with room for what it signs.
+type keyed struct {
+	hash.Hash
+	text []byte
+}
+
+func (s signingScope) derive() *signingKey {
 	key := []byte("AWS4" + s.secret)
 	for _, part := range []string{s.date, s.region, s.service, terminator} {
-		key = mac(key, []byte(part))
+		h := hmac.New(sha256.New, key)
+		h.Write([]byte(part))
+		key = h.Sum(nil)
 	}
-	return key
+	return &signingKey{sync.Pool{New: func() any { return &keyed{Hash: hmac.New(sha256.New, key)} }}}
 }
 
 // sign returns the signature of a request whose body has that hash.
-func sign(key []byte, r *http.Request, a *authorization, payload string) []byte {
+func sign(key *signingKey, r *http.Request, a *authorization, payload string) []byte {
 	sum := sha256.Sum256(appendCanonical(make([]byte, 0, 1024), r, a, payload))
-	text := append(make([]byte, 0, 192), algorithm+"\n"...)
+	h := key.idle.Get().(*keyed)
+	defer key.idle.Put(h)
+	text := append(h.text[:0], algorithm+"\n"...)
 	text = append(append(text, a.stamp...), '\n')
 	text = append(append(text, a.date...), '/')
 	text = append(append(text, a.region...), '/')
 	text = append(append(text, a.service...), '/')
 	text = append(append(text, a.terminator...), '\n')
-	return hex.AppendEncode(nil, mac(key, hex.AppendEncode(text, sum[:])))
+	h.text = hex.AppendEncode(text, sum[:])
+	h.Reset()
+	h.Write(h.text)
+	return hex.AppendEncode(nil, h.Sum(h.text[:0]))
 }
 
 func hexOf(sum [sha256.Size]byte) string {
 	var text [2 * sha256.Size]byte
 	hex.Encode(text[:], sum[:])
 	return string(text[:])
-}
-
-func mac(key, text []byte) []byte {
-	h := hmac.New(sha256.New, key)
-	h.Write(text)
-	return h.Sum(nil)
 }

@@ -341,9 +341,10 @@ func TestScopeRegion(t *testing.T) {
 
 func TestKeyCacheIsBounded(t *testing.T) {
 	var c keyCache
+	r, a := httptest.NewRequest("GET", "/", nil), new(authorization)
 	for i := range maxKeys + 10 {
 		s := signingScope{secret: fmt.Sprint(i), date: "20150830"}
-		if first, again := c.get(s), c.get(s); !bytes.Equal(first, again) || !bytes.Equal(first, s.derive()) {
+		if first, again := c.get(s), c.get(s); first != again || !bytes.Equal(sign(first, r, a, ""), sign(s.derive(), r, a, "")) {
 			t.Fatal("the cache changes keys")
 		}
 	}

@@ -55,19 +55,19 @@ type encrypter struct{ material primitive.Material }
 
 // Seal implements primitive.Encrypter.
 func (e encrypter) Seal(rand io.Reader, key ciphertext.Key, context map[string]string, plaintext []byte) ([]byte, error) {
-	b := &ciphertext.Blob{Header: ciphertext.Header{Algorithm: ciphertext.AES256GCM, Key: key}}
-	for _, random := range [][]byte{b.Salt[:], b.IV[:]} {
-		if _, err := io.ReadFull(rand, random); err != nil {
-			return nil, fmt.Errorf("read randomness: %w", err)
-		}
+	var drawn [ciphertext.SaltBytes + ciphertext.IVBytes]byte
+	if _, err := io.ReadFull(rand, drawn[:]); err != nil {
+		return nil, fmt.Errorf("read randomness: %w", err)
 	}
+	b := ciphertext.Blob{Header: ciphertext.Header{Algorithm: ciphertext.AES256GCM, Key: key}}
+	iv := drawn[copy(b.Salt[:], drawn[:]):]
+	copy(b.IV[:], iv)
 	gcm, err := e.message(b.Salt)
 	if err != nil {
 		return nil, err
 	}
-	aad := ciphertext.AAD(b.Header.Append(nil), context)
-	b.Sealed = gcm.Seal(nil, b.IV[:], plaintext, aad)
-	return b.Append(nil), nil
+	blob := b.Append(make([]byte, 0, ciphertext.Size(len(plaintext)))) // up to what is sealed
+	return gcm.Seal(blob, iv, plaintext, ciphertext.AAD(blob[:len(blob)-len(iv)], context)), nil
 }
 
 // Open implements primitive.Encrypter.

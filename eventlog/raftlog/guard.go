@@ -12,9 +12,8 @@ import (
 )
 
 var (
-	_ raft.LogStore          = (*guard)(nil)
-	_ raft.StableStore       = (*guard)(nil)
-	_ raft.MonotonicLogStore = (*guard)(nil)
+	_ raft.LogStore    = (*guard)(nil)
+	_ raft.StableStore = (*guard)(nil)
 )
 
 // guard stands before the log's disk and lets no failure pass but once: the first calls fatal, and
@@ -95,10 +94,6 @@ func (g *guard) fail(err error) error {
 func absent(err error) bool {
 	return errors.Is(err, raft.ErrLogNotFound) || err.Error() == "not found"
 }
-
-// IsMonotonic implements raft.MonotonicLogStore: a node that got a snapshot forgets the entries from before, instead of leaving a gap
-// behind them.
-func (*guard) IsMonotonic() bool { return true }
 
 // FirstIndex implements raft.LogStore.
 func (g *guard) FirstIndex() (i uint64, err error) {

@@ -21,6 +21,7 @@ type machine struct {
 	tallies *tallies
 	members *atomic.Pointer[[]Member] // as of the newest entry that changes them
 	reached *reached
+	join    func() error // after a snapshot from the leader
 }
 
 // reached is how far the state machine was fed since Open.
@@ -86,13 +87,14 @@ func (m machine) Snapshot() (raft.FSMSnapshot, error) {
 // Restore implements raft.FSM. Raft closes r itself.
 func (m machine) Restore(r io.ReadCloser) error {
 	m.guard.moment("restore")
-	defer m.guard.moment("restored")
 	m.members.Store(nil) // they may have changed since
 	err := m.sm.Restore(r)
-	if err == nil {
-		m.tallies.taken.Add(1)
+	m.guard.moment("restored")
+	if err != nil {
+		return err
 	}
-	return err
+	m.tallies.taken.Add(1)
+	return m.join()
 }
 
 // frozen is raft.FSMSnapshot over a snapshot.

@@ -47,6 +47,7 @@ type Log struct {
 	ctx      context.Context // ends when Close begins
 	cancel   context.CancelFunc
 	followed chan struct{} // closed when follow has returned
+	ended    chan struct{} // closed when Raft has
 	once     sync.Once
 
 	calls gate // of this Log
@@ -97,7 +98,7 @@ func Open(cfg Config) (*Log, error) {
 	}
 	l := &Log{
 		cfg: cfg, stores: st, nudge: make(chan raft.Observation, 1), slots: make(chan struct{}, maxInFlight),
-		asking: make(chan struct{}, maxVerifying), followed: make(chan struct{}), tallies: new(tallies),
+		asking: make(chan struct{}, maxVerifying), followed: make(chan struct{}), ended: make(chan struct{}), tallies: new(tallies),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	if err := l.start(&cfg); err != nil {
@@ -114,16 +115,17 @@ func (l *Log) start(cfg *Config) error {
 	if err := l.stores.restore(cfg.StateMachine); err != nil {
 		return err
 	}
-	if err := l.stores.forget(); err != nil {
+	if err := l.stores.join(); err != nil { // the node may have been killed when it had just got a snapshot
 		return err
 	}
-	state := machine{cfg.StateMachine, l.stores.guard, l.tallies, &l.applied, l.stores.snapshots.reached}
-	transport := quiet{gated{cfg.Transport, &l.beats}, cfg.Timeouts.Commit}
+	state := machine{cfg.StateMachine, l.stores.guard, l.tallies, &l.applied, l.stores.snapshots.reached, l.stores.join}
+	transport := trimmed{quiet{gated{cfg.Transport, &l.beats}, cfg.Timeouts.Commit}, make(chan raft.RPC)}
 	r, err := raft.NewRaft(cfg.raft(), state, l.stores.log, l.stores.guard, l.stores.snapshots, transport)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
 	l.raft = r
+	go transport.pass(l.stores, l.ended)
 	l.observer = raft.NewObserver(l.nudge, false, func(o *raft.Observation) bool {
 		l.tallies.observe(o)
 		switch o.Data.(type) {
@@ -257,6 +259,7 @@ func (l *Log) Close() error {
 		l.raft.DeregisterObserver(l.observer)
 		ended := l.raft.Shutdown()
 		err = errors.Join(l.cfg.Transport.Close(), ended.Error()) // Raft waits for what it sends
+		close(l.ended)
 		<-l.beats.close()
 		err = errors.Join(err, l.stores.close())
 		l.leader.Close()

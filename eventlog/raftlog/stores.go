@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -31,6 +32,7 @@ type stores struct {
 	log       raft.LogStore
 	snapshots checked
 	bolt      *raftboltdb.BoltStore // ours to close; nil: the caller's stores
+	settled   atomic.Uint64         // last entry of the snapshot that the node started with, or got last
 }
 
 func openStores(cfg *Config) (*stores, error) {
@@ -190,18 +192,6 @@ func (s *stores) restore(sm eventlog.StateMachine) error {
 		}
 	}
 	return s.covers(sm.Applied().Index, snapshot)
-}
-
-// forget removes a log that ends before the newest snapshot: the node was killed when it had that from its leader, and its old log still. What
-// it appends next would leave a gap behind the old log, which a start takes for damage.
-func (s *stores) forget() error {
-	list, err1 := s.snapshots.List()
-	first, err2 := s.log.FirstIndex()
-	last, err3 := s.log.LastIndex()
-	if err := errors.Join(err1, err2, err3); err != nil || last == 0 || len(list) == 0 || last >= list[0].Index {
-		return err
-	}
-	return s.log.DeleteRange(first, last)
 }
 
 // covers returns ErrLostDisk if the log does not join on to the newest snapshot, or ends before the

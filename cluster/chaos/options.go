@@ -8,7 +8,6 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/leak"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -43,7 +42,7 @@ type Options struct {
 	Plant   bool
 	Version string // of this program, for the report
 	Search  time.Duration
-	// Auditors, beside Invariants and leak.Audit, watch the cluster from before the first fault until everything is quiet.
+	// Auditors, beside Invariants and the search for secrets, watch the cluster from before the first fault until everything is quiet.
 	Auditors []Auditor
 	Note     func(format string, args ...any) // reports progress; nil: silent
 }
@@ -54,7 +53,6 @@ type Auditor func(ctx context.Context, c *cluster.Cluster) clients.Verdict
 func (o Options) withDefaults(c *cluster.Cluster) Options {
 	o.For, o.Clients, o.Pace = cmp.Or(o.For, DefaultFor), cmp.Or(o.Clients, DefaultClients), cmp.Or(o.Pace, DefaultPace)
 	o.Search = cmp.Or(o.Search, 30*time.Second)
-	o.Auditors = append([]Auditor{Invariants, leak.Audit}, o.Auditors...)
 	if o.Note == nil {
 		o.Note = func(string, ...any) {}
 	}

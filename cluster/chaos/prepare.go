@@ -9,7 +9,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 )
 
-// prepare makes a key in every slot, and waits until those for the decrypt loops are everywhere.
+// prepare makes a key in every slot, and waits until those for the decrypt loops are everywhere. It sows the secrets, too: under
+// faults that might never succeed.
 func (r *run) prepare(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, prepareTime)
 	defer cancel()
@@ -44,7 +45,12 @@ func (r *run) prepare(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	for { // a node that has just started may not lead for long
+		if err := r.canary.Sow(ctx, r.c.Client()); err == nil || ctx.Err() != nil {
+			return err
+		}
+		sleep(ctx, time.Second)
+	}
 }
 
 // steady makes ciphertexts of a key and waits until every Region decrypts them.

@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/leak"
 	"github.com/meridian-kms/meridian/replication"
 )
 
@@ -22,6 +23,7 @@ type run struct {
 	rec     *history.Recorder
 	door    *door
 	ring    *ring
+	canary  leak.Canary
 	report  *Report
 	blobs   [][]byte // of keys that were everywhere before the first fault
 	settled clients.Verdict
@@ -49,7 +51,8 @@ func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, er
 	if err != nil {
 		return nil, err
 	}
-	r := &run{Options: o, c: c, rec: rec, door: newDoor(c.File, c.Program.Network, rec), ring: newRing(c.File.Names()), report: newReport(c, o)}
+	r := &run{Options: o, c: c, rec: rec, door: newDoor(c.File, c.Program.Network, rec), ring: newRing(c.File.Names()), canary: leak.New(), report: newReport(c, o)}
+	r.Auditors = append([]Auditor{Invariants, r.canary.Audit}, r.Auditors...)
 	if err := r.perform(ctx); err != nil {
 		return nil, errors.Join(err, rec.Close())
 	}

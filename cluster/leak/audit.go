@@ -9,32 +9,22 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/region/network"
 )
 
-// Audit gives a running cluster secrets, waits until ctx ends, and judges whether one got out: into a file, or into a page that the
-// processes serve without a signature.
-func Audit(ctx context.Context, c *cluster.Cluster) clients.Verdict {
+// Audit waits until ctx ends, and judges whether a secret that was sown got out: into a file, or into a page that the processes serve
+// without a signature.
+func (c Canary) Audit(ctx context.Context, of *cluster.Cluster) clients.Verdict {
 	v := clients.Verdict{Judge: "secrets", Unit: "files"}
-	canary := New()
-	err := canary.Sow(ctx, c.Client())
-	for err != nil && client.Wait(ctx, time.Second) == nil { // faults may be in its way
-		err = canary.Sow(ctx, c.Client())
-	}
 	<-ctx.Done()
-	if err != nil {
-		v.Undecided = err.Error()
-		return v
-	}
 	after := context.WithoutCancel(ctx)
-	for _, r := range c.File.Regions {
+	for _, r := range of.File.Regions {
 		for _, n := range r.Nodes {
 			if !n.Remote {
 				continue
 			}
-			remove, err := c.Client().Copy(after, n.Name)
+			remove, err := of.Client().Copy(after, n.Name)
 			if err != nil {
 				v.Undecided = fmt.Sprintf("the files of node %s on its machine: %v", n.Name, err)
 				continue
@@ -42,11 +32,11 @@ func Audit(ctx context.Context, c *cluster.Cluster) clients.Verdict {
 			defer remove()
 		}
 	}
-	var found []string
-	if v.Checked, found, err = canary.Search(string(c.Dir)); err != nil {
+	files, found, err := c.Search(string(of.Dir))
+	if v.Checked = files; err != nil {
 		v.Undecided = err.Error()
 	}
-	found = append(found, canary.told(after, c)...)
+	found = append(found, c.told(after, of)...)
 	if len(found) > 0 {
 		v.Violation = "a secret is in " + strings.Join(found, ", ")
 	}

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -245,13 +246,29 @@ func (r Role) find(f pidFile) (Process, bool) {
 	if f.PID < 1 { // 1 is the first process of a container
 		return Process{}, false
 	}
-	p, ok := Look(f.PID)
+	p, ok := look(f.PID)
 	shared := f.Shared != ""
 	if !ok || p.Start != f.Start || shared && !sameFile(f.Shared, string(r.dir)) || !shared && !r.fits(p) {
 		return Process{}, false
 	}
 	return Process{PID: f.PID, start: f.Start, Paused: p.Paused, Shared: shared}, true
 }
+
+// look is Look, which asks about this process once: where it runs all nodes, commands ask for each of them many times a second.
+func look(pid int) (Sighting, bool) {
+	if pid == os.Getpid() {
+		if self := seenSelf.Load(); self != nil {
+			return *self, true
+		}
+	}
+	p, ok := Look(pid)
+	if ok && pid == os.Getpid() {
+		seenSelf.Store(&p)
+	}
+	return p, ok
+}
+
+var seenSelf atomic.Pointer[Sighting]
 
 // Lives says whether a process has the role.
 func (r Role) Lives() bool {

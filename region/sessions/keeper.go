@@ -54,7 +54,7 @@ type content struct {
 	development bool // whether its access keys work
 	// lastRoot is the caller of the development key that was used last, and mostly will be next.
 	lastRoot atomic.Pointer[identity.Caller]
-	text        []byte
+	text     []byte
 }
 
 // stamp tells a file from what it was before.

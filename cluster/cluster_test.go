@@ -49,10 +49,7 @@ func program(t *testing.T) process.Program {
 
 func options(t *testing.T) cluster.Options {
 	t.Helper()
-	port, err := clustertest.FreePort(3, 2)
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := clustertest.FreePort(t, 3, 2)
 	return cluster.Options{Regions: []string{east, west}, Nodes: 2, Port: port}
 }
 

@@ -17,8 +17,7 @@ import (
 // three makes a cluster of one Region with three played nodes and starts it.
 func three(t *testing.T) *cluster.Cluster {
 	t.Helper()
-	port, err := clustertest.FreePort(1, 3)
-	must(t, err)
+	port := clustertest.FreePort(t, 1, 3)
 	c := prepare(t, cluster.Options{Regions: []string{east}, Nodes: 3, Port: port})
 	up(t, c)
 	return c

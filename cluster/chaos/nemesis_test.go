@@ -30,10 +30,7 @@ func played(t *testing.T) *cluster.Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	port, err := clustertest.FreePort(2, 3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := clustertest.FreePort(t, 2, 3)
 	dir := filepath.Join(t.TempDir(), "c")
 	c, err := cluster.Prepare(dir, cluster.Options{Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 3, Port: port}, p, t.Logf)
 	if err != nil {

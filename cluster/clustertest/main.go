@@ -11,8 +11,8 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strconv"
-	"sync"
 	"syscall"
+	"testing"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
@@ -73,45 +73,26 @@ const (
 	blocks     = 10 // of a group
 )
 
-// FreePort finds a port for a front door with all ports above it free that a cluster of that size needs. This process keeps the
-// block until it ends, because tests of several packages run at a time. So do the tests of one package, so a block that this process
-// gave out before is the last choice: another test may be about to use it.
-func FreePort(regions, nodes int) (int, error) {
-	for _, again := range []bool{false, true} {
-		for _, n := range rand.Perm(portGroups * blocks) {
-			port := firstPort + n/blocks*groupPorts + n%blocks*blockPorts
-			if reserve(port, again) && free(port, regions, nodes) { // free opens the ports for a moment, so it could take them from a node that starts again
-				return port, nil
-			}
+// FreePort finds a port for a front door with all ports above it free that a cluster of that size needs. The block is the test's until it
+// ends: no other test gets it, in this process or in another.
+func FreePort(t testing.TB, regions, nodes int) int {
+	t.Helper()
+	for _, n := range rand.Perm(portGroups * blocks) {
+		port := firstPort + n/blocks*groupPorts + n%blocks*blockPorts
+		lock, err := os.OpenFile(filepath.Join(os.TempDir(), fmt.Sprintf("meridian-test-ports-%d", port)), os.O_CREATE|os.O_RDONLY, 0o644)
+		if err != nil {
+			continue
 		}
+		// The lock comes first: free opens the ports for a moment, so it could take them from a node that starts again.
+		if syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil && free(port, regions, nodes) {
+			t.Cleanup(func() { lock.Close() })
+			return port
+		}
+		lock.Close()
 	}
-	return 0, fmt.Errorf("no room for %d Regions of %d nodes", regions, nodes)
+	t.Fatalf("no ports for %d Regions of %d nodes: other tests or programs have all from %d on", regions, nodes, firstPort)
+	return 0
 }
-
-// reserve takes the lock of a block, which the end of this process gives back. One that it has already is taken only again.
-func reserve(port int, again bool) bool {
-	locks.Lock()
-	defer locks.Unlock()
-	if locks.held[port] != nil {
-		return again
-	}
-	f, err := os.OpenFile(filepath.Join(os.TempDir(), fmt.Sprintf("meridian-test-ports-%d", port)), os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return false
-	}
-	if syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
-		f.Close()
-		return false
-	}
-	locks.held[port] = f
-	return true
-}
-
-// locks are the blocks that this process holds: a closed file would give its block back.
-var locks = struct {
-	sync.Mutex
-	held map[int]*os.File
-}{held: map[int]*os.File{}}
 
 func free(port, regions, nodes int) bool {
 	ports := []int{port}

@@ -47,8 +47,7 @@ type cluster struct {
 // place finds a folder and ports for a cluster of a test. What is made there ends with the test.
 func place(t *testing.T, regions, nodes int) *cluster {
 	t.Helper()
-	port, err := clustertest.FreePort(regions, nodes)
-	ok(t, err)
+	port := clustertest.FreePort(t, regions, nodes)
 	c := &cluster{t: t, data: filepath.Join(t.TempDir(), "cluster"), port: port}
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -54,8 +54,7 @@ func crowded(t *testing.T, data string, keys int) *cluster {
 	if f, err := layout.ReadCluster(layout.Dir(data)); err == nil {
 		return &cluster{t: t, data: data, port: f.Port, slow: true}
 	}
-	port, err := clustertest.FreePort(2, nodes)
-	ok(t, err)
+	port := clustertest.FreePort(t, 2, nodes)
 	made, err := folders.Prepare(data, folders.Options{Regions: []string{east, west}, Nodes: nodes, Port: port}, process.Program{}, t.Logf)
 	ok(t, err)
 	began := time.Now()

@@ -38,8 +38,7 @@ type served struct {
 // serve starts `meridian serve`, which has three Regions, and returns when it says that it is ready.
 func serve(t *testing.T, args ...string) *served {
 	t.Helper()
-	port, err := clustertest.FreePort(len(regions()), 1)
-	ok(t, err)
+	port := clustertest.FreePort(t, len(regions()), 1)
 	return serveAt(t, port, args...)
 }
 
@@ -183,8 +182,7 @@ func TestServeTheSameAgain(t *testing.T) {
 // TestServeFolder: what is in a folder outlives the process, and nodes with processes of their own go on with it.
 func TestServeFolder(t *testing.T) {
 	t.Parallel()
-	port, err := clustertest.FreePort(len(regions()), 1)
-	ok(t, err)
+	port := clustertest.FreePort(t, len(regions()), 1)
 	data := filepath.Join(t.TempDir(), "cluster")
 	s := serveAt(t, port, "--data", data)
 	key := s.client(east).Make(true)

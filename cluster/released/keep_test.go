@@ -39,8 +39,7 @@ func TestKeep(t *testing.T) {
 	}
 	to, err := filepath.Abs(filepath.Join("testdata", version))
 	kmstest.OK(t, err)
-	port, err := clustertest.FreePort(2, 1)
-	kmstest.OK(t, err)
+	port := clustertest.FreePort(t, 2, 1)
 	k := &keeper{t: t, program: program, data: filepath.Join(t.TempDir(), "cluster"), port: port}
 	defer k.run("down")
 	k.run("up", "--detach", "--port", strconv.Itoa(port), "--regions", east+","+west, "--nodes", "1",

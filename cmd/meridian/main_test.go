@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -36,7 +35,6 @@ func TestMain(m *testing.M) {
 
 // TestTranscripts runs the terminal sessions in testdata.
 func TestTranscripts(t *testing.T) {
-	var ports freePorts
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata",
 		UpdateScripts:       *update,
@@ -44,7 +42,7 @@ func TestTranscripts(t *testing.T) {
 		RequireUniqueNames:  true,
 		Cmds:                map[string]func(*testscript.TestScript, bool, []string){"exit": exit, "next": next, "waitfor": waitFor},
 		Setup: func(e *testscript.Env) error {
-			port, err := ports.next()
+			port := clustertest.FreePort(e.T().(testing.TB), 2, 2)
 			e.Setenv("PORT", strconv.Itoa(port))
 			e.Setenv("OTHERPORT", strconv.Itoa(port+50))           // in the same block, for a cluster that moves
 			e.Setenv("AWS_ENDPOINT_URL_KMS", "http://127.0.0.1:1") // not another cluster on this machine
@@ -52,33 +50,9 @@ func TestTranscripts(t *testing.T) {
 				a := &app{out: os.Stdout, err: os.Stderr, env: os.Getenv}
 				a.main([]string{"down", "--data", e.WorkDir + "/.meridian"})
 			})
-			return err
+			return nil
 		},
 	})
-}
-
-// freePorts gives each session a block of ports that no other one was given: they run at the same time.
-type freePorts struct {
-	mu    sync.Mutex
-	given map[int]bool
-}
-
-func (f *freePorts) next() (int, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.given == nil {
-		f.given = map[int]bool{}
-	}
-	for {
-		port, err := clustertest.FreePort(2, 2)
-		if err != nil {
-			return 0, err
-		}
-		if block := port / 100; !f.given[block] && !f.given[block+1] && !f.given[block-1] {
-			f.given[block] = true
-			return port, nil
-		}
-	}
 }
 
 // exit is «exit CODE COMMAND…»: the command must end with that code.

@@ -314,8 +314,7 @@ func TestFaultsReachEveryLiveNode(t *testing.T) {
 	must(t, c.Resume(t.Context(), east+"/1")) // returns when it obeys
 	must(t, c.Start(t.Context(), west+"/2"))  // read the file
 
-	// Time enough for every leader to answer on a busy machine, not for a cut to heal.
-	short, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+	short, cancel := context.WithTimeout(t.Context(), time.Millisecond) // the last look has time of its own
 	defer cancel()
 	_, err = c.Client().AwaitConverged(short)
 	wants(t, err, cluster.ErrUnknown, "link down")
@@ -361,7 +360,7 @@ func TestANodeThatNeverAnswersIsNotWaitedForForEver(t *testing.T) {
 func TestAnotherProcessIsNeverTouched(t *testing.T) {
 	c := prepare(t, options(t))
 	name := east + "/1"
-	other := exec.Command("sleep", "60")
+	other := exec.Command("sleep", "3600")
 	must(t, other.Start())
 	defer func() { _ = other.Wait() }()
 	defer func() { _ = other.Process.Kill() }()

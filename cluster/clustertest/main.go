@@ -16,6 +16,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -63,35 +64,36 @@ func run(ctx context.Context, role, data, name string) error {
 	return frontdoor.New(frontdoor.Config{File: c.File, Dir: c.Dir, Log: log}).Run(ctx)
 }
 
-// Blocks of ports for test clusters, below those that the kernel gives to clients. A cluster's KMS ports lie in one
-// block of a thousand, its internal and NATS ports in the two after it, so blocks come in threes.
+// Blocks of ports for test clusters. A cluster's KMS ports lie in one thousand, its internal and NATS ports in the two after it. Between
+// the two groups is the usual cluster. From 10000 on are those that take any port, which know nothing of the locks here.
+var groups = [...]int{1100, 7000}
+
 const (
-	firstPort  = 12000
-	portGroups = 5
-	groupPorts = 3000
 	blockPorts = 100
 	blocks     = 10 // of a group
 )
 
 // FreePort finds a port for a front door with all ports above it free that a cluster of that size needs. The block is the test's until it
 // ends: no other test gets it, in this process or in another.
-func FreePort(t testing.TB, regions, nodes int) int {
+func FreePort(t testing.TB, regions, nodes int) (port int) {
 	t.Helper()
-	for _, n := range rand.Perm(portGroups * blocks) {
-		port := firstPort + n/blocks*groupPorts + n%blocks*blockPorts
-		lock, err := os.OpenFile(filepath.Join(os.TempDir(), fmt.Sprintf("meridian-test-ports-%d", port)), os.O_CREATE|os.O_RDONLY, 0o644)
-		if err != nil {
-			continue
+	kmstest.Eventually(t, "a block of ports is free", func() error {
+		for _, n := range rand.Perm(len(groups) * blocks) {
+			port = groups[n/blocks] + n%blocks*blockPorts
+			lock, err := os.OpenFile(filepath.Join(os.TempDir(), fmt.Sprintf("meridian-test-ports-%d", port)), os.O_CREATE|os.O_RDONLY, 0o644)
+			if err != nil {
+				continue
+			}
+			// The lock comes first: free opens the ports for a moment, so it could take them from a node that starts again.
+			if syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil && free(port, regions, nodes) {
+				t.Cleanup(func() { lock.Close() })
+				return nil
+			}
+			lock.Close()
 		}
-		// The lock comes first: free opens the ports for a moment, so it could take them from a node that starts again.
-		if syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil && free(port, regions, nodes) {
-			t.Cleanup(func() { lock.Close() })
-			return port
-		}
-		lock.Close()
-	}
-	t.Fatalf("no ports for %d Regions of %d nodes: other tests or programs have all from %d on", regions, nodes, firstPort)
-	return 0
+		return fmt.Errorf("other tests or programs have ports in each block from %v on", groups)
+	})
+	return port
 }
 
 func free(port, regions, nodes int) bool {

@@ -56,17 +56,20 @@ func TestAttackMemoryAfterDeletion(t *testing.T) {
 	us := c.client(east)
 	key := us.Make(false)
 	canary := leak.New()
-	for range 20 {
-		out, err := us.Encrypt(t.Context(), &kms.EncryptInput{KeyId: &key, Plaintext: canary.Secret()})
-		ok(t, err)
-		_, err = us.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: out.CiphertextBlob})
-		ok(t, err)
-	}
 	pid := c.nodeOf(t, layout.NodeName(east, 1)).PID
 	const buffered = 4 // by the buffers of open connections, which hold their newest messages; 20 messages each way are ten times as many
-	if len(memoryWith(t, pid, canary)) <= buffered {
-		t.Error("the node has forgotten already: nothing is tested")
-	}
+	kmstest.Eventually(t, "secrets are seen in the node", func() error {
+		for range 20 {
+			out, err := us.Encrypt(t.Context(), &kms.EncryptInput{KeyId: &key, Plaintext: canary.Secret()})
+			ok(t, err)
+			_, err = us.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: out.CiphertextBlob})
+			ok(t, err)
+		}
+		if len(memoryWith(t, pid, canary)) <= buffered {
+			return errors.New("it collects its garbage before the test can look")
+		}
+		return nil
+	})
 	_, err := us.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &key, PendingWindowInDays: new(int32(7))})
 	ok(t, err)
 	c.do(t, "clock", "advance", "8d")

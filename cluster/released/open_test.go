@@ -20,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/network/memnet"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -50,7 +51,8 @@ func TestWhatWasBackedUpOpens(t *testing.T) {
 		keys, dir := t.TempDir(), filepath.Join(nodetest.Folder(t), "restored")
 		unpack(t, filepath.Join(kept, "cluster.tar.gz"), keys)
 		o := cluster.RestoreOptions{Backups: []string{filepath.Join(kept, "us.backup")}, Keys: []string{keys}, Nodes: 1}
-		_, _, err := cluster.Restore(t.Context(), dir, o, process.Program{}, t.Logf)
+		elsewhere := process.Program{Network: memnet.New().Host()} // on this machine its old ports may be taken
+		_, _, err := cluster.Restore(t.Context(), dir, o, elsewhere, t.Logf)
 		kmstest.OK(t, err)
 		opens(t, kept, dir)
 	})

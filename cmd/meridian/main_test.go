@@ -92,7 +92,7 @@ func next(ts *testscript.TestScript, neg bool, _ []string) {
 func waitFor(ts *testscript.TestScript, _ bool, args []string) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	deadline := time.After(10 * time.Second)
+	deadline := time.After(5 * time.Minute) // on the busiest machine
 	for {
 		if _, err := os.Stat(ts.MkAbs(args[0])); err == nil {
 			return

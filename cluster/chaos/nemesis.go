@@ -181,7 +181,8 @@ func (h *hand) resize(f Fault, place string) error {
 	return h.during(f.For, remove, add)
 }
 
-// places finds the nodes and Regions that a fault's places mean now.
+// places finds the nodes and Regions that a fault's places mean now. The end of the run does not break that off: the report would say that
+// there was no leader.
 func (h *hand) places(f Fault) (found []string, err error) {
 	for _, p := range f.Places {
 		var names []string
@@ -197,10 +198,10 @@ func (h *hand) places(f Fault) (found []string, err error) {
 				names = h.majority(region, leader)
 			}
 		case !deep && (f.Kind == Kill || f.Kind == Pause):
-			names, err = h.c.Client().Resolve(h.ctx, p)
+			names, err = h.c.Client().Resolve(h.end, p)
 		default:
 			var place string
-			place, err = h.c.Client().Place(h.ctx, p)
+			place, err = h.c.Client().Place(h.end, p)
 			names = []string{place}
 		}
 		if err != nil {
@@ -214,7 +215,7 @@ func (h *hand) places(f Fault) (found []string, err error) {
 
 // leader waits a little for a leader: an earlier fault may have just ended.
 func (h *hand) leader(region string) (name string, err error) {
-	ctx, cancel := context.WithTimeout(h.ctx, leaderTime)
+	ctx, cancel := context.WithTimeout(h.end, leaderTime)
 	defer cancel()
 	for {
 		if name, err = h.c.Client().Place(ctx, region+"/leader"); err == nil || ctx.Err() != nil {

@@ -3,6 +3,8 @@ package chaos
 import (
 	"bytes"
 	"context"
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -90,7 +92,7 @@ func TestFaultsEnd(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			if run.breakOff {
-				go func() { // when all three are in force
+				go func() { // when the cut is in force, however far the others are
 					for rules := 0; rules == 0; {
 						found, err := c.Client().Faults()
 						if err != nil {
@@ -134,6 +136,19 @@ func TestFaultsEnd(t *testing.T) {
 			}
 		})
 	}
+	t.Run("the run ends while a fault looks for the leader", func(t *testing.T) {
+		s, err := ParseSchedule("0s pause eu-west-1/leader for 1h\n")
+		rec, failed := history.NewRecorder(io.Discard, history.Header{})
+		if err := errors.Join(err, failed, c.AwaitReady(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		ended, end := context.WithCancel(t.Context())
+		end()
+		n := newNemesis(c, rec, t.Logf)
+		if n.apply(ended, s[0]); n.applied[0].Error != "" || len(n.applied[0].Nodes) != 1 {
+			t.Errorf("%+v", n.applied[0])
+		}
+	})
 }
 
 // TestSilence finds the longest time between a Region's first and last sample without a leader.

@@ -97,7 +97,7 @@ site: ## the console and the stories as a static page, bin/site, that runs the e
 	xz --lzma2=dict=32MiB --check=crc32 <$(SITE)/playground >$(SITE)/playground.bin && rm $(SITE)/playground
 
 .PHONY: test
-test: ## all tests, with the end-to-end tests: under four minutes on two cores, once they are compiled
+test: ## all tests, with the end-to-end tests: about four minutes on two cores, once they are compiled
 	$(GO) test -timeout $(TEST_TIMEOUT) ./...
 
 # The judge of what keeps people out of a page; without npm it is left out.

@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	os.Exit(run(m))
 }
 
-// build compiles meridian, perhaps with build tags. Without the tables for debuggers it is linked in half the time.
+// build compiles meridian, perhaps with build tags. The tables for debuggers would only make the linker take longer.
 func build(to string, flags ...string) error {
 	cmd := exec.Command("go", append(append([]string{"build", "-ldflags=-s -w"}, flags...), "-o", to, "github.com/meridian-kms/meridian/cmd/meridian")...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")

@@ -16,8 +16,10 @@ func (d *Door) route(r *http.Request, region string) (*pool, *kmsapi.Fault) {
 	if region == "" {
 		region = sigv4.ScopeRegion(r)
 	}
-	if region == "" && d.regions[hostRegion(r.Host)] != nil {
-		region = hostRegion(r.Host)
+	if region == "" {
+		if host := hostRegion(r.Host); d.regions[host] != nil {
+			region = host
+		}
 	}
 	if region == "" && !claimsSignature(r) {
 		return nil, kmsapi.Errorf(kmsapi.MissingAuthenticationTokenException, "Missing Authentication Token")

@@ -205,10 +205,7 @@ func ScopeAccessKey(r *http.Request) string { return scope(r, 0) }
 
 // scope takes a part out of the credential scope.
 func scope(r *http.Request, part int) string {
-	credential := ""
-	if values := r.Header["Authorization"]; len(values) > 0 { // a call comes here several times, and Get would spell the name anew
-		credential = values[0]
-	}
+	credential := r.Header.Get("Authorization")
 	if len(credential) > maxAuthorization {
 		return ""
 	}

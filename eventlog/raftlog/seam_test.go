@@ -2,9 +2,11 @@ package raftlog_test
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 	"testing/synctest"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
 	"github.com/meridian-kms/meridian/eventlog"
@@ -33,6 +35,9 @@ func TestEntriesBehindASnapshot(t *testing.T) {
 				if at := l.state.Applied(); at.Index != 8 || at.Term != 3 || at.Seq != 3 {
 					t.Errorf("the follower is at %+v", at)
 				}
+				if first, err := l.disk.FirstIndex(); err != nil || first != 6 { // as a leader it would send what never counted
+					t.Errorf("its log begins at entry %d: %v", first, err)
+				}
 			})
 		})
 	}
@@ -45,6 +50,7 @@ type leaders struct {
 	to     raft.ServerAddress
 	header raft.RPCHeader
 	state  *keystore.Store // of the follower
+	disk   *logtest.Disk   // likewise
 }
 
 func newLeaders(t *testing.T) *leaders {
@@ -53,8 +59,17 @@ func newLeaders(t *testing.T) *leaders {
 	follower, _ := transport(t, network)
 	l := &leaders{t: t, from: leader, to: follower.LocalAddr(), state: memoryState(t)}
 	l.header = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("n1"), Addr: []byte(leader.LocalAddr())}
+	files := vfs.NewMem()
+	disk, err1 := logtest.OpenDisk(files, "raft", true)
+	snapshots, err2 := logtest.OpenSnapshots(files, "snapshots")
+	if err := errors.Join(err1, err2); err != nil {
+		t.Fatal(err)
+	}
+	l.disk = disk
+	t.Cleanup(func() { disk.Close() })
 	log, err := raftlog.Open(raftlog.Config{
-		Dir: t.TempDir(), ID: "n2", Addr: string(l.to), Transport: follower, StateMachine: l.state, Join: true, Fatal: func(err error) { t.Error(err) },
+		Stores: &raftlog.Stores{Log: disk, Stable: disk, Snapshots: snapshots},
+		ID:     "n2", Addr: string(l.to), Transport: follower, StateMachine: l.state, Join: true, Fatal: func(err error) { t.Error(err) },
 	})
 	if err != nil {
 		t.Fatal(err)

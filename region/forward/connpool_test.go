@@ -45,7 +45,7 @@ func TestAClosedPoolKeepsNothing(t *testing.T) {
 		})
 		r, _ := http.NewRequestWithContext(t.Context(), method, node.URL+"/", nil)
 		_, _, _ = w.Exchange(t.Context(), time.Minute, r, nil, nil)
-		if err := conn.Close(); !errors.Is(err, net.ErrClosed) {
+		if err := conn.Close(); !errors.Is(err, net.ErrClosed) || w.session != nil {
 			t.Errorf("%s: the connection was left open", method)
 		}
 	}

@@ -63,8 +63,8 @@ func typed(ctx context.Context, c *bubbletest.Cluster, command string) (err erro
 // TestTheAdviceLeadsHome loses processes, files, disks and whole machines at random, up to all of a Region, and then does only what the advice
 // says. That always ends, with every key that a node or a backup had. MERIDIAN_LOSSES is how often, and MERIDIAN_LOSS_SEED the first seed.
 func TestTheAdviceLeadsHome(t *testing.T) {
-	first := clustertest.Setting(t, "MERIDIAN_LOSS_SEED", 1)
-	for seed := first; seed < first+clustertest.Setting(t, "MERIDIAN_LOSSES", 4); seed++ {
+	first := clustertest.Setting(t, "MERIDIAN_LOSS_SEED", 4) // this seed and the next two draw the three layouts below
+	for seed := first; seed < first+clustertest.Setting(t, "MERIDIAN_LOSSES", 3); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			d := &disaster{Rand: rand.New(rand.NewPCG(uint64(seed), 0))}
 			regions := []string{east, west}

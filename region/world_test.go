@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	mathrand "math/rand/v2"
 	"net/http"
-	"os"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -25,6 +24,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/keystore"
@@ -160,8 +160,8 @@ func (g generator) Generate(ctx context.Context, _, spec string) (primitive.Mate
 	}
 	made := g.w.made.Add(1)
 	g.w.maker.Store(int32(g.node))
-	if bits, ok := strings.CutPrefix(spec, "RSA_"); ok { // making them takes seconds, so the provider's two test keys take turns
-		der, err := os.ReadFile(fmt.Sprintf("../keyengine/primitive/rsa/testdata/%s.%d.der", bits, made%2))
+	if strings.HasPrefix(spec, "RSA_") {
+		der, err := rsatest.Key(spec, int(made%2))
 		return primitive.NewMaterial(der), err
 	}
 	if g.w.plant != nil {

@@ -28,7 +28,7 @@ func TestFloorIsMeasured(t *testing.T) {
 	s := Server{Name: "<floor>", Addr: strings.TrimPrefix(server.URL, "http://"), Region: "us-east-1", Processes: []int{os.Getpid()}}
 	var all []Result
 	for _, kind := range Kinds() {
-		o := Options{Connections: 2, Rounds: 1, Turn: 200 * time.Millisecond, WarmUp: time.Millisecond, Keys: 2}
+		o := Options{Connections: 2, Rounds: 1, Turn: 25 * time.Millisecond, WarmUp: time.Millisecond, Keys: 2}
 		r, err := Run(t.Context(), o, kind, []Server{s, s})
 		for errors.Is(err, errNoAnswer) && o.Turn < 10*time.Second { // a busy machine needs longer turns
 			o.Turn *= 2

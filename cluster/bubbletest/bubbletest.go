@@ -25,6 +25,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/node"
@@ -51,8 +52,12 @@ type Cluster struct {
 
 	t       testing.TB
 	options Options
+	keys    rsatest.Generator
 	ends    sync.WaitGroup // of nodes that were killed
 }
+
+// settling has the tests that have a cluster. Each waits once, after its last cluster has ended: minutes of a running one take seconds.
+var settling sync.Map
 
 // New makes a cluster and returns when every Region answers. It ends with the test.
 func New(t testing.TB, o Options) *Cluster {
@@ -61,7 +66,12 @@ func New(t testing.TB, o Options) *Cluster {
 	if dir == "" {
 		dir = nodetest.Folder(t)
 	}
-	t.Cleanup(func() { time.Sleep(nodetest.Settle) })
+	if _, second := settling.LoadOrStore(t, true); !second {
+		t.Cleanup(func() {
+			settling.Delete(t)
+			time.Sleep(nodetest.Settle)
+		})
+	}
 	c := &Cluster{Machines: nodetest.NewMachines(layout.Dir(dir), o.Crashable), t: t, options: o}
 	callers := c.Machines.Net.Host()
 	c.HTTP = &http.Client{Transport: network.HTTP(callers)}
@@ -136,6 +146,7 @@ func (c *Cluster) live(ctx context.Context, machines *nodetest.Machines, dir lay
 			failed <- err
 		}
 	}
+	config.Generator = &c.keys
 	change(&config)
 	if c.options.Change != nil {
 		c.options.Change(&config)

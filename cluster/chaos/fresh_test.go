@@ -32,6 +32,7 @@ import (
 // MERIDIAN_FRESH_CHANGES is how often each change is made, and undone.
 func TestChangesCountAtOnce(t *testing.T) {
 	most := clustertest.Setting(t, "MERIDIAN_FRESH_CHANGES", 20)
+	pause := max(200*time.Millisecond, 20*time.Second/time.Duration(max(most, 1))) // a few changes spread over all faults of a run
 	var all total
 	var mu sync.Mutex
 	made, stale := map[string]int{}, map[string]int{}
@@ -41,6 +42,7 @@ func TestChangesCountAtOnce(t *testing.T) {
 		return slices.ContainsFunc(locks, func(l lock) bool { return made[l.change] < most || stale[l.change] == 0 })
 	}, func(t *testing.T, seed uint64) {
 		x := oneRegion(t, seed)
+		x.run.Clients = 4 // the locks make most of the load
 		// A jump of the clock would end what a Region remembers of calls, and so let them happen twice.
 		x.run.Schedule = slices.DeleteFunc(chaos.Draw(seed, chaos.Shape{Regions: x.cluster.Regions, Nodes: x.cluster.Nodes, Shared: true}, x.run.For),
 			func(f chaos.Fault) bool { return f.Kind == chaos.Clock })
@@ -50,7 +52,7 @@ func TestChangesCountAtOnce(t *testing.T) {
 			for _, l := range locks {
 				turning.Go(func() {
 					d := newDoor(t, c)
-					changes, err := d.turn(ctx, l)
+					changes, err := d.turn(ctx, l, pause)
 					mu.Lock()
 					defer mu.Unlock()
 					made[l.change] += changes
@@ -182,7 +184,7 @@ func newDoor(t *testing.T, c *bubbletest.Cluster) *door {
 }
 
 // turn closes and opens a lock until ctx ends, and has every node say at the same time what it knows then.
-func (d *door) turn(ctx context.Context, l lock) (times int, err error) {
+func (d *door) turn(ctx context.Context, l lock, pause time.Duration) (times int, err error) {
 	d.ctx = context.WithoutCancel(ctx)
 	made, err := d.CreateKey(d.ctx, &l.key)
 	if err != nil {
@@ -203,7 +205,7 @@ func (d *door) turn(ctx context.Context, l lock) (times int, err error) {
 			d.use(name, true)
 			err = d.wrong
 		}
-		time.Sleep(200 * time.Millisecond)
+		time.Sleep(pause)
 	}
 	return times, err
 }

@@ -191,6 +191,7 @@ func TestSeedsDecideChances(t *testing.T) {
 func TestOnRealNodes(t *testing.T) {
 	for _, s := range library(t) {
 		t.Run(s.Name, func(t *testing.T) {
+			t.Parallel()
 			var report scenario.Report
 			var out bytes.Buffer
 			synctest.Test(t, func(t *testing.T) {

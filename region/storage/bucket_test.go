@@ -8,11 +8,21 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/meridian-kms/meridian/region/storage/storagetest"
 )
+
+// WithoutPauses has a bucket repeat its calls at once. The SDK would wait up to seconds.
+func WithoutPauses(p Place) Place {
+	if b, is := p.(*bucket); is {
+		b.Client = s3.New(b.Options(), func(o *s3.Options) { o.Retryer = retry.AddWithMaxBackoffDelay(o.Retryer, time.Millisecond) })
+	}
+	return p
+}
 
 // TestOtherClouds: Google's storage changes a header on the way, and Alibaba's wants the bucket in the name of the host. Both keep files, and
 // what they refuse is told with their own code.
@@ -37,6 +47,7 @@ func TestOtherClouds(t *testing.T) {
 				return new(net.Dialer).DialContext(ctx, network, local) // whatever the name of the host
 			}}}
 			b.Client = s3.New(o)
+			WithoutPauses(b)
 
 			for name, text := range map[string][]byte{"short": []byte("a key"), "long": bytes.Repeat([]byte("0123456789"), partBytes/8)} {
 				if err := b.Put(t.Context(), name, bytes.NewReader(text)); err != nil {

@@ -35,7 +35,7 @@ func open(t *testing.T, place string) storage.Place {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return p
+	return storage.WithoutPauses(p)
 }
 
 func names(t *testing.T, p storage.Place, after string) (found []string) {

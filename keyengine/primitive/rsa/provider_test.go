@@ -3,20 +3,19 @@ package rsa_test
 import (
 	"crypto/rsa"
 	"crypto/x509"
-	"fmt"
 	"io"
 	"math/big"
-	"os"
 	"testing"
 
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 	"github.com/meridian-kms/meridian/keyengine/primitive/primitivetest"
 	provider "github.com/meridian-kms/meridian/keyengine/primitive/rsa"
+	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
 )
 
 // cached is a provider that makes no keys but has some that openssl made, as making them takes long:
-// in testdata, as PKCS #8 DER.
+// those of package rsatest.
 type cached struct{ provider.Provider }
 
 func (k cached) Generate(rand io.Reader) (primitive.Material, error) {
@@ -29,7 +28,7 @@ func (k cached) Generate(rand io.Reader) (primitive.Material, error) {
 	if got == one {
 		which = 0
 	}
-	raw, err := os.ReadFile(fmt.Sprintf("testdata/%d.%d.der", k.Bits, which))
+	raw, err := rsatest.Key(k.Spec(), which)
 	if err != nil {
 		return primitive.Material{}, err
 	}

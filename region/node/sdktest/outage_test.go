@@ -12,13 +12,13 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
-	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
 // stuck never makes an RSA key in time.
-type stuck struct{ generator }
+type stuck struct{ rsatest.Generator }
 
 // Generate implements region.Generator.
 func (s *stuck) Generate(ctx context.Context, account, spec string) (primitive.Material, error) {
@@ -26,7 +26,7 @@ func (s *stuck) Generate(ctx context.Context, account, spec string) (primitive.M
 		<-ctx.Done()
 		return primitive.Material{}, ctx.Err()
 	}
-	return s.generator.Generate(ctx, account, spec)
+	return s.Generator.Generate(ctx, account, spec)
 }
 
 // strong asks for answers that the Region's leader has confirmed.
@@ -37,8 +37,7 @@ func strong(o *kms.Options) {
 // outage has a Region of two nodes that make no RSA keys, and then takes one of them away: the other one can neither
 // write nor confirm what it knows.
 func outage(t *testing.T, w *world) {
-	s := &stuck{generator{set: builtin.Set(), made: map[string][]byte{}}}
-	c := nodetest.NewWith(t, func(c *node.Config) { c.Generator = s }, 2, "ap-southeast-2")
+	c := nodetest.NewWith(t, func(c *node.Config) { c.Generator = new(stuck) }, 2, "ap-southeast-2")
 	c.Ready()
 	client := w.recorder.client(c, "ap-southeast-2/1")
 	z := &zoo{enabled: map[kind]string{}}

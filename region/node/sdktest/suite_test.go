@@ -1,12 +1,9 @@
 package sdktest
 
 import (
-	"context"
-	"crypto/rand"
 	"os"
 	"path/filepath"
 	"runtime/debug"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -17,8 +14,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/attestation"
 	"github.com/meridian-kms/meridian/keyengine/attestation/attestationtest"
-	"github.com/meridian-kms/meridian/keyengine/primitive"
-	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
@@ -39,7 +35,7 @@ services: [{name: logs.amazonaws.com, accessKeys: [{id: AKIALOGS000000000001, se
 type world struct {
 	cluster           *nodetest.Cluster
 	recorder          *recorder
-	keys              *generator
+	keys              *rsatest.Generator
 	east, west, china *kms.Client
 	enclave           *attestationtest.Enclave
 	document          []byte // the enclave's
@@ -126,7 +122,7 @@ func newWorld(t *testing.T) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keys := &generator{set: builtin.Set(), made: map[string][]byte{}}
+	keys := new(rsatest.Generator)
 	w := &world{recorder: newRecorder(), keys: keys, enclave: attestationtest.NewEnclave()}
 	w.document = authority.Document(w.enclave, time.Now())
 	w.identity = filepath.Join(t.TempDir(), "identity.yaml")
@@ -142,31 +138,6 @@ func (w *world) client(name string) *kms.Client { return w.recorder.client(w.clu
 // recipient is the request's half of an attested answer.
 func (w *world) recipient() *types.RecipientInfo {
 	return &types.RecipientInfo{AttestationDocument: w.document, KeyEncryptionAlgorithm: types.KeyEncryptionMechanismRsaesOaepSha256}
-}
-
-// generator makes one RSA key of a size and hands it out again and again: what a key is good for does not depend on
-// its being the only one, and the real pool's keys are its own tests' business.
-type generator struct {
-	set  primitive.Set
-	mu   sync.Mutex
-	made map[string][]byte // PKCS #8
-}
-
-// Generate implements region.Generator.
-func (g *generator) Generate(_ context.Context, _, spec string) (primitive.Material, error) {
-	if len(spec) < 4 || spec[:4] != "RSA_" {
-		return g.set.Generate(spec, rand.Reader)
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.made[spec] == nil {
-		m, err := g.set.Generate(spec, rand.Reader)
-		if err != nil {
-			return m, err
-		}
-		g.made[spec] = m.Bytes()
-	}
-	return primitive.NewMaterial(g.made[spec]), nil
 }
 
 // must returns what a call that must succeed answered.

@@ -92,6 +92,7 @@ func (r *Relay) start(term uint64) (err error) {
 		return errors.New("relay is started already")
 	}
 	s := &session{Relay: r, term: term, turn: r.turn, began: time.Now(), inbox: newInbox(), links: make(map[string]*link), state: state{Relay: r}}
+	s.waiting = make(chan chan struct{})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	for region := range r.peers {
 		s.links[region] = new(link)
@@ -197,6 +198,7 @@ func (r *Relay) paused(region string) bool {
 // Lag returns how far each other Region is behind, sorted by Region; nil while stopped.
 func (r *Relay) Lag() (all []relay.Lag) {
 	if s := r.started(); s != nil {
+		s.catchUp() // only the machine knows what a replica has to tell its primary
 		s.consult(func() { all = s.machine.Lag() })
 	}
 	return all

@@ -3,6 +3,7 @@ package replication_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine"
@@ -100,6 +101,28 @@ func TestOneWayCut(t *testing.T) {
 		}
 		w.network.Cut(east, west, false)
 		w.within(10*time.Second, "converged", func() bool { return w.converged(ref, east, west) })
+	})
+}
+
+// TestLagCountsAChangeAtOnce: people wait until nothing is pending, and then cut or move the key. So a change counts from its answer on.
+func TestLagCountsAChangeAtOnce(t *testing.T) {
+	inWorld(t, whole, func(w *world) {
+		ref := w.create(east)
+		w.replicate(east, ref, west)
+		for n := range 20 {
+			w.network.Cut(west, east, false)
+			synctest.Wait()
+			w.within(time.Minute, "idle", w.idle)
+			w.network.Cut(west, east, true)
+			if n%2 == 0 {
+				w.do(west, keyengine.DisableKey{Request: &kmsapi.DisableKeyRequest{KeyId: &ref.KeyID}})
+			} else {
+				w.do(west, keyengine.EnableKey{Request: &kmsapi.EnableKeyRequest{KeyId: &ref.KeyID}})
+			}
+			if lag := w.sites[west].relay.Lag()[1]; lag.To != east || lag.PendingKeys != 1 {
+				t.Fatalf("after change %d: %+v", n, lag)
+			}
+		}
 	})
 }
 

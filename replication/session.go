@@ -31,6 +31,7 @@ type session struct {
 	stop     func() // ends serving
 	began    time.Time
 	inbox    *inbox
+	waiting  chan chan struct{} // for the next step; see catchUp
 	pending  pendingAnswers
 	digests  digests
 	links    map[string]*link // what the other Regions announced
@@ -76,9 +77,11 @@ func (s *session) run() {
 	wake := time.NewTimer(0)
 	defer wake.Stop()
 	for {
+		var stepped chan struct{}
 		select {
 		case <-s.ctx.Done():
 			return
+		case stepped = <-s.waiting:
 		case <-s.inbox.wake:
 		case <-wake.C:
 		}
@@ -86,8 +89,24 @@ func (s *session) run() {
 		var work relay.Work
 		events := s.inbox.take()
 		s.consult(func() { work = s.machine.Step(time.Since(s.began), events...) })
+		if stepped != nil {
+			close(stepped)
+		}
 		s.do(&work)
 		wake.Reset(work.Wake - time.Since(s.began))
+	}
+}
+
+// catchUp returns when the machine has heard of all that was in the inbox, or the session has ended.
+func (s *session) catchUp() {
+	stepped := make(chan struct{})
+	select {
+	case s.waiting <- stepped:
+	case <-s.ctx.Done():
+	}
+	select {
+	case <-stepped:
+	case <-s.ctx.Done():
 	}
 }
 

@@ -129,6 +129,10 @@ hosts: ## three Regions on nine machines, each a network namespace: cut, lost, r
 e2e: ## the end-to-end tests alone: real processes on loopback, killed, cut off and started again
 	$(GO) test -timeout $(TEST_TIMEOUT) $(E2E)
 
+.PHONY: drills
+drills: ## on real processes: the loss of a Region as the manual types it, and an upgrade to a program of the next level
+	MERIDIAN_DRILLS=1 $(GO) test -count=1 -run '^(TestDrill|TestMixedVersions)$$' -timeout $(TEST_TIMEOUT) $(E2E)
+
 .PHONY: race
 race: ## all tests under the race detector (needs a C compiler, slow)
 	CGO_ENABLED=1 $(GO) test -race -timeout 30m ./...
@@ -272,11 +276,12 @@ tidy: ## go.mod and go.sum say what the code needs, no more and no less
 
 # `make check TESTED=1` leaves out the tests, for who has just run them. With FUZZ_TIME=0 no new inputs are tried; the tests have those that are known.
 .PHONY: check
-check: lint tidy ## everything that must hold before a change goes in: lint, generated files, tests, mutants, fuzz
+check: lint tidy ## everything that must hold before a change goes in: lint, generated files, tests, mutants, drills, fuzz
 	scripts/unchanged.sh $(MAKE) --no-print-directory generate
 	$(if $(TESTED),,$(MAKE) --no-print-directory test)
 	$(MAKE) --no-print-directory mutants
 	$(MAKE) --no-print-directory levels
+	$(MAKE) --no-print-directory drills
 	$(if $(filter 0,$(FUZZ_TIME)),,$(MAKE) --no-print-directory fuzz)
 
 .PHONY: clean

@@ -33,6 +33,7 @@ type upgrade struct {
 // of a Region runs the old program, the new version is not written and going back works; when none does, it is, and the
 // old program refuses to start. Keys go both ways between a Region of the new level and one of the old.
 func TestMixedVersions(t *testing.T) {
+	amongDrills(t)
 	t.Parallel()
 	next := filepath.Join(t.TempDir(), "meridian-next")
 	ok(t, build(next, "-tags", "nextlevel"))

@@ -119,6 +119,10 @@ func TestAllIsRestoredAfterARegionWasMadeAnew(t *testing.T) {
 		key := us.Make(true)
 		us.Replicate(key, eu)
 		blob := us.Seal(key, "before all of it")
+		for range 10 {
+			us.Make(false)
+		}
+		time.Sleep(time.Minute) // the other Region notes where this log ends. The next life's log is shorter, and that is no loss of history
 		c.Sound()
 		for _, name := range c.File.Regions[0].Names() {
 			loseDisk(t, c, name)

@@ -113,7 +113,7 @@ func (c *Client) verifyNode(ctx context.Context, name string, told histories) (v
 	}
 	n := view.NodeVerification{
 		Name: name, Seq: r.Meta.Seq, Digest: r.Digest.String(), Stored: r.Stored.String(),
-		ChainOK: r.ChainOK, Calls: calls.Last, CallsOK: len(calls.Problems) == 0, Life: r.Meta.Life, Problems: append([]string{}, r.Problems...), Chain: hex.EncodeToString(r.Meta.Chain[:]),
+		ChainOK: r.ChainOK, Calls: calls.Last, CallsOK: len(calls.Problems) == 0, Life: r.Life, Problems: append([]string{}, r.Problems...), Chain: hex.EncodeToString(r.Meta.Chain[:]),
 	}
 	if r.Unread != nil {
 		c.Note("%s: the state was not compared with what its history leads to: %v", name, r.Unread)

@@ -19,6 +19,7 @@ const maxProblems = 20
 // Report is what Verify found.
 type Report struct {
 	Meta    Meta   // as stored; Meta.Digest is what the node itself believes
+	Life    uint64 // that the Region is in: that of Meta, or a later one that a record has begun
 	Digest  Digest // of the state that the event log leads to
 	Stored  Digest // of the state rows that are on disk
 	ChainOK bool   // every record hashes to what was stored with it, from the first to the head
@@ -143,12 +144,12 @@ func verify(db *pebble.DB, d Domain, past Past, told []Told) (Report, error) {
 	}
 	defer empty.Close() // in memory
 	v := verifier{Report: Report{Meta: m}, domain: d, past: past, stored: stored, replayed: reader{empty, unread}, front: frontOf(d), told: map[uint64][32]byte{}}
-	life := m.Life
+	v.Life = m.Life
 	if l, ok := d.(Living); ok {
-		life = max(life, l.Life(stored))
+		v.Life = max(v.Life, l.Life(stored))
 	}
 	for _, t := range told { // what another life had is gone
-		if t.Life == life {
+		if t.Life == v.Life {
 			v.told[t.Seq] = t.Chain
 		}
 	}

@@ -30,6 +30,42 @@ func leadsOnFiles(t *testing.T, dir string, state vfs.FS) onFiles {
 	return n
 }
 
+// TestKilledInTheFirstStart: a node is killed before or after any write of the start that makes its Region. At the next start it leads.
+func TestKilledInTheFirstStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		open := func(dir string, onWrite func(string)) *raftlog.Log {
+			log, err := raftlog.Open(raftlog.Config{
+				Dir: dir, ID: "n1", Addr: "n1", Transport: logtest.NewNetwork(nil).Transport("n1"), StateMachine: memoryState(t), Bootstrap: members(1),
+				Fatal: func(err error) { t.Error(err) }, OnWrite: onWrite,
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return log
+		}
+		dir, left := t.TempDir(), map[string]string{} // the moments, by the folders with what a kill leaves then
+		first := open(dir, func(doing string) {
+			copied := t.TempDir()
+			left[copied] = doing
+			if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
+				t.Error(err)
+			}
+		})
+		if err := first.Close(); err != nil || len(left) == 0 {
+			t.Fatalf("after %d moments: %v", len(left), err)
+		}
+		for dir, doing := range left {
+			log := open(dir, nil)
+			if time.Sleep(time.Minute); !log.Leadership().Leader {
+				t.Errorf("killed at %q, it does not lead", doing)
+			}
+			if err := log.Close(); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}
+
 // TestSnapshotsInOneMillisecond: Raft gives both the same name, with which a node ended.
 func TestSnapshotsInOneMillisecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -134,7 +134,11 @@ func (s *stores) prepare(cfg *Config) error {
 	case exists && !marked: // snapshots alone are left: its vote is forgotten
 		return fmt.Errorf("%w: it has no mark of its format", ErrLostDisk)
 	case exists:
-		return s.identify(cfg)
+		if err := s.identify(cfg); err != nil {
+			return err
+		}
+		// Raft writes the first term and then the first entry. After a kill between the two it would take the term for a whole log.
+		return s.bootstrap(cfg, raft.NewInmemStore())
 	}
 	if len(cfg.Bootstrap) == 0 && !cfg.Join {
 		return fmt.Errorf("%w: it is empty, in a region that was bootstrapped", ErrLostDisk)
@@ -148,11 +152,16 @@ func (s *stores) prepare(cfg *Config) error {
 	if err := s.guard.setFormat(Format); err != nil {
 		return err
 	}
+	return s.bootstrap(cfg, s.guard)
+}
+
+// bootstrap writes the first membership, unless there is a term in terms, an entry or a snapshot.
+func (s *stores) bootstrap(cfg *Config, terms raft.StableStore) error {
 	if len(cfg.Bootstrap) == 0 {
 		return nil
 	}
-	err = raft.BootstrapCluster(cfg.raft(), s.log, s.guard, s.snapshots, cfg.Transport, configuration(cfg.Bootstrap))
-	if err != nil {
+	err := raft.BootstrapCluster(cfg.raft(), s.log, terms, s.snapshots, cfg.Transport, configuration(cfg.Bootstrap))
+	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
 	return nil

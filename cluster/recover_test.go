@@ -171,6 +171,7 @@ func TestARegionIsGone(t *testing.T) {
 		}
 		agree := func() {
 			t.Helper()
+			c.Sound() // the command does not wait for what the other Region tells
 			for key, blob := range blobs {
 				us.Patient().Opens(blob, map[string]string{shared: "shared", theirs: "theirs"}[key])
 			}

@@ -97,7 +97,7 @@ site: ## the console and the stories as a static page, bin/site, that runs the e
 	xz --lzma2=dict=32MiB --check=crc32 <$(SITE)/playground >$(SITE)/playground.bin && rm $(SITE)/playground
 
 .PHONY: test
-test: ## all tests, with the end-to-end tests: about four minutes on two cores, once they are compiled
+test: ## the tests, with the end-to-end tests but for the drills: about four minutes on two cores, once they are compiled
 	$(GO) test -timeout $(TEST_TIMEOUT) ./...
 
 # The judge of what keeps people out of a page; without npm it is left out.
@@ -126,7 +126,7 @@ hosts: ## three Regions on nine machines, each a network namespace: cut, lost, r
 	MERIDIAN_HOSTS=9 MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GO) test -count=1 -v -run '^TestNineMachines$$' $(E2E)
 
 .PHONY: e2e
-e2e: ## the end-to-end tests alone: real processes on loopback, killed, cut off and started again
+e2e: ## the end-to-end tests of make test alone: real processes on loopback, killed, cut off and started again
 	$(GO) test -timeout $(TEST_TIMEOUT) $(E2E)
 
 .PHONY: drills

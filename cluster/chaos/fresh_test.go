@@ -32,7 +32,7 @@ import (
 // MERIDIAN_FRESH_CHANGES is how often each change is made, and undone.
 func TestChangesCountAtOnce(t *testing.T) {
 	most := clustertest.Setting(t, "MERIDIAN_FRESH_CHANGES", 20)
-	pause := max(200*time.Millisecond, 10*time.Second/time.Duration(max(most, 1))) // a few changes spread over all faults of a run
+	pause := max(200*time.Millisecond, 10*time.Second/time.Duration(most)) // a few changes spread over all faults of a run
 	var all total
 	var mu sync.Mutex
 	made, stale := map[string]int{}, map[string]int{}

@@ -37,6 +37,8 @@ BENCH_PORT   ?= 9300
 BENCH_FLAGS  ?=
 # A package that runs longer than this hangs.
 TEST_TIMEOUT ?= 12m
+# Packages that are tested at once. Tests of real processes wait much, so one for each core would leave cores idle.
+TEST_AT_ONCE ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 E2E          := ./cluster/e2e
 
 .PHONY: help
@@ -98,7 +100,7 @@ site: ## the console and the stories as a static page, bin/site, that runs the e
 
 .PHONY: test
 test: ## the tests, with the end-to-end tests but for the drills: about four minutes on two cores, once they are compiled
-	$(GO) test -timeout $(TEST_TIMEOUT) ./...
+	$(GO) test -p $(TEST_AT_ONCE) -timeout $(TEST_TIMEOUT) ./...
 
 # The judge of what keeps people out of a page; without npm it is left out.
 AXE := bin/axe/node_modules/axe-core/axe.min.js
@@ -130,8 +132,8 @@ e2e: ## the end-to-end tests of make test alone: real processes on loopback, kil
 	$(GO) test -timeout $(TEST_TIMEOUT) $(E2E)
 
 .PHONY: drills
-drills: ## on real processes: the loss of a Region as the manual types it, and an upgrade to a program of the next level
-	MERIDIAN_DRILLS=1 $(GO) test -count=1 -run '^(TestDrill|TestMixedVersions)$$' -timeout $(TEST_TIMEOUT) $(E2E)
+drills: ## the long stories on real processes: the loss of a Region as the manual types it, an upgrade, chaos, sealed nodes
+	MERIDIAN_DRILLS=1 $(GO) test -count=1 -run '^Test(Drill|MixedVersions|Chaos|SealedNodes|ServeWithAWSCLI)$$' -timeout $(TEST_TIMEOUT) $(E2E)
 
 .PHONY: race
 race: ## all tests under the race detector (needs a C compiler, slow)

@@ -56,9 +56,6 @@ type Cluster struct {
 	ends    sync.WaitGroup // of nodes that were killed
 }
 
-// settling has the tests that have a cluster. Each waits once, after its last cluster has ended: minutes of a running one take seconds.
-var settling sync.Map
-
 // New makes a cluster and returns when every Region answers. It ends with the test.
 func New(t testing.TB, o Options) *Cluster {
 	t.Helper()
@@ -66,12 +63,7 @@ func New(t testing.TB, o Options) *Cluster {
 	if dir == "" {
 		dir = nodetest.Folder(t)
 	}
-	if _, second := settling.LoadOrStore(t, true); !second {
-		t.Cleanup(func() {
-			settling.Delete(t)
-			time.Sleep(nodetest.Settle)
-		})
-	}
+	nodetest.Host(t)
 	c := &Cluster{Machines: nodetest.NewMachines(layout.Dir(dir), o.Crashable), t: t, options: o}
 	callers := c.Machines.Net.Host()
 	c.HTTP = &http.Client{Transport: network.HTTP(callers)}

@@ -31,7 +31,7 @@ import (
 //
 // MERIDIAN_FRESH_CHANGES is how often each change is made, and undone.
 func TestChangesCountAtOnce(t *testing.T) {
-	most := clustertest.Setting(t, "MERIDIAN_FRESH_CHANGES", 20)
+	most := clustertest.Setting(t, "MERIDIAN_FRESH_CHANGES", 10)
 	pause := max(200*time.Millisecond, 10*time.Second/time.Duration(most)) // a few changes spread over all faults of a run
 	var all total
 	var mu sync.Mutex

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -54,7 +53,6 @@ func TestSearch(t *testing.T) {
 func seeds(t *testing.T, another func(played int) bool, play func(*testing.T, uint64)) {
 	const small = 46 // the first seeds of small clusters and short loads
 	first := clustertest.Setting(t, "MERIDIAN_SEARCH_SEED", small)
-	defer debug.SetGCPercent(debug.SetGCPercent(400)) // a cluster is small and makes much garbage
 	var begun atomic.Int64
 	var all sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {

@@ -11,6 +11,7 @@ import (
 // TestChaos breaks the cluster for five seconds while clients use it, by the command that people use. All judges are content, also when the
 // history is judged again. Package chaos has the long runs, in virtual time, where no process can stand still.
 func TestChaos(t *testing.T) {
+	amongDrills(t)
 	t.Parallel()
 	c := start(t, regions(), nodes)
 	folder := t.TempDir()

@@ -13,13 +13,6 @@ import (
 
 var harmless = regexp.MustCompile(`^aws kms (describe-key|decrypt|update-primary-region --region eu-west-1 .* eu-west-1$)`)
 
-// amongDrills leaves a test to `make drills`. Such a test starts the AWS CLI many times, or compiles a second program.
-func amongDrills(t *testing.T) {
-	if os.Getenv("MERIDIAN_DRILLS") == "" {
-		t.Skip("make drills runs this test")
-	}
-}
-
 // TestDrill plays the loss of a Region and its return, command for command as docs/region-loss.md shows them, and wants the
 // answers that stand there. "..." there stands for what differs each time.
 func TestDrill(t *testing.T) {

@@ -32,6 +32,13 @@ func TestMain(m *testing.M) {
 	os.Exit(run(m))
 }
 
+// amongDrills leaves a test that takes many seconds of real time to `make drills`.
+func amongDrills(t *testing.T) {
+	if os.Getenv("MERIDIAN_DRILLS") == "" {
+		t.Skip("make drills runs this test")
+	}
+}
+
 // build compiles meridian, perhaps with build tags. The tables for debuggers would only make the linker take longer.
 func build(to string, flags ...string) error {
 	cmd := exec.Command("go", append(append([]string{"build", "-ldflags=-s -w"}, flags...), "-o", to, "github.com/meridian-kms/meridian/cmd/meridian")...)

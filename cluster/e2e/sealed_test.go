@@ -14,6 +14,7 @@ import (
 // TestSealedNodes has a passphrase keep the root keys. Nodes that are started without it are sealed and say so, the Region
 // goes on, and the passphrase opens them.
 func TestSealedNodes(t *testing.T) {
+	amongDrills(t)
 	t.Parallel()
 	knows := []string{rootlock.PassphraseVariable + "=correct horse battery staple"}
 	c := place(t, 1, nodes)

@@ -205,6 +205,7 @@ func TestServeFolder(t *testing.T) {
 
 // TestServeWithAWSCLI: the AWS CLI needs nothing but what serve prints.
 func TestServeWithAWSCLI(t *testing.T) {
+	amongDrills(t)
 	t.Parallel()
 	if _, err := exec.LookPath("aws"); err != nil {
 		t.Skip("the AWS CLI is not installed")

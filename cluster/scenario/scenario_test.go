@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
 	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
@@ -35,7 +36,7 @@ func library(t *testing.T) []*scenario.Scenario {
 
 func simulated(t *testing.T, s *scenario.Scenario, seed uint64) world.World {
 	t.Helper()
-	w, err := virtual.New(virtual.Options{Seed: seed, Regions: s.Regions, Nodes: s.Nodes})
+	w, err := virtual.New(virtual.Options{Seed: seed, Regions: s.Regions, Nodes: s.Nodes, Generator: new(rsatest.Generator)})
 	if err != nil {
 		t.Fatal(err)
 	}

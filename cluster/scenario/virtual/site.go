@@ -85,7 +85,7 @@ func (n *node) boot() {
 	n.still = region.NewStill(region.Config{
 		Place: s.place, Regions: s.world.Regions(), Node: n.name, Nodes: len(s.nodes), OtherNodes: others,
 		Store: n.store, Log: s.group.Node(n.place), Ring: s.ring, Peers: peers{n},
-		Primitives: builtin.Set(), Random: s.world.ids, Wall: s.world.wall, Logger: slog.New(slog.DiscardHandler),
+		Primitives: builtin.Set(), Generator: s.world.options.Generator, Random: s.world.ids, Wall: s.world.wall, Logger: slog.New(slog.DiscardHandler),
 		Record: record, KeyManagers: s.world.keyManager, Replication: &s.world.dial, Able: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
 		NewRelay: func(of replication.Region) region.Relay {
 			n.of = of

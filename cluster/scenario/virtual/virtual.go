@@ -16,6 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/xksproxy"
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/replication"
 )
@@ -43,6 +44,8 @@ type Options struct {
 	Remember bool
 	// Recorded is shown the record of each call, as nodes write it; nil: none is written.
 	Recorded func(line []byte)
+	// Generator makes key material; nil: each node does, when it is asked.
+	Generator region.Generator
 }
 
 // World is a world in virtual time. It implements world.World.

@@ -28,6 +28,7 @@ import (
 	"net/http"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"testing"
@@ -41,6 +42,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -67,6 +69,7 @@ type Cluster struct {
 	*Machines // nil: this is outside of a bubble
 
 	change func(*node.Config)
+	keys   rsatest.Generator
 	held   map[string][]net.Listener // ports of nodes that have not been started, by name; outside of a bubble
 	ends   *sync.WaitGroup           // of nodes that were killed
 }
@@ -92,9 +95,22 @@ func NewCrashable(t testing.TB, change func(*node.Config), nodes int, regions ..
 // inBubble says whether this is a bubble, whose time begins in the year 2000.
 func inBubble() bool { return time.Now().Year() < 2020 }
 
-// Settle is how long the rest of a cluster takes to end: connections that wait for use or for a machine without power, and Raft's time-outs. A bubble waits for that, and
-// its time stands still after the test.
-const Settle = memnet.Unreachable + 30*time.Second
+// hosts has the tests that Host has prepared.
+var hosts sync.Map
+
+// Host prepares a test in a bubble for clusters. Call it before a cluster starts.
+func Host(t testing.TB) {
+	if _, second := hosts.LoadOrStore(t, true); second {
+		return
+	}
+	debug.SetGCPercent(400) // a cluster is small and makes much garbage
+	t.Cleanup(func() {
+		hosts.Delete(t)
+		// A bubble waits for the rest of its clusters, and its time stands still after the test. Connections still wait for use or for
+		// a machine without power, and Raft for its time-outs. Once is enough, when all have ended: minutes of a running one take seconds.
+		time.Sleep(memnet.Unreachable + 30*time.Second)
+	})
+}
 
 func newCluster(t testing.TB, crashable bool, change func(*node.Config), nodes int, regions ...string) *Cluster {
 	t.Helper()
@@ -103,7 +119,7 @@ func newCluster(t testing.TB, crashable bool, change func(*node.Config), nodes i
 		Caller: credentials.NewStaticCredentialsProvider("test", "test", ""), change: change, held: map[string][]net.Listener{}, ends: new(sync.WaitGroup),
 	}
 	if inBubble() {
-		t.Cleanup(func() { time.Sleep(Settle) })
+		Host(t)
 		c.Machines = NewMachines(c.Dir, crashable)
 		c.Network = c.Net.Host()
 		c.HTTP = &http.Client{Transport: network.HTTP(c.Network)}
@@ -185,6 +201,8 @@ func (c *Cluster) Start(name string) {
 	c.must(err)
 	if c.Machines == nil { // there is no time to lose
 		config.Timeouts = raftlog.Timeouts{Heartbeat: 200 * time.Millisecond, Election: 200 * time.Millisecond, Lease: 100 * time.Millisecond}
+	} else {
+		config.Generator = &c.keys
 	}
 	config.HashEvery = 8 // often enough for short tests
 	config.Fatal = func(err error) {

@@ -51,13 +51,14 @@ func (l pipes) Close() error {
 func TestSDKRepeatsWhatComesTooLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		turns := httpserver.NewFairQueue(1)
+		// Else the scheduler would decide how many first calls wait in the strangers' line, and two lines may both stay short.
+		turns.Know("111122223333", "111122223333")
 		refused := 0 // by one at a time
 		var mu sync.Mutex
 		h := New(Config{
 			Dispatch: new(fake).dispatch, RequestID: uuid.NewString,
 			Verifier: &sigv4.Verifier{Credentials: sigv4.Development("aws"), Now: time.Now, Regions: func(string) bool { return true }},
-			Admit: func(_ *kmsapi.Operation, call *kmsapi.Call, _ kmsapi.Input) *kmsapi.Fault {
-				turns.Know(call.Caller.AccessKeyID, call.Caller.Account)
+			Admit: func(*kmsapi.Operation, *kmsapi.Call, kmsapi.Input) *kmsapi.Fault {
 				time.Sleep(400 * time.Millisecond) // in virtual time
 				return nil
 			},

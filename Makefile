@@ -37,8 +37,6 @@ BENCH_PORT   ?= 9300
 BENCH_FLAGS  ?=
 # A package that runs longer than this hangs.
 TEST_TIMEOUT ?= 12m
-# Packages that are tested at once. Tests of real processes wait much, so one for each core would leave cores idle.
-TEST_AT_ONCE ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 E2E          := ./cluster/e2e
 
 .PHONY: help
@@ -100,7 +98,7 @@ site: ## the console and the stories as a static page, bin/site, that runs the e
 
 .PHONY: test
 test: ## the tests, with the end-to-end tests but for the drills: about four minutes on two cores, once they are compiled
-	$(GO) test -p $(TEST_AT_ONCE) -timeout $(TEST_TIMEOUT) ./...
+	$(GO) test -timeout $(TEST_TIMEOUT) ./...
 
 # The judge of what keeps people out of a page; without npm it is left out.
 AXE := bin/axe/node_modules/axe-core/axe.min.js

@@ -96,9 +96,10 @@ site: ## the console and the stories as a static page, bin/site, that runs the e
 	$(GO) run ./cmd/playground >$(SITE)/first.json
 	xz --lzma2=dict=32MiB --check=crc32 <$(SITE)/playground >$(SITE)/playground.bin && rm $(SITE)/playground
 
+# No result comes from Go's cache, which does not see that the program changed that the end-to-end tests build.
 .PHONY: test
 test: ## the tests, with the end-to-end tests but for the drills: about four minutes on two cores, once they are compiled
-	$(GO) test -timeout $(TEST_TIMEOUT) ./...
+	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./...
 
 # The judge of what keeps people out of a page; without npm it is left out.
 AXE := bin/axe/node_modules/axe-core/axe.min.js
@@ -127,7 +128,7 @@ hosts: ## three Regions on nine machines, each a network namespace: cut, lost, r
 
 .PHONY: e2e
 e2e: ## the end-to-end tests of make test alone: real processes on loopback, killed, cut off and started again
-	$(GO) test -timeout $(TEST_TIMEOUT) $(E2E)
+	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) $(E2E)
 
 .PHONY: drills
 drills: ## the long stories on real processes: the loss of a Region as the manual types it, an upgrade, chaos, sealed nodes

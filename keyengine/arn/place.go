@@ -53,7 +53,16 @@ func ValidAccount(s string) bool { return len(s) == 12 && all(s, isDigit) }
 
 func isLower(c byte) bool { return 'a' <= c && c <= 'z' }
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
-func isHex(c byte) bool   { return isDigit(c) || 'a' <= c && c <= 'f' }
+
+// isHex asks a table: the digits of a key id are random, so a processor would guess every other branch wrong.
+func isHex(c byte) bool { return hexDigits[c] }
+
+var hexDigits = func() (is [256]bool) {
+	for _, c := range "0123456789abcdef" {
+		is[c] = true
+	}
+	return is
+}()
 
 // all reports whether s is not empty and each byte of it is ok.
 func all(s string, ok func(byte) bool) bool {

@@ -120,7 +120,7 @@ func newTransit() (cipher.AEAD, error) {
 
 // wrapAAD is what a wrapped material is bound to: every part after its length.
 func (r *Ring) wrapAAD(b Binding) []byte {
-	var aad []byte
+	aad := make([]byte, 0, 192) // mostly enough
 	for _, part := range []string{"mat/v1", b.Partition, r.region, b.Account, b.KeyID, string(b.ID[:]), b.Spec} {
 		aad = binary.BigEndian.AppendUint32(aad, uint32(len(part)))
 		aad = append(aad, part...)

@@ -214,7 +214,7 @@ func TestACallThatCannotBeRecorded(t *testing.T) {
 	l := open(t, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&said, nil)) })
 	l.Note(numbered(1))
 	broken := numbered(2)
-	broken.Output = (*kmsapi.ListKeysResponse)(nil) // a pointer to nothing in an interface is not nil
+	broken.Input = (*kmsapi.ListKeysRequest)(nil) // a pointer to nothing in an interface is not nil
 	l.Note(broken)
 	l.Note(numbered(3))
 	l.Close()
@@ -227,7 +227,7 @@ func TestACallThatCannotBeRecorded(t *testing.T) {
 	if got := strings.Join(names, ", "); got != "ListKeys 1, ListKeys 3, AuditRecordsLost " {
 		t.Errorf("recorded are %s", got)
 	}
-	if !strings.Contains(said.String(), "request=2") || !strings.Contains(said.String(), "keys.go") {
+	if !strings.Contains(said.String(), "request=2") || !strings.Contains(said.String(), "record.go") {
 		t.Errorf("the log does not say what it takes to mend it: %s", &said)
 	}
 }

@@ -142,7 +142,7 @@ func (r *recorder) entryOf(c *Call, keys []arn.Key) *entry {
 	if c.Operation.Mutating() {
 		e.elements = r.elementsOf(c, keys)
 	}
-	if id := materialOf(c.Output); id != "" && e.elements == nil {
+	if id := textIn(c.Output, "KeyMaterialId"); id != "" && e.elements == nil {
 		o := object{r.added[:0]}
 		o.begin("")
 		o.text("keyMaterialId", id)

@@ -222,7 +222,7 @@ type batch struct {
 }
 
 func newBatch(p *proposer) *batch {
-	overlay := rows.NewOverlay(p.state)
+	overlay := rows.NewOverlay(rows.NewOnce(p.state))
 	return &batch{
 		p: p, overlay: overlay, view: keyengine.NewestView(overlay, p.place, p.cache), began: time.Now(),
 		replies: map[string][]byte{},

@@ -23,6 +23,35 @@ func TestOverlay(t *testing.T) {
 	rowstest.Run(t, func() rows.Writer { return rows.NewOverlay(&rows.Memory{}) })
 }
 
+// asked counts how often each row is read.
+type asked struct {
+	rows.Memory
+	times map[string]int
+}
+
+func (a *asked) Get(key []byte) ([]byte, bool) {
+	a.times[string(key)]++
+	return a.Memory.Get(key)
+}
+
+func TestOnceAsksOnce(t *testing.T) {
+	base := &asked{times: map[string]int{}}
+	base.Put([]byte("full"), []byte("value"))
+	base.Put([]byte("empty"), nil)
+	once := rows.NewOnce(base)
+	for range 2 {
+		for _, key := range []string{"full", "empty", "absent"} {
+			want, there := base.Memory.Get([]byte(key))
+			if got, ok := once.Get([]byte(key)); ok != there || !bytes.Equal(got, want) {
+				t.Errorf("%s: %q, %v", key, got, ok)
+			}
+		}
+	}
+	if base.times["full"] != 1 || base.times["empty"] != 1 {
+		t.Errorf("rows were read so often: %v", base.times)
+	}
+}
+
 // TestOverlayOfWhatIsDeleted runs the suite over a base whose rows are all hidden by deletions.
 func TestOverlayOfWhatIsDeleted(t *testing.T) {
 	rowstest.Run(t, func() rows.Writer {

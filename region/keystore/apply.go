@@ -52,7 +52,8 @@ type batch struct {
 func (s *Store) begin(g *generation) *batch { return newBatch(g.db, g.newest(s.fail), s.Meta()) }
 
 func newBatch(db *pebble.DB, r newest, m Meta) *batch {
-	return &batch{w: &writer{Overlay: rows.NewOverlay(r), base: r, b: db.NewBatch(), digest: m.Digest}, meta: m, was: m}
+	before := rows.NewOnce(r)
+	return &batch{w: &writer{Overlay: rows.NewOverlay(before), before: before, base: r, b: db.NewBatch(), digest: m.Digest}, meta: m, was: m}
 }
 
 // apply adds an entry. ErrStale: only the position moved.
@@ -181,6 +182,7 @@ func (b *batch) write() error {
 // counters, change with each command.
 type writer struct {
 	*rows.Overlay
+	before  rows.Reader // the rows of base
 	base    newest
 	b       *pebble.Batch
 	digest  Digest
@@ -220,7 +222,7 @@ func (w *writer) secret(key []byte) (value []byte, ok bool) {
 // settle puts the rows that have changed into the batch and brings the digest up to date.
 func (w *writer) settle() {
 	for key := range w.Touched() {
-		old, had := w.base.Get(key)
+		old, had := w.before.Get(key)
 		value, there := w.Get(key)
 		if had == there && bytes.Equal(old, value) {
 			continue

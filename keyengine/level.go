@@ -18,10 +18,12 @@ const (
 	Level13 = 13
 	// Level14 is the feature level from which on a Region begins TLS without waiting for the first word of another one's port.
 	Level14 = 14
+	// Level15 is the feature level from which on long records are compressed in Raft's log.
+	Level15 = 15
 )
 
 // FeatureLevel is the newest feature level that this program knows.
-const FeatureLevel = Level14 + testLevels
+const FeatureLevel = Level15 + testLevels
 
 // RaiseLevel lets the log of this Region hold the events of a feature level, for ever: all members of its log must know
 // them. A level that the Region has is no error.

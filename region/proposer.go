@@ -365,6 +365,10 @@ func (b *batch) commit() error {
 			b.record.Archived = b.p.leaving.Swap(nil)
 		}
 		entry := codec.EncodeEntry(&b.record, b.secrets)
+		// By the applied state: an older program must be able to read the record that raises the level, to say why it stops.
+		if keyengine.NewestView(b.p.state, b.p.place, b.p.cache).Level() >= keyengine.Level15 {
+			entry = codec.Compress(entry)
+		}
 		if refused := readable(entry); refused != nil {
 			return b.refuse(refused)
 		}

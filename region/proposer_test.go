@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/family"
@@ -60,6 +61,41 @@ func TestAFailedCommandLeavesNoTrace(t *testing.T) {
 	}
 	for row := range b.overlay.Scan(nil, nil) {
 		t.Errorf("row %q is left", row)
+	}
+}
+
+// lastEntry is a log that keeps what was appended last.
+type lastEntry struct {
+	eventlog.Log
+	entry []byte
+}
+
+// Append implements eventlog.Log.
+func (l *lastEntry) Append(_ context.Context, entry []byte) (eventlog.Position, error) {
+	l.entry = entry
+	return eventlog.Position{}, nil
+}
+
+// TestRecordsAreCompressedFromTheirLevelOn: an older program can read every record up to the one that raises the level, and that one.
+func TestRecordsAreCompressedFromTheirLevelOn(t *testing.T) {
+	for _, level := range []uint32{keyengine.Level14, keyengine.Level15} {
+		place, state, log := keyengine.Place{Partition: "aws", Region: "us-east-1"}, new(rows.Memory), new(lastEntry)
+		keyengine.Evolve(state, place, keyengine.LevelRaised{Level: level})
+		b := newBatch(&proposer{
+			place: place, state: state, log: log, now: func(int64) int64 { return 1 }, slog: slog.New(slog.DiscardHandler),
+			hash: func() eventlog.StateHash { return eventlog.StateHash{} }, applied: func() eventlog.Position { return eventlog.Position{} },
+		})
+		b.add(&proposal{command: keyengine.RaiseLevel{Level: keyengine.Level15}, done: make(chan outcome, 1)})
+		for life := range uint64(maxBatch - 1) {
+			b.add(&proposal{command: keyengine.SeePeer{Region: "ap-southeast-2", Life: life + 2}, done: make(chan outcome, 1)})
+		}
+		if err := b.commit(); err != nil {
+			t.Fatal(err)
+		}
+		record, _, err := codec.SplitEntry(log.entry)
+		if compressed := len(log.entry) < len(record); err != nil || compressed != (level == keyengine.Level15) {
+			t.Errorf("at level %d a record of %d bytes is an entry of %d: %v", level, len(record), len(log.entry), err)
+		}
 	}
 }
 

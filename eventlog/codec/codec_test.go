@@ -6,10 +6,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -261,6 +263,51 @@ func TestGoldenEntry(t *testing.T) {
 	}
 }
 
+// repeating is a record of n commands that are alike.
+func repeating(n int) *eventlog.Record {
+	rec := record()
+	rec.Commands, rec.Events = slices.Repeat(rec.Commands, n), slices.Repeat(rec.Events, n)
+	return rec
+}
+
+// TestCompressedEntry: a long record comes back as it was. Another version of Snappy may write other bytes, so the golden file is only read.
+func TestCompressedEntry(t *testing.T) {
+	secrets := []eventlog.Secret{{ID: [32]byte{1, 2, 3}, Leaf: 9, Wrapped: []byte{4, 5, 6}}}
+	plain := EncodeEntry(repeating(64), secrets)
+	short := Compress(plain)
+	if len(short) > len(plain)/4 {
+		t.Errorf("%d bytes of %d are left", len(short), len(plain))
+	}
+	const file = "testdata/compressed.hex"
+	if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) && *update {
+		if err := os.WriteFile(file, []byte(hex.EncodeToString(short)+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	golden, _ := hex.DecodeString(strings.TrimSpace(string(text)))
+	for name, entry := range map[string][]byte{"new": short, "golden": golden} {
+		raw, back, err := SplitEntry(entry)
+		if err != nil || !bytes.Equal(raw, canonical.Marshal(repeating(64))) || !reflect.DeepEqual(back, secrets) {
+			t.Errorf("%s: %v, %v", name, back, err)
+		}
+	}
+}
+
+func TestWhatIsNotWorthCompressing(t *testing.T) {
+	random := record()
+	random.Commands[0].Dedup = make([]byte, 2*leastCompressed)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(random.Commands[0].Dedup)
+	for name, rec := range map[string]*eventlog.Record{"short": repeating(4), "random": random} {
+		if entry := EncodeEntry(rec, nil); !bytes.Equal(Compress(entry), entry) {
+			t.Errorf("a %s record was compressed", name)
+		}
+	}
+}
+
 func TestEntryWithoutSecrets(t *testing.T) {
 	raw, secrets, err := SplitEntry(EncodeEntry(record(), nil))
 	if err != nil || len(secrets) != 0 || !bytes.Equal(raw, canonical.Marshal(record())) {
@@ -270,9 +317,11 @@ func TestEntryWithoutSecrets(t *testing.T) {
 
 func TestMalformedEntries(t *testing.T) {
 	entry := EncodeEntry(record(), nil)
-	for n := range len(entry) {
-		if _, _, err := SplitEntry(entry[:n]); !errors.Is(err, ErrEntry) {
-			t.Fatalf("cut at %d: %v", n, err)
+	for _, whole := range [][]byte{entry, Compress(EncodeEntry(repeating(64), nil))} {
+		for n := range len(whole) {
+			if _, _, err := SplitEntry(whole[:n]); !errors.Is(err, ErrEntry) {
+				t.Fatalf("cut at %d of %d: %v", n, len(whole), err)
+			}
 		}
 	}
 	huge := eventlog.Secret{Wrapped: make([]byte, MaxWrappedBytes+1)}
@@ -281,6 +330,8 @@ func TestMalformedEntries(t *testing.T) {
 		"too long":       make([]byte, MaxEntryBytes+1),
 		"huge secret":    EncodeEntry(record(), []eventlog.Secret{huge}),
 		"many secrets":   EncodeEntry(record(), make([]eventlog.Secret, MaxSecrets+1)),
+		"not compressed": append([]byte{compressed}, entry...),
+		"too long again": Compress(join(nil, make([]byte, MaxEntryBytes), canonical.Marshal([]eventlog.Secret{}))),
 		"length of hell": bytes.Repeat([]byte{0xff}, 64),
 	} {
 		if _, _, err := SplitEntry(data); !errors.Is(err, ErrEntry) {
@@ -352,12 +403,13 @@ func FuzzDecode(f *testing.F) {
 func FuzzSplitEntry(f *testing.F) {
 	f.Add(EncodeEntry(record(), nil))
 	f.Add(EncodeEntry(record(), []eventlog.Secret{{Leaf: 1, Wrapped: []byte{1}}}))
+	f.Add(Compress(EncodeEntry(repeating(64), nil)))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		raw, secrets, err := SplitEntry(data)
 		if err != nil {
 			return
 		}
-		if len(raw) > len(data) || len(secrets) > MaxSecrets {
+		if len(raw) > MaxEntryBytes || len(secrets) > MaxSecrets {
 			t.Fatalf("%d bytes, %d secrets of %d bytes", len(raw), len(secrets), len(data))
 		}
 	})

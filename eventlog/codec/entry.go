@@ -1,9 +1,12 @@
 package codec
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
+
+	"github.com/golang/snappy"
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
@@ -24,30 +27,56 @@ const (
 // lengthBytes is the length of a length: unsigned, big-endian.
 const lengthBytes = 4
 
+// compressed is the first byte of an entry whose record is compressed. No length begins with it.
+const compressed = 0xff
+
+// leastCompressed is the length of the shortest record that is compressed: a shorter one takes a page of the disk either way.
+const leastCompressed = 4 << 10
+
 // ErrEntry is wrapped by every error about an entry's frame.
 var ErrEntry = errors.New("malformed log entry")
 
 // EncodeEntry makes a log entry: the record, then the secrets, each part after its length. A caller
 // that builds a batch stops before MaxEntryBytes.
 func EncodeEntry(rec *eventlog.Record, secrets []eventlog.Secret) []byte {
-	record := canonical.Marshal(rec)
-	beside := canonical.Marshal(secrets)
-	entry := make([]byte, 0, len(record)+len(beside)+2*lengthBytes)
-	entry = binary.BigEndian.AppendUint32(entry, uint32(len(record)))
-	entry = append(entry, record...)
-	entry = binary.BigEndian.AppendUint32(entry, uint32(len(beside)))
-	return append(entry, beside...)
+	return join(nil, canonical.Marshal(rec), canonical.Marshal(secrets))
 }
 
-// SplitEntry takes an entry apart. The record's bytes are those that the chain hashes; they are a
+// Compress returns an entry with its record in Snappy's block format, if that is worth it. The commands of a record have much in
+// common, and bbolt writes each entry again with the next few. Only Regions at keyengine.Level15 may append such an entry.
+func Compress(entry []byte) []byte {
+	record, rest, _ := part(entry)
+	if len(record) < leastCompressed {
+		return entry
+	}
+	short := snappy.Encode(nil, record)
+	if len(short) > len(record)*7/8 {
+		return entry
+	}
+	return join([]byte{compressed}, short, rest[lengthBytes:])
+}
+
+func join(head, record, beside []byte) []byte {
+	entry := append(make([]byte, 0, len(head)+len(record)+len(beside)+2*lengthBytes), head...)
+	entry = append(binary.BigEndian.AppendUint32(entry, uint32(len(record))), record...)
+	return append(binary.BigEndian.AppendUint32(entry, uint32(len(beside))), beside...)
+}
+
+// SplitEntry takes an entry apart. The record's bytes are those that the chain hashes; they may be a
 // part of data, not a copy.
 func SplitEntry(data []byte) (record []byte, secrets []eventlog.Secret, err error) {
 	if len(data) > MaxEntryBytes {
 		return nil, nil, fmt.Errorf("%w: %d bytes, at most %d", ErrEntry, len(data), MaxEntryBytes)
 	}
+	data, short := bytes.CutPrefix(data, []byte{compressed})
 	record, rest, ok := part(data)
 	if !ok {
 		return nil, nil, fmt.Errorf("%w: record cut off", ErrEntry)
+	}
+	if short {
+		if record, err = expand(record, MaxEntryBytes-lengthBytes-len(rest)); err != nil {
+			return nil, nil, fmt.Errorf("%w: compressed record: %w", ErrEntry, err)
+		}
 	}
 	beside, rest, ok := part(rest)
 	if !ok || len(rest) != 0 {
@@ -65,6 +94,14 @@ func SplitEntry(data []byte) (record []byte, secrets []eventlog.Secret, err erro
 		}
 	}
 	return record, secrets, nil
+}
+
+// expand decompresses a record. A few bytes can claim gigabytes, so the length comes first.
+func expand(short []byte, most int) ([]byte, error) {
+	if n, err := snappy.DecodedLen(short); err == nil && n > most {
+		return nil, fmt.Errorf("%d bytes, at most %d", n, most)
+	}
+	return snappy.Decode(nil, short)
 }
 
 func part(data []byte) (first, rest []byte, ok bool) {

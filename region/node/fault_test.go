@@ -3,9 +3,10 @@ package node_test
 import (
 	"bytes"
 	"context"
+	"encoding/hex"
+	mathrand "math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -146,7 +147,9 @@ func TestFarBehindOnANarrowLink(t *testing.T) {
 			t.Fatal(err)
 		}
 		change := func(i int) {
-			text := strings.Repeat(string(rune('a'+i%26)), 8000)
+			random := make([]byte, 4000) // so that it is as long in the log
+			_, _ = mathrand.NewChaCha8([32]byte{byte(i)}).Read(random)
+			text := hex.EncodeToString(random)
 			if _, err := client.UpdateKeyDescription(t.Context(), &kms.UpdateKeyDescriptionInput{KeyId: made.KeyMetadata.KeyId, Description: &text}); err != nil {
 				t.Fatal(err)
 			}

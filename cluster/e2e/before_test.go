@@ -65,7 +65,7 @@ func TestReplicasKeepUp(t *testing.T) {
 	}
 	for _, by := range []string{before(), program} {
 		if by != "" {
-			startPair(t, by).keepUp(t, keys)
+			t.Run(filepath.Base(by), func(t *testing.T) { startPair(t, by).keepUp(t, keys) }) // one cluster ends before the next is measured
 		}
 	}
 }

@@ -333,6 +333,7 @@ func TestMalformedEntries(t *testing.T) {
 		"not compressed": append([]byte{compressed}, entry...),
 		"too long again": Compress(join(nil, make([]byte, MaxEntryBytes), canonical.Marshal([]eventlog.Secret{}))),
 		"length of hell": bytes.Repeat([]byte{0xff}, 64),
+		"the same plain": bytes.Repeat([]byte{compressed - 1}, 64),
 	} {
 		if _, _, err := SplitEntry(data); !errors.Is(err, ErrEntry) {
 			t.Errorf("%s: %v", name, err)
@@ -409,7 +410,11 @@ func FuzzSplitEntry(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if len(raw) > MaxEntryBytes || len(secrets) > MaxSecrets {
+		most := len(data)
+		if data[0] == compressed {
+			most = MaxEntryBytes
+		}
+		if len(raw) > most || len(secrets) > MaxSecrets {
 			t.Fatalf("%d bytes, %d secrets of %d bytes", len(raw), len(secrets), len(data))
 		}
 	})

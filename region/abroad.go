@@ -31,10 +31,7 @@ func (r *callers) principal(call *kmsapi.Call) string {
 // remoteCaller is a call's caller as another Region needs to know it.
 func (r *callers) remoteCaller(call *kmsapi.Call) ([]byte, error) {
 	t := r.callerOf(call).RemoteCaller()
-	t.RequestID, t.SourceIP = call.RequestID, call.SourceIP
-	if agents := call.Raw.Header["User-Agent"]; len(agents) > 0 {
-		t.UserAgent = agents[0]
-	}
+	t.RequestID, t.SourceIP, t.UserAgent = call.RequestID, call.SourceIP, call.UserAgent
 	b, err := t.Encode()
 	if err != nil {
 		return nil, kmsapi.Errorf(kmsapi.LimitExceededException, "%v.", err)

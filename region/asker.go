@@ -126,7 +126,7 @@ func (a *arrival) Lookup(key string) []string {
 	case "aws:sourceip":
 		return some(a.call.SourceIP)
 	case "aws:useragent":
-		return a.call.Raw.Header["User-Agent"]
+		return some(a.call.UserAgent)
 	case "aws:securetransport": // as always at AWS, whose KMS has no plain HTTP
 		return some("true")
 	case "aws:viaawsservice":
@@ -134,9 +134,9 @@ func (a *arrival) Lookup(key string) []string {
 	case "aws:sourceidentity":
 		return some(a.caller.SourceIdentity)
 	case "aws:sourcearn":
-		return a.forCustomer("X-Amz-Source-Arn")
+		return a.forCustomer(a.call.SourceARN)
 	case "aws:sourceaccount":
-		return a.forCustomer("X-Amz-Source-Account")
+		return a.forCustomer(a.call.SourceAccount)
 	case "sts:rolesessionname":
 		return some(a.caller.SessionName)
 	}
@@ -151,7 +151,7 @@ func (a *arrival) forCustomer(header string) []string {
 	if a.caller == nil || !a.caller.IsService() {
 		return nil
 	}
-	return a.call.Raw.Header[header]
+	return some(header)
 }
 
 func some(s string) []string {

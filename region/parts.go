@@ -23,6 +23,7 @@ type state struct {
 	callers
 	clock     *Clock
 	cache     *rowCache
+	newest    *keyengine.View          // see view
 	relay     Relay                    // nil: no other Regions
 	managers  managers                 // of custom key stores
 	unsettled chan struct{}            // asks the leader to look at the connections of custom key stores

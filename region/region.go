@@ -180,6 +180,7 @@ func New(c Config) *Region {
 // assemble puts the parts of a Region together. None of them works yet.
 func assemble(c Config) *Region {
 	s := &state{callers: callers{Config: c}, cache: &rowCache{rows: c.Store, place: c.Place}, unsettled: make(chan struct{}, 1), began: time.Now()}
+	s.newest = keyengine.NewestView(c.Store, c.Place, s.cache)
 	w := &writer{state: s}
 	r := &Region{
 		state: s, follower: &follower{state: s}, cryptographer: &cryptographer{state: s}, writer: w, importer: &importer{w}, storekeeper: &storekeeper{w},
@@ -231,7 +232,7 @@ func (r *Region) Ready() bool { return r.ready.Load() }
 
 // view is the applied state as the engine reads it. Each read sees the newest applied row; use
 // settled or snapshot for reads that belong together.
-func (r *state) view() *keyengine.View { return keyengine.NewestView(r.Store, r.Place, r.cache) }
+func (r *state) view() *keyengine.View { return r.newest }
 
 // settled calls f with one consistent state, for reads of a few rows. Those of the newest state mostly are in the cache, and they belong
 // together if no record was applied meanwhile. Otherwise it calls f once more.

@@ -206,16 +206,16 @@ func (d *Door) Handler(region string) http.Handler {
 		}
 		to, a := d.call(w, r, region)
 		span.Text("meridian.region", to)
-		span.Text("meridian.request_id", a.header.Get(awsjson.RequestIDHeader))
-		span.Number("http.response.status_code", int64(a.status))
-		if a.status >= http.StatusInternalServerError {
+		span.Text("meridian.request_id", a.Header.Get(awsjson.RequestIDHeader))
+		span.Number("http.response.status_code", int64(a.Status))
+		if a.Status >= http.StatusInternalServerError {
 			span.Failed("failed")
 		}
 		span.End(nil)
 		if to == "" {
 			to = "none"
 		}
-		d.counts.calls.WithLabelValues(to, strconv.Itoa(a.status)).Inc()
+		d.counts.calls.WithLabelValues(to, strconv.Itoa(a.Status)).Inc()
 		d.counts.duration.WithLabelValues(to).Observe(time.Since(began).Seconds())
 		a.write(w)
 	})
@@ -227,16 +227,16 @@ func (d *Door) call(w http.ResponseWriter, r *http.Request, region string) (stri
 	id := d.name()
 	body, fault := awsjson.ReadBody(w, r, awsjson.DefaultMaxBody)
 	if fault != nil {
-		return "", refusal(id, fault) // as a node would
+		return "", refusal(w, id, fault) // as a node would
 	}
 	p, fault := d.route(r, region)
 	if fault != nil {
-		return "", refusal(id, fault)
+		return "", refusal(w, id, fault)
 	}
 	f := d.recorder.begin(r, p.region, body)
-	a := d.pass(r, p, id, body)
+	a := d.pass(w, r, p, id, body)
 	d.recorder.end(f, a)
-	if key := sigv4.ScopeAccessKey(r); a.status == http.StatusOK {
+	if key := sigv4.ScopeAccessKey(r); a.Status == http.StatusOK {
 		d.turns.Know(key, key)
 	}
 	return p.region, a

@@ -412,7 +412,7 @@ func TestACallThatANodeIsNotReadyForGoesToAnother(t *testing.T) {
 	d := newDoor(t, "")
 	unready := func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set(region.HeaderUnready, "1")
-		refusal("1", kmsapi.Errorf(kmsapi.KMSInternalException, "not caught up")).write(w)
+		refusal(w, "1", kmsapi.Errorf(kmsapi.KMSInternalException, "not caught up")).write(w)
 	}
 	d.nodes["us-east-1/1"].do = unready
 	for range 4 {

@@ -1,6 +1,7 @@
 package frontdoor
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -22,37 +23,32 @@ import (
 const invocationHeader = "Amz-Sdk-Invocation-Id"
 
 // answer is the complete response to a caller. It is sent only when a node's whole answer is there, because half of one could not be
-// taken back. Without a status there is no response: the caller left.
-type answer struct {
-	status int
-	header http.Header
-	body   []byte
-}
+// taken back. Without a status there is no response: the caller left. The ResponseWriter has its header already.
+type answer forward.Answer
 
 // write sends the answer.
 func (a answer) write(w http.ResponseWriter) {
-	if a.status == 0 {
+	if a.Status == 0 {
 		panic(http.ErrAbortHandler) // else the server would answer 200
 	}
-	maps.Copy(w.Header(), a.header)
-	w.WriteHeader(a.status)
-	_, _ = w.Write(a.body) // an error means that the caller left
+	w.WriteHeader(a.Status)
+	_, _ = w.Write(a.Body) // an error means that the caller left
 }
 
 // refusal is an answer in the front door's own name to the call with that id.
-func refusal(id string, fault *kmsapi.Fault) answer {
+func refusal(w http.ResponseWriter, id string, fault *kmsapi.Fault) answer {
 	body, _ := json.Marshal(struct { // two texts always have a form in JSON
 		Type    string `json:"__type"`
 		Message string `json:"message"`
 	}{fault.Code, fault.Message})
-	return answer{fault.StatusCode(), http.Header{
-		"Content-Type": {"application/x-amz-json-1.1"}, awsjson.RequestIDHeader: {id},
-	}, body}
+	w.Header().Set("Content-Type", awsjson.ContentType)
+	w.Header().Set(awsjson.RequestIDHeader, id)
+	return answer{Status: fault.StatusCode(), Header: w.Header(), Body: body}
 }
 
 // pass sends a call to a node that is ready. Where a node fails, another one gets the call if that is safe; where none
 // is ready, it waits a little for one.
-func (d *Door) pass(r *http.Request, p *pool, id string, body []byte) answer {
+func (d *Door) pass(w http.ResponseWriter, r *http.Request, p *pool, id string, body []byte) answer {
 	began := time.Now()
 	named := http.Header{forward.RequestIDHeader: {id}} // by it the Region recognises a call that it gets through two nodes
 	turn := d.tempo.turn
@@ -70,20 +66,26 @@ func (d *Door) pass(r *http.Request, p *pool, id string, body []byte) answer {
 				tried = nil // a node that failed may be back
 				continue
 			case <-time.After(d.tempo.search - time.Since(began)):
-				if unready.status != 0 {
+				if unready.Status != 0 {
+					maps.Copy(w.Header(), unready.Header)
 					return unready
 				}
-				return refusal(id, kmsapi.Errorf(kmsapi.KMSInternalException, "No node of %s takes calls now.", p.region))
+				return refusal(w, id, kmsapi.Errorf(kmsapi.KMSInternalException, "No node of %s takes calls now.", p.region))
 			case <-r.Context().Done():
 				return answer{}
 			}
 		}
 		tried = append(tried, b)
-		a, outcome, err := d.attempt(r, b, body, named)
+		a := answer{Header: w.Header(), Body: httpserver.Room(w)}
+		outcome, err := d.attempt(r, b, body, named, &a)
 		d.counts.attempts.WithLabelValues(b.name, outcome).Inc()
 		if outcome == answered {
 			return a
 		}
+		if outcome == unsent && a.Status != 0 {
+			unready = answer{Status: a.Status, Header: a.Header.Clone(), Body: bytes.Clone(a.Body)}
+		}
+		clear(a.Header)
 		if r.Context().Err() != nil {
 			return answer{}
 		}
@@ -91,11 +93,8 @@ func (d *Door) pass(r *http.Request, p *pool, id string, body []byte) answer {
 		switch {
 		case outcome == unsent:
 			p.setReady(b, false) // until it is asked again
-			if a.status != 0 {
-				unready = a
-			}
 		case !repeatable(r):
-			return refusal(id, kmsapi.Errorf(kmsapi.KMSInternalException,
+			return refusal(w, id, kmsapi.Errorf(kmsapi.KMSInternalException,
 				"Node %s did not answer; whether it carried out the request is unknown.", b.name))
 		}
 	}
@@ -118,12 +117,12 @@ func operation(r *http.Request) string {
 
 // attempt sends a call to one node, and says how that ended. It is unsent only if no byte of the call can have left, or the
 // node says that it did nothing with it; then its answer says why.
-func (d *Door) attempt(r *http.Request, b *backend, body []byte, more http.Header) (a answer, outcome string, err error) {
+func (d *Door) attempt(r *http.Request, b *backend, body []byte, more http.Header, a *answer) (outcome string, err error) {
 	ctx, span := trace.Start(r.Context(), "pass to node")
 	span.Text("meridian.node", b.name)
 	defer func() { span.End(err) }()
 	if r.URL.Path == "" || r.URL.Path[0] != '/' {
-		return a, unsent, errors.New("the target of the request is not a path")
+		return unsent, errors.New("the target of the request is not a path")
 	}
 	if span.Recording() {
 		trace.Depart(ctx, more)
@@ -135,16 +134,14 @@ func (d *Door) attempt(r *http.Request, b *backend, body []byte, more http.Heade
 	if region.MayTakeLong(operation(r), body) {
 		limit = d.tempo.long
 	}
-	got, sent, err := b.conns.Exchange(ctx, limit, r, body, more)
+	sent, err := b.conns.Exchange(ctx, limit, r, body, more, (*forward.Answer)(a))
 	switch {
 	case !sent:
-		return a, unsent, err
+		return unsent, err
 	case err != nil:
-		return a, unknown, err
+		return unknown, err
+	case a.Header[region.HeaderUnready] != nil:
+		return unsent, errors.New("the node does not hear its Region's leader")
 	}
-	a = answer{got.Status, got.Header, got.Body}
-	if a.header.Get(region.HeaderUnready) != "" {
-		return a, unsent, errors.New("the node does not hear its Region's leader")
-	}
-	return a, answered, nil
+	return answered, nil
 }

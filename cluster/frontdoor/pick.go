@@ -188,6 +188,7 @@ func (d *Door) isReady(ctx context.Context, b *backend) bool {
 	if err != nil {
 		return false
 	}
-	a, _, err := b.conns.Exchange(ctx, d.tempo.answer, r, nil, nil)
+	a := &forward.Answer{Header: http.Header{}}
+	_, err = b.conns.Exchange(ctx, d.tempo.answer, r, nil, nil, a)
 	return err == nil && a.Status == http.StatusOK
 }

@@ -107,7 +107,7 @@ func (r *recorder) end(f *pendingCall, a answer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.flights, f)
-	if account := a.header.Get(awsjson.AccountHeader); account != "" {
+	if account := a.Header.Get(awsjson.AccountHeader); account != "" {
 		if len(r.accounts) >= maxRepeats {
 			clear(r.accounts)
 		}
@@ -132,7 +132,7 @@ func (r *recorder) write(f *pendingCall, a answer) {
 		}
 	}
 	call := f.call
-	call.Status, call.Header, call.Answer = a.status, a.header, a.body
+	call.Status, call.Header, call.Answer = a.Status, a.Header, a.Body
 	call.Account = r.accounts[f.accessKey] // a call without an answer has the account that earlier answers named
 	now := r.rec.Now()                     // read before time.Since: the call may seem to start a little early, but never late
 	call.Start = max(now-time.Since(came).Nanoseconds(), 0)

@@ -22,8 +22,8 @@ func decode(body []byte, into Input) error {
 // structure reads the members of a structure that the model knows, and skips all others.
 func (r *reader) structure(into reflect.Value) {
 	known := structures[into.Type()]
-	if !r.object(func(r *reader, name string) {
-		if m := find(known, name); m != nil {
+	if !r.object(func(r *reader, name []byte) {
+		if m := find(known, string(name)); m != nil {
 			r.member(into.Field(m.field))
 		} else {
 			r.skip()
@@ -57,7 +57,7 @@ func (r *reader) value(into reflect.Value) {
 		if !ok {
 			r.wrongType("a string")
 		}
-		into.SetString(s)
+		into.SetString(string(s))
 	case reflect.Int32:
 		into.SetInt(r.integer())
 	case reflect.Int64:
@@ -128,7 +128,7 @@ func (r *reader) blob() []byte {
 	}
 	blob := make([]byte, base64.StdEncoding.DecodedLen(len(s)))
 	// The decoder skips line breaks, which is harmless, and refuses all other strangers.
-	n, err := base64.StdEncoding.Decode(blob, []byte(s))
+	n, err := base64.StdEncoding.Decode(blob, s)
 	if err != nil {
 		r.fail("a blob is not base64")
 	}
@@ -137,7 +137,7 @@ func (r *reader) blob() []byte {
 
 func (r *reader) texts() map[string]string {
 	values := map[string]string{}
-	if !r.object(func(r *reader, name string) { values[name] = r.scalar() }) {
+	if !r.object(func(r *reader, name []byte) { values[string(name)] = r.scalar() }) {
 		r.wrongType("a map")
 	}
 	return values
@@ -160,5 +160,5 @@ func (r *reader) scalar() string {
 	if !ok {
 		r.wrongType("a string")
 	}
-	return s
+	return string(s)
 }

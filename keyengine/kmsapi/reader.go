@@ -98,7 +98,7 @@ func (r *reader) null() bool { return r.literal("null") }
 
 // object consumes an object; member must consume the value of each member. It answers false and
 // consumes nothing if no object is next.
-func (r *reader) object(member func(r *reader, name string)) bool {
+func (r *reader) object(member func(r *reader, name []byte)) bool {
 	return r.nest('{', '}', func() {
 		name, ok := r.text()
 		if !ok || !r.accept(':') {
@@ -140,7 +140,7 @@ func (r *reader) nest(open, closing byte, part func()) bool {
 func (r *reader) skip() {
 	switch c := r.peek(); c {
 	case '{':
-		r.object(func(r *reader, _ string) { r.skip() })
+		r.object(func(r *reader, _ []byte) { r.skip() })
 	case '[':
 		r.array(r.skip)
 	case '"':
@@ -200,10 +200,10 @@ func (r *reader) digits(integer bool) bool {
 	return true
 }
 
-// text consumes a string.
-func (r *reader) text() (string, bool) {
+// text consumes a string. What it returns may be a part of the body.
+func (r *reader) text() ([]byte, bool) {
 	if !r.accept('"') {
-		return "", false
+		return nil, false
 	}
 	start := r.pos
 	for r.pos < len(r.data) {
@@ -212,24 +212,24 @@ func (r *reader) text() (string, bool) {
 			s := r.data[start:r.pos]
 			if !utf8.Valid(s) {
 				r.fail("the body is not UTF-8")
-				return "", false
+				return nil, false
 			}
 			r.pos++
-			return string(s), true
+			return s, true
 		case c == '\\':
 			return r.escapedText(start)
 		case c < 0x20:
 			r.malformed()
-			return "", false
+			return nil, false
 		}
 		r.pos++
 	}
 	r.malformed()
-	return "", false
+	return nil, false
 }
 
 // escapedText goes on with a string at its first escape.
-func (r *reader) escapedText(start int) (string, bool) {
+func (r *reader) escapedText(start int) ([]byte, bool) {
 	s := append(make([]byte, 0, 2*(r.pos-start)+16), r.data[start:r.pos]...)
 	for r.pos < len(r.data) {
 		c := r.data[r.pos]
@@ -237,13 +237,13 @@ func (r *reader) escapedText(start int) (string, bool) {
 		case c == '"':
 			if !utf8.Valid(s) {
 				r.fail("the body is not UTF-8")
-				return "", false
+				return nil, false
 			}
 			r.pos++
-			return string(s), true
+			return s, true
 		case c < 0x20:
 			r.malformed()
-			return "", false
+			return nil, false
 		case c != '\\':
 			s = append(s, c)
 			r.pos++
@@ -252,11 +252,11 @@ func (r *reader) escapedText(start int) (string, bool) {
 		var ok bool
 		if s, ok = r.escape(s); !ok {
 			r.malformed()
-			return "", false
+			return nil, false
 		}
 	}
 	r.malformed()
-	return "", false
+	return nil, false
 }
 
 // escape consumes an escape sequence and appends what it stands for.

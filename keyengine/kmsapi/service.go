@@ -44,6 +44,8 @@ type Call struct {
 	Region string
 	// SourceIP is the address that the request came from, as the node saw it that it entered by; empty where it is not known.
 	SourceIP string
+	// UserAgent, SourceARN and SourceAccount are the headers User-Agent, X-Amz-Source-Arn and X-Amz-Source-Account; empty: there is none.
+	UserAgent, SourceARN, SourceAccount string
 	// Forwarded is set on a request that came over another node.
 	Forwarded bool
 	// Raw is the request as received, for sending it on: the signature covers just that.
@@ -70,7 +72,8 @@ type Raw struct {
 	Host string
 	// Query is the part of the URL after the question mark; AWS's clients send none.
 	Query string
-	// Header are the headers by canonical name. A service that keeps them must copy them.
+	// Header are the headers by canonical name. They are the next request's once this one is answered: what may run later, such as a
+	// decision that its caller has left, must not read them.
 	Header map[string][]string
 	// Body is the whole body. It must not be changed.
 	Body []byte

@@ -38,7 +38,7 @@ func (l *Log) NoteEvent(e Event) { l.note(&noted{event: &e, size: 1024}) }
 func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 	e := &entry{
 		identity: ownIdentity(event.Key.Account), at: event.At, name: event.Name, source: internal, agent: internal,
-		id: event.ID, keys: []arn.Key{event.Key}, kind: serviceEvent,
+		id: event.ID, about: []resource{{event.Key.Account, keyType, event.Key.String()}}, kind: serviceEvent,
 	}
 	if event.Caller != nil {
 		r.goesOn(e, event)
@@ -75,6 +75,6 @@ func (r *recorder) goesOn(e *entry, event *Event) {
 	e.identity = identityOf(nil, event.Caller.Named(), service)
 	e.requestID, e.source, e.agent = event.Caller.RequestID, service, service
 	if event.Name == "UpdatePrimaryRegion" {
-		e.keys = nil
+		e.about = nil
 	}
 }

@@ -10,13 +10,15 @@ import (
 
 // keysOf returns the keys that a call is about: those that its answer names, else those that its request names, as far
 // as they can be found.
-func (r *recorder) keysOf(c *Call) (keys []arn.Key) {
+func (r *recorder) keysOf(c *Call) (keys []resource) {
+	keys = r.about[:0]
 	add := func(name string) {
 		if name == "" {
 			return
 		}
-		if k, err := arn.ParseKey(name); err == nil && !slices.Contains(keys, k) {
-			keys = append(keys, k)
+		k, err := arn.ParseKey(name)
+		if key := (resource{k.Account, keyType, name}); err == nil && !slices.Contains(keys, key) {
+			keys = append(keys, key)
 		}
 	}
 	if c.Output != nil {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine"
-	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -52,6 +51,7 @@ type recorder struct {
 	// The record of a call, and room for its parts. The next call has them again.
 	call                   entry
 	identity, asked, added []byte
+	about                  [4]resource
 }
 
 // Writer returns an encoder of audit records, for callers without a Log: each record ends as a line does. One goroutine
@@ -86,10 +86,10 @@ func (r *recorder) appendCall(b []byte, noted *Call) []byte {
 }
 
 // ownersOf returns the accounts of keys but the caller's.
-func ownersOf(keys []arn.Key, caller string) (owners []string) {
+func ownersOf(keys []resource, caller string) (owners []string) {
 	for _, k := range keys {
-		if k.Account != caller && !slices.Contains(owners, k.Account) {
-			owners = append(owners, k.Account)
+		if k.account != caller && !slices.Contains(owners, k.account) {
+			owners = append(owners, k.account)
 		}
 	}
 	return owners
@@ -112,26 +112,25 @@ type entry struct {
 	shared         string
 	readOnly       bool
 	of             string // event source; empty: the key service
-	keys           []arn.Key
-	also           []resource // what the call is about beside keys
+	about          []resource
 	kind           string
 	serviceDetails []byte
 }
 
-func (r *recorder) entryOf(c *Call, keys []arn.Key) *entry {
+func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 	r.identity = callerIdentity(r.identity[:0], c.Call)
 	e := &r.call
 	*e = entry{
 		identity: r.identity, at: c.At, name: c.Operation.Name,
-		source: c.Call.SourceIP, agent: agentOf(c.Call), requestID: c.Call.RequestID,
-		readOnly: c.Operation.ReadOnly(), keys: keys, kind: apiCall,
+		source: c.Call.SourceIP, agent: clip(c.Call.UserAgent, maxAgent), requestID: c.Call.RequestID,
+		readOnly: c.Operation.ReadOnly(), about: keys, kind: apiCall,
 	}
 	if c.Input != nil {
 		r.asked = r.structure(r.asked[:0], c.Input)
-		e.parameters, e.also = r.asked, r.aliasOf(c)
+		e.parameters, e.about = r.asked, append(keys, r.aliasOf(c)...)
 	}
 	if c.Fault == nil && keyengine.TracksUse(c.Operation.Name) && len(keys) > 0 {
-		e.id = keyengine.UseEventID(keys[0].String(), c.Call.RequestID) // GetKeyLastUsage names it
+		e.id = keyengine.UseEventID(keys[0].arn, c.Call.RequestID) // GetKeyLastUsage names it
 	} else {
 		e.id = r.config.NewID()
 	}
@@ -162,7 +161,7 @@ func (r *recorder) structure(room []byte, s any) []byte {
 }
 
 // elementsOf writes the answer of an operation that changed something. Those that answer nothing name their key.
-func (r *recorder) elementsOf(c *Call, keys []arn.Key) []byte {
+func (r *recorder) elementsOf(c *Call, keys []resource) []byte {
 	if c.Output != nil {
 		if b := r.structure(nil, c.Output); len(b) > len("{}") {
 			return b
@@ -173,7 +172,7 @@ func (r *recorder) elementsOf(c *Call, keys []arn.Key) []byte {
 	}
 	var o object
 	o.begin("")
-	o.text("keyId", keys[0].String())
+	o.text("keyId", keys[0].arn)
 	o.end()
 	return o.b
 }
@@ -245,30 +244,22 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 type resource struct{ account, kind, arn string }
 
 func (e *entry) resources(o *object) {
-	if len(e.keys)+len(e.also) == 0 {
+	if len(e.about) == 0 {
 		return
 	}
 	o.name("resources")
 	o.b = append(o.b, '[')
-	for i, k := range e.keys {
-		o.resource(i, resource{k.Account, keyType, k.String()})
-	}
-	for i, one := range e.also {
-		o.resource(len(e.keys)+i, one)
+	for i, one := range e.about {
+		if i > 0 {
+			o.b = append(o.b, ',')
+		}
+		o.begin("")
+		o.text("accountId", one.account)
+		o.text("type", one.kind)
+		o.text("ARN", one.arn)
+		o.end()
 	}
 	o.b = append(o.b, ']')
-}
-
-// resource writes an element of a list, at its place there.
-func (o *object) resource(i int, one resource) {
-	if i > 0 {
-		o.b = append(o.b, ',')
-	}
-	o.begin("")
-	o.text("accountId", one.account)
-	o.text("type", one.kind)
-	o.text("ARN", one.arn)
-	o.end()
 }
 
 func orElse(s, otherwise string) string {
@@ -276,13 +267,6 @@ func orElse(s, otherwise string) string {
 		return otherwise
 	}
 	return s
-}
-
-func agentOf(c *kmsapi.Call) string {
-	if agents := c.Raw.Header["User-Agent"]; len(agents) > 0 {
-		return clip(agents[0], maxAgent)
-	}
-	return ""
 }
 
 // clip bounds what a caller sent.

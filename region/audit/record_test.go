@@ -59,7 +59,7 @@ func operation(name string) *kmsapi.Operation {
 func callOf(who kmsapi.Identity) *kmsapi.Call {
 	c := &kmsapi.Call{
 		RequestID: "request-1", Caller: alice, SourceIP: "127.0.0.1",
-		Raw: kmsapi.Raw{Header: map[string][]string{"User-Agent": {`aws-cli/2 "quoted" <é>`}}},
+		UserAgent: `aws-cli/2 "quoted" <é>`,
 	}
 	if who != nil {
 		c.Identity, c.Caller = who, who.Principal()
@@ -162,7 +162,7 @@ func TestRecords(t *testing.T) {
 func TestLongTextsAreBounded(t *testing.T) {
 	long := strings.Repeat("\x01", 1<<20)
 	call := callOf(user())
-	call.Raw.Header["User-Agent"] = []string{long}
+	call.UserAgent = long
 	c := Call{
 		Operation: operation("PutKeyPolicy"), Call: call, Input: &kmsapi.PutKeyPolicyRequest{Policy: &long},
 		Fault: kmsapi.Errorf(kmsapi.ValidationException, "%s", long),

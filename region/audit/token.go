@@ -45,7 +45,7 @@ func (r *recorder) appendToken(b []byte, c *TokenCall) []byte {
 	if c.Role != nil {
 		if p, err := arn.ParsePrincipal(c.Role.RoleARN); err == nil {
 			owner = p.Account
-			e.also = []resource{{p.Account, "AWS::IAM::Role", clip(c.Role.RoleARN, maxMessage)}}
+			e.about = []resource{{p.Account, "AWS::IAM::Role", clip(c.Role.RoleARN, maxMessage)}}
 		}
 	}
 	if c.Fault != nil {

@@ -95,10 +95,10 @@ func encrypt(in *kmsapi.EncryptRequest) *kmsapi.EncryptResponse {
 // trusting believes the Authorization header's word.
 type trusting struct{}
 
-func (trusting) Verify(r *http.Request, body []byte) (sigv4.Signed, *kmsapi.Fault) {
-	account := r.Header.Get("Authorization")
+func (trusting) VerifyCall(r kmsapi.Raw) (sigv4.Signed, *kmsapi.Fault) {
+	account := http.Header(r.Header).Get("Authorization")
 	if account == "" {
 		return sigv4.Signed{}, kmsapi.Errorf(kmsapi.MissingAuthenticationTokenException, "Missing Authentication Token")
 	}
-	return sigv4.Signed{Caller: kmsapi.Principal{Account: account}, Region: "eu-west-1", BodyHash: sha256.Sum256(body)}, nil
+	return sigv4.Signed{Caller: kmsapi.Principal{Account: account}, Region: "eu-west-1", BodyHash: sha256.Sum256(r.Body)}, nil
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
@@ -23,7 +22,7 @@ const DefaultMaxBody = 1 << 20
 
 // A Verifier finds the signer of a request, and the Region that it was signed for.
 type Verifier interface {
-	Verify(r *http.Request, body []byte) (sigv4.Signed, *kmsapi.Fault)
+	VerifyCall(kmsapi.Raw) (sigv4.Signed, *kmsapi.Fault)
 }
 
 // Config is what a Handler needs.
@@ -112,6 +111,8 @@ type Request struct {
 	SourceIP string
 	// Answer gets the headers of the answer; nil: they get a map of their own.
 	Answer http.Header
+	// Room is where the body of the answer goes if it fits: an empty slice.
+	Room []byte
 }
 
 // An Answer is a response before it is put on its transport.
@@ -134,7 +135,7 @@ func (h *Handler) Handle(ctx context.Context, q Request) Answer {
 	var body []byte
 	var err error
 	if ok {
-		in, out, body, err = h.perform(ctx, op, call)
+		in, out, body, err = h.perform(ctx, op, call, q.Room)
 	} else {
 		op, err = &kmsapi.Operation{}, &kmsapi.Fault{Code: kmsapi.UnknownOperationException}
 	}
@@ -149,7 +150,7 @@ func (h *Handler) Handle(ctx context.Context, q Request) Answer {
 
 // perform goes from the received request to the service's output and the body that says it. It returns the input, too, as
 // soon as it is decoded.
-func (h *Handler) perform(ctx context.Context, op *kmsapi.Operation, call *kmsapi.Call) (in kmsapi.Input, out any, body []byte, err error) {
+func (h *Handler) perform(ctx context.Context, op *kmsapi.Operation, call *kmsapi.Call, room []byte) (in kmsapi.Input, out any, body []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			out, err = nil, &panicError{panics.Details(p)}
@@ -159,14 +160,14 @@ func (h *Handler) perform(ctx context.Context, op *kmsapi.Operation, call *kmsap
 		return in, nil, nil, err
 	}
 	if out, err = h.config.Dispatch(ctx, op, call, in); err == nil && out != nil {
-		body, err = encode(out)
+		body, err = encode(room, out)
 	}
 	return in, out, body, err
 }
 
 // admit checks a request in AWS's order, and returns the input as soon as it is decoded.
 func (h *Handler) admit(op *kmsapi.Operation, call *kmsapi.Call) (in kmsapi.Input, err error) {
-	signed, fault := h.config.Verifier.Verify(signedRequest(call.Raw), call.Raw.Body)
+	signed, fault := h.config.Verifier.VerifyCall(call.Raw)
 	if fault != nil {
 		return nil, fault
 	}
@@ -190,17 +191,6 @@ func (h *Handler) admit(op *kmsapi.Operation, call *kmsapi.Call) (in kmsapi.Inpu
 	return decoded, nil
 }
 
-// signedRequest is the request that the client signed.
-func signedRequest(raw kmsapi.Raw) *http.Request {
-	return &http.Request{
-		Method:        http.MethodPost,
-		URL:           &url.URL{Path: "/", RawQuery: raw.Query},
-		Host:          raw.Host,
-		Header:        raw.Header,
-		ContentLength: int64(len(raw.Body)),
-	}
-}
-
 // operationName takes the operation's name from the target header, empty if there is none.
 func operationName(header http.Header) string {
 	targets := header["X-Amz-Target"]
@@ -214,13 +204,10 @@ func operationName(header http.Header) string {
 	return name
 }
 
-// usualAnswer is enough for most answers, in bytes.
-const usualAnswer = 640
-
 // encode writes an output as JSON. Go's default of escaping <, > and & would be correct too, but is
 // not what AWS sends.
-func encode(out any) ([]byte, error) {
-	if answer, ok := kmsapi.Append(make([]byte, 0, usualAnswer), out); ok {
+func encode(room []byte, out any) ([]byte, error) {
+	if answer, ok := kmsapi.Append(room, out); ok {
 		return answer, nil
 	}
 	var body bytes.Buffer // of a fault, or an answer that is JSON already
@@ -267,7 +254,7 @@ func faultBody(fault *kmsapi.Fault) []byte {
 	if fault.Code == kmsapi.AccessDeniedException {
 		said.Message, said.Denial = "", fault.Message
 	}
-	body, err := encode(said)
+	body, err := encode(nil, said)
 	if err != nil {
 		panic(err) // two strings always encode
 	}

@@ -49,38 +49,33 @@ const (
 	maxCompared = 2048
 )
 
-// readHeaders takes the headers that steer a call, and bounds those that policies may ask for.
+// readHeaders takes the headers that steer a call, and those that policies may ask for.
 func readHeaders(call *kmsapi.Call) error {
-	for _, name := range [...]string{"User-Agent", "X-Amz-Source-Arn", "X-Amz-Source-Account"} {
-		if values := call.Raw.Header[name]; len(values) > 1 || len(values) == 1 && len(values[0]) > maxCompared {
-			return tooMuch(name, maxCompared)
-		}
-	}
-	for _, h := range []struct {
+	for _, h := range [...]struct {
 		name string
+		most int
 		into *string
 	}{
-		{ConsistencyHeader, &call.Consistency},
-		{SessionHeader, &call.Session},
+		{"User-Agent", maxCompared, &call.UserAgent},
+		{"X-Amz-Source-Arn", maxCompared, &call.SourceARN},
+		{"X-Amz-Source-Account", maxCompared, &call.SourceAccount},
+		{ConsistencyHeader, maxHeader, &call.Consistency},
+		{SessionHeader, maxHeader, &call.Session},
 	} {
 		values := call.Raw.Header[h.name]
 		if len(values) == 0 {
 			continue
 		}
-		if len(values) > 1 || len(values[0]) > maxHeader {
-			return tooMuch(h.name, maxHeader)
+		*h.into = values[0] // the record of a call that is refused names its agent, too
+		if len(values) > 1 || len(values[0]) > h.most {
+			return kmsapi.Errorf(kmsapi.ValidationException, "The header %s must be sent once and be no longer than %d bytes.", h.name, h.most)
 		}
-		*h.into = values[0]
 	}
 	// Clients that are no AWS SDK may send anything here; it then just does not tie attempts together.
 	if ids := call.Raw.Header["Amz-Sdk-Invocation-Id"]; len(ids) == 1 && isUUID(ids[0]) {
 		call.InvocationID = ids[0]
 	}
 	return nil
-}
-
-func tooMuch(name string, most int) error {
-	return kmsapi.Errorf(kmsapi.ValidationException, "The header %s must be sent once and be no longer than %d bytes.", name, most)
 }
 
 func isUUID(s string) bool {

@@ -1,7 +1,6 @@
 package awsjson
 
 import (
-	"context"
 	"errors"
 	"io"
 	"net"
@@ -16,7 +15,8 @@ import (
 // requestEntityTooLarge is what AWS's front ends call a body over the limit.
 const requestEntityTooLarge = "RequestEntityTooLargeException"
 
-// ServeHTTP implements [http.Handler].
+// ServeHTTP implements [http.Handler]. A request id that is in the header of the answer already counts: so a handler before this one passes on
+// the id from a trusted sender, such as the front door.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost || r.URL.Path != "/" {
 		h.TurnAway(w, &kmsapi.Fault{Code: kmsapi.UnknownOperationException, Status: http.StatusNotFound})
@@ -28,24 +28,10 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	write(w, h.Handle(r.Context(), Request{
-		ID:       requestIDOf(r),
+		ID:       w.Header().Get(RequestIDHeader),
 		Raw:      kmsapi.Raw{Host: r.Host, Query: r.URL.RawQuery, Header: r.Header, Body: body},
-		SourceIP: sourceIP(r), Answer: w.Header(),
+		SourceIP: sourceIP(r), Answer: w.Header(), Room: httpserver.Room(w),
 	}))
-}
-
-// requestIDKey finds the request id in a request's context.
-type requestIDKey struct{}
-
-// WithRequestID returns r with a request id from a trusted sender, such as the front door.
-func WithRequestID(r *http.Request, id string) *http.Request {
-	return r.WithContext(context.WithValue(r.Context(), requestIDKey{}, id))
-}
-
-// requestIDOf returns that id; empty: there is none.
-func requestIDOf(r *http.Request) string {
-	id, _ := r.Context().Value(requestIDKey{}).(string)
-	return id
 }
 
 // ReadBody reads a body of at most limit bytes. Memory for a short one is taken at once, for a long one as it comes: it

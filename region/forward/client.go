@@ -13,6 +13,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/audit"
+	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
@@ -46,12 +47,8 @@ type Call struct {
 	Source    string // address of the caller; empty: it is not known
 }
 
-// Answer is what the leader said to a forwarded call.
-type Answer struct {
-	Status int
-	Header http.Header
-	Body   []byte
-}
+// Answer is what another node said to a call.
+type Answer = httpserver.Answer
 
 // Position is the newest record that a caller can have seen, as the leader of a term knows.
 type Position struct {
@@ -154,8 +151,8 @@ func (c *Client) ask(ctx context.Context, addr string, r *http.Request, body []b
 	if w == nil {
 		return nil, fmt.Errorf("forward: %w", net.ErrClosed)
 	}
-	a, _, err := w.Exchange(ctx, maxWait, r, body, more)
-	if err != nil {
+	a := &Answer{Header: http.Header{}}
+	if _, err := w.Exchange(ctx, maxWait, r, body, more, a); err != nil {
 		return nil, fmt.Errorf("forward: %w", err)
 	}
 	return a, nil

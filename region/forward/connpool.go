@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"os"
@@ -75,26 +76,26 @@ type pooledConn struct {
 	stop  func() bool // ends the watch of ctx; nil: there is none yet
 }
 
-// Exchange sends a request with a body, and more headers than its own, and returns the whole answer. Sent is false only if no byte of it can
-// have left.
-func (w *ConnPool) Exchange(ctx context.Context, limit time.Duration, r *http.Request, body []byte, more http.Header) (a *Answer, sent bool, err error) {
+// Exchange sends a request with a body, and more headers than its own, and reads the whole answer into a. Sent is false only if no byte of
+// it can have left. After an error a may have a part of an answer.
+func (w *ConnPool) Exchange(ctx context.Context, limit time.Duration, r *http.Request, body []byte, more http.Header, a *Answer) (sent bool, err error) {
 	until := time.Now().Add(limit)
 	if by, ok := ctx.Deadline(); ok && by.Before(until) {
 		until = by
 	}
 	short := r.Method == http.MethodPost && r.URL.Path == "/" && len(body) <= maxShared
 	if s := w.near(); s != nil && short {
-		return visit(ctx, s, until, r, body, more)
+		return visit(ctx, s, until, r, body, more, a)
 	}
 	for {
 		c, err := w.take(ctx, until, short)
 		if err != nil {
-			return nil, false, err
+			return false, err
 		}
 		waited := !c.used.IsZero()
-		a, err := w.on(c, r, body, more)
+		err = w.on(c, r, body, more, a)
 		if err == nil || !waited || r.Method != http.MethodGet || !time.Now().Before(until) || ctx.Err() != nil {
-			return a, true, err
+			return true, err
 		}
 		// The node may have ended while the connection waited, and another one have taken its place. A question may be asked again.
 	}
@@ -107,20 +108,20 @@ func (w *ConnPool) near() *httpserver.Server {
 	return w.Near()
 }
 
-// on sends a request on a connection and returns the answer.
-func (w *ConnPool) on(c *pooledConn, r *http.Request, body []byte, more http.Header) (a *Answer, err error) {
+// on sends a request on a connection and reads the answer.
+func (w *ConnPool) on(c *pooledConn, r *http.Request, body []byte, more http.Header, a *Answer) (err error) {
 	c.out = appendRequest(c.out[:0], r, body, more)
 	_, err = c.Write(c.out)
 	again := false
 	if err == nil {
-		a, again, err = c.answer(r)
+		again, err = c.answer(r, a)
 	}
 	if watched := c.stop != nil; watched && !c.stop() || err != nil || !again || cap(c.out) > 64<<10 {
 		c.Close()
-		return a, err
+		return err
 	}
 	w.give(c)
-	return a, nil
+	return nil
 }
 
 // take returns a connection that the node has not closed, for a request until then.
@@ -252,30 +253,32 @@ func (c *pooledConn) Read(p []byte) (int, error) {
 }
 
 // answer reads an answer; again: another request may follow. None does where the node said more than it was asked.
-func (c *pooledConn) answer(r *http.Request) (a *Answer, again bool, err error) {
+func (c *pooledConn) answer(r *http.Request, a *Answer) (again bool, err error) {
 	if r.Method == http.MethodPost { // an answer to HEAD has no body, whatever it says
-		if status, header, body, err := httpserver.ReadAnswer(c.in); status != 0 || err != nil {
-			return &Answer{status, header, body}, c.in.Buffered() == 0, err
+		if err := httpserver.ReadAnswer(c.in, a); a.Status != 0 || err != nil {
+			return c.in.Buffered() == 0, err
 		}
 	}
 	for range 5 { // interim answers, which callers need not see
 		resp, err := http.ReadResponse(c.in, r)
 		if err != nil {
-			return nil, false, err
+			return false, err
 		}
 		if resp.StatusCode < http.StatusOK {
 			continue
 		}
 		body, err := whole(resp)
 		if err != nil {
-			return nil, false, err
+			return false, err
 		}
 		for _, name := range aboutConnection(resp.Header) {
 			resp.Header.Del(name)
 		}
-		return &Answer{resp.StatusCode, resp.Header, body}, !resp.Close && c.in.Buffered() == 0, nil
+		maps.Copy(a.Header, resp.Header)
+		a.Status, a.Body = resp.StatusCode, body
+		return !resp.Close && c.in.Buffered() == 0, nil
 	}
-	return nil, false, errors.New("there are too many interim answers")
+	return false, errors.New("there are too many interim answers")
 }
 
 // whole reads the body of an answer.

@@ -26,7 +26,7 @@ func TestNobodyWaitsForALeavingCaller(t *testing.T) {
 	ctx, leave := context.WithCancel(t.Context())
 	go func() { <-arrived; leave() }()
 	r, _ := http.NewRequestWithContext(ctx, http.MethodPost, node.URL+"/", nil)
-	if _, sent, err := w.Exchange(ctx, time.Hour, r, nil, nil); !sent || !errors.Is(err, os.ErrDeadlineExceeded) || len(w.idle[false]) > 0 {
+	if sent, err := w.Exchange(ctx, time.Hour, r, nil, nil, &Answer{Header: http.Header{}}); !sent || !errors.Is(err, os.ErrDeadlineExceeded) || len(w.idle[false]) > 0 {
 		t.Errorf("sent: %v, %v, kept: %d", sent, err, len(w.idle[false]))
 	}
 }
@@ -44,7 +44,7 @@ func TestAClosedPoolKeepsNothing(t *testing.T) {
 			return conn, err
 		})
 		r, _ := http.NewRequestWithContext(t.Context(), method, node.URL+"/", nil)
-		_, _, _ = w.Exchange(t.Context(), time.Minute, r, nil, nil)
+		_, _ = w.Exchange(t.Context(), time.Minute, r, nil, nil, &Answer{Header: http.Header{}})
 		if err := conn.Close(); !errors.Is(err, net.ErrClosed) || w.session != nil {
 			t.Errorf("%s: the connection was left open", method)
 		}
@@ -63,7 +63,8 @@ func TestAQuestionIsAskedAgain(t *testing.T) {
 	defer w.Close()
 	for range 3 {
 		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, node.URL+pathStanding, nil)
-		if a, _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil); err != nil || a.Status != http.StatusNotFound {
+		a := &Answer{Header: http.Header{}}
+		if _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil, a); err != nil || a.Status != http.StatusNotFound {
 			t.Errorf("%v %v", a, err)
 		}
 		node.CloseClientConnections()

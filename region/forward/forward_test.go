@@ -187,7 +187,8 @@ func TestCallsShareAConnection(t *testing.T) {
 		for range 8 {
 			calls.Go(func() {
 				r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://node/", nil)
-				if a, _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil); err != nil || a.Status != http.StatusOK {
+				a := &Answer{Header: http.Header{}}
+				if _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil, a); err != nil || a.Status != http.StatusOK {
 					t.Errorf("older: %v: %v %v", older, a, err)
 				}
 			})
@@ -197,7 +198,8 @@ func TestCallsShareAConnection(t *testing.T) {
 			t.Errorf("older: %v: %d connections, want %d", older, dialed.Load(), want)
 		}
 		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://node"+pathClock, nil)
-		if a, _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil); err != nil || string(a.Body) != "1234\n" {
+		a := &Answer{Header: http.Header{}}
+		if _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil, a); err != nil || string(a.Body) != "1234\n" {
 			t.Errorf("a question: %v %v", a, err)
 		}
 		w.Close()

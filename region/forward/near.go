@@ -34,10 +34,17 @@ func (n *Near) To(node string) *httpserver.Server {
 	return server
 }
 
+// idleHeaders are empty headers for visits. A new one costs more than the rest of a visit.
+var idleHeaders = sync.Pool{New: func() any { return http.Header{} }}
+
 // visit is Exchange without a connection.
-func visit(ctx context.Context, s *httpserver.Server, until time.Time, r *http.Request, body []byte, more http.Header) (a *Answer, sent bool, err error) {
+func visit(ctx context.Context, s *httpserver.Server, until time.Time, r *http.Request, body []byte, more http.Header, a *Answer) (sent bool, err error) {
 	left := aboutConnection(r.Header)
-	header := make(http.Header, len(r.Header)+len(more)+1)
+	header := idleHeaders.Get().(http.Header)
+	defer func() {
+		clear(header)
+		idleHeaders.Put(header)
+	}()
 	for name, values := range r.Header {
 		if !slices.Contains(left, name) {
 			header[name] = values
@@ -49,9 +56,6 @@ func visit(ctx context.Context, s *httpserver.Server, until time.Time, r *http.R
 		Method: r.Method, URL: r.URL, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RequestURI: r.URL.RequestURI(),
 		Host: r.Host, Header: header, Body: io.NopCloser(bytes.NewReader(body)), ContentLength: int64(len(body)),
 	}
-	status, answer, content, err := s.Answer(ctx, call, until)
-	if err != nil {
-		return nil, !errors.Is(err, http.ErrServerClosed), err
-	}
-	return &Answer{status, answer, content}, true, nil
+	err = s.Answer(ctx, call, until, a)
+	return !errors.Is(err, http.ErrServerClosed), err
 }

@@ -6,13 +6,16 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 )
 
-// maxIdleBuffer bounds the memory that a connection keeps from one answer to the next, in bytes.
-const maxIdleBuffer = 16 << 10
+const (
+	maxIdleBuffer = 16 << 10 // bounds the memory that a connection keeps from one answer to the next, in bytes
+	usualBody     = 1 << 10  // is enough for most answers
+)
 
 // answer is the answer to a plain request. It leaves in whole, once the handler has returned.
 type answer struct {
@@ -53,6 +56,16 @@ func (a *answer) Write(p []byte) (int, error) {
 	}
 	a.body = append(a.body, p...)
 	return len(p), nil
+}
+
+// Room returns an empty slice to which a handler can append the body that it is about to write to w. With a plain request that is the
+// memory of the connection, which the server clears afterwards.
+func Room(w http.ResponseWriter) []byte {
+	if a, ok := w.(*answer); ok {
+		a.body = slices.Grow(a.body, usualBody)
+		return a.body[len(a.body):]
+	}
+	return make([]byte, 0, usualBody)
 }
 
 func (a *answer) mayHaveBody() bool {
@@ -97,34 +110,42 @@ func (a *answer) bytes(more bool) []byte {
 	return a.sent
 }
 
-// ReadAnswer reads an answer in the form that a Server writes, for callers that pass it on. Status 0: the answer has
-// another form, and nothing of it was read.
-func ReadAnswer(in *bufio.Reader) (status int, header http.Header, body []byte, err error) {
+// An Answer is a whole answer of another server. Functions that fill one want it with an empty Header, and use the room of its empty Body: so a
+// handler that passes it on can have it put where its own answer is.
+type Answer struct {
+	Status int
+	Header http.Header
+	Body   []byte
+}
+
+// ReadAnswer reads an answer in the form that a Server writes. Status 0: the answer has another form, and nothing of it was read.
+func ReadAnswer(in *bufio.Reader, a *Answer) error {
 	const begin = len("HTTP/1.1 200 ")
 	var head []byte
 	for head == nil {
 		_, err := in.Peek(in.Buffered() + 1)
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
-			return 0, nil, nil, err
+			return err
 		}
 		got, _ := in.Peek(in.Buffered()) // it may be more
 		if i := bytes.Index(got, []byte("\r\n\r\n")); i >= 0 {
 			head = got[:i+4]
 		} else if err != nil {
-			return 0, nil, nil, nil
+			return nil
 		}
 	}
 	line, rest, _ := strings.Cut(string(head), "\r\n")
 	if len(line) < begin || line[:begin-4] != "HTTP/1.1 " || line[begin-1] != ' ' || !printable(line) {
-		return 0, nil, nil, nil
+		return nil
 	}
-	status = number(line[begin-4 : begin-1])
-	header, length, ok := fields(rest)
+	status := number(line[begin-4 : begin-1])
+	length, ok := fields(rest, a.Header, make([]string, 0, min(strings.Count(rest, "\n"), usualFields)))
 	if !ok || status < http.StatusOK || status == http.StatusNoContent || status == http.StatusNotModified || length < 0 {
-		return 0, nil, nil, nil
+		clear(a.Header)
+		return nil
 	}
 	_, _ = in.Discard(len(head)) // it is there
-	body = make([]byte, length)
-	_, err = io.ReadFull(in, body)
-	return status, header, body, err
+	a.Status, a.Body = status, slices.Grow(a.Body, length)[:length]
+	_, err := io.ReadFull(in, a.Body)
+	return err
 }

@@ -32,10 +32,12 @@ func FuzzReadAnswer(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, sent []byte) {
 		in := bufio.NewReader(bytes.NewReader(sent))
-		status, header, body, err := httpserver.ReadAnswer(in)
+		a := httpserver.Answer{Header: http.Header{}}
+		err := httpserver.ReadAnswer(in, &a)
+		status, header, body := a.Status, a.Header, a.Body
 		if status == 0 {
-			if rest, _ := io.ReadAll(in); err == nil && !bytes.Equal(rest, sent) {
-				t.Fatalf("%d of %d bytes are left of what it did not read", len(rest), len(sent))
+			if rest, _ := io.ReadAll(in); err == nil && !bytes.Equal(rest, sent) || len(header) > 0 {
+				t.Fatalf("%d of %d bytes are left of what it did not read, and it has the header %v", len(rest), len(sent), header)
 			}
 			return
 		}

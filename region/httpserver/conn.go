@@ -26,11 +26,14 @@ type conn struct {
 
 	buf      []byte // what was read and not answered
 	lineEnds int    // bytes of them that may come before the next request
+	request  plain
 	answer   answer
 }
 
 func newConn(s *Server, g *trackedConn) *conn {
-	return &conn{trackedConn: g, server: s, turn: s.config.Turns.turn(), remote: g.RemoteAddr().String(), buf: make([]byte, 0, firstBuffer), answer: answer{header: http.Header{}}}
+	c := &conn{trackedConn: g, server: s, turn: s.config.Turns.turn(), remote: g.RemoteAddr().String(), buf: make([]byte, 0, firstBuffer)}
+	c.request.header, c.answer.header = http.Header{}, http.Header{}
+	return c
 }
 
 // serve answers plain requests until there are no more, or the other server has the connection.
@@ -38,20 +41,18 @@ func (c *conn) serve(o *others) {
 	defer c.server.release(c)
 	_ = c.SetReadDeadline(time.Now().Add(headTimeout))
 	for {
-		q, end := c.next()
-		switch {
+		switch end := c.next(); {
 		case end == errNotPlain:
 			_ = c.SetDeadline(time.Time{})
 			if o.give(&handed{trackedConn: c.trackedConn, read: c.buf}) {
 				return
 			}
 			fallthrough
-		case end != nil, !c.handle(q):
+		case end != nil, !c.handle():
 			c.Conn.Close()
 			c.server.closed(c.trackedConn)
 			return
 		}
-		takeTurns()
 	}
 }
 
@@ -62,25 +63,22 @@ var (
 )
 
 // next reads the next request. Of one that is not plain, everything is in the buffer.
-func (c *conn) next() (*plain, error) {
+func (c *conn) next() error {
 	for c.skipLineEnds(); len(c.buf) == 0; c.skipLineEnds() {
 		if c.read() != nil {
-			return nil, errEnded
+			return errEnded
 		}
 	}
 	if !c.busy.CompareAndSwap(false, true) {
-		return nil, errEnded
+		return errEnded
 	}
-	var q *plain
-	for waited := false; ; {
-		if q == nil {
-			if i := bytes.Index(c.buf, []byte("\r\n\r\n")); i >= 0 {
-				if q = parse(string(c.buf[:i+4])); q == nil || q.size() > maxRequest {
-					return nil, errNotPlain
-				}
+	for q, waited := &c.request, false; ; {
+		if q.head == 0 {
+			if i := bytes.Index(c.buf, []byte("\r\n\r\n")); i >= 0 && (!q.parse(string(c.buf[:i+4])) || q.size() > maxRequest) {
+				return errNotPlain
 			}
 		}
-		if q != nil && len(c.buf) >= q.size() {
+		if q.head > 0 && len(c.buf) >= q.size() {
 			break
 		}
 		if !waited {
@@ -88,13 +86,13 @@ func (c *conn) next() (*plain, error) {
 			_ = c.SetReadDeadline(time.Now().Add(patience))
 		}
 		if len(c.buf) == maxRequest {
-			return nil, errNotPlain
+			return errNotPlain
 		}
 		if err := c.read(); err != nil {
 			if len(c.buf) < c.lineEnds && !isTimeout(err) { // net/http wants to see four bytes of a further request, line ends and all
-				return nil, errEnded
+				return errEnded
 			}
-			return nil, errNotPlain
+			return errNotPlain
 		}
 	}
 	now := time.Now()
@@ -104,7 +102,7 @@ func (c *conn) next() (*plain, error) {
 		_ = c.SetReadDeadline(now.Add(idleTimeout)) // of the next request
 		_ = c.SetWriteDeadline(now.Add(writeTimeout + deadlineStep))
 	}
-	return q, nil
+	return nil
 }
 
 // skipLineEnds drops up to four bytes of line ends that old clients send after a POST, as net/http does.
@@ -128,10 +126,9 @@ func (c *conn) read() error {
 }
 
 // handle has the handler answer a request; false: the connection is to be closed.
-func (c *conn) handle(q *plain) (more bool) {
-	watched := &q.caller
-	watched.conn = c
-	r := q.request(c.remote, c.buf[q.head:q.size()])
+func (c *conn) handle() (more bool) {
+	q, watched := &c.request, &caller{conn: c}
+	r := q.request(watched, c.remote, c.buf[q.head:q.size()])
 	c.answer.reset()
 	defer func() {
 		if recover() != nil { // http.ErrAbortHandler
@@ -141,17 +138,19 @@ func (c *conn) handle(q *plain) (more bool) {
 		c.turn.end()
 	}()
 	c.server.handler.ServeHTTP(&c.answer, r)
-	q.body.Reset(nil) // the buffer is not the handler's any more
 	watched.leave()
 	c.turn.end()
 	was := c.buf
 	c.buf = append(c.buf[:0], c.buf[q.size():]...)
 	clear(was[len(c.buf):]) // there may be secrets in it, and the next request long in coming
 	c.lineEnds = 4
+	q.forget()
+	// Answers that are ready at the same time leave one behind the other. A client with many connections then wakes once for all of them.
+	takeTurns()
 	more = !c.server.closing.Load() && c.answer.header.Get("Connection") != "close"
 	c.tells.Store(true)
 	_, err := c.Write(c.answer.bytes(more))
-	clear(c.answer.body)
+	clear(c.answer.body[:cap(c.answer.body)]) // see Room
 	clear(c.answer.sent)
 	c.tells.Store(false)
 	if err != nil {

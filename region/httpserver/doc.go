@@ -10,7 +10,8 @@
 // there is one judge of unusual requests, and whatever is wrong with one is answered by it.
 //
 // The handler is the same for both, and cannot tell them apart but for this: an answer to a plain request leaves when the
-// handler returns, so nothing can be streamed.
+// handler returns, so nothing can be streamed. And the request is the handler's only until then, because the next one has the same
+// memory: what lives longer may keep its strings, but not the request, its header or its URL.
 //
 // Server.Answer is for requests that are in this process already: they need no connection.
 //

@@ -132,6 +132,7 @@ func requests() map[string]string {
 	return map[string]string{
 		"as clients send it":         lines("{}", post, "Host: kms.eu-west-1.localhost:4566", "User-Agent: a b (c; d)", length(2), "X-Amz-Target: TrentService.ListKeys", "amz-sdk-request: attempt=1"),
 		"two at once":                lines("{}", post, host, length(2)) + lines("", post, host, length(0)),
+		"less than the one before":   lines("{}", post, host, length(2), "X-A: 1", "X-B: 2") + lines("", post, "Host: b", "X-B: 3", length(0)),
 		"line ends between two":      lines("{}", post, host, length(2)) + "\r\n\r\n" + lines("", post, host, length(0)),
 		"many line ends between two": lines("{}", post, host, length(2)) + "\r\n\r\n\r\n" + lines("", post, host, length(0)),
 		"line ends before the first": "\r\n" + lines("", post, host, length(0)),

@@ -39,7 +39,7 @@ func TestWhatClientsSendIsPlain(t *testing.T) {
 		}
 	}
 	slices.Sort(plain)
-	want := []string{"a length with zeros", "a line end and three bytes", "as clients send it", "kept alive", "line ends between two", "longer than the buffer", "many line ends between two", "three bytes behind one", "two at once"}
+	want := []string{"a length with zeros", "a line end and three bytes", "as clients send it", "kept alive", "less than the one before", "line ends between two", "longer than the buffer", "many line ends between two", "three bytes behind one", "two at once"}
 	if !slices.Equal(plain, want) {
 		t.Errorf("plain are %q", plain)
 	}
@@ -175,6 +175,25 @@ func TestSlowHandler(t *testing.T) {
 	})
 }
 
+// TestAnAnswerLeavesNothingBehind: a connection may wait for long, and what a handler has put into its room may be a plaintext, sent or not.
+func TestAnAnswerLeavesNothingBehind(t *testing.T) {
+	var room []byte
+	tell := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		room = append(httpserver.Room(w), "sent, and kept back"...)
+		_, _ = w.Write(room[:len("sent")])
+	})
+	inVirtualTime(t, httpserver.Config{Handler: tell}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
+		c := dial()
+		c.say(small)
+		status := c.hear()
+		synctest.Wait()
+		if status != "200 OK" || len(room) == 0 || len(bytes.Trim(room, "\x00")) > 0 {
+			t.Errorf("%s, and the connection keeps %q", status, room)
+		}
+		s.Close()
+	})
+}
+
 // TestWhoLeavesIsNotWaitedFor ends the context of a request whose caller is gone.
 func TestWhoLeavesIsNotWaitedFor(t *testing.T) {
 	arrived, left := make(chan *http.Request, 1), make(chan error, 1)
@@ -190,15 +209,16 @@ func TestWhoLeavesIsNotWaitedFor(t *testing.T) {
 		c := dial()
 		c.say(small)
 		r := <-arrived
-		if r.Context().Err() != nil || !isPlain(r) {
-			t.Errorf("plain: %v, ended: %v", isPlain(r), r.Context().Err())
+		ctx := r.Context() // it outlives the request
+		if ctx.Err() != nil || !isPlain(r) {
+			t.Errorf("plain: %v, ended: %v", isPlain(r), ctx.Err())
 		}
 		c.Close()
 		if err := <-left; !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
 		synctest.Wait()
-		if r.Context().Err() == nil {
+		if ctx.Err() == nil {
 			t.Error("the context of a request that is over goes on")
 		}
 		s.Close()

@@ -12,19 +12,16 @@ import (
 // answered earlier.
 const unwatched = 100 * time.Millisecond
 
-// usualFields is how many fields the header of an answer has at most, as a rule. A map that grows costs more than the rest of it.
-const usualFields = 12
-
 // Answer answers a request that is in this process already, as if it had come over a connection: in its turn, and only until the server is shut
 // down. The answer must be there by a time; else the error is context.DeadlineExceeded, and what the handler did is unknown. With
 // http.ErrServerClosed it did nothing.
-func (s *Server) Answer(ctx context.Context, r *http.Request, until time.Time) (status int, header http.Header, body []byte, err error) {
+func (s *Server) Answer(ctx context.Context, r *http.Request, until time.Time, into *Answer) (err error) {
 	if !s.enter() {
-		return 0, nil, nil, http.ErrServerClosed
+		return http.ErrServerClosed
 	}
 	defer s.leave()
 	v := &visit{from: ctx, server: s.life, until: until, turn: s.config.Turns.turn()}
-	a := answer{header: make(http.Header, usualFields)}
+	a := answer{header: into.Header, body: into.Body}
 	defer func() {
 		if recover() != nil { // http.ErrAbortHandler
 			err = http.ErrAbortHandler
@@ -33,13 +30,14 @@ func (s *Server) Answer(ctx context.Context, r *http.Request, until time.Time) (
 	}()
 	s.handler.ServeHTTP(&a, r.WithContext(v))
 	if v.late() {
-		return 0, nil, nil, context.DeadlineExceeded
+		return context.DeadlineExceeded
 	}
 	a.WriteHeader(http.StatusOK)
 	if a.mayHaveBody() {
 		a.header["Content-Length"] = []string{strconv.Itoa(len(a.body))}
 	}
-	return a.status, a.header, a.body, nil
+	into.Status, into.Body = a.status, a.body
+	return nil
 }
 
 // enter takes in a request without a connection; false: the server is closing.

@@ -42,11 +42,12 @@ func TestARequestWithoutAConnection(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			status, header, body, err := s.Answer(r.Context(), r, time.Now().Add(time.Minute))
-			if err == nil && (status != http.StatusOK) != (text == "break") || status != 0 && header.Get("Content-Length") == "" {
-				t.Errorf("%s is answered %d %v", text, status, header)
+			a := httpserver.Answer{Header: http.Header{}}
+			err = s.Answer(r.Context(), r, time.Now().Add(time.Minute), &a)
+			if err == nil && (a.Status != http.StatusOK) != (text == "break") || a.Status != 0 && a.Header.Get("Content-Length") == "" {
+				t.Errorf("%s is answered %d %v", text, a.Status, a.Header)
 			}
-			return string(body), err
+			return string(a.Body), err
 		}
 		for text, want := range map[string]error{"ask": nil, "work": nil, "break": nil, "leave": http.ErrAbortHandler, "wait": context.DeadlineExceeded} {
 			if body, err := send(t.Context(), text); !errors.Is(err, want) || err == nil && text != "break" && body != "done: "+text {

@@ -53,6 +53,9 @@ func TestACallIsRecordedOnce(t *testing.T) {
 				if got := name + " " + e.Name + " " + about(record); want[e.RequestID] != got || e.Meridian.Node != name {
 					t.Errorf("recorded %s by %s, want %s: %s", got, e.Meridian.Node, want[e.RequestID], record.Line)
 				}
+				if !strings.Contains(string(record.Line), `"userAgent":"aws-sdk-go-v2/`) { // it is written when the request is long gone
+					t.Errorf("the caller's agent is missing: %s", record.Line)
+				}
 				delete(want, e.RequestID)
 			}
 		}

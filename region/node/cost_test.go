@@ -57,12 +57,12 @@ func TestACallCostsLittle(t *testing.T) {
 		bytes           uint64
 		echoes          float64 // +Inf: a call waits for the disk, and the processor time of a node that waits says little
 	}{
-		{"Encrypt", fmt.Sprintf(`{"KeyId":%q,"Plaintext":"AAAA","EncryptionContext":{"app":"orders","call":"#"}}`, id), 64, 100, 10_500, 3.5},
-		{"Decrypt", fmt.Sprintf(`{"CiphertextBlob":%s}`, ciphertext), 64, 97, 11_000, 3.5},
-		{"DescribeKey", fmt.Sprintf(`{"KeyId":%q}`, id), 64, 95, 8_500, 3},
-		{"GenerateDataKey", fmt.Sprintf(`{"KeyId":%q,"KeySpec":"AES_256"}`, id), 64, 97, 10_500, 3.5},
-		{"Sign", fmt.Sprintf(`{"KeyId":%q,"Message":"AAAA","SigningAlgorithm":"ECDSA_SHA_256"}`, signer), 64, 147, 14_500, 5},
-		{"CreateKey", `{"Description":"#"}`, 6, 710, 92_000, math.Inf(1)},
+		{"Encrypt", fmt.Sprintf(`{"KeyId":%q,"Plaintext":"AAAA","EncryptionContext":{"app":"orders","call":"#"}}`, id), 64, 85, 7_800, 3.5},
+		{"Decrypt", fmt.Sprintf(`{"CiphertextBlob":%s}`, ciphertext), 64, 84, 8_000, 3.5},
+		{"DescribeKey", fmt.Sprintf(`{"KeyId":%q}`, id), 64, 83, 5_700, 3},
+		{"GenerateDataKey", fmt.Sprintf(`{"KeyId":%q,"KeySpec":"AES_256"}`, id), 64, 84, 7_600, 3.5},
+		{"Sign", fmt.Sprintf(`{"KeyId":%q,"Message":"AAAA","SigningAlgorithm":"ECDSA_SHA_256"}`, signer), 64, 132, 11_800, 5},
+		{"CreateKey", `{"Description":"#"}`, 6, 695, 89_000, math.Inf(1)},
 	} {
 		ours, bare := dial(t, node.KMS), dial(t, echo.Listener.Addr().String())
 		call, floor := cost{math.MaxUint64, math.MaxUint64, math.MaxInt64}, cost{math.MaxUint64, math.MaxUint64, math.MaxInt64}

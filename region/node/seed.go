@@ -90,7 +90,7 @@ func (n *Node) operatorCall(r *http.Request, account string) (*kmsapi.Call, erro
 	place := n.place()
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	return &kmsapi.Call{
-		SourceIP: host, Raw: kmsapi.Raw{Header: http.Header{"User-Agent": {"meridian-operator"}}}, // for the record of calls
+		SourceIP: host, UserAgent: "meridian-operator", // for the record of calls
 		RequestID: id.String(), Region: place.Region,
 		Caller: kmsapi.Principal{Account: account, ARN: fmt.Sprintf("arn:%s:iam::%s:root", place.Partition, account)},
 	}, nil

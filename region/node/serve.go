@@ -90,7 +90,7 @@ func fromFront(h http.Handler) http.Handler {
 		r.RemoteAddr = r.Header.Get(forward.SourceHeader)
 		r.Header.Del(forward.SourceHeader)
 		if id, err := uuid.Parse(r.Header.Get(forward.RequestIDHeader)); err == nil {
-			r = awsjson.WithRequestID(r, id.String())
+			w.Header()[awsjson.RequestIDHeader] = []string{id.String()}
 		}
 		r.Header.Del(forward.RequestIDHeader)
 		h.ServeHTTP(w, r)
@@ -148,7 +148,7 @@ func forwarded(api *awsjson.Handler) http.Handler {
 		answer := api.Handle(r.Context(), awsjson.Request{
 			ID: id.String(), Forwarded: true,
 			Raw: kmsapi.Raw{Host: r.Host, Query: r.URL.RawQuery, Header: r.Header, Body: body}, SourceIP: source,
-			Answer: w.Header(),
+			Answer: w.Header(), Room: httpserver.Room(w),
 		})
 		w.WriteHeader(answer.Status)
 		_, _ = w.Write(answer.Body) // an error means that the node that asked is gone

@@ -19,9 +19,9 @@ const (
 type authorization struct {
 	accessKeyID, date, region, service, terminator string
 
-	signedHeaders []string // lower case, ascending
-	signature     string   // lower-case hexadecimal
-	token         string   // session token; empty: none
+	signedHeaders string // lower case, ascending, with ; between them
+	signature     string // lower-case hexadecimal
+	token         string // session token; empty: none
 	at            time.Time
 	stamp         string // at as it is signed
 
@@ -30,35 +30,35 @@ type authorization struct {
 	payload   string        // hash of the body that the request announces; empty: none
 }
 
-// readAuthorization parses what a signed request must carry. It may be in one place alone: of two that differ, one
+// read parses what a signed request must carry. It may be in one place alone: of two that differ, one
 // reader would believe the one and another the other.
-func readAuthorization(r *http.Request) (*authorization, *kmsapi.Fault) {
+func (a *authorization) read(r *http.Request) *kmsapi.Fault {
 	header, once := single(r, "Authorization")
 	query, fault := readQuery(r.URL.RawQuery)
 	switch {
 	case fault != nil:
-		return nil, fault
+		return fault
 	case !once || len(header) > maxAuthorization:
-		return nil, incomplete("Authorization header must be sent once and be no longer than %d bytes.", maxAuthorization)
+		return incomplete("Authorization header must be sent once and be no longer than %d bytes.", maxAuthorization)
 	case header != "" && query != nil:
-		return nil, incomplete("The request is signed in its query and in an Authorization header; only one of them is allowed.")
+		return incomplete("The request is signed in its query and in an Authorization header; only one of them is allowed.")
 	case query != nil:
-		return query.authorization(r)
+		return a.readPresigned(r, query)
 	case header == "":
-		return nil, kmsapi.Errorf(kmsapi.MissingAuthenticationTokenException, "Missing Authentication Token")
+		return kmsapi.Errorf(kmsapi.MissingAuthenticationTokenException, "Missing Authentication Token")
 	}
-	return readHeader(r, header)
+	return a.readHeader(r, header)
 }
 
 // readHeader parses an Authorization header and the headers that belong to it.
-func readHeader(r *http.Request, header string) (*authorization, *kmsapi.Fault) {
+func (a *authorization) readHeader(r *http.Request, header string) *kmsapi.Fault {
 	scheme, rest, _ := strings.Cut(header, " ")
 	if scheme != algorithm {
-		return nil, incomplete("Unsupported AWS 'algorithm': '%s'.", shorten(scheme))
+		return incomplete("Unsupported AWS 'algorithm': '%s'.", shorten(scheme))
 	}
 	parameters, fault := readParameters(rest)
 	if fault != nil {
-		return nil, fault
+		return fault
 	}
 	var missing []string
 	for i, name := range parameterNames {
@@ -76,22 +76,22 @@ func readHeader(r *http.Request, header string) (*authorization, *kmsapi.Fault) 
 		missing = append(missing, "Authorization header requires existence of either a 'X-Amz-Date' or a 'Date' header.")
 	}
 	if len(missing) > 0 {
-		return nil, incomplete("%s", strings.Join(missing, " "))
+		return incomplete("%s", strings.Join(missing, " "))
 	}
-	a := &authorization{signature: parameters[1]}
+	a.signature = parameters[1]
 	if a.payload, once = single(r, "X-Amz-Content-Sha256"); !once {
-		return nil, mismatchedPayload()
+		return mismatchedPayload()
 	}
 	if a.token, once = single(r, "X-Amz-Security-Token"); !once {
-		return nil, unrecognized()
+		return unrecognized()
 	}
 	if fault := a.readCredential(parameters[0]); fault != nil {
-		return nil, fault
+		return fault
 	}
 	if fault := a.readSignedHeaders(parameters[2], r, dateHeader); fault != nil {
-		return nil, fault
+		return fault
 	}
-	return a, a.readDate(date)
+	return a.readDate(date)
 }
 
 // parameterNames are those of the header's name=value pairs that count.
@@ -135,17 +135,18 @@ func (a *authorization) readCredential(credential string) *kmsapi.Fault {
 // readSignedHeaders also makes sure that what decides a request's meaning is signed at all:
 // the host, the date, and x-amz-*, where the operation's name is.
 func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHeader string) *kmsapi.Fault {
-	a.signedHeaders = strings.Split(list, ";")
-	if len(a.signedHeaders) > maxSignedHeaders {
+	if strings.Count(list, ";") >= maxSignedHeaders {
 		return incomplete("SignedHeaders lists more than %d headers.", maxSignedHeaders)
 	}
-	for i, name := range a.signedHeaders {
-		if name == "" || name != strings.ToLower(name) || i > 0 && a.signedHeaders[i-1] >= name {
+	names := slices.AppendSeq(make([]string, 0, 16), strings.SplitSeq(list, ";"))
+	for i, name := range names {
+		if name == "" || name != strings.ToLower(name) || i > 0 && names[i-1] >= name {
 			return incomplete("SignedHeaders must be in lower case, sorted and without repetition.")
 		}
 	}
+	a.signedHeaders = list
 	signed := func(name string) bool {
-		return slices.ContainsFunc(a.signedHeaders, func(lower string) bool { return isHeader(name, lower) })
+		return slices.ContainsFunc(names, func(lower string) bool { return isHeader(name, lower) })
 	}
 	if !signed("host") {
 		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "'Host' or ':authority' must be a 'SignedHeader' in the AWS Authorization.")
@@ -161,12 +162,13 @@ func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHead
 
 func (a *authorization) readDate(date string) *kmsapi.Fault {
 	var err error
-	a.at, err = time.Parse(basicTime, date)
-	if err == nil && len(date) == len(basicTime) { // and no fraction of a second, which Parse lets pass
-		a.stamp = date
-		return nil
+	if d := date; len(d) == len(basicTime) { // Parse reads RFC 3339 several times faster than any other form
+		if a.at, err = time.Parse(time.RFC3339, d[:4]+"-"+d[4:6]+"-"+d[6:11]+":"+d[11:13]+":"+d[13:]); err == nil {
+			a.stamp = date
+			return nil
+		}
 	}
-	if err != nil {
+	if a.at, err = time.Parse(basicTime, date); err != nil {
 		if a.at, err = http.ParseTime(date); err != nil {
 			return incomplete("Date must be in ISO-8601 'basic format'. Got '%s'.", shorten(date))
 		}

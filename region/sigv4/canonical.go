@@ -16,19 +16,14 @@ func appendCanonical(b []byte, r *http.Request, a *authorization, payload string
 		c.WriteString(line)
 		c.WriteByte('\n')
 	}
-	for _, name := range a.signedHeaders {
+	for name := range strings.SplitSeq(a.signedHeaders, ";") {
 		c.WriteString(name)
 		c.WriteByte(':')
 		writeHeader(c, r, name)
 		c.WriteByte('\n')
 	}
 	c.WriteByte('\n')
-	for i, name := range a.signedHeaders {
-		if i > 0 {
-			c.WriteByte(';')
-		}
-		c.WriteString(name)
-	}
+	c.WriteString(a.signedHeaders)
 	c.WriteByte('\n')
 	c.WriteString(payload)
 	return c.Bytes()
@@ -108,7 +103,13 @@ func encode(c *bytes.Buffer, s string, keepSlash bool) {
 // writeHeader writes a header's values as they are signed. Go's server takes some headers out of
 // the map.
 func writeHeader(c *bytes.Buffer, r *http.Request, name string) {
-	values := r.Header[http.CanonicalHeaderKey(name)]
+	key := append(make([]byte, 0, 64), name...) // as http.CanonicalHeaderKey makes it, which allocates
+	for i, c := range key {
+		if 'a' <= c && c <= 'z' && (i == 0 || key[i-1] == '-') {
+			key[i] -= 'a' - 'A'
+		}
+	}
+	values := r.Header[string(key)]
 	switch {
 	case name == "host":
 		values = []string{r.Host}
@@ -128,10 +129,9 @@ func writeHeader(c *bytes.Buffer, r *http.Request, name string) {
 // writeTrimmed writes value without white space around it and with single spaces inside.
 func writeTrimmed(c *bytes.Buffer, value string) {
 	value = strings.Trim(value, " \t")
-	for i := range len(value) {
-		if value[i] == ' ' && value[i-1] == ' ' {
-			continue
-		}
-		c.WriteByte(value[i])
+	for i := strings.Index(value, "  "); i >= 0; i = strings.Index(value, "  ") {
+		c.WriteString(value[:i])
+		value = value[i+1:]
 	}
+	c.WriteString(value)
 }

@@ -55,8 +55,8 @@ func readQuery(raw string) (query, *kmsapi.Fault) {
 	return q, nil
 }
 
-// authorization parses what a presigned request must carry.
-func (q query) authorization(r *http.Request) (*authorization, *kmsapi.Fault) {
+// readPresigned parses what a presigned request must carry.
+func (a *authorization) readPresigned(r *http.Request, q query) *kmsapi.Fault {
 	var missing []string
 	for _, name := range []string{"X-Amz-Algorithm", "X-Amz-Credential", signatureParameter, "X-Amz-SignedHeaders", "X-Amz-Date"} {
 		if q[name] == "" {
@@ -64,35 +64,35 @@ func (q query) authorization(r *http.Request) (*authorization, *kmsapi.Fault) {
 		}
 	}
 	if len(missing) > 0 {
-		return nil, incomplete("%s Re-examine the query-string parameters.", strings.Join(missing, " "))
+		return incomplete("%s Re-examine the query-string parameters.", strings.Join(missing, " "))
 	}
 	if q["X-Amz-Algorithm"] != algorithm {
-		return nil, incomplete("Unsupported AWS 'algorithm': '%s'.", shorten(q["X-Amz-Algorithm"]))
+		return incomplete("Unsupported AWS 'algorithm': '%s'.", shorten(q["X-Amz-Algorithm"]))
 	}
-	a := &authorization{presigned: true, signature: q[signatureParameter], token: q["X-Amz-Security-Token"], payload: q["X-Amz-Content-Sha256"]}
+	*a = authorization{presigned: true, signature: q[signatureParameter], token: q["X-Amz-Security-Token"], payload: q["X-Amz-Content-Sha256"]}
 	// What the query says no header may say again: X-Amz-Date in the query and another in a header, for example.
 	for name := range q {
 		if _, again := r.Header[http.CanonicalHeaderKey(name)]; again {
-			return nil, incomplete("'%s' is in the query string and among the headers.", shorten(name))
+			return incomplete("'%s' is in the query string and among the headers.", shorten(name))
 		}
 	}
 	if announced, once := single(r, "X-Amz-Content-Sha256"); !once {
-		return nil, mismatchedPayload()
+		return mismatchedPayload()
 	} else if announced != "" {
 		a.payload = announced
 	}
 	if fault := a.readCredential(q["X-Amz-Credential"]); fault != nil {
-		return nil, fault
+		return fault
 	}
 	if fault := a.readSignedHeaders(q["X-Amz-SignedHeaders"], r, "X-Amz-Date"); fault != nil {
-		return nil, fault
+		return fault
 	}
 	if expires, ok := q["X-Amz-Expires"]; ok {
 		seconds, err := strconv.ParseUint(expires, 10, 32)
 		if err != nil || seconds < 1 || time.Duration(seconds)*time.Second > maxValidFor {
-			return nil, incomplete("X-Amz-Expires must be a number of seconds from 1 to %d.", int(maxValidFor/time.Second))
+			return incomplete("X-Amz-Expires must be a number of seconds from 1 to %d.", int(maxValidFor/time.Second))
 		}
 		a.validFor = time.Duration(seconds) * time.Second
 	}
-	return a, a.readDate(q["X-Amz-Date"])
+	return a.readDate(q["X-Amz-Date"])
 }

@@ -20,19 +20,20 @@ type Signer struct {
 // that begin with x-amz-.
 func (s *Signer) Sign(r *http.Request, body []byte, now time.Time) {
 	stamp := now.UTC().Format(basicTime)
-	a := &authorization{
-		accessKeyID: s.AccessKeyID, date: stamp[:len("20060102")], region: s.Region, service: s.Service, terminator: terminator,
-		signedHeaders: []string{"host"}, stamp: stamp,
-	}
 	r.Header.Set("X-Amz-Date", stamp)
+	names := []string{"host"}
 	for name := range r.Header {
 		if lower := strings.ToLower(name); strings.HasPrefix(lower, "x-amz-") {
-			a.signedHeaders = append(a.signedHeaders, lower)
+			names = append(names, lower)
 		}
 	}
-	slices.Sort(a.signedHeaders)
+	slices.Sort(names)
+	a := &authorization{
+		accessKeyID: s.AccessKeyID, date: stamp[:len("20060102")], region: s.Region, service: s.Service, terminator: terminator,
+		signedHeaders: strings.Join(names, ";"), stamp: stamp,
+	}
 	key := s.keys.get(signingScope{secret: s.Secret, date: a.date, region: a.region, service: a.service})
 	signature := sign(key, r, a, hexOf(sha256.Sum256(body)))
 	r.Header.Set("Authorization", algorithm+" Credential="+a.accessKeyID+"/"+a.date+"/"+a.region+"/"+a.service+"/"+a.terminator+
-		", SignedHeaders="+strings.Join(a.signedHeaders, ";")+", Signature="+string(signature))
+		", SignedHeaders="+a.signedHeaders+", Signature="+string(signature))
 }

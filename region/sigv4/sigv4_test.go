@@ -140,7 +140,7 @@ func TestRequestsOfTheSDKSigner(t *testing.T) {
 			body := `{"KeyId":"k"}`
 			r := signed(t, tt.id, tt.token, "us-east-1", "kms", tt.at, body, tt.change)
 			if _, fault := v.Verify(r, []byte(body)); fault != nil {
-				t.Fatalf("%v\n%s", fault, appendCanonical(nil, r, &authorization{signedHeaders: []string{"host"}}, ""))
+				t.Fatalf("%v\n%s", fault, appendCanonical(nil, r, &authorization{signedHeaders: "host"}, ""))
 			}
 			if _, fault := v.Verify(r, []byte(body+" ")); fault == nil {
 				t.Error("another body is accepted")
@@ -260,7 +260,7 @@ func orTime(at time.Time) time.Time {
 func TestDateHeader(t *testing.T) {
 	r := httptest.NewRequest("POST", "/", nil)
 	r.Header.Set("Date", exampleTime.Format(http.TimeFormat))
-	a := &authorization{date: "20150830", region: "us-east-1", service: "kms", terminator: terminator, stamp: exampleTime.Format(basicTime), signedHeaders: []string{"date", "host"}}
+	a := &authorization{date: "20150830", region: "us-east-1", service: "kms", terminator: terminator, stamp: exampleTime.Format(basicTime), signedHeaders: "date;host"}
 	key := signingScope{exampleSecret, a.date, a.region, a.service}.derive()
 	signature := string(sign(key, r, a, hexOf(sha256.Sum256(nil))))
 	r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=AKIDEXAMPLE/20150830/us-east-1/kms/aws4_request,SignedHeaders=date;host,Signature="+signature)

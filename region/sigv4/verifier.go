@@ -6,6 +6,7 @@ import (
 	"crypto/subtle"
 	"errors"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -69,8 +70,8 @@ type Verifier struct {
 // What the signature does not cover beyond the package's promise are headers outside x-amz-* that
 // the signer did not list. They may steer how a call is served, never what it may do.
 func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Fault) {
-	a, fault := readAuthorization(r)
-	if fault != nil {
+	a := new(authorization)
+	if fault := a.read(r); fault != nil {
 		return Signed{}, fault
 	}
 	if fault := v.checkScope(a); fault != nil {
@@ -101,6 +102,18 @@ func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Fault) 
 		signed.Signature, signed.At = a.signature, a.at
 	}
 	return signed, nil
+}
+
+// root is the target of nearly every call. It must not be changed.
+var root = &url.URL{Path: "/"}
+
+// VerifyCall is Verify for a request that was taken off its transport.
+func (v *Verifier) VerifyCall(raw kmsapi.Raw) (Signed, *kmsapi.Fault) {
+	r := http.Request{Method: http.MethodPost, URL: root, Host: raw.Host, Header: raw.Header, ContentLength: int64(len(raw.Body))}
+	if raw.Query != "" {
+		r.URL = &url.URL{Path: "/", RawQuery: raw.Query}
+	}
+	return v.Verify(&r, raw.Body)
 }
 
 func (v *Verifier) service() string {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"hash"
 	"iter"
 	"maps"
 	"math/rand/v2"
@@ -45,19 +44,32 @@ func compareRefs(a, b keyengine.Ref) int {
 
 // digestBuckets is what this Region says of the families it shares with another, by bucket.
 type digestBuckets [buckets]struct {
-	entries []Entry // in the order of their names
-	sum     []byte  // nil: an entry changed since
+	entries []described // in the order of their names
+	sum     []byte      // nil: an entry changed since
+}
+
+// described is an Entry as it is summed up. While many families change, every comparison sums up all buckets again.
+type described struct {
+	ref     keyengine.Ref
+	encoded []byte
+}
+
+func (d described) entry() (e Entry) {
+	if err := canonical.UnmarshalOwn(d.encoded, &e); err != nil {
+		panic(err) // put has encoded it
+	}
+	return e
 }
 
 // put enters a family, or takes out one of which there is nothing to say.
 func (inv *digestBuckets) put(ref keyengine.Ref, e Entry, ok bool) {
 	b := &inv[bucketOf(ref)]
-	i, there := slices.BinarySearchFunc(b.entries, ref, func(e Entry, ref keyengine.Ref) int { return compareRefs(e.Ref(), ref) })
+	i, there := slices.BinarySearchFunc(b.entries, ref, func(d described, ref keyengine.Ref) int { return compareRefs(d.ref, ref) })
 	switch {
 	case ok && there:
-		b.entries[i] = e
+		b.entries[i].encoded = canonical.Marshal(&e)
 	case ok:
-		b.entries = slices.Insert(b.entries, i, e)
+		b.entries = slices.Insert(b.entries, i, described{ref, canonical.Marshal(&e)})
 	case there:
 		b.entries = slices.Delete(b.entries, i, i+1)
 	default:
@@ -70,7 +82,7 @@ func (inv *digestBuckets) sums() []byte {
 	out := make([]byte, 0, buckets*sumSize)
 	for i := range inv {
 		if inv[i].sum == nil {
-			inv[i].sum = sumOf(sha256.New(), inv[i].entries)
+			inv[i].sum = sumOf(inv[i].entries)
 		}
 		out = append(out, inv[i].sum...)
 	}
@@ -154,9 +166,10 @@ func (s *session) describe(ref keyengine.Ref, l *family.Local) {
 	}
 }
 
-func sumOf(h hash.Hash, entries []Entry) []byte {
-	for _, e := range entries {
-		h.Write(canonical.Marshal(&e))
+func sumOf(entries []described) []byte {
+	h := sha256.New()
+	for _, d := range entries {
+		h.Write(d.encoded)
 	}
 	return h.Sum(nil)[:sumSize]
 }
@@ -180,7 +193,9 @@ func (inv *digestBuckets) list(differing []byte) *DigestBody {
 			entries = entries[from : from+maxEntries]
 		}
 		b.Buckets = append(b.Buckets, bucket)
-		b.Entries = append(b.Entries, entries...)
+		for _, d := range entries {
+			b.Entries = append(b.Entries, d.entry())
+		}
 	}
 	slices.Sort(b.Buckets)
 	slices.SortFunc(b.Entries, func(a, b Entry) int { return compareRefs(a.Ref(), b.Ref()) })
@@ -266,8 +281,8 @@ func concerned(v *keyengine.View, inv *digestBuckets, theirs *DigestBody) iter.S
 			}
 		}
 		for _, b := range theirs.Buckets {
-			for _, e := range inv[b].entries {
-				if !theirs.More && !named[e.Ref()] && !show(e.Ref()) {
+			for _, d := range inv[b].entries {
+				if !theirs.More && !named[d.ref] && !show(d.ref) {
 					return
 				}
 			}

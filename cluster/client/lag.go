@@ -41,6 +41,7 @@ func await[T any](ctx context.Context, look func(context.Context) (T, string, er
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			asking, cancel = context.WithTimeout(context.WithoutCancel(ctx), adminTime)
 		}
+		began := time.Now()
 		seen, missing, err = look(asking)
 		cancel()
 		if ctx.Err() != nil && !last {
@@ -54,8 +55,8 @@ func await[T any](ctx context.Context, look func(context.Context) (T, string, er
 			return seen, missing, err
 		case last && calm < 2:
 			return seen, cmp.Or(missing, "it was only just reached"), nil
-		case calm < 2:
-			_ = Wait(ctx, 100*time.Millisecond)
+		case calm < 2: // a leader that is far behind takes long to count, and sends nothing meanwhile
+			_ = Wait(ctx, min(max(100*time.Millisecond, 10*time.Since(began)), time.Second))
 		}
 	}
 	return seen, "", nil

@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -127,6 +128,17 @@ func (a *app) contestants(ctx context.Context, o *benchFlags) (servers []bench.S
 		}
 		return servers, end, nil
 	}
+	theFloor := sync.OnceValues(func() (bench.Server, error) {
+		program, err := process.ThisProgram()
+		if err != nil {
+			return bench.Server{}, err
+		}
+		s, stop, err := bench.StartFloor(ctx, program.Path, floor)
+		if err == nil {
+			end = stop
+		}
+		return s, err
+	})
 	for _, other := range o.against {
 		var s bench.Server
 		addr, isURL := strings.CutPrefix(other, "http://")
@@ -136,11 +148,8 @@ func (a *app) contestants(ctx context.Context, o *benchFlags) (servers []bench.S
 			if host, port, err := net.SplitHostPort(s.Addr); err == nil && host == cluster.DefaultHost {
 				s.Processes = bench.ProcessesAt(port)
 			}
-		case other == floor && len(servers) == 0:
-			var program process.Program
-			if program, err = process.ThisProgram(); err == nil {
-				s, end, err = bench.StartFloor(ctx, program.Path, floor)
-			}
+		case other == floor:
+			s, err = theFloor()
 		default:
 			s, err = a.benched(ctx, other, o.front)
 		}

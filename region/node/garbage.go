@@ -15,6 +15,13 @@ const (
 	spareTogether = 3 * spareBytes
 )
 
+// A process that allocates hurryBytes between two looks would collect five times a second, and its slowest calls are those that meet a
+// collection. For two seconds it has at least hurrySpare.
+const (
+	hurryBytes = spareBytes / 2
+	hurrySpare = 2 * spareBytes
+)
+
 // garbagePercent is how much garbage, in percent of the memory in use, a node collects at. Go's own 100 has a young node,
 // which uses little, collect several times a second, and a greater constant lets an old one grow to several times its size.
 // Much of an old one is blocks of tables, which cost the collector nothing: so half as much garbage is enough there.
@@ -37,12 +44,16 @@ type rest struct {
 	allocated uint64 // until the last look
 	worked    uint64 // bytes allocated at work, since memory was given back
 	quiet     int    // looks
+	hurried   int    // looks to come
 }
 
 // due takes what was allocated until now, at each look.
 func (r *rest) due(allocated, spare uint64) bool {
 	lately := allocated - r.allocated
-	r.allocated, r.quiet = allocated, r.quiet+1
+	r.allocated, r.quiet, r.hurried = allocated, r.quiet+1, max(r.hurried-1, 0)
+	if lately > hurryBytes {
+		r.hurried = restAfter
+	}
 	if lately > quietBytes {
 		r.worked, r.quiet = r.worked+lately, 0
 	}
@@ -55,7 +66,10 @@ func (r *rest) due(allocated, spare uint64) bool {
 
 // room is how much garbage there may be: a process that rests needs little.
 func (r *rest) room(spare uint64) uint64 {
-	if r.quiet >= restAfter {
+	switch {
+	case r.hurried > 0:
+		return max(spare, hurrySpare)
+	case r.quiet >= restAfter:
 		return spare / 8
 	}
 	return spare

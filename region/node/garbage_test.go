@@ -47,8 +47,30 @@ func TestMemoryIsGivenBackOnceAfterWork(t *testing.T) {
 	if !slices.Equal(given, []int{1003 + restAfter}) {
 		t.Errorf("memory was given back at the looks %v", given)
 	}
-	resting := r.room(spareBytes)
-	if r.due(allocated+busy, spareBytes); resting >= spareBytes || r.room(spareBytes) != spareBytes {
-		t.Errorf("there is room for %d bytes of garbage at rest, and %d at work", resting, r.room(spareBytes))
+}
+
+// TestRoomForGarbageFollowsTheWork up at once, and down after two seconds.
+func TestRoomForGarbageFollowsTheWork(t *testing.T) {
+	var r rest
+	var allocated uint64
+	for i, step := range []struct {
+		looks       int
+		bytes, room uint64
+	}{
+		{restAfter, 100 << 10, spareBytes / 8},
+		{1, 2 << 20, spareBytes},
+		{1, 50 << 20, hurrySpare},
+		{restAfter - 1, 2 << 20, hurrySpare},
+		{1, 2 << 20, spareBytes},
+		{1, 50 << 20, hurrySpare},
+		{restAfter, 100 << 10, spareBytes / 8},
+	} {
+		for range step.looks {
+			allocated += step.bytes
+			r.due(allocated, spareBytes)
+		}
+		if room := r.room(spareBytes); room != step.room {
+			t.Errorf("step %d: there is room for %d bytes of garbage, want %d", i, room, step.room)
+		}
 	}
 }

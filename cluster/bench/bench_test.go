@@ -51,6 +51,16 @@ func TestFloorIsMeasured(t *testing.T) {
 	if text := page.String(); strings.Count(text, `<polyline class="s1" points="6`) != len(all) || strings.Contains(text, "<floor>") {
 		t.Errorf("the page lacks curves, or takes a name for HTML:\n%s", text)
 	}
+	leader, err := f.leader()
+	if err == nil {
+		err = leader.Shutdown().Error()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := createKey(t.Context(), s, symmetricKey); err != nil {
+		t.Errorf("while the floor's nodes elect a leader: %v", err)
+	}
 }
 
 // TestAnswers reads answers as servers write them, one after the other.

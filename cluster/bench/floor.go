@@ -87,22 +87,20 @@ func NewFloor(dir string) (f *Floor, err error) {
 		}
 		f.nodes = append(f.nodes, node)
 	}
-	for began := time.Now(); f.leader() == nil; time.Sleep(ready / 1000) {
-		if time.Since(began) > ready {
-			return f, fmt.Errorf("no node leads after %v", ready)
-		}
-	}
-	return f, nil
+	_, err = f.leader()
+	return f, err
 }
 
-// leader returns the node that leads, or nil.
-func (f *Floor) leader() *raft.Raft {
-	for _, n := range f.nodes {
-		if n.State() == raft.Leader {
-			return n
+// leader waits for a node that leads. A turn of RSA signatures can keep the nodes from the processors for so long that they elect anew.
+func (f *Floor) leader() (*raft.Raft, error) {
+	for began := time.Now(); time.Since(began) < ready; time.Sleep(ready / 1000) {
+		for _, n := range f.nodes {
+			if n.State() == raft.Leader {
+				return n, nil
+			}
 		}
 	}
-	return nil
+	return nil, fmt.Errorf("no node leads after %v", ready)
 }
 
 // Close ends all that NewFloor started.
@@ -122,9 +120,8 @@ func (f *Floor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		switch r.Header.Get("X-Amz-Target") {
 		case target + "CreateKey", target + "CreateAlias", target + "UpdateAlias":
-			if n := f.leader(); n == nil {
-				err = errors.New("no node leads")
-			} else {
+			var n *raft.Raft
+			if n, err = f.leader(); err == nil {
 				err = n.Apply(make([]byte, entryBytes), ready).Error()
 			}
 			body = []byte(`{"KeyMetadata":{"KeyId":"floor"}}`)

@@ -145,8 +145,13 @@ func (c *conn) handle() (more bool) {
 	clear(was[len(c.buf):]) // there may be secrets in it, and the next request long in coming
 	c.lineEnds = 4
 	q.forget()
-	// Answers that are ready at the same time leave one behind the other. A client with many connections then wakes once for all of them.
-	takeTurns()
+	// The answers of an account that calls alone wait for each other and leave in a row: a client with many connections then wakes once
+	// for all of them. Beside other accounts an answer leaves at once, or it would wait for what their floods have sent.
+	if c.turn.wasAlone() {
+		takeTurns()
+	} else {
+		defer takeTurns()
+	}
 	more = !c.server.closing.Load() && c.answer.header.Get("Connection") != "close"
 	c.tells.Store(true)
 	_, err := c.Write(c.answer.bytes(more))

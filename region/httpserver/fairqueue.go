@@ -78,6 +78,7 @@ type slot struct {
 	begin   chan struct{} // has room for one
 	came    time.Time
 	began   time.Time // zero: it has not, or it has ended
+	alone   bool      // its account was, when it last began
 }
 
 // turn returns an unused slot; nil without a queue.
@@ -119,15 +120,19 @@ func AwaitTurn(r *http.Request) error {
 // start begins the turns that may begin. The caller holds s.mu.
 func (s *FairQueue) start() {
 	now, most := time.Now(), s.atOnce
-	if now.Sub(s.others) > aloneAfter {
+	isAlone := now.Sub(s.others) > aloneAfter
+	if isAlone {
 		most *= alone
 	}
 	for ; s.begun < most && !s.line.empty(); s.begun++ {
 		t := s.line.next()
-		t.began = now
+		t.began, t.alone = now, isAlone
 		t.begin <- struct{}{}
 	}
 }
+
+// wasAlone says whether no other account had called for a while when the last turn began.
+func (t *slot) wasAlone() bool { return t != nil && t.alone }
 
 // end ends a turn, if it has begun.
 func (t *slot) end() {

@@ -11,9 +11,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
 // eager is a connection whose client has sent all its requests at once and takes every answer.
@@ -67,6 +69,65 @@ func TestConnectionsTakeTurns(t *testing.T) {
 			close(l.conns)
 			if n := strings.Count(served[:each], "a"); n < each/4 || n > each*3/4 {
 				t.Errorf("served %s", served)
+			}
+		})
+	}
+}
+
+// heard is an eager connection that says when an answer comes.
+type heard struct {
+	eager
+	answer func()
+}
+
+func (c heard) Write(b []byte) (int, error) {
+	c.answer()
+	return len(b), nil
+}
+
+// TestWhenAnAnswerLeaves: that of an account which calls alone when the other connections have had their turn, and beside another account at once.
+func TestWhenAnAnswerLeaves(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	for accounts, atOnce := range map[string]bool{"1111": false, "1212": true} { // of four connections
+		synctest.Test(t, func(t *testing.T) {
+			const each = 20
+			var mu sync.Mutex
+			var last string // the connection whose request was carried out last
+			direct := 0     // answers that followed their request with no other between
+			turns := httpserver.NewFairQueue(len(accounts))
+			s := httpserver.New(httpserver.Config{Turns: turns, Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				if err := httpserver.AwaitTurn(r); err != nil {
+					t.Error(err)
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				last = sigv4.ScopeAccessKey(r)
+			})})
+			defer s.Close()
+			l := made{conns: make(chan net.Conn, len(accounts))}
+			defer close(l.conns)
+			go s.Serve(l)
+			connect := func(key string, requests int) {
+				own, _ := net.Pipe()
+				l.conns <- heard{eager{own, strings.NewReader(strings.Repeat(signedWith(key), requests))}, func() {
+					mu.Lock()
+					defer mu.Unlock()
+					if last == key {
+						direct++
+					}
+				}}
+			}
+			for i, account := range accounts {
+				turns.Know(fmt.Sprint(i), string(account))
+			}
+			connect("0", 1)
+			time.Sleep(time.Minute) // an account is alone once it has been for a while
+			for i := range len(accounts) {
+				connect(fmt.Sprint(i), each)
+			}
+			synctest.Wait()
+			if all := each * len(accounts); (direct > all/2) != atOnce {
+				t.Errorf("accounts %s: %d of %d answers left at once", accounts, direct, all)
 			}
 		})
 	}

@@ -8,6 +8,8 @@ SHELL       := bash
 export CGO_ENABLED ?= 0
 # So the image, releases and other clones find in Go's cache what was compiled once.
 export GOFLAGS ?= -trimpath
+# Property tests draw the same cases each time: some also check that their cases were varied enough. 0 draws new ones.
+export RAPID_SEED ?= 1
 
 GO      ?= go
 TOOL    := $(GO) tool -modfile=scripts/tools/go.mod

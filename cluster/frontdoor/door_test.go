@@ -415,6 +415,7 @@ func TestACallThatANodeIsNotReadyForGoesToAnother(t *testing.T) {
 		refusal(w, "1", kmsapi.Errorf(kmsapi.KMSInternalException, "not caught up")).write(w)
 	}
 	d.nodes["us-east-1/1"].do = unready
+	d.nodes["us-east-1/2"].do = func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) } // as plain as a node's answer
 	for range 4 {
 		if resp, body := send(t, d.signed(t, "us-east-1", "CreateKey")); resp.StatusCode != http.StatusTeapot {
 			t.Errorf("%d %s", resp.StatusCode, body)

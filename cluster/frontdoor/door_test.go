@@ -91,7 +91,7 @@ func (l *lines) count(text string) int {
 	return strings.Count(l.text.String(), text)
 }
 
-func newDoor(t testing.TB, region string) *door {
+func newDoor(t testing.TB, region string, without ...string) *door {
 	t.Helper()
 	d := &door{nodes: map[string]*backendFake{}, log: new(lines)}
 	file := &layout.Cluster{Format: layout.Format, ID: "c", Host: "127.0.0.1", Port: 4566}
@@ -99,6 +99,9 @@ func newDoor(t testing.TB, region string) *door {
 		name  string
 		nodes int
 	}{{"us-east-1", 2}, {"eu-west-1", 1}} {
+		if slices.Contains(without, r.name) {
+			continue
+		}
 		region := layout.Region{Name: r.name, Port: layout.RegionPort(4566, i+1)}
 		for n := 1; n <= r.nodes; n++ {
 			name := layout.NodeName(r.name, n)
@@ -114,8 +117,9 @@ func newDoor(t testing.TB, region string) *door {
 	go func() { d.front.Watch(ctx); close(polled) }()
 	d.Server = httptest.NewServer(d.front.Handler(region))
 	t.Cleanup(func() { cancel(); <-polled; d.Close() })
-	d.await(t, "us-east-1", 1, 2)
-	d.await(t, "eu-west-1", 1)
+	for _, r := range file.Regions {
+		d.await(t, r.Name, []int{1, 2}[:len(r.Nodes)]...)
+	}
 	return d
 }
 
@@ -204,9 +208,7 @@ func TestFrontDoorRoutes(t *testing.T) {
 			}
 		})
 	}
-	d = newDoor(t, "")
-	delete(d.front.regions, "us-east-1")
-	d.front.file.Regions = d.front.file.Regions[1:]
+	d = newDoor(t, "", "us-east-1")
 	global := d.signed(t, "us-east-1", "ListKeys")
 	global.Header.Set("Authorization", strings.Replace(global.Header.Get("Authorization"), "/kms/", "/sts/", 1))
 	if _, body := send(t, global); !strings.HasPrefix(body, "eu-west-1/1:") {

@@ -73,6 +73,9 @@ func fields(rest string, header http.Header, values []string) (length int, ok bo
 			}
 			key = textproto.CanonicalMIMEHeaderKey(name)
 		}
+		if _, twice := header[key]; twice {
+			return 0, false
+		}
 		switch key {
 		case "Content-Length":
 			if length = number(value); length < 0 {
@@ -87,9 +90,6 @@ func fields(rest string, header http.Header, values []string) (length int, ok bo
 		}
 		values = append(values, value)
 		header[key] = values[len(values)-1 : len(values) : len(values)]
-		if len(header) < len(values) { // the name was there already
-			return 0, false
-		}
 	}
 	return length, header["Pragma"] == nil || header["Cache-Control"] != nil // else net/http adds what it means
 }

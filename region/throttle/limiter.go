@@ -129,10 +129,13 @@ func (l *Limiter) makeRoom(now time.Time) {
 	}
 }
 
-func (b *bucket) has() bool { return b == nil || b.tokens >= 1 }
+// rounding is what a token may lack and still be whole: a third of 0.3 a second, for ten seconds, is 0.9999999999999999.
+const rounding = 1e-9
+
+func (b *bucket) has() bool { return b == nil || b.tokens >= 1-rounding }
 
 func (b *bucket) take() {
 	if b != nil {
-		b.tokens--
+		b.tokens = max(b.tokens-1, 0)
 	}
 }

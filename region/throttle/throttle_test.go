@@ -79,6 +79,28 @@ func TestRates(t *testing.T) {
 	}
 }
 
+// TestACallerAtItsQuotaPasses calls at exactly a node's share of the quota: all of a second's calls at once, or one in many
+// seconds. The share times the pause is a whole number, but often a little less in floating point.
+func TestACallerAtItsQuotaPasses(t *testing.T) {
+	for nodes := 1; nodes <= 7; nodes++ {
+		for n := 1; n <= 50; n++ {
+			for _, pace := range []struct{ calls, seconds int }{{n, 1}, {1, n}} {
+				c := &clock{time.Unix(1000, 0)}
+				rate := float64(pace.calls*nodes) / float64(pace.seconds)
+				l := throttle.New(throttle.Profile{"ListKeys": rate}, nodes, c.now)
+				for round := range 20 {
+					got := passed(t, func() *kmsapi.Fault { return l.AdmitShare(me, op("ListKeys"), &kmsapi.ListKeysRequest{}) })
+					if got != pace.calls {
+						t.Errorf("rate %v, %d nodes, round %d: %d calls passed, want %d", rate, nodes, round, got, pace.calls)
+						break
+					}
+					c.at = c.at.Add(time.Duration(pace.seconds) * time.Second)
+				}
+			}
+		}
+	}
+}
+
 // TestPools draws from each pool what belongs to it.
 func TestPools(t *testing.T) {
 	algorithm := func(a kmsapi.EncryptionAlgorithmSpec) *kmsapi.EncryptionAlgorithmSpec { return &a }

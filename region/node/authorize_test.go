@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	awsmiddleware "github.com/aws/aws-sdk-go-v2/aws/middleware"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
@@ -73,6 +74,37 @@ func TestWhoeverIsDeniedHearsWhy(t *testing.T) {
 		denied(t, "RetireGrant", err, "User: "+aliceARN+" is not authorized to perform: kms:RetireGrant on resource: "+*key.Arn+" because no identity-based policy allows the kms:RetireGrant action")
 		denied(t, "Encrypt with a token that is none", encrypt(c, east, key.KeyId, "no token"), "kms:Encrypt on resource: "+*key.Arn+" because no identity-based policy allows the kms:Encrypt action")
 		denied(t, "Encrypt", encrypt(c, east, denying.KeyId), "kms:Encrypt on resource: "+*denying.Arn+" with an explicit deny in a resource-based policy")
+	})
+}
+
+// TestHeadersInConditions: a policy sees the headers of the call at hand, not those of the one before on its connection. Only a
+// service may name the customer that it calls for, and an empty header names none.
+func TestHeadersInConditions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := withCallers(t, func(*node.Config) {}, 1, "us-east-1")
+		const account, source = "X-Amz-Source-Account", "X-Amz-Source-Arn"
+		key := create(c, kms.CreateKeyInput{Policy: new(strings.Replace(accountPolicy, `"Statement" : [`, `"Statement" : [
+			{"Effect":"Allow","Principal":"*","Action":"kms:Encrypt","Resource":"*","Condition":{"StringEquals":{"aws:SourceAccount":"111122223333"}}},
+			{"Effect":"Allow","Principal":"*","Action":"kms:Encrypt","Resource":"*","Condition":{"Null":{"aws:SourceArn":"false"}}},
+			{"Effect":"Allow","Principal":"*","Action":"kms:Encrypt","Resource":"*","Condition":{"StringLike":{"aws:UserAgent":"backup/*"}}},`, 1))})
+		for _, call := range []struct {
+			what, header, value string
+			caller              aws.CredentialsProvider
+			code                string
+		}{
+			{"a service for this account", account, "111122223333", logs, ""},
+			{"a service for nobody", "X-Other", "x", logs, "AccessDeniedException"},
+			{"a service for another account", account, "444455556666", logs, "AccessDeniedException"},
+			{"a user who poses as one", account, "111122223333", alice, "AccessDeniedException"},
+			{"a service for a resource", source, "arn:aws:logs:us-east-1:111122223333:log-group:orders", logs, ""},
+			{"a service for an empty one", source, "", logs, "AccessDeniedException"},
+			{"the agent that is named", "User-Agent", "backup/2", alice, ""},
+			{"another agent", "User-Agent", "restore/2", alice, "AccessDeniedException"},
+		} {
+			_, err := as(c, call.caller, east).Encrypt(t.Context(), &kms.EncryptInput{KeyId: key.Arn, Plaintext: []byte("x")},
+				kms.WithAPIOptions(smithyhttp.SetHeaderValue(call.header, call.value)))
+			answers(t, call.what, err, call.code)
+		}
 	})
 }
 

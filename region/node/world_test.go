@@ -32,6 +32,7 @@ const east, west = "us-east-1/1", "eu-west-1/1"
 // callers is an identity file. Its role envoy may do in us-east-1 whatever it likes; what it may do in eu-west-1 its session decides: its
 // tags and its source identity say so in the role's own policy, and AssumeRole adds policies.
 const callers = `
+services: [{name: logs.amazonaws.com, accessKeys: [{id: AKIALOGSEXAMPLE00001, secret: logs-secret}]}]
 accounts:
 - id: "111122223333"
   policies:
@@ -69,6 +70,7 @@ var (
 	admin    = static("AKIAADMINEXAMPLE0001", "admins-secret", "")
 	alice    = static("AKIAALICEEXAMPLE0001", "alices-secret", "")
 	easterly = static("AKIAEASTEREXAMPLE001", "easts-secret", "")
+	logs     = static("AKIALOGSEXAMPLE00001", "logs-secret", "")
 )
 
 func static(id, secret, token string) aws.CredentialsProvider {

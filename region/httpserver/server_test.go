@@ -253,6 +253,7 @@ func TestShutdown(t *testing.T) {
 		func(t *testing.T, s *httpserver.Server, dial func() *client) {
 			c := dial()
 			c.say(small)
+			synctest.Wait() // until the call runs
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			if err := s.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {

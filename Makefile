@@ -109,7 +109,7 @@ AXE := bin/axe/node_modules/axe-core/axe.min.js
 .PHONY: browser
 browser: site ## the console and the site in a real Chromium, by mouse, by keyboard, and judged by axe-core (needs Chromium, or says that it was skipped)
 	@[ -e $(AXE) ] || npm install --prefix bin/axe --no-audit --no-fund --silent axe-core@4.14.1 || echo "left out: axe-core, which npm cannot install here"
-	MERIDIAN_SITE=$(CURDIR)/$(SITE) MERIDIAN_AXE=$$(realpath -qe $(AXE)) $(GO) test -count=1 -parallel 4 -tags browser ./cluster/console/browser
+	MERIDIAN_SITE=$(CURDIR)/$(SITE) MERIDIAN_AXE=$$(realpath -qe $(AXE)) $(GO) test -count=1 -v -parallel 4 -tags browser ./cluster/console/browser | grep -v '^=== '
 
 .PHONY: lessons
 lessons: ## make browser, and every lesson at three widths, by mouse and by keyboard, and typed with the AWS CLI: some minutes

@@ -172,6 +172,12 @@ func (w *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 	}
 	// All calls that need the next session wait for the same one.
 	opened := w.opening.DoChan("", func() (any, error) {
+		w.mu.Lock()
+		next := w.session
+		w.mu.Unlock()
+		if next != b { // it was opened just now, and a second one would leave it behind unclosed
+			return next, nil
+		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dialTimeout)
 		defer cancel()
 		conn, err := w.dial(ctx, true)

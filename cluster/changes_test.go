@@ -37,7 +37,7 @@ func TestTheSupervisorCompletesAnAddition(t *testing.T) {
 	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		wants(t, second(c.Add(halfway(t, c), east, false)), cluster.ErrUnknown, "no vote yet")
 		must(t, c.Kill(t.Context(), east+"/2"))
-		during(t, c.KeepMembers, func() { time.Sleep(time.Minute) })
+		during(t, c.KeepMembers(), func() { time.Sleep(time.Minute) })
 		if got := members(t, c); got != "1 2 3 4" || nodeOf(t, status(t, c.Cluster.Cluster), east+"/2").State == view.Running {
 			t.Errorf("nodes %s, and the one that was killed runs", got)
 		}
@@ -118,10 +118,11 @@ func onMachines(t *testing.T, regions []string, machines int, tell func(*testing
 	synctest.Test(t, func(t *testing.T) {
 		o := cluster.Options{Regions: regions, Nodes: 1, Access: cluster.Access{ListenPeers: "10.0.0.1"}}
 		c := bubbletest.New(t, bubbletest.Options{Options: o})
+		keepMachines, keepMembers := c.KeepMachines(), c.KeepMembers()
 		supervise := func(ctx context.Context) {
 			var g sync.WaitGroup
-			g.Go(func() { c.KeepMachines(ctx) })
-			c.KeepMembers(ctx)
+			g.Go(func() { keepMachines(ctx) })
+			keepMembers(ctx)
 			g.Wait()
 		}
 		during(t, supervise, func() {
@@ -186,7 +187,7 @@ func TestAMachineLosesItsDisk(t *testing.T) {
 		t.Setenv(cluster.TokenVariable, token.String())
 		g := &guest{t: t, home: c}
 		defer g.lose()
-		during(t, c.KeepMachines, func() {
+		during(t, c.KeepMachines(), func() {
 			name, first := g.join(token)
 			g.lose()
 			file, err := layout.ReadCluster(c.Dir)
@@ -197,7 +198,7 @@ func TestAMachineLosesItsDisk(t *testing.T) {
 			if name != east+"/4" || name != again || first == second {
 				t.Errorf("it had %s (%s), and got %s (%s)", name, first, again, second)
 			}
-			during(t, c.KeepMembers, func() { time.Sleep(time.Minute) })
+			during(t, c.KeepMembers(), func() { time.Sleep(time.Minute) })
 			if got := members(t, c); got != "1 2 3 4" {
 				t.Errorf("nodes %s", got)
 			}

@@ -116,8 +116,9 @@ func (a *app) upHere(ctx context.Context, c *cluster.Cluster, timeout time.Durat
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	supervised := make(chan error, 1)
+	own := *c // settle changes c.File meanwhile
 	go func() {
-		supervised <- c.Supervise(ctx)
+		supervised <- own.Supervise(ctx)
 		cancel()
 	}()
 	settled := make(chan error, 1)

@@ -135,7 +135,7 @@ func (s *stream) read(b []byte) (n int, err error) {
 	for len(s.unread) == 0 || s.readErr == net.ErrClosed {
 		switch {
 		case s.readErr != nil:
-			s.mu.Unlock()
+			defer s.mu.Unlock()
 			return 0, s.readErr
 		case len(b) == 0:
 			s.mu.Unlock()

@@ -249,7 +249,7 @@ func rewriteFile(t *testing.T, fs vfs.FS, path string, b []byte) {
 		f, err = fs.Create(path, vfs.WriteCategoryUnspecified)
 	}
 	if err == nil {
-		_, err = f.Write(b)
+		_, err = f.Write(slices.Clone(b)) // under the race detector a MemFS spoils what it is given
 	}
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		t.Fatal(err)

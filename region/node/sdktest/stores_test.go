@@ -39,12 +39,10 @@ func (k *keeper) serve() *types.XksProxyAuthenticationCredentialType {
 	ok(k.t, err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	ok(k.t, err)
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		ok(k.t, p.Serve(k.t.Context(), l))
-	}()
-	k.t.Cleanup(func() { <-ended })
+	ctx, ended := k.t.Context(), make(chan error, 1)
+	go func() { ended <- p.Serve(ctx, l) }()
+	t := k.t // the next subtest puts its own there
+	t.Cleanup(func() { ok(t, <-ended) })
 	ok(k.t, p.Route(l.Addr().String()).Save(k.routes, p.Host))
 	c := p.Settings().Credentials[0]
 	return &types.XksProxyAuthenticationCredentialType{AccessKeyId: new(c.AccessKeyID), RawSecretAccessKey: new(c.Secret)}

@@ -136,9 +136,10 @@ e2e: ## the end-to-end tests of make test alone: real processes on loopback, kil
 drills: ## the long stories on real processes: the loss of a Region as the manual types it, an upgrade, chaos, sealed nodes
 	MERIDIAN_DRILLS=1 $(GO) test -count=1 -run '^Test(Drill|MixedVersions|Chaos|SealedNodes|ServeWithAWSCLI)$$' -timeout $(TEST_TIMEOUT) $(E2E)
 
+# With more processors the detector of Go 1.26 can crash in virtual time; golang/go#78156 reports the like.
 .PHONY: race
 race: ## all tests under the race detector (needs a C compiler, slow)
-	CGO_ENABLED=1 $(GO) test -race -timeout 30m ./...
+	CGO_ENABLED=1 $(GO) test -race -cpu 1 -timeout 30m ./...
 
 .PHONY: sim
 sim: build ## SIM_SECONDS of simulated seeds of the protocol between Regions, new ones each time

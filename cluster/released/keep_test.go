@@ -113,7 +113,7 @@ func (k *keeper) create(region string, in object) string {
 // store makes one thing of each kind.
 func (k *keeper) store() {
 	const text = "aGVsbG8=" // hello
-	shared := k.create(east, object{"MultiRegion": true, "Description": "shared", "Tags": []object{{"TagKey": "team", "TagValue": "billing 🚀"}}})
+	shared := k.create(east, object{"MultiRegion": true, "Description": "shared", "Tags": []object{{"TagKey": "team", "TagValue": "billing Ü"}}})
 	k.do(east, "CreateAlias", object{"AliasName": "alias/shared", "TargetKeyId": shared})
 	k.do(east, "ReplicateKey", object{"KeyId": shared, "ReplicaRegion": west, "Description": "the replica", "Tags": []object{{"TagKey": "team", "TagValue": "shipping"}}})
 	kmstest.Eventually(k.t, "the replica is there", func() error {

@@ -1,7 +1,6 @@
 package rebirth
 
 import (
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -16,7 +15,6 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
-	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/keystore"
@@ -130,36 +128,6 @@ func Later(a, b keystore.Meta) bool {
 		return a.Term > b.Term
 	}
 	return a.Index > b.Index
-}
-
-// Begun is a new history.
-type Begun struct {
-	keystore.Rewritten
-	Life uint64        // the newest that the state tells of: that of the new history must be greater
-	Ring *keyring.Ring // its own
-}
-
-// Begin reads a snapshot and writes the one that a new history begins with to a file. Ring is that of the old one.
-func Begin(in io.Reader, to string, ring *keyring.Ring, o keystore.Origin) (b Begun, err error) {
-	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return b, err
-	}
-	var leaf uint64
-	o.Opens = ring.Holds
-	o.Look = func(r rows.Reader) {
-		v := keyengine.NewView(r, keyengine.Place{})
-		b.Life, leaf = v.Life(), v.NextLeaf()
-	}
-	b.Rewritten, err = keystore.Rewrite(in, to+".scratch", o, out)
-	if err == nil {
-		b.Life = max(b.Life, b.From.Life)
-		b.Ring, err = ring.Reborn(b.Meta.ClusterID, leaf, rand.Reader)
-	}
-	if err = errors.Join(err, out.Sync(), out.Close()); err != nil {
-		return b, errors.Join(err, os.Remove(to))
-	}
-	return b, nil
 }
 
 // Plant has a node with a new folder begin with the snapshot in file, in a group of all nodes of r.

@@ -1,0 +1,113 @@
+package rebirth
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/keyengine/rows"
+	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// ErrWrongRing is matched by the error of [Begin] when the key ring cannot decrypt the snapshot.
+var ErrWrongRing = errors.New("wrong key ring")
+
+const wrongRingAdvice = "name the key ring that was saved with this backup, or a later copy of it, with --keyring"
+
+// Begun describes the initial state of a Region's new history.
+type Begun struct {
+	keystore.Rewritten
+	Life      uint64        // the latest life in the snapshot; the new history needs a greater one
+	Ring      *keyring.Ring // the key ring of the new history
+	Unwrapped int           // key materials that the old ring decrypted: all that are not Lost
+}
+
+// Begin reads a snapshot and writes the initial snapshot of a new history to the file to, which
+// must not exist. It leaves no file behind on failure.
+//
+// Begin unwraps every key material with ring, the key ring of the old history, and fails with
+// [ErrWrongRing] if one does not decrypt. Material whose key-encryption key the ring has destroyed
+// was deleted after the snapshot and is reported in Lost.
+//
+// An unrelated ring may have destroyed the same leaves, so unwrapping proves nothing if all
+// material is lost. In that case Begin consults savedWith, the cluster files that were stored with
+// the ring, if there are any. Nil entries and files that describe another ring are ignored.
+func Begin(in io.Reader, to string, ring *keyring.Ring, o keystore.Origin, savedWith ...*layout.Cluster) (b Begun, err error) {
+	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return b, err
+	}
+	defer func() {
+		if err = errors.Join(err, out.Close()); err != nil {
+			err = errors.Join(err, os.Remove(to))
+		}
+	}()
+	var (
+		nextLeaf  uint64
+		check     region.RingCheck
+		destroyed int // Rewrite drops these materials before it calls Look
+	)
+	o.Opens = func(leaf uint64) bool {
+		held := ring.Holds(leaf)
+		if !held {
+			destroyed++
+		}
+		return held
+	}
+	o.Look = func(r rows.Reader) {
+		v := keyengine.NewView(r, keyengine.Place{})
+		b.Life, nextLeaf, check = v.Life(), v.NextLeaf(), region.CheckRing(r, ring)
+	}
+	if b.Rewritten, err = keystore.Rewrite(in, to+".scratch", o, out); err != nil {
+		return b, err
+	}
+	b.Life, b.Unwrapped = max(b.Life, b.From.Life), check.Unwrapped
+	check.Destroyed += destroyed
+	if err := b.acceptRing(ring, check, savedWith); err != nil {
+		return b, err
+	}
+	if b.Ring, err = ring.Reborn(b.Meta.ClusterID, nextLeaf, rand.Reader); err != nil {
+		return b, err
+	}
+	return b, out.Sync()
+}
+
+// acceptRing decides from the result of unwrapping whether ring belongs to the snapshot.
+func (b Begun) acceptRing(ring *keyring.Ring, check region.RingCheck, savedWith []*layout.Cluster) error {
+	name := b.From.Region
+	switch {
+	case ring.Region() != name:
+		return fmt.Errorf("%w: it belongs to %s, not to %s; %s", ErrWrongRing, ring.Region(), name, wrongRingAdvice)
+	case check.Failed > 0 && check.Unwrapped > 0:
+		return fmt.Errorf("%w: it cannot decrypt %d of the %d key materials of %s, because the Region was recovered or restored between the copy of the ring and the backup; %s",
+			ErrWrongRing, check.Failed, check.Total(), name, wrongRingAdvice)
+	case check.Failed > 0, check.Unwrapped == 0 && check.Destroyed > 0 && b.fromOtherHistory(ring, savedWith):
+		return fmt.Errorf("%w: it decrypts none of the %d key materials of %s; `recover-region --empty` replaces a Region's ring, and a ring copied before a recovery cannot decrypt keys created after it; %s",
+			ErrWrongRing, check.Total(), name, wrongRingAdvice)
+	}
+	return nil
+}
+
+// fromOtherHistory reports whether a cluster file shows that ring was copied in an earlier life
+// than the snapshot, or in a later life of a Region whose ring has been replaced.
+func (b Begun) fromOtherHistory(ring *keyring.Ring, savedWith []*layout.Cluster) bool {
+	for _, c := range savedWith {
+		if c == nil || c.ID != ring.ClusterID() {
+			continue
+		}
+		r, ok := c.Region(ring.Region())
+		if !ok || !bytes.Equal(r.SigningKey, ring.Public().Signing) {
+			continue
+		}
+		ringLife := max(r.Life, 1)
+		return ringLife < b.Life || ringLife > b.Life && len(r.FormerKeys) > 0
+	}
+	return false
+}

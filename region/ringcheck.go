@@ -1,0 +1,54 @@
+package region
+
+import (
+	"errors"
+
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/keyengine/rows"
+)
+
+// RingCheck counts the stored key materials of a Region by the result of unwrapping them. Custom
+// key store credentials are wrapped in the same way and count as materials.
+type RingCheck struct {
+	Unwrapped int `json:"unwrapped"`
+	Destroyed int `json:"destroyed"` // the ring has destroyed the key-encryption key
+	Failed    int `json:"failed"`    // the ring has a key-encryption key, but the wrong one
+}
+
+// Total returns the number of materials that were checked.
+func (c RingCheck) Total() int { return c.Unwrapped + c.Destroyed + c.Failed }
+
+// CheckRing unwraps every key material in state with ring and discards the plaintext.
+func CheckRing(state rows.Reader, ring *keyring.Ring) RingCheck {
+	var c RingCheck
+	place := keyengine.Place{Partition: arn.PartitionOf(ring.Region()), Region: ring.Region()}
+	v := keyengine.NewView(state, place)
+	check := func(owner keyengine.Ref, id family.MaterialID, spec string) {
+		leaf, wrapped, ok := v.Secret(id)
+		if !ok {
+			return // keystore.Verify and keystore.Rewrite report missing materials
+		}
+		binding := keyring.Binding{Partition: place.Partition, Account: owner.Account, KeyID: owner.KeyID, ID: id, Spec: spec}
+		switch m, err := ring.Unwrap(leaf, binding, wrapped); {
+		case err == nil:
+			m.Destroy()
+			c.Unwrapped++
+		case errors.Is(err, keyring.ErrDestroyed):
+			c.Destroyed++
+		default:
+			c.Failed++
+		}
+	}
+	for ref, store := range v.CustomStores("") {
+		check(keyengine.CredentialOwner(ref.Account), store.Credential.ID, keyengine.CredentialSpec)
+	}
+	for ref, member := range v.Families() {
+		for _, id := range member.Held {
+			check(ref, id, member.Shared.Spec)
+		}
+	}
+	return c
+}

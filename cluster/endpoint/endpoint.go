@@ -17,7 +17,6 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -40,6 +39,10 @@ type Endpoint struct {
 	HTTP *http.Client            // nil: an ordinary one
 	// Heard, if set, is told of every answer: the code of an error, or none.
 	Heard func(operation, code string)
+	// Retries is how often a Describe, Get or List request is repeated after throttling, a server
+	// error or a broken connection. Other operations are never repeated, because the first attempt
+	// may have taken effect. With zero, the caller sees every response.
+	Retries int
 }
 
 // Answer is what an endpoint answered to a call.
@@ -67,9 +70,6 @@ func (a Answer) Missing() bool {
 		a.Status != http.StatusBadRequest && regexp.MustCompile(`(?i)not (yet )?(been )?implemented`).MatchString(a.Message)
 }
 
-// hostOfAWS is the form of the names of AWS's endpoints; it has the Region.
-var hostOfAWS = regexp.MustCompile(`^kms(?:-fips)?\.([a-z]{2,}(?:-[a-z]+)+-\d+)\.(?:amazonaws\.com(?:\.cn)?|api\.aws)$`)
-
 // CheckURL refuses what is no address of an endpoint.
 func CheckURL(text string) error {
 	u, err := url.Parse(text)
@@ -82,30 +82,10 @@ func CheckURL(text string) error {
 	return nil
 }
 
-// OfAWS returns the Region in an address of AWS's; empty: it is another's.
-func (e Endpoint) OfAWS() string {
-	u, err := url.Parse(e.URL)
-	if err != nil {
-		return ""
-	}
-	if m := hostOfAWS.FindStringSubmatch(u.Hostname()); m != nil {
-		return m[1]
-	}
-	return ""
-}
-
 // Here says whether the endpoint is on this machine.
 func (e Endpoint) Here() bool {
 	u, err := url.Parse(e.URL)
 	return err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
-}
-
-// url is where the calls of a Region go.
-func (e Endpoint) url(region string) string {
-	if here := e.OfAWS(); here != "" {
-		return strings.Replace(strings.TrimSuffix(e.URL, "/"), here, region, 1)
-	}
-	return strings.TrimSuffix(e.URL, "/")
 }
 
 // direct follows no redirection: a call is signed for one address.
@@ -114,8 +94,8 @@ var direct = http.Client{CheckRedirect: func(*http.Request, []*http.Request) err
 // ErrNotKMS means that something answers, and not as KMS does.
 var ErrNotKMS = errors.New("it does not answer as KMS does")
 
-// Call makes a call. Its error means that there is no answer of a KMS.
-func (e Endpoint) Call(ctx context.Context, region, operation string, input any) (a Answer, err error) {
+// send makes one attempt at a request.
+func (e Endpoint) send(ctx context.Context, region, operation string, input any) (a Answer, err error) {
 	body, err := json.Marshal(input)
 	if err != nil {
 		return a, err
@@ -139,7 +119,7 @@ func (e Endpoint) Call(ctx context.Context, region, operation string, input any)
 			err = wrapped.Err
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
-			err = fmt.Errorf("no answer to %s within %s", operation, callTime)
+			err = timeoutError{operation}
 		}
 		return a, err
 	}
@@ -184,18 +164,10 @@ func read(resp *http.Response, text []byte) (Answer, error) {
 	return a, nil
 }
 
-// usual are the Regions that are tried if none are named.
-func usual() []string {
-	return []string{"us-east-1", "eu-west-1", "us-west-2", "eu-central-1", "ap-southeast-2"}
-}
-
 // Answering returns the Regions that answer, most of them at most: of those with names, or of the usual ones.
 func (e Endpoint) Answering(ctx context.Context, names []string, most int) (answering []string, err error) {
 	if len(names) == 0 {
-		names = usual()
-		if here := e.OfAWS(); here != "" {
-			names = slices.Compact(append([]string{here}, names...))
-		}
+		names = e.defaultRegions()
 	}
 	for _, name := range names {
 		a, failed := e.Call(ctx, name, "ListKeys", map[string]any{"Limit": 1})
@@ -222,7 +194,19 @@ func (e Endpoint) Answering(ctx context.Context, names []string, most int) (answ
 // maxPages bounds a list whose end never comes.
 const maxPages = 10_000
 
-// List walks through the pages of a list, which is empty where the operation is missing.
+// APIError is an error response to a request.
+type APIError struct {
+	Operation, Region string
+	Answer            Answer
+}
+
+// Error implements error.
+func (e *APIError) Error() string {
+	return fmt.Sprintf("%s in %s: %s", e.Operation, e.Region, e.Answer)
+}
+
+// List calls do for each item on every page of a list. The list is empty if the endpoint lacks the
+// operation. Any other error response is returned as an [*APIError].
 func (e Endpoint) List(ctx context.Context, region, operation string, input map[string]any, members string, do func(item any) error) error {
 	input = maps.Clone(input)
 	for range maxPages {
@@ -232,8 +216,11 @@ func (e Endpoint) List(ctx context.Context, region, operation string, input map[
 		}
 		items, _ := language.At(a.Output, members)
 		list, ok := items.([]any)
-		if a.Code != "" || !ok {
-			return fmt.Errorf("%s in %s: %s", operation, region, a)
+		if a.Code != "" {
+			return &APIError{operation, region, a}
+		}
+		if !ok {
+			return fmt.Errorf("%s in %s: %w: the response has no list %s", operation, region, ErrNotKMS, members)
 		}
 		for _, item := range list {
 			if err := do(item); err != nil {

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"net/http"
 	"os"
@@ -360,18 +361,32 @@ func setAside(d layout.Dir) (aside string, err error) {
 
 // completeAside moves what a setAside that was broken off left behind to where the mark is.
 func completeAside(d layout.Dir) error {
-	marks, _ := filepath.Glob(filepath.Join(string(d), asidePrefix+"*", filepath.Base(d.Joined()))) // the pattern is good
-	if len(marks) == 0 || exists(d.Joined()) {
+	if exists(d.Joined()) {
 		return nil
 	}
-	aside := filepath.Dir(marks[len(marks)-1]) // the newest
 	entries, err := os.ReadDir(string(d))
-	for _, e := range entries {
-		if !strings.HasPrefix(e.Name(), asidePrefix) && !strings.HasPrefix(e.Name(), unfinished) {
-			err = errors.Join(err, os.Rename(filepath.Join(string(d), e.Name()), filepath.Join(aside, e.Name())))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	var aside string
+	for _, e := range entries { // sorted by name, so the newest wins
+		dir := filepath.Join(string(d), e.Name())
+		if strings.HasPrefix(e.Name(), asidePrefix) && exists(layout.Dir(dir).Joined()) {
+			aside = dir
 		}
 	}
-	return err
+	if aside == "" {
+		return nil
+	}
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), asidePrefix) || strings.HasPrefix(e.Name(), unfinished) {
+			continue
+		}
+		if err := os.Rename(filepath.Join(string(d), e.Name()), filepath.Join(aside, e.Name())); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // busy is a later of a home that answers.
@@ -382,11 +397,11 @@ func joined(d layout.Dir) (string, error) {
 	if !exists(d.Joined()) {
 		return "", nil
 	}
-	files, _ := filepath.Glob(filepath.Join(string(d), "*", "*", filepath.Base(d.Node("").NodeFile()))) // the pattern is good
+	files, _ := fs.Glob(os.DirFS(string(d)), "*/*/node.json") // fails only on a malformed pattern
 	if len(files) != 1 {
 		return "", fmt.Errorf("%s holds %d nodes, and not one: delete it, and the machine joins anew", d, len(files))
 	}
-	f, err := layout.ReadNode(layout.NodeDir(filepath.Dir(files[0])))
+	f, err := layout.ReadNode(d.Node(filepath.Dir(files[0])))
 	return f.Name, err
 }
 

@@ -7,7 +7,7 @@ program=$here/bin/meridian
 
 stale() {
     [ ! -x "$program" ] && return 0
-    [ -n "$(find "$here" -path "$here/.git" -prune -o -path "$here/.meridian" -prune -o \
+    [ -n "$(cd "$here" && find . -path ./.git -prune -o -path ./.meridian -prune -o \
         -type f \( -name '*.go' ! -name '*_test.go' -o -name go.mod -o -name go.sum -o -name '*.json' \) \
         -newer "$program" -print -quit)" ]
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -70,8 +71,12 @@ func (m *memory) remove() error {
 const young = 10 * time.Second
 
 func sweep(root string) {
-	left, _ := filepath.Glob(filepath.Join(root, prefix+"*")) // the pattern is good
-	for _, path := range left {
+	left, _ := os.ReadDir(root) // best effort
+	for _, entry := range left {
+		if !strings.HasPrefix(entry.Name(), prefix) {
+			continue
+		}
+		path := filepath.Join(root, entry.Name())
 		if f, err := os.Stat(path); err != nil || time.Since(f.ModTime()) < young {
 			continue
 		}

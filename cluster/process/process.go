@@ -94,11 +94,9 @@ func Living(d layout.Dir) (n int) {
 // Left lists the front door and the nodes that have a pid file, whatever cluster.json says.
 func Left(d layout.Dir) []Role {
 	roles := []Role{Front(d)}
-	files, _ := filepath.Glob(filepath.Join(string(d), "*", "*", "pid")) // the pattern is good
+	files, _ := fs.Glob(os.DirFS(string(d)), "*/*/pid") // fails only on a malformed pattern
 	for _, f := range files {
-		if rel, err := filepath.Rel(string(d), filepath.Dir(f)); err == nil {
-			roles = append(roles, Node(d, filepath.ToSlash(rel)))
-		}
+		roles = append(roles, Node(d, strings.TrimSuffix(f, "/pid")))
 	}
 	return roles
 }
@@ -158,7 +156,10 @@ func (r Role) NoteEnd(pid, code int) error {
 // Fail gives up the role of a node that ended by itself while its process goes on. Then the node looks like one whose own process ended.
 func (r Role) Fail(code int) error {
 	ended := pidFile{Format: layout.Format, PID: os.Getpid()} // without a start time it matches no process
-	return errors.Join(layout.WriteFile(r.pid, ended, 0o644), r.NoteEnd(ended.PID, code))
+	if err := layout.WriteFile(r.pid, ended, 0o644); err != nil {
+		return err
+	}
+	return r.NoteEnd(ended.PID, code)
 }
 
 // ExitCode returns how the last process ended, if its parent saw that.

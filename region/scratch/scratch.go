@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 )
 
@@ -45,9 +46,13 @@ func File(in, prefix string) (f *os.File, err error) {
 
 // Sweep removes what killed processes left.
 func Sweep(in, prefix string) error {
-	left, err := fs.Glob(os.DirFS(in), prefix+"*")
-	for _, name := range left {
-		path := filepath.Join(in, name)
+	var err error
+	entries, _ := os.ReadDir(in) // a missing or write-only directory has nothing to sweep
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), prefix) {
+			continue
+		}
+		path := filepath.Join(in, e.Name())
 		if release, held := Hold(path); held == nil {
 			err = errors.Join(err, os.RemoveAll(path), release())
 		}

@@ -143,7 +143,10 @@ func (c *Cluster) create(o Options) (err error) {
 		if err == nil && o.Identity != nil {
 			err = o.Identity.enter(made, c.File)
 		}
-		if err = errors.Join(err, found(made, c.File)); err != nil {
+		if err == nil {
+			err = found(made, c.File)
+		}
+		if err != nil {
 			return err
 		}
 		return layout.WriteCluster(made, c.File)
@@ -217,11 +220,10 @@ func createAtomically(d layout.Dir, fill func(layout.Dir) error) (err error) {
 	}
 	for _, e := range entries {
 		if path := filepath.Join(string(made), e.Name()); path != made.ClusterFile() {
-			err = errors.Join(err, os.Rename(path, filepath.Join(string(d), e.Name())))
+			if err := os.Rename(path, filepath.Join(string(d), e.Name())); err != nil {
+				return err
+			}
 		}
-	}
-	if err != nil {
-		return err
 	}
 	return os.Rename(made.ClusterFile(), d.ClusterFile()) // last: without it the rest is no cluster
 }
@@ -426,7 +428,10 @@ func (c *Cluster) addRegions(names []string, hosts map[string]string) error {
 		return err
 	}
 	temp := filepath.Join(string(c.Dir), ".new-regions")
-	if err := errors.Join(discard(temp), os.Mkdir(temp, 0o700)); err != nil { // a killed command may have left one
+	if err := discard(temp); err != nil { // a killed command may have left one
+		return err
+	}
+	if err := os.Mkdir(temp, 0o700); err != nil {
 		return err
 	}
 	defer discard(temp)

@@ -31,10 +31,10 @@ func discard(folder string) error {
 		}
 		return err
 	})
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err // a key ring that is unlinked now can never be overwritten
 	}
-	return errors.Join(err, os.RemoveAll(folder))
+	return os.RemoveAll(folder)
 }
 
 // makeFolder makes the folder of a new node beside its place: a new root key, and under it the Region's key ring, which a node that runs gives.

@@ -188,7 +188,10 @@ func (c *Cluster) ended(name string, err error) error {
 	if errors.As(err, new(node.Unusable)) {
 		code = node.ExitUnusable
 	}
-	return errors.Join(process.Node(c.Dir, name).Fail(code), os.WriteFile(c.Dir.Node(name).Log(), []byte(err.Error()), 0o600))
+	if err := process.Node(c.Dir, name).Fail(code); err != nil {
+		return err
+	}
+	return os.WriteFile(c.Dir.Node(name).Log(), []byte(err.Error()), 0o600)
 }
 
 // CutPower ends nodes as a power loss does, all at once. When they start again, kept percent of what they had not synced is there. The

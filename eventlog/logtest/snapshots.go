@@ -119,7 +119,9 @@ func (s *Snapshots) rename(from, to string) error {
 func (s *Snapshots) reap() error {
 	list, err := s.List()
 	for i := maxSnapshots; i < len(list) && err == nil; i++ {
-		err = errors.Join(s.fs.Remove(s.path(list[i].ID+".meta")), s.fs.Remove(s.path(list[i].ID)))
+		if err = s.fs.Remove(s.path(list[i].ID + ".meta")); err == nil {
+			err = s.fs.Remove(s.path(list[i].ID))
+		}
 	}
 	return err
 }

@@ -145,7 +145,8 @@ func Change(folder, id string, change func(*Cluster) error) error {
 	if after, err := json.Marshal(c); err != nil || slices.Equal(before, after) {
 		return errors.Join(said, err)
 	}
-	return errors.Join(said, layout.WriteFile(clusterFile(folder, id), c, 0o600))
+	err = layout.WriteFile(clusterFile(folder, id), c, 0o600) // also if change modified c and then failed
+	return errors.Join(said, err)
 }
 
 // shortID is 11 letters and digits of those that ids of AWS CloudHSM have.

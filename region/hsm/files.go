@@ -30,7 +30,10 @@ func openFiles(folder, pin, lineage string) (token, error) {
 		return nil, err
 	}
 	t := &files{filepath.Join(folder, "token", lineage), aead}
-	return t, errors.Join(os.MkdirAll(t.folder, 0o700), synced(filepath.Dir(t.folder)))
+	if err := os.MkdirAll(t.folder, 0o700); err != nil {
+		return nil, err
+	}
+	return t, synced(filepath.Dir(t.folder))
 }
 
 // write writes a file that is there after a power loss.

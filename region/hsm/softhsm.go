@@ -90,7 +90,10 @@ func initialize(folder, pin string) error {
 	}
 	place := filepath.Join(folder, "token", "softhsm")
 	conf := filepath.Join(folder, "token", "softhsm2.conf")
-	if err := errors.Join(os.MkdirAll(place, 0o700), layout.WriteText(conf, []byte("directories.tokendir = "+place+"\nlog.level = ERROR\n"), 0o600)); err != nil {
+	if err := os.MkdirAll(place, 0o700); err != nil {
+		return err
+	}
+	if err := layout.WriteText(conf, []byte("directories.tokendir = "+place+"\nlog.level = ERROR\n"), 0o600); err != nil {
 		return err
 	}
 	if err := os.Setenv("SOFTHSM2_CONF", conf); err != nil {

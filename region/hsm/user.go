@@ -53,7 +53,10 @@ func officerPIN(folder string) (string, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return "", err
 	}
-	return fresh, errors.Join(write(path, fresh), synced(folder))
+	if err := write(path, fresh); err != nil {
+		return "", err
+	}
+	return fresh, synced(folder)
 }
 
 func newUser(password, pin string) (*User, error) {

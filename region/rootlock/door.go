@@ -37,7 +37,11 @@ const (
 
 // Await returns when the lock of a note is open: with secrets that Give brings, or because its keeper answers again.
 func (d Door) Await(ctx context.Context, note string, reason error) (*keyring.Lock, error) {
-	if err := errors.Join(d.close(), syscall.Mkfifo(d.Pipe, 0o600)); err != nil {
+	err := d.close()
+	if err == nil {
+		err = syscall.Mkfifo(d.Pipe, 0o600)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("open a way to unseal this node: %w", err)
 	}
 	defer func() { _ = d.close() }()

@@ -41,7 +41,10 @@ func ParseRoute(text string) (host string, r Route, err error) {
 
 // Save makes a route known to all clients that use this folder, from their next connection on.
 func (r Route) Save(folder, host string) error {
-	if err := errors.Join(checkHost(host), os.MkdirAll(folder, 0o755)); err != nil {
+	if err := checkHost(host); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return err
 	}
 	r.Format = layout.Format

@@ -86,11 +86,13 @@ func write(out, parts, program, version, system string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(
-		os.MkdirAll(out, 0o755),
-		os.WriteFile(filepath.Join(out, "meridian_kms-"+version+"-"+tag+".whl"), wheel, 0o644),
-		os.WriteFile(filepath.Join(out, "meridian-kms-"+version+"-"+system+".tgz"), npm, 0o644),
-	)
+	if err := os.MkdirAll(out, 0o755); err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(out, "meridian_kms-"+version+"-"+tag+".whl"), wheel, 0o644); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(out, "meridian-kms-"+version+"-"+system+".tgz"), npm, 0o644)
 }
 
 // release is a version that pip and npm both understand.

@@ -1,7 +1,6 @@
 package nodetest
 
 import (
-	"errors"
 	"io/fs"
 	"math/rand/v2"
 	"os"
@@ -88,7 +87,13 @@ func (s *Machines) Start(name string) (*Machine, error) {
 		if next.Folder, err = s.folder(); err != nil {
 			return nil, err
 		}
-		err = errors.Join(os.Remove(string(next.Folder)), os.Rename(place, string(next.Folder)), link(next.Folder, place))
+		if err := os.Remove(string(next.Folder)); err != nil {
+			return nil, err
+		}
+		if err := os.Rename(place, string(next.Folder)); err != nil {
+			return nil, err
+		}
+		err = link(next.Folder, place)
 		next.slow = &slowness{changed: make(chan struct{}), traps: map[string]chan struct{}{}}
 		if s.crashable {
 			next.disk = vfs.NewCrashableMem()
@@ -143,8 +148,14 @@ func (s *Machines) crash(name string, kept int, r *rand.Rand, end func(*memnet.H
 	if next.Folder, err = s.folder(); err == nil {
 		err = copyFolder(string(next.Folder), string(old.Folder))
 	}
+	if err != nil {
+		return err
+	}
 	place := string(s.dir.Node(name))
-	if err = errors.Join(err, os.Remove(place), link(next.Folder, place)); err != nil {
+	if err := os.Remove(place); err != nil {
+		return err
+	}
+	if err := link(next.Folder, place); err != nil {
 		return err
 	}
 	end(old.host) // last: it wakes the node's goroutines, which would change the files
@@ -158,7 +169,10 @@ func (s *Machines) crash(name string, kept int, r *rand.Rand, end func(*memnet.H
 // link has a place lead to a node's folder beside it, also in a copy of both.
 func link(to layout.NodeDir, place string) error {
 	near, err := filepath.Rel(filepath.Dir(place), string(to))
-	return errors.Join(err, os.Symlink(near, place))
+	if err != nil {
+		return err
+	}
+	return os.Symlink(near, place)
 }
 
 // copyFolder copies what is in a folder into another that is there.

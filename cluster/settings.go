@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -208,6 +209,7 @@ func writeText(path string, text []byte) error {
 
 // Logger is what a process of the cluster writes its log with.
 func Logger(f *layout.Cluster, out io.Writer) *slog.Logger {
+	out = escape.Writer(out) // slog passes DEL through, and in JSON also C1 and bidirectional controls
 	o := &slog.HandlerOptions{}
 	var level slog.Level
 	if level.UnmarshalText([]byte(f.LogLevel)) == nil { // else info, which is what nothing stands for

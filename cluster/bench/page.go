@@ -8,6 +8,8 @@ import (
 	"math"
 	"strings"
 	"time"
+
+	"github.com/meridian-kms/meridian/cluster/escape"
 )
 
 //go:embed page.html
@@ -49,7 +51,7 @@ func WritePage(w io.Writer, results []Result) error {
 	for i := range results {
 		pictures = append(pictures, results[i].picture(i))
 	}
-	return t.Execute(w, pictures)
+	return t.Execute(escape.Writer(w), pictures)
 }
 
 func (r *Result) picture(id int) picture {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
@@ -67,7 +68,7 @@ func (r *Report) WriteHTML(w io.Writer) error {
 		p.Meanings[Kind(kind)] = meanings[Kind(kind)]
 		p.Rows = append(p.Rows, faultRow{i + 1, r.Clock(a.Begin), r.Clock(a.End), a.Text, a.Nodes, a.Error, a.Late})
 	}
-	return t.Execute(w, p)
+	return t.Execute(escape.Writer(w), p)
 }
 
 // counts is a table of them.

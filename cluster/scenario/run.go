@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -244,7 +245,7 @@ func (r *runner) print(st step, result Step, err error) {
 		return
 	}
 	if result.Want != "" {
-		fmt.Fprintf(r.out, "%16swant %s\n%16sgot  %s\n", "", result.Want, "", result.Got)
+		fmt.Fprint(r.out, escape.Sprintf("%16swant %s\n%16sgot  %s\n", "", result.Want, "", result.Got))
 		return
 	}
 	fmt.Fprintf(r.out, "%16s%v\n", "", err)

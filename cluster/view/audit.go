@@ -2,9 +2,9 @@ package view
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/region/audit"
 )
 
@@ -17,6 +17,6 @@ func Call(r *audit.Record) string {
 		key = key[strings.LastIndexByte(key, '/')+1:]
 	}
 	who := cmp.Or(e.Identity.ARN, e.Identity.InvokedBy, e.Identity.Account)
-	return fmt.Sprintf("%s %-18s %-26s %-38s %s %s\n",
+	return escape.Sprintf("%s %-18s %-26s %-38s %s %s\n",
 		stamp(e.Meridian.TimeMillis), e.Meridian.Node, e.Name, orDash(key), orDash(who), orDash(e.ErrorCode))
 }

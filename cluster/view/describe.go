@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -163,7 +164,7 @@ func (c *Comparison) Text(only bool) string {
 		}
 		for _, r := range c.Rows {
 			if r.Kind == kind && (r.Differ || !only) {
-				table = append(table, r)
+				table = append(table, c.escaped(r))
 			}
 		}
 	}
@@ -175,6 +176,23 @@ func (c *Comparison) Text(only bool) string {
 		fmt.Fprintf(&b, "VIOLATION: %s\n", text)
 	}
 	return b.String()
+}
+
+// escaped returns r with user text escaped. It reads the states again because r.Values does not
+// distinguish a newline inside a value from one between two values.
+func (c *Comparison) escaped(r Row) Row {
+	for _, p := range properties() {
+		if p.name != r.Name || p.user == nil {
+			continue
+		}
+		r.Values = make([]string, len(c.States))
+		for i := range c.States {
+			if s := &c.States[i]; s.Known {
+				r.Values[i] = lines(p.user(s.Own), escape.Line)
+			}
+		}
+	}
+	return r
 }
 
 func (c *Comparison) count(kind string) string {

@@ -1,9 +1,9 @@
 package view
 
 import (
-	"fmt"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -13,15 +13,15 @@ func Reasons(r control.Reasons) string {
 	var b strings.Builder
 	switch r.Reason {
 	case region.ValidPolicy:
-		fmt.Fprintln(&b, "the policy would be accepted")
+		b.WriteString("the policy would be accepted\n")
 		if r.Note != "" {
-			fmt.Fprintln(&b, "note:", r.Note)
+			escape.Fprintf(&b, "note: %s\n", r.Note)
 		}
 		return b.String()
 	case region.InvalidPolicy:
-		fmt.Fprintln(&b, "the policy would be refused:", r.Message)
+		escape.Fprintf(&b, "the policy would be refused: %s\n", r.Message)
 		for _, line := range r.Wrong {
-			fmt.Fprintln(&b, "wrong:", line)
+			escape.Fprintf(&b, "wrong: %s\n", line)
 		}
 		return b.String()
 	}
@@ -29,10 +29,10 @@ func Reasons(r control.Reasons) string {
 	if r.Allowed {
 		word = "allowed"
 	}
-	fmt.Fprintf(&b, "%s (%s): %s, %s, on %s in %s at record %d\n", word, r.Reason, r.Principal, r.Action, r.Resource, r.Region, r.Seq)
+	escape.Fprintf(&b, "%s (%s): %s, %s, on %s in %s at record %d\n", word, r.Reason, r.Principal, r.Action, r.Resource, r.Region, r.Seq)
 	for _, line := range [][2]string{{"by:  ", r.By}, {"via: ", r.Via}, {"told:", r.Message}, {"note:", r.Note}} {
 		if line[1] != "" {
-			fmt.Fprintln(&b, line[0], line[1])
+			escape.Fprintf(&b, "%s %s\n", line[0], line[1])
 		}
 	}
 	for _, n := range r.Near {
@@ -40,7 +40,7 @@ func Reasons(r control.Reasons) string {
 		if n.Deny {
 			effect = " (Deny)"
 		}
-		fmt.Fprintf(&b, "near: %s%s: %s\n", n.Where, effect, strings.Join(n.Failed, "; "))
+		escape.Fprintf(&b, "near: %s%s: %s\n", n.Where, effect, strings.Join(n.Failed, "; "))
 	}
 	return b.String()
 }

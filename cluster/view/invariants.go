@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/judge/protocol"
 )
 
@@ -13,7 +14,7 @@ import (
 func Findings(findings []protocol.Finding) string {
 	var b strings.Builder
 	for _, f := range findings {
-		fmt.Fprintf(&b, "%-24s %s seq %d  %s  %s\n", f.Invariant, f.Region, f.Seq, orDash(f.Key), f.Text)
+		escape.Fprintf(&b, "%-24s %s seq %d  %s  %s\n", f.Invariant, f.Region, f.Seq, orDash(f.Key), f.Text)
 	}
 	return b.String()
 }

@@ -13,12 +13,16 @@ type property struct {
 	name   string
 	shared func(*control.SharedState) string
 	own    func(*control.OwnState) string
+	user   func(*control.OwnState) []string // values that callers chose, shown one per line
 }
 
 // value is the property of a state that is known. Several things are lines of text.
 func (p property) value(s *control.KeyState) string {
 	if p.shared != nil {
 		return p.shared(s.Shared)
+	}
+	if p.user != nil {
+		return strings.Join(p.user(s.Own), "\n")
 	}
 	return p.own(s.Own)
 }
@@ -59,10 +63,10 @@ func properties() []property {
 		{name: "waits to hear", own: func(s *own) string { return strings.Join(s.Awaits, "\n") }},
 		{name: "role went", own: func(s *own) string { return lines(s.Handovers, handover) }},
 		{name: "created", own: func(s *own) string { return moment(s.CreatedAt) }},
-		{name: "description", own: func(s *own) string { return s.Description }},
+		{name: "description", user: func(s *own) []string { return []string{s.Description} }},
 		{name: "policy", own: policy},
-		{name: "tags", own: func(s *own) string { return strings.Join(s.Tags, "\n") }},
-		{name: "aliases", own: func(s *own) string { return strings.Join(s.Aliases, "\n") }},
+		{name: "tags", user: func(s *own) []string { return s.Tags }},
+		{name: "aliases", user: func(s *own) []string { return s.Aliases }},
 		{name: "grants", own: func(s *own) string { return said(s.Grants > 0, fmt.Sprint(s.Grants)) }},
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -129,7 +130,7 @@ func (s *Status) Text() string {
 	}))
 	list := func(what string, lines []string) {
 		for _, line := range lines {
-			fmt.Fprintf(&b, "%s: %s\n", what, line)
+			escape.Fprintf(&b, "%s: %s\n", what, line)
 		}
 	}
 	list("feature level", s.levels())

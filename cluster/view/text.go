@@ -4,13 +4,16 @@ import (
 	"fmt"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/meridian-kms/meridian/cluster/escape"
 )
 
-// Table returns rows, whose cells tabs separate, as columns.
+// Table aligns rows in columns. Tabs in a row's format separate its cells. The arguments are
+// escaped, so a value cannot add a cell or a row.
 func Table(write func(row func(format string, args ...any))) string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	write(func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) })
+	write(func(format string, args ...any) { fmt.Fprintln(w, escape.Sprintf(format, args...)) })
 	_ = w.Flush() // a Builder takes everything
 	return b.String()
 }

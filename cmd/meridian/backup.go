@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/process"
@@ -70,12 +68,12 @@ Whoever has the file and a backup can use every key of the Region. Repeat it aft
 		Args:              exactly(1),
 		ValidArgsFunction: a.targets(false),
 		RunE: with(a.open, func(_ context.Context, c *cluster.Cluster, args []string) error {
-			if out, is := a.out.(*os.File); is && term.IsTerminal(int(out.Fd())) {
+			if _, ok := a.terminal(); ok {
 				return fmt.Errorf("%w: this is secret, and not for a screen: write it to a file, or to another program", cluster.ErrUsage)
 			}
 			packed, err := c.PackRing(args[0])
 			if err == nil {
-				_, err = a.out.Write(packed)
+				_, err = a.rawOut.Write(packed)
 			}
 			return err
 		}),

@@ -14,6 +14,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -89,7 +90,8 @@ func (a *app) showEvents(ctx context.Context, c *client.Client, h *eventsWanted)
 		h.regions = c.File.Names()
 	}
 	all, seen := []timeline.Entry{}, 0
-	show := timeline.NewDiagram(a.out, h.regions, a.width(h.width), a.colour(), h.query.Key == "").Draw
+	stdout, colour := a.colourOut(a.out)
+	show := timeline.NewDiagram(stdout, h.regions, a.width(h.width), colour, h.query.Key == "").Draw
 	switch {
 	case h.export != "":
 		out, finish, err := a.create(h.file)
@@ -150,12 +152,12 @@ func (a *app) create(name string) (io.Writer, func() error, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("export the events: %w", err)
 	}
-	return f, f.Close, nil
+	return escape.Writer(f), f.Close, nil
 }
 
 // terminal returns the file descriptor of stdout, if it is a terminal.
 func (a *app) terminal() (fd int, ok bool) {
-	f, ok := a.out.(*os.File)
+	f, ok := a.rawOut.(*os.File)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		return 0, false
 	}

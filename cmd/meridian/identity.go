@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 )
@@ -42,7 +43,7 @@ func (a *app) identityCheck() *cobra.Command {
 			accounts, users, roles, keys := d.Counts()
 			return a.show(
 				map[string]any{"accounts": accounts, "users": users, "roles": roles, "accessKeys": keys, "digest": d.Digest()},
-				fmt.Sprintf("%s is in order: %s, %s, %s, %s\n", args[0],
+				escape.Sprintf("%s is in order: %s, %s, %s, %s\n", args[0],
 					view.Count(accounts, "account"), view.Count(users, "user"), view.Count(roles, "role"), view.Count(keys, "access key")),
 			)
 		},

@@ -54,7 +54,8 @@ func main() {
 
 // app holds what the commands use of their environment.
 type app struct {
-	out, err io.Writer
+	out, err io.Writer // escape control characters while a command runs
+	rawOut   io.Writer // stdout without escaping, for binary data and terminal control
 	env      func(string) string
 	runNode  func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error
 
@@ -72,6 +73,7 @@ func (a *app) main(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	context.AfterFunc(ctx, func() { time.AfterFunc(oneSignal, stop) })
+	a.escapeOutput()
 	root := a.root()
 	root.SetArgs(args)
 	root.SetOut(a.out)
@@ -85,9 +87,9 @@ func (a *app) main(args []string) int {
 	case ctx.Err() != nil && errors.Is(err, context.Canceled):
 		fmt.Fprintln(a.err, "meridian: stopped")
 	case ctx.Err() != nil: // the command was interrupted, which may be why it failed
-		fmt.Fprintln(a.err, "meridian: stopped:", a.typed(message(err)))
+		fmt.Fprintln(a.err, "meridian: stopped:", indent(a.typed(message(err))))
 	default:
-		fmt.Fprintln(a.err, "meridian:", a.typed(message(err)))
+		fmt.Fprintln(a.err, "meridian:", indent(a.typed(message(err))))
 	}
 	if cmd.Name() == "env" && !a.json {
 		fmt.Fprint(a.out, view.NoExports())
@@ -120,7 +122,7 @@ func message(err error) string {
 
 // note tells people on stderr what happens.
 func (a *app) note(format string, args ...any) {
-	fmt.Fprintln(a.err, a.typed(fmt.Sprintf(format, args...)))
+	fmt.Fprintln(a.err, indent(a.typed(fmt.Sprintf(format, args...))))
 }
 
 // open opens the cluster of --data.

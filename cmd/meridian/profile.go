@@ -31,7 +31,7 @@ and counts, and no data.`,
 			if err != nil {
 				return err
 			}
-			return c.Profile(cmd.Context(), args[0], args[1], lasting, a.out)
+			return c.Profile(cmd.Context(), args[0], args[1], lasting, a.rawOut)
 		},
 	}
 	cmd.Flags().DurationVar(&lasting, "for", lasting, fmt.Sprintf("how long to observe, for cpu and trace: 1s to %ds", control.MaxProfileSeconds))

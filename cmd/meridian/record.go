@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
@@ -80,7 +80,7 @@ func (a *app) printRecording(r frontdoor.Recording, doing string, err error) err
 	case r.Full:
 		end = ", full"
 	}
-	return a.show(r, fmt.Sprintf("%s %s: %s, %d bytes%s\n", doing, r.File, view.Count(int(r.Calls), "call"), r.Bytes, end))
+	return a.show(r, escape.Sprintf("%s %s: %s, %d bytes%s\n", doing, r.File, view.Count(int(r.Calls), "call"), r.Bytes, end))
 }
 
 // noteRecording waits until the front door records, if it was told to, and says so.

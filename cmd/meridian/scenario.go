@@ -196,7 +196,8 @@ func (a *app) play(ctx context.Context, s *scenario.Scenario, o playing, out io.
 	}
 	p := played{Report: scenario.Run(ctx, s, w, out)}
 	if o.events {
-		diagram := timeline.NewDiagram(out, w.Regions(), a.width(0), a.colour(), true)
+		out, colour := a.colourOut(out)
+		diagram := timeline.NewDiagram(out, w.Regions(), a.width(0), colour, true)
 		err = w.(witness).Events(ctx, func(e *timeline.Entry) error {
 			if _, ours := p.Keys[e.Key]; !ours {
 				return nil

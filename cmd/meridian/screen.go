@@ -18,6 +18,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
@@ -40,7 +41,7 @@ func (a *app) screen() *screen {
 	if !ok || a.json || a.env("TERM") == "dumb" {
 		return nil
 	}
-	return &screen{out: a.out, err: a.err, size: func() (int, int) {
+	return &screen{out: a.rawOut, err: a.err, size: func() (int, int) {
 		width, height, err := term.GetSize(fd)
 		if err != nil {
 			return 80, 24
@@ -89,7 +90,7 @@ func (s *screen) draw() {
 		lines = append([]string{"…"}, lines[len(lines)-room+1:]...)
 	}
 	for i, line := range lines {
-		lines[i] = cut(line, width) + "\x1b[K"
+		lines[i] = cut(escape.Text(line), width) + "\x1b[K"
 	}
 	if page := "\x1b[H" + strings.Join(lines, "\r\n") + "\r\n\x1b[J"; page != s.drawn {
 		s.drawn = page

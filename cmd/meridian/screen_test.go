@@ -27,6 +27,7 @@ func TestScreen(t *testing.T) {
 	draws("\x1b[?1049h<home>one\ntwo\n<rest>", func() { s.show("one\ntwo\n") })
 	draws("", func() { s.show("one\ntwo\n") })
 	draws("<home>a line that is long…\n<rest>", func() { s.show("a line that is longer than the terminal") })
+	draws("<home>a\\u001b[2J\n<rest>", func() { s.show("a\x1b[2J") })
 	draws("<home>…\n3\n4\n5\nnext: 6\n<rest>", func() { s.show("1\n2\n3\n4\n5\nnext: 6") })
 	height = 24
 	s.Write([]byte("node us-east-1/1 ended\n"))

@@ -282,7 +282,7 @@ which they know the cluster. They then trust no other: unset AWS_CA_BUNDLE befor
 			for _, v := range found {
 				vars[v[0]] = v[1]
 			}
-			return a.show(vars, view.Exports(found))
+			return a.showScript(vars, view.Exports(found))
 		},
 	}
 	cmd.Flags().StringVar(&endpoint, "endpoint", "", "URL of the cluster's front door (default: that of the cluster in --data)")

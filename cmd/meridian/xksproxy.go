@@ -15,6 +15,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/xksproxy"
 	"github.com/meridian-kms/meridian/region/xks"
 )
@@ -164,14 +165,14 @@ func (a *app) showXKSProxy(folder string) error {
 	}
 	state := xksProxyState{Fault: string(s.Fault), DelayMillis: s.DelayMillis, Client: s.ClientName, Keys: []xksKeyState{}}
 	var text strings.Builder
-	fmt.Fprintf(&text, "fault %s, delay %d ms, client %s\n", cmp.Or(state.Fault, "none"), s.DelayMillis, cmp.Or(s.ClientName, "anyone"))
+	escape.Fprintf(&text, "fault %s, delay %d ms, client %s\n", cmp.Or(state.Fault, "none"), s.DelayMillis, cmp.Or(s.ClientName, "anyone"))
 	for _, k := range s.Keys {
 		state.Keys = append(state.Keys, xksKeyState{k.ID, !k.Disabled, k.Usage, len(k.Materials)})
 		status := "enabled"
 		if k.Disabled {
 			status = "disabled"
 		}
-		fmt.Fprintf(&text, "%-20s %-8s %s\n", k.ID, status, strings.Join(k.Usage, " "))
+		escape.Fprintf(&text, "%-20s %-8s %s\n", k.ID, status, strings.Join(k.Usage, " "))
 	}
 	return a.show(state, text.String())
 }

@@ -2,10 +2,10 @@ package clients
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
 
@@ -46,17 +46,17 @@ func (v Verdict) Word() string {
 // String is the verdict for people, over several lines.
 func (v Verdict) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%-13s %-9s %7d %s", v.Judge, v.Word(), v.Checked, cmp.Or(v.Unit, "calls"))
+	escape.Fprintf(&b, "%-13s %-9s %7d %s", v.Judge, v.Word(), v.Checked, cmp.Or(v.Unit, "calls"))
 	for _, note := range v.Notes {
-		fmt.Fprintf(&b, "\n    %s", note)
+		escape.Fprintf(&b, "\n    %s", note)
 	}
 	for _, text := range []string{v.Violation, v.Undecided} {
 		if text != "" {
-			fmt.Fprintf(&b, "\n    %s", text)
+			escape.Fprintf(&b, "\n    %s", text)
 		}
 	}
 	for _, e := range v.Example {
-		fmt.Fprintf(&b, "\n      %s", e)
+		escape.Fprintf(&b, "\n      %s", e)
 	}
 	return b.String()
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
 
@@ -60,9 +61,10 @@ func model() porcupine.Model {
 		Equal: func(a, b any) bool { return a == b },
 		DescribeOperation: func(in, _ any) string {
 			e := in.(step).entry
-			return fmt.Sprintf("%s %s %s", e.Operation, e.Outcome, e.Code)
+			return escape.Sprintf("%s %s %s", e.Operation, e.Outcome, e.Code)
 		},
-		DescribeState: func(s any) string { return fmt.Sprintf("%+v", s) },
+		// Porcupine's page assigns states to innerHTML, but operations and annotations to textContent.
+		DescribeState: func(s any) string { return escape.HTML(fmt.Sprintf("%+v", s)) },
 	}
 }
 
@@ -111,7 +113,7 @@ func Picture(w io.Writer, h *history.History, o Options) (string, error) {
 	_, info := porcupine.CheckOperationsVerbose(m, operations(parts[shown]), cmp.Or(o.Search, defaultSearch))
 	var marks []porcupine.Annotation
 	for _, mark := range h.Marks {
-		marks = append(marks, porcupine.Annotation{Tag: "faults", Start: mark.At, Description: mark.Text})
+		marks = append(marks, porcupine.Annotation{Tag: "faults", Start: mark.At, Description: escape.Line(mark.Text)})
 	}
 	info.AddAnnotations(marks)
 	return shown.String(), porcupine.Visualize(m, info, w)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/meridian-kms/meridian/cluster/escape"
 )
 
 // Widths of a diagram's parts, in characters.
@@ -43,7 +45,7 @@ func NewDiagram(w io.Writer, regions []string, width int, colour, keys bool) *Di
 // Draw adds an entry. The first one brings the names of the Regions.
 func (d *Diagram) Draw(e *Entry) error {
 	var b strings.Builder
-	day, clock := "", clean(e.Time)
+	day, clock := "", escape.Line(e.Time)
 	if at, err := time.Parse(time.RFC3339, e.Time); err == nil {
 		day, clock = at.UTC().Format(time.DateOnly), at.UTC().Format("15:04:05.000")
 	}
@@ -104,7 +106,7 @@ func (d *Diagram) rows(b *strings.Builder, e *Entry, clock string) {
 	if from > at && !d.beside {
 		first -= arrowHead
 	}
-	texts := wrap(d.text(e), first, room)
+	texts := wrap(escape.Line(d.text(e)), first, room)
 	for n, text := range texts {
 		l := d.blank(len(d.regions))
 		end := x

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/escape"
 )
 
 // Formats are the names of the exports, for messages.
@@ -80,7 +82,7 @@ func (x *Export) participant(region string) string {
 // brackets.
 func mermaidText(s string) string {
 	var b strings.Builder
-	for _, r := range clean(s) {
+	for _, r := range escape.Line(s) {
 		if strings.ContainsRune("#;<>{}%", r) {
 			fmt.Fprintf(&b, "#%d;", r)
 			continue
@@ -107,6 +109,6 @@ func (x *Export) shiviz(e *Entry) error {
 	if e.From != nil {
 		text += " (" + e.From.Message + " of " + e.From.Region + ")"
 	}
-	_, err = fmt.Fprintf(x.w, "%s %s\n%s\n", e.Region, clock, clean(text))
+	_, err = fmt.Fprintf(x.w, "%s %s\n%s\n", e.Region, clock, escape.Line(text))
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -141,7 +142,7 @@ func summary(e *control.Event, f *facts) string {
 	case "AliasCreated", "AliasUpdated", "AliasDeleted":
 		say("%s", f.Name)
 	}
-	return clean(strings.Join(words, " "))
+	return escape.Line(strings.Join(words, " "))
 }
 
 func recordSummary(e *control.Event, f *facts, say func(string, ...any)) {
@@ -174,21 +175,11 @@ func recordSummary(e *control.Event, f *facts, say func(string, ...any)) {
 	}
 }
 
-// clean takes away what a terminal or a format would obey.
-func clean(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r < ' ' || r >= 0x7f && r < 0xa0 || r == '\u2028' || r == '\u2029' {
-			return '?'
-		}
-		return r
-	}, strings.ToValidUTF8(s, "?"))
-}
-
 // ShortKey is as much of a key id as people need to tell it from others.
 func ShortKey(id string) string {
 	n := 8
 	if strings.HasPrefix(id, "mrk-") {
 		n += len("mrk-")
 	}
-	return clean(fmt.Sprintf("%.*s", n, id))
+	return escape.Line(fmt.Sprintf("%.*s", n, id))
 }

@@ -165,7 +165,7 @@ func TestMermaid(t *testing.T) {
 			t.Errorf("not a statement: %q", l)
 		}
 	}
-	if got := mermaidText("a;b #1 end {x}\n"); got != "a#59;b #35;1 (end) #123;x#125;?" {
+	if got := mermaidText("a;b #1 end {x}\n"); got != "a#59;b #35;1 (end) #123;x#125;\\n" {
 		t.Errorf("%q", got)
 	}
 }

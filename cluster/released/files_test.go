@@ -139,9 +139,12 @@ func TestAnUpgradeIsAnnounced(t *testing.T) {
 				says = f.Says
 			}
 		}
-		level := keyengine.Level12
-		if filepath.Base(kept) == "51b89ae" {
-			level = keyengine.Level2
+		level := map[string]uint32{"51b89ae": 2, "bc90720": 12, "ece314d1": 15}[filepath.Base(kept)]
+		if level == keyengine.FeatureLevel {
+			if says != "" {
+				t.Errorf("got upgrade warning %q for a cluster at the current feature level", says)
+			}
+			return
 		}
 		if !strings.Contains(says, fmt.Sprintf("from %d to %d", level, keyengine.FeatureLevel)) || !strings.Contains(says, "copy "+dir) {
 			t.Errorf("it says %q", says)

@@ -185,6 +185,10 @@ func TestThePageNeedsNothingElse(t *testing.T) {
 	if w.Code != 200 || !strings.Contains(w.Body.String(), "<title>Meridian") || !strings.Contains(said, "default-src 'none'") || strings.Contains(said, "unsafe") {
 		t.Errorf("the page: %d, policy %q\n%s", w.Code, said, w.Body)
 	}
+	// Without a Trusted Types policy, the browser rejects every assignment to innerHTML.
+	if !strings.Contains(said, "require-trusted-types-for 'script'; trusted-types 'none'") {
+		t.Errorf("policy %q lets scripts turn text into markup", said)
+	}
 	for _, link := range regexp.MustCompile(`(?:src|href)="([^"#]+)"`).FindAllStringSubmatch(w.Body.String(), -1) {
 		if w := answer(h, request("GET", host, link[1], "")); w.Code != 200 || !strings.HasPrefix(link[1], Path) {
 			t.Errorf("%s answers %d", link[1], w.Code)

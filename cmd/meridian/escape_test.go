@@ -22,7 +22,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/spf13/cobra"
 
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bench"
+	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 )
@@ -43,26 +47,32 @@ type textCase struct {
 
 // textCases lists the commands that can show text from a caller, a file or another server.
 var textCases = map[string][]textCase{
-	"audit":          {{"", "CreateGrant"}, {"--failed", "CreateAlias"}},
-	"bench":          {{"--against SERVER --calls Encrypt --clients 1 --rounds 1 --turn 10ms", "Z9"}},
-	"chaos":          {{"--running --schedule TEXTFILE", "Z9"}},
-	"check":          {{"RECORDING --report REPORT", "linearizable"}, {"HISTORY --report REPORT", `Z9\nforged`}},
-	"compare":        {{"SERVER --only policies --regions us-east-1,eu-west-1", "Z9"}},
-	"describe":       {{"KEY", `Z9\nforged`}, {"HOSTILE", "Z9"}},
-	"diff":           {{"KEY 1 now --region us-east-1", `Z9\nforged`}},
-	"doctor":         {{"--data HOSTILE", "Z9"}},
-	"events":         {{"", "GrantCreated"}, {"--export mermaid", "GrantCreated"}, {"--export shiviz", "GrantCreated"}, {"--export json", "Z9"}},
-	"explain":        {{"--principal ROOT --action kms:Encrypt --key KEY --context CONTEXT", `Z9\nforged`}, {"--principal HOSTILE --action kms:Encrypt --key KEY", "Z9"}, {"--policy POLICY", "policy would be"}},
-	"identity check": {{"TEXTFILE", "Z9"}, {"HOSTILE", "Z9"}},
-	"lag":            {{"", ""}},
-	"logs":           {{"", ""}},
-	"loss":           {{"", "us-east-1"}},
-	"record start":   {{"HOSTILEPATH", "Z9"}},
-	"scenario run":   {{"SCENARIO", "Z9"}},
-	"seed from":      {{"SERVER NEWFILE --regions us-east-1", "Z9"}},
-	"share":          {{"KEY --with HOSTILE", "Z9"}},
-	"status":         {{"", "us-east-1"}},
-	"verify":         {{"", "us-east-1"}, {"--invariants", "invariant"}},
+	"audit":           {{"", "CreateGrant"}, {"--failed", "CreateAlias"}},
+	"bench":           {{"--against SERVER --calls Encrypt --clients 1 --rounds 1 --turn 10ms", "Z9"}},
+	"chaos":           {{"--running --schedule TEXTFILE", "Z9"}},
+	"check":           {{"RECORDING --report REPORT", "linearizable"}, {"HISTORY --report REPORT", `Z9\nforged`}},
+	"compare":         {{"SERVER --only policies --regions us-east-1,eu-west-1", "Z9"}},
+	"describe":        {{"KEY", `Z9\nforged`}, {"HOSTILE", "Z9"}},
+	"diff":            {{"KEY 1 now --region us-east-1", `Z9\nforged`}},
+	"doctor":          {{"--data HOSTILE", "Z9"}},
+	"events":          {{"", "GrantCreated"}, {"--export mermaid", "GrantCreated"}, {"--export shiviz", "GrantCreated"}, {"--export json", "Z9"}},
+	"explain":         {{"--principal ROOT --action kms:Encrypt --key KEY --context CONTEXT", `Z9\nforged`}, {"--principal HOSTILE --action kms:Encrypt --key KEY", "Z9"}, {"--policy POLICY", "policy would be"}},
+	"identity check":  {{"TEXTFILE", "Z9"}, {"HOSTILE", "Z9"}},
+	"identity reload": {{"TEXTFILE", "Z9"}},
+	"lag":             {{"", ""}},
+	"lag set":         {{"TEXTFILE", "Z9"}},
+	"lag show":        {{"HOSTILE", "Z9"}},
+	"logs":            {{"", "Z9"}},
+	"loss":            {{"", "us-east-1"}},
+	"record start":    {{"HOSTILEPATH", "Z9"}},
+	"restore":         {{"HOSTILE --check", "Z9"}},
+	"scenario run":    {{"SCENARIO", "Z9"}},
+	"seed from":       {{"SERVER NEWFILE --regions us-east-1", "Z9"}},
+	"serve":           {{"--seed-file TEXTFILE --listen 127.0.0.1:0", "Z9"}},
+	"share":           {{"KEY --with HOSTILE", "Z9"}},
+	"status":          {{"", "us-east-1"}},
+	"up":              {{"--seed-file TEXTFILE", "Z9"}},
+	"verify":          {{"", "us-east-1"}, {"--invariants", "invariant"}},
 }
 
 // noUserText lists the commands that print only fixed text, validated identifiers and the
@@ -72,12 +82,11 @@ var noUserText = []string{
 	"completion", "completion bash", "completion fish", "completion powershell", "completion zsh",
 	"console", "delay", "down", "drop", "duplicate", "env", "faults", "fence", "floor",
 	"force-promote", "front", "heal", "holder", "hsm", "hsm create", "hsm down", "hsm kmsuser",
-	"hsm up", "identity", "identity reload", "invite", "join", "keyring", "kill", "lag set",
-	"lag show", "metrics", "metrics alerts", "metrics dashboard", "metrics scrape-config", "node",
-	"partition", "pause", "profile", "record", "record stop", "recover-region", "remove", "replace",
-	"restart", "restore", "resume", "scenario", "scenario list", "scenario show", "seed", "serve",
-	"sim", "start", "stop", "supervise", "sync", "sync pause", "sync resume", "token", "unseal",
-	"up", "version", "xks-proxy", "xks-proxy set",
+	"hsm up", "identity", "invite", "join", "keyring", "kill", "metrics", "metrics alerts",
+	"metrics dashboard", "metrics scrape-config", "node", "partition", "pause", "profile", "record",
+	"record stop", "recover-region", "remove", "replace", "restart", "resume", "scenario",
+	"scenario list", "scenario show", "seed", "sim", "start", "stop", "supervise", "sync",
+	"sync pause", "sync resume", "token", "unseal", "version", "xks-proxy", "xks-proxy set",
 }
 
 // TestUserTextStaysText stores hostile text in a cluster, in files and in a server's responses,
@@ -133,6 +142,28 @@ func TestUserTextStaysText(t *testing.T) {
 		if err := json.Unmarshal([]byte(stdout), &got); err != nil || len(got.States) == 0 || got.States[0].Own.Description != hostile {
 			t.Errorf("got %+v, %v; want the description %q", got, err, hostile)
 		}
+	})
+	t.Run("log formats", func(t *testing.T) {
+		for _, format := range []string{"", cluster.LogJSON} {
+			var log strings.Builder
+			cluster.Logger(&layout.Cluster{LogFormat: format}, &log).Info(hostile, hostile, "\x7f")
+			checkInert(t, "log format "+format, log.String(), "Z9")
+		}
+	})
+	t.Run("chaos and bench reports", func(t *testing.T) {
+		var page strings.Builder
+		report := chaos.Report{Verdicts: []clients.Verdict{{Judge: "sessions", Notes: []string{"Z9\x1b\u202e<img>"}}}}
+		if err := report.WriteHTML(&page); err != nil {
+			t.Fatal(err)
+		}
+		checkInert(t, "chaos", page.String(), `Z9\u001b\u202e&lt;img&gt;`)
+
+		page.Reset()
+		score := bench.Score{Server: "Z9\x1b\u202e<img>", Turns: []bench.Turn{{Curve: []bench.Point{{}}}}}
+		if err := bench.WritePage(&page, []bench.Result{{Scores: []bench.Score{score}}}); err != nil {
+			t.Fatal(err)
+		}
+		checkInert(t, "bench", page.String(), `Z9\u001b\u202e&lt;img&gt;`)
 	})
 	t.Run("binary output is not escaped", func(t *testing.T) {
 		stdout, stderr := runCommand(data, "profile", "us-east-1/1", "goroutine")
@@ -249,6 +280,11 @@ func hostileFixture(t *testing.T) (data string, values map[string]string) {
 	})
 	call("ListKeys", object{})
 	runCommand(data, "record", "stop")
+
+	// A node's log file also receives what its process writes to stderr, such as a panic.
+	if err := os.WriteFile(layout.Dir(data).Node("us-east-1/1").Log(), []byte(hostile+"\xff\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusBadRequest)

@@ -78,6 +78,11 @@ func (st *step) variables() []string {
 	return names
 }
 
+// expectsError reports whether the claim says that the request fails.
+func (st *step) expectsError() bool {
+	return slices.ContainsFunc(st.said, func(s said) bool { return s.Code != "" })
+}
+
 // said is a line about an answer.
 type said struct {
 	language.Expectation        // of an error: its Code and, in Said, its whole text

@@ -3,53 +3,117 @@ package compare
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/endpoint"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// prefix is how the descriptions and aliases of every run begin.
+// prefix begins the name of every run. Eight hexadecimal digits follow.
 const prefix = "meridian-compare-"
 
-// Clean removes what runs have left that were killed. It returns how many keys it found that were not yet waiting for their deletion.
+// runName matches a description or alias name that begins with the name of a run.
+var runName = regexp.MustCompile(`^(alias/)?` + prefix + `[0-9a-f]{8}\b`)
+
+// Clean removes the keys and aliases of all runs, including any that are still in progress. It
+// returns the number of keys whose deletion it scheduled. It continues after a failure, and its
+// error lists everything that may remain.
 func Clean(ctx context.Context, e endpoint.Endpoint, o Options) (keys int, err error) {
 	r := newRunner(e, o)
-	regions, err := r.Answering(ctx, r.Regions, 2)
+	// If Regions are named, the probe only checks that the endpoint responds. All of them are
+	// scanned, so that one that fails is reported instead of skipped.
+	most := 2
+	if len(r.Regions) > 0 {
+		most = 1
+	}
+	regions, err := r.probe(ctx, most)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %s: %w", ErrSilent, e.URL, err)
 	}
-	var l leftover
-	for _, region := range regions {
-		err := r.List(ctx, region, "ListAliases", map[string]any{}, "Aliases", func(item any) error {
-			if name := endpoint.Text(item, "AliasName"); strings.HasPrefix(name, "alias/"+prefix) {
-				l.aliases = append(l.aliases, [2]string{region, name})
-			}
-			return nil
-		})
-		if err != nil {
-			return 0, err
-		}
-		err = r.List(ctx, region, "ListKeys", map[string]any{}, "Keys", func(item any) error {
-			id := endpoint.Text(item, "KeyId")
-			a, err := r.ask(ctx, region, "DescribeKey", map[string]any{"KeyId": id})
-			if err != nil || !strings.HasPrefix(endpoint.Text(a.Output, "KeyMetadata.Description"), prefix) {
-				return err
-			}
-			if !strings.HasSuffix(endpoint.Text(a.Output, "KeyMetadata.KeyState"), "Deletion") {
-				keys++
-				l.keys = append(l.keys, [2]string{region, id})
-			}
-			replicas, _ := language.At(a.Output, "KeyMetadata.MultiRegionConfiguration.ReplicaKeys")
-			list, _ := replicas.([]any)
-			for _, replica := range list {
-				l.replicas = append(l.replicas, [2]string{endpoint.Text(replica, "Region"), id})
-			}
-			return nil
-		})
-		if err != nil {
-			return 0, err
-		}
+	if len(r.Regions) == 0 {
+		r.Regions = regions
 	}
-	return keys, r.clean(ctx, l)
+	var left []string
+	for _, region := range r.Regions {
+		left = append(left, r.scan(ctx, region)...)
+	}
+	keys, more := r.removeAll(ctx, r.created.resources)
+	if left = append(left, more...); len(left) > 0 {
+		return keys, r.leftoverError(left)
+	}
+	return keys, nil
+}
+
+// scan adds the aliases and keys of all runs in a Region to the inventory. It returns a description
+// of everything that it could not examine.
+func (r *runner) scan(ctx context.Context, region string) (failures []string) {
+	err := r.reader().List(ctx, region, "ListAliases", map[string]any{}, "Aliases", func(item any) error {
+		if name := endpoint.Text(item, "AliasName"); runName.MatchString(name) {
+			// An emulator that ignores the Region lists the same alias everywhere.
+			home := region
+			if parts := strings.SplitN(endpoint.Text(item, "AliasArn"), ":", 6); len(parts) == 6 {
+				home = parts[3]
+			}
+			r.created.add(aliasResource, home, name)
+		}
+		return nil
+	})
+	if err != nil {
+		failures = append(failures, fmt.Sprintf("cannot list the aliases in %s: %v", region, err))
+	}
+	denied := 0
+	err = r.reader().List(ctx, region, "ListKeys", map[string]any{}, "Keys", func(item any) error {
+		id := endpoint.Text(item, "KeyId")
+		a, err := r.reader().Call(ctx, region, "DescribeKey", map[string]any{"KeyId": id})
+		switch {
+		case err != nil:
+			return err
+		case a.Code == kmsapi.AccessDeniedException:
+			denied++ // usual for other people's keys, so not a failure
+		case a.Code != "":
+			failures = append(failures, fmt.Sprintf("cannot read key %s in %s: %s", id, region, a))
+		case runName.MatchString(endpoint.Text(a.Output, "KeyMetadata.Description")):
+			r.addFamily(region, id, a.Output)
+		}
+		return nil
+	})
+	if err != nil {
+		failures = append(failures, fmt.Sprintf("cannot list the keys in %s: %v", region, err))
+	}
+	if denied > 0 {
+		r.Note("skipped %s in %s for which DescribeKey is denied", view.Count(denied, "key"), region)
+	}
+	return failures
+}
+
+// addFamily adds a described key and its related multi-Region keys to the inventory. Replicas do
+// not inherit the description, and any of them may have become the primary.
+func (r *runner) addFamily(region, id string, described any) {
+	const config = "KeyMetadata.MultiRegionConfiguration."
+	replicas, _ := language.At(described, config+"ReplicaKeys")
+	list, _ := replicas.([]any)
+	for _, replica := range list {
+		r.created.add(replicaResource, endpoint.Text(replica, "Region"), id)
+	}
+	if primary := endpoint.Text(described, config+"PrimaryKey.Region"); primary != "" && primary != region {
+		r.created.add(keyResource, primary, id)
+	}
+	if !pendingDeletion(described) {
+		r.created.add(keyResource, region, id)
+	}
+}
+
+// cleanCommand returns the shell command that calls Clean with the same Regions and credentials.
+func cleanCommand(url string, o Options) string {
+	command := "meridian compare " + view.Quoted(url) + " --clean"
+	if len(o.Regions) > 0 {
+		command += " --regions " + view.Quoted(strings.Join(o.Regions, ","))
+	}
+	if o.Profile != "" {
+		command += " --profile " + view.Quoted(o.Profile)
+	}
+	return command
 }

@@ -26,6 +26,9 @@
 // .arn choose. $region, $away, $account and $partition are those of the run, $nobody is a key that is not there, and names of aliases
 // begin with $run.
 //
-// Run schedules the deletion of every key that it made, and deletes its aliases, also if it is stopped. Clean does that for a run that was
-// killed. The package starts no goroutine.
+// Run deletes its aliases and schedules the deletion of its keys, even if it is interrupted. Clean
+// does the same for a run that was killed. Clean recognizes a key by its description, or by that of
+// a related multi-Region key, so a description that a claim sets must begin with $run.
+//
+// The package starts no goroutine.
 package compare

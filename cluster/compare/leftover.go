@@ -2,79 +2,250 @@ package compare
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
+	"time"
 
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/endpoint"
-	"github.com/meridian-kms/meridian/cluster/scenario/language"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// leftover is what a run has made: names by Region, in the order in which they must go.
-type leftover struct {
-	aliases, replicas, keys [][2]string
+// Waiting periods of ScheduleKeyDeletion.
+const (
+	minWindowDays     = 7
+	defaultWindowDays = 30
+)
+
+// resourceKind orders removal. Replicas precede primaries, whose waiting period starts only when
+// their replicas are gone.
+type resourceKind int
+
+const (
+	aliasResource resourceKind = iota
+	replicaResource
+	keyResource
+)
+
+// resource is a key or an alias that must be removed.
+type resource struct {
+	kind      resourceKind
+	region    string
+	name      string // key ID or alias name
+	createdAt time.Time
+	// deletionCanceled is set after CancelKeyDeletion, when a response that shows the key pending
+	// deletion may be stale.
+	deletionCanceled bool
 }
 
-// note remembers what an answer says was made.
-func (r *runner) note(region, operation string, input map[string]any, a endpoint.Answer) {
-	if a.Code != "" {
-		return
+func (res *resource) String() string {
+	if res.kind == aliasResource {
+		return res.name + " in " + res.region
 	}
+	return "key " + res.name + " in " + res.region
+}
+
+// inventory tracks what a run has created, or may have.
+type inventory struct {
+	resources []*resource
+	lostKeys  map[string]int // by Region, CreateKey requests whose outcome is unknown
+}
+
+// find returns a tracked resource, or nil.
+func (inv *inventory) find(region, name string) *resource {
+	for _, res := range inv.resources {
+		if res.region == region && res.name == name {
+			return res
+		}
+	}
+	return nil
+}
+
+// add tracks a resource and reports whether it is new.
+func (inv *inventory) add(kind resourceKind, region, name string) bool {
+	if inv.find(region, name) != nil {
+		return false
+	}
+	inv.resources = append(inv.resources, &resource{kind: kind, region: region, name: name, createdAt: time.Now()})
+	return true
+}
+
+// resourceName reduces an ARN to a key ID or an alias name. Other identifiers are unchanged.
+func resourceName(identifier string) string {
+	if parts := strings.SplitN(identifier, ":", 6); len(parts) == 6 && parts[0] == "arn" {
+		return strings.TrimPrefix(parts[5], "key/")
+	}
+	return identifier
+}
+
+// record updates the inventory after a request that succeeded or, if unknown is set, may have.
+func (r *runner) record(region, operation string, input map[string]any, output any, unknown bool) {
+	inv := &r.created
+	keyID, alias := resourceName(endpoint.Text(input, "KeyId")), endpoint.Text(input, "AliasName")
 	switch operation {
-	case "CreateAlias":
-		if name, ok := input["AliasName"].(string); ok {
-			r.leftover.aliases = append(r.leftover.aliases, [2]string{region, name})
-		}
 	case "CreateKey":
-		id := endpoint.Text(a.Output, "KeyMetadata.KeyId")
-		r.ids[id] = endpoint.Text(a.Output, "KeyMetadata.Arn")
-		r.leftover.keys = append(r.leftover.keys, [2]string{region, id})
+		if id := endpoint.Text(output, "KeyMetadata.KeyId"); id != "" {
+			r.ids[id] = endpoint.Text(output, "KeyMetadata.Arn")
+			inv.add(keyResource, region, id)
+			return
+		}
+		if inv.lostKeys == nil {
+			inv.lostKeys = map[string]int{}
+		}
+		inv.lostKeys[region]++
 	case "ReplicateKey":
-		if to, ok := input["ReplicaRegion"].(string); ok {
-			r.leftover.replicas = append(r.leftover.replicas, [2]string{to, endpoint.Text(a.Output, "ReplicaKeyMetadata.KeyId")})
+		if id := endpoint.Text(output, "ReplicaKeyMetadata.KeyId"); id != "" {
+			keyID = id
+		}
+		inv.add(replicaResource, endpoint.Text(input, "ReplicaRegion"), keyID)
+	case "CreateAlias":
+		// Without a response, only the name proves that the alias is not somebody else's.
+		if !unknown || strings.HasPrefix(alias, "alias/"+r.run) {
+			inv.add(aliasResource, region, alias)
+		}
+	case "DeleteAlias":
+		if !unknown {
+			deleted := inv.find(region, alias)
+			inv.resources = slices.DeleteFunc(inv.resources, func(res *resource) bool { return res == deleted })
+		}
+	case "CancelKeyDeletion":
+		if res := inv.find(region, keyID); res != nil {
+			res.deletionCanceled = true
+		}
+	case "ScheduleKeyDeletion":
+		if res := inv.find(region, keyID); res != nil && !unknown {
+			res.deletionCanceled = false
 		}
 	}
 }
 
-// clean removes what a run has made. It goes on after a refusal, and returns all of them.
-func (r *runner) clean(ctx context.Context, l leftover) error {
-	var failed []error
-	remove := func(region, operation string, input map[string]any) {
-		a, err := r.ask(ctx, region, operation, input)
-		switch {
-		case err != nil:
-			failed = append(failed, err)
-		case a.Code == "", a.Code == "NotFoundException", strings.Contains(a.Message, "pending"), a.Missing():
-		default:
-			failed = append(failed, fmt.Errorf("%s in %s: %s", operation, region, a))
+// finish removes what the run created, even if ctx is canceled. It reports and returns whatever
+// may remain.
+func (r *runner) finish(ctx context.Context) (left []string) {
+	inv := &r.created
+	if ctx.Err() != nil && len(inv.resources)+len(inv.lostKeys) > 0 {
+		// A second signal kills the process, so name the remedy first.
+		r.Note("interrupted; removing this run's keys. If that is cut short, run `%s`", cleanCommand(r.URL, r.Options))
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout+r.Patience)
+	defer cancel()
+
+	// Known resources go first: the search for lost keys can take long in a large account.
+	_, left = r.removeAll(ctx, inv.resources)
+	known := len(inv.resources)
+	for _, region := range slices.Sorted(maps.Keys(inv.lostKeys)) {
+		if missing := r.findLostKeys(ctx, region); missing > 0 {
+			left = append(left, fmt.Sprintf("up to %s in %s with the description %s: the outcome of CreateKey is unknown",
+				view.Count(missing, "key"), region, r.run))
 		}
 	}
-	for _, x := range l.aliases {
-		remove(x[0], "DeleteAlias", map[string]any{"AliasName": x[1]})
+	_, more := r.removeAll(ctx, inv.resources[known:])
+	if left = append(left, more...); len(left) > 0 {
+		r.Note("%v", r.leftoverError(left))
 	}
-	for _, x := range append(l.replicas, l.keys...) {
-		remove(x[0], "ScheduleKeyDeletion", map[string]any{"KeyId": x[1], "PendingWindowInDays": 7})
-	}
-	return errors.Join(failed...)
+	return left
 }
 
-// wrap asks for the parameters of an import, and puts the wrapped material into the call's input.
-func (r *runner) wrap(ctx context.Context, region, material string, input map[string]any) (endpoint.Answer, error) {
-	a, err := r.ask(ctx, region, "GetParametersForImport", map[string]any{
-		"KeyId": input["KeyId"], "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048",
+// findLostKeys searches a Region for this run's keys whose CreateKey response was lost, and adds
+// them to the inventory. It returns the number of such requests that remain unaccounted for.
+func (r *runner) findLostKeys(ctx context.Context, region string) (missing int) {
+	missing = r.created.lostKeys[region]
+	// A failed search leaves requests unaccounted for, which the caller reports.
+	_ = r.reader().List(ctx, region, "ListKeys", map[string]any{}, "Keys", func(item any) error {
+		id := endpoint.Text(item, "KeyId")
+		if missing == 0 || r.created.find(region, id) != nil {
+			return nil
+		}
+		a, err := r.reader().Call(ctx, region, "DescribeKey", map[string]any{"KeyId": id})
+		if strings.HasPrefix(endpoint.Text(a.Output, "KeyMetadata.Description"), r.run) {
+			r.created.add(keyResource, region, id)
+			missing--
+		}
+		return err
 	})
-	if err != nil || a.Code != "" {
-		return a, err
+	return missing
+}
+
+// leftoverError lists what may remain, and the command that removes it.
+func (r *runner) leftoverError(left []string) error {
+	return fmt.Errorf("cleanup is incomplete, and AWS bills keys until their deletion is scheduled:\n  %s\nto retry, run `%s`",
+		strings.Join(left, "\n  "), cleanCommand(r.URL, r.Options))
+}
+
+// removeAll removes resources. It returns the number of keys whose deletion it scheduled, and a
+// description of each resource that remains.
+//
+// It retries in rounds, so that one stuck resource does not delay the others, and gives up when it
+// has made no progress for Options.Patience.
+func (r *runner) removeAll(ctx context.Context, resources []*resource) (scheduled int, left []string) {
+	pending := slices.Clone(resources)
+	slices.SortStableFunc(pending, func(a, b *resource) int { return int(a.kind - b.kind) })
+	progress := time.Now()
+	for pause := minBackoff; len(pending) > 0; pause = min(2*pause, maxBackoff) {
+		var again []*resource
+		var reasons []string
+		for _, res := range pending {
+			changed, err := r.remove(ctx, res)
+			switch {
+			case err == nil:
+				progress = time.Now()
+				if changed && res.kind != aliasResource {
+					scheduled++
+				}
+			case errors.As(err, new(permanentError)):
+				left = append(left, fmt.Sprintf("%s: %v", res, err))
+			default:
+				again = append(again, res)
+				reasons = append(reasons, fmt.Sprintf("%s: %v", res, err))
+			}
+		}
+		if pending = again; len(pending) > 0 && (time.Since(progress) > r.Patience || client.Wait(ctx, pause) != nil) {
+			return scheduled, append(left, reasons...)
+		}
 	}
-	der, err := base64.StdEncoding.DecodeString(endpoint.Text(a.Output, "PublicKey"))
-	if err != nil {
-		return a, fmt.Errorf("%w: PublicKey is not base64", endpoint.ErrNotKMS)
+	return scheduled, left
+}
+
+// permanentError is a failure that a retry would repeat.
+type permanentError struct{ error }
+
+// remove makes one attempt to delete an alias or schedule the deletion of a key. It returns false
+// and no error if the key was pending deletion already.
+//
+// NotFoundException is not proof that the resource is gone: AWS also returns it for a new key or
+// alias that is not visible yet.
+func (r *runner) remove(ctx context.Context, res *resource) (changed bool, err error) {
+	operation, input := "ScheduleKeyDeletion", map[string]any{"KeyId": res.name, "PendingWindowInDays": minWindowDays}
+	if res.kind == aliasResource {
+		operation, input = "DeleteAlias", map[string]any{"AliasName": res.name}
 	}
-	wrapped, err := language.WrapMaterial(der, material)
-	if err != nil {
-		return endpoint.Answer{Code: "unusable", Message: err.Error()}, nil
+	a, err := r.Call(ctx, res.region, operation, input)
+	if err != nil || a.Code == "" {
+		return err == nil, err
 	}
-	input["ImportToken"], input["EncryptedKeyMaterial"] = endpoint.Text(a.Output, "ImportToken"), base64.StdEncoding.EncodeToString(wrapped)
-	return a, nil
+	err = fmt.Errorf("%s: %s", operation, a)
+	if a.Code == kmsapi.ThrottlingException || a.Code == kmsapi.NotFoundException {
+		return false, err
+	}
+	if res.kind != aliasResource && !res.deletionCanceled {
+		// Endpoints word the error differently, so read the state.
+		d, failed := r.Call(ctx, res.region, "DescribeKey", map[string]any{"KeyId": res.name})
+		if failed == nil && pendingDeletion(d.Output) {
+			return false, nil
+		}
+	}
+	if a.Code == kmsapi.KMSInvalidStateException || outcomeUnknown(a, nil) {
+		return false, err
+	}
+	return false, permanentError{err}
+}
+
+// pendingDeletion reports whether a DescribeKey response shows PendingDeletion or
+// PendingReplicaDeletion.
+func pendingDeletion(output any) bool {
+	return strings.HasSuffix(endpoint.Text(output, "KeyMetadata.KeyState"), "Deletion")
 }

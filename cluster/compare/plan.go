@@ -4,81 +4,141 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 )
 
-// Plan is what playing claims takes of an account.
+// Plan describes what a run needs from an account. The counts hold if every claim passes; replays,
+// retries and requests that are wrongly accepted add to them.
 type Plan struct {
-	Keys, Calls int      // at least: refusals that are accepted make more
-	Actions     []string // of IAM
+	Keys    int      // including replicas
+	Calls   int      // requests of the claims, without polling and cleanup
+	Actions []string // KMS actions that Run and Clean need
+
+	// MaxPendingDays is the longest time for which a key stays listed after the run.
+	MaxPendingDays int
+	// MultiRegion is set if the run creates a multi-Region key, which needs a service-linked role.
+	MultiRegion bool
 }
 
-// keyMonth is what AWS asks for a key in a month, in US dollars. Hours count singly, and a key that waits for its deletion costs nothing.
-const keyMonth = 1.0
+// AWS bills a key by the hour, and not at all while it is pending deletion.
+const (
+	dollarsPerKeyMonth = 1
+	hoursPerMonth      = 730
+)
 
-// PlanOf counts the keys and calls of claims.
+// PlanOf computes the plan for running claims.
 func PlanOf(claims []*Claim) Plan {
-	p := Plan{Keys: 1}
-	actions := map[string]bool{"ListKeys": true, "CreateKey": true, "DescribeKey": true, "ScheduleKeyDeletion": true, "DeleteAlias": true}
-	lent := map[string]bool{}
-	var count func(set *Set, steps []step)
-	count = func(set *Set, steps []step) {
-		for _, st := range steps {
-			p.Calls++
-			actions[st.operation] = true
-			makes := st.operation == "CreateKey" || st.operation == "ReplicateKey"
-			if makes && !slices.ContainsFunc(st.said, func(s said) bool { return s.Code != "" }) {
-				p.Keys++
+	p := planner{
+		Plan:    Plan{Keys: 1, Calls: 1, MaxPendingDays: minWindowDays}, // the key that identifies the account
+		actions: map[string]bool{},
+		shared:  map[string]bool{},
+	}
+	p.allow("ListKeys", "ListAliases", "CreateKey", "DescribeKey", "ScheduleKeyDeletion", "DeleteAlias")
+	for _, c := range claims {
+		p.add(c.set, c.steps, nil)
+	}
+	p.Actions = slices.Sorted(maps.Keys(p.actions))
+	return p.Plan
+}
+
+type planner struct {
+	Plan
+	actions map[string]bool
+	shared  map[string]bool // shared keys that are counted already, by name and state
+}
+
+func (p *planner) allow(actions ...string) {
+	for _, action := range actions {
+		p.actions["kms:"+action] = true
+	}
+}
+
+// add counts steps and the shared keys that they use. If the steps create a shared key, own is
+// that key.
+func (p *planner) add(set *Set, steps []step, own *shared) {
+	for _, st := range steps {
+		p.addStep(st)
+		for _, name := range st.variables() {
+			key := set.shared[name]
+			if key == nil || key == own || p.shared[key.name+key.state(name)] {
+				continue
 			}
-			for _, name := range st.variables() {
-				key := set.shared[name]
-				if key == nil || lent[key.name+key.state(name)] {
-					continue
-				}
-				lent[key.name+key.state(name)] = true
-				if key.state(name) == disabled {
-					actions["DisableKey"] = true
-				}
-				count(set, key.steps)
-			}
+			p.shared[key.name+key.state(name)] = true
+			p.add(set, key.stepsTo(key.state(name)), key)
 		}
 	}
-	for _, c := range claims {
-		count(c.set, c.steps)
-	}
-	if actions["ReEncrypt"] {
-		delete(actions, "ReEncrypt")
-		actions["ReEncryptFrom"], actions["ReEncryptTo"] = true, true
-	}
-	if actions["ImportKeyMaterial"] {
-		actions["GetParametersForImport"] = true
-	}
-	for _, name := range slices.Sorted(maps.Keys(actions)) {
-		p.Actions = append(p.Actions, "kms:"+name)
-	}
-	return p
 }
 
-// Text tells people what the plan costs, and what stays.
-func (p Plan) Text(url string) string {
+func (p *planner) addStep(st step) {
+	p.Calls++
+	if st.material != "" {
+		p.Calls++
+		p.allow("GetParametersForImport")
+	}
+	if st.operation == "ReEncrypt" {
+		p.allow("ReEncryptFrom", "ReEncryptTo")
+	} else {
+		p.allow(st.operation)
+	}
+	creates := st.operation == "CreateKey" || st.operation == "ReplicateKey"
+	if creates && st.input["Tags"] != nil {
+		p.allow("TagResource")
+	}
+	if creates && st.input["Policy"] != nil {
+		p.allow("PutKeyPolicy") // for the lockout safety check
+	}
+	if st.expectsError() {
+		return
+	}
+	if creates {
+		p.Keys++
+		p.MultiRegion = p.MultiRegion || fmt.Sprint(st.input["MultiRegion"]) == "true"
+	}
+	switch st.operation {
+	case "ReplicateKey": // the primary's waiting period starts when its replica is gone
+		p.MaxPendingDays = max(p.MaxPendingDays, 2*minWindowDays)
+	case "ScheduleKeyDeletion":
+		days, err := strconv.Atoi(fmt.Sprint(st.input["PendingWindowInDays"]))
+		if err != nil {
+			days = defaultWindowDays
+		}
+		p.MaxPendingDays = max(p.MaxPendingDays, days)
+	}
+}
+
+// Text is Describe with default options.
+func (p Plan) Text(url string) string { return p.Describe(url, Options{}) }
+
+// Describe explains what a run at url would create, cost and leave behind, and which IAM policy it
+// needs.
+func (p Plan) Describe(url string, o Options) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, `%s is not on this machine. This run would
+  create %d keys with about %d requests, or more if claims fail and are replayed;
+  cost up to %.0f US cents at AWS for one hour of those keys, plus the charges for requests;
+  delete its aliases and schedule the deletion of its keys, which stay listed, free of charge, for up to %d days.
+`, url, p.Keys, p.Calls, math.Ceil(float64(p.Keys)*dollarsPerKeyMonth*100/hoursPerMonth), p.MaxPendingDays)
+	actions := slices.Clone(p.Actions)
+	if p.MultiRegion {
+		actions = append(actions, "iam:CreateServiceLinkedRole")
+		b.WriteString("AWS also creates the role AWSServiceRoleForKeyManagementServiceMultiRegionKeys, which stays in the account.\n")
+	}
 	policy, err := json.Marshal(map[string]any{
 		"Version":   "2012-10-17",
-		"Statement": []any{map[string]any{"Effect": "Allow", "Action": append(p.Actions, "iam:CreateServiceLinkedRole"), "Resource": "*"}},
+		"Statement": []any{map[string]any{"Effect": "Allow", "Action": actions, "Resource": "*"}},
 	})
 	if err != nil {
-		panic(err) // texts are always JSON
+		panic(err) // strings always marshal
 	}
-	return strings.TrimLeft(fmt.Sprintf(`
-%s is not on this machine. This run would
-  make about %d keys in two Regions, with some %d calls;
-  cost less than %d US cents at AWS, for an hour of each key;
-  at the end delete its aliases, and schedule the deletion of its keys, which stay listed for 7 to 14 days and cost nothing meanwhile;
-  leave the role AWSServiceRoleForKeyManagementServiceMultiRegionKeys, if the account has none yet.
-It touches only keys that it made. Use an account of its own all the same: quotas for calls are shared with everything that runs there.
-If the run is killed, the keys go on to cost %.0f US dollars a month until `+"`meridian compare --clean`"+` finds them.
+	fmt.Fprintf(&b, `The run changes only keys that it creates. Use a dedicated account anyway: request quotas are shared.
+If the run is killed, its keys cost up to %d US dollars a month until you run
+  %s
 
 The caller needs this policy:
 %s
-`, url, p.Keys, p.Calls, int(float64(p.Keys)*keyMonth*100/730)+1, float64(p.Keys)*keyMonth, policy), "\n")
+`, p.Keys*dollarsPerKeyMonth, cleanCommand(url, o), policy)
+	return b.String()
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
 // words are the verdicts as people read them.
@@ -94,6 +95,10 @@ type Difference struct {
 
 // ParseKnown reads a list: an id, a verdict and a reason in each line. Lines that begin with # are comments.
 func (s *Set) ParseKnown(text string) (Known, error) {
+	text, err := textfile.Decode([]byte(text))
+	if err != nil {
+		return nil, err
+	}
 	known := Known{}
 	n := 0
 	for line := range strings.Lines(text) {

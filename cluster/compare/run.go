@@ -47,24 +47,35 @@ type Report struct {
 	Date     time.Time `json:"date"`
 	Regions  []string  `json:"regions"`
 	Results  []Result  `json:"results"`
+	// Leftovers describes each key or alias that the run may have left behind, and why.
+	Leftovers []string `json:"leftovers,omitempty"`
 }
 
-// Options say how claims are played.
+// Options configures Run and Clean.
 type Options struct {
-	Regions  []string                         // of which two are used; empty: those of the usual ones that answer
-	Patience time.Duration                    // for a state that must come; 0: 3 s at this machine, else 90 s
-	Note     func(format string, args ...any) // tells people; nil: nobody
+	// Regions lists candidate Regions, of which Run uses the first two that respond and Clean uses
+	// all. If it is empty, both probe the usual Regions of the endpoint's partition.
+	Regions []string
+	// Patience is the timeout for a key to become visible or reach a state, and for throttling to
+	// end. Zero means 3 seconds for a local endpoint and 90 seconds for a remote one.
+	Patience time.Duration
+	// Profile is the AWS profile that the endpoint's credentials came from. It is used only to print
+	// the command that cleans up.
+	Profile string
+	// Note receives messages for the user. Nil discards them.
+	Note func(format string, args ...any)
 }
 
-// Times.
 const (
-	firstPause   = 20 * time.Millisecond // between two looks at something that is waited for; it grows
-	longestPause = 2 * time.Second
-	nearPatience = 3 * time.Second
-	farPatience  = 90 * time.Second
-	secondLook   = 5 * time.Second // after which a far endpoint is asked again: its changes take a while to be seen
-	cleanTime    = 2 * time.Minute
+	minBackoff     = 20 * time.Millisecond
+	maxBackoff     = 2 * time.Second
+	localTimeout   = 3 * time.Second
+	remoteTimeout  = 90 * time.Second
+	replayDelay    = 5 * time.Second // before a claim that failed at a remote endpoint is replayed
+	cleanupTimeout = 2 * time.Minute // for the cleanup after a run, in addition to Options.Patience
 )
+
+const noSecondRegion = "there is no second Region"
 
 // ErrSilent means that nothing could be judged.
 var ErrSilent = errors.New("nothing can be compared")
@@ -73,15 +84,15 @@ var ErrSilent = errors.New("nothing can be compared")
 type runner struct {
 	endpoint.Endpoint
 	Options
-	set      *Set
-	run      string
-	region   string
-	away     string         // empty: there is no second Region
-	in, out  map[string]any // values of variables in calls, and in what is said of answers
-	unmade   map[string]string
-	ids      map[string]string // of the keys that were made, to their ARNs
-	leftover leftover
-	silent   int // calls in a row without an answer
+	set     *Set
+	run     string
+	region  string
+	away    string         // empty: there is no second Region
+	in, out map[string]any // values of variables in calls, and in what is said of answers
+	unmade  map[string]string
+	ids     map[string]string // of the keys that were made, to their ARNs
+	created inventory
+	silent  int // calls in a row without an answer
 }
 
 // newRunner returns a runner that has met nobody yet.
@@ -91,15 +102,17 @@ func newRunner(e endpoint.Endpoint, o Options) *runner {
 		r.Note = func(string, ...any) {}
 	}
 	if r.Patience == 0 {
-		r.Patience = nearPatience
+		r.Patience = localTimeout
 		if !e.Here() {
-			r.Patience = farPatience
+			r.Patience = remoteTimeout
 		}
 	}
 	return r
 }
 
-// Run plays claims, and cleans up.
+// Run plays claims, then deletes the aliases and schedules the deletion of the keys that it
+// created, even if ctx is canceled. It reports whatever may remain through Options.Note and in
+// Report.Leftovers.
 func Run(ctx context.Context, claims []*Claim, e endpoint.Endpoint, o Options) (report *Report, err error) {
 	if len(claims) == 0 {
 		return nil, errors.New("there are no claims")
@@ -107,10 +120,11 @@ func Run(ctx context.Context, claims []*Claim, e endpoint.Endpoint, o Options) (
 	r := newRunner(e, o)
 	r.set = claims[0].set
 	defer func() {
-		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanTime)
-		defer cancel()
-		if left := r.clean(last, r.leftover); left != nil {
-			r.Note("not everything could be removed: %v\n`meridian compare --clean %s` tries again", left, e.URL)
+		if err != nil && ctx.Err() != nil {
+			err = fmt.Errorf("%w: interrupted: %w", ErrSilent, ctx.Err())
+		}
+		if left := r.finish(ctx); report != nil {
+			report.Leftovers = left
 		}
 	}()
 	if err := r.meet(ctx); err != nil {
@@ -132,9 +146,13 @@ func Run(ctx context.Context, claims []*Claim, e endpoint.Endpoint, o Options) (
 
 // meet finds out who answers, and where: the ARN of a first key names the account and the Region.
 func (r *runner) meet(ctx context.Context) error {
-	answering, err := r.Answering(ctx, r.Regions, 2)
+	answering, err := r.probe(ctx, 2)
 	if err != nil {
 		return err
+	}
+	r.Regions = answering
+	if !r.Here() {
+		r.Note("if this run is killed, remove its keys with `%s`", cleanCommand(r.URL, r.Options))
 	}
 	r.region = answering[0]
 	a, err := r.ask(ctx, r.region, "CreateKey", map[string]any{})
@@ -175,7 +193,7 @@ func (r *runner) judge(ctx context.Context, c *Claim) (Result, error) {
 	if err != nil || r.Here() || result.Verdict != Otherwise {
 		return result, err
 	}
-	if err := client.Wait(ctx, secondLook); err != nil {
+	if err := client.Wait(ctx, replayDelay); err != nil {
 		return result, err
 	}
 	return r.play(ctx, c)
@@ -226,7 +244,7 @@ func base(name string) string {
 func (r *runner) lend(ctx context.Context, st step) (reason string, err error) {
 	names := st.variables()
 	if r.away == "" && (st.away || slices.Contains(names, "$away")) {
-		return "there is no second Region", nil
+		return noSecondRegion, nil
 	}
 	for _, name := range names {
 		key := r.set.shared[name]
@@ -236,9 +254,15 @@ func (r *runner) lend(ctx context.Context, st step) (reason string, err error) {
 		state := key.state(name)
 		made := "$" + key.name + state
 		if _, tried := r.unmade[made]; !tried {
-			if r.unmade[made], err = r.make(ctx, key, state); err != nil {
+			why, err := r.make(ctx, key, state)
+			if err == nil && why != "" && why != noSecondRegion && !r.Here() {
+				// One lost response must not skip every claim that uses the key.
+				why, err = r.make(ctx, key, state)
+			}
+			if err != nil {
 				return "", err
 			}
+			r.unmade[made] = why
 		}
 		if why := r.unmade[made]; why != "" {
 			return made + " could not be made: " + why, nil
@@ -251,17 +275,9 @@ func (r *runner) lend(ctx context.Context, st step) (reason string, err error) {
 func (r *runner) make(ctx context.Context, key *shared, state string) (why string, err error) {
 	in, out := r.in, r.out
 	r.in, r.out = maps.Clone(in), maps.Clone(out)
-	own := "$" + key.name
-	steps := slices.Clone(key.steps)
-	switch state {
-	case disabled:
-		steps = append(steps, step{operation: "DisableKey", input: map[string]any{"KeyId": own}})
-	case dying:
-		steps = append(steps, step{operation: "ScheduleKeyDeletion", input: map[string]any{"KeyId": own, "PendingWindowInDays": 7}})
-	}
-	for _, st := range steps {
+	for _, st := range key.stepsTo(state) {
 		if st.away && r.away == "" {
-			why = "there is no second Region"
+			why = noSecondRegion
 			break
 		}
 		var found Result
@@ -271,6 +287,12 @@ func (r *runner) make(ctx context.Context, key *shared, state string) (why strin
 		if found.Verdict != AsAWS && found.Verdict != OtherWords {
 			why = st.operation + ": " + found.Here
 			break
+		}
+	}
+	if why == "" && state != "" && !r.Here() {
+		// Wait until the new state is visible. If it never is, the claims report the difference.
+		if _, _, err := r.step(ctx, key.awaitState(state)); err != nil {
+			return "", err
 		}
 	}
 	made, shown := r.in, r.out
@@ -286,6 +308,27 @@ func (r *runner) make(ctx context.Context, key *shared, state string) (why strin
 		}
 	}
 	return "", nil
+}
+
+// stepsTo returns the steps that create the key and put it into a state.
+func (k *shared) stepsTo(state string) []step {
+	steps := slices.Clone(k.steps)
+	switch state {
+	case disabled:
+		steps = append(steps, step{operation: "DisableKey", input: map[string]any{"KeyId": "$" + k.name}})
+	case dying:
+		steps = append(steps, step{operation: "ScheduleKeyDeletion", input: map[string]any{"KeyId": "$" + k.name, "PendingWindowInDays": minWindowDays}})
+	}
+	return steps
+}
+
+// awaitState returns a step that polls until the key is disabled or pending deletion.
+func (k *shared) awaitState(state string) step {
+	want := language.Expectation{Path: "KeyMetadata.KeyState", Op: "=", Value: "Disabled"}
+	if state == dying {
+		want.Value = "Pending…Deletion"
+	}
+	return step{operation: "DescribeKey", input: map[string]any{"KeyId": "$" + k.name}, said: []said{{Expectation: want, until: true}}}
 }
 
 // spoil throws away the shared keys that a call named which went otherwise than at AWS: it may have changed them.
@@ -326,19 +369,15 @@ func (r *runner) step(ctx context.Context, st step) (a endpoint.Answer, found Re
 		region = r.away
 	}
 	input, _ := language.Resolve(st.input, r.in).(map[string]any)
-	if st.material != "" {
-		if a, err = r.wrap(ctx, region, st.material, input); err != nil || a.Code != "" {
-			return a, r.compare(st, a), err
-		}
-	}
 	waits := slices.ContainsFunc(st.said, func(s said) bool { return s.until })
 	began := time.Now()
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
-		if a, err = r.ask(ctx, region, st.operation, input); err != nil {
+	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
+		if a, err = r.perform(ctx, region, st, input); err != nil {
 			return a, found, err
 		}
 		found = r.compare(st, a)
-		if !waits || found.Verdict == AsAWS || found.Verdict == NotThere || time.Since(began) > r.Patience {
+		stale := found.Verdict == Otherwise && r.mayBeStale(a, input)
+		if !waits && !stale || found.Verdict == AsAWS || found.Verdict == NotThere || time.Since(began) > r.Patience {
 			break
 		}
 		if err := client.Wait(ctx, pause); err != nil {
@@ -361,36 +400,6 @@ func (r *runner) step(ctx context.Context, st step) (a endpoint.Answer, found Re
 	return a, found, nil
 }
 
-// ask makes a call again while the endpoint says that it is too early or too much, and notes what it made.
-func (r *runner) ask(ctx context.Context, region, operation string, input map[string]any) (endpoint.Answer, error) {
-	if _, described := input["Description"]; operation == "CreateKey" && !described {
-		input = maps.Clone(input)
-		input["Description"] = r.run
-	}
-	began := time.Now()
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
-		a, err := r.Call(ctx, region, operation, input)
-		switch {
-		case err != nil && ctx.Err() != nil:
-			return a, ctx.Err()
-		case err != nil: // one answer that is lost says nothing about KMS, several do
-			if r.silent++; r.silent == 3 || errors.Is(err, endpoint.ErrNotKMS) && r.region == "" {
-				return a, err
-			}
-			return endpoint.Answer{Code: "unavailable", Message: err.Error()}, nil
-		}
-		r.silent = 0
-		early := a.Code == kmsapi.ThrottlingException || a.Code == "KMSInvalidStateException" && (strings.HasSuffix(a.Message, " is creating.") || strings.HasSuffix(a.Message, " is updating."))
-		if !early || time.Since(began) > r.Patience {
-			r.note(region, operation, input, a)
-			return a, nil
-		}
-		if err := client.Wait(ctx, pause); err != nil {
-			return a, err
-		}
-	}
-}
-
 // compare holds an answer against what is said of it. Keys go by the names of their variables, so that two runs say the same.
 func (r *runner) compare(st step, a endpoint.Answer) Result {
 	found := r.judged(st, a)
@@ -401,7 +410,7 @@ func (r *runner) compare(st step, a endpoint.Answer) Result {
 }
 
 func (r *runner) judged(st step, a endpoint.Answer) Result {
-	refusals := slices.ContainsFunc(st.said, func(s said) bool { return s.Code != "" })
+	refusals := st.expectsError()
 	switch {
 	case a.Missing():
 		return Result{Verdict: NotThere, AWS: "knows " + st.operation, Here: a.String()}

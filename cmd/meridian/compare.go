@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/endpoint"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // comparing are the flags of compare.
@@ -33,19 +35,24 @@ func (a *app) compare() *cobra.Command {
 	var o comparing
 	cmd := &cobra.Command{
 		Use:   "compare URL",
-		Short: "Find out where an endpoint answers otherwise than AWS KMS",
-		Long: `Plays claims about AWS KMS against any endpoint that speaks its API: an emulator, Meridian, or AWS itself. Each claim has a source. You get a
-line for each difference, and a count for each subject.
+		Short: "Find where an endpoint differs from AWS KMS",
+		Long: `Tests claims about AWS KMS against any endpoint that implements its API: an emulator,
+Meridian, or AWS itself. Each claim cites a source. The report lists each difference and a
+count per subject.
 
-With --known, a file of differences that you know, you see only claims that are worse than the file says, or better, and the exit code is 1
-only if there are some. --update writes the file.
+With --known, a file of known differences, the report lists only claims that are worse or
+better than the file says, and the exit code is 1 only if there are any. --update writes the
+file.
 
-The run touches only keys that it makes, and schedules their deletion at the end. For an address that is not on this machine it first tells
-what it would make and cost, and ends. --yes goes on. AWS gets your own credentials, everybody else the access key test, or the account number
-that AWS_ACCESS_KEY_ID has, unless you name a --profile.
+A run changes only keys that it creates. At the end, or after Ctrl-C, it schedules their
+deletion and lists any that may remain. For an address that is not on this machine, the command
+only prints a plan with the cost, unless you add --yes.
 
-Exit codes: 0 no difference; 1 a difference that the file does not know, or one that is gone; 2 wrong usage, or --yes is missing; 3 nothing
-can be compared.`,
+AWS gets your own credentials. Any other endpoint gets the access key "test", or the account
+number in AWS_ACCESS_KEY_ID, unless you name a --profile.
+
+Exit codes: 0 no difference; 1 a new difference, a known one that is gone, or an incomplete
+--clean; 2 wrong usage, or --yes is missing; 3 nothing can be compared.`,
 		Example: `  meridian compare http://localhost:4566
   meridian compare http://localhost:5000 --known known.txt --update
   meridian compare http://localhost:5000 --known known.txt
@@ -57,14 +64,14 @@ can be compared.`,
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&o.only, "only", nil, "subjects, operations or ids of claims (default all)")
-	f.StringSliceVar(&o.regions, "regions", nil, "two Regions of the endpoint (default the first two of the usual ones that answer)")
+	f.StringSliceVar(&o.regions, "regions", nil, "two Regions to use (default: the first two that respond in the endpoint's partition)")
 	f.StringVar(&o.known, "known", "", "file of known differences: an id, a verdict and a reason in each line")
-	f.BoolVar(&o.update, "update", false, "write the file of --known anew; reasons stay")
-	f.BoolVar(&o.words, "words", false, "other words of an error count as a difference, too")
-	f.DurationVar(&o.timeout, "timeout", 0, "for a state that a key must come to (default 3s, for an address elsewhere 90s)")
+	f.BoolVar(&o.update, "update", false, "rewrite the --known file, keeping its reasons")
+	f.BoolVar(&o.words, "words", false, "also count different error messages as differences")
+	f.DurationVar(&o.timeout, "timeout", 0, "how long to wait for a key to appear or reach a state (default 3s, or 90s for a remote address)")
 	f.StringVar(&o.profile, "profile", "", "profile in ~/.aws whose credentials the endpoint gets")
-	f.BoolVar(&o.yes, "yes", false, "go on although the address is not on this machine")
-	f.BoolVar(&o.clean, "clean", false, "only remove the keys and aliases of runs that were killed")
+	f.BoolVar(&o.yes, "yes", false, "proceed although the address is not on this machine")
+	f.BoolVar(&o.clean, "clean", false, "only remove the keys and aliases that earlier runs left behind")
 	return cmd
 }
 
@@ -77,6 +84,10 @@ func (a *app) compareWith(ctx context.Context, url string, o comparing) error {
 	if err == nil {
 		err = endpoint.CheckURL(url)
 	}
+	e := endpoint.Endpoint{URL: url}
+	if err == nil {
+		err = e.CheckRegions(o.regions)
+	}
 	if err == nil && o.update && o.known == "" {
 		err = errors.New("--update needs --known")
 	}
@@ -87,18 +98,17 @@ func (a *app) compareWith(ctx context.Context, url string, o comparing) error {
 	if err != nil {
 		return err
 	}
-	e := endpoint.Endpoint{URL: url}
+	with := compare.Options{Regions: o.regions, Patience: o.timeout, Profile: o.profile, Note: a.note}
 	if !e.Here() && !o.yes && !o.clean {
-		fmt.Fprint(a.err, compare.PlanOf(claims).Text(url))
-		return fmt.Errorf("%w: nothing was asked yet; --yes goes on", cluster.ErrUsage)
+		fmt.Fprint(a.err, compare.PlanOf(claims).Describe(url, with))
+		return fmt.Errorf("%w: no request was sent; add --yes to proceed", cluster.ErrUsage)
 	}
 	if e.Key, err = credentials(ctx, e, o.profile); err != nil {
 		return err
 	}
-	with := compare.Options{Regions: o.regions, Patience: o.timeout, Note: a.note}
 	if o.clean {
 		n, err := compare.Clean(ctx, e, with)
-		if err == nil {
+		if err == nil || n > 0 {
 			a.note("%s scheduled for deletion", view.Count(n, "key"))
 		}
 		return silent(err)
@@ -146,6 +156,9 @@ func readKnown(set *compare.Set, path string, update bool) (compare.Known, error
 	if update && errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
+	if err == nil && len(text) > maxKnown {
+		err = errors.New("the file is larger than 1 MiB")
+	}
 	var known compare.Known
 	if err == nil {
 		known, err = set.ParseKnown(string(text))
@@ -157,6 +170,20 @@ func readKnown(set *compare.Set, path string, update bool) (compare.Known, error
 		return nil, fmt.Errorf("%w: --known %s: %w", cluster.ErrUsage, path, err)
 	}
 	return known, nil
+}
+
+// writeKnown replaces the --known file atomically, so that a failed write cannot lose the reasons
+// that the user added. It follows symbolic links and keeps the file's mode.
+func writeKnown(path string, known compare.Known) error {
+	text := []byte(known.String())
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() {
+		return os.WriteFile(path, text, 0o644) // a new file or a device: nothing to lose
+	}
+	if path, err = filepath.EvalSymlinks(path); err != nil {
+		return err
+	}
+	return layout.WriteText(path, text, info.Mode().Perm())
 }
 
 // showComparison prints a report, and fails for what the known differences do not say.
@@ -185,7 +212,7 @@ func (a *app) showComparison(report *compare.Report, known compare.Known, o comp
 	case o.update:
 		now := report.Differences(known, compare.Counting{Words: o.words})
 		a.note("%s: %s", o.known, view.Count(len(now), "known difference"))
-		return os.WriteFile(o.known, []byte(now.String()), 0o644)
+		return writeKnown(o.known, now)
 	case len(worse)+len(better) == 0:
 		return nil
 	case o.known == "":

@@ -39,3 +39,19 @@ func TestKnownDifferences(t *testing.T) {
 		t.Errorf("the report lacks what changed:\n%s", report)
 	}
 }
+
+// These cases end before any request is sent. The URL is a closed loopback port.
+func TestCompareRejectsBadInput(t *testing.T) {
+	large := filepath.Join(t.TempDir(), "known.txt")
+	kmstest.OK(t, os.WriteFile(large, bytes.Repeat([]byte("#\n"), maxKnown), 0o600))
+	for _, tc := range []struct{ flag, value, want string }{
+		{"--known", large, "larger than"},
+		{"--regions", "us east", "us east"},
+	} {
+		var out, stderr bytes.Buffer
+		a := &app{out: &out, err: &stderr, env: os.Getenv}
+		if code := a.main([]string{"compare", "http://127.0.0.1:1", tc.flag, tc.value}); code != 2 || !strings.Contains(stderr.String(), tc.want) {
+			t.Errorf("%s: exit code %d and %q, want 2 and %q", tc.flag, code, stderr.String(), tc.want)
+		}
+	}
+}

@@ -1,0 +1,30 @@
+package compare
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+
+	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/scenario/language"
+)
+
+// wrap fetches import parameters and adds the token and the wrapped key material to input.
+func (r *runner) wrap(ctx context.Context, region, material string, input map[string]any) (endpoint.Answer, error) {
+	a, err := r.ask(ctx, region, "GetParametersForImport", map[string]any{
+		"KeyId": input["KeyId"], "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048",
+	})
+	if err != nil || a.Code != "" {
+		return a, err
+	}
+	der, err := base64.StdEncoding.DecodeString(endpoint.Text(a.Output, "PublicKey"))
+	if err != nil {
+		return a, fmt.Errorf("%w: PublicKey is not base64", endpoint.ErrNotKMS)
+	}
+	wrapped, err := language.WrapMaterial(der, material)
+	if err != nil {
+		return endpoint.Answer{Code: "unusable", Message: err.Error()}, nil
+	}
+	input["ImportToken"], input["EncryptedKeyMaterial"] = endpoint.Text(a.Output, "ImportToken"), base64.StdEncoding.EncodeToString(wrapped)
+	return a, nil
+}

@@ -1,0 +1,123 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+const (
+	maxLostResponses = 3 // consecutive requests without a response that end a run
+	readRetries      = 6
+	probeTimeout     = 30 * time.Second
+)
+
+// perform sends the request of a step. An import first fetches its parameters.
+func (r *runner) perform(ctx context.Context, region string, st step, input map[string]any) (endpoint.Answer, error) {
+	if st.material != "" {
+		if a, err := r.wrap(ctx, region, st.material, input); err != nil || a.Code != "" {
+			return a, err
+		}
+	}
+	return r.ask(ctx, region, st.operation, input)
+}
+
+// ask sends a request, with backoff while it is throttled or the key is being created or updated.
+// It never repeats a request whose outcome is unknown, because CreateKey is not idempotent.
+func (r *runner) ask(ctx context.Context, region, operation string, input map[string]any) (endpoint.Answer, error) {
+	if _, described := input["Description"]; operation == "CreateKey" && !described {
+		input = maps.Clone(input)
+		input["Description"] = r.run
+	}
+	began := time.Now()
+	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
+		a, err := r.send(ctx, region, operation, input)
+		switch {
+		case ctx.Err() != nil:
+			return a, ctx.Err()
+		case err != nil:
+			if r.silent++; r.silent == maxLostResponses || errors.Is(err, endpoint.ErrNotKMS) && r.region == "" {
+				return a, err
+			}
+			return endpoint.Answer{Code: "unavailable", Message: err.Error()}, nil
+		}
+		r.silent = 0
+		transitional := a.Code == kmsapi.KMSInvalidStateException &&
+			(strings.HasSuffix(a.Message, " is creating.") || strings.HasSuffix(a.Message, " is updating."))
+		if a.Code != kmsapi.ThrottlingException && !transitional || time.Since(began) > r.Patience {
+			return a, nil
+		}
+		if err := client.Wait(ctx, pause); err != nil {
+			return a, err
+		}
+	}
+}
+
+// send sends a request once and records what it created. A request that creates something is not
+// canceled in flight, because only its response identifies the new key. Endpoint.Call still
+// applies its own timeout.
+func (r *runner) send(ctx context.Context, region, operation string, input map[string]any) (endpoint.Answer, error) {
+	if err := ctx.Err(); err != nil {
+		return endpoint.Answer{}, err
+	}
+	if slices.Contains([]string{"CreateKey", "ReplicateKey", "CreateAlias"}, operation) {
+		ctx = context.WithoutCancel(ctx)
+	}
+	a, err := r.Call(ctx, region, operation, input)
+	if unknown := outcomeUnknown(a, err); unknown || a.Code == "" {
+		r.record(region, operation, input, a.Output, unknown)
+	}
+	return a, err
+}
+
+// outcomeUnknown reports whether a failed request may have taken effect.
+func outcomeUnknown(a endpoint.Answer, err error) bool {
+	return err != nil || a.Status >= http.StatusInternalServerError && !a.Missing()
+}
+
+// mayBeStale reports whether a response is a NotFoundException that AWS's eventual consistency
+// explains: the request names a key or alias that the run created recently. Local endpoints are
+// expected to be consistent.
+func (r *runner) mayBeStale(a endpoint.Answer, input map[string]any) bool {
+	if a.Code != kmsapi.NotFoundException || r.Here() {
+		return false
+	}
+	for _, value := range input {
+		name, _ := value.(string)
+		if slices.ContainsFunc(r.created.resources, func(res *resource) bool {
+			return res.name == resourceName(name) && time.Since(res.createdAt) < r.Patience
+		}) {
+			return true
+		}
+	}
+	return false
+}
+
+// probe returns up to limit Regions that respond. Its timeout keeps retries from delaying the
+// error for an endpoint that hangs.
+func (r *runner) probe(ctx context.Context, limit int) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	regions, err := r.reader().Answering(ctx, r.Regions, limit)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("ListKeys did not succeed within %s", probeTimeout)
+	}
+	return regions, err
+}
+
+// reader returns the endpoint for listing and describing keys outside claims, where transient
+// errors are safe to retry.
+func (r *runner) reader() endpoint.Endpoint {
+	e := r.Endpoint
+	e.Retries = max(e.Retries, readRetries)
+	return e
+}

@@ -18,6 +18,10 @@ type Cluster struct {
 	File    *layout.Cluster
 	Program process.Program
 	Note    func(format string, args ...any) // tells people what happens
+
+	// beforeStep, if set, is called before each file change of a backup or recovery. Tests return an
+	// error to simulate a crash.
+	beforeStep func(name string) error
 }
 
 // Open opens the cluster of a folder.

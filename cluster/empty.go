@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"os"
 
 	"github.com/meridian-kms/meridian/region/layout"
@@ -16,12 +15,10 @@ func (c *Cluster) Empty(fixed layout.Fixed) error {
 			d := c.Dir.Node(name)
 			gone = append(gone, d.Raft(), d.State(), d.Audit())
 		}
-		var err error
 		for _, path := range gone {
-			err = errors.Join(err, os.RemoveAll(path))
-		}
-		if err != nil {
-			return err
+			if err := os.RemoveAll(path); err != nil {
+				return err
+			}
 		}
 		file.ClockOffsetSeconds, file.Fixed = 0, fixed
 		for i := range file.Regions {
@@ -29,12 +26,14 @@ func (c *Cluster) Empty(fixed layout.Fixed) error {
 			r.Bootstrapped = false // a log that is not there is a new one, not a lost one
 			// The old key ring remembers which keys were destroyed, by numbers that the new log gives again.
 			for _, n := range r.Nodes {
-				err = errors.Join(err, c.Dir.Node(n.Name).Ring().Erase())
+				if err := c.Dir.Node(n.Name).Ring().Erase(); err != nil {
+					return err
+				}
 			}
-			if err == nil {
-				err = writeRegion(c.Dir, file, r, nil)
+			if err := writeRegion(c.Dir, file, r, nil); err != nil {
+				return err
 			}
 		}
-		return err
+		return nil
 	})
 }

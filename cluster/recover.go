@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -18,6 +17,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/backup"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/control"
@@ -42,7 +42,7 @@ type Recovery struct {
 type Rescue struct {
 	Force  bool     // although a majority can be read, or a node has more than the backup
 	Empty  bool     // from nothing
-	Backup string   // from a backup, as Restore takes it
+	Backup string   // from a backup, or from the newest usable one in a directory
 	Keys   []string // folders with its key ring, likewise
 	Until  []string // where to stop, likewise
 }
@@ -75,7 +75,7 @@ func (c *Cluster) RecoverRegion(ctx context.Context, name string, from Rescue) (
 	if !process.Poll(deposedTime, func() bool { leader, _ = client.LeaderOf(c.Client().Statuses(ctx, region)); return leader == "" }) {
 		return r.did, c.advise(ctx, fmt.Errorf("%s has a leader (%s): it lost nothing", name, leader), name)
 	}
-	return r.did, c.advise(ctx, r.run(ctx), name)
+	return r.did, c.advise(ctx, asUsage(r.run(ctx)), name)
 }
 
 // deposedTime is how long a leader that has lost its majority may go on saying that it leads.
@@ -148,6 +148,10 @@ type survivor struct {
 	meta    keystore.Meta
 	ring    *keyring.Ring
 	current bool // the folder is that of the node in cluster.json, not one that an earlier call made
+
+	// For a backup, these replace the fields above.
+	backup backup.Info
+	rings  *backup.Rings
 }
 
 // choose returns the state to go on with.
@@ -186,33 +190,25 @@ func (r *recoverer) empty() (s survivor, err error) {
 	return s, errors.Join(err, out.Close())
 }
 
-// backup is the state in a backup.
+// backup selects the backup to recover from.
 func (r *recoverer) backup(ctx context.Context) (s survivor, err error) {
-	b, err := InspectBackup(ctx, r.from.Backup)
-	switch {
-	case err != nil:
-		return s, err
-	case b.Region != r.region.Name:
-		return s, fmt.Errorf("%w: %s is a backup of %s, not of %s", ErrUsage, b.File, b.Region, r.region.Name)
-	case b.ClusterID != r.File.ID && !r.from.Force:
-		return s, fmt.Errorf("%s is a backup of cluster %s, and this one is %s: --force takes it all the same, which is right if this cluster was restored from that one",
-			b.File, b.ClusterID, r.File.ID)
+	accept := func(b backup.Info) error {
+		switch {
+		case b.Region != r.region.Name:
+			return fmt.Errorf("%w: %s is a backup of %s, not of %s", ErrUsage, b.File, b.Region, r.region.Name)
+		case !backup.BelongsTo(b, r.File) && !r.from.Force:
+			return fmt.Errorf("%s is a backup of cluster %s, and this one is %s: --force takes it all the same, which is right if this cluster was restored from that one",
+				b.File, b.ClusterID, r.File.ID)
+		}
+		return nil
 	}
-	if s.ring, err = findRing(r.from.Keys, b); err != nil {
-		return s, err
-	}
-	in, err := openBackup(ctx, b.File)
+	s.rings = backup.NewRings(ctx, r.from.Keys)
+	chosen, _, err := backup.Select(ctx, r.from.Backup, r.region.Name, s.rings, accept, r.Note)
 	if err != nil {
 		return s, err
 	}
-	defer in.Close()
-	s.file = filepath.Join(r.temp, "backup")
-	out, err := os.OpenFile(s.file, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return s, err
-	}
-	_, err = io.Copy(out, in)
-	return s, errors.Join(err, out.Close())
+	s.backup = chosen[0]
+	return s, accept(s.backup)
 }
 
 // best extracts the state of every node that can be read, and returns the one with the most of the log. Readable are voters as cluster.json
@@ -245,7 +241,7 @@ func (r *recoverer) best(ctx context.Context) (best survivor, readable int) {
 
 // fetch is extract for a node on another machine, which goes on running.
 func (r *recoverer) fetch(ctx context.Context, s *survivor, n layout.Node) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, backupTime)
+	ctx, cancel := context.WithTimeout(ctx, backup.SnapshotTimeout)
 	defer cancel()
 	node, err := control.Connect(r.Program.Network, r.Dir, n.Name)
 	if err != nil {
@@ -261,7 +257,7 @@ func (r *recoverer) fetch(ctx context.Context, s *survivor, n layout.Node) (err 
 		return err
 	}
 	s.current = true
-	s.meta, err = inspectState(bufio.NewReader(io.TeeReader(state, out)))
+	s.meta, err = backup.InspectState(io.TeeReader(state, out), nil)
 	if err = errors.Join(err, out.Close()); err == nil {
 		s.ring, err = r.ringOf(n)
 	}
@@ -293,20 +289,44 @@ func (r *recoverer) extract(_ context.Context, s *survivor, n layout.Node) error
 	return errors.Join(err, out.Close())
 }
 
+// replay writes the initial snapshot of the Region's next life to file.
+func (r *recoverer) replay(s survivor, file string, o keystore.Origin) (done backup.Restored, err error) {
+	o.ClusterID, o.Domain = r.File.ID, rebirth.Domain(r.region.Name)
+	if s.rings != nil {
+		return s.rings.Restore(s.backup, file, o)
+	}
+	in, err := os.Open(s.file)
+	if err != nil {
+		return done, err
+	}
+	defer in.Close()
+	if done.Begun, err = rebirth.Begin(in, file, s.ring, o); err != nil {
+		return done, fmt.Errorf("state of %s: %w", cmp.Or(s.name, "an empty Region"), err)
+	}
+	done.Lineage, err = backup.Lineage(done.Ring, s.ring, r.File, file)
+	return done, err
+}
+
+// step lets a test simulate a crash before a file change.
+func (c *Cluster) step(name string) error {
+	if c.beforeStep == nil {
+		return nil
+	}
+	return c.beforeStep(name)
+}
+
 // begin makes the folders of all nodes anew, puts them in the place of the old ones, and enters the new ids.
 func (r *recoverer) begin(best survivor, until keystore.Origin) error {
 	file := filepath.Join(r.temp, "reborn")
-	in, err := os.Open(best.file)
+	begun, err := r.replay(best, file, until)
 	if err != nil {
 		return err
 	}
-	defer in.Close()
-	until.ClusterID, until.Domain = r.File.ID, rebirth.Domain(r.region.Name)
-	begun, err := rebirth.Begin(in, file, best.ring, until)
-	if err != nil {
-		return fmt.Errorf("state of %s: %w", cmp.Or(best.name, r.from.Backup, "an empty Region"), err)
+	if len(begun.Lost) > 0 {
+		r.Note("%s: %d key materials were deleted after that point: nothing they encrypted can be read", r.region.Name, len(begun.Lost))
 	}
 	next := r.region
+	next.RingLineage = begun.Lineage
 	next.NewLife(begun.Life)
 	if public := begun.Ring.Public(); !bytes.Equal(public.Signing, next.SigningKey) {
 		next.FormerKeys = append([][]byte{next.SigningKey}, next.FormerKeys...)
@@ -320,7 +340,7 @@ func (r *recoverer) begin(best survivor, until keystore.Origin) error {
 	if err := writeReborn(made, r.File, next, begun.Ring, file, begun.Meta); err != nil {
 		return err
 	}
-	r.did.Source, r.did.Life, r.did.Seq = cmp.Or(best.name, r.from.Backup), next.Life, begun.Meta.Seq
+	r.did.Source, r.did.Life, r.did.Seq = cmp.Or(best.name, best.backup.File), next.Life, begun.Meta.Seq
 	// The survivor that everything was made of goes last: until then it can all be made again.
 	for _, last := range []bool{false, true} {
 		for _, n := range next.Nodes {
@@ -332,6 +352,9 @@ func (r *recoverer) begin(best survivor, until keystore.Origin) error {
 			}
 			r.did.Nodes = append(r.did.Nodes, n.Name)
 		}
+	}
+	if err := r.step("write cluster file"); err != nil {
+		return err
 	}
 	return r.enterRegion(next)
 }
@@ -377,12 +400,18 @@ func writeReborn(d layout.Dir, c *layout.Cluster, r layout.Region, ring *keyring
 
 // swap puts a node's old folder aside and a new one in its place.
 func (r *recoverer) swap(made, name string) error {
+	if err := r.step("move old node directory aside"); err != nil {
+		return err
+	}
 	aside, err := putAside(string(r.Dir.Node(name)), lostSuffix, r.stamp)
 	if err != nil {
 		return err
 	}
 	if aside != "" {
 		r.did.Aside = append(r.did.Aside, aside)
+	}
+	if err := r.step("install node directory"); err != nil {
+		return err
 	}
 	return os.Rename(made, string(r.Dir.Node(name)))
 }

@@ -2,11 +2,13 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,18 +20,17 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/backup"
 	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/archive"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/rebirth"
-	"github.com/meridian-kms/meridian/region/rootlock"
 )
 
 // RestoreOptions say what Restore makes of backups.
 type RestoreOptions struct {
-	Backups []string          // files as Backups takes them, one for each Region, in the order of the Regions
+	Backups []string          // one file for each Region, in the order of the Regions; a directory stands for the newest usable ones
 	Keys    []string          // with the key rings: folders of a node (root.key and keystore), of such folders by Region, or of a whole cluster; files of PackRing
 	Until   []string          // where to stop: a time (RFC 3339) for all Regions, or REGION=SEQ; none: at the end
 	Nodes   int               // 0: as many as there were
@@ -38,6 +39,8 @@ type RestoreOptions struct {
 	Hosts   map[string]string // likewise: these nodes come to be when their machines join
 	Access
 	Archive string // of records that have left the event logs, to restore an earlier state; empty: none
+
+	beforeStep func(name string) error // as in Cluster
 }
 
 // Restored is what Restore did with one Region.
@@ -59,7 +62,7 @@ func Restore(ctx context.Context, dir string, o RestoreOptions, p process.Progra
 	if err != nil {
 		return nil, nil, err
 	}
-	r := &restorer{options: o, program: p, note: note}
+	r := &restorer{options: o, program: p, note: note, rings: backup.NewRings(ctx, o.Keys)}
 	err = createAtomically(d, func(made layout.Dir) error {
 		r.made = made
 		return r.run(ctx)
@@ -70,7 +73,7 @@ func Restore(ctx context.Context, dir string, o RestoreOptions, p process.Progra
 	case err != nil && strings.Contains(err.Error(), syscall.ENOSPC.Error()): // the store says it in words alone
 		return nil, r.did, fmt.Errorf("%w: nothing was left of the new cluster; make room for %s, or name a folder elsewhere with --data", err, d)
 	case err != nil:
-		return nil, r.did, err
+		return nil, r.did, asUsage(err)
 	}
 	return &Cluster{Dir: d, File: r.file, Program: p, Note: note}, r.did, nil
 }
@@ -80,6 +83,7 @@ type restorer struct {
 	options RestoreOptions
 	program process.Program
 	note    func(string, ...any)
+	rings   *backup.Rings
 	file    *layout.Cluster
 	was     *layout.Cluster // that of the backups; nil: it is not known
 	made    layout.Dir      // its parent takes what is needed on the way
@@ -91,12 +95,15 @@ func (r *restorer) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c := &Cluster{Dir: r.made, File: r.file, Program: r.program, Note: r.note}
+	c := &Cluster{Dir: r.made, File: r.file, Program: r.program, Note: r.note, beforeStep: r.options.beforeStep}
 	if err := c.checkPorts(allPorts(r.file)); err != nil {
 		return err
 	}
 	kept := false
 	for i, b := range backups {
+		if err := c.step("restore Region"); err != nil {
+			return err
+		}
 		if err := r.region(ctx, &r.file.Regions[i], b, points[b.Region]); err != nil {
 			return err
 		}
@@ -105,83 +112,143 @@ func (r *restorer) run(ctx context.Context) error {
 	if !kept {
 		return fmt.Errorf("%w: no Region has a record up to that time", ErrUsage)
 	}
+	if err := c.step("create authority"); err != nil {
+		return err
+	}
 	if err := found(r.made, r.file); err != nil {
+		return err
+	}
+	if err := c.step("write cluster file"); err != nil {
 		return err
 	}
 	return layout.WriteCluster(r.made, r.file)
 }
 
-// plan looks at every backup, and lays out the cluster.
-func (r *restorer) plan(ctx context.Context) (backups []BackupInfo, points map[string]keystore.Origin, err error) {
-	var files []string
-	for _, name := range r.options.Backups {
-		there, err := Backups(ctx, name)
-		if err != nil {
-			return nil, nil, err
-		}
-		files = append(files, newestOf(there)...)
+// plan selects the backups and lays out the cluster.
+func (r *restorer) plan(ctx context.Context) (backups []backup.Info, points map[string]keystore.Origin, err error) {
+	if backups, err = r.selectBackups(ctx); err != nil {
+		return nil, nil, err
 	}
-	for _, file := range files {
-		b, err := InspectBackup(ctx, file)
-		if err != nil {
-			return nil, nil, err
-		}
-		if len(backups) > 0 && b.ClusterID != backups[0].ClusterID {
+	var settings layout.Files
+	r.was, settings = r.rings.Settings(backups...)
+	for i, b := range backups {
+		if b.ClusterID != backups[0].ClusterID && r.was == nil {
 			return nil, nil, fmt.Errorf("%w: %s and %s are of different clusters", ErrUsage, backups[0].File, b.File)
 		}
-		if i := slices.IndexFunc(backups, func(other BackupInfo) bool { return other.Region == b.Region }); i >= 0 {
-			return nil, nil, fmt.Errorf("%w: %s and %s are both backups of %s: name one of them", ErrUsage, backups[i].File, b.File, b.Region)
+		if j := slices.IndexFunc(backups[:i], func(other backup.Info) bool { return other.Region == b.Region }); j >= 0 {
+			return nil, nil, fmt.Errorf("%w: %s and %s are both backups of %s: name one of them", ErrUsage, backups[j].File, b.File, b.Region)
 		}
-		backups = append(backups, b)
 	}
-	if r.was = formerLayout(r.options.Keys, backups); r.was != nil {
-		place := func(b BackupInfo) int { return slices.Index(r.was.Names(), b.Region) }
-		slices.SortStableFunc(backups, func(a, b BackupInfo) int { return place(a) - place(b) })
+	o := Options{Nodes: r.options.Nodes, Port: r.options.Port, RootKey: r.options.RootKey, Hosts: r.options.Hosts, Access: r.options.Access, like: r.was}
+	if r.was != nil {
+		place := func(b backup.Info) int { return slices.Index(r.was.Names(), b.Region) }
+		slices.SortStableFunc(backups, func(a, b backup.Info) int { return place(a) - place(b) })
 		r.noteMachines(r.was)
+		r.inheritAccess(&o)
+	} else {
+		r.note("warning: no cluster.json was saved with the key rings, so the cluster has default settings and no backup schedule: give `meridian up` its flags again, such as --backup-to")
 	}
-	var regions []string
 	for _, b := range backups {
-		regions = append(regions, b.Region)
+		o.Regions = append(o.Regions, b.Region)
 	}
-	r.file, err = plan(Options{
-		Regions: regions, Nodes: r.options.Nodes, Port: r.options.Port, RootKey: r.options.RootKey, Hosts: r.options.Hosts, Access: r.options.Access, like: r.was,
-	})
-	if err != nil {
+	if r.file, err = plan(o); err != nil {
 		return nil, nil, err
+	}
+	r.file.RestoredFrom = []string{backups[0].ClusterID}
+	if r.was != nil {
+		r.file.RestoredFrom = append([]string{r.was.ID}, r.was.RestoredFrom...)
+		r.inheritSettings()
+		if err := r.made.Take(settings); err != nil {
+			return nil, nil, err
+		}
 	}
 	for i := range r.file.Regions {
 		awaitMachines(r.file, &r.file.Regions[i])
 	}
-	points, err = parsePoints(r.options.Until, regions)
+	points, err = parsePoints(r.options.Until, o.Regions)
 	return backups, points, err
 }
 
-// formerLayout finds the cluster.json of the backups' cluster beside the key rings; nil: it is not there, or lacks a Region.
-func formerLayout(keys []string, backups []BackupInfo) *layout.Cluster {
-	for _, path := range keys {
-		if text := packedFile(path, layout.Dir("").ClusterFile()); text != nil {
-			if c, err := layout.ParseCluster(text); err == nil && hasAll(c, backups) {
-				return c
-			}
-		}
-		folders := []string{path, filepath.Dir(path), filepath.Dir(filepath.Dir(path))} // of a cluster, a Region or a node
-		for _, b := range backups {
-			folders = append(folders, filepath.Join(path, b.Region))
-		}
-		for _, folder := range folders {
-			if c, err := layout.ReadCluster(layout.Dir(folder)); err == nil && hasAll(c, backups) {
-				return c
-			}
-		}
+// selectBackups resolves the named files and directories. In a directory, the newest usable backup
+// decides which cluster is restored.
+func (r *restorer) selectBackups(ctx context.Context) (backups []backup.Info, err error) {
+	if len(r.options.Backups) == 0 {
+		return nil, fmt.Errorf("%w: name at least one backup", ErrUsage)
 	}
-	return nil
+	for _, name := range r.options.Backups {
+		var newest backup.Info
+		var file *layout.Cluster
+		sameCluster := func(b backup.Info) error {
+			if newest.File == "" {
+				newest = b
+				file, _ = r.rings.Settings(b)
+			}
+			if b.ClusterID != newest.ClusterID && (file == nil || !backup.BelongsTo(b, file)) {
+				return fmt.Errorf("it is not a backup of a Region of cluster %s", newest.ClusterID)
+			}
+			return nil
+		}
+		chosen, skipped, err := backup.Select(ctx, name, "", r.rings, sameCluster, r.note)
+		if err != nil {
+			return nil, err
+		}
+		for _, region := range slices.Sorted(maps.Keys(skipped)) {
+			if file == nil || slices.Contains(file.Names(), region) {
+				return nil, fmt.Errorf("%s has no usable backup of %s; name the files of the other Regions to restore without it: %w", name, region, skipped[region])
+			}
+		}
+		backups = append(backups, chosen...)
+	}
+	return backups, nil
 }
 
-func hasAll(c *layout.Cluster, backups []BackupInfo) bool {
-	return !slices.ContainsFunc(backups, func(b BackupInfo) bool {
-		_, ok := c.Region(b.Region)
-		return !ok || b.ClusterID != c.ID
-	})
+// inheritAccess fills in the former cluster's root key provider and front door settings, unless
+// they were given or cannot work on this machine.
+func (r *restorer) inheritAccess(o *Options) {
+	was := r.was
+	o.RootKey = cmp.Or(o.RootKey, was.RootKey)
+	o.PublicCredentials = cmp.Or(o.PublicCredentials, &was.PublicCredentials)
+	if o.Listen == nil && was.Listen != "" {
+		if r.tryListen(net.JoinHostPort(was.Listen, "0")) == nil {
+			o.Listen = &was.Listen
+		} else {
+			r.note("warning: %s is not an address of this machine: give `meridian up` another with --listen", was.Listen)
+		}
+	}
+	if c := was.Certificate; o.Certificate == nil && c != nil {
+		if exists(c.File) && exists(c.Key) {
+			o.Certificate = c
+		} else {
+			r.note("warning: the certificate %s or its key is missing: give `meridian up` one with --tls-certificate", c.File)
+		}
+	}
+}
+
+// inheritSettings gives the new cluster the remaining settings of the former one.
+func (r *restorer) inheritSettings() {
+	f, was := r.file, r.was
+	f.Consistency, f.Authorization, f.Explain, f.DropIn = was.Consistency, was.Authorization, was.Explain, was.DropIn
+	f.GrantDelayMillis, f.LogFormat, f.LogLevel, f.Fixed = was.GrantDelayMillis, was.LogFormat, was.LogLevel, was.Fixed
+	if h := was.History; h != nil {
+		f.History = &layout.History{Millis: h.Millis, Bytes: h.Bytes, Archive: h.Archive}
+		if h.Archive == "" && len(r.options.Hosts) > 0 {
+			f.History = nil
+			r.note("warning: nodes on other machines need a shared archive: give `meridian up` --keep-events and --event-archive again")
+		}
+	}
+	switch s := was.Backups; {
+	case s == nil:
+	case f.Port != was.Port && errors.Is(r.tryListen(was.Addr(was.Port)), syscall.EADDRINUSE):
+		// Two clusters with one schedule would expire each other's backups and shred each other's rings.
+		r.note("warning: the original cluster seems to run on port %d, so this one makes no backups to %s: give `meridian up` another place with --backup-to and --backup-keyring", was.Port, s.To)
+	default:
+		f.Backups = s
+		r.note("scheduled backups continue to %s; `meridian up --backup-to %s` turns them off", s.To, NoBackups)
+	}
+}
+
+func (r *restorer) tryListen(addr string) error {
+	return (&Cluster{Program: r.program}).try(port{addr: addr})
 }
 
 // noteMachines says how nodes come back to the machines that they were on, where nobody asked for that.
@@ -237,12 +304,22 @@ func parsePoints(until, regions []string) (map[string]keystore.Origin, error) {
 }
 
 // region makes the folders of one Region's nodes.
-func (r *restorer) region(ctx context.Context, region *layout.Region, b BackupInfo, o keystore.Origin) error {
-	ring, err := findRing(r.options.Keys, b)
+func (r *restorer) region(ctx context.Context, region *layout.Region, b backup.Info, o keystore.Origin) error {
+	o.ClusterID, o.Domain = r.file.ID, rebirth.Domain(region.Name)
+	if r.options.Archive != "" {
+		past, err := archive.Open(ctx, r.options.Archive, region.Name)
+		if err != nil {
+			return err
+		}
+		o.Past = past.Past(ctx)
+	}
+	file := filepath.Join(filepath.Dir(string(r.made)), region.Name)
+	begun, err := r.rings.Restore(b, file, o)
 	if err != nil {
 		return err
 	}
-	public := ring.Public()
+	public := begun.Ring.Public()
+	region.RingLineage = begun.Lineage
 	region.SigningKey, region.NKey, region.Bootstrapped = public.Signing, public.NKey, true
 	if r.was != nil { // other Regions have records that the Region signed before it lost everything once
 		was, _ := r.was.Region(region.Name)
@@ -251,30 +328,12 @@ func (r *restorer) region(ctx context.Context, region *layout.Region, b BackupIn
 	for i := range region.Nodes {
 		region.Nodes[i].ID = uuid.NewString()
 	}
-	o.ClusterID, o.Domain = r.file.ID, rebirth.Domain(region.Name)
-	if r.options.Archive != "" {
-		past, err := archive.Open(context.Background(), r.options.Archive, region.Name)
-		if err != nil {
-			return err
-		}
-		o.Past = past.Past(context.Background())
-	}
-	file := filepath.Join(filepath.Dir(string(r.made)), region.Name)
-	in, err := openBackup(ctx, b.File)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	begun, err := rebirth.Begin(in, file, ring, o)
-	if err != nil {
-		return fmt.Errorf("%s: %w", b.File, err)
-	}
 	region.NewLife(begun.Life)
 	if err := writeReborn(r.made, r.file, *region, begun.Ring, file, begun.Meta); err != nil {
 		return err
 	}
 	r.did = append(r.did, r.told(*region, begun.Rewritten))
-	return nil
+	return backup.Catalog{Dir: r.made}.AddOrigin(b, begun.Keyring)
 }
 
 func (r *restorer) told(region layout.Region, done keystore.Rewritten) Restored {
@@ -292,71 +351,6 @@ func (r *restorer) told(region layout.Region, done keystore.Rewritten) Restored 
 		r.note("%s: %d key materials were deleted after that point: nothing they encrypted can be read", region.Name, len(t.Lost))
 	}
 	return t
-}
-
-// findRing finds the key ring of a backup's Region where the caller said.
-func findRing(places []string, b BackupInfo) (*keyring.Ring, error) {
-	reasons := errors.New("no --keyring was given")
-	for _, place := range places {
-		for _, open := range rings(place, b.Region) {
-			ring, err := open()
-			switch {
-			case err != nil:
-				reasons = err
-			case ring.Region() != b.Region || ring.ClusterID() != b.ClusterID:
-				reasons = fmt.Errorf("%s is the key ring of %s of cluster %s", place, ring.Region(), ring.ClusterID())
-			default:
-				return ring, nil
-			}
-		}
-	}
-	return nil, fmt.Errorf("the key ring of %s of cluster %s is needed, and a backup does not hold it: name a folder with keystore and root.key of one of its nodes, or a file of `meridian keyring`, with --keyring: %w",
-		b.Region, b.ClusterID, reasons)
-}
-
-// rings lists the key rings that may be at a place.
-func rings(place, region string) (list []func() (*keyring.Ring, error)) {
-	names := layout.NodeDir("").Ring()
-	if root, keystore := packedFile(place, names.Root), packedFile(place, names.Keystore); root != nil && keystore != nil {
-		return append(list, func() (*keyring.Ring, error) {
-			return rootlock.ReadRing(context.Background(), root, keystore, rootlock.Given())
-		})
-	}
-	for _, d := range ringFolders(place, region) {
-		list = append(list, func() (*keyring.Ring, error) { return openRing(d) })
-	}
-	return list
-}
-
-// packedFile returns a file of what PackRing made; nil: the path is of something else.
-func packedFile(path, name string) []byte {
-	var files layout.Files
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxWelcome {
-		return nil
-	}
-	text, err := os.ReadFile(path)
-	if err != nil || json.Unmarshal(text, &files) != nil {
-		return nil
-	}
-	return files[filepath.Base(name)]
-}
-
-// ringFolders lists where the key ring of a Region may be, in a folder that the caller named.
-func ringFolders(folder, region string) []layout.NodeDir {
-	dirs := []layout.NodeDir{layout.NodeDir(folder)}
-	if d := layout.NodeDir(filepath.Join(folder, region)); exists(d.Keystore()) {
-		dirs = append(dirs, d)
-	}
-	for n := 1; n <= layout.MaxNodes; n++ {
-		d := layout.Dir(folder).Node(layout.NodeName(region, n))
-		if exists(d.Keystore()) {
-			dirs = append(dirs, d)
-		}
-	}
-	if len(dirs) > 1 { // of several Regions
-		return dirs[1:]
-	}
-	return dirs
 }
 
 func exists(path string) bool {

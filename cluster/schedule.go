@@ -5,15 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/node/rebirth"
-	"github.com/meridian-kms/meridian/region/scratch"
 	"github.com/meridian-kms/meridian/region/storage"
 )
 
@@ -49,7 +44,11 @@ func (s Schedule) enter(f *layout.Cluster) error {
 	if f.Backups != nil {
 		b = *f.Backups
 	}
-	for path, to := range map[string]*string{s.BackupTo: &b.To, s.BackupKeyring: &b.Keyring} {
+	for _, flag := range []struct {
+		path string
+		to   *string
+	}{{s.BackupTo, &b.To}, {s.BackupKeyring, &b.Keyring}} {
+		path, to := flag.path, flag.to
 		if path == "" {
 			continue
 		}
@@ -60,15 +59,18 @@ func (s Schedule) enter(f *layout.Cluster) error {
 			}
 		}
 	}
-	for text, to := range map[string]*int64{s.BackupEvery: &b.Every, s.BackupKeep: &b.Keep} {
-		if text == "" {
+	for _, flag := range []struct {
+		text string
+		to   *int64
+	}{{s.BackupEvery, &b.Every}, {s.BackupKeep, &b.Keep}} {
+		if flag.text == "" {
 			continue
 		}
-		span, err := ParseSpan(text)
+		span, err := ParseSpan(flag.text)
 		if err != nil {
 			return err
 		}
-		*to = span.Milliseconds()
+		*flag.to = span.Milliseconds()
 	}
 	switch {
 	case b.To == "":
@@ -90,115 +92,29 @@ func (c *Cluster) changeSchedule(s Schedule) error {
 	return c.update(s.enter)
 }
 
-// backupStamp is the time in the name of a backup: REGION.TIME.
-const backupStamp = "20060102T150405Z"
-
-// scheduled reads the name of a backup that a schedule made.
-func scheduled(file string) (region string, at time.Time, ok bool) {
-	region, stamp, _ := strings.Cut(filepath.Base(file), ".")
-	at, err := time.Parse(backupStamp, stamp)
-	return region, at, err == nil
-}
-
-// newestOf leaves out the backups of a schedule beside which there is a newer one of the same Region.
-func newestOf(files []string) []string {
-	newest := map[string]time.Time{}
-	for _, file := range files {
-		if region, at, ok := scheduled(file); ok && at.After(newest[region]) {
-			newest[region] = at
-		}
-	}
-	return slices.DeleteFunc(files, func(file string) bool {
-		region, at, ok := scheduled(file)
-		return ok && at.Before(newest[region])
-	})
-}
-
-// BackUpAll backs up every Region as the cluster's schedule says. Each backup is tried by a restore, in a folder that is removed again. Then those
-// go that are too old. A Region that cannot be backed up keeps its old ones.
+// BackUpAll runs the backup schedule once for every Region: it copies the key ring, writes a backup,
+// verifies it with a trial restore, and removes expired backups and rings. A Region whose backup
+// fails keeps its old ones, and does not stop the other Regions.
 func (c *Cluster) BackUpAll(ctx context.Context) (made []BackupInfo, err error) {
-	s := c.File.Backups
-	if s == nil {
+	if c.File.Backups == nil {
 		return nil, fmt.Errorf("%w: which Region, and where to? `meridian backup REGION FILE`, or `meridian up --backup-to PLACE` for all Regions every day", ErrUsage)
 	}
+	var errs []error
 	for _, region := range c.File.Names() {
-		info, failed := c.backUpOne(ctx, region, s)
-		if failed != nil {
-			err = errors.Join(err, failed)
-			continue
-		}
-		made = append(made, info)
-		err = errors.Join(err, c.removeOld(ctx, region, s, info))
-	}
-	return made, err
-}
-
-func (c *Cluster) backUpOne(ctx context.Context, region string, s *layout.Backups) (BackupInfo, error) {
-	if s.Keyring != "" {
-		if err := c.BackupRing(region, filepath.Join(s.Keyring, region)); err != nil {
-			return BackupInfo{}, err
-		}
-	}
-	file := strings.TrimSuffix(s.To, "/") + "/" + region + "." + time.Now().UTC().Format(backupStamp)
-	info, err := c.Backup(ctx, region, file)
-	if err != nil {
-		return info, err
-	}
-	if err := c.tryBackup(ctx, info); err != nil {
-		return info, fmt.Errorf("backup %s cannot be restored: %w", file, err)
-	}
-	return info, nil
-}
-
-// tryBackup restores a backup to a folder that is removed again: its event log must lead to its state, and the Region's key ring open its keys.
-func (c *Cluster) tryBackup(ctx context.Context, b BackupInfo) (err error) {
-	region, err := c.Client().Region(b.Region)
-	if err != nil {
-		return err
-	}
-	ring, err := c.ring(region, "")
-	if err != nil {
-		return err
-	}
-	folder, remove, err := scratch.Folder(filepath.Join(string(c.Dir), b.Region), ".trial-")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, remove()) }()
-	in, err := openBackup(ctx, b.File)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	begun, err := rebirth.Begin(in, filepath.Join(folder, "state"), ring, keystore.Origin{Domain: rebirth.Domain(b.Region)})
-	if err == nil && len(begun.Lost) > 0 {
-		c.Note("%s: %d key materials were deleted since the backup was begun", b.File, len(begun.Lost))
-	}
-	return err
-}
-
-// removeOld removes the backups of a Region that are too old. It knows them by their names, and leaves all other files.
-func (c *Cluster) removeOld(ctx context.Context, region string, s *layout.Backups, newest BackupInfo) error {
-	place, err := storage.Open(ctx, s.To)
-	if err != nil {
-		return err
-	}
-	var old []string
-	for f, err := range place.List(ctx, "") {
+		m, err := c.backups(region)
 		if err != nil {
-			return err
+			return made, err
 		}
-		_, at, ok := scheduled(f.Name)
-		if ok && strings.HasPrefix(f.Name, region+".") && time.Since(at).Milliseconds() > s.Keep && !strings.HasSuffix(newest.File, "/"+f.Name) {
-			old = append(old, f.Name)
+		info, err := m.RunScheduled(ctx)
+		if info.File != "" {
+			made = append(made, BackupInfo(info))
+		}
+		errs = append(errs, asUsage(err))
+		if ctx.Err() != nil {
+			break
 		}
 	}
-	for _, name := range old {
-		if err := place.Delete(ctx, name); err != nil {
-			return err
-		}
-	}
-	return nil
+	return made, errors.Join(errs...)
 }
 
 const (
@@ -223,21 +139,4 @@ func (c *Cluster) keepBackups(ctx context.Context) {
 			c.Note("not all Regions are backed up: %v", err)
 		}
 	}
-}
-
-// noteBackup remembers the newest backup of a Region, or the copy of its key ring, for the day when that is needed.
-func (c *Cluster) noteBackup(region string, note func(*layout.Backup)) error {
-	unlock, err := c.Dir.Lock()
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	file, err := c.Client().Backups()
-	if err != nil {
-		return err
-	}
-	b := file.Newest[region]
-	note(&b)
-	file.Newest[region] = b
-	return layout.WriteFile(c.Dir.BackupsFile(), file, 0o644)
 }

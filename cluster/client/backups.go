@@ -1,24 +1,31 @@
 package client
 
 import (
-	"errors"
-	"io/fs"
+	"context"
+	"slices"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/backup"
+	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // Backups returns what is known of the newest backup of each Region.
 func (c *Client) Backups() (layout.BackupsFile, error) {
-	f := layout.BackupsFile{Format: layout.Format}
-	err := layout.ReadFile(c.Dir.BackupsFile(), &f)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
+	return backup.Catalog{Dir: c.Dir}.Read()
+}
+
+// newestBackup returns the backup to report for a Region, or nil. If the Region has no node to
+// recover from, advice will name the backup, so the files are read to find one that is usable.
+func (c *Client) newestBackup(ctx context.Context, r view.RegionStatus, recorded layout.Backup) (*layout.Backup, error) {
+	survives := func(n view.NodeStatus) bool { return !n.Lost && n.State != view.Silent }
+	switch {
+	case !slices.ContainsFunc(r.Nodes, survives):
+		return backup.Catalog{Dir: c.Dir}.NewestUsable(ctx, c.File, r.Region)
+	case recorded.File == "":
+		return nil, nil
 	}
-	if f.Newest == nil {
-		f.Newest = map[string]layout.Backup{}
-	}
-	return f, err
+	return &recorded, nil
 }
 
 // BackupDue says whether the newest backup of a Region is older than that, or there is none.

@@ -68,9 +68,9 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 	if err != nil {
 		return s, err
 	}
-	for i := range s.Regions {
-		if b, ok := backups.Newest[s.Regions[i].Region]; ok && b.File != "" {
-			s.Regions[i].Backup = &b
+	for i, r := range s.Regions {
+		if s.Regions[i].Backup, err = c.newestBackup(ctx, r, backups.Newest[r.Region]); err != nil {
+			return s, err
 		}
 	}
 	if b := c.File.Backups; b != nil {

@@ -145,17 +145,9 @@ that was deleted after that point stays lost.`,
 }
 
 func (a *app) checkBackups(ctx context.Context, names []string) error {
-	files, err := cluster.Backups(ctx, names...)
+	list, err := cluster.CheckBackups(ctx, names, a.note)
 	if err != nil {
 		return err
-	}
-	var list []cluster.BackupInfo
-	for _, f := range files {
-		info, err := cluster.InspectBackup(ctx, f)
-		if err != nil {
-			return err
-		}
-		list = append(list, info)
 	}
 	return a.printBackups(list)
 }

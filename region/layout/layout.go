@@ -58,6 +58,8 @@ type Cluster struct {
 	ClockOffsetSeconds int64  `json:"clockOffsetSeconds"`
 	// Backups says where backups of all Regions go by themselves; nil: none are made.
 	Backups *Backups `json:"backups,omitempty"`
+	// RestoredFrom has the IDs of the clusters that this one descends from by restore.
+	RestoredFrom []string `json:"restoredFrom,omitempty"`
 	// History says when records leave the event logs of the nodes; nil: never.
 	History   *History `json:"history,omitempty"`
 	Fixed     Fixed    `json:"fixed,omitzero"`
@@ -164,6 +166,16 @@ type Region struct {
 	Awaits []Awaited `json:"awaits,omitempty"`
 	// StandIn is the node that has the Region's state here until the machines in Awaits have it; empty: none.
 	StandIn string `json:"standIn,omitempty"`
+	// RingLineage is nil unless the key ring was derived from another by a restore or recovery.
+	RingLineage *RingLineage `json:"ringLineage,omitempty"`
+}
+
+// RingLineage records which key rings a Region's ring descends from, so that deleted key material
+// can be crypto-shredded in retained copies of them.
+type RingLineage struct {
+	Generation string `json:"generation"` // of the ring described; see keyring.Ring.Generation
+	// Ancestors maps each earlier generation to the first leaf that the two rings do not share.
+	Ancestors map[string]uint64 `json:"ancestors"`
 }
 
 // Awaited is a node that is no member yet, and the machine that it will run on.
@@ -272,6 +284,8 @@ type NodeFile struct {
 type BackupsFile struct {
 	Format int               `json:"format"`
 	Newest map[string]Backup `json:"newest"` // by Region
+	// Earlier has the backups before the newest, by Region and newest first. They may have expired.
+	Earlier map[string][]Backup `json:"earlier,omitempty"`
 }
 
 // Backup says where a backup is.

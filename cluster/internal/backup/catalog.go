@@ -1,0 +1,175 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node/rebirth"
+)
+
+// maxEarlier bounds the earlier backups that the catalog remembers for a Region. Scheduled backups
+// are also found by listing their place.
+const maxEarlier = 50
+
+// Catalog is the record of a cluster's successful backups, in backups.json.
+type Catalog struct{ Dir layout.Dir }
+
+// Read returns the catalog, which is empty before the first backup.
+func (c Catalog) Read() (layout.BackupsFile, error) {
+	f := layout.BackupsFile{Format: layout.Format}
+	err := layout.ReadFile(c.Dir.BackupsFile(), &f)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	if f.Newest == nil {
+		f.Newest = map[string]layout.Backup{}
+	}
+	if f.Earlier == nil {
+		f.Earlier = map[string][]layout.Backup{}
+	}
+	return f, err
+}
+
+func (c Catalog) update(change func(layout.BackupsFile)) error {
+	unlock, err := c.Dir.Lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	f, err := c.Read()
+	if err != nil {
+		return err
+	}
+	change(f)
+	return layout.WriteFile(c.Dir.BackupsFile(), f, 0o644)
+}
+
+func (c Catalog) add(region string, next func(previous layout.Backup) layout.Backup) error {
+	return c.update(func(f layout.BackupsFile) {
+		previous := f.Newest[region]
+		if previous.File != "" {
+			earlier := slices.Insert(f.Earlier[region], 0, previous)
+			f.Earlier[region] = earlier[:min(len(earlier), maxEarlier)]
+		}
+		f.Newest[region] = next(previous)
+	})
+}
+
+func (c Catalog) setKeyring(region, dir string) error {
+	return c.update(func(f layout.BackupsFile) {
+		b := f.Newest[region]
+		b.Keyring = dir
+		f.Newest[region] = b
+	})
+}
+
+// AddOrigin records the backup that a Region was restored from. It does not count as the newest,
+// so the schedule backs up the restored cluster at once.
+func (c Catalog) AddOrigin(b Info, keyring string) error {
+	file, err := absolute(b.File)
+	if err != nil {
+		return err
+	}
+	if keyring, err = absolute(keyring); err != nil {
+		return err
+	}
+	origin := layout.Backup{File: file, Keyring: keyring}
+	if _, at, ok := parseName(filepath.Base(file)); ok {
+		origin.Time = at.Format(time.RFC3339)
+	}
+	return c.update(func(f layout.BackupsFile) { f.Earlier[b.Region] = append(f.Earlier[b.Region], origin) })
+}
+
+// NewestUsable returns the newest known backup of a Region that is intact and has a key ring, or
+// nil. It reads the files. If none is usable, it returns the newest that could not be judged,
+// because its storage is unreachable or its ring is somewhere unknown.
+func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, region string) (*layout.Backup, error) {
+	known, ringDirs, err := c.known(ctx, cluster, region)
+	if err != nil {
+		return nil, err
+	}
+	rings := map[string]*Rings{}
+	for _, dir := range ringDirs {
+		if _, err := os.Stat(dir); err == nil {
+			rings[dir] = NewRings(ctx, []string{dir})
+		}
+	}
+	var unjudged *layout.Backup
+	for _, b := range known {
+		info, err := Inspect(ctx, b.File)
+		if unusable(err) || err == nil && (info.Region != region || !BelongsTo(info, cluster)) {
+			continue
+		}
+		if err != nil {
+			unjudged = cmp.Or(unjudged, &b)
+			continue
+		}
+		for _, dir := range append([]string{b.Keyring}, ringDirs...) {
+			if r := rings[dir]; r != nil && c.decrypts(r, info) {
+				b.Keyring = dir
+				return &b, nil
+			}
+		}
+		if rings[b.Keyring] == nil {
+			unjudged = cmp.Or(unjudged, &b)
+		}
+	}
+	return unjudged, nil
+}
+
+// known returns the recorded and scheduled backups of a Region, newest first, and the places where
+// its rings were saved.
+func (c Catalog) known(ctx context.Context, cluster *layout.Cluster, region string) (backups []layout.Backup, ringDirs []string, err error) {
+	f, err := c.Read()
+	if err != nil {
+		return nil, nil, err
+	}
+	backups = slices.Insert(f.Earlier[region], 0, f.Newest[region])
+	if s := cluster.Backups; s != nil {
+		ringDir := (&Manager{Name: region, Schedule: s}).scheduledRingDir()
+		ringDirs = append(ringDirs, ringDir)
+		entries, _ := list(ctx, s.To) // if the place is unreachable, the recorded backups remain
+		for _, e := range entries {
+			if e.region == region && !e.failed && !slices.ContainsFunc(backups, func(b layout.Backup) bool { return b.File == e.path }) {
+				backups = append(backups, layout.Backup{File: e.path, Keyring: ringDir, Time: e.time.Format(time.RFC3339)})
+			}
+		}
+	}
+	for _, b := range backups {
+		if !slices.Contains(ringDirs, b.Keyring) {
+			ringDirs = append(ringDirs, b.Keyring)
+		}
+	}
+	backups = slices.DeleteFunc(backups, func(b layout.Backup) bool { return b.File == "" })
+	slices.SortStableFunc(backups, func(a, b layout.Backup) int { return cmp.Compare(b.Time, a.Time) }) // UTC, so text order is time order
+	return backups, ringDirs, nil
+}
+
+// decrypts reports whether rings has the ring for a backup. A ring from the backup's own life
+// always fits, which saves the trial restore.
+func (c Catalog) decrypts(rings *Rings, b Info) bool {
+	candidates, err := rings.candidates(b)
+	if err != nil {
+		// A locked ring cannot be judged without its secret, which recovery asks for.
+		return slices.ContainsFunc(ringDirs(rings.places[0], b.Region), locked) ||
+			keyring.Note(readPacked(rings.places[0])[rootFile]) != ""
+	}
+	return candidates[0].Life == max(b.Life, 1) || withScratch(string(c.Dir), func(to string) error {
+		_, err := rings.Restore(b, to, keystore.Origin{Domain: rebirth.Domain(b.Region)})
+		return err
+	}) == nil
+}
+
+func locked(dir string) bool {
+	note, _ := layout.NodeDir(dir).Ring().Note()
+	return note != ""
+}

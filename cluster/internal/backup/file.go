@@ -1,0 +1,300 @@
+package backup
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/format"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/storage"
+)
+
+// Info describes a backup file. It converts to cluster.BackupInfo, which documents the fields.
+type Info struct {
+	File      string
+	ClusterID string
+	Region    string
+	Node      string
+	Life      uint64
+	Seq       uint64
+	Time      string
+	Digest    string
+	Chain     string
+	Bytes     int64
+}
+
+const (
+	stampLayout  = "20060102T150405Z" // a scheduled backup is named REGION.STAMP
+	failedSuffix = ".failed"          // marks a backup that failed its trial restore
+)
+
+// Open opens a local or s3:// backup file.
+func Open(ctx context.Context, file string) (io.ReadCloser, error) {
+	dir, name := storage.Split(file)
+	place, err := storage.Open(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	return place.Get(ctx, name)
+}
+
+// Inspect reads a backup to its end and verifies its checksums. A storage failure is returned as an
+// *fs.PathError.
+func Inspect(ctx context.Context, file string) (Info, error) {
+	f, err := Open(ctx, file)
+	if err != nil {
+		return Info{}, err
+	}
+	defer f.Close()
+	info, err := inspect(f)
+	info.File = file
+	switch pathErr := (*fs.PathError)(nil); {
+	case errors.Is(err, format.ErrNewer):
+		return info, fmt.Errorf("backup %s: %w: restore it with the version of meridian that wrote it, or a later one", file, err)
+	case errors.As(err, &pathErr):
+		return info, pathErr
+	case err != nil:
+		return info, damagedError{fmt.Errorf("%s is damaged, or no backup: %w; use another backup of that Region", file, err)}
+	}
+	return info, nil
+}
+
+// damagedError reports a file that could be read but is not an intact backup.
+type damagedError struct{ error }
+
+func (e damagedError) Unwrap() error { return e.error }
+
+// unusable reports whether err condemns the file itself. After any other error, such as a broken
+// connection, falling back to an older backup would lose data needlessly.
+func unusable(err error) bool {
+	return errors.As(err, new(damagedError)) || errors.Is(err, fs.ErrNotExist)
+}
+
+func inspect(r io.Reader) (Info, error) {
+	var n byteCounter
+	m, err := InspectState(io.TeeReader(r, &n), nil)
+	if err != nil {
+		return Info{}, err
+	}
+	info := Info{
+		ClusterID: m.ClusterID, Region: m.Region, Life: m.Life, Seq: m.Seq,
+		Digest: m.Digest.String(), Chain: hex.EncodeToString(m.Chain[:]), Bytes: int64(n),
+	}
+	if m.Seq > 0 {
+		info.Time = time.UnixMilli(m.At).UTC().Format(time.RFC3339Nano)
+	}
+	return info, nil
+}
+
+// InspectState verifies a state snapshot and passes each row to visit, if that is not nil. The
+// returned life is the last one that the snapshot's records started.
+func InspectState(r io.Reader, visit func(key, value []byte)) (keystore.Meta, error) {
+	life := uint64(0)
+	m, err := keystore.Inspect(bufio.NewReader(r), func(key, value []byte) {
+		life = max(life, keyengine.LifeIn(key, value))
+		if visit != nil {
+			visit(key, value)
+		}
+	})
+	m.Life = max(m.Life, life)
+	return m, err
+}
+
+type byteCounter int64
+
+func (n *byteCounter) Write(b []byte) (int, error) {
+	*n += byteCounter(len(b))
+	return len(b), nil
+}
+
+// entry is a file in a backup directory.
+type entry struct {
+	path   string
+	region string    // from the name of a scheduled backup; empty for other files
+	time   time.Time // from the name of a scheduled backup, or else the modification time
+	failed bool
+}
+
+// parseName parses the name of a scheduled backup.
+func parseName(name string) (region string, at time.Time, ok bool) {
+	region, stamp, _ := strings.Cut(name, ".")
+	at, err := time.Parse(stampLayout, stamp)
+	return region, at, err == nil
+}
+
+// list returns the files of a directory or S3 prefix, sorted by name.
+func list(ctx context.Context, dir string) (entries []entry, err error) {
+	place, err := storage.Open(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	for f, err := range place.List(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		e := entry{path: storage.Join(place, f.Name), time: f.Time}
+		name, failed := strings.CutSuffix(f.Name, failedSuffix)
+		if region, at, ok := parseName(name); ok {
+			e.region, e.time = region, at
+		}
+		e.failed = failed
+		entries = append(entries, e)
+	}
+	return entries, nil
+}
+
+// expand lists name if it is a directory or S3 prefix, with or without a trailing slash. It returns
+// nil for a file.
+func expand(ctx context.Context, name string) ([]entry, error) {
+	if _, base := storage.Split(name); base != "" {
+		if storage.Remote(name) {
+			f, err := Open(ctx, name)
+			if err == nil {
+				return nil, f.Close()
+			}
+			if !errors.Is(err, fs.ErrNotExist) {
+				return nil, err
+			}
+			return list(ctx, name)
+		}
+		if info, err := os.Stat(name); err != nil || !info.IsDir() {
+			return nil, nil // opening the file reports the error
+		}
+	}
+	entries, err := list(ctx, name)
+	if err == nil && len(entries) == 0 {
+		err = usagef("there is no file in %s", name)
+	}
+	return entries, err
+}
+
+// Files replaces each directory among names by the files in it.
+func Files(ctx context.Context, names ...string) (files []string, err error) {
+	for _, name := range names {
+		entries, err := expand(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if entries == nil {
+			files = append(files, name)
+		}
+		for _, e := range entries {
+			files = append(files, e.path)
+		}
+	}
+	return files, nil
+}
+
+// Select resolves name to backups. A file stands for itself. A directory stands for the newest
+// intact backup of each Region that has a ring in rings and for which accept returns nil; other
+// files are skipped with a warning. If only is not empty, other Regions are ignored.
+//
+// The second result has the Regions for which every file was skipped, with the reason for the
+// newest.
+func Select(ctx context.Context, name, only string, rings *Rings, accept func(Info) error, logf Logf) ([]Info, map[string]error, error) {
+	entries, err := expand(ctx, name)
+	if err != nil {
+		return nil, nil, err
+	}
+	if entries == nil {
+		info, err := Inspect(ctx, name)
+		return []Info{info}, nil, err
+	}
+	slices.SortStableFunc(entries, func(a, b entry) int { return b.time.Compare(a.time) })
+	var chosen []Info
+	skipped, done := map[string]error{}, map[string]bool{}
+	wanted := func(region string) bool { return only == "" || region == "" || region == only }
+	for _, e := range entries {
+		if e.failed || done[e.region] || !wanted(e.region) {
+			continue
+		}
+		info, err := Inspect(ctx, e.path)
+		switch {
+		case err != nil && !unusable(err):
+			return nil, nil, err
+		case !wanted(info.Region):
+			continue
+		case err == nil:
+			if _, err = rings.candidates(info); err == nil {
+				err = accept(info)
+			}
+		}
+		region := cmp.Or(info.Region, e.region)
+		if err != nil {
+			logf("warning: skipping %s: %v", e.path, err)
+			if region != "" && skipped[region] == nil {
+				skipped[region] = err
+			}
+			continue
+		}
+		if e.region != "" {
+			done[e.region] = true // older scheduled backups need not be read
+		}
+		// Copying a file resets its modification time, so the log position decides within a cluster.
+		switch i := slices.IndexFunc(chosen, func(b Info) bool { return b.Region == region }); {
+		case i < 0:
+			chosen = append(chosen, info)
+		case info.ClusterID == chosen[i].ClusterID && cmp.Or(cmp.Compare(info.Life, chosen[i].Life), cmp.Compare(info.Seq, chosen[i].Seq)) > 0:
+			chosen[i] = info
+		}
+	}
+	for _, b := range chosen {
+		delete(skipped, b.Region)
+	}
+	if len(chosen) == 0 {
+		for _, region := range slices.Sorted(maps.Keys(skipped)) {
+			return nil, nil, fmt.Errorf("%s has no usable backup of %s: %w", name, region, skipped[region])
+		}
+		return nil, nil, usagef("%s has no usable backup", name)
+	}
+	return chosen, skipped, nil
+}
+
+// Check inspects every file that names stand for. Damaged files in a directory are skipped with a
+// warning, unless the directory has no intact backup.
+func Check(ctx context.Context, names []string, logf Logf) (infos []Info, err error) {
+	for _, name := range names {
+		files, err := Files(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		before := len(infos)
+		for _, file := range files {
+			switch info, err := Inspect(ctx, file); {
+			case err != nil && (file == name || !unusable(err)):
+				return nil, err
+			case err != nil:
+				logf("warning: skipping %s: %v", file, err)
+			case file != name && strings.HasSuffix(file, failedSuffix):
+				logf("warning: skipping %s: it failed its trial restore", file)
+			default:
+				infos = append(infos, info)
+			}
+		}
+		if len(infos) == before {
+			return nil, fmt.Errorf("%s has no usable backup", name)
+		}
+	}
+	return infos, nil
+}
+
+// absolute makes a local path independent of the working directory.
+func absolute(path string) (string, error) {
+	if storage.Remote(path) {
+		return path, nil
+	}
+	return filepath.Abs(path)
+}

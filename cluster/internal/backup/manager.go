@@ -1,0 +1,373 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node/rebirth"
+	"github.com/meridian-kms/meridian/region/storage"
+)
+
+// SnapshotTimeout bounds how long one node may take to stream its state.
+const SnapshotTimeout = 30 * time.Minute
+
+// Region is a running Region, as far as backups need it.
+type Region interface {
+	// Nodes returns the nodes that respond, the most up-to-date first.
+	Nodes(ctx context.Context) []string
+	// Snapshot streams the state of a node.
+	Snapshot(ctx context.Context, node string) (io.ReadCloser, error)
+	// Ring returns a private copy of the key ring.
+	Ring() (*keyring.Ring, error)
+	// Lock returns the lock for the root key of a ring copy, or nil for none.
+	Lock() (*keyring.Lock, error)
+}
+
+// Manager backs up one Region.
+type Manager struct {
+	Dir      layout.Dir // of the cluster
+	Name     string     // of the Region
+	Region   Region
+	Schedule *layout.Backups // nil if there is none
+	Logf     Logf
+	// BeforeStep, if set, is called before each change to a file. Tests return an error to
+	// simulate a crash.
+	BeforeStep func(name string) error
+}
+
+func (m *Manager) step(name string) error {
+	if m.BeforeStep == nil {
+		return nil
+	}
+	return m.BeforeStep(name)
+}
+
+// Backup writes a manual backup to a new file and verifies it with a trial restore. Manual backups
+// never expire.
+func (m *Manager) Backup(ctx context.Context, file string) (Info, error) {
+	// The operator may rely on the scheduled ring copies for this backup.
+	ringDir := m.scheduledRingDir()
+	if ringDir != "" {
+		if _, err := m.copyRing(ctx, ringDir, manifest{Last: now(), Pinned: true}); err != nil {
+			m.Logf("warning: the key ring was not copied to %s, so save it with --keyring: %v", ringDir, err)
+			ringDir = ""
+		}
+	}
+	info, err := m.write(ctx, file)
+	if err != nil {
+		return Info{}, err
+	}
+	// A backup is most valuable when the cluster is in trouble, so a trial that cannot run does not
+	// fail it. The checksums have been verified already.
+	ring, err := m.Region.Ring()
+	if err == nil {
+		err = m.trial(ctx, info, ring)
+		if err != nil && !errors.As(err, new(*fs.PathError)) && !strings.Contains(err.Error(), syscall.ENOSPC.Error()) {
+			return Info{}, m.setAside(ctx, file, err)
+		}
+	}
+	if err != nil {
+		m.Logf("warning: %s was not verified by a trial restore: %v", file, err)
+	}
+	return info, m.record(file, ringDir)
+}
+
+// RunScheduled copies the key ring, writes and verifies a backup, and then removes expired backups
+// and rings. After a failed backup nothing expires. The Info is valid if its File is set, even with
+// an error.
+func (m *Manager) RunScheduled(ctx context.Context) (Info, error) {
+	at, ringDir := now(), m.scheduledRingDir()
+	// The ring goes first, so that no backup ever exists without it.
+	var ring *keyring.Ring
+	var err error
+	if ringDir == "" {
+		ring, err = m.Region.Ring()
+	} else {
+		ring, err = m.copyRing(ctx, ringDir, manifest{Last: at, Place: m.Schedule.To})
+	}
+	if err != nil {
+		return Info{}, err
+	}
+	file := strings.TrimSuffix(m.Schedule.To, "/") + "/" + m.Name + "." + at.Format(stampLayout)
+	info, err := m.write(ctx, file)
+	if err != nil {
+		return Info{}, err
+	}
+	if err := m.trial(ctx, info, ring); err != nil {
+		return Info{}, m.setAside(ctx, file, err)
+	}
+	if err := m.record(file, ringDir); err != nil {
+		return Info{}, err
+	}
+	return info, m.expire(ctx, at)
+}
+
+// now returns the time with the precision of a backup's name.
+func now() time.Time { return time.Now().UTC().Truncate(time.Second) }
+
+func (m *Manager) scheduledRingDir() string {
+	if m.Schedule == nil || m.Schedule.Keyring == "" {
+		return ""
+	}
+	return filepath.Join(m.Schedule.Keyring, m.Name)
+}
+
+// CopyRing copies the key ring to a ring directory for use with manual backups.
+func (m *Manager) CopyRing(ctx context.Context, dir string) error {
+	if storage.Remote(dir) {
+		return usagef("%s is not a local directory: key rings must be kept apart from backups", dir)
+	}
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return err
+	}
+	if _, err := m.copyRing(ctx, dir, manifest{Last: now(), Pinned: true}); err != nil {
+		return err
+	}
+	if err := m.step("record key ring"); err != nil {
+		return err
+	}
+	return Catalog{m.Dir}.setKeyring(m.Name, dir)
+}
+
+func (m *Manager) copyRing(ctx context.Context, dir string, use manifest) (*keyring.Ring, error) {
+	var live snapshot
+	err := m.withRingDir(dir, func(d *ringDir) (err error) {
+		if live, err = m.snapshot(ctx); err != nil {
+			return err
+		}
+		return d.store(ctx, live, use)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("copy the key ring of %s to %s: %w", m.Name, dir, err)
+	}
+	return live.ring, nil
+}
+
+func (m *Manager) snapshot(ctx context.Context) (s snapshot, err error) {
+	err = m.fromAnyNode(ctx, func(_ string, state io.Reader) (err error) {
+		if s.state, err = readInventory(state); err != nil {
+			return nodeError{err}
+		}
+		return nil
+	})
+	if err != nil {
+		return s, err
+	}
+	if s.ring, err = m.Region.Ring(); err != nil {
+		return s, err
+	}
+	// A node saves its ring some time after it applies a deletion.
+	if s.state.nextLeaf >= keyring.FirstLeaf {
+		if err := s.ring.Keep(s.state.usedLeaves(), s.state.nextLeaf); err != nil {
+			return s, err
+		}
+	}
+	if s.lock, err = m.Region.Lock(); err != nil {
+		return s, err
+	}
+	s.settings, err = readFiles(string(m.Dir), settingsFiles()...)
+	return s, err
+}
+
+// PackRing returns the current key ring and the cluster's settings as one file.
+func (m *Manager) PackRing() ([]byte, error) {
+	ring, err := m.Region.Ring()
+	if err != nil {
+		return nil, err
+	}
+	lock, err := m.Region.Lock()
+	if err != nil {
+		return nil, err
+	}
+	files, err := readFiles(string(m.Dir), settingsFiles()...)
+	if err != nil {
+		return nil, err
+	}
+	if files[rootFile], files[keystoreFile], err = ring.Files(lock, rand.Reader); err != nil {
+		return nil, err
+	}
+	defer clear(files[rootFile])
+	return json.Marshal(files)
+}
+
+// nodeError reports a failure that another node may not have.
+type nodeError struct{ error }
+
+// fromAnyNode passes the state of one node after another to read, until read returns something
+// other than a nodeError.
+func (m *Manager) fromAnyNode(ctx context.Context, read func(node string, state io.Reader) error) error {
+	reason := fmt.Errorf("no node of %s answers: `meridian up` starts the cluster, `meridian start %[1]s` the Region alone", m.Name)
+	for _, node := range m.Region.Nodes(ctx) {
+		err := m.fromNode(ctx, node, read)
+		var failed nodeError
+		if !errors.As(err, &failed) {
+			return err
+		}
+		if ctx.Err() != nil {
+			break
+		}
+		reason = fmt.Errorf("backup of node %s: %w", node, failed.error)
+		m.Logf("%v", reason)
+	}
+	if ctx.Err() != nil {
+		return fmt.Errorf("backup of %s was interrupted, run it again: %w", m.Name, ctx.Err())
+	}
+	return reason
+}
+
+func (m *Manager) fromNode(ctx context.Context, node string, read func(string, io.Reader) error) error {
+	ctx, cancel := context.WithTimeout(ctx, SnapshotTimeout)
+	defer cancel()
+	state, err := m.Region.Snapshot(ctx, node)
+	if err != nil {
+		return nodeError{err}
+	}
+	defer state.Close()
+	return read(node, state)
+}
+
+// write streams a node's state to a new file. The stream is verified on the way, and a damaged one
+// aborts the upload before the file gets its name.
+func (m *Manager) write(ctx context.Context, file string) (info Info, err error) {
+	dir, name := storage.Split(file)
+	if name == "" {
+		return info, usagef("%s names no file: name one in it, such as %s.backup", file, m.Name)
+	}
+	place, err := storage.Open(ctx, dir)
+	if err != nil {
+		return info, UsageError{err}
+	}
+	if err := m.step("write backup"); err != nil {
+		return info, err
+	}
+	err = m.fromAnyNode(ctx, func(node string, state io.Reader) (err error) {
+		ctx, cancel := context.WithTimeout(ctx, SnapshotTimeout)
+		defer cancel()
+		in, out := io.Pipe()
+		stored := make(chan error, 1)
+		go func() {
+			err := place.Put(ctx, name, in)
+			in.CloseWithError(err)
+			stored <- err
+		}()
+		if info, err = inspect(io.TeeReader(state, out)); err != nil {
+			err = nodeError{err}
+		}
+		out.CloseWithError(err)
+		info.File, info.Node = file, node
+		switch err := <-stored; { // Put also returns the error of the stream
+		case err == nil || errors.As(err, new(nodeError)):
+			return err
+		case errors.Is(err, fs.ErrExist):
+			return usagef("%s is there already: it is left as it is", file)
+		default:
+			return fmt.Errorf("backup of %s: %w: nothing was left there; make room, or name another place", m.Name, err)
+		}
+	})
+	return info, err
+}
+
+// trial restores the stored file into a scratch directory. The event log must replay to the state,
+// and ring must decrypt the key material.
+func (m *Manager) trial(ctx context.Context, b Info, ring *keyring.Ring) error {
+	if err := m.step("trial restore"); err != nil {
+		return err
+	}
+	return withScratch(string(m.Dir), func(to string) error {
+		return withFile(ctx, b.File, func(in io.Reader) error {
+			begun, err := rebirth.Begin(in, to, ring, keystore.Origin{Domain: rebirth.Domain(b.Region)})
+			if err == nil && len(begun.Lost) > 0 {
+				m.Logf("%s: %d key materials were deleted during the backup", b.File, len(begun.Lost))
+			}
+			return err
+		})
+	})
+}
+
+// setAside renames a backup that failed its trial so that it is never selected, and returns the
+// error to report.
+func (m *Manager) setAside(ctx context.Context, file string, cause error) error {
+	rename := func() error {
+		if err := m.step("set backup aside"); err != nil {
+			return err
+		}
+		dir, name := storage.Split(file)
+		place, err := storage.Open(ctx, dir)
+		if err != nil {
+			return err
+		}
+		if err := withFile(ctx, file, func(in io.Reader) error { return place.Put(ctx, name+failedSuffix, in) }); err != nil {
+			return err
+		}
+		return m.delete(ctx, file)
+	}
+	if err := rename(); err != nil {
+		return fmt.Errorf("backup %s failed its trial restore: %w; remove the file, which could not be set aside: %w", file, cause, err)
+	}
+	return fmt.Errorf("backup %s failed its trial restore and was renamed to %[1]s%s: %w", file, failedSuffix, cause)
+}
+
+func (m *Manager) delete(ctx context.Context, file string) error {
+	if err := m.step("delete backup"); err != nil {
+		return err
+	}
+	dir, name := storage.Split(file)
+	place, err := storage.Open(ctx, dir)
+	if err != nil {
+		return err
+	}
+	return place.Delete(ctx, name)
+}
+
+func (m *Manager) record(file, ringDir string) error {
+	if err := m.step("record backup"); err != nil {
+		return err
+	}
+	file, err := absolute(file)
+	if err != nil {
+		return err
+	}
+	return Catalog{m.Dir}.add(m.Name, func(previous layout.Backup) layout.Backup {
+		return layout.Backup{File: file, Keyring: cmp.Or(ringDir, previous.Keyring), Time: now().Format(time.RFC3339)}
+	})
+}
+
+// expire deletes the scheduled backups that were past retention when the newest was started, and
+// then the rings that only they needed. It recognizes backups by name and leaves other files alone.
+func (m *Manager) expire(ctx context.Context, newest time.Time) error {
+	entries, err := list(ctx, m.Schedule.To)
+	if err != nil {
+		return err
+	}
+	cutoff, oldest := newest.Add(-time.Duration(m.Schedule.Keep)*time.Millisecond), newest
+	for _, e := range entries {
+		switch {
+		case e.region != m.Name:
+		case e.time.Before(cutoff):
+			if err := m.delete(ctx, e.path); err != nil {
+				return fmt.Errorf("remove expired backup: %w", err)
+			}
+		case !e.failed && e.time.Before(oldest):
+			oldest = e.time
+		}
+	}
+	dir := m.scheduledRingDir()
+	if dir == "" {
+		return nil
+	}
+	return m.withRingDir(dir, func(d *ringDir) error { return d.expire(m.Name, m.Schedule.To, cutoff, oldest) })
+}

@@ -1,0 +1,275 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node/rebirth"
+	"github.com/meridian-kms/meridian/region/rootlock"
+	"github.com/meridian-kms/meridian/region/scratch"
+)
+
+// maxPackedBytes bounds a file written by Manager.PackRing.
+const maxPackedBytes = 64 << 20
+
+// Rings finds key rings in the places that an operator named. A place is a ring directory, a node's
+// directory, a directory of those by Region, a cluster's directory, or a packed file.
+type Rings struct {
+	ctx      context.Context
+	places   []string
+	byRegion map[string][]source
+	failure  map[string]error // why a ring of the Region could not be opened
+}
+
+// source is a ring that was found.
+type source struct {
+	manifest
+	place    string
+	ring     *keyring.Ring
+	settings layout.Files
+	cluster  *layout.Cluster // saved with the ring; may be nil
+}
+
+// NewRings returns the rings in places. They are read when first needed, under ctx.
+func NewRings(ctx context.Context, places []string) *Rings {
+	return &Rings{ctx: ctx, places: places, byRegion: map[string][]source{}, failure: map[string]error{}}
+}
+
+func (r *Rings) load(region string) []source {
+	if sources, ok := r.byRegion[region]; ok {
+		return sources
+	}
+	r.byRegion[region] = nil
+	for _, place := range r.places {
+		if files := readPacked(place); files != nil {
+			ring, err := rootlock.ReadRing(r.ctx, files[rootFile], files[keystoreFile], rootlock.Given())
+			clear(files[rootFile])
+			r.add(region, source{place: place, ring: ring, settings: files}, err)
+			continue
+		}
+		for _, dir := range ringDirs(place, region) {
+			copies, _, err := readCopies(dir)
+			if err != nil {
+				r.failure[region] = err
+			}
+			for _, c := range copies {
+				r.addDir(region, source{place: place, manifest: c.manifest}, c.path)
+			}
+			r.addDir(region, source{place: place}, dir)
+			if leftover := filepath.Join(dir, ".new-old"); hasRing(leftover) { // see ringDir.store
+				r.addDir(region, source{place: place}, leftover)
+			}
+		}
+	}
+	return r.byRegion[region]
+}
+
+func (r *Rings) addDir(region string, s source, dir string) {
+	var err error
+	s.ring, _, err = openRing(r.ctx, dir)
+	// A node's settings are two levels up, in the directory of its cluster.
+	for _, d := range []string{dir, filepath.Join(dir, ".."), filepath.Join(dir, "..", "..")} {
+		if files, err := readFiles(d, settingsFiles()...); err == nil && files[clusterFile] != nil {
+			s.settings = files
+			break
+		}
+	}
+	r.add(region, s, err)
+}
+
+func (r *Rings) add(region string, s source, err error) {
+	if err != nil {
+		r.failure[region] = cmp.Or(r.failure[region], err)
+		return
+	}
+	s.cluster = parseCluster(s.settings)
+	if s.Generation != s.ring.Generation() {
+		s.manifest = describe(s.ring, s.cluster)
+	}
+	r.byRegion[region] = append(r.byRegion[region], s)
+}
+
+// readPacked returns the contents of a packed file, or nil if path is something else.
+func readPacked(path string) (files layout.Files) {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxPackedBytes {
+		return nil
+	}
+	text, err := os.ReadFile(path)
+	defer clear(text)
+	if err != nil || json.Unmarshal(text, &files) != nil || files[rootFile] == nil || files[keystoreFile] == nil {
+		return nil
+	}
+	return files
+}
+
+func hasRing(dir string) bool {
+	return slices.ContainsFunc([]string{keystoreFile, generationsDir}, func(name string) bool {
+		_, err := os.Stat(filepath.Join(dir, name))
+		return err == nil
+	})
+}
+
+// ringDirs returns the directories at or below place that may hold a ring of the Region.
+func ringDirs(place, region string) []string {
+	dirs := []string{place, filepath.Join(place, region)}
+	for n := 1; n <= layout.MaxNodes; n++ {
+		dirs = append(dirs, string(layout.Dir(place).Node(layout.NodeName(region, n))))
+	}
+	if dirs = slices.DeleteFunc(dirs, func(dir string) bool { return !hasRing(dir) }); len(dirs) == 0 {
+		return []string{place} // opening it explains what is missing
+	}
+	return dirs
+}
+
+// candidates returns the rings of a backup's cluster and Region, nearest in life first. A ring from
+// the backup's life or before it comes ahead of later ones, which may have destroyed the leaves of
+// keys that only the backup has.
+func (r *Rings) candidates(b Info) (found []source, err error) {
+	reason := errors.New("no --keyring was given")
+	for _, s := range r.load(b.Region) {
+		if s.Region == b.Region && s.ClusterID == b.ClusterID {
+			found = append(found, s)
+		}
+		reason = fmt.Errorf("%s is the key ring of %s of cluster %s", s.place, s.Region, s.ClusterID)
+	}
+	if len(found) == 0 {
+		return nil, fmt.Errorf("the key ring of %s of cluster %s is needed, and a backup does not hold it: with --keyring, name a directory with keystore and root.key, or a file from `meridian keyring`: %w",
+			b.Region, b.ClusterID, cmp.Or(r.failure[b.Region], reason))
+	}
+	life := max(b.Life, 1)
+	distance := func(s source) uint64 {
+		if s.Life <= life {
+			return life - s.Life
+		}
+		return s.Life
+	}
+	slices.SortStableFunc(found, func(a, b source) int { return cmp.Compare(distance(a), distance(b)) })
+	// Further copies of one generation differ at most in keys that were deleted.
+	seen := map[string]bool{}
+	return slices.DeleteFunc(found, func(s source) bool {
+		duplicate := seen[s.name()]
+		seen[s.name()] = true
+		return duplicate
+	}), nil
+}
+
+// Settings returns the most recent cluster file, saved with a ring, that covers all backups, and
+// the other settings files beside it. It returns nil if there is none.
+func (r *Rings) Settings(backups ...Info) (*layout.Cluster, layout.Files) {
+	var best source
+	for _, b := range backups {
+		for _, s := range r.load(b.Region) {
+			if s.cluster == nil || s.cluster.ID != s.ClusterID || !covers(s.cluster, backups) {
+				continue
+			}
+			if best.cluster == nil || cmp.Or(cmp.Compare(lives(s.cluster), lives(best.cluster)), s.Last.Compare(best.Last)) > 0 {
+				best = s
+			}
+		}
+	}
+	files := layout.Files{}
+	for _, name := range settingsFiles() {
+		if text := best.settings[name]; text != nil && name != clusterFile {
+			files[name] = text
+		}
+	}
+	return best.cluster, files
+}
+
+// covers reports whether one backup is of cluster c, and all are of its Regions.
+func covers(c *layout.Cluster, backups []Info) bool {
+	return slices.ContainsFunc(backups, func(b Info) bool { return b.ClusterID == c.ID }) &&
+		!slices.ContainsFunc(backups, func(b Info) bool { return !BelongsTo(b, c) })
+}
+
+// BelongsTo reports whether b is a backup of a Region of c, or of a cluster that c was restored from.
+func BelongsTo(b Info, c *layout.Cluster) bool {
+	_, ok := c.Region(b.Region)
+	return ok && (b.ClusterID == c.ID || slices.Contains(c.RestoredFrom, b.ClusterID))
+}
+
+// lives grows with every recovery of a Region, which orders the versions of a cluster file.
+func lives(c *layout.Cluster) (sum uint64) {
+	for _, r := range c.Regions {
+		sum += r.Life
+	}
+	return sum
+}
+
+// Restored is the initial state of a Region that is restored from a backup.
+type Restored struct {
+	rebirth.Begun
+	Lineage *layout.RingLineage // of Begun.Ring
+	Keyring string              // the place that had the ring
+}
+
+// Restore replays a backup into the new snapshot file to, with the ring that decrypts most of it.
+func (r *Rings) Restore(b Info, to string, o keystore.Origin) (best Restored, err error) {
+	candidates, err := r.candidates(b)
+	if err != nil {
+		return best, err
+	}
+	var (
+		parent    source
+		wrongRing error
+	)
+	for _, s := range candidates {
+		var begun rebirth.Begun
+		err := withFile(r.ctx, b.File, func(in io.Reader) (err error) {
+			begun, err = rebirth.Begin(in, to+".candidate", s.ring, o, s.cluster)
+			return err
+		})
+		switch {
+		case errors.Is(err, rebirth.ErrWrongRing):
+			wrongRing = cmp.Or(wrongRing, err)
+			continue
+		case err != nil:
+		case parent.ring != nil && begun.Unwrapped <= best.Unwrapped:
+			err = os.Remove(to + ".candidate")
+		default:
+			best, parent = Restored{Begun: begun, Keyring: s.place}, s
+			err = os.Rename(to+".candidate", to)
+		}
+		if err != nil {
+			return best, fmt.Errorf("%s: %w", b.File, err)
+		}
+		// With the ring of the backup's own life, whatever is lost was deleted.
+		if len(best.Lost) == 0 || parent.Life == max(b.Life, 1) && best.Unwrapped > 0 {
+			break
+		}
+	}
+	if parent.ring == nil {
+		return best, fmt.Errorf("%s: %w", b.File, wrongRing)
+	}
+	best.Lineage, err = Lineage(best.Ring, parent.ring, parent.cluster, to)
+	return best, err
+}
+
+func withFile(ctx context.Context, file string, read func(io.Reader) error) error {
+	in, err := Open(ctx, file)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	return read(in)
+}
+
+// withScratch calls use with the path of a file in a temporary directory under dir.
+func withScratch(dir string, use func(file string) error) (err error) {
+	temp, remove, err := scratch.Folder(dir, ".trial-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, remove()) }()
+	return use(filepath.Join(temp, "state"))
+}

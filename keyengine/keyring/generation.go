@@ -1,0 +1,72 @@
+package keyring
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+)
+
+// Generation identifies the ring's key tree. It stays the same while leaves are destroyed, and
+// changes with the cluster ID and whenever [Ring.Reborn] generates new keys. It is not secret.
+func (r *Ring) Generation() string {
+	r.leaves.RLock()
+	defer r.leaves.RUnlock()
+	key, _ := r.tree.key(Transit - 1) // a leaf that is never used or destroyed
+	defer clear(key[:])
+	h := sha256.New()
+	h.Write([]byte("meridian/generation/1"))
+	h.Write(key[:])
+	h.Write([]byte(r.clusterID))
+	return hex.EncodeToString(h.Sum(nil)[:12])
+}
+
+// DestroyMissing destroys every leaf before end that other has destroyed. The caller must know
+// that the two rings have the same history up to that leaf.
+//
+// A ring that still has its master key gives it up, unless end is before FirstLeaf: then the ring
+// cannot tell which of the later leaves are in use, and nothing is destroyed.
+func (r *Ring) DestroyMissing(other *Ring, end uint64) error {
+	missing := other.destroyedSpans()
+	r.leaves.Lock()
+	defer r.leaves.Unlock()
+	if r.master.Len() > 0 {
+		if len(missing) == 0 || end < FirstLeaf {
+			return nil
+		}
+		var held []uint64
+		next := uint64(0)
+		for _, s := range missing {
+			for ; next < min(s.first, FirstLeaf); next++ {
+				held = append(held, next)
+			}
+			next = s.last + 1
+		}
+		if err := r.leaveMaster(held); err != nil {
+			return err
+		}
+	}
+	for _, s := range missing {
+		if s.first < end {
+			r.destroy(span{s.first, min(s.last, end-1)})
+		}
+	}
+	return nil
+}
+
+// destroyedSpans returns the ranges of destroyed leaves in ascending order.
+func (r *Ring) destroyedSpans() (spans []span) {
+	r.leaves.RLock()
+	defer r.leaves.RUnlock()
+	var walk func(t *tree, in span)
+	walk = func(t *tree, in span) {
+		switch {
+		case t == nil:
+			spans = append(spans, in)
+		case t.seed == nil:
+			for i, s := range in.halves() {
+				walk(t.halves[i], s)
+			}
+		}
+	}
+	walk(r.tree, everyLeaf)
+	return spans
+}

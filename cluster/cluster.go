@@ -12,7 +12,8 @@ var (
 	ErrUnknown = client.ErrUnknown
 )
 
-// Cluster is a cluster in a folder, running or not.
+// Cluster is a cluster in a folder, running or not. It is not safe for concurrent use, because
+// methods that change cluster.json replace File.
 type Cluster struct {
 	Dir     layout.Dir // absolute
 	File    *layout.Cluster

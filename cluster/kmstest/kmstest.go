@@ -18,9 +18,11 @@ package kmstest
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
+	"sync"
 	"testing"
 	"time"
 
@@ -45,7 +47,10 @@ import (
 type KMS struct {
 	URL string // the endpoint of every Region: http://127.0.0.1 and a port
 
-	t       testing.TB
+	t    testing.TB
+	addr string // of the front door
+
+	mu      sync.Mutex // guards cluster, whose File is replaced by Advance and Reset
 	cluster *inprocess.Cluster
 }
 
@@ -74,6 +79,8 @@ func Start(t testing.TB, with ...Option) *KMS {
 	keys, err := o.seeds()
 	OK(t, err)
 	k := &KMS{t: t}
+	output := &testOutput{w: t.Output()}
+	t.Cleanup(output.detach)
 	inside, near, quiet := memnet.New(), new(forward.Near), func(string, ...any) {}
 	prepare := func(folder string) (*cluster.Cluster, error) {
 		port, err := freePort()
@@ -81,7 +88,7 @@ func Start(t testing.TB, with ...Option) *KMS {
 			return nil, err
 		}
 		way := doorway{inside.Host(), fmt.Sprintf("%s:%d", cluster.DefaultHost, port)}
-		k.URL = "http://" + way.addr
+		k.addr, k.URL = way.addr, "http://"+way.addr
 		return cluster.Prepare(folder, cluster.Options{Regions: o.regions, Nodes: 1, Port: port, Fleeting: true, Check: keys.Place}, process.Program{Network: way}, quiet)
 	}
 	k.cluster, err = inprocess.Start(context.Background(), prepare, inprocess.Options{
@@ -90,7 +97,7 @@ func Start(t testing.TB, with ...Option) *KMS {
 		},
 		Door: frontdoor.Config{Near: near},
 		Log: func(*layout.Cluster) *slog.Logger {
-			return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
+			return slog.New(slog.NewTextHandler(output, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		},
 		Fill: func(ctx context.Context, c *cluster.Cluster) error {
 			_, err := keys.Plant(ctx, c.Client())
@@ -100,6 +107,25 @@ func Start(t testing.TB, with ...Option) *KMS {
 	OK(t, err)
 	t.Cleanup(func() { OK(t, k.cluster.Close()) })
 	return k
+}
+
+// testOutput drops log lines after the test has ended, when writing them could panic. A rate-limited
+// logger reports its suppressed messages up to a minute late.
+type testOutput struct {
+	mu sync.Mutex
+	w  io.Writer
+}
+
+func (o *testOutput) Write(p []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.w.Write(p)
+}
+
+func (o *testOutput) detach() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.w = io.Discard
 }
 
 // seeds reads the seed file; without one there are no keys to make.
@@ -195,12 +221,14 @@ func (k *KMS) Config(region string) aws.Config {
 
 // In returns a user of a Region.
 func (k *KMS) In(region string) User {
-	return At(k.t, nil, region, k.cluster.File.Addr(k.cluster.File.Port))
+	return At(k.t, nil, region, k.addr)
 }
 
 // Reset forgets all keys, faults and moved time. Then all is as after Start, with the keys of the seed file.
 func (k *KMS) Reset() {
 	k.t.Helper()
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	OK(k.t, k.cluster.Reset(k.t.Context(), layout.Fixed{}))
 }
 
@@ -210,18 +238,24 @@ func (k *KMS) Advance(d time.Duration) {
 	k.t.Helper()
 	d, err := cluster.ParseSpan(d.String())
 	OK(k.t, err)
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	OK(k.t, k.cluster.AdvanceClock(k.t.Context(), d, func(view.FellDue) error { return nil }))
 }
 
 // Cut cuts two Regions off from each other, until Heal. Callers still reach both.
 func (k *KMS) Cut(a, b string) {
 	k.t.Helper()
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	OK(k.t, k.cluster.AddFault(k.t.Context(), fault.Rule{Kind: fault.Partition, A: a, B: b}))
 }
 
 // Heal ends what Cut began.
 func (k *KMS) Heal() {
 	k.t.Helper()
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	OK(k.t, k.cluster.Heal(k.t.Context(), "", ""))
 }
 
@@ -229,6 +263,9 @@ func (k *KMS) Heal() {
 // everywhere. It waits for ever while Regions that have something to say are cut off.
 func (k *KMS) Converge() {
 	k.t.Helper()
-	_, err := k.cluster.Client().AwaitConverged(k.t.Context())
+	k.mu.Lock()
+	c := k.cluster.Client()
+	k.mu.Unlock() // another subtest may have to call Heal
+	_, err := c.AwaitConverged(k.t.Context())
 	OK(k.t, err)
 }

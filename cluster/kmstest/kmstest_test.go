@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
@@ -43,6 +45,27 @@ func TestReset(t *testing.T) {
 	user.Seal(seeded, "a book")
 	if keys := user.Keys(); len(keys) != 1 {
 		t.Errorf("after a reset there are %v", keys)
+	}
+}
+
+// TestConcurrentAdvance checks that concurrent calls add up. With -race it also covers In and Converge.
+func TestConcurrentAdvance(t *testing.T) {
+	const region = "us-east-1"
+	service := kmstest.Start(t, kmstest.Regions(region))
+	user := service.In(region)
+	_, err := user.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: new(user.Make(false)), PendingWindowInDays: aws.Int32(7)})
+	kmstest.OK(t, err)
+	var wg sync.WaitGroup
+	for range 4 {
+		wg.Go(func() { service.Advance(48 * time.Hour) })
+		wg.Go(func() {
+			service.In(region)
+			service.Converge()
+		})
+	}
+	wg.Wait()
+	if keys := user.Keys(); len(keys) > 0 {
+		t.Errorf("keys %v survived a 7-day deletion window and four advances of 2 days", keys)
 	}
 }
 

@@ -1,9 +1,11 @@
-// Package seldom keeps a log short: of a message that comes again and again it writes the first few, and then one a minute.
+// Package seldom rate-limits repeated log messages: it writes the first few, and then one per minute.
 //
 //	log := slog.New(seldom.Handler(log.Handler()))
 //
-// Messages are alike if they differ in numbers alone, such as ports, and are about the same node. A line that stands for others says how many,
-// as "alike".
+// Messages are alike if they are about the same node and differ only in numbers, such as ports. The
+// attribute "alike" counts the messages that were suppressed before a line. A minute after a burst
+// ends, a timer writes its last message with the remaining count, so the underlying handler must
+// tolerate a call after its logger's last use.
 package seldom
 
 import (
@@ -43,15 +45,11 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 		}
 		return true
 	})
-	held, ok := h.seen.pass(text, time.Now())
+	held, ok := h.seen.pass(text, h.Handler, r)
 	if !ok {
 		return nil
 	}
-	if held > 0 {
-		r = r.Clone()
-		r.AddAttrs(slog.Int("alike", held))
-	}
-	return h.Handler.Handle(ctx, r)
+	return write(ctx, h.Handler, r, held)
 }
 
 func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
@@ -70,26 +68,60 @@ type tally struct {
 type repeated struct {
 	count, held int
 	last, said  time.Time
+
+	flush  *time.Timer  // fires a minute after the last suppressed message
+	next   slog.Handler // destination of record
+	record slog.Record  // the last suppressed message
 }
 
-// pass says whether to write a message now, and how many like it were left out before.
-func (t *tally) pass(text string, now time.Time) (held int, ok bool) {
+// pass reports whether to write r now, and how many messages like it were suppressed before.
+func (t *tally) pass(text string, next slog.Handler, r slog.Record) (held int, ok bool) {
+	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	m := t.of[text]
 	if m == nil && len(t.of) >= texts {
-		text = "" // all further ones are alike
+		text = "" // all further messages share one counter
 		m = t.of[text]
 	}
-	if m == nil || now.Sub(m.last) > every {
+	if m == nil {
 		m = new(repeated)
 		t.of[text] = m
 	}
-	m.last = now
-	if m.count++; m.count > shown && now.Sub(m.said) < every {
-		m.held++
-		return 0, false
+	if now.Sub(m.last) > every {
+		m.count = 0
 	}
-	held, m.held, m.said = m.held, 0, now
-	return held, true
+	m.last = now
+	if m.count++; m.count <= shown || now.Sub(m.said) >= every {
+		held, m.held, m.said = m.held, 0, now
+		return held, true
+	}
+	m.held++
+	m.next, m.record = next, r.Clone()
+	if m.flush == nil {
+		m.flush = time.AfterFunc(every, func() { t.flush(m) })
+	} else {
+		m.flush.Reset(every)
+	}
+	return 0, false
+}
+
+// flush writes the last suppressed message of a burst, unless a later line has reported the count.
+func (t *tally) flush(m *repeated) {
+	t.mu.Lock()
+	held, next, r := m.held, m.next, m.record
+	m.held, m.next, m.record = 0, nil, slog.Record{}
+	t.mu.Unlock()
+	if held > 0 {
+		_ = write(context.Background(), next, r, held-1) // slog.Logger also ignores a handler's error
+	}
+}
+
+// write passes r on with the number of messages that were suppressed before it.
+func write(ctx context.Context, next slog.Handler, r slog.Record, suppressed int) error {
+	if suppressed > 0 {
+		r = r.Clone()
+		r.AddAttrs(slog.Int("alike", suppressed))
+	}
+	return next.Handle(ctx, r)
 }

@@ -26,6 +26,7 @@ func TestARepeatedMessage(t *testing.T) {
 			t.Errorf("%d lines:\n%s", n, text)
 		}
 		time.Sleep(2 * every)
+		synctest.Wait()
 		out.Reset()
 		log.Warn("no answer from 127.0.0.1:1")
 		if out.Len() == 0 {
@@ -44,6 +45,25 @@ func TestMessagesThatCallersChoose(t *testing.T) {
 		}
 		if lines, kept := strings.Count(out.String(), "\n"), len(h.(handler).seen.of); lines > texts+shown || kept > texts+1 {
 			t.Errorf("%d lines, %d texts kept", lines, kept)
+		}
+	})
+}
+
+func TestSuppressedCountIsLoggedAfterBurst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		log := slog.New(Handler(slog.NewTextHandler(&out, nil))).With("node", "us-east-1/1")
+		for range 2 {
+			out.Reset()
+			for n := range 1000 {
+				log.Warn(fmt.Sprint("error ", n))
+			}
+			time.Sleep(3 * every)
+			synctest.Wait()
+			text := out.String()
+			if strings.Count(text, "\n") != shown+1 || !strings.HasSuffix(text, `msg="error 999" node=us-east-1/1 alike=989`+"\n") {
+				t.Errorf("the log does not account for 1,000 messages:\n%s", text)
+			}
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 )
 
@@ -16,7 +17,8 @@ const (
 	maxKeystoreBytes = 1 << 30
 )
 
-// readSecretFile reads a file that only its owner may read.
+// readSecretFile reads a file that only its owner may read. A concurrent Save zeroes the root key
+// that it replaces, so the read starts over if the file lost its name meanwhile.
 func readSecretFile(path string, most int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -36,6 +38,10 @@ func readSecretFile(path string, most int64) ([]byte, error) {
 	}
 	if int64(len(b)) > most {
 		return nil, fmt.Errorf("%s is too long", path)
+	}
+	if now, err := os.Stat(path); err == nil && !os.SameFile(info, now) {
+		clear(b)
+		return readSecretFile(path, most)
 	}
 	return b, nil
 }
@@ -60,13 +66,15 @@ func createFile(path string, data []byte) error {
 // and has that on the disk too.
 func placeFile(path string, data []byte, place func(from, to string) error) (err error) {
 	dir := filepath.Dir(path)
-	f, err := os.CreateTemp(dir, parts(path)) // of mode 0600
+	f, err := os.CreateTemp(dir, partPrefix(path)+"*") // of mode 0600
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, eraseFile(f.Name())) }()
-	_, err = f.Write(data)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if _, err = f.Write(data); err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
 	if err := place(f.Name(), path); err != nil {
@@ -75,15 +83,21 @@ func placeFile(path string, data []byte, place func(from, to string) error) (err
 	return syncDir(dir)
 }
 
-// parts matches the temporary files of path, by their names.
-func parts(path string) string { return filepath.Base(path) + ".tmp-*" }
+// partPrefix starts the name of every temporary file of path.
+func partPrefix(path string) string { return filepath.Base(path) + ".tmp-" }
 
-// eraseParts erases those that a killed process left.
+// eraseParts erases the temporary files of path that a killed process left. Each holds a secret, so
+// one failure does not spare the others.
 func eraseParts(path string) error {
 	dir := filepath.Dir(path)
-	left, err := fs.Glob(os.DirFS(dir), parts(path))
-	for _, name := range left {
-		err = errors.Join(err, eraseFile(filepath.Join(dir, name)))
+	left, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, entry := range left {
+		if strings.HasPrefix(entry.Name(), partPrefix(path)) {
+			err = errors.Join(err, eraseFile(filepath.Join(dir, entry.Name())))
+		}
 	}
 	return err
 }
@@ -125,5 +139,8 @@ func eraseFile(path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.Remove(path), overwrite(f), f.Close())
+	if err = os.Remove(path); err == nil {
+		err = overwrite(f)
+	}
+	return errors.Join(err, f.Close())
 }

@@ -26,7 +26,9 @@ func (s Safe) Create(r *Ring, rand io.Reader) error {
 		err = createFile(s.Root, root)
 	}
 	if err == nil {
-		err = createFile(s.Keystore, keystore)
+		if err = createFile(s.Keystore, keystore); err != nil {
+			err = errors.Join(err, eraseFile(s.Root)) // it seals nothing, and would block another attempt
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("make key ring: %w", err)
@@ -140,6 +142,7 @@ func (s Safe) save(r *Ring, rand io.Reader) error {
 }
 
 // Erase makes the ring of a node unreadable that is out of use, as far as the file system lets go of what it held.
+// It continues after an error, because erasing either file is enough.
 func (s Safe) Erase() error {
 	return errors.Join(eraseFile(s.Root), eraseFile(s.Keystore), s.Sweep())
 }

@@ -245,3 +245,36 @@ func TestFilesThatLetOthersInAreRefused(t *testing.T) {
 		t.Errorf("no keystore: %v", err)
 	}
 }
+
+func TestFailedCreateLeavesNoRootKey(t *testing.T) {
+	ring, err := keyring.New("cluster", "us-east-1", rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	s := keyring.Safe{Root: filepath.Join(dir, "root.key"), Keystore: filepath.Join(dir, "missing", "keystore")}
+	if err := s.Create(ring, rand.Reader); err == nil {
+		t.Fatal("Create succeeded in a missing directory")
+	}
+	s.Keystore = filepath.Join(dir, "keystore")
+	if err := s.Create(ring, rand.Reader); err != nil {
+		t.Errorf("second attempt: %v", err)
+	}
+}
+
+func TestSweepTreatsNamesLiterally(t *testing.T) {
+	dir := t.TempDir()
+	s := keyring.Safe{Root: filepath.Join(dir, "root[1]"), Keystore: filepath.Join(dir, "keystore")}
+	own, other := s.Root+".tmp-1", filepath.Join(dir, "root1.tmp-1")
+	for _, path := range []string{own, other} {
+		if err := os.WriteFile(path, []byte("secret"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.Sweep(); err != nil {
+		t.Fatal(err)
+	}
+	if left, _ := os.ReadDir(dir); len(left) != 1 || left[0].Name() != filepath.Base(other) {
+		t.Errorf("Sweep left %v, want only %s", left, filepath.Base(other))
+	}
+}

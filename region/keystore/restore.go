@@ -153,7 +153,11 @@ func (s *Store) swap(g *generation, m Meta) {
 
 func (s *Store) retire(old *generation) {
 	<-old.idle
-	if err := errors.Join(old.close(), s.cfg.FS.RemoveAll(s.dir.at(old.name))); err != nil {
+	err := old.close()
+	if err == nil { // otherwise Pebble may still use the files; the next Open removes them
+		err = s.cfg.FS.RemoveAll(s.dir.at(old.name))
+	}
+	if err != nil {
 		s.cfg.Logger.Warn("old state remains", "err", err)
 	}
 }

@@ -13,9 +13,9 @@ import (
 // RingCheck counts the stored key materials of a Region by the result of unwrapping them. Custom
 // key store credentials are wrapped in the same way and count as materials.
 type RingCheck struct {
-	Unwrapped int `json:"unwrapped"`
-	Destroyed int `json:"destroyed"` // the ring has destroyed the key-encryption key
-	Failed    int `json:"failed"`    // the ring has a key-encryption key, but the wrong one
+	Unwrapped int
+	Destroyed int // the ring has destroyed the key-encryption key
+	Failed    int // the ring has a key-encryption key, but the wrong one
 }
 
 // Total returns the number of materials that were checked.

@@ -33,7 +33,8 @@ const verifiedSlowly = time.Second
 
 // Verify replays the event log of every node and compares what it leads to with what the node holds, and with the
 // other nodes of its Region. A node that runs makes a copy for that; one that does not is opened without changing
-// it. With ErrUnknown the report is that of the nodes that could be read.
+// it. Verify also unwraps all key material with each node's key ring. With ErrUnknown the report covers the nodes that
+// could be read, and marks those whose state is damaged.
 func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 	heads := filepath.Base(c.Dir.Node("").Heads())
 	if err := c.fetch(ctx, c.File.Nodes(), heads); err != nil {
@@ -49,6 +50,10 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 		}
 		begun := time.Now()
 		n, err := c.verifyNode(ctx, name, told)
+		if errors.Is(err, keystore.ErrDamaged) {
+			err = fmt.Errorf("%w. %s", err, c.repairAdvice(name))
+			nodes = append(nodes, view.NodeVerification{Name: name, Damaged: true, Problems: []string{err.Error()}})
+		}
 		if err != nil {
 			unread = append(unread, fmt.Sprintf("%s: %v", name, err))
 			continue
@@ -124,7 +129,15 @@ func (c *Client) verifyNode(ctx context.Context, name string, told histories) (v
 	if r.Meta.ClusterID != c.File.ID {
 		n.Problems = append(n.Problems, fmt.Sprintf("it holds the state of cluster %q", r.Meta.ClusterID))
 	}
-	return n, nil
+	return n, c.verifyRing(ctx, &n, path)
+}
+
+// repairAdvice returns the next step for a node whose files cannot be used.
+func (c *Client) repairAdvice(name string) string {
+	if r, ok := c.File.Region(layout.RegionOf(name)); ok && len(r.Voters()) == 1 && r.Voters()[0].Name == name {
+		return fmt.Sprintf("It is the only voting node of %[1]s, so use a backup: `meridian recover-region %[1]s --accept-data-loss --backup FILE --keyring FOLDER`", r.Name)
+	}
+	return fmt.Sprintf("Next: `meridian replace %s`", name)
 }
 
 // checkpoint makes a node copy its state. It accepts only a path in the node's own folder, because the copy is deleted afterwards.

@@ -28,8 +28,12 @@ type NodeVerification struct {
 	Calls    uint64   `json:"calls"`
 	CallsOK  bool     `json:"callsOk"`
 	Problems []string `json:"problems"`
-	Chain    string   `json:"-"`
-	Life     uint64   `json:"-"`
+	// Unwrapped is the number of key materials that the node's key ring decrypted.
+	Unwrapped int `json:"unwrapped"`
+	// Damaged means that the node's state is corrupt and could not be read. Only Name and Problems are set.
+	Damaged bool   `json:"damaged,omitempty"`
+	Chain   string `json:"-"`
+	Life    uint64 `json:"-"`
 }
 
 // Text is what `verify` prints.
@@ -41,6 +45,10 @@ func (v *Verification) Text() string {
 	return b.String() + Table(func(row func(string, ...any)) {
 		row("NODE\tSEQ\tSTATE\tCHAIN\tCALLS\tDIGEST")
 		for _, n := range v.Nodes {
+			if n.Damaged {
+				row("%s\t-\tDAMAGED\t-\t-\t-", n.Name)
+				continue
+			}
 			state, chain, calls := "good", "good", strconv.FormatUint(n.Calls, 10)
 			if len(n.Problems) > 0 || n.Digest != n.Stored {
 				state = "BAD"
@@ -82,6 +90,9 @@ func differ(nodes []NodeVerification) {
 	first := make(map[place]*NodeVerification)
 	for i := range nodes {
 		n := &nodes[i]
+		if n.Damaged {
+			continue
+		}
 		at := place{layout.RegionOf(n.Name), n.Seq}
 		other, ok := first[at]
 		if !ok {

@@ -94,7 +94,8 @@ func (a *app) verify() *cobra.Command {
 		Short: "Check that every node's log leads to the state that it holds",
 		Long: `Replays the event log of every node from its first record, and compares what it leads to with the state on its disk,
 the hash chain with its links, the nodes of a Region with each other, and all that with what other Regions were told of it.
-Nodes that run make a copy for it. In the records of calls it finds what was changed, dropped or moved.
+Nodes that run make a copy for it. In the records of calls it finds what was changed, dropped or moved. It also unwraps
+all key material with each node's key ring, and marks a node with corrupt files as DAMAGED.
 
 With --invariants it reads the event log of every running Region instead, while callers go on, and judges each decision by
 the invariants of multi-Region keys: one writer for each version, one primary for each epoch, no material in use before

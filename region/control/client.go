@@ -173,6 +173,12 @@ func (c *Client) Checkpoint(ctx context.Context) (cp Checkpoint, err error) {
 	return cp, c.call(ctx, http.MethodPost, "/v1/checkpoint", nil, &cp)
 }
 
+// CheckRing makes the node unwrap all of its key material.
+func (c *Client) CheckRing(ctx context.Context) (check RingCheck, err error) {
+	err = c.call(ctx, http.MethodGet, "/v1/ring/check", nil, &check)
+	return check, err
+}
+
 // RemoveCheckpoint removes such a copy, by its name in the node's folder.
 func (c *Client) RemoveCheckpoint(ctx context.Context, name string) error {
 	return c.call(ctx, http.MethodDelete, "/v1/checkpoint/"+url.PathEscape(name), nil, nil)

@@ -20,6 +20,7 @@
 //	GET  /v1/keys/{id}         KeyState; query: account, seq, at (ms): as it was, from a replay of the event log
 //	POST /v1/explain           Question: whether a principal may do something, and why (Reasons)
 //	POST /v1/checkpoint        Checkpoint: a consistent copy of the state for `verify`
+//	GET  /v1/ring/check        RingCheck: unwraps all key material; nodes of earlier releases respond 404
 //	GET  /v1/backup            the state as a snapshot, event log included
 //	GET  /v1/members           []Member, as the node knows them
 //	POST /v1/members           Member to add without a vote, or, when it has caught up, with one; the leader's to do
@@ -142,6 +143,13 @@ type Record struct {
 // Checkpoint is a consistent copy of a node's state that `verify` may open.
 type Checkpoint struct {
 	Path string `json:"path"`
+}
+
+// RingCheck counts a node's key materials by the result of unwrapping them with its key ring.
+type RingCheck struct {
+	Unwrapped int `json:"unwrapped"`
+	Destroyed int `json:"destroyed"` // the ring has destroyed the key-encryption key
+	Failed    int `json:"failed"`
 }
 
 // File is a file of a node's folder that others may read.

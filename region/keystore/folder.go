@@ -71,13 +71,13 @@ func parseCurrent(text string) (string, error) {
 		found       int
 	)
 	if _, err := fmt.Sscanf(text, "%s %d %s\n", &magic, &found, &name); err != nil || magic != currentMagic {
-		return "", fmt.Errorf("%s is damaged", currentFile)
+		return "", fmt.Errorf("%s is %w", currentFile, ErrDamaged)
 	}
 	if err := format.Check(currentFile, found, currentFormat); err != nil {
 		return "", err
 	}
 	if _, ok := generationNumber(name); !ok {
-		return "", fmt.Errorf("%s is damaged", currentFile)
+		return "", fmt.Errorf("%s is %w", currentFile, ErrDamaged)
 	}
 	return name, nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
+	"regexp"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -82,6 +83,12 @@ func Read(dir string, f func(rows.Reader)) error {
 	return nil
 }
 
+// ErrDamaged is matched by the error of [Verify] and [Read] when the state's files are corrupt.
+var ErrDamaged = errors.New("damaged")
+
+// inconsistentTable matches Pebble's error for a missing or truncated table, which has no type of its own.
+var inconsistentTable = regexp.MustCompile(`^L\d: \d+: `)
+
 // examine has f read the state in a folder. Disk nil: the operating system's.
 func examine(disk vfs.FS, dir string, f func(*pebble.DB) error) (err error) {
 	if disk == nil {
@@ -95,6 +102,11 @@ func examine(disk vfs.FS, dir string, f func(*pebble.DB) error) (err error) {
 			}
 			err = failed.err
 		}
+		if info := pebble.ExtractDataCorruptionInfo(err); info != nil {
+			err = fmt.Errorf("table %s is %w: %w", disk.PathBase(info.Path), ErrDamaged, oneLine{info.Details})
+		} else if pebble.IsCorruptionError(err) {
+			err = fmt.Errorf("the database is %w: %w", ErrDamaged, oneLine{err})
+		}
 	}()
 	in := folder{disk, dir}
 	name, err := in.current()
@@ -104,7 +116,14 @@ func examine(disk vfs.FS, dir string, f func(*pebble.DB) error) (err error) {
 	if err != nil {
 		return err
 	}
-	db, err := pebble.Open(in.at(name), &pebble.Options{FS: disk, ReadOnly: true, Logger: quiet{}})
+	db, err := pebble.Open(in.at(name), &pebble.Options{
+		FS: disk, ReadOnly: true, Logger: quiet{},
+		// The failed read returns the same error. Pebble's default listener would pass a stack trace to Fatalf.
+		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}},
+	})
+	if err != nil && inconsistentTable.MatchString(err.Error()) {
+		return fmt.Errorf("the database is %w: %s", ErrDamaged, oneLine{err}.Error())
+	}
 	if err != nil {
 		return err
 	}
@@ -322,8 +341,8 @@ func (v *verifier) same(prefix []byte) {
 	}
 }
 
-// secrets holds m/ against the materials that the state demands. The contents cannot be checked
-// without keys.
+// secrets compares m/ with the materials that the state requires. Checking their contents takes the
+// key ring: see region.CheckRing.
 func (v *verifier) secrets() {
 	wanted := map[[32]byte]bool{}
 	for id := range v.domain.Materials(v.stored) {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -47,6 +48,7 @@ func (n *Node) adminHandler() http.Handler {
 	mux.HandleFunc("POST /v1/layout", n.postLayout)
 	mux.HandleFunc("PUT /v1/shared", n.putShared)
 	mux.HandleFunc("POST /v1/ring", n.copyRing)
+	mux.HandleFunc("GET /v1/ring/check", n.checkRing)
 	mux.HandleFunc("POST /v1/identity", n.reloadIdentity)
 	mux.HandleFunc("GET /v1/dials", func(w http.ResponseWriter, _ *http.Request) { reply(w, n.replicationSettings().Now()) })
 	mux.HandleFunc("PUT /v1/dials", n.putSettings)
@@ -155,10 +157,17 @@ func (n *Node) newCheckpoint() string {
 func (n *Node) checkpoint(w http.ResponseWriter, _ *http.Request) {
 	path := n.newCheckpoint()
 	if err := n.store.Checkpoint(path); err != nil {
-		refuse(w, http.StatusInternalServerError, err)
+		refuse(w, http.StatusInternalServerError, errors.Join(err, os.RemoveAll(path)))
 		return
 	}
 	reply(w, control.Checkpoint{Path: path})
+}
+
+// checkRing serves `meridian verify` when it cannot open this node's key ring itself.
+func (n *Node) checkRing(w http.ResponseWriter, _ *http.Request) {
+	state := n.store.View()
+	defer state.Close()
+	reply(w, control.RingCheck(region.CheckRing(state, n.config.Ring)))
 }
 
 func (n *Node) getMembers(w http.ResponseWriter, r *http.Request) {

@@ -1,0 +1,83 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/format"
+	"github.com/meridian-kms/meridian/keyengine/rows"
+	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/rootlock"
+)
+
+// ringCheckTimeout bounds how long a node may take to unwrap all of its key material.
+const ringCheckTimeout = 10 * time.Minute
+
+// verifyRing unwraps the key material in statePath with the key ring of node n and records the
+// result in n. It prefers the ring on disk, which the node needs for its next start. If that ring
+// is on another machine or locked, the running node does the check with the ring in its memory.
+func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, statePath string) error {
+	node, _ := c.File.Node(n.Name)
+	safe := c.Dir.Node(n.Name).Ring()
+	lockNote, _ := safe.Note() // Open reports an unreadable root key below
+	if node.Remote || lockNote != "" && process.Node(c.Dir, n.Name).Lives() {
+		return c.verifyRingOnNode(ctx, n)
+	}
+	if lockNote != "" {
+		var err error
+		if safe.Lock, err = rootlock.Open(ctx, lockNote, rootlock.Given()); err != nil {
+			c.Note("%s: key material was not checked, because the node is stopped and its root key is locked: %v", n.Name, err)
+			return nil
+		}
+	}
+	ring, err := safe.Open()
+	switch {
+	case errors.Is(err, format.ErrNewer), errors.Is(err, fs.ErrPermission):
+		return err // the files may be intact
+	case err != nil:
+		n.Problems = append(n.Problems, fmt.Sprintf("its key ring cannot be opened: %v. %s", err, c.repairAdvice(n.Name)))
+		return nil
+	}
+	return keystore.Read(statePath, func(state rows.Reader) { c.recordRingCheck(n, region.CheckRing(state, ring)) })
+}
+
+func (c *Client) verifyRingOnNode(ctx context.Context, n *view.NodeVerification) error {
+	node, err := control.Connect(c.Network, c.Dir, n.Name)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, ringCheckTimeout)
+	defer cancel()
+	check, err := node.CheckRing(ctx)
+	if refusal, ok := errors.AsType[*control.Refusal](err); ok && refusal.Status == http.StatusNotFound {
+		c.Note("%s: key material was not checked, because the node runs an earlier release; verify again after its upgrade", n.Name)
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("check key ring: %w", err)
+	}
+	c.recordRingCheck(n, region.RingCheck(check))
+	return nil
+}
+
+func (c *Client) recordRingCheck(n *view.NodeVerification, check region.RingCheck) {
+	n.Unwrapped = check.Unwrapped
+	if check.Failed > 0 {
+		n.Problems = append(n.Problems, fmt.Sprintf(
+			"its key ring cannot decrypt %d of %d key materials. If another node of the Region is good, run `meridian replace %s`; otherwise restore a backup with the key ring that was saved with it",
+			check.Failed, check.Total(), n.Name))
+	}
+	// The ring is read after the state and is saved more often, so it may know of later deletions.
+	if check.Destroyed > 0 {
+		c.Note("%s: its key ring has destroyed %d of %d key materials that its state still lists; this is expected only if keys were just deleted",
+			n.Name, check.Destroyed, check.Total())
+	}
+}

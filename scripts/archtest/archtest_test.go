@@ -32,6 +32,8 @@ func rules() []rule {
 		{"TopLevelIsFixed", TopLevelIsFixed},
 		{"NoMachineWords", NoMachineWords},
 		{"ProgramsAreExecutable", ProgramsAreExecutable},
+		{"GlobPatternsAreLiteral", GlobPatternsAreLiteral},
+		{"FileStepsStopAtFirstError", FileStepsStopAtFirstError},
 	}
 }
 
@@ -128,6 +130,14 @@ func TestRulesBite(t *testing.T) {
 		{"NoMachineWords", "README.md", "see https://proxy" + ".golang.org/x", "registry"},
 		{"NoMachineWords", "README.md", "the net" + "work/cluster and a/ro" + "ot/b", ""},
 		{"ProgramsAreExecutable", "scripts/a.sh", "#!/bin/sh", "not executable"},
+		{"GlobPatternsAreLiteral", "region/a.go", pkg + `import "path/filepath"; var _, _ = filepath.Glob(filepath.Join(dir, "*"))`, "not a literal"},
+		{"GlobPatternsAreLiteral", "region/a.go", pkg + `import "io/fs"; var _, _ = fs.Glob(dir, name+"*")`, "not a literal"},
+		{"GlobPatternsAreLiteral", "region/a.go", pkg + `import "io/fs"; var _, _ = fs.Glob(os.DirFS(dir), "*/pid")`, ""},
+		{"FileStepsStopAtFirstError", "region/a.go", pkg + `import "errors"; var _ = errors.Join(err, os.Rename(a, b))`, "Rename inside"},
+		{"FileStepsStopAtFirstError", "region/a.go", pkg + `import "errors"; var _ = errors.Join(os.MkdirAll(a, 0), sync(a))`, "MkdirAll inside"},
+		{"FileStepsStopAtFirstError", "region/a.go", pkg + `import "errors"; var _ = errors.Join(save(a), old.Erase())`, "Erase inside"},
+		{"FileStepsStopAtFirstError", "region/a.go", pkg + `import "errors"; var _ = errors.Join(err, f.Close(), os.Remove(temp))`, ""},
+		{"FileStepsStopAtFirstError", "region/a.go", pkg + `import "errors"; var _ = errors.Join(f.Sync(), f.Close())`, ""},
 	} {
 		files := fstest.MapFS{
 			"region/below/a.go": {Data: []byte(pkg + `import _ "github.com/meridian-kms/meridian/region/above"`), Mode: 0o644},

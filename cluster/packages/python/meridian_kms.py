@@ -8,7 +8,7 @@ import dataclasses
 import json
 import os
 import pathlib
-import random
+import secrets
 import shutil
 import subprocess
 import sysconfig
@@ -59,4 +59,4 @@ def meridian_process():
 @pytest.fixture
 def meridian(meridian_process):
     """Return the service with an account that no other test has."""
-    return dataclasses.replace(meridian_process, account=f"{random.randrange(10**12):012}")
+    return dataclasses.replace(meridian_process, account=f"{secrets.randbelow(10**12):012}")

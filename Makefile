@@ -53,26 +53,30 @@ build: ## compile everything, and the program to bin/meridian
 # How programs are built that others get: the same source gives the same bytes.
 FOR_OTHERS := -trimpath -buildvcs=false -ldflags '-s -w -buildid= -X main.version=$(VERSION)'
 
+# $(call distributable,SYSTEM,DIR) builds DIR/meridian for a system such as linux-amd64, with its licence notices.
+distributable = GOOS=$(word 1,$(subst -, ,$(1))) GOARCH=$(word 2,$(subst -, ,$(1))) $(GO) build $(FOR_OTHERS) -o $(2)/meridian ./cmd/meridian \
+	&& $(GO) run ./scripts/notices -system $(1) -o $(2) ./cmd/meridian
+
 # What image holds: linux on these processors, such as "amd64 arm64"; the first has the plain tag.
 IMAGE      ?= meridian:latest
 IMAGE_ARCH ?= $(shell $(GO) env GOARCH)
 
 .PHONY: image
 image: ## the container image bin/image/meridian.tar, with no engine; `docker load` and `podman load` read it
-	$(foreach arch,$(IMAGE_ARCH),GOARCH=$(arch) GOOS=linux $(GO) build $(FOR_OTHERS) -o bin/image/$(arch)/meridian ./cmd/meridian &&) true
+	$(foreach arch,$(IMAGE_ARCH),$(call distributable,linux-$(arch),bin/image/$(arch)) &&) true
 	$(GO) run ./scripts/image -o bin/image/meridian.tar -tag $(IMAGE) $(foreach arch,$(IMAGE_ARCH),$(arch)=bin/image/$(arch)/meridian)
 
 # The systems that release has archives for.
 RELEASE ?= linux-amd64 linux-arm64 darwin-amd64 darwin-arm64
 
 .PHONY: release
-release: build ## an archive for each system of RELEASE in bin/release, with checksums, an SBOM and shell completions
+release: build ## an archive for each system of RELEASE in bin/release, with checksums, an SBOM, licence notices and shell completions
 	rm -rf bin/release && mkdir -p bin/release/common/completions
-	cp -r LICENSE CHANGELOG.md ARCHITECTURE.md docs bin/release/common
+	cp -r CHANGELOG.md ARCHITECTURE.md docs bin/release/common
 	sed 's|](../../|](|g' scripts/release/README.md >bin/release/common/README.md
 	mkdir bin/release/common/cluster && cp -r cluster/examples cluster/deploy cluster/packages bin/release/common/cluster # which the manual shows
 	for shell in bash zsh fish; do bin/meridian completion $$shell >bin/release/common/completions/meridian.$$shell; done
-	$(foreach system,$(RELEASE),GOOS=$(word 1,$(subst -, ,$(system))) GOARCH=$(word 2,$(subst -, ,$(system))) $(GO) build $(FOR_OTHERS) -o bin/release/$(system)/meridian ./cmd/meridian &&) true
+	$(foreach system,$(RELEASE),$(call distributable,$(system),bin/release/$(system)) &&) true
 	$(GO) run ./scripts/release -version $(VERSION) $(RELEASE)
 
 # The system that packages are for: one of those of RELEASE.
@@ -81,9 +85,9 @@ PACKAGES ?= $(shell $(GO) env GOOS)-$(shell $(GO) env GOARCH)
 .PHONY: packages
 packages: ## a wheel with a pytest fixture and an npm package, with the program, in bin/packages; pip and npm install them from these files
 	rm -rf bin/packages
-	GOOS=$(word 1,$(subst -, ,$(PACKAGES))) GOARCH=$(word 2,$(subst -, ,$(PACKAGES))) $(GO) build $(FOR_OTHERS) -o bin/packages/program ./cmd/meridian
-	$(GO) run ./scripts/packages -version $(VERSION) -system $(PACKAGES) -program bin/packages/program
-	rm bin/packages/program
+	$(call distributable,$(PACKAGES),bin/packages/build)
+	$(GO) run ./scripts/packages -version $(VERSION) -system $(PACKAGES) -program bin/packages/build/meridian
+	rm -r bin/packages/build
 
 SITE := bin/site
 # Without inlining the program is an eighth smaller.
@@ -95,6 +99,7 @@ site: ## the console and the stories as a static page, bin/site, that runs the e
 	cp cluster/console/page/*.{js,css,svg,woff2,LICENSE} cluster/playground/page/* "$$($(GO) env GOROOT)/lib/wasm/wasm_exec.js" $(SITE)
 	sed -e 's|/_meridian/console/||' -e 's|^\(<script type="module" src="\)console.js|\1world.js"></script>\n&|' cluster/console/page/index.html >$(SITE)/index.html
 	GOOS=js GOARCH=wasm $(GO) build $(SMALL) -o $(SITE)/playground ./cmd/playground
+	$(GO) run ./scripts/notices -system js-wasm -o $(SITE) ./cmd/playground
 	$(GO) run ./cmd/playground >$(SITE)/first.json
 	xz --lzma2=dict=32MiB --check=crc32 <$(SITE)/playground >$(SITE)/playground.bin && rm $(SITE)/playground
 
@@ -189,7 +194,7 @@ upgrade: ## a cluster under load goes over from an earlier version, the program 
 	MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GO) test -count=1 -v -run '^TestUpgrade$$' $(E2E)
 
 .PHONY: released
-released: ## at a release: keep what the program BEFORE stores, answers and understands, under the name NAME, for later versions to open
+released: ## at a release: record the data, responses and command line of the binary BEFORE under the name NAME, and the Go API of this tree
 	MERIDIAN_BEFORE=$(abspath $(BEFORE)) MERIDIAN_RELEASE=$(NAME) $(GO) test -count=1 -v -run '^TestKeep$$' ./cluster/released
 	$(GO) test -count=1 -run '^TestWhatWasReleasedIsThere$$' ./cmd/meridian -release $(NAME)
 
@@ -280,7 +285,7 @@ tidy: ## go.mod and go.sum say what the code needs, no more and no less
 
 # `make check TESTED=1` leaves out the tests, for who has just run them. With FUZZ_TIME=0 no new inputs are tried; the tests have those that are known.
 .PHONY: check
-check: lint tidy ## everything that must hold before a change goes in: lint, generated files, tests, mutants, drills, fuzz
+check: lint tidy ## everything that must hold before a change goes in: lint, API compatibility, generated files, tests, mutants, drills, fuzz
 	scripts/unchanged.sh $(MAKE) --no-print-directory generate
 	$(if $(TESTED),,$(MAKE) --no-print-directory test)
 	$(MAKE) --no-print-directory mutants

@@ -3,6 +3,8 @@
 //
 //	go run ./scripts/image -o meridian.tar -tag meridian:latest amd64=bin/amd64/meridian arm64=bin/arm64/meridian
 //
+// Each program's directory must also contain the output of scripts/notices.
+//
 // The same programs give the same bytes. The archive is an OCI layout with an index of all processors, and has beside it the list that
 // older engines want: the first processor has the tag, each other one the tag with its name behind.
 package main
@@ -165,11 +167,7 @@ func write(path, tag string, programs []string) error {
 
 // image writes the blobs of one processor's image.
 func (a *archive) image(arch, program string) (d descriptor, old loadable, err error) {
-	text, err := os.ReadFile(program)
-	if err != nil {
-		return d, old, err
-	}
-	files, err := rootFiles(text)
+	files, err := rootFiles(program)
 	if err != nil {
 		return d, old, err
 	}
@@ -195,33 +193,6 @@ func (a *archive) image(arch, program string) (d descriptor, old loadable, err e
 	d, err = a.json(typeManifest, manifest{SchemaVersion: 2, MediaType: typeManifest, Config: &c, Layers: []descriptor{layer}})
 	d.Platform = &platform{arch, "linux"}
 	return d, loadable{Config: blobPath(c.Digest), Layers: []string{blobPath(layer.Digest)}}, err
-}
-
-// rootFiles is the file system of the image, as a tar archive: the program, and folders that its user may write to.
-func rootFiles(program []byte) ([]byte, error) {
-	var b bytes.Buffer
-	w := tar.NewWriter(&b)
-	folder := func(name string, mode int64, owner int) tar.Header {
-		return tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: mode, Uid: owner, Gid: owner}
-	}
-	for _, h := range []tar.Header{
-		folder("bin/", 0o755, 0),
-		{Typeflag: tar.TypeReg, Name: "bin/meridian", Mode: 0o755, Size: int64(len(program))},
-		folder("data/", 0o755, user), folder("tmp/", 0o1777, 0),
-		folder("var/", 0o755, 0), folder("var/lib/", 0o755, 0), folder("var/lib/localstack/", 0o755, user),
-	} {
-		h.ModTime, h.Format = time.Unix(0, 0), tar.FormatUSTAR
-		if err := w.WriteHeader(&h); err != nil {
-			return nil, err
-		}
-		if h.Typeflag == tar.TypeReg {
-			if _, err := w.Write(program); err != nil {
-				return nil, err
-			}
-		}
-	}
-	err := w.Close()
-	return b.Bytes(), err
 }
 
 func digest(b []byte) string {

@@ -26,6 +26,7 @@ import (
 // TestArchive: the same programs give the same bytes, and every blob that is named is there with that digest.
 func TestArchive(t *testing.T) {
 	dir := t.TempDir()
+	writePlaceholders(t, dir, "LICENSE", "THIRD_PARTY_NOTICES")
 	var written [][]byte
 	for _, name := range []string{"first", "second"} {
 		path := filepath.Join(dir, name)
@@ -139,6 +140,7 @@ func TestContainer(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	writePlaceholders(t, dir, "LICENSE", "THIRD_PARTY_NOTICES")
 	const tag = "localhost/meridian:test"
 	arch := strings.TrimSpace(output(t, "go", "env", "GOARCH"))
 	if err := write(image, tag, []string{arch + "=" + program}); err != nil {

@@ -3,7 +3,8 @@
 //
 //	go run ./scripts/packages -version v1.2.0 -system linux-amd64 -program bin/meridian -o bin/packages
 //
-// What they hold beside the program is in cluster/packages. The same files give the same bytes.
+// Their sources are in cluster/packages. The program's directory must also contain the output of
+// scripts/notices. The packages are reproducible.
 package main
 
 import (
@@ -14,7 +15,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -68,9 +68,17 @@ func write(out, parts, program, version, system string) error {
 	if err != nil {
 		return err
 	}
+	var licences []file
+	for _, name := range []string{"LICENSE", "THIRD_PARTY_NOTICES"} {
+		text, err := os.ReadFile(filepath.Join(filepath.Dir(program), name))
+		if err != nil {
+			return err
+		}
+		licences = append(licences, file{name, 0o644, text})
+	}
 	version = number(version)
 	tag := "py3-none-" + names.wheel
-	wheel, err := packWheel("meridian_kms-"+version, version, tag, module, binary)
+	wheel, err := packWheel("meridian_kms-"+version, version, tag, module, binary, licences)
 	if err != nil {
 		return err
 	}
@@ -82,7 +90,7 @@ func write(out, parts, program, version, system string) error {
 	if err != nil {
 		return err
 	}
-	npm, err := packNPM([]file{{"package.json", 0o644, about}, {"index.js", 0o644, index}, {"meridian", 0o755, binary}})
+	npm, err := packNPM(append([]file{{"package.json", 0o644, about}, {"index.js", 0o644, index}, {"meridian", 0o755, binary}}, licences...))
 	if err != nil {
 		return err
 	}
@@ -107,7 +115,7 @@ func number(version string) string {
 }
 
 // packWheel makes a wheel: PEP 427 says what is in it.
-func packWheel(name, version, tag string, module, program []byte) ([]byte, error) {
+func packWheel(name, version, tag string, module, program []byte, licences []file) ([]byte, error) {
 	info := name + ".dist-info/"
 	var tags strings.Builder
 	for platform := range strings.SplitSeq(strings.TrimPrefix(tag, "py3-none-"), ".") {
@@ -119,6 +127,9 @@ func packWheel(name, version, tag string, module, program []byte) ([]byte, error
 		{info + "METADATA", 0o644, fmt.Appendf(nil, "Metadata-Version: 2.1\nName: meridian-kms\nVersion: %s\nSummary: KMS of several Regions, for tests\nLicense: Apache-2.0\nRequires-Python: >=3.9\nRequires-Dist: pytest\n", version)},
 		{info + "WHEEL", 0o644, []byte("Wheel-Version: 1.0\nGenerator: meridian\nRoot-Is-Purelib: false\n" + tags.String())},
 		{info + "entry_points.txt", 0o644, []byte("[pytest11]\nmeridian = meridian_kms\n")},
+	}
+	for _, f := range licences {
+		files = append(files, file{info + "licenses/" + f.name, f.mode, f.text})
 	}
 	var record strings.Builder
 	for _, f := range files {
@@ -157,6 +168,9 @@ func packNPM(files []file) ([]byte, error) {
 			return nil, err
 		}
 	}
-	err := errors.Join(w.Close(), z.Close())
+	if err := w.Close(); err != nil {
+		return nil, err
+	}
+	err := z.Close()
 	return packed.Bytes(), err
 }

@@ -3,18 +3,62 @@ package main
 import (
 	"archive/zip"
 	"bytes"
+	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 )
 
-// TestSameFilesSameBytes also checks that pip will be able to run the program: a wheel keeps no other note of that than its mode.
-func TestSameFilesSameBytes(t *testing.T) {
-	program := filepath.Join(t.TempDir(), "meridian")
-	if err := os.WriteFile(program, []byte("a program"), 0o600); err != nil {
+// fakeProgram returns the path of a placeholder binary with licence files next to it.
+func fakeProgram(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	for _, name := range []string{"meridian", "LICENSE", "THIRD_PARTY_NOTICES"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte("text of "+name), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return filepath.Join(dir, "meridian")
+}
+
+func TestPackagesHaveLicences(t *testing.T) {
+	out := t.TempDir()
+	if err := write(out, "../../cluster/packages", fakeProgram(t), "v1.2.3", "darwin-arm64"); err != nil {
 		t.Fatal(err)
 	}
+	wheel, err := zip.OpenReader(filepath.Join(out, "meridian_kms-1.2.3-py3-none-macosx_12_0_arm64.whl"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer wheel.Close()
+	for _, name := range []string{"LICENSE", "THIRD_PARTY_NOTICES"} {
+		text, err := fs.ReadFile(wheel, "meridian_kms-1.2.3.dist-info/licenses/"+name)
+		if string(text) != "text of "+name {
+			t.Errorf("%s in the wheel: %q, %v", name, text, err)
+		}
+		text, err = exec.CommandContext(t.Context(), "tar", "-xzOf", filepath.Join(out, "meridian-kms-1.2.3-darwin-arm64.tgz"), "package/"+name).Output()
+		if string(text) != "text of "+name {
+			t.Errorf("%s in the npm package: %q, %v", name, text, err)
+		}
+	}
+}
+
+func TestPytestFixtureIsolatesAccounts(t *testing.T) {
+	if _, err := exec.LookPath("pytest"); err != nil {
+		t.Skip("pytest is not installed")
+	}
+	cmd := exec.CommandContext(t.Context(), "pytest", "-q", "-p", "no:cacheprovider", "-p", "meridian_kms", "testdata/test_accounts.py")
+	cmd.Env = append(os.Environ(), "PYTHONPATH=../../cluster/packages/python", "PYTHONDONTWRITEBYTECODE=1", "PYTEST_DISABLE_PLUGIN_AUTOLOAD=1")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("pytest: %v\n%s", err, out)
+	}
+}
+
+// TestSameFilesSameBytes also checks that pip will be able to run the program: a wheel keeps no other note of that than its mode.
+func TestSameFilesSameBytes(t *testing.T) {
+	program := fakeProgram(t)
 	packed := map[string][]byte{}
 	for range 2 {
 		out := t.TempDir()

@@ -3,7 +3,8 @@
 //
 //	go run ./scripts/release -version v1.2.0 -o bin/release linux-amd64 darwin-arm64
 //
-// The folder has the programs as linux-amd64/meridian, and what goes into every archive below common/. The same files give the same bytes.
+// The directory has a subdirectory for each system, with the binary and the output of scripts/notices,
+// and common/ with the files that go into every archive. The archives are reproducible.
 package main
 
 import (
@@ -14,7 +15,6 @@ import (
 	"crypto/sha256"
 	"debug/buildinfo"
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"io/fs"
@@ -87,6 +87,15 @@ func pack(folder, system, name, version string) ([]byte, error) {
 	if err := add("meridian.cdx.json", 0o644, append(parts, '\n')); err != nil {
 		return nil, err
 	}
+	for _, file := range []string{"LICENSE", "THIRD_PARTY_NOTICES"} {
+		text, err := os.ReadFile(filepath.Join(folder, system, file))
+		if err != nil {
+			return nil, err
+		}
+		if err := add(file, 0o644, text); err != nil {
+			return nil, err
+		}
+	}
 	common := os.DirFS(filepath.Join(folder, "common"))
 	err = fs.WalkDir(common, ".", func(file string, d fs.DirEntry, err error) error { // in the order of the names
 		if err != nil || d.IsDir() {
@@ -101,7 +110,10 @@ func pack(folder, system, name, version string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(w.Close(), z.Close()); err != nil {
+	if err := w.Close(); err != nil {
+		return nil, err
+	}
+	if err := z.Close(); err != nil {
 		return nil, err
 	}
 	return packed.Bytes(), nil

@@ -29,7 +29,12 @@ func TestRelease(t *testing.T) {
 	var archives [][]byte
 	for range 2 {
 		folder := t.TempDir()
-		for path, text := range map[string][]byte{"linux-amd64/meridian": text, "common/LICENSE": []byte("a licence"), "common/completions/meridian.bash": []byte("a script")} {
+		for path, text := range map[string][]byte{
+			"linux-amd64/meridian":             text,
+			"linux-amd64/LICENSE":              []byte("a licence"),
+			"linux-amd64/THIRD_PARTY_NOTICES":  []byte("notices"),
+			"common/completions/meridian.bash": []byte("a script"),
+		} {
 			path = filepath.Join(folder, path)
 			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, text, 0o600)); err != nil {
 				t.Fatal(err)
@@ -76,7 +81,7 @@ func TestRelease(t *testing.T) {
 			t.Errorf("the program is made of %+v", parts.Components)
 		}
 	}
-	if want := []string{"meridian", "meridian.cdx.json", "LICENSE", "completions/meridian.bash"}; !slices.Equal(names, want) {
+	if want := []string{"meridian", "meridian.cdx.json", "LICENSE", "THIRD_PARTY_NOTICES", "completions/meridian.bash"}; !slices.Equal(names, want) {
 		t.Errorf("the archive has %q, want %q", names, want)
 	}
 }

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"archive/tar"
+	"bytes"
+	"encoding/pem"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/crypto/x509roots/fallback/bundle"
+)
+
+const rootsHeader = `# Root certificates of Mozilla's NSS, under the Mozilla Public License 2.0 (https://mozilla.org/MPL/2.0/).
+# Source: the Go module golang.org/x/crypto/x509roots/fallback.
+`
+
+// rootCertificates returns Mozilla's trusted roots as PEM. It omits roots that are trusted only under
+// a constraint, such as a distrust date, which PEM cannot express.
+//
+// Linking the fallback package into the program would instead parse all roots at every start.
+func rootCertificates() []byte {
+	b := []byte(rootsHeader)
+	for root := range bundle.Roots() {
+		if root.Constraint == nil {
+			b = append(b, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate})...)
+		}
+	}
+	return b
+}
+
+// rootFiles returns the image's file system as a tar archive. It takes the licence files from the
+// program's directory, where scripts/notices writes them.
+func rootFiles(program string) ([]byte, error) {
+	contents := map[string][]byte{"etc/ssl/certs/ca-certificates.crt": rootCertificates()}
+	for name, source := range map[string]string{
+		"bin/meridian":                 program,
+		"licenses/LICENSE":             filepath.Join(filepath.Dir(program), "LICENSE"),
+		"licenses/THIRD_PARTY_NOTICES": filepath.Join(filepath.Dir(program), "THIRD_PARTY_NOTICES"),
+	} {
+		var err error
+		if contents[name], err = os.ReadFile(source); err != nil {
+			return nil, err
+		}
+	}
+	dir := func(name string, mode int64, owner int) tar.Header {
+		return tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: mode, Uid: owner, Gid: owner}
+	}
+	file := func(name string, mode int64) tar.Header {
+		return tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: mode, Size: int64(len(contents[name]))}
+	}
+	var b bytes.Buffer
+	w := tar.NewWriter(&b)
+	for _, h := range []tar.Header{
+		dir("bin/", 0o755, 0), file("bin/meridian", 0o755),
+		dir("data/", 0o755, user),
+		dir("etc/", 0o755, 0), dir("etc/ssl/", 0o755, 0), dir("etc/ssl/certs/", 0o755, 0),
+		file("etc/ssl/certs/ca-certificates.crt", 0o644),
+		dir("licenses/", 0o755, 0), file("licenses/LICENSE", 0o644), file("licenses/THIRD_PARTY_NOTICES", 0o644),
+		dir("tmp/", 0o1777, 0),
+		dir("var/", 0o755, 0), dir("var/lib/", 0o755, 0), dir("var/lib/localstack/", 0o755, user),
+	} {
+		h.ModTime, h.Format = time.Unix(0, 0), tar.FormatUSTAR
+		if err := w.WriteHeader(&h); err != nil {
+			return nil, err
+		}
+		if _, err := w.Write(contents[h.Name]); err != nil {
+			return nil, err
+		}
+	}
+	err := w.Close()
+	return b.Bytes(), err
+}

@@ -193,10 +193,20 @@ stores: ## Encrypt with an external key beside what its proxy can do, and with o
 upgrade: ## a cluster under load goes over from an earlier version, the program BEFORE, to this one: no call may fail
 	MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GO) test -count=1 -v -run '^TestUpgrade$$' $(E2E)
 
+# $(call apicheck,FLAGS) runs scripts/apicheck on both importable modules.
+apicheck = $(GO) -C scripts/apicheck run . $(1) ../.. released/meridian.txt \
+	&& $(GO) -C scripts/apicheck run . $(1) ../../cluster/testcontainers released/testcontainers.txt
+
+.PHONY: api
+api: ## fail if the exported Go API is incompatible with the last release
+	$(GO) -C scripts/apicheck test ./...
+	$(call apicheck)
+
 .PHONY: released
-released: ## at a release: record the data, responses and command line of the binary BEFORE under the name NAME, and the Go API of this tree
+released: api ## at a release: record the data, responses and command line of the binary BEFORE under the name NAME, and the Go API of this tree
 	MERIDIAN_BEFORE=$(abspath $(BEFORE)) MERIDIAN_RELEASE=$(NAME) $(GO) test -count=1 -v -run '^TestKeep$$' ./cluster/released
 	$(GO) test -count=1 -run '^TestWhatWasReleasedIsThere$$' ./cmd/meridian -release $(NAME)
+	$(call apicheck,-write)
 
 .PHONY: replicas
 replicas: ## REPLICAS keys with a replica each: how far behind the last one is, messages and CPU a key; with BEFORE also of that program
@@ -273,6 +283,7 @@ format: ## format all Go files
 lint: ## formatting, vet, staticcheck, outdated idioms, the floors, what must compile for a browser
 	scripts/unformatted.sh
 	$(GO) vet ./...
+	$(GO) -C scripts/apicheck vet ./...
 	$(TOOL) staticcheck ./...
 	$(GO) fix -diff ./...
 	$(GO) test -count=1 ./scripts/archtest
@@ -281,11 +292,12 @@ lint: ## formatting, vet, staticcheck, outdated idioms, the floors, what must co
 .PHONY: tidy
 tidy: ## go.mod and go.sum say what the code needs, no more and no less
 	$(GO) mod tidy -diff
+	$(GO) -C scripts/apicheck mod tidy -diff
 	$(GO) mod verify
 
 # `make check TESTED=1` leaves out the tests, for who has just run them. With FUZZ_TIME=0 no new inputs are tried; the tests have those that are known.
 .PHONY: check
-check: lint tidy ## everything that must hold before a change goes in: lint, API compatibility, generated files, tests, mutants, drills, fuzz
+check: lint tidy api ## everything that must hold before a change goes in: lint, API compatibility, generated files, tests, mutants, drills, fuzz
 	scripts/unchanged.sh $(MAKE) --no-print-directory generate
 	$(if $(TESTED),,$(MAKE) --no-print-directory test)
 	$(MAKE) --no-print-directory mutants

@@ -1,14 +1,18 @@
-// Package textfile reads text files as people save them: in UTF-8 or UTF-16, with or without a byte order mark, with the line ends of
-// Windows, or copied out of a page with its code fence.
+// Package textfile reads the text files that users write. It enforces a size limit, and accepts
+// UTF-8 or UTF-16 with or without a byte order mark, any line endings, and a Markdown code fence
+// around the text. Decoding preserves line numbers.
 //
+//	b, err := textfile.ReadFile(os.Open, path, limit)
 //	text, err := textfile.Decode(b)
 //
-// What a file says begins after that: packages that read a format call Decode first. Lines keep their numbers.
+// Commands call [ReadFile], and the parser of each format calls [Decode]. [Open] and [Lines] do the
+// same for a stream.
 package textfile
 
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"strings"
 	"unicode/utf16"
@@ -26,16 +30,32 @@ func Decode(b []byte) (string, error) {
 		text = strings.TrimPrefix(string(utf16.Decode(units)), "\ufeff")
 	}
 	text = strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n")
-	for n, line := range strings.Split(text, "\n") {
-		switch {
-		case !utf8.ValidString(line):
-			return "", fmt.Errorf("line %d: a letter is not in UTF-8: save the file with the encoding UTF-8", n+1)
-		case strings.ContainsRune(line, 0):
-			return "", fmt.Errorf("line %d: a zero byte: this is no text file; save it with the encoding UTF-8", n+1)
+	n := 0
+	for line := range strings.Lines(text) {
+		n++
+		if err := checkLine(line); err != nil {
+			return "", fmt.Errorf("line %d: %w", n, err)
 		}
 	}
 	return withoutFence(text), nil
 }
+
+var (
+	errNotUTF8  = errors.New("a letter is not in UTF-8: save the file with the encoding UTF-8")
+	errZeroByte = errors.New("a zero byte: this is no text file; save it with the encoding UTF-8")
+)
+
+func checkLine(line string) error {
+	switch {
+	case !utf8.ValidString(line):
+		return errNotUTF8
+	case strings.ContainsRune(line, 0):
+		return errZeroByte
+	}
+	return nil
+}
+
+const fence = "```"
 
 // orderOf returns the byte order of a text in UTF-16; nil: it is in another encoding. A text of this project's formats begins with a
 // letter of ASCII, so its first zero tells the order where no mark does.
@@ -53,7 +73,6 @@ func orderOf(b []byte) binary.ByteOrder {
 
 // withoutFence empties the lines of the code fence that a text stands in, as in Markdown.
 func withoutFence(text string) string {
-	const fence = "```"
 	if !strings.HasPrefix(strings.TrimLeft(text, " \n"), fence) {
 		return text
 	}

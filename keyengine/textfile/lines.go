@@ -1,0 +1,114 @@
+package textfile
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// Lines is the streaming form of [Decode], for files too large to hold in memory. It yields each
+// line without its line ending. It stops after an error, which is about the line that would have
+// come next; a line of more than maxLine bytes is one.
+func Lines(r io.Reader, maxLine int) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		in := bufio.NewReader(r)
+		head, err := in.Peek(2)
+		if err != nil && !errors.Is(err, io.EOF) {
+			yield("", err)
+			return
+		}
+		s := bufio.NewScanner(in)
+		if order := orderOf(head); order != nil {
+			s = bufio.NewScanner(&utf16Reader{in: in, order: order})
+		}
+		s.Buffer(nil, maxLine+len("\r\n"))
+		s.Split(splitLines)
+		tooLong := fmt.Errorf("the line is %w of %s: check that it is the right file, or remove the line", ErrTooLarge, formatSize(int64(maxLine)))
+		started, fenced := false, false
+		// After a read error the scanner returns the partial last line, which would hide the cause.
+		for first := true; s.Scan() && s.Err() == nil; first = false {
+			line := s.Text()
+			if first {
+				line = strings.TrimPrefix(line, "\ufeff")
+			}
+			if err = checkLine(line); len(line) > maxLine {
+				err = tooLong
+			}
+			if err != nil {
+				yield("", err)
+				return
+			}
+			switch trimmed := strings.Trim(line, " "); {
+			case !started && strings.HasPrefix(trimmed, fence):
+				line, started, fenced = "", true, true
+			case fenced && trimmed == fence:
+				line, fenced = "", false
+			case trimmed != "":
+				started = true
+			}
+			if !yield(line, nil) {
+				return
+			}
+		}
+		if err = s.Err(); errors.Is(err, bufio.ErrTooLong) {
+			err = tooLong
+		}
+		if err != nil {
+			yield("", err)
+		}
+	}
+}
+
+// splitLines is a bufio.SplitFunc for lines that end in LF, CRLF or CR.
+func splitLines(data []byte, atEOF bool) (advance int, line []byte, err error) {
+	i := bytes.IndexAny(data, "\r\n")
+	switch {
+	case i < 0 && atEOF && len(data) > 0:
+		return len(data), data, nil
+	case i < 0, data[i] == '\r' && i == len(data)-1 && !atEOF: // an LF may follow
+		return 0, nil, nil
+	case bytes.HasPrefix(data[i:], []byte("\r\n")):
+		return i + 2, data[:i], nil
+	}
+	return i + 1, data[:i], nil
+}
+
+// utf16Reader converts UTF-16 to UTF-8.
+type utf16Reader struct {
+	in      *bufio.Reader
+	order   binary.ByteOrder
+	pending []byte
+}
+
+func (u *utf16Reader) Read(p []byte) (int, error) {
+	for len(u.pending) < len(p) {
+		b, err := u.in.Peek(4)
+		if len(b) < 2 || err != nil && !errors.Is(err, io.EOF) {
+			if len(u.pending) > 0 && errors.Is(err, io.EOF) {
+				break
+			}
+			if len(b) == 1 && errors.Is(err, io.EOF) {
+				err = errZeroByte // as in Decode, an odd length means that this is not UTF-16
+			}
+			return 0, err
+		}
+		r, size := rune(u.order.Uint16(b)), 2
+		if len(b) == 4 {
+			if pair := utf16.DecodeRune(r, rune(u.order.Uint16(b[2:]))); pair != utf8.RuneError {
+				r, size = pair, 4
+			}
+		}
+		u.pending = utf8.AppendRune(u.pending, r)
+		_, _ = u.in.Discard(size) // buffered by Peek
+	}
+	n := copy(p, u.pending)
+	u.pending = u.pending[:copy(u.pending, u.pending[n:])]
+	return n, nil
+}

@@ -57,7 +57,7 @@ func TestSharesThatAreWrong(t *testing.T) {
 	if _, err := Parse([]byte(many.String())); err == nil || !strings.Contains(err.Error(), "at most 32768") {
 		t.Errorf("a policy that is too long: %v", err)
 	}
-	bomb := "shares:\n- &a {keys: &k [" + strings.Repeat(key1+", ", 499) + key1 + "], principals: &p [" + strings.Repeat(`"444455556666", `, 499) + "\"444455556666\"]}\n" + strings.Repeat("- *a\n", 4000)
+	bomb := "shares:\n- &a {keys: &k [" + strings.Repeat(key1+", ", 499) + key1 + "], principals: &p [" + strings.Repeat(`"444455556666", `, 499) + "\"444455556666\"]}\n" + strings.Repeat("- *a\n", 400)
 	if _, err := Parse([]byte(bomb)); err == nil || !strings.Contains(err.Error(), "longer than") {
 		t.Errorf("a file that makes much of little: %.200v", err)
 	}

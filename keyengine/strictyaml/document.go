@@ -2,41 +2,151 @@ package strictyaml
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
-// JSON returns a reader of a JSON document, such as a policy: its text, or YAML that is to become it.
+// Limits of a YAML value that is converted to JSON. Both are above what any policy may have.
+const (
+	maxJSONBytes = 256 << 10
+	maxJSONDepth = 64
+)
+
+// JSON returns a reader of a JSON document, such as a policy, written either as JSON text in a
+// scalar or as YAML.
 func (r *Reader) JSON(what string, into *string) func(*yaml.Node) {
 	return func(n *yaml.Node) {
-		if n.Kind == yaml.ScalarNode {
-			if *into = n.Value; !strings.HasPrefix(strings.TrimSpace(n.Value), "{") {
-				r.Fail(n, "%s stands here itself, as JSON or YAML that begins with {; the name of a file is not read", what)
+		text, ok := r.documents[n]
+		if !ok {
+			var err error
+			if text, err = toJSON(n); err != nil {
+				r.Fail(n, "%s cannot be read as JSON: %v", what, err)
+				return
 			}
-			return
+			if n.Anchor != "" {
+				if r.documents == nil {
+					r.documents = map[*yaml.Node]string{}
+				}
+				r.documents[n] = text
+			}
 		}
-		var document map[string]any
-		plainDates(n)
-		err := n.Decode(&document)
-		var text []byte
-		if err == nil {
-			text, err = json.Marshal(document)
+		if *into = text; !strings.HasPrefix(strings.TrimSpace(text), "{") {
+			r.Fail(n, "%s stands here itself, as JSON or YAML that begins with {; the name of a file is not read", what)
 		}
-		if err != nil {
-			r.Fail(n, "%s cannot be read as JSON: %v", what, err)
-			return
-		}
-		*into = string(text)
 	}
 }
 
-// plainDates makes texts of dates: the Version of a policy is one, and YAML takes it for a time.
-func plainDates(n *yaml.Node) {
-	if n.Tag == "!!timestamp" {
-		n.Tag = "!!str"
+func toJSON(n *yaml.Node) (string, error) {
+	if n.Kind == yaml.ScalarNode {
+		return replaceNoBreaks(n.Value), nil
 	}
-	for _, c := range n.Content {
-		plainDates(c)
+	v, err := new(converter).value(n, 0)
+	if err != nil {
+		return "", err
 	}
+	text, err := json.Marshal(v)
+	return string(text), err
+}
+
+// replaceNoBreaks replaces the no-break spaces between the tokens of JSON text, which come from
+// copying it out of a web page.
+func replaceNoBreaks(text string) string {
+	quoted, escaped := false, false
+	return strings.Map(func(r rune) rune {
+		switch {
+		case escaped:
+			escaped = false
+		case r == '\\':
+			escaped = true
+		case r == '"':
+			quoted = !quoted
+		case !quoted && textfile.IsNoBreak(r):
+			return ' '
+		}
+		return r
+	}, text)
+}
+
+// converter turns YAML nodes into values for encoding/json. It replaces yaml.Node.Decode, whose
+// check for duplicate keys is quadratic.
+type converter struct {
+	bytes int // a lower bound of the JSON text's length so far
+}
+
+// count charges a node against the limits.
+func (c *converter) count(n *yaml.Node, depth int) error {
+	if c.bytes += 1 + len(n.Value); c.bytes > maxJSONBytes {
+		return fmt.Errorf("it is larger than the limit of %d KiB: shorten it", maxJSONBytes>>10)
+	}
+	if depth > maxJSONDepth {
+		return fmt.Errorf("it is nested deeper than the limit of %d levels: check its brackets and indentation", maxJSONDepth)
+	}
+	return nil
+}
+
+func (c *converter) value(n *yaml.Node, depth int) (v any, err error) {
+	n = Resolve(n)
+	if err := c.count(n, depth); err != nil {
+		return nil, err
+	}
+	switch {
+	case n.Kind == yaml.MappingNode:
+		return c.mapping(n, depth)
+	case n.Kind == yaml.SequenceNode:
+		list := make([]any, len(n.Content))
+		for i, item := range n.Content {
+			if list[i], err = c.value(item, depth+1); err != nil {
+				return nil, err
+			}
+		}
+		return list, nil
+	case n.Tag == "!!str", n.Tag == "!!timestamp": // YAML takes a policy's Version for a date
+		return n.Value, nil
+	}
+	err = n.Decode(&v)
+	return v, err
+}
+
+func (c *converter) mapping(n *yaml.Node, depth int) (any, error) {
+	object := map[string]any{}
+	var merged []any
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		key := Resolve(n.Content[i])
+		if key.Kind != yaml.ScalarNode {
+			return nil, fmt.Errorf("the key in line %d is not a string", key.Line)
+		}
+		if _, duplicate := object[key.Value]; duplicate || key.Tag == "!!merge" && merged != nil {
+			return nil, fmt.Errorf("duplicate key %.40q in line %d", key.Value, n.Content[i].Line)
+		}
+		if err := c.count(key, depth); err != nil {
+			return nil, err
+		}
+		v, err := c.value(n.Content[i+1], depth+1)
+		if err != nil {
+			return nil, err
+		}
+		if key.Tag != "!!merge" {
+			object[key.Value] = v
+		} else if merged, _ = v.([]any); merged == nil {
+			merged = []any{v}
+		}
+	}
+	// The mapping's own keys override merged ones, and earlier merged mappings override later ones.
+	for _, m := range merged {
+		defaults, ok := m.(map[string]any)
+		if !ok {
+			return nil, errors.New("the merge key << needs a mapping or a list of mappings")
+		}
+		for key, v := range defaults {
+			if _, set := object[key]; !set {
+				object[key] = v
+			}
+		}
+	}
+	return object, nil
 }

@@ -34,7 +34,7 @@ func (r *Reader) Fields(n *yaml.Node, what string, known Members) {
 		return
 	}
 	seen := map[string]bool{}
-	for i := 0; i+1 < len(n.Content); i += 2 {
+	for i := 0; i+1 < len(n.Content) && !r.stopped(); i += 2 {
 		name, value := n.Content[i], Resolve(n.Content[i+1])
 		read, ok := known[name.Value]
 		switch {
@@ -68,6 +68,9 @@ func (r *Reader) List(n *yaml.Node, what string, most int, read func(*yaml.Node)
 		r.Fail(n, "%s has %d items, at most %d", what, len(n.Content), most)
 	default:
 		for _, item := range n.Content {
+			if r.stopped() {
+				return
+			}
 			read(Resolve(item))
 		}
 	}
@@ -134,7 +137,7 @@ func (r *Reader) Pairs(what string, most int, take func(n *yaml.Node, name, valu
 			r.Fail(n, "%s must be a mapping of at most %d %s", what, most, what)
 			return
 		}
-		for i := 0; i+1 < len(n.Content); i += 2 {
+		for i := 0; i+1 < len(n.Content) && !r.stopped(); i += 2 {
 			var name, value string
 			r.Text(&name)(Resolve(n.Content[i]))
 			r.Text(&value)(Resolve(n.Content[i+1]))

@@ -9,13 +9,25 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
-// maxFaults is how many defects one error names.
-const maxFaults = 20
+const (
+	maxFaults = 20 // problems that one error lists
+	// maxCollected is the number of problems at which a Reader stops. Describing a problem costs far
+	// more than reading a valid node.
+	maxCollected = 1000
+)
 
-// Reader collects what is wrong with a file. The zero Reader is ready.
-type Reader struct{ faults []fault }
+// Reader collects the problems of a file. The zero Reader is ready to use.
+type Reader struct {
+	faults    []fault
+	documents map[*yaml.Node]string // JSON text of anchored nodes, shared by their aliases
+}
+
+// stopped reports whether the Reader has found so many problems that it skips the rest of the file.
+func (r *Reader) stopped() bool { return len(r.faults) >= maxCollected }
 
 // fault is what is wrong in a line.
 type fault struct {
@@ -23,10 +35,11 @@ type fault struct {
 	text string
 }
 
-// Open parses a file of one document and of at most so many bytes, and returns its root.
+// Open parses a file of one document and returns its root. It rejects a file that is larger than
+// most bytes or exceeds the alias budget, so callers can follow aliases without counting.
 func (r *Reader) Open(file []byte, most int) (*yaml.Node, error) {
-	if len(file) > most {
-		return nil, fmt.Errorf("the file has %d bytes, at most %d are read", len(file), most)
+	if err := textfile.CheckSize(int64(len(file)), int64(most)); err != nil {
+		return nil, err
 	}
 	text, err := Decode(file)
 	if err != nil {
@@ -41,6 +54,9 @@ func (r *Reader) Open(file []byte, most int) (*yaml.Node, error) {
 	if err != nil {
 		return nil, explain(text, err)
 	}
+	if err := checkAliases(&root, len(text)); err != nil {
+		return nil, err
+	}
 	var second yaml.Node
 	if err := documents.Decode(&second); !errors.Is(err, io.EOF) {
 		r.FailAt(max(second.Line, 1), "the file holds more than one document")
@@ -53,7 +69,9 @@ func (r *Reader) Fail(n *yaml.Node, format string, args ...any) { r.FailAt(n.Lin
 
 // FailAt notes what is wrong in a line.
 func (r *Reader) FailAt(line int, format string, args ...any) {
-	r.faults = append(r.faults, fault{line, fmt.Sprintf(format, args...)})
+	if !r.stopped() {
+		r.faults = append(r.faults, fault{line, fmt.Sprintf(format, args...)})
+	}
 }
 
 // Err is all that is wrong, in the order of the lines; nil: nothing.
@@ -62,7 +80,11 @@ func (r *Reader) Err() error {
 	var errs []error
 	for i, f := range r.faults {
 		if i == maxFaults {
-			errs = append(errs, fmt.Errorf("and %d more", len(r.faults)-i))
+			more := fmt.Errorf("and %d more", len(r.faults)-i)
+			if r.stopped() {
+				more = fmt.Errorf("%w; checking stopped at the limit of %d problems", more, maxCollected)
+			}
+			errs = append(errs, more)
 			break
 		}
 		errs = append(errs, fmt.Errorf("line %d: %s", f.line, f.text))

@@ -1,0 +1,55 @@
+package strictyaml
+
+import (
+	"fmt"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// The alias budget is the number of nodes that aliases may add to a document. It grows with the
+// file, so that any number of entries can share a policy while the work of reading stays linear
+// in the file's size.
+const (
+	baseBudget    = 1_000_000
+	budgetPerByte = 4
+	bytesPerNode  = 32 // a long scalar counts as several nodes, because callers scan it at each use
+)
+
+// expansion measures a document as if its aliases were expanded, visiting each node only once.
+type expansion struct {
+	budget, added int64
+	sizes         map[*yaml.Node]int64 // of the anchored nodes that were visited completely
+}
+
+// checkAliases rejects a document whose aliases are circular or exceed the budget.
+func checkAliases(root *yaml.Node, fileBytes int) error {
+	e := expansion{budget: baseBudget + budgetPerByte*int64(fileBytes), sizes: map[*yaml.Node]int64{}}
+	_, err := e.size(root)
+	return err
+}
+
+func (e *expansion) size(n *yaml.Node) (int64, error) {
+	if n.Kind == yaml.AliasNode {
+		// An anchor precedes its aliases, so one without a size encloses this alias.
+		size, ok := e.sizes[n.Alias]
+		if !ok {
+			return 0, fmt.Errorf("line %d: the alias is inside the value that it refers to: remove it", n.Line)
+		}
+		if e.added += size; e.added > e.budget {
+			return 0, fmt.Errorf("line %d: aliases expand to more than %d nodes, the limit for a file of this size: use fewer aliases, or do not nest them", n.Line, e.budget)
+		}
+		return size, nil
+	}
+	total := 1 + int64(len(n.Value)/bytesPerNode)
+	for _, child := range n.Content {
+		size, err := e.size(child)
+		if err != nil {
+			return 0, err
+		}
+		total += size
+	}
+	if n.Anchor != "" {
+		e.sizes[n] = total
+	}
+	return total, nil
+}

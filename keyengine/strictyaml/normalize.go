@@ -1,0 +1,203 @@
+package strictyaml
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+
+	"github.com/meridian-kms/meridian/keyengine/textfile"
+)
+
+// Decode decodes a file with textfile.Decode and repairs three things that YAML rejects: tabs as
+// the only indentation, no-break spaces in place of YAML's spaces (from web pages and word
+// processors), and JSON's surrogate pair escapes in double-quoted scalars. Quoted and block scalars
+// keep their values, unless the file itself is indented with no-break spaces.
+func Decode(b []byte) (string, error) {
+	text, err := textfile.Decode(b)
+	if err != nil || !strings.ContainsFunc(text, func(r rune) bool { return r == '\t' || r == '\\' || textfile.IsNoBreak(r) }) {
+		return text, err
+	}
+	// If some lines are indented with spaces, the width of a tab is ambiguous.
+	byTabs := !strings.Contains("\n"+strings.ReplaceAll(text, "\t", ""), "\n ")
+	var out strings.Builder
+	out.Grow(len(text))
+	z := normalizer{parent: -1}
+	for line := range strings.Lines(text) {
+		if rest := strings.TrimLeft(line, "\t"); byTabs {
+			line = strings.Repeat("  ", len(line)-len(rest)) + rest
+		}
+		line, ended := strings.CutSuffix(line, "\n")
+		out.WriteString(string(z.line([]rune(line))))
+		if ended {
+			out.WriteByte('\n')
+		}
+	}
+	return out.String(), nil
+}
+
+// normalizer follows just enough of YAML's syntax to tell scalars from the white space around them.
+type normalizer struct {
+	parent int  // column of the latest block mapping key or sequence dash
+	flow   int  // number of open brackets
+	quote  rune // of the open quoted scalar, or 0
+	plain  bool // an unquoted scalar is open
+	block  bool // a block scalar is open
+	indent int  // of the block scalar's content; 0 until known
+	pasted bool // the file is indented with no-break spaces
+}
+
+func isBlank(r rune) bool { return r == ' ' || r == '\t' || textfile.IsNoBreak(r) }
+
+// skip returns the index of the first rune from i on that does not match.
+func skip(line []rune, i int, match func(rune) bool) int {
+	for i < len(line) && match(line[i]) {
+		i++
+	}
+	return i
+}
+
+func toSpaces(runes []rune) {
+	for i, r := range runes {
+		if textfile.IsNoBreak(r) {
+			runes[i] = ' '
+		}
+	}
+}
+
+// line repairs the next line in place and returns it.
+func (z *normalizer) line(line []rune) []rune {
+	spaces := skip(line, 0, func(r rune) bool { return r == ' ' })
+	width := skip(line, 0, func(r rune) bool { return r == ' ' || textfile.IsNoBreak(r) })
+	// In a scalar that real spaces indent far enough, a leading no-break space is content.
+	indent := width
+	if spaces > z.parent && !z.pasted {
+		indent = spaces
+	}
+	empty := indent == len(line)
+	if z.block {
+		if z.indent == 0 && !empty && indent > z.parent {
+			z.indent = indent
+		}
+		if z.indent > 0 && width >= z.indent {
+			toSpaces(line[:max(z.indent, indent)])
+			return line
+		}
+		z.block = width == len(line)
+	}
+	if z.plain && z.flow == 0 && !empty && width <= z.parent {
+		z.plain = false
+	}
+	if z.quote == 0 && (!z.plain || z.flow > 0) {
+		indent, z.pasted = width, z.pasted || width > spaces && width < len(line)
+	}
+	toSpaces(line[:indent])
+	return z.tokens(line, indent)
+}
+
+// tokens repairs a line from index i on.
+func (z *normalizer) tokens(line []rune, i int) []rune {
+	var pairs []int // indexes of surrogate pair escapes
+	start := -1     // index of the first token after the line's dashes
+	inValue := z.plain && z.flow == 0
+	for first := i; i < len(line); i++ {
+		r, separated := line[i], i+1 == len(line) || isBlank(line[i+1])
+		switch {
+		case z.quote == '"' && r == '\\':
+			if _, ok := surrogatePair(line[i:]); ok {
+				pairs = append(pairs, i)
+			}
+			i++
+		case z.quote != 0:
+			if r == z.quote { // a doubled apostrophe closes the scalar and opens it again
+				z.quote = 0
+			}
+		case isBlank(r):
+			end := skip(line, i, isBlank)
+			continued := i == first && inValue
+			if !continued && (!z.plain || end == len(line) || line[end] == '#' || z.flow > 0 && strings.ContainsRune(",]}", line[end])) {
+				toSpaces(line[i:end])
+			}
+			i = end - 1
+		case r == '#' && (i == 0 || line[i-1] == ' ' || line[i-1] == '\t'):
+			z.plain, i = false, len(line)
+		case r == ':' && z.flow > 0 && (separated || !z.plain):
+			z.plain = false
+		case r == ':' && z.flow == 0 && separated && !inValue:
+			z.plain, inValue, z.parent = false, true, start
+			if start < 0 { // the value of an explicit "? key"
+				inValue, z.parent = false, i
+			}
+		case z.flow > 0 && (r == ',' || r == ']' || r == '}'):
+			if z.plain = false; r != ',' {
+				z.flow--
+			}
+		case z.plain:
+		case (r == '-' || r == '?') && separated && z.flow == 0:
+			z.parent = i
+		default:
+			if start < 0 {
+				start = i
+			}
+			i = z.open(line, i)
+		}
+	}
+	return replacePairs(line, pairs)
+}
+
+// open handles the first rune of a node and returns the index of the last rune that it consumed.
+func (z *normalizer) open(line []rune, i int) int {
+	word := func() int { // an anchor, tag, alias or block scalar header
+		return skip(line, i+1, func(r rune) bool { return !isBlank(r) && !strings.ContainsRune(",:]}", r) })
+	}
+	switch r := line[i]; {
+	case r == '"', r == '\'':
+		z.quote = r
+	case r == '[', r == '{':
+		z.flow++
+	case r == '&', r == '!', r == '*':
+		return word() - 1
+	case r == '|', r == '>':
+		z.block, z.indent = true, 0
+		header := line[i:word()]
+		if at := slices.IndexFunc(header, func(r rune) bool { return '1' <= r && r <= '9' }); at >= 0 {
+			z.indent = max(z.parent, 0) + int(header[at]-'0')
+		}
+		return i + len(header) - 1
+	case i == 0 && string(line[:word()]) == "---":
+		return len("---") - 1
+	default:
+		z.plain = true
+	}
+	return i
+}
+
+const pairLength = len(`\ud83d\ude80`)
+
+var pairEscape = regexp.MustCompile(`^\\u([dD][89abAB][0-9a-fA-F]{2})\\u([dD][c-fC-F][0-9a-fA-F]{2})`)
+
+// surrogatePair decodes the surrogate pair escape at the start of text, if there is one.
+func surrogatePair(text []rune) (rune, bool) {
+	if len(text) < pairLength || text[1] != 'u' {
+		return 0, false
+	}
+	m := pairEscape.FindStringSubmatch(string(text[:pairLength]))
+	if m == nil {
+		return 0, false
+	}
+	high, _ := strconv.ParseUint(m[1], 16, 16) // both are hexadecimal
+	low, _ := strconv.ParseUint(m[2], 16, 16)
+	return utf16.DecodeRune(rune(high), rune(low)), true
+}
+
+// replacePairs replaces the surrogate pair escapes at the given indexes with their characters.
+func replacePairs(line []rune, pairs []int) []rune {
+	out, next := line[:0], 0
+	for _, at := range pairs {
+		r, _ := surrogatePair(line[at:])
+		out = append(append(out, line[next:at]...), r)
+		next = at + pairLength
+	}
+	return append(out, line[next:]...)
+}

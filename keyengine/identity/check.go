@@ -76,7 +76,7 @@ func (r *reader) checkControls(line int, names []string) {
 
 func (r *reader) checkPolicies(a *account, line int, names []string) {
 	for _, n := range names {
-		if a.policy(n) == nil {
+		if n != administrator && a.policy(n) == nil { // looking up the built-in policy parses it
 			r.FailAt(line, "account %s has no policy %.128q%s", a.id, n, among(a.managed))
 		}
 	}
@@ -90,11 +90,10 @@ func (r *reader) checkBoundary(a *account, line int, name string) {
 
 // among lists what there is instead, if it is not too much.
 func among[T any](have map[string]T) string {
-	names := slices.Sorted(maps.Keys(have))
-	if len(names) == 0 || len(names) > 12 {
+	if len(have) == 0 || len(have) > 12 {
 		return ""
 	}
-	return "; there is " + strings.Join(names, ", ")
+	return "; there is " + strings.Join(slices.Sorted(maps.Keys(have)), ", ")
 }
 
 // checkCycles refuses roles that trust each other in a circle: a caller could assume them in turn for ever, and each
@@ -109,32 +108,41 @@ func (r *reader) checkCycles() {
 			trusts[key] = trustedRoles(x.trust.Document)
 		}
 	}
-	done := map[string]bool{}
+	search := cycleSearch{trusts: trusts, visited: map[string]bool{}, onPath: map[string]int{}}
 	for _, start := range slices.Sorted(maps.Keys(trusts)) {
-		if cycle := findCycle(trusts, done, nil, start); cycle != nil {
+		if cycle := search.from(start); cycle != nil {
 			r.FailAt(lines[cycle[0]], "roles trust each other in a circle: %s; let one of them trust no role of the circle", strings.Join(cycle, " trusts "))
 		}
 	}
 }
 
-// findCycle walks from a role to those that it trusts. Done are roles that lead to no circle that is not told yet.
-func findCycle(trusts map[string][]string, done map[string]bool, path []string, at string) []string {
-	if i := slices.Index(path, at); i >= 0 {
-		return append(slices.Clone(path[i:]), at)
+// cycleSearch is a depth-first search for cycles in the trust graph. It visits each role once.
+type cycleSearch struct {
+	trusts  map[string][]string
+	visited map[string]bool
+	path    []string
+	onPath  map[string]int // index in path
+}
+
+// from returns a cycle that is reachable from a role and was not returned before, or nil.
+func (s *cycleSearch) from(role string) []string {
+	if i, ok := s.onPath[role]; ok {
+		return append(slices.Clone(s.path[i:]), role)
 	}
-	if done[at] {
+	if s.visited[role] {
 		return nil
 	}
-	path = append(path, at)
-	for _, next := range trusts[at] {
-		if cycle := findCycle(trusts, done, path, next); cycle != nil {
-			for _, role := range path {
-				done[role] = true
-			}
+	s.visited[role], s.onPath[role] = true, len(s.path)
+	s.path = append(s.path, role)
+	defer func() {
+		s.path = s.path[:len(s.path)-1]
+		delete(s.onPath, role)
+	}()
+	for _, next := range s.trusts[role] {
+		if cycle := s.from(next); cycle != nil {
 			return cycle
 		}
 	}
-	done[at] = true
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/meridian-kms/meridian/keyengine/identity"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -18,7 +19,7 @@ func (c *Cluster) Shares() ([]identity.Share, error) {
 
 // readIdentity reads the identity file in the folder; nil: none.
 func (c *Cluster) readIdentity() ([]byte, *identity.Directory, error) {
-	text, err := os.ReadFile(c.Dir.IdentityFile())
+	text, err := textfile.ReadFile(os.Open, c.Dir.IdentityFile(), identity.MaxBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, nil
 	}

@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"bufio"
 	"cmp"
 	"fmt"
 	"slices"
@@ -16,6 +15,7 @@ import (
 const (
 	maxFaults = 100_000
 	maxText   = 16 << 20
+	maxLine   = 64 << 10
 )
 
 // A Schedule is the faults of a run, in the order of their beginnings. Faults may overlap.
@@ -42,17 +42,21 @@ func (s Schedule) Kinds() int {
 // ParseSchedule reads a schedule: one fault a line, such as `2s cut us-east-1 eu-west-1 for 5s`. What follows a # is
 // a comment.
 func ParseSchedule(text string) (Schedule, error) {
-	if len(text) > maxText {
-		return nil, fmt.Errorf("a schedule of %d bytes is too long", len(text))
+	if err := textfile.CheckSize(int64(len(text)), maxText); err != nil {
+		return nil, err
 	}
 	text, err := textfile.Decode([]byte(text))
 	if err != nil {
 		return nil, err
 	}
 	var s Schedule
-	lines := bufio.NewScanner(strings.NewReader(text))
-	for n := 1; lines.Scan(); n++ {
-		line, _, _ := strings.Cut(lines.Text(), "#")
+	n := 0
+	for line := range strings.Lines(text) {
+		n++
+		line, _, _ = strings.Cut(line, "#")
+		if len(line) > maxLine {
+			return nil, fmt.Errorf("line %d: the line is larger than the limit of %d KiB: write one fault per line", n, maxLine>>10)
+		}
 		words := strings.Fields(line)
 		if len(words) == 0 {
 			continue
@@ -68,9 +72,6 @@ func ParseSchedule(text string) (Schedule, error) {
 			return nil, fmt.Errorf("line %d: %w", n, err)
 		}
 		s = append(s, f)
-	}
-	if err := lines.Err(); err != nil {
-		return nil, fmt.Errorf("the schedule: %w", err)
 	}
 	slices.SortStableFunc(s, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
 	return s, nil

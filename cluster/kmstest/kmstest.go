@@ -36,6 +36,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -133,7 +134,7 @@ func (o *options) seeds() (*seed.File, error) {
 	if o.seedFile == "" {
 		return new(seed.File), nil
 	}
-	text, err := os.ReadFile(o.seedFile)
+	text, err := textfile.ReadFile(os.Open, o.seedFile, seed.MaxBytes)
 	if err != nil {
 		return nil, err
 	}

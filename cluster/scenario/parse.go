@@ -48,8 +48,8 @@ func Parse(name, text string) (*Scenario, error) {
 	p := &parser{vars: map[string]bool{}, s: &Scenario{
 		Name: strings.TrimSuffix(path.Base(name), ".txt"), Text: text, Nodes: 1, Regions: DefaultRegions(), Not: map[string]string{},
 	}}
-	if len(text) > maxBytes {
-		return nil, fmt.Errorf("%w %s: %d bytes are more than %d", ErrSyntax, name, len(text), maxBytes)
+	if err := textfile.CheckSize(int64(len(text)), MaxBytes); err != nil {
+		return nil, fmt.Errorf("%w %s: %w", ErrSyntax, name, err)
 	}
 	text, err := textfile.Decode([]byte(text))
 	if err != nil {
@@ -60,8 +60,11 @@ func Parse(name, text string) (*Scenario, error) {
 	var wrong []error
 	for line := range strings.Lines(text) {
 		n++
-		if err := p.line(n, strings.TrimSpace(textfile.Spaced(line))); err != nil && len(wrong) < maxWrong {
+		if err := p.line(n, strings.TrimSpace(textfile.Spaced(line))); err != nil {
 			wrong = append(wrong, fmt.Errorf("%w %s: line %d: %w", ErrSyntax, name, n, err))
+		}
+		if len(wrong) == maxWrong {
+			break
 		}
 	}
 	switch {
@@ -82,7 +85,7 @@ func Parse(name, text string) (*Scenario, error) {
 
 func (p *parser) line(n int, text string) error {
 	if len(text) > maxLine {
-		return fmt.Errorf("%d bytes are more than %d", len(text), maxLine)
+		return fmt.Errorf("the line is larger than the limit of %d KiB: shorten it", maxLine>>10)
 	}
 	if text == "" || text[0] == '#' {
 		return nil
@@ -378,12 +381,15 @@ func (p *parser) meanwhile(words []string) (act, error) {
 		return nil, errors.New("write: meanwhile decrypt $ciphertext in REGION")
 	}
 	m := &meanwhile{ciphertexts: words[1:at], places: words[at+1:]}
-	var err error
 	for _, v := range m.ciphertexts {
-		err = errors.Join(err, p.variable(v))
+		if err := p.variable(v); err != nil {
+			return nil, err
+		}
 	}
 	for _, name := range m.places {
-		err = errors.Join(err, p.place(name))
+		if err := p.place(name); err != nil {
+			return nil, err
+		}
 	}
-	return m, err
+	return m, nil
 }

@@ -8,9 +8,11 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
+// MaxBytes is the size limit of a scenario file.
+const MaxBytes = 64 << 10
+
 // Limits of a scenario's text.
 const (
-	maxBytes  = 64 << 10
 	maxLine   = 4 << 10
 	maxSteps  = 500
 	maxRepeat = 1000

@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
@@ -107,7 +108,7 @@ func (o *chaosFlags) check(cmd *cobra.Command) error {
 	if o.schedule == "" {
 		return nil
 	}
-	text, err := readBounded(o.schedule, 16<<20)
+	text, err := textfile.ReadFile(os.Open, o.schedule, 16<<20)
 	if err != nil {
 		return err
 	}

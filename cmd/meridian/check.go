@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
 func (a *app) check() *cobra.Command {
@@ -56,7 +57,7 @@ Exit code 1: a violation; 2: the file is not a recording; 3: a check did not fin
 }
 
 func readHistory(name string) (*history.History, error) {
-	f, err := os.Open(name)
+	f, err := textfile.Open(os.Open, name, history.MaxBytes)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/attestation"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/trust"
@@ -183,15 +183,12 @@ func readCertificate(file, key string) (*layout.Certificate, error) {
 	return c, err
 }
 
-// maxRoots bounds the file of --attestation-roots in bytes.
-const maxRoots = 1 << 20
-
 // readRoots reads the file of --attestation-roots, which decides which callers may get secrets.
 func readRoots(path string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
 	}
-	text, err := readBounded(path, maxRoots)
+	text, err := textfile.ReadFile(os.Open, path, attestation.MaxRootsBytes)
 	if err != nil {
 		return nil, fmt.Errorf("%w: --attestation-roots: %w", cluster.ErrUsage, err)
 	}
@@ -206,7 +203,7 @@ func readSeeds(path string) (*seed.File, error) {
 	if path == "" {
 		return nil, nil
 	}
-	text, err := readBounded(path, seed.MaxBytes)
+	text, err := textfile.ReadFile(os.Open, path, seed.MaxBytes)
 	if err != nil {
 		return nil, fmt.Errorf("%w: --seed-file: %w", cluster.ErrUsage, err)
 	}
@@ -215,16 +212,6 @@ func readSeeds(path string) (*seed.File, error) {
 		return nil, fmt.Errorf("%w: --seed-file %s: %w", cluster.ErrUsage, path, err)
 	}
 	return f, nil
-}
-
-// readBounded reads a file, and not much more than most bytes of it.
-func readBounded(path string, most int64) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, most+1))
 }
 
 // seed makes the keys of a seed file, if there is one.

@@ -20,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/endpoint"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -152,7 +153,7 @@ func readKnown(set *compare.Set, path string, update bool) (compare.Known, error
 	if path == "" {
 		return nil, nil
 	}
-	text, err := readBounded(path, maxKnown)
+	text, err := textfile.ReadFile(os.Open, path, maxKnown)
 	if update && errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/keyengine/typo"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -22,7 +25,10 @@ func readProfile(name string) (lagprofile.Profile, error) {
 	if slices.Contains(lagprofile.Presets(), name) {
 		return lagprofile.Preset(name)
 	}
-	text, err := readBounded(name, lagprofile.MaxBytes+1)
+	text, err := textfile.ReadFile(os.Open, name, lagprofile.MaxBytes)
+	if errors.Is(err, textfile.ErrTooLarge) {
+		return lagprofile.Profile{}, fmt.Errorf("%w: lag profile: %w", cluster.ErrUsage, err)
+	}
 	if err != nil {
 		return lagprofile.Profile{}, fmt.Errorf("%w: lag profile %q is not one of %s, and not a file that can be read%s",
 			cluster.ErrUsage, name, strings.Join(lagprofile.Presets(), ", "), typo.Hint(name, lagprofile.Presets()))

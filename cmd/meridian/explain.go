@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/policy"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -41,11 +43,13 @@ With a principal, an action and a key, the policy counts in place of the key's o
 				return needsMore(cmd)
 			}
 			if file != "" {
-				text, err := readBounded(file, policy.MaxIAMBytes)
+				text, err := textfile.ReadFile(os.Open, file, policy.MaxIAMBytes)
 				if err != nil {
 					return err
 				}
-				q.Policy = string(text)
+				if q.Policy, err = textfile.Decode(text); err != nil {
+					return fmt.Errorf("%s: %w", file, err)
+				}
 			}
 			if asOf != "" {
 				at, err := a.point(asOf)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/identity"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
 // identityCommand groups the commands about identity files.
@@ -98,7 +100,7 @@ func readIdentity(path string) (*cluster.Identity, error) {
 }
 
 func parseIdentity(path string) (*identity.Directory, []byte, error) {
-	text, err := readBounded(path, identity.MaxBytes)
+	text, err := textfile.ReadFile(os.Open, path, identity.MaxBytes)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
 // worlds are where a scenario can be played.
@@ -134,7 +135,7 @@ type playing struct {
 
 // findScenario reads a scenario from a file, or takes the one of that name from the library.
 func findScenario(arg string) (*scenario.Scenario, error) {
-	text, err := os.ReadFile(arg)
+	text, err := textfile.ReadFile(os.Open, arg, scenario.MaxBytes)
 	switch {
 	case err == nil:
 		s, err := scenario.Parse(arg, string(text))
@@ -142,6 +143,8 @@ func findScenario(arg string) (*scenario.Scenario, error) {
 			return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 		}
 		return s, nil
+	case errors.Is(err, textfile.ErrTooLarge):
+		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	}

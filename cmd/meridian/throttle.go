@@ -2,8 +2,10 @@ package main
 
 import (
 	"fmt"
+	"os"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/throttle"
 )
 
@@ -17,7 +19,7 @@ func readThrottle(said string) ([]byte, error) {
 	case "aws":
 		return []byte("base: aws\n"), nil
 	}
-	text, err := readBounded(said, throttle.MaxBytes)
+	text, err := textfile.ReadFile(os.Open, said, throttle.MaxBytes)
 	if err != nil {
 		return nil, fmt.Errorf("%w: --throttle is aws, off or a file: %w", cluster.ErrUsage, err)
 	}

@@ -41,6 +41,9 @@ type Roots struct {
 	count int
 }
 
+// MaxRootsBytes is the size limit of a file of root certificates.
+const MaxRootsBytes = 1 << 20
+
 // ParseRoots reads certificates of authorities in PEM. There has to be one. Text above a certificate is a
 // comment; text below the last is an error, because it may be one that was cut off.
 func ParseRoots(file []byte) (*Roots, error) {

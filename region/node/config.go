@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine/attestation"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/archive"
 	"github.com/meridian-kms/meridian/region/fault"
@@ -164,7 +165,7 @@ func openRing(c *Config) (*keyring.Ring, error) {
 
 // loadRoots reads the roots of attestation documents, if the cluster has any.
 func loadRoots(dir layout.Dir) (*attestation.Roots, error) {
-	text, err := os.ReadFile(dir.AttestationRoots())
+	text, err := textfile.ReadFile(os.Open, dir.AttestationRoots(), attestation.MaxRootsBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -7,13 +7,14 @@ import (
 	"os"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/throttle"
 )
 
 // loadThrottle reads the cluster's request quotas; without a file calls are unlimited.
 func loadThrottle(dir layout.Dir, region string) (throttle.Profile, error) {
-	text, err := os.ReadFile(dir.ThrottleFile())
+	text, err := textfile.ReadFile(os.Open, dir.ThrottleFile(), throttle.MaxBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

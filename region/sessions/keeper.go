@@ -15,6 +15,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/panics"
 	"github.com/meridian-kms/meridian/keyengine/identity"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
@@ -164,15 +165,10 @@ func (k *Keeper) read(path string) (read *content, err error) {
 			err = errors.New("a defect of this program keeps the file from being read")
 		}
 	}()
-	f, err := os.Open(path)
+	text, err := textfile.ReadFile(os.Open, path, identity.MaxBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return &content{}, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, identity.MaxBytes+1))
 	if err != nil {
 		return nil, err
 	}

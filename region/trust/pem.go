@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 
@@ -17,17 +16,9 @@ const maxPEM = 1 << 20
 
 // readPEM reads a file of certificates or keys that a person names.
 func readPEM(path string) ([]byte, error) {
-	f, err := os.Open(path)
+	b, err := textfile.ReadFile(os.Open, path, maxPEM)
 	if err != nil {
 		return nil, err
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxPEM+1))
-	switch {
-	case err != nil:
-		return nil, err
-	case len(b) > maxPEM:
-		return nil, fmt.Errorf("%s is longer than %d bytes", path, maxPEM)
 	}
 	if _, err := x509.ParseCertificates(b); err == nil && len(b) > 0 {
 		return nil, fmt.Errorf("%s is in DER, and PEM is needed: `openssl x509 -inform DER -in %s` prints it", path, path)

@@ -1,12 +1,13 @@
 package history
 
 import (
-	"bufio"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
 // Format is the version of the form of a history. A newer one is refused.
@@ -111,31 +112,29 @@ type line struct {
 
 // Read reads a history. Its error names the line.
 func Read(r io.Reader) (*History, error) {
-	s := bufio.NewScanner(r)
-	s.Buffer(make([]byte, 0, 64<<10), maxLine)
 	h, n := &History{}, 0
-	for s.Scan() {
+	for text, err := range textfile.Lines(r, maxLine) {
 		n++
-		if err := h.add(n, s.Bytes()); err != nil {
+		if err == nil && strings.TrimSpace(text) != "" {
+			err = h.add([]byte(text))
+		}
+		if err != nil {
 			return nil, fmt.Errorf("line %d of the history: %w", n, err)
 		}
 	}
-	if err := s.Err(); err != nil {
-		return nil, fmt.Errorf("line %d of the history: %w", n+1, err)
-	}
-	if n == 0 {
+	if h.Header.Format == 0 {
 		return nil, errors.New("the history is empty: not even a first line that says its form")
 	}
 	return h, nil
 }
 
-// add takes one line.
-func (h *History) add(n int, text []byte) error {
-	if n == 1 {
+// add parses a line that is not blank. The first one is the header.
+func (h *History) add(text []byte) error {
+	if h.Header.Format == 0 {
 		return h.begin(text)
 	}
-	if len(strings.TrimSpace(string(text))) == 0 {
-		return nil
+	if len(h.Entries)+len(h.Marks) >= maxEntries {
+		return fmt.Errorf("more than the limit of %d calls and marks: record a shorter run", maxEntries)
 	}
 	var l line
 	if err := json.Unmarshal(text, &l); err != nil {
@@ -152,9 +151,6 @@ func (h *History) add(n int, text []byte) error {
 	}
 	if err := l.Entry.check(); err != nil {
 		return err
-	}
-	if len(h.Entries) >= maxEntries {
-		return fmt.Errorf("more than %d calls", maxEntries)
 	}
 	h.Entries = append(h.Entries, *l.Entry)
 	return nil

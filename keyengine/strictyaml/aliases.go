@@ -2,6 +2,8 @@ package strictyaml
 
 import (
 	"fmt"
+	"regexp"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -52,4 +54,18 @@ func (e *expansion) size(n *yaml.Node) (int64, error) {
 		e.sizes[n] = total
 	}
 	return total, nil
+}
+
+var tagDirective = regexp.MustCompile(`(?:^|[\n\x{85}\x{2028}\x{2029}])\x{feff}*%TAG[ \t]`)
+
+// checkDirectives rejects %TAG directives, YAML's other abbreviation. The parser expands them
+// itself, at quadratic cost and before any budget applies, and no file format has custom tags.
+func checkDirectives(text string) error {
+	if !strings.Contains(text, "%TAG") { // much faster than the regular expression
+		return nil
+	}
+	if at := tagDirective.FindStringIndex(text); at != nil {
+		return fmt.Errorf("line %d: %%TAG directives are not supported: remove the line", 1+strings.Count(text[:at[1]], "\n"))
+	}
+	return nil
 }

@@ -18,6 +18,7 @@ func TestAliasBudget(t *testing.T) {
 		"nested":      {nested, "line 18: aliases expand to more than 10"},
 		"wide":        {"a: &a [" + strings.Repeat("x,", 2000) + "]\nb: [" + strings.Repeat("*a,", 2000) + "]", "line 2: aliases expand"},
 		"long scalar": {"a: &a " + strings.Repeat("x", 64<<10) + "\nb: [" + strings.Repeat("*a,", 1000) + "]", "line 2: aliases expand"},
+		"tag prefix":  {"# c\n%TAG !a! long\n---\na: !a!b c", "line 2: %TAG directives are not supported"},
 		"circular":    {"a: 1\nb: &b {c: [*b]}", "line 2: the alias is inside the value that it refers to"},
 	} {
 		if _, err := new(Reader).Open([]byte(test.file), 1<<20); err == nil || !strings.HasPrefix(err.Error(), test.want) {

@@ -45,6 +45,9 @@ func (r *Reader) Open(file []byte, most int) (*yaml.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkDirectives(text); err != nil {
+		return nil, err
+	}
 	var root yaml.Node
 	documents := yaml.NewDecoder(strings.NewReader(text))
 	err = documents.Decode(&root)

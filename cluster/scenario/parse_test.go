@@ -61,8 +61,8 @@ func TestUnknownWordsAreRefused(t *testing.T) {
 		"title t\nnodes 9\nin us-east-1 CreateKey":                     `no number of nodes`,
 		"title t\nnot in heaven: no\nin us-east-1 CreateKey":           `write: not in sim|inprocess|cluster`,
 		"title t\n" + strings.Repeat("in us-east-1 CreateKey\n", 501):  `more than 500 steps`,
-		strings.Repeat("#", 65<<10):                                    `more than 65536`,
-		"title t\nin us-east-1 CreateKey " + strings.Repeat("x", 5000): `more than 4096`,
+		strings.Repeat("#", 65<<10):                                    `limit of 64 KiB`,
+		"title t\nin us-east-1 CreateKey " + strings.Repeat("x", 5000): `limit of 4 KiB`,
 	} {
 		_, err := scenario.Parse("story.txt", text)
 		if err == nil || !errors.Is(err, scenario.ErrSyntax) || !strings.Contains(err.Error(), want) {

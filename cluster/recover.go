@@ -303,7 +303,9 @@ func (r *recoverer) replay(s survivor, file string, o keystore.Origin) (done bac
 	if done.Begun, err = rebirth.Begin(in, file, s.ring, o); err != nil {
 		return done, fmt.Errorf("state of %s: %w", cmp.Or(s.name, "an empty Region"), err)
 	}
-	done.Lineage, err = backup.Lineage(done.Ring, s.ring, r.File, file)
+	if !r.from.Empty { // an empty Region's ring has no ancestors
+		done.Lineage, err = backup.Lineage(done.Ring, s.ring, r.File, file)
+	}
 	return done, err
 }
 

@@ -18,14 +18,14 @@ func (a *app) backup() *cobra.Command {
 		Use:   "backup [REGION FILE]",
 		Short: "Back up a running Region to a file",
 		Long: `Writes a Region's state, event log and encrypted key material, as one node holds them now, to a new file. The Region keeps
-working meanwhile. The file gets its name only after it was checked to its end.
+working meanwhile. The backup is verified by a trial restore.
 
 FILE may be in S3-compatible storage: s3://BUCKET/PREFIX/NAME. Credentials and Region come from where the AWS CLI takes them, and the
 address of a storage other than AWS's from AWS_ENDPOINT_URL_S3.
 
 The backup alone decrypts nothing. You also need the Region's key ring, the files ` + "`keystore` and `root.key`" + `: --keyring copies them to a folder.
-Do not keep that beside the backups. Repeat this after deletions: the new copy takes the place of the old one, which still opens what was
-deleted since.
+Do not keep that beside the backups. Rings from before a restore or recovery stay in the folder, for the backups that need them. Repeat this
+after deletions: until then, the folder still decrypts the deleted keys.
 
 Without arguments all Regions are backed up now, as ` + "`up --backup-to`" + ` has it done by itself.`,
 		Example: `  meridian backup us-east-1 us-east-1.backup
@@ -53,7 +53,7 @@ Without arguments all Regions are backed up now, as ` + "`up --backup-to`" + ` h
 			return a.printBackups([]cluster.BackupInfo{info})
 		}),
 	}
-	cmd.Flags().StringVar(&keyring, "keyring", "", "also copy the Region's key ring to this folder, in place of an older copy")
+	cmd.Flags().StringVar(&keyring, "keyring", "", "also copy the Region's key ring to this folder")
 	return cmd
 }
 
@@ -62,7 +62,8 @@ func (a *app) keyring() *cobra.Command {
 		Use:   "keyring REGION",
 		Short: "Print a Region's key ring, to be kept in a safe place",
 		Long: `Prints the key ring of a running Region as one file, which ` + "`restore --keyring`" + ` takes. Use it where no folder can be copied, such as in a pod.
-Whoever has the file and a backup can use every key of the Region. Repeat it after deletions, and delete the older file.`,
+Whoever has the file and a backup can use every key of the Region. Repeat it after deletions, and delete the older file.
+After a restore or recovery, keep the older file as long as the earlier backups: they need it.`,
 		Example: `  meridian keyring us-east-1 >us-east-1.keyring
   kubectl -n meridian exec home-0 -- meridian keyring us-east-1 >us-east-1.keyring`,
 		Args:              exactly(1),
@@ -88,13 +89,14 @@ func (a *app) restore() *cobra.Command {
 		Short: "Make a new cluster from backups",
 		Long: `Makes a new cluster in --data from the backups of one cluster, one backup for each Region, and does not start it. It replays the
 event log of each backup, which must lead to the state that was backed up, and refuses a damaged file. Files may be in S3-compatible
-storage, as for ` + "`meridian backup`" + `. A name that ends with / stands for all files in that place; of those that a schedule made,
-the newest of each Region is restored.
+storage, as for ` + "`meridian backup`" + `. A directory or S3 prefix stands for the newest usable backup of each Region in it; damaged
+and foreign files are skipped with a warning.
 
 The new cluster gets an id of its own, so it cannot be taken for the old one or talk to it. --keyring names folders that hold
 root.key and keystore: the folder of a node, or that of a whole cluster.
 
-Ports, the order of Regions and the numbers of nodes are as they were, if the cluster.json that --keyring copied is still there. --port, --nodes,
+Ports, the order of Regions, the numbers of nodes, the backup schedule and other settings are as they were,
+if the cluster.json that --keyring copied is still there. --port, --nodes,
 --listen-peers and --host change them: a node with --host comes to be when its machine joins, and until then one here stands in. Backups do
 not hold the identity file: give it to ` + "`meridian up`" + `.
 

@@ -49,7 +49,7 @@ If the Region still has a leader, nothing is changed. ` + "`meridian status`" + 
 	f := cmd.Flags()
 	f.BoolVar(&accept, "accept-data-loss", false, "writes that only the lost nodes had may be lost")
 	f.BoolVar(&from.Force, "force", false, "although a majority of the nodes runs or can be read, or one has more than the backup")
-	f.StringVar(&from.Backup, "backup", "", "go on from this backup of the Region, a file or s3://BUCKET/NAME")
+	f.StringVar(&from.Backup, "backup", "", "go on from this backup of the Region, a file or s3://BUCKET/NAME, or the newest usable one in a directory")
 	f.StringSliceVar(&from.Keys, "keyring", nil, "with --backup: folder with the Region's key ring, as for restore")
 	f.StringSliceVar(&from.Until, "until", nil, "with --backup: end at a time (RFC 3339), or behind a record: REGION=SEQ")
 	f.BoolVar(&from.Empty, "empty", false, "go on without any key; those that other Regions have come back")

@@ -1,0 +1,129 @@
+package cluster_test
+
+import (
+	"os"
+	"path/filepath"
+	"reflect"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/network/memnet"
+)
+
+// restoreElsewhere restores backups on a network of its own.
+func restoreElsewhere(t *testing.T, rings string, backups ...string) (*cluster.Cluster, []cluster.Restored) {
+	t.Helper()
+	c, did, err := cluster.Restore(t.Context(), filepath.Join(t.TempDir(), "restored"), cluster.RestoreOptions{Backups: backups, Keys: []string{rings}},
+		process.Program{Network: memnet.New().Host()}, t.Logf)
+	must(t, err)
+	return c, did
+}
+
+// destroyKey deletes a key, and waits until the Region has destroyed its material.
+func destroyKey(t *testing.T, c *bubbletest.Cluster, region, key string) {
+	t.Helper()
+	must(t, second(c.KMS(region).Patient().ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &key, PendingWindowInDays: new(int32(7))})))
+	must(t, c.AdvanceClock(t.Context(), 9*24*time.Hour, func(view.FellDue) error { return nil }))
+	time.Sleep(10 * time.Second)
+}
+
+// TestRestoredClusterShredsRetainedRing uses a ring directory as earlier releases wrote it, which has
+// no material index, so only the lineage can identify the deleted key.
+func TestRestoredClusterShredsRetainedRing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, backups, rings := t.Context(), t.TempDir(), t.TempDir()
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{
+			Regions: []string{east}, Nodes: 1, Schedule: cluster.Schedule{BackupTo: backups, BackupKeyring: rings},
+		}})
+		backUp := func(c *bubbletest.Cluster) string {
+			time.Sleep(time.Second)
+			made, err := c.BackUpAll(ctx)
+			must(t, err)
+			return made[0].File
+		}
+		deleted := c.KMS(east).Make(false)
+		first := backUp(c)
+		blob := c.KMS(east).Seal(c.KMS(east).Make(false), "only in the second backup")
+		later := backUp(c)
+		must(t, os.RemoveAll(filepath.Join(rings, east, "generations")))
+
+		restored, _ := restoreElsewhere(t, rings, first)
+		next := bubbletest.New(t, bubbletest.Options{Folder: string(restored.Dir)})
+		next.KMS(east).Make(false) // the new ring now destroys the leaf of the second backup's key
+		destroyKey(t, next, east, deleted)
+		backUp(next)
+
+		again, did := restoreElsewhere(t, rings, later)
+		if len(did[0].Lost) != 1 {
+			t.Errorf("lost %q, want only the deleted key's material", did[0].Lost)
+		}
+		bubbletest.New(t, bubbletest.Options{Folder: string(again.Dir)}).KMS(east).Opens(blob, "only in the second backup")
+	})
+}
+
+// TestRetainedRingAfterEmptyRecovery deletes a replica that came back from a peer under an unrelated
+// ring.
+func TestRetainedRingAfterEmptyRecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east, west}, Nodes: 1}})
+		ctx, file, rings := t.Context(), filepath.Join(t.TempDir(), "backup"), t.TempDir()
+		shared := c.KMS(west).Make(true)
+		c.KMS(west).Replicate(shared, c.KMS(east))
+		blob := c.KMS(east).Seal(c.KMS(east).Make(false), "single-Region")
+		must(t, second(c.Backup(ctx, east, file)))
+		must(t, c.BackupRing(east, rings))
+
+		loseDisk(t, c, east+"/1")
+		must(t, second(c.RecoverRegion(ctx, east, cluster.Rescue{Empty: true})))
+		c.Sound()
+		destroyKey(t, c, east, shared)
+		must(t, c.BackupRing(east, rings))
+
+		again, did := restoreElsewhere(t, rings, file)
+		if len(did[0].Lost) != 1 {
+			t.Errorf("lost %q, want only the deleted replica's material", did[0].Lost)
+		}
+		bubbletest.New(t, bubbletest.Options{Folder: string(again.Dir)}).KMS(east).Opens(blob, "single-Region")
+	})
+}
+
+func TestRestoreKeepsSettings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, backups, rings := t.Context(), t.TempDir(), t.TempDir()
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{
+			Regions: []string{east}, Nodes: 1, Consistency: "strong", Throttle: []byte("{}\n"),
+			Decisions: cluster.Decisions{Authorization: "soft", Explain: new(true), DropIn: new(true), GrantDelay: "3s"},
+			Logging:   cluster.Logging{LogFormat: cluster.LogJSON, LogLevel: "warn"},
+			Access:    cluster.Access{PublicCredentials: new(true)},
+			Retention: cluster.Retention{KeepEvents: "90d", Archive: t.TempDir()},
+			Schedule:  cluster.Schedule{BackupTo: backups, BackupKeyring: rings, BackupEvery: "7d", BackupKeep: "7d"},
+		}})
+		if s, week := c.File.Backups, (7 * 24 * time.Hour).Milliseconds(); s.Every != week || s.Keep != week {
+			t.Errorf("equal flag values were stored as %+v", s)
+		}
+		must(t, second(c.BackUpAll(ctx)))
+		restored, _ := restoreElsewhere(t, rings, backups)
+		settings := func(f layout.Cluster) layout.Cluster {
+			f.ID, f.RestoredFrom, f.Authority, f.Regions = "", nil, nil, nil
+			return f
+		}
+		if got, want := settings(*restored.File), settings(*c.File); !reflect.DeepEqual(got, want) {
+			t.Errorf("restored %+v, want %+v", got, want)
+		}
+		must(t, second(os.Stat(restored.Dir.ThrottleFile())))
+
+		beside, _, err := cluster.Restore(ctx, filepath.Join(t.TempDir(), "drill"),
+			cluster.RestoreOptions{Backups: []string{backups}, Keys: []string{rings}, Port: 5000}, c.Program, t.Logf)
+		if must(t, err); beside.File.Backups != nil {
+			t.Error("a cluster beside the running original shares its backup schedule")
+		}
+	})
+}

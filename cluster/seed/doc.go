@@ -14,6 +14,7 @@
 //	    rotationPeriodInDays: 365
 //	    aliases: [alias/orders]
 //	    disabled: true
+//	    pendingImport: false                          # origin EXTERNAL only: no material in this Region
 //	    grants:
 //	      - granteePrincipal: arn:aws:iam::000000000000:role/app   # and the other members of CreateGrant
 //	        operations: [Encrypt, Decrypt]
@@ -29,7 +30,8 @@
 // The other is local-kms's, with Keys and Aliases. Of several BackingKeys the last one is used. NextKeyRotation turns rotation on, but
 // its date is ignored; File.Notes says so.
 //
-// Parse finds every mistake that the file alone shows, names its line, and refuses the whole file. Files may come from anywhere, so their
-// size is bounded. File.Place fits a file to a cluster, and File.Plant makes the keys that the cluster does not know. From
-// writes such a file from the keys of an account. The package starts no goroutine.
+// [Parse] reports the errors in a file with their line numbers, and rejects the whole file if there is
+// one. [File.Place] checks the file against a cluster's Regions, and [File.Plant] creates the keys
+// that the cluster does not know. [From] generates a seed file from the keys of an account. The
+// package starts no goroutine.
 package seed

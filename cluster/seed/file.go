@@ -14,11 +14,11 @@ import (
 
 // Bounds of a file.
 const (
-	MaxBytes    = 4 << 20
-	maxKeys     = 10_000
-	maxAliases  = 50
+	MaxBytes    = 64 << 20
+	maxKeys     = 100_000
+	maxAliases  = keyengine.MaxAliasesPerKey
 	maxReplicas = 20
-	maxTags     = 50
+	maxTags     = keyengine.MaxTagsPerKey
 )
 
 // DefaultAccount is the account of keys that name none.
@@ -43,6 +43,8 @@ type Key struct {
 	Disabled     bool
 	Grants       []*kmsapi.CreateGrantRequest // without the key
 	Replicas     []Replica
+	// PendingImport deletes the imported material from the primary once the key is set up.
+	PendingImport bool
 }
 
 // External says whether the key's material is imported.
@@ -58,6 +60,26 @@ type Replica struct {
 	Aliases   []string
 	Disabled  bool
 	Grants    []*kmsapi.CreateGrantRequest // without the key
+	// PendingImport leaves the replica of an imported key without key material.
+	PendingImport bool
+}
+
+// member holds the settings that a primary and each replica have independently in their Regions.
+type member struct {
+	region                  string
+	description, policy     *string
+	tags                    []kmsapi.Tag
+	aliases                 []string
+	grants                  []*kmsapi.CreateGrantRequest
+	disabled, pendingImport bool
+}
+
+func (k *Key) member() member {
+	return member{k.Region, k.Create.Description, k.Create.Policy, k.Create.Tags, k.Aliases, k.Grants, k.Disabled, k.PendingImport}
+}
+
+func (x *Replica) member() member {
+	return member{x.Region, x.Replicate.Description, x.Replicate.Policy, x.Replicate.Tags, x.Aliases, x.Grants, x.Disabled, x.PendingImport}
 }
 
 // Parse reads a file. The primitives judge the material that is in it.

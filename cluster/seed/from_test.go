@@ -25,26 +25,26 @@ const account = "testdata/account.yaml"
 // TestFrom takes an account over, runs an application's tests with its keys, and reads the account back.
 func TestFrom(t *testing.T) {
 	service := kmstest.Start(t, kmstest.Regions("us-east-1", "eu-west-1"), kmstest.SeedFile(account))
-	east, west := kms.NewFromConfig(service.Config("us-east-1")), kms.NewFromConfig(service.Config("eu-west-1"))
+	eastClient, westClient := kms.NewFromConfig(service.Config("us-east-1")), kms.NewFromConfig(service.Config("eu-west-1"))
 
 	t.Run("what one Region encrypts by an alias, the other decrypts", func(t *testing.T) {
-		sealed, err := east.Encrypt(t.Context(), &kms.EncryptInput{KeyId: aws.String("alias/global-0"), Plaintext: []byte("order 1")})
+		sealed, err := eastClient.Encrypt(t.Context(), &kms.EncryptInput{KeyId: aws.String("alias/global-0"), Plaintext: []byte("order 1")})
 		if err != nil {
 			t.Fatal(err)
 		}
-		opened, err := west.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: sealed.CiphertextBlob})
+		opened, err := westClient.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: sealed.CiphertextBlob})
 		if err != nil || string(opened.Plaintext) != "order 1" {
 			t.Errorf("%v, %v", opened, err)
 		}
 	})
 	t.Run("a key that production has disabled refuses", func(t *testing.T) {
-		_, err := east.Encrypt(t.Context(), &kms.EncryptInput{KeyId: aws.String("alias/off"), Plaintext: []byte("order 2")})
+		_, err := eastClient.Encrypt(t.Context(), &kms.EncryptInput{KeyId: aws.String("alias/off"), Plaintext: []byte("order 2")})
 		if disabled := new(types.DisabledException); !errors.As(err, &disabled) {
 			t.Error(err)
 		}
 	})
 	t.Run("the key for invoices signs", func(t *testing.T) {
-		_, err := east.Sign(t.Context(), &kms.SignInput{
+		_, err := eastClient.Sign(t.Context(), &kms.SignInput{
 			KeyId: aws.String("alias/ecc-nist-p256-sign"), Message: []byte("invoice"), SigningAlgorithm: types.SigningAlgorithmSpecEcdsaSha256,
 		})
 		if err != nil {
@@ -125,7 +125,7 @@ func TestFromAnAccountOfAWS(t *testing.T) {
 	if err != nil || len(file.Keys) != 1 {
 		t.Fatalf("%v in\n%s", err, taken.File)
 	}
-	if k := file.Keys[0]; len(k.Material) != 32 || !strings.Contains(*k.Create.Policy, "arn:aws:iam::111122223333:user/deleted-AROA") || len(k.Aliases) > 0 {
+	if k := file.Keys[0]; len(k.Material) != 32 || !strings.Contains(*k.Create.Policy, "arn:aws:iam::999999999999:user/deleted-AROA") || len(k.Aliases) > 0 {
 		t.Errorf("%s", taken.File)
 	}
 }

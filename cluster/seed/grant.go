@@ -5,13 +5,14 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
 // Bounds of a key's grants.
 const (
-	maxGrants     = 1000
+	maxGrants     = keyengine.MaxGrantsPerKey
 	maxOperations = 50
 	maxContext    = 8 // pairs that a grant asks for, as at AWS
 )

@@ -2,7 +2,9 @@ package seed
 
 import (
 	"errors"
+	"slices"
 	"strings"
+	"unicode"
 
 	"go.yaml.in/yaml/v3"
 
@@ -24,7 +26,7 @@ func (r *reader) key(n *yaml.Node) {
 		"keyUsage": strictyaml.Optional(&r.Reader, &k.Create.KeyUsage), "origin": strictyaml.Optional(&r.Reader, &k.Create.Origin),
 		"policy": r.policy(&k.Create.Policy), "tags": r.tags(&k.Create.Tags),
 		"rotationPeriodInDays": r.Number(&k.RotationDays), "aliases": r.aliases(&k.Aliases),
-		"disabled": r.Bool(&k.Disabled), "grants": r.grants(&k.Grants),
+		"disabled": r.Bool(&k.Disabled), "grants": r.grants(&k.Grants), "pendingImport": r.Bool(&k.PendingImport),
 		"material": material.read, "privateKeyPem": func(n *yaml.Node) { pem = n },
 		"replicas": func(n *yaml.Node) { r.List(n, "replicas", maxReplicas, func(n *yaml.Node) { r.replica(n, &k) }) },
 	})
@@ -55,7 +57,7 @@ func (r *reader) replica(n *yaml.Node, k *Key) {
 	r.Fields(n, "a replica", strictyaml.Members{
 		"region": r.Text(&x.Region), "description": strictyaml.Optional(&r.Reader, &in.Description),
 		"policy": r.policy(&in.Policy), "tags": r.tags(&in.Tags), "aliases": r.aliases(&x.Aliases),
-		"disabled": r.Bool(&x.Disabled), "grants": r.grants(&x.Grants),
+		"disabled": r.Bool(&x.Disabled), "grants": r.grants(&x.Grants), "pendingImport": r.Bool(&x.PendingImport),
 	})
 	if x.Region == "" {
 		r.Fail(n, "a replica needs a region")
@@ -84,9 +86,18 @@ func (r *reader) aliases(into *[]string) func(*yaml.Node) {
 }
 
 func (r *reader) tags(into *[]kmsapi.Tag) func(*yaml.Node) {
-	return r.Pairs("tags", maxTags, func(_ *yaml.Node, key, value string) {
+	return r.Pairs("tags", maxTags, func(n *yaml.Node, key, value string) {
+		// Earlier releases accepted any character, so such a tag must not stop the file from loading.
+		if strings.ContainsFunc(key+value, invalidInTag) {
+			r.note(n.Line, "tag %q is skipped: tags may contain only letters, digits, white space and _ . : / = + - @", key)
+			return
+		}
 		*into = append(*into, kmsapi.Tag{TagKey: &key, TagValue: &value})
 	})
+}
+
+func invalidInTag(c rune) bool {
+	return !unicode.IsLetter(c) && !unicode.IsDigit(c) && !unicode.IsSpace(c) && !strings.ContainsRune("_.:/=+-@", c)
 }
 
 // policy reads a policy: JSON text, or what is to become it.
@@ -125,6 +136,9 @@ func (r *reader) add(k Key) {
 		if err := kmsapi.Validate(x.Replicate); err != nil {
 			r.FailAt(x.Line, "%v", err)
 		}
+	}
+	if !k.External() && (k.PendingImport || slices.ContainsFunc(k.Replicas, func(x Replica) bool { return x.PendingImport })) {
+		r.FailAt(k.Line, "pendingImport requires origin: EXTERNAL")
 	}
 	if d := k.RotationDays; d != 0 && (d < 90 || d > 2560) {
 		r.FailAt(k.Line, "rotationPeriodInDays %d is not between 90 and 2560", d)

@@ -14,7 +14,7 @@ const maxBackingKeys = 1000
 
 // localKMS reads a file of local-kms.
 func (r *reader) localKMS(n *yaml.Node) {
-	var aliases []func()
+	var aliases []*yaml.Node
 	r.Fields(n, "the file", strictyaml.Members{
 		"Keys": func(n *yaml.Node) {
 			r.Fields(n, "Keys", strictyaml.Members{
@@ -28,12 +28,16 @@ func (r *reader) localKMS(n *yaml.Node) {
 		},
 		"Aliases": func(n *yaml.Node) {
 			r.List(n, "Aliases", maxKeys, func(n *yaml.Node) {
-				aliases = append(aliases, func() { r.localAlias(n) })
+				aliases = append(aliases, n)
 			})
 		},
 	})
-	for _, add := range aliases { // their keys may come after them
-		add()
+	keys := map[string]*Key{}
+	for i := range r.file.Keys {
+		keys[r.file.Keys[i].ID] = &r.file.Keys[i]
+	}
+	for _, n := range aliases { // read last, because an alias may precede its key
+		r.localAlias(n, keys)
 	}
 }
 
@@ -90,7 +94,7 @@ func (r *reader) localPair(n *yaml.Node) {
 	r.add(k)
 }
 
-func (r *reader) localAlias(n *yaml.Node) {
+func (r *reader) localAlias(n *yaml.Node, keys map[string]*Key) {
 	var target string
 	var names []string
 	r.Fields(n, "an alias", strictyaml.Members{
@@ -99,11 +103,9 @@ func (r *reader) localAlias(n *yaml.Node) {
 		},
 		"TargetKeyId": r.Text(&target),
 	})
-	for i := range r.file.Keys {
-		if r.file.Keys[i].ID == target {
-			r.file.Keys[i].Aliases = append(r.file.Keys[i].Aliases, names...)
-			return
-		}
+	if k := keys[target]; k != nil {
+		k.Aliases = append(k.Aliases, names...)
+		return
 	}
 	r.Fail(n, "TargetKeyId %.60q is not a key of this file", target)
 }

@@ -77,8 +77,8 @@ func deref[T any](p *T) (v T) {
 }
 
 func TestFilesThatAreTooLong(t *testing.T) {
-	many := "keys:\n" + strings.Repeat("  - {}\n", 10_001)
-	if _, err := seed.Parse([]byte(many), builtin.Set()); err == nil || !strings.Contains(err.Error(), "10001 items") {
+	many := "keys:\n" + strings.Repeat("  - {}\n", 100_001)
+	if _, err := seed.Parse([]byte(many), builtin.Set()); err == nil || !strings.Contains(err.Error(), "100001 items") {
 		t.Errorf("too many keys: %v", err)
 	}
 	if _, err := seed.Parse(make([]byte, seed.MaxBytes+1), builtin.Set()); err == nil {

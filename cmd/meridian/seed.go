@@ -1,10 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 func (a *app) seedCommand() *cobra.Command {
@@ -38,28 +42,26 @@ func (a *app) seedFrom() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "from URL FILE",
 		Short: "Take over the keys of an account from AWS, an emulator or Meridian",
-		Long: `Reads the keys, aliases, tags, policies, grants and states of an account, and writes them to a new seed file. The keys have the same ids, and
-new key material: they do not decrypt what the originals encrypted. It changes nothing in the account.
+		Long: `Reads the keys, aliases, tags, policies, grants and states of an account and writes them to a new seed file. The keys
+keep their IDs but get new key material, so they cannot decrypt the account's ciphertexts. The account is only read.
 
-AWS gets your own credentials, everybody else the access key test, unless you name a --profile. To read another account of an emulator, set
-AWS_ACCESS_KEY_ID to its number.
+Requests to AWS use your own credentials. Other endpoints get the access key "test", unless you name a --profile. To read
+another account of an emulator, set AWS_ACCESS_KEY_ID to the account ID.
 
-Keys that wait for their deletion, and those of key stores, are left out, and the file's head names them. The file has no key material of
-the account, but names its users, roles and services, so only you can read it.`,
+Keys and settings that cannot be read or recreated are left out. Comments at the top of the file list each of them with
+the reason. The file holds none of the account's key material, but it names users, roles and services, so only you can
+read it. If the command fails or is interrupted, it writes no file.`,
 		Example: `  meridian seed from https://kms.us-east-1.amazonaws.com keys.yaml --regions us-east-1,eu-west-1
   meridian seed from http://localhost:5000 keys.yaml --account 000000000000
   meridian serve --seed-file keys.yaml`,
 		Args: exactly(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			e := endpoint.Endpoint{URL: args[0]}
+			e := endpoint.Endpoint{URL: args[0], Retries: seed.DefaultRetries}
 			err := endpoint.CheckURL(e.URL)
 			if err == nil && account != "" && !arn.ValidAccount(account) {
 				err = fmt.Errorf("--account %.20q is not 12 digits", account)
 			}
-			if _, there := os.Lstat(args[1]); err == nil && !errors.Is(there, fs.ErrNotExist) {
-				err = fmt.Errorf("%s is there already", args[1])
-			}
-			if err != nil {
+			if err := cmp.Or(err, e.CheckRegions(regions), checkNewSeedFile(args[1])); err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 			}
 			if e.Key, err = credentials(cmd.Context(), e, profile); err != nil {
@@ -77,15 +79,36 @@ the account, but names its users, roles and services, so only you can read it.`,
 			if err != nil {
 				return err
 			}
-			if err := os.WriteFile(args[1], taken.File, 0o600); err != nil {
+			// Reading a large account takes minutes, in which the file may have appeared.
+			if err := cmp.Or(cmd.Context().Err(), checkNewSeedFile(args[1])); err != nil {
 				return err
 			}
-			a.note("%s: %s; %d left out, as its first lines say", args[1], view.Count(taken.Keys, "key"), len(taken.Left))
+			if err := layout.WriteText(args[1], taken.File, 0o600); err != nil {
+				return err
+			}
+			a.note("%s: %s; %d left out and %d changed, as listed at the top of the file", args[1], view.Count(taken.Keys, "key"), len(taken.Left), len(taken.Changed))
+			if taken.Keys > 0 {
+				a.note("load it with: meridian serve --regions %s --seed-file %s", strings.Join(taken.Regions, ","), args[1])
+			}
 			return nil
 		},
 	}
 	cmd.Flags().StringSliceVar(&regions, "regions", nil, "Regions to read (default that of an address of AWS's, elsewhere the usual ones that answer)")
-	cmd.Flags().StringVar(&account, "account", "", "number that takes the place of the account's")
+	cmd.Flags().StringVar(&account, "account", "", "account ID that replaces the original in account fields and ARNs")
 	cmd.Flags().StringVar(&profile, "profile", "", "profile in ~/.aws whose credentials the endpoint gets")
 	return cmd
+}
+
+// checkNewSeedFile checks that path does not exist and that its directory does.
+func checkNewSeedFile(path string) error {
+	switch _, err := os.Lstat(path); {
+	case err == nil:
+		return fmt.Errorf("%s already exists: remove it or choose another name", path)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	if _, err := os.Stat(filepath.Dir(path)); err != nil {
+		return fmt.Errorf("cannot create %s: %w", path, err)
+	}
+	return nil
 }

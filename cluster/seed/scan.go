@@ -1,0 +1,347 @@
+package seed
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/keyspec"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// scanner reads the keys of an account.
+type scanner struct {
+	endpoint.Endpoint
+	account       string               // replaces the account ID; empty keeps it
+	regions       []string             // the Regions read so far
+	order         []string             // the keys of found, in the order of discovery
+	found         map[string][]*source // by key ID
+	listed        map[location]bool    // every key and alias seen, whether or not it could be copied
+	skipped       map[string]bool      // IDs of omitted keys that may be primaries
+	left, changed report
+}
+
+type location struct{ id, region string }
+
+// source is one primary or replica as read from the account, with the settings that can be copied.
+type source struct {
+	member
+	translator
+	id             string
+	kind           kmsapi.CreateKeyRequest // key spec, usage, origin and whether it is multi-Region
+	rotationDays   int32
+	replica        bool
+	primaryRegion  string
+	replicaRegions []string
+	engine         *dryRun
+}
+
+// unsupported is the reason why a cluster cannot hold a key.
+type unsupported struct{ error }
+
+func (s *scanner) scanRegion(ctx context.Context, region string) error {
+	aliases := map[string][]string{} // by key ID
+	err := s.List(ctx, region, "ListAliases", map[string]any{}, "Aliases", func(item any) error {
+		name, id := endpoint.Text(item, "AliasName"), keyID(endpoint.Text(item, "TargetKeyId"))
+		switch {
+		case strings.HasPrefix(name, arn.AWSAliasPrefix): // created on demand, like their keys
+		case id == "":
+			s.left.add(name, region, "the alias has no target key")
+		case !s.listed[location{name, region}]: // pages can overlap while aliases change
+			s.listed[location{name, region}], aliases[id] = true, append(aliases[id], name)
+		}
+		return nil
+	})
+	if err := s.tolerate("aliases", region, "", err); err != nil {
+		return err
+	}
+	// List all keys before reading any, so that a pagination marker cannot expire meanwhile.
+	var ids []string
+	err = s.List(ctx, region, "ListKeys", map[string]any{}, "Keys", func(item any) error {
+		ids = append(ids, keyID(endpoint.Text(item, "KeyId")))
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	// ListKeys is eventually consistent, so an alias may refer to a key that it does not list yet.
+	for _, id := range append(ids, slices.Sorted(maps.Keys(aliases))...) {
+		if s.listed[location{id, region}] {
+			continue
+		}
+		s.listed[location{id, region}] = true
+		x := &source{id: id, member: member{region: region}}
+		err := s.readKey(ctx, x, aliases[id])
+		switch {
+		case err == nil:
+			if s.found[id] == nil {
+				s.order = append(s.order, id)
+			}
+			s.found[id] = append(s.found[id], x)
+		case unreadable(err) || errors.As(err, new(unsupported)):
+			s.left.add(id, region, "%v%s", err, aliasSuffix(aliases[id]))
+			s.skipped[id] = s.skipped[id] || !x.replica
+		default:
+			return fmt.Errorf("key %s: %w", printable(id), err)
+		}
+	}
+	return nil
+}
+
+// keyID returns the ID in a key ID or key ARN.
+func keyID(s string) string { return s[strings.LastIndex(s, "/")+1:] }
+
+// unreadable reports whether err concerns one key or permission. Any other error, such as expired
+// credentials or lasting throttling, ends the scan, because it would leave the file arbitrarily incomplete.
+func unreadable(err error) bool {
+	var e *endpoint.APIError
+	return errors.As(err, &e) && (e.Answer.Missing() || slices.Contains([]string{
+		kmsapi.AccessDeniedException, kmsapi.NotFoundException, kmsapi.KMSInvalidStateException, kmsapi.UnsupportedOperationException,
+	}, e.Answer.Code))
+}
+
+// tolerate reports an unreadable setting as omitted, and returns any other error.
+func (s *scanner) tolerate(name, region, setting string, err error) error {
+	if !unreadable(err) {
+		return err
+	}
+	s.left.add(name, region, "%s%v", setting, err)
+	return nil
+}
+
+// untilFound repeats read for 7 seconds while it returns NotFoundException: AWS KMS is eventually
+// consistent, and may list a new key before other operations find it.
+func untilFound(ctx context.Context, read func() error) error {
+	for delay := time.Second; ; delay *= 2 {
+		err := read()
+		if e := new(endpoint.APIError); !errors.As(err, &e) || e.Answer.Code != kmsapi.NotFoundException || delay > 4*time.Second {
+			return err
+		}
+		if err := client.Wait(ctx, delay); err != nil {
+			return err
+		}
+	}
+}
+
+// get sends a request about key x and decodes the response into out.
+func (s *scanner) get(ctx context.Context, x *source, operation string, out any) error {
+	input := map[string]any{"KeyId": x.id}
+	if operation == "GetKeyPolicy" {
+		input["PolicyName"] = "default" // required by older emulators
+	}
+	return untilFound(ctx, func() error {
+		a, err := s.Call(ctx, x.region, operation, input)
+		if err != nil {
+			return fmt.Errorf("%s: %w", operation, err)
+		}
+		if a.Code != "" {
+			return &endpoint.APIError{Operation: operation, Region: x.region, Answer: a}
+		}
+		return decode(operation, a.Output, out)
+	})
+}
+
+// list returns all items of a list that belongs to key x.
+func list[T any](ctx context.Context, s *scanner, x *source, operation, field string) (items []T, err error) {
+	err = untilFound(ctx, func() error {
+		items = nil
+		return s.List(ctx, x.region, operation, map[string]any{"KeyId": x.id}, field, func(item any) error {
+			items = append(items, *new(T))
+			return decode(operation, item, &items[len(items)-1])
+		})
+	})
+	return items, err
+}
+
+func decode(operation string, value, out any) error {
+	raw, err := json.Marshal(value)
+	if err == nil {
+		err = json.Unmarshal(raw, out)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w: %w", operation, endpoint.ErrNotKMS, err)
+	}
+	return nil
+}
+
+// readKey fills in x.
+func (s *scanner) readKey(ctx context.Context, x *source, aliases []string) error {
+	var described struct{ KeyMetadata *kmsapi.KeyMetadata }
+	if err := s.get(ctx, x, "DescribeKey", &described); err != nil {
+		return err
+	}
+	m := described.KeyMetadata
+	if m == nil {
+		return endpoint.ErrNotKMS
+	}
+	if err := s.readMetadata(x, m); err != nil {
+		return unsupported{err}
+	}
+	// A key without its policy is omitted, because the default policy would allow different requests.
+	if err := s.readPolicy(ctx, x); err != nil {
+		return err
+	}
+	switch state := text(m.KeyState); state {
+	case "Enabled", "Disabled", "PendingImport":
+	default:
+		s.changed.add(x.id, x.region, "the state %s becomes Enabled", state)
+	}
+	if m.ValidTo != nil {
+		s.left.add(x.id, x.region, "expiry of the imported key material: seeded material does not expire")
+	}
+	description := &kmsapi.UpdateKeyDescriptionRequest{KeyId: &x.id, Description: new(x.arns(text(m.Description)))}
+	if s.accept(x, "description", x.engine.try(description, keyengine.UpdateKeyDescription{Request: description})) {
+		x.description = description.Description
+	}
+	for _, name := range aliases {
+		in := &kmsapi.CreateAliasRequest{AliasName: &name, TargetKeyId: &x.id}
+		if s.accept(x, name, cmp.Or(room(len(x.aliases), maxAliases), x.engine.try(in, keyengine.CreateAlias{Request: in}))) {
+			x.aliases = append(x.aliases, name)
+		}
+	}
+	if err := s.tolerate(x.id, x.region, "tags: ", s.readTags(ctx, x)); err != nil {
+		return err
+	}
+	if err := s.tolerate(x.id, x.region, "grants: ", s.readGrants(ctx, x)); err != nil {
+		return err
+	}
+	return s.tolerate(x.id, x.region, "rotation: ", s.readRotation(ctx, x))
+}
+
+// accept reports whether err is nil, and lists the setting as omitted if it is not.
+func (s *scanner) accept(x *source, setting string, err error) bool {
+	if err != nil {
+		s.left.add(x.id, x.region, "%s: %v", setting, err)
+	}
+	return err == nil
+}
+
+func room(used, limit int) error {
+	if used >= limit {
+		return fmt.Errorf("over the limit of %d per key", limit)
+	}
+	return nil
+}
+
+// readMetadata takes the kind and state of a key from m, or returns why the key cannot be copied.
+func (s *scanner) readMetadata(x *source, m *kmsapi.KeyMetadata) (err error) {
+	if c := m.MultiRegionConfiguration; c != nil {
+		x.replica = text(c.MultiRegionKeyType) == "REPLICA"
+		if c.PrimaryKey != nil {
+			x.primaryRegion = text(c.PrimaryKey.Region)
+		}
+		for _, replica := range c.ReplicaKeys {
+			x.replicaRegions = append(x.replicaRegions, text(replica.Region))
+		}
+	}
+	state, account := text(m.KeyState), text(m.AWSAccountId)
+	switch {
+	case text(m.KeyManager) == "AWS":
+		return errors.New("it is an AWS managed key, which a cluster creates on first use")
+	case m.CustomKeyStoreId != nil:
+		return errors.New("it is in a key store")
+	case state == "PendingDeletion" || state == "PendingReplicaDeletion":
+		return fmt.Errorf("it is in the state %s", state)
+	case !arn.ValidKeyID(x.id):
+		return errors.New("its ID is neither a UUID nor mrk- and 32 hexadecimal digits")
+	case !arn.ValidAccount(account):
+		return fmt.Errorf("its account ID %.20q is not 12 digits", account)
+	}
+	x.translator = translator{partition: arn.PartitionOf(x.region), from: account, to: cmp.Or(s.account, account)}
+	x.kind.MultiRegion = new(arn.IsMultiRegion(x.id))
+	if spec := cmp.Or(text(m.KeySpec), text(m.CustomerMasterKeySpec)); spec != keyspec.SymmetricDefault {
+		x.kind.KeySpec, x.kind.KeyUsage = optional[kmsapi.KeySpec](spec), m.KeyUsage
+	}
+	if text(m.Origin) == "EXTERNAL" {
+		x.kind.Origin, x.pendingImport = m.Origin, state == "PendingImport"
+	}
+	x.disabled = state == "Disabled"
+	x.engine, err = newDryRun(x.region, x.to, x.id, x.kind)
+	return err
+}
+
+func (s *scanner) readPolicy(ctx context.Context, x *source) error {
+	var out kmsapi.GetKeyPolicyResponse
+	if err := s.get(ctx, x, "GetKeyPolicy", &out); err != nil || text(out.Policy) == "" {
+		return err
+	}
+	document, deleted := x.keyPolicy(text(out.Policy))
+	if document == nil {
+		return nil
+	}
+	in := &kmsapi.PutKeyPolicyRequest{KeyId: &x.id, Policy: document}
+	if err := x.engine.try(in, keyengine.PutKeyPolicy{Request: in}); err != nil {
+		return unsupported{fmt.Errorf("its policy would be rejected: %w", err)}
+	}
+	for _, id := range deleted {
+		s.changed.add(x.id, x.region, "the policy names the deleted principal %s, which becomes a placeholder user", id)
+	}
+	x.policy = document
+	return nil
+}
+
+func (s *scanner) readTags(ctx context.Context, x *source) error {
+	tags, err := list[kmsapi.Tag](ctx, s, x, "ListResourceTags", "Tags")
+	if err != nil {
+		return err
+	}
+	for _, tag := range tags {
+		tag.TagValue = new(x.arns(text(tag.TagValue)))
+		in := &kmsapi.TagResourceRequest{KeyId: &x.id, Tags: []kmsapi.Tag{tag}}
+		if s.accept(x, fmt.Sprintf("tag %q", text(tag.TagKey)), cmp.Or(room(len(x.tags), maxTags), x.engine.try(in, keyengine.TagResource{Request: in}))) {
+			x.tags = append(x.tags, tag)
+		}
+	}
+	return nil
+}
+
+func (s *scanner) readGrants(ctx context.Context, x *source) error {
+	grants, err := list[kmsapi.GrantListEntry](ctx, s, x, "ListGrants", "Grants")
+	if err != nil {
+		return err
+	}
+	try := func(in *kmsapi.CreateGrantRequest) error {
+		in.KeyId = &x.id
+		return cmp.Or(room(len(x.grants), maxGrants), x.engine.try(in, keyengine.CreateGrant{Request: in, GrantID: strings.Repeat("0", 64)}))
+	}
+	for i := range grants {
+		in := x.grant(&grants[i])
+		err := try(in)
+		// A grant remains useful without a retiring principal that no caller can be, such as "AWS Internal".
+		if retiring := in.RetiringPrincipal; err != nil && retiring != nil {
+			if in.RetiringPrincipal = nil; try(in) == nil {
+				s.changed.add(x.id, x.region, "the grant for %s loses its retiring principal %q, which CreateGrant rejects", grantee(in), *retiring)
+				err = nil
+			}
+		}
+		if s.accept(x, "grant for "+grantee(in), err) {
+			x.grants = append(x.grants, in)
+		}
+	}
+	return nil
+}
+
+func (s *scanner) readRotation(ctx context.Context, x *source) error {
+	if x.kind.KeySpec != nil || x.kind.Origin != nil { // only generated symmetric keys rotate automatically
+		return nil
+	}
+	var out kmsapi.GetKeyRotationStatusResponse
+	if err := s.get(ctx, x, "GetKeyRotationStatus", &out); err != nil || out.KeyRotationEnabled == nil || !*out.KeyRotationEnabled {
+		return err
+	}
+	in := &kmsapi.EnableKeyRotationRequest{KeyId: &x.id, RotationPeriodInDays: cmp.Or(out.RotationPeriodInDays, new(int32(365)))}
+	if s.accept(x, "rotation", x.engine.try(in, keyengine.EnableKeyRotation{Request: in})) {
+		x.rotationDays = *in.RotationPeriodInDays
+	}
+	return nil
+}

@@ -1,0 +1,51 @@
+package seed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/policy"
+	"github.com/meridian-kms/meridian/region/control"
+)
+
+// Plant acts as the account's root, which a key's own policy need not allow. Such a key is therefore
+// created with a setup policy, and gets its own policy in the last step. The setup policy allows no
+// cryptographic operation, and its Id marks the key as unfinished if the run is interrupted.
+const (
+	setupPolicyID     = `"meridian-seed-in-progress"`
+	setupPolicyFormat = `{"Version": "2012-10-17", "Id": ` + setupPolicyID + `, "Statement": [{
+  "Effect": "Allow", "Principal": {"AWS": "arn:%s:iam::%s:root"}, "Resource": "*",
+  "Action": ["kms:CreateAlias", "kms:CreateGrant", "kms:DeleteImportedKeyMaterial", "kms:DescribeKey", "kms:DisableKey",
+    "kms:EnableKey", "kms:EnableKeyRotation", "kms:GetKeyPolicy", "kms:GetParametersForImport", "kms:ImportKeyMaterial",
+    "kms:ListGrants", "kms:PutKeyPolicy", "kms:ReplicateKey"]}]}`
+)
+
+func (p planter) setupPolicy(region string) *string {
+	return new(fmt.Sprintf(setupPolicyFormat, arn.PartitionOf(region), p.account))
+}
+
+// needsSetupPolicy reports whether k has a policy of its own and settings that CreateKey cannot apply.
+func (k *Key) needsSetupPolicy() bool {
+	steps := len(k.Aliases)+len(k.Grants)+len(k.Replicas) > 0 || k.Disabled || k.RotationDays != 0 || k.External() && k.Material != nil
+	return steps && validPolicy(k.Create.Policy)
+}
+
+// validPolicy reports whether text is a key policy. A malformed policy is sent with the request that
+// creates the key, so that the request fails and leaves nothing behind.
+func validPolicy(text *string) bool {
+	return text != nil && policy.Defect(*text) == nil
+}
+
+// hasSetupPolicy reports whether an earlier run left an existing primary or replica unfinished.
+func (p planter) hasSetupPolicy(ctx context.Context, region, id string) (bool, error) {
+	var out kmsapi.GetKeyPolicyResponse
+	err := p.Call(ctx, region, p.account, "GetKeyPolicy", &kmsapi.GetKeyPolicyRequest{KeyId: &id}, &out)
+	if errors.As(err, new(*control.Fault)) { // the key was deleted, or its own policy is in force
+		return false, nil
+	}
+	return strings.Contains(text(out.Policy), setupPolicyID), err
+}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -82,7 +83,10 @@ func (c *Cluster) portFindings() Finding {
 
 func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
 	if !c.alive() {
-		return []Finding{{Warning, "cluster", "does not run: `meridian up --detach` starts it"}}
+		if full := view.DiskFull(); c.Dir.DiskFull() {
+			f = append(f, Finding{Bad, full.About, full.Says})
+		}
+		return append(f, Finding{Warning, "cluster", "does not run: `meridian up --detach` starts it"})
 	}
 	for _, name := range c.File.Here() {
 		if p, ok := c.node(name).Find(); ok && !p.Paused {

@@ -85,7 +85,7 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 	lost := map[string]bool{} // nodes whose end was said
 	for begun, pace := time.Now(), client.NewPace(); ; {
 		if !process.Supervisor(c.Dir).Lives() {
-			return fmt.Errorf("the supervisor ended:\n%s", process.Supervisor(c.Dir).LastWords())
+			return fmt.Errorf("the supervisor ended%s:\n%s", c.diskHint(), process.Supervisor(c.Dir).LastWords())
 		}
 		missing, cannot, err := c.missing(ctx, lost)
 		if err != nil {
@@ -105,10 +105,22 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 			said = now
 			c.Note("waiting for %s", now)
 		}
+		if said != "" && c.Dir.DiskFull() && !process.Front(c.Dir).Lives() { // its pid file cannot be written
+			return fmt.Errorf("%w: the front door cannot start%s", ErrIncomplete, c.diskHint())
+		}
 		if pace.Wait(ctx) != nil {
-			return fmt.Errorf("%w: still waiting for %s; see `meridian logs`", ErrUnknown, strings.Join(missing, ", "))
+			return fmt.Errorf("%w: still waiting for %s%s; see `meridian logs`", ErrUnknown, strings.Join(missing, ", "), c.diskHint())
 		}
 	}
+}
+
+// diskHint names a full disk as the cause of a failed start. The logs cannot, because they are on
+// that disk.
+func (c *Cluster) diskHint() string {
+	if !c.Dir.DiskFull() {
+		return ""
+	}
+	return fmt.Sprintf(" (the disk that holds %s is full: make room, then run the command again)", c.Dir)
 }
 
 // incomplete says what to do about Regions that cannot work; none: nothing.
@@ -174,7 +186,7 @@ func (c *Cluster) missing(ctx context.Context, lost map[string]bool) (missing, c
 				continue
 			}
 			lost[n.Name] = true
-			why := fmt.Errorf("node %s ended while it started:\n%s", n.Name, c.node(n.Name).LastWords())
+			why := fmt.Errorf("node %s ended while it started%s:\n%s", n.Name, c.diskHint(), c.node(n.Name).LastWords())
 			if !c.founded() {
 				return nil, nil, why
 			}

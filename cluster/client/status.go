@@ -41,7 +41,7 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 		LagProfile:      dials.Lag.Name, SyncPaused: dials.Paused,
 		ClusterID: c.File.ID, ClockOffsetSeconds: c.File.ClockOffsetSeconds,
 		Endpoint: "http://" + c.File.Addr(c.File.Port), Faults: append([]fault.Rule{}, faults...),
-		Regions: make([]view.RegionStatus, len(c.File.Regions)), Waiting: view.Lags{},
+		Regions: make([]view.RegionStatus, len(c.File.Regions)), Waiting: view.Lags{}, DiskFull: c.Dir.DiskFull(),
 	}
 	if p, ok := process.Front(c.Dir).Find(); ok {
 		s.FrontPID = p.PID
@@ -158,7 +158,11 @@ func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 		return s
 	}
 	s.State = view.Failed
-	if code, ok := r.ExitCode(); ok {
+	code, ok := r.ExitCode()
+	if info, err := os.Stat(c.Dir.Node(n.Name).Exit()); err == nil && info.Size() == 0 { // the node had no room to write its code
+		code, ok = node.ExitFatal, true
+	}
+	if ok {
 		s.ExitCode = &code
 		s.ExitReason = exitReason(code)
 		s.Lost = code == node.ExitUnusable

@@ -32,7 +32,19 @@ const (
 
 // Advice says what to do about everything that is wrong with a cluster, the first step first. It follows from what is known, and from
 // nothing else.
-func (s *Status) Advice() (list []Advice) {
+func (s *Status) Advice() []Advice {
+	if s.DiskFull { // no other step can succeed before this one
+		return append([]Advice{DiskFull()}, s.clusterAdvice()...)
+	}
+	return s.clusterAdvice()
+}
+
+// DiskFull returns the advice for a cluster whose disk is full.
+func DiskFull() Advice {
+	return Advice{About: "disk", Says: "it is full, so nodes stop with exit code 3 and cannot start: make room first; nothing is lost", Stops: true}
+}
+
+func (s *Status) clusterAdvice() (list []Advice) {
 	if s.SupervisorPID == 0 || s.FrontPID == 0 {
 		says := "nobody keeps the front door running, though nodes run"
 		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.any(NodeStatus.lives) }) {

@@ -43,6 +43,7 @@ type Status struct {
 	Waiting            Lags                 `json:"waiting"`               // what Regions have not sent to others yet
 	DevelopmentKeys    sessions.Development `json:"developmentKeys"`       // whether the access key test works
 	BackupsLate        bool                 `json:"backupsLate,omitempty"` // those that are made by themselves
+	DiskFull           bool                 `json:"diskFull,omitempty"`    // the disk that holds the cluster's directory
 	Diagnosis          []Advice             `json:"diagnosis,omitempty"`   // what Advice says
 	Program            string               `json:"-"`                     // how to call this program; empty: meridian
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/region/forward"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // able returns the feature level that every member of the Region's log knows, with or without a vote.
@@ -81,6 +82,9 @@ func (m *members) askAll(ctx context.Context, list []raftlog.Member) []said {
 func (c *Config) unusable(err error) error {
 	if errors.Is(err, format.ErrNewer) {
 		return fmt.Errorf("%w; %s", err, c.outdated())
+	}
+	if layout.IsDiskFull(err) { // the files are intact: as Unusable, they would be replaced
+		return fmt.Errorf("%w; the disk is full: make room, then start node %s again", err, c.Node.Name)
 	}
 	return Unusable{fmt.Errorf("%w; %s", err, seeStatus)}
 }

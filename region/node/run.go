@@ -78,6 +78,9 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	}
 	go collectGarbage(ctx, spare)
 	n, err := Start(c)
+	if layout.IsDiskFull(err) {
+		c.leaveWord(ExitFatal)
+	}
 	if err != nil {
 		return err
 	}
@@ -98,6 +101,8 @@ func (c *Config) ending(err error) (code int, why, cure string) {
 		return ExitDiverged, "its state differs from its leader's", "`meridian verify` says which node left the log's way, and " + seeStatus
 	case errors.Is(err, format.ErrNewer):
 		return ExitOutdated, "its program is too old for its Region", c.outdated()
+	case layout.IsDiskFull(err):
+		return ExitFatal, "its disk is full", "make room, then `meridian start " + c.Node.Name + "`"
 	}
 	return ExitFatal, "its files cannot be trusted or written", seeStatus
 }
@@ -132,6 +137,7 @@ func exit(end func(code int), code int, say func()) {
 }
 
 // leaveWord writes down the exit code for later commands: the node's parent may be a command that has ended long ago.
+// On a full disk only an empty file can be created, which readers take for ExitFatal.
 func (c *Config) leaveWord(code int) {
 	f := layout.ExitFile{Format: layout.Format, PID: os.Getpid(), Code: code, At: c.Wall().UTC().Format(time.RFC3339)}
 	if layout.WriteFile(c.Dir.Exit(), f, 0o644) != nil { // on the disk that failed, perhaps: then without a sync

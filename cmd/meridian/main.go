@@ -17,6 +17,8 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -63,6 +65,9 @@ type app struct {
 
 	data string // --data
 	json bool   // -o json
+
+	signalled     <-chan struct{} // closed at the first signal
+	handlesSignal atomic.Bool     // the result of handlesSignal for the running command
 }
 
 // oneSignal is how close together signals count as one: some senders reach a process and its group, which is twice.
@@ -75,21 +80,18 @@ func (a *app) main(args []string) int {
 	context.AfterFunc(ctx, func() { time.AfterFunc(oneSignal, stop) })
 	a.escapeOutput()
 	root := a.root()
-	root.SetArgs(args)
 	root.SetOut(a.out)
 	root.SetErr(a.err)
-	cmd, err := root.ExecuteContextC(ctx)
+	cmd, err := a.execute(ctx, root, args)
 	if err == nil {
 		return 0
 	}
 	switch {
-	case errors.Is(err, errSaid):
-	case ctx.Err() != nil && errors.Is(err, context.Canceled):
-		fmt.Fprintln(a.err, "meridian: stopped")
-	case ctx.Err() != nil: // the command was interrupted, which may be why it failed
-		fmt.Fprintln(a.err, "meridian: stopped:", indent(a.typed(message(err))))
+	case errors.Is(err, errSaid) && !a.aborted():
+	case ctx.Err() != nil:
+		fmt.Fprintln(a.err, "meridian:", indent(a.typed(a.interruption(cmd, err))))
 	default:
-		fmt.Fprintln(a.err, "meridian:", indent(a.typed(message(err))))
+		fmt.Fprintln(a.err, "meridian:", indent(a.typed(message(err)+diskAdvice(err))))
 	}
 	if cmd.Name() == "env" && !a.json {
 		fmt.Fprint(a.out, view.NoExports())
@@ -102,8 +104,18 @@ func (a *app) main(args []string) int {
 		return exitUnknown
 	case errors.As(err, new(node.Unusable)):
 		return node.ExitUnusable
+	case commandName(cmd) == "node" && layout.IsDiskFull(err):
+		return node.ExitFatal
 	}
 	return exitFailed
+}
+
+// diskAdvice returns the next step to append to an error that a full disk caused.
+func diskAdvice(err error) string {
+	if !layout.IsDiskFull(err) || strings.Contains(err.Error(), "make room") {
+		return ""
+	}
+	return "; the disk is full: make room, then run the command again"
 }
 
 // errSaid means that the output already explains the error.

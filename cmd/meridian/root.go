@@ -30,6 +30,7 @@ Results go to stdout, progress goes to stderr. Exit codes: 0 done, 1 failed, 2 w
 		Args:          exactly(0),
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			a.handlesSignal.Store(handlesSignal(cmd))
 			if output != "text" && output != "json" {
 				return fmt.Errorf("%w: -o %s is neither text nor json", cluster.ErrUsage, output)
 			}
@@ -170,6 +171,9 @@ func (a *app) onlyKey(ctx context.Context, name *string, regions []string) (*cli
 
 // show prints an answer: the value as JSON, or the text.
 func (a *app) show(v any, text string) error {
+	if a.aborted() {
+		return context.Canceled
+	}
 	if a.json {
 		return a.printJSON(v)
 	}
@@ -188,6 +192,9 @@ func (a *app) showLine(v any, text string) error {
 
 // printJSON writes a value as indented JSON.
 func (a *app) printJSON(v any) error {
+	if a.aborted() {
+		return context.Canceled
+	}
 	e := json.NewEncoder(a.out)
 	e.SetIndent("", "  ")
 	return e.Encode(v)

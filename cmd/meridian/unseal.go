@@ -79,7 +79,7 @@ func (a *app) askPassphrase(rootKey string, isNew bool) error {
 	}
 	ask := func(what string) (string, error) {
 		fmt.Fprint(a.err, what)
-		text, err := term.ReadPassword(in)
+		text, err := a.readPassword(in)
 		fmt.Fprintln(a.err)
 		return string(text), err
 	}
@@ -94,6 +94,28 @@ func (a *app) askPassphrase(rootKey string, isNew bool) error {
 		return err
 	}
 	return os.Setenv(rootlock.PassphraseVariable, given)
+}
+
+// readPassword reads a line from a terminal without echo. A signal does not end the read, so
+// readPassword then abandons it and turns echo back on.
+func (a *app) readPassword(terminal int) (text []byte, err error) {
+	state, err := term.GetState(terminal)
+	if err != nil {
+		return nil, err
+	}
+	var line []byte
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		line, err = term.ReadPassword(terminal)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return line, err
+	case <-a.signalled:
+		return nil, errors.Join(context.Canceled, term.Restore(terminal, state))
+	}
 }
 
 // rootKeyFlag is what --root-key says of itself.

@@ -151,7 +151,8 @@ func scalar(s string) string {
 	return s
 }
 
-// printable escapes the characters of s that could end a comment or control a terminal.
+// printable escapes s for a YAML comment. It is stricter than escape.Line, because YAML also rejects
+// noncharacters such as U+FFFF.
 func printable(s string) string {
 	var b strings.Builder
 	for _, r := range s {

@@ -19,7 +19,7 @@ import (
 
 // fragments are strings that YAML, JSON, text decoding or a terminal treats specially.
 var fragments = []string{
-	"a", "key 5", " ", "  ", "\t", "\n", "\r", "\r\n", "\x00", "\x1b[2J", "\x7f", "\u0085", "\u00a0", "\u202f", "\u2028", "\ufeff", "\ufffd",
+	"a", "key 5", " ", "  ", "\t", "\n", "\r", "\r\n", "\x00", "\x1b[2J", "\x7f", "\u0085", "\u00a0", "\u202f", "\u2028", "\ufeff", "\ufffd", "\uffff",
 	"é", "Ł", "🚀", `\ud83d\ude80`, `\u0141`, `\`, `"`, "'", ":", ": ", "- ", "? ", " #", "&a", "*a", "!!", "|", ">", "%", "@", "`", "```", ",",
 	"{", "}", "[", "]", "---", "<<", "=", "~", "null", "true", "no", "0x1f", "1e3", "007", "2012-10-17", "aws:", "R&D (Berlin)",
 	"\tx\ny", "\n\u00a0x", strings.Repeat("\u00a0", 100),

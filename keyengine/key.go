@@ -166,7 +166,7 @@ func (d *draft) newKey(policyText, description string, given []kmsapi.Tag) (Key,
 	if err != nil {
 		return Key{}, err
 	}
-	tags, err := requestedTags(given)
+	tags, err := d.requestedTags(given)
 	if err == nil {
 		tags, err = newTags(tags)
 	}

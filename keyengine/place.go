@@ -40,6 +40,8 @@ type Facts struct {
 	Asker          *AuthRequest // decides what the caller may do; nil: there is no caller, the Region does its own work
 	Identify       Identify     // nil: nobody is known
 	Leaf           uint64       // no earlier leader can have used this leaf of the key hierarchy, or a later one
+	// Seeding marks a request from a seed file. Its tags may contain any character, as earlier releases allowed.
+	Seeding bool
 }
 
 // NewMaterial is key material that was made or opened for a command, before it was decided. The decision gives it a Leaf. Its

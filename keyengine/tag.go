@@ -20,7 +20,7 @@ func (c TagResource) decide(d *draft) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	given, err := requestedTags(c.Request.Tags)
+	given, err := d.requestedTags(c.Request.Tags)
 	if err == nil {
 		given, err = checkTags(given)
 	}
@@ -66,11 +66,12 @@ func tooManyTags() error {
 
 // requestedTags are the tags of a request, if their characters are those that AWS allows. Keys may have others: of times
 // when all were allowed.
-func requestedTags(in []kmsapi.Tag) ([]family.Tag, error) {
+func (d *draft) requestedTags(in []kmsapi.Tag) ([]family.Tag, error) {
 	var tags []family.Tag
 	for _, t := range in {
 		tag := family.Tag{Key: val(t.TagKey), Value: val(t.TagValue)}
 		switch {
+		case d.facts.Seeding:
 		case strings.ContainsFunc(tag.Key, notForTags):
 			return nil, invalidTag("key", tag.Key)
 		case strings.ContainsFunc(tag.Value, notForTags):

@@ -61,6 +61,7 @@ func decideAt[Reply any](ctx context.Context, r *writer, p *proposer, call *kmsa
 	o := p.submit(ctx, &proposal{
 		dedup: dedupKey(call, c.Operation()), command: c, secrets: secrets,
 		facts: keyengine.Facts{
+			Seeding:   call.Seeding,
 			RequestID: call.RequestID, Caller: call.Caller, HandoffTimeout: r.handoffTimeout(), Regions: r.Regions,
 			Asker: r.askerOf(call), Identify: r.knows,
 		},

@@ -8,7 +8,7 @@ import (
 
 // facts are what the engine must know of a call that changes nothing.
 func (r *state) facts(call *kmsapi.Call) keyengine.Facts {
-	return keyengine.Facts{Now: r.Now(), RequestID: call.RequestID, Caller: call.Caller, Regions: r.Regions, Asker: r.askerOf(call), Identify: r.knows}
+	return keyengine.Facts{Now: r.Now(), RequestID: call.RequestID, Caller: call.Caller, Regions: r.Regions, Asker: r.askerOf(call), Identify: r.knows, Seeding: call.Seeding}
 }
 
 // within is settled or snapshot.

@@ -169,6 +169,15 @@ func refused(err error) error {
 
 // Call makes a call of the API at a Region's leader, as the root of an account. An error of the API is a *control.Fault.
 func (c *Client) Call(ctx context.Context, region, account, operation string, in, out any) error {
+	return c.call(ctx, region, control.Call{Account: account, Operation: operation}, in, out)
+}
+
+// SeedCall is like [Client.Call] for a request from a seed file, whose tags may contain any character.
+func (c *Client) SeedCall(ctx context.Context, region, account, operation string, in, out any) error {
+	return c.call(ctx, region, control.Call{Account: account, Operation: operation, Seeding: true}, in, out)
+}
+
+func (c *Client) call(ctx context.Context, region string, request control.Call, in, out any) error {
 	r, err := c.Region(region)
 	if err != nil {
 		return err
@@ -177,16 +186,15 @@ func (c *Client) Call(ctx context.Context, region, account, operation string, in
 	if err != nil {
 		return err
 	}
-	input, err := json.Marshal(in)
-	if err != nil {
+	if request.Input, err = json.Marshal(in); err != nil {
 		return err
 	}
-	answer, err := leader.Call(ctx, control.Call{Account: account, Operation: operation, Input: input})
+	answer, err := leader.Call(ctx, request)
 	if err == nil && answer.Fault != nil {
 		err = answer.Fault
 	}
 	if err != nil {
-		return fmt.Errorf("%s in %s: %w", operation, region, err)
+		return fmt.Errorf("%s in %s: %w", request.Operation, region, err)
 	}
 	if out == nil || len(answer.Output) == 0 {
 		return nil

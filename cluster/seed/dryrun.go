@@ -27,7 +27,7 @@ func newDryRun(region, account, id string, in kmsapi.CreateKeyRequest) (*dryRun,
 	in.Origin = nil // a key that waits for an import would reject grants
 	state := new(rows.Memory)
 	keyengine.Evolve(state, place, keyengine.LevelRaised{Level: keyengine.FeatureLevel})
-	d := &dryRun{keyengine.NewView(state, place), keyengine.Facts{Caller: kmsapi.Principal{Account: account}}}
+	d := &dryRun{keyengine.NewView(state, place), keyengine.Facts{Caller: kmsapi.Principal{Account: account}, Seeding: true}}
 	created, err := keyengine.Decide(d.view, d.facts, keyengine.CreateKey{Request: &in, KeyID: id, Material: keyengine.NewMaterial{ID: family.MaterialID{1}}})
 	if err != nil {
 		return nil, err

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"unicode"
 
 	"go.yaml.in/yaml/v3"
 
@@ -86,18 +85,9 @@ func (r *reader) aliases(into *[]string) func(*yaml.Node) {
 }
 
 func (r *reader) tags(into *[]kmsapi.Tag) func(*yaml.Node) {
-	return r.Pairs("tags", maxTags, func(n *yaml.Node, key, value string) {
-		// Earlier releases accepted any character, so such a tag must not stop the file from loading.
-		if strings.ContainsFunc(key+value, invalidInTag) {
-			r.note(n.Line, "tag %q is skipped: tags may contain only letters, digits, white space and _ . : / = + - @", key)
-			return
-		}
+	return r.Pairs("tags", maxTags, func(_ *yaml.Node, key, value string) {
 		*into = append(*into, kmsapi.Tag{TagKey: &key, TagValue: &value})
 	})
-}
-
-func invalidInTag(c rune) bool {
-	return !unicode.IsLetter(c) && !unicode.IsDigit(c) && !unicode.IsSpace(c) && !strings.ContainsRune("_.:/=+-@", c)
 }
 
 // policy reads a policy: JSON text, or what is to become it.

@@ -281,7 +281,7 @@ func (p planter) replica(ctx context.Context, k *Key, x *Replica) error {
 	if staged {
 		request.Policy = p.setupPolicy(x.Region)
 	}
-	err := p.Call(ctx, k.Region, p.account, "ReplicateKey", &request, nil)
+	err := p.SeedCall(ctx, k.Region, p.account, "ReplicateKey", &request, nil)
 	unfinished := err == nil
 	if err != nil && !client.IsFault(err, kmsapi.AlreadyExistsException) {
 		return err

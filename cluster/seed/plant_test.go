@@ -46,9 +46,11 @@ func TestPlantLegacyTags(t *testing.T) {
 		for _, tag := range out.Tags {
 			values = append(values, *tag.TagValue)
 		}
-		if got, want := strings.Join(values, ", "), "orders"; got != want {
+		if got, want := strings.Join(values, ", "), "R&D (Berlin), orders"; got != want {
 			t.Errorf("%s: tag values %q, want %q", region, got, want)
 		}
+		_, err = service.In(region).TagResource(t.Context(), &kms.TagResourceInput{KeyId: new(sharedKey), Tags: out.Tags})
+		kmstest.Refused(t, err, "TagException")
 	}
 }
 

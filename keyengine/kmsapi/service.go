@@ -48,6 +48,8 @@ type Call struct {
 	UserAgent, SourceARN, SourceAccount string
 	// Forwarded is set on a request that came over another node.
 	Forwarded bool
+	// Seeding is set on an operator's request that comes from a seed file.
+	Seeding bool
 	// Raw is the request as received, for sending it on: the signature covers just that.
 	Raw Raw
 	// Meant is the ARN of the key that the request's alias named when the call came, if the call deletes the alias: the

@@ -177,6 +177,7 @@ type Call struct {
 	Account   string          `json:"account"`
 	Operation string          `json:"operation"`
 	Input     json.RawMessage `json:"input"`
+	Seeding   bool            `json:"seeding,omitempty"` // the request comes from a seed file
 }
 
 // Answer is what the API answered with.

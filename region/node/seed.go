@@ -31,6 +31,7 @@ func (n *Node) seedKey(w http.ResponseWriter, r *http.Request) {
 	}
 	var seeded control.Seeded
 	if err == nil {
+		call.Seeding = true
 		seeded.Made, err = n.region.Seed(r.Context(), call, region.SeedKey{Request: in, KeyID: asked.KeyID, Material: asked.Material})
 	}
 	if seeded.Fault, err = faultOf(err); err != nil {
@@ -64,6 +65,7 @@ func (n *Node) dispatch(r *http.Request, asked control.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	call.Seeding = asked.Seeding
 	op, ok := kmsapi.Lookup(asked.Operation)
 	if !ok {
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "There is no operation %.64q.", asked.Operation)

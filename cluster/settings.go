@@ -13,7 +13,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/escape"
+	"github.com/meridian-kms/meridian/internal/escape"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 

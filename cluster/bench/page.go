@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/escape"
+	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 //go:embed page.html

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 //go:embed report.html

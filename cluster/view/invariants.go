@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/judge/protocol"
+	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 // Findings are lines of what `verify --invariants` prints: broken promises.

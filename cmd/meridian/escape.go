@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/escape"
+	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 // escapeOutput makes a.out and a.err escape control characters, so that no command can pass them

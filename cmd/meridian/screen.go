@@ -18,9 +18,9 @@ import (
 	"golang.org/x/term"
 
 	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 // screen shows a text that changes in a terminal, over what was there. What is written to it are notes: the last ones stand

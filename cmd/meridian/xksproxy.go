@@ -15,8 +15,8 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/xksproxy"
+	"github.com/meridian-kms/meridian/internal/escape"
 	"github.com/meridian-kms/meridian/region/xks"
 )
 

@@ -13,7 +13,7 @@ import (
 // topLevel lists what may stand at the top of the tree.
 func topLevel() []string {
 	return []string{
-		"cmd", "region", "replication", "keyengine", "eventlog", "cluster", "docs", "scripts",
+		"cmd", "region", "replication", "keyengine", "eventlog", "cluster", "internal", "docs", "scripts",
 		"go.mod", "go.sum", "Makefile", "README.md", "ARCHITECTURE.md", "CHANGELOG.md", "LICENSE",
 		".ci", ".editorconfig", ".gitattributes", ".gitignore",
 	}

@@ -18,6 +18,7 @@ func Floors() []string {
 		"replication", // what Regions tell each other
 		"eventlog",    // a Region's ordered log
 		"keyengine",   // what a key is and does: values in, values out
+		"internal",    // utilities that import no other layer
 	}
 }
 
@@ -85,7 +86,12 @@ func reaches(uses map[string]map[string]string, from, to string, seen map[string
 }
 
 // room returns the first levels of a folder.
+// A package under internal/LAYER or LAYER/internal counts as part of that layer.
 func room(folder string, levels int) string {
+	if rest, ok := strings.CutPrefix(folder, "internal/"); ok && slices.Contains(Floors(), strings.Split(rest, "/")[0]) {
+		folder = rest
+	}
+	folder = strings.Replace(folder, "/internal/", "/", 1)
 	parts := strings.SplitN(folder, "/", levels+1)
 	return strings.Join(parts[:min(levels, len(parts))], "/")
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/escape"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 // Options of a judgement.

@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/meridian-kms/meridian/cluster/escape"
+	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 // Widths of a diagram's parts, in characters.

@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/escape"
+	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 // Formats are the names of the exports, for messages.

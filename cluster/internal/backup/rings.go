@@ -226,7 +226,7 @@ func (r *Rings) Restore(b Info, to string, o keystore.Origin) (best Restored, er
 	for _, s := range candidates {
 		var begun rebirth.Begun
 		err := withFile(r.ctx, b.File, func(in io.Reader) (err error) {
-			begun, err = rebirth.Begin(in, to+".candidate", s.ring, o, s.cluster)
+			begun, err = rebirth.BeginWithSavedRing(in, to+".candidate", s.ring, o, s.cluster)
 			return err
 		})
 		switch {

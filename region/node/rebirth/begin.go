@@ -35,11 +35,16 @@ type Begun struct {
 // Begin unwraps every key material with ring, the key ring of the old history, and fails with
 // [ErrWrongRing] if one does not decrypt. Material whose key-encryption key the ring has destroyed
 // was deleted after the snapshot and is reported in Lost.
+func Begin(in io.Reader, to string, ring *keyring.Ring, o keystore.Origin) (Begun, error) {
+	return BeginWithSavedRing(in, to, ring, o, nil)
+}
+
+// BeginWithSavedRing is like [Begin] for a ring that was saved together with a cluster file.
 //
 // An unrelated ring may have destroyed the same leaves, so unwrapping proves nothing if all
-// material is lost. In that case Begin consults savedWith, the cluster files that were stored with
-// the ring, if there are any. Nil entries and files that describe another ring are ignored.
-func Begin(in io.Reader, to string, ring *keyring.Ring, o keystore.Origin, savedWith ...*layout.Cluster) (b Begun, err error) {
+// material is lost. In that case savedWith decides whether the ring belongs to the snapshot's
+// history. It is ignored if it is nil or describes another ring.
+func BeginWithSavedRing(in io.Reader, to string, ring *keyring.Ring, o keystore.Origin, savedWith *layout.Cluster) (b Begun, err error) {
 	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return b, err
@@ -80,7 +85,7 @@ func Begin(in io.Reader, to string, ring *keyring.Ring, o keystore.Origin, saved
 }
 
 // acceptRing decides from the result of unwrapping whether ring belongs to the snapshot.
-func (b Begun) acceptRing(ring *keyring.Ring, check region.RingCheck, savedWith []*layout.Cluster) error {
+func (b Begun) acceptRing(ring *keyring.Ring, check region.RingCheck, savedWith *layout.Cluster) error {
 	name := b.From.Region
 	switch {
 	case ring.Region() != name:
@@ -97,17 +102,14 @@ func (b Begun) acceptRing(ring *keyring.Ring, check region.RingCheck, savedWith 
 
 // fromOtherHistory reports whether a cluster file shows that ring was copied in an earlier life
 // than the snapshot, or in a later life of a Region whose ring has been replaced.
-func (b Begun) fromOtherHistory(ring *keyring.Ring, savedWith []*layout.Cluster) bool {
-	for _, c := range savedWith {
-		if c == nil || c.ID != ring.ClusterID() {
-			continue
-		}
-		r, ok := c.Region(ring.Region())
-		if !ok || !bytes.Equal(r.SigningKey, ring.Public().Signing) {
-			continue
-		}
-		ringLife := max(r.Life, 1)
-		return ringLife < b.Life || ringLife > b.Life && len(r.FormerKeys) > 0
+func (b Begun) fromOtherHistory(ring *keyring.Ring, c *layout.Cluster) bool {
+	if c == nil || c.ID != ring.ClusterID() {
+		return false
 	}
-	return false
+	r, ok := c.Region(ring.Region())
+	if !ok || !bytes.Equal(r.SigningKey, ring.Public().Signing) {
+		return false
+	}
+	ringLife := max(r.Life, 1)
+	return ringLife < b.Life || ringLife > b.Life && len(r.FormerKeys) > 0
 }

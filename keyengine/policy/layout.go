@@ -2,7 +2,10 @@ package policy
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
+	"unicode"
+	"unicode/utf16"
 )
 
 // Layout returns the text of a policy as GetKeyPolicy shows it: the members that were put, in their order, with line breaks and
@@ -60,7 +63,17 @@ func (out *layout) lay(v any, margin string) {
 		e := json.NewEncoder(&plain)
 		e.SetEscapeHTML(false)
 		_ = e.Encode(v) // a string, a number, a boolean or nothing: it always encodes
-		out.WriteString(strings.TrimSuffix(plain.String(), "\n"))
+		for _, r := range strings.TrimSuffix(plain.String(), "\n") {
+			if r <= unicode.MaxLatin1 {
+				out.WriteRune(r)
+				continue
+			}
+			// The service model restricts policy text to Latin-1, so PutKeyPolicy would reject
+			// the literal character.
+			for _, unit := range utf16.AppendRune(nil, r) {
+				fmt.Fprintf(out, `\u%04x`, unit)
+			}
+		}
 	}
 }
 

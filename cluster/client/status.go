@@ -101,7 +101,8 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 	s.Leader, s.Term = LeaderOf(said)
 	for _, n := range r.Nodes {
 		node := c.nodeStatus(n)
-		node.Lost = node.Lost || !n.Remote && lost(c.Dir.Node(n.Name))
+		node.Unregistered = !n.Remote && unregistered(c.Dir.Node(n.Name), n.ID)
+		node.Lost = node.Lost || node.Unregistered || !n.Remote && lost(c.Dir.Node(n.Name))
 		if s, answers := said[n.Name]; answers && n.Remote {
 			node.State = view.Running
 			if s.Paused {
@@ -132,6 +133,18 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 func lost(d layout.NodeDir) bool {
 	_, err := os.Stat(d.NodeFile())
 	return errors.Is(err, fs.ErrNotExist)
+}
+
+// unregistered reports whether recover-region installed a node directory and was interrupted before
+// it wrote the node's new ID to cluster.json. Such a node has a log, but has never run.
+func unregistered(d layout.NodeDir, id string) bool {
+	f, err := layout.ReadNode(d)
+	if err != nil || f.ID == id || f.Joining {
+		return false
+	}
+	_, logErr := os.Stat(d.Raft())
+	_, stateErr := os.Stat(d.State())
+	return logErr == nil && errors.Is(stateErr, fs.ErrNotExist)
 }
 
 // nodeStatus is what the operating system knows.

@@ -255,6 +255,14 @@ func onMachines(nodes []layout.Awaited, what, works string) Advice {
 // lost is what to do about a Region that lost its majority for ever.
 func (r *RegionStatus) lost() Advice {
 	a := Advice{About: r.Region, Says: "lost the files of most of its nodes, and cannot change anything; the other Regions go on, and replicas there encrypt, decrypt and sign"}
+	if r.any(func(n NodeStatus) bool { return n.Unregistered }) {
+		// recover-region rejects --backup and --empty while a node's files can be read.
+		a.Says, a.Next, a.Cost = "its recovery was interrupted; the other Regions go on", "recover-region "+r.Region+" --accept-data-loss", costNewest
+		if next, cost := r.goOn(); next != a.Next {
+			a.Else, a.ElseCost = next, cost
+		}
+		return a
+	}
 	if a.Next, a.Cost = r.goOn(); a.Cost == costEmpty {
 		a.Says += ". If there is a backup, write --backup FILE --keyring FOLDER in place of --empty"
 	}

@@ -83,6 +83,9 @@ type NodeStatus struct {
 	Seq        uint64 `json:"seq"`
 	Digest     string `json:"digest,omitempty"`
 	Endpoint   string `json:"endpoint"`
+	// Unregistered means that an interrupted recover-region left the node's files. The node cannot
+	// start with them, but the next recover-region continues from them.
+	Unregistered bool `json:"unregistered,omitempty"`
 	// Lost says that the node's files are lost or damaged, so that it cannot start with them.
 	Lost     bool   `json:"lost,omitempty"`
 	Sealed   string `json:"sealed,omitempty"` // why the node cannot open its key ring; empty: it can

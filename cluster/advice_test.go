@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
@@ -18,8 +19,8 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// typed does what somebody does who types a command of an advice.
-func typed(ctx context.Context, c *bubbletest.Cluster, command string) (err error) {
+// runAdvice runs an advised command line through the Go API.
+func runAdvice(ctx context.Context, c *bubbletest.Cluster, command string) (err error) {
 	if c.File, err = layout.ReadCluster(c.Dir); err != nil { // as each command does
 		return err
 	}
@@ -46,7 +47,7 @@ func typed(ctx context.Context, c *bubbletest.Cluster, command string) (err erro
 	case "heal":
 		return c.Heal(ctx, "", "")
 	case "recover-region":
-		from := cluster.Rescue{Empty: slices.Contains(args, "--empty")}
+		from := cluster.Rescue{Empty: slices.Contains(args, "--empty"), Force: slices.Contains(args, "--force")}
 		for i, arg := range args {
 			switch arg {
 			case "--backup":
@@ -57,55 +58,68 @@ func typed(ctx context.Context, c *bubbletest.Cluster, command string) (err erro
 		}
 		return second(c.RecoverRegion(ctx, args[0], from))
 	}
-	return fmt.Errorf("nobody can type %q here", command)
+	return fmt.Errorf("the search cannot run %q", command)
 }
 
-// TestTheAdviceLeadsHome loses processes, files, disks and whole machines at random, up to all of a Region, and then does only what the advice
-// says. That always ends, with every key that a node or a backup had. MERIDIAN_LOSSES is how often, and MERIDIAN_LOSS_SEED the first seed.
+// TestTheAdviceLeadsHome is the recovery search. It runs seeded random histories of two kinds:
+// "nodes" loses processes, disks and machines (see disaster), and "backups" mixes backups with
+// deletions, damage, crashes and restores (see backupSearch). MERIDIAN_LOSSES sets the number of
+// seeds of each kind, and MERIDIAN_LOSS_SEED the first seed.
 func TestTheAdviceLeadsHome(t *testing.T) {
-	first := clustertest.Setting(t, "MERIDIAN_LOSS_SEED", 4) // this seed and the next two draw the three layouts below
-	for seed := first; seed < first+clustertest.Setting(t, "MERIDIAN_LOSSES", 3); seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			d := &disaster{Rand: rand.New(rand.NewPCG(uint64(seed), 0))}
-			regions := []string{east, west}
-			switch d.IntN(4) {
-			case 0, 1:
-				story(t, regions, func(t *testing.T, c *bubbletest.Cluster) { d.tell(t, c) })
-			case 2: // each Region has a node at home
-				onMachines(t, regions, 2, d.tell)
-			case 3:
-				onMachines(t, regions, 3, func(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletest.Guest) {
-					for _, region := range regions {
-						must(t, second(c.Remove(t.Context(), region+"/1", true)))
-					}
-					d.tell(t, c, guests...)
-				})
+	first := clustertest.Setting(t, "MERIDIAN_LOSS_SEED", 4) // seeds 4 to 6 cover the three layouts of searchNodeLosses
+	count := clustertest.Setting(t, "MERIDIAN_LOSSES", 3)
+	run := func(name string, search func(*testing.T, *rand.Rand)) {
+		t.Run(name, func(t *testing.T) {
+			for seed := first; seed < first+count; seed++ {
+				t.Run(fmt.Sprint(seed), func(t *testing.T) { search(t, rand.New(rand.NewPCG(uint64(seed), 0))) })
 			}
+		})
+	}
+	run("nodes", searchNodeLosses)
+	run("backups", searchBackups)
+}
+
+// searchNodeLosses runs one disaster on a randomly chosen layout.
+func searchNodeLosses(t *testing.T, r *rand.Rand) {
+	d := &disaster{Rand: r}
+	regions := []string{east, west}
+	switch d.IntN(4) {
+	case 0, 1: // all nodes run on the coordinator host
+		story(t, regions, func(t *testing.T, c *bubbletest.Cluster) { d.run(t, c) })
+	case 2: // one node of each Region does
+		onMachines(t, regions, 2, d.run)
+	case 3: // none does
+		onMachines(t, regions, 3, func(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletest.Guest) {
+			for _, region := range regions {
+				must(t, second(c.Remove(t.Context(), region+"/1", true)))
+			}
+			d.run(t, c, guests...)
 		})
 	}
 }
 
-// disaster is what happens to a cluster in one such story.
+// disaster loses processes, files, disks and machines at random, up to a whole Region, and then
+// follows the advice. The advice must terminate and recover every key that a node or a backup had.
 type disaster struct {
 	*rand.Rand
 	t      *testing.T
 	c      *bubbletest.Cluster
-	guests []*bubbletest.Guest          // the machines beside the home; none: all nodes are at home
-	gone   []*bubbletest.Guest          // of them those that nobody can start
-	blobs  map[string]map[string][]byte // that must open at the end, by Region and text
+	guests []*bubbletest.Guest          // machines other than the coordinator host
+	gone   []*bubbletest.Guest          // guests that cannot be started
+	blobs  map[string]map[string][]byte // ciphertexts that must decrypt at the end, by Region and plaintext
 }
 
-func (d *disaster) tell(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletest.Guest) {
+func (d *disaster) run(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletest.Guest) {
 	d.t, d.c, d.guests = t, c, guests
 	d.fill()
-	d.strike()
-	d.mend()
-	for _, g := range d.gone { // at last they are found, and started
+	d.injectLosses()
+	d.followAdvice()
+	for _, g := range d.gone { // the lost machines return
 		g.On()
 	}
 	if len(d.gone) > 0 {
 		time.Sleep(time.Minute)
-		d.mend()
+		d.followAdvice()
 	}
 	for region, texts := range d.blobs {
 		for text, blob := range texts {
@@ -122,7 +136,7 @@ func (d *disaster) tell(t *testing.T, c *bubbletest.Cluster, guests ...*bubblete
 	c.Sound()
 }
 
-// fill makes keys and backups.
+// fill creates keys and backups.
 func (d *disaster) fill() {
 	c, safe, regions := d.c, d.t.TempDir(), []string{east, west}
 	d.blobs = map[string]map[string][]byte{east: {}, west: {}}
@@ -143,8 +157,8 @@ func (d *disaster) fill() {
 	c.Sound()
 }
 
-// strike loses what is lost. A text of which no copy is left is none that must open at the end.
-func (d *disaster) strike() {
+// injectLosses applies the failures, and drops the ciphertexts whose key has no copy left.
+func (d *disaster) injectLosses() {
 	t, c, ctx := d.t, d.c, d.t.Context()
 	if d.IntN(3) == 0 {
 		must(t, c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
@@ -172,7 +186,7 @@ func (d *disaster) strike() {
 	must(t, err)
 	for _, region := range file.Regions {
 		kept := machines
-		worst := d.IntN(4) // 0: this Region has a bad day
+		worst := d.IntN(4) // 0: the Region loses every local disk
 		for _, name := range region.Here() {
 			switch what := d.IntN(6); {
 			case worst == 0 || what == 0:
@@ -196,8 +210,8 @@ func (d *disaster) strike() {
 	}
 }
 
-// mend does what the advice says, until there is none.
-func (d *disaster) mend() {
+// followAdvice runs the advised commands until no advice is left.
+func (d *disaster) followAdvice() {
 	var done []string
 	for {
 		s, err := d.c.Client().Status(d.t.Context())
@@ -220,7 +234,7 @@ func (d *disaster) mend() {
 			done = append(done, "wait")
 			continue
 		}
-		err = typed(d.t.Context(), d.c, command)
+		err = runAdvice(d.t.Context(), d.c, command)
 		d.t.Logf("%s\n%s: %v", s.Text(), command, err)
 		var step strings.Builder
 		step.WriteString(command)
@@ -230,7 +244,30 @@ func (d *disaster) mend() {
 			}
 		}
 		if done = append(done, step.String()); slices.Index(done, step.String()) < len(done)-1 || len(done) > 30 {
-			d.t.Fatalf("the advice goes in a circle: %s", command)
+			d.t.Fatalf("the advice loops: %s", command)
 		}
 	}
+}
+
+// TestAdviceAfterInterruptedRecovery stops recover-region after it has installed the new node
+// directories, which cluster.json does not know yet. The advice must continue from them.
+func TestAdviceAfterInterruptedRecovery(t *testing.T) {
+	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+		ciphertext := c.KMS(east).Seal(c.KMS(east).Make(false), "kept")
+		c.Sound()
+		loseDisk(t, c, east+"/1")
+		loseDisk(t, c, east+"/2")
+		errCrash := errors.New("injected crash")
+		c.SetBeforeStep(func(step string) error {
+			if step == "write cluster file" {
+				return errCrash
+			}
+			return nil
+		})
+		wants(t, second(c.RecoverRegion(t.Context(), east, cluster.Rescue{})), errCrash)
+		c.SetBeforeStep(nil)
+		time.Sleep(time.Second) // old node directories are named by the time
+		(&disaster{t: t, c: c}).followAdvice()
+		c.KMS(east).Patient().Opens(ciphertext, "kept")
+	})
 }

@@ -1,0 +1,135 @@
+package cluster_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/node/nodetest"
+)
+
+// This file holds the checks of backupSearch.
+
+func (s *backupSearch) restore(dir, backup string, beforeStep func(string) error) {
+	s.t.Helper()
+	o := cluster.RestoreOptions{Backups: []string{backup}, Keys: []string{s.dir("rings")}, Nodes: 1}
+	o.SetBeforeStep(beforeStep)
+	if _, _, err := cluster.Restore(s.t.Context(), dir, o, process.Program{Network: memnet.New().Host()}, s.t.Logf); err != nil {
+		s.t.Fatalf("restore %s: %v", backup, err)
+	}
+}
+
+// restoreOne restores a single backup into a new directory, and requires that the restored node's
+// key ring unwraps its keys.
+func (s *backupSearch) restoreOne(b *knownBackup) (dir string) {
+	dir = filepath.Join(nodetest.Folder(s.t), "data")
+	s.restore(dir, b.file, nil)
+	must(s.t, s.checkUnwraps(b, findRings(s.t, dir)))
+	return dir
+}
+
+// checkRestores restores every guaranteed backup. It starts only the oldest, which has survived the
+// most, because starting a cluster is the expensive part.
+func (s *backupSearch) checkRestores() {
+	started := false
+	for _, b := range s.backups {
+		if !b.guaranteed() {
+			continue
+		}
+		if dir := s.restoreOne(b); !started {
+			started = true
+			must(s.t, s.decrypt(bubbletest.New(s.t, bubbletest.Options{Folder: dir}), s.keysOf(b)))
+		}
+	}
+}
+
+func (s *backupSearch) decrypt(c *bubbletest.Cluster, keys []regionKey) error {
+	for _, key := range keys {
+		out, err := c.KMS(key.region).Patient().Decrypt(s.t.Context(), &kms.DecryptInput{CiphertextBlob: s.ciphertexts[key.id]})
+		if err != nil {
+			return fmt.Errorf("decrypt with %v: %w", key, err)
+		}
+		if string(out.Plaintext) != key.id {
+			return fmt.Errorf("%v decrypts to %q", key, out.Plaintext)
+		}
+	}
+	return nil
+}
+
+func (s *backupSearch) checkLiveKeys() { must(s.t, s.decrypt(s.c, s.live)) }
+
+// checkFiles checks the backups and key ring copies, and notes which backups retention has removed.
+func (s *backupSearch) checkFiles() {
+	must(s.t, s.fileViolation())
+	for _, b := range s.backups {
+		b.gone = b.gone || isMissing(b.file)
+	}
+}
+
+// fileViolation reports a guaranteed backup that has lost its file or its key ring, or a key ring
+// copy that unwraps destroyed material.
+func (s *backupSearch) fileViolation() error {
+	rings := findRings(s.t, s.store)
+	for _, b := range s.backups {
+		switch {
+		case !b.guaranteed():
+		case !isMissing(b.file):
+			if err := s.checkUnwraps(b, rings); err != nil {
+				return err
+			}
+		case b.manual || time.Since(b.made) < searchKeep-time.Second: // file names have whole seconds
+			return fmt.Errorf("%s was removed after %s", b.file, time.Since(b.made))
+		}
+	}
+	for _, ring := range rings {
+		if i := slices.IndexFunc(s.shredded, ring.unwraps); i >= 0 {
+			return fmt.Errorf("%s unwraps the destroyed material of %v", ring.path, s.shredded[i].key)
+		}
+	}
+	return nil
+}
+
+// checkUnwraps requires that one of the rings unwraps all keys of b that have not been deleted.
+func (s *backupSearch) checkUnwraps(b *knownBackup, rings []ringCopy) error {
+	for _, ring := range rings {
+		if !slices.ContainsFunc(b.materials, func(m wrappedMaterial) bool { return !s.deleted[m.key] && !ring.unwraps(m) }) {
+			return nil
+		}
+	}
+	return fmt.Errorf("no key ring unwraps the keys of %s", b.file)
+}
+
+// checkRetention requires that a scheduled backup, begun at the given time, has removed the expired
+// backups and the key ring copies that only those needed.
+func (s *backupSearch) checkRetention(began time.Time) {
+	expired := func(made time.Time) bool { return began.Sub(made) > searchKeep+time.Second }
+	for _, b := range s.backups {
+		if !b.manual && expired(b.made) && !isMissing(b.file) {
+			s.t.Fatalf("%s is still there after %s", b.file, began.Sub(b.made))
+		}
+	}
+	for _, ring := range findRings(s.t, s.store) {
+		needed := slices.ContainsFunc(s.ringUses, func(u ringUse) bool {
+			return u.clusterID == ring.ClusterID() && bytes.Equal(u.signingKey, ring.Public().Signing) && (u.manual || !expired(u.at))
+		})
+		if !needed {
+			s.t.Fatalf("%s is still there although all of its backups have expired", ring.path)
+		}
+	}
+}
+
+func isMissing(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}

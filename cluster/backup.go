@@ -123,6 +123,15 @@ func (s backupSource) Snapshot(ctx context.Context, name string) (io.ReadCloser,
 	return node.Backup(ctx)
 }
 
-func (s backupSource) Ring() (*keyring.Ring, error) { return s.c.ring(s.region, "") }
+// Ring prefers the most up-to-date node, because a partitioned one misses deletions.
+func (s backupSource) Ring() (*keyring.Ring, error) {
+	ranked := s.Nodes(context.Background())
+	slices.Reverse(ranked) // a silent node has index -1, and sorts last
+	region := *s.region
+	region.Nodes = slices.SortedStableFunc(slices.Values(region.Nodes), func(a, b layout.Node) int {
+		return cmp.Compare(slices.Index(ranked, b.Name), slices.Index(ranked, a.Name))
+	})
+	return s.c.ring(&region, "")
+}
 
 func (s backupSource) Lock() (*keyring.Lock, error) { return rootLock(s.c.File) }

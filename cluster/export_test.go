@@ -12,3 +12,6 @@ func (c *Cluster) SetBeforeStep(hook func(step string) error) { c.beforeStep = h
 
 // SetBeforeStep sets the hook that runs before each step of a restore.
 func (o *RestoreOptions) SetBeforeStep(hook func(step string) error) { o.beforeStep = hook }
+
+// KeepShredding returns the supervisor's loop that shreds key ring copies.
+func (c *Cluster) KeepShredding() func(context.Context) { return c.now().keepShredding }

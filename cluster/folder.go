@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/backup"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -136,7 +137,7 @@ const asidePrefix = ".lost-"
 
 // What is appended to the name of a folder that is put aside, before the time.
 const (
-	lostSuffix    = ".lost-"
+	lostSuffix    = backup.LostSuffix
 	removedSuffix = ".removed-"
 )
 

@@ -89,6 +89,8 @@ type recoverer struct {
 	did    Recovery
 	stamp  time.Time
 	temp   string // folder for all that is made, in the Region's folder
+
+	lostFiles layout.Files // added to each old node directory; see backup.LostFiles
 }
 
 func (r *recoverer) run(ctx context.Context) (err error) {
@@ -157,6 +159,9 @@ type survivor struct {
 // choose returns the state to go on with.
 func (r *recoverer) choose(ctx context.Context) (best survivor, err error) {
 	best, readable := r.best(ctx)
+	if r.lostFiles, err = backup.LostFiles(r.Dir, best.ring, best.file); err != nil {
+		r.Note("warning: the old key rings of %s may keep decrypting keys that are deleted later: %v", r.region.Name, err)
+	}
 	voters := len(r.region.Voters())
 	switch {
 	case readable > voters/2 && !r.from.Force:
@@ -411,6 +416,9 @@ func (r *recoverer) swap(made, name string) error {
 	}
 	if aside != "" {
 		r.did.Aside = append(r.did.Aside, aside)
+		if err := layout.Dir(aside).Take(r.lostFiles); err != nil { // a failed disk must not stop the recovery
+			r.Note("warning: the key ring in %s may keep decrypting keys that are deleted later: %v", aside, err)
+		}
 	}
 	if err := r.step("install node directory"); err != nil {
 		return err
@@ -428,7 +436,7 @@ func (r *recoverer) resume(ctx context.Context) error {
 	r.Note("%s goes on from record %d of %s, in life %d", r.region.Name, r.did.Seq, cmp.Or(r.did.Source, "nothing"), r.did.Life)
 	r.pushLayout(ctx)
 	for _, old := range r.did.Aside {
-		r.Note("an old folder is %s: remove it when you no longer need it, its key ring opens keys that are deleted from now on", old)
+		r.Note("an old folder is %s: remove it when you no longer need it, its key ring still decrypts keys that have not been deleted", old)
 	}
 	if !process.Supervisor(r.Dir).Lives() {
 		r.Note("the cluster is down: `meridian up` starts it")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/backup"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/storage"
 )
@@ -121,6 +122,35 @@ const (
 	backupLook  = 30 * time.Second // between two looks whether a backup is due
 	backupRetry = 10 * time.Minute // after one that failed
 )
+
+// keepShredding crypto-shreds destroyed material in the key ring copies, until ctx ends.
+func (c *Cluster) keepShredding(ctx context.Context) {
+	type progress struct {
+		backup.Shredder
+		failure string // logged once, because it may repeat at every poll
+	}
+	regions := map[string]progress{}
+	for client.Wait(ctx, backupLook) == nil {
+		now := c.now()
+		for _, region := range now.File.Names() {
+			p := regions[region]
+			m, err := now.backups(region)
+			if err == nil {
+				err = p.Poll(ctx, m, now.File)
+			}
+			switch {
+			case ctx.Err() != nil:
+				return
+			case err == nil:
+				p.failure = ""
+			case err.Error() != p.failure:
+				p.failure = err.Error()
+				c.Note("warning: key ring copies of %s may still decrypt deleted keys, retrying every %v: %v", region, backupLook, err)
+			}
+			regions[region] = p
+		}
+	}
+}
 
 // keepBackups backs up the Regions when that is due, until ctx ends.
 func (c *Cluster) keepBackups(ctx context.Context) {

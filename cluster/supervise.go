@@ -36,6 +36,7 @@ func (c *Cluster) Supervise(ctx context.Context) error {
 	s.children.Go(func() { c.keepMachines(ctx) })
 	s.children.Go(func() { c.keepMembers(ctx) })
 	s.children.Go(func() { c.keepBackups(ctx) })
+	s.children.Go(func() { c.keepShredding(ctx) })
 	s.keepFront(ctx)
 	c.Note("taking everything down")
 	stopped := c.stopAll()

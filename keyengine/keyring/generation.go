@@ -2,6 +2,7 @@ package keyring
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 )
 
@@ -17,6 +18,16 @@ func (r *Ring) Generation() string {
 	h.Write(key[:])
 	h.Write([]byte(r.clusterID))
 	return hex.EncodeToString(h.Sum(nil)[:12])
+}
+
+// DestroyedDigest identifies the ring's generation and its set of destroyed leaves. It is not secret.
+func (r *Ring) DestroyedDigest() string {
+	b := []byte(r.Generation())
+	for _, s := range r.destroyedSpans() {
+		b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, s.first), s.last)
+	}
+	sum := sha256.Sum256(b)
+	return hex.EncodeToString(sum[:])
 }
 
 // DestroyMissing destroys every leaf before end that other has destroyed. The caller must know

@@ -286,6 +286,8 @@ type BackupsFile struct {
 	Newest map[string]Backup `json:"newest"` // by Region
 	// Earlier has the backups before the newest, by Region and newest first. They may have expired.
 	Earlier map[string][]Backup `json:"earlier,omitempty"`
+	// Keyrings has every directory that a key ring was copied to, by Region, for crypto-shredding.
+	Keyrings map[string][]string `json:"keyrings,omitempty"`
 }
 
 // Backup says where a backup is.

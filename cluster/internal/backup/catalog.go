@@ -36,6 +36,9 @@ func (c Catalog) Read() (layout.BackupsFile, error) {
 	if f.Earlier == nil {
 		f.Earlier = map[string][]layout.Backup{}
 	}
+	if f.Keyrings == nil {
+		f.Keyrings = map[string][]string{}
+	}
 	return f, err
 }
 
@@ -61,6 +64,7 @@ func (c Catalog) add(region string, next func(previous layout.Backup) layout.Bac
 			f.Earlier[region] = earlier[:min(len(earlier), maxEarlier)]
 		}
 		f.Newest[region] = next(previous)
+		rememberKeyring(f, region, f.Newest[region].Keyring)
 	})
 }
 
@@ -69,7 +73,14 @@ func (c Catalog) setKeyring(region, dir string) error {
 		b := f.Newest[region]
 		b.Keyring = dir
 		f.Newest[region] = b
+		rememberKeyring(f, region, dir)
 	})
+}
+
+func rememberKeyring(f layout.BackupsFile, region, dir string) {
+	if dir != "" && !slices.Contains(f.Keyrings[region], dir) {
+		f.Keyrings[region] = append(f.Keyrings[region], dir)
+	}
 }
 
 // AddOrigin records the backup that a Region was restored from. It does not count as the newest,
@@ -90,8 +101,8 @@ func (c Catalog) AddOrigin(b Info, keyring string) error {
 }
 
 // NewestUsable returns the newest known backup of a Region that is intact and has a key ring, or
-// nil. It reads the files. If none is usable, it returns the newest that could not be judged,
-// because its storage is unreachable or its ring is somewhere unknown.
+// nil. It reads the files, unless it has done so recently. If none is usable, it returns the newest
+// that could not be judged, because its storage is unreachable or its ring is somewhere unknown.
 func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, region string) (*layout.Backup, error) {
 	known, ringDirs, err := c.known(ctx, cluster, region)
 	if err != nil {
@@ -105,7 +116,7 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 	}
 	var unjudged *layout.Backup
 	for _, b := range known {
-		info, err := Inspect(ctx, b.File)
+		info, err := checks.do(ctx, b.File, "", unusable, func() (Info, error) { return Inspect(ctx, b.File) })
 		if unusable(err) || err == nil && (info.Region != region || !BelongsTo(info, cluster)) {
 			continue
 		}
@@ -163,10 +174,21 @@ func (c Catalog) decrypts(rings *Rings, b Info) bool {
 		return slices.ContainsFunc(ringDirs(rings.places[0], b.Region), locked) ||
 			keyring.Note(readPacked(rings.places[0])[rootFile]) != ""
 	}
-	return candidates[0].Life == max(b.Life, 1) || withScratch(string(c.Dir), func(to string) error {
-		_, err := rings.Restore(b, to, keystore.Origin{Domain: rebirth.Domain(b.Region)})
-		return err
-	}) == nil
+	if candidates[0].Life == max(b.Life, 1) {
+		return true
+	}
+	variant := "trial"
+	for _, s := range candidates {
+		variant += " " + s.ring.DestroyedDigest()
+	}
+	wrongRing := func(err error) bool { return errors.Is(err, rebirth.ErrWrongRing) }
+	_, err = checks.do(rings.ctx, b.File, variant, wrongRing, func() (Info, error) {
+		return b, withScratch(string(c.Dir), func(to string) error {
+			_, err := rings.Restore(b, to, keystore.Origin{Domain: rebirth.Domain(b.Region)})
+			return err
+		})
+	})
+	return err == nil
 }
 
 func locked(dir string) bool {

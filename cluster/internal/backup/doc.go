@@ -20,7 +20,8 @@
 // back, is found by its ID in the copy's material index.
 //
 // [Manager] writes backups and ring directories, [Rings] reads the rings that an operator names,
-// and [Catalog] remembers where backups are.
+// [Catalog] remembers where backups are, and [Shredder] shreds ring directories and old node
+// directories between backups.
 package backup
 
 import "fmt"

@@ -300,6 +300,7 @@ type snapshot struct {
 }
 
 // store makes live the current copy and shreds the others. Only Last, Place and Pinned of use are read.
+// A zero Last means that no backup goes with this copy, which must then not postpone its expiry.
 func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error {
 	// Earlier releases replaced a copy through these two directories, and a crash could leave the
 	// only matching pair of files in the second.
@@ -319,17 +320,20 @@ func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error 
 
 	m := describe(live.ring, parseCluster(live.settings))
 	m.Life = max(m.Life, live.state.life)
-	m.First, m.Last, m.Place, m.Pinned = use.Last, use.Last, use.Place, use.Pinned
+	at := cmp.Or(use.Last, now())
+	m.First, m.Last, m.Place, m.Pinned = at, at, use.Place, use.Pinned
 	if old, ok := d.find(m.name()); ok {
+		m.Last = cmp.Or(use.Last, old.Last)
 		m.First, m.Place = old.First, cmp.Or(m.Place, old.Place)
 		m.Pinned = m.Pinned || old.Pinned || old.Place != m.Place // retention leaves a former place alone
-		// Material that is gone since the last copy counts even if its event was archived.
+		// Material that is gone since the last copy counts even if its event was archived. The
+		// ring tells it from material that a lagging node has not stored yet.
 		index, err := readIndex(old.file(indexFile))
 		if err != nil {
 			return err
 		}
 		for _, e := range index {
-			if _, held := live.state.leaves[e.ID]; !held {
+			if _, held := live.state.leaves[e.ID]; !held && !live.ring.Holds(e.Leaf) {
 				live.state.destroyed[e.ID] = math.MaxInt64
 			}
 		}
@@ -367,18 +371,8 @@ func (d *ringDir) shred(ctx context.Context, c ringCopy, live snapshot) error {
 	if err != nil {
 		return err
 	}
-	index, err := readIndex(c.file(indexFile))
-	if err != nil {
+	if err := live.destroyIn(ring, parseCluster(files), c.file(indexFile)); err != nil {
 		return err
-	}
-	end := divergence(ancestors(ring, parseCluster(files)), ancestors(live.ring, parseCluster(live.settings)))
-	if err := ring.DestroyMissing(live.ring, end); err != nil {
-		return err
-	}
-	for _, e := range index {
-		if _, held := live.state.leaves[e.ID]; !held && live.state.destroyed[e.ID] > e.Destroyed {
-			ring.Destroy(e.Leaf, e.Leaf)
-		}
 	}
 	if ring.Changes() == 0 && (lock != nil || live.lock == nil) {
 		return nil

@@ -1,0 +1,213 @@
+package backup
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// LostSuffix precedes the time in the name of a node directory that was taken out of use.
+const LostSuffix = ".lost-"
+
+// Shredder crypto-shreds the ring copies of one Region between backups. The zero value treats every
+// copy as outdated, which also completes the work of an interrupted process.
+type Shredder struct {
+	keystores string            // keystoreDigest when destroyed was computed
+	destroyed string            // keyring.Ring.DestroyedDigest of the live ring
+	done      map[string]string // by directory, the value of destroyed at its last update
+}
+
+// Poll updates the ring directories and old node directories that have not been updated since the
+// Region's ring last destroyed a leaf. A directory that fails does not stop the others, and is
+// tried again by the next call.
+func (s *Shredder) Poll(ctx context.Context, m *Manager, cluster *layout.Cluster) error {
+	ringDirs, catalogErr := m.ownRingDirs(cluster.ID)
+	lostDirs, listErr := m.lostDirs()
+	errs := []error{catalogErr, listErr}
+	if len(ringDirs)+len(lostDirs) == 0 {
+		return errors.Join(errs...)
+	}
+	// Opening a ring can take a passphrase derivation or a request to a key provider.
+	if keystores := m.keystoreDigest(cluster); keystores == "" || keystores != s.keystores {
+		ring, err := m.Region.Ring()
+		if err != nil {
+			return err
+		}
+		s.keystores, s.destroyed = keystores, ring.DestroyedDigest()
+	}
+	done := map[string]string{}
+	update := func(dir string, shred func() error) {
+		if s.done[dir] != s.destroyed {
+			if err := shred(); err != nil {
+				errs = append(errs, err)
+				return
+			}
+		}
+		done[dir] = s.destroyed
+	}
+	for _, dir := range ringDirs {
+		update(dir, func() error {
+			use := manifest{Pinned: true}
+			if dir == m.scheduledRingDir() {
+				use = manifest{Place: m.Schedule.To}
+			}
+			_, err := m.copyRing(ctx, dir, use)
+			return err
+		})
+	}
+	var live snapshot
+	for _, dir := range lostDirs {
+		update(dir, func() error {
+			if live.ring == nil {
+				taken, err := m.snapshot(ctx)
+				if err != nil {
+					return err
+				}
+				live = taken
+			}
+			if err := m.shredLost(ctx, dir, live); err != nil {
+				return fmt.Errorf("shred the key ring in %s: %w", dir, err)
+			}
+			return nil
+		})
+	}
+	s.done = done
+	return errors.Join(errs...)
+}
+
+// keystoreDigest changes whenever a node saves its ring. It is empty if a node is on another machine.
+func (m *Manager) keystoreDigest(cluster *layout.Cluster) string {
+	region, ok := cluster.Region(m.Name)
+	if !ok {
+		return ""
+	}
+	h := sha256.New()
+	for _, n := range region.Nodes {
+		if n.Remote {
+			return ""
+		}
+		sealed, _ := os.ReadFile(m.Dir.Node(n.Name).Keystore()) // a lost disk counts as empty
+		h.Write(sealed)
+	}
+	return string(h.Sum(nil))
+}
+
+// ownRingDirs returns the known ring directories that hold a copy from this cluster. That excludes
+// directories that were removed or are not mounted, and those that the cluster was only restored
+// from: a deletion in a restore drill must not shred the original cluster's copies.
+func (m *Manager) ownRingDirs(clusterID string) ([]string, error) {
+	f, err := Catalog{m.Dir}.Read()
+	dirs := append(f.Keyrings[m.Name], m.scheduledRingDir(), f.Newest[m.Name].Keyring)
+	slices.Sort(dirs)
+	dirs = slices.DeleteFunc(slices.Compact(dirs), func(dir string) bool {
+		if dir == "" {
+			return true
+		}
+		copies, _, readErr := readCopies(dir)
+		err = errors.Join(err, readErr)
+		return !slices.ContainsFunc(copies, func(c ringCopy) bool { return c.ClusterID == clusterID && c.Region == m.Name })
+	})
+	return dirs, err
+}
+
+// lostDirs returns the Region's old node directories that still hold a ring.
+func (m *Manager) lostDirs() (dirs []string, err error) {
+	parent := filepath.Join(string(m.Dir), m.Name)
+	entries, err := os.ReadDir(parent)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		if dir := filepath.Join(parent, e.Name()); strings.Contains(e.Name(), LostSuffix) && hasRing(dir) {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs, err
+}
+
+// lostIndexFile names the material index in an old node directory. The index may come from another
+// node's state, so the name says which generation of the ring it describes.
+func lostIndexFile(ring *keyring.Ring) string { return indexFile + "." + ring.Generation() }
+
+// LostFiles returns the files to add to the old node directories of a Region that is being
+// recovered, by which a [Shredder] relates their rings to later ones: the cluster file from before
+// the recovery and, unless ring is nil, the material index of a surviving node's snapshot.
+func LostFiles(dir layout.Dir, ring *keyring.Ring, snapshot string) (layout.Files, error) {
+	files, err := readFiles(string(dir), clusterFile)
+	if err != nil || ring == nil {
+		return files, err
+	}
+	f, err := os.Open(snapshot)
+	if err != nil {
+		return files, err
+	}
+	defer f.Close()
+	state, err := readInventory(f)
+	if err != nil {
+		return files, err
+	}
+	files[lostIndexFile(ring)], err = state.index()
+	return files, err
+}
+
+// shredLost shreds the ring of an old node directory in place. The ring is never erased, because it
+// may be the only one that decrypts keys that the recovery lost.
+func (m *Manager) shredLost(ctx context.Context, dir string, live snapshot) error {
+	ring, lock, err := openRing(ctx, dir)
+	if err != nil {
+		m.Logf("warning: cannot open the key ring in %s, so it may still decrypt deleted keys; remove the directory once you no longer need it: %v", dir, err)
+		return nil
+	}
+	files, err := readFiles(dir, clusterFile)
+	if err != nil {
+		return err
+	}
+	if err := live.destroyIn(ring, parseCluster(files), filepath.Join(dir, lostIndexFile(ring))); err != nil {
+		return err
+	}
+	safe := layout.NodeDir(dir).Ring()
+	safe.Lock = lock
+	if err := safe.Sweep(); err != nil || ring.Changes() == 0 {
+		return err
+	}
+	return safe.Save(ring, rand.Reader)
+}
+
+// destroyIn destroys in an older ring the keys of all material that the live Region has destroyed.
+// The cluster file saved with the ring may be nil, and its material index may be missing.
+func (live snapshot) destroyIn(ring *keyring.Ring, savedWith *layout.Cluster, indexPath string) error {
+	index, err := readIndex(indexPath)
+	if err != nil {
+		return err
+	}
+	end := divergence(ancestors(ring, savedWith), ancestors(live.ring, parseCluster(live.settings)))
+	if err := ring.DestroyMissing(live.ring, end); err != nil {
+		return err
+	}
+	// A node that stopped early may have saved its ring with the master key, which makes Destroy a
+	// no-op. Once a later leaf is in use, the index lists every leaf that needs the master key.
+	var leaves []uint64
+	for _, e := range index {
+		leaves = append(leaves, e.Leaf)
+	}
+	if len(leaves) > 0 && slices.Max(leaves) >= keyring.FirstLeaf {
+		if err := ring.Keep(leaves, keyring.FirstLeaf); err != nil {
+			return err
+		}
+	}
+	for _, e := range index {
+		if _, held := live.state.leaves[e.ID]; !held && live.state.destroyed[e.ID] > e.Destroyed {
+			ring.Destroy(e.Leaf, e.Leaf)
+		}
+	}
+	return nil
+}

@@ -104,6 +104,7 @@ func searchBackups(t *testing.T, r *rand.Rand) {
 		s.scheduledBackup()
 		s.checkFiles()
 		s.checkLiveKeys()
+		s.deleteShreddedKeys()
 		s.c.Sound()
 		must(t, s.c.Close())
 		s.checkRestores()
@@ -249,7 +250,25 @@ func (s *backupSearch) deleteKey() {
 	if len(keys) == 0 {
 		return
 	}
-	key, ctx := keys[s.IntN(min(len(keys), 3))], s.t.Context()
+	s.destroy(keys[s.IntN(min(len(keys), 3))])
+}
+
+// deleteShreddedKeys deletes once more the keys that an older backup brought back without their
+// material. Until then `meridian verify` rightly reports the material as missing.
+func (s *backupSearch) deleteShreddedKeys() {
+	for key := range s.deleted {
+		user := s.c.KMS(key.region)
+		if _, err := user.Patient().Describe(key.id); kmstest.Code(err) == "NotFoundException" {
+			continue
+		}
+		if _, err := user.Decrypt(s.t.Context(), &kms.DecryptInput{CiphertextBlob: s.ciphertexts[key.id]}); err != nil {
+			s.destroy(key)
+		}
+	}
+}
+
+func (s *backupSearch) destroy(key regionKey) {
+	ctx := s.t.Context()
 	s.t.Logf("delete %v", key)
 	must(s.t, second(s.c.KMS(key.region).Patient().ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &key.id, PendingWindowInDays: aws.Int32(7)})))
 	must(s.t, s.c.AdvanceClock(ctx, 9*24*time.Hour, func(view.FellDue) error { return nil }))

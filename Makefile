@@ -205,7 +205,7 @@ api: ## fail if the exported Go API is incompatible with the last release
 .PHONY: released
 released: api ## at a release: record the data, responses and command line of the binary BEFORE under the name NAME, and the Go API of this tree
 	MERIDIAN_BEFORE=$(abspath $(BEFORE)) MERIDIAN_RELEASE=$(NAME) $(GO) test -count=1 -v -run '^TestKeep$$' ./cluster/released
-	$(GO) test -count=1 -run '^TestWhatWasReleasedIsThere$$' ./cmd/meridian -release $(NAME)
+	$(GO) test -count=1 -run '^TestReleasedInterfaceIsPreserved$$' ./cmd/meridian -release $(NAME)
 	$(call apicheck,-write)
 
 .PHONY: replicas

@@ -24,7 +24,7 @@ time. With -o json the output is a CloudTrail file, {"Records": [...]}; with --f
   meridian audit --failed --follow`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.onlyKey(cmd.Context(), &q.Key, q.Regions)
+			c, err := a.openWithKeyFilter(cmd.Context(), &q.Key, q.Regions)
 			if err != nil {
 				return err
 			}
@@ -47,7 +47,7 @@ func (a *app) showAudit(cmd *cobra.Command, c *client.Client, q client.AuditQuer
 			return a.printRecord(r)
 		})
 		if err == nil && !seen && !q.Follow {
-			err = noRecord(q)
+			err = checkEmptyAudit(q)
 		}
 		return err
 	}
@@ -62,15 +62,16 @@ func (a *app) showAudit(cmd *cobra.Command, c *client.Client, q client.AuditQuer
 	}
 	if strings.HasPrefix(separator, "{") {
 		_, err = fmt.Fprintln(a.out, `{"Records":[]}`)
-		err = errors.Join(err, noRecord(q))
+		err = errors.Join(err, checkEmptyAudit(q))
 	} else {
 		_, err = fmt.Fprintln(a.out, "\n]}")
 	}
 	return err
 }
 
-// noRecord returns an error if the query names a key that has no records. Without a key, no records are a valid answer.
-func noRecord(q client.AuditQuery) error {
+// checkEmptyAudit is called when an audit query matched no records. That is an error only if the
+// query filters by key.
+func checkEmptyAudit(q client.AuditQuery) error {
 	if q.Key == "" {
 		return nil
 	}

@@ -134,9 +134,9 @@ that was deleted after that point stays lost.`,
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&o.Keys, "keyring", nil, "folder with root.key and keystore of a node, with such folders by Region, or of a cluster; or a file that the command keyring printed (may be repeated)")
-	a.renamed(cmd, "keys", "keyring")
+	a.addRenamedFlag(cmd, "keys", "keyring")
 	f.StringSliceVar(&o.Until, "until", nil, "end at a time (RFC 3339), or behind a record: REGION=SEQ (repeat for each Region)")
-	f.StringVar(&o.RootKey, "root-key", "", rootKeyFlag())
+	f.StringVar(&o.RootKey, "root-key", "", rootKeyUsage())
 	f.StringVar(&o.Archive, "event-archive", "", "where records are that have left the event logs: --until needs them")
 	f.IntVar(&o.Nodes, "nodes", 0, "nodes in each Region (default as many as there were)")
 	f.IntVar(&o.Port, "port", 0, "port of the front door (default as it was)")

@@ -21,16 +21,16 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/typo"
 )
 
-// floor is what bench compares with, unless it is told otherwise.
-const floor = "floor"
+// baselineName names the baseline server, both as a command and as the default of bench --against.
+const baselineName = "floor"
 
-// benchFlags are the flags of the command.
+// benchFlags holds the flags of `meridian bench`.
 type benchFlags struct {
 	bench.Options
 	against []string
 	calls   []string
 	beside  []string
-	report  string // file
+	report  string // path of the HTML report
 	front   bool
 }
 
@@ -57,22 +57,22 @@ The clusters get new keys. To compare two versions of Meridian, start a cluster 
   meridian bench --beside flood,rsa --calls Encrypt`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			kinds, err := chosen("--calls", o.calls, bench.Kinds(), func(k bench.Kind) string { return k.Name })
+			kinds, err := selectByName("--calls", o.calls, bench.Kinds(), func(k bench.Kind) string { return k.Name })
 			if err != nil {
 				return err
 			}
 			if len(o.beside) > 0 && cmd.Flags().Changed("against") {
 				return fmt.Errorf("%w: --beside compares the cluster with itself: leave out --against", cluster.ErrUsage)
 			}
-			servers, end, err := a.contestants(cmd.Context(), &o)
+			servers, cleanup, err := a.benchTargets(cmd.Context(), &o)
 			if err != nil {
 				return err
 			}
-			return errors.Join(a.measure(cmd.Context(), &o, kinds, servers), end())
+			return errors.Join(a.runBench(cmd.Context(), &o, kinds, servers), cleanup())
 		},
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&o.against, "against", []string{floor}, "what to compare with: floor, folders of other running clusters, or addresses such as http://127.0.0.1:8080")
+	f.StringSliceVar(&o.against, "against", []string{baselineName}, "what to compare with: floor, folders of other running clusters, or addresses such as http://127.0.0.1:8080")
 	f.StringSliceVar(&o.calls, "calls", nil, "operations to measure (default all: "+strings.Join(kindNames(), ", ")+")")
 	f.StringSliceVar(&o.beside, "beside", nil, "what others do meanwhile: "+strings.Join(slices.Sorted(maps.Keys(bench.Troubles())), ", "))
 	f.BoolVar(&o.front, "front", false, "call through the front door, and count what it takes")
@@ -90,8 +90,8 @@ func kindNames() (names []string) {
 	return names
 }
 
-// chosen returns the items with the given names, or all items if no name was given.
-func chosen[T any](flag string, names []string, all []T, name func(T) string) (some []T, err error) {
+// selectByName returns the items with the given names, or all items if names is empty.
+func selectByName[T any](flag string, names []string, all []T, name func(T) string) (selected []T, err error) {
 	if len(names) == 0 {
 		return all, nil
 	}
@@ -104,20 +104,21 @@ func chosen[T any](flag string, names []string, all []T, name func(T) string) (s
 			}
 			return nil, fmt.Errorf("%w: %s %.80q is not one of %s%s", cluster.ErrUsage, flag, n, strings.Join(known, ", "), typo.Hint(n, known))
 		}
-		some = append(some, all[i])
+		selected = append(selected, all[i])
 	}
-	return some, nil
+	return selected, nil
 }
 
-// contestants are the servers to measure, the one of --data last. end ends the floor.
-func (a *app) contestants(ctx context.Context, o *benchFlags) (servers []bench.Server, end func() error, err error) {
-	end = func() error { return nil }
-	own, err := a.benched(ctx, a.folder(), o.front)
+// benchTargets returns the servers to benchmark. The first is the reference for ratios. cleanup
+// stops the baseline server if one was started.
+func (a *app) benchTargets(ctx context.Context, o *benchFlags) (servers []bench.Server, cleanup func() error, err error) {
+	cleanup = func() error { return nil }
+	own, err := a.clusterTarget(ctx, a.dataDir(), o.front)
 	if err != nil {
 		return nil, nil, err
 	}
 	if len(o.beside) > 0 {
-		names, err := chosen("--beside", o.beside, slices.Sorted(maps.Keys(bench.Troubles())), func(s string) string { return s })
+		names, err := selectByName("--beside", o.beside, slices.Sorted(maps.Keys(bench.Troubles())), func(s string) string { return s })
 		if err != nil {
 			return nil, nil, err
 		}
@@ -126,16 +127,16 @@ func (a *app) contestants(ctx context.Context, o *benchFlags) (servers []bench.S
 			own.Name, own.Beside = "beside "+name, bench.Troubles()[name]
 			servers = append(servers, own)
 		}
-		return servers, end, nil
+		return servers, cleanup, nil
 	}
-	theFloor := sync.OnceValues(func() (bench.Server, error) {
+	startBaseline := sync.OnceValues(func() (bench.Server, error) {
 		program, err := process.ThisProgram()
 		if err != nil {
 			return bench.Server{}, err
 		}
-		s, stop, err := bench.StartFloor(ctx, program.Path, floor)
+		s, stop, err := bench.StartFloor(ctx, program.Path, baselineName)
 		if err == nil {
-			end = stop
+			cleanup = stop
 		}
 		return s, err
 	})
@@ -148,21 +149,21 @@ func (a *app) contestants(ctx context.Context, o *benchFlags) (servers []bench.S
 			if host, port, err := net.SplitHostPort(s.Addr); err == nil && host == cluster.DefaultHost {
 				s.Processes = bench.ProcessesAt(port)
 			}
-		case other == floor:
-			s, err = theFloor()
+		case other == baselineName:
+			s, err = startBaseline()
 		default:
-			s, err = a.benched(ctx, other, o.front)
+			s, err = a.clusterTarget(ctx, other, o.front)
 		}
 		if err != nil {
-			return nil, nil, errors.Join(err, end())
+			return nil, nil, errors.Join(err, cleanup())
 		}
 		servers = append(servers, s)
 	}
-	return append(servers, own), end, nil
+	return append(servers, own), cleanup, nil
 }
 
-// measure calls the servers and shows what the calls cost.
-func (a *app) measure(ctx context.Context, o *benchFlags, kinds []bench.Kind, servers []bench.Server) error {
+// runBench benchmarks each kind of request on all servers and prints the results.
+func (a *app) runBench(ctx context.Context, o *benchFlags, kinds []bench.Kind, servers []bench.Server) error {
 	var all []bench.Result
 	var text strings.Builder
 	for _, kind := range kinds {
@@ -183,18 +184,19 @@ func (a *app) measure(ctx context.Context, o *benchFlags, kinds []bench.Kind, se
 	return a.show(all, text.String())
 }
 
-func (a *app) floor() *cobra.Command {
+func (a *app) baseline() *cobra.Command {
 	return &cobra.Command{
-		Use:   floor,
+		Use:   baselineName,
 		Short: "Run what bench compares with, until stdin ends",
 		Args:  exactly(0),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return bench.ServeFloor(cmd.InOrStdin(), a.out) },
 	}
 }
 
-// benched returns the leader of a cluster's first Region, or its front door, as a server to measure.
-func (a *app) benched(ctx context.Context, folder string, front bool) (s bench.Server, err error) {
-	c, err := client.Open(folder, a.note)
+// clusterTarget returns the benchmark target for the cluster in dir: the leader of its first
+// Region, or its front door (gateway) if front is set.
+func (a *app) clusterTarget(ctx context.Context, dir string, front bool) (s bench.Server, err error) {
+	c, err := client.Open(dir, a.note)
 	if err != nil {
 		return s, err
 	}
@@ -203,7 +205,7 @@ func (a *app) benched(ctx context.Context, folder string, front bool) (s bench.S
 		return s, err
 	}
 	region := status.Regions[0]
-	s = bench.Server{Name: folder, Region: region.Region}
+	s = bench.Server{Name: dir, Region: region.Region}
 	for _, n := range region.Nodes {
 		if n.PID != 0 {
 			s.Processes = append(s.Processes, n.PID)
@@ -213,13 +215,13 @@ func (a *app) benched(ctx context.Context, folder string, front bool) (s bench.S
 		}
 	}
 	if front {
-		if !slices.Contains(s.Processes, status.FrontPID) { // `serve` is one process
+		if !slices.Contains(s.Processes, status.FrontPID) { // under `serve`, the front door shares the nodes' process
 			s.Processes = append(s.Processes, status.FrontPID)
 		}
 		s.Addr = strings.TrimPrefix(status.Endpoint, "http://")
 	}
 	if s.Addr == "" {
-		return s, fmt.Errorf("%w: %s of the cluster in %s has no leader", cluster.ErrUnknown, region.Region, folder)
+		return s, fmt.Errorf("%w: %s of the cluster in %s has no leader", cluster.ErrUnknown, region.Region, dir)
 	}
 	return s, nil
 }

@@ -19,12 +19,12 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// chaosFlags are the flags of the command.
+// chaosFlags holds the flags of `meridian chaos`.
 type chaosFlags struct {
 	chaos.Options
 	place    chaos.Place
-	schedule string // file
-	report   string // file
+	schedule string // path of the fault schedule
+	report   string // path of the HTML report
 	running  bool
 	print    bool
 	lag      string
@@ -59,7 +59,7 @@ Exit code 1: a violation, which is a defect of Meridian; 3: a judge could not de
 			if !cmd.Flags().Changed("seed") {
 				o.Seed = rand.Uint64N(1_000_000)
 			}
-			if err := o.check(cmd); err != nil {
+			if err := o.validate(cmd); err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 			}
 			if o.print {
@@ -77,7 +77,7 @@ Exit code 1: a violation, which is a defect of Meridian; 3: a judge could not de
 	f.StringVar(&o.schedule, "schedule", "", "file of faults to play instead of those of the seed")
 	f.StringVar(&o.report, "report", "", "write a page about the run into this file")
 	f.StringVar(&o.History, "record", "", "record every call into this file, for check to judge")
-	a.renamed(cmd, "history", "record")
+	a.addRenamedFlag(cmd, "history", "record")
 	f.StringSliceVar(&o.place.Regions, "regions", nil, "Regions of the cluster to make")
 	f.IntVar(&o.place.Nodes, "nodes", 0, fmt.Sprintf("nodes in each Region of it (default %d)", cluster.DefaultNodes))
 	f.IntVar(&o.place.Port, "port", 0, "port of its front door (default: any that is free)")
@@ -87,15 +87,15 @@ Exit code 1: a violation, which is a defect of Meridian; 3: a judge could not de
 	return cmd
 }
 
-// check refuses what makes no sense together, and reads the schedule.
-func (o *chaosFlags) check(cmd *cobra.Command) error {
+// validate rejects conflicting flags, and loads the lag profile and the fault schedule.
+func (o *chaosFlags) validate(cmd *cobra.Command) error {
 	changed := cmd.Flags().Changed
 	switch {
 	case o.running && (changed("regions") || changed("nodes") || changed("port")):
 		return errors.New("--running takes the cluster as it is: leave out --regions, --nodes and --port")
 	case !o.running && changed("data"):
 		return errors.New("chaos makes a cluster of its own: add --running to break the one of --data")
-	case o.For < time.Second: // before a cluster is made for nothing
+	case o.For < time.Second: // fail before starting a cluster
 		return fmt.Errorf("--for %s is less than a second", o.For)
 	}
 	if o.lag != "" {
@@ -121,7 +121,7 @@ func (o *chaosFlags) check(cmd *cobra.Command) error {
 	return nil
 }
 
-// printSchedule shows what faults would come.
+// printSchedule prints the fault schedule without running it.
 func (a *app) printSchedule(o *chaosFlags) error {
 	s := o.Schedule
 	if s == nil {
@@ -144,15 +144,15 @@ func (a *app) printSchedule(o *chaosFlags) error {
 	return a.show(s, fmt.Sprintf("# seed %d, for %s\n%s", o.Seed, o.For, s))
 }
 
-// runChaos runs it, writes the page, and says how it went.
+// runChaos runs the chaos test, writes the HTML report if requested, and prints the verdicts.
 func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 	o.Note, o.Version = a.note, buildVersion()
-	c, end, err := a.victim(ctx, o)
+	c, cleanup, err := a.chaosTarget(ctx, o)
 	if err != nil {
 		return err
 	}
 	report, err := chaos.Run(ctx, c, o.Options)
-	if err = errors.Join(err, end()); err != nil {
+	if err = errors.Join(err, cleanup()); err != nil {
 		if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 			return errors.New("before the first fault: nothing was judged")
 		}
@@ -168,17 +168,18 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 	switch {
 	case report.Violated():
 		a.note("the seed is %d; --record keeps the calls for `meridian check`", o.Seed)
-		return errors.Join(err, errSaid)
+		return errors.Join(err, errReported)
 	case report.Undecided():
-		return errors.Join(err, fmt.Errorf("%w: %w", cluster.ErrUnknown, errSaid))
+		return errors.Join(err, fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported))
 	case report.Stopped != "":
 		return errors.Join(err, fmt.Errorf("%w: after %s of %s: what was not run is not judged", cluster.ErrUnknown, report.Stopped, o.For))
 	}
 	return err
 }
 
-// victim is the cluster to break.
-func (a *app) victim(ctx context.Context, o *chaosFlags) (c *cluster.Cluster, end func() error, err error) {
+// chaosTarget returns the cluster to test: the one in --data with --running, otherwise a temporary
+// cluster that cleanup removes.
+func (a *app) chaosTarget(ctx context.Context, o *chaosFlags) (c *cluster.Cluster, cleanup func() error, err error) {
 	if o.running {
 		if c, err = a.open(); err == nil {
 			err = c.Client().NeedDevelopmentKeys("chaos")

@@ -51,8 +51,8 @@ Exit code 1: a violation; 2: the file is not a recording; 3: a check did not fin
 	}
 	cmd.Flags().StringVar(&page, "report", "", "write a page with the calls of the object that is wrong, or of the busiest one, into this file")
 	cmd.Flags().DurationVar(&o.Search, "timeout", 30*time.Second, "how long to look for an order of the calls of one object")
-	a.renamed(cmd, "html", "report")
-	a.renamed(cmd, "search", "timeout")
+	a.addRenamedFlag(cmd, "html", "report")
+	a.addRenamedFlag(cmd, "search", "timeout")
 	return cmd
 }
 
@@ -70,16 +70,16 @@ func readHistory(name string) (*history.History, error) {
 }
 
 func (a *app) printVerdicts(verdicts []clients.Verdict) error {
-	var end error
+	var result error
 	var text strings.Builder
 	for _, v := range verdicts {
 		fmt.Fprintln(&text, v)
 		switch {
 		case v.Violation != "":
-			end = errSaid
-		case v.Undecided != "" && end == nil:
-			end = fmt.Errorf("%w: the judge %s could not decide: %s; give it more time with --timeout", cluster.ErrUnknown, v.Judge, v.Undecided)
+			result = errReported
+		case v.Undecided != "" && result == nil:
+			result = fmt.Errorf("%w: the judge %s could not decide: %s; give it more time with --timeout", cluster.ErrUnknown, v.Judge, v.Undecided)
 		}
 	}
-	return errors.Join(a.show(verdicts, text.String()), end)
+	return errors.Join(a.show(verdicts, text.String()), result)
 }

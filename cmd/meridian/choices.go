@@ -24,22 +24,22 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// choices are what a cluster is made and started with, by `up` and by `serve`.
-type choices struct {
+// clusterFlags holds the flags that `up` and `serve` share for creating and starting a cluster.
+type clusterFlags struct {
 	cluster.Options
 	explain, public                                      bool
 	roots, throttle, seedFile, identityFile, lag, record string
 	certificate, key                                     string
 	proxies                                              []string
 
-	// What read found; nil: nothing was asked for.
+	// The load method fills these fields from the flags. Each is empty if its flag is not set.
 	keys    *seed.File
 	profile *lagprofile.Profile
 	routes  map[string]xks.Route
 }
 
-// flags adds the flags that both commands have.
-func (o *choices) flags(cmd *cobra.Command) {
+// register adds the shared flags to cmd.
+func (o *clusterFlags) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringSliceVar(&o.Regions, "regions", nil, "Regions, in the order of their ports (default "+strings.Join(cluster.DefaultRegions(), ",")+")")
 	f.StringVar(&o.Consistency, "consistency", "", "level of reads that ask for none: default, eventual, session, bounded=<ms>, strong, flapping[=<seed>]")
@@ -56,7 +56,7 @@ func (o *choices) flags(cmd *cobra.Command) {
 	f.StringVar(&o.BackupEvery, "backup-every", "", "how often, such as 12h (default 1d)")
 	f.StringVar(&o.BackupKeep, "backup-keep", "", "how long backups are kept, such as 90d (default 30d)")
 	f.StringVar(&o.BackupKeyring, "backup-keyring", "", "folder that gets copies of the key rings each time; it belongs elsewhere than the backups")
-	f.StringVar(&o.RootKey, "root-key", "", rootKeyFlag())
+	f.StringVar(&o.RootKey, "root-key", "", rootKeyUsage())
 	f.StringVar(&o.roots, "attestation-roots", "", "PEM file with the root certificates that attestation documents must lead to; it is kept in the cluster's folder")
 	f.StringVar(&o.identityFile, "identity", "", "YAML file of accounts, users, roles, access keys and their policies; it is kept in the cluster's folder")
 	f.BoolVar(&o.public, "public-credentials", false, "let the access key test work although other machines can call: everyone who can reach the cluster is root of every account")
@@ -67,23 +67,24 @@ func (o *choices) flags(cmd *cobra.Command) {
 	f.StringVar(&o.seedFile, "seed-file", "", "YAML file of keys to make, with their ids; keys that are there are left as they are")
 }
 
-// prepare makes the cluster of a folder, or opens it, and puts in force what was asked for.
-func (a *app) prepare(cmd *cobra.Command, dir string, o *choices) (*cluster.Cluster, error) {
-	if err := o.read(cmd); err != nil {
+// prepare creates or opens the cluster in dir and applies the flags to it. It does not start the
+// cluster.
+func (a *app) prepare(cmd *cobra.Command, dir string, o *clusterFlags) (*cluster.Cluster, error) {
+	if err := o.load(cmd); err != nil {
 		return nil, err
 	}
 	p, err := process.ThisProgram()
 	if err != nil {
 		return nil, err
 	}
-	if err := a.needsPassphrase(dir, o.RootKey); err != nil {
+	if err := a.ensurePassphrase(dir, o.RootKey); err != nil {
 		return nil, err
 	}
 	c, err := cluster.Prepare(dir, o.Options, p, a.note)
 	if err != nil {
 		return nil, err
 	}
-	if err := somebodyCalls(c); err != nil {
+	if err := checkUsableCredentials(c); err != nil {
 		return nil, err
 	}
 	for host, route := range o.routes {
@@ -100,17 +101,18 @@ func (a *app) prepare(cmd *cobra.Command, dir string, o *choices) (*cluster.Clus
 	return c, nil
 }
 
-// somebodyCalls refuses a cluster that other machines can reach if no access key works there.
-func somebodyCalls(c *cluster.Cluster) error {
+// checkUsableCredentials rejects a cluster that is exposed to other machines but would accept no
+// access key, because it has no identity file and development keys are disabled.
+func checkUsableCredentials(c *cluster.Cluster) error {
 	keys, err := c.Client().DevelopmentKeys()
-	if _, named := os.Stat(c.Dir.IdentityFile()); err != nil || keys.Work || named == nil || !c.File.Open() {
+	if _, statErr := os.Stat(c.Dir.IdentityFile()); err != nil || keys.Work || statErr == nil || !c.File.Open() {
 		return err
 	}
 	return fmt.Errorf("%w: no client could call the cluster, because the access key %s does not work: %s. Or name access keys with --identity", cluster.ErrUsage, view.DevAccessKey, keys.Why)
 }
 
-// read reads the files that the flags name, and refuses what makes no sense.
-func (o *choices) read(cmd *cobra.Command) (err error) {
+// load validates the flags and reads the files that they name.
+func (o *clusterFlags) load(cmd *cobra.Command) (err error) {
 	if _, err := region.ParseConsistency(o.Consistency); err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
@@ -125,7 +127,7 @@ func (o *choices) read(cmd *cobra.Command) (err error) {
 			return err
 		}
 	}
-	if err := noZeros(cmd, o.Options); err != nil {
+	if err := rejectZeroFlags(cmd, o.Options); err != nil {
 		return err
 	}
 	if o.AttestationRoots, err = readRoots(o.roots); err != nil {
@@ -164,7 +166,8 @@ func (o *choices) read(cmd *cobra.Command) (err error) {
 	return nil
 }
 
-// readCertificate looks at the files of --tls-certificate and --tls-key. The front door reads them by itself, now and when they change.
+// readCertificate validates the files of --tls-certificate and --tls-key and returns their absolute
+// paths. The front door loads the files itself and reloads them when they change.
 func readCertificate(file, key string) (*layout.Certificate, error) {
 	if file == "" && key == "" {
 		return new(layout.Certificate), nil
@@ -183,7 +186,8 @@ func readCertificate(file, key string) (*layout.Certificate, error) {
 	return c, err
 }
 
-// readRoots reads the file of --attestation-roots, which decides which callers may get secrets.
+// readRoots reads and validates the --attestation-roots file: the root certificates trusted to sign
+// enclave attestation documents.
 func readRoots(path string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
@@ -198,7 +202,7 @@ func readRoots(path string) ([]byte, error) {
 	return text, nil
 }
 
-// readSeeds reads the file of --seed-file.
+// readSeeds parses the --seed-file file. It returns nil if path is empty.
 func readSeeds(path string) (*seed.File, error) {
 	if path == "" {
 		return nil, nil
@@ -214,7 +218,7 @@ func readSeeds(path string) (*seed.File, error) {
 	return f, nil
 }
 
-// seed makes the keys of a seed file, if there is one.
+// seed creates the keys listed in a seed file. It does nothing if keys is nil.
 func (a *app) seed(ctx context.Context, c *cluster.Cluster, keys *seed.File) error {
 	if keys == nil {
 		return nil
@@ -230,19 +234,20 @@ func (a *app) seed(ctx context.Context, c *cluster.Cluster, keys *seed.File) err
 	return nil
 }
 
-// noZeros refuses flags that were set to zero or empty: in the options, zero means the default.
-func noZeros(cmd *cobra.Command, o cluster.Options) error {
+// rejectZeroFlags rejects flags that were explicitly set to zero or empty, which cluster.Options
+// would silently treat as the default.
+func rejectZeroFlags(cmd *cobra.Command, o cluster.Options) error {
 	for _, f := range []struct {
-		name string
-		zero bool
-		says string
+		name    string
+		zero    bool
+		problem string
 	}{
 		{"regions", len(o.Regions) == 0, "names no Region"},
 		{"nodes", o.Nodes == 0, fmt.Sprintf("0 is not between 1 and %d", layout.MaxNodes)},
 		{"port", o.Port == 0, fmt.Sprintf("0 is no port: leave it out for %d", cluster.DefaultPort)},
 	} {
 		if f.zero && cmd.Flags().Changed(f.name) {
-			return fmt.Errorf("%w: --%s %s", cluster.ErrUsage, f.name, f.says)
+			return fmt.Errorf("%w: --%s %s", cluster.ErrUsage, f.name, f.problem)
 		}
 	}
 	return nil

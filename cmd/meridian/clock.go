@@ -37,8 +37,8 @@ time. Signatures and log lines follow the machine's clock. Time never goes back.
 }
 
 func (a *app) clockStatus(ctx context.Context, c *client.Client, _ []string) error {
-	clocks, silent := c.Clock(ctx)
-	return errors.Join(a.show(clocks, clocks.Text()), a.unheard(silent))
+	clocks, unreachable := c.Clock(ctx)
+	return errors.Join(a.show(clocks, clocks.Text()), a.unreachableError(unreachable))
 }
 
 func (a *app) clockAdvance() *cobra.Command {
@@ -62,10 +62,10 @@ TIME is in days, hours, minutes and seconds: 30d, 1h30m, 7d12h.`,
 			if err != nil {
 				return err
 			}
-			fell := []view.FellDue{}
+			due := []view.FellDue{}
 			err = c.AdvanceClock(cmd.Context(), d, func(f view.FellDue) error {
 				if a.json {
-					fell = append(fell, f)
+					due = append(due, f)
 					return nil
 				}
 				_, err := fmt.Fprint(a.out, f.Text())
@@ -75,23 +75,23 @@ TIME is in days, hours, minutes and seconds: 30d, 1h30m, 7d12h.`,
 				a.note("Region time is %s ahead of the machine's clock now", view.Span(c.File.ClockOffsetSeconds))
 			}
 			if a.json {
-				err = errors.Join(a.printJSON(advanced{c.File.ClockOffsetSeconds, fell}), err)
+				err = errors.Join(a.printJSON(advanceResult{c.File.ClockOffsetSeconds, due}), err)
 			}
 			return err
 		},
 	}
-	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { // -1d looks like a flag
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { // pflag parses a negative duration such as -1d as a flag
 		if strings.ContainsAny(err.Error(), "0123456789") && strings.Contains(err.Error(), "shorthand") {
-			_, back := cluster.ParseSpan("-")
-			return back
+			_, negativeErr := cluster.ParseSpan("-")
+			return negativeErr
 		}
 		return cmd.Root().FlagErrorFunc()(cmd, err)
 	})
 	return cmd
 }
 
-// advanced is the JSON of clock advance.
-type advanced struct {
+// advanceResult is the JSON output of `clock advance`.
+type advanceResult struct {
 	OffsetSeconds int64          `json:"offsetSeconds"`
 	Due           []view.FellDue `json:"due"`
 }

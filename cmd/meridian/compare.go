@@ -24,8 +24,8 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// comparing are the flags of compare.
-type comparing struct {
+// compareFlags holds the flags of `meridian compare`.
+type compareFlags struct {
 	known, profile            string
 	update, words, yes, clean bool
 	only, regions             []string
@@ -33,7 +33,7 @@ type comparing struct {
 }
 
 func (a *app) compare() *cobra.Command {
-	var o comparing
+	var o compareFlags
 	cmd := &cobra.Command{
 		Use:   "compare URL",
 		Short: "Find where an endpoint differs from AWS KMS",
@@ -61,7 +61,7 @@ Exit codes: 0 no difference; 1 a new difference, a known one that is gone, or an
   meridian compare https://kms.us-east-1.amazonaws.com --yes
   meridian compare https://kms.us-east-1.amazonaws.com --clean`,
 		Args: exactly(1),
-		RunE: func(cmd *cobra.Command, args []string) error { return a.compareWith(cmd.Context(), args[0], o) },
+		RunE: func(cmd *cobra.Command, args []string) error { return a.runCompare(cmd.Context(), args[0], o) },
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&o.only, "only", nil, "subjects, operations or ids of claims (default all)")
@@ -76,7 +76,7 @@ Exit codes: 0 no difference; 1 a new difference, a known one that is gone, or an
 	return cmd
 }
 
-func (a *app) compareWith(ctx context.Context, url string, o comparing) error {
+func (a *app) runCompare(ctx context.Context, url string, o compareFlags) error {
 	set, err := compare.Builtin()
 	if err != nil {
 		return err
@@ -99,38 +99,39 @@ func (a *app) compareWith(ctx context.Context, url string, o comparing) error {
 	if err != nil {
 		return err
 	}
-	with := compare.Options{Regions: o.regions, Patience: o.timeout, Profile: o.profile, Note: a.note}
+	opts := compare.Options{Regions: o.regions, Patience: o.timeout, Profile: o.profile, Note: a.note}
 	if !e.Here() && !o.yes && !o.clean {
-		fmt.Fprint(a.err, compare.PlanOf(claims).Describe(url, with))
+		fmt.Fprint(a.err, compare.PlanOf(claims).Describe(url, opts))
 		return fmt.Errorf("%w: no request was sent; add --yes to proceed", cluster.ErrUsage)
 	}
 	if e.Key, err = credentials(ctx, e, o.profile); err != nil {
 		return err
 	}
 	if o.clean {
-		n, err := compare.Clean(ctx, e, with)
+		n, err := compare.Clean(ctx, e, opts)
 		if err == nil || n > 0 {
 			a.note("%s scheduled for deletion", view.Count(n, "key"))
 		}
-		return silent(err)
+		return classifyCompareError(err)
 	}
-	report, err := compare.Run(ctx, claims, e, with)
+	report, err := compare.Run(ctx, claims, e, opts)
 	if err != nil {
-		return silent(err)
+		return classifyCompareError(err)
 	}
 	return a.showComparison(report, known, o)
 }
 
-// silent gives an error its exit code.
-func silent(err error) error {
+// classifyCompareError maps an unresponsive endpoint to exit code 3 (outcome unknown).
+func classifyCompareError(err error) error {
 	if errors.Is(err, compare.ErrSilent) {
 		return fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
 	}
 	return err
 }
 
-// credentials are the user's own for AWS and for a profile that they named. Everybody else gets nothing that is worth a theft: the access
-// key test, or the number that emulators take as one for an account.
+// credentials chooses the credentials to send to an endpoint. The user's real credentials go only
+// to AWS, or anywhere if the user named a profile. Other endpoints get a development key: the
+// account ID in AWS_ACCESS_KEY_ID, or nil for the default key "test".
 func credentials(ctx context.Context, e endpoint.Endpoint, profile string) (aws.CredentialsProvider, error) {
 	if e.OfAWS() == "" && profile == "" {
 		if number := os.Getenv("AWS_ACCESS_KEY_ID"); arn.ValidAccount(number) {
@@ -145,10 +146,10 @@ func credentials(ctx context.Context, e endpoint.Endpoint, profile string) (aws.
 	return c.Credentials, nil
 }
 
-// maxKnown bounds the file of --known.
+// maxKnown is the size limit of the --known file, in bytes.
 const maxKnown = 1 << 20
 
-// readKnown reads the file of --known. One that is to be written need not be there.
+// readKnown parses the --known file. With --update, a missing file is not an error.
 func readKnown(set *compare.Set, path string, update bool) (compare.Known, error) {
 	if path == "" {
 		return nil, nil
@@ -187,8 +188,9 @@ func writeKnown(path string, known compare.Known) error {
 	return layout.WriteText(path, text, info.Mode().Perm())
 }
 
-// showComparison prints a report, and fails for what the known differences do not say.
-func (a *app) showComparison(report *compare.Report, known compare.Known, o comparing) error {
+// showComparison prints the report of `meridian compare`. It returns an error if the results differ
+// from the known differences, unless --update is set.
+func (a *app) showComparison(report *compare.Report, known compare.Known, o compareFlags) error {
 	worse, better := report.Against(known, compare.Counting{Words: o.words})
 	ids := func(results []compare.Result) []string {
 		list := []string{}
@@ -203,7 +205,7 @@ func (a *app) showComparison(report *compare.Report, known compare.Known, o comp
 		Better []string `json:"better"`
 	}{report, ids(worse), ids(better)}
 	shown := report.Otherwise()
-	if o.known != "" && !o.update { // among all that is known, nobody would find what is new
+	if o.known != "" && !o.update { // show only changes, so that known differences do not hide them
 		shown = slices.Concat(worse, better)
 	}
 	if err := a.show(out, report.Text(shown)); err != nil {
@@ -217,7 +219,7 @@ func (a *app) showComparison(report *compare.Report, known compare.Known, o comp
 	case len(worse)+len(better) == 0:
 		return nil
 	case o.known == "":
-		return errSaid
+		return errReported
 	}
 	for _, r := range slices.Concat(worse, better) {
 		now := string(r.Verdict)

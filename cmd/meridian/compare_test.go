@@ -10,17 +10,17 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
-// TestKnownDifferences: with a list of known differences, people and CI hear only of what it does not say.
+// TestKnownDifferences checks that compare --known reports only deviations from the file.
 func TestKnownDifferences(t *testing.T) {
 	service := kmstest.Start(t, kmstest.Regions("us-east-1", "eu-west-1"))
 	known := filepath.Join(t.TempDir(), "known.txt")
-	compare := func(code int, says string, more ...string) (report string) {
+	compare := func(code int, wantStderr string, more ...string) (report string) {
 		t.Helper()
 		var out, err bytes.Buffer
 		a := &app{out: &out, err: &err, env: os.Getenv}
 		args := append([]string{"compare", service.URL, "--only", "policies", "--known", known}, more...)
-		if got := a.main(args); got != code || !strings.Contains(err.String(), says) {
-			t.Errorf("%v ends with %d and %q, want %d and %q", more, got, err.String(), code, says)
+		if got := a.main(args); got != code || !strings.Contains(err.String(), wantStderr) {
+			t.Errorf("%v ends with %d and %q, want %d and %q", more, got, err.String(), code, wantStderr)
 		}
 		return out.String()
 	}

@@ -20,7 +20,7 @@ Anyone who has the code can do all that the commands can, so keep it to yourself
 		Example: `  meridian console`,
 		Args:    exactly(0),
 		RunE: with(a.client, func(_ context.Context, c *client.Client, _ []string) error {
-			said := struct {
+			result := struct {
 				Address string `json:"address"`
 			}{"http://" + c.File.Addr(c.File.Port) + "/_meridian/"}
 			if !console.Open(c) {
@@ -28,9 +28,9 @@ Anyone who has the code can do all that the commands can, so keep it to yourself
 				if err != nil {
 					return err
 				}
-				said.Address += "#code=" + code
+				result.Address += "#code=" + code
 			}
-			return a.showLine(said, said.Address+"\n")
+			return a.showLine(result, result.Address+"\n")
 		}),
 	}
 }

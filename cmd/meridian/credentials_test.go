@@ -6,7 +6,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/endpoint"
 )
 
-// TestOnlyAWSGetsCredentials: an emulator hears the number of an account at most.
+// TestOnlyAWSGetsCredentials checks that an emulator receives at most an account ID, never the
+// user's secret key.
 func TestOnlyAWSGetsCredentials(t *testing.T) {
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "worth a theft")
 	for _, test := range []struct{ url, key, gets, secret string }{

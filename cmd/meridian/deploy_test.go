@@ -13,9 +13,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// TestDeployedCommands: what people deploy the program with has commands and flags that it knows.
+// TestDeployedCommands checks that the deployment manifests use only valid commands and flags.
 func TestDeployedCommands(t *testing.T) {
-	found := map[string]int{} // by the file
+	found := map[string]int{} // number of commands, by file extension
 	run := func(file string, args []string) {
 		found[filepath.Ext(file)]++
 		cmd, rest, err := (&app{out: io.Discard, err: io.Discard, env: os.Getenv}).root().Find(args)
@@ -46,8 +46,9 @@ func TestDeployedCommands(t *testing.T) {
 				} else if err != nil {
 					return err
 				}
-				commands(document, func(args []string) { run(file, args) })
-				// Kustomize makes the selectors of StatefulSets and Services, and only fills in that of a budget.
+				manifestCommands(document, func(args []string) { run(file, args) })
+				// Kustomize generates selectors for StatefulSets and Services, but for a
+				// PodDisruptionBudget it only extends an existing one.
 				object, _ := document.(map[string]any)
 				if spec, _ := object["spec"].(map[string]any); object["kind"] == "PodDisruptionBudget" && spec["selector"] == nil {
 					t.Errorf("%s: a budget without a selector protects no pod", file)
@@ -59,7 +60,7 @@ func TestDeployedCommands(t *testing.T) {
 				return err
 			}
 			for line := range strings.Lines(string(text)) {
-				if line, ok := strings.CutPrefix(line, "COMMAND="); ok { // in the file that the unit reads
+				if line, ok := strings.CutPrefix(line, "COMMAND="); ok { // a line of the systemd unit's environment file
 					run(file, strings.Fields(line))
 				}
 			}
@@ -67,17 +68,18 @@ func TestDeployedCommands(t *testing.T) {
 		return nil
 	}
 	err := errors.Join(filepath.WalkDir("../../cluster/deploy", read), filepath.WalkDir("../../docs/machines.md", read))
-	if err != nil || found[".yaml"] < 9 || found[".md"] < 2 { // seven machines of Compose, two kinds of pods
+	if err != nil || found[".yaml"] < 9 || found[".md"] < 2 { // seven Compose services and two Kubernetes pod templates
 		t.Errorf("found %v: %v", found, err)
 	}
 }
 
-// commands finds the program's command lines in a document: those of Kubernetes, and of Compose in two parts.
-func commands(v any, found func(args []string)) {
+// manifestCommands calls found for each meridian command line in a Kubernetes or Compose document.
+// Compose splits the line into entrypoint and command.
+func manifestCommands(v any, found func(args []string)) {
 	switch v := v.(type) {
 	case []any:
 		for _, e := range v {
-			commands(e, found)
+			manifestCommands(e, found)
 		}
 	case map[string]any:
 		var line []string
@@ -92,7 +94,7 @@ func commands(v any, found func(args []string)) {
 			found(line[1:])
 		}
 		for _, e := range v {
-			commands(e, found)
+			manifestCommands(e, found)
 		}
 	}
 }

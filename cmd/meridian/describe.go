@@ -39,7 +39,7 @@ Region replays its log from the beginning for that. Each Region has its own reco
 			var at control.Point
 			if asOf != "" {
 				var err error
-				if at, err = a.point(asOf); err != nil {
+				if at, err = a.parsePoint(asOf); err != nil {
 					return err
 				}
 			}
@@ -53,16 +53,16 @@ Region replays its log from the beginning for that. Each Region has its own reco
 			if err != nil {
 				return err
 			}
-			states, silent, err := c.KeyStates(cmd.Context(), regions, key, at)
+			states, unreachable, err := c.KeyStates(cmd.Context(), regions, key, at)
 			if err != nil {
 				return err
 			}
-			return a.printComparison(view.Regions(states), silent, false)
+			return a.printComparison(view.Regions(states), unreachable, false)
 		},
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&regions, "region", nil, "only these Regions")
-	a.needless(cmd, "all-regions", "bool", "every Region is asked unless --region names some")
+	a.addIgnoredFlag(cmd, "all-regions", "bool", "every Region is asked unless --region names some")
 	f.StringVar(&asOf, "as-of", "", "as it was behind this seq of a Region's event log, or at this time: RFC 3339, or as events prints it")
 	return cmd
 }
@@ -89,14 +89,14 @@ the past, --region names the Region unless KEY is an ARN.`,
 				return err
 			}
 			if names := args[1:]; !slices.ContainsFunc(names, func(n string) bool { _, ok := c.File.Region(n); return !ok }) {
-				states, silent, err := c.KeyStates(cmd.Context(), names, key, control.Point{})
+				states, unreachable, err := c.KeyStates(cmd.Context(), names, key, control.Point{})
 				if err != nil {
 					return err
 				}
-				return a.printComparison(view.Regions(states), silent, true)
+				return a.printComparison(view.Regions(states), unreachable, true)
 			}
 			for _, point := range args[1:] {
-				_, bad := a.point(point)
+				_, bad := a.parsePoint(point)
 				if _, ok := c.File.Region(point); !ok && point != "now" && bad != nil {
 					return fmt.Errorf("%w: %.80q is no Region of the cluster, which has %s, and no point of the past such as 42, now or 2026-01-31T12:00:00Z",
 						cluster.ErrUsage, point, strings.Join(c.File.Names(), ", "))
@@ -118,8 +118,9 @@ the past, --region names the Region unless KEY is an ARN.`,
 	return cmd
 }
 
-// point reads a point of the past, also without a cluster: what is no point is refused first.
-func (a *app) point(text string) (control.Point, error) {
+// parsePoint parses a sequence number or a time. It works without a cluster, so that bad input is
+// reported before a missing cluster.
+func (a *app) parsePoint(text string) (control.Point, error) {
 	now := time.Now()
 	if c, err := a.client(); err == nil {
 		now = c.RegionTime()
@@ -127,41 +128,42 @@ func (a *app) point(text string) (control.Point, error) {
 	return client.ParsePoint(text, now)
 }
 
-// diffPast compares two points in the past of one Region.
+// diffPast compares a key's state at two points in one Region's history.
 func (a *app) diffPast(cmd *cobra.Command, c *client.Client, key client.KeyName, region string, points []string) error {
 	var two []control.KeyState
 	for _, text := range points {
 		var at control.Point
 		var err error
 		if text != "now" {
-			if at, err = a.point(text); err != nil {
+			if at, err = a.parsePoint(text); err != nil {
 				return err
 			}
 		}
-		states, silent, err := c.KeyStates(cmd.Context(), []string{region}, key, at)
+		states, unreachable, err := c.KeyStates(cmd.Context(), []string{region}, key, at)
 		if err != nil {
 			return err
 		}
-		if len(silent) > 0 {
-			return a.printComparison(view.Comparison{}, silent, true)
+		if len(unreachable) > 0 {
+			return a.printComparison(view.Comparison{}, unreachable, true)
 		}
 		two = append(two, states...)
 	}
 	return a.printComparison(view.Past(two[0], two[1]), nil, true)
 }
 
-// printComparison prints the answers, and fails if a Region did not answer or a promise is broken.
-func (a *app) printComparison(c view.Comparison, silent []string, only bool) error {
+// printComparison prints key states side by side. It returns an error if a Region is unreachable,
+// an invariant is violated, or no Region has the key.
+func (a *app) printComparison(c view.Comparison, unreachable []string, onlyDiffs bool) error {
 	var err error
 	known := slices.ContainsFunc(c.States, func(s control.KeyState) bool { return s.Known })
 	if known || a.json && len(c.States) > 0 {
-		err = a.show(c, c.Text(only))
+		err = a.show(c, c.Text(onlyDiffs))
 	}
 	switch {
-	case len(silent) > 0:
-		return errors.Join(a.unheard(silent), err)
+	case len(unreachable) > 0:
+		return errors.Join(a.unreachableError(unreachable), err)
 	case err == nil && len(c.Violations) > 0:
-		return errSaid
+		return errReported
 	case err == nil && !known:
 		return fmt.Errorf("no Region that was asked knows a key %s", c.KeyID)
 	}

@@ -20,7 +20,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// readProfile reads a lag profile: one that is built in, or a file.
+// readProfile returns the built-in lag profile with the given name, or else parses the file at that
+// path.
 func readProfile(name string) (lagprofile.Profile, error) {
 	if slices.Contains(lagprofile.Presets(), name) {
 		return lagprofile.Preset(name)
@@ -43,7 +44,7 @@ func readProfile(name string) (lagprofile.Profile, error) {
 	return p, nil
 }
 
-// setLag puts the profile of --lag in force, if there is one, and says what is unusual about the synchronisation.
+// setLag applies the --lag profile if p is not nil, then warns if replication is delayed or paused.
 func (a *app) setLag(ctx context.Context, c *cluster.Cluster, p *lagprofile.Profile) error {
 	if p != nil {
 		if err := c.TurnDials(ctx, func(d *replication.Settings) { d.Lag = *p }); err != nil {
@@ -63,7 +64,7 @@ func (a *app) setLag(ctx context.Context, c *cluster.Cluster, p *lagprofile.Prof
 	return nil
 }
 
-// lagChange has the flags of `lag set`.
+// lagChange holds the flags of `lag set`.
 type lagChange struct {
 	link    []string
 	class   string
@@ -126,7 +127,7 @@ func (a *app) changeLag(ctx context.Context, args []string, change lagChange) er
 	if err != nil {
 		return err
 	}
-	turn := func(d *replication.Settings) {
+	apply := func(d *replication.Settings) {
 		var l lagprofile.Link
 		if len(change.link) == 2 {
 			l = lagprofile.Link{From: change.link[0], To: change.link[1]}
@@ -138,9 +139,9 @@ func (a *app) changeLag(ctx context.Context, args []string, change lagChange) er
 		if err != nil {
 			return err
 		}
-		turn = func(d *replication.Settings) { d.Lag = p }
+		apply = func(d *replication.Settings) { d.Lag = p }
 	}
-	if err := c.TurnDials(ctx, turn); err != nil {
+	if err := c.TurnDials(ctx, apply); err != nil {
 		return err
 	}
 	return a.printProfile(c.Client())
@@ -175,7 +176,7 @@ func (a *app) lagShow() *cobra.Command {
 	}
 }
 
-// printProfile prints the profile in force.
+// printProfile prints the active lag profile.
 func (a *app) printProfile(c *client.Client) error {
 	d, err := c.Dials()
 	if err != nil {
@@ -197,13 +198,13 @@ answering. News between the Regions waits until ` + "`meridian sync resume`" + `
 		RunE: with(a.client, func(_ context.Context, c *client.Client, _ []string) error { return a.printPaused(c) }),
 	}
 	cmd.AddCommand(
-		a.turnSync("pause", "Stop the synchronisation of a Region, or of all", true),
-		a.turnSync("resume", "Let the synchronisation of a Region, or of all, go on", false),
+		a.syncSubcommand("pause", "Stop the synchronisation of a Region, or of all", true),
+		a.syncSubcommand("resume", "Let the synchronisation of a Region, or of all, go on", false),
 	)
 	return cmd
 }
 
-func (a *app) turnSync(use, short string, pause bool) *cobra.Command {
+func (a *app) syncSubcommand(use, short string, pause bool) *cobra.Command {
 	return &cobra.Command{
 		Use:               use + " [REGION]",
 		Short:             short,
@@ -219,7 +220,7 @@ func (a *app) turnSync(use, short string, pause bool) *cobra.Command {
 	}
 }
 
-// printPaused prints for which Regions the synchronisation is paused.
+// printPaused lists the Regions whose replication is paused.
 func (a *app) printPaused(c *client.Client) error {
 	d, err := c.Dials()
 	if err != nil {

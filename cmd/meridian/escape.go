@@ -16,10 +16,10 @@ func (a *app) escapeOutput() {
 	}
 }
 
-// colourOut returns the writer for a diagram that is meant for w. Colours are control sequences,
-// so a coloured diagram bypasses a.out and escapes its own text.
-func (a *app) colourOut(w io.Writer) (_ io.Writer, colour bool) {
-	if w == a.out && a.colour() {
+// colorOut returns the writer for a diagram destined for w. Colors are control sequences, so a
+// colored diagram bypasses a.out and escapes its own text.
+func (a *app) colorOut(w io.Writer) (_ io.Writer, color bool) {
+	if w == a.out && a.useColor() {
 		return a.rawOut, true
 	}
 	return w, false

@@ -242,18 +242,18 @@ func hostileFixture(t *testing.T) (data string, values map[string]string) {
 	recording := filepath.Join(dir, "run.jsonl")
 	kms := endpoint.Endpoint{URL: serveInProcess(t, "--data", data, "--regions", "us-east-1", "--record", recording)}
 	call := func(operation string, input object) endpoint.Answer {
-		answer, err := kms.Call(t.Context(), "us-east-1", operation, input)
+		resp, err := kms.Call(t.Context(), "us-east-1", operation, input)
 		if err != nil {
 			t.Fatalf("%s: %v", operation, err)
 		}
-		return answer
+		return resp
 	}
 	mustCall := func(operation string, input object) any {
-		answer := call(operation, input)
-		if answer.Code != "" {
-			t.Fatalf("%s: %v", operation, answer)
+		resp := call(operation, input)
+		if resp.Code != "" {
+			t.Fatalf("%s: %v", operation, resp)
 		}
-		return answer.Output
+		return resp.Output
 	}
 	const root = "arn:aws:iam::000000000000:root"
 	policy := encode(object{"Version": "2012-10-17", "Statement": []object{

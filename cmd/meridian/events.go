@@ -19,20 +19,20 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// eventsWanted has the flags of `meridian events`.
-type eventsWanted struct {
+// eventsFlags holds the flags of `meridian events`.
+type eventsFlags struct {
 	regions []string
 	query   control.EventQuery
 	export  string
 	file    string
 	width   int
 
-	overruled bool   // only changes that no longer count
-	cause     string // only what this brought about
+	overruled bool   // show only changes that a forced promotion discarded
+	cause     string // show only events caused by this request ID or REGION/SEQ
 }
 
 func (a *app) events() *cobra.Command {
-	var h eventsWanted
+	var h eventsFlags
 	cmd := &cobra.Command{
 		Use:   "events [FILE]",
 		Short: "Show what happened in each Region, and what caused it",
@@ -65,7 +65,7 @@ the viewer of that name).`,
 			if _, ok := timeline.NewExport(nil, h.export, nil, false); h.export != "" && !ok {
 				return fmt.Errorf("%w: --export %.40q is not one of %s", cluster.ErrUsage, h.export, timeline.Formats)
 			}
-			c, err := a.onlyKey(cmd.Context(), &h.query.Key, h.regions)
+			c, err := a.openWithKeyFilter(cmd.Context(), &h.query.Key, h.regions)
 			if err != nil {
 				return err
 			}
@@ -84,17 +84,17 @@ the viewer of that name).`,
 	return cmd
 }
 
-// showEvents shows or exports what h asks for.
-func (a *app) showEvents(ctx context.Context, c *client.Client, h *eventsWanted) (err error) {
+// showEvents prints or exports the events that the flags select.
+func (a *app) showEvents(ctx context.Context, c *client.Client, h *eventsFlags) (err error) {
 	if len(h.regions) == 0 {
 		h.regions = c.File.Names()
 	}
 	all, seen := []timeline.Entry{}, 0
-	stdout, colour := a.colourOut(a.out)
-	show := timeline.NewDiagram(stdout, h.regions, a.width(h.width), colour, h.query.Key == "").Draw
+	stdout, color := a.colorOut(a.out)
+	show := timeline.NewDiagram(stdout, h.regions, a.width(h.width), color, h.query.Key == "").Draw
 	switch {
 	case h.export != "":
-		out, finish, err := a.create(h.file)
+		out, finish, err := a.createOutput(h.file)
 		if err != nil {
 			return err
 		}
@@ -143,8 +143,9 @@ func (a *app) showEvents(ctx context.Context, c *client.Client, h *eventsWanted)
 	return err
 }
 
-// create makes a file. Without a name it returns stdout.
-func (a *app) create(name string) (io.Writer, func() error, error) {
+// createOutput creates the named file and returns a writer and a close function. An empty name
+// selects stdout.
+func (a *app) createOutput(name string) (io.Writer, func() error, error) {
 	if name == "" {
 		return a.out, func() error { return nil }, nil
 	}
@@ -164,10 +165,11 @@ func (a *app) terminal() (fd int, ok bool) {
 	return int(f.Fd()), true
 }
 
-// width is how wide a line may be.
-func (a *app) width(asked int) int {
-	if asked > 0 {
-		return asked
+// width returns the output width in columns: requested if positive, else the terminal's width,
+// $COLUMNS, or 120.
+func (a *app) width(requested int) int {
+	if requested > 0 {
+		return requested
 	}
 	if fd, ok := a.terminal(); ok {
 		if n, _, err := term.GetSize(fd); err == nil && n > 0 {
@@ -180,8 +182,8 @@ func (a *app) width(asked int) int {
 	return 120
 }
 
-// colour reports whether stdout is a terminal whose user wants colours.
-func (a *app) colour() bool {
+// useColor reports whether stdout is a terminal and the environment has not disabled color.
+func (a *app) useColor() bool {
 	_, ok := a.terminal()
 	return ok && a.env("NO_COLOR") == "" && a.env("TERM") != "dumb"
 }

@@ -40,7 +40,7 @@ With a principal, an action and a key, the policy counts in place of the key's o
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if (q.Principal == "" || q.Action == "") && (file == "" || q.Principal+q.Action != "") {
-				return needsMore(cmd)
+				return missingArgs(cmd)
 			}
 			if file != "" {
 				text, err := textfile.ReadFile(os.Open, file, policy.MaxIAMBytes)
@@ -52,7 +52,7 @@ With a principal, an action and a key, the policy counts in place of the key's o
 				}
 			}
 			if asOf != "" {
-				at, err := a.point(asOf)
+				at, err := a.parsePoint(asOf)
 				if err != nil {
 					return err
 				}
@@ -82,7 +82,7 @@ With a principal, an action and a key, the policy counts in place of the key's o
 			}
 			err = a.show(r, view.Reasons(r))
 			if err == nil && !r.Allowed {
-				return errSaid
+				return errReported
 			}
 			return err
 		},

@@ -14,10 +14,11 @@ import (
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
-// addFault makes a command that puts a fault between two places. Flags that the kind needs are added by more.
-func (a *app) addFault(kind fault.Kind, short, long, example string, more func(*cobra.Command, *fault.Rule)) *cobra.Command {
+// faultCommand builds a command that injects a network fault between two Regions or nodes. addFlags
+// registers the flags specific to that kind of fault.
+func (a *app) faultCommand(kind fault.Kind, short, long, example string, addFlags func(*cobra.Command, *fault.Rule)) *cobra.Command {
 	r := fault.Rule{Kind: kind}
-	var lasting time.Duration
+	var duration time.Duration
 	cmd := &cobra.Command{
 		Use:   string(kind) + " A B",
 		Short: short,
@@ -31,18 +32,18 @@ returns, until ` + "`meridian heal`" + ` or for the time that --for gives. The s
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, needed := range []string{"latency", "p"} {
 				if f := cmd.Flags().Lookup(needed); f != nil && !f.Changed {
-					return needsMore(cmd)
+					return missingArgs(cmd)
 				}
 			}
 			c, err := a.open()
 			if err != nil {
 				return err
 			}
-			if r.A, r.B, err = pair(cmd.Context(), c, args); err != nil {
+			if r.A, r.B, err = resolvePair(cmd.Context(), c, args); err != nil {
 				return err
 			}
 			if cmd.Flags().Changed("for") {
-				r.Until = time.Now().Add(lasting)
+				r.Until = time.Now().Add(duration)
 			}
 			if err := c.AddFault(cmd.Context(), r); err != nil {
 				return err
@@ -52,13 +53,14 @@ returns, until ` + "`meridian heal`" + ` or for the time that --for gives. The s
 		},
 	}
 	cmd.Flags().BoolVar(&r.OneWay, "one-way", false, "only from A to B")
-	cmd.Flags().DurationVar(&lasting, "for", 0, "end by itself after this time")
-	more(cmd, &r)
+	cmd.Flags().DurationVar(&duration, "for", 0, "end by itself after this time")
+	addFlags(cmd, &r)
 	return cmd
 }
 
-// pair finds the two places that are named, one error after the other: both may be the same.
-func pair(ctx context.Context, c *cluster.Cluster, args []string) (x, y string, err error) {
+// resolvePair resolves the two Region or node arguments of a fault. It stops at the first error, so
+// that a name given twice is not reported twice.
+func resolvePair(ctx context.Context, c *cluster.Cluster, args []string) (x, y string, err error) {
 	if x, err = c.Client().Place(ctx, args[0]); err != nil {
 		return "", "", err
 	}
@@ -67,7 +69,7 @@ func pair(ctx context.Context, c *cluster.Cluster, args []string) (x, y string, 
 }
 
 func (a *app) partition() *cobra.Command {
-	return a.addFault(fault.Partition, "Cut Regions or nodes off from each other",
+	return a.faultCommand(fault.Partition, "Cut Regions or nodes off from each other",
 		`Lets nothing pass between two Regions or nodes. Connections stay open, and what was sent arrives when the cut is over.
 With --one-way A cannot reach B, but B can reach A. A Region and itself: its nodes no longer hear each other.`,
 		`  meridian partition us-east-1 eu-west-1
@@ -77,7 +79,7 @@ With --one-way A cannot reach B, but B can reach A. A Region and itself: its nod
 }
 
 func (a *app) delay() *cobra.Command {
-	return a.addFault(fault.Delay, "Slow the connections between Regions or nodes down",
+	return a.faultCommand(fault.Delay, "Slow the connections between Regions or nodes down",
 		"Delays everything between two Regions or nodes, by the latency plus or minus the jitter. --one-way delays only what goes from A to B.",
 		`  meridian delay us-east-1 ap-southeast-2 --latency 100ms --jitter 20ms`,
 		func(cmd *cobra.Command, r *fault.Rule) {
@@ -87,18 +89,18 @@ func (a *app) delay() *cobra.Command {
 }
 
 func (a *app) drop() *cobra.Command {
-	return a.addFault(fault.Drop, "Lose messages between Regions",
+	return a.faultCommand(fault.Drop, "Lose messages between Regions",
 		"Loses each message between Regions with the probability --p. Inside a Region, calls between nodes fail with that probability.",
-		`  meridian drop us-east-1 eu-west-1 --p 0.3`, probability)
+		`  meridian drop us-east-1 eu-west-1 --p 0.3`, addProbabilityFlag)
 }
 
 func (a *app) duplicate() *cobra.Command {
-	return a.addFault(fault.Duplicate, "Deliver messages between Regions twice",
+	return a.faultCommand(fault.Duplicate, "Deliver messages between Regions twice",
 		"Delivers each message between Regions twice with the probability --p. Inside a Region, calls between nodes fail with that probability.",
-		`  meridian duplicate us-east-1 eu-west-1 --p 0.3`, probability)
+		`  meridian duplicate us-east-1 eu-west-1 --p 0.3`, addProbabilityFlag)
 }
 
-func probability(cmd *cobra.Command, r *fault.Rule) {
+func addProbabilityFlag(cmd *cobra.Command, r *fault.Rule) {
 	cmd.Flags().Float64Var(&r.P, "p", 0, "probability, above 0 and at most 1 (needed)")
 }
 
@@ -120,7 +122,7 @@ func (a *app) heal() *cobra.Command {
 			x, y := "", ""
 			if len(args) == 2 {
 				var err error
-				if x, y, err = pair(ctx, c, args); err != nil {
+				if x, y, err = resolvePair(ctx, c, args); err != nil {
 					return err
 				}
 			}
@@ -128,7 +130,7 @@ func (a *app) heal() *cobra.Command {
 				return err
 			}
 			a.note("healed")
-			if s, err := a.ask(ctx, c.Client()); err == nil {
+			if s, err := a.fetchStatus(ctx, c.Client()); err == nil {
 				a.noteStill("down", s.Nodes(view.Stopped, view.Failed))
 				a.noteStill("paused", s.Nodes(view.Paused))
 				a.noteStill("not synchronised", s.SyncPaused)
@@ -141,10 +143,11 @@ func (a *app) heal() *cobra.Command {
 	}
 }
 
-// noteStill names the nodes or Regions that are still in a state that heal does not end.
-func (a *app) noteStill(state string, who []string) {
-	if len(who) > 0 {
-		a.note("still %s: %s", state, strings.Join(who, ", "))
+// noteStill lists the nodes or Regions that remain in a state that heal does not clear, such as
+// paused.
+func (a *app) noteStill(state string, names []string) {
+	if len(names) > 0 {
+		a.note("still %s: %s", state, strings.Join(names, ", "))
 	}
 }
 
@@ -172,7 +175,7 @@ func (a *app) faults() *cobra.Command {
 	}
 }
 
-// faultsJSON prints the faults in force, where JSON is wanted.
+// faultsJSON prints the active faults if -o json is set, and nothing otherwise.
 func (a *app) faultsJSON(c *cluster.Cluster) error {
 	rules, err := c.Client().Faults()
 	if err != nil {

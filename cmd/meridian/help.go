@@ -13,15 +13,17 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/typo"
 )
 
-// everyday are the commands that the help of `meridian` shows. `meridian commands` lists them all.
-func everyday() []string {
+// commonCommands returns the commands shown by `meridian --help`. `meridian commands` lists all of
+// them.
+func commonCommands() []string {
 	return []string{
 		"up", "down", "status", "env", "kill", "start", "partition", "delay", "heal", "lag", "describe", "events", "clock", "verify",
 	}
 }
 
-// shortHelp makes the help of the program itself fit on a screen. The help of each command stays as it is.
-func (a *app) shortHelp(root *cobra.Command) {
+// setRootHelp replaces the root command's help with a summary that fits on one screen. Subcommands
+// keep cobra's default help.
+func (a *app) setRootHelp(root *cobra.Command) {
 	help := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
 		if cmd.HasParent() {
@@ -29,7 +31,7 @@ func (a *app) shortHelp(root *cobra.Command) {
 			return
 		}
 		fmt.Fprintf(a.out, "%s\n\nFirst steps:\n%s\n\nEveryday commands:\n", root.Long, root.Example)
-		for _, name := range everyday() {
+		for _, name := range commonCommands() {
 			if c, _, err := root.Find([]string{name}); err == nil {
 				fmt.Fprintf(a.out, "  %-10s %s\n", c.Name(), c.Short)
 			}
@@ -38,14 +40,15 @@ func (a *app) shortHelp(root *cobra.Command) {
 	})
 }
 
-// bashAlone is what the completions for Bash need of the package bash-completion, which is not installed everywhere.
-const bashAlone = `declare -F _get_comp_words_by_ref >/dev/null || _get_comp_words_by_ref() {
+// bashCompletionShim defines the one function that cobra's Bash script needs from the
+// bash-completion package, which is not always installed.
+const bashCompletionShim = `declare -F _get_comp_words_by_ref >/dev/null || _get_comp_words_by_ref() {
     words=("${COMP_WORDS[@]}") cword=$COMP_CWORD cur=${COMP_WORDS[COMP_CWORD]} prev=${COMP_WORDS[COMP_CWORD-1]}
 }
 `
 
-// completeAlone has the completions for Bash work without that package.
-func (a *app) completeAlone(root *cobra.Command) {
+// addBashCompletionShim prepends bashCompletionShim to the output of `completion bash`.
+func (a *app) addBashCompletionShim(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
 	bash, _, err := root.Find([]string{"completion", "bash"})
 	if err != nil || bash.RunE == nil {
@@ -53,12 +56,12 @@ func (a *app) completeAlone(root *cobra.Command) {
 	}
 	write := bash.RunE
 	bash.RunE = func(cmd *cobra.Command, args []string) error {
-		fmt.Fprint(a.out, bashAlone)
+		fmt.Fprint(a.out, bashCompletionShim)
 		return write(cmd, args)
 	}
 }
 
-// commands lists every command under the title of its group.
+// commands builds `meridian commands`, which lists all commands by group.
 func (a *app) commands() *cobra.Command {
 	return &cobra.Command{
 		Use:     "commands",
@@ -82,7 +85,8 @@ func (a *app) commands() *cobra.Command {
 	}
 }
 
-// noSuchCommand refuses a command that does not exist, and names the one that may be meant.
+// noSuchCommand returns the usage error for an unknown command, with a spelling suggestion if one
+// is close.
 func noSuchCommand(parent *cobra.Command, name string) error {
 	var names []string
 	for _, c := range parent.Commands() {
@@ -99,13 +103,15 @@ func noSuchCommand(parent *cobra.Command, name string) error {
 	return fmt.Errorf("%w: there is no command %q; `meridian commands` lists all", cluster.ErrUsage, name)
 }
 
-// parentPath is what stands before a subcommand, without the program.
+// parentPath returns the prefix of c's subcommands without the binary's name, such as "lag ". It is
+// empty for the root command.
 func parentPath(c *cobra.Command) string {
 	_, path, _ := strings.Cut(c.CommandPath()+" ", " ")
 	return path
 }
 
-// badFlag says what is wrong with a flag, in a user's words and not in Go's.
+// badFlag turns a pflag parse error into a usage error that suggests a flag name or describes the
+// expected value.
 func badFlag(cmd *cobra.Command, err error) error {
 	var unknown *pflag.NotExistError
 	var value *pflag.InvalidValueError
@@ -117,7 +123,8 @@ func badFlag(cmd *cobra.Command, err error) error {
 				names = append(names, "--"+f.Name)
 			}
 		})
-		if short := unknown.GetSpecifiedShortnames(); short != "" { // as in -d, which other programs have for --detach
+		// For an unknown shorthand such as -d, suggest the long flags that start with that letter.
+		if short := unknown.GetSpecifiedShortnames(); short != "" {
 			names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "--"+unknown.GetSpecifiedName()) })
 			if len(names) > 0 {
 				return fmt.Errorf("%w: there is no -%s; did you mean %s?", cluster.ErrUsage, unknown.GetSpecifiedName(), strings.Join(names, " or "))
@@ -136,10 +143,10 @@ func badFlag(cmd *cobra.Command, err error) error {
 	return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 }
 
-// exactly requires n arguments.
+// exactly returns a validator that requires n positional arguments.
 func exactly(n int) cobra.PositionalArgs { return between(n, n) }
 
-// between requires least to most arguments. With fewer, the error shows an example.
+// between returns a validator that requires least to most positional arguments.
 func between(least, most int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
@@ -148,22 +155,23 @@ func between(least, most int) cobra.PositionalArgs {
 		case len(args) > most:
 			return fmt.Errorf("%w: %.80q is one argument too many: %s", cluster.ErrUsage, args[most], usage(cmd))
 		case len(args) < least:
-			return needsMore(cmd)
+			return missingArgs(cmd)
 		}
 		return nil
 	}
 }
 
-// needsMore is the error for missing arguments. It shows an example.
-func needsMore(cmd *cobra.Command) error {
+// missingArgs returns the usage error for a missing argument or required flag. It quotes the
+// command's first example.
+func missingArgs(cmd *cobra.Command) error {
 	example, _, _ := strings.Cut(strings.TrimSpace(cmd.Example), "\n")
 	return fmt.Errorf("%w: %s needs more, as in: %s", cluster.ErrUsage, usage(cmd), example)
 }
 
-// usage is a command with the names of its arguments, such as kill NODE...
+// usage returns the command's synopsis, such as "kill NODE...".
 func usage(cmd *cobra.Command) string { return parentPath(cmd.Parent()) + cmd.Use }
 
-// checkNumbers refuses numbers that make sense for no flag: those below zero, and a time of nothing to wait or to last.
+// checkNumbers rejects a negative value for any numeric flag, and a zero --timeout or --for.
 func checkNumbers(cmd *cobra.Command) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		value := f.Value.String()

@@ -17,7 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/region/hsm"
 )
 
-// hsms makes simulated CloudHSM clusters and makes them fail.
+// hsms builds `meridian hsm`, which manages simulated CloudHSM clusters.
 func (a *app) hsms() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "hsm",
@@ -34,7 +34,7 @@ needs active HSMs in two Availability Zones, everything else needs one.`,
 	return cmd
 }
 
-// hsmState is a CloudHSM cluster without its secrets.
+// hsmState is the JSON output for one CloudHSM cluster. It omits passwords and keys.
 type hsmState struct {
 	ID      string    `json:"id"`
 	Region  string    `json:"region"`
@@ -86,17 +86,17 @@ store with it.`,
 			if password == "" {
 				password = strings.ToLower(rand.Text())
 			}
-			made, err := hsm.Create(c.Dir.HSMs(), args[0], backupOf, password, count)
+			created, err := hsm.Create(c.Dir.HSMs(), args[0], backupOf, password, count)
 			if err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 			}
-			anchor := filepath.Join(c.Dir.HSMs(), made.ID+".crt")
-			if err := os.WriteFile(anchor, []byte(made.TrustAnchor), 0o644); err != nil {
+			anchor := filepath.Join(c.Dir.HSMs(), created.ID+".crt")
+			if err := os.WriteFile(anchor, []byte(created.TrustAnchor), 0o644); err != nil {
 				return err
 			}
-			return a.show(map[string]string{"id": made.ID, "region": made.Region, "password": password, "trustAnchor": anchor}, fmt.Sprintf(
+			return a.show(map[string]string{"id": created.ID, "region": created.Region, "password": password, "trustAnchor": anchor}, fmt.Sprintf(
 				"aws kms create-custom-key-store --region %s --custom-key-store-name %s --cloud-hsm-cluster-id %s \\\n  --key-store-password %s --trust-anchor-certificate file://%s\n",
-				made.Region, made.ID, made.ID, password, anchor,
+				created.Region, created.ID, created.ID, password, anchor,
 			))
 		}),
 	}
@@ -106,7 +106,7 @@ store with it.`,
 	return cmd
 }
 
-// switchHSMs takes HSMs down, or up again.
+// switchHSMs builds the `hsm down` or `hsm up` subcommand.
 func (a *app) switchHSMs(name string, down bool) *cobra.Command {
 	short := map[bool]string{true: "Take HSMs down", false: "Bring HSMs back"}[down]
 	return &cobra.Command{

@@ -15,7 +15,6 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
-// identityCommand groups the commands about identity files.
 func (a *app) identityCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "identity",
@@ -74,12 +73,12 @@ second, what is written to identity.yaml in the folder.`,
 			if err != nil {
 				return err
 			}
-			said, err := c.ReloadIdentity(ctx, &cluster.Identity{Path: path, Text: text})
-			if said == nil && err != nil {
+			results, err := c.ReloadIdentity(ctx, &cluster.Identity{Path: path, Text: text})
+			if results == nil && err != nil {
 				return err
 			}
-			return errors.Join(err, a.show(said, view.Table(func(row func(string, ...any)) {
-				for _, s := range said {
+			return errors.Join(err, a.show(results, view.Table(func(row func(string, ...any)) {
+				for _, s := range results {
 					row("%s\t%.12s\t%s", s.Node, s.Digest, s.Error)
 				}
 			})))
@@ -87,7 +86,7 @@ second, what is written to identity.yaml in the folder.`,
 	}
 }
 
-// readIdentity reads the file of --identity.
+// readIdentity reads and validates the --identity file. It returns nil if path is empty.
 func readIdentity(path string) (*cluster.Identity, error) {
 	if path == "" {
 		return nil, nil

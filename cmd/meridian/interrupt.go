@@ -12,16 +12,16 @@ import (
 	"github.com/meridian-kms/meridian/cluster/process"
 )
 
-// interruptGrace is how long a command may take to return after a signal. Then the process exits
-// without it, which the command's files survive as they survive a crash.
+// interruptGrace is how long a command may take to return after a signal before the process exits
+// anyway. That is safe because commands write their files in a crash-safe way.
 const interruptGrace = 3 * time.Second
 
-// daemons are the commands that run parts of a cluster. A panic in one keeps its stack trace, which
-// goes to a log.
+// daemons lists the commands that run long-lived cluster processes. Their panics are not recovered,
+// so that the stack trace reaches the log.
 var daemons = []string{"node", "front", "supervise", "serve", process.Holder}
 
-// handlesSignal reports whether a signal is the normal way to end cmd, or whether cmd has to clean
-// up or report afterwards. Such a command gets all the time it needs, and its output is kept.
+// handlesSignal reports whether a signal is the normal way to stop cmd, or whether cmd has to clean
+// up or report afterwards. Such a command is exempt from interruptGrace, and its output is kept.
 func handlesSignal(cmd *cobra.Command) bool {
 	set := func(flag string) bool {
 		on, _ := cmd.Flags().GetBool(flag) // false if cmd has no such flag
@@ -37,14 +37,14 @@ func handlesSignal(cmd *cobra.Command) bool {
 	}
 }
 
-// commandName returns the words of a command after the program's name.
+// commandName returns the command's path without the binary's name, such as "clock advance".
 func commandName(cmd *cobra.Command) string {
 	_, name, _ := strings.Cut(cmd.CommandPath(), " ")
 	return name
 }
 
-// execute runs a command line until it returns, or until interruptGrace after ctx ends. It turns a
-// panic into an error unless GOTRACEBACK is set.
+// execute runs a command line until it returns, or until interruptGrace after ctx is canceled. It
+// turns a panic into an error unless GOTRACEBACK is set.
 func (a *app) execute(ctx context.Context, root *cobra.Command, args []string) (*cobra.Command, error) {
 	a.signalled = ctx.Done()
 	root.SetArgs(args)
@@ -97,7 +97,7 @@ func (a *app) aborted() bool {
 func (a *app) interruption(cmd *cobra.Command, err error) string {
 	switch {
 	case !a.aborted() && message(err) != context.Canceled.Error():
-		return "interrupted: " + message(err) // it may list what the command left behind
+		return "interrupted: " + message(err) // the error may list resources that were left behind
 	case commandName(cmd) == "clock advance": // a second run would advance by the whole span again
 		return "interrupted: time may have advanced partway; `meridian clock` shows how far"
 	}

@@ -13,11 +13,11 @@ import (
 )
 
 // runStubbed runs a command line with its action replaced by do, and sends a signal after a second.
-func runStubbed(t *testing.T, line string, do func(context.Context, *app) error) (stdout, message string) {
+func runStubbed(t *testing.T, commandLine string, do func(context.Context, *app) error) (stdout, message string) {
 	t.Helper()
 	var out strings.Builder
 	a := &app{out: &out, err: io.Discard, env: func(string) string { return "" }}
-	root, args := a.root(), strings.Fields(line)
+	root, args := a.root(), strings.Fields(commandLine)
 	cmd, _, err := root.Find(args)
 	if err != nil {
 		t.Fatal(err)
@@ -37,7 +37,7 @@ func runStubbed(t *testing.T, line string, do func(context.Context, *app) error)
 
 func TestInterrupt(t *testing.T) {
 	const again = "interrupted before the command finished: run it again"
-	blame := func(ctx context.Context, _ *app) error {
+	failAfterCancel := func(ctx context.Context, _ *app) error {
 		<-ctx.Done()
 		return errors.New("us-east-1 has no leader")
 	}
@@ -54,9 +54,9 @@ func TestInterrupt(t *testing.T) {
 		do              func(context.Context, *app) error
 		stdout, message string
 	}{
-		{"remove us-east-1/2", blame, "", again},
-		{"up --detach", blame, "", again},
-		{"clock advance 1d", blame, "", "interrupted: time may have advanced partway; `meridian clock` shows how far"},
+		{"remove us-east-1/2", failAfterCancel, "", again},
+		{"up --detach", failAfterCancel, "", again},
+		{"clock advance 1d", failAfterCancel, "", "interrupted: time may have advanced partway; `meridian clock` shows how far"},
 		{"status", report, "", again},
 		{"verify --invariants --follow", report, "report", ""},
 		{"doctor", slow, "", again},
@@ -67,7 +67,7 @@ func TestInterrupt(t *testing.T) {
 				if stdout, message := runStubbed(t, c.line, c.do); stdout != c.stdout || message != c.message {
 					t.Errorf("got output %q and message %q, want %q and %q", stdout, message, c.stdout, c.message)
 				}
-				time.Sleep(time.Minute) // an abandoned command returns
+				time.Sleep(time.Minute) // let an abandoned command's goroutine exit
 			})
 		})
 	}

@@ -11,31 +11,33 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
-// inspect judges what the Regions did, once or until it is told to end.
-func (a *app) inspect(ctx context.Context, inspection *client.Inspection, follow bool) error {
+// checkInvariants checks the Regions' event logs against the replication invariants, once or, with
+// follow, until ctx is canceled.
+func (a *app) checkInvariants(ctx context.Context, inspection *client.Inspection, follow bool) error {
 	if follow {
-		return a.followInspection(ctx, inspection)
+		return a.followInvariants(ctx, inspection)
 	}
 	report, err := inspection.Settle(ctx)
 	if err != nil {
 		err = fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
 	} else if !report.OK {
-		err = errSaid
+		err = errReported
 	}
 	return errors.Join(a.show(report, view.Findings(report.Findings)+view.Inspected(&report)), err)
 }
 
-// followInspection shows each finding once. As JSON, it shows a report a line whenever there is something new.
-func (a *app) followInspection(ctx context.Context, inspection *client.Inspection) error {
-	shown, trouble := 0, ""
+// followInvariants checks invariants continuously and prints each violation once. With -o json it
+// prints one report per line whenever there is a new violation.
+func (a *app) followInvariants(ctx context.Context, inspection *client.Inspection) error {
+	shown, lastErr := 0, ""
 	var last protocol.Report
-	show := func(report protocol.Report, unread error) error {
+	show := func(report protocol.Report, readErr error) error {
 		last = report
-		if said := fmt.Sprint(unread); unread != nil && said != trouble {
-			a.note("%s", said)
-			trouble = said
-		} else if unread == nil {
-			trouble = ""
+		if msg := fmt.Sprint(readErr); readErr != nil && msg != lastErr {
+			a.note("%s", msg)
+			lastErr = msg
+		} else if readErr == nil {
+			lastErr = ""
 		}
 		if shown == len(report.Findings) {
 			return nil
@@ -45,11 +47,11 @@ func (a *app) followInspection(ctx context.Context, inspection *client.Inspectio
 		return a.showLine(report, view.Findings(fresh))
 	}
 	err := inspection.Follow(ctx, show)
-	report, _ := inspection.Settle(ctx) // without the logs that could not be read
+	report, _ := inspection.Settle(ctx) // the final report skips unreadable logs
 	err = errors.Join(err, show(report, nil))
 	err = errors.Join(err, a.showLine(last, view.Inspected(&last)))
 	if err == nil && !last.OK {
-		err = errSaid
+		err = errReported
 	}
 	return err
 }

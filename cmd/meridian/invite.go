@@ -35,7 +35,7 @@ The node runs in a folder of its own on its machine. ` + "`meridian remove`" + `
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
 			done, err := c.Invite(ctx, args[0], readReplica, within, func(token string) {
 				a.note("run this on the other machine within %v:", within)
-				_ = a.showLine(map[string]string{"token": token}, "meridian join "+token+"\n") // if it cannot be printed, the invitation expires
+				_ = a.showLine(map[string]string{"token": token}, "meridian join "+token+"\n") // if printing fails, the unused token expires
 			})
 			if err != nil {
 				return err

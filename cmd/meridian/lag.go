@@ -19,7 +19,7 @@ func (a *app) lag() *cobra.Command {
 	var wait, keys bool
 	var timeout time.Duration
 	var key string
-	shown := tableShown
+	limit := defaultRowLimit
 	cmd := &cobra.Command{
 		Use:   "lag",
 		Short: "Show how far Regions are behind each other",
@@ -42,35 +42,35 @@ time. --keys shows it for every multi-Region key with which some Region is behin
 			case wait && keys:
 				return fmt.Errorf("%w: --wait-converged waits for all keys without --keys, or for one with --key", cluster.ErrUsage)
 			case key != "":
-				return a.keyLag(cmd.Context(), key, wait, timeout, shown)
+				return a.keyLag(cmd.Context(), key, wait, timeout, limit)
 			}
 			c, err := a.client()
 			if err != nil {
 				return err
 			}
 			if keys {
-				return a.keysLag(cmd.Context(), c, shown)
+				return a.keysLag(cmd.Context(), c, limit)
 			}
-			lags, err := a.askLag(cmd.Context(), c, wait, timeout)
+			lags, err := a.fetchLag(cmd.Context(), c, wait, timeout)
 			return errors.Join(a.show(lags, lags.Text()), err)
 		},
 	}
 	cmd.AddCommand(a.lagSet(), a.lagShow())
 	cmd.Flags().StringVar(&key, "key", "", "of this key: its id or an alias, or the ARN of one")
 	cmd.Flags().BoolVar(&keys, "keys", false, "of each multi-Region key with which a Region is behind")
-	cmd.Flags().IntVar(&shown, "limit", shown, "of --keys, how many lines the table has at most; 0: all")
+	cmd.Flags().IntVar(&limit, "limit", limit, "of --keys, how many lines the table has at most; 0: all")
 	cmd.Flags().BoolVar(&wait, "wait-converged", false, "wait until no Region has news for another")
 	cmd.Flags().DurationVar(&timeout, "timeout", 30*time.Second, "how long to wait")
 	return cmd
 }
 
-func (a *app) askLag(ctx context.Context, c *client.Client, wait bool, timeout time.Duration) (view.Lags, error) {
+func (a *app) fetchLag(ctx context.Context, c *client.Client, wait bool, timeout time.Duration) (view.Lags, error) {
 	if wait {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		return c.AwaitConverged(ctx)
 	}
-	lags, silent := c.Lag(ctx)
+	lags, unreachable := c.Lag(ctx)
 	faults, err := c.Faults()
 	if err != nil {
 		return nil, err
@@ -79,11 +79,11 @@ func (a *app) askLag(ctx context.Context, c *client.Client, wait bool, timeout t
 	if len(c.File.Regions) == 1 && !a.json {
 		a.note("%s is the only Region", c.File.Regions[0].Name)
 	}
-	return lags, a.unheard(silent)
+	return lags, a.unreachableError(unreachable)
 }
 
-// keyLag shows how far Regions are behind with a key.
-func (a *app) keyLag(ctx context.Context, name string, wait bool, timeout time.Duration, shown int) error {
+// keyLag prints the replication lag of one key, optionally after waiting for it to converge.
+func (a *app) keyLag(ctx context.Context, name string, wait bool, timeout time.Duration, limit int) error {
 	c, key, err := a.findKey(ctx, name, nil)
 	if err != nil {
 		return err
@@ -92,31 +92,32 @@ func (a *app) keyLag(ctx context.Context, name string, wait bool, timeout time.D
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		lags, err := c.AwaitKeyConverged(ctx, key)
-		return errors.Join(a.show(lags, lags.Text(shown)), err)
+		return errors.Join(a.show(lags, lags.Text(limit)), err)
 	}
-	lags, silent, err := c.KeyLags(ctx, &key)
+	lags, unreachable, err := c.KeyLags(ctx, &key)
 	if err != nil {
 		return err
 	}
-	return errors.Join(a.show(lags, lags.Text(shown)), a.unheard(silent))
+	return errors.Join(a.show(lags, lags.Text(limit)), a.unreachableError(unreachable))
 }
 
-// keysLag shows with which keys Regions are behind.
-func (a *app) keysLag(ctx context.Context, c *client.Client, shown int) error {
-	lags, silent, err := c.KeyLags(ctx, nil)
+// keysLag prints the replication lag of every key that has not converged.
+func (a *app) keysLag(ctx context.Context, c *client.Client, limit int) error {
+	lags, unreachable, err := c.KeyLags(ctx, nil)
 	if err != nil {
 		return err
 	}
-	return errors.Join(a.show(lags.Behind(), lags.Summary(shown)), a.unheard(silent))
+	return errors.Join(a.show(lags.Behind(), lags.Summary(limit)), a.unreachableError(unreachable))
 }
 
-// unheard returns an error if a Region did not answer.
-func (a *app) unheard(silent []string) error {
-	if len(silent) == 0 {
+// unreachableError returns an error that names the Regions that did not respond, or nil if there
+// are none.
+func (a *app) unreachableError(unreachable []string) error {
+	if len(unreachable) == 0 {
 		return nil
 	}
-	if d, err := client.Folder(a.folder()); err == nil && process.Living(d) == 0 {
+	if d, err := client.Folder(a.dataDir()); err == nil && process.Living(d) == 0 {
 		return fmt.Errorf("%w: the cluster does not run: `meridian up --detach` starts it", cluster.ErrUnknown)
 	}
-	return fmt.Errorf("%w: %s did not answer: `meridian status` says why, and what to type next", cluster.ErrUnknown, strings.Join(silent, ", "))
+	return fmt.Errorf("%w: %s did not answer: `meridian status` says why, and what to type next", cluster.ErrUnknown, strings.Join(unreachable, ", "))
 }

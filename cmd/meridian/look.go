@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) status() *cobra.Command {
-	var again bool
+	var watch bool
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show Regions, nodes and faults",
@@ -23,20 +23,20 @@ changes; as JSON, one object a line.`,
   meridian status -o json | jq -r '.regions[].leader'`,
 		Args: exactly(0),
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, _ []string) error {
-			if screen := a.screen(); again && screen != nil {
+			if screen := a.screen(); watch && screen != nil {
 				defer screen.close()
 				return a.watch(ctx, c, func(s *view.Status) { screen.show(s.Text()) })
-			} else if again {
+			} else if watch {
 				return a.watch(ctx, c, func(s *view.Status) { _ = a.showLine(s, s.Text()+"\n") })
 			}
-			s, err := a.ask(ctx, c)
+			s, err := a.fetchStatus(ctx, c)
 			if err != nil {
 				return err
 			}
 			return a.show(s, s.Text())
 		}),
 	}
-	cmd.Flags().BoolVarP(&again, "watch", "w", false, "follow what changes")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "follow what changes")
 	return cmd
 }
 
@@ -110,12 +110,12 @@ Exit code 1: something does not agree; 3: a node or a Region could not be read.`
 			case follow && !invariants:
 				return fmt.Errorf("%w: --follow needs --invariants", cluster.ErrUsage)
 			case invariants:
-				return a.inspect(ctx, c.NewInspection(), follow)
+				return a.checkInvariants(ctx, c.NewInspection(), follow)
 			}
 			v, err := c.Verify(ctx)
 			err = errors.Join(a.show(v, v.Text()), err)
 			if err == nil && !v.OK {
-				err = errSaid
+				err = errReported
 			}
 			return err
 		}),

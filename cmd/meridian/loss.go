@@ -9,11 +9,11 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
-// tableShown is how many lines a table of keys has, unless all are asked for.
-const tableShown = 100
+// defaultRowLimit is the default of --limit, the maximum number of rows in a table of keys.
+const defaultRowLimit = 100
 
 func (a *app) loss() *cobra.Command {
-	shown, key := tableShown, ""
+	limit, key := defaultRowLimit, ""
 	cmd := &cobra.Command{
 		Use:   "loss [REGION...]",
 		Short: "Show what would be lost if a Region died now",
@@ -39,30 +39,30 @@ Exit code 0: nothing of a multi-Region key would be lost; 1: something would; 3:
 		ValidArgsFunction: a.targets(false),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			c, err := a.onlyKey(ctx, &key, nil)
+			c, err := a.openWithKeyFilter(ctx, &key, nil)
 			if err != nil {
 				return err
 			}
-			losses, silent, err := c.Loss(ctx, args, key)
+			losses, unreachable, err := c.Loss(ctx, args, key)
 			if err != nil {
 				return err
 			}
-			err = a.show(losses, losses.Text(shown))
-			if s, failed := a.ask(ctx, c); failed == nil && len(silent) > 0 {
+			err = a.show(losses, losses.Text(limit))
+			if s, failed := a.fetchStatus(ctx, c); failed == nil && len(unreachable) > 0 {
 				for _, advice := range s.Advice() {
 					a.note("%s", advice.Text("meridian"))
 				}
 			}
 			switch {
-			case len(silent) > 0:
-				return errors.Join(err, a.unheard(silent))
+			case len(unreachable) > 0:
+				return errors.Join(err, a.unreachableError(unreachable))
 			case slices.ContainsFunc(losses, func(l view.Loss) bool { return len(l.Lost) > 0 }):
-				return errors.Join(err, errSaid)
+				return errors.Join(err, errReported)
 			}
 			return err
 		},
 	}
 	cmd.Flags().StringVar(&key, "key", "", "only of this key: its id or an alias, or the ARN of one")
-	cmd.Flags().IntVar(&shown, "limit", shown, "how many lines a table has at most; 0: all")
+	cmd.Flags().IntVar(&limit, "limit", limit, "how many lines a table has at most; 0: all")
 	return cmd
 }

@@ -1,8 +1,14 @@
-// Command meridian runs a local multi-Region key service: a cluster of node processes and the front door before them,
-// what breaks and mends it, and what looks into it. `meridian help` lists the commands.
+// Command meridian runs and operates Meridian, a multi-Region key service with the AWS KMS API. It
+// starts clusters, injects faults and inspects their state. `meridian commands` lists all commands.
 //
-// It holds flags and wiring, nothing else; package cluster does the work. Data goes to stdout, progress to stderr.
-// Exit codes: 0 done, 1 failed, 2 wrong usage, 3 unknown or out of time. Nodes have more: see package node.
+// A cluster consists of Regions, each a Raft group of node processes, and the front door: a gateway
+// that routes each request to its Region. This package contains only flags, output and wiring;
+// package cluster does the work. Each top-level command is in the file named after it, and root.go
+// registers them all.
+//
+// Results go to stdout and progress messages to stderr. The exit code is 0 on success, 1 on
+// failure, 2 for a usage error, and 3 for a timeout or unknown outcome. Package node defines
+// further exit codes for `meridian node`.
 package main
 
 import (
@@ -37,7 +43,6 @@ import (
 // version is set by the linker.
 var version = ""
 
-// Exit codes.
 const (
 	exitFailed  = 1
 	exitUsage   = 2
@@ -47,21 +52,22 @@ const (
 func main() {
 	a := &app{out: os.Stdout, err: os.Stderr, env: os.Getenv}
 	a.runNode = func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
-		tracer, end := a.tracer(ctx, otlp.Identity{Instance: name, Region: layout.RegionOf(name), Version: buildVersion()}, log)
-		defer end()
+		tracer, shutdown := a.tracer(ctx, otlp.Identity{Instance: name, Region: layout.RegionOf(name), Version: buildVersion()}, log)
+		defer shutdown()
 		return node.Run(ctx, dir, name, node.Options{Version: buildVersion(), Tracer: tracer, Logger: log, Hold: process.Node(dir, name).Hold, Near: a.near})
 	}
 	os.Exit(a.main(os.Args[1:]))
 }
 
-// app holds what the commands use of their environment.
+// app holds the I/O streams, environment and global flags that all commands share. Tests substitute
+// their own.
 type app struct {
-	out, err io.Writer // escape control characters while a command runs
+	out, err io.Writer // stdout and stderr, with control characters escaped
 	rawOut   io.Writer // stdout without escaping, for binary data and terminal control
 	env      func(string) string
 	runNode  func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error
 
-	near *forward.Near // the nodes of this process, if the front door is in it; nil: it is not
+	near *forward.Near // in-process transport to the nodes; nil except under `serve`
 
 	data string // --data
 	json bool   // -o json
@@ -70,14 +76,16 @@ type app struct {
 	handlesSignal atomic.Bool     // the result of handlesSignal for the running command
 }
 
-// oneSignal is how close together signals count as one: some senders reach a process and its group, which is twice.
-const oneSignal = 500 * time.Millisecond
+// signalDebounce is the window in which repeated signals count as one. Some senders signal both a
+// process and its process group, so the signal arrives twice.
+const signalDebounce = 500 * time.Millisecond
 
-// main runs a command line and returns the exit code. The first signal ends a command in order, a later one at once.
+// main runs a command line and returns the exit code. The first signal starts a graceful shutdown;
+// a second one kills the process.
 func (a *app) main(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	context.AfterFunc(ctx, func() { time.AfterFunc(oneSignal, stop) })
+	context.AfterFunc(ctx, func() { time.AfterFunc(signalDebounce, stop) })
 	a.escapeOutput()
 	root := a.root()
 	root.SetOut(a.out)
@@ -87,11 +95,11 @@ func (a *app) main(args []string) int {
 		return 0
 	}
 	switch {
-	case errors.Is(err, errSaid) && !a.aborted():
+	case errors.Is(err, errReported) && !a.aborted():
 	case ctx.Err() != nil:
-		fmt.Fprintln(a.err, "meridian:", indent(a.typed(a.interruption(cmd, err))))
+		fmt.Fprintln(a.err, "meridian:", indent(a.expandCommands(a.interruption(cmd, err))))
 	default:
-		fmt.Fprintln(a.err, "meridian:", indent(a.typed(message(err)+diskAdvice(err))))
+		fmt.Fprintln(a.err, "meridian:", indent(a.expandCommands(message(err)+diskAdvice(err))))
 	}
 	if cmd.Name() == "env" && !a.json {
 		fmt.Fprint(a.out, view.NoExports())
@@ -118,10 +126,12 @@ func diskAdvice(err error) string {
 	return "; the disk is full: make room, then run the command again"
 }
 
-// errSaid means that the output already explains the error.
-var errSaid = errors.New("see above")
+// errReported fails a command without printing a message, because the command's output already
+// describes the failure.
+var errReported = errors.New("see above")
 
-// message is an error's text without the words that only the exit code needs.
+// message returns err's text without the ErrUsage or ErrUnknown prefix, which only selects the exit
+// code.
 func message(err error) string {
 	text := err.Error()
 	for _, kind := range []error{cluster.ErrUsage, cluster.ErrUnknown} {
@@ -132,20 +142,21 @@ func message(err error) string {
 	return text
 }
 
-// note tells people on stderr what happens.
+// note prints a progress message or warning to stderr.
 func (a *app) note(format string, args ...any) {
-	fmt.Fprintln(a.err, indent(a.typed(fmt.Sprintf(format, args...))))
+	fmt.Fprintln(a.err, indent(a.expandCommands(fmt.Sprintf(format, args...))))
 }
 
-// open opens the cluster of --data.
+// open opens the cluster in --data for administration, including starting and stopping its
+// processes.
 func (a *app) open() (*cluster.Cluster, error) {
 	p, err := process.ThisProgram()
 	if err != nil {
 		return nil, err
 	}
-	c, err := cluster.Open(a.folder(), p, a.note)
+	c, err := cluster.Open(a.dataDir(), p, a.note)
 	if err != nil {
-		return nil, a.elsewhere(err)
+		return nil, a.explainOpenError(err)
 	}
 	if p, _ := process.Supervisor(c.Dir).Find(); p.Shared {
 		c.Program.Keeper = console.Keeper(c.Client())
@@ -153,46 +164,50 @@ func (a *app) open() (*cluster.Cluster, error) {
 	return c, nil
 }
 
-// client opens the cluster of --data for questions only.
+// client returns a client for querying the cluster in --data.
 func (a *app) client() (*client.Client, error) {
-	c, err := client.Open(a.folder(), a.note)
-	return c, a.elsewhere(err)
+	c, err := client.Open(a.dataDir(), a.note)
+	return c, a.explainOpenError(err)
 }
 
-// folder returns the folder of the cluster that a command is about. Without --data and without a cluster here, it is the one at
-// AWS_ENDPOINT_URL_KMS, or at the usual port: `serve` keeps it in memory.
-func (a *app) folder() string {
+// dataDir returns the data directory of the target cluster. If --data has its default value and
+// holds no cluster, dataDir asks the local front door for its directory. This finds the temporary
+// directory of an in-memory `serve` cluster.
+func (a *app) dataDir() string {
 	if _, err := os.Stat(layout.Dir(a.data).ClusterFile()); err == nil || a.data != process.DefaultFolder {
 		return a.data
 	}
-	door, local := a.door()
+	endpoint, local := a.defaultEndpoint()
 	if !local {
 		return a.data
 	}
-	if o, err := frontdoor.AskAt(context.Background(), door); err == nil && o.Folder != "" {
+	if o, err := frontdoor.AskAt(context.Background(), endpoint); err == nil && o.Folder != "" {
 		return o.Folder
 	}
 	return a.data
 }
 
-// door is where clients look for the cluster, and whether that is on this machine.
-func (a *app) door() (endpoint string, local bool) {
+// defaultEndpoint returns the URL in AWS_ENDPOINT_URL_KMS, or else the default front door URL, and
+// whether it is a loopback address.
+func (a *app) defaultEndpoint() (endpoint string, local bool) {
 	endpoint = cmp.Or(a.env("AWS_ENDPOINT_URL_KMS"), fmt.Sprintf("http://%s:%d", cluster.DefaultHost, cluster.DefaultPort))
-	door, err := url.Parse(endpoint)
-	return endpoint, err == nil && net.ParseIP(door.Hostname()).IsLoopback()
+	u, err := url.Parse(endpoint)
+	return endpoint, err == nil && net.ParseIP(u.Hostname()).IsLoopback()
 }
 
-// elsewhere says so where the folder of a cluster that answers cannot be opened here.
-func (a *app) elsewhere(err error) error {
-	folder := a.folder()
-	if err == nil || folder == a.data {
+// explainOpenError replaces err with advice if a local front door responds but its data directory
+// cannot be opened, as when the cluster runs in a container.
+func (a *app) explainOpenError(err error) error {
+	dir := a.dataDir()
+	if err == nil || dir == a.data {
 		return err
 	}
-	door, _ := a.door()
-	return fmt.Errorf("the cluster at %s runs in a container, or as another user: call this program there, as in `docker exec NAME meridian status`. Here only `meridian env` works", door)
+	endpoint, _ := a.defaultEndpoint()
+	return fmt.Errorf("the cluster at %s runs in a container, or as another user: call this program there, as in `docker exec NAME meridian status`. Here only `meridian env` works", endpoint)
 }
 
-// buildVersion is the version of this program: the one set by the linker, else that of the source.
+// buildVersion returns the version set by the linker, falling back to the VCS revision and then the
+// module version.
 func buildVersion() string {
 	if version != "" {
 		return version
@@ -213,7 +228,7 @@ func buildVersion() string {
 	switch {
 	case revision != "":
 		return revision + dirty
-	case info.Main.Version != "": // of a program that `go install` made
+	case info.Main.Version != "": // set by `go install`
 		return info.Main.Version
 	}
 	return "unknown"

@@ -20,7 +20,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the transcripts' expected output")
 
-// TestMain makes this binary the program that transcripts run; its nodes are played.
+// TestMain lets the test binary act as the meridian command in transcripts, with fake nodes.
 func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"meridian": func() {
 		a := &app{
@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 	}})
 }
 
-// TestTranscripts runs the terminal sessions in testdata.
+// TestTranscripts runs the testscript files in testdata.
 func TestTranscripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata",
@@ -44,9 +44,9 @@ func TestTranscripts(t *testing.T) {
 		Setup: func(e *testscript.Env) error {
 			port := clustertest.FreePort(e.T().(testing.TB), 2, 2)
 			e.Setenv("PORT", strconv.Itoa(port))
-			e.Setenv("OTHERPORT", strconv.Itoa(port+50))           // in the same block, for a cluster that moves
-			e.Setenv("AWS_ENDPOINT_URL_KMS", "http://127.0.0.1:1") // not another cluster on this machine
-			e.Defer(func() {                                       // whatever a session left behind
+			e.Setenv("OTHERPORT", strconv.Itoa(port+50))           // in the same reserved port block, for testing a port change
+			e.Setenv("AWS_ENDPOINT_URL_KMS", "http://127.0.0.1:1") // avoid finding an unrelated local cluster
+			e.Defer(func() {                                       // stop any processes that the script left running
 				a := &app{out: os.Stdout, err: os.Stderr, env: os.Getenv}
 				a.main([]string{"down", "--data", e.WorkDir + "/.meridian"})
 			})
@@ -55,7 +55,8 @@ func TestTranscripts(t *testing.T) {
 	})
 }
 
-// exit is «exit CODE COMMAND…»: the command must end with that code.
+// exit implements the script command "exit CODE COMMAND...", which runs COMMAND and checks its exit
+// code.
 func exit(ts *testscript.TestScript, neg bool, args []string) {
 	want, err := strconv.Atoi(args[0])
 	if neg || err != nil {
@@ -63,36 +64,38 @@ func exit(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	got := 0
 	if err := ts.Exec(args[1], args[2:]...); err != nil {
-		var ended *exec.ExitError
-		if !errors.As(err, &ended) {
+		var exitErr *exec.ExitError
+		if !errors.As(err, &exitErr) {
 			ts.Fatalf("%v", err)
 		}
-		got = ended.ExitCode()
+		got = exitErr.ExitCode()
 	}
 	if got != want {
 		ts.Fatalf("exit code %d, want %d", got, want)
 	}
 }
 
-// next is «next»: it types what the last command advised, each line behind "next:". That must work.
+// next implements the script command "next", which runs each command that the previous output
+// suggested on a "next:" line. All of them must succeed.
 func next(ts *testscript.TestScript, neg bool, _ []string) {
-	typed := 0
+	ran := 0
 	for line := range strings.Lines(ts.ReadFile("stdout") + ts.ReadFile("stderr")) {
 		if command, ok := strings.CutPrefix(line, "next: "); ok {
-			typed++
+			ran++
 			ts.Check(ts.Exec("sh", "-c", command))
 		}
 	}
-	if neg || typed == 0 {
+	if neg || ran == 0 {
 		ts.Fatalf("nothing was advised")
 	}
 }
 
-// waitFor is «waitfor FILE»: another process will make it.
+// waitFor implements the script command "waitfor FILE", which polls until another process creates
+// FILE.
 func waitFor(ts *testscript.TestScript, _ bool, args []string) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	deadline := time.After(5 * time.Minute) // on the busiest machine
+	deadline := time.After(5 * time.Minute) // generous, for heavily loaded machines
 	for {
 		if _, err := os.Stat(ts.MkAbs(args[0])); err == nil {
 			return

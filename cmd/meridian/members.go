@@ -12,7 +12,7 @@ import (
 
 func (a *app) addNode() *cobra.Command {
 	var readReplica bool
-	var region string // of a former flag
+	var region string // the deprecated --region flag
 	cmd := &cobra.Command{
 		Use:   "add REGION|NODE",
 		Short: "Add a node to a running Region",
@@ -41,7 +41,7 @@ When the command prints the node's name and id, the node is ready. If the comman
 		}),
 	}
 	cmd.Flags().BoolVar(&readReplica, "read-replica", false, "the node never gets a vote")
-	a.former(cmd, "region", "string", "is left out now, as in: meridian add us-east-1", func(value string) error {
+	a.addDeprecatedFlag(cmd, "region", "string", "is left out now, as in: meridian add us-east-1", func(value string) error {
 		region = value
 		return nil
 	})
@@ -75,6 +75,6 @@ the command is interrupted, run it again: it continues. The name may be used aga
 		}),
 	}
 	cmd.Flags().BoolVar(&purge, "purge", false, "remove the node's data too")
-	a.renamed(cmd, "delete", "purge")
+	a.addRenamedFlag(cmd, "delete", "purge")
 	return cmd
 }

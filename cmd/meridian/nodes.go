@@ -11,8 +11,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 )
 
-// onNodes makes a command that does something to nodes and prints their names.
-func (a *app) onNodes(verb, short, long string, leader bool, do func(*cluster.Cluster, context.Context, ...string) error) *cobra.Command {
+// nodeCommand builds a command that applies do to the named nodes and prints their names. If leader
+// is set, its help and completion also offer REGION/leader.
+func (a *app) nodeCommand(verb, short, long string, leader bool, do func(*cluster.Cluster, context.Context, ...string) error) *cobra.Command {
 	example := fmt.Sprintf("  meridian %[1]s us-east-1/2\n  meridian %[1]s us-east-1", verb)
 	if leader {
 		example += fmt.Sprintf("\n  meridian %s us-east-1/leader", verb)
@@ -43,19 +44,20 @@ func (a *app) onNodes(verb, short, long string, leader bool, do func(*cluster.Cl
 }
 
 func (a *app) kill() *cobra.Command {
-	return a.onNodes("kill", "Kill nodes (SIGKILL)", "Kills nodes at once, as a crash would.", true, (*cluster.Cluster).Kill)
+	return a.nodeCommand("kill", "Kill nodes (SIGKILL)", "Kills nodes at once, as a crash would.", true, (*cluster.Cluster).Kill)
 }
 
 func (a *app) stop() *cobra.Command {
-	return a.onNodes("stop", "Stop nodes in an orderly way", "Stops nodes in an orderly way: a leader hands over first.", true, (*cluster.Cluster).Stop)
+	return a.nodeCommand("stop", "Stop nodes in an orderly way", "Stops nodes in an orderly way: a leader hands over first.", true, (*cluster.Cluster).Stop)
 }
 
 func (a *app) start() *cobra.Command {
-	return a.onNodes("start", "Start nodes that do not run", "Starts nodes that do not run and returns when they answer.", false, upgrading((*cluster.Cluster).Start))
+	return a.nodeCommand("start", "Start nodes that do not run", "Starts nodes that do not run and returns when they answer.", false, withUpgradeNotice((*cluster.Cluster).Start))
 }
 
-// upgrading is what starts nodes, and says before what their new program changes for good.
-func upgrading(do func(*cluster.Cluster, context.Context, ...string) error) func(*cluster.Cluster, context.Context, ...string) error {
+// withUpgradeNotice wraps an action that starts nodes. It first warns about irreversible changes
+// that starting them with a newer binary will make.
+func withUpgradeNotice(do func(*cluster.Cluster, context.Context, ...string) error) func(*cluster.Cluster, context.Context, ...string) error {
 	return func(c *cluster.Cluster, ctx context.Context, names ...string) error {
 		c.NoteUpgrade(ctx)
 		return do(c, ctx, names...)
@@ -64,13 +66,13 @@ func upgrading(do func(*cluster.Cluster, context.Context, ...string) error) func
 
 func (a *app) restart() *cobra.Command {
 	rolling := false
-	cmd := a.onNodes("restart", "Stop nodes and start them again", `Stops nodes and starts them again, one after the other.
+	cmd := a.nodeCommand("restart", "Stop nodes and start them again", `Stops nodes and starts them again, one after the other.
 
 With --rolling the target is a Region, or with none every Region. The next node is touched when all nodes of the Region
-are ready again, the leader last: the Region answers all the while.`, true, upgrading((*cluster.Cluster).Restart))
+are ready again, the leader last: the Region answers all the while.`, true, withUpgradeNotice((*cluster.Cluster).Restart))
 	cmd.Example += "\n  meridian restart us-east-1 --rolling\n  meridian restart --rolling"
 	cmd.Args = between(0, 100)
-	atOnce := cmd.RunE
+	restartNodes := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case rolling:
@@ -78,7 +80,7 @@ are ready again, the leader last: the Region answers all the while.`, true, upgr
 		case len(args) == 0:
 			return fmt.Errorf("%w: which node? Without one, `meridian restart --rolling` restarts all, one after the other", cluster.ErrUsage)
 		}
-		return atOnce(cmd, args)
+		return restartNodes(cmd, args)
 	}
 	cmd.Flags().BoolVar(&rolling, "rolling", false, "one node at a time, and the next when the Region is whole again")
 	return cmd
@@ -101,12 +103,12 @@ func (a *app) restartRolling(ctx context.Context, args []string) error {
 }
 
 func (a *app) pause() *cobra.Command {
-	return a.onNodes("pause", "Freeze nodes (SIGSTOP)", "Freezes nodes: their connections stay open, and nothing answers.", true, (*cluster.Cluster).Pause)
+	return a.nodeCommand("pause", "Freeze nodes (SIGSTOP)", "Freezes nodes: their connections stay open, and nothing answers.", true, (*cluster.Cluster).Pause)
 }
 
 func (a *app) resume() *cobra.Command {
-	return a.onNodes("resume", "Resume paused nodes", "Resumes paused nodes. Faults that were set meanwhile are in force when the command returns.", false, (*cluster.Cluster).Resume)
+	return a.nodeCommand("resume", "Resume paused nodes", "Resumes paused nodes. Faults that were set meanwhile are in force when the command returns.", false, (*cluster.Cluster).Resume)
 }
 
-// lines writes names one below the other.
+// lines formats names one per line.
 func lines(names []string) string { return strings.Join(names, "\n") + "\n" }

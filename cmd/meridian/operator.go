@@ -96,22 +96,22 @@ PrimaryForced. Nothing is done while a node of the old primary's Region still an
 			if err != nil {
 				return err
 			}
-			did, err := c.ForcePromote(cmd.Context(), key, region, force)
+			result, err := c.ForcePromote(cmd.Context(), key, region, force)
 			if err != nil {
 				return err
 			}
 			var text strings.Builder
-			fmt.Fprintf(&text, "%s primary %s -> %s\n", did.Key, did.Before, did.After)
-			for _, id := range did.Dropped {
-				fmt.Fprintf(&text, "%s dropped material %s\n", did.Key, id)
+			fmt.Fprintf(&text, "%s primary %s -> %s\n", result.Key, result.Before, result.After)
+			for _, id := range result.Dropped {
+				fmt.Fprintf(&text, "%s dropped material %s\n", result.Key, id)
 			}
-			return a.show(did, text.String())
+			return a.show(result, text.String())
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&region, "region", "", "the Region whose member becomes primary")
 	f.BoolVar(&accept, "accept-data-loss", false, "the old primary is gone, with what only it had")
-	a.needless(cmd, "account", "string", "the key is found by its id")
+	a.addIgnoredFlag(cmd, "account", "string", "the key is found by its id")
 	f.BoolVar(&force, "force", false, "although a node of the old primary's Region answers")
 	return cmd
 }

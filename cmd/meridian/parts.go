@@ -18,18 +18,19 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// tracer returns this process's Tracer, and a function that closes it. If the environment's variables are wrong, only the traces
-// are lost.
+// tracer returns this process's OpenTelemetry tracer and a function that shuts it down. Invalid
+// OTEL_* variables disable tracing with a warning instead of failing the process.
 func (a *app) tracer(ctx context.Context, id otlp.Identity, log *slog.Logger) (*trace.Tracer, func()) {
-	t, end, err := otlp.FromEnvironment(ctx, a.env, id, log)
+	t, shutdown, err := otlp.FromEnvironment(ctx, a.env, id, log)
 	if err != nil {
 		log.Warn("calls are not traced", "err", err)
 	}
-	return t, end
+	return t, shutdown
 }
 
-// part opens the folder of --data, which may be that of a node on a machine that joined.
-func (a *app) part() (*client.Client, error) { return client.OpenPart(a.folder(), a.note) }
+// openPartial is like client, but also accepts the data directory of a machine that joined the
+// cluster, which holds only one node.
+func (a *app) openPartial() (*client.Client, error) { return client.OpenPart(a.dataDir(), a.note) }
 
 func (a *app) node() *cobra.Command {
 	var name string
@@ -39,21 +40,21 @@ func (a *app) node() *cobra.Command {
 		Long:    "Runs one node of a cluster in this process until it is told to end. `meridian up` starts nodes by itself.",
 		Example: `  meridian node --data .meridian --name us-east-1/1`,
 		Args:    exactly(0),
-		RunE: with(a.part, func(ctx context.Context, c *client.Client, _ []string) error {
+		RunE: with(a.openPartial, func(ctx context.Context, c *client.Client, _ []string) error {
 			if _, ok := c.File.Node(name); !ok {
 				return fmt.Errorf("%w: the cluster has no node %q", cluster.ErrUsage, name)
 			}
-			if err := a.askPassphrase(c.File.RootKey, false); err != nil {
+			if err := a.promptPassphrase(c.File.RootKey, false); err != nil {
 				return err
 			}
 			if err := process.Node(c.Dir, name).Claim(); err != nil {
 				return err
 			}
-			out, end, err := process.Node(c.Dir, name).KeepLog(a.err)
+			out, closeLog, err := process.Node(c.Dir, name).KeepLog(a.err)
 			if err != nil {
 				return err
 			}
-			defer end()
+			defer closeLog()
 			ctx, cancel := process.Node(c.Dir, name).WhileThere(ctx)
 			defer cancel()
 			return errors.Join(a.runNode(ctx, c.Dir, name, cluster.Logger(c.File, out)), process.Removed(ctx))
@@ -71,7 +72,7 @@ func (a *app) holder() *cobra.Command {
 		Short: "Pause the node that starts it, until an operator lets that go on",
 		Long:  "A node on another machine starts this when `meridian pause` asks it to. It has the node's internal port meanwhile.",
 		Args:  exactly(0),
-		RunE: with(a.part, func(_ context.Context, c *client.Client, _ []string) error {
+		RunE: with(a.openPartial, func(_ context.Context, c *client.Client, _ []string) error {
 			port, err := process.HeldPort()
 			if err != nil {
 				return err
@@ -99,15 +100,15 @@ func (a *app) front() *cobra.Command {
 			if err := node.KeepMemory(); err != nil {
 				log.Warn("core files are not turned off: one would hold plaintexts", "err", err)
 			}
-			tracer, end := a.tracer(ctx, otlp.Identity{Instance: "front", Version: buildVersion()}, log)
-			defer end()
+			tracer, shutdown := a.tracer(ctx, otlp.Identity{Instance: "front", Version: buildVersion()}, log)
+			defer shutdown()
 			ctx, cancel := process.Front(c.Dir).WhileThere(ctx)
 			defer cancel()
 			go node.CollectGarbage(ctx)
-			door := frontdoor.New(frontdoor.Config{
+			server := frontdoor.New(frontdoor.Config{
 				File: c.File, Dir: c.Dir, Version: buildVersion(), Tracer: tracer, Log: log, Console: console.New(ctx, c.Dir, c.Program),
 			})
-			return errors.Join(door.Run(ctx), process.Removed(ctx))
+			return errors.Join(server.Run(ctx), process.Removed(ctx))
 		}),
 	}
 }

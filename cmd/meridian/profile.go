@@ -12,7 +12,7 @@ import (
 )
 
 func (a *app) profile() *cobra.Command {
-	lasting := 10 * time.Second
+	duration := 10 * time.Second
 	cmd := &cobra.Command{
 		Use:   "profile NODE " + strings.Join(control.Profiles(), "|"),
 		Short: "Profile a running node",
@@ -31,10 +31,10 @@ and counts, and no data.`,
 			if err != nil {
 				return err
 			}
-			return c.Profile(cmd.Context(), args[0], args[1], lasting, a.rawOut)
+			return c.Profile(cmd.Context(), args[0], args[1], duration, a.rawOut)
 		},
 	}
-	cmd.Flags().DurationVar(&lasting, "for", lasting, fmt.Sprintf("how long to observe, for cpu and trace: 1s to %ds", control.MaxProfileSeconds))
-	a.former(cmd, "seconds", "int", "N is written --for Ns now", func(value string) error { return cmd.Flags().Set("for", value+"s") })
+	cmd.Flags().DurationVar(&duration, "for", duration, fmt.Sprintf("how long to observe, for cpu and trace: 1s to %ds", control.MaxProfileSeconds))
+	a.addDeprecatedFlag(cmd, "seconds", "int", "N is written --for Ns now", func(value string) error { return cmd.Flags().Set("for", value+"s") })
 	return cmd
 }

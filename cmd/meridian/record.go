@@ -37,7 +37,7 @@ whether a recording runs.`,
 }
 
 func (a *app) recordStart() *cobra.Command {
-	most := int64(frontdoor.DefaultRecordBytes)
+	maxBytes := int64(frontdoor.DefaultRecordBytes)
 	cmd := &cobra.Command{
 		Use:   "start FILE",
 		Short: "Start a recording",
@@ -46,11 +46,11 @@ func (a *app) recordStart() *cobra.Command {
   meridian record start run.jsonl --max-bytes 10000000`,
 		Args: exactly(1),
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, args []string) error {
-			r, err := frontdoor.StartRecording(ctx, c, args[0], most)
+			r, err := frontdoor.StartRecording(ctx, c, args[0], maxBytes)
 			return a.printRecording(r, "recording into", err)
 		}),
 	}
-	cmd.Flags().Int64Var(&most, "max-bytes", most, "how long the file may become")
+	cmd.Flags().Int64Var(&maxBytes, "max-bytes", maxBytes, "how long the file may become")
 	return cmd
 }
 
@@ -68,22 +68,24 @@ func (a *app) recordStop() *cobra.Command {
 	}
 }
 
-// printRecording prints what a front door records, or says why it does not.
-func (a *app) printRecording(r frontdoor.Recording, doing string, err error) error {
+// printRecording prints the status of a request recording, prefixed with label. If err is not nil,
+// it returns err instead.
+func (a *app) printRecording(r frontdoor.Recording, label string, err error) error {
 	if err != nil {
 		return err
 	}
-	end := ""
+	suffix := ""
 	switch {
 	case r.Error != "":
-		end = ": " + r.Error
+		suffix = ": " + r.Error
 	case r.Full:
-		end = ", full"
+		suffix = ", full"
 	}
-	return a.show(r, escape.Sprintf("%s %s: %s, %d bytes%s\n", doing, r.File, view.Count(int(r.Calls), "call"), r.Bytes, end))
+	return a.show(r, escape.Sprintf("%s %s: %s, %d bytes%s\n", label, r.File, view.Count(int(r.Calls), "call"), r.Bytes, suffix))
 }
 
-// noteRecording waits until the front door records, if it was told to, and says so.
+// noteRecording waits for the front door to start a recording requested by --record, and prints the
+// file's name.
 func (a *app) noteRecording(ctx context.Context, c *cluster.Cluster) error {
 	r, err := frontdoor.AwaitRecording(ctx, c.Client())
 	if err == nil && r.File != "" {

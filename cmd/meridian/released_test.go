@@ -29,17 +29,18 @@ import (
 
 var release = flag.String("release", "", "write what people can type and read into testdata/released, under the name of this release")
 
-// gone is what no program can offer any more, and why. Nothing else that was released may be missing.
-var gone = map[string]string{
+// removed lists the released interface elements that were deliberately dropped, with the reason for
+// each.
+var removed = map[string]string{
 	"json chaos .verdicts.example.stale": "no answer is old any more without saying so by its session token; the field was optional",
 	"json check .example.stale":          "as above",
 }
 
-// TestWhatWasReleasedIsThere compares the program with the lists of all released ones: commands, flags, what -o json answers, variables
-// of the environment, addresses beside the API of AWS, and what the manual and the help had people type. They have written it into
-// scripts. At a release,
-// `go test ./cmd/meridian -run Released -release VERSION` adds its list.
-func TestWhatWasReleasedIsThere(t *testing.T) {
+// TestReleasedInterfaceIsPreserved checks backward compatibility with every release: commands,
+// flags, -o json fields, environment variables, non-KMS HTTP routes, and the example commands in
+// the manual and help. To record a new release's interface, run `go test ./cmd/meridian -run
+// Released -release VERSION`.
+func TestReleasedInterfaceIsPreserved(t *testing.T) {
 	now := surface(t)
 	if *release != "" {
 		text := strings.Join(slices.Sorted(maps.Keys(now)), "\n") + "\n"
@@ -60,32 +61,33 @@ func TestWhatWasReleasedIsThere(t *testing.T) {
 			line = strings.TrimSuffix(line, "\n")
 			version := strings.TrimSuffix(filepath.Base(list), ".txt")
 			if words, ok := strings.CutPrefix(line, "typed meridian "); ok {
-				if err := typed(strings.Fields(words)); err != nil {
+				if err := validateCommandLine(strings.Fields(words)); err != nil {
 					t.Errorf("%s said `meridian %s`: %v", version, words, err)
 				}
-			} else if !now[line] && gone[line] == "" {
+			} else if !now[line] && removed[line] == "" {
 				t.Errorf("%s had %s", version, line)
 			}
 		}
 	}
 }
 
-// surface is what people can write down of the program, one thing a line.
+// surface returns the CLI's public interface as a set of lines in the format of testdata/released.
 func surface(t *testing.T) map[string]bool {
 	t.Helper()
 	found := map[string]bool{}
-	typable((&app{out: io.Discard, err: io.Discard, env: os.Getenv}).root(), found)
-	for command := range manual(t) {
+	collectCommands((&app{out: io.Discard, err: io.Discard, env: os.Getenv}).root(), found)
+	for command := range manualCommands(t) {
 		found["typed meridian "+command] = true
 	}
 	s := load(t)
-	s.answers(found)
-	s.literals(t, found)
+	s.collectJSONFields(found)
+	s.collectLiterals(t, found)
 	return found
 }
 
-// typable finds commands and flags, hidden ones, too.
-func typable(c *cobra.Command, found map[string]bool) {
+// collectCommands adds c and its subcommands to found, with their examples and flags, including
+// hidden ones.
+func collectCommands(c *cobra.Command, found map[string]bool) {
 	found["command "+c.CommandPath()] = true
 	for _, example := range regexp.MustCompile(`(?m)^ *(meridian [^#|&;<>$"'\n]+[^#|&;<>$"'\n ])`).FindAllStringSubmatch(c.Example, -1) {
 		found["typed "+example[1]] = true
@@ -97,16 +99,16 @@ func typable(c *cobra.Command, found map[string]bool) {
 		}
 	})
 	for _, sub := range c.Commands() {
-		typable(sub, found)
+		collectCommands(sub, found)
 	}
 }
 
-// source is the program's own source: this package with its types, and the files of the others.
+// source holds this package's type-checked syntax and the file names of its dependencies.
 type source struct {
 	set   *token.FileSet
 	info  *types.Info
 	funcs map[types.Object]*ast.FuncDecl
-	files []string // of all packages of the module that the program has
+	files []string // Go files of this module that are linked into the binary
 }
 
 func load(t *testing.T) *source {
@@ -124,7 +126,7 @@ func load(t *testing.T) *source {
 	s := &source{set: token.NewFileSet(), info: &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}, Defs: map[*ast.Ident]types.Object{}}, funcs: map[types.Object]*ast.FuncDecl{}}
 	var own listed
 	for in := json.NewDecoder(bytes.NewReader(out)); in.More(); {
-		own = listed{} // the last one is this package
+		own = listed{} // go list -deps prints this package last
 		if err := in.Decode(&own); err != nil {
 			t.Fatal(err)
 		}
@@ -157,27 +159,28 @@ func load(t *testing.T) *source {
 	return s
 }
 
-// answers finds what each command prints with -o json: the types that reach the functions that print it.
-func (s *source) answers(found map[string]bool) {
+// collectJSONFields adds each command's -o json fields to found. It derives them from the types
+// passed to show, showLine and printJSON.
+func (s *source) collectJSONFields(found map[string]bool) {
 	for o, d := range s.funcs {
-		if !makesCommand(o) {
+		if !buildsCommand(o) {
 			continue
 		}
 		name := ""
 		ast.Inspect(d, func(n ast.Node) bool {
 			if kv, ok := n.(*ast.KeyValueExpr); ok && name == "" {
 				if key, ok := kv.Key.(*ast.Ident); ok && key.Name == "Use" {
-					name, _, _ = strings.Cut(s.text(kv.Value), " ")
+					name, _, _ = strings.Cut(s.constantPrefix(kv.Value), " ")
 				}
 			}
 			return true
 		})
-		s.printed(d, map[types.Object]bool{o: true}, func(e ast.Expr) {
+		s.walkPrinted(d, map[types.Object]bool{o: true}, func(e ast.Expr) {
 			fields(s.info.TypeOf(e), "", nil, func(path string) { found["json "+name+" "+path] = true })
-			if made, ok := e.(*ast.CompositeLit); ok {
-				for _, one := range made.Elts {
-					if kv, ok := one.(*ast.KeyValueExpr); ok && s.text(kv.Key) != "" {
-						found["json "+name+" ."+s.text(kv.Key)] = true
+			if literal, ok := e.(*ast.CompositeLit); ok {
+				for _, one := range literal.Elts {
+					if kv, ok := one.(*ast.KeyValueExpr); ok && s.constantPrefix(kv.Key) != "" {
+						found["json "+name+" ."+s.constantPrefix(kv.Key)] = true
 					}
 				}
 			}
@@ -185,25 +188,27 @@ func (s *source) answers(found map[string]bool) {
 	}
 }
 
-// text is the value of a constant text, as far as it is known: that of a sum may begin with one.
-func (s *source) text(e ast.Expr) string {
+// constantPrefix returns the value of a constant string expression, or the constant prefix of a
+// concatenation.
+func (s *source) constantPrefix(e ast.Expr) string {
 	if v := s.info.Types[e].Value; v != nil && v.Kind() == constant.String {
 		return constant.StringVal(v)
 	}
 	if sum, ok := e.(*ast.BinaryExpr); ok {
-		return s.text(sum.X)
+		return s.constantPrefix(sum.X)
 	}
 	return ""
 }
 
-// makesCommand says whether a function makes a command.
-func makesCommand(o types.Object) bool {
+// buildsCommand reports whether the function o returns a *cobra.Command.
+func buildsCommand(o types.Object) bool {
 	results := o.Type().(*types.Signature).Results()
 	return results.Len() > 0 && results.At(0).Type().String() == "*github.com/spf13/cobra.Command"
 }
 
-// printed finds what a function, and those of this package that it uses, print as JSON. What makes another command is left out.
-func (s *source) printed(d *ast.FuncDecl, seen map[types.Object]bool, found func(ast.Expr)) {
+// walkPrinted calls found for each expression that d, or a function it uses in this package, prints
+// as JSON. It does not descend into functions that build other commands.
+func (s *source) walkPrinted(d *ast.FuncDecl, seen map[types.Object]bool, found func(ast.Expr)) {
 	ast.Inspect(d, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.CallExpr:
@@ -215,16 +220,16 @@ func (s *source) printed(d *ast.FuncDecl, seen map[types.Object]bool, found func
 			if f, ok := o.(*types.Func); ok {
 				o = f.Origin()
 			}
-			if next := s.funcs[o]; next != nil && !seen[o] && !makesCommand(o) {
+			if next := s.funcs[o]; next != nil && !seen[o] && !buildsCommand(o) {
 				seen[o] = true
-				s.printed(next, seen, found)
+				s.walkPrinted(next, seen, found)
 			}
 		}
 		return true
 	})
 }
 
-// fields finds the paths to all fields that encoding/json writes for a type.
+// fields calls found with the path of every field that encoding/json writes for type t.
 func fields(t types.Type, path string, within []types.Type, found func(string)) {
 	if slices.Contains(within, t) {
 		return
@@ -258,8 +263,9 @@ func fields(t types.Type, path string, within []types.Type, found func(string)) 
 	}
 }
 
-// literals finds variables of the environment, and addresses that callers of the cluster can ask beside the API of AWS.
-func (s *source) literals(t *testing.T, found map[string]bool) {
+// collectLiterals adds the environment variables and non-KMS HTTP routes named in string literals
+// to found.
+func (s *source) collectLiterals(t *testing.T, found map[string]bool) {
 	variable := regexp.MustCompile(`^(MERIDIAN|OTEL)_[A-Z0-9_]+$`)
 	address := regexp.MustCompile(`^([A-Z]+ )?(/_|/metrics)`)
 	for _, name := range s.files {

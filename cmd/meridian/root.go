@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/process"
 )
 
-// root is the tree of commands.
+// root builds the command tree.
 func (a *app) root() *cobra.Command {
 	output := "text"
 	root := &cobra.Command{
@@ -34,7 +34,7 @@ Results go to stdout, progress goes to stderr. Exit codes: 0 done, 1 failed, 2 w
 			if output != "text" && output != "json" {
 				return fmt.Errorf("%w: -o %s is neither text nor json", cluster.ErrUsage, output)
 			}
-			if a.data == "" { // which would be the current folder
+			if a.data == "" { // an empty path would select the working directory
 				return fmt.Errorf("%w: --data names no folder", cluster.ErrUsage)
 			}
 			a.json = output == "json"
@@ -129,15 +129,15 @@ Results go to stdout, progress goes to stderr. Exit codes: 0 done, 1 failed, 2 w
 		a.front(),
 		a.supervise(),
 		a.holder(),
-		a.floor(),
+		a.baseline(),
 	)
 	root.AddCommand(a.commands(), a.versionCommand())
-	a.shortHelp(root)
-	a.completeAlone(root)
+	a.setRootHelp(root)
+	a.addBashCompletionShim(root)
 	return root
 }
 
-// with opens a cluster, or what asks one, for a command.
+// with returns a cobra RunE function that opens a cluster or client and passes it to do.
 func with[C any](open func() (C, error), do func(context.Context, C, []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		c, err := open()
@@ -148,7 +148,8 @@ func with[C any](open func() (C, error), do func(context.Context, C, []string) e
 	}
 }
 
-// findKey opens the cluster and finds the key that a command names. A malformed name is refused before any node is asked.
+// findKey opens the cluster and resolves a key ID, alias or ARN. It rejects a malformed name before
+// contacting any node.
 func (a *app) findKey(ctx context.Context, name string, regions []string) (c *client.Client, key client.KeyName, err error) {
 	if err := client.CheckKeyName(name); err != nil {
 		return nil, key, err
@@ -159,8 +160,9 @@ func (a *app) findKey(ctx context.Context, name string, regions []string) (c *cl
 	return c, key, err
 }
 
-// onlyKey opens the cluster for a command that may be about one key alone, and puts that key's id in the place of its name.
-func (a *app) onlyKey(ctx context.Context, name *string, regions []string) (*client.Client, error) {
+// openWithKeyFilter opens the cluster for a command with an optional --key filter. If *name is set,
+// it is replaced with the key's ID.
+func (a *app) openWithKeyFilter(ctx context.Context, name *string, regions []string) (*client.Client, error) {
 	if *name == "" {
 		return a.client()
 	}
@@ -169,7 +171,7 @@ func (a *app) onlyKey(ctx context.Context, name *string, regions []string) (*cli
 	return c, err
 }
 
-// show prints an answer: the value as JSON, or the text.
+// show prints a command's result: v if -o json is set, otherwise text.
 func (a *app) show(v any, text string) error {
 	if a.aborted() {
 		return context.Canceled
@@ -181,7 +183,7 @@ func (a *app) show(v any, text string) error {
 	return err
 }
 
-// showLine is show for one of many answers: JSON is on one line.
+// showLine is like show for one item of a stream: it prints JSON on a single line.
 func (a *app) showLine(v any, text string) error {
 	if a.json {
 		return json.NewEncoder(a.out).Encode(v)
@@ -200,7 +202,8 @@ func (a *app) printJSON(v any) error {
 	return e.Encode(v)
 }
 
-// targets completes the names of Regions and nodes.
+// targets returns a shell completion function for Region and node names, including REGION/leader if
+// leader is set.
 func (a *app) targets(leader bool) cobra.CompletionFunc {
 	return func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 		c, err := a.open()

@@ -22,8 +22,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
-// worlds are where a scenario can be played.
-var worlds = [...]string{"cluster", "inprocess", "sim"}
+// backends lists the values of --world: the environments in which a scenario can run.
+var backends = [...]string{"cluster", "inprocess", "sim"}
 
 func (a *app) scenario() *cobra.Command {
 	cmd := &cobra.Command{
@@ -88,7 +88,7 @@ func (a *app) scenarioShow() *cobra.Command {
 }
 
 func (a *app) scenarioRun() *cobra.Command {
-	o := playing{where: "sim", seed: 1}
+	o := scenarioFlags{backend: "sim", seed: 1}
 	cmd := &cobra.Command{
 		Use:   "run FILE|NAME...",
 		Short: "Play scenarios and check their expectations",
@@ -104,8 +104,8 @@ a scenario was skipped or stopped.`,
   meridian scenario run replica-stuck-in-creating --events`,
 		Args: between(1, 1000),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !slices.Contains(worlds[:], o.where) {
-				return fmt.Errorf("%w: --world %s is not one of %s", cluster.ErrUsage, o.where, strings.Join(worlds[:], ", "))
+			if !slices.Contains(backends[:], o.backend) {
+				return fmt.Errorf("%w: --world %s is not one of %s", cluster.ErrUsage, o.backend, strings.Join(backends[:], ", "))
 			}
 			var all []*scenario.Scenario
 			for _, arg := range args {
@@ -115,25 +115,26 @@ a scenario was skipped or stopped.`,
 				}
 				all = append(all, s)
 			}
-			return a.playAll(cmd.Context(), all, o)
+			return a.runScenarios(cmd.Context(), all, o)
 		},
 	}
-	cmd.Flags().StringVar(&o.where, "world", o.where, "where to play: "+strings.Join(worlds[:], ", "))
+	cmd.Flags().StringVar(&o.backend, "world", o.backend, "where to play: "+strings.Join(backends[:], ", "))
 	cmd.Flags().Uint64Var(&o.seed, "seed", o.seed, "of the simulated world's chances")
 	cmd.Flags().BoolVar(&o.events, "events", false, "also show the events of the scenario's keys")
 	cmd.Flags().BoolVar(&o.fencing, "fencing", false, "on the running cluster, scenarios may declare a Region lost for ever, for all of its keys")
 	return cmd
 }
 
-// playing says where scenarios are played.
-type playing struct {
-	where   string
+// scenarioFlags holds the flags of `scenario run`.
+type scenarioFlags struct {
+	backend string
 	seed    uint64
 	fencing bool
 	events  bool
 }
 
-// findScenario reads a scenario from a file, or takes the one of that name from the library.
+// findScenario parses the scenario file at arg or, if no such file exists, returns the built-in
+// scenario of that name.
 func findScenario(arg string) (*scenario.Scenario, error) {
 	text, err := textfile.ReadFile(os.Open, arg, scenario.MaxBytes)
 	switch {
@@ -155,19 +156,19 @@ func findScenario(arg string) (*scenario.Scenario, error) {
 	return s, nil
 }
 
-// playAll plays scenarios one after the other; the worst verdict decides how the command ends.
-func (a *app) playAll(ctx context.Context, all []*scenario.Scenario, o playing) error {
-	reports := []played{}
+// runScenarios runs scenarios in order. The worst verdict determines the exit code.
+func (a *app) runScenarios(ctx context.Context, all []*scenario.Scenario, o scenarioFlags) error {
+	reports := []scenarioResult{}
 	out := a.out
 	if a.json {
 		out = a.err
 	}
-	failed, late := false, false
+	failed, inconclusive := false, false
 	for _, s := range all {
 		if ctx.Err() != nil {
 			break
 		}
-		report, err := a.play(ctx, s, o, out)
+		report, err := a.runScenario(ctx, s, o, out)
 		if err != nil {
 			return err
 		}
@@ -176,7 +177,7 @@ func (a *app) playAll(ctx context.Context, all []*scenario.Scenario, o playing) 
 		case scenario.Failed, scenario.Broken:
 			failed = true
 		case scenario.Late, scenario.Skipped, scenario.Stopped:
-			late = true
+			inconclusive = true
 		}
 	}
 	var err error
@@ -185,23 +186,23 @@ func (a *app) playAll(ctx context.Context, all []*scenario.Scenario, o playing) 
 	}
 	switch {
 	case failed:
-		return errors.Join(err, errSaid)
-	case late:
-		return errors.Join(err, fmt.Errorf("%w: %w", cluster.ErrUnknown, errSaid))
+		return errors.Join(err, errReported)
+	case inconclusive:
+		return errors.Join(err, fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported))
 	}
 	return err
 }
 
-func (a *app) play(ctx context.Context, s *scenario.Scenario, o playing, out io.Writer) (played, error) {
-	w, err := a.world(ctx, s, o)
+func (a *app) runScenario(ctx context.Context, s *scenario.Scenario, o scenarioFlags, out io.Writer) (scenarioResult, error) {
+	w, err := a.newBackend(ctx, s, o)
 	if err != nil {
-		return played{}, err
+		return scenarioResult{}, err
 	}
-	p := played{Report: scenario.Run(ctx, s, w, out)}
+	p := scenarioResult{Report: scenario.Run(ctx, s, w, out)}
 	if o.events {
-		out, colour := a.colourOut(out)
-		diagram := timeline.NewDiagram(out, w.Regions(), a.width(0), colour, true)
-		err = w.(witness).Events(ctx, func(e *timeline.Entry) error {
+		out, color := a.colorOut(out)
+		diagram := timeline.NewDiagram(out, w.Regions(), a.width(0), color, true)
+		err = w.(eventSource).Events(ctx, func(e *timeline.Entry) error {
 			if _, ours := p.Keys[e.Key]; !ours {
 				return nil
 			}
@@ -212,20 +213,20 @@ func (a *app) play(ctx context.Context, s *scenario.Scenario, o playing, out io.
 	return p, errors.Join(err, w.Close())
 }
 
-// played is a scenario's report, with the events of its keys if they are wanted.
-type played struct {
+// scenarioResult is a scenario's report plus, with --events, the events of the keys it created.
+type scenarioResult struct {
 	scenario.Report
 	Events []timeline.Entry `json:"events,omitempty"`
 }
 
-// witness is a world that tells what happened in it.
-type witness interface {
+// eventSource is a scenario backend that can list its Regions' events.
+type eventSource interface {
 	Events(ctx context.Context, show func(*timeline.Entry) error) error
 }
 
-// world makes the world that a scenario is to be played in.
-func (a *app) world(ctx context.Context, s *scenario.Scenario, o playing) (world.World, error) {
-	switch o.where {
+// newBackend creates the scenario backend that --world selects.
+func (a *app) newBackend(ctx context.Context, s *scenario.Scenario, o scenarioFlags) (world.World, error) {
+	switch o.backend {
 	case "cluster":
 		c, err := a.open()
 		if err != nil {

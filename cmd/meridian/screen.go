@@ -23,19 +23,20 @@ import (
 	"github.com/meridian-kms/meridian/internal/escape"
 )
 
-// screen shows a text that changes in a terminal, over what was there. What is written to it are notes: the last ones stand
-// below the text. While it is closed, they go to stderr.
+// screen is a full-screen terminal view that is redrawn in place, like watch(1). It is also an
+// io.Writer for progress messages: the latest ones appear below the text while the screen is open,
+// and they go to stderr while it is closed.
 type screen struct {
 	out, err io.Writer
 	size     func() (width, height int)
 
 	mu    sync.Mutex
-	text  string // empty: closed
+	text  string // empty while the screen is closed
 	notes []string
 	drawn string
 }
 
-// screen returns the screen of stdout's terminal; nil: stdout is not a terminal.
+// screen returns a screen for stdout, or nil if stdout is not a capable terminal or -o json is set.
 func (a *app) screen() *screen {
 	fd, ok := a.terminal()
 	if !ok || a.json || a.env("TERM") == "dumb" {
@@ -50,8 +51,8 @@ func (a *app) screen() *screen {
 	}}
 }
 
-// keptNotes is how many notes a screen shows.
-const keptNotes = 5
+// maxNotes is the number of recent progress messages that a screen shows.
+const maxNotes = 5
 
 // Write implements io.Writer.
 func (s *screen) Write(note []byte) (int, error) {
@@ -63,34 +64,35 @@ func (s *screen) Write(note []byte) (int, error) {
 	for line := range strings.Lines(string(note)) {
 		s.notes = append(s.notes, time.Now().Format(time.TimeOnly)+"  "+strings.TrimRight(line, "\n"))
 	}
-	s.notes = s.notes[max(0, len(s.notes)-keptNotes):]
+	s.notes = s.notes[max(0, len(s.notes)-maxNotes):]
 	s.draw()
 	return len(note), nil
 }
 
-// show puts another text on the screen, and opens it first.
+// show replaces the screen's text, opening the screen if necessary.
 func (s *screen) show(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.text == "" {
-		fmt.Fprint(s.out, "\x1b[?1049h") // what is there comes back at the end
+		fmt.Fprint(s.out, "\x1b[?1049h") // switch to the alternate screen buffer
 	}
 	s.text = text
 	s.draw()
 }
 
-// draw writes what changed, so that a text that people select stays selected.
+// draw repaints the screen only if its content changed, so that the user's text selection survives.
+// The caller must hold s.mu.
 func (s *screen) draw() {
 	width, height := s.size()
 	lines := strings.Split(strings.TrimRight(s.text, "\n"), "\n")
 	if len(s.notes) > 0 {
 		lines = append(append(lines, ""), s.notes...)
 	}
-	if room := max(height-1, 2); len(lines) > room { // what is wrong, and what to do about it, stands at the end
-		lines = append([]string{"…"}, lines[len(lines)-room+1:]...)
+	if maxLines := max(height-1, 2); len(lines) > maxLines { // keep the last lines, which list problems and next steps
+		lines = append([]string{"…"}, lines[len(lines)-maxLines+1:]...)
 	}
 	for i, line := range lines {
-		lines[i] = cut(escape.Text(line), width) + "\x1b[K"
+		lines[i] = truncate(escape.Text(line), width) + "\x1b[K"
 	}
 	if page := "\x1b[H" + strings.Join(lines, "\r\n") + "\r\n\x1b[J"; page != s.drawn {
 		s.drawn = page
@@ -98,27 +100,27 @@ func (s *screen) draw() {
 	}
 }
 
-// cut shortens a line that is wider than a terminal.
-func cut(line string, width int) string {
+// truncate shortens line to width runes, ending it with an ellipsis if it was longer.
+func truncate(line string, width int) string {
 	if utf8.RuneCountInString(line) > width {
 		return string([]rune(line)[:max(width-1, 0)]) + "…"
 	}
 	return line
 }
 
-// fit cuts the lines of a list that a terminal would wrap. Files and pipes get them whole.
+// fit truncates each line of list to the terminal's width. Output to a file or pipe is unchanged.
 func (a *app) fit(list string) string {
 	if _, ok := a.terminal(); !ok {
 		return list
 	}
 	lines := strings.Split(list, "\n")
 	for i, line := range lines {
-		lines[i] = cut(line, a.width(0))
+		lines[i] = truncate(line, a.width(0))
 	}
 	return strings.Join(lines, "\n")
 }
 
-// close brings back what the terminal showed before.
+// close leaves the alternate screen buffer, restoring the terminal's previous content.
 func (s *screen) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -128,11 +130,11 @@ func (s *screen) close() {
 	s.text, s.drawn = "", ""
 }
 
-// watch shows the status every second until ctx ends.
+// watch polls the cluster's status every second and passes it to show, until ctx is canceled.
 func (a *app) watch(ctx context.Context, c *client.Client, show func(*view.Status)) error {
 	for {
-		s, err := a.ask(ctx, c)
-		if ctx.Err() != nil { // it ended while nodes were being asked, so the answer is incomplete
+		s, err := a.fetchStatus(ctx, c)
+		if ctx.Err() != nil { // canceled during the poll, so the status is incomplete
 			return nil
 		}
 		if _, gone := os.Stat(c.Dir.ClusterFile()); errors.Is(gone, fs.ErrNotExist) {
@@ -148,44 +150,47 @@ func (a *app) watch(ctx context.Context, c *client.Client, show func(*view.Statu
 	}
 }
 
-// ask asks for a cluster's status.
-func (a *app) ask(ctx context.Context, c *client.Client) (view.Status, error) {
+// fetchStatus returns the cluster's status, with the command prefix to use in suggested next steps.
+func (a *app) fetchStatus(ctx context.Context, c *client.Client) (view.Status, error) {
 	s, err := c.Status(ctx)
-	s.Program = a.program()
+	s.Program = a.commandPrefix()
 	return s, err
 }
 
-// program returns the command that runs this program for this cluster, ready to be typed.
-func (a *app) program() string {
+// commandPrefix returns the shell words that run this binary against this cluster, including --data
+// if needed.
+func (a *app) commandPrefix() string {
 	if a.data == process.DefaultFolder {
-		return a.self()
+		return a.executable()
 	}
-	return a.self() + " --data " + view.Quoted(a.data)
+	return a.executable() + " --data " + view.Quoted(a.data)
 }
 
-// self is the name of this program, or its path if the name does not lead to it.
-func (a *app) self() string {
+// executable returns "meridian" if PATH resolves that name to this binary, and otherwise the
+// binary's quoted path.
+func (a *app) executable() string {
 	const name = "meridian"
 	self, err := os.Executable()
-	if found, lost := exec.LookPath(name); err == nil && (lost != nil || !sameFile(found, self)) {
+	if found, lookErr := exec.LookPath(name); err == nil && (lookErr != nil || !sameFile(found, self)) {
 		return view.Quoted(self)
 	}
 	return name
 }
 
-// typed has a text's commands, such as `meridian heal`, as they are to be typed for this cluster.
-func (a *app) typed(text string) string {
-	return command.ReplaceAllStringFunc(text, func(c string) string {
-		program := a.program()
-		if strings.Contains(c, "--data ") { // it is for another cluster
-			program = a.self()
+// expandCommands rewrites the commands quoted in a message, such as `meridian heal`, with
+// commandPrefix, so that the user can paste them into a shell.
+func (a *app) expandCommands(text string) string {
+	return quotedCommand.ReplaceAllStringFunc(text, func(c string) string {
+		program := a.commandPrefix()
+		if strings.Contains(c, "--data ") { // the command already names its own cluster
+			program = a.executable()
 		}
 		return "`" + program + strings.TrimPrefix(c, "`meridian")
 	})
 }
 
-// command is one of this program's in a text for people.
-var command = regexp.MustCompile("`meridian [^`]+`")
+// quotedCommand matches a meridian command in backquotes.
+var quotedCommand = regexp.MustCompile("`meridian [^`]+`")
 
 func sameFile(a, b string) bool {
 	a, _ = filepath.EvalSymlinks(a)

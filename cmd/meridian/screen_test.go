@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestScreen: a live screen shows the newest text and the last notes, cut to the terminal; when it closes, the terminal is as before.
+// TestScreen checks that a screen shows the latest text and messages, truncated to the terminal's
+// size, and restores the terminal on close.
 func TestScreen(t *testing.T) {
 	var out, stderr bytes.Buffer
 	width, height := 20, 6

@@ -33,7 +33,7 @@ func (a *app) seedCommand() *cobra.Command {
 	return cmd
 }
 
-// maxRegions is how many Regions seed from reads.
+// maxRegions limits how many Regions `seed from` discovers.
 const maxRegions = 100
 
 func (a *app) seedFrom() *cobra.Command {
@@ -67,28 +67,29 @@ read it. If the command fails or is interrupted, it writes no file.`,
 			if e.Key, err = credentials(cmd.Context(), e, profile); err != nil {
 				return err
 			}
-			if here := e.OfAWS(); here != "" && len(regions) == 0 {
-				regions = []string{here}
+			if awsRegion := e.OfAWS(); awsRegion != "" && len(regions) == 0 {
+				regions = []string{awsRegion}
 			}
 			if len(regions) == 0 {
 				if regions, err = e.Answering(cmd.Context(), nil, maxRegions); err != nil {
 					return fmt.Errorf("%w: %s: %w", cluster.ErrUnknown, e.URL, err)
 				}
 			}
-			taken, err := seed.From(cmd.Context(), e, regions, account, builtin.Set())
+			export, err := seed.From(cmd.Context(), e, regions, account, builtin.Set())
 			if err != nil {
 				return err
 			}
-			// Reading a large account takes minutes, in which the file may have appeared.
+			// Check again: exporting a large account takes minutes, and the file may have been
+			// created since.
 			if err := cmp.Or(cmd.Context().Err(), checkNewSeedFile(args[1])); err != nil {
 				return err
 			}
-			if err := layout.WriteText(args[1], taken.File, 0o600); err != nil {
+			if err := layout.WriteText(args[1], export.File, 0o600); err != nil {
 				return err
 			}
-			a.note("%s: %s; %d left out and %d changed, as listed at the top of the file", args[1], view.Count(taken.Keys, "key"), len(taken.Left), len(taken.Changed))
-			if taken.Keys > 0 {
-				a.note("load it with: meridian serve --regions %s --seed-file %s", strings.Join(taken.Regions, ","), args[1])
+			a.note("%s: %s; %d left out and %d changed, as listed at the top of the file", args[1], view.Count(export.Keys, "key"), len(export.Left), len(export.Changed))
+			if export.Keys > 0 {
+				a.note("load it with: meridian serve --regions %s --seed-file %s", strings.Join(export.Regions, ","), args[1])
 			}
 			return nil
 		},

@@ -24,9 +24,9 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// serve runs a whole cluster in this process.
+// serve builds `meridian serve`, which runs a whole cluster in one process.
 func (a *app) serve() *cobra.Command {
-	var o choices
+	var o clusterFlags
 	var dropIn bool
 	var clock, ids string
 	listen := net.JoinHostPort(cluster.DefaultHost, strconv.Itoa(cluster.DefaultPort))
@@ -54,7 +54,7 @@ DEBUG count where the flag is not given.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var stages *dropin.Stages
 			if dropIn {
-				if err := a.obeyEnvironment(cmd); err != nil {
+				if err := a.applyEmulatorEnv(cmd); err != nil {
 					return err
 				}
 				o.DropIn = &dropIn
@@ -76,26 +76,26 @@ DEBUG count where the flag is not given.`,
 			}
 			o.Nodes, o.Port, o.AnyPort, o.Listen = 1, port, port == 0, &host
 			a.near = new(forward.Near)
-			where := inprocess.Options{
+			opts := inprocess.Options{
 				Console: console.New,
 				Run:     a.runNode, Door: frontdoor.Config{Version: buildVersion(), Near: a.near},
-				Log:  func(file *layout.Cluster) *slog.Logger { return cluster.Logger(quietly(*file), a.err) },
+				Log:  func(file *layout.Cluster) *slog.Logger { return cluster.Logger(withQuietLogs(*file), a.err) },
 				Fill: func(ctx context.Context, c *cluster.Cluster) error { return a.seed(ctx, c, o.keys) },
 			}
 			if dropIn {
-				where.Door.Also = dropin.Routes(stages, buildVersion(), inprocess.ResetPath)
+				opts.Door.Also = dropin.Routes(stages, buildVersion(), inprocess.ResetPath)
 			}
 			if !o.Fleeting {
-				where.Folder = a.data
+				opts.Folder = a.data
 			}
-			c, err := inprocess.Start(cmd.Context(), func(folder string) (*cluster.Cluster, error) { return a.prepare(cmd, folder, &o) }, where)
+			c, err := inprocess.Start(cmd.Context(), func(dir string) (*cluster.Cluster, error) { return a.prepare(cmd, dir, &o) }, opts)
 			if err != nil {
 				return err
 			}
-			return errors.Join(a.served(cmd.Context(), c, stages), c.Close())
+			return errors.Join(a.serveUntilDone(cmd.Context(), c, stages), c.Close())
 		},
 	}
-	o.flags(cmd)
+	o.register(cmd)
 	cmd.Flags().BoolVar(&dropIn, "drop-in", false, "behave as users of LocalStack and local-kms expect")
 	cmd.Flags().StringVar(&clock, inprocess.FixedClock, "", "date or time at which the Regions' time begins, and stands still until clock advance moves it")
 	cmd.Flags().StringVar(&ids, inprocess.FixedIDs, "", "any text, from which the ids of keys, key materials, grants and requests follow: the same calls get the same ids again")
@@ -103,48 +103,52 @@ DEBUG count where the flag is not given.`,
 	return cmd
 }
 
-// quietly has the nodes say only what is wrong, unless the cluster was told otherwise: the users of serve test something else.
-func quietly(file layout.Cluster) *layout.Cluster {
+// withQuietLogs returns a copy of the configuration whose log level defaults to warn. Users of
+// `serve` are testing their own application and do not need the nodes' info logs.
+func withQuietLogs(file layout.Cluster) *layout.Cluster {
 	file.LogLevel = cmp.Or(file.LogLevel, "warn")
 	return &file
 }
 
-// served says that a cluster is ready, and returns when it is told to end.
-func (a *app) served(ctx context.Context, c *inprocess.Cluster, stages *dropin.Stages) error {
-	if folder := string(c.Dir); a.folder() != folder { // another address than the usual, or another cluster here
-		a.data = folder
+// serveUntilDone prints the endpoints and "Ready.", then blocks until ctx is canceled. In drop-in
+// mode it also runs the ready and shutdown hook scripts.
+func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, stages *dropin.Stages) error {
+	if dir := string(c.Dir); a.dataDir() != dir { // other commands would not find this cluster without --data
+		a.data = dir
 	}
-	door, region := "http://"+c.File.Addr(c.File.Port), c.File.Regions[0].Name
-	next := a.program() + " env"
-	if stages != nil { // in a container, most often: people's machines do not have its folder, and need not have this program
-		next = "meridian env --endpoint " + door
+	frontURL, region := "http://"+c.File.Addr(c.File.Port), c.File.Regions[0].Name
+	next := a.commandPrefix() + " env"
+	// Drop-in mode usually runs in a container, so the user's shell cannot see the data directory
+	// and may not have the meridian binary.
+	if stages != nil {
+		next = "meridian env --endpoint " + frontURL
 	}
-	if err := a.endpoints(c.Cluster, next); err != nil {
+	if err := a.printEndpoints(c.Cluster, next); err != nil {
 		return err
 	}
 	if stages != nil && !a.json {
 		fmt.Fprintf(a.out, "      or, without this program there:\n"+
 			"export AWS_ENDPOINT_URL_KMS=%s\nexport AWS_REGION=%[2]s AWS_DEFAULT_REGION=%[2]s\nexport AWS_ACCESS_KEY_ID=%s\nexport AWS_SECRET_ACCESS_KEY=%s\n",
-			door, region, view.DevAccessKey, view.DevSecretKey)
+			frontURL, region, view.DevAccessKey, view.DevSecretKey)
 	}
 	a.note("Ready.")
 	if stages == nil {
 		return c.Wait(ctx)
 	}
-	env := append(view.Env(door, region, ""), [2]string{"AWS_ENDPOINT_URL", door})
+	env := append(view.Env(frontURL, region, ""), [2]string{"AWS_ENDPOINT_URL", frontURL})
 	stages.Run(ctx, dropin.Ready, env)
 	err := c.Wait(ctx)
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTime)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownHookTimeout)
 	defer cancel()
 	stages.Run(last, dropin.Shutdown, env)
 	return err
 }
 
-// shutdownTime bounds the scripts that run before the end.
-const shutdownTime = 5 * time.Second
+// shutdownHookTimeout limits the run time of the drop-in mode's shutdown scripts.
+const shutdownHookTimeout = 5 * time.Second
 
-// obeyEnvironment sets the flags that were not given to what the variables of other emulators say.
-func (a *app) obeyEnvironment(cmd *cobra.Command) error {
+// applyEmulatorEnv fills unset flags from the environment variables of LocalStack and local-kms.
+func (a *app) applyEmulatorEnv(cmd *cobra.Command) error {
 	s := dropin.FromEnvironment(a.env)
 	var regions string
 	if s.Region != "" && !slices.Contains(cluster.DefaultRegions(), s.Region) {
@@ -164,7 +168,7 @@ func (a *app) obeyEnvironment(cmd *cobra.Command) error {
 	return nil
 }
 
-// splitListen reads the address of --listen.
+// splitListen parses the HOST:PORT value of --listen. An empty host means all interfaces.
 func splitListen(address string) (host string, port int, err error) {
 	host, text, err := net.SplitHostPort(address)
 	if err == nil {

@@ -15,10 +15,10 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// share stands for AWS RAM, which shares keys between accounts.
+// share builds `meridian share`, which emulates cross-account key sharing through AWS RAM.
 func (a *app) share() *cobra.Command {
 	var principals, actions, regions []string
-	var end bool
+	var unshare bool
 	cmd := &cobra.Command{
 		Use:   "share [KEY --with ACCOUNT]",
 		Short: "Share a key with other accounts, as AWS RAM does",
@@ -37,12 +37,12 @@ Shares are kept in the identity file in the cluster's folder. A file that ` + "`
 		Args: between(0, 1),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
 			if len(args) == 0 {
-				if len(principals)+len(actions)+len(regions) > 0 || end {
+				if len(principals)+len(actions)+len(regions) > 0 || unshare {
 					return fmt.Errorf("%w: which key? See `meridian share --help`", cluster.ErrUsage)
 				}
 				return a.showShares(c)
 			}
-			if !end && len(principals) == 0 {
+			if !unshare && len(principals) == 0 {
 				return fmt.Errorf("%w: name an account to share it with: --with ACCOUNT; or --end", cluster.ErrUsage)
 			}
 			keys, err := keyARNs(ctx, c.Client(), args[0], regions)
@@ -51,7 +51,7 @@ Shares are kept in the identity file in the cluster's folder. A file that ` + "`
 			}
 			_, err = c.ChangeShares(ctx, func(shares []identity.Share) []identity.Share {
 				rest := identity.Unshared(shares, keys, principals)
-				if end {
+				if unshare {
 					return rest
 				}
 				return append(rest, identity.Share{Keys: keys, Principals: principals, Actions: actions})
@@ -66,11 +66,11 @@ Shares are kept in the identity file in the cluster's folder. A file that ` + "`
 	f.StringSliceVar(&principals, "with", nil, "accounts, or ARNs of users and roles")
 	f.StringSliceVar(&actions, "allow", nil, "what they may do, such as kms:Sign (default: what AWS's default permission allows)")
 	f.StringSliceVar(&regions, "region", nil, "only these Regions")
-	f.BoolVar(&end, "end", false, "stop sharing the key, with those of --with or with all")
+	f.BoolVar(&unshare, "end", false, "stop sharing the key, with those of --with or with all")
 	return cmd
 }
 
-// keyARNs are the ARNs of a key in the Regions that have it.
+// keyARNs resolves a key ID, alias or ARN to the key's ARN in each Region that has the key.
 func keyARNs(ctx context.Context, c *client.Client, text string, regions []string) (keys []string, err error) {
 	if name, err := arn.ParseKey(text); err == nil {
 		return []string{name.String()}, nil
@@ -82,12 +82,12 @@ func keyARNs(ctx context.Context, c *client.Client, text string, regions []strin
 	if key.Region != "" {
 		regions = []string{key.Region}
 	}
-	states, silent, err := c.KeyStates(ctx, regions, key, control.Point{})
+	states, unreachable, err := c.KeyStates(ctx, regions, key, control.Point{})
 	switch {
 	case err != nil:
 		return nil, err
-	case len(silent) > 0:
-		return nil, fmt.Errorf("%w: no node of %s answers: name the other Regions with --region", cluster.ErrUnknown, strings.Join(silent, ", "))
+	case len(unreachable) > 0:
+		return nil, fmt.Errorf("%w: no node of %s answers: name the other Regions with --region", cluster.ErrUnknown, strings.Join(unreachable, ", "))
 	}
 	for _, s := range states {
 		if s.Own != nil && s.Own.State != "Deleted" {

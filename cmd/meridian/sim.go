@@ -74,7 +74,7 @@ func (a *app) printSim(r sim.Report) error {
 		Coverage sim.Coverage `json:"coverage"`
 	}{r.Seeds, r.Steps, r.Elapsed.Round(time.Millisecond).Seconds(), failures, r.Coverage}, fmt.Sprintln(r))
 	if len(failures) > 0 {
-		err = errors.Join(err, errSaid)
+		err = errors.Join(err, errReported)
 	}
 	return err
 }

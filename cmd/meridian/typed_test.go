@@ -20,8 +20,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario"
 )
 
-// TestWhatStoriesHaveTyped: each command that a story tells people to type exists, with its flags.
-func TestWhatStoriesHaveTyped(t *testing.T) {
+// TestScenarioCommandsAreValid checks that every command suggested by a built-in scenario parses.
+func TestScenarioCommandsAreValid(t *testing.T) {
 	library, err := scenario.Library()
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +33,7 @@ func TestWhatStoriesHaveTyped(t *testing.T) {
 				for line := range strings.SplitSeq(command.Typed, "\n") {
 					if words := strings.Fields(line); len(words) > 0 && words[0] == "meridian" {
 						tried++
-						if err := typed(words[1:]); err != nil {
+						if err := validateCommandLine(words[1:]); err != nil {
 							t.Errorf("%s, line %d: %s: %v", s.Name, command.Line, line, err)
 						}
 					}
@@ -46,11 +46,11 @@ func TestWhatStoriesHaveTyped(t *testing.T) {
 	}
 }
 
-// TestWhatTheManualHasTyped: so does each command in a block of the manual.
-func TestWhatTheManualHasTyped(t *testing.T) {
-	commands := manual(t)
+// TestManualCommandsAreValid checks that every command in the manual's code blocks parses.
+func TestManualCommandsAreValid(t *testing.T) {
+	commands := manualCommands(t)
 	for command, page := range commands {
-		if err := typed(strings.Fields(command)); err != nil {
+		if err := validateCommandLine(strings.Fields(command)); err != nil {
 			t.Errorf("%s: meridian %s: %v", page, command, err)
 		}
 	}
@@ -59,15 +59,15 @@ func TestWhatTheManualHasTyped(t *testing.T) {
 	}
 }
 
-// manual finds the commands that the manual has people type, without the program's name, each with its page.
-func manual(t *testing.T) map[string]string {
+// manualCommands maps each meridian command in the manual, without the binary's name, to its page.
+func manualCommands(t *testing.T) map[string]string {
 	t.Helper()
 	pages, err := filepath.Glob("../../docs/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	blocks := regexp.MustCompile("(?ms)^```(?:sh|console)\n(.*?)^```")
-	typed := regexp.MustCompile(`(?m)(?:^(?:\$ )?|[|&(] ?)meridian ([^#|&;)>\n]+)`)
+	commandLine := regexp.MustCompile(`(?m)(?:^(?:\$ )?|[|&(] ?)meridian ([^#|&;)>\n]+)`)
 	found := map[string]string{}
 	for _, page := range append(pages, "../../README.md") {
 		text, err := os.ReadFile(page)
@@ -76,7 +76,7 @@ func manual(t *testing.T) map[string]string {
 		}
 		for _, block := range blocks.FindAllSubmatch(text, -1) {
 			lines := strings.ReplaceAll(string(block[1]), "\\\n", "")
-			for _, command := range typed.FindAllStringSubmatch(lines, -1) {
+			for _, command := range commandLine.FindAllStringSubmatch(lines, -1) {
 				found[strings.TrimSpace(command[1])] = filepath.Base(page)
 			}
 		}
@@ -84,8 +84,9 @@ func manual(t *testing.T) map[string]string {
 	return found
 }
 
-// TestWhatMessagesHaveTyped: so does each command in a message of the program, where arguments may be left out.
-func TestWhatMessagesHaveTyped(t *testing.T) {
+// TestMessageCommandsAreValid checks that every command quoted in a string literal of the module
+// parses. Missing arguments are allowed.
+func TestMessageCommandsAreValid(t *testing.T) {
 	advice := regexp.MustCompile("`(?:meridian )?([a-z][a-z-]*)((?: [^`[]*)?)`")
 	verbs := strings.NewReplacer("%s", "us-east-1/1", "%[1]s", "us-east-1/1", "%d", "1", "%q", "name", "%.80q", "name")
 	root, tried := (&app{}).root(), 0
@@ -110,10 +111,10 @@ func TestWhatMessagesHaveTyped(t *testing.T) {
 				words := strings.Fields(verbs.Replace(found[1] + found[2]))
 				cmd, _, err := root.Find(words[:1])
 				if known := err == nil && cmd != root; !known && !strings.HasPrefix(found[0], "`meridian ") {
-					continue // another program's, or no command at all
+					continue // not a meridian command
 				}
 				if tried++; len(words) > 1 {
-					err = typed(words)
+					err = validateCommandLine(words)
 				}
 				var value *pflag.ValueRequiredError
 				named := errors.As(err, &value) || errors.Is(err, pflag.ErrHelp) || err != nil && strings.Contains(err.Error(), "needs more")
@@ -130,8 +131,8 @@ func TestWhatMessagesHaveTyped(t *testing.T) {
 	}
 }
 
-// typed says what is wrong with the words behind the program's name.
-func typed(words []string) error {
+// validateCommandLine parses the arguments after "meridian" without running the command.
+func validateCommandLine(words []string) error {
 	root := (&app{out: io.Discard, err: io.Discard, env: os.Getenv}).root()
 	cmd, rest, err := root.Find(words)
 	if err == nil {

@@ -30,17 +30,17 @@ unsealed there, with --data as for ` + "`meridian join`" + `. The PIN of a PKCS#
   meridian unseal us-east-1/2`,
 		Args:              between(0, 1),
 		ValidArgsFunction: a.targets(false),
-		RunE: with(a.part, func(ctx context.Context, from *client.Client, args []string) error {
+		RunE: with(a.openPartial, func(ctx context.Context, from *client.Client, args []string) error {
 			c := &cluster.Cluster{Dir: from.Dir, File: from.File, Note: from.Note}
 			names, err := c.File.Here(), error(nil)
-			if client.Whole(c.Dir) != nil { // only one node is on this machine
+			if client.Whole(c.Dir) != nil { // a joined machine, whose directory holds only its own node
 				names = c.File.Nodes()
 			}
 			if len(args) > 0 {
 				names, err = from.Resolve(ctx, args[0])
 			}
 			if err == nil {
-				err = a.askPassphrase(c.File.RootKey, false)
+				err = a.promptPassphrase(c.File.RootKey, false)
 			}
 			if err != nil {
 				return err
@@ -59,34 +59,36 @@ unsealed there, with --data as for ` + "`meridian join`" + `. The PIN of a PKCS#
 	}
 }
 
-// needsPassphrase asks for the passphrase of a cluster that is to be started or made, where one is needed.
-func (a *app) needsPassphrase(dir, asked string) error {
+// ensurePassphrase prompts for the root key passphrase if the cluster in dir, or the requested
+// --root-key provider, needs one.
+func (a *app) ensurePassphrase(dir, requested string) error {
 	file, err := layout.ReadCluster(layout.Dir(dir))
 	if err == nil && file.RootKey == "passphrase" {
-		if err := a.askPassphrase(file.RootKey, false); err != nil || asked == "" {
+		if err := a.promptPassphrase(file.RootKey, false); err != nil || requested == "" {
 			return err
 		}
 	}
-	return a.askPassphrase(asked, err != nil)
+	return a.promptPassphrase(requested, err != nil)
 }
 
-// askPassphrase asks at the terminal for a passphrase that the environment lacks, and puts it there: for the nodes, too, which this
-// process starts. Without a terminal those nodes are sealed.
-func (a *app) askPassphrase(rootKey string, isNew bool) error {
+// promptPassphrase prompts for the root key passphrase unless it is already in the environment, and
+// exports it so that child node processes inherit it. Without a terminal it does nothing, and those
+// nodes start sealed.
+func (a *app) promptPassphrase(rootKey string, isNew bool) error {
 	in := int(os.Stdin.Fd())
 	if rootKey != "passphrase" || a.env(rootlock.PassphraseVariable) != "" || !term.IsTerminal(in) {
 		return nil
 	}
-	ask := func(what string) (string, error) {
-		fmt.Fprint(a.err, what)
+	prompt := func(label string) (string, error) {
+		fmt.Fprint(a.err, label)
 		text, err := a.readPassword(in)
 		fmt.Fprintln(a.err)
 		return string(text), err
 	}
-	given, err := ask("Passphrase of the root keys: ")
+	given, err := prompt("Passphrase of the root keys: ")
 	if err == nil && isNew {
 		var again string
-		if again, err = ask("The same again: "); err == nil && again != given {
+		if again, err = prompt("The same again: "); err == nil && again != given {
 			err = errors.New("the two passphrases differ")
 		}
 	}
@@ -118,7 +120,7 @@ func (a *app) readPassword(terminal int) (text []byte, err error) {
 	}
 }
 
-// rootKeyFlag is what --root-key says of itself.
-func rootKeyFlag() string {
+// rootKeyUsage returns the help text of --root-key.
+func rootKeyUsage() string {
 	return "what keeps the nodes' root keys: " + cluster.RootInFile + ", " + rootlock.Forms + " (default " + cluster.RootInFile + ")"
 }

@@ -19,7 +19,7 @@ import (
 )
 
 func (a *app) up() *cobra.Command {
-	var o choices
+	var o clusterFlags
 	var detach bool
 	var timeout time.Duration
 	var listen string
@@ -67,7 +67,7 @@ access key ` + "`test`" + ` and 12-digit account numbers work. ` + "`meridian id
 			}
 			if !detach {
 				if err := c.ClaimSupervision(); err == nil {
-					return a.upHere(cmd.Context(), c, timeout, o.keys)
+					return a.upForeground(cmd.Context(), c, timeout, o.keys)
 				} else if !errors.Is(err, cluster.ErrSupervised) {
 					return err
 				}
@@ -75,26 +75,27 @@ access key ` + "`test`" + ` and 12-digit account numbers work. ` + "`meridian id
 			return a.upDetached(cmd.Context(), c, timeout, o.keys)
 		},
 	}
-	o.flags(cmd)
+	o.register(cmd)
 	f := cmd.Flags()
 	f.StringVar(&listen, "listen", "", "address where the front door answers callers, such as 0.0.0.0; nodes on other machines answer theirs then, too (default "+cluster.DefaultHost+")")
 	f.StringVar(&o.ListenPeers, "listen-peers", "", "name or address of this machine by which nodes on other machines reach it: see invite and join (default "+cluster.DefaultHost+")")
 	f.StringToStringVar(&o.Hosts, "host", nil, "a node that runs on a machine of its own, and where others reach that, as us-east-1/2=b.example.com; may be repeated; for a new Region")
 	f.IntVar(&o.Nodes, "nodes", 0, fmt.Sprintf("nodes in each Region (default %d)", cluster.DefaultNodes))
 	f.IntVar(&o.Port, "port", 0, fmt.Sprintf("port of the front door; the others lie above it (default %d)", cluster.DefaultPort))
-	a.needless(cmd, "transport", "string", "Regions talk over NATS")
+	a.addIgnoredFlag(cmd, "transport", "string", "Regions talk over NATS")
 	f.BoolVar(&detach, "detach", false, "leave a supervisor behind and return when all is ready")
 	f.DurationVar(&timeout, "timeout", time.Minute, "how long to wait until all is ready; without --detach the command then says what is missing, and goes on")
 	return cmd
 }
 
-// upDetached leaves the cluster to a supervisor process. If that fails, the cluster stays, so that people can look at it.
+// upDetached starts the cluster under a background supervisor and waits until it is ready. On
+// failure it leaves the processes running for inspection.
 func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.Duration, keys *seed.File) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := c.Detach(ctx)
 	if err == nil {
-		err = a.settle(ctx, c, keys)
+		err = a.finishStartup(ctx, c, keys)
 	}
 	if err != nil {
 		if n := process.Living(c.Dir); n > 0 {
@@ -102,13 +103,14 @@ func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.D
 		}
 		return err
 	}
-	return a.endpoints(c, a.program()+" env")
+	return a.printEndpoints(c, a.commandPrefix()+" env")
 }
 
-// upHere supervises the cluster in this process until it is told to end. The process has claimed the cluster already. Whatever is missing,
-// what runs goes on; only a first start that fails ends it.
-func (a *app) upHere(ctx context.Context, c *cluster.Cluster, timeout time.Duration, keys *seed.File) error {
-	a.data = string(c.Dir) // people type the commands that it prints in other folders
+// upForeground supervises the cluster in this process until ctx is canceled. The caller must have
+// called ClaimSupervision. A cluster that is only partly up, or not ready within timeout, keeps
+// running; any other startup error stops it.
+func (a *app) upForeground(ctx context.Context, c *cluster.Cluster, timeout time.Duration, keys *seed.File) error {
+	a.data = string(c.Dir) // an absolute path keeps printed commands valid in any directory
 	screen := a.screen()
 	if screen != nil {
 		a.err = screen
@@ -116,20 +118,20 @@ func (a *app) upHere(ctx context.Context, c *cluster.Cluster, timeout time.Durat
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	supervised := make(chan error, 1)
-	own := *c // settle changes c.File meanwhile
+	own := *c // copy, because finishStartup modifies c.File concurrently
 	go func() {
 		supervised <- own.Supervise(ctx)
 		cancel()
 	}()
-	settled := make(chan error, 1)
-	go func() { settled <- a.settle(ctx, c, keys) }()
+	started := make(chan error, 1)
+	go func() { started <- a.finishStartup(ctx, c, keys) }()
 	var err error
 	select {
-	case err = <-settled:
+	case err = <-started:
 	case <-time.After(timeout):
 		a.note("not all is ready after %v; what runs goes on", timeout)
 		go func() {
-			if err := <-settled; ctx.Err() == nil {
+			if err := <-started; ctx.Err() == nil {
 				a.note("%v", cmp.Or(err, errAllReady))
 			}
 		}()
@@ -139,24 +141,25 @@ func (a *app) upHere(ctx context.Context, c *cluster.Cluster, timeout time.Durat
 		err = nil
 	}
 	if err == nil {
-		err = a.endpoints(c, a.program()+" env")
+		err = a.printEndpoints(c, a.commandPrefix()+" env")
 	}
 	if err == nil {
-		err = a.follow(ctx, c, screen)
+		err = a.followStatus(ctx, c, screen)
 	}
-	told := ctx.Err() != nil
+	canceled := ctx.Err() != nil
 	cancel()
-	if ended := <-supervised; ended != nil || told {
-		return ended // the reason of the end says more than the errors that followed from it
+	if superviseErr := <-supervised; superviseErr != nil || canceled {
+		return superviseErr // the supervisor's error is the root cause of any other
 	}
 	return err
 }
 
-// errAllReady is good news that came late.
+// errAllReady is the message printed when the cluster becomes ready after --timeout.
 var errAllReady = errors.New("all is ready now")
 
-// settle waits until all is ready, and puts into the cluster what was asked for.
-func (a *app) settle(ctx context.Context, c *cluster.Cluster, keys *seed.File) error {
+// finishStartup waits until the cluster is ready and any requested recording has started, then
+// creates the seed file's keys.
+func (a *app) finishStartup(ctx context.Context, c *cluster.Cluster, keys *seed.File) error {
 	if err := c.AwaitReady(ctx); err != nil {
 		return err
 	}
@@ -166,38 +169,40 @@ func (a *app) settle(ctx context.Context, c *cluster.Cluster, keys *seed.File) e
 	return a.seed(ctx, c, keys)
 }
 
-// follow shows the cluster until ctx ends: on the screen if there is one, else with a line for each change.
-func (a *app) follow(ctx context.Context, c *cluster.Cluster, screen *screen) error {
-	const end = "Ctrl-C takes everything down"
+// followStatus displays the cluster's status until ctx is canceled: full-screen if screen is not
+// nil, otherwise as one line per change.
+func (a *app) followStatus(ctx context.Context, c *cluster.Cluster, screen *screen) error {
+	const hint = "Ctrl-C takes everything down"
 	if screen != nil {
 		defer screen.close()
-		return a.watch(ctx, c.Client(), func(s *view.Status) { screen.show(s.Text() + "\n" + end) })
+		return a.watch(ctx, c.Client(), func(s *view.Status) { screen.show(s.Text() + "\n" + hint) })
 	}
-	a.note("running; %s", end)
-	said := make(map[string]string)
-	say := func(about, now string) {
-		if said[about] != now {
-			said[about] = now
-			a.note("%s  %s", time.Now().Format(time.TimeOnly), now)
+	a.note("running; %s", hint)
+	last := make(map[string]string)
+	printIfChanged := func(subject, line string) {
+		if last[subject] != line {
+			last[subject] = line
+			a.note("%s  %s", time.Now().Format(time.TimeOnly), line)
 		}
 	}
 	return a.watch(ctx, c.Client(), func(s *view.Status) {
 		for _, r := range s.Regions {
-			say(r.Region, r.Line())
+			printIfChanged(r.Region, r.Line())
 		}
 		for _, advice := range s.Advice() {
-			say(advice.About+" ", advice.Text("meridian"))
+			printIfChanged(advice.About+" ", advice.Text("meridian"))
 		}
 	})
 }
 
-// endpoints prints where the cluster is, and the command env that leads a shell to it.
-func (a *app) endpoints(c *cluster.Cluster, env string) error {
+// printEndpoints prints the cluster's URLs and suggests env, the command that configures a shell to
+// use them.
+func (a *app) printEndpoints(c *cluster.Cluster, env string) error {
 	type endpoint struct {
 		Region   string `json:"region"`
 		Endpoint string `json:"endpoint"`
 	}
-	door := "http://" + c.File.Addr(c.File.Port)
+	frontURL := "http://" + c.File.Addr(c.File.Port)
 	var regions []endpoint
 	for _, r := range c.File.Regions {
 		regions = append(regions, endpoint{r.Name, "http://" + c.File.Addr(r.Port)})
@@ -207,8 +212,8 @@ func (a *app) endpoints(c *cluster.Cluster, env string) error {
 		Folder    string     `json:"folder"`
 		Endpoint  string     `json:"endpoint"`
 		Regions   []endpoint `json:"regions"`
-	}{c.File.ID, string(c.Dir), door, regions}, view.Table(func(row func(string, ...any)) {
-		row("front door\t%s\t(every Region, told apart by the signature)", door)
+	}{c.File.ID, string(c.Dir), frontURL, regions}, view.Table(func(row func(string, ...any)) {
+		row("front door\t%s\t(every Region, told apart by the signature)", frontURL)
 		for _, r := range regions {
 			row("%s\t%s", r.Region, r.Endpoint)
 		}
@@ -237,7 +242,7 @@ func (a *app) down() *cobra.Command {
 				a.note("%s is gone", a.data)
 			case !ran:
 				a.note("nothing ran")
-				if other := a.folder(); other != a.data {
+				if other := a.dataDir(); other != a.data {
 					a.note("a cluster runs in %s: `meridian down --data %s` ends it", other, view.Quoted(other))
 				}
 			}
@@ -248,7 +253,8 @@ func (a *app) down() *cobra.Command {
 	return cmd
 }
 
-// noteDevelopmentKeys says so if the access key that is printed does not work.
+// noteDevelopmentKeys warns if the cluster rejects the development access key that `env` and
+// `aws-config` print.
 func (a *app) noteDevelopmentKeys(c *cluster.Cluster) {
 	switch keys, err := c.Client().DevelopmentKeys(); {
 	case err != nil:
@@ -274,7 +280,7 @@ which they know the cluster. They then trust no other: unset AWS_CA_BUNDLE befor
   eval "$(meridian env --endpoint http://127.0.0.1:4566)"`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			found, err := a.variables(cmd.Context(), endpoint, secure)
+			found, err := a.clientEnv(cmd.Context(), endpoint, secure)
 			if err != nil {
 				return err
 			}
@@ -290,48 +296,49 @@ which they know the cluster. They then trust no other: unset AWS_CA_BUNDLE befor
 	return cmd
 }
 
-// variables are those of the cluster at an endpoint; empty: of --data, or the one that answers where clients look for it.
-func (a *app) variables(ctx context.Context, endpoint string, secure bool) ([][2]string, error) {
+// clientEnv returns the environment variables that point AWS clients at a cluster. If endpoint is
+// empty, it uses the cluster in --data, falling back to the default local endpoint.
+func (a *app) clientEnv(ctx context.Context, endpoint string, secure bool) ([][2]string, error) {
 	if endpoint != "" {
 		if secure {
 			return nil, fmt.Errorf("%w: --tls needs the certificate in the cluster's folder, and --endpoint is for clusters without one here", cluster.ErrUsage)
 		}
-		return variablesAt(ctx, endpoint)
+		return clientEnvAt(ctx, endpoint)
 	}
 	c, err := a.open()
 	if err != nil {
-		if door, local := a.door(); local && !secure && a.data == process.DefaultFolder {
-			if found, err := variablesAt(ctx, door); err == nil {
+		if frontURL, local := a.defaultEndpoint(); local && !secure && a.data == process.DefaultFolder {
+			if found, err := clientEnvAt(ctx, frontURL); err == nil {
 				return found, nil
 			}
 		}
 		return nil, err
 	}
 	a.noteDevelopmentKeys(c)
-	door, bundle := "http://"+c.File.Addr(c.File.Port), ""
+	frontURL, bundle := "http://"+c.File.Addr(c.File.Port), ""
 	if secure {
 		if len(c.File.Authority) == 0 {
 			return nil, errors.New("an earlier version made this cluster, and it has no certificate yet: `meridian down` and `meridian up` once")
 		}
-		door, bundle = "https://"+c.File.Addr(c.File.Port), c.Dir.AuthorityBundle()
+		frontURL, bundle = "https://"+c.File.Addr(c.File.Port), c.Dir.AuthorityBundle()
 	}
-	return view.Env(door, c.File.Regions[0].Name, bundle), nil
+	return view.Env(frontURL, c.File.Regions[0].Name, bundle), nil
 }
 
-func variablesAt(ctx context.Context, endpoint string) ([][2]string, error) {
+func clientEnvAt(ctx context.Context, endpoint string) ([][2]string, error) {
 	at, err := url.Parse(endpoint)
 	if err != nil || at.Scheme != "http" && at.Scheme != "https" || at.Host == "" {
 		return nil, fmt.Errorf("%w: --endpoint %.80q is no URL such as http://%s:%d", cluster.ErrUsage, endpoint, cluster.DefaultHost, cluster.DefaultPort)
 	}
-	door := at.Scheme + "://" + at.Host
-	o, err := frontdoor.AskAt(ctx, door)
+	frontURL := at.Scheme + "://" + at.Host
+	o, err := frontdoor.AskAt(ctx, frontURL)
 	if err == nil && len(o.Regions) == 0 {
 		err = errors.New("something else answers there")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("no cluster at %s: %w", door, err)
+		return nil, fmt.Errorf("no cluster at %s: %w", frontURL, err)
 	}
-	return view.Env(door, o.Regions[0].Region, ""), nil
+	return view.Env(frontURL, o.Regions[0].Region, ""), nil
 }
 
 func (a *app) awsConfig() *cobra.Command {
@@ -357,15 +364,15 @@ func (a *app) doctor() *cobra.Command {
   meridian doctor -o json | jq '.[] | select(.grade != "ok")'`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			findings := cluster.Diagnose(cmd.Context(), a.folder(), a.env)
+			findings := cluster.Diagnose(cmd.Context(), a.dataDir(), a.env)
 			err := a.show(findings, view.Table(func(row func(string, ...any)) {
 				for _, f := range findings {
-					row("%s\t%s\t%s", f.Grade, f.About, a.typed(f.Says))
+					row("%s\t%s\t%s", f.Grade, f.About, a.expandCommands(f.Says))
 				}
 			}))
 			for _, f := range findings {
 				if f.Grade == cluster.Bad {
-					err = errors.Join(err, errSaid)
+					err = errors.Join(err, errReported)
 				}
 			}
 			return err

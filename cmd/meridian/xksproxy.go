@@ -20,10 +20,11 @@ import (
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
-// defaultXKSHost is a name that the public internet does not have.
+// defaultXKSHost is under the reserved domain example.com, so it cannot name a real proxy.
 const defaultXKSHost = "xks.example.com"
 
-// xksProxy runs a proxy of an external key manager, which can fail on demand.
+// xksProxy builds `meridian xks-proxy`, which runs a simulated external key store (XKS) proxy with
+// fault injection.
 func (a *app) xksProxy() *cobra.Command {
 	host, listen, quiet := defaultXKSHost, "127.0.0.1:0", false
 	cmd := &cobra.Command{
@@ -66,7 +67,8 @@ call of KMS.
 	return cmd
 }
 
-// setXKSProxy changes a proxy that may run.
+// setXKSProxy builds `xks-proxy set`, which changes a proxy's settings whether or not it is
+// running.
 func (a *app) setXKSProxy(host *string) *cobra.Command {
 	var fault, client string
 	var delay time.Duration
@@ -89,8 +91,8 @@ func (a *app) setXKSProxy(host *string) *cobra.Command {
 			if _, err := c.Region(client); err != nil && cmd.Flags().Changed("client") && client != "anyone" {
 				return err
 			}
-			folder := c.Dir.XKSProxy(*host)
-			err = xksproxy.Change(folder, func(s *xksproxy.Settings) error {
+			dir := c.Dir.XKSProxy(*host)
+			err = xksproxy.Change(dir, func(s *xksproxy.Settings) error {
 				if cmd.Flags().Changed("fault") {
 					s.Fault = xksproxy.Fault(strings.TrimPrefix(fault, "none"))
 				}
@@ -118,7 +120,7 @@ func (a *app) setXKSProxy(host *string) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 			}
-			return a.showXKSProxy(folder)
+			return a.showXKSProxy(dir)
 		},
 	}
 	cmd.Flags().StringVar(&fault, "fault", "", "what is wrong with the proxy from now on; none: nothing")
@@ -131,7 +133,7 @@ func (a *app) setXKSProxy(host *string) *cobra.Command {
 	return cmd
 }
 
-// eachKey does something with keys that must be there.
+// eachKey calls do for each of the proxy's keys in ids, and fails on an unknown ID.
 func eachKey(s *xksproxy.Settings, ids []string, do func(*xksproxy.Key)) error {
 	for _, id := range ids {
 		k := s.Key(id)
@@ -143,7 +145,7 @@ func eachKey(s *xksproxy.Settings, ids []string, do func(*xksproxy.Key)) error {
 	return nil
 }
 
-// xksProxyState is a proxy without its secrets.
+// xksProxyState is the JSON output for an XKS proxy. It omits credentials and key material.
 type xksProxyState struct {
 	Fault       string        `json:"fault"`
 	DelayMillis int           `json:"delayMillis"`
@@ -158,8 +160,8 @@ type xksKeyState struct {
 	Materials int      `json:"materials"`
 }
 
-func (a *app) showXKSProxy(folder string) error {
-	s, err := xksproxy.Read(folder)
+func (a *app) showXKSProxy(dir string) error {
+	s, err := xksproxy.Read(dir)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,7 @@
 //go:build !js
 
-// Command playground prints what the page without a server shows until its program is there: the first answers of that program, by
-// their questions.
+// Command playground, when built natively, prints the browser playground's initial responses as
+// JSON, keyed by request. The page displays them while the WebAssembly build is loading.
 package main
 
 import (
@@ -21,9 +21,9 @@ func main() {
 		log.Fatal(err)
 	}
 	go p.Run(ctx)
-	answers, err := p.First(ctx)
+	responses, err := p.First(ctx)
 	if err == nil {
-		err = json.NewEncoder(os.Stdout).Encode(answers)
+		err = json.NewEncoder(os.Stdout).Encode(responses)
 	}
 	if err != nil {
 		log.Fatal(err)

@@ -1,7 +1,8 @@
 //go:build js
 
-// Command playground is the program of the page that needs no server. It runs in a worker of the visitor's browser, and gives it the
-// function answer(path, body, done), which calls done(status, text).
+// Command playground, when built for WebAssembly, is the backend of the browser playground. It runs
+// in a Web Worker and exports the JavaScript function answer(path, body, done), which handles a
+// request and calls done(status, text).
 package main
 
 import (

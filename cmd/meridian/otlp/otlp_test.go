@@ -16,8 +16,8 @@ import (
 
 var quiet = slog.New(slog.DiscardHandler)
 
-// TestSpansArriveWhereTheEnvironmentSays sends one to a receiver of this test.
-func TestSpansArriveWhereTheEnvironmentSays(t *testing.T) {
+// TestSpansReachConfiguredEndpoint exports spans to a local collector.
+func TestSpansReachConfiguredEndpoint(t *testing.T) {
 	var mu sync.Mutex
 	got := map[string][]byte{}
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -48,8 +48,8 @@ func TestSpansArriveWhereTheEnvironmentSays(t *testing.T) {
 	}
 }
 
-// TestWhoDoesNotAskGetsNothing lists the environments in which nothing runs.
-func TestWhoDoesNotAskGetsNothing(t *testing.T) {
+// TestTracingDisabled covers the environments in which no Tracer is created.
+func TestTracingDisabled(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		env  map[string]string

@@ -21,9 +21,6 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/typo"
 )
 
-// baselineName names the baseline server, both as a command and as the default of bench --against.
-const baselineName = "floor"
-
 // benchFlags holds the flags of `meridian bench`.
 type benchFlags struct {
 	bench.Options
@@ -182,15 +179,6 @@ func (a *app) runBench(ctx context.Context, o *benchFlags, kinds []bench.Kind, s
 		a.note("%s shows it all", o.report)
 	}
 	return a.show(all, text.String())
-}
-
-func (a *app) baseline() *cobra.Command {
-	return &cobra.Command{
-		Use:   baselineName,
-		Short: "Run what bench compares with, until stdin ends",
-		Args:  exactly(0),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return bench.ServeFloor(cmd.InOrStdin(), a.out) },
-	}
 }
 
 // clusterTarget returns the benchmark target for the cluster in dir: the leader of its first

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"os"
 	"strings"
@@ -191,15 +190,4 @@ func (a *app) chaosTarget(ctx context.Context, o *chaosFlags) (c *cluster.Cluste
 		return nil, nil, err
 	}
 	return chaos.Own(ctx, o.place)
-}
-
-func writeReport(name string, write func(io.Writer) error) error {
-	f, err := os.Create(name)
-	if err != nil {
-		return fmt.Errorf("write the report: %w", err)
-	}
-	if err := errors.Join(write(f), f.Close()); err != nil {
-		return fmt.Errorf("write the report: %w", err)
-	}
-	return nil
 }

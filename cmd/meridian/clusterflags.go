@@ -19,8 +19,11 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/rootlock"
+	"github.com/meridian-kms/meridian/region/throttle"
 	"github.com/meridian-kms/meridian/region/trust"
 	"github.com/meridian-kms/meridian/region/xks"
+	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
@@ -251,4 +254,66 @@ func rejectZeroFlags(cmd *cobra.Command, o cluster.Options) error {
 		}
 	}
 	return nil
+}
+
+// setLag applies the --lag profile if p is not nil, then warns if replication is delayed or paused.
+func (a *app) setLag(ctx context.Context, c *cluster.Cluster, p *lagprofile.Profile) error {
+	if p != nil {
+		if err := c.TurnDials(ctx, func(d *replication.Settings) { d.Lag = *p }); err != nil {
+			return err
+		}
+	}
+	d, err := c.Client().Dials()
+	if err != nil {
+		return err
+	}
+	if !d.Lag.Instant() {
+		a.note("lag profile %s: messages between Regions are held back for up to %v", d.Lag.Name, d.Lag.Longest())
+	}
+	if len(d.Paused) > 0 {
+		a.note("synchronisation is paused: %s; `meridian sync resume` ends that", strings.Join(d.Paused, ", "))
+	}
+	return nil
+}
+
+// readThrottle returns the quota configuration for a --throttle value: aws, off or a file. A nil
+// result leaves the cluster's quotas unchanged, and an empty one disables them.
+func readThrottle(value string) ([]byte, error) {
+	switch value {
+	case "":
+		return nil, nil
+	case "off":
+		return []byte{}, nil
+	case "aws":
+		return []byte("base: aws\n"), nil
+	}
+	text, err := textfile.ReadFile(os.Open, value, throttle.MaxBytes)
+	if err != nil {
+		return nil, fmt.Errorf("%w: --throttle is aws, off or a file: %w", cluster.ErrUsage, err)
+	}
+	// The Region affects only the rates, not the file's validity, so parse without one.
+	if _, err := throttle.Parse(text, ""); err != nil {
+		return nil, fmt.Errorf("%w: --throttle %s: %w", cluster.ErrUsage, value, err)
+	}
+	if len(text) == 0 {
+		return nil, fmt.Errorf("%w: --throttle %s is empty: say off for no quotas", cluster.ErrUsage, value)
+	}
+	return text, nil
+}
+
+// readIdentity reads and validates the --identity file. It returns nil if path is empty.
+func readIdentity(path string) (*cluster.Identity, error) {
+	if path == "" {
+		return nil, nil
+	}
+	_, text, err := parseIdentity(path)
+	if err != nil {
+		return nil, fmt.Errorf("%w: --identity: %w", cluster.ErrUsage, err)
+	}
+	return &cluster.Identity{Path: path, Text: text}, nil
+}
+
+// rootKeyUsage returns the help text of --root-key.
+func rootKeyUsage() string {
+	return "what keeps the nodes' root keys: " + cluster.RootInFile + ", " + rootlock.Forms + " (default " + cluster.RootInFile + ")"
 }

@@ -4,18 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
-	"github.com/meridian-kms/meridian/internal/escape"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -141,49 +136,4 @@ func (a *app) showEvents(ctx context.Context, c *client.Client, h *eventsFlags) 
 		a.note("%d events in %s", seen, h.file)
 	}
 	return err
-}
-
-// createOutput creates the named file and returns a writer and a close function. An empty name
-// selects stdout.
-func (a *app) createOutput(name string) (io.Writer, func() error, error) {
-	if name == "" {
-		return a.out, func() error { return nil }, nil
-	}
-	f, err := os.Create(name)
-	if err != nil {
-		return nil, nil, fmt.Errorf("export the events: %w", err)
-	}
-	return escape.Writer(f), f.Close, nil
-}
-
-// terminal returns the file descriptor of stdout, if it is a terminal.
-func (a *app) terminal() (fd int, ok bool) {
-	f, ok := a.rawOut.(*os.File)
-	if !ok || !term.IsTerminal(int(f.Fd())) {
-		return 0, false
-	}
-	return int(f.Fd()), true
-}
-
-// width returns the output width in columns: requested if positive, else the terminal's width,
-// $COLUMNS, or 120.
-func (a *app) width(requested int) int {
-	if requested > 0 {
-		return requested
-	}
-	if fd, ok := a.terminal(); ok {
-		if n, _, err := term.GetSize(fd); err == nil && n > 0 {
-			return n
-		}
-	}
-	if n, err := strconv.Atoi(a.env("COLUMNS")); err == nil && n > 0 {
-		return min(n, 1000)
-	}
-	return 120
-}
-
-// useColor reports whether stdout is a terminal and the environment has not disabled color.
-func (a *app) useColor() bool {
-	_, ok := a.terminal()
-	return ok && a.env("NO_COLOR") == "" && a.env("TERM") != "dumb"
 }

@@ -86,18 +86,6 @@ second, what is written to identity.yaml in the folder.`,
 	}
 }
 
-// readIdentity reads and validates the --identity file. It returns nil if path is empty.
-func readIdentity(path string) (*cluster.Identity, error) {
-	if path == "" {
-		return nil, nil
-	}
-	_, text, err := parseIdentity(path)
-	if err != nil {
-		return nil, fmt.Errorf("%w: --identity: %w", cluster.ErrUsage, err)
-	}
-	return &cluster.Identity{Path: path, Text: text}, nil
-}
-
 func parseIdentity(path string) (*identity.Directory, []byte, error) {
 	text, err := textfile.ReadFile(os.Open, path, identity.MaxBytes)
 	if err != nil {

@@ -9,9 +9,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
-// defaultRowLimit is the default of --limit, the maximum number of rows in a table of keys.
-const defaultRowLimit = 100
-
 func (a *app) loss() *cobra.Command {
 	limit, key := defaultRowLimit, ""
 	cmd := &cobra.Command{

@@ -12,41 +12,24 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
-	"net/url"
 	"os"
 	"os/signal"
-	"runtime/debug"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/console"
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/cmd/meridian/otlp"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
-)
-
-// version is set by the linker.
-var version = ""
-
-const (
-	exitFailed  = 1
-	exitUsage   = 2
-	exitUnknown = 3
 )
 
 func main() {
@@ -116,120 +99,4 @@ func (a *app) main(args []string) int {
 		return node.ExitFatal
 	}
 	return exitFailed
-}
-
-// diskAdvice returns the next step to append to an error that a full disk caused.
-func diskAdvice(err error) string {
-	if !layout.IsDiskFull(err) || strings.Contains(err.Error(), "make room") {
-		return ""
-	}
-	return "; the disk is full: make room, then run the command again"
-}
-
-// errReported fails a command without printing a message, because the command's output already
-// describes the failure.
-var errReported = errors.New("see above")
-
-// message returns err's text without the ErrUsage or ErrUnknown prefix, which only selects the exit
-// code.
-func message(err error) string {
-	text := err.Error()
-	for _, kind := range []error{cluster.ErrUsage, cluster.ErrUnknown} {
-		if prefix := kind.Error() + ": "; errors.Is(err, kind) && len(text) > len(prefix) && text[:len(prefix)] == prefix {
-			return text[len(prefix):]
-		}
-	}
-	return text
-}
-
-// note prints a progress message or warning to stderr.
-func (a *app) note(format string, args ...any) {
-	fmt.Fprintln(a.err, indent(a.expandCommands(fmt.Sprintf(format, args...))))
-}
-
-// open opens the cluster in --data for administration, including starting and stopping its
-// processes.
-func (a *app) open() (*cluster.Cluster, error) {
-	p, err := process.ThisProgram()
-	if err != nil {
-		return nil, err
-	}
-	c, err := cluster.Open(a.dataDir(), p, a.note)
-	if err != nil {
-		return nil, a.explainOpenError(err)
-	}
-	if p, _ := process.Supervisor(c.Dir).Find(); p.Shared {
-		c.Program.Keeper = console.Keeper(c.Client())
-	}
-	return c, nil
-}
-
-// client returns a client for querying the cluster in --data.
-func (a *app) client() (*client.Client, error) {
-	c, err := client.Open(a.dataDir(), a.note)
-	return c, a.explainOpenError(err)
-}
-
-// dataDir returns the data directory of the target cluster. If --data has its default value and
-// holds no cluster, dataDir asks the local front door for its directory. This finds the temporary
-// directory of an in-memory `serve` cluster.
-func (a *app) dataDir() string {
-	if _, err := os.Stat(layout.Dir(a.data).ClusterFile()); err == nil || a.data != process.DefaultFolder {
-		return a.data
-	}
-	endpoint, local := a.defaultEndpoint()
-	if !local {
-		return a.data
-	}
-	if o, err := frontdoor.AskAt(context.Background(), endpoint); err == nil && o.Folder != "" {
-		return o.Folder
-	}
-	return a.data
-}
-
-// defaultEndpoint returns the URL in AWS_ENDPOINT_URL_KMS, or else the default front door URL, and
-// whether it is a loopback address.
-func (a *app) defaultEndpoint() (endpoint string, local bool) {
-	endpoint = cmp.Or(a.env("AWS_ENDPOINT_URL_KMS"), fmt.Sprintf("http://%s:%d", cluster.DefaultHost, cluster.DefaultPort))
-	u, err := url.Parse(endpoint)
-	return endpoint, err == nil && net.ParseIP(u.Hostname()).IsLoopback()
-}
-
-// explainOpenError replaces err with advice if a local front door responds but its data directory
-// cannot be opened, as when the cluster runs in a container.
-func (a *app) explainOpenError(err error) error {
-	dir := a.dataDir()
-	if err == nil || dir == a.data {
-		return err
-	}
-	endpoint, _ := a.defaultEndpoint()
-	return fmt.Errorf("the cluster at %s runs in a container, or as another user: call this program there, as in `docker exec NAME meridian status`. Here only `meridian env` works", endpoint)
-}
-
-// buildVersion returns the version set by the linker, falling back to the VCS revision and then the
-// module version.
-func buildVersion() string {
-	if version != "" {
-		return version
-	}
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return "unknown"
-	}
-	revision, dirty := "", ""
-	for _, s := range info.Settings {
-		switch {
-		case s.Key == "vcs.revision":
-			revision = s.Value[:min(len(s.Value), 12)]
-		case s.Key == "vcs.modified" && s.Value == "true":
-			dirty = "-dirty"
-		}
-	}
-	switch {
-	case revision != "":
-		return revision + dirty
-	case info.Main.Version != "": // set by `go install`
-		return info.Main.Version
-	}
-	return "unknown"
 }

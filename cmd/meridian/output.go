@@ -1,10 +1,16 @@
 package main
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/internal/escape"
 )
 
@@ -16,13 +22,28 @@ func (a *app) escapeOutput() {
 	}
 }
 
-// colorOut returns the writer for a diagram destined for w. Colors are control sequences, so a
-// colored diagram bypasses a.out and escapes its own text.
-func (a *app) colorOut(w io.Writer) (_ io.Writer, color bool) {
-	if w == a.out && a.useColor() {
-		return a.rawOut, true
+// defaultRowLimit is the default of --limit, the maximum number of rows in a table of keys.
+const defaultRowLimit = 100
+
+// show prints a command's result: v if -o json is set, otherwise text.
+func (a *app) show(v any, text string) error {
+	if a.aborted() {
+		return context.Canceled
 	}
-	return w, false
+	if a.json {
+		return a.printJSON(v)
+	}
+	_, err := fmt.Fprint(a.out, text)
+	return err
+}
+
+// showLine is like show for one item of a stream: it prints JSON on a single line.
+func (a *app) showLine(v any, text string) error {
+	if a.json {
+		return json.NewEncoder(a.out).Encode(v)
+	}
+	_, err := fmt.Fprint(a.out, text)
+	return err
 }
 
 // showScript is like show for shell commands. Unless stdout is a terminal it does not escape
@@ -35,8 +56,75 @@ func (a *app) showScript(v any, script string) error {
 	return err
 }
 
+// printJSON writes a value as indented JSON.
+func (a *app) printJSON(v any) error {
+	if a.aborted() {
+		return context.Canceled
+	}
+	e := json.NewEncoder(a.out)
+	e.SetIndent("", "  ")
+	return e.Encode(v)
+}
+
+// note prints a progress message or warning to stderr.
+func (a *app) note(format string, args ...any) {
+	fmt.Fprintln(a.err, indent(a.expandCommands(fmt.Sprintf(format, args...))))
+}
+
 // indent indents every line of a message but the first. Errors can span lines and can quote a
 // file or a server; a quoted line must not pass for a message of its own, such as "next: ...".
 func indent(message string) string {
 	return strings.ReplaceAll(strings.TrimRight(message, "\n"), "\n", "\n  ")
+}
+
+// lines formats names one per line.
+func lines(names []string) string { return strings.Join(names, "\n") + "\n" }
+
+// createOutput creates the named file and returns a writer and a close function. An empty name
+// selects stdout.
+func (a *app) createOutput(name string) (io.Writer, func() error, error) {
+	if name == "" {
+		return a.out, func() error { return nil }, nil
+	}
+	f, err := os.Create(name)
+	if err != nil {
+		return nil, nil, fmt.Errorf("export the events: %w", err)
+	}
+	return escape.Writer(f), f.Close, nil
+}
+
+func writeReport(name string, write func(io.Writer) error) error {
+	f, err := os.Create(name)
+	if err != nil {
+		return fmt.Errorf("write the report: %w", err)
+	}
+	if err := errors.Join(write(f), f.Close()); err != nil {
+		return fmt.Errorf("write the report: %w", err)
+	}
+	return nil
+}
+
+// printEndpoints prints the cluster's URLs and suggests env, the command that configures a shell to
+// use them.
+func (a *app) printEndpoints(c *cluster.Cluster, env string) error {
+	type endpoint struct {
+		Region   string `json:"region"`
+		Endpoint string `json:"endpoint"`
+	}
+	frontURL := "http://" + c.File.Addr(c.File.Port)
+	var regions []endpoint
+	for _, r := range c.File.Regions {
+		regions = append(regions, endpoint{r.Name, "http://" + c.File.Addr(r.Port)})
+	}
+	return a.show(struct {
+		ClusterID string     `json:"clusterId"`
+		Folder    string     `json:"folder"`
+		Endpoint  string     `json:"endpoint"`
+		Regions   []endpoint `json:"regions"`
+	}{c.File.ID, string(c.Dir), frontURL, regions}, view.Table(func(row func(string, ...any)) {
+		row("front door\t%s\t(every Region, told apart by the signature)", frontURL)
+		for _, r := range regions {
+			row("%s\t%s", r.Region, r.Endpoint)
+		}
+	})+"\nnext: eval \"$("+env+")\"\n")
 }

@@ -1,14 +1,11 @@
 package main
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/process"
 )
 
@@ -135,91 +132,4 @@ Results go to stdout, progress goes to stderr. Exit codes: 0 done, 1 failed, 2 w
 	a.setRootHelp(root)
 	a.addBashCompletionShim(root)
 	return root
-}
-
-// with returns a cobra RunE function that opens a cluster or client and passes it to do.
-func with[C any](open func() (C, error), do func(context.Context, C, []string) error) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, args []string) error {
-		c, err := open()
-		if err != nil {
-			return err
-		}
-		return do(cmd.Context(), c, args)
-	}
-}
-
-// findKey opens the cluster and resolves a key ID, alias or ARN. It rejects a malformed name before
-// contacting any node.
-func (a *app) findKey(ctx context.Context, name string, regions []string) (c *client.Client, key client.KeyName, err error) {
-	if err := client.CheckKeyName(name); err != nil {
-		return nil, key, err
-	}
-	if c, err = a.client(); err == nil {
-		key, err = c.FindKey(ctx, name, regions)
-	}
-	return c, key, err
-}
-
-// openWithKeyFilter opens the cluster for a command with an optional --key filter. If *name is set,
-// it is replaced with the key's ID.
-func (a *app) openWithKeyFilter(ctx context.Context, name *string, regions []string) (*client.Client, error) {
-	if *name == "" {
-		return a.client()
-	}
-	c, key, err := a.findKey(ctx, *name, regions)
-	*name = key.ID
-	return c, err
-}
-
-// show prints a command's result: v if -o json is set, otherwise text.
-func (a *app) show(v any, text string) error {
-	if a.aborted() {
-		return context.Canceled
-	}
-	if a.json {
-		return a.printJSON(v)
-	}
-	_, err := fmt.Fprint(a.out, text)
-	return err
-}
-
-// showLine is like show for one item of a stream: it prints JSON on a single line.
-func (a *app) showLine(v any, text string) error {
-	if a.json {
-		return json.NewEncoder(a.out).Encode(v)
-	}
-	_, err := fmt.Fprint(a.out, text)
-	return err
-}
-
-// printJSON writes a value as indented JSON.
-func (a *app) printJSON(v any) error {
-	if a.aborted() {
-		return context.Canceled
-	}
-	e := json.NewEncoder(a.out)
-	e.SetIndent("", "  ")
-	return e.Encode(v)
-}
-
-// targets returns a shell completion function for Region and node names, including REGION/leader if
-// leader is set.
-func (a *app) targets(leader bool) cobra.CompletionFunc {
-	return func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		c, err := a.open()
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		var names []string
-		for _, r := range c.File.Regions {
-			names = append(names, r.Name)
-			if leader {
-				names = append(names, r.Name+"/leader")
-			}
-			for _, n := range r.Nodes {
-				names = append(names, n.Name)
-			}
-		}
-		return names, cobra.ShellCompDirectiveNoFileComp
-	}
 }

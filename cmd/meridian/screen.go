@@ -1,25 +1,14 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
-	"unicode/utf8"
 
 	"golang.org/x/term"
 
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/internal/escape"
 )
 
@@ -100,26 +89,6 @@ func (s *screen) draw() {
 	}
 }
 
-// truncate shortens line to width runes, ending it with an ellipsis if it was longer.
-func truncate(line string, width int) string {
-	if utf8.RuneCountInString(line) > width {
-		return string([]rune(line)[:max(width-1, 0)]) + "…"
-	}
-	return line
-}
-
-// fit truncates each line of list to the terminal's width. Output to a file or pipe is unchanged.
-func (a *app) fit(list string) string {
-	if _, ok := a.terminal(); !ok {
-		return list
-	}
-	lines := strings.Split(list, "\n")
-	for i, line := range lines {
-		lines[i] = truncate(line, a.width(0))
-	}
-	return strings.Join(lines, "\n")
-}
-
 // close leaves the alternate screen buffer, restoring the terminal's previous content.
 func (s *screen) close() {
 	s.mu.Lock()
@@ -128,72 +97,4 @@ func (s *screen) close() {
 		fmt.Fprint(s.out, "\x1b[?1049l")
 	}
 	s.text, s.drawn = "", ""
-}
-
-// watch polls the cluster's status every second and passes it to show, until ctx is canceled.
-func (a *app) watch(ctx context.Context, c *client.Client, show func(*view.Status)) error {
-	for {
-		s, err := a.fetchStatus(ctx, c)
-		if ctx.Err() != nil { // canceled during the poll, so the status is incomplete
-			return nil
-		}
-		if _, gone := os.Stat(c.Dir.ClusterFile()); errors.Is(gone, fs.ErrNotExist) {
-			return fmt.Errorf("%s is gone", c.Dir)
-		}
-		if err != nil {
-			return err
-		}
-		show(&s)
-		if client.Wait(ctx, time.Second) != nil {
-			return nil
-		}
-	}
-}
-
-// fetchStatus returns the cluster's status, with the command prefix to use in suggested next steps.
-func (a *app) fetchStatus(ctx context.Context, c *client.Client) (view.Status, error) {
-	s, err := c.Status(ctx)
-	s.Program = a.commandPrefix()
-	return s, err
-}
-
-// commandPrefix returns the shell words that run this binary against this cluster, including --data
-// if needed.
-func (a *app) commandPrefix() string {
-	if a.data == process.DefaultFolder {
-		return a.executable()
-	}
-	return a.executable() + " --data " + view.Quoted(a.data)
-}
-
-// executable returns "meridian" if PATH resolves that name to this binary, and otherwise the
-// binary's quoted path.
-func (a *app) executable() string {
-	const name = "meridian"
-	self, err := os.Executable()
-	if found, lookErr := exec.LookPath(name); err == nil && (lookErr != nil || !sameFile(found, self)) {
-		return view.Quoted(self)
-	}
-	return name
-}
-
-// expandCommands rewrites the commands quoted in a message, such as `meridian heal`, with
-// commandPrefix, so that the user can paste them into a shell.
-func (a *app) expandCommands(text string) string {
-	return quotedCommand.ReplaceAllStringFunc(text, func(c string) string {
-		program := a.commandPrefix()
-		if strings.Contains(c, "--data ") { // the command already names its own cluster
-			program = a.executable()
-		}
-		return "`" + program + strings.TrimPrefix(c, "`meridian")
-	})
-}
-
-// quotedCommand matches a meridian command in backquotes.
-var quotedCommand = regexp.MustCompile("`meridian [^`]+`")
-
-func sameFile(a, b string) bool {
-	a, _ = filepath.EvalSymlinks(a)
-	b, _ = filepath.EvalSymlinks(b)
-	return a == b
 }

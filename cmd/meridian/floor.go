@@ -1,0 +1,19 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster/bench"
+)
+
+// baselineName names the baseline server, both as a command and as the default of bench --against.
+const baselineName = "floor"
+
+func (a *app) baseline() *cobra.Command {
+	return &cobra.Command{
+		Use:   baselineName,
+		Short: "Run what bench compares with, until stdin ends",
+		Args:  exactly(0),
+		RunE:  func(cmd *cobra.Command, _ []string) error { return bench.ServeFloor(cmd.InOrStdin(), a.out) },
+	}
+}

@@ -1,0 +1,43 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/console"
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cmd/meridian/otlp"
+	"github.com/meridian-kms/meridian/region/node"
+)
+
+func (a *app) front() *cobra.Command {
+	return &cobra.Command{
+		Use:     "front",
+		Short:   "Run the front door of a cluster",
+		Long:    "Runs the front door in this process until it is told to end. `meridian up` starts it by itself.",
+		Example: `  meridian front --data .meridian`,
+		Args:    exactly(0),
+		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, _ []string) error {
+			if err := process.Front(c.Dir).Claim(); err != nil {
+				return err
+			}
+			log := cluster.Logger(c.File, a.err)
+			if err := node.KeepMemory(); err != nil {
+				log.Warn("core files are not turned off: one would hold plaintexts", "err", err)
+			}
+			tracer, shutdown := a.tracer(ctx, otlp.Identity{Instance: "front", Version: buildVersion()}, log)
+			defer shutdown()
+			ctx, cancel := process.Front(c.Dir).WhileThere(ctx)
+			defer cancel()
+			go node.CollectGarbage(ctx)
+			server := frontdoor.New(frontdoor.Config{
+				File: c.File, Dir: c.Dir, Version: buildVersion(), Tracer: tracer, Log: log, Console: console.New(ctx, c.Dir, c.Program),
+			})
+			return errors.Join(server.Run(ctx), process.Removed(ctx))
+		}),
+	}
+}

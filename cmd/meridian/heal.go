@@ -1,0 +1,59 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+func (a *app) heal() *cobra.Command {
+	return &cobra.Command{
+		Use:   "heal [A B]",
+		Short: "End faults",
+		Long:  "Ends the faults between two Regions or nodes, or all faults. They are gone when the command returns.",
+		Example: `  meridian heal
+  meridian heal us-east-1 eu-west-1`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				return fmt.Errorf("%w: heal takes two places or none", cluster.ErrUsage)
+			}
+			return between(0, 2)(cmd, args)
+		},
+		ValidArgsFunction: a.targets(true),
+		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
+			x, y := "", ""
+			if len(args) == 2 {
+				var err error
+				if x, y, err = resolvePair(ctx, c, args); err != nil {
+					return err
+				}
+			}
+			if err := c.Heal(ctx, x, y); err != nil {
+				return err
+			}
+			a.note("healed")
+			if s, err := a.fetchStatus(ctx, c.Client()); err == nil {
+				a.noteStill("down", s.Nodes(view.Stopped, view.Failed))
+				a.noteStill("paused", s.Nodes(view.Paused))
+				a.noteStill("not synchronised", s.SyncPaused)
+				for _, command := range s.Mending() {
+					a.note("next: %s", command)
+				}
+			}
+			return a.faultsJSON(c)
+		}),
+	}
+}
+
+// noteStill lists the nodes or Regions that remain in a state that heal does not clear, such as
+// paused.
+func (a *app) noteStill(state string, names []string) {
+	if len(names) > 0 {
+		a.note("still %s: %s", state, strings.Join(names, ", "))
+	}
+}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -16,13 +17,15 @@ func (a *app) addNode() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add REGION|NODE",
 		Short: "Add a node to a running Region",
-		Long: fmt.Sprintf(`Adds a node to a running Region, under the first free number or the given one (us-east-1/4). A Region has at most %d nodes. The new
-node copies the state from the leader first and gets its vote when it has caught up. The Region keeps answering meanwhile.
+		Long: `Adds a node to a running Region, with the lowest free number or the given one (us-east-1/4). A
+Region can have at most ` + strconv.Itoa(layout.MaxNodes) + ` nodes. The new node copies the leader's state and becomes a voter
+once it has caught up. The Region stays available.
 
-A read replica (--read-replica) answers calls like any node but never votes. The loss of read replicas does not stop the Region, and
-a read replica cannot replace a lost voter.
+A read replica (--read-replica) serves requests like any node but never votes. Losing one does
+not affect the quorum, and it cannot replace a lost voter.
 
-When the command prints the node's name and id, the node is ready. If the command is interrupted, run it again: it continues.`, layout.MaxNodes),
+The command prints the node's name and ID when the node is ready. If it is interrupted, run it
+again to resume.`,
 		Example: `  meridian add us-east-1
   meridian add us-east-1/4 --read-replica`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -40,8 +43,8 @@ When the command prints the node's name and id, the node is ready. If the comman
 			return a.show(done, fmt.Sprintln(done.Name, done.ID))
 		}),
 	}
-	cmd.Flags().BoolVar(&readReplica, "read-replica", false, "the node never gets a vote")
-	a.addDeprecatedFlag(cmd, "region", "string", "is left out now, as in: meridian add us-east-1", func(value string) error {
+	cmd.Flags().BoolVar(&readReplica, "read-replica", false, "add a non-voting read replica")
+	a.addDeprecatedFlag(cmd, "region", "string", "is deprecated: pass the Region as an argument, as in: meridian add us-east-1", func(value string) error {
 		region = value
 		return nil
 	})

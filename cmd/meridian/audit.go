@@ -16,9 +16,12 @@ func (a *app) audit() *cobra.Command {
 	var q client.AuditQuery
 	cmd := &cobra.Command{
 		Use:   "audit",
-		Short: "Show who called what, in the form of CloudTrail",
-		Long: `Shows the records that the nodes keep of the calls they answered, and of what Regions did by themselves, merged by
-time. With -o json the output is a CloudTrail file, {"Records": [...]}; with --follow it has one object a line. The nodes need not run.`,
+		Short: "Show the audit log in CloudTrail format",
+		Long: `Shows the audit records of API requests and of the Regions' automatic actions, merged by time.
+The nodes do not need to be running.
+
+With -o json the output is a CloudTrail log file, {"Records": [...]}, or one record per line
+with --follow.`,
 		Example: `  meridian audit --region us-east-1
   meridian audit --key mrk-1234abcd12ab34cd56ef1234567890ab -o json | jq '.Records[].eventName'
   meridian audit --failed --follow`,
@@ -32,10 +35,10 @@ time. With -o json the output is a CloudTrail file, {"Records": [...]}; with --f
 		},
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&q.Regions, "region", nil, "only these Regions")
-	f.StringVar(&q.Key, "key", "", "only this key: its id or an alias, or the ARN of one")
-	f.BoolVar(&q.Failed, "failed", false, "only calls that failed")
-	f.BoolVarP(&q.Follow, "follow", "f", false, "go on with the calls to come")
+	f.StringSliceVar(&q.Regions, "region", nil, "limit to these Regions")
+	f.StringVar(&q.Key, "key", "", "filter by key ID, alias or ARN")
+	f.BoolVar(&q.Failed, "failed", false, "show only failed requests")
+	f.BoolVarP(&q.Follow, "follow", "f", false, "stream new records as they are written")
 	return cmd
 }
 
@@ -75,7 +78,7 @@ func checkEmptyAudit(q client.AuditQuery) error {
 	if q.Key == "" {
 		return nil
 	}
-	return fmt.Errorf("no record is about a key %s%s", q.Key, map[bool]string{true: ", of a call that failed"}[q.Failed])
+	return fmt.Errorf("no audit records found for key %s%s", q.Key, map[bool]string{true: " among failed requests"}[q.Failed])
 }
 
 func (a *app) printRecord(r *audit.Record) error {

@@ -12,7 +12,7 @@ import (
 func (a *app) awsConfig() *cobra.Command {
 	return &cobra.Command{
 		Use:   "aws-config",
-		Short: "Print a profile for each Region, for ~/.aws/config",
+		Short: "Print an AWS profile for each Region, for ~/.aws/config",
 		Example: `  meridian aws-config >> ~/.aws/config
   aws --profile kms-us-east-1 kms list-keys`,
 		Args: exactly(0),

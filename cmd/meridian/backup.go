@@ -16,17 +16,17 @@ func (a *app) backup() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup [REGION FILE]",
 		Short: "Back up a running Region to a file",
-		Long: `Writes a Region's state, event log and encrypted key material, as one node holds them now, to a new file. The Region keeps
-working meanwhile. The backup is verified by a trial restore.
+		Long: `Writes a snapshot of a Region's state, event log and encrypted key material to a new file, and
+verifies it with a trial restore. The Region stays available. Without arguments, backs up all
+Regions now to the destination set by ` + "`up --backup-to`" + `.
 
-FILE may be in S3-compatible storage: s3://BUCKET/PREFIX/NAME. Credentials and Region come from where the AWS CLI takes them, and the
-address of a storage other than AWS's from AWS_ENDPOINT_URL_S3.
+FILE may be in S3-compatible storage: s3://BUCKET/PREFIX/NAME. The credentials and Region come
+from the standard AWS configuration. Set AWS_ENDPOINT_URL_S3 for storage other than Amazon S3.
 
-The backup alone decrypts nothing. You also need the Region's key ring, the files ` + "`keystore` and `root.key`" + `: --keyring copies them to a folder.
-Do not keep that beside the backups. Rings from before a restore or recovery stay in the folder, for the backups that need them. Repeat this
-after deletions: until then, the folder still decrypts the deleted keys.
-
-Without arguments all Regions are backed up now, as ` + "`up --backup-to`" + ` has it done by itself.`,
+Restoring a backup also requires the Region's key ring: the files keystore and root.key.
+--keyring copies them to a directory, which you should store separately from the backups. That
+directory also retains key rings from before a restore or recovery, because older backups need
+them. Refresh the copy after deleting keys; until then, it can still decrypt them.`,
 		Example: `  meridian backup us-east-1 us-east-1.backup
   meridian backup us-east-1 us-east-1.backup --keyring /safe/us-east-1
   meridian backup us-east-1 s3://backups/meridian/us-east-1.$(date +%F)`,
@@ -38,7 +38,7 @@ Without arguments all Regions are backed up now, as ` + "`up --backup-to`" + ` h
 				made, err := c.BackUpAll(ctx)
 				return errors.Join(err, a.printBackups(made))
 			case 1:
-				return fmt.Errorf("%w: where to? `meridian backup %s FILE`", cluster.ErrUsage, args[0])
+				return fmt.Errorf("%w: missing destination file: run `meridian backup %s FILE`", cluster.ErrUsage, args[0])
 			}
 			info, err := c.Backup(ctx, args[0], args[1])
 			if err != nil {
@@ -46,13 +46,13 @@ Without arguments all Regions are backed up now, as ` + "`up --backup-to`" + ` h
 			}
 			if keyring != "" {
 				if err := c.BackupRing(args[0], keyring); err != nil {
-					return fmt.Errorf("the backup is there, the copy of the key ring is not: %w", err)
+					return fmt.Errorf("the backup was written, but copying the key ring failed: %w", err)
 				}
 			}
 			return a.printBackups([]cluster.BackupInfo{info})
 		}),
 	}
-	cmd.Flags().StringVar(&keyring, "keyring", "", "also copy the Region's key ring to this folder")
+	cmd.Flags().StringVar(&keyring, "keyring", "", "also copy the Region's key ring to this directory")
 	return cmd
 }
 

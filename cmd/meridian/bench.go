@@ -35,19 +35,23 @@ func (a *app) bench() *cobra.Command {
 	var o benchFlags
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure what a call costs a running cluster, beside a floor or others",
-		Long: `Sends the same calls to the cluster of --data and to those of --against, by turns, and prints what a call costs each: the processor time
-of the Region's nodes and of the client, how long it took, and memory. A cluster is called at the port of the node that leads its first
-Region. A ratio is to the first of --against, round by round: the median, with the least and the greatest.
+		Short: "Benchmark a running cluster against a baseline or other servers",
+		Long: `Sends the same requests to the cluster in --data and to each server in --against, in alternating
+rounds. Reports latency, memory use, and the CPU time per request of the Region's nodes and of
+the client. Requests go directly to the leader of the cluster's first Region. Ratios are
+relative to the first server in --against and show the median, minimum and maximum over the
+rounds.
 
-"floor" is a server that does only what cannot be left out: HTTP, for changes an entry in a Raft log, for Sign a signature.
+The default for --against, "floor", is a baseline server that does only the unavoidable work:
+HTTP, a Raft log entry for writes, and a signature for Sign. --against also accepts the URL of
+any server with the KMS API; if it is local, its CPU time and memory are measured too. To
+compare two Meridian versions, start a cluster with each.
 
---against also takes the address of any other server with this API. If it is on this machine, its processor time and memory are measured, too.
+--beside measures performance isolation. It compares the cluster with itself under a background
+workload: a request flood from another account, large policies, RSA key generation, or bulk key
+creation.
 
---beside does something else to the cluster in every other turn, and compares it with itself: another account's flood of calls, big policies,
-RSA keys or many keys that are made.
-
-The clusters get new keys. To compare two versions of Meridian, start a cluster with each.`,
+The benchmark creates keys in each cluster.`,
 		Example: `  meridian bench --report bench.html
   meridian bench --data /tmp/new --against /tmp/old --rounds 9
   meridian bench --against floor,http://127.0.0.1:8080 --front --report bench.html
@@ -59,7 +63,7 @@ The clusters get new keys. To compare two versions of Meridian, start a cluster 
 				return err
 			}
 			if len(o.beside) > 0 && cmd.Flags().Changed("against") {
-				return fmt.Errorf("%w: --beside compares the cluster with itself: leave out --against", cluster.ErrUsage)
+				return fmt.Errorf("%w: --beside and --against cannot be used together", cluster.ErrUsage)
 			}
 			servers, cleanup, err := a.benchTargets(cmd.Context(), &o)
 			if err != nil {
@@ -69,14 +73,14 @@ The clusters get new keys. To compare two versions of Meridian, start a cluster 
 		},
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&o.against, "against", []string{baselineName}, "what to compare with: floor, folders of other running clusters, or addresses such as http://127.0.0.1:8080")
+	f.StringSliceVar(&o.against, "against", []string{baselineName}, "servers to compare with: floor (the built-in baseline), data directories of running clusters, or URLs such as http://127.0.0.1:8080")
 	f.StringSliceVar(&o.calls, "calls", nil, "operations to measure (default all: "+strings.Join(kindNames(), ", ")+")")
-	f.StringSliceVar(&o.beside, "beside", nil, "what others do meanwhile: "+strings.Join(slices.Sorted(maps.Keys(bench.Troubles())), ", "))
-	f.BoolVar(&o.front, "front", false, "call through the front door, and count what it takes")
-	f.StringVar(&o.report, "report", "", "write a page with tables and curves into this file")
-	f.IntVar(&o.Connections, "clients", 64, "how many clients call at a time")
-	f.IntVar(&o.Rounds, "rounds", 5, "how many turns each cluster has")
-	f.DurationVar(&o.Turn, "turn", 2*time.Second, "how long a turn lasts")
+	f.StringSliceVar(&o.beside, "beside", nil, "background workloads to run during the benchmark: "+strings.Join(slices.Sorted(maps.Keys(bench.Troubles())), ", "))
+	f.BoolVar(&o.front, "front", false, "send requests through the front door gateway and include its cost")
+	f.StringVar(&o.report, "report", "", "write an HTML report with tables and charts to this file")
+	f.IntVar(&o.Connections, "clients", 64, "number of concurrent clients")
+	f.IntVar(&o.Rounds, "rounds", 5, "number of measurement rounds per server")
+	f.DurationVar(&o.Turn, "turn", 2*time.Second, "duration of each round, per server")
 	return cmd
 }
 
@@ -164,7 +168,7 @@ func (a *app) runBench(ctx context.Context, o *benchFlags, kinds []bench.Kind, s
 	var all []bench.Result
 	var text strings.Builder
 	for _, kind := range kinds {
-		a.note("measure %s", kind.Name)
+		a.note("benchmarking %s", kind.Name)
 		r, err := bench.Run(ctx, o.Options, kind, servers)
 		if err != nil {
 			return err
@@ -176,7 +180,7 @@ func (a *app) runBench(ctx context.Context, o *benchFlags, kinds []bench.Kind, s
 		if err := writeReport(o.report, func(w io.Writer) error { return bench.WritePage(w, all) }); err != nil {
 			return err
 		}
-		a.note("%s shows it all", o.report)
+		a.note("wrote the report to %s", o.report)
 	}
 	return a.show(all, text.String())
 }
@@ -209,7 +213,7 @@ func (a *app) clusterTarget(ctx context.Context, dir string, front bool) (s benc
 		s.Addr = strings.TrimPrefix(status.Endpoint, "http://")
 	}
 	if s.Addr == "" {
-		return s, fmt.Errorf("%w: %s of the cluster in %s has no leader", cluster.ErrUnknown, region.Region, dir)
+		return s, fmt.Errorf("%w: Region %s of the cluster in %s has no leader", cluster.ErrUnknown, region.Region, dir)
 	}
 	return s, nil
 }

@@ -33,26 +33,31 @@ func (a *app) chaos() *cobra.Command {
 	var o chaosFlags
 	cmd := &cobra.Command{
 		Use:   "chaos",
-		Short: "Break a cluster under load, and check what its clients saw",
-		Long: `Starts a cluster of its own, lets clients use it while faults come and go, and ends all faults. Then it checks the recorded
-calls: do the calls for each key fit into one order, was any answer older than its level allows, does every ciphertext
-decrypt, do the Regions agree, and does every node's log lead to the state it holds? One client in each Region decrypts all
-the time, and must not fail while the Region has a majority. The cluster is removed at the end.
+		Short: "Inject random faults under load and check consistency",
+		Long: `Starts a temporary cluster, runs a client workload while injecting random faults, then heals the
+faults and checks that:
 
-With --running it breaks the cluster of --data instead. That cluster keeps the new keys and the time that was moved ahead. At
-the end no fault is in force, and every node runs.
+  - the requests for each key are linearizable
+  - no read was staler than its consistency level allows
+  - every ciphertext decrypts
+  - the Regions converge
+  - replaying each node's event log reproduces its state
+  - Decrypt never failed in a Region that had a quorum
 
-The same seed brings the same faults and the same calls. --print only shows the faults; you can edit that text and play it with
---schedule.
+With --running, the test uses the cluster in --data instead. That cluster keeps the new keys and
+any clock advance; all faults are healed and all nodes are running at the end.
 
-Ctrl-C ends the load, heals everything and judges what was seen until then.
+A seed fixes the fault schedule and the sequence of requests. --print shows the schedule, which
+you can edit and run with --schedule. Ctrl-C stops the workload, heals the faults and checks the
+requests recorded so far.
 
-Exit code 1: a violation, which is a defect of Meridian; 3: a judge could not decide in time, or the run was stopped.`,
+Exit codes: 1 a violation was found, which is a bug in Meridian; 3 a checker timed out or the
+run was interrupted.`,
 		Example: `  meridian chaos --for 1m --report chaos.html
   meridian chaos --for 10m --lag adversarial
   meridian chaos --seed 7 --print
   meridian chaos --running --schedule faults.txt --for 30s
-  meridian chaos --for 10s --plant        # a lost write is made up: exit code 1`,
+  meridian chaos --for 10s --plant        # inject a fake lost write; exits with code 1`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("seed") {
@@ -68,21 +73,21 @@ Exit code 1: a violation, which is a defect of Meridian; 3: a judge could not de
 		},
 	}
 	f := cmd.Flags()
-	f.Uint64Var(&o.Seed, "seed", 0, "of the faults and the calls (default: drawn, and printed)")
-	f.DurationVar(&o.For, "for", chaos.DefaultFor, "how long the load and its faults last")
-	f.IntVar(&o.Clients, "clients", chaos.DefaultClients, "how many clients work at a time")
-	f.DurationVar(&o.Pace, "pace", chaos.DefaultPace, "how long a client pauses between two calls, on average")
-	f.StringVar(&o.lag, "lag", "", "hold back what Regions tell each other while there are faults: "+strings.Join(lagprofile.Presets(), ", ")+", or a file")
-	f.StringVar(&o.schedule, "schedule", "", "file of faults to play instead of those of the seed")
-	f.StringVar(&o.report, "report", "", "write a page about the run into this file")
-	f.StringVar(&o.History, "record", "", "record every call into this file, for check to judge")
+	f.Uint64Var(&o.Seed, "seed", 0, "random seed for faults and requests (default: chosen at random and printed)")
+	f.DurationVar(&o.For, "for", chaos.DefaultFor, "duration of the workload and fault injection")
+	f.IntVar(&o.Clients, "clients", chaos.DefaultClients, "number of concurrent clients")
+	f.DurationVar(&o.Pace, "pace", chaos.DefaultPace, "average pause between a client's requests")
+	f.StringVar(&o.lag, "lag", "", "lag profile that delays cross-Region replication during the run: "+strings.Join(lagprofile.Presets(), ", ")+", or a file")
+	f.StringVar(&o.schedule, "schedule", "", "read the fault schedule from this file instead of generating it from the seed")
+	f.StringVar(&o.report, "report", "", "write an HTML report to this file")
+	f.StringVar(&o.History, "record", "", "record every request to this file, for use with the check command")
 	a.addRenamedFlag(cmd, "history", "record")
-	f.StringSliceVar(&o.place.Regions, "regions", nil, "Regions of the cluster to make")
-	f.IntVar(&o.place.Nodes, "nodes", 0, fmt.Sprintf("nodes in each Region of it (default %d)", cluster.DefaultNodes))
-	f.IntVar(&o.place.Port, "port", 0, "port of its front door (default: any that is free)")
-	f.BoolVar(&o.running, "running", false, "break the running cluster of --data, instead of one made for the purpose")
-	f.BoolVar(&o.Plant, "plant", false, "make up a lost write: the judges must find it")
-	f.BoolVar(&o.print, "print", false, "only print the faults that the seed or the file gives")
+	f.StringSliceVar(&o.place.Regions, "regions", nil, "Regions of the temporary cluster")
+	f.IntVar(&o.place.Nodes, "nodes", 0, fmt.Sprintf("number of nodes per Region in the temporary cluster (default %d)", cluster.DefaultNodes))
+	f.IntVar(&o.place.Port, "port", 0, "port of the temporary cluster's front door gateway (default: any free port)")
+	f.BoolVar(&o.running, "running", false, "test the running cluster in --data instead of a temporary one")
+	f.BoolVar(&o.Plant, "plant", false, "inject a fake lost write to test the checkers")
+	f.BoolVar(&o.print, "print", false, "print the fault schedule without running it")
 	return cmd
 }
 
@@ -91,11 +96,11 @@ func (o *chaosFlags) validate(cmd *cobra.Command) error {
 	changed := cmd.Flags().Changed
 	switch {
 	case o.running && (changed("regions") || changed("nodes") || changed("port")):
-		return errors.New("--running takes the cluster as it is: leave out --regions, --nodes and --port")
+		return errors.New("--running cannot be used with --regions, --nodes or --port")
 	case !o.running && changed("data"):
-		return errors.New("chaos makes a cluster of its own: add --running to break the one of --data")
+		return errors.New("--data requires --running; otherwise chaos creates a temporary cluster")
 	case o.For < time.Second: // fail before starting a cluster
-		return fmt.Errorf("--for %s is less than a second", o.For)
+		return fmt.Errorf("--for %s is too short: the minimum is 1s", o.For)
 	}
 	if o.lag != "" {
 		p, err := readProfile(o.lag)
@@ -115,7 +120,7 @@ func (o *chaosFlags) validate(cmd *cobra.Command) error {
 		return fmt.Errorf("%s: %w", o.schedule, err)
 	}
 	if len(o.Schedule) == 0 {
-		return fmt.Errorf("%s holds no fault", o.schedule)
+		return fmt.Errorf("schedule %s contains no faults", o.schedule)
 	}
 	return nil
 }
@@ -153,7 +158,7 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 	report, err := chaos.Run(ctx, c, o.Options)
 	if err = errors.Join(err, cleanup()); err != nil {
 		if ctx.Err() != nil && errors.Is(err, context.Canceled) {
-			return errors.New("before the first fault: nothing was judged")
+			return errors.New("stopped before the first fault; no checks were run")
 		}
 		return err
 	}
@@ -161,17 +166,17 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 		if err := writeReport(o.report, report.WriteHTML); err != nil {
 			return err
 		}
-		a.note("%s shows it all", o.report)
+		a.note("wrote the report to %s", o.report)
 	}
 	err = a.show(report, report.String())
 	switch {
 	case report.Violated():
-		a.note("the seed is %d; --record keeps the calls for `meridian check`", o.Seed)
+		a.note("the seed was %d; rerun with --record to save the requests for `meridian check`", o.Seed)
 		return errors.Join(err, errReported)
 	case report.Undecided():
 		return errors.Join(err, fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported))
 	case report.Stopped != "":
-		return errors.Join(err, fmt.Errorf("%w: after %s of %s: what was not run is not judged", cluster.ErrUnknown, report.Stopped, o.For))
+		return errors.Join(err, fmt.Errorf("%w: stopped after %s of %s; only that part of the run was checked", cluster.ErrUnknown, report.Stopped, o.For))
 	}
 	return err
 }

@@ -21,12 +21,17 @@ func (a *app) check() *cobra.Command {
 	var page string
 	cmd := &cobra.Command{
 		Use:   "check HISTORY",
-		Short: "Check a recording of calls for lost, old or contradictory answers",
-		Long: `Reads a recording made by ` + "`meridian record`" + ` or ` + "`meridian chaos --record`" + ` and checks it: do writes, and reads that
-must be up to date, fit into one order, was any answer older than its level allows, do ciphertexts decrypt to what was
-encrypted, and do the Regions agree at the end? A violation is shown with the smallest set of calls that contradict each other.
+		Short: "Check recorded requests for consistency violations",
+		Long: `Reads a recording from ` + "`meridian record`" + ` or ` + "`meridian chaos --record`" + ` and checks that:
 
-Exit code 1: a violation; 2: the file is not a recording; 3: a check did not finish in time.`,
+  - writes and strongly consistent reads are linearizable
+  - no read was staler than its consistency level allows
+  - ciphertexts decrypt to the original plaintext
+  - the Regions have converged by the end
+
+Each violation is shown with a minimal set of conflicting requests.
+
+Exit codes: 1 a violation was found; 2 the file is not a valid recording; 3 a checker timed out.`,
 		Example: `  meridian check run.jsonl
   meridian check run.jsonl --report run.html`,
 		Args: exactly(1),
@@ -44,13 +49,13 @@ Exit code 1: a violation; 2: the file is not a recording; 3: a check did not fin
 				if err != nil {
 					return err
 				}
-				a.note("%s shows the calls about %s", page, shown)
+				a.note("%s shows the requests for %s", page, shown)
 			}
 			return a.printVerdicts(clients.All(h, o))
 		},
 	}
-	cmd.Flags().StringVar(&page, "report", "", "write a page with the calls of the object that is wrong, or of the busiest one, into this file")
-	cmd.Flags().DurationVar(&o.Search, "timeout", 30*time.Second, "how long to look for an order of the calls of one object")
+	cmd.Flags().StringVar(&page, "report", "", "write an HTML timeline of the failing object (or else the busiest one) to this file")
+	cmd.Flags().DurationVar(&o.Search, "timeout", 30*time.Second, "time limit for the linearizability search, per object")
 	a.addRenamedFlag(cmd, "html", "report")
 	a.addRenamedFlag(cmd, "search", "timeout")
 	return cmd
@@ -78,7 +83,7 @@ func (a *app) printVerdicts(verdicts []clients.Verdict) error {
 		case v.Violation != "":
 			result = errReported
 		case v.Undecided != "" && result == nil:
-			result = fmt.Errorf("%w: the judge %s could not decide: %s; give it more time with --timeout", cluster.ErrUnknown, v.Judge, v.Undecided)
+			result = fmt.Errorf("%w: checker %s was inconclusive: %s; increase --timeout", cluster.ErrUnknown, v.Judge, v.Undecided)
 		}
 	}
 	return errors.Join(a.show(verdicts, text.String()), result)

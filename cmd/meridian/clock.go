@@ -16,7 +16,7 @@ import (
 func (a *app) clock() *cobra.Command {
 	status := &cobra.Command{
 		Use:   "status",
-		Short: "Show each Region's time and what falls due next",
+		Short: "Show each Region's time and its next scheduled action",
 		Example: `  meridian clock status
   meridian clock status -o json | jq -r '.regions[].next.time'`,
 		Args: exactly(0),
@@ -24,9 +24,10 @@ func (a *app) clock() *cobra.Command {
 	}
 	cmd := &cobra.Command{
 		Use:   "clock",
-		Short: "Show the Regions' time, or move it ahead",
-		Long: `Shows the Regions' time, or moves it ahead. Deletions, automatic rotations, expiries and every date in an answer follow this
-time. Signatures and log lines follow the machine's clock. Time never goes back.`,
+		Short: "Show or advance the Regions' clock",
+		Long: `Shows or advances Region time, the clock behind key deletion, automatic rotation, expiry and
+every date in an API response. Request signatures and log lines use the system clock.
+Time never goes back. AWS KMS has no equivalent.`,
 		Example: `  meridian clock status
   meridian clock advance 30d`,
 		Args: exactly(0),
@@ -44,12 +45,12 @@ func (a *app) clockStatus(ctx context.Context, c *client.Client, _ []string) err
 func (a *app) clockAdvance() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "advance TIME",
-		Short: "Move every Region's time ahead",
-		Long: `Moves every Region's time ahead, from one due date to the next. At each date it waits up to ten seconds until the due work is
-done and the Regions agree, and prints what was done. A Region that cannot be reached is named, and follows when it is back;
-the exit code is then 3.
+		Short: "Advance the clock of every Region",
+		Long: `Advances the clock of every Region, stopping at each scheduled deletion, rotation or expiry. At
+each stop, the command waits up to ten seconds for the action to complete and replicate, and
+prints it. An unreachable Region is reported, with exit code 3, and catches up when it returns.
 
-TIME is in days, hours, minutes and seconds: 30d, 1h30m, 7d12h.`,
+TIME is a duration in days, hours, minutes and seconds, such as 30d, 1h30m or 7d12h.`,
 		Example: `  meridian clock advance 30d
   meridian clock advance 1h30m -o json`,
 		Args: exactly(1),
@@ -72,7 +73,7 @@ TIME is in days, hours, minutes and seconds: 30d, 1h30m, 7d12h.`,
 				return err
 			})
 			if err == nil {
-				a.note("Region time is %s ahead of the machine's clock now", view.Span(c.File.ClockOffsetSeconds))
+				a.note("Region time is now %s ahead of the system clock", view.Span(c.File.ClockOffsetSeconds))
 			}
 			if a.json {
 				err = errors.Join(a.printJSON(advanceResult{c.File.ClockOffsetSeconds, due}), err)

@@ -44,30 +44,30 @@ type clusterFlags struct {
 // register adds the shared flags to cmd.
 func (o *clusterFlags) register(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringSliceVar(&o.Regions, "regions", nil, "Regions, in the order of their ports (default "+strings.Join(cluster.DefaultRegions(), ",")+")")
-	f.StringVar(&o.Consistency, "consistency", "", "level of reads that ask for none: default, eventual, session, bounded=<ms>, strong, flapping[=<seed>]")
-	f.StringVar(&o.record, "record", "", "record every call at the front door into this new file, for check to judge: see record")
-	f.StringVar(&o.lag, "lag", "", "how long what Regions tell each other is held back: "+strings.Join(lagprofile.Presets(), ", ")+", or a file; it stays until changed")
-	f.StringVar(&o.Authorization, "authorization", "", "enforce, or soft: calls that policies deny go on, and the nodes' logs say so (default enforce)")
-	f.BoolVar(&o.explain, "explain", false, "answer calls with the header x-meridian-explain: 1 with the reasons of their decisions")
-	f.StringVar(&o.GrantDelay, "grant-delay", "", "how long a new grant does not count for those without its token, in Region time, or lag: as the lag profile says (default lag)")
-	f.StringVar(&o.LogFormat, "log-format", "", "form of the processes' logs: text or json (default text)")
-	f.StringVar(&o.LogLevel, "log-level", "", "what they hold: debug (each call), info, warn or error (default info, in memory warn)")
-	f.StringVar(&o.KeepEvents, "keep-events", "", "how long nodes keep the records of their event logs, by age, size or both, as in 90d, 10GiB or 90d,10GiB; older ones move to the archive (default forever)")
-	f.StringVar(&o.Archive, "event-archive", "", "where records go that leave the event logs: a folder or s3://BUCKET/PREFIX (default archive in the cluster's folder)")
-	f.StringVar(&o.BackupTo, "backup-to", "", "back up all Regions by itself, to a folder or s3://BUCKET/PREFIX; each backup is tried by a restore; "+cluster.NoBackups+" ends it")
-	f.StringVar(&o.BackupEvery, "backup-every", "", "how often, such as 12h (default 1d)")
-	f.StringVar(&o.BackupKeep, "backup-keep", "", "how long backups are kept, such as 90d (default 30d)")
-	f.StringVar(&o.BackupKeyring, "backup-keyring", "", "folder that gets copies of the key rings each time; it belongs elsewhere than the backups")
+	f.StringSliceVar(&o.Regions, "regions", nil, "Regions to run, in port order (default "+strings.Join(cluster.DefaultRegions(), ",")+")")
+	f.StringVar(&o.Consistency, "consistency", "", "consistency level for reads that do not specify one: default, eventual, session, bounded=<ms>, strong, flapping[=<seed>]")
+	f.StringVar(&o.record, "record", "", "record every request through the front door gateway to this new file (see the record command)")
+	f.StringVar(&o.lag, "lag", "", "lag profile that delays cross-Region replication: "+strings.Join(lagprofile.Presets(), ", ")+", or a file; persists across restarts")
+	f.StringVar(&o.Authorization, "authorization", "", "authorization mode: enforce, or soft to log policy denials but allow the requests (default enforce)")
+	f.BoolVar(&o.explain, "explain", false, "include authorization reasons in responses to requests with the header x-meridian-explain: 1")
+	f.StringVar(&o.GrantDelay, "grant-delay", "", "delay, in Region time, before a new grant takes effect without its grant token; lag uses the lag profile (default lag)")
+	f.StringVar(&o.LogFormat, "log-format", "", "log format: text or json (default text)")
+	f.StringVar(&o.LogLevel, "log-level", "", "log level: debug (logs every request), info, warn or error (default info for up, warn for serve)")
+	f.StringVar(&o.KeepEvents, "keep-events", "", "event log retention by age, size or both, such as 90d, 10GiB or 90d,10GiB; older records move to the archive (default forever)")
+	f.StringVar(&o.Archive, "event-archive", "", "location of archived event log records: a directory or s3://BUCKET/PREFIX (default: archive in the data directory)")
+	f.StringVar(&o.BackupTo, "backup-to", "", "enable scheduled, verified backups of all Regions to a directory or s3://BUCKET/PREFIX; "+cluster.NoBackups+" disables them")
+	f.StringVar(&o.BackupEvery, "backup-every", "", "interval between scheduled backups, such as 12h (default 1d)")
+	f.StringVar(&o.BackupKeep, "backup-keep", "", "retention period of scheduled backups, such as 90d (default 30d)")
+	f.StringVar(&o.BackupKeyring, "backup-keyring", "", "directory to copy the key rings to with each scheduled backup; keep it separate from the backups")
 	f.StringVar(&o.RootKey, "root-key", "", rootKeyUsage())
-	f.StringVar(&o.roots, "attestation-roots", "", "PEM file with the root certificates that attestation documents must lead to; it is kept in the cluster's folder")
-	f.StringVar(&o.identityFile, "identity", "", "YAML file of accounts, users, roles, access keys and their policies; it is kept in the cluster's folder")
-	f.BoolVar(&o.public, "public-credentials", false, "let the access key test work although other machines can call: everyone who can reach the cluster is root of every account")
-	f.StringVar(&o.certificate, "tls-certificate", "", "PEM file with a certificate for callers, and those that lead to its authority; the path is remembered, and \"\" forgets it")
-	f.StringVar(&o.key, "tls-key", "", "PEM file with the key of --tls-certificate")
-	f.StringVar(&o.throttle, "throttle", "", "request quotas: aws, off or a YAML file; kept in the cluster's folder (default off)")
-	f.StringArrayVar(&o.proxies, "xks-endpoint-map", nil, "where the proxy of external key stores with this host is, as host=address or host=address,authority.pem; may be repeated, and is remembered")
-	f.StringVar(&o.seedFile, "seed-file", "", "YAML file of keys to make, with their ids; keys that are there are left as they are")
+	f.StringVar(&o.roots, "attestation-roots", "", "PEM file of root certificates trusted for enclave attestation documents; copied to the data directory")
+	f.StringVar(&o.identityFile, "identity", "", "YAML file of accounts, users, roles, access keys and policies; copied to the data directory")
+	f.BoolVar(&o.public, "public-credentials", false, "accept the access key \"test\" even when exposed to other machines; anyone who can connect gets root access to every account")
+	f.StringVar(&o.certificate, "tls-certificate", "", "PEM file with the TLS server certificate and its chain; the path persists across restarts, and \"\" clears it")
+	f.StringVar(&o.key, "tls-key", "", "PEM file with the private key for --tls-certificate")
+	f.StringVar(&o.throttle, "throttle", "", "request quotas: aws, off or a YAML file; persists across restarts (default off)")
+	f.StringArrayVar(&o.proxies, "xks-endpoint-map", nil, "route an external key store's proxy host to an address, as HOST=ADDRESS or HOST=ADDRESS,CA.pem (repeatable); persists across restarts")
+	f.StringVar(&o.seedFile, "seed-file", "", "YAML file of keys to create with fixed IDs; existing keys are not changed")
 }
 
 // prepare creates or opens the cluster in dir and applies the flags to it. It does not start the
@@ -111,7 +111,7 @@ func checkUsableCredentials(c *cluster.Cluster) error {
 	if _, statErr := os.Stat(c.Dir.IdentityFile()); err != nil || keys.Work || statErr == nil || !c.File.Open() {
 		return err
 	}
-	return fmt.Errorf("%w: no client could call the cluster, because the access key %s does not work: %s. Or name access keys with --identity", cluster.ErrUsage, view.DevAccessKey, keys.Why)
+	return fmt.Errorf("%w: the cluster would reject every client, because the access key %s is disabled: %s. Alternatively, define access keys with --identity", cluster.ErrUsage, view.DevAccessKey, keys.Why)
 }
 
 // load validates the flags and reads the files that they name.
@@ -176,7 +176,7 @@ func readCertificate(file, key string) (*layout.Certificate, error) {
 		return new(layout.Certificate), nil
 	}
 	if file == "" || key == "" {
-		return nil, fmt.Errorf("%w: --tls-certificate and --tls-key go together", cluster.ErrUsage)
+		return nil, fmt.Errorf("%w: --tls-certificate and --tls-key must be used together", cluster.ErrUsage)
 	}
 	pair, err := trust.ReadPair(file, key)
 	if err != nil {
@@ -233,7 +233,7 @@ func (a *app) seed(ctx context.Context, c *cluster.Cluster, keys *seed.File) err
 	if err != nil {
 		return fmt.Errorf("seed: %w", err)
 	}
-	a.note("seed: %s made, %d left as they were", view.Count(s.Made, "key"), s.Left)
+	a.note("seed: created %s, %d already existed", view.Count(s.Made, "key"), s.Left)
 	return nil
 }
 
@@ -245,9 +245,9 @@ func rejectZeroFlags(cmd *cobra.Command, o cluster.Options) error {
 		zero    bool
 		problem string
 	}{
-		{"regions", len(o.Regions) == 0, "names no Region"},
+		{"regions", len(o.Regions) == 0, "must list at least one Region"},
 		{"nodes", o.Nodes == 0, fmt.Sprintf("0 is not between 1 and %d", layout.MaxNodes)},
-		{"port", o.Port == 0, fmt.Sprintf("0 is no port: leave it out for %d", cluster.DefaultPort)},
+		{"port", o.Port == 0, fmt.Sprintf("0 is not a valid port: omit the flag to use %d", cluster.DefaultPort)},
 	} {
 		if f.zero && cmd.Flags().Changed(f.name) {
 			return fmt.Errorf("%w: --%s %s", cluster.ErrUsage, f.name, f.problem)
@@ -268,10 +268,10 @@ func (a *app) setLag(ctx context.Context, c *cluster.Cluster, p *lagprofile.Prof
 		return err
 	}
 	if !d.Lag.Instant() {
-		a.note("lag profile %s: messages between Regions are held back for up to %v", d.Lag.Name, d.Lag.Longest())
+		a.note("lag profile %s: messages between Regions are delayed by up to %v", d.Lag.Name, d.Lag.Longest())
 	}
 	if len(d.Paused) > 0 {
-		a.note("synchronisation is paused: %s; `meridian sync resume` ends that", strings.Join(d.Paused, ", "))
+		a.note("replication is paused for %s; resume it with `meridian sync resume`", strings.Join(d.Paused, ", "))
 	}
 	return nil
 }
@@ -289,14 +289,14 @@ func readThrottle(value string) ([]byte, error) {
 	}
 	text, err := textfile.ReadFile(os.Open, value, throttle.MaxBytes)
 	if err != nil {
-		return nil, fmt.Errorf("%w: --throttle is aws, off or a file: %w", cluster.ErrUsage, err)
+		return nil, fmt.Errorf("%w: --throttle must be aws, off or a readable file: %w", cluster.ErrUsage, err)
 	}
 	// The Region affects only the rates, not the file's validity, so parse without one.
 	if _, err := throttle.Parse(text, ""); err != nil {
 		return nil, fmt.Errorf("%w: --throttle %s: %w", cluster.ErrUsage, value, err)
 	}
 	if len(text) == 0 {
-		return nil, fmt.Errorf("%w: --throttle %s is empty: say off for no quotas", cluster.ErrUsage, value)
+		return nil, fmt.Errorf("%w: --throttle file %s is empty: use --throttle off to disable quotas", cluster.ErrUsage, value)
 	}
 	return text, nil
 }
@@ -315,5 +315,5 @@ func readIdentity(path string) (*cluster.Identity, error) {
 
 // rootKeyUsage returns the help text of --root-key.
 func rootKeyUsage() string {
-	return "what keeps the nodes' root keys: " + cluster.RootInFile + ", " + rootlock.Forms + " (default " + cluster.RootInFile + ")"
+	return "provider that protects the nodes' root keys: " + cluster.RootInFile + ", " + rootlock.Forms + " (default " + cluster.RootInFile + ")"
 }

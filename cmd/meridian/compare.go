@@ -33,23 +33,22 @@ func (a *app) compare() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "compare URL",
 		Short: "Find where an endpoint differs from AWS KMS",
-		Long: `Tests claims about AWS KMS against any endpoint that implements its API: an emulator,
-Meridian, or AWS itself. Each claim cites a source. The report lists each difference and a
-count per subject.
+		Long: `Tests claims about the behavior of AWS KMS against any endpoint that implements its API: an
+emulator, Meridian, or AWS itself. Each claim cites a source. The report lists each difference
+and a count per subject.
 
-With --known, a file of known differences, the report lists only claims that are worse or
-better than the file says, and the exit code is 1 only if there are any. --update writes the
-file.
+With --known, a file of known differences, the report lists only claims whose result is worse or
+better than recorded, and the exit code is 1 only if there are any. --update writes the file.
 
 A run changes only keys that it creates. At the end, or after Ctrl-C, it schedules their
-deletion and lists any that may remain. For an address that is not on this machine, the command
-only prints a plan with the cost, unless you add --yes.
+deletion and lists any that may remain. For a remote endpoint, the command only prints a plan
+with the cost, unless you add --yes.
 
-AWS gets your own credentials. Any other endpoint gets the access key "test", or the account
-number in AWS_ACCESS_KEY_ID, unless you name a --profile.
+Requests to AWS use your own credentials. Other endpoints get the access key "test", or the
+account ID in AWS_ACCESS_KEY_ID, unless you set --profile.
 
-Exit codes: 0 no difference; 1 a new difference, a known one that is gone, or an incomplete
---clean; 2 wrong usage, or --yes is missing; 3 nothing can be compared.`,
+Exit codes: 0 no differences; 1 a new difference, a known one that is gone, or an incomplete
+--clean; 2 usage error or missing --yes; 3 nothing could be compared.`,
 		Example: `  meridian compare http://localhost:4566
   meridian compare http://localhost:5000 --known known.txt --update
   meridian compare http://localhost:5000 --known known.txt
@@ -60,14 +59,14 @@ Exit codes: 0 no difference; 1 a new difference, a known one that is gone, or an
 		RunE: func(cmd *cobra.Command, args []string) error { return a.runCompare(cmd.Context(), args[0], o) },
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&o.only, "only", nil, "subjects, operations or ids of claims (default all)")
+	f.StringSliceVar(&o.only, "only", nil, "test only these subjects, operations or claim IDs (default all)")
 	f.StringSliceVar(&o.regions, "regions", nil, "two Regions to use (default: the first two that respond in the endpoint's partition)")
-	f.StringVar(&o.known, "known", "", "file of known differences: an id, a verdict and a reason in each line")
+	f.StringVar(&o.known, "known", "", "file of known differences, with a claim ID, a verdict and a reason on each line")
 	f.BoolVar(&o.update, "update", false, "rewrite the --known file, keeping its reasons")
 	f.BoolVar(&o.words, "words", false, "also count different error messages as differences")
 	f.DurationVar(&o.timeout, "timeout", 0, "how long to wait for a key to appear or reach a state (default 3s, or 90s for a remote address)")
-	f.StringVar(&o.profile, "profile", "", "profile in ~/.aws whose credentials the endpoint gets")
-	f.BoolVar(&o.yes, "yes", false, "proceed although the address is not on this machine")
+	f.StringVar(&o.profile, "profile", "", "AWS profile whose credentials are sent to the endpoint")
+	f.BoolVar(&o.yes, "yes", false, "confirm a run against a remote endpoint")
 	f.BoolVar(&o.clean, "clean", false, "only remove the keys and aliases that earlier runs left behind")
 	return cmd
 }
@@ -86,7 +85,7 @@ func (a *app) runCompare(ctx context.Context, url string, o compareFlags) error 
 		err = e.CheckRegions(o.regions)
 	}
 	if err == nil && o.update && o.known == "" {
-		err = errors.New("--update needs --known")
+		err = errors.New("--update requires --known")
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
@@ -146,7 +145,7 @@ func readKnown(set *compare.Set, path string, update bool) (compare.Known, error
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%w: --known %s: there is no such file; --update writes it", cluster.ErrUsage, path)
+		return nil, fmt.Errorf("%w: --known %s: no such file; create it with --update", cluster.ErrUsage, path)
 	case err != nil:
 		return nil, fmt.Errorf("%w: --known %s: %w", cluster.ErrUsage, path, err)
 	}
@@ -203,9 +202,9 @@ func (a *app) showComparison(report *compare.Report, known compare.Known, o comp
 	for _, r := range slices.Concat(worse, better) {
 		now := string(r.Verdict)
 		if d, ok := known[r.ID]; ok {
-			now += ", and the file says " + string(d.Verdict)
+			now += ", but is listed as " + string(d.Verdict)
 		}
 		a.note("%s is %s", r.ID, now)
 	}
-	return fmt.Errorf("%s worse than %s, and %d better; --update writes it anew", view.Count(len(worse), "claim"), o.known, len(better))
+	return fmt.Errorf("%s worse than %s, and %d better; run with --update to accept the changes", view.Count(len(worse), "claim"), o.known, len(better))
 }

@@ -20,23 +20,23 @@ func TestKnownDifferences(t *testing.T) {
 		a := &app{out: &out, err: &err, env: os.Getenv}
 		args := append([]string{"compare", service.URL, "--only", "policies", "--known", known}, more...)
 		if got := a.main(args); got != code || !strings.Contains(err.String(), wantStderr) {
-			t.Errorf("%v ends with %d and %q, want %d and %q", more, got, err.String(), code, wantStderr)
+			t.Errorf("%v: got exit code %d and %q, want %d and %q", more, got, err.String(), code, wantStderr)
 		}
 		return out.String()
 	}
-	compare(2, "there is no such file; --update writes it")
+	compare(2, "no such file; create it with --update")
 	const difference = "policy-of-nobody: "
 	if report := compare(0, "1 known difference", "--update"); !strings.Contains(report, difference) {
 		t.Errorf("the first report lacks %s\n%s", difference, report)
 	}
 	if report := compare(0, ""); strings.Contains(report, difference) {
-		t.Errorf("what is known is told again:\n%s", report)
+		t.Errorf("the report repeats a known difference:\n%s", report)
 	}
 	if err := os.WriteFile(known, []byte("policy-names otherwise was so once\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if report := compare(1, "1 claim worse than "+known+", and 1 better"); !strings.Contains(report, difference) || !strings.Contains(report, "policy-names: ") {
-		t.Errorf("the report lacks what changed:\n%s", report)
+		t.Errorf("the report omits the changed claims:\n%s", report)
 	}
 }
 

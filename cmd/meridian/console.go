@@ -12,11 +12,12 @@ import (
 func (a *app) console() *cobra.Command {
 	return &cobra.Command{
 		Use:   "console",
-		Short: "Print the address of the console, and what opens it",
-		Long: `Prints the address at which a browser shows the cluster: what happens, what waits and why, and buttons that break and mend it.
+		Short: "Print the URL of the web console",
+		Long: `Prints the URL of the web console, which shows the cluster's events and pending replication and
+can inject and heal faults.
 
-If the cluster has an identity file, or other machines can call it, the address has a code that opens the console for 12 hours at most.
-Anyone who has the code can do all that the commands can, so keep it to yourself.`,
+If the cluster has an identity file or is exposed to other machines, the URL includes an access
+code that is valid for up to 12 hours. Keep it secret: it grants full administrative access.`,
 		Example: `  meridian console`,
 		Args:    exactly(0),
 		RunE: with(a.client, func(_ context.Context, c *client.Client, _ []string) error {

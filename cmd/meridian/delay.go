@@ -7,11 +7,11 @@ import (
 )
 
 func (a *app) delay() *cobra.Command {
-	return a.faultCommand(fault.Delay, "Slow the connections between Regions or nodes down",
-		"Delays everything between two Regions or nodes, by the latency plus or minus the jitter. --one-way delays only what goes from A to B.",
+	return a.faultCommand(fault.Delay, "Add network latency between Regions or nodes",
+		"Delays all traffic between two Regions or nodes by --latency, plus or minus --jitter.",
 		`  meridian delay us-east-1 ap-southeast-2 --latency 100ms --jitter 20ms`,
 		func(cmd *cobra.Command, r *fault.Rule) {
-			cmd.Flags().DurationVar(&r.Latency, "latency", 0, "how late (needed)")
-			cmd.Flags().DurationVar(&r.Jitter, "jitter", 0, "how much more or less")
+			cmd.Flags().DurationVar(&r.Latency, "latency", 0, "latency to add (required)")
+			cmd.Flags().DurationVar(&r.Jitter, "jitter", 0, "maximum random deviation from --latency")
 		})
 }

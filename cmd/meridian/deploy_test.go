@@ -69,7 +69,7 @@ func TestDeployedCommands(t *testing.T) {
 	}
 	err := errors.Join(filepath.WalkDir("../../cluster/deploy", read), filepath.WalkDir("../../docs/machines.md", read))
 	if err != nil || found[".yaml"] < 9 || found[".md"] < 2 { // seven Compose services and two Kubernetes pod templates
-		t.Errorf("found %v: %v", found, err)
+		t.Errorf("too few commands found (%v), or error: %v", found, err)
 	}
 }
 

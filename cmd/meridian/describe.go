@@ -18,16 +18,17 @@ func (a *app) describe() *cobra.Command {
 	var asOf string
 	cmd := &cobra.Command{
 		Use:   "describe KEY",
-		Short: "Show what each Region knows about a key, side by side",
-		Long: `Shows what each Region knows about a key: its role, state, key materials and versions, what the Region has not told others yet and what
-it heard from them. KEY is a key id, an alias, or the ARN of one.
+		Short: "Show a key's state in every Region, side by side",
+		Long: `Shows a key's role, state, key material, versions and replication progress in each Region. KEY
+is a key ID, alias or ARN. Differences are marked with ≠.
 
-Differences are marked ≠. Under "shared, must agree" stands what the primary writes for all members: a Region that differs is
-behind, and is named. Two Regions with the same version and different contents are a defect (exit code 1). Under
-"independent, may differ" stands what each Region sets for itself.
+Shared properties are written by the primary and replicated. A Region whose copy differs is
+lagging and is reported as such. Two Regions with the same version but different contents
+indicate a bug (exit code 1). Independent properties are set per Region and may differ.
 
---as-of shows the key as it was: after a numbered record of a Region's event log (see ` + "`meridian events`" + `), or at a time. The
-Region replays its log from the beginning for that. Each Region has its own record numbers and its own clock.`,
+--as-of shows the key as it was at a given time, or after a given sequence number in a Region's
+event log (see ` + "`meridian events`" + `). The Region replays its log from the start to compute this.
+Sequence numbers and clocks are per Region.`,
 		Example: `  meridian describe alias/orders
   meridian describe mrk-1234abcd12ab34cd56ef1234567890ab --as-of 42 --region eu-west-1
   meridian describe mrk-1234abcd12ab34cd56ef1234567890ab --as-of 2026-01-31T12:00:00Z -o json | jq '.states[].own.state'`,
@@ -44,7 +45,7 @@ Region replays its log from the beginning for that. Each Region has its own reco
 				regions = []string{name.Region}
 			}
 			if at.Seq > 0 && len(regions) != 1 {
-				return fmt.Errorf("%w: a seq is of one Region's log: name it with --region", cluster.ErrUsage)
+				return fmt.Errorf("%w: sequence numbers are per Region: select exactly one Region with --region", cluster.ErrUsage)
 			}
 			c, key, err := a.findKey(cmd.Context(), args[0], regions)
 			if err != nil {
@@ -58,9 +59,9 @@ Region replays its log from the beginning for that. Each Region has its own reco
 		},
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&regions, "region", nil, "only these Regions")
-	a.addIgnoredFlag(cmd, "all-regions", "bool", "every Region is asked unless --region names some")
-	f.StringVar(&asOf, "as-of", "", "as it was behind this seq of a Region's event log, or at this time: RFC 3339, or as events prints it")
+	f.StringSliceVar(&regions, "region", nil, "limit to these Regions")
+	a.addIgnoredFlag(cmd, "all-regions", "bool", "all Regions are queried unless --region is set")
+	f.StringVar(&asOf, "as-of", "", "show the key as of a log sequence number or a time (RFC 3339, or as printed by events)")
 	return cmd
 }
 
@@ -78,7 +79,7 @@ func (a *app) printComparison(c view.Comparison, unreachable []string, onlyDiffs
 	case err == nil && len(c.Violations) > 0:
 		return errReported
 	case err == nil && !known:
-		return fmt.Errorf("no Region that was asked knows a key %s", c.KeyID)
+		return fmt.Errorf("key %s not found in the queried Regions", c.KeyID)
 	}
 	return err
 }

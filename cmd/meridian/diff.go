@@ -17,10 +17,12 @@ func (a *app) diff() *cobra.Command {
 	var region string
 	cmd := &cobra.Command{
 		Use:   "diff KEY A B",
-		Short: "Show how a key differs between two Regions, or between two points of the past",
-		Long: `Shows how a key differs between A and B: two Regions as they are now, or two points in one Region's past. A point is the number
-of a record in the Region's event log (see ` + "`meridian events`" + `), a time, or ` + "`now`" + `. KEY is a key id, an alias, or an ARN. For points in
-the past, --region names the Region unless KEY is an ARN.`,
+		Short: "Compare a key between two Regions or two points in time",
+		Long: `Shows how a key differs between A and B, which are either two Regions or two points in one
+Region's history. A point is a sequence number in the Region's event log (see
+` + "`meridian events`" + `), a time, or "now".
+
+KEY is a key ID, alias or ARN. Comparing points requires --region unless KEY is an ARN.`,
 		Example: `  meridian diff mrk-1234abcd12ab34cd56ef1234567890ab us-east-1 eu-west-1
   meridian diff mrk-1234abcd12ab34cd56ef1234567890ab 12 now --region us-east-1
   meridian diff mrk-1234abcd12ab34cd56ef1234567890ab 2026-01-31T12:00:00Z 2026-01-31T12:05:00Z --region eu-west-1`,
@@ -44,7 +46,7 @@ the past, --region names the Region unless KEY is an ARN.`,
 			for _, point := range args[1:] {
 				_, bad := a.parsePoint(point)
 				if _, ok := c.File.Region(point); !ok && point != "now" && bad != nil {
-					return fmt.Errorf("%w: %.80q is no Region of the cluster, which has %s, and no point of the past such as 42, now or 2026-01-31T12:00:00Z",
+					return fmt.Errorf("%w: %.80q is neither a Region of this cluster (%s) nor a point in history such as 42, now or 2026-01-31T12:00:00Z",
 						cluster.ErrUsage, point, strings.Join(c.File.Names(), ", "))
 				}
 			}
@@ -55,12 +57,12 @@ the past, --region names the Region unless KEY is an ARN.`,
 				region = c.File.Regions[0].Name
 			}
 			if region == "" {
-				return fmt.Errorf("%w: the past of which Region? Name it with --region; the cluster has %s", cluster.ErrUsage, strings.Join(c.File.Names(), ", "))
+				return fmt.Errorf("%w: --region is required to compare points in history; choose one of %s", cluster.ErrUsage, strings.Join(c.File.Names(), ", "))
 			}
 			return a.diffPast(cmd, c, key, region, args[1:])
 		},
 	}
-	cmd.Flags().StringVar(&region, "region", "", "the Region of the two points, if KEY is not an ARN")
+	cmd.Flags().StringVar(&region, "region", "", "Region whose history to compare, if KEY is not an ARN")
 	return cmd
 }
 

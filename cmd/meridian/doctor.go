@@ -12,8 +12,9 @@ import (
 func (a *app) doctor() *cobra.Command {
 	return &cobra.Command{
 		Use:   "doctor",
-		Short: "Look for common problems",
-		Long:  "Checks the folder, the ports, the processes, the faults in force, the environment, the clock, and the programs that the examples use. Exit code 1: something cannot work.",
+		Short: "Diagnose common problems",
+		Long: `Checks the data directory, ports, processes, active faults, environment variables, clock, and
+the tools that the examples use. Exits with code 1 if it finds a serious problem.`,
 		Example: `  meridian doctor
   meridian doctor -o json | jq '.[] | select(.grade != "ok")'`,
 		Args: exactly(0),

@@ -12,7 +12,7 @@ func (a *app) down() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "down",
 		Short: "Stop the cluster",
-		Long:  "Stops every process of the cluster. The data stays, unless you add --purge.",
+		Long:  "Stops every process of the cluster. The data is kept unless you add --purge.",
 		Example: `  meridian down
   meridian down --purge`,
 		Args: exactly(0),
@@ -26,16 +26,16 @@ func (a *app) down() *cobra.Command {
 			}
 			switch {
 			case purge:
-				a.note("%s is gone", a.data)
+				a.note("deleted %s", a.data)
 			case !ran:
-				a.note("nothing ran")
+				a.note("the cluster was not running")
 				if other := a.dataDir(); other != a.data {
-					a.note("a cluster runs in %s: `meridian down --data %s` ends it", other, view.Quoted(other))
+					a.note("another cluster is running in %s: stop it with `meridian down --data %s`", other, view.Quoted(other))
 				}
 			}
 			return a.show(map[string]bool{"ran": ran, "purged": purge}, "")
 		},
 	}
-	cmd.Flags().BoolVar(&purge, "purge", false, "remove the data too")
+	cmd.Flags().BoolVar(&purge, "purge", false, "also delete the cluster's data")
 	return cmd
 }

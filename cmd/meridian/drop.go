@@ -7,7 +7,7 @@ import (
 )
 
 func (a *app) drop() *cobra.Command {
-	return a.faultCommand(fault.Drop, "Lose messages between Regions",
-		"Loses each message between Regions with the probability --p. Inside a Region, calls between nodes fail with that probability.",
+	return a.faultCommand(fault.Drop, "Drop messages between Regions or nodes",
+		"Drops each message between Regions with probability --p. Within a Region, requests between nodes\nfail with that probability.",
 		`  meridian drop us-east-1 eu-west-1 --p 0.3`, addProbabilityFlag)
 }

@@ -18,13 +18,14 @@ func (a *app) envCommand() *cobra.Command {
 	secure, endpoint := false, ""
 	cmd := &cobra.Command{
 		Use:   "env",
-		Short: "Print the variables that point AWS clients at the cluster",
-		Long: `Prints the variables that point AWS clients at the cluster.
+		Short: "Print environment variables that point AWS clients at the cluster",
+		Long: `Prints shell commands that set the environment variables for AWS clients to use the cluster.
 
-The front door answers HTTP and HTTPS at the same address. With --tls clients come by HTTPS, and the variables name the certificate by
-which they know the cluster. They then trust no other: unset AWS_CA_BUNDLE before you call AWS from the same shell.
+The cluster serves HTTP and HTTPS on the same port. With --tls, clients use HTTPS and trust only
+the cluster's CA certificate, so unset AWS_CA_BUNDLE before calling AWS from the same shell.
 
---endpoint asks a cluster whose folder is not here: one in a container, of another user, or on another machine.`,
+Use --endpoint if the cluster's data directory is not accessible, as when it runs in a
+container, as another user or on another machine.`,
 		Example: `  eval "$(meridian env)"
   eval "$(meridian env --tls)"
   eval "$(meridian env --endpoint http://127.0.0.1:4566)"`,
@@ -41,8 +42,8 @@ which they know the cluster. They then trust no other: unset AWS_CA_BUNDLE befor
 			return a.showScript(vars, view.Exports(found))
 		},
 	}
-	cmd.Flags().StringVar(&endpoint, "endpoint", "", "URL of the cluster's front door (default: that of the cluster in --data)")
-	cmd.Flags().BoolVar(&secure, "tls", false, "have clients come by HTTPS")
+	cmd.Flags().StringVar(&endpoint, "endpoint", "", "URL of the cluster to query (default: the cluster in --data)")
+	cmd.Flags().BoolVar(&secure, "tls", false, "configure clients to use HTTPS")
 	return cmd
 }
 
@@ -51,7 +52,7 @@ which they know the cluster. They then trust no other: unset AWS_CA_BUNDLE befor
 func (a *app) clientEnv(ctx context.Context, endpoint string, secure bool) ([][2]string, error) {
 	if endpoint != "" {
 		if secure {
-			return nil, fmt.Errorf("%w: --tls needs the certificate in the cluster's folder, and --endpoint is for clusters without one here", cluster.ErrUsage)
+			return nil, fmt.Errorf("%w: --tls needs the certificate in the cluster's data directory and cannot be used with --endpoint", cluster.ErrUsage)
 		}
 		return clientEnvAt(ctx, endpoint)
 	}
@@ -68,7 +69,7 @@ func (a *app) clientEnv(ctx context.Context, endpoint string, secure bool) ([][2
 	frontURL, bundle := "http://"+c.File.Addr(c.File.Port), ""
 	if secure {
 		if len(c.File.Authority) == 0 {
-			return nil, errors.New("an earlier version made this cluster, and it has no certificate yet: `meridian down` and `meridian up` once")
+			return nil, errors.New("this cluster was created by an earlier version and has no TLS certificate: run `meridian down` and `meridian up` to generate one")
 		}
 		frontURL, bundle = "https://"+c.File.Addr(c.File.Port), c.Dir.AuthorityBundle()
 	}
@@ -78,12 +79,12 @@ func (a *app) clientEnv(ctx context.Context, endpoint string, secure bool) ([][2
 func clientEnvAt(ctx context.Context, endpoint string) ([][2]string, error) {
 	at, err := url.Parse(endpoint)
 	if err != nil || at.Scheme != "http" && at.Scheme != "https" || at.Host == "" {
-		return nil, fmt.Errorf("%w: --endpoint %.80q is no URL such as http://%s:%d", cluster.ErrUsage, endpoint, cluster.DefaultHost, cluster.DefaultPort)
+		return nil, fmt.Errorf("%w: invalid --endpoint %.80q: must be a URL such as http://%s:%d", cluster.ErrUsage, endpoint, cluster.DefaultHost, cluster.DefaultPort)
 	}
 	frontURL := at.Scheme + "://" + at.Host
 	o, err := frontdoor.AskAt(ctx, frontURL)
 	if err == nil && len(o.Regions) == 0 {
-		err = errors.New("something else answers there")
+		err = errors.New("the server is not Meridian")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("no cluster at %s: %w", frontURL, err)
@@ -98,6 +99,6 @@ func (a *app) noteDevelopmentKeys(c *cluster.Cluster) {
 	case err != nil:
 		a.note("%v", err)
 	case !keys.Work:
-		a.note("the access key %s does not work: %s. Put another access key in the place of it", view.DevAccessKey, keys.Why)
+		a.note("the cluster rejects the access key %s: %s. Replace it with a valid access key", view.DevAccessKey, keys.Why)
 	}
 }

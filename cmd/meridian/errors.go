@@ -48,7 +48,7 @@ func (a *app) unreachableError(unreachable []string) error {
 		return nil
 	}
 	if d, err := client.Folder(a.dataDir()); err == nil && process.Living(d) == 0 {
-		return fmt.Errorf("%w: the cluster does not run: `meridian up --detach` starts it", cluster.ErrUnknown)
+		return fmt.Errorf("%w: the cluster is not running: start it with `meridian up --detach`", cluster.ErrUnknown)
 	}
-	return fmt.Errorf("%w: %s did not answer: `meridian status` says why, and what to type next", cluster.ErrUnknown, strings.Join(unreachable, ", "))
+	return fmt.Errorf("%w: no response from %s: run `meridian status` for the cause and next steps", cluster.ErrUnknown, strings.Join(unreachable, ", "))
 }

@@ -30,32 +30,33 @@ func (a *app) events() *cobra.Command {
 	var h eventsFlags
 	cmd := &cobra.Command{
 		Use:   "events [FILE]",
-		Short: "Show what happened in each Region, and what caused it",
-		Long: `Draws the event logs of all Regions as one history. Time runs downwards, each Region has a column, and an arrow leads to each
-event that another Region caused; +15ms says how long it travelled. Causes stand before their effects; where neither of two events caused
-the other, the Regions' clocks decide. --follow goes on with new events. With -o json each event names its cause ("from") and its
-vector clock.
+		Short: "Show the Regions' event logs in causal order",
+		Long: `Shows the event logs of all Regions as one timeline, with a column per Region. An arrow marks an
+event caused by another Region, and a label such as +15ms gives the replication delay. Causes
+precede their effects; concurrent events are ordered by the Regions' clocks. With -o json, each
+event includes its cause ("from") and its vector clock.
 
---cause shows only what one call brought about, in all Regions: name its request id, or the REGION/SEQ of its record.
+--cause shows the effects of one request in all Regions. It takes a request ID, or a log record
+as REGION/SEQ.
 
---overruled shows only changes to a key's shared properties that no longer count: their Region was given up, another took over without
-them, and the Region returned as a replica.
+--overruled shows changes to shared properties that were discarded: their Region was declared
+lost, another Region became primary without them, and the first Region returned as a replica.
 
---export writes the history to FILE, or to stdout, as mermaid (a sequence diagram), json (one object a line) or shiviz (a log for
-the viewer of that name).`,
+--export writes the timeline to FILE or stdout as mermaid (a sequence diagram), json (one object
+per line) or shiviz (a log for the ShiViz viewer).`,
 		Example: `  meridian events --follow
   meridian events --key mrk-1234abcd12ab34cd56ef1234567890ab
   meridian events --key mrk-1234abcd12ab34cd56ef1234567890ab --region us-east-1,eu-west-1 --follow -o json
   meridian events --overruled
   meridian events --cause us-east-1/7
-  meridian events --key mrk-1234abcd12ab34cd56ef1234567890ab --export mermaid story.mmd`,
+  meridian events --key mrk-1234abcd12ab34cd56ef1234567890ab --export mermaid events.mmd`,
 		Args: between(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				h.file = args[0]
 			}
 			if h.file != "" && h.export == "" {
-				return fmt.Errorf("%w: a file is written with --export: %s", cluster.ErrUsage, timeline.Formats)
+				return fmt.Errorf("%w: FILE requires --export with one of these formats: %s", cluster.ErrUsage, timeline.Formats)
 			}
 			if _, ok := timeline.NewExport(nil, h.export, nil, false); h.export != "" && !ok {
 				return fmt.Errorf("%w: --export %.40q is not one of %s", cluster.ErrUsage, h.export, timeline.Formats)
@@ -68,14 +69,14 @@ the viewer of that name).`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&h.regions, "region", nil, "only these Regions, in this order")
-	f.StringVar(&h.query.Key, "key", "", "only this key: its id or an alias, or the ARN of one")
-	f.Uint64Var(&h.query.From, "from", 0, "only from this seq on, of each Region")
-	f.BoolVarP(&h.query.Follow, "follow", "f", false, "go on with the events to come")
-	f.BoolVar(&h.overruled, "overruled", false, "only changes that were overruled while their Region was away")
-	f.StringVar(&h.cause, "cause", "", "only what a call brought about: its request id, or REGION/SEQ")
-	f.StringVar(&h.export, "export", "", "write it as "+timeline.Formats)
-	f.IntVar(&h.width, "width", 0, "characters in a line (default: the terminal's, or $COLUMNS, or 120)")
+	f.StringSliceVar(&h.regions, "region", nil, "show only these Regions, in this order")
+	f.StringVar(&h.query.Key, "key", "", "filter by key ID, alias or ARN")
+	f.Uint64Var(&h.query.From, "from", 0, "start at this sequence number in each Region's log")
+	f.BoolVarP(&h.query.Follow, "follow", "f", false, "stream new events as they occur")
+	f.BoolVar(&h.overruled, "overruled", false, "show only changes that were discarded because their Region was declared lost")
+	f.StringVar(&h.cause, "cause", "", "show only events caused by this request ID or log record (REGION/SEQ)")
+	f.StringVar(&h.export, "export", "", "export format: "+timeline.Formats)
+	f.IntVar(&h.width, "width", 0, "output width in columns (default: the terminal's width, $COLUMNS, or 120)")
 	return cmd
 }
 
@@ -127,13 +128,13 @@ func (a *app) showEvents(ctx context.Context, c *client.Client, h *eventsFlags) 
 	}
 	switch {
 	case err == nil && seen == 0 && h.cause != "":
-		return fmt.Errorf("no event of %s came from %.80q: a cause is a request id, or REGION/SEQ as `meridian events -o json` has them", strings.Join(h.regions, ", "), h.cause)
+		return fmt.Errorf("no events in %s were caused by %.80q: --cause takes a request ID or a REGION/SEQ from `meridian events -o json`", strings.Join(h.regions, ", "), h.cause)
 	case err == nil && seen == 0 && h.query.Key != "":
-		return fmt.Errorf("no event of %s is about a key %s", strings.Join(h.regions, ", "), h.query.Key)
+		return fmt.Errorf("no events found in %s for key %s", strings.Join(h.regions, ", "), h.query.Key)
 	case err == nil && h.overruled && overruled == 0:
-		a.note("no change was overruled")
+		a.note("no overruled changes found")
 	case err == nil && h.file != "":
-		a.note("%d events in %s", seen, h.file)
+		a.note("wrote %d events to %s", seen, h.file)
 	}
 	return err
 }

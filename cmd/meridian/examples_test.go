@@ -42,7 +42,7 @@ func TestScenarioCommandsAreValid(t *testing.T) {
 		}
 	}
 	if tried < 100 {
-		t.Errorf("%d commands", tried)
+		t.Errorf("found only %d commands", tried)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestManualCommandsAreValid(t *testing.T) {
 		}
 	}
 	if len(commands) < 80 {
-		t.Errorf("%d commands", len(commands))
+		t.Errorf("found only %d commands", len(commands))
 	}
 }
 
@@ -117,7 +117,7 @@ func TestMessageCommandsAreValid(t *testing.T) {
 					err = validateCommandLine(words)
 				}
 				var value *pflag.ValueRequiredError
-				named := errors.As(err, &value) || errors.Is(err, pflag.ErrHelp) || err != nil && strings.Contains(err.Error(), "needs more")
+				named := errors.As(err, &value) || errors.Is(err, pflag.ErrHelp) || err != nil && strings.Contains(err.Error(), "missing arguments")
 				if err != nil && !named {
 					t.Errorf("%s: %s: %v", path, found[0], err)
 				}
@@ -127,7 +127,7 @@ func TestMessageCommandsAreValid(t *testing.T) {
 		return nil
 	})
 	if err != nil || tried < 100 {
-		t.Errorf("%d commands; %v", tried, err)
+		t.Errorf("found %d commands, want at least 100; error: %v", tried, err)
 	}
 }
 
@@ -139,7 +139,7 @@ func validateCommandLine(words []string) error {
 		err = cmd.ParseFlags(rest)
 	}
 	if err == nil && !cmd.Runnable() {
-		return fmt.Errorf("%s does nothing by itself", cmd.Name())
+		return fmt.Errorf("%s is not runnable", cmd.Name())
 	}
 	if err == nil {
 		err = cmd.ValidateArgs(cmd.Flags().Args())

@@ -21,18 +21,22 @@ func (a *app) explain() *cobra.Command {
 	var context []string
 	cmd := &cobra.Command{
 		Use:   "explain --principal ARN --action kms:ACTION [--key KEY] | explain --policy FILE",
-		Short: "Explain why a call is allowed or denied",
-		Long: `Decides a call as the Region would, without making it. It names the statement or grant that decided, and those that would have
-matched but for one part. Exit code 0: allowed; 1: denied.
+		Short: "Explain why a request would be allowed or denied",
+		Long: `Evaluates authorization for a request without executing it. Shows the policy statement or grant
+that determined the result, and those that almost matched.
 
-PRINCIPAL is an ARN of a root, a user, a role, or a session of one, its unique id, or the name of a service. KEY is an id, an ARN or an alias;
-without it the action is about no key. --context gives condition keys, which begin with aws: or kms:, and pairs of the encryption context.
+--principal is the ARN of an account root, user, role or role session, a unique ID, or a service
+name. --key is a key ID, alias or ARN; omit it for actions that take no key. --context sets
+condition keys (names starting with aws: or kms:) and encryption context entries.
 
-The Region's leader decides; with --consistency eventual, any node does, from its own state. --as-of uses the key's policy and
-grants as they were then. Principals and their policies always come from the current identity file.
+The Region's leader evaluates the request, or any node with --consistency eventual. --as-of uses
+the key's policy and grants from an earlier point. Principals and their policies always come
+from the current identity file.
 
---policy checks a key policy that is not stored yet. It names the principal for which AWS would refuse the policy, and where it stands.
-With a principal, an action and a key, the policy counts in place of the key's own.`,
+--policy validates a key policy file and locates any principal for which AWS would reject it.
+Combined with a principal, an action and a key, the file is used instead of the key's policy.
+
+Exit codes: 0 allowed; 1 denied.`,
 		Example: `  meridian explain --principal arn:aws:iam::111122223333:user/alice --action kms:Decrypt --key alias/app --context app=x
   meridian explain --principal arn:aws:iam::111122223333:role/r --action kms:CreateKey --region eu-west-1 -o json
   meridian explain --principal arn:aws:iam::111122223333:root --action kms:Encrypt --key 1234abcd-12ab-34cd-56ef-1234567890ab --as-of 42
@@ -88,14 +92,14 @@ With a principal, an action and a key, the policy counts in place of the key's o
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&q.Principal, "principal", "", "the caller: an ARN, or the name of a service")
-	f.StringVar(&q.Action, "action", "", "the action, such as kms:Decrypt")
-	f.StringVar(&q.Key, "key", "", "the key: id, ARN, alias")
-	f.StringArrayVar(&context, "context", nil, "NAME=VALUE of a condition key or of the encryption context; may be given several times")
-	f.StringArrayVar(&q.Tokens, "grant-token", nil, "a grant token that comes with the call")
-	f.StringVar(&file, "policy", "", "a file with a key policy that is checked, and counts in place of the key's")
-	f.StringVar(&region, "region", "", "the Region that decides (default: that of the key's ARN, or the first)")
-	f.StringVar(&q.Consistency, "consistency", "strong", "strong: uses all changes that the Region has acknowledged; eventual: uses the answering node's own state")
-	f.StringVar(&asOf, "as-of", "", "as it was behind this seq of the Region's event log, or at this time (RFC 3339)")
+	f.StringVar(&q.Principal, "principal", "", "caller to evaluate: an ARN, a unique ID or a service name")
+	f.StringVar(&q.Action, "action", "", "action to evaluate, such as kms:Decrypt")
+	f.StringVar(&q.Key, "key", "", "key ID, alias or ARN")
+	f.StringArrayVar(&context, "context", nil, "condition key or encryption context entry, as NAME=VALUE (repeatable)")
+	f.StringArrayVar(&q.Tokens, "grant-token", nil, "grant token to include in the request (repeatable)")
+	f.StringVar(&file, "policy", "", "key policy file to validate and to use instead of the key's stored policy")
+	f.StringVar(&region, "region", "", "Region that evaluates the request (default: the Region in the key's ARN, or the first Region)")
+	f.StringVar(&q.Consistency, "consistency", "strong", "strong reflects all acknowledged writes; eventual uses any node's local state")
+	f.StringVar(&asOf, "as-of", "", "evaluate as of a log sequence number or a time (RFC 3339)")
 	return cmd
 }

@@ -20,8 +20,9 @@ func (a *app) faultCommand(kind fault.Kind, short, long, example string, addFlag
 		Short: short,
 		Long: long + `
 
-A and B are Regions (us-east-1), nodes (us-east-1/2), or the current leader (us-east-1/leader). The fault is in force when the command
-returns, until ` + "`meridian heal`" + ` or for the time that --for gives. The same command again replaces it.`,
+A and B are Regions (us-east-1), nodes (us-east-1/2) or a Region's current leader
+(us-east-1/leader). The fault is active when the command returns, and lasts until
+` + "`meridian heal`" + ` or until --for expires. Running the command again replaces the fault.`,
 		Example:           example,
 		Args:              exactly(2),
 		ValidArgsFunction: a.targets(true),
@@ -44,12 +45,12 @@ returns, until ` + "`meridian heal`" + ` or for the time that --for gives. The s
 			if err := c.AddFault(cmd.Context(), r); err != nil {
 				return err
 			}
-			a.note("in force: %v", r)
+			a.note("injected: %v", r)
 			return a.faultsJSON(c)
 		},
 	}
-	cmd.Flags().BoolVar(&r.OneWay, "one-way", false, "only from A to B")
-	cmd.Flags().DurationVar(&duration, "for", 0, "end by itself after this time")
+	cmd.Flags().BoolVar(&r.OneWay, "one-way", false, "apply only to traffic from A to B")
+	cmd.Flags().DurationVar(&duration, "for", 0, "remove the fault automatically after this duration")
 	addFlags(cmd, &r)
 	return cmd
 }
@@ -65,5 +66,5 @@ func resolvePair(ctx context.Context, c *cluster.Cluster, args []string) (x, y s
 }
 
 func addProbabilityFlag(cmd *cobra.Command, r *fault.Rule) {
-	cmd.Flags().Float64Var(&r.P, "p", 0, "probability, above 0 and at most 1 (needed)")
+	cmd.Flags().Float64Var(&r.P, "p", 0, "probability per message, greater than 0 and at most 1 (required)")
 }

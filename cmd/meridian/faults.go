@@ -15,7 +15,7 @@ import (
 func (a *app) faults() *cobra.Command {
 	return &cobra.Command{
 		Use:   "faults",
-		Short: "List the faults in force",
+		Short: "List active network faults",
 		Example: `  meridian faults
   meridian faults -o json | jq length`,
 		Args: exactly(0),
@@ -25,7 +25,7 @@ func (a *app) faults() *cobra.Command {
 				return err
 			}
 			if len(rules) == 0 && !a.json {
-				a.note("there is no fault")
+				a.note("no active faults")
 			}
 			var text strings.Builder
 			for _, r := range rules {

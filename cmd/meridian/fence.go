@@ -14,24 +14,29 @@ func (a *app) fence() *cobra.Command {
 	var lost, force bool
 	cmd := &cobra.Command{
 		Use:   "fence REGION --lost",
-		Short: "Declare that a Region will never return",
-		Long: `Declares that a Region WILL NEVER RETURN. The other Regions stop waiting for its members of multi-Region keys, so rotations and
-deletions can finish.
+		Short: "Declare a Region permanently lost (Meridian only)",
+		Long: `Declares that a Region WILL NEVER RETURN. The other Regions stop waiting for its primary and
+replica keys, so that rotations and deletions can finish. Only Meridian has this operation; AWS
+KMS has no equivalent. Confirm with --lost.
 
---lost confirms it. IF THE REGION RETURNS ALL THE SAME, its members of these keys are replicas again, with their aliases, tags,
-policies and grants. The primary then takes over key material that only this Region had, so that its ciphertexts can be decrypted.
-IF IT NEVER RETURNS, WHAT WAS ENCRYPTED UNDER SUCH MATERIAL IS LOST.
+DATA ENCRYPTED UNDER KEY MATERIAL THAT ONLY THIS REGION HAD IS LOST, unless the Region returns.
+If it does return, its multi-Region keys rejoin as replicas and keep their aliases, tags,
+policies and grants. The primary then adopts that key material, so that the data can be
+decrypted.
 
-The command prints each key with its version before and after, and then the keys that have no primary now: choose one with
-` + "`meridian force-promote`" + `. The event log has an event MemberFenced for each key.
-Nothing is done while a node of the Region still answers. You may run the command again. Exit code 3: a Region did not answer.`,
+The command prints each affected key's old and new version, and then the keys left without a
+primary. Choose a new primary for those with ` + "`meridian force-promote`" + `. A MemberFenced event is
+logged for each key.
+
+The command fails if a node of the Region still responds, unless you add --force. It is safe to
+run again. Exit code 3 means that a surviving Region did not respond.`,
 		Example: `  meridian fence ap-southeast-2 --lost
   meridian fence us-east-1 --lost -o json | jq -r '.headless[]'`,
 		Args:              exactly(1),
 		ValidArgsFunction: a.targets(false),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !lost {
-				return fmt.Errorf("%w: this is for a Region that will never return: say --lost", cluster.ErrUsage)
+				return fmt.Errorf("%w: fence is only for a Region that will never return: confirm with --lost", cluster.ErrUsage)
 			}
 			c, err := a.open()
 			if err != nil {
@@ -49,15 +54,15 @@ Nothing is done while a node of the Region still answers. You may run the comman
 				fmt.Fprintf(&text, "%s has its primary in %s\n", k, f.Lost)
 			}
 			if len(f.Keys)+len(f.Headless) == 0 && err == nil && !a.json {
-				a.note("no other Region waits for %s", f.Lost)
+				a.note("no other Region is waiting for %s", f.Lost)
 			}
 			if len(f.Headless) > 0 && !a.json {
-				defer a.note("choose a new primary for each: `meridian force-promote KEY --region REGION --accept-data-loss`")
+				defer a.note("choose a new primary for each of these keys with `meridian force-promote KEY --region REGION --accept-data-loss`")
 			}
 			return errors.Join(a.show(f, text.String()), err)
 		},
 	}
-	cmd.Flags().BoolVar(&lost, "lost", false, "the Region will never return")
-	cmd.Flags().BoolVar(&force, "force", false, "although a node of it answers")
+	cmd.Flags().BoolVar(&lost, "lost", false, "confirm that the Region will never return")
+	cmd.Flags().BoolVar(&force, "force", false, "fence the Region even if one of its nodes still responds")
 	return cmd
 }

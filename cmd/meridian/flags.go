@@ -42,10 +42,10 @@ func (a *app) addDeprecatedFlag(cmd *cobra.Command, name, kind, advice string, s
 // addRenamedFlag registers name as a deprecated alias of the flag newName.
 func (a *app) addRenamedFlag(cmd *cobra.Command, name, newName string) {
 	kind := cmd.Flags().Lookup(newName).Value.Type()
-	a.addDeprecatedFlag(cmd, name, kind, "is called --"+newName+" now", func(value string) error { return cmd.Flags().Set(newName, value) })
+	a.addDeprecatedFlag(cmd, name, kind, "is deprecated: use --"+newName, func(value string) error { return cmd.Flags().Set(newName, value) })
 }
 
 // addIgnoredFlag registers a deprecated flag that is accepted but has no effect.
 func (a *app) addIgnoredFlag(cmd *cobra.Command, name, kind, why string) {
-	a.addDeprecatedFlag(cmd, name, kind, "does nothing any more: "+why, func(string) error { return nil })
+	a.addDeprecatedFlag(cmd, name, kind, "is deprecated and has no effect: "+why, func(string) error { return nil })
 }

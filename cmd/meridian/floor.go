@@ -12,7 +12,7 @@ const baselineName = "floor"
 func (a *app) baseline() *cobra.Command {
 	return &cobra.Command{
 		Use:   baselineName,
-		Short: "Run what bench compares with, until stdin ends",
+		Short: "Run the baseline server for bench until stdin is closed",
 		Args:  exactly(0),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return bench.ServeFloor(cmd.InOrStdin(), a.out) },
 	}

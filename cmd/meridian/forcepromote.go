@@ -14,16 +14,19 @@ func (a *app) forcePromote() *cobra.Command {
 	var region string
 	cmd := &cobra.Command{
 		Use:   "force-promote KEY --region REGION --accept-data-loss",
-		Short: "Make a replica the primary after the primary's Region was lost",
-		Long: `Makes a replica the primary WITHOUT ASKING THE OLD PRIMARY. Use it only when the old primary's Region is lost. If that Region
-can be reached, UpdatePrimaryRegion moves the role and loses nothing.
+		Short: "Promote a replica key after its primary's Region is lost (Meridian only)",
+		Long: `Makes a replica key the primary WITHOUT CONTACTING THE OLD PRIMARY. Only Meridian has this
+operation; AWS KMS has no equivalent. Use it only if the old primary's Region is lost. If that
+Region is reachable, use UpdatePrimaryRegion, which loses nothing.
 
---accept-data-loss confirms it. CHANGES THAT ONLY THE OLD PRIMARY KNEW ARE LOST, such as its last rotation. IF THE OLD PRIMARY
-RETURNS ALL THE SAME, it is a replica of the promoted one, with its aliases, tags, policy and grants. Its changes of shared properties
-are overruled, and its key material is kept for decryption. UpdatePrimaryRegion then moves the role back.
+CHANGES THAT THE OLD PRIMARY HAD NOT REPLICATED ARE LOST, such as its latest rotation. Confirm
+with --accept-data-loss. If the old primary returns, it becomes a replica and keeps its aliases,
+tags, policy and grants. Its unreplicated changes to shared properties are discarded, but its
+key material is kept for decryption. UpdatePrimaryRegion can then make it the primary again.
 
-The command prints the key's version before and after, and any key material that is missing here. The event log has an event
-PrimaryForced. Nothing is done while a node of the old primary's Region still answers. KEY is a key id, an alias of that Region, or an ARN.`,
+KEY is a key ID, an ARN, or an alias in --region. The command prints the key's old and new
+version and any key material that the new primary lacks, and logs a PrimaryForced event. It
+fails if a node in the old primary's Region still responds, unless you add --force.`,
 		Example: `  meridian force-promote mrk-1234abcd12ab34cd56ef1234567890ab --region eu-west-1 --accept-data-loss
   meridian fence us-east-1 --lost -o json | jq -r '.headless[] | select(contains(":eu-west-1:"))' |
     xargs -n1 meridian force-promote --region eu-west-1 --accept-data-loss`,
@@ -31,9 +34,9 @@ PrimaryForced. Nothing is done while a node of the old primary's Region still an
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case region == "":
-				return fmt.Errorf("%w: which Region's member is to be primary? --region REGION", cluster.ErrUsage)
+				return fmt.Errorf("%w: specify the Region of the replica to promote with --region REGION", cluster.ErrUsage)
 			case !accept:
-				return fmt.Errorf("%w: what only the old primary had is lost: say --accept-data-loss", cluster.ErrUsage)
+				return fmt.Errorf("%w: changes that the old primary has not replicated will be lost: confirm with --accept-data-loss", cluster.ErrUsage)
 			}
 			c, err := a.open()
 			if err != nil {
@@ -56,9 +59,9 @@ PrimaryForced. Nothing is done while a node of the old primary's Region still an
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&region, "region", "", "the Region whose member becomes primary")
-	f.BoolVar(&accept, "accept-data-loss", false, "the old primary is gone, with what only it had")
-	a.addIgnoredFlag(cmd, "account", "string", "the key is found by its id")
-	f.BoolVar(&force, "force", false, "although a node of the old primary's Region answers")
+	f.StringVar(&region, "region", "", "Region of the replica to promote (required)")
+	f.BoolVar(&accept, "accept-data-loss", false, "confirm that changes the old primary has not replicated will be lost")
+	a.addIgnoredFlag(cmd, "account", "string", "the key's ID determines the account")
+	f.BoolVar(&force, "force", false, "promote even if a node in the old primary's Region still responds")
 	return cmd
 }

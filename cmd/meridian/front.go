@@ -16,9 +16,10 @@ import (
 
 func (a *app) front() *cobra.Command {
 	return &cobra.Command{
-		Use:     "front",
-		Short:   "Run the front door of a cluster",
-		Long:    "Runs the front door in this process until it is told to end. `meridian up` starts it by itself.",
+		Use:   "front",
+		Short: "Run a cluster's front door (API gateway)",
+		Long: `Runs the front door, the gateway that routes each request to its Region, in the foreground until
+interrupted. ` + "`meridian up`" + ` normally starts it for you.`,
 		Example: `  meridian front --data .meridian`,
 		Args:    exactly(0),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, _ []string) error {
@@ -27,7 +28,7 @@ func (a *app) front() *cobra.Command {
 			}
 			log := cluster.Logger(c.File, a.err)
 			if err := node.KeepMemory(); err != nil {
-				log.Warn("core files are not turned off: one would hold plaintexts", "err", err)
+				log.Warn("cannot disable core dumps; a core dump could expose plaintext", "err", err)
 			}
 			tracer, shutdown := a.tracer(ctx, otlp.Identity{Instance: "front", Version: buildVersion()}, log)
 			defer shutdown()

@@ -14,13 +14,14 @@ import (
 func (a *app) heal() *cobra.Command {
 	return &cobra.Command{
 		Use:   "heal [A B]",
-		Short: "End faults",
-		Long:  "Ends the faults between two Regions or nodes, or all faults. They are gone when the command returns.",
+		Short: "Remove injected network faults",
+		Long: `Removes the network faults between two Regions or nodes, or all faults if there are no
+arguments. The faults are gone when the command returns.`,
 		Example: `  meridian heal
   meridian heal us-east-1 eu-west-1`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
-				return fmt.Errorf("%w: heal takes two places or none", cluster.ErrUsage)
+				return fmt.Errorf("%w: heal takes either two Regions or nodes, or no arguments", cluster.ErrUsage)
 			}
 			return between(0, 2)(cmd, args)
 		},
@@ -40,7 +41,7 @@ func (a *app) heal() *cobra.Command {
 			if s, err := a.fetchStatus(ctx, c.Client()); err == nil {
 				a.noteStill("down", s.Nodes(view.Stopped, view.Failed))
 				a.noteStill("paused", s.Nodes(view.Paused))
-				a.noteStill("not synchronised", s.SyncPaused)
+				a.noteStill("not replicating", s.SyncPaused)
 				for _, command := range s.Mending() {
 					a.note("next: %s", command)
 				}

@@ -23,12 +23,12 @@ func (a *app) setRootHelp(root *cobra.Command) {
 			help(cmd, args)
 			return
 		}
-		fmt.Fprintf(a.out, "%s\n\nFirst steps:\n%s\n\nEveryday commands:\n", root.Long, root.Example)
+		fmt.Fprintf(a.out, "%s\n\nGetting started:\n%s\n\nCommon commands:\n", root.Long, root.Example)
 		for _, name := range commonCommands() {
 			if c, _, err := root.Find([]string{name}); err == nil {
 				fmt.Fprintf(a.out, "  %-10s %s\n", c.Name(), c.Short)
 			}
 		}
-		fmt.Fprint(a.out, "\n`meridian commands` lists all commands, `meridian COMMAND --help` explains one.\n")
+		fmt.Fprint(a.out, "\nRun `meridian commands` to list all commands, or `meridian COMMAND --help` for details.\n")
 	})
 }

@@ -16,9 +16,10 @@ func (a *app) holder() *cobra.Command {
 	var pid int
 	cmd := &cobra.Command{
 		Use:   process.Holder + " --name NODE --pid PID",
-		Short: "Pause the node that starts it, until an operator lets that go on",
-		Long:  "A node on another machine starts this when `meridian pause` asks it to. It has the node's internal port meanwhile.",
-		Args:  exactly(0),
+		Short: "Hold a remote node paused until it is resumed (internal)",
+		Long: `A node on another machine starts this process to implement ` + "`meridian pause`" + `. It freezes the node
+and listens on the node's internal port for the request to resume.`,
+		Args: exactly(0),
 		RunE: with(a.openPartial, func(_ context.Context, c *client.Client, _ []string) error {
 			port, err := process.HeldPort()
 			if err != nil {
@@ -27,7 +28,7 @@ func (a *app) holder() *cobra.Command {
 			return node.Hold(c.Dir, name, pid, port, cluster.Logger(c.File, a.err))
 		}),
 	}
-	cmd.Flags().StringVar(&name, "name", "", "the node's name")
-	cmd.Flags().IntVar(&pid, "pid", 0, "the node's process, which must be the parent of this one")
+	cmd.Flags().StringVar(&name, "name", "", "name of the node to pause")
+	cmd.Flags().IntVar(&pid, "pid", 0, "process ID of the node, which must be this process's parent")
 	return cmd
 }

@@ -21,9 +21,10 @@ import (
 func (a *app) hsms() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "hsm",
-		Short: "Make CloudHSM clusters for custom key stores, and take their HSMs down",
-		Long: `Shows the simulated CloudHSM clusters. A custom key store of the type AWS_CLOUDHSM keeps its keys in one of them. Creating a store or a key
-needs active HSMs in two Availability Zones, everything else needs one.`,
+		Short: "Manage simulated CloudHSM clusters for custom key stores",
+		Long: `Lists the simulated CloudHSM clusters, which back custom key stores of type AWS_CLOUDHSM.
+Creating a key store or a key requires active HSMs in two Availability Zones; other operations
+require one active HSM.`,
 		Example: `  meridian hsm create us-east-1
   meridian hsm down us-east-1a
   meridian hsm up us-east-1a`,
@@ -62,7 +63,7 @@ func (a *app) showHSMs(c *client.Client) error {
 		}
 	}
 	if len(all) == 0 && !a.json {
-		a.note("there is no CloudHSM cluster: make one with `meridian hsm create us-east-1`")
+		a.note("no CloudHSM clusters: create one with `meridian hsm create us-east-1`")
 	}
 	return a.show(states, text.String())
 }
@@ -72,9 +73,9 @@ func (a *app) createHSMs() *cobra.Command {
 	count := 2
 	cmd := &cobra.Command{
 		Use:   "create REGION",
-		Short: "Make a CloudHSM cluster",
-		Long: `Makes a CloudHSM cluster in a Region, with its HSMs in different Availability Zones and the user kmsuser, and shows how to make a custom key
-store with it.`,
+		Short: "Create a simulated CloudHSM cluster",
+		Long: `Creates a simulated CloudHSM cluster in a Region, with HSMs in different Availability Zones and
+a kmsuser account. Prints the AWS CLI command that creates a custom key store for it.`,
 		Example: `  meridian hsm create us-east-1
   meridian hsm create us-east-1 --backup-of cluster-abcdefghijk`,
 		Args:              exactly(1),
@@ -100,19 +101,19 @@ store with it.`,
 			))
 		}),
 	}
-	cmd.Flags().IntVar(&count, "hsms", count, "how many HSMs")
-	cmd.Flags().StringVar(&backupOf, "backup-of", "", "make it from a backup of this cluster: it has the same keys")
-	cmd.Flags().StringVar(&password, "password", "", "of kmsuser, 7 to 32 characters (a random one)")
+	cmd.Flags().IntVar(&count, "hsms", count, "number of HSMs")
+	cmd.Flags().StringVar(&backupOf, "backup-of", "", "clone this CloudHSM cluster and its keys, as if restoring its backup")
+	cmd.Flags().StringVar(&password, "password", "", "password for kmsuser, 7 to 32 characters (default: random)")
 	return cmd
 }
 
 // switchHSMs builds the `hsm down` or `hsm up` subcommand.
 func (a *app) switchHSMs(name string, down bool) *cobra.Command {
-	short := map[bool]string{true: "Take HSMs down", false: "Bring HSMs back"}[down]
+	short := map[bool]string{true: "Take HSMs offline", false: "Bring HSMs back online"}[down]
 	return &cobra.Command{
-		Use:     name + " WHICH...",
+		Use:     name + " HSM|CLUSTER|ZONE...",
 		Short:   short,
-		Long:    short + ": single ones (hsm-...), those of a cluster (cluster-...) or those in an Availability Zone (us-east-1a).",
+		Long:    short + ". Each argument is an HSM ID (hsm-...), a CloudHSM cluster ID\n(cluster-...) or an Availability Zone (us-east-1a).",
 		Example: "  meridian hsm " + name + " us-east-1a",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: with(a.client, func(_ context.Context, c *client.Client, args []string) error {
@@ -135,7 +136,7 @@ func (a *app) switchHSMs(name string, down bool) *cobra.Command {
 			}
 			for _, name := range args {
 				if !found[name] {
-					err = errors.Join(err, fmt.Errorf("%w: there is no HSM, cluster or zone %q", cluster.ErrUsage, name))
+					err = errors.Join(err, fmt.Errorf("%w: no HSM, cluster or zone %q found; list them with `meridian hsm`", cluster.ErrUsage, name))
 				}
 			}
 			return errors.Join(err, a.showHSMs(c))
@@ -148,9 +149,10 @@ func (a *app) hsmUser() *cobra.Command {
 	var remove, loggedIn bool
 	cmd := &cobra.Command{
 		Use:   "kmsuser CLUSTER",
-		Short: "Change the user kmsuser, with which KMS logs in to a CloudHSM cluster",
-		Long: `Gives the user kmsuser a new password, which also ends a lock-out, or causes what keeps KMS from logging in. KMS changes the password when
-it connects a custom key store, so a store made anew needs this first.`,
+		Short: "Modify kmsuser, the account that KMS uses in a CloudHSM cluster",
+		Long: `Resets the password of kmsuser, which also clears a lockout, or simulates conditions that
+prevent KMS from logging in. KMS rotates the password when it connects a custom key store, so
+reset the password before re-creating a key store.`,
 		Example: `  meridian hsm kmsuser cluster-abcdefghijk --password another-one
   meridian hsm kmsuser cluster-abcdefghijk --logged-in`,
 		Args: exactly(1),
@@ -179,8 +181,8 @@ it connects a custom key store, so a store made anew needs this first.`,
 			return a.showHSMs(c)
 		},
 	}
-	cmd.Flags().StringVar(&password, "password", "", "the new password, 7 to 32 characters")
-	cmd.Flags().BoolVar(&remove, "remove", false, "remove the user")
-	cmd.Flags().BoolVar(&loggedIn, "logged-in", false, "another client is logged in as kmsuser; =false: no longer")
+	cmd.Flags().StringVar(&password, "password", "", "new password for kmsuser, 7 to 32 characters")
+	cmd.Flags().BoolVar(&remove, "remove", false, "delete the kmsuser account")
+	cmd.Flags().BoolVar(&loggedIn, "logged-in", false, "simulate another client being logged in as kmsuser; --logged-in=false clears it")
 	return cmd
 }

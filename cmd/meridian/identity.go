@@ -18,8 +18,9 @@ import (
 func (a *app) identityCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "identity",
-		Short: "Check or change the identity file: who may call",
-		Long:  "Checks an identity file, or puts one in force at the nodes that run.",
+		Short: "Validate or reload the identity file (accounts, access keys, policies)",
+		Long: `Validates an identity file or loads one into the running nodes. The identity file defines the
+accounts, users, roles, access keys and IAM policies.`,
 		Example: `  meridian identity check identity.yaml
   meridian identity reload identity.yaml`,
 		Args: exactly(0),
@@ -31,9 +32,10 @@ func (a *app) identityCommand() *cobra.Command {
 
 func (a *app) identityCheck() *cobra.Command {
 	return &cobra.Command{
-		Use:     "check FILE",
-		Short:   "Check an identity file",
-		Long:    "Says what is wrong with an identity file, with the lines. Nothing is changed. Exit code 1 if something is.",
+		Use:   "check FILE",
+		Short: "Validate an identity file",
+		Long: `Reports the errors in an identity file with their line numbers, without changing the cluster.
+Exits with code 1 if the file is invalid.`,
 		Example: `  meridian identity check identity.yaml`,
 		Args:    exactly(1),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -44,7 +46,7 @@ func (a *app) identityCheck() *cobra.Command {
 			accounts, users, roles, keys := d.Counts()
 			return a.show(
 				map[string]any{"accounts": accounts, "users": users, "roles": roles, "accessKeys": keys, "digest": d.Digest()},
-				escape.Sprintf("%s is in order: %s, %s, %s, %s\n", args[0],
+				escape.Sprintf("%s is valid: %s, %s, %s, %s\n", args[0],
 					view.Count(accounts, "account"), view.Count(users, "user"), view.Count(roles, "role"), view.Count(keys, "access key")),
 			)
 		},
@@ -55,9 +57,10 @@ func (a *app) identityReload() *cobra.Command {
 	return &cobra.Command{
 		Use:   "reload [FILE]",
 		Short: "Load an identity file into the running nodes",
-		Long: `Puts an identity file in force at every node that runs, and keeps it in the cluster's folder. Without FILE, the
-file that was given last is read again. A file that is wrong changes nothing. Nodes also take up by themselves, within a
-second, what is written to identity.yaml in the folder.`,
+		Long: `Loads an identity file into every running node and copies it to the data directory. Without
+FILE, rereads the most recently used file. An invalid file changes nothing.
+
+Nodes also reload identity.yaml in the data directory within a second of any change.`,
 		Example: `  meridian identity reload
   meridian identity reload identity.yaml`,
 		Args: between(0, 1),
@@ -67,7 +70,7 @@ second, what is written to identity.yaml in the folder.`,
 				path = args[0]
 			}
 			if path == "" {
-				return fmt.Errorf("%w: the cluster was given no identity file yet: name one", cluster.ErrUsage)
+				return fmt.Errorf("%w: the cluster has no identity file yet: pass one as FILE", cluster.ErrUsage)
 			}
 			_, text, err := parseIdentity(path)
 			if err != nil {

@@ -58,7 +58,7 @@ func (a *app) execute(ctx context.Context, root *cobra.Command, args []string) (
 		if a.env("GOTRACEBACK") == "" && !slices.Contains(daemons, commandName(found)) {
 			defer func() {
 				if p := recover(); p != nil {
-					done <- result{found, fmt.Errorf("internal error: %v. If a file is damaged, `meridian verify` may name it; otherwise report this bug with the output of GOTRACEBACK=all", p)}
+					done <- result{found, fmt.Errorf("internal error: %v. Run `meridian verify` to check for corrupt files; otherwise rerun with GOTRACEBACK=all and report this bug with the output", p)}
 				}
 			}()
 		}

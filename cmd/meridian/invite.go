@@ -16,13 +16,15 @@ func (a *app) invite() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "invite REGION|NODE",
 		Short: "Add a node that runs on another machine",
-		Long: `Prints a command with a token, and waits. Run that command on another machine to add a node of the Region there. When the
-		node is ready, its name and id are printed, as by add.
+		Long: `Prints a join command with a token, then waits. Run that command on another machine to add a
+node to the Region. When the node is ready, its name and ID are printed.
 
-The token works once, and only while this command waits. Keep it secret until then: anyone who has it can read the Region's keys. The
-other machine must reach this one at the address of ` + "`up --listen-peers`" + `, and this one must reach the node's ports there.
+The token works once, and only while this command is waiting. Keep it secret: anyone who has it
+can read the Region's keys. The other machine must be able to reach the address set by
+` + "`up --listen-peers`" + `, and this machine must be able to reach the new node's ports.
 
-The node runs in a folder of its own on its machine. ` + "`meridian remove`" + ` takes it out of the cluster.`,
+The node stores its data on its own machine. Use ` + "`meridian remove`" + ` to remove it from the
+cluster.`,
 		Example: `  meridian invite us-east-1
   meridian invite us-east-1/4 --read-replica --for 10m`,
 		Args:              exactly(1),
@@ -38,7 +40,7 @@ The node runs in a folder of its own on its machine. ` + "`meridian remove`" + `
 			return a.show(done, fmt.Sprintln(done.Name, done.ID))
 		}),
 	}
-	cmd.Flags().BoolVar(&readReplica, "read-replica", false, "the node never gets a vote")
-	cmd.Flags().DurationVar(&within, "for", cluster.DefaultInvitation, "how long the token works")
+	cmd.Flags().BoolVar(&readReplica, "read-replica", false, "add a non-voting read replica")
+	cmd.Flags().DurationVar(&within, "for", cluster.DefaultInvitation, "how long the token remains valid")
 	return cmd
 }

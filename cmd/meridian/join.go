@@ -15,17 +15,19 @@ func (a *app) join() *cobra.Command {
 	var req cluster.JoinRequest
 	cmd := &cobra.Command{
 		Use:   "join [TOKEN]",
-		Short: "Run a node here of a cluster on another machine",
-		Long: `Gets one node of a cluster on another machine, and runs it until it is told to end. The folder --data holds the Region's key ring: only its
-owner can read it.
+		Short: "Join a cluster on another machine and run one of its nodes",
+		Long: `Joins a cluster on another machine and runs one node in the foreground until interrupted. The
+--data directory holds the Region's key ring and is readable only by its owner.
 
-With a token that ` + "`meridian invite`" + ` printed, the folder must be empty or not exist. ` + "`meridian node --name NODE`" + ` runs the node again later.
+With a one-time token from ` + "`meridian invite`" + `, the directory must be empty or not exist. Restart
+the node later with ` + "`meridian node --name NODE`" + `.
 
-With a token that ` + "`meridian token`" + ` printed, in the variable ` + cluster.TokenVariable + `, the same command is for every start: it waits for the cluster, takes the
-node that ` + "`up --host`" + ` has for this machine, and runs it again the next time. If the folder was lost, a new member takes the place of the old one.
-If the cluster has no node for this machine, the Region gets one more.
+With a reusable token from ` + "`meridian token`" + `, set in ` + cluster.TokenVariable + `, use the same command
+for every start. It waits for the cluster and runs the node that ` + "`up --host`" + ` assigned to this
+machine, or adds a node to the Region if none was assigned. If the data directory was lost, a
+new node replaces the old one.
 
-Commands about the cluster work on the machine that has its folder.`,
+Run administrative commands on the machine that has the cluster's data directory.`,
 		Example: `  meridian join m2Zm9v...
   ` + cluster.TokenVariable + `=m2Zm9v... meridian join --region us-east-1 --address b.example.com`,
 		Args: between(0, 1),
@@ -36,7 +38,7 @@ Commands about the cluster work on the machine that has its folder.`,
 			}
 			text := append(args, a.env(cluster.TokenVariable))[0]
 			if text == "" {
-				return fmt.Errorf("%w: give a token of `meridian invite`, or %s with one of `meridian token`", cluster.ErrUsage, cluster.TokenVariable)
+				return fmt.Errorf("%w: missing token: pass one from `meridian invite`, or set %s to one from `meridian token`", cluster.ErrUsage, cluster.TokenVariable)
 			}
 			token, err := trust.ParseToken(text)
 			if err != nil {
@@ -52,18 +54,18 @@ Commands about the cluster work on the machine that has its folder.`,
 			if len(args) > 0 {
 				d, name, err = cluster.Join(cmd.Context(), a.data, token, req)
 			} else if req.Region == "" {
-				return fmt.Errorf("%w: --region is needed with the token of %s", cluster.ErrUsage, cluster.TokenVariable)
+				return fmt.Errorf("%w: --region is required when the token comes from %s", cluster.ErrUsage, cluster.TokenVariable)
 			} else {
 				d, name, err = cluster.JoinPatiently(cmd.Context(), a.data, token, req, a.note)
 			}
 			if err != nil {
 				return err
 			}
-			a.note("this is node %s, in %s", name, d)
+			a.note("running as node %s with data in %s", name, d)
 			return process.Node(d, name).Become(p)
 		},
 	}
-	cmd.Flags().StringVar(&req.Region, "region", "", "Region of the node; a token of invite says that by itself")
-	cmd.Flags().StringVar(&req.Host, "address", "", "name or address by which the other machines reach this one (default: the address that it comes from)")
+	cmd.Flags().StringVar(&req.Region, "region", "", "Region of the node; not needed with a token from invite")
+	cmd.Flags().StringVar(&req.Host, "address", "", "host name or IP address at which other machines reach this one (default: the source address of the join request)")
 	return cmd
 }

@@ -7,5 +7,5 @@ import (
 )
 
 func (a *app) kill() *cobra.Command {
-	return a.nodeCommand("kill", "Kill nodes (SIGKILL)", "Kills nodes at once, as a crash would.", true, (*cluster.Cluster).Kill)
+	return a.nodeCommand("kill", "Kill nodes (SIGKILL)", "Kills nodes immediately, simulating a crash.", true, (*cluster.Cluster).Kill)
 }

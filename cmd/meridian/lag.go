@@ -27,14 +27,16 @@ func (a *app) lag() *cobra.Command {
 	limit := defaultRowLimit
 	cmd := &cobra.Command{
 		Use:   "lag",
-		Short: "Show how far Regions are behind each other",
-		Long: `Shows for each pair of Regions whether the link is up, of how many keys one has news for the other, how many of
-them a lag profile holds back, and for how long. The subcommands show and change the lag profile.
-With --wait-converged it returns when no Region has news for another, or with exit code 3.
+		Short: "Show replication lag between Regions",
+		Long: `Shows, for each pair of Regions, whether the link is up, how many keys have pending replication,
+how many of those the lag profile is delaying, and for how long. The subcommands show and set
+the lag profile.
 
---key KEY shows it for one key: for each pair of Regions the version of its record that each has, how many records, statuses
-(what a member notes about itself) and materials one has that the other has not heard of, and for how long, in the Region's
-time. --keys shows it for every multi-Region key with which some Region is behind.`,
+--key shows one key: its version in each Region, the number of shared-property updates, replica
+status reports and key materials that are still pending, and their age in Region time. --keys
+shows the same for every multi-Region key with pending replication.
+
+--wait-converged blocks until no replication is pending, and exits with code 3 on timeout.`,
 		Example: `  meridian lag
   meridian lag --wait-converged --timeout 30s
   meridian lag --key mrk-1234abcd12ab34cd56ef1234567890ab --wait-converged
@@ -43,9 +45,9 @@ time. --keys shows it for every multi-Region key with which some Region is behin
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case key != "" && keys:
-				return fmt.Errorf("%w: --key is one key and --keys all of them", cluster.ErrUsage)
+				return fmt.Errorf("%w: --key and --keys cannot be used together", cluster.ErrUsage)
 			case wait && keys:
-				return fmt.Errorf("%w: --wait-converged waits for all keys without --keys, or for one with --key", cluster.ErrUsage)
+				return fmt.Errorf("%w: --wait-converged cannot be used with --keys: omit --keys to wait for all keys, or use --key for one", cluster.ErrUsage)
 			case key != "":
 				return a.keyLag(cmd.Context(), key, wait, timeout, limit)
 			}
@@ -61,11 +63,11 @@ time. --keys shows it for every multi-Region key with which some Region is behin
 		},
 	}
 	cmd.AddCommand(a.lagSet(), a.lagShow())
-	cmd.Flags().StringVar(&key, "key", "", "of this key: its id or an alias, or the ARN of one")
-	cmd.Flags().BoolVar(&keys, "keys", false, "of each multi-Region key with which a Region is behind")
-	cmd.Flags().IntVar(&limit, "limit", limit, "of --keys, how many lines the table has at most; 0: all")
-	cmd.Flags().BoolVar(&wait, "wait-converged", false, "wait until no Region has news for another")
-	cmd.Flags().DurationVar(&timeout, "timeout", 30*time.Second, "how long to wait")
+	cmd.Flags().StringVar(&key, "key", "", "show the lag of one key, given by ID, alias or ARN")
+	cmd.Flags().BoolVar(&keys, "keys", false, "list every multi-Region key with pending replication")
+	cmd.Flags().IntVar(&limit, "limit", limit, "maximum number of rows for --keys, or 0 for no limit")
+	cmd.Flags().BoolVar(&wait, "wait-converged", false, "wait until no replication is pending")
+	cmd.Flags().DurationVar(&timeout, "timeout", 30*time.Second, "time limit for --wait-converged")
 	return cmd
 }
 
@@ -127,16 +129,25 @@ func (a *app) lagSet() *cobra.Command {
 	var change lagChange
 	cmd := &cobra.Command{
 		Use:   "set [PROFILE]",
-		Short: "Delay what Regions tell each other",
-		Long: `Sets a lag profile, or changes the current one for a link, a class of messages, or both. A profile is a file or one of
-` + strings.Join(lagprofile.Presets(), ", ") + `. Delays are counted in the Regions' time, so ` + "`clock advance`" + ` skips them.
+		Short: "Set replication delays between Regions",
+		Long: `Sets the lag profile, which adds artificial replication delays, or changes the active profile
+for one link, one class of messages, or both. PROFILE is a file or one of these built-in
+profiles: ` + strings.Join(lagprofile.Presets(), ", ") + `.
 
-Classes: appearance (a new replica is seen), creation (it can be used), properties (what all members share), primary
-(each step of a move of the primary role), material (a rotation), status (what replicas report).
-Two more are inside each Region: grants (a new one counts without its token) and aliases (callers see that one was made, or leads
-to another key).
+Delays are measured in Region time, so ` + "`clock advance`" + ` skips them. The profile is active on all
+nodes when the command returns, and persists across restarts.
 
-All nodes follow the profile when the command returns, and still do after a restart.`,
+Classes of delay between Regions:
+  appearance  until a new replica key is visible
+  creation    until a new replica key is usable
+  properties  changes to shared properties
+  primary     each step of a primary Region change
+  material    new key material after a rotation
+  status      status reports from replicas to the primary
+
+Classes of delay within a Region:
+  grants      until a new grant takes effect without its grant token
+  aliases     until a new or updated alias is visible`,
 		Example: `  meridian lag set aws-like
   meridian lag set ./mine.yaml
   meridian lag set --link us-east-1,eu-west-1 --class properties --latency 90s
@@ -146,30 +157,30 @@ All nodes follow the profile when the command returns, and still do after a rest
 		ValidArgs: lagprofile.Presets(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(args) == 1) == cmd.Flags().Changed("latency") {
-				return fmt.Errorf("%w: name a profile or give --latency, one of the two", cluster.ErrUsage)
+				return fmt.Errorf("%w: specify either a profile or --latency", cluster.ErrUsage)
 			}
 			for _, flag := range []string{"link", "class", "one-way"} {
 				if len(args) == 1 && cmd.Flags().Changed(flag) {
-					return fmt.Errorf("%w: a profile is for every link and class; --%s goes with --latency", cluster.ErrUsage, flag)
+					return fmt.Errorf("%w: --%s requires --latency and cannot be used with a profile", cluster.ErrUsage, flag)
 				}
 			}
 			if n := len(change.link); n != 0 && n != 2 {
-				return fmt.Errorf("%w: --link takes two Regions, as in us-east-1,eu-west-1", cluster.ErrUsage)
+				return fmt.Errorf("%w: --link takes two Regions, such as us-east-1,eu-west-1", cluster.ErrUsage)
 			}
 			if len(change.link) > 0 && slices.Contains(lagprofile.InsideClasses(), lagprofile.Class(change.class)) {
-				return fmt.Errorf("%w: %s are late inside a Region, and have no --link", cluster.ErrUsage, change.class)
+				return fmt.Errorf("%w: --class %s applies within a Region and cannot be used with --link", cluster.ErrUsage, change.class)
 			}
 			if l := change.latency; l < 0 || l > lagprofile.MaxDelay {
-				return fmt.Errorf("%w: --latency %v: a message is held back for 0s to %v", cluster.ErrUsage, l, lagprofile.MaxDelay)
+				return fmt.Errorf("%w: --latency %v must be between 0s and %v", cluster.ErrUsage, l, lagprofile.MaxDelay)
 			}
 			return a.changeLag(cmd.Context(), args, change)
 		},
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&change.link, "link", nil, "only between these two Regions: A,B")
-	f.BoolVar(&change.oneWay, "one-way", false, "only from A to B")
-	f.StringVar(&change.class, "class", "", "only this class")
-	f.DurationVar(&change.latency, "latency", 0, "how long to hold back")
+	f.StringSliceVar(&change.link, "link", nil, "apply only to the link between two Regions, given as A,B")
+	f.BoolVar(&change.oneWay, "one-way", false, "apply only to traffic from A to B")
+	f.StringVar(&change.class, "class", "", "apply only to this class of messages")
+	f.DurationVar(&change.latency, "latency", 0, "replication delay to set")
 	return cmd
 }
 
@@ -201,7 +212,7 @@ func (a *app) changeLag(ctx context.Context, args []string, change lagChange) er
 func (a *app) lagShow() *cobra.Command {
 	return &cobra.Command{
 		Use:   "show [PROFILE]",
-		Short: "Show the lag profile in force, or a built-in one as a file",
+		Short: "Show the active lag profile, or print a built-in one as YAML",
 		Example: `  meridian lag show
   meridian lag show aws-like > mine.yaml`,
 		Args:      between(0, 1),
@@ -247,7 +258,7 @@ func readProfile(name string) (lagprofile.Profile, error) {
 		return lagprofile.Profile{}, fmt.Errorf("%w: lag profile: %w", cluster.ErrUsage, err)
 	}
 	if err != nil {
-		return lagprofile.Profile{}, fmt.Errorf("%w: lag profile %q is not one of %s, and not a file that can be read%s",
+		return lagprofile.Profile{}, fmt.Errorf("%w: lag profile %q is neither a built-in profile (%s) nor a readable file%s",
 			cluster.ErrUsage, name, strings.Join(lagprofile.Presets(), ", "), typo.Hint(name, lagprofile.Presets()))
 	}
 	p, err := lagprofile.Parse(text)

@@ -14,8 +14,9 @@ func (a *app) logs() *cobra.Command {
 	var last int
 	cmd := &cobra.Command{
 		Use:   "logs [NODE]",
-		Short: "Show what nodes wrote to their logs",
-		Long:  "Shows what nodes wrote, merged by time: all nodes, or one (us-east-1/2), or those of a Region. With --follow JSON is one object a line.",
+		Short: "Show the nodes' process logs",
+		Long: `Shows process logs, merged by time, for all nodes, one node (us-east-1/2) or one Region. With
+--follow and -o json, prints one object per line.`,
 		Example: `  meridian logs us-east-1/2
   meridian logs -f --last 10`,
 		Args:              between(0, 1),
@@ -47,8 +48,8 @@ func (a *app) logs() *cobra.Command {
 			return a.printJSON(all)
 		}),
 	}
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "go on with what is written from now on")
-	cmd.Flags().IntVarP(&last, "last", "n", 0, "only the last lines of each node (0: all)")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new log lines")
+	cmd.Flags().IntVarP(&last, "last", "n", 0, "show only this many recent lines per node (default all)")
 	return cmd
 }
 

@@ -13,21 +13,27 @@ func (a *app) loss() *cobra.Command {
 	limit, key := defaultRowLimit, ""
 	cmd := &cobra.Command{
 		Use:   "loss [REGION...]",
-		Short: "Show what would be lost if a Region died now",
-		Long: `Shows what would be lost if REGION, or each Region in turn, died now and never came back:
+		Short: "Show what data would be lost if a Region failed permanently",
+		Long: `Shows what would be lost if REGION, or each Region in turn, failed permanently right now:
 
-  key        no other Region can use it
-  material   key material that no other Region holds
-  versions   changes to a key that no other Region has heard of
-  handoff    the role of primary was on its way to a Region that does not know it yet
+  key        a key that no other Region can use
+  material   key material that no other Region has
+  versions   changes to a key that have not been replicated
+  handoff    a primary Region change that has not reached the new primary
 
-and then what each other Region could do with each key without it: encrypt, decrypt, sign (or make a MAC, or derive a secret),
-replicate, rotate, and become primary. "-" is what such keys do not do, "waits" a rotation that ends when the Region has been
-declared lost (fence), "forced" what only force-promote does, "part" decrypting what is not under a material that is missing.
-What is in one Region by intent is not listed: single-Region keys are counted, and the policies, grants, aliases and tags of a
-member go with its Region.
+It then shows what each surviving Region could still do with each key: encrypt, decrypt, sign
+(or generate a MAC or derive a secret), replicate, rotate and become primary. Special values
+are:
 
-Exit code 0: nothing of a multi-Region key would be lost; 1: something would; 3: a Region could not be asked.`,
+  -          not applicable to this type of key
+  waits      rotation completes only after the lost Region is fenced
+  forced     possible only with force-promote
+  part       decrypts only ciphertexts that do not use the missing key material
+
+Data that is Regional by design is not listed: single-Region keys are only counted, and a key's
+policies, grants, aliases and tags are lost with their Region.
+
+Exit codes: 0 no multi-Region key data would be lost; 1 some would; 3 a Region did not respond.`,
 		Example: `  meridian loss
   meridian loss us-east-1 --key alias/orders
   meridian loss us-east-1 -o json | jq -r '.[].lost[] | .key + " " + .what'
@@ -59,7 +65,7 @@ Exit code 0: nothing of a multi-Region key would be lost; 1: something would; 3:
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&key, "key", "", "only of this key: its id or an alias, or the ARN of one")
-	cmd.Flags().IntVar(&limit, "limit", limit, "how many lines a table has at most; 0: all")
+	cmd.Flags().StringVar(&key, "key", "", "filter by key ID, alias or ARN")
+	cmd.Flags().IntVar(&limit, "limit", limit, "maximum number of rows per table, or 0 for no limit")
 	return cmd
 }

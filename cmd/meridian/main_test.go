@@ -86,7 +86,7 @@ func next(ts *testscript.TestScript, neg bool, _ []string) {
 		}
 	}
 	if neg || ran == 0 {
-		ts.Fatalf("nothing was advised")
+		ts.Fatalf("the output suggests no next command")
 	}
 }
 
@@ -103,7 +103,7 @@ func waitFor(ts *testscript.TestScript, _ bool, args []string) {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			ts.Fatalf("%s does not come", args[0])
+			ts.Fatalf("timed out waiting for %s", args[0])
 		}
 	}
 }

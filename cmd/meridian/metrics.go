@@ -13,9 +13,9 @@ import (
 func (a *app) metrics() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "metrics",
-		Short: "Print the configuration for Prometheus and Grafana",
-		Long: `Every node and the front door serve metrics for Prometheus at /metrics of their ports. These commands print a configuration to
-collect them, rules that raise alerts, and a dashboard.`,
+		Short: "Print configuration for Prometheus and Grafana",
+		Long: `Every node and the front door gateway serve Prometheus metrics at /metrics. The subcommands
+print a scrape configuration, alerting rules and a Grafana dashboard.`,
 		Example: `  meridian metrics scrape-config > prometheus.yml && prometheus --config.file prometheus.yml
   meridian metrics alerts > alerts.yaml       # for rule_files in prometheus.yml
   meridian metrics dashboard > meridian.json

@@ -15,9 +15,10 @@ import (
 func (a *app) node() *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
-		Use:     "node --name NODE",
-		Short:   "Run one node of a cluster",
-		Long:    "Runs one node of a cluster in this process until it is told to end. `meridian up` starts nodes by itself.",
+		Use:   "node --name NODE",
+		Short: "Run one node of a cluster",
+		Long: `Runs one node of a cluster in the foreground until interrupted. ` + "`meridian up`" + ` normally starts
+the nodes for you.`,
 		Example: `  meridian node --data .meridian --name us-east-1/1`,
 		Args:    exactly(0),
 		RunE: with(a.openPartial, func(ctx context.Context, c *client.Client, _ []string) error {
@@ -40,6 +41,6 @@ func (a *app) node() *cobra.Command {
 			return errors.Join(a.runNode(ctx, c.Dir, name, cluster.Logger(c.File, out)), process.Removed(ctx))
 		}),
 	}
-	cmd.Flags().StringVar(&name, "name", "", "the node's name, such as us-east-1/1 (needed)")
+	cmd.Flags().StringVar(&name, "name", "", "name of the node, such as us-east-1/1 (required)")
 	return cmd
 }

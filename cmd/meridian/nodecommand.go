@@ -16,12 +16,12 @@ func (a *app) nodeCommand(verb, short, long string, leader bool, do func(*cluste
 	example := fmt.Sprintf("  meridian %[1]s us-east-1/2\n  meridian %[1]s us-east-1", verb)
 	if leader {
 		example += fmt.Sprintf("\n  meridian %s us-east-1/leader", verb)
-		long += "\n\nus-east-1/2 is one node, us-east-1/leader the current leader, us-east-1 all nodes of the Region."
+		long += "\n\nNODE is a node (us-east-1/2), a Region's current leader (us-east-1/leader), or a Region\n(us-east-1) for all of its nodes."
 	}
 	return &cobra.Command{
 		Use:               verb + " NODE...",
 		Short:             short,
-		Long:              long + " The names of the nodes are printed.",
+		Long:              long + "\n\nPrints the names of the affected nodes.",
 		Example:           example,
 		Args:              between(1, 100),
 		ValidArgsFunction: a.targets(leader),

@@ -91,7 +91,7 @@ func (a *app) explainOpenError(err error) error {
 		return err
 	}
 	endpoint, _ := a.defaultEndpoint()
-	return fmt.Errorf("the cluster at %s runs in a container, or as another user: call this program there, as in `docker exec NAME meridian status`. Here only `meridian env` works", endpoint)
+	return fmt.Errorf("cannot open the data directory of the cluster at %s, which probably runs in a container or as another user: run the command there, such as `docker exec NAME meridian status`. Only `meridian env` works from here", endpoint)
 }
 
 // findKey opens the cluster and resolves a key ID, alias or ARN. It rejects a malformed name before

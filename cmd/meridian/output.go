@@ -122,7 +122,7 @@ func (a *app) printEndpoints(c *cluster.Cluster, env string) error {
 		Endpoint  string     `json:"endpoint"`
 		Regions   []endpoint `json:"regions"`
 	}{c.File.ID, string(c.Dir), frontURL, regions}, view.Table(func(row func(string, ...any)) {
-		row("front door\t%s\t(every Region, told apart by the signature)", frontURL)
+		row("front door\t%s\t(all Regions, routed by the request's signature)", frontURL)
 		for _, r := range regions {
 			row("%s\t%s", r.Region, r.Endpoint)
 		}

@@ -38,11 +38,11 @@ func (a *app) promptPassphrase(rootKey string, isNew bool) error {
 		fmt.Fprintln(a.err)
 		return string(text), err
 	}
-	given, err := prompt("Passphrase of the root keys: ")
+	given, err := prompt("Root key passphrase: ")
 	if err == nil && isNew {
 		var again string
-		if again, err = prompt("The same again: "); err == nil && again != given {
-			err = errors.New("the two passphrases differ")
+		if again, err = prompt("Confirm passphrase: "); err == nil && again != given {
+			err = errors.New("the passphrases do not match")
 		}
 	}
 	if err != nil {

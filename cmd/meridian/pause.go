@@ -7,5 +7,5 @@ import (
 )
 
 func (a *app) pause() *cobra.Command {
-	return a.nodeCommand("pause", "Freeze nodes (SIGSTOP)", "Freezes nodes: their connections stay open, and nothing answers.", true, (*cluster.Cluster).Pause)
+	return a.nodeCommand("pause", "Freeze nodes (SIGSTOP)", "Freezes nodes with SIGSTOP. Their connections stay open, but they stop responding.", true, (*cluster.Cluster).Pause)
 }

@@ -15,13 +15,14 @@ import (
 func (a *app) record() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "record",
-		Short: "Record the calls at the front door, for `check`",
-		Long: `Records the API calls that come through the front door or a Region's endpoint into a file for ` + "`meridian check`" + `. Calls to a node's
-own port are not recorded. The file holds key ids, aliases and descriptions. Of plaintexts, ciphertexts and tokens it holds only
-keyed hashes, and the key is thrown away.
+		Short: "Record API requests for consistency checking",
+		Long: `Records API requests to a file for ` + "`meridian check`" + `. This covers the front door gateway and the
+Regions' endpoints, but not requests sent directly to a node. Without a subcommand, shows the
+status of the current recording.
 
-If the front door restarts, the recording continues in a file with a number after its name. Without a subcommand, the command says
-whether a recording runs.`,
+The file contains key IDs, aliases and descriptions. Plaintexts, ciphertexts and tokens appear
+only as keyed hashes, and the hash key is discarded. If the front door restarts, recording
+continues in a new file with a numeric suffix.`,
 		Example: `  meridian record start run.jsonl
   meridian record
   meridian record stop && meridian check run.jsonl
@@ -41,7 +42,7 @@ func (a *app) recordStart() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "start FILE",
 		Short: "Start a recording",
-		Long:  "Starts a recording into a new file. It ends by itself when the file has --max-bytes.",
+		Long:  "Starts recording requests to a new file. Recording stops when the file reaches --max-bytes.",
 		Example: `  meridian record start run.jsonl
   meridian record start run.jsonl --max-bytes 10000000`,
 		Args: exactly(1),
@@ -50,15 +51,16 @@ func (a *app) recordStart() *cobra.Command {
 			return a.printRecording(r, "recording into", err)
 		}),
 	}
-	cmd.Flags().Int64Var(&maxBytes, "max-bytes", maxBytes, "how long the file may become")
+	cmd.Flags().Int64Var(&maxBytes, "max-bytes", maxBytes, "stop recording when the file reaches this size")
 	return cmd
 }
 
 func (a *app) recordStop() *cobra.Command {
 	return &cobra.Command{
-		Use:     "stop",
-		Short:   "Stop the recording",
-		Long:    "Stops the recording. The file is complete when the command returns; unfinished calls have an unknown outcome in it.",
+		Use:   "stop",
+		Short: "Stop the recording",
+		Long: `Stops recording. The file is complete when the command returns. Requests that were still in
+flight are recorded with an unknown outcome.`,
 		Example: `  meridian record stop -o json | jq -r .file`,
 		Args:    exactly(0),
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, _ []string) error {
@@ -89,7 +91,7 @@ func (a *app) printRecording(r frontdoor.Recording, label string, err error) err
 func (a *app) noteRecording(ctx context.Context, c *cluster.Cluster) error {
 	r, err := frontdoor.AwaitRecording(ctx, c.Client())
 	if err == nil && r.File != "" {
-		a.note("recording into %s; `meridian record stop` ends that", r.File)
+		a.note("recording into %s; stop with `meridian record stop`", r.File)
 	}
 	return err
 }

@@ -14,18 +14,24 @@ func (a *app) recoverRegion() *cobra.Command {
 	var from cluster.Rescue
 	cmd := &cobra.Command{
 		Use:   "recover-region REGION --accept-data-loss",
-		Short: "Make a Region anew that lost most of its nodes for ever",
-		Long: `Makes a Region anew, in its place, that lost most of its nodes for ever: from the surviving node with the longest log, from a backup
-(--backup), or without any key (--empty). CHANGES THAT ONLY THE LOST NODES HAD ARE LOST: the newest keys may be missing, and keys that were
-disabled, rotated or deleted last may be as before, although their callers were told otherwise. --accept-data-loss confirms it.
+		Short: "Rebuild a Region that has permanently lost its quorum",
+		Long: `Rebuilds a Region in place after it has permanently lost a majority of its nodes. The state
+comes from the surviving node with the longest log or from a backup (--backup), or starts empty
+(--empty).
 
-The other Regions go on meanwhile. They learn that this one may have forgotten something, and tell it again: so multi-Region keys that they
-have come back, also into an empty Region. All its nodes get new folders and new ids; a lost node that turns up again is refused. The old
-folders are kept as NODE.lost-TIME. They hold keys.
+WRITES STORED ONLY ON THE LOST NODES ARE LOST, even if they were acknowledged. Recent keys may
+be missing, and recently disabled, rotated or deleted keys may revert. Confirm with
+--accept-data-loss.
 
-Nodes on other machines are made anew when their machines join again. If there are no others, one here stands in until they have.
+The other Regions stay available and replicate their multi-Region keys back, even into an empty
+Region. Every node gets a new ID and directory, so a lost node that reappears is rejected. The
+old directories are renamed to NODE.lost-TIME and still contain keys.
 
-If the Region still has a leader, nothing is changed. ` + "`meridian status`" + ` says what a Region needs. If the command is interrupted, run it again.`,
+Nodes on other machines are re-created when those machines join again. If the Region has no
+local node, a temporary one substitutes until then.
+
+The command changes nothing if the Region still has a leader; ` + "`meridian status`" + ` shows which
+repair a Region needs. If the command is interrupted, run it again.`,
 		Example: `  meridian recover-region us-east-1 --accept-data-loss
   meridian recover-region us-east-1 --accept-data-loss --backup s3://backups/friday/us-east-1 --keyring keyrings
   meridian recover-region us-east-1 --accept-data-loss --empty`,
@@ -33,7 +39,7 @@ If the Region still has a leader, nothing is changed. ` + "`meridian status`" + 
 		ValidArgsFunction: a.targets(false),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !accept {
-				return fmt.Errorf("%w: writes that only the lost nodes had are lost for ever: say --accept-data-loss", cluster.ErrUsage)
+				return fmt.Errorf("%w: writes stored only on the lost nodes will be lost permanently: confirm with --accept-data-loss", cluster.ErrUsage)
 			}
 			c, err := a.open()
 			if err != nil {
@@ -47,11 +53,11 @@ If the Region still has a leader, nothing is changed. ` + "`meridian status`" + 
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&accept, "accept-data-loss", false, "writes that only the lost nodes had may be lost")
-	f.BoolVar(&from.Force, "force", false, "although a majority of the nodes runs or can be read, or one has more than the backup")
-	f.StringVar(&from.Backup, "backup", "", "go on from this backup of the Region, a file or s3://BUCKET/NAME, or the newest usable one in a directory")
-	f.StringSliceVar(&from.Keys, "keyring", nil, "with --backup: folder with the Region's key ring, as for restore")
-	f.StringSliceVar(&from.Until, "until", nil, "with --backup: end at a time (RFC 3339), or behind a record: REGION=SEQ")
-	f.BoolVar(&from.Empty, "empty", false, "go on without any key; those that other Regions have come back")
+	f.BoolVar(&accept, "accept-data-loss", false, "confirm that writes stored only on the lost nodes may be lost")
+	f.BoolVar(&from.Force, "force", false, "recover even if a majority of nodes is running or readable, or a node has newer data than the backup")
+	f.StringVar(&from.Backup, "backup", "", "recover from a backup: a file, s3://BUCKET/NAME, or a directory (uses its newest usable backup)")
+	f.StringSliceVar(&from.Keys, "keyring", nil, "with --backup, the location of the Region's key ring (see restore)")
+	f.StringSliceVar(&from.Until, "until", nil, "with --backup, recover up to a time (RFC 3339) or a log record (REGION=SEQ)")
+	f.BoolVar(&from.Empty, "empty", false, "recover with no keys; multi-Region keys are replicated back from other Regions")
 	return cmd
 }

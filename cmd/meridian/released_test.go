@@ -27,12 +27,12 @@ import (
 	"github.com/spf13/pflag"
 )
 
-var release = flag.String("release", "", "write what people can type and read into testdata/released, under the name of this release")
+var release = flag.String("release", "", "record the current interface in testdata/released under this release name")
 
 // removed lists the released interface elements that were deliberately dropped, with the reason for
 // each.
 var removed = map[string]string{
-	"json chaos .verdicts.example.stale": "no answer is old any more without saying so by its session token; the field was optional",
+	"json chaos .verdicts.example.stale": "the field was optional, and every stale response now reveals its staleness in its session token",
 	"json check .example.stale":          "as above",
 }
 
@@ -62,10 +62,10 @@ func TestReleasedInterfaceIsPreserved(t *testing.T) {
 			version := strings.TrimSuffix(filepath.Base(list), ".txt")
 			if words, ok := strings.CutPrefix(line, "typed meridian "); ok {
 				if err := validateCommandLine(strings.Fields(words)); err != nil {
-					t.Errorf("%s said `meridian %s`: %v", version, words, err)
+					t.Errorf("release %s documented `meridian %s`, which now fails: %v", version, words, err)
 				}
 			} else if !now[line] && removed[line] == "" {
-				t.Errorf("%s had %s", version, line)
+				t.Errorf("missing since release %s: %s", version, line)
 			}
 		}
 	}

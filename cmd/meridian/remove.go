@@ -12,12 +12,14 @@ func (a *app) removeNode() *cobra.Command {
 	var purge bool
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
-		Short: "Remove a node from its Region for good",
-		Long: `Removes a node from its Region for good, whether it runs or not. A leader hands over first. The Region keeps answering meanwhile.
-If the remaining nodes would have no majority, nothing is changed, and the error says how many of them answer.
+		Short: "Permanently remove a node from its Region",
+		Long: `Permanently removes a running or stopped node from its Region. A leader transfers leadership
+first, and the Region stays available. The command fails without changes if the remaining nodes
+would not have a quorum.
 
-The node's folder is kept as NODE.removed-TIME, without its key ring: delete it when you no longer need it, or use --purge. If
-the command is interrupted, run it again: it continues. The name may be used again for a new node.`,
+The node's directory is renamed to NODE.removed-TIME and its key ring is deleted. Delete the
+directory when you no longer need it, or use --purge. The node's name can be reused. If the
+command is interrupted, run it again to resume.`,
 		Example: `  meridian remove us-east-1/4
   meridian remove us-east-1/4 --purge`,
 		Args:              exactly(1),
@@ -34,7 +36,7 @@ the command is interrupted, run it again: it continues. The name may be used aga
 			return a.show(done, done.Name+"\n")
 		}),
 	}
-	cmd.Flags().BoolVar(&purge, "purge", false, "remove the node's data too")
+	cmd.Flags().BoolVar(&purge, "purge", false, "also delete the node's data")
 	a.addRenamedFlag(cmd, "delete", "purge")
 	return cmd
 }

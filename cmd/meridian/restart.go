@@ -11,10 +11,10 @@ import (
 
 func (a *app) restart() *cobra.Command {
 	rolling := false
-	cmd := a.nodeCommand("restart", "Stop nodes and start them again", `Stops nodes and starts them again, one after the other.
+	cmd := a.nodeCommand("restart", "Restart nodes", `Stops and starts nodes, one at a time.
 
-With --rolling the target is a Region, or with none every Region. The next node is touched when all nodes of the Region
-are ready again, the leader last: the Region answers all the while.`, true, withUpgradeNotice((*cluster.Cluster).Restart))
+With --rolling, the arguments are Regions (default all). Each node is restarted only when all of
+its Region's nodes are ready, and the leader goes last, so the Region stays available.`, true, withUpgradeNotice((*cluster.Cluster).Restart))
 	cmd.Example += "\n  meridian restart us-east-1 --rolling\n  meridian restart --rolling"
 	cmd.Args = between(0, 100)
 	restartNodes := cmd.RunE
@@ -23,11 +23,11 @@ are ready again, the leader last: the Region answers all the while.`, true, with
 		case rolling:
 			return a.restartRolling(cmd.Context(), args)
 		case len(args) == 0:
-			return fmt.Errorf("%w: which node? Without one, `meridian restart --rolling` restarts all, one after the other", cluster.ErrUsage)
+			return fmt.Errorf("%w: specify the nodes to restart, or restart all of them one at a time with `meridian restart --rolling`", cluster.ErrUsage)
 		}
 		return restartNodes(cmd, args)
 	}
-	cmd.Flags().BoolVar(&rolling, "rolling", false, "one node at a time, and the next when the Region is whole again")
+	cmd.Flags().BoolVar(&rolling, "rolling", false, "restart one node at a time, waiting until all of the Region's nodes are ready after each")
 	return cmd
 }
 

@@ -15,27 +15,29 @@ func (a *app) restore() *cobra.Command {
 	var check bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE...",
-		Short: "Make a new cluster from backups",
-		Long: `Makes a new cluster in --data from the backups of one cluster, one backup for each Region, and does not start it. It replays the
-event log of each backup, which must lead to the state that was backed up, and refuses a damaged file. Files may be in S3-compatible
-storage, as for ` + "`meridian backup`" + `. A directory or S3 prefix stands for the newest usable backup of each Region in it; damaged
-and foreign files are skipped with a warning.
+		Short: "Create a new cluster from backups",
+		Long: `Creates a new cluster in --data from one backup per Region, without starting it. All backups
+must come from the same cluster. Each backup's event log is replayed and checked against its
+snapshot, and corrupt files are rejected.
 
-The new cluster gets an id of its own, so it cannot be taken for the old one or talk to it. --keyring names folders that hold
-root.key and keystore: the folder of a node, or that of a whole cluster.
+FILE may be in S3-compatible storage, as for ` + "`meridian backup`" + `. A directory or S3 prefix selects
+the newest usable backup of each Region; corrupt and unrelated files are skipped with a warning.
+--keyring gives the location of the key rings (root.key and keystore).
 
-Ports, the order of Regions, the numbers of nodes, the backup schedule and other settings are as they were,
-if the cluster.json that --keyring copied is still there. --port, --nodes,
---listen-peers and --host change them: a node with --host comes to be when its machine joins, and until then one here stands in. Backups do
-not hold the identity file: give it to ` + "`meridian up`" + `.
+The new cluster gets a new ID, so it cannot be confused with the original or connect to it. If
+the cluster.json that --keyring copied is present, the ports, Region order, node counts, backup
+schedule and other settings are preserved. --port, --nodes, --listen-peers and --host override
+them. A node placed with --host is created when its machine joins; a temporary local node
+substitutes for it until then. Backups do not include the identity file, so pass it to
+` + "`meridian up`" + `.
 
---until restores an earlier point: a time, for every Region, or a record of one Region (see ` + "`meridian events`" + `). Key material
-that was deleted after that point stays lost.`,
+--until restores to an earlier point: a time for all Regions, or a log record of one Region (see
+` + "`meridian events`" + `). Key material deleted after that point cannot be recovered.`,
 		Example: `  meridian restore us.backup eu.backup --keyring /safe/us-east-1 --keyring /safe/eu-west-1 --data restored
   meridian restore us.backup eu.backup --keyring .meridian --data restored --port 5000 --until 2026-01-31T12:00:00Z
   meridian restore us.backup --keyring .meridian --data restored --until us-east-1=42
   meridian restore s3://backups/friday/ --keyring /safe --listen-peers home.example.com --host us-east-1/1=a.example.com,us-east-1/2=b.example.com
-  meridian restore us.backup --check          # reads the file and says what is in it
+  meridian restore us.backup --check          # validate the backup without restoring it
   meridian restore s3://backups/meridian/ --check`,
 		Args: between(1, 20),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -51,10 +53,10 @@ that was deleted after that point stays lost.`,
 			if err != nil {
 				return err
 			}
-			a.note("made a cluster in %s; `meridian up` starts it", c.Dir)
-			a.note("a backup holds no identity file: `meridian up --identity FILE` says who may call; without, the access key %s may", view.DevAccessKey)
+			a.note("created a cluster in %s; start it with `meridian up`", c.Dir)
+			a.note("backups do not include the identity file: pass it with `meridian up --identity FILE`, or the cluster will accept the access key %s", view.DevAccessKey)
 			return a.show(done, view.Table(func(row func(string, ...any)) {
-				row("REGION\tLIFE\tSEQ\tOF\tTIME\tLOST MATERIALS")
+				row("REGION\tLIFE\tSEQ\tBACKUP SEQ\tTIME\tLOST MATERIALS")
 				for _, r := range done {
 					row("%s\t%d\t%d\t%d\t%s\t%d", r.Region, r.Life, r.Seq, r.From, r.Time, len(r.Lost))
 				}
@@ -62,16 +64,16 @@ that was deleted after that point stays lost.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&o.Keys, "keyring", nil, "folder with root.key and keystore of a node, with such folders by Region, or of a cluster; or a file that the command keyring printed (may be repeated)")
+	f.StringSliceVar(&o.Keys, "keyring", nil, "key ring source: a node or cluster directory, a directory written by backup --keyring, or a file written by the keyring command (repeatable)")
 	a.addRenamedFlag(cmd, "keys", "keyring")
-	f.StringSliceVar(&o.Until, "until", nil, "end at a time (RFC 3339), or behind a record: REGION=SEQ (repeat for each Region)")
+	f.StringSliceVar(&o.Until, "until", nil, "restore up to a time (RFC 3339), or up to and including a log record given as REGION=SEQ (repeat for each Region)")
 	f.StringVar(&o.RootKey, "root-key", "", rootKeyUsage())
-	f.StringVar(&o.Archive, "event-archive", "", "where records are that have left the event logs: --until needs them")
-	f.IntVar(&o.Nodes, "nodes", 0, "nodes in each Region (default as many as there were)")
-	f.IntVar(&o.Port, "port", 0, "port of the front door (default as it was)")
-	f.StringVar(&o.ListenPeers, "listen-peers", "", "as for up")
-	f.StringToStringVar(&o.Hosts, "host", nil, "as for up: a node that runs on a machine of its own, as us-east-1/2=b.example.com")
-	f.BoolVar(&check, "check", false, "read the files and say what is in them; nothing is made")
+	f.StringVar(&o.Archive, "event-archive", "", "location of the event archive, which --until needs for archived log records")
+	f.IntVar(&o.Nodes, "nodes", 0, "number of nodes per Region (default: same as the original cluster)")
+	f.IntVar(&o.Port, "port", 0, "port of the front door gateway (default: same as the original cluster)")
+	f.StringVar(&o.ListenPeers, "listen-peers", "", "host name or IP address at which nodes on other machines reach this one")
+	f.StringToStringVar(&o.Hosts, "host", nil, "place a node on another machine, as NODE=HOST, such as us-east-1/2=b.example.com (repeatable)")
+	f.BoolVar(&check, "check", false, "validate and list the backups without restoring them")
 	return cmd
 }
 

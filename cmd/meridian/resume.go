@@ -7,5 +7,5 @@ import (
 )
 
 func (a *app) resume() *cobra.Command {
-	return a.nodeCommand("resume", "Resume paused nodes", "Resumes paused nodes. Faults that were set meanwhile are in force when the command returns.", false, (*cluster.Cluster).Resume)
+	return a.nodeCommand("resume", "Resume paused nodes", "Resumes paused nodes. They apply any faults injected during the pause before the command returns.", false, (*cluster.Cluster).Resume)
 }

@@ -14,11 +14,12 @@ func (a *app) root() *cobra.Command {
 	output := "text"
 	root := &cobra.Command{
 		Use:   "meridian",
-		Short: "A multi-Region key service to use, to break and to study",
-		Long: `Meridian is a key service with the API of AWS KMS. It runs on this machine as a cluster of processes: several Regions,
-each a group of nodes that agree by Raft. You can kill and pause the nodes, and cut the Regions off from each other.
+		Short: "A multi-Region key service with the AWS KMS API and fault injection",
+		Long: `Meridian is a multi-Region key service with the AWS KMS API. It runs as a cluster of processes,
+with one Raft group of nodes per Region. You can kill or pause nodes and partition Regions.
 
-Results go to stdout, progress goes to stderr. Exit codes: 0 done, 1 failed, 2 wrong usage, 3 unknown or out of time.`,
+Results go to stdout and progress messages to stderr. Exit codes: 0 success, 1 failure, 2 usage
+error, 3 timeout or unknown outcome.`,
 		Example: `  meridian up --detach
   eval "$(meridian env)"
   aws kms create-key --multi-region`,
@@ -29,23 +30,23 @@ Results go to stdout, progress goes to stderr. Exit codes: 0 done, 1 failed, 2 w
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			a.handlesSignal.Store(handlesSignal(cmd))
 			if output != "text" && output != "json" {
-				return fmt.Errorf("%w: -o %s is neither text nor json", cluster.ErrUsage, output)
+				return fmt.Errorf("%w: invalid output format %s: must be text or json", cluster.ErrUsage, output)
 			}
 			if a.data == "" { // an empty path would select the working directory
-				return fmt.Errorf("%w: --data names no folder", cluster.ErrUsage)
+				return fmt.Errorf("%w: --data must not be empty", cluster.ErrUsage)
 			}
 			a.json = output == "json"
 			return checkNumbers(cmd)
 		},
 	}
 	root.SetFlagErrorFunc(badFlag)
-	root.PersistentFlags().StringVar(&a.data, "data", process.DefaultFolder, "the folder of the cluster")
-	root.PersistentFlags().StringVarP(&output, "output", "o", output, "text or json")
+	root.PersistentFlags().StringVar(&a.data, "data", process.DefaultFolder, "data directory of the cluster")
+	root.PersistentFlags().StringVarP(&output, "output", "o", output, "output format: text or json")
 	root.AddGroup(
-		&cobra.Group{ID: "run", Title: "Run a cluster:"},
-		&cobra.Group{ID: "look", Title: "Look into it:"},
-		&cobra.Group{ID: "break", Title: "Break it and mend it:"},
-		&cobra.Group{ID: "part", Title: "Parts of a cluster (started by up, or by hand):"},
+		&cobra.Group{ID: "run", Title: "Cluster management:"},
+		&cobra.Group{ID: "look", Title: "Inspection and testing:"},
+		&cobra.Group{ID: "break", Title: "Fault injection and recovery:"},
+		&cobra.Group{ID: "part", Title: "Individual processes (normally started by other commands):"},
 	)
 	add := func(group string, commands ...*cobra.Command) {
 		for _, c := range commands {

@@ -28,9 +28,10 @@ var backends = [...]string{"cluster", "inprocess", "sim"}
 func (a *app) scenario() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "scenario",
-		Short: "Play stories about multi-Region keys",
-		Long: `A scenario is a text file of steps: calls and their expected answers, faults, and conditions to wait for. The same file plays in
-virtual time, on nodes inside this process, or on the running cluster.`,
+		Short: "List, show and run multi-Region key scenarios",
+		Long: `A scenario is a text file of steps: requests with expected responses, faults, and conditions to
+wait for. The same file can run in a simulation with virtual time, on in-process nodes, or on
+the running cluster.`,
 		Example: `  meridian scenario list
   meridian scenario show replica-stuck-in-creating
   meridian scenario run replica-stuck-in-creating
@@ -44,7 +45,7 @@ virtual time, on nodes inside this process, or on the running cluster.`,
 
 func (a *app) scenarioList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the built-in scenarios, and what each teaches", Args: exactly(0),
+		Use: "list", Short: "List the built-in scenarios", Args: exactly(0),
 		Example: "  meridian scenario list -o json",
 		RunE: func(*cobra.Command, []string) error {
 			all, err := scenario.Library()
@@ -72,7 +73,7 @@ func (a *app) scenarioList() *cobra.Command {
 
 func (a *app) scenarioShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show NAME", Short: "Print the text of a scenario", Args: exactly(1),
+		Use: "show NAME", Short: "Print a scenario's source", Args: exactly(1),
 		Example: "  meridian scenario show replica-stuck-in-creating",
 		RunE: func(_ *cobra.Command, args []string) error {
 			s, err := findScenario(args[0])
@@ -91,13 +92,16 @@ func (a *app) scenarioRun() *cobra.Command {
 	o := scenarioFlags{backend: "sim", seed: 1}
 	cmd := &cobra.Command{
 		Use:   "run FILE|NAME...",
-		Short: "Play scenarios and check their expectations",
-		Long: `Plays built-in scenarios or files, and prints each step when it is done. In virtual time the same seed repeats the same history. On the
-running cluster a scenario leaves its keys behind, and the time that it moved; at the end its faults are gone and all nodes run. Steps
-that give a Region up for ever concern every key of the cluster, and need --fencing there.
+		Short: "Run scenarios and check their expectations",
+		Long: `Runs built-in scenarios or scenario files and prints each step as it completes. On the sim
+backend, the same seed reproduces the same run.
 
-Exit codes: 0 all passed; 1 a step did not end as expected; 2 a scenario could not be read; 3 a condition did not come true in time, or
-a scenario was skipped or stopped.`,
+On the running cluster (--world cluster), a scenario leaves its keys and any clock advance
+behind; all faults are healed and all nodes are running at the end. Steps that declare a Region
+lost affect every key in the cluster and require --fencing.
+
+Exit codes: 0 all scenarios passed; 1 a step failed; 2 a scenario could not be read; 3 a wait
+timed out, or a scenario was skipped or interrupted.`,
 		Example: `  meridian scenario run replica-stuck-in-creating
   meridian scenario run promote-during-a-partition --world cluster
   meridian scenario run my.txt --seed 7 -o json
@@ -118,10 +122,10 @@ a scenario was skipped or stopped.`,
 			return a.runScenarios(cmd.Context(), all, o)
 		},
 	}
-	cmd.Flags().StringVar(&o.backend, "world", o.backend, "where to play: "+strings.Join(backends[:], ", "))
-	cmd.Flags().Uint64Var(&o.seed, "seed", o.seed, "of the simulated world's chances")
+	cmd.Flags().StringVar(&o.backend, "world", o.backend, "backend to run on: "+strings.Join(backends[:], ", "))
+	cmd.Flags().Uint64Var(&o.seed, "seed", o.seed, "random seed for the sim backend")
 	cmd.Flags().BoolVar(&o.events, "events", false, "also show the events of the scenario's keys")
-	cmd.Flags().BoolVar(&o.fencing, "fencing", false, "on the running cluster, scenarios may declare a Region lost for ever, for all of its keys")
+	cmd.Flags().BoolVar(&o.fencing, "fencing", false, "allow scenarios to fence a Region of the running cluster, which affects all of its keys")
 	return cmd
 }
 

@@ -17,13 +17,13 @@ func TestScreen(t *testing.T) {
 		out.Reset()
 		do()
 		if got := strings.NewReplacer("\x1b[K", "", "\x1b[H", "<home>", "\x1b[J", "<rest>", "\r", "").Replace(out.String()); got != want {
-			t.Errorf("drawn %q, want %q", got, want)
+			t.Errorf("drew %q, want %q", got, want)
 		}
 	}
 
 	s.Write([]byte("starting\n"))
 	if stderr.String() != "starting\n" {
-		t.Errorf("a note before the screen opens went elsewhere: %q", &stderr)
+		t.Errorf("a message written before the screen opened did not reach stderr: %q", &stderr)
 	}
 	draws("\x1b[?1049h<home>one\ntwo\n<rest>", func() { s.show("one\ntwo\n") })
 	draws("", func() { s.show("one\ntwo\n") })

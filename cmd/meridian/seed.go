@@ -22,9 +22,10 @@ import (
 
 func (a *app) seedCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "seed",
-		Short:   "Write the keys of an account as a seed file",
-		Long:    "`up` and `serve` make the keys of a seed file at their start. This command writes one.",
+		Use:   "seed",
+		Short: "Export an account's keys as a seed file",
+		Long: `A seed file lists keys that ` + "`up`" + ` and ` + "`serve`" + ` create at startup (--seed-file). This command
+generates one from an existing account.`,
 		Example: `  meridian seed from https://kms.us-east-1.amazonaws.com keys.yaml`,
 		Args:    exactly(0),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -41,16 +42,18 @@ func (a *app) seedFrom() *cobra.Command {
 	var account, profile string
 	cmd := &cobra.Command{
 		Use:   "from URL FILE",
-		Short: "Take over the keys of an account from AWS, an emulator or Meridian",
-		Long: `Reads the keys, aliases, tags, policies, grants and states of an account and writes them to a new seed file. The keys
-keep their IDs but get new key material, so they cannot decrypt the account's ciphertexts. The account is only read.
+		Short: "Export an account's keys from AWS, an emulator or Meridian",
+		Long: `Reads the keys, aliases, tags, policies, grants and key states of an account and writes them to
+a new seed file. The keys keep their IDs but get new key material, so they cannot decrypt the
+account's ciphertexts. The account is not modified.
 
-Requests to AWS use your own credentials. Other endpoints get the access key "test", unless you name a --profile. To read
-another account of an emulator, set AWS_ACCESS_KEY_ID to the account ID.
+Requests to AWS use your own credentials. Other endpoints get the access key "test", unless you
+set --profile. To read another account of an emulator, set AWS_ACCESS_KEY_ID to the account ID.
 
-Keys and settings that cannot be read or recreated are left out. Comments at the top of the file list each of them with
-the reason. The file holds none of the account's key material, but it names users, roles and services, so only you can
-read it. If the command fails or is interrupted, it writes no file.`,
+Keys and settings that cannot be read or re-created are omitted. Comments at the top of the file
+list each of them with the reason. The file contains none of the account's key material, but it
+names users, roles and services, so it is readable only by its owner. If the command fails or is
+interrupted, it writes no file.`,
 		Example: `  meridian seed from https://kms.us-east-1.amazonaws.com keys.yaml --regions us-east-1,eu-west-1
   meridian seed from http://localhost:5000 keys.yaml --account 000000000000
   meridian serve --seed-file keys.yaml`,
@@ -59,7 +62,7 @@ read it. If the command fails or is interrupted, it writes no file.`,
 			e := endpoint.Endpoint{URL: args[0], Retries: seed.DefaultRetries}
 			err := endpoint.CheckURL(e.URL)
 			if err == nil && account != "" && !arn.ValidAccount(account) {
-				err = fmt.Errorf("--account %.20q is not 12 digits", account)
+				err = fmt.Errorf("--account %.20q must be a 12-digit account ID", account)
 			}
 			if err := cmp.Or(err, e.CheckRegions(regions), checkNewSeedFile(args[1])); err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
@@ -87,16 +90,16 @@ read it. If the command fails or is interrupted, it writes no file.`,
 			if err := layout.WriteText(args[1], export.File, 0o600); err != nil {
 				return err
 			}
-			a.note("%s: %s; %d left out and %d changed, as listed at the top of the file", args[1], view.Count(export.Keys, "key"), len(export.Left), len(export.Changed))
+			a.note("wrote %s with %s; %d omitted and %d changed, as listed at the top of the file", args[1], view.Count(export.Keys, "key"), len(export.Left), len(export.Changed))
 			if export.Keys > 0 {
 				a.note("load it with: meridian serve --regions %s --seed-file %s", strings.Join(export.Regions, ","), args[1])
 			}
 			return nil
 		},
 	}
-	cmd.Flags().StringSliceVar(&regions, "regions", nil, "Regions to read (default that of an address of AWS's, elsewhere the usual ones that answer)")
+	cmd.Flags().StringSliceVar(&regions, "regions", nil, "Regions to read (default: the Region in an AWS URL, otherwise the common Regions that respond)")
 	cmd.Flags().StringVar(&account, "account", "", "account ID that replaces the original in account fields and ARNs")
-	cmd.Flags().StringVar(&profile, "profile", "", "profile in ~/.aws whose credentials the endpoint gets")
+	cmd.Flags().StringVar(&profile, "profile", "", "AWS profile whose credentials are sent to the endpoint")
 	return cmd
 }
 

@@ -32,20 +32,26 @@ func (a *app) serve() *cobra.Command {
 	listen := net.JoinHostPort(cluster.DefaultHost, strconv.Itoa(cluster.DefaultPort))
 	cmd := &cobra.Command{
 		Use:   "serve",
-		Short: "Run every Region in one process, in memory",
-		Long: `Runs every Region, with one node each, and the front door in this process until it is told to end. It prints "Ready." when every
-Region answers. Tests and containers start this; ` + "`meridian up`" + ` runs nodes that can be killed one by one.
+		Short: "Run all Regions in one process, in memory by default",
+		Long: `Runs all Regions, with one node each, and the front door gateway in this process until
+interrupted. Prints "Ready." when every Region is serving. Use this for tests and containers;
+use ` + "`meridian up`" + ` to run nodes as separate processes.
 
-Without --data nothing stays: the cluster is in memory. With --data it is in that folder, which ` + "`up`" + ` can go on with.
+By default the cluster is in memory and is discarded on exit. With --data it is stored in that
+directory, which ` + "`up`" + ` can also use. All other commands work with it except ` + "`pause`" + `, because the
+nodes share a process. Without --data, they find the cluster at AWS_ENDPOINT_URL_KMS or on the
+default port.
 
-All other commands work on it, except ` + "`pause`" + `, for its nodes share a process. They find it at its address if they are given no --data.
+--fixed-clock and --fixed-ids make responses reproducible, for snapshot tests. POST
+/_meridian/reset returns an in-memory cluster to its initial state, including the fixed clock
+and IDs.
 
---fixed-clock and --fixed-ids are for tests that compare answers with a recording. POST /_meridian/reset empties a cluster in memory, and all
-begins anew, with the same time and ids.
-
-With --drop-in it takes the place of other emulators: any access key may call, the tags _custom_id_ and _custom_key_material_ of CreateKey
-choose a key's id and material, scripts in ` + dropin.Folder + `/ready.d run, /_localstack/health answers, and variables such as PERSISTENCE and
-DEBUG count where the flag is not given.`,
+--drop-in enables compatibility with LocalStack and local-kms:
+  - any access key is accepted
+  - the CreateKey tags _custom_id_ and _custom_key_material_ set a key's ID and material
+  - scripts in ` + dropin.Folder + `/ready.d run at startup
+  - /_localstack/health is served
+  - variables such as PERSISTENCE and DEBUG provide defaults for unset flags`,
 		Example: `  meridian serve
   meridian serve --listen 0.0.0.0:4566 --public-credentials --data /data --seed-file keys.yaml
   meridian serve --listen 127.0.0.1:0 --regions us-east-1 -o json
@@ -71,7 +77,7 @@ DEBUG count where the flag is not given.`,
 			}
 			o.Fleeting = !cmd.Flags().Changed("data")
 			if !o.Fleeting && o.Fixed != (layout.Fixed{}) {
-				return fmt.Errorf("%w: only a cluster in memory can begin with the same time and ids again: leave out --data, or --%s and --%s",
+				return fmt.Errorf("%w: --%s and --%s require an in-memory cluster and cannot be used with --data",
 					cluster.ErrUsage, inprocess.FixedClock, inprocess.FixedIDs)
 			}
 			o.Nodes, o.Port, o.AnyPort, o.Listen = 1, port, port == 0, &host
@@ -96,10 +102,10 @@ DEBUG count where the flag is not given.`,
 		},
 	}
 	o.register(cmd)
-	cmd.Flags().BoolVar(&dropIn, "drop-in", false, "behave as users of LocalStack and local-kms expect")
-	cmd.Flags().StringVar(&clock, inprocess.FixedClock, "", "date or time at which the Regions' time begins, and stands still until clock advance moves it")
-	cmd.Flags().StringVar(&ids, inprocess.FixedIDs, "", "any text, from which the ids of keys, key materials, grants and requests follow: the same calls get the same ids again")
-	cmd.Flags().StringVar(&listen, "listen", listen, "address of the front door; port 0 takes a free one")
+	cmd.Flags().BoolVar(&dropIn, "drop-in", false, "enable compatibility with LocalStack and local-kms")
+	cmd.Flags().StringVar(&clock, inprocess.FixedClock, "", "start Region time at this date or time, and freeze it except for clock advance")
+	cmd.Flags().StringVar(&ids, inprocess.FixedIDs, "", "seed string that makes the IDs of keys, key material, grants and requests reproducible")
+	cmd.Flags().StringVar(&listen, "listen", listen, "address to listen on; port 0 picks a free port")
 	return cmd
 }
 
@@ -127,7 +133,7 @@ func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, stages *
 		return err
 	}
 	if stages != nil && !a.json {
-		fmt.Fprintf(a.out, "      or, without this program there:\n"+
+		fmt.Fprintf(a.out, "      or, if meridian is not installed there:\n"+
 			"export AWS_ENDPOINT_URL_KMS=%s\nexport AWS_REGION=%[2]s AWS_DEFAULT_REGION=%[2]s\nexport AWS_ACCESS_KEY_ID=%s\nexport AWS_SECRET_ACCESS_KEY=%s\n",
 			frontURL, region, view.DevAccessKey, view.DevSecretKey)
 	}
@@ -163,7 +169,7 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command) error {
 		}
 	}
 	for _, name := range s.Ignored {
-		a.note("the variable %s has no effect here", name)
+		a.note("ignoring unsupported environment variable %s", name)
 	}
 	return nil
 }
@@ -175,7 +181,7 @@ func splitListen(address string) (host string, port int, err error) {
 		port, err = strconv.Atoi(text)
 	}
 	if err != nil {
-		return "", 0, fmt.Errorf("%w: --listen %.80q is no address such as %s:%d", cluster.ErrUsage, address, cluster.DefaultHost, cluster.DefaultPort)
+		return "", 0, fmt.Errorf("%w: invalid --listen %.80q: must be HOST:PORT, such as %s:%d", cluster.ErrUsage, address, cluster.DefaultHost, cluster.DefaultPort)
 	}
 	return cmp.Or(host, "0.0.0.0"), port, nil
 }

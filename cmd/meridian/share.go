@@ -22,14 +22,17 @@ func (a *app) share() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "share [KEY --with ACCOUNT]",
 		Short: "Share a key with other accounts, as AWS RAM does",
-		Long: `Lets other accounts use a key, as a resource share of AWS RAM does: the key gets a second policy named AWS_RAM, and ListKeys with
-ResourceOwners shows it to them. Their own IAM policies must allow the use, too. Without KEY it lists what is shared.
+		Long: `Shares a key with other accounts, like an AWS RAM resource share. The key gets a second policy
+named AWS_RAM, and ListKeys with ResourceOwners lists it for those accounts. Their own IAM
+policies must also allow access. Without KEY, lists the current shares.
 
-KEY is an ARN, or an id or alias, which stands for the key in every Region that has it. ACCOUNT is an account's number, or the ARN of
-a user or role in it. Without --allow they may do what AWS's default permission for keys allows: encrypt, decrypt, make data keys,
-describe the key and list its grants. Said again, it takes the place of what they were allowed before.
+KEY is an ARN, or a key ID or alias, which selects the key in every Region that has it. ACCOUNT
+is an account ID or the ARN of a user or role. Without --allow, the share uses AWS's default
+permission for keys: encrypt, decrypt, generate data keys, describe the key and list its grants.
+Sharing again with the same principal replaces its permissions.
 
-Shares are kept in the identity file in the cluster's folder. A file that ` + "`meridian identity reload FILE`" + ` puts there takes their place.`,
+Shares are stored in the identity file in the data directory, so ` + "`meridian identity reload FILE`" + `
+overwrites them.`,
 		Example: `  meridian share alias/orders --with 444455556666
   meridian share mrk-1234abcd12ab34cd56ef1234567890ab --with arn:aws:iam::444455556666:role/auditor --allow kms:Verify,kms:GetPublicKey
   meridian share alias/orders --end
@@ -38,12 +41,12 @@ Shares are kept in the identity file in the cluster's folder. A file that ` + "`
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
 			if len(args) == 0 {
 				if len(principals)+len(actions)+len(regions) > 0 || unshare {
-					return fmt.Errorf("%w: which key? See `meridian share --help`", cluster.ErrUsage)
+					return fmt.Errorf("%w: --with, --allow, --region and --end require a KEY argument", cluster.ErrUsage)
 				}
 				return a.showShares(c)
 			}
 			if !unshare && len(principals) == 0 {
-				return fmt.Errorf("%w: name an account to share it with: --with ACCOUNT; or --end", cluster.ErrUsage)
+				return fmt.Errorf("%w: specify --with ACCOUNT to share the key, or --end to stop sharing it", cluster.ErrUsage)
 			}
 			keys, err := keyARNs(ctx, c.Client(), args[0], regions)
 			if err != nil {
@@ -63,10 +66,10 @@ Shares are kept in the identity file in the cluster's folder. A file that ` + "`
 		}),
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&principals, "with", nil, "accounts, or ARNs of users and roles")
-	f.StringSliceVar(&actions, "allow", nil, "what they may do, such as kms:Sign (default: what AWS's default permission allows)")
-	f.StringSliceVar(&regions, "region", nil, "only these Regions")
-	f.BoolVar(&unshare, "end", false, "stop sharing the key, with those of --with or with all")
+	f.StringSliceVar(&principals, "with", nil, "account IDs, or user or role ARNs, to share the key with")
+	f.StringSliceVar(&actions, "allow", nil, "actions to allow, such as kms:Sign (default: those of AWS RAM's default permission)")
+	f.StringSliceVar(&regions, "region", nil, "limit to these Regions")
+	f.BoolVar(&unshare, "end", false, "stop sharing the key with the principals in --with, or with everyone")
 	return cmd
 }
 
@@ -87,7 +90,7 @@ func keyARNs(ctx context.Context, c *client.Client, text string, regions []strin
 	case err != nil:
 		return nil, err
 	case len(unreachable) > 0:
-		return nil, fmt.Errorf("%w: no node of %s answers: name the other Regions with --region", cluster.ErrUnknown, strings.Join(unreachable, ", "))
+		return nil, fmt.Errorf("%w: no response from %s: use --region to select only reachable Regions", cluster.ErrUnknown, strings.Join(unreachable, ", "))
 	}
 	for _, s := range states {
 		if s.Own != nil && s.Own.State != "Deleted" {
@@ -95,7 +98,7 @@ func keyARNs(ctx context.Context, c *client.Client, text string, regions []strin
 		}
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("there is no key %s", text)
+		return nil, fmt.Errorf("key %s not found", text)
 	}
 	return keys, nil
 }

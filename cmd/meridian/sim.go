@@ -16,24 +16,26 @@ func (a *app) sim() *cobra.Command {
 	var trace bool
 	cmd := &cobra.Command{
 		Use:   "sim",
-		Short: "Search random simulated histories for defects of the protocol",
-		Long: `Simulates the protocol between Regions. The seed decides everything: which messages are lost, repeated or reordered, which links
-are cut, which Regions fail, and which mistakes operators make. The rules of the protocol are checked after each step. Exit code 1: one
-was broken, and the seed repeats it.`,
+		Short: "Test the replication protocol in a deterministic simulation",
+		Long: `Runs a deterministic simulation of the cross-Region replication protocol and checks its
+invariants after each step. The seed determines all message loss, duplication and reordering,
+partitions, Region failures and operator mistakes.
+
+Exit code 1 means that an invariant was violated. The same seed reproduces the violation.`,
 		Example: `  meridian sim --seeds 10000
   meridian sim --for 1m --hostile
   meridian sim --seed 42 --trace --key 0`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("seeds") && o.Seeds == 0 {
-				return fmt.Errorf("%w: --seeds 0 would try none; leave it out to try one, or until the end of --for", cluster.ErrUsage)
+				return fmt.Errorf("%w: --seeds must be at least 1; omit it to run one seed, or to run until --for expires", cluster.ErrUsage)
 			}
 			if o.Key != "" && (!trace || o.Key != "0" && o.Key != "1") {
-				return fmt.Errorf("%w: --key goes with --trace, and a history has the keys 0 and 1", cluster.ErrUsage)
+				return fmt.Errorf("%w: --key requires --trace and must be 0 or 1", cluster.ErrUsage)
 			}
 			if trace {
 				if o.Seeds > 1 || o.For > 0 {
-					return fmt.Errorf("%w: --trace shows one seed: name it by --seed", cluster.ErrUsage)
+					return fmt.Errorf("%w: --trace shows one seed and cannot be used with --seeds or --for; select the seed with --seed", cluster.ErrUsage)
 				}
 				if f := sim.Trace(o.Base, o, a.out); f != nil {
 					return f
@@ -44,13 +46,13 @@ was broken, and the seed repeats it.`,
 		},
 	}
 	f := cmd.Flags()
-	f.Uint64Var(&o.Base, "seed", 0, "the first seed")
-	f.Uint64Var(&o.Seeds, "seeds", 0, "how many (default 1, or no end with --for)")
-	f.DurationVar(&o.For, "for", 0, "start no further seed after this time")
-	f.IntVar(&o.Steps, "steps", 0, "steps with faults in a seed (default 400)")
-	f.BoolVar(&o.Hostile, "hostile", false, "operators err: they promote against a living primary and fence Regions that live")
-	f.BoolVar(&trace, "trace", false, "print the history of one seed")
-	f.StringVar(&o.Key, "key", "", "with --trace: only what concerns this key, 0 or 1")
+	f.Uint64Var(&o.Base, "seed", 0, "first random seed to simulate")
+	f.Uint64Var(&o.Seeds, "seeds", 0, "number of seeds to simulate (default 1, or unlimited with --for)")
+	f.DurationVar(&o.For, "for", 0, "stop starting new seeds after this duration")
+	f.IntVar(&o.Steps, "steps", 0, "number of fault-injection steps per seed (default 400)")
+	f.BoolVar(&o.Hostile, "hostile", false, "simulate operator mistakes: force-promote despite a live primary, and fence live Regions")
+	f.BoolVar(&trace, "trace", false, "print every step of one seed's simulation")
+	f.StringVar(&o.Key, "key", "", "with --trace, show only this simulated key: 0 or 1")
 	return cmd
 }
 

@@ -7,5 +7,5 @@ import (
 )
 
 func (a *app) start() *cobra.Command {
-	return a.nodeCommand("start", "Start nodes that do not run", "Starts nodes that do not run and returns when they answer.", false, withUpgradeNotice((*cluster.Cluster).Start))
+	return a.nodeCommand("start", "Start stopped nodes", "Starts stopped nodes and waits until they respond.", false, withUpgradeNotice((*cluster.Cluster).Start))
 }

@@ -19,8 +19,8 @@ func (a *app) status() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show Regions, nodes and faults",
-		Long: `Shows Regions, nodes and faults, what waits to be told to other Regions, and what to type next. With --watch it follows what
-changes; as JSON, one object a line.`,
+		Long: `Shows the state of Regions and nodes, active faults, pending replication and suggested next
+steps. With --watch and -o json, prints one object per line.`,
 		Example: `  meridian status
   meridian status -o json | jq -r '.regions[].leader'`,
 		Args: exactly(0),
@@ -38,7 +38,7 @@ changes; as JSON, one object a line.`,
 			return a.show(s, s.Text())
 		}),
 	}
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "follow what changes")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh the status every second")
 	return cmd
 }
 
@@ -50,7 +50,7 @@ func (a *app) watch(ctx context.Context, c *client.Client, show func(*view.Statu
 			return nil
 		}
 		if _, gone := os.Stat(c.Dir.ClusterFile()); errors.Is(gone, fs.ErrNotExist) {
-			return fmt.Errorf("%s is gone", c.Dir)
+			return fmt.Errorf("the data directory %s was deleted", c.Dir)
 		}
 		if err != nil {
 			return err

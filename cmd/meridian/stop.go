@@ -7,5 +7,5 @@ import (
 )
 
 func (a *app) stop() *cobra.Command {
-	return a.nodeCommand("stop", "Stop nodes in an orderly way", "Stops nodes in an orderly way: a leader hands over first.", true, (*cluster.Cluster).Stop)
+	return a.nodeCommand("stop", "Stop nodes gracefully", "Stops nodes gracefully. A leader transfers leadership first.", true, (*cluster.Cluster).Stop)
 }

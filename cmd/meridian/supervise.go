@@ -11,9 +11,11 @@ import (
 
 func (a *app) supervise() *cobra.Command {
 	return &cobra.Command{
-		Use:     "supervise",
-		Short:   "Start missing processes, and keep the front door running",
-		Long:    "Starts missing processes and keeps the front door running. When it is told to end, it stops everything. `meridian up --detach` leaves one running.",
+		Use:   "supervise",
+		Short: "Run a cluster's process supervisor",
+		Long: `Starts any cluster processes that are not running, and restarts the front door gateway if it
+exits. Stops the whole cluster when interrupted. ` + "`meridian up --detach`" + ` runs this in the
+background.`,
 		Example: `  meridian supervise --data .meridian`,
 		Args:    exactly(0),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {

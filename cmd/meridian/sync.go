@@ -13,9 +13,10 @@ import (
 func (a *app) sync() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sync",
-		Short: "Pause or resume the synchronisation of multi-Region keys",
-		Long: `Pauses the synchronisation of multi-Region keys between a Region and the others, or between all Regions. Their APIs keep
-answering. News between the Regions waits until ` + "`meridian sync resume`" + `; ` + "`meridian heal`" + ` does not resume it.`,
+		Short: "Pause or resume replication of multi-Region keys",
+		Long: `Pauses or resumes replication of multi-Region keys, for one Region or for all. Paused Regions
+keep serving API requests, and updates are held until ` + "`meridian sync resume`" + `. ` + "`meridian heal`" + `
+does not resume replication. Without a subcommand, lists the paused Regions.`,
 		Example: `  meridian sync pause
   meridian sync pause eu-west-1
   meridian sync resume`,
@@ -23,8 +24,8 @@ answering. News between the Regions waits until ` + "`meridian sync resume`" + `
 		RunE: with(a.client, func(_ context.Context, c *client.Client, _ []string) error { return a.printPaused(c) }),
 	}
 	cmd.AddCommand(
-		a.syncSubcommand("pause", "Stop the synchronisation of a Region, or of all", true),
-		a.syncSubcommand("resume", "Let the synchronisation of a Region, or of all, go on", false),
+		a.syncSubcommand("pause", "Pause replication for one Region or all Regions", true),
+		a.syncSubcommand("resume", "Resume replication for one Region or all Regions", false),
 	)
 	return cmd
 }

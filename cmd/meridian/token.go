@@ -14,11 +14,14 @@ import (
 func (a *app) token() *cobra.Command {
 	return &cobra.Command{
 		Use:   "token ADDRESS",
-		Short: "Make a token with which machines may join for good",
-		Long: `Prints a token for machines that join a cluster, which need not exist yet. ADDRESS is where they reach the machine that has the cluster's
-folder. ` + "`meridian up`" + ` takes the token there at port ` + strconv.Itoa(cluster.DefaultPort+cluster.JoinPort) + ` while the variable ` + cluster.TokenVariable + ` has it.
+		Short: "Generate a reusable token for joining machines",
+		Long: `Prints a reusable token that machines use to join a cluster. The cluster does not need to exist
+yet. ADDRESS is the address of the machine that has the cluster's data directory. While
+` + cluster.TokenVariable + ` is set to the token, ` + "`meridian up`" + ` on that machine accepts join requests,
+by default on port ` + strconv.Itoa(cluster.DefaultPort+cluster.JoinPort) + `.
 
-Keep it secret: anyone who has it can get the key ring of any Region. To end it, put another token in the variable and restart.`,
+Keep the token secret: anyone who has it can obtain the key ring of any Region. To revoke it,
+set the variable to a new token and restart the cluster.`,
 		Example: `  meridian token home.example.com
   export ` + cluster.TokenVariable + `=$(meridian token home.example.com:5600)`,
 		Args: exactly(1),
@@ -28,7 +31,7 @@ Keep it secret: anyone who has it can get the key ring of any Region. To end it,
 				host, port = args[0], strconv.Itoa(cluster.DefaultPort+cluster.JoinPort)
 			}
 			if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
-				return fmt.Errorf("%w: %.20q is no port", cluster.ErrUsage, port)
+				return fmt.Errorf("%w: invalid port %.20q: must be between 1 and 65535", cluster.ErrUsage, port)
 			}
 			if err := cluster.CheckHost(host); err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)

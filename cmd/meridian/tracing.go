@@ -13,7 +13,7 @@ import (
 func (a *app) tracer(ctx context.Context, id otlp.Identity, log *slog.Logger) (*trace.Tracer, func()) {
 	t, shutdown, err := otlp.FromEnvironment(ctx, a.env, id, log)
 	if err != nil {
-		log.Warn("calls are not traced", "err", err)
+		log.Warn("tracing is disabled", "err", err)
 	}
 	return t, shutdown
 }

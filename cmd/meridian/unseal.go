@@ -14,13 +14,14 @@ import (
 func (a *app) unseal() *cobra.Command {
 	return &cobra.Command{
 		Use:   "unseal [NODE|REGION]",
-		Short: "Give sealed nodes the secret that opens their root keys",
-		Long: `Asks for the passphrase, or takes it from ` + rootlock.PassphraseVariable + `, and gives it to the nodes that are sealed: those whose root key is kept by a
-passphrase, a key service or a PKCS#11 token (` + "`up --root-key`" + `), and that could not open it when they started.
+		Short: "Unlock sealed nodes with their passphrase or PIN",
+		Long: `Unlocks sealed nodes. A node is sealed if its root key is protected by a passphrase, a key
+service or a PKCS#11 token (` + "`up --root-key`" + `) and it could not unwrap that key at startup.
 
-The secret goes through a pipe in the node's folder. It is on no disk, no command line and no network, so a node on another machine is
-unsealed there, with --data as for ` + "`meridian join`" + `. The PIN of a PKCS#11 token is taken from
-` + rootlock.PINVariable + `.`,
+The passphrase comes from ` + rootlock.PassphraseVariable + ` or a prompt, and a PKCS#11 PIN from
+` + rootlock.PINVariable + `. The secret is passed through a pipe in the node's directory, never over
+the disk, a command line or the network. To unseal a node on another machine, run this command
+there with the same --data as ` + "`meridian join`" + `.`,
 		Example: `  meridian unseal
   meridian unseal us-east-1/2`,
 		Args:              between(0, 1),
@@ -45,7 +46,7 @@ unsealed there, with --data as for ` + "`meridian join`" + `. The PIN of a PKCS#
 				return err
 			}
 			if len(opened) == 0 {
-				a.note("no node is sealed")
+				a.note("no nodes are sealed")
 				return nil
 			}
 			a.note("unsealed %s", strings.Join(opened, ", "))

@@ -23,20 +23,29 @@ func (a *app) up() *cobra.Command {
 	var listen string
 	cmd := &cobra.Command{
 		Use:   "up",
-		Short: "Start a cluster and wait until every Region answers",
-		Long: `Starts the cluster in the folder --data, and makes it first if the folder does not exist.
+		Short: "Start a cluster and wait until every Region is ready",
+		Long: `Starts the cluster in --data, creating it first if necessary. If the cluster is already running,
+starts only its stopped nodes. A node that fails to start does not stop the others; the command
+reports it and suggests a fix.
 
-Without --detach the command stays, shows what changes, and stops everything at Ctrl-C. With --detach it returns when all is ready. If
-the cluster runs already, only missing nodes are started. Whatever cannot start keeps nothing else down: the command says what is missing and
-what to do. Exit codes: 0, told to end, or all is ready; 1, a Region cannot work (--detach), or nothing could be started; 2, a wrong flag, so
-that another try is of no use; 3, not ready in time (--detach). While the cluster is down, --regions may add Regions; the other choices of the
-first start stay.
+By default the command stays in the foreground, shows status changes, and stops the cluster on
+Ctrl-C. With --detach it returns once the cluster is ready.
 
---seed-file makes keys with the ids, material, aliases, policies, tags and replicas that a YAML file gives; local-kms's files work too.
-With --host a node runs on a machine of its own: see join. The cluster is ready when all have come.
+While the cluster is stopped, --regions can add Regions. Other settings carry over from the
+first start. With --host, a node runs on another machine (see ` + "`meridian join`" + `), and the cluster
+is ready once all such machines have joined.
 
---attestation-roots names the certificates that attestation documents must lead to. --identity says who may call; without it only the
-access key ` + "`test`" + ` and 12-digit account numbers work. ` + "`meridian identity`" + ` changes it later.`,
+--seed-file creates keys with the IDs, key material, aliases, policies, tags and replicas given
+in a YAML file. Seed files of local-kms also work.
+
+--identity defines the principals and their access keys; ` + "`meridian identity`" + ` changes them later.
+Without it, only the access key "test" and 12-digit account IDs are accepted.
+
+Exit codes:
+  0  the cluster is ready (--detach) or was shut down on request
+  1  a Region cannot start (--detach), or nothing could be started
+  2  usage error; retrying will not help
+  3  the cluster was not ready within --timeout (--detach)`,
 		Example: `  meridian up
   meridian up --detach --regions us-east-1,eu-west-1 --nodes 3 --port 4600
   meridian up --consistency eventual
@@ -55,7 +64,7 @@ access key ` + "`test`" + ` and 12-digit account numbers work. ` + "`meridian id
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("listen") {
 				if _, _, err := net.SplitHostPort(listen); err == nil {
-					return fmt.Errorf("%w: --listen %s: the port is that of --port", cluster.ErrUsage, listen)
+					return fmt.Errorf("%w: --listen %s must not include a port: use --port", cluster.ErrUsage, listen)
 				}
 				o.Listen = &listen
 			}
@@ -75,14 +84,14 @@ access key ` + "`test`" + ` and 12-digit account numbers work. ` + "`meridian id
 	}
 	o.register(cmd)
 	f := cmd.Flags()
-	f.StringVar(&listen, "listen", "", "address where the front door answers callers, such as 0.0.0.0; nodes on other machines answer theirs then, too (default "+cluster.DefaultHost+")")
-	f.StringVar(&o.ListenPeers, "listen-peers", "", "name or address of this machine by which nodes on other machines reach it: see invite and join (default "+cluster.DefaultHost+")")
-	f.StringToStringVar(&o.Hosts, "host", nil, "a node that runs on a machine of its own, and where others reach that, as us-east-1/2=b.example.com; may be repeated; for a new Region")
-	f.IntVar(&o.Nodes, "nodes", 0, fmt.Sprintf("nodes in each Region (default %d)", cluster.DefaultNodes))
-	f.IntVar(&o.Port, "port", 0, fmt.Sprintf("port of the front door; the others lie above it (default %d)", cluster.DefaultPort))
-	a.addIgnoredFlag(cmd, "transport", "string", "Regions talk over NATS")
-	f.BoolVar(&detach, "detach", false, "leave a supervisor behind and return when all is ready")
-	f.DurationVar(&timeout, "timeout", time.Minute, "how long to wait until all is ready; without --detach the command then says what is missing, and goes on")
+	f.StringVar(&listen, "listen", "", "address on which to serve clients, such as 0.0.0.0; also makes nodes on other machines serve clients (default "+cluster.DefaultHost+")")
+	f.StringVar(&o.ListenPeers, "listen-peers", "", "host name or IP address at which nodes on other machines reach this one; see invite and join (default "+cluster.DefaultHost+")")
+	f.StringToStringVar(&o.Hosts, "host", nil, "place a node of a new Region on another machine, as NODE=HOST, such as us-east-1/2=b.example.com (repeatable)")
+	f.IntVar(&o.Nodes, "nodes", 0, fmt.Sprintf("number of nodes per Region (default %d)", cluster.DefaultNodes))
+	f.IntVar(&o.Port, "port", 0, fmt.Sprintf("port of the front door gateway; Regions and nodes use higher ports (default %d)", cluster.DefaultPort))
+	a.addIgnoredFlag(cmd, "transport", "string", "Regions always communicate over NATS")
+	f.BoolVar(&detach, "detach", false, "run the cluster in the background and return when it is ready")
+	f.DurationVar(&timeout, "timeout", time.Minute, "how long to wait for the cluster to become ready; without --detach, it keeps running after the timeout")
 	return cmd
 }
 
@@ -97,7 +106,7 @@ func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.D
 	}
 	if err != nil {
 		if n := process.Living(c.Dir); n > 0 {
-			a.note("%d process(es) of the cluster still run; `meridian down` ends them", n)
+			a.note("%d cluster process(es) still running; stop them with `meridian down`", n)
 		}
 		return err
 	}
@@ -127,7 +136,7 @@ func (a *app) upForeground(ctx context.Context, c *cluster.Cluster, timeout time
 	select {
 	case err = <-started:
 	case <-time.After(timeout):
-		a.note("not all is ready after %v; what runs goes on", timeout)
+		a.note("the cluster is not fully ready after %v; leaving it running", timeout)
 		go func() {
 			if err := <-started; ctx.Err() == nil {
 				a.note("%v", cmp.Or(err, errAllReady))
@@ -153,7 +162,7 @@ func (a *app) upForeground(ctx context.Context, c *cluster.Cluster, timeout time
 }
 
 // errAllReady is the message printed when the cluster becomes ready after --timeout.
-var errAllReady = errors.New("all is ready now")
+var errAllReady = errors.New("the cluster is now ready")
 
 // finishStartup waits until the cluster is ready and any requested recording has started, then
 // creates the seed file's keys.
@@ -170,7 +179,7 @@ func (a *app) finishStartup(ctx context.Context, c *cluster.Cluster, keys *seed.
 // followStatus displays the cluster's status until ctx is canceled: full-screen if screen is not
 // nil, otherwise as one line per change.
 func (a *app) followStatus(ctx context.Context, c *cluster.Cluster, screen *screen) error {
-	const hint = "Ctrl-C takes everything down"
+	const hint = "press Ctrl-C to stop the cluster"
 	if screen != nil {
 		defer screen.close()
 		return a.watch(ctx, c.Client(), func(s *view.Status) { screen.show(s.Text() + "\n" + hint) })

@@ -23,12 +23,12 @@ func noSuchCommand(parent *cobra.Command, name string) error {
 		}
 	}
 	if hint := typo.Hint(name, names); hint != "" {
-		return fmt.Errorf("%w: there is no command %q%s", cluster.ErrUsage, strings.TrimSpace(parentPath(parent)+name), hint)
+		return fmt.Errorf("%w: unknown command %q%s", cluster.ErrUsage, strings.TrimSpace(parentPath(parent)+name), hint)
 	}
 	if parent.HasParent() {
-		return fmt.Errorf("%w: there is no command %q; there are %s", cluster.ErrUsage, parentPath(parent)+name, strings.Join(names, ", "))
+		return fmt.Errorf("%w: unknown command %q; available subcommands: %s", cluster.ErrUsage, parentPath(parent)+name, strings.Join(names, ", "))
 	}
-	return fmt.Errorf("%w: there is no command %q; `meridian commands` lists all", cluster.ErrUsage, name)
+	return fmt.Errorf("%w: unknown command %q; run `meridian commands` for a list", cluster.ErrUsage, name)
 }
 
 // parentPath returns the prefix of c's subcommands without the binary's name, such as "lag ". It is
@@ -55,14 +55,14 @@ func badFlag(cmd *cobra.Command, err error) error {
 		if short := unknown.GetSpecifiedShortnames(); short != "" {
 			names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "--"+unknown.GetSpecifiedName()) })
 			if len(names) > 0 {
-				return fmt.Errorf("%w: there is no -%s; did you mean %s?", cluster.ErrUsage, unknown.GetSpecifiedName(), strings.Join(names, " or "))
+				return fmt.Errorf("%w: unknown flag: -%s; did you mean %s?", cluster.ErrUsage, unknown.GetSpecifiedName(), strings.Join(names, " or "))
 			}
 		}
 		return fmt.Errorf("%w: %w%s", cluster.ErrUsage, err, typo.Hint("--"+unknown.GetSpecifiedName(), names))
 	case errors.As(err, &value):
 		wants := map[string]string{
-			"duration": "a time such as 500ms, 10s or 2m", "float64": "a number such as 0.3", "int": "a whole number", "int64": "a whole number",
-			"uint": "a whole number", "uint64": "a whole number", "bool": "true or false",
+			"duration": "a duration such as 500ms, 10s or 2m", "float64": "a number such as 0.3", "int": "an integer", "int64": "an integer",
+			"uint": "an integer", "uint64": "an integer", "bool": "true or false",
 		}[value.GetFlag().Value.Type()]
 		if wants != "" {
 			return fmt.Errorf("%w: --%s %.80q is not %s", cluster.ErrUsage, value.GetFlag().Name, value.GetValue(), wants)
@@ -81,7 +81,7 @@ func between(least, most int) cobra.PositionalArgs {
 		case len(args) > most && cmd.HasAvailableSubCommands():
 			return noSuchCommand(cmd, args[0])
 		case len(args) > most:
-			return fmt.Errorf("%w: %.80q is one argument too many: %s", cluster.ErrUsage, args[most], usage(cmd))
+			return fmt.Errorf("%w: unexpected argument %.80q; usage: %s", cluster.ErrUsage, args[most], usage(cmd))
 		case len(args) < least:
 			return missingArgs(cmd)
 		}
@@ -93,7 +93,7 @@ func between(least, most int) cobra.PositionalArgs {
 // command's first example.
 func missingArgs(cmd *cobra.Command) error {
 	example, _, _ := strings.Cut(strings.TrimSpace(cmd.Example), "\n")
-	return fmt.Errorf("%w: %s needs more, as in: %s", cluster.ErrUsage, usage(cmd), example)
+	return fmt.Errorf("%w: missing arguments for %s; example: %s", cluster.ErrUsage, usage(cmd), example)
 }
 
 // usage returns the command's synopsis, such as "kill NODE...".
@@ -106,9 +106,9 @@ func checkNumbers(cmd *cobra.Command) (err error) {
 		switch {
 		case f.Value.Type() == "string":
 		case strings.HasPrefix(value, "-"):
-			err = fmt.Errorf("%w: --%s %s is below zero", cluster.ErrUsage, f.Name, value)
+			err = fmt.Errorf("%w: --%s %s must not be negative", cluster.ErrUsage, f.Name, value)
 		case value == "0s" && (f.Name == "timeout" || f.Name == "for"):
-			err = fmt.Errorf("%w: --%s %s is no time", cluster.ErrUsage, f.Name, value)
+			err = fmt.Errorf("%w: --%s %s must be greater than zero", cluster.ErrUsage, f.Name, value)
 		}
 	})
 	return err

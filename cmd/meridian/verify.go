@@ -17,24 +17,29 @@ func (a *app) verify() *cobra.Command {
 	var invariants, follow bool
 	cmd := &cobra.Command{
 		Use:   "verify",
-		Short: "Check that every node's log leads to the state that it holds",
-		Long: `Replays the event log of every node from its first record, and compares what it leads to with the state on its disk,
-the hash chain with its links, the nodes of a Region with each other, and all that with what other Regions were told of it.
-Nodes that run make a copy for it. In the records of calls it finds what was changed, dropped or moved. It also unwraps
-all key material with each node's key ring, and marks a node with corrupt files as DAMAGED.
+		Short: "Verify each node's state against its event log",
+		Long: `Replays each node's event log from the start and compares the result with the state on disk.
+Running nodes provide a copy of their data for this. The command also:
 
-With --invariants it reads the event log of every running Region instead, while callers go on, and judges each decision by
-the invariants of multi-Region keys: one writer for each version, one primary for each epoch, no material in use before
-every member has it, no tombstone that rises, and so on. With --follow it reads on every second until it is told to end.
+  - verifies each event log's hash chain
+  - compares the nodes of a Region with each other, and with other Regions' records of it
+  - detects modified, missing or reordered audit records
+  - unwraps all key material with each node's key ring
+  - marks nodes with corrupt files as DAMAGED
 
-Exit code 1: something does not agree; 3: a node or a Region could not be read.`,
+With --invariants, it instead checks the event logs of the running Regions, online, against the
+invariants of multi-Region keys. Examples are one writer per version, one primary per epoch, no
+key material in use before every replica has it, and no deleted key coming back. With --follow,
+it checks new events every second until interrupted.
+
+Exit codes: 1 an inconsistency was found; 3 a node or Region could not be read.`,
 		Example: `  meridian verify -o json | jq .ok
   meridian verify --invariants --follow`,
 		Args: exactly(0),
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, _ []string) error {
 			switch {
 			case follow && !invariants:
-				return fmt.Errorf("%w: --follow needs --invariants", cluster.ErrUsage)
+				return fmt.Errorf("%w: --follow requires --invariants", cluster.ErrUsage)
 			case invariants:
 				return a.checkInvariants(ctx, c.NewInspection(), follow)
 			}
@@ -46,8 +51,8 @@ Exit code 1: something does not agree; 3: a node or a Region could not be read.`
 			return err
 		}),
 	}
-	cmd.Flags().BoolVar(&invariants, "invariants", false, "judge what the Regions did by the invariants of multi-Region keys")
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "with --invariants: go on, and show what is found when it is found")
+	cmd.Flags().BoolVar(&invariants, "invariants", false, "check the event logs against the invariants of multi-Region keys")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "with --invariants, keep checking and print violations as they are found")
 	return cmd
 }
 

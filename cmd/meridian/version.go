@@ -13,7 +13,7 @@ var version = ""
 func (a *app) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
-		Short: "Print the version of this program",
+		Short: "Print the Meridian version",
 		Example: `  meridian version
   meridian version -o json | jq -r .version`,
 		Args: exactly(0),

@@ -29,12 +29,14 @@ func (a *app) xksProxy() *cobra.Command {
 	host, listen, quiet := defaultXKSHost, "127.0.0.1:0", false
 	cmd := &cobra.Command{
 		Use:   "xks-proxy",
-		Short: "Run a proxy for external key stores, which can fail on demand",
-		Long: `Runs an external key manager with its proxy in this process until it is told to end. It has a new access key and the keys key-1, key-2 and
-key-3, and tells the cluster where it is, so that a store whose endpoint is https://xks.example.com finds it. It writes a line for each
-call of KMS.
+		Short: "Run a simulated external key store (XKS) proxy",
+		Long: `Runs a simulated external key manager and its XKS proxy in the foreground until interrupted,
+logging each request from KMS. A new proxy has a generated access key and the keys key-1, key-2
+and key-3. It registers its address with the cluster, so that key stores with the endpoint
+https://xks.example.com connect to it.
 
-` + "`meridian xks-proxy set`" + ` changes it while it runs. --host tells several proxies apart.`,
+Use ` + "`meridian xks-proxy set`" + ` to inject faults or change keys while it runs, and --host to run
+several proxies.`,
 		Example: `  meridian xks-proxy
   meridian xks-proxy --listen 127.0.0.1:8443 --host other.example.com`,
 		Args: exactly(0),
@@ -49,20 +51,20 @@ call of KMS.
 			}
 			l, err := new(net.ListenConfig).Listen(ctx, "tcp", listen)
 			if err != nil {
-				return fmt.Errorf("%w; name another address with --listen", err)
+				return fmt.Errorf("%w; choose another address with --listen", err)
 			}
 			if err := p.Route(l.Addr().String()).Save(c.Dir.XKSRoutes(), host); err != nil {
 				return errors.Join(err, l.Close())
 			}
-			a.note("https://%s is at %s. A store for it:", host, l.Addr())
+			a.note("proxy https://%s is listening on %s. To create a key store that uses it, run:", host, l.Addr())
 			a.note("  aws kms create-custom-key-store --cli-input-json file://%s", p.StoreInput())
 			a.note("Ready.")
 			return p.Serve(ctx, l)
 		}),
 	}
-	cmd.PersistentFlags().StringVar(&host, "host", host, "the host in the endpoint of its stores")
-	cmd.Flags().StringVar(&listen, "listen", listen, "address of the proxy; port 0 takes a free one")
-	cmd.Flags().BoolVar(&quiet, "quiet", false, "write no line for each call")
+	cmd.PersistentFlags().StringVar(&host, "host", host, "host name in the proxy endpoint URI that key stores use")
+	cmd.Flags().StringVar(&listen, "listen", listen, "address to listen on; port 0 picks a free port")
+	cmd.Flags().BoolVar(&quiet, "quiet", false, "do not log each request")
 	cmd.AddCommand(a.setXKSProxy(&host))
 	return cmd
 }
@@ -75,9 +77,11 @@ func (a *app) setXKSProxy(host *string) *cobra.Command {
 	var add, disable, enable, rotate []string
 	cmd := &cobra.Command{
 		Use:   "set",
-		Short: "Change a proxy: what is wrong with it, and its keys",
-		Long: `Changes the proxy of external key stores, and shows its state. The change is in force when the command returns. The faults are:
+		Short: "Inject faults into an XKS proxy or change its keys",
+		Long: `Changes an XKS proxy's settings and shows its state. The change is active when the command
+returns.
 
+Available faults:
 ` + xksproxy.FaultTable(),
 		Example: `  meridian xks-proxy set --fault ThrottlingException
   meridian xks-proxy set --fault none --delay 100ms
@@ -115,7 +119,7 @@ func (a *app) setXKSProxy(host *string) *cobra.Command {
 				)
 			})
 			if errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("there is no proxy of %s: start one with `meridian xks-proxy --host %s`", *host, *host)
+				return fmt.Errorf("no XKS proxy exists for %s: start one with `meridian xks-proxy --host %s`", *host, *host)
 			}
 			if err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
@@ -123,13 +127,13 @@ func (a *app) setXKSProxy(host *string) *cobra.Command {
 			return a.showXKSProxy(dir)
 		},
 	}
-	cmd.Flags().StringVar(&fault, "fault", "", "what is wrong with the proxy from now on; none: nothing")
-	cmd.Flags().DurationVar(&delay, "delay", 0, "wait before each answer; KMS gives up after 250ms")
-	cmd.Flags().StringVar(&client, "client", "", "let in KMS alone, from this Region, by its certificate; anyone: ask for none")
-	cmd.Flags().StringSliceVar(&add, "add", nil, "make new keys")
-	cmd.Flags().StringSliceVar(&disable, "disable", nil, "disable keys")
-	cmd.Flags().StringSliceVar(&enable, "enable", nil, "enable keys")
-	cmd.Flags().StringSliceVar(&rotate, "rotate", nil, "give keys new material; what the old one encrypted still decrypts")
+	cmd.Flags().StringVar(&fault, "fault", "", "fault to inject, or none to clear it")
+	cmd.Flags().DurationVar(&delay, "delay", 0, "delay before each response; KMS times out after 250ms")
+	cmd.Flags().StringVar(&client, "client", "", "require the TLS client certificate of KMS in this Region, or anyone to require no certificate")
+	cmd.Flags().StringSliceVar(&add, "add", nil, "create keys with these IDs")
+	cmd.Flags().StringSliceVar(&disable, "disable", nil, "disable the keys with these IDs")
+	cmd.Flags().StringSliceVar(&enable, "enable", nil, "enable the keys with these IDs")
+	cmd.Flags().StringSliceVar(&rotate, "rotate", nil, "rotate the keys with these IDs; existing ciphertexts remain decryptable")
 	return cmd
 }
 

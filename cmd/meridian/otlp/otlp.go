@@ -49,26 +49,26 @@ func FromEnvironment(ctx context.Context, env func(string) string, id Identity, 
 	for _, name := range []string{"OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL"} {
 		if p := env(name); p != "" {
 			if p != "http/protobuf" {
-				return nil, shutdown, fmt.Errorf("%s=%s: only http/protobuf is spoken; traces are not sent", name, p)
+				return nil, shutdown, fmt.Errorf("%s=%s is not supported: use http/protobuf", name, p)
 			}
 			break
 		}
 	}
 	exporter, err := otlptracehttp.New(ctx)
 	if err != nil {
-		return nil, shutdown, fmt.Errorf("send traces: %w", err)
+		return nil, shutdown, fmt.Errorf("set up trace exporter: %w", err)
 	}
 	res, err := newResource(ctx, id)
 	if err != nil {
-		return nil, shutdown, fmt.Errorf("send traces: %w", err)
+		return nil, shutdown, fmt.Errorf("set up trace exporter: %w", err)
 	}
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("traces are not sent", "err", err) }))
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("failed to export traces", "err", err) }))
 	provider := sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter), sdktrace.WithResource(res))
 	return trace.New(provider), func() {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
 		if err := provider.Shutdown(ctx); err != nil {
-			log.Info("the last spans were not sent", "err", err)
+			log.Info("failed to flush spans at shutdown", "err", err)
 		}
 	}, nil
 }

@@ -43,7 +43,7 @@ func TestSpansReachConfiguredEndpoint(t *testing.T) {
 	body := got["/v1/traces application/x-protobuf"]
 	for _, want := range []string{"node DescribeKey", "catch up with leader", "us-east-1/1", "meridian", "a-test"} {
 		if !bytes.Contains(body, []byte(want)) {
-			t.Errorf("%q did not arrive, in %d requests", want, len(got))
+			t.Errorf("%q not found in %d export requests", want, len(got))
 		}
 	}
 }

@@ -7,11 +7,12 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// Kind is of what kind a key is that another Region asks about. What an older one leaves out is empty.
+// Kind holds the spec, usage and origin of a key that another Region wants to replicate. The fields
+// are empty if that Region runs an older release.
 type Kind struct{ Spec, Usage, Origin string }
 
-// AuthorizeReplica decides, in the Region of a replica to be made, whether the caller of ReplicateKey may
-// make a key of this kind here, and tag it, and whether the replica's policy leaves the caller able to replace it.
+// AuthorizeReplica authorizes ReplicateKey in the destination Region. The caller must be allowed to
+// create and tag a key of this kind, and the replica's policy must pass the lockout safety check.
 func (v *View) AuthorizeReplica(f Facts, ref Ref, kind Kind, init family.Init) error {
 	if f.Asker == nil {
 		return nil
@@ -23,14 +24,14 @@ func (v *View) AuthorizeReplica(f Facts, ref Ref, kind Kind, init family.Init) e
 	}
 	a.Given = policy.Values{"kms:multiregionkeytype": {"REPLICA"}}
 	a.Input, f.Asker = in, &a
-	if err := v.authorizeNew(f, "CreateKey", in.Tags); err != nil || init.Policy == "" {
+	if err := v.authorizeCreate(f, "CreateKey", in.Tags); err != nil || init.Policy == "" {
 		return err
 	}
 	return v.checkNewPolicy(f, ref, nil, init.Policy, in.BypassPolicyLockoutSafetyCheck)
 }
 
-// ReplicaCall is the CreateKey that a ReplicateKey of another Region is in the replica's Region, and its answer: what a
-// record of calls says of it.
+// ReplicaAuditEntry returns the CreateKey request and response that the destination Region writes
+// to its audit log when another Region replicates a key to it.
 func ReplicaCall(p Place, r *family.Shared, init family.Init) (*kmsapi.CreateKeyRequest, *kmsapi.CreateKeyResponse) {
 	in := &kmsapi.CreateKeyRequest{
 		BypassPolicyLockoutSafetyCheck: new(init.BypassSafety), Description: new(init.Description), MultiRegion: new(true),
@@ -45,7 +46,7 @@ func ReplicaCall(p Place, r *family.Shared, init family.Init) (*kmsapi.CreateKey
 	return in, &kmsapi.CreateKeyResponse{KeyMetadata: m}
 }
 
-// AuthorizePrimary decides, in the Region of the replica that is to become primary, whether the caller may do that.
+// AuthorizePrimary authorizes UpdatePrimaryRegion in the Region that is to become primary.
 func (v *View) AuthorizePrimary(f Facts, ref Ref) error {
 	if f.Asker == nil {
 		return nil
@@ -54,13 +55,14 @@ func (v *View) AuthorizePrimary(f Facts, ref Ref) error {
 	a.Input, f.Asker = &kmsapi.UpdatePrimaryRegionRequest{PrimaryRegion: new(v.place.Region)}, &a
 	t, err := v.find(ref)
 	if err != nil {
-		return nil // there is nothing to allow: PrecheckPrimary says so
+		return nil // PrecheckPrimary reports the missing key
 	}
 	return t.authorize(f, "UpdatePrimaryRegion")
 }
 
-// Judge decides whether the asker may do something: permission is without its kms:, keyID names a key, or
-// is empty for what is about none. The error is a fault, of the decision or because there is no such key.
+// CheckPermission authorizes one permission, given without the "kms:" prefix, on the key keyID. An
+// empty keyID means the resource "*". It returns an API error if access is denied or the key does
+// not exist.
 func (v *View) Judge(f Facts, permission, keyID string) error {
 	if keyID == "" {
 		return v.AuthorizeAlone(f, permission, "*")
@@ -72,20 +74,20 @@ func (v *View) Judge(f Facts, permission, keyID string) error {
 	return t.authorize(f, permission)
 }
 
-// Aware reports whether a permission is one of this service's.
+// IsPermission reports whether permission, given without the "kms:" prefix, is a KMS IAM action.
 func Aware(permission string) bool {
 	_, ok := kmsapi.Lookup(operationOf(permission))
 	return ok && permission != "ReEncrypt"
 }
 
-// given answers for condition keys that are said beforehand.
-func (a *AuthRequest) given(key string) ([]string, bool) {
+// override returns the values of a condition key that is set explicitly in a.Given.
+func (a *AuthRequest) override(key string) ([]string, bool) {
 	values, ok := a.Given[key]
 	return values, ok
 }
 
-// Owner returns the account of the key that an identifier names, also of one that says no account. If several accounts have a
-// key or an alias of that name, it is the first; empty: none has.
+// Owner returns the account that owns the key or alias id. If id is not an ARN, Owner searches all
+// accounts and returns the first match, or "" if there is none.
 func (v *View) Owner(id string) string {
 	name, err := arn.Parse(id)
 	if err != nil || name.Account != "" {

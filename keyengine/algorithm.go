@@ -7,64 +7,65 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Types of what a caller gives to be signed.
+// Values of the MessageType parameter of Sign and Verify.
 const (
 	messageRaw    = "RAW"
 	messageDigest = "DIGEST"
 	messageMu     = "EXTERNAL_MU"
 )
 
-// KeyOrigin is where the key's material comes from, as answers tell it.
+// KeyOrigin returns the key's origin in the form used in API responses.
 func (u *Usable) KeyOrigin() *kmsapi.OriginType { return new(kmsapi.OriginType(u.Origin)) }
 
-// Symmetric reports whether the key encrypts to ciphertexts that name it.
+// Symmetric reports whether this is a symmetric encryption key, whose ciphertexts embed the key ID.
 func (u *Usable) Symmetric() bool {
 	spec, _ := keyspec.Lookup(u.Spec)
 	return spec.Class == keyspec.Symmetric
 }
 
-// Algorithm returns the algorithm that a caller asks for, if the key has it.
+// Algorithm looks up an algorithm by name. It fails if the key's spec and usage do not support it.
 func (u *Usable) Algorithm(name string) (keyspec.Algorithm, error) {
 	spec, _ := keyspec.Lookup(u.Spec)
 	usage, _ := spec.Usage(u.Usage)
 	a, ok := usage.Algorithm(name)
 	if !ok {
-		return a, fault(kmsapi.InvalidKeyUsageException, "Algorithm %s is incompatible with key spec %s.", name, u.Spec)
+		return a, apiError(kmsapi.InvalidKeyUsageException, "Algorithm %s is incompatible with key spec %s.", name, u.Spec)
 	}
 	return a, nil
 }
 
-// CheckPlaintext refuses a plaintext that the algorithm cannot encrypt.
+// CheckPlaintext rejects a plaintext of size bytes if it is too long for the algorithm.
 func (u *Usable) CheckPlaintext(a keyspec.Algorithm, size int) error {
 	if size > a.MaxBytes {
-		return fault(kmsapi.ValidationException, "Algorithm %s and key spec %s cannot encrypt data larger than %d bytes.", a.Name, u.Spec, a.MaxBytes)
+		return apiError(kmsapi.ValidationException, "Algorithm %s and key spec %s cannot encrypt data larger than %d bytes.", a.Name, u.Spec, a.MaxBytes)
 	}
 	return nil
 }
 
-// CheckMessage refuses what the algorithm cannot sign: the wrong type of message, or a digest or an
-// external mu of the wrong length. It returns the type, which is RAW where the caller says nothing.
-func (u *Usable) CheckMessage(a keyspec.Algorithm, asked *kmsapi.MessageType, size int) (string, error) {
-	kind := string(val(asked))
+// CheckMessage validates the type and length of a message to be signed or verified with the
+// algorithm. It returns the message type, which defaults to RAW.
+func (u *Usable) CheckMessage(a keyspec.Algorithm, requested *kmsapi.MessageType, size int) (string, error) {
+	kind := string(val(requested))
 	if kind == "" {
 		kind = messageRaw
 	}
-	most := bytesOf(a, kind)
+	limit := messageSize(a, kind)
 	switch {
-	case most == 0:
-		return "", u.wrongMessage(a, kind)
-	case kind == messageRaw && size > most:
-		return "", fault(kmsapi.ValidationException, "Message of %d bytes is longer than %d.", size, most)
-	case kind == messageDigest && size != most:
-		return "", fault(kmsapi.ValidationException, "Digest is invalid length for algorithm %s.", a.Name)
-	case kind == messageMu && size != most:
-		return "", fault(kmsapi.ValidationException, "External mu is invalid length for algorithm %s.", a.Name)
+	case limit == 0:
+		return "", u.messageTypeError(a, kind)
+	case kind == messageRaw && size > limit:
+		return "", apiError(kmsapi.ValidationException, "Message of %d bytes is longer than %d.", size, limit)
+	case kind == messageDigest && size != limit:
+		return "", apiError(kmsapi.ValidationException, "Digest is invalid length for algorithm %s.", a.Name)
+	case kind == messageMu && size != limit:
+		return "", apiError(kmsapi.ValidationException, "External mu is invalid length for algorithm %s.", a.Name)
 	}
 	return kind, nil
 }
 
-// bytesOf is how long a message of a type is for an algorithm, or can be if it is raw; 0: the algorithm takes none.
-func bytesOf(a keyspec.Algorithm, kind string) int {
+// messageSize returns the required length in bytes of a digest or external mu, or the maximum
+// length of a raw message. It returns 0 if the algorithm does not accept the message type.
+func messageSize(a keyspec.Algorithm, kind string) int {
 	switch kind {
 	case messageRaw:
 		return a.MaxBytes
@@ -74,18 +75,19 @@ func bytesOf(a keyspec.Algorithm, kind string) int {
 	return a.MuBytes
 }
 
-// wrongMessage blames the key spec for a type of message that none of its algorithms takes.
-func (u *Usable) wrongMessage(a keyspec.Algorithm, kind string) error {
+// messageTypeError returns the error for an unsupported message type. The error names the key spec
+// if none of the spec's algorithms accepts the type, and the algorithm otherwise.
+func (u *Usable) messageTypeError(a keyspec.Algorithm, kind string) error {
 	spec, _ := keyspec.Lookup(u.Spec)
 	usage, _ := spec.Usage(u.Usage)
-	if slices.ContainsFunc(usage.Algorithms, func(other keyspec.Algorithm) bool { return bytesOf(other, kind) > 0 }) {
-		return fault(kmsapi.ValidationException, "Message type %s is incompatible with algorithm %s.", kind, a.Name)
+	if slices.ContainsFunc(usage.Algorithms, func(other keyspec.Algorithm) bool { return messageSize(other, kind) > 0 }) {
+		return apiError(kmsapi.ValidationException, "Message type %s is incompatible with algorithm %s.", kind, a.Name)
 	}
-	return fault(kmsapi.ValidationException, "Message type %s is incompatible with key spec %s.", kind, u.Spec)
+	return apiError(kmsapi.ValidationException, "Message type %s is incompatible with key spec %s.", kind, u.Spec)
 }
 
-// DescribePublicKey answers GetPublicKey. The bytes of the public key are there if the key was imported; otherwise the
-// material of the key found has them.
+// DescribePublicKey builds the GetPublicKey response. PublicKey is filled in only for imported
+// keys; for other keys, the caller derives it from the returned key's material.
 func (v *View) DescribePublicKey(f Facts, in *kmsapi.GetPublicKeyRequest) (*kmsapi.GetPublicKeyResponse, *Usable, error) {
 	t, err := v.resolve(f, "GetPublicKey", val(in.KeyId), byKeyOrAlias)
 	if err != nil {

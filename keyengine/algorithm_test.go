@@ -9,9 +9,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// TestEveryAlgorithmOfTheTable asks a key of every spec and usage for every algorithm there is: it has
-// those of its own usage alone.
-func TestEveryAlgorithmOfTheTable(t *testing.T) {
+// TestAlgorithmsMatchKeySpecTable checks that each key spec and usage accepts exactly its own
+// algorithms.
+func TestAlgorithmsMatchKeySpecTable(t *testing.T) {
 	all := map[string]bool{}
 	for _, s := range keyspec.All() {
 		for _, u := range s.Usages {
@@ -45,7 +45,7 @@ func TestMessages(t *testing.T) {
 	for _, c := range []struct {
 		spec, algorithm, kind string
 		size                  int
-		want                  string // "": allowed
+		want                  string // expected error text; empty if allowed
 	}{
 		{"RSA_2048", "RSASSA_PSS_SHA_384", "", 4096, ""},
 		{"RSA_2048", "RSASSA_PSS_SHA_384", "RAW", 1, ""},
@@ -106,7 +106,7 @@ func TestPlaintexts(t *testing.T) {
 	}
 }
 
-// check compares an error with the text of a ValidationException, "" for none.
+// check asserts that err is a ValidationException with the message want, or nil if want is empty.
 func check(t *testing.T, what string, err error, want string) {
 	t.Helper()
 	var f *kmsapi.Fault
@@ -118,7 +118,7 @@ func check(t *testing.T, what string, err error, want string) {
 	}
 }
 
-// TestNewKeySpec asks for keys before there is a key: the partition decides, and the spec's own row.
+// TestNewKeySpec checks that each key spec is accepted only in the partitions that support it.
 func TestNewKeySpec(t *testing.T) {
 	aws, china := keyengine.Place{Partition: "aws", Region: "us-east-1"}, keyengine.Place{Partition: "aws-cn", Region: "cn-north-1"}
 	for _, s := range keyspec.All() {

@@ -10,15 +10,15 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// MaxAliasesPerKey is how many aliases a key may have.
+// MaxAliasesPerKey is the maximum number of aliases for one key.
 const MaxAliasesPerKey = 50
 
-// Alias is a name of a key in this Region.
+// Alias is the stored form of a key alias. Aliases are local to a Region.
 type Alias struct {
 	KeyID     string `cbor:"1,keyasint"`
 	CreatedAt int64  `cbor:"2,keyasint"`
-	UpdatedAt int64  `cbor:"3,keyasint"`           // when it was last pointed at a key
-	Before    string `cbor:"4,keyasint,omitempty"` // the key that it was pointed at before; empty also where that was below Level13
+	UpdatedAt int64  `cbor:"3,keyasint"`           // when the target was last set
+	Before    string `cbor:"4,keyasint,omitempty"` // previous target key; recorded only from Level13
 }
 
 func (v *View) alias(account, name string) (*Alias, bool) {
@@ -26,8 +26,10 @@ func (v *View) alias(account, name string) (*Alias, bool) {
 	return a, ok
 }
 
-// aliasSeen is the key that a caller reaches by an alias: for a while it may be that of before.
-func (v *View) aliasSeen(f Facts, account, name string) (key string, ok bool) {
+// visibleAliasTarget returns the key ID that an alias resolves to for this caller. To simulate
+// eventual consistency, a recently changed alias may still resolve to its previous target, or not
+// exist yet.
+func (v *View) visibleAliasTarget(f Facts, account, name string) (key string, ok bool) {
 	a, ok := v.alias(account, name)
 	if !ok {
 		return "", false
@@ -35,13 +37,13 @@ func (v *View) aliasSeen(f Facts, account, name string) (key string, ok bool) {
 	if f.Asker == nil || f.Asker.UnseenAlias == nil || !f.Asker.UnseenAlias(account, name, f.Now-a.UpdatedAt) {
 		return a.KeyID, true
 	}
-	if a.Before == "" && a.CreatedAt != a.UpdatedAt { // nobody knows which key it was
+	if a.Before == "" && a.CreatedAt != a.UpdatedAt { // updated before Level13, so the previous target is unknown
 		return a.KeyID, true
 	}
 	return a.Before, a.Before != ""
 }
 
-// CreateAlias names a key.
+// CreateAlias is the command that creates an alias for a key.
 type CreateAlias struct{ Request *kmsapi.CreateAliasRequest }
 
 func (c CreateAlias) decide(d *draft) (any, error) {
@@ -57,61 +59,62 @@ func (c CreateAlias) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	if _, exists := d.alias(account, name); exists {
-		return nil, fault(kmsapi.AlreadyExistsException, "An alias with the name %s already exists", d.place.aliasARN(account, name))
+		return nil, apiError(kmsapi.AlreadyExistsException, "An alias with the name %s already exists", d.place.aliasARN(account, name))
 	}
-	if err := d.roomForAlias(t); err != nil {
+	if err := d.checkAliasQuota(t); err != nil {
 		return nil, err
 	}
 	d.emit(AliasCreated{Account: account, Name: name, KeyID: t.ref.KeyID, At: d.facts.Now})
 	return nil, nil
 }
 
-// checkNewAlias refuses names that no new alias may have.
+// checkNewAlias validates the name of a new alias. It is stricter than checkAliasName because
+// existing aliases may contain colons.
 func checkNewAlias(name string) error {
 	err := checkAliasName(name)
 	switch {
 	case err != nil:
 		return err
-	case strings.Contains(name, ":"): // the service model allows it, the service does not
-		return fault(kmsapi.ValidationException, "%s contains invalid characters for an alias", name)
+	case strings.Contains(name, ":"): // AWS rejects colons although its service model allows them
+		return apiError(kmsapi.ValidationException, "%s contains invalid characters for an alias", name)
 	case !arn.ValidAliasName(name):
-		return fault(kmsapi.InvalidAliasNameException, "%s is not a valid alias name", name)
+		return apiError(kmsapi.InvalidAliasNameException, "%s is not a valid alias name", name)
 	}
 	return nil
 }
 
-// checkAliasName refuses names that no caller's alias has.
+// checkAliasName rejects a name that lacks the "alias/" prefix or is reserved for AWS.
 func checkAliasName(name string) error {
 	switch {
 	case !strings.HasPrefix(name, "alias/"):
-		return fault(kmsapi.ValidationException, "Alias must start with the prefix \"alias/\". Please see https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html")
-	case strings.HasPrefix(name, arn.AWSAliasPrefix): // for AWS to make, move and delete
-		return fault(kmsapi.NotAuthorizedException, "The alias name for a customer managed CMK cannot begin with alias/aws/.")
+		return apiError(kmsapi.ValidationException, "Alias must start with the prefix \"alias/\". Please see https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html")
+	case strings.HasPrefix(name, arn.AWSAliasPrefix): // reserved for AWS managed keys
+		return apiError(kmsapi.NotAuthorizedException, "The alias name for a customer managed CMK cannot begin with alias/aws/.")
 	}
 	return nil
 }
 
-// aliasTarget finds the key that an alias is to lead to.
+// aliasTarget resolves and authorizes the TargetKeyId of an alias request.
 func (d *draft) aliasTarget(op string, id *string) (*target, error) {
 	if name, err := arn.Parse(val(id)); err == nil && name.Form.IsAlias() {
-		return nil, fault(kmsapi.ValidationException, "Aliases must refer to keys. Not aliases")
+		return nil, apiError(kmsapi.ValidationException, "Aliases must refer to keys. Not aliases")
 	}
 	return d.manage(d.facts, op, id)
 }
 
-func (d *draft) roomForAlias(t *target) error {
+func (d *draft) checkAliasQuota(t *target) error {
 	if len(keysWith(d.rows, aliasOfKeyRow(t.ref, ""), MaxAliasesPerKey)) < MaxAliasesPerKey {
 		return nil
 	}
-	return fault(kmsapi.LimitExceededException, "%s has the most aliases a key may have: %d.", t.arn, MaxAliasesPerKey)
+	return apiError(kmsapi.LimitExceededException, "%s has the most aliases a key may have: %d.", t.arn, MaxAliasesPerKey)
 }
 
-// UpdateAlias points an alias at another key of the same kind.
+// UpdateAlias is the command that points an alias at another key of the same type and usage.
 type UpdateAlias struct{ Request *kmsapi.UpdateAliasRequest }
 
 func (c UpdateAlias) decide(d *draft) (any, error) {
 	name, account := val(c.Request.AliasName), d.facts.Caller.Account
-	a, old, err := d.ownAlias("UpdateAlias", account, name)
+	a, old, err := d.aliasForUpdate("UpdateAlias", account, name)
 	if err != nil {
 		return nil, err
 	}
@@ -121,9 +124,9 @@ func (c UpdateAlias) decide(d *draft) (any, error) {
 	}
 	if a.KeyID != t.ref.KeyID {
 		if !sameKind(&old.local.Shared, &t.local.Shared) {
-			return nil, fault(kmsapi.ValidationException, "Alias %s cannot be moved to a key of another type or usage.", d.place.aliasARN(account, name))
+			return nil, apiError(kmsapi.ValidationException, "Alias %s cannot be moved to a key of another type or usage.", d.place.aliasARN(account, name))
 		}
-		if err := d.roomForAlias(t); err != nil {
+		if err := d.checkAliasQuota(t); err != nil {
 			return nil, err
 		}
 	}
@@ -137,20 +140,20 @@ func sameKind(a, b *family.Shared) bool {
 	return x.Class == y.Class && a.Usage == b.Usage
 }
 
-// DeleteAlias removes an alias, whatever the state of its key.
+// DeleteAlias is the command that deletes an alias. It is allowed in every key state.
 type DeleteAlias struct{ Request *kmsapi.DeleteAliasRequest }
 
 func (c DeleteAlias) decide(d *draft) (any, error) {
 	name, account := val(c.Request.AliasName), d.facts.Caller.Account
-	if _, _, err := d.ownAlias("DeleteAlias", account, name); err != nil {
+	if _, _, err := d.aliasForUpdate("DeleteAlias", account, name); err != nil {
 		return nil, err
 	}
 	d.emit(AliasDeleted{Account: account, Name: name})
 	return nil, nil
 }
 
-// ownAlias finds an alias that the caller may change, and its key.
-func (d *draft) ownAlias(op, account, name string) (*Alias, *target, error) {
+// aliasForUpdate returns an existing alias and its target key, after authorizing op on both.
+func (d *draft) aliasForUpdate(op, account, name string) (*Alias, *target, error) {
 	if err := checkAliasName(name); err != nil {
 		return nil, nil, err
 	}
@@ -159,7 +162,7 @@ func (d *draft) ownAlias(op, account, name string) (*Alias, *target, error) {
 	}
 	a, ok := d.alias(account, name)
 	if !ok {
-		return nil, nil, d.noAlias(account, name)
+		return nil, nil, d.aliasNotFound(account, name)
 	}
 	t, err := d.find(Ref{account, a.KeyID})
 	if err != nil {
@@ -168,14 +171,15 @@ func (d *draft) ownAlias(op, account, name string) (*Alias, *target, error) {
 	return a, t, t.authorize(d.facts, op)
 }
 
-// ListAliases answers the operation: all aliases of the account in this Region, or those of one key.
+// ListAliases returns a page of the account's aliases in this Region, optionally limited to one
+// key.
 func (v *View) ListAliases(f Facts, in *kmsapi.ListAliasesRequest) (*kmsapi.ListAliasesResponse, error) {
 	if err := v.AuthorizeAlone(f, "ListAliases", "*"); err != nil {
 		return nil, err
 	}
 	account := f.Caller.Account
 	all := v.withPredefined(account)
-	before := prefixAlias + account + "/" // what stands before the name in a row
+	prefix := prefixAlias + account + "/" // row prefix that precedes the alias name
 	if in.KeyId != nil {
 		t, err := v.locate(f, "ListAliases", *in.KeyId, byKey)
 		if err != nil {
@@ -184,16 +188,16 @@ func (v *View) ListAliases(f Facts, in *kmsapi.ListAliasesRequest) (*kmsapi.List
 		if t.ref.Account != account {
 			return nil, v.deniedMissing(f, "ListAliases", policy.Resource{ARN: t.arn, Account: t.ref.Account})
 		}
-		before = string(aliasOfKeyRow(t.ref, ""))
+		prefix = string(aliasOfKeyRow(t.ref, ""))
 	}
-	page, err := all.page("ListAliases", before+"alias/", in.Limit, in.Marker, 50)
+	page, err := all.page("ListAliases", prefix+"alias/", in.Limit, in.Marker, 50)
 	if err != nil {
 		return nil, err
 	}
 	out := &kmsapi.ListAliasesResponse{Aliases: []kmsapi.AliasListEntry{}}
 	for k, row := range page.rows {
-		name := string(k[len(before):])
-		if in.KeyId != nil { // the row is of the index
+		name := string(k[len(prefix):])
+		if in.KeyId != nil { // scanning the per-key index, so load the alias row itself
 			var ok bool
 			if row, ok = v.rows.Get(aliasRow(account, name)); !ok {
 				panic("keyengine: index of an alias that is not there: " + name)
@@ -201,7 +205,7 @@ func (v *View) ListAliases(f Facts, in *kmsapi.ListAliasesRequest) (*kmsapi.List
 		}
 		a := decode[Alias](k, row)
 		entry := kmsapi.AliasListEntry{AliasName: new(name), AliasArn: new(v.place.aliasARN(account, name))}
-		if a.KeyID != "" { // otherwise it is predefined and its key is yet to be made
+		if a.KeyID != "" { // empty for an alias/aws/ alias whose key is not created yet
 			entry.TargetKeyId, entry.CreationDate, entry.LastUpdatedDate = new(a.KeyID), timestamp(a.CreatedAt), timestamp(a.UpdatedAt)
 		}
 		out.Aliases = append(out.Aliases, entry)

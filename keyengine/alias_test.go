@@ -8,14 +8,15 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// TestCallersSeeAnAliasLate: for a while a new alias is missing, and one that moved leads to the key of before. Whoever writes sees what is.
-func TestCallersSeeAnAliasLate(t *testing.T) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+// TestAliasEventualConsistency checks that a new alias is briefly missing and that an updated alias
+// briefly resolves to its previous key. Alias writes see the latest state.
+func TestAliasEventualConsistency(t *testing.T) {
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	if _, err := w.decide(s, account, keyengine.RaiseLevel{Level: keyengine.Level13}); err != nil {
 		t.Fatal(err)
 	}
-	f := w.asker(t, policy.User, "user/admin", account, nil, allow("kms:*", "*"))
+	f := w.caller(t, policy.User, "user/admin", account, nil, allow("kms:*", "*"))
 	f.Asker.UnseenAlias = func(in, name string, age int64) bool {
 		if in != account || name != "alias/orders" {
 			t.Errorf("asked about %s of %s", name, in)

@@ -7,10 +7,11 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// Who may do what. Each operation asks here after its key is found and before the key's state is looked at: a caller
-// that may not use a key learns nothing about it. Facts without an Asker are for the Region's own work.
+// This file implements authorization. Each operation authorizes after finding its key and before
+// checking the key's state, so a denied caller learns nothing about the key. Internal requests (nil
+// Facts.Asker) skip authorization.
 
-// authCheck is a question about a key with all that answers it: one piece of memory for a call.
+// authCheck bundles the inputs of one policy evaluation so that they need a single allocation.
 type authCheck struct {
 	request  policy.Request
 	policies policy.Policies
@@ -18,13 +19,14 @@ type authCheck struct {
 	grants   keyGrants
 }
 
-// authorize decides whether the caller may do op, a permission without its kms:, to the key.
-func (t *target) authorize(f Facts, op string) error { return t.decide(f, op, false) }
+// authorize checks that the caller has the permission op, given without "kms:", on the key.
+func (t *target) authorize(f Facts, op string) error { return t.checkAccess(f, op, false) }
 
-// authorizeSealed is authorize for a key that the caller did not name, but a ciphertext.
-func (t *target) authorizeSealed(f Facts, op string) error { return t.decide(f, op, true) }
+// authorizeFromCiphertext is like authorize for a key that was identified by a ciphertext instead
+// of a KeyId parameter.
+func (t *target) authorizeFromCiphertext(f Facts, op string) error { return t.checkAccess(f, op, true) }
 
-func (t *target) decide(f Facts, op string, sealed bool) error {
+func (t *target) checkAccess(f Facts, op string, sealed bool) error {
 	a := f.Asker
 	if a == nil {
 		return nil
@@ -36,13 +38,14 @@ func (t *target) decide(f Facts, op string, sealed bool) error {
 	i.request.Resource.Sealed = sealed
 	i.grants = keyGrants{t: t, a: a, now: f.Now, child: childOf(op, a.Input)}
 	i.policies.Grants = &i.grants
-	return a.answer(&i.request, a.evaluate(&i.request, &i.policies), "")
+	return a.enforce(&i.request, a.evaluate(&i.request, &i.policies), "")
 }
 
-// authCheck asks about a key, as far as grants are not concerned; nil: it is answered already.
+// authCheck prepares the policy evaluation of op on the key, without grants. If it returns nil, no
+// evaluation is needed and the returned error, possibly nil, is the result.
 func (t *target) authCheck(f Facts, op string) (*authCheck, error) {
 	a := f.Asker
-	key, err := t.ready()
+	key, err := t.parsed()
 	if err != nil {
 		return nil, err
 	}
@@ -59,14 +62,14 @@ func (t *target) authCheck(f Facts, op string) (*authCheck, error) {
 	i.policies.Resource = cmp.Or(a.Instead, key.document)
 	_, i.policies.Shared = t.sharedPolicy(a)
 	if i.policies.Resource == nil {
-		return nil, a.answer(&i.request, policy.Decision{Reason: policy.NoResource}, "the key policy cannot be read: ")
+		return nil, a.enforce(&i.request, policy.Decision{Reason: policy.NoResource}, "the key policy cannot be read: ")
 	}
 	return i, nil
 }
 
-// action is a permission with its kms:.
+// action returns the IAM action name for op by adding the "kms:" prefix.
 func action(op string) string {
-	switch op { // those that are asked for most, without making a string each time
+	switch op { // avoid an allocation for the most frequent operations
 	case "Encrypt":
 		return "kms:Encrypt"
 	case "Decrypt":
@@ -77,7 +80,8 @@ func action(op string) string {
 	return "kms:" + op
 }
 
-// authorizeRetire decides whether the caller may retire a grant: the grant says who may.
+// authorizeRetire checks that the caller may retire the grant g, which depends on the grant's
+// retiring principal, grantee and issuer.
 func (t *target) authorizeRetire(f Facts, id string, g *Grant) error {
 	a := f.Asker
 	if a == nil {
@@ -95,23 +99,23 @@ func (t *target) authorizeRetire(f Facts, id string, g *Grant) error {
 		r.Retiring = ""
 	}
 	d := policy.EvaluateRetire(&i.request, &i.policies, &r)
-	return a.answer(&i.request, d, "")
+	return a.enforce(&i.request, d, "")
 }
 
-// AuthorizeAlone decides whether the caller may do what is about no key: resource is the ARN of an
-// alias, of a principal, or *.
+// AuthorizeResource authorizes op on a resource other than a key, so no key policy applies. The
+// resource is an alias ARN, a principal ARN or "*".
 func (v *View) AuthorizeAlone(f Facts, op, resource string) error {
 	a := f.Asker
 	if a == nil {
 		return nil
 	}
-	q := v.questionAlone(f, op, resource)
+	q := v.resourceRequest(f, op, resource)
 	p := *a.Policies
 	p.Alone = true
-	return a.answer(&q, a.evaluate(&q, &p), "")
+	return a.enforce(&q, a.evaluate(&q, &p), "")
 }
 
-func (v *View) questionAlone(f Facts, op, resource string) policy.Request {
+func (v *View) resourceRequest(f Facts, op, resource string) policy.Request {
 	return policy.Request{
 		Principal: f.Asker.Who, Action: "kms:" + op, Region: v.place.Region, Now: f.Now,
 		Resource: policy.Resource{ARN: resource, Account: f.Asker.Who.Account},
@@ -119,19 +123,19 @@ func (v *View) questionAlone(f Facts, op, resource string) policy.Request {
 	}
 }
 
-// deniedMissing is the answer about a key that is not there and whose absence must not be told: the same as about one
-// whose policy does not know the caller.
+// deniedMissing returns AccessDeniedException for a key whose nonexistence must stay hidden. The
+// error is identical to the one for an existing key whose policy does not allow the caller.
 func (v *View) deniedMissing(f Facts, op string, r policy.Resource) error {
 	a := f.Asker
 	if a == nil {
 		q := policy.Request{Principal: &policy.Principal{ARN: f.Caller.ARN, Account: f.Caller.Account}, Action: "kms:" + op, Resource: r}
 		d := policy.Decision{Reason: policy.NoResource}
-		return fault(kmsapi.AccessDeniedException, "%s", d.Message(&q))
+		return apiError(kmsapi.AccessDeniedException, "%s", d.Message(&q))
 	}
-	q := v.questionAlone(f, op, r.ARN)
+	q := v.resourceRequest(f, op, r.ARN)
 	q.Resource = r
 	p := *a.Policies
-	if r.Account == f.Caller.Account { // a caller whose own policies deny would hear of those if the key were there
+	if r.Account == f.Caller.Account { // assume the default key policy, so that IAM denials read as for an existing key
 		p.Resource, _ = policy.Parse(policy.Default(v.place.Partition, r.Account))
 	}
 	d := a.evaluate(&q, &p)
@@ -139,8 +143,8 @@ func (v *View) deniedMissing(f Facts, op string, r policy.Resource) error {
 		d = policy.Decision{Reason: policy.NoResource}
 	}
 	hard := *a
-	hard.Soft = false // there is nothing to go on with
-	return hard.answer(&q, d, "")
+	hard.Soft = false // even audit-only mode cannot proceed without a key
+	return hard.enforce(&q, d, "")
 }
 
 func (a *AuthRequest) evaluate(q *policy.Request, p *policy.Policies) policy.Decision {
@@ -150,8 +154,9 @@ func (a *AuthRequest) evaluate(q *policy.Request, p *policy.Policies) policy.Dec
 	return policy.Evaluate(q, p)
 }
 
-// answer makes a decision known, and an error of a denial.
-func (a *AuthRequest) answer(q *policy.Request, d policy.Decision, note string) error {
+// enforce reports a policy decision to the Decided callback and turns a denial into
+// AccessDeniedException. The note is prepended to the error message.
+func (a *AuthRequest) enforce(q *policy.Request, d policy.Decision, note string) error {
 	if d.Allowed && a.Decided == nil {
 		return nil
 	}
@@ -159,7 +164,7 @@ func (a *AuthRequest) answer(q *policy.Request, d policy.Decision, note string) 
 	if !d.Allowed {
 		message = note + d.Message(q)
 	}
-	// Soft does not let through an operation that never works across accounts.
+	// Audit-only mode (Soft) still rejects operations that never work across accounts.
 	soft := a.Soft && !d.Allowed && d.Reason != policy.NoCrossAccount
 	if a.Decided != nil {
 		a.Decided(AuthDecision{
@@ -169,11 +174,11 @@ func (a *AuthRequest) answer(q *policy.Request, d policy.Decision, note string) 
 	if d.Allowed || soft {
 		return nil
 	}
-	return fault(kmsapi.AccessDeniedException, "%s", message)
+	return apiError(kmsapi.AccessDeniedException, "%s", message)
 }
 
-// authorizeNew decides whether the caller may make a key, and give it tags.
-func (v *View) authorizeNew(f Facts, op string, tags []kmsapi.Tag) error {
+// authorizeCreate checks that the caller may create a key and, if tags are given, tag it.
+func (v *View) authorizeCreate(f Facts, op string, tags []kmsapi.Tag) error {
 	if err := v.AuthorizeAlone(f, op, "*"); err != nil || len(tags) == 0 {
 		return err
 	}

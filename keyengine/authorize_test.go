@@ -10,10 +10,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-const other = "444455556666" // another account
+const other = "444455556666" // a second AWS account
 
-// asker makes facts of a caller with IAM policies, each given by its statements.
-func (w *world) asker(t *testing.T, kind policy.Kind, name, acct string, in kmsapi.Input, statements ...string) keyengine.Facts {
+// caller returns Facts for a principal that has one IAM policy for each of the statements.
+func (w *fixture) caller(t *testing.T, kind policy.Kind, name, acct string, in kmsapi.Input, statements ...string) keyengine.Facts {
 	t.Helper()
 	who := &policy.Principal{Kind: kind, Account: acct, ARN: "arn:aws:iam::" + acct + ":" + name}
 	f := w.facts(acct)
@@ -30,14 +30,14 @@ func (w *world) asker(t *testing.T, kind policy.Kind, name, acct string, in kmsa
 	return f
 }
 
-// try makes a call with facts that ask f's caller.
-func (w *world) try(t *testing.T, s *site, f keyengine.Facts, op, body string) error {
+// try runs an operation as the caller in f, with authorization, and returns only the error.
+func (w *fixture) try(t *testing.T, s *testRegion, f keyengine.Facts, op, body string) error {
 	t.Helper()
 	_, err := w.attempt(t, s, f, op, body)
 	return err
 }
 
-func (w *world) attempt(t *testing.T, s *site, f keyengine.Facts, op, body string) (any, error) {
+func (w *fixture) attempt(t *testing.T, s *testRegion, f keyengine.Facts, op, body string) (any, error) {
 	t.Helper()
 	operation, ok := kmsapi.Lookup(op)
 	if !ok {
@@ -77,22 +77,23 @@ func allow(action, resource string) string {
 	return `{"Effect":"Allow","Action":"` + action + `","Resource":"` + resource + `"}`
 }
 
-// open is a key policy that lets the account's IAM policies decide, and says more.
-func open(more ...string) string {
+// delegatingPolicy returns a key policy that delegates to the account's IAM policies and includes
+// the given extra statements.
+func delegatingPolicy(more ...string) string {
 	return `{"Version":"2012-10-17","Statement":[` + strings.Join(append(more,
 		`{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::111122223333:root"},"Action":"kms:*","Resource":"*"}`), ",") + `]}`
 }
 
 func quote(s string) string { return strings.ReplaceAll(s, `"`, `\"`) }
 
-// TestAuthorize is a table of calls that a caller with some IAM policies makes, and what comes of them.
+// TestAuthorize checks the authorization result for a table of requests and IAM policies.
 func TestAuthorize(t *testing.T) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	key := "arn:aws:kms:us-east-1:111122223333:key/"
 	w.must(t, "us-east-1", "CreateKey", `{"Tags":[{"TagKey":"team","TagValue":"blue"}]}`)
 	w.must(t, "us-east-1", "CreateKey", `{}`)
-	w.must(t, "us-east-1", "CreateKey", `{"Policy":"`+quote(open(
+	w.must(t, "us-east-1", "CreateKey", `{"Policy":"`+quote(delegatingPolicy(
 		`{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::444455556666:root"},"Action":["kms:*"],"Resource":"*"}`,
 	))+`"}`)
 	w.must(t, "us-east-1", "CreateAlias", `{"AliasName":"alias/one","TargetKeyId":"$k1"}`)
@@ -108,7 +109,7 @@ func TestAuthorize(t *testing.T) {
 		name, acct string
 		iam        []string
 		op, body   string
-		want       string // "" it works; else a part of the message
+		want       string // substring of the expected error; empty if allowed
 	}{
 		{"nothing allows", account, nil, "Encrypt", `{"KeyId":"$k1","Plaintext":"eA=="}`, "User: arn:aws:iam::111122223333:user/u is not authorized to perform: kms:Encrypt on resource: " + k("$k1") + " " + identity + " the kms:Encrypt action"},
 		{"IAM allows the key", account, []string{allow("kms:Encrypt", k("$k1"))}, "Encrypt", `{"KeyId":"alias/one","Plaintext":"eA=="}`, ""},
@@ -166,7 +167,7 @@ func TestAuthorize(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			err := w.try(t, s, w.asker(t, policy.User, "user/u", c.acct, nil, c.iam...), c.op, c.body)
+			err := w.try(t, s, w.caller(t, policy.User, "user/u", c.acct, nil, c.iam...), c.op, c.body)
 			switch {
 			case c.want == "" && err != nil:
 				t.Errorf("refused: %v", err)
@@ -178,35 +179,35 @@ func TestAuthorize(t *testing.T) {
 	w.check(t)
 }
 
-// TestNotAllowedReadsLikeNotThere: without a KeyId, a ciphertext of a key that the caller may not use is
-// answered as one of a key that is nowhere.
-func TestNotAllowedReadsLikeNotThere(t *testing.T) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+// TestDeniedKeyLooksLikeMissingKey checks that Decrypt without a KeyId returns the same error for a
+// forbidden key as for a nonexistent one.
+func TestDeniedKeyLooksLikeMissingKey(t *testing.T) {
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	ref := keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
-	f := w.asker(t, policy.User, "user/u", account, &kmsapi.DecryptRequest{})
+	f := w.caller(t, policy.User, "user/u", account, &kmsapi.DecryptRequest{})
 	nowhere := keyengine.Ref{Account: account, KeyID: "00000000-0000-0000-0000-00000000dead"}
-	for _, f := range []keyengine.Facts{f, w.asker(t, policy.Root, "root", other, &kmsapi.DecryptRequest{})} {
+	for _, f := range []keyengine.Facts{f, w.caller(t, policy.Root, "root", other, &kmsapi.DecryptRequest{})} {
 		_, denied := s.view().UseForCiphertext(f, "Decrypt", nil, ref)
 		_, absent := s.view().UseForCiphertext(f, "Decrypt", nil, nowhere)
 		if codeOf(denied) != kmsapi.AccessDeniedException || denied.Error() != absent.Error() {
 			t.Errorf("told apart:\n%v\n%v", denied, absent)
 		}
 	}
-	f = w.asker(t, policy.User, "user/u", account, &kmsapi.DecryptRequest{}, allow("kms:Decrypt", "*"))
+	f = w.caller(t, policy.User, "user/u", account, &kmsapi.DecryptRequest{}, allow("kms:Decrypt", "*"))
 	if _, err := s.view().UseForCiphertext(f, "Decrypt", nil, ref); err != nil {
 		t.Errorf("allowed, and refused: %v", err)
 	}
 }
 
-// TestGrantsAllow tells the life of a grant: it counts for its grantee, within its constraints, from its
-// making on with its token and a while later without, and no more when it is revoked.
-func TestGrantsAllow(t *testing.T) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+// TestGrantLifecycle checks that a grant authorizes only its grantee, within its constraints. It
+// works immediately with a token, after a delay without one, and not after revocation.
+func TestGrantLifecycle(t *testing.T) {
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	w.must(t, "us-east-1", "CreateKey", `{}`)
-	grantee := w.asker(t, policy.User, "user/g", account, nil)
+	grantee := w.caller(t, policy.User, "user/g", account, nil)
 	const encrypt = `{"KeyId":"$k1","Plaintext":"eA==","EncryptionContext":{"app":"x"}}`
 	step := func(what string, f keyengine.Facts, op, body, code string) {
 		t.Helper()
@@ -220,7 +221,7 @@ func TestGrantsAllow(t *testing.T) {
 	step("within the constraints", grantee, "Encrypt", encrypt, "")
 	step("without the context", grantee, "Encrypt", `{"KeyId":"$k1","Plaintext":"eA=="}`, kmsapi.AccessDeniedException)
 	step("another operation", grantee, "Decrypt", `{"KeyId":"$k1"}`, kmsapi.AccessDeniedException)
-	step("another user", w.asker(t, policy.User, "user/h", account, nil), "Encrypt", encrypt, kmsapi.AccessDeniedException)
+	step("another user", w.caller(t, policy.User, "user/h", account, nil), "Encrypt", encrypt, kmsapi.AccessDeniedException)
 
 	slow := grantee
 	late := *grantee.Asker
@@ -244,36 +245,38 @@ func TestGrantsAllow(t *testing.T) {
 	w.must(t, "us-east-1", "RevokeGrant", `{"KeyId":"$k1","GrantId":"$g1"}`)
 	step("revoked", grantee, "Encrypt", encrypt, kmsapi.AccessDeniedException)
 	step("revoked, with its token", withToken, "Encrypt", encrypt, kmsapi.AccessDeniedException)
-	step("the child lives on", w.asker(t, policy.User, "user/c", account, nil), "Encrypt", `{"KeyId":"$k1","Plaintext":"eA==","EncryptionContext":{"app":"x","more":"y"}}`, "")
+	step("the child lives on", w.caller(t, policy.User, "user/c", account, nil), "Encrypt", `{"KeyId":"$k1","Plaintext":"eA==","EncryptionContext":{"app":"x","more":"y"}}`, "")
 	w.check(t)
 }
 
-// TestRetiringPrincipal: the retiring principal of a grant may retire it, whatever its account.
+// TestRetiringPrincipal checks that a grant's retiring principal can retire it from another
+// account.
 func TestRetiringPrincipal(t *testing.T) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	w.must(t, "us-east-1", "CreateGrant", `{"KeyId":"$k1","GranteePrincipal":"arn:aws:iam::111122223333:user/g","RetiringPrincipal":"arn:aws:iam::444455556666:user/r","Operations":["Encrypt"]}`)
 	const retire = `{"KeyId":"arn:aws:kms:us-east-1:111122223333:key/$k1","GrantId":"$g1"}`
-	if err := w.try(t, s, w.asker(t, policy.User, "user/g", account, nil), "RetireGrant", retire); codeOf(err) != kmsapi.AccessDeniedException {
+	if err := w.try(t, s, w.caller(t, policy.User, "user/g", account, nil), "RetireGrant", retire); codeOf(err) != kmsapi.AccessDeniedException {
 		t.Errorf("its grantee: %v", err)
 	}
-	if err := w.try(t, s, w.asker(t, policy.User, "user/x", other, nil), "RetireGrant", strings.Replace(retire, "$g1", strings.Repeat("0", 64), 1)); codeOf(err) != kmsapi.AccessDeniedException {
+	if err := w.try(t, s, w.caller(t, policy.User, "user/x", other, nil), "RetireGrant", strings.Replace(retire, "$g1", strings.Repeat("0", 64), 1)); codeOf(err) != kmsapi.AccessDeniedException {
 		t.Errorf("a stranger, of a grant that is not there: %v", err)
 	}
-	if err := w.try(t, s, w.asker(t, policy.User, "user/r", other, nil), "RetireGrant", retire); err != nil {
+	if err := w.try(t, s, w.caller(t, policy.User, "user/r", other, nil), "RetireGrant", retire); err != nil {
 		t.Errorf("its retiring principal: %v", err)
 	}
 }
 
-// TestLockout: a policy must let the caller replace it, unless the caller wants to be locked out.
+// TestLockout checks that a key policy must allow the caller to replace it, unless the safety check
+// is bypassed.
 func TestLockout(t *testing.T) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	w.must(t, "us-east-1", "CreateKey", `{}`)
-	admin := w.asker(t, policy.User, "user/a", account, nil, allow("kms:*", "*"))
+	admin := w.caller(t, policy.User, "user/a", account, nil, allow("kms:*", "*"))
 	admin.Identify = func(p string) (string, bool) { return "", !strings.HasSuffix(p, "/nobody") }
-	root := w.asker(t, policy.Root, "root", account, nil)
+	root := w.caller(t, policy.Root, "root", account, nil)
 	only := func(who string) string {
 		return quote(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"` + who + `"},"Action":"kms:*","Resource":"*"}]}`)
 	}
@@ -301,7 +304,7 @@ func TestLockout(t *testing.T) {
 				t.Errorf("%s, %s: %s, want %s", c.name, op, got, c.want)
 			}
 		}
-		w.must(t, "us-east-1", "PutKeyPolicy", `{"KeyId":"$k1","Policy":"`+quote(open())+`"}`)
+		w.must(t, "us-east-1", "PutKeyPolicy", `{"KeyId":"$k1","Policy":"`+quote(delegatingPolicy())+`"}`)
 	}
 }
 
@@ -312,48 +315,50 @@ func message(err error) string {
 	return err.Error()
 }
 
-// TestSoft: what would be denied is told and goes on, but for what is not there to go on with.
-func TestSoft(t *testing.T) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+// TestAuditOnlyMode checks that denials are reported but not enforced, except for missing keys and
+// operations that never work across accounts.
+func TestAuditOnlyMode(t *testing.T) {
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	w.must(t, "us-east-1", "CreateKey", `{}`)
-	var told []keyengine.AuthDecision
-	f := w.asker(t, policy.User, "user/u", account, nil)
-	f.Asker.Soft, f.Asker.Decided = true, func(j keyengine.AuthDecision) { told = append(told, j) }
+	var decisions []keyengine.AuthDecision
+	f := w.caller(t, policy.User, "user/u", account, nil)
+	f.Asker.Soft, f.Asker.Decided = true, func(j keyengine.AuthDecision) { decisions = append(decisions, j) }
 	if err := w.try(t, s, f, "DisableKey", `{"KeyId":"$k1"}`); err != nil {
 		t.Fatal(err)
 	}
-	if len(told) != 1 || !told[0].Soft || told[0].Action != "kms:DisableKey" || !strings.Contains(told[0].Message, "not authorized to perform: kms:DisableKey") {
-		t.Errorf("told %+v", told)
+	if len(decisions) != 1 || !decisions[0].Soft || decisions[0].Action != "kms:DisableKey" || !strings.Contains(decisions[0].Message, "not authorized to perform: kms:DisableKey") {
+		t.Errorf("told %+v", decisions)
 	}
-	abroad := w.asker(t, policy.User, "user/u", other, nil, allow("kms:*", "*"))
-	abroad.Asker.Soft = true
+	crossAccount := w.caller(t, policy.User, "user/u", other, nil, allow("kms:*", "*"))
+	crossAccount.Asker.Soft = true
 	for _, op := range []string{"DescribeKey", "EnableKey"} {
 		id := "arn:aws:kms:us-east-1:111122223333:key/00000000-0000-0000-0000-00000000dead"
 		if op == "EnableKey" {
 			id = "arn:aws:kms:us-east-1:111122223333:key/$k1"
 		}
-		if err := w.try(t, s, abroad, op, `{"KeyId":"`+id+`"}`); codeOf(err) != kmsapi.AccessDeniedException {
+		if err := w.try(t, s, crossAccount, op, `{"KeyId":"`+id+`"}`); codeOf(err) != kmsapi.AccessDeniedException {
 			t.Errorf("%s abroad: %v", op, err)
 		}
 	}
 }
 
-// TestExplainTells: with an explanation come the grants and statements that nearly matched.
-func TestExplainTells(t *testing.T) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+// TestExplainReportsNearMisses checks that Explain lists the grants and statements that almost
+// matched.
+func TestExplainReportsNearMisses(t *testing.T) {
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	w.must(t, "us-east-1", "CreateGrant", `{"KeyId":"$k1","GranteePrincipal":"arn:aws:iam::111122223333:user/u","Operations":["Encrypt"]}`)
-	f := w.asker(t, policy.User, "user/u", account, nil, `{"Sid":"Office","Effect":"Allow","Action":"kms:Encrypt","Resource":"*","Condition":{"StringEquals":{"kms:RequestAlias":"alias/x"}}}`)
-	var told keyengine.AuthDecision
-	f.Asker.Explain, f.Asker.Decided = true, func(j keyengine.AuthDecision) { told = j }
+	f := w.caller(t, policy.User, "user/u", account, nil, `{"Sid":"Office","Effect":"Allow","Action":"kms:Encrypt","Resource":"*","Condition":{"StringEquals":{"kms:RequestAlias":"alias/x"}}}`)
+	var decisions keyengine.AuthDecision
+	f.Asker.Explain, f.Asker.Decided = true, func(j keyengine.AuthDecision) { decisions = j }
 	f.Asker.Unseen = func(_ keyengine.GrantRef, age int64) bool { return age < 1000 }
 	if err := w.try(t, s, f, "Encrypt", `{"KeyId":"$k1","Plaintext":"eA=="}`); codeOf(err) != kmsapi.AccessDeniedException {
 		t.Fatal(err)
 	}
 	var all []string
-	for _, n := range told.Near {
+	for _, n := range decisions.Near {
 		all = append(all, n.String()+": "+strings.Join(n.Failed, ", "))
 	}
 	text := strings.Join(all, "\n")
@@ -364,20 +369,21 @@ func TestExplainTells(t *testing.T) {
 	}
 }
 
-// TestManagedKeysServe: a caller that may use a service may use the service's key through it.
-func TestManagedKeysServe(t *testing.T) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+// TestManagedKeyAccess checks that an AWS managed key is usable by its own account's principals
+// only.
+func TestManagedKeyAccess(t *testing.T) {
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	id := w.newKeyID(false)
 	if _, err := w.decide(s, account, keyengine.MakeManagedKey{Account: account, Alias: "alias/aws/s3", KeyID: id, Material: keyengine.NewMaterial{ID: family.MaterialID{1}}}); err != nil {
 		t.Fatal(err)
 	}
-	user := w.asker(t, policy.User, "user/u", account, nil)
+	user := w.caller(t, policy.User, "user/u", account, nil)
 	if err := w.try(t, s, user, "Encrypt", `{"KeyId":"alias/aws/s3","Plaintext":"eA=="}`); err != nil {
 		t.Errorf("of its account: %v", err)
 	}
-	stranger := w.asker(t, policy.User, "user/u", other, nil, allow("kms:*", "*"))
-	if err := w.try(t, s, stranger, "Encrypt", `{"KeyId":"arn:aws:kms:us-east-1:111122223333:key/$k1","Plaintext":"eA=="}`); codeOf(err) != kmsapi.AccessDeniedException {
+	outsider := w.caller(t, policy.User, "user/u", other, nil, allow("kms:*", "*"))
+	if err := w.try(t, s, outsider, "Encrypt", `{"KeyId":"arn:aws:kms:us-east-1:111122223333:key/$k1","Plaintext":"eA=="}`); codeOf(err) != kmsapi.AccessDeniedException {
 		t.Errorf("of another account: %v", err)
 	}
 }

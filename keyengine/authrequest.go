@@ -8,61 +8,67 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// AuthRequest is the caller of an operation, with all that decides whether the call is allowed. It is made once for a call
-// and then only read: the leader's proposer may still read it when the caller has gone.
+// AuthRequest describes the caller of one API request and holds the inputs needed to authorize it.
+// It must not be modified after creation, because the leader's proposer may still read it after the
+// client has disconnected.
 type AuthRequest struct {
 	Who *policy.Principal
-	// Policies are the caller's own: identity, boundary, session and service control policies.
+	// Policies holds the caller's identity policies, permissions boundary, session policies and
+	// service control policies.
 	Policies *policy.Policies
-	// Input is the request: condition keys speak of its members.
+	// Input is the API request, whose parameters supply condition key values.
 	Input kmsapi.Input
-	// Context answers for condition keys about the way the request came, such as aws:SourceIp; nil: none.
+	// Context supplies transport-level condition keys such as aws:SourceIp. It may be nil.
 	Context policy.Context
-	// Given are values of condition keys, in lower case, and EncryptionContext an encryption context that count in
-	// place of the request's; nil: the request's do.
+	// Given overrides the values of condition keys, which must be in lower case. EncryptionContext,
+	// if not nil, overrides the request's encryption context.
 	Given             policy.Values
 	EncryptionContext map[string]string
-	// Tokens are the grants that the request's tokens name: they count from the moment they are there.
+	// Tokens lists the grants named by the request's grant tokens. These grants take effect
+	// immediately.
 	Tokens []GrantRef
-	// Unseen reports whether a grant of this age, in ms of Region time, does not count yet for those without its
-	// token; nil: each counts at once.
+	// Unseen simulates eventual consistency. It reports whether a grant of the given age, in
+	// milliseconds of Region time, is still invisible to callers without its token. If nil, grants
+	// take effect immediately.
 	Unseen func(grant GrantRef, age int64) bool
-	// UnseenAlias reports whether callers do not see yet, at this age, that an alias was made or moved; nil: all see it at once.
+	// UnseenAlias reports whether an alias change made age milliseconds ago is still invisible to
+	// callers. If nil, alias changes take effect immediately.
 	UnseenAlias func(account, name string, age int64) bool
-	// Shares knows the keys that are shared through AWS RAM; nil: none is.
+	// Shares provides the keys shared through AWS RAM. If nil, no key is shared.
 	Shares Shares
-	// Instead is a key policy that counts in place of the key's own; nil: that does.
+	// Instead, if not nil, is evaluated in place of the stored key policy.
 	Instead *policy.Document
-	// Soft lets through what policies deny.
+	// Soft enables audit-only mode, in which policy denials are reported but not enforced.
 	Soft bool
-	// Explain has Decided hear of near misses, too.
+	// Explain adds the statements and grants that almost matched to the decisions passed to
+	// Decided.
 	Explain bool
-	// Decided is called with each decision, unless it is nil. It must not block.
+	// Decided, if not nil, is called with each authorization decision. It must not block.
 	Decided func(AuthDecision)
 }
 
-// AuthDecision is one decision about a call.
+// AuthDecision is the result of one authorization check.
 type AuthDecision struct {
-	Action    string // kms:Decrypt
-	Resource  string // ARN; * where there is none
-	Account   string // to which it belongs
+	Action    string // for example "kms:Decrypt"
+	Resource  string // resource ARN, or "*"
+	Account   string // account that owns the resource
 	Principal string
 	policy.Decision
-	Message string // what a caller that is denied is told
-	Soft    bool   // it was denied and goes on all the same
+	Message string // error message for a denied caller
+	Soft    bool   // denied, but allowed to proceed in audit-only mode
 }
 
-// readied is a key's row made ready for decisions.
-type readied struct {
+// parsedKey is a key row with its policy and tags parsed for authorization.
+type parsedKey struct {
 	*Key
 	tags     map[string]string
-	document *policy.Document // nil: the policy cannot be read
-	stored   Stored           // of a key in a custom key store
+	document *policy.Document // nil if the key policy does not parse
+	backing  Stored           // set only for a key in a custom key store
 }
 
-func readyKey(key, row []byte) any {
+func parseKey(key, row []byte) any {
 	k := decode[Key](key, row)
-	r := &readied{Key: k, tags: tagMap(k.Tags), stored: Stored{Store: StoreRef{Account: parseRef(key[len(prefixKey):]).Account, ID: k.StoreID}, ManagerKey: k.ManagerKey}}
+	r := &parsedKey{Key: k, tags: tagMap(k.Tags), backing: Stored{Store: StoreRef{Account: parseRef(key[len(prefixKey):]).Account, ID: k.StoreID}, ManagerKey: k.ManagerKey}}
 	if doc, err := policy.Parse(k.Policy); err == nil {
 		r.document = doc
 		if len(k.PolicyIDs) > 0 {
@@ -83,19 +89,19 @@ func tagMap(tags []family.Tag) map[string]string {
 	return m
 }
 
-// ready returns the key's row ready for decisions. A key that was found may be deleted meanwhile: a View of the newest
-// state sees what is applied between two reads. So it is read once.
-func (t *target) ready() (*readied, error) {
-	if t.own == nil {
-		t.own, _ = t.view.decoded(keyRow(t.ref), readyKey).(*readied)
+// parsed returns the key's parsed row. The row is read once and cached, because a View of the
+// latest state can observe the key being deleted between two reads.
+func (t *target) parsed() (*parsedKey, error) {
+	if t.parsedRow == nil {
+		t.parsedRow, _ = t.view.decoded(keyRow(t.ref), parseKey).(*parsedKey)
 	}
-	if t.own == nil {
-		return nil, t.view.notThere(t.ref)
+	if t.parsedRow == nil {
+		return nil, t.view.keyNotFound(t.ref)
 	}
-	return t.own, nil
+	return t.parsedRow, nil
 }
 
-// aliases are the names of a key, as kms:ResourceAliases tells them.
+// aliases returns the key's alias names, for the kms:ResourceAliases condition key.
 func (t *target) aliases() []string {
 	prefix := aliasOfKeyRow(t.ref, "")
 	var names []string
@@ -105,10 +111,10 @@ func (t *target) aliases() []string {
 	return names
 }
 
-// overlooks reports whether a grant is too new to count for this caller.
-func (a *AuthRequest) overlooks(r GrantRef, g *Grant, now int64) bool {
+// grantInvisible reports whether a grant is too new to take effect for a caller without its token.
+func (a *AuthRequest) grantInvisible(r GrantRef, g *Grant, now int64) bool {
 	return a.Unseen != nil && !a.holdsToken(r) && a.Unseen(r, now-g.CreatedAt)
 }
 
-// holdsToken reports whether the request brought a token of the grant.
+// holdsToken reports whether the request includes a grant token for r.
 func (a *AuthRequest) holdsToken(r GrantRef) bool { return slices.Contains(a.Tokens, r) }

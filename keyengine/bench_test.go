@@ -8,8 +8,8 @@ import (
 )
 
 func BenchmarkCreateKey(b *testing.B) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	for b.Loop() {
 		in := &kmsapi.CreateKeyRequest{}
 		c := keyengine.CreateKey{Request: in, KeyID: w.newKeyID(false), Material: w.newMaterial(s)}
@@ -24,9 +24,9 @@ func BenchmarkCreateKey(b *testing.B) {
 }
 
 func BenchmarkUse(b *testing.B) {
-	w := newWorld("us-east-1")
+	w := newFixture("us-east-1")
 	w.must(b, "us-east-1", "CreateKey", `{}`)
-	v, f, ref := w.sites["us-east-1"].view(), w.facts(account), keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
+	v, f, ref := w.byRegion["us-east-1"].view(), w.facts(account), keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
 	for b.Loop() {
 		if _, err := v.UseForCiphertext(f, "Decrypt", nil, ref); err != nil {
 			b.Fatal(err)

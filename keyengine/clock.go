@@ -7,23 +7,24 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// MaxClockOffset is how far, in ms, a Region's time may run ahead of its nodes' clocks: a hundred
-// years, so that no date that follows from it leaves what a timestamp can say.
+// MaxClockOffset is the maximum offset of Region time from the nodes' clocks, in milliseconds. The
+// limit of 100 years keeps all derived dates representable as timestamps.
 const MaxClockOffset = 100 * 366 * 24 * 60 * 60 * 1000
 
-// AdvanceClock sets how far this Region's time runs ahead of its nodes' clocks, in ms. The offset is
-// absolute, so that it may be given twice, and never falls: time does not go back.
+// AdvanceClock is the command that sets the offset of Region time from the nodes' clocks, in
+// milliseconds. The offset is absolute, which makes the command idempotent. An offset below the
+// current one is ignored, so time never moves backward.
 type AdvanceClock struct{ Offset int64 }
 
-// ClockAdvanced is a greater offset of this Region's time. The record that holds it is dated by the old
-// one: what comes after it follows the new.
+// ClockAdvanced records an increase of the Region time offset. The log record that contains it is
+// timestamped with the old offset, and later records with the new one.
 type ClockAdvanced struct {
 	OffsetMillis int64 `cbor:"1,keyasint"`
 }
 
 func (c AdvanceClock) decide(d *draft) (any, error) {
 	if c.Offset < 0 || c.Offset > MaxClockOffset {
-		return nil, fault(kmsapi.ValidationException, "clock offset %d ms is not between 0 and %d", c.Offset, int64(MaxClockOffset))
+		return nil, apiError(kmsapi.ValidationException, "clock offset %d ms is not between 0 and %d", c.Offset, int64(MaxClockOffset))
 	}
 	if c.Offset > d.ClockOffset() {
 		d.emit(ClockAdvanced{OffsetMillis: c.Offset})
@@ -33,23 +34,23 @@ func (c AdvanceClock) decide(d *draft) (any, error) {
 
 func (e ClockAdvanced) evolve(s state) { s.raise(rowClock, uint64(e.OffsetMillis)) }
 
-// ClockOffset returns how far this Region's time runs ahead of its nodes' clocks, in ms.
+// ClockOffset returns the offset of Region time from the nodes' clocks, in milliseconds.
 func (v *View) ClockOffset() int64 { return int64(v.counter(rowClock)) }
 
-// Work is something that time alone will do to a key.
+// Work is a scheduled action on a key, such as deletion or automatic rotation.
 type Work struct {
 	Ref  Ref
-	At   int64 // Region time, ms since 1970 UTC
+	At   int64 // Region time, in Unix milliseconds
 	What string
 }
 
-// Waiting yields the work that is not due before a time, the earliest first.
+// ScheduledWork yields the actions due at or after from, earliest first.
 func (v *View) Waiting(from int64) iter.Seq[Work] {
-	after := dueRow(from, Ref{})[:len(prefixDue)+8] // less than any row of that millisecond
+	after := dueRow(from, Ref{})[:len(prefixDue)+8] // sorts before every row with that timestamp
 	return func(yield func(Work) bool) {
 		for k := range v.rows.Scan([]byte(prefixDue), after) {
 			w := Work{Ref: parseRef(k[len(prefixDue)+9:]), At: dueTime(k)}
-			w.What = v.dueWhat(w)
+			w.What = v.describeWork(w)
 			if !yield(w) {
 				return
 			}
@@ -57,14 +58,14 @@ func (v *View) Waiting(from int64) iter.Seq[Work] {
 	}
 }
 
-// dueWhat says what the family has to do at its time.
-func (v *View) dueWhat(w Work) string {
+// describeWork returns a human-readable name for the scheduled action w.
+func (v *View) describeWork(w Work) string {
 	l, ok := v.Family(w.Ref)
 	switch {
 	case !ok:
 	case l.State == family.PendingDeletion && l.DeletionAt == w.At:
 		return "deletion"
-	case l.Shared.Handoff != nil && l.HandoffAt+shortestHandoff == w.At:
+	case l.Shared.Handoff != nil && l.HandoffAt+minHandoffTimeout == w.At:
 		return "end of the hand-off"
 	case l.Shared.Rotation.NextAt == w.At:
 		return "automatic rotation"

@@ -13,29 +13,30 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// conditionContext answers for the condition keys of a call that the caller, the time and the tags do not:
-// what the request says, with AWS's defaults for what it leaves out, and of what kind the key is.
+// conditionContext supplies the IAM condition keys that derive from the request's parameters, with
+// AWS's defaults applied, and from the KMS key's attributes. Package policy supplies the principal,
+// time and resource tag keys.
 type conditionContext struct {
 	f      Facts
 	op     string
 	view   *View
-	target *target // nil: the call is about no key
+	target *target // nil if the operation has no target key
 }
 
 var _ policy.Context = (*conditionContext)(nil)
 
 // Lookup implements policy.Context.
 func (c *conditionContext) Lookup(key string) []string {
-	if values, ok := c.f.Asker.given(key); ok {
+	if values, ok := c.f.Asker.override(key); ok {
 		return values
 	}
 	if tag, ok := strings.CutPrefix(key, "aws:requesttag/"); ok {
 		return requestTag(c.f.Asker.Input, tag)
 	}
-	if values, ok := c.ofKey(key); ok {
+	if values, ok := c.keyValues(key); ok {
 		return values
 	}
-	if values, ok := c.ofRequest(key); ok {
+	if values, ok := c.requestValues(key); ok {
 		return values
 	}
 	if key == "kms:resourcealiases" {
@@ -47,7 +48,7 @@ func (c *conditionContext) Lookup(key string) []string {
 	return nil
 }
 
-// aliases are the names of the key that the call is about.
+// aliases returns the alias names of the target key, or nil if there is no target.
 func (c *conditionContext) aliases() []string {
 	if c.target == nil {
 		return nil
@@ -62,8 +63,8 @@ func one(s string) []string {
 	return []string{s}
 }
 
-// ofKey answers for the keys about the kind of the KMS key.
-func (c *conditionContext) ofKey(key string) (values []string, ok bool) {
+// keyValues looks up the condition keys that describe the KMS key, such as kms:KeySpec.
+func (c *conditionContext) keyValues(key string) (values []string, ok bool) {
 	var kind family.Shared
 	switch {
 	case c.target != nil:
@@ -88,13 +89,13 @@ func (c *conditionContext) ofKey(key string) (values []string, ok bool) {
 		switch {
 		case !kind.Multi:
 			return nil, true
-		case c.target == nil || primaryHere(c.view.place, c.target.local):
+		case c.target == nil || isPrimary(c.view.place, c.target.local):
 			return one("PRIMARY"), true
 		}
 		return one("REPLICA"), true
 	case "kms:viaservice":
-		// No service stands between the caller and this one, so a caller that uses a service's key counts as that
-		// service.
+		// No real AWS service forwards requests to Meridian, so a caller that uses an AWS managed
+		// key is treated as calling through that key's service.
 		if c.target != nil {
 			return one(c.target.service()), true
 		}
@@ -102,7 +103,8 @@ func (c *conditionContext) ofKey(key string) (values []string, ok bool) {
 	return nil, false
 }
 
-// requestedKind is of what kind the key will be that a request makes.
+// requestedKind returns the spec, usage, origin and multi-Region flag of the key that a CreateKey
+// request would create. It returns false for other requests.
 func requestedKind(p Place, in kmsapi.Input) (family.Shared, bool) {
 	create, ok := in.(*kmsapi.CreateKeyRequest)
 	if !ok {
@@ -120,7 +122,7 @@ func requestedKind(p Place, in kmsapi.Input) (family.Shared, bool) {
 	return r, true
 }
 
-// service is the endpoint of the service to which an AWS managed key belongs; empty for all others.
+// service returns the kms:ViaService endpoint of an AWS managed key, or "" for other keys.
 func (t *target) service() string {
 	for _, row := range keysWith(t.view.rows, aliasOfKeyRow(t.ref, arn.AWSAliasPrefix), 1) {
 		if s, ok := managedBy(string(row[len(aliasOfKeyRow(t.ref, "")):])); ok {
@@ -130,9 +132,9 @@ func (t *target) service() string {
 	return ""
 }
 
-// ofMember are the condition keys that ask for a member of the request, with what AWS takes where a request leaves it
-// out; never changed.
-var ofMember = map[string]struct{ member, usual string }{
+// parameterConditions maps condition keys to the request field that supplies the value and to AWS's
+// default for that field. It is read-only.
+var parameterConditions = map[string]struct{ field, defaultValue string }{
 	"kms:bypasspolicylockoutsafetycheck":         {"BypassPolicyLockoutSafetyCheck", "false"},
 	"kms:datakeypairspec":                        {"KeyPairSpec", ""},
 	"kms:encapsulationalgorithm":                 {"EncapsulationAlgorithm", ""},
@@ -150,19 +152,19 @@ var ofMember = map[string]struct{ member, usual string }{
 	"kms:wrappingkeyspec":                        {"WrappingKeySpec", ""},
 }
 
-// ofRequest answers for the keys about members of the request.
-func (c *conditionContext) ofRequest(key string) (values []string, ok bool) {
+// requestValues looks up the condition keys that derive from the request's parameters.
+func (c *conditionContext) requestValues(key string) (values []string, ok bool) {
 	in := c.f.Asker.Input
 	switch key {
 	case "aws:tagkeys":
 		return tagKeys(in), true
 	case "kms:requestalias":
-		return requestAlias(kmsapi.Member[*string](in, memberFor(c.op, "KeyId"))), true
+		return requestAlias(kmsapi.Member[*string](in, fieldFor(c.op, "KeyId"))), true
 	case "kms:encryptionalgorithm":
 		if !encrypts(operationOf(c.op)) {
 			return nil, true
 		}
-		given, _ := kmsapi.Text(in, memberFor(c.op, "EncryptionAlgorithm"))
+		given, _ := kmsapi.Text(in, fieldFor(c.op, "EncryptionAlgorithm"))
 		return one(cmp.Or(given, keyspec.SymmetricDefault)), true
 	case "kms:grantisforawsresource":
 		switch c.op {
@@ -176,17 +178,17 @@ func (c *conditionContext) ofRequest(key string) (values []string, ok bool) {
 		if c.op != "GetKeyPolicy" && c.op != "PutKeyPolicy" {
 			return nil, true
 		}
-		given, _ := kmsapi.Text(in, "PolicyName") // a new key's policy has none, and is the usual one
+		given, _ := kmsapi.Text(in, "PolicyName") // CreateKey has no PolicyName, so the default applies
 		return one(cmp.Or(given, policyName)), true
 	case "kms:trailingdayswithoutkeyusage":
 		return c.daysUnused(), true
 	}
-	if m, asks := ofMember[key]; asks {
-		given, has := kmsapi.Text(in, m.member)
+	if m, found := parameterConditions[key]; found {
+		given, has := kmsapi.Text(in, m.field)
 		if !has {
 			return nil, true
 		}
-		return one(cmp.Or(given, m.usual)), true
+		return one(cmp.Or(given, m.defaultValue)), true
 	}
 	if create, is := in.(*kmsapi.CreateGrantRequest); is {
 		return grantKey(create, key)
@@ -226,7 +228,8 @@ func grantKey(in *kmsapi.CreateGrantRequest, key string) (values []string, ok bo
 	return nil, false
 }
 
-// requestTag is the value of a tag in a request. Names that differ in case alone are one: all count.
+// requestTag returns the values for aws:RequestTag/name. Tag keys match case-insensitively, so
+// there can be several.
 func requestTag(in kmsapi.Input, name string) (values []string) {
 	for _, t := range kmsapi.Member[[]kmsapi.Tag](in, "Tags") {
 		if policy.SameName(val(t.TagKey), name) {
@@ -246,7 +249,7 @@ func tagKeys(in kmsapi.Input) (names []string) {
 	return names
 }
 
-// requestAlias is the name of the alias by which a request names its key.
+// requestAlias returns the value of kms:RequestAlias: the alias name in id, if id is an alias.
 func requestAlias(id *string) []string {
 	if id == nil {
 		return nil
@@ -257,7 +260,7 @@ func requestAlias(id *string) []string {
 	return nil
 }
 
-// sameKey tells whether both keys of a ReEncrypt are the same.
+// sameKey returns the value of kms:ReEncryptOnSameKey, or nil if it cannot be determined.
 func (c *conditionContext) sameKey() []string {
 	in, ok := c.f.Asker.Input.(*kmsapi.ReEncryptRequest)
 	if !ok {
@@ -280,7 +283,8 @@ func (c *conditionContext) sameKey() []string {
 	return one(strconv.FormatBool(to.ref == from.ref))
 }
 
-// daysUnused are the whole days since the key was last used, or made if it never was.
+// daysUnused returns the value of kms:TrailingDaysWithoutKeyUsage: the whole days since the key's
+// last use, or since its creation if it was never used.
 func (c *conditionContext) daysUnused() []string {
 	if c.target == nil || c.op != "DisableKey" && c.op != "ScheduleKeyDeletion" {
 		return nil

@@ -9,23 +9,24 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// Usable is a key that an operation may use now.
+// UsableKey describes a key that has passed the authorization, usage and state checks for a
+// cryptographic operation.
 type Usable struct {
 	Ref     Ref
 	ARN     string
 	Spec    string
 	Usage   string
 	Origin  string
-	Current family.MaterialID // encrypts, signs, …
+	Current family.MaterialID // material for new ciphertexts and signatures
 	Held    []family.MaterialID
-	Stored  *Stored // the key of a custom key store that stands behind it; nil: it is in none
+	Stored  *Stored // backing key in a custom key store, or nil
 }
 
-// Holds reports whether the key has the material in this Region.
+// Holds reports whether this Region has the key material id for the key.
 func (u *Usable) Holds(id family.MaterialID) bool { return slices.Contains(u.Held, id) }
 
-// Use finds the key that an operation of the data plane names by any identifier, in a state and of a
-// usage that allow it. Of ReEncrypt op is the permission, ReEncryptFrom or ReEncryptTo.
+// Use resolves keyID for a cryptographic operation and checks the caller's permission, the key
+// usage and the key state. For ReEncrypt, op must be ReEncryptFrom or ReEncryptTo.
 func (v *View) Use(f Facts, op, keyID string) (*Usable, error) {
 	t, err := v.resolve(f, op, keyID, byKeyOrAlias)
 	if err != nil {
@@ -34,54 +35,55 @@ func (v *View) Use(f Facts, op, keyID string) (*Usable, error) {
 	return t.use(f, op)
 }
 
-// UseForCiphertext finds the key for a ciphertext that names ref. A caller who says by keyID which key it takes it for
-// has to be right. Related multi-Region keys have the same id, so any of them will do.
+// UseForCiphertext is like Use for the key ref that is embedded in a ciphertext. If keyID is not
+// nil, it must identify the same key. Related multi-Region keys share one Ref, so any of them can
+// decrypt.
 func (v *View) UseForCiphertext(f Facts, op string, keyID *string, ref Ref) (*Usable, error) {
-	var said *target
-	var misnamed error
+	var named *target
+	var lookupErr error
 	if keyID != nil {
-		said, misnamed = v.locate(f, op, *keyID, byKeyOrAlias)
+		named, lookupErr = v.locate(f, op, *keyID, byKeyOrAlias)
 	}
-	if said != nil && said.ref == ref {
-		if err := said.authorize(f, op); err != nil {
+	if named != nil && named.ref == ref {
+		if err := named.authorize(f, op); err != nil {
 			return nil, err
 		}
-		return said.opens(f, op)
+		return named.useToDecrypt(f, op)
 	}
-	t, err := v.sealer(f, op, ref)
+	t, err := v.ciphertextKey(f, op, ref)
 	switch {
 	case err != nil:
 		return nil, err
-	case keyID == nil || *keyID == ref.KeyID: // a bare id matches a key of any account
-		return t.opens(f, op)
-	case misnamed != nil:
-		return nil, misnamed
+	case keyID == nil || *keyID == ref.KeyID: // a bare key ID matches a key in any account
+		return t.useToDecrypt(f, op)
+	case lookupErr != nil:
+		return nil, lookupErr
 	}
-	if err := said.authorize(f, op); err != nil {
+	if err := named.authorize(f, op); err != nil {
 		return nil, err
 	}
-	return nil, fault(kmsapi.IncorrectKeyException, "The key ID in the request does not identify a CMK that can perform this operation.")
+	return nil, apiError(kmsapi.IncorrectKeyException, "The key ID in the request does not identify a CMK that can perform this operation.")
 }
 
-// sealer finds the key that a ciphertext names, for a caller who did not name it: one that is not there and one that
-// belongs to another account are told alike.
-func (v *View) sealer(f Facts, op string, ref Ref) (*target, error) {
+// ciphertextKey finds and authorizes the key embedded in a ciphertext. A missing key and a key that
+// the caller may not use produce the same error.
+func (v *View) ciphertextKey(f Facts, op string, ref Ref) (*target, error) {
 	t, err := v.find(ref)
 	if err != nil || f.Asker == nil && ref.Account != f.Caller.Account {
 		return nil, v.deniedMissing(f, op, policy.Resource{ARN: v.place.keyARN(v.place.Region, ref), Account: ref.Account, Sealed: true})
 	}
-	return t, t.authorizeSealed(f, op)
+	return t, t.authorizeFromCiphertext(f, op)
 }
 
-// opens is use for the key that a ciphertext names, which only symmetric keys do.
-func (t *target) opens(f Facts, op string) (*Usable, error) {
+// useToDecrypt is like use for a key embedded in a ciphertext, which must be symmetric.
+func (t *target) useToDecrypt(f Facts, op string) (*Usable, error) {
 	if spec, _ := keyspec.Lookup(t.local.Shared.Spec); spec.Class != keyspec.Symmetric {
-		return nil, fault(kmsapi.InvalidCiphertextException, "")
+		return nil, apiError(kmsapi.InvalidCiphertextException, "")
 	}
 	return t.use(f, op)
 }
 
-// use refuses a key that is not made for an operation, then one whose state forbids it.
+// use checks that the key's usage and then its state allow a cryptographic operation.
 func (t *target) use(f Facts, permission string) (*Usable, error) {
 	op := operationOf(permission)
 	if err := t.checkUsage(op); err != nil {
@@ -90,11 +92,11 @@ func (t *target) use(f Facts, permission string) (*Usable, error) {
 	if err := t.check(op); err != nil {
 		return nil, err
 	}
-	if op != "GetPublicKey" && t.importExpired(f.Now) { // time has not been executed yet
-		return nil, t.refused(&family.Refusal{Cause: family.StatePendingImport})
+	if op != "GetPublicKey" && t.importExpired(f.Now) { // expired, but RunDue has not erased the material yet
+		return nil, t.rejectionError(&family.Refusal{Cause: family.StatePendingImport})
 	}
 	r := &t.local.Shared
-	stored, _, err := t.stored()
+	stored, _, err := t.backing()
 	if err != nil {
 		return nil, err
 	}
@@ -103,40 +105,40 @@ func (t *target) use(f Facts, permission string) (*Usable, error) {
 	}, nil
 }
 
-// checkUsage refuses an operation of the data plane that the key is not made for.
+// checkUsage rejects a cryptographic operation that the key's usage or spec does not support.
 func (t *target) checkUsage(op string) error {
 	r := &t.local.Shared
 	spec, _ := keyspec.Lookup(r.Spec)
 	wanted, symmetric := usageFor(op)
 	switch {
 	case wanted != "" && r.Usage != wanted:
-		return fault(kmsapi.InvalidKeyUsageException, "%s key usage is %s which is not valid for %s.", t.arn, r.Usage, op)
+		return apiError(kmsapi.InvalidKeyUsageException, "%s key usage is %s which is not valid for %s.", t.arn, r.Usage, op)
 	case symmetric && spec.Class != keyspec.Symmetric:
-		return fault(kmsapi.InvalidKeyUsageException, "You cannot generate a data key with an asymmetric CMK")
+		return apiError(kmsapi.InvalidKeyUsageException, "You cannot generate a data key with an asymmetric CMK")
 	}
 	return nil
 }
 
-// checkPublic refuses to show the public half of a key that has none.
+// checkPublic rejects GetPublicKey for a key that is not asymmetric.
 func (t *target) checkPublic() error {
 	spec, _ := keyspec.Lookup(t.local.Shared.Spec)
 	switch {
 	case spec.Class == keyspec.Asymmetric:
 		return nil
-	case t.local.State == family.PendingImport: // AWS tells this first
-		return t.refused(&family.Refusal{Cause: family.StatePendingImport})
+	case t.local.State == family.PendingImport: // AWS reports this state before the wrong key type
+		return t.rejectionError(&family.Refusal{Cause: family.StatePendingImport})
 	}
-	return fault(kmsapi.UnsupportedOperationException, "")
+	return apiError(kmsapi.UnsupportedOperationException, "")
 }
 
-// encrypts reports whether an operation uses a key to encrypt or to decrypt, as symmetric keys can.
+// encrypts reports whether op is a cryptographic operation that needs an ENCRYPT_DECRYPT key.
 func encrypts(op string) bool {
 	usage, _ := usageFor(op)
 	return usage == keyspec.EncryptDecrypt && TracksUse(op)
 }
 
-// usageFor is the key usage that an operation of the data plane needs, "" where any will do, and
-// whether only symmetric keys of that usage will do.
+// usageFor returns the key usage that a cryptographic operation requires, or "" for any usage, and
+// whether the key must also be symmetric.
 func usageFor(op string) (usage string, symmetric bool) {
 	switch op {
 	case "GetPublicKey":
@@ -152,5 +154,5 @@ func usageFor(op string) (usage string, symmetric bool) {
 	case "Encrypt", "Decrypt", "ReEncrypt":
 		return keyspec.EncryptDecrypt, false
 	}
-	return keyspec.EncryptDecrypt, true // data keys
+	return keyspec.EncryptDecrypt, true // GenerateDataKey and its variants
 }

@@ -9,23 +9,23 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Custom key stores: keys whose cryptography happens outside of the Region, in a cluster of HSMs or at an external key
-// manager behind its proxy. The Region's log says which stores there are, how their managers are reached and whether they are
-// connected. It knows nothing of how to talk to a manager: what one has answered comes with the command.
+// A custom key store delegates cryptography to a key manager outside the Region: a CloudHSM cluster
+// or an external key store (XKS) proxy. The engine tracks each store's configuration and connection
+// state. It never contacts a key manager; the manager's results arrive in commands.
 
-// MaxCustomStores is how many custom key stores an account may have in a Region.
+// MaxCustomStores is the maximum number of custom key stores per account and Region.
 const MaxCustomStores = 10
 
-// The types of custom key stores, which are also the origins of their keys.
+// Custom key store types. Each is also the Origin of the keys in such a store.
 const (
-	StoreHSM      = "AWS_CLOUDHSM"       // a cluster of HSMs makes the keys and keeps them
-	StoreExternal = "EXTERNAL_KEY_STORE" // a proxy reaches keys in an external key manager
+	StoreHSM      = "AWS_CLOUDHSM"       // a CloudHSM cluster generates and stores the keys
+	StoreExternal = "EXTERNAL_KEY_STORE" // an external key manager behind an XKS proxy
 )
 
-// inStore reports whether keys of an origin are in a custom key store.
+// inStore reports whether keys with this origin are in a custom key store.
 func inStore(origin string) bool { return origin == StoreHSM || origin == StoreExternal }
 
-// StoreRef names a custom key store in its Region.
+// StoreRef identifies a custom key store within a Region.
 type StoreRef struct {
 	Account string `cbor:"1,keyasint"`
 	ID      string `cbor:"2,keyasint"` // "cks-…"
@@ -33,40 +33,40 @@ type StoreRef struct {
 
 func (r StoreRef) String() string { return r.Account + "/" + r.ID }
 
-// asKey names the store where keys are named that have secrets: its credential is one.
+// asKey returns the store's ID as a Ref, so that its credential can be tracked like key material.
 func (r StoreRef) asKey() Ref { return Ref{Account: r.Account, KeyID: r.ID} }
 
-// CustomStore is a custom key store.
+// CustomStore is the stored form of a custom key store.
 type CustomStore struct {
 	Name       string      `cbor:"1,keyasint"`
 	Type       string      `cbor:"2,keyasint"` // StoreHSM or StoreExternal
-	CreatedAt  int64       `cbor:"3,keyasint"` // Region time, ms since 1970 UTC
+	CreatedAt  int64       `cbor:"3,keyasint"` // Region time, in Unix milliseconds
 	Manager    KeyManager  `cbor:"4,keyasint"`
-	Credential NewMaterial `cbor:"5,keyasint"` // names the secret with which the manager lets the Region in
+	Credential NewMaterial `cbor:"5,keyasint"` // secret that authenticates to the key manager
 	Connection Connection  `cbor:"6,keyasint"`
 }
 
-// KeyManager is where the keys of a custom key store are, as its owner has described it.
+// KeyManager holds the connection settings for a custom key store's CloudHSM cluster or XKS proxy.
 type KeyManager struct {
 	Cluster         string `cbor:"1,keyasint,omitempty"` // CloudHsmClusterId
-	TrustAnchor     string `cbor:"2,keyasint,omitempty"` // certificate, PEM
+	TrustAnchor     string `cbor:"2,keyasint,omitempty"` // PEM certificate
 	Endpoint        string `cbor:"3,keyasint,omitempty"` // "https://host"
 	Path            string `cbor:"4,keyasint,omitempty"` // "/prefix/kms/xks/v1"
-	EndpointService string `cbor:"5,keyasint,omitempty"` // empty: a public endpoint
+	EndpointService string `cbor:"5,keyasint,omitempty"` // VPC endpoint service; empty if public
 	ServiceOwner    string `cbor:"6,keyasint,omitempty"` // account that owns EndpointService
 }
 
-// Connection is whether the Region uses a store's manager.
+// Connection is the state of a custom key store's connection to its key manager.
 type Connection struct {
 	State   ConnectionState `cbor:"1,keyasint,omitempty"`
-	Failure string          `cbor:"2,keyasint,omitempty"` // ConnectionErrorCode, where State is Failed
-	Change  uint32          `cbor:"3,keyasint,omitempty"` // how often callers asked for another state; an outcome is that of one change
+	Failure string          `cbor:"2,keyasint,omitempty"` // ConnectionErrorCode if State is Failed
+	Change  uint32          `cbor:"3,keyasint,omitempty"` // counts connect and disconnect requests, to detect stale results
 }
 
-// ConnectionState is the state of a connection.
+// ConnectionState is the ConnectionState of a custom key store in the KMS API.
 type ConnectionState uint8
 
-// The states of a connection. The order is part of the stored form.
+// Connection states. The numeric values are stored and must not change.
 const (
 	Disconnected ConnectionState = iota
 	Connecting
@@ -84,26 +84,26 @@ func (s ConnectionState) String() string {
 	return fmt.Sprintf("ConnectionState(%d)", uint8(s))
 }
 
-// The events of custom key stores.
+// Custom key store events.
 type (
-	// CustomStoreCreated makes a store, which is not connected.
+	// CustomStoreCreated records a new custom key store, initially disconnected.
 	CustomStoreCreated struct {
 		Ref   StoreRef    `cbor:"1,keyasint"`
 		Store CustomStore `cbor:"2,keyasint"`
 	}
-	// CustomStoreUpdated replaces a store's name, its manager's description and the credential.
+	// CustomStoreUpdated replaces a custom key store's name, key manager settings and credential.
 	CustomStoreUpdated struct {
 		Ref        StoreRef    `cbor:"1,keyasint"`
 		Name       string      `cbor:"2,keyasint"`
 		Manager    KeyManager  `cbor:"3,keyasint"`
 		Credential NewMaterial `cbor:"4,keyasint"`
 	}
-	// StoreConnectionChanged gives a store's connection another state.
+	// StoreConnectionChanged records a custom key store's new connection state.
 	StoreConnectionChanged struct {
 		Ref        StoreRef   `cbor:"1,keyasint"`
 		Connection Connection `cbor:"2,keyasint"`
 	}
-	// CustomStoreDeleted removes a store.
+	// CustomStoreDeleted records the deletion of a custom key store.
 	CustomStoreDeleted struct {
 		Ref StoreRef `cbor:"1,keyasint"`
 	}
@@ -134,10 +134,10 @@ func (e StoreConnectionChanged) evolve(s state) {
 	}
 	store.Connection = e.Connection
 	s.put(storeRow(e.Ref), store)
-	if unsettled(e.Connection.State) {
-		s.mark(unsettledRow(e.Ref))
+	if transitioning(e.Connection.State) {
+		s.mark(transitioningRow(e.Ref))
 	} else {
-		s.Delete(unsettledRow(e.Ref))
+		s.Delete(transitioningRow(e.Ref))
 	}
 }
 
@@ -148,29 +148,30 @@ func (e CustomStoreDeleted) evolve(s state) {
 	s.Delete(storeRow(e.Ref))
 }
 
-// unsettled reports whether a connection is on its way to another state, for which the Region's leader has to do something.
-func unsettled(s ConnectionState) bool { return s == Connecting || s == Disconnecting }
+// transitioning reports whether s is a transient connection state that the leader must resolve.
+func transitioning(s ConnectionState) bool { return s == Connecting || s == Disconnecting }
 
-func storeRow(r StoreRef) []byte     { return []byte(prefixStore + r.String()) }
-func unsettledRow(r StoreRef) []byte { return []byte(prefixUnsettled + r.String()) }
+func storeRow(r StoreRef) []byte         { return []byte(prefixStore + r.String()) }
+func transitioningRow(r StoreRef) []byte { return []byte(prefixTransitioning + r.String()) }
 
-// storedKeyRow holds the id of the key for which a store's manager has the key managerKey.
-func storedKeyRow(r StoreRef, managerKey string) []byte {
-	return []byte(prefixStoredKey + r.String() + "/" + managerKey)
+// backingKeyRow returns the index row that maps a key manager's key ID to the KMS key that uses it.
+func backingKeyRow(r StoreRef, managerKey string) []byte {
+	return []byte(prefixBackingKey + r.String() + "/" + managerKey)
 }
 
-// IsStoreRow reports whether a row holds a custom key store.
+// IsStoreRow reports whether row is a custom key store's main row, as opposed to an index row.
 func IsStoreRow(row []byte) bool {
-	return bytes.HasPrefix(row, []byte(prefixStore)) && !bytes.HasPrefix(row, []byte(prefixStoredKey)) && !bytes.HasPrefix(row, []byte(prefixUnsettled))
+	return bytes.HasPrefix(row, []byte(prefixStore)) && !bytes.HasPrefix(row, []byte(prefixBackingKey)) && !bytes.HasPrefix(row, []byte(prefixTransitioning))
 }
 
-// CustomStore returns a custom key store. Others may have the same one: it must not be changed.
+// CustomStore returns a custom key store. The result may be shared and must not be modified.
 func (v *View) CustomStore(ref StoreRef) (*CustomStore, bool) {
 	s, ok := v.decoded(storeRow(ref), decodeAny[CustomStore]).(*CustomStore)
 	return s, ok
 }
 
-// CustomStores yields the stores of an account by their ids; those of all accounts if it is empty.
+// CustomStores yields an account's custom key stores in ID order. An empty account selects all
+// accounts.
 func (v *View) CustomStores(account string) iter.Seq2[StoreRef, *CustomStore] {
 	prefix := prefixStore
 	if account != "" {
@@ -179,18 +180,18 @@ func (v *View) CustomStores(account string) iter.Seq2[StoreRef, *CustomStore] {
 	return func(yield func(StoreRef, *CustomStore) bool) {
 		for k, value := range v.rows.Scan([]byte(prefix), nil) {
 			ref := StoreRef(parseStore(k[len(prefixStore):]))
-			if ref.Account > "9999" || !yield(ref, decode[CustomStore](k, value)) { // the other rows of stores follow
+			if ref.Account > "9999" || !yield(ref, decode[CustomStore](k, value)) { // index rows sort after the numeric account IDs
 				return
 			}
 		}
 	}
 }
 
-// UnsettledStores yields the stores that are to be connected or disconnected.
+// TransitioningStores yields the custom key stores that are connecting or disconnecting.
 func (v *View) UnsettledStores() iter.Seq[StoreRef] {
 	return func(yield func(StoreRef) bool) {
-		for k := range v.rows.Scan([]byte(prefixUnsettled), nil) {
-			if !yield(parseStore(k[len(prefixUnsettled):])) {
+		for k := range v.rows.Scan([]byte(prefixTransitioning), nil) {
+			if !yield(parseStore(k[len(prefixTransitioning):])) {
 				return
 			}
 		}
@@ -202,28 +203,29 @@ func parseStore(tail []byte) StoreRef {
 	return StoreRef{Account: account, ID: id}
 }
 
-// ownStore finds a store of the caller's by its id.
-func (v *View) ownStore(f Facts, id *string) (StoreRef, *CustomStore, error) {
+// findStore looks up a custom key store by ID in the caller's account.
+func (v *View) findStore(f Facts, id *string) (StoreRef, *CustomStore, error) {
 	ref := StoreRef{Account: f.Caller.Account, ID: val(id)}
-	if !strings.Contains(ref.ID, "/") { // which is in no id, but in the keys of rows
+	if !strings.Contains(ref.ID, "/") { // never valid in an ID, and a separator in row keys
 		if s, ok := v.CustomStore(ref); ok {
 			return ref, s, nil
 		}
 	}
-	return ref, nil, noStore("id " + val(id))
+	return ref, nil, storeNotFound("id " + val(id))
 }
 
-func noStore(which string) error {
-	return fault(kmsapi.CustomKeyStoreNotFoundException, "There is no custom key store with the %s in this account and Region.", which)
+func storeNotFound(which string) error {
+	return apiError(kmsapi.CustomKeyStoreNotFoundException, "There is no custom key store with the %s in this account and Region.", which)
 }
 
-// DescribeCustomKeyStores answers the operation, but for the access keys of proxies: they are secrets.
+// DescribeCustomKeyStores returns a page of the account's custom key stores. It omits XKS proxy
+// access key IDs, which are stored with the encrypted credential.
 func (v *View) DescribeCustomKeyStores(f Facts, in *kmsapi.DescribeCustomKeyStoresRequest) (*kmsapi.DescribeCustomKeyStoresResponse, error) {
 	if err := v.AuthorizeAlone(f, "DescribeCustomKeyStores", "*"); err != nil {
 		return nil, err
 	}
 	if in.CustomKeyStoreId != nil && in.CustomKeyStoreName != nil {
-		return nil, fault(kmsapi.ValidationException, "CustomKeyStoreId and CustomKeyStoreName cannot both be specified.")
+		return nil, apiError(kmsapi.ValidationException, "CustomKeyStoreId and CustomKeyStoreName cannot both be specified.")
 	}
 	all := []kmsapi.CustomKeyStoresListEntry{}
 	for ref, s := range v.CustomStores(f.Caller.Account) {
@@ -233,9 +235,9 @@ func (v *View) DescribeCustomKeyStores(f Facts, in *kmsapi.DescribeCustomKeyStor
 	}
 	switch {
 	case len(all) == 0 && in.CustomKeyStoreId != nil:
-		return nil, noStore("id " + *in.CustomKeyStoreId)
+		return nil, storeNotFound("id " + *in.CustomKeyStoreId)
 	case len(all) == 0 && in.CustomKeyStoreName != nil:
-		return nil, noStore("name " + *in.CustomKeyStoreName)
+		return nil, storeNotFound("name " + *in.CustomKeyStoreName)
 	}
 	shown, truncated, next, err := pageOf(all, func(e kmsapi.CustomKeyStoresListEntry) string { return *e.CustomKeyStoreId },
 		"DescribeCustomKeyStores", f.Caller.Account+"/"+val(in.CustomKeyStoreId)+"/"+val(in.CustomKeyStoreName), in.Limit, in.Marker, MaxCustomStores)

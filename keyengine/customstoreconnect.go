@@ -6,10 +6,11 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// ConnectCustomKeyStore has the Region connect a store. The leader does it and says what came of it by SettleCustomStore.
+// ConnectCustomKeyStore is the command that starts connecting a custom key store. The leader
+// connects asynchronously and reports the result with [SettleCustomStore].
 type ConnectCustomKeyStore struct {
 	Request *kmsapi.ConnectCustomKeyStoreRequest
-	Unfit   *kmsapi.Fault // what is wrong with a cluster of HSMs before anything begins
+	Unfit   *kmsapi.Fault // error from the preliminary CloudHSM cluster check
 }
 
 func (c ConnectCustomKeyStore) decide(d *draft) (any, error) {
@@ -22,28 +23,30 @@ func (c ConnectCustomKeyStore) decide(d *draft) (any, error) {
 	case c.Unfit != nil:
 		return nil, c.Unfit
 	}
-	d.connection(ref, store, Connecting)
+	d.beginTransition(ref, store, Connecting)
 	return new(kmsapi.ConnectCustomKeyStoreResponse), nil
 }
 
-// StoreToConnect returns the store that a ConnectCustomKeyStore names, if it can be connected or is.
+// StoreToConnect authorizes a ConnectCustomKeyStore request and returns the store. It fails if the
+// store is FAILED or DISCONNECTING.
 func (v *View) StoreToConnect(f Facts, in *kmsapi.ConnectCustomKeyStoreRequest) (StoreRef, *CustomStore, error) {
 	if err := v.AuthorizeAlone(f, "ConnectCustomKeyStore", "*"); err != nil {
 		return StoreRef{}, nil, err
 	}
-	ref, store, err := v.ownStore(f, in.CustomKeyStoreId)
+	ref, store, err := v.findStore(f, in.CustomKeyStoreId)
 	switch {
 	case err != nil:
 		return ref, nil, err
 	case store.Connection.State == Failed:
-		return ref, nil, wrongConnection(ref, store, "Disconnect it, then connect it again.")
+		return ref, nil, connectionStateError(ref, store, "Disconnect it, then connect it again.")
 	case store.Connection.State == Disconnecting:
-		return ref, nil, wrongConnection(ref, store, "Connect it when it is DISCONNECTED.")
+		return ref, nil, connectionStateError(ref, store, "Connect it when it is DISCONNECTED.")
 	}
 	return ref, store, nil
 }
 
-// DisconnectCustomKeyStore makes the keys of a store unavailable.
+// DisconnectCustomKeyStore is the command that disconnects a custom key store, which makes its keys
+// unavailable.
 type DisconnectCustomKeyStore struct {
 	Request *kmsapi.DisconnectCustomKeyStoreRequest
 }
@@ -52,32 +55,33 @@ func (c DisconnectCustomKeyStore) decide(d *draft) (any, error) {
 	if err := d.AuthorizeAlone(d.facts, c.Operation(), "*"); err != nil {
 		return nil, err
 	}
-	ref, store, err := d.ownStore(d.facts, c.Request.CustomKeyStoreId)
+	ref, store, err := d.findStore(d.facts, c.Request.CustomKeyStoreId)
 	if err != nil {
 		return nil, err
 	}
 	if s := store.Connection.State; s == Disconnected || s == Disconnecting {
-		return nil, wrongConnection(ref, store, "There is nothing to disconnect.")
+		return nil, connectionStateError(ref, store, "There is nothing to disconnect.")
 	}
-	d.connection(ref, store, Disconnecting)
+	d.beginTransition(ref, store, Disconnecting)
 	return new(kmsapi.DisconnectCustomKeyStoreResponse), nil
 }
 
-// connection decides that a caller wants another state.
-func (d *draft) connection(ref StoreRef, s *CustomStore, to ConnectionState) {
+// beginTransition emits a requested connection state change and increments the change counter.
+func (d *draft) beginTransition(ref StoreRef, s *CustomStore, to ConnectionState) {
 	d.emit(StoreConnectionChanged{Ref: ref, Connection: Connection{State: to, Change: s.Connection.Change + 1}})
 }
 
-// SettleCustomStore ends the change of a store's connection. An outcome of an earlier change is no news.
+// SettleCustomStore is the command that completes a custom key store's connect or disconnect. It is
+// ignored if Change is stale.
 type SettleCustomStore struct {
 	Store   StoreRef
 	Change  uint32
-	Failure string // ConnectionErrorCode; empty: it worked
+	Failure string // ConnectionErrorCode; empty on success
 }
 
 func (c SettleCustomStore) decide(d *draft) (any, error) {
 	store, ok := d.CustomStore(c.Store)
-	if !ok || store.Connection.Change != c.Change || !unsettled(store.Connection.State) {
+	if !ok || store.Connection.Change != c.Change || !transitioning(store.Connection.State) {
 		return nil, nil
 	}
 	now := Connection{Change: c.Change}
@@ -92,89 +96,91 @@ func (c SettleCustomStore) decide(d *draft) (any, error) {
 	return nil, nil
 }
 
-func wrongConnection(ref StoreRef, s *CustomStore, remedy string) error {
-	return fault(kmsapi.CustomKeyStoreInvalidStateException, "Custom key store %s is %s. %s", ref.ID, s.Connection.State, remedy)
+func connectionStateError(ref StoreRef, s *CustomStore, hint string) error {
+	return apiError(kmsapi.CustomKeyStoreInvalidStateException, "Custom key store %s is %s. %s", ref.ID, s.Connection.State, hint)
 }
 
-// newKeyStore returns the store in which a CreateKey wants its key, if it can have it there; nil: in none.
-func (v *View) newKeyStore(f Facts, in *kmsapi.CreateKeyRequest) (ref StoreRef, s *CustomStore, err error) {
+// storeForNewKey returns the custom key store named by a CreateKey request, after checking that it
+// can hold the key. The store is nil if the request names none.
+func (v *View) storeForNewKey(f Facts, in *kmsapi.CreateKeyRequest) (ref StoreRef, s *CustomStore, err error) {
 	if in.CustomKeyStoreId == nil {
 		return ref, nil, nil
 	}
-	ref, s, err = v.ownStore(f, in.CustomKeyStoreId)
+	ref, s, err = v.findStore(f, in.CustomKeyStoreId)
 	switch {
 	case err != nil:
 		return ref, nil, err
 	case s.Type != string(val(in.Origin)):
-		return ref, nil, fault(kmsapi.ValidationException, "Custom key store %s has the type %s: Origin must be the same.", ref.ID, s.Type)
+		return ref, nil, apiError(kmsapi.ValidationException, "Custom key store %s has the type %s: Origin must be the same.", ref.ID, s.Type)
 	case s.Connection.State != Connected:
-		return ref, nil, wrongConnection(ref, s, "Keys can be made in it while it is CONNECTED.")
+		return ref, nil, connectionStateError(ref, s, "Keys can be made in it while it is CONNECTED.")
 	}
 	if in.XksKeyId != nil {
-		if id, used := v.rows.Get(storedKeyRow(ref, *in.XksKeyId)); used {
-			return ref, nil, fault(kmsapi.XksKeyAlreadyInUseException, "The external key %s belongs to the KMS key %s already.", *in.XksKeyId, id)
+		if id, used := v.rows.Get(backingKeyRow(ref, *in.XksKeyId)); used {
+			return ref, nil, apiError(kmsapi.XksKeyAlreadyInUseException, "The external key %s belongs to the KMS key %s already.", *in.XksKeyId, id)
 		}
 	}
 	return ref, s, nil
 }
 
-// StoreToDraw returns the store whose HSMs a GenerateRandom asks for random bytes.
+// StoreForRandom returns the connected CloudHSM key store named by a GenerateRandom request.
 func (v *View) StoreToDraw(f Facts, id *string) (StoreRef, *CustomStore, error) {
-	ref, s, err := v.ownStore(f, id)
+	ref, s, err := v.findStore(f, id)
 	switch {
 	case err != nil:
 		return ref, nil, err
 	case s.Type != StoreHSM:
-		return ref, nil, fault(kmsapi.UnsupportedOperationException, "Custom key store %s has the type %s, which has no random bytes.", ref.ID, s.Type)
+		return ref, nil, apiError(kmsapi.UnsupportedOperationException, "Custom key store %s has the type %s, which has no random bytes.", ref.ID, s.Type)
 	case s.Connection.State != Connected:
-		return ref, nil, wrongConnection(ref, s, "It gives random bytes while it is CONNECTED.")
+		return ref, nil, connectionStateError(ref, s, "It gives random bytes while it is CONNECTED.")
 	}
 	return ref, s, nil
 }
 
-// Stored is the key of a custom key store that stands behind a key.
+// BackingKey identifies the key in a custom key store that backs a KMS key.
 type Stored struct {
 	Store      StoreRef
-	ManagerKey string // its id in the store's key manager
+	ManagerKey string // key ID in the store's key manager
 }
 
-// stored returns what stands behind a key of a custom key store, and the store; all nil: it is no such key. The error says
-// that the key was deleted meanwhile.
-func (t *target) stored() (*Stored, *CustomStore, error) {
+// backing returns the key's backing key and custom key store, or nils if the key is not in a store.
+// It fails if the key was deleted concurrently.
+func (t *target) backing() (*Stored, *CustomStore, error) {
 	if !inStore(t.local.Shared.Origin) {
 		return nil, nil, nil
 	}
-	key, err := t.ready()
+	key, err := t.parsed()
 	if err != nil {
 		return nil, nil, err
 	}
-	s, ok := t.view.CustomStore(key.stored.Store)
+	s, ok := t.view.CustomStore(key.backing.Store)
 	if !ok {
-		return nil, nil, t.view.notThere(t.ref)
+		return nil, nil, t.view.keyNotFound(t.ref)
 	}
-	return &key.stored, s, nil
+	return &key.backing, s, nil
 }
 
-// StoredKey returns what stands behind a key; nil: it is in no custom key store, or not there.
+// BackingKeyOf returns a key's backing key, or nil if the key does not exist or is not in a custom
+// key store.
 func (v *View) StoredKey(ref Ref) *Stored {
 	t, err := v.find(ref)
 	if err != nil {
 		return nil
 	}
-	key, _, _ := t.stored()
+	key, _, _ := t.backing()
 	return key
 }
 
-// unavailable reports whether a key cannot be used because its custom key store is not connected. Such a key can still be
-// managed, and keeps the state that it will show again.
+// unavailable reports whether the key's custom key store is not connected. An unavailable key can
+// still be managed, and shows its stored state again after the store reconnects.
 func (t *target) unavailable() bool {
-	_, s, _ := t.stored()
+	_, s, _ := t.backing()
 	return s != nil && s.Connection.State != Connected && (t.local.State == family.Enabled || t.local.State == family.Disabled)
 }
 
-// describeStore tells where a key is that is in a custom key store.
+// describeStore adds the custom key store fields to the key's metadata.
 func (t *target) describeStore(m *kmsapi.KeyMetadata) {
-	key, s, _ := t.stored()
+	key, s, _ := t.backing()
 	if s == nil {
 		return
 	}
@@ -186,7 +192,8 @@ func (t *target) describeStore(m *kmsapi.KeyMetadata) {
 	}
 }
 
-// StoresOf returns the ids of the custom key stores that a request for cryptography uses, one for each key that is in one.
+// StoresOf returns the IDs of the custom key stores that a cryptographic request uses, with one
+// entry for each key that is in a store.
 func (v *View) StoresOf(account string, in kmsapi.Input) (ids []string) {
 	if id := kmsapi.Member[*string](in, "CustomKeyStoreId"); id != nil {
 		return []string{*id}
@@ -197,12 +204,12 @@ func (v *View) StoresOf(account string, in kmsapi.Input) (ids []string) {
 		}
 	}
 	named := false
-	for _, member := range [...]string{"KeyId", "SourceKeyId", "DestinationKeyId"} {
-		id := kmsapi.Member[*string](in, member)
+	for _, field := range [...]string{"KeyId", "SourceKeyId", "DestinationKeyId"} {
+		id := kmsapi.Member[*string](in, field)
 		if id == nil {
 			continue
 		}
-		named = named || member != "DestinationKeyId"
+		named = named || field != "DestinationKeyId"
 		if key, ok := v.KeyNamed(account, *id); ok {
 			use(Ref{Account: key.Account, KeyID: key.ID})
 		}

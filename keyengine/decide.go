@@ -9,45 +9,46 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// Command is a wish. The set of commands is closed.
+// Command is a request to change the Region's state, which [Decide] turns into events. Only this
+// package can implement it.
 type Command interface {
-	// Operation names the command: the API's operation, or the protocol's step.
+	// Operation returns the name of the KMS API operation or internal command.
 	Operation() string
 	decide(d *draft) (reply any, err error)
 }
 
-// Decision is what follows from a command.
+// Decision is the result of a successful command: its events and its response.
 type Decision struct {
 	Events []Event
-	Reply  any // *kmsapi.XxxResponse, or nil where the operation has no output
-	// Materials are those of the command whose secrets the events take up. The secrets of others must
-	// not be appended: nothing would ever remove them.
+	Reply  any // a kmsapi response, or nil if the operation has no output
+	// Materials lists the command's key materials that the events accepted. The caller must persist
+	// the secrets of these materials only, because nothing would ever delete any others.
 	Materials []TakenUp
-	// Changes are the rows that the events change, over those of the View. A caller that decides the next command
-	// before the events are in the log starts from them and need not evolve the events again.
+	// Changes holds the events' row changes as an overlay on the View. A caller that pipelines
+	// commands can decide the next one on this overlay before the events are committed.
 	Changes *rows.Overlay
 }
 
-// TakenUp is a material of a command that a key holds from now on.
+// AcceptedMaterial is key material that a command supplied and that the key Ref now holds.
 type TakenUp struct {
 	NewMaterial
 	Ref  Ref
-	Spec string // of the key
+	Spec string // key spec
 }
 
-// Decide turns a command into events, or refuses it with a *kmsapi.Fault. It changes nothing: the
-// caller appends the events and evolves them.
+// Decide turns a command into events, or rejects it with a KMS API error. It does not modify the
+// state: the caller appends the events to the log and applies them with [Evolve].
 func Decide(v *View, f Facts, c Command) (Decision, error) {
 	overlay := rows.NewOverlay(v.rows)
 	d := &draft{View: v.over(overlay), facts: f, state: state{overlay, v.place}}
 	reply, err := c.decide(d)
 	if err != nil {
-		return Decision{}, asFault(err)
+		return Decision{}, asAPIError(err)
 	}
 	return Decision{Events: d.events, Reply: reply, Materials: d.materials, Changes: overlay}, nil
 }
 
-// draft is a decision in the making. Its View shows the state with the events decided so far.
+// draft accumulates a Decision while a command runs. Its View includes the events emitted so far.
 type draft struct {
 	*View
 	facts     Facts
@@ -56,21 +57,22 @@ type draft struct {
 	materials []TakenUp
 }
 
-// emit decides an event.
+// emit adds an event to the decision and applies it to the draft's overlay.
 func (d *draft) emit(e Event) {
 	d.events = append(d.events, e)
 	e.evolve(d.state)
 }
 
-// family lets the protocol decide about the family of ref. offered are the materials whose secrets
-// came with the command: those that the family takes up are wrapped for good.
+// family runs a command through the key family state machine and emits the resulting events. The
+// offered key materials came with the command; those that the key accepts are persisted.
 func (d *draft) family(ref Ref, c family.Command, offered ...NewMaterial) error {
 	before := localOrNew(d.rows, ref)
-	here := family.Env{Region: d.place.Region, Now: d.facts.Now, HandoffTimeout: d.facts.HandoffTimeout, Life: d.Life(), Peers: d.facts.Regions}
-	if _, creates := c.(family.Create); before.Suspended || len(offered) > 0 && !creates { // others need no lives, which are many rows
-		here.Lives = d.Lives()
+	env := family.Env{Region: d.place.Region, Now: d.facts.Now, HandoffTimeout: d.facts.HandoffTimeout, Life: d.Life(), Peers: d.facts.Regions}
+	// Loading the peers' recovery epochs is a scan, so skip it when unused.
+	if _, creates := c.(family.Create); before.Suspended || len(offered) > 0 && !creates {
+		env.Lives = d.Lives()
 	}
-	events, err := family.Decide(here, before, c)
+	events, err := family.Decide(env, before, c)
 	if err != nil {
 		return err
 	}
@@ -79,14 +81,15 @@ func (d *draft) family(ref Ref, c family.Command, offered ...NewMaterial) error 
 		d.emit(FamilyEvent{Ref: ref, Event: e})
 		family.Evolve(d.place.Region, &after, e)
 	}
-	d.takeUp(ref, before, &after, offered)
-	d.passLeaves(before, &after)
+	d.acceptMaterials(ref, before, &after, offered)
+	d.retireLeavesIfErased(before, &after)
 	return nil
 }
 
-// takeUp emits which of the offered materials are held now and were not before, and gives them leaves, in order: whatever the
-// state does not hold under a leaf before the next one, it never will.
-func (d *draft) takeUp(ref Ref, before, after *family.Local, offered []NewMaterial) {
+// acceptMaterials assigns consecutive key hierarchy leaves to the offered materials that the key
+// newly holds, and emits MaterialsWrapped. Leaves are assigned in increasing order, so an unused
+// leaf below NextLeaf is never used later.
+func (d *draft) acceptMaterials(ref Ref, before, after *family.Local, offered []NewMaterial) {
 	var taken []NewMaterial
 	leaf := max(d.NextLeaf(), d.facts.Leaf)
 	for _, m := range offered {
@@ -103,17 +106,17 @@ func (d *draft) takeUp(ref Ref, before, after *family.Local, offered []NewMateri
 	}
 }
 
-// ask is family for a caller's command: a refusal becomes the fault that the caller sees.
-func (d *draft) ask(t *target, c family.Command, offered ...NewMaterial) error {
+// runFamily is like family for a client request: it converts a rejection into a KMS API error.
+func (d *draft) runFamily(t *target, c family.Command, offered ...NewMaterial) error {
 	err := d.family(t.ref, c, offered...)
 	var r *family.Refusal
 	if errors.As(err, &r) {
-		return t.refused(r)
+		return t.rejectionError(r)
 	}
 	return err
 }
 
-// val returns what a pointer of a request points to, or the zero value.
+// val returns *p, or the zero value if p is nil.
 func val[T any](p *T) (v T) {
 	if p != nil {
 		v = *p
@@ -121,4 +124,4 @@ func val[T any](p *T) (v T) {
 	return v
 }
 
-func fault(code, format string, args ...any) error { return kmsapi.Errorf(code, format, args...) }
+func apiError(code, format string, args ...any) error { return kmsapi.Errorf(code, format, args...) }

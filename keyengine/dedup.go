@@ -6,15 +6,16 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// RememberedFor is how long, in ms of logged time, the reply of a command answers its repeats.
+// DedupWindow is how long a command's response is cached to deduplicate retries, in milliseconds of
+// log record time.
 const RememberedFor = 15 * 60 * 1000
 
-// forgetAtOnce bounds how many expired replies one command of a record removes. It is more than one,
-// so that the rows shrink when the load falls.
-const forgetAtOnce = 4
+// expireBatchSize is the maximum number of expired responses that each command deletes. It exceeds
+// one so that the cache shrinks when the load falls.
+const expireBatchSize = 4
 
-// remembered is the value of a row d/r/.
-type remembered struct {
+// dedupEntry is a cached command response, stored in a d/r/ row.
+type dedupEntry struct {
 	Operation string `cbor:"1,keyasint"`
 	Reply     []byte `cbor:"2,keyasint"`
 	Until     int64  `cbor:"3,keyasint"`
@@ -27,34 +28,35 @@ func expiryRow(until int64, dedup []byte) []byte {
 	return append(b, dedup...)
 }
 
-// OldestReplies is the prefix of the rows of which each command takes out the first ones, whose time is over.
+// ReplyExpiryPrefix returns the prefix of the deduplication cache's expiry index. Each command
+// scans and deletes from the start of this range.
 func OldestReplies() []byte { return []byte(prefixExpiry) }
 
-// Answer is what a repeat of a command is answered with.
+// CommandReply is a command's response, cached so that a retry returns the same result.
 type Answer struct {
-	Dedup     []byte // the command's de-duplication key; empty: there is nothing to remember
+	Dedup     []byte // deduplication key; if empty, the response is not cached
 	Operation string
 	Reply     []byte
 }
 
-// EvolveCommands is the part of a record that belongs to its commands. For each it remembers the answer, and removes a few
-// rows that are of no use any more: replies whose time is over, and grants of deleted keys. at is the record's time. Call
-// it once for each record, after its events.
-func EvolveCommands(w rows.Writer, at int64, answers []Answer) {
+// EvolveCommands caches the responses of one log record's commands and performs incremental garbage
+// collection: for each command, it deletes a few expired responses and a few grants of deleted
+// keys. Call it once per log record, after applying the events, with the record's time as at.
+func EvolveCommands(w rows.Writer, at int64, responses []Answer) {
 	s := state{Writer: w}
-	grants, replies := true, true // whether there may be more to remove: no answer of this record adds to it
-	for _, a := range answers {
+	grants, replies := true, true // whether garbage may remain; this loop creates none
+	for _, a := range responses {
 		grants = grants && s.sweepGrants()
-		replies = replies && s.forgetReplies(at)
+		replies = replies && s.expireReplies(at)
 		if len(a.Dedup) > 0 {
-			s.remember(at, a)
+			s.cacheReply(at, a)
 		}
 	}
 }
 
-// forgetReplies removes some replies whose time is over and reports whether there may be more.
-func (s state) forgetReplies(at int64) (more bool) {
-	oldest := keysWith(s, []byte(prefixExpiry), forgetAtOnce)
+// expireReplies deletes a batch of expired responses and reports whether more may remain.
+func (s state) expireReplies(at int64) (more bool) {
+	oldest := keysWith(s, []byte(prefixExpiry), expireBatchSize)
 	for _, k := range oldest {
 		tail := k[len(prefixExpiry):]
 		if len(tail) < 8 || int64(binary.BigEndian.Uint64(tail)) > at {
@@ -63,21 +65,21 @@ func (s state) forgetReplies(at int64) (more bool) {
 		s.Delete(replyRow(tail[8:]))
 		s.Delete(k)
 	}
-	return len(oldest) == forgetAtOnce
+	return len(oldest) == expireBatchSize
 }
 
-func (s state) remember(at int64, a Answer) {
-	if old, ok := load[remembered](s, replyRow(a.Dedup)); ok {
+func (s state) cacheReply(at int64, a Answer) {
+	if old, ok := load[dedupEntry](s, replyRow(a.Dedup)); ok {
 		s.Delete(expiryRow(old.Until, a.Dedup))
 	}
 	until := at + RememberedFor
-	s.put(replyRow(a.Dedup), &remembered{Operation: a.Operation, Reply: a.Reply, Until: until})
+	s.put(replyRow(a.Dedup), &dedupEntry{Operation: a.Operation, Reply: a.Reply, Until: until})
 	s.mark(expiryRow(until, a.Dedup))
 }
 
-// Remembered returns what the command under this de-duplication key was and what it was answered.
+// CachedReply returns the operation name and response cached under a deduplication key.
 func (v *View) Remembered(dedup []byte) (operation string, reply []byte, ok bool) {
-	m, ok := load[remembered](v.rows, replyRow(dedup))
+	m, ok := load[dedupEntry](v.rows, replyRow(dedup))
 	if !ok {
 		return "", nil, false
 	}

@@ -16,12 +16,12 @@ import (
 
 func dedupKey(n int) []byte { return fmt.Appendf(nil, "%032d", n) }
 
-// evolveCommand evolves a record of one command.
+// evolveCommand calls EvolveCommands for a log record with a single command.
 func evolveCommand(w rows.Writer, at int64, dedup []byte, operation string, reply []byte) {
 	keyengine.EvolveCommands(w, at, []keyengine.Answer{{Dedup: dedup, Operation: operation, Reply: reply}})
 }
 
-func TestRepliesAreRememberedForAWhile(t *testing.T) {
+func TestCachedReplyExpires(t *testing.T) {
 	var m rows.Memory
 	view := keyengine.NewView(&m, keyengine.Place{Partition: "aws", Region: "us-east-1"})
 	evolveCommand(&m, start, dedupKey(1), "CreateKey", []byte("reply"))
@@ -50,7 +50,7 @@ func TestRepliesAreRememberedForAWhile(t *testing.T) {
 	}
 }
 
-func TestForgettingIsBoundedAndCatchesUp(t *testing.T) {
+func TestReplyExpiryIsIncremental(t *testing.T) {
 	var m rows.Memory
 	for i := range 100 {
 		evolveCommand(&m, start, dedupKey(i), "CreateKey", nil)
@@ -61,7 +61,7 @@ func TestForgettingIsBoundedAndCatchesUp(t *testing.T) {
 	if removed := before - m.Len(); removed == 0 || removed > 20 {
 		t.Fatalf("one command removed %d rows", removed)
 	}
-	for i := range 60 { // new replies come in, the old ones go faster
+	for i := range 60 { // old responses expire faster than new ones are added
 		evolveCommand(&m, late, dedupKey(1000+i), "CreateKey", nil)
 	}
 	if m.Len() != 2*60 {
@@ -69,7 +69,7 @@ func TestForgettingIsBoundedAndCatchesUp(t *testing.T) {
 	}
 }
 
-func TestARepeatedKeyIsRememberedFromTheLastTime(t *testing.T) {
+func TestReusedDedupKeyResetsExpiry(t *testing.T) {
 	var m rows.Memory
 	view := keyengine.NewView(&m, keyengine.Place{Partition: "aws", Region: "us-east-1"})
 	evolveCommand(&m, start, dedupKey(1), "CreateKey", []byte("first"))
@@ -83,9 +83,9 @@ func TestARepeatedKeyIsRememberedFromTheLastTime(t *testing.T) {
 	}
 }
 
-// TestCommandsOfOneRecord: a record of many commands leaves the rows that as many records of one command leave at the same
-// time, and it asks only once for what is old where nothing is.
-func TestCommandsOfOneRecord(t *testing.T) {
+// TestEvolveCommandsBatch checks that one log record with many commands yields the same rows as one
+// record per command, and that it scans only once when nothing has expired.
+func TestEvolveCommandsBatch(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var together, alone rows.Memory
 		at := int64(start)
@@ -104,21 +104,21 @@ func TestCommandsOfOneRecord(t *testing.T) {
 			}
 		}
 	})
-	w := &scans{Writer: new(rows.Memory)}
+	w := &scanCounter{Writer: new(rows.Memory)}
 	keyengine.EvolveCommands(w, start, make([]keyengine.Answer, 100))
 	if w.n != 1 {
 		t.Errorf("%d scans for a hundred commands", w.n)
 	}
 }
 
-// scans counts the scans of rows.
-type scans struct {
+// scanCounter wraps a rows.Writer and counts calls to Scan.
+type scanCounter struct {
 	rows.Writer
 	n int
 }
 
 // Scan implements rows.Reader.
-func (s *scans) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
+func (s *scanCounter) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
 	s.n++
 	return s.Writer.Scan(prefix, after)
 }

@@ -6,13 +6,13 @@ import (
 )
 
 const (
-	defaultWindowDays  = 30
-	shortestWindowDays = 7
-	longestWindowDays  = 30
+	defaultWindowDays = 30
+	minWindowDays     = 7
+	maxWindowDays     = 30
 )
 
-// ScheduleKeyDeletion begins a key's waiting period. A primary whose replicas still live waits for
-// their end first.
+// ScheduleKeyDeletion is the command that starts a key's waiting period. For a primary key with
+// replicas, the period starts only after the last replica is deleted.
 type ScheduleKeyDeletion struct {
 	Request *kmsapi.ScheduleKeyDeletionRequest
 }
@@ -26,17 +26,17 @@ func (c ScheduleKeyDeletion) decide(d *draft) (any, error) {
 	if c.Request.PendingWindowInDays != nil {
 		days = *c.Request.PendingWindowInDays
 	}
-	if days < shortestWindowDays || days > longestWindowDays {
-		return nil, fault(kmsapi.ValidationException, "PendingWindowInDays must be between %d and %d", shortestWindowDays, longestWindowDays)
+	if days < minWindowDays || days > maxWindowDays {
+		return nil, apiError(kmsapi.ValidationException, "PendingWindowInDays must be between %d and %d", minWindowDays, maxWindowDays)
 	}
-	if err := d.ask(t, family.ScheduleDeletion{WindowDays: uint16(days)}); err != nil {
+	if err := d.runFamily(t, family.ScheduleDeletion{WindowDays: uint16(days)}); err != nil {
 		return nil, err
 	}
 	if t, err = d.find(t.ref); err != nil {
 		return nil, err
 	}
 	out := &kmsapi.ScheduleKeyDeletionResponse{
-		KeyId: new(t.arn), KeyState: new(t.shown()), PendingWindowInDays: new(days),
+		KeyId: new(t.arn), KeyState: new(t.apiState()), PendingWindowInDays: new(days),
 	}
 	if t.local.State == family.PendingDeletion {
 		out.DeletionDate = timestamp(t.local.DeletionAt)
@@ -44,7 +44,7 @@ func (c ScheduleKeyDeletion) decide(d *draft) (any, error) {
 	return out, nil
 }
 
-// CancelKeyDeletion ends the waiting period. The key is Disabled after it.
+// CancelKeyDeletion is the command that cancels a scheduled deletion and leaves the key Disabled.
 type CancelKeyDeletion struct {
 	Request *kmsapi.CancelKeyDeletionRequest
 }
@@ -54,7 +54,7 @@ func (c CancelKeyDeletion) decide(d *draft) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := d.ask(t, family.CancelDeletion{}); err != nil {
+	if err := d.runFamily(t, family.CancelDeletion{}); err != nil {
 		return nil, err
 	}
 	return &kmsapi.CancelKeyDeletionResponse{KeyId: new(t.arn)}, nil

@@ -7,31 +7,34 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// Material that no key holds any more is still in old logs, snapshots and backups, wrapped. It cannot be opened there
-// any more once every node of the Region has destroyed the key of its leaf. Until then the state remembers it.
+// Crypto-shredding commands and events. Erased key material remains, wrapped, in old logs,
+// snapshots and backups. It becomes unrecoverable once every node has destroyed the leaf key that
+// wraps it. Until then, the state tracks the material as erased.
 type (
-	// ConfirmDestroyed says that every member of the Region's log has destroyed the keys of these materials' leaves.
-	ConfirmDestroyed struct{ Materials []Erased } // those of a key one after the other
-	// KeyMaterialDestroyed records that no old file can open these materials any more.
+	// ConfirmDestroyed is the command that reports that every node in the Region has destroyed the
+	// wrapping keys of these materials.
+	ConfirmDestroyed struct{ Materials []Erased } // grouped by key
+	// KeyMaterialDestroyed records that these materials can no longer be recovered from old files.
 	KeyMaterialDestroyed struct {
 		Account   string              `cbor:"1,keyasint"`
 		KeyID     string              `cbor:"2,keyasint"`
 		Materials []family.MaterialID `cbor:"3,keyasint"`
 	}
-	// LeavesPassed says that no material will come to leaves before Next. Records that a deposed leader wrote, and that
-	// never counted, may hold some.
+	// LeavesPassed retires the unused key hierarchy leaves below Next. Uncommitted log records from
+	// a deposed leader may hold key material wrapped under them.
 	LeavesPassed struct {
 		Next uint64 `cbor:"1,keyasint"`
 	}
 )
 
-// Erased is a material that a key held.
+// Erased identifies key material that was removed from a key.
 type Erased struct {
 	Ref Ref
 	ID  family.MaterialID
 }
 
-// Erased yields the materials that no key holds any more and that not every node is known to have destroyed, by key.
+// Erased yields the removed key materials whose crypto-shredding is not yet confirmed on every
+// node, grouped by key.
 func (v *View) Erased() iter.Seq[Erased] {
 	return func(yield func(Erased) bool) {
 		for k := range v.rows.Scan([]byte(prefixErased), nil) {
@@ -51,7 +54,7 @@ func (c ConfirmDestroyed) decide(d *draft) (any, error) {
 		ref := rest[0].Ref
 		e := KeyMaterialDestroyed{Account: ref.Account, KeyID: ref.KeyID}
 		for ; len(rest) > 0 && rest[0].Ref == ref; rest = rest[1:] {
-			if _, waits := d.rows.Get(erasedRow(ref, rest[0].ID)); waits { // or else it came back since
+			if _, waits := d.rows.Get(erasedRow(ref, rest[0].ID)); waits { // absent if the material was restored since
 				e.Materials = append(e.Materials, rest[0].ID)
 			}
 		}
@@ -70,7 +73,8 @@ func (e KeyMaterialDestroyed) evolve(s state) {
 
 func (e LeavesPassed) evolve(s state) { s.raise(RowLeaf, e.Next) }
 
-// erase removes the secrets that a family does not hold any more, and remembers until all nodes have destroyed them.
+// erase deletes the secrets of the key materials that are in before but not in after, and marks
+// them for crypto-shredding.
 func (s state) erase(ref Ref, before, after *family.Local) {
 	var gone, back []family.MaterialID
 	for _, id := range before.Held {
@@ -86,12 +90,13 @@ func (s state) erase(ref Ref, before, after *family.Local) {
 	for _, id := range gone {
 		s.eraseSecret(ref, id)
 	}
-	for _, id := range back { // under another leaf
+	for _, id := range back { // restored material is wrapped under a new leaf
 		s.Delete(erasedRow(ref, id))
 	}
 }
 
-// eraseSecret removes the secret of a material, or of a custom key store's credential.
+// eraseSecret deletes the wrapped secret of a key material or store credential. From Level12 on, it
+// also marks the secret for crypto-shredding.
 func (s state) eraseSecret(ref Ref, id family.MaterialID) {
 	s.Delete(SecretKey(id))
 	if counter(s, RowLevel) >= Level12 {
@@ -99,16 +104,17 @@ func (s state) eraseSecret(ref Ref, id family.MaterialID) {
 	}
 }
 
-// passLeaves makes sure that an erased material is in no leaf that may yet be used: an earlier leader may have written
-// a record with it that never counted.
-func (d *draft) passLeaves(before, after *family.Local) {
+// retireLeavesIfErased retires the unused key hierarchy leaves if a change erased key material. A
+// previous leader may have wrapped that material under one of them in an uncommitted log record, so
+// they must be shredded too.
+func (d *draft) retireLeavesIfErased(before, after *family.Local) {
 	erased := slices.ContainsFunc(before.Held, func(id family.MaterialID) bool { return !slices.Contains(after.Held, id) })
 	if erased {
-		d.passAllLeaves()
+		d.retireUnusedLeaves()
 	}
 }
 
-func (d *draft) passAllLeaves() {
+func (d *draft) retireUnusedLeaves() {
 	if d.Level() >= Level12 && d.facts.Leaf > d.NextLeaf() {
 		d.emit(LeavesPassed{Next: d.facts.Leaf})
 	}

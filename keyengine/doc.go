@@ -1,23 +1,37 @@
-// Package keyengine is the deterministic model of one Region's keys: what a command means, what it
-// may do, and what is true after it.
+// Package keyengine is the deterministic state machine for one Region's KMS keys. It validates and
+// authorizes commands, turns them into events, and applies the events to the state.
 //
-// A command is decided once, on the Region's leader, against a View of the state; its events go to
-// the log, and every node evolves them. Decide never changes the state it sees, Evolve cannot fail,
-// and neither looks at a clock, at randomness or at anything but its arguments:
+// The Region's Raft leader calls [Decide] once per command against a [View] of the state. The
+// resulting events are appended to the log, and every node applies them with [Evolve]. Decide does
+// not modify the state and Evolve cannot fail. Neither reads a clock, randomness or anything other
+// than its arguments:
 //
 //	decision, err := keyengine.Decide(view, facts, command)
 //	for _, e := range decision.Events {
 //		keyengine.Evolve(writer, place, e)
 //	}
 //
-// The state is rows of bytes (package rows). What all members of a multi-Region key share, and the
-// key's state, is a family.Local in the row f/; what belongs to this Region alone (description,
-// policy, tags, aliases, grants) is in the rows k/, a/ and g/. Single-Region keys use the same machine with one
-// member. The indexes o/ and t/ and the count of keys follow f/ in one function, putFamily.
+// The state is an ordered set of key-value rows (package rows); rows.go lists the layout. The f/
+// rows hold each key's lifecycle state and the properties that it shares across Regions. The k/, a/
+// and g/ rows hold the Region-local properties: description, policy, tags, aliases and grants.
+// putFamily derives the o/ and t/ indexes and the key count from f/.
 //
-// Errors of callers are *kmsapi.Fault. Every operation also decides whether its caller may do it: the
-// caller's policies, the key's policy and its grants say so (type Asker, package policy). Facts without an
-// Asker are the Region's own: they pass, but reach only the keys of their caller's account.
+// Errors returned to clients are KMS API errors from package kmsapi. Every operation authorizes its
+// caller against IAM policies, the key policy and grants (see [AuthRequest] and package policy). A
+// nil Facts.Asker marks an internal request, which skips authorization but can reach only the keys
+// of Facts.Caller's account.
 //
-// The package starts no goroutines. A View is as safe for concurrent use as the rows behind it.
+// The package starts no goroutines. A View is safe for concurrent use if its rows are.
+//
+// # Terms
+//
+// A family is one multi-Region key across all Regions, and its members are the primary and the
+// replicas. A single-Region key is a family of one. The primary replicates a versioned key record
+// to the other members, which report their status back. An obligation is an update that a Region
+// must still send. A handoff moves the primary to another Region.
+//
+// A Region's life is its recovery epoch, which increases when the Region loses part of its log.
+// Region time is the adjustable clock behind key dates. The feature level gates stored and wire
+// formats during upgrades. A leaf is a position in the key hierarchy (package keyring) whose key
+// wraps one key material; destroying the leaf's key crypto-shreds that material.
 package keyengine

@@ -5,19 +5,20 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// Event is something that happened in this Region. The set of events is closed; package
-// eventlog/codec gives each its number and its bytes.
+// Event is a state change recorded in the Region's log. Only this package can implement it. Package
+// eventlog/codec defines each event's type number and encoding.
 type Event interface{ evolve(s state) }
 
-// The events of this Region alone. They carry results, not wishes: Evolve only assigns.
+// Region-local events. They carry final values, so Evolve applies them without validation.
 type (
-	// KeyCreated gives a key that the family events of the same decision made its own properties.
+	// KeyCreated sets the Region-local properties of a new key. It follows the FamilyEvent that
+	// creates the key in the same decision.
 	KeyCreated struct {
 		Account string `cbor:"1,keyasint"`
 		KeyID   string `cbor:"2,keyasint"`
 		Key     Key    `cbor:"3,keyasint"`
 	}
-	// MaterialsWrapped says which leaves of the key hierarchy hold which new materials.
+	// MaterialsWrapped records the key hierarchy leaf that wraps each new key material.
 	MaterialsWrapped struct {
 		Account   string        `cbor:"1,keyasint"`
 		KeyID     string        `cbor:"2,keyasint"`
@@ -30,54 +31,56 @@ type (
 		Policy    string       `cbor:"3,keyasint"`
 		PolicyIDs []Identified `cbor:"4,keyasint,omitempty"`
 	}
-	// TagsChanged replaces a key's tags, sorted by key.
+	// TagsChanged replaces all of a key's tags. Tags is sorted by tag key.
 	TagsChanged struct {
 		Account string       `cbor:"1,keyasint"`
 		KeyID   string       `cbor:"2,keyasint"`
 		Tags    []family.Tag `cbor:"3,keyasint"`
 	}
-	// AliasCreated gives a key a name.
+	// AliasCreated records a new alias for a key.
 	AliasCreated struct {
 		Account string `cbor:"1,keyasint"`
 		Name    string `cbor:"2,keyasint"` // "alias/…"
 		KeyID   string `cbor:"3,keyasint"`
 		At      int64  `cbor:"4,keyasint"`
 	}
-	// AliasUpdated points a name at another key.
+	// AliasUpdated points an alias at another key.
 	AliasUpdated struct {
 		Account string `cbor:"1,keyasint"`
 		Name    string `cbor:"2,keyasint"`
 		KeyID   string `cbor:"3,keyasint"`
 		At      int64  `cbor:"4,keyasint"`
 	}
-	// AliasDeleted removes a name.
+	// AliasDeleted records the deletion of an alias.
 	AliasDeleted struct {
 		Account string `cbor:"1,keyasint"`
 		Name    string `cbor:"2,keyasint"`
 	}
-	// PeerSeen records the greatest life another Region has announced.
+	// PeerSeen records the highest life (recovery epoch) that another Region has announced.
 	PeerSeen struct {
 		Region string `cbor:"1,keyasint"`
 		Life   uint64 `cbor:"2,keyasint"`
 	}
-	// SealingKeyAdvanced moves this Region to a new sealing key.
+	// SealingKeyAdvanced records the rotation of the key that other Regions use to encrypt key
+	// material for this Region.
 	SealingKeyAdvanced struct {
 		Step uint64 `cbor:"1,keyasint"`
 	}
 )
 
-// FamilyEvent is an event of the cross-Region protocol of one key.
+// FamilyEvent wraps a lifecycle or replication event from package family with the key it applies
+// to.
 type FamilyEvent struct {
 	Ref   Ref
 	Event family.Event
 }
 
-// state is what an event changes.
+// state is the writable state to which events are applied.
 type state struct {
 	rows.Writer
 	place Place
 }
 
-// Evolve makes e part of the state in w. It cannot fail and knows no rules: an event that is in the
-// log has happened.
+// Evolve applies e to the state in w. It cannot fail and does no validation, because a committed
+// event must always apply.
 func Evolve(w rows.Writer, p Place, e Event) { e.evolve(state{w, p}) }

@@ -1,4 +1,4 @@
 package keyengine
 
-// Grantable is grantable, for the table of operations and kinds of keys.
+// Grantable exports grantable to the external tests.
 var Grantable = grantable

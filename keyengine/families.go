@@ -6,34 +6,35 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// shortestHandoff is the least hand-off time-out there is, in ms (rule R6): before it no hand-off is
-// due. The time-out itself is a fact and may be longer; then a due hand-off has no events yet.
-const shortestHandoff = 30_000
+// minHandoffTimeout is the smallest timeout for moving a primary key, in milliseconds (rule R6).
+// The due index uses it because the configured timeout is not part of the state. With a longer
+// timeout, RunDue emits nothing until that timeout expires.
+const minHandoffTimeout = 30_000
 
-// live reports whether there is a key in this Region for its callers.
+// live reports whether the key exists in this Region and has not been deleted.
 func live(l *family.Local) bool {
 	return l != nil && l.State != family.None && l.State != family.Deleted
 }
 
-// putFamily is the one place that writes f/ and everything that follows from it: the obligations,
-// the due index, the count of keys, and the removal of what a deleted key or a material that is no
-// longer held leaves behind.
+// putFamily is the only writer of f/ rows. It also maintains the derived state: the pending
+// replication index, the due index and the key count. It cleans up after deleted keys and erased
+// key material.
 func (s state) putFamily(ref Ref, before, after *family.Local) {
 	s.put(familyRow(ref), after)
-	s.follow(obligationRows(s.place, ref, before), obligationRows(s.place, ref, after))
-	s.follow(dueRows(s.place, ref, before), dueRows(s.place, ref, after))
+	s.updateIndex(obligationRows(s.place, ref, before), obligationRows(s.place, ref, after))
+	s.updateIndex(dueRows(s.place, ref, before), dueRows(s.place, ref, after))
 	s.erase(ref, before, after)
 	switch was, is := live(before), live(after); {
 	case !was && is:
 		s.add(prefixCount+ref.Account, +1)
 	case was && !is:
 		s.add(prefixCount+ref.Account, -1)
-		s.forgetKey(ref)
+		s.deleteKeyRows(ref)
 	}
 }
 
-// follow makes the rows of an index those of after.
-func (s state) follow(before, after [][]byte) {
+// updateIndex replaces the index rows in before with those in after, writing only the difference.
+func (s state) updateIndex(before, after [][]byte) {
 	for _, k := range before {
 		if !containsKey(after, k) {
 			s.Delete(k)
@@ -50,14 +51,14 @@ func containsKey(keys [][]byte, k []byte) bool {
 	return slices.ContainsFunc(keys, func(other []byte) bool { return string(other) == string(k) })
 }
 
-// forgetKey removes what a deleted key had in this Region alone.
-func (s state) forgetKey(ref Ref) {
+// deleteKeyRows removes a deleted key's Region-local properties, aliases, grants and usage data.
+func (s state) deleteKeyRows(ref Ref) {
 	if key, ok := load[Key](s, keyRow(ref)); ok && key.StoreID != "" {
-		s.Delete(storedKeyRow(StoreRef{ref.Account, key.StoreID}, key.ManagerKey))
+		s.Delete(backingKeyRow(StoreRef{ref.Account, key.StoreID}, key.ManagerKey))
 	}
 	s.Delete(keyRow(ref))
 	s.Delete(usedRow(ref))
-	s.forgetGrants(ref)
+	s.deleteKeyGrants(ref)
 	for _, index := range keysWith(s, aliasOfKeyRow(ref, ""), MaxAliasesPerKey) {
 		name := string(index[len(aliasOfKeyRow(ref, "")):])
 		s.Delete(aliasRow(ref.Account, name))
@@ -65,21 +66,22 @@ func (s state) forgetKey(ref Ref) {
 	}
 }
 
-// obligationRows are the rows o/ that a family has: one for each Region it owes a message.
+// obligationRows returns a key's o/ index rows, one for each Region to which it must send an
+// update.
 func obligationRows(p Place, ref Ref, l *family.Local) [][]byte {
 	if l.State == family.None {
 		return nil
 	}
 	var keys [][]byte
 	for _, o := range family.Obligations(p.Region, l) {
-		if k := obligedRow(o.To, ref); !containsKey(keys, k) {
+		if k := obligationRow(o.To, ref); !containsKey(keys, k) {
 			keys = append(keys, k)
 		}
 	}
 	return keys
 }
 
-// dueRows is the row t/ that a family has, if time alone will change it.
+// dueRows returns a key's t/ index row if the key has scheduled work.
 func dueRows(p Place, ref Ref, l *family.Local) [][]byte {
 	at, ok := dueAt(p, l)
 	if !ok {
@@ -88,7 +90,7 @@ func dueRows(p Place, ref Ref, l *family.Local) [][]byte {
 	return [][]byte{dueRow(at, ref)}
 }
 
-// dueAt is when RunDue has work with the family.
+// dueAt returns the earliest time at which RunDue has work for the key.
 func dueAt(p Place, l *family.Local) (at int64, ok bool) {
 	consider := func(t int64) {
 		if !ok || t < at {
@@ -104,23 +106,23 @@ func dueAt(p Place, l *family.Local) (at int64, ok bool) {
 	if l.State == family.PendingDeletion {
 		consider(l.DeletionAt)
 	}
-	if primaryHere(p, l) && l.Shared.Handoff != nil {
-		consider(l.HandoffAt + shortestHandoff)
+	if isPrimary(p, l) && l.Shared.Handoff != nil {
+		consider(l.HandoffAt + minHandoffTimeout)
 	}
 	if t, expires := family.Expiry(l); expires {
 		consider(t)
 	}
-	if rotatesByItself(p, l) {
+	if autoRotates(p, l) {
 		consider(l.Shared.Rotation.NextAt)
 	}
 	return at, ok
 }
 
-func primaryHere(p Place, l *family.Local) bool { return l.Shared.Primary == p.Region }
+func isPrimary(p Place, l *family.Local) bool { return l.Shared.Primary == p.Region }
 
-// rotatesByItself reports whether an automatic rotation can begin in the present state.
-func rotatesByItself(p Place, l *family.Local) bool {
-	return l.State == family.Enabled && !l.Updating && l.Halted == "" && !l.Suspended && primaryHere(p, l) &&
+// autoRotates reports whether the key's current state allows an automatic rotation to start.
+func autoRotates(p Place, l *family.Local) bool {
+	return l.State == family.Enabled && !l.Updating && l.Halted == "" && !l.Suspended && isPrimary(p, l) &&
 		l.Shared.Rotation.Enabled && l.Shared.Pending.IsZero()
 }
 

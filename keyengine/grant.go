@@ -8,31 +8,32 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// MaxGrantsPerKey is how many grants a key may have in a Region.
+// MaxGrantsPerKey is the maximum number of grants for one key in a Region.
 const MaxGrantsPerKey = 50_000
 
-// Grant lets a principal use a key. It belongs to the key of one Region: its relatives have their own.
+// Grant is the stored form of a KMS grant. Grants are not replicated between related multi-Region
+// keys.
 type Grant struct {
 	CreatedAt  int64    `cbor:"1,keyasint"`
-	Issuer     string   `cbor:"2,keyasint"` // account that made it
-	Grantee    string   `cbor:"3,keyasint"` // ARN, or the name of a service
+	Issuer     string   `cbor:"2,keyasint"` // account that created the grant
+	Grantee    string   `cbor:"3,keyasint"` // principal ARN or service name
 	Retiring   string   `cbor:"4,keyasint,omitempty"`
-	Operations []string `cbor:"5,keyasint"`           // as the caller listed them, each once
-	Equals     []Pair   `cbor:"6,keyasint,omitempty"` // the encryption context is this one; sorted by name
-	Subset     []Pair   `cbor:"7,keyasint,omitempty"` // the encryption context includes these; sorted by name
+	Operations []string `cbor:"5,keyasint"`           // in request order, without duplicates
+	Equals     []Pair   `cbor:"6,keyasint,omitempty"` // EncryptionContextEquals, sorted by name
+	Subset     []Pair   `cbor:"7,keyasint,omitempty"` // EncryptionContextSubset, sorted by name
 	Name       string   `cbor:"8,keyasint,omitempty"`
-	SourceARN  string   `cbor:"9,keyasint,omitempty"` // a service that uses the grant calls for this resource
+	SourceARN  string   `cbor:"9,keyasint,omitempty"` // SourceArn constraint for service callers
 	GranteeID  string   `cbor:"10,keyasint,omitempty"`
 	RetiringID string   `cbor:"11,keyasint,omitempty"`
 }
 
-// GrantRef names a grant in a Region.
+// GrantRef identifies a grant within a Region.
 type GrantRef struct {
 	Key Ref
 	ID  string // 64 hexadecimal digits
 }
 
-// ValidGrantID reports whether id has the form of a grant's id.
+// ValidGrantID reports whether id consists of 64 lower-case hexadecimal digits.
 func ValidGrantID(id string) bool {
 	if len(id) != 64 {
 		return false
@@ -45,8 +46,9 @@ func ValidGrantID(id string) bool {
 	return true
 }
 
-// CreateGrant lets a principal use a key. GrantID is new: no other grant has it, and this one only if it has no name. The reply has no token: tokens are
-// made when a caller is answered, a new one for each answer.
+// CreateGrant is the command that creates a grant. GrantID must be newly generated; it is used only
+// for an unnamed grant, because a named grant's ID is derived from its parameters. The reply has no
+// grant token: the server mints a new one for each response.
 type CreateGrant struct {
 	Request *kmsapi.CreateGrantRequest
 	GrantID string
@@ -61,7 +63,7 @@ func (c CreateGrant) decide(d *draft) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, exists := d.sameGrant(t.ref, &g)
+	id, exists := d.findNamedGrant(t.ref, &g)
 	if !exists {
 		if id = c.GrantID; !ValidGrantID(id) {
 			panic("keyengine: CreateGrant with a malformed id: " + id)
@@ -70,10 +72,10 @@ func (c CreateGrant) decide(d *draft) (any, error) {
 			id = namedGrantID(t.arn, &g)
 		}
 		if counter(d.rows, grantCount(t.ref)) >= MaxGrantsPerKey {
-			return nil, fault(kmsapi.LimitExceededException, "%s has the most grants a key may have: %d.", t.arn, MaxGrantsPerKey)
+			return nil, apiError(kmsapi.LimitExceededException, "%s has the most grants a key may have: %d.", t.arn, MaxGrantsPerKey)
 		}
 		if _, taken := d.Grant(GrantRef{t.ref, id}); taken {
-			return nil, fault(kmsapi.KMSInternalException, "grant id in use")
+			return nil, apiError(kmsapi.KMSInternalException, "grant id in use")
 		}
 	}
 	if err := dryRun(c.Request.DryRun); err != nil {
@@ -85,17 +87,17 @@ func (c CreateGrant) decide(d *draft) (any, error) {
 	return &kmsapi.CreateGrantResponse{GrantId: new(id), KeyOrigin: new(kmsapi.OriginType(t.local.Shared.Origin))}, nil
 }
 
-// dryRun is the fault of a call that only asked whether it would succeed.
-func dryRun(asked *bool) error {
-	if !val(asked) {
+// dryRun returns DryRunOperationException if the request's DryRun flag is set.
+func dryRun(requested *bool) error {
+	if !val(requested) {
 		return nil
 	}
-	return fault(kmsapi.DryRunOperationException, "The request would have succeeded, but the DryRun option is set.")
+	return apiError(kmsapi.DryRunOperationException, "The request would have succeeded, but the DryRun option is set.")
 }
 
-// newGrant checks the grant that a request asks for.
+// newGrant validates a CreateGrant request and builds the grant.
 func (d *draft) newGrant(t *target, in *kmsapi.CreateGrantRequest) (Grant, error) {
-	grantee, retiring, err := d.grantedTo(in)
+	grantee, retiring, err := d.grantPrincipals(in)
 	if err != nil {
 		return Grant{}, err
 	}
@@ -112,21 +114,21 @@ func (d *draft) newGrant(t *target, in *kmsapi.CreateGrantRequest) (Grant, error
 	return g, err
 }
 
-// checkPrincipal refuses what no caller could ever be.
+// checkPrincipal rejects a name that is not a valid principal ARN in this partition.
 func (v *View) checkPrincipal(name string) error {
 	if p, err := arn.ParsePrincipal(name); err != nil || p.Partition != v.place.Partition {
-		return fault(kmsapi.InvalidArnException, "ARN does not refer to a valid principal: %s", name)
+		return apiError(kmsapi.InvalidArnException, "ARN does not refer to a valid principal: %s", name)
 	}
 	return nil
 }
 
-// grantOperations checks the operations of a grant and leaves each once.
+// grantOperations validates a grant's operations and removes duplicates.
 func grantOperations(in []kmsapi.GrantOperation, spec keyspec.Spec, usage string) ([]string, error) {
 	var ops []string
 	for _, wanted := range in {
 		op := string(wanted)
 		if !grantable(op, spec.Class, usage) {
-			return nil, fault(kmsapi.ValidationException, "Operation %s is not valid in a grant for a key with KeySpec %s and KeyUsage %s.", op, spec.Name, usage)
+			return nil, apiError(kmsapi.ValidationException, "Operation %s is not valid in a grant for a key with KeySpec %s and KeyUsage %s.", op, spec.Name, usage)
 		}
 		if !slices.Contains(ops, op) {
 			ops = append(ops, op)
@@ -134,14 +136,14 @@ func grantOperations(in []kmsapi.GrantOperation, spec keyspec.Spec, usage string
 	}
 	switch {
 	case len(ops) == 0:
-		return nil, fault(kmsapi.ValidationException, "A grant needs at least one operation.")
+		return nil, apiError(kmsapi.ValidationException, "A grant needs at least one operation.")
 	case len(ops) == 1 && ops[0] == "CreateGrant":
-		return nil, fault(kmsapi.ValidationException, "Grants must not contain only the CreateGrant operation.")
+		return nil, apiError(kmsapi.ValidationException, "Grants must not contain only the CreateGrant operation.")
 	}
 	return ops, nil
 }
 
-// grantable reports whether a grant for a key of this kind may hold the operation.
+// grantable reports whether a grant may include op for a key of this class and usage.
 func grantable(op string, class keyspec.Class, usage string) bool {
 	switch op {
 	case "DescribeKey", "CreateGrant", "RetireGrant":

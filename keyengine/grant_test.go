@@ -24,8 +24,9 @@ const (
 	bob   = "arn:aws:iam::111122223333:role/team/bob"
 )
 
-// renameGrant notes that the newest grant has a name, and so an id of its own. One that was there before keeps what it is called.
-func (w *world) renameGrant(id string) {
+// renameGrant points the latest $gN placeholder at a named grant's derived ID, unless that ID
+// already has a placeholder.
+func (w *fixture) renameGrant(id string) {
 	newest := fmt.Sprintf("$g%d", w.grants)
 	delete(w.names, newest)
 	for _, known := range w.names {
@@ -36,7 +37,7 @@ func (w *world) renameGrant(id string) {
 	w.names[newest] = id
 }
 
-func (w *world) newGrantID() string {
+func (w *fixture) newGrantID() string {
 	w.grants++
 	sum := sha256.Sum256(fmt.Append(nil, "grant", w.grants))
 	id := hex.EncodeToString(sum[:])
@@ -44,8 +45,8 @@ func (w *world) newGrantID() string {
 	return id
 }
 
-// grant gives $k1 the grant $g1, whatever the key's state is.
-func (w *world) grant(at *site) {
+// grant adds the grant $g1 to the key $k1 directly, bypassing key state checks.
+func (w *fixture) grant(at *testRegion) {
 	e := keyengine.GrantCreated{
 		Account: account, KeyID: w.names["$k1"], GrantID: w.newGrantID(),
 		Grant: keyengine.Grant{CreatedAt: w.now, Issuer: account, Grantee: alice, Retiring: bob, Operations: []string{"Decrypt"}, Name: "first"},
@@ -54,8 +55,9 @@ func (w *world) grant(at *site) {
 	at.log = append(at.log, e)
 }
 
-// openToken reads a grant token of these tests: <account>/<key id>/<grant id>.
-func openToken(token *string) *keyengine.GrantRef {
+// parseToken decodes the tests' fake grant tokens, which have the form <account>/<key id>/<grant
+// id>.
+func parseToken(token *string) *keyengine.GrantRef {
 	if token == nil {
 		return nil
 	}
@@ -63,10 +65,10 @@ func openToken(token *string) *keyengine.GrantRef {
 	return &keyengine.GrantRef{Key: keyengine.Ref{Account: part[0], KeyID: part[1]}, ID: strings.TrimRight(part[2], "/")}
 }
 
-// checkGrants holds the rows of grants to what the grants themselves demand.
-func checkGrants(t tb, s *site) {
+// checkGrants verifies that the grant indexes and counters match the stored grants.
+func checkGrants(t tb, s *testRegion) {
 	t.Helper()
-	want := map[string]string{} // rows beside the grants' own
+	want := map[string]string{} // expected index rows
 	count := map[string]uint64{}
 	named := 0
 	for k, v := range s.rows.Scan([]byte("g/"), nil) {
@@ -118,8 +120,8 @@ func checkGrants(t tb, s *site) {
 	}
 }
 
-// anyGrant draws a grant of the Region, and makes up one where there is none.
-func anyGrant(t *rapid.T, s *site) (keyID, grantID string) {
+// anyGrant picks a random grant in the Region, or returns a nonexistent grant ID if there is none.
+func anyGrant(t *rapid.T, s *testRegion) (keyID, grantID string) {
 	var grants [][]string
 	for k := range s.rows.Scan([]byte("g/"+account+"/"), nil) {
 		grants = append(grants, strings.Split(string(k), "/")[2:])
@@ -132,16 +134,16 @@ func anyGrant(t *rapid.T, s *site) (keyID, grantID string) {
 }
 
 func TestGrantsPerKey(t *testing.T) {
-	w := newWorld("us-east-1")
+	w := newFixture("us-east-1")
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	const grant = `{"KeyId":"$k1","GranteePrincipal":"` + alice + `","Operations":["Decrypt"],"Name":"%s"}`
 	w.must(t, "us-east-1", "CreateGrant", fmt.Sprintf(grant, "first"))
 	count := []byte("c/grants/" + account + "/" + w.names["$k1"])
-	rows := w.sites["us-east-1"].rows
+	rows := w.byRegion["us-east-1"].rows
 	rows.Put(count, binary.BigEndian.AppendUint64(nil, keyengine.MaxGrantsPerKey))
 	wantLimit(t, w, "CreateGrant", fmt.Sprintf(grant, "second"))
-	w.must(t, "us-east-1", "CreateGrant", fmt.Sprintf(grant, "first")) // it is there already
+	w.must(t, "us-east-1", "CreateGrant", fmt.Sprintf(grant, "first")) // an existing named grant does not hit the limit
 	w.must(t, "us-east-1", "CreateGrant", strings.Replace(fmt.Sprintf(grant, "first"), "$k1", "$k2", 1))
 	w.must(t, "us-east-1", "RevokeGrant", `{"KeyId":"$k1","GrantId":"$g1"}`)
 	w.must(t, "us-east-1", "CreateGrant", fmt.Sprintf(grant, "second"))
@@ -150,21 +152,21 @@ func TestGrantsPerKey(t *testing.T) {
 	}
 }
 
-// manyGrants gives $k1 more grants in a Region than go with it in one record, and deletes it there.
-func manyGrants(t *testing.T, w *world, region string) {
+// manyGrants gives $k1 more grants than one log record can remove, and then deletes the key.
+func manyGrants(t *testing.T, w *fixture, region string) {
 	t.Helper()
 	for range 300 {
 		w.must(t, region, "CreateGrant", `{"KeyId":"$k1","GranteePrincipal":"`+alice+`","RetiringPrincipal":"`+bob+`","Operations":["Decrypt"]}`)
 	}
 	w.must(t, region, "ScheduleKeyDeletion", `{"KeyId":"$k1","PendingWindowInDays":7}`)
 	w.now += 7 * day
-	if _, err := w.runDue(w.sites[region]); err != nil {
+	if _, err := w.runDue(w.byRegion[region]); err != nil {
 		t.Fatal(err)
 	}
 	w.check(t)
 }
 
-func grantRows(s *site) int {
+func grantRows(s *testRegion) int {
 	n := 0
 	for range s.rows.Scan([]byte("g/"), nil) {
 		n++
@@ -172,10 +174,11 @@ func grantRows(s *site) int {
 	return n
 }
 
-// The grants of a deleted key are out of reach at once and gone after a while.
-func TestManyGrantsOfADeletedKey(t *testing.T) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+// TestDeletedKeyGrantsAreSwept checks that a deleted key's grants are unreachable at once and that
+// later commands remove their rows.
+func TestDeletedKeyGrantsAreSwept(t *testing.T) {
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	manyGrants(t, w, "us-east-1")
 	if n := grantRows(s); n != 1+44*3 {
@@ -185,7 +188,7 @@ func TestManyGrantsOfADeletedKey(t *testing.T) {
 	if got, want := asJSON(t, reply), `{"Grants":[],"Truncated":false,"GrantCount":0}`; err != nil || got != want {
 		t.Errorf("bob may retire %s, %v", got, err)
 	}
-	if code := refusal(t, w, "us-east-1", "ListGrants", `{"KeyId":"$k1"}`); code != kmsapi.NotFoundException {
+	if code := mustFail(t, w, "us-east-1", "ListGrants", `{"KeyId":"$k1"}`); code != kmsapi.NotFoundException {
 		t.Errorf("grants of a deleted key: %s", code)
 	}
 	for commands := 0; grantRows(s) > 0; commands++ {
@@ -197,25 +200,26 @@ func TestManyGrantsOfADeletedKey(t *testing.T) {
 	}
 }
 
-// A replica made anew has the name of the one before it, and none of its grants.
-func TestGrantsDoNotComeBackWithAReplica(t *testing.T) {
-	w := newWorld("us-east-1", "eu-west-1")
+// TestRecreatedReplicaHasNoGrants checks that a re-created replica does not inherit the deleted
+// replica's grants.
+func TestRecreatedReplicaHasNoGrants(t *testing.T) {
+	w := newFixture("us-east-1", "eu-west-1")
 	w.must(t, "us-east-1", "CreateKey", `{"MultiRegion":true}`)
 	w.must(t, "us-east-1", "ReplicateKey", `{"KeyId":"$k1","ReplicaRegion":"eu-west-1"}`)
-	w.settle(t)
+	w.converge(t)
 	manyGrants(t, w, "eu-west-1")
-	w.settle(t)
+	w.converge(t)
 	w.must(t, "us-east-1", "ReplicateKey", `{"KeyId":"$k1","ReplicaRegion":"eu-west-1"}`)
-	w.settle(t)
+	w.converge(t)
 	w.must(t, "eu-west-1", "DescribeKey", `{"KeyId":"$k1"}`)
-	if n := grantRows(w.sites["eu-west-1"]); n != 0 {
+	if n := grantRows(w.byRegion["eu-west-1"]); n != 0 {
 		t.Errorf("the new replica begins with %d rows of grants", n)
 	}
 	w.check(t)
 }
 
-// grantTable is which operations a grant for each kind of key may hold beside DescribeKey, CreateGrant
-// and RetireGrant.
+// grantTable lists the operations that a grant may include for each key spec and usage, in addition
+// to DescribeKey, CreateGrant and RetireGrant.
 const grantTable = `
 SYMMETRIC_DEFAULT     ENCRYPT_DECRYPT     Encrypt Decrypt ReEncryptFrom ReEncryptTo GenerateDataKey GenerateDataKeyWithoutPlaintext GenerateDataKeyPair GenerateDataKeyPairWithoutPlaintext
 RSA_2048              ENCRYPT_DECRYPT     Encrypt Decrypt ReEncryptFrom ReEncryptTo GetPublicKey
@@ -291,14 +295,14 @@ func TestGrantAllows(t *testing.T) {
 }
 
 func TestGrantsTo(t *testing.T) {
-	w := newWorld("us-east-1")
+	w := newFixture("us-east-1")
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	for _, c := range [][2]string{{"$k1", alice}, {"$k1", bob}, {"$k1", alice + "2"}, {"$k2", alice}, {"$k1", alice}} {
 		w.must(t, "us-east-1", "CreateGrant", fmt.Sprintf(`{"KeyId":%q,"GranteePrincipal":%q,"Operations":["Decrypt"]}`, c[0], c[1]))
 	}
 	var ids []string
-	for id, g := range w.sites["us-east-1"].view().GrantsTo(keyengine.Ref{Account: account, KeyID: w.names["$k1"]}, alice) {
+	for id, g := range w.byRegion["us-east-1"].view().GrantsTo(keyengine.Ref{Account: account, KeyID: w.names["$k1"]}, alice) {
 		if g.Grantee != alice {
 			t.Errorf("%s is a grant to %s", w.shorten(id), g.Grantee)
 		}
@@ -309,9 +313,9 @@ func TestGrantsTo(t *testing.T) {
 	}
 }
 
-// A malformed grant id and the id of no grant get different errors.
+// TestGrantIDs checks that malformed and unknown grant IDs produce different errors.
 func TestGrantIDs(t *testing.T) {
-	w := newWorld("us-east-1")
+	w := newFixture("us-east-1")
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	id := strings.Repeat("0a", 32)
 	for given, want := range map[string]string{
@@ -325,7 +329,7 @@ func TestGrantIDs(t *testing.T) {
 	} {
 		for op, unknown := range map[string]string{"RevokeGrant": kmsapi.NotFoundException, "RetireGrant": kmsapi.AccessDeniedException} {
 			want := cmp.Or(want, unknown)
-			if code := refusal(t, w, "us-east-1", op, fmt.Sprintf(`{"KeyId":"arn:aws:kms:us-east-1:111122223333:key/$k1","GrantId":%q}`, given)); code != want {
+			if code := mustFail(t, w, "us-east-1", op, fmt.Sprintf(`{"KeyId":"arn:aws:kms:us-east-1:111122223333:key/$k1","GrantId":%q}`, given)); code != want {
 				t.Errorf("%s of %q: %s, want %s", op, given, code, want)
 			}
 		}

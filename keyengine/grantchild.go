@@ -2,9 +2,9 @@ package keyengine
 
 import "slices"
 
-// MayMake reports whether this grant, by its operation CreateGrant, lets another be made: one of no
-// more operations, whose constraints are at least as strict. A subset may gain pairs or become
-// equality, never the reverse.
+// CanDelegate reports whether g permits creating the grant child. That requires g to include
+// CreateGrant and all of child's operations, and child's constraints to be at least as strict. A
+// subset constraint may gain pairs or become an equality constraint, but not the reverse.
 func (g *Grant) MayMake(child *Grant) bool {
 	if !slices.Contains(g.Operations, "CreateGrant") {
 		return false

@@ -7,7 +7,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
-// A grant is written as its operations, then =pairs for equality or >pairs for a subset.
+// grantOf parses a grant from its comma-separated operations, followed by "=pairs" for an equality
+// constraint or ">pairs" for a subset constraint.
 func grantOf(text string) *keyengine.Grant {
 	words := strings.Fields(text)
 	g := &keyengine.Grant{Operations: strings.Split(words[0], ",")}
@@ -26,7 +27,7 @@ func grantOf(text string) *keyengine.Grant {
 	return g
 }
 
-func TestGrantMadeByAGrant(t *testing.T) {
+func TestGrantDelegation(t *testing.T) {
 	for _, c := range []struct {
 		parent, child string
 		want          bool

@@ -9,30 +9,31 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Bounds of a grant's constraints.
+// Limits on a grant's encryption context constraints.
 const (
 	maxConstraintPairs = 8
-	maxConstraintChars = 384  // of one value
-	maxConstraintBytes = 8192 // of all names and values of one constraint: no encryption context is longer
+	maxConstraintChars = 384  // per value
+	maxConstraintBytes = 8192 // all names and values; also the limit for an encryption context
 )
 
-// Pair is one name and value of an encryption context that a grant speaks of.
+// Pair is one encryption context entry in a grant constraint.
 type Pair struct {
 	_     struct{} `cbor:",toarray"`
 	Name  string
 	Value string
 }
 
-// grantConstraints checks the constraints of a grant.
+// grantConstraints validates a grant's encryption context constraints and returns them as sorted
+// pairs.
 func grantConstraints(in *kmsapi.GrantConstraints, spec keyspec.Spec) (equals, subset []Pair, err error) {
 	if in == nil {
 		return nil, nil, nil
 	}
-	switch { // a map without pairs is no constraint: some clients always send both
+	switch { // treat an empty map as absent, since some clients always send both
 	case len(in.EncryptionContextEquals) > 0 && len(in.EncryptionContextSubset) > 0:
-		return nil, nil, fault(kmsapi.ValidationException, "More than one constraint supplied")
+		return nil, nil, apiError(kmsapi.ValidationException, "More than one constraint supplied")
 	case len(in.EncryptionContextEquals)+len(in.EncryptionContextSubset) > 0 && spec.Class != keyspec.Symmetric:
-		return nil, nil, fault(kmsapi.ValidationException, "A grant for a key with KeySpec %s cannot be constrained by an encryption context.", spec.Name)
+		return nil, nil, apiError(kmsapi.ValidationException, "A grant for a key with KeySpec %s cannot be constrained by an encryption context.", spec.Name)
 	}
 	if equals, err = constraintPairs(in.EncryptionContextEquals); err != nil {
 		return nil, nil, err
@@ -43,22 +44,22 @@ func grantConstraints(in *kmsapi.GrantConstraints, spec keyspec.Spec) (equals, s
 
 func constraintPairs(context map[string]string) ([]Pair, error) {
 	if len(context) > maxConstraintPairs {
-		return nil, fault(kmsapi.ValidationException, "A grant constraint may have at most %d encryption context pairs.", maxConstraintPairs)
+		return nil, apiError(kmsapi.ValidationException, "A grant constraint may have at most %d encryption context pairs.", maxConstraintPairs)
 	}
 	size := 0
 	for name, value := range context {
 		size += len(name) + len(value)
 		if utf8.RuneCountInString(value) > maxConstraintChars {
-			return nil, fault(kmsapi.ValidationException, "An encryption context value in a grant constraint may have at most %d characters.", maxConstraintChars)
+			return nil, apiError(kmsapi.ValidationException, "An encryption context value in a grant constraint may have at most %d characters.", maxConstraintChars)
 		}
 	}
 	if size > maxConstraintBytes {
-		return nil, fault(kmsapi.ValidationException, "A grant constraint may have at most %d bytes.", maxConstraintBytes)
+		return nil, apiError(kmsapi.ValidationException, "A grant constraint may have at most %d bytes.", maxConstraintBytes)
 	}
 	return pairsOf(context), nil
 }
 
-// pairsOf are the pairs of an encryption context, sorted.
+// pairsOf converts an encryption context to sorted pairs.
 func pairsOf(context map[string]string) []Pair {
 	var pairs []Pair
 	for name, value := range context {
@@ -75,7 +76,7 @@ func comparePairs(a, b Pair) int {
 	return strings.Compare(a.Value, b.Value)
 }
 
-// contextOf is the reverse of pairsOf.
+// contextOf converts pairs back to an encryption context map.
 func contextOf(pairs []Pair) map[string]string {
 	if len(pairs) == 0 {
 		return nil
@@ -87,8 +88,8 @@ func contextOf(pairs []Pair) map[string]string {
 	return context
 }
 
-// Allows reports whether the grant covers an operation with this encryption context. It checks neither the grantee, nor
-// whether a grant that is made under this one is as strict.
+// Allows reports whether the grant covers op with this encryption context. It checks neither the
+// grantee nor, for CreateGrant, the limits on the child grant.
 func (g *Grant) Allows(op string, context map[string]string) bool {
 	if !slices.Contains(g.Operations, op) {
 		return false
@@ -96,7 +97,8 @@ func (g *Grant) Allows(op string, context map[string]string) bool {
 	return !takesContext(op) || g.matches(context)
 }
 
-// WhyNot says why the grant does not allow an operation with this encryption context; empty if it does.
+// WhyNot explains why the grant does not allow op with this encryption context. It returns "" if
+// the grant allows it.
 func (g *Grant) WhyNot(op string, context map[string]string) string {
 	switch {
 	case !slices.Contains(g.Operations, op):
@@ -107,7 +109,7 @@ func (g *Grant) WhyNot(op string, context map[string]string) string {
 	return ""
 }
 
-// takesContext reports whether an operation has an encryption context, which constraints are about.
+// takesContext reports whether a grant's encryption context constraints apply to op.
 func takesContext(op string) bool {
 	switch op {
 	case "DescribeKey", "RetireGrant", "CreateGrant", "GetPublicKey":
@@ -116,8 +118,8 @@ func takesContext(op string) bool {
 	return true
 }
 
-// matches reports whether an encryption context meets the grant's constraints. In a constraint names
-// count without regard to case, values with.
+// matches reports whether an encryption context satisfies the grant's constraints. Names are
+// compared case-insensitively and values case-sensitively.
 func (g *Grant) matches(context map[string]string) bool {
 	given := folded(pairsOf(context))
 	if len(g.Equals) > 0 && !slices.Equal(given, folded(g.Equals)) {

@@ -2,11 +2,11 @@ package keyengine
 
 import "github.com/meridian-kms/meridian/keyengine/kmsapi"
 
-// RevokeGrant ends a grant at a key administrator's request.
+// RevokeGrant is the command that deletes a grant on behalf of a key administrator.
 type RevokeGrant struct{ Request *kmsapi.RevokeGrantRequest }
 
 func (c RevokeGrant) decide(d *draft) (any, error) {
-	t, err := d.grantToEnd("RevokeGrant", c.Request.KeyId, c.Request.GrantId, c.Request.DryRun)
+	t, err := d.grantToDelete("RevokeGrant", c.Request.KeyId, c.Request.GrantId, c.Request.DryRun)
 	if err != nil {
 		return nil, err
 	}
@@ -14,8 +14,8 @@ func (c RevokeGrant) decide(d *draft) (any, error) {
 	return nil, nil
 }
 
-// RetireGrant ends a grant at the request of its grantee or retiring principal. Token is the grant that the request's
-// token names, nil where it has none.
+// RetireGrant is the command that deletes a grant on behalf of its grantee or retiring principal.
+// Token is the decoded GrantToken parameter, or nil if the request has none.
 type RetireGrant struct {
 	Request *kmsapi.RetireGrantRequest
 	Token   *GrantRef
@@ -26,15 +26,15 @@ func (c RetireGrant) decide(d *draft) (any, error) {
 	keyID, grantID := in.KeyId, in.GrantId
 	switch {
 	case in.GrantToken != nil && (keyID != nil || grantID != nil):
-		return nil, fault(kmsapi.ValidationException, "Specify either a grant token, or a grant ID and a key, not both.")
+		return nil, apiError(kmsapi.ValidationException, "Specify either a grant token, or a grant ID and a key, not both.")
 	case in.GrantToken != nil && c.Token == nil:
 		panic("keyengine: RetireGrant with a token that was not opened")
 	case in.GrantToken != nil:
 		keyID, grantID = new(d.place.keyARN(d.place.Region, c.Token.Key)), new(c.Token.ID)
 	case keyID == nil || grantID == nil:
-		return nil, fault(kmsapi.ValidationException, "Specify either a grant token, or a grant ID and a key.")
+		return nil, apiError(kmsapi.ValidationException, "Specify either a grant token, or a grant ID and a key.")
 	}
-	t, err := d.grantToEnd("RetireGrant", keyID, grantID, in.DryRun)
+	t, err := d.grantToDelete("RetireGrant", keyID, grantID, in.DryRun)
 	if err != nil {
 		return nil, err
 	}
@@ -42,8 +42,8 @@ func (c RetireGrant) decide(d *draft) (any, error) {
 	return nil, nil
 }
 
-// grantToEnd finds the grant that a command ends, and its key.
-func (d *draft) grantToEnd(op string, keyID, grantID *string, dry *bool) (*target, error) {
+// grantToDelete validates and authorizes RevokeGrant or RetireGrant and returns the grant's key.
+func (d *draft) grantToDelete(op string, keyID, grantID *string, dry *bool) (*target, error) {
 	names := byKey
 	if op == "RetireGrant" {
 		names = byARN
@@ -62,11 +62,11 @@ func (d *draft) grantToEnd(op string, keyID, grantID *string, dry *bool) (*targe
 	}
 	g, ok := d.Grant(GrantRef{t.ref, *grantID})
 	switch {
-	case !ok && op == "RetireGrant": // for every caller, and for a key of any account
-		return nil, fault(kmsapi.AccessDeniedException, "User: %s is not authorized to perform: kms:RetireGrant on this resource because the resource does not exist in this Region, "+
+	case !ok && op == "RetireGrant": // AWS denies access here, even to the key's owner
+		return nil, apiError(kmsapi.AccessDeniedException, "User: %s is not authorized to perform: kms:RetireGrant on this resource because the resource does not exist in this Region, "+
 			"no resource-based policies allow access, or a resource-based policy explicitly denies access", d.facts.Caller.ARN)
 	case !ok:
-		return nil, fault(kmsapi.NotFoundException, "Grant ID %s not found", *grantID)
+		return nil, apiError(kmsapi.NotFoundException, "Grant ID %s not found", *grantID)
 	}
 	if op == "RetireGrant" {
 		if err := t.authorizeRetire(d.facts, *grantID, g); err != nil {
@@ -79,10 +79,10 @@ func (d *draft) grantToEnd(op string, keyID, grantID *string, dry *bool) (*targe
 	return t, dryRun(dry)
 }
 
-// checkGrantID refuses what can name no grant.
+// checkGrantID returns InvalidGrantIdException if id is malformed.
 func checkGrantID(id string) error {
 	if ValidGrantID(id) {
 		return nil
 	}
-	return fault(kmsapi.InvalidGrantIdException, "Invalid grant ID %s", id)
+	return apiError(kmsapi.InvalidGrantIdException, "Invalid grant ID %s", id)
 }

@@ -7,114 +7,119 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// keyGrants are the grants of a key that count for a call.
+// keyGrants implements policy.Grants for one key and one request.
 type keyGrants struct {
 	t     *target
 	a     *AuthRequest
 	now   int64
-	child *Grant // that CreateGrant is to make
+	child *Grant // grant that a CreateGrant request would create, or nil
 }
 
 // To implements policy.Grants.
 func (g *keyGrants) To(grantee string) iter.Seq2[string, policy.Grant] {
-	return g.counting(g.t.view.GrantsTo(g.t.ref, grantee))
+	return g.visible(g.t.view.GrantsTo(g.t.ref, grantee))
 }
 
 // Fitting implements policy.Grants.
 func (g *keyGrants) Fitting(grantee, op string, context map[string]string) iter.Seq2[string, policy.Grant] {
-	return g.counting(g.t.view.fitting(g.t.ref, grantee, Fit{Operation: op, Context: context, Source: g.source(), Child: g.child}))
+	return g.visible(g.t.view.candidateGrants(g.t.ref, grantee, Fit{Operation: op, Context: context, Source: g.source(), Child: g.child}))
 }
 
-// source is the resource for which a service calls.
+// source returns aws:SourceArn if the caller is an AWS service, and "" otherwise.
 func (g *keyGrants) source() string {
 	source, _ := g.a.source()
 	return source
 }
 
-// counting leaves out grants that do not count yet, unless they are to be explained.
-func (g *keyGrants) counting(grants iter.Seq2[string, *Grant]) iter.Seq2[string, policy.Grant] {
+// visible filters out the grants that are too new to take effect. In Explain mode it yields them as
+// non-matching grants, so that the explanation can mention them.
+func (g *keyGrants) visible(grants iter.Seq2[string, *Grant]) iter.Seq2[string, policy.Grant] {
 	return func(yield func(string, policy.Grant) bool) {
 		for id, grant := range grants {
-			if g.a.overlooks(GrantRef{g.t.ref, id}, grant, g.now) {
-				if g.a.Explain && !yield(id, unseenGrant{grant}) {
+			if g.a.grantInvisible(GrantRef{g.t.ref, id}, grant, g.now) {
+				if g.a.Explain && !yield(id, invisibleGrant{grant}) {
 					return
 				}
 				continue
 			}
-			if !yield(id, asked{grant, g}) {
+			if !yield(id, boundGrant{grant, g}) {
 				return
 			}
 		}
 	}
 }
 
-// asked is a grant that a call may need: to be allowed, or to make another.
-type asked struct {
+// boundGrant is a grant bound to a request. It adds the grantee, source ARN and delegation checks
+// to those of Grant.
+type boundGrant struct {
 	*Grant
-	by *keyGrants
+	request *keyGrants
 }
 
 // Allows implements policy.Grant.
-func (m asked) Allows(op string, context map[string]string) bool {
-	return m.Grant.Allows(op, context) && m.by.a.Who.Is(m.GranteeID) && m.forSource() && (m.by.child == nil || m.MayMake(m.by.child))
+func (g boundGrant) Allows(op string, context map[string]string) bool {
+	return g.Grant.Allows(op, context) && g.request.a.Who.Is(g.GranteeID) && g.sourceMatches() && (g.request.child == nil || g.MayMake(g.request.child))
 }
 
-// forSource reports whether the caller is no service, or calls for the resource that the grant names.
-func (m asked) forSource() bool {
-	if m.SourceARN == "" {
+// sourceMatches reports whether the caller satisfies the grant's SourceArn constraint, which
+// applies only to AWS services.
+func (g boundGrant) sourceMatches() bool {
+	if g.SourceARN == "" {
 		return true
 	}
-	source, service := m.by.a.source()
-	return !service || source == m.SourceARN
+	source, service := g.request.a.source()
+	return !service || source == g.SourceARN
 }
 
 // WhyNot implements policy.Grant.
-func (m asked) WhyNot(op string, context map[string]string) string {
-	switch why := m.Grant.WhyNot(op, context); {
+func (g boundGrant) WhyNot(op string, context map[string]string) string {
+	switch why := g.Grant.WhyNot(op, context); {
 	case why != "":
 		return why
-	case !m.by.a.Who.Is(m.GranteeID):
-		return m.Grantee + " was " + m.GranteeID + " when the grant was made, and is another one now"
-	case !m.forSource():
-		return "the service does not call for " + m.SourceARN
-	case m.by.child != nil && !m.MayMake(m.by.child):
+	case !g.request.a.Who.Is(g.GranteeID):
+		return g.Grantee + " was " + g.GranteeID + " when the grant was made, and is another one now"
+	case !g.sourceMatches():
+		return "the service does not call for " + g.SourceARN
+	case g.request.child != nil && !g.MayMake(g.request.child):
 		return "the grant to be made has more operations or looser constraints"
 	}
 	return ""
 }
 
-// unseenGrant is a grant that does not count yet.
-type unseenGrant struct{ *Grant }
+// invisibleGrant is a grant that has not taken effect yet. It allows nothing.
+type invisibleGrant struct{ *Grant }
 
 // Allows implements policy.Grant.
-func (unseenGrant) Allows(string, map[string]string) bool { return false }
+func (invisibleGrant) Allows(string, map[string]string) bool { return false }
 
 // WhyNot implements policy.Grant.
-func (u unseenGrant) WhyNot(op string, context map[string]string) string {
+func (u invisibleGrant) WhyNot(op string, context map[string]string) string {
 	if why := u.Grant.WhyNot(op, context); why != "" {
 		return why
 	}
 	return "the grant is too new to count without its token"
 }
 
-// fitting yields the grants of a key to a grantee by their ids, without some of those that do not fit.
-func (v *View) fitting(key Ref, grantee string, ask Fit) iter.Seq2[string, *Grant] {
-	switch _, held := grantOperation(ask.Operation); {
+// candidateGrants yields a superset of the grants on key to grantee that match the query, using the
+// grant index if one is cached.
+func (v *View) candidateGrants(key Ref, grantee string, query Fit) iter.Seq2[string, *Grant] {
+	switch _, held := grantOperation(query.Operation); {
 	case !held:
 		return func(func(string, *Grant) bool) {}
 	case v.cache == nil:
 		return v.GrantsTo(key, grantee)
 	}
 	return func(yield func(string, *Grant) bool) {
-		for id := range v.candidates(key, grantee, ask) {
-			if g, ok := v.Grant(GrantRef{key, id}); ok && !yield(id, g) { // the row decides what there is
+		for id := range v.candidates(key, grantee, query) {
+			if g, ok := v.Grant(GrantRef{key, id}); ok && !yield(id, g) { // skip index entries whose grant is not in this View
 				return
 			}
 		}
 		if v.newest {
 			return
 		}
-		// Since the state was frozen, the cached one may have lost grants.
+		// The index reflects the latest state and may lack grants that this snapshot still has, so
+		// fall back to a full scan.
 		for id, g := range v.GrantsTo(key, grantee) {
 			if !yield(id, g) {
 				return
@@ -123,14 +128,15 @@ func (v *View) fitting(key Ref, grantee string, ask Fit) iter.Seq2[string, *Gran
 	}
 }
 
-// candidates are the ids of grants that may fit: those of the cached state, and those drafted over it.
-func (v *View) candidates(key Ref, grantee string, ask Fit) iter.Seq[string] {
+// candidates yields the sorted IDs of grants that may match, merging the cached index with
+// uncommitted grants in the overlay.
+func (v *View) candidates(key Ref, grantee string, query Fit) iter.Seq[string] {
 	prefix := granteeRow(key, grantee, "")
 	var drafted []string
-	for row := range v.drafted(prefix) {
+	for row := range v.overlayKeys(prefix) {
 		drafted = append(drafted, string(row[len(prefix):]))
 	}
-	cached := v.cache.Fitting(key, grantee, ask)
+	cached := v.cache.Fitting(key, grantee, query)
 	if len(drafted) == 0 {
 		return cached
 	}

@@ -8,47 +8,50 @@ import (
 	"strings"
 )
 
-// Fit is what a grant should fit: an operation with an encryption context and, where a grant is to be made, that one.
+// GrantQuery describes the request that a grant must allow. Child is the grant to be created if the
+// operation is CreateGrant.
 type Fit struct {
 	Operation string
 	Context   map[string]string
-	Source    string // ARN of the resource for which a service calls
+	Source    string // aws:SourceArn of a service caller
 	Child     *Grant
 }
 
-// GrantIndex finds, among the grants of one key to one grantee, those that may fit a call, so that the others need not
-// be read. It leaves out only grants that do not fit; whether one fits says the grant. The zero value is empty. It may
-// be asked by many at once, but not while it is changed.
+// GrantIndex is an inverted index over the grants of one key to one grantee, which lets
+// authorization avoid reading every grant. Lookups can return false positives but no false
+// negatives, so callers must check each grant. The zero value is an empty index. Concurrent lookups
+// are safe, but not during Put or Remove.
 type GrantIndex struct {
 	slots   []grantSlot
-	free    []uint32 // slots without a grant
-	all     []uint32 // the others, by the ids of their grants
+	free    []uint32 // unused slots
+	all     []uint32 // used slots, sorted by grant ID
 	buckets map[grantBucket][]uint32
-	equal   int // how many are constrained to one encryption context
-	subset  int // … to those that include one
+	equal   int // number of grants indexed by an equality constraint
+	subset  int // number of grants indexed by a subset constraint
 	size    int
 }
 
-// grantSlot is what the index knows of a grant: so much that it can be removed when its row is gone.
+// grantSlot is a grant's index entry. It holds enough to remove the grant from the index after its
+// row is deleted.
 type grantSlot struct {
 	id         string
-	operations uint32 // a bit for each
+	operations uint32 // bit set over grantOperationNames
 	constraint constraint
 	digest     pairsDigest
 }
 
-// constraint is what a grant demands of an encryption context.
+// constraint is the kind of grant constraint under which a grant is indexed.
 type constraint uint8
 
 const (
-	unasked  constraint = iota // the operation has none: whatever the grant demands
-	anything                   // nothing
-	equality                   // to be the one with the digest
-	subset                     // to include the pair with the digest
-	ofSource                   // nothing, but the call to be for the resource with the digest: of a grant to a service
+	noContext     constraint = iota // the operation takes no encryption context
+	unconstrained                   // the grant accepts any encryption context
+	equality                        // the digest covers the whole required context
+	subset                          // the digest covers one required pair
+	bySource                        // the digest covers a service grant's SourceArn
 )
 
-// grantBucket holds the grants for one operation that have a constraint in common, by their ids.
+// grantBucket is the index key for the grants that share an operation and a constraint.
 type grantBucket struct {
 	operation  uint8
 	constraint constraint
@@ -57,7 +60,8 @@ type grantBucket struct {
 
 type pairsDigest [16]byte
 
-// grantOperation numbers the operations that a grant can hold.
+// grantOperation returns the index of op in grantOperationNames, or false if grants cannot include
+// op.
 func grantOperation(op string) (number uint8, ok bool) {
 	i := slices.Index(grantOperationNames[:], op)
 	return uint8(i), i >= 0
@@ -69,7 +73,7 @@ var grantOperationNames = [...]string{
 	"Sign", "Verify", "GetPublicKey", "GenerateMac", "VerifyMac", "DeriveSharedSecret", "Encapsulate", "Decapsulate",
 }
 
-// operationBits has a bit for each of the operations. Those that no grant can hold have none.
+// operationBits returns ops as a bit set, ignoring operations that grants cannot include.
 func operationBits(ops []string) (bits uint32) {
 	for _, op := range ops {
 		if n, ok := grantOperation(op); ok {
@@ -79,7 +83,7 @@ func operationBits(ops []string) (bits uint32) {
 	return bits
 }
 
-// digestPairs is of folded pairs, in their order.
+// digestPairs hashes encryption context pairs, which must already be case-folded and sorted.
 func digestPairs(pairs []Pair) (d pairsDigest) {
 	var b []byte
 	for _, p := range pairs {
@@ -93,19 +97,20 @@ func digestPairs(pairs []Pair) (d pairsDigest) {
 	return d
 }
 
-// Len returns how many grants the index has.
+// Len returns the number of grants in the index.
 func (x *GrantIndex) Len() int { return len(x.all) }
 
-// Size is about how much memory the index takes, in bytes.
+// Size returns the index's approximate memory use in bytes.
 func (x *GrantIndex) Size() int { return x.size }
 
-// What a grant takes, beside its operations, and what an operation takes, with a bucket of its own.
+// Estimated memory use in bytes for each grant, and for each of its operations assuming an unshared
+// bucket.
 const (
 	slotSize   = 192
 	bucketSize = 96
 )
 
-// Put adds a grant.
+// Put adds a grant to the index, replacing any grant with the same ID.
 func (x *GrantIndex) Put(id string, g *Grant) {
 	x.Remove(id)
 	s := grantSlot{id: id, operations: operationBits(g.Operations)}
@@ -128,7 +133,7 @@ func (x *GrantIndex) Put(id string, g *Grant) {
 	x.count(&s, +1)
 }
 
-// Remove takes a grant out, if it is there.
+// Remove deletes a grant from the index, if present.
 func (x *GrantIndex) Remove(id string) {
 	i, ok := x.find(x.all, id)
 	if !ok {
@@ -164,10 +169,11 @@ func (x *GrantIndex) count(s *grantSlot, n int) {
 	}
 }
 
-// constraintOf is by what a grant is found. Of a subset one pair will do: the one that fewest others have.
+// constraintOf chooses the constraint under which to index g. For a subset constraint it picks the
+// most selective pair, the one shared by the fewest other grants.
 func (x *GrantIndex) constraintOf(s *grantSlot, g *Grant) (constraint, pairsDigest) {
-	if isService(g.Grantee) && g.SourceARN != "" { // a service has a grant for each resource
-		return ofSource, digestPairs([]Pair{{Value: g.SourceARN}})
+	if isService(g.Grantee) && g.SourceARN != "" { // services typically have one grant per resource
+		return bySource, digestPairs([]Pair{{Value: g.SourceARN}})
 	}
 	if len(g.Equals) > 0 {
 		return equality, digestPairs(folded(g.Equals))
@@ -183,12 +189,12 @@ func (x *GrantIndex) constraintOf(s *grantSlot, g *Grant) (constraint, pairsDige
 		}
 	}
 	if fewest < 0 {
-		return anything, pairsDigest{}
+		return unconstrained, pairsDigest{}
 	}
 	return subset, best
 }
 
-// buckets yields where the grant of a slot is.
+// buckets yields the index buckets that contain the grant, one per operation.
 func (s *grantSlot) buckets() iter.Seq[grantBucket] {
 	return func(yield func(grantBucket) bool) {
 		for n, op := range grantOperationNames {
@@ -215,13 +221,13 @@ func (x *GrantIndex) inserted(list []uint32, slot uint32) []uint32 {
 	return slices.Insert(list, i, slot)
 }
 
-// Fitting yields the ids of the grants that may fit, in order.
-func (x *GrantIndex) Fitting(ask Fit) iter.Seq[string] {
-	var with uint32 // the operations that a grant must have
-	if ask.Child != nil {
-		with = operationBits(ask.Child.Operations)
+// Fitting yields the IDs of the grants that may match the query, in ascending order.
+func (x *GrantIndex) Fitting(query Fit) iter.Seq[string] {
+	var with uint32 // operations that a parent grant must include
+	if query.Child != nil {
+		with = operationBits(query.Child.Operations)
 	}
-	lists := x.lists(ask)
+	lists := x.lists(query)
 	return func(yield func(string) bool) {
 		for slot := range x.merged(lists) {
 			s := &x.slots[slot]
@@ -232,9 +238,9 @@ func (x *GrantIndex) Fitting(ask Fit) iter.Seq[string] {
 	}
 }
 
-// lists are the buckets in which grants for a call can be.
-func (x *GrantIndex) lists(ask Fit) (lists [][]uint32) {
-	op, ok := grantOperation(ask.Operation)
+// lists returns the contents of every bucket that may hold a grant matching the query.
+func (x *GrantIndex) lists(query Fit) (lists [][]uint32) {
+	op, ok := grantOperation(query.Operation)
 	if !ok {
 		return nil
 	}
@@ -243,18 +249,18 @@ func (x *GrantIndex) lists(ask Fit) (lists [][]uint32) {
 			lists = append(lists, list)
 		}
 	}
-	if !takesContext(ask.Operation) {
-		add(unasked, pairsDigest{})
+	if !takesContext(query.Operation) {
+		add(noContext, pairsDigest{})
 		return lists
 	}
-	add(anything, pairsDigest{})
-	if ask.Source != "" {
-		add(ofSource, digestPairs([]Pair{{Value: ask.Source}}))
+	add(unconstrained, pairsDigest{})
+	if query.Source != "" {
+		add(bySource, digestPairs([]Pair{{Value: query.Source}}))
 	}
 	if x.equal+x.subset == 0 {
 		return lists
 	}
-	given := folded(pairsOf(ask.Context))
+	given := folded(pairsOf(query.Context))
 	if x.equal > 0 {
 		add(equality, digestPairs(given))
 	}
@@ -266,7 +272,7 @@ func (x *GrantIndex) lists(ask Fit) (lists [][]uint32) {
 	return lists
 }
 
-// merged yields the slots of all lists by the ids of their grants.
+// merged merges slot lists that are sorted by grant ID into one sorted sequence.
 func (x *GrantIndex) merged(lists [][]uint32) iter.Seq[uint32] {
 	if len(lists) == 1 {
 		return slices.Values(lists[0])

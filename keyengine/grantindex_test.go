@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-func drawPairs(t *rapid.T, what string) (pairs []keyengine.Pair) {
+func generatePairs(t *rapid.T, what string) (pairs []keyengine.Pair) {
 	names := rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"A", "a", "b", "c"}), 0, 3, rapid.ID).Draw(t, what)
 	for _, name := range slices.Sorted(slices.Values(names)) {
 		pairs = append(pairs, keyengine.Pair{Name: name, Value: rapid.SampledFrom([]string{"1", "2"}).Draw(t, "value")})
@@ -20,23 +20,23 @@ func drawPairs(t *rapid.T, what string) (pairs []keyengine.Pair) {
 	return pairs
 }
 
-func drawGrant(t *rapid.T) *keyengine.Grant {
+func generateGrant(t *rapid.T) *keyengine.Grant {
 	g := &keyengine.Grant{Operations: rapid.SliceOfNDistinct(
 		rapid.SampledFrom([]string{"Encrypt", "Decrypt", "CreateGrant", "DescribeKey"}), 1, 4, rapid.ID,
 	).Draw(t, "operations")}
 	switch rapid.IntRange(0, 3).Draw(t, "constrained") {
 	case 0:
-		g.Equals = drawPairs(t, "equals")
+		g.Equals = generatePairs(t, "equals")
 	case 1:
-		g.Subset = drawPairs(t, "subset")
+		g.Subset = generatePairs(t, "subset")
 	case 2:
-		g.Equals, g.Subset = drawPairs(t, "equals"), drawPairs(t, "subset")
+		g.Equals, g.Subset = generatePairs(t, "equals"), generatePairs(t, "subset")
 	}
 	return g
 }
 
-// TestGrantIndex: whatever was put in and taken out, an index names every grant that fits, in order, each once, and
-// only grants for the operation.
+// TestGrantIndex checks that after random insertions and removals, a lookup yields every matching
+// grant once, in order, and only grants that include the operation.
 func TestGrantIndex(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var x keyengine.GrantIndex
@@ -48,35 +48,35 @@ func TestGrantIndex(t *testing.T) {
 				delete(there, id)
 				continue
 			}
-			g := drawGrant(t)
+			g := generateGrant(t)
 			x.Put(id, g)
 			there[id] = g
 		}
-		ask := keyengine.Fit{Operation: rapid.SampledFrom([]string{"Encrypt", "DescribeKey", "CreateGrant", "EnableKey"}).Draw(t, "op"), Context: map[string]string{}}
-		for _, p := range drawPairs(t, "context") {
-			ask.Context[p.Name] = p.Value
+		query := keyengine.Fit{Operation: rapid.SampledFrom([]string{"Encrypt", "DescribeKey", "CreateGrant", "EnableKey"}).Draw(t, "op"), Context: map[string]string{}}
+		for _, p := range generatePairs(t, "context") {
+			query.Context[p.Name] = p.Value
 		}
-		if ask.Operation == "CreateGrant" {
-			ask.Child = drawGrant(t)
+		if query.Operation == "CreateGrant" {
+			query.Child = generateGrant(t)
 		}
 		var want []string
 		for id, g := range there {
-			if g.Allows(ask.Operation, ask.Context) && (ask.Child == nil || g.MayMake(ask.Child)) {
+			if g.Allows(query.Operation, query.Context) && (query.Child == nil || g.MayMake(query.Child)) {
 				want = append(want, id)
 			}
 		}
-		got := slices.Collect(x.Fitting(ask))
+		got := slices.Collect(x.Fitting(query))
 		if !slices.IsSorted(got) || len(slices.Compact(slices.Clone(got))) != len(got) {
 			t.Fatalf("not in order, each once: %v", got)
 		}
 		for _, id := range want {
 			if !slices.Contains(got, id) {
-				t.Fatalf("%+v fits %+v and is not among %v", *there[id], ask, got)
+				t.Fatalf("%+v fits %+v and is not among %v", *there[id], query, got)
 			}
 		}
 		for _, id := range got {
-			if g := there[id]; g == nil || !slices.Contains(g.Operations, ask.Operation) {
-				t.Fatalf("%s is not there, or not for %s: %+v", id, ask.Operation, g)
+			if g := there[id]; g == nil || !slices.Contains(g.Operations, query.Operation) {
+				t.Fatalf("%s is not there, or not for %s: %+v", id, query.Operation, g)
 			}
 		}
 		if x.Len() != len(there) {
@@ -85,14 +85,15 @@ func TestGrantIndex(t *testing.T) {
 		for id := range there {
 			x.Remove(id)
 		}
-		if x.Len() != 0 || x.Size() != 0 || len(slices.Collect(x.Fitting(ask))) != 0 {
+		if x.Len() != 0 || x.Size() != 0 || len(slices.Collect(x.Fitting(query))) != 0 {
 			t.Fatalf("of nothing %d grants and %d bytes are left", x.Len(), x.Size())
 		}
 	})
 }
 
-// TestGrantIndexLooksAtFew: of many grants that differ in their constraints, the one that a call fits is named alone.
-func TestGrantIndexLooksAtFew(t *testing.T) {
+// TestGrantIndexIsSelective checks that a lookup among 200 grants with distinct constraints yields
+// at most two candidates.
+func TestGrantIndexIsSelective(t *testing.T) {
 	for name, constrain := range map[string]func(n int) keyengine.Grant{
 		"equals": func(n int) keyengine.Grant {
 			return keyengine.Grant{Equals: []keyengine.Pair{{Name: "id", Value: fmt.Sprint(n)}, {Name: "tenant", Value: "t"}}}
@@ -118,15 +119,16 @@ func TestGrantIndexLooksAtFew(t *testing.T) {
 			}
 			x.Put(fmt.Sprintf("%03d", n), &g)
 		}
-		ask := keyengine.Fit{Operation: "Encrypt", Context: map[string]string{"ID": "77", "tenant": "t"}, Source: orders + "77"}
-		if got := slices.Collect(x.Fitting(ask)); len(got) > 2 || !slices.Contains(got, "077") {
+		query := keyengine.Fit{Operation: "Encrypt", Context: map[string]string{"ID": "77", "tenant": "t"}, Source: orders + "77"}
+		if got := slices.Collect(x.Fitting(query)); len(got) > 2 || !slices.Contains(got, "077") {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
 }
 
-// TestGrantIndexKnowsEveryOperation that a grant can hold: what it does not know it would never find.
-func TestGrantIndexKnowsEveryOperation(t *testing.T) {
+// TestGrantIndexCoversEveryOperation checks that the index can find grants for exactly the
+// grantable operations.
+func TestGrantIndexCoversEveryOperation(t *testing.T) {
 	permissions := []string{"ReEncryptFrom", "ReEncryptTo"}
 	for op := range kmsapi.Operations() {
 		permissions = append(permissions, op.Name)

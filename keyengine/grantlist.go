@@ -9,13 +9,14 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Grant returns a grant. Grants of a deleted key may remain for a while, so callers find the key first.
+// Grant returns a grant. A deleted key's grants are garbage collected lazily, so callers must first
+// check that the key exists.
 func (v *View) Grant(r GrantRef) (*Grant, bool) {
 	return load[Grant](v.rows, grantRow(r.Key, r.ID))
 }
 
-// GrantsTo yields the grants of a key whose grantee has exactly this ARN, by their ids. Of the newest state those that
-// end meanwhile may be left out.
+// GrantsTo yields the grants on key whose grantee is exactly grantee, in ID order. A View of the
+// latest state may omit grants that are deleted during the iteration.
 func (v *View) GrantsTo(key Ref, grantee string) iter.Seq2[string, *Grant] {
 	prefix := granteeRow(key, grantee, "")
 	return func(yield func(string, *Grant) bool) {
@@ -28,7 +29,7 @@ func (v *View) GrantsTo(key Ref, grantee string) iter.Seq2[string, *Grant] {
 	}
 }
 
-// indexedGrant returns a grant that an index names.
+// indexedGrant returns a grant referenced by an index row, and panics if the grant is missing.
 func (v *View) indexedGrant(r GrantRef) *Grant {
 	g, ok := v.Grant(r)
 	if !ok {
@@ -37,19 +38,19 @@ func (v *View) indexedGrant(r GrantRef) *Grant {
 	return g
 }
 
-// ListGrants answers the operation: the grants of a key, by their ids.
+// ListGrants returns a page of a key's grants in ID order.
 func (v *View) ListGrants(f Facts, in *kmsapi.ListGrantsRequest) (*kmsapi.ListGrantsResponse, error) {
 	t, err := v.manage(f, "ListGrants", in.KeyId)
 	if err != nil {
 		return nil, err
 	}
 	grantee := cmp.Or(val(in.GranteePrincipal), val(in.GranteeServicePrincipal))
-	prefix, start := grantRow(t.ref, ""), "" // what stands before the id in a row, and how the id begins
+	prefix, start := grantRow(t.ref, ""), "" // row prefix before the grant ID, and optional GrantId filter
 	switch {
 	case in.GranteePrincipal != nil && in.GranteeServicePrincipal != nil:
-		return nil, fault(kmsapi.ValidationException, "Specify either GranteePrincipal or GranteeServicePrincipal, not both.")
+		return nil, apiError(kmsapi.ValidationException, "Specify either GranteePrincipal or GranteeServicePrincipal, not both.")
 	case in.GranteeServicePrincipal != nil:
-		if err := f.serviceAlone("GranteeServicePrincipal", grantee, false); err != nil {
+		if err := f.requireService("GranteeServicePrincipal", grantee, false); err != nil {
 			return nil, err
 		}
 	}
@@ -70,7 +71,7 @@ func (v *View) ListGrants(f Facts, in *kmsapi.ListGrantsRequest) (*kmsapi.ListGr
 	for k := range page.rows {
 		r := GrantRef{t.ref, string(k[len(prefix):])}
 		g := v.indexedGrant(r)
-		if grantee == "" || f.shown(g.Grantee, g.GranteeID) == grantee {
+		if grantee == "" || f.displayPrincipal(g.Grantee, g.GranteeID) == grantee {
 			out.Grants = append(out.Grants, v.grantEntry(&f, r, g))
 		}
 	}
@@ -79,8 +80,8 @@ func (v *View) ListGrants(f Facts, in *kmsapi.ListGrantsRequest) (*kmsapi.ListGr
 	return out, nil
 }
 
-// ListRetirableGrants answers the operation: the grants of any key in this Region that a principal of
-// the caller's account may retire because they say so.
+// ListRetirableGrants returns a page of the grants in this Region that have the given retiring
+// principal.
 func (v *View) ListRetirableGrants(f Facts, in *kmsapi.ListRetirableGrantsRequest) (*kmsapi.ListGrantsResponse, error) {
 	name, err := v.onePrincipal("Retiring", in.RetiringPrincipal, in.RetiringServicePrincipal)
 	if err != nil {
@@ -98,9 +99,9 @@ func (v *View) ListRetirableGrants(f Facts, in *kmsapi.ListRetirableGrantsReques
 	for k := range page.rows {
 		r := parseGrantRef(k[len(prefix):])
 		if l, ok := v.Family(r.Key); !ok || !live(l) {
-			continue // a deleted key's, on its way out
+			continue // the key is deleted and the grant awaits garbage collection
 		}
-		if g := v.indexedGrant(r); f.shown(g.Retiring, g.RetiringID) == name {
+		if g := v.indexedGrant(r); f.displayPrincipal(g.Retiring, g.RetiringID) == name {
 			out.Grants = append(out.Grants, v.grantEntry(&f, r, g))
 		}
 	}
@@ -109,30 +110,30 @@ func (v *View) ListRetirableGrants(f Facts, in *kmsapi.ListRetirableGrantsReques
 	return out, nil
 }
 
-// authorizeRetirable decides whether the caller may list the grants that a principal may retire.
+// authorizeRetirable authorizes ListRetirableGrants for the retiring principal name.
 func (v *View) authorizeRetirable(f Facts, name string) error {
 	if isService(name) {
-		return f.serviceAlone("RetiringServicePrincipal", name, true)
+		return f.requireService("RetiringServicePrincipal", name, true)
 	}
 	if err := v.AuthorizeAlone(f, "ListRetirableGrants", name); err != nil {
 		return err
 	}
 	if p, _ := arn.ParsePrincipal(name); p.Account != f.Caller.Account {
-		return fault(kmsapi.AccessDeniedException,
+		return apiError(kmsapi.AccessDeniedException,
 			"User: %s is not authorized to perform: kms:ListRetirableGrants on resource: %s", f.Caller.ARN, name)
 	}
 	return nil
 }
 
-// grantEntry is a grant as callers see it.
+// grantEntry converts a grant to its API representation.
 func (v *View) grantEntry(f *Facts, r GrantRef, g *Grant) kmsapi.GrantListEntry {
 	e := kmsapi.GrantListEntry{
 		KeyId: new(v.place.keyARN(v.place.Region, r.Key)), GrantId: new(r.ID), Name: new(g.Name),
 		CreationDate:   timestamp(g.CreatedAt),
 		IssuingAccount: new("arn:" + v.place.Partition + ":iam::" + g.Issuer + ":root"),
 	}
-	e.GranteePrincipal, e.GranteeServicePrincipal = principalOrService(f.shown(g.Grantee, g.GranteeID))
-	e.RetiringPrincipal, e.RetiringServicePrincipal = principalOrService(f.shown(g.Retiring, g.RetiringID))
+	e.GranteePrincipal, e.GranteeServicePrincipal = principalOrService(f.displayPrincipal(g.Grantee, g.GranteeID))
+	e.RetiringPrincipal, e.RetiringServicePrincipal = principalOrService(f.displayPrincipal(g.Retiring, g.RetiringID))
 	for _, op := range slices.Sorted(slices.Values(g.Operations)) {
 		e.Operations = append(e.Operations, kmsapi.GrantOperation(op))
 	}
@@ -147,7 +148,8 @@ func (v *View) grantEntry(f *Facts, r GrantRef, g *Grant) kmsapi.GrantListEntry 
 	return e
 }
 
-// principalOrService is a grant's principal in the member that is for it.
+// principalOrService returns name as either a principal ARN or a service principal, for the
+// separate API fields.
 func principalOrService(name string) (principal, service *string) {
 	switch {
 	case name == "":

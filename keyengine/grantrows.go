@@ -9,22 +9,22 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 )
 
-// The events of grants.
+// Grant events.
 type (
-	// GrantCreated gives a key a grant.
+	// GrantCreated records a new grant on a key.
 	GrantCreated struct {
 		Account string `cbor:"1,keyasint"`
 		KeyID   string `cbor:"2,keyasint"`
 		GrantID string `cbor:"3,keyasint"`
 		Grant   Grant  `cbor:"4,keyasint"`
 	}
-	// GrantRetired ends a grant at the request of its grantee or retiring principal.
+	// GrantRetired records the deletion of a grant by its grantee or retiring principal.
 	GrantRetired struct {
 		Account string `cbor:"1,keyasint"`
 		KeyID   string `cbor:"2,keyasint"`
 		GrantID string `cbor:"3,keyasint"`
 	}
-	// GrantRevoked ends a grant at a key administrator's request.
+	// GrantRevoked records the deletion of a grant by a key administrator.
 	GrantRevoked struct {
 		Account string `cbor:"1,keyasint"`
 		KeyID   string `cbor:"2,keyasint"`
@@ -32,20 +32,20 @@ type (
 	}
 )
 
-// The rows of grants. A bar ends a principal, which cannot contain one.
+// Row prefixes for grants. A "|" terminates the principal, which cannot contain that character.
 //
 //	g/<account>/<key id>/<grant id>                    Grant
-//	g/to/<account>/<key id>/<principal>|<grant id>     empty: the grants of a grantee
-//	g/by/<principal>|<account>/<key id>/<grant id>     empty: the grants that a principal may retire
-//	g/same/<account>/<key id>/<32 bytes>               grant id: the named grant with these parameters
-//	g/gone                                             deleted keys that still have rows of grants
+//	g/to/<account>/<key id>/<principal>|<grant id>     index by grantee
+//	g/by/<principal>|<account>/<key id>/<grant id>     index by retiring principal
+//	g/same/<account>/<key id>/<32 bytes>               ID of the named grant with this parameter hash
+//	g/gone                                             deleted keys whose grants await garbage collection
 //	c/grants/<account>/<key id>                        number of grants
 const (
 	prefixGrant      = "g/"
 	prefixGrantee    = "g/to/"
 	prefixRetiring   = "g/by/"
-	prefixSameGrant  = "g/same/"
-	rowGone          = "g/gone"
+	prefixNamedGrant = "g/same/"
+	rowSweepQueue    = "g/gone"
 	prefixGrantCount = "c/grants/"
 )
 
@@ -57,7 +57,8 @@ func granteeRow(key Ref, principal, id string) []byte {
 	return []byte(prefixGrantee + key.String() + "/" + principal + "|" + id)
 }
 
-// retiringRow is the index row of a grant; of the zero GrantRef, how all rows of the principal begin.
+// retiringRow returns a grant's row in the index by retiring principal. For a zero GrantRef it
+// returns the prefix of all the principal's rows.
 func retiringRow(principal string, r GrantRef) []byte {
 	row := []byte(prefixRetiring + principal + "|")
 	if r == (GrantRef{}) {
@@ -66,14 +67,14 @@ func retiringRow(principal string, r GrantRef) []byte {
 	return append(row, r.Key.String()+"/"+r.ID...)
 }
 
-// parseGrantRef reads "<account>/<key id>/<grant id>", the end of a row's key.
+// parseGrantRef parses the row key suffix "<account>/<key id>/<grant id>".
 func parseGrantRef(tail []byte) GrantRef {
 	i := bytes.LastIndexByte(tail, '/')
 	return GrantRef{Key: parseRef(tail[:i]), ID: string(tail[i+1:])}
 }
 
-// parameters are what named grants have in common that are the same: when one was made and in what order its operations
-// stand is no parameter.
+// parameters returns a canonical encoding of the grant for detecting duplicate named grants. It
+// ignores the creation time and the order of operations.
 func (g *Grant) parameters() []byte {
 	p := *g
 	p.CreatedAt = 0
@@ -81,13 +82,13 @@ func (g *Grant) parameters() []byte {
 	return canonical.Marshal(p)
 }
 
-// sameGrantRow is the row of the named grant with g's parameters.
-func sameGrantRow(key Ref, g *Grant) []byte {
+// namedGrantRow returns the index row that maps a named grant's parameters to its ID.
+func namedGrantRow(key Ref, g *Grant) []byte {
 	sum := sha256.Sum256(g.parameters())
-	return append([]byte(prefixSameGrant+key.String()+"/"), sum[:]...)
+	return append([]byte(prefixNamedGrant+key.String()+"/"), sum[:]...)
 }
 
-// namedGrantID is the id of a grant with a name: the same whenever it is made.
+// namedGrantID derives a named grant's ID deterministically from its key and parameters.
 func namedGrantID(keyARN string, g *Grant) string {
 	sum := sha256.Sum256(append([]byte(keyARN+"|"), g.parameters()...))
 	return hex.EncodeToString(sum[:])
@@ -95,21 +96,22 @@ func namedGrantID(keyARN string, g *Grant) string {
 
 func grantCount(key Ref) string { return prefixGrantCount + key.String() }
 
-// sameGrant finds the grant of g's name and parameters. A grant without a name is like no other.
-func (v *View) sameGrant(key Ref, g *Grant) (id string, ok bool) {
+// findNamedGrant returns the ID of an existing grant with g's name and parameters. Unnamed grants
+// never match.
+func (v *View) findNamedGrant(key Ref, g *Grant) (id string, ok bool) {
 	if g.Name == "" {
 		return "", false
 	}
-	b, ok := v.rows.Get(sameGrantRow(key, g))
-	if !ok && g.GranteeID+g.RetiringID != "" { // it may be from before Level13
+	b, ok := v.rows.Get(namedGrantRow(key, g))
+	if !ok && g.GranteeID+g.RetiringID != "" { // grants created before Level13 have no principal IDs
 		earlier := *g
 		earlier.GranteeID, earlier.RetiringID = "", ""
-		b, ok = v.rows.Get(sameGrantRow(key, &earlier))
+		b, ok = v.rows.Get(namedGrantRow(key, &earlier))
 	}
 	return string(b), ok
 }
 
-// grantIndex are the rows that a grant has beside its own.
+// grantIndex returns a grant's rows in the grantee and retiring principal indexes.
 func grantIndex(r GrantRef, g *Grant) [][]byte {
 	index := [][]byte{granteeRow(r.Key, g.Grantee, r.ID)}
 	if g.Retiring != "" {
@@ -125,22 +127,22 @@ func (e GrantCreated) evolve(s state) {
 		s.mark(k)
 	}
 	if e.Grant.Name != "" {
-		s.Put(sameGrantRow(r.Key, &e.Grant), []byte(r.ID))
+		s.Put(namedGrantRow(r.Key, &e.Grant), []byte(r.ID))
 	}
 	s.add(grantCount(r.Key), +1)
 }
 
-func (e GrantRetired) evolve(s state) { s.endGrant(GrantRef{Ref{e.Account, e.KeyID}, e.GrantID}) }
+func (e GrantRetired) evolve(s state) { s.deleteGrant(GrantRef{Ref{e.Account, e.KeyID}, e.GrantID}) }
 
-func (e GrantRevoked) evolve(s state) { s.endGrant(GrantRef{Ref{e.Account, e.KeyID}, e.GrantID}) }
+func (e GrantRevoked) evolve(s state) { s.deleteGrant(GrantRef{Ref{e.Account, e.KeyID}, e.GrantID}) }
 
-func (s state) endGrant(r GrantRef) {
+func (s state) deleteGrant(r GrantRef) {
 	if s.dropGrant(r) {
 		s.add(grantCount(r.Key), -1)
 	}
 }
 
-// dropGrant removes the rows of a grant, if there is one.
+// dropGrant deletes a grant and its index rows, and reports whether the grant existed.
 func (s state) dropGrant(r GrantRef) bool {
 	g, ok := load[Grant](s, grantRow(r.Key, r.ID))
 	if !ok {
@@ -151,15 +153,16 @@ func (s state) dropGrant(r GrantRef) bool {
 		s.Delete(k)
 	}
 	if g.Name != "" {
-		s.Delete(sameGrantRow(r.Key, g))
+		s.Delete(namedGrantRow(r.Key, g))
 	}
 	return true
 }
 
-// GrantsOf is how the keys of the rows begin that list the grants of a key to a grantee.
+// GrantsOf returns the prefix of the index rows for the grants on key to grantee.
 func GrantsOf(key Ref, grantee string) string { return string(granteeRow(key, grantee, "")) }
 
-// GranteeOfRow parts the key of a row that lists a grant: how the rows of its key and grantee begin, and its id.
+// GranteeOfRow splits a grantee index row into its [GrantsOf] prefix and the grant ID. It returns
+// false for other rows.
 func GranteeOfRow(row []byte) (prefix, id []byte, ok bool) {
 	if !bytes.HasPrefix(row, []byte(prefixGrantee)) {
 		return nil, nil, false

@@ -15,20 +15,20 @@ const (
 	bills  = "arn:aws:logs:us-east-1:111122223333:log-group:bills"
 )
 
-// service is a service that calls for a resource of a customer's.
-func (w *world) service(t *testing.T, name, source string) keyengine.Facts {
-	f := w.asker(t, policy.Service, "", "", nil)
+// service returns Facts for an AWS service principal that acts on behalf of the resource source.
+func (w *fixture) service(t *testing.T, name, source string) keyengine.Facts {
+	f := w.caller(t, policy.Service, "", "", nil)
 	f.Asker.Who = &policy.Principal{Kind: policy.Service, ARN: name, Service: name}
 	f.Caller.ARN = name
 	f.Asker.Given = policy.Values{"aws:sourcearn": {source}}
 	return f
 }
 
-// TestServiceUsesItsGrant: a service may do what its grant says, for the resource that it names. Other callers need not
-// name a resource.
-func TestServiceUsesItsGrant(t *testing.T) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+// TestServiceGrants checks that a grant's SourceArn constraint restricts service principals but not
+// other callers.
+func TestServiceGrants(t *testing.T) {
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	const operations = `"Operations":["Encrypt","DescribeKey","ReEncryptFrom","CreateGrant","RetireGrant"]`
@@ -41,7 +41,7 @@ func TestServiceUsesItsGrant(t *testing.T) {
 	child := func(source string) string {
 		return `{"KeyId":"` + key + `","GranteeServicePrincipal":"` + logs + `","RetiringServicePrincipal":"` + logs + `","Operations":["Encrypt"],"Constraints":{"SourceArn":"` + source + `"}}`
 	}
-	forOrders, user := w.service(t, logs, orders), w.asker(t, policy.User, "user/u", account, nil)
+	forOrders, user := w.service(t, logs, orders), w.caller(t, policy.User, "user/u", account, nil)
 	for _, c := range []struct {
 		what     string
 		who      keyengine.Facts
@@ -58,14 +58,14 @@ func TestServiceUsesItsGrant(t *testing.T) {
 		{"another key", forOrders, "Encrypt", strings.Replace(encrypt, "$k1", "$k2", 1), false},
 		{"another service", w.service(t, "sns.amazonaws.com", orders), "Encrypt", encrypt, false},
 		{"a user calls without a source", user, "Encrypt", encrypt, true},
-		{"another user", w.asker(t, policy.User, "user/v", account, nil), "Encrypt", encrypt, false},
+		{"another user", w.caller(t, policy.User, "user/v", account, nil), "Encrypt", encrypt, false},
 		{"a grant of the grant, for the same resource", forOrders, "CreateGrant", child(orders), true},
 		{"a grant of the grant, for another", forOrders, "CreateGrant", child(bills), false},
 		{"the retiring service may not use it", w.service(t, "sns.amazonaws.com", ""), "Encrypt", encrypt, false},
 		{"the retiring service lists it", w.service(t, "sns.amazonaws.com", ""), "ListRetirableGrants", `{"RetiringServicePrincipal":"sns.amazonaws.com"}`, true},
 		{"another service does not", forOrders, "ListRetirableGrants", `{"RetiringServicePrincipal":"sns.amazonaws.com"}`, false},
-		{"nor does a user", w.asker(t, policy.Root, "root", account, nil), "ListRetirableGrants", `{"RetiringServicePrincipal":"sns.amazonaws.com"}`, false},
-		{"a user does not filter by services", w.asker(t, policy.Root, "root", account, nil), "ListGrants", `{"KeyId":"$k1","GranteeServicePrincipal":"` + logs + `"}`, false},
+		{"nor does a user", w.caller(t, policy.Root, "root", account, nil), "ListRetirableGrants", `{"RetiringServicePrincipal":"sns.amazonaws.com"}`, false},
+		{"a user does not filter by services", w.caller(t, policy.Root, "root", account, nil), "ListGrants", `{"KeyId":"$k1","GranteeServicePrincipal":"` + logs + `"}`, false},
 		{"it retires it, whomever it calls for", w.service(t, "sns.amazonaws.com", ""), "RetireGrant", `{"KeyId":"` + key + `","GrantId":"$g1"}`, true},
 		{"the grantee retires the other", w.service(t, logs, ""), "RetireGrant", `{"KeyId":"` + key + `","GrantId":"$g2"}`, true},
 	} {
@@ -77,10 +77,11 @@ func TestServiceUsesItsGrant(t *testing.T) {
 	w.check(t)
 }
 
-// TestConditionsOfServiceGrants asks for the condition keys that speak of services, and for those about a key's policies and use.
-func TestConditionsOfServiceGrants(t *testing.T) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+// TestServiceConditionKeys checks the condition keys for service grants, policy names and key
+// usage.
+func TestServiceConditionKeys(t *testing.T) {
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	w.must(t, "us-east-1", "CreateKey", `{"KeySpec":"ML_KEM_512","KeyUsage":"ENCAPSULATE_DECAPSULATE"}`)
 	grant := `{"KeyId":"$k1","DryRun":true,"GranteeServicePrincipal":"` + logs + `","RetiringServicePrincipal":"sns.amazonaws.com","Operations":["Decrypt"],"Constraints":{"SourceArn":"` + orders + `"}}`
@@ -91,7 +92,7 @@ func TestConditionsOfServiceGrants(t *testing.T) {
 		{`{"Null":{"kms:GranteePrincipal":"true","kms:GrantConstraintType":"true"}}`, "CreateGrant", grant},
 		{`{"StringEquals":{"kms:EncapsulationAlgorithm":"ML_KEM"}}`, "Encapsulate", `{"KeyId":"$k2","EncapsulationAlgorithm":"ML_KEM"}`},
 		{`{"StringEquals":{"kms:PolicyName":"default"}}`, "GetKeyPolicy", `{"KeyId":"$k1"}`},
-		{`{"StringEquals":{"kms:PolicyName":"default"}}`, "PutKeyPolicy", `{"KeyId":"$k1","PolicyName":"default","Policy":"` + quote(open()) + `"}`},
+		{`{"StringEquals":{"kms:PolicyName":"default"}}`, "PutKeyPolicy", `{"KeyId":"$k1","PolicyName":"default","Policy":"` + quote(delegatingPolicy()) + `"}`},
 		{`{"Null":{"kms:PolicyName":"true"}}`, "DescribeKey", `{"KeyId":"$k1"}`},
 		{`{"NumericEquals":{"kms:TrailingDaysWithoutKeyUsage":"0"}}`, "DisableKey", `{"KeyId":"$k1"}`},
 		{`{"Null":{"kms:TrailingDaysWithoutKeyUsage":"true"}}`, "EnableKey", `{"KeyId":"$k1"}`},
@@ -101,7 +102,7 @@ func TestConditionsOfServiceGrants(t *testing.T) {
 			if !allowed {
 				iam = append(iam, allow("kms:*", "*"))
 			}
-			err := w.try(t, s, w.asker(t, policy.User, "user/u", account, nil, iam...), c.op, c.body)
+			err := w.try(t, s, w.caller(t, policy.User, "user/u", account, nil, iam...), c.op, c.body)
 			if denied := codeOf(err) == kmsapi.AccessDeniedException; denied == allowed || allowed && err != nil && codeOf(err) != kmsapi.DryRunOperationException {
 				t.Errorf("%s %s: %v", effect, c.condition, err)
 			}
@@ -109,13 +110,14 @@ func TestConditionsOfServiceGrants(t *testing.T) {
 	}
 }
 
-// TestDaysWithoutUse counts whole days since the last use, or since the key was made.
+// TestDaysWithoutUse checks that kms:TrailingDaysWithoutKeyUsage counts whole days since the last
+// use or since creation.
 func TestDaysWithoutUse(t *testing.T) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	idle := func(days string) bool {
-		who := w.asker(t, policy.User, "user/u", account, nil, `{"Effect":"Allow","Action":"kms:*","Resource":"*","Condition":{"NumericEquals":{"kms:TrailingDaysWithoutKeyUsage":"`+days+`"}}}`)
+		who := w.caller(t, policy.User, "user/u", account, nil, `{"Effect":"Allow","Action":"kms:*","Resource":"*","Condition":{"NumericEquals":{"kms:TrailingDaysWithoutKeyUsage":"`+days+`"}}}`)
 		return w.try(t, s, who, "DisableKey", `{"KeyId":"$k1"}`) == nil
 	}
 	const day = 24 * 60 * 60 * 1000

@@ -2,73 +2,76 @@ package keyengine
 
 import "slices"
 
-// The grants of a deleted key are out of reach at once. Their rows go in small steps, a few with the
-// deletion and a few with each command after it: a key may have so many that removing them in one
-// record would hold up the Region for longer than a revocation may take.
+// Batch sizes for garbage collecting a deleted key's grants. The grants stop working immediately,
+// but their rows are deleted incrementally: removing tens of thousands in one log record would
+// stall the Region for longer than a revocation may take.
 const (
-	dropAtOnce  = 256 // grants, with the deletion of their key
-	sweepAtOnce = 8   // grants, with each later command
+	deleteBatchSize = 256 // grants removed when the key is deleted
+	sweepBatchSize  = 8   // grants removed by each later command
 )
 
-// gone is the value of the row g/gone: the keys to be swept, the first to go first.
-type gone struct {
+// sweepQueue is the value of the g/gone row: a FIFO queue of deleted keys that still have grant
+// rows.
+type sweepQueue struct {
 	_    struct{} `cbor:",toarray"`
 	Keys []string // <account>/<key id>
 }
 
-// forgetGrants removes the grants of a deleted key, or leaves the rest of them to sweepGrants.
-func (s state) forgetGrants(key Ref) {
+// deleteKeyGrants removes the first batch of a deleted key's grants and queues any remainder for
+// sweepGrants.
+func (s state) deleteKeyGrants(key Ref) {
 	s.Delete([]byte(grantCount(key)))
-	if !s.dropGrants(key, dropAtOnce) {
-		queue := s.gone()
+	if !s.dropGrants(key, deleteBatchSize) {
+		queue := s.loadSweepQueue()
 		queue.Keys = append(queue.Keys, key.String())
-		s.putGone(queue)
+		s.putSweepQueue(queue)
 	}
 }
 
-// sweepGrants goes on with the removal of grants whose key is deleted, and reports whether there may be more.
+// sweepGrants removes one batch of a deleted key's grants and reports whether more may remain.
 func (s state) sweepGrants() (more bool) {
-	queue := s.gone()
+	queue := s.loadSweepQueue()
 	if len(queue.Keys) == 0 {
 		return false
 	}
-	if s.dropGrants(parseRef([]byte(queue.Keys[0])), sweepAtOnce) {
+	if s.dropGrants(parseRef([]byte(queue.Keys[0])), sweepBatchSize) {
 		queue.Keys = slices.Delete(queue.Keys, 0, 1)
-		s.putGone(queue)
+		s.putSweepQueue(queue)
 	}
 	return true
 }
 
-// finishSweep removes what is left of a deleted key's grants before another replica takes its place:
-// that one has the same name, and would have them.
+// finishSweep removes all remaining grants of a deleted replica before it is re-created. The new
+// replica has the same key ID and would otherwise inherit them.
 func (s state) finishSweep(key Ref) {
-	queue := s.gone()
+	queue := s.loadSweepQueue()
 	i := slices.Index(queue.Keys, key.String())
 	if i < 0 {
 		return
 	}
-	for !s.dropGrants(key, dropAtOnce) {
+	for !s.dropGrants(key, deleteBatchSize) {
 	}
 	queue.Keys = slices.Delete(queue.Keys, i, i+1)
-	s.putGone(queue)
+	s.putSweepQueue(queue)
 }
 
-func (s state) gone() *gone {
-	if queue, ok := load[gone](s, []byte(rowGone)); ok {
+func (s state) loadSweepQueue() *sweepQueue {
+	if queue, ok := load[sweepQueue](s, []byte(rowSweepQueue)); ok {
 		return queue
 	}
-	return new(gone)
+	return new(sweepQueue)
 }
 
-func (s state) putGone(queue *gone) {
+func (s state) putSweepQueue(queue *sweepQueue) {
 	if len(queue.Keys) == 0 {
-		s.Delete([]byte(rowGone))
+		s.Delete([]byte(rowSweepQueue))
 		return
 	}
-	s.put([]byte(rowGone), queue)
+	s.put([]byte(rowSweepQueue), queue)
 }
 
-// dropGrants removes at most n grants of a key and reports whether there are no more.
+// dropGrants removes up to n of a key's grants and reports whether the key is known to have none
+// left.
 func (s state) dropGrants(key Ref, n int) (done bool) {
 	prefix := grantRow(key, "")
 	found := keysWith(s, prefix, n)

@@ -7,21 +7,24 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// A key policy and a grant hold a user or role itself, not its name: one that is deleted and made anew has another unique
-// id, and gets nothing from what was written before.
+// Key policies and grants bind to the unique ID of an IAM user or role, as in AWS. A principal that
+// is deleted and re-created under the same name gets a new ID and does not inherit the old access.
 
-// Identify returns the unique id of the user or role with an ARN; empty: it is neither, or of an account that nobody
-// here knows. It returns false if there is nobody with that ARN.
+// Identify returns the unique ID of the IAM user or role with the given ARN. The ID is empty for
+// other kinds of principal and for unknown accounts. It returns false if the principal does not
+// exist.
 type Identify func(principal string) (id string, ok bool)
 
-// Identified is a user or role as it was when a policy named it.
+// Identified pairs the ARN of an IAM user or role with the unique ID it had when a key policy was
+// stored.
 type Identified struct {
 	_   struct{} `cbor:",toarray"`
 	ARN string
 	ID  string
 }
 
-// idOf is the unique id that a grant remembers of a principal; empty: its name counts alone.
+// idOf returns the unique ID to store for a principal, or "" if the principal is matched by name
+// only.
 func (d *draft) idOf(principal string) string {
 	if d.facts.Identify == nil || d.Level() < Level13 {
 		return ""
@@ -30,8 +33,9 @@ func (d *draft) idOf(principal string) string {
 	return id
 }
 
-// identified are the users and roles that a key policy names, each once and sorted.
-func (d *draft) identified(text string) (list []Identified) {
+// principalIDs returns the unique IDs of the users and roles in a key policy, sorted by ARN and
+// without duplicates.
+func (d *draft) principalIDs(text string) (list []Identified) {
 	if d.facts.Identify == nil || text == "" {
 		return nil
 	}
@@ -48,7 +52,8 @@ func (d *draft) identified(text string) (list []Identified) {
 	return slices.Compact(list)
 }
 
-// idOf is the unique id that the key's policy remembers of a user or role; empty: the name counts alone.
+// idOf returns the unique ID stored with the key policy for a principal ARN, or "" if the principal
+// is matched by name only.
 func (k *Key) idOf(arn string) string {
 	for _, p := range k.PolicyIDs {
 		if p.ARN == arn {
@@ -58,8 +63,9 @@ func (k *Key) idOf(arn string) string {
 	return ""
 }
 
-// shown is a principal as callers see it: by its unique id once it is gone, whoever has its name now.
-func (f *Facts) shown(principal, id string) string {
+// displayPrincipal returns a principal as API responses show it: its ARN, or its unique ID if it
+// has been deleted, even if the name has since been reused.
+func (f *Facts) displayPrincipal(principal, id string) string {
 	if id == "" || f.Identify == nil {
 		return principal
 	}
@@ -69,11 +75,11 @@ func (f *Facts) shown(principal, id string) string {
 	return id
 }
 
-// gone are the unique ids of those who are gone, by their ARNs.
-func (f *Facts) gone(list []Identified) map[string]string {
+// deletedPrincipals maps the ARN of each deleted principal in list to its former unique ID.
+func (f *Facts) deletedPrincipals(list []Identified) map[string]string {
 	ids := map[string]string{}
 	for _, p := range list {
-		if f.shown(p.ARN, p.ID) == p.ID {
+		if f.displayPrincipal(p.ARN, p.ID) == p.ID {
 			ids[p.ARN] = p.ID
 		}
 	}

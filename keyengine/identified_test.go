@@ -9,7 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// iam is who there is in an account: unique ids by ARN.
+// iam is a fake identity directory that maps principal ARNs to unique IDs.
 type iam map[string]string
 
 func (i iam) identify(arn string) (id string, ok bool) {
@@ -20,10 +20,11 @@ func (i iam) identify(arn string) (id string, ok bool) {
 	return id, ok
 }
 
-// roleWorld is a Region with a key whose policy lets the role app use it, and an account that can change.
-type roleWorld struct {
-	*world
-	s     *site
+// roleFixture is one Region with a key whose policy allows the role "app", and a mutable identity
+// directory.
+type roleFixture struct {
+	*fixture
+	s     *testRegion
 	t     *testing.T
 	iam   iam
 	admin keyengine.Facts
@@ -35,25 +36,25 @@ const (
 	second = "AROASECONDSECONDSEC02"
 )
 
-var appPolicy = open(`{"Effect":"Allow","Principal":{"AWS":["` + app + `"]},"Action":"kms:*","Resource":"*"}`)
+var appPolicy = delegatingPolicy(`{"Effect":"Allow","Principal":{"AWS":["` + app + `"]},"Action":"kms:*","Resource":"*"}`)
 
-func newRoleWorld(t *testing.T, level uint32) *roleWorld {
-	w := &roleWorld{world: newWorld("us-east-1"), t: t, iam: iam{app: first}}
-	w.s = w.sites["us-east-1"]
+func newRoleFixture(t *testing.T, level uint32) *roleFixture {
+	w := &roleFixture{fixture: newFixture("us-east-1"), t: t, iam: iam{app: first}}
+	w.s = w.byRegion["us-east-1"]
 	w.raise(level)
-	w.admin = w.asker(t, policy.User, "user/admin", account, nil, allow("kms:*", "*"))
+	w.admin = w.caller(t, policy.User, "user/admin", account, nil, allow("kms:*", "*"))
 	w.admin.Identify = w.iam.identify
 	w.as(w.admin, "CreateKey", `{"Policy":"`+quote(appPolicy)+`"}`)
 	return w
 }
 
-func (w *roleWorld) raise(level uint32) {
+func (w *roleFixture) raise(level uint32) {
 	if _, err := w.decide(w.s, account, keyengine.RaiseLevel{Level: level}); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *roleWorld) as(f keyengine.Facts, op, body string) any {
+func (w *roleFixture) as(f keyengine.Facts, op, body string) any {
 	w.t.Helper()
 	reply, err := w.attempt(w.t, w.s, f, op, body)
 	if err != nil {
@@ -62,20 +63,20 @@ func (w *roleWorld) as(f keyengine.Facts, op, body string) any {
 	return reply
 }
 
-// role is a session of the role app as it is now.
-func (w *roleWorld) role() keyengine.Facts {
-	f := w.asker(w.t, policy.RoleSession, "role/app", account, nil)
+// role returns Facts for a session of the role "app" with its current unique ID.
+func (w *roleFixture) role() keyengine.Facts {
+	f := w.caller(w.t, policy.RoleSession, "role/app", account, nil)
 	f.Asker.Who.Role, f.Asker.Who.ARN, f.Asker.Who.UserID = app, "arn:aws:sts::111122223333:assumed-role/app/s", w.iam[app]+":s"
 	f.Identify = w.iam.identify
 	return f
 }
 
-func (w *roleWorld) may(op string) bool {
+func (w *roleFixture) may(op string) bool {
 	w.t.Helper()
 	return w.try(w.t, w.s, w.role(), op, `{"KeyId":"$k1"}`) == nil
 }
 
-func (w *roleWorld) policyNames(want string) {
+func (w *roleFixture) policyNames(want string) {
 	w.t.Helper()
 	out := w.as(w.admin, "GetKeyPolicy", `{"KeyId":"$k1"}`).(*kmsapi.GetKeyPolicyResponse)
 	if !strings.Contains(*out.Policy, `"AWS" : "`+want+`"`) {
@@ -83,9 +84,10 @@ func (w *roleWorld) policyNames(want string) {
 	}
 }
 
-// TestARoleThatIsMadeAnew gets nothing from the policy that held the earlier one, until the policy is put again.
-func TestARoleThatIsMadeAnew(t *testing.T) {
-	w := newRoleWorld(t, keyengine.Level13)
+// TestRecreatedRoleLosesPolicyAccess checks that a re-created role has no access until the key
+// policy is put again.
+func TestRecreatedRoleLosesPolicyAccess(t *testing.T) {
+	w := newRoleFixture(t, keyengine.Level13)
 	w.policyNames(app)
 	if !w.may("DisableKey") {
 		t.Error("the role that the policy names is denied")
@@ -104,11 +106,11 @@ func TestARoleThatIsMadeAnew(t *testing.T) {
 		t.Error("a new role has the access of the one before")
 	}
 	why := w.role()
-	var told keyengine.AuthDecision
-	why.Asker.Explain, why.Asker.Decided = true, func(d keyengine.AuthDecision) { told = d }
+	var decisions keyengine.AuthDecision
+	why.Asker.Explain, why.Asker.Decided = true, func(d keyengine.AuthDecision) { decisions = d }
 	_ = w.try(t, w.s, why, "DisableKey", `{"KeyId":"$k1"}`)
-	if len(told.Near) != 1 || !strings.Contains(told.Near[0].Failed[0], app+" was "+first+" when the policy was put, and is another one now") {
-		t.Errorf("explained as %+v", told.Near)
+	if len(decisions.Near) != 1 || !strings.Contains(decisions.Near[0].Failed[0], app+" was "+first+" when the policy was put, and is another one now") {
+		t.Errorf("explained as %+v", decisions.Near)
 	}
 
 	w.as(w.admin, "PutKeyPolicy", `{"KeyId":"$k1","Policy":"`+quote(appPolicy)+`"}`)
@@ -118,10 +120,11 @@ func TestARoleThatIsMadeAnew(t *testing.T) {
 	}
 }
 
-// TestAGrantToARoleThatIsMadeAnew: grants hold the earlier role, too, and only that one can retire them.
-func TestAGrantToARoleThatIsMadeAnew(t *testing.T) {
-	w := newRoleWorld(t, keyengine.Level13)
-	w.as(w.admin, "PutKeyPolicy", `{"KeyId":"$k1","Policy":"`+quote(open())+`"}`)
+// TestRecreatedRoleLosesGrants checks that a re-created role can neither use nor retire the old
+// role's grants.
+func TestRecreatedRoleLosesGrants(t *testing.T) {
+	w := newRoleFixture(t, keyengine.Level13)
+	w.as(w.admin, "PutKeyPolicy", `{"KeyId":"$k1","Policy":"`+quote(delegatingPolicy())+`"}`)
 	grant := `{"KeyId":"$k1","GranteePrincipal":"` + app + `","RetiringPrincipal":"` + app + `","Operations":["DescribeKey"],"Name":"n"}`
 	made := w.as(w.admin, "CreateGrant", grant).(*kmsapi.CreateGrantResponse)
 	retire := `{"KeyId":"arn:aws:kms:us-east-1:111122223333:key/$k1","GrantId":"` + *made.GrantId + `","DryRun":true}`
@@ -148,9 +151,10 @@ func TestAGrantToARoleThatIsMadeAnew(t *testing.T) {
 	}
 }
 
-// TestNamesFromBeforeLevel13: what was written below the level holds whoever has the name, also when the level has risen.
-func TestNamesFromBeforeLevel13(t *testing.T) {
-	w := newRoleWorld(t, keyengine.Level12)
+// TestPrincipalsBeforeLevel13MatchByName checks that policies and grants stored below Level13 keep
+// matching by name after an upgrade.
+func TestPrincipalsBeforeLevel13MatchByName(t *testing.T) {
+	w := newRoleFixture(t, keyengine.Level12)
 	grant := `{"KeyId":"$k1","GranteePrincipal":"` + app + `","Operations":["DescribeKey"],"Name":"n"}`
 	before := w.as(w.admin, "CreateGrant", grant).(*kmsapi.CreateGrantResponse)
 	w.raise(keyengine.Level13)

@@ -9,28 +9,28 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// naming is which identifiers an operation takes.
-type naming uint8
+// idForms is the set of key identifier forms that an operation accepts.
+type idForms uint8
 
 const (
-	byKey        naming = iota // key id, key ARN
-	byKeyOrAlias               // and alias name, alias ARN
-	byARN                      // key ARN alone
+	byKey        idForms = iota // key ID or key ARN
+	byKeyOrAlias                // key ID, key ARN, alias name or alias ARN
+	byARN                       // key ARN only
 )
 
-// target is the key that a call names, found in this Region.
+// target is the key in this Region that a request operates on.
 type target struct {
-	ref   Ref
-	arn   string
-	view  *View
-	local *family.Local
-	own   *readied // once a decision needed it
-	op    string   // what the caller asks for; empty: the Region does
-	other string   // the Region or the material that the command names beside the key
+	ref       Ref
+	arn       string
+	view      *View
+	local     *family.Local
+	parsedRow *parsedKey // cached by parsed
+	op        string     // requested operation; empty for internal lookups
+	other     string     // other Region or key material ID in the request, for error messages
 }
 
-// resolve finds the key that a caller's identifier names, and decides whether the caller may do op to it.
-func (v *View) resolve(f Facts, op, id string, n naming) (*target, error) {
+// resolve finds the key for a client-supplied identifier and authorizes op on it.
+func (v *View) resolve(f Facts, op, id string, n idForms) (*target, error) {
 	t, err := v.locate(f, op, id, n)
 	if err != nil {
 		return nil, err
@@ -38,45 +38,46 @@ func (v *View) resolve(f Facts, op, id string, n naming) (*target, error) {
 	return t, t.authorize(f, op)
 }
 
-// locate finds the key that a caller's identifier names: syntax first, then Region and account, then
-// existence. Of keys of other accounts nothing is said, not even whether they exist.
-func (v *View) locate(f Facts, op, id string, n naming) (*target, error) {
+// locate finds the key for a client-supplied identifier, without authorizing. It checks syntax,
+// then Region and account, then existence. It never reveals whether a key in another account
+// exists.
+func (v *View) locate(f Facts, op, id string, n idForms) (*target, error) {
 	name, err := arn.Parse(id)
 	switch {
 	case err != nil && strings.HasPrefix(id, "arn:"):
 		return nil, v.malformedARN(f, op, id)
 	case n == byARN && !name.Form.IsARN():
-		return nil, fault(kmsapi.NotFoundException, "Invalid arn %s", id)
-	case err != nil && arn.ValidKeyID(strings.ToLower(id)): // no key's id has capitals
-		return nil, v.notThere(Ref{Account: f.Caller.Account, KeyID: id})
+		return nil, apiError(kmsapi.NotFoundException, "Invalid arn %s", id)
+	case err != nil && arn.ValidKeyID(strings.ToLower(id)): // well formed, but key IDs are lower case
+		return nil, v.keyNotFound(Ref{Account: f.Caller.Account, KeyID: id})
 	case err != nil:
-		return nil, fault(kmsapi.NotFoundException, "Invalid keyId '%s'", id)
+		return nil, apiError(kmsapi.NotFoundException, "Invalid keyId '%s'", id)
 	case name.Form.IsAlias() && n != byKeyOrAlias:
-		return nil, fault(kmsapi.InvalidArnException, "Key Aliases are not supported for this operation.")
+		return nil, apiError(kmsapi.InvalidArnException, "Key Aliases are not supported for this operation.")
 	case name.Form.IsARN() && name.Region != v.place.Region:
-		return nil, fault(kmsapi.NotFoundException, "Invalid arn %s", name.Region)
+		return nil, apiError(kmsapi.NotFoundException, "Invalid arn %s", name.Region)
 	}
 	ref := Ref{Account: f.Caller.Account, KeyID: name.ID}
 	if name.Form.IsARN() {
 		ref.Account = name.Account
 	}
-	abroad, foreign := ref.Account != f.Caller.Account, policy.Resource{ARN: id, Account: ref.Account}
-	if abroad && f.Asker == nil {
+	crossAccount, foreign := ref.Account != f.Caller.Account, policy.Resource{ARN: id, Account: ref.Account}
+	if crossAccount && f.Asker == nil {
 		return nil, v.deniedMissing(f, op, foreign)
 	}
 	if name.Form.IsAlias() {
-		key, ok := v.aliasSeen(f, ref.Account, name.ID)
+		key, ok := v.visibleAliasTarget(f, ref.Account, name.ID)
 		switch {
-		case !ok && abroad:
+		case !ok && crossAccount:
 			return nil, v.deniedMissing(f, op, foreign)
 		case !ok:
-			return nil, v.noAlias(ref.Account, name.ID)
+			return nil, v.aliasNotFound(ref.Account, name.ID)
 		}
 		ref.KeyID = key
 	}
 	t, err := v.find(ref)
 	switch {
-	case err != nil && abroad:
+	case err != nil && crossAccount:
 		return nil, v.deniedMissing(f, op, foreign)
 	case err != nil:
 		return nil, err
@@ -85,43 +86,44 @@ func (v *View) locate(f Facts, op, id string, n naming) (*target, error) {
 	return t, nil
 }
 
-// malformedARN is the answer to what begins like an ARN and is none of a key or an alias. Of one with all its parts AWS
-// names the one that is wrong: the Region or the key's id.
+// malformedARN returns the error for an identifier that starts with "arn:" but is not a valid key
+// or alias ARN. If all six parts are present, the message names the Region or the key ID, as AWS
+// does.
 func (v *View) malformedARN(f Facts, op, id string) error {
 	part := strings.SplitN(id, ":", 6)
 	if len(part) < 6 || part[3] == "" {
-		return fault(kmsapi.NotFoundException, "Invalid arn %s", id)
+		return apiError(kmsapi.NotFoundException, "Invalid arn %s", id)
 	}
 	region, account := part[3], part[4]
 	key, ofKey := strings.CutPrefix(part[5], "key/")
 	switch formed := arn.ValidKeyID(strings.ToLower(key)); {
 	case region != v.place.Region || !ofKey || key == "" || part[1] != v.place.Partition || part[2] != "kms":
-		return fault(kmsapi.NotFoundException, "Invalid arn %s", region)
+		return apiError(kmsapi.NotFoundException, "Invalid arn %s", region)
 	case !formed:
-		return fault(kmsapi.NotFoundException, "Invalid keyId %s", key)
-	case account != f.Caller.Account: // also what is no account
+		return apiError(kmsapi.NotFoundException, "Invalid keyId %s", key)
+	case account != f.Caller.Account: // includes malformed account IDs
 		return v.deniedMissing(f, op, policy.Resource{ARN: id, Account: account})
 	}
-	return v.notThere(Ref{Account: account, KeyID: key})
+	return v.keyNotFound(Ref{Account: account, KeyID: key})
 }
 
-// find finds a key by its reference.
+// find returns the key ref, or NotFoundException if it does not exist or is deleted.
 func (v *View) find(ref Ref) (*target, error) {
 	local, ok := v.Family(ref)
 	if !ok || !live(local) {
-		return nil, v.notThere(ref)
+		return nil, v.keyNotFound(ref)
 	}
 	return &target{ref: ref, arn: v.place.keyARN(v.place.Region, ref), view: v, local: local}, nil
 }
 
-func (v *View) notThere(ref Ref) error {
-	return fault(kmsapi.NotFoundException, "Key '%s' does not exist", v.place.keyARN(v.place.Region, ref))
+func (v *View) keyNotFound(ref Ref) error {
+	return apiError(kmsapi.NotFoundException, "Key '%s' does not exist", v.place.keyARN(v.place.Region, ref))
 }
 
-// key is what the key has in this Region alone. It may be shared and must not be changed.
+// key returns the key's Region-local properties. The result may be shared and must not be modified.
 func (t *target) key() *Key {
-	if t.own != nil {
-		return t.own.Key
+	if t.parsedRow != nil {
+		return t.parsedRow.Key
 	}
 	k, ok := load[Key](t.view.rows, keyRow(t.ref))
 	if !ok {
@@ -130,11 +132,12 @@ func (t *target) key() *Key {
 	return k
 }
 
-func (v *View) noAlias(account, name string) error {
-	return fault(kmsapi.NotFoundException, "Alias %s is not found.", v.place.aliasARN(account, name))
+func (v *View) aliasNotFound(account, name string) error {
+	return apiError(kmsapi.NotFoundException, "Alias %s is not found.", v.place.aliasARN(account, name))
 }
 
-// manage finds the key of an operation that names one by id or ARN, in a state that allows it.
+// manage resolves the key ID or ARN of a management operation, authorizes op, and checks that the
+// key's state allows it.
 func (v *View) manage(f Facts, op string, id *string) (*target, error) {
 	t, err := v.resolve(f, op, val(id), byKey)
 	if err != nil {

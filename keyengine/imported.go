@@ -13,18 +13,18 @@ const (
 	modelExpires = kmsapi.ExpirationModelType("KEY_MATERIAL_EXPIRES")
 	modelForever = kmsapi.ExpirationModelType("KEY_MATERIAL_DOES_NOT_EXPIRE")
 
-	// longestImport is how far ahead an imported material may expire.
-	longestImport = 365 * day
+	// maxImportValidity is how far in the future ValidTo may be, in milliseconds.
+	maxImportValidity = 365 * day
 )
 
-// ImportKeyMaterial brings key material that a caller made. What the token and the wrapped bytes say was
-// found out before.
+// ImportKeyMaterial is the command that imports customer-supplied key material. The server decodes
+// the import token and unwraps the material before submitting it.
 type ImportKeyMaterial struct {
 	Request      *kmsapi.ImportKeyMaterialRequest
-	TokenExpires int64         // Region time, ms since 1970 UTC; 0: the token is not readable
-	Material     NewMaterial   // its id follows from the bytes
-	Public       []byte        // the public half of an asymmetric key, as DER
-	Unusable     *kmsapi.Fault // why there is no Material; it is told once the key itself is in order
+	TokenExpires int64         // Region time, in Unix milliseconds; 0 if the token is invalid
+	Material     NewMaterial   // the ID is a hash of the key ID and the material
+	Public       []byte        // DER public key, for asymmetric keys
+	Unusable     *kmsapi.Fault // token or unwrapping error, returned after the key checks pass
 }
 
 func (c ImportKeyMaterial) decide(d *draft) (any, error) {
@@ -32,72 +32,73 @@ func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	terms, err := t.terms(d.facts.Now, c.Request)
+	settings, err := t.importSettings(d.facts.Now, c.Request)
 	if err != nil {
 		return nil, err
 	}
 	switch named := val(c.Request.KeyMaterialId); {
 	case c.TokenExpires != 0 && d.facts.Now >= c.TokenExpires:
-		return nil, fault(kmsapi.ExpiredImportTokenException, "The import token has expired. Use GetParametersForImport to get another.")
+		return nil, apiError(kmsapi.ExpiredImportTokenException, "The import token has expired. Use GetParametersForImport to get another.")
 	case c.Unusable != nil:
 		return nil, c.Unusable
 	case c.Material.ID.IsZero():
-		return nil, fault(kmsapi.KMSInternalException, "What stood against the import has gone meanwhile. Try again.")
+		return nil, apiError(kmsapi.KMSInternalException, "What stood against the import has gone meanwhile. Try again.")
 	case named != "" && named != c.Material.ID.String():
-		return nil, notExpected(named)
+		return nil, wrongMaterialError(named)
 	}
-	terms.ID, t.other = c.Material.ID, c.Material.ID.String()
+	settings.ID, t.other = c.Material.ID, c.Material.ID.String()
 	if c.Request.KeyMaterialDescription == nil {
-		terms.Description = t.local.ImportOf(terms.ID).Description
+		settings.Description = t.local.ImportOf(settings.ID).Description
 	}
 	if d.Level() >= Level12 {
-		terms.Public = c.Public
+		settings.Public = c.Public
 	}
-	if err := d.ask(t, family.ImportMaterial{Import: terms, New: t.importsNew(c.Request)}, c.Material); err != nil {
+	if err := d.runFamily(t, family.ImportMaterial{Import: settings, New: t.importsNew(c.Request)}, c.Material); err != nil {
 		return nil, err
 	}
-	return &kmsapi.ImportKeyMaterialResponse{KeyId: new(t.arn), KeyMaterialId: t.materialName(terms.ID)}, nil
+	return &kmsapi.ImportKeyMaterialResponse{KeyId: new(t.arn), KeyMaterialId: t.responseMaterialID(settings.ID)}, nil
 }
 
-// importable finds a key that takes imported material, in a state that allows op.
+// importable is like manage, and also requires the key's origin to be EXTERNAL.
 func (v *View) importable(f Facts, op string, id *string) (*target, error) {
 	t, err := v.manage(f, op, id)
 	if err != nil {
 		return nil, err
 	}
-	return t, t.wrongKind(op)
+	return t, t.checkOriginAllows(op)
 }
 
-// terms are until when a material is to be kept, and what it is called.
-func (t *target) terms(now int64, in *kmsapi.ImportKeyMaterialRequest) (family.Import, error) {
-	symmetric := t.rotates() == nil
+// importSettings validates an ImportKeyMaterial request and returns the material's expiration and
+// description.
+func (t *target) importSettings(now int64, in *kmsapi.ImportKeyMaterialRequest) (family.Import, error) {
+	symmetric := t.checkRotatable() == nil
 	switch {
 	case !symmetric && (in.ImportType != nil || in.KeyMaterialId != nil || in.KeyMaterialDescription != nil):
-		return family.Import{}, fault(kmsapi.ValidationException, "ImportType, KeyMaterialId and KeyMaterialDescription are only valid for symmetric encryption keys.")
+		return family.Import{}, apiError(kmsapi.ValidationException, "ImportType, KeyMaterialId and KeyMaterialDescription are only valid for symmetric encryption keys.")
 	case in.KeyMaterialId != nil && string(val(in.ImportType)) == "NEW_KEY_MATERIAL":
-		return family.Import{}, fault(kmsapi.ValidationException, "KeyMaterialId is not valid with ImportType NEW_KEY_MATERIAL.")
+		return family.Import{}, apiError(kmsapi.ValidationException, "KeyMaterialId is not valid with ImportType NEW_KEY_MATERIAL.")
 	}
-	terms := family.Import{Description: val(in.KeyMaterialDescription)}
+	settings := family.Import{Description: val(in.KeyMaterialDescription)}
 	if in.ExpirationModel != nil && *in.ExpirationModel == modelForever {
 		if in.ValidTo != nil {
-			return family.Import{}, fault(kmsapi.ValidationException, "ValidTo is not valid with ExpirationModel %s.", modelForever)
+			return family.Import{}, apiError(kmsapi.ValidationException, "ValidTo is not valid with ExpirationModel %s.", modelForever)
 		}
-		return terms, nil
+		return settings, nil
 	}
 	if in.ValidTo == nil {
-		return family.Import{}, fault(kmsapi.ValidationException, "A validTo date must be set if the ExpirationModel is %s", modelExpires)
+		return family.Import{}, apiError(kmsapi.ValidationException, "A validTo date must be set if the ExpirationModel is %s", modelExpires)
 	}
-	terms.Expires, terms.ValidTo = true, int64(*in.ValidTo)
+	settings.Expires, settings.ValidTo = true, int64(*in.ValidTo)
 	switch {
-	case terms.ValidTo <= now:
-		return family.Import{}, fault(kmsapi.ValidationException, "ValidTo must be in the future")
-	case terms.ValidTo > now+longestImport:
-		return family.Import{}, fault(kmsapi.ValidationException, "ValidTo must be within 365 days.")
+	case settings.ValidTo <= now:
+		return family.Import{}, apiError(kmsapi.ValidationException, "ValidTo must be in the future")
+	case settings.ValidTo > now+maxImportValidity:
+		return family.Import{}, apiError(kmsapi.ValidationException, "ValidTo must be within 365 days.")
 	}
-	return terms, nil
+	return settings, nil
 }
 
-// importsNew reports whether an import is meant to bring material that the key does not have.
+// importsNew reports whether the request's explicit or default ImportType is NEW_KEY_MATERIAL.
 func (t *target) importsNew(in *kmsapi.ImportKeyMaterialRequest) bool {
 	if in.ImportType != nil {
 		return *in.ImportType == "NEW_KEY_MATERIAL"
@@ -105,15 +106,16 @@ func (t *target) importsNew(in *kmsapi.ImportKeyMaterialRequest) bool {
 	return len(t.local.Shared.Materials) == 0 && in.KeyMaterialId == nil
 }
 
-// materialName is the id of a material as an answer shows it: of keys that can have several.
-func (t *target) materialName(id family.MaterialID) *string {
-	if id.IsZero() || t.rotates() != nil {
+// responseMaterialID returns the KeyMaterialId response field, which is nil for key specs that do
+// not support rotation.
+func (t *target) responseMaterialID(id family.MaterialID) *string {
+	if id.IsZero() || t.checkRotatable() != nil {
 		return nil
 	}
 	return new(id.String())
 }
 
-// DeleteImportedKeyMaterial erases imported key material in this Region.
+// DeleteImportedKeyMaterial is the command that erases imported key material in this Region.
 type DeleteImportedKeyMaterial struct {
 	Request *kmsapi.DeleteImportedKeyMaterialRequest
 }
@@ -125,43 +127,46 @@ func (c DeleteImportedKeyMaterial) decide(d *draft) (any, error) {
 	}
 	id := t.local.Shared.Current
 	if named := c.Request.KeyMaterialId; named != nil {
-		if !t.lists(*named) {
-			return nil, fault(kmsapi.NotFoundException, "Key material %s of %s does not exist", *named, t.arn)
+		if !t.hasMaterialID(*named) {
+			return nil, apiError(kmsapi.NotFoundException, "Key material %s of %s does not exist", *named, t.arn)
 		}
-		_, _ = hex.Decode(id[:], []byte(*named)) // a listed id is well formed
+		_, _ = hex.Decode(id[:], []byte(*named)) // cannot fail: the string matched a known material ID
 	}
 	out := &kmsapi.DeleteImportedKeyMaterialResponse{KeyId: new(t.arn)}
-	if t.holds(id) { // otherwise nothing is deleted
-		out.KeyMaterialId = t.materialName(id)
+	if t.holds(id) { // report an ID only if material is actually deleted
+		out.KeyMaterialId = t.responseMaterialID(id)
 	}
-	return out, d.ask(t, family.DeleteMaterial{Material: id})
+	return out, d.runFamily(t, family.DeleteMaterial{Material: id})
 }
 
-// ImportParameters is which key a GetParametersForImport makes parameters for.
+// ImportParameters identifies the key for which GetParametersForImport issues a wrapping key and
+// token.
 type ImportParameters struct {
 	Ref Ref
 	ARN string
 }
 
-// GetParametersForImport finds the key of the operation, if it takes material that comes in this wrapping.
+// GetParametersForImport validates and authorizes the request and returns its key. The caller
+// generates the wrapping key and import token.
 func (v *View) GetParametersForImport(f Facts, in *kmsapi.GetParametersForImportRequest) (*ImportParameters, error) {
 	t, err := v.importable(f, "GetParametersForImport", in.KeyId)
 	if err != nil {
 		return nil, err
 	}
-	if err := t.wrapping(string(val(in.WrappingAlgorithm)), string(val(in.WrappingKeySpec))); err != nil {
+	if err := t.checkWrapping(string(val(in.WrappingAlgorithm)), string(val(in.WrappingKeySpec))); err != nil {
 		return nil, err
 	}
 	return &ImportParameters{Ref: t.ref, ARN: t.arn}, nil
 }
 
-// wrapping refuses algorithms and wrapping keys that do not go together, or not with the key's material.
-func (t *target) wrapping(algorithm, wrapper string) error {
+// checkWrapping rejects a wrapping algorithm and wrapping key spec that are incompatible with each
+// other or with the key's spec.
+func (t *target) checkWrapping(algorithm, wrapper string) error {
 	const sm2, pkcs1 = "SM2", "RSAES_PKCS1_V1_5"
 	direct := algorithm == "RSAES_OAEP_SHA_1" || algorithm == "RSAES_OAEP_SHA_256"
 	spec := t.local.Shared.Spec
 	unsupported := func(format string, args ...any) error {
-		return fault(kmsapi.UnsupportedOperationException, format, args...)
+		return apiError(kmsapi.UnsupportedOperationException, format, args...)
 	}
 	w, _ := keyspec.Lookup(wrapper)
 	switch {
@@ -179,13 +184,14 @@ func (t *target) wrapping(algorithm, wrapper string) error {
 	return nil
 }
 
-// ImportTarget finds the key that an ImportKeyMaterial names, and its spec, so that the material can be
-// read. The state of the key is left to the decision.
+// ImportTarget returns the key and key spec of an ImportKeyMaterial request, which the caller needs
+// to parse the material. Decide checks the key state later.
 func (v *View) ImportTarget(f Facts, in *kmsapi.ImportKeyMaterialRequest) (Ref, string, error) {
 	return v.Resolve(f, "ImportKeyMaterial", val(in.KeyId))
 }
 
-// importExpired reports whether a material that the key needs is beyond its date and not erased yet.
+// importExpired reports whether imported material that the key needs has expired but has not been
+// erased yet.
 func (t *target) importExpired(now int64) bool {
 	for _, m := range t.local.Imports {
 		if m.Expires && m.ValidTo <= now && t.local.Shared.Permanent(m.ID) {
@@ -195,7 +201,8 @@ func (t *target) importExpired(now int64) bool {
 	return false
 }
 
-// describeImports tells until when a key has all its material.
+// describeImports sets ExpirationModel and ValidTo in the key's metadata from the earliest
+// expiration of its imported materials.
 func (t *target) describeImports(m *kmsapi.KeyMetadata) {
 	if !t.local.Shared.External() {
 		return
@@ -214,7 +221,7 @@ func (t *target) describeImports(m *kmsapi.KeyMetadata) {
 	}
 }
 
-// describeImport adds to a list's entry what imported material has beyond others.
+// describeImport adds the fields specific to imported material to a ListKeyRotations entry.
 func (t *target) describeImport(e *kmsapi.RotationsListEntry, id family.MaterialID) {
 	r := &t.local.Shared
 	if !r.External() {
@@ -242,7 +249,7 @@ func (t *target) describeImport(e *kmsapi.RotationsListEntry, id family.Material
 
 func (t *target) holds(id family.MaterialID) bool { return slices.Contains(t.local.Held, id) }
 
-// lists reports whether a material of that name is associated with the key.
-func (t *target) lists(name string) bool {
+// hasMaterialID reports whether the hexadecimal key material ID name is associated with the key.
+func (t *target) hasMaterialID(name string) bool {
 	return slices.ContainsFunc(t.local.Shared.Materials, func(m family.Material) bool { return m.ID.String() == name })
 }

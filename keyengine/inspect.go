@@ -2,16 +2,17 @@ package keyengine
 
 import "github.com/meridian-kms/meridian/keyengine/family"
 
-// Inspection is all that one Region's state says about a key, except how it was used. People read it.
+// Inspection is a Region's stored state for one key, except usage data, for display to operators.
 type Inspection struct {
 	Ref     Ref
 	Local   *family.Local
-	Key     *Key     // nil: the key is deleted here, or was never made
+	Key     *Key     // nil if the key is deleted or was never created in this Region
 	Aliases []string // "alias/…", sorted
 	Grants  uint64
 }
 
-// Inspect returns what the state says about a key; also about one that is deleted. False: nothing at all.
+// Inspect returns the stored state of a key, including a deleted one. It returns false if the key
+// is unknown.
 func (v *View) Inspect(ref Ref) (Inspection, bool) {
 	l, ok := v.Family(ref)
 	if !ok {
@@ -22,7 +23,7 @@ func (v *View) Inspect(ref Ref) (Inspection, bool) {
 	return i, true
 }
 
-// AliasesOf returns the names that the Region has for a key, sorted.
+// AliasesOf returns the key's alias names in this Region, sorted.
 func (v *View) AliasesOf(ref Ref) (names []string) {
 	prefix := aliasOfKeyRow(ref, "")
 	for row := range v.rows.Scan(prefix, nil) {
@@ -31,9 +32,9 @@ func (v *View) AliasesOf(ref Ref) (names []string) {
 	return names
 }
 
-// WithID returns the keys that have an id, one in each account at the most.
+// WithID returns the keys with the given key ID across all accounts, at most one per account.
 func (v *View) WithID(keyID string) (found []Ref) {
-	for after := []byte(nil); ; { // the last possible row of the accounts that were looked at
+	for after := []byte(nil); ; { // skip scan: after is past the last row of the previous account
 		account := ""
 		for row := range v.rows.Scan([]byte(prefixFamily), after) {
 			account = parseRef(row[len(prefixFamily):]).Account

@@ -8,8 +8,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// TestKeysWithAnID: several accounts may have a key of one id, between keys of others.
-func TestKeysWithAnID(t *testing.T) {
+// TestWithID checks that WithID finds a key ID in several accounts and skips unrelated keys.
+func TestWithID(t *testing.T) {
 	var state rows.Memory
 	for _, ref := range []string{"000000000001/a", "000000000001/b", "000000000001/c", "000000000002/a", "000000000002/z", "000000000003/b"} {
 		state.Put([]byte("f/"+ref), nil)

@@ -7,29 +7,31 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// MaxKeysPerAccount is how many keys an account may have in a Region, whatever their state.
+// MaxKeysPerAccount is the maximum number of customer managed keys, in any state, per account and
+// Region.
 const MaxKeysPerAccount = 100_000
 
-// Key is what a key has in this Region alone.
+// Key holds a KMS key's Region-local properties, which are not replicated.
 type Key struct {
-	CreatedAt   int64        `cbor:"1,keyasint"` // Region time, ms since 1970 UTC
+	CreatedAt   int64        `cbor:"1,keyasint"` // Region time, in Unix milliseconds
 	CreatedBy   string       `cbor:"2,keyasint,omitempty"`
 	Description string       `cbor:"3,keyasint,omitempty"`
 	Policy      string       `cbor:"4,keyasint"`
-	Tags        []family.Tag `cbor:"5,keyasint,omitempty"` // sorted by key
-	StoreID     string       `cbor:"6,keyasint,omitempty"` // the custom key store that it is in
-	ManagerKey  string       `cbor:"7,keyasint,omitempty"` // its id in that store's key manager
-	PolicyIDs   []Identified `cbor:"8,keyasint,omitempty"` // the users and roles that the policy means
+	Tags        []family.Tag `cbor:"5,keyasint,omitempty"` // sorted by tag key
+	StoreID     string       `cbor:"6,keyasint,omitempty"` // custom key store ID, if any
+	ManagerKey  string       `cbor:"7,keyasint,omitempty"` // backing key's ID in the custom key store
+	PolicyIDs   []Identified `cbor:"8,keyasint,omitempty"` // unique IDs of the policy's users and roles
 }
 
-// CreateKey makes a key. KeyID and Material are new: no other key has them. Material is of the spec that NewKeySpec
-// tells; it is zero if the key is to have imported material, or would have been refused when the command was made.
+// CreateKey is the command that creates a KMS key. KeyID and Material must be newly generated, and
+// Material must have the spec that [NewKeySpec] returns. Material is zero for a key with imported
+// material, or if the server expected the request to fail and skipped generating it.
 type CreateKey struct {
 	Request  *kmsapi.CreateKeyRequest
 	KeyID    string
 	Material NewMaterial
-	// ManagerKey is the key that the manager of a custom key store has for it. Unfit is why there is none; it is told once
-	// all else is in order.
+	// ManagerKey is the backing key's ID if the key is in a custom key store. Unfit is the key
+	// manager's error if there is no backing key; it is returned only if all other checks pass.
 	ManagerKey string
 	Unfit      *kmsapi.Fault
 }
@@ -37,7 +39,7 @@ type CreateKey struct {
 func (c CreateKey) decide(d *draft) (any, error) {
 	in := c.Request
 	multi := val(in.MultiRegion)
-	if err := d.authorizeNew(d.facts, "CreateKey", in.Tags); err != nil {
+	if err := d.authorizeCreate(d.facts, "CreateKey", in.Tags); err != nil {
 		return nil, err
 	}
 	spec, usage, err := newSpec(d.place, in)
@@ -54,10 +56,10 @@ func (c CreateKey) decide(d *draft) (any, error) {
 			return nil, err
 		}
 	}
-	if err := d.quota(ref.Account); err != nil {
+	if err := d.checkKeyQuota(ref.Account); err != nil {
 		return nil, err
 	}
-	store, _, err := d.newKeyStore(d.facts, in)
+	store, _, err := d.storeForNewKey(d.facts, in)
 	switch {
 	case err != nil:
 		return nil, err
@@ -72,19 +74,19 @@ func (c CreateKey) decide(d *draft) (any, error) {
 	if origin == "" {
 		origin = family.OriginAWS
 	}
-	bringsOwn := origin == family.OriginExternal || origin == StoreHSM // callers import it, or HSMs keep it
-	if bringsOwn {
+	externalMaterial := origin == family.OriginExternal || origin == StoreHSM // the material is imported later or stays in the HSM
+	if externalMaterial {
 		c.Material = NewMaterial{}
 	}
-	if !bringsOwn && c.Material.ID.IsZero() || inStore(origin) && c.ManagerKey == "" {
-		return nil, fault(kmsapi.KMSInternalException, "What stood against the new key has gone meanwhile. Try again.")
+	if !externalMaterial && c.Material.ID.IsZero() || inStore(origin) && c.ManagerKey == "" {
+		return nil, apiError(kmsapi.KMSInternalException, "What stood against the new key has gone meanwhile. Try again.")
 	}
 	record := family.Shared{
 		Partition: d.place.Partition, Account: ref.Account, KeyID: ref.KeyID,
 		Multi: multi, Spec: spec, Usage: usage, Origin: origin,
 	}
 	if err := d.family(ref, family.Create{Record: record, Material: c.Material.ID}, c.Material); err != nil {
-		return nil, fault(kmsapi.KMSInternalException, "key id in use")
+		return nil, apiError(kmsapi.KMSInternalException, "key id in use")
 	}
 	d.emit(KeyCreated{Account: ref.Account, KeyID: ref.KeyID, Key: key})
 	t, err := d.find(ref)
@@ -94,13 +96,13 @@ func (c CreateKey) decide(d *draft) (any, error) {
 	return &kmsapi.CreateKeyResponse{KeyMetadata: t.customerMetadata()}, nil
 }
 
-// NewKeySpec returns the spec of the key that a CreateKey asks for, or why there can be none.
+// NewKeySpec validates the spec, usage and origin of a CreateKey request and returns the key spec.
 func NewKeySpec(p Place, in *kmsapi.CreateKeyRequest) (string, error) {
 	spec, _, err := newSpec(p, in)
 	return spec, err
 }
 
-// newSpec decides what kind of key a CreateKey asks for.
+// newSpec validates a CreateKey request and returns its key spec and usage, with defaults applied.
 func newSpec(p Place, in *kmsapi.CreateKeyRequest) (spec, usage string, err error) {
 	name, err := specName(in)
 	if err != nil {
@@ -108,16 +110,16 @@ func newSpec(p Place, in *kmsapi.CreateKeyRequest) (spec, usage string, err erro
 	}
 	s, ok := keyspec.Lookup(name)
 	if !ok || !s.In(p.Partition) {
-		return "", "", fault(kmsapi.UnsupportedOperationException, "KeySpec %s is not supported in this Region", name)
+		return "", "", apiError(kmsapi.UnsupportedOperationException, "KeySpec %s is not supported in this Region", name)
 	}
 	usage = string(val(in.KeyUsage))
 	if usage == "" {
 		if usage = s.DefaultUsage(); usage == "" {
-			return "", "", fault(kmsapi.ValidationException, "You must specify a KeyUsage value for all KMS keys except for symmetric encryption keys.")
+			return "", "", apiError(kmsapi.ValidationException, "You must specify a KeyUsage value for all KMS keys except for symmetric encryption keys.")
 		}
 	}
 	if _, ok := s.Usage(usage); !ok {
-		return "", "", fault(kmsapi.ValidationException, "KeyUsage %s is not compatible with KeySpec %s", usage, name)
+		return "", "", apiError(kmsapi.ValidationException, "KeyUsage %s is not compatible with KeySpec %s", usage, name)
 	}
 	if err := checkOrigin(in, s); err != nil {
 		return "", "", err
@@ -129,7 +131,7 @@ func specName(in *kmsapi.CreateKeyRequest) (string, error) {
 	name, old := string(val(in.KeySpec)), string(val(in.CustomerMasterKeySpec))
 	switch {
 	case name != "" && old != "":
-		return "", fault(kmsapi.ValidationException, "You cannot specify KeySpec and CustomerMasterKeySpec in the same request. CustomerMasterKeySpec is deprecated.")
+		return "", apiError(kmsapi.ValidationException, "You cannot specify KeySpec and CustomerMasterKeySpec in the same request. CustomerMasterKeySpec is deprecated.")
 	case name != "":
 		return name, nil
 	case old != "":
@@ -143,24 +145,24 @@ func checkOrigin(in *kmsapi.CreateKeyRequest, s keyspec.Spec) error {
 	stored := inStore(origin)
 	switch {
 	case stored && val(in.CustomKeyStoreId) == "":
-		return fault(kmsapi.ValidationException, "CustomKeyStoreId is required for Origin %s.", origin)
+		return apiError(kmsapi.ValidationException, "CustomKeyStoreId is required for Origin %s.", origin)
 	case !stored && in.CustomKeyStoreId != nil:
-		return fault(kmsapi.ValidationException, "CustomKeyStoreId is only valid for Origin AWS_CLOUDHSM and EXTERNAL_KEY_STORE.")
+		return apiError(kmsapi.ValidationException, "CustomKeyStoreId is only valid for Origin AWS_CLOUDHSM and EXTERNAL_KEY_STORE.")
 	case origin != StoreExternal && in.XksKeyId != nil:
-		return fault(kmsapi.ValidationException, "XksKeyId is only valid for Origin EXTERNAL_KEY_STORE.")
+		return apiError(kmsapi.ValidationException, "XksKeyId is only valid for Origin EXTERNAL_KEY_STORE.")
 	case origin == StoreExternal && in.XksKeyId == nil:
-		return fault(kmsapi.ValidationException, "XksKeyId is required for Origin EXTERNAL_KEY_STORE.")
+		return apiError(kmsapi.ValidationException, "XksKeyId is required for Origin EXTERNAL_KEY_STORE.")
 	case stored && val(in.MultiRegion):
-		return fault(kmsapi.UnsupportedOperationException, "A multi-Region key cannot be in a custom key store.")
+		return apiError(kmsapi.UnsupportedOperationException, "A multi-Region key cannot be in a custom key store.")
 	case stored && !s.CustomStore:
-		return fault(kmsapi.UnsupportedOperationException, "KeySpec %s is not supported in a custom key store.", s.Name)
+		return apiError(kmsapi.UnsupportedOperationException, "KeySpec %s is not supported in a custom key store.", s.Name)
 	case origin == family.OriginExternal && !s.Importable:
-		return fault(kmsapi.UnsupportedOperationException, "KeySpec %s does not support Origin EXTERNAL.", s.Name)
+		return apiError(kmsapi.UnsupportedOperationException, "KeySpec %s does not support Origin EXTERNAL.", s.Name)
 	}
 	return nil
 }
 
-// newKey checks the independent properties of a key to be made here.
+// newKey validates the policy and tags of a new key and builds its Region-local properties.
 func (d *draft) newKey(policyText, description string, given []kmsapi.Tag) (Key, error) {
 	text, err := d.policyText(d.facts.Caller.Account, policyText)
 	if err != nil {
@@ -175,18 +177,18 @@ func (d *draft) newKey(policyText, description string, given []kmsapi.Tag) (Key,
 	}
 	return Key{
 		CreatedAt: d.facts.Now, CreatedBy: d.facts.Caller.ARN,
-		Description: description, Policy: text, Tags: tags, PolicyIDs: d.identified(policyText),
+		Description: description, Policy: text, Tags: tags, PolicyIDs: d.principalIDs(policyText),
 	}, nil
 }
 
-func (v *View) quota(account string) error {
+func (v *View) checkKeyQuota(account string) error {
 	if keys := v.Keys(account); keys >= MaxKeysPerAccount && keys-v.managedKeys(account) >= MaxKeysPerAccount {
-		return fault(kmsapi.LimitExceededException, "You have reached the quota of %d KMS keys in this Region.", MaxKeysPerAccount)
+		return apiError(kmsapi.LimitExceededException, "You have reached the quota of %d KMS keys in this Region.", MaxKeysPerAccount)
 	}
 	return nil
 }
 
-// EnableKey lets a Disabled key be used again.
+// EnableKey is the command that enables a disabled key in this Region.
 type EnableKey struct{ Request *kmsapi.EnableKeyRequest }
 
 func (c EnableKey) decide(d *draft) (any, error) {
@@ -194,10 +196,10 @@ func (c EnableKey) decide(d *draft) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, d.ask(t, family.Enable{})
+	return nil, d.runFamily(t, family.Enable{})
 }
 
-// DisableKey stops all use of a key in this Region.
+// DisableKey is the command that blocks cryptographic use of a key in this Region.
 type DisableKey struct{ Request *kmsapi.DisableKeyRequest }
 
 func (c DisableKey) decide(d *draft) (any, error) {
@@ -205,10 +207,10 @@ func (c DisableKey) decide(d *draft) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, d.ask(t, family.Disable{})
+	return nil, d.runFamily(t, family.Disable{})
 }
 
-// UpdateKeyDescription replaces the description.
+// UpdateKeyDescription is the command that replaces a key's description.
 type UpdateKeyDescription struct {
 	Request *kmsapi.UpdateKeyDescriptionRequest
 }
@@ -219,7 +221,7 @@ func (c UpdateKeyDescription) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	if text := val(c.Request.Description); text != t.key().Description {
-		d.describe(t.ref, text)
+		d.setDescription(t.ref, text)
 	}
 	return nil, nil
 }
@@ -228,7 +230,7 @@ func (e KeyCreated) evolve(s state) {
 	s.finishSweep(Ref{e.Account, e.KeyID})
 	s.put(keyRow(Ref{e.Account, e.KeyID}), &e.Key)
 	if e.Key.StoreID != "" {
-		s.Put(storedKeyRow(StoreRef{e.Account, e.Key.StoreID}, e.Key.ManagerKey), []byte(e.KeyID))
+		s.Put(backingKeyRow(StoreRef{e.Account, e.Key.StoreID}, e.Key.ManagerKey), []byte(e.KeyID))
 	}
 }
 

@@ -2,40 +2,44 @@ package keyengine
 
 import "github.com/meridian-kms/meridian/keyengine/kmsapi"
 
-// The feature levels that released programs have. A Region begins at the first.
+// Released feature levels. A feature level gates stored and wire formats during rolling upgrades. A
+// Region starts at level 1.
 const (
-	// Level2 is the feature level from which on a family's record says who asked for a replica or for a hand-off, so that the
-	// other Region decides about the same caller also when the record is all that it hears.
+	// Level2 adds the caller of ReplicateKey or UpdatePrimaryRegion to the replicated key record,
+	// so that the destination Region can authorize the same caller from the record alone.
 	Level2 = 2
-	// Level12 is the feature level from which on there are the events that codec lists for it, and:
-	//   - nodes answer reads by leases: each must know that a leader waits for those that an earlier one has given;
-	//   - the key of a single leaf can be destroyed: an older node could not open what is wrapped from then on;
-	//   - records may leave the event log, and nodes do not write their own snapshots out;
-	//   - Regions tell each other where their histories end, and put several messages into one envelope.
+	// Level12 enables the events that package codec lists for it, and:
+	//
+	//   - read leases, which require every node to know that a new leader waits out its
+	//     predecessor's leases;
+	//   - crypto-shredding of single key hierarchy leaves, whose wrapping format older nodes cannot
+	//     decrypt;
+	//   - event log truncation, with nodes no longer writing out their own snapshots;
+	//   - the exchange of log heads between Regions, and batching of several messages per envelope.
 	Level12 = 12
-	// Level13 is the feature level from which on key policies and grants remember the unique ids of the users and roles that
-	// they name, and an alias the key that it was pointed at before.
+	// Level13 stores the unique IDs of IAM users and roles with key policies and grants, and the
+	// previous target with each alias.
 	Level13 = 13
-	// Level14 is the feature level from which on a Region begins TLS without waiting for the first word of another one's port.
+	// Level14 lets a Region start the TLS handshake without waiting for the peer port's greeting.
 	Level14 = 14
-	// Level15 is the feature level from which on long records are compressed in Raft's log.
+	// Level15 enables compression of large records in the Raft log.
 	Level15 = 15
 )
 
-// FeatureLevel is the newest feature level that this program knows.
+// FeatureLevel is the highest feature level that this binary supports.
 const FeatureLevel = Level15 + testLevels
 
-// RaiseLevel lets the log of this Region hold the events of a feature level, for ever: all members of its log must know
-// them. A level that the Region has is no error.
+// RaiseLevel is the command that irreversibly raises the Region's feature level. Every node in the
+// Region must already support the level. Raising to the current level or a lower one is a no-op.
 type RaiseLevel struct{ Level uint32 }
 
-// LevelRaised is a greater feature level. From the next event on, what the level brings may be in the log: a program
-// that does not know the level stops at this event.
+// LevelRaised records a higher feature level. Later events may use the level's formats, so a binary
+// that does not support the level stops at this event.
 type LevelRaised struct {
 	Level uint32 `cbor:"1,keyasint"`
 }
 
-// PeerLevelSeen is the feature level that another Region announced last. It came with Level2.
+// PeerLevelSeen records the feature level that another Region last announced. It requires Level2.
 type PeerLevelSeen struct {
 	Region string `cbor:"1,keyasint"`
 	Level  uint32 `cbor:"2,keyasint"`
@@ -43,7 +47,7 @@ type PeerLevelSeen struct {
 
 func (c RaiseLevel) decide(d *draft) (any, error) {
 	if c.Level > FeatureLevel {
-		return nil, fault(kmsapi.ValidationException, "feature level %d: this program knows %d", c.Level, FeatureLevel)
+		return nil, apiError(kmsapi.ValidationException, "feature level %d: this program knows %d", c.Level, FeatureLevel)
 	}
 	if c.Level > d.Level() {
 		d.emit(LevelRaised(c))
@@ -53,21 +57,22 @@ func (c RaiseLevel) decide(d *draft) (any, error) {
 
 func (e LevelRaised) evolve(s state) { s.raise(RowLevel, uint64(e.Level)) }
 
-// Level returns the feature level of this Region, from 1: the greatest whose events its log may hold.
+// Level returns this Region's feature level, which is at least 1.
 func (v *View) Level() uint32 { return uint32(max(v.counter(RowLevel), 1)) }
 
-// An announcement is what a Region says of itself now; a Region in a new life may be at a lower level than before.
+// evolve overwrites the peer's feature level, which can decrease if the peer is restored from a
+// backup.
 func (e PeerLevelSeen) evolve(s state) { s.set(prefixPeerLevel+e.Region, uint64(e.Level)) }
 
-// PeerLevel returns the feature level that another Region announced last, from 1. One that was never heard may be at the
-// first.
+// PeerLevel returns the feature level that another Region last announced, or 1 if it has announced
+// none.
 func (v *View) PeerLevel(region string) uint32 {
 	return uint32(max(v.counter(prefixPeerLevel+region), 1))
 }
 
-// SharedLevel returns the greatest feature level that this Region and all of regions are known to be at: what a
-// family's record may use, for any of them may come to hold it. Without regions, any Region may hold the record, so the
-// level is 1.
+// SharedLevel returns the lowest known feature level among this Region and regions. Replicated key
+// records must not use newer formats, because any of those Regions may receive them. If regions is
+// empty, the receivers are unknown and the result is 1.
 func (v *View) SharedLevel(regions []string) uint32 {
 	if len(regions) == 0 {
 		return 1
@@ -81,8 +86,9 @@ func (v *View) SharedLevel(regions []string) uint32 {
 	return least
 }
 
-// recordable returns caller, or nil while a Region may be unable to read a record that names its caller.
-func (d *draft) recordable(caller []byte) []byte {
+// recordableCaller returns the encoded caller if every Region can read it in a key record (Level2),
+// and nil otherwise.
+func (d *draft) recordableCaller(caller []byte) []byte {
 	if d.SharedLevel(d.facts.Regions) < Level2 {
 		return nil
 	}

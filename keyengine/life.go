@@ -5,26 +5,29 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// BeginLife begins a new life of this Region's history: it was restored from a backup, or formed anew
-// without its newest records. Every multi-Region family is suspended until the other Regions were heard
-// (the protocol's rule R13). A life that has begun already, or is over, is no error.
+// BeginLife is the command that starts a new life (recovery epoch) after the Region was restored
+// from a backup or otherwise lost log records. It suspends every multi-Region key until the other
+// Regions have reported their state of the key (rule R13). It is a no-op unless Life exceeds the
+// current life.
 type BeginLife struct{ Life uint64 }
 
-// MaxLife bounds life numbers.
+// MaxLife is the highest allowed life (recovery epoch).
 const MaxLife = 1 << 14
 
-// LifeBegun is the beginning of a life. It suspends all families of multi-Region keys.
+// LifeBegun records the start of a new life (recovery epoch) and suspends the Region's multi-Region
+// keys.
 type LifeBegun struct {
 	Life  uint64   `cbor:"1,keyasint"`
-	Peers []string `cbor:"2,keyasint,omitempty"` // the Regions of the cluster, which must be heard
-	// Alone suspends also families whose other members were all given up: one that lives may have records that this Region
-	// forgot. Version 2.
+	Peers []string `cbor:"2,keyasint,omitempty"` // cluster Regions that must respond before keys resume
+	// Alone also suspends keys whose other Regions were all declared lost, because such a Region
+	// may still be running and hold key records that this Region has lost. It was added in event
+	// version 2.
 	Alone bool `cbor:"3,keyasint,omitempty"`
 }
 
 func (c BeginLife) decide(d *draft) (any, error) {
 	if c.Life > MaxLife {
-		return nil, fault(kmsapi.ValidationException, "life %d is beyond all bounds", c.Life)
+		return nil, apiError(kmsapi.ValidationException, "life %d is beyond all bounds", c.Life)
 	}
 	if c.Life > d.Life() {
 		d.emit(LifeBegun{Life: c.Life, Peers: d.facts.Regions, Alone: d.Level() >= Level12})
@@ -48,10 +51,11 @@ func (e LifeBegun) evolve(s state) {
 	}
 }
 
-// Life returns the life number of this Region's history, from 1.
+// Life returns this Region's life (recovery epoch), which starts at 1.
 func (v *View) Life() uint64 { return max(v.counter(rowLife), 1) }
 
-// LifeIn returns the life that a row of the state tells of; 0: it is another row.
+// LifeIn decodes the Region's life (recovery epoch) from a state row. It returns 0 for any other
+// row.
 func LifeIn(key, value []byte) uint64 {
 	if string(key) != rowLife || len(value) != 8 {
 		return 0
@@ -59,7 +63,7 @@ func LifeIn(key, value []byte) uint64 {
 	return decodeCounter(key, value).(uint64)
 }
 
-// Lives returns the lives of the other Regions, as far as this one has met them, sorted by Region.
+// Lives returns the highest known life (recovery epoch) of each other Region, sorted by Region.
 func (v *View) Lives() (lives []family.Life) {
 	for region, life := range v.Peers() {
 		lives = append(lives, family.Life{Region: region, Life: life})
@@ -67,33 +71,35 @@ func (v *View) Lives() (lives []family.Life) {
 	return lives
 }
 
-// Sender is the Region that sent what a command of the protocol takes in, and the life in which it did. The zero value
-// names no sender.
+// Sender identifies the Region that sent a replication message and its life (recovery epoch) at the
+// time. The zero value means that the sender is unknown.
 type Sender struct {
 	Region string
 	Life   uint64
 }
 
-// outlived reports whether a message is of a life that is known to be over. It is asked where the message is decided,
-// not where it arrives: in between this Region may have told the sender, in its new life, what it has (rule R13).
-func (v *View) outlived(s Sender) bool { return s.Region != "" && s.Life < v.Peer(s.Region) }
+// staleSender reports whether a message comes from an earlier life (recovery epoch) of its sender.
+// This fencing check must run in Decide, not on arrival, because in between this Region may have
+// reported its state to the recovered sender (rule R13).
+func (v *View) staleSender(s Sender) bool { return s.Region != "" && s.Life < v.Peer(s.Region) }
 
-// Hear is what another Region answered to the question of a suspended family's member.
+// Hear is the command that applies a peer Region's response to a recovery query about a suspended
+// key.
 type Hear struct {
 	Ref     Ref
 	By      Sender
-	Life    uint64        // of this Region, in which it asked
-	Lives   []family.Life // of the other Regions, as the sender has met them
+	Life    uint64        // this Region's recovery epoch when it sent the query
+	Lives   []family.Life // other Regions' recovery epochs, as known to the sender
 	Version family.Version
 	Held    []family.MaterialID
-	Lacks   []family.MaterialID // of its record
+	Lacks   []family.MaterialID // materials in the sender's key record that it does not hold
 }
 
 func (c Hear) decide(d *draft) (any, error) {
 	if err := d.checkRef(c.Ref); err != nil {
 		return nil, err
 	}
-	if d.outlived(c.By) {
+	if d.staleSender(c.By) {
 		return nil, nil
 	}
 	if c.By.Life > d.Peer(c.By.Region) {

@@ -11,10 +11,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// refusal makes a call that must be refused and returns the fault's code.
-func refusal(t *testing.T, w *world, region, op, body string) string {
+// mustFail runs an operation that must fail and returns the API error code.
+func mustFail(t *testing.T, w *fixture, region, op, body string) string {
 	t.Helper()
-	_, _, err := w.call(w.sites[region], account, op, w.expand(body))
+	_, _, err := w.call(w.byRegion[region], account, op, w.expand(body))
 	var f *kmsapi.Fault
 	if !errors.As(err, &f) {
 		t.Fatalf("%s %s: got %v, want a fault", op, body, err)
@@ -22,9 +22,9 @@ func refusal(t *testing.T, w *world, region, op, body string) string {
 	return f.Code
 }
 
-func wantLimit(t *testing.T, w *world, op, body string) {
+func wantLimit(t *testing.T, w *fixture, op, body string) {
 	t.Helper()
-	if code := refusal(t, w, "us-east-1", op, body); code != kmsapi.LimitExceededException {
+	if code := mustFail(t, w, "us-east-1", op, body); code != kmsapi.LimitExceededException {
 		t.Errorf("%s: %s, want LimitExceededException", op, code)
 	}
 }
@@ -38,16 +38,16 @@ func tagsJSON(from, to int) string {
 }
 
 func TestTagsPerKey(t *testing.T) {
-	w := newWorld("us-east-1")
+	w := newFixture("us-east-1")
 	w.must(t, "us-east-1", "CreateKey", `{"Tags":`+tagsJSON(0, keyengine.MaxTagsPerKey)+`}`)
 	tooMany := func(op, body string) {
 		t.Helper()
-		if code := refusal(t, w, "us-east-1", op, body); code != kmsapi.TagException {
+		if code := mustFail(t, w, "us-east-1", op, body); code != kmsapi.TagException {
 			t.Errorf("%s: %s, want TagException", op, code)
 		}
 	}
 	tooMany("TagResource", `{"KeyId":"$k1","Tags":`+tagsJSON(50, 51)+`}`)
-	w.must(t, "us-east-1", "TagResource", `{"KeyId":"$k1","Tags":`+tagsJSON(0, 50)+`}`) // the same keys fit
+	w.must(t, "us-east-1", "TagResource", `{"KeyId":"$k1","Tags":`+tagsJSON(0, 50)+`}`) // overwriting existing tags stays within the limit
 	w.must(t, "us-east-1", "UntagResource", `{"KeyId":"$k1","TagKeys":["k000"]}`)
 	w.must(t, "us-east-1", "TagResource", `{"KeyId":"$k1","Tags":`+tagsJSON(50, 51)+`}`)
 	tooMany("CreateKey", `{"Tags":`+tagsJSON(0, 51)+`}`)
@@ -55,7 +55,7 @@ func TestTagsPerKey(t *testing.T) {
 }
 
 func TestAliasesPerKey(t *testing.T) {
-	w := newWorld("us-east-1")
+	w := newFixture("us-east-1")
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	for i := range keyengine.MaxAliasesPerKey {
@@ -64,23 +64,23 @@ func TestAliasesPerKey(t *testing.T) {
 	w.must(t, "us-east-1", "CreateAlias", `{"AliasName":"alias/other","TargetKeyId":"$k2"}`)
 	wantLimit(t, w, "CreateAlias", `{"AliasName":"alias/new","TargetKeyId":"$k1"}`)
 	wantLimit(t, w, "UpdateAlias", `{"AliasName":"alias/other","TargetKeyId":"$k1"}`)
-	w.must(t, "us-east-1", "UpdateAlias", `{"AliasName":"alias/0","TargetKeyId":"$k1"}`) // it has that one
+	w.must(t, "us-east-1", "UpdateAlias", `{"AliasName":"alias/0","TargetKeyId":"$k1"}`) // the alias already points at this key
 	w.must(t, "us-east-1", "DeleteAlias", `{"AliasName":"alias/0"}`)
 	w.must(t, "us-east-1", "UpdateAlias", `{"AliasName":"alias/other","TargetKeyId":"$k1"}`)
 
 	w.must(t, "us-east-1", "ScheduleKeyDeletion", `{"KeyId":"$k1","PendingWindowInDays":7}`)
 	w.now += 7 * day
-	if _, err := w.runDue(w.sites["us-east-1"]); err != nil {
+	if _, err := w.runDue(w.byRegion["us-east-1"]); err != nil {
 		t.Fatal(err)
 	}
-	for k := range w.sites["us-east-1"].rows.Scan([]byte("a/"), nil) {
+	for k := range w.byRegion["us-east-1"].rows.Scan([]byte("a/"), nil) {
 		t.Errorf("an alias outlived its key: %q", k)
 	}
 	w.check(t)
 }
 
 func TestRotationsOnDemand(t *testing.T) {
-	w := newWorld("us-east-1")
+	w := newFixture("us-east-1")
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	for range keyengine.MaxOnDemandRotations {
 		w.must(t, "us-east-1", "RotateKeyOnDemand", `{"KeyId":"$k1"}`)
@@ -88,18 +88,18 @@ func TestRotationsOnDemand(t *testing.T) {
 	wantLimit(t, w, "RotateKeyOnDemand", `{"KeyId":"$k1"}`)
 	w.must(t, "us-east-1", "EnableKeyRotation", `{"KeyId":"$k1","RotationPeriodInDays":90}`)
 	w.now += 90 * day
-	if events, err := w.runDue(w.sites["us-east-1"]); err != nil || len(events) == 0 {
+	if events, err := w.runDue(w.byRegion["us-east-1"]); err != nil || len(events) == 0 {
 		t.Errorf("the automatic rotation has no such limit: %d events, %v", len(events), err)
 	}
 	w.check(t)
 }
 
 func TestKeysPerAccount(t *testing.T) {
-	w := newWorld("us-east-1", "eu-west-1")
-	us, eu := w.sites["us-east-1"], w.sites["eu-west-1"]
+	w := newFixture("us-east-1", "eu-west-1")
+	us, eu := w.byRegion["us-east-1"], w.byRegion["eu-west-1"]
 	w.must(t, "us-east-1", "CreateKey", `{"MultiRegion":true}`)
 	w.must(t, "us-east-1", "ReplicateKey", `{"KeyId":"$k1","ReplicaRegion":"eu-west-1"}`)
-	for _, s := range []*site{us, eu} {
+	for _, s := range []*testRegion{us, eu} {
 		full := binary.BigEndian.AppendUint64(nil, keyengine.MaxKeysPerAccount)
 		s.rows.Put([]byte("c/keys/"+account), full)
 	}
@@ -108,12 +108,12 @@ func TestKeysPerAccount(t *testing.T) {
 		t.Errorf("another account has its own quota: %v", err)
 	}
 
-	// A Region whose quota is used up refuses a replica, and the primary learns it.
+	// A Region at its key quota rejects the replica, and its status report informs the primary.
 	ref := keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
 	if _, err := w.sendRecord(us, eu, ref, true); err != nil {
 		t.Fatal(err)
 	}
-	if code := refusal(t, w, "eu-west-1", "DescribeKey", `{"KeyId":"$k1"}`); code != kmsapi.NotFoundException {
+	if code := mustFail(t, w, "eu-west-1", "DescribeKey", `{"KeyId":"$k1"}`); code != kmsapi.NotFoundException {
 		t.Errorf("the refused replica: %s", code)
 	}
 	if _, err := w.sendStatus(eu, us, ref); err != nil {
@@ -129,7 +129,7 @@ func TestKeysPerAccount(t *testing.T) {
 }
 
 func TestRotationsPerKey(t *testing.T) {
-	w := newWorld("us-east-1")
+	w := newFixture("us-east-1")
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	for range 25 {
 		w.must(t, "us-east-1", "RotateKeyOnDemand", `{"KeyId":"$k1"}`)

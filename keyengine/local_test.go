@@ -15,9 +15,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// own is what a Region alone says about its keys: all rows but those of the families, of their secrets and of the work
-// they give; and of the family the member's own state.
-func own(s *site) map[string]string {
+// localState returns a Region's unreplicated state: each key's lifecycle state and all rows except
+// key records, secrets and their indexes.
+func localState(s *testRegion) map[string]string {
 	rows := map[string]string{}
 	for k, v := range s.rows.Scan(nil, nil) {
 		switch {
@@ -33,9 +33,9 @@ func own(s *site) map[string]string {
 	return rows
 }
 
-// TestIndependentStaysLocal: of a multi-Region key's properties, those that AWS calls independent are changed where
-// they are changed and nowhere else, whichever side it is, primary or replica, and whatever travels afterwards.
-func TestIndependentStaysLocal(t *testing.T) {
+// TestIndependentPropertiesStayLocal checks that changing an independent property of a multi-Region
+// key, on the primary or on a replica, never affects the other Region.
+func TestIndependentPropertiesStayLocal(t *testing.T) {
 	acts := [][2]string{
 		{"CreateAlias", `{"AliasName":"alias/one","TargetKeyId":"$k1"}`},
 		{"UpdateAlias", `{"AliasName":"alias/one","TargetKeyId":"$k2"}`},
@@ -59,14 +59,14 @@ func TestIndependentStaysLocal(t *testing.T) {
 			}
 			w.must(t, at, "CreateKey", `{}`)
 			for _, act := range acts {
-				before, unchanged := own(here), own(there)
+				before, unchanged := localState(here), localState(there)
 				w.must(t, at, act[0], act[1])
-				if maps.Equal(own(here), before) {
+				if maps.Equal(localState(here), before) {
 					t.Errorf("%s in %s changes nothing there", act[0], at)
 				}
-				w.settle(t)
-				for _, s := range []*site{us, eu} { // also messages that are not owed
-					for _, to := range []*site{us, eu} {
+				w.converge(t)
+				for _, s := range []*testRegion{us, eu} { // also send key records that are not pending
+					for _, to := range []*testRegion{us, eu} {
 						if s != to {
 							if _, err := w.sendRecord(s, to, ref, true); err != nil {
 								t.Fatal(err)
@@ -74,7 +74,7 @@ func TestIndependentStaysLocal(t *testing.T) {
 						}
 					}
 				}
-				if now := own(there); !maps.Equal(now, unchanged) {
+				if now := localState(there); !maps.Equal(now, unchanged) {
 					t.Errorf("%s in %s changes the other Region: %s", act[0], at, difference(unchanged, now))
 				}
 			}
@@ -99,11 +99,11 @@ func difference(before, after map[string]string) string {
 	return strings.Join(out, "; ")
 }
 
-// TestPendingReplicasFitAMessage: what the replicas being made are told must fit the message that tells them, or none
-// of them would ever hear of it.
-func TestPendingReplicasFitAMessage(t *testing.T) {
+// TestPendingReplicasFitOneMessage checks that a key record with the initial settings of all
+// pending replicas fits in one replication message. An oversized record could never be delivered.
+func TestPendingReplicasFitOneMessage(t *testing.T) {
 	const envelope = 512 << 10 // replication.MaxEnvelope
-	w := newWorld("us-east-1", "eu-west-1")
+	w := newFixture("us-east-1", "eu-west-1")
 	w.must(t, "us-east-1", "CreateKey", `{"MultiRegion":true}`)
 	text := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"*"},"Action":"kms:*","Resource":"*"}]}`
 	text += strings.Repeat(" ", policy.MaxBytes-len(text))
@@ -115,7 +115,7 @@ func TestPendingReplicasFitAMessage(t *testing.T) {
 	}
 	made := 0
 	for _, region := range regions {
-		if _, _, err := w.call(w.sites["us-east-1"], account, "ReplicateKey", w.expand(to(region))); err != nil {
+		if _, _, err := w.call(w.byRegion["us-east-1"], account, "ReplicateKey", w.expand(to(region))); err != nil {
 			break
 		}
 		made++
@@ -125,29 +125,30 @@ func TestPendingReplicasFitAMessage(t *testing.T) {
 	}
 	wantLimit(t, w, "ReplicateKey", to("us-west-2"))
 	ref := keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
-	l, _ := w.sites["us-east-1"].view().Family(ref)
-	const rest = 64 << 10 // materials, certificates, signatures
+	l, _ := w.byRegion["us-east-1"].view().Family(ref)
+	const rest = 64 << 10 // allowance for materials, certificates and signatures
 	if size := len(canonical.Marshal(l.Shared)); size+rest > envelope {
 		t.Errorf("the record has %d bytes", size)
 	}
 
-	w.settle(t) // one of them reports
-	if l, _ := w.sites["eu-west-1"].view().Family(ref); l.State != family.Enabled {
+	w.converge(t) // the eu-west-1 replica reports its status, which frees space
+	if l, _ := w.byRegion["eu-west-1"].view().Family(ref); l.State != family.Enabled {
 		t.Fatalf("the replica is %v", l.State)
 	}
 	w.must(t, "us-east-1", "ReplicateKey", to("us-west-2"))
-	if code := refusal(t, w, "us-east-1", "ReplicateKey", to("ap-northeast-1")); code != kmsapi.LimitExceededException {
+	if code := mustFail(t, w, "us-east-1", "ReplicateKey", to("ap-northeast-1")); code != kmsapi.LimitExceededException {
 		t.Errorf("the ninth again: %s", code)
 	}
 }
 
-// TestSharedFamilies: a leader reads the keys that other Regions have a part in, and no others.
+// TestSharedFamilies checks that SharedFamilies yields only the keys replicated with the given
+// Regions.
 func TestSharedFamilies(t *testing.T) {
 	w, us, eu, ref := replicated(t)
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	w.must(t, "us-east-1", "CreateKey", `{"MultiRegion":true}`) // has no replica
 	for _, c := range []struct {
-		at   *site
+		at   *testRegion
 		with string
 		want int
 	}{{us, "eu-west-1", 1}, {eu, "us-east-1", 1}, {us, "us-west-2", 0}} {

@@ -5,11 +5,12 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// lockedOut is AWS's answer to a policy that would keep the caller from replacing it.
-const lockedOut = "The new key policy will not allow you to update the key policy in the future."
+// lockoutMessage is AWS's error text for a key policy that fails the lockout safety check.
+const lockoutMessage = "The new key policy will not allow you to update the key policy in the future."
 
-// checkNewPolicy refuses a policy that names principals that do not exist. It also refuses one that would lock the
-// caller out, unless bypass is true. A key that is yet to be made has no target.
+// checkNewPolicy rejects a key policy that names nonexistent principals. Unless bypass is set, it
+// also runs the lockout safety check: the policy must let the caller call PutKeyPolicy. The target
+// t is nil for a key that is being created.
 func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *bool) error {
 	a := f.Asker
 	if a == nil {
@@ -35,7 +36,7 @@ func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *
 		Context:  &conditionContext{f: f, op: "PutKeyPolicy", view: v, target: t},
 	}
 	if t != nil {
-		key, err := t.ready()
+		key, err := t.parsed()
 		if err != nil {
 			return err
 		}
@@ -44,8 +45,8 @@ func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *
 	p := *a.Policies
 	p.Resource = doc
 	d := a.evaluate(&q, &p)
-	if d.Allowed || a.answer(&q, d, "") == nil {
+	if d.Allowed || a.enforce(&q, d, "") == nil {
 		return nil
 	}
-	return fault(kmsapi.MalformedPolicyDocumentException, lockedOut)
+	return apiError(kmsapi.MalformedPolicyDocumentException, lockoutMessage)
 }

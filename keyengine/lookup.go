@@ -7,9 +7,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Resolve finds the key that a caller's identifier names for an operation that takes ids and ARNs, and its spec, so
-// that facts about it can be gathered. It refuses a caller that may not do the operation, and does not look at the
-// key's state.
+// Resolve looks up a key ID or key ARN, authorizes op, and returns the key's Ref and spec. It does
+// not check the key state. The server uses it to prepare a command.
 func (v *View) Resolve(f Facts, op, keyID string) (Ref, string, error) {
 	t, err := v.resolve(f, op, keyID, byKey)
 	if err != nil {
@@ -18,7 +17,7 @@ func (v *View) Resolve(f Facts, op, keyID string) (Ref, string, error) {
 	return t.ref, t.local.Shared.Spec, nil
 }
 
-// FamilyOfRow returns the key whose own properties or family a row holds.
+// FamilyOfRow returns the key to which a k/ or f/ row belongs. It returns false for other rows.
 func FamilyOfRow(key []byte) (Ref, bool) {
 	for _, prefix := range []string{prefixFamily, prefixKey} {
 		if tail, ok := bytes.CutPrefix(key, []byte(prefix)); ok {
@@ -28,8 +27,8 @@ func FamilyOfRow(key []byte) (Ref, bool) {
 	return Ref{}, false
 }
 
-// PrecheckPrimary says whether this Region's member could take the primary role now: nil, or the
-// fault that the caller of UpdatePrimaryRegion deserves.
+// PrecheckPrimary returns nil if this Region's replica could become primary now, and otherwise the
+// error for the UpdatePrimaryRegion caller.
 func (v *View) PrecheckPrimary(ref Ref) *kmsapi.Fault {
 	err := v.checkRef(ref)
 	if err == nil {
@@ -38,12 +37,12 @@ func (v *View) PrecheckPrimary(ref Ref) *kmsapi.Fault {
 			err = t.check("UpdatePrimaryRegion")
 		}
 	}
-	return asFault(err)
+	return asAPIError(err)
 }
 
-// KeyNamed returns the key that a caller of an account means by an identifier, whatever the operation and whether it
-// may use it or not: audit records name the key of each call. It returns false if this Region knows no such key or
-// alias.
+// KeyNamed resolves a key identifier for the audit log, without authorization or state checks. An
+// identifier that is not an ARN is resolved in account. It returns false if this Region has no such
+// key or alias.
 func (v *View) KeyNamed(account, id string) (arn.Key, bool) {
 	name, err := arn.Parse(id)
 	if err != nil || name.Form.IsARN() && name.Region != v.place.Region {

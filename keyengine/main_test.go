@@ -6,6 +6,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(800) // a world is small and makes much garbage
+	debug.SetGCPercent(800) // the tests have a small live heap and allocate heavily
 	m.Run()
 }

@@ -14,23 +14,23 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// AWS managed keys: one for each service that an account encrypts with, made when its alias
-// alias/aws/<service> is first used. A key is AWS's exactly if it has such an alias: callers cannot make, move or
-// delete one.
+// An account has one AWS managed key per service, created lazily on the first use of
+// alias/aws/<service>. That alias is what marks a key as AWS managed; clients cannot create, update
+// or delete it.
 
-// managedPeriodDays is how often AWS managed keys rotate.
+// managedPeriodDays is the rotation period of AWS managed keys.
 const managedPeriodDays = 365
 
-// managedService is a service that has a key in each account.
+// managedService describes an AWS service that has an AWS managed key.
 type managedService struct {
-	name     string // of the alias
-	title    string // in the policy
-	protects string // in the description
-	endpoint string // of kms:ViaService
-	grants   bool   // the service works with grants
+	name     string // alias name after "alias/aws/"
+	title    string // service name in the key policy's Sid
+	protects string // protected resources, for the key description
+	endpoint string // first label of the kms:ViaService host name
+	grants   bool   // whether the key policy allows kms:CreateGrant
 }
 
-// managedServices are the services with a predefined alias, by name.
+// managedServices returns the services that have a predefined alias, sorted by name.
 func managedServices() []managedService {
 	return []managedService{
 		{"acm", "ACM", "ACM private keys", "acm", true},
@@ -59,7 +59,8 @@ func (s managedService) description() string {
 	return "Default key that protects my " + s.protects + " when no other key is defined"
 }
 
-// policy lets the principals of the account use the key through the service, and read about it.
+// policy returns the AWS managed key's policy, which lets the account's principals use the key
+// through the service and read its metadata.
 func (s managedService) policy(p Place, account string) string {
 	grant := ""
 	if s.grants {
@@ -85,7 +86,7 @@ func (s managedService) policy(p Place, account string) string {
 }`, s.name, s.title, grant, account, s.endpointIn(p), p.Partition)
 }
 
-// endpointIn is the service as kms:ViaService names it.
+// endpointIn returns the service's kms:ViaService value in the given Region.
 func (s managedService) endpointIn(p Place) string {
 	domain := "amazonaws.com"
 	if p.Partition == "aws-cn" {
@@ -103,7 +104,8 @@ func managedBy(alias string) (managedService, bool) {
 	return managedService{}, false
 }
 
-// MakeManagedKey makes the key of a predefined alias, unless it is there. KeyID and Material are new.
+// MakeManagedKey is the command that creates the AWS managed key for a predefined alias, unless it
+// exists. KeyID and Material must be newly generated.
 type MakeManagedKey struct {
 	Account  string
 	Alias    string
@@ -115,7 +117,7 @@ func (c MakeManagedKey) decide(d *draft) (any, error) {
 	service, ok := managedBy(c.Alias)
 	ref := Ref{Account: c.Account, KeyID: c.KeyID}
 	if err := d.checkRef(ref); err != nil || !ok || c.Material.ID.IsZero() || arn.IsMultiRegion(c.KeyID) {
-		return nil, fault(kmsapi.ValidationException, "not an AWS managed key")
+		return nil, apiError(kmsapi.ValidationException, "not an AWS managed key")
 	}
 	if _, made := d.alias(c.Account, c.Alias); made {
 		return nil, nil
@@ -125,7 +127,7 @@ func (c MakeManagedKey) decide(d *draft) (any, error) {
 		Spec: keyspec.SymmetricDefault, Usage: keyspec.EncryptDecrypt, Origin: family.OriginAWS,
 	}
 	if err := d.family(ref, family.Create{Record: record, Material: c.Material.ID}, c.Material); err != nil {
-		return nil, fault(kmsapi.KMSInternalException, "key id in use")
+		return nil, apiError(kmsapi.KMSInternalException, "key id in use")
 	}
 	d.emit(KeyCreated{Account: ref.Account, KeyID: ref.KeyID, Key: Key{
 		CreatedAt: d.facts.Now, CreatedBy: d.facts.Caller.ARN,
@@ -135,16 +137,16 @@ func (c MakeManagedKey) decide(d *draft) (any, error) {
 	return nil, d.family(ref, family.SetRotation{Rotation: rotationFrom(d.facts.Now, managedPeriodDays)})
 }
 
-// Unmade returns the predefined aliases in a request whose keys are yet to be made: DescribeKey makes them, and
-// cryptography that a symmetric key can do.
+// MissingManagedKeys returns the alias/aws/ aliases in a request whose keys must be created first.
+// Only DescribeKey and the encryption operations trigger creation.
 func (v *View) Unmade(f Facts, op string, in kmsapi.Input) (aliases []string) {
-	members := []string{"KeyId"}
+	fields := []string{"KeyId"}
 	if op == "ReEncrypt" {
-		members = []string{"SourceKeyId", "DestinationKeyId"}
+		fields = []string{"SourceKeyId", "DestinationKeyId"}
 	}
-	for _, member := range members {
-		if id := kmsapi.Member[*string](in, member); id != nil {
-			if alias, ok := v.unmade(f, *id); ok && (op == "DescribeKey" || encrypts(op)) {
+	for _, field := range fields {
+		if id := kmsapi.Member[*string](in, field); id != nil {
+			if alias, ok := v.missingManagedKey(f, *id); ok && (op == "DescribeKey" || encrypts(op)) {
 				aliases = append(aliases, alias)
 			}
 		}
@@ -152,9 +154,10 @@ func (v *View) Unmade(f Facts, op string, in kmsapi.Input) (aliases []string) {
 	return aliases
 }
 
-// unmade returns the predefined alias that a caller's identifier names, if its key is yet to be made.
-func (v *View) unmade(f Facts, id string) (alias string, ok bool) {
-	if !strings.Contains(id, arn.AWSAliasPrefix) { // most by far
+// missingManagedKey returns the predefined alias that id refers to, if its AWS managed key does not
+// exist yet.
+func (v *View) missingManagedKey(f Facts, id string) (alias string, ok bool) {
+	if !strings.Contains(id, arn.AWSAliasPrefix) { // fast path for ordinary keys
 		return "", false
 	}
 	name, err := arn.Parse(id)
@@ -171,33 +174,35 @@ func (v *View) unmade(f Facts, id string) (alias string, ok bool) {
 	return name.ID, !made
 }
 
-// managed reports whether the key is an AWS managed one. Those rotate from their first moment, and callers cannot change that: so the
-// aliases of most other keys need not be read.
+// managed reports whether the key is an AWS managed key. Such keys always have the same rotation
+// period, so checking the period first avoids an alias scan for most other keys.
 func (t *target) managed() bool {
 	return t.local.Shared.Rotation.PeriodDays == managedPeriodDays && len(keysWith(t.view.rows, aliasOfKeyRow(t.ref, arn.AWSAliasPrefix), 1)) > 0
 }
 
-// managedKeys is how many AWS managed keys an account has: they do not count in its quota.
+// managedKeys returns the number of AWS managed keys in an account. They do not count toward the
+// key quota.
 func (v *View) managedKeys(account string) uint64 {
 	return uint64(len(keysWith(v.rows, aliasRow(account, arn.AWSAliasPrefix), len(managedServices()))))
 }
 
-// withPredefined is the View with rows for the predefined aliases whose keys are yet to be made.
+// withPredefined returns a View with placeholder rows for the alias/aws/ aliases whose keys do not
+// exist yet.
 func (v *View) withPredefined(account string) *View {
 	overlay := rows.NewOverlay(v.rows)
-	services, unmade := managedServices(), canonical.Marshal(new(Alias))
+	services, placeholder := managedServices(), canonical.Marshal(new(Alias))
 	made := keysWith(v.rows, aliasRow(account, arn.AWSAliasPrefix), len(services))
 	for _, service := range services {
 		row := aliasRow(account, service.alias())
 		if !slices.ContainsFunc(made, func(other []byte) bool { return bytes.Equal(row, other) }) {
-			overlay.Put(row, unmade)
+			overlay.Put(row, placeholder)
 		}
 	}
 	return NewView(overlay, v.place)
 }
 
-// ownersOnly reports whether an operation is for keys that their account manages.
-func ownersOnly(op string) bool {
+// customerManagedOnly reports whether op is forbidden on AWS managed keys.
+func customerManagedOnly(op string) bool {
 	switch op {
 	case "EnableKey", "DisableKey", "ScheduleKeyDeletion", "CancelKeyDeletion", "UpdateKeyDescription", "PutKeyPolicy",
 		"TagResource", "UntagResource", "CreateAlias", "UpdateAlias", "ReplicateKey", "UpdatePrimaryRegion",
@@ -207,10 +212,10 @@ func ownersOnly(op string) bool {
 	return false
 }
 
-// checkOwner refuses to let a caller change a key that AWS manages.
+// checkOwner rejects operations that would modify an AWS managed key.
 func (t *target) checkOwner(op string) error {
-	if !ownersOnly(op) || !t.managed() {
+	if !customerManagedOnly(op) || !t.managed() {
 		return nil
 	}
-	return fault(kmsapi.AccessDeniedException, "%s is an AWS managed key: kms:%s is not allowed.", t.arn, op)
+	return apiError(kmsapi.AccessDeniedException, "%s is an AWS managed key: kms:%s is not allowed.", t.arn, op)
 }

@@ -11,16 +11,16 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-func (w *world) makeManaged(s *site, alias string) (keyengine.Decision, error) {
+func (w *fixture) makeManaged(s *testRegion, alias string) (keyengine.Decision, error) {
 	return w.decide(s, "", keyengine.MakeManagedKey{
 		Account: account, Alias: alias, KeyID: w.newKeyID(false), Material: w.newMaterial(s),
 	})
 }
 
-// predefined lists the account's aliases that have no key.
-func predefined(t *testing.T, w *world) (names []string) {
+// predefined returns the account's alias/aws/ aliases that have no key yet.
+func predefined(t *testing.T, w *fixture) (names []string) {
 	t.Helper()
-	reply, _, err := w.call(w.sites["us-east-1"], account, "ListAliases", `{"Limit":100}`)
+	reply, _, err := w.call(w.byRegion["us-east-1"], account, "ListAliases", `{"Limit":100}`)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,11 +32,11 @@ func predefined(t *testing.T, w *world) (names []string) {
 	return names
 }
 
-// Every predefined alias leads to a key whose policy can be read and names its service, and no two are
-// alike.
+// TestEveryPredefinedAlias checks that each AWS managed key has a valid, distinct policy that names
+// its service.
 func TestEveryPredefinedAlias(t *testing.T) {
-	w := newWorld("us-east-1")
-	at := w.sites["us-east-1"]
+	w := newFixture("us-east-1")
+	at := w.byRegion["us-east-1"]
 	names := predefined(t, w)
 	if len(names) == 0 {
 		t.Fatal("none")
@@ -63,25 +63,26 @@ func TestEveryPredefinedAlias(t *testing.T) {
 	w.check(t)
 }
 
-// An AWS managed key is made in an account that is full, and takes no room in it.
+// TestManagedKeysAreNotCounted checks that AWS managed keys are exempt from the account's key
+// quota.
 func TestManagedKeysAreNotCounted(t *testing.T) {
-	w := newWorld("us-east-1")
-	at := w.sites["us-east-1"]
+	w := newFixture("us-east-1")
+	at := w.byRegion["us-east-1"]
 	keys := func(n uint64) { at.rows.Put([]byte("c/keys/"+account), binary.BigEndian.AppendUint64(nil, n)) }
 	keys(keyengine.MaxKeysPerAccount)
 	if _, err := w.makeManaged(at, "alias/aws/s3"); err != nil {
 		t.Fatal(err)
 	}
 	wantLimit(t, w, "CreateKey", `{}`)
-	keys(keyengine.MaxKeysPerAccount) // with the managed key among them one is left
+	keys(keyengine.MaxKeysPerAccount) // the count includes the managed key, so one more key fits
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	wantLimit(t, w, "CreateKey", `{}`)
 }
 
-func TestMakeManagedKeyRefuses(t *testing.T) {
-	w := newWorld("us-east-1")
-	good := keyengine.MakeManagedKey{Account: account, Alias: "alias/aws/s3", KeyID: w.newKeyID(false), Material: w.newMaterial(w.sites["us-east-1"])}
-	for name, spoil := range map[string]func(*keyengine.MakeManagedKey){
+func TestMakeManagedKeyValidation(t *testing.T) {
+	w := newFixture("us-east-1")
+	good := keyengine.MakeManagedKey{Account: account, Alias: "alias/aws/s3", KeyID: w.newKeyID(false), Material: w.newMaterial(w.byRegion["us-east-1"])}
+	for name, corrupt := range map[string]func(*keyengine.MakeManagedKey){
 		"account":     func(c *keyengine.MakeManagedKey) { c.Account = "" },
 		"alias":       func(c *keyengine.MakeManagedKey) { c.Alias = "alias/aws/none" },
 		"no alias":    func(c *keyengine.MakeManagedKey) { c.Alias = "" },
@@ -90,19 +91,19 @@ func TestMakeManagedKeyRefuses(t *testing.T) {
 		"no material": func(c *keyengine.MakeManagedKey) { c.Material = keyengine.NewMaterial{} },
 	} {
 		c := good
-		spoil(&c)
-		if _, err := w.decide(w.sites["us-east-1"], "", c); codeOf(err) != kmsapi.ValidationException {
+		corrupt(&c)
+		if _, err := w.decide(w.byRegion["us-east-1"], "", c); codeOf(err) != kmsapi.ValidationException {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := w.decide(w.sites["us-east-1"], "", good); err != nil {
+	if _, err := w.decide(w.byRegion["us-east-1"], "", good); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestUnmade(t *testing.T) {
-	w := newWorld("us-east-1")
-	v, f := w.sites["us-east-1"].view(), w.facts(account)
+func TestMissingManagedKeys(t *testing.T) {
+	w := newFixture("us-east-1")
+	v, f := w.byRegion["us-east-1"].view(), w.facts(account)
 	for id, want := range map[string]bool{
 		"alias/aws/s3": true, "arn:aws:kms:us-east-1:111122223333:alias/aws/s3": true,
 		"arn:aws:kms:eu-west-1:111122223333:alias/aws/s3": false, "arn:aws:kms:us-east-1:444455556666:alias/aws/s3": false,
@@ -112,7 +113,7 @@ func TestUnmade(t *testing.T) {
 			t.Errorf("%q: %t", id, got)
 		}
 	}
-	if _, err := w.makeManaged(w.sites["us-east-1"], "alias/aws/s3"); err != nil {
+	if _, err := w.makeManaged(w.byRegion["us-east-1"], "alias/aws/s3"); err != nil {
 		t.Fatal(err)
 	}
 	if got := v.Unmade(f, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new("alias/aws/s3")}); len(got) > 0 {

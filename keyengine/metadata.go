@@ -6,7 +6,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// DescribeKey answers the operation.
+// DescribeKey returns a key's metadata. It is allowed in every key state.
 func (v *View) DescribeKey(f Facts, in *kmsapi.DescribeKeyRequest) (*kmsapi.DescribeKeyResponse, error) {
 	t, err := v.resolve(f, "DescribeKey", val(in.KeyId), byKeyOrAlias)
 	if err != nil {
@@ -15,7 +15,7 @@ func (v *View) DescribeKey(f Facts, in *kmsapi.DescribeKeyRequest) (*kmsapi.Desc
 	return &kmsapi.DescribeKeyResponse{KeyMetadata: t.metadata()}, nil
 }
 
-// metadata is the key as callers see it.
+// metadata builds the key's KeyMetadata for an API response.
 func (t *target) metadata() *kmsapi.KeyMetadata {
 	m := t.customerMetadata()
 	if t.managed() {
@@ -24,10 +24,10 @@ func (t *target) metadata() *kmsapi.KeyMetadata {
 	return m
 }
 
-// customerMetadata is metadata of a key that AWS does not manage.
+// customerMetadata builds KeyMetadata on the assumption that the key is customer managed.
 func (t *target) customerMetadata() *kmsapi.KeyMetadata {
 	m := sharedMetadata(t.view.place, t.view.place.Region, t.ref, &t.local.Shared)
-	state, key := t.shown(), t.key()
+	state, key := t.apiState(), t.key()
 	m.CreationDate = timestamp(key.CreatedAt)
 	m.Description = new(key.Description)
 	m.Enabled = new(state == kmsapi.KeyStateEnabled)
@@ -43,8 +43,9 @@ func (t *target) customerMetadata() *kmsapi.KeyMetadata {
 	return m
 }
 
-// shown is the state that a caller sees.
-func (t *target) shown() kmsapi.KeyState {
+// apiState returns the KeyState for API responses, including the derived states Updating and
+// Unavailable.
+func (t *target) apiState() kmsapi.KeyState {
 	switch {
 	case t.local.Updating && t.local.State == family.Enabled:
 		return kmsapi.KeyStateUpdating
@@ -54,8 +55,8 @@ func (t *target) shown() kmsapi.KeyState {
 	return kmsapi.KeyState(t.local.State.String())
 }
 
-// sharedMetadata is the part of a key's metadata that its family's record tells, for the member in a
-// Region.
+// sharedMetadata builds the KeyMetadata fields that come from the replicated key record, for the
+// key in the given Region.
 func sharedMetadata(p Place, region string, ref Ref, r *family.Shared) *kmsapi.KeyMetadata {
 	m := &kmsapi.KeyMetadata{
 		AWSAccountId:          new(ref.Account),
@@ -73,7 +74,7 @@ func sharedMetadata(p Place, region string, ref Ref, r *family.Shared) *kmsapi.K
 	if r.Multi {
 		m.MultiRegionConfiguration = configuration(p, region, ref, r)
 	}
-	if spec.Rotates && !r.Current.IsZero() && !inStore(r.Origin) { // of the others there is never a second material
+	if spec.Rotates && !r.Current.IsZero() && !inStore(r.Origin) { // only rotatable keys expose a material ID
 		m.CurrentKeyMaterialId = new(r.Current.String())
 	}
 	return m
@@ -98,7 +99,7 @@ func describeAlgorithms(m *kmsapi.KeyMetadata, r *family.Shared) {
 	}
 }
 
-// configuration tells the members of a multi-Region key. A replica that waits for its deletion is
+// configuration builds a key's MultiRegionConfiguration. Replicas that are pending deletion are
 // still listed.
 func configuration(p Place, region string, ref Ref, r *family.Shared) *kmsapi.MultiRegionConfiguration {
 	member := func(region string) kmsapi.MultiRegionKey {

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// grant makes or ends a grant.
+// grant models CreateGrant, RetireGrant and RevokeGrant, and returns the expected error code.
 func (m *model) grant(k *modelKey, c *modelCall) string {
 	if c.op != "CreateGrant" {
 		id := c.text("GrantId")
@@ -46,36 +46,36 @@ func (m *model) grant(k *modelKey, c *modelCall) string {
 			return ""
 		}
 	}
-	k.grants[c.given] = g
+	k.grants[c.generatedID] = g
 	return ""
 }
 
-// makeManaged makes the key of a predefined alias.
+// makeManaged models the creation of the AWS managed key for alias/aws/s3.
 func (m *model) makeManaged(region, id, material string) {
 	k := &modelKey{
-		id: id, managed: true, state: "Enabled", whole: true, created: m.now,
+		id: id, managed: true, state: "Enabled", initialized: true, created: m.now,
 		modelShared: modelShared{
 			spec: "SYMMETRIC_DEFAULT", usage: "ENCRYPT_DECRYPT", primary: region, members: []string{region},
 			materials: []modelMaterial{{id: material}}, current: material, period: 365, next: m.now + 365*day,
 		},
-		held: map[string]int64{material: 0}, called: map[string]string{}, grants: map[string]modelGrant{},
+		held: map[string]int64{material: 0}, descriptions: map[string]string{}, grants: map[string]modelGrant{},
 	}
 	m.keys[region][id] = k
 	m.aliases[region]["alias/aws/s3"] = &modelAlias{key: id, created: m.now, updated: m.now}
 }
 
-// due does what time alone does to a key, and reports whether that was anything.
+// due runs a key's scheduled work in the model and reports whether anything changed.
 func (m *model) due(region string, k *modelKey, material string) bool {
 	did := false
 	if k.state == "PendingDeletion" && m.now >= k.deletion {
-		m.forget(region, k)
+		m.deleteKey(region, k)
 		return true
 	}
 	if k.updating() && m.now >= k.handoffAt+30_000 {
 		k.handoffTo, did = "", true
 	}
 	if !k.updating() {
-		k.lose(func() {
+		k.mayLoseMaterial(func() {
 			for id, until := range k.held {
 				if until != 0 && until <= m.now {
 					delete(k.held, id)
@@ -91,16 +91,16 @@ func (m *model) due(region string, k *modelKey, material string) bool {
 	return did
 }
 
-// forget deletes a key, and what only existed for it.
-func (m *model) forget(region string, k *modelKey) {
+// deleteKey removes a key and its aliases from the model.
+func (m *model) deleteKey(region string, k *modelKey) {
 	delete(m.keys[region], k.id)
 	maps.DeleteFunc(m.aliases[region], func(_ string, a *modelAlias) bool { return a.key == k.id })
 	if k.primary != region {
-		m.buried[region+" "+k.id] = true
+		m.deletedReplicas[region+" "+k.id] = true
 	}
 }
 
-// primaryOf returns the member that may write the family's record.
+// primaryOf returns the primary of the key id and its Region, or a nil key if there is none.
 func (m *model) primaryOf(id string) (region string, k *modelKey) {
 	for region, keys := range m.keys {
 		if k := keys[id]; k != nil && k.primary == region {
@@ -110,25 +110,25 @@ func (m *model) primaryOf(id string) (region string, k *modelKey) {
 	return "", nil
 }
 
-// announce lets a Region hear that it is to have a replica, without the materials.
+// announce models a Region receiving a new replica's key record without the key material.
 func (m *model) announce(p *modelKey, region string) {
-	gift := p.gifts[region]
+	settings := p.pendingReplicas[region]
 	k := &modelKey{
-		id: p.id, state: "Creating", created: m.now, text: gift.text, policy: gift.policy, tags: maps.Clone(gift.tags), modelShared: p.modelShared,
-		held: map[string]int64{}, called: map[string]string{}, grants: map[string]modelGrant{},
-		reports: map[string]modelReport{}, gifts: map[string]modelGift{},
+		id: p.id, state: "Creating", created: m.now, text: settings.text, policy: settings.policy, tags: maps.Clone(settings.tags), modelShared: p.modelShared,
+		held: map[string]int64{}, descriptions: map[string]string{}, grants: map[string]modelGrant{},
+		reports: map[string]modelReport{}, pendingReplicas: map[string]modelSettings{},
 	}
 	m.keys[region][k.id] = k
-	if k.external { // there is nothing to wait for
+	if k.external { // imported material is never replicated, so creation completes now
 		k.complete()
 	}
 }
 
 func (k *modelKey) complete() {
-	if k.whole {
+	if k.initialized {
 		return
 	}
-	k.whole = true
+	k.initialized = true
 	if k.state != "Creating" {
 		return
 	}
@@ -137,23 +137,23 @@ func (k *modelKey) complete() {
 	}
 }
 
-// settle lets every message of a family arrive.
-func (m *model) settle(id string) {
+// converge models the delivery of all pending replication messages for the key id.
+func (m *model) converge(id string) {
 	region, p := m.primaryOf(id)
 	if p == nil || !p.multi {
 		return
 	}
 	for _, r := range slices.Clone(p.members) {
-		if m.buried[r+" "+id] {
-			delete(m.buried, r+" "+id)
+		if m.deletedReplicas[r+" "+id] {
+			delete(m.deletedReplicas, r+" "+id)
 			delete(p.reports, r)
 			p.members = slices.DeleteFunc(slices.Clone(p.members), func(other string) bool { return other == r })
 		} else if m.keys[r][id] == nil {
 			m.announce(p, r)
 		}
-		delete(p.gifts, r)
+		delete(p.pendingReplicas, r)
 	}
-	if p.pending != "" && !p.external { // by now all members have it
+	if p.pending != "" && !p.external { // every replica now has the pending material
 		p.activate(m.now)
 	}
 	if p.state == "PendingReplicaDeletion" && len(p.members) == 1 {
@@ -161,21 +161,21 @@ func (m *model) settle(id string) {
 	}
 	if to := p.handoffTo; to != "" {
 		p.handoffTo = ""
-		if k := m.keys[to][id]; k != nil { // it follows the record first, then it is asked whether it can
-			m.follow(k, p)
-			if k.state == "Enabled" && k.whole {
+		if k := m.keys[to][id]; k != nil { // the target applies the key record before it consents to the handoff
+			m.replicate(k, p)
+			if k.state == "Enabled" && k.initialized {
 				p.primary, region = to, to
 			}
 		}
 	}
 	for _, r := range p.members {
 		if r != region {
-			m.follow(m.keys[r][id], p)
+			m.replicate(m.keys[r][id], p)
 		}
 	}
-	if old := p; old.primary != old.regionIn(m) { // the role has moved
+	if old := p; old.primary != old.regionIn(m) { // the primary has moved to another Region
 		p = m.keys[region][id]
-		m.follow(p, old)
+		m.replicate(p, old)
 		old.reports = map[string]modelReport{}
 	}
 	for _, r := range p.members {
@@ -186,7 +186,7 @@ func (m *model) settle(id string) {
 	}
 }
 
-// regionIn is where a key is.
+// regionIn returns the Region of the model that contains k.
 func (k *modelKey) regionIn(m *model) string {
 	for region, keys := range m.keys {
 		if keys[k.id] == k {
@@ -196,14 +196,14 @@ func (k *modelKey) regionIn(m *model) string {
 	return ""
 }
 
-// follow makes what k knows of its family what p knows.
-func (m *model) follow(k, p *modelKey) {
+// replicate copies the shared state of the primary p to the replica k.
+func (m *model) replicate(k, p *modelKey) {
 	if k == p {
 		return
 	}
-	k.lose(func() {
+	k.mayLoseMaterial(func() {
 		k.modelShared = p.modelShared
-		if !k.external { // materials travel along
+		if !k.external { // AWS_KMS material is replicated with the key record
 			for id := range p.held {
 				k.held[id] = 0
 			}
@@ -211,6 +211,6 @@ func (m *model) follow(k, p *modelKey) {
 			return
 		}
 		maps.DeleteFunc(k.held, func(id string, _ int64) bool { return !k.knows(id) })
-		maps.DeleteFunc(k.called, func(id, _ string) bool { return !k.knows(id) })
+		maps.DeleteFunc(k.descriptions, func(id, _ string) bool { return !k.knows(id) })
 	})
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// model is a second, plain account of what keys do: maps and ifs, no events, no rows, no protocol. What
-// it knows of messages is that all of them arrive when settle is called. TestAgainstTheModel compares it
-// with the engine after each step of random lives, so a rule has to be wrong twice to be missed.
+// model is a naive reference implementation of key behavior, without events, rows or a replication
+// protocol. All replication happens at once in converge. TestAgainstTheModel compares it with the
+// engine after every random step, so a bug must be in both to go unnoticed.
 type model struct {
-	now     int64
-	keys    map[string]map[string]*modelKey   // by Region and key id
-	aliases map[string]map[string]*modelAlias // by Region and name
-	states  published
-	buried  map[string]bool // "Region key-id" of replicas whose end the primary has not heard of
+	now             int64
+	keys            map[string]map[string]*modelKey   // by Region and key ID
+	aliases         map[string]map[string]*modelAlias // by Region and alias name
+	states          published
+	deletedReplicas map[string]bool // "<Region> <key ID>" of deleted replicas not yet reported to the primary
 }
 
 type modelAlias struct {
@@ -26,45 +26,45 @@ type modelAlias struct {
 	created, updated int64
 }
 
-// modelShared is what the members of a family have in common, as far as one of them has heard.
+// modelShared is one Region's possibly stale copy of a multi-Region key's shared properties.
 type modelShared struct {
 	multi, external bool
 	spec, usage     string
 	primary         string
-	members         []string // that live, or are to be made, sorted
+	members         []string // Regions with an existing or pending key, sorted
 	materials       []modelMaterial
 	current         string
 	pending         string
 	pendingAt       int64
-	period          int // days; 0: no automatic rotation
+	period          int // rotation period in days; 0 if disabled
 	next            int64
 }
 
 type modelMaterial struct {
-	id, how string // how it came: "" for the first and for what is pending by import
+	id, how string // how is the rotation type; empty for initial and pending imported material
 	rotated int64
 }
 
-// modelKey is a key in one Region.
+// modelKey is the reference model's state for a key in one Region.
 type modelKey struct {
 	id      string
 	managed bool
 	modelShared
-	state     string
-	whole     bool // not a replica that still waits for its materials
-	created   int64
-	deletion  int64
-	window    int
-	text      string // description
-	policy    string
-	tags      map[string]string
-	held      map[string]int64  // materials that are here, until when; 0: for ever
-	called    map[string]string // descriptions of imported materials
-	grants    map[string]modelGrant
-	handoffTo string // a hand-off of the primary role is under way
-	handoffAt int64
-	reports   map[string]modelReport // what the primary last heard of its replicas
-	gifts     map[string]modelGift   // what replicas that are yet to be made will have of their own
+	state           string
+	initialized     bool // false while a replica waits for its key material
+	created         int64
+	deletion        int64
+	window          int
+	text            string // key description
+	policy          string
+	tags            map[string]string
+	held            map[string]int64  // expiry time of each material in this Region; 0 means never
+	descriptions    map[string]string // descriptions of imported materials
+	grants          map[string]modelGrant
+	handoffTo       string // target Region of a primary handoff in progress
+	handoffAt       int64
+	reports         map[string]modelReport   // last status that the primary received from each replica
+	pendingReplicas map[string]modelSettings // initial settings of replicas not yet created
 }
 
 type modelGrant struct {
@@ -78,24 +78,25 @@ type modelReport struct {
 	held  []string
 }
 
-type modelGift struct {
+type modelSettings struct {
 	text, policy string
 	tags         map[string]string
 }
 
 func newModel(regions []string) *model {
-	m := &model{now: start, states: readPublished(), keys: map[string]map[string]*modelKey{}, aliases: map[string]map[string]*modelAlias{}, buried: map[string]bool{}}
+	m := &model{now: start, states: readPublished(), keys: map[string]map[string]*modelKey{}, aliases: map[string]map[string]*modelAlias{}, deletedReplicas: map[string]bool{}}
 	for _, r := range regions {
 		m.keys[r], m.aliases[r] = map[string]*modelKey{}, map[string]*modelAlias{}
 	}
 	return m
 }
 
-// modelCall is a caller's call; given is the id of whatever the engine would make for it.
+// modelCall is an API request for the model. Its generatedID is the ID that the engine gave the new
+// key or grant.
 type modelCall struct {
-	op, region string
-	body       map[string]any
-	given      string
+	op, region  string
+	body        map[string]any
+	generatedID string
 }
 
 func (c *modelCall) has(name string) bool { _, ok := c.body[name]; return ok }
@@ -109,15 +110,15 @@ func (c *modelCall) number(name string, otherwise int) int {
 	return otherwise
 }
 
-// answer does a call and returns the code of its error, or nothing.
-func (m *model) answer(c *modelCall) string {
+// apply runs a request against the model and returns the error code, or "" on success.
+func (m *model) apply(c *modelCall) string {
 	switch c.op {
 	case "CreateKey":
 		return m.createKey(c)
 	case "CreateAlias", "UpdateAlias", "DeleteAlias":
 		return m.alias(c)
 	}
-	if c.text("ReplicaRegion")+c.text("PrimaryRegion") == "nowhere" { // the service model's own constraint
+	if c.text("ReplicaRegion")+c.text("PrimaryRegion") == "nowhere" { // violates the service model's Region pattern
 		return "ValidationException"
 	}
 	if c.op == "RetireGrant" && !strings.HasPrefix(c.text("KeyId"), "arn:") {
@@ -125,7 +126,7 @@ func (m *model) answer(c *modelCall) string {
 	}
 	k, code := m.find(c.region, c.text("KeyId"))
 	if code == "" {
-		code = m.refuses(k, c.op)
+		code = m.stateError(k, c.op)
 	}
 	if code != "" {
 		return code
@@ -154,7 +155,7 @@ func (m *model) answer(c *modelCall) string {
 	return "the model does not know " + c.op
 }
 
-// find finds a key by its id or ARN.
+// find looks up a key by ID or ARN and returns it, or the expected error code.
 func (m *model) find(region, name string) (*modelKey, string) {
 	if strings.HasPrefix(name, "alias/") {
 		return nil, "InvalidArnException"
@@ -186,8 +187,9 @@ func (k *modelKey) shown() string {
 	return k.state
 }
 
-// refuses asks the published table of key states.
-func (m *model) refuses(k *modelKey, op string) string {
+// stateError returns the error code that AWS's key state table gives for op on k, or "" if op is
+// allowed.
+func (m *model) stateError(k *modelKey, op string) string {
 	if k.managed && slices.Contains([]string{
 		"EnableKey", "DisableKey", "ScheduleKeyDeletion", "CancelKeyDeletion", "UpdateKeyDescription", "PutKeyPolicy",
 		"TagResource", "UntagResource", "CreateAlias", "UpdateAlias", "ReplicateKey", "UpdatePrimaryRegion",
@@ -195,11 +197,11 @@ func (m *model) refuses(k *modelKey, op string) string {
 	}, op) {
 		return "AccessDeniedException"
 	}
-	if op == "RotateKeyOnDemand" && k.updating() { // decided: no new material while the role moves
+	if op == "RotateKeyOnDemand" && k.updating() { // deliberate deviation: no rotation during a primary handoff
 		return "KMSInvalidStateException"
 	}
 	outcome, wrongKind := m.states.cell(op, k.shown())
-	if wrongKind != "" && outcome == "ok" && k.unfit(op) { // where both could be said, AWS was seen to name the state
+	if wrongKind != "" && outcome == "ok" && k.unsupported(op) { // if both apply, AWS reports the state error
 		return "UnsupportedOperationException"
 	}
 	switch outcome {
@@ -208,12 +210,12 @@ func (m *model) refuses(k *modelKey, op string) string {
 	case "e3", "e4", "e5", "e14", "e15":
 		return "KMSInvalidStateException"
 	}
-	return "" // ok; e6, e7 and e9 depend on the key
+	return "" // allowed; the caller checks key type errors (e6, e7, e9)
 }
 
-// unfit reports whether a key is of the wrong kind for an operation.
-func (k *modelKey) unfit(op string) bool {
-	if op == "DisableKeyRotation" { // a key that never rotates has nothing to turn off
+// unsupported reports whether the key's origin or spec rules out a rotation or import operation.
+func (k *modelKey) unsupported(op string) bool {
+	if op == "DisableKeyRotation" { // a no-op for key specs without rotation
 		return k.external
 	}
 	if strings.HasSuffix(op, "KeyRotation") {
@@ -242,10 +244,10 @@ func (m *model) createKey(c *modelCall) string {
 	}
 	multi, _ := c.body["MultiRegion"].(bool)
 	k := &modelKey{
-		id: c.given, state: "Enabled", whole: true, created: m.now, text: c.text("Description"), policy: c.text("Policy"), tags: tags,
+		id: c.generatedID, state: "Enabled", initialized: true, created: m.now, text: c.text("Description"), policy: c.text("Policy"), tags: tags,
 		modelShared: modelShared{multi: multi, external: external, spec: spec, usage: usage, primary: c.region, members: []string{c.region}},
-		held:        map[string]int64{}, called: map[string]string{}, grants: map[string]modelGrant{},
-		reports: map[string]modelReport{}, gifts: map[string]modelGift{},
+		held:        map[string]int64{}, descriptions: map[string]string{}, grants: map[string]modelGrant{},
+		reports: map[string]modelReport{}, pendingReplicas: map[string]modelSettings{},
 	}
 	if external {
 		k.state = "PendingImport"
@@ -318,7 +320,7 @@ func (m *model) alias(c *modelCall) string {
 	}
 	k, code := m.find(c.region, c.text("TargetKeyId"))
 	if code == "" {
-		code = m.refuses(k, c.op)
+		code = m.stateError(k, c.op)
 	}
 	switch {
 	case code != "":
@@ -330,7 +332,7 @@ func (m *model) alias(c *modelCall) string {
 		return ""
 	}
 	if old := m.keys[c.region][a.key]; old.usage != k.usage || (old.spec == "RSA_2048") != (k.spec == "RSA_2048") {
-		return "ValidationException" // of these specs only RSA shares a usage with a key of another type
+		return "ValidationException" // among the model's specs, only RSA shares a usage with another key type
 	}
 	a.key, a.updated = k.id, m.now
 	return ""
@@ -339,7 +341,7 @@ func (m *model) alias(c *modelCall) string {
 func (m *model) changeState(k *modelKey, c *modelCall) string {
 	switch c.op {
 	case "EnableKey":
-		if !k.whole || k.external && !k.usable() {
+		if !k.initialized || k.external && !k.usable() {
 			return "KMSInvalidStateException"
 		}
 		k.state = "Enabled"
@@ -362,7 +364,8 @@ func (m *model) changeState(k *modelKey, c *modelCall) string {
 	return ""
 }
 
-// usable reports whether all that is associated with an imported key for good is here.
+// usable reports whether an imported key has all its material in this Region, apart from material
+// pending rotation.
 func (k *modelKey) usable() bool {
 	for _, mat := range k.materials {
 		if _, here := k.held[mat.id]; !here && mat.id != k.pending {
@@ -372,12 +375,12 @@ func (k *modelKey) usable() bool {
 	return k.current != ""
 }
 
-// use is the answer to a call of Encrypt.
+// use returns the error code that Encrypt would return for k, or "" on success.
 func (m *model) use(k *modelKey) string {
 	if k.usage != "ENCRYPT_DECRYPT" {
 		return "InvalidKeyUsageException"
 	}
-	if code := m.refuses(k, "Encrypt"); code != "" {
+	if code := m.stateError(k, "Encrypt"); code != "" {
 		return code
 	}
 	for id, until := range k.held {
@@ -436,7 +439,7 @@ func (m *model) startRotation(k *modelKey, region, material, how string) {
 	}
 }
 
-// everywhere reports whether all members have a material, as far as the primary has heard.
+// everywhere reports whether the primary knows that every Region of the key has the material.
 func (k *modelKey) everywhere(region, material string) bool {
 	if _, here := k.held[material]; !here || k.primary != region {
 		return false
@@ -449,7 +452,7 @@ func (k *modelKey) everywhere(region, material string) bool {
 	return true
 }
 
-// activate makes the pending material current.
+// activate completes a rotation by making the pending key material current.
 func (k *modelKey) activate(now int64) {
 	k.materials = slices.Clone(k.materials)
 	for i := range k.materials {
@@ -483,7 +486,7 @@ func (m *model) multiRegion(k *modelKey, c *modelCall) string {
 		return "AlreadyExistsException"
 	}
 	k.members = slices.Sorted(slices.Values(append(slices.Clone(k.members), to)))
-	k.gifts[to] = modelGift{text: c.text("Description"), policy: c.text("Policy"), tags: tags}
+	k.pendingReplicas[to] = modelSettings{text: c.text("Description"), policy: c.text("Policy"), tags: tags}
 	return ""
 }
 
@@ -507,7 +510,7 @@ func (m *model) updatePrimary(k *modelKey, region, to string) string {
 	return ""
 }
 
-// importedID is the id of a material that a caller brings: the same bytes in the same key are the same.
+// importedID derives the ID of imported material from the key ID and the material's bytes.
 func importedID(key string, bytes []byte) string {
 	return family.MaterialID(sha256.Sum256(fmt.Append(nil, key, bytes))).String()
 }
@@ -548,7 +551,7 @@ func (m *model) importMaterial(k *modelKey, c *modelCall) string {
 	}
 	k.held[id] = until
 	if c.has("KeyMaterialDescription") {
-		k.called[id] = c.text("KeyMaterialDescription")
+		k.descriptions[id] = c.text("KeyMaterialDescription")
 	}
 	if k.state == "PendingImport" && k.usable() {
 		k.state = "Enabled"
@@ -570,14 +573,15 @@ func (m *model) deleteMaterial(k *modelKey, c *modelCall) string {
 	if id != "" && id == k.pending && k.primary == c.region {
 		k.materials = slices.DeleteFunc(slices.Clone(k.materials), func(mat modelMaterial) bool { return mat.id == id })
 		k.pending = ""
-		delete(k.called, id)
+		delete(k.descriptions, id)
 	}
-	k.lose(func() { delete(k.held, id) })
+	k.mayLoseMaterial(func() { delete(k.held, id) })
 	return ""
 }
 
-// lose does something that may cost a key material that it needs.
-func (k *modelKey) lose(what func()) {
+// mayLoseMaterial runs a change and moves an imported key to PendingImport if the change removed
+// material that it needs.
+func (k *modelKey) mayLoseMaterial(what func()) {
 	before := k.usable()
 	what()
 	if k.external && before && !k.usable() && (k.state == "Enabled" || k.state == "Disabled") {

@@ -9,14 +9,14 @@ import (
 	"pgregory.net/rapid"
 )
 
-// life is one random life: an engine in three Regions, and the model of it.
-type life struct {
-	w *world
+// modelRun is one randomized test run: engines for three Regions and the reference model.
+type modelRun struct {
+	w *fixture
 	m *model
 }
 
-// modelOperations are the operations that the model knows, in an order that favours what needs several
-// steps in a row.
+// modelOperations returns the operations that the model implements. Rapid favors early entries, so
+// those needed for multi-step scenarios come first.
 func modelOperations() []string {
 	return []string{
 		"CreateKey", "ReplicateKey", "UpdatePrimaryRegion", "ImportKeyMaterial", "RotateKeyOnDemand", "DeleteImportedKeyMaterial",
@@ -26,13 +26,13 @@ func modelOperations() []string {
 	}
 }
 
-// draw draws a call that is mostly good.
-func (l *life) draw(t *rapid.T, op, region string) *modelCall {
+// generate returns a random request for op that is usually valid.
+func (run *modelRun) generate(t *rapid.T, op, region string) *modelCall {
 	c := &modelCall{op: op, region: region, body: map[string]any{}}
 	pick := func(label string, from ...string) string { return rapid.SampledFrom(from).Draw(t, label) }
 	number := func(label string, from ...int) int { return rapid.SampledFrom(from).Draw(t, label) }
 	maybe := func(label string) bool { return rapid.IntRange(0, 3).Draw(t, label) == 0 }
-	key := l.anyKey(t, region)
+	key := run.anyKey(t, region)
 	switch op {
 	case "CreateAlias", "UpdateAlias":
 		c.body["TargetKeyId"] = key
@@ -57,20 +57,20 @@ func (l *life) draw(t *rapid.T, op, region string) *modelCall {
 			}
 		}
 		c.body["MultiRegion"], c.body["Origin"] = rapid.Bool().Draw(t, "multi"), pick("origin", "AWS_KMS", "EXTERNAL")
-		l.drawGift(t, c)
+		run.generateSettings(t, c)
 	case "ReplicateKey":
-		c.body["ReplicaRegion"] = pick("to", append(l.w.regions(), l.w.regions()...)[rapid.IntRange(0, 2).Draw(t, "r")], "nowhere", "cn-north-1")
+		c.body["ReplicaRegion"] = pick("to", append(run.w.regions(), run.w.regions()...)[rapid.IntRange(0, 2).Draw(t, "r")], "nowhere", "cn-north-1")
 		if rapid.IntRange(0, 4).Draw(t, "good") > 0 {
-			c.body["ReplicaRegion"] = pick("good to", l.w.regions()...)
+			c.body["ReplicaRegion"] = pick("good to", run.w.regions()...)
 		}
-		l.drawGift(t, c)
+		run.generateSettings(t, c)
 	case "UpdatePrimaryRegion":
-		c.body["PrimaryRegion"] = pick("to", append(l.w.regions(), "nowhere")...)
+		c.body["PrimaryRegion"] = pick("to", append(run.w.regions(), "nowhere")...)
 	case "ImportKeyMaterial":
 		c.body["ImportToken"], c.body["EncryptedKeyMaterial"] = []byte{24}, []byte{byte(number("bytes", 1, 2, 3))}
 		if c.body["ExpirationModel"] = "KEY_MATERIAL_DOES_NOT_EXPIRE"; maybe("dated") {
 			delete(c.body, "ExpirationModel")
-			c.body["ValidTo"] = l.w.now/1000 + int64(number("until", -1, 3, 30, 366))*day/1000
+			c.body["ValidTo"] = run.w.now/1000 + int64(number("until", -1, 3, 30, 366))*day/1000
 		}
 		if kind := pick("type", "", "", "NEW_KEY_MATERIAL", "EXISTING_KEY_MATERIAL"); kind != "" {
 			c.body["ImportType"] = kind
@@ -96,7 +96,7 @@ func (l *life) draw(t *rapid.T, op, region string) *modelCall {
 	case "CreateAlias", "UpdateAlias", "DeleteAlias":
 		c.body["AliasName"] = pick("alias", "alias/a", "alias/a", "alias/b", "alias/b", "alias/aws/s3", "a")
 	case "TagResource":
-		l.drawTags(t, c)
+		run.generateTags(t, c)
 	case "UntagResource":
 		c.body["TagKeys"] = []string{pick("tag", "a", "b", "aws:c"), "z"}
 	case "UpdateKeyDescription":
@@ -109,12 +109,12 @@ func (l *life) draw(t *rapid.T, op, region string) *modelCall {
 			c.body["PolicyName"] = pick("policy name", "default", "other")
 		}
 	case "CreateGrant":
-		l.drawGrant(t, c)
+		run.generateGrant(t, c)
 	case "RetireGrant", "RevokeGrant":
 		if op == "RetireGrant" && !strings.HasPrefix(key, "arn:") && rapid.IntRange(0, 9).Draw(t, "by id") > 0 {
 			c.body["KeyId"] = "arn:aws:kms:" + region + ":" + account + ":key/" + key
 		}
-		k := l.m.keys[region][bareID(key)]
+		k := run.m.keys[region][bareID(key)]
 		ids := []string{"none", strings.Repeat("0", 64)}
 		if k != nil && len(k.grants) > 0 && !maybe("no grant") {
 			ids = slices.Sorted(maps.Keys(k.grants))
@@ -130,15 +130,16 @@ func anyPlainPolicy(id string) string {
 	return `{"Version":"2012-10-17","Id":"` + id + `","Statement":[{"Effect":"Allow","Principal":"*","Action":"kms:*","Resource":"*"}]}`
 }
 
-// drawGift draws what a new key has of its own.
-func (l *life) drawGift(t *rapid.T, c *modelCall) {
+// generateSettings sometimes adds a description, policy and tags to a CreateKey or ReplicateKey
+// request.
+func (run *modelRun) generateSettings(t *rapid.T, c *modelCall) {
 	if rapid.IntRange(0, 3).Draw(t, "gift") == 0 {
 		c.body["Description"], c.body["Policy"] = "gift", anyPlainPolicy("gift")
-		l.drawTags(t, c)
+		run.generateTags(t, c)
 	}
 }
 
-func (l *life) drawTags(t *rapid.T, c *modelCall) {
+func (run *modelRun) generateTags(t *rapid.T, c *modelCall) {
 	var tags []map[string]string
 	for range rapid.IntRange(1, 2).Draw(t, "tags") {
 		tags = append(tags, map[string]string{
@@ -148,7 +149,7 @@ func (l *life) drawTags(t *rapid.T, c *modelCall) {
 	c.body["Tags"] = tags
 }
 
-func (l *life) drawGrant(t *rapid.T, c *modelCall) {
+func (run *modelRun) generateGrant(t *rapid.T, c *modelCall) {
 	c.body["GranteePrincipal"] = rapid.SampledFrom([]string{alice, alice, bob, "nobody"}).Draw(t, "grantee")
 	c.body["Operations"] = rapid.SampledFrom([][]string{
 		{"DescribeKey"}, {"Decrypt", "DescribeKey"}, {"DescribeKey", "Decrypt"}, {"GenerateDataKey"}, {"Sign"},
@@ -162,13 +163,13 @@ func (l *life) drawGrant(t *rapid.T, c *modelCall) {
 	}
 }
 
-// anyKey draws the name of a key: mostly one that is in the Region, by its id.
-func (l *life) anyKey(t *rapid.T, region string) string {
-	ids := slices.Sorted(maps.Keys(l.m.keys[region]))
+// anyKey returns a random key identifier, usually the ID of a key that exists in the Region.
+func (run *modelRun) anyKey(t *rapid.T, region string) string {
+	ids := slices.Sorted(maps.Keys(run.m.keys[region]))
 	if len(ids) == 0 || rapid.IntRange(0, 9).Draw(t, "anywhere") == 0 {
 		ids = nil
-		for i := range l.w.keys {
-			ids = append(ids, l.w.names[fmt.Sprintf("$k%d", i+1)])
+		for i := range run.w.keys {
+			ids = append(ids, run.w.names[fmt.Sprintf("$k%d", i+1)])
 		}
 	}
 	if len(ids) == 0 {
@@ -179,7 +180,7 @@ func (l *life) anyKey(t *rapid.T, region string) string {
 	case 0:
 		return "arn:aws:kms:" + region + ":" + account + ":key/" + id
 	case 1:
-		return "arn:aws:kms:" + rapid.SampledFrom(l.w.regions()).Draw(t, "arn in") + ":" + account + ":key/" + id
+		return "arn:aws:kms:" + rapid.SampledFrom(run.w.regions()).Draw(t, "arn in") + ":" + account + ":key/" + id
 	case 2:
 		return rapid.SampledFrom([]string{
 			"arn:aws:kms:" + region + ":444455556666:key/" + id, "arn:aws:kms:" + region + ":" + account + ":alias/a", "alias/a", "?",
@@ -188,5 +189,5 @@ func (l *life) anyKey(t *rapid.T, region string) string {
 	return id
 }
 
-// bareID is the key id of a name.
+// bareID returns the key ID from a key ARN or key ID.
 func bareID(key string) string { return key[strings.LastIndexByte(key, '/')+1:] }

@@ -14,26 +14,26 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// TestAgainstTheModel lets random calls, messages and days happen to keys in three Regions, and holds the
-// engine to a plain model after each: every call has the same outcome, every Region's callers see the same
-// keys, and the log, read back from its bytes into an empty store, gives the same rows.
+// TestAgainstTheModel applies random requests, replication messages and clock advances to three
+// Regions. After each step, the engine and the reference model must agree on the result and on the
+// visible keys. Finally, replaying each encoded log must reproduce the same rows.
 func TestAgainstTheModel(t *testing.T) {
 	outcomes := map[string]map[string]int{}
 	rapid.Check(t, func(rt *rapid.T) {
 		regions := []string{"ap-southeast-2", "eu-west-1", "us-east-1"}
-		l := &life{w: newWorld(regions...), m: newModel(regions)}
+		l := &modelRun{w: newFixture(regions...), m: newModel(regions)}
 		for _, first := range []string{`{"MultiRegion":true}`, `{"MultiRegion":true,"Origin":"EXTERNAL"}`, `{}`} {
 			l.create(rt, first)
 		}
-		l.begin(rt)
+		l.setUp(rt)
 		for range rapid.IntRange(20, 40).Draw(rt, "steps") {
 			l.step(rt, outcomes)
 		}
 		for _, name := range regions {
-			replayBytes(rt, l.w.sites[name])
+			replayBytes(rt, l.w.byRegion[name])
 		}
 	})
-	wanted := map[string][]string{ // what happens dozens of times unless the lives are too dull
+	wanted := map[string][]string{ // outcomes that the generator must cover
 		"UpdatePrimaryRegion": {"NotFoundException", "ValidationException"},
 		"ReplicateKey":        {"AlreadyExistsException", "UnsupportedOperationException"},
 		"ImportKeyMaterial":   {"KMSInvalidStateException", "UnsupportedOperationException"},
@@ -53,31 +53,31 @@ func TestAgainstTheModel(t *testing.T) {
 	}
 }
 
-// create makes a key to begin with.
-func (l *life) create(t tb, body string) {
-	l.w.must(t, "us-east-1", "CreateKey", body)
-	c := &modelCall{op: "CreateKey", region: "us-east-1", given: l.w.names[fmt.Sprintf("$k%d", l.w.keys)], body: map[string]any{
-		"MultiRegion": body != "{}", "material": l.w.names[fmt.Sprintf("$m%d", l.w.secrets)],
+// create creates an initial key in both the engine and the model.
+func (run *modelRun) create(t tb, body string) {
+	run.w.must(t, "us-east-1", "CreateKey", body)
+	c := &modelCall{op: "CreateKey", region: "us-east-1", generatedID: run.w.names[fmt.Sprintf("$k%d", run.w.keys)], body: map[string]any{
+		"MultiRegion": body != "{}", "material": run.w.names[fmt.Sprintf("$m%d", run.w.secrets)],
 	}}
 	if len(body) > len(`{"MultiRegion":true}`) {
 		c.body["Origin"] = "EXTERNAL"
 	}
-	if code := l.m.answer(c); code != "" {
+	if code := run.m.apply(c); code != "" {
 		t.Fatalf("the model: %s", code)
 	}
 }
 
-// begin gives the second key its first material, and the first an alias.
-func (l *life) begin(t tb) {
+// setUp imports key material into $k2 and gives $k1 an alias.
+func (run *modelRun) setUp(t tb) {
 	body := map[string]any{
-		"KeyId": l.w.names["$k2"], "ImportToken": []byte{24}, "EncryptedKeyMaterial": []byte{1}, "ExpirationModel": "KEY_MATERIAL_DOES_NOT_EXPIRE",
+		"KeyId": run.w.names["$k2"], "ImportToken": []byte{24}, "EncryptedKeyMaterial": []byte{1}, "ExpirationModel": "KEY_MATERIAL_DOES_NOT_EXPIRE",
 	}
-	l.call(t, &modelCall{op: "ImportKeyMaterial", region: "us-east-1", body: body}, func(string, string) {})
-	body = map[string]any{"TargetKeyId": l.w.names["$k1"], "AliasName": "alias/a"}
-	l.call(t, &modelCall{op: "CreateAlias", region: "us-east-1", body: body}, func(string, string) {})
+	run.call(t, &modelCall{op: "ImportKeyMaterial", region: "us-east-1", body: body}, func(string, string) {})
+	body = map[string]any{"TargetKeyId": run.w.names["$k1"], "AliasName": "alias/a"}
+	run.call(t, &modelCall{op: "CreateAlias", region: "us-east-1", body: body}, func(string, string) {})
 }
 
-func (l *life) step(t *rapid.T, outcomes map[string]map[string]int) {
+func (run *modelRun) step(t *rapid.T, outcomes map[string]map[string]int) {
 	region := rapid.SampledFrom([]string{"us-east-1", "us-east-1", "eu-west-1", "ap-southeast-2"}).Draw(t, "region")
 	count := func(what, outcome string) {
 		if outcomes[what] == nil {
@@ -87,42 +87,42 @@ func (l *life) step(t *rapid.T, outcomes map[string]map[string]int) {
 	}
 	switch rapid.IntRange(0, 15).Draw(t, "step") {
 	case 0:
-		l.wait(rapid.SampledFrom([]int64{1_000, 31_000, day, 4 * day, 8 * day, 91 * day}).Draw(t, "wait"))
+		run.wait(rapid.SampledFrom([]int64{1_000, 31_000, day, 4 * day, 8 * day, 91 * day}).Draw(t, "wait"))
 	case 1:
-		l.due(t, region, count)
+		run.due(t, region, count)
 	case 2, 3:
-		l.settle(t, count)
+		run.converge(t, count)
 	case 4:
-		l.announce(t, region)
+		run.announce(t, region)
 	case 5:
-		l.managed(t, region)
+		run.managed(t, region)
 	case 6, 7:
-		l.recipe(t, count)
+		run.recipe(t, count)
 	default:
 		op := rapid.SampledFrom(modelOperations()).Draw(t, "op")
-		if op == "CreateKey" && l.w.keys >= 8 {
+		if op == "CreateKey" && run.w.keys >= 8 {
 			return
 		}
-		l.call(t, l.draw(t, op, region), count)
+		run.call(t, run.generate(t, op, region), count)
 	}
-	l.compare(t)
+	run.compare(t)
 }
 
-func (l *life) wait(d int64) { l.w.now, l.m.now = l.w.now+d, l.m.now+d }
+func (run *modelRun) wait(d int64) { run.w.now, run.m.now = run.w.now+d, run.m.now+d }
 
-// call makes a call on both sides.
-func (l *life) call(t tb, c *modelCall, count func(string, string)) {
-	reply, events, err := l.w.call(l.w.sites[c.region], account, c.op, asJSON(t, c.body))
+// call runs a request against the engine and the model and compares the results.
+func (run *modelRun) call(t tb, c *modelCall, count func(string, string)) {
+	reply, events, err := run.w.call(run.w.byRegion[c.region], account, c.op, asJSON(t, c.body))
 	switch c.op {
 	case "CreateKey":
-		c.given = l.w.names[fmt.Sprintf("$k%d", l.w.keys)]
+		c.generatedID = run.w.names[fmt.Sprintf("$k%d", run.w.keys)]
 	case "CreateGrant":
 		if made, ok := reply.(*kmsapi.CreateGrantResponse); ok && err == nil {
-			c.given = *made.GrantId
+			c.generatedID = *made.GrantId
 		}
 	}
-	c.body["material"] = l.w.names[fmt.Sprintf("$m%d", l.w.secrets)]
-	want := l.m.answer(c)
+	c.body["material"] = run.w.names[fmt.Sprintf("$m%d", run.w.secrets)]
+	want := run.m.apply(c)
 	if got := outcomeOf(err); got != want {
 		t.Fatalf("%s in %s %v: %q, the model says %q (%v)", c.op, c.region, c.body, got, want, err)
 	}
@@ -130,7 +130,7 @@ func (l *life) call(t tb, c *modelCall, count func(string, string)) {
 		t.Fatalf("%s: refused with %d events", c.op, len(events))
 	}
 	if made, ok := reply.(*kmsapi.CreateGrantResponse); ok && err == nil {
-		k, _ := l.m.find(c.region, c.text("KeyId"))
+		k, _ := run.m.find(c.region, c.text("KeyId"))
 		if _, there := k.grants[*made.GrantId]; !there {
 			t.Fatalf("CreateGrant %v made %s, the model took another for the same", c.body, *made.GrantId)
 		}
@@ -138,18 +138,18 @@ func (l *life) call(t tb, c *modelCall, count func(string, string)) {
 	count(c.op, want)
 }
 
-// due lets time do its work in a Region.
-func (l *life) due(t tb, region string, count func(string, string)) {
-	s := l.w.sites[region]
-	waiting := slices.Collect(s.view().Due(l.w.time(s)))
-	for _, id := range slices.Sorted(maps.Keys(l.m.keys[region])) {
+// due runs a Region's scheduled work in the engine and the model and compares the results.
+func (run *modelRun) due(t tb, region string, count func(string, string)) {
+	s := run.w.byRegion[region]
+	waiting := slices.Collect(s.view().Due(run.w.time(s)))
+	for _, id := range slices.Sorted(maps.Keys(run.m.keys[region])) {
 		ref := keyengine.Ref{Account: account, KeyID: id}
-		material := l.w.newMaterial(s)
-		d, err := l.w.decide(s, "", keyengine.RunDue{Ref: ref, Material: material})
+		material := run.w.newMaterial(s)
+		d, err := run.w.decide(s, "", keyengine.RunDue{Ref: ref, Material: material})
 		if err != nil {
 			t.Fatalf("due: %v", err)
 		}
-		did := l.m.due(region, l.m.keys[region][id], material.ID.String())
+		did := run.m.due(region, run.m.keys[region][id], material.ID.String())
 		if did != (len(d.Events) > 0) || did && !slices.Contains(waiting, ref) {
 			t.Fatalf("due in %s: %s has %d events, is in the index: %t, the model has work: %t", region, id, len(d.Events), slices.Contains(waiting, ref), did)
 		}
@@ -159,18 +159,18 @@ func (l *life) due(t tb, region string, count func(string, string)) {
 	}
 }
 
-// settle lets all messages arrive.
-func (l *life) settle(t tb, count func(string, string)) {
-	l.w.settle(t)
-	for i := range l.w.keys {
-		id := l.w.names[fmt.Sprintf("$k%d", i+1)]
-		region, p := l.m.primaryOf(id)
+// converge delivers all pending replication messages in the engine and the model.
+func (run *modelRun) converge(t tb, count func(string, string)) {
+	run.w.converge(t)
+	for i := range run.w.keys {
+		id := run.w.names[fmt.Sprintf("$k%d", i+1)]
+		region, p := run.m.primaryOf(id)
 		var before modelKey
 		if p != nil {
 			before = *p
 		}
-		l.m.settle(id)
-		after, p := l.m.primaryOf(id)
+		run.m.converge(id)
+		after, p := run.m.primaryOf(id)
 		switch {
 		case p == nil:
 		case after != region:
@@ -185,43 +185,44 @@ func (l *life) settle(t tb, count func(string, string)) {
 	}
 }
 
-// announce lets a Region hear of the replicas that it is to have, but not get their materials.
-func (l *life) announce(t tb, region string) {
-	for i := range l.w.keys {
-		id := l.w.names[fmt.Sprintf("$k%d", i+1)]
-		from, p := l.m.primaryOf(id)
-		if p == nil || from == region || !slices.Contains(p.members, region) || l.m.keys[region][id] != nil || l.m.buried[region+" "+id] {
+// announce delivers the key records of new replicas to a Region without their key material.
+func (run *modelRun) announce(t tb, region string) {
+	for i := range run.w.keys {
+		id := run.w.names[fmt.Sprintf("$k%d", i+1)]
+		from, p := run.m.primaryOf(id)
+		if p == nil || from == region || !slices.Contains(p.members, region) || run.m.keys[region][id] != nil || run.m.deletedReplicas[region+" "+id] {
 			continue
 		}
-		if _, err := l.w.sendRecord(l.w.sites[from], l.w.sites[region], keyengine.Ref{Account: account, KeyID: id}, false); err != nil {
+		if _, err := run.w.sendRecord(run.w.byRegion[from], run.w.byRegion[region], keyengine.Ref{Account: account, KeyID: id}, false); err != nil {
 			t.Fatalf("announce: %v", err)
 		}
-		l.m.announce(p, region)
+		run.m.announce(p, region)
 	}
 }
 
-// managed makes an AWS managed key, once.
-func (l *life) managed(t tb, region string) {
-	if l.m.aliases[region]["alias/aws/s3"] != nil {
+// managed creates the Region's AWS managed key for S3, unless it exists.
+func (run *modelRun) managed(t tb, region string) {
+	if run.m.aliases[region]["alias/aws/s3"] != nil {
 		return
 	}
-	if _, err := l.w.makeManaged(l.w.sites[region], "alias/aws/s3"); err != nil {
+	if _, err := run.w.makeManaged(run.w.byRegion[region], "alias/aws/s3"); err != nil {
 		t.Fatalf("managed: %v", err)
 	}
-	l.m.makeManaged(region, l.w.names[fmt.Sprintf("$k%d", l.w.keys)], l.w.names[fmt.Sprintf("$m%d", l.w.secrets)])
+	run.m.makeManaged(region, run.w.names[fmt.Sprintf("$k%d", run.w.keys)], run.w.names[fmt.Sprintf("$m%d", run.w.secrets)])
 }
 
-// compare holds what callers see in each Region to the model.
-func (l *life) compare(t tb) {
-	for _, name := range l.w.regions() {
-		if got, want := showEngine(t, l.w, l.w.sites[name]), l.m.show(name); got != want {
+// compare checks that the engine and the model show clients the same state in every Region.
+func (run *modelRun) compare(t tb) {
+	for _, name := range run.w.regions() {
+		if got, want := showEngine(t, run.w, run.w.byRegion[name]), run.m.show(name); got != want {
 			t.Fatalf("%s: callers see\n%s\nthe model says\n%s", name, got, want)
 		}
 	}
 }
 
-// replayBytes reads a Region's log back from its bytes into an empty store.
-func replayBytes(t tb, s *site) {
+// replayBytes encodes, decodes and replays a Region's events, and checks that they reproduce its
+// rows.
+func replayBytes(t tb, s *testRegion) {
 	replayed := new(rows.Memory)
 	for _, e := range s.log {
 		back, err := codec.Decode(codec.Encode(e))
@@ -235,18 +236,18 @@ func replayBytes(t tb, s *site) {
 	}
 }
 
-// TestModelKnowsEveryMutation finds operations of the service model that change something and that no
-// random life calls.
-func TestModelKnowsEveryMutation(t *testing.T) {
+// TestModelCoversEveryMutation checks that the randomized tests exercise every mutating KMS
+// operation.
+func TestModelCoversEveryMutation(t *testing.T) {
 	keyStores := []string{
 		"ConnectCustomKeyStore", "CreateCustomKeyStore", "DeleteCustomKeyStore", "DescribeCustomKeyStores", "DisconnectCustomKeyStore", "UpdateCustomKeyStore",
 	}
 	for op := range kmsapi.Operations() {
-		if slices.Contains(keyStores, op.Name) { // testdata/scenarios/customstore.txt has them
+		if slices.Contains(keyStores, op.Name) { // covered by testdata/scenarios/customstore.txt
 			continue
 		}
-		w := newWorld("us-east-1")
-		at := w.sites["us-east-1"]
+		w := newFixture("us-east-1")
+		at := w.byRegion["us-east-1"]
 		w.must(t, "us-east-1", "CreateKey", `{}`)
 		w.grant(at)
 		in := op.New()

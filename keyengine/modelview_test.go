@@ -11,9 +11,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// The two sides say what callers of a Region see in the same words, so that they can be compared.
+// This file renders a Region's client-visible state from the model and from the engine in one text
+// format, for comparison.
 
-// show writes down a Region as the model has it.
+// show renders the model's state of a Region as text.
 func (m *model) show(region string) string {
 	var out strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(m.aliases[region])) {
@@ -60,7 +61,8 @@ func (k *modelKey) currentShown() string {
 	return ""
 }
 
-// expiry is the date at which the first of the permanent imported materials goes.
+// expiry formats the earliest expiration of the key's imported materials, ignoring material pending
+// rotation.
 func (k *modelKey) expiry() string {
 	earliest, any := int64(0), false
 	for id, until := range k.held {
@@ -113,13 +115,13 @@ func (k *modelKey) showRotation(out *strings.Builder, region string) {
 		}
 		imported := ""
 		if until, here := k.held[mat.id]; k.external {
-			imported = fmt.Sprintf("%t %d %q", here, until, k.called[mat.id])
+			imported = fmt.Sprintf("%t %d %q", here, until, k.descriptions[mat.id])
 		}
 		fmt.Fprintf(out, "  material %s %s %s %d %s\n", mat.id, state, mat.how, mat.rotated, imported)
 	}
 }
 
-// outcomeOf is the code of a fault, or nothing.
+// outcomeOf returns an API error's code, the text of any other error, or "" for nil.
 func outcomeOf(err error) string {
 	var f *kmsapi.Fault
 	switch {
@@ -131,7 +133,7 @@ func outcomeOf(err error) string {
 	return err.Error()
 }
 
-// val is what a pointer points to, or the zero value.
+// val returns *p, or the zero value if p is nil.
 func val[T any](p *T) (v T) {
 	if p != nil {
 		v = *p
@@ -139,8 +141,8 @@ func val[T any](p *T) (v T) {
 	return v
 }
 
-// ask makes a read of the engine.
-func ask[T any](t tb, w *world, s *site, op string, in map[string]any) T {
+// mustRead runs a read-only operation that must succeed and returns its response.
+func mustRead[T any](t tb, w *fixture, s *testRegion, op string, in map[string]any) T {
 	t.Helper()
 	reply, _, err := w.call(s, account, op, asJSON(t, in))
 	if err != nil {
@@ -149,25 +151,25 @@ func ask[T any](t tb, w *world, s *site, op string, in map[string]any) T {
 	return reply.(T)
 }
 
-// showEngine writes down a Region as the engine's reads have it.
-func showEngine(t tb, w *world, s *site) string {
+// showEngine renders a Region's state as text, using the engine's read operations.
+func showEngine(t tb, w *fixture, s *testRegion) string {
 	t.Helper()
 	var out strings.Builder
-	for _, a := range ask[*kmsapi.ListAliasesResponse](t, w, s, "ListAliases", map[string]any{"Limit": 100}).Aliases {
+	for _, a := range mustRead[*kmsapi.ListAliasesResponse](t, w, s, "ListAliases", map[string]any{"Limit": 100}).Aliases {
 		if a.TargetKeyId != nil {
 			fmt.Fprintf(&out, "%s -> %s made %d moved %d\n", *a.AliasName, *a.TargetKeyId, *a.CreationDate, *a.LastUpdatedDate)
 		}
 	}
-	for _, k := range ask[*kmsapi.ListKeysResponse](t, w, s, "ListKeys", map[string]any{}).Keys {
+	for _, k := range mustRead[*kmsapi.ListKeysResponse](t, w, s, "ListKeys", map[string]any{}).Keys {
 		showEngineKey(t, w, s, *k.KeyId, &out)
 	}
 	return out.String()
 }
 
-func showEngineKey(t tb, w *world, s *site, id string, out *strings.Builder) {
+func showEngineKey(t tb, w *fixture, s *testRegion, id string, out *strings.Builder) {
 	t.Helper()
 	in := map[string]any{"KeyId": id}
-	d := ask[*kmsapi.DescribeKeyResponse](t, w, s, "DescribeKey", in).KeyMetadata
+	d := mustRead[*kmsapi.DescribeKeyResponse](t, w, s, "DescribeKey", in).KeyMetadata
 	managed := val(d.KeyManager) == "AWS"
 	fmt.Fprintf(out, "%s %s %s managed=%t created %d deletion %d window %d %q current %s\n", val(d.KeyId), val(d.KeySpec), val(d.KeyState),
 		managed, val(d.CreationDate), val(d.DeletionDate), val(d.PendingDeletionWindowInDays), describedText(d, managed), val(d.CurrentKeyMaterialId))
@@ -185,22 +187,23 @@ func showEngineKey(t tb, w *world, s *site, id string, out *strings.Builder) {
 		fmt.Fprintf(out, "  primary=%t %s replicas %v\n", *c.MultiRegionKeyType == "PRIMARY", *c.PrimaryKey.Region, replicas)
 	}
 	tags := map[string]string{}
-	for _, tag := range ask[*kmsapi.ListResourceTagsResponse](t, w, s, "ListResourceTags", in).Tags {
+	for _, tag := range mustRead[*kmsapi.ListResourceTagsResponse](t, w, s, "ListResourceTags", in).Tags {
 		tags[*tag.TagKey] = *tag.TagValue
 	}
-	text := *ask[*kmsapi.GetKeyPolicyResponse](t, w, s, "GetKeyPolicy", in).Policy
+	text := *mustRead[*kmsapi.GetKeyPolicyResponse](t, w, s, "GetKeyPolicy", in).Policy
 	if managed {
 		text = ""
 	}
 	fmt.Fprintf(out, "  tags %v policy %q\n", tags, text)
 	showEngineRotation(t, w, s, in, out)
-	for _, g := range ask[*kmsapi.ListGrantsResponse](t, w, s, "ListGrants", map[string]any{"KeyId": id, "Limit": 100}).Grants {
+	for _, g := range mustRead[*kmsapi.ListGrantsResponse](t, w, s, "ListGrants", map[string]any{"KeyId": id, "Limit": 100}).Grants {
 		fmt.Fprintf(out, "  grant %s to %s retired by %q named %q of %v under %s made %d\n", *g.GrantId, *g.GranteePrincipal,
 			val(g.RetiringPrincipal), *g.Name, g.Operations, constraintsShown(g.Constraints), *g.CreationDate)
 	}
 }
 
-// describedText is the description; that of an AWS managed key is not the model's matter.
+// describedText returns the key's description, or "" for an AWS managed key, whose description is
+// not modeled.
 func describedText(d *kmsapi.KeyMetadata, managed bool) string {
 	if managed {
 		return ""
@@ -222,9 +225,9 @@ func constraintsShown(c *kmsapi.GrantConstraints) string {
 	return fmt.Sprint(all)
 }
 
-func showEngineRotation(t tb, w *world, s *site, in map[string]any, out *strings.Builder) {
+func showEngineRotation(t tb, w *fixture, s *testRegion, in map[string]any, out *strings.Builder) {
 	t.Helper()
-	r := ask[*kmsapi.GetKeyRotationStatusResponse](t, w, s, "GetKeyRotationStatus", in)
+	r := mustRead[*kmsapi.GetKeyRotationStatusResponse](t, w, s, "GetKeyRotationStatus", in)
 	fmt.Fprintf(out, "  rotates %d next %d on demand since %d\n", val(r.RotationPeriodInDays), val(r.NextRotationDate), val(r.OnDemandRotationStartDate))
 	if *r.KeyRotationEnabled != (r.RotationPeriodInDays != nil) {
 		t.Errorf("rotation is enabled: %t, but has a period: %t", *r.KeyRotationEnabled, r.RotationPeriodInDays != nil)

@@ -10,9 +10,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// ReplicateKey asks another Region for a replica of a primary key. Caller describes the caller, so that the other
-// Region can decide about the same one. If it is empty, or a Region of the cluster cannot read it yet, the other Region
-// decides by the caller's ARN alone.
+// ReplicateKey is the command that starts creating a replica of a primary key in another Region.
+// Caller is the encoded principal, which lets that Region authorize the same caller. If Caller is
+// empty or any Region is below Level2, the destination authorizes by the caller's ARN alone.
 type ReplicateKey struct {
 	Request *kmsapi.ReplicateKeyRequest
 	Caller  []byte
@@ -25,10 +25,10 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !primaryHere(d.place, t.local) {
-		return nil, t.refused(&family.Refusal{Cause: family.NotPrimary})
+	if !isPrimary(d.place, t.local) {
+		return nil, t.rejectionError(&family.Refusal{Cause: family.NotPrimary})
 	}
-	if err := d.replicaRegion(region); err != nil {
+	if err := d.checkReplicaRegion(region); err != nil {
 		return nil, err
 	}
 	key, err := d.newKey(val(in.Policy), val(in.Description), in.Tags)
@@ -38,15 +38,15 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 	init := family.Init{
 		Policy: val(in.Policy), Description: key.Description, Tags: key.Tags,
 		By: d.facts.Caller.ARN, BypassSafety: val(in.BypassPolicyLockoutSafetyCheck),
-		Caller: d.recordable(c.Caller),
+		Caller: d.recordableCaller(c.Caller),
 	}
 	if region == d.place.Region {
-		return nil, t.refused(&family.Refusal{Cause: family.AlreadyExists})
+		return nil, t.rejectionError(&family.Refusal{Cause: family.AlreadyExists})
 	}
 	if pendingInit(&t.local.Shared)+initBytes(init) > maxPendingInit {
-		return nil, fault(kmsapi.LimitExceededException, "%s is being replicated to other Regions with large policies. Try again when those replicas are no longer Creating.", t.arn)
+		return nil, apiError(kmsapi.LimitExceededException, "%s is being replicated to other Regions with large policies. Try again when those replicas are no longer Creating.", t.arn)
 	}
-	if err := d.ask(t, family.Replicate{To: region, Init: init, Life: d.Peer(region)}); err != nil {
+	if err := d.runFamily(t, family.Replicate{To: region, Init: init, Life: d.Peer(region)}); err != nil {
 		return nil, err
 	}
 	l, _ := d.Family(t.ref)
@@ -57,11 +57,13 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 	return out, nil
 }
 
-// maxPendingInit bounds in bytes what a record tells replicas that are not made yet: it must fit, with everything else,
-// the one message that carries it. Eight policies of the greatest size do.
+// maxPendingInit limits the bytes of initial policies, tags and descriptions that a key record
+// carries for replicas still being created. The record must fit in one replication message. The
+// limit allows eight maximum-size policies.
 const maxPendingInit = 8*policy.MaxBytes + 16<<10
 
-// pendingInit is what a record tells replicas that have not reported yet.
+// pendingInit returns the size of the initial settings that a key record carries for replicas that
+// have not reported a status yet.
 func pendingInit(r *family.Shared) (bytes int) {
 	for _, m := range r.Members {
 		if m.Init != nil {
@@ -79,31 +81,34 @@ func initBytes(i family.Init) int {
 	return bytes
 }
 
-// replicaMetadata is the replica as it will be when its Region hears of it.
+// replicaMetadata builds the metadata of a replica in the Creating state, for the ReplicateKey
+// response.
 func (v *View) replicaMetadata(ref Ref, region string, key Key, r *family.Shared) *kmsapi.KeyMetadata {
 	m := sharedMetadata(v.place, region, ref, r)
 	m.CreationDate = timestamp(key.CreatedAt)
 	m.Description = new(key.Description)
 	m.Enabled = new(false)
-	m.CurrentKeyMaterialId = nil // it has none yet
+	m.CurrentKeyMaterialId = nil // the replica has no key material yet
 	m.KeyState = new(kmsapi.KeyStateCreating)
 	return m
 }
 
-// replicaRegion refuses Regions where no related key can be.
-func (d *draft) replicaRegion(region string) error {
+// checkReplicaRegion rejects a ReplicaRegion that is malformed, in another partition or outside the
+// cluster.
+func (d *draft) checkReplicaRegion(region string) error {
 	switch {
 	case !arn.ValidRegion(region):
-		return fault(kmsapi.ValidationException, "ReplicaRegion %s is not a Region.", region)
+		return apiError(kmsapi.ValidationException, "ReplicaRegion %s is not a Region.", region)
 	case arn.PartitionOf(region) != d.place.Partition:
-		return fault(kmsapi.UnsupportedOperationException, "ReplicaRegion %s is in another partition.", region)
+		return apiError(kmsapi.UnsupportedOperationException, "ReplicaRegion %s is in another partition.", region)
 	case len(d.facts.Regions) > 0 && !slices.Contains(d.facts.Regions, region):
-		return fault(kmsapi.UnsupportedOperationException, "ReplicaRegion %s is not available: this cluster has %s.", region, strings.Join(d.facts.Regions, ", "))
+		return apiError(kmsapi.UnsupportedOperationException, "ReplicaRegion %s is not available: this cluster has %s.", region, strings.Join(d.facts.Regions, ", "))
 	}
 	return nil
 }
 
-// multiRegionKey finds a multi-Region key, in a state that allows op, which also names the Region other.
+// multiRegionKey is like manage, and also requires a multi-Region key. The request's other Region
+// is kept for error messages.
 func (d *draft) multiRegionKey(op string, id *string, other string) (*target, error) {
 	t, err := d.manage(d.facts, op, id)
 	if err != nil {
@@ -111,13 +116,13 @@ func (d *draft) multiRegionKey(op string, id *string, other string) (*target, er
 	}
 	t.other = other
 	if !t.local.Shared.Multi {
-		return nil, t.refused(&family.Refusal{Cause: family.NotMultiRegion})
+		return nil, t.rejectionError(&family.Refusal{Cause: family.NotMultiRegion})
 	}
 	return t, nil
 }
 
-// UpdatePrimaryRegion begins the hand-off of the primary role to a replica. It has not happened yet
-// when the caller hears that it was accepted. Caller is as in ReplicateKey.
+// UpdatePrimaryRegion is the command that starts moving the primary role to a replica. The handoff
+// completes asynchronously, after the response. Caller is as in [ReplicateKey].
 type UpdatePrimaryRegion struct {
 	Request *kmsapi.UpdatePrimaryRegionRequest
 	Caller  []byte
@@ -130,11 +135,11 @@ func (c UpdatePrimaryRegion) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	if !arn.ValidRegion(region) {
-		return nil, fault(kmsapi.ValidationException, "PrimaryRegion %s is not a Region.", region)
+		return nil, apiError(kmsapi.ValidationException, "PrimaryRegion %s is not a Region.", region)
 	}
 	move := family.UpdatePrimary{To: region}
-	if caller := d.recordable(c.Caller); len(caller) > 0 {
+	if caller := d.recordableCaller(c.Caller); len(caller) > 0 {
 		move.By, move.Caller = d.facts.Caller.ARN, caller
 	}
-	return nil, d.ask(t, move)
+	return nil, d.runFamily(t, move)
 }

@@ -2,7 +2,8 @@
 
 package keyengine
 
-// testLevels is how many feature levels only tests have.
+// testLevels is the number of test-only feature levels, which exist only with the nextlevel build
+// tag.
 const testLevels = 0
 
 // DescriptionUpdated replaces a key's description.
@@ -16,7 +17,7 @@ func (e DescriptionUpdated) evolve(s state) {
 	s.changeKey(Ref{e.Account, e.KeyID}, func(k *Key) { k.Description = e.Description })
 }
 
-// describe decides that a key has another description.
-func (d *draft) describe(ref Ref, text string) {
+// setDescription emits a DescriptionUpdated event.
+func (d *draft) setDescription(ref Ref, text string) {
 	d.emit(DescriptionUpdated{Account: ref.Account, KeyID: ref.KeyID, Description: text})
 }

@@ -1,6 +1,6 @@
 package keyengine
 
-// Operation implements Command, here for all commands: each has the name of its type.
+// Operation implements Command. Every command returns the name of its type.
 func (AdvanceClock) Operation() string              { return "AdvanceClock" }
 func (AdvanceSealingKey) Operation() string         { return "AdvanceSealingKey" }
 func (BeginLife) Operation() string                 { return "BeginLife" }

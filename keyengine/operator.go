@@ -8,39 +8,41 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// The commands of an operator who has lost a Region for good. They are acts of last resort: nothing in
-// the API leads to them.
+// Disaster recovery commands for an operator who has permanently lost a Region. They are a last
+// resort and are not reachable through the KMS API.
 type (
-	// FenceLost declares the member of a Region lost for ever. It is a command of the primary's Region.
+	// FenceLost is the command that declares a key's replica in Region permanently lost. It runs in
+	// the primary's Region.
 	FenceLost struct {
 		Ref    Ref
 		Region string
 	}
-	// ForcePromote makes this Region's member primary without the consent of the old one, which is
-	// fenced.
+	// ForcePromote is the command that makes this Region's replica the primary without a handoff,
+	// and fences the old primary.
 	ForcePromote struct{ Ref Ref }
 )
 
 func (c FenceLost) decide(d *draft) (any, error) {
 	if !arn.ValidRegion(c.Region) {
-		return nil, fault(kmsapi.ValidationException, "not a Region")
+		return nil, apiError(kmsapi.ValidationException, "not a Region")
 	}
-	return nil, d.operate(c.Ref, family.FenceLost{Region: c.Region})
+	return nil, d.runOperatorCommand(c.Ref, family.FenceLost{Region: c.Region})
 }
 
 func (c ForcePromote) decide(d *draft) (any, error) {
-	return nil, d.operate(c.Ref, family.ForcePromote{})
+	return nil, d.runOperatorCommand(c.Ref, family.ForcePromote{})
 }
 
-// operate is ask for an operator, who may name keys of any account.
-func (d *draft) operate(ref Ref, c family.Command) error {
+// runOperatorCommand runs a disaster recovery command on a key in any account, without
+// authorization. A rejection becomes KMSInvalidStateException.
+func (d *draft) runOperatorCommand(ref Ref, c family.Command) error {
 	if err := d.checkRef(ref); err != nil {
 		return err
 	}
 	err := d.family(ref, c)
 	var r *family.Refusal
 	if errors.As(err, &r) {
-		return fault(kmsapi.KMSInvalidStateException, "%v", r)
+		return apiError(kmsapi.KMSInvalidStateException, "%v", r)
 	}
 	return err
 }

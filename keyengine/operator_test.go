@@ -8,8 +8,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// TestALostReplicaIsFenced: a primary whose replica's Region is gone for good can end.
-func TestALostReplicaIsFenced(t *testing.T) {
+// TestFenceLostReplica checks that fencing a lost replica lets the primary's scheduled deletion
+// proceed.
+func TestFenceLostReplica(t *testing.T) {
 	w, us, _, ref := replicated(t)
 	w.must(t, "us-east-1", "ScheduleKeyDeletion", `{"KeyId":"$k1","PendingWindowInDays":7}`)
 	if _, err := w.decide(us, "", keyengine.FenceLost{Ref: ref, Region: "eu-west-1"}); err != nil {
@@ -21,8 +22,8 @@ func TestALostReplicaIsFenced(t *testing.T) {
 	w.check(t)
 }
 
-// TestALostPrimaryIsReplaced: a replica takes the role by an operator's word.
-func TestALostPrimaryIsReplaced(t *testing.T) {
+// TestForcePromoteReplica checks that a force-promoted replica acts as the primary.
+func TestForcePromoteReplica(t *testing.T) {
 	w, _, eu, ref := replicated(t)
 	if _, err := w.decide(eu, "", keyengine.ForcePromote{Ref: ref}); err != nil {
 		t.Fatal(err)
@@ -34,11 +35,11 @@ func TestALostPrimaryIsReplaced(t *testing.T) {
 	w.check(t)
 }
 
-func TestOperatorsMistakes(t *testing.T) {
+func TestInvalidOperatorCommands(t *testing.T) {
 	w, us, eu, ref := replicated(t)
 	unknown := keyengine.Ref{Account: account, KeyID: "mrk-00000000000000000000000000000009"}
 	for _, c := range []struct {
-		at      *site
+		at      *testRegion
 		command keyengine.Command
 		want    string
 	}{
@@ -55,9 +56,9 @@ func TestOperatorsMistakes(t *testing.T) {
 	w.check(t)
 }
 
-// TestReplicaRegions: only Regions of the cluster can be asked, where the cluster is known.
+// TestReplicaRegions checks that ReplicateKey accepts only Regions in Facts.Regions.
 func TestReplicaRegions(t *testing.T) {
-	w := newWorld("us-east-1")
+	w := newFixture("us-east-1")
 	w.must(t, "us-east-1", "CreateKey", `{"MultiRegion":true}`)
 	id := w.names["$k1"]
 	for region, want := range map[string]string{
@@ -69,16 +70,17 @@ func TestReplicaRegions(t *testing.T) {
 		f := w.facts(account)
 		f.Regions = []string{"us-east-1", "eu-west-1"}
 		in := &kmsapi.ReplicateKeyRequest{KeyId: &id, ReplicaRegion: &region}
-		_, err := keyengine.Decide(w.sites["us-east-1"].view(), f, keyengine.ReplicateKey{Request: in})
+		_, err := keyengine.Decide(w.byRegion["us-east-1"].view(), f, keyengine.ReplicateKey{Request: in})
 		if codeOf(err) != want {
 			t.Errorf("%s: %v, want %q", region, err, want)
 		}
 	}
 }
 
-// TestARestoredRegionThatGaveUpAllOthers: it has no Region to ask what it forgot. The first thing that is due lets its
-// keys go on, in a generation of their own, for a Region that was given up may live and know more.
-func TestARestoredRegionThatGaveUpAllOthers(t *testing.T) {
+// TestRestoreWithAllPeersFenced checks a restored Region that has no peer left to query. RunDue
+// must resume the key in a new version generation, because a fenced Region may still be running
+// with newer key records.
+func TestRestoreWithAllPeersFenced(t *testing.T) {
 	w, us, _, ref := replicated(t)
 	for _, c := range []keyengine.Command{
 		keyengine.RaiseLevel{Level: keyengine.FeatureLevel}, keyengine.FenceLost{Ref: ref, Region: "eu-west-1"}, keyengine.BeginLife{Life: 2},

@@ -9,33 +9,34 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// A list is read page by page. The marker of the next page is the last thing the page before showed,
-// so that a page misses nothing and repeats nothing that was there all the time, whatever is made and
-// deleted meanwhile. Callers cannot read it, and one of another list is refused.
+// List operations use keyset pagination. A marker holds the last item of the previous page, so an
+// item that exists throughout the listing appears exactly once despite concurrent changes. Markers
+// are opaque to clients, and a marker from another listing is rejected.
 
-// marker is what a Marker says.
+// marker is the decoded form of the Marker and NextMarker pagination tokens.
 type marker struct {
 	_     struct{} `cbor:",toarray"`
-	List  string   // operation
-	Scope string   // what is listed
-	Last  string   // the last item shown
+	List  string   // operation name
+	Scope string   // account, key or filter being listed
+	Last  string   // last item of the previous page
 }
 
 func (m marker) String() string {
 	return base64.RawURLEncoding.EncodeToString(canonical.Marshal(m))
 }
 
-// limit is how many items a page has at most: what the caller asks for, within the service model's bounds, or what is
-// usual for the operation.
-func limit(asked *int32, usual int) int {
-	if asked == nil {
-		return usual
+// limit returns the page size: the request's Limit, already validated against the service model, or
+// the operation's default.
+func limit(requested *int32, defaultLimit int) int {
+	if requested == nil {
+		return defaultLimit
 	}
-	return max(1, int(*asked))
+	return max(1, int(*requested))
 }
 
-// last reads a caller's Marker: what the page before ended with, "" for the first page.
-func last(in *string, list, scope string) (string, error) {
+// parseMarker validates a request's Marker and returns the last item of the previous page, or ""
+// for the first page.
+func parseMarker(in *string, list, scope string) (string, error) {
 	if in == nil {
 		return "", nil
 	}
@@ -46,33 +47,33 @@ func last(in *string, list, scope string) (string, error) {
 	}
 	if err != nil || m.List != list || m.Scope != scope || m.Last == "" {
 		if strings.HasSuffix(list, "Grants") {
-			return "", fault(kmsapi.InvalidMarkerException, "")
+			return "", apiError(kmsapi.InvalidMarkerException, "")
 		}
-		return "", fault(kmsapi.InvalidMarkerException, "Invalid NextMarker: %s", *in)
+		return "", apiError(kmsapi.InvalidMarkerException, "Invalid NextMarker: %s", *in)
 	}
 	return m.Last, nil
 }
 
-// page is one page of rows.
+// page iterates over the rows of one page of a list response.
 type page struct {
 	list, scope string
 	rows        iter.Seq2[[]byte, []byte]
-	shown       []byte
+	lastKey     []byte
 	more        bool
 }
 
-// end returns what a response says about the page after.
+// end returns the response's Truncated and NextMarker fields. Call it after iterating over p.rows.
 func (p *page) end() (truncated *bool, next *string) {
 	if !p.more {
 		return new(false), nil
 	}
-	return new(true), new(marker{List: p.list, Scope: p.scope, Last: string(p.shown[len(p.scope):])}.String())
+	return new(true), new(marker{List: p.list, Scope: p.scope, Last: string(p.lastKey[len(p.scope):])}.String())
 }
 
-// page reads the rows under a prefix, which is also the scope of its markers.
-func (v *View) page(list, prefix string, wanted *int32, from *string, usual int) (*page, error) {
-	n := limit(wanted, usual)
-	tail, err := last(from, list, prefix)
+// page returns one page of the rows under prefix. Its markers are valid only for the same prefix.
+func (v *View) page(list, prefix string, wanted *int32, from *string, defaultLimit int) (*page, error) {
+	n := limit(wanted, defaultLimit)
+	tail, err := parseMarker(from, list, prefix)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +89,7 @@ func (v *View) page(list, prefix string, wanted *int32, from *string, usual int)
 				return
 			}
 			n--
-			p.shown = append(p.shown[:0], k...)
+			p.lastKey = append(p.lastKey[:0], k...)
 			if !yield(k, value) {
 				return
 			}
@@ -97,10 +98,10 @@ func (v *View) page(list, prefix string, wanted *int32, from *string, usual int)
 	return p, nil
 }
 
-// pageOf cuts a page out of a short list whose items have names in ascending order.
-func pageOf[T any](items []T, name func(T) string, list, scope string, wanted *int32, from *string, usual int) (shown []T, truncated *bool, next *string, err error) {
-	n := limit(wanted, usual)
-	after, err := last(from, list, scope)
+// pageOf returns one page of an in-memory list, which must be sorted by name.
+func pageOf[T any](items []T, name func(T) string, list, scope string, wanted *int32, from *string, defaultLimit int) (shown []T, truncated *bool, next *string, err error) {
+	n := limit(wanted, defaultLimit)
+	after, err := parseMarker(from, list, scope)
 	if err != nil {
 		return nil, nil, nil, err
 	}

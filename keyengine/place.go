@@ -6,13 +6,13 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Place is where an engine runs.
+// Place identifies the AWS partition and Region that the engine serves.
 type Place struct {
 	Partition string // "aws"
 	Region    string // "us-east-1"
 }
 
-// Ref names a key in every Region: related multi-Region keys have the same one.
+// Ref identifies a key independently of its Region. Related multi-Region keys have the same Ref.
 type Ref struct {
 	Account string
 	KeyID   string
@@ -20,32 +20,34 @@ type Ref struct {
 
 func (r Ref) String() string { return r.Account + "/" + r.KeyID }
 
-// keyARN is the name of ref's key in a Region of this partition.
+// keyARN returns the ARN of the key ref in the given Region of this partition.
 func (p Place) keyARN(region string, ref Ref) string {
 	return arn.Key{Partition: p.Partition, Region: region, Account: ref.Account, ID: ref.KeyID}.String()
 }
 
-// aliasARN is the name of an alias in this Region; name begins with "alias/".
+// aliasARN returns the ARN of an alias in this Region. The name must start with "alias/".
 func (p Place) aliasARN(account, name string) string {
 	return arn.Alias{Partition: p.Partition, Region: p.Region, Account: account, Name: name}.String()
 }
 
-// Facts is what was found out before a command is decided.
+// Facts holds the external inputs to a command, such as the time and the caller. Passing them in
+// keeps [Decide] deterministic.
 type Facts struct {
-	Now            int64 // Region time, ms since 1970 UTC
+	Now            int64 // Region time, in Unix milliseconds
 	RequestID      string
 	Caller         kmsapi.Principal
-	HandoffTimeout int64        // ms; an UpdatePrimaryRegion that did not get on in this time is given up
-	Regions        []string     // of this cluster; a ReplicateKey elsewhere is refused. Empty: any Region
-	Asker          *AuthRequest // decides what the caller may do; nil: there is no caller, the Region does its own work
-	Identify       Identify     // nil: nobody is known
-	Leaf           uint64       // no earlier leader can have used this leaf of the key hierarchy, or a later one
+	HandoffTimeout int64        // milliseconds until a stalled UpdatePrimaryRegion is aborted
+	Regions        []string     // cluster Regions; if empty, any ReplicaRegion is allowed
+	Asker          *AuthRequest // authorization inputs; nil for internal requests
+	Identify       Identify     // looks up IAM unique IDs; may be nil
+	Leaf           uint64       // first key hierarchy leaf that no previous leader can have used
 	// Seeding marks a request from a seed file. Its tags may contain any character, as earlier releases allowed.
 	Seeding bool
 }
 
-// NewMaterial is key material that was made or opened for a command, before it was decided. The decision gives it a Leaf. Its
-// secret, wrapped under that leaf's key, travels beside the record.
+// NewMaterial refers to key material that was generated or decrypted for a command. Decide assigns
+// Leaf, its position in the key hierarchy. The secret is wrapped under that leaf's key and stored
+// beside the log record, never in an event.
 type NewMaterial struct {
 	ID   family.MaterialID `cbor:"1,keyasint"`
 	Leaf uint64            `cbor:"2,keyasint"`

@@ -7,10 +7,11 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// policyName is the name of the key policy that callers write. Beside it a key may have policy.SharedName.
+// policyName is the only key policy name that clients can write. A key shared through AWS RAM also
+// has the policy policy.SharedName.
 const policyName = "default"
 
-// PutKeyPolicy replaces a key's policy, whatever the key's state.
+// PutKeyPolicy is the command that replaces a key's policy. It is allowed in every key state.
 type PutKeyPolicy struct{ Request *kmsapi.PutKeyPolicyRequest }
 
 func (c PutKeyPolicy) decide(d *draft) (any, error) {
@@ -21,9 +22,9 @@ func (c PutKeyPolicy) decide(d *draft) (any, error) {
 	switch name := c.Request.PolicyName; {
 	case name == nil, *name == policyName:
 	case *name == policy.SharedName:
-		return nil, fault(kmsapi.ValidationException, "The AWS_RAM policy can only be managed by the RAM service.")
+		return nil, apiError(kmsapi.ValidationException, "The AWS_RAM policy can only be managed by the RAM service.")
 	default:
-		return nil, fault(kmsapi.ValidationException, "The only valid policy name is %s.", policyName)
+		return nil, apiError(kmsapi.ValidationException, "The only valid policy name is %s.", policyName)
 	}
 	text, err := checkPolicy(val(c.Request.Policy))
 	if err != nil {
@@ -32,13 +33,14 @@ func (c PutKeyPolicy) decide(d *draft) (any, error) {
 	if err := d.checkNewPolicy(d.facts, t.ref, t, text, c.Request.BypassPolicyLockoutSafetyCheck); err != nil {
 		return nil, err
 	}
-	if ids := d.identified(text); text != t.key().Policy || !slices.Equal(ids, t.key().PolicyIDs) {
+	if ids := d.principalIDs(text); text != t.key().Policy || !slices.Equal(ids, t.key().PolicyIDs) {
 		d.emit(PolicyPut{Account: t.ref.Account, KeyID: t.ref.KeyID, Policy: text, PolicyIDs: ids})
 	}
 	return nil, nil
 }
 
-// policyText is the policy of a key to be made: the one given, or the default one.
+// policyText validates and returns the policy for a new key, or the default key policy if none is
+// given.
 func (v *View) policyText(account, given string) (string, error) {
 	if given == "" {
 		return policy.Default(v.place.Partition, account), nil
@@ -46,7 +48,7 @@ func (v *View) policyText(account, given string) (string, error) {
 	return checkPolicy(given)
 }
 
-// checkPolicy refuses a policy that cannot be evaluated. The text is stored as it came.
+// checkPolicy validates a key policy and returns its text unchanged.
 func checkPolicy(text string) (string, error) {
 	if _, err := policy.Parse(text); err != nil {
 		return "", err
@@ -54,22 +56,23 @@ func checkPolicy(text string) (string, error) {
 	return text, nil
 }
 
-// GetKeyPolicy answers the operation.
+// GetKeyPolicy returns a key's default or AWS_RAM policy. Deleted principals appear as their unique
+// IDs.
 func (v *View) GetKeyPolicy(f Facts, in *kmsapi.GetKeyPolicyRequest) (*kmsapi.GetKeyPolicyResponse, error) {
 	t, err := v.manage(f, "GetKeyPolicy", in.KeyId)
 	if err != nil {
 		return nil, err
 	}
 	if in.PolicyName == nil || *in.PolicyName == policyName {
-		return &kmsapi.GetKeyPolicyResponse{Policy: new(policy.Layout(t.key().Policy, f.gone(t.key().PolicyIDs))), PolicyName: new(policyName)}, nil
+		return &kmsapi.GetKeyPolicyResponse{Policy: new(policy.Layout(t.key().Policy, f.deletedPrincipals(t.key().PolicyIDs))), PolicyName: new(policyName)}, nil
 	}
 	if text, shared := t.sharedPolicy(f.Asker); shared != nil && *in.PolicyName == policy.SharedName {
 		return &kmsapi.GetKeyPolicyResponse{Policy: new(text), PolicyName: new(policy.SharedName)}, nil
 	}
-	return nil, fault(kmsapi.NotFoundException, "No such policy exists")
+	return nil, apiError(kmsapi.NotFoundException, "No such policy exists")
 }
 
-// ListKeyPolicies answers the operation: every key has one policy, and one that is shared a second.
+// ListKeyPolicies returns a key's policy names: "default", plus "AWS_RAM" if the key is shared.
 func (v *View) ListKeyPolicies(f Facts, in *kmsapi.ListKeyPoliciesRequest) (*kmsapi.ListKeyPoliciesResponse, error) {
 	t, err := v.manage(f, "ListKeyPolicies", in.KeyId)
 	if err != nil {

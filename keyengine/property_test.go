@@ -16,7 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// mutations are the operations that a random life is made of.
+// mutations returns the mutating operations that TestRandomHistories chooses from.
 func mutations() []string {
 	return []string{
 		"CreateKey", "EnableKey", "DisableKey", "UpdateKeyDescription", "ScheduleKeyDeletion", "CancelKeyDeletion",
@@ -26,8 +26,8 @@ func mutations() []string {
 	}
 }
 
-// randomBody draws an input that is mostly good.
-func randomBody(t *rapid.T, w *world, op string) string {
+// randomBody returns a random JSON request for op that is usually valid.
+func randomBody(t *rapid.T, w *fixture, op string) string {
 	key := fmt.Sprintf("$k%d", rapid.IntRange(1, min(3, w.keys)).Draw(t, "key"))
 	region := rapid.SampledFrom(append(w.regions(), "eu-north-1")).Draw(t, "region")
 	alias := rapid.SampledFrom([]string{"alias/a", "alias/b", "alias/c"}).Draw(t, "alias")
@@ -72,7 +72,7 @@ func randomBody(t *rapid.T, w *world, op string) string {
 		constraints := rapid.SampledFrom([]string{`{}`, `{"EncryptionContextEquals":{"a":"b"}}`, `{"EncryptionContextSubset":{"a":"b"}}`}).Draw(t, "constraints")
 		return fmt.Sprintf(`{"KeyId":%q,"GranteePrincipal":%q,"RetiringPrincipal":%q,"Operations":["Decrypt"],"Name":"n","Constraints":%s}`, key, grantee, bob, constraints)
 	case "RetireGrant", "RevokeGrant":
-		key, id := anyGrant(t, w.sites["us-east-1"])
+		key, id := anyGrant(t, w.byRegion["us-east-1"])
 		return fmt.Sprintf(`{"KeyId":"arn:aws:kms:us-east-1:%s:key/%s","GrantId":%q}`, account, key, id)
 	case "PutKeyPolicy":
 		return fmt.Sprintf(`{"KeyId":%q,"Policy":"%s"}`, key, anyPolicy)
@@ -80,7 +80,7 @@ func randomBody(t *rapid.T, w *world, op string) string {
 	return fmt.Sprintf(`{"KeyId":%q}`, key)
 }
 
-// importedKey favours the key with imported material.
+// importedKey biases a random key choice toward $k3, the key with imported material.
 func importedKey(key string) string {
 	if key == "$k2" {
 		return key
@@ -88,14 +88,15 @@ func importedKey(key string) string {
 	return "$k3"
 }
 
-// TestRandomLives lets random calls, messages and days happen to a few keys in three Regions. Whatever
-// happens: deciding changes nothing and always decides the same, the log replays to the same rows, the
-// indexes and secrets follow from the families, and every event survives its bytes.
-func TestRandomLives(t *testing.T) {
+// TestRandomHistories applies random requests, replication messages and clock advances to three
+// Regions. Decide must be deterministic and free of side effects, replaying the log must reproduce
+// the rows, indexes and secrets must match the keys, and events must survive an encoding round
+// trip.
+func TestRandomHistories(t *testing.T) {
 	seen := map[string]int{}
 	rapid.Check(t, func(rt *rapid.T) {
-		w := newWorld("us-east-1", "eu-west-1", "ap-southeast-2")
-		w.watch = func(s *site, c keyengine.Command, f keyengine.Facts) { sameTwice(rt, s, c, f) }
+		w := newFixture("us-east-1", "eu-west-1", "ap-southeast-2")
+		w.watch = func(s *testRegion, c keyengine.Command, f keyengine.Facts) { checkDeterministic(rt, s, c, f) }
 		w.must(rt, "us-east-1", "CreateKey", `{"MultiRegion":true}`)
 		w.must(rt, "us-east-1", "CreateKey", `{}`)
 		w.must(rt, "us-east-1", "CreateKey", `{"MultiRegion":true,"Origin":"EXTERNAL"}`)
@@ -107,7 +108,7 @@ func TestRandomLives(t *testing.T) {
 			randomStep(rt, w)
 		}
 		w.check(rt)
-		w.settle(rt)
+		w.converge(rt)
 		w.check(rt)
 		checkEventsSurvive(rt, w, seen)
 	})
@@ -123,76 +124,76 @@ func TestRandomLives(t *testing.T) {
 	}
 }
 
-func randomStep(t *rapid.T, w *world) {
-	site := func(label string) *site { return w.sites[rapid.SampledFrom(w.regions()).Draw(t, label)] }
+func randomStep(t *rapid.T, w *fixture) {
+	site := func(label string) *testRegion { return w.byRegion[rapid.SampledFrom(w.regions()).Draw(t, label)] }
 	switch rapid.IntRange(0, 14).Draw(t, "kind") {
 	case 0:
 		w.now += int64(rapid.SampledFrom([]int{1_000, 60_000, 8 * day, 91 * day}).Draw(t, "wait"))
 	case 1:
 		_, err := w.runDue(site("due"))
-		mustBeFault(t, err)
+		checkClientError(t, err)
 	case 2, 3:
 		randomMessage(t, w, site("from"), site("to"))
 	case 4:
-		w.settle(t)
-	case 5: // what takes several steps that chance alone seldom puts in a row
-		w.settle(t)
+		w.converge(t)
+	case 5: // this case and the next two run sequences that rarely occur by chance
+		w.converge(t)
 		to := rapid.SampledFrom(w.regions()).Draw(t, "to")
 		for _, at := range w.regions() {
-			_, _, err := w.call(w.sites[at], account, "UpdatePrimaryRegion", w.expand(`{"KeyId":"$k1","PrimaryRegion":"`+to+`"}`))
-			mustBeFault(t, err)
+			_, _, err := w.call(w.byRegion[at], account, "UpdatePrimaryRegion", w.expand(`{"KeyId":"$k1","PrimaryRegion":"`+to+`"}`))
+			checkClientError(t, err)
 		}
 	case 6:
 		at := site("ends")
 		_, _, err := w.call(at, account, "ScheduleKeyDeletion", w.expand(`{"KeyId":"$k1","PendingWindowInDays":7}`))
-		mustBeFault(t, err)
+		checkClientError(t, err)
 		w.now += 7 * day
 		_, err = w.runDue(at)
-		mustBeFault(t, err)
+		checkClientError(t, err)
 	case 7:
-		at := w.sites["us-east-1"]
+		at := w.byRegion["us-east-1"]
 		for _, op := range []string{"CreateGrant", rapid.SampledFrom([]string{"RetireGrant", "RevokeGrant"}).Draw(t, "end")} {
 			_, _, err := w.call(at, account, op, w.expand(randomBody(t, w, op)))
-			mustBeFault(t, err)
+			checkClientError(t, err)
 		}
 	case 8:
 		_, err := w.decide(site("used"), "", randomUses(t, w))
-		mustBeFault(t, err)
+		checkClientError(t, err)
 	case 9:
 		randomImports(t, w)
 	default:
 		op := rapid.SampledFrom(mutations()).Draw(t, "op")
-		at := w.sites["us-east-1"] // where the keys begin; most calls elsewhere find none
+		at := w.byRegion["us-east-1"] // the keys are created here, so most requests elsewhere fail
 		if rapid.IntRange(0, 2).Draw(t, "elsewhere") == 0 {
 			at = site("at")
 		}
 		_, _, err := w.call(at, account, op, w.expand(randomBody(t, w, op)))
-		mustBeFault(t, err)
+		checkClientError(t, err)
 	}
 }
 
-// randomImports brings a second material, and lets it go or rotates to it.
-func randomImports(t *rapid.T, w *world) {
+// randomImports imports a second key material, sometimes rotates to it, and then deletes it.
+func randomImports(t *rapid.T, w *fixture) {
 	call := func(region, op, more string) {
 		body := w.expand(`{"KeyId":"$k3"` + more + `}`)
-		_, _, err := w.call(w.sites[region], account, op, body)
-		mustBeFault(t, err)
+		_, _, err := w.call(w.byRegion[region], account, op, body)
+		checkClientError(t, err)
 	}
 	const forever = `,"ImportToken":"GA==","ExpirationModel":"KEY_MATERIAL_DOES_NOT_EXPIRE","EncryptedKeyMaterial":`
 	call("us-east-1", "ImportKeyMaterial", forever+`"AQ=="`)
 	call("us-east-1", "ImportKeyMaterial", forever+`"Ag==","ImportType":"NEW_KEY_MATERIAL"`)
 	if rapid.Bool().Draw(t, "bring") {
-		w.settle(t)
+		w.converge(t)
 		call("eu-west-1", "ImportKeyMaterial", forever+`"Ag=="`)
 	}
 	if rapid.Bool().Draw(t, "rotate") {
-		w.settle(t)
+		w.converge(t)
 		call("us-east-1", "RotateKeyOnDemand", "")
 	}
 	call("us-east-1", "DeleteImportedKeyMaterial", `,"KeyMaterialId":"$i02"`)
 }
 
-func randomMessage(t *rapid.T, w *world, from, to *site) {
+func randomMessage(t *rapid.T, w *fixture, from, to *testRegion) {
 	var refs []keyengine.Ref
 	for ref := range from.view().Families() {
 		refs = append(refs, ref)
@@ -204,17 +205,18 @@ func randomMessage(t *rapid.T, w *world, from, to *site) {
 	var err error
 	if l, _ := from.view().Family(ref); rapid.Bool().Draw(t, "record") || family.SendsStatusTo(from.place.Region, l) != to.place.Region {
 		if !l.Shared.Multi {
-			return // nothing of it ever leaves its Region
+			return // single-Region keys are never replicated
 		}
 		_, err = w.sendRecord(from, to, ref, rapid.Bool().Draw(t, "secrets"))
 	} else {
 		_, err = w.sendStatus(from, to, ref)
 	}
-	mustBeFault(t, err)
+	checkClientError(t, err)
 }
 
-// mustBeFault passes nil and what a caller may see.
-func mustBeFault(t tb, err error) {
+// checkClientError fails the test unless err is nil or an API error other than
+// KMSInternalException.
+func checkClientError(t tb, err error) {
 	t.Helper()
 	var f *kmsapi.Fault
 	if err != nil && !errors.As(err, &f) {
@@ -225,8 +227,9 @@ func mustBeFault(t tb, err error) {
 	}
 }
 
-// sameTwice decides c twice and compares: the decisions, and the rows before and after.
-func sameTwice(t tb, s *site, c keyengine.Command, f keyengine.Facts) {
+// checkDeterministic runs Decide twice and checks that the results match and the rows are
+// unchanged.
+func checkDeterministic(t tb, s *testRegion, c keyengine.Command, f keyengine.Facts) {
 	before := dump(s.rows)
 	first, err1 := keyengine.Decide(s.view(), f, c)
 	second, err2 := keyengine.Decide(s.view(), f, c)
@@ -243,9 +246,9 @@ func sameEvent(a, b keyengine.Event) bool {
 	return x.Type == y.Type && x.Version == y.Version && bytes.Equal(x.Body, y.Body)
 }
 
-func checkEventsSurvive(t tb, w *world, seen map[string]int) {
+func checkEventsSurvive(t tb, w *fixture, seen map[string]int) {
 	for _, name := range w.regions() {
-		for _, e := range w.sites[name].log {
+		for _, e := range w.byRegion[name].log {
 			back, err := codec.Decode(codec.Encode(e))
 			if err != nil {
 				t.Fatal(err)
@@ -258,8 +261,8 @@ func checkEventsSurvive(t tb, w *world, seen map[string]int) {
 	}
 }
 
-// FuzzDecide gives the engine any JSON as any operation's input: it answers with a fault or decides,
-// and what it decides keeps every promise.
+// FuzzDecide passes arbitrary JSON to each operation. The engine must return an API error or a
+// decision that preserves the state invariants.
 func FuzzDecide(f *testing.F) {
 	var ops []string
 	for op := range kmsapi.Operations() {
@@ -271,14 +274,14 @@ func FuzzDecide(f *testing.F) {
 	f.Add(uint8(0), []byte(`{"KeyId":"arn:aws:kms:us-east-1:111122223333:key/$k1","Limit":1,"Marker":"g2A"}`))
 	f.Fuzz(func(t *testing.T, n uint8, input []byte) {
 		op := ops[int(n)%len(ops)]
-		w := newWorld("us-east-1")
-		at := w.sites["us-east-1"]
+		w := newFixture("us-east-1")
+		at := w.byRegion["us-east-1"]
 		w.must(t, "us-east-1", "CreateKey", `{"MultiRegion":true}`)
 		w.must(t, "us-east-1", "CreateKey", `{}`)
 		w.must(t, "us-east-1", "CreateAlias", `{"AliasName":"alias/old","TargetKeyId":"$k1"}`)
 		_, _, err := w.call(at, account, op, w.expand(string(input)))
-		if !errors.Is(err, errNotRead) {
-			mustBeFault(t, err)
+		if !errors.Is(err, errUnsupportedOp) {
+			checkClientError(t, err)
 		}
 		w.check(t)
 	})

@@ -8,46 +8,53 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// The commands of the protocol between Regions. They have no caller, so only a malformed command is refused, and one
-// that changes nothing has no events. A message from an earlier life of its sender changes nothing.
+// Internal commands for cross-Region replication and scheduled work. They need no authorization. A
+// command that changes nothing emits no events, and a message from an earlier life (recovery epoch)
+// of its sender is ignored.
 type (
-	// ReceiveRecord is a family's record that another Region sent, verified and with the materials that
-	// could be opened. Refuse, when not empty, is a reason of this Region not to become a member.
+	// ReceiveRecord is the command that applies a key record from another Region. The caller has
+	// verified the signature and put the key materials that it could decrypt in Carried. A nonempty
+	// Refuse is this Region's reason for declining to create the replica.
 	ReceiveRecord struct {
 		Record       family.Shared
 		Signature    []byte
 		Certificates []family.Certificate
 		Carried      []NewMaterial
 		Refuse       string
-		By           Sender // that carried it here
+		By           Sender // Region that delivered the key record
 	}
-	// ReceiveStatus is a member's status that another Region sent.
+	// ReceiveStatus is the command that applies another Region's status report for a multi-Region
+	// key.
 	ReceiveStatus struct {
 		Ref     Ref
 		Status  family.Status
 		Carried []NewMaterial
 		By      Sender
 	}
-	// FinishCreate is the second entry of a replica's birth: all its materials are here.
+	// FinishCreate is the command that completes a replica's creation once all its key material has
+	// arrived.
 	FinishCreate struct {
 		Ref       Ref
 		Materials []NewMaterial
-		By        Sender         // of the materials
-		Of        family.Version // of the record with which they came
+		By        Sender         // Region that sent the materials
+		Of        family.Version // version of the key record sent with the materials
 	}
-	// RunDue does what is due with a family at this time: its deletion, the end of a hand-off that does
-	// not get on, its automatic rotation. Material is for the last and may be zero: then no rotation begins.
+	// RunDue is the command that runs a key's scheduled work, such as deletion, a handoff timeout
+	// or automatic rotation. Material is the new key material for a rotation; if it is zero, no
+	// rotation starts.
 	RunDue struct {
 		Ref      Ref
 		Material NewMaterial
 	}
-	// SeePeer notes the life that another Region announced, and its feature level, if it announced one.
+	// SeePeer is the command that records another Region's announced life (recovery epoch) and, if
+	// Level is nonzero, its feature level.
 	SeePeer struct {
 		Region string
 		Life   uint64
 		Level  uint32
 	}
-	// AdvanceSealingKey moves to a new sealing key.
+	// AdvanceSealingKey is the command that rotates the key that other Regions use to encrypt key
+	// material for this Region.
 	AdvanceSealingKey struct{ Step uint64 }
 )
 
@@ -58,20 +65,20 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	if err := r.Validate(); err != nil {
-		return nil, fault(kmsapi.ValidationException, "%v", err)
+		return nil, apiError(kmsapi.ValidationException, "%v", err)
 	}
 	if r.Partition != d.place.Partition {
-		return nil, fault(kmsapi.ValidationException, "record of another partition")
+		return nil, apiError(kmsapi.ValidationException, "record of another partition")
 	}
-	if d.outlived(c.By) {
+	if d.staleSender(c.By) {
 		return nil, nil
 	}
 	if d.Level() < Level12 && family.Returns(d.place.Region, localOrNew(d.rows, ref), r) {
-		return nil, fault(kmsapi.KMSInternalException, "%s was given up by its family and returns once all nodes of %s know how: feature level %d.", ref, d.place.Region, Level12)
+		return nil, apiError(kmsapi.KMSInternalException, "%s was given up by its family and returns once all nodes of %s know how: feature level %d.", ref, d.place.Region, Level12)
 	}
 	init := d.initFor(r)
 	if c.Refuse == "" && !live(localOrNew(d.rows, ref)) {
-		if f := d.refuseReplica(ref, init); f != nil {
+		if f := d.validateReplica(ref, init); f != nil {
 			c.Refuse = f.Error()
 		}
 	}
@@ -89,7 +96,8 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 	return nil, nil
 }
 
-// initFor is what a record gives this Region's new member.
+// initFor returns the initial policy, tags and description that a key record carries for this
+// Region's replica.
 func (v *View) initFor(r *family.Shared) family.Init {
 	for _, m := range r.Members {
 		if m.Region == v.place.Region && m.Init != nil {
@@ -99,7 +107,7 @@ func (v *View) initFor(r *family.Shared) family.Init {
 	return family.Init{}
 }
 
-// createReplica gives a new member its own properties.
+// createReplica emits the Region-local properties of a new replica.
 func (d *draft) createReplica(ref Ref, init family.Init) error {
 	text, err := d.policyText(ref.Account, init.Policy)
 	if err != nil {
@@ -110,37 +118,37 @@ func (d *draft) createReplica(ref Ref, init family.Init) error {
 		return err
 	}
 	d.emit(KeyCreated{Account: ref.Account, KeyID: ref.KeyID, Key: Key{
-		CreatedAt: d.facts.Now, CreatedBy: init.By, Description: init.Description, Policy: text, Tags: tags, PolicyIDs: d.identified(init.Policy),
+		CreatedAt: d.facts.Now, CreatedBy: init.By, Description: init.Description, Policy: text, Tags: tags, PolicyIDs: d.principalIDs(init.Policy),
 	}})
 	return nil
 }
 
-// PrecheckReplica says whether this Region would take a replica of ref's key with these properties:
-// nil, or the fault that the caller of ReplicateKey deserves. Both Regions ask it: the primary's before
-// it decides, and this one again when the record is here.
+// PrecheckReplica returns nil if this Region would accept a replica of ref with these settings, and
+// otherwise the error for the ReplicateKey caller. The primary's Region requests this check before
+// committing. The quota, policy and tag checks run again when the key record arrives.
 func (v *View) PrecheckReplica(ref Ref, init family.Init) *kmsapi.Fault {
 	if err := v.checkRef(ref); err != nil {
-		return asFault(err)
+		return asAPIError(err)
 	}
 	if l, ok := v.Family(ref); ok && live(l) {
 		return kmsapi.Errorf(kmsapi.AlreadyExistsException, "%s already exists.", v.place.keyARN(v.place.Region, ref))
 	}
-	return v.refuseReplica(ref, init)
+	return v.validateReplica(ref, init)
 }
 
-// refuseReplica is why this Region cannot take one more replica, apart from one that is there.
-func (v *View) refuseReplica(ref Ref, init family.Init) *kmsapi.Fault {
-	err := v.quota(ref.Account)
+// validateReplica checks the account's key quota and a new replica's policy and tags.
+func (v *View) validateReplica(ref Ref, init family.Init) *kmsapi.Fault {
+	err := v.checkKeyQuota(ref.Account)
 	if err == nil {
 		_, err = v.policyText(ref.Account, init.Policy)
 	}
 	if err == nil {
 		_, err = newTags(init.Tags)
 	}
-	return asFault(err)
+	return asAPIError(err)
 }
 
-func asFault(err error) *kmsapi.Fault {
+func asAPIError(err error) *kmsapi.Fault {
 	var f *kmsapi.Fault
 	if err == nil || errors.As(err, &f) {
 		return f
@@ -148,12 +156,13 @@ func asFault(err error) *kmsapi.Fault {
 	return kmsapi.Errorf(kmsapi.KMSInternalException, "%v", err)
 }
 
-// checkRef refuses what cannot name a key: refs of other Regions become the keys of rows.
+// checkRef rejects a malformed account or key ID. Refs from other Regions are untrusted and become
+// part of row keys.
 func (v *View) checkRef(ref Ref) error {
 	if arn.ValidAccount(ref.Account) && arn.ValidKeyID(ref.KeyID) {
 		return nil
 	}
-	return fault(kmsapi.ValidationException, "not a key's name")
+	return apiError(kmsapi.ValidationException, "not a key's name")
 }
 
 func idsOf(materials []NewMaterial) []family.MaterialID {
@@ -169,9 +178,9 @@ func (c ReceiveStatus) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	if err := c.Status.Validate(); err != nil {
-		return nil, fault(kmsapi.ValidationException, "%v", err)
+		return nil, apiError(kmsapi.ValidationException, "%v", err)
 	}
-	if d.outlived(c.By) {
+	if d.staleSender(c.By) {
 		return nil, nil
 	}
 	return nil, d.family(c.Ref, family.ReceiveStatus{Status: c.Status, Carried: idsOf(c.Carried)}, c.Carried...)
@@ -181,7 +190,7 @@ func (c FinishCreate) decide(d *draft) (any, error) {
 	if err := d.checkRef(c.Ref); err != nil {
 		return nil, err
 	}
-	if d.outlived(c.By) {
+	if d.staleSender(c.By) {
 		return nil, nil
 	}
 	return nil, d.family(c.Ref, family.FinishCreate{From: c.By.Region, Of: c.Of, Materials: idsOf(c.Materials)}, c.Materials...)
@@ -197,15 +206,16 @@ func (c RunDue) decide(d *draft) (any, error) {
 	return nil, d.family(c.Ref, family.Rotate{Material: c.Material.ID, Type: family.Automatic}, c.Material)
 }
 
-// RotationDue reports whether RunDue would begin an automatic rotation, so that it needs a material.
+// RotationDue reports whether RunDue would start an automatic rotation and therefore needs new key
+// material.
 func (v *View) RotationDue(ref Ref, now int64) bool {
 	l, ok := v.Family(ref)
-	return ok && rotatesByItself(v.place, l) && l.Shared.Rotation.NextAt <= now
+	return ok && autoRotates(v.place, l) && l.Shared.Rotation.NextAt <= now
 }
 
 func (c SeePeer) decide(d *draft) (any, error) {
 	if !arn.ValidRegion(c.Region) {
-		return nil, fault(kmsapi.ValidationException, "not a Region")
+		return nil, apiError(kmsapi.ValidationException, "not a Region")
 	}
 	if c.Life > d.Peer(c.Region) {
 		d.emit(PeerSeen{Region: c.Region, Life: c.Life})

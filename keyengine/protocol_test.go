@@ -10,14 +10,14 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// replicated is a world with $k1 in two Regions.
-func replicated(t *testing.T) (w *world, us, eu *site, ref keyengine.Ref) {
+// replicated returns a fixture with $k1 replicated from us-east-1 to eu-west-1.
+func replicated(t *testing.T) (w *fixture, us, eu *testRegion, ref keyengine.Ref) {
 	t.Helper()
-	w = newWorld("us-east-1", "eu-west-1")
+	w = newFixture("us-east-1", "eu-west-1")
 	w.must(t, "us-east-1", "CreateKey", `{"MultiRegion":true}`)
 	w.must(t, "us-east-1", "ReplicateKey", `{"KeyId":"$k1","ReplicaRegion":"eu-west-1"}`)
-	w.settle(t)
-	return w, w.sites["us-east-1"], w.sites["eu-west-1"], keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
+	w.converge(t)
+	return w, w.byRegion["us-east-1"], w.byRegion["eu-west-1"], keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
 }
 
 func codeOf(err error) string {
@@ -28,11 +28,12 @@ func codeOf(err error) string {
 	return ""
 }
 
-// TestHostileRecords: what another Region sends becomes the keys of rows, so it has to be well formed.
-func TestHostileRecords(t *testing.T) {
+// TestMalformedPeerMessages checks that messages from other Regions are validated, since their IDs
+// become row keys.
+func TestMalformedPeerMessages(t *testing.T) {
 	w, us, eu, ref := replicated(t)
 	l, _ := us.view().Family(ref)
-	for name, spoil := range map[string]func(*family.Shared){
+	for name, corrupt := range map[string]func(*family.Shared){
 		"account":   func(r *family.Shared) { r.Account = "1111" },
 		"slash":     func(r *family.Shared) { r.KeyID = "../" + r.KeyID },
 		"partition": func(r *family.Shared) { r.Partition = "aws-cn" },
@@ -41,7 +42,7 @@ func TestHostileRecords(t *testing.T) {
 	} {
 		r := l.Shared
 		r.Version.Seq++
-		spoil(&r)
+		corrupt(&r)
 		if _, err := w.decide(eu, "", keyengine.ReceiveRecord{Record: r}); codeOf(err) != kmsapi.ValidationException {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -60,8 +61,9 @@ func TestHostileRecords(t *testing.T) {
 	w.check(t)
 }
 
-// TestMaterialsNamesWhatIsTakenUp: secrets that no event asks for would stay for ever.
-func TestMaterialsNamesWhatIsTakenUp(t *testing.T) {
+// TestDecisionListsOnlyAcceptedMaterials checks that Decision.Materials omits unneeded materials,
+// whose secrets would never be deleted.
+func TestDecisionListsOnlyAcceptedMaterials(t *testing.T) {
 	w, us, eu, ref := replicated(t)
 	w.must(t, "us-east-1", "RotateKeyOnDemand", `{"KeyId":"$k1"}`)
 	l, _ := us.view().Family(ref)
@@ -117,10 +119,11 @@ func TestPrecheck(t *testing.T) {
 	}
 }
 
-// TestRefusedReplica: a Region's no makes a tombstone there and frees the place.
-func TestRefusedReplica(t *testing.T) {
-	w := newWorld("us-east-1", "eu-west-1")
-	us, eu := w.sites["us-east-1"], w.sites["eu-west-1"]
+// TestRejectedReplica checks that a rejected replica does not count toward the quota and that
+// replication can be retried.
+func TestRejectedReplica(t *testing.T) {
+	w := newFixture("us-east-1", "eu-west-1")
+	us, eu := w.byRegion["us-east-1"], w.byRegion["eu-west-1"]
 	w.must(t, "us-east-1", "CreateKey", `{"MultiRegion":true}`)
 	w.must(t, "us-east-1", "ReplicateKey", `{"KeyId":"$k1","ReplicaRegion":"eu-west-1"}`)
 	ref := keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
@@ -131,18 +134,18 @@ func TestRefusedReplica(t *testing.T) {
 	if eu.view().Keys(account) != 0 {
 		t.Error("the refused replica counts")
 	}
-	w.settle(t)
+	w.converge(t)
 	w.must(t, "us-east-1", "ReplicateKey", `{"KeyId":"$k1","ReplicaRegion":"eu-west-1"}`)
-	w.settle(t)
+	w.converge(t)
 	if eu.view().Keys(account) != 1 {
 		t.Error("no replica at the second attempt")
 	}
 	w.check(t)
 }
 
-// TestOutlivedMessages: what was sent in a life that is over changes nothing, though it arrived before the new life was
-// known. The Region may have told the sender since what it has.
-func TestOutlivedMessages(t *testing.T) {
+// TestStaleMessagesAreIgnored checks that messages from a sender's earlier life (recovery epoch)
+// have no effect, even if they arrived before the new life was known.
+func TestStaleMessagesAreIgnored(t *testing.T) {
 	w, us, eu, ref := replicated(t)
 	w.must(t, "us-east-1", "RotateKeyOnDemand", `{"KeyId":"$k1"}`)
 	l, _ := us.view().Family(ref)
@@ -168,8 +171,9 @@ func TestOutlivedMessages(t *testing.T) {
 	w.check(t)
 }
 
-// TestAnswerAnnouncesALife: a life that first appears in an answer is noted before the answer is heard.
-func TestAnswerAnnouncesALife(t *testing.T) {
+// TestHearRecordsSenderLife checks that a recovery response updates the sender's known life
+// (recovery epoch).
+func TestHearRecordsSenderLife(t *testing.T) {
 	w, _, eu, ref := replicated(t)
 	w.decide(eu, "", keyengine.BeginLife{Life: 2})
 	l, _ := eu.view().Family(ref)
@@ -180,11 +184,11 @@ func TestAnswerAnnouncesALife(t *testing.T) {
 	w.check(t)
 }
 
-// TestSharedLevel: what records may use is what every Region of the cluster is known to be at; a Region that was never
-// heard counts as level 1, and a Region's new life may have a lower one.
+// TestSharedLevel checks that SharedLevel is the lowest feature level in the cluster. An unknown
+// Region counts as level 1, and a restored Region may drop to a lower level.
 func TestSharedLevel(t *testing.T) {
-	w := newWorld("us-east-1")
-	us := w.sites["us-east-1"]
+	w := newFixture("us-east-1")
+	us := w.byRegion["us-east-1"]
 	all := []string{"us-east-1", "eu-west-1", "ap-southeast-2"}
 	see := func(region string, life uint64, level uint32) keyengine.Command {
 		return keyengine.SeePeer{Region: region, Life: life, Level: level}
@@ -214,9 +218,9 @@ func TestSharedLevel(t *testing.T) {
 	}
 }
 
-func TestPeersAndSealingKeyOnlyRise(t *testing.T) {
-	w := newWorld("us-east-1")
-	us := w.sites["us-east-1"]
+func TestPeerLifeAndSealingStepAreMonotonic(t *testing.T) {
+	w := newFixture("us-east-1")
+	us := w.byRegion["us-east-1"]
 	for _, step := range []struct {
 		life, want uint64
 		events     int
@@ -238,7 +242,7 @@ func TestPeersAndSealingKeyOnlyRise(t *testing.T) {
 	w.check(t)
 }
 
-// TestWorkIndexes: what the Region's own workers ask for.
+// TestWorkIndexes checks the View methods that the Region's background workers use.
 func TestWorkIndexes(t *testing.T) {
 	w, us, _, ref := replicated(t)
 	if _, ok := us.view().NextDue(); ok {
@@ -269,7 +273,7 @@ func TestWorkIndexes(t *testing.T) {
 	}
 }
 
-// TestDataPlane: which key a ciphertext is opened with.
+// TestDataPlane checks which key Decrypt selects for a ciphertext, and the order of its errors.
 func TestDataPlane(t *testing.T) {
 	w, us, eu, ref := replicated(t)
 	w.must(t, "us-east-1", "CreateKey", `{}`)

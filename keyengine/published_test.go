@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// published is what AWS's page of key states says: outcomes by operation and state.
+// published is AWS's documented key state table: the expected outcome by operation and key state.
 type published map[string]map[string]string
 
 func readPublished() published {
@@ -34,8 +34,8 @@ func readPublished() published {
 	return cells
 }
 
-// cell is what AWS says of an operation and a state: an outcome, and where there is one the outcome of a
-// key of the wrong kind.
+// cell returns AWS's documented outcome for op in a key state, and the alternative outcome, if any,
+// for an unsupported key type.
 func (p published) cell(op, state string) (outcome, wrongKind string) {
 	if state == "PendingDeletion" || state == "PendingReplicaDeletion" {
 		state = "PD"

@@ -7,17 +7,18 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// check refuses op if the state of t does not allow it, by the table in family/state.go.
+// check rejects op if the key is AWS managed or its state does not allow op, according to the key
+// state table in package family.
 func (t *target) check(op string) error {
 	if err := t.checkOwner(op); err != nil {
 		return err
 	}
-	if inStore(t.local.Shared.Origin) { // AWS names these before the key's own state
-		if err := t.wrongKind(op); err != nil {
+	if inStore(t.local.Shared.Origin) { // for these keys AWS reports origin and availability before the state
+		if err := t.checkOriginAllows(op); err != nil {
 			return err
 		}
 		if encrypts(op) && t.unavailable() {
-			return fault(kmsapi.KMSInvalidStateException, "%s is unavailable.", t.arn)
+			return apiError(kmsapi.KMSInvalidStateException, "%s is unavailable.", t.arn)
 		}
 	}
 	err := t.local.Allows(op)
@@ -25,17 +26,18 @@ func (t *target) check(op string) error {
 		return nil
 	}
 	r := err.(*family.Refusal)
-	if r.Cause == family.StatePendingImport { // the one state that AWS names after what a key can never do
-		if err := t.wrongKind(op); err != nil {
+	if r.Cause == family.StatePendingImport { // the only state that AWS checks after the key's origin
+		if err := t.checkOriginAllows(op); err != nil {
 			return err
 		}
 	}
-	return t.refused(r)
+	return t.rejectionError(r)
 }
 
-// wrongKind refuses what the origin of a key never allows: to take imported material, to be rotated by itself, or,
-// in a custom key store, to be rotated at all and to make data key pairs.
-func (t *target) wrongKind(op string) error {
+// checkOriginAllows rejects operations that the key's origin does not support. Import requires
+// EXTERNAL and automatic rotation requires AWS_KMS. Keys in custom key stores support neither
+// rotation nor data key pairs.
+func (t *target) checkOriginAllows(op string) error {
 	origin := t.local.Shared.Origin
 	switch op {
 	case "EnableKeyRotation", "DisableKeyRotation":
@@ -53,12 +55,12 @@ func (t *target) wrongKind(op string) error {
 	default:
 		return nil
 	}
-	return fault(kmsapi.UnsupportedOperationException, "%s origin is %s which is not valid for this operation.", t.arn, origin)
+	return apiError(kmsapi.UnsupportedOperationException, "%s origin is %s which is not valid for this operation.", t.arn, origin)
 }
 
-// refusals are what a caller hears of a refusal; never changed. %s is the ARN of the key that stands in the way.
-// A cause that is not here makes the key unavailable.
-var refusals = [family.StateSuspended + 1]struct{ code, words string }{
+// rejectionErrors maps each rejection cause to an AWS error code and message format, in which %s is
+// the key's ARN. A cause without an entry is reported as "unavailable". The table is read-only.
+var rejectionErrors = [family.StateSuspended + 1]struct{ code, format string }{
 	family.NotFound:           {kmsapi.NotFoundException, "Key '%s' does not exist"},
 	family.NoReplica:          {kmsapi.ValidationException, "%s does not have a replica key in the specified Region."},
 	family.AlreadyExists:      {kmsapi.AlreadyExistsException, "%s already exists."},
@@ -77,8 +79,9 @@ var refusals = [family.StateSuspended + 1]struct{ code, words string }{
 	family.NotEverywhere:      {kmsapi.KMSInvalidStateException, "%s has key material that is pending import, here or in a replica."},
 }
 
-// refused is the fault of a caller whose command the key's state or the protocol refuses.
-func (t *target) refused(r *family.Refusal) error {
+// rejectionError converts a rejection from the key family state machine into the error that AWS
+// returns.
+func (t *target) rejectionError(r *family.Refusal) error {
 	cause, key := r.Cause, t.arn
 	switch {
 	case t.other != "" && (cause == family.AlreadyExists || cause == family.TargetNotEnabled):
@@ -86,31 +89,31 @@ func (t *target) refused(r *family.Refusal) error {
 	case cause == family.NoReplica:
 		key = t.ref.KeyID
 	case cause == family.MaterialPending:
-		return fault(kmsapi.KMSInvalidStateException, "New key material (id: %s) cannot be imported into KMS key %s, because another key material (id: %s) is pending rotation.",
+		return apiError(kmsapi.KMSInvalidStateException, "New key material (id: %s) cannot be imported into KMS key %s, because another key material (id: %s) is pending rotation.",
 			t.other, key, t.local.Shared.Pending)
 	case cause == family.MaterialKnown:
-		return fault(kmsapi.IncorrectKeyMaterialException, "Key material (id: %s) being imported as NEW_KEY_MATERIAL is already associated with KMS key %s.", t.other, key)
+		return apiError(kmsapi.IncorrectKeyMaterialException, "Key material (id: %s) being imported as NEW_KEY_MATERIAL is already associated with KMS key %s.", t.other, key)
 	case cause == family.MaterialUnknown && !t.local.Shared.Current.IsZero():
-		return notExpected(t.local.Shared.Current.String())
+		return wrongMaterialError(t.local.Shared.Current.String())
 	case cause == family.NotPrimary && t.op == "UpdatePrimaryRegion":
-		return fault(kmsapi.KMSInvalidStateException, "%s is not a multi-Region primary key.", key)
+		return apiError(kmsapi.KMSInvalidStateException, "%s is not a multi-Region primary key.", key)
 	case cause == family.NotPrimary && strings.Contains(t.op, "Rotat"):
-		return fault(kmsapi.UnsupportedOperationException, "%s is a multi-region replica key which is not valid for %s.", key, t.op)
+		return apiError(kmsapi.UnsupportedOperationException, "%s is a multi-region replica key which is not valid for %s.", key, t.op)
 	}
 	if cause == family.TargetNotEnabled {
 		cause = family.CauseOf(r.State)
 	}
-	said := refusals[cause]
+	entry := rejectionErrors[cause]
 	switch {
-	case said.code == "":
-		return fault(kmsapi.KMSInvalidStateException, "%s is unavailable.", key)
+	case entry.code == "":
+		return apiError(kmsapi.KMSInvalidStateException, "%s is unavailable.", key)
 	case cause == family.StatePending && r.State == family.PendingReplicaDeletion:
-		return fault(said.code, "%s is pending replica deletion.", key)
+		return apiError(entry.code, "%s is pending replica deletion.", key)
 	}
-	return fault(said.code, said.words, key)
+	return apiError(entry.code, entry.format, key)
 }
 
-// notExpected refuses key material that has not the id that it should have.
-func notExpected(id string) error {
-	return fault(kmsapi.IncorrectKeyMaterialException, "Imported key material does not have the expected identifier (%s).", id)
+// wrongMaterialError returns the error for imported key material whose ID is not the expected id.
+func wrongMaterialError(id string) error {
+	return apiError(kmsapi.IncorrectKeyMaterialException, "Imported key material does not have the expected identifier (%s).", id)
 }

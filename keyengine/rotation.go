@@ -9,18 +9,19 @@ import (
 )
 
 const (
-	// MaxOnDemandRotations is how often a key may be rotated on demand in its life.
+	// MaxOnDemandRotations is the maximum number of on-demand rotations over a key's lifetime.
 	MaxOnDemandRotations = 25
 
-	day                = 24 * 60 * 60 * 1000 // ms
-	defaultPeriodDays  = 365
-	shortestPeriodDays = 90
-	longestPeriodDays  = 2560
-	// tooClose is how long before an automatic rotation none on demand begins.
-	tooClose = 20 * 60 * 1000 // ms
+	day               = 24 * 60 * 60 * 1000 // milliseconds
+	defaultPeriodDays = 365
+	minPeriodDays     = 90
+	maxPeriodDays     = 2560
+	// rotationBlackout is the period before an automatic rotation in which RotateKeyOnDemand is
+	// rejected.
+	rotationBlackout = 20 * 60 * 1000 // milliseconds
 )
 
-// EnableKeyRotation turns the automatic rotation on, or changes its period.
+// EnableKeyRotation is the command that turns on automatic rotation or changes its period.
 type EnableKeyRotation struct {
 	Request *kmsapi.EnableKeyRotationRequest
 }
@@ -34,17 +35,18 @@ func (c EnableKeyRotation) decide(d *draft) (any, error) {
 	if c.Request.RotationPeriodInDays != nil {
 		days = *c.Request.RotationPeriodInDays
 	}
-	if days < shortestPeriodDays || days > longestPeriodDays {
-		return nil, fault(kmsapi.ValidationException, "RotationPeriodInDays must be between %d and %d.", shortestPeriodDays, longestPeriodDays)
+	if days < minPeriodDays || days > maxPeriodDays {
+		return nil, apiError(kmsapi.ValidationException, "RotationPeriodInDays must be between %d and %d.", minPeriodDays, maxPeriodDays)
 	}
-	return nil, d.ask(t, family.SetRotation{Rotation: rotationFrom(d.facts.Now, uint16(days))})
+	return nil, d.runFamily(t, family.SetRotation{Rotation: rotationFrom(d.facts.Now, uint16(days))})
 }
 
 func rotationFrom(now int64, days uint16) family.Rotation {
 	return family.Rotation{Enabled: true, PeriodDays: days, NextAt: now + int64(days)*day}
 }
 
-// DisableKeyRotation turns the automatic rotation off. A rotation that has begun goes on.
+// DisableKeyRotation is the command that turns off automatic rotation. A rotation in progress still
+// completes.
 type DisableKeyRotation struct {
 	Request *kmsapi.DisableKeyRotationRequest
 }
@@ -54,11 +56,12 @@ func (c DisableKeyRotation) decide(d *draft) (any, error) {
 	if err != nil || !t.local.Shared.Rotation.Enabled {
 		return nil, err
 	}
-	return nil, d.ask(t, family.SetRotation{})
+	return nil, d.runFamily(t, family.SetRotation{})
 }
 
-// RotateKeyOnDemand gives a key new material. It becomes current when all members have it. Imported
-// material is brought beforehand: then Material is ignored.
+// RotateKeyOnDemand is the command that starts a rotation. The new key material becomes current
+// once every replica has it. Material is ignored for EXTERNAL keys, which rotate to previously
+// imported material.
 type RotateKeyOnDemand struct {
 	Request  *kmsapi.RotateKeyOnDemandRequest
 	Material NewMaterial
@@ -71,15 +74,15 @@ func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
 	}
 	r := &t.local.Shared
 	if r.Origin == family.OriginAWS && !r.Pending.IsZero() {
-		return nil, t.refused(&family.Refusal{Cause: family.RotationInProgress})
+		return nil, t.rejectionError(&family.Refusal{Cause: family.RotationInProgress})
 	}
-	if r.Rotation.Enabled && r.Rotation.NextAt-d.facts.Now < tooClose {
-		return nil, fault(kmsapi.ConflictException, "An automatic rotation of %s begins within 20 minutes.", t.arn)
+	if r.Rotation.Enabled && r.Rotation.NextAt-d.facts.Now < rotationBlackout {
+		return nil, apiError(kmsapi.ConflictException, "An automatic rotation of %s begins within 20 minutes.", t.arn)
 	}
 	if onDemandRotations(r) >= MaxOnDemandRotations {
-		return nil, fault(kmsapi.LimitExceededException, "The on-demand rotations limit has been reached for the given keyId. No more on-demand rotations can be performed for this key: %s", t.arn)
+		return nil, apiError(kmsapi.LimitExceededException, "The on-demand rotations limit has been reached for the given keyId. No more on-demand rotations can be performed for this key: %s", t.arn)
 	}
-	if err := d.ask(t, family.Rotate{Material: c.Material.ID, Type: family.OnDemand}, c.Material); err != nil {
+	if err := d.runFamily(t, family.Rotate{Material: c.Material.ID, Type: family.OnDemand}, c.Material); err != nil {
 		return nil, err
 	}
 	return &kmsapi.RotateKeyOnDemandResponse{KeyId: new(t.arn)}, nil
@@ -94,39 +97,41 @@ func onDemandRotations(r *family.Shared) (n int) {
 	return n
 }
 
-// rotatable finds a key whose rotation this Region may change.
+// rotatable is like manage, and also requires a key that supports op and whose primary is in this
+// Region.
 func (d *draft) rotatable(op string, id *string) (*target, error) {
 	t, err := d.manage(d.facts, op, id)
 	if err != nil {
 		return nil, err
 	}
-	if op != "DisableKeyRotation" { // which has nothing to turn off then
-		if err := t.rotates(); err != nil {
+	if op != "DisableKeyRotation" { // a no-op for key specs without rotation
+		if err := t.checkRotatable(); err != nil {
 			return nil, err
 		}
 	}
-	if err := t.wrongKind(op); err != nil {
+	if err := t.checkOriginAllows(op); err != nil {
 		return nil, err
 	}
 	switch {
-	case primaryHere(d.place, t.local):
+	case isPrimary(d.place, t.local):
 		return t, nil
-	case t.local.Updating: // the role is on its way to another Region
-		return nil, t.refused(&family.Refusal{Cause: family.StateUpdating})
+	case t.local.Updating: // a primary handoff is in progress
+		return nil, t.rejectionError(&family.Refusal{Cause: family.StateUpdating})
 	}
-	return nil, t.refused(&family.Refusal{Cause: family.NotPrimary})
+	return nil, t.rejectionError(&family.Refusal{Cause: family.NotPrimary})
 }
 
-// rotates refuses a key whose spec has no rotation.
-func (t *target) rotates() error {
+// checkRotatable rejects a key whose spec does not support rotation.
+func (t *target) checkRotatable() error {
 	r := &t.local.Shared
 	if spec, ok := keyspec.Lookup(r.Spec); !ok || !spec.Rotates {
-		return fault(kmsapi.UnsupportedOperationException, "%s has a key spec that does not support rotation: %s.", t.arn, r.Spec)
+		return apiError(kmsapi.UnsupportedOperationException, "%s has a key spec that does not support rotation: %s.", t.arn, r.Spec)
 	}
 	return nil
 }
 
-// GetKeyRotationStatus answers the operation, from the record that this Region has applied.
+// GetKeyRotationStatus returns a key's rotation settings. On a replica they may lag behind the
+// primary.
 func (v *View) GetKeyRotationStatus(f Facts, in *kmsapi.GetKeyRotationStatusRequest) (*kmsapi.GetKeyRotationStatusResponse, error) {
 	t, err := v.manage(f, "GetKeyRotationStatus", in.KeyId)
 	if err != nil {
@@ -147,19 +152,20 @@ func (v *View) GetKeyRotationStatus(f Facts, in *kmsapi.GetKeyRotationStatusRequ
 	return out, nil
 }
 
-// ListKeyRotations answers the operation, oldest first, from the record that this Region has applied.
+// ListKeyRotations returns a page of a key's rotations, oldest first. On a replica the list may lag
+// behind the primary.
 func (v *View) ListKeyRotations(f Facts, in *kmsapi.ListKeyRotationsRequest) (*kmsapi.ListKeyRotationsResponse, error) {
 	t, err := v.manage(f, "ListKeyRotations", in.KeyId)
 	if err != nil {
 		return nil, err
 	}
-	if err := t.rotates(); err != nil && in.IncludeKeyMaterial != nil { // otherwise there is just no rotation to list
+	if err := t.checkRotatable(); err != nil && in.IncludeKeyMaterial != nil { // without IncludeKeyMaterial, return an empty list
 		return nil, err
 	}
 	all := string(val(in.IncludeKeyMaterial)) == "ALL_KEY_MATERIAL"
 	var listed []family.Material
 	for _, m := range t.local.Shared.Materials {
-		if m.RotatedAt != 0 || all && m.Type == family.Initial { // the first, or one that was imported and waits
+		if m.RotatedAt != 0 || all && m.Type == family.Initial { // Initial also covers imported material pending rotation
 			listed = append(listed, m)
 		}
 	}

@@ -7,43 +7,48 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// RowCache caches what was decoded from the newest state, so that a decision need not read and parse it again. Without it
-// everything is decided alike, only slower. Its methods may be called by many at once.
+// RowCache caches decoded rows of the latest state so that requests need not read and parse them
+// again. It affects only performance. Implementations must be safe for concurrent use.
 type RowCache interface {
-	// Row returns a row of the newest state. Decode makes its Value; all callers pass the same one for a row.
+	// Row returns a row of the latest state, calling decode on a cache miss. All callers pass the
+	// same decode function for a given row.
 	Row(key []byte, decode func(key, row []byte) any) Decoded
-	// Fitting yields, by their ids, the grants of a key to a grantee that may fit, as GrantIndex does.
-	Fitting(key Ref, grantee string, ask Fit) iter.Seq[string]
+	// Fitting yields the IDs of the grants on key to grantee that may match the query. See
+	// [GrantIndex].
+	Fitting(key Ref, grantee string, query Fit) iter.Seq[string]
 }
 
-// Decoded is a row and what was made of it. Callers share both and must not change them.
+// Decoded holds a row's raw bytes and decoded value. Both are shared and must not be modified.
 type Decoded struct {
-	Row   []byte // nil: there is no such row
-	Value any    // nil as well then
+	Row   []byte // nil if the row does not exist
+	Value any    // nil if the row does not exist
 }
 
-// NewestView returns a View of rows which are, or lie over, the newest state, which k caches.
+// NewestView returns a cached View. The reader r must be the latest state, which k caches, or an
+// overlay on it.
 func NewestView(r rows.Reader, p Place, k RowCache) *View {
 	return &View{rows: r, place: p, cache: k, newest: true}
 }
 
-// FrozenView returns a View of a state that was the newest when it was frozen.
+// FrozenView returns a View of the snapshot r. It reuses a value from k only if the cached row
+// equals the snapshot's.
 func FrozenView(r rows.Reader, p Place, k RowCache) *View { return &View{rows: r, place: p, cache: k} }
 
-// over returns a View of rows that lie over the View's.
+// over returns a View of r, an overlay on v's rows, that shares v's cache.
 func (v *View) over(r rows.Reader) *View {
 	return &View{rows: r, place: v.place, cache: v.cache, newest: v.newest}
 }
 
-// drafted yields the keys of rows with a prefix that are put over the newest state and not part of it.
-func (v *View) drafted(prefix []byte) iter.Seq[[]byte] {
+// overlayKeys yields the row keys under prefix that the View's uncommitted overlay has written.
+func (v *View) overlayKeys(prefix []byte) iter.Seq[[]byte] {
 	if o, ok := v.rows.(*rows.Overlay); ok {
 		return o.Changed(prefix)
 	}
 	return func(func([]byte) bool) {}
 }
 
-// decoded returns what decode makes of a row; nil: there is no such row. It may be shared and must not be changed.
+// decoded returns a row's decoded value, from the cache if possible, or nil if the row does not
+// exist. The value may be shared and must not be modified.
 func (v *View) decoded(key []byte, decode func(key, row []byte) any) any {
 	if o, over := v.rows.(*rows.Overlay); v.cache != nil && v.newest && !(over && o.Holds(key)) {
 		return v.cache.Row(key, decode).Value
@@ -60,7 +65,8 @@ func (v *View) decoded(key []byte, decode func(key, row []byte) any) any {
 	return decode(key, row)
 }
 
-// counter is for counters that are read by many calls and seldom move.
+// counter reads a counter through the row cache. Use it for counters that are read often and rarely
+// change.
 func (v *View) counter(key string) uint64 {
 	n, _ := v.decoded([]byte(key), decodeCounter).(uint64)
 	return n

@@ -11,68 +11,70 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// The prefixes of rows. The state digest covers the first seven.
+// Row key prefixes. The state digest covers all rows except m/, o/ and t/. Index rows have empty
+// values unless noted.
 //
-//	k/<account>/<key id>                Key
-//	f/<account>/<key id>                family.Local
-//	a/<account>/alias/<name>            Alias
-//	a/<account>/key/<key id>/alias/<…>  empty: the aliases of a key
-//	g/…                                 grants: see grantrows.go
-//	d/r/<32 bytes>                      remembered
-//	d/t/<8 bytes ms><32 bytes>          empty: when a reply is forgotten
-//	s/<account>/<store id>              CustomStore
-//	s/key/<account>/<store id>/<…>      key id: the key for which a store's manager has a key
-//	s/unsettled/<account>/<store id>    empty: the store is to be connected or disconnected
-//	c/clock                             offset of Region time, ms
-//	c/erased/<account>/<key id>/<32 bytes>  empty: not every node has destroyed the material yet
-//	c/keys/<account>                    number of live keys
-//	c/leaf                              first leaf that was never used
-//	c/level                             feature level of this Region, if greater than 1
-//	c/life                              life number of this Region, if greater than 1
-//	c/peer/<Region>                     greatest life seen
-//	c/peer-level/<Region>               feature level announced last, if one was
-//	c/seal                              step of the sealing key
-//	c/used/<account>/<key id>           used: the newest use
-//	m/<32 bytes>                        SecretRow, written by the store: one for each material in Held and for the credential of each custom key store
-//	o/<dst>/<account>/<key id>          empty: the family owes dst a message
-//	t/<8 bytes ms>/<account>/<key id>   empty: when the family has work to do
+//	k/<account>/<key id>                    Key
+//	f/<account>/<key id>                    the key's state in package family
+//	a/<account>/alias/<name>                Alias
+//	a/<account>/key/<key id>/alias/<…>      index of aliases by key
+//	g/…                                     grants: see grantrows.go
+//	d/r/<32 bytes>                          dedupEntry
+//	d/t/<8 bytes ms><32 bytes>              index of cached responses by expiry
+//	s/<account>/<store id>                  CustomStore
+//	s/key/<account>/<store id>/<…>          KMS key ID, by backing key ID
+//	s/unsettled/<account>/<store id>        index of connecting and disconnecting stores
+//	c/clock                                 Region time offset in milliseconds
+//	c/erased/<account>/<key id>/<32 bytes>  index of materials awaiting crypto-shredding
+//	c/keys/<account>                        number of live keys
+//	c/leaf                                  first unused key hierarchy leaf
+//	c/level                                 this Region's feature level, if above 1
+//	c/life                                  this Region's life, if above 1
+//	c/peer/<Region>                         highest life seen from the peer
+//	c/peer-level/<Region>                   feature level that the peer last announced
+//	c/seal                                  sealing key step
+//	c/used/<account>/<key id>               usageEntry
+//	m/<32 bytes>                            SecretRow for each held material and store credential
+//	o/<dst>/<account>/<key id>              index of keys with pending replication to dst
+//	t/<8 bytes ms>/<account>/<key id>       index of scheduled work by due time
 const (
-	prefixKey       = "k/"
-	prefixFamily    = "f/"
-	prefixAlias     = "a/"
-	prefixReply     = "d/r/"
-	prefixExpiry    = "d/t/"
-	prefixStore     = "s/"
-	prefixStoredKey = "s/key/"
-	prefixUnsettled = "s/unsettled/"
-	prefixCount     = "c/keys/"
-	rowClock        = "c/clock"
-	rowLife         = "c/life"
-	prefixPeer      = "c/peer/"
-	prefixPeerLevel = "c/peer-level/"
-	prefixUsed      = "c/used/"
-	prefixErased    = "c/erased/"
-	prefixSecret    = "m/"
-	prefixObliged   = "o/"
-	prefixDue       = "t/"
+	prefixKey           = "k/"
+	prefixFamily        = "f/"
+	prefixAlias         = "a/"
+	prefixReply         = "d/r/"
+	prefixExpiry        = "d/t/"
+	prefixStore         = "s/"
+	prefixBackingKey    = "s/key/"
+	prefixTransitioning = "s/unsettled/"
+	prefixCount         = "c/keys/"
+	rowClock            = "c/clock"
+	rowLife             = "c/life"
+	prefixPeer          = "c/peer/"
+	prefixPeerLevel     = "c/peer-level/"
+	prefixUsed          = "c/used/"
+	prefixErased        = "c/erased/"
+	prefixSecret        = "m/"
+	prefixObligation    = "o/"
+	prefixDue           = "t/"
 )
 
-// Rows to which a node's key ring looks: View.NextLeaf, Level and SealingStep read them.
+// Counter rows that a node's key ring watches. View.NextLeaf, View.Level and View.SealingStep read
+// them.
 const (
 	RowLeaf  = "c/leaf"
 	RowLevel = "c/level"
 	RowStep  = "c/seal"
 )
 
-// SecretRow is the value of a row m/: wrapped key material. Stores write it; it is never part of a
-// digest, an event or a snapshot in the clear.
+// SecretRow is the value of an m/ row: wrapped key material. The storage layer writes these rows.
+// They are never part of a digest or an event, and never appear unencrypted in a snapshot.
 type SecretRow struct {
 	_       struct{} `cbor:",toarray"`
 	Leaf    uint64
 	Wrapped []byte
 }
 
-// SecretKey is the key of the row m/ of a material.
+// SecretKey returns the key of the m/ row that stores the wrapped material id.
 func SecretKey(id family.MaterialID) []byte { return append([]byte(prefixSecret), id[:]...) }
 
 func keyRow(r Ref) []byte    { return []byte(prefixKey + r.Account + "/" + r.KeyID) }
@@ -84,8 +86,8 @@ func aliasOfKeyRow(r Ref, name string) []byte {
 	return []byte(prefixAlias + r.Account + "/key/" + r.KeyID + "/" + name)
 }
 
-func obligedRow(dst string, r Ref) []byte {
-	return []byte(prefixObliged + dst + "/" + r.Account + "/" + r.KeyID)
+func obligationRow(dst string, r Ref) []byte {
+	return []byte(prefixObligation + dst + "/" + r.Account + "/" + r.KeyID)
 }
 
 func erasedRow(r Ref, id family.MaterialID) []byte {
@@ -97,14 +99,14 @@ func dueRow(at int64, r Ref) []byte {
 	return append(b, "/"+r.Account+"/"+r.KeyID...)
 }
 
-// parseRef reads "<account>/<key id>", the end of a row's key.
+// parseRef parses the row key suffix "<account>/<key id>".
 func parseRef(tail []byte) Ref {
 	account, keyID, _ := strings.Cut(string(tail), "/")
 	return Ref{Account: account, KeyID: keyID}
 }
 
-// load decodes a row. A row that does not decode is a broken promise of the store: going on would
-// make this node differ from its peers, so it stops.
+// load reads and decodes a row. It panics on a corrupt row, because continuing would make this node
+// diverge from the others.
 func load[T any](r rows.Reader, key []byte) (*T, bool) {
 	b, ok := r.Get(key)
 	if !ok {
@@ -121,27 +123,27 @@ func decode[T any](key, value []byte) *T {
 	return v
 }
 
-// decodeAny is decode for View.decoded.
+// decodeAny adapts decode to the signature that View.decoded expects.
 func decodeAny[T any](key, value []byte) any { return decode[T](key, value) }
 
 func (s state) put(key []byte, v any) { s.Put(key, canonical.Marshal(v)) }
 
-// mark puts a row of an index.
+// mark writes an index row, which has an empty value.
 func (s state) mark(key []byte) { s.Put(key, []byte{}) }
 
-// raise sets a counter, which never falls.
+// raise advances a monotonic counter. It ignores values that are not greater than the current one.
 func (s state) raise(key string, to uint64) {
 	if to > counter(s, key) {
 		s.Put([]byte(key), binary.BigEndian.AppendUint64(nil, to))
 	}
 }
 
-// set sets a counter, which may fall.
+// set overwrites a counter, even with a lower value.
 func (s state) set(key string, to uint64) {
 	s.Put([]byte(key), binary.BigEndian.AppendUint64(nil, to))
 }
 
-// add moves a count up or down.
+// add adds n, which may be negative, to a counter.
 func (s state) add(key string, n int64) {
 	s.set(key, counter(s, key)+uint64(n))
 }
@@ -161,7 +163,8 @@ func decodeCounter(key, value []byte) any {
 	return binary.BigEndian.Uint64(value)
 }
 
-// keysWith collects at most limit keys of rows with a prefix, so that they can be deleted.
+// keysWith returns copies of up to limit row keys under prefix, so the caller can safely delete the
+// rows.
 func keysWith(r rows.Reader, prefix []byte, limit int) [][]byte {
 	var keys [][]byte
 	for k := range r.Scan(prefix, nil) {

@@ -17,25 +17,26 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// TestScenarios runs the text files of testdata. Each is one world:
+// TestScenarios runs the data-driven tests in testdata/scenarios. Each file has its own fixture and
+// uses these commands:
 //
-//	regions us-east-1 eu-west-1         begins it
-//	do us-east-1 [as=444455556666] [show]   one call a line: operation and JSON; show prints the replies
-//	record from=us-east-1 to=eu-west-1 key=$k1 [bare]   carries the family's record, bare without secrets
-//	status from=eu-west-1 to=us-east-1 key=$k1          carries a member's status
-//	settle                              carries all that is owed until nothing changes
-//	wait 7d                             lets Region time pass; nothing happens by itself
-//	due us-east-1                       does what is due
-//	advance us-east-1 7d                sets the offset of that Region's time alone
-//	next us-east-1                      shows what waits for its time
-//	managed us-east-1 alias/aws/s3      makes the key of a predefined alias
-//	connect us-east-1 [CODE]            ends the changes of custom key stores' connections, with an error code or none
-//	used us-east-1                      reports uses, one a line: key, operation, how long ago, request id
-//	see us-east-1 k/                    shows the rows that begin so
+//	regions us-east-1 eu-west-1            create the fixture
+//	do us-east-1 [as=444455556666] [show]  run one "Operation JSON" request per line; show prints responses
+//	record from=A to=B key=$k1 [bare]      deliver the key record; bare omits the key material
+//	status from=B to=A key=$k1             deliver a replica's status
+//	settle                                 deliver replication messages until the Regions converge
+//	wait 7d                                advance every clock, without running scheduled work
+//	due us-east-1                          run the scheduled work that is due
+//	advance us-east-1 7d                   set one Region's clock offset
+//	next us-east-1                         print the upcoming scheduled work
+//	managed us-east-1 alias/aws/s3         create an AWS managed key
+//	connect us-east-1 [CODE]               complete key store connection changes, failing with CODE if given
+//	used us-east-1                         report one "key operation age request-ID" use per line
+//	see us-east-1 k/                       print the rows under a prefix
 //
-// After each step the indexes, the secrets and a replay of the log are compared with the state.
-// Texts are shown as $k1 (key id), $m1 (material id), $marker and $defaultPolicy. Rewrite with -args -rewrite, and read the
-// difference.
+// After each step, the indexes, the secrets and a replay of the log are checked against the state.
+// Output uses the placeholders $k1 (key ID), $m1 (material ID), $marker and $defaultPolicy. To
+// update the files, run with -args -rewrite and review the diff.
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		s := &scenario{}
@@ -49,7 +50,7 @@ func TestScenarios(t *testing.T) {
 	})
 }
 
-type scenario struct{ w *world }
+type scenario struct{ w *fixture }
 
 func (s *scenario) run(t *testing.T, d *datadriven.TestData) string {
 	arg := func(i int) string {
@@ -64,50 +65,50 @@ func (s *scenario) run(t *testing.T, d *datadriven.TestData) string {
 		for _, a := range d.CmdArgs {
 			names = append(names, a.Key)
 		}
-		s.w = newWorld(names...)
+		s.w = newFixture(names...)
 		return ""
 	case "do":
-		return s.do(t, d, s.site(t, d, arg(0)))
+		return s.do(t, d, s.region(t, d, arg(0)))
 	case "record", "status":
-		return s.carry(t, d)
+		return s.deliver(t, d)
 	case "settle":
-		s.w.settle(t)
+		s.w.converge(t)
 		return ""
 	case "wait":
 		s.w.now += duration(t, d, arg(0))
 		return ""
 	case "due":
-		events, err := s.w.runDue(s.site(t, d, arg(0)))
-		return s.happened(t, events, err)
+		events, err := s.w.runDue(s.region(t, d, arg(0)))
+		return s.formatEvents(t, events, err)
 	case "advance":
-		dec, err := s.w.decide(s.site(t, d, arg(0)), "", keyengine.AdvanceClock{Offset: duration(t, d, arg(1))})
-		return s.happened(t, dec.Events, err)
+		dec, err := s.w.decide(s.region(t, d, arg(0)), "", keyengine.AdvanceClock{Offset: duration(t, d, arg(1))})
+		return s.formatEvents(t, dec.Events, err)
 	case "next":
-		return s.next(s.site(t, d, arg(0)))
+		return s.next(s.region(t, d, arg(0)))
 	case "managed":
-		dec, err := s.w.makeManaged(s.site(t, d, arg(0)), arg(1))
-		return s.happened(t, dec.Events, err)
+		dec, err := s.w.makeManaged(s.region(t, d, arg(0)), arg(1))
+		return s.formatEvents(t, dec.Events, err)
 	case "connect":
 		failure := ""
 		if len(d.CmdArgs) > 1 {
 			failure = arg(1)
 		}
-		events, err := s.w.settleStores(s.site(t, d, arg(0)), failure)
-		return s.happened(t, events, err)
+		events, err := s.w.finishStoreTransitions(s.region(t, d, arg(0)), failure)
+		return s.formatEvents(t, events, err)
 	case "used":
-		return s.used(t, d, s.site(t, d, arg(0)))
+		return s.used(t, d, s.region(t, d, arg(0)))
 	case "see":
-		return s.see(t, s.site(t, d, arg(0)), arg(1))
+		return s.see(t, s.region(t, d, arg(0)), arg(1))
 	}
 	d.Fatalf(t, "no command %s", d.Cmd)
 	return ""
 }
 
-func (s *scenario) site(t *testing.T, d *datadriven.TestData, name string) *site {
-	if s.w == nil || s.w.sites[name] == nil {
+func (s *scenario) region(t *testing.T, d *datadriven.TestData, name string) *testRegion {
+	if s.w == nil || s.w.byRegion[name] == nil {
 		d.Fatalf(t, "no region %s", name)
 	}
-	return s.w.sites[name]
+	return s.w.byRegion[name]
 }
 
 func duration(t *testing.T, d *datadriven.TestData, text string) int64 {
@@ -125,8 +126,8 @@ func duration(t *testing.T, d *datadriven.TestData, text string) int64 {
 	return length.Milliseconds()
 }
 
-// do makes the calls of the input's lines.
-func (s *scenario) do(t *testing.T, d *datadriven.TestData, at *site) string {
+// do runs one request for each input line and returns the formatted results and events.
+func (s *scenario) do(t *testing.T, d *datadriven.TestData, at *testRegion) string {
 	acct := account
 	d.MaybeScanArgs(t, "as", &acct)
 	var out strings.Builder
@@ -148,12 +149,12 @@ func (s *scenario) do(t *testing.T, d *datadriven.TestData, at *site) string {
 		default:
 			fmt.Fprintln(&out, "ok")
 		}
-		out.WriteString(s.happened(t, events, nil))
+		out.WriteString(s.formatEvents(t, events, nil))
 	}
 	return out.String()
 }
 
-// reply shows a reply, and remembers the marker in it as $marker.
+// reply formats a response and saves its NextMarker as $marker.
 func (s *scenario) reply(t *testing.T, reply any) string {
 	if u, ok := reply.(*keyengine.Usable); ok {
 		return fmt.Sprintf("uses %s with %s, current of %d", u.ARN, u.Current, len(u.Held))
@@ -166,22 +167,23 @@ func (s *scenario) reply(t *testing.T, reply any) string {
 	return text
 }
 
-func (s *scenario) carry(t *testing.T, d *datadriven.TestData) string {
+func (s *scenario) deliver(t *testing.T, d *datadriven.TestData) string {
 	var from, to, key string
 	d.ScanArgs(t, "from", &from)
 	d.ScanArgs(t, "to", &to)
 	d.ScanArgs(t, "key", &key)
 	ref := keyengine.Ref{Account: account, KeyID: s.w.expand(key)}
 	if d.Cmd == "status" {
-		events, err := s.w.sendStatus(s.site(t, d, from), s.site(t, d, to), ref)
-		return s.happened(t, events, err)
+		events, err := s.w.sendStatus(s.region(t, d, from), s.region(t, d, to), ref)
+		return s.formatEvents(t, events, err)
 	}
-	events, err := s.w.sendRecord(s.site(t, d, from), s.site(t, d, to), ref, !d.HasArg("bare"))
-	return s.happened(t, events, err)
+	events, err := s.w.sendRecord(s.region(t, d, from), s.region(t, d, to), ref, !d.HasArg("bare"))
+	return s.formatEvents(t, events, err)
 }
 
-// happened shows events: those of this Region in full, those of the protocol by name and version.
-func (s *scenario) happened(t *testing.T, events []keyengine.Event, err error) string {
+// formatEvents formats Region-local events in full, and key family events by name and record
+// version.
+func (s *scenario) formatEvents(t *testing.T, events []keyengine.Event, err error) string {
 	if err != nil {
 		return err.Error() + "\n"
 	}
@@ -202,8 +204,8 @@ func (s *scenario) happened(t *testing.T, events []keyengine.Event, err error) s
 	return out.String()
 }
 
-// see shows the keys of rows, and the values of those that are short.
-func (s *scenario) see(t *testing.T, at *site, prefix string) string {
+// see formats the row keys under prefix, with the values of aliases and counters.
+func (s *scenario) see(t *testing.T, at *testRegion, prefix string) string {
 	var out strings.Builder
 	for k, v := range at.rows.Scan([]byte(s.w.expand(prefix)), nil) {
 		fmt.Fprintf(&out, "%q", k)
@@ -222,8 +224,8 @@ func (s *scenario) see(t *testing.T, at *site, prefix string) string {
 	return out.String()
 }
 
-// next shows the Region's clock offset and what waits, from now.
-func (s *scenario) next(at *site) string {
+// next formats the Region's clock offset and upcoming scheduled work.
+func (s *scenario) next(at *testRegion) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "offset %v\n", time.Duration(at.view().ClockOffset())*time.Millisecond)
 	for w := range at.view().Waiting(s.w.time(at)) {

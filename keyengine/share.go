@@ -8,23 +8,27 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// Keys that are shared through AWS RAM. RAM is another service: what it has decided comes with the call.
+// This file handles keys shared through AWS Resource Access Manager (RAM). Shares are not part of
+// the engine's state; each request supplies them in its AuthRequest.
 
-// Shares knows which keys accounts share with others. They need not be there.
+// Shares provides the AWS RAM resource shares between accounts. A share may name keys that do not
+// exist.
 type Shares interface {
-	// SharedPolicy returns the key policy AWS_RAM of a key by its ARN, as text and parsed; nil if the key is not shared.
+	// SharedPolicy returns the AWS_RAM policy of the key with the given ARN, as text and parsed.
+	// The document is nil if the key is not shared.
 	SharedPolicy(key string) (text string, document *policy.Document)
-	// SharedWith returns the ARNs of the keys of others that are shared with an account, sorted.
+	// SharedWith returns the sorted ARNs of other accounts' keys that are shared with account.
 	SharedWith(account string) []string
 }
 
-// Values of ResourceOwners.
+// Values of the ListKeys parameter ResourceOwners.
 const (
 	ownersSelf = "SELF"
 	ownersRAM  = "OTHER_ACCOUNTS_VIA_RAM"
 )
 
-// sharedPolicy returns the key's policy AWS_RAM; nil: it has none. AWS managed keys are never shared.
+// sharedPolicy returns the key's AWS_RAM policy, or a nil document if it has none. AWS managed keys
+// are never shared.
 func (t *target) sharedPolicy(a *AuthRequest) (text string, document *policy.Document) {
 	if a == nil || a.Shares == nil {
 		return "", nil
@@ -36,8 +40,8 @@ func (t *target) sharedPolicy(a *AuthRequest) (text string, document *policy.Doc
 	return text, document
 }
 
-// ListKeys answers the operation: the account's keys in this Region, in all states, and those that others share with it. No
-// page has both.
+// ListKeys returns a page of the account's keys in this Region and, if requested, the keys shared
+// with it through AWS RAM. Own and shared keys never appear on the same page.
 func (v *View) ListKeys(f Facts, in *kmsapi.ListKeysRequest) (*kmsapi.ListKeysResponse, error) {
 	if err := v.AuthorizeAlone(f, "ListKeys", "*"); err != nil {
 		return nil, err
@@ -45,12 +49,12 @@ func (v *View) ListKeys(f Facts, in *kmsapi.ListKeysRequest) (*kmsapi.ListKeysRe
 	own := len(in.ResourceOwners) == 0 || slices.Contains(in.ResourceOwners, ownersSelf)
 	others := slices.Contains(in.ResourceOwners, ownersRAM)
 	scope := ownersRAM + "/" + f.Caller.Account
-	if _, err := last(in.Marker, "ListKeys", scope); others && (!own || in.Marker != nil && err == nil) {
+	if _, err := parseMarker(in.Marker, "ListKeys", scope); others && (!own || in.Marker != nil && err == nil) {
 		return v.listSharedKeys(f, scope, in)
 	}
 	out, err := v.listOwnKeys(f, in)
 	if err == nil && others && !*out.Truncated {
-		// The shared ones begin on a page of their own. Their ARNs all come after this.
+		// Start the shared keys on a new page. Every ARN sorts after the marker "arn:".
 		out.Truncated, out.NextMarker = new(true), new(marker{List: "ListKeys", Scope: scope, Last: "arn:"}.String())
 	}
 	return out, err
@@ -74,7 +78,8 @@ func (v *View) keyEntry(ref Ref) kmsapi.KeyListEntry {
 	return kmsapi.KeyListEntry{KeyId: new(ref.KeyID), KeyArn: new(v.place.keyARN(v.place.Region, ref))}
 }
 
-// listSharedKeys lists the keys of others that are here and are shared with the caller's account.
+// listSharedKeys returns a page of the keys in this Region that are shared with the caller's
+// account.
 func (v *View) listSharedKeys(f Facts, scope string, in *kmsapi.ListKeysRequest) (*kmsapi.ListKeysResponse, error) {
 	var names []string
 	if f.Asker != nil && f.Asker.Shares != nil {
@@ -85,7 +90,7 @@ func (v *View) listSharedKeys(f Facts, scope string, in *kmsapi.ListKeysRequest)
 		return nil, err
 	}
 	out := &kmsapi.ListKeysResponse{Keys: []kmsapi.KeyListEntry{}, Truncated: truncated, NextMarker: next}
-	for _, name := range names { // a page may be short, as AWS's
+	for _, name := range names { // filtering may leave the page short, as in AWS
 		key, err := arn.ParseKey(name)
 		if err != nil || key.Region != v.place.Region || key.Partition != v.place.Partition {
 			continue

@@ -11,8 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// shares are the shares of an identity file whose text names keys as a world does.
-func (w *world) shares(t *testing.T, text string) *identity.Directory {
+// shares parses an identity file with AWS RAM shares, after expanding placeholders such as $k1.
+func (w *fixture) shares(t *testing.T, text string) *identity.Directory {
 	t.Helper()
 	d, err := identity.Parse([]byte(w.expand(text)))
 	if err != nil {
@@ -23,14 +23,14 @@ func (w *world) shares(t *testing.T, text string) *identity.Directory {
 
 const keyPrefix = "arn:aws:kms:us-east-1:" + account + ":key/"
 
-// TestSharedKeys: a principal of the account with which a key is shared may do what the share allows, if IAM policies
-// allow it, too.
+// TestSharedKeys checks that using a key shared through AWS RAM requires permission from both the
+// share and the caller's IAM policies.
 func TestSharedKeys(t *testing.T) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	w.must(t, "us-east-1", "CreateKey", `{"KeySpec":"ECC_NIST_P256","KeyUsage":"SIGN_VERIFY"}`)
-	w.must(t, "us-east-1", "CreateKey", `{"Policy":"`+quote(open(`{"Effect":"Deny","Principal":{"AWS":"`+other+`"},"Action":"kms:Encrypt","Resource":"*"}`))+`"}`)
+	w.must(t, "us-east-1", "CreateKey", `{"Policy":"`+quote(delegatingPolicy(`{"Effect":"Deny","Principal":{"AWS":"`+other+`"},"Action":"kms:Encrypt","Resource":"*"}`))+`"}`)
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	w.must(t, "us-east-1", "DescribeKey", `{"KeyId":"$k1"}`)
 	d := w.shares(t, `
@@ -55,7 +55,7 @@ shares:
 		{"Sign by another user", "u", everything, "Sign", sign, hiddenWords},
 		{"what the permission lacks", "signer", everything, "DescribeKey", `{"KeyId":"` + keyPrefix + `$k2"}`, hiddenWords},
 	} {
-		who := w.asker(t, policy.User, "user/"+c.user, other, nil, c.iam)
+		who := w.caller(t, policy.User, "user/"+c.user, other, nil, c.iam)
 		who.Asker.Shares = d
 		err := w.try(t, s, who, c.op, c.body)
 		if c.want == "" && err != nil || c.want != "" && (codeOf(err) != kmsapi.AccessDeniedException || !strings.Contains(err.Error(), c.want)) {
@@ -63,7 +63,7 @@ shares:
 		}
 	}
 
-	owner := w.asker(t, policy.Root, "root", account, nil)
+	owner := w.caller(t, policy.Root, "root", account, nil)
 	owner.Asker.Shares = d
 	for _, c := range []struct{ op, body, want string }{
 		{"ListKeyPolicies", `{"KeyId":"$k1"}`, `{"PolicyNames":["AWS_RAM","default"],"Truncated":false}`},
@@ -71,7 +71,7 @@ shares:
 		{"GetKeyPolicy", `{"KeyId":"$k1","PolicyName":"AWS_RAM"}`, `"AWS_RAM"`},
 		{"GetKeyPolicy", `{"KeyId":"$k4","PolicyName":"AWS_RAM"}`, "NotFoundException: No such policy exists"},
 		{"GetKeyPolicy", `{"KeyId":"$k1","PolicyName":"other"}`, "NotFoundException: No such policy exists"},
-		{"PutKeyPolicy", `{"KeyId":"$k1","PolicyName":"AWS_RAM","Policy":"` + quote(open()) + `"}`, "ValidationException: The AWS_RAM policy can only be managed by the RAM service."},
+		{"PutKeyPolicy", `{"KeyId":"$k1","PolicyName":"AWS_RAM","Policy":"` + quote(delegatingPolicy()) + `"}`, "ValidationException: The AWS_RAM policy can only be managed by the RAM service."},
 	} {
 		out, err := w.attempt(t, s, owner, c.op, c.body)
 		got := fmt.Sprint(err)
@@ -86,10 +86,11 @@ shares:
 	w.check(t)
 }
 
-// TestListKeysOfOthers reads the three lists page by page: the own keys first, and no page with both.
-func TestListKeysOfOthers(t *testing.T) {
-	w := newWorld("us-east-1")
-	s := w.sites["us-east-1"]
+// TestListSharedKeys checks ListKeys pagination for each ResourceOwners value. Own keys must come
+// before shared keys.
+func TestListSharedKeys(t *testing.T) {
+	w := newFixture("us-east-1")
+	s := w.byRegion["us-east-1"]
 	for range 3 {
 		w.must(t, "us-east-1", "CreateKey", `{}`)
 	}
@@ -97,7 +98,7 @@ func TestListKeysOfOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if _, err := w.attempt(t, s, w.asker(t, policy.Root, "root", other, nil), "CreateKey", `{}`); err != nil {
+		if _, err := w.attempt(t, s, w.caller(t, policy.Root, "root", other, nil), "CreateKey", `{}`); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -134,16 +135,16 @@ shares:
 	if ids := list(t, w, account, d, `"OTHER_ACCOUNTS_VIA_RAM"`); len(ids) != 0 {
 		t.Errorf("the owner is shared its own: %v", ids)
 	}
-	_, err := w.attempt(t, s, w.asker(t, policy.Root, "root", other, nil), "ListKeys", `{"ResourceOwners":["OTHER_ACCOUNTS_VIA_RAM"],"Marker":"nonsense"}`)
+	_, err := w.attempt(t, s, w.caller(t, policy.Root, "root", other, nil), "ListKeys", `{"ResourceOwners":["OTHER_ACCOUNTS_VIA_RAM"],"Marker":"nonsense"}`)
 	if codeOf(err) != kmsapi.InvalidMarkerException {
 		t.Errorf("a marker of nothing: %v", err)
 	}
 }
 
-// list reads a list of keys one by one and returns their ids.
-func list(t *testing.T, w *world, acct string, d *identity.Directory, owners string) (ids []string) {
+// list pages through ListKeys one key at a time and returns the key IDs.
+func list(t *testing.T, w *fixture, acct string, d *identity.Directory, owners string) (ids []string) {
 	t.Helper()
-	who := w.asker(t, policy.Root, "root", acct, nil)
+	who := w.caller(t, policy.Root, "root", acct, nil)
 	who.Asker.Shares = d
 	marker := ""
 	for range 20 {
@@ -154,7 +155,7 @@ func list(t *testing.T, w *world, acct string, d *identity.Directory, owners str
 		if marker != "" {
 			members = append(members, `"Marker":"`+marker+`"`)
 		}
-		out, err := w.attempt(t, w.sites["us-east-1"], who, "ListKeys", "{"+strings.Join(members, ",")+"}")
+		out, err := w.attempt(t, w.byRegion["us-east-1"], who, "ListKeys", "{"+strings.Join(members, ",")+"}")
 		if err != nil {
 			t.Fatal(err)
 		}

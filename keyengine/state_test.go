@@ -10,7 +10,7 @@ import (
 
 const anyPolicy = `{\"Version\":\"2012-10-17\",\"Statement\":[{\"Effect\":\"Allow\",\"Principal\":\"*\",\"Action\":\"kms:*\",\"Resource\":\"*\"}]}`
 
-// body is an input for an operation of the table.
+// body returns a sample JSON request for op on the key $k1.
 func body(op string) string {
 	more := map[string]string{
 		"CreateAlias":               `{"TargetKeyId":"$k1","AliasName":"alias/new"}`,
@@ -49,7 +49,7 @@ func body(op string) string {
 	return `{"KeyId":"$k1"}`
 }
 
-// kindFor is the spec and the usage of a key for an operation.
+// kindFor returns a key spec and usage that support op.
 func kindFor(op string) (spec, usage string) {
 	switch op {
 	case "Sign", "Verify", "GetPublicKey":
@@ -64,7 +64,7 @@ func kindFor(op string) (spec, usage string) {
 	return "SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT"
 }
 
-// keyless are the operations that use no key whose state could matter.
+// keyless returns the operations that do not depend on any key's state.
 func keyless() []string {
 	return []string{
 		"CreateKey", "ListKeys", "ListRetirableGrants", "GenerateRandom", "ConnectCustomKeyStore", "CreateCustomKeyStore",
@@ -72,8 +72,9 @@ func keyless() []string {
 	}
 }
 
-// TestKeyStateTableIsWhole finds operations of the service model that the table forgot, and rows of none.
-func TestKeyStateTableIsWhole(t *testing.T) {
+// TestKeyStateTableIsComplete checks that published.txt lists exactly the operations that depend on
+// a key's state.
+func TestKeyStateTableIsComplete(t *testing.T) {
 	rows := map[string]bool{}
 	for op := range readPublished() {
 		rows[op] = true

@@ -13,7 +13,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// outcomeCode names an outcome as the tables do; the words of the codes are in the texts' heads.
+// outcomeCode converts an error to the short code that the headers of the files in testdata/states
+// define.
 func outcomeCode(err error, keyARN, state string) string {
 	if err == nil {
 		return "ok"
@@ -52,22 +53,23 @@ func outcomeCode(err error, keyARN, state string) string {
 	return words
 }
 
-// TestKeyStates makes the table of key states for each kind of key, and compares it with the text in
-// testdata/states/kinds.txt and with what AWS publishes. Rewrite with -args -rewrite, and read the difference.
+// TestKeyStates generates the key state table for each kind of key and compares it with
+// testdata/states/kinds.txt and with AWS's published table. To update kinds.txt, run with -args
+// -rewrite and review the diff.
 func TestKeyStates(t *testing.T) {
-	says := readPublished()
+	table := readPublished()
 	datadriven.RunTest(t, "testdata/states/kinds.txt", func(t *testing.T, d *datadriven.TestData) string {
 		kind := keyKind{role: d.Cmd, imported: d.HasArg("imported")}
 		d.MaybeScanArgs(t, "spec", &kind.spec)
 		states := kind.states()
 		var out strings.Builder
 		fmt.Fprintf(&out, "%-36s %s\n", "operation", strings.Join(states, " "))
-		for _, op := range slices.Sorted(maps.Keys(says)) {
+		for _, op := range slices.Sorted(maps.Keys(table)) {
 			fmt.Fprintf(&out, "%-36s", op)
 			for _, state := range states {
 				got := keyState(t, kind, state, op)
 				fmt.Fprintf(&out, " %-*s", len(state), got)
-				agrees(t, says, kind, state, op, got)
+				checkPublished(t, table, kind, state, op, got)
 			}
 			out.WriteString("\n")
 		}
@@ -83,10 +85,10 @@ func trimLines(text string) string {
 	return strings.Join(lines, "\n")
 }
 
-// keyState is the outcome of an operation on a key of a kind, in a state.
+// keyState runs op on a new key of the given kind and state and returns the outcome code.
 func keyState(t *testing.T, kind keyKind, state, op string) string {
 	t.Helper()
-	w := newStateWorld(t, kind, state, op)
+	w := newStateFixture(t, kind, state, op)
 	w.grant(w.at)
 	_, events, err := w.call(w.at, account, op, w.input(op))
 	if err != nil && len(events) > 0 {
@@ -96,27 +98,27 @@ func keyState(t *testing.T, kind keyKind, state, op string) string {
 	return outcomeCode(err, "arn:aws:kms:"+w.at.place.Region+":"+account+":key/"+w.names["$k1"], state)
 }
 
-// agrees holds an outcome to what AWS publishes. What only a key's kind forbids is not on AWS's page but
-// for e6, e7 and e9; it comes after the state.
-func agrees(t *testing.T, says published, kind keyKind, state, op, got string) {
+// checkPublished compares an outcome with AWS's published key state table. Apart from e6, e7 and
+// e9, that table omits errors caused by the key's type, which are checked after the state.
+func checkPublished(t *testing.T, table published, kind keyKind, state, op, got string) {
 	t.Helper()
-	want, wrongKind := says.cell(op, state)
-	if wrongKind != "" && want == "ok" && unfit(kind, op) { // where both could be said, AWS was seen to name the state
+	want, wrongKind := table.cell(op, state)
+	if wrongKind != "" && want == "ok" && unsupported(kind, op) { // if both apply, AWS reports the state error
 		want = wrongKind
 		if wrongKind == "e7" && kind.imported {
-			want = "e6" // one of the reasons of e7
+			want = "e6" // e6 is the special case of e7 for imported keys
 		}
 	}
 	switch {
 	case got == want:
-	case kind.role == "stored" && (want == "-" || got == "k7"): // decided: what a key can never do comes before its state
-	case op == "DisableKeyRotation" && want == "e7" && got == "ok": // measured, against AWS's page: there is nothing to turn off
+	case kind.role == "stored" && (want == "-" || got == "k7"): // by design, origin errors precede state errors
+	case op == "DisableKeyRotation" && want == "e7" && got == "ok": // AWS was observed to succeed, contrary to its documentation
 	case want == "ok" && (strings.HasPrefix(got, "k") || got == "e7"):
-	case got == "k5": // what a key is for is asked before its state
+	case got == "k5": // key usage is checked before key state
 	case kind.role == "managed" && (got == "k3" || got == "k4"):
-	case op == "GetKeyRotationStatus" && want == "e6" && got == "ok": // decided: such keys are rotated on demand
-	case kind.role == "replica" && state == "Updating" && got == "e15" && strings.HasSuffix(op, "KeyRotation"): // decided: the role is on its way
-	case op == "RotateKeyOnDemand" && state == "Updating" && got == "e15": // decided: no new material while the role moves
+	case op == "GetKeyRotationStatus" && want == "e6" && got == "ok": // by design, since imported keys support on-demand rotation
+	case kind.role == "replica" && state == "Updating" && got == "e15" && strings.HasSuffix(op, "KeyRotation"): // by design, rejected during a primary handoff
+	case op == "RotateKeyOnDemand" && state == "Updating" && got == "e15": // by design, no rotation during a primary handoff
 	case want == "e6" && kind.spec+specOf(op) != "SYMMETRIC_DEFAULT" && got == "e7":
 	default:
 		t.Errorf("%s of a %s key (imported: %t) in %s: %s, AWS says %s", op, kind.role, kind.imported, state, got, want)
@@ -125,8 +127,8 @@ func agrees(t *testing.T, says published, kind keyKind, state, op, got string) {
 
 func specOf(op string) string { spec, _ := kindFor(op); return spec }
 
-// unfit reports whether a kind of keys can never do an operation that AWS's page has two outcomes for.
-func unfit(kind keyKind, op string) bool {
+// unsupported reports whether a kind of key never supports op, a rotation or import operation.
+func unsupported(kind keyKind, op string) bool {
 	if strings.HasSuffix(op, "KeyRotation") {
 		return kind.imported || kind.spec != ""
 	}

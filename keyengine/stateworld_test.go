@@ -8,14 +8,14 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 )
 
-// keyKind is what the table of key states tells apart: a key's role and where its material comes from.
+// keyKind selects a table in kinds.txt by the key's role, origin and spec.
 type keyKind struct {
-	role     string // single, primary, replica, managed, stored
+	role     string // "single", "primary", "replica", "managed" or "stored"
 	imported bool
-	spec     string // of all rows; empty: whatever fits the operation
+	spec     string // key spec; if empty, chosen to suit each operation
 }
 
-// states are the states that a key of the kind can be in.
+// states returns the key states that this kind of key can reach.
 func (k keyKind) states() []string {
 	states := []string{"Enabled", "Disabled", "PendingDeletion"}
 	if k.role == "managed" {
@@ -39,20 +39,21 @@ func (k keyKind) states() []string {
 	return states
 }
 
-// stateWorld is a world in which $k1 is in a state, at a site.
-type stateWorld struct {
-	*world
+// stateFixture is a fixture whose key $k1 is in a chosen key state in one Region.
+type stateFixture struct {
+	*fixture
 	t    tb
-	at   *site
+	at   *testRegion
 	kind keyKind
 	ref  keyengine.Ref
 }
 
-// newStateWorld makes a key of a kind, for an operation, and brings it into a state.
-func newStateWorld(t tb, kind keyKind, state, op string) *stateWorld {
+// newStateFixture creates a key of the given kind that suits op, and moves it into the given key
+// state.
+func newStateFixture(t tb, kind keyKind, state, op string) *stateFixture {
 	t.Helper()
-	w := &stateWorld{world: newWorld("us-east-1", "eu-west-1"), t: t, kind: kind}
-	w.at = w.sites["us-east-1"]
+	w := &stateFixture{fixture: newFixture("us-east-1", "eu-west-1"), t: t, kind: kind}
+	w.at = w.byRegion["us-east-1"]
 	if kind.role == "managed" {
 		if _, err := w.makeManaged(w.at, "alias/aws/s3"); err != nil {
 			t.Fatal(err)
@@ -71,13 +72,13 @@ func newStateWorld(t tb, kind keyKind, state, op string) *stateWorld {
 	origin := "AWS_KMS"
 	if kind.imported {
 		origin = "EXTERNAL"
-		if s, _ := keyspec.Lookup(spec); !s.Importable { // then any key will do, which is of another usage
+		if s, _ := keyspec.Lookup(spec); !s.Importable { // the spec is not importable, so use a symmetric key instead
 			spec, usage = kindFor("Encrypt")
 		}
 	}
 	w.must(t, "us-east-1", "CreateKey", fmt.Sprintf(`{"MultiRegion":%t,"Origin":%q,"KeySpec":%q,"KeyUsage":%q}`, kind.role != "single", origin, spec, usage))
 	w.ref = keyengine.Ref{Account: account, KeyID: w.names["$k1"]}
-	w.bring("us-east-1", spec)
+	w.importMaterial("us-east-1", spec)
 	if kind.role != "single" && (kind.role != "primary" || state != "PendingDeletion") {
 		w.replica(state, spec)
 	}
@@ -86,23 +87,23 @@ func newStateWorld(t tb, kind keyKind, state, op string) *stateWorld {
 	return w
 }
 
-// store makes the key in a custom key store.
-func (w *stateWorld) store() {
+// store creates the key in a connected CloudHSM key store.
+func (w *stateFixture) store() {
 	w.t.Helper()
 	const here = "us-east-1"
 	w.must(w.t, here, "CreateCustomKeyStore", `{"CustomKeyStoreName":"hsm","CloudHsmClusterId":"cluster-2abcdefghij","KeyStorePassword":"password","TrustAnchorCertificate":"cert"}`)
 	w.must(w.t, here, "ConnectCustomKeyStore", `{"CustomKeyStoreId":"$hsm"}`)
-	if _, err := w.settleStores(w.at, ""); err != nil {
+	if _, err := w.finishStoreTransitions(w.at, ""); err != nil {
 		w.t.Fatal(err)
 	}
 	w.must(w.t, here, "CreateKey", `{"Origin":"AWS_CLOUDHSM","CustomKeyStoreId":"$hsm"}`)
 	w.must(w.t, here, "CreateAlias", `{"TargetKeyId":"$k1","AliasName":"alias/old"}`)
 }
 
-// replica makes one in eu-west-1.
-func (w *stateWorld) replica(state, spec string) {
+// replica replicates the key to eu-west-1, stopping early if state is Creating.
+func (w *stateFixture) replica(state, spec string) {
 	w.t.Helper()
-	us, eu := w.sites["us-east-1"], w.sites["eu-west-1"]
+	us, eu := w.byRegion["us-east-1"], w.byRegion["eu-west-1"]
 	w.must(w.t, "us-east-1", "ReplicateKey", `{"KeyId":"$k1","ReplicaRegion":"eu-west-1"}`)
 	if w.kind.role == "replica" {
 		w.at = eu
@@ -114,13 +115,14 @@ func (w *stateWorld) replica(state, spec string) {
 		}
 		return
 	}
-	w.settle(w.t)
-	w.bring("eu-west-1", spec)
-	w.settle(w.t)
+	w.converge(w.t)
+	w.importMaterial("eu-west-1", spec)
+	w.converge(w.t)
 }
 
-// bring imports a key's material, and for a symmetric one another that waits for its rotation.
-func (w *stateWorld) bring(region, spec string) {
+// importMaterial imports the material of an EXTERNAL key. A symmetric key also gets a second
+// material that is pending rotation.
+func (w *stateFixture) importMaterial(region, spec string) {
 	w.t.Helper()
 	if !w.kind.imported {
 		return
@@ -137,7 +139,7 @@ func (w *stateWorld) bring(region, spec string) {
 	w.must(w.t, region, "ImportKeyMaterial", text+`"Ag==","ImportType":"`+kind+`"}`)
 }
 
-func (w *stateWorld) enter(state string) {
+func (w *stateFixture) enter(state string) {
 	w.t.Helper()
 	here := w.at.place.Region
 	switch state {
@@ -154,14 +156,14 @@ func (w *stateWorld) enter(state string) {
 		if w.kind.role != "replica" {
 			return
 		}
-		if _, err := w.sendRecord(w.sites["us-east-1"], w.at, w.ref, true); err != nil {
+		if _, err := w.sendRecord(w.byRegion["us-east-1"], w.at, w.ref, true); err != nil {
 			w.t.Fatal(err)
 		}
 	}
 }
 
-// input is an input of an operation for the key.
-func (w *stateWorld) input(op string) string {
+// input returns a JSON request for op on the fixture's key.
+func (w *stateFixture) input(op string) string {
 	text := body(op)
 	if w.kind.role == "managed" {
 		text = strings.ReplaceAll(text, "alias/old", "alias/aws/s3")

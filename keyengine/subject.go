@@ -9,15 +9,15 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Subject is a key or an alias that records change and calls look at. Comparing the subjects of both shows whether a
-// call needs a record.
+// Subject identifies a key or alias that a log record writes or a request reads. A request need not
+// wait for log records with which it shares no subject.
 type Subject string
 
 func keySubject(r Ref) Subject                  { return Subject("key/" + r.Account + "/" + r.KeyID) }
 func aliasSubject(account, name string) Subject { return Subject(account + "/" + name) }
 
-// SubjectOfRow returns what a row tells about; empty: nothing that a call about keys and aliases looks at. All says that
-// it may concern any call.
+// SubjectOfRow returns the key or alias that a change to row affects, or "" if none. If all is
+// true, the change may affect any request.
 func SubjectOfRow(row []byte) (s Subject, all bool) {
 	prefix, tail, _ := bytes.Cut(row, []byte("/"))
 	switch string(prefix) {
@@ -32,9 +32,9 @@ func SubjectOfRow(row []byte) (s Subject, all bool) {
 		return aliasSubject(account, rest), false
 	case "g":
 		return subjectOfGrant(row), false
-	case "s": // whether a store is connected concerns all its keys
+	case "s": // a store's connection state affects all its keys
 		return "", IsStoreRow(row)
-	case "m", "d", "o", "t": // material, which its key's row names; replies, and the Region's own work
+	case "m", "d", "o", "t": // key material (tracked through the key's own row) and internal bookkeeping
 		return "", false
 	case "c":
 		for _, quiet := range []string{prefixCount, RowLeaf, prefixPeer, prefixPeerLevel, prefixUsed, prefixErased, prefixGrantCount} {
@@ -46,10 +46,10 @@ func SubjectOfRow(row []byte) (s Subject, all bool) {
 	return "", true
 }
 
-// subjectOfGrant is the key of a grant. The rows that list grants by retiring principal have none: ListRetirableGrants
-// looks at everything.
+// subjectOfGrant returns the key that a grant row belongs to. The index by retiring principal needs
+// no subject, because ListRetirableGrants depends on all rows.
 func subjectOfGrant(row []byte) Subject {
-	for _, quiet := range []string{prefixRetiring, prefixSameGrant, rowGone} {
+	for _, quiet := range []string{prefixRetiring, prefixNamedGrant, rowSweepQueue} {
 		if bytes.HasPrefix(row, []byte(quiet)) {
 			return ""
 		}
@@ -63,15 +63,16 @@ func subjectOfGrant(row []byte) Subject {
 	return keySubject(Ref{account, id})
 }
 
-// Subjects returns what a call looks at, as far as this state knows: once this state has all that was changed in the
-// subjects, it answers the call rightly. All says that the call may look at anything.
+// Subjects returns the keys and aliases that a request reads, resolving aliases in this View. The
+// View can serve the request once it has applied every change to those subjects. If all is true,
+// the request may read any row.
 func (v *View) Subjects(f Facts, op string, in kmsapi.Input) (subjects []Subject, all bool) {
-	if op == "GetKeyLastUsage" || op == "ListAliases" { // uses are no change of a key, and its aliases are among all others
+	if op == "GetKeyLastUsage" || op == "ListAliases" { // usage rows have no subject, and ListAliases scans the whole account
 		return nil, true
 	}
-	for _, member := range [...]string{"KeyId", "SourceKeyId", "DestinationKeyId"} {
-		if id := kmsapi.Member[*string](in, member); id != nil {
-			subjects = v.named(subjects, f.Caller.Account, *id)
+	for _, field := range [...]string{"KeyId", "SourceKeyId", "DestinationKeyId"} {
+		if id := kmsapi.Member[*string](in, field); id != nil {
+			subjects = v.appendSubjects(subjects, f.Caller.Account, *id)
 		}
 	}
 	if blob := kmsapi.Member[[]byte](in, "CiphertextBlob"); len(blob) > 0 {
@@ -85,8 +86,9 @@ func (v *View) Subjects(f Facts, op string, in kmsapi.Input) (subjects []Subject
 	return subjects, len(subjects) == 0 && op != "GenerateRandom"
 }
 
-// named adds what an identifier names.
-func (v *View) named(subjects []Subject, account, id string) []Subject {
+// appendSubjects appends the subjects of a key identifier: the key, or the alias and its current
+// target.
+func (v *View) appendSubjects(subjects []Subject, account, id string) []Subject {
 	name, err := arn.Parse(id)
 	if err != nil {
 		return subjects

@@ -9,10 +9,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// MaxTagsPerKey is how many tags a key may have.
+// MaxTagsPerKey is the maximum number of tags on one key.
 const MaxTagsPerKey = 50
 
-// TagResource adds tags, or gives those that are there another value.
+// TagResource is the command that adds tags to a key or overwrites their values.
 type TagResource struct{ Request *kmsapi.TagResourceRequest }
 
 func (c TagResource) decide(d *draft) (any, error) {
@@ -31,7 +31,7 @@ func (c TagResource) decide(d *draft) (any, error) {
 	return nil, d.setTags(t, tags, mergeTags(tags, given))
 }
 
-// UntagResource removes tags. Keys that are not there are passed over.
+// UntagResource is the command that removes tags from a key. Unknown tag keys are ignored.
 type UntagResource struct{ Request *kmsapi.UntagResourceRequest }
 
 func (c UntagResource) decide(d *draft) (any, error) {
@@ -49,7 +49,7 @@ func (c UntagResource) decide(d *draft) (any, error) {
 	return nil, d.setTags(t, tags, rest)
 }
 
-// setTags emits a change of tags, if it is one.
+// setTags enforces the tag limit and emits TagsChanged if the tags differ.
 func (d *draft) setTags(t *target, before, after []family.Tag) error {
 	if len(after) > MaxTagsPerKey {
 		return tooManyTags()
@@ -61,20 +61,20 @@ func (d *draft) setTags(t *target, before, after []family.Tag) error {
 }
 
 func tooManyTags() error {
-	return fault(kmsapi.TagException, "Too many tags")
+	return apiError(kmsapi.TagException, "Too many tags")
 }
 
-// requestedTags are the tags of a request, if their characters are those that AWS allows. Keys may have others: of times
-// when all were allowed.
+// requestedTags converts a request's tags and rejects characters that AWS does not allow. Stored
+// tags may still contain such characters, because earlier releases accepted them.
 func (d *draft) requestedTags(in []kmsapi.Tag) ([]family.Tag, error) {
 	var tags []family.Tag
 	for _, t := range in {
 		tag := family.Tag{Key: val(t.TagKey), Value: val(t.TagValue)}
 		switch {
 		case d.facts.Seeding:
-		case strings.ContainsFunc(tag.Key, notForTags):
+		case strings.ContainsFunc(tag.Key, invalidTagRune):
 			return nil, invalidTag("key", tag.Key)
-		case strings.ContainsFunc(tag.Value, notForTags):
+		case strings.ContainsFunc(tag.Value, invalidTagRune):
 			return nil, invalidTag("value", tag.Value)
 		}
 		tags = append(tags, tag)
@@ -82,12 +82,12 @@ func (d *draft) requestedTags(in []kmsapi.Tag) ([]family.Tag, error) {
 	return tags, nil
 }
 
-func notForTags(r rune) bool {
+func invalidTagRune(r rune) bool {
 	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !unicode.IsSpace(r) && !strings.ContainsRune("_.:/=+-@", r)
 }
 
 func invalidTag(part, text string) error {
-	return fault(kmsapi.TagException, "Invalid tag %s '%s': tags have letters, digits, white space and _ . : / = + - @", part, text)
+	return apiError(kmsapi.TagException, "Invalid tag %s '%s': tags have letters, digits, white space and _ . : / = + - @", part, text)
 }
 
 func apiTags(tags []family.Tag) []kmsapi.Tag {
@@ -98,7 +98,7 @@ func apiTags(tags []family.Tag) []kmsapi.Tag {
 	return out
 }
 
-// newTags checks the tags of a key to be made and sorts them.
+// newTags validates and sorts the tags of a new key.
 func newTags(given []family.Tag) ([]family.Tag, error) {
 	tags, err := checkTags(given)
 	if err == nil && len(tags) > MaxTagsPerKey {
@@ -107,12 +107,12 @@ func newTags(given []family.Tag) ([]family.Tag, error) {
 	return tags, err
 }
 
-// checkTags refuses tags that contradict each other or that only AWS may set, and sorts them.
+// checkTags rejects duplicate and reserved tag keys and returns the tags sorted by key.
 func checkTags(given []family.Tag) ([]family.Tag, error) {
 	tags := slices.SortedFunc(slices.Values(given), func(a, b family.Tag) int { return strings.Compare(a.Key, b.Key) })
 	for i, t := range tags {
 		if i > 0 && tags[i-1].Key == t.Key {
-			return nil, fault(kmsapi.TagException, "Duplicate tag keys")
+			return nil, apiError(kmsapi.TagException, "Duplicate tag keys")
 		}
 		if reservedTag(t.Key) {
 			return nil, errReservedTag()
@@ -121,17 +121,17 @@ func checkTags(given []family.Tag) ([]family.Tag, error) {
 	return tags, nil
 }
 
-// reservedTag reports whether only AWS may set and remove tags of that key.
+// reservedTag reports whether a tag key has the reserved "aws:" prefix, ignoring case.
 func reservedTag(key string) bool {
 	const aws = "aws:"
 	return len(key) >= len(aws) && strings.EqualFold(key[:len(aws)], aws)
 }
 
 func errReservedTag() error {
-	return fault(kmsapi.TagException, "Tags beginning with aws: are reserved")
+	return apiError(kmsapi.TagException, "Tags beginning with aws: are reserved")
 }
 
-// mergeTags lays the tags of over on those of under; both are sorted, and so is the result.
+// mergeTags returns the union of two tag lists, sorted by key. For a key in both lists, over wins.
 func mergeTags(under, over []family.Tag) []family.Tag {
 	merged := slices.Clone(over)
 	for _, t := range under {
@@ -143,7 +143,7 @@ func mergeTags(under, over []family.Tag) []family.Tag {
 	return merged
 }
 
-// ListResourceTags answers the operation.
+// ListResourceTags returns a page of a key's tags, sorted by tag key.
 func (v *View) ListResourceTags(f Facts, in *kmsapi.ListResourceTagsRequest) (*kmsapi.ListResourceTagsResponse, error) {
 	t, err := v.manage(f, "ListResourceTags", in.KeyId)
 	if err != nil {

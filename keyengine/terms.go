@@ -6,7 +6,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// encryptionContext is that of the call, unless one was given beforehand.
+// encryptionContext returns the encryption context to authorize: the override in
+// a.EncryptionContext if set, otherwise the request's.
 func (a *AuthRequest) encryptionContext(op string) map[string]string {
 	if a.EncryptionContext != nil {
 		return a.EncryptionContext
@@ -14,12 +15,12 @@ func (a *AuthRequest) encryptionContext(op string) map[string]string {
 	return encryptionContext(op, a.Input)
 }
 
-// encryptionContext is the encryption context that policies and grants compare with, for a permission;
-// of CreateGrant that of the constraints.
+// encryptionContext returns the request's encryption context for the permission op. For CreateGrant
+// it returns the pairs in the grant's constraints.
 func encryptionContext(op string, in kmsapi.Input) map[string]string {
 	create, ok := in.(*kmsapi.CreateGrantRequest)
 	if !ok {
-		return kmsapi.Member[map[string]string](in, memberFor(op, "EncryptionContext"))
+		return kmsapi.Member[map[string]string](in, fieldFor(op, "EncryptionContext"))
 	}
 	if create.Constraints == nil {
 		return nil
@@ -32,14 +33,15 @@ func encryptionContext(op string, in kmsapi.Input) map[string]string {
 	return all
 }
 
-// The permissions of ReEncrypt.
+// ReEncrypt requires one permission on the source key and another on the destination key.
 const (
 	reEncryptFrom = "ReEncryptFrom"
 	reEncryptTo   = "ReEncryptTo"
 )
 
-// memberFor is the name of the member that a permission is about: ReEncrypt has two of a kind.
-func memberFor(permission, name string) string {
+// fieldFor returns the request field name for a permission, adding the Source or Destination prefix
+// for ReEncrypt.
+func fieldFor(permission, name string) string {
 	switch permission {
 	case reEncryptFrom:
 		return "Source" + name
@@ -49,7 +51,7 @@ func memberFor(permission, name string) string {
 	return name
 }
 
-// operationOf is the operation that a permission belongs to.
+// operationOf returns the API operation that a permission guards.
 func operationOf(permission string) string {
 	if permission == reEncryptFrom || permission == reEncryptTo {
 		return "ReEncrypt"
@@ -57,8 +59,8 @@ func operationOf(permission string) string {
 	return permission
 }
 
-// childOf is the grant that a request would make, so that a grant by which it is asked can be no wider;
-// nil where none is to be made. Nothing of it has been checked yet.
+// childOf returns the unvalidated grant that a CreateGrant request would create, for comparison
+// with a parent grant. It returns nil for other requests.
 func childOf(op string, in kmsapi.Input) *Grant {
 	create, ok := in.(*kmsapi.CreateGrantRequest)
 	if !ok || op != "CreateGrant" {

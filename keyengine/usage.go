@@ -7,43 +7,43 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// MaxUses is how many uses one RecordUse may report.
+// MaxUses is the maximum number of uses in one RecordUse command.
 const MaxUses = 256
 
-// maxRequestID bounds the request id of a use, in bytes.
+// maxRequestID is the maximum length of Use.RequestID in bytes.
 const maxRequestID = 64
 
-// Use is a successful cryptographic operation with a key.
+// Use describes one successful cryptographic operation with a key, for GetKeyLastUsage.
 type Use struct {
 	Account   string `cbor:"1,keyasint"`
 	KeyID     string `cbor:"2,keyasint"`
 	Operation string `cbor:"3,keyasint"`
-	At        int64  `cbor:"4,keyasint"` // Region time, ms since 1970 UTC
+	At        int64  `cbor:"4,keyasint"` // Region time, in Unix milliseconds
 	RequestID string `cbor:"5,keyasint"`
 }
 
-// Ref names the key that was used.
+// Ref returns the key that was used.
 func (u Use) Ref() Ref { return Ref{Account: u.Account, KeyID: u.KeyID} }
 
-// TracksUse reports whether an operation, when it succeeds, is a use of its keys. It is so for
-// cryptography; to read a public key or to describe a key is no use of it.
+// TracksUse reports whether a successful op updates a key's last usage. Cryptographic operations
+// do; GetPublicKey and DescribeKey do not.
 func TracksUse(op string) bool {
 	o, ok := kmsapi.Lookup(op)
 	return ok && o.Kind == kmsapi.DataPlane && op != "GenerateRandom"
 }
 
-// RecordUse notes when keys were last used, as a node has seen it. Of a key it takes the newest use;
-// those that are older than what is known, and those of keys that are not there, are no news.
+// RecordUse is the command with which a node reports a batch of key uses. Only the latest use of
+// each key is kept. Uses of unknown keys and uses older than the stored one are ignored.
 type RecordUse struct{ Uses []Use }
 
-// KeyUsed is the newest use of some keys.
+// KeyUsed records the latest use of one or more keys.
 type KeyUsed struct {
 	Uses []Use `cbor:"1,keyasint"`
 }
 
 func (c RecordUse) decide(d *draft) (any, error) {
 	if len(c.Uses) > MaxUses {
-		return nil, fault(kmsapi.ValidationException, "%d uses are more than %d", len(c.Uses), MaxUses)
+		return nil, apiError(kmsapi.ValidationException, "%d uses are more than %d", len(c.Uses), MaxUses)
 	}
 	newest := map[Ref]Use{}
 	var order []Ref
@@ -51,10 +51,10 @@ func (c RecordUse) decide(d *draft) (any, error) {
 		if err := d.checkUse(u); err != nil {
 			return nil, err
 		}
-		u.At = min(u.At, d.facts.Now) // the clock of the node that saw it may be ahead
+		u.At = min(u.At, d.facts.Now) // the reporting node's clock may be ahead
 		known, ok := newest[u.Ref()]
 		switch {
-		case !ok && d.news(u):
+		case !ok && d.isLatestUse(u):
 			order = append(order, u.Ref())
 			newest[u.Ref()] = u
 		case ok && u.At >= known.At:
@@ -74,15 +74,15 @@ func (c RecordUse) decide(d *draft) (any, error) {
 
 func (d *draft) checkUse(u Use) error {
 	if !TracksUse(u.Operation) || u.RequestID == "" || len(u.RequestID) > maxRequestID {
-		return fault(kmsapi.ValidationException, "not a use of a key")
+		return apiError(kmsapi.ValidationException, "not a use of a key")
 	}
 	return d.checkRef(u.Ref())
 }
 
-// news reports whether a use is of a key that is here, and later than what is known of it; of two in
-// the same millisecond the one that is reported later counts. A use from before the key's creation was
-// one of another replica of the same name, which is deleted.
-func (v *View) news(u Use) bool {
+// isLatestUse reports whether u should replace the key's stored last use. Within one millisecond,
+// the later report wins. A use that predates the key's creation belongs to a deleted replica with
+// the same ID and is ignored.
+func (v *View) isLatestUse(u Use) bool {
 	key, ok := load[Key](v.rows, keyRow(u.Ref()))
 	if !ok || u.At < key.CreatedAt {
 		return false
@@ -91,21 +91,22 @@ func (v *View) news(u Use) bool {
 	return !ok || u.At > known.At || u.At == known.At && u.RequestID != known.RequestID
 }
 
-// used is the value of a row c/used/.
-type used struct {
+// usageEntry is a key's last use, stored in a c/used/ row.
+type usageEntry struct {
 	_         struct{} `cbor:",toarray"`
 	Operation string
 	At        int64
 	RequestID string
 }
 
-// usedRow is beside the key's own row, not in it: whatever changes that row makes the nodes forget
-// the key's unwrapped materials.
+// usedRow returns the row that stores a key's last use. It is separate from the key's main row,
+// because any write to that row evicts the key's unwrapped material from the nodes' caches.
 func usedRow(ref Ref) []byte { return []byte(prefixUsed + ref.String()) }
 
-func (v *View) lastUse(ref Ref) (*used, bool) { return load[used](v.rows, usedRow(ref)) }
+func (v *View) lastUse(ref Ref) (*usageEntry, bool) { return load[usageEntry](v.rows, usedRow(ref)) }
 
-// GetKeyLastUsage answers the operation. Uses are recorded from a key's creation on.
+// GetKeyLastUsage returns the key's latest cryptographic use in this Region. Tracking starts when
+// the key is created.
 func (v *View) GetKeyLastUsage(f Facts, in *kmsapi.GetKeyLastUsageRequest) (*kmsapi.GetKeyLastUsageResponse, error) {
 	t, err := v.manage(f, "GetKeyLastUsage", in.KeyId)
 	if err != nil {
@@ -114,7 +115,7 @@ func (v *View) GetKeyLastUsage(f Facts, in *kmsapi.GetKeyLastUsageRequest) (*kms
 	created := t.key().CreatedAt
 	out := &kmsapi.GetKeyLastUsageResponse{
 		KeyId: new(t.ref.KeyID), KeyCreationDate: timestamp(created), TrackingStartDate: timestamp(created),
-		KeyLastUsage: new(kmsapi.KeyLastUsageData), // of a key that was never used it is empty, not absent
+		KeyLastUsage: new(kmsapi.KeyLastUsageData), // empty, not absent, for an unused key
 	}
 	if u, ok := v.lastUse(t.ref); ok {
 		*out.KeyLastUsage = kmsapi.KeyLastUsageData{
@@ -125,18 +126,18 @@ func (v *View) GetKeyLastUsage(f Facts, in *kmsapi.GetKeyLastUsageRequest) (*kms
 	return out, nil
 }
 
-// UseEventID is the id of the event that a trail has, or would have, of a request's use of a key: the
-// same wherever it is asked for, another for each key of the request.
+// UseEventID derives the CloudTrail event ID for a request's use of a key. It is deterministic so
+// that the audit log and GetKeyLastUsage agree, and it differs for each key in a request.
 func UseEventID(keyARN, requestID string) string {
 	text := append(append(make([]byte, 0, 192), keyARN...), '\n')
 	sum := sha256.Sum256(append(text, requestID...))
 	u := [16]byte(sum[:16])
-	u[6], u[8] = u[6]&0x0f|0x80, u[8]&0x3f|0x80 // a UUID of version 8: made from a hash
-	return arn.NewKeyID(u, false)               // which has the same text form
+	u[6], u[8] = u[6]&0x0f|0x80, u[8]&0x3f|0x80 // set the version 8 UUID and variant bits
+	return arn.NewKeyID(u, false)               // key IDs use the UUID text format
 }
 
 func (e KeyUsed) evolve(s state) {
 	for _, u := range e.Uses {
-		s.put(usedRow(u.Ref()), &used{Operation: u.Operation, At: u.At, RequestID: u.RequestID})
+		s.put(usedRow(u.Ref()), &usageEntry{Operation: u.Operation, At: u.At, RequestID: u.RequestID})
 	}
 }

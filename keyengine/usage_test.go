@@ -12,8 +12,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// used reports uses as a node does.
-func (s *scenario) used(t *testing.T, d *datadriven.TestData, at *site) string {
+// used submits a RecordUse command with one use for each input line.
+func (s *scenario) used(t *testing.T, d *datadriven.TestData, at *testRegion) string {
 	var c keyengine.RecordUse
 	for line := range strings.Lines(s.w.expand(d.Input)) {
 		var key, op, ago, request string
@@ -25,11 +25,11 @@ func (s *scenario) used(t *testing.T, d *datadriven.TestData, at *site) string {
 		})
 	}
 	dec, err := s.w.decide(at, "", c)
-	return s.happened(t, dec.Events, err)
+	return s.formatEvents(t, dec.Events, err)
 }
 
-// randomUses are uses of a few keys, some of which may not be there, in any order of time.
-func randomUses(t *rapid.T, w *world) keyengine.RecordUse {
+// randomUses returns a RecordUse command with random keys and unordered timestamps.
+func randomUses(t *rapid.T, w *fixture) keyengine.RecordUse {
 	var c keyengine.RecordUse
 	for range rapid.IntRange(1, 4).Draw(t, "uses") {
 		key := fmt.Sprintf("$k%d", rapid.IntRange(1, min(3, w.keys)).Draw(t, "used"))
@@ -41,8 +41,8 @@ func randomUses(t *rapid.T, w *world) keyengine.RecordUse {
 	return c
 }
 
-// checkUses holds that only keys that are here have a last use.
-func checkUses(t tb, s *site) {
+// checkUses verifies that every last-usage row belongs to an existing key.
+func checkUses(t tb, s *testRegion) {
 	t.Helper()
 	for k := range s.rows.Scan([]byte("c/used/"), nil) {
 		if _, ok := s.rows.Get([]byte("k/" + strings.TrimPrefix(string(k), "c/used/"))); !ok {
@@ -51,11 +51,11 @@ func checkUses(t tb, s *site) {
 	}
 }
 
-func TestRecordUseRefusesWhatIsNoUse(t *testing.T) {
-	w := newWorld("us-east-1")
+func TestRecordUseValidation(t *testing.T) {
+	w := newFixture("us-east-1")
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	good := keyengine.Use{Account: account, KeyID: w.names["$k1"], Operation: "Sign", At: start, RequestID: "r-1"}
-	for name, spoil := range map[string]func(*keyengine.Use){
+	for name, corrupt := range map[string]func(*keyengine.Use){
 		"operation":       func(u *keyengine.Use) { u.Operation = "DescribeKey" },
 		"no operation":    func(u *keyengine.Use) { u.Operation = "" },
 		"account":         func(u *keyengine.Use) { u.Account = "../1" },
@@ -64,8 +64,8 @@ func TestRecordUseRefusesWhatIsNoUse(t *testing.T) {
 		"endless request": func(u *keyengine.Use) { u.RequestID = strings.Repeat("r", 65) },
 	} {
 		bad := good
-		spoil(&bad)
-		_, err := w.decide(w.sites["us-east-1"], "", keyengine.RecordUse{Uses: []keyengine.Use{good, bad}})
+		corrupt(&bad)
+		_, err := w.decide(w.byRegion["us-east-1"], "", keyengine.RecordUse{Uses: []keyengine.Use{good, bad}})
 		if f := codeOf(err); f != kmsapi.ValidationException {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -74,15 +74,16 @@ func TestRecordUseRefusesWhatIsNoUse(t *testing.T) {
 	for i := range many {
 		many[i] = good
 	}
-	if _, err := w.decide(w.sites["us-east-1"], "", keyengine.RecordUse{Uses: many}); codeOf(err) != kmsapi.ValidationException {
+	if _, err := w.decide(w.byRegion["us-east-1"], "", keyengine.RecordUse{Uses: many}); codeOf(err) != kmsapi.ValidationException {
 		t.Errorf("too many: %v", err)
 	}
-	if d, err := w.decide(w.sites["us-east-1"], "", keyengine.RecordUse{Uses: many[1:]}); err != nil || len(d.Events) != 1 || len(d.Events[0].(keyengine.KeyUsed).Uses) != 1 {
+	if d, err := w.decide(w.byRegion["us-east-1"], "", keyengine.RecordUse{Uses: many[1:]}); err != nil || len(d.Events) != 1 || len(d.Events[0].(keyengine.KeyUsed).Uses) != 1 {
 		t.Errorf("as many as may be, of one key: %+v, %v", d.Events, err)
 	}
 }
 
-// What counts as a use is what the service model says may be the last use of a key.
+// TestTrackedOperations checks that TracksUse matches the service model's
+// KeyLastUsageTrackingOperation values.
 func TestTrackedOperations(t *testing.T) {
 	modelled := map[string]bool{}
 	for _, op := range []kmsapi.KeyLastUsageTrackingOperation{

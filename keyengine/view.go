@@ -9,23 +9,23 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// View is the state of one Region, to be read. Its methods named after operations answer callers;
-// the others serve the Region's own work.
+// View is a read-only view of one Region's state. Methods named after KMS operations serve API
+// requests; the others are for internal use by the server.
 type View struct {
 	rows   rows.Reader
 	place  Place
-	cache  RowCache // nil: none
-	newest bool     // rows are, or lie over, the newest state
+	cache  RowCache // may be nil
+	newest bool     // rows is the latest state or an overlay on it
 }
 
-// NewView returns a View of the rows in r.
+// NewView returns an uncached View of the rows in r.
 func NewView(r rows.Reader, p Place) *View { return &View{rows: r, place: p} }
 
-// Place returns where the View is.
+// Place returns the View's partition and Region.
 func (v *View) Place() Place { return v.place }
 
-// Family returns this Region's state of a key's family; also of a key that is deleted. Others may have the same one: it
-// must not be changed.
+// Family returns a key's lifecycle and replication state in this Region, even if the key is
+// deleted. The result may be shared and must not be modified.
 func (v *View) Family(ref Ref) (*family.Local, bool) {
 	l, ok := v.decoded(familyRow(ref), decodeAny[family.Local]).(*family.Local)
 	return l, ok
@@ -38,13 +38,13 @@ func localOrNew(r rows.Reader, ref Ref) *family.Local {
 	return new(family.Local)
 }
 
-// Families yields every family this Region has ever known, in the order of Ref.
+// Families yields the state of every key in this Region, including deleted keys, sorted by Ref.
 func (v *View) Families() iter.Seq2[Ref, *family.Local] {
 	return v.families(func([]byte) bool { return true })
 }
 
-// SharedFamilies yields those in which one of these other Regions may have a part, as Families does. A row without the name of any
-// is not decoded: most multi-Region keys of a Region may have no replica.
+// SharedFamilies is like Families but skips keys whose row mentions none of regions. It searches
+// the raw bytes to avoid decoding unreplicated keys, so it can yield false positives.
 func (v *View) SharedFamilies(regions iter.Seq[string]) iter.Seq2[Ref, *family.Local] {
 	return v.families(func(row []byte) bool {
 		for region := range regions {
@@ -66,9 +66,9 @@ func (v *View) families(wanted func(row []byte) bool) iter.Seq2[Ref, *family.Loc
 	}
 }
 
-// Obligations yields the families that owe the Region dst a message.
+// Obligations yields the keys that have an update to replicate to the Region dst.
 func (v *View) Obligations(dst string) iter.Seq[Ref] {
-	prefix := []byte(prefixObliged + dst + "/")
+	prefix := []byte(prefixObligation + dst + "/")
 	return func(yield func(Ref) bool) {
 		for k := range v.rows.Scan(prefix, nil) {
 			if !yield(parseRef(k[len(prefix):])) {
@@ -78,7 +78,7 @@ func (v *View) Obligations(dst string) iter.Seq[Ref] {
 	}
 }
 
-// Due yields the families whose time has come, the earliest first.
+// Due yields the keys with scheduled work that is due at or before now, earliest first.
 func (v *View) Due(now int64) iter.Seq[Ref] {
 	return func(yield func(Ref) bool) {
 		for k := range v.rows.Scan([]byte(prefixDue), nil) {
@@ -89,11 +89,12 @@ func (v *View) Due(now int64) iter.Seq[Ref] {
 	}
 }
 
-// HandsOver reports whether a family that is due by its row only waits for the end of a hand-off that has longer than
-// the usual time, and until when.
+// HandoffDeadline reports whether a key in the due index is only waiting for its primary handoff to
+// time out, and returns the deadline. This happens when timeout exceeds the minimum that the index
+// assumes.
 func (v *View) HandsOver(ref Ref, now, timeout int64) (until int64, ok bool) {
 	l, found := v.Family(ref)
-	if !found || !primaryHere(v.place, l) || l.Shared.Handoff == nil {
+	if !found || !isPrimary(v.place, l) || l.Shared.Handoff == nil {
 		return 0, false
 	}
 	if expiry, expires := family.Expiry(l); expires && expiry <= now {
@@ -103,7 +104,7 @@ func (v *View) HandsOver(ref Ref, now, timeout int64) (until int64, ok bool) {
 	return until, now < until
 }
 
-// NextDue returns when the next family has work to do.
+// NextDue returns the time of the earliest scheduled work, or false if there is none.
 func (v *View) NextDue() (at int64, ok bool) {
 	for k := range v.rows.Scan([]byte(prefixDue), nil) {
 		return dueTime(k), true
@@ -115,16 +116,18 @@ func dueTime(key []byte) int64 {
 	return int64(binary.BigEndian.Uint64(key[len(prefixDue):]))
 }
 
-// NextLeaf returns the first leaf of the key hierarchy that no material in the log has used.
+// NextLeaf returns the first key hierarchy leaf that no committed key material has used.
 func (v *View) NextLeaf() uint64 { return counter(v.rows, RowLeaf) }
 
-// SealingStep returns the step of the sealing key that the log has reached.
+// SealingStep returns the current generation of the key that other Regions use to encrypt key
+// material for this Region.
 func (v *View) SealingStep() uint64 { return counter(v.rows, RowStep) }
 
-// Peer returns the greatest life seen of another Region, 0 if none was.
+// Peer returns the highest life (recovery epoch) seen from another Region, or 0 if none has been
+// seen.
 func (v *View) Peer(region string) (life uint64) { return v.counter(prefixPeer + region) }
 
-// Peers yields the Regions whose life is known.
+// Peers yields each known peer Region and its highest life (recovery epoch).
 func (v *View) Peers() iter.Seq2[string, uint64] {
 	return func(yield func(string, uint64) bool) {
 		for k, value := range v.rows.Scan([]byte(prefixPeer), nil) {
@@ -135,10 +138,10 @@ func (v *View) Peers() iter.Seq2[string, uint64] {
 	}
 }
 
-// Keys returns how many live keys the account has here.
+// Keys returns the number of undeleted keys that the account has in this Region.
 func (v *View) Keys(account string) uint64 { return counter(v.rows, prefixCount+account) }
 
-// Secret returns a material as it is stored: wrapped under the key of leaf.
+// Secret returns wrapped key material and the key hierarchy leaf whose key wraps it.
 func (v *View) Secret(id family.MaterialID) (leaf uint64, wrapped []byte, ok bool) {
 	row, ok := load[SecretRow](v.rows, SecretKey(id))
 	if !ok {
@@ -147,7 +150,7 @@ func (v *View) Secret(id family.MaterialID) (leaf uint64, wrapped []byte, ok boo
 	return row.Leaf, bytes.Clone(row.Wrapped), true
 }
 
-// Leaves yields the leaves of all materials that are stored, in any order.
+// Leaves yields the key hierarchy leaf of every stored secret, in no particular order.
 func (v *View) Leaves() iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		for k, value := range v.rows.Scan([]byte(prefixSecret), nil) {
@@ -158,8 +161,8 @@ func (v *View) Leaves() iter.Seq[uint64] {
 	}
 }
 
-// Materials yields what this Region must have the secrets of: for each family its materials, for each custom key store its
-// credential.
+// Materials yields every secret that this Region must store: each custom key store's credential and
+// each key's materials.
 func (v *View) Materials() iter.Seq2[Ref, family.MaterialID] {
 	return func(yield func(Ref, family.MaterialID) bool) {
 		for ref, s := range v.CustomStores("") {
@@ -177,8 +180,8 @@ func (v *View) Materials() iter.Seq2[Ref, family.MaterialID] {
 	}
 }
 
-// CheckIndexes compares the rows o/ and t/ with what f/ demands and returns how they differ, in
-// words; nothing where all is well.
+// CheckIndexes verifies the o/ and t/ indexes against the f/ rows and returns a description of each
+// inconsistency.
 func CheckIndexes(r rows.Reader, p Place) []string {
 	want := map[string]bool{}
 	var problems []string
@@ -190,7 +193,7 @@ func CheckIndexes(r rows.Reader, p Place) []string {
 			}
 		}
 	}
-	for _, prefix := range []string{prefixObliged, prefixDue} {
+	for _, prefix := range []string{prefixObligation, prefixDue} {
 		for k := range r.Scan([]byte(prefix), nil) {
 			if !want[string(k)] {
 				problems = append(problems, "index row without cause under "+prefix)

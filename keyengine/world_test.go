@@ -23,7 +23,7 @@ const (
 	day     = 24 * 60 * 60 * 1000
 )
 
-// tb is what testing.TB and rapid.T have in common.
+// tb is the subset of methods shared by testing.TB and rapid.T.
 type tb interface {
 	Helper()
 	Fatal(args ...any)
@@ -31,56 +31,57 @@ type tb interface {
 	Errorf(format string, args ...any)
 }
 
-// world is some Regions, each an engine on rows in memory, with messages that the test carries.
-type world struct {
-	sites   map[string]*site
-	now     int64
-	keys    int
-	secrets int
-	grants  int
-	stores  int
-	names   map[string]string // "$k1" to the key id, "$m1" to the material id, "$g1" to the grant id, …
-	watch   func(*site, keyengine.Command, keyengine.Facts)
+// fixture is a set of in-memory Regions. The test delivers replication messages between them
+// explicitly.
+type fixture struct {
+	byRegion map[string]*testRegion
+	now      int64
+	keys     int
+	secrets  int
+	grants   int
+	stores   int
+	names    map[string]string // placeholders such as "$k1" (key), "$m1" (material) and "$g1" (grant) to IDs
+	watch    func(*testRegion, keyengine.Command, keyengine.Facts)
 }
 
-// site is one Region.
-type site struct {
+// testRegion holds one Region's rows and event log.
+type testRegion struct {
 	place keyengine.Place
 	rows  *rows.Memory
 	log   []keyengine.Event
 }
 
-func newWorld(regions ...string) *world {
-	w := &world{sites: map[string]*site{}, now: start, names: map[string]string{}}
+func newFixture(regions ...string) *fixture {
+	w := &fixture{byRegion: map[string]*testRegion{}, now: start, names: map[string]string{}}
 	quoted, _ := json.Marshal(policy.Default("aws", account))
 	w.names["$defaultPolicy"] = string(quoted[1 : len(quoted)-1])
 	for _, r := range regions {
-		w.sites[r] = &site{place: keyengine.Place{Partition: "aws", Region: r}, rows: new(rows.Memory)}
+		w.byRegion[r] = &testRegion{place: keyengine.Place{Partition: "aws", Region: r}, rows: new(rows.Memory)}
 	}
 	return w
 }
 
-func (s *site) view() *keyengine.View { return keyengine.NewView(s.rows, s.place) }
+func (s *testRegion) view() *keyengine.View { return keyengine.NewView(s.rows, s.place) }
 
-func (w *world) facts(acct string) keyengine.Facts {
+func (w *fixture) facts(acct string) keyengine.Facts {
 	return keyengine.Facts{
 		Now: w.now, RequestID: "r", HandoffTimeout: 30_000,
 		Caller: kmsapi.Principal{Account: acct, ARN: "arn:aws:iam::" + acct + ":root", AccessKeyID: "test"},
 	}
 }
 
-// factsAt are facts with a Region's own time.
-func (w *world) factsAt(s *site, acct string) keyengine.Facts {
+// factsAt returns Facts whose time includes the Region's clock offset.
+func (w *fixture) factsAt(s *testRegion, acct string) keyengine.Facts {
 	f := w.facts(acct)
 	f.Now = w.time(s)
 	return f
 }
 
-// time is a Region's time: the world's and the offset that its log holds.
-func (w *world) time(s *site) int64 { return w.now + s.view().ClockOffset() }
+// time returns the fixture's clock plus the Region's clock offset.
+func (w *fixture) time(s *testRegion) int64 { return w.now + s.view().ClockOffset() }
 
-// decide decides a command, appends its events and stores the secrets that they take up.
-func (w *world) decide(s *site, acct string, c keyengine.Command) (keyengine.Decision, error) {
+// decide runs a command, stores the secrets that it accepted, and applies and logs its events.
+func (w *fixture) decide(s *testRegion, acct string, c keyengine.Command) (keyengine.Decision, error) {
 	if w.watch != nil {
 		w.watch(s, c, w.factsAt(s, acct))
 	}
@@ -101,7 +102,7 @@ func (w *world) decide(s *site, acct string, c keyengine.Command) (keyengine.Dec
 	return d, nil
 }
 
-func (w *world) newKeyID(multi bool) string {
+func (w *fixture) newKeyID(multi bool) string {
 	w.keys++
 	var u [16]byte
 	u[15] = byte(w.keys)
@@ -112,16 +113,17 @@ func (w *world) newKeyID(multi bool) string {
 	return id
 }
 
-func (w *world) newMaterial(s *site) keyengine.NewMaterial {
+func (w *fixture) newMaterial(s *testRegion) keyengine.NewMaterial {
 	w.secrets++
 	id := family.MaterialID(sha256.Sum256(fmt.Append(nil, "material", w.secrets)))
 	w.names[fmt.Sprintf("$m%d", w.secrets)] = id.String()
 	return keyengine.NewMaterial{ID: id}
 }
 
-// importing is an import whose token begins with the hour at which it expires, counted from now; without such an hour
-// the token is invalid. The wrapped bytes 01 are the material $i01 of whatever key it is.
-func (w *world) importing(s *site, in *kmsapi.ImportKeyMaterialRequest) keyengine.ImportKeyMaterial {
+// importing builds an ImportKeyMaterial command from a fake request. The token's first byte is its
+// validity in hours, and 0xff marks an invalid token. Wrapped bytes such as 01 define the
+// placeholder $i01.
+func (w *fixture) importing(s *testRegion, in *kmsapi.ImportKeyMaterialRequest) keyengine.ImportKeyMaterial {
 	c := keyengine.ImportKeyMaterial{Request: in}
 	if in.ImportToken[0] == 0xff {
 		c.Unusable = kmsapi.Errorf(kmsapi.InvalidImportTokenException, "not a token")
@@ -137,8 +139,8 @@ func (w *world) importing(s *site, in *kmsapi.ImportKeyMaterialRequest) keyengin
 	return c
 }
 
-// rewrap is what a Region does with secrets that came from another.
-func (s *site) rewrap(ids []family.MaterialID) []keyengine.NewMaterial {
+// rewrap simulates decrypting key material received from another Region.
+func (s *testRegion) rewrap(ids []family.MaterialID) []keyengine.NewMaterial {
 	var out []keyengine.NewMaterial
 	for _, id := range ids {
 		out = append(out, keyengine.NewMaterial{ID: id})
@@ -146,8 +148,8 @@ func (s *site) rewrap(ids []family.MaterialID) []keyengine.NewMaterial {
 	return out
 }
 
-// command makes a command of an operation's input.
-func (w *world) command(s *site, op string, in kmsapi.Input) (keyengine.Command, bool) {
+// command converts an API request to an engine command. It returns false for read-only operations.
+func (w *fixture) command(s *testRegion, op string, in kmsapi.Input) (keyengine.Command, bool) {
 	switch in := in.(type) {
 	case *kmsapi.CreateKeyRequest:
 		multi := in.MultiRegion != nil && *in.MultiRegion
@@ -217,15 +219,14 @@ func (w *world) command(s *site, op string, in kmsapi.Input) (keyengine.Command,
 	case *kmsapi.CreateGrantRequest:
 		return keyengine.CreateGrant{Request: in, GrantID: w.newGrantID()}, true
 	case *kmsapi.RetireGrantRequest:
-		return keyengine.RetireGrant{Request: in, Token: openToken(in.GrantToken)}, true
+		return keyengine.RetireGrant{Request: in, Token: parseToken(in.GrantToken)}, true
 	case *kmsapi.RevokeGrantRequest:
 		return keyengine.RevokeGrant{Request: in}, true
 	}
 	return nil, false
 }
 
-// read answers an operation that changes nothing. Operations of the data plane say which key they
-// would use.
+// read runs a read-only operation. Cryptographic operations return the key that they would use.
 func read(v *keyengine.View, f keyengine.Facts, op string, in kmsapi.Input) (any, error) {
 	switch in := in.(type) {
 	case *kmsapi.DescribeKeyRequest:
@@ -261,7 +262,7 @@ func read(v *keyengine.View, f keyengine.Facts, op string, in kmsapi.Input) (any
 		return v.Use(f, op, *in.KeyId)
 	case *kmsapi.DecryptRequest:
 		if in.KeyId == nil {
-			return nil, errNotRead // the key is in the ciphertext
+			return nil, errUnsupportedOp // the key is in the ciphertext
 		}
 		return v.Use(f, op, *in.KeyId) // as for a ciphertext of that key
 	case *kmsapi.ReEncryptRequest:
@@ -292,10 +293,10 @@ func read(v *keyengine.View, f keyengine.Facts, op string, in kmsapi.Input) (any
 	case *kmsapi.GenerateDataKeyPairWithoutPlaintextRequest:
 		return v.Use(f, op, *in.KeyId)
 	}
-	return nil, fmt.Errorf("%w: %s", errNotRead, op)
+	return nil, fmt.Errorf("%w: %s", errUnsupportedOp, op)
 }
 
-// use says which key an operation would use with an algorithm.
+// use returns the key that a cryptographic operation would use, after checking the algorithm.
 func use(v *keyengine.View, f keyengine.Facts, op, id, algorithm string) (any, error) {
 	u, err := v.Use(f, op, id)
 	if err != nil {
@@ -307,11 +308,11 @@ func use(v *keyengine.View, f keyengine.Facts, op, id, algorithm string) (any, e
 	return u, nil
 }
 
-// errNotRead is the error of an operation that is not the engine's.
-var errNotRead = errors.New("not an operation of the engine")
+// errUnsupportedOp is returned for requests that the engine alone cannot serve.
+var errUnsupportedOp = errors.New("not an operation of the engine")
 
-// call makes a call from an operation's name and JSON.
-func (w *world) call(s *site, acct, op, body string) (reply any, events []keyengine.Event, err error) {
+// call decodes, validates and runs a JSON request, without authorization.
+func (w *fixture) call(s *testRegion, acct, op, body string) (reply any, events []keyengine.Event, err error) {
 	operation, ok := kmsapi.Lookup(op)
 	if !ok {
 		return nil, nil, fmt.Errorf("no operation %q", op)
@@ -331,17 +332,17 @@ func (w *world) call(s *site, acct, op, body string) (reply any, events []keyeng
 	return reply, nil, err
 }
 
-// must is call for steps that a test takes for granted.
-func (w *world) must(t tb, region, op, body string) {
+// must runs a request with placeholders expanded and fails the test on error.
+func (w *fixture) must(t tb, region, op, body string) {
 	t.Helper()
-	if _, _, err := w.call(w.sites[region], account, op, w.expand(body)); err != nil {
+	if _, _, err := w.call(w.byRegion[region], account, op, w.expand(body)); err != nil {
 		t.Fatalf("%s %s: %v", op, body, err)
 	}
 }
 
-// sendRecord carries a family's record from one Region to another, with the secrets that the sender
-// believes to be missing there.
-func (w *world) sendRecord(from, to *site, ref keyengine.Ref, secrets bool) ([]keyengine.Event, error) {
+// sendRecord delivers a key record from one Region to another. If secrets is true, it includes the
+// key material that the sender believes the receiver lacks.
+func (w *fixture) sendRecord(from, to *testRegion, ref keyengine.Ref, secrets bool) ([]keyengine.Event, error) {
 	l, ok := from.view().Family(ref)
 	if !ok {
 		return nil, fmt.Errorf("%s knows no %s", from.place.Region, ref)
@@ -359,8 +360,8 @@ func (w *world) sendRecord(from, to *site, ref keyengine.Ref, secrets bool) ([]k
 	return append(d.Events, finish.Events...), err
 }
 
-// sendStatus carries a member's status to another Region.
-func (w *world) sendStatus(from, to *site, ref keyengine.Ref) ([]keyengine.Event, error) {
+// sendStatus delivers a key's replica status from one Region to another.
+func (w *fixture) sendStatus(from, to *testRegion, ref keyengine.Ref) ([]keyengine.Event, error) {
 	l, ok := from.view().Family(ref)
 	if !ok {
 		return nil, fmt.Errorf("%s knows no %s", from.place.Region, ref)
@@ -373,26 +374,26 @@ func (w *world) sendStatus(from, to *site, ref keyengine.Ref) ([]keyengine.Event
 	return d.Events, err
 }
 
-// settle carries all that is owed, records and statuses, until nothing changes.
-func (w *world) settle(t tb) {
+// converge delivers pending key records and statuses until no Region changes.
+func (w *fixture) converge(t tb) {
 	t.Helper()
 	for range 100 {
 		changed := 0
 		for _, name := range w.regions() {
-			from := w.sites[name]
+			from := w.byRegion[name]
 			for ref, l := range from.view().Families() {
 				for _, o := range family.Obligations(name, l) {
-					if w.sites[o.To] == nil {
-						continue // a Region that this world does not have: the replica stays Creating
+					if w.byRegion[o.To] == nil {
+						continue // the Region is not in the fixture, so the replica stays Creating
 					}
-					events, err := w.sendRecord(from, w.sites[o.To], ref, true)
+					events, err := w.sendRecord(from, w.byRegion[o.To], ref, true)
 					if err != nil {
 						t.Fatal(err)
 					}
 					changed += len(events)
 				}
 				if to := family.SendsStatusTo(name, l); to != "" {
-					events, err := w.sendStatus(from, w.sites[to], ref)
+					events, err := w.sendStatus(from, w.byRegion[to], ref)
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -407,8 +408,8 @@ func (w *world) settle(t tb) {
 	t.Fatal("messages without end")
 }
 
-// runDue does what is due in a Region.
-func (w *world) runDue(s *site) ([]keyengine.Event, error) {
+// runDue runs all scheduled work that is due in a Region and returns the events.
+func (w *fixture) runDue(s *testRegion) ([]keyengine.Event, error) {
 	var events []keyengine.Event
 	for _, ref := range slices.Collect(s.view().Due(w.time(s))) {
 		d, err := w.decide(s, "", keyengine.RunDue{Ref: ref, Material: w.newMaterial(s)})
@@ -420,8 +421,9 @@ func (w *world) runDue(s *site) ([]keyengine.Event, error) {
 	return events, nil
 }
 
-// settleStores ends the changes of connections that have begun in a Region, with a ConnectionErrorCode or none.
-func (w *world) settleStores(s *site, failure string) ([]keyengine.Event, error) {
+// finishStoreTransitions completes every pending custom key store connect and disconnect. Connects
+// fail with the ConnectionErrorCode failure unless it is empty.
+func (w *fixture) finishStoreTransitions(s *testRegion, failure string) ([]keyengine.Event, error) {
 	var events []keyengine.Event
 	for _, ref := range slices.Collect(s.view().UnsettledStores()) {
 		store, _ := s.view().CustomStore(ref)
@@ -434,26 +436,26 @@ func (w *world) settleStores(s *site, failure string) ([]keyengine.Event, error)
 	return events, nil
 }
 
-func (w *world) regions() []string {
+func (w *fixture) regions() []string {
 	var names []string
-	for name := range w.sites {
+	for name := range w.byRegion {
 		names = append(names, name)
 	}
 	slices.Sort(names)
 	return names
 }
 
-// expand replaces $k1 and the like by what they stand for; shorten does the reverse.
-func (w *world) expand(text string) string { return w.replacer(true).Replace(text) }
+// expand replaces placeholders such as $k1 with their values, and shorten does the reverse.
+func (w *fixture) expand(text string) string { return w.replacer(true).Replace(text) }
 
-func (w *world) shorten(text string) string { return w.replacer(false).Replace(text) }
+func (w *fixture) shorten(text string) string { return w.replacer(false).Replace(text) }
 
-func (w *world) replacer(expand bool) *strings.Replacer {
+func (w *fixture) replacer(expand bool) *strings.Replacer {
 	var short []string
 	for name := range w.names {
 		short = append(short, name)
 	}
-	slices.SortFunc(short, func(a, b string) int { // $k12 before $k1
+	slices.SortFunc(short, func(a, b string) int { // longest first, so that $k12 is matched before $k1
 		return len(b) - len(a)
 	})
 	var pairs []string
@@ -467,12 +469,12 @@ func (w *world) replacer(expand bool) *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }
 
-// check holds a Region to what must be so after every step: the indexes follow from the families,
-// the secrets from the materials held, and the log replays to the same rows.
-func (w *world) check(t tb) {
+// check verifies each Region's invariants: the indexes and secrets match the keys, and replaying
+// the log reproduces the rows.
+func (w *fixture) check(t tb) {
 	t.Helper()
 	for _, name := range w.regions() {
-		s := w.sites[name]
+		s := w.byRegion[name]
 		for _, problem := range keyengine.CheckIndexes(s.rows, s.place) {
 			t.Errorf("%s: %s", name, problem)
 		}
@@ -489,7 +491,7 @@ func (w *world) check(t tb) {
 	}
 }
 
-func checkSecrets(t tb, s *site) {
+func checkSecrets(t tb, s *testRegion) {
 	t.Helper()
 	held := 0
 	for ref, id := range s.view().Materials() {
@@ -507,7 +509,7 @@ func checkSecrets(t tb, s *site) {
 	}
 }
 
-// dump writes down all rows but those of secrets, which are not in the log.
+// dump formats all rows except secrets, which replaying the log does not restore.
 func dump(r rows.Reader) string {
 	var b strings.Builder
 	for k, v := range r.Scan(nil, nil) {

@@ -106,7 +106,7 @@ func (d *draft) checkAliasQuota(t *target) error {
 	if len(keysWith(d.rows, aliasOfKeyRow(t.ref, ""), MaxAliasesPerKey)) < MaxAliasesPerKey {
 		return nil
 	}
-	return apiError(kmsapi.LimitExceededException, "%s has the most aliases a key may have: %d.", t.arn, MaxAliasesPerKey)
+	return apiError(kmsapi.LimitExceededException, "%s has reached the quota of %d aliases per key.", t.arn, MaxAliasesPerKey)
 }
 
 // UpdateAlias is the command that points an alias at another key of the same type and usage.
@@ -200,7 +200,7 @@ func (v *View) ListAliases(f Facts, in *kmsapi.ListAliasesRequest) (*kmsapi.List
 		if in.KeyId != nil { // scanning the per-key index, so load the alias row itself
 			var ok bool
 			if row, ok = v.rows.Get(aliasRow(account, name)); !ok {
-				panic("keyengine: index of an alias that is not there: " + name)
+				panic("keyengine: index refers to missing alias: " + name)
 			}
 		}
 		a := decode[Alias](k, row)

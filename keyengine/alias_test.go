@@ -19,7 +19,7 @@ func TestAliasEventualConsistency(t *testing.T) {
 	f := w.caller(t, policy.User, "user/admin", account, nil, allow("kms:*", "*"))
 	f.Asker.UnseenAlias = func(in, name string, age int64) bool {
 		if in != account || name != "alias/orders" {
-			t.Errorf("asked about %s of %s", name, in)
+			t.Errorf("unexpected lookup of %s in account %s", name, in)
 		}
 		return age < 5000
 	}
@@ -46,11 +46,11 @@ func TestAliasEventualConsistency(t *testing.T) {
 	first := *call("CreateKey", `{}`).(*kmsapi.CreateKeyResponse).KeyMetadata.KeyId
 	second := *call("CreateKey", `{}`).(*kmsapi.CreateKeyResponse).KeyMetadata.KeyId
 	call("CreateAlias", `{"AliasName":"alias/orders","TargetKeyId":"`+first+`"}`)
-	leads("just made", "")
+	leads("just created", "")
 	w.now += 5000
-	leads("seen by all", first)
+	leads("creation visible", first)
 	call("UpdateAlias", `{"AliasName":"alias/orders","TargetKeyId":"`+second+`"}`)
-	leads("just moved", first)
+	leads("just updated", first)
 	w.now += 5000
-	leads("moved for all", second)
+	leads("update visible", second)
 }

@@ -116,7 +116,7 @@ func TestAuthorize(t *testing.T) {
 		{"IAM allows another key", account, []string{allow("kms:Encrypt", k("$k2"))}, "Encrypt", `{"KeyId":"$k1","Plaintext":"eA=="}`, identity},
 		{"an alias in a policy names no key", account, []string{allow("kms:Encrypt", alias)}, "Encrypt", `{"KeyId":"alias/one","Plaintext":"eA=="}`, identity},
 		{"a denial wins", account, []string{allow("kms:*", "*"), `{"Effect":"Deny","Action":"kms:Encrypt","Resource":"*"}`}, "Encrypt", `{"KeyId":"$k1","Plaintext":"eA=="}`, "with an explicit deny in an identity-based policy"},
-		{"denied before the key's state is told", account, nil, "EnableKeyRotation", `{"KeyId":"$k2"}`, identity},
+		{"denied before the key state is checked", account, nil, "EnableKeyRotation", `{"KeyId":"$k2"}`, identity},
 		{"ReEncrypt: both", account, []string{allow("kms:ReEncrypt*", "*")}, "ReEncrypt", `{"SourceKeyId":"$k1","DestinationKeyId":"$k2"}`, ""},
 		{"ReEncrypt: from alone", account, []string{allow("kms:ReEncryptFrom", "*")}, "ReEncrypt", `{"SourceKeyId":"$k1","DestinationKeyId":"$k2"}`, "kms:ReEncryptTo on resource: " + k("$k2")},
 		{"ReEncrypt: to alone", account, []string{allow("kms:ReEncryptTo", "*")}, "ReEncrypt", `{"SourceKeyId":"$k1","DestinationKeyId":"$k2"}`, "kms:ReEncryptFrom on resource: " + k("$k1")},
@@ -130,11 +130,11 @@ func TestAuthorize(t *testing.T) {
 		{"CreateKey of another kind", account, []string{conditionPrefix + `{"StringEquals":{"kms:KeySpec":"HMAC_256"}}}`}, "CreateKey", `{}`, identity},
 		{"ListKeys", account, []string{allow("kms:ListKeys", "*")}, "ListKeys", `{}`, ""},
 		{"ListKeys denied", account, nil, "ListKeys", `{}`, "kms:ListKeys on resource: * " + identity},
-		{"ListAliases of a key asks about no key", account, []string{allow("kms:ListAliases", "*")}, "ListAliases", `{"KeyId":"$k1"}`, ""},
+		{"ListAliases needs no permission on the key", account, []string{allow("kms:ListAliases", "*")}, "ListAliases", `{"KeyId":"$k1"}`, ""},
 		{"ListRetirableGrants", account, nil, "ListRetirableGrants", `{"RetiringPrincipal":"arn:aws:iam::111122223333:user/u"}`, "kms:ListRetirableGrants on resource: arn:aws:iam::111122223333:user/u"},
 
-		{"CreateAlias: the key alone will not do", account, []string{allow("kms:CreateAlias", k("$k1"))}, "CreateAlias", `{"AliasName":"alias/two","TargetKeyId":"$k1"}`, "kms:CreateAlias on resource: arn:aws:kms:us-east-1:111122223333:alias/two"},
-		{"CreateAlias: nor the alias alone", account, []string{allow("kms:CreateAlias", "arn:aws:kms:us-east-1:111122223333:alias/two")}, "CreateAlias", `{"AliasName":"alias/two","TargetKeyId":"$k1"}`, "kms:CreateAlias on resource: " + k("$k1")},
+		{"CreateAlias: key permission only", account, []string{allow("kms:CreateAlias", k("$k1"))}, "CreateAlias", `{"AliasName":"alias/two","TargetKeyId":"$k1"}`, "kms:CreateAlias on resource: arn:aws:kms:us-east-1:111122223333:alias/two"},
+		{"CreateAlias: alias permission only", account, []string{allow("kms:CreateAlias", "arn:aws:kms:us-east-1:111122223333:alias/two")}, "CreateAlias", `{"AliasName":"alias/two","TargetKeyId":"$k1"}`, "kms:CreateAlias on resource: " + k("$k1")},
 		{"CreateAlias: both", account, []string{allow("kms:CreateAlias", "arn:aws:kms:us-east-1:111122223333:alias/two"), allow("kms:CreateAlias", k("$k1"))}, "CreateAlias", `{"AliasName":"alias/two","TargetKeyId":"$k1"}`, ""},
 		{"UpdateAlias: the old key, too", account, []string{allow("kms:UpdateAlias", alias), allow("kms:UpdateAlias", k("$k2"))}, "UpdateAlias", `{"AliasName":"alias/one","TargetKeyId":"$k2"}`, "kms:UpdateAlias on resource: " + k("$k1")},
 		{"UpdateAlias: the new key, too", account, []string{allow("kms:UpdateAlias", alias), allow("kms:UpdateAlias", k("$k1"))}, "UpdateAlias", `{"AliasName":"alias/one","TargetKeyId":"$k2"}`, "kms:UpdateAlias on resource: " + k("$k2")},
@@ -156,21 +156,21 @@ func TestAuthorize(t *testing.T) {
 		{"operations of a grant", account, []string{conditionPrefix + `{"ForAllValues:StringEquals":{"kms:GrantOperations":["Encrypt"]}}}`}, "CreateGrant", `{"KeyId":"$k1","GranteePrincipal":"arn:aws:iam::111122223333:user/g","Operations":["Decrypt"]}`, identity},
 		{"a single-Region key has no type", account, []string{conditionPrefix + `{"Null":{"kms:MultiRegionKeyType":"true"},"Bool":{"kms:MultiRegion":"false"}}}`}, "DescribeKey", `{"KeyId":"$k1"}`, ""},
 
-		{"abroad by ARN", other, []string{allow("kms:*", "*")}, "Encrypt", `{"KeyId":"` + key + `$k3","Plaintext":"eA=="}`, ""},
-		{"abroad by the ARN of an alias", other, []string{allow("kms:*", "*")}, "Encrypt", `{"KeyId":"arn:aws:kms:us-east-1:111122223333:alias/three","Plaintext":"eA=="}`, ""},
-		{"abroad needs IAM, too", other, nil, "Encrypt", `{"KeyId":"` + key + `$k3","Plaintext":"eA=="}`, identity},
-		{"abroad what does not work abroad", other, []string{allow("kms:*", "*")}, "DisableKey", `{"KeyId":"` + key + `$k3"}`, hidden},
-		{"abroad a key that does not know the account", other, []string{allow("kms:*", "*")}, "Encrypt", `{"KeyId":"` + key + `$k1","Plaintext":"eA=="}`, hidden},
-		{"abroad a key that is not there", other, []string{allow("kms:*", "*")}, "Encrypt", `{"KeyId":"` + key + `00000000-0000-0000-0000-00000000dead","Plaintext":"eA=="}`, hidden},
-		{"abroad an alias that is not there", other, []string{allow("kms:*", "*")}, "Encrypt", `{"KeyId":"arn:aws:kms:us-east-1:111122223333:alias/none","Plaintext":"eA=="}`, hidden},
-		{"ListAliases of a key abroad", other, []string{allow("kms:*", "*")}, "ListAliases", `{"KeyId":"` + key + `$k3"}`, "kms:ListAliases"},
+		{"cross-account by key ARN", other, []string{allow("kms:*", "*")}, "Encrypt", `{"KeyId":"` + key + `$k3","Plaintext":"eA=="}`, ""},
+		{"cross-account by alias ARN", other, []string{allow("kms:*", "*")}, "Encrypt", `{"KeyId":"arn:aws:kms:us-east-1:111122223333:alias/three","Plaintext":"eA=="}`, ""},
+		{"cross-account needs an IAM policy", other, nil, "Encrypt", `{"KeyId":"` + key + `$k3","Plaintext":"eA=="}`, identity},
+		{"cross-account unsupported operation", other, []string{allow("kms:*", "*")}, "DisableKey", `{"KeyId":"` + key + `$k3"}`, hidden},
+		{"cross-account key policy omits the account", other, []string{allow("kms:*", "*")}, "Encrypt", `{"KeyId":"` + key + `$k1","Plaintext":"eA=="}`, hidden},
+		{"cross-account missing key", other, []string{allow("kms:*", "*")}, "Encrypt", `{"KeyId":"` + key + `00000000-0000-0000-0000-00000000dead","Plaintext":"eA=="}`, hidden},
+		{"cross-account missing alias", other, []string{allow("kms:*", "*")}, "Encrypt", `{"KeyId":"arn:aws:kms:us-east-1:111122223333:alias/none","Plaintext":"eA=="}`, hidden},
+		{"cross-account ListAliases", other, []string{allow("kms:*", "*")}, "ListAliases", `{"KeyId":"` + key + `$k3"}`, "kms:ListAliases"},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			err := w.try(t, s, w.caller(t, policy.User, "user/u", c.acct, nil, c.iam...), c.op, c.body)
 			switch {
 			case c.want == "" && err != nil:
-				t.Errorf("refused: %v", err)
+				t.Errorf("unexpected error: %v", err)
 			case c.want != "" && (codeOf(err) != kmsapi.AccessDeniedException || !strings.Contains(err.Error(), c.want)):
 				t.Errorf("got %v\nwant AccessDeniedException with %q", err, c.want)
 			}
@@ -192,12 +192,12 @@ func TestDeniedKeyLooksLikeMissingKey(t *testing.T) {
 		_, denied := s.view().UseForCiphertext(f, "Decrypt", nil, ref)
 		_, absent := s.view().UseForCiphertext(f, "Decrypt", nil, nowhere)
 		if codeOf(denied) != kmsapi.AccessDeniedException || denied.Error() != absent.Error() {
-			t.Errorf("told apart:\n%v\n%v", denied, absent)
+			t.Errorf("errors for denied and missing keys differ:\n%v\n%v", denied, absent)
 		}
 	}
 	f = w.caller(t, policy.User, "user/u", account, &kmsapi.DecryptRequest{}, allow("kms:Decrypt", "*"))
 	if _, err := s.view().UseForCiphertext(f, "Decrypt", nil, ref); err != nil {
-		t.Errorf("allowed, and refused: %v", err)
+		t.Errorf("authorized caller was denied: %v", err)
 	}
 }
 
@@ -241,11 +241,11 @@ func TestGrantLifecycle(t *testing.T) {
 	step("a looser child", grantee, "CreateGrant", child+`{"EncryptionContextSubset":{"more":"y"}}}`, kmsapi.AccessDeniedException)
 	step("a wider child", grantee, "CreateGrant", strings.Replace(child, `"Encrypt"`, `"Decrypt"`, 1)+`{"EncryptionContextSubset":{"app":"x"}}}`, kmsapi.AccessDeniedException)
 
-	step("not to be retired by just anyone", grantee, "RetireGrant", `{"KeyId":"arn:aws:kms:us-east-1:111122223333:key/$k1","GrantId":"$g1"}`, kmsapi.AccessDeniedException)
+	step("unrelated caller cannot retire", grantee, "RetireGrant", `{"KeyId":"arn:aws:kms:us-east-1:111122223333:key/$k1","GrantId":"$g1"}`, kmsapi.AccessDeniedException)
 	w.must(t, "us-east-1", "RevokeGrant", `{"KeyId":"$k1","GrantId":"$g1"}`)
 	step("revoked", grantee, "Encrypt", encrypt, kmsapi.AccessDeniedException)
 	step("revoked, with its token", withToken, "Encrypt", encrypt, kmsapi.AccessDeniedException)
-	step("the child lives on", w.caller(t, policy.User, "user/c", account, nil), "Encrypt", `{"KeyId":"$k1","Plaintext":"eA==","EncryptionContext":{"app":"x","more":"y"}}`, "")
+	step("child grant survives revocation", w.caller(t, policy.User, "user/c", account, nil), "Encrypt", `{"KeyId":"$k1","Plaintext":"eA==","EncryptionContext":{"app":"x","more":"y"}}`, "")
 	w.check(t)
 }
 
@@ -261,7 +261,7 @@ func TestRetiringPrincipal(t *testing.T) {
 		t.Errorf("its grantee: %v", err)
 	}
 	if err := w.try(t, s, w.caller(t, policy.User, "user/x", other, nil), "RetireGrant", strings.Replace(retire, "$g1", strings.Repeat("0", 64), 1)); codeOf(err) != kmsapi.AccessDeniedException {
-		t.Errorf("a stranger, of a grant that is not there: %v", err)
+		t.Errorf("other account, nonexistent grant: %v", err)
 	}
 	if err := w.try(t, s, w.caller(t, policy.User, "user/r", other, nil), "RetireGrant", retire); err != nil {
 		t.Errorf("its retiring principal: %v", err)
@@ -292,7 +292,7 @@ func TestLockout(t *testing.T) {
 		{"for the account, whose IAM policies allow it", admin, only("arn:aws:iam::111122223333:root"), "", ""},
 		{"for an unknown user", admin, only("arn:aws:iam::111122223333:user/nobody"), `,"BypassPolicyLockoutSafetyCheck":true`, "MalformedPolicyDocumentException: Policy contains a statement with one or more invalid principals."},
 		{"root for a user", root, only("arn:aws:iam::111122223333:user/a"), "", "MalformedPolicyDocumentException: The new key policy will not allow you to update the key policy in the future."},
-		{"root for a user, as wanted", root, only("arn:aws:iam::111122223333:user/a"), `,"BypassPolicyLockoutSafetyCheck":true`, ""},
+		{"root for a user, with bypass", root, only("arn:aws:iam::111122223333:user/a"), `,"BypassPolicyLockoutSafetyCheck":true`, ""},
 	}
 	for _, c := range cases {
 		for op, body := range map[string]string{
@@ -338,7 +338,7 @@ func TestAuditOnlyMode(t *testing.T) {
 			id = "arn:aws:kms:us-east-1:111122223333:key/$k1"
 		}
 		if err := w.try(t, s, crossAccount, op, `{"KeyId":"`+id+`"}`); codeOf(err) != kmsapi.AccessDeniedException {
-			t.Errorf("%s abroad: %v", op, err)
+			t.Errorf("cross-account %s: %v", op, err)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func (c CreateCustomKeyStore) decide(d *draft) (any, error) {
 	case c.Unfit != nil:
 		return nil, c.Unfit
 	case c.Credential.ID.IsZero():
-		return nil, apiError(kmsapi.KMSInternalException, "What stood against the new custom key store has gone meanwhile. Try again.")
+		return nil, apiError(kmsapi.KMSInternalException, "A concurrent change interfered with creating the custom key store. Retry the request.")
 	case existing != (StoreRef{}): // repeated request; the password may have changed
 		d.emit(CustomStoreUpdated{Ref: existing, Name: store.Name, Manager: manager, Credential: d.acceptCredential(existing, c.Credential)})
 		d.retireUnusedLeaves()
@@ -95,17 +95,17 @@ func (s *CustomStore) checkConflict(id string, o *CustomStore) error {
 	sameHost := mine.Endpoint != "" && strings.EqualFold(mine.Endpoint, theirs.Endpoint)
 	switch {
 	case s.Name == o.Name:
-		return apiError(kmsapi.CustomKeyStoreNameInUseException, "The custom key store %s has the name %s already.", id, s.Name)
+		return apiError(kmsapi.CustomKeyStoreNameInUseException, "The custom key store %s already uses the name %s.", id, s.Name)
 	case s.Type != o.Type:
 		return nil
 	case s.Type == StoreHSM && (mine.Cluster == theirs.Cluster || mine.TrustAnchor == theirs.TrustAnchor):
-		return apiError(kmsapi.CloudHsmClusterInUseException, "The custom key store %s uses the CloudHSM cluster %s, which is the same or shares a backup history.", id, theirs.Cluster)
+		return apiError(kmsapi.CloudHsmClusterInUseException, "The custom key store %s already uses CloudHSM cluster %s, which is the requested cluster or shares a backup history with it.", id, theirs.Cluster)
 	case sameHost && mine.Path == theirs.Path:
-		return apiError(kmsapi.XksProxyUriInUseException, "The custom key store %s uses the proxy at %s%s already.", id, theirs.Endpoint, theirs.Path)
+		return apiError(kmsapi.XksProxyUriInUseException, "The custom key store %s already uses the proxy at %s%s.", id, theirs.Endpoint, theirs.Path)
 	case sameHost && mine.EndpointService+theirs.EndpointService != "":
-		return apiError(kmsapi.XksProxyUriEndpointInUseException, "The custom key store %s uses the endpoint %s already, and a store that is reached through a VPC endpoint service must have one of its own.", id, theirs.Endpoint)
+		return apiError(kmsapi.XksProxyUriEndpointInUseException, "The custom key store %s already uses the endpoint %s. A store that connects through a VPC endpoint service needs a unique endpoint.", id, theirs.Endpoint)
 	case mine.EndpointService != "" && mine.EndpointService == theirs.EndpointService:
-		return apiError(kmsapi.XksProxyVpcEndpointServiceInUseException, "The custom key store %s uses the VPC endpoint service %s already.", id, theirs.EndpointService)
+		return apiError(kmsapi.XksProxyVpcEndpointServiceInUseException, "The custom key store %s already uses the VPC endpoint service %s.", id, theirs.EndpointService)
 	}
 	return nil
 }
@@ -234,9 +234,9 @@ func updatable(ref StoreRef, was, store *CustomStore, in *kmsapi.UpdateCustomKey
 		if same == store.Manager && in.KeyStorePassword == nil {
 			return nil
 		}
-		return apiError(kmsapi.CustomKeyStoreInvalidStateException, "Custom key store %s is CONNECTED: only its name, and the path and the credential of a proxy, can be changed. Disconnect it first.", ref.ID)
+		return apiError(kmsapi.CustomKeyStoreInvalidStateException, "Custom key store %s is CONNECTED, so only its name, proxy URI path and proxy credential can be changed. Disconnect it first.", ref.ID)
 	}
-	return connectionStateError(ref, was, "It can be updated while it is DISCONNECTED or CONNECTED.")
+	return connectionStateError(ref, was, "It must be DISCONNECTED or CONNECTED to be updated.")
 }
 
 // update applies the parameters of an UpdateCustomKeyStore request to the key manager settings.
@@ -305,9 +305,9 @@ func (c DeleteCustomKeyStore) decide(d *draft) (any, error) {
 	}
 	switch {
 	case len(keysWith(d.rows, backingKeyRow(ref, ""), 1)) > 0:
-		return nil, apiError(kmsapi.CustomKeyStoreHasCMKsException, "Custom key store %s has KMS keys. It can be deleted when all of them are, which takes as long as their waiting periods.", ref.ID)
+		return nil, apiError(kmsapi.CustomKeyStoreHasCMKsException, "Custom key store %s still contains KMS keys. Schedule their deletion and retry after their waiting periods end.", ref.ID)
 	case store.Connection.State != Disconnected:
-		return nil, connectionStateError(ref, store, "It can be deleted while it is DISCONNECTED.")
+		return nil, connectionStateError(ref, store, "It must be DISCONNECTED to be deleted.")
 	}
 	d.emit(CustomStoreDeleted{Ref: ref})
 	d.retireUnusedLeaves()

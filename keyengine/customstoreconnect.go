@@ -40,7 +40,7 @@ func (v *View) StoreToConnect(f Facts, in *kmsapi.ConnectCustomKeyStoreRequest) 
 	case store.Connection.State == Failed:
 		return ref, nil, connectionStateError(ref, store, "Disconnect it, then connect it again.")
 	case store.Connection.State == Disconnecting:
-		return ref, nil, connectionStateError(ref, store, "Connect it when it is DISCONNECTED.")
+		return ref, nil, connectionStateError(ref, store, "Wait until it is DISCONNECTED, then connect it.")
 	}
 	return ref, store, nil
 }
@@ -60,7 +60,7 @@ func (c DisconnectCustomKeyStore) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	if s := store.Connection.State; s == Disconnected || s == Disconnecting {
-		return nil, connectionStateError(ref, store, "There is nothing to disconnect.")
+		return nil, connectionStateError(ref, store, "It cannot be disconnected again.")
 	}
 	d.beginTransition(ref, store, Disconnecting)
 	return new(kmsapi.DisconnectCustomKeyStoreResponse), nil
@@ -111,13 +111,13 @@ func (v *View) storeForNewKey(f Facts, in *kmsapi.CreateKeyRequest) (ref StoreRe
 	case err != nil:
 		return ref, nil, err
 	case s.Type != string(val(in.Origin)):
-		return ref, nil, apiError(kmsapi.ValidationException, "Custom key store %s has the type %s: Origin must be the same.", ref.ID, s.Type)
+		return ref, nil, apiError(kmsapi.ValidationException, "Custom key store %s has type %s. Set Origin to the same value.", ref.ID, s.Type)
 	case s.Connection.State != Connected:
-		return ref, nil, connectionStateError(ref, s, "Keys can be made in it while it is CONNECTED.")
+		return ref, nil, connectionStateError(ref, s, "It must be CONNECTED to create keys.")
 	}
 	if in.XksKeyId != nil {
 		if id, used := v.rows.Get(backingKeyRow(ref, *in.XksKeyId)); used {
-			return ref, nil, apiError(kmsapi.XksKeyAlreadyInUseException, "The external key %s belongs to the KMS key %s already.", *in.XksKeyId, id)
+			return ref, nil, apiError(kmsapi.XksKeyAlreadyInUseException, "The external key %s is already associated with KMS key %s.", *in.XksKeyId, id)
 		}
 	}
 	return ref, s, nil
@@ -130,9 +130,9 @@ func (v *View) StoreToDraw(f Facts, id *string) (StoreRef, *CustomStore, error) 
 	case err != nil:
 		return ref, nil, err
 	case s.Type != StoreHSM:
-		return ref, nil, apiError(kmsapi.UnsupportedOperationException, "Custom key store %s has the type %s, which has no random bytes.", ref.ID, s.Type)
+		return ref, nil, apiError(kmsapi.UnsupportedOperationException, "Custom key store %s has type %s, which does not support GenerateRandom.", ref.ID, s.Type)
 	case s.Connection.State != Connected:
-		return ref, nil, connectionStateError(ref, s, "It gives random bytes while it is CONNECTED.")
+		return ref, nil, connectionStateError(ref, s, "It must be CONNECTED to generate random bytes.")
 	}
 	return ref, s, nil
 }

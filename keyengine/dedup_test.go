@@ -31,19 +31,19 @@ func TestCachedReplyExpires(t *testing.T) {
 		t.Fatalf("remembered %q %q %v", op, reply, ok)
 	}
 	if _, _, ok := view.Remembered(dedupKey(2)); ok {
-		t.Fatal("remembered what never was")
+		t.Fatal("found a reply for an unknown key")
 	}
 	if _, _, ok := view.Remembered(nil); ok {
-		t.Fatal("remembered what has no key")
+		t.Fatal("found a reply for an empty key")
 	}
 
 	evolveCommand(&m, start+keyengine.RememberedFor-1, nil, "RunDue", nil)
 	if _, _, ok := view.Remembered(dedupKey(1)); !ok {
-		t.Fatal("forgotten too early")
+		t.Fatal("reply expired too early")
 	}
 	evolveCommand(&m, start+keyengine.RememberedFor, nil, "RunDue", nil)
 	if _, _, ok := view.Remembered(dedupKey(1)); ok {
-		t.Fatal("not forgotten")
+		t.Fatal("reply did not expire")
 	}
 	if m.Len() != 0 {
 		t.Fatalf("%d rows left", m.Len())

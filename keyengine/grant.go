@@ -72,10 +72,10 @@ func (c CreateGrant) decide(d *draft) (any, error) {
 			id = namedGrantID(t.arn, &g)
 		}
 		if counter(d.rows, grantCount(t.ref)) >= MaxGrantsPerKey {
-			return nil, apiError(kmsapi.LimitExceededException, "%s has the most grants a key may have: %d.", t.arn, MaxGrantsPerKey)
+			return nil, apiError(kmsapi.LimitExceededException, "%s has reached the quota of %d grants per key.", t.arn, MaxGrantsPerKey)
 		}
 		if _, taken := d.Grant(GrantRef{t.ref, id}); taken {
-			return nil, apiError(kmsapi.KMSInternalException, "grant id in use")
+			return nil, apiError(kmsapi.KMSInternalException, "The generated grant ID is already in use. Retry the request.")
 		}
 	}
 	if err := dryRun(c.Request.DryRun); err != nil {

@@ -148,7 +148,7 @@ func TestGrantsPerKey(t *testing.T) {
 	w.must(t, "us-east-1", "RevokeGrant", `{"KeyId":"$k1","GrantId":"$g1"}`)
 	w.must(t, "us-east-1", "CreateGrant", fmt.Sprintf(grant, "second"))
 	if v, _ := rows.Get(count); binary.BigEndian.Uint64(v) != keyengine.MaxGrantsPerKey {
-		t.Errorf("one went, one came: %x", v)
+		t.Errorf("grant count after one revocation and one creation: %x", v)
 	}
 }
 
@@ -276,8 +276,8 @@ func TestGrantAllows(t *testing.T) {
 		{"one pair more that differs by case", equals, "Decrypt", context{"Dept": "IT", "dept": "IT", "a": "1"}, false},
 		{"one pair less", equals, "Decrypt", context{"Dept": "IT"}, false},
 		{"no context", equals, "Decrypt", nil, false},
-		{"no context where none is", equals, "DescribeKey", nil, true},
-		{"a grant of a grant is the evaluator's", equals, "CreateGrant", nil, true},
+		{"operation without a context", equals, "DescribeKey", nil, true},
+		{"CreateGrant ignores the context", equals, "CreateGrant", nil, true},
 		{"included", subset, "Decrypt", context{"Dept": "IT", "a": "1"}, true},
 		{"included, name in another case", subset, "Decrypt", context{"DEPT": "IT"}, true},
 		{"not included", subset, "Decrypt", context{"a": "1"}, false},
@@ -290,7 +290,7 @@ func TestGrantAllows(t *testing.T) {
 		}
 	}
 	if equals.Equals[0].Name != "Dept" {
-		t.Error("asking changed the grant")
+		t.Error("Allows modified the grant")
 	}
 }
 

@@ -28,7 +28,7 @@ func (c RetireGrant) decide(d *draft) (any, error) {
 	case in.GrantToken != nil && (keyID != nil || grantID != nil):
 		return nil, apiError(kmsapi.ValidationException, "Specify either a grant token, or a grant ID and a key, not both.")
 	case in.GrantToken != nil && c.Token == nil:
-		panic("keyengine: RetireGrant with a token that was not opened")
+		panic("keyengine: RetireGrant has a GrantToken but no decoded Token")
 	case in.GrantToken != nil:
 		keyID, grantID = new(d.place.keyARN(d.place.Region, c.Token.Key)), new(c.Token.ID)
 	case keyID == nil || grantID == nil:

@@ -77,11 +77,11 @@ func (g boundGrant) WhyNot(op string, context map[string]string) string {
 	case why != "":
 		return why
 	case !g.request.a.Who.Is(g.GranteeID):
-		return g.Grantee + " was " + g.GranteeID + " when the grant was made, and is another one now"
+		return g.Grantee + " was " + g.GranteeID + " when the grant was created, but has since been re-created"
 	case !g.sourceMatches():
-		return "the service does not call for " + g.SourceARN
+		return "the service's aws:SourceArn is not " + g.SourceARN
 	case g.request.child != nil && !g.MayMake(g.request.child):
-		return "the grant to be made has more operations or looser constraints"
+		return "the new grant has more operations or looser constraints than this grant"
 	}
 	return ""
 }
@@ -97,7 +97,7 @@ func (u invisibleGrant) WhyNot(op string, context map[string]string) string {
 	if why := u.Grant.WhyNot(op, context); why != "" {
 		return why
 	}
-	return "the grant is too new to count without its token"
+	return "the grant is too new to take effect without its grant token"
 }
 
 // candidateGrants yields a superset of the grants on key to grantee that match the query, using the

@@ -67,7 +67,7 @@ func TestGrantIndex(t *testing.T) {
 		}
 		got := slices.Collect(x.Fitting(query))
 		if !slices.IsSorted(got) || len(slices.Compact(slices.Clone(got))) != len(got) {
-			t.Fatalf("not in order, each once: %v", got)
+			t.Fatalf("IDs are not sorted and unique: %v", got)
 		}
 		for _, id := range want {
 			if !slices.Contains(got, id) {
@@ -76,7 +76,7 @@ func TestGrantIndex(t *testing.T) {
 		}
 		for _, id := range got {
 			if g := there[id]; g == nil || !slices.Contains(g.Operations, query.Operation) {
-				t.Fatalf("%s is not there, or not for %s: %+v", id, query.Operation, g)
+				t.Fatalf("%s was removed or lacks operation %s: %+v", id, query.Operation, g)
 			}
 		}
 		if x.Len() != len(there) {
@@ -86,7 +86,7 @@ func TestGrantIndex(t *testing.T) {
 			x.Remove(id)
 		}
 		if x.Len() != 0 || x.Size() != 0 || len(slices.Collect(x.Fitting(query))) != 0 {
-			t.Fatalf("of nothing %d grants and %d bytes are left", x.Len(), x.Size())
+			t.Fatalf("emptied index still has %d grants and %d bytes", x.Len(), x.Size())
 		}
 	})
 }

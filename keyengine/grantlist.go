@@ -33,7 +33,7 @@ func (v *View) GrantsTo(key Ref, grantee string) iter.Seq2[string, *Grant] {
 func (v *View) indexedGrant(r GrantRef) *Grant {
 	g, ok := v.Grant(r)
 	if !ok {
-		panic("keyengine: index of a grant that is not there: " + r.Key.String() + "/" + r.ID)
+		panic("keyengine: index refers to missing grant: " + r.Key.String() + "/" + r.ID)
 	}
 	return g
 }

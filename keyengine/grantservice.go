@@ -57,7 +57,7 @@ func (f Facts) requireService(field, service string, own bool) error {
 	if f.Asker == nil || f.Asker.Who.Kind == policy.Service && (!own || f.Asker.Who.Service == service) {
 		return nil
 	}
-	return apiError(kmsapi.AccessDeniedException, "User: %s is not authorized to use %s: it is for AWS services.", f.Caller.ARN, field)
+	return apiError(kmsapi.AccessDeniedException, "User: %s is not authorized to use %s: it is reserved for AWS service principals.", f.Caller.ARN, field)
 }
 
 // source returns the request's aws:SourceArn and whether the caller is an AWS service.

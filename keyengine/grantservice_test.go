@@ -54,19 +54,19 @@ func TestServiceGrants(t *testing.T) {
 		{"for a third", w.service(t, logs, orders+"2"), "Encrypt", encrypt, false},
 		{"DescribeKey for a third", w.service(t, logs, orders+"2"), "DescribeKey", describe, false},
 		{"without a source", w.service(t, logs, ""), "Encrypt", encrypt, false},
-		{"what the grant does not hold", forOrders, "GenerateDataKey", `{"KeyId":"` + key + `","KeySpec":"AES_256"}`, false},
+		{"operation not in the grant", forOrders, "GenerateDataKey", `{"KeyId":"` + key + `","KeySpec":"AES_256"}`, false},
 		{"another key", forOrders, "Encrypt", strings.Replace(encrypt, "$k1", "$k2", 1), false},
 		{"another service", w.service(t, "sns.amazonaws.com", orders), "Encrypt", encrypt, false},
 		{"a user calls without a source", user, "Encrypt", encrypt, true},
 		{"another user", w.caller(t, policy.User, "user/v", account, nil), "Encrypt", encrypt, false},
-		{"a grant of the grant, for the same resource", forOrders, "CreateGrant", child(orders), true},
-		{"a grant of the grant, for another", forOrders, "CreateGrant", child(bills), false},
+		{"child grant for the same resource", forOrders, "CreateGrant", child(orders), true},
+		{"child grant for another resource", forOrders, "CreateGrant", child(bills), false},
 		{"the retiring service may not use it", w.service(t, "sns.amazonaws.com", ""), "Encrypt", encrypt, false},
 		{"the retiring service lists it", w.service(t, "sns.amazonaws.com", ""), "ListRetirableGrants", `{"RetiringServicePrincipal":"sns.amazonaws.com"}`, true},
 		{"another service does not", forOrders, "ListRetirableGrants", `{"RetiringServicePrincipal":"sns.amazonaws.com"}`, false},
 		{"nor does a user", w.caller(t, policy.Root, "root", account, nil), "ListRetirableGrants", `{"RetiringServicePrincipal":"sns.amazonaws.com"}`, false},
 		{"a user does not filter by services", w.caller(t, policy.Root, "root", account, nil), "ListGrants", `{"KeyId":"$k1","GranteeServicePrincipal":"` + logs + `"}`, false},
-		{"it retires it, whomever it calls for", w.service(t, "sns.amazonaws.com", ""), "RetireGrant", `{"KeyId":"` + key + `","GrantId":"$g1"}`, true},
+		{"the retiring service needs no source", w.service(t, "sns.amazonaws.com", ""), "RetireGrant", `{"KeyId":"` + key + `","GrantId":"$g1"}`, true},
 		{"the grantee retires the other", w.service(t, logs, ""), "RetireGrant", `{"KeyId":"` + key + `","GrantId":"$g2"}`, true},
 	} {
 		err := w.try(t, s, c.who, c.op, c.body)
@@ -123,7 +123,7 @@ func TestDaysWithoutUse(t *testing.T) {
 	const day = 24 * 60 * 60 * 1000
 	w.now += 90*day - 1
 	if !idle("89") {
-		t.Error("a key that was never used counts from its creation")
+		t.Error("an unused key must count days from its creation")
 	}
 	use := keyengine.Use{Account: account, KeyID: w.names["$k1"], Operation: "Encrypt", At: w.time(s), RequestID: "r"}
 	if _, err := w.decide(s, "", keyengine.RecordUse{Uses: []keyengine.Use{use}}); err != nil {
@@ -131,6 +131,6 @@ func TestDaysWithoutUse(t *testing.T) {
 	}
 	w.now += 2 * day
 	if !idle("2") {
-		t.Error("a use counts")
+		t.Error("a use must reset the day count")
 	}
 }

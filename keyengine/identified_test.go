@@ -103,7 +103,7 @@ func TestRecreatedRoleLosesPolicyAccess(t *testing.T) {
 	w.iam[app] = second
 	w.policyNames(first)
 	if w.may("DisableKey") {
-		t.Error("a new role has the access of the one before")
+		t.Error("re-created role inherited the old role's access")
 	}
 	why := w.role()
 	var decisions keyengine.AuthDecision
@@ -116,7 +116,7 @@ func TestRecreatedRoleLosesPolicyAccess(t *testing.T) {
 	w.as(w.admin, "PutKeyPolicy", `{"KeyId":"$k1","Policy":"`+quote(appPolicy)+`"}`)
 	w.policyNames(app)
 	if !w.may("DisableKey") {
-		t.Error("the same text, put again, does not hold the new role")
+		t.Error("putting the policy again did not authorize the re-created role")
 	}
 }
 
@@ -134,7 +134,7 @@ func TestRecreatedRoleLosesGrants(t *testing.T) {
 
 	w.iam[app] = second
 	if w.may("DescribeKey") || codeOf(w.try(t, w.s, w.role(), "RetireGrant", retire)) != "AccessDeniedException" {
-		t.Error("a new role has the grant of the one before")
+		t.Error("re-created role inherited the old role's grant")
 	}
 	list := func(op, filter string) []kmsapi.GrantListEntry {
 		return w.as(w.admin, op, filter).(*kmsapi.ListGrantsResponse).Grants
@@ -143,11 +143,11 @@ func TestRecreatedRoleLosesGrants(t *testing.T) {
 		t.Errorf("listed as %+v", all)
 	}
 	if mine := append(list("ListGrants", `{"KeyId":"$k1","GranteePrincipal":"`+app+`"}`), list("ListRetirableGrants", `{"RetiringPrincipal":"`+app+`"}`)...); len(mine) != 0 {
-		t.Errorf("the new role's are %+v", mine)
+		t.Errorf("grants listed for the re-created role: %+v", mine)
 	}
 	w.as(w.admin, "CreateGrant", grant)
 	if !w.may("DescribeKey") || len(list("ListGrants", `{"KeyId":"$k1"}`)) != 2 {
-		t.Error("the same grant for the new role is not another one")
+		t.Error("CreateGrant for the re-created role did not create a new grant")
 	}
 }
 
@@ -159,7 +159,7 @@ func TestPrincipalsBeforeLevel13MatchByName(t *testing.T) {
 	before := w.as(w.admin, "CreateGrant", grant).(*kmsapi.CreateGrantResponse)
 	w.raise(keyengine.Level13)
 	if again := w.as(w.admin, "CreateGrant", grant).(*kmsapi.CreateGrantResponse); *again.GrantId != *before.GrantId {
-		t.Error("the same grant, asked for again after the upgrade, is another one")
+		t.Error("repeating CreateGrant after the upgrade created a new grant")
 	}
 	w.iam[app] = second
 	w.policyNames(app)

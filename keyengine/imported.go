@@ -42,7 +42,7 @@ func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 	case c.Unusable != nil:
 		return nil, c.Unusable
 	case c.Material.ID.IsZero():
-		return nil, apiError(kmsapi.KMSInternalException, "What stood against the import has gone meanwhile. Try again.")
+		return nil, apiError(kmsapi.KMSInternalException, "A concurrent change interfered with the import. Retry the request.")
 	case named != "" && named != c.Material.ID.String():
 		return nil, wrongMaterialError(named)
 	}

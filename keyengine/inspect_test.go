@@ -19,6 +19,6 @@ func TestWithID(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	if got := keyengine.NewView(&state, keyengine.Place{}).WithID("none"); got != nil {
-		t.Errorf("a key that there is not: %v", got)
+		t.Errorf("unknown key ID: got %v", got)
 	}
 }

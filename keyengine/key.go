@@ -68,7 +68,7 @@ func (c CreateKey) decide(d *draft) (any, error) {
 	}
 	key.StoreID, key.ManagerKey = store.ID, c.ManagerKey
 	if !arn.ValidKeyID(c.KeyID) || arn.IsMultiRegion(c.KeyID) != multi {
-		panic("keyengine: CreateKey with a key id that does not fit: " + c.KeyID)
+		panic("keyengine: CreateKey key ID is malformed or does not match MultiRegion: " + c.KeyID)
 	}
 	origin := string(val(in.Origin))
 	if origin == "" {
@@ -79,14 +79,14 @@ func (c CreateKey) decide(d *draft) (any, error) {
 		c.Material = NewMaterial{}
 	}
 	if !externalMaterial && c.Material.ID.IsZero() || inStore(origin) && c.ManagerKey == "" {
-		return nil, apiError(kmsapi.KMSInternalException, "What stood against the new key has gone meanwhile. Try again.")
+		return nil, apiError(kmsapi.KMSInternalException, "A concurrent change interfered with creating the key. Retry the request.")
 	}
 	record := family.Shared{
 		Partition: d.place.Partition, Account: ref.Account, KeyID: ref.KeyID,
 		Multi: multi, Spec: spec, Usage: usage, Origin: origin,
 	}
 	if err := d.family(ref, family.Create{Record: record, Material: c.Material.ID}, c.Material); err != nil {
-		return nil, apiError(kmsapi.KMSInternalException, "key id in use")
+		return nil, apiError(kmsapi.KMSInternalException, "The generated key ID is already in use. Retry the request.")
 	}
 	d.emit(KeyCreated{Account: ref.Account, KeyID: ref.KeyID, Key: key})
 	t, err := d.find(ref)

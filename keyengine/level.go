@@ -47,7 +47,7 @@ type PeerLevelSeen struct {
 
 func (c RaiseLevel) decide(d *draft) (any, error) {
 	if c.Level > FeatureLevel {
-		return nil, apiError(kmsapi.ValidationException, "feature level %d: this program knows %d", c.Level, FeatureLevel)
+		return nil, apiError(kmsapi.ValidationException, "feature level %d is not supported: this binary supports up to level %d", c.Level, FeatureLevel)
 	}
 	if c.Level > d.Level() {
 		d.emit(LevelRaised(c))

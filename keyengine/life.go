@@ -27,7 +27,7 @@ type LifeBegun struct {
 
 func (c BeginLife) decide(d *draft) (any, error) {
 	if c.Life > MaxLife {
-		return nil, apiError(kmsapi.ValidationException, "life %d is beyond all bounds", c.Life)
+		return nil, apiError(kmsapi.ValidationException, "life (recovery epoch) %d exceeds the maximum", c.Life)
 	}
 	if c.Life > d.Life() {
 		d.emit(LifeBegun{Life: c.Life, Peers: d.facts.Regions, Alone: d.Level() >= Level12})

@@ -17,7 +17,7 @@ func mustFail(t *testing.T, w *fixture, region, op, body string) string {
 	_, _, err := w.call(w.byRegion[region], account, op, w.expand(body))
 	var f *kmsapi.Fault
 	if !errors.As(err, &f) {
-		t.Fatalf("%s %s: got %v, want a fault", op, body, err)
+		t.Fatalf("%s %s: got %v, want an API error", op, body, err)
 	}
 	return f.Code
 }

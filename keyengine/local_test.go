@@ -62,7 +62,7 @@ func TestIndependentPropertiesStayLocal(t *testing.T) {
 				before, unchanged := localState(here), localState(there)
 				w.must(t, at, act[0], act[1])
 				if maps.Equal(localState(here), before) {
-					t.Errorf("%s in %s changes nothing there", act[0], at)
+					t.Errorf("%s in %s did not change that Region", act[0], at)
 				}
 				w.converge(t)
 				for _, s := range []*testRegion{us, eu} { // also send key records that are not pending

@@ -117,7 +117,7 @@ func (c MakeManagedKey) decide(d *draft) (any, error) {
 	service, ok := managedBy(c.Alias)
 	ref := Ref{Account: c.Account, KeyID: c.KeyID}
 	if err := d.checkRef(ref); err != nil || !ok || c.Material.ID.IsZero() || arn.IsMultiRegion(c.KeyID) {
-		return nil, apiError(kmsapi.ValidationException, "not an AWS managed key")
+		return nil, apiError(kmsapi.ValidationException, "invalid alias, account, key ID or key material for an AWS managed key")
 	}
 	if _, made := d.alias(c.Account, c.Alias); made {
 		return nil, nil
@@ -127,7 +127,7 @@ func (c MakeManagedKey) decide(d *draft) (any, error) {
 		Spec: keyspec.SymmetricDefault, Usage: keyspec.EncryptDecrypt, Origin: family.OriginAWS,
 	}
 	if err := d.family(ref, family.Create{Record: record, Material: c.Material.ID}, c.Material); err != nil {
-		return nil, apiError(kmsapi.KMSInternalException, "key id in use")
+		return nil, apiError(kmsapi.KMSInternalException, "The generated key ID is already in use. Retry the request.")
 	}
 	d.emit(KeyCreated{Account: ref.Account, KeyID: ref.KeyID, Key: Key{
 		CreatedAt: d.facts.Now, CreatedBy: d.facts.Caller.ARN,

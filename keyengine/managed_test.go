@@ -117,6 +117,6 @@ func TestMissingManagedKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := v.Unmade(f, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new("alias/aws/s3")}); len(got) > 0 {
-		t.Error("made, and still to be made")
+		t.Error("existing key is still reported as missing")
 	}
 }

@@ -47,7 +47,7 @@ func TestAgainstTheModel(t *testing.T) {
 	for op, codes := range wanted {
 		for _, code := range codes {
 			if outcomes[op][code] == 0 && !testing.Short() {
-				t.Errorf("%s never had the outcome %q: the lives are too dull", op, code)
+				t.Errorf("%s never had the outcome %q: the generator lacks coverage", op, code)
 			}
 		}
 	}
@@ -132,7 +132,7 @@ func (run *modelRun) call(t tb, c *modelCall, count func(string, string)) {
 	if made, ok := reply.(*kmsapi.CreateGrantResponse); ok && err == nil {
 		k, _ := run.m.find(c.region, c.text("KeyId"))
 		if _, there := k.grants[*made.GrantId]; !there {
-			t.Fatalf("CreateGrant %v made %s, the model took another for the same", c.body, *made.GrantId)
+			t.Fatalf("CreateGrant %v created %s, but the model treated it as a duplicate", c.body, *made.GrantId)
 		}
 	}
 	count(c.op, want)
@@ -259,7 +259,7 @@ func TestModelCoversEveryMutation(t *testing.T) {
 			t.Errorf("%s changes something: %t, the model knows it: %t", op.Name, changes, known)
 		}
 		if changes != slices.Contains(mutations(), op.Name) {
-			t.Errorf("%s changes something: %t, but is it in TestRandomLives?", op.Name, changes)
+			t.Errorf("%s is a mutation: %t, which disagrees with mutations()", op.Name, changes)
 		}
 		if changes || op.Name == "GenerateRandom" {
 			continue

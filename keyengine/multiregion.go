@@ -98,7 +98,7 @@ func (v *View) replicaMetadata(ref Ref, region string, key Key, r *family.Shared
 func (d *draft) checkReplicaRegion(region string) error {
 	switch {
 	case !arn.ValidRegion(region):
-		return apiError(kmsapi.ValidationException, "ReplicaRegion %s is not a Region.", region)
+		return apiError(kmsapi.ValidationException, "ReplicaRegion %s is not a valid Region name.", region)
 	case arn.PartitionOf(region) != d.place.Partition:
 		return apiError(kmsapi.UnsupportedOperationException, "ReplicaRegion %s is in another partition.", region)
 	case len(d.facts.Regions) > 0 && !slices.Contains(d.facts.Regions, region):
@@ -135,7 +135,7 @@ func (c UpdatePrimaryRegion) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	if !arn.ValidRegion(region) {
-		return nil, apiError(kmsapi.ValidationException, "PrimaryRegion %s is not a Region.", region)
+		return nil, apiError(kmsapi.ValidationException, "PrimaryRegion %s is not a valid Region name.", region)
 	}
 	move := family.UpdatePrimary{To: region}
 	if caller := d.recordableCaller(c.Caller); len(caller) > 0 {

@@ -90,7 +90,7 @@ func TestRestoreWithAllPeersFenced(t *testing.T) {
 		}
 	}
 	if l, _ := us.view().Family(ref); !l.Suspended {
-		t.Fatal("the key goes on under versions that others may know")
+		t.Fatal("the key is not suspended, so it could reuse record versions")
 	}
 	if _, err := w.runDue(us); err != nil {
 		t.Fatal(err)
@@ -100,7 +100,7 @@ func TestRestoreWithAllPeersFenced(t *testing.T) {
 		t.Errorf("it is suspended: %v, at %v", l.Suspended, l.Shared.Version)
 	}
 	if _, due := us.view().NextDue(); due {
-		t.Error("something is due still")
+		t.Error("work is still due")
 	}
 	w.check(t)
 }

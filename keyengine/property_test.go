@@ -119,7 +119,7 @@ func TestRandomHistories(t *testing.T) {
 		"MaterialAdded", "MaterialRemoved", "MaterialPlaced", "MaterialErased", "ImportAwaited",
 	} {
 		if seen[name] == 0 {
-			t.Errorf("no life had a %s: the lives are too dull to prove anything", name)
+			t.Errorf("no run produced a %s event: the generator lacks coverage", name)
 		}
 	}
 }
@@ -220,7 +220,7 @@ func checkClientError(t tb, err error) {
 	t.Helper()
 	var f *kmsapi.Fault
 	if err != nil && !errors.As(err, &f) {
-		t.Fatalf("not a fault: %v", err)
+		t.Fatalf("not an API error: %v", err)
 	}
 	if f != nil && f.Code == kmsapi.KMSInternalException {
 		t.Fatalf("internal: %v", f)
@@ -234,10 +234,10 @@ func checkDeterministic(t tb, s *testRegion, c keyengine.Command, f keyengine.Fa
 	first, err1 := keyengine.Decide(s.view(), f, c)
 	second, err2 := keyengine.Decide(s.view(), f, c)
 	if fmt.Sprint(err1) != fmt.Sprint(err2) || !slices.EqualFunc(first.Events, second.Events, sameEvent) {
-		t.Fatalf("%s decides differently: %v, %v", c.Operation(), err1, err2)
+		t.Fatalf("%s is not deterministic: %v, %v", c.Operation(), err1, err2)
 	}
 	if dump(s.rows) != before {
-		t.Fatalf("%s: deciding changed rows", c.Operation())
+		t.Fatalf("%s: Decide modified the rows", c.Operation())
 	}
 }
 
@@ -254,7 +254,7 @@ func checkEventsSurvive(t tb, w *fixture, seen map[string]int) {
 				t.Fatal(err)
 			}
 			if !sameEvent(e, back) {
-				t.Fatalf("%T does not survive its bytes", e)
+				t.Fatalf("%T changed in an encoding round trip", e)
 			}
 			seen[codec.Name(codec.Encode(e))]++
 		}

@@ -68,13 +68,13 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 		return nil, apiError(kmsapi.ValidationException, "%v", err)
 	}
 	if r.Partition != d.place.Partition {
-		return nil, apiError(kmsapi.ValidationException, "record of another partition")
+		return nil, apiError(kmsapi.ValidationException, "key record belongs to another AWS partition")
 	}
 	if d.staleSender(c.By) {
 		return nil, nil
 	}
 	if d.Level() < Level12 && family.Returns(d.place.Region, localOrNew(d.rows, ref), r) {
-		return nil, apiError(kmsapi.KMSInternalException, "%s was given up by its family and returns once all nodes of %s know how: feature level %d.", ref, d.place.Region, Level12)
+		return nil, apiError(kmsapi.KMSInternalException, "%s was declared lost by its primary and cannot rejoin until all nodes in %s are upgraded to feature level %d.", ref, d.place.Region, Level12)
 	}
 	init := d.initFor(r)
 	if c.Refuse == "" && !live(localOrNew(d.rows, ref)) {
@@ -162,7 +162,7 @@ func (v *View) checkRef(ref Ref) error {
 	if arn.ValidAccount(ref.Account) && arn.ValidKeyID(ref.KeyID) {
 		return nil
 	}
-	return apiError(kmsapi.ValidationException, "not a key's name")
+	return apiError(kmsapi.ValidationException, "invalid account ID or key ID")
 }
 
 func idsOf(materials []NewMaterial) []family.MaterialID {
@@ -215,7 +215,7 @@ func (v *View) RotationDue(ref Ref, now int64) bool {
 
 func (c SeePeer) decide(d *draft) (any, error) {
 	if !arn.ValidRegion(c.Region) {
-		return nil, apiError(kmsapi.ValidationException, "not a Region")
+		return nil, apiError(kmsapi.ValidationException, "invalid Region name")
 	}
 	if c.Life > d.Peer(c.Region) {
 		d.emit(PeerSeen{Region: c.Region, Life: c.Life})

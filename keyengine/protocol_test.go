@@ -77,10 +77,10 @@ func TestDecisionListsOnlyAcceptedMaterials(t *testing.T) {
 	}
 	taken := keyengine.TakenUp{NewMaterial: keyengine.NewMaterial{ID: l.Shared.Pending, Leaf: next}, Ref: ref, Spec: "SYMMETRIC_DEFAULT"}
 	if want := []keyengine.TakenUp{taken}; !slices.Equal(d.Materials, want) {
-		t.Errorf("takes up %v, want %v", d.Materials, want)
+		t.Errorf("accepted materials are %v, want %v", d.Materials, want)
 	}
 	if got := eu.view().NextLeaf(); got != next+1 {
-		t.Errorf("next leaf is %d, want the one after that of the material taken up, %d", got, next)
+		t.Errorf("next leaf is %d, want one more than %d", got, next)
 	}
 	if d, err = w.decide(eu, "", c); err != nil || len(d.Materials) != 0 || len(d.Events) != 0 {
 		t.Errorf("the second time: %+v, %v", d, err)
@@ -132,7 +132,7 @@ func TestRejectedReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 	if eu.view().Keys(account) != 0 {
-		t.Error("the refused replica counts")
+		t.Error("the rejected replica counts toward the quota")
 	}
 	w.converge(t)
 	w.must(t, "us-east-1", "ReplicateKey", `{"KeyId":"$k1","ReplicaRegion":"eu-west-1"}`)
@@ -199,14 +199,14 @@ func TestSharedLevel(t *testing.T) {
 		events int
 		want   uint32
 	}{
-		{"before its own level a Region notes no others", see("eu-west-1", 1, 2), 1, 1},
-		{"the own level alone", keyengine.RaiseLevel{Level: keyengine.Level2}, 1, 1},
+		{"peer levels are ignored below Level2", see("eu-west-1", 1, 2), 1, 1},
+		{"only the local level is raised", keyengine.RaiseLevel{Level: keyengine.Level2}, 1, 1},
 		{"one of two", see("eu-west-1", 1, 2), 1, 1},
 		{"all", see("ap-southeast-2", 1, 3), 2, 2},
 		{"again", see("ap-southeast-2", 1, 3), 0, 2},
-		{"a new life that does not say", see("eu-west-1", 2, 0), 1, 2},
-		{"the new life is older", see("eu-west-1", 2, 1), 1, 1},
-		{"the life that is over", see("eu-west-1", 1, 2), 0, 1},
+		{"a new life announces no level", see("eu-west-1", 2, 0), 1, 2},
+		{"the new life has a lower level", see("eu-west-1", 2, 1), 1, 1},
+		{"a stale life is ignored", see("eu-west-1", 1, 2), 0, 1},
 	} {
 		d, err := w.decide(us, "", step.c)
 		if got := us.view().SharedLevel(all); err != nil || len(d.Events) != step.events || got != step.want {
@@ -256,13 +256,13 @@ func TestWorkIndexes(t *testing.T) {
 		t.Error("the rotation is due at another time")
 	}
 	if got := slices.Collect(us.view().Obligations("eu-west-1")); !slices.Equal(got, []keyengine.Ref{ref}) {
-		t.Errorf("owes %v", got)
+		t.Errorf("pending replication: %v", got)
 	}
 	if got, ok := keyengine.FamilyOfRow([]byte("f/" + ref.String())); !ok || got != ref {
 		t.Errorf("family of row: %v", got)
 	}
 	if _, ok := keyengine.FamilyOfRow([]byte("a/" + ref.String())); ok {
-		t.Error("an alias is no family")
+		t.Error("FamilyOfRow accepted an alias row")
 	}
 	f := w.facts(account)
 	if got, spec, err := us.view().Resolve(f, "DescribeKey", ref.KeyID); err != nil || got != ref || spec != "SYMMETRIC_DEFAULT" {
@@ -316,6 +316,6 @@ func TestDataPlane(t *testing.T) {
 		t.Errorf("disabled: %v", err)
 	}
 	if _, err := us.view().UseForCiphertext(w.facts(account), "Decrypt", &id, other); codeOf(err) != kmsapi.IncorrectKeyException {
-		t.Errorf("the ciphertext comes before the state: %v", err)
+		t.Errorf("IncorrectKeyException must precede the state error: %v", err)
 	}
 }

@@ -133,11 +133,11 @@ shares:
 		}
 	}
 	if ids := list(t, w, account, d, `"OTHER_ACCOUNTS_VIA_RAM"`); len(ids) != 0 {
-		t.Errorf("the owner is shared its own: %v", ids)
+		t.Errorf("the owner's own keys are listed as shared: %v", ids)
 	}
 	_, err := w.attempt(t, s, w.caller(t, policy.Root, "root", other, nil), "ListKeys", `{"ResourceOwners":["OTHER_ACCOUNTS_VIA_RAM"],"Marker":"nonsense"}`)
 	if codeOf(err) != kmsapi.InvalidMarkerException {
-		t.Errorf("a marker of nothing: %v", err)
+		t.Errorf("invalid marker: %v", err)
 	}
 }
 

@@ -86,6 +86,6 @@ func TestKeyStateTableIsComplete(t *testing.T) {
 		delete(rows, op.Name)
 	}
 	for name := range rows {
-		t.Errorf("%s is no operation", name)
+		t.Errorf("%s is not a KMS operation", name)
 	}
 }

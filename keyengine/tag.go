@@ -87,7 +87,7 @@ func invalidTagRune(r rune) bool {
 }
 
 func invalidTag(part, text string) error {
-	return apiError(kmsapi.TagException, "Invalid tag %s '%s': tags have letters, digits, white space and _ . : / = + - @", part, text)
+	return apiError(kmsapi.TagException, "Invalid tag %s '%s': tags may contain only letters, digits, white space and _ . : / = + - @", part, text)
 }
 
 func apiTags(tags []family.Tag) []kmsapi.Tag {

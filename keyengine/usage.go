@@ -43,7 +43,7 @@ type KeyUsed struct {
 
 func (c RecordUse) decide(d *draft) (any, error) {
 	if len(c.Uses) > MaxUses {
-		return nil, apiError(kmsapi.ValidationException, "%d uses are more than %d", len(c.Uses), MaxUses)
+		return nil, apiError(kmsapi.ValidationException, "usage report has %d entries, more than the maximum of %d", len(c.Uses), MaxUses)
 	}
 	newest := map[Ref]Use{}
 	var order []Ref
@@ -74,7 +74,7 @@ func (c RecordUse) decide(d *draft) (any, error) {
 
 func (d *draft) checkUse(u Use) error {
 	if !TracksUse(u.Operation) || u.RequestID == "" || len(u.RequestID) > maxRequestID {
-		return apiError(kmsapi.ValidationException, "not a use of a key")
+		return apiError(kmsapi.ValidationException, "usage report has an untracked operation or an invalid request ID")
 	}
 	return d.checkRef(u.Ref())
 }

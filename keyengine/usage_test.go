@@ -56,12 +56,12 @@ func TestRecordUseValidation(t *testing.T) {
 	w.must(t, "us-east-1", "CreateKey", `{}`)
 	good := keyengine.Use{Account: account, KeyID: w.names["$k1"], Operation: "Sign", At: start, RequestID: "r-1"}
 	for name, corrupt := range map[string]func(*keyengine.Use){
-		"operation":       func(u *keyengine.Use) { u.Operation = "DescribeKey" },
-		"no operation":    func(u *keyengine.Use) { u.Operation = "" },
-		"account":         func(u *keyengine.Use) { u.Account = "../1" },
-		"key":             func(u *keyengine.Use) { u.KeyID = "alias/a" },
-		"no request":      func(u *keyengine.Use) { u.RequestID = "" },
-		"endless request": func(u *keyengine.Use) { u.RequestID = strings.Repeat("r", 65) },
+		"operation":            func(u *keyengine.Use) { u.Operation = "DescribeKey" },
+		"no operation":         func(u *keyengine.Use) { u.Operation = "" },
+		"account":              func(u *keyengine.Use) { u.Account = "../1" },
+		"key":                  func(u *keyengine.Use) { u.KeyID = "alias/a" },
+		"no request":           func(u *keyengine.Use) { u.RequestID = "" },
+		"oversized request ID": func(u *keyengine.Use) { u.RequestID = strings.Repeat("r", 65) },
 	} {
 		bad := good
 		corrupt(&bad)
@@ -78,7 +78,7 @@ func TestRecordUseValidation(t *testing.T) {
 		t.Errorf("too many: %v", err)
 	}
 	if d, err := w.decide(w.byRegion["us-east-1"], "", keyengine.RecordUse{Uses: many[1:]}); err != nil || len(d.Events) != 1 || len(d.Events[0].(keyengine.KeyUsed).Uses) != 1 {
-		t.Errorf("as many as may be, of one key: %+v, %v", d.Events, err)
+		t.Errorf("maximum batch for one key: %+v, %v", d.Events, err)
 	}
 }
 

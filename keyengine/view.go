@@ -189,14 +189,14 @@ func CheckIndexes(r rows.Reader, p Place) []string {
 		for _, k := range append(obligationRows(p, ref, l), dueRows(p, ref, l)...) {
 			want[string(k)] = true
 			if _, ok := r.Get(k); !ok {
-				problems = append(problems, "missing index row of "+ref.String())
+				problems = append(problems, "missing index row for key "+ref.String())
 			}
 		}
 	}
 	for _, prefix := range []string{prefixObligation, prefixDue} {
 		for k := range r.Scan([]byte(prefix), nil) {
 			if !want[string(k)] {
-				problems = append(problems, "index row without cause under "+prefix)
+				problems = append(problems, "orphaned index row under "+prefix)
 			}
 		}
 	}

@@ -405,7 +405,7 @@ func (w *fixture) converge(t tb) {
 			return
 		}
 	}
-	t.Fatal("messages without end")
+	t.Fatal("replication did not converge")
 }
 
 // runDue runs all scheduled work that is due in a Region and returns the events.

@@ -22,7 +22,7 @@ func handler(service *fake, log io.Writer) *Handler {
 	n := 0
 	return New(Config{
 		Dispatch: service.dispatch,
-		Verifier: trusting{},
+		Verifier: trustingVerifier{},
 		Node:     "eu-west-1/2",
 		MaxBody:  200,
 		Log:      slog.New(slog.NewTextHandler(log, nil)),
@@ -33,8 +33,8 @@ func handler(service *fake, log io.Writer) *Handler {
 	})
 }
 
-// Each block is a request as on the wire, and its answer. An error line of the log is shown without
-// its stack.
+// Each test case is a raw HTTP request followed by the expected response and log line. Stack traces
+// are elided.
 func TestGolden(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -89,7 +89,7 @@ func logged(log string) string {
 	return "log: level=" + strings.TrimSpace(line) + "\n"
 }
 
-// A forwarded request is answered as if it had come to this node itself.
+// A forwarded request is served exactly like one received directly.
 func TestForwardedRequest(t *testing.T) {
 	service := &fake{}
 	received := handler(service, io.Discard)
@@ -111,13 +111,12 @@ func TestForwardedRequest(t *testing.T) {
 	}
 }
 
-// TestOneLineForACallThatFailed counts the log lines of calls that ended with 500 and more, by caller and by the way
-// they came.
-func TestOneLineForACallThatFailed(t *testing.T) {
+// TestServerErrorIsLoggedOnce checks which failures are logged, for direct and forwarded requests.
+func TestServerErrorIsLoggedOnce(t *testing.T) {
 	for _, tc := range []struct {
 		key, target string
 		forwarded   bool
-		want        string // of the line; empty: there is none
+		want        string // expected log text; empty if nothing is logged
 	}{
 		{key: "unavailable", want: "level=WARN msg=request request=the-id operation=DescribeKey account=1 status=500 code=KeyUnavailableException"},
 		{key: "unavailable", forwarded: true},
@@ -164,7 +163,7 @@ func TestObserve(t *testing.T) {
 	}
 }
 
-// Whatever is sent, the answer is one that an SDK understands.
+// FuzzHandler checks that every request gets a response that an SDK can parse.
 func FuzzHandler(f *testing.F) {
 	f.Add("POST", "/", "TrentService.DescribeKey", "1", "strong", []byte(`{"KeyId":"markup"}`))
 	f.Add("POST", "/", "TrentService.Encrypt", "1", "", []byte(`{"KeyId":"k","Plaintext":"AAEC","EncryptionContext":{"a":"b"}}`))
@@ -188,10 +187,10 @@ func FuzzHandler(f *testing.F) {
 				t.Errorf("answer is %q", w.Body)
 			}
 		case 400, 404, 413, 500:
-			var fault struct {
+			var apiErr struct {
 				Type string `json:"__type"`
 			}
-			if err := json.Unmarshal(w.Body.Bytes(), &fault); err != nil || fault.Type == "" {
+			if err := json.Unmarshal(w.Body.Bytes(), &apiErr); err != nil || apiErr.Type == "" {
 				t.Errorf("fault is %q: %v", w.Body, err)
 			}
 		default:
@@ -201,7 +200,7 @@ func FuzzHandler(f *testing.F) {
 }
 
 func BenchmarkEncrypt(b *testing.B) {
-	h := New(Config{Dispatch: new(fake).dispatch, Verifier: trusting{}, RequestID: func() string { return "r" }})
+	h := New(Config{Dispatch: new(fake).dispatch, Verifier: trustingVerifier{}, RequestID: func() string { return "r" }})
 	q := Request{Raw: kmsapi.Raw{
 		Header: http.Header{"X-Amz-Target": {"TrentService.Encrypt"}, "Authorization": {"1"}},
 		Body:   []byte(`{"KeyId":"1234abcd-12ab-34cd-56ef-1234567890ab","Plaintext":"` + strings.Repeat("QUFB", 20) + `","EncryptionContext":{"a":"b"}}`),

@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// fake is a service whose answer depends on the key's name.
+// fake is a KMS service whose behavior is selected by the key ID.
 type fake struct{ calls []*kmsapi.Call }
 
 func (f *fake) dispatch(_ context.Context, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (any, error) {
@@ -83,7 +83,7 @@ func (f *fake) createKey(call *kmsapi.Call, in *kmsapi.CreateKeyRequest) (any, e
 	}}, nil
 }
 
-// encrypt answers with the plaintext turned round.
+// encrypt returns the reversed plaintext as the ciphertext.
 func encrypt(in *kmsapi.EncryptRequest) *kmsapi.EncryptResponse {
 	blob := make([]byte, len(in.Plaintext))
 	for i, b := range in.Plaintext {
@@ -92,10 +92,10 @@ func encrypt(in *kmsapi.EncryptRequest) *kmsapi.EncryptResponse {
 	return &kmsapi.EncryptResponse{KeyId: in.KeyId, CiphertextBlob: blob, EncryptionAlgorithm: in.EncryptionAlgorithm}
 }
 
-// trusting believes the Authorization header's word.
-type trusting struct{}
+// trustingVerifier treats the Authorization header as the caller's account ID.
+type trustingVerifier struct{}
 
-func (trusting) VerifyCall(r kmsapi.Raw) (sigv4.Signed, *kmsapi.Fault) {
+func (trustingVerifier) VerifyCall(r kmsapi.Raw) (sigv4.Signed, *kmsapi.Fault) {
 	account := http.Header(r.Header).Get("Authorization")
 	if account == "" {
 		return sigv4.Signed{}, kmsapi.Errorf(kmsapi.MissingAuthenticationTokenException, "Missing Authentication Token")

@@ -19,20 +19,20 @@ import (
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// pipes is a listener whose connections dial makes.
-type pipes struct {
+// pipeListener is a listener for in-memory connections created by its dial method.
+type pipeListener struct {
 	net.Listener
 	conns  chan net.Conn
 	closed chan struct{}
 }
 
-func (l pipes) dial(context.Context, string, string) (net.Conn, error) {
+func (l pipeListener) dial(context.Context, string, string) (net.Conn, error) {
 	near, far := net.Pipe()
 	l.conns <- far
 	return near, nil
 }
 
-func (l pipes) Accept() (net.Conn, error) {
+func (l pipeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
 		return c, nil
@@ -41,37 +41,38 @@ func (l pipes) Accept() (net.Conn, error) {
 	}
 }
 
-func (l pipes) Close() error {
+func (l pipeListener) Close() error {
 	close(l.closed)
 	return nil
 }
 
-// TestSDKRepeatsWhatComesTooLate has a dozen of AWS's clients of one account call at once where a call takes 0.4 s. Some are refused because
-// they would wait for too long, and all succeed in the end, by nothing but the client's own repetitions.
-func TestSDKRepeatsWhatComesTooLate(t *testing.T) {
+// TestSDKRetriesWhenOverloaded overloads one account's fair queue with 12 SDK clients. Some
+// requests must be throttled, and all must eventually succeed through the SDK's own retries.
+func TestSDKRetriesWhenOverloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		turns := httpserver.NewFairQueue(1)
-		// Else the scheduler would decide how many first calls wait in the strangers' line, and two lines may both stay short.
-		turns.Know("111122223333", "111122223333")
-		refused := 0 // by one at a time
+		queue := httpserver.NewFairQueue(1)
+		// Register the key first. Otherwise requests could split between the account's queue and
+		// the unknown-key queue, and neither might overload.
+		queue.Know("111122223333", "111122223333")
+		throttled := 0 // guarded by mu
 		var mu sync.Mutex
 		h := New(Config{
 			Dispatch: new(fake).dispatch, RequestID: uuid.NewString,
 			Verifier: &sigv4.Verifier{Credentials: sigv4.Development("aws"), Now: time.Now, Regions: func(string) bool { return true }},
 			Admit: func(*kmsapi.Operation, *kmsapi.Call, kmsapi.Input) *kmsapi.Fault {
-				time.Sleep(400 * time.Millisecond) // in virtual time
+				time.Sleep(400 * time.Millisecond)
 				return nil
 			},
 			Observe: func(o Outcome) {
 				mu.Lock()
 				defer mu.Unlock()
 				if o.Code == kmsapi.ThrottlingException {
-					refused++
+					throttled++
 				}
 			},
 		})
-		s := httpserver.New(httpserver.Config{Handler: h, Turns: turns})
-		l := pipes{conns: make(chan net.Conn), closed: make(chan struct{})}
+		s := httpserver.New(httpserver.Config{Handler: h, Turns: queue})
+		l := pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 		go func() { _ = s.Serve(l) }()
 		transport := &http.Transport{DialContext: l.dial}
 		var all sync.WaitGroup
@@ -89,10 +90,10 @@ func TestSDKRepeatsWhatComesTooLate(t *testing.T) {
 			})
 		}
 		all.Wait()
-		if refused == 0 {
+		if throttled == 0 {
 			t.Error("no call was refused: there was nothing to repeat")
 		}
-		t.Logf("%d refusals", refused)
+		t.Logf("%d refusals", throttled)
 		transport.CloseIdleConnections()
 		s.Close()
 	})

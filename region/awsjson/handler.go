@@ -17,55 +17,56 @@ import (
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// DefaultMaxBody is the limit on bodies unless the Config says otherwise.
+// DefaultMaxBody is the default request body limit, in bytes.
 const DefaultMaxBody = 1 << 20
 
-// A Verifier finds the signer of a request, and the Region that it was signed for.
+// A Verifier authenticates a request and returns its signer and the Region it was signed for.
 type Verifier interface {
 	VerifyCall(kmsapi.Raw) (sigv4.Signed, *kmsapi.Fault)
 }
 
-// Config is what a Handler needs.
+// Config configures a Handler.
 type Config struct {
 	Verifier Verifier
-	// Dispatch answers a validated call. An error that a caller may see is a *kmsapi.Fault; any other is a defect or a
-	// failure inside and reaches the caller as KMSInternalException without its text.
+	// Dispatch executes a validated request. A *kmsapi.Error is returned to the client. Any other
+	// error is logged and reported as a generic KMSInternalException.
 	Dispatch func(ctx context.Context, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (any, error)
-	// Admit, if set, may refuse a validated call, such as one too many.
+	// Admit, if set, can reject a validated request, for example to enforce a quota.
 	Admit func(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) *kmsapi.Fault
-	// RequestID makes the id of a request, a UUID.
+	// RequestID generates a request ID, which is a UUID.
 	RequestID func() string
-	// Node names this node in answers.
+	// Node is this node's name, sent in the X-Meridian-Node response header.
 	Node string
-	// Log gets internal failures as errors, other answers of 500 and more as warnings (once: by the node that the caller
-	// reached), and each request at level debug; nil discards.
+	// Log receives internal failures at error level, other 5xx responses at warning level (only on
+	// the node that the client contacted), and all other requests at debug level. It may be nil.
 	Log *slog.Logger
-	// MaxBody limits bodies in bytes; zero means DefaultMaxBody.
+	// MaxBody is the request body limit in bytes. Zero means DefaultMaxBody.
 	MaxBody int64
-	// Observe, if set, is told how each request ended.
+	// Observe, if set, is called with the outcome of every request.
 	Observe func(Outcome)
 }
 
-// An Outcome is how a request ended.
+// An Outcome describes a completed request, for metrics and auditing.
 type Outcome struct {
-	// Operation is empty if the request named none that exists.
+	// Operation is empty if the request did not name a known operation.
 	Operation string
-	// Code is the fault's code; empty after success.
+	// Code is the API error code, or empty on success.
 	Code   string
 	Status int
 	Took   time.Duration
 
-	// Call is the call; its Caller is empty if no signature was verified.
+	// Call is the request's metadata. Call.Caller is empty unless the signature was verified.
 	Call *kmsapi.Call
-	// Input is the request, nil if it was not decoded; Output what was answered, nil if there is no output.
+	// Input is nil if the request was not decoded. Output is nil if the operation returned none.
 	Input  kmsapi.Input
 	Output any
-	// Fault is what was answered instead of an output; nil after success.
+	// Fault is the API error returned to the client, or nil on success.
 	Fault *kmsapi.Fault
 }
 
-// Undecided is what is to be recorded of a call that was refused before a Region could decide about it: by the node that its caller
-// reached. A call without a valid signature is not recorded: strangers must not fill disks.
+// AuditRejection returns the audit entry for a request that was rejected before the Region could
+// audit it. ok is false for forwarded requests, which the receiving node audits, and for
+// unauthenticated ones, which could otherwise fill the disk.
 func (o *Outcome) Undecided(now func() int64) (c audit.Call, ok bool) {
 	op, known := kmsapi.Lookup(o.Operation)
 	if !known || o.Call.Recorded || o.Call.Forwarded || o.Call.Caller.Account == "" {
@@ -74,15 +75,15 @@ func (o *Outcome) Undecided(now func() int64) (c audit.Call, ok bool) {
 	return audit.Call{Operation: op, Call: o.Call, Input: o.Input, Output: o.Output, Fault: o.Fault, At: now()}, true
 }
 
-// A Handler serves requests. New makes one.
+// A Handler serves KMS API requests. Create one with New.
 type Handler struct {
-	config Config
-	always http.Header // of every answer
+	config       Config
+	commonHeader http.Header // headers sent with every response
 }
 
 var _ http.Handler = (*Handler)(nil)
 
-// New makes a Handler.
+// New returns a Handler with the given configuration.
 func New(config Config) *Handler {
 	if config.MaxBody == 0 {
 		config.MaxBody = DefaultMaxBody
@@ -90,7 +91,7 @@ func New(config Config) *Handler {
 	if config.Log == nil {
 		config.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Handler{config: config, always: http.Header{
+	return &Handler{config: config, commonHeader: http.Header{
 		"Content-Type":  {ContentType},
 		"Cache-Control": {"no-cache, no-store, must-revalidate, private"},
 		"Expires":       {"0"},
@@ -99,30 +100,30 @@ func New(config Config) *Handler {
 	}}
 }
 
-// A Request is a request taken off its transport.
+// A Request is an API request, independent of its transport.
 type Request struct {
-	// ID is the request id; empty lets the handler make one.
+	// ID is the request ID. If it is empty, the handler generates one.
 	ID string
-	// Raw is the request as its client sent it.
+	// Raw is the request exactly as the client sent it.
 	Raw kmsapi.Raw
-	// Forwarded is set if another node sent it on.
+	// Forwarded is true if another node forwarded the request.
 	Forwarded bool
-	// SourceIP is the address of the sender; empty if that is not known.
+	// SourceIP is the client's IP address, or empty if unknown.
 	SourceIP string
-	// Answer gets the headers of the answer; nil: they get a map of their own.
+	// Answer receives the response headers. If it is nil, a new map is allocated.
 	Answer http.Header
-	// Room is where the body of the answer goes if it fits: an empty slice.
+	// Room is an optional empty slice whose capacity is reused for the response body.
 	Room []byte
 }
 
-// An Answer is a response before it is put on its transport.
+// A Response is an API response, independent of its transport.
 type Answer struct {
 	Status int
 	Header http.Header
 	Body   []byte
 }
 
-// Handle answers a request. It never panics, whatever the service does.
+// Handle serves one request. A panic in Dispatch becomes an internal error response.
 func (h *Handler) Handle(ctx context.Context, q Request) Answer {
 	start := time.Now()
 	if q.ID == "" {
@@ -135,22 +136,22 @@ func (h *Handler) Handle(ctx context.Context, q Request) Answer {
 	var body []byte
 	var err error
 	if ok {
-		in, out, body, err = h.perform(ctx, op, call, q.Room)
+		in, out, body, err = h.execute(ctx, op, call, q.Room)
 	} else {
 		op, err = &kmsapi.Operation{}, &kmsapi.Fault{Code: kmsapi.UnknownOperationException}
 	}
 	status := http.StatusOK
 	if err != nil {
-		status, body = h.refuse(call, op.Name, in, err, start)
+		status, body = h.errorResponse(call, op.Name, in, err, start)
 	} else {
 		h.finish(Outcome{Operation: op.Name, Status: status, Took: time.Since(start), Call: call, Input: in, Output: out}, slog.LevelDebug)
 	}
 	return Answer{Status: status, Header: h.header(q.Answer, call), Body: body}
 }
 
-// perform goes from the received request to the service's output and the body that says it. It returns the input, too, as
-// soon as it is decoded.
-func (h *Handler) perform(ctx context.Context, op *kmsapi.Operation, call *kmsapi.Call, room []byte) (in kmsapi.Input, out any, body []byte, err error) {
+// execute validates and dispatches a request and encodes its output. It returns the decoded input
+// even on error.
+func (h *Handler) execute(ctx context.Context, op *kmsapi.Operation, call *kmsapi.Call, buf []byte) (in kmsapi.Input, out any, body []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			out, err = nil, &panicError{panics.Details(p)}
@@ -160,16 +161,17 @@ func (h *Handler) perform(ctx context.Context, op *kmsapi.Operation, call *kmsap
 		return in, nil, nil, err
 	}
 	if out, err = h.config.Dispatch(ctx, op, call, in); err == nil && out != nil {
-		body, err = encode(room, out)
+		body, err = encode(buf, out)
 	}
 	return in, out, body, err
 }
 
-// admit checks a request in AWS's order, and returns the input as soon as it is decoded.
+// admit authenticates, decodes and validates a request, in the same order as AWS. It returns the
+// decoded input even if a later check fails.
 func (h *Handler) admit(op *kmsapi.Operation, call *kmsapi.Call) (in kmsapi.Input, err error) {
-	signed, fault := h.config.Verifier.VerifyCall(call.Raw)
-	if fault != nil {
-		return nil, fault
+	signed, apiErr := h.config.Verifier.VerifyCall(call.Raw)
+	if apiErr != nil {
+		return nil, apiErr
 	}
 	call.Caller, call.Identity, call.Region = signed.Caller, signed.Identity, signed.Region
 	call.Signature, call.SignedAt, call.BodyHash = signed.Signature, signed.At, signed.BodyHash
@@ -184,14 +186,14 @@ func (h *Handler) admit(op *kmsapi.Operation, call *kmsapi.Call) (in kmsapi.Inpu
 		return decoded, err
 	}
 	if h.config.Admit != nil {
-		if fault := h.config.Admit(op, call, decoded); fault != nil {
-			return decoded, fault
+		if apiErr := h.config.Admit(op, call, decoded); apiErr != nil {
+			return decoded, apiErr
 		}
 	}
 	return decoded, nil
 }
 
-// operationName takes the operation's name from the target header, empty if there is none.
+// operationName returns the operation named by the X-Amz-Target header, or "".
 func operationName(header http.Header) string {
 	targets := header["X-Amz-Target"]
 	if len(targets) != 1 {
@@ -204,13 +206,12 @@ func operationName(header http.Header) string {
 	return name
 }
 
-// encode writes an output as JSON. Go's default of escaping <, > and & would be correct too, but is
-// not what AWS sends.
-func encode(room []byte, out any) ([]byte, error) {
-	if answer, ok := kmsapi.Append(room, out); ok {
-		return answer, nil
+// encode encodes out as JSON, appending to buf if possible. Like AWS, it does not escape <, > or &.
+func encode(buf []byte, out any) ([]byte, error) {
+	if body, ok := kmsapi.Append(buf, out); ok {
+		return body, nil
 	}
-	var body bytes.Buffer // of a fault, or an answer that is JSON already
+	var body bytes.Buffer // slow path for errors and pre-encoded JSON
 	enc := json.NewEncoder(&body)
 	enc.SetEscapeHTML(false)
 	if err := enc.Encode(out); err != nil {
@@ -219,44 +220,46 @@ func encode(room []byte, out any) ([]byte, error) {
 	return bytes.TrimSuffix(body.Bytes(), []byte("\n")), nil
 }
 
-// panicError is a panic of the service.
+// panicError wraps a panic recovered while serving a request.
 type panicError struct{ details slog.Attr }
 
 // Error implements error.
 func (*panicError) Error() string { return "panic" }
 
-// refuse answers with a fault; what is no fault becomes one that tells the caller nothing.
-func (h *Handler) refuse(call *kmsapi.Call, operation string, in kmsapi.Input, err error, start time.Time) (status int, body []byte) {
-	var fault *kmsapi.Fault
-	said := !errors.As(err, &fault) || fault == nil
-	if said {
-		fault = kmsapi.Errorf(kmsapi.KMSInternalException, "The request was rejected because of an internal failure. The request can be retried.")
+// errorResponse logs a failed request and builds its response. Errors other than API errors become
+// a generic KMSInternalException, so that no internal detail leaks.
+func (h *Handler) errorResponse(call *kmsapi.Call, operation string, in kmsapi.Input, err error, start time.Time) (status int, body []byte) {
+	var apiErr *kmsapi.Fault
+	internal := !errors.As(err, &apiErr) || apiErr == nil
+	if internal {
+		apiErr = kmsapi.Errorf(kmsapi.KMSInternalException, "The request was rejected because of an internal failure. The request can be retried.")
 		h.logFailure(call, operation, err)
 	}
-	status = fault.StatusCode()
+	status = apiErr.StatusCode()
 	level := slog.LevelDebug
-	if status >= http.StatusInternalServerError && !said && !call.Forwarded { // the node that the caller reached says it
+	if status >= http.StatusInternalServerError && !internal && !call.Forwarded { // log once, on the node that the client contacted
 		level = slog.LevelWarn
 	}
 	h.finish(Outcome{
-		Operation: operation, Code: fault.Code, Status: status, Took: time.Since(start), Call: call, Input: in, Fault: fault,
+		Operation: operation, Code: apiErr.Code, Status: status, Took: time.Since(start), Call: call, Input: in, Fault: apiErr,
 	}, level)
-	return status, faultBody(fault)
+	return status, errorBody(apiErr)
 }
 
-// faultBody writes a fault as AWS does: without a message where there is none, and with a capital in denials.
-func faultBody(fault *kmsapi.Fault) []byte {
-	said := struct {
+// errorBody encodes an API error as AWS does: an empty message is omitted, and
+// AccessDeniedException capitalizes the "Message" key.
+func errorBody(apiErr *kmsapi.Fault) []byte {
+	payload := struct {
 		Type    string `json:"__type"`
 		Message string `json:"message,omitempty"`
 		Denial  string `json:"Message,omitempty"`
-	}{Type: fault.Code, Message: fault.Message}
-	if fault.Code == kmsapi.AccessDeniedException {
-		said.Message, said.Denial = "", fault.Message
+	}{Type: apiErr.Code, Message: apiErr.Message}
+	if apiErr.Code == kmsapi.AccessDeniedException {
+		payload.Message, payload.Denial = "", apiErr.Message
 	}
-	body, err := encode(nil, said)
+	body, err := encode(nil, payload)
 	if err != nil {
-		panic(err) // two strings always encode
+		panic(err) // strings always encode
 	}
 	return body
 }
@@ -274,20 +277,20 @@ func (h *Handler) logFailure(call *kmsapi.Call, operation string, err error) {
 	h.config.Log.Error("request failed", attributes...)
 }
 
-// reason is what a fault of the service says, for the log. What it says about a caller's mistake may repeat what the
-// caller sent, and is left out.
-func reason(f *kmsapi.Fault) string {
+// loggableMessage returns the message of a 5xx error. Messages of client errors are omitted from
+// the log because they may echo request data.
+func loggableMessage(f *kmsapi.Fault) string {
 	if f == nil || f.StatusCode() < http.StatusInternalServerError {
 		return ""
 	}
 	return f.Message
 }
 
-// finish logs how a request ended, and calls Observe.
+// finish logs a request's outcome and passes it to Config.Observe.
 func (h *Handler) finish(o Outcome, level slog.Level) {
 	if h.config.Log.Enabled(context.Background(), level) {
 		h.config.Log.Log(context.Background(), level, "request", "request", o.Call.RequestID, "operation", o.Operation,
-			"account", o.Call.Caller.Account, "status", o.Status, "code", o.Code, "why", reason(o.Fault), "took", o.Took)
+			"account", o.Call.Caller.Account, "status", o.Status, "code", o.Code, "why", loggableMessage(o.Fault), "took", o.Took)
 	}
 	if h.config.Observe != nil {
 		h.config.Observe(o)

@@ -10,8 +10,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Headers of Meridian's own. Node, Account (the caller's) and Session are answers'; Consistency is a request's and
-// Session may be sent back in one.
+// HTTP headers. Node, Account (the caller's), Session and RequestID are set on responses. Clients
+// may send Consistency, and may echo Session for read-your-writes consistency.
 const (
 	NodeHeader        = "X-Meridian-Node"
 	SessionHeader     = "X-Meridian-Session"
@@ -20,11 +20,11 @@ const (
 	RequestIDHeader   = "X-Amzn-Requestid"
 )
 
-// ContentType is the media type of requests and answers.
+// ContentType is the media type of requests and responses.
 const ContentType = "application/x-amz-json-1.1"
 
-// NewRequest is the request of a call as clients send it to an address, or to a URL, before it is signed. Headers alternate names and
-// values; one without a value is left out.
+// NewRequest builds an unsigned API request to addr, which is host:port or a URL. headers
+// alternates names and values; headers with an empty value are omitted.
 func NewRequest(ctx context.Context, addr, operation string, input []byte, headers ...string) (*http.Request, error) {
 	if !strings.Contains(addr, "://") {
 		addr = "http://" + addr
@@ -43,22 +43,23 @@ func NewRequest(ctx context.Context, addr, operation string, input []byte, heade
 	return r, nil
 }
 
-// Bounds of headers, in bytes: of one that goes into the call, and of one that policies compare.
+// Header size limits in bytes: maxHeader for Meridian's own headers, and maxConditionHeader for
+// those used in policy conditions.
 const (
-	maxHeader   = 256
-	maxCompared = 2048
+	maxHeader          = 256
+	maxConditionHeader = 2048
 )
 
-// readHeaders takes the headers that steer a call, and those that policies may ask for.
+// readHeaders copies the consistency headers and those used in policy conditions into call.
 func readHeaders(call *kmsapi.Call) error {
 	for _, h := range [...]struct {
-		name string
-		most int
-		into *string
+		name  string
+		limit int
+		into  *string
 	}{
-		{"User-Agent", maxCompared, &call.UserAgent},
-		{"X-Amz-Source-Arn", maxCompared, &call.SourceARN},
-		{"X-Amz-Source-Account", maxCompared, &call.SourceAccount},
+		{"User-Agent", maxConditionHeader, &call.UserAgent},
+		{"X-Amz-Source-Arn", maxConditionHeader, &call.SourceARN},
+		{"X-Amz-Source-Account", maxConditionHeader, &call.SourceAccount},
 		{ConsistencyHeader, maxHeader, &call.Consistency},
 		{SessionHeader, maxHeader, &call.Session},
 	} {
@@ -66,12 +67,13 @@ func readHeaders(call *kmsapi.Call) error {
 		if len(values) == 0 {
 			continue
 		}
-		*h.into = values[0] // the record of a call that is refused names its agent, too
-		if len(values) > 1 || len(values[0]) > h.most {
-			return kmsapi.Errorf(kmsapi.ValidationException, "The header %s must be sent once and be no longer than %d bytes.", h.name, h.most)
+		*h.into = values[0] // set first, so that a rejection is audited with it
+		if len(values) > 1 || len(values[0]) > h.limit {
+			return kmsapi.Errorf(kmsapi.ValidationException, "The header %s must be sent once and be no longer than %d bytes.", h.name, h.limit)
 		}
 	}
-	// Clients that are no AWS SDK may send anything here; it then just does not tie attempts together.
+	// Ignore a malformed invocation ID, since non-SDK clients may send anything. Their retries are
+	// then not deduplicated.
 	if ids := call.Raw.Header["Amz-Sdk-Invocation-Id"]; len(ids) == 1 && isUUID(ids[0]) {
 		call.InvocationID = ids[0]
 	}
@@ -96,18 +98,18 @@ func isUUID(s string) bool {
 	return true
 }
 
-// header adds the headers of an answer to those that are there.
+// header adds the response headers for call to header, allocating the map if it is nil.
 func (h *Handler) header(header http.Header, call *kmsapi.Call) http.Header {
 	if header == nil {
 		header = http.Header{}
 	}
-	maps.Copy(header, h.always)
+	maps.Copy(header, h.commonHeader)
 	header[RequestIDHeader] = []string{call.RequestID}
 	if account := call.Caller.Account; account != "" {
 		header[AccountHeader] = []string{account}
 	}
-	for _, said := range call.Reply {
-		header.Set(said.Name, said.Value)
+	for _, field := range call.Reply {
+		header.Set(field.Name, field.Value)
 	}
 	return header
 }

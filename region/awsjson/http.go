@@ -12,19 +12,19 @@ import (
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
-// requestEntityTooLarge is what AWS's front ends call a body over the limit.
+// requestEntityTooLarge is the error code that AWS uses for an oversized body.
 const requestEntityTooLarge = "RequestEntityTooLargeException"
 
-// ServeHTTP implements [http.Handler]. A request id that is in the header of the answer already counts: so a handler before this one passes on
-// the id from a trusted sender, such as the front door.
+// ServeHTTP implements [http.Handler]. If the response header already has a request ID, that ID is
+// used. Middleware can thus pass on an ID from a trusted sender such as the front door.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost || r.URL.Path != "/" {
 		h.TurnAway(w, &kmsapi.Fault{Code: kmsapi.UnknownOperationException, Status: http.StatusNotFound})
 		return
 	}
-	body, fault := ReadBody(w, r, h.config.MaxBody)
-	if fault != nil {
-		h.TurnAway(w, fault)
+	body, apiErr := ReadBody(w, r, h.config.MaxBody)
+	if apiErr != nil {
+		h.TurnAway(w, apiErr)
 		return
 	}
 	write(w, h.Handle(r.Context(), Request{
@@ -34,9 +34,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}))
 }
 
-// ReadBody reads a body of at most limit bytes. Memory for a short one is taken at once, for a long one as it comes: it
-// costs a sender nothing to claim a length. Half a body is an error: nothing may be done with such a request. It
-// returns when it is the request's turn.
+// ReadBody reads a body of at most limit bytes and then waits for the request's fair-queue slot. A
+// truncated body is an error. Only small bodies are preallocated, because a client can claim any
+// Content-Length for free.
 func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) (body []byte, _ *kmsapi.Fault) {
 	var err error
 	if n := r.ContentLength; n > 0 && n <= min(limit, 16<<10) {
@@ -63,7 +63,7 @@ func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) (body []byte,
 	return nil, kmsapi.Errorf(kmsapi.SerializationException, "Nothing was done: the request body did not arrive to its end.")
 }
 
-// sourceIP is the address at the other end of the connection: no header is believed.
+// sourceIP returns the IP address of the connection's peer. Proxy headers are not trusted.
 func sourceIP(r *http.Request) string {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {
@@ -72,17 +72,17 @@ func sourceIP(r *http.Request) string {
 	return host
 }
 
-// TurnAway answers a request that is not even read.
-func (h *Handler) TurnAway(w http.ResponseWriter, fault *kmsapi.Fault) {
+// Reject responds with an API error without reading the request.
+func (h *Handler) TurnAway(w http.ResponseWriter, apiErr *kmsapi.Fault) {
 	call := &kmsapi.Call{RequestID: h.config.RequestID()}
-	status, body := h.refuse(call, "", nil, fault, time.Now())
+	status, body := h.errorResponse(call, "", nil, apiErr, time.Now())
 	write(w, Answer{Status: status, Header: h.header(w.Header(), call), Body: body})
 }
 
-// write sends an answer whose headers are there.
+// write sends a response whose Header is already w's header map.
 func write(w http.ResponseWriter, a Answer) {
 	a.Header["Content-Length"] = []string{strconv.Itoa(len(a.Body))}
 	w.WriteHeader(a.Status)
-	// An error here means that the client is gone; what was done stays done.
+	// Write fails only if the client has disconnected, and the operation has already taken effect.
 	_, _ = w.Write(a.Body)
 }

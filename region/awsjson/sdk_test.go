@@ -19,7 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// client is AWS's own client, talking to service through the real handler and verifier.
+// client returns an AWS SDK client that reaches service through the real handler and verifier.
 func client(t *testing.T, service *fake, secret string) *kms.Client {
 	t.Helper()
 	server := httptest.NewServer(New(Config{
@@ -112,7 +112,7 @@ func TestSDKErrors(t *testing.T) {
 	}
 }
 
-// A retry of the SDK is recognisable as the same call.
+// An SDK retry keeps its invocation ID and body hash, so it can be deduplicated.
 func TestSDKRetriesUnderOneInvocationID(t *testing.T) {
 	service := &fake{}
 	if _, err := client(t, service, "test").CreateKey(context.Background(), &kms.CreateKeyInput{Description: aws.String("fail once")}); err != nil {

@@ -17,58 +17,62 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// Limits of a forwarded call.
+// Limits on a forwarded request.
 const (
 	MaxAnswer = 4 << 20 // bytes
 	maxWait   = time.Minute
 )
 
-// RequestIDHeader carries the request id that the entry node gave a call.
+// RequestIDHeader carries the request ID assigned by the node that first received the request.
 const RequestIDHeader = "X-Meridian-Request-Id"
 
-// SourceHeader carries the address of the caller, as the entry node or the front door saw it. It counts on their connections alone.
+// SourceHeader carries the client's address as seen by the forwarding node or front door. It is
+// trusted only on the internal port.
 const SourceHeader = "X-Meridian-Source"
 
-// Paths of the calls between nodes.
+// URL paths of the RPCs between nodes.
 const (
-	pathPosition = "/internal/position"
-	pathClock    = "/internal/clock"
-	pathStanding = "/internal/standing"
-	pathUses     = "/internal/uses"
+	pathPosition     = "/internal/position"
+	pathClock        = "/internal/clock"
+	pathMemberStatus = "/internal/standing"
+	pathUses         = "/internal/uses"
 )
 
-// Call is a caller's request as it was received.
+// Call is a client request to forward, exactly as it was received.
 type Call struct {
 	Host      string
-	Query     string // as received
+	Query     string // raw query string
 	Header    http.Header
 	Body      []byte
 	RequestID string
-	Source    string // address of the caller; empty: it is not known
+	Source    string // client address; empty if unknown
 }
 
-// Answer is what another node said to a call.
+// Response is another node's response to a forwarded request.
 type Answer = httpserver.Answer
 
-// Position is the newest record that a caller can have seen, as the leader of a term knows.
+// Position is a ReadIndex result: the leader's term and an upper bound on the log records that any
+// client can have seen.
 type Position struct {
 	Term uint64 `json:"term"`
 	Seq  uint64 `json:"seq"`
 }
 
-// MemberStatus is how a node takes part in its Region's log.
+// MemberStatus describes a node's state as a member of its Region's Raft group.
 type MemberStatus struct {
-	ID      string `json:"id"`      // in the log's membership
-	Last    uint64 `json:"last"`    // newest entry on its disk
-	Joining bool   `json:"joining"` // it has not written down yet that the Region counts on it
-	Level   uint32 `json:"level"`   // the newest feature level that its program knows; 0: the first
-	// Destroyed is the record up to which nothing that the Region erased can be opened with what the node has.
+	ID      string `json:"id"`      // Raft server ID
+	Last    uint64 `json:"last"`    // index of the last Raft entry on disk
+	Joining bool   `json:"joining"` // the node has not yet persisted that it has joined
+	Level   uint32 `json:"level"`   // highest feature level its binary supports; 0 means the first
+	// Destroyed is the log record up to which the node has completed crypto-shredding: it can no
+	// longer decrypt key material deleted at or before that record.
 	Destroyed uint64 `json:"destroyed"`
-	// Audit is where its record of calls ends; zero: it has none, or runs an older program.
+	// Audit is the head of the node's audit log. It is zero if there is none or the node runs an
+	// older release.
 	Audit audit.Head `json:"audit,omitzero"`
 }
 
-// Client makes calls to other nodes of the Region. It is safe for concurrent use.
+// Client sends requests to other nodes of the Region. It is safe for concurrent use.
 type Client struct {
 	port  *Port
 	mu    sync.Mutex
@@ -78,81 +82,81 @@ type Client struct {
 // NewClient returns a Client that dials through port.
 func NewClient(port *Port) *Client { return &Client{port: port, pools: map[string]*ConnPool{}} }
 
-// Close closes the connections that no call is on.
+// Close closes idle connections. Connections in use close when their request finishes.
 func (c *Client) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, w := range c.pools {
-		w.Close()
+	for _, pool := range c.pools {
+		pool.Close()
 	}
 	c.pools = nil
 }
 
-// Forward sends call to the node at addr, headers and body as they are: they are signed. An error
-// means that the outcome is unknown.
+// Forward sends call to the node at addr, preserving its signed headers and body. After an error,
+// the request may or may not have been executed.
 func (c *Client) Forward(ctx context.Context, addr string, call Call) (*Answer, error) {
-	more := http.Header{RequestIDHeader: {call.RequestID}}
-	trace.Depart(ctx, more)
-	return c.ask(ctx, addr, &http.Request{
+	extra := http.Header{RequestIDHeader: {call.RequestID}}
+	trace.Depart(ctx, extra)
+	return c.roundTrip(ctx, addr, &http.Request{
 		Method: http.MethodPost, URL: &url.URL{Path: "/", RawQuery: call.Query}, Host: call.Host, Header: call.Header, RemoteAddr: call.Source,
-	}, call.Body, more)
+	}, call.Body, extra)
 }
 
-// Position asks the node at addr, which must lead, for the newest record that a caller can have seen.
+// Position requests a read index from the node at addr, which must be the leader.
 func (c *Client) Position(ctx context.Context, addr string) (Position, error) {
 	return get[Position](ctx, c, addr, pathPosition)
 }
 
-// Clock asks the node at addr for its wall clock, ms since 1970 UTC.
+// Clock returns the clock of the node at addr, in Unix milliseconds.
 func (c *Client) Clock(ctx context.Context, addr string) (int64, error) {
 	return get[int64](ctx, c, addr, pathClock)
 }
 
-// Standing asks the node at addr for its MemberStatus.
+// MemberStatus returns the Raft membership status of the node at addr.
 func (c *Client) Standing(ctx context.Context, addr string) (MemberStatus, error) {
-	return get[MemberStatus](ctx, c, addr, pathStanding)
+	return get[MemberStatus](ctx, c, addr, pathMemberStatus)
 }
 
-// ReportUses tells the node at addr, which must lead, about uses of keys: at most keyengine.MaxUses.
+// ReportUses sends up to keyengine.MaxUses key usage reports to the leader at addr.
 func (c *Client) ReportUses(ctx context.Context, addr string, uses []keyengine.Use) error {
-	answer, err := c.ask(ctx, addr, &http.Request{Method: http.MethodPost, URL: &url.URL{Path: pathUses}, Host: addr}, writeUses(uses), nil)
+	resp, err := c.roundTrip(ctx, addr, &http.Request{Method: http.MethodPost, URL: &url.URL{Path: pathUses}, Host: addr}, writeUses(uses), nil)
 	if err != nil {
 		return err
 	}
-	if answer.Status != http.StatusNoContent {
-		return fmt.Errorf("report uses: %s", bytes.TrimSpace(answer.Body))
+	if resp.Status != http.StatusNoContent {
+		return fmt.Errorf("report uses: %s", bytes.TrimSpace(resp.Body))
 	}
 	return nil
 }
 
 func get[T any](ctx context.Context, c *Client, addr, path string) (v T, err error) {
-	answer, err := c.ask(ctx, addr, &http.Request{Method: http.MethodGet, URL: &url.URL{Path: path}, Host: addr}, nil, nil)
+	resp, err := c.roundTrip(ctx, addr, &http.Request{Method: http.MethodGet, URL: &url.URL{Path: path}, Host: addr}, nil, nil)
 	if err != nil {
 		return v, err
 	}
-	if answer.Status != http.StatusOK {
-		return v, fmt.Errorf("ask %s: %s", path, bytes.TrimSpace(answer.Body))
+	if resp.Status != http.StatusOK {
+		return v, fmt.Errorf("ask %s: %s", path, bytes.TrimSpace(resp.Body))
 	}
-	if err := json.Unmarshal(answer.Body, &v); err != nil {
+	if err := json.Unmarshal(resp.Body, &v); err != nil {
 		return v, fmt.Errorf("ask %s: %w", path, err)
 	}
 	return v, nil
 }
 
-// ask sends a request to the node at addr.
-func (c *Client) ask(ctx context.Context, addr string, r *http.Request, body []byte, more http.Header) (*Answer, error) {
+// roundTrip sends a request to the node at addr and reads the whole response.
+func (c *Client) roundTrip(ctx context.Context, addr string, r *http.Request, body []byte, extra http.Header) (*Answer, error) {
 	c.mu.Lock()
-	w := c.pools[addr]
-	if w == nil && c.pools != nil {
-		w = c.port.PoolTo(addr)
-		c.pools[addr] = w
+	pool := c.pools[addr]
+	if pool == nil && c.pools != nil {
+		pool = c.port.PoolTo(addr)
+		c.pools[addr] = pool
 	}
 	c.mu.Unlock()
-	if w == nil {
+	if pool == nil {
 		return nil, fmt.Errorf("forward: %w", net.ErrClosed)
 	}
 	a := &Answer{Header: http.Header{}}
-	if _, err := w.Exchange(ctx, maxWait, r, body, more, a); err != nil {
+	if _, err := pool.Exchange(ctx, maxWait, r, body, extra, a); err != nil {
 		return nil, fmt.Errorf("forward: %w", err)
 	}
 	return a, nil

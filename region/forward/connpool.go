@@ -24,174 +24,179 @@ import (
 	"github.com/meridian-kms/meridian/region/mux"
 )
 
-// Limits of connections to nodes.
+// Connection pool limits.
 const (
 	dialTimeout = time.Second
-	maxIdle     = 128              // connections to a node that wait for a call
-	idleTimeout = 30 * time.Second // less than a node's own
-	// unwatched is how long an answer is waited for without looking whether the caller is still there. Nearly all come earlier.
-	unwatched = 100 * time.Millisecond
-	// maxShared is how long the body of a call may be that shares a connection with others, in bytes.
-	maxShared = 8 << 10
+	maxIdle     = 128              // idle connections per node
+	idleTimeout = 30 * time.Second // shorter than the server's idle timeout
+	// watchDelay is how long to wait for a response before also watching the caller's context.
+	// Nearly all responses arrive sooner and avoid that cost.
+	watchDelay = 100 * time.Millisecond
+	// maxMuxBody is the largest request body, in bytes, sent over the multiplexed session.
+	maxMuxBody = 8 << 10
 )
 
-// ConnPool are the connections to one node, for requests whose answer is read in whole. Calls share one, as streams of a session. Anything else has
-// a connection to itself, and so has every call to an older node, which has no sessions.
+// ConnPool is an HTTP client for one node, for requests whose response is read in full. Small API
+// requests share one multiplexed connection. Other requests use a dedicated connection, as do all
+// requests to an older node that does not support multiplexing.
 //
-// One goroutine writes a request and reads its answer: that takes a third of the time that http.Transport takes, which has two more
-// goroutines for each connection.
+// The calling goroutine writes the request and reads the response itself. This takes a third of the
+// time of http.Transport, which uses two more goroutines per connection.
 type ConnPool struct {
-	// Near returns what answers the node's calls in this process; nil: the node is in another one.
+	// Near, if set, returns the node's server if it runs in this process, and otherwise nil.
 	Near func() *httpserver.Server
 
-	dial func(ctx context.Context, many bool) (net.Conn, error)
+	dial func(ctx context.Context, multiplex bool) (net.Conn, error)
 
 	opening singleflight.Group
 
 	mu      sync.Mutex
-	session *mux.Session           // nil: there was none yet
-	idle    map[bool][]*pooledConn // by whether they are streams; the one used last is the last
+	session *mux.Session           // nil until first needed
+	idle    map[bool][]*pooledConn // keyed by pooledConn.stream; most recently used last
 	closed  bool
 }
 
-// NewConnPool returns the connections that dial opens: with many one for a session, or [ErrNotShared].
-func NewConnPool(dial func(ctx context.Context, many bool) (net.Conn, error)) *ConnPool {
+// NewConnPool returns a pool that opens connections with dial. If multiplex is true, dial must
+// return a connection for a mux session, or [ErrMuxUnsupported].
+func NewConnPool(dial func(ctx context.Context, multiplex bool) (net.Conn, error)) *ConnPool {
 	return &ConnPool{dial: dial, idle: map[bool][]*pooledConn{}}
 }
 
-// ErrNotShared means that a node has no sessions.
+// ErrMuxUnsupported means that the node did not accept a multiplexed session.
 var ErrNotShared = errors.New("the node takes one call at a time on a connection")
 
-// pooledConn is a connection with one request at a time.
+// pooledConn is a connection or mux stream that carries one request at a time.
 type pooledConn struct {
 	net.Conn
 	stream bool
 	in     *bufio.Reader
-	out    []byte    // room for a request
-	used   time.Time // zero: never yet
+	out    []byte    // reusable buffer for the serialized request
+	used   time.Time // when it last became idle; zero if new
 
-	// Of the request that is on it:
-	ctx   context.Context
-	until time.Time
-	stop  func() bool // ends the watch of ctx; nil: there is none yet
+	// State of the current request.
+	ctx      context.Context
+	deadline time.Time
+	stop     func() bool // stops watching ctx; nil until watching starts
 }
 
-// Exchange sends a request with a body, and more headers than its own, and reads the whole answer into a. Sent is false only if no byte of
-// it can have left. After an error a may have a part of an answer.
-func (w *ConnPool) Exchange(ctx context.Context, limit time.Duration, r *http.Request, body []byte, more http.Header, a *Answer) (sent bool, err error) {
-	until := time.Now().Add(limit)
-	if by, ok := ctx.Deadline(); ok && by.Before(until) {
-		until = by
+// Exchange sends r with the given body and extra headers, and reads the whole response into a. sent
+// is false only if the node cannot have received any of the request. After an error, a may hold a
+// partial response.
+func (p *ConnPool) Exchange(ctx context.Context, limit time.Duration, r *http.Request, body []byte, extra http.Header, a *Answer) (sent bool, err error) {
+	deadline := time.Now().Add(limit)
+	if ctxDeadline, ok := ctx.Deadline(); ok && ctxDeadline.Before(deadline) {
+		deadline = ctxDeadline
 	}
-	short := r.Method == http.MethodPost && r.URL.Path == "/" && len(body) <= maxShared
-	if s := w.near(); s != nil && short {
-		return visit(ctx, s, until, r, body, more, a)
+	short := r.Method == http.MethodPost && r.URL.Path == "/" && len(body) <= maxMuxBody
+	if s := p.localServer(); s != nil && short {
+		return exchangeInProcess(ctx, s, deadline, r, body, extra, a)
 	}
 	for {
-		c, err := w.take(ctx, until, short)
+		c, err := p.get(ctx, deadline, short)
 		if err != nil {
 			return false, err
 		}
-		waited := !c.used.IsZero()
-		err = w.on(c, r, body, more, a)
-		if err == nil || !waited || r.Method != http.MethodGet || !time.Now().Before(until) || ctx.Err() != nil {
+		reused := !c.used.IsZero()
+		err = p.roundTrip(c, r, body, extra, a)
+		if err == nil || !reused || r.Method != http.MethodGet || !time.Now().Before(deadline) || ctx.Err() != nil {
 			return true, err
 		}
-		// The node may have ended while the connection waited, and another one have taken its place. A question may be asked again.
+		// The idle connection may have been stale because the node restarted. A GET is safe to
+		// retry.
 	}
 }
 
-func (w *ConnPool) near() *httpserver.Server {
-	if w.Near == nil {
+func (p *ConnPool) localServer() *httpserver.Server {
+	if p.Near == nil {
 		return nil
 	}
-	return w.Near()
+	return p.Near()
 }
 
-// on sends a request on a connection and reads the answer.
-func (w *ConnPool) on(c *pooledConn, r *http.Request, body []byte, more http.Header, a *Answer) (err error) {
-	c.out = appendRequest(c.out[:0], r, body, more)
+// roundTrip sends a request on c, reads the response, and then returns c to the pool or closes it.
+func (p *ConnPool) roundTrip(c *pooledConn, r *http.Request, body []byte, extra http.Header, a *Answer) (err error) {
+	c.out = appendRequest(c.out[:0], r, body, extra)
 	_, err = c.Write(c.out)
-	again := false
+	reusable := false
 	if err == nil {
-		again, err = c.answer(r, a)
+		reusable, err = c.readResponse(r, a)
 	}
-	if watched := c.stop != nil; watched && !c.stop() || err != nil || !again || cap(c.out) > 64<<10 {
+	if watched := c.stop != nil; watched && !c.stop() || err != nil || !reusable || cap(c.out) > 64<<10 {
 		c.Close()
 		return err
 	}
-	w.give(c)
+	p.put(c)
 	return nil
 }
 
-// take returns a connection that the node has not closed, for a request until then.
-func (w *ConnPool) take(ctx context.Context, until time.Time, stream bool) (*pooledConn, error) {
+// get returns a live idle connection or a new one, prepared for a request with the given deadline.
+func (p *ConnPool) get(ctx context.Context, deadline time.Time, stream bool) (*pooledConn, error) {
 	for {
-		w.mu.Lock()
-		idle := w.idle[stream]
+		p.mu.Lock()
+		idle := p.idle[stream]
 		n := len(idle)
 		if n == 0 {
-			w.mu.Unlock()
+			p.mu.Unlock()
 			break
 		}
 		c := idle[n-1]
-		w.idle[stream] = idle[:n-1]
-		w.mu.Unlock()
-		if c.begin(ctx, until); time.Since(c.used) < idleTimeout && silent(c.Conn) {
+		p.idle[stream] = idle[:n-1]
+		p.mu.Unlock()
+		if c.begin(ctx, deadline); time.Since(c.used) < idleTimeout && isReusable(c.Conn) {
 			return c, nil
 		}
 		c.Close()
 	}
-	conn, err := w.open(ctx, stream)
+	conn, err := p.open(ctx, stream)
 	if errors.Is(err, ErrNotShared) {
-		return w.take(ctx, until, false)
+		return p.get(ctx, deadline, false)
 	}
 	if err != nil {
 		return nil, err
 	}
 	c := &pooledConn{Conn: conn, stream: stream}
 	c.in = bufio.NewReader(c)
-	c.begin(ctx, until)
+	c.begin(ctx, deadline)
 	return c, nil
 }
 
-// open opens a connection.
-func (w *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
+// open dials a dedicated connection or, if stream is true, opens a stream on the mux session.
+func (p *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 	if !stream {
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
-		return w.dial(ctx, false)
+		return p.dial(ctx, false)
 	}
-	w.mu.Lock()
-	b := w.session
-	w.mu.Unlock()
-	if b != nil {
-		if conn, err := b.Open(); err == nil {
+	p.mu.Lock()
+	session := p.session
+	p.mu.Unlock()
+	if session != nil {
+		if conn, err := session.Open(); err == nil {
 			return conn, nil
 		}
 	}
-	// All calls that need the next session wait for the same one.
-	opened := w.opening.DoChan("", func() (any, error) {
-		w.mu.Lock()
-		next := w.session
-		w.mu.Unlock()
-		if next != b { // it was opened just now, and a second one would leave it behind unclosed
+	// Concurrent requests share one dial of the new session.
+	opened := p.opening.DoChan("", func() (any, error) {
+		p.mu.Lock()
+		next := p.session
+		p.mu.Unlock()
+		if next != session { // another request just opened one; dialing again would leak it
 			return next, nil
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dialTimeout)
 		defer cancel()
-		conn, err := w.dial(ctx, true)
+		conn, err := p.dial(ctx, true)
 		if err != nil {
 			return nil, err
 		}
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if w.closed {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.closed {
 			conn.Close()
 			return nil, net.ErrClosed
 		}
-		w.session = mux.Dial(conn)
-		return w.session, nil
+		p.session = mux.Dial(conn)
+		return p.session, nil
 	})
 	select {
 	case o := <-opened:
@@ -204,68 +209,70 @@ func (w *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 	}
 }
 
-// begin is for the request that comes now.
-func (c *pooledConn) begin(ctx context.Context, until time.Time) {
-	c.ctx, c.until, c.stop = ctx, until, nil
-	_ = c.SetWriteDeadline(until)
-	if soon := time.Now().Add(unwatched); soon.Before(until) {
-		until = soon
+// begin sets the context and deadlines for a new request. The first read deadline is at most
+// watchDelay away; Read extends it.
+func (c *pooledConn) begin(ctx context.Context, deadline time.Time) {
+	c.ctx, c.deadline, c.stop = ctx, deadline, nil
+	_ = c.SetWriteDeadline(deadline)
+	if soon := time.Now().Add(watchDelay); soon.Before(deadline) {
+		deadline = soon
 	}
-	_ = c.SetReadDeadline(until)
+	_ = c.SetReadDeadline(deadline)
 }
 
-// give keeps a connection for the next request.
-func (w *ConnPool) give(c *pooledConn) {
+// put returns c to the idle pool, evicting the oldest connection if the pool is full.
+func (p *ConnPool) put(c *pooledConn) {
 	c.ctx, c.used = nil, time.Now()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.closed {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
 		c.Close()
 		return
 	}
-	idle := w.idle[c.stream]
+	idle := p.idle[c.stream]
 	if len(idle) == maxIdle {
 		idle[0].Close()
 		idle = slices.Delete(idle, 0, 1)
 	}
-	w.idle[c.stream] = append(idle, c)
+	p.idle[c.stream] = append(idle, c)
 }
 
-// Close closes the connections that wait. The others end with the request that is on them.
-func (w *ConnPool) Close() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.closed = true
-	for _, idle := range w.idle {
+// Close closes idle connections. Connections in use close when their request finishes.
+func (p *ConnPool) Close() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.closed = true
+	for _, idle := range p.idle {
 		for _, c := range idle {
 			c.Close()
 		}
 	}
-	clear(w.idle)
-	if w.session != nil {
-		w.session.Retire()
+	clear(p.idle)
+	if p.session != nil {
+		p.session.Retire()
 	}
 }
 
-// Read implements io.Reader. Where the node takes long, the caller's leaving ends it, too.
+// Read implements io.Reader. After watchDelay, canceling the request's context interrupts it.
 func (c *pooledConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if c.stop != nil || !errors.Is(err, os.ErrDeadlineExceeded) || !time.Now().Before(c.until) {
+	if c.stop != nil || !errors.Is(err, os.ErrDeadlineExceeded) || !time.Now().Before(c.deadline) {
 		return n, err
 	}
-	_ = c.SetReadDeadline(c.until)
+	_ = c.SetReadDeadline(c.deadline)
 	c.stop = context.AfterFunc(c.ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })
 	return c.Conn.Read(p)
 }
 
-// answer reads an answer; again: another request may follow. None does where the node said more than it was asked.
-func (c *pooledConn) answer(r *http.Request, a *Answer) (again bool, err error) {
-	if r.Method == http.MethodPost { // an answer to HEAD has no body, whatever it says
+// readResponse reads one response and reports whether the connection can be reused. It cannot if
+// the node sent trailing data.
+func (c *pooledConn) readResponse(r *http.Request, a *Answer) (reusable bool, err error) {
+	if r.Method == http.MethodPost { // the fast parser would misread a bodiless HEAD response
 		if err := httpserver.ReadAnswer(c.in, a); a.Status != 0 || err != nil {
 			return c.in.Buffered() == 0, err
 		}
 	}
-	for range 5 { // interim answers, which callers need not see
+	for range 5 { // skip a bounded number of 1xx responses
 		resp, err := http.ReadResponse(c.in, r)
 		if err != nil {
 			return false, err
@@ -273,11 +280,11 @@ func (c *pooledConn) answer(r *http.Request, a *Answer) (again bool, err error) 
 		if resp.StatusCode < http.StatusOK {
 			continue
 		}
-		body, err := whole(resp)
+		body, err := readBody(resp)
 		if err != nil {
 			return false, err
 		}
-		for _, name := range aboutConnection(resp.Header) {
+		for _, name := range hopHeaders(resp.Header) {
 			resp.Header.Del(name)
 		}
 		maps.Copy(a.Header, resp.Header)
@@ -287,8 +294,8 @@ func (c *pooledConn) answer(r *http.Request, a *Answer) (again bool, err error) 
 	return false, errors.New("there are too many interim answers")
 }
 
-// whole reads the body of an answer.
-func whole(resp *http.Response) ([]byte, error) {
+// readBody reads a response body of at most MaxResponse bytes.
+func readBody(resp *http.Response) ([]byte, error) {
 	if resp.ContentLength >= 0 && resp.ContentLength <= MaxAnswer {
 		body := make([]byte, resp.ContentLength)
 		_, err := io.ReadFull(resp.Body, body)
@@ -301,44 +308,45 @@ func whole(resp *http.Response) ([]byte, error) {
 	return body, err
 }
 
-// appendRequest writes a request for a node: the same target, host, headers and body, the sender's address, and more
-// headers.
-func appendRequest(b []byte, r *http.Request, body []byte, more http.Header) []byte {
+// appendRequest serializes r for forwarding. It drops hop-by-hop headers and adds SourceHeader and
+// the extra headers.
+func appendRequest(b []byte, r *http.Request, body []byte, extra http.Header) []byte {
 	b = append(append(append(append(b, r.Method...), ' '), r.URL.RequestURI()...), " HTTP/1.1\r\nHost: "...)
 	b = append(append(b, r.Host...), "\r\n"...)
 	if len(body) > 0 || r.Method == http.MethodPost || r.Header["Content-Length"] != nil {
 		b = strconv.AppendInt(append(b, "Content-Length: "...), int64(len(body)), 10)
 		b = append(b, "\r\n"...)
 	}
-	left := aboutConnection(r.Header)
+	hopByHop := hopHeaders(r.Header)
 	write := func(name string, values []string) {
 		for _, value := range values {
 			b = append(append(append(append(b, name...), ": "...), value...), "\r\n"...)
 		}
 	}
 	for name, values := range r.Header {
-		if name != "Content-Length" && name != SourceHeader && more[name] == nil && !slices.Contains(left, name) {
+		if name != "Content-Length" && name != SourceHeader && extra[name] == nil && !slices.Contains(hopByHop, name) {
 			write(name, values)
 		}
 	}
 	if r.RemoteAddr != "" {
 		write(SourceHeader, []string{r.RemoteAddr})
 	}
-	for name, values := range more {
+	for name, values := range extra {
 		write(name, values)
 	}
 	return append(append(b, "\r\n"...), body...)
 }
 
-// hop are the headers that are about one connection, whatever it says.
-var hop = []string{
+// standardHopHeaders are the headers that are always hop-by-hop.
+var standardHopHeaders = []string{
 	"Connection", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization", "Proxy-Connection",
 	"Te", "Trailer", "Transfer-Encoding", "Upgrade",
 }
 
-// aboutConnection names the headers that are about one connection, and are not passed on.
-func aboutConnection(h http.Header) []string {
-	names := hop
+// hopHeaders returns the hop-by-hop headers, which a proxy must not forward: the standard ones and
+// those listed in Connection.
+func hopHeaders(h http.Header) []string {
+	names := standardHopHeaders
 	for _, list := range h["Connection"] {
 		for name := range strings.SplitSeq(list, ",") {
 			names = append(names[:len(names):len(names)], http.CanonicalHeaderKey(strings.TrimSpace(name)))
@@ -347,8 +355,8 @@ func aboutConnection(h http.Header) []string {
 	return names
 }
 
-// silent says whether nothing came on a connection that waits: neither its end nor an answer without a request.
-func silent(c net.Conn) bool {
+// isReusable reports whether an idle connection is still open and has no unexpected data to read.
+func isReusable(c net.Conn) bool {
 	if stream, ok := c.(interface{ Silent() bool }); ok {
 		return stream.Silent()
 	}

@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// A caller that leaves while its node is slow frees the connection.
-func TestNobodyWaitsForALeavingCaller(t *testing.T) {
-	left, arrived := make(chan struct{}), make(chan struct{})
-	node := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { close(arrived); <-left }))
+// Canceling the context must interrupt a request to a slow node and close its connection.
+func TestCancelInterruptsExchange(t *testing.T) {
+	hopByHop, arrived := make(chan struct{}), make(chan struct{})
+	node := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { close(arrived); <-hopByHop }))
 	defer node.Close()
-	defer close(left)
-	w := NewConnPool(func(ctx context.Context, many bool) (net.Conn, error) {
-		if many {
+	defer close(hopByHop)
+	w := NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
+		if multiplex {
 			return nil, ErrNotShared
 		}
 		return new(net.Dialer).DialContext(ctx, "tcp", node.Listener.Addr().String())
@@ -31,11 +31,12 @@ func TestNobodyWaitsForALeavingCaller(t *testing.T) {
 	}
 }
 
-// TestAClosedPoolKeepsNothing: a connection that is dialed or in use while the pool is closed ends with its request.
-func TestAClosedPoolKeepsNothing(t *testing.T) {
+// TestClosedPoolLeaksNoConnection closes the pool during a dial. The new connection must be closed
+// when its request finishes.
+func TestClosedPoolLeaksNoConnection(t *testing.T) {
 	node := httptest.NewServer(http.NotFoundHandler())
 	defer node.Close()
-	for _, method := range []string{http.MethodGet, http.MethodPost} { // a connection of its own, and a session
+	for _, method := range []string{http.MethodGet, http.MethodPost} { // GET uses a dedicated connection, POST a mux session
 		var w *ConnPool
 		var conn net.Conn
 		w = NewConnPool(func(ctx context.Context, _ bool) (_ net.Conn, err error) {
@@ -51,9 +52,9 @@ func TestAClosedPoolKeepsNothing(t *testing.T) {
 	}
 }
 
-// TestAQuestionIsAskedAgain where the node was started anew while connections to it waited. One that goes through a fault cannot tell that
-// it has ended.
-func TestAQuestionIsAskedAgain(t *testing.T) {
+// TestGetRetriesOnStaleConnection simulates a node restart while connections are idle. The wrapper
+// hides the socket, as fault injection does, so the pool cannot detect the close in advance.
+func TestGetRetriesOnStaleConnection(t *testing.T) {
 	node := httptest.NewServer(http.NotFoundHandler())
 	defer node.Close()
 	w := NewConnPool(func(ctx context.Context, _ bool) (net.Conn, error) {
@@ -62,7 +63,7 @@ func TestAQuestionIsAskedAgain(t *testing.T) {
 	})
 	defer w.Close()
 	for range 3 {
-		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, node.URL+pathStanding, nil)
+		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, node.URL+pathMemberStatus, nil)
 		a := &Answer{Header: http.Header{}}
 		if _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil, a); err != nil || a.Status != http.StatusNotFound {
 			t.Errorf("%v %v", a, err)

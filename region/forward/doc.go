@@ -1,16 +1,19 @@
-// Package forward is a node's internal port: one listener that carries Raft, the calls that nodes of
-// a Region make to each other, what they say about leases, the calls that the front door passes on, and operators' commands.
+// Package forward implements a node's internal port: one listener that carries Raft traffic, RPCs
+// between the nodes of a Region, read lease messages, requests from the front door (the gateway
+// that routes to Regions), and operator commands.
 //
-// A connection is TLS with a certificate on both sides (package trust). The certificate decides what the dialing
-// process may do: a node of another Region nothing, the front door no more than pass on calls. Then come one byte, 'R'
-// for Raft, 'F' for calls, 'L' for leases, 'D' for the front door or 'A' for an operator, and a hello that names the
-// cluster, the Region, the dialing node and the version of this protocol; a hello that does not fit is answered by
-// closing. After the hello a Raft connection is hashicorp/raft's own, one for leases is a LeaseConn, which never
-// waits behind calls, and all others are HTTP/1.1. Calls share a connection as streams of a session (package mux): small
-// letters ask for that.
+// Connections use mutual TLS (package trust), and the client certificate determines which kinds of
+// connection a process may open. Nodes of other Regions may open none.
 //
-// The Raft address of a node is the address of this port: a node that knows the leader knows where to forward.
+// The client first sends a kind byte: 'R' for Raft, 'F' for forwarded requests and RPCs, 'L' for
+// leases, 'D' for the front door or 'A' for an operator. A [Hello] follows with the protocol
+// version, cluster, Region and node name; on a mismatch the server closes the connection. After
+// this handshake, Raft connections use the hashicorp/raft protocol, lease connections use
+// [LeaseConn] so that they never queue behind requests, and all others use HTTP/1.1. A lower-case
+// kind byte requests a multiplexed session (package mux).
 //
-// Listen starts one goroutine that accepts and, for each connection, one that reads its hello; Close
-// stops them all.
+// A node's Raft address is the address of this port, so knowing the leader is enough to forward to
+// it.
+//
+// Listen starts an accept goroutine and one goroutine per handshake or session. Close stops them.
 package forward

@@ -37,8 +37,8 @@ func listenOn(t *testing.T, n network.Network, self Hello) *Port {
 	return p
 }
 
-// TestWhatACertificateAllows tries every kind with every kind of certificate.
-func TestWhatACertificateAllows(t *testing.T) {
+// TestCertificateAuthorization tries every connection kind with every certificate role.
+func TestCertificateAuthorization(t *testing.T) {
 	key := filepath.Join(t.TempDir(), "authority.key")
 	root, err := trust.Create(key)
 	if err != nil {
@@ -55,8 +55,8 @@ func TestWhatACertificateAllows(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	self := trust.Name{Role: trust.Node, Node: here.Node, ID: "n1"}
-	port := Listen(l, here, identity(self).Gate(func(trust.Name) error { return nil }), nil, slog.New(slog.DiscardHandler))
+	self := trust.Name{Role: trust.Node, Node: testHello.Node, ID: "n1"}
+	port := Listen(l, testHello, identity(self).Gate(func(trust.Name) error { return nil }), nil, slog.New(slog.DiscardHandler))
 	defer port.Close()
 	kinds := map[byte]net.Listener{kindRaft: port.Raft(), kindCall: port.Calls(), kindLease: port.Leases(), kindFront: port.Front(), kindAdmin: port.Admin()}
 	for _, kind := range kinds {
@@ -82,17 +82,17 @@ func TestWhatACertificateAllows(t *testing.T) {
 	} {
 		dial := identity(c.who).Dialer(new(net.Dialer).DialContext, func(string) string { return "n1" })
 		for kind := range kinds {
-			conn, err := open(t.Context(), dial, kind, Hello{Version: Version, Cluster: here.Cluster, Region: here.Region}, l.Addr().String())
+			conn, err := open(t.Context(), dial, kind, Hello{Version: Version, Cluster: testHello.Cluster, Region: testHello.Region}, l.Addr().String())
 			if err != nil {
 				t.Fatal(err)
 			}
-			said, _ := io.ReadAll(conn)
+			output, _ := io.ReadAll(conn)
 			conn.Close()
 			may := strings.Contains(c.may, string(kind))
-			if may != (string(said) == "in") {
-				t.Errorf("%v with kind %c: got %q, may: %v", c.who, kind, said, may)
+			if may != (string(output) == "in") {
+				t.Errorf("%v with kind %c: got %q, may: %v", c.who, kind, output, may)
 			}
-			conn, err = open(t.Context(), dial, kind|shared, Hello{Version: Version, Cluster: here.Cluster, Region: here.Region}, l.Addr().String())
+			conn, err = open(t.Context(), dial, kind|muxFlag, Hello{Version: Version, Cluster: testHello.Cluster, Region: testHello.Region}, l.Addr().String())
 			if may != (err == nil) {
 				t.Errorf("%v with a session of kind %c: %v, may: %v", c.who, kind, err, may)
 			}
@@ -134,10 +134,10 @@ func serve(t *testing.T, p *Port, h http.Handler) {
 	t.Cleanup(func() { s.Close() })
 }
 
-var here = Hello{Cluster: "c1", Region: "us-east-1", Node: "us-east-1/1"}
+var testHello = Hello{Cluster: "c1", Region: "us-east-1", Node: "us-east-1/1"}
 
-func TestCallsAndQuestionsReachTheNode(t *testing.T) {
-	a, b := listen(t, here), listen(t, here)
+func TestForwardAndRPCs(t *testing.T) {
+	a, b := listen(t, testHello), listen(t, testHello)
 	serve(t, b, Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		w.Header().Set("x-seen", r.Host+"|"+r.Header.Get("Authorization")+"|"+r.Header.Get(RequestIDHeader))
@@ -168,20 +168,21 @@ func TestCallsAndQuestionsReachTheNode(t *testing.T) {
 	}
 }
 
-// TestCallsShareAConnection, and questions have their own. A node without sessions gets a connection for each call at a time.
-func TestCallsShareAConnection(t *testing.T) {
+// TestRequestsAreMultiplexed checks that concurrent API requests share one connection, unless the
+// node does not support multiplexing.
+func TestRequestsAreMultiplexed(t *testing.T) {
 	for _, older := range []bool{false, true} {
-		node := listen(t, here)
+		node := listen(t, testHello)
 		var arrived sync.WaitGroup
 		arrived.Add(8)
 		serve(t, node, Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { arrived.Done(); arrived.Wait() }), peer{leads: true}))
 		var dialed atomic.Int32
-		w := NewConnPool(func(ctx context.Context, many bool) (net.Conn, error) {
-			if older && many {
+		w := NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
+			if older && multiplex {
 				return nil, ErrNotShared
 			}
 			dialed.Add(1)
-			return open(ctx, new(net.Dialer).DialContext, kindByte(kindCall, many), node.self, node.Addr().String())
+			return open(ctx, new(net.Dialer).DialContext, kindByte(kindCall, multiplex), node.self, node.Addr().String())
 		})
 		var calls sync.WaitGroup
 		for range 8 {
@@ -206,8 +207,9 @@ func TestCallsShareAConnection(t *testing.T) {
 	}
 }
 
-// TestAnOlderNode ends a connection for a session, and is told apart from one that is gone.
-func TestAnOlderNode(t *testing.T) {
+// TestMuxUnsupported distinguishes an older node, which closes a mux handshake, from one that is
+// down.
+func TestMuxUnsupported(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -223,15 +225,15 @@ func TestAnOlderNode(t *testing.T) {
 		}
 	}()
 	for _, want := range []bool{true, false} {
-		if _, err := open(t.Context(), new(net.Dialer).DialContext, kindByte(kindCall, true), here, l.Addr().String()); errors.Is(err, ErrNotShared) != want {
+		if _, err := open(t.Context(), new(net.Dialer).DialContext, kindByte(kindCall, true), testHello, l.Addr().String()); errors.Is(err, ErrNotShared) != want {
 			t.Errorf("%v, want ErrAlone: %v", err, want)
 		}
 		l.Close()
 	}
 }
 
-func TestAFollowerDoesNotAnswerForTheLeader(t *testing.T) {
-	a := listen(t, here)
+func TestFollowerRejectsReadIndex(t *testing.T) {
+	a := listen(t, testHello)
 	serve(t, a, Handler(http.NotFoundHandler(), peer{}))
 	client := NewClient(a)
 	defer client.Close()
@@ -242,7 +244,7 @@ func TestAFollowerDoesNotAnswerForTheLeader(t *testing.T) {
 }
 
 func TestRaftConnectionsAreSeparate(t *testing.T) {
-	a, b := listen(t, here), listen(t, here)
+	a, b := listen(t, testHello), listen(t, testHello)
 	accepted := make(chan net.Conn)
 	go func() {
 		c, err := b.Raft().Accept()
@@ -270,10 +272,10 @@ func TestRaftConnectionsAreSeparate(t *testing.T) {
 	}
 }
 
-// TestStrangersAreClosed: the port closes connections of strangers. A client that is silent, or sends less than it
-// announced, has some time, and the port does not wait for it when it closes.
-func TestStrangersAreClosed(t *testing.T) {
-	says := func(kind byte, h Hello) func(net.Conn) error {
+// TestInvalidHandshakeIsRejected checks that a bad Hello closes the connection immediately, that an
+// incomplete one times out, and that Close does not wait for a pending handshake.
+func TestInvalidHandshakeIsRejected(t *testing.T) {
+	sendHello := func(kind byte, h Hello) func(net.Conn) error {
 		return func(c net.Conn) error { return writeHello(c, kind, h) }
 	}
 	text := func(s string) func(net.Conn) error {
@@ -281,7 +283,7 @@ func TestStrangersAreClosed(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New().Host()
-		b := listenOn(t, n, here)
+		b := listenOn(t, n, testHello)
 		dial := func() net.Conn {
 			conn, err := n.DialContext(t.Context(), "tcp", b.Addr().String())
 			if err != nil {
@@ -293,28 +295,28 @@ func TestStrangersAreClosed(t *testing.T) {
 			hello func(net.Conn) error
 			after time.Duration
 		}{
-			"another cluster": {says(kindRaft, Hello{Version: Version, Cluster: "c2", Region: here.Region}), 0},
-			"another Region":  {says(kindRaft, Hello{Version: Version, Cluster: here.Cluster, Region: "eu-west-1"}), 0},
-			"a newer version": {says(kindCall, Hello{Version: Version + 1, Cluster: here.Cluster, Region: here.Region}), 0},
-			"another Region's bus, as older nodes dial it": {says('B', Hello{Version: Version, Cluster: here.Cluster, Region: "eu-west-1"}), 0},
-			"an unknown kind": {says('X', Hello{Version: Version, Cluster: here.Cluster, Region: here.Region}), 0},
+			"another cluster": {sendHello(kindRaft, Hello{Version: Version, Cluster: "c2", Region: testHello.Region}), 0},
+			"another Region":  {sendHello(kindRaft, Hello{Version: Version, Cluster: testHello.Cluster, Region: "eu-west-1"}), 0},
+			"a newer version": {sendHello(kindCall, Hello{Version: Version + 1, Cluster: testHello.Cluster, Region: testHello.Region}), 0},
+			"another Region's bus, as older nodes dial it": {sendHello('B', Hello{Version: Version, Cluster: testHello.Cluster, Region: "eu-west-1"}), 0},
+			"an unknown kind": {sendHello('X', Hello{Version: Version, Cluster: testHello.Cluster, Region: testHello.Region}), 0},
 			"not a hello":     {text("GET / HTTP/1.1\r\n\r\n"), 0},
 			"a huge hello":    {text(string([]byte{kindRaft, 0xff, 0xff})), 0},
 			"half a hello":    {text(string([]byte{kindRaft, 0, 9, 1})), helloTimeout},
 		} {
-			conn, began := dial(), time.Now()
+			conn, start := dial(), time.Now()
 			if err := c.hello(conn); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
-			if _, err := conn.Read(make([]byte, 1)); err == nil || time.Since(began) != c.after {
-				t.Errorf("%s: the port ends the connection after %v with %v, want %v", name, time.Since(began), err, c.after)
+			if _, err := conn.Read(make([]byte, 1)); err == nil || time.Since(start) != c.after {
+				t.Errorf("%s: the port ends the connection after %v with %v, want %v", name, time.Since(start), err, c.after)
 			}
 			conn.Close()
 		}
 		defer dial().Close()
-		began := time.Now()
-		if b.Close(); time.Since(began) > 0 {
-			t.Errorf("Close waited %v for a connection that never sent a hello", time.Since(began))
+		start := time.Now()
+		if b.Close(); time.Since(start) > 0 {
+			t.Errorf("Close waited %v for a connection that never sent a hello", time.Since(start))
 		}
 	})
 }
@@ -324,19 +326,19 @@ func FuzzReadHello(f *testing.F) {
 	f.Add([]byte("F\x00\x05\xa0abcd"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if _, h, err := readHello(strings.NewReader(string(b))); err == nil {
-			_ = here.check(h)
+			_ = testHello.check(h)
 		}
 	})
 }
 
-// BenchmarkForward passes a call on over a connection that is there, plain and secured: the difference is what certainty costs.
+// BenchmarkForward measures forwarding over an established connection, with and without TLS.
 func BenchmarkForward(b *testing.B) {
 	key := filepath.Join(b.TempDir(), "authority.key")
 	root, err := trust.Create(key)
 	if err != nil {
 		b.Fatal(err)
 	}
-	secure, err := trust.Open(key, root, trust.Name{Role: trust.Node, Node: here.Node, ID: "n1"})
+	secure, err := trust.Open(key, root, trust.Name{Role: trust.Node, Node: testHello.Node, ID: "n1"})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -347,7 +349,7 @@ func BenchmarkForward(b *testing.B) {
 				b.Fatal(err)
 			}
 			dial := self.Dialer(new(net.Dialer).DialContext, func(string) string { return "n1" })
-			p := Listen(l, here, self.Gate(func(trust.Name) error { return nil }), dial, slog.New(slog.DiscardHandler))
+			p := Listen(l, testHello, self.Gate(func(trust.Name) error { return nil }), dial, slog.New(slog.DiscardHandler))
 			defer p.Close()
 			s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				_, _ = io.Copy(w, r.Body)

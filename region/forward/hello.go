@@ -8,13 +8,13 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 )
 
-// Version is the version of the protocol of this port.
+// Version is the protocol version of the internal port.
 const Version = 1
 
-// maxHello bounds a hello in bytes.
+// maxHello is the size limit of an encoded Hello, in bytes.
 const maxHello = 512
 
-// Kinds of connections to the port.
+// Connection kinds, sent as the first byte of the handshake.
 const (
 	kindRaft  = 'R'
 	kindCall  = 'F'
@@ -23,29 +23,29 @@ const (
 	kindAdmin = 'A'
 )
 
-// A kind in small letters asks for a session of package mux, whose streams are connections of that kind. A node answers it with welcome; an
-// older one, which has no sessions, ends the connection.
+// Setting muxFlag makes the kind byte lower case and requests a mux session whose streams are of
+// that kind. The server replies with muxAck. An older server closes the connection instead.
 const (
-	shared  = 0x20
-	welcome = 1
+	muxFlag = 0x20
+	muxAck  = 1
 )
 
-func kindByte(kind byte, many bool) byte {
-	if many {
-		return kind | shared
+func kindByte(kind byte, multiplex bool) byte {
+	if multiplex {
+		return kind | muxFlag
 	}
 	return kind
 }
 
-// Hello says which node dials.
+// Hello is the handshake message that identifies the dialing node.
 type Hello struct {
 	Version uint8  `cbor:"1,keyasint"`
-	Cluster string `cbor:"2,keyasint"` // cluster id
+	Cluster string `cbor:"2,keyasint"` // cluster ID
 	Region  string `cbor:"3,keyasint"`
 	Node    string `cbor:"4,keyasint"` // name of the dialing node
 }
 
-// check returns why got may not speak to a node that would itself say want, or nil.
+// check returns an error unless got has the same protocol version, cluster and Region as want.
 func (want Hello) check(got Hello) error {
 	switch {
 	case got.Version != want.Version:
@@ -58,7 +58,7 @@ func (want Hello) check(got Hello) error {
 	return nil
 }
 
-// writeHello writes the kind and the hello.
+// writeHello writes the handshake: the kind byte, a 16-bit big-endian length and the CBOR Hello.
 func writeHello(w io.Writer, kind byte, h Hello) error {
 	body := canonical.Marshal(h)
 	b := make([]byte, 3, 3+len(body))
@@ -68,7 +68,7 @@ func writeHello(w io.Writer, kind byte, h Hello) error {
 	return err
 }
 
-// readHello reads what writeHello wrote.
+// readHello reads a handshake written by writeHello.
 func readHello(r io.Reader) (kind byte, h Hello, err error) {
 	var head [3]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {

@@ -14,25 +14,28 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 )
 
-// maxFrame bounds a message in bytes. A word about a record that changes every stripe has less than 4 KiB.
+// maxFrame is the size limit of a lease message in bytes. The largest, an announcement that lists
+// every stripe, is under 4 KiB.
 const maxFrame = 8 << 10
 
-// sendTimeout is how long the other end may leave a frame unread. It has room for thousands of them.
+// sendTimeout bounds a blocked Send. Socket buffers hold thousands of frames, so a Send blocks only
+// if the peer has stopped reading.
 const sendTimeout = 250 * time.Millisecond
 
-// LineHello is the first message on a LeaseConn: the node that opens it, and the term of the leader that it wants.
+// LeaseHello is the first message on a LeaseConn. It identifies the dialing node and the term of
+// the leader that it expects.
 type LineHello struct {
 	_    struct{} `cbor:",toarray"`
-	ID   string   // of the node in the log's membership
+	ID   string   // Raft server ID
 	Term uint64
 }
 
-// LeaseConn is a connection on which a node and its leader tell each other small messages, in order: what package lease says.
-// Many may send, one receives.
+// LeaseConn carries the messages of package lease, in order, between a node and its leader. Send is
+// safe for concurrent use, but only one goroutine may call Receive.
 type LeaseConn struct {
 	conn net.Conn
 	in   *bufio.Reader
-	mu   sync.Mutex // one Send at a time
+	mu   sync.Mutex // serializes Send
 }
 
 // NewLeaseConn returns a LeaseConn over conn.
@@ -40,13 +43,13 @@ func NewLeaseConn(conn net.Conn) *LeaseConn {
 	return &LeaseConn{conn: conn, in: bufio.NewReaderSize(conn, 512)}
 }
 
-// Frame returns a message as a LeaseConn carries it: its length, then its CBOR.
+// Frame encodes v for a LeaseConn as a 16-bit big-endian length followed by CBOR.
 func Frame(v any) []byte {
 	body := canonical.Marshal(v)
 	return append(binary.BigEndian.AppendUint16(make([]byte, 0, 2+len(body)), uint16(len(body))), body...)
 }
 
-// Send sends a Frame. After an error the connection is closed.
+// Send writes a message encoded by Frame. On error it closes the connection.
 func (l *LeaseConn) Send(frame []byte) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -61,10 +64,10 @@ func (l *LeaseConn) Send(frame []byte) error {
 	return nil
 }
 
-// Receive reads a message into v. It returns os.ErrDeadlineExceeded if none has begun to arrive by then; the zero time is
-// never. After any other error the connection is of no use.
-func (l *LeaseConn) Receive(v any, by time.Time) error {
-	if err := l.conn.SetReadDeadline(by); err != nil {
+// Receive reads a message into v. It returns os.ErrDeadlineExceeded if no byte arrives before the
+// deadline; a zero deadline means no limit. Any other error leaves the connection unusable.
+func (l *LeaseConn) Receive(v any, deadline time.Time) error {
+	if err := l.conn.SetReadDeadline(deadline); err != nil {
 		return fmt.Errorf("line: receive: %w", err)
 	}
 	if _, err := l.in.Peek(1); errors.Is(err, os.ErrDeadlineExceeded) {
@@ -73,10 +76,10 @@ func (l *LeaseConn) Receive(v any, by time.Time) error {
 	return readFrame(l.in, v)
 }
 
-// Interrupt ends a Receive that waits. One that begins at the same moment may not notice.
+// Interrupt unblocks a pending Receive. It may miss a Receive that starts concurrently.
 func (l *LeaseConn) Interrupt() { _ = l.conn.SetReadDeadline(time.Unix(1, 0)) }
 
-// readFrame reads a Frame into v.
+// readFrame reads one length-prefixed CBOR message into v.
 func readFrame(r io.Reader, v any) error {
 	var size [2]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {

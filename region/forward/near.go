@@ -14,17 +14,18 @@ import (
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
-// Near are the nodes that run in the front door's process. It passes short calls on to them without a connection, which saves a tenth of their
-// processor time, and a quarter where few callers share what a connection costs. The zero value has none.
-type Near struct{ servers sync.Map } // *httpserver.Server by the node's name
+// LocalNodes is a registry of nodes that run in the front door's process. The front door calls them
+// directly for small requests, which saves 10% of CPU time, or 25% at low concurrency. The zero
+// value is an empty registry.
+type Near struct{ servers sync.Map } // node name to *httpserver.Server
 
-// Enter says that a node takes calls, until leave is called.
-func (n *Near) Enter(node string, s *httpserver.Server) (leave func()) {
+// Register adds a node's server to the registry and returns a function that removes it.
+func (n *Near) Enter(node string, s *httpserver.Server) (unregister func()) {
 	n.servers.Store(node, s)
 	return func() { n.servers.CompareAndDelete(node, s) }
 }
 
-// To returns what answers a node's calls; nil: the node is not near.
+// Lookup returns a node's server, or nil if the node does not run in this process.
 func (n *Near) To(node string) *httpserver.Server {
 	if n == nil {
 		return nil
@@ -34,28 +35,28 @@ func (n *Near) To(node string) *httpserver.Server {
 	return server
 }
 
-// idleHeaders are empty headers for visits. A new one costs more than the rest of a visit.
-var idleHeaders = sync.Pool{New: func() any { return http.Header{} }}
+// headerPool reuses header maps, whose allocation would dominate the cost of exchangeInProcess.
+var headerPool = sync.Pool{New: func() any { return http.Header{} }}
 
-// visit is Exchange without a connection.
-func visit(ctx context.Context, s *httpserver.Server, until time.Time, r *http.Request, body []byte, more http.Header, a *Answer) (sent bool, err error) {
-	left := aboutConnection(r.Header)
-	header := idleHeaders.Get().(http.Header)
+// exchangeInProcess implements Exchange for a server in this process.
+func exchangeInProcess(ctx context.Context, s *httpserver.Server, deadline time.Time, r *http.Request, body []byte, extra http.Header, a *Answer) (sent bool, err error) {
+	hopByHop := hopHeaders(r.Header)
+	header := headerPool.Get().(http.Header)
 	defer func() {
 		clear(header)
-		idleHeaders.Put(header)
+		headerPool.Put(header)
 	}()
 	for name, values := range r.Header {
-		if !slices.Contains(left, name) {
+		if !slices.Contains(hopByHop, name) {
 			header[name] = values
 		}
 	}
 	header[SourceHeader] = []string{r.RemoteAddr}
-	maps.Copy(header, more)
+	maps.Copy(header, extra)
 	call := &http.Request{
 		Method: r.Method, URL: r.URL, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RequestURI: r.URL.RequestURI(),
 		Host: r.Host, Header: header, Body: io.NopCloser(bytes.NewReader(body)), ContentLength: int64(len(body)),
 	}
-	err = s.Answer(ctx, call, until, a)
+	err = s.Answer(ctx, call, deadline, a)
 	return !errors.Is(err, http.ErrServerClosed), err
 }

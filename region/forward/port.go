@@ -15,34 +15,34 @@ import (
 	"github.com/meridian-kms/meridian/region/trust"
 )
 
-// helloTimeout bounds how long a connection may take to send its hello.
+// helloTimeout bounds the TLS and Hello handshake of an incoming connection.
 const helloTimeout = 5 * time.Second
 
-// DialFunc opens a connection to a process that is known then; in a node it goes through the fault layer.
+// DialFunc opens an authenticated connection. In a node it passes through fault injection.
 type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// Port is one node's internal port.
+// Port is a node's internal port. It demultiplexes incoming connections by their kind byte.
 type Port struct {
 	self      Hello
 	dial      DialFunc
-	tls       *tls.Config // nil: connections are plain
+	tls       *tls.Config // nil if TLS is disabled
 	listener  net.Listener
 	log       *slog.Logger
-	listeners map[byte]*kindListener // never changes
+	listeners map[byte]*kindListener // by kind; immutable
 
 	mu      sync.Mutex
 	closed  bool
-	greeted map[net.Conn]struct{} // connections whose hello is awaited, and sessions
+	tracked map[net.Conn]struct{} // connections in handshake, and mux sessions
 	wg      sync.WaitGroup
 }
 
-// Listen serves the port on listener, to the processes that gate lets in; nil: without TLS, to every process with the
-// right hello. Dial is used for every connection that this node opens.
+// Listen serves the internal port on listener. gate authenticates clients; if it is nil, TLS is
+// disabled and only the Hello is checked. dial opens all of this node's outgoing connections.
 func Listen(listener net.Listener, self Hello, gate *trust.Gate, dial DialFunc, log *slog.Logger) *Port {
 	self.Version = Version
 	p := &Port{
 		self: self, dial: dial, tls: gate.Config(), listener: listener, log: log,
-		listeners: map[byte]*kindListener{}, greeted: map[net.Conn]struct{}{},
+		listeners: map[byte]*kindListener{}, tracked: map[net.Conn]struct{}{},
 	}
 	for _, kind := range []byte{kindRaft, kindCall, kindLease, kindFront, kindAdmin} {
 		p.listeners[kind] = newKindListener(listener.Addr())
@@ -51,7 +51,7 @@ func Listen(listener net.Listener, self Hello, gate *trust.Gate, dial DialFunc, 
 	return p
 }
 
-// Addr is the address that the port listens on.
+// Addr returns the port's listen address.
 func (p *Port) Addr() net.Addr { return p.listener.Addr() }
 
 // Raft returns the listener of incoming Raft connections.
@@ -62,36 +62,38 @@ func (p *Port) DialRaft(ctx context.Context, addr string) (net.Conn, error) {
 	return open(ctx, p.dial, kindRaft, p.self, addr)
 }
 
-// Calls returns the listener of incoming calls, for an HTTP server.
+// Calls returns the listener for HTTP connections from other nodes of the Region.
 func (p *Port) Calls() net.Listener { return p.listeners[kindCall] }
 
-// PoolTo returns connections for calls to the internal port at addr.
+// PoolTo returns a connection pool for HTTP requests to the internal port at addr.
 func (p *Port) PoolTo(addr string) *ConnPool {
-	return NewConnPool(func(ctx context.Context, many bool) (net.Conn, error) {
-		return open(ctx, p.dial, kindByte(kindCall, many), p.self, addr)
+	return NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
+		return open(ctx, p.dial, kindByte(kindCall, multiplex), p.self, addr)
 	})
 }
 
-// Leases returns the listener of incoming connections for leases.
+// Leases returns the listener for incoming read lease connections.
 func (p *Port) Leases() net.Listener { return p.listeners[kindLease] }
 
-// DialLease opens a connection for leases to the internal port at addr.
+// DialLease opens a read lease connection to the internal port at addr.
 func (p *Port) DialLease(ctx context.Context, addr string) (net.Conn, error) {
 	return open(ctx, p.dial, kindLease, p.self, addr)
 }
 
-// Front returns the listener of the front door's connections, for an HTTP server that answers callers.
+// Front returns the listener for HTTP connections from the front door.
 func (p *Port) Front() net.Listener { return p.listeners[kindFront] }
 
-// Admin returns the listener of operators' connections, for an HTTP server that obeys them.
+// Admin returns the listener for HTTP connections from operators.
 func (p *Port) Admin() net.Listener { return p.listeners[kindAdmin] }
 
-// DialFront opens a connection of the front door to a node of a cluster, which dial must find out to be there; with many, one for a session.
-func DialFront(ctx context.Context, dial DialFunc, cluster string, n layout.Node, many bool) (net.Conn, error) {
-	return open(ctx, dial, kindByte(kindFront, many), helloTo(cluster, n), n.Internal)
+// DialFront opens a front door connection to node n, for a mux session if multiplex is true. dial
+// is responsible for authenticating the node.
+func DialFront(ctx context.Context, dial DialFunc, cluster string, n layout.Node, multiplex bool) (net.Conn, error) {
+	return open(ctx, dial, kindByte(kindFront, multiplex), helloTo(cluster, n), n.Internal)
 }
 
-// DialAdmin opens a connection of an operator as DialFront does.
+// DialAdmin opens an operator connection to node n. dial is responsible for authenticating the
+// node.
 func DialAdmin(ctx context.Context, dial DialFunc, cluster string, n layout.Node) (net.Conn, error) {
 	return open(ctx, dial, kindAdmin, helloTo(cluster, n), n.Internal)
 }
@@ -100,11 +102,12 @@ func helloTo(cluster string, n layout.Node) Hello {
 	return Hello{Version: Version, Cluster: cluster, Region: layout.RegionOf(n.Name)}
 }
 
-// Close stops the port. Connections that were handed out live on.
+// Close stops the port and its mux sessions. Other connections that were already accepted stay
+// open.
 func (p *Port) Close() error {
 	p.mu.Lock()
 	p.closed = true
-	for c := range p.greeted {
+	for c := range p.tracked {
 		c.Close()
 	}
 	p.mu.Unlock()
@@ -122,50 +125,50 @@ func (p *Port) accept() {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // out of descriptors, for one: give others time to close
+		if err != nil { // back off, for example when out of file descriptors
 			p.log.Warn("accept on the internal port", "err", err)
 			time.Sleep(50 * time.Millisecond)
 			continue
 		}
-		if !p.await(conn) {
+		if !p.track(conn) {
 			conn.Close()
 			return
 		}
-		p.wg.Go(func() { p.greet(conn) })
+		p.wg.Go(func() { p.handshake(conn) })
 	}
 }
 
-// await notes that the hello of conn has yet to come; false once the port is closed.
-func (p *Port) await(conn net.Conn) bool {
+// track registers conn so that Close can interrupt it. It returns false if the port is closed.
+func (p *Port) track(conn net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return false
 	}
-	p.greeted[conn] = struct{}{}
+	p.tracked[conn] = struct{}{}
 	return true
 }
 
-// greet checks the certificate of the dialing process, reads the hello, and hands the connection to the listener of its
-// kind. The streams of a session go there as well.
-func (p *Port) greet(accepted net.Conn) {
-	defer p.forget(accepted)
+// handshake authenticates a connection, reads its Hello and passes it to the listener for its kind.
+// For a mux session, it passes on each stream until the session ends.
+func (p *Port) handshake(accepted net.Conn) {
+	defer p.untrack(accepted)
 	conn := accepted
 	conn.SetDeadline(time.Now().Add(helloTimeout))
 	if p.tls != nil {
 		conn = tls.Server(conn, p.tls)
 	}
 	kind, hello, err := readHello(conn)
-	many := kind&shared != 0
-	kind &^= shared
+	multiplex := kind&muxFlag != 0
+	kind &^= muxFlag
 	if err == nil {
 		err = p.self.check(hello)
 	}
 	if err == nil {
-		err = p.allow(kind, trust.Peer(conn))
+		err = p.authorize(kind, trust.Peer(conn))
 	}
-	if err == nil && many {
-		_, err = conn.Write([]byte{welcome})
+	if err == nil && multiplex {
+		_, err = conn.Write([]byte{muxAck})
 	}
 	if err != nil {
 		p.log.Debug("connection to the internal port refused", "from", conn.RemoteAddr().String(), "err", err)
@@ -173,7 +176,7 @@ func (p *Port) greet(accepted net.Conn) {
 		return
 	}
 	conn.SetDeadline(time.Time{})
-	if many {
+	if multiplex {
 		err := mux.Serve(conn, p.listeners[kind].put)
 		p.log.Debug("a session ended", "from", conn.RemoteAddr().String(), "err", err)
 		return
@@ -181,14 +184,15 @@ func (p *Port) greet(accepted net.Conn) {
 	p.listeners[kind].put(conn)
 }
 
-func (p *Port) forget(conn net.Conn) {
+func (p *Port) untrack(conn net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.greeted, conn)
+	delete(p.tracked, conn)
 }
 
-// allow says why a process may not open a connection of a kind, by its certificate. Over a plain connection only nodes come.
-func (p *Port) allow(kind byte, peer trust.Name) error {
+// authorize returns an error unless the peer's certificate permits this kind of connection. Without
+// TLS, only node-to-node kinds are allowed.
+func (p *Port) authorize(kind byte, peer trust.Name) error {
 	if p.listeners[kind] == nil {
 		return fmt.Errorf("there is no kind of connection %q", kind)
 	}
@@ -214,9 +218,9 @@ func open(ctx context.Context, dial DialFunc, kind byte, self Hello, addr string
 		conn.SetDeadline(deadline)
 	}
 	err = writeHello(conn, kind, self)
-	if err == nil && kind&shared != 0 {
-		if _, refused := conn.Read(make([]byte, 1)); refused != nil {
-			err = ErrNotShared // or it is gone, which the next dial finds out
+	if err == nil && kind&muxFlag != 0 {
+		if _, readErr := conn.Read(make([]byte, 1)); readErr != nil {
+			err = ErrNotShared // if the node is down instead, the fallback dial will fail
 		}
 	}
 	if err != nil {
@@ -227,7 +231,7 @@ func open(ctx context.Context, dial DialFunc, kind byte, self Hello, addr string
 	return conn, nil
 }
 
-// kindListener is a net.Listener fed with connections of one kind.
+// kindListener is a net.Listener for the connections of one kind.
 type kindListener struct {
 	addr  net.Addr
 	conns chan net.Conn

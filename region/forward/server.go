@@ -9,20 +9,21 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
-// Peer is what other nodes may ask of a node.
+// Peer is the set of RPCs that a node serves to other nodes of its Region.
 type Peer interface {
-	// Position returns the newest record that a caller can have seen, if this node leads; an error otherwise.
+	// Position returns a read index (Raft ReadIndex), or an error if this node is not the leader.
 	Position(ctx context.Context) (Position, error)
-	// WallClock returns the node's wall clock, ms since 1970 UTC.
+	// WallClock returns the node's clock in Unix milliseconds.
 	WallClock() int64
-	// Standing returns how this node takes part in the log.
+	// Standing returns this node's Raft membership status.
 	Standing() MemberStatus
-	// RecordUses records uses of keys that another node has seen, if this node leads; an error
-	// otherwise.
+	// RecordUses records key usage reported by another node. It fails if this node is not the
+	// leader.
 	RecordUses(ctx context.Context, uses []keyengine.Use) error
 }
 
-// Handler serves the calls that arrive at a Port: forwarded requests by calls, questions by peer.
+// Handler returns the handler for [Port.Calls]. It routes forwarded API requests to calls and
+// internal RPCs to peer.
 func Handler(calls http.Handler, peer Peer) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("POST /{$}", calls)
@@ -32,13 +33,13 @@ func Handler(calls http.Handler, peer Peer) http.Handler {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
 		}
-		answer(w, pos)
+		writeJSON(w, pos)
 	})
 	mux.HandleFunc("GET "+pathClock, func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, peer.WallClock())
+		writeJSON(w, peer.WallClock())
 	})
-	mux.HandleFunc("GET "+pathStanding, func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, peer.Standing())
+	mux.HandleFunc("GET "+pathMemberStatus, func(w http.ResponseWriter, _ *http.Request) {
+		writeJSON(w, peer.Standing())
 	})
 	mux.HandleFunc("POST "+pathUses, func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxUsesBytes))
@@ -59,8 +60,8 @@ func Handler(calls http.Handler, peer Peer) http.Handler {
 	return mux
 }
 
-func answer(w http.ResponseWriter, v any) {
+func writeJSON(w http.ResponseWriter, v any) {
 	w.Header().Set("Content-Type", "application/json")
-	// An error means that the asking node is gone: there is no one to tell.
+	// Encode fails only if the requesting node has disconnected.
 	_ = json.NewEncoder(w).Encode(v)
 }

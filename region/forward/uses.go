@@ -7,12 +7,12 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 )
 
-// maxUsesBytes bounds a report of uses. A use has less than 200 bytes.
+// maxUsesBytes is the size limit of a key usage report. Each entry is under 200 bytes.
 const maxUsesBytes = keyengine.MaxUses * 256
 
 func writeUses(uses []keyengine.Use) []byte { return canonical.Marshal(uses) }
 
-// readUses reads a report. The code that records the uses checks what they say.
+// readUses decodes a key usage report. Its entries are validated later, when they are recorded.
 func readUses(body []byte) ([]keyengine.Use, error) {
 	var uses []keyengine.Use
 	if err := canonical.Unmarshal(body, &uses); err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
-// use is a use whose texts are as long as they get.
+// use returns a key usage entry whose fields have their maximum length.
 func use() keyengine.Use {
 	return keyengine.Use{
 		Account: "111122223333", KeyID: "1234abcd-12ab-34cd-56ef-1234567890ab", Operation: "GenerateDataKeyPairWithoutPlaintext",
@@ -18,7 +18,7 @@ func use() keyengine.Use {
 }
 
 func TestUsesReachTheLeader(t *testing.T) {
-	a, leads, follows := listen(t, here), listen(t, here), listen(t, here)
+	a, leads, follows := listen(t, testHello), listen(t, testHello), listen(t, testHello)
 	leader := peer{leads: true, uses: make(chan keyengine.Use, keyengine.MaxUses)}
 	serve(t, leads, Handler(http.NotFoundHandler(), leader))
 	serve(t, follows, Handler(http.NotFoundHandler(), peer{}))

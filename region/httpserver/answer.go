@@ -13,121 +13,125 @@ import (
 )
 
 const (
-	maxIdleBuffer = 16 << 10 // bounds the memory that a connection keeps from one answer to the next, in bytes
-	usualBody     = 1 << 10  // is enough for most answers
+	maxIdleBuffer = 16 << 10 // largest response buffer kept between requests, in bytes
+	typicalBody   = 1 << 10  // bytes; fits most response bodies
 )
 
-// answer is the answer to a plain request. It leaves in whole, once the handler has returned.
-type answer struct {
-	status int // 0: none was set yet
-	header http.Header
-	body   []byte
-	sent   []byte // room to write it
-	second int64  // since 1970, of date
-	date   []byte // as the header has it
+// bufferedResponse is the fast path's http.ResponseWriter. The response is sent in one write after
+// the handler returns.
+type bufferedResponse struct {
+	status   int // 0 until WriteHeader is called
+	header   http.Header
+	body     []byte
+	wire     []byte // reusable buffer for the serialized response
+	dateUnix int64  // Unix time at which date was formatted
+	date     []byte // cached Date header value
 }
 
-var _ http.ResponseWriter = (*answer)(nil)
+var _ http.ResponseWriter = (*bufferedResponse)(nil)
 
-// reset makes ready for the next answer.
-func (a *answer) reset() {
-	clear(a.header)
-	a.status, a.body = 0, a.body[:0]
-	if cap(a.sent) > maxIdleBuffer {
-		a.body, a.sent = nil, nil
+// reset prepares the writer for the next response and drops oversized buffers.
+func (w *bufferedResponse) reset() {
+	clear(w.header)
+	w.status, w.body = 0, w.body[:0]
+	if cap(w.wire) > maxIdleBuffer {
+		w.body, w.wire = nil, nil
 	}
 }
 
 // Header implements http.ResponseWriter.
-func (a *answer) Header() http.Header { return a.header }
+func (w *bufferedResponse) Header() http.Header { return w.header }
 
-// WriteHeader implements http.ResponseWriter. Interim answers are left out.
-func (a *answer) WriteHeader(status int) {
-	if a.status == 0 && status >= http.StatusOK {
-		a.status = status
+// WriteHeader implements http.ResponseWriter. It ignores 1xx status codes.
+func (w *bufferedResponse) WriteHeader(status int) {
+	if w.status == 0 && status >= http.StatusOK {
+		w.status = status
 	}
 }
 
 // Write implements http.ResponseWriter.
-func (a *answer) Write(p []byte) (int, error) {
-	a.WriteHeader(http.StatusOK)
-	if !a.mayHaveBody() {
+func (w *bufferedResponse) Write(p []byte) (int, error) {
+	w.WriteHeader(http.StatusOK)
+	if !w.mayHaveBody() {
 		return 0, http.ErrBodyNotAllowed
 	}
-	a.body = append(a.body, p...)
+	w.body = append(w.body, p...)
 	return len(p), nil
 }
 
-// Room returns an empty slice to which a handler can append the body that it is about to write to w. With a plain request that is the
-// memory of the connection, which the server clears afterwards.
+// ResponseBuffer returns an empty slice in which a handler can build the body that it will write to
+// w. On the fast path this is the connection's own buffer, which the server zeroes after sending.
 func Room(w http.ResponseWriter) []byte {
-	if a, ok := w.(*answer); ok {
-		a.body = slices.Grow(a.body, usualBody)
-		return a.body[len(a.body):]
+	if buffered, ok := w.(*bufferedResponse); ok {
+		buffered.body = slices.Grow(buffered.body, typicalBody)
+		return buffered.body[len(buffered.body):]
 	}
-	return make([]byte, 0, usualBody)
+	return make([]byte, 0, typicalBody)
 }
 
-func (a *answer) mayHaveBody() bool {
-	return a.status != http.StatusNoContent && a.status != http.StatusNotModified
+func (w *bufferedResponse) mayHaveBody() bool {
+	return w.status != http.StatusNoContent && w.status != http.StatusNotModified
 }
 
-// bytes is the answer on the wire. Its length is that of the body, whatever the handler said.
-func (a *answer) bytes(more bool) []byte {
-	a.WriteHeader(http.StatusOK)
-	b := append(a.sent[:0], "HTTP/1.1 "...)
-	b = strconv.AppendInt(b, int64(a.status), 10)
-	b = append(append(b, ' '), http.StatusText(a.status)...)
-	if !more {
-		a.header["Connection"] = []string{"close"}
+// encode serializes the response. It computes Content-Length from the body and ignores any value
+// that the handler set.
+func (w *bufferedResponse) encode(keepAlive bool) []byte {
+	w.WriteHeader(http.StatusOK)
+	b := append(w.wire[:0], "HTTP/1.1 "...)
+	b = strconv.AppendInt(b, int64(w.status), 10)
+	b = append(append(b, ' '), http.StatusText(w.status)...)
+	if !keepAlive {
+		w.header["Connection"] = []string{"close"}
 	}
-	if a.mayHaveBody() {
-		b = strconv.AppendInt(append(b, "\r\nContent-Length: "...), int64(len(a.body)), 10)
+	if w.mayHaveBody() {
+		b = strconv.AppendInt(append(b, "\r\nContent-Length: "...), int64(len(w.body)), 10)
 	}
-	if len(a.body) > 0 && a.header["Content-Type"] == nil {
-		a.header.Set("Content-Type", http.DetectContentType(a.body))
+	if len(w.body) > 0 && w.header["Content-Type"] == nil {
+		w.header.Set("Content-Type", http.DetectContentType(w.body))
 	}
-	if a.header["Date"] == nil {
-		if now := time.Now(); now.Unix() != a.second {
-			a.second, a.date = now.Unix(), now.UTC().AppendFormat(a.date[:0], http.TimeFormat)
+	if w.header["Date"] == nil {
+		if now := time.Now(); now.Unix() != w.dateUnix {
+			w.dateUnix, w.date = now.Unix(), now.UTC().AppendFormat(w.date[:0], http.TimeFormat)
 		}
-		b = append(append(b, "\r\nDate: "...), a.date...)
+		b = append(append(b, "\r\nDate: "...), w.date...)
 	}
-	for name, values := range a.header {
+	for name, values := range w.header {
 		if name == "Content-Length" || name == "Transfer-Encoding" {
 			continue
 		}
 		for _, value := range values {
 			b = append(append(append(b, "\r\n"...), name...), ": "...)
-			if strings.IndexByte(value, '\n') >= 0 || strings.IndexByte(value, '\r') >= 0 { // it would be read as another header, or another answer
+			if strings.IndexByte(value, '\n') >= 0 || strings.IndexByte(value, '\r') >= 0 { // prevent header injection
 				value = strings.NewReplacer("\r", " ", "\n", " ").Replace(value)
 			}
 			b = append(b, value...)
 		}
 	}
 	b = append(b, "\r\n\r\n"...)
-	a.sent = append(b, a.body...)
-	return a.sent
+	w.wire = append(b, w.body...)
+	return w.wire
 }
 
-// An Answer is a whole answer of another server. Functions that fill one want it with an empty Header, and use the room of its empty Body: so a
-// handler that passes it on can have it put where its own answer is.
+// A Response is a complete response from another server. Functions that fill one expect an empty
+// Header and an empty Body, whose capacity they reuse. A proxy can thus read directly into its own
+// response buffer.
 type Answer struct {
 	Status int
 	Header http.Header
 	Body   []byte
 }
 
-// ReadAnswer reads an answer in the form that a Server writes. Status 0: the answer has another form, and nothing of it was read.
-func ReadAnswer(in *bufio.Reader, a *Answer) error {
-	const begin = len("HTTP/1.1 200 ")
+// ReadResponse reads a response in the format that the fast path writes. For any other format it
+// consumes no input and leaves Status at 0, so the caller can fall back to net/http.
+func ReadAnswer(in *bufio.Reader, resp *Answer) error {
+	const prefixLen = len("HTTP/1.1 200 ")
 	var head []byte
 	for head == nil {
 		_, err := in.Peek(in.Buffered() + 1)
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
 			return err
 		}
-		got, _ := in.Peek(in.Buffered()) // it may be more
+		got, _ := in.Peek(in.Buffered()) // Peek may have buffered more than requested
 		if i := bytes.Index(got, []byte("\r\n\r\n")); i >= 0 {
 			head = got[:i+4]
 		} else if err != nil {
@@ -135,17 +139,17 @@ func ReadAnswer(in *bufio.Reader, a *Answer) error {
 		}
 	}
 	line, rest, _ := strings.Cut(string(head), "\r\n")
-	if len(line) < begin || line[:begin-4] != "HTTP/1.1 " || line[begin-1] != ' ' || !printable(line) {
+	if len(line) < prefixLen || line[:prefixLen-4] != "HTTP/1.1 " || line[prefixLen-1] != ' ' || !printable(line) {
 		return nil
 	}
-	status := number(line[begin-4 : begin-1])
-	length, ok := fields(rest, a.Header, make([]string, 0, min(strings.Count(rest, "\n"), usualFields)))
+	status := parseDecimal(line[prefixLen-4 : prefixLen-1])
+	length, ok := parseHeader(rest, resp.Header, make([]string, 0, min(strings.Count(rest, "\n"), typicalFields)))
 	if !ok || status < http.StatusOK || status == http.StatusNoContent || status == http.StatusNotModified || length < 0 {
-		clear(a.Header)
+		clear(resp.Header)
 		return nil
 	}
-	_, _ = in.Discard(len(head)) // it is there
-	a.Status, a.Body = status, slices.Grow(a.Body, length)[:length]
-	_, err := io.ReadFull(in, a.Body)
+	_, _ = in.Discard(len(head)) // cannot fail: the bytes are buffered
+	resp.Status, resp.Body = status, slices.Grow(resp.Body, length)[:length]
+	_, err := io.ReadFull(in, resp.Body)
 	return err
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
-// FuzzReadAnswer compares with net/http: what is read as an answer is the same one there, and of anything else nothing is read.
-func FuzzReadAnswer(f *testing.F) {
+// FuzzReadResponse checks that ReadResponse either agrees with net/http or consumes no input.
+func FuzzReadResponse(f *testing.F) {
 	const ok = "HTTP/1.1 200 OK\r\n"
 	for _, seed := range []string{
 		ok + "Content-Length: 2\r\nDate: Thu, 01 Jan 2026 00:00:00 GMT\r\nPragma: no-cache\r\nX-Amzn-Requestid: r\r\n\r\n{}",
@@ -42,14 +42,14 @@ func FuzzReadAnswer(f *testing.F) {
 			return
 		}
 		theirs := bufio.NewReader(bytes.NewReader(sent))
-		r, wrong := http.ReadResponse(theirs, nil)
-		if wrong != nil {
-			t.Fatalf("net/http finds it wrong: %v", wrong)
+		r, stdErr := http.ReadResponse(theirs, nil)
+		if stdErr != nil {
+			t.Fatalf("net/http finds it wrong: %v", stdErr)
 		}
-		read, wrong := io.ReadAll(r.Body)
+		read, stdErr := io.ReadAll(r.Body)
 		same := func(a, b []string) bool { return slices.Equal(a, b) }
-		if (err != nil) != (wrong != nil) || err == nil && (status != r.StatusCode || !maps.EqualFunc(header, r.Header, same) || !bytes.Equal(body, read)) {
-			t.Fatalf("%d %v %q %v, in net/http %d %v %q %v", status, header, body, err, r.StatusCode, r.Header, read, wrong)
+		if (err != nil) != (stdErr != nil) || err == nil && (status != r.StatusCode || !maps.EqualFunc(header, r.Header, same) || !bytes.Equal(body, read)) {
+			t.Fatalf("%d %v %q %v, in net/http %d %v %q %v", status, header, body, err, r.StatusCode, r.Header, read, stdErr)
 		}
 	})
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
-// TestAttackUnfinishedBodies sends 200 bodies of a mebibyte that lack their last byte. The server closes most of them,
-// and a client that sends a whole one is answered at once.
+// TestAttackUnfinishedBodies sends 200 bodies of 1 MiB, each missing its last byte. The server must
+// evict most of them and serve a complete request immediately.
 func TestAttackUnfinishedBodies(t *testing.T) {
 	const length, attackers = 1 << 20, 200
 	read := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -29,42 +29,42 @@ func TestAttackUnfinishedBodies(t *testing.T) {
 	head, body := fmt.Sprintf("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n", length), strings.Repeat("x", length)
 	inVirtualTime(t, httpserver.Config{Handler: read}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
 		send := func(text string) chan string {
-			c, heard := dial(), make(chan string, 1)
+			c, statuses := dial(), make(chan string, 1)
 			go func() {
 				_, _ = io.WriteString(c, head)
-				_, _ = io.WriteString(c, text) // fails where the server has heard enough
+				_, _ = io.WriteString(c, text) // fails if the server evicts the upload
 			}()
-			go func() { heard <- c.hear() }()
-			return heard
+			go func() { statuses <- c.receive() }()
+			return statuses
 		}
 		var unfinished []chan string
 		for range attackers {
 			unfinished = append(unfinished, send(body[1:]))
-			time.Sleep(time.Millisecond) // in virtual time: one of them is the first
+			time.Sleep(time.Millisecond) // give the uploads distinct start times
 		}
-		began := time.Now()
-		if got, after := <-send(body), time.Since(began); got != "200 OK" || after > 0 {
+		start := time.Now()
+		if got, after := <-send(body), time.Since(start); got != "200 OK" || after > 0 {
 			t.Errorf("a whole body is answered %q after %v", got, after)
 		}
-		told := 0
-		for _, heard := range unfinished {
+		rejected := 0
+		for _, statuses := range unfinished {
 			select {
-			case got := <-heard:
-				if told++; got != "503 Service Unavailable, close" {
+			case got := <-statuses:
+				if rejected++; got != "503 Service Unavailable, close" {
 					t.Errorf("an unfinished body is answered %q", got)
 				}
 			default:
 			}
 		}
-		if waiting := attackers - told; waiting > 32 {
+		if waiting := attackers - rejected; waiting > 32 {
 			t.Errorf("%d unfinished bodies of 1 MiB are in memory", waiting)
 		}
 		s.Close()
 	})
 }
 
-// TestAttackSilentConnections opens more connections than a server has, and says nothing on them. A client with a
-// request comes in, and a call that runs is not cut off.
+// TestAttackSilentConnections exceeds the connection limit with idle connections. A new client must
+// still be served, and a request in flight must not be evicted.
 func TestAttackSilentConnections(t *testing.T) {
 	release := make(chan struct{})
 	slow := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -75,7 +75,7 @@ func TestAttackSilentConnections(t *testing.T) {
 	inVirtualTime(t, httpserver.Config{Handler: slow}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
 		release = make(chan struct{})
 		busy := dial()
-		busy.say(strings.Replace(small, "\r\n\r\n", "\r\nX-Slow: 1\r\n\r\n", 1))
+		busy.send(strings.Replace(small, "\r\n\r\n", "\r\nX-Slow: 1\r\n\r\n", 1))
 		synctest.Wait()
 		var silent []*client
 		for range 3000 {
@@ -83,64 +83,65 @@ func TestAttackSilentConnections(t *testing.T) {
 			time.Sleep(time.Microsecond)
 		}
 		c := dial()
-		c.say(small)
-		if got := c.hear(); got != "200 OK" {
+		c.send(small)
+		if got := c.receive(); got != "200 OK" {
 			t.Errorf("a client with a request hears %q", got)
 		}
-		began := time.Now()
-		if got := silent[0].hear(); got != "end" || time.Since(began) > 0 {
-			t.Errorf("the client that was silent for longest hears %q after %v", got, time.Since(began))
+		start := time.Now()
+		if got := silent[0].receive(); got != "end" || time.Since(start) > 0 {
+			t.Errorf("the client that was silent for longest hears %q after %v", got, time.Since(start))
 		}
 		close(release)
-		if got := busy.hear(); got != "200 OK" {
+		if got := busy.receive(); got != "200 OK" {
 			t.Errorf("a request that ran all the time is answered %q", got)
 		}
 		s.Close()
 	})
 }
 
-// TestAttackAnswersNobodyReads sends a request on each connection that a server has, and reads no answer.
-func TestAttackAnswersNobodyReads(t *testing.T) {
+// TestAttackUnreadResponses fills the server with clients that never read their responses.
+func TestAttackUnreadResponses(t *testing.T) {
 	inVirtualTime(t, httpserver.Config{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
 		for range 2048 {
-			dial().say(small) // the answer has nowhere to go: a pipe holds nothing
+			dial().send(small) // net.Pipe is unbuffered, so the response blocks
 		}
 		synctest.Wait()
 		c := dial()
-		c.say(small)
-		if got := c.hear(); got != "200 OK" {
+		c.send(small)
+		if got := c.receive(); got != "200 OK" {
 			t.Errorf("a client that reads hears %q", got)
 		}
 		s.Close()
 	})
 }
 
-// TestEveryConnectionIsBusy: a new client is told so at once, and comes in when a request takes too long.
+// TestEveryConnectionIsBusy checks that a new client gets 503 while all connections are busy, and
+// is admitted once a request exceeds maxBusy.
 func TestEveryConnectionIsBusy(t *testing.T) {
 	wait := make(chan struct{})
 	inVirtualTime(t, httpserver.Config{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-wait })}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
 		wait = make(chan struct{})
 		for range 2048 {
-			dial().say(small)
+			dial().send(small)
 		}
 		synctest.Wait()
 		c := dial()
-		c.say(small)
-		if got := c.hear(); got != "503 Service Unavailable, close" {
+		c.send(small)
+		if got := c.receive(); got != "503 Service Unavailable, close" {
 			t.Errorf("while all are being answered: %q", got)
 		}
 		time.Sleep(16 * time.Second)
 		c = dial()
-		c.say(small)
+		c.send(small)
 		close(wait)
-		if got := c.hear(); got != "200 OK" {
+		if got := c.receive(); got != "200 OK" {
 			t.Errorf("after 16 seconds: %q", got)
 		}
 		s.Close()
 	})
 }
 
-// TestAttackForeignWebsite: a page of a website has its name lead here, or asks from its own address.
+// TestAttackForeignWebsite checks that Guard blocks DNS rebinding and cross-origin requests.
 func TestAttackForeignWebsite(t *testing.T) {
 	h := httpserver.Guard([]string{"kms.team.example"}, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	for _, tt := range []struct {
@@ -157,7 +158,7 @@ func TestAttackForeignWebsite(t *testing.T) {
 		{"[::ffff:10.0.0.1]", "", true},
 		{"meridian:4566", "", true},
 		{"KMS.team.example:4566", "", true},
-		{"", "", true}, // no browser leaves it out
+		{"", "", true}, // browsers always send Host
 		{"localhost:4566", "http://localhost:4566", true},
 
 		{"evil.example", "", false},

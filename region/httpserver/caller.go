@@ -6,27 +6,28 @@ import (
 	"time"
 )
 
-// caller is the context of a request: it ends when the request is answered or its caller leaves. Most handlers never
-// wait, so the connection is watched only once a handler asks for the end.
-type caller struct {
+// connContext is the context of a fast-path request. It is canceled when the handler returns or the
+// client disconnects. Most handlers never block, so disconnect detection starts lazily, on the
+// first call to Done.
+type connContext struct {
 	conn *conn
 
-	mu      sync.Mutex
-	inner   context.Context
-	cancel  context.CancelFunc
-	watched chan struct{} // closed when the watch has ended
+	mu        sync.Mutex
+	inner     context.Context
+	cancel    context.CancelFunc
+	watchDone chan struct{} // closed when the disconnect watcher exits
 }
 
-var _ context.Context = (*caller)(nil)
+var _ context.Context = (*connContext)(nil)
 
 // Deadline implements context.Context.
-func (*caller) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (*connContext) Deadline() (time.Time, bool) { return time.Time{}, false }
 
 // Done implements context.Context.
-func (w *caller) Done() <-chan struct{} { return w.watch().Done() }
+func (w *connContext) Done() <-chan struct{} { return w.watch().Done() }
 
 // Err implements context.Context.
-func (w *caller) Err() error {
+func (w *connContext) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -38,54 +39,56 @@ func (w *caller) Err() error {
 	return nil
 }
 
-// Value implements context.Context. What package context asks for lets it derive contexts without a goroutine for each.
-func (w *caller) Value(key any) any {
+// Value implements context.Context. Delegating to the inner context lets package context derive
+// children without starting a goroutine for each.
+func (w *connContext) Value(key any) any {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
-	case key == (turnKey{}) && w.conn != nil && w.conn.turn != nil:
-		return w.conn.turn
+	case key == (slotKey{}) && w.conn != nil && w.conn.slot != nil:
+		return w.conn.slot
 	case w.inner == nil:
 		return nil
 	}
 	return w.inner.Value(key)
 }
 
-// watch begins to read on: there is nothing to come before the answer but the end, or the next request of a hasty caller.
-func (w *caller) watch() context.Context {
+// watch starts a background read to detect a client disconnect, and returns the context that a
+// disconnect cancels. If the read returns a pipelined request instead, the bytes stay buffered.
+func (w *connContext) watch() context.Context {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.inner != nil {
 		return w.inner
 	}
 	w.inner, w.cancel = context.WithCancel(context.Background())
-	if w.conn == nil { // the request is answered
+	if w.conn == nil { // the handler has already returned
 		w.cancel()
 		return w.inner
 	}
-	w.conn.turn.end()
-	w.watched = make(chan struct{})
+	w.conn.slot.release()
+	w.watchDone = make(chan struct{})
 	go func(c *conn, done chan struct{}) {
 		defer close(done)
 		if err := c.read(); err != nil && !isTimeout(err) {
 			w.cancel()
 		}
-	}(w.conn, w.watched)
+	}(w.conn, w.watchDone)
 	return w.inner
 }
 
-// leave ends the context and the watch.
-func (w *caller) leave() {
+// finish cancels the context and stops the disconnect watcher.
+func (w *connContext) finish() {
 	w.mu.Lock()
-	c, watched, cancel := w.conn, w.watched, w.cancel
+	c, watched, cancel := w.conn, w.watchDone, w.cancel
 	w.conn = nil
 	w.mu.Unlock()
 	if c == nil || cancel == nil {
 		return
 	}
 	cancel()
-	_ = c.SetReadDeadline(time.Unix(1, 0)) // long ago
+	_ = c.SetReadDeadline(time.Unix(1, 0)) // a past deadline interrupts the read
 	<-watched
-	c.moved = time.Time{}
+	c.deadlinesSet = time.Time{}
 	_ = c.SetReadDeadline(time.Now().Add(idleTimeout))
 }

@@ -9,46 +9,47 @@ import (
 )
 
 const (
-	firstBuffer = 4 << 10  // bytes; enough for nearly every call
-	maxRequest  = 16 << 10 // bytes of a plain request, head and body
-	patience    = time.Second
-	// deadlineStep is how exact the deadlines of a busy connection are: moving them costs more than reading the clock.
+	initialBuffer   = 4 << 10  // bytes; fits nearly every request
+	maxRequest      = 16 << 10 // largest fast-path request in bytes, headers included
+	fastPathTimeout = time.Second
+	// deadlineStep is the minimum interval between deadline updates on a busy connection. Setting a
+	// deadline costs more than reading the clock.
 	deadlineStep = time.Second
 )
 
-// conn is a connection that has had only plain requests.
+// conn is a connection on which every request so far has taken the fast path.
 type conn struct {
 	*trackedConn
-	server *Server
-	turn   *slot // of its request; nil: the server has no Turns
-	remote string
-	moved  time.Time // when the deadlines were last set; zero: they are short ones
+	server       *Server
+	slot         *slot // fair-queue slot; nil without a FairQueue
+	remote       string
+	deadlinesSet time.Time // last deadline update; zero forces the next one
 
-	buf      []byte // what was read and not answered
-	lineEnds int    // bytes of them that may come before the next request
-	request  plain
-	answer   answer
+	buf      []byte // bytes read but not yet handled
+	lineEnds int    // CR and LF bytes to tolerate before the next request
+	request  fastRequest
+	response bufferedResponse
 }
 
-func newConn(s *Server, g *trackedConn) *conn {
-	c := &conn{trackedConn: g, server: s, turn: s.config.Turns.turn(), remote: g.RemoteAddr().String(), buf: make([]byte, 0, firstBuffer)}
-	c.request.header, c.answer.header = http.Header{}, http.Header{}
+func newConn(s *Server, tc *trackedConn) *conn {
+	c := &conn{trackedConn: tc, server: s, slot: s.config.Turns.newSlot(), remote: tc.RemoteAddr().String(), buf: make([]byte, 0, initialBuffer)}
+	c.request.header, c.response.header = http.Header{}, http.Header{}
 	return c
 }
 
-// serve answers plain requests until there are no more, or the other server has the connection.
-func (c *conn) serve(o *others) {
+// serve handles fast-path requests until the connection closes or is handed to net/http.
+func (c *conn) serve(fallback *fallbackListener) {
 	defer c.server.release(c)
 	_ = c.SetReadDeadline(time.Now().Add(headTimeout))
 	for {
-		switch end := c.next(); {
-		case end == errNotPlain:
+		switch err := c.readRequest(); {
+		case err == errFallback:
 			_ = c.SetDeadline(time.Time{})
-			if o.give(&handed{trackedConn: c.trackedConn, read: c.buf}) {
+			if fallback.handOff(&replayConn{trackedConn: c.trackedConn, buffered: c.buf}) {
 				return
 			}
 			fallthrough
-		case end != nil, !c.handle():
+		case err != nil, !c.handle():
 			c.Conn.Close()
 			c.server.closed(c.trackedConn)
 			return
@@ -56,63 +57,65 @@ func (c *conn) serve(o *others) {
 	}
 }
 
-// Why there is no next request.
+// Errors returned by readRequest.
 var (
-	errNotPlain = errors.New("the request is not plain")
-	errEnded    = errors.New("the connection has ended")
+	errFallback   = errors.New("the request is not plain")
+	errConnClosed = errors.New("the connection has ended")
 )
 
-// next reads the next request. Of one that is not plain, everything is in the buffer.
-func (c *conn) next() error {
+// readRequest reads the next request into c.request. If it returns errFallback, c.buf holds every
+// byte of the request that has been read so far.
+func (c *conn) readRequest() error {
 	for c.skipLineEnds(); len(c.buf) == 0; c.skipLineEnds() {
 		if c.read() != nil {
-			return errEnded
+			return errConnClosed
 		}
 	}
 	if !c.busy.CompareAndSwap(false, true) {
-		return errEnded
+		return errConnClosed
 	}
 	for q, waited := &c.request, false; ; {
 		if q.head == 0 {
 			if i := bytes.Index(c.buf, []byte("\r\n\r\n")); i >= 0 && (!q.parse(string(c.buf[:i+4])) || q.size() > maxRequest) {
-				return errNotPlain
+				return errFallback
 			}
 		}
 		if q.head > 0 && len(c.buf) >= q.size() {
 			break
 		}
 		if !waited {
-			waited, c.moved = true, time.Time{}
-			_ = c.SetReadDeadline(time.Now().Add(patience))
+			waited, c.deadlinesSet = true, time.Time{}
+			_ = c.SetReadDeadline(time.Now().Add(fastPathTimeout))
 		}
 		if len(c.buf) == maxRequest {
-			return errNotPlain
+			return errFallback
 		}
 		if err := c.read(); err != nil {
-			if len(c.buf) < c.lineEnds && !isTimeout(err) { // net/http wants to see four bytes of a further request, line ends and all
-				return errEnded
+			if len(c.buf) < c.lineEnds && !isTimeout(err) { // net/http also drops a fragment under four bytes
+				return errConnClosed
 			}
-			return errNotPlain
+			return errFallback
 		}
 	}
 	now := time.Now()
 	c.since.Store(now.UnixNano())
-	if now.Sub(c.moved) >= deadlineStep {
-		c.moved = now
-		_ = c.SetReadDeadline(now.Add(idleTimeout)) // of the next request
+	if now.Sub(c.deadlinesSet) >= deadlineStep {
+		c.deadlinesSet = now
+		_ = c.SetReadDeadline(now.Add(idleTimeout)) // applies to the next request
 		_ = c.SetWriteDeadline(now.Add(writeTimeout + deadlineStep))
 	}
 	return nil
 }
 
-// skipLineEnds drops up to four bytes of line ends that old clients send after a POST, as net/http does.
+// skipLineEnds drops up to four CR or LF bytes, which old clients send after a POST. This matches
+// net/http.
 func (c *conn) skipLineEnds() {
 	for ; c.lineEnds > 0 && len(c.buf) > 0 && (c.buf[0] == '\r' || c.buf[0] == '\n'); c.lineEnds-- {
 		c.buf = c.buf[:copy(c.buf, c.buf[1:])]
 	}
 }
 
-// read reads what there is, at least a byte.
+// read appends at least one byte from the connection to c.buf, or returns an error.
 func (c *conn) read() error {
 	if len(c.buf) == cap(c.buf) {
 		c.buf = append(make([]byte, 0, maxRequest), c.buf...)
@@ -120,76 +123,76 @@ func (c *conn) read() error {
 	n, err := c.Conn.Read(c.buf[len(c.buf):cap(c.buf)])
 	c.buf = c.buf[:len(c.buf)+n]
 	if n > 0 {
-		return nil // an error comes again
+		return nil // the next Read will repeat any error
 	}
 	return err
 }
 
-// handle has the handler answer a request; false: the connection is to be closed.
-func (c *conn) handle() (more bool) {
-	q, watched := &c.request, &caller{conn: c}
-	r := q.request(watched, c.remote, c.buf[q.head:q.size()])
-	c.answer.reset()
+// handle runs the handler, writes the response and reports whether to keep the connection open.
+func (c *conn) handle() (keepAlive bool) {
+	q, ctx := &c.request, &connContext{conn: c}
+	r := q.request(ctx, c.remote, c.buf[q.head:q.size()])
+	c.response.reset()
 	defer func() {
-		if recover() != nil { // http.ErrAbortHandler
-			more = false
+		if recover() != nil { // http.ErrAbortHandler; recoverPanics handles all others
+			keepAlive = false
 		}
-		watched.leave()
-		c.turn.end()
+		ctx.finish()
+		c.slot.release()
 	}()
-	c.server.handler.ServeHTTP(&c.answer, r)
-	watched.leave()
-	c.turn.end()
-	was := c.buf
+	c.server.handler.ServeHTTP(&c.response, r)
+	ctx.finish()
+	c.slot.release()
+	old := c.buf
 	c.buf = append(c.buf[:0], c.buf[q.size():]...)
-	clear(was[len(c.buf):]) // there may be secrets in it, and the next request long in coming
+	clear(old[len(c.buf):]) // the request may contain secrets
 	c.lineEnds = 4
-	q.forget()
-	// The answers of an account that calls alone wait for each other and leave in a row: a client with many connections then wakes once
-	// for all of them. Beside other accounts an answer leaves at once, or it would wait for what their floods have sent.
-	if c.turn.wasAlone() {
-		takeTurns()
+	q.reset()
+	// When only one account is active, yield before writing so that responses go out in a batch and
+	// a client with many connections wakes only once. Otherwise write first, so that the response
+	// does not wait behind another account's flood of requests.
+	if c.slot.wasSolo() {
+		yield()
 	} else {
-		defer takeTurns()
+		defer yield()
 	}
-	more = !c.server.closing.Load() && c.answer.header.Get("Connection") != "close"
-	c.tells.Store(true)
-	_, err := c.Write(c.answer.bytes(more))
-	clear(c.answer.body[:cap(c.answer.body)]) // see Room
-	clear(c.answer.sent)
-	c.tells.Store(false)
+	keepAlive = !c.server.closing.Load() && c.response.header.Get("Connection") != "close"
+	c.writing.Store(true)
+	_, err := c.Write(c.response.encode(keepAlive))
+	clear(c.response.body[:cap(c.response.body)]) // the handler may have used the spare capacity
+	clear(c.response.wire)
+	c.writing.Store(false)
 	if err != nil {
 		return false
 	}
 	c.busy.Store(false)
-	return more && !c.server.closing.Load() // Shutdown may just have seen it busy
+	return keepAlive && !c.server.closing.Load() // Shutdown may have skipped this connection as busy
 }
 
-// handed is a connection whose first bytes were read already.
-type handed struct {
+// replayConn is a connection handed to net/http. It replays the bytes that the fast path has read.
+type replayConn struct {
 	*trackedConn
-	read []byte
+	buffered []byte
 }
 
 // Read implements net.Conn.
-func (h *handed) Read(p []byte) (int, error) {
-	if len(h.read) == 0 {
-		return h.Conn.Read(p)
+func (c *replayConn) Read(p []byte) (int, error) {
+	if len(c.buffered) == 0 {
+		return c.Conn.Read(p)
 	}
-	n := copy(p, h.read)
-	if h.read = h.read[n:]; len(h.read) == 0 {
-		h.read = nil // behind it, the buffer still has earlier requests
+	n := copy(p, c.buffered)
+	if c.buffered = c.buffered[n:]; len(c.buffered) == 0 {
+		c.buffered = nil // release the buffer, which may hold request data
 	}
 	return n, nil
 }
 
-// CloseWrite lets the other side read the last answer before the connection is gone.
-func (h *handed) CloseWrite() error {
-	if c, ok := h.Conn.(interface{ CloseWrite() error }); ok {
+// CloseWrite half-closes the connection so that the client can read the last response.
+func (c *replayConn) CloseWrite() error {
+	if c, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return c.CloseWrite()
 	}
 	return nil
 }
 
-// isTimeout says whether a deadline ended a read.
 func isTimeout(err error) bool { return errors.Is(err, os.ErrDeadlineExceeded) }

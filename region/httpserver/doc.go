@@ -1,28 +1,31 @@
-// Package httpserver serves an http.Handler, and reads the requests that nearly all callers send by itself, at a third of
-// the cost of net/http.
+// Package httpserver is an HTTP/1.1 server with a fast path for typical KMS requests, which it
+// parses at a third of the cost of net/http.
 //
 //	s := httpserver.New(httpserver.Config{Handler: h, Log: logger})
 //	err := s.Serve(listener) // until Shutdown or Close
 //
-// Such a plain request is a POST / of HTTP/1.1 with one Host, one Content-Length, no header twice, and nothing in its head that
-// steers the connection; it is no longer than 16 KiB. At the first request that is anything else, or that does not arrive in
-// whole within a second, the connection goes to a net/http server for good, with every byte that was read and not answered. So
-// there is one judge of unusual requests, and whatever is wrong with one is answered by it.
+// A request takes the fast path if it is an HTTP/1.1 "POST /" of at most 16 KiB with a Host, a
+// Content-Length, no repeated header and no header that controls the connection. On the first other
+// request, or one that takes over a second to arrive, the connection and its buffered bytes are
+// handed to a fallback net/http server permanently. Only net/http therefore interprets or rejects
+// unusual requests, which prevents request smuggling between the two parsers.
 //
-// The handler is the same for both, and cannot tell them apart but for this: an answer to a plain request leaves when the
-// handler returns, so nothing can be streamed. And the request is the handler's only until then, because the next one has the same
-// memory: what lives longer may keep its strings, but not the request, its header or its URL.
+// Both paths use the same handler, with two restrictions on the fast path. The response is buffered
+// until the handler returns, so it cannot be streamed. The request's memory is reused, so the
+// handler may retain its strings but not the request, its Header or its URL.
 //
-// Server.Answer is for requests that are in this process already: they need no connection.
+// [Server.ServeInProcess] serves requests from the same process without a connection.
 //
-// Connections take turns: a client that always has its next request there does not keep others waiting. With a [FairQueue], accounts
-// do, too: each has a queue of its own. Slow and half-open connections end by time-outs. There are 2,048 connections at most,
-// and 32 MiB of long bodies: the client that has kept the server waiting for the longest time makes room for a new one. A
-// request that came in whole is always answered.
+// Connections yield between requests, so that a pipelining client cannot starve others, and a
+// [FairQueue] shares the CPU between accounts. Slow and half-open connections time out. The server
+// holds at most 2,048 connections and 32 MiB of fallback request bodies; at either limit it evicts
+// the client that has been stalled longest. A fully received request is protected from eviction for
+// 15 seconds.
 //
-// Pages of foreign websites get no answer but a refusal. The Host header must be an address, a name without a dot, localhost or
-// a name below it, localhost.localstack.cloud, or one of the Config's Names; an Origin header must name the same host.
+// To prevent DNS rebinding and cross-origin requests, the Host header must be an IP address, a name
+// without a dot, localhost, localhost.localstack.cloud, a subdomain of those two, or one of
+// Config.Names. An Origin header must name the same host.
 //
-// Each connection has a goroutine, and another one while a handler waits for the end of its context, which is when the caller
-// leaves. Shutdown and Close end them.
+// Each connection has one goroutine, plus one that detects a client disconnect while a handler
+// watches its context. Shutdown and Close stop them.
 package httpserver

@@ -12,183 +12,191 @@ import (
 )
 
 const (
-	// maxWait is how long the first request of an account may have waited before further ones are refused.
+	// maxWait is the queueing delay of an account's oldest request above which the account's new
+	// requests are rejected.
 	maxWait = time.Second
-	// besides is what it takes to read and answer a request, beside its turn. Of a turn no more than maxTurn counts: one that lasts
-	// longer has mostly lost its processor to another process.
-	besides, maxTurn = 30 * time.Microsecond, time.Millisecond
-	// pollEvery is how often the network is looked at while requests wait. Where the processors have other work, too, that takes up to 10 ms,
-	// and the place of one turn.
-	pollEvery = 300 * time.Microsecond
-	// An account is alone when no other one has called for aloneAfter. An account that is alone has that many times the
-	// turns at a time: no other one has to wait for it.
-	aloneAfter, alone = time.Second, 4
-	// maxKeys bounds the access keys whose accounts are known.
+	// requestOverhead is charged per request for I/O outside its slot. maxCharge caps the time
+	// charged for the slot, because a longer time usually means that the OS descheduled the
+	// process.
+	requestOverhead, maxCharge = 30 * time.Microsecond, time.Millisecond
+	// pollInterval is the minimum time between network polls while requests are queued. A poll
+	// occupies one slot, for up to 10 ms on a busy machine.
+	pollInterval = 300 * time.Microsecond
+	// After soloAfter without requests from a second account, the concurrency limit is multiplied
+	// by soloFactor, since no other account can be delayed.
+	soloAfter, soloFactor = time.Second, 4
+	// maxKeys bounds the map from access keys to accounts.
 	maxKeys = 16_384
 )
 
-// ErrTooLate is the error of AwaitTurn.
+// ErrOverloaded is returned by [AcquireSlot] when the account's queue is too slow.
 var ErrTooLate = errors.New("too many requests of the same account wait")
 
-// FairQueue has requests carried out by turns: each account gets the same part of the processors, however many requests it sends. The servers
-// of a process share them.
+// FairQueue gives each account an equal share of CPU time, however many requests it sends. A
+// request must hold one of a limited number of slots to run. Several servers can share a queue.
 //
-//	s := httpserver.New(httpserver.Config{Turns: turns, …})
-//	err := httpserver.AwaitTurn(r) // in the handler, once it has read the request
-//	turns.Know(accessKey, account) // and once the signature is verified
+//	s := httpserver.New(httpserver.Config{Turns: queue, …})
+//	err := httpserver.AcquireSlot(r)     // in the handler, after reading the body
+//	queue.SetAccount(accessKey, account) // after verifying the signature
 //
-// A turn ends when the handler returns or begins to wait: when it asks for the end of the request's context, or calls [Waits].
+// The slot is released when the handler returns, calls Done on the request's context, or calls
+// [ReleaseSlot].
 type FairQueue struct {
-	atOnce int
+	limit int
 
-	mu     sync.Mutex
-	begun  int // and not ended
-	line   *waitQueue
-	keys   map[string]string // accounts by access key
-	polls  bool              // the network is being looked at
-	poll   time.Time         // when that is worth a turn again
-	last   string            // the account that sent the last request
-	others time.Time         // when that was another one than before
+	mu          sync.Mutex
+	running     int // slots in use
+	pending     *waitQueue
+	keys        map[string]string // account by access key ID
+	polling     bool              // a network poll is in progress
+	nextPoll    time.Time         // earliest time for the next network poll
+	lastAccount string            // account of the most recent request
+	lastSwitch  time.Time         // when lastAccount last changed
 }
 
-// NewFairQueue returns turns of which there are so many at a time, while several accounts call.
-func NewFairQueue(atOnce int) *FairQueue {
-	return &FairQueue{atOnce: atOnce, line: newLine(), keys: map[string]string{}}
+// NewFairQueue returns a queue that runs up to limit requests at once while several accounts are
+// active.
+func NewFairQueue(limit int) *FairQueue {
+	return &FairQueue{limit: limit, pending: newWaitQueue(), keys: map[string]string{}}
 }
 
-// Know names the account of an access key that has signed a request. Requests with any other key wait in one line, that
-// of strangers: made-up keys bring no more turns.
-func (s *FairQueue) Know(accessKey, account string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.keys[accessKey] == account {
+// SetAccount records the account of an access key whose signature has been verified. Requests with
+// unknown keys all share one queue, so inventing keys does not increase a client's share.
+func (q *FairQueue) Know(accessKey, account string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.keys[accessKey] == account {
 		return
 	}
-	if len(s.keys) >= maxKeys {
-		clear(s.keys)
+	if len(q.keys) >= maxKeys {
+		clear(q.keys)
 	}
-	s.keys[strings.Clone(accessKey)] = account // it is a part of the request
+	q.keys[strings.Clone(accessKey)] = account // avoid retaining the request's memory
 }
 
-// slot is the turn of one request, and then of the next one on its connection.
+// slot is one request's place in a FairQueue. A connection reuses its slot for each request.
 type slot struct {
-	of      *FairQueue
-	account *account
-	next    *slot         // of the account, in line
-	begin   chan struct{} // has room for one
-	came    time.Time
-	began   time.Time // zero: it has not, or it has ended
-	alone   bool      // its account was, when it last began
+	queue     *FairQueue
+	account   *account
+	next      *slot         // next queued request of the same account
+	granted   chan struct{} // signaled when the request may run; capacity 1
+	queuedAt  time.Time
+	grantedAt time.Time // zero unless the slot is held
+	solo      bool      // only one account was active at the last grant
 }
 
-// turn returns an unused slot; nil without a queue.
-func (s *FairQueue) turn() *slot {
-	if s == nil {
+// newSlot returns an unused slot, or nil if the queue is nil.
+func (q *FairQueue) newSlot() *slot {
+	if q == nil {
 		return nil
 	}
-	return &slot{of: s, begin: make(chan struct{}, 1)}
+	return &slot{queue: q, granted: make(chan struct{}, 1)}
 }
 
-// AwaitTurn waits for the turn of a request that has come in whole. It returns ErrTooLate at once if that would take too long.
+// AcquireSlot blocks until the fair queue lets r run. Call it after reading the whole body. It
+// returns ErrOverloaded immediately if the account's oldest request has been queued for over a
+// second.
 func AwaitTurn(r *http.Request) error {
-	t, _ := r.Context().Value(turnKey{}).(*slot)
-	if t == nil {
-		return nil // the server has no Turns
+	sl, _ := r.Context().Value(slotKey{}).(*slot)
+	if sl == nil {
+		return nil // the server has no FairQueue
 	}
-	s := t.of
-	s.mu.Lock()
-	if !t.began.IsZero() { // it has its turn already
-		s.mu.Unlock()
+	q := sl.queue
+	q.mu.Lock()
+	if !sl.grantedAt.IsZero() { // already held
+		q.mu.Unlock()
 		return nil
 	}
-	name := s.keys[sigv4.ScopeAccessKey(r)] // empty: a stranger's
-	t.came = time.Now()
-	if first := s.line.first(name); first != nil && t.came.Sub(first.came) > maxWait {
-		s.mu.Unlock()
+	name := q.keys[sigv4.ScopeAccessKey(r)] // empty for an unknown key
+	sl.queuedAt = time.Now()
+	if first := q.pending.first(name); first != nil && sl.queuedAt.Sub(first.queuedAt) > maxWait {
+		q.mu.Unlock()
 		return ErrTooLate
 	}
-	if name != s.last {
-		s.last, s.others = name, t.came
+	if name != q.lastAccount {
+		q.lastAccount, q.lastSwitch = name, sl.queuedAt
 	}
-	s.line.enter(name, t)
-	s.start()
-	s.mu.Unlock()
-	<-t.begin
+	q.pending.enqueue(name, sl)
+	q.dispatch()
+	q.mu.Unlock()
+	<-sl.granted
 	return nil
 }
 
-// start begins the turns that may begin. The caller holds s.mu.
-func (s *FairQueue) start() {
-	now, most := time.Now(), s.atOnce
-	isAlone := now.Sub(s.others) > aloneAfter
-	if isAlone {
-		most *= alone
+// dispatch grants free slots to queued requests. The caller must hold q.mu.
+func (q *FairQueue) dispatch() {
+	now, limit := time.Now(), q.limit
+	solo := now.Sub(q.lastSwitch) > soloAfter
+	if solo {
+		limit *= soloFactor
 	}
-	for ; s.begun < most && !s.line.empty(); s.begun++ {
-		t := s.line.next()
-		t.began, t.alone = now, isAlone
-		t.begin <- struct{}{}
+	for ; q.running < limit && !q.pending.empty(); q.running++ {
+		sl := q.pending.dequeue()
+		sl.grantedAt, sl.solo = now, solo
+		sl.granted <- struct{}{}
 	}
 }
 
-// wasAlone says whether no other account had called for a while when the last turn began.
-func (t *slot) wasAlone() bool { return t != nil && t.alone }
+// wasSolo reports whether only one account was active when the slot was last granted.
+func (sl *slot) wasSolo() bool { return sl != nil && sl.solo }
 
-// end ends a turn, if it has begun.
-func (t *slot) end() {
-	if t == nil {
+// release frees the slot and charges the account for the time used. It does nothing if the slot is
+// nil or not held.
+func (sl *slot) release() {
+	if sl == nil {
 		return
 	}
-	s := t.of
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if t.began.IsZero() {
+	q := sl.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if sl.grantedAt.IsZero() {
 		return
 	}
 	now := time.Now()
-	s.line.end(t.account, min(now.Sub(t.began), maxTurn)+besides)
-	t.began = time.Time{}
-	if s.line.empty() || s.polls || now.Before(s.poll) {
-		s.begun--
-		s.start()
+	q.pending.charge(sl.account, min(now.Sub(sl.grantedAt), maxCharge)+requestOverhead)
+	sl.grantedAt = time.Time{}
+	if q.pending.empty() || q.polling || now.Before(q.nextPoll) {
+		q.running--
+		q.dispatch()
 		return
 	}
-	s.polls = true
-	go func() { // in this turn's place: else no processor would have time for the network
-		poll()
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.polls, s.poll = false, time.Now().Add(pollEvery)
-		s.begun--
-		s.start()
+	q.polling = true
+	go func() { // keep the slot, so that a CPU is free to poll
+		pollNetwork()
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.polling, q.nextPoll = false, time.Now().Add(pollInterval)
+		q.running--
+		q.dispatch()
 	}()
 }
 
-// turnKey finds the turn of a request in its context.
-type turnKey struct{}
+// slotKey is the context key for a request's fair-queue slot.
+type slotKey struct{}
 
-// Waits ends the turn of a request, by its context: the handler goes on, but mostly waits for others.
+// ReleaseSlot releases the fair-queue slot of the request that ctx belongs to, if it holds one. The
+// handler continues without a slot.
 func Waits(ctx context.Context) {
-	t, _ := ctx.Value(turnKey{}).(*slot)
-	t.end()
+	sl, _ := ctx.Value(slotKey{}).(*slot)
+	sl.release()
 }
 
-// inTurn is the context of a request that net/http has read.
-type inTurn struct {
+// slotContext adds a fair-queue slot to the context of a net/http request.
+type slotContext struct {
 	context.Context
-	turn *slot
+	slot *slot
 }
 
 // Done implements context.Context.
-func (c inTurn) Done() <-chan struct{} {
-	c.turn.end()
+func (c slotContext) Done() <-chan struct{} {
+	c.slot.release()
 	return c.Context.Done()
 }
 
 // Value implements context.Context.
-func (c inTurn) Value(key any) any {
-	if key == (turnKey{}) {
-		return c.turn
+func (c slotContext) Value(key any) any {
+	if key == (slotKey{}) {
+		return c.slot
 	}
 	return c.Context.Value(key)
 }

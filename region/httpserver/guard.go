@@ -10,25 +10,26 @@ import (
 	"strings"
 )
 
-// Guard lets requests pass that no page of a foreign website can have sent: every Server has it before its handler. Such a page
-// can have its own name lead to this machine; its visitor's browser then takes this server for that website. But the Host header
-// says so, and an Origin header says which page asked.
+// Guard rejects requests that a web page on another site could have sent. It checks the Host header
+// against DNS rebinding, and the Origin header against cross-origin requests. Every Server wraps
+// its handler in Guard.
 func Guard(names []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch origin := r.Header["Origin"]; {
-		case !isOwn(r.Host, names):
-			refuse(w, http.StatusForbidden, "AccessDeniedException", fmt.Sprintf("The name %.100q could be a foreign website's. Call an IP address, localhost, or a name given to --listen or --tls-certificate.", r.Host))
-		case len(origin) > 0 && !isSame(origin, r.Host):
-			refuse(w, http.StatusForbidden, "AccessDeniedException", fmt.Sprintf("Pages of other addresses, such as %.100q, may not call.", origin[0]))
+		case !isAllowedHost(r.Host, names):
+			writeError(w, http.StatusForbidden, "AccessDeniedException", fmt.Sprintf("The name %.100q could be a foreign website's. Call an IP address, localhost, or a name given to --listen or --tls-certificate.", r.Host))
+		case len(origin) > 0 && !isSameOrigin(origin, r.Host):
+			writeError(w, http.StatusForbidden, "AccessDeniedException", fmt.Sprintf("Pages of other addresses, such as %.100q, may not call.", origin[0]))
 		default:
 			next.ServeHTTP(w, r)
 		}
 	})
 }
 
-// isOwn says whether a Host header names this server, and cannot name a website: it is an address, a name without a dot (as
-// containers have among themselves), one that always means this machine, or one of names. Browsers always send the header.
-func isOwn(host string, names []string) bool {
+// isAllowedHost reports whether a Host header is safe from DNS rebinding: an IP address, a name
+// without a dot (such as a container name), a loopback name, or one of names. An empty host is
+// allowed because browsers always send one.
+func isAllowedHost(host string, names []string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
@@ -40,27 +41,27 @@ func isOwn(host string, names []string) bool {
 		return true
 	}
 	host = strings.ToLower(host)
-	for _, local := range [...]string{"localhost", "localhost.localstack.cloud"} { // whose owner has it mean 127.0.0.1
+	for _, local := range [...]string{"localhost", "localhost.localstack.cloud"} { // both resolve to 127.0.0.1
 		if host == local || strings.HasSuffix(host, "."+local) {
 			return true
 		}
 	}
-	_, above, _ := strings.Cut(host, ".")
+	_, parent, _ := strings.Cut(host, ".")
 	return slices.ContainsFunc(names, func(name string) bool {
-		return strings.EqualFold(name, host) || strings.EqualFold(name, "*."+above) // as certificates have it
+		return strings.EqualFold(name, host) || strings.EqualFold(name, "*."+parent) // wildcard, as in TLS certificates
 	})
 }
 
-// isSame says whether a page came from the host that it calls.
-func isSame(origin []string, host string) bool {
+// isSameOrigin reports whether there is exactly one Origin header and it names host.
+func isSameOrigin(origin []string, host string) bool {
 	_, from, ok := strings.Cut(origin[0], "://")
 	return ok && len(origin) == 1 && strings.EqualFold(from, host)
 }
 
-// refuse answers as services of AWS do, which people can read as well.
-func refuse(w http.ResponseWriter, status int, code, message string) {
-	body, _ := json.Marshal(map[string]string{"__type": code, "message": message}) // texts always have a form
+// writeError writes an error response in the AWS JSON format.
+func writeError(w http.ResponseWriter, status int, code, message string) {
+	body, _ := json.Marshal(map[string]string{"__type": code, "message": message}) // a string map always encodes
 	w.Header().Set("Content-Type", "application/x-amz-json-1.1")
 	w.WriteHeader(status)
-	_, _ = w.Write(body) // an error means that the caller left
+	_, _ = w.Write(body) // fails only if the client has disconnected
 }

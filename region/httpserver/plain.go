@@ -9,35 +9,36 @@ import (
 	"strings"
 )
 
-// requestLine is how every plain request begins.
+// requestLine is the only request line that the fast path accepts.
 const requestLine = "POST / HTTP/1.1\r\n"
 
-// usualFields is how many fields the header of a message has at most, as a rule.
-const usualFields = 16
+// typicalFields is the number of header fields to preallocate.
+const typicalFields = 16
 
-// plain is a request whose head was read, with what its handler gets. The next request on the connection has the same memory.
-type plain struct {
-	head, length int // bytes of the head and of the body
+// fastRequest holds a parsed fast-path request. A connection reuses it for every request.
+type fastRequest struct {
+	head, length int // sizes of the header block and the body, in bytes
 	host         string
 	header       http.Header
-	values       [usualFields]string // of the header
+	values       [typicalFields]string // backing array for header values
 	body         body
 	url          url.URL
-	whole        http.Request
+	req          http.Request
 }
 
 type body struct{ bytes.Reader }
 
 func (*body) Close() error { return nil }
 
-func (q *plain) size() int { return q.head + q.length }
+func (q *fastRequest) size() int { return q.head + q.length }
 
-// parse reads the head of a request, with the empty line that ends it; false: it is not plain. It must take nothing that
-// net/http would refuse or read in another way: in doubt it says no.
-func (q *plain) parse(head string) bool {
+// parse parses a header block, including its final blank line, and reports whether the request
+// qualifies for the fast path. It must never accept input that net/http would reject or interpret
+// differently.
+func (q *fastRequest) parse(head string) bool {
 	rest, ok := strings.CutPrefix(head, requestLine)
 	if ok {
-		q.length, ok = fields(rest, q.header, q.values[:0])
+		q.length, ok = parseHeader(rest, q.header, q.values[:0])
 	}
 	host := q.header["Host"]
 	if !ok || host == nil || !isHost(host[0]) || q.length < 0 {
@@ -48,15 +49,16 @@ func (q *plain) parse(head string) bool {
 	return true
 }
 
-// forget makes ready for the next request, which may be long in coming: this one may have a session token.
-func (q *plain) forget() {
+// reset clears the request, so that an idle connection does not retain a session token.
+func (q *fastRequest) reset() {
 	clear(q.header)
-	*q = plain{header: q.header}
+	*q = fastRequest{header: q.header}
 }
 
-// fields reads the header of a plain message, with the empty line that ends it, into an empty one; false: it is not plain. Values is
-// room for those. Length is what Content-Length says; -1: there is none.
-func fields(rest string, header http.Header, values []string) (length int, ok bool) {
+// parseHeader parses header lines, up to and including the blank line, into the empty map header,
+// using values as backing storage. It returns the Content-Length, or -1 if there is none. ok is
+// false if the message needs net/http.
+func parseHeader(rest string, header http.Header, values []string) (length int, ok bool) {
 	length = -1
 	for rest != "\r\n" {
 		var line string
@@ -66,23 +68,23 @@ func fields(rest string, header http.Header, values []string) (length int, ok bo
 		if !ok || value == "" || !printable(value) {
 			return 0, false
 		}
-		key, usual := usualNames[name]
-		if !usual {
+		key, common := commonHeaders[name]
+		if !common {
 			if !isName(name) {
 				return 0, false
 			}
 			key = textproto.CanonicalMIMEHeaderKey(name)
 		}
-		if _, twice := header[key]; twice {
+		if _, repeated := header[key]; repeated {
 			return 0, false
 		}
 		switch key {
 		case "Content-Length":
-			if length = number(value); length < 0 {
+			if length = parseDecimal(value); length < 0 {
 				return 0, false
 			}
 		case "Connection":
-			if !strings.EqualFold(value, "keep-alive") { // which says nothing in HTTP/1.1
+			if !strings.EqualFold(value, "keep-alive") { // the default in HTTP/1.1
 				return 0, false
 			}
 		case "Expect", "Te", "Trailer", "Transfer-Encoding", "Upgrade":
@@ -91,14 +93,14 @@ func fields(rest string, header http.Header, values []string) (length int, ok bo
 		values = append(values, value)
 		header[key] = values[len(values)-1 : len(values) : len(values)]
 	}
-	return length, header["Pragma"] == nil || header["Cache-Control"] != nil // else net/http adds what it means
+	return length, header["Pragma"] == nil || header["Cache-Control"] != nil // net/http would derive Cache-Control from Pragma
 }
 
-// request is the request as net/http would give it to a handler.
-func (q *plain) request(ctx context.Context, remote string, content []byte) *http.Request {
+// request returns the http.Request that net/http would have built.
+func (q *fastRequest) request(ctx context.Context, remote string, content []byte) *http.Request {
 	q.body.Reset(content)
-	q.url, q.whole = url.URL{Path: "/"}, *template.WithContext(ctx)
-	r := &q.whole
+	q.url, q.req = url.URL{Path: "/"}, *template.WithContext(ctx)
+	r := &q.req
 	r.URL, r.Header, r.Host, r.RemoteAddr = &q.url, q.header, q.host, remote
 	r.Body, r.ContentLength = &q.body, int64(q.length)
 	if q.length == 0 {
@@ -107,11 +109,12 @@ func (q *plain) request(ctx context.Context, remote string, content []byte) *htt
 	return r
 }
 
-// template is what all plain requests have in common. It must not be changed.
+// template holds the fields common to all fast-path requests. It is read-only.
 var template = &http.Request{Method: http.MethodPost, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RequestURI: "/"}
 
-// usualNames are headers as clients of the API and its nodes write them, and their canonical form.
-var usualNames = func() map[string]string {
+// commonHeaders maps the header names that SDKs and nodes send to their canonical form, which
+// avoids an allocation.
+var commonHeaders = func() map[string]string {
 	names := map[string]string{}
 	for _, name := range []string{
 		"Accept", "Accept-Encoding", "Amz-Sdk-Invocation-Id", "Amz-Sdk-Request", "Authorization", "Connection", "Content-Length", "Content-Type",
@@ -124,7 +127,7 @@ var usualNames = func() map[string]string {
 	return names
 }()
 
-// printable says whether a value is of ASCII's printable characters alone.
+// printable reports whether s contains only printable ASCII.
 func printable(s string) bool {
 	for i := range len(s) {
 		if s[i] < ' ' || s[i] > '~' {
@@ -134,30 +137,32 @@ func printable(s string) bool {
 	return true
 }
 
-// isName says whether a header's name is of letters, digits and dashes.
+// isName reports whether s is a non-empty header name of letters, digits and hyphens.
 func isName(s string) bool {
 	for i := range len(s) {
-		if !inName(s[i]) {
+		if !isNameByte(s[i]) {
 			return false
 		}
 	}
 	return s != ""
 }
 
-func inName(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' || '0' <= c && c <= '9' || c == '-' }
+func isNameByte(c byte) bool {
+	return 'a' <= c|0x20 && c|0x20 <= 'z' || '0' <= c && c <= '9' || c == '-'
+}
 
-// isHost says whether a host is a name or an address, with or without a port.
+// isHost reports whether s contains only characters valid in a host name or IP address and port.
 func isHost(s string) bool {
 	for i := range len(s) {
-		if c := s[i]; !inName(c) && c != '.' && c != ':' && c != '[' && c != ']' {
+		if c := s[i]; !isNameByte(c) && c != '.' && c != ':' && c != '[' && c != ']' {
 			return false
 		}
 	}
 	return true
 }
 
-// number reads a length of a few digits; -1: it is something else.
-func number(s string) (n int) {
+// parseDecimal parses up to five decimal digits. It returns -1 for any other input.
+func parseDecimal(s string) (n int) {
 	if len(s) > 5 {
 		return -1
 	}

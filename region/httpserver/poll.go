@@ -6,26 +6,26 @@ import (
 	"syscall"
 )
 
-// poll returns when the requests that have arrived by now were read. Go looks at the network only where a processor has nothing to do, and
-// every 10 ms: meanwhile a request would wait unseen, however short the line is. So poll waits for the network itself, for a byte that it
-// sends to itself.
-func poll() {
-	if p := ownPipe(); p != nil {
+// pollNetwork forces the Go runtime to poll for ready connections. The runtime otherwise polls only
+// when a processor is idle or every 10 ms, so under load a new request would wait that long to
+// enter the fair queue. Blocking on a self-pipe guarantees that the netpoller has run.
+func pollNetwork() {
+	if p := selfPipe(); p != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		var b [1]byte
 		sent := false
-		_ = p.out.Read(func(fd uintptr) bool { // the pipe is never closed
+		_ = p.out.Read(func(fd uintptr) bool { // cannot fail: the pipe is never closed
 			if !sent {
 				_, err := p.in.Write(b[:])
 				sent = true
-				return err != nil // false: come back when there is something to read
+				return err != nil // false blocks until the pipe is readable
 			}
 			_, _ = syscall.Read(int(fd), b[:])
 			return true
 		})
 	}
-	takeTurns() // requests that have just arrived are read first
+	yield() // let newly ready connections read first
 }
 
 type pipe struct {
@@ -34,8 +34,8 @@ type pipe struct {
 	out syscall.RawConn
 }
 
-// ownPipe is one for the process, as its view of the network is; nil: the process has too many files open.
-var ownPipe = sync.OnceValue(func() *pipe {
+// selfPipe returns the process-wide pipe for pollNetwork, or nil if it could not be created.
+var selfPipe = sync.OnceValue(func() *pipe {
 	out, in, err := os.Pipe()
 	if err != nil {
 		return nil

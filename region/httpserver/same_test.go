@@ -17,19 +17,20 @@ import (
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
-// said is a connection whose client says something in chunks of some length, and then no more.
-type said struct {
+// scriptedConn is a connection that delivers fixed input in chunks, then EOF, and records the
+// output.
+type scriptedConn struct {
 	net.Conn
 	text  []byte
 	chunk int
 
 	mu     sync.Mutex
-	heard  bytes.Buffer
+	output bytes.Buffer
 	once   sync.Once
 	closed chan struct{}
 }
 
-func (c *said) Read(b []byte) (int, error) {
+func (c *scriptedConn) Read(b []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.text) == 0 {
@@ -40,27 +41,27 @@ func (c *said) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-func (c *said) Write(b []byte) (int, error) {
+func (c *scriptedConn) Write(b []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.heard.Write(b)
+	return c.output.Write(b)
 }
 
-func (c *said) Close() error {
+func (c *scriptedConn) Close() error {
 	c.once.Do(func() { close(c.closed) })
 	return nil
 }
 
-func (*said) CloseWrite() error    { return nil }
-func (*said) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 5} }
+func (*scriptedConn) CloseWrite() error    { return nil }
+func (*scriptedConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 5} }
 
-func (*said) LocalAddr() net.Addr              { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 6} }
-func (*said) SetDeadline(time.Time) error      { return nil }
-func (*said) SetReadDeadline(time.Time) error  { return nil }
-func (*said) SetWriteDeadline(time.Time) error { return nil }
+func (*scriptedConn) LocalAddr() net.Addr              { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 6} }
+func (*scriptedConn) SetDeadline(time.Time) error      { return nil }
+func (*scriptedConn) SetReadDeadline(time.Time) error  { return nil }
+func (*scriptedConn) SetWriteDeadline(time.Time) error { return nil }
 
-// tell repeats to the client all that a handler can know of a request.
-func tell(w http.ResponseWriter, r *http.Request) {
+// dumpRequest responds with every request field that a handler can observe.
+func dumpRequest(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		w.WriteHeader(http.StatusBadRequest)
@@ -73,22 +74,22 @@ func tell(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(w, "body %q %v\n", body, err)
 }
 
-// exchange has a server hear text, and returns its answers one after the other.
-func exchange(t *testing.T, serve func(net.Listener) error, text []byte, chunk int) (answers []string) {
+// exchange sends text to a server and returns its responses in order.
+func exchange(t *testing.T, serve func(net.Listener) error, text []byte, chunk int) (responses []string) {
 	t.Helper()
-	c := &said{text: text, chunk: chunk, closed: make(chan struct{})}
-	l := made{conns: make(chan net.Conn, 1)}
+	c := &scriptedConn{text: text, chunk: chunk, closed: make(chan struct{})}
+	l := chanListener{conns: make(chan net.Conn, 1)}
 	l.conns <- c
 	go func() {
 		<-c.closed
 		close(l.conns)
 	}()
-	_ = serve(l) // until the connection is closed, which is its last
+	_ = serve(l) // returns when the only connection closes
 	<-c.closed
-	r := bufio.NewReader(&c.heard)
+	r := bufio.NewReader(&c.output)
 	for {
 		if _, err := r.Peek(1); err != nil {
-			return answers
+			return responses
 		}
 		a, err := http.ReadResponse(r, nil)
 		if err != nil {
@@ -102,30 +103,30 @@ func exchange(t *testing.T, serve func(net.Listener) error, text []byte, chunk i
 			t.Errorf("an answer to %q has no date", text)
 		}
 		a.Header.Del("Date")
-		a.Header.Del("Content-Length") // net/http sends a long answer in chunks; ReadResponse knows both
-		answers = append(answers, fmt.Sprintf("%s %v close %v\n%s", a.Status, a.Header, a.Close, body))
+		a.Header.Del("Content-Length") // net/http uses chunked encoding for long responses
+		responses = append(responses, fmt.Sprintf("%s %v close %v\n%s", a.Status, a.Header, a.Close, body))
 	}
 }
 
-// compare has both servers hear the same.
+// compare sends the same input to this package and to net/http, and requires equal responses.
 func compare(t *testing.T, text []byte, chunk int) []string {
 	t.Helper()
-	s := httpserver.New(httpserver.Config{Handler: http.HandlerFunc(tell)})
+	s := httpserver.New(httpserver.Config{Handler: http.HandlerFunc(dumpRequest)})
 	got := exchange(t, s.Serve, text, chunk)
-	want := exchange(t, (&http.Server{Handler: httpserver.Guard(nil, http.HandlerFunc(tell)), MaxHeaderBytes: 64 << 10}).Serve, text, chunk)
+	want := exchange(t, (&http.Server{Handler: httpserver.Guard(nil, http.HandlerFunc(dumpRequest)), MaxHeaderBytes: 64 << 10}).Serve, text, chunk)
 	if !slices.Equal(got, want) {
 		t.Errorf("%.1000q in chunks of %d is answered\n%.3000s\nby net/http\n%.3000s", text, chunk, strings.Join(got, "\n---\n"), strings.Join(want, "\n---\n"))
 	}
 	return got
 }
 
-// lines makes the text of a request: lines of its head, and the body.
+// lines builds a raw request from a body and header lines.
 func lines(body string, head ...string) string { return strings.Join(head, "\r\n") + "\r\n\r\n" + body }
 
-// hidden is a request that an attacker tries to bring past a reader of HTTP in the body of another.
-const hidden = "POST / HTTP/1.1\r\nHost: hidden\r\nContent-Length: 0\r\n\r\n"
+// smuggled is a request that an attacker hides in the body of another (request smuggling).
+const smuggled = "POST / HTTP/1.1\r\nHost: hidden\r\nContent-Length: 0\r\n\r\n"
 
-// requests are those that the two ways to read them could see in different ways.
+// requests returns inputs that the fast path and net/http might parse differently.
 func requests() map[string]string {
 	const post, host = "POST / HTTP/1.1", "Host: a"
 	length := func(n int) string { return fmt.Sprint("Content-Length: ", n) }
@@ -139,9 +140,9 @@ func requests() map[string]string {
 		"three bytes behind one":     lines("", post, host, length(0)) + "POS",
 		"a line end and three bytes": lines("", post, host, length(0)) + "\rPOS",
 		"kept alive":                 lines("{}", post, host, length(2), "Connection: Keep-Alive"),
-		"to be closed":               lines("{}", post, host, length(2), "Connection: close") + hidden,
-		"longer than the buffer":     lines(strings.Repeat("x", 10_000), post, host, length(10_000)) + hidden,
-		"longer than a plain one":    lines(strings.Repeat("x", 20_000), post, host, length(20_000)) + hidden,
+		"to be closed":               lines("{}", post, host, length(2), "Connection: close") + smuggled,
+		"longer than the buffer":     lines(strings.Repeat("x", 10_000), post, host, length(10_000)) + smuggled,
+		"longer than a plain one":    lines(strings.Repeat("x", 20_000), post, host, length(20_000)) + smuggled,
 		"a long head":                lines("", post, host, length(0), "X-Long: "+strings.Repeat("x", 20_000)),
 		"too long a head":            lines("", post, host, length(0), "X-Long: "+strings.Repeat("x", 80_000)),
 		"an empty value":             lines("", post, host, length(0), "User-Agent:"),
@@ -157,38 +158,39 @@ func requests() map[string]string {
 		"two hosts":                  lines("", post, host, host, length(0)),
 		"an invalid host":            lines("", post, "Host: a/b@c", length(0)),
 
-		// Two readers that disagree on where a request ends take the rest for another's.
-		"no length":                     lines(hidden, post, host),
-		"two lengths":                   lines(hidden, post, host, length(0), length(len(hidden))),
-		"the same length twice":         lines(hidden, post, host, length(len(hidden)), length(len(hidden))),
-		"two lengths in one":            lines(hidden, post, host, fmt.Sprintf("Content-Length: 0, %d", len(hidden))),
-		"a length and chunks":           lines("0\r\n\r\n"+hidden, post, host, length(5+len(hidden)), "Transfer-Encoding: chunked"),
-		"chunks and a length":           lines("0\r\n\r\n"+hidden, post, host, "Transfer-Encoding: chunked", length(5+len(hidden))),
-		"chunks":                        lines("2\r\n{}\r\n0\r\n\r\n"+hidden, post, host, "Transfer-Encoding: chunked"),
+		// Request smuggling: parsers that disagree on where a body ends see different next
+		// requests.
+		"no length":                     lines(smuggled, post, host),
+		"two lengths":                   lines(smuggled, post, host, length(0), length(len(smuggled))),
+		"the same length twice":         lines(smuggled, post, host, length(len(smuggled)), length(len(smuggled))),
+		"two lengths in one":            lines(smuggled, post, host, fmt.Sprintf("Content-Length: 0, %d", len(smuggled))),
+		"a length and chunks":           lines("0\r\n\r\n"+smuggled, post, host, length(5+len(smuggled)), "Transfer-Encoding: chunked"),
+		"chunks and a length":           lines("0\r\n\r\n"+smuggled, post, host, "Transfer-Encoding: chunked", length(5+len(smuggled))),
+		"chunks":                        lines("2\r\n{}\r\n0\r\n\r\n"+smuggled, post, host, "Transfer-Encoding: chunked"),
 		"chunks that break off":         "POST * HTTP/1.1\r\nHost:\nTransfer-Encoding: chunked \n\r\n0\r\n0",
-		"chunks in other words":         lines("0\r\n\r\n"+hidden, post, host, length(5), "transfer-encoding: xchunked"),
-		"chunks behind a space":         lines("0\r\n\r\n"+hidden, post, host, length(5), "Transfer-Encoding : chunked"),
-		"chunks behind a tab":           lines("0\r\n\r\n"+hidden, post, host, length(5), "Transfer-Encoding:\tchunked"),
-		"chunks behind a line end":      lines("0\r\n\r\n"+hidden, post, host, length(5), "X-A: b\nTransfer-Encoding: chunked"),
-		"chunks behind a bare return":   lines("0\r\n\r\n"+hidden, post, host, length(5), "X-A: b\rTransfer-Encoding: chunked"),
-		"chunks in a line that goes on": lines("0\r\n\r\n"+hidden, post, host, length(5), "Transfer-Encoding:", " chunked"),
-		"a length with a sign":          lines(hidden, post, host, "Content-Length: +0"),
-		"a length below nothing":        lines(hidden, post, host, "Content-Length: -1"),
-		"a length in hexadecimal":       lines(hidden, post, host, "Content-Length: 0x0"),
-		"a length with zeros":           lines("{}"+hidden, post, host, "Content-Length: 002"),
-		"a length behind a space":       lines(hidden, post, host, length(0), fmt.Sprintf("Content-Length : %d", len(hidden))),
-		"a length that is underlined":   lines(hidden, post, host, length(0), fmt.Sprintf("Content_Length: %d", len(hidden))),
-		"a length of a hundred digits":  lines(hidden, post, host, "Content-Length: "+strings.Repeat("0", 100)),
-		"a first line that goes on":     lines(hidden, post, " X: y", host, length(0)),
-		"line ends of one byte":         "POST / HTTP/1.1\nHost: a\nContent-Length: 0\n\n" + hidden,
-		"an end of one byte":            "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\n\n" + hidden,
-		"a zero byte":                   lines(hidden, post, host, length(0), "X-A: \x00"),
+		"chunks in other words":         lines("0\r\n\r\n"+smuggled, post, host, length(5), "transfer-encoding: xchunked"),
+		"chunks behind a space":         lines("0\r\n\r\n"+smuggled, post, host, length(5), "Transfer-Encoding : chunked"),
+		"chunks behind a tab":           lines("0\r\n\r\n"+smuggled, post, host, length(5), "Transfer-Encoding:\tchunked"),
+		"chunks behind a line end":      lines("0\r\n\r\n"+smuggled, post, host, length(5), "X-A: b\nTransfer-Encoding: chunked"),
+		"chunks behind a bare return":   lines("0\r\n\r\n"+smuggled, post, host, length(5), "X-A: b\rTransfer-Encoding: chunked"),
+		"chunks in a line that goes on": lines("0\r\n\r\n"+smuggled, post, host, length(5), "Transfer-Encoding:", " chunked"),
+		"a length with a sign":          lines(smuggled, post, host, "Content-Length: +0"),
+		"a length below nothing":        lines(smuggled, post, host, "Content-Length: -1"),
+		"a length in hexadecimal":       lines(smuggled, post, host, "Content-Length: 0x0"),
+		"a length with zeros":           lines("{}"+smuggled, post, host, "Content-Length: 002"),
+		"a length behind a space":       lines(smuggled, post, host, length(0), fmt.Sprintf("Content-Length : %d", len(smuggled))),
+		"a length that is underlined":   lines(smuggled, post, host, length(0), fmt.Sprintf("Content_Length: %d", len(smuggled))),
+		"a length of a hundred digits":  lines(smuggled, post, host, "Content-Length: "+strings.Repeat("0", 100)),
+		"a first line that goes on":     lines(smuggled, post, " X: y", host, length(0)),
+		"line ends of one byte":         "POST / HTTP/1.1\nHost: a\nContent-Length: 0\n\n" + smuggled,
+		"an end of one byte":            "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\n\n" + smuggled,
+		"a zero byte":                   lines(smuggled, post, host, length(0), "X-A: \x00"),
 		"an expectation":                lines("{}", post, host, length(2), "Expect: 100-continue"),
 		"an unknown expectation":        lines("{}", post, host, length(2), "Expect: the worst"),
 		"another protocol":              lines("{}", post, host, length(2), "Connection: upgrade", "Upgrade: h2c"),
 		"more to come":                  lines("{}", post, host, length(2), "Trailer: X-A"),
 
-		// Half a request never succeeds.
+		// A truncated request must never succeed.
 		"half a body":       lines(`{"KeyId":`, post, host, length(100)),
 		"no body":           lines("", post, host, length(100)),
 		"half a head":       "POST / HTTP/1.1\r\nHost: a\r\nContent-Le",
@@ -197,14 +199,15 @@ func requests() map[string]string {
 	}
 }
 
-// TestWhoeverReadsARequestSeesTheSame compares this package with net/http where readers of HTTP are known to disagree.
-func TestWhoeverReadsARequestSeesTheSame(t *testing.T) {
+// TestParserMatchesNetHTTP compares this package with net/http on inputs where HTTP parsers are
+// known to disagree.
+func TestParserMatchesNetHTTP(t *testing.T) {
 	for name, text := range requests() {
 		t.Run(name, func(t *testing.T) {
 			for _, chunk := range []int{len(text) + 1, 1000, 1} {
-				answers := compare(t, []byte(text), chunk)
+				responses := compare(t, []byte(text), chunk)
 				if strings.HasPrefix(name, "half") || name == "no body" {
-					for _, a := range answers {
+					for _, a := range responses {
 						if strings.HasPrefix(a, "2") {
 							t.Errorf("a success: %s", a)
 						}
@@ -215,7 +218,7 @@ func TestWhoeverReadsARequestSeesTheSame(t *testing.T) {
 	}
 }
 
-// FuzzSame compares this package with net/http: whatever a client sends, both answer the same.
+// FuzzSame checks that this package and net/http respond identically to any input.
 func FuzzSame(f *testing.F) {
 	for _, text := range requests() {
 		f.Add([]byte(text), 7)

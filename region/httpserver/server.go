@@ -13,116 +13,118 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/seldom"
 )
 
-// Limits of a connection, in both servers.
+// Connection limits for both the fast path and net/http.
 const (
-	headTimeout  = 10 * time.Second // for the first byte of a connection, and for the head of a request
-	readTimeout  = 30 * time.Second // for a request
-	writeTimeout = time.Minute      // from the end of a request to the end of its answer
-	idleTimeout  = 2 * time.Minute  // from one request to the next
-	maxHead      = 64 << 10         // bytes
+	headTimeout  = 10 * time.Second // for a connection's first byte, and for request headers
+	readTimeout  = 30 * time.Second // for a whole request
+	writeTimeout = time.Minute      // from the end of a request to the end of its response
+	idleTimeout  = 2 * time.Minute  // between requests
+	maxHead      = 64 << 10         // bytes of request headers
 )
 
-// Config is what a Server needs.
+// Config configures a Server.
 type Config struct {
 	Handler http.Handler
-	// Names are those by which callers may reach the server beside the usual ones: see the package.
+	// Names lists host names to accept in addition to those that [Guard] always allows.
 	Names []string
-	// Turns is the queue in which AwaitTurn waits; nil: it does not wait.
+	// Turns is the fair queue used by AcquireSlot. If it is nil, AcquireSlot never blocks.
 	Turns *FairQueue
-	// Closed, if set, is told of each connection that ended.
+	// Closed, if set, is called after each connection closes.
 	Closed func(net.Conn)
-	// Log gets panics of the handler and what is wrong with connections; nil discards.
+	// Log receives handler panics and connection errors. If it is nil, they are discarded.
 	Log *slog.Logger
 }
 
-// A Server serves a handler on one listener. New makes one.
+// A Server serves a handler on one listener. Create one with New.
 type Server struct {
-	config  Config
-	handler http.Handler // the Config's behind its guard
-	other   *http.Server // for connections with a request that is not plain
-	uploads uploads      // what those send
+	config   Config
+	handler  http.Handler // Config.Handler wrapped in Guard and recoverPanics
+	fallback *http.Server // serves connections that leave the fast path
+	uploads  uploads      // memory accounting for fallback request bodies
 
-	closing atomic.Bool // it takes no more requests
+	closing atomic.Bool // set once new requests are rejected
 
-	mu     sync.Mutex
-	guests map[*trackedConn]struct{} // all connections
-	conns  map[*conn]struct{}        // that have had only plain requests
-	visits int                       // requests without a connection
-	empty  chan struct{}             // closed once the server is closing and has neither
+	mu        sync.Mutex
+	tracked   map[*trackedConn]struct{} // all open connections
+	conns     map[*conn]struct{}        // connections on the fast path
+	inProcess int                       // in-process requests in flight
+	drained   chan struct{}             // closed when closing and conns and inProcess are empty
 
-	life context.Context // ends with Close
-	end  context.CancelFunc
+	ctx    context.Context // canceled by Close
+	cancel context.CancelFunc
 }
 
-// New makes a Server.
+// New returns a Server with the given configuration.
 func New(c Config) *Server {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	s := &Server{
-		config: c, handler: survive(c.Log, Guard(c.Names, c.Handler)), uploads: uploads{all: map[*upload]struct{}{}},
-		guests: map[*trackedConn]struct{}{}, conns: map[*conn]struct{}{}, empty: make(chan struct{}),
+		config: c, handler: recoverPanics(c.Log, Guard(c.Names, c.Handler)), uploads: uploads{all: map[*upload]struct{}{}},
+		tracked: map[*trackedConn]struct{}{}, conns: map[*conn]struct{}{}, drained: make(chan struct{}),
 	}
-	s.life, s.end = context.WithCancel(context.Background())
-	s.other = &http.Server{
-		Handler: http.HandlerFunc(s.receive),
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.fallback = &http.Server{
+		Handler: http.HandlerFunc(s.serveFallback),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			from := c.(*handed).trackedConn
-			from.busy.Store(false) // until its request is whole
-			return context.WithValue(ctx, guestKey{}, from)
+			from := c.(*replayConn).trackedConn
+			from.busy.Store(false) // evictable until the request is fully received
+			return context.WithValue(ctx, connKey{}, from)
 		},
 		ReadHeaderTimeout: headTimeout,
 		ReadTimeout:       readTimeout,
-		WriteTimeout:      writeTimeout, // a handler that streams for longer moves its own deadline
+		WriteTimeout:      writeTimeout, // a streaming handler must extend its own deadline
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHead,
 		ErrorLog:          slog.NewLogLogger(seldom.Handler(c.Log.Handler()), slog.LevelWarn),
 		ConnState: func(conn net.Conn, state http.ConnState) {
 			switch state {
 			case http.StateIdle:
-				takeTurns()
+				yield()
 			case http.StateClosed:
-				s.closed(conn.(*handed).trackedConn)
+				s.closed(conn.(*replayConn).trackedConn)
 			}
 		},
 	}
 	return s
 }
 
-// takeTurns lets other connections go on. One whose next request is there already would keep its processor until it is
-// preempted, after 10 ms, and all others would wait.
-func takeTurns() { runtime.Gosched() }
+// yield lets other connections run. A connection with pipelined requests would otherwise keep its
+// processor until the runtime preempts it after 10 ms.
+func yield() { runtime.Gosched() }
 
-func (s *Server) closed(g *trackedConn) {
+func (s *Server) closed(tc *trackedConn) {
 	s.mu.Lock()
-	delete(s.guests, g)
+	delete(s.tracked, tc)
 	s.mu.Unlock()
 	if s.config.Closed != nil {
-		s.config.Closed(g.Conn)
+		s.config.Closed(tc.Conn)
 	}
 }
 
-// Serve serves the connections of l until Shutdown or Close, and then returns http.ErrServerClosed. It closes l.
+// Serve accepts connections on l until Shutdown or Close, then closes l and returns
+// http.ErrServerClosed.
 func (s *Server) Serve(l net.Listener) error {
-	o := &others{Listener: l, conns: make(chan net.Conn), errs: make(chan error), closed: make(chan struct{})}
+	fallback := &fallbackListener{Listener: l, conns: make(chan net.Conn), errs: make(chan error), closed: make(chan struct{})}
 	go func() {
 		for {
 			accepted, err := l.Accept()
 			if err != nil {
-				if !o.fail(err) {
+				if !fallback.fail(err) {
 					return
 				}
 				continue
 			}
 			if c := s.admit(accepted); c != nil {
-				go c.serve(o)
+				go c.serve(fallback)
 			}
 		}
 	}()
-	return s.other.Serve(o)
+	return s.fallback.Serve(fallback)
 }
 
-// admit takes in a connection; nil: the server is closing, or has no room.
+// admit registers a new connection. It closes the connection and returns nil if the server is
+// closing, or is full and cannot evict another.
 func (s *Server) admit(accepted net.Conn) *conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -130,67 +132,68 @@ func (s *Server) admit(accepted net.Conn) *conn {
 		accepted.Close()
 		return nil
 	}
-	if len(s.guests) >= maxConns && !s.makeRoom() {
-		go turnAway(accepted)
+	if len(s.tracked) >= maxConns && !s.evictOldest() {
+		go rejectConn(accepted)
 		return nil
 	}
-	c := newConn(s, newGuest(accepted))
-	s.guests[c.trackedConn] = struct{}{}
+	c := newConn(s, newTrackedConn(accepted))
+	s.tracked[c.trackedConn] = struct{}{}
 	s.conns[c] = struct{}{}
 	return c
 }
 
-// release forgets a connection that is closed, or that the other server has.
+// release unregisters a fast-path connection that was closed or handed to net/http.
 func (s *Server) release(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)
-	s.emptied()
+	s.checkDrained()
 }
 
-// emptied is called when a request or a connection has ended. The caller holds s.mu.
-func (s *Server) emptied() {
-	if s.closing.Load() && len(s.conns) == 0 && s.visits == 0 {
-		close(s.empty)
+// checkDrained closes s.drained once a closing server has no work left. The caller must hold s.mu.
+func (s *Server) checkDrained() {
+	if s.closing.Load() && len(s.conns) == 0 && s.inProcess == 0 {
+		close(s.drained)
 	}
 }
 
-// close closes the connections that wait for a request, or all.
+// close stops accepting requests and closes idle fast-path connections, or all of them.
 func (s *Server) close(all bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closing.Swap(true) {
-		s.emptied()
+		s.checkDrained()
 	}
 	for c := range s.conns {
-		if c.busy.CompareAndSwap(false, true) || all { // it will find that it is not alone in having it busy
+		if c.busy.CompareAndSwap(false, true) || all { // marking it busy stops it from starting a request
 			c.Conn.Close()
 		}
 	}
 }
 
-// Shutdown takes no more requests and waits for the answers to those that run, until ctx ends.
+// Shutdown stops the server gracefully. It rejects new requests and waits for those in flight until
+// ctx is done.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.close(false)
-	err := s.other.Shutdown(ctx) // closes the listener first
+	err := s.fallback.Shutdown(ctx) // also closes the listener
 	select {
-	case <-s.empty:
+	case <-s.drained:
 		return err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// Close ends all connections, whatever they do.
+// Close closes all connections immediately, including those with requests in flight.
 func (s *Server) Close() error {
 	s.close(true)
-	s.end()
-	return s.other.Close()
+	s.cancel()
+	return s.fallback.Close()
 }
 
-// others is the listener that the net/http server has: it accepts the connections that are handed over, and hears of the
-// true listener's errors, so that it decides which of them are worth another try.
-type others struct {
+// fallbackListener feeds the net/http server with connections that leave the fast path. It also
+// passes on Accept errors from the real listener, so that net/http decides which to retry.
+type fallbackListener struct {
 	net.Listener
 	conns  chan net.Conn
 	errs   chan error
@@ -198,40 +201,40 @@ type others struct {
 	closed chan struct{}
 }
 
-// fail reports an error of the true listener; false: the net/http server is closed.
-func (o *others) fail(err error) bool {
+// fail passes an Accept error to net/http. It returns false if the listener is closed.
+func (l *fallbackListener) fail(err error) bool {
 	select {
-	case o.errs <- err:
+	case l.errs <- err:
 		return true
-	case <-o.closed:
+	case <-l.closed:
 		return false
 	}
 }
 
-// give hands a connection over; false: the server is closing.
-func (o *others) give(c net.Conn) bool {
+// handOff passes a connection to net/http. It returns false if the listener is closed.
+func (l *fallbackListener) handOff(c net.Conn) bool {
 	select {
-	case o.conns <- c:
+	case l.conns <- c:
 		return true
-	case <-o.closed:
+	case <-l.closed:
 		return false
 	}
 }
 
 // Accept implements net.Listener.
-func (o *others) Accept() (net.Conn, error) {
+func (l *fallbackListener) Accept() (net.Conn, error) {
 	select {
-	case c := <-o.conns:
+	case c := <-l.conns:
 		return c, nil
-	case err := <-o.errs:
+	case err := <-l.errs:
 		return nil, err
-	case <-o.closed:
+	case <-l.closed:
 		return nil, net.ErrClosed
 	}
 }
 
 // Close implements net.Listener.
-func (o *others) Close() error {
-	o.once.Do(func() { close(o.closed) })
-	return o.Listener.Close()
+func (l *fallbackListener) Close() error {
+	l.once.Do(func() { close(l.closed) })
+	return l.Listener.Close()
 }

@@ -21,17 +21,17 @@ import (
 
 const small = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}"
 
-// isPlain says whether a request came past net/http, which puts its server into the context.
-func isPlain(r *http.Request) bool { return r.Context().Value(http.ServerContextKey) == nil }
+// isFastPath reports whether r bypassed net/http, which stores its server in the context.
+func isFastPath(r *http.Request) bool { return r.Context().Value(http.ServerContextKey) == nil }
 
-// TestWhatClientsSendIsPlain: requests as clients send them take the short way, and no others do.
-func TestWhatClientsSendIsPlain(t *testing.T) {
+// TestFastPathEligibility checks exactly which requests take the fast path.
+func TestFastPathEligibility(t *testing.T) {
 	var plain []string
 	for name, text := range requests() {
 		all, some := true, false
 		s := httpserver.New(httpserver.Config{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
-			all, some = all && isPlain(r), true
+			all, some = all && isFastPath(r), true
 		})})
 		exchange(t, s.Serve, []byte(text), 1<<20)
 		if all && some {
@@ -45,14 +45,14 @@ func TestWhatClientsSendIsPlain(t *testing.T) {
 	}
 }
 
-// piped is a listener of connections in memory.
-type piped struct {
+// pipeListener is a listener for in-memory connections.
+type pipeListener struct {
 	net.Listener
 	conns  chan net.Conn
 	closed chan struct{}
 }
 
-func (l *piped) Accept() (net.Conn, error) {
+func (l *pipeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
 		return c, nil
@@ -60,24 +60,24 @@ func (l *piped) Accept() (net.Conn, error) {
 		return nil, net.ErrClosed
 	}
 }
-func (l *piped) Close() error { close(l.closed); return nil }
+func (l *pipeListener) Close() error { close(l.closed); return nil }
 
-// client is the far end of a connection.
+// client is the client end of a test connection.
 type client struct {
 	net.Conn
 	t *testing.T
 	r *bufio.Reader
 }
 
-func (c *client) say(text string) {
+func (c *client) send(text string) {
 	c.t.Helper()
 	if _, err := io.WriteString(c, text); err != nil {
 		c.t.Error(err)
 	}
 }
 
-// hear returns the status of the next answer, or how the connection ended.
-func (c *client) hear() string {
+// receive returns the status of the next response, or "end" if the connection closed.
+func (c *client) receive() string {
 	a, err := http.ReadResponse(c.r, nil)
 	if err != nil {
 		return "end"
@@ -91,12 +91,12 @@ func (c *client) hear() string {
 	return a.Status
 }
 
-// inVirtualTime runs a server and lets dial connect to it. The server must have ended when do returns.
+// inVirtualTime runs a server in a synctest bubble. The function do must stop the server.
 func inVirtualTime(t *testing.T, config httpserver.Config, do func(t *testing.T, s *httpserver.Server, dial func() *client)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := httpserver.New(config)
-		l := &piped{conns: make(chan net.Conn), closed: make(chan struct{})}
+		l := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 		served := make(chan error)
 		go func() { served <- s.Serve(l) }()
 		do(t, s, func() *client {
@@ -110,16 +110,16 @@ func inVirtualTime(t *testing.T, config httpserver.Config, do func(t *testing.T,
 	})
 }
 
-// TestTimeouts lets clients be silent: before they say anything, within a request, after an answer.
+// TestTimeouts stalls clients before a request, during a request and after a response.
 func TestTimeouts(t *testing.T) {
-	answer := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, err := io.ReadAll(r.Body); err != nil {
 			w.WriteHeader(http.StatusBadRequest)
 		}
 	})
-	inVirtualTime(t, httpserver.Config{Handler: answer}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
+	inVirtualTime(t, httpserver.Config{Handler: handler}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
 		for _, x := range []struct {
-			what, says, hears string
+			name, input, want string
 			after             time.Duration
 		}{
 			{"nothing at all", "", "end", 10 * time.Second},
@@ -127,29 +127,29 @@ func TestTimeouts(t *testing.T) {
 			{"half a body", small[:len(small)-1], "400 Bad Request, close", 31 * time.Second},
 		} {
 			c := dial()
-			began := time.Now()
-			c.say(x.says)
-			if got, after := c.hear(), time.Since(began); got != x.hears || after != x.after {
-				t.Errorf("a client that says %s hears %q after %v", x.what, got, after)
+			start := time.Now()
+			c.send(x.input)
+			if got, after := c.receive(), time.Since(start); got != x.want || after != x.after {
+				t.Errorf("a client that says %s hears %q after %v", x.name, got, after)
 			}
 		}
 		c := dial()
 		for _, pause := range []time.Duration{0, 100 * time.Millisecond, 119 * time.Second, 119 * time.Second} {
-			time.Sleep(pause) // in virtual time
-			c.say(small)
-			if got := c.hear(); got != "200 OK" {
+			time.Sleep(pause)
+			c.send(small)
+			if got := c.receive(); got != "200 OK" {
 				t.Errorf("after a pause of %v: %s", pause, got)
 			}
 		}
-		began := time.Now()
-		if got, after := c.hear(), time.Since(began); got != "end" || after != 2*time.Minute {
+		start := time.Now()
+		if got, after := c.receive(), time.Since(start); got != "end" || after != 2*time.Minute {
 			t.Errorf("a client that says no more hears %q after %v", got, after)
 		}
 		s.Close()
 	})
 }
 
-// TestSlowHandler answers after a longer time than any deadline of the connection before.
+// TestSlowHandler checks that earlier read deadlines do not cancel a long-running handler.
 func TestSlowHandler(t *testing.T) {
 	slow := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		select {
@@ -161,41 +161,42 @@ func TestSlowHandler(t *testing.T) {
 	inVirtualTime(t, httpserver.Config{Handler: slow}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
 		c := dial()
 		for range 4 {
-			c.say(small)
-			if got := c.hear(); got != "200 OK" {
+			c.send(small)
+			if got := c.receive(); got != "200 OK" {
 				t.Error(got)
 			}
-			time.Sleep(100 * time.Second) // in virtual time
+			time.Sleep(100 * time.Second)
 		}
-		c.say(small + small) // the second comes while the first is being answered
-		if first, second := c.hear(), c.hear(); first != "200 OK" || second != "200 OK" {
+		c.send(small + small) // pipelined
+		if first, second := c.receive(), c.receive(); first != "200 OK" || second != "200 OK" {
 			t.Errorf("%s, %s", first, second)
 		}
 		s.Close()
 	})
 }
 
-// TestAnAnswerLeavesNothingBehind: a connection may wait for long, and what a handler has put into its room may be a plaintext, sent or not.
-func TestAnAnswerLeavesNothingBehind(t *testing.T) {
-	var room []byte
-	tell := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		room = append(httpserver.Room(w), "sent, and kept back"...)
-		_, _ = w.Write(room[:len("sent")])
+// TestResponseBufferIsZeroed checks that an idle connection retains no plaintext in its response
+// buffer, including bytes that the handler never wrote to the client.
+func TestResponseBufferIsZeroed(t *testing.T) {
+	var buf []byte
+	handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		buf = append(httpserver.Room(w), "sent, and kept back"...)
+		_, _ = w.Write(buf[:len("sent")])
 	})
-	inVirtualTime(t, httpserver.Config{Handler: tell}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
+	inVirtualTime(t, httpserver.Config{Handler: handler}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
 		c := dial()
-		c.say(small)
-		status := c.hear()
+		c.send(small)
+		status := c.receive()
 		synctest.Wait()
-		if status != "200 OK" || len(room) == 0 || len(bytes.Trim(room, "\x00")) > 0 {
-			t.Errorf("%s, and the connection keeps %q", status, room)
+		if status != "200 OK" || len(buf) == 0 || len(bytes.Trim(buf, "\x00")) > 0 {
+			t.Errorf("%s, and the connection keeps %q", status, buf)
 		}
 		s.Close()
 	})
 }
 
-// TestWhoLeavesIsNotWaitedFor ends the context of a request whose caller is gone.
-func TestWhoLeavesIsNotWaitedFor(t *testing.T) {
+// TestDisconnectCancelsContext checks that a client disconnect cancels the request's context.
+func TestDisconnectCancelsContext(t *testing.T) {
 	arrived, left := make(chan *http.Request, 1), make(chan error, 1)
 	wait := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		arrived <- r
@@ -207,11 +208,11 @@ func TestWhoLeavesIsNotWaitedFor(t *testing.T) {
 	inVirtualTime(t, httpserver.Config{Handler: wait}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
 		arrived, left = make(chan *http.Request, 1), make(chan error, 1)
 		c := dial()
-		c.say(small)
+		c.send(small)
 		r := <-arrived
-		ctx := r.Context() // it outlives the request
-		if ctx.Err() != nil || !isPlain(r) {
-			t.Errorf("plain: %v, ended: %v", isPlain(r), ctx.Err())
+		ctx := r.Context() // unlike r, the context stays valid after the handler returns
+		if ctx.Err() != nil || !isFastPath(r) {
+			t.Errorf("plain: %v, ended: %v", isFastPath(r), ctx.Err())
 		}
 		c.Close()
 		if err := <-left; !errors.Is(err, context.Canceled) {
@@ -225,52 +226,52 @@ func TestWhoLeavesIsNotWaitedFor(t *testing.T) {
 	})
 }
 
-// TestShutdown closes idle connections, and lets a call that runs come to its end.
+// TestShutdown checks that Shutdown closes idle connections and waits for requests in flight.
 func TestShutdown(t *testing.T) {
 	inVirtualTime(t, httpserver.Config{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(5 * time.Second) })},
 		func(t *testing.T, s *httpserver.Server, dial func() *client) {
 			idle, busy := dial(), dial()
-			idle.say(small)
-			if got := idle.hear(); got != "200 OK" {
+			idle.send(small)
+			if got := idle.receive(); got != "200 OK" {
 				t.Error(got)
 			}
-			busy.say(small)
+			busy.send(small)
 			synctest.Wait()
-			began := time.Now()
+			start := time.Now()
 			ended := make(chan error)
 			go func() { ended <- s.Shutdown(t.Context()) }()
-			if got, after := idle.hear(), time.Since(began); got != "end" || after != 0 {
+			if got, after := idle.receive(), time.Since(start); got != "end" || after != 0 {
 				t.Errorf("an idle client hears %q after %v", got, after)
 			}
-			if got := busy.hear(); got != "200 OK, close" {
+			if got := busy.receive(); got != "200 OK, close" {
 				t.Errorf("the client that was being answered hears %q", got)
 			}
-			if err := <-ended; err != nil || time.Since(began) < 5*time.Second {
-				t.Errorf("Shutdown ends with %v after %v", err, time.Since(began))
+			if err := <-ended; err != nil || time.Since(start) < 5*time.Second {
+				t.Errorf("Shutdown ends with %v after %v", err, time.Since(start))
 			}
 		})
 	inVirtualTime(t, httpserver.Config{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })},
 		func(t *testing.T, s *httpserver.Server, dial func() *client) {
 			c := dial()
-			c.say(small)
-			synctest.Wait() // until the call runs
+			c.send(small)
+			synctest.Wait() // let the handler start
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			if err := s.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("Shutdown ends with %v while a call runs", err)
 			}
 			s.Close()
-			if got := c.hear(); got != "end" {
+			if got := c.receive(); got != "end" {
 				t.Errorf("after Close: %q", got)
 			}
 		})
 }
 
-// TestPanic costs a request its answer, which is 500, and says in the log where. It costs nobody else anything.
+// TestPanic checks that a handler panic is logged with its stack and fails only its own request.
 func TestPanic(t *testing.T) {
 	long := strings.Repeat("x", 20<<10)
 	for _, tt := range []struct {
-		what, request string
+		name, request string
 		handler       http.HandlerFunc
 		want          string
 		logged        bool
@@ -299,26 +300,26 @@ func TestPanic(t *testing.T) {
 			Log:    slog.New(slog.NewTextHandler(&log, nil)),
 		}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
 			c := dial()
-			c.say(tt.request)
-			if got := c.hear(); got != tt.want {
-				t.Errorf("%s: the answer is %q, want %q", tt.what, got, tt.want)
+			c.send(tt.request)
+			if got := c.receive(); got != tt.want {
+				t.Errorf("%s: the answer is %q, want %q", tt.name, got, tt.want)
 			}
 			synctest.Wait()
 			s.Close()
 		})
 		if logged := strings.Contains(log.String(), "panic=broken") && strings.Contains(log.String(), "server_test.go"); logged != tt.logged || ended != 1 {
-			t.Errorf("%s: %d connections ended, log %q", tt.what, ended, log.String())
+			t.Errorf("%s: %d connections ended, log %q", tt.name, ended, log.String())
 		}
 	}
 }
 
-// longRequest is a request that is not plain.
+// longRequest returns a request with the given body, to exceed the fast path's size limit.
 func longRequest(body string) string {
 	return fmt.Sprintf("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 }
 
-// TestAnswers compares answers of all kinds with those of net/http.
-func TestAnswers(t *testing.T) {
+// TestResponsesMatchNetHTTP compares the fast path's response encoding with that of net/http.
+func TestResponsesMatchNetHTTP(t *testing.T) {
 	for name, h := range map[string]http.HandlerFunc{
 		"nothing":    func(http.ResponseWriter, *http.Request) {},
 		"a status":   func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(418); w.WriteHeader(200) },

@@ -7,15 +7,15 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/panics"
 )
 
-// survive answers a request with 500 when its handler panics, and logs what it takes to mend the handler. An answer that has begun is
-// cut off instead, so that no client takes its beginning for the whole.
-func survive(log *slog.Logger, next http.Handler) http.Handler {
+// recoverPanics logs a handler panic with its stack and responds with status 500. If part of the
+// response may have been sent, it aborts the connection so that the client sees the truncation.
+func recoverPanics(log *slog.Logger, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var other *begun
-		plain, isPlain := w.(*answer) // it leaves when it is whole
-		if !isPlain {
-			other = &begun{ResponseWriter: w}
-			w = other
+		var tracker *trackingWriter
+		buffered, isBuffered := w.(*bufferedResponse) // a buffered response can still be replaced
+		if !isBuffered {
+			tracker = &trackingWriter{ResponseWriter: w}
+			w = tracker
 		}
 		defer func() {
 			p := recover()
@@ -28,35 +28,35 @@ func survive(log *slog.Logger, next http.Handler) http.Handler {
 			log.Error("a request could not be answered", "method", r.Method, "path", r.URL.Path, "operation", r.Header.Get("X-Amz-Target"),
 				"from", r.RemoteAddr, panics.Details(p))
 			switch {
-			case isPlain:
-				plain.reset()
-			case other.yes:
+			case isBuffered:
+				buffered.reset()
+			case tracker.started:
 				panic(http.ErrAbortHandler)
 			}
-			w.Header().Set("Connection", "close") // what is left of the request is not known
-			refuse(w, http.StatusInternalServerError, "KMSInternalException", "The request was rejected because of an internal failure. The request can be retried.")
+			w.Header().Set("Connection", "close") // part of the request body may be unread
+			writeError(w, http.StatusInternalServerError, "KMSInternalException", "The request was rejected because of an internal failure. The request can be retried.")
 		}()
 		next.ServeHTTP(w, r)
 	})
 }
 
-// begun knows whether an answer of net/http has begun.
-type begun struct {
+// trackingWriter records whether a handler has started writing a net/http response.
+type trackingWriter struct {
 	http.ResponseWriter
-	yes bool
+	started bool
 }
 
 // WriteHeader implements http.ResponseWriter.
-func (b *begun) WriteHeader(status int) {
-	b.yes = true
-	b.ResponseWriter.WriteHeader(status)
+func (w *trackingWriter) WriteHeader(status int) {
+	w.started = true
+	w.ResponseWriter.WriteHeader(status)
 }
 
 // Write implements http.ResponseWriter.
-func (b *begun) Write(p []byte) (int, error) {
-	b.yes = true
-	return b.ResponseWriter.Write(p)
+func (w *trackingWriter) Write(p []byte) (int, error) {
+	w.started = true
+	return w.ResponseWriter.Write(p)
 }
 
-// Unwrap lets http.ResponseController find what the server can do.
-func (b *begun) Unwrap() http.ResponseWriter { return b.ResponseWriter }
+// Unwrap gives http.ResponseController access to the underlying writer.
+func (w *trackingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

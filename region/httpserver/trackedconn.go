@@ -7,68 +7,70 @@ import (
 	"time"
 )
 
-// maxConns is how many connections a server has at most, and maxBusy how long a request of one may keep it when there are more.
+// maxConns limits open connections. At the limit, a connection can be evicted even during a request
+// if that request has run for longer than maxBusy.
 const (
 	maxConns = 2048
 	maxBusy  = 15 * time.Second
 )
 
-// trackedConn is a connection with what the server needs to choose the one that it closes when there are too many.
+// trackedConn is a connection with the state needed to choose a victim for eviction.
 type trackedConn struct {
 	net.Conn
-	busy  atomic.Bool  // with a request that came in whole, or told to leave
-	tells atomic.Bool  // an answer is being written to it, which takes no time if the client reads
-	since atomic.Int64 // when it came, or its last request did: ns since 1970
+	busy    atomic.Bool  // handling a fully received request, or being closed
+	writing atomic.Bool  // writing a response; blocks only if the client does not read
+	since   atomic.Int64 // Unix nanoseconds of the accept or the latest request
 }
 
-func newGuest(c net.Conn) *trackedConn {
-	g := &trackedConn{Conn: c}
-	g.since.Store(time.Now().UnixNano())
-	return g
+func newTrackedConn(c net.Conn) *trackedConn {
+	tc := &trackedConn{Conn: c}
+	tc.since.Store(time.Now().UnixNano())
+	return tc
 }
 
-// mayLeave says whether the connection waits for its caller. One whose request is being answered does not: the answer to a change must
-// not be lost.
-func (g *trackedConn) mayLeave() bool {
-	return !g.busy.Load() || g.tells.Load() || time.Now().UnixNano()-g.since.Load() > int64(maxBusy)
+// evictable reports whether the connection is waiting on its client or has exceeded maxBusy. Others
+// are protected so that the response to a write is not lost.
+func (tc *trackedConn) evictable() bool {
+	return !tc.busy.Load() || tc.writing.Load() || time.Now().UnixNano()-tc.since.Load() > int64(maxBusy)
 }
 
-// leave closes the connection, unless it has a request by now.
-func (g *trackedConn) leave() bool {
-	if !g.busy.CompareAndSwap(false, true) && !g.mayLeave() {
+// evict closes the connection and returns true, unless it has just started handling a request.
+func (tc *trackedConn) evict() bool {
+	if !tc.busy.CompareAndSwap(false, true) && !tc.evictable() {
 		return false
 	}
-	go g.Conn.Close() // a client that reads nothing may hold it up
+	go tc.Conn.Close() // Close can block if the client is not reading
 	return true
 }
 
-// makeRoom ends the connection that has waited longest for its caller; false: all are being answered. The caller holds s.mu.
-func (s *Server) makeRoom() bool {
+// evictOldest closes the connection that has been evictable longest, and reports whether there was
+// one. The caller must hold s.mu.
+func (s *Server) evictOldest() bool {
 	for {
-		var longest *trackedConn
-		for g := range s.guests {
-			if g.mayLeave() && (longest == nil || g.since.Load() < longest.since.Load()) {
-				longest = g
+		var oldest *trackedConn
+		for tc := range s.tracked {
+			if tc.evictable() && (oldest == nil || tc.since.Load() < oldest.since.Load()) {
+				oldest = tc
 			}
 		}
-		if longest == nil {
+		if oldest == nil {
 			return false
 		}
-		if longest.leave() {
-			delete(s.guests, longest)
+		if oldest.evict() {
+			delete(s.tracked, oldest)
 			return true
 		}
 	}
 }
 
-// full is the response when every connection is busy.
-const full = "HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Type: application/x-amz-json-1.1\r\nContent-Length: 86\r\n\r\n" +
+// overloadResponse is sent to a new client when no connection can be evicted.
+const overloadResponse = "HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Type: application/x-amz-json-1.1\r\nContent-Length: 86\r\n\r\n" +
 	`{"__type":"ThrottlingException","message":"Too many connections are open. Try again."}`
 
-func turnAway(c net.Conn) {
+func rejectConn(c net.Conn) {
 	_ = c.SetDeadline(time.Now().Add(time.Second))
-	if _, err := c.Read(make([]byte, firstBuffer)); err == nil { // else there was no request
-		_, _ = io.WriteString(c, full) // an error means that the caller left
+	if _, err := c.Read(make([]byte, initialBuffer)); err == nil { // respond only if a request arrives
+		_, _ = io.WriteString(c, overloadResponse) // fails only if the client has disconnected
 	}
 	c.Close()
 }

@@ -8,37 +8,38 @@ import (
 	"time"
 )
 
-// maxUploads bounds the bodies that a server has in memory, in bytes. Those of plain requests, which are short, do not count.
+// maxUploads bounds the total bytes of request bodies in memory. Fast-path bodies are small and are
+// not counted.
 const maxUploads = 32 << 20
 
-// ErrNoRoom is the error of reading a body that had to make room for others.
+// ErrBodyEvicted is returned from reading a request body that was aborted to free memory.
 var ErrNoRoom = errors.New("too many long requests are on their way, and this one was the slowest")
 
-// uploads are the bodies of the requests that the net/http server reads.
+// uploads accounts for the memory of request bodies read through net/http.
 type uploads struct {
 	mu   sync.Mutex
-	held int64 // bytes
+	held int64 // total bytes
 	all  map[*upload]struct{}
 }
 
-// upload counts what a handler reads. Where there is too much, the server ends the upload that has been on its way for
-// the longest time. A client that sends at once, and not in drops, never has that one.
+// upload is a request body that counts the bytes read. When the total exceeds maxUploads, the
+// oldest incomplete upload is aborted, which penalizes slow senders rather than prompt ones.
 type upload struct {
 	io.ReadCloser
-	among *uploads
-	from  *trackedConn
-	stop  func() error // makes the read fail that waits
+	owner *uploads
+	conn  *trackedConn
+	stop  func() error // interrupts a blocked Read
 
-	began time.Time
-	bytes int64
-	whole bool
-	cut   bool
+	start    time.Time
+	bytes    int64
+	complete bool
+	evicted  bool
 }
 
 // Read implements io.Reader.
 func (b *upload) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if !b.among.take(b, int64(n)) {
+	if !b.owner.charge(b, int64(n)) {
 		return 0, ErrNoRoom
 	}
 	if err == io.EOF && !b.finish() {
@@ -47,34 +48,35 @@ func (b *upload) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// finish notes that the request is there. From now on the connection stays until it is answered.
+// finish marks the body complete and protects the connection from eviction. It returns false if the
+// connection is already being closed.
 func (b *upload) finish() bool {
-	b.among.mu.Lock()
-	defer b.among.mu.Unlock()
-	if !b.whole {
-		b.whole = b.from.busy.CompareAndSwap(false, true)
+	b.owner.mu.Lock()
+	defer b.owner.mu.Unlock()
+	if !b.complete {
+		b.complete = b.conn.busy.CompareAndSwap(false, true)
 	}
-	return b.whole
+	return b.complete
 }
 
-// take counts n bytes of b; false: it has to leave.
-func (s *uploads) take(b *upload, n int64) bool {
+// charge adds n bytes to b, evicting uploads as needed. It returns false if b itself is evicted.
+func (s *uploads) charge(b *upload, n int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if b.cut {
+	if b.evicted {
 		return false
 	}
 	b.bytes += n
 	for s.held += n; s.held > maxUploads; {
 		slowest := b
 		for other := range s.all {
-			if !other.whole && other.began.Before(slowest.began) {
+			if !other.complete && other.start.Before(slowest.start) {
 				slowest = other
 			}
 		}
 		s.drop(slowest)
-		slowest.cut = true
-		_ = slowest.stop() // it reads no more, or fails by itself
+		slowest.evicted = true
+		_ = slowest.stop() // on error the connection is already unusable
 		if slowest == b {
 			return false
 		}
@@ -82,21 +84,21 @@ func (s *uploads) take(b *upload, n int64) bool {
 	return true
 }
 
-// drop forgets a body. The caller holds s.mu.
+// drop stops accounting for b. The caller must hold s.mu.
 func (s *uploads) drop(b *upload) {
-	if _, there := s.all[b]; there {
+	if _, ok := s.all[b]; ok {
 		delete(s.all, b)
 		s.held -= b.bytes
 	}
 }
 
-// receive answers a request that is not plain.
-func (s *Server) receive(w http.ResponseWriter, r *http.Request) {
-	from := r.Context().Value(guestKey{}).(*trackedConn)
+// serveFallback handles a request read by net/http, adding body accounting and a fair-queue slot.
+func (s *Server) serveFallback(w http.ResponseWriter, r *http.Request) {
+	from := r.Context().Value(connKey{}).(*trackedConn)
 	from.since.Store(time.Now().UnixNano())
 	if r.Body != http.NoBody {
-		b := &upload{ReadCloser: r.Body, among: &s.uploads, from: from, began: time.Now(), stop: func() error {
-			return http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0)) // long ago
+		b := &upload{ReadCloser: r.Body, owner: &s.uploads, conn: from, start: time.Now(), stop: func() error {
+			return http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0)) // a past deadline interrupts the read
 		}}
 		s.uploads.mu.Lock()
 		s.uploads.all[b] = struct{}{}
@@ -105,19 +107,19 @@ func (s *Server) receive(w http.ResponseWriter, r *http.Request) {
 			s.uploads.mu.Lock()
 			defer s.uploads.mu.Unlock()
 			s.uploads.drop(b)
-			if b.whole {
+			if b.complete {
 				from.busy.Store(false)
 			}
 		}()
-		r = r.WithContext(r.Context()) // net/http looks at the body of its own when it decides whether another request may follow
+		r = r.WithContext(r.Context()) // copy: net/http inspects the original Body for keep-alive
 		r.Body = b
 	}
-	if t := s.config.Turns.turn(); t != nil {
-		defer t.end()
-		r = r.WithContext(inTurn{r.Context(), t})
+	if t := s.config.Turns.newSlot(); t != nil {
+		defer t.release()
+		r = r.WithContext(slotContext{r.Context(), t})
 	}
 	s.handler.ServeHTTP(w, r)
 }
 
-// guestKey finds the connection of a request in its context.
-type guestKey struct{}
+// connKey is the context key for a request's trackedConn.
+type connKey struct{}

@@ -8,152 +8,154 @@ import (
 	"time"
 )
 
-// unwatched is how long a request runs that came without a connection before anybody looks whether its caller is still there. Nearly all are
-// answered earlier.
-const unwatched = 100 * time.Millisecond
+// watchDelay is how long an in-process request runs before its caller's context is watched for
+// cancellation. Nearly all requests finish sooner and avoid that cost.
+const watchDelay = 100 * time.Millisecond
 
-// Answer answers a request that is in this process already, as if it had come over a connection: in its turn, and only until the server is shut
-// down. The answer must be there by a time; else the error is context.DeadlineExceeded, and what the handler did is unknown. With
-// http.ErrServerClosed it did nothing.
-func (s *Server) Answer(ctx context.Context, r *http.Request, until time.Time, into *Answer) (err error) {
-	if !s.enter() {
+// ServeInProcess serves r as if it had arrived on a connection, including fair queueing and
+// graceful shutdown. If the deadline cancels the handler, it returns context.DeadlineExceeded and
+// the outcome is unknown. If it returns http.ErrServerClosed, the handler did not run.
+func (s *Server) Answer(ctx context.Context, r *http.Request, deadline time.Time, resp *Answer) (err error) {
+	if !s.beginInProcess() {
 		return http.ErrServerClosed
 	}
-	defer s.leave()
-	v := &visit{from: ctx, server: s.life, until: until, turn: s.config.Turns.turn()}
-	a := answer{header: into.Header, body: into.Body}
+	defer s.endInProcess()
+	v := &inProcessContext{caller: ctx, server: s.ctx, deadline: deadline, slot: s.config.Turns.newSlot()}
+	a := bufferedResponse{header: resp.Header, body: resp.Body}
 	defer func() {
-		if recover() != nil { // http.ErrAbortHandler
+		if recover() != nil { // http.ErrAbortHandler; recoverPanics handles all others
 			err = http.ErrAbortHandler
 		}
-		v.leave()
+		v.finish()
 	}()
 	s.handler.ServeHTTP(&a, r.WithContext(v))
-	if v.late() {
+	if v.timedOut() {
 		return context.DeadlineExceeded
 	}
 	a.WriteHeader(http.StatusOK)
 	if a.mayHaveBody() {
 		a.header["Content-Length"] = []string{strconv.Itoa(len(a.body))}
 	}
-	into.Status, into.Body = a.status, a.body
+	resp.Status, resp.Body = a.status, a.body
 	return nil
 }
 
-// enter takes in a request without a connection; false: the server is closing.
-func (s *Server) enter() bool {
+// beginInProcess registers an in-process request. It returns false if the server is closing.
+func (s *Server) beginInProcess() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closing.Load() {
 		return false
 	}
-	s.visits++
+	s.inProcess++
 	return true
 }
 
-func (s *Server) leave() {
+func (s *Server) endInProcess() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.visits--
-	s.emptied()
+	s.inProcess--
+	s.checkDrained()
 }
 
-// visit is the context of a request without a connection. Like that of others, it has a turn, knows nothing of its caller's context, and is
-// watched only once a handler asks for its end.
-type visit struct {
-	from   context.Context // the caller's
-	server context.Context // ends when the server is closed
-	until  time.Time
-	turn   *slot
+// inProcessContext is the context of an in-process request. Like a connection's context, it carries
+// a fair-queue slot, hides the caller's context values, and starts watching for cancellation only
+// on the first call to Done.
+type inProcessContext struct {
+	caller   context.Context
+	server   context.Context // canceled when the server is closed
+	deadline time.Time
+	slot     *slot
 
-	mu     sync.Mutex
-	inner  context.Context // nil: nobody has asked for the end
-	cancel context.CancelCauseFunc
-	clock  *time.Timer // to the next look, at the caller or at the time
-	stop   func() bool // ends the watch of the caller; nil: there is none yet
-	left   bool
+	mu       sync.Mutex
+	inner    context.Context // nil until Done is called
+	cancel   context.CancelCauseFunc
+	timer    *time.Timer // fires after watchDelay, then at the deadline
+	stop     func() bool // stops watching the caller; nil until watching starts
+	finished bool
 }
 
-var _ context.Context = (*visit)(nil)
+var _ context.Context = (*inProcessContext)(nil)
 
 // Deadline implements context.Context.
-func (*visit) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (*inProcessContext) Deadline() (time.Time, bool) { return time.Time{}, false }
 
 // Done implements context.Context.
-func (v *visit) Done() <-chan struct{} {
-	v.turn.end()
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.inner == nil {
-		v.inner, v.cancel = context.WithCancelCause(v.server)
-		if v.left {
-			v.cancel(nil)
+func (c *inProcessContext) Done() <-chan struct{} {
+	c.slot.release()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.inner == nil {
+		c.inner, c.cancel = context.WithCancelCause(c.server)
+		if c.finished {
+			c.cancel(nil)
 		} else {
-			v.clock = time.AfterFunc(min(unwatched, time.Until(v.until)), v.look)
+			c.timer = time.AfterFunc(min(watchDelay, time.Until(c.deadline)), c.onTimer)
 		}
 	}
-	return v.inner.Done()
+	return c.inner.Done()
 }
 
-// look looks whether the caller has left, and ends a request whose time is over.
-func (v *visit) look() {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	switch rest := time.Until(v.until); {
-	case v.left:
+// onTimer cancels the request if its deadline has passed, and otherwise starts watching the
+// caller's context.
+func (c *inProcessContext) onTimer() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch rest := time.Until(c.deadline); {
+	case c.finished:
 	case rest <= 0:
-		v.cancel(context.DeadlineExceeded)
+		c.cancel(context.DeadlineExceeded)
 	default:
-		v.stop = context.AfterFunc(v.from, func() { v.cancel(nil) })
-		v.clock.Reset(rest)
+		c.stop = context.AfterFunc(c.caller, func() { c.cancel(nil) })
+		c.timer.Reset(rest)
 	}
 }
 
 // Err implements context.Context.
-func (v *visit) Err() error {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (c *inProcessContext) Err() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	switch {
-	case v.inner != nil:
-		return v.inner.Err()
-	case v.left:
+	case c.inner != nil:
+		return c.inner.Err()
+	case c.finished:
 		return context.Canceled
 	}
 	return nil
 }
 
 // Value implements context.Context.
-func (v *visit) Value(key any) any {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (c *inProcessContext) Value(key any) any {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	switch {
-	case key == (turnKey{}) && v.turn != nil:
-		return v.turn
-	case v.inner == nil:
+	case key == (slotKey{}) && c.slot != nil:
+		return c.slot
+	case c.inner == nil:
 		return nil
 	}
-	return v.inner.Value(key)
+	return c.inner.Value(key)
 }
 
-// late says whether the request was ended because its time was over.
-func (v *visit) late() bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.inner != nil && context.Cause(v.inner) == context.DeadlineExceeded
+// timedOut reports whether the deadline canceled the request.
+func (c *inProcessContext) timedOut() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.inner != nil && context.Cause(c.inner) == context.DeadlineExceeded
 }
 
-// leave ends the context, the watch and the turn.
-func (v *visit) leave() {
-	v.turn.end()
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.left = true
-	if v.inner == nil {
+// finish releases the slot, cancels the context and stops watching the caller.
+func (c *inProcessContext) finish() {
+	c.slot.release()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.finished = true
+	if c.inner == nil {
 		return
 	}
-	v.clock.Stop()
-	if v.stop != nil {
-		v.stop()
+	c.timer.Stop()
+	if c.stop != nil {
+		c.stop()
 	}
-	v.cancel(nil)
+	c.cancel(nil)
 }

@@ -13,10 +13,11 @@ import (
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
-// TestARequestWithoutAConnection ends as others do: with its answer, when its time is over, when its caller leaves, or with the server.
-func TestARequestWithoutAConnection(t *testing.T) {
+// TestServeInProcess covers each way an in-process request ends: a response, a panic, its deadline,
+// cancellation by the caller, and server shutdown.
+func TestServeInProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var after time.Duration // that the last handler was told to end
+		var after time.Duration // how long the last handler waited for cancellation
 		s := httpserver.New(httpserver.Config{Turns: httpserver.NewFairQueue(1), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
 			if err := httpserver.AwaitTurn(r); err != nil {
@@ -24,9 +25,9 @@ func TestARequestWithoutAConnection(t *testing.T) {
 			}
 			switch string(body) {
 			case "wait":
-				began := time.Now()
+				start := time.Now()
 				<-r.Context().Done()
-				after = time.Since(began)
+				after = time.Since(start)
 			case "work":
 				httpserver.Waits(r.Context())
 				time.Sleep(time.Second)

@@ -5,92 +5,95 @@ import (
 	"time"
 )
 
-// maxAccounts bounds the accounts that a line remembers while they have no request.
+// maxAccounts is the number of accounts at which a waitQueue starts to evict idle ones.
 const maxAccounts = 4096
 
-// waitQueue is the requests that wait for their turn. The next one is of the account that has used the processor least, so one that sends
-// little never waits for all that another one sends. A waitQueue has no clock and no lock.
+// waitQueue implements start-time fair queueing: it dequeues from the account that has used the
+// least CPU time, so a light user never waits behind a heavy user's backlog. It reads no clock and
+// is not safe for concurrent use.
 type waitQueue struct {
 	accounts map[string]*account
-	waiting  []*account // those that have a request in line, in the order in which they came
+	waiting  []*account // accounts with queued requests, in arrival order
 	used     time.Duration
 }
 
-// account is whose requests wait together.
+// account holds one account's FIFO queue and CPU usage.
 type account struct {
 	name        string
-	used        time.Duration // of the processor, counted from where the others were when it came
-	first, last *slot         // in line; first is nil: none is
-	begun       int           // and not ended
+	used        time.Duration // virtual time: CPU used, starting from the queue's value
+	first, last *slot         // linked list of queued requests; nil if empty
+	running     int           // slots held
 }
 
-func newLine() *waitQueue { return &waitQueue{accounts: map[string]*account{}} }
+func newWaitQueue() *waitQueue { return &waitQueue{accounts: map[string]*account{}} }
 
-// enter puts a request in line. An idle account saves up no credit: it starts level with the others.
-func (l *waitQueue) enter(name string, t *slot) {
-	a := l.accounts[name]
+// enqueue adds a request to an account's queue. An idle account's virtual time is advanced to the
+// queue's, so idling earns no credit.
+func (q *waitQueue) enqueue(name string, sl *slot) {
+	a := q.accounts[name]
 	if a == nil {
-		l.forget()
+		q.evictIdle()
 		a = &account{name: name}
-		l.accounts[name] = a
+		q.accounts[name] = a
 	}
-	t.account = a
+	sl.account = a
 	if a.first != nil {
-		a.last.next, a.last = t, t
+		a.last.next, a.last = sl, sl
 		return
 	}
-	a.first, a.last = t, t
-	l.waiting = append(l.waiting, a)
-	if a.begun == 0 {
-		a.used = max(a.used, l.used)
+	a.first, a.last = sl, sl
+	q.waiting = append(q.waiting, a)
+	if a.running == 0 {
+		a.used = max(a.used, q.used)
 	}
 }
 
-// next takes the request out of the line whose turn it is. There must be one.
-func (l *waitQueue) next() *slot {
+// dequeue removes and returns the next request to run. The queue must not be empty.
+func (q *waitQueue) dequeue() *slot {
 	least := 0
-	for i, a := range l.waiting {
-		if a.used < l.waiting[least].used {
+	for i, a := range q.waiting {
+		if a.used < q.waiting[least].used {
 			least = i
 		}
 	}
-	a := l.waiting[least]
-	t := a.first
-	a.first, t.next = t.next, nil
+	a := q.waiting[least]
+	sl := a.first
+	a.first, sl.next = sl.next, nil
 	if a.first == nil {
-		l.waiting = slices.Delete(l.waiting, least, least+1)
+		q.waiting = slices.Delete(q.waiting, least, least+1)
 		a.last = nil
 	}
-	a.begun++
-	l.used = max(l.used, a.used)
-	return t
+	a.running++
+	q.used = max(q.used, a.used)
+	return sl
 }
 
-// end counts what a turn of an account has taken.
-func (l *waitQueue) end(a *account, took time.Duration) {
-	a.begun--
+// charge records that one of an account's requests released its slot after the given time.
+func (q *waitQueue) charge(a *account, took time.Duration) {
+	a.running--
 	a.used += took
 }
 
-// first is the request of an account that has waited longest; nil: none waits.
-func (l *waitQueue) first(name string) *slot {
-	if a := l.accounts[name]; a != nil {
+// first returns an account's oldest queued request, or nil.
+func (q *waitQueue) first(name string) *slot {
+	if a := q.accounts[name]; a != nil {
 		return a.first
 	}
 	return nil
 }
 
-func (l *waitQueue) empty() bool { return len(l.waiting) == 0 }
+func (q *waitQueue) empty() bool { return len(q.waiting) == 0 }
 
-// forget makes room for an account: of the idle ones, those go that have used no more than the others, and if need be all.
-func (l *waitQueue) forget() {
+// evictIdle enforces maxAccounts. It drops idle accounts that are not ahead of the queue's virtual
+// time, and then, if that is not enough, all idle accounts.
+func (q *waitQueue) evictIdle() {
 	for _, all := range []bool{false, true} {
-		if len(l.accounts) < maxAccounts {
+		if len(q.accounts) < maxAccounts {
 			return
 		}
-		for name, a := range l.accounts {
-			if a.first == nil && a.begun == 0 && (all || a.used <= l.used) {
-				delete(l.accounts, name)
+		for name, a := range q.accounts {
+			if a.first == nil && a.running == 0 && (all || a.used <= q.used) {
+				delete(q.accounts, name)
 			}
 		}
 	}

@@ -1,14 +1,21 @@
-// Package lease decides when a node of a Region may answer reads from its own state, without a message to its leader.
+// Package lease implements read leases, which let any node of a Region serve linearizable reads
+// from its local state without contacting the Raft leader.
 //
-// It promises: no node answers from a state that is older than any answer which a node of the Region gave before the call
-// began. A node may answer while it has a lease from its leader. Before the leader appends a record to the log, every node
-// that has a lease has said that it knows of it; a node that knows of a record and has not applied it lets calls wait that
-// look at what it changes. DESIGN.md has the rules, why they suffice, and what they cost.
+// Before the leader appends a log record, it announces the record and waits until every lease
+// holder has acknowledged it or its lease has expired. The announcement lists the stripes (hash
+// buckets of keys and aliases) that the record changes. A holder delays reads of those stripes
+// until it has applied the record. DESIGN.md gives the rules, the safety argument and the costs.
 //
-// The package is pure: it has no clock, no lock for the leader's part, and sends nothing. Package region passes the messages.
+// The package reads no clock and does no I/O; package region transports the messages. On a node:
 //
-//	node:    t := NewLessee(now); h := t.Open(term); word := …; if h.Take(word, now) { send(h.Ask(0, now)) }
-//	         known, ok := h.Known(clock); wait until h.Needs(known, stripes) is applied; answer
-//	leader:  l := NewLessor(seq, members, settled, now); s, word := l.Open(node, now); word, ok = l.Hear(s, ask, now)
-//	         word = l.Announce(seq, change, now); wait until l.Told(now); append the record
+//	h := lessee.Open(term)
+//	if h.Receive(msg, now) { send(h.Message(false, now)) }
+//	known, ok := h.Known(clock) // if ok, wait to apply h.Needs(known, stripes), then read
+//
+// On the leader:
+//
+//	l := NewLessor(seq, members, settled)
+//	stream, msg := l.Open(node, now)
+//	msg, ok := l.Receive(stream, nodeMsg, now)
+//	msg = l.Announce(seq, change, now) // append the record once l.AnnounceWait(now) is 0
 package lease

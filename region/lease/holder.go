@@ -5,60 +5,62 @@ import (
 	"time"
 )
 
-// Lessee is what a process remembers of all leaders it had. One goroutine uses it and the Holders that it opens, apart from
-// Holder.Known and Holder.Needs.
+// Lessee is a process's lease state across leader terms. A Lessee and its Holders must be used by
+// one goroutine, except for Holder.Known and Holder.Needs.
 type Lessee struct {
-	term   uint64
-	heard  time.Duration // when it last heard a leader, or else was started
-	before time.Duration // the same, of leaders of earlier terms than term
+	term             uint64
+	lastContact      time.Duration // time of the last leader message, or of process start
+	priorTermContact time.Duration // like lastContact, but only for leaders of earlier terms
 }
 
-// NewLessee returns the Lessee of a process that starts. What an earlier process of the node heard, it heard before now.
-func NewLessee(now time.Duration) *Lessee { return &Lessee{heard: now, before: now} }
+// NewLessee returns the Lessee for a starting process. It conservatively assumes that the node's
+// previous process was in contact with a leader until now.
+func NewLessee(now time.Duration) *Lessee { return &Lessee{lastContact: now, priorTermContact: now} }
 
-// Open returns what the node is going to know by a new stream to the leader of a term. The term must be the newest that the
-// node's log knows of, which survives restarts. Calls must use this Holder, and no earlier one, from before the stream
-// is opened: the leader will take the stream for a proof that the node's earlier lease is over.
-func (t *Lessee) Open(term uint64) *Holder {
-	if term > t.term {
-		t.term, t.before = term, t.heard
+// Open returns the Holder for a new stream to the leader of term, which must be the node's latest
+// persisted Raft term. Reads must switch to the new Holder before the stream is opened, because the
+// leader treats the stream as proof that the node has dropped its previous lease.
+func (l *Lessee) Open(term uint64) *Holder {
+	if term > l.term {
+		l.term, l.priorTermContact = term, l.lastContact
 	}
-	return &Holder{Term: term, lessee: t}
+	return &Holder{Term: term, lessee: l}
 }
 
-// Holder is what a node knows by one stream of words.
+// Holder is a node's read lease and the announcements received on one stream from the leader.
 type Holder struct {
-	Term    uint64 // of the leader
+	Term    uint64 // the leader's Raft term
 	lessee  *Lessee
 	echo    time.Duration
-	until   atomic.Int64 // end of the lease, a time.Duration by the node's clock; ended: there will be none
+	until   atomic.Int64 // lease expiry as a time.Duration on the node's clock, or ended
 	known   atomic.Uint64
-	floor   atomic.Uint64 // nothing is answered from before this record
+	floor   atomic.Uint64 // every read must wait for at least this log record
 	changed [Stripes]atomic.Uint64
 }
 
-// Take takes a word, and reports whether it is news: then the leader waits for an Ask that says so.
-func (h *Holder) Take(w LeaderMessage, now time.Duration) (news bool) {
-	h.lessee.heard, h.echo = now, max(h.echo, w.Stamp)
+// Receive applies a message from the leader and reports whether it announces a new log record. If
+// so, the caller must acknowledge it by sending [Holder.Message].
+func (h *Holder) Take(w LeaderMessage, now time.Duration) (isNew bool) {
+	h.lessee.lastContact, h.echo = now, max(h.echo, w.Stamp)
 	known := h.known.Load()
-	if news = w.Seq > known; news {
-		if w.Change.All || w.Seq > known+1 { // something was missed
+	if isNew = w.Seq > known; isNew {
+		if w.Change.All || w.Seq > known+1 { // unknown changes block reads of every stripe
 			h.floor.Store(w.Seq)
 		}
 		for _, s := range w.Change.Stripes {
 			h.changed[s%Stripes].Store(w.Seq)
 		}
-		h.known.Store(w.Seq) // after the others: a call that sees it sees them, too
+		h.known.Store(w.Seq) // after floor and changed, so that readers see those too
 	}
 	if end, until := int64(w.Sent+w.Left), h.until.Load(); w.Left > 0 && until != ended && end > until {
-		h.until.Store(end) // last: a call that sees the lease sees what was announced before it was given
+		h.until.Store(end) // last, so that a reader who sees the lease sees the announcement
 	}
-	return news
+	return isNew
 }
 
-// Ask returns what the node has to say now. Renew tells whether it asks for its lease to go on.
+// Message returns an acknowledgment for the leader. If renew is true, it also requests a renewal.
 func (h *Holder) Ask(renew bool, now time.Duration) NodeMessage {
-	a := NodeMessage{Echo: h.echo, Known: h.known.Load(), Heard: now - h.lessee.before}
+	a := NodeMessage{Echo: h.echo, Known: h.known.Load(), Heard: now - h.lessee.priorTermContact}
 	if renew {
 		a.Sent = now
 	}
@@ -67,7 +69,8 @@ func (h *Holder) Ask(renew bool, now time.Duration) NodeMessage {
 
 const ended = -1
 
-// End gives the lease up, and returns the Ask that says so. An answer that is still under way brings it back no more.
+// End gives up the lease permanently and returns the message that notifies the leader. A grant that
+// is still in flight will be ignored.
 func (h *Holder) End(now time.Duration) NodeMessage {
 	h.until.Store(ended)
 	a := h.Ask(false, now)
@@ -75,17 +78,19 @@ func (h *Holder) End(now time.Duration) NodeMessage {
 	return a
 }
 
-// Known returns the newest record that a caller can have seen before the call of Known. It is not ok if the node has no lease:
-// then the leader must be asked. Any goroutine may call it.
+// Known returns an upper bound on the log records that any client can have seen before the call. If
+// ok is false, the node has no lease and must fall back to ReadIndex. Known is safe for concurrent
+// use.
 func (h *Holder) Known(clock func() time.Duration) (seq uint64, ok bool) {
-	until := h.until.Load() // first: what was announced before a lease was given is known by the time that the lease is seen
+	until := h.until.Load() // load before known, the reverse of the order in Receive
 	if int64(clock()) >= until {
 		return 0, false
 	}
 	return h.known.Load(), true
 }
 
-// Needs returns the record from which on a state holds all that records up to known have changed in some stripes.
+// Needs returns the log record that must be applied before reading the given stripes. known is the
+// result of Known, and bounds the result.
 func (h *Holder) Needs(known uint64, stripes []uint16) (seq uint64) {
 	seq = h.floor.Load()
 	for _, s := range stripes {

@@ -2,42 +2,43 @@ package lease
 
 import "time"
 
-// Length is how long a lease lasts without a word from the leader.
+// Length is the maximum duration of a read lease without renewal.
 const Length = time.Second
 
-// Renew is how often a node asks for its lease to go on.
+// Renew is the interval between lease renewal requests.
 const Renew = Length / 5
 
-// Stripes is how many groups the subjects of records are sorted into. A call waits for records that change what it looks
-// at, and for those of the same stripe.
+// Stripes is the number of hash buckets for keys and aliases. A read waits only for announced log
+// records that change one of its stripes.
 const Stripes = 1024
 
-// longer is a time as long as d on any machine whose clock differs in rate by less than 1 %.
-func longer(d time.Duration) time.Duration { return d + d/50 }
+// withDrift extends d by 2%, to cover clocks whose rates differ by up to 1%.
+func withDrift(d time.Duration) time.Duration { return d + d/50 }
 
-// Change says what a record changes.
+// Change describes the stripes that a log record modifies.
 type Change struct {
 	_       struct{} `cbor:",toarray"`
-	All     bool     // anything
-	Stripes []uint16 // otherwise these, each less than Stripes
+	All     bool     // the record may change any stripe
+	Stripes []uint16 // indexes below Stripes; ignored if All is set
 }
 
-// NodeMessage is what a node tells its leader. Times are by the node's monotonic clock.
+// NodeMessage is an acknowledgment or renewal request from a node to its leader. Times are on the
+// node's monotonic clock unless noted.
 type NodeMessage struct {
 	_     struct{}      `cbor:",toarray"`
-	Echo  time.Duration // Stamp of the newest word that reached the node
-	Known uint64        // the newest record that it was told of
-	Sent  time.Duration // 0: the node asks for nothing
-	Heard time.Duration // so long ago it heard the leader of an earlier term, at the latest
+	Echo  time.Duration // latest LeaderMessage.Stamp received (leader's clock)
+	Known uint64        // latest announced log record received
+	Sent  time.Duration // send time of a renewal request; 0 if not renewing
+	Heard time.Duration // minimum time since contact with a leader of an earlier term
 	Over  bool          // the node has given up its lease
 }
 
-// LeaderMessage is what a leader tells a node. Times are by the leader's monotonic clock, if nothing else is said.
+// LeaderMessage is an announcement or lease grant from the leader to a node.
 type LeaderMessage struct {
 	_      struct{}      `cbor:",toarray"`
-	Stamp  time.Duration // no two words of a leader have the same
-	Seq    uint64        // the newest record announced
-	Change Change        // by that record
-	Sent   time.Duration // of the Ask that this answers, by the node's clock; 0: it answers none
-	Left   time.Duration // so long the lease lasts from Sent on
+	Stamp  time.Duration // send time on the leader's clock; strictly increasing
+	Seq    uint64        // latest announced log record
+	Change Change        // stripes modified by record Seq
+	Sent   time.Duration // echo of the renewal's NodeMessage.Sent; 0 if not a grant
+	Left   time.Duration // lease duration, measured from Sent
 }

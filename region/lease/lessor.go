@@ -7,54 +7,55 @@ import (
 	"time"
 )
 
-// Lessor is what a leader knows of the leases in its term. Its methods must not be called at the same time. Those that
-// return how long to wait return 0 once there is nothing to wait for; what other nodes say meanwhile can shorten the time.
+// Lessor tracks the read leases that a leader grants in one term. It is not safe for concurrent
+// use. Methods that return a wait time return 0 when the caller may proceed. Messages from nodes
+// can shorten a wait, so callers should check again after each.
 type Lessor struct {
-	seq     uint64        // the newest record announced
-	change  Change        // by it
-	stamp   time.Duration // of the newest word
-	members []Member      // by id
-	changed time.Duration // when they last changed in this term; 0: never
-	nodes   map[string]*node
-	settled bool // no lease of an earlier term is left
+	seq            uint64        // latest announced log record
+	change         Change        // stripes modified by record seq
+	stamp          time.Duration // Stamp of the latest message
+	members        []Member      // sorted by ID
+	membersChanged time.Duration // last membership change in this term; 0 if none
+	nodes          map[string]*node
+	settled        bool // all leases from earlier terms have ended
 }
 
-// Member is a node that is part of the Region's log.
+// Member is a member of the Region's Raft group.
 type Member struct {
 	ID    string
 	Voter bool
 }
 
-// node is what a leader knows of a node. Times are by the leader's clock.
+// node is the leader's lease state for one node. Times are on the leader's clock.
 type node struct {
-	leaves  bool          // it gets no lease any more
-	joined  bool          // it has given up the leases of earlier terms
-	heard   time.Duration // when it heard an earlier leader, at the latest; if it has joined
-	stream  time.Duration // by which it spoke last
-	support time.Duration // stamp of the newest word that it has confirmed
-	over    time.Duration // when its lease has certainly ended
-	untold  time.Duration // the same, of a lease from before the newest record was announced; 0: it knows of the record
+	leaving       bool          // being removed, so it gets no new lease
+	joined        bool          // has dropped its leases from earlier terms
+	priorContact  time.Duration // latest possible contact with an earlier leader; valid if joined
+	stream        time.Duration // Stream.opened of its newest confirmed stream
+	acked         time.Duration // latest Stamp that it has acknowledged
+	expiry        time.Duration // upper bound on its lease expiry
+	unackedExpiry time.Duration // expiry as of the last announcement; 0 once acknowledged
 }
 
-// Stream is a connection on which a node talks to its leader. What is said on it arrives in order.
+// Stream identifies an ordered connection between a node and its leader.
 type Stream struct {
 	node   string
-	opened time.Duration // stamp of its first word: of two streams of a node, the greater is the later one
+	opened time.Duration // Stamp of the first message; orders a node's streams
 }
 
-// NewLessor begins the term of a leader that has applied everything before its term, up to record seq. Settled says that
-// no earlier leader gave leases.
+// NewLessor returns the Lessor for a new leader that has applied all earlier terms, up to log
+// record seq. Pass settled as true only if no earlier leader can have granted leases.
 func NewLessor(seq uint64, members []Member, settled bool) *Lessor {
 	l := &Lessor{seq: seq, change: Change{All: true}, nodes: map[string]*node{}, settled: settled}
 	l.SetMembers(members, 0)
 	return l
 }
 
-// SetMembers sets the members of the log. Changes that are not committed must not be in it.
+// SetMembers updates the Raft membership. It must not include uncommitted changes.
 func (l *Lessor) SetMembers(members []Member, now time.Duration) {
 	members = slices.SortedFunc(slices.Values(members), func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	if !slices.Equal(members, l.members) {
-		l.members, l.changed = members, now
+		l.members, l.membersChanged = members, now
 	}
 }
 
@@ -65,111 +66,116 @@ func (l *Lessor) node(id string) *node {
 	return l.nodes[id]
 }
 
-// word is what there is to say.
-func (l *Lessor) word(now time.Duration) LeaderMessage {
+// message returns the current announcement with a new, unique Stamp.
+func (l *Lessor) message(now time.Duration) LeaderMessage {
 	l.stamp = max(now, l.stamp+1)
 	return LeaderMessage{Stamp: l.stamp, Seq: l.seq, Change: l.change}
 }
 
-// Open begins a stream of a node. It counts from the first Ask on that confirms the word.
+// Open starts a stream for a node and returns the first message to send on it. The stream takes
+// effect only when the node acknowledges that message.
 func (l *Lessor) Open(id string, now time.Duration) (Stream, LeaderMessage) {
-	w := l.word(now)
+	w := l.message(now)
 	return Stream{node: id, opened: w.Stamp}, w
 }
 
-// Hear takes what a node says on a stream, and returns the answer if it asks for one: a lease for as long as a majority of
-// the voters has stood behind this leader.
-func (l *Lessor) Hear(s Stream, a NodeMessage, now time.Duration) (w LeaderMessage, answer bool) {
+// Receive processes a node's message and, for a renewal request, returns a reply to send. The
+// granted lease ends Length after the latest leader message that a majority of voters acknowledged.
+func (l *Lessor) Hear(s Stream, a NodeMessage, now time.Duration) (w LeaderMessage, reply bool) {
 	n := l.node(s.node)
 	if a.Echo < s.opened || a.Echo > l.stamp || s.opened < n.stream {
-		return w, false // it may have been said before the node opened another stream
+		return w, false // unconfirmed or superseded stream
 	}
-	if s.opened > n.stream { // what the node had it gave up before
-		n.stream, n.over, n.untold = s.opened, 0, 0
+	if s.opened > n.stream { // a new stream proves that the old lease was dropped
+		n.stream, n.expiry, n.unackedExpiry = s.opened, 0, 0
 	}
 	if !n.joined {
-		n.joined, n.heard = true, now-a.Heard
+		n.joined, n.priorContact = true, now-a.Heard
 	}
-	n.support = max(n.support, a.Echo)
+	n.acked = max(n.acked, a.Echo)
 	if a.Known == l.seq {
-		n.untold = 0
+		n.unackedExpiry = 0
 	}
 	if a.Over {
-		n.over, n.untold = 0, 0
+		n.expiry, n.unackedExpiry = 0, 0
 	}
 	if a.Sent == 0 {
 		return w, false
 	}
-	w = l.word(now)
-	w.Sent, w.Left = a.Sent, l.left(s.node, now)
-	n.over = max(n.over, now+longer(w.Left))
+	w = l.message(now)
+	w.Sent, w.Left = a.Sent, l.grantDuration(s.node, now)
+	n.expiry = max(n.expiry, now+withDrift(w.Left))
 	return w, true
 }
 
-// left is how long a lease may last that a node is given now.
-func (l *Lessor) left(id string, now time.Duration) time.Duration {
+// grantDuration returns the longest lease that can safely be granted to a node now.
+func (l *Lessor) grantDuration(id string, now time.Duration) time.Duration {
 	isMember := slices.ContainsFunc(l.members, func(m Member) bool { return m.ID == id })
-	if !isMember || l.nodes[id].leaves {
+	if !isMember || l.nodes[id].leaving {
 		return 0
 	}
-	confirmed := l.voters(func(n *node) time.Duration { return n.support })
+	confirmed := l.sortedByVoter(func(n *node) time.Duration { return n.acked })
 	return max(0, confirmed[(len(confirmed)-1)/2]+Length-now)
 }
 
-// voters returns something of each voter, in order.
-func (l *Lessor) voters(of func(*node) time.Duration) (all []time.Duration) {
+// sortedByVoter returns the result of value for each voter, in ascending order.
+func (l *Lessor) sortedByVoter(value func(*node) time.Duration) (all []time.Duration) {
 	for _, m := range l.members {
 		if m.Voter {
-			all = append(all, of(l.node(m.ID)))
+			all = append(all, value(l.node(m.ID)))
 		}
 	}
 	slices.Sort(all)
 	return all
 }
 
-// Announce returns the message that a record is coming. The record may be appended once every node is Told.
+// Announce returns the message that announces log record seq to all nodes. The leader may append
+// the record once AnnounceWait returns 0.
 func (l *Lessor) Announce(seq uint64, c Change, now time.Duration) LeaderMessage {
 	l.seq, l.change = seq, c
 	for _, n := range l.nodes {
-		n.untold = n.over
+		n.unackedExpiry = n.expiry
 	}
-	return l.word(now)
+	return l.message(now)
 }
 
-// Told returns how long to wait until no node has a lease and does not know of the newest record.
+// AnnounceWait returns the time until every node has either acknowledged the latest announcement or
+// lost its lease.
 func (l *Lessor) Told(now time.Duration) (wait time.Duration) {
 	for _, n := range l.nodes {
-		wait = max(wait, n.untold-now)
+		wait = max(wait, n.unackedExpiry-now)
 	}
 	return wait
 }
 
-// Settled returns how long to wait until no lease of an earlier term is left. Before, the leader must not append a record,
-// nor change the membership.
+// PriorLeaseWait returns the time until all leases from earlier terms have ended. Until then, the
+// leader must not append log records or change the membership.
 func (l *Lessor) Settled(now time.Duration) (wait time.Duration) {
 	switch {
 	case l.settled:
 		return 0
 	case len(l.members) == 0:
-		return Renew // the members are not known yet
+		return Renew // membership is not known yet
 	}
 	if !slices.ContainsFunc(l.members, func(m Member) bool { return !l.node(m.ID).joined }) {
 		l.settled = true
 		return 0
 	}
-	// An earlier leader gave leases while a majority confirmed its words, and one of them is in any majority.
-	heard := l.voters(func(n *node) time.Duration {
+	// An earlier leader needed acknowledgments from a majority to grant a lease. By quorum
+	// intersection, its leases have expired once a majority has had no contact with it for Length.
+	contacts := l.sortedByVoter(func(n *node) time.Duration {
 		if !n.joined {
 			return math.MaxInt64 / 2
 		}
-		return n.heard
+		return n.priorContact
 	})
-	wait = max(0, heard[len(heard)/2]+longer(Length)-now)
+	wait = max(0, contacts[len(contacts)/2]+withDrift(Length)-now)
 	l.settled = wait == 0
 	return wait
 }
 
-// Missing returns the member that alone has not joined this term; empty: there is none, or more than one.
+// Missing returns the only member that has not joined this term, or "" if there are zero or
+// several.
 func (l *Lessor) Missing() (id string) {
 	for _, m := range l.members {
 		switch {
@@ -183,47 +189,50 @@ func (l *Lessor) Missing() (id string) {
 	return id
 }
 
-// Ended says that no process of a member was running at some time after it was Missing. A later one gets no lease of an
-// earlier term: no leader is left that would give it.
+// Ended records that a member's process was found dead after Missing returned it. A restarted
+// process cannot get a lease from an earlier term, because all other members have joined this one.
 func (l *Lessor) Ended(id string, now time.Duration) {
 	if n := l.node(id); !n.joined {
-		n.joined, n.heard = true, now
+		n.joined, n.priorContact = true, now
 	}
 }
 
-// Steady returns how long to wait until the membership may change. Majorities of two memberships share a node if there is
-// only one change between them: so there must be no more than one in the time that a lease lasts.
+// MembershipWait returns the time until the membership may change. Quorums are guaranteed to
+// intersect only across a single change, so at most one is allowed per lease duration.
 func (l *Lessor) Steady(now time.Duration) (wait time.Duration) {
-	if wait = l.Settled(now); l.changed > 0 {
-		wait = max(wait, l.changed+longer(Length)-now)
+	if wait = l.Settled(now); l.membersChanged > 0 {
+		wait = max(wait, l.membersChanged+withDrift(Length)-now)
 	}
 	return wait
 }
 
-// Leave gives a node no lease any more, and returns how long to wait until it has none: then its membership may end.
+// Leave stops granting leases to a node and returns the time until its current lease expires. The
+// node may be removed from the Raft group after that.
 func (l *Lessor) Leave(id string, now time.Duration) (wait time.Duration) {
 	n := l.node(id)
-	n.leaves = true
-	return max(0, n.over-now)
+	n.leaving = true
+	return max(0, n.expiry-now)
 }
 
-// Stay takes a Leave back.
-func (l *Lessor) Stay(id string) { l.node(id).leaves = false }
+// CancelLeave undoes Leave, so that the node can get leases again.
+func (l *Lessor) Stay(id string) { l.node(id).leaving = false }
 
-// Newest is the stream by which a node spoke last. It belongs to the node's newest process, or to one that has ended.
+// Newest returns a node's most recent confirmed stream. The process that opened it may have exited.
 func (l *Lessor) Newest(id string) Stream { return Stream{node: id, opened: l.node(id).stream} }
 
-// Left returns how long the lease may last that a node got on a stream; 0 also if the node has spoken on a later one.
+// Remaining returns an upper bound on the time left on the lease granted over s, or 0 if a newer
+// stream has replaced s.
 func (l *Lessor) Left(s Stream, now time.Duration) time.Duration {
 	if n := l.node(s.node); n.stream == s.opened {
-		return max(0, n.over-now)
+		return max(0, n.expiry-now)
 	}
 	return 0
 }
 
-// Gone says that no process of a node was running at some time after a stream was its newest.
+// Gone revokes the lease granted over s. Call it only if the node's process was found dead after
+// Newest returned s.
 func (l *Lessor) Gone(s Stream) {
 	if n := l.node(s.node); n.stream == s.opened {
-		n.over, n.untold = 0, 0
+		n.expiry, n.unackedExpiry = 0, 0
 	}
 }

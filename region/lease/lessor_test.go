@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// leader is a Lessor whose three members vote and have leases. They know of everything but the record after theirs.
+// leader is a Lessor with three voters that hold leases and have not acknowledged the latest
+// announcement.
 type leader struct {
 	*Lessor
 	now     time.Duration
@@ -15,77 +16,76 @@ type leader struct {
 func newLeader() *leader {
 	members := []Member{{"a", true}, {"b", true}, {"c", true}}
 	l := &leader{NewLessor(1, members, true), time.Minute, map[string]Stream{}}
-	for range 2 { // a majority has to confirm something first
+	for range 2 { // no lease is granted until a majority has acknowledged
 		for _, m := range members {
-			l.speak(m.ID, l.open(m.ID))
+			l.renew(m.ID, l.open(m.ID))
 		}
 	}
 	l.Announce(2, Change{All: true}, l.now)
 	return l
 }
 
-// open opens another stream of a node, and returns the first word on it.
+// open opens a new stream for a node and returns its first message.
 func (l *leader) open(id string) (first LeaderMessage) {
 	l.now += time.Millisecond
 	l.streams[id], first = l.Open(id, l.now)
 	return first
 }
 
-// speak has a node confirm a word on its stream, and returns how long the lease lasts that it asks for.
-func (l *leader) speak(id string, w LeaderMessage) time.Duration {
+// renew acknowledges w on the node's stream, requests a lease and returns its duration.
+func (l *leader) renew(id string, w LeaderMessage) time.Duration {
 	l.now += time.Millisecond
-	answer, _ := l.Hear(l.streams[id], NodeMessage{Echo: w.Stamp, Known: w.Seq, Sent: time.Second}, l.now)
-	return answer.Left
+	reply, _ := l.Hear(l.streams[id], NodeMessage{Echo: w.Stamp, Known: w.Seq, Sent: time.Second}, l.now)
+	return reply.Left
 }
 
-// What a node said on an old connection arrives late: it is no proof that the node has given up the lease that it got since.
-func TestAnOldStreamDoesNotCount(t *testing.T) {
+// A delayed message on an old stream must not count as dropping a lease granted on a newer one.
+func TestOldStreamIsIgnored(t *testing.T) {
 	l := newLeader()
-	l.speak("a", l.open("a"))
-	l.speak("b", l.open("b"))
+	l.renew("a", l.open("a"))
+	l.renew("b", l.open("b"))
 	old, first := l.Open("c", l.now)
-	l.speak("c", l.open("c"))
+	l.renew("c", l.open("c"))
 	l.Announce(3, Change{All: true}, l.now)
-	l.speak("a", l.open("a"))
-	l.speak("b", l.open("b"))
+	l.renew("a", l.open("a"))
+	l.renew("b", l.open("b"))
 	l.Hear(old, NodeMessage{Echo: first.Stamp, Known: 2}, l.now)
 	if l.Told(l.now) == 0 {
 		t.Error("the record is appended, and c does not know of it")
 	}
 }
 
-// A connection that a node opens proves nothing before the node has answered on it: until then it may use an earlier
-// one.
-func TestANewStreamHasToBeProven(t *testing.T) {
+// Until a node acknowledges a new stream, it may still be using the lease from its previous one.
+func TestNewStreamRequiresAck(t *testing.T) {
 	l := newLeader()
-	l.speak("a", l.open("a"))
-	l.speak("b", l.open("b"))
+	l.renew("a", l.open("a"))
+	l.renew("b", l.open("b"))
 	l.open("c")
-	l.speak("c", LeaderMessage{})
+	l.renew("c", LeaderMessage{})
 	if l.Told(l.now) == 0 {
 		t.Error("the record is appended, and c does not know of it")
 	}
 }
 
-// A report that no process runs at a node's address may come late: the node may run again, and have a lease.
-func TestANodeThatWasGoneIsBack(t *testing.T) {
+// A late report that a node's process is dead must not revoke the lease of its restarted process.
+func TestStaleGoneKeepsNewLease(t *testing.T) {
 	l := newLeader()
 	before := l.Newest("c")
-	l.speak("c", l.open("c"))
+	l.renew("c", l.open("c"))
 	l.Gone(before)
 	if l.Left(l.Newest("c"), l.now) == 0 {
 		t.Error("the leader forgot the lease that c has got since")
 	}
 }
 
-// A node leaves when its lease is over, and gets none afterwards.
-func TestANodeLeavesWithoutALease(t *testing.T) {
+// A node is removed only after its lease expires, and gets no new lease meanwhile.
+func TestLeaveWaitsForExpiry(t *testing.T) {
 	l := newLeader()
 	left := l.Leave("c", l.now)
 	if left == 0 {
 		t.Error("c is removed while it has a lease")
 	}
-	if l.speak("c", l.open("c")) > 0 {
+	if l.renew("c", l.open("c")) > 0 {
 		t.Error("c leaves, and gets another lease")
 	}
 	l.now += left
@@ -94,26 +94,26 @@ func TestANodeLeavesWithoutALease(t *testing.T) {
 	}
 }
 
-// A node that is no member gets no lease: the next leader would not wait for its end.
-func TestStrangersGetNoLease(t *testing.T) {
+// Non-members get no lease, because the next leader would not wait for it to expire.
+func TestNonMemberGetsNoLease(t *testing.T) {
 	l := newLeader()
-	if l.speak("stranger", l.open("stranger")) > 0 {
+	if l.renew("stranger", l.open("stranger")) > 0 {
 		t.Error("a node that is no member has a lease")
 	}
-	if l.speak("a", l.open("a")) == 0 {
+	if l.renew("a", l.open("a")) == 0 {
 		t.Error("a member has none")
 	}
 }
 
-// A new leader does without a member whose process has ended, once all others have joined. Before, another one may be an earlier
-// leader, and give a lease to the next process.
-func TestTheLastMissingMayHaveEnded(t *testing.T) {
+// A new leader may skip a dead member only after all others have joined. Until then, another member
+// could be an old leader that grants a lease to the restarted process.
+func TestLastMissingMemberIsSkipped(t *testing.T) {
 	l := &leader{NewLessor(1, []Member{{"a", true}, {"b", true}, {"c", true}}, false), time.Minute, map[string]Stream{}}
-	l.speak("a", l.open("a"))
+	l.renew("a", l.open("a"))
 	if id := l.Missing(); id != "" {
 		t.Errorf("%s may be given up, and b and c have not joined", id)
 	}
-	l.speak("b", l.open("b"))
+	l.renew("b", l.open("b"))
 	if id := l.Missing(); id != "c" || l.Settled(l.now) == 0 {
 		t.Errorf("missing is %q, and there is nothing to wait for: %t", id, l.Settled(l.now) == 0)
 	}
@@ -123,17 +123,17 @@ func TestTheLastMissingMayHaveEnded(t *testing.T) {
 	}
 }
 
-// A node that gave its lease up gets none by an answer that was still under way: its leader does not wait for it any more.
-func TestNoLeaseAfterItsEnd(t *testing.T) {
+// A grant that arrives after End must be ignored, because the leader no longer waits for the node.
+func TestGrantAfterEndIsIgnored(t *testing.T) {
 	h := NewLessee(0).Open(1)
-	word := LeaderMessage{Stamp: 1, Seq: 1, Sent: time.Second, Left: Length}
+	msg := LeaderMessage{Stamp: 1, Seq: 1, Sent: time.Second, Left: Length}
 	clock := func() time.Duration { return time.Second }
-	h.Take(word, time.Second)
+	h.Take(msg, time.Second)
 	if _, has := h.Known(clock); !has {
 		t.Error("the node has no lease")
 	}
 	h.End(time.Second)
-	h.Take(word, time.Second)
+	h.Take(msg, time.Second)
 	if _, has := h.Known(clock); has {
 		t.Error("the node has a lease that it gave up")
 	}

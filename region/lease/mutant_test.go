@@ -7,65 +7,65 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/mutanttest"
 )
 
-// search is the test that plays histories of faults.
+// search is the name of the randomized fault simulation test.
 const search = "TestSearch"
 
-// mutants are the rules done wrongly, one at a time, and the tests that must find them.
+// mutants lists deliberate protocol bugs and the test that must detect each.
 var mutants = []struct {
 	name, test string
-	edits      [][3]string // in a file: a text, and what stands there instead
+	edits      [][3]string // file, original text, replacement
 }{
-	{"AnnouncedFirst", search, [][3]string{ // a call looks at what was announced, and then at the end of the lease
+	{"AnnouncedFirst", search, [][3]string{ // a read loads the announcement before the lease expiry
 		{"holder.go", "	until := h.until.Load()", "	seq = h.known.Load()\n	until := h.until.Load()"},
 		{"holder.go", "int64(clock()) >= until", "int64(clock()) >= max(until, h.until.Load())"},
 		{"holder.go", "return h.known.Load(), true", "return seq, true"},
 	}},
-	{"FromArrival", search, [][3]string{ // a lease counts from its arrival
+	{"FromArrival", search, [][3]string{ // the lease is measured from the grant's arrival
 		{"holder.go", "int64(w.Sent+w.Left)", "int64(now+w.Left)"},
 	}},
-	{"Skipped", search, [][3]string{ // a word that did not arrive is not missed
+	{"Skipped", search, [][3]string{ // a missed announcement goes undetected
 		{"holder.go", "w.Change.All || w.Seq > known+1", "w.Change.All"},
 	}},
-	{"NeverHeard", search, [][3]string{ // a process that starts says that the node never heard an earlier leader
-		{"holder.go", "&Lessee{heard: now, before: now}", "&Lessee{heard: now - 2*Length, before: now - 2*Length}"},
+	{"NeverHeard", search, [][3]string{ // a restarted node claims no recent leader contact
+		{"holder.go", "&Lessee{lastContact: now, priorTermContact: now}", "&Lessee{lastContact: now - 2*Length, priorTermContact: now - 2*Length}"},
 	}},
-	{"NoMajority", search, [][3]string{ // a leader gives leases that no majority has confirmed
+	{"NoMajority", search, [][3]string{ // leases are granted without a majority
 		{"lessor.go", "confirmed[(len(confirmed)-1)/2]", "confirmed[len(confirmed)-1]"},
 	}},
-	{"Hasty", search, [][3]string{ // a new leader does not wait for the leases of earlier ones
+	{"Hasty", search, [][3]string{ // a new leader does not wait for earlier leases
 		{"lessor.go", "case l.settled:", "case l != nil:"},
 	}},
-	{"HeardByOne", search, [][3]string{ // a new leader trusts one voter that heard nothing for long
-		{"lessor.go", "heard[len(heard)/2]", "heard[0]"},
+	{"HeardByOne", search, [][3]string{ // a new leader relies on one voter instead of a majority
+		{"lessor.go", "contacts[len(heard)/2]", "contacts[0]"},
 	}},
-	{"EndedEarly", "TestTheLastMissingMayHaveEnded", [][3]string{ // a node that was gone while an earlier leader may have given leases has none
+	{"EndedEarly", "TestLastMissingMemberIsSkipped", [][3]string{ // a dead member is skipped before all others have joined
 		{"lessor.go", "case id != \"\":\n			return \"\"\n", "case id != \"\":\n"},
 	}},
-	{"Untold", search, [][3]string{ // a record is appended before every node knows of it
-		{"lessor.go", "wait = max(wait, n.untold-now)", "wait = max(wait, 0*n.untold)"},
+	{"Untold", search, [][3]string{ // a record is appended before all holders acknowledge it
+		{"lessor.go", "wait = max(wait, n.unackedExpiry-now)", "wait = max(wait, 0*n.unackedExpiry)"},
 	}},
-	{"Forgotten", search, [][3]string{ // a node that renews its lease counts as told
+	{"Forgotten", search, [][3]string{ // a renewal counts as acknowledging the announcement
 		{"lessor.go", "a.Known == l.seq", "a.Known == l.seq || a.Sent > 0"},
 	}},
-	{"RemovedEarly", "TestANodeLeavesWithoutALease", [][3]string{ // a member is removed while it has a lease
-		{"lessor.go", "n.leaves = true\n	return max(0, n.over-now)", "n.leaves = true\n	return 0"},
+	{"RemovedEarly", "TestLeaveWaitsForExpiry", [][3]string{ // a member is removed while it holds a lease
+		{"lessor.go", "n.leaving = true\n	return max(0, n.expiry-now)", "n.leaving = true\n	return 0"},
 	}},
-	{"OldStream", "TestAnOldStreamDoesNotCount", [][3]string{ // what a node said last is taken for its newest word
+	{"OldStream", "TestOldStreamIsIgnored", [][3]string{ // a delayed message on an old stream is accepted
 		{"lessor.go", " || s.opened < n.stream", ""},
 		{"lessor.go", "s.opened > n.stream", "s.opened != n.stream"},
 	}},
-	{"Unproven", "TestANewStreamHasToBeProven", [][3]string{ // a stream counts before the node has answered on it
+	{"Unproven", "TestNewStreamRequiresAck", [][3]string{ // a stream takes effect before it is acknowledged
 		{"lessor.go", "a.Echo < s.opened || ", ""},
 	}},
-	{"GoneBefore", "TestANodeThatWasGoneIsBack", [][3]string{ // a node that was gone some time ago has no lease
-		{"lessor.go", "n.stream == s.opened {\n		n.over", "n != nil {\n		n.over"},
+	{"GoneBefore", "TestStaleGoneKeepsNewLease", [][3]string{ // a stale report of a dead process revokes a newer lease
+		{"lessor.go", "n.stream == s.opened {\n		n.expiry", "n != nil {\n		n.expiry"},
 	}},
-	{"Strangers", "TestStrangersGetNoLease", [][3]string{ // a node that is no member gets leases
+	{"Strangers", "TestNonMemberGetsNoLease", [][3]string{ // non-members are granted leases
 		{"lessor.go", "!isMember || ", "!isMember && false || "},
 	}},
 }
 
-// TestMutants holds that a search which finds nothing would find something.
+// TestMutants checks that the tests detect each deliberately introduced protocol bug.
 func TestMutants(t *testing.T) {
 	found := regexp.MustCompile(`(seed|lessor_test.go:)\W*\d+: .*`)
 	for _, m := range mutants {

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// quorum returns the voters of terms up to term that a leader reaches, and whether they are a majority.
-func (w *world) quorum(p *process, term uint64) (with []*process, ok bool) {
+// quorum returns the running voters that p can reach and whose term is at most term, and whether
+// they form a majority.
+func (w *simulation) quorum(p *process, term uint64) (with []*process, ok bool) {
 	all := 0
 	for _, v := range w.nodes {
 		if v == nil {
@@ -16,40 +17,40 @@ func (w *world) quorum(p *process, term uint64) (with []*process, ok bool) {
 			continue
 		}
 		all++
-		if !v.down && v.stopped <= w.now && w.reaches(v, p) && v.term <= term {
+		if !v.down && v.pausedUntil <= w.now && w.reaches(v, p) && v.term <= term {
 			with = append(with, v)
 		}
 	}
 	return with, len(with) > all/2
 }
 
-// elect makes p the leader of a new term, if a majority is there. An entry of the last leader that was not committed is in
-// its log, or is not.
-func (w *world) elect(p *process) {
+// elect makes p the leader of a new term if it has a quorum. The previous leader's uncommitted
+// record, if any, is randomly committed or lost.
+func (w *simulation) elect(p *process) {
 	with, ok := w.quorum(p, w.term)
-	if !ok || !slices.Contains(with, p) { // p may be down, or have no vote
+	if !ok || !slices.Contains(with, p) { // p may be down or a non-voter
 		return
 	}
 	w.term++
 	for _, v := range with {
 		v.term, v.leader, v.lead = w.term, p.id, nil
 	}
-	if w.loose != nil && w.IntN(2) == 0 {
-		w.commit(*w.loose)
+	if w.uncommitted != nil && w.IntN(2) == 0 {
+		w.commit(*w.uncommitted)
 	}
-	w.loose, p.commit = nil, len(w.log)
+	w.uncommitted, p.commit = nil, len(w.log)
 	term := w.term
-	w.beat(p, term)
+	w.heartbeat(p, term)
 	w.after(p, time.Millisecond, func() {
 		if p.term == term {
 			p.applied = p.commit
-			w.reign(p)
+			w.startTerm(p)
 		}
 	})
 }
 
-// beat has a leader tell the members of its term, and of what is committed.
-func (w *world) beat(p *process, term uint64) {
+// heartbeat periodically sends the leader's term and commit index to all members.
+func (w *simulation) heartbeat(p *process, term uint64) {
 	if p.term != term {
 		return
 	}
@@ -72,13 +73,14 @@ func (w *world) beat(p *process, term uint64) {
 			w.after(to, 0, func() { to.applied = max(to.applied, commit) })
 		})
 	}
-	w.after(p, 20*time.Millisecond+w.upTo(20*time.Millisecond), func() { w.beat(p, term) })
+	w.after(p, 20*time.Millisecond+w.upTo(20*time.Millisecond), func() { w.heartbeat(p, term) })
 }
 
-// append has a leader append a record, and calls done when it has applied it: its followers may be earlier.
-func (w *world) append(p *process, r *reign, e record, done func()) {
+// append commits a record once a quorum is reachable, and calls done after the leader applies it.
+// Followers may apply it first.
+func (w *simulation) append(p *process, r *leaderState, e record, done func()) {
 	if r.term == w.term {
-		w.loose = &e
+		w.uncommitted = &e
 	}
 	ready := func(time.Duration) time.Duration {
 		if _, ok := w.quorum(p, r.term); ok {
@@ -88,12 +90,12 @@ func (w *world) append(p *process, r *reign, e record, done func()) {
 	}
 	w.wait(p, r, ready, func() {
 		w.commit(e)
-		w.loose, p.commit = nil, e.seq
+		w.uncommitted, p.commit = nil, e.seq
 		w.after(p, 0, func() { p.applied = max(p.applied, e.seq); done() })
 	})
 }
 
-func (w *world) commit(e record) {
+func (w *simulation) commit(e record) {
 	if w.log = append(w.log, e); e.seq != len(w.log) {
 		panic("the model of Raft is wrong")
 	}
@@ -102,8 +104,8 @@ func (w *world) commit(e record) {
 	}
 }
 
-// version is the newest record up to seq that changed a key.
-func (w *world) version(key, seq int) int {
+// version returns the latest log record at or before seq that changed key.
+func (w *simulation) version(key, seq int) int {
 	for ; seq > 0 && key < keys && w.log[seq-1].key != key; seq-- {
 	}
 	return seq

@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// What package region does with leases, in the world of the tests.
+// This file simulates how package region drives the lease protocol.
 
-// reign begins the term of a leader that has applied what was before.
-func (w *world) reign(p *process) {
-	r := &reign{term: p.term, lease: NewLessor(uint64(p.applied), w.members, false)}
+// startTerm sets up the lease state of a new leader that has applied all earlier terms.
+func (w *simulation) startTerm(p *process) {
+	r := &leaderState{term: p.term, lease: NewLessor(uint64(p.applied), w.members, false)}
 	p.lead = r
 	var refresh func()
 	refresh = func() {
-		if p.lead == r && w.loose == nil {
+		if p.lead == r && w.uncommitted == nil {
 			r.lease.SetMembers(w.members, w.clock(p))
 		}
 		if p.lead == r {
@@ -22,11 +22,11 @@ func (w *world) reign(p *process) {
 		}
 	}
 	refresh()
-	w.succeed(p, r)
+	w.probeMissing(p, r)
 }
 
-// succeed has a new leader look whether the only member that has not joined has ended.
-func (w *world) succeed(p *process, r *reign) {
+// probeMissing makes a new leader poll whether the only member that has not joined is dead.
+func (w *simulation) probeMissing(p *process, r *leaderState) {
 	if p.lead != r || r.lease.Settled(w.clock(p)) == 0 {
 		return
 	}
@@ -38,30 +38,30 @@ func (w *world) succeed(p *process, r *reign) {
 			}
 		}
 	})
-	w.after(p, 5*time.Millisecond, func() { w.succeed(p, r) })
+	w.after(p, 5*time.Millisecond, func() { w.probeMissing(p, r) })
 }
 
-// renew keeps asking for a lease.
-func (w *world) renew(p *process) {
-	w.ask(p)
+// renew requests a lease for p every Renew interval.
+func (w *simulation) renew(p *process) {
+	w.requestLease(p)
 	w.after(p, Renew, func() { w.renew(p) })
 }
 
-func (w *world) ask(p *process) {
-	if l := p.line; l != nil && !l.broken && l.term == p.term {
-		w.speak(l, p.holder.Ask(true, w.clock(p)))
+func (w *simulation) requestLease(p *process) {
+	if l := p.conn; l != nil && !l.broken && l.term == p.term {
+		w.sendToLeader(l, p.holder.Ask(true, w.clock(p)))
 		return
 	}
 	if p.leader < 0 || w.nodes[p.leader].down {
 		return
 	}
-	if p.line != nil {
-		p.line.broken = true
+	if p.conn != nil {
+		p.conn.broken = true
 	}
 	p.holder = p.lessee.Open(p.term)
-	l := &line{node: p, leader: w.nodes[p.leader], term: p.term}
-	p.line = l
-	w.say(l, false, func() { // the first message names the node that opens it
+	l := &leaseConn{node: p, leader: w.nodes[p.leader], term: p.term}
+	p.conn = l
+	w.transmit(l, false, func() { // the hello message that opens the stream
 		r := l.leader.lead
 		if r == nil || r.term != l.term {
 			l.broken = true
@@ -69,70 +69,70 @@ func (w *world) ask(p *process) {
 		}
 		var first LeaderMessage
 		l.stream, first = r.lease.Open(name(p.id), w.clock(l.leader))
-		r.lines = append(r.lines, l)
-		w.tell(l, first)
+		r.conns = append(r.conns, l)
+		w.sendToNode(l, first)
 	})
 }
 
-// speak has a node say something to its leader.
-func (w *world) speak(l *line, a NodeMessage) {
-	w.say(l, false, func() {
+// sendToLeader sends a node's message to its leader, and any reply back.
+func (w *simulation) sendToLeader(l *leaseConn, a NodeMessage) {
+	w.transmit(l, false, func() {
 		if r := l.leader.lead; r != nil && r.term == l.term {
-			if word, answer := r.lease.Hear(l.stream, a, w.clock(l.leader)); answer {
-				w.tell(l, word)
+			if msg, ok := r.lease.Hear(l.stream, a, w.clock(l.leader)); ok {
+				w.sendToNode(l, msg)
 			}
 		}
 	})
 }
 
-// tell has a leader say something to a node.
-func (w *world) tell(l *line, word LeaderMessage) {
-	w.say(l, true, func() {
+// sendToNode sends a leader's message to a node, and any acknowledgment back.
+func (w *simulation) sendToNode(l *leaseConn, msg LeaderMessage) {
+	w.transmit(l, true, func() {
 		p := l.node
-		if p.line != l {
-			return // it has another one by now
+		if p.conn != l {
+			return // the node has opened a newer connection
 		}
 		opens := p.holder.echo == 0
-		if news := p.holder.Take(word, w.clock(p)); news || opens {
-			w.speak(l, p.holder.Ask(opens, w.clock(p)))
+		if isNew := p.holder.Take(msg, w.clock(p)); isNew || opens {
+			w.sendToLeader(l, p.holder.Ask(opens, w.clock(p)))
 		}
 	})
 }
 
-// read is a call at p that looks at a key. It must see the record must.
-func (w *world) read(p *process, key, must int, done func()) {
+// read simulates a read of key on p, which must observe at least log record minSeq.
+func (w *simulation) read(p *process, key, minSeq int, done func()) {
 	h := p.holder
-	known, ok := h.Known(func() time.Duration { w.lapse(p); return w.clock(p) })
-	if !ok { // a real node asks its leader
-		w.refusals++
+	known, ok := h.Known(func() time.Duration { w.maybePause(p); return w.clock(p) })
+	if !ok { // a real node would fall back to ReadIndex
+		w.leaseMisses++
 		return
 	}
-	var answer func()
-	answer = func() {
+	var serve func()
+	serve = func() {
 		need := known
 		if key < keys {
 			need = h.Needs(known, []uint16{uint16(key)})
 		}
 		switch {
-		case p.applied < int(need) && p.holder != h: // what it waits for may be lost with its term
-			w.read(p, key, must, done)
+		case p.applied < int(need) && p.holder != h: // the announced record may have been lost with its term
+			w.read(p, key, minSeq, done)
 		case p.applied < int(need):
-			w.after(p, 2*time.Millisecond, answer)
+			w.after(p, 2*time.Millisecond, serve)
 		default:
 			got := w.version(key, p.applied)
-			if w.shown = max(w.shown, got); got < must {
-				w.stale = fmt.Sprintf("node %d answers about key %d from record %d, but %d was shown before the call", p.id, key, got, must)
+			if w.observed = max(w.observed, got); got < minSeq {
+				w.stale = fmt.Sprintf("node %d answers about key %d from record %d, but %d was shown before the call", p.id, key, got, minSeq)
 			}
 			w.reads++
 			done()
 		}
 	}
-	w.after(p, 0, answer)
+	w.after(p, 0, serve)
 }
 
-// write is a call that reached a leader, which takes one record at a time. If the term ends meanwhile, its outcome is
-// unknown.
-func (w *world) write(p *process, key int) {
+// write simulates a write to key if p is an idle leader. If the term ends first, the write may or
+// may not commit.
+func (w *simulation) write(p *process, key int) {
 	r := p.lead
 	if r == nil || r.busy {
 		return
@@ -141,8 +141,9 @@ func (w *world) write(p *process, key int) {
 	w.wait(p, r, r.lease.Settled, func() { w.propose(p, r, record{key: key}) })
 }
 
-// change ends the membership of a node, or makes one a member, or a voter.
-func (w *world) change(p *process, id int) {
+// changeMembership adds node id if it is absent, promotes it if it is a non-voter, and otherwise
+// removes it.
+func (w *simulation) changeMembership(p *process, id int) {
 	r := p.lead
 	if r == nil || r.busy || id == p.id || w.removed[id] {
 		return
@@ -155,13 +156,13 @@ func (w *world) change(p *process, id int) {
 		case i < 0:
 			next = append(next, Member{ID: name(id)})
 			if w.nodes[id] == nil {
-				w.begin(id)
+				w.addNode(id)
 			}
 		case !next[i].Voter:
 			next[i].Voter = true
 		default:
 			next = slices.Delete(next, i, i+1)
-			w.removed[id] = true // an id is not used again
+			w.removed[id] = true // IDs are never reused
 			leave := func(now time.Duration) time.Duration { return r.lease.Leave(name(id), now) }
 			w.wait(p, r, leave, func() { w.propose(p, r, record{key: keys, members: next}) })
 			return
@@ -170,20 +171,20 @@ func (w *world) change(p *process, id int) {
 	})
 }
 
-func (w *world) propose(p *process, r *reign, e record) {
+func (w *simulation) propose(p *process, r *leaderState, e record) {
 	e.seq = p.applied + 1
 	c := Change{Stripes: []uint16{uint16(e.key)}}
 	if e.key == keys {
 		c = Change{All: true}
 	}
-	word := r.lease.Announce(uint64(e.seq), c, w.clock(p))
-	for _, l := range r.lines {
-		w.tell(l, word)
+	msg := r.lease.Announce(uint64(e.seq), c, w.clock(p))
+	for _, l := range r.conns {
+		w.sendToNode(l, msg)
 	}
 	w.wait(p, r, r.lease.Told, func() {
 		w.append(p, r, e, func() {
-			w.shown, r.busy, w.writes = max(w.shown, e.seq), false, w.writes+1
-			w.look(e.key)
+			w.observed, r.busy, w.writes = max(w.observed, e.seq), false, w.writes+1
+			w.checkReads(e.key)
 		})
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// seeds is how many histories are searched: MERIDIAN_LEASE_SEEDS, 300 if unset.
+// seeds returns the number of simulations to run: MERIDIAN_LEASE_SEEDS, or 300 by default.
 func seeds(t *testing.T) uint64 {
 	text := os.Getenv("MERIDIAN_LEASE_SEEDS")
 	if text == "" {
@@ -20,115 +20,115 @@ func seeds(t *testing.T) uint64 {
 	return n
 }
 
-// often calls f again and again, at most d apart.
-func (w *world) often(d time.Duration, f func()) {
+// repeat calls f now and then at random intervals shorter than d.
+func (w *simulation) repeat(d time.Duration, f func()) {
 	f()
-	w.push(w.upTo(d), nil, func() { w.often(d, f) })
+	w.push(w.upTo(d), nil, func() { w.repeat(d, f) })
 }
 
-// someone returns a node that was started.
-func (w *world) someone() *process {
+// randomNode returns a random node that has been started at least once.
+func (w *simulation) randomNode() *process {
 	for {
-		if p := w.nodes[w.IntN(machine)]; p != nil {
+		if p := w.nodes[w.IntN(maxNodes)]; p != nil {
 			return p
 		}
 	}
 }
 
-// orphan says whether a node hears no leader.
-func (w *world) orphan(p *process) bool {
+// leaderless reports whether p cannot reach a running leader.
+func (w *simulation) leaderless(p *process) bool {
 	if p.leader < 0 {
 		return true
 	}
 	l := w.nodes[p.leader]
-	return l.lead == nil || l.down || l.stopped > w.now || !w.reaches(l, p)
+	return l.lead == nil || l.down || l.pausedUntil > w.now || !w.reaches(l, p)
 }
 
-// play lets clients call and faults happen for four leases' time.
-func (w *world) play() {
-	w.often(Length/2, func() { // a node that hears no leader stands for election
-		for _, i := range w.Perm(machine) {
-			if p := w.nodes[i]; p != nil && w.orphan(p) {
+// simulate runs client requests and random faults for four lease durations.
+func (w *simulation) simulate() {
+	w.repeat(Length/2, func() { // nodes without a leader start elections
+		for _, i := range w.Perm(maxNodes) {
+			if p := w.nodes[i]; p != nil && w.leaderless(p) {
 				w.elect(p)
 			}
 		}
 	})
-	w.often(20*time.Millisecond, func() { w.look(w.IntN(keys + 1)) })
-	w.often(20*time.Millisecond, func() {
+	w.repeat(20*time.Millisecond, func() { w.checkReads(w.IntN(keys + 1)) })
+	w.repeat(20*time.Millisecond, func() {
 		for _, p := range w.nodes {
 			if p != nil && !p.down {
 				w.write(p, w.IntN(keys))
 			}
 		}
 	})
-	w.often(Length/4<<w.IntN(5), func() {
+	w.repeat(Length/4<<w.IntN(5), func() {
 		if w.odds > 0 {
-			w.fault(w.someone())
+			w.injectFault(w.randomNode())
 		}
 	})
 	w.run(4 * Length)
 }
 
-// look has one node read a key, and all nodes as soon as there is an answer.
-func (w *world) look(key int) {
-	ask := func(p *process, done func()) {
-		if p != nil && !p.down && p.stopped <= w.now {
-			w.read(p, key, w.version(key, w.shown), done)
+// checkReads reads key on a random node and, once that read completes, on every node.
+func (w *simulation) checkReads(key int) {
+	read := func(p *process, done func()) {
+		if p != nil && !p.down && p.pausedUntil <= w.now {
+			w.read(p, key, w.version(key, w.observed), done)
 		}
 	}
-	ask(w.someone(), func() {
+	read(w.randomNode(), func() {
 		for _, p := range w.nodes {
-			ask(p, func() {})
+			read(p, func() {})
 		}
 	})
 }
 
-// fault has something happen to p, or to many.
-func (w *world) fault(p *process) {
+// injectFault injects a random crash, partition, pause, election or membership change.
+func (w *simulation) injectFault(p *process) {
 	d := w.upTo(2 * Length)
 	switch w.IntN(9) {
 	case 0:
 		w.kill(p, d)
-	case 1: // the others restart, and do not reach p
+	case 1: // partition p and restart all other nodes
 		p.side = 1 - p.side
 		for _, other := range w.nodes {
 			if other != nil && other != p {
 				w.kill(other, d/20)
 			}
 		}
-		w.push(d/10, nil, func() { w.elect(w.someone()) })
+		w.push(d/10, nil, func() { w.elect(w.randomNode()) })
 	case 2:
-		if p.stopped = w.now + d; w.frozen {
-			p.ahead -= d
+		if p.pausedUntil = w.now + d; w.frozen {
+			p.offset -= d
 		}
-		for key := range keys + 1 { // calls that wait for it to go on
-			w.push(d, p, func() { w.read(p, key, w.version(key, w.shown), func() {}) })
+		for key := range keys + 1 { // reads that queued up during the pause
+			w.push(d, p, func() { w.read(p, key, w.version(key, w.observed), func() {}) })
 		}
 	case 3:
 		p.side = 1 - p.side
 	case 4:
-		w.elect(w.someone())
+		w.elect(w.randomNode())
 	case 5, 6:
-		id := w.IntN(machine)
+		id := w.IntN(maxNodes)
 		for _, leader := range w.nodes {
 			if leader != nil && !leader.down {
-				w.change(leader, id)
+				w.changeMembership(leader, id)
 			}
 		}
 	case 7:
-		if p.line != nil {
-			p.line.broken = true
+		if p.conn != nil {
+			p.conn.broken = true
 		}
-	case 8: // an orderly end
-		if l := p.line; l != nil && !p.down {
-			w.speak(l, p.holder.End(w.clock(p)))
+	case 8: // graceful shutdown
+		if l := p.conn; l != nil && !p.down {
+			w.sendToLeader(l, p.holder.End(w.clock(p)))
 			w.push(time.Millisecond, p, func() { w.kill(p, d) })
 		}
 	}
 }
 
-// kill ends a process, and starts the next one after d. A leader may notice that the process is gone.
-func (w *world) kill(p *process, d time.Duration) {
+// kill crashes p and restarts it after d. Leaders may detect that the process is dead.
+func (w *simulation) kill(p *process, d time.Duration) {
 	if p.down {
 		return
 	}
@@ -150,47 +150,47 @@ func (w *world) kill(p *process, d time.Duration) {
 	}
 }
 
-// heal ends all faults, and returns the members that do not answer some time later.
-func (w *world) heal() (silent []string) {
+// heal stops injecting faults, waits for recovery and returns the members that cannot serve reads.
+func (w *simulation) heal() (unavailable []string) {
 	w.odds = 0
 	for _, p := range w.nodes {
 		if p != nil {
-			p.side, p.stopped = 0, 0
+			p.side, p.pausedUntil = 0, 0
 		}
 	}
 	w.run(w.now + 4*Length)
-	answered := map[string]bool{}
+	served := map[string]bool{}
 	for _, p := range w.nodes {
 		if p != nil && !p.down {
-			w.read(p, keys, w.shown, func() { answered[name(p.id)] = true })
+			w.read(p, keys, w.observed, func() { served[name(p.id)] = true })
 		}
 	}
 	w.run(w.now + Length/5)
 	for _, m := range w.members {
-		if !answered[m.ID] {
-			silent = append(silent, m.ID)
+		if !served[m.ID] {
+			unavailable = append(unavailable, m.ID)
 		}
 	}
-	return silent
+	return unavailable
 }
 
-// TestSearch plays histories of faults. No node answers from before what was shown, and when all is healed every member
-// answers from its own state, and writes go on.
+// TestSearch runs seeded fault simulations. It checks safety (no stale reads) and liveness (after
+// healing, writes succeed and every member serves reads locally).
 func TestSearch(t *testing.T) {
-	reads, writes, refusals := 0, 0, 0
+	reads, writes, leaseMisses := 0, 0, 0
 	for seed := range seeds(t) {
-		w := newWorld(seed)
-		w.play()
+		w := newSimulation(seed)
+		w.simulate()
 		if seed%8 == 0 {
 			before := w.writes
-			if silent := w.heal(); w.stale == "" && (len(silent) > 0 || w.writes == before) {
-				t.Errorf("seed %d: after the healing %d writes are answered; members without an answer: %v", seed, w.writes-before, silent)
+			if unavailable := w.heal(); w.stale == "" && (len(unavailable) > 0 || w.writes == before) {
+				t.Errorf("seed %d: after the healing %d writes are answered; members without an answer: %v", seed, w.writes-before, unavailable)
 			}
 		}
 		if w.stale != "" {
 			t.Fatalf("seed %d: %s", seed, w.stale)
 		}
-		reads, writes, refusals = reads+w.reads, writes+w.writes, refusals+w.refusals
+		reads, writes, leaseMisses = reads+w.reads, writes+w.writes, leaseMisses+w.leaseMisses
 	}
-	t.Logf("%d histories: %d reads and %d writes answered, %d reads without a lease", seeds(t), reads, writes, refusals)
+	t.Logf("%d histories: %d reads and %d writes answered, %d reads without a lease", seeds(t), reads, writes, leaseMisses)
 }

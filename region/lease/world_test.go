@@ -9,63 +9,64 @@ import (
 	"time"
 )
 
-// A world is a Region in virtual time: nodes, a log that is committed in one step, clocks that differ, and the calls of
-// clients. Everything follows from a seed.
+// The simulation models one Region deterministically in virtual time: nodes with drifting clocks, a
+// simplified Raft log that commits in one step, and client requests.
 
 const (
-	keys    = 3 // that records change; the key with this number stands for all of them
-	machine = 7 // nodes there may be; five are members at first, and the first three of them vote
+	keys     = 3 // number of keys; as a key index, it means all keys
+	maxNodes = 7 // five start as members, of which three are voters
 )
 
-// record is one of the log. It changes a key, or the membership.
+// record is a log record that changes either a key or the membership.
 type record struct {
 	seq, key int
-	members  []Member // nil: as they were
+	members  []Member // new membership; nil if unchanged
 }
 
-// process is a running node.
+// process is one run of a simulated node.
 type process struct {
-	id      int
-	side    int           // messages pass between nodes of one side
-	rate    int64         // its clock gains so many millionths
-	ahead   time.Duration // and shows so much more
-	down    bool
-	stopped time.Duration // until then nothing of it runs
-	term    uint64        // newest that it knows of
-	leader  int           // of that term; -1: not known
-	applied int
-	commit  int // newest record known to be committed, where it leads
-	lessee  *Lessee
-	holder  *Holder // never nil
-	line    *line   // to its leader; nil: none
-	lead    *reign  // nil: it does not lead, or has yet to apply what was before
+	id          int
+	side        int           // side of the network partition
+	rate        int64         // clock drift in parts per million
+	offset      time.Duration // clock offset
+	down        bool
+	pausedUntil time.Duration // the process is paused until this time
+	term        uint64        // latest known Raft term
+	leader      int           // leader of term, or -1 if unknown
+	applied     int
+	commit      int // commit index; maintained only on the leader
+	lessee      *Lessee
+	holder      *Holder      // never nil
+	conn        *leaseConn   // connection to the leader, if any
+	lead        *leaderState // nil unless it leads and has applied earlier terms
 }
 
-// reign is what a leader keeps for a term.
-type reign struct {
+// leaderState is a leader's state for one term.
+type leaderState struct {
 	term  uint64
 	lease *Lessor
-	lines []*line
-	busy  bool // a record or a change of the membership is on its way
+	conns []*leaseConn
+	busy  bool // a write or membership change is in flight
 }
 
-// line is a connection from a node to a leader. What was sent before it broke may still arrive.
-type line struct {
-	node, leader *process
-	term         uint64
-	broken       bool
-	stream       Stream
-	there, back  []func() // messages under way
+// leaseConn is a connection from a node to a leader. Messages sent before it broke may still
+// arrive.
+type leaseConn struct {
+	node, leader     *process
+	term             uint64
+	broken           bool
+	stream           Stream
+	toLeader, toNode []func() // messages in flight
 }
 
 type event struct {
 	at time.Duration
-	n  int      // of events at the same time the first pushed is the first
-	on *process // nil: it happens whichever processes run
+	n  int      // insertion order, to break ties
+	on *process // process that must be running; nil for global events
 	f  func()
 }
 
-// queue is a heap of events.
+// queue is a min-heap of events ordered by time.
 type queue []event
 
 func (q queue) Len() int           { return len(q) }
@@ -79,44 +80,44 @@ func (q *queue) Pop() any {
 	return e
 }
 
-type world struct {
+type simulation struct {
 	*rand.Rand
-	now      time.Duration
-	queue    queue
-	pushed   int // events
-	nodes    [machine]*process
-	term     uint64 // newest
-	log      []record
-	members  []Member
-	removed  [machine]bool
-	loose    *record // appended and not committed yet: the next leader may have it in its log
-	odds     int     // one in so many messages is late or lost, and one in so many steps takes long; 0: none
-	frozen   bool    // clocks stand still while their machine is stopped
-	nested   bool    // time passes within a step
-	shown    int     // newest record that any answer has shown
-	stale    string  // the first answer that was too old
-	reads    int     // answered
-	writes   int     // likewise
-	refusals int     // reads for which a node had no lease
+	now         time.Duration
+	queue       queue
+	pushed      int // number of events scheduled so far
+	nodes       [maxNodes]*process
+	term        uint64 // latest Raft term
+	log         []record
+	members     []Member
+	removed     [maxNodes]bool
+	uncommitted *record // appended record that the next leader may or may not commit
+	odds        int     // 1 in odds messages or steps is delayed or lost; 0 disables faults
+	frozen      bool    // clocks stop while their process is paused
+	nested      bool    // maybePause is running
+	observed    int     // latest log record that any client has observed
+	stale       string  // description of the first stale read
+	reads       int     // completed reads
+	writes      int     // completed writes
+	leaseMisses int     // reads attempted without a lease
 }
 
-func newWorld(seed uint64) *world {
-	w := &world{Rand: rand.New(rand.NewPCG(seed, 1)), odds: 40 << (seed % 6)}
+func newSimulation(seed uint64) *simulation {
+	w := &simulation{Rand: rand.New(rand.NewPCG(seed, 1)), odds: 40 << (seed % 6)}
 	for id := range 5 {
 		w.members = append(w.members, Member{name(id), id < 3})
-		w.begin(id)
+		w.addNode(id)
 	}
 	return w
 }
 
-// begin starts a node that never ran.
-func (w *world) begin(id int) {
-	w.start(process{id: id, rate: w.Int64N(9000) - 4500, ahead: time.Second + w.upTo(1e15)})
+// addNode starts a new node with a random clock offset and drift.
+func (w *simulation) addNode(id int) {
+	w.start(process{id: id, rate: w.Int64N(9000) - 4500, offset: time.Second + w.upTo(1e15)})
 }
 
 func name(id int) string { return fmt.Sprint("n", id) }
 
-func (w *world) member(id int) (m Member, ok bool) {
+func (w *simulation) member(id int) (m Member, ok bool) {
 	i := slices.IndexFunc(w.members, func(m Member) bool { return m.ID == name(id) })
 	if i < 0 {
 		return m, false
@@ -124,33 +125,33 @@ func (w *world) member(id int) (m Member, ok bool) {
 	return w.members[i], true
 }
 
-// start starts a process with what an earlier one left.
-func (w *world) start(was process) {
-	p := &was
-	p.down, p.leader, p.lead, p.line = false, -1, nil, nil
-	p.applied -= min(p.applied, w.IntN(3)) // the store is not synced
+// start starts a process from the persistent state of the previous one.
+func (w *simulation) start(prev process) {
+	p := &prev
+	p.down, p.leader, p.lead, p.conn = false, -1, nil, nil
+	p.applied -= min(p.applied, w.IntN(3)) // unsynced applied state may be lost
 	p.lessee = NewLessee(w.clock(p))
 	p.holder = p.lessee.Open(p.term)
 	w.nodes[p.id] = p
 	w.renew(p)
 }
 
-func (w *world) clock(p *process) time.Duration {
-	return w.now + w.now/1000*time.Duration(p.rate)/1000 + p.ahead
+func (w *simulation) clock(p *process) time.Duration {
+	return w.now + w.now/1000*time.Duration(p.rate)/1000 + p.offset
 }
 
-func (w *world) push(d time.Duration, p *process, f func()) {
+func (w *simulation) push(d time.Duration, p *process, f func()) {
 	w.pushed++
 	heap.Push(&w.queue, event{w.now + d, w.pushed, p, f})
 }
 
-// run lets time pass until then, or until an answer is stale.
-func (w *world) run(until time.Duration) {
+// run processes events up to the given time, stopping early on a stale read.
+func (w *simulation) run(until time.Duration) {
 	for w.stale == "" && len(w.queue) > 0 && w.queue[0].at <= until {
 		e := heap.Pop(&w.queue).(event)
 		w.now = max(w.now, e.at)
-		if p := e.on; p != nil && p.stopped > w.now {
-			w.push(p.stopped-w.now+w.upTo(5*time.Millisecond), p, e.f)
+		if p := e.on; p != nil && p.pausedUntil > w.now {
+			w.push(p.pausedUntil-w.now+w.upTo(5*time.Millisecond), p, e.f)
 		} else if p == nil || !p.down {
 			e.f()
 		}
@@ -158,33 +159,33 @@ func (w *world) run(until time.Duration) {
 	w.now = max(w.now, until)
 }
 
-func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.Int64N(int64(d))) }
+func (w *simulation) upTo(d time.Duration) time.Duration { return time.Duration(w.Int64N(int64(d))) }
 
-func (w *world) bad() bool { return w.odds > 0 && w.IntN(w.odds) == 0 }
+func (w *simulation) shouldFail() bool { return w.odds > 0 && w.IntN(w.odds) == 0 }
 
-// after runs f as the next step of something on p.
-func (w *world) after(p *process, d time.Duration, f func()) {
-	if w.bad() {
+// after schedules f on p after d plus jitter, and occasionally after a long stall.
+func (w *simulation) after(p *process, d time.Duration, f func()) {
+	if w.shouldFail() {
 		d += w.upTo(2 * Length)
 	}
 	w.push(d+w.upTo(50*time.Microsecond), p, f)
 }
 
-// lapse lets time pass in the middle of a call at p: others run, and p may be stopped meanwhile.
-func (w *world) lapse(p *process) {
+// maybePause occasionally runs other events in the middle of a read on p, and may pause p.
+func (w *simulation) maybePause(p *process) {
 	if w.nested || w.odds == 0 || w.IntN(30) > 0 {
 		return
 	}
 	w.nested = true
 	if w.IntN(2) == 0 {
-		p.stopped = w.now + w.upTo(2*Length)
+		p.pausedUntil = w.now + w.upTo(2*Length)
 	}
-	w.run(max(w.now, p.stopped) + w.upTo(time.Millisecond<<w.IntN(9)))
+	w.run(max(w.now, p.pausedUntil) + w.upTo(time.Millisecond<<w.IntN(9)))
 	w.nested = false
 }
 
-// wait goes on with f once there is nothing to wait for, if p still leads.
-func (w *world) wait(p *process, r *reign, left func(now time.Duration) time.Duration, f func()) {
+// wait polls left and calls f once it returns 0, unless p has lost leadership.
+func (w *simulation) wait(p *process, r *leaderState, left func(now time.Duration) time.Duration, f func()) {
 	if p.lead != r {
 		return
 	}
@@ -195,28 +196,29 @@ func (w *world) wait(p *process, r *reign, left func(now time.Duration) time.Dur
 	w.after(p, min(left(w.clock(p)), 2*time.Millisecond), func() { w.wait(p, r, left, f) })
 }
 
-// reaches says whether messages pass between two nodes.
-func (w *world) reaches(a, b *process) bool { return a == b || a.side == b.side }
+// reaches reports whether two nodes are on the same side of the partition.
+func (w *simulation) reaches(a, b *process) bool { return a == b || a.side == b.side }
 
-// send runs f on another node, if the message arrives.
-func (w *world) send(from, to *process, f func()) {
-	if w.reaches(from, to) && !w.bad() {
+// send runs f on another node after a network delay, unless the message is lost.
+func (w *simulation) send(from, to *process, f func()) {
+	if w.reaches(from, to) && !w.shouldFail() {
 		w.push(100*time.Microsecond+w.upTo(300*time.Microsecond), to, f)
 	}
 }
 
-// say sends a message on a line: they arrive in order. What cannot pass waits, as in a real connection.
-func (w *world) say(l *line, back bool, f func()) {
+// transmit sends a message on a lease connection. As with TCP, messages arrive in order, and a
+// partition delays them rather than dropping them.
+func (w *simulation) transmit(l *leaseConn, back bool, f func()) {
 	if l.broken {
 		return
 	}
-	from, to, way := l.node, l.leader, &l.there
+	from, to, way := l.node, l.leader, &l.toLeader
 	if back {
-		from, to, way = l.leader, l.node, &l.back
+		from, to, way = l.leader, l.node, &l.toNode
 	}
 	*way = append(*way, f)
 	d := 50*time.Microsecond + w.upTo(300*time.Microsecond)
-	if w.bad() {
+	if w.shouldFail() {
 		d += w.upTo(2 * Length)
 	}
 	var arrive func()

@@ -1,15 +1,16 @@
-// Package mux has one connection carry many others, its streams: each is a net.Conn.
+// Package mux multiplexes streams, each a net.Conn, over one connection.
 //
-// What several streams send at the same moment leaves in one write. Between processes that pass calls on to each other, a write for each
-// call would cost both of them more than the call.
+// Concurrent writes from different streams are coalesced into one write, because a system call per
+// forwarded request would cost more than serving the request.
 //
-//	s := mux.Dial(conn)             // on the side that opens streams
+//	s := mux.Dial(conn)             // client
 //	stream, err := s.Open()
-//	err := mux.Serve(conn, accept)  // on the other side, until the connection ends
+//	err := mux.Serve(conn, accept)  // server; runs until the connection closes
 //
-// On the connection there are frames: the number of a stream and the length of what follows, 4 bytes each, and that much of what the stream
-// says. A length of 0 ends it.
+// Each frame has a 4-byte stream ID and a 4-byte length, both big-endian, followed by the payload.
+// A zero length closes the stream.
 //
-// A stream has no window: if more comes than its reader has room for, the whole session ends. So a session is for calls,
-// which wait for their answer. Each session that was dialed has a goroutine that reads; it ends with the connection.
+// There is no flow control: if a stream's receive buffer overflows, the whole session fails.
+// Sessions therefore suit only request-response traffic. A client session has one reader goroutine,
+// which exits when the connection closes.
 package mux

@@ -13,30 +13,31 @@ import (
 	"time"
 )
 
-// pair is a session and the streams that the other side is given. What comes on a stream goes to talk.
-func pair(t *testing.T, talk func(net.Conn)) (b *Session, ended chan error) {
+// pair returns a client session whose server runs handle for each stream, and a channel that
+// receives the result of Serve.
+func pair(t *testing.T, handle func(net.Conn)) (sess *Session, ended chan error) {
 	t.Helper()
-	here, there := net.Pipe()
+	client, server := net.Pipe()
 	ended = make(chan error, 1)
-	go func() { ended <- Serve(there, talk) }()
-	b = Dial(here)
-	t.Cleanup(func() { here.Close() })
-	return b, ended
+	go func() { ended <- Serve(server, handle) }()
+	sess = Dial(client)
+	t.Cleanup(func() { client.Close() })
+	return sess, ended
 }
 
-func open(t *testing.T, b *Session) net.Conn {
+func open(t *testing.T, sess *Session) net.Conn {
 	t.Helper()
-	c, err := b.Open()
+	c, err := sess.Open()
 	if err != nil {
 		t.Fatal(err)
 	}
 	return c
 }
 
-// echo answers each message with the same one.
+// echo writes back everything that it reads from c.
 func echo(c net.Conn) {
 	defer c.Close()
-	p := make([]byte, maxCall)
+	p := make([]byte, serverBufferLimit)
 	for {
 		n, err := c.Read(p)
 		if err != nil {
@@ -46,14 +47,14 @@ func echo(c net.Conn) {
 	}
 }
 
-func says(t *testing.T, c net.Conn, text string) {
+func mustWrite(t *testing.T, c net.Conn, text string) {
 	t.Helper()
 	if _, err := io.WriteString(c, text); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func hears(t *testing.T, c net.Conn, text string) {
+func expectRead(t *testing.T, c net.Conn, text string) {
 	t.Helper()
 	got := make([]byte, len(text))
 	if _, err := io.ReadFull(c, got); err != nil || string(got) != text {
@@ -61,82 +62,83 @@ func hears(t *testing.T, c net.Conn, text string) {
 	}
 }
 
-// TestStreamsAreConnections: each has its own talk, in whatever order they begin, and ends for itself.
-func TestStreamsAreConnections(t *testing.T) {
-	b, _ := pair(t, echo)
-	first, second := open(t, b), open(t, b)
-	says(t, second, "I am the second")
-	says(t, first, "I am the first")
-	hears(t, first, "I am the first")
-	hears(t, second, "I am the second")
+// TestStreamsAreIndependent checks that streams can start in any order and close separately.
+func TestStreamsAreIndependent(t *testing.T) {
+	sess, _ := pair(t, echo)
+	first, second := open(t, sess), open(t, sess)
+	mustWrite(t, second, "I am the second")
+	mustWrite(t, first, "I am the first")
+	expectRead(t, first, "I am the first")
+	expectRead(t, second, "I am the second")
 	first.Close()
 	if _, err := first.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("a closed stream gave %v", err)
 	}
-	says(t, second, "I go on")
-	hears(t, second, "I go on")
+	mustWrite(t, second, "I go on")
+	expectRead(t, second, "I go on")
 }
 
-// TestManyTalkAtOnce: what they say leaves together, and arrives where it belongs.
-func TestManyTalkAtOnce(t *testing.T) {
-	b, _ := pair(t, echo)
+// TestConcurrentStreams checks that coalesced frames reach the correct streams.
+func TestConcurrentStreams(t *testing.T) {
+	sess, _ := pair(t, echo)
 	var all sync.WaitGroup
 	for i := range 50 {
 		all.Go(func() {
-			c := open(t, b)
+			c := open(t, sess)
 			defer c.Close()
 			for n := range 100 {
 				text := strings.Repeat(string(rune('a'+i%26)), 1+n*n)
-				says(t, c, text)
-				hears(t, c, text)
+				mustWrite(t, c, text)
+				expectRead(t, c, text)
 			}
 		})
 	}
 	all.Wait()
 }
 
-// TestAnEndIsHeard: of a stream by its other end, and of the connection by all.
-func TestAnEndIsHeard(t *testing.T) {
-	b, ended := pair(t, func(c net.Conn) {
+// TestClosePropagates checks that closing a stream reaches its peer, and that closing the
+// connection ends all streams.
+func TestClosePropagates(t *testing.T) {
+	sess, ended := pair(t, func(c net.Conn) {
 		_, _ = c.Read(make([]byte, 9))
 		_, _ = io.WriteString(c, "bye")
 		c.Close()
 	})
-	c, other := open(t, b), open(t, b)
-	says(t, c, "hello")
-	if said, err := io.ReadAll(c); err != nil || string(said) != "bye" {
-		t.Errorf("got %q and %v", said, err)
+	c, other := open(t, sess), open(t, sess)
+	mustWrite(t, c, "hello")
+	if output, err := io.ReadAll(c); err != nil || string(output) != "bye" {
+		t.Errorf("got %q and %v", output, err)
 	}
 	if c.(*stream).Silent() {
 		t.Error("it does not know that the stream has ended")
 	}
-	b.conn.Close()
+	sess.conn.Close()
 	<-ended
 	_, _ = io.WriteString(other, "hello")
 	if _, err := other.Read(make([]byte, 1)); err == nil {
 		t.Error("a stream goes on after the end of its connection")
 	}
-	if _, err := b.Open(); err == nil {
+	if _, err := sess.Open(); err == nil {
 		t.Error("an ended session opens streams")
 	}
 }
 
-// TestARetiredSessionEnds as soon as its last stream is closed.
-func TestARetiredSessionEnds(t *testing.T) {
-	b, ended := pair(t, echo)
-	c := open(t, b)
-	says(t, c, "one more")
-	b.Retire()
-	hears(t, c, "one more")
+// TestRetiredSessionCloses checks that a retired session closes after its last stream.
+func TestRetiredSessionCloses(t *testing.T) {
+	sess, ended := pair(t, echo)
+	c := open(t, sess)
+	mustWrite(t, c, "one more")
+	sess.Retire()
+	expectRead(t, c, "one more")
 	c.Close()
 	<-ended
 }
 
-// TestDeadlines: a stream waits as long as it is told to, also if it is told while it waits. Where nothing came at all, the connection is
-// given up: the other side may be gone without a word. Time is virtual.
+// TestDeadlines checks read deadlines, including one set during a Read, and that an unresponsive
+// peer is detected.
 func TestDeadlines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ended := pair(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) })
+		sess, ended := pair(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) })
 		began := time.Now()
 		waits := func(c net.Conn, want time.Duration) {
 			t.Helper()
@@ -144,8 +146,8 @@ func TestDeadlines(t *testing.T) {
 				t.Errorf("%v after %v, want %v", err, time.Since(began), want)
 			}
 		}
-		c, other := open(t, b), open(t, b)
-		says(t, other, "hello")
+		c, other := open(t, sess), open(t, sess)
+		mustWrite(t, other, "hello")
 		_ = c.SetReadDeadline(began.Add(time.Second))
 		waits(c, time.Second)
 		_ = c.SetReadDeadline(time.Time{})
@@ -158,7 +160,7 @@ func TestDeadlines(t *testing.T) {
 	})
 }
 
-// TestHostileFrames: a peer that breaks the rules loses the connection, and no goroutine waits for what it never sends.
+// TestHostileFrames checks that oversized and truncated frames end the session without hanging.
 func TestHostileFrames(t *testing.T) {
 	for name, sent := range map[string][]byte{
 		"more than a stream takes": append([]byte{0, 0, 0, 1, 0, 16, 0, 0}, make([]byte, 1<<20)...),
@@ -166,22 +168,22 @@ func TestHostileFrames(t *testing.T) {
 		"half of what it says":     {0, 0, 0, 1, 0, 0, 0, 9, 'x'},
 	} {
 		t.Run(name, func(t *testing.T) {
-			here, there := net.Pipe()
-			go func() { _, _ = io.Copy(here, bytes.NewReader(sent)); here.Close() }()
-			if err := Serve(there, func(net.Conn) {}); err == nil {
+			client, server := net.Pipe()
+			go func() { _, _ = io.Copy(client, bytes.NewReader(sent)); client.Close() }()
+			if err := Serve(server, func(net.Conn) {}); err == nil {
 				t.Error("no error")
 			}
 		})
 	}
 }
 
-// FuzzServe gives a session any bytes: it ends when they do.
+// FuzzServe checks that Serve returns at the end of any input.
 func FuzzServe(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 1, 0, 0, 0, 1, 'x', 0, 0, 0, 1, 0, 0, 0, 0})
 	f.Fuzz(func(_ *testing.T, sent []byte) {
-		here, there := net.Pipe()
-		go func() { _, _ = io.Copy(io.Discard, here) }()
-		go func() { _, _ = io.Copy(here, bytes.NewReader(sent)); here.Close() }()
-		_ = Serve(there, echo)
+		client, server := net.Pipe()
+		go func() { _, _ = io.Copy(io.Discard, client) }()
+		go func() { _, _ = io.Copy(client, bytes.NewReader(sent)); client.Close() }()
+		_ = Serve(server, echo)
 	})
 }

@@ -13,209 +13,214 @@ import (
 	"time"
 )
 
-// Bounds of a session.
+// Session limits.
 const (
-	// Unread bytes allowed on a stream, at the side that serves and at the side that dialed.
-	maxCall, maxAnswer = 128 << 10, 5 << 20
+	// Receive buffer limits per stream, in bytes, on the server and on the client.
+	serverBufferLimit, clientBufferLimit = 128 << 10, 5 << 20
 
 	maxStreams    = 4096
-	maxUnsent     = 1 << 20 // bytes that wait to be sent; a stream with more to send waits, too
+	maxUnsent     = 1 << 20 // bytes queued for sending before Write blocks
 	maxIdleBuffer = 64 << 10
-	// deaf is how long a call must have waited in vain, and nothing else have come, for the connection to count as dead.
-	deaf = time.Second
+	// deadPeerTimeout is how long a stream must have waited for a response, with nothing received
+	// on the whole session, for closing that stream to also close the connection.
+	deadPeerTimeout = time.Second
 )
 
-// A Session is a connection that carries streams.
+// A Session is a connection that carries multiplexed streams.
 type Session struct {
 	conn net.Conn
 
-	mu      sync.Mutex
-	room    sync.Cond // what waits to be sent has become less, or the session has ended
-	streams map[uint32]*stream
-	last    uint32 // number of the last stream to begin; an unknown one with a lower number was closed
-	out     []byte // frames that wait to be sent
-	spare   []byte // room for the next ones
-	sending bool
-	heard   time.Time // when anything came last
-	dialed  bool      // on this side
-	retired bool
-	err     error // why it has ended
+	mu           sync.Mutex
+	drained      sync.Cond // signaled when out drains or the session fails
+	streams      map[uint32]*stream
+	lastID       uint32 // highest stream ID assigned; IDs are never reused
+	out          []byte // frames queued for sending
+	spare        []byte // buffer to swap with out on the next flush
+	sending      bool
+	lastReceived time.Time // arrival time of the latest frame
+	isClient     bool      // true on the client side
+	retired      bool
+	err          error // non-nil once the session has ended
 }
 
 func newSession(conn net.Conn) *Session {
-	b := &Session{conn: conn, streams: map[uint32]*stream{}}
-	b.room.L = &b.mu
-	return b
+	sess := &Session{conn: conn, streams: map[uint32]*stream{}}
+	sess.drained.L = &sess.mu
+	return sess
 }
 
-// Dial makes a Session of a connection whose other side serves it.
+// Dial starts a client session on conn. The other end must call Serve.
 func Dial(conn net.Conn) *Session {
-	b := newSession(conn)
-	b.dialed = true
-	go func() { b.end(b.receive(maxAnswer, nil)) }()
-	return b
+	sess := newSession(conn)
+	sess.isClient = true
+	go func() { sess.fail(sess.receive(clientBufferLimit, nil)) }()
+	return sess
 }
 
-// Serve gives accept the streams that the other side of a connection opens, until the connection ends. Accept may wait.
+// Serve runs a server session until conn fails or closes. It calls accept in a new goroutine for
+// each stream that the client opens.
 func Serve(conn net.Conn, accept func(net.Conn)) error {
-	b := newSession(conn)
-	err := b.receive(maxCall, accept)
-	b.end(err)
+	sess := newSession(conn)
+	err := sess.receive(serverBufferLimit, accept)
+	sess.fail(err)
 	return err
 }
 
-// Open opens a stream.
-func (b *Session) Open() (net.Conn, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.err == nil && b.last == math.MaxUint32 {
-		b.err = errors.New("mux: it has had all its streams")
+// Open returns a new stream. The server learns of it on the first Write.
+func (sess *Session) Open() (net.Conn, error) {
+	sess.mu.Lock()
+	defer sess.mu.Unlock()
+	if sess.err == nil && sess.lastID == math.MaxUint32 {
+		sess.err = errors.New("mux: it has had all its streams")
 	}
-	if b.err != nil {
-		return nil, b.err
+	if sess.err != nil {
+		return nil, sess.err
 	}
-	return &stream{of: b, came: make(chan struct{}, 1)}, nil
+	return &stream{session: sess, notify: make(chan struct{}, 1)}, nil
 }
 
-// Retire ends the connection as soon as it has no streams.
-func (b *Session) Retire() {
-	b.mu.Lock()
-	b.retired = true
-	last := len(b.streams) == 0
-	b.mu.Unlock()
+// Retire closes the connection as soon as it has no open streams.
+func (sess *Session) Retire() {
+	sess.mu.Lock()
+	sess.retired = true
+	last := len(sess.streams) == 0
+	sess.mu.Unlock()
 	if last {
-		b.end(net.ErrClosed)
+		sess.fail(net.ErrClosed)
 	}
 }
 
-// number gives a stream the next number, when its first frame comes or leaves. The caller holds b.mu.
-func (b *Session) number(s *stream) {
-	b.last++
-	s.id = b.last
-	b.streams[s.id] = s
+// register assigns the next stream ID to s when its first frame is sent or received. The caller
+// must hold sess.mu.
+func (sess *Session) register(s *stream) {
+	sess.lastID++
+	s.id = sess.lastID
+	sess.streams[s.id] = s
 }
 
-// receive hands out what comes. Unread is the most that a stream may leave.
-func (b *Session) receive(unread int, accept func(net.Conn)) error {
-	in := bufio.NewReaderSize(b.conn, 32<<10)
+// receive reads frames and delivers them to streams until an error occurs. limit is the receive
+// buffer size per stream.
+func (sess *Session) receive(limit int, accept func(net.Conn)) error {
+	in := bufio.NewReaderSize(sess.conn, 32<<10)
 	for {
 		head, err := in.Peek(8)
 		if err != nil {
 			return err
 		}
 		id, n := binary.BigEndian.Uint32(head), int(binary.BigEndian.Uint32(head[4:]))
-		_, _ = in.Discard(len(head)) // they are there
-		b.mu.Lock()
-		b.heard = time.Now()
-		s := b.streams[id]
-		if s == nil && n > 0 && id == b.last+1 && accept != nil {
-			if len(b.streams) == maxStreams {
-				b.mu.Unlock()
+		_, _ = in.Discard(len(head)) // cannot fail: the bytes are buffered
+		sess.mu.Lock()
+		sess.lastReceived = time.Now()
+		s := sess.streams[id]
+		if s == nil && n > 0 && id == sess.lastID+1 && accept != nil {
+			if len(sess.streams) == maxStreams {
+				sess.mu.Unlock()
 				return fmt.Errorf("mux: more than %d streams", maxStreams)
 			}
-			s = &stream{of: b, came: make(chan struct{}, 1)}
-			b.number(s)
+			s = &stream{session: sess, notify: make(chan struct{}, 1)}
+			sess.register(s)
 			go accept(s)
 		}
-		b.mu.Unlock()
+		sess.mu.Unlock()
 		if s != nil && n == 0 {
-			s.end(io.EOF)
+			s.fail(io.EOF)
 		}
-		for n > 0 { // in chunks as they come: the stream's reader gets what is there without waiting for the rest
+		for n > 0 { // deliver partial frames as they arrive
 			if _, err := in.Peek(1); err != nil {
 				return err
 			}
-			chunk, _ := in.Peek(min(n, in.Buffered())) // it is there
-			if s != nil {                              // else it was closed here
-				if err := s.take(chunk, unread); err != nil {
+			chunk, _ := in.Peek(min(n, in.Buffered())) // cannot fail: the bytes are buffered
+			if s != nil {                              // discard data for locally closed streams
+				if err := s.deliver(chunk, limit); err != nil {
 					return err
 				}
 			}
-			clear(chunk) // there may be secrets in it
+			clear(chunk) // may contain secrets
 			_, _ = in.Discard(len(chunk))
 			n -= len(chunk)
 		}
 	}
 }
 
-// end ends the session with all its streams.
-func (b *Session) end(err error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.err == nil {
-		b.err = err
+// fail closes the connection and ends every stream with the session's first error.
+func (sess *Session) fail(err error) {
+	sess.mu.Lock()
+	defer sess.mu.Unlock()
+	if sess.err == nil {
+		sess.err = err
 	}
-	b.conn.Close()
-	for _, s := range b.streams {
-		s.end(b.err)
+	sess.conn.Close()
+	for _, s := range sess.streams {
+		s.fail(sess.err)
 	}
-	clear(b.streams)
-	b.room.Broadcast()
+	clear(sess.streams)
+	sess.drained.Broadcast()
 }
 
-// send sends a frame, together with those that others have at the same moment.
-func (b *Session) send(s *stream, p []byte) error {
-	b.mu.Lock()
-	for len(b.out) > maxUnsent && b.err == nil {
-		b.room.Wait()
+// send queues a frame and flushes the queue unless another goroutine is already doing so.
+func (sess *Session) send(s *stream, p []byte) error {
+	sess.mu.Lock()
+	for len(sess.out) > maxUnsent && sess.err == nil {
+		sess.drained.Wait()
 	}
-	if err := b.err; err != nil {
-		b.mu.Unlock()
+	if err := sess.err; err != nil {
+		sess.mu.Unlock()
 		return err
 	}
 	if s.id == 0 {
-		b.number(s)
+		sess.register(s)
 	}
-	b.out = binary.BigEndian.AppendUint32(b.out, s.id)
-	b.out = binary.BigEndian.AppendUint32(b.out, uint32(len(p)))
-	b.out = append(b.out, p...)
-	first := !b.sending
-	b.sending = true
-	b.mu.Unlock()
+	sess.out = binary.BigEndian.AppendUint32(sess.out, s.id)
+	sess.out = binary.BigEndian.AppendUint32(sess.out, uint32(len(p)))
+	sess.out = append(sess.out, p...)
+	first := !sess.sending
+	sess.sending = true
+	sess.mu.Unlock()
 	if first {
-		runtime.Gosched() // streams that are about to send do so now
-		b.flush()
+		runtime.Gosched() // let other streams add frames to this batch
+		sess.flush()
 	}
 	return nil
 }
 
-// flush sends what waits.
-func (b *Session) flush() {
-	b.mu.Lock()
-	out := b.out
-	b.out, b.spare = b.spare[:0], nil
-	b.room.Broadcast()
-	b.mu.Unlock()
-	_, err := b.conn.Write(out)
-	clear(out) // there may be secrets in it
+// flush writes all queued frames in one call.
+func (sess *Session) flush() {
+	sess.mu.Lock()
+	out := sess.out
+	sess.out, sess.spare = sess.spare[:0], nil
+	sess.drained.Broadcast()
+	sess.mu.Unlock()
+	_, err := sess.conn.Write(out)
+	clear(out) // may contain secrets
 	if err != nil {
-		b.end(fmt.Errorf("mux: send: %w", err))
+		sess.fail(fmt.Errorf("mux: send: %w", err))
 		return
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	sess.mu.Lock()
+	defer sess.mu.Unlock()
 	if cap(out) <= maxIdleBuffer {
-		b.spare = out
+		sess.spare = out
 	}
-	if b.sending = len(b.out) > 0; b.sending {
-		go b.flush() // whose own frame has left does not wait for those of others
+	if sess.sending = len(sess.out) > 0; sess.sending {
+		go sess.flush() // the caller's frame is sent, so do not block it further
 	}
 }
 
-// leave forgets a stream that was closed on this side. Waited is since when it has waited for an answer in vain; zero: it did not.
-func (b *Session) leave(s *stream, waited time.Time) {
-	b.mu.Lock()
-	_, open := b.streams[s.id]
-	delete(b.streams, s.id)
-	last := b.retired && len(b.streams) == 0
-	dead := b.dialed && !waited.IsZero() && time.Since(waited) > deaf && b.heard.Before(waited)
-	b.mu.Unlock()
+// closeStream unregisters a locally closed stream and notifies the peer. waitingSince is the time
+// of the stream's last write if no response has arrived, and otherwise zero.
+func (sess *Session) closeStream(s *stream, waitingSince time.Time) {
+	sess.mu.Lock()
+	_, open := sess.streams[s.id]
+	delete(sess.streams, s.id)
+	last := sess.retired && len(sess.streams) == 0
+	dead := sess.isClient && !waitingSince.IsZero() && time.Since(waitingSince) > deadPeerTimeout && sess.lastReceived.Before(waitingSince)
+	sess.mu.Unlock()
 	switch {
 	case dead:
-		b.end(errors.New("mux: the other side does not answer"))
+		sess.fail(errors.New("mux: the other side does not answer"))
 	case last:
-		b.end(net.ErrClosed)
+		sess.fail(net.ErrClosed)
 	case open:
-		_ = b.send(s, nil) // an error means that all streams have ended
+		_ = sess.send(s, nil) // fails only if the session has ended
 	}
 }

@@ -8,32 +8,32 @@ import (
 	"time"
 )
 
-// stream is a connection in a Session. One goroutine at a time may read.
+// stream is one logical connection in a Session. Only one goroutine may read at a time.
 type stream struct {
-	of    *Session
-	id    uint32        // of.mu guards it; 0: it has not spoken
-	came  chan struct{} // something did, or there is nothing to wait for any more
-	timer *time.Timer   // of the reader
+	session *Session
+	id      uint32        // guarded by session.mu; 0 until the first frame
+	notify  chan struct{} // wakes the reader on data, an error or a new deadline
+	timer   *time.Timer   // read deadline timer, owned by the reader
 
-	mu    sync.Mutex
-	in    []byte    // that came
-	read  int       // of it
-	err   error     // that comes after it
-	by    time.Time // when a Read ends; zero: never
-	asked time.Time // when it was last written, if nothing came since
+	mu           sync.Mutex
+	in           []byte    // receive buffer
+	read         int       // bytes of in already consumed
+	err          error     // returned once in is drained
+	deadline     time.Time // read deadline; zero means none
+	waitingSince time.Time // time of the last Write; zeroed when data arrives
 }
 
 var _ net.Conn = (*stream)(nil)
 
 func (s *stream) wake() {
 	select {
-	case s.came <- struct{}{}:
+	case s.notify <- struct{}{}:
 	default:
 	}
 }
 
-// end has err come after what came.
-func (s *stream) end(err error) {
+// fail makes Read return err once the buffered data is consumed. The first error wins.
+func (s *stream) fail(err error) {
 	s.mu.Lock()
 	if s.err == nil {
 		s.err = err
@@ -42,18 +42,18 @@ func (s *stream) end(err error) {
 	s.wake()
 }
 
-// take takes what came. Unread is the most that may wait.
-func (s *stream) take(p []byte, unread int) error {
+// deliver appends p to the receive buffer. It fails if more than limit bytes would be unread.
+func (s *stream) deliver(p []byte, limit int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.read == len(s.in) {
 		s.in, s.read = s.in[:0], 0
 	}
-	if len(s.in)-s.read+len(p) > unread {
-		return fmt.Errorf("mux: more than %d bytes wait on a stream", unread)
+	if len(s.in)-s.read+len(p) > limit {
+		return fmt.Errorf("mux: more than %d bytes wait on a stream", limit)
 	}
 	s.in = append(s.in, p...)
-	s.asked = time.Time{}
+	s.waitingSince = time.Time{}
 	s.wake()
 	return nil
 }
@@ -64,23 +64,23 @@ func (s *stream) Read(p []byte) (int, error) {
 		s.mu.Lock()
 		if s.read < len(s.in) {
 			n := copy(p, s.in[s.read:])
-			clear(s.in[s.read : s.read+n]) // there may be secrets in it
+			clear(s.in[s.read : s.read+n]) // may contain secrets
 			if s.read += n; s.read == len(s.in) && cap(s.in) > maxIdleBuffer {
 				s.in, s.read = nil, 0
 			}
 			s.mu.Unlock()
 			return n, nil
 		}
-		err, by := s.err, s.by
+		err, deadline := s.err, s.deadline
 		s.mu.Unlock()
 		switch {
 		case err != nil:
 			return 0, err
-		case by.IsZero():
-			<-s.came
+		case deadline.IsZero():
+			<-s.notify
 			continue
 		}
-		left := time.Until(by)
+		left := time.Until(deadline)
 		if left <= 0 {
 			return 0, os.ErrDeadlineExceeded
 		}
@@ -90,7 +90,7 @@ func (s *stream) Read(p []byte) (int, error) {
 			s.timer.Reset(left)
 		}
 		select {
-		case <-s.came:
+		case <-s.notify:
 			s.timer.Stop()
 		case <-s.timer.C:
 		}
@@ -101,13 +101,13 @@ func (s *stream) Read(p []byte) (int, error) {
 func (s *stream) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	err := s.err
-	s.asked = time.Now()
+	s.waitingSince = time.Now()
 	s.mu.Unlock()
 	if err == nil && len(p) > 0 {
-		err = s.of.send(s, p)
+		err = s.session.send(s, p)
 	}
 	if err != nil {
-		s.end(err) // the session may have ended before it knew of this stream
+		s.fail(err) // a failed session does not notify unregistered streams
 		return 0, err
 	}
 	return len(p), nil
@@ -116,14 +116,14 @@ func (s *stream) Write(p []byte) (int, error) {
 // Close implements net.Conn.
 func (s *stream) Close() error {
 	s.mu.Lock()
-	asked := s.asked
+	waitingSince := s.waitingSince
 	s.mu.Unlock()
-	s.end(net.ErrClosed)
-	s.of.leave(s, asked)
+	s.fail(net.ErrClosed)
+	s.session.closeStream(s, waitingSince)
 	return nil
 }
 
-// Silent says whether nothing waits to be read, not even the end.
+// Silent reports whether the stream is open and has no unread data.
 func (s *stream) Silent() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,25 +131,25 @@ func (s *stream) Silent() bool {
 }
 
 // LocalAddr implements net.Conn.
-func (s *stream) LocalAddr() net.Addr { return s.of.conn.LocalAddr() }
+func (s *stream) LocalAddr() net.Addr { return s.session.conn.LocalAddr() }
 
 // RemoteAddr implements net.Conn.
-func (s *stream) RemoteAddr() net.Addr { return s.of.conn.RemoteAddr() }
+func (s *stream) RemoteAddr() net.Addr { return s.session.conn.RemoteAddr() }
 
 // SetReadDeadline implements net.Conn.
-func (s *stream) SetReadDeadline(by time.Time) error {
+func (s *stream) SetReadDeadline(deadline time.Time) error {
 	s.mu.Lock()
-	sooner := !by.IsZero() && (s.by.IsZero() || by.Before(s.by))
-	s.by = by
+	sooner := !deadline.IsZero() && (s.deadline.IsZero() || deadline.Before(s.deadline))
+	s.deadline = deadline
 	s.mu.Unlock()
 	if sooner {
-		s.wake() // the reader looks at its deadline again
+		s.wake() // make a blocked Read pick up the new deadline
 	}
 	return nil
 }
 
-// SetWriteDeadline does nothing: what a stream says leaves with what others do.
+// SetWriteDeadline does nothing, because writes are batched across streams.
 func (s *stream) SetWriteDeadline(time.Time) error { return nil }
 
 // SetDeadline implements net.Conn.
-func (s *stream) SetDeadline(by time.Time) error { return s.SetReadDeadline(by) }
+func (s *stream) SetDeadline(deadline time.Time) error { return s.SetReadDeadline(deadline) }

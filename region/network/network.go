@@ -1,7 +1,8 @@
-// Package network is how the processes of a cluster reach each other.
+// Package network abstracts the network between a cluster's processes.
 //
-// Nodes, the front door and commands are given a Network. TCP is the operating system's; package memnet has one in memory, for clusters
-// whose nodes run in one process.
+// Nodes, the front door and CLI commands listen and dial through a Network. [TCP] uses the
+// operating system, and package memnet provides an in-memory implementation for clusters in one
+// process.
 package network
 
 import (
@@ -12,27 +13,28 @@ import (
 	"syscall"
 )
 
-// Network opens ports and connections. Its methods may be called from any goroutine.
+// Network creates listeners and connections. Implementations must be safe for concurrent use.
 type Network interface {
-	// Listen opens the port at an address, host:port.
+	// Listen listens on addr, which has the form host:port.
 	Listen(addr string) (net.Listener, error)
-	// DialContext opens a connection, as net.Dialer does.
+	// DialContext opens a connection, like net.Dialer.DialContext.
 	DialContext(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// TCP is the operating system's network.
+// TCP is a Network that uses the operating system's TCP stack.
 type TCP struct{ net.Dialer }
 
 // Listen implements Network.
 func (*TCP) Listen(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
 
-// Or returns n, or TCP where n is nil.
+// Or returns n, or a TCP network if n is nil.
 func Or(n Network) Network { return cmp.Or[Network](n, new(TCP)) }
 
-// HTTP returns what carries the requests of an http.Client over n; nil: TCP.
+// HTTP returns an http.Transport that dials through n, or through TCP if n is nil.
 func HTTP(n Network) *http.Transport { return &http.Transport{DialContext: Or(n).DialContext} }
 
-// Closed says whether this side closed a connection; known is false for one that no Network opened, which cannot tell.
+// Closed reports whether conn was closed locally. known is false if conn's type does not expose
+// that state.
 func Closed(conn net.Conn) (closed, known bool) {
 	switch c := conn.(type) {
 	case interface{ Closed() bool }:

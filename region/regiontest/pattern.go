@@ -20,59 +20,60 @@ import (
 )
 
 const (
-	patternKeys = 1000
-	accountKeys = 50_000 // half of what an account may have
-	together    = 100    // commands of one record, as when many callers wait
+	patternKeys       = 1000
+	accountKeys       = 50_000 // keys per account: half of the quota
+	commandsPerRecord = 100    // commands per log record, as in group commit under load
 )
 
-// Grow makes keys until there are n or some more: a first thousand by calls, and the others like them, by records of the same events.
-// These have names, accounts and key material of their own.
+// Grow adds keys until there are at least n. Up to the first 1,000 are created through the API. The
+// rest are cloned from those keys' log records, with new IDs and key material, which is faster.
 func (c *LargeRegion) Grow(n int) {
-	if c.first.keys == 0 {
+	if c.pattern.keys == 0 {
 		for c.Keys < min(n/2, patternKeys) {
-			c.one()
+			c.createKey()
 		}
-		c.first.keys = c.Keys
+		c.pattern.keys = c.Keys
 	}
 	for c.Keys < n {
-		c.like()
+		c.clonePattern()
 	}
 }
 
-// Account is the name of an account that has keys.
+// Account returns the ID of the i-th test account.
 func Account(i int) string { return fmt.Sprintf("%012d", i) }
 
-// pattern is the log of a crowd's first keys.
+// pattern holds the log records of the first keys, as a template for cloning.
 type pattern struct {
-	keys   int // 0: it is not whole yet
+	keys   int // number of keys; 0 while still recording
 	copies int
 	calls  []call
-	names  [][]byte       // that a copy has others for
-	known  map[string]int // their places in names
+	names  [][]byte       // identifiers that each clone replaces
+	known  map[string]int // index into names
 }
 
-// call is what the log has of one call.
+// call is the logged command and events of one API request.
 type call struct {
 	command eventlog.Command
-	reply   text
+	reply   template
 	events  []eventlog.Event
-	bodies  []text
-	made    *keyengine.MaterialsWrapped // nil: it has no key material
+	bodies  []template
+	wrapped *keyengine.MaterialsWrapped // nil if the request created no key material
 }
 
-// text is bytes with names in them. Other names are as long, so that the encoding around them stays right.
-type text struct {
-	b     []byte
-	spots []spot
+// template is encoded data with the offsets of its identifiers. Replacements have the same length,
+// so the encoding stays valid.
+type template struct {
+	b            []byte
+	placeholders []placeholder
 }
 
-type spot struct{ at, name int }
+type placeholder struct{ at, name int }
 
-// nameable is what tells one account, key, grant, material or alias from another where it stands as text.
-var nameable = regexp.MustCompile(`0{12}|mrk-[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{64}|crowd/\d{9}`)
+// identifierRE matches account, key, grant and key material IDs and alias names in text form.
+var identifierRE = regexp.MustCompile(`0{12}|mrk-[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{64}|crowd/\d{9}`)
 
-// note takes an entry up, if the pattern is not whole yet.
-func (p *pattern) note(t testing.TB, entry []byte) {
+// capture adds a log entry to the pattern, unless recording has finished.
+func (p *pattern) capture(t testing.TB, entry []byte) {
 	if p.keys > 0 {
 		return
 	}
@@ -85,7 +86,7 @@ func (p *pattern) note(t testing.TB, entry []byte) {
 		t.Fatal(err)
 	}
 	command := record.Commands[0]
-	if len(command.Dedup) == 0 { // the Region's own work
+	if len(command.Dedup) == 0 { // an internal command, not an API request
 		return
 	}
 	n := call{command: command, events: record.Events}
@@ -95,25 +96,25 @@ func (p *pattern) note(t testing.TB, entry []byte) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if made, ok := e.(keyengine.MaterialsWrapped); ok {
-			n.made = &made
-			binaries = append(binaries, made.Materials[0].ID[:], leafBytes(made.Materials[0].Leaf))
+		if wrapped, ok := e.(keyengine.MaterialsWrapped); ok {
+			n.wrapped = &wrapped
+			binaries = append(binaries, wrapped.Materials[0].ID[:], leafBytes(wrapped.Materials[0].Leaf))
 		}
 	}
 	for _, e := range record.Events {
-		n.bodies = append(n.bodies, p.text(e.Body, binaries))
+		n.bodies = append(n.bodies, p.newTemplate(e.Body, binaries))
 	}
-	n.reply = p.text(command.Reply, binaries)
+	n.reply = p.newTemplate(command.Reply, binaries)
 	p.calls = append(p.calls, n)
 }
 
-// leafBytes is a leaf as events have it.
+// leafBytes returns the CBOR encoding of a key tree leaf number, as it appears in events.
 func leafBytes(leaf uint64) []byte { return binary.BigEndian.AppendUint64([]byte{0x1b}, leaf) }
 
-func (p *pattern) text(b []byte, binaries [][]byte) text {
-	t := text{b: b}
-	for _, at := range nameable.FindAllIndex(b, -1) {
-		t.spots = append(t.spots, spot{at[0], p.name(b[at[0]:at[1]])})
+func (p *pattern) newTemplate(b []byte, binaries [][]byte) template {
+	t := template{b: b}
+	for _, at := range identifierRE.FindAllIndex(b, -1) {
+		t.placeholders = append(t.placeholders, placeholder{at[0], p.name(b[at[0]:at[1]])})
 	}
 	for _, name := range binaries {
 		for from := 0; ; from += len(name) {
@@ -122,7 +123,7 @@ func (p *pattern) text(b []byte, binaries [][]byte) text {
 				break
 			}
 			from += at
-			t.spots = append(t.spots, spot{from, p.name(name)})
+			t.placeholders = append(t.placeholders, placeholder{from, p.name(name)})
 		}
 	}
 	return t
@@ -140,67 +141,67 @@ func (p *pattern) name(b []byte) int {
 	return i
 }
 
-// with is the text with other names.
-func (t text) with(names [][]byte) []byte {
+// render returns a copy of the template with names substituted.
+func (t template) render(names [][]byte) []byte {
 	b := bytes.Clone(t.b)
-	for _, s := range t.spots {
+	for _, s := range t.placeholders {
 		copy(b[s.at:], names[s.name])
 	}
 	return b
 }
 
-// like makes as many keys as the pattern has.
-func (c *LargeRegion) like() {
-	p := &c.first
+// clonePattern adds one copy of every key in the pattern.
+func (c *LargeRegion) clonePattern() {
+	p := &c.pattern
 	p.copies++
 	leaf := keyengine.NewView(c.Store, c.config.Place).NextLeaf()
 	names := make([][]byte, len(p.names))
-	for i, was := range p.names {
-		if len(was) == len(leafBytes(0)) {
+	for i, original := range p.names {
+		if len(original) == len(leafBytes(0)) {
 			names[i] = leafBytes(leaf)
 			leaf++
 			continue
 		}
-		names[i] = p.other(was)
+		names[i] = p.cloneName(original)
 	}
 	var entries [][]byte
-	for from := 0; from < len(p.calls); from += together {
-		calls := p.calls[from:min(from+together, len(p.calls))]
-		c.now = c.now.Add(time.Duration(p.keys) * keyEvery * time.Duration(len(calls)) / time.Duration(len(p.calls)))
+	for from := 0; from < len(p.calls); from += commandsPerRecord {
+		calls := p.calls[from:min(from+commandsPerRecord, len(p.calls))]
+		c.now = c.now.Add(time.Duration(p.keys) * keyInterval * time.Duration(len(calls)) / time.Duration(len(p.calls)))
 		entries = append(entries, c.record(calls, names))
 	}
 	c.apply(entries...)
 	c.Keys += p.keys
 }
 
-// record makes an entry of the log of calls under other names.
+// record encodes calls as one log entry, with names substituted.
 func (c *LargeRegion) record(calls []call, names [][]byte) []byte {
 	r := eventlog.Record{Version: eventlog.RecordVersion, Term: c.term, At: c.now.UnixMilli()}
 	var secrets []eventlog.Secret
 	for _, n := range calls {
 		command := n.command
-		command.Dedup, command.Reply = c.first.hash(command.Dedup), n.reply.with(names)
+		command.Dedup, command.Reply = c.pattern.hash(command.Dedup), n.reply.render(names)
 		r.Commands = append(r.Commands, command)
 		for i, e := range n.events {
-			e.Body = n.bodies[i].with(names)
+			e.Body = n.bodies[i].render(names)
 			r.Events = append(r.Events, e)
 		}
-		if n.made != nil {
-			secrets = append(secrets, c.material(n.made, names))
+		if n.wrapped != nil {
+			secrets = append(secrets, c.material(n.wrapped, names))
 		}
 	}
 	return codec.EncodeEntry(&r, secrets)
 }
 
-// material is new key material for a copy of a key.
-func (c *LargeRegion) material(made *keyengine.MaterialsWrapped, names [][]byte) eventlog.Secret {
-	named := func(b []byte) []byte { return names[c.first.known[string(b)]] }
-	m := made.Materials[0]
+// material generates and wraps new key material for a cloned key.
+func (c *LargeRegion) material(wrapped *keyengine.MaterialsWrapped, names [][]byte) eventlog.Secret {
+	named := func(b []byte) []byte { return names[c.pattern.known[string(b)]] }
+	m := wrapped.Materials[0]
 	s := eventlog.Secret{ID: [32]byte(named(m.ID[:])), Leaf: binary.BigEndian.Uint64(named(leafBytes(m.Leaf))[1:])}
 	secret, err := primitive.ReadMaterial(rand.Reader, 32)
 	if err == nil {
 		s.Wrapped, err = c.config.Ring.Wrap(rand.Reader, s.Leaf, keyring.Binding{
-			Partition: c.config.Place.Partition, Account: string(named([]byte(made.Account))), KeyID: string(named([]byte(made.KeyID))), ID: s.ID, Spec: keyspec.SymmetricDefault,
+			Partition: c.config.Place.Partition, Account: string(named([]byte(wrapped.Account))), KeyID: string(named([]byte(wrapped.KeyID))), ID: s.ID, Spec: keyspec.SymmetricDefault,
 		}, secret)
 	}
 	if err != nil {
@@ -209,23 +210,23 @@ func (c *LargeRegion) material(made *keyengine.MaterialsWrapped, names [][]byte)
 	return s
 }
 
-// other is another name of the same length.
-func (p *pattern) other(name []byte) []byte {
+// cloneName derives the current clone's replacement for name, with the same length and format.
+func (p *pattern) cloneName(name []byte) []byte {
 	switch {
 	case len(name) == 12:
 		return []byte(Account(p.copies * p.keys / accountKeys))
 	case len(name) == 32:
 		return p.hash(name)
 	case len(name) == 64:
-		id, _ := hex.DecodeString(string(name)) // digits
+		id, _ := hex.DecodeString(string(name)) // valid hex, as matched by identifierRE
 		return hex.AppendEncode(nil, p.hash(id))
 	case name[5] == '/':
 		var n int
-		_, _ = fmt.Sscanf(string(name), "crowd/%d", &n) // digits
+		_, _ = fmt.Sscanf(string(name), "crowd/%d", &n) // valid digits, as matched by identifierRE
 		return fmt.Appendf(nil, "crowd/%09d", p.copies*p.keys+n)
 	}
 	digits := hex.AppendEncode(nil, p.hash(name))
-	for _, i := range []int{8, 13, 14, 18, 19, 23} { // what makes it a random UUID
+	for _, i := range []int{8, 13, 14, 18, 19, 23} { // keep the UUID's hyphens, version and variant
 		digits[i] = name[i]
 	}
 	if name[3] == '-' {

@@ -1,9 +1,10 @@
-// Package regiontest fills a Region with keys, for tests that measure a great one.
+// Package regiontest builds Regions with many keys for scale tests and benchmarks.
 //
 //	c := regiontest.New(t, regiontest.Config{Dir: state, Ring: ring, Place: place, Regions: regions})
 //	c.Grow(1_000_000)
 //
-// Its state is that of one node, and what a node of a Region with that history holds. A test calls its methods one after the other.
+// The result is the state that one node of a real Region with the same history would hold. A
+// LargeRegion is not safe for concurrent use.
 package regiontest
 
 import (
@@ -25,41 +26,41 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
-// Config says whose keys they are.
+// Config configures a LargeRegion.
 type Config struct {
-	Dir     string // of the node's state
+	Dir     string // directory of the node's state store
 	Ring    *keyring.Ring
 	Place   keyengine.Place
-	Regions []string // of the cluster
-	// MemTableBytes is as keystore.Config has it.
+	Regions []string // all Regions of the cluster
+	// MemTableBytes is passed to keystore.Config.
 	MemTableBytes uint64
 }
 
-// LargeRegion is a Region of one node whose callers make keys: half of these are multi-Region keys, the others have an alias, and a tenth
-// has a grant. Its log is the test's: an entry is in it when it is applied.
+// LargeRegion is a single-node Region with generated keys. Half are multi-Region keys, the other
+// half have an alias, and one in ten has a grant. It uses a fake log that applies entries directly.
 type LargeRegion struct {
 	Store *keystore.Store
-	Keys  int // there are so many
+	Keys  int // number of keys created so far
 
-	t      testing.TB
-	config Config
-	region region.Manual
-	term   uint64
-	index  uint64
-	now    time.Time
-	first  pattern // those that the others are like
-	took   Costs   // of the writes since it was emptied
+	t       testing.TB
+	config  Config
+	region  region.Manual
+	term    uint64
+	index   uint64
+	now     time.Time
+	pattern pattern // template for cloned keys
+	costs   Costs   // latencies since the last call to Writes began
 }
 
 // New returns a Region without keys.
 func New(t testing.TB, config Config) *LargeRegion {
 	c := &LargeRegion{t: t, config: config, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
 	c.Open()
-	c.region.Due(t.Context()) // raises the feature level
+	c.region.Due(t.Context()) // raise the feature level
 	return c
 }
 
-// Open starts the node, in a term of its own.
+// Open opens the store and starts the node in a new term.
 func (c *LargeRegion) Open() {
 	c.term++
 	store, err := keystore.Open(c.StoreConfig(c.config.Dir))
@@ -69,13 +70,13 @@ func (c *LargeRegion) Open() {
 	c.Store = store
 	c.region = region.NewStill(region.Config{
 		Place: c.config.Place, Regions: c.config.Regions, Node: c.config.Place.Region + "/1", Nodes: 1, Store: keystore.Reads{Store: c.Store},
-		Log: appliedAtOnce{crowd: c}, Ring: c.config.Ring, Primitives: builtin.Set(), Random: rand.Reader, Wall: func() time.Time { return c.now },
+		Log: directLog{owner: c}, Ring: c.config.Ring, Primitives: builtin.Set(), Random: rand.Reader, Wall: func() time.Time { return c.now },
 		Able:   func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
 		Logger: slog.New(slog.DiscardHandler),
 	}, func() bool { return false })
 }
 
-// Close stops the node and lets go of what it had in memory.
+// Close closes the store and releases the node's memory.
 func (c *LargeRegion) Close() {
 	if err := c.Store.Close(); err != nil {
 		c.t.Fatal(err)
@@ -83,7 +84,7 @@ func (c *LargeRegion) Close() {
 	c.Store, c.region = nil, region.Manual{}
 }
 
-// Mark returns what a node's log has in the place of a snapshot of its own state.
+// Mark returns the marker that a node's Raft log stores in place of a full snapshot of its state.
 func (c *LargeRegion) Mark() []byte {
 	s, err := c.Store.Snapshot()
 	if err != nil {
@@ -97,7 +98,7 @@ func (c *LargeRegion) Mark() []byte {
 	return mark
 }
 
-// StoreConfig is that of a store for the same Region in another folder.
+// StoreConfig returns the configuration for a store of this Region in dir.
 func (c *LargeRegion) StoreConfig(dir string) keystore.Config {
 	return keystore.Config{
 		Dir: dir, ClusterID: c.config.Ring.ClusterID(), Region: c.config.Place.Region, Domain: region.Domain{Place: c.config.Place},
@@ -105,13 +106,13 @@ func (c *LargeRegion) StoreConfig(dir string) keystore.Config {
 	}
 }
 
-// one makes a key and what goes with it: in Region time fifty a second, so that replies are forgotten as they are in a
-// Region that is used.
-func (c *LargeRegion) one() {
+// createKey creates a key through the API, with its alias and grant. Region time advances at 50
+// keys per second, so that deduplication entries expire as they would in a busy Region.
+func (c *LargeRegion) createKey() {
 	i := c.Keys
-	c.Keys, c.now = i+1, c.now.Add(keyEvery)
+	c.Keys, c.now = i+1, c.now.Add(keyInterval)
 	var id string
-	c.took.Creating = append(c.took.Creating, clocked(func() {
+	c.costs.Creating = append(c.costs.Creating, measure(func() {
 		out := c.call("CreateKey", fmt.Sprintf(`{"Description": "key %d of a crowd", "MultiRegion": %t, "Tags": [{"TagKey": "team", "TagValue": "t%d"}]}`, i, i%2 == 1, i%100))
 		id = *out.(*kmsapi.CreateKeyResponse).KeyMetadata.KeyId
 	}))
@@ -123,7 +124,7 @@ func (c *LargeRegion) one() {
 	}
 }
 
-const keyEvery = 20 * time.Millisecond
+const keyInterval = 20 * time.Millisecond
 
 func (c *LargeRegion) call(operation, body string) any {
 	op, _ := kmsapi.Lookup(operation)
@@ -141,49 +142,49 @@ func (c *LargeRegion) call(operation, body string) any {
 	return out
 }
 
-// Costs are what writes took: the calls that make keys, and applying what any call wrote.
+// Costs holds the latencies of CreateKey requests and of applying log entries.
 type Costs struct{ Creating, Applying Latencies }
 
-// Latencies are sorted.
+// Latencies is a list of durations in ascending order.
 type Latencies []time.Duration
 
-// At is a quantile.
+// At returns the q-quantile, for q between 0 and 1.
 func (l Latencies) At(q float64) time.Duration {
 	return l[min(len(l)-1, int(q*float64(len(l))))].Round(time.Microsecond)
 }
 
-// Writes makes keys as long as it is told to go on, one at least, and returns what it took.
+// Writes creates one key, and then more while on returns true. It returns the measured latencies.
 func (c *LargeRegion) Writes(on func(i int) bool) Costs {
-	c.took = Costs{}
+	c.costs = Costs{}
 	for i := 0; i == 0 || on(i); i++ {
-		c.one()
+		c.createKey()
 	}
-	slices.SortFunc(c.took.Creating, cmp.Compare)
-	slices.SortFunc(c.took.Applying, cmp.Compare)
-	return c.took
+	slices.SortFunc(c.costs.Creating, cmp.Compare)
+	slices.SortFunc(c.costs.Applying, cmp.Compare)
+	return c.costs
 }
 
-func clocked(f func()) time.Duration {
+func measure(f func()) time.Duration {
 	began := time.Now()
 	f()
 	return time.Since(began)
 }
 
-// appliedAtOnce is a log of one node that always leads.
-type appliedAtOnce struct {
-	eventlog.Log // whatever else there is to ask is not asked
-	crowd        *LargeRegion
+// directLog is a single-node log that is always the leader and applies each entry synchronously.
+type directLog struct {
+	eventlog.Log // nil; the remaining methods are never called
+	owner        *LargeRegion
 }
 
 // Append implements eventlog.Log.
-func (l appliedAtOnce) Append(_ context.Context, entry []byte) (eventlog.Position, error) {
+func (l directLog) Append(_ context.Context, entry []byte) (eventlog.Position, error) {
 	var seq uint64
-	l.crowd.took.Applying = append(l.crowd.took.Applying, clocked(func() { seq = l.crowd.apply(entry) }))
-	l.crowd.first.note(l.crowd.t, entry)
-	return eventlog.Position{Term: l.crowd.term, Index: l.crowd.index, Seq: seq}, nil
+	l.owner.costs.Applying = append(l.owner.costs.Applying, measure(func() { seq = l.owner.apply(entry) }))
+	l.owner.pattern.capture(l.owner.t, entry)
+	return eventlog.Position{Term: l.owner.term, Index: l.owner.index, Seq: seq}, nil
 }
 
-// apply applies entries, and returns the number of the last record.
+// apply applies entries to the store and returns the last log record's sequence number.
 func (c *LargeRegion) apply(data ...[]byte) (seq uint64) {
 	entries := make([]eventlog.Entry, len(data))
 	for i := range data {
@@ -199,12 +200,12 @@ func (c *LargeRegion) apply(data ...[]byte) (seq uint64) {
 }
 
 // Leadership implements eventlog.Log.
-func (l appliedAtOnce) Leadership() eventlog.Leadership {
-	return eventlog.Leadership{Leader: true, Term: l.crowd.term, ID: "n1", Addr: "n1"}
+func (l directLog) Leadership() eventlog.Leadership {
+	return eventlog.Leadership{Leader: true, Term: l.owner.term, ID: "n1", Addr: "n1"}
 }
 
 // VerifyLeader implements eventlog.Log.
-func (appliedAtOnce) VerifyLeader(context.Context) error { return nil }
+func (directLog) VerifyLeader(context.Context) error { return nil }
 
 // Term implements eventlog.Log.
-func (l appliedAtOnce) Term() uint64 { return l.crowd.term }
+func (l directLog) Term() uint64 { return l.owner.term }

@@ -13,45 +13,47 @@ import (
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// Errors of Find.
+// Errors returned by Find.
 var (
 	ErrUnknown = errors.New("unknown access key or session token")
 	ErrExpired = errors.New("expired session token")
 )
 
-// Find returns the secret and the caller of an access key. With a session token, the token has to be of that key.
+// Find returns the secret and caller for an access key. A session token, if given, must have been
+// issued for that key.
 func (k *Keeper) Find(accessKeyID, token string, now time.Time) (identity.Known, error) {
 	if token != "" {
-		return k.session(accessKeyID, token, now)
+		return k.findSession(accessKeyID, token, now)
 	}
-	known, ok := k.lasting(accessKeyID)
+	known, ok := k.findLongTerm(accessKeyID)
 	if !ok {
 		return identity.Known{}, ErrUnknown
 	}
 	return known, nil
 }
 
-// lasting finds an access key that needs no token.
-func (k *Keeper) lasting(accessKeyID string) (identity.Known, bool) {
-	in := k.now.Load()
-	if known, ok := in.keys[accessKeyID]; ok {
+// findLongTerm looks up an access key from the identity file, or a development key if enabled.
+func (k *Keeper) findLongTerm(accessKeyID string) (identity.Known, bool) {
+	snap := k.current.Load()
+	if known, ok := snap.keys[accessKeyID]; ok {
 		return known, true
 	}
 	account, ok := sigv4.DevelopmentAccountOf(accessKeyID)
-	if !ok || !in.development {
+	if !ok || !snap.development {
 		return identity.Known{}, false
 	}
-	c := in.lastRoot.Load()
+	c := snap.lastRoot.Load()
 	if c == nil || c.AccessKeyID != accessKeyID {
-		c = in.directory.RootCaller(k.config.Partition, strings.Clone(account))
-		c.AccessKeyID = strings.Clone(accessKeyID) // it is a part of the request
-		in.lastRoot.Store(c)
+		c = snap.directory.RootCaller(k.config.Partition, strings.Clone(account))
+		c.AccessKeyID = strings.Clone(accessKeyID) // avoid retaining the request's memory
+		snap.lastRoot.Store(c)
 	}
 	return identity.Known{Secret: sigv4.DevelopmentSecret, Caller: c}, true
 }
 
-// session opens a token. Only a genuine token is told that it has expired.
-func (k *Keeper) session(accessKeyID, token string, now time.Time) (identity.Known, error) {
+// findSession decrypts and validates a session token. It returns ErrExpired only for authentic
+// tokens.
+func (k *Keeper) findSession(accessKeyID, token string, now time.Time) (identity.Known, error) {
 	if len(token) > base64.StdEncoding.EncodedLen(identity.MaxSessionBytes+64) {
 		return identity.Known{}, ErrUnknown
 	}
@@ -71,8 +73,8 @@ func (k *Keeper) session(accessKeyID, token string, now time.Time) (identity.Kno
 	if now.Unix() >= s.Expires {
 		return identity.Known{}, ErrExpired
 	}
-	caller, err := k.now.Load().directory.Caller(k.config.Partition, s, func(id string) *identity.Caller {
-		known, _ := k.lasting(id)
+	caller, err := k.current.Load().directory.Caller(k.config.Partition, s, func(id string) *identity.Caller {
+		known, _ := k.findLongTerm(id)
 		return known.Caller
 	})
 	if err != nil {
@@ -81,19 +83,19 @@ func (k *Keeper) session(accessKeyID, token string, now time.Time) (identity.Kno
 	return identity.Known{Secret: s.Secret, Caller: caller}, nil
 }
 
-// Issued are the credentials of a new session.
+// Issued holds the credentials of a new session.
 type Issued struct {
 	AccessKeyID string
 	Secret      identity.Secret
 	Token       string
 	Expires     time.Time
-	Caller      *identity.Caller // the caller that acts in the session
+	Caller      *identity.Caller // the identity that the session acts as
 }
 
-// ErrTooLarge refuses a session with too many policies and tags.
+// ErrTooLarge is returned by Issue if the session's policies and tags do not fit in a token.
 var ErrTooLarge = errors.New("the session does not fit into a token")
 
-// Issue completes a session with an access key and times, and seals it into a token.
+// Issue generates an access key for s, sets its validity period and encrypts it into a token.
 func (k *Keeper) Issue(s identity.Session, now time.Time, valid time.Duration) (Issued, error) {
 	var b [40]byte
 	if _, err := io.ReadFull(k.config.Random, b[:]); err != nil {
@@ -113,7 +115,7 @@ func (k *Keeper) Issue(s identity.Session, now time.Time, valid time.Duration) (
 		return Issued{}, err
 	}
 	token := base64.StdEncoding.EncodeToString(sealed)
-	known, err := k.session(s.AccessKeyID, token, now)
+	known, err := k.findSession(s.AccessKeyID, token, now)
 	if err != nil {
 		return Issued{}, fmt.Errorf("the new session is of no use: %w", err)
 	}

@@ -5,15 +5,17 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Development says whether the access keys of development work: test, and those of twelve digits.
+// Development describes whether the development access keys ("test" and 12-digit IDs) are accepted.
 type Development struct {
 	Work bool `json:"work"`
-	// Why they do not, or what is dangerous about it; empty: they work, and only this machine can call.
+	// Why explains why the keys are disabled, or why enabling them is risky. It is empty if they
+	// are enabled safely.
 	Why string `json:"why,omitempty"`
 }
 
-// DevelopmentKeys decides that for a cluster and the identity file in force. Everybody knows their secret, so they are for a test
-// tool that this machine alone can call. Code that lets them in, or tells whether they work, asks here.
+// DevelopmentKeys decides whether a cluster accepts the development keys, given its active identity
+// file. Their secret is public, so by default they work only on loopback. All code that accepts the
+// keys or reports their status must use this function.
 func DevelopmentKeys(c *layout.Cluster, d *identity.Directory) Development {
 	switch open := c.Open(); {
 	case !d.Development(c.KeepsDevelopmentKeys()):

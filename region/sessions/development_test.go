@@ -7,13 +7,13 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// TestPublicSecrets: everybody knows the secret of the access key test. It works for this machine alone, and nowhere beside others,
-// unless the operator asks for that.
-func TestPublicSecrets(t *testing.T) {
+// TestDevelopmentKeys checks that the development keys work only on loopback and only if the
+// identity file defines no keys, unless the operator opts in.
+func TestDevelopmentKeys(t *testing.T) {
 	const named = "accounts:\n- id: \"111122223333\"\n  root: {accessKeys: [{id: AKIAROOTEXAMPLE00001, secret: a-secret-for-tests}]}\n"
 	for _, tt := range []struct {
 		listen, file string
-		asked        bool
+		public       bool
 		want         Development
 	}{
 		{"", "", false, Development{Work: true}},
@@ -29,7 +29,7 @@ func TestPublicSecrets(t *testing.T) {
 		{"", "developmentKeys: true\n" + named, false, Development{Work: true}},
 		{"", "developmentKeys: false\n", false, Development{}},
 	} {
-		c := &layout.Cluster{Authority: []byte("a"), Host: "127.0.0.1", Listen: tt.listen, PublicCredentials: tt.asked}
+		c := &layout.Cluster{Authority: []byte("a"), Host: "127.0.0.1", Listen: tt.listen, PublicCredentials: tt.public}
 		var d *identity.Directory
 		if tt.file != "" {
 			var err error
@@ -38,15 +38,16 @@ func TestPublicSecrets(t *testing.T) {
 			}
 		}
 		got := DevelopmentKeys(c, d)
-		if told := got.Why != ""; got.Work != tt.want.Work || told != (!got.Work || tt.asked) {
-			t.Errorf("listening on %q, asked for %v, with %q: %+v", tt.listen, tt.asked, tt.file, got)
+		if explained := got.Why != ""; got.Work != tt.want.Work || explained != (!got.Work || tt.public) {
+			t.Errorf("listening on %q, asked for %v, with %q: %+v", tt.listen, tt.public, tt.file, got)
 		}
 	}
 }
 
-// TestAClusterKeepsItsRule: in the first release, an identity file that named access keys left the others as they were. A cluster that was
-// made then goes on like that, before and after it gets an authority of its own. Its users are told.
-func TestAClusterKeepsItsRule(t *testing.T) {
+// TestLegacyClusterKeepsDevelopmentKeys checks clusters created by the first release, where keys in
+// the identity file did not disable the development keys. They keep that behavior, with a warning,
+// even after gaining a certificate authority.
+func TestLegacyClusterKeepsDevelopmentKeys(t *testing.T) {
 	const named = "accounts:\n- id: \"111122223333\"\n  root: {accessKeys: [{id: AKIAROOTEXAMPLE00001, secret: a-secret-for-tests}]}\n"
 	for _, c := range []*layout.Cluster{{Host: "127.0.0.1"}, {Host: "127.0.0.1", Authority: []byte("a"), DevelopmentKeysStay: true}} {
 		for text, work := range map[string]bool{named: true, "developmentKeys: true\n" + named: true, "developmentKeys: false\n" + named: false} {

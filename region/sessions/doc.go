@@ -1,14 +1,17 @@
-// Package sessions knows the access keys of a cluster: those in its identity file, the public ones for development, and those of
-// sessions.
+// Package sessions is a cluster's credential store. It resolves long-term access keys from the
+// identity file, the public development keys, and temporary session credentials.
 //
-//	k, err := sessions.Open(sessions.Config{File: path, Seal: key, Partition: "aws", …})
-//	known, err := k.Find(accessKeyID, token, time.Now())	// for the verifier of signatures
-//	go k.Watch(ctx)
+//	s, err := sessions.Open(sessions.Config{File: path, Seal: key, Partition: "aws", …})
+//	known, err := s.Find(accessKeyID, token, time.Now()) // for signature verification
+//	go s.Watch(ctx)
 //
-// A changed identity file counts within a second. A file with a mistake changes nothing; the log and [Keeper.State] name the
-// mistake. A session's secret travels in its token, encrypted under a key that all nodes of the cluster share. So every
-// node of every Region can check it, and it cannot be forged. It ends when it expires, or when its user or role is gone
-// from the file. No log line or error holds a secret.
+// Changes to the identity file take effect within a second. An invalid file is ignored, and the
+// error is reported in the log and by [Store.State].
 //
-// Many goroutines may use a Keeper. Watch is the one that reads the file.
+// Sessions are stateless: the token contains the session's secret key, encrypted and authenticated
+// under a cluster-wide key, so any node in any Region can validate it. A session ends when it
+// expires or when its user or role is removed from the file. Secrets never appear in logs or
+// errors.
+//
+// A Store is safe for concurrent use.
 package sessions

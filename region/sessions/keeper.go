@@ -20,84 +20,84 @@ import (
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// poll is how often Watch looks at the file. Looking costs one system call.
-const poll = time.Second
+// pollInterval is how often Watch checks the identity file. Each check is one stat call.
+const pollInterval = time.Second
 
-// A Sealer encrypts what only the nodes of a cluster may read.
+// A Sealer provides authenticated encryption under a key shared by all nodes of a cluster.
 type Sealer interface {
 	Seal(random io.Reader, plaintext []byte) ([]byte, error)
 	Open(sealed []byte) ([]byte, error)
 }
 
-// Config is what a Keeper is made of.
+// Config configures a Store.
 type Config struct {
-	File      string // path of the identity file; it need not be there
+	File      string // path of the identity file, which may not exist
 	Partition string
 	Seal      Sealer
 	Random    io.Reader
-	Cluster   *layout.Cluster // decides, with the file, whether the access keys of development work
+	Cluster   *layout.Cluster // passed to DevelopmentKeys
 	Logger    *slog.Logger
 }
 
-// A Keeper keeps the access keys. Open makes one.
+// A Store resolves access keys to credentials. Create one with Open.
 type Keeper struct {
-	config Config
-	now    atomic.Pointer[content]
-	mu     sync.Mutex // held while the file is read
-	seen   stamp
-	failed string // why the file that was seen last is not in force; empty: it is
+	config    Config
+	current   atomic.Pointer[snapshot]
+	mu        sync.Mutex // serializes reloads and guards the fields below
+	seen      fileStamp
+	reloadErr string // error from the last reload; empty on success
 }
 
-// content is a file in force.
-type content struct {
-	directory   *identity.Directory // nil: there is no file
+// snapshot is a loaded version of the identity file.
+type snapshot struct {
+	directory   *identity.Directory // nil if there is no file
 	keys        map[string]identity.Known
-	development bool // whether its access keys work
-	// lastRoot is the caller of the development key that was used last, and mostly will be next.
+	development bool // whether development keys are accepted
+	// lastRoot caches the caller of the most recently used development key.
 	lastRoot atomic.Pointer[identity.Caller]
 	text     []byte
 }
 
-// stamp tells a file from what it was before.
-type stamp struct {
-	there bool
-	size  int64
-	at    time.Time
+// fileStamp is the file metadata used to detect changes.
+type fileStamp struct {
+	exists  bool
+	size    int64
+	modTime time.Time
 }
 
-// Open reads the identity file, if there is one. If it is wrong, the last one that was in force stays so. Without that a wrong file keeps the
-// node from starting, because to go on without would let the wrong ones in.
+// Open loads the identity file, if it exists. If the file is invalid, Open falls back to the saved
+// copy of the last valid version. Without such a copy it fails, because running with no file could
+// enable the development keys.
 func Open(c Config) (*Keeper, error) {
 	k := &Keeper{config: c}
-	wrong := k.Reload()
-	if wrong == nil {
+	loadErr := k.Reload()
+	if loadErr == nil {
 		return k, nil
 	}
 	last, err := k.read(layout.LastIdentity(c.File))
 	if err != nil || last.directory == nil {
-		return nil, wrong
+		return nil, loadErr
 	}
-	k.enter(last)
-	c.Logger.Error("the identity file is wrong, the one before it is in force", "err", wrong)
+	k.activate(last)
+	c.Logger.Error("the identity file is wrong, the one before it is in force", "err", loadErr)
 	return k, nil
 }
 
-// Watch keeps up with the file until ctx ends.
+// Watch reloads the identity file whenever it changes, until ctx is done.
 func (k *Keeper) Watch(ctx context.Context) {
-	tick := time.NewTicker(poll)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			k.look()
+			k.reloadIfChanged()
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// look reads the file if it is not as it was.
-func (k *Keeper) look() {
+func (k *Keeper) reloadIfChanged() {
 	k.mu.Lock()
 	same := stampOf(k.config.File) == k.seen
 	k.mu.Unlock()
@@ -111,30 +111,31 @@ func (k *Keeper) look() {
 	k.config.Logger.Info("the identity file is in force", "digest", k.State().Digest)
 }
 
-// Reload reads the file now. After an error the old one stays in force.
+// Reload loads the identity file immediately. On error, the previous version stays active.
 func (k *Keeper) Reload() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.seen = stampOf(k.config.File)
 	next, err := k.read(k.config.File)
-	if now := k.now.Load(); err == nil && next.directory == nil && now != nil && now.directory != nil {
+	if current := k.current.Load(); err == nil && next.directory == nil && current != nil && current.directory != nil {
 		err = errors.New("the file is gone; put it back, or restart the node to do without")
 	}
 	if err != nil {
 		err = fmt.Errorf("%s: %w", k.config.File, err)
-		k.failed = err.Error()
+		k.reloadErr = err.Error()
 		return err
 	}
-	k.failed = ""
-	k.enter(next)
-	if err := k.remember(next.text); err != nil {
+	k.reloadErr = ""
+	k.activate(next)
+	if err := k.saveLastValid(next.text); err != nil {
 		k.config.Logger.Warn("there is no copy of the identity file for a start after a mistake in it", "err", err)
 	}
 	return nil
 }
 
-// remember keeps a copy of a file that came in force.
-func (k *Keeper) remember(text []byte) error {
+// saveLastValid saves a copy of a valid identity file for Open to fall back on. If text is nil, it
+// removes the copy.
+func (k *Keeper) saveLastValid(text []byte) error {
 	path := layout.LastIdentity(k.config.File)
 	if text == nil {
 		if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
@@ -142,32 +143,32 @@ func (k *Keeper) remember(text []byte) error {
 		}
 		return nil
 	}
-	if had, err := os.ReadFile(path); err == nil && bytes.Equal(had, text) { // another node was faster
+	if existing, err := os.ReadFile(path); err == nil && bytes.Equal(existing, text) { // another node has already saved it
 		return nil
 	}
 	return layout.WriteText(path, text, 0o600)
 }
 
-// enter puts a file in force.
-func (k *Keeper) enter(next *content) {
-	known := DevelopmentKeys(k.config.Cluster, next.directory)
-	if next.development = known.Work; known.Work && known.Why != "" {
-		k.config.Logger.Warn("the access key " + sigv4.DevelopmentAccessKeyID + " works, although " + known.Why)
+// activate makes next the current identity snapshot.
+func (k *Keeper) activate(next *snapshot) {
+	dev := DevelopmentKeys(k.config.Cluster, next.directory)
+	if next.development = dev.Work; dev.Work && dev.Why != "" {
+		k.config.Logger.Warn("the access key " + sigv4.DevelopmentAccessKeyID + " works, although " + dev.Why)
 	}
-	k.now.Store(next)
+	k.current.Store(next)
 }
 
-// read reads a file, which need not be there.
-func (k *Keeper) read(path string) (read *content, err error) {
+// read parses an identity file. A missing file yields an empty snapshot.
+func (k *Keeper) read(path string) (snap *snapshot, err error) {
 	defer func() {
-		if p := recover(); p != nil { // over a file that somebody has just written, and that every node reads at once
+		if p := recover(); p != nil { // a parser panic would crash every node at once
 			k.config.Logger.Error("the identity file cannot be read", panics.Details(p))
 			err = errors.New("a defect of this program keeps the file from being read")
 		}
 	}()
 	text, err := textfile.ReadFile(os.Open, path, identity.MaxBytes)
 	if errors.Is(err, fs.ErrNotExist) {
-		return &content{}, nil
+		return &snapshot{}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -176,29 +177,29 @@ func (k *Keeper) read(path string) (read *content, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return &content{directory: d, keys: d.AccessKeys(k.config.Partition), text: text}, nil
+	return &snapshot{directory: d, keys: d.AccessKeys(k.config.Partition), text: text}, nil
 }
 
-func stampOf(path string) stamp {
+func stampOf(path string) fileStamp {
 	info, err := os.Stat(path)
 	if err != nil {
-		return stamp{there: !errors.Is(err, fs.ErrNotExist)}
+		return fileStamp{exists: !errors.Is(err, fs.ErrNotExist)}
 	}
-	return stamp{true, info.Size(), info.ModTime()}
+	return fileStamp{true, info.Size(), info.ModTime()}
 }
 
-// State is which file is in force.
+// State identifies the active identity file.
 type State struct {
-	Digest string // SHA-256, hexadecimal; empty: there is none
-	Error  string // why the newest one is not; empty: it is
+	Digest string // hex SHA-256; empty if there is no file
+	Error  string // why the latest version was rejected, if it was
 }
 
-// State returns which file is in force.
+// State returns the digest of the active identity file and the last reload error.
 func (k *Keeper) State() State {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return State{k.now.Load().directory.Digest(), k.failed}
+	return State{k.current.Load().directory.Digest(), k.reloadErr}
 }
 
-// Directory returns what the file in force says; nil: there is none.
-func (k *Keeper) Directory() *identity.Directory { return k.now.Load().directory }
+// Directory returns the parsed active identity file, or nil if there is none.
+func (k *Keeper) Directory() *identity.Directory { return k.current.Load().directory }

@@ -9,35 +9,35 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Bounds of an Authorization header.
+// Limits on the Authorization header: its size in bytes and its number of signed headers.
 const (
 	maxAuthorization = 8 << 10
 	maxSignedHeaders = 100
 )
 
-// authorization is what a signed request carries, in its headers or in its query.
+// authorization holds the SigV4 parameters parsed from a request's headers or query string.
 type authorization struct {
 	accessKeyID, date, region, service, terminator string
 
-	signedHeaders string // lower case, ascending, with ; between them
+	signedHeaders string // lower-case, sorted, separated by semicolons
 	signature     string // lower-case hexadecimal
-	token         string // session token; empty: none
-	at            time.Time
-	stamp         string // at as it is signed
+	token         string // session token, if any
+	signedAt      time.Time
+	stamp         string // signedAt as formatted in the string to sign
 
 	presigned bool
-	validFor  time.Duration // of a presigned request that says so; 0: as long as any other
-	payload   string        // hash of the body that the request announces; empty: none
+	validFor  time.Duration // X-Amz-Expires of a presigned request; 0 means Skew
+	payload   string        // X-Amz-Content-Sha256, if present
 }
 
-// read parses what a signed request must carry. It may be in one place alone: of two that differ, one
-// reader would believe the one and another the other.
+// read parses the SigV4 parameters of r. It rejects a request signed in both the header and the
+// query string, because different components could then trust different credentials.
 func (a *authorization) read(r *http.Request) *kmsapi.Fault {
 	header, once := single(r, "Authorization")
-	query, fault := readQuery(r.URL.RawQuery)
+	query, apiErr := readQuery(r.URL.RawQuery)
 	switch {
-	case fault != nil:
-		return fault
+	case apiErr != nil:
+		return apiErr
 	case !once || len(header) > maxAuthorization:
 		return incomplete("Authorization header must be sent once and be no longer than %d bytes.", maxAuthorization)
 	case header != "" && query != nil:
@@ -50,15 +50,15 @@ func (a *authorization) read(r *http.Request) *kmsapi.Fault {
 	return a.readHeader(r, header)
 }
 
-// readHeader parses an Authorization header and the headers that belong to it.
+// readHeader parses an Authorization header and the related date, token and payload hash headers.
 func (a *authorization) readHeader(r *http.Request, header string) *kmsapi.Fault {
 	scheme, rest, _ := strings.Cut(header, " ")
 	if scheme != algorithm {
-		return incomplete("Unsupported AWS 'algorithm': '%s'.", shorten(scheme))
+		return incomplete("Unsupported AWS 'algorithm': '%s'.", truncate(scheme))
 	}
-	parameters, fault := readParameters(rest)
-	if fault != nil {
-		return fault
+	parameters, apiErr := readParameters(rest)
+	if apiErr != nil {
+		return apiErr
 	}
 	var missing []string
 	for i, name := range parameterNames {
@@ -85,31 +85,31 @@ func (a *authorization) readHeader(r *http.Request, header string) *kmsapi.Fault
 	if a.token, once = single(r, "X-Amz-Security-Token"); !once {
 		return unrecognized()
 	}
-	if fault := a.readCredential(parameters[0]); fault != nil {
-		return fault
+	if apiErr := a.readCredential(parameters[0]); apiErr != nil {
+		return apiErr
 	}
-	if fault := a.readSignedHeaders(parameters[2], r, dateHeader); fault != nil {
-		return fault
+	if apiErr := a.readSignedHeaders(parameters[2], r, dateHeader); apiErr != nil {
+		return apiErr
 	}
 	return a.readDate(date)
 }
 
-// parameterNames are those of the header's name=value pairs that count.
+// parameterNames lists the required parameters of the Authorization header.
 var parameterNames = [...]string{"Credential", "Signature", "SignedHeaders"}
 
-// readParameters returns the values of parameterNames.
+// readParameters parses a comma-separated name=value list and returns the values of parameterNames.
 func readParameters(list string) (values [len(parameterNames)]string, _ *kmsapi.Fault) {
 	var seen [len(parameterNames)]bool
-	var others map[string]bool // made only for a request that has any
+	var others map[string]bool // unrecognized names; allocated on demand
 	for pair := range strings.SplitSeq(list, ",") {
 		pair = strings.Trim(pair, " \t")
 		name, value, ok := strings.Cut(pair, "=")
 		if !ok {
-			return values, incomplete("'%s' not a valid key=value pair (missing equal-sign) in Authorization header.", shorten(pair))
+			return values, incomplete("'%s' not a valid key=value pair (missing equal-sign) in Authorization header.", truncate(pair))
 		}
 		i := slices.Index(parameterNames[:], name)
 		if i >= 0 && seen[i] || others[name] {
-			return values, incomplete("Authorization header repeats the '%s' parameter.", shorten(name))
+			return values, incomplete("Authorization header repeats the '%s' parameter.", truncate(name))
 		}
 		if i >= 0 {
 			seen[i], values[i] = true, value
@@ -126,14 +126,14 @@ func readParameters(list string) (values [len(parameterNames)]string, _ *kmsapi.
 func (a *authorization) readCredential(credential string) *kmsapi.Fault {
 	parts, ok := splitScope(credential)
 	if !ok {
-		return incomplete("Credential must have exactly 5 slash-delimited elements, e.g. keyid/date/region/service/term, got '%s'.", shorten(credential))
+		return incomplete("Credential must have exactly 5 slash-delimited elements, e.g. keyid/date/region/service/term, got '%s'.", truncate(credential))
 	}
 	a.accessKeyID, a.date, a.region, a.service, a.terminator = parts[0], parts[1], parts[2], parts[3], parts[4]
 	return nil
 }
 
-// readSignedHeaders also makes sure that what decides a request's meaning is signed at all:
-// the host, the date, and x-amz-*, where the operation's name is.
+// readSignedHeaders parses SignedHeaders. It requires the signature to cover the host, the date and
+// all x-amz-* headers, which include the operation name.
 func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHeader string) *kmsapi.Fault {
 	if strings.Count(list, ";") >= maxSignedHeaders {
 		return incomplete("SignedHeaders lists more than %d headers.", maxSignedHeaders)
@@ -154,7 +154,7 @@ func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHead
 	for name := range r.Header {
 		const amazon = "x-amz-"
 		if (len(name) >= len(amazon) && isHeader(name[:len(amazon)], amazon) || name == dateHeader) && !signed(name) {
-			return kmsapi.Errorf(kmsapi.InvalidSignatureException, "'%s' must be a 'SignedHeader' in the AWS Authorization.", shorten(name))
+			return kmsapi.Errorf(kmsapi.InvalidSignatureException, "'%s' must be a 'SignedHeader' in the AWS Authorization.", truncate(name))
 		}
 	}
 	return nil
@@ -162,23 +162,24 @@ func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHead
 
 func (a *authorization) readDate(date string) *kmsapi.Fault {
 	var err error
-	if d := date; len(d) == len(basicTime) { // Parse reads RFC 3339 several times faster than any other form
-		if a.at, err = time.Parse(time.RFC3339, d[:4]+"-"+d[4:6]+"-"+d[6:11]+":"+d[11:13]+":"+d[13:]); err == nil {
+	if d := date; len(d) == len(basicTime) { // time.Parse is several times faster for RFC 3339
+		if a.signedAt, err = time.Parse(time.RFC3339, d[:4]+"-"+d[4:6]+"-"+d[6:11]+":"+d[11:13]+":"+d[13:]); err == nil {
 			a.stamp = date
 			return nil
 		}
 	}
-	if a.at, err = time.Parse(basicTime, date); err != nil {
-		if a.at, err = http.ParseTime(date); err != nil {
-			return incomplete("Date must be in ISO-8601 'basic format'. Got '%s'.", shorten(date))
+	if a.signedAt, err = time.Parse(basicTime, date); err != nil {
+		if a.signedAt, err = http.ParseTime(date); err != nil {
+			return incomplete("Date must be in ISO-8601 'basic format'. Got '%s'.", truncate(date))
 		}
-		a.at = a.at.UTC()
+		a.signedAt = a.signedAt.UTC()
 	}
-	a.stamp = a.at.Format(basicTime)
+	a.stamp = a.signedAt.Format(basicTime)
 	return nil
 }
 
-// isHeader reports whether a header's name is, in lower case, that one. Unlike strings.EqualFold it does not take ſ for s.
+// isHeader reports whether name equals lower, ignoring ASCII case. Unlike strings.EqualFold, it
+// does not apply Unicode folding, such as ſ to s.
 func isHeader(name, lower string) bool {
 	if len(name) != len(lower) {
 		return false
@@ -195,17 +196,17 @@ func isHeader(name, lower string) bool {
 	return true
 }
 
-// ScopeRegion returns the Region that r says it was signed for, without verifying anything; empty if
-// it does not say. It is for finding the Region that shall verify r.
+// ScopeRegion returns the Region in r's credential scope, or "" if there is none. The value is
+// unverified and suitable only for routing.
 func ScopeRegion(r *http.Request) string { return scope(r, 2) }
 
-// ScopeService returns the service that r says it was signed for, in the same way.
+// ScopeService returns the unverified service name in r's credential scope, or "".
 func ScopeService(r *http.Request) string { return scope(r, 3) }
 
-// ScopeAccessKey returns the id of the access key that r says it was signed with, in the same way.
+// ScopeAccessKey returns the unverified access key ID in r's credential, or "".
 func ScopeAccessKey(r *http.Request) string { return scope(r, 0) }
 
-// scope takes a part out of the credential scope.
+// scope returns one slash-separated element of r's credential, or "" if it is malformed.
 func scope(r *http.Request, part int) string {
 	credential := r.Header.Get("Authorization")
 	if len(credential) > maxAuthorization {
@@ -220,7 +221,7 @@ func scope(r *http.Request, part int) string {
 	return parts[part]
 }
 
-// splitScope returns the parts of a credential: access key id, date, Region, service and how it ends.
+// splitScope splits a credential into access key ID, date, Region, service and terminator.
 func splitScope(credential string) (parts [5]string, ok bool) {
 	if strings.Count(credential, "/") != len(parts)-1 {
 		return parts, false
@@ -231,7 +232,7 @@ func splitScope(credential string) (parts [5]string, ok bool) {
 	return parts, true
 }
 
-// single returns the value of a header that may be sent once at most.
+// single returns a header's value, or "" if it is absent. once is false if the header is repeated.
 func single(r *http.Request, name string) (value string, once bool) {
 	switch values := r.Header[name]; len(values) {
 	case 0:
@@ -246,11 +247,11 @@ func incomplete(format string, args ...any) *kmsapi.Fault {
 	return kmsapi.Errorf(kmsapi.IncompleteSignatureException, format, args...)
 }
 
-// shorten bounds what a message repeats of a request.
-func shorten(s string) string {
-	const most = 128
-	if len(s) > most {
-		return s[:most] + "..."
+// truncate limits the length of request data echoed in an error message.
+func truncate(s string) string {
+	const limit = 128
+	if len(s) > limit {
+		return s[:limit] + "..."
 	}
 	return s
 }

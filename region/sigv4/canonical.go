@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// appendCanonical appends the text whose hash is signed: AWS's "task 1".
+// appendCanonical appends the SigV4 canonical request to b.
 func appendCanonical(b []byte, r *http.Request, a *authorization, payload string) []byte {
 	c := bytes.NewBuffer(b)
 	for _, line := range [...]string{r.Method, canonicalPath(r.URL), canonicalQuery(r.URL.RawQuery, a.presigned)} {
@@ -29,7 +29,7 @@ func appendCanonical(b []byte, r *http.Request, a *authorization, payload string
 	return c.Bytes()
 }
 
-// canonicalPath encodes the encoded path once more, as every service but S3 does.
+// canonicalPath returns the path URI-encoded twice, as all AWS services except S3 require.
 func canonicalPath(u *url.URL) string {
 	path := u.EscapedPath()
 	if path == "" || path == "/" {
@@ -40,7 +40,8 @@ func canonicalPath(u *url.URL) string {
 	return c.String()
 }
 
-// canonicalQuery sorts the parameters by name, then value, both encoded. A signature does not sign itself.
+// canonicalQuery returns the encoded parameters sorted by name and then value. For a presigned
+// request it omits X-Amz-Signature.
 func canonicalQuery(raw string, presigned bool) string {
 	if raw == "" {
 		return ""
@@ -74,7 +75,8 @@ func canonicalQuery(raw string, presigned bool) string {
 	return c.String()
 }
 
-// recode brings one encoding of a text into the canonical one. A + is a blank, as in every later reading of the query.
+// recode converts a query component to canonical encoding. It decodes + as a space, as net/url will
+// when the handler parses the query.
 func recode(s string) string {
 	plain, err := url.QueryUnescape(s)
 	if err != nil {
@@ -85,7 +87,7 @@ func recode(s string) string {
 	return c.String()
 }
 
-// encode writes s with everything but the unreserved characters of RFC 3986 as %XX.
+// encode percent-encodes every byte of s except the unreserved characters of RFC 3986.
 func encode(c *bytes.Buffer, s string, keepSlash bool) {
 	const digits = "0123456789ABCDEF"
 	for i := range len(s) {
@@ -100,10 +102,10 @@ func encode(c *bytes.Buffer, s string, keepSlash bool) {
 	}
 }
 
-// writeHeader writes a header's values as they are signed. Go's server takes some headers out of
-// the map.
+// writeHeader writes a header's canonical value. It restores the headers that net/http moves from
+// Request.Header into other fields.
 func writeHeader(c *bytes.Buffer, r *http.Request, name string) {
-	key := append(make([]byte, 0, 64), name...) // as http.CanonicalHeaderKey makes it, which allocates
+	key := append(make([]byte, 0, 64), name...) // like http.CanonicalHeaderKey, without allocating
 	for i, c := range key {
 		if 'a' <= c && c <= 'z' && (i == 0 || key[i-1] == '-') {
 			key[i] -= 'a' - 'A'
@@ -126,7 +128,7 @@ func writeHeader(c *bytes.Buffer, r *http.Request, name string) {
 	}
 }
 
-// writeTrimmed writes value without white space around it and with single spaces inside.
+// writeTrimmed writes value with surrounding white space removed and runs of spaces collapsed.
 func writeTrimmed(c *bytes.Buffer, value string) {
 	value = strings.Trim(value, " \t")
 	for i := strings.Index(value, "  "); i >= 0; i = strings.Index(value, "  ") {

@@ -7,16 +7,16 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// The development access key is root of this account.
+// The well-known development credentials, which identify the root user of DevelopmentAccount.
 const (
 	DevelopmentAccessKeyID = "test"
 	DevelopmentSecret      = "test"
 	DevelopmentAccount     = "000000000000"
 )
 
-// Development returns the credentials of a cluster for one's own machine, where the secret is no
-// secret: access key test is root of account 000000000000, and an access key id of twelve digits is
-// root of the account with that number. They must not be used beyond loopback.
+// Development returns a credential lookup for local development. The access key "test" is the root
+// user of account 000000000000, and any 12-digit access key ID is the root user of that account.
+// The secret is public, so these credentials are safe only on loopback.
 func Development(partition string) func(accessKeyID, token string, now time.Time) (Credential, error) {
 	return func(accessKeyID, token string, _ time.Time) (Credential, error) {
 		account, ok := DevelopmentAccountOf(accessKeyID)
@@ -34,7 +34,7 @@ func Development(partition string) func(accessKeyID, token string, now time.Time
 	}
 }
 
-// DevelopmentAccountOf returns the account whose root a development access key is.
+// DevelopmentAccountOf returns the account that a development access key belongs to.
 func DevelopmentAccountOf(accessKeyID string) (account string, ok bool) {
 	if accessKeyID == DevelopmentAccessKeyID {
 		return DevelopmentAccount, true

@@ -1,23 +1,23 @@
-// Package sigv4 checks AWS Signature Version 4 on requests.
+// Package sigv4 verifies and creates AWS Signature Version 4 (SigV4) signatures.
 //
 //	v := &sigv4.Verifier{
 //		Credentials: sigv4.Development("aws"),
 //		Now:         time.Now,
 //		Regions:     func(region string) bool { return region == "eu-west-1" },
 //	}
-//	signed, fault := v.Verify(request, body)
+//	signed, apiErr := v.Verify(request, body)
 //
-// An accepted request was signed by a holder of the secret, for this service, for a Region that is served here, and within five
-// minutes of now. Its method, path, query, body, host, x-amz-* headers and all other signed headers are as they were signed.
-// Refusals have AWS's words and AWS's order. Signatures and session tokens are compared in constant time.
+// An accepted request was signed with the access key's secret, for this service and a Region served
+// here, within five minutes of the current time. Its method, path, query, body, host, x-amz-*
+// headers and other signed headers are unmodified. Errors match the text and precedence of those
+// from AWS. Signatures are compared in constant time.
 //
-// The signature is in the Authorization header or, for a presigned request, in the query. A presigned request is valid for as long
-// as it says, at most a week.
+// The signature is in the Authorization header or, for a presigned request, in the query string. A
+// presigned request is valid for X-Amz-Expires, at most one week.
 //
-// The package does not stop replays within that time: a service must check whether it has seen [Signed] before it
-// changes something. It refuses unsigned payloads, chunked signatures and SigV4a. Headers that the signer left out can
-// be changed on the way: see [Verifier.Verify]. Verifier.Credentials finds the caller of an access key or a session
-// token.
+// The package does not prevent replay within the validity period, so a service must deduplicate
+// writes by [Signed]. Unsigned payloads, chunked signatures and SigV4a are rejected. Unsigned
+// headers can be modified in transit; see [Verifier.Verify].
 //
-// Many goroutines may use a Verifier. It starts none.
+// A Verifier is safe for concurrent use and starts no goroutines.
 package sigv4

@@ -9,15 +9,14 @@ import (
 	"sync"
 )
 
-// maxKeys bounds the cache: a few dates and Regions of many callers.
+// maxKeys bounds the signing key cache.
 const maxKeys = 4096
 
-// signingScope is what a signing key is derived from.
+// signingScope holds the inputs of signing key derivation.
 type signingScope struct{ secret, date, region, service string }
 
-// keyCache keeps derived signing keys, because deriving one costs four HMACs. Only the keys of known
-// callers, served Regions and dates near today get here, so it fills with the number of callers, not
-// with what attackers make up.
+// keyCache caches signing keys, because deriving one costs four HMACs. It is consulted only after
+// the access key, Region and date are validated, so arbitrary input cannot fill it.
 type keyCache struct {
 	mu   sync.RWMutex
 	keys map[signingScope]*signingKey
@@ -40,11 +39,12 @@ func (c *keyCache) get(s signingScope) *signingKey {
 	return key
 }
 
-// signingKey has the HMACs of a key that no request uses at the moment. To key one takes longer than to sign with it.
+// signingKey pools HMAC instances for one derived key, since keying an HMAC costs more than
+// signing.
 type signingKey struct{ idle sync.Pool }
 
-// keyed is such an HMAC, with room for what it signs.
-type keyed struct {
+// keyedHMAC is a pooled HMAC with a scratch buffer for the string to sign.
+type keyedHMAC struct {
 	hash.Hash
 	text []byte
 }
@@ -56,13 +56,13 @@ func (s signingScope) derive() *signingKey {
 		h.Write([]byte(part))
 		key = h.Sum(nil)
 	}
-	return &signingKey{sync.Pool{New: func() any { return &keyed{Hash: hmac.New(sha256.New, key)} }}}
+	return &signingKey{sync.Pool{New: func() any { return &keyedHMAC{Hash: hmac.New(sha256.New, key)} }}}
 }
 
-// sign returns the signature of a request whose body has that hash.
+// sign returns the hex signature of r. payload is the hex SHA-256 of the body.
 func sign(key *signingKey, r *http.Request, a *authorization, payload string) []byte {
 	sum := sha256.Sum256(appendCanonical(make([]byte, 0, 1024), r, a, payload))
-	h := key.idle.Get().(*keyed)
+	h := key.idle.Get().(*keyedHMAC)
 	defer key.idle.Put(h)
 	text := append(h.text[:0], algorithm+"\n"...)
 	text = append(append(text, a.stamp...), '\n')

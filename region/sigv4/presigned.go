@@ -10,7 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Bounds of a query that signs a request.
+// Limits on the query string of a presigned request.
 const (
 	maxQuery      = 32 << 10 // bytes
 	maxParameters = 200
@@ -19,13 +19,13 @@ const (
 
 const signatureParameter = "X-Amz-Signature"
 
-// query are the parameters X-Amz-… of a presigned request.
+// query holds the X-Amz-* parameters of a presigned request.
 type query map[string]string
 
-// readQuery finds the parameters of a presigned request; nil if the request is not presigned. A parameter that is there
-// twice is refused: it could mean one thing here and another to the next reader.
+// readQuery returns the X-Amz-* parameters, or nil if the request is not presigned. It rejects
+// repeated parameters, since another parser might pick a different value.
 func readQuery(raw string) (query, *kmsapi.Fault) {
-	if !strings.Contains(raw, "X-Amz-") && !strings.Contains(raw, "%") { // a name may be encoded
+	if !strings.Contains(raw, "X-Amz-") && !strings.Contains(raw, "%") { // names may be percent-encoded
 		return nil, nil
 	}
 	q := query{}
@@ -35,14 +35,14 @@ func readQuery(raw string) (query, *kmsapi.Fault) {
 		if err != nil || !strings.HasPrefix(name, "X-Amz-") {
 			continue
 		}
-		if _, twice := q[name]; twice {
-			return nil, incomplete("AWS query-string parameters repeat '%s'.", shorten(name))
+		if _, repeated := q[name]; repeated {
+			return nil, incomplete("AWS query-string parameters repeat '%s'.", truncate(name))
 		}
 		if len(raw) > maxQuery || len(q) >= maxParameters {
 			return nil, incomplete("The query string of a presigned request must be no longer than %d bytes.", maxQuery)
 		}
 		if value, err = url.QueryUnescape(value); err != nil {
-			return nil, incomplete("The query-string parameter '%s' is not encoded properly.", shorten(name))
+			return nil, incomplete("The query-string parameter '%s' is not encoded properly.", truncate(name))
 		}
 		q[name] = value
 	}
@@ -55,7 +55,7 @@ func readQuery(raw string) (query, *kmsapi.Fault) {
 	return q, nil
 }
 
-// readPresigned parses what a presigned request must carry.
+// readPresigned parses the SigV4 parameters of a presigned request.
 func (a *authorization) readPresigned(r *http.Request, q query) *kmsapi.Fault {
 	var missing []string
 	for _, name := range []string{"X-Amz-Algorithm", "X-Amz-Credential", signatureParameter, "X-Amz-SignedHeaders", "X-Amz-Date"} {
@@ -67,13 +67,13 @@ func (a *authorization) readPresigned(r *http.Request, q query) *kmsapi.Fault {
 		return incomplete("%s Re-examine the query-string parameters.", strings.Join(missing, " "))
 	}
 	if q["X-Amz-Algorithm"] != algorithm {
-		return incomplete("Unsupported AWS 'algorithm': '%s'.", shorten(q["X-Amz-Algorithm"]))
+		return incomplete("Unsupported AWS 'algorithm': '%s'.", truncate(q["X-Amz-Algorithm"]))
 	}
 	*a = authorization{presigned: true, signature: q[signatureParameter], token: q["X-Amz-Security-Token"], payload: q["X-Amz-Content-Sha256"]}
-	// What the query says no header may say again: X-Amz-Date in the query and another in a header, for example.
+	// Reject parameters that also appear as headers, such as two conflicting X-Amz-Date values.
 	for name := range q {
-		if _, again := r.Header[http.CanonicalHeaderKey(name)]; again {
-			return incomplete("'%s' is in the query string and among the headers.", shorten(name))
+		if _, duplicated := r.Header[http.CanonicalHeaderKey(name)]; duplicated {
+			return incomplete("'%s' is in the query string and among the headers.", truncate(name))
 		}
 	}
 	if announced, once := single(r, "X-Amz-Content-Sha256"); !once {
@@ -81,11 +81,11 @@ func (a *authorization) readPresigned(r *http.Request, q query) *kmsapi.Fault {
 	} else if announced != "" {
 		a.payload = announced
 	}
-	if fault := a.readCredential(q["X-Amz-Credential"]); fault != nil {
-		return fault
+	if apiErr := a.readCredential(q["X-Amz-Credential"]); apiErr != nil {
+		return apiErr
 	}
-	if fault := a.readSignedHeaders(q["X-Amz-SignedHeaders"], r, "X-Amz-Date"); fault != nil {
-		return fault
+	if apiErr := a.readSignedHeaders(q["X-Amz-SignedHeaders"], r, "X-Amz-Date"); apiErr != nil {
+		return apiErr
 	}
 	if expires, ok := q["X-Amz-Expires"]; ok {
 		seconds, err := strconv.ParseUint(expires, 10, 32)

@@ -17,7 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 )
 
-// presigned is a request as aws-sdk-go-v2 signs it in its query.
+// presigned returns a request presigned by aws-sdk-go-v2.
 func presigned(t testing.TB, token, body string, change func(*http.Request)) *http.Request {
 	t.Helper()
 	r := httptest.NewRequest("POST", "https://kms.us-east-1.localhost:4566/?Action=Say&Word=two%20words&X-Amz-Expires=900", strings.NewReader(body))
@@ -46,7 +46,7 @@ func TestPresigned(t *testing.T) {
 		name, token string
 		after       time.Duration
 		change      func(*http.Request)
-		want        string // of the fault; empty: accepted
+		want        string // error prefix; empty if the request is accepted
 	}{
 		{name: "plain"},
 		{name: "with a session token", token: "token"},
@@ -65,16 +65,16 @@ func TestPresigned(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			const body = "x=1"
 			r := presigned(t, tt.token, body, tt.change)
-			_, fault := verifier("", exampleTime.Add(tt.after)).Verify(r, []byte(body))
-			if tt.want == "" && fault != nil || tt.want != "" && (fault == nil || !strings.HasPrefix(fault.Error(), tt.want)) {
-				t.Errorf("got  %v\nwant %s\n%s", fault, tt.want, r.URL)
+			_, apiErr := verifier("", exampleTime.Add(tt.after)).Verify(r, []byte(body))
+			if tt.want == "" && apiErr != nil || tt.want != "" && (apiErr == nil || !strings.HasPrefix(apiErr.Error(), tt.want)) {
+				t.Errorf("got  %v\nwant %s\n%s", apiErr, tt.want, r.URL)
 			}
 		})
 	}
 }
 
-// Whatever is changed of a presigned request, it is no longer signed.
-func TestPresignedAndChanged(t *testing.T) {
+// Any modification of a presigned request invalidates it.
+func TestPresignedTampering(t *testing.T) {
 	edit := func(old, replacement string) func(*http.Request) {
 		return func(r *http.Request) {
 			if !strings.Contains(r.URL.RawQuery, old) {
@@ -115,20 +115,20 @@ func TestPresignedAndChanged(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r := presigned(t, "", "x=1", nil)
 			tt.change(r)
-			_, fault := verifier("", exampleTime).Verify(r, []byte("x=1"))
-			if fault == nil || !strings.HasPrefix(fault.Error(), tt.want) {
-				t.Errorf("got  %v\nwant %s", fault, tt.want)
+			_, apiErr := verifier("", exampleTime).Verify(r, []byte("x=1"))
+			if apiErr == nil || !strings.HasPrefix(apiErr.Error(), tt.want) {
+				t.Errorf("got  %v\nwant %s", apiErr, tt.want)
 			}
 		})
 	}
 	r := presigned(t, "", "x=1", nil)
-	if _, fault := verifier("", exampleTime).Verify(r, []byte("x=2")); fault == nil || fault.Error() != mismatch {
-		t.Errorf("another body: %v", fault)
+	if _, apiErr := verifier("", exampleTime).Verify(r, []byte("x=2")); apiErr == nil || apiErr.Error() != mismatch {
+		t.Errorf("another body: %v", apiErr)
 	}
 }
 
-// The published test suite of Signature Version 4, the part that is signed in the query.
-func TestQueriesOfThePublishedSuite(t *testing.T) {
+// Presigned test vectors from the published AWS SigV4 test suite.
+func TestPublishedPresignedExamples(t *testing.T) {
 	const unreserved = "-._~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	for name, tt := range map[string]struct{ query, signature string }{
 		"get-vanilla-utf8-query":       {"\u1234=bar", "0bdd809b1519ac4f0c1dc3540e2cc46bd0c7f778eda408b2ebf3b913d21ff600"},
@@ -141,15 +141,15 @@ func TestQueriesOfThePublishedSuite(t *testing.T) {
 				"X-Amz-Algorithm": {algorithm}, "X-Amz-Credential": {exampleID + "/20150830/us-east-1/service/aws4_request"},
 				"X-Amz-Date": {"20150830T123600Z"}, "X-Amz-SignedHeaders": {"host"}, "X-Amz-Expires": {"3600"}, "X-Amz-Signature": {tt.signature},
 			}.Encode()
-			if _, fault := verifier("service", exampleTime).Verify(r, nil); fault != nil {
-				t.Error(fault)
+			if _, apiErr := verifier("service", exampleTime).Verify(r, nil); apiErr != nil {
+				t.Error(apiErr)
 			}
 		})
 	}
 }
 
-// botocore is an independent signer of both forms.
-func TestRequestsOfBotocore(t *testing.T) {
+// botocore serves as an independent implementation of both header and query signing.
+func TestBotocoreSignatures(t *testing.T) {
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		t.Skip("no python3 on this machine")
@@ -190,10 +190,10 @@ for k, v in p.headers.items():
 					r.Header.Set(name, value)
 				}
 				v := verifier("", time.Now())
-				if _, fault := v.Verify(r, body); fault != nil {
-					t.Fatalf("%v\n%s", fault, out)
+				if _, apiErr := v.Verify(r, body); apiErr != nil {
+					t.Fatalf("%v\n%s", apiErr, out)
 				}
-				if _, fault := v.Verify(r, append(body, ' ')); fault == nil {
+				if _, apiErr := v.Verify(r, append(body, ' ')); apiErr == nil {
 					t.Error("another body is accepted")
 				}
 			})
@@ -201,7 +201,7 @@ for k, v in p.headers.items():
 	}
 }
 
-// Whatever a query says, nothing but the original one is accepted.
+// FuzzPresigned checks that only queries equivalent to the signed one are accepted.
 func FuzzPresigned(f *testing.F) {
 	const body = "x=1"
 	good := presigned(f, "", body, nil)
@@ -214,13 +214,13 @@ func FuzzPresigned(f *testing.F) {
 	f.Fuzz(func(t *testing.T, raw string, sent []byte) {
 		r := good.Clone(context.Background())
 		r.URL.RawQuery = raw
-		_, fault := v.Verify(r, sent)
+		_, apiErr := v.Verify(r, sent)
 		ScopeRegion(r)
 		ScopeService(r)
 		switch {
-		case fault != nil && len(fault.Message) > 2048:
-			t.Errorf("a message of %d bytes", len(fault.Message))
-		case fault == nil && (string(sent) != body || canonicalQuery(raw, true) != want):
+		case apiErr != nil && len(apiErr.Message) > 2048:
+			t.Errorf("a message of %d bytes", len(apiErr.Message))
+		case apiErr == nil && (string(sent) != body || canonicalQuery(raw, true) != want):
 			t.Errorf("accepted %q with %q", raw, sent)
 		}
 	})

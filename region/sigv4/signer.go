@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A Signer signs requests to a service that knows its access key. Its fields are not changed after first use.
+// A Signer signs outgoing requests with SigV4. Do not modify its fields after first use.
 type Signer struct {
 	AccessKeyID, Secret string
 	Region, Service     string
@@ -16,8 +16,8 @@ type Signer struct {
 	keys keyCache
 }
 
-// Sign signs r, which has this body, for now. It covers method, host, path, query and body, and of the headers that r has by then those
-// that begin with x-amz-.
+// Sign sets the X-Amz-Date and Authorization headers of r. The signature covers the method, host,
+// path, query, body and all x-amz-* headers already set.
 func (s *Signer) Sign(r *http.Request, body []byte, now time.Time) {
 	stamp := now.UTC().Format(basicTime)
 	r.Header.Set("X-Amz-Date", stamp)

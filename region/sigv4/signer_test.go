@@ -11,7 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 )
 
-// TestSigner signs as AWS's SDK does, and as Verifier wants it.
+// TestSigner checks that Signer matches the AWS SDK and is accepted by Verifier.
 func TestSigner(t *testing.T) {
 	const body = `{"a":1}`
 	request := func() *http.Request {
@@ -31,10 +31,10 @@ func TestSigner(t *testing.T) {
 		t.Errorf("got  %s\nwant %s, %v", got, want, err)
 	}
 	v := verifier("kms-xks-proxy", exampleTime.Add(4*time.Minute))
-	if _, fault := v.Verify(ours, []byte(body)); fault != nil {
-		t.Error(fault)
+	if _, apiErr := v.Verify(ours, []byte(body)); apiErr != nil {
+		t.Error(apiErr)
 	}
-	if _, fault := v.Verify(ours, []byte(strings.ToUpper(body))); fault == nil {
+	if _, apiErr := v.Verify(ours, []byte(strings.ToUpper(body))); apiErr == nil {
 		t.Error("another body is accepted")
 	}
 }

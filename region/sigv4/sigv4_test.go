@@ -18,7 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// The caller and the moment of AWS's published examples.
+// Credentials from the published AWS examples.
 const (
 	exampleID     = "AKIDEXAMPLE"
 	exampleSecret = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY"
@@ -86,9 +86,9 @@ func TestPublishedExamples(t *testing.T) {
 				r.Header.Add(h[0], h[1])
 			}
 			r.Header.Set("Authorization", fmt.Sprintf("AWS4-HMAC-SHA256 Credential=%s/20150830/us-east-1/%s/aws4_request, SignedHeaders=%s, Signature=%s", exampleID, tt.service, tt.signed, tt.signature))
-			got, fault := verifier(tt.service, exampleTime).Verify(r, []byte(tt.body))
-			if fault != nil {
-				t.Fatal(fault)
+			got, apiErr := verifier(tt.service, exampleTime).Verify(r, []byte(tt.body))
+			if apiErr != nil {
+				t.Fatal(apiErr)
 			}
 			if got.Caller.Account != "111122223333" || got.Region != "us-east-1" {
 				t.Errorf("signed by %v", got)
@@ -97,7 +97,7 @@ func TestPublishedExamples(t *testing.T) {
 	}
 }
 
-// signed is a request as aws-sdk-go-v2 signs it.
+// signed returns a request signed by aws-sdk-go-v2.
 func signed(t testing.TB, id, token, region, service string, at time.Time, body string, change func(*http.Request)) *http.Request {
 	t.Helper()
 	r := httptest.NewRequest("POST", "https://kms.us-east-1.localhost:4566/", strings.NewReader(body))
@@ -114,7 +114,7 @@ func signed(t testing.TB, id, token, region, service string, at time.Time, body 
 	return r
 }
 
-func TestRequestsOfTheSDKSigner(t *testing.T) {
+func TestSDKSignatures(t *testing.T) {
 	v := verifier("", exampleTime)
 	for _, tt := range []struct {
 		name, id, token string
@@ -139,10 +139,10 @@ func TestRequestsOfTheSDKSigner(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			body := `{"KeyId":"k"}`
 			r := signed(t, tt.id, tt.token, "us-east-1", "kms", tt.at, body, tt.change)
-			if _, fault := v.Verify(r, []byte(body)); fault != nil {
-				t.Fatalf("%v\n%s", fault, appendCanonical(nil, r, &authorization{signedHeaders: "host"}, ""))
+			if _, apiErr := v.Verify(r, []byte(body)); apiErr != nil {
+				t.Fatalf("%v\n%s", apiErr, appendCanonical(nil, r, &authorization{signedHeaders: "host"}, ""))
 			}
-			if _, fault := v.Verify(r, []byte(body+" ")); fault == nil {
+			if _, apiErr := v.Verify(r, []byte(body+" ")); apiErr == nil {
 				t.Error("another body is accepted")
 			}
 		})
@@ -151,7 +151,7 @@ func TestRequestsOfTheSDKSigner(t *testing.T) {
 
 const mismatch = "InvalidSignatureException: The request signature we calculated does not match the signature you provided. Check your AWS Secret Access Key and signing method. Consult the service documentation for details."
 
-func TestRefusals(t *testing.T) {
+func TestRejections(t *testing.T) {
 	header := func(name, value string) func(*http.Request) {
 		return func(r *http.Request) { r.Header.Set(name, value) }
 	}
@@ -228,15 +228,15 @@ func TestRefusals(t *testing.T) {
 			if tt.tampers != nil {
 				tt.tampers(r)
 			}
-			got, fault := verifier("", exampleTime).Verify(r, []byte("{}"))
-			if fault == nil {
+			got, apiErr := verifier("", exampleTime).Verify(r, []byte("{}"))
+			if apiErr == nil {
 				t.Fatal("accepted")
 			}
-			if fault.Error() != tt.want {
-				t.Errorf("got  %s\nwant %s", fault, tt.want)
+			if apiErr.Error() != tt.want {
+				t.Errorf("got  %s\nwant %s", apiErr, tt.want)
 			}
-			if fault.StatusCode() != 400 || got != (Signed{}) {
-				t.Errorf("refused with status %d, and yet signed by %v", fault.StatusCode(), got)
+			if apiErr.StatusCode() != 400 || got != (Signed{}) {
+				t.Errorf("refused with status %d, and yet signed by %v", apiErr.StatusCode(), got)
 			}
 		})
 	}
@@ -256,7 +256,8 @@ func orTime(at time.Time) time.Time {
 	return at
 }
 
-// The Date header serves where there is no X-Amz-Date; the SDK never does this, so it is signed here.
+// The Date header is used if X-Amz-Date is absent. The SDK never sends such a request, so the test
+// signs it directly.
 func TestDateHeader(t *testing.T) {
 	r := httptest.NewRequest("POST", "/", nil)
 	r.Header.Set("Date", exampleTime.Format(http.TimeFormat))
@@ -264,13 +265,13 @@ func TestDateHeader(t *testing.T) {
 	key := signingScope{exampleSecret, a.date, a.region, a.service}.derive()
 	signature := string(sign(key, r, a, hexOf(sha256.Sum256(nil))))
 	r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=AKIDEXAMPLE/20150830/us-east-1/kms/aws4_request,SignedHeaders=date;host,Signature="+signature)
-	if _, fault := verifier("", exampleTime).Verify(r, nil); fault != nil {
-		t.Fatal(fault)
+	if _, apiErr := verifier("", exampleTime).Verify(r, nil); apiErr != nil {
+		t.Fatal(apiErr)
 	}
 }
 
-// curl is an independent signer, and it goes through Go's HTTP server.
-func TestRequestsOfCurl(t *testing.T) {
+// curl serves as an independent signer, and exercises header handling in net/http.
+func TestCurlSignatures(t *testing.T) {
 	curl, err := exec.LookPath("curl")
 	if err != nil {
 		t.Skip("no curl on this machine")
@@ -280,13 +281,13 @@ func TestRequestsOfCurl(t *testing.T) {
 	}
 	v := &Verifier{Credentials: Development("aws"), Now: time.Now, Regions: func(region string) bool { return region == "eu-west-1" }}
 	var by Signed
-	var fault *kmsapi.Fault
+	var apiErr *kmsapi.Fault
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var body bytes.Buffer
 		if _, err := body.ReadFrom(r.Body); err != nil {
 			t.Error(err)
 		}
-		by, fault = v.Verify(r, body.Bytes())
+		by, apiErr = v.Verify(r, body.Bytes())
 	}))
 	defer server.Close()
 	out, err := exec.Command(curl, "-sS", "-q", "--noproxy", "*", "--aws-sigv4", "aws:amz:eu-west-1:kms", "--user", "111122223333:test",
@@ -294,8 +295,8 @@ func TestRequestsOfCurl(t *testing.T) {
 	if err != nil {
 		t.Fatalf("curl: %v: %s", err, out)
 	}
-	if fault != nil {
-		t.Fatal(fault)
+	if apiErr != nil {
+		t.Fatal(apiErr)
 	}
 	if by.Caller.ARN != "arn:aws:iam::111122223333:root" {
 		t.Errorf("signed by %v", by)
@@ -344,7 +345,7 @@ func TestKeyCacheIsBounded(t *testing.T) {
 	r, a := httptest.NewRequest("GET", "/", nil), new(authorization)
 	for i := range maxKeys + 10 {
 		s := signingScope{secret: fmt.Sprint(i), date: "20150830"}
-		if first, again := c.get(s), c.get(s); first != again || !bytes.Equal(sign(first, r, a, ""), sign(s.derive(), r, a, "")) {
+		if first, duplicated := c.get(s), c.get(s); first != duplicated || !bytes.Equal(sign(first, r, a, ""), sign(s.derive(), r, a, "")) {
 			t.Fatal("the cache changes keys")
 		}
 	}
@@ -353,8 +354,8 @@ func TestKeyCacheIsBounded(t *testing.T) {
 	}
 }
 
-// Whatever is changed in the header, the date, the operation or the body, nothing but the original
-// signature over the original values is accepted.
+// FuzzVerify mutates the Authorization header, date, operation and body, and checks that only the
+// originally signed values are accepted.
 func FuzzVerify(f *testing.F) {
 	const body, target = `{"KeyId":"k"}`, "TrentService.DescribeKey"
 	good := signed(f, exampleID, "", "us-east-1", "kms", exampleTime, body, nil)
@@ -372,11 +373,11 @@ func FuzzVerify(f *testing.F) {
 		r.Header.Set("Authorization", header)
 		r.Header.Set("X-Amz-Date", stamp)
 		r.Header.Set("X-Amz-Target", operation)
-		_, fault := v.Verify(r, sent)
+		_, apiErr := v.Verify(r, sent)
 		ScopeRegion(r)
-		if fault != nil {
-			if len(fault.Message) > 2048 {
-				t.Errorf("a message of %d bytes", len(fault.Message))
+		if apiErr != nil {
+			if len(apiErr.Message) > 2048 {
+				t.Errorf("a message of %d bytes", len(apiErr.Message))
 			}
 			return
 		}
@@ -392,30 +393,30 @@ func BenchmarkVerify(b *testing.B) {
 	v := verifier("", exampleTime)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, fault := v.Verify(r, body); fault != nil {
-			b.Fatal(fault)
+		if _, apiErr := v.Verify(r, body); apiErr != nil {
+			b.Fatal(apiErr)
 		}
 	}
 }
 
-// A parameter that comes twice is refused, whether or not it counts and whatever its value.
+// A repeated Authorization parameter is rejected, even if it is empty or unrecognized.
 func TestRepeatedParameters(t *testing.T) {
 	for _, list := range []string{"Credential=a, Credential=b", "Credential=, Credential=b", "Other=a, Other=b"} {
-		if _, fault := readParameters(list); fault == nil || !strings.Contains(fault.Message, "repeats the") {
-			t.Errorf("%s: %v", list, fault)
+		if _, apiErr := readParameters(list); apiErr == nil || !strings.Contains(apiErr.Message, "repeats the") {
+			t.Errorf("%s: %v", list, apiErr)
 		}
 	}
 }
 
-// TestAttackPlusInAQuery changes a signed + into a raw one, which later readers of the query take for a blank.
-func TestAttackPlusInAQuery(t *testing.T) {
+// TestAttackPlusInQuery replaces a signed %2B with a literal +, which net/url decodes as a space.
+func TestAttackPlusInQuery(t *testing.T) {
 	v := verifier("", exampleTime)
 	r := signed(t, exampleID, "", "us-east-1", "kms", exampleTime, "", func(r *http.Request) { r.URL.RawQuery = "RoleSessionName=a%2Bb" })
-	if _, fault := v.Verify(r, nil); fault != nil {
-		t.Fatal(fault)
+	if _, apiErr := v.Verify(r, nil); apiErr != nil {
+		t.Fatal(apiErr)
 	}
 	r.URL.RawQuery = "RoleSessionName=a+b"
-	if _, fault := v.Verify(r, nil); fault == nil || fault.Code != "InvalidSignatureException" {
-		t.Errorf("a blank passes for a +: %v", fault)
+	if _, apiErr := v.Verify(r, nil); apiErr == nil || apiErr.Code != "InvalidSignatureException" {
+		t.Errorf("a blank passes for a +: %v", apiErr)
 	}
 }

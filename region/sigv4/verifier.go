@@ -14,7 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Skew is how far a request's date may be from the verifier's clock, either way.
+// Skew is the maximum allowed difference between a request's timestamp and the verifier's clock.
 const Skew = 5 * time.Minute
 
 const (
@@ -23,72 +23,73 @@ const (
 	basicTime  = "20060102T150405Z"
 )
 
-// Errors of looking up a credential. Others are as ErrUnknown to the caller.
+// Errors returned by Verifier.Credentials. Any other error is treated as ErrUnknown.
 var (
 	ErrUnknown = errors.New("unknown access key or session token")
 	ErrExpired = errors.New("expired session token")
 )
 
-// A Credential is what belongs to an access key id.
+// A Credential is the secret and identity associated with an access key ID.
 type Credential struct {
 	Secret    string
 	Principal kmsapi.Principal
-	Identity  kmsapi.Identity // nil: nothing is known but the Principal
-	// Unverified says that the caller is believed: the signature need not fit.
+	Identity  kmsapi.Identity // nil if only the Principal is known
+	// Unverified skips the signature comparison for this credential.
 	Unverified bool
 }
 
-// Signed is what a signature says.
+// Signed describes an authenticated request.
 type Signed struct {
 	Caller   kmsapi.Principal
 	Identity kmsapi.Identity
 	Region   string
-	// Signature is the hexadecimal signature, made At. Empty: none was checked, or the request is a presigned one, which may be sent
-	// as often as its maker likes.
+	// Signature is the hex signature and At is its timestamp. Both are zero if the signature was
+	// not compared, or if the request is presigned and may therefore be replayed legitimately.
 	Signature string
 	At        time.Time
-	BodyHash  [sha256.Size]byte // of the body
+	BodyHash  [sha256.Size]byte
 }
 
-// A Verifier verifies requests. Its fields are set before first use and not changed after.
+// A Verifier verifies SigV4 signatures. Do not modify its fields after first use.
 type Verifier struct {
-	// Credentials finds the credential of an access key id, with the session token that came with it; empty: none
-	// did. A lasting access key must come without one.
+	// Credentials looks up an access key ID and its session token, which is empty if none was sent.
+	// It must reject a token sent with a long-term key.
 	Credentials func(accessKeyID, token string, now time.Time) (Credential, error)
-	// Now is the wall clock: clients sign with real time.
+	// Now returns real wall-clock time, which clients sign with, rather than adjustable Region
+	// time.
 	Now func() time.Time
-	// Regions reports whether a Region is served here.
+	// Regions reports whether this server accepts requests signed for a Region.
 	Regions func(region string) bool
-	// Service is the name that requests are signed for; empty means kms.
+	// Service is the service name required in the credential scope. The default is "kms".
 	Service string
 
 	keys keyCache
 }
 
-// Verify returns the signer of r, with its body, and the Region that it was signed for; or why that cannot be told.
+// Verify authenticates r and its body, and returns the signer and the Region it was signed for.
 //
-// What the signature does not cover beyond the package's promise are headers outside x-amz-* that
-// the signer did not list. They may steer how a call is served, never what it may do.
+// Headers other than x-amz-* are unauthenticated unless the signer listed them. They may affect how
+// a request is served, but must not grant permissions.
 func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Fault) {
 	a := new(authorization)
-	if fault := a.read(r); fault != nil {
-		return Signed{}, fault
+	if apiErr := a.read(r); apiErr != nil {
+		return Signed{}, apiErr
 	}
-	if fault := v.checkScope(a); fault != nil {
-		return Signed{}, fault
+	if apiErr := v.checkScope(a); apiErr != nil {
+		return Signed{}, apiErr
 	}
 	now := v.Now().UTC()
-	credential, fault := v.credential(a, now)
-	if fault != nil {
-		return Signed{}, fault
+	credential, apiErr := v.credential(a, now)
+	if apiErr != nil {
+		return Signed{}, apiErr
 	}
-	if fault := a.checkDate(now); fault != nil {
-		return Signed{}, fault
+	if apiErr := a.checkDate(now); apiErr != nil {
+		return Signed{}, apiErr
 	}
 	sum := sha256.Sum256(body)
 	payload := hexOf(sum)
-	if fault := a.checkPayload(payload); fault != nil {
-		return Signed{}, fault
+	if apiErr := a.checkPayload(payload); apiErr != nil {
+		return Signed{}, apiErr
 	}
 	signed := Signed{Caller: credential.Principal, Identity: credential.Identity, Region: a.region, BodyHash: sum}
 	if credential.Unverified {
@@ -99,17 +100,17 @@ func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Fault) 
 		return Signed{}, kmsapi.Errorf(kmsapi.InvalidSignatureException, "The request signature we calculated does not match the signature you provided. Check your AWS Secret Access Key and signing method. Consult the service documentation for details.")
 	}
 	if !a.presigned {
-		signed.Signature, signed.At = a.signature, a.at
+		signed.Signature, signed.At = a.signature, a.signedAt
 	}
 	return signed, nil
 }
 
-// root is the target of nearly every call. It must not be changed.
-var root = &url.URL{Path: "/"}
+// rootURL is shared by requests without a query string. It is read-only.
+var rootURL = &url.URL{Path: "/"}
 
-// VerifyCall is Verify for a request that was taken off its transport.
+// VerifyCall is like Verify for a raw "POST /" request, such as one forwarded by another node.
 func (v *Verifier) VerifyCall(raw kmsapi.Raw) (Signed, *kmsapi.Fault) {
-	r := http.Request{Method: http.MethodPost, URL: root, Host: raw.Host, Header: raw.Header, ContentLength: int64(len(raw.Body))}
+	r := http.Request{Method: http.MethodPost, URL: rootURL, Host: raw.Host, Header: raw.Header, ContentLength: int64(len(raw.Body))}
 	if raw.Query != "" {
 		r.URL = &url.URL{Path: "/", RawQuery: raw.Query}
 	}
@@ -150,7 +151,7 @@ func unrecognized() *kmsapi.Fault {
 	return kmsapi.Errorf(kmsapi.UnrecognizedClientException, "The security token included in the request is invalid.")
 }
 
-// checkDate compares the request's time with this moment.
+// checkDate checks that the signature is currently valid and matches the credential scope's date.
 func (a *authorization) checkDate(now time.Time) *kmsapi.Fault {
 	window := Skew
 	if a.validFor != 0 {
@@ -158,26 +159,26 @@ func (a *authorization) checkDate(now time.Time) *kmsapi.Fault {
 	}
 	oldest, newest := now.Add(-window), now.Add(Skew)
 	switch {
-	case a.at.Before(oldest.Truncate(time.Second)):
-		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "Signature expired: %s is now earlier than %s (%s - %s)", a.stamp, oldest.Format(basicTime), now.Format(basicTime), minutes(window))
-	case a.at.After(newest):
+	case a.signedAt.Before(oldest.Truncate(time.Second)):
+		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "Signature expired: %s is now earlier than %s (%s - %s)", a.stamp, oldest.Format(basicTime), now.Format(basicTime), formatWindow(window))
+	case a.signedAt.After(newest):
 		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "Signature not yet current: %s is still later than %s (%s + 5 min.)", a.stamp, newest.Format(basicTime), now.Format(basicTime))
 	case a.date != a.stamp[:8]:
-		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "Date in Credential scope does not match YYYYMMDD from ISO-8601 version of date from HTTP: '%s' != '%s', from '%s'.", shorten(a.date), a.stamp[:8], a.stamp)
+		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "Date in Credential scope does not match YYYYMMDD from ISO-8601 version of date from HTTP: '%s' != '%s', from '%s'.", truncate(a.date), a.stamp[:8], a.stamp)
 	}
 	return nil
 }
 
-// minutes writes a time as AWS does where it is whole minutes.
-func minutes(d time.Duration) string {
+// formatWindow formats a validity period as in AWS error messages.
+func formatWindow(d time.Duration) string {
 	if d%time.Minute == 0 {
 		return strconv.Itoa(int(d/time.Minute)) + " min."
 	}
 	return strconv.Itoa(int(d/time.Second)) + " sec."
 }
 
-// checkPayload compares the hash that a client may announce with that of the body. A body that no signature covers is
-// refused in each of its forms: these services, unlike AWS's object store, have bodies that say what to do.
+// checkPayload checks X-Amz-Content-Sha256, if present, against the body's hash. It rejects
+// unsigned and streaming payloads because, unlike in S3, the body determines what the request does.
 func (a *authorization) checkPayload(payload string) *kmsapi.Fault {
 	switch {
 	case a.payload == "UNSIGNED-PAYLOAD" || strings.HasPrefix(a.payload, "STREAMING-"):

@@ -11,21 +11,21 @@ import (
 	"github.com/meridian-kms/meridian/region/sessions"
 )
 
-// namespace is that of the service's answers.
+// namespace is the XML namespace of STS responses.
 const namespace = "https://sts.amazonaws.com/doc/2011-06-15/"
 
-// result is what an operation answers with.
-type result interface{ named(requestID string) any }
+// result is an operation's output, which can wrap itself in a response envelope.
+type result interface{ envelope(requestID string) any }
 
-// response is the frame of an answer.
+// response is the XML envelope of a successful response.
 type response[T any] struct {
 	XMLName   xml.Name
 	Result    T
 	RequestID string `xml:"ResponseMetadata>RequestId"`
 }
 
-// framed names an answer after its operation.
-func framed[T any](operation, requestID string, result T) any {
+// newResponse wraps result in an envelope element named after the operation.
+func newResponse[T any](operation, requestID string, result T) any {
 	return response[T]{XMLName: xml.Name{Space: namespace, Local: operation + "Response"}, Result: result, RequestID: requestID}
 }
 
@@ -36,14 +36,14 @@ type getCallerIdentity struct {
 	Account string
 }
 
-func (x *getCallerIdentity) named(id string) any { return framed("GetCallerIdentity", id, x) }
+func (x *getCallerIdentity) envelope(id string) any { return newResponse("GetCallerIdentity", id, x) }
 
 type getSessionToken struct {
 	XMLName     xml.Name `xml:"GetSessionTokenResult"`
 	Credentials credentials
 }
 
-func (x *getSessionToken) named(id string) any { return framed("GetSessionToken", id, x) }
+func (x *getSessionToken) envelope(id string) any { return newResponse("GetSessionToken", id, x) }
 
 type assumeRole struct {
 	XMLName         xml.Name `xml:"AssumeRoleResult"`
@@ -56,9 +56,9 @@ type assumeRole struct {
 	PackedPolicySize *int `xml:",omitempty"`
 }
 
-func (x *assumeRole) named(id string) any { return framed("AssumeRole", id, x) }
+func (x *assumeRole) envelope(id string) any { return newResponse("AssumeRole", id, x) }
 
-// credentials are those of a session, in plain: the answer is the one place for them.
+// credentials holds session credentials in plaintext. It must be used only in responses.
 type credentials struct {
 	AccessKeyID     string `xml:"AccessKeyId"`
 	SecretAccessKey string
@@ -66,12 +66,12 @@ type credentials struct {
 	Expiration      string
 }
 
-func shown(s sessions.Issued) credentials {
+func revealCredentials(s sessions.Issued) credentials {
 	return credentials{s.AccessKeyID, s.Secret.Reveal(), s.Token, s.Expires.Format(time.RFC3339)}
 }
 
-// fault is the frame of a refusal.
-type fault struct {
+// errorResponse is the XML envelope of an error.
+type errorResponse struct {
 	XMLName   xml.Name `xml:"https://sts.amazonaws.com/doc/2011-06-15/ ErrorResponse"`
 	Type      string   `xml:"Error>Type"`
 	Code      string   `xml:"Error>Code"`
@@ -79,17 +79,17 @@ type fault struct {
 	RequestID string   `xml:"RequestId"`
 }
 
-// Refuse answers with a fault.
+// WriteError writes an API error in the STS XML format.
 func Refuse(w http.ResponseWriter, requestID string, f *kmsapi.Fault) {
-	out := fault{Type: "Sender", Code: f.Code, Message: f.Message, RequestID: requestID}
+	out := errorResponse{Type: "Sender", Code: f.Code, Message: f.Message, RequestID: requestID}
 	if f.StatusCode() >= http.StatusInternalServerError {
 		out.Type = "Receiver"
 	}
 	write(w, requestID, f.StatusCode(), out)
 }
 
-// translated gives a fault the name and status that it has in this protocol.
-func translated(f *kmsapi.Fault) *kmsapi.Fault {
+// toSTSError maps a KMS error code and HTTP status to their STS equivalents.
+func toSTSError(f *kmsapi.Fault) *kmsapi.Fault {
 	code, status := f.Code, f.Status
 	switch f.Code {
 	case kmsapi.InvalidSignatureException:
@@ -108,7 +108,7 @@ func translated(f *kmsapi.Fault) *kmsapi.Fault {
 	return &kmsapi.Fault{Code: code, Message: f.Message, Status: status}
 }
 
-// write sends XML.
+// write sends v as an XML response.
 func write(w http.ResponseWriter, requestID string, status int, v any) {
 	body, err := xml.Marshal(v)
 	if err != nil {
@@ -120,5 +120,5 @@ func write(w http.ResponseWriter, requestID string, status int, v any) {
 	header.Set("Cache-Control", "no-store")
 	header.Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(status)
-	_, _ = w.Write(body) // an error means that the caller left
+	_, _ = w.Write(body) // fails only if the client has disconnected
 }

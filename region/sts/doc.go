@@ -1,13 +1,14 @@
-// Package sts serves GetCallerIdentity, AssumeRole and GetSessionToken of AWS's Security Token Service, at the same addresses as the
-// key service.
+// Package sts serves the AWS Security Token Service (STS) operations GetCallerIdentity, AssumeRole
+// and GetSessionToken on the same endpoints as the KMS API.
 //
-//	h := sts.New(sts.Config{Verifier: verifier, Sessions: keeper, Partition: "aws", …})
-//	if sts.Claims(r) { h.ServeHTTP(w, r) }
+//	h := sts.New(sts.Config{Verifier: verifier, Sessions: store, Partition: "aws", …})
+//	if sts.Matches(r) { h.ServeHTTP(w, r) }
 //
-// Every request, however malformed, gets an answer in XML that AWS's SDKs understand. A caller gets a role only if the role's trust
-// policy and the caller's own policies allow it. Sessions work at every node of every Region. No log line or error holds a secret.
+// Every request, however malformed, gets an XML response that AWS SDKs can parse. Assuming a role
+// requires permission from the role's trust policy and the caller's own policies. Session
+// credentials are valid on every node in every Region. Secrets never appear in logs or errors.
 //
-// Federation with other identity providers and second factors are not supported.
+// Identity federation and MFA are not supported.
 //
-// Many goroutines may use a Handler. It starts none.
+// A Handler is safe for concurrent use and starts no goroutines.
 package sts

@@ -14,18 +14,18 @@ import (
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// Service is the name that requests are signed for.
+// Service is the SigV4 service name of STS.
 const Service = "sts"
 
-// GlobalRegion is the Region that clients sign for which know only the service's one global endpoint.
+// GlobalRegion is the signing Region of clients that use the global STS endpoint.
 const GlobalRegion = "us-east-1"
 
-// maxBody bounds a request's body in bytes: a session policy, fifty tags and their encoding are far less.
+// maxBody is the request body limit in bytes. It easily fits a session policy and 50 tags.
 const maxBody = 128 << 10
 
-// Config is what a Handler needs.
+// Config configures a Handler.
 type Config struct {
-	// Verifier verifies signatures for Service.
+	// Verifier verifies signatures scoped to the "sts" service.
 	Verifier interface {
 		Verify(r *http.Request, body []byte) (sigv4.Signed, *kmsapi.Fault)
 	}
@@ -35,31 +35,32 @@ type Config struct {
 	RequestID func() string
 	Now       func() time.Time
 	Logger    *slog.Logger
-	// Observe is called with each call before it is answered, unless it is nil. It must not block.
+	// Observe, if set, is called with each request's outcome before the response is written. It
+	// must not block.
 	Observe func(Outcome)
 }
 
-// An Outcome is what became of a call.
+// An Outcome describes a completed STS request, for auditing.
 type Outcome struct {
 	Operation, RequestID string
-	Caller               *identity.Caller // nil: the signature does not hold
+	Caller               *identity.Caller // nil if authentication failed
 	SourceIP, UserAgent  string
-	Role                 *identity.AssumeRole // the request of AssumeRole, once it was read
-	Seconds              int32                // how long the session was asked to last; 0: as usual
-	Issued               *sessions.Issued     // the session that was made; nil: none. It holds a secret
-	Fault                *kmsapi.Fault        // nil: it succeeded
+	Role                 *identity.AssumeRole // parsed AssumeRole input, if any
+	Seconds              int32                // requested session duration; 0 means the default
+	Issued               *sessions.Issued     // the new session, if any; contains its secret key
+	Fault                *kmsapi.Fault        // API error; nil on success
 }
 
-// A Handler serves requests. New makes one.
+// A Handler serves STS requests. Create one with New.
 type Handler struct{ config Config }
 
 var _ http.Handler = (*Handler)(nil)
 
-// New makes a Handler.
+// New returns a Handler with the given configuration.
 func New(config Config) *Handler { return &Handler{config} }
 
-// Claims says whether a request is for this service: it was signed for it, or looks like its protocol and not like
-// that of the key service.
+// Matches reports whether r is an STS request: it is signed for STS, or it is unsigned and uses the
+// AWS query protocol rather than the JSON protocol of KMS.
 func Claims(r *http.Request) bool {
 	switch sigv4.ScopeService(r) {
 	case Service:
@@ -73,29 +74,29 @@ func Claims(r *http.Request) bool {
 // ServeHTTP implements [http.Handler].
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	id := h.config.RequestID()
-	body, unread := awsjson.ReadBody(w, r, maxBody)
-	if unread != nil {
-		Refuse(w, id, unread)
+	body, readErr := awsjson.ReadBody(w, r, maxBody)
+	if readErr != nil {
+		Refuse(w, id, readErr)
 		return
 	}
-	made := Outcome{RequestID: id, SourceIP: sourceIP(r), UserAgent: r.UserAgent()}
-	out, fault := h.answer(r, body, &made)
-	if fault != nil {
-		fault = translated(fault)
+	outcome := Outcome{RequestID: id, SourceIP: sourceIP(r), UserAgent: r.UserAgent()}
+	out, apiErr := h.execute(r, body, &outcome)
+	if apiErr != nil {
+		apiErr = toSTSError(apiErr)
 	}
-	if made.Fault = fault; h.config.Observe != nil {
-		h.config.Observe(made)
+	if outcome.Fault = apiErr; h.config.Observe != nil {
+		h.config.Observe(outcome)
 	}
-	if action := made.Operation; fault != nil {
-		h.config.Logger.Debug("request refused", "request", id, "service", Service, "operation", action, "code", fault.Code)
-		Refuse(w, id, fault)
+	if action := outcome.Operation; apiErr != nil {
+		h.config.Logger.Debug("request refused", "request", id, "service", Service, "operation", action, "code", apiErr.Code)
+		Refuse(w, id, apiErr)
 	} else {
 		h.config.Logger.Debug("request", "request", id, "service", Service, "operation", action)
-		write(w, id, http.StatusOK, out.named(id))
+		write(w, id, http.StatusOK, out.envelope(id))
 	}
 }
 
-// sourceIP is the address at the other end of the connection.
+// sourceIP returns the IP address of the connection's peer.
 func sourceIP(r *http.Request) string {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {
@@ -104,56 +105,56 @@ func sourceIP(r *http.Request) string {
 	return host
 }
 
-// answer verifies a request and carries it out. What it finds out about the call it enters into made.
-func (h *Handler) answer(r *http.Request, body []byte, made *Outcome) (out result, fault *kmsapi.Fault) {
+// execute authenticates and runs a request, filling in outcome as details become known.
+func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out result, apiErr *kmsapi.Fault) {
 	if r.Method != http.MethodPost && r.Method != http.MethodGet || r.URL.Path != "/" && r.URL.Path != "" {
 		return nil, &kmsapi.Fault{Code: "InvalidAction", Message: "Requests are sent to / with GET or POST.", Status: http.StatusNotFound}
 	}
-	signed, fault := h.config.Verifier.Verify(r, body)
-	if fault != nil {
-		return nil, fault
+	signed, apiErr := h.config.Verifier.Verify(r, body)
+	if apiErr != nil {
+		return nil, apiErr
 	}
 	caller, ok := signed.Identity.(*identity.Caller)
 	if !ok {
-		return nil, internal()
+		return nil, internalError()
 	}
-	made.Caller = caller
-	p, fault := readParameters(r, body)
-	if fault != nil {
-		return nil, fault
+	outcome.Caller = caller
+	p, apiErr := readParameters(r, body)
+	if apiErr != nil {
+		return nil, apiErr
 	}
 	if v := p.text("Version"); v != version {
-		return nil, kmsapi.Errorf("NoSuchVersion", "The requested version (%s) is not valid, it must be %s.", clip(v), version)
+		return nil, kmsapi.Errorf("NoSuchVersion", "The requested version (%s) is not valid, it must be %s.", truncate(v), version)
 	}
-	made.Operation = clip(p.text("Action"))
-	switch made.Operation {
+	outcome.Operation = truncate(p.text("Action"))
+	switch outcome.Operation {
 	case "GetCallerIdentity":
 		out = &getCallerIdentity{UserID: caller.Who.UserID, Account: caller.Who.Account, ARN: caller.Who.ARN}
 	case "AssumeRole":
-		out, fault = h.assumeRole(caller, p, made)
+		out, apiErr = h.assumeRole(caller, p, outcome)
 	case "GetSessionToken":
-		out, fault = h.getSessionToken(caller, p, made)
+		out, apiErr = h.getSessionToken(caller, p, outcome)
 	default:
-		fault = kmsapi.Errorf("InvalidAction", "Could not find operation %s for version %s", made.Operation, version)
-		made.Operation = ""
+		apiErr = kmsapi.Errorf("InvalidAction", "Could not find operation %s for version %s", outcome.Operation, version)
+		outcome.Operation = ""
 	}
-	if fault == nil {
-		fault = p.leftOver()
+	if apiErr == nil {
+		apiErr = p.rejectUnused()
 	}
-	return out, fault
+	return out, apiErr
 }
 
-// assumeRole makes a session of a role.
-func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, made *Outcome) (result, *kmsapi.Fault) {
+// assumeRole implements the AssumeRole operation.
+func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Outcome) (result, *kmsapi.Fault) {
 	in := identity.AssumeRole{
 		RoleARN: p.text("RoleArn"), SessionName: p.text("RoleSessionName"), Policy: p.text("Policy"),
 		ExternalID: p.text("ExternalId"), SourceID: p.text("SourceIdentity"),
 		PolicyARNs: p.list("PolicyArns", "arn"), Transitive: p.list("TransitiveTagKeys", ""),
 	}
 	keys, values := p.list("Tags", "Key"), p.list("Tags", "Value")
-	var fault *kmsapi.Fault
-	if in.Seconds, fault = p.seconds(); fault != nil {
-		return nil, fault
+	var apiErr *kmsapi.Fault
+	if in.Seconds, apiErr = p.seconds(); apiErr != nil {
+		return nil, apiErr
 	}
 	if len(keys) != len(values) {
 		return nil, kmsapi.Errorf(identity.ValidationError, "Each of the Tags has a Key and a Value.")
@@ -161,30 +162,30 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, made *Outco
 	for i := range keys {
 		in.Tags = append(in.Tags, identity.Tag{Key: keys[i], Value: values[i]})
 	}
-	if fault := p.noSecondFactor(); fault != nil {
-		return nil, fault
+	if apiErr := p.rejectMFA(); apiErr != nil {
+		return nil, apiErr
 	}
-	if fault := p.leftOver(); fault != nil {
-		return nil, fault
+	if apiErr := p.rejectUnused(); apiErr != nil {
+		return nil, apiErr
 	}
-	made.Role, made.Seconds = &in, in.Seconds
+	outcome.Role, outcome.Seconds = &in, in.Seconds
 	now := h.config.Now()
 	moment := identity.Moment{
 		Partition: h.config.Partition, Region: h.config.Region, Now: now.UnixMilli(), Context: map[string][]string{"aws:SecureTransport": {"true"}},
 	}
-	if made.SourceIP != "" {
-		moment.Context["aws:SourceIp"] = []string{made.SourceIP}
+	if outcome.SourceIP != "" {
+		moment.Context["aws:SourceIp"] = []string{outcome.SourceIP}
 	}
-	session, fault := h.config.Sessions.Directory().AssumeRole(moment, caller, in)
-	if fault != nil {
-		return nil, fault
+	session, apiErr := h.config.Sessions.Directory().AssumeRole(moment, caller, in)
+	if apiErr != nil {
+		return nil, apiErr
 	}
-	issued, fault := h.issue(session, now, in.Seconds, 3600)
-	if fault != nil {
-		return nil, fault
+	issued, apiErr := h.issue(session, now, in.Seconds, 3600)
+	if apiErr != nil {
+		return nil, apiErr
 	}
-	made.Issued = &issued
-	out := &assumeRole{Credentials: shown(issued), SourceIdentity: session.SourceID}
+	outcome.Issued = &issued
+	out := &assumeRole{Credentials: revealCredentials(issued), SourceIdentity: session.SourceID}
 	out.AssumedRoleUser.ARN, out.AssumedRoleUser.ID = issued.Caller.Who.ARN, issued.Caller.Who.UserID
 	if session.Policy != "" || len(session.PolicyNames)+len(session.Tags) > 0 {
 		size := max(1, 100*len(issued.Token)/(4*identity.MaxSessionBytes/3))
@@ -193,44 +194,44 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, made *Outco
 	return out, nil
 }
 
-// getSessionToken makes temporary credentials of a user or a root out of lasting ones.
-func (h *Handler) getSessionToken(caller *identity.Caller, p *parameters, made *Outcome) (result, *kmsapi.Fault) {
-	seconds, fault := p.seconds()
-	if fault == nil {
-		fault = p.noSecondFactor()
+// getSessionToken exchanges the long-term key of an IAM or root user for temporary credentials.
+func (h *Handler) getSessionToken(caller *identity.Caller, p *parameters, outcome *Outcome) (result, *kmsapi.Fault) {
+	seconds, apiErr := p.seconds()
+	if apiErr == nil {
+		apiErr = p.rejectMFA()
 	}
-	if fault == nil {
-		fault = p.leftOver()
+	if apiErr == nil {
+		apiErr = p.rejectUnused()
 	}
-	if fault != nil {
-		return nil, fault
+	if apiErr != nil {
+		return nil, apiErr
 	}
-	made.Seconds = seconds
-	usual, most := int32(43200), int32(129600)
+	outcome.Seconds = seconds
+	defaultSeconds, maxSeconds := int32(43200), int32(129600)
 	switch {
 	case caller.Temporary:
 		return nil, kmsapi.Errorf(identity.AccessDenied, "Cannot call GetSessionToken with session credentials")
 	case caller.IsService():
 		return nil, kmsapi.Errorf(identity.AccessDenied, "Services cannot call GetSessionToken")
 	case caller.IsRoot():
-		usual, most = 3600, 3600
+		defaultSeconds, maxSeconds = 3600, 3600
 	}
-	if seconds != 0 && (seconds < 900 || seconds > most) {
-		return nil, kmsapi.Errorf(identity.ValidationError, "1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: Member must have value between 900 and %d", seconds, most)
+	if seconds != 0 && (seconds < 900 || seconds > maxSeconds) {
+		return nil, kmsapi.Errorf(identity.ValidationError, "1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: Member must have value between 900 and %d", seconds, maxSeconds)
 	}
 	session := &identity.Session{Account: caller.Who.Account, Issuer: caller.AccessKeyID}
-	issued, fault := h.issue(session, h.config.Now(), seconds, usual)
-	if fault != nil {
-		return nil, fault
+	issued, apiErr := h.issue(session, h.config.Now(), seconds, defaultSeconds)
+	if apiErr != nil {
+		return nil, apiErr
 	}
-	made.Issued = &issued
-	return &getSessionToken{Credentials: shown(issued)}, nil
+	outcome.Issued = &issued
+	return &getSessionToken{Credentials: revealCredentials(issued)}, nil
 }
 
-// issue makes a session's credentials.
-func (h *Handler) issue(s *identity.Session, now time.Time, seconds, usual int32) (sessions.Issued, *kmsapi.Fault) {
+// issue creates session credentials valid for seconds, or for defaultSeconds if seconds is 0.
+func (h *Handler) issue(s *identity.Session, now time.Time, seconds, defaultSeconds int32) (sessions.Issued, *kmsapi.Fault) {
 	if seconds == 0 {
-		seconds = usual
+		seconds = defaultSeconds
 	}
 	issued, err := h.config.Sessions.Issue(*s, now, time.Duration(seconds)*time.Second)
 	switch {
@@ -238,11 +239,11 @@ func (h *Handler) issue(s *identity.Session, now time.Time, seconds, usual int32
 		return issued, kmsapi.Errorf(identity.PackedPolicyTooLarge, "The session policies and tags together are too long for a session token.")
 	case err != nil:
 		h.config.Logger.Error("session not made", "err", err)
-		return issued, internal()
+		return issued, internalError()
 	}
 	return issued, nil
 }
 
-func internal() *kmsapi.Fault {
+func internalError() *kmsapi.Fault {
 	return &kmsapi.Fault{Code: "InternalFailure", Message: "The request processing has failed because of an unknown error, exception or failure.", Status: http.StatusInternalServerError}
 }

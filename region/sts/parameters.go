@@ -12,28 +12,28 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// version is that of the service's interface.
+// version is the supported STS API version.
 const version = "2011-06-15"
 
-// Bounds of the parameters.
+// Limits on request parameters.
 const (
 	maxParameters = 300
-	maxMembers    = 60 // of a list; what an operation allows is less
+	maxMembers    = 60 // items per list; operations enforce lower limits
 )
 
-// parameters are those of a request. What no operation asked for is left over.
+// parameters holds a request's form parameters and tracks which ones have been read.
 type parameters struct {
 	values map[string]string
 	used   map[string]bool
 }
 
-// isForm says whether a request's body is a form.
+// isForm reports whether r has a URL-encoded form body.
 func isForm(r *http.Request) bool {
 	t, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	return err == nil && t == "application/x-www-form-urlencoded"
 }
 
-// readParameters takes the parameters out of the query and the body. The signature's own are not among them.
+// readParameters parses parameters from the query string and body, skipping SigV4's X-Amz-* ones.
 func readParameters(r *http.Request, body []byte) (*parameters, *kmsapi.Fault) {
 	p := &parameters{values: map[string]string{}, used: map[string]bool{}}
 	texts := []string{r.URL.RawQuery}
@@ -52,8 +52,8 @@ func readParameters(r *http.Request, body []byte) (*parameters, *kmsapi.Fault) {
 			if strings.HasPrefix(name, "X-Amz-") {
 				continue
 			}
-			if _, twice := p.values[name]; twice || len(values) > 1 {
-				return nil, kmsapi.Errorf("MalformedInput", "The parameter %s is there twice.", clip(name))
+			if _, repeated := p.values[name]; repeated || len(values) > 1 {
+				return nil, kmsapi.Errorf("MalformedInput", "The parameter %s is there twice.", truncate(name))
 			}
 			p.values[name] = values[0]
 		}
@@ -61,13 +61,13 @@ func readParameters(r *http.Request, body []byte) (*parameters, *kmsapi.Fault) {
 	return p, nil
 }
 
-// text returns a parameter, empty if it is not there.
+// text returns a parameter's value, or "" if it is absent, and marks the parameter as used.
 func (p *parameters) text(name string) string {
 	p.used[name] = true
 	return p.values[name]
 }
 
-// list returns the members of a list: List.member.1, or List.member.1.Field.
+// list returns the items of a list encoded as Name.member.N or Name.member.N.Field.
 func (p *parameters) list(name, field string) []string {
 	var list []string
 	for i := 1; i <= maxMembers; i++ {
@@ -80,13 +80,13 @@ func (p *parameters) list(name, field string) []string {
 		}
 		list = append(list, p.text(member))
 	}
-	if _, empty := p.values[name]; empty { // how an empty list is sent
+	if _, empty := p.values[name]; empty { // an empty list is encoded as "Name="
 		p.used[name] = p.values[name] == ""
 	}
 	return list
 }
 
-// seconds is how long a session shall last; 0: as usual.
+// seconds returns the DurationSeconds parameter, or 0 if it is absent.
 func (p *parameters) seconds() (int32, *kmsapi.Fault) {
 	text := p.text("DurationSeconds")
 	if text == "" {
@@ -94,32 +94,33 @@ func (p *parameters) seconds() (int32, *kmsapi.Fault) {
 	}
 	n, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || n < 1 {
-		return 0, kmsapi.Errorf(identity.ValidationError, "1 validation error detected: Value '%s' at 'durationSeconds' failed to satisfy constraint: Member must be a number of seconds", clip(text))
+		return 0, kmsapi.Errorf(identity.ValidationError, "1 validation error detected: Value '%s' at 'durationSeconds' failed to satisfy constraint: Member must be a number of seconds", truncate(text))
 	}
 	return int32(n), nil
 }
 
-// noSecondFactor refuses a second factor: no caller here has one.
-func (p *parameters) noSecondFactor() *kmsapi.Fault {
+// rejectMFA returns an error if the request has MFA parameters, since MFA is not supported.
+func (p *parameters) rejectMFA() *kmsapi.Fault {
 	if p.text("SerialNumber")+p.text("TokenCode") != "" {
 		return kmsapi.Errorf(identity.AccessDenied, "MultiFactorAuthentication failed, unable to validate MFA code: there are no MFA devices here.")
 	}
 	return nil
 }
 
-// leftOver refuses parameters that an operation does not have: a misspelt session policy must not be no policy.
-func (p *parameters) leftOver() *kmsapi.Fault {
-	var odd []string
+// rejectUnused returns an error for unknown parameters. Ignoring a misspelled session policy would
+// grant more access than the caller intended.
+func (p *parameters) rejectUnused() *kmsapi.Fault {
+	var unused []string
 	for name := range p.values {
 		if !p.used[name] {
-			odd = append(odd, name)
+			unused = append(unused, name)
 		}
 	}
-	if odd == nil {
+	if unused == nil {
 		return nil
 	}
-	return kmsapi.Errorf("MalformedInput", "Unexpected parameter: %s", clip(slices.Min(odd)))
+	return kmsapi.Errorf("MalformedInput", "Unexpected parameter: %s", truncate(slices.Min(unused)))
 }
 
-// clip bounds what is repeated of a request.
-func clip(s string) string { return s[:min(len(s), 128)] }
+// truncate limits the length of request data echoed in errors and logs.
+func truncate(s string) string { return s[:min(len(s), 128)] }

@@ -19,10 +19,10 @@ import (
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// alice takes every request for one that the caller signed, whatever it says.
-type alice struct{ caller *identity.Caller }
+// fixedVerifier authenticates every request as the same caller.
+type fixedVerifier struct{ caller *identity.Caller }
 
-func (a alice) Verify(*http.Request, []byte) (sigv4.Signed, *kmsapi.Fault) {
+func (a fixedVerifier) Verify(*http.Request, []byte) (sigv4.Signed, *kmsapi.Fault) {
 	return sigv4.Signed{Caller: a.caller.Principal(), Identity: a.caller, Region: "us-east-1"}, nil
 }
 
@@ -43,13 +43,13 @@ func handler(t testing.TB) *Handler {
 		t.Fatal(err)
 	}
 	return New(Config{
-		Verifier: alice{known.Caller}, Sessions: keeper, Partition: "aws", Region: "us-east-1",
+		Verifier: fixedVerifier{known.Caller}, Sessions: keeper, Partition: "aws", Region: "us-east-1",
 		RequestID: func() string { return "r-1" }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
 	})
 }
 
-// ask sends a form and returns the answer.
-func ask(h *Handler, query, form string) *httptest.ResponseRecorder {
+// post sends a form to h and returns the recorded response.
+func post(h *Handler, query, form string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest("POST", "/", strings.NewReader(form))
 	r.URL.RawQuery = query
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded; charset=utf-8")
@@ -63,7 +63,7 @@ const (
 	assume = "Action=AssumeRole" + v + "&RoleSessionName=s1&RoleArn=arn%3Aaws%3Aiam%3A%3A111122223333%3Arole%2F"
 )
 
-func TestAnswers(t *testing.T) {
+func TestResponses(t *testing.T) {
 	h := handler(t)
 	for _, tt := range []struct {
 		name, query, form string
@@ -90,7 +90,7 @@ func TestAnswers(t *testing.T) {
 		{"another action", "", "Action=Get%3CCaller%3E" + v, 400, "<Type>Sender</Type><Code>InvalidAction</Code><Message>Could not find operation Get&lt;Caller&gt;"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			w := ask(h, tt.query, tt.form)
+			w := post(h, tt.query, tt.form)
 			if w.Code != tt.status || !strings.Contains(w.Body.String(), tt.want) {
 				t.Errorf("%d %s\nwant %d %s", w.Code, w.Body, tt.status, tt.want)
 			}
@@ -101,7 +101,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-func TestClaims(t *testing.T) {
+func TestMatches(t *testing.T) {
 	for _, tt := range []struct {
 		name, query, authorization, target, contentType string
 		want                                            bool
@@ -124,7 +124,7 @@ func TestClaims(t *testing.T) {
 	}
 }
 
-// Whatever is sent, the answer is XML of this protocol, and no session is made of a request that is not understood.
+// FuzzRequests checks that every request gets a bounded STS XML response and never a 5xx status.
 func FuzzRequests(f *testing.F) {
 	h := handler(f)
 	f.Add("", "Action=GetCallerIdentity"+v)
@@ -132,7 +132,7 @@ func FuzzRequests(f *testing.F) {
 	f.Add("", assume+"auditor&Policy=%7B%7D&PolicyArns.member.1.arn=x&Tags.member.1.Key=a&Tags.member.1.Value=b")
 	f.Add("X-Amz-Signature=1", "a=b&a=c;;&%")
 	f.Fuzz(func(t *testing.T, query, form string) {
-		w := ask(h, query, form)
+		w := post(h, query, form)
 		var any struct{ XMLName xml.Name }
 		if err := xml.Unmarshal(w.Body.Bytes(), &any); err != nil {
 			t.Fatalf("%v: %q", err, w.Body)

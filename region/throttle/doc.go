@@ -1,15 +1,17 @@
-// Package throttle limits how often callers may call, as AWS KMS's request quotas do: by account, Region and operation. All
-// cryptography with one kind of key shares a quota.
+// Package throttle enforces AWS KMS request quotas per account, Region and operation. Cryptographic
+// operations on the same type of key share one quota.
 //
 //	l := throttle.New(profile, 3, time.Now)
-//	if fault := l.Admit(account, op, in); fault != nil { … }
+//	if apiErr := l.Admit(account, op, in); apiErr != nil { … }
 //
-// A Profile holds the rates: AWS's, those of a file, or none. A Limiter has a token bucket for each account and quota, which holds the
-// calls of one second, but at least one. When it is empty, the answer is ThrottlingException in AWS's words. Memory is bounded, however
-// many accounts call.
+// A Profile sets the rates: the AWS defaults, those from a file, or unlimited. A Limiter keeps a
+// token bucket per account and quota, with a burst of one second's requests and at least one. An
+// empty bucket results in ThrottlingException. Memory is bounded regardless of the number of
+// accounts.
 //
-// Each node has a Limiter of its own. The leader decides all changes, so it counts them against the whole rate (Admit). Any node answers
-// the other calls, so each counts them against its share of the rate (AdmitShare). A Region never exceeds its quota.
+// Each node has its own Limiter. Writes all go through the leader, which counts them against the
+// full rate (Admit). Any node can serve other requests, so each counts them against its equal share
+// of the rate (AdmitShare).
 //
-// Many goroutines may use a Limiter. It starts none.
+// A Limiter is safe for concurrent use and starts no goroutines.
 package throttle

@@ -1,6 +1,6 @@
 package throttle
 
-// Buckets is how many buckets are kept.
+// Buckets returns the number of token buckets in memory.
 func (l *Limiter) Buckets() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()

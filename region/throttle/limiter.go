@@ -7,66 +7,68 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// maxBuckets bounds how many buckets are kept. A full bucket is as good as none, so what goes first is full.
+// maxBuckets bounds the number of token buckets. Idle buckets are evicted first, since a refilled
+// bucket is equivalent to a new one.
 const maxBuckets = 16_384
 
-// Limiter counts the calls of one node.
+// Limiter enforces request quotas on one node.
 type Limiter struct {
 	profile Profile
 	now     func() time.Time
 
 	mu      sync.Mutex
-	share   float64 // of a Region's rate that is this node's
-	buckets map[account]*bucket
+	share   float64 // this node's fraction of the Region's rate
+	buckets map[bucketKey]*bucket
 }
 
-// account is whose calls a bucket counts, and by what.
-type account struct {
-	id    string // of an account, or of a custom key store
+// bucketKey identifies a token bucket.
+type bucketKey struct {
+	id    string // account ID or custom key store ID
 	quota Quota
 }
 
-// bucket is a token bucket.
+// bucket is a token bucket. A nil bucket is unlimited.
 type bucket struct {
-	tokens float64
-	at     time.Time // when tokens was right
+	tokens  float64
+	updated time.Time // time of the last refill
 }
 
-// New returns a Limiter for one of a Region's nodes. Now is read for its monotonic time.
+// New returns a Limiter for one node in a Region of the given size. now must be monotonic.
 func New(p Profile, nodes int, now func() time.Time) *Limiter {
-	l := &Limiter{profile: p, now: now, buckets: map[account]*bucket{}}
+	l := &Limiter{profile: p, now: now, buckets: map[bucketKey]*bucket{}}
 	l.SetNodes(nodes)
 	return l
 }
 
-// SetNodes says how many nodes the Region has from now on.
+// SetNodes updates the Region's node count, which determines this node's share of each rate.
 func (l *Limiter) SetNodes(nodes int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.share = 1 / float64(max(nodes, 1))
 }
 
-// Admit counts a call that the whole Region counts here.
+// Admit counts a request against the account's full quota, and returns ThrottlingException if the
+// quota is exhausted. Use it for requests that only the leader serves.
 func (l *Limiter) Admit(id string, op *kmsapi.Operation, in kmsapi.Input) *kmsapi.Fault {
 	first, second := QuotasOf(op, in)
-	return l.admit(account{id, first}, account{id, second}, false)
+	return l.admit(bucketKey{id, first}, bucketKey{id, second}, false)
 }
 
-// AdmitShare counts a call of which each node of the Region counts its own. Stores are the ids of custom key stores whose keys
-// it uses.
+// AdmitShare is like Admit but uses this node's share of the quota. stores lists the IDs of the
+// custom key stores, at most two, whose keys the request uses.
 func (l *Limiter) AdmitShare(id string, op *kmsapi.Operation, in kmsapi.Input, stores ...string) *kmsapi.Fault {
 	first, second := QuotasOf(op, in)
-	counted := [2]account{{id, first}, {id, second}}
+	counted := [2]bucketKey{{id, first}, {id, second}}
 	for i, store := range stores {
-		counted[i] = account{store, CustomKeyStore}
+		counted[i] = bucketKey{store, CustomKeyStore}
 	}
-	if len(stores) == 1 && op.Name == "ReEncrypt" { // the other key is in none
-		counted[1] = account{id, Symmetric}
+	if len(stores) == 1 && op.Name == "ReEncrypt" { // the other key is not in a custom key store
+		counted[1] = bucketKey{id, Symmetric}
 	}
 	return l.admit(counted[0], counted[1], true)
 }
 
-func (l *Limiter) admit(first, second account, shared bool) *kmsapi.Fault {
+func (l *Limiter) admit(first, second bucketKey, shared bool) *kmsapi.Fault {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	share := 1.0
@@ -74,7 +76,7 @@ func (l *Limiter) admit(first, second account, shared bool) *kmsapi.Fault {
 		share = l.share
 	}
 	a, b := l.bucket(first, share), l.bucket(second, share)
-	if !a.has() || !b.has() { // a call takes from both or from none
+	if !a.hasToken() || !b.hasToken() { // take from both buckets or neither
 		return kmsapi.Errorf(kmsapi.ThrottlingException, "You have exceeded the rate at which you may call KMS. Reduce the frequency of your calls.")
 	}
 	a.take()
@@ -82,8 +84,8 @@ func (l *Limiter) admit(first, second account, shared bool) *kmsapi.Fault {
 	return nil
 }
 
-// bucket returns an account's bucket, filled up to now; nil where there is no limit.
-func (l *Limiter) bucket(key account, share float64) *bucket {
+// bucket returns the refilled token bucket for key, or nil if the quota is unlimited.
+func (l *Limiter) bucket(key bucketKey, share float64) *bucket {
 	if _, named := l.profile[SM2]; key.quota == SM2 && !named {
 		key.quota = ECC
 	}
@@ -92,35 +94,35 @@ func (l *Limiter) bucket(key account, share float64) *bucket {
 		return nil
 	}
 	now := l.now()
-	size := sizeOf(rate * share)
+	size := burstOf(rate * share)
 	b, ok := l.buckets[key]
 	if !ok {
-		l.makeRoom(now)
-		b = &bucket{tokens: size, at: now}
+		l.evict(now)
+		b = &bucket{tokens: size, updated: now}
 		l.buckets[key] = b
 		return b
 	}
-	b.tokens = min(size, b.tokens+rate*share*now.Sub(b.at).Seconds())
-	b.at = now
+	b.tokens = min(size, b.tokens+rate*share*now.Sub(b.updated).Seconds())
+	b.updated = now
 	return b
 }
 
-// sizeOf is how many calls a bucket holds: a second's worth, at least one; none if none may pass.
-func sizeOf(rate float64) float64 {
+// burstOf returns a bucket's capacity: one second of requests and at least 1, or 0 for a zero rate.
+func burstOf(rate float64) float64 {
 	if rate == 0 {
 		return 0
 	}
 	return max(rate, 1)
 }
 
-// makeRoom removes buckets that have not been asked for lately; they are about full. Where all are new, all go: then
-// the accounts are inventions.
-func (l *Limiter) makeRoom(now time.Time) {
+// evict enforces maxBuckets by dropping buckets idle for a minute. If none are idle, the account
+// IDs are probably fabricated, and it drops all buckets.
+func (l *Limiter) evict(now time.Time) {
 	if len(l.buckets) < maxBuckets {
 		return
 	}
 	for key, b := range l.buckets {
-		if now.Sub(b.at) > time.Minute {
+		if now.Sub(b.updated) > time.Minute {
 			delete(l.buckets, key)
 		}
 	}
@@ -129,10 +131,11 @@ func (l *Limiter) makeRoom(now time.Time) {
 	}
 }
 
-// rounding is what a token may lack and still be whole: a third of 0.3 a second, for ten seconds, is 0.9999999999999999.
-const rounding = 1e-9
+// epsilon absorbs floating-point error in refills: a third of 0.3 tokens per second for ten seconds
+// yields 0.9999999999999999.
+const epsilon = 1e-9
 
-func (b *bucket) has() bool { return b == nil || b.tokens >= 1-rounding }
+func (b *bucket) hasToken() bool { return b == nil || b.tokens >= 1-epsilon }
 
 func (b *bucket) take() {
 	if b != nil {

@@ -14,36 +14,36 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
-// MaxBytes bounds a profile's file.
+// MaxBytes is the size limit of a profile file.
 const MaxBytes = 64 << 10
 
-// maxRate bounds a rate, in calls a second.
+// maxRate is the highest configurable rate, in requests per second.
 const maxRate = 1e6
 
-// A Profile is calls a second, by quota, of an account in a Region. A quota that it does not name is not limited; of one
-// with rate 0 nothing passes.
+// A Profile maps quotas to requests per second, per account and Region. A missing quota is
+// unlimited, and a rate of 0 rejects every request.
 type Profile map[Quota]float64
 
-// A Quota is what calls are counted by: a pool of cryptography, a data key pair's spec, or an operation.
+// A Quota names a rate limit: a shared cryptographic quota, a data key pair spec or an operation.
 type Quota string
 
-// The pools of cryptography. What is in neither is counted by its operation's name.
+// Shared quotas for cryptographic operations. Other operations use their own name as the quota.
 const (
-	Symmetric Quota = "symmetric" // and HMAC, and GenerateRandom
+	Symmetric Quota = "symmetric" // includes HMAC and GenerateRandom
 	RSA       Quota = "rsa"
 	ECC       Quota = "ecc"
-	SM2       Quota = "sm2" // counts as ECC, unless a profile names it, as those of the first release could
+	SM2       Quota = "sm2" // counted as ECC unless the profile sets it explicitly
 	MLDSA     Quota = "ml-dsa"
 	MLKEM     Quota = "ml-kem"
-	// CustomKeyStore counts the uses of each custom key store's keys, in place of Symmetric.
+	// CustomKeyStore replaces Symmetric for keys in a custom key store, and applies per store.
 	CustomKeyStore Quota = "custom-key-store"
 )
 
-// mlkemPairs is the quota of data key pairs of all specs of ML-KEM.
+// mlkemPairs is the quota shared by all ML-KEM data key pair specs.
 const mlkemPairs Quota = "GenerateDataKeyPair/ML_KEM"
 
-// pair is the quota of data key pairs of a spec.
-func pair(spec kmsapi.DataKeyPairSpec) Quota {
+// pairQuota returns the quota for generating data key pairs of the given spec.
+func pairQuota(spec kmsapi.DataKeyPairSpec) Quota {
 	if strings.HasPrefix(string(spec), "ML_KEM") {
 		return mlkemPairs
 	}
@@ -52,7 +52,7 @@ func pair(spec kmsapi.DataKeyPairSpec) Quota {
 
 // AWS returns the quotas that AWS documents for a Region.
 func AWS(region string) Profile {
-	p := Profile{Symmetric: symmetric(region), RSA: 1000, ECC: 1000, MLDSA: 1000, MLKEM: 1000, CustomKeyStore: 1800, mlkemPairs: 100}
+	p := Profile{Symmetric: symmetricRate(region), RSA: 1000, ECC: 1000, MLDSA: 1000, MLKEM: 1000, CustomKeyStore: 1800, mlkemPairs: 100}
 	for rate, names := range map[float64]string{
 		1: "GetParametersForImport",
 		5: `CancelKeyDeletion ConnectCustomKeyStore CreateAlias CreateCustomKeyStore CreateKey DeleteCustomKeyStore
@@ -75,13 +75,13 @@ func AWS(region string) Profile {
 		kmsapi.DataKeyPairSpecEccSecgP256k1: 100, kmsapi.DataKeyPairSpecEccNistEdwards25519: 100, kmsapi.DataKeyPairSpecSm2: 25,
 		kmsapi.DataKeyPairSpecRsa2048: 20, kmsapi.DataKeyPairSpecRsa3072: 4, kmsapi.DataKeyPairSpecRsa4096: 1,
 	} {
-		p[pair(spec)] = rate
+		p[pairQuota(spec)] = rate
 	}
 	return p
 }
 
-// symmetric is the pool of symmetric cryptography, which AWS has in three sizes.
-func symmetric(region string) float64 {
+// symmetricRate returns the AWS quota for symmetric operations, which varies by Region.
+func symmetricRate(region string) float64 {
 	switch region {
 	case "us-east-1", "us-west-2", "eu-west-1":
 		return 100_000
@@ -91,10 +91,10 @@ func symmetric(region string) float64 {
 	return 10_000
 }
 
-// Parse reads the file of a profile:
+// Parse parses a YAML profile:
 //
-//	base: aws          # or off: what is not named below is not limited
-//	rates:             # calls a second, of each account in each Region
+//	base: aws          # or off: quotas not listed below are unlimited
+//	rates:             # requests per second, per account and Region
 //	  symmetric: 100
 //	  CreateKey: 0.5
 func Parse(text []byte, region string) (Profile, error) {

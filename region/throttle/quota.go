@@ -6,12 +6,12 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// QuotasOf returns what a call is counted by. Which pool a use of a key belongs to is told by the algorithm that it names: a
-// call that names another than its key's is refused anyway. The second is empty but for a ReEncrypt from one kind of key
-// to another.
+// QuotasOf returns the quotas that a request counts against. It infers the key type from the
+// requested algorithm, which is safe because a mismatched algorithm is rejected later. second is
+// set only for a ReEncrypt between different key types.
 func QuotasOf(op *kmsapi.Operation, in kmsapi.Input) (first, second Quota) {
-	encryption := func(member string) Quota {
-		return ofEncryption(kmsapi.Member[*kmsapi.EncryptionAlgorithmSpec](in, member))
+	encryption := func(field string) Quota {
+		return encryptionQuota(kmsapi.Member[*kmsapi.EncryptionAlgorithmSpec](in, field))
 	}
 	switch op.Name {
 	case "Encrypt", "Decrypt":
@@ -23,13 +23,13 @@ func QuotasOf(op *kmsapi.Operation, in kmsapi.Input) (first, second Quota) {
 		}
 		return first, second
 	case "Sign", "Verify":
-		return ofSignature(kmsapi.Member[*kmsapi.SigningAlgorithmSpec](in, "SigningAlgorithm")), ""
+		return signingQuota(kmsapi.Member[*kmsapi.SigningAlgorithmSpec](in, "SigningAlgorithm")), ""
 	case "DeriveSharedSecret":
 		return ECC, ""
 	case "Encapsulate", "Decapsulate":
 		return MLKEM, ""
 	case "GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext":
-		return ofPair(kmsapi.Member[*kmsapi.DataKeyPairSpec](in, "KeyPairSpec")), ""
+		return optionalPairQuota(kmsapi.Member[*kmsapi.DataKeyPairSpec](in, "KeyPairSpec")), ""
 	}
 	if op.Kind == kmsapi.DataPlane {
 		return Symmetric, ""
@@ -37,7 +37,7 @@ func QuotasOf(op *kmsapi.Operation, in kmsapi.Input) (first, second Quota) {
 	return Quota(op.Name), ""
 }
 
-func ofEncryption(a *kmsapi.EncryptionAlgorithmSpec) Quota {
+func encryptionQuota(a *kmsapi.EncryptionAlgorithmSpec) Quota {
 	switch {
 	case a == nil, *a == kmsapi.EncryptionAlgorithmSpecSymmetricDefault:
 		return Symmetric
@@ -47,10 +47,10 @@ func ofEncryption(a *kmsapi.EncryptionAlgorithmSpec) Quota {
 	return RSA
 }
 
-func ofSignature(a *kmsapi.SigningAlgorithmSpec) Quota {
+func signingQuota(a *kmsapi.SigningAlgorithmSpec) Quota {
 	switch {
 	case a == nil:
-		return RSA // validation lets no such call through
+		return RSA // unreachable for validated requests
 	case strings.HasPrefix(string(*a), "RSASSA"):
 		return RSA
 	case strings.HasPrefix(string(*a), "ML_DSA"):
@@ -61,9 +61,9 @@ func ofSignature(a *kmsapi.SigningAlgorithmSpec) Quota {
 	return ECC
 }
 
-func ofPair(spec *kmsapi.DataKeyPairSpec) Quota {
+func optionalPairQuota(spec *kmsapi.DataKeyPairSpec) Quota {
 	if spec == nil {
-		return pair("") // validation lets no such call through
+		return pairQuota("") // unreachable for validated requests
 	}
-	return pair(*spec)
+	return pairQuota(*spec)
 }

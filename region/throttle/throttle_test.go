@@ -12,7 +12,7 @@ import (
 
 const me, other = "111122223333", "444455556666"
 
-// clock is a clock that a test moves.
+// clock is a manually advanced clock.
 type clock struct{ at time.Time }
 
 func (c *clock) now() time.Time { return c.at }
@@ -25,8 +25,8 @@ func op(name string) *kmsapi.Operation {
 	return found
 }
 
-// passed makes calls until one is throttled, at most 1000, and says how many were not.
-func passed(t *testing.T, call func() *kmsapi.Fault) int {
+// countAdmitted sends up to 1000 requests and returns how many were admitted before throttling.
+func countAdmitted(t *testing.T, call func() *kmsapi.Fault) int {
 	t.Helper()
 	for n := range 1000 {
 		f := call()
@@ -54,10 +54,10 @@ func TestRates(t *testing.T) {
 	}
 	describe := func() *kmsapi.Fault { return l.AdmitShare(me, op("DescribeKey"), &kmsapi.DescribeKeyRequest{}) }
 	for _, step := range []struct {
-		what  string
-		wait  time.Duration
-		call  func() *kmsapi.Fault
-		wants int
+		name string
+		wait time.Duration
+		call func() *kmsapi.Fault
+		want int
 	}{
 		{"a second's worth at once", 0, create(me), 5},
 		{"another account has its own", 0, create(other), 5},
@@ -73,15 +73,15 @@ func TestRates(t *testing.T) {
 		{"time does not help rate 0", time.Hour, enable, 0},
 	} {
 		c.at = c.at.Add(step.wait)
-		if got := passed(t, step.call); got != step.wants {
-			t.Errorf("%s: %d calls passed, want %d", step.what, got, step.wants)
+		if got := countAdmitted(t, step.call); got != step.want {
+			t.Errorf("%s: %d calls passed, want %d", step.name, got, step.want)
 		}
 	}
 }
 
-// TestACallerAtItsQuotaPasses calls at exactly a node's share of the quota: all of a second's calls at once, or one in many
-// seconds. The share times the pause is a whole number, but often a little less in floating point.
-func TestACallerAtItsQuotaPasses(t *testing.T) {
+// TestCallerAtQuotaIsAdmitted sends requests at exactly a node's share of the quota. Floating-point
+// rounding in the refill must not cause throttling.
+func TestCallerAtQuotaIsAdmitted(t *testing.T) {
 	for nodes := 1; nodes <= 7; nodes++ {
 		for n := 1; n <= 50; n++ {
 			for _, pace := range []struct{ calls, seconds int }{{n, 1}, {1, n}} {
@@ -89,7 +89,7 @@ func TestACallerAtItsQuotaPasses(t *testing.T) {
 				rate := float64(pace.calls*nodes) / float64(pace.seconds)
 				l := throttle.New(throttle.Profile{"ListKeys": rate}, nodes, c.now)
 				for round := range 20 {
-					got := passed(t, func() *kmsapi.Fault { return l.AdmitShare(me, op("ListKeys"), &kmsapi.ListKeysRequest{}) })
+					got := countAdmitted(t, func() *kmsapi.Fault { return l.AdmitShare(me, op("ListKeys"), &kmsapi.ListKeysRequest{}) })
 					if got != pace.calls {
 						t.Errorf("rate %v, %d nodes, round %d: %d calls passed, want %d", rate, nodes, round, got, pace.calls)
 						break
@@ -101,8 +101,8 @@ func TestACallerAtItsQuotaPasses(t *testing.T) {
 	}
 }
 
-// TestPools draws from each pool what belongs to it.
-func TestPools(t *testing.T) {
+// TestSharedQuotas checks which quota each operation and algorithm counts against.
+func TestSharedQuotas(t *testing.T) {
 	algorithm := func(a kmsapi.EncryptionAlgorithmSpec) *kmsapi.EncryptionAlgorithmSpec { return &a }
 	rsa := algorithm(kmsapi.EncryptionAlgorithmSpecRsaesOaepSha256)
 	for _, tc := range []struct {
@@ -135,22 +135,22 @@ func TestPools(t *testing.T) {
 			t.Errorf("%s: %q, want %q", tc.op, got, tc.want)
 		}
 	}
-	// A call that needs two pools takes from both or from none.
+	// A request that needs two quotas takes a token from both or neither.
 	frozen := time.Now()
 	l := throttle.New(throttle.Profile{throttle.RSA: 1, throttle.Symmetric: 3}, 1, func() time.Time { return frozen })
 	both := func() *kmsapi.Fault {
 		return l.Admit(me, op("ReEncrypt"), &kmsapi.ReEncryptRequest{SourceEncryptionAlgorithm: rsa})
 	}
 	one := func() *kmsapi.Fault { return l.Admit(me, op("Encrypt"), &kmsapi.EncryptRequest{}) }
-	if n := passed(t, both); n != 1 {
+	if n := countAdmitted(t, both); n != 1 {
 		t.Errorf("%d calls of both pools passed, want 1", n)
 	}
-	if n := passed(t, one); n != 2 {
+	if n := countAdmitted(t, one); n != 2 {
 		t.Errorf("%d calls of the other pool passed, want 2: refused ones take nothing", n)
 	}
 }
 
-// TestEveryOperationHasAQuota asks AWS's profile for each operation and spec of the service model.
+// TestEveryOperationHasAQuota checks that the AWS profile covers every operation in the API model.
 func TestEveryOperationHasAQuota(t *testing.T) {
 	p := throttle.AWS("us-east-1")
 	for o := range kmsapi.Operations() {
@@ -164,7 +164,7 @@ func TestEveryOperationHasAQuota(t *testing.T) {
 	}
 }
 
-// TestManyAccounts bounds what inventions of accounts can take.
+// TestManyAccounts checks that fabricated account IDs cannot grow memory without bound.
 func TestManyAccounts(t *testing.T) {
 	frozen := time.Unix(1, 0)
 	l := throttle.New(throttle.AWS("us-east-1"), 1, func() time.Time { return frozen })
@@ -179,7 +179,7 @@ func TestManyAccounts(t *testing.T) {
 }
 
 func TestFiles(t *testing.T) {
-	for _, tc := range []struct{ text, says string }{
+	for _, tc := range []struct{ text, wantErr string }{
 		{"base: aws\nrates:\n  CreateKey: 0.5\n", ""},
 		{"rates: {symmetric: 100, GenerateDataKeyPair/RSA_2048: 0}\n", ""},
 		{"base: off\n", ""},
@@ -192,8 +192,8 @@ func TestFiles(t *testing.T) {
 		{"[]", "line 1"},
 	} {
 		p, err := throttle.Parse([]byte(tc.text), "eu-west-1")
-		if tc.says == "" && (err != nil || p == nil) || tc.says != "" && (err == nil || !strings.Contains(err.Error(), tc.says)) {
-			t.Errorf("%q: %v, want %q", tc.text, err, tc.says)
+		if tc.wantErr == "" && (err != nil || p == nil) || tc.wantErr != "" && (err == nil || !strings.Contains(err.Error(), tc.wantErr)) {
+			t.Errorf("%q: %v, want %q", tc.text, err, tc.wantErr)
 		}
 	}
 	p, err := throttle.Parse([]byte("base: aws\nrates:\n  CreateKey: 0.5\n"), "eu-west-1")
@@ -202,8 +202,9 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-// TestAQuotaOfTheFirstRelease: SM2 counts as elliptic curves do, as in AWS. In a file that names it, it has its own quota.
-func TestAQuotaOfTheFirstRelease(t *testing.T) {
+// TestSM2Quota checks that SM2 shares the ECC quota, as in AWS, unless the profile sets sm2, as
+// profiles from the first release may.
+func TestSM2Quota(t *testing.T) {
 	sm2, ecc := &kmsapi.SignRequest{SigningAlgorithm: new(kmsapi.SigningAlgorithmSpecSm2dsa)}, &kmsapi.SignRequest{SigningAlgorithm: new(kmsapi.SigningAlgorithmSpecEcdsaSha256)}
 	for text, want := range map[string]string{
 		"base: off\nrates:\n  symmetric: 5000\n  sm2: 1\n  CreateKey: 200\n": "sm2 refused, ecc goes on",
@@ -217,14 +218,14 @@ func TestAQuotaOfTheFirstRelease(t *testing.T) {
 		}
 		now := time.Now()
 		l := throttle.New(p, 1, func() time.Time { return now })
-		says := func(in *kmsapi.SignRequest) string {
+		result := func(in *kmsapi.SignRequest) string {
 			if l.Admit(me, op("Sign"), in) != nil {
 				return "refused"
 			}
 			return "goes on"
 		}
 		_ = l.Admit(me, op("Sign"), sm2)
-		if got := "sm2 " + says(sm2) + ", ecc " + says(ecc); got != want {
+		if got := "sm2 " + result(sm2) + ", ecc " + result(ecc); got != want {
 			t.Errorf("%q: %s, want %s", text, got, want)
 		}
 	}
@@ -256,21 +257,21 @@ func BenchmarkAdmitShare(b *testing.B) {
 	}
 }
 
-// TestNodesShareTheRate: a node's share grows when another leaves its Region.
+// TestNodesShareTheRate checks that a node's share follows the Region's node count.
 func TestNodesShareTheRate(t *testing.T) {
 	c := &clock{time.Unix(1000, 0)}
 	l := throttle.New(throttle.Profile{"ListKeys": 30}, 3, c.now)
 	list := func() *kmsapi.Fault { return l.AdmitShare(me, op("ListKeys"), &kmsapi.ListKeysRequest{}) }
-	for _, step := range []struct{ nodes, wants int }{{3, 10}, {2, 15}, {5, 6}, {1, 30}} {
+	for _, step := range []struct{ nodes, want int }{{3, 10}, {2, 15}, {5, 6}, {1, 30}} {
 		l.SetNodes(step.nodes)
 		c.at = c.at.Add(time.Minute)
-		if got := passed(t, list); got != step.wants {
-			t.Errorf("of %d nodes one lets %d pass, want %d", step.nodes, got, step.wants)
+		if got := countAdmitted(t, list); got != step.want {
+			t.Errorf("of %d nodes one lets %d pass, want %d", step.nodes, got, step.want)
 		}
 	}
 }
 
-// TestCustomKeyStores: each store has a quota of its own, and its calls do not count for the account's.
+// TestCustomKeyStores checks that each store has its own quota, separate from the account's.
 func TestCustomKeyStores(t *testing.T) {
 	c := &clock{time.Unix(1000, 0)}
 	l := throttle.New(throttle.Profile{throttle.CustomKeyStore: 6, throttle.Symmetric: 4}, 2, c.now)
@@ -278,9 +279,9 @@ func TestCustomKeyStores(t *testing.T) {
 		return func() *kmsapi.Fault { return l.AdmitShare(me, op(name), in, stores...) }
 	}
 	for _, step := range []struct {
-		what  string
-		call  func() *kmsapi.Fault
-		wants int
+		name string
+		call func() *kmsapi.Fault
+		want int
 	}{
 		{"a node's share of the store's rate", use("Encrypt", &kmsapi.EncryptRequest{}, "cks-1"), 3},
 		{"another store has its own; the other key counts for the account", use("ReEncrypt", &kmsapi.ReEncryptRequest{}, "cks-2"), 2},
@@ -288,8 +289,8 @@ func TestCustomKeyStores(t *testing.T) {
 		{"the account's own is used up by the ReEncrypts", use("Encrypt", &kmsapi.EncryptRequest{}), 0},
 		{"which left a call to the store", use("Encrypt", &kmsapi.EncryptRequest{}, "cks-2"), 1},
 	} {
-		if got := passed(t, step.call); got != step.wants {
-			t.Errorf("%s: %d calls passed, want %d", step.what, got, step.wants)
+		if got := countAdmitted(t, step.call); got != step.want {
+			t.Errorf("%s: %d calls passed, want %d", step.name, got, step.want)
 		}
 	}
 }

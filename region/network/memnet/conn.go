@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// rate is how many bytes a second come in; 0: there is no limit.
+// rate is an inbound bandwidth limit in bytes per second. Zero means unlimited.
 type rate struct{ atomic.Int64 }
 
 // conn is one end of a connection.
@@ -40,41 +40,42 @@ func (c *conn) Write(b []byte) (int, error) {
 
 // Close implements net.Conn.
 func (c *conn) Close() error {
-	c.forget()
-	c.in.end(net.ErrClosed, syscall.EPIPE)
-	c.out.end(io.EOF, net.ErrClosed)
+	c.unregister()
+	c.in.fail(net.ErrClosed, syscall.EPIPE)
+	c.out.fail(io.EOF, net.ErrClosed)
 	return nil
 }
 
-// CloseWrite ends what this side says, and goes on listening.
+// CloseWrite half-closes the connection: the peer reads EOF, and this end can still read.
 func (c *conn) CloseWrite() error {
-	c.out.end(io.EOF, net.ErrClosed)
+	c.out.fail(io.EOF, net.ErrClosed)
 	return nil
 }
 
-// Closed says whether this side closed the connection.
+// Closed reports whether this end has closed the connection.
 func (c *conn) Closed() bool {
 	c.in.mu.Lock()
 	defer c.in.mu.Unlock()
 	return c.in.readErr == net.ErrClosed
 }
 
-// abort is the end of this side's process: what it had not read is lost, and the other side learns it.
-func (c *conn) abort() { _ = c.Close() } // it cannot fail
+// abort simulates a process crash: unread data is lost and the peer reads EOF.
+func (c *conn) abort() { _ = c.Close() } // Close never fails
 
-// vanish is the end of this side's machine. The other side learns nothing.
+// vanish simulates a power loss: traffic is dropped in both directions and the peer is not
+// notified.
 func (c *conn) vanish() {
-	c.in.swallow(net.ErrClosed)
-	c.out.swallow(nil)
+	c.in.blackhole(net.ErrClosed)
+	c.out.blackhole(nil)
 }
 
-// reset is what the other side's machine says to a connection that it does not know.
+// reset simulates receiving a TCP RST from a peer that has rebooted.
 func (c *conn) reset() {
-	c.in.end(syscall.ECONNRESET, syscall.EPIPE)
-	c.out.end(io.EOF, syscall.ECONNRESET)
+	c.in.fail(syscall.ECONNRESET, syscall.EPIPE)
+	c.out.fail(io.EOF, syscall.ECONNRESET)
 }
 
-func (c *conn) forget() {
+func (c *conn) unregister() {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
 	delete(c.host.conns, c)
@@ -102,23 +103,23 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	c.out.writeBy = t
+	c.out.writeDeadline = t
 	return nil
 }
 
 // stream is one direction of a connection.
 type stream struct {
-	rate *rate // at its reader
+	rate *rate // the reading host's bandwidth limit
 
-	mu       sync.Mutex
-	changed  sync.Cond
-	unread   []byte
-	silent   bool  // what is written vanishes
-	readErr  error // when all is read; nil: more may come
-	writeErr error
-	readBy   time.Time
-	writeBy  time.Time
-	timer    *time.Timer // wakes the reader at readBy
+	mu            sync.Mutex
+	changed       sync.Cond
+	unread        []byte
+	discard       bool  // writes succeed but are discarded
+	readErr       error // returned once unread is drained; nil while open
+	writeErr      error
+	readDeadline  time.Time
+	writeDeadline time.Time
+	timer         *time.Timer // wakes the reader at readDeadline
 }
 
 func newStream(r *rate) *stream {
@@ -127,8 +128,9 @@ func newStream(r *rate) *stream {
 	return s
 }
 
-// pieces is how many times a second a slow link brings something: a reader with much room has the first bytes before the last ones are there.
-const pieces = 100
+// chunksPerSecond is the delivery granularity of a rate-limited link, so that a large Read returns
+// early data promptly.
+const chunksPerSecond = 100
 
 func (s *stream) read(b []byte) (n int, err error) {
 	s.mu.Lock()
@@ -140,23 +142,23 @@ func (s *stream) read(b []byte) (n int, err error) {
 		case len(b) == 0:
 			s.mu.Unlock()
 			return 0, nil
-		case passed(s.readBy):
+		case expired(s.readDeadline):
 			s.mu.Unlock()
 			return 0, os.ErrDeadlineExceeded
 		}
 		s.changed.Wait()
 	}
-	most := int(s.rate.Load())
-	if most > 0 {
-		b = b[:min(len(b), most/pieces+1)]
+	limit := int(s.rate.Load())
+	if limit > 0 {
+		b = b[:min(len(b), limit/chunksPerSecond+1)]
 	}
 	n = copy(b, s.unread)
 	if s.unread = s.unread[n:]; len(s.unread) == 0 {
 		s.unread = nil
 	}
 	s.mu.Unlock()
-	if most > 0 {
-		time.Sleep(time.Duration(n) * time.Second / time.Duration(most))
+	if limit > 0 {
+		time.Sleep(time.Duration(n) * time.Second / time.Duration(limit))
 	}
 	return n, nil
 }
@@ -167,19 +169,19 @@ func (s *stream) write(b []byte) error {
 	if s.writeErr != nil {
 		return s.writeErr
 	}
-	if passed(s.writeBy) {
+	if expired(s.writeDeadline) {
 		return os.ErrDeadlineExceeded
 	}
-	if !s.silent {
+	if !s.discard {
 		s.unread = append(s.unread, b...)
 		s.changed.Broadcast()
 	}
 	return nil
 }
 
-// end has the reader and the writer fail from now on, if they do not yet. The reader gets what was written before, unless he closed the
-// connection himself.
-func (s *stream) end(read, write error) {
+// fail sets the errors for future reads and writes, unless they are already set. Buffered data
+// stays readable unless the reader itself closed the connection (net.ErrClosed).
+func (s *stream) fail(read, write error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.readErr == nil || read == net.ErrClosed {
@@ -197,11 +199,11 @@ func (s *stream) end(read, write error) {
 	s.changed.Broadcast()
 }
 
-// swallow has all that is written vanish. An error is for the reader.
-func (s *stream) swallow(read error) {
+// blackhole discards all future writes. If read is not nil, reads fail with it.
+func (s *stream) blackhole(read error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.silent = true
+	s.discard = true
 	if read != nil {
 		s.readErr, s.unread = read, nil
 	}
@@ -211,7 +213,7 @@ func (s *stream) swallow(read error) {
 func (s *stream) setDeadline(t time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.readBy = t
+	s.readDeadline = t
 	if s.timer != nil {
 		s.timer.Stop()
 		s.timer = nil
@@ -222,7 +224,7 @@ func (s *stream) setDeadline(t time.Time) {
 	s.changed.Broadcast()
 }
 
-func passed(deadline time.Time) bool { return !deadline.IsZero() && !time.Now().Before(deadline) }
+func expired(deadline time.Time) bool { return !deadline.IsZero() && !time.Now().Before(deadline) }
 
 func (s *stream) wake() {
 	s.mu.Lock()

@@ -1,4 +1,4 @@
-// Package memnet is a network in memory, between hosts that can be killed, lose their power, or have a slow link.
+// Package memnet is an in-memory network that simulates process crashes, power loss and slow links.
 //
 //	n := memnet.New()
 //	server, client := n.Host(), n.Host()
@@ -6,9 +6,9 @@
 //	conn, err := client.DialContext(ctx, "tcp", "127.0.0.1:4566")
 //	server.Kill()
 //
-// Every wait is one that testing/synctest knows, so whole clusters run in a bubble of virtual time. A Write never waits for its reader:
-// it is often made under a lock, and a goroutine that waits for a lock stops the time of a bubble. The package starts
-// no goroutine.
+// All blocking is visible to testing/synctest, so a whole cluster can run in virtual time. Write
+// never blocks, because callers often hold a mutex, and a goroutine waiting for a mutex stops a
+// synctest clock. The package starts no goroutines.
 package memnet
 
 import (
@@ -24,28 +24,28 @@ import (
 	"github.com/meridian-kms/meridian/region/network"
 )
 
-// Net is a network. Its methods, and those of its hosts, may be called from any goroutine.
+// Net is an in-memory network. A Net and its hosts are safe for concurrent use.
 type Net struct {
-	mu    sync.Mutex
-	ports map[string]*listener
-	dark  map[string]*Host // those that lost their power, by their addresses, until another host listens there
-	last  int              // port that a connection was made from
+	mu         sync.Mutex
+	ports      map[string]*listener
+	poweredOff map[string]*Host // by listen address, until another host listens on it
+	lastPort   int              // counter for ephemeral ports
 }
 
 // New returns a network without hosts.
-func New() *Net { return &Net{ports: map[string]*listener{}, dark: map[string]*Host{}} }
+func New() *Net { return &Net{ports: map[string]*listener{}, poweredOff: map[string]*Host{}} }
 
-// Host is a machine, from its start until Kill or PowerOff ends it. What comes back later is a new Host.
+// Host is a simulated machine that runs until Kill or PowerOff. A restart creates a new Host.
 type Host struct {
 	net  *Net
-	own  string // address to which its 127.0.0.1 leads; empty: it shares that with the others that have none
-	rate rate   // of what comes in
+	ip   string // IP that 127.0.0.1 maps to; empty for the shared loopback
+	rate rate   // inbound bandwidth limit
 
-	// Under net.mu:
-	ended bool
-	ports []*listener
-	conns map[*conn]struct{}
-	lost  []*conn // the other ends of connections that a power loss left open
+	// Guarded by net.mu.
+	ended    bool
+	ports    []*listener
+	conns    map[*conn]struct{}
+	halfOpen []*conn // peers of connections left half-open by PowerOff
 }
 
 var _ network.Network = (*Host)(nil)
@@ -53,143 +53,144 @@ var _ network.Network = (*Host)(nil)
 // Host returns a new host.
 func (n *Net) Host() *Host { return &Host{net: n, conns: map[*conn]struct{}{}} }
 
-// HostAt returns a new host with an address of its own. There is what it listens for at 127.0.0.1, too.
+// HostAt returns a new host with its own IP address. On that host, 127.0.0.1 is an alias for addr.
 func (n *Net) HostAt(addr string) *Host {
 	h := n.Host()
-	h.own = addr
+	h.ip = addr
 	return h
 }
 
-// Again returns a new host on the same network.
-func (h *Host) Again() *Host { return h.net.HostAt(h.own) }
+// Restart returns a new host with the same network and address as h.
+func (h *Host) Again() *Host { return h.net.HostAt(h.ip) }
 
-// at is where an address leads from here.
-func (h *Host) at(addr string) string {
-	if host, port, _ := net.SplitHostPort(addr); h.own != "" && host == "127.0.0.1" {
-		return net.JoinHostPort(h.own, port)
+// resolve maps a loopback address to the host's own IP address, if it has one.
+func (h *Host) resolve(addr string) string {
+	if host, port, _ := net.SplitHostPort(addr); h.ip != "" && host == "127.0.0.1" {
+		return net.JoinHostPort(h.ip, port)
 	}
 	return addr
 }
 
-// Ended says whether the host was killed or lost its power.
+// Ended reports whether the host was killed or powered off.
 func (h *Host) Ended() bool {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
 	return h.ended
 }
 
-// Narrow lets so many bytes a second come in over each connection; 0: there is no limit.
+// SetBandwidth limits the inbound rate of each of the host's connections. Zero means unlimited.
 func (h *Host) Narrow(bytesPerSecond int64) { h.rate.Store(bytesPerSecond) }
 
 // Listen implements network.Network.
 func (h *Host) Listen(addr string) (net.Listener, error) {
-	n, addr := h.net, h.at(addr)
+	n, addr := h.net, h.resolve(addr)
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, err
 	}
 	n.mu.Lock()
 	if port == "0" {
-		addr = net.JoinHostPort(host, strconv.Itoa(n.free()))
+		addr = net.JoinHostPort(host, strconv.Itoa(n.ephemeralPort()))
 	}
 	if h.ended || n.ports[addr] != nil {
 		n.mu.Unlock()
-		return nil, failed("listen", addr, syscall.EADDRINUSE)
+		return nil, opError("listen", addr, syscall.EADDRINUSE)
 	}
-	l := &listener{host: h, addr: addr, come: make(chan *conn, backlog), closed: make(chan struct{})}
+	l := &listener{host: h, addr: addr, pending: make(chan *conn, backlog), closed: make(chan struct{})}
 	n.ports[addr] = l
 	h.ports = append(h.ports, l)
-	back := n.dark[addr] // a machine that has power again
+	previous := n.poweredOff[addr] // non-nil if this host replaces one that lost power
 	var lost []*conn
-	if back != nil {
-		for _, p := range back.ports {
-			delete(n.dark, p.addr)
+	if previous != nil {
+		for _, p := range previous.ports {
+			delete(n.poweredOff, p.addr)
 		}
-		lost, back.lost = back.lost, nil
+		lost, previous.halfOpen = previous.halfOpen, nil
 	}
 	n.mu.Unlock()
-	for _, c := range lost { // it knows nothing of them, and says so
+	for _, c := range lost { // a rebooted machine resets its old connections
 		c.reset()
 	}
 	return l, nil
 }
 
-// free returns the number of a port that is not in use. The caller holds n.mu.
-func (n *Net) free() int {
-	const first, most = 20_000, 40_000
-	n.last = (n.last + 1) % most
-	return first + n.last
+// ephemeralPort returns the next port in a cyclic range. The caller must hold n.mu.
+func (n *Net) ephemeralPort() int {
+	const first, count = 20_000, 40_000
+	n.lastPort = (n.lastPort + 1) % count
+	return first + n.lastPort
 }
 
-// Unreachable is how long a system tries to reach a machine that does not answer.
+// ConnectTimeout is how long dialing a powered-off host takes to fail with ETIMEDOUT.
 const Unreachable = 2 * time.Minute
 
 // DialContext implements network.Network.
 func (h *Host) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
-	n, addr := h.net, h.at(addr)
+	n, addr := h.net, h.resolve(addr)
 	n.mu.Lock()
-	l, dark := n.ports[addr], n.dark[addr] != nil
+	l, poweredOff := n.ports[addr], n.poweredOff[addr] != nil
 	if h.ended || l == nil {
 		n.mu.Unlock()
-		if !dark || h.ended {
-			return nil, failed("dial", addr, syscall.ECONNREFUSED)
+		if !poweredOff || h.ended {
+			return nil, opError("dial", addr, syscall.ECONNREFUSED)
 		}
 		select {
 		case <-ctx.Done():
-			return nil, failed("dial", addr, ctx.Err())
+			return nil, opError("dial", addr, ctx.Err())
 		case <-time.After(Unreachable):
-			return nil, failed("dial", addr, syscall.ETIMEDOUT)
+			return nil, opError("dial", addr, syscall.ETIMEDOUT)
 		}
 	}
-	from := tcpAddr(net.JoinHostPort("127.0.0.1", strconv.Itoa(n.free())))
-	there, here := newStream(&l.host.rate), newStream(&h.rate)
-	near := &conn{host: h, in: here, out: there, local: from, remote: tcpAddr(addr)}
-	far := &conn{host: l.host, in: there, out: here, local: near.remote, remote: from}
+	from := tcpAddr(net.JoinHostPort("127.0.0.1", strconv.Itoa(n.ephemeralPort())))
+	outbound, inbound := newStream(&l.host.rate), newStream(&h.rate)
+	near := &conn{host: h, in: inbound, out: outbound, local: from, remote: tcpAddr(addr)}
+	far := &conn{host: l.host, in: outbound, out: inbound, local: near.remote, remote: from}
 	near.peer, far.peer = far, near
 	h.conns[near], l.host.conns[far] = struct{}{}, struct{}{}
 	n.mu.Unlock()
 	select {
-	case l.come <- far:
+	case l.pending <- far:
 		return near, nil
 	case <-l.closed:
 		near.abort()
-		return nil, failed("dial", addr, syscall.ECONNREFUSED)
+		return nil, opError("dial", addr, syscall.ECONNREFUSED)
 	case <-ctx.Done():
 		near.abort()
-		return nil, failed("dial", addr, ctx.Err())
+		return nil, opError("dial", addr, ctx.Err())
 	}
 }
 
-// Kill ends the host as SIGKILL ends a process: the system closes its ports and connections.
+// Kill simulates SIGKILL: the host's listeners and connections are closed.
 func (h *Host) Kill() {
-	for _, c := range h.end(false) {
+	for _, c := range h.stop(false) {
 		c.abort()
 	}
 }
 
-// PowerOff ends the host without a word to the others: they hear nothing until another host listens at one of its addresses.
+// PowerOff simulates a power loss. Peers are not notified, and their connections hang until a new
+// host listens on one of this host's addresses.
 func (h *Host) PowerOff() {
-	for _, c := range h.end(true) {
+	for _, c := range h.stop(true) {
 		c.vanish()
 	}
 }
 
-// end closes the host's ports, and returns the connections that it had.
-func (h *Host) end(dark bool) (conns []*conn) {
+// stop closes the host's listeners and returns its open connections.
+func (h *Host) stop(poweredOff bool) (conns []*conn) {
 	n := h.net
 	n.mu.Lock()
 	h.ended = true
 	for c := range h.conns {
 		conns = append(conns, c)
-		if dark {
-			h.lost = append(h.lost, c.peer)
+		if poweredOff {
+			h.halfOpen = append(h.halfOpen, c.peer)
 		}
 	}
 	clear(h.conns)
 	ports := h.ports
 	for _, l := range ports {
-		if dark {
-			n.dark[l.addr] = h
+		if poweredOff {
+			n.poweredOff[l.addr] = h
 		}
 	}
 	n.mu.Unlock()
@@ -199,24 +200,24 @@ func (h *Host) end(dark bool) (conns []*conn) {
 	return conns
 }
 
-// backlog is how many connections may wait to be accepted.
+// backlog is the capacity of a listener's accept queue.
 const backlog = 128
 
 type listener struct {
-	host   *Host
-	addr   string
-	come   chan *conn
-	once   sync.Once
-	closed chan struct{}
+	host    *Host
+	addr    string
+	pending chan *conn
+	once    sync.Once
+	closed  chan struct{}
 }
 
 // Accept implements net.Listener.
 func (l *listener) Accept() (net.Conn, error) {
 	select {
-	case c := <-l.come:
+	case c := <-l.pending:
 		return c, nil
 	case <-l.closed:
-		return nil, failed("accept", l.addr, net.ErrClosed)
+		return nil, opError("accept", l.addr, net.ErrClosed)
 	}
 }
 
@@ -229,7 +230,7 @@ func (l *listener) Close() error {
 		l.host.net.mu.Unlock()
 		for {
 			select {
-			case c := <-l.come:
+			case c := <-l.pending:
 				c.abort()
 			default:
 				return
@@ -249,9 +250,9 @@ func tcpAddr(addr string) net.Addr {
 	return &net.TCPAddr{}
 }
 
-func failed(op, addr string, err error) error {
-	if no, ok := errors.AsType[syscall.Errno](err); ok {
-		err = os.NewSyscallError(op, no)
+func opError(op, addr string, err error) error {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		err = os.NewSyscallError(op, errno)
 	}
 	return &net.OpError{Op: op, Net: "tcp", Addr: tcpAddr(addr), Err: err}
 }

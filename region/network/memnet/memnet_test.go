@@ -19,7 +19,7 @@ import (
 
 const addr = "127.0.0.1:4566"
 
-// pair returns the two ends of a connection, the dialer's first, and its hosts.
+// pair returns both ends of a new connection and their hosts, client first.
 func pair(t *testing.T) (near, far net.Conn, dialer, server *memnet.Host) {
 	t.Helper()
 	n := memnet.New()
@@ -37,7 +37,7 @@ func pair(t *testing.T) (near, far net.Conn, dialer, server *memnet.Host) {
 	return near, far, dialer, server
 }
 
-// TestConn holds connections to what Go's own tests want of a net.Conn.
+// TestConn runs the standard net.Conn conformance tests.
 func TestConn(t *testing.T) {
 	nettest.TestConn(t, func() (net.Conn, net.Conn, func(), error) {
 		near, far, _, _ := pair(t)
@@ -45,7 +45,7 @@ func TestConn(t *testing.T) {
 	})
 }
 
-// TestKill: the others learn at once that a process is gone, after what it had written.
+// TestKill checks that a peer reads a killed host's buffered data and then EOF.
 func TestKill(t *testing.T) {
 	near, far, dialer, server := pair(t)
 	if _, err := far.Write([]byte("last words")); err != nil {
@@ -66,7 +66,7 @@ func TestKill(t *testing.T) {
 	}
 }
 
-// TestClosed: a side knows whether it closed a connection itself, over either network.
+// TestClosed checks that network.Closed reports only local closes, on TCP and memnet.
 func TestClosed(t *testing.T) {
 	for name, n := range map[string]network.Network{"TCP": new(network.TCP), "memory": memnet.New().Host()} {
 		l, err := n.Listen("127.0.0.1:0")
@@ -95,7 +95,7 @@ func TestClosed(t *testing.T) {
 	}
 }
 
-// TestPowerOff: the others wait for a machine without power, until it is back and knows nothing of their connections.
+// TestPowerOff checks that peers hang while a host is off, and get ECONNRESET after it restarts.
 func TestPowerOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, _, dialer, server := pair(t)
@@ -128,8 +128,8 @@ func TestPowerOff(t *testing.T) {
 	})
 }
 
-// TestNarrow: bytes come in at the rate of the host's link.
-func TestNarrow(t *testing.T) {
+// TestBandwidthLimit checks that data arrives at the configured rate.
+func TestBandwidthLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far, _, server := pair(t)
 		server.Narrow(1000)

@@ -184,14 +184,14 @@ func FuzzHandler(f *testing.F) {
 		switch w.Code {
 		case 200:
 			if w.Body.Len() > 0 && !json.Valid(w.Body.Bytes()) {
-				t.Errorf("answer is %q", w.Body)
+				t.Errorf("invalid JSON response %q", w.Body)
 			}
 		case 400, 404, 413, 500:
 			var apiErr struct {
 				Type string `json:"__type"`
 			}
 			if err := json.Unmarshal(w.Body.Bytes(), &apiErr); err != nil || apiErr.Type == "" {
-				t.Errorf("fault is %q: %v", w.Body, err)
+				t.Errorf("invalid error response %q: %v", w.Body, err)
 			}
 		default:
 			t.Errorf("status %d", w.Code)

@@ -91,9 +91,9 @@ func TestSDKRetriesWhenOverloaded(t *testing.T) {
 		}
 		all.Wait()
 		if throttled == 0 {
-			t.Error("no call was refused: there was nothing to repeat")
+			t.Error("no request was throttled, so retries were not exercised")
 		}
-		t.Logf("%d refusals", throttled)
+		t.Logf("%d requests throttled", throttled)
 		transport.CloseIdleConnections()
 		s.Close()
 	})

@@ -271,7 +271,7 @@ func (h *Handler) logFailure(call *kmsapi.Call, operation string, err error) {
 		attributes = append(attributes, p.details)
 	}
 	if errors.Is(err, context.Canceled) {
-		h.config.Log.Debug("request was given up", attributes...)
+		h.config.Log.Debug("request canceled", attributes...)
 		return
 	}
 	h.config.Log.Error("request failed", attributes...)

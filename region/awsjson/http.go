@@ -60,7 +60,7 @@ func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) (body []byte,
 	case errors.Is(err, httpserver.ErrNoRoom):
 		return nil, kmsapi.Errorf(kmsapi.ThrottlingException, "Nothing was done: %v. Try again.", err)
 	}
-	return nil, kmsapi.Errorf(kmsapi.SerializationException, "Nothing was done: the request body did not arrive to its end.")
+	return nil, kmsapi.Errorf(kmsapi.SerializationException, "Nothing was done: the request body was truncated.")
 }
 
 // sourceIP returns the IP address of the connection's peer. Proxy headers are not trusted.

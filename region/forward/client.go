@@ -135,10 +135,10 @@ func get[T any](ctx context.Context, c *Client, addr, path string) (v T, err err
 		return v, err
 	}
 	if resp.Status != http.StatusOK {
-		return v, fmt.Errorf("ask %s: %s", path, bytes.TrimSpace(resp.Body))
+		return v, fmt.Errorf("GET %s: %s", path, bytes.TrimSpace(resp.Body))
 	}
 	if err := json.Unmarshal(resp.Body, &v); err != nil {
-		return v, fmt.Errorf("ask %s: %w", path, err)
+		return v, fmt.Errorf("GET %s: decode response: %w", path, err)
 	}
 	return v, nil
 }

@@ -63,7 +63,7 @@ func NewConnPool(dial func(ctx context.Context, multiplex bool) (net.Conn, error
 }
 
 // ErrMuxUnsupported means that the node did not accept a multiplexed session.
-var ErrNotShared = errors.New("the node takes one call at a time on a connection")
+var ErrNotShared = errors.New("node does not support multiplexed connections")
 
 // pooledConn is a connection or mux stream that carries one request at a time.
 type pooledConn struct {
@@ -291,7 +291,7 @@ func (c *pooledConn) readResponse(r *http.Request, a *Answer) (reusable bool, er
 		a.Status, a.Body = resp.StatusCode, body
 		return !resp.Close && c.in.Buffered() == 0, nil
 	}
-	return false, errors.New("there are too many interim answers")
+	return false, errors.New("too many 1xx responses")
 }
 
 // readBody reads a response body of at most MaxResponse bytes.
@@ -303,7 +303,7 @@ func readBody(resp *http.Response) ([]byte, error) {
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, MaxAnswer+1))
 	if err == nil && len(body) > MaxAnswer {
-		err = fmt.Errorf("the answer is longer than %d bytes", MaxAnswer)
+		err = fmt.Errorf("response body exceeds %d bytes", MaxAnswer)
 	}
 	return body, err
 }

@@ -201,7 +201,7 @@ func TestRequestsAreMultiplexed(t *testing.T) {
 		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://node"+pathClock, nil)
 		a := &Answer{Header: http.Header{}}
 		if _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil, a); err != nil || string(a.Body) != "1234\n" {
-			t.Errorf("a question: %v %v", a, err)
+			t.Errorf("clock RPC: %v %v", a, err)
 		}
 		w.Close()
 	}
@@ -226,7 +226,7 @@ func TestMuxUnsupported(t *testing.T) {
 	}()
 	for _, want := range []bool{true, false} {
 		if _, err := open(t.Context(), new(net.Dialer).DialContext, kindByte(kindCall, true), testHello, l.Addr().String()); errors.Is(err, ErrNotShared) != want {
-			t.Errorf("%v, want ErrAlone: %v", err, want)
+			t.Errorf("got %v; want unsupported multiplexing: %v", err, want)
 		}
 		l.Close()
 	}

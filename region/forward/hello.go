@@ -49,11 +49,11 @@ type Hello struct {
 func (want Hello) check(got Hello) error {
 	switch {
 	case got.Version != want.Version:
-		return fmt.Errorf("protocol version %d, this node speaks %d", got.Version, want.Version)
+		return fmt.Errorf("unsupported protocol version %d; this node uses version %d", got.Version, want.Version)
 	case got.Cluster != want.Cluster:
-		return fmt.Errorf("node of another cluster (%q)", got.Cluster)
+		return fmt.Errorf("peer belongs to a different cluster (%q)", got.Cluster)
 	case got.Region != want.Region:
-		return fmt.Errorf("node of another Region (%q)", got.Region)
+		return fmt.Errorf("peer belongs to a different Region (%q)", got.Region)
 	}
 	return nil
 }
@@ -76,7 +76,7 @@ func readHello(r io.Reader) (kind byte, h Hello, err error) {
 	}
 	n := binary.BigEndian.Uint16(head[1:])
 	if n > maxHello {
-		return 0, Hello{}, fmt.Errorf("hello of %d bytes, at most %d", n, maxHello)
+		return 0, Hello{}, fmt.Errorf("handshake of %d bytes exceeds the limit of %d", n, maxHello)
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(r, body); err != nil {

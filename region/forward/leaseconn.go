@@ -59,7 +59,7 @@ func (l *LeaseConn) Send(frame []byte) error {
 	}
 	if err != nil {
 		l.conn.Close()
-		return fmt.Errorf("line: send: %w", err)
+		return fmt.Errorf("send lease message: %w", err)
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (l *LeaseConn) Send(frame []byte) error {
 // deadline; a zero deadline means no limit. Any other error leaves the connection unusable.
 func (l *LeaseConn) Receive(v any, deadline time.Time) error {
 	if err := l.conn.SetReadDeadline(deadline); err != nil {
-		return fmt.Errorf("line: receive: %w", err)
+		return fmt.Errorf("receive lease message: %w", err)
 	}
 	if _, err := l.in.Peek(1); errors.Is(err, os.ErrDeadlineExceeded) {
 		return os.ErrDeadlineExceeded
@@ -83,15 +83,15 @@ func (l *LeaseConn) Interrupt() { _ = l.conn.SetReadDeadline(time.Unix(1, 0)) }
 func readFrame(r io.Reader, v any) error {
 	var size [2]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {
-		return fmt.Errorf("line: receive: %w", err)
+		return fmt.Errorf("receive lease message: %w", err)
 	}
 	n := binary.BigEndian.Uint16(size[:])
 	if n > maxFrame {
-		return fmt.Errorf("line: message of %d bytes, at most %d", n, maxFrame)
+		return fmt.Errorf("lease message of %d bytes exceeds the limit of %d", n, maxFrame)
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(r, body); err != nil {
-		return fmt.Errorf("line: receive: %w", err)
+		return fmt.Errorf("receive lease message: %w", err)
 	}
 	return canonical.Unmarshal(body, v)
 }

@@ -126,7 +126,7 @@ func (p *Port) accept() {
 			return
 		}
 		if err != nil { // back off, for example when out of file descriptors
-			p.log.Warn("accept on the internal port", "err", err)
+			p.log.Warn("failed to accept a connection on the internal port", "err", err)
 			time.Sleep(50 * time.Millisecond)
 			continue
 		}
@@ -171,14 +171,14 @@ func (p *Port) handshake(accepted net.Conn) {
 		_, err = conn.Write([]byte{muxAck})
 	}
 	if err != nil {
-		p.log.Debug("connection to the internal port refused", "from", conn.RemoteAddr().String(), "err", err)
+		p.log.Debug("rejected a connection to the internal port", "from", conn.RemoteAddr().String(), "err", err)
 		conn.Close()
 		return
 	}
 	conn.SetDeadline(time.Time{})
 	if multiplex {
 		err := mux.Serve(conn, p.listeners[kind].put)
-		p.log.Debug("a session ended", "from", conn.RemoteAddr().String(), "err", err)
+		p.log.Debug("multiplexed session ended", "from", conn.RemoteAddr().String(), "err", err)
 		return
 	}
 	p.listeners[kind].put(conn)
@@ -194,7 +194,7 @@ func (p *Port) untrack(conn net.Conn) {
 // TLS, only node-to-node kinds are allowed.
 func (p *Port) authorize(kind byte, peer trust.Name) error {
 	if p.listeners[kind] == nil {
-		return fmt.Errorf("there is no kind of connection %q", kind)
+		return fmt.Errorf("unknown connection kind %q", kind)
 	}
 	allowed := p.tls == nil || peer.Role == trust.Node && layout.RegionOf(peer.Node) == p.self.Region
 	switch kind {

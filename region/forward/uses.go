@@ -16,10 +16,10 @@ func writeUses(uses []keyengine.Use) []byte { return canonical.Marshal(uses) }
 func readUses(body []byte) ([]keyengine.Use, error) {
 	var uses []keyengine.Use
 	if err := canonical.Unmarshal(body, &uses); err != nil {
-		return nil, fmt.Errorf("uses of keys: %w", err)
+		return nil, fmt.Errorf("decode key usage report: %w", err)
 	}
 	if len(uses) > keyengine.MaxUses {
-		return nil, fmt.Errorf("uses of keys: %d are more than %d", len(uses), keyengine.MaxUses)
+		return nil, fmt.Errorf("key usage report has %d entries, more than the limit of %d", len(uses), keyengine.MaxUses)
 	}
 	return uses, nil
 }

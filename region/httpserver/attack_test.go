@@ -44,14 +44,14 @@ func TestAttackUnfinishedBodies(t *testing.T) {
 		}
 		start := time.Now()
 		if got, after := <-send(body), time.Since(start); got != "200 OK" || after > 0 {
-			t.Errorf("a whole body is answered %q after %v", got, after)
+			t.Errorf("complete request: got %q after %v, want an immediate 200", got, after)
 		}
 		rejected := 0
 		for _, statuses := range unfinished {
 			select {
 			case got := <-statuses:
 				if rejected++; got != "503 Service Unavailable, close" {
-					t.Errorf("an unfinished body is answered %q", got)
+					t.Errorf("evicted upload: got %q, want 503", got)
 				}
 			default:
 			}
@@ -85,15 +85,15 @@ func TestAttackSilentConnections(t *testing.T) {
 		c := dial()
 		c.send(small)
 		if got := c.receive(); got != "200 OK" {
-			t.Errorf("a client with a request hears %q", got)
+			t.Errorf("new client: got %q, want 200", got)
 		}
 		start := time.Now()
 		if got := silent[0].receive(); got != "end" || time.Since(start) > 0 {
-			t.Errorf("the client that was silent for longest hears %q after %v", got, time.Since(start))
+			t.Errorf("oldest idle connection: got %q after %v, want it closed", got, time.Since(start))
 		}
 		close(release)
 		if got := busy.receive(); got != "200 OK" {
-			t.Errorf("a request that ran all the time is answered %q", got)
+			t.Errorf("request in flight: got %q, want 200", got)
 		}
 		s.Close()
 	})
@@ -109,7 +109,7 @@ func TestAttackUnreadResponses(t *testing.T) {
 		c := dial()
 		c.send(small)
 		if got := c.receive(); got != "200 OK" {
-			t.Errorf("a client that reads hears %q", got)
+			t.Errorf("new client: got %q, want 200", got)
 		}
 		s.Close()
 	})
@@ -128,7 +128,7 @@ func TestEveryConnectionIsBusy(t *testing.T) {
 		c := dial()
 		c.send(small)
 		if got := c.receive(); got != "503 Service Unavailable, close" {
-			t.Errorf("while all are being answered: %q", got)
+			t.Errorf("all connections busy: got %q, want 503", got)
 		}
 		time.Sleep(16 * time.Second)
 		c = dial()

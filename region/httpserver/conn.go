@@ -59,8 +59,8 @@ func (c *conn) serve(fallback *fallbackListener) {
 
 // Errors returned by readRequest.
 var (
-	errFallback   = errors.New("the request is not plain")
-	errConnClosed = errors.New("the connection has ended")
+	errFallback   = errors.New("request does not qualify for the fast path")
+	errConnClosed = errors.New("connection closed")
 )
 
 // readRequest reads the next request into c.request. If it returns errFallback, c.buf holds every

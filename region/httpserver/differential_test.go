@@ -93,14 +93,14 @@ func exchange(t *testing.T, serve func(net.Listener) error, text []byte, chunk i
 		}
 		a, err := http.ReadResponse(r, nil)
 		if err != nil {
-			t.Fatalf("the answer to %q is no HTTP: %v", text, err)
+			t.Fatalf("invalid HTTP response to %q: %v", text, err)
 		}
 		body, err := io.ReadAll(a.Body)
 		if err != nil {
-			t.Fatalf("the answer to %q is not whole: %v", text, err)
+			t.Fatalf("truncated response to %q: %v", text, err)
 		}
 		if a.Header.Get("Date") == "" && a.StatusCode == http.StatusOK {
-			t.Errorf("an answer to %q has no date", text)
+			t.Errorf("response to %q has no Date header", text)
 		}
 		a.Header.Del("Date")
 		a.Header.Del("Content-Length") // net/http uses chunked encoding for long responses
@@ -115,7 +115,7 @@ func compare(t *testing.T, text []byte, chunk int) []string {
 	got := exchange(t, s.Serve, text, chunk)
 	want := exchange(t, (&http.Server{Handler: httpserver.Guard(nil, http.HandlerFunc(dumpRequest)), MaxHeaderBytes: 64 << 10}).Serve, text, chunk)
 	if !slices.Equal(got, want) {
-		t.Errorf("%.1000q in chunks of %d is answered\n%.3000s\nby net/http\n%.3000s", text, chunk, strings.Join(got, "\n---\n"), strings.Join(want, "\n---\n"))
+		t.Errorf("%.1000q in chunks of %d: got\n%.3000s\nnet/http returned\n%.3000s", text, chunk, strings.Join(got, "\n---\n"), strings.Join(want, "\n---\n"))
 	}
 	return got
 }
@@ -131,64 +131,64 @@ func requests() map[string]string {
 	const post, host = "POST / HTTP/1.1", "Host: a"
 	length := func(n int) string { return fmt.Sprint("Content-Length: ", n) }
 	return map[string]string{
-		"as clients send it":         lines("{}", post, "Host: kms.eu-west-1.localhost:4566", "User-Agent: a b (c; d)", length(2), "X-Amz-Target: TrentService.ListKeys", "amz-sdk-request: attempt=1"),
-		"two at once":                lines("{}", post, host, length(2)) + lines("", post, host, length(0)),
-		"less than the one before":   lines("{}", post, host, length(2), "X-A: 1", "X-B: 2") + lines("", post, "Host: b", "X-B: 3", length(0)),
-		"line ends between two":      lines("{}", post, host, length(2)) + "\r\n\r\n" + lines("", post, host, length(0)),
-		"many line ends between two": lines("{}", post, host, length(2)) + "\r\n\r\n\r\n" + lines("", post, host, length(0)),
-		"line ends before the first": "\r\n" + lines("", post, host, length(0)),
-		"three bytes behind one":     lines("", post, host, length(0)) + "POS",
-		"a line end and three bytes": lines("", post, host, length(0)) + "\rPOS",
-		"kept alive":                 lines("{}", post, host, length(2), "Connection: Keep-Alive"),
-		"to be closed":               lines("{}", post, host, length(2), "Connection: close") + smuggled,
-		"longer than the buffer":     lines(strings.Repeat("x", 10_000), post, host, length(10_000)) + smuggled,
-		"longer than a plain one":    lines(strings.Repeat("x", 20_000), post, host, length(20_000)) + smuggled,
-		"a long head":                lines("", post, host, length(0), "X-Long: "+strings.Repeat("x", 20_000)),
-		"too long a head":            lines("", post, host, length(0), "X-Long: "+strings.Repeat("x", 80_000)),
-		"an empty value":             lines("", post, host, length(0), "User-Agent:"),
-		"spaces around a value":      lines("", post, "Host:  a ", "Content-Length:0  ", "X-A: \t b \t "),
-		"a cache that is passed by":  lines("", post, host, length(0), "Pragma: no-cache"),
-		"a value that is no ASCII":   lines("", post, host, length(0), "X-A: é"),
-		"another path":               lines("", "POST /x HTTP/1.1", host, length(0)),
-		"a query":                    lines("", "POST /?Action=x HTTP/1.1", host, length(0)),
-		"an address for a path":      lines("", "POST http://b/ HTTP/1.1", host, length(0)),
-		"HTTP/1.0":                   lines("", "POST / HTTP/1.0", host, length(0)),
-		"another method":             lines("", "GET / HTTP/1.1", host),
-		"no host":                    lines("", post, length(0)),
-		"two hosts":                  lines("", post, host, host, length(0)),
-		"an invalid host":            lines("", post, "Host: a/b@c", length(0)),
+		"a typical SDK request":                   lines("{}", post, "Host: kms.eu-west-1.localhost:4566", "User-Agent: a b (c; d)", length(2), "X-Amz-Target: TrentService.ListKeys", "amz-sdk-request: attempt=1"),
+		"two pipelined":                           lines("{}", post, host, length(2)) + lines("", post, host, length(0)),
+		"fewer headers than the previous request": lines("{}", post, host, length(2), "X-A: 1", "X-B: 2") + lines("", post, "Host: b", "X-B: 3", length(0)),
+		"line ends between two":                   lines("{}", post, host, length(2)) + "\r\n\r\n" + lines("", post, host, length(0)),
+		"many line ends between two":              lines("{}", post, host, length(2)) + "\r\n\r\n\r\n" + lines("", post, host, length(0)),
+		"line ends before the first":              "\r\n" + lines("", post, host, length(0)),
+		"three bytes behind one":                  lines("", post, host, length(0)) + "POS",
+		"a line end and three bytes":              lines("", post, host, length(0)) + "\rPOS",
+		"kept alive":                              lines("{}", post, host, length(2), "Connection: Keep-Alive"),
+		"to be closed":                            lines("{}", post, host, length(2), "Connection: close") + smuggled,
+		"longer than the buffer":                  lines(strings.Repeat("x", 10_000), post, host, length(10_000)) + smuggled,
+		"longer than a plain one":                 lines(strings.Repeat("x", 20_000), post, host, length(20_000)) + smuggled,
+		"a long head":                             lines("", post, host, length(0), "X-Long: "+strings.Repeat("x", 20_000)),
+		"too long a head":                         lines("", post, host, length(0), "X-Long: "+strings.Repeat("x", 80_000)),
+		"an empty value":                          lines("", post, host, length(0), "User-Agent:"),
+		"spaces around a value":                   lines("", post, "Host:  a ", "Content-Length:0  ", "X-A: \t b \t "),
+		"Pragma without Cache-Control":            lines("", post, host, length(0), "Pragma: no-cache"),
+		"a value that is no ASCII":                lines("", post, host, length(0), "X-A: é"),
+		"another path":                            lines("", "POST /x HTTP/1.1", host, length(0)),
+		"a query":                                 lines("", "POST /?Action=x HTTP/1.1", host, length(0)),
+		"absolute request URI":                    lines("", "POST http://b/ HTTP/1.1", host, length(0)),
+		"HTTP/1.0":                                lines("", "POST / HTTP/1.0", host, length(0)),
+		"another method":                          lines("", "GET / HTTP/1.1", host),
+		"no host":                                 lines("", post, length(0)),
+		"two hosts":                               lines("", post, host, host, length(0)),
+		"an invalid host":                         lines("", post, "Host: a/b@c", length(0)),
 
 		// Request smuggling: parsers that disagree on where a body ends see different next
 		// requests.
-		"no length":                     lines(smuggled, post, host),
-		"two lengths":                   lines(smuggled, post, host, length(0), length(len(smuggled))),
-		"the same length twice":         lines(smuggled, post, host, length(len(smuggled)), length(len(smuggled))),
-		"two lengths in one":            lines(smuggled, post, host, fmt.Sprintf("Content-Length: 0, %d", len(smuggled))),
-		"a length and chunks":           lines("0\r\n\r\n"+smuggled, post, host, length(5+len(smuggled)), "Transfer-Encoding: chunked"),
-		"chunks and a length":           lines("0\r\n\r\n"+smuggled, post, host, "Transfer-Encoding: chunked", length(5+len(smuggled))),
-		"chunks":                        lines("2\r\n{}\r\n0\r\n\r\n"+smuggled, post, host, "Transfer-Encoding: chunked"),
-		"chunks that break off":         "POST * HTTP/1.1\r\nHost:\nTransfer-Encoding: chunked \n\r\n0\r\n0",
-		"chunks in other words":         lines("0\r\n\r\n"+smuggled, post, host, length(5), "transfer-encoding: xchunked"),
-		"chunks behind a space":         lines("0\r\n\r\n"+smuggled, post, host, length(5), "Transfer-Encoding : chunked"),
-		"chunks behind a tab":           lines("0\r\n\r\n"+smuggled, post, host, length(5), "Transfer-Encoding:\tchunked"),
-		"chunks behind a line end":      lines("0\r\n\r\n"+smuggled, post, host, length(5), "X-A: b\nTransfer-Encoding: chunked"),
-		"chunks behind a bare return":   lines("0\r\n\r\n"+smuggled, post, host, length(5), "X-A: b\rTransfer-Encoding: chunked"),
-		"chunks in a line that goes on": lines("0\r\n\r\n"+smuggled, post, host, length(5), "Transfer-Encoding:", " chunked"),
-		"a length with a sign":          lines(smuggled, post, host, "Content-Length: +0"),
-		"a length below nothing":        lines(smuggled, post, host, "Content-Length: -1"),
-		"a length in hexadecimal":       lines(smuggled, post, host, "Content-Length: 0x0"),
-		"a length with zeros":           lines("{}"+smuggled, post, host, "Content-Length: 002"),
-		"a length behind a space":       lines(smuggled, post, host, length(0), fmt.Sprintf("Content-Length : %d", len(smuggled))),
-		"a length that is underlined":   lines(smuggled, post, host, length(0), fmt.Sprintf("Content_Length: %d", len(smuggled))),
-		"a length of a hundred digits":  lines(smuggled, post, host, "Content-Length: "+strings.Repeat("0", 100)),
-		"a first line that goes on":     lines(smuggled, post, " X: y", host, length(0)),
-		"line ends of one byte":         "POST / HTTP/1.1\nHost: a\nContent-Length: 0\n\n" + smuggled,
-		"an end of one byte":            "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\n\n" + smuggled,
-		"a zero byte":                   lines(smuggled, post, host, length(0), "X-A: \x00"),
-		"an expectation":                lines("{}", post, host, length(2), "Expect: 100-continue"),
-		"an unknown expectation":        lines("{}", post, host, length(2), "Expect: the worst"),
-		"another protocol":              lines("{}", post, host, length(2), "Connection: upgrade", "Upgrade: h2c"),
-		"more to come":                  lines("{}", post, host, length(2), "Trailer: X-A"),
+		"no length":                         lines(smuggled, post, host),
+		"two lengths":                       lines(smuggled, post, host, length(0), length(len(smuggled))),
+		"the same length twice":             lines(smuggled, post, host, length(len(smuggled)), length(len(smuggled))),
+		"two lengths in one":                lines(smuggled, post, host, fmt.Sprintf("Content-Length: 0, %d", len(smuggled))),
+		"a length and chunks":               lines("0\r\n\r\n"+smuggled, post, host, length(5+len(smuggled)), "Transfer-Encoding: chunked"),
+		"chunks and a length":               lines("0\r\n\r\n"+smuggled, post, host, "Transfer-Encoding: chunked", length(5+len(smuggled))),
+		"chunks":                            lines("2\r\n{}\r\n0\r\n\r\n"+smuggled, post, host, "Transfer-Encoding: chunked"),
+		"truncated chunks":                  "POST * HTTP/1.1\r\nHost:\nTransfer-Encoding: chunked \n\r\n0\r\n0",
+		"unknown transfer encoding":         lines("0\r\n\r\n"+smuggled, post, host, length(5), "transfer-encoding: xchunked"),
+		"chunks behind a space":             lines("0\r\n\r\n"+smuggled, post, host, length(5), "Transfer-Encoding : chunked"),
+		"chunks behind a tab":               lines("0\r\n\r\n"+smuggled, post, host, length(5), "Transfer-Encoding:\tchunked"),
+		"chunks behind a line end":          lines("0\r\n\r\n"+smuggled, post, host, length(5), "X-A: b\nTransfer-Encoding: chunked"),
+		"chunks behind a bare return":       lines("0\r\n\r\n"+smuggled, post, host, length(5), "X-A: b\rTransfer-Encoding: chunked"),
+		"chunked in a folded line":          lines("0\r\n\r\n"+smuggled, post, host, length(5), "Transfer-Encoding:", " chunked"),
+		"a length with a sign":              lines(smuggled, post, host, "Content-Length: +0"),
+		"negative length":                   lines(smuggled, post, host, "Content-Length: -1"),
+		"a length in hexadecimal":           lines(smuggled, post, host, "Content-Length: 0x0"),
+		"a length with zeros":               lines("{}"+smuggled, post, host, "Content-Length: 002"),
+		"a length behind a space":           lines(smuggled, post, host, length(0), fmt.Sprintf("Content-Length : %d", len(smuggled))),
+		"Content_Length with an underscore": lines(smuggled, post, host, length(0), fmt.Sprintf("Content_Length: %d", len(smuggled))),
+		"a length of a hundred digits":      lines(smuggled, post, host, "Content-Length: "+strings.Repeat("0", 100)),
+		"folded first header":               lines(smuggled, post, " X: y", host, length(0)),
+		"LF line endings":                   "POST / HTTP/1.1\nHost: a\nContent-Length: 0\n\n" + smuggled,
+		"LF header terminator":              "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\n\n" + smuggled,
+		"a zero byte":                       lines(smuggled, post, host, length(0), "X-A: \x00"),
+		"an expectation":                    lines("{}", post, host, length(2), "Expect: 100-continue"),
+		"an unknown expectation":            lines("{}", post, host, length(2), "Expect: the worst"),
+		"another protocol":                  lines("{}", post, host, length(2), "Connection: upgrade", "Upgrade: h2c"),
+		"trailer":                           lines("{}", post, host, length(2), "Trailer: X-A"),
 
 		// A truncated request must never succeed.
 		"half a body":       lines(`{"KeyId":`, post, host, length(100)),
@@ -209,7 +209,7 @@ func TestParserMatchesNetHTTP(t *testing.T) {
 				if strings.HasPrefix(name, "half") || name == "no body" {
 					for _, a := range responses {
 						if strings.HasPrefix(a, "2") {
-							t.Errorf("a success: %s", a)
+							t.Errorf("truncated request succeeded: %s", a)
 						}
 					}
 				}

@@ -30,7 +30,7 @@ const (
 )
 
 // ErrOverloaded is returned by [AcquireSlot] when the account's queue is too slow.
-var ErrTooLate = errors.New("too many requests of the same account wait")
+var ErrTooLate = errors.New("too many requests from this account are queued")
 
 // FairQueue gives each account an equal share of CPU time, however many requests it sends. A
 // request must hold one of a limited number of slots to run. Several servers can share a queue.

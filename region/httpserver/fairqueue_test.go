@@ -129,7 +129,7 @@ func TestResponseBatching(t *testing.T) {
 			}
 			synctest.Wait()
 			if all := each * len(accounts); (direct > all/2) != atOnce {
-				t.Errorf("accounts %s: %d of %d answers left at once", accounts, direct, all)
+				t.Errorf("accounts %s: %d of %d responses were written immediately", accounts, direct, all)
 			}
 		})
 	}
@@ -145,9 +145,9 @@ func signedWith(key string) string {
 func TestFloodDoesNotDelayOtherAccounts(t *testing.T) {
 	const flood, few = 30, 5
 	for name, key := range map[string]func(i int) string{
-		"with one access key":               func(int) string { return "flood" },
-		"with an access key each":           func(i int) string { return fmt.Sprint("flood", i) },
-		"with access keys that are no such": func(i int) string { return fmt.Sprint("made-up", i) },
+		"with one access key":      func(int) string { return "flood" },
+		"with an access key each":  func(i int) string { return fmt.Sprint("flood", i) },
+		"with unknown access keys": func(i int) string { return fmt.Sprint("made-up", i) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			queue := httpserver.NewFairQueue(1)
@@ -214,7 +214,7 @@ func TestOverloadedAccountIsRejected(t *testing.T) {
 			c, start := dial(), time.Now()
 			c.send(signedWith(key))
 			if got, took := c.receive(), time.Since(start); got != want || took > within {
-				t.Errorf("%s is told %q after %v, want %q", key, got, took, want)
+				t.Errorf("%s: got %q after %v, want %q", key, got, took, want)
 			}
 		}
 		var all sync.WaitGroup
@@ -268,7 +268,7 @@ func TestBlockedHandlerReleasesSlot(t *testing.T) {
 					second.send(strings.Replace(signedWith("second"), "POST / ", head, 1))
 					for _, c := range []*client{second, first} {
 						if got := c.receive(); got != "200 OK" {
-							t.Errorf("answered %q", got)
+							t.Errorf("got %q, want 200", got)
 						}
 					}
 					s.Close()

@@ -46,7 +46,7 @@ func TestServeInProcess(t *testing.T) {
 			a := httpserver.Answer{Header: http.Header{}}
 			err = s.Answer(r.Context(), r, time.Now().Add(time.Minute), &a)
 			if err == nil && (a.Status != http.StatusOK) != (text == "break") || a.Status != 0 && a.Header.Get("Content-Length") == "" {
-				t.Errorf("%s is answered %d %v", text, a.Status, a.Header)
+				t.Errorf("%s: got %d %v", text, a.Status, a.Header)
 			}
 			return string(a.Body), err
 		}
@@ -56,13 +56,13 @@ func TestServeInProcess(t *testing.T) {
 			}
 		}
 		if after != time.Minute {
-			t.Errorf("a request for a minute ended after %v", after)
+			t.Errorf("handler canceled after %v, want 1m", after)
 		}
 
 		ctx, leave := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, leave)
 		if _, err := send(ctx, "wait"); err != nil || after != time.Second {
-			t.Errorf("the caller left after a second, and the handler ended after %v: %v", after, err)
+			t.Errorf("handler canceled after %v, want 1s: %v", after, err)
 		}
 
 		go func() { _, _ = send(t.Context(), "wait") }()
@@ -70,10 +70,10 @@ func TestServeInProcess(t *testing.T) {
 		short, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		if err := s.Shutdown(short); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("the server is shut down while a request runs: %v", err)
+			t.Errorf("Shutdown with a request in flight returned %v", err)
 		}
 		if _, err := send(t.Context(), "ask"); !errors.Is(err, http.ErrServerClosed) {
-			t.Errorf("a server that ends takes a request: %v", err)
+			t.Errorf("request during shutdown: got %v, want ErrServerClosed", err)
 		}
 		_ = s.Close()
 		synctest.Wait()

@@ -25,7 +25,7 @@ func recoverPanics(log *slog.Logger, next http.Handler) http.Handler {
 			if p == http.ErrAbortHandler {
 				panic(p)
 			}
-			log.Error("a request could not be answered", "method", r.Method, "path", r.URL.Path, "operation", r.Header.Get("X-Amz-Target"),
+			log.Error("HTTP handler panicked", "method", r.Method, "path", r.URL.Path, "operation", r.Header.Get("X-Amz-Target"),
 				"from", r.RemoteAddr, panics.Details(p))
 			switch {
 			case isBuffered:

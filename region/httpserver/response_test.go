@@ -37,14 +37,14 @@ func FuzzReadResponse(f *testing.F) {
 		status, header, body := a.Status, a.Header, a.Body
 		if status == 0 {
 			if rest, _ := io.ReadAll(in); err == nil && !bytes.Equal(rest, sent) || len(header) > 0 {
-				t.Fatalf("%d of %d bytes are left of what it did not read, and it has the header %v", len(rest), len(sent), header)
+				t.Fatalf("unparsed response: %d of %d bytes remain, header %v; want all bytes and no header", len(rest), len(sent), header)
 			}
 			return
 		}
 		theirs := bufio.NewReader(bytes.NewReader(sent))
 		r, stdErr := http.ReadResponse(theirs, nil)
 		if stdErr != nil {
-			t.Fatalf("net/http finds it wrong: %v", stdErr)
+			t.Fatalf("accepted a response that net/http rejects: %v", stdErr)
 		}
 		read, stdErr := io.ReadAll(r.Body)
 		same := func(a, b []string) bool { return slices.Equal(a, b) }

@@ -39,9 +39,10 @@ func TestFastPathEligibility(t *testing.T) {
 		}
 	}
 	slices.Sort(plain)
-	want := []string{"a length with zeros", "a line end and three bytes", "as clients send it", "kept alive", "less than the one before", "line ends between two", "longer than the buffer", "many line ends between two", "three bytes behind one", "two at once"}
+	want := []string{"a length with zeros", "a line end and three bytes", "a typical SDK request", "kept alive", "fewer headers than the previous request", "line ends between two", "longer than the buffer", "many line ends between two", "three bytes behind one", "two pipelined"}
+	slices.Sort(want)
 	if !slices.Equal(plain, want) {
-		t.Errorf("plain are %q", plain)
+		t.Errorf("fast-path requests: %q", plain)
 	}
 }
 
@@ -130,7 +131,7 @@ func TestTimeouts(t *testing.T) {
 			start := time.Now()
 			c.send(x.input)
 			if got, after := c.receive(), time.Since(start); got != x.want || after != x.after {
-				t.Errorf("a client that says %s hears %q after %v", x.name, got, after)
+				t.Errorf("client sent %s: got %q after %v", x.name, got, after)
 			}
 		}
 		c := dial()
@@ -143,7 +144,7 @@ func TestTimeouts(t *testing.T) {
 		}
 		start := time.Now()
 		if got, after := c.receive(), time.Since(start); got != "end" || after != 2*time.Minute {
-			t.Errorf("a client that says no more hears %q after %v", got, after)
+			t.Errorf("idle client: got %q after %v", got, after)
 		}
 		s.Close()
 	})
@@ -154,7 +155,7 @@ func TestSlowHandler(t *testing.T) {
 	slow := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		select {
 		case <-r.Context().Done():
-			t.Error("the caller is taken to have left")
+			t.Error("context canceled although the client is connected")
 		case <-time.After(50 * time.Second):
 		}
 	})
@@ -189,7 +190,7 @@ func TestResponseBufferIsZeroed(t *testing.T) {
 		status := c.receive()
 		synctest.Wait()
 		if status != "200 OK" || len(buf) == 0 || len(bytes.Trim(buf, "\x00")) > 0 {
-			t.Errorf("%s, and the connection keeps %q", status, buf)
+			t.Errorf("status %s, buffer retains %q", status, buf)
 		}
 		s.Close()
 	})
@@ -212,7 +213,7 @@ func TestDisconnectCancelsContext(t *testing.T) {
 		r := <-arrived
 		ctx := r.Context() // unlike r, the context stays valid after the handler returns
 		if ctx.Err() != nil || !isFastPath(r) {
-			t.Errorf("plain: %v, ended: %v", isFastPath(r), ctx.Err())
+			t.Errorf("fast path: %v, context error: %v", isFastPath(r), ctx.Err())
 		}
 		c.Close()
 		if err := <-left; !errors.Is(err, context.Canceled) {
@@ -220,7 +221,7 @@ func TestDisconnectCancelsContext(t *testing.T) {
 		}
 		synctest.Wait()
 		if ctx.Err() == nil {
-			t.Error("the context of a request that is over goes on")
+			t.Error("context not canceled after the handler returned")
 		}
 		s.Close()
 	})
@@ -241,10 +242,10 @@ func TestShutdown(t *testing.T) {
 			ended := make(chan error)
 			go func() { ended <- s.Shutdown(t.Context()) }()
 			if got, after := idle.receive(), time.Since(start); got != "end" || after != 0 {
-				t.Errorf("an idle client hears %q after %v", got, after)
+				t.Errorf("idle client: got %q after %v", got, after)
 			}
 			if got := busy.receive(); got != "200 OK, close" {
-				t.Errorf("the client that was being answered hears %q", got)
+				t.Errorf("request in flight: got %q", got)
 			}
 			if err := <-ended; err != nil || time.Since(start) < 5*time.Second {
 				t.Errorf("Shutdown ends with %v after %v", err, time.Since(start))
@@ -258,7 +259,7 @@ func TestShutdown(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			if err := s.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("Shutdown ends with %v while a call runs", err)
+				t.Errorf("Shutdown with a request in flight returned %v", err)
 			}
 			s.Close()
 			if got := c.receive(); got != "end" {
@@ -276,14 +277,14 @@ func TestPanic(t *testing.T) {
 		want          string
 		logged        bool
 	}{
-		{"before the answer", small, func(http.ResponseWriter, *http.Request) { panic("broken") }, "500 Internal Server Error, close", true},
-		{"in the answer, which had not left", small, func(w http.ResponseWriter, _ *http.Request) {
+		{"before writing", small, func(http.ResponseWriter, *http.Request) { panic("broken") }, "500 Internal Server Error, close", true},
+		{"after a buffered write", small, func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = w.Write([]byte("half"))
 			panic("broken")
 		}, "500 Internal Server Error, close", true},
-		{"to end the connection", small, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, "end", false},
-		{"to a long request", longRequest(long), func(http.ResponseWriter, *http.Request) { panic("broken") }, "500 Internal Server Error, close", true},
-		{"in the answer to a long request, which has begun", longRequest(long), func(w http.ResponseWriter, _ *http.Request) {
+		{"ErrAbortHandler", small, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, "end", false},
+		{"fallback, before writing", longRequest(long), func(http.ResponseWriter, *http.Request) { panic("broken") }, "500 Internal Server Error, close", true},
+		{"fallback, after a flush", longRequest(long), func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = w.Write([]byte("half"))
 			_ = http.NewResponseController(w).Flush()
 			panic("broken")
@@ -302,7 +303,7 @@ func TestPanic(t *testing.T) {
 			c := dial()
 			c.send(tt.request)
 			if got := c.receive(); got != tt.want {
-				t.Errorf("%s: the answer is %q, want %q", tt.name, got, tt.want)
+				t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
 			}
 			synctest.Wait()
 			s.Close()
@@ -329,11 +330,11 @@ func TestResponsesMatchNetHTTP(t *testing.T) {
 			_, _ = w.Write([]byte("x"))
 		},
 		"a page": func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("<html>")) },
-		"a header too many": func(w http.ResponseWriter, _ *http.Request) {
+		"header injection": func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("X-A", "b\r\nX-C: d\r\n\r\nHTTP/1.1 200 OK")
 		},
-		"two values": func(w http.ResponseWriter, _ *http.Request) { w.Header()["X-A"] = []string{"b", "c"} },
-		"the end":    func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") },
+		"two values":       func(w http.ResponseWriter, _ *http.Request) { w.Header()["X-A"] = []string{"b", "c"} },
+		"connection close": func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") },
 		"a length": func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Length", "1")
 			_, _ = w.Write([]byte("x"))

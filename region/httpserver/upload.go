@@ -13,7 +13,7 @@ import (
 const maxUploads = 32 << 20
 
 // ErrBodyEvicted is returned from reading a request body that was aborted to free memory.
-var ErrNoRoom = errors.New("too many long requests are on their way, and this one was the slowest")
+var ErrNoRoom = errors.New("too many large requests are in progress, and this upload was the slowest")
 
 // uploads accounts for the memory of request bodies read through net/http.
 type uploads struct {

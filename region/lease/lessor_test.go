@@ -51,7 +51,7 @@ func TestOldStreamIsIgnored(t *testing.T) {
 	l.renew("b", l.open("b"))
 	l.Hear(old, NodeMessage{Echo: first.Stamp, Known: 2}, l.now)
 	if l.Told(l.now) == 0 {
-		t.Error("the record is appended, and c does not know of it")
+		t.Error("the record can be appended although c has not acknowledged it")
 	}
 }
 
@@ -63,7 +63,7 @@ func TestNewStreamRequiresAck(t *testing.T) {
 	l.open("c")
 	l.renew("c", LeaderMessage{})
 	if l.Told(l.now) == 0 {
-		t.Error("the record is appended, and c does not know of it")
+		t.Error("the record can be appended although c has not acknowledged it")
 	}
 }
 
@@ -74,7 +74,7 @@ func TestStaleGoneKeepsNewLease(t *testing.T) {
 	l.renew("c", l.open("c"))
 	l.Gone(before)
 	if l.Left(l.Newest("c"), l.now) == 0 {
-		t.Error("the leader forgot the lease that c has got since")
+		t.Error("a stale Gone revoked c's new lease")
 	}
 }
 
@@ -86,7 +86,7 @@ func TestLeaveWaitsForExpiry(t *testing.T) {
 		t.Error("c is removed while it has a lease")
 	}
 	if l.renew("c", l.open("c")) > 0 {
-		t.Error("c leaves, and gets another lease")
+		t.Error("c got a new lease while leaving")
 	}
 	l.now += left
 	if l.Leave("c", l.now) > 0 {
@@ -101,7 +101,7 @@ func TestNonMemberGetsNoLease(t *testing.T) {
 		t.Error("a node that is no member has a lease")
 	}
 	if l.renew("a", l.open("a")) == 0 {
-		t.Error("a member has none")
+		t.Error("a member got no lease")
 	}
 }
 
@@ -111,15 +111,15 @@ func TestLastMissingMemberIsSkipped(t *testing.T) {
 	l := &leader{NewLessor(1, []Member{{"a", true}, {"b", true}, {"c", true}}, false), time.Minute, map[string]Stream{}}
 	l.renew("a", l.open("a"))
 	if id := l.Missing(); id != "" {
-		t.Errorf("%s may be given up, and b and c have not joined", id)
+		t.Errorf("Missing returned %s, but both b and c have not joined", id)
 	}
 	l.renew("b", l.open("b"))
 	if id := l.Missing(); id != "c" || l.Settled(l.now) == 0 {
-		t.Errorf("missing is %q, and there is nothing to wait for: %t", id, l.Settled(l.now) == 0)
+		t.Errorf("Missing returned %q, want c; no wait: %t", id, l.Settled(l.now) == 0)
 	}
 	l.Ended("c", l.now)
 	if l.Settled(l.now) > 0 || l.Missing() != "" {
-		t.Error("the leader waits for a process that has ended")
+		t.Error("the leader still waits for a dead process")
 	}
 }
 
@@ -135,6 +135,6 @@ func TestGrantAfterEndIsIgnored(t *testing.T) {
 	h.End(time.Second)
 	h.Take(msg, time.Second)
 	if _, has := h.Known(clock); has {
-		t.Error("the node has a lease that it gave up")
+		t.Error("the node regained its lease after End")
 	}
 }

@@ -97,7 +97,7 @@ func (w *simulation) append(p *process, r *leaderState, e record, done func()) {
 
 func (w *simulation) commit(e record) {
 	if w.log = append(w.log, e); e.seq != len(w.log) {
-		panic("the model of Raft is wrong")
+		panic("simulated Raft log has a gap")
 	}
 	if e.members != nil {
 		w.members = e.members

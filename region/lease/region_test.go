@@ -121,7 +121,7 @@ func (w *simulation) read(p *process, key, minSeq int, done func()) {
 		default:
 			got := w.version(key, p.applied)
 			if w.observed = max(w.observed, got); got < minSeq {
-				w.stale = fmt.Sprintf("node %d answers about key %d from record %d, but %d was shown before the call", p.id, key, got, minSeq)
+				w.stale = fmt.Sprintf("stale read: node %d served key %d from record %d after record %d was observed", p.id, key, got, minSeq)
 			}
 			w.reads++
 			done()

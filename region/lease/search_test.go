@@ -184,7 +184,7 @@ func TestSearch(t *testing.T) {
 		if seed%8 == 0 {
 			before := w.writes
 			if unavailable := w.heal(); w.stale == "" && (len(unavailable) > 0 || w.writes == before) {
-				t.Errorf("seed %d: after the healing %d writes are answered; members without an answer: %v", seed, w.writes-before, unavailable)
+				t.Errorf("seed %d: %d writes completed after healing; members that cannot serve reads: %v", seed, w.writes-before, unavailable)
 			}
 		}
 		if w.stale != "" {
@@ -192,5 +192,5 @@ func TestSearch(t *testing.T) {
 		}
 		reads, writes, leaseMisses = reads+w.reads, writes+w.writes, leaseMisses+w.leaseMisses
 	}
-	t.Logf("%d histories: %d reads and %d writes answered, %d reads without a lease", seeds(t), reads, writes, leaseMisses)
+	t.Logf("%d simulations: %d reads and %d writes completed, %d reads without a lease", seeds(t), reads, writes, leaseMisses)
 }

@@ -110,16 +110,16 @@ func TestClosePropagates(t *testing.T) {
 		t.Errorf("got %q and %v", output, err)
 	}
 	if c.(*stream).Silent() {
-		t.Error("it does not know that the stream has ended")
+		t.Error("Silent is true for a closed stream")
 	}
 	sess.conn.Close()
 	<-ended
 	_, _ = io.WriteString(other, "hello")
 	if _, err := other.Read(make([]byte, 1)); err == nil {
-		t.Error("a stream goes on after the end of its connection")
+		t.Error("Read succeeded after the connection closed")
 	}
 	if _, err := sess.Open(); err == nil {
-		t.Error("an ended session opens streams")
+		t.Error("Open succeeded on a closed session")
 	}
 }
 
@@ -155,7 +155,7 @@ func TestDeadlines(t *testing.T) {
 		waits(c, 2*time.Second)
 		other.Close()
 		if err := <-ended; err == nil {
-			t.Error("the connection goes on")
+			t.Error("Serve returned nil, want a connection error")
 		}
 	})
 }
@@ -163,9 +163,9 @@ func TestDeadlines(t *testing.T) {
 // TestHostileFrames checks that oversized and truncated frames end the session without hanging.
 func TestHostileFrames(t *testing.T) {
 	for name, sent := range map[string][]byte{
-		"more than a stream takes": append([]byte{0, 0, 0, 1, 0, 16, 0, 0}, make([]byte, 1<<20)...),
-		"half a frame":             {0, 0, 0, 1, 0, 0},
-		"half of what it says":     {0, 0, 0, 1, 0, 0, 0, 9, 'x'},
+		"receive buffer overflow": append([]byte{0, 0, 0, 1, 0, 16, 0, 0}, make([]byte, 1<<20)...),
+		"truncated header":        {0, 0, 0, 1, 0, 0},
+		"truncated payload":       {0, 0, 0, 1, 0, 0, 0, 9, 'x'},
 	} {
 		t.Run(name, func(t *testing.T) {
 			client, server := net.Pipe()

@@ -71,7 +71,7 @@ func (sess *Session) Open() (net.Conn, error) {
 	sess.mu.Lock()
 	defer sess.mu.Unlock()
 	if sess.err == nil && sess.lastID == math.MaxUint32 {
-		sess.err = errors.New("mux: it has had all its streams")
+		sess.err = errors.New("mux: stream IDs exhausted")
 	}
 	if sess.err != nil {
 		return nil, sess.err
@@ -217,7 +217,7 @@ func (sess *Session) closeStream(s *stream, waitingSince time.Time) {
 	sess.mu.Unlock()
 	switch {
 	case dead:
-		sess.fail(errors.New("mux: the other side does not answer"))
+		sess.fail(errors.New("mux: peer is not responding"))
 	case last:
 		sess.fail(net.ErrClosed)
 	case open:

@@ -50,7 +50,7 @@ func (s *stream) deliver(p []byte, limit int) error {
 		s.in, s.read = s.in[:0], 0
 	}
 	if len(s.in)-s.read+len(p) > limit {
-		return fmt.Errorf("mux: more than %d bytes wait on a stream", limit)
+		return fmt.Errorf("mux: stream receive buffer exceeds %d bytes", limit)
 	}
 	s.in = append(s.in, p...)
 	s.waitingSince = time.Time{}

@@ -99,7 +99,7 @@ var ErrTooLarge = errors.New("the session does not fit into a token")
 func (k *Keeper) Issue(s identity.Session, now time.Time, valid time.Duration) (Issued, error) {
 	var b [40]byte
 	if _, err := io.ReadFull(k.config.Random, b[:]); err != nil {
-		return Issued{}, fmt.Errorf("make a session: %w", err)
+		return Issued{}, fmt.Errorf("generate session credentials: %w", err)
 	}
 	defer clear(b[:])
 	s.AccessKeyID = "ASIA" + base32.StdEncoding.EncodeToString(b[:10])
@@ -117,7 +117,7 @@ func (k *Keeper) Issue(s identity.Session, now time.Time, valid time.Duration) (
 	token := base64.StdEncoding.EncodeToString(sealed)
 	known, err := k.findSession(s.AccessKeyID, token, now)
 	if err != nil {
-		return Issued{}, fmt.Errorf("the new session is of no use: %w", err)
+		return Issued{}, fmt.Errorf("validate new session token: %w", err)
 	}
 	return Issued{s.AccessKeyID, s.Secret, token, time.Unix(s.Expires, 0).UTC(), known.Caller}, nil
 }

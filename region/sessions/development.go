@@ -19,13 +19,13 @@ type Development struct {
 func DevelopmentKeys(c *layout.Cluster, d *identity.Directory) Development {
 	switch open := c.Open(); {
 	case !d.Development(c.KeepsDevelopmentKeys()):
-		return Development{Why: "the identity file in force has access keys of its own, or turns it off; `developmentKeys: true` in it lets it work"}
+		return Development{Why: "the active identity file defines its own access keys or disables this one; set `developmentKeys: true` in the file to enable it"}
 	case open && !c.PublicCredentials:
-		return Development{Why: "other machines can call, and everybody knows its secret; `--public-credentials` lets it work all the same"}
+		return Development{Why: "the cluster is reachable from other machines and this key's secret is public; pass `--public-credentials` to enable it anyway"}
 	case open:
-		return Development{Work: true, Why: "other machines can call, and everybody knows its secret"}
+		return Development{Work: true, Why: "the cluster is reachable from other machines and this key's secret is public"}
 	case !d.Development(false):
-		return Development{Work: true, Why: "the identity file in force has access keys of its own: so it was when the cluster was made; `developmentKeys: false` in it turns it off"}
+		return Development{Work: true, Why: "the active identity file defines its own access keys, because the cluster was created by a release that allowed both; set `developmentKeys: false` in the file to disable it"}
 	}
 	return Development{Work: true}
 }

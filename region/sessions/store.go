@@ -79,7 +79,7 @@ func Open(c Config) (*Keeper, error) {
 		return nil, loadErr
 	}
 	k.activate(last)
-	c.Logger.Error("the identity file is wrong, the one before it is in force", "err", loadErr)
+	c.Logger.Error("identity file is invalid; using the last valid version", "err", loadErr)
 	return k, nil
 }
 
@@ -105,10 +105,10 @@ func (k *Keeper) reloadIfChanged() {
 		return
 	}
 	if err := k.Reload(); err != nil {
-		k.config.Logger.Warn("the identity file is not in force, the old one stays", "err", err)
+		k.config.Logger.Warn("failed to reload the identity file; keeping the previous version", "err", err)
 		return
 	}
-	k.config.Logger.Info("the identity file is in force", "digest", k.State().Digest)
+	k.config.Logger.Info("identity file reloaded", "digest", k.State().Digest)
 }
 
 // Reload loads the identity file immediately. On error, the previous version stays active.
@@ -118,7 +118,7 @@ func (k *Keeper) Reload() error {
 	k.seen = stampOf(k.config.File)
 	next, err := k.read(k.config.File)
 	if current := k.current.Load(); err == nil && next.directory == nil && current != nil && current.directory != nil {
-		err = errors.New("the file is gone; put it back, or restart the node to do without")
+		err = errors.New("the file was removed; restore it, or restart the node to run without one")
 	}
 	if err != nil {
 		err = fmt.Errorf("%s: %w", k.config.File, err)
@@ -128,7 +128,7 @@ func (k *Keeper) Reload() error {
 	k.reloadErr = ""
 	k.activate(next)
 	if err := k.saveLastValid(next.text); err != nil {
-		k.config.Logger.Warn("there is no copy of the identity file for a start after a mistake in it", "err", err)
+		k.config.Logger.Warn("failed to save a fallback copy of the identity file", "err", err)
 	}
 	return nil
 }
@@ -162,8 +162,8 @@ func (k *Keeper) activate(next *snapshot) {
 func (k *Keeper) read(path string) (snap *snapshot, err error) {
 	defer func() {
 		if p := recover(); p != nil { // a parser panic would crash every node at once
-			k.config.Logger.Error("the identity file cannot be read", panics.Details(p))
-			err = errors.New("a defect of this program keeps the file from being read")
+			k.config.Logger.Error("panic while parsing the identity file", panics.Details(p))
+			err = errors.New("internal error while parsing the file; see the node's log")
 		}
 	}()
 	text, err := textfile.ReadFile(os.Open, path, identity.MaxBytes)

@@ -51,14 +51,14 @@ func TestPresigned(t *testing.T) {
 		{name: "plain"},
 		{name: "with a session token", token: "token"},
 		{name: "with another session token", token: "other", want: "UnrecognizedClientException"},
-		{name: "as long as it says", after: 15 * time.Minute},
-		{name: "longer than it says", after: 15*time.Minute + time.Second, want: "InvalidSignatureException: Signature expired: 20150830T123600Z is now earlier than 20150830T123601Z (20150830T125101Z - 15 min.)"},
+		{name: "at expiry", after: 15 * time.Minute},
+		{name: "after expiry", after: 15*time.Minute + time.Second, want: "InvalidSignatureException: Signature expired: 20150830T123600Z is now earlier than 20150830T123601Z (20150830T125101Z - 15 min.)"},
 		{name: "too early", after: -Skew - time.Second, want: "InvalidSignatureException: Signature not yet current"},
-		{name: "a day that says so", after: 24 * time.Hour, change: func(r *http.Request) { r.URL.RawQuery = "X-Amz-Expires=86400" }},
-		{name: "without an end, five minutes", after: Skew, change: func(r *http.Request) { r.URL.RawQuery = "" }},
-		{name: "without an end, longer", after: Skew + time.Second, change: func(r *http.Request) { r.URL.RawQuery = "" }, want: "InvalidSignatureException: Signature expired"},
+		{name: "one-day expiry", after: 24 * time.Hour, change: func(r *http.Request) { r.URL.RawQuery = "X-Amz-Expires=86400" }},
+		{name: "default expiry, at five minutes", after: Skew, change: func(r *http.Request) { r.URL.RawQuery = "" }},
+		{name: "default expiry, after five minutes", after: Skew + time.Second, change: func(r *http.Request) { r.URL.RawQuery = "" }, want: "InvalidSignatureException: Signature expired"},
 		{name: "for more than a week", change: func(r *http.Request) { r.URL.RawQuery = "X-Amz-Expires=604801" }, want: "IncompleteSignatureException: X-Amz-Expires must be"},
-		{name: "for nothing", change: func(r *http.Request) { r.URL.RawQuery = "X-Amz-Expires=0" }, want: "IncompleteSignatureException: X-Amz-Expires must be"},
+		{name: "zero expiry", change: func(r *http.Request) { r.URL.RawQuery = "X-Amz-Expires=0" }, want: "IncompleteSignatureException: X-Amz-Expires must be"},
 		{name: "an unsigned payload", change: func(r *http.Request) { r.URL.RawQuery = "X-Amz-Content-Sha256=UNSIGNED-PAYLOAD" }, want: "InvalidSignatureException: Unsigned payloads are not supported."},
 		{name: "a chunked payload", change: func(r *http.Request) { r.Header.Set("X-Amz-Content-Sha256", "STREAMING-AWS4-HMAC-SHA256-PAYLOAD") }, want: "InvalidSignatureException: Unsigned payloads are not supported."},
 	} {
@@ -93,24 +93,24 @@ func TestPresignedTampering(t *testing.T) {
 	}{
 		{"another action", edit("Action=Say", "Action=Shout"), mismatch},
 		{"one more parameter", add("Word=three"), mismatch},
-		{"a longer life", edit("X-Amz-Expires=900", "X-Amz-Expires=901"), mismatch},
-		{"no end", edit("X-Amz-Expires=900&", ""), mismatch},
+		{"longer expiry", edit("X-Amz-Expires=900", "X-Amz-Expires=901"), mismatch},
+		{"expiry removed", edit("X-Amz-Expires=900&", ""), mismatch},
 		{"another date", edit("20150830T123600Z", "20150830T123601Z"), mismatch},
 		{"another method", func(r *http.Request) { r.Method = "GET" }, mismatch},
 		{"another host", func(r *http.Request) { r.Host = "elsewhere" }, mismatch},
 		{"a short signature", func(r *http.Request) { r.URL.RawQuery = r.URL.RawQuery[:len(r.URL.RawQuery)-1] }, mismatch},
-		{"the signature of nothing", edit("X-Amz-Signature=", "X-Amz-Signature=&z="), "IncompleteSignatureException: AWS query-string parameters must include 'X-Amz-Signature'."},
+		{"empty signature", edit("X-Amz-Signature=", "X-Amz-Signature=&z="), "IncompleteSignatureException: AWS query-string parameters must include 'X-Amz-Signature'."},
 		{"another Region", edit("us-east-1", "eu-west-1"), "InvalidSignatureException: Credential should be scoped to a valid region."},
 		{"another service", edit("%2Fkms%2F", "%2Fs3%2F"), "InvalidSignatureException: Credential should be scoped to correct service: 'kms'."},
 		{"another algorithm", edit("AWS4-HMAC-SHA256", "AWS4-ECDSA-P256-SHA256"), "IncompleteSignatureException: Unsupported AWS 'algorithm': 'AWS4-ECDSA-P256-SHA256'."},
 		{"a parameter twice", add("X-Amz-Date=20150830T123600Z"), "IncompleteSignatureException: AWS query-string parameters repeat 'X-Amz-Date'."},
-		{"a parameter twice, once in disguise", add("%58-Amz-Expires=86400"), "IncompleteSignatureException: AWS query-string parameters repeat 'X-Amz-Expires'."},
-		{"a parameter that is no text", add("X-Amz-Foo=%zz"), "IncompleteSignatureException: The query-string parameter 'X-Amz-Foo' is not encoded properly."},
+		{"repeated parameter, percent-encoded", add("%58-Amz-Expires=86400"), "IncompleteSignatureException: AWS query-string parameters repeat 'X-Amz-Expires'."},
+		{"invalid percent-encoding", add("X-Amz-Foo=%zz"), "IncompleteSignatureException: The query-string parameter 'X-Amz-Foo' is not encoded properly."},
 		{"a token that was not signed", add("X-Amz-Security-Token=t"), "UnrecognizedClientException"},
 		{"an Authorization header, too", func(r *http.Request) { r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=x") }, "IncompleteSignatureException: The request is signed in its query and in an Authorization header"},
 		{"an unsigned x-amz header", func(r *http.Request) { r.Header.Set("X-Amz-Target", "TrentService.ListKeys") }, "InvalidSignatureException: 'X-Amz-Target' must be a 'SignedHeader'"},
 		{"the date in a header, too", func(r *http.Request) { r.Header.Set("X-Amz-Date", "20150830T123600Z") }, "IncompleteSignatureException: 'X-Amz-Date' is in the query string and among the headers."},
-		{"too much of it", add(strings.Repeat("X-Amz-Foo=1", 3000)), "IncompleteSignatureException: The query string of a presigned request must be no longer than"},
+		{"oversized query", add(strings.Repeat("X-Amz-Foo=1", 3000)), "IncompleteSignatureException: The query string of a presigned request must be no longer than"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := presigned(t, "", "x=1", nil)
@@ -194,7 +194,7 @@ for k, v in p.headers.items():
 					t.Fatalf("%v\n%s", apiErr, out)
 				}
 				if _, apiErr := v.Verify(r, append(body, ' ')); apiErr == nil {
-					t.Error("another body is accepted")
+					t.Error("modified body was accepted")
 				}
 			})
 		}

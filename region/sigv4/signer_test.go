@@ -35,6 +35,6 @@ func TestSigner(t *testing.T) {
 		t.Error(apiErr)
 	}
 	if _, apiErr := v.Verify(ours, []byte(strings.ToUpper(body))); apiErr == nil {
-		t.Error("another body is accepted")
+		t.Error("modified body was accepted")
 	}
 }

@@ -143,7 +143,7 @@ func TestSDKSignatures(t *testing.T) {
 				t.Fatalf("%v\n%s", apiErr, appendCanonical(nil, r, &authorization{signedHeaders: "host"}, ""))
 			}
 			if _, apiErr := v.Verify(r, []byte(body+" ")); apiErr == nil {
-				t.Error("another body is accepted")
+				t.Error("modified body was accepted")
 			}
 		})
 	}
@@ -417,6 +417,6 @@ func TestAttackPlusInQuery(t *testing.T) {
 	}
 	r.URL.RawQuery = "RoleSessionName=a+b"
 	if _, apiErr := v.Verify(r, nil); apiErr == nil || apiErr.Code != "InvalidSignatureException" {
-		t.Errorf("a blank passes for a +: %v", apiErr)
+		t.Errorf("a raw + was accepted in place of an encoded one: %v", apiErr)
 	}
 }

@@ -88,7 +88,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.config.Observe(outcome)
 	}
 	if action := outcome.Operation; apiErr != nil {
-		h.config.Logger.Debug("request refused", "request", id, "service", Service, "operation", action, "code", apiErr.Code)
+		h.config.Logger.Debug("request rejected", "request", id, "service", Service, "operation", action, "code", apiErr.Code)
 		Refuse(w, id, apiErr)
 	} else {
 		h.config.Logger.Debug("request", "request", id, "service", Service, "operation", action)
@@ -108,7 +108,7 @@ func sourceIP(r *http.Request) string {
 // execute authenticates and runs a request, filling in outcome as details become known.
 func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out result, apiErr *kmsapi.Fault) {
 	if r.Method != http.MethodPost && r.Method != http.MethodGet || r.URL.Path != "/" && r.URL.Path != "" {
-		return nil, &kmsapi.Fault{Code: "InvalidAction", Message: "Requests are sent to / with GET or POST.", Status: http.StatusNotFound}
+		return nil, &kmsapi.Fault{Code: "InvalidAction", Message: "STS requests must use GET or POST with the path /.", Status: http.StatusNotFound}
 	}
 	signed, apiErr := h.config.Verifier.Verify(r, body)
 	if apiErr != nil {
@@ -157,7 +157,7 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 		return nil, apiErr
 	}
 	if len(keys) != len(values) {
-		return nil, kmsapi.Errorf(identity.ValidationError, "Each of the Tags has a Key and a Value.")
+		return nil, kmsapi.Errorf(identity.ValidationError, "Each tag must have both a Key and a Value.")
 	}
 	for i := range keys {
 		in.Tags = append(in.Tags, identity.Tag{Key: keys[i], Value: values[i]})
@@ -238,7 +238,7 @@ func (h *Handler) issue(s *identity.Session, now time.Time, seconds, defaultSeco
 	case errors.Is(err, sessions.ErrTooLarge):
 		return issued, kmsapi.Errorf(identity.PackedPolicyTooLarge, "The session policies and tags together are too long for a session token.")
 	case err != nil:
-		h.config.Logger.Error("session not made", "err", err)
+		h.config.Logger.Error("failed to issue session credentials", "err", err)
 		return issued, internalError()
 	}
 	return issued, nil

@@ -46,14 +46,14 @@ func readParameters(r *http.Request, body []byte) (*parameters, *kmsapi.Fault) {
 		}
 		form, err := url.ParseQuery(text)
 		if err != nil {
-			return nil, kmsapi.Errorf("MalformedInput", "The parameters of the request are not encoded as a form.")
+			return nil, kmsapi.Errorf("MalformedInput", "The request parameters are not valid URL-encoded form data.")
 		}
 		for name, values := range form {
 			if strings.HasPrefix(name, "X-Amz-") {
 				continue
 			}
 			if _, repeated := p.values[name]; repeated || len(values) > 1 {
-				return nil, kmsapi.Errorf("MalformedInput", "The parameter %s is there twice.", truncate(name))
+				return nil, kmsapi.Errorf("MalformedInput", "The parameter %s is specified more than once.", truncate(name))
 			}
 			p.values[name] = values[0]
 		}
@@ -102,7 +102,7 @@ func (p *parameters) seconds() (int32, *kmsapi.Fault) {
 // rejectMFA returns an error if the request has MFA parameters, since MFA is not supported.
 func (p *parameters) rejectMFA() *kmsapi.Fault {
 	if p.text("SerialNumber")+p.text("TokenCode") != "" {
-		return kmsapi.Errorf(identity.AccessDenied, "MultiFactorAuthentication failed, unable to validate MFA code: there are no MFA devices here.")
+		return kmsapi.Errorf(identity.AccessDenied, "MultiFactorAuthentication failed, unable to validate MFA code: MFA devices are not supported.")
 	}
 	return nil
 }

@@ -70,8 +70,8 @@ func TestResponses(t *testing.T) {
 		status            int
 		want              string
 	}{
-		{"who calls", "", "Action=GetCallerIdentity" + v, 200, "<GetCallerIdentityResponse xmlns=\"https://sts.amazonaws.com/doc/2011-06-15/\"><GetCallerIdentityResult><Arn>arn:aws:iam::111122223333:user/staff/alice</Arn>"},
-		{"who calls, in the query", "Action=GetCallerIdentity" + v + "&X-Amz-Signature=00", "", 200, "<Account>111122223333</Account></GetCallerIdentityResult><ResponseMetadata><RequestId>r-1</RequestId></ResponseMetadata></GetCallerIdentityResponse>"},
+		{"caller identity", "", "Action=GetCallerIdentity" + v, 200, "<GetCallerIdentityResponse xmlns=\"https://sts.amazonaws.com/doc/2011-06-15/\"><GetCallerIdentityResult><Arn>arn:aws:iam::111122223333:user/staff/alice</Arn>"},
+		{"caller identity, presigned", "Action=GetCallerIdentity" + v + "&X-Amz-Signature=00", "", 200, "<Account>111122223333</Account></GetCallerIdentityResult><ResponseMetadata><RequestId>r-1</RequestId></ResponseMetadata></GetCallerIdentityResponse>"},
 		{"a session", "", "Action=GetSessionToken" + v, 200, "<GetSessionTokenResponse xmlns=\"https://sts.amazonaws.com/doc/2011-06-15/\"><GetSessionTokenResult><Credentials><AccessKeyId>ASIA"},
 		{"a role", "", assume + "auditor", 200, "<AssumedRoleUser><Arn>arn:aws:sts::111122223333:assumed-role/auditor/s1</Arn><AssumedRoleId>AROA"},
 		{"a role with tags", "", assume + "tagger&Tags.member.1.Key=a&Tags.member.1.Value=b&TransitiveTagKeys.member.1=a&SourceIdentity=alice", 200, "<SourceIdentity>alice</SourceIdentity>"},
@@ -81,7 +81,7 @@ func TestResponses(t *testing.T) {
 		{"a list with a gap", "", assume + "auditor&PolicyArns.member.2.arn=x", 400, "Unexpected parameter: PolicyArns.member.2.arn"},
 		{"a second factor", "", "Action=GetSessionToken" + v + "&SerialNumber=x&TokenCode=123456", 403, "<Code>AccessDenied</Code>"},
 		{"a short session", "", "Action=GetSessionToken" + v + "&DurationSeconds=1", 400, "<Code>ValidationError</Code>"},
-		{"a session of text", "", "Action=GetSessionToken" + v + "&DurationSeconds=long", 400, "<Code>ValidationError</Code>"},
+		{"non-numeric duration", "", "Action=GetSessionToken" + v + "&DurationSeconds=long", 400, "<Code>ValidationError</Code>"},
 		{"a parameter twice", "Action=GetCallerIdentity", "Action=GetCallerIdentity" + v, 400, "<Code>MalformedInput</Code>"},
 		{"no form", "", "%zz", 400, "<Code>MalformedInput</Code>"},
 		{"many parameters", "", strings.Repeat("a=1&", maxParameters+1), 400, "<Code>MalformedInput</Code>"},
@@ -141,7 +141,7 @@ func FuzzRequests(f *testing.F) {
 			t.Errorf("%d %s", w.Code, w.Body)
 		}
 		if w.Body.Len() > 64<<10 {
-			t.Errorf("an answer of %d bytes", w.Body.Len())
+			t.Errorf("response of %d bytes is too large", w.Body.Len())
 		}
 	})
 }

@@ -112,10 +112,10 @@ func Parse(text []byte, region string) (Profile, error) {
 			rate, err := strconv.ParseFloat(value, 64)
 			switch {
 			case err != nil || math.IsNaN(rate) || rate < 0 || rate > maxRate:
-				r.Fail(n, "the rate of %q is not a number of calls a second between 0 and %d", name, int(maxRate))
+				r.Fail(n, "the rate of %q must be between 0 and %d requests per second", name, int(maxRate))
 			default:
 				if _, ok := known[Quota(name)]; !ok && Quota(name) != SM2 {
-					r.Fail(n, "there is no quota %q; there are %s", name, names(known))
+					r.Fail(n, "unknown quota %q; valid quotas are %s", name, names(known))
 				}
 				rates[Quota(name)] = rate
 			}
@@ -131,7 +131,7 @@ func Parse(text []byte, region string) (Profile, error) {
 	case "off", "":
 		return rates, nil
 	}
-	return nil, fmt.Errorf("base %q is neither aws nor off", base)
+	return nil, fmt.Errorf("invalid base %q; use aws or off", base)
 }
 
 func names(p Profile) string {

@@ -59,18 +59,18 @@ func TestRates(t *testing.T) {
 		call func() *kmsapi.Fault
 		want int
 	}{
-		{"a second's worth at once", 0, create(me), 5},
+		{"initial burst", 0, create(me), 5},
 		{"another account has its own", 0, create(other), 5},
 		{"another operation has its own, and a node its share", 0, list, 10},
-		{"what has no rate is not limited", 0, describe, 1000},
-		{"of rate 0 nothing passes", 0, enable, 0},
-		{"one, although the rate is less", 0, parameters, 1},
+		{"missing quota is unlimited", 0, describe, 1000},
+		{"rate 0 rejects everything", 0, enable, 0},
+		{"burst is at least 1", 0, parameters, 1},
 		{"not yet", 3 * time.Second, parameters, 0},
-		{"it comes back", time.Second, parameters, 1},
-		{"no more than a second's worth is saved", time.Hour, create(me), 5},
-		{"a fifth of a second is a call", 200 * time.Millisecond, create(me), 1},
+		{"token refilled", time.Second, parameters, 1},
+		{"burst is capped at one second", time.Hour, create(me), 5},
+		{"partial refill", 200 * time.Millisecond, create(me), 1},
 		{"the other account's too", 0, create(other), 5},
-		{"time does not help rate 0", time.Hour, enable, 0},
+		{"rate 0 never refills", time.Hour, enable, 0},
 	} {
 		c.at = c.at.Add(step.wait)
 		if got := countAdmitted(t, step.call); got != step.want {
@@ -266,7 +266,7 @@ func TestNodesShareTheRate(t *testing.T) {
 		l.SetNodes(step.nodes)
 		c.at = c.at.Add(time.Minute)
 		if got := countAdmitted(t, list); got != step.want {
-			t.Errorf("of %d nodes one lets %d pass, want %d", step.nodes, got, step.want)
+			t.Errorf("%d nodes: admitted %d, want %d", step.nodes, got, step.want)
 		}
 	}
 }
@@ -287,7 +287,7 @@ func TestCustomKeyStores(t *testing.T) {
 		{"another store has its own; the other key counts for the account", use("ReEncrypt", &kmsapi.ReEncryptRequest{}, "cks-2"), 2},
 		{"a call between both needs both", use("ReEncrypt", &kmsapi.ReEncryptRequest{}, "cks-2", "cks-1"), 0},
 		{"the account's own is used up by the ReEncrypts", use("Encrypt", &kmsapi.EncryptRequest{}), 0},
-		{"which left a call to the store", use("Encrypt", &kmsapi.EncryptRequest{}, "cks-2"), 1},
+		{"the store has one token left", use("Encrypt", &kmsapi.EncryptRequest{}, "cks-2"), 1},
 	} {
 		if got := countAdmitted(t, step.call); got != step.want {
 			t.Errorf("%s: %d calls passed, want %d", step.name, got, step.want)

@@ -36,7 +36,7 @@ var mutants = []struct {
 		{"lessor.go", "case l.settled:", "case l != nil:"},
 	}},
 	{"HeardByOne", search, [][3]string{ // a new leader relies on one voter instead of a majority
-		{"lessor.go", "contacts[len(heard)/2]", "contacts[0]"},
+		{"lessor.go", "contacts[len(contacts)/2]", "contacts[0]"},
 	}},
 	{"EndedEarly", "TestLastMissingMemberIsSkipped", [][3]string{ // a dead member is skipped before all others have joined
 		{"lessor.go", "case id != \"\":\n			return \"\"\n", "case id != \"\":\n"},

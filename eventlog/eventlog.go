@@ -1,11 +1,13 @@
-// Package eventlog says what a Region's ordered log promises.
+// Package eventlog defines the replicated event log of a Region and the state machine that it
+// drives.
 //
-// The leader of a Region decides a command once, and appends the resulting events as a Record. Every node applies the same records
-// in the same order, and so holds the same state. Records are numbered by seq, from 1 and without gaps. The indexes of
-// Raft are never seen outside.
+// The Region's leader executes each command once and appends the resulting events as a [Record].
+// Every node applies the same records in the same order and therefore reaches the same state.
+// Records have gapless sequence numbers (Seq) starting at 1; clients never see Raft indexes.
+// Timestamps are in Region time, the Region's adjustable clock.
 //
-// Package raftlog implements Log on hashicorp/raft. Package memlog is a model of it that loses leaders and answers on command.
-// Package region/keystore implements StateMachine.
+// Package raftlog implements [Log] on hashicorp/raft, and package memlog is an in-memory fake with
+// fault injection. Package region/keystore implements [StateMachine].
 package eventlog
 
 import (
@@ -16,49 +18,51 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 )
 
-// Record is what one decision of the proposer appended: the events of a batch of commands.
+// Record is one entry of the event log: the events produced by a batch of commands (group commit).
 type Record struct {
-	Version  uint8     `cbor:"1,keyasint"` // of this form: RecordVersion
-	Term     uint64    `cbor:"2,keyasint"` // of the leader that decided; a state machine refuses the record in an entry of another term
-	At       int64     `cbor:"3,keyasint"` // Region time, ms since 1970 UTC; never goes back
+	Version uint8 `cbor:"1,keyasint"` // encoding version; see RecordVersion
+	// Term is the proposing leader's Raft term. It acts as a fencing token: the state machine
+	// rejects a record that was committed in a different term.
+	Term     uint64    `cbor:"2,keyasint"`
+	At       int64     `cbor:"3,keyasint"` // Region time in Unix milliseconds; monotonic
 	Commands []Command `cbor:"4,keyasint"`
 	Events   []Event   `cbor:"5,keyasint"`
-	// Hash is the leader's digest before this record, stated now and then. A node whose own differs
-	// stops: it went another way than its leader.
+	// Hash is the leader's state digest before this record, included periodically. A node with a
+	// different digest has diverged and stops.
 	Hash *StateHash `cbor:"6,keyasint,omitempty"`
-	// Archived is the last record that leaves the event logs of all nodes with this one, as all before it do; nil: none leaves. An
-	// archive has them.
+	// Archived, if not nil, tells every node to truncate its event log up to and including the
+	// given record, which the leader has copied to the archive.
 	Archived *Link `cbor:"7,keyasint,omitempty"`
 }
 
-// Link is a record of the event log, and what its chain of hashes is behind it.
+// Link identifies a log record by its sequence number and the hash chain value after it.
 type Link struct {
 	_     struct{} `cbor:",toarray"`
 	Seq   uint64
 	Chain [32]byte
 }
 
-// StateHash is the digest of a state after a record.
+// StateHash is the digest of the state after applying the log record with sequence number Seq.
 type StateHash struct {
 	_      struct{} `cbor:",toarray"`
 	Seq    uint64
 	Digest [32]byte
 }
 
-// RecordVersion is the newest version of Record.
+// RecordVersion is the newest encoding version of [Record].
 const RecordVersion = 1
 
-// Command is what the log remembers of one command of a record.
+// Command holds the audit and deduplication data for one command in a log record.
 type Command struct {
 	RequestID string        `cbor:"1,keyasint"`
-	Dedup     []byte        `cbor:"2,keyasint,omitempty"` // 32 bytes: the key under which a repeat finds Reply
+	Dedup     []byte        `cbor:"2,keyasint,omitempty"` // 32-byte idempotency key under which a retry finds Reply
 	Operation string        `cbor:"3,keyasint"`
-	Caller    string        `cbor:"4,keyasint,omitempty"` // ARN; "meridian" for automatic work
-	Reply     canonical.Raw `cbor:"5,keyasint,omitempty"` // output shape without secrets, where Dedup is set
-	Events    int           `cbor:"6,keyasint"`           // how many of the record's events are this command's
+	Caller    string        `cbor:"4,keyasint,omitempty"` // caller's ARN, or "meridian" for background work
+	Reply     canonical.Raw `cbor:"5,keyasint,omitempty"` // cached response, without key material; set only with Dedup
+	Events    int           `cbor:"6,keyasint"`           // number of the record's events that this command produced
 }
 
-// Event is an encoded domain event. Package codec knows the types.
+// Event is an encoded domain event. Package codec maps Type and Version to Go types.
 type Event struct {
 	_       struct{} `cbor:",toarray"`
 	Type    uint16
@@ -66,102 +70,107 @@ type Event struct {
 	Body    canonical.Raw
 }
 
-// Secret is wrapped key material that travels beside a record, in the same Raft entry: never in the
-// event log, in its chain or in a digest.
+// Secret is wrapped key material that is replicated in the same Raft entry as a record. It is kept
+// out of the event log, the hash chain and the state digest, so that it can be deleted later.
 type Secret struct {
 	_       struct{} `cbor:",toarray"`
-	ID      [32]byte // of the material
-	Leaf    uint64   // of the key-encryption key
+	ID      [32]byte // key material ID
+	Leaf    uint64   // key ring leaf whose key wraps the material
 	Wrapped []byte
 }
 
-// Position is a place in a Region's log.
+// Position identifies a point in a Region's log.
 type Position struct {
 	Term  uint64 // Raft term
-	Index uint64 // Raft index; for the log's own use
-	Seq   uint64 // of the last applied record
+	Index uint64 // Raft index; not exposed to clients
+	Seq   uint64 // sequence number of the last applied record
 }
 
-// Leadership is the leader as one node knows it.
+// Leadership is one node's view of who leads the Raft group.
 type Leadership struct {
-	Leader bool   // this node leads and has applied everything before its term
-	Term   uint64 // valid where Leader
-	ID     string // of the leader (Raft server id), empty: unknown
-	Addr   string // of the leader's internal port, empty: unknown
+	Leader bool   // this node is the leader and has applied all entries of earlier terms
+	Term   uint64 // valid only if Leader is true
+	ID     string // leader's Raft server ID; empty if unknown
+	Addr   string // leader's internal address; empty if unknown
 }
 
-// Errors of a Log.
+// Errors returned by a [Log].
 var (
-	// ErrNotLeader: nothing was appended.
+	// ErrNotLeader means that the entry was not appended, so a retry is safe.
 	ErrNotLeader = errors.New("not the leader")
-	// ErrUnknown: the entry may or may not be appended, now or later.
+	// ErrUnknown means that the outcome is ambiguous: the entry may have been committed, or may be
+	// committed later.
 	ErrUnknown = errors.New("outcome unknown")
-	// ErrStale: the entry was appended but its stamp is of another term, so every node refused it.
+	// ErrStale means that the entry was committed in a different term than the record's Term, so
+	// every node rejected the record.
 	ErrStale = errors.New("record of an older term")
-	// ErrClosed: the log is closed.
+	// ErrClosed means that the log has been closed.
 	ErrClosed = errors.New("log closed")
 )
 
-// Log is the ordered log of one Region, seen from one node.
+// Log is one node's handle to a Region's replicated log.
 type Log interface {
-	// Append appends an entry (EncodeEntry) and returns when this node has applied it.
-	// Errors: ErrNotLeader, ErrUnknown, ErrStale, ErrClosed, each possibly wrapped.
+	// Append replicates an entry built by codec.EncodeEntry and waits until this node has applied
+	// it. The error may wrap ErrNotLeader, ErrUnknown, ErrStale or ErrClosed.
 	Append(ctx context.Context, entry []byte) (Position, error)
-	// Leadership returns the present leader. Leader is true only after a barrier in that term.
+	// Leadership returns this node's view of the current leader. The Leader field becomes true only
+	// after a Raft barrier has completed in the current term.
 	Leadership() Leadership
-	// Watch returns a channel that gets the present Leadership and then each change; only the newest
-	// is kept for a slow reader. It is closed with the log.
+	// Watch returns a channel that receives the current Leadership and then every change. A slow
+	// reader sees only the latest value. Closing the log closes the channel.
 	Watch() <-chan Leadership
-	// VerifyLeader returns nil if this node was still leader at some time after the call began.
+	// VerifyLeader returns nil if a quorum confirmed this node as leader after the call began.
 	VerifyLeader(ctx context.Context) error
-	// Term is the newest term that this node knows of. A node that led in a term and knows of no newer one has led ever
-	// since: no other node leads in that term.
+	// Term returns the highest Raft term that this node has seen. A term has at most one leader, so
+	// a leader whose term is unchanged has not observed a successor.
 	Term() uint64
-	// Transfer moves leadership to another node; nil if it moved.
+	// Transfer hands Raft leadership to another node and returns nil on success.
 	Transfer(ctx context.Context) error
-	// Close stops this node's part. The state machine is not closed.
+	// Close shuts down the log on this node. It does not close the state machine.
 	Close() error
 }
 
-// StateMachine applies entries. It is called by one goroutine at a time, except for WriteTo of a
-// snapshot, which runs beside Apply.
+// StateMachine applies committed log entries. Calls are serialized, except that Check and a
+// snapshot's methods may run concurrently with Apply.
 type StateMachine interface {
-	// Apply applies entries in order, in as few batches as it likes, each atomic with the applied
-	// position. Entries at or below the applied index are skipped. Data is nil for entries that
-	// change nothing but the applied position. A result belongs to the entry at the same place.
+	// Apply applies entries in order and returns one Result per entry. Each write must update the
+	// applied position atomically with the data. Entries at or below the applied index are skipped,
+	// and an entry with nil Data only advances the position.
 	Apply(entries []Entry) []Result
-	// Applied is the position of the last applied entry.
+	// Applied returns the position of the last applied entry.
 	Applied() Position
-	// Snapshot freezes the present state.
+	// Snapshot returns a point-in-time view of the current state.
 	Snapshot() (Snapshot, error)
-	// Check reads a snapshot to its end and returns nil if Restore would take it. It may run beside
-	// Apply and changes nothing.
+	// Check reads a whole snapshot and returns nil if Restore would accept it. It has no side
+	// effects and may run concurrently with Apply.
 	Check(r io.Reader) error
-	// Restore replaces the state by the one in r, all of it or, with an error, nothing. A state that
-	// already contains the one in r stays as it is, and that is no error.
+	// Restore atomically replaces the state with the snapshot in r. It is a no-op if the state has
+	// already advanced to or past the snapshot along the same history.
 	Restore(r io.Reader) error
 }
 
-// Entry is one entry of the log below the records.
+// Entry is a committed Raft entry. Its Data holds an encoded record and any key material.
 type Entry struct {
 	Index uint64
 	Term  uint64
 	Data  []byte
 }
 
-// Result is the outcome of applying an Entry: a position, or ErrStale.
+// Result is the outcome of applying an [Entry]: the last record's sequence number, and ErrStale if
+// the entry's record was rejected.
 type Result struct {
 	Seq uint64
 	Err error
 }
 
-// Snapshot is a frozen state.
+// Snapshot is a point-in-time view of a [StateMachine].
 type Snapshot interface {
-	// WriteTo makes the store durable up to the snapshot's index, then streams it.
+	// WriteTo flushes the store to disk up to the snapshot's index and then streams the state.
 	io.WriterTo
-	// Mark makes the store durable up to the snapshot's index, and returns what stands for the snapshot on this node alone: Restore
-	// takes it as long as the store is there. Nil: nothing does.
+	// Mark flushes the store to disk up to the snapshot's index and returns a marker: a small
+	// stand-in for the snapshot that refers to the local store. Restore accepts a marker only while
+	// that store exists. Mark returns nil if markers are unsupported.
 	Mark() ([]byte, error)
-	// Release frees it.
+	// Release frees the snapshot's resources.
 	Release()
 }

@@ -2,37 +2,36 @@ package eventlog
 
 import "sync"
 
-// Announcer keeps the newest Leadership and hands it to watchers. It is for implementations of Log. The zero value is
-// ready and has no leader. Its methods may be called from any goroutine.
+// Announcer broadcasts leadership changes to watchers, for use by implementations of [Log]. The
+// zero value is ready to use and reports no leader. It is safe for concurrent use.
 type Announcer struct {
 	mu       sync.Mutex
-	now      Leadership
+	current  Leadership
 	watchers []chan Leadership
 	closed   bool
 }
 
-// Now returns the newest Leadership.
+// Current returns the most recently announced Leadership.
 func (a *Announcer) Now() Leadership {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.now
+	return a.current
 }
 
-// Announce makes l the newest Leadership. Watchers are told only if it differs from the present one.
+// Announce records l as the current Leadership and notifies the watchers if it changed.
 func (a *Announcer) Announce(l Leadership) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.closed || l == a.now {
+	if a.closed || l == a.current {
 		return
 	}
-	a.now = l
+	a.current = l
 	for _, w := range a.watchers {
 		replace(w, l)
 	}
 }
 
-// Watch returns a channel that holds the newest Leadership that was not taken from it yet, at first
-// the present one.
+// Watch returns a channel that buffers the latest unread Leadership, starting with the current one.
 func (a *Announcer) Watch() <-chan Leadership {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -41,26 +40,26 @@ func (a *Announcer) Watch() <-chan Leadership {
 		close(w)
 		return w
 	}
-	w <- a.now
+	w <- a.current
 	a.watchers = append(a.watchers, w)
 	return w
 }
 
-// Close announces that no leader is known and closes the channels of all watchers.
+// Close resets the leader to unknown and closes every watcher's channel.
 func (a *Announcer) Close() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {
 		return
 	}
-	a.closed, a.now = true, Leadership{}
+	a.closed, a.current = true, Leadership{}
 	for _, w := range a.watchers {
 		close(w)
 	}
 }
 
-// replace puts l into a channel of one place, in place of what waits there. Only the Announcer
-// sends, and it holds its lock, so the second send cannot block.
+// replace overwrites any unread value in the one-slot channel w with l. The send cannot block,
+// because the only sender is the Announcer, which holds its lock.
 func replace(w chan Leadership, l Leadership) {
 	select {
 	case <-w:

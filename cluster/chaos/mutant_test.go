@@ -14,9 +14,9 @@ func TestMutants(t *testing.T) {
 		defect, test, file, text, instead string
 	}{{
 		"a state is not on the disk when the log before it goes", "TestSearch",
-		"../../region/keystore/snapshot.go", "	if err := n.view.gen.db.Flush(); err != nil {\n		return nil, ", "	if err := error(nil); err != nil {\n		return nil, ",
+		"../../region/keystore/snapshot.go", "	if err := s.view.gen.db.Flush(); err != nil {\n		return nil, ", "	if err := error(nil); err != nil {\n		return nil, ",
 	}, {
-		"a node forgets its vote", "../../eventlog/raftlog/TestVotesOutliveAPowerLoss",
+		"a node forgets its vote", "../../eventlog/raftlog/TestVoteSurvivesPowerLoss",
 		"../../eventlog/raftlog/guard.go", "func (g *guard) Set(key, value []byte) error {\n", "func (g *guard) Set(key, value []byte) error {\n	if string(key) == \"LastVoteCand\" {\n		return nil\n	}\n",
 	}, {
 		"a lease lasts too long", "TestChangesCountAtOnce",

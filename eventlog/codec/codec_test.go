@@ -24,7 +24,7 @@ import (
 
 var update = flag.Bool("update", false, "write golden files for events that have none")
 
-// sample is an event of a kind with every field filled.
+// sample returns an event of type k with every field set.
 func sample(k kind) keyengine.Event {
 	v := reflect.New(reflect.TypeOf(k.example)).Elem()
 	n := int64(0)
@@ -36,7 +36,7 @@ func sample(k kind) keyengine.Event {
 	return v.Interface().(keyengine.Event)
 }
 
-// fill gives each field another value, so that fields that change places are noticed.
+// fill sets each field of v to a distinct value, so that golden files detect reordered fields.
 func fill(v reflect.Value, n *int64) {
 	*n++
 	switch v.Kind() {
@@ -71,24 +71,25 @@ func fill(v reflect.Value, n *int64) {
 	}
 }
 
-func kinds() []kind { return append(own(), shared()...) }
+func kinds() []kind { return append(localKinds(), familyKinds()...) }
 
 func goldenFile(k kind, version uint8) string {
 	return filepath.Join("testdata", "events", fmt.Sprintf("%03d-%s.v%d.txt", k.number, k.name(), version))
 }
 
-// golden is what a file holds: the bytes in hexadecimal, then what people are told.
+// golden returns the contents of an event's golden file: the body in hex, then the JSON from
+// Describe.
 func golden(e eventlog.Event) (string, error) {
 	_, _, content, err := Describe(e)
 	return hex.EncodeToString(e.Body) + "\n" + string(content) + "\n", err
 }
 
-// TestGoldenEvents: the bytes of every event of today are those written down. A file is never
-// changed: an event that changes gets a new version and a second file.
+// TestGoldenEvents checks the current encoding of every event against its golden file. Never edit
+// those files: a changed event needs a new version and a new file.
 func TestGoldenEvents(t *testing.T) {
 	for _, k := range kinds() {
 		e := Encode(sample(k))
-		if next() != nil && Level(e) == keyengine.FeatureLevel { // of a level that does not exist
+		if next() != nil && Level(e) == keyengine.FeatureLevel { // the simulated future level has no golden files
 			continue
 		}
 		got, err := golden(e)
@@ -113,8 +114,9 @@ func TestGoldenEvents(t *testing.T) {
 	}
 }
 
-// TestEveryVersionForEver: what was ever written is read, and says what it said.
-func TestEveryVersionForEver(t *testing.T) {
+// TestOldVersionsStillDecode checks that every event version ever written decodes to the same
+// content.
+func TestOldVersionsStillDecode(t *testing.T) {
 	files, err := filepath.Glob("testdata/events/*.txt")
 	if err != nil || len(files) < len(kinds()) {
 		t.Fatalf("%d files for %d kinds, %v", len(files), len(kinds()), err)
@@ -139,10 +141,10 @@ func TestEveryVersionForEver(t *testing.T) {
 		if err != nil || got != string(text) {
 			t.Errorf("%s: %v\n%s", file, err, got)
 		}
-		// What the first level could say is written as it was: a Region's older nodes read it.
-		if back, err := Decode(e); err != nil {
+		// A level 1 event must re-encode in a level 1 version, or older nodes could not read it.
+		if decoded, err := Decode(e); err != nil {
 			t.Errorf("%s: %v", file, err)
-		} else if again := Encode(back); Level(e) == 1 && (again.Version > e.Version && again.Version > byNumber[e.Type].version) {
+		} else if again := Encode(decoded); Level(e) == 1 && (again.Version > e.Version && again.Version > byNumber[e.Type].version) {
 			t.Errorf("%s: is written as version %d now", file, again.Version)
 		}
 	}
@@ -151,25 +153,25 @@ func TestEveryVersionForEver(t *testing.T) {
 func TestRoundTrip(t *testing.T) {
 	for _, k := range kinds() {
 		e := sample(k)
-		back, err := Decode(Encode(e))
+		decoded, err := Decode(Encode(e))
 		if err != nil {
 			t.Errorf("%s: %v", k.name(), err)
 			continue
 		}
-		if !reflect.DeepEqual(e, back) {
-			t.Errorf("%s: %+v became %+v", k.name(), e, back)
+		if !reflect.DeepEqual(e, decoded) {
+			t.Errorf("%s: %+v became %+v", k.name(), e, decoded)
 		}
 	}
 }
 
-// TestTableIsComplete: no event of the protocol is without a number.
+// TestTableIsComplete checks that every event type in package family has a type number.
 func TestTableIsComplete(t *testing.T) {
 	source, err := os.ReadFile("../../keyengine/family/event.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	numbered := map[string]bool{}
-	for _, k := range shared() {
+	for _, k := range familyKinds() {
 		numbered[k.name()] = true
 	}
 	events := regexp.MustCompile(`(?m)^func \((?:e )?(\w+)\) written\(\)`).FindAllStringSubmatch(string(source), -1)
@@ -183,8 +185,8 @@ func TestTableIsComplete(t *testing.T) {
 	}
 }
 
-// TestLevelIsLookedUp: nodes ask for the level of every event that they read or write, so the table must be there already.
-func TestLevelIsLookedUp(t *testing.T) {
+// TestLevelDoesNotAllocate guards a hot path: nodes call Level for every event they read or write.
+func TestLevelDoesNotAllocate(t *testing.T) {
 	for _, k := range kinds() {
 		e := Encode(sample(k))
 		if n := testing.AllocsPerRun(10, func() { Level(e) }); n > 0 {
@@ -239,7 +241,7 @@ func record() *eventlog.Record {
 	}
 }
 
-// TestGoldenEntry: the frame of an entry of the log, byte for byte.
+// TestGoldenEntry checks the framing of a log entry byte for byte.
 func TestGoldenEntry(t *testing.T) {
 	secrets := []eventlog.Secret{{ID: [32]byte{1, 2, 3}, Leaf: 9, Wrapped: []byte{4, 5, 6}}}
 	entry := EncodeEntry(record(), secrets)
@@ -253,9 +255,9 @@ func TestGoldenEntry(t *testing.T) {
 		t.Errorf("%v: the bytes of an entry changed:\n%s", err, got)
 	}
 
-	raw, back, err := SplitEntry(entry)
-	if err != nil || !reflect.DeepEqual(back, secrets) {
-		t.Fatalf("split: %v, %v", back, err)
+	raw, decoded, err := SplitEntry(entry)
+	if err != nil || !reflect.DeepEqual(decoded, secrets) {
+		t.Fatalf("split: %v, %v", decoded, err)
 	}
 	rec, err := DecodeRecord(raw)
 	if err != nil || !reflect.DeepEqual(rec, record()) {
@@ -263,17 +265,18 @@ func TestGoldenEntry(t *testing.T) {
 	}
 }
 
-// repeating is a record of n commands that are alike.
-func repeating(n int) *eventlog.Record {
+// repetitiveRecord returns a highly compressible record with n copies of the same commands.
+func repetitiveRecord(n int) *eventlog.Record {
 	rec := record()
 	rec.Commands, rec.Events = slices.Repeat(rec.Commands, n), slices.Repeat(rec.Events, n)
 	return rec
 }
 
-// TestCompressedEntry: a long record comes back as it was. Another version of Snappy may write other bytes, so the golden file is only read.
+// TestCompressedEntry round-trips a compressed record. It decodes the golden file but does not
+// compare against it, because Snappy's output can change between versions.
 func TestCompressedEntry(t *testing.T) {
 	secrets := []eventlog.Secret{{ID: [32]byte{1, 2, 3}, Leaf: 9, Wrapped: []byte{4, 5, 6}}}
-	plain := EncodeEntry(repeating(64), secrets)
+	plain := EncodeEntry(repetitiveRecord(64), secrets)
 	short := Compress(plain)
 	if len(short) > len(plain)/4 {
 		t.Errorf("%d bytes of %d are left", len(short), len(plain))
@@ -290,18 +293,18 @@ func TestCompressedEntry(t *testing.T) {
 	}
 	golden, _ := hex.DecodeString(strings.TrimSpace(string(text)))
 	for name, entry := range map[string][]byte{"new": short, "golden": golden} {
-		raw, back, err := SplitEntry(entry)
-		if err != nil || !bytes.Equal(raw, canonical.Marshal(repeating(64))) || !reflect.DeepEqual(back, secrets) {
-			t.Errorf("%s: %v, %v", name, back, err)
+		raw, decoded, err := SplitEntry(entry)
+		if err != nil || !bytes.Equal(raw, canonical.Marshal(repetitiveRecord(64))) || !reflect.DeepEqual(decoded, secrets) {
+			t.Errorf("%s: %v, %v", name, decoded, err)
 		}
 	}
 }
 
-func TestWhatIsNotWorthCompressing(t *testing.T) {
+func TestCompressSkipsShortAndRandomRecords(t *testing.T) {
 	random := record()
-	random.Commands[0].Dedup = make([]byte, 2*leastCompressed)
+	random.Commands[0].Dedup = make([]byte, 2*minCompressBytes)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(random.Commands[0].Dedup)
-	for name, rec := range map[string]*eventlog.Record{"short": repeating(4), "random": random} {
+	for name, rec := range map[string]*eventlog.Record{"short": repetitiveRecord(4), "random": random} {
 		if entry := EncodeEntry(rec, nil); !bytes.Equal(Compress(entry), entry) {
 			t.Errorf("a %s record was compressed", name)
 		}
@@ -317,7 +320,7 @@ func TestEntryWithoutSecrets(t *testing.T) {
 
 func TestMalformedEntries(t *testing.T) {
 	entry := EncodeEntry(record(), nil)
-	for _, whole := range [][]byte{entry, Compress(EncodeEntry(repeating(64), nil))} {
+	for _, whole := range [][]byte{entry, Compress(EncodeEntry(repetitiveRecord(64), nil))} {
 		for n := range len(whole) {
 			if _, _, err := SplitEntry(whole[:n]); !errors.Is(err, ErrEntry) {
 				t.Fatalf("cut at %d of %d: %v", n, len(whole), err)
@@ -330,10 +333,10 @@ func TestMalformedEntries(t *testing.T) {
 		"too long":       make([]byte, MaxEntryBytes+1),
 		"huge secret":    EncodeEntry(record(), []eventlog.Secret{huge}),
 		"many secrets":   EncodeEntry(record(), make([]eventlog.Secret, MaxSecrets+1)),
-		"not compressed": append([]byte{compressed}, entry...),
-		"too long again": Compress(join(nil, make([]byte, MaxEntryBytes), canonical.Marshal([]eventlog.Secret{}))),
+		"not compressed": append([]byte{compressedTag}, entry...),
+		"too long again": Compress(frameEntry(nil, make([]byte, MaxEntryBytes), canonical.Marshal([]eventlog.Secret{}))),
 		"length of hell": bytes.Repeat([]byte{0xff}, 64),
-		"the same plain": bytes.Repeat([]byte{compressed - 1}, 64),
+		"the same plain": bytes.Repeat([]byte{compressedTag - 1}, 64),
 	} {
 		if _, _, err := SplitEntry(data); !errors.Is(err, ErrEntry) {
 			t.Errorf("%s: %v", name, err)
@@ -342,7 +345,7 @@ func TestMalformedEntries(t *testing.T) {
 }
 
 func TestMalformedRecords(t *testing.T) {
-	for name, spoil := range map[string]func(*eventlog.Record){
+	for name, corrupt := range map[string]func(*eventlog.Record){
 		"version zero":    func(r *eventlog.Record) { r.Version = 0 },
 		"newer version":   func(r *eventlog.Record) { r.Version++ },
 		"event too many":  func(r *eventlog.Record) { r.Events = append(r.Events, r.Events[0]) },
@@ -353,14 +356,14 @@ func TestMalformedRecords(t *testing.T) {
 		"many commands":   func(r *eventlog.Record) { r.Commands = make([]eventlog.Command, MaxCommands+1) },
 	} {
 		r := record()
-		spoil(r)
+		corrupt(r)
 		if _, err := DecodeRecord(canonical.Marshal(r)); err == nil {
 			t.Errorf("%s: decodes", name)
 		}
 	}
 }
 
-// TestDescribe: ids as text, empty fields left out.
+// TestDescribe checks that IDs are shown as strings and that empty fields are omitted.
 func TestDescribe(t *testing.T) {
 	e := keyengine.FamilyEvent{
 		Ref: keyengine.Ref{Account: "111122223333", KeyID: "mrk-1234abcd12ab34cd56ef1234567890ab"},
@@ -391,8 +394,8 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		again := Encode(e)
-		back, err := Decode(again)
-		if err != nil || !bytes.Equal(Encode(back).Body, again.Body) {
+		decoded, err := Decode(again)
+		if err != nil || !bytes.Equal(Encode(decoded).Body, again.Body) {
 			t.Fatalf("%s: its own bytes do not decode: %v", Name(in), err)
 		}
 		if _, _, _, err := Describe(again); err != nil {
@@ -404,17 +407,17 @@ func FuzzDecode(f *testing.F) {
 func FuzzSplitEntry(f *testing.F) {
 	f.Add(EncodeEntry(record(), nil))
 	f.Add(EncodeEntry(record(), []eventlog.Secret{{Leaf: 1, Wrapped: []byte{1}}}))
-	f.Add(Compress(EncodeEntry(repeating(64), nil)))
+	f.Add(Compress(EncodeEntry(repetitiveRecord(64), nil)))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		raw, secrets, err := SplitEntry(data)
 		if err != nil {
 			return
 		}
-		most := len(data)
-		if data[0] == compressed {
-			most = MaxEntryBytes
+		limit := len(data)
+		if data[0] == compressedTag {
+			limit = MaxEntryBytes
 		}
-		if len(raw) > most || len(secrets) > MaxSecrets {
+		if len(raw) > limit || len(secrets) > MaxSecrets {
 			t.Fatalf("%d bytes, %d secrets of %d bytes", len(raw), len(secrets), len(data))
 		}
 	})

@@ -8,8 +8,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
-// Describe tells people what an event says: its name, the key it is about (empty if about none) and its
-// content as JSON. No event holds a secret, so all of it may be shown.
+// Describe returns an event's name, its key ID (if any) and its content as JSON, for display.
+// Events never contain key material, so nothing is redacted.
 func Describe(e eventlog.Event) (name, keyID string, content []byte, err error) {
 	event, err := Decode(e)
 	if err != nil {
@@ -19,13 +19,14 @@ func Describe(e eventlog.Event) (name, keyID string, content []byte, err error) 
 	if fe, ok := event.(keyengine.FamilyEvent); ok {
 		shown = fe.Event
 	}
-	if content, err = json.Marshal(plain(shown)); err != nil {
+	if content, err = json.Marshal(displayValue(shown)); err != nil {
 		return Name(e), "", nil, fmt.Errorf("describe %s: %w", Name(e), err)
 	}
 	return Name(e), KeyOf(event), content, nil
 }
 
-// KeyOf returns the id of the key that an event is about; empty if it is about none, or about several.
+// KeyOf returns the ID of the key that an event affects, or "" if it does not affect exactly one
+// key.
 func KeyOf(e keyengine.Event) string {
 	switch e := e.(type) {
 	case keyengine.FamilyEvent:

@@ -1,10 +1,14 @@
-// Package codec turns a Region's events and log entries into bytes and back.
+// Package codec encodes and decodes a Region's events and log entries.
 //
-// Each type of event has a number that never changes, and a version of its body. Equal events have equal bytes on every node. Old
-// bytes stay readable for ever: golden files hold one example of each type and version.
+// Each event type has a permanent number and a versioned body. The encoding is canonical, so equal
+// events produce equal bytes on every node. Old encodings must remain readable forever; golden
+// files hold an example of every type and version.
 //
-// Decoders are strict and bounded, and never panic on hostile bytes. For a type or version that this program does not know they
-// return a format.ErrNewer. A node that finds one in its log has to stop, because it cannot apply what the other nodes applied.
+// Decoders are strict, bound their input and never panic on malformed data. They return
+// format.ErrNewer for an unknown type or version. A node that finds such an event in its log must
+// stop, because it cannot apply an event that its peers have applied.
 //
-// The package starts no goroutine.
+// A feature level is the Region-wide version that gates new encodings during a rolling upgrade. A
+// family is one multi-Region key, and its key record is the state that its primary replicates to
+// the other Regions.
 package codec

@@ -13,7 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
 
-// Bounds of an entry of the log.
+// Size limits for one log entry.
 const (
 	MaxEntryBytes   = 4 << 20
 	MaxCommands     = 1024
@@ -24,65 +24,68 @@ const (
 	dedupBytes      = 32
 )
 
-// lengthBytes is the length of a length: unsigned, big-endian.
+// lengthBytes is the size of a big-endian length prefix.
 const lengthBytes = 4
 
-// compressed is the first byte of an entry whose record is compressed. No length begins with it.
-const compressed = 0xff
+// compressedTag is the first byte of an entry whose record is compressed. No valid length prefix
+// starts with this byte.
+const compressedTag = 0xff
 
-// leastCompressed is the length of the shortest record that is compressed: a shorter one takes a page of the disk either way.
-const leastCompressed = 4 << 10
+// minCompressBytes is the smallest record worth compressing. Anything shorter occupies one disk
+// page either way.
+const minCompressBytes = 4 << 10
 
-// ErrEntry is wrapped by every error about an entry's frame.
+// ErrEntry is wrapped by every error about a log entry's framing.
 var ErrEntry = errors.New("malformed log entry")
 
-// EncodeEntry makes a log entry: the record, then the secrets, each part after its length. A caller
-// that builds a batch stops before MaxEntryBytes.
+// EncodeEntry encodes a log entry as the length-prefixed record followed by the length-prefixed key
+// material. The caller must keep the entry within MaxEntryBytes.
 func EncodeEntry(rec *eventlog.Record, secrets []eventlog.Secret) []byte {
-	return join(nil, canonical.Marshal(rec), canonical.Marshal(secrets))
+	return frameEntry(nil, canonical.Marshal(rec), canonical.Marshal(secrets))
 }
 
-// Compress returns an entry with its record in Snappy's block format, if that is worth it. The commands of a record have much in
-// common, and bbolt writes each entry again with the next few. Only Regions at keyengine.Level15 may append such an entry.
+// Compress returns entry with its record in Snappy block format, or entry itself if the saving is
+// small. Batched commands compress well, and bbolt rewrites each entry several times as pages fill.
+// Compressed entries require feature level keyengine.Level15.
 func Compress(entry []byte) []byte {
-	record, rest, _ := part(entry)
-	if len(record) < leastCompressed {
+	record, rest, _ := cutLengthPrefixed(entry)
+	if len(record) < minCompressBytes {
 		return entry
 	}
-	short := snappy.Encode(nil, record)
-	if len(short) > len(record)*7/8 {
+	packed := snappy.Encode(nil, record)
+	if len(packed) > len(record)*7/8 {
 		return entry
 	}
-	return join([]byte{compressed}, short, rest[lengthBytes:])
+	return frameEntry([]byte{compressedTag}, packed, rest[lengthBytes:])
 }
 
-func join(head, record, beside []byte) []byte {
-	entry := append(make([]byte, 0, len(head)+len(record)+len(beside)+2*lengthBytes), head...)
+func frameEntry(head, record, secretBytes []byte) []byte {
+	entry := append(make([]byte, 0, len(head)+len(record)+len(secretBytes)+2*lengthBytes), head...)
 	entry = append(binary.BigEndian.AppendUint32(entry, uint32(len(record))), record...)
-	return append(binary.BigEndian.AppendUint32(entry, uint32(len(beside))), beside...)
+	return append(binary.BigEndian.AppendUint32(entry, uint32(len(secretBytes))), secretBytes...)
 }
 
-// SplitEntry takes an entry apart. The record's bytes are those that the chain hashes; they may be a
-// part of data, not a copy.
+// SplitEntry splits a log entry into its uncompressed record and its key material. The record bytes
+// are the input to the hash chain and may alias data.
 func SplitEntry(data []byte) (record []byte, secrets []eventlog.Secret, err error) {
 	if len(data) > MaxEntryBytes {
 		return nil, nil, fmt.Errorf("%w: %d bytes, at most %d", ErrEntry, len(data), MaxEntryBytes)
 	}
-	data, short := bytes.CutPrefix(data, []byte{compressed})
-	record, rest, ok := part(data)
+	data, isCompressed := bytes.CutPrefix(data, []byte{compressedTag})
+	record, rest, ok := cutLengthPrefixed(data)
 	if !ok {
 		return nil, nil, fmt.Errorf("%w: record cut off", ErrEntry)
 	}
-	if short {
-		if record, err = expand(record, MaxEntryBytes-lengthBytes-len(rest)); err != nil {
+	if isCompressed {
+		if record, err = decompress(record, MaxEntryBytes-lengthBytes-len(rest)); err != nil {
 			return nil, nil, fmt.Errorf("%w: compressed record: %w", ErrEntry, err)
 		}
 	}
-	beside, rest, ok := part(rest)
+	secretBytes, rest, ok := cutLengthPrefixed(rest)
 	if !ok || len(rest) != 0 {
 		return nil, nil, fmt.Errorf("%w: secrets cut off or followed by more", ErrEntry)
 	}
-	if err := canonical.Unmarshal(beside, &secrets); err != nil {
+	if err := canonical.Unmarshal(secretBytes, &secrets); err != nil {
 		return nil, nil, fmt.Errorf("%w: secrets: %w", ErrEntry, err)
 	}
 	if len(secrets) > MaxSecrets {
@@ -96,15 +99,16 @@ func SplitEntry(data []byte) (record []byte, secrets []eventlog.Secret, err erro
 	return record, secrets, nil
 }
 
-// expand decompresses a record. A few bytes can claim gigabytes, so the length comes first.
-func expand(short []byte, most int) ([]byte, error) {
-	if n, err := snappy.DecodedLen(short); err == nil && n > most {
-		return nil, fmt.Errorf("%d bytes, at most %d", n, most)
+// decompress decodes a Snappy block. It checks the declared length first, to prevent decompression
+// bombs.
+func decompress(packed []byte, limit int) ([]byte, error) {
+	if n, err := snappy.DecodedLen(packed); err == nil && n > limit {
+		return nil, fmt.Errorf("%d bytes, at most %d", n, limit)
 	}
-	return snappy.Decode(nil, short)
+	return snappy.Decode(nil, packed)
 }
 
-func part(data []byte) (first, rest []byte, ok bool) {
+func cutLengthPrefixed(data []byte) (first, rest []byte, ok bool) {
 	if len(data) < lengthBytes {
 		return nil, nil, false
 	}
@@ -116,7 +120,7 @@ func part(data []byte) (first, rest []byte, ok bool) {
 	return rest[:n:n], rest[n:], true
 }
 
-// DecodeRecord reads a record. It checks the record's own shape; Decode reads its events.
+// DecodeRecord decodes and validates a log record. The events stay encoded; see [Decode].
 func DecodeRecord(b []byte) (*eventlog.Record, error) {
 	if len(b) > MaxEntryBytes {
 		return nil, fmt.Errorf("record of %d bytes: at most %d", len(b), MaxEntryBytes)

@@ -12,11 +12,11 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
 
-// MaxEventBytes bounds the body of an event: a record with a policy of 32 KiB for each of a few dozen
-// replicas to come fits.
+// MaxEventBytes limits the size of an event body. It leaves room for a key record with a 32 KiB
+// policy for each of several dozen pending replicas.
 const MaxEventBytes = 2 << 20
 
-// familyBody is the body of an event of the protocol.
+// familyBody wraps a cross-Region replication event with the account and ID of its key.
 type familyBody struct {
 	_       struct{} `cbor:",toarray"`
 	Account string
@@ -24,8 +24,8 @@ type familyBody struct {
 	Event   canonical.Raw
 }
 
-// Encode returns the bytes of an event, in the oldest version that can say it. It panics on a type that is not in the table: the set of
-// events is closed, so only a forgotten line in the table can do that.
+// Encode encodes an event in the oldest version that can represent it. It panics if the event's
+// type is missing from the type table, which is a programming error.
 func Encode(e keyengine.Event) eventlog.Event {
 	if fe, ok := e.(keyengine.FamilyEvent); ok {
 		k := kindOf(fe.Event)
@@ -44,7 +44,8 @@ func kindOf(e any) kind {
 	return k
 }
 
-// Decode reads an event back. The error is a format.ErrNewer for a type or version that this program does not know, or says what is malformed.
+// Decode decodes an event. The error wraps format.ErrNewer if this build does not know the event's
+// type or version.
 func Decode(e eventlog.Event) (keyengine.Event, error) {
 	k, ok := byNumber[e.Type]
 	if !ok || e.Version == 0 || e.Version > k.newest() {
@@ -53,7 +54,7 @@ func Decode(e eventlog.Event) (keyengine.Event, error) {
 	if len(e.Body) > MaxEventBytes {
 		return nil, fmt.Errorf("event %s of %d bytes: at most %d", k.name(), len(e.Body), MaxEventBytes)
 	}
-	if k.ofFamily() {
+	if k.isFamilyEvent() {
 		return decodeFamily(k, e.Body)
 	}
 	v, err := k.decode(e.Body)
@@ -79,7 +80,7 @@ func decodeFamily(k kind, raw canonical.Raw) (keyengine.Event, error) {
 	return keyengine.FamilyEvent{Ref: ref, Event: v.(family.Event)}, nil
 }
 
-// decode reads a body into a new value of the kind's type.
+// decode unmarshals an event body into a new value of k's Go type.
 func (k kind) decode(raw canonical.Raw) (any, error) {
 	v := reflect.New(reflect.TypeOf(k.example))
 	if err := canonical.Unmarshal(raw, v.Interface()); err != nil {
@@ -88,7 +89,7 @@ func (k kind) decode(raw canonical.Raw) (any, error) {
 	return v.Elem().Interface(), nil
 }
 
-// Name returns what people call the event's type.
+// Name returns the display name of the event's type, which is the name of its Go type.
 func Name(e eventlog.Event) string {
 	if k, ok := byNumber[e.Type]; ok {
 		return k.name()

@@ -8,54 +8,55 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// raise is a version of an event that came with a feature level above the first. An event is written in the oldest
-// version that can say it, so that a Region whose level is lower never sees the newer one: the engine leaves empty what
-// came with a level that the Region has not reached.
-type raise struct {
+// revision is an event version introduced after feature level 1. Events are encoded in the oldest
+// version that can represent them, and the engine leaves new fields empty until the Region reaches
+// their level, so older nodes never see a version they cannot read.
+type revision struct {
 	number  uint16
 	version uint8
 	level   uint32
-	needs   func(event any) bool // whether it takes this version to say event; nil: the event is new
+	needs   func(event any) bool // reports whether event requires this version; nil for a new event type
 }
 
-// raises are the versions of each event, by its number, that came with feature levels above the first, the oldest first.
-// The table is never changed: every event that a node reads or writes is looked up in it.
-var raises = func() map[uint16][]raise {
-	m := map[uint16][]raise{}
+// revisions maps an event type number to the versions added after feature level 1, oldest first. It
+// is computed once because every encode and decode consults it.
+var revisions = func() map[uint16][]revision {
+	m := map[uint16][]revision{}
 	for _, r := range slices.Concat(level2(), level12(), level13(), next()) {
 		m[r.number] = append(m[r.number], r)
 	}
 	return m
 }()
 
-// level2 are the events that hold a family's record, which may name a caller, and the event that notes a Region's
-// feature level, so whether it can read that.
-func level2() []raise {
-	list := []raise{{18, 1, keyengine.Level2, nil}}
-	for _, k := range shared() {
+// level2 returns the event versions added at feature level 2: PeerLevelSeen, and a caller identity
+// in every event that carries a multi-Region key record.
+func level2() []revision {
+	list := []revision{{18, 1, keyengine.Level2, nil}}
+	for _, k := range familyKinds() {
 		if _, holds := recordIn(k.example); holds && k.version > 0 {
-			list = append(list, raise{k.number, k.version + 1, keyengine.Level2, saysWhoAsked})
+			list = append(list, revision{k.number, k.version + 1, keyengine.Level2, hasCallerIdentity})
 		}
 	}
 	return list
 }
 
-func level12() []raise {
-	list := []raise{
+func level12() []revision {
+	list := []revision{
 		{1, 2, keyengine.Level12, func(e any) bool { return e.(keyengine.KeyCreated).Key.StoreID != "" }},
 		{12, 2, keyengine.Level12, func(e any) bool { created := e.(keyengine.GrantCreated); return created.Grant.ServiceGrant() }},
 		{16, 2, keyengine.Level12, func(e any) bool { return e.(keyengine.LifeBegun).Alone }},
 		{135, 2, keyengine.Level12, func(e any) bool { return len(e.(family.MaterialPlaced).Import.Public) > 0 }},
 	}
 	for _, number := range []uint16{19, 20, 21, 22, 23, 24, 143} {
-		list = append(list, raise{number, 1, keyengine.Level12, nil})
+		list = append(list, revision{number, 1, keyengine.Level12, nil})
 	}
 	return list
 }
 
-// level13 are the events that may say which users and roles a policy or a grant means.
-func level13() []raise {
-	return []raise{
+// level13 returns the event versions added at feature level 13, which store the unique IDs of the
+// IAM users and roles named in a policy or grant.
+func level13() []revision {
+	return []revision{
 		{1, 3, keyengine.Level13, func(e any) bool { return len(e.(keyengine.KeyCreated).Key.PolicyIDs) > 0 }},
 		{4, 2, keyengine.Level13, func(e any) bool { return len(e.(keyengine.PolicyPut).PolicyIDs) > 0 }},
 		{12, 3, keyengine.Level13, func(e any) bool {
@@ -65,17 +66,17 @@ func level13() []raise {
 	}
 }
 
-// saysWhoAsked reports whether the record of an event names a caller.
-func saysWhoAsked(event any) bool {
+// hasCallerIdentity reports whether the key record in event identifies a caller.
+func hasCallerIdentity(event any) bool {
 	r, ok := recordIn(event)
 	if !ok {
 		return false
 	}
-	asked := r.Handoff != nil && (r.Handoff.By != "" || len(r.Handoff.Caller) > 0)
-	return asked || slices.ContainsFunc(r.Members, func(m family.Member) bool { return m.Init != nil && len(m.Init.Caller) > 0 })
+	inHandoff := r.Handoff != nil && (r.Handoff.By != "" || len(r.Handoff.Caller) > 0)
+	return inHandoff || slices.ContainsFunc(r.Members, func(m family.Member) bool { return m.Init != nil && len(m.Init.Caller) > 0 })
 }
 
-// recordIn is the family's record that an event holds.
+// recordIn returns the multi-Region key record that event carries, if any.
 func recordIn(event any) (r family.Shared, holds bool) {
 	switch e := event.(type) {
 	case family.RecordAccepted:
@@ -94,10 +95,10 @@ func recordIn(event any) (r family.Shared, holds bool) {
 	return r, false
 }
 
-// versionOf is the oldest version that can say event.
+// versionOf returns the oldest encoding version that can represent event.
 func (k kind) versionOf(event any) uint8 {
 	v := k.version
-	for _, r := range raises[k.number] {
+	for _, r := range revisions[k.number] {
 		if v == 0 || r.needs(event) {
 			v = max(v, r.version)
 		}
@@ -105,19 +106,19 @@ func (k kind) versionOf(event any) uint8 {
 	return v
 }
 
-// newest is the newest version of the event's body.
+// newest returns the latest encoding version of this event type.
 func (k kind) newest() uint8 {
 	v := k.version
-	for _, r := range raises[k.number] {
+	for _, r := range revisions[k.number] {
 		v = max(v, r.version)
 	}
 	return v
 }
 
-// Level returns the feature level that a Region must have before the event may be in its log. It knows the events that
-// Decode knows.
+// Level returns the feature level that a Region must reach before e may appear in its log. The
+// result is meaningful only for events that [Decode] accepts.
 func Level(e eventlog.Event) uint32 {
-	for _, r := range raises[e.Type] {
+	for _, r := range revisions[e.Type] {
 		if r.version == e.Version {
 			return r.level
 		}

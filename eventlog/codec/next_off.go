@@ -2,5 +2,6 @@
 
 package codec
 
-// next are the versions of events of a level that is yet to come.
-func next() []raise { return nil }
+// next returns the event versions of a simulated future feature level. There are none without the
+// nextlevel build tag.
+func next() []revision { return nil }

@@ -8,8 +8,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
-// TestNextLevel: an event is written in the newer version only where it says something new, and says which level that
-// takes; what the older program wrote is read.
+// TestNextLevel checks that an event uses the newer version, and requires the higher feature level,
+// only when it sets the new field.
 func TestNextLevel(t *testing.T) {
 	for _, c := range []struct {
 		mark    string
@@ -24,8 +24,8 @@ func TestNextLevel(t *testing.T) {
 		if e.Version != c.version || Level(e) != c.level {
 			t.Errorf("%q: version %d, level %d", c.mark, e.Version, Level(e))
 		}
-		if back, err := Decode(e); err != nil || back != keyengine.Event(event) {
-			t.Errorf("%q: %+v, %v", c.mark, back, err)
+		if decoded, err := Decode(e); err != nil || decoded != keyengine.Event(event) {
+			t.Errorf("%q: %+v, %v", c.mark, decoded, err)
 		}
 		e.Version = 3
 		if _, err := Decode(e); err == nil {

@@ -10,24 +10,24 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// plain turns an event into what json.Marshal shows to people: identifiers and versions as text,
-// fields in the order of the type, those that are empty left out.
-func plain(v any) any { return plainValue(reflect.ValueOf(v)) }
+// displayValue converts an event to a value that marshals as readable JSON: IDs and versions become
+// strings, fields keep their declaration order, and zero fields are omitted.
+func displayValue(v any) any { return displayReflected(reflect.ValueOf(v)) }
 
-func plainValue(v reflect.Value) any {
+func displayReflected(v reflect.Value) any {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if v.IsNil() {
 			return nil
 		}
-		return plainValue(v.Elem())
+		return displayReflected(v.Elem())
 	case reflect.Slice:
 		if v.Type().Elem().Kind() == reflect.Uint8 {
 			return hex.EncodeToString(v.Bytes())
 		}
 		list := []any{}
 		for i := range v.Len() {
-			list = append(list, plainValue(v.Index(i)))
+			list = append(list, displayReflected(v.Index(i)))
 		}
 		return list
 	}
@@ -43,10 +43,10 @@ func plainValue(v reflect.Value) any {
 	return v.Interface()
 }
 
-// object is a JSON object whose members keep their order.
-type object []member
+// object is a JSON object that preserves field order.
+type object []objectField
 
-type member struct {
+type objectField struct {
 	name  string
 	value any
 }
@@ -56,13 +56,13 @@ func fieldsOf(v reflect.Value) object {
 	for i := range v.NumField() {
 		f := v.Type().Field(i)
 		if f.IsExported() && !v.Field(i).IsZero() {
-			o = append(o, member{lowerFirst(f.Name), plainValue(v.Field(i))})
+			o = append(o, objectField{lowerFirst(f.Name), displayReflected(v.Field(i))})
 		}
 	}
 	return o
 }
 
-// lowerFirst makes KeyID keyID, and SV sv.
+// lowerFirst converts a Go field name to a JSON key: KeyID becomes keyID, and SV becomes sv.
 func lowerFirst(name string) string {
 	if name == strings.ToUpper(name) {
 		return strings.ToLower(name)

@@ -7,16 +7,17 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// kind is one type of event: its number in the log, for ever, and the newest version of its body at the first feature
-// level; see raise for what came later.
+// kind describes an event type: its permanent type number and its latest version at feature level
+// 1. Later versions are listed in revisions.
 type kind struct {
 	number  uint16
-	version uint8 // 0: the first level does not have the event
-	example any   // zero value of the Go type
+	version uint8 // 0 if the event type was added after feature level 1
+	example any   // zero value of the event's Go type
 }
 
-// own are the events of one Region. Numbers are below 100. Never renumber, never reuse.
-func own() []kind {
+// localKinds returns the event types that concern only one Region, numbered below 100. The numbers
+// are stored on disk: never change or reuse one.
+func localKinds() []kind {
 	return []kind{
 		{1, 1, keyengine.KeyCreated{}},
 		{2, 1, keyengine.MaterialsWrapped{}},
@@ -45,9 +46,9 @@ func own() []kind {
 	}
 }
 
-// shared are the events of the cross-Region protocol. Numbers are from 100. Never renumber, never
-// reuse.
-func shared() []kind {
+// familyKinds returns the event types of the cross-Region replication protocol, numbered from 100.
+// The numbers are stored on disk: never change or reuse one.
+func familyKinds() []kind {
 	return []kind{
 		{100, 2, family.FamilyCreated{}},
 		{101, 2, family.ReplicaAdded{}},
@@ -96,28 +97,29 @@ func shared() []kind {
 	}
 }
 
-// tables are never changed.
+// Read-only indexes of the event type table.
 var (
 	byNumber = index(func(k kind) uint16 { return k.number })
 	byType   = index(func(k kind) reflect.Type { return reflect.TypeOf(k.example) })
 )
 
-// index panics if two kinds share a number or a type, before anything is read or written.
-func index[K comparable](of func(kind) K) map[K]kind {
+// index builds a lookup map of all event types. It panics at startup on a duplicate key.
+func index[K comparable](keyOf func(kind) K) map[K]kind {
 	m := map[K]kind{}
-	for _, k := range append(own(), shared()...) {
-		if _, twice := m[of(k)]; twice {
+	for _, k := range append(localKinds(), familyKinds()...) {
+		if _, duplicate := m[keyOf(k)]; duplicate {
 			panic("codec: " + k.name() + " is in the table twice")
 		}
-		m[of(k)] = k
+		m[keyOf(k)] = k
 	}
 	return m
 }
 
 func (k kind) name() string { return reflect.TypeOf(k.example).Name() }
 
-// ofFamily reports whether the event is one of the protocol, whose body begins with the key's name.
-func (k kind) ofFamily() bool {
+// isFamilyEvent reports whether k is a cross-Region replication event, whose encoding is wrapped in
+// a familyBody.
+func (k kind) isFamilyEvent() bool {
 	_, ok := k.example.(family.Event)
 	return ok
 }

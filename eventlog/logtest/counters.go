@@ -11,24 +11,24 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// Counters is a domain whose rows are counters. A record adds to some and deletes others; nothing in
-// it is idempotent, so one that is applied twice, or not, shows.
+// Counters is a keystore.Domain whose state is a set of named counters. Increments are not
+// idempotent, so a lost or duplicated record shows up as a wrong count.
 type Counters struct{}
 
-// Event types of Counters.
+// Event types of the Counters domain. Each event body is the name of a counter or secret.
 const (
-	Add    uint16 = 1 // adds 1 to the counter named by the body
-	Drop   uint16 = 2 // deletes the counter
-	Demand uint16 = 3 // demands the secret named by the body
-	Forget uint16 = 4 // ends the demand and deletes the secret
+	Add    uint16 = 1 // increments the named counter
+	Drop   uint16 = 2 // deletes the named counter
+	Demand uint16 = 3 // marks the named secret as required by the state
+	Forget uint16 = 4 // clears that requirement and deletes the secret
 )
 
-// Event is an event of Counters about the row named.
+// Event returns a Counters event of the given type for the named counter or secret.
 func Event(kind uint16, name string) eventlog.Event {
 	return eventlog.Event{Type: kind, Version: 1, Body: canonical.Marshal(name)}
 }
 
-// Entry is an entry of the log with a record of that stamp.
+// Entry returns a log entry whose record has the given term, timestamp and events.
 func Entry(term uint64, at int64, events []eventlog.Event, secrets ...eventlog.Secret) []byte {
 	entry := Framed(canonical.Marshal(eventlog.Record{Version: eventlog.RecordVersion, Term: term, At: at, Events: events}))
 	if len(secrets) > 0 {
@@ -37,12 +37,12 @@ func Entry(term uint64, at int64, events []eventlog.Event, secrets ...eventlog.S
 	return entry
 }
 
-// Framed is the beginning of an entry with these bytes as its record, and all of one without secrets.
+// Framed adds the length prefix to an encoded record, producing a log entry without key material.
 func Framed(record []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(record))), record...)
 }
 
-// AddTo is an entry that adds 1 to each counter named.
+// AddTo returns a log entry that increments each named counter.
 func AddTo(term uint64, names ...string) []byte {
 	var events []eventlog.Event
 	for _, n := range names {
@@ -51,7 +51,7 @@ func AddTo(term uint64, names ...string) []byte {
 	return Entry(term, 0, events)
 }
 
-// Count reads a counter.
+// Count returns the value of the named counter, or 0 if it does not exist.
 func Count(r rows.Reader, name string) uint64 {
 	v, ok := r.Get(counterKey(name))
 	if !ok {
@@ -60,7 +60,7 @@ func Count(r rows.Reader, name string) uint64 {
 	return binary.BigEndian.Uint64(v)
 }
 
-// SecretID is the id of the secret of that name.
+// SecretID returns the key material ID for a secret's name.
 func SecretID(name string) (id [32]byte) {
 	copy(id[:], name)
 	return id
@@ -69,7 +69,7 @@ func SecretID(name string) (id [32]byte) {
 func counterKey(name string) []byte { return []byte("k/" + name) }
 func demandKey(name string) []byte  { return []byte("f/" + name) }
 
-// Split parts an entry into its record and its secrets.
+// Split splits a log entry into its record and its secrets.
 func (Counters) Split(entry []byte) (record []byte, secrets []eventlog.Secret, err error) {
 	if len(entry) < 4 {
 		return nil, nil, errors.New("short entry")
@@ -85,7 +85,7 @@ func (Counters) Split(entry []byte) (record []byte, secrets []eventlog.Secret, e
 	return record, secrets, err
 }
 
-// Decode reads a record.
+// Decode decodes a record and validates its events.
 func (Counters) Decode(record []byte) (*eventlog.Record, error) {
 	var r eventlog.Record
 	if err := canonical.Unmarshal(record, &r); err != nil {
@@ -103,7 +103,8 @@ func (Counters) Decode(record []byte) (*eventlog.Record, error) {
 	return &r, nil
 }
 
-// Evolve changes counters and demands, and keeps an index row under o/ for each counter.
+// Evolve applies a record's events. It also maintains a derived index row under o/ for each
+// counter.
 func (Counters) Evolve(w rows.Writer, _ uint64, r *eventlog.Record) error {
 	for _, e := range r.Events {
 		var name string
@@ -129,10 +130,10 @@ func (Counters) Evolve(w rows.Writer, _ uint64, r *eventlog.Record) error {
 	return nil
 }
 
-// Marks lets nodes keep marks in place of their own snapshots.
+// Marks implements keystore.MarkerSupport by always allowing snapshot markers.
 func (Counters) Marks(rows.Reader) bool { return true }
 
-// Materials yields the ids of the secrets that are demanded.
+// Materials yields the IDs of the secrets that the state requires.
 func (Counters) Materials(r rows.Reader) iter.Seq[[32]byte] {
 	return func(yield func([32]byte) bool) {
 		for k := range r.Scan([]byte("f/"), nil) {

@@ -15,18 +15,18 @@ var (
 	_ raft.StableStore = (*Disk)(nil)
 )
 
-// Disk is Raft's log and stable store on any file system, for one that a test can take the power
-// from; raft-boltdb maps a real file.
+// Disk implements Raft's log store and stable store on a vfs.FS, so that tests can simulate power
+// loss. The production store, raft-boltdb, needs a real file to mmap.
 type Disk struct {
 	db   *pebble.DB
 	sync *pebble.WriteOptions
 }
 
-// OpenDisk opens or makes a Disk. Synced false makes one that breaks Raft's rule that what is
-// acknowledged is on disk, to show that a test would notice.
+// OpenDisk opens or creates a Disk. If synced is false, writes are acknowledged without fsync,
+// which violates Raft's durability requirement; use it to prove that a test detects data loss.
 func OpenDisk(fs vfs.FS, dir string, synced bool) (*Disk, error) {
 	db, err := pebble.Open(dir, &pebble.Options{
-		FS: fs, Logger: quiet{}, MemTableSize: 64 << 10, FormatMajorVersion: pebble.FormatTableFormatV6,
+		FS: fs, Logger: discardLogger{}, MemTableSize: 64 << 10, FormatMajorVersion: pebble.FormatTableFormatV6,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open disk: %w", err)
@@ -38,7 +38,7 @@ func OpenDisk(fs vfs.FS, dir string, synced bool) (*Disk, error) {
 	return d, nil
 }
 
-// Close closes the disk.
+// Close closes the underlying database.
 func (d *Disk) Close() error { return d.db.Close() }
 
 // FirstIndex implements raft.LogStore.
@@ -98,7 +98,7 @@ func (d *Disk) Set(key, value []byte) error { return d.db.Set(stableKey(key), va
 func (d *Disk) Get(key []byte) ([]byte, error) {
 	v, err := d.read(stableKey(key))
 	if errors.Is(err, pebble.ErrNotFound) {
-		return nil, errors.New("not found") // the text is what Raft looks at
+		return nil, errors.New("not found") // hashicorp/raft matches on this exact text
 	}
 	return v, err
 }
@@ -129,8 +129,8 @@ func (d *Disk) read(key []byte) ([]byte, error) {
 func entryKey(index uint64) []byte { return binary.BigEndian.AppendUint64([]byte("l"), index) }
 func stableKey(key []byte) []byte  { return append([]byte("s"), key...) }
 
-type quiet struct{}
+type discardLogger struct{}
 
-func (quiet) Infof(string, ...any)              {}
-func (quiet) Errorf(string, ...any)             {}
-func (quiet) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
+func (discardLogger) Infof(string, ...any)              {}
+func (discardLogger) Errorf(string, ...any)             {}
+func (discardLogger) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }

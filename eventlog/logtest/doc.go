@@ -1,6 +1,7 @@
-// Package logtest holds what tests of logs share: a suite that every eventlog.Log must pass, a state of counters in which a lost or
-// doubled record shows, and a file system in memory that can lose its power.
+// Package logtest provides test support for event logs: a conformance suite for eventlog.Log, a
+// counter state machine that exposes lost or duplicated records, an in-memory Raft network, and
+// Raft stores on a virtual file system that can simulate power loss.
 //
-// Call Run from the tests of an implementation. The suite runs in testing/synctest bubbles, so the implementation must not block in
-// system calls.
+// Call [Run] from an implementation's tests. The suite runs inside testing/synctest bubbles, so the
+// implementation must not block in system calls.
 package logtest

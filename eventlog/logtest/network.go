@@ -9,20 +9,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Network connects Raft transports in memory. Its methods may be called from any goroutine.
+// Network is an in-memory network of Raft transports. It is safe for concurrent use.
 type Network struct {
 	latency    func() time.Duration
 	mu         sync.Mutex
 	transports map[raft.ServerAddress]*transport
 }
 
-// NewNetwork returns a network without servers, in which each message takes latency() to arrive; nil: no time. Latency
-// is what lets a test in a bubble stop the world between a message and its answer.
+// NewNetwork returns an empty network that delays each message by latency(), or not at all if
+// latency is nil. The delay lets a synctest test crash a node between a request and its response.
 func NewNetwork(latency func() time.Duration) *Network {
 	return &Network{latency: latency, transports: map[raft.ServerAddress]*transport{}}
 }
 
-// Transport returns a new transport for the server at addr, in place of the one that it had.
+// Transport returns a new transport for the server at addr, replacing any previous one.
 func (n *Network) Transport(addr string) raft.LoopbackTransport {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -38,46 +38,46 @@ func (n *Network) Transport(addr string) raft.LoopbackTransport {
 	return t
 }
 
-// Cut takes a server off the network, with the messages that are under way from and to it.
+// Cut partitions a server from the network and drops its in-flight messages.
 func (n *Network) Cut(addr string) { n.set(addr, true) }
 
-// Heal connects a server again.
+// Heal reconnects a server that was partitioned by Cut.
 func (n *Network) Heal(addr string) { n.set(addr, false) }
 
 func (n *Network) set(addr string, cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.transports[raft.ServerAddress(addr)].cut = cut
+	n.transports[raft.ServerAddress(addr)].partitioned = cut
 }
 
-// transport is one server's; a new one after a restart.
+// transport is one server's endpoint on a Network. A restarted server gets a new transport.
 type transport struct {
 	*raft.InmemTransport
-	net *Network
-	cut bool // under net.mu
+	net         *Network
+	partitioned bool // guarded by net.mu
 }
 
 var _ raft.WithPreVote = (*transport)(nil)
 
-var errCut = errors.New("cut off")
+var errPartitioned = errors.New("cut off")
 
-// call carries a request and its answer. An answer that is lost looks to the caller like a request
-// that is.
+// call simulates an RPC round trip around f. The caller cannot tell a lost response from a lost
+// request.
 func (t *transport) call(to raft.ServerAddress, f func() error) error {
-	peer, err := t.travel(to, nil)
+	peer, err := t.deliver(to, nil)
 	if err != nil {
 		return err
 	}
 	if err := f(); err != nil {
 		return err
 	}
-	_, err = t.travel(to, peer)
+	_, err = t.deliver(to, peer)
 	return err
 }
 
-// travel is the way to a peer or back. The peer must be the one that it was: no answer survives a restart of its
-// sender.
-func (t *transport) travel(to raft.ServerAddress, was *transport) (*transport, error) {
+// deliver simulates one direction of an RPC. For a response, expected is the peer that received the
+// request; the response is dropped if either end has restarted.
+func (t *transport) deliver(to raft.ServerAddress, expected *transport) (*transport, error) {
 	if t.net.latency != nil {
 		time.Sleep(t.net.latency())
 	}
@@ -85,15 +85,16 @@ func (t *transport) travel(to raft.ServerAddress, was *transport) (*transport, e
 	defer t.net.mu.Unlock()
 	peer := t.net.transports[to]
 	switch {
-	case t.cut || peer == nil || peer.cut:
-		return nil, errCut
-	case t.net.transports[t.LocalAddr()] != t || was != nil && was != peer:
-		return nil, errCut
+	case t.partitioned || peer == nil || peer.partitioned:
+		return nil, errPartitioned
+	case t.net.transports[t.LocalAddr()] != t || expected != nil && expected != peer:
+		return nil, errPartitioned
 	}
 	return peer, nil
 }
 
-// AppendEntriesPipeline implements raft.Transport: without a pipeline each message passes call.
+// AppendEntriesPipeline implements raft.Transport. Pipelining is disabled so that every RPC is
+// subject to the simulated latency and partitions.
 func (t *transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
@@ -123,7 +124,7 @@ func (t *transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *ra
 	return t.call(to, func() error { return t.InmemTransport.TimeoutNow(id, to, args, resp) })
 }
 
-// InstallSnapshot sends a server a snapshot from nowhere: a hostile or broken leader.
+// InstallSnapshot sends an arbitrary snapshot to the server at addr, simulating a faulty leader.
 func (n *Network) InstallSnapshot(addr string, req *raft.InstallSnapshotRequest, body io.Reader) error {
 	n.mu.Lock()
 	peer := n.transports[raft.ServerAddress(addr)]
@@ -138,7 +139,8 @@ func (n *Network) InstallSnapshot(addr string, req *raft.InstallSnapshotRequest,
 	return err
 }
 
-// RequestVote asks a server for its vote, as candidate does, and reports whether it has it.
+// RequestVote sends a RequestVote RPC from candidate to addr and reports whether the vote was
+// granted.
 func (n *Network) RequestVote(addr, candidate string, term uint64) (granted bool, err error) {
 	n.mu.Lock()
 	peer := n.transports[raft.ServerAddress(addr)]

@@ -15,7 +15,7 @@ import (
 
 var _ raft.SnapshotStore = (*Snapshots)(nil)
 
-// Snapshots is Raft's snapshot store on any file system. It keeps the two newest.
+// Snapshots implements raft.SnapshotStore on a vfs.FS. It retains the two newest snapshots.
 type Snapshots struct {
 	fs   vfs.FS
 	root string
@@ -23,7 +23,7 @@ type Snapshots struct {
 
 const maxSnapshots = 2
 
-// OpenSnapshots opens or makes a snapshot store in dir.
+// OpenSnapshots opens or creates a snapshot store in dir.
 func OpenSnapshots(fs vfs.FS, dir string) (*Snapshots, error) {
 	if err := fs.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func (s *Snapshots) read(name string) ([]byte, error) {
 	return b, errors.Join(err, f.Close())
 }
 
-// write makes a file that is there whole or not at all.
+// write creates a file atomically by syncing a temporary file and renaming it.
 func (s *Snapshots) write(name string, b []byte) error {
 	f, err := s.fs.Create(s.path("tmp-"+name), vfs.WriteCategoryUnspecified)
 	if err != nil {

@@ -13,31 +13,31 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// Cluster is a group of three nodes under test, whose state machines have Counters as their domain.
+// Cluster is a three-node Raft group under test. Its state machines must use the Counters domain.
 type Cluster interface {
 	Nodes() []Node
-	// Isolate takes node i off from the others; another comes to lead if it led.
+	// Isolate partitions node i from the others. If it was the leader, they elect a new one.
 	Isolate(i int)
-	// Heal connects all nodes.
+	// Heal removes all network partitions.
 	Heal()
-	// Close closes logs and state machines; logs may be closed already.
+	// Close closes every log and state machine. It must tolerate logs that are already closed.
 	Close()
 }
 
-// Node is a member of a Cluster.
+// Node is one server of a Cluster.
 type Node struct {
 	Log   eventlog.Log
 	State State
 }
 
-// State is a state machine that can be read.
+// State is a state machine whose rows a test can read.
 type State interface {
 	eventlog.StateMachine
 	rows.Reader
 }
 
-// Run runs the conformance suite. Open is called in a bubble of testing/synctest and returns a
-// cluster in which a leader is there or comes by itself.
+// Run runs the eventlog.Log conformance suite. It calls open inside a testing/synctest bubble for
+// each test; the returned cluster must have a leader or elect one unaided.
 func Run(t *testing.T, open func(t *testing.T) Cluster) {
 	for _, c := range []struct {
 		name string
@@ -45,9 +45,9 @@ func Run(t *testing.T, open func(t *testing.T) Cluster) {
 	}{
 		{"append is applied here when it returns and everywhere soon", appendApplies},
 		{"seqs are dense under concurrent appends", denseSeqs},
-		{"a follower refuses and appends nothing", followerRefuses},
-		{"a record of another term is refused by all alike", staleRefused},
-		{"an empty entry is refused", emptyRefused},
+		{"a follower refuses and appends nothing", followerRejects},
+		{"a record of another term is refused by all alike", staleRejected},
+		{"an empty entry is refused", emptyRejected},
 		{"one leader is known to all", leaderKnown},
 		{"leadership moves on request, in a later term", transfer},
 		{"a new leader has every acknowledged record", takeover},
@@ -66,27 +66,27 @@ func Run(t *testing.T, open func(t *testing.T) Cluster) {
 	}
 }
 
-// patience is how long, in the bubble's time, something may take that has to happen.
-const patience = 30 * time.Second
+// waitTimeout limits how long the suite waits for a condition, in virtual time.
+const waitTimeout = 30 * time.Second
 
-// eventually waits until ok, or fails the test.
+// eventually polls ok until it returns true, and fails the test after waitTimeout.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("%s: not within %v", what, patience)
+			t.Fatalf("%s: not within %v", what, waitTimeout)
 		}
 	}
 }
 
-// leader waits for a node that leads, among those not left out.
-func leader(t *testing.T, c Cluster, without ...int) int {
+// leader waits until a node that is not excluded becomes leader, and returns its index.
+func leader(t *testing.T, c Cluster, excluded ...int) int {
 	t.Helper()
 	found := -1
 	eventually(t, "a leader", func() bool {
 		for i, n := range c.Nodes() {
 			out := false
-			for _, w := range without {
+			for _, w := range excluded {
 				out = out || w == i
 			}
 			if !out && n.Log.Leadership().Leader {
@@ -99,7 +99,7 @@ func leader(t *testing.T, c Cluster, without ...int) int {
 	return found
 }
 
-// add appends 1 to a counter on node i, and fails the test if that does not work.
+// add increments a counter through node i and fails the test on error.
 func add(t *testing.T, c Cluster, i int, name string) eventlog.Position {
 	t.Helper()
 	n := c.Nodes()[i]
@@ -110,21 +110,21 @@ func add(t *testing.T, c Cluster, i int, name string) eventlog.Position {
 	return at
 }
 
-func counted(c Cluster, i int, name string) uint64 { return Count(c.Nodes()[i].State, name) }
+func countOn(c Cluster, i int, name string) uint64 { return Count(c.Nodes()[i].State, name) }
 
 func appendApplies(t *testing.T, c Cluster) {
 	l := leader(t, c)
 	for want := uint64(1); want <= 20; want++ {
 		at := add(t, c, l, "a")
-		if at.Seq != want || counted(c, l, "a") != want {
-			t.Fatalf("append %d: at %+v, counter here %d", want, at, counted(c, l, "a"))
+		if at.Seq != want || countOn(c, l, "a") != want {
+			t.Fatalf("append %d: at %+v, counter here %d", want, at, countOn(c, l, "a"))
 		}
 		if got := c.Nodes()[l].State.Applied(); got.Seq != at.Seq || got.Index < at.Index {
 			t.Fatalf("applied %+v after an append at %+v", got, at)
 		}
 	}
 	for i := range c.Nodes() {
-		eventually(t, fmt.Sprintf("counter on node %d", i), func() bool { return counted(c, i, "a") == 20 })
+		eventually(t, fmt.Sprintf("counter on node %d", i), func() bool { return countOn(c, i, "a") == 20 })
 	}
 }
 
@@ -156,7 +156,7 @@ func denseSeqs(t *testing.T, c Cluster) {
 	}
 }
 
-func followerRefuses(t *testing.T, c Cluster) {
+func followerRejects(t *testing.T, c Cluster) {
 	l := leader(t, c)
 	term := c.Nodes()[l].Log.Leadership().Term
 	for i, n := range c.Nodes() {
@@ -173,12 +173,12 @@ func followerRefuses(t *testing.T, c Cluster) {
 			t.Errorf("transfer on follower %d: %v", i, err)
 		}
 	}
-	if at := add(t, c, l, "b"); at.Seq != 1 || counted(c, l, "a") != 0 {
-		t.Errorf("after refusals: seq %d, counter %d", at.Seq, counted(c, l, "a"))
+	if at := add(t, c, l, "b"); at.Seq != 1 || countOn(c, l, "a") != 0 {
+		t.Errorf("after refusals: seq %d, counter %d", at.Seq, countOn(c, l, "a"))
 	}
 }
 
-func staleRefused(t *testing.T, c Cluster) {
+func staleRejected(t *testing.T, c Cluster) {
 	l := leader(t, c)
 	n := c.Nodes()[l]
 	term := n.Log.Leadership().Term
@@ -194,13 +194,13 @@ func staleRefused(t *testing.T, c Cluster) {
 	}
 	for i := range c.Nodes() {
 		eventually(t, "the second record", func() bool { return c.Nodes()[i].State.Applied().Seq == 2 })
-		if got := counted(c, i, "a"); got != 2 {
+		if got := countOn(c, i, "a"); got != 2 {
 			t.Errorf("node %d counted %d", i, got)
 		}
 	}
 }
 
-func emptyRefused(t *testing.T, c Cluster) {
+func emptyRejected(t *testing.T, c Cluster) {
 	l := leader(t, c)
 	if _, err := c.Nodes()[l].Log.Append(t.Context(), nil); err == nil {
 		t.Error("appended nothing at all")
@@ -229,17 +229,17 @@ func leaderKnown(t *testing.T, c Cluster) {
 
 func transfer(t *testing.T, c Cluster) {
 	l := leader(t, c)
-	was := c.Nodes()[l].Log.Leadership().Term
+	oldTerm := c.Nodes()[l].Log.Leadership().Term
 	add(t, c, l, "a")
 	if err := c.Nodes()[l].Log.Transfer(t.Context()); err != nil {
 		t.Fatalf("transfer: %v", err)
 	}
 	next := leader(t, c, l)
-	if now := c.Nodes()[next].Log.Leadership().Term; now <= was {
-		t.Errorf("term %d after %d", now, was)
+	if newTerm := c.Nodes()[next].Log.Leadership().Term; newTerm <= oldTerm {
+		t.Errorf("term %d after %d", newTerm, oldTerm)
 	}
-	if at := add(t, c, next, "a"); at.Seq != 2 || counted(c, next, "a") != 2 {
-		t.Errorf("after the transfer: seq %d, counter %d", at.Seq, counted(c, next, "a"))
+	if at := add(t, c, next, "a"); at.Seq != 2 || countOn(c, next, "a") != 2 {
+		t.Errorf("after the transfer: seq %d, counter %d", at.Seq, countOn(c, next, "a"))
 	}
 }
 
@@ -250,7 +250,7 @@ func takeover(t *testing.T, c Cluster) {
 	}
 	c.Isolate(l)
 	next := leader(t, c, l)
-	if got := counted(c, next, "a"); got != 10 {
+	if got := countOn(c, next, "a"); got != 10 {
 		t.Errorf("new leader has %d of 10 records when it begins to lead", got)
 	}
 }
@@ -260,7 +260,7 @@ func isolatedLeader(t *testing.T, c Cluster) {
 	add(t, c, l, "a")
 	old := c.Nodes()[l]
 	c.Isolate(l)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	_, err := old.Log.Append(ctx, AddTo(old.Log.Leadership().Term, "a"))
 	if !errors.Is(err, eventlog.ErrUnknown) && !errors.Is(err, eventlog.ErrNotLeader) {
@@ -272,7 +272,7 @@ func isolatedLeader(t *testing.T, c Cluster) {
 	next := leader(t, c, l)
 	add(t, c, next, "b")
 	c.Heal()
-	eventually(t, "the old leader to follow", func() bool { return counted(c, l, "b") == 1 })
+	eventually(t, "the old leader to follow", func() bool { return countOn(c, l, "b") == 1 })
 	if old.Log.Leadership().Leader {
 		t.Error("two nodes lead")
 	}
@@ -280,16 +280,16 @@ func isolatedLeader(t *testing.T, c Cluster) {
 
 func catchUp(t *testing.T, c Cluster) {
 	l := leader(t, c)
-	away := (l + 1) % len(c.Nodes())
-	c.Isolate(away)
+	isolated := (l + 1) % len(c.Nodes())
+	c.Isolate(isolated)
 	for range 30 {
-		add(t, c, leader(t, c, away), "a")
+		add(t, c, leader(t, c, isolated), "a")
 	}
-	if got := counted(c, away, "a"); got != 0 {
+	if got := countOn(c, isolated, "a"); got != 0 {
 		t.Errorf("an isolated node counted %d", got)
 	}
 	c.Heal()
-	eventually(t, "the node that was away", func() bool { return counted(c, away, "a") == 30 })
+	eventually(t, "the node that was away", func() bool { return countOn(c, isolated, "a") == 30 })
 }
 
 func watch(t *testing.T, c Cluster) {

@@ -1,10 +1,13 @@
-// Package memlog is a model of a Raft group inside one process, for tests of code that uses a Log.
+// Package memlog is an in-process fake of a Raft group, for testing code that uses an eventlog.Log.
 //
-// It keeps the promises of eventlog.Log. On command it does what a real group rarely does: it loses a leader, leaves a deposed leader
-// unaware of it, answers "outcome unknown" for entries that were appended, were not, or will be later, and keeps nodes behind. It
-// stores entries in memory for ever, and has no snapshots, members or clocks.
+// It honors the eventlog.Log contract and injects faults on demand: leader loss, a deposed leader
+// that still believes it leads, lagging followers, and ambiguous appends that were committed, were
+// lost, or commit later. It keeps all entries in memory and has no snapshots, membership changes or
+// timers.
 //
-// Call New, Elect a node, and append on it. The methods of Group cause accidents; Chaos causes them at random.
+// Call [New], elect a leader with [Group.Elect], and append through that node. The methods of
+// [Group] inject specific faults, and [Group.Chaos] injects random ones.
 //
-// It starts no goroutine: a call returns when every node's state machine has done its part.
+// The package starts no goroutines: each call returns after the state machines have applied its
+// entries.
 package memlog

@@ -11,63 +11,66 @@ import (
 
 var _ eventlog.Log = (*Log)(nil)
 
-// Group is the Raft group. Its methods may be called from any goroutine.
+// Group is a fake Raft group. It is safe for concurrent use.
 type Group struct {
-	turn   chan struct{} // held while the group changes; a channel, since state machines run under it
+	// Sem is the group's lock. It is a channel so that waiters block durably under synctest while a
+	// state machine runs with the lock held.
+	sem    chan struct{}
 	nodes  []*Log
-	log    []eventlog.Entry // committed; entry i has index i+1
-	late   []eventlog.Entry // of unknown outcome, committed at the next election
+	log    []eventlog.Entry // committed entries; log[i] has index i+1
+	late   []eventlog.Entry // ambiguous appends that the next election commits
 	term   uint64
-	leader int // -1: none
+	leader int // index into nodes, or -1 if there is no leader
 	next   []Outcome
 	chaos  *rand.Rand
 	rate   float64
 }
 
-// Log is one node's part of a Group.
+// Log is one node of a Group. It implements eventlog.Log.
 type Log struct {
-	group   *Group
-	place   int
-	id      string
-	machine eventlog.StateMachine
-	leader  eventlog.Announcer
-	cut     bool // off from all others
-	held    bool // gets entries but does not apply them
-	closed  bool
+	group       *Group
+	index       int
+	id          string
+	machine     eventlog.StateMachine
+	leader      eventlog.Announcer
+	partitioned bool // partitioned from all other nodes
+	held        bool // receives entries but does not apply them
+	closed      bool
 }
 
-// New returns a group with a node for each state machine; the ids and addresses of the nodes are n1, n2 and so on. It
-// has no leader yet.
+// New returns a leaderless group with one node per state machine. The nodes' IDs and addresses are
+// n1, n2, and so on.
 func New(machines ...eventlog.StateMachine) *Group {
-	g := &Group{turn: make(chan struct{}, 1), leader: -1}
+	g := &Group{sem: make(chan struct{}, 1), leader: -1}
 	for i, m := range machines {
-		g.nodes = append(g.nodes, &Log{group: g, place: i, id: fmt.Sprintf("n%d", i+1), machine: m})
+		g.nodes = append(g.nodes, &Log{group: g, index: i, id: fmt.Sprintf("n%d", i+1), machine: m})
 	}
 	return g
 }
 
-// Node returns the part of node i, from 0.
+// Node returns the log of node i, counting from 0.
 func (g *Group) Node(i int) *Log { return g.nodes[i] }
 
 func (g *Group) lock() (unlock func()) {
-	g.turn <- struct{}{}
-	return func() { <-g.turn }
+	g.sem <- struct{}{}
+	return func() { <-g.sem }
 }
 
-// Leader returns the node that leads, -1 for none. A node that is cut off may believe otherwise.
+// Leader returns the index of the true leader, or -1 if there is none. A partitioned node may still
+// believe that it is the leader.
 func (g *Group) Leader() int {
 	defer g.lock()()
 	return g.leader
 }
 
-// Committed are the entries of the log, in their order.
+// Committed returns a copy of the committed entries in log order.
 func (g *Group) Committed() []eventlog.Entry {
 	defer g.lock()()
 	return slices.Clone(g.log)
 }
 
-// Elect begins a term in which node i leads. Entries whose outcome was left for later are committed
-// first. It panics if i cannot lead: it is closed, cut off or held.
+// Elect starts a new term with node i as leader, after committing any entries delayed by the Late
+// outcome. It panics if the node is closed, partitioned or held.
 func (g *Group) Elect(i int) {
 	defer g.lock()()
 	g.elect(i)
@@ -75,7 +78,7 @@ func (g *Group) Elect(i int) {
 
 func (g *Group) elect(i int) {
 	n := g.nodes[i]
-	if n.closed || n.cut || n.held {
+	if n.closed || n.partitioned || n.held {
 		panic(fmt.Sprintf("memlog: %s cannot lead", n.id))
 	}
 	g.depose()
@@ -86,22 +89,22 @@ func (g *Group) elect(i int) {
 	g.term++
 	g.leader = i
 	g.commit(g.term, nil)
-	g.tell()
+	g.announceLeader()
 }
 
-// Depose ends the leader's term; there is no leader until the next Elect.
+// Depose leaves the group without a leader until the next Elect.
 func (g *Group) Depose() {
 	defer g.lock()()
 	g.depose()
-	g.tell()
+	g.announceLeader()
 }
 
 func (g *Group) depose() { g.leader = -1 }
 
-// tell announces the leader to every node that is not cut off.
-func (g *Group) tell() {
+// announceLeader publishes the current leader to every reachable node.
+func (g *Group) announceLeader() {
 	for i, n := range g.nodes {
-		if n.cut || n.closed {
+		if n.partitioned || n.closed {
 			continue
 		}
 		var l eventlog.Leadership
@@ -116,26 +119,27 @@ func (g *Group) tell() {
 	}
 }
 
-// Cut takes node i off from all others. If it leads, it goes on believing so until it is healed or tries to append; no
-// other node leads before an Elect.
+// Cut partitions node i from the others. A partitioned leader keeps reporting itself as leader
+// until it is healed or tries to append. No successor is chosen until Elect is called.
 func (g *Group) Cut(i int) {
 	defer g.lock()()
-	g.nodes[i].cut = true
+	g.nodes[i].partitioned = true
 	if g.leader == i {
 		g.depose()
-		g.tell()
+		g.announceLeader()
 	}
 }
 
-// Heal connects node i again: it learns of the leader and applies what it missed.
+// Heal reconnects node i, which learns the current leader and applies the entries it missed.
 func (g *Group) Heal(i int) {
 	defer g.lock()()
-	g.nodes[i].cut = false
+	g.nodes[i].partitioned = false
 	g.catchUp(g.nodes[i])
-	g.tell()
+	g.announceLeader()
 }
 
-// Hold keeps node i from applying. It panics for the leader, which applies before it answers.
+// Hold stops node i from applying entries, simulating a lagging follower. It panics if i is the
+// leader, which must apply an entry before Append returns.
 func (g *Group) Hold(i int) {
 	defer g.lock()()
 	if g.leader == i {
@@ -144,14 +148,14 @@ func (g *Group) Hold(i int) {
 	g.nodes[i].held = true
 }
 
-// Release has node i apply what it got while it was held.
+// Release undoes Hold: node i applies its backlog of entries.
 func (g *Group) Release(i int) {
 	defer g.lock()()
 	g.nodes[i].held = false
 	g.catchUp(g.nodes[i])
 }
 
-// commit appends an entry and has all nodes that can apply it. It returns the leader's result.
+// commit appends an entry, applies it on every available node and returns the leader's result.
 func (g *Group) commit(term uint64, data []byte) (eventlog.Position, error) {
 	e := eventlog.Entry{Index: uint64(len(g.log)) + 1, Term: term, Data: slices.Clone(data)}
 	g.log = append(g.log, e)
@@ -167,10 +171,10 @@ func (g *Group) commit(term uint64, data []byte) (eventlog.Position, error) {
 	return at, err
 }
 
-// catchUp has a node apply what it has not applied yet.
+// catchUp applies n's backlog of committed entries, unless n is partitioned, held or closed.
 func (g *Group) catchUp(n *Log) []eventlog.Result {
 	at := n.machine.Applied().Index
-	if n.cut || n.held || n.closed || at >= uint64(len(g.log)) {
+	if n.partitioned || n.held || n.closed || at >= uint64(len(g.log)) {
 		return nil
 	}
 	return n.machine.Apply(slices.Clone(g.log[at:]))
@@ -182,8 +186,8 @@ func (n *Log) Append(ctx context.Context, entry []byte) (eventlog.Position, erro
 		return eventlog.Position{}, fmt.Errorf("append: empty entry")
 	}
 	select {
-	case n.group.turn <- struct{}{}:
-		defer func() { <-n.group.turn }()
+	case n.group.sem <- struct{}{}:
+		defer func() { <-n.group.sem }()
 	case <-ctx.Done():
 		return eventlog.Position{}, fmt.Errorf("append: %w: %w", eventlog.ErrNotLeader, context.Cause(ctx))
 	}
@@ -198,13 +202,13 @@ func (g *Group) append(n *Log, entry []byte) (eventlog.Position, error) {
 	switch {
 	case n.closed:
 		return eventlog.Position{}, eventlog.ErrClosed
-	case n.cut && n.leader.Now().Leader: // it finds out now; the entry will be overwritten
+	case n.partitioned && n.leader.Now().Leader: // a partitioned leader steps down; its entry never commits
 		n.leader.Announce(eventlog.Leadership{})
 		return eventlog.Position{}, eventlog.ErrUnknown
-	case g.leader != n.place:
+	case g.leader != n.index:
 		return eventlog.Position{}, eventlog.ErrNotLeader
 	}
-	return g.meet(g.outcome(), entry)
+	return g.applyOutcome(g.outcome(), entry)
 }
 
 // Leadership implements eventlog.Log.
@@ -222,22 +226,22 @@ func (n *Log) VerifyLeader(ctx context.Context) error {
 	switch {
 	case n.closed:
 		return fmt.Errorf("verify leader: %w", eventlog.ErrClosed)
-	case n.cut || n.group.leader != n.place:
+	case n.partitioned || n.group.leader != n.index:
 		return fmt.Errorf("verify leader: %w", eventlog.ErrNotLeader)
 	}
 	return nil
 }
 
-// Term implements eventlog.Log. A node that is cut off knows no term newer than the one it led.
+// Term implements eventlog.Log. A partitioned leader keeps reporting its own term.
 func (n *Log) Term() uint64 {
 	defer n.group.lock()()
-	if l := n.leader.Now(); n.cut && l.Leader {
+	if l := n.leader.Now(); n.partitioned && l.Leader {
 		return l.Term
 	}
 	return n.group.term
 }
 
-// Transfer implements eventlog.Log: the next node that can lead does.
+// Transfer implements eventlog.Log by electing the next available node.
 func (n *Log) Transfer(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)
@@ -247,12 +251,12 @@ func (n *Log) Transfer(ctx context.Context) error {
 	switch {
 	case n.closed:
 		return fmt.Errorf("transfer leadership: %w", eventlog.ErrClosed)
-	case g.leader != n.place:
+	case g.leader != n.index:
 		return fmt.Errorf("transfer leadership: %w", eventlog.ErrNotLeader)
 	}
 	for i := 1; i < len(g.nodes); i++ {
-		to := (n.place + i) % len(g.nodes)
-		if t := g.nodes[to]; !t.closed && !t.cut && !t.held {
+		to := (n.index + i) % len(g.nodes)
+		if t := g.nodes[to]; !t.closed && !t.partitioned && !t.held {
 			g.elect(to)
 			return nil
 		}
@@ -260,7 +264,7 @@ func (n *Log) Transfer(ctx context.Context) error {
 	return fmt.Errorf("transfer leadership: no other node can lead")
 }
 
-// Close implements eventlog.Log. A leader that closes leaves the group without one.
+// Close implements eventlog.Log. Closing the leader leaves the group leaderless.
 func (n *Log) Close() error {
 	g := n.group
 	defer g.lock()()
@@ -269,9 +273,9 @@ func (n *Log) Close() error {
 	}
 	n.closed = true
 	n.leader.Close()
-	if g.leader == n.place {
+	if g.leader == n.index {
 		g.depose()
-		g.tell()
+		g.announceLeader()
 	}
 	return nil
 }

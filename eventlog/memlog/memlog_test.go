@@ -75,12 +75,12 @@ func TestConformance(t *testing.T) {
 	logtest.Run(t, func(t *testing.T) logtest.Cluster { return newCluster(t) })
 }
 
-// TestOutcomes: each outcome gives the caller its error and leaves the records that it says.
+// TestOutcomes checks the returned error and the committed records for each injected outcome.
 func TestOutcomes(t *testing.T) {
 	for _, c := range []struct {
 		outcome   memlog.Outcome
 		err       error
-		now, then uint64 // counter after the append, and after the next election
+		now, then uint64 // expected count after the append and after the next election
 		leads     bool
 	}{
 		{memlog.Done, nil, 1, 1, true},
@@ -111,7 +111,7 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-// TestHold: a held node gets entries, and applies them when it is released.
+// TestHold checks that a held node applies its entries only after Release.
 func TestHold(t *testing.T) {
 	g := newCluster(t)
 	defer g.Close()
@@ -129,8 +129,8 @@ func TestHold(t *testing.T) {
 	}
 }
 
-// TestChaos: whatever happens to appends, the nodes agree, and the counter lies between what was
-// acknowledged and what was tried.
+// TestChaos checks that nodes converge under random append failures, with a count between the
+// number of acknowledged appends and the number attempted.
 func TestChaos(t *testing.T) {
 	for seed := range uint64(20) {
 		g := newCluster(t)

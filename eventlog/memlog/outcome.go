@@ -6,28 +6,28 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 )
 
-// Outcome is what happens to an append.
+// Outcome selects the simulated result of an Append.
 type Outcome int
 
-// The outcomes of an append.
+// Possible outcomes of an Append.
 const (
-	Done      Outcome = iota // it is appended, applied and answered
-	Refused                  // ErrNotLeader: the leader lost its term before it could append
-	LostEntry                // ErrUnknown: it was never appended, and the leader lost its term
-	LostReply                // ErrUnknown: it is appended and applied, and the leader lost its term
-	Late                     // ErrUnknown: the next election commits it
-	NewTerm                  // ErrStale: the leader lost its term and won the next between stamp and append
-	outcomes
+	Done      Outcome = iota // the entry is committed and Append succeeds
+	Refused                  // ErrNotLeader: the leader is deposed before appending
+	LostEntry                // ErrUnknown: the entry is lost and the leader is deposed
+	LostReply                // ErrUnknown: the entry is committed and the leader is deposed
+	Late                     // ErrUnknown: the entry commits at the next election
+	NewTerm                  // ErrStale: the leader is re-elected after building the record
+	numOutcomes
 )
 
-// Next sets the outcomes of the next appends on the leader, in order.
+// Next queues outcomes for the leader's upcoming appends, in order.
 func (g *Group) Next(outcomes ...Outcome) {
 	defer g.lock()()
 	g.next = append(g.next, outcomes...)
 }
 
-// Chaos gives each append for which Next has nothing an outcome other than Done with the given
-// probability. After most of them there is no leader until the test elects one. A nil source ends it.
+// Chaos makes each append fail with the given probability, unless Next has queued an outcome for
+// it. Most failures depose the leader, so the test must call Elect. A nil source disables chaos.
 func (g *Group) Chaos(source *rand.Rand, probability float64) {
 	defer g.lock()()
 	g.chaos, g.rate = source, probability
@@ -40,17 +40,17 @@ func (g *Group) outcome() Outcome {
 		return o
 	}
 	if g.chaos != nil && g.chaos.Float64() < g.rate {
-		return Refused + Outcome(g.chaos.IntN(int(outcomes-Refused)))
+		return Refused + Outcome(g.chaos.IntN(int(numOutcomes-Refused)))
 	}
 	return Done
 }
 
-// meet gives an entry of the leader its outcome.
-func (g *Group) meet(o Outcome, entry []byte) (eventlog.Position, error) {
+// applyOutcome simulates outcome o for an entry appended by the leader.
+func (g *Group) applyOutcome(o Outcome, entry []byte) (eventlog.Position, error) {
 	var none eventlog.Position
 	lose := func(err error) (eventlog.Position, error) {
 		g.depose()
-		g.tell()
+		g.announceLeader()
 		return none, err
 	}
 	switch o {

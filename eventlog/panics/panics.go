@@ -1,5 +1,5 @@
-// Package panics describes a panic for the log line of the function that recovered from it. What a caller sends may cost that
-// caller an answer, but never the process, which serves others.
+// Package panics formats recovered panics for logging. Request handlers recover from panics so that
+// one bad request cannot crash a process that serves other clients.
 package panics
 
 import (
@@ -8,13 +8,14 @@ import (
 	"runtime/debug"
 )
 
-// Details is what it takes to find the defect: the panic, and the stack of the goroutine. The function that recovers calls it.
+// Details returns a log attribute with the panic value and the goroutine's stack trace. Call it
+// from the deferred function that recovered p.
 func Details(p any) slog.Attr {
 	return slog.Group("", "panic", Text(p), "stack", string(debug.Stack()))
 }
 
-// Text is the value of a panic, if it is an error or text that a programmer wrote. Anything else could be a request, and with it a
-// secret: then it is the value's type.
+// Text returns the message of a panic value that is an error or a string. For any other value it
+// returns only the type, because the value might be a request that contains secrets.
 func Text(p any) string {
 	switch p := p.(type) {
 	case error:

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestDetails: a log line names the defect and its place, and shows no request.
+// TestDetails checks that the log line has the panic message and stack, but no struct contents.
 func TestDetails(t *testing.T) {
 	for value, want := range map[any]string{
 		"an invariant is broken":     `panic="an invariant is broken"`,

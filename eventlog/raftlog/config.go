@@ -11,83 +11,87 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 )
 
-// Config says what a log is opened with.
+// Config holds the parameters of [Open].
 type Config struct {
-	Dir  string // the node's raft/ folder
-	ID   string // Raft server id: a UUID, new whenever the node is replaced
-	Addr string // the node's internal address, which others reach it and forward to it by
+	Dir  string // the node's raft/ directory
+	ID   string // Raft server ID: a UUID that changes when the node is replaced
+	Addr string // the node's internal address, used for Raft RPCs and request forwarding
 
-	// Transport carries Raft's messages. Close closes it.
+	// Transport carries Raft RPCs. [Log.Close] closes it.
 	Transport    Transport
 	StateMachine eventlog.StateMachine
-	Where        Where // likewise for the transport; nil: no member has moved
+	Where        Where // resolves current node addresses; nil if addresses never change
 
-	// Bootstrap is the first membership, the same on all nodes, given in the start that makes the
-	// Region and ignored by a node that has a log. Empty: the log has the members.
+	// Bootstrap is the initial Raft membership of a new Region and must be identical on all nodes.
+	// It is ignored if the node already has a log.
 	Bootstrap []Member
-	// Join allows an empty log without Bootstrap: this node is about to be added by the leader.
+	// Join permits an empty log without Bootstrap, for a node that the leader is about to add.
 	Join bool
 
-	// NoSync leaves it to the system when the log reaches the disk: a power loss may take it. It is for logs that are
-	// of no use after this process.
+	// NoSync disables fsync, so a power loss can destroy the log. Use it only for throwaway
+	// clusters.
 	NoSync bool
 
 	Timeouts  Timeouts
 	Snapshots Snapshots
 
-	// Stores take the place of the files in Dir, for tests on a file system in memory. The caller
-	// closes them after the log.
+	// Stores replaces the files in Dir, for tests on an in-memory file system. The caller closes
+	// the stores after the log.
 	Stores *Stores
 
-	// Fatal ends the process because the log's disk failed, or hangs. Where it returns, every later write
-	// fails.
+	// Fatal is called when the log's disk fails or hangs, and should exit the process. If it
+	// returns, all later disk operations fail.
 	Fatal  func(error)
-	Logger *slog.Logger // nil: silent
+	Logger *slog.Logger // nil discards log output
 
-	// OnWrite, if set, is called before and after each write, and each batch that is applied. A test's disk is as slow as it.
-	OnWrite func(doing string)
+	// OnWrite, if set, is called before and after each disk write and each applied batch. Tests use
+	// it to inject delays and crashes.
+	OnWrite func(op string)
 
-	// Wrote, if set, is told of each write of entries that is on the disk. It must not block.
-	Wrote func(entries int, took time.Duration)
+	// Wrote, if set, is called after each durable write of log entries, for metrics. It must not
+	// block.
+	Wrote func(entries int, elapsed time.Duration)
 }
 
-// Where says where a member is now, by its id. It may have moved since the log wrote down its address; empty: it is where the log says.
+// AddressResolver returns the current address of the node with the given Raft server ID, or "" to
+// use the address stored in the Raft configuration.
 type Where func(id string) string
 
-func (w Where) is(id raft.ServerID, written raft.ServerAddress) raft.ServerAddress {
+func (w Where) resolve(id raft.ServerID, stored raft.ServerAddress) raft.ServerAddress {
 	if w != nil {
-		return cmp.Or(raft.ServerAddress(w(string(id))), written)
+		return cmp.Or(raft.ServerAddress(w(string(id))), stored)
 	}
-	return written
+	return stored
 }
 
-// Member is a server of the Raft group.
+// Member is a server in the Raft configuration.
 type Member struct {
 	ID    string
 	Addr  string
 	Voter bool
 }
 
-// DefaultElection is the usual time after which a follower that has not heard the leader may ask for votes; each draws
-// its own, between once and twice as long.
+// DefaultElection is the default election timeout. Each follower waits a random time between one
+// and two timeouts before starting an election.
 const DefaultElection = 500 * time.Millisecond
 
-// Timeouts of Raft; each zero means the value named.
+// Timeouts configures Raft's timers. Zero fields use the defaults.
 type Timeouts struct {
-	Heartbeat time.Duration // 500 ms
-	Election  time.Duration // 500 ms
-	Lease     time.Duration // 250 ms
-	Commit    time.Duration // 10 ms: how long followers may apply later than the leader
+	Heartbeat time.Duration // default 500 ms
+	Election  time.Duration // default 500 ms
+	Lease     time.Duration // leader lease timeout; default 250 ms
+	Commit    time.Duration // longest delay before followers learn of a commit; default 10 ms
 }
 
-// Snapshots says when to make them, beside each time that 8 MiB were written; each zero means the value named.
+// Snapshots configures log compaction. Zero fields use the defaults. In addition, a snapshot is
+// taken after every 8 MiB of log entries.
 type Snapshots struct {
-	Threshold uint64        // 8192 entries since the last one
-	Trailing  uint64        // 10000 entries stay in the log for followers that are behind
-	Interval  time.Duration // 30 s between looks at the threshold
+	Threshold uint64        // new entries that trigger a snapshot; default 8192
+	Trailing  uint64        // entries kept after a snapshot for lagging followers; default 10000
+	Interval  time.Duration // how often Threshold is checked; default 30 s
 }
 
-// Stores is what Raft writes to.
+// Stores groups the storage backends that Raft writes to.
 type Stores struct {
 	Log       raft.LogStore
 	Stable    raft.StableStore
@@ -99,7 +103,7 @@ const (
 	keptSnapshots    = 2
 )
 
-func (c *Config) fill() error {
+func (c *Config) setDefaults() error {
 	switch {
 	case c.ID == "" || c.Addr == "":
 		return errors.New("id and address are needed")
@@ -128,7 +132,7 @@ func setDefault[T comparable](v *T, value T) {
 	}
 }
 
-// raft is the configuration in Raft's own terms.
+// raft converts c to a hashicorp/raft configuration.
 func (c *Config) raft() *raft.Config {
 	r := raft.DefaultConfig()
 	r.LocalID = raft.ServerID(c.ID)
@@ -141,14 +145,14 @@ func (c *Config) raft() *raft.Config {
 	r.TrailingLogs = c.Snapshots.Trailing
 	r.MaxAppendEntries = maxAppendEntries
 	r.BatchApplyCh = true
-	r.ShutdownOnRemove = false        // it would stop Raft and leave the process
-	r.NoSnapshotRestoreOnStart = true // Open decides, by the position inside the snapshot
+	r.ShutdownOnRemove = false        // would stop Raft but leave the process running
+	r.NoSnapshotRestoreOnStart = true // Open restores the snapshot itself, only if the state is behind
 	r.NoLegacyTelemetry = true
 	r.Logger = Logger(c.Logger)
 	return r
 }
 
-// configuration is a membership in Raft's own terms.
+// configuration converts members to a raft.Configuration.
 func configuration(members []Member) raft.Configuration {
 	var c raft.Configuration
 	for _, m := range members {

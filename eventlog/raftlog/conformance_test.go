@@ -14,7 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
-// server is a node on a file system in memory.
+// server is a test node on an in-memory file system.
 type server struct {
 	addr  string
 	fs    *vfs.MemFS
@@ -23,11 +23,11 @@ type server struct {
 	log   *raftlog.Log
 }
 
-// options of a server; zero is as in production, but for small databases.
+// options configures a test server. The zero value matches production, apart from smaller caches.
 type options struct {
-	unsyncedLog bool          // defect: Raft's log is not synced
-	forgetful   bool          // defect: the applied position is not kept with the rows
-	lasting     time.Duration // of a history; zero: 30 s
+	unsyncedLog bool          // injected bug: the Raft log is not fsynced
+	forgetful   bool          // injected bug: the applied index is not persisted with the state
+	duration    time.Duration // duration of a power-loss run; default 30 s
 	snapshots   raftlog.Snapshots
 	bootstrap   []raftlog.Member
 	join        bool
@@ -45,7 +45,7 @@ func members(n int) (list []raftlog.Member) {
 func start(net *logtest.Network, addr string, fs *vfs.MemFS, o options) (s *server, err error) {
 	s = &server{addr: addr, fs: fs}
 	defer func() {
-		if p := recover(); p != nil { // what would have ended the process
+		if p := recover(); p != nil { // Config.Fatal panics in tests instead of exiting
 			err = fmt.Errorf("fatal: %v", p)
 		}
 		if err != nil {
@@ -133,7 +133,7 @@ func (c *cluster) Close() {
 			c.t.Error(err)
 		}
 	}
-	time.Sleep(time.Second) // in the bubble: Raft's time-outs of calls end
+	time.Sleep(time.Second) // let Raft's RPC timers expire before the synctest bubble ends
 }
 
 func TestConformance(t *testing.T) {

@@ -19,16 +19,16 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
-// onFiles is a node alone in its Region whose log lies on real files.
-type onFiles struct {
+// diskNode is a single-node Raft group whose log is stored in real files.
+type diskNode struct {
 	state *keystore.Store
 	log   *raftlog.Log
 }
 
-func openOnFiles(t *testing.T, dir string, state vfs.FS) (n onFiles, err error) {
+func openDiskNode(t *testing.T, dir string, state vfs.FS) (n diskNode, err error) {
 	t.Helper()
 	defer func() {
-		if p := recover(); p != nil { // what would have ended the process
+		if p := recover(); p != nil { // Config.Fatal panics in tests instead of exiting
 			err = fmt.Errorf("fatal: %v", p)
 		}
 		if err != nil && n.state != nil {
@@ -51,7 +51,7 @@ func openOnFiles(t *testing.T, dir string, state vfs.FS) (n onFiles, err error) 
 	return n, err
 }
 
-func (n onFiles) lead(t *testing.T) {
+func (n diskNode) waitLeader(t *testing.T) {
 	t.Helper()
 	watch, late := n.log.Watch(), time.After(20*time.Second)
 	for {
@@ -66,7 +66,7 @@ func (n onFiles) lead(t *testing.T) {
 	}
 }
 
-func (n onFiles) close(t *testing.T) {
+func (n diskNode) close(t *testing.T) {
 	t.Helper()
 	if err := n.log.Close(); err != nil {
 		t.Error(err)
@@ -76,15 +76,16 @@ func (n onFiles) close(t *testing.T) {
 	}
 }
 
-// TestDamage: one bit flipped, a byte overwritten, a page wiped or the end cut off, anywhere in any file of the log's
-// folder. The node refuses to start and says so in one line, or it has all that it had.
+// TestDamage corrupts a random file in the Raft directory by flipping a bit, overwriting a byte,
+// zeroing a page or truncating it. The node must either fail to start with a one-line error or
+// recover its full state.
 func TestDamage(t *testing.T) {
 	dir, state := t.TempDir(), vfs.NewMem()
-	n, err := openOnFiles(t, dir, state)
+	n, err := openDiskNode(t, dir, state)
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.lead(t)
+	n.waitLeader(t)
 	for i := range 120 {
 		if i == 60 {
 			if err := n.log.Snapshot(t.Context()); err != nil {
@@ -99,7 +100,7 @@ func TestDamage(t *testing.T) {
 	n.close(t)
 
 	files := filesIn(t, dir)
-	refused, harmless := map[string]int{}, map[string]int{}
+	rejected, harmless := map[string]int{}, map[string]int{}
 	for seed := range seeds(t, 150) {
 		r := rand.New(rand.NewPCG(uint64(seed), 9))
 		copied := filepath.Join(t.TempDir(), "raft")
@@ -107,23 +108,24 @@ func TestDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 		name := files[seed%len(files)]
-		what := spoilFile(t, filepath.Join(copied, name), r)
-		triedBefore(t, copied)
-		// Every other node lost its state too, and has to rely on the log and the snapshot.
+		what := corruptFile(t, filepath.Join(copied, name), r)
+		simulateOpenCrash(t, copied)
+		// For odd seeds the state machine is lost too, so recovery depends on the log and the
+		// snapshot.
 		kept, rest := vfs.NewMem(), seed%2 == 0
 		if rest {
 			copyTree(t, state, kept, "state")
 		}
-		n, err := openOnFiles(t, copied, kept)
+		n, err := openDiskNode(t, copied, kept)
 		if err != nil {
-			refused[filepath.Base(name)]++
+			rejected[filepath.Base(name)]++
 			if text := err.Error(); strings.Contains(text, "\n") || text == "" {
 				t.Errorf("seed %d: %s, %s: more than one line: %s", seed, name, what, text)
 			}
 			continue
 		}
 		harmless[filepath.Base(name)]++
-		n.lead(t)
+		n.waitLeader(t)
 		if err := n.log.Snapshot(t.Context()); err != nil {
 			t.Errorf("seed %d: %s, %s: snapshot: %v", seed, name, what, err)
 		}
@@ -132,23 +134,23 @@ func TestDamage(t *testing.T) {
 		}
 		n.close(t)
 	}
-	t.Logf("refused %v, harmless %v", refused, harmless)
+	t.Logf("refused %v, harmless %v", rejected, harmless)
 	for _, name := range files {
-		if refused[filepath.Base(name)] == 0 {
+		if rejected[filepath.Base(name)] == 0 {
 			t.Errorf("no damage to %s was noticed", name)
 		}
 	}
 }
 
-// TestADamagedHeadIsRefused: the database has two heads, and goes on from the older one if the newer one is damaged. A node
-// that did so would forget the vote or the entry that it acknowledged last.
-func TestADamagedHeadIsRefused(t *testing.T) {
+// TestCorruptMetaPageIsRejected checks that Open fails if either bbolt meta page is corrupt. bbolt
+// would fall back to the other page, and the node could forget its last acknowledged vote or entry.
+func TestCorruptMetaPageIsRejected(t *testing.T) {
 	dir := t.TempDir()
-	n, err := openOnFiles(t, dir, vfs.NewMem())
+	n, err := openDiskNode(t, dir, vfs.NewMem())
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.lead(t)
+	n.waitLeader(t)
 	n.close(t)
 	path := filepath.Join(dir, "raft.db")
 	whole, err := os.ReadFile(path)
@@ -156,35 +158,35 @@ func TestADamagedHeadIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 2 {
-		spoiled := bytes.Clone(whole)
-		spoiled[i*os.Getpagesize()+64] ^= 1
-		if err := os.WriteFile(path, spoiled, 0o600); err != nil {
+		corrupted := bytes.Clone(whole)
+		corrupted[i*os.Getpagesize()+64] ^= 1
+		if err := os.WriteFile(path, corrupted, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if n, err := openOnFiles(t, dir, vfs.NewMem()); err == nil {
+		if n, err := openDiskNode(t, dir, vfs.NewMem()); err == nil {
 			n.close(t)
 			t.Errorf("head %d is damaged, and the log was opened", i)
 		}
 	}
 }
 
-// triedBefore leaves what a start leaves that the database has ended.
-func triedBefore(t *testing.T, dir string) {
+// simulateOpenCrash creates the sentinel file that remains when bbolt crashes during open.
+func simulateOpenCrash(t *testing.T, dir string) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(dir, "raft.db.opening"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestDamageToInnerPages: the database's inner pages name the first key of each page below them. If such a name is damaged,
-// the database would end the process from a goroutine of its own.
-func TestDamageToInnerPages(t *testing.T) {
+// TestCorruptBranchPage flips bits in a bbolt branch page, which stores the first key of each
+// child. Undetected, such corruption makes bbolt crash the process from its own goroutine.
+func TestCorruptBranchPage(t *testing.T) {
 	dir, state := t.TempDir(), vfs.NewMem()
-	n, err := openOnFiles(t, dir, state)
+	n, err := openDiskNode(t, dir, state)
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.lead(t)
+	n.waitLeader(t)
 	for range 120 {
 		if _, err := n.log.Append(t.Context(), logtest.AddTo(n.log.Leadership().Term, strings.Repeat("x", 100), "a")); err != nil {
 			t.Fatal(err)
@@ -197,35 +199,35 @@ func TestDamageToInnerPages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	begin := innerPage(t, path) * os.Getpagesize()
-	refused := 0
+	begin := branchPage(t, path) * os.Getpagesize()
+	rejected := 0
 	for at := begin; at < begin+256; at += 3 {
-		spoiled := bytes.Clone(whole)
-		spoiled[at] ^= 1
-		if err := os.WriteFile(path, spoiled, 0o600); err != nil {
+		corrupted := bytes.Clone(whole)
+		corrupted[at] ^= 1
+		if err := os.WriteFile(path, corrupted, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		kept := vfs.NewMem()
 		copyTree(t, state, kept, "state")
-		triedBefore(t, dir)
-		n, err := openOnFiles(t, dir, kept)
+		simulateOpenCrash(t, dir)
+		n, err := openDiskNode(t, dir, kept)
 		if err != nil {
-			refused++
+			rejected++
 			continue
 		}
-		n.lead(t)
+		n.waitLeader(t)
 		if got := n.state.Meta().Seq; got != want {
 			t.Errorf("byte %d of the page is damaged, and the node started at %d, want %d", at-begin, got, want)
 		}
 		n.close(t)
 	}
-	if refused == 0 {
+	if rejected == 0 {
 		t.Error("no damage was noticed")
 	}
 }
 
-// innerPage returns the number of a page that leads to others.
-func innerPage(t *testing.T, path string) (number int) {
+// branchPage returns the page number of the first branch page in a bbolt file.
+func branchPage(t *testing.T, path string) (number int) {
 	t.Helper()
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, PreLoadFreelist: true})
 	if err != nil {
@@ -259,8 +261,8 @@ func filesIn(t *testing.T, dir string) (files []string) {
 	return files
 }
 
-// spoilFile damages a file somewhere and says how.
-func spoilFile(t *testing.T, path string, r *rand.Rand) string {
+// corruptFile corrupts a file at a random offset and returns a description of the change.
+func corruptFile(t *testing.T, path string, r *rand.Rand) string {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err != nil || len(b) == 0 {

@@ -1,19 +1,22 @@
-// Package raftlog is a Region's ordered log on hashicorp/raft and raft-boltdb.
+// Package raftlog implements eventlog.Log on hashicorp/raft and raft-boltdb.
 //
-// It keeps the promises of eventlog.Log, and:
-//   - When Append returns, the entry is on the disks of a majority.
-//   - A node says that it leads only after a barrier in that term, so its state contains every entry of earlier terms.
-//   - A snapshot counts only when the state machine has read it to its end and would accept it.
-//   - A node whose log is gone, or ends before the state that was built from it, does not start (ErrLostDisk). With a forgotten vote
-//     or entry it could help to lose data that others rely on.
-//   - The first failed write to the log ends the process (Config.Fatal), because after a failed fsync it is unknown what the disk holds. So does a
-//     write that does not end.
+// It adds these guarantees to the eventlog.Log contract:
 //
-// The package does not look into records, and does not repeat an append. The transport's listener belongs to the caller, although
-// Raft closes the transport.
+//   - When Append succeeds, the entry is durable on a majority of the nodes.
+//   - A node reports itself as leader only after a barrier in its term, so its state includes every
+//     entry of earlier terms.
+//   - A received snapshot becomes visible only after the state machine has validated all of it.
+//   - A node whose log is missing, or ends before its applied state, fails to start with
+//     [ErrLostDisk]. A node that forgot a vote or an entry could cause committed data to be lost.
+//   - The first failed or hung log write is fatal (Config.Fatal), because the disk's contents are
+//     unknown after a failed fsync.
 //
-// Open a Log with a transport and give it to the proposer. At the end, Transfer leadership, Close the Log, and then close the state
-// machine.
+// The package treats entries as opaque and never retries an append. The caller owns the transport's
+// listener, although Raft closes the transport.
 //
-// Goroutines: those of Raft, one that follows the leadership, and one for each call that waits. Close stops them all.
+// A node's own snapshots are usually markers: a few hundred bytes that refer to the state already
+// on its disk. A full snapshot is generated only when a follower needs one.
+//
+// To shut down, call [Log.Transfer], then [Log.Close], and then close the state machine. Close
+// stops all goroutines.
 package raftlog

@@ -7,8 +7,8 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
-// forgetful is a store with the defect that its applied position is not written with its rows: after a start it has
-// applied nothing, as far as it knows, and takes entries again that its rows hold.
+// forgetful is a deliberately buggy state machine that does not persist its applied index, so it
+// applies entries a second time after a restart.
 type forgetful struct {
 	*keystore.Store
 	index uint64
@@ -19,14 +19,15 @@ func (f *forgetful) Applied() eventlog.Position {
 	return eventlog.Position{Index: f.index, Term: f.Store.Applied().Term, Seq: f.Store.Applied().Seq}
 }
 
-// Apply implements eventlog.StateMachine. What the store would know again is given another place in the log.
+// Apply implements eventlog.StateMachine. It renumbers entries to defeat the store's duplicate
+// detection.
 func (f *forgetful) Apply(entries []eventlog.Entry) []eventlog.Result {
 	var results []eventlog.Result
 	for _, e := range entries {
 		at := f.Store.Applied()
 		if e.Index > f.index {
 			f.index = e.Index
-			results = append(results, f.Store.Apply([]eventlog.Entry{elsewhere(e, at)})...)
+			results = append(results, f.Store.Apply([]eventlog.Entry{renumber(e, at)})...)
 			continue
 		}
 		results = append(results, eventlog.Result{Seq: at.Seq})
@@ -34,8 +35,8 @@ func (f *forgetful) Apply(entries []eventlog.Entry) []eventlog.Result {
 	return results
 }
 
-// elsewhere is the entry behind a position, in a term that is not before it.
-func elsewhere(e eventlog.Entry, at eventlog.Position) eventlog.Entry {
+// renumber returns e rewritten to directly follow the position at, in a term no lower than at.Term.
+func renumber(e eventlog.Entry, at eventlog.Position) eventlog.Entry {
 	moved := eventlog.Entry{Index: at.Index + 1, Term: max(e.Term, at.Term)}
 	if e.Data == nil {
 		return moved
@@ -48,7 +49,7 @@ func elsewhere(e eventlog.Entry, at eventlog.Position) eventlog.Entry {
 	if err != nil {
 		panic(err)
 	}
-	if record.Term == e.Term { // a stale record stays one
+	if record.Term == e.Term { // a record with a mismatched term must remain stale
 		record.Term = moved.Term
 	}
 	moved.Data = logtest.Framed(canonical.Marshal(record))

@@ -8,24 +8,25 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
 
-// adopt looks at the log's format before anything else is read: it refuses a newer one, brings an older
-// one to this build's, and says whether there is one.
-func (g *guard) adopt() (marked bool, err error) {
+// migrateFormat checks the log's on-disk format, rejecting a newer one and upgrading an older one.
+// It must run before any other read. It reports whether the log has a format version at all.
+func (g *guard) migrateFormat() (hasFormat bool, err error) {
 	format, err := g.format()
 	switch {
-	case err != nil && absent(err):
+	case err != nil && isNotFound(err):
 		return false, nil
 	case err != nil:
 		return false, err
 	case format < Format:
-		if err := g.frameAll(); err != nil {
+		if err := g.addChecksums(); err != nil {
 			return false, fmt.Errorf("bring the log to format %d: %w", Format, err)
 		}
 	}
 	return true, nil
 }
 
-// format reads the version of the log: a plain number, that any build can read. A newer one is a format.ErrNewer.
+// format reads the log's format version, which is stored without a checksum so that every build can
+// read it. A newer version yields format.ErrNewer.
 func (g *guard) format() (v uint64, err error) {
 	err = g.do("read its format", func() (err error) {
 		v, err = g.stable.GetUint64(formatKey)
@@ -41,61 +42,63 @@ func (g *guard) setFormat(v uint64) error {
 	return g.do("write its format", func() error { return g.stable.SetUint64(formatKey, v) })
 }
 
-// frameAll gives every entry and value of a log of format 1 its checksum. A crash on the way leaves
-// some that have theirs: those are recognized and kept, and the next start goes on.
-func (g *guard) frameAll() error {
-	for _, key := range framedKeys() {
+// addChecksums migrates a format 1 log by adding a checksum to every entry and stable-store value.
+// It skips items that already have one, so it can resume after a crash.
+func (g *guard) addChecksums() error {
+	for _, key := range checksummedKeys() {
 		err := g.do("frame "+string(key), func() error {
 			value, err := g.stable.Get(key)
-			if err != nil && absent(err) {
+			if err != nil && isNotFound(err) {
 				return nil
 			}
-			if _, framed := unsealValue(key, value); err != nil || framed == nil {
+			if _, checksumErr := stripValueChecksum(key, value); err != nil || checksumErr == nil {
 				return err
 			}
-			return g.stable.Set(key, sealedValue(key, value))
+			return g.stable.Set(key, valueWithChecksum(key, value))
 		})
 		if err != nil {
 			return err
 		}
 	}
-	if err := g.frameEntries(); err != nil {
+	if err := g.addEntryChecksums(); err != nil {
 		return err
 	}
 	return g.setFormat(Format)
 }
 
-func (g *guard) frameEntries() error {
-	return g.each(func(i uint64) error {
+func (g *guard) addEntryChecksums() error {
+	return g.forEachIndex(func(i uint64) error {
 		return g.do(fmt.Sprintf("frame entry %d", i), func() error {
 			var l raft.Log
 			if err := g.logs.GetLog(i, &l); err != nil {
 				return err
 			}
-			if was := l; unseal(i, &was) == nil {
+			if was := l; stripChecksum(i, &was) == nil {
 				return nil
 			}
-			return g.logs.StoreLogs([]*raft.Log{sealed(&l)})
+			return g.logs.StoreLogs([]*raft.Log{withChecksum(&l)})
 		})
 	})
 }
 
-// framedKeys are the keys of the stable store whose values have checksums: this package's and Raft's own.
-func framedKeys() [][]byte {
+// checksummedKeys returns the stable-store keys whose values carry a checksum: the server ID and
+// Raft's term and vote.
+func checksummedKeys() [][]byte {
 	return [][]byte{serverKey, []byte("CurrentTerm"), []byte("LastVoteTerm"), []byte("LastVoteCand")}
 }
 
-// readValues reads every value once, so that a damaged one is found at the start and not when this node votes.
-func (g *guard) readValues() error {
-	for _, key := range framedKeys() {
-		if _, err := g.Get(key); err != nil && !absent(err) {
+// verifyValues reads every checksummed stable-store value, so that corruption is detected at
+// startup instead of during an election.
+func (g *guard) verifyValues() error {
+	for _, key := range checksummedKeys() {
+		if _, err := g.Get(key); err != nil && !isNotFound(err) {
 			return err
 		}
 	}
 	return nil
 }
 
-func (g *guard) each(f func(index uint64) error) error {
+func (g *guard) forEachIndex(f func(index uint64) error) error {
 	first, err := g.FirstIndex()
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
-// memoryState is a state of counters in memory.
+// memoryState returns an empty in-memory store with the Counters domain.
 func memoryState(t *testing.T) *keystore.Store {
 	t.Helper()
 	s, err := keystore.Open(keystore.Config{
@@ -32,8 +32,8 @@ func memoryState(t *testing.T) *keystore.Store {
 	return s
 }
 
-// leading opens a group of one and waits until it leads.
-func leading(t *testing.T, dir, id string, state eventlog.StateMachine) *raftlog.Log {
+// openLeader opens a single-node Raft group and waits until the node is leader.
+func openLeader(t *testing.T, dir, id string, state eventlog.StateMachine) *raftlog.Log {
 	t.Helper()
 	log, err := raftlog.Open(raftlog.Config{
 		Dir: dir, ID: id, Addr: "n1", Transport: logtest.NewNetwork(nil).Transport("n1"), StateMachine: state,
@@ -51,9 +51,9 @@ func leading(t *testing.T, dir, id string, state eventlog.StateMachine) *raftlog
 	return log
 }
 
-// TestFoundAndReplay: a group begins with a state, at its place in the log, and goes on; what it wrote is replayed
-// from its folder into a state that lacks all of it.
-func TestFoundAndReplay(t *testing.T) {
+// TestCreateFromAndReplay seeds a Raft group from a snapshot, appends more records, and then
+// replays the directory into an empty state machine.
+func TestCreateFromAndReplay(t *testing.T) {
 	old := memoryState(t)
 	for i := range uint64(7) {
 		old.Apply([]eventlog.Entry{{Index: 40 + i, Term: 5, Data: logtest.AddTo(5, "a")}})
@@ -80,7 +80,7 @@ func TestFoundAndReplay(t *testing.T) {
 		t.Errorf("founded twice: %v", err)
 	}
 	state := memoryState(t)
-	log := leading(t, dir, "n1-new", state)
+	log := openLeader(t, dir, "n1-new", state)
 	if at := state.Applied(); at.Seq != 7 || logtest.Count(state, "a") != 7 {
 		t.Errorf("it begins at %+v, with %d", at, logtest.Count(state, "a"))
 	}

@@ -9,23 +9,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// errChecksum is the error of an entry or value that is not what was written.
+// errChecksum reports a corrupt log entry or stable-store value.
 var errChecksum = errors.New("its checksum is wrong")
 
-// The database under Raft's log checks its own two first pages and nothing else: a bit that flips in
-// an entry would be applied, and sent to others. So each entry and each value ends in a CRC-32C of
-// itself and of the place that it belongs to.
+// checksumBytes is the size of the CRC-32C appended to each log entry and stable-store value. bbolt
+// checksums only its two meta pages, so a flipped bit would otherwise be applied and replicated.
+// The CRC also covers the index or key, to detect misplaced data.
 const checksumBytes = 4
 
-// sealed is an entry with its checksum. The entry that is given stays as it is.
-func sealed(l *raft.Log) *raft.Log {
+// withChecksum returns a copy of l with a checksum appended to its data.
+func withChecksum(l *raft.Log) *raft.Log {
 	c := *l
 	c.Data = binary.BigEndian.AppendUint32(slices.Clip(l.Data), entrySum(l, l.Data))
 	return &c
 }
 
-// unseal takes the checksum off an entry that was read.
-func unseal(index uint64, l *raft.Log) error {
+// stripChecksum verifies and removes the checksum of the entry that was read at index.
+func stripChecksum(index uint64, l *raft.Log) error {
 	n := len(l.Data) - checksumBytes
 	if n < 0 || l.Index != index || entrySum(l, l.Data[:n]) != binary.BigEndian.Uint32(l.Data[n:]) {
 		return errChecksum
@@ -42,12 +42,12 @@ func entrySum(l *raft.Log, data []byte) uint32 {
 	return checksum(head[:], data, l.Extensions)
 }
 
-// sealedValue is a value of the stable store with its checksum, unsealValue takes that off.
-func sealedValue(key, value []byte) []byte {
+// valueWithChecksum returns a stable-store value with a checksum appended.
+func valueWithChecksum(key, value []byte) []byte {
 	return binary.BigEndian.AppendUint32(slices.Clip(value), checksum(key, value))
 }
 
-func unsealValue(key, value []byte) ([]byte, error) {
+func stripValueChecksum(key, value []byte) ([]byte, error) {
 	n := len(value) - checksumBytes
 	if n < 0 || checksum(key, value[:n]) != binary.BigEndian.Uint32(value[n:]) {
 		return nil, errChecksum

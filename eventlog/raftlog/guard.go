@@ -16,67 +16,69 @@ var (
 	_ raft.StableStore = (*guard)(nil)
 )
 
-// guard stands before the log's disk and lets no failure pass but once: the first calls fatal, and
-// all calls after it fail. A failed fsync may have dropped the pages it could not write, so to try
-// again would only look like success. A panic of the database (a page freed twice, a mapped file
-// that is shorter than its pages say) counts as a failure, and so does a wrong checksum: what passes
-// is framed on its way to the disk and checked on its way back.
+// guard wraps Raft's log and stable stores with checksums and fail-stop error handling. The first
+// failure calls fatal, and every later call fails. Retrying is unsafe because a failed fsync may
+// drop the dirty pages, so that the retry appears to succeed. Checksum mismatches and bbolt panics
+// (a double free, a truncated mmap) also count as failures.
 type guard struct {
 	logs   raft.LogStore
 	stable raft.StableStore
 	fatal  func(error)
 	failed atomic.Pointer[error]
-	// wrote, if set, is told of each synced write of entries.
-	wrote   func(entries int, took time.Duration)
-	bytes   atomic.Int64       // of entries that were written since the newest snapshot
-	long    chan struct{}      // is told when they are keptBytes
-	onWrite func(doing string) // of Config
+	// wrote, if set, is called after each durable write of log entries.
+	wrote        func(entries int, elapsed time.Duration)
+	bytes        atomic.Int64    // size of the log entries written since the last snapshot
+	needSnapshot chan struct{}   // signaled when bytes reaches snapshotBytes
+	onWrite      func(op string) // see Config.OnWrite
 }
 
-// writing is do for what changes the disk.
-func (g *guard) writing(doing string, f func() error) error {
-	g.moment(doing)
-	defer g.moment(doing)
-	return g.do(doing, f)
+// write runs the disk write f through do, calling the OnWrite hook before and after.
+func (g *guard) write(op string, f func() error) error {
+	g.callHook(op)
+	defer g.callHook(op)
+	return g.do(op, f)
 }
 
-// stuck is how long a write of the log may take. Linux gives a disk 30 seconds for a command, and resets it or reports an error then: one that
-// is merely busy has answered by that time.
-const stuck = 30 * time.Second
+// writeTimeout is how long a log write may take before the disk counts as failed. Linux times out a
+// disk command after 30 seconds, so a disk that is only busy responds sooner.
+const writeTimeout = 30 * time.Second
 
-// promptly is writing for what Raft's main loop waits for. A leader whose disk hangs there would lead for ever and store nothing, because
-// other goroutines send its heartbeats. So it counts as failed.
-func (g *guard) promptly(doing string, f func() error) error {
+// writeWithWatchdog is like write but fails the node after writeTimeout. It is for writes that
+// block Raft's main loop: other goroutines send the heartbeats, so a leader with a hung disk would
+// otherwise keep leadership forever without committing anything.
+func (g *guard) writeWithWatchdog(op string, f func() error) error {
 	var done atomic.Bool
-	late := time.AfterFunc(stuck/2, func() {
-		time.Sleep(stuck / 2) // a process that was stopped for a while finds one half over when it goes on, and never both
+	watchdog := time.AfterFunc(writeTimeout/2, func() {
+		// Wait in two halves, so that suspending and resuming the process can expire only one of
+		// them.
+		time.Sleep(writeTimeout / 2)
 		if !done.Load() {
-			_ = g.fail(fmt.Errorf("raft log: %s: the disk has not answered for %v", doing, stuck)) // the next write returns it
+			_ = g.fail(fmt.Errorf("raft log: %s: the disk has not answered for %v", op, writeTimeout)) // the next write returns this error
 		}
 	})
-	defer late.Stop()
+	defer watchdog.Stop()
 	defer done.Store(true)
-	return g.writing(doing, f)
+	return g.write(op, f)
 }
 
-// moment is one before or after a write.
-func (g *guard) moment(doing string) {
+// callHook calls the Config.OnWrite test hook, if set.
+func (g *guard) callHook(op string) {
 	if g.onWrite != nil {
-		g.onWrite(doing)
+		g.onWrite(op)
 	}
 }
 
-func (g *guard) do(doing string, f func() error) (err error) {
+func (g *guard) do(op string, f func() error) (err error) {
 	if e := g.failed.Load(); e != nil {
 		return *e
 	}
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // the database maps its file
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // bbolt mmaps its file, so I/O errors arrive as memory faults
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v", p)
 		}
-		if err != nil && !absent(err) {
-			err = g.fail(fmt.Errorf("raft log: %s: %w", doing, err))
+		if err != nil && !isNotFound(err) {
+			err = g.fail(fmt.Errorf("raft log: %s: %w", op, err))
 		}
 	}()
 	return f()
@@ -89,9 +91,9 @@ func (g *guard) fail(err error) error {
 	return err
 }
 
-// absent recognizes the answers that mean that there is nothing. For a key Raft knows no error value,
-// only its text.
-func absent(err error) bool {
+// isNotFound reports whether err means a missing log entry or stable-store key. hashicorp/raft has
+// no sentinel error for a missing key and matches on the text.
+func isNotFound(err error) bool {
 	return errors.Is(err, raft.ErrLogNotFound) || err.Error() == "not found"
 }
 
@@ -119,7 +121,7 @@ func (g *guard) GetLog(index uint64, log *raft.Log) error {
 		if err := g.logs.GetLog(index, log); err != nil {
 			return err
 		}
-		return unseal(index, log)
+		return stripChecksum(index, log)
 	})
 }
 
@@ -130,18 +132,18 @@ func (g *guard) StoreLog(log *raft.Log) error { return g.StoreLogs([]*raft.Log{l
 func (g *guard) StoreLogs(logs []*raft.Log) error {
 	framed, size := make([]*raft.Log, len(logs)), 0
 	for i, l := range logs {
-		framed[i] = sealed(l)
+		framed[i] = withChecksum(l)
 		size += len(l.Data)
 	}
-	began := time.Now()
-	err := g.promptly("write entries", func() error { return g.logs.StoreLogs(framed) })
+	started := time.Now()
+	err := g.writeWithWatchdog("write entries", func() error { return g.logs.StoreLogs(framed) })
 	if err == nil && g.wrote != nil {
-		g.wrote(len(logs), time.Since(began))
+		g.wrote(len(logs), time.Since(started))
 	}
-	if g.bytes.Add(int64(size)) >= keptBytes {
+	if g.bytes.Add(int64(size)) >= snapshotBytes {
 		select {
-		case g.long <- struct{}{}:
-		default: // a snapshot is under way
+		case g.needSnapshot <- struct{}{}:
+		default: // a snapshot is already in progress
 		}
 	}
 	return err
@@ -149,19 +151,19 @@ func (g *guard) StoreLogs(logs []*raft.Log) error {
 
 // DeleteRange implements raft.LogStore.
 func (g *guard) DeleteRange(first, last uint64) error {
-	return g.promptly("delete entries", func() error { return g.logs.DeleteRange(first, last) })
+	return g.writeWithWatchdog("delete entries", func() error { return g.logs.DeleteRange(first, last) })
 }
 
 // Set implements raft.StableStore.
 func (g *guard) Set(key, value []byte) error {
-	return g.promptly("write "+string(key), func() error { return g.stable.Set(key, sealedValue(key, value)) })
+	return g.writeWithWatchdog("write "+string(key), func() error { return g.stable.Set(key, valueWithChecksum(key, value)) })
 }
 
 // Get implements raft.StableStore.
 func (g *guard) Get(key []byte) (value []byte, err error) {
 	err = g.do("read "+string(key), func() (err error) {
 		if value, err = g.stable.Get(key); err == nil {
-			value, err = unsealValue(key, value)
+			value, err = stripValueChecksum(key, value)
 		}
 		return err
 	})

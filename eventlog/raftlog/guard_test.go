@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// faulty is a store that fails in one way.
+// faulty is a Raft store whose StoreLogs returns an injected error or panics.
 type faulty struct {
 	*raft.InmemStore
 	err   error
@@ -26,12 +26,12 @@ func (f *faulty) StoreLogs(logs []*raft.Log) error {
 	return f.InmemStore.StoreLogs(logs)
 }
 
-// TestGuard: the first failure of the disk is reported, once, and nothing works after it; the answer
-// that something is not there is no failure.
+// TestGuard checks that the first disk failure is reported exactly once and fails all later calls,
+// and that "not found" is not treated as a failure.
 func TestGuard(t *testing.T) {
 	broken := errors.New("input/output error")
 	for _, c := range []struct {
-		what  string
+		name  string
 		store faulty
 		fails bool
 	}{
@@ -43,32 +43,33 @@ func TestGuard(t *testing.T) {
 		var reported []error
 		g := &guard{logs: &c.store, stable: c.store, fatal: func(err error) { reported = append(reported, err) }}
 		if err := g.GetLog(7, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
-			t.Errorf("%s: read of an absent entry: %v", c.what, err)
+			t.Errorf("%s: read of an absent entry: %v", c.name, err)
 		}
 		if _, err := g.Get([]byte("absent")); err == nil || err.Error() != "not found" {
-			t.Errorf("%s: read of an absent value: %v", c.what, err)
+			t.Errorf("%s: read of an absent value: %v", c.name, err)
 		}
 		if err := g.StoreLog(&raft.Log{Index: 1}); (err != nil) != c.fails {
-			t.Errorf("%s: write: %v", c.what, err)
+			t.Errorf("%s: write: %v", c.name, err)
 		}
 		if len(reported) > 0 != c.fails {
-			t.Errorf("%s: reported %v", c.what, reported)
+			t.Errorf("%s: reported %v", c.name, reported)
 		}
-		c.store.err, c.store.panic = nil, nil // the disk is well again, and not to be trusted
+		c.store.err, c.store.panic = nil, nil // the disk recovers, but the guard must keep failing
 		if err := g.SetUint64([]byte("k"), 1); (err != nil) != c.fails {
-			t.Errorf("%s: write after it: %v", c.what, err)
+			t.Errorf("%s: write after it: %v", c.name, err)
 		}
 		if _, err := g.LastIndex(); (err != nil) != c.fails {
-			t.Errorf("%s: read after it: %v", c.what, err)
+			t.Errorf("%s: read after it: %v", c.name, err)
 		}
 		if len(reported) > 1 {
-			t.Errorf("%s: reported more than once: %v", c.what, reported)
+			t.Errorf("%s: reported more than once: %v", c.name, reported)
 		}
 	}
 }
 
-// TestReadAfterTheEnd: Raft's metrics look at the log on a goroutine that Raft does not wait for. Where they come too late, the disk has not failed.
-func TestReadAfterTheEnd(t *testing.T) {
+// TestReadAfterCloseIsNotFatal covers Raft's metrics goroutine, which may read the log after
+// shutdown. Such a read must not be reported as a disk failure.
+func TestReadAfterCloseIsNotFatal(t *testing.T) {
 	bolt, err := openBolt(filepath.Join(t.TempDir(), "raft.db"), new(bbolt.Options), false)
 	if err != nil {
 		t.Fatal(err)

@@ -13,15 +13,16 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 )
 
-// InitialState is the first state of a group that begins with one.
+// InitialState seeds a new Raft group with existing data, such as a restored backup.
 type InitialState struct {
-	Members  []Member          // the same for all nodes of the group
-	At       eventlog.Position // of the state; the log goes on behind it
-	Snapshot io.Reader         // of the state machine
+	Members  []Member          // must be identical on all nodes
+	At       eventlog.Position // position of the snapshot; the log continues after it
+	Snapshot io.Reader         // state machine snapshot stream
 }
 
-// CreateFrom makes the folder of a node that begins with a state, in a group in which all nodes begin with the same one.
-// The ids must be new: a node that kept its folder of an older group must not be taken for a member of this one.
+// CreateFrom initializes a node's Raft directory from a snapshot. Every node of the new group must
+// use the same InitialState. Server IDs must be fresh, so that a node with data from the old group
+// is not mistaken for a member of the new one.
 func CreateFrom(dir, id string, f InitialState) (err error) {
 	if _, err := os.Stat(filepath.Join(dir, "raft.db")); err == nil {
 		return fmt.Errorf("found log: there is one in %s", dir)
@@ -46,16 +47,16 @@ func CreateFrom(dir, id string, f InitialState) (err error) {
 	if err := g.Set(serverKey, []byte(id)); err != nil {
 		return err
 	}
-	if err := g.SetUint64([]byte("CurrentTerm"), at.Term); err != nil { // Raft's own
+	if err := g.SetUint64([]byte("CurrentTerm"), at.Term); err != nil { // hashicorp/raft's key for the current term
 		return err
 	}
-	_, transport := raft.NewInmemTransport("") // it only encodes the addresses of a form that is not read any more
+	_, transport := raft.NewInmemTransport("") // needed only to encode the deprecated peers field
 	members := configuration(f.Members)
 	sink, err := files.Create(raft.SnapshotVersionMax, at.Index, at.Term, members, at.Index, transport)
 	if err != nil {
 		return err
 	}
-	head, err := headOf(&raft.SnapshotMeta{
+	head, err := encodeHeader(&raft.SnapshotMeta{
 		Version: raft.SnapshotVersionMax, Index: at.Index, Term: at.Term, Configuration: members, ConfigurationIndex: at.Index,
 	})
 	if err != nil {
@@ -67,10 +68,11 @@ func CreateFrom(dir, id string, f InitialState) (err error) {
 	return sink.Close()
 }
 
-// Replay brings a state machine as far as the log of a node that does not run reaches: entries that were never known
-// to be committed, too. The log is not changed. A leader would have been the node that reaches farthest.
+// Replay applies the entire Raft log of a stopped node to sm, including entries not known to be
+// committed. It does not modify the log. Disaster recovery uses the most up-to-date log, as a Raft
+// election would.
 func Replay(dir string, sm eventlog.StateMachine) (err error) {
-	defer func() { // what the database does when a page of it is damaged
+	defer func() { // bbolt panics on a corrupt page
 		if p := recover(); p != nil {
 			err = fmt.Errorf("replay log: panic: %v", p)
 		}
@@ -79,24 +81,25 @@ func Replay(dir string, sm eventlog.StateMachine) (err error) {
 	if err != nil {
 		return fmt.Errorf("replay log: %w", err)
 	}
-	defer bolt.Close() // nothing was written
+	defer bolt.Close() // read-only, so the error is irrelevant
 	g := &guard{logs: bolt, stable: bolt, fatal: func(error) {}}
 	format, err := g.format()
 	if err != nil {
 		return fmt.Errorf("replay log: format: %w", err)
 	}
 	logs := raft.LogStore(g)
-	if format < Format { // it is not changed, so its entries have no checksums
+	if format < Format { // an unmigrated format 1 log has no checksums
 		logs = bolt
 	}
-	s := &stores{log: logs, snapshots: checked{SnapshotStore: files, sm: sm, guard: g, reached: new(reached)}}
+	s := &stores{log: logs, snapshots: snapshotStore{SnapshotStore: files, sm: sm, guard: g, progress: new(applyProgress)}}
 	if err := s.restore(sm); err != nil {
 		return fmt.Errorf("replay log: %w", err)
 	}
 	return replay(logs, sm)
 }
 
-// Replay is the function Replay for a log that is open. The state machine is a copy of the log's own.
+// Replay is like the package-level [Replay] for an open log. The state machine sm must be a copy of
+// the log's own.
 func (l *Log) Replay(sm eventlog.StateMachine) error {
 	if !l.calls.enter() {
 		return eventlog.ErrClosed
@@ -111,18 +114,18 @@ func replay(logs raft.LogStore, sm eventlog.StateMachine) error {
 		return fmt.Errorf("replay log: %w", err)
 	}
 	for at := sm.Applied().Index + 1; at <= last; {
-		entries, err := read(logs, at, min(at+maxAppendEntries-1, last))
+		entries, err := readEntries(logs, at, min(at+maxAppendEntries-1, last))
 		if err != nil {
 			return fmt.Errorf("replay log: %w", err)
 		}
-		sm.Apply(entries) // a refused record is refused everywhere
+		sm.Apply(entries) // results are ignored: every node rejects the same stale records
 		at += uint64(len(entries))
 	}
 	return nil
 }
 
-// read returns entries as the state machine wants them.
-func read(logs raft.LogStore, first, last uint64) ([]eventlog.Entry, error) {
+// readEntries reads the Raft entries from first to last, inclusive, in the state machine's format.
+func readEntries(logs raft.LogStore, first, last uint64) ([]eventlog.Entry, error) {
 	var entries []eventlog.Entry
 	for i := first; i <= last; i++ {
 		var l raft.Log

@@ -10,9 +10,9 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// TestRenewedLog: a start writes nothing anew. If the last one was ended by the database, it keeps the end of the log: keptBytes and what the
-// newest snapshot lacks, without a gap.
-func TestRenewedLog(t *testing.T) {
+// TestRebuildLog checks that a normal startup leaves raft.db untouched, and that a rebuild after a
+// bbolt crash keeps a contiguous tail: everything after the snapshot, and at least snapshotBytes.
+func TestRebuildLog(t *testing.T) {
 	const entries = 12
 	long := filepath.Join(t.TempDir(), "long")
 	db, err := openBolt(long, new(bbolt.Options), true)
@@ -27,15 +27,15 @@ func TestRenewedLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	written := stat(t, long).ModTime()
-	for snapshot, from := range map[uint64]uint64{0: 1, 2: 3, entries: entries + 1 - keptBytes>>20, entries + 9: 0} {
+	for snapshot, from := range map[uint64]uint64{0: 1, 2: 3, entries: entries + 1 - snapshotBytes>>20, entries + 9: 0} {
 		path := filepath.Join(t.TempDir(), "raft.db")
-		if err := errors.Join(os.Link(long, path), inspect(path, snapshot, true)); err != nil {
+		if err := errors.Join(os.Link(long, path), checkBolt(path, snapshot, true)); err != nil {
 			t.Fatal(err)
 		}
 		if before, after := stat(t, long), stat(t, path); !os.SameFile(before, after) || before.ModTime() != written {
 			t.Error("a start wrote to the log")
 		}
-		if err := errors.Join(os.WriteFile(trying(path), nil, 0o600), inspect(path, snapshot, true)); err != nil {
+		if err := errors.Join(os.WriteFile(openingSentinel(path), nil, 0o600), checkBolt(path, snapshot, true)); err != nil {
 			t.Fatal(err)
 		}
 		db, err := openBolt(path, &bbolt.Options{ReadOnly: true}, true)

@@ -19,19 +19,20 @@ import (
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
 
-// leadsOnFiles opens a node alone in its Region, and waits until it leads.
-func leadsOnFiles(t *testing.T, dir string, state vfs.FS) onFiles {
+// startDiskLeader opens a single-node Raft group in dir and waits until the node is leader.
+func startDiskLeader(t *testing.T, dir string, state vfs.FS) diskNode {
 	t.Helper()
-	n, err := openOnFiles(t, dir, state)
+	n, err := openDiskNode(t, dir, state)
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.lead(t)
+	n.waitLeader(t)
 	return n
 }
 
-// TestKilledInTheFirstStart: a node is killed before or after any write of the start that makes its Region. At the next start it leads.
-func TestKilledInTheFirstStart(t *testing.T) {
+// TestCrashDuringBootstrap simulates a crash before and after every write of the first startup. The
+// node must become leader after each restart.
+func TestCrashDuringBootstrap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := func(dir string, onWrite func(string)) *raftlog.Log {
 			log, err := raftlog.Open(raftlog.Config{
@@ -43,10 +44,10 @@ func TestKilledInTheFirstStart(t *testing.T) {
 			}
 			return log
 		}
-		dir, left := t.TempDir(), map[string]string{} // the moments, by the folders with what a kill leaves then
-		first := open(dir, func(doing string) {
+		dir, left := t.TempDir(), map[string]string{} // maps each crash image directory to the interrupted write
+		first := open(dir, func(op string) {
 			copied := t.TempDir()
-			left[copied] = doing
+			left[copied] = op
 			if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
 				t.Error(err)
 			}
@@ -54,10 +55,10 @@ func TestKilledInTheFirstStart(t *testing.T) {
 		if err := first.Close(); err != nil || len(left) == 0 {
 			t.Fatalf("after %d moments: %v", len(left), err)
 		}
-		for dir, doing := range left {
+		for dir, op := range left {
 			log := open(dir, nil)
 			if time.Sleep(time.Minute); !log.Leadership().Leader {
-				t.Errorf("killed at %q, it does not lead", doing)
+				t.Errorf("killed at %q, it does not lead", op)
 			}
 			if err := log.Close(); err != nil {
 				t.Error(err)
@@ -66,14 +67,15 @@ func TestKilledInTheFirstStart(t *testing.T) {
 	})
 }
 
-// TestSnapshotsInOneMillisecond: Raft gives both the same name, with which a node ended.
+// TestSnapshotsInOneMillisecond checks that back-to-back snapshots do not collide on Raft's
+// timestamp-based names, which would crash the node.
 func TestSnapshotsInOneMillisecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := leadsOnFiles(t, t.TempDir(), vfs.NewMem())
+		n := startDiskLeader(t, t.TempDir(), vfs.NewMem())
 		if _, err := n.log.Append(t.Context(), logtest.AddTo(n.log.Leadership().Term, "a")); err != nil {
 			t.Fatal(err)
 		}
-		for range 3 { // the time of a bubble stands still while files are written
+		for range 3 { // synctest's clock does not advance during file I/O
 			if err := n.log.Snapshot(t.Context()); err != nil {
 				t.Error(err)
 			}
@@ -82,12 +84,12 @@ func TestSnapshotsInOneMillisecond(t *testing.T) {
 	})
 }
 
-// TestPartsOfSnapshots: a node that was killed while it wrote a snapshot removes the part when it starts. A program
-// that only reads the folder does not: the node may be writing the part.
-func TestPartsOfSnapshots(t *testing.T) {
+// TestPartialSnapshotCleanup checks that startup deletes an unfinished snapshot, but that read-only
+// access does not, because a running node may still be writing it.
+func TestPartialSnapshotCleanup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, state := t.TempDir(), vfs.NewMem()
-		leadsOnFiles(t, dir, state).close(t)
+		startDiskLeader(t, dir, state).close(t)
 		part := filepath.Join(dir, "snapshots", "1-2-3.tmp")
 		if err := os.Mkdir(part, 0o700); err != nil {
 			t.Fatal(err)
@@ -101,15 +103,16 @@ func TestPartsOfSnapshots(t *testing.T) {
 		if _, err := os.Stat(part); err != nil {
 			t.Errorf("after the folder was read: %v", err)
 		}
-		leadsOnFiles(t, dir, state).close(t)
+		startDiskLeader(t, dir, state).close(t)
 		if _, err := os.Stat(part); !os.IsNotExist(err) {
 			t.Errorf("after the next start the part is there: %v", err)
 		}
 	})
 }
 
-// TestHeartbeatWhileItCloses: a heartbeat of a new term comes, and the log is closed while it writes the term. Close waits for that.
-func TestHeartbeatWhileItCloses(t *testing.T) {
+// TestCloseWaitsForHeartbeat closes the log while a heartbeat handler is persisting a new term.
+// Close must wait for that write.
+func TestCloseWaitsForHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New()
 		leader, _ := transport(t, network)
@@ -119,8 +122,8 @@ func TestHeartbeatWhileItCloses(t *testing.T) {
 		log, err := raftlog.Open(raftlog.Config{
 			Dir: t.TempDir(), ID: "n2", Addr: string(follower.LocalAddr()), Transport: follower, StateMachine: memoryState(t), Join: true,
 			Fatal: func(err error) { t.Error(err) },
-			OnWrite: func(doing string) {
-				if strings.HasSuffix(doing, "CurrentTerm") && beat.Load() && !wrote.Load() {
+			OnWrite: func(op string) {
+				if strings.HasSuffix(op, "CurrentTerm") && beat.Load() && !wrote.Load() {
 					close(writes)
 					time.Sleep(10 * time.Second)
 					wrote.Store(true)
@@ -145,9 +148,9 @@ func TestHeartbeatWhileItCloses(t *testing.T) {
 	})
 }
 
-// TestQuestionsToALeaderWithASlowDisk: callers give up and ask again while the leader writes. Raft has room for 64 such questions, and with
-// more its heartbeats wait, too.
-func TestQuestionsToALeaderWithASlowDisk(t *testing.T) {
+// TestVerifyLeaderWithSlowDisk times out many VerifyLeader calls while the leader is blocked on a
+// write. Fewer than 64 may stay queued, or they would fill Raft's verifyCh and stall heartbeats.
+func TestVerifyLeaderWithSlowDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		own, _ := transport(t, memnet.New())
 		var slow atomic.Bool

@@ -15,16 +15,16 @@ func (l *Log) Leadership() eventlog.Leadership { return l.leader.Now() }
 // Watch implements eventlog.Log.
 func (l *Log) Watch() <-chan eventlog.Leadership { return l.leader.Watch() }
 
-// follow looks again whenever Raft's leadership may have changed.
-func (l *Log) follow() {
-	defer close(l.followed)
-	for again := l.look(); ; again = l.look() {
+// watchLeadership republishes the leader after each Raft state change, until the log is closed.
+func (l *Log) watchLeadership() {
+	defer close(l.watcherDone)
+	for again := l.publishLeader(); ; again = l.publishLeader() {
 		var retry <-chan time.Time
 		if again {
 			retry = time.After(barrierPause)
 		}
 		select {
-		case <-l.nudge:
+		case <-l.stateChanged:
 		case <-retry:
 		case <-l.ctx.Done():
 			return
@@ -32,39 +32,40 @@ func (l *Log) follow() {
 	}
 }
 
-// look announces the present leader. True: this node seems to lead and could not prove it yet.
-func (l *Log) look() (again bool) {
+// publishLeader announces the current leader. It returns true, asking for a retry, if this node is
+// the Raft leader but its barrier has not succeeded yet.
+func (l *Log) publishLeader() (again bool) {
 	addr, id := l.raft.LeaderWithID()
-	now := eventlog.Leadership{ID: string(id), Addr: string(addr)}
+	current := eventlog.Leadership{ID: string(id), Addr: string(addr)}
 	term := l.raft.CurrentTerm()
 	if l.raft.State() != raft.Leader {
-		l.leader.Announce(now)
+		l.leader.Announce(current)
 		return false
 	}
 	if old := l.leader.Now(); !old.Leader || old.Term != term {
-		l.leader.Announce(now)
+		l.leader.Announce(current)
 		if !l.barrier(term) {
 			return l.raft.State() == raft.Leader
 		}
 	}
-	now.Leader, now.Term = true, term
-	l.leader.Announce(now)
+	current.Leader, current.Term = true, term
+	l.leader.Announce(current)
 	return false
 }
 
-// barrier returns true if this node led in term and has applied all before it. Terms only grow, and
-// the barrier was appended between two looks at the same one: so it was appended in that term, by
-// its leader, which is this node.
+// barrier reports whether this node is the leader of term and has applied all earlier entries.
+// Terms only increase, so seeing the same term before and after the barrier proves that this node
+// appended it as that term's leader.
 func (l *Log) barrier(term uint64) bool {
 	err := l.await(l.ctx, func() raft.Future { return l.raft.Barrier(enqueueTimeout) })
 	return err == nil && l.raft.CurrentTerm() == term
 }
 
-// Term is the newest term that this node knows of.
+// Term returns the highest Raft term that this node has seen.
 func (l *Log) Term() uint64 { return l.raft.CurrentTerm() }
 
-// alone says whether this node is the only one with a vote.
-func (l *Log) alone(id string) bool {
+// isSoleVoter reports whether id is the only voter in the Raft configuration.
+func (l *Log) isSoleVoter(id string) bool {
 	f := l.raft.GetConfiguration()
 	if f.Error() != nil {
 		return false
@@ -74,15 +75,16 @@ func (l *Log) alone(id string) bool {
 	return len(servers) > 0 && !slices.ContainsFunc(servers, others)
 }
 
-// Campaign has this node ask for votes at once, for a time when there is certainly no leader to wait for. Raft knows that only as a word
-// from another node. Where it does not arrive, the election comes after the usual time.
+// Campaign starts an election immediately, for use when there is known to be no leader.
+// hashicorp/raft has no API for this, so the node sends itself a TimeoutNow RPC. If that fails, the
+// normal election timeout applies.
 func (l *Log) Campaign() {
 	if !l.calls.enter() {
 		return
 	}
 	defer l.calls.leave()
-	now := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
-	if err := l.cfg.Transport.TimeoutNow(raft.ServerID(l.cfg.ID), raft.ServerAddress(l.cfg.Addr), now, new(raft.TimeoutNowResponse)); err != nil {
+	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+	if err := l.cfg.Transport.TimeoutNow(raft.ServerID(l.cfg.ID), raft.ServerAddress(l.cfg.Addr), req, new(raft.TimeoutNowResponse)); err != nil {
 		l.cfg.Logger.Info("the election waits for its time-out", "err", err)
 	}
 }

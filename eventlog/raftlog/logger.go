@@ -14,8 +14,8 @@ import (
 
 var _ hclog.Logger = raftLogger{}
 
-// Logger is l as Raft and its network transport want it; nil: silent. A node without a majority holds an election every few moments, and says
-// the same of each, so repeated messages are held back.
+// Logger adapts l to the hclog.Logger that hashicorp/raft expects. A nil l discards output.
+// Repeated messages are rate-limited, because a node without a quorum logs every failed election.
 func Logger(l *slog.Logger) hclog.Logger {
 	if l == nil {
 		l = slog.New(slog.DiscardHandler)
@@ -23,15 +23,15 @@ func Logger(l *slog.Logger) hclog.Logger {
 	return raftLogger{slog: slog.New(seldom.Handler(l.Handler()))}
 }
 
-// raftLogger is Raft's kind of logger over slog. Raft logs indexes, terms and addresses, never the
-// data of an entry.
+// raftLogger implements hclog.Logger on slog. Raft logs indexes, terms and addresses but never
+// entry data, so key material cannot leak.
 type raftLogger struct {
 	slog *slog.Logger
 	name string
 	args []any
 }
 
-// level is slog's name of a level of Raft's.
+// level converts an hclog level to a slog level.
 func level(l hclog.Level) slog.Level {
 	switch l {
 	case hclog.Error:
@@ -88,7 +88,7 @@ func (l raftLogger) Named(name string) hclog.Logger {
 
 func (l raftLogger) ResetNamed(name string) hclog.Logger { return l.Named(name) }
 
-// SetLevel does nothing: the level is the slog handler's.
+// SetLevel is a no-op, because the slog handler controls the level.
 func (l raftLogger) SetLevel(hclog.Level) {}
 
 func (l raftLogger) GetLevel() hclog.Level {

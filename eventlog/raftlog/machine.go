@@ -12,46 +12,46 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 )
 
-var _ raft.BatchingFSM = machine{}
+var _ raft.BatchingFSM = fsm{}
 
-// machine is the state machine as Raft wants it.
-type machine struct {
-	sm      eventlog.StateMachine
-	guard   *guard
-	tallies *tallies
-	members *atomic.Pointer[[]Member] // as of the newest entry that changes them
-	reached *reached
-	join    func() error // after a snapshot from the leader
+// fsm adapts an eventlog.StateMachine to raft.BatchingFSM.
+type fsm struct {
+	sm           eventlog.StateMachine
+	guard        *guard
+	counters     *counters
+	members      *atomic.Pointer[[]Member] // membership from the last applied configuration entry
+	progress     *applyProgress
+	reconcileLog func() error // reconciles the log after a snapshot is installed
 }
 
-// reached is how far the state machine was fed since Open.
-type reached struct {
-	mu      sync.Mutex // held while entries are applied
-	index   uint64
-	members raft.Configuration // as of the newest entry that changed them
-	changed uint64             // index of that entry; 0: there was none
+// applyProgress tracks the entries passed to the state machine since Open.
+type applyProgress struct {
+	mu           sync.Mutex // held while entries are being applied
+	index        uint64
+	members      raft.Configuration // from the last applied configuration entry
+	membersIndex uint64             // index of the last applied configuration entry, or 0
 }
 
-// any reports whether anything was.
-func (r *reached) any() bool {
+// started reports whether any entry has been applied since Open.
+func (r *applyProgress) started() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.index > 0
 }
 
-// applied is the response to an entry.
-type applied struct {
+// applyResult is the response that Raft's apply future returns for an entry.
+type applyResult struct {
 	position eventlog.Position
 	err      error
 }
 
-// ApplyBatch implements raft.BatchingFSM. Raft passes on commands and changes of the membership; the
-// latter change nothing but the applied position.
-func (m machine) ApplyBatch(logs []*raft.Log) []any {
-	m.guard.moment("apply")
-	defer m.guard.moment("applied")
-	m.reached.mu.Lock()
-	defer m.reached.mu.Unlock()
+// ApplyBatch implements raft.BatchingFSM. Configuration entries reach the state machine without
+// data and only advance its applied position.
+func (m fsm) ApplyBatch(logs []*raft.Log) []any {
+	m.guard.callHook("apply")
+	defer m.guard.callHook("applied")
+	m.progress.mu.Lock()
+	defer m.progress.mu.Unlock()
 	entries := make([]eventlog.Entry, len(logs))
 	for i, log := range logs {
 		entries[i] = eventlog.Entry{Index: log.Index, Term: log.Term}
@@ -59,57 +59,59 @@ func (m machine) ApplyBatch(logs []*raft.Log) []any {
 			entries[i].Data = log.Data
 		}
 		if log.Type == raft.LogConfiguration {
-			m.reached.members, m.reached.changed = raft.DecodeConfiguration(log.Data), log.Index
-			m.members.Store(new(list(m.reached.members)))
+			m.progress.members, m.progress.membersIndex = raft.DecodeConfiguration(log.Data), log.Index
+			m.members.Store(new(membersOf(m.progress.members)))
 		}
 	}
-	m.reached.index = logs[len(logs)-1].Index
+	m.progress.index = logs[len(logs)-1].Index
 	responses := make([]any, len(logs))
 	for i, r := range m.sm.Apply(entries) {
 		at := eventlog.Position{Term: logs[i].Term, Index: logs[i].Index, Seq: r.Seq}
-		responses[i] = applied{position: at, err: r.Err}
+		responses[i] = applyResult{position: at, err: r.Err}
 	}
 	return responses
 }
 
 // Apply implements raft.FSM.
-func (m machine) Apply(log *raft.Log) any { return m.ApplyBatch([]*raft.Log{log})[0] }
+func (m fsm) Apply(log *raft.Log) any { return m.ApplyBatch([]*raft.Log{log})[0] }
 
 // Snapshot implements raft.FSM.
-func (m machine) Snapshot() (raft.FSMSnapshot, error) {
+func (m fsm) Snapshot() (raft.FSMSnapshot, error) {
 	s, err := m.sm.Snapshot()
 	if err != nil {
 		return nil, err
 	}
-	return frozen{s, m.guard, m.tallies}, nil
+	return fsmSnapshot{s, m.guard, m.counters}, nil
 }
 
-// Restore implements raft.FSM. Raft closes r itself.
-func (m machine) Restore(r io.ReadCloser) error {
-	m.guard.moment("restore")
-	m.members.Store(nil) // they may have changed since
+// Restore implements raft.FSM. Raft is responsible for closing r.
+func (m fsm) Restore(r io.ReadCloser) error {
+	m.guard.callHook("restore")
+	m.members.Store(nil) // the snapshot may have a different membership
 	err := m.sm.Restore(r)
-	m.guard.moment("restored")
+	m.guard.callHook("restored")
 	if err != nil {
 		return err
 	}
-	m.tallies.taken.Add(1)
-	return m.join()
+	m.counters.snapshotsInstalled.Add(1)
+	return m.reconcileLog()
 }
 
-// frozen is raft.FSMSnapshot over a snapshot.
-type frozen struct {
+// fsmSnapshot adapts an eventlog.Snapshot to raft.FSMSnapshot.
+type fsmSnapshot struct {
 	eventlog.Snapshot
-	guard   *guard
-	tallies *tallies
+	guard    *guard
+	counters *counters
 }
 
-// Persist implements raft.FSMSnapshot. A node whose own state makes no fit snapshot has a damaged one.
-func (f frozen) Persist(sink raft.SnapshotSink) error {
+// Persist implements raft.FSMSnapshot. It writes a small marker instead of the full state when the
+// state machine supports that. If the node's own snapshot fails validation, its state is corrupt,
+// which is fatal.
+func (f fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	mark, err := f.Mark()
-	if own, ok := sink.(*checkedSink); ok && mark != nil && err == nil {
-		if err = own.mark(mark); err == nil {
-			f.tallies.made.Add(1)
+	if own, ok := sink.(*validatingSink); ok && mark != nil && err == nil {
+		if err = own.writeMarker(mark); err == nil {
+			f.counters.snapshotsCreated.Add(1)
 		}
 		return err
 	}
@@ -117,14 +119,14 @@ func (f frozen) Persist(sink raft.SnapshotSink) error {
 		_, err = f.WriteTo(sink)
 	}
 	if err != nil {
-		_ = sink.Cancel() // the error that counts is the first
+		_ = sink.Cancel() // report the original error instead
 		return err
 	}
-	if err = sink.Close(); errors.Is(err, errUnfit) {
+	if err = sink.Close(); errors.Is(err, errInvalidSnapshot) {
 		return f.guard.fail(fmt.Errorf("state is damaged: %w", err))
 	}
 	if err == nil {
-		f.tallies.made.Add(1)
+		f.counters.snapshotsCreated.Add(1)
 	}
 	return err
 }

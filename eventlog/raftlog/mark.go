@@ -11,59 +11,63 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 )
 
-// markMagic begins what eventlog.Snapshot's Mark returns.
-const markMagic = "MRDMARK."
+// markerMagic is the prefix of a snapshot marker, as returned by eventlog.Snapshot.Mark.
+const markerMagic = "MRDMARK."
 
-// errBehind: Raft asks again soon.
-var errBehind = errors.New("this node has not received the current members yet")
+// errMembershipUnknown means that a snapshot cannot be generated until Raft has replayed the log
+// after a restart. Raft retries shortly.
+var errMembershipUnknown = errors.New("this node has not received the current members yet")
 
-// Open implements raft.SnapshotStore. Raft opens snapshots to send them, and to restore what was sent. In the place of a mark it gets
-// the state as it is now, with the position and the members that belong to it.
-func (c checked) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	meta, r, err := c.stored(id)
+// Open implements raft.SnapshotStore. Raft calls it to send a snapshot to a follower or to restore
+// a received one. If the stored snapshot is only a marker, Open streams the current state instead,
+// with the matching index and membership.
+func (store snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	meta, r, err := store.openStored(id)
 	if err != nil {
 		return nil, nil, err
 	}
-	begin := make([]byte, len(markMagic))
-	n, err := io.ReadFull(r, begin)
+	prefix := make([]byte, len(markerMagic))
+	n, err := io.ReadFull(r, prefix)
 	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF) {
 		return nil, nil, errors.Join(err, r.Close())
 	}
-	if string(begin[:n]) != markMagic {
-		return meta, readCloser{io.MultiReader(bytes.NewReader(begin[:n]), r), r}, nil
+	if string(prefix[:n]) != markerMagic {
+		return meta, readCloser{io.MultiReader(bytes.NewReader(prefix[:n]), r), r}, nil
 	}
 	if err := r.Close(); err != nil {
 		return nil, nil, err
 	}
-	now, err := c.now(meta)
+	current, err := store.snapshotCurrent(meta)
 	if err != nil {
 		return nil, nil, fmt.Errorf("snapshot %s: %w", id, err)
 	}
-	if meta.Size, err = now.WriteTo(io.Discard); err != nil { // Raft says it before it sends
-		now.Release()
+	if meta.Size, err = current.WriteTo(io.Discard); err != nil { // a dry run, because Raft sends the size first
+		current.Release()
 		return nil, nil, fmt.Errorf("snapshot %s: %w", id, err)
 	}
 	out, in := io.Pipe()
-	go func() { // ends when out is read to its end, or closed
-		defer now.Release()
-		_, err := now.WriteTo(in)
-		in.CloseWithError(err) // nil is io.EOF
+	go func() { // exits when the reader reaches EOF or closes the pipe
+		defer current.Release()
+		_, err := current.WriteTo(in)
+		in.CloseWithError(err) // a nil error gives the reader io.EOF
 	}()
 	return meta, out, nil
 }
 
-// now freezes the present state, and puts into meta what Raft has to know of it.
-func (c checked) now(meta *raft.SnapshotMeta) (eventlog.Snapshot, error) {
-	c.reached.mu.Lock()
-	defer c.reached.mu.Unlock()
-	if at := c.sm.Applied(); at.Index > meta.Index { // else nothing has come since that a state machine sees
-		if c.reached.index < at.Index { // entries from before the start come again: one may be about the members
-			return nil, errBehind
+// snapshotCurrent snapshots the live state and updates meta with its index, term and membership.
+func (store snapshotStore) snapshotCurrent(meta *raft.SnapshotMeta) (eventlog.Snapshot, error) {
+	store.progress.mu.Lock()
+	defer store.progress.mu.Unlock()
+	if at := store.sm.Applied(); at.Index > meta.Index { // otherwise meta already describes the current state
+		// Raft is still replaying entries from before the restart, and one of them may change the
+		// membership.
+		if store.progress.index < at.Index {
+			return nil, errMembershipUnknown
 		}
-		if c.reached.changed > meta.Index { // an earlier change is in meta, also one that came with a snapshot
-			meta.Configuration, meta.ConfigurationIndex = c.reached.members, c.reached.changed
+		if store.progress.membersIndex > meta.Index { // meta already includes older membership changes
+			meta.Configuration, meta.ConfigurationIndex = store.progress.members, store.progress.membersIndex
 		}
 		meta.Index, meta.Term = at.Index, at.Term
 	}
-	return c.sm.Snapshot()
+	return store.sm.Snapshot()
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Members returns the membership as this node knows it, changes that are not committed included.
+// Members returns this node's latest Raft configuration, which may include uncommitted changes.
 func (l *Log) Members(ctx context.Context) ([]Member, error) {
 	var f raft.ConfigurationFuture
 	err := l.await(ctx, func() raft.Future {
@@ -20,37 +20,37 @@ func (l *Log) Members(ctx context.Context) ([]Member, error) {
 	if err != nil {
 		return nil, fmt.Errorf("members: %w", err)
 	}
-	return l.found(list(f.Configuration())), nil
+	return l.resolveAddrs(membersOf(f.Configuration())), nil
 }
 
-// Committed returns the membership, and whether it is known that all of it is committed. A leader that has changed nothing in
-// its term needs not ask.
+// Committed returns the latest Raft configuration and reports whether it is known to be committed.
+// If it is, a leader can use it without a quorum round trip.
 func (l *Log) Committed() (members []Member, known bool) {
-	now := list(l.raft.GetConfiguration().Configuration()) // answered at once
+	latest := membersOf(l.raft.GetConfiguration().Configuration()) // this future completes immediately
 	applied := l.applied.Load()
-	committed := applied != nil && slices.Equal(now, *applied)
-	return l.found(now), committed
+	committed := applied != nil && slices.Equal(latest, *applied)
+	return l.resolveAddrs(latest), committed
 }
 
-// found is a membership with the addresses at which members are now.
-func (l *Log) found(members []Member) []Member {
+// resolveAddrs updates members in place with their current addresses.
+func (l *Log) resolveAddrs(members []Member) []Member {
 	for i := range members {
-		members[i].Addr = string(l.cfg.Where.is(raft.ServerID(members[i].ID), raft.ServerAddress(members[i].Addr)))
+		members[i].Addr = string(l.cfg.Where.resolve(raft.ServerID(members[i].ID), raft.ServerAddress(members[i].Addr)))
 	}
 	return members
 }
 
-// list is a membership in our terms.
-func list(c raft.Configuration) (members []Member) {
+// membersOf converts a raft.Configuration to a list of members.
+func membersOf(c raft.Configuration) (members []Member) {
 	for _, s := range c.Servers {
 		members = append(members, Member{ID: string(s.ID), Addr: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}
 	return members
 }
 
-// Add makes a server a member, or changes the address or the vote of one. Only the leader can. Add a
-// server without a vote first, and give it the vote when it has caught up: until then the group would
-// count on a node that cannot help.
+// Add adds a server to the Raft group, or changes its address or promotes it to voter. It must be
+// called on the leader. Add a new server as a non-voter and promote it after it catches up, or it
+// will count toward the quorum before it can contribute.
 func (l *Log) Add(ctx context.Context, m Member) error {
 	id, addr := raft.ServerID(m.ID), raft.ServerAddress(m.Addr)
 	err := l.await(ctx, func() raft.Future {
@@ -65,7 +65,8 @@ func (l *Log) Add(ctx context.Context, m Member) error {
 	return nil
 }
 
-// Remove ends a server's membership. Only the leader can. The id may not be used again.
+// Remove removes a server from the Raft group. It must be called on the leader. The server's ID
+// must never be reused.
 func (l *Log) Remove(ctx context.Context, id string) error {
 	err := l.await(ctx, func() raft.Future { return l.raft.RemoveServer(raft.ServerID(id), 0, enqueueTimeout) })
 	if err != nil {
@@ -74,7 +75,7 @@ func (l *Log) Remove(ctx context.Context, id string) error {
 	return nil
 }
 
-// Snapshot makes a snapshot now.
+// Snapshot takes a Raft snapshot immediately and waits for it to finish.
 func (l *Log) Snapshot(ctx context.Context) error {
 	if err := l.await(ctx, func() raft.Future { return l.raft.Snapshot() }); err != nil {
 		return fmt.Errorf("snapshot: %w", err)
@@ -82,17 +83,17 @@ func (l *Log) Snapshot(ctx context.Context) error {
 	return nil
 }
 
-// Status is what Raft says about this node. Indexes are for operators and tests; positions that
-// callers see are seqs.
+// Status is this node's Raft status, for operators and tests. Clients see record sequence numbers
+// instead of these Raft indexes.
 type Status struct {
-	State   string // follower, candidate, leader, shutdown
+	State   string // follower, candidate, leader or shutdown
 	Term    uint64
-	Last    uint64    // entry on disk here
-	Commit  uint64    // entry known to be committed
-	Contact time.Time // last heard of the leader; zero: never, and always on a leader
+	Last    uint64    // index of the last entry on this node's disk
+	Commit  uint64    // highest index known to be committed
+	Contact time.Time // last contact with a leader; zero if there was none
 }
 
-// Status returns what Raft says about this node now.
+// Status returns this node's current Raft status.
 func (l *Log) Status() Status {
 	return Status{
 		State:   strings.ToLower(l.raft.State().String()),

@@ -14,39 +14,40 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
 
-// Raft keeps what it believes of a snapshot (its index, its term, the members) in a file of its own, without a
-// checksum. So the same is written at the head of the snapshot, whose bytes have one, and the two are compared whenever
-// the snapshot is opened: magic, length (4 bytes), CRC-32C, JSON. Other nodes never see the head. A snapshot without
-// one is of a build that wrote none.
+// hashicorp/raft stores a snapshot's index, term and membership in meta.json without a checksum. To
+// detect corruption, each snapshot file starts with a header that repeats them: magic, 4-byte
+// length, CRC-32C and JSON. The two copies are compared on every open. The header is never sent to
+// other nodes, and snapshots from older builds lack it.
 const (
-	headMagic    = "MRDRAFT1"
-	headVersion  = len(headMagic) - 1 // where its digit is
-	maxHead      = 1 << 20
-	headFixBytes = len(headMagic) + 4 + checksumBytes
+	headerMagic         = "MRDRAFT1"
+	headerVersionOffset = len(headerMagic) - 1 // offset of the version digit in the magic
+	maxHeaderBytes      = 1 << 20
+	headerPrefixBytes   = len(headerMagic) + 4 + checksumBytes
 )
 
 var errMeta = errors.New("its meta.json is not what was written with it")
 
-func headOf(m *raft.SnapshotMeta) ([]byte, error) {
+func encodeHeader(m *raft.SnapshotMeta) ([]byte, error) {
 	body, err := json.Marshal(raft.SnapshotMeta{
 		Version: m.Version, Index: m.Index, Term: m.Term, Configuration: m.Configuration, ConfigurationIndex: m.ConfigurationIndex,
 	})
 	if err != nil {
 		return nil, err
 	}
-	b := binary.BigEndian.AppendUint32([]byte(headMagic), uint32(len(body)))
+	b := binary.BigEndian.AppendUint32([]byte(headerMagic), uint32(len(body)))
 	b = binary.BigEndian.AppendUint32(b, checksum(body))
 	return append(b, body...), nil
 }
 
-// stored opens a snapshot as it was written.
-func (c checked) stored(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	meta, r, err := c.SnapshotStore.Open(id)
+// openStored opens a snapshot file and verifies and strips its header. Unlike Open, it returns a
+// snapshot marker unexpanded.
+func (store snapshotStore) openStored(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	meta, r, err := store.SnapshotStore.Open(id)
 	if err != nil {
 		return nil, nil, err
 	}
 	in := bufio.NewReader(r)
-	n, err := takeHead(in, meta)
+	n, err := readHeader(in, meta)
 	if err != nil {
 		return nil, nil, errors.Join(err, r.Close())
 	}
@@ -60,37 +61,38 @@ type readCloser struct {
 	io.Closer
 }
 
-// takeHead reads past the head, if there is one, and returns how long it was.
-func takeHead(in *bufio.Reader, meta *raft.SnapshotMeta) (int, error) {
-	switch magic, err := in.Peek(len(headMagic)); {
+// readHeader consumes the snapshot's header, if present, checks it against meta and returns its
+// length in bytes.
+func readHeader(in *bufio.Reader, meta *raft.SnapshotMeta) (int, error) {
+	switch magic, err := in.Peek(len(headerMagic)); {
 	case err != nil:
-		return 0, nil // it comes again with the next read
-	case string(magic) > headMagic && string(magic[:headVersion]) == headMagic[:headVersion]:
-		return 0, fmt.Errorf("the snapshot's head has version %q, this program reads up to %q: %w", magic[headVersion:], headMagic[headVersion:], format.ErrNewer)
-	case string(magic) != headMagic:
+		return 0, nil // the caller's next read returns the same error
+	case string(magic) > headerMagic && string(magic[:headerVersionOffset]) == headerMagic[:headerVersionOffset]:
+		return 0, fmt.Errorf("the snapshot's head has version %q, this program reads up to %q: %w", magic[headerVersionOffset:], headerMagic[headerVersionOffset:], format.ErrNewer)
+	case string(magic) != headerMagic:
 		return 0, nil
 	}
-	fix := make([]byte, headFixBytes)
-	if _, err := io.ReadFull(in, fix); err != nil {
+	prefix := make([]byte, headerPrefixBytes)
+	if _, err := io.ReadFull(in, prefix); err != nil {
 		return 0, fmt.Errorf("head: %w", err)
 	}
-	n := binary.BigEndian.Uint32(fix[len(headMagic):])
-	if n > maxHead {
+	n := binary.BigEndian.Uint32(prefix[len(headerMagic):])
+	if n > maxHeaderBytes {
 		return 0, fmt.Errorf("head of %d bytes is too long", n)
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(in, body); err != nil {
 		return 0, fmt.Errorf("head: %w", err)
 	}
-	if checksum(body) != binary.BigEndian.Uint32(fix[len(headMagic)+4:]) {
+	if checksum(body) != binary.BigEndian.Uint32(prefix[len(headerMagic)+4:]) {
 		return 0, fmt.Errorf("head: %w", errChecksum)
 	}
-	want, err := headOf(meta)
+	want, err := encodeHeader(meta)
 	if err != nil {
 		return 0, err
 	}
-	if !bytes.Equal(want[headFixBytes:], body) {
+	if !bytes.Equal(want[headerPrefixBytes:], body) {
 		return 0, errMeta
 	}
-	return headFixBytes + len(body), nil
+	return headerPrefixBytes + len(body), nil
 }

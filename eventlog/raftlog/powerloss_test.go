@@ -20,11 +20,11 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
-// seeds is how many histories a test runs; MERIDIAN_CRASH_SEEDS for more.
-func seeds(t *testing.T, usual int) int {
+// seeds returns the number of random runs for a test: MERIDIAN_CRASH_SEEDS if set, or fallback.
+func seeds(t *testing.T, fallback int) int {
 	s := os.Getenv("MERIDIAN_CRASH_SEEDS")
 	if s == "" {
-		return usual
+		return fallback
 	}
 	n, err := strconv.Atoi(s)
 	if err != nil {
@@ -33,8 +33,8 @@ func seeds(t *testing.T, usual int) int {
 	return n
 }
 
-// TestPowerLoss: one, two or all three nodes lose their power again and again, with whatever part of
-// the unsynced bytes the disk happened to keep; every acknowledged record is there once, everywhere.
+// TestPowerLoss repeatedly cuts power to one, two or three nodes, keeping a random fraction of the
+// unsynced data. Every acknowledged record must end up applied exactly once on every node.
 func TestPowerLoss(t *testing.T) {
 	small := raftlog.Snapshots{Threshold: 20, Trailing: 8, Interval: time.Second}
 	for _, c := range []struct {
@@ -45,7 +45,7 @@ func TestPowerLoss(t *testing.T) {
 		{"many snapshots", options{snapshots: small}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			var sum tally
+			var sum runStats
 			shown := func() bool {
 				return sum.crashes > 0 && sum.acked > 0 && sum.unknown > 0 && sum.regressed > 0 && (sum.snapshots > 0 || c.options.snapshots != small)
 			}
@@ -64,36 +64,38 @@ func TestPowerLoss(t *testing.T) {
 	}
 }
 
-// TestVotesOutliveAPowerLoss: a server votes once in a term, whatever happens to it. Else a term could have two leaders.
-func TestVotesOutliveAPowerLoss(t *testing.T) {
+// TestVoteSurvivesPowerLoss checks that a node votes for one candidate per term across crashes.
+// Otherwise a term could have two leaders.
+func TestVoteSurvivesPowerLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, net := options{bootstrap: members(3)}, logtest.NewNetwork(nil)
 		s, err := start(net, "n1", vfs.NewCrashableMem(), o)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, ask := range []struct {
+		for _, req := range []struct {
 			candidate string
 			want      bool
 		}{{"n2", true}, {"n3", false}, {"n2", true}} {
-			if got, err := net.RequestVote(s.addr, ask.candidate, 1000); err != nil || got != ask.want {
-				t.Errorf("the vote for %s was granted: %v, %v", ask.candidate, got, err)
+			if got, err := net.RequestVote(s.addr, req.candidate, 1000); err != nil || got != req.want {
+				t.Errorf("the vote for %s was granted: %v, %v", req.candidate, got, err)
 			}
 			disk := s.fs.CrashClone(vfs.CrashCloneCfg{})
-			stopped(t, s)
+			mustStop(t, s)
 			if s, err = start(net, "n1", disk, o); err != nil {
 				t.Fatal(err)
 			}
 		}
-		stopped(t, s)
+		mustStop(t, s)
 	})
 }
 
-// TestPowerLossIsNoticed: with one of the two defects that it is there for, the same test fails.
-func TestPowerLossIsNoticed(t *testing.T) {
+// TestPowerLossDetectsInjectedBugs checks that the power-loss test fails when a durability bug is
+// injected.
+func TestPowerLossDetectsInjectedBugs(t *testing.T) {
 	for what, o := range map[string]options{
 		"Raft's log not synced":          {unsyncedLog: true},
-		"applied position not with rows": {forgetful: true, lasting: 8 * time.Second},
+		"applied position not with rows": {forgetful: true, duration: 8 * time.Second},
 	} {
 		t.Run(what, func(t *testing.T) {
 			const most = 40
@@ -108,17 +110,17 @@ func TestPowerLossIsNoticed(t *testing.T) {
 	}
 }
 
-// tally is what happened in a run.
-type tally struct {
+// runStats summarizes one power-loss run.
+type runStats struct {
 	crashes   int
 	acked     int
-	unknown   int // appends of unknown outcome
-	regressed int // restarts with a state behind the one that crashed
-	snapshots int // in the stores at the end
+	unknown   int // appends that returned ErrUnknown
+	regressed int // restarts that lost unsynced applied state
+	snapshots int // snapshot files on disk at the end of the run
 	err       error
 }
 
-func (s *tally) add(o tally) {
+func (s *runStats) add(o runStats) {
 	s.crashes += o.crashes
 	s.acked += o.acked
 	s.unknown += o.unknown
@@ -126,7 +128,7 @@ func (s *tally) add(o tally) {
 	s.snapshots += o.snapshots
 }
 
-func runPowerLoss(t *testing.T, seed uint64, o options) (out tally) {
+func runPowerLoss(t *testing.T, seed uint64, o options) (out runStats) {
 	synctest.Test(t, func(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 7))
 		o.latency = func() time.Duration { return time.Duration(rand.Int64N(int64(6 * time.Millisecond))) }
@@ -136,7 +138,7 @@ func runPowerLoss(t *testing.T, seed uint64, o options) (out tally) {
 	return out
 }
 
-// count is what a counter may hold.
+// count bounds a counter's valid value: at least acked and at most tried.
 type count struct{ acked, tried uint64 }
 
 type powerLoss struct {
@@ -146,8 +148,8 @@ type powerLoss struct {
 	counts  map[string]*count
 }
 
-func (p *powerLoss) run(out *tally) {
-	end := time.Now().Add(cmp.Or(p.options.lasting, 30*time.Second))
+func (p *powerLoss) run(out *runStats) {
+	end := time.Now().Add(cmp.Or(p.options.duration, 30*time.Second))
 	for time.Now().Before(end) && out.err == nil {
 		ctx, stop := context.WithCancel(context.Background())
 		client := make(chan struct{})
@@ -163,7 +165,7 @@ func (p *powerLoss) run(out *tally) {
 		})
 	}
 	if out.err == nil {
-		out.err = p.settle()
+		out.err = p.converge()
 	}
 	for _, s := range p.servers {
 		if list, err := s.fs.List("snapshots"); err == nil {
@@ -176,11 +178,11 @@ func (p *powerLoss) run(out *tally) {
 			out.err = verify(s.fs)
 		}
 	}
-	time.Sleep(10 * time.Second) // messages of the dead end
+	time.Sleep(10 * time.Second) // let in-flight RPCs of stopped nodes time out
 }
 
-// append appends through the present leader until the context ends.
-func (p *powerLoss) append(ctx context.Context, servers []*server, out *tally) {
+// append increments random counters through the current leader until ctx is done.
+func (p *powerLoss) append(ctx context.Context, servers []*server, out *runStats) {
 	for ctx.Err() == nil {
 		for _, s := range servers {
 			l := s.log.Leadership()
@@ -207,8 +209,9 @@ func (p *powerLoss) append(ctx context.Context, servers []*server, out *tally) {
 	}
 }
 
-// crash takes the power from some nodes in one instant and starts them on what their disks kept.
-func (p *powerLoss) crash(out *tally, stop func()) error {
+// crash cuts power to a random set of nodes simultaneously and restarts them from the surviving
+// data.
+func (p *powerLoss) crash(out *runStats, stop func()) error {
 	which := p.rand.Perm(3)[:1+p.rand.IntN(3)]
 	kept := map[int]*vfs.MemFS{}
 	for _, i := range which {
@@ -237,12 +240,12 @@ func (p *powerLoss) crash(out *tally, stop func()) error {
 	return nil
 }
 
-// settle waits until all nodes are in one state, and checks it.
-func (p *powerLoss) settle() error {
+// converge waits for all nodes to reach the same state and checks every counter against its bounds.
+func (p *powerLoss) converge() error {
 	for range 600 {
 		time.Sleep(100 * time.Millisecond)
 		at := p.servers[0].state.Meta()
-		if at == p.servers[1].state.Meta() && at == p.servers[2].state.Meta() && p.led() {
+		if at == p.servers[1].state.Meta() && at == p.servers[2].state.Meta() && p.hasLeader() {
 			break
 		}
 	}
@@ -261,7 +264,7 @@ func (p *powerLoss) settle() error {
 	return nil
 }
 
-func (p *powerLoss) led() bool {
+func (p *powerLoss) hasLeader() bool {
 	for _, s := range p.servers {
 		if s.log.Leadership().Leader {
 			return true

@@ -6,45 +6,47 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// quiet is a transport without the messages that say nothing new. Raft tells each follower the commit index again and again, every
-// Timeouts.Commit: followers apply a record soon after the leader, but an idle Region spends most of its processor time on it.
-type quiet struct {
+// dedupTransport drops redundant empty AppendEntries RPCs. hashicorp/raft resends the commit index
+// to every follower once per Timeouts.Commit. A short interval keeps followers current, but the
+// repeats would dominate an idle Region's CPU usage.
+type dedupTransport struct {
 	Transport
-	every time.Duration // is how often Raft repeats itself
+	interval time.Duration // how often Raft resends the commit index
 }
 
 // AppendEntriesPipeline implements raft.Transport.
-func (q quiet) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := q.Transport.AppendEntriesPipeline(id, to)
+func (t dedupTransport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
+	p, err := t.Transport.AppendEntriesPipeline(id, to)
 	if err != nil {
 		return nil, err
 	}
-	return &quietPipeline{AppendPipeline: p, every: q.every}, nil
+	return &dedupPipeline{AppendPipeline: p, interval: t.interval}, nil
 }
 
-// quietPipeline leads to one follower.
-type quietPipeline struct {
+// dedupPipeline drops redundant empty AppendEntries RPCs to one follower.
+type dedupPipeline struct {
 	raft.AppendPipeline
-	every  time.Duration
-	commit uint64 // the index that the follower was told last
-	told   time.Time
-	asked  time.Time // when Raft last had something to say
+	interval time.Duration
+	commit   uint64 // commit index last sent to the follower
+	lastSent time.Time
+	lastCall time.Time // when Raft last called AppendEntries
 }
 
-// repeats is how many times as seldom a follower hears the same again. It must hear it, for one that was restarted has forgotten the
-// commit index, and soon: its answers keep the leader in office where a busy machine delays heartbeats.
-const repeats = 3
+// resendEvery is the number of commit intervals after which an unchanged commit index is sent
+// again. Resending is necessary because a restarted follower forgets the commit index, and it must
+// be frequent because the responses renew the leader's lease when load delays heartbeats.
+const resendEvery = 3
 
-// AppendEntries implements raft.AppendPipeline. Raft does not look at the future. A message that comes sooner than every after the one before
-// is never left out: before it hands leadership over, Raft sends one after the other until the follower has everything, and waits for
-// nothing else.
-func (p *quietPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+// AppendEntries implements raft.AppendPipeline. Returning a nil future is safe because Raft ignores
+// it. An RPC that follows the previous one within the commit interval is never dropped: during a
+// leadership transfer, Raft sends back to back in a busy loop until the follower has caught up.
+func (p *dedupPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	now := time.Now()
-	again := now.Sub(p.asked) >= p.every
-	p.asked = now
-	if again && len(args.Entries) == 0 && args.LeaderCommitIndex == p.commit && now.Sub(p.told) < repeats*p.every {
+	periodic := now.Sub(p.lastCall) >= p.interval
+	p.lastCall = now
+	if periodic && len(args.Entries) == 0 && args.LeaderCommitIndex == p.commit && now.Sub(p.lastSent) < resendEvery*p.interval {
 		return nil, nil
 	}
-	p.commit, p.told = args.LeaderCommitIndex, now
+	p.commit, p.lastSent = args.LeaderCommitIndex, now
 	return p.AppendPipeline.AppendEntries(args, resp)
 }

@@ -9,51 +9,52 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// line counts what goes to a follower.
-type line struct {
+// recordingPipeline records the AppendEntries RPCs that reach the follower.
+type recordingPipeline struct {
 	raft.AppendPipeline
-	sent []uint64 // commit indexes
+	sent []uint64 // commit index of each RPC
 }
 
-func (l *line) AppendEntries(args *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (l *recordingPipeline) AppendEntries(args *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	l.sent = append(l.sent, args.LeaderCommitIndex)
 	return nil, nil
 }
 
-// TestQuiet: a follower hears at once what is new, and seldom what it knows.
-func TestQuiet(t *testing.T) {
+// TestDedupPipeline checks that new entries and commit indexes are sent immediately, and that most
+// repeats are dropped.
+func TestDedupPipeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := new(line)
-		p := &quietPipeline{AppendPipeline: l, every: time.Millisecond}
-		say := func(after time.Duration, commit uint64, entries ...*raft.Log) {
+		l := new(recordingPipeline)
+		p := &dedupPipeline{AppendPipeline: l, interval: time.Millisecond}
+		send := func(after time.Duration, commit uint64, entries ...*raft.Log) {
 			t.Helper()
 			time.Sleep(after)
 			if _, err := p.AppendEntries(&raft.AppendEntriesRequest{LeaderCommitIndex: commit, Entries: entries}, nil); err != nil {
 				t.Error(err)
 			}
 		}
-		heard := func(what string, commits ...uint64) {
+		expectSent := func(what string, commits ...uint64) {
 			t.Helper()
 			if !slices.Equal(l.sent, commits) {
 				t.Errorf("%s: the follower heard of %d, not %d", what, l.sent, commits)
 			}
 			l.sent = nil
 		}
-		say(time.Millisecond, 7)
-		heard("the first message", 7)
-		say(time.Millisecond, 7, new(raft.Log))
-		heard("an entry", 7)
-		say(time.Millisecond, 8)
-		heard("its commit", 8)
-		for range 2*repeats + 1 {
-			say(time.Millisecond, 8)
+		send(time.Millisecond, 7)
+		expectSent("the first message", 7)
+		send(time.Millisecond, 7, new(raft.Log))
+		expectSent("an entry", 7)
+		send(time.Millisecond, 8)
+		expectSent("its commit", 8)
+		for range 2*resendEvery + 1 {
+			send(time.Millisecond, 8)
 		}
-		heard("nothing new for a while", 8, 8)
-		say(time.Millisecond, 9)
-		say(0, 9)
-		heard("Raft waits for an answer", 9, 9) // as it does before it hands leadership over
-		say(time.Millisecond, 9)
-		say(0, 9)
-		heard("Raft waits for an answer after a message that was left out", 9)
+		expectSent("nothing new for a while", 8, 8)
+		send(time.Millisecond, 9)
+		send(0, 9)
+		expectSent("Raft waits for an answer", 9, 9) // back-to-back RPCs, as during a leadership transfer
+		send(time.Millisecond, 9)
+		send(0, 9)
+		expectSent("Raft waits for an answer after a message that was left out", 9)
 	})
 }

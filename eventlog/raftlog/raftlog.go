@@ -15,50 +15,51 @@ import (
 
 var _ eventlog.Log = (*Log)(nil)
 
-// ErrLostDisk is what Open returns where a log should be and is not. The node cannot go on under
-// its id; it has to be replaced.
+// ErrLostDisk is returned by [Open] when the node's Raft log is missing or incomplete. The node
+// cannot safely rejoin under its old ID and must be replaced.
 var ErrLostDisk = errors.New("raft log is lost")
 
-// MaxEntry bounds an entry in bytes.
+// MaxEntry is the maximum size of a log entry in bytes.
 const MaxEntry = 8 << 20
 
 const (
-	maxInFlight = 256 // appends; a thousand at once have been seen to cost a leader its lease
-	// maxVerifying is below half of the room in Raft's verifyCh (api.go), through which each question goes twice. If that is full, heartbeats wait.
+	maxInFlight = 256 // concurrent appends; a thousand can make the leader lose its lease
+	// maxVerifying limits concurrent VerifyLeader calls. Each passes twice through hashicorp/raft's
+	// 64-slot verifyCh (api.go), and heartbeats stall when that channel is full.
 	maxVerifying   = 24
 	enqueueTimeout = time.Second
 	drainTimeout   = 2 * time.Second
 	barrierPause   = 50 * time.Millisecond
 )
 
-// Log is eventlog.Log on Raft. Its methods may be called from any goroutine.
+// Log implements eventlog.Log on hashicorp/raft. It is safe for concurrent use.
 type Log struct {
-	cfg      Config
-	raft     *raft.Raft
-	stores   *stores
-	leader   eventlog.Announcer
-	observer *raft.Observer
-	nudge    chan raft.Observation // one waits at most: each look sees everything
-	slots    chan struct{}         // of appends in flight
-	asking   chan struct{}         // likewise of questions whether this node leads
-	tallies  *tallies
-	applied  atomic.Pointer[[]Member] // the membership, as of the newest entry that changed it and was applied since Open
+	cfg          Config
+	raft         *raft.Raft
+	stores       *stores
+	leader       eventlog.Announcer
+	observer     *raft.Observer
+	stateChanged chan raft.Observation // wakes watchLeadership; one slot, so changes coalesce
+	appendSem    chan struct{}         // semaphore for in-flight appends
+	verifySem    chan struct{}         // semaphore for in-flight VerifyLeader calls
+	counters     *counters
+	applied      atomic.Pointer[[]Member] // membership from the last configuration entry applied since Open
 
-	ctx      context.Context // ends when Close begins
-	cancel   context.CancelFunc
-	followed chan struct{} // closed when follow has returned
-	ended    chan struct{} // closed when Raft has
-	once     sync.Once
+	ctx         context.Context // canceled when Close starts
+	cancel      context.CancelFunc
+	watcherDone chan struct{} // closed when watchLeadership returns
+	stopped     chan struct{} // closed after Raft has shut down
+	once        sync.Once
 
-	calls gate // of this Log
-	beats gate // of the leader, which the transport's goroutines answer
+	calls      gate // tracks in-flight method calls, so that Close can drain them
+	heartbeats gate // tracks heartbeats being handled on transport goroutines
 }
 
-// gate lets calls in until it is closed.
+// gate tracks in-flight operations and rejects new ones once closed, for graceful shutdown.
 type gate struct {
-	mu     sync.Mutex
-	closed bool
-	inside sync.WaitGroup
+	mu       sync.Mutex
+	closed   bool
+	inFlight sync.WaitGroup
 }
 
 func (g *gate) enter() bool {
@@ -67,29 +68,29 @@ func (g *gate) enter() bool {
 	if g.closed {
 		return false
 	}
-	g.inside.Add(1)
+	g.inFlight.Add(1)
 	return true
 }
 
-func (g *gate) leave() { g.inside.Done() }
+func (g *gate) leave() { g.inFlight.Done() }
 
-// close lets no more calls in, and closes left when the last one has left.
-func (g *gate) close() (left <-chan struct{}) {
+// close rejects new operations and returns a channel that is closed when the in-flight ones finish.
+func (g *gate) close() (drained <-chan struct{}) {
 	g.mu.Lock()
 	g.closed = true
 	g.mu.Unlock()
 	out := make(chan struct{})
 	go func() {
-		g.inside.Wait()
+		g.inFlight.Wait()
 		close(out)
 	}()
 	return out
 }
 
-// Open starts this node's part of the log. The state machine comes back with at least the newest
-// snapshot in it, and is fed from there on.
+// Open starts Raft on this node. It first restores the latest snapshot if the state machine is
+// behind it; Raft then applies the remaining entries in the background.
 func Open(cfg Config) (*Log, error) {
-	if err := cfg.fill(); err != nil {
+	if err := cfg.setDefaults(); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
 	st, err := openStores(&cfg)
@@ -97,8 +98,8 @@ func Open(cfg Config) (*Log, error) {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
 	l := &Log{
-		cfg: cfg, stores: st, nudge: make(chan raft.Observation, 1), slots: make(chan struct{}, maxInFlight),
-		asking: make(chan struct{}, maxVerifying), followed: make(chan struct{}), ended: make(chan struct{}), tallies: new(tallies),
+		cfg: cfg, stores: st, stateChanged: make(chan raft.Observation, 1), appendSem: make(chan struct{}, maxInFlight),
+		verifySem: make(chan struct{}, maxVerifying), watcherDone: make(chan struct{}), stopped: make(chan struct{}), counters: new(counters),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	if err := l.start(&cfg); err != nil {
@@ -115,19 +116,19 @@ func (l *Log) start(cfg *Config) error {
 	if err := l.stores.restore(cfg.StateMachine); err != nil {
 		return err
 	}
-	if err := l.stores.join(); err != nil { // the node may have been killed when it had just got a snapshot
+	if err := l.stores.reconcileLog(); err != nil { // the node may have crashed just after installing a snapshot
 		return err
 	}
-	state := machine{cfg.StateMachine, l.stores.guard, l.tallies, &l.applied, l.stores.snapshots.reached, l.stores.join}
-	transport := trimmed{quiet{gated{cfg.Transport, &l.beats}, cfg.Timeouts.Commit}, make(chan raft.RPC)}
+	state := fsm{cfg.StateMachine, l.stores.guard, l.counters, &l.applied, l.stores.snapshots.progress, l.stores.reconcileLog}
+	transport := trimTransport{dedupTransport{gatedTransport{cfg.Transport, &l.heartbeats}, cfg.Timeouts.Commit}, make(chan raft.RPC)}
 	r, err := raft.NewRaft(cfg.raft(), state, l.stores.log, l.stores.guard, l.stores.snapshots, transport)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
 	l.raft = r
-	go transport.pass(l.stores, l.ended)
-	l.observer = raft.NewObserver(l.nudge, false, func(o *raft.Observation) bool {
-		l.tallies.observe(o)
+	go transport.forward(l.stores, l.stopped)
+	l.observer = raft.NewObserver(l.stateChanged, false, func(o *raft.Observation) bool {
+		l.counters.observe(o)
 		switch o.Data.(type) {
 		case raft.LeaderObservation, raft.RaftState:
 			return true
@@ -135,11 +136,11 @@ func (l *Log) start(cfg *Config) error {
 		return false
 	})
 	r.RegisterObserver(l.observer)
-	go l.follow()
+	go l.watchLeadership()
 	if l.calls.enter() {
-		go l.shorten(cfg.Logger)
+		go l.snapshotOnSize(cfg.Logger)
 	}
-	if l.alone(cfg.ID) {
+	if l.isSoleVoter(cfg.ID) {
 		go l.Campaign()
 	}
 	return nil
@@ -151,9 +152,9 @@ func (l *Log) Append(ctx context.Context, entry []byte) (eventlog.Position, erro
 		return eventlog.Position{}, fmt.Errorf("append: entry of %d bytes", len(entry))
 	}
 	select {
-	case l.slots <- struct{}{}:
-		defer func() { <-l.slots }()
-	case <-ctx.Done(): // nothing was sent yet, which is what ErrNotLeader stands for
+	case l.appendSem <- struct{}{}:
+		defer func() { <-l.appendSem }()
+	case <-ctx.Done(): // nothing was appended, which ErrNotLeader guarantees to the caller
 		return eventlog.Position{}, fmt.Errorf("append: %w: %w", eventlog.ErrNotLeader, context.Cause(ctx))
 	case <-l.ctx.Done():
 		return eventlog.Position{}, fmt.Errorf("append: %w", eventlog.ErrClosed)
@@ -166,15 +167,15 @@ func (l *Log) Append(ctx context.Context, entry []byte) (eventlog.Position, erro
 	if err != nil {
 		return eventlog.Position{}, fmt.Errorf("append: %w", appendError(err))
 	}
-	a := f.Response().(applied)
+	a := f.Response().(applyResult)
 	if a.err != nil {
 		return a.position, fmt.Errorf("append: %w", a.err)
 	}
 	return a.position, nil
 }
 
-// appendError sorts Raft's errors by what they say about the entry. What is not known to be safe is
-// unknown.
+// appendError maps a Raft error to ErrNotLeader if the entry was certainly not appended. Every
+// other error except ErrClosed becomes ErrUnknown.
 func appendError(err error) error {
 	switch {
 	case errors.Is(err, eventlog.ErrClosed):
@@ -190,17 +191,17 @@ func appendError(err error) error {
 // VerifyLeader implements eventlog.Log.
 func (l *Log) VerifyLeader(ctx context.Context) error {
 	select {
-	case l.asking <- struct{}{}:
+	case l.verifySem <- struct{}{}:
 	case <-ctx.Done():
 		return fmt.Errorf("verify leader: %w", context.Cause(ctx))
 	case <-l.ctx.Done():
 		return fmt.Errorf("verify leader: %w", eventlog.ErrClosed)
 	}
 	err := l.await(ctx, func() raft.Future {
-		defer func() { <-l.asking }() // when Raft has answered, which may be after the caller has left
-		answer := l.raft.VerifyLeader()
-		_ = answer.Error() // await reads it again
-		return answer
+		defer func() { <-l.verifySem }() // hold the slot until Raft responds, even if the caller gave up
+		future := l.raft.VerifyLeader()
+		_ = future.Error() // only waits; await reports the error
+		return future
 	})
 	if err != nil {
 		return fmt.Errorf("verify leader: %w", leaderError(err))
@@ -226,7 +227,7 @@ func leaderError(err error) error {
 	return err
 }
 
-// await makes a call of Raft and waits for its end, or for the context's.
+// await runs a Raft operation and waits until its future completes or ctx is done.
 func (l *Log) await(ctx context.Context, call func() raft.Future) error {
 	if !l.calls.enter() {
 		return eventlog.ErrClosed
@@ -244,8 +245,8 @@ func (l *Log) await(ctx context.Context, call func() raft.Future) error {
 	}
 }
 
-// Close implements eventlog.Log. Calls that wait are given a short time to end by themselves: Raft
-// forgets to answer some of those that it holds when it is shut down.
+// Close implements eventlog.Log. It first gives in-flight calls up to drainTimeout to finish,
+// because hashicorp/raft leaves some futures unresolved at shutdown.
 func (l *Log) Close() error {
 	var err error
 	l.once.Do(func() {
@@ -255,12 +256,12 @@ func (l *Log) Close() error {
 		case <-drained:
 		case <-time.After(drainTimeout):
 		}
-		<-l.followed
+		<-l.watcherDone
 		l.raft.DeregisterObserver(l.observer)
-		ended := l.raft.Shutdown()
-		err = errors.Join(l.cfg.Transport.Close(), ended.Error()) // Raft waits for what it sends
-		close(l.ended)
-		<-l.beats.close()
+		shutdown := l.raft.Shutdown()
+		err = errors.Join(l.cfg.Transport.Close(), shutdown.Error()) // close the transport first: shutdown waits for outgoing RPCs
+		close(l.stopped)
+		<-l.heartbeats.close()
 		err = errors.Join(err, l.stores.close())
 		l.leader.Close()
 	})

@@ -6,20 +6,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// recentBytes is how much of its log a node keeps in memory.
-const recentBytes = 1 << 20
+// cacheBytes limits the total size of the log entries cached in memory.
+const cacheBytes = 1 << 20
 
-// recent is the log, with its newest entries in memory: there a leader finds what it sends, and a follower what it applies. Raft's own
-// cache counts entries, and one may be a thousand times as long as others.
-type recent struct {
+// logCache is a raft.LogStore that caches the newest entries, which the leader reads to replicate
+// and followers read to apply. It replaces raft.LogCache, which limits the entry count, because
+// entry sizes vary a thousandfold.
+type logCache struct {
 	*guard
 	mu      sync.RWMutex
-	entries []*raft.Log // one follows the other
+	entries []*raft.Log // contiguous, in index order
 	bytes   int
 }
 
 // GetLog implements raft.LogStore.
-func (r *recent) GetLog(index uint64, log *raft.Log) error {
+func (r *logCache) GetLog(index uint64, log *raft.Log) error {
 	if l := r.find(index); l != nil {
 		*log = *l
 		return nil
@@ -27,8 +28,8 @@ func (r *recent) GetLog(index uint64, log *raft.Log) error {
 	return r.guard.GetLog(index, log)
 }
 
-// find returns an entry, if it is in memory.
-func (r *recent) find(index uint64) *raft.Log {
+// find returns the cached entry at index, or nil on a cache miss.
+func (r *logCache) find(index uint64) *raft.Log {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	if len(r.entries) == 0 || index < r.entries[0].Index || index > r.entries[len(r.entries)-1].Index {
@@ -38,10 +39,10 @@ func (r *recent) find(index uint64) *raft.Log {
 }
 
 // StoreLog implements raft.LogStore.
-func (r *recent) StoreLog(log *raft.Log) error { return r.StoreLogs([]*raft.Log{log}) }
+func (r *logCache) StoreLog(log *raft.Log) error { return r.StoreLogs([]*raft.Log{log}) }
 
 // StoreLogs implements raft.LogStore.
-func (r *recent) StoreLogs(logs []*raft.Log) error {
+func (r *logCache) StoreLogs(logs []*raft.Log) error {
 	if err := r.guard.StoreLogs(logs); err != nil {
 		return err
 	}
@@ -49,30 +50,31 @@ func (r *recent) StoreLogs(logs []*raft.Log) error {
 	defer r.mu.Unlock()
 	for _, l := range logs {
 		if n := len(r.entries); n > 0 && l.Index != r.entries[n-1].Index+1 {
-			r.forget(n)
+			r.evict(n)
 		}
 		r.entries = append(r.entries, l)
 		r.bytes += len(l.Data)
-		for r.bytes > recentBytes {
-			r.forget(1)
+		for r.bytes > cacheBytes {
+			r.evict(1)
 		}
 	}
 	return nil
 }
 
-// DeleteRange implements raft.LogStore. Reads go on while the disk works.
-func (r *recent) DeleteRange(first, last uint64) error {
+// DeleteRange implements raft.LogStore. It releases the cache lock before the disk write, so that
+// reads are not blocked.
+func (r *logCache) DeleteRange(first, last uint64) error {
 	r.mu.Lock()
-	r.forget(len(r.entries))
+	r.evict(len(r.entries))
 	r.mu.Unlock()
 	return r.guard.DeleteRange(first, last)
 }
 
-// forget drops the first n entries.
-func (r *recent) forget(n int) {
+// evict removes the n oldest entries from the cache. The caller must hold r.mu.
+func (r *logCache) evict(n int) {
 	for i, l := range r.entries[:n] {
 		r.bytes -= len(l.Data)
-		r.entries[i] = nil // the array stays for a while
+		r.entries[i] = nil // do not pin the entry through the backing array
 	}
 	r.entries = r.entries[n:]
 }

@@ -9,21 +9,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestRecent: whatever is appended, cut off at either end and written anew, the log has what its store has, and keeps few bytes of it.
-func TestRecent(t *testing.T) {
+// TestLogCache applies random appends and truncations and checks that the cache matches the
+// underlying store and stays within its size limit.
+func TestLogCache(t *testing.T) {
 	store, r := raft.NewInmemStore(), rand.New(rand.NewPCG(1, 2))
-	log := &recent{guard: &guard{logs: store, stable: store, fatal: func(err error) { t.Fatal(err) }, long: make(chan struct{})}}
+	log := &logCache{guard: &guard{logs: store, stable: store, fatal: func(err error) { t.Fatal(err) }, needSnapshot: make(chan struct{})}}
 	var first, last uint64 = 1, 0
 	for range 300 {
 		switch r.IntN(12) {
-		case 0: // a snapshot
+		case 0: // compact a prefix, as after a snapshot
 			if to := first + r.Uint64N(last-first+2); to > first && to <= last {
 				if err := log.DeleteRange(first, to-1); err != nil {
 					t.Fatal(err)
 				}
 				first = to
 			}
-		case 1: // another leader's entries
+		case 1: // truncate a suffix that conflicts with a new leader
 			if from := first + r.Uint64N(last-first+2); from > first && from <= last {
 				if err := log.DeleteRange(from, last); err != nil {
 					t.Fatal(err)
@@ -36,7 +37,7 @@ func TestRecent(t *testing.T) {
 				last++
 				size := r.IntN(1 << r.IntN(19))
 				if r.IntN(40) == 0 {
-					size += recentBytes
+					size += cacheBytes
 				}
 				entries = append(entries, &raft.Log{Index: last, Term: r.Uint64(), Data: make([]byte, size)})
 			}
@@ -48,8 +49,8 @@ func TestRecent(t *testing.T) {
 		for _, l := range log.entries {
 			kept += len(l.Data)
 		}
-		if kept != log.bytes || kept > recentBytes {
-			t.Fatalf("%d bytes are in memory, %d are counted; %d may be there", kept, log.bytes, recentBytes)
+		if kept != log.bytes || kept > cacheBytes {
+			t.Fatalf("%d bytes are in memory, %d are counted; %d may be there", kept, log.bytes, cacheBytes)
 		}
 		for i := max(last, 5) - 5; i <= last+1; i++ {
 			var got, want raft.Log
@@ -66,14 +67,15 @@ func TestRecent(t *testing.T) {
 	}
 }
 
-// TestReadsGoOnWhileTheDiskWorks: a leader sends heartbeats and entries while its own disk is slow.
-func TestReadsGoOnWhileTheDiskWorks(t *testing.T) {
+// TestCacheReadsDoNotBlockOnDisk checks that the cache is unlocked during disk writes, so that a
+// leader with a slow disk can keep replicating.
+func TestCacheReadsDoNotBlockOnDisk(t *testing.T) {
 	store, writes := raft.NewInmemStore(), 0
-	log := &recent{guard: &guard{logs: store, stable: store, fatal: func(err error) { t.Fatal(err) }, long: make(chan struct{})}}
-	log.onWrite = func(doing string) {
+	log := &logCache{guard: &guard{logs: store, stable: store, fatal: func(err error) { t.Fatal(err) }, needSnapshot: make(chan struct{})}}
+	log.onWrite = func(op string) {
 		writes++
 		if !log.mu.TryRLock() {
-			t.Fatalf("%s: a read would wait for the disk", doing)
+			t.Fatalf("%s: a read would wait for the disk", op)
 		}
 		log.mu.RUnlock()
 	}

@@ -6,15 +6,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Where a follower's log joins its snapshot, hashicorp/raft 1.7 departs from the Raft paper (appendEntries and installSnapshot in its
-// raft.go). This file makes up for that.
+// This file works around hashicorp/raft 1.7, which deviates from the Raft paper where a follower's
+// log meets its snapshot. See appendEntries and installSnapshot in the library's raft.go.
 
-// join makes the log fit the newest snapshot: unless the log has the snapshot's last entry, what it has up to there goes. It would leave
-// a gap, which a start takes for damage, or be sent to others although it never counted.
+// reconcileLog makes the log consistent with the latest snapshot. Unless the log contains the
+// snapshot's last entry, all entries up to that index are deleted. Otherwise they would leave a
+// gap, which startup treats as corruption, or be replicated later although they never committed.
 //
-// Later entries stay until the leader replaces them. Raft would remove them from a raft.MonotonicLogStore, go on believing that it has
-// them, and refuse all that the leader sends.
-func (s *stores) join() error {
+// Later entries stay until the leader overwrites them. Declaring a raft.MonotonicLogStore is no
+// alternative: Raft would delete those entries, still believe it had them, and reject every
+// AppendEntries.
+func (s *stores) reconcileLog() error {
 	list, err1 := s.snapshots.List()
 	first, err2 := s.log.FirstIndex()
 	last, err3 := s.log.LastIndex()
@@ -22,7 +24,7 @@ func (s *stores) join() error {
 		return err
 	}
 	newest := list[0]
-	s.settled.Store(newest.Index)
+	s.snapshotIndex.Store(newest.Index)
 	if last == 0 || first > newest.Index {
 		return nil
 	}
@@ -35,43 +37,47 @@ func (s *stores) join() error {
 	return s.log.DeleteRange(first, min(last, newest.Index))
 }
 
-// trimmed is a transport that brings Raft no entries that its snapshot holds.
-type trimmed struct {
+// trimTransport removes entries already covered by the local snapshot from incoming AppendEntries
+// RPCs.
+type trimTransport struct {
 	Transport
 	rpcs chan raft.RPC
 }
 
 // Consumer implements raft.Transport.
-func (t trimmed) Consumer() <-chan raft.RPC { return t.rpcs }
+func (t trimTransport) Consumer() <-chan raft.RPC { return t.rpcs }
 
-// pass brings Raft the messages until ended is closed.
-func (t trimmed) pass(s *stores, ended <-chan struct{}) {
+// forward passes incoming RPCs to Raft, trimming each AppendEntries, until stopped is closed.
+func (t trimTransport) forward(s *stores, stopped <-chan struct{}) {
 	from := t.Transport.Consumer()
 	for {
 		select {
 		case rpc := <-from:
 			if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
-				rpc.Command = trim(*a, s.settled.Load())
+				rpc.Command = trim(*a, s.snapshotIndex.Load())
 			}
 			select {
 			case t.rpcs <- rpc:
-			case <-ended:
+			case <-stopped:
 				return
 			}
-		case <-ended:
+		case <-stopped:
 			return
 		}
 	}
 }
 
-// trim leaves out of a message what is settled: every leader has the same there. Raft would look for the entry before the message in the
-// log alone. So a follower that is sent the first entries behind its snapshot twice would refuse them, and get a snapshot again and again.
-func trim(a raft.AppendEntriesRequest, settled uint64) *raft.AppendEntriesRequest {
-	// Raft would count its whole log as committed up to there, also entries that it has not compared with the leader's yet.
+// trim removes the entries up to snapshotIndex from an AppendEntries request. They are committed,
+// so they match on every leader. hashicorp/raft looks for PrevLogEntry only in the log, so a
+// follower that received the first entries after its snapshot twice would reject them and be sent
+// snapshots forever.
+func trim(a raft.AppendEntriesRequest, snapshotIndex uint64) *raft.AppendEntriesRequest {
+	// Cap the commit index at the last entry of this request, as the Raft paper requires. The
+	// library would also commit local entries that it has not yet matched with the leader's.
 	a.LeaderCommitIndex = min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))
-	if a.PrevLogEntry <= settled {
-		a.Entries = a.Entries[min(settled-a.PrevLogEntry, uint64(len(a.Entries))):]
-		a.PrevLogEntry, a.PrevLogTerm = 0, 0 // there is nothing to compare
+	if a.PrevLogEntry <= snapshotIndex {
+		a.Entries = a.Entries[min(snapshotIndex-a.PrevLogEntry, uint64(len(a.Entries))):]
+		a.PrevLogEntry, a.PrevLogTerm = 0, 0 // skip the log-matching check
 	}
 	return &a
 }

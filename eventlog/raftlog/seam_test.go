@@ -16,26 +16,28 @@ import (
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
 
-// TestEntriesBehindASnapshot: a follower takes what comes behind a snapshot, whatever its log held before, and however often the leader
-// sends it. Else a Region that needs this follower for its majority never writes again.
-func TestEntriesBehindASnapshot(t *testing.T) {
-	for name, before := range map[string]func(*leaders){
-		"the first entries come twice": func(l *leaders) { l.snapshot(); l.entries(3, 5, 3, 8, 5) },
-		"the snapshot comes again":     func(l *leaders) { l.snapshot(); l.entries(3, 5, 3, 8, 5); l.snapshot() },
-		"an old log is longer":         func(l *leaders) { l.entries(2, 0, 0, 12, 0); l.snapshot() },
-		"an old log is as long":        func(l *leaders) { l.entries(2, 0, 0, 5, 0); l.snapshot() },
-		"an old log is not committed":  func(l *leaders) { l.entries(2, 0, 0, 12, 0); l.snapshot(); l.entries(3, 5, 3, 5, 8) },
+// TestAppendAfterSnapshot checks that a follower accepts the entries after its snapshot, regardless
+// of its previous log and of retransmissions. Otherwise a Region that needs this follower for a
+// quorum could never commit again.
+func TestAppendAfterSnapshot(t *testing.T) {
+	for name, before := range map[string]func(*fakeLeader){
+		"the first entries come twice": func(l *fakeLeader) { l.snapshot(); l.entries(3, 5, 3, 8, 5) },
+		"the snapshot comes again":     func(l *fakeLeader) { l.snapshot(); l.entries(3, 5, 3, 8, 5); l.snapshot() },
+		"an old log is longer":         func(l *fakeLeader) { l.entries(2, 0, 0, 12, 0); l.snapshot() },
+		"an old log is as long":        func(l *fakeLeader) { l.entries(2, 0, 0, 5, 0); l.snapshot() },
+		"an old log is not committed":  func(l *fakeLeader) { l.entries(2, 0, 0, 12, 0); l.snapshot(); l.entries(3, 5, 3, 5, 8) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l := newLeaders(t)
+				l := newFakeLeader(t)
 				before(l)
 				l.entries(3, 5, 3, 8, 8)
 				synctest.Wait()
 				if at := l.state.Applied(); at.Index != 8 || at.Term != 3 || at.Seq != 3 {
 					t.Errorf("the follower is at %+v", at)
 				}
-				if first, err := l.disk.FirstIndex(); err != nil || first != 6 { // as a leader it would send what never counted
+				// As leader, it would replicate any stale entries left before index 6.
+				if first, err := l.disk.FirstIndex(); err != nil || first != 6 {
 					t.Errorf("its log begins at entry %d: %v", first, err)
 				}
 			})
@@ -43,21 +45,21 @@ func TestEntriesBehindASnapshot(t *testing.T) {
 	}
 }
 
-// leaders plays those of one follower.
-type leaders struct {
+// fakeLeader sends hand-built Raft RPCs to one real follower.
+type fakeLeader struct {
 	t      *testing.T
 	from   raft.Transport
 	to     raft.ServerAddress
 	header raft.RPCHeader
-	state  *keystore.Store // of the follower
-	disk   *logtest.Disk   // likewise
+	state  *keystore.Store // the follower's state machine
+	disk   *logtest.Disk   // the follower's log store
 }
 
-func newLeaders(t *testing.T) *leaders {
+func newFakeLeader(t *testing.T) *fakeLeader {
 	network := memnet.New()
 	leader, _ := transport(t, network)
 	follower, _ := transport(t, network)
-	l := &leaders{t: t, from: leader, to: follower.LocalAddr(), state: memoryState(t)}
+	l := &fakeLeader{t: t, from: leader, to: follower.LocalAddr(), state: memoryState(t)}
 	l.header = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("n1"), Addr: []byte(leader.LocalAddr())}
 	files := vfs.NewMem()
 	disk, err1 := logtest.OpenDisk(files, "raft", true)
@@ -78,21 +80,22 @@ func newLeaders(t *testing.T) *leaders {
 	return l
 }
 
-// entries sends those of a term behind an entry, up to the last one.
-func (l *leaders) entries(term, behind, behindTerm, last, committed uint64) {
+// entries sends an AppendEntries RPC with the entries from prevIndex+1 to last, and expects
+// success.
+func (l *fakeLeader) entries(term, prevIndex, prevTerm, last, committed uint64) {
 	l.t.Helper()
-	ask := &raft.AppendEntriesRequest{RPCHeader: l.header, Term: term, PrevLogEntry: behind, PrevLogTerm: behindTerm, LeaderCommitIndex: committed}
-	for i := behind + 1; i <= last; i++ {
-		ask.Entries = append(ask.Entries, &raft.Log{Index: i, Term: term, Data: logtest.AddTo(term, "a")})
+	req := &raft.AppendEntriesRequest{RPCHeader: l.header, Term: term, PrevLogEntry: prevIndex, PrevLogTerm: prevTerm, LeaderCommitIndex: committed}
+	for i := prevIndex + 1; i <= last; i++ {
+		req.Entries = append(req.Entries, &raft.Log{Index: i, Term: term, Data: logtest.AddTo(term, "a")})
 	}
-	var answer raft.AppendEntriesResponse
-	if err := l.from.AppendEntries("n2", l.to, ask, &answer); err != nil || !answer.Success {
-		l.t.Errorf("the entries behind %d were refused: %v", behind, err)
+	var resp raft.AppendEntriesResponse
+	if err := l.from.AppendEntries("n2", l.to, req, &resp); err != nil || !resp.Success {
+		l.t.Errorf("the entries behind %d were refused: %v", prevIndex, err)
 	}
 }
 
-// snapshot sends a state without records, up to entry 5 of term 3.
-func (l *leaders) snapshot() {
+// snapshot installs an empty snapshot at index 5, term 3 on the follower.
+func (l *fakeLeader) snapshot() {
 	l.t.Helper()
 	state := memoryState(l.t)
 	state.Apply([]eventlog.Entry{{Index: 5, Term: 3}})
@@ -103,14 +106,14 @@ func (l *leaders) snapshot() {
 	defer frozen.Release()
 	var body bytes.Buffer
 	size, err := frozen.WriteTo(&body)
-	var answer raft.InstallSnapshotResponse
+	var resp raft.InstallSnapshotResponse
 	if err == nil {
 		err = l.from.InstallSnapshot("n2", l.to, &raft.InstallSnapshotRequest{
 			RPCHeader: l.header, SnapshotVersion: 1, Term: 3, LastLogIndex: 5, LastLogTerm: 3, Size: size,
 			Configuration: raft.EncodeConfiguration(raft.Configuration{}),
-		}, &answer, &body)
+		}, &resp, &body)
 	}
-	if err != nil || !answer.Success {
+	if err != nil || !resp.Success {
 		l.t.Errorf("the snapshot was refused: %v", err)
 	}
 }

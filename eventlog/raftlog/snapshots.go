@@ -12,19 +12,20 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 )
 
-// shorten makes a snapshot whenever much was written. Raft counts entries, which may be a thousand times as long as others, and a start
-// reads all that came after the newest snapshot.
-func (l *Log) shorten(log *slog.Logger) {
+// snapshotOnSize takes a snapshot after every snapshotBytes of log data. Raft's own threshold
+// counts entries, whose sizes vary a thousandfold, and startup must read everything after the last
+// snapshot.
+func (l *Log) snapshotOnSize(log *slog.Logger) {
 	defer l.calls.leave()
 	for {
 		select {
-		case <-l.stores.guard.long:
+		case <-l.stores.guard.needSnapshot:
 		case <-l.ctx.Done():
 			return
 		}
 		wrote := l.stores.guard.bytes.Load()
-		if !l.stores.snapshots.reached.any() {
-			continue // Raft has nothing to make one of yet
+		if !l.stores.snapshots.progress.started() {
+			continue // Raft cannot snapshot before it has applied an entry
 		}
 		if err := l.Snapshot(l.ctx); err == nil {
 			l.stores.guard.bytes.Add(-wrote)
@@ -34,34 +35,33 @@ func (l *Log) shorten(log *slog.Logger) {
 	}
 }
 
-// errUnfit is the error of a snapshot that the state machine would not take.
-var errUnfit = errors.New("snapshot is not fit to be kept")
+// errInvalidSnapshot reports a snapshot that failed the state machine's validation.
+var errInvalidSnapshot = errors.New("snapshot is not fit to be kept")
 
-// checked is a snapshot store that makes nothing visible that the state machine would not take.
-// Raft makes a received snapshot visible before it restores it; a damaged one would then count as
-// this node's newest at the next start. A disk that fails under a snapshot ends the process like one
-// that fails under the log.
-type checked struct {
+// snapshotStore is a raft.SnapshotStore that commits a snapshot only after the state machine has
+// validated it. Raft commits a received snapshot before restoring it, so a corrupt one would
+// otherwise be loaded at the next startup. Disk errors are fatal, as they are for the log.
+type snapshotStore struct {
 	raft.SnapshotStore
-	sm      eventlog.StateMachine
-	guard   *guard
-	reached *reached
-	// Create holds name for a millisecond when it makes a snapshot. Raft names one by its term, its index and the
-	// millisecond (snapshotName in its file_snapshot.go), and two of one name would end the node.
-	name chan struct{}
+	sm       eventlog.StateMachine
+	guard    *guard
+	progress *applyProgress
+	// nameLock is held for a millisecond after each Create. Raft names a snapshot by term, index
+	// and millisecond (snapshotName in file_snapshot.go), and a name collision would be fatal.
+	nameLock chan struct{}
 }
 
 // Create implements raft.SnapshotStore.
-func (c checked) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
-	c.name <- struct{}{}
-	defer time.AfterFunc(time.Millisecond, func() { <-c.name })
+func (store snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+	store.nameLock <- struct{}{}
+	defer time.AfterFunc(time.Millisecond, func() { <-store.nameLock })
 	var sink raft.SnapshotSink
-	err := c.guard.writing("make snapshot", func() (err error) {
-		sink, err = c.SnapshotStore.Create(version, index, term, conf, confIndex, trans)
+	err := store.guard.write("make snapshot", func() (err error) {
+		sink, err = store.SnapshotStore.Create(version, index, term, conf, confIndex, trans)
 		if err != nil {
 			return err
 		}
-		head, err := headOf(&raft.SnapshotMeta{Version: version, Index: index, Term: term, Configuration: conf, ConfigurationIndex: confIndex})
+		head, err := encodeHeader(&raft.SnapshotMeta{Version: version, Index: index, Term: term, Configuration: conf, ConfigurationIndex: confIndex})
 		if err == nil {
 			_, err = sink.Write(head)
 		}
@@ -71,46 +71,47 @@ func (c checked) Create(version raft.SnapshotVersion, index, term uint64, conf r
 		return nil, err
 	}
 	r, w := io.Pipe()
-	s := &checkedSink{SnapshotSink: sink, guard: c.guard, pipe: w, verdict: make(chan error, 1)}
+	s := &validatingSink{SnapshotSink: sink, guard: store.guard, pipe: w, checkResult: make(chan error, 1)}
 	go func() {
-		err := c.sm.Check(r)
+		err := store.sm.Check(r)
 		if err == nil {
-			err = r.Close() // never fails; further writes do
+			err = r.Close() // always nil; makes further writes to the pipe fail
 		} else {
 			r.CloseWithError(err)
 		}
-		s.verdict <- err
+		s.checkResult <- err
 	}()
 	return s, nil
 }
 
-// checkedSink shows the state machine what is written, while it is written.
-type checkedSink struct {
+// validatingSink tees a snapshot to the state machine's Check while writing it to disk.
+type validatingSink struct {
 	raft.SnapshotSink
-	guard   *guard
-	pipe    *io.PipeWriter
-	verdict chan error
-	closed  bool
+	guard       *guard
+	pipe        *io.PipeWriter
+	checkResult chan error
+	closed      bool
 }
 
 // Write implements io.Writer.
-func (s *checkedSink) Write(b []byte) (n int, err error) {
+func (s *validatingSink) Write(b []byte) (n int, err error) {
 	if _, err := s.pipe.Write(b); err != nil {
 		return 0, err
 	}
-	err = s.guard.writing("write snapshot", func() (err error) {
+	err = s.guard.write("write snapshot", func() (err error) {
 		n, err = s.SnapshotSink.Write(b)
 		return err
 	})
 	return n, err
 }
 
-// mark makes a snapshot of what stands for this node's own state. No state machine takes it from another node.
-func (s *checkedSink) mark(b []byte) error {
+// writeMarker stores a snapshot marker, a small reference to the node's on-disk state. It bypasses
+// validation, because Check rejects markers so that none is accepted from another node.
+func (s *validatingSink) writeMarker(b []byte) error {
 	s.closed = true
-	s.pipe.CloseWithError(errUnfit)
-	<-s.verdict
-	return s.guard.writing("write snapshot", func() error {
+	s.pipe.CloseWithError(errInvalidSnapshot)
+	<-s.checkResult
+	return s.guard.write("write snapshot", func() error {
 		if _, err := s.SnapshotSink.Write(b); err != nil {
 			return errors.Join(err, s.SnapshotSink.Cancel())
 		}
@@ -118,26 +119,27 @@ func (s *checkedSink) mark(b []byte) error {
 	})
 }
 
-// Close implements io.Closer. Raft calls it again after a Persist that called it.
-func (s *checkedSink) Close() error {
+// Close commits the snapshot if it passed validation. It is idempotent, because both Persist and
+// Raft call it.
+func (s *validatingSink) Close() error {
 	if s.closed {
 		return nil
 	}
 	s.closed = true
 	s.pipe.Close()
-	if err := <-s.verdict; err != nil {
-		return errors.Join(fmt.Errorf("%w: %w", errUnfit, err), s.SnapshotSink.Cancel())
+	if err := <-s.checkResult; err != nil {
+		return errors.Join(fmt.Errorf("%w: %w", errInvalidSnapshot, err), s.SnapshotSink.Cancel())
 	}
-	return s.guard.writing("write snapshot", s.SnapshotSink.Close)
+	return s.guard.write("write snapshot", s.SnapshotSink.Close)
 }
 
 // Cancel implements raft.SnapshotSink.
-func (s *checkedSink) Cancel() error {
+func (s *validatingSink) Cancel() error {
 	if s.closed {
 		return nil
 	}
 	s.closed = true
 	s.pipe.CloseWithError(errors.New("snapshot was given up"))
-	<-s.verdict
+	<-s.checkResult
 	return s.SnapshotSink.Cancel()
 }

@@ -21,8 +21,8 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
-// lead waits until a server leads alone or with its group.
-func lead(t *testing.T, s *server) {
+// waitLeader waits until s is the Raft leader.
+func waitLeader(t *testing.T, s *server) {
 	t.Helper()
 	for range 1000 {
 		if s.log.Leadership().Leader {
@@ -42,17 +42,18 @@ func appendTo(t *testing.T, s *server, n int) {
 	}
 }
 
-func stopped(t *testing.T, s *server) {
+func mustStop(t *testing.T, s *server) {
 	t.Helper()
 	if err := s.stop(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestStart: which folders a node starts on, and which it takes for a lost disk.
+// TestStart checks which on-disk states a node can start from, and the error for each of the
+// others.
 func TestStart(t *testing.T) {
 	alone := options{bootstrap: members(1)}
-	spoil := func(path string) func(fs *vfs.MemFS) {
+	corrupt := func(path string) func(fs *vfs.MemFS) {
 		return func(fs *vfs.MemFS) {
 			if err := fs.RemoveAll(path); err != nil {
 				t.Fatal(err)
@@ -69,46 +70,46 @@ func TestStart(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		what  string
-		first bool // the node has run before, and has 20 records and a snapshot after 10
-		spoil func(fs *vfs.MemFS)
-		again options
-		as    string // its name when it comes back; empty: n1
-		count uint64 // with which it leads again
-		err   error
-		says  string
+		name     string
+		first    bool // the node has run before: 20 records, with a snapshot after 10
+		corrupt  func(fs *vfs.MemFS)
+		again    options
+		as       string // server ID on restart; default n1
+		count    uint64 // expected counter value after the restart
+		err      error
+		wantText string
 	}{
-		{what: "new region", again: alone},
-		{what: "empty log, nothing to bootstrap", err: raftlog.ErrLostDisk, says: "it is empty"},
-		{what: "restart", first: true, count: 20},
-		{what: "restart of the node that was to bootstrap", first: true, again: alone, count: 20},
-		{what: "state is lost", first: true, spoil: spoil("state"), says: "the state is gone that this node had at record 10"},
-		{what: "log is lost", first: true, spoil: spoil("raft"), err: raftlog.ErrLostDisk, says: "it has no mark"},
+		{name: "new region", again: alone},
+		{name: "empty log, nothing to bootstrap", err: raftlog.ErrLostDisk, wantText: "it is empty"},
+		{name: "restart", first: true, count: 20},
+		{name: "restart of the node that was to bootstrap", first: true, again: alone, count: 20},
+		{name: "state is lost", first: true, corrupt: corrupt("state"), wantText: "the state is gone that this node had at record 10"},
+		{name: "log is lost", first: true, corrupt: corrupt("raft"), err: raftlog.ErrLostDisk, wantText: "it has no mark"},
 		{
-			what: "log and snapshots are lost", first: true, again: alone, err: raftlog.ErrLostDisk, says: "the state is at entry",
-			spoil: func(fs *vfs.MemFS) { spoil("raft")(fs); spoil("snapshots")(fs) },
+			name: "log and snapshots are lost", first: true, again: alone, err: raftlog.ErrLostDisk, wantText: "the state is at entry",
+			corrupt: func(fs *vfs.MemFS) { corrupt("raft")(fs); corrupt("snapshots")(fs) },
 		},
-		{what: "snapshots are lost", first: true, spoil: spoil("snapshots"), err: raftlog.ErrLostDisk, says: "it begins at"},
+		{name: "snapshots are lost", first: true, corrupt: corrupt("snapshots"), err: raftlog.ErrLostDisk, wantText: "it begins at"},
 		{
-			what: "the log's end is lost", first: true, err: raftlog.ErrLostDisk, says: "the state is at",
-			spoil: func(fs *vfs.MemFS) {
+			name: "the log's end is lost", first: true, err: raftlog.ErrLostDisk, wantText: "the state is at",
+			corrupt: func(fs *vfs.MemFS) {
 				disk(fs, func(d *logtest.Disk) error { return d.DeleteRange(18, 1000) })
 			},
 		},
 		{
-			what: "newer format", first: true, says: "the log has format 3, this program reads up to 2: written by a newer version",
-			spoil: func(fs *vfs.MemFS) {
+			name: "newer format", first: true, wantText: "the log has format 3, this program reads up to 2: written by a newer version",
+			corrupt: func(fs *vfs.MemFS) {
 				disk(fs, func(d *logtest.Disk) error { return d.SetUint64([]byte("meridian/format"), 3) })
 			},
 		},
-		{what: "another server's log", first: true, as: "n2", says: "log belongs to server n1, not to n2"},
-		{what: "a log of format 1", first: true, spoil: func(fs *vfs.MemFS) { disk(fs, unframe) }, count: 20},
+		{name: "another server's log", first: true, as: "n2", wantText: "log belongs to server n1, not to n2"},
+		{name: "a log of format 1", first: true, corrupt: func(fs *vfs.MemFS) { disk(fs, downgradeToFormat1) }, count: 20},
 		{
-			what: "a log of format 1 that was half brought to this one", first: true, count: 20,
-			spoil: func(fs *vfs.MemFS) {
+			name: "a log of format 1 that was half brought to this one", first: true, count: 20,
+			corrupt: func(fs *vfs.MemFS) {
 				disk(fs, func(d *logtest.Disk) error {
 					whole := new(raft.Log)
-					if err := errors.Join(d.GetLog(16, whole), unframe(d)); err != nil {
+					if err := errors.Join(d.GetLog(16, whole), downgradeToFormat1(d)); err != nil {
 						return err
 					}
 					return d.StoreLog(whole)
@@ -116,8 +117,8 @@ func TestStart(t *testing.T) {
 			},
 		},
 		{
-			what: "a bit of an entry flipped", first: true, says: "read entry 16: its checksum is wrong",
-			spoil: func(fs *vfs.MemFS) {
+			name: "a bit of an entry flipped", first: true, wantText: "read entry 16: its checksum is wrong",
+			corrupt: func(fs *vfs.MemFS) {
 				disk(fs, func(d *logtest.Disk) error {
 					l := new(raft.Log)
 					err := d.GetLog(16, l)
@@ -127,8 +128,8 @@ func TestStart(t *testing.T) {
 			},
 		},
 		{
-			what: "an entry in the place of another", first: true, says: "read entry 16: its checksum is wrong",
-			spoil: func(fs *vfs.MemFS) {
+			name: "an entry in the place of another", first: true, wantText: "read entry 16: its checksum is wrong",
+			corrupt: func(fs *vfs.MemFS) {
 				disk(fs, func(d *logtest.Disk) error {
 					l := new(raft.Log)
 					err := d.GetLog(15, l)
@@ -138,8 +139,8 @@ func TestStart(t *testing.T) {
 			},
 		},
 		{
-			what: "a bit of the vote flipped", first: true, says: "read LastVoteTerm: its checksum is wrong",
-			spoil: func(fs *vfs.MemFS) {
+			name: "a bit of the vote flipped", first: true, wantText: "read LastVoteTerm: its checksum is wrong",
+			corrupt: func(fs *vfs.MemFS) {
 				disk(fs, func(d *logtest.Disk) error {
 					v, err := d.Get([]byte("LastVoteTerm"))
 					v[7] ^= 1
@@ -148,10 +149,10 @@ func TestStart(t *testing.T) {
 			},
 		},
 		{
-			what: "snapshot is damaged, state is lost", first: true, says: "snapshot's",
-			spoil: func(fs *vfs.MemFS) {
-				spoil("state")(fs)
-				cutSnapshot(t, fs)
+			name: "snapshot is damaged, state is lost", first: true, wantText: "snapshot's",
+			corrupt: func(fs *vfs.MemFS) {
+				corrupt("state")(fs)
+				truncateSnapshot(t, fs)
 			},
 		},
 	} {
@@ -162,41 +163,42 @@ func TestStart(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				lead(t, s)
+				waitLeader(t, s)
 				appendTo(t, s, 10)
 				if err := s.log.Snapshot(t.Context()); err != nil {
 					t.Fatal(err)
 				}
 				appendTo(t, s, 10)
-				stopped(t, s)
+				mustStop(t, s)
 			}
-			if c.spoil != nil {
-				c.spoil(fs)
+			if c.corrupt != nil {
+				c.corrupt(fs)
 			}
 			s, err := start(logtest.NewNetwork(nil), cmp.Or(c.as, "n1"), fs, c.again)
-			if c.err != nil || c.says != "" {
+			if c.err != nil || c.wantText != "" {
 				if err == nil {
-					stopped(t, s)
+					mustStop(t, s)
 				}
-				if err == nil || c.err != nil && !errors.Is(err, c.err) || !strings.Contains(err.Error(), c.says) {
-					t.Errorf("%s: %v", c.what, err)
+				if err == nil || c.err != nil && !errors.Is(err, c.err) || !strings.Contains(err.Error(), c.wantText) {
+					t.Errorf("%s: %v", c.name, err)
 				}
 				return
 			}
 			if err != nil {
-				t.Fatalf("%s: %v", c.what, err)
+				t.Fatalf("%s: %v", c.name, err)
 			}
-			lead(t, s)
+			waitLeader(t, s)
 			if got := logtest.Count(s.state, "a"); got != c.count {
-				t.Errorf("%s: counted %d, want %d", c.what, got, c.count)
+				t.Errorf("%s: counted %d, want %d", c.name, got, c.count)
 			}
-			stopped(t, s)
+			mustStop(t, s)
 		})
 	}
 }
 
-// unframe makes a log one of format 1: the checksum is the last four bytes of everything.
-func unframe(d *logtest.Disk) error {
+// downgradeToFormat1 converts a log to format 1 by removing the 4-byte checksum from each entry and
+// value.
+func downgradeToFormat1(d *logtest.Disk) error {
 	first, err1 := d.FirstIndex()
 	last, err2 := d.LastIndex()
 	err := errors.Join(err1, err2)
@@ -217,8 +219,8 @@ func unframe(d *logtest.Disk) error {
 	return errors.Join(err, d.SetUint64([]byte("meridian/format"), 1))
 }
 
-// cutSnapshot shortens the only snapshot.
-func cutSnapshot(t *testing.T, fs *vfs.MemFS) {
+// truncateSnapshot removes the last bytes of the node's only snapshot.
+func truncateSnapshot(t *testing.T, fs *vfs.MemFS) {
 	t.Helper()
 	store, err := logtest.OpenSnapshots(fs, "snapshots")
 	if err != nil {
@@ -248,8 +250,9 @@ func cutSnapshot(t *testing.T, fs *vfs.MemFS) {
 	}
 }
 
-// caughtUp is a group of which the third node was away for so long that its leader had to send it the state.
-func caughtUp(t *testing.T) (c *cluster, leader, away *server, before vfs.FS) {
+// catchUpBySnapshot returns a cluster whose third node was partitioned for long enough to need an
+// InstallSnapshot. It also returns a copy of that node's disk from before the partition healed.
+func catchUpBySnapshot(t *testing.T) (c *cluster, leader, lagging *server, before vfs.FS) {
 	t.Helper()
 	c = newCluster(t, options{snapshots: raftlog.Snapshots{Threshold: 10, Trailing: 2, Interval: time.Second}})
 	c.Isolate(2)
@@ -265,19 +268,19 @@ func caughtUp(t *testing.T) (c *cluster, leader, away *server, before vfs.FS) {
 	}
 	appendTo(t, l, 100)
 	time.Sleep(5 * time.Second)
-	appendTo(t, l, 5) // after the leader's last snapshot: it sends its state as it is now
-	away = c.servers[2]
-	before = away.fs.CrashClone(vfs.CrashCloneCfg{})
+	appendTo(t, l, 5) // the leader must send its live state, which is newer than its last snapshot
+	lagging = c.servers[2]
+	before = lagging.fs.CrashClone(vfs.CrashCloneCfg{})
 	c.Heal()
-	same(away, l)
-	if got := snapshotsOf(t, away.fs); got == 0 {
+	waitConverged(lagging, l)
+	if got := snapshotsOf(t, lagging.fs); got == 0 {
 		t.Fatal("it caught up without a snapshot: this test shows nothing")
 	}
-	return c, l, away, before
+	return c, l, lagging, before
 }
 
-// same waits until two nodes have the same state, or for long.
-func same(a, b *server) {
+// waitConverged waits up to ten seconds for a and b to reach the same state.
+func waitConverged(a, b *server) {
 	for range 1000 {
 		if a.state.Meta() == b.state.Meta() {
 			break
@@ -286,61 +289,61 @@ func same(a, b *server) {
 	}
 }
 
-// TestReceivedButNotRestored: the power went after a snapshot was received and before the state
-// machine had it. The start does not believe that the state is there.
+// TestReceivedButNotRestored simulates a power loss after a snapshot was stored but before the
+// state machine restored it. Startup must finish the restore.
 func TestReceivedButNotRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _, away, before := caughtUp(t)
-		want := away.state.Meta()
+		c, _, lagging, before := catchUpBySnapshot(t)
+		want := lagging.state.Meta()
 		if want.Seq != 105 {
 			t.Fatalf("the node that was away is at %+v", want)
 		}
 		c.Close()
-		// Its log and snapshots as they are now, its state as it was.
+		// Combine the current log and snapshots with the state from before the restore.
 		state := vfs.NewMem()
 		copyTree(t, before, state, "state")
-		copyTree(t, away.fs, state, "raft")
-		copyTree(t, away.fs, state, "snapshots")
-		s, err := start(logtest.NewNetwork(nil), away.addr, state, options{})
+		copyTree(t, lagging.fs, state, "raft")
+		copyTree(t, lagging.fs, state, "snapshots")
+		s, err := start(logtest.NewNetwork(nil), lagging.addr, state, options{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got := s.state.Meta(); got.Seq != want.Seq || got.Digest != want.Digest {
 			t.Errorf("started at %+v, want %+v", got, want)
 		}
-		stopped(t, s)
+		mustStop(t, s)
 	})
 }
 
-// TestNoGapBehindASnapshot: the log of a node that got a snapshot goes on behind it, and has nothing from before. A start would take the
-// gap for damage.
-func TestNoGapBehindASnapshot(t *testing.T) {
+// TestNoLogGapAfterSnapshot checks that a follower's log is contiguous after it installs a
+// snapshot. Startup would treat a gap as corruption.
+func TestNoLogGapAfterSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, l, away, _ := caughtUp(t)
+		c, l, lagging, _ := catchUpBySnapshot(t)
 		defer c.Close()
 		appendTo(t, l, 1)
-		same(away, l)
-		first, err1 := away.disk.FirstIndex()
-		last, err2 := away.disk.LastIndex()
+		waitConverged(lagging, l)
+		first, err1 := lagging.disk.FirstIndex()
+		last, err2 := lagging.disk.LastIndex()
 		if err := errors.Join(err1, err2); err != nil || last < 105 {
 			t.Fatalf("its log ends at %d, %v", last, err)
 		}
 		for i := first; i <= last; i++ {
-			if err := away.disk.GetLog(i, new(raft.Log)); err != nil {
+			if err := lagging.disk.GetLog(i, new(raft.Log)); err != nil {
 				t.Fatalf("entry %d of %d to %d: %v", i, first, last, err)
 			}
 		}
 	})
 }
 
-// TestALongLogIsShortened: few entries that are long are reason enough for a snapshot.
-func TestALongLogIsShortened(t *testing.T) {
+// TestLogSizeTriggersSnapshot checks that a few large entries are enough to trigger a snapshot.
+func TestLogSizeTriggersSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := start(logtest.NewNetwork(nil), "n1", vfs.NewMem(), options{bootstrap: members(1)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		lead(t, s)
+		waitLeader(t, s)
 		long := slices.Repeat([]string{strings.Repeat("x", 4000)}, 600)
 		for n := range 5 {
 			if _, err := s.log.Append(t.Context(), logtest.AddTo(s.log.Leadership().Term, long...)); err != nil {
@@ -351,7 +354,7 @@ func TestALongLogIsShortened(t *testing.T) {
 				t.Errorf("after %d entries of 2.4 MB there are %d snapshots, want %d", n+1, got, want)
 			}
 		}
-		stopped(t, s)
+		mustStop(t, s)
 	})
 }
 
@@ -375,7 +378,7 @@ func copyTree(t *testing.T, from, to vfs.FS, dir string) {
 	}
 }
 
-// TestMembership: a node joins without a vote, gets one, and leaves.
+// TestMembership adds a node as a non-voter, promotes it and removes it.
 func TestMembership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, options{})
@@ -425,24 +428,23 @@ func TestMembership(t *testing.T) {
 	})
 }
 
-// TestConfig: what Open refuses to begin with.
+// TestConfig checks that Open rejects an incomplete Config.
 func TestConfig(t *testing.T) {
 	_, trans := raft.NewInmemTransport("n1")
 	sm := new(keystore.Store)
 	fatal := func(error) {}
-	for says, c := range map[string]raftlog.Config{
+	for wantText, c := range map[string]raftlog.Config{
 		"id and address":   {Dir: "d", Transport: trans, StateMachine: sm, Fatal: fatal},
 		"a folder":         {ID: "1", Addr: "a", Transport: trans, StateMachine: sm, Fatal: fatal},
 		"transport, state": {ID: "1", Addr: "a", Dir: "d", Transport: trans, StateMachine: sm},
 	} {
-		if _, err := raftlog.Open(c); err == nil || !strings.Contains(err.Error(), says) {
-			t.Errorf("%s: %v", says, err)
+		if _, err := raftlog.Open(c); err == nil || !strings.Contains(err.Error(), wantText) {
+			t.Errorf("%s: %v", wantText, err)
 		}
 	}
 }
 
-// TestFiles: the log on real files survives a restart, keeps a second process out, and is bounded by
-// snapshots.
+// TestFiles checks that a log in real files, including its snapshots, survives restarts.
 func TestFiles(t *testing.T) {
 	dir := t.TempDir()
 	fs := vfs.NewMem()
@@ -489,9 +491,9 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-// TestBadSnapshotStaysHidden: bytes that the state machine would not take never become a snapshot of this node, even if
-// the leader sent them.
-func TestBadSnapshotStaysHidden(t *testing.T) {
+// TestInvalidSnapshotIsNotStored checks that a snapshot that fails validation is discarded, even if
+// the leader sent it.
+func TestInvalidSnapshotIsNotStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, options{})
 		defer c.Close()

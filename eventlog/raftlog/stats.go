@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Roles of a server, as Stats says them.
+// Values of Stats.Role.
 const (
 	RoleLeader    = "leader"
 	RoleFollower  = "follower"
@@ -15,49 +15,49 @@ const (
 	RoleNone      = "none" // the log is closed
 )
 
-// Stats is how this node's part of the log fares. Counts are since Open.
+// Stats holds this node's Raft metrics. Counters start at zero on Open.
 type Stats struct {
 	Role    string
 	Term    uint64
-	Last    uint64 // index of the newest entry on this node's disk
-	Commit  uint64 // index up to which this node knows entries to be committed
-	Applied uint64 // index up to which the state machine was given entries
-	// SinceContact is how long this node has not heard a leader; 0 where it leads.
+	Last    uint64 // index of the last entry on this node's disk
+	Commit  uint64 // highest index known to be committed
+	Applied uint64 // highest index passed to the state machine
+	// SinceContact is the time since the last contact with a leader, or 0 on the leader itself.
 	SinceContact time.Duration
-	Heard        bool // a leader, ever
+	Heard        bool // this node is the leader or has had contact with one
 	Voters       int
 	Nonvoters    int
 
-	Elections      uint64 // that this node began
-	LeaderChanges  uint64 // that it saw
-	SnapshotsMade  uint64 // of its own state
-	SnapshotsTaken uint64 // that a leader sent
-	InFlight       int    // appends that wait for their end
+	Elections      uint64 // elections started by this node
+	LeaderChanges  uint64 // leader changes observed by this node
+	SnapshotsMade  uint64 // snapshots created from local state
+	SnapshotsTaken uint64 // snapshots received from a leader and installed
+	InFlight       int    // appends in progress
 }
 
-// tallies are the counts behind Stats.
-type tallies struct{ elections, leaders, made, taken atomic.Uint64 }
+// counters holds the cumulative counts reported in Stats.
+type counters struct{ elections, leaders, snapshotsCreated, snapshotsInstalled atomic.Uint64 }
 
-// observe counts what Raft reports. It runs in Raft's own goroutine.
-func (t *tallies) observe(o *raft.Observation) {
+// observe counts elections and leader changes. It runs on Raft's main goroutine.
+func (c *counters) observe(o *raft.Observation) {
 	switch data := o.Data.(type) {
 	case raft.RaftState:
 		if data == raft.Candidate {
-			t.elections.Add(1)
+			c.elections.Add(1)
 		}
 	case raft.LeaderObservation:
 		if data.LeaderID != "" {
-			t.leaders.Add(1)
+			c.leaders.Add(1)
 		}
 	}
 }
 
-// Stats returns how the log fares now.
+// Stats returns the current Raft metrics.
 func (l *Log) Stats() Stats {
 	s := Stats{
 		Role: RoleNone, Term: l.raft.CurrentTerm(), Last: l.raft.LastIndex(), Commit: l.raft.CommitIndex(), Applied: l.raft.AppliedIndex(),
-		Elections: l.tallies.elections.Load(), LeaderChanges: l.tallies.leaders.Load(),
-		SnapshotsMade: l.tallies.made.Load(), SnapshotsTaken: l.tallies.taken.Load(), InFlight: len(l.slots),
+		Elections: l.counters.elections.Load(), LeaderChanges: l.counters.leaders.Load(),
+		SnapshotsMade: l.counters.snapshotsCreated.Load(), SnapshotsTaken: l.counters.snapshotsInstalled.Load(), InFlight: len(l.appendSem),
 	}
 	switch l.raft.State() {
 	case raft.Leader:
@@ -70,7 +70,7 @@ func (l *Log) Stats() Stats {
 	if at := l.raft.LastContact(); s.Role != RoleLeader && !at.IsZero() {
 		s.SinceContact, s.Heard = time.Since(at), true
 	}
-	for _, member := range l.raft.GetConfiguration().Configuration().Servers { // the newest, at once
+	for _, member := range l.raft.GetConfiguration().Configuration().Servers { // latest configuration; does not block
 		if member.Suffrage == raft.Voter {
 			s.Voters++
 		} else {

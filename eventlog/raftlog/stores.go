@@ -16,23 +16,23 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 )
 
-// Format is the version of what this package keeps in a folder; a newer one is refused. In format 1
-// entries and values had no checksums; a log of that format is brought to this one at start.
+// Format is the on-disk format version of the Raft directory. Newer formats are rejected. Format 1
+// had no checksums and is migrated at startup.
 const Format = 2
 
-// Keys of the stable store, beside Raft's own.
+// Keys that this package adds to Raft's stable store.
 var (
 	formatKey = []byte("meridian/format")
 	serverKey = []byte("meridian/server")
 )
 
-// stores is what Raft writes to, with guards in front.
+// stores holds Raft's storage backends, wrapped with checksums, caching and snapshot validation.
 type stores struct {
-	guard     *guard // of the log and the stable store
-	log       raft.LogStore
-	snapshots checked
-	bolt      *raftboltdb.BoltStore // ours to close; nil: the caller's stores
-	settled   atomic.Uint64         // last entry of the snapshot that the node started with, or got last
+	guard         *guard // wraps the log store and the stable store
+	log           raft.LogStore
+	snapshots     snapshotStore
+	bolt          *raftboltdb.BoltStore // closed with the log; nil if Config.Stores was set
+	snapshotIndex atomic.Uint64         // last index of the snapshot loaded at startup or last installed
 }
 
 func openStores(cfg *Config) (*stores, error) {
@@ -48,14 +48,14 @@ func openStores(cfg *Config) (*stores, error) {
 	}
 	s := newStores(cfg, Stores{Log: bolt, Stable: bolt, Snapshots: files}, bolt)
 	if info, err := os.Stat(filepath.Join(cfg.Dir, "raft.db")); err == nil {
-		s.guard.bytes.Store(info.Size()) // what came after the newest snapshot may be long already
+		s.guard.bytes.Store(info.Size()) // overestimate the log data written since the last snapshot
 	}
 	return s, nil
 }
 
 var errClosed = errors.New("the log is closed")
 
-// openFiles opens what is in a node's folder.
+// openFiles checks and opens the bbolt database and the snapshot store in a node's Raft directory.
 func openFiles(dir string, readOnly, noSync bool, log *slog.Logger) (*raftboltdb.BoltStore, raft.SnapshotStore, error) {
 	files, err := raft.NewFileSnapshotStoreWithLogger(dir, keptSnapshots, Logger(log))
 	if err != nil {
@@ -70,21 +70,21 @@ func openFiles(dir string, readOnly, noSync bool, log *slog.Logger) (*raftboltdb
 		newest = snapshots[0].Index
 	}
 	path := filepath.Join(dir, "raft.db")
-	if err := inspect(path, newest, !readOnly); err != nil {
+	if err := checkBolt(path, newest, !readOnly); err != nil {
 		return nil, nil, fmt.Errorf("raft.db is damaged: %w", err)
 	}
 	if !readOnly {
-		if err := os.WriteFile(trying(path), nil, 0o600); err != nil {
+		if err := os.WriteFile(openingSentinel(path), nil, 0o600); err != nil {
 			return nil, nil, err
 		}
-		defer os.Remove(trying(path))
+		defer os.Remove(openingSentinel(path))
 	}
 	bolt, err := openBolt(path, &bbolt.Options{ReadOnly: readOnly}, noSync)
 	if err != nil {
 		return nil, nil, fmt.Errorf("open raft.db: %w", err)
 	}
 	if !readOnly {
-		err = removeParts(filepath.Join(dir, "snapshots"))
+		err = removePartialSnapshots(filepath.Join(dir, "snapshots"))
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, bolt.Close())
@@ -92,10 +92,11 @@ func openFiles(dir string, readOnly, noSync bool, log *slog.Logger) (*raftboltdb
 	return bolt, files, nil
 }
 
-// removeParts removes snapshots that were not written to their end. Each may be as large as a state, and Raft passes over them for ever. The
-// caller has raft.db open to write, so no other process writes one.
-func removeParts(snapshots string) error {
-	parts, err := fs.Glob(os.DirFS(snapshots), "*.tmp") // Raft's names
+// removePartialSnapshots deletes snapshots whose write was interrupted. Each can be as large as the
+// state, and Raft never cleans them up. The caller must hold the write lock on raft.db, which
+// ensures that no other process is writing a snapshot.
+func removePartialSnapshots(snapshots string) error {
+	parts, err := fs.Glob(os.DirFS(snapshots), "*.tmp") // Raft's suffix for unfinished snapshots
 	for _, name := range parts {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(snapshots, name)))
 	}
@@ -106,12 +107,12 @@ func removeParts(snapshots string) error {
 }
 
 func newStores(cfg *Config, s Stores, bolt *raftboltdb.BoltStore) *stores {
-	g := &guard{logs: s.Log, stable: s.Stable, fatal: cfg.Fatal, wrote: cfg.Wrote, onWrite: cfg.OnWrite, long: make(chan struct{})}
-	return &stores{guard: g, log: &recent{guard: g}, snapshots: checked{s.Snapshots, cfg.StateMachine, g, new(reached), make(chan struct{}, 1)}, bolt: bolt}
+	g := &guard{logs: s.Log, stable: s.Stable, fatal: cfg.Fatal, wrote: cfg.Wrote, onWrite: cfg.OnWrite, needSnapshot: make(chan struct{})}
+	return &stores{guard: g, log: &logCache{guard: g}, snapshots: snapshotStore{s.Snapshots, cfg.StateMachine, g, new(applyProgress), make(chan struct{}, 1)}, bolt: bolt}
 }
 
-// close closes the log. Goroutines that Raft does not wait for, such as that of its metrics, may still read: they get an error, and the disk has
-// not failed.
+// close closes the log store. Raft does not wait for some of its goroutines, such as the metrics
+// emitter, so late reads get errClosed instead of triggering a fatal disk error.
 func (s *stores) close() error {
 	s.guard.failed.CompareAndSwap(nil, &errClosed)
 	if s.bolt == nil {
@@ -120,9 +121,10 @@ func (s *stores) close() error {
 	return s.bolt.Close()
 }
 
-// prepare tells a node that has a log from a new one and from one that lost its disk.
+// prepare validates an existing log or initializes a new one. It returns ErrLostDisk if the node
+// should have a log but does not.
 func (s *stores) prepare(cfg *Config) error {
-	marked, err := s.guard.adopt()
+	hasFormat, err := s.guard.migrateFormat()
 	if err != nil {
 		return err
 	}
@@ -131,13 +133,14 @@ func (s *stores) prepare(cfg *Config) error {
 		return err
 	}
 	switch {
-	case exists && !marked: // snapshots alone are left: its vote is forgotten
+	case exists && !hasFormat: // only snapshots remain, so the node has forgotten its vote
 		return fmt.Errorf("%w: it has no mark of its format", ErrLostDisk)
 	case exists:
-		if err := s.identify(cfg); err != nil {
+		if err := s.checkIdentity(cfg); err != nil {
 			return err
 		}
-		// Raft writes the first term and then the first entry. After a kill between the two it would take the term for a whole log.
+		// Raft bootstraps by writing the term and then the first entry. After a crash between the
+		// two it would consider itself bootstrapped, so retry with an empty stable store.
 		return s.bootstrap(cfg, raft.NewInmemStore())
 	}
 	if len(cfg.Bootstrap) == 0 && !cfg.Join {
@@ -155,21 +158,22 @@ func (s *stores) prepare(cfg *Config) error {
 	return s.bootstrap(cfg, s.guard)
 }
 
-// bootstrap writes the first membership, unless there is a term in terms, an entry or a snapshot.
-func (s *stores) bootstrap(cfg *Config, terms raft.StableStore) error {
+// bootstrap writes the initial Raft configuration. It does nothing if there is already a log entry,
+// a snapshot or a term in stable.
+func (s *stores) bootstrap(cfg *Config, stable raft.StableStore) error {
 	if len(cfg.Bootstrap) == 0 {
 		return nil
 	}
-	err := raft.BootstrapCluster(cfg.raft(), s.log, terms, s.snapshots, cfg.Transport, configuration(cfg.Bootstrap))
+	err := raft.BootstrapCluster(cfg.raft(), s.log, stable, s.snapshots, cfg.Transport, configuration(cfg.Bootstrap))
 	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
 	return nil
 }
 
-// identify refuses a log that is damaged or another server's.
-func (s *stores) identify(cfg *Config) error {
-	if err := s.guard.readValues(); err != nil {
+// checkIdentity returns an error if the stable store is corrupt or belongs to another server ID.
+func (s *stores) checkIdentity(cfg *Config) error {
+	if err := s.guard.verifyValues(); err != nil {
 		return err
 	}
 	id, err := s.guard.Get(serverKey)
@@ -182,8 +186,9 @@ func (s *stores) identify(cfg *Config) error {
 	return nil
 }
 
-// restore brings the state machine up to the newest snapshot. Raft would do so by the snapshot's
-// index in its own count, or not at all; the state machine knows what it holds.
+// restore offers the latest snapshot to the state machine, which skips it if already applied. Raft
+// cannot make that decision, because its snapshot index counts barriers that the state machine
+// never sees.
 func (s *stores) restore(sm eventlog.StateMachine) error {
 	var snapshot uint64
 	list, err := s.snapshots.List()
@@ -192,7 +197,7 @@ func (s *stores) restore(sm eventlog.StateMachine) error {
 	}
 	if len(list) > 0 {
 		snapshot = list[0].Index
-		meta, r, err := s.snapshots.stored(list[0].ID)
+		meta, r, err := s.snapshots.openStored(list[0].ID)
 		if err != nil {
 			return fmt.Errorf("open snapshot %s: %w", list[0].ID, err)
 		}
@@ -200,12 +205,13 @@ func (s *stores) restore(sm eventlog.StateMachine) error {
 			return fmt.Errorf("snapshot %s: %w", meta.ID, err)
 		}
 	}
-	return s.covers(sm.Applied().Index, snapshot)
+	return s.checkCoverage(sm.Applied().Index, snapshot)
 }
 
-// covers returns ErrLostDisk if the log does not join on to the newest snapshot, or ends before the
-// state does. Entries are applied only after they are on disk, so that is a loss.
-func (s *stores) covers(state, snapshot uint64) error {
+// checkCoverage returns ErrLostDisk if there is a gap between the snapshot and the log, or if the
+// applied state is ahead of both. Entries are durable before they are applied, so either case means
+// data loss.
+func (s *stores) checkCoverage(state, snapshot uint64) error {
 	first, err := s.log.FirstIndex()
 	if err != nil {
 		return fmt.Errorf("first entry: %w", err)

@@ -12,22 +12,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Transport is what Raft makes use of if a transport has it.
+// Transport is a raft.Transport that also supports pre-vote and Close.
 type Transport interface {
 	raft.Transport
 	raft.WithPreVote
 	raft.WithClose
 }
 
-// gated is a transport that tells Raft of heartbeats through a gate. It has a goroutine of its own for each, in which Raft may write a new
-// term, and Raft does not wait for that when it ends.
-type gated struct {
+// gatedTransport lets Close wait for in-flight heartbeat handlers. They run on transport goroutines
+// and may persist a new term, but Raft's shutdown does not wait for them.
+type gatedTransport struct {
 	Transport
 	gate *gate
 }
 
 // SetHeartbeatHandler implements raft.Transport.
-func (g gated) SetHeartbeatHandler(handle func(raft.RPC)) {
+func (g gatedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	g.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		if g.gate.enter() {
 			defer g.gate.leave()
@@ -36,36 +36,38 @@ func (g gated) SetHeartbeatHandler(handle func(raft.RPC)) {
 	})
 }
 
-// unread is how many messages to a follower may be under way or have an answer that was not read yet. Log keeps far
-// fewer under way. But when a follower refuses one, Raft reads no more answers, and may send several messages before it
-// notices, one of them in a part for each entry. Were there no room for their answers, Raft would wait for ever: the
-// follower would get no record again, and the node could not end.
-const unread = 64 + maxAppendEntries
+// maxPipelinedRPCs limits the RPCs to one follower whose responses have not been consumed. It far
+// exceeds normal use. After a rejection Raft stops reading responses but may send several more
+// RPCs, one of which may be split per entry. Without room for those responses, replication to the
+// follower and shutdown would deadlock.
+const maxPipelinedRPCs = 64 + maxAppendEntries
 
-// How long a follower may take. Answers to heartbeats and votes are short, and a node that waits long for them notices
-// late that another is gone.
+// RPC timeouts and size limits. The base timeout is short so that failed peers are detected
+// quickly; large transfers get extra time.
 const (
-	answerTime = 2 * time.Second
-	slowest    = 32 << 10         // bytes a second that a follower takes at least
-	atOnce     = 2 * slowest      // bytes of entries that it is sent at once: they arrive within answerTime
-	diskTime   = 30 * time.Second // for what a disk does beside, which has to sync a dozen times for a snapshot
+	rpcTimeout    = 2 * time.Second
+	minBandwidth  = 32 << 10         // slowest supported link, in bytes per second
+	maxChunkBytes = 2 * minBandwidth // entry bytes per RPC; the slowest link carries them within rpcTimeout
+	diskTimeout   = 30 * time.Second // allowance for the follower's disk; a snapshot needs a dozen fsyncs
 )
 
-// Network is a Transport over the connections of a stream. A follower that is far behind gets no more at once than a slow link carries in
-// time, and as much time as there is to do where it cannot be less.
+// Network is a [Transport] over a raft.StreamLayer that tolerates slow links. It splits large
+// AppendEntries batches to fit the RPC timeout, and scales the timeout for snapshots and oversized
+// entries.
 type Network struct {
 	*raft.NetworkTransport
-	stream raft.StreamLayer
-	where  Where
-	log    *slog.Logger
-	ctx    context.Context // ends with the transport
-	cancel context.CancelFunc
+	stream   raft.StreamLayer
+	resolver Where
+	log      *slog.Logger
+	ctx      context.Context // canceled by Close
+	cancel   context.CancelFunc
 }
 
-// NewTransport carries Raft's messages over the connections of a stream, to where members are now.
-func NewTransport(stream raft.StreamLayer, where Where, log *slog.Logger) *Network {
-	n := &Network{stream: stream, where: where, log: log, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: stream, MaxPool: 4, MaxRPCsInFlight: unread, Timeout: answerTime, Logger: Logger(log),
+// NewTransport returns a Raft transport over stream that looks up each node's current address with
+// resolver, if it is not nil.
+func NewTransport(stream raft.StreamLayer, resolver Where, log *slog.Logger) *Network {
+	n := &Network{stream: stream, resolver: resolver, log: log, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream: stream, MaxPool: 4, MaxRPCsInFlight: maxPipelinedRPCs, Timeout: rpcTimeout, Logger: Logger(log),
 	})}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
@@ -77,57 +79,60 @@ func (n *Network) Close() error {
 	return n.NetworkTransport.Close()
 }
 
-// part returns how many of the entries go to a follower at once, and their bytes. Raft itself bounds their number alone.
-func part(entries []*raft.Log) (n, size int) {
-	for ; n < len(entries) && (n == 0 || size+len(entries[n].Data) <= atOnce); n++ {
+// nextChunk returns the count and total size of the leading entries that fit in one RPC, always
+// including the first. Raft itself limits only the count.
+func nextChunk(entries []*raft.Log) (n, size int) {
+	for ; n < len(entries) && (n == 0 || size+len(entries[n].Data) <= maxChunkBytes); n++ {
 		size += len(entries[n].Data)
 	}
 	return n, size
 }
 
-// AppendEntries implements raft.Transport. Raft goes on behind the last entry that is in args afterwards (replicateTo and updateLastAppended
-// in its replication.go), so the rest comes next.
+// AppendEntries implements raft.Transport. It truncates args.Entries to one chunk. Raft resumes
+// after the last entry left in args (see replicateTo and updateLastAppended in its replication.go),
+// so the remainder is sent next.
 func (n *Network) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	to = n.where.is(id, to)
-	sent, size := part(args.Entries)
+	to = n.resolver.resolve(id, to)
+	sent, size := nextChunk(args.Entries)
 	args.Entries = args.Entries[:sent]
-	if size <= atOnce {
+	if size <= maxChunkBytes {
 		return n.NetworkTransport.AppendEntries(id, to, args, resp)
 	}
-	return n.patiently(int64(size), func(t *raft.NetworkTransport) error { return t.AppendEntries(id, to, args, resp) })
+	return n.sendLarge(int64(size), func(t *raft.NetworkTransport) error { return t.AppendEntries(id, to, args, resp) })
 }
 
 // RequestVote implements raft.Transport.
 func (n *Network) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return n.NetworkTransport.RequestVote(id, n.where.is(id, to), args, resp)
+	return n.NetworkTransport.RequestVote(id, n.resolver.resolve(id, to), args, resp)
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (n *Network) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return n.NetworkTransport.RequestPreVote(id, n.where.is(id, to), args, resp)
+	return n.NetworkTransport.RequestPreVote(id, n.resolver.resolve(id, to), args, resp)
 }
 
 // TimeoutNow implements raft.Transport.
 func (n *Network) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return n.NetworkTransport.TimeoutNow(id, n.where.is(id, to), args, resp)
+	return n.NetworkTransport.TimeoutNow(id, n.resolver.resolve(id, to), args, resp)
 }
 
-// AppendEntriesPipeline implements raft.Transport. An entry that is too long for a slow link ends the pipeline, and comes to AppendEntries.
+// AppendEntriesPipeline implements raft.Transport. If one entry is too large for the RPC timeout,
+// the pipeline fails and Raft falls back to AppendEntries, which allows more time.
 func (n *Network) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := n.NetworkTransport.AppendEntriesPipeline(id, n.where.is(id, to))
+	p, err := n.NetworkTransport.AppendEntriesPipeline(id, n.resolver.resolve(id, to))
 	if err != nil {
 		return nil, err
 	}
-	return parted{p}, nil
+	return chunkedPipeline{p}, nil
 }
 
-// parted is a pipeline that sends long messages in parts. Raft takes the answers one by one, with what each answers (pipelineDecode in its
-// replication.go).
-type parted struct{ raft.AppendPipeline }
+// chunkedPipeline splits a large AppendEntries request into several RPCs. This is safe because Raft
+// handles each response together with its own request (see pipelineDecode in its replication.go).
+type chunkedPipeline struct{ raft.AppendPipeline }
 
 // AppendEntries implements raft.AppendPipeline.
-func (p parted) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	for n, _ := part(args.Entries); n < len(args.Entries); n, _ = part(args.Entries) {
+func (p chunkedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	for n, _ := nextChunk(args.Entries); n < len(args.Entries); n, _ = nextChunk(args.Entries) {
 		first, last := *args, args.Entries[n-1]
 		first.Entries = args.Entries[:n]
 		if _, err := p.AppendPipeline.AppendEntries(&first, new(raft.AppendEntriesResponse)); err != nil {
@@ -140,26 +145,26 @@ func (p parted) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.Append
 
 // InstallSnapshot implements raft.Transport.
 func (n *Network) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	to = n.where.is(id, to)
-	return n.patiently(args.Size, func(t *raft.NetworkTransport) error { return t.InstallSnapshot(id, to, args, resp, data) })
+	to = n.resolver.resolve(id, to)
+	return n.sendLarge(args.Size, func(t *raft.NetworkTransport) error { return t.InstallSnapshot(id, to, args, resp, data) })
 }
 
-// patiently sends so many bytes over a connection of their own, and gives the answer time by their number. Raft's transport has one time-out for
-// everything that is not a great snapshot.
-func (n *Network) patiently(size int64, send func(*raft.NetworkTransport) error) error {
-	most := diskTime + time.Duration(size/slowest)*time.Second
-	ctx, cancel := context.WithTimeout(n.ctx, most)
+// sendLarge runs send on a dedicated connection with a timeout that grows with size, in bytes.
+// Raft's transport has one fixed timeout for everything except very large snapshots.
+func (n *Network) sendLarge(size int64, send func(*raft.NetworkTransport) error) error {
+	timeout := diskTimeout + time.Duration(size/minBandwidth)*time.Second
+	ctx, cancel := context.WithTimeout(n.ctx, timeout)
 	defer cancel()
-	once := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: dialer{n.stream, ctx}, Logger: Logger(n.log)})
-	defer once.Close()
-	err := send(once)
+	dedicated := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: dialer{n.stream, ctx}, Logger: Logger(n.log)})
+	defer dedicated.Close()
+	err := send(dedicated)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Errorf("no answer to %d bytes within %v: %w", size, most, err)
+		return fmt.Errorf("no answer to %d bytes within %v: %w", size, timeout, err)
 	}
 	return err
 }
 
-// dialer is a stream that others do not come in by. Its connections end with ctx.
+// dialer is an outbound-only raft.StreamLayer whose connections close when ctx is done.
 type dialer struct {
 	raft.StreamLayer
 	ctx context.Context
@@ -167,7 +172,7 @@ type dialer struct {
 
 // Dial implements raft.StreamLayer.
 func (d dialer) Dial(to raft.ServerAddress, _ time.Duration) (net.Conn, error) {
-	conn, err := d.StreamLayer.Dial(to, answerTime)
+	conn, err := d.StreamLayer.Dial(to, rpcTimeout)
 	if err == nil {
 		context.AfterFunc(d.ctx, func() { conn.Close() })
 	}

@@ -13,20 +13,20 @@ import (
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
 
-// stream carries Raft over a network in memory.
+// stream is a raft.StreamLayer on an in-memory network.
 type stream struct {
 	net.Listener
 	host *memnet.Host
 }
 
 // Dial implements raft.StreamLayer.
-func (s stream) Dial(to raft.ServerAddress, most time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), most)
+func (s stream) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return s.host.DialContext(ctx, "tcp", string(to))
 }
 
-// transport returns that of a new host.
+// transport returns a Raft transport on a new host of the in-memory network.
 func transport(t *testing.T, network *memnet.Net) (*raftlog.Network, *memnet.Host) {
 	t.Helper()
 	host := network.Host()
@@ -37,13 +37,13 @@ func transport(t *testing.T, network *memnet.Net) (*raftlog.Network, *memnet.Hos
 	tr := raftlog.NewTransport(stream{l, host}, nil, nil)
 	t.Cleanup(func() {
 		tr.Close()
-		host.Kill() // a transport keeps connections that wait for use
+		host.Kill() // closes the transport's idle pooled connections
 	})
 	return tr, host
 }
 
-// answer says the same to each message that comes, until the test ends.
-func answer(t *testing.T, tr raft.Transport, resp raft.AppendEntriesResponse) {
+// respondWith responds to every incoming RPC with resp until the test ends.
+func respondWith(t *testing.T, tr raft.Transport, resp raft.AppendEntriesResponse) {
 	go func() {
 		for {
 			select {
@@ -56,13 +56,14 @@ func answer(t *testing.T, tr raft.Transport, resp raft.AppendEntriesResponse) {
 	}()
 }
 
-// TestRefusedMessage: when a follower has refused a message, Raft reads no more answers and may still send. It must not be stuck then.
-func TestRefusedMessage(t *testing.T) {
+// TestPipelineAfterRejection checks that sends do not block after a follower rejects an RPC, when
+// Raft stops reading responses but may keep sending.
+func TestPipelineAfterRejection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New()
 		leader, _ := transport(t, network)
 		follower, _ := transport(t, network)
-		answer(t, follower, raft.AppendEntriesResponse{}) // no success
+		respondWith(t, follower, raft.AppendEntriesResponse{}) // Success is false
 		p, err := leader.AppendEntriesPipeline("follower", follower.LocalAddr())
 		if err != nil {
 			t.Fatal(err)
@@ -88,19 +89,19 @@ func entries(n uint64, size int) (list []*raft.Log) {
 	return list
 }
 
-// TestLongEntries: a follower is sent no more at once than a slow link carries in time, and Raft sees how much that was. A single entry may be
-// longer, and gets the time that it takes.
-func TestLongEntries(t *testing.T) {
+// TestLargeEntriesOnSlowLink checks that batches are split to fit the RPC timeout, that Raft sees
+// how many entries were sent, and that a single oversized entry gets a longer timeout.
+func TestLargeEntriesOnSlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New()
 		leader, _ := transport(t, network)
 		follower, there := transport(t, network)
 		there.Narrow(50_000)
-		answer(t, follower, raft.AppendEntriesResponse{Success: true})
+		respondWith(t, follower, raft.AppendEntriesResponse{Success: true})
 		for _, c := range []struct{ each, sent int }{{100, 256}, {8_000, 8}, {60_000, 1}, {4 << 20, 1}} {
-			args, began := &raft.AppendEntriesRequest{Entries: entries(256, c.each)}, time.Now()
+			args, started := &raft.AppendEntriesRequest{Entries: entries(256, c.each)}, time.Now()
 			if err := leader.AppendEntries("follower", follower.LocalAddr(), args, new(raft.AppendEntriesResponse)); err != nil || len(args.Entries) != c.sent {
-				t.Errorf("of entries of %d bytes %d were sent, want %d: %v after %v", c.each, len(args.Entries), c.sent, err, time.Since(began))
+				t.Errorf("of entries of %d bytes %d were sent, want %d: %v after %v", c.each, len(args.Entries), c.sent, err, time.Since(started))
 			}
 		}
 		p, err := leader.AppendEntriesPipeline("follower", follower.LocalAddr())

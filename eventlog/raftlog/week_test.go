@@ -16,8 +16,9 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
-// TestFilesStopGrowing: a node changes the same keys for a week of Region time, and keeps the records of a day. State, Raft's log and
-// snapshots together take as much disk in the end as on the third day.
+// TestFilesStopGrowing simulates a week of updates to the same keys with one day of event
+// retention. Total disk usage of the state, the Raft log and the snapshots must level off by the
+// third day.
 func TestFilesStopGrowing(t *testing.T) {
 	const day, perDay = int64(86_400_000), 400
 	dir, files := t.TempDir(), vfs.NewMem()
@@ -35,9 +36,9 @@ func TestFilesStopGrowing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := onFiles{state, log}
+	n := diskNode{state, log}
 	defer n.close(t)
-	n.lead(t)
+	n.waitLeader(t)
 	add := func(entry []byte) {
 		if _, err := log.Append(t.Context(), entry); err != nil {
 			t.Fatal(err)
@@ -64,7 +65,7 @@ func TestFilesStopGrowing(t *testing.T) {
 		}
 		sizes = append(sizes, sizeOf(t, files, "state")+sizeOf(t, vfs.Default, dir))
 	}
-	if early, late := slices.Max(sizes[1:3]), slices.Min(sizes[5:]); late > early+early/4 { // tables that were merged leave a little later
+	if early, late := slices.Max(sizes[1:3]), slices.Min(sizes[5:]); late > early+early/4 { // 25% slack, since Pebble deletes compacted tables lazily
 		t.Errorf("the files have %d bytes on the third day and %d on the last: %v", early, late, sizes)
 	}
 }
@@ -73,7 +74,7 @@ func sizeOf(t *testing.T, files vfs.FS, path string) (bytes int64) {
 	t.Helper()
 	info, err := files.Stat(path)
 	if os.IsNotExist(err) {
-		return 0 // the database removes files at any time
+		return 0 // Pebble deletes files in the background
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -17,19 +17,20 @@ import (
 )
 
 const (
-	shown = 10          // of messages that are alike, before the others are held back
-	every = time.Minute // between two lines from then on; after such a pause all are shown again
-	texts = 1000        // that are told apart: callers may choose what is in a message
+	burst      = 10          // similar messages logged before suppression starts
+	interval   = time.Minute // time between lines during suppression; a pause this long resets the burst
+	maxTracked = 1000        // limit on tracked messages, since clients can influence message text
 )
 
-// Handler returns a handler that passes on to next what is to be written. It and those that its methods return count together.
+// Handler returns a slog.Handler that rate-limits repeated messages and passes the rest to next.
+// Handlers derived with WithAttrs or WithGroup share its counters.
 func Handler(next slog.Handler) slog.Handler {
-	return handler{next, &tally{of: map[string]*repeated{}}}
+	return handler{next, &limiter{byText: map[string]*messageState{}}}
 }
 
 type handler struct {
 	slog.Handler
-	seen *tally
+	limiter *limiter
 }
 
 func (h handler) Handle(ctx context.Context, r slog.Record) error {
@@ -45,29 +46,29 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 		}
 		return true
 	})
-	held, ok := h.seen.pass(text, h.Handler, r)
+	suppressed, ok := h.limiter.allow(text, h.Handler, r)
 	if !ok {
 		return nil
 	}
-	return write(ctx, h.Handler, r, held)
+	return write(ctx, h.Handler, r, suppressed)
 }
 
 func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return handler{h.Handler.WithAttrs(attrs), h.seen}
+	return handler{h.Handler.WithAttrs(attrs), h.limiter}
 }
 
 func (h handler) WithGroup(name string) slog.Handler {
-	return handler{h.Handler.WithGroup(name), h.seen}
+	return handler{h.Handler.WithGroup(name), h.limiter}
 }
 
-type tally struct {
-	mu sync.Mutex
-	of map[string]*repeated // by their text
+type limiter struct {
+	mu     sync.Mutex
+	byText map[string]*messageState // keyed by message text without digits, plus the node
 }
 
-type repeated struct {
-	count, held int
-	last, said  time.Time
+type messageState struct {
+	count, suppressed int
+	last, lastLogged  time.Time
 
 	flush  *time.Timer  // fires a minute after the last suppressed message
 	next   slog.Handler // destination of record
@@ -75,45 +76,45 @@ type repeated struct {
 }
 
 // pass reports whether to write r now, and how many messages like it were suppressed before.
-func (t *tally) pass(text string, next slog.Handler, r slog.Record) (held int, ok bool) {
+func (l *limiter) allow(text string, next slog.Handler, r slog.Record) (suppressed int, ok bool) {
 	now := time.Now()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	m := t.of[text]
-	if m == nil && len(t.of) >= texts {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	m := l.byText[text]
+	if m == nil && len(l.byText) >= maxTracked {
 		text = "" // all further messages share one counter
-		m = t.of[text]
+		m = l.byText[text]
 	}
 	if m == nil {
-		m = new(repeated)
-		t.of[text] = m
+		m = new(messageState)
+		l.byText[text] = m
 	}
-	if now.Sub(m.last) > every {
+	if now.Sub(m.last) > interval {
 		m.count = 0
 	}
 	m.last = now
-	if m.count++; m.count <= shown || now.Sub(m.said) >= every {
-		held, m.held, m.said = m.held, 0, now
-		return held, true
+	if m.count++; m.count <= burst || now.Sub(m.lastLogged) >= interval {
+		suppressed, m.suppressed, m.lastLogged = m.suppressed, 0, now
+		return suppressed, true
 	}
-	m.held++
+	m.suppressed++
 	m.next, m.record = next, r.Clone()
 	if m.flush == nil {
-		m.flush = time.AfterFunc(every, func() { t.flush(m) })
+		m.flush = time.AfterFunc(interval, func() { l.flush(m) })
 	} else {
-		m.flush.Reset(every)
+		m.flush.Reset(interval)
 	}
 	return 0, false
 }
 
 // flush writes the last suppressed message of a burst, unless a later line has reported the count.
-func (t *tally) flush(m *repeated) {
-	t.mu.Lock()
-	held, next, r := m.held, m.next, m.record
-	m.held, m.next, m.record = 0, nil, slog.Record{}
-	t.mu.Unlock()
-	if held > 0 {
-		_ = write(context.Background(), next, r, held-1) // slog.Logger also ignores a handler's error
+func (l *limiter) flush(m *messageState) {
+	l.mu.Lock()
+	suppressed, next, r := m.suppressed, m.next, m.record
+	m.suppressed, m.next, m.record = 0, nil, slog.Record{}
+	l.mu.Unlock()
+	if suppressed > 0 {
+		_ = write(context.Background(), next, r, suppressed-1) // slog.Logger also ignores a handler's error
 	}
 }
 

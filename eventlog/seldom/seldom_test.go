@@ -10,9 +10,10 @@ import (
 	"time"
 )
 
-// TestARepeatedMessage comes ten times a second for ten minutes, from another port each time. Ten lines are written at first and one a
-// minute later. Other messages are not held back, and after a pause the first is written again.
-func TestARepeatedMessage(t *testing.T) {
+// TestRepeatedMessageIsRateLimited logs one message ten times per second for ten minutes, varying
+// only the port. It expects ten lines and then one per minute. Other messages are unaffected, and a
+// pause resets the limit.
+func TestRepeatedMessageIsRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		log := slog.New(Handler(slog.NewTextHandler(&out, nil))).With("node", "us-east-1/1")
@@ -22,10 +23,10 @@ func TestARepeatedMessage(t *testing.T) {
 		}
 		log.Info("something else")
 		text := out.String()
-		if n := strings.Count(text, "no answer"); n != shown+9 || !strings.Contains(text, "alike=599") || !strings.Contains(text, "something else") {
+		if n := strings.Count(text, "no answer"); n != burst+9 || !strings.Contains(text, "alike=599") || !strings.Contains(text, "something else") {
 			t.Errorf("%d lines:\n%s", n, text)
 		}
-		time.Sleep(2 * every)
+		time.Sleep(2 * interval)
 		synctest.Wait()
 		out.Reset()
 		log.Warn("no answer from 127.0.0.1:1")
@@ -35,15 +36,16 @@ func TestARepeatedMessage(t *testing.T) {
 	})
 }
 
-// TestMessagesThatCallersChoose do not fill the log, nor the memory.
-func TestMessagesThatCallersChoose(t *testing.T) {
+// TestDistinctMessagesAreBounded checks that client-controlled message text cannot flood the log or
+// exhaust memory.
+func TestDistinctMessagesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		h := Handler(slog.NewTextHandler(&out, nil))
-		for n := range 3 * texts {
+		for n := range 3 * maxTracked {
 			slog.New(h).Warn(strings.Repeat("x", n))
 		}
-		if lines, kept := strings.Count(out.String(), "\n"), len(h.(handler).seen.of); lines > texts+shown || kept > texts+1 {
+		if lines, kept := strings.Count(out.String(), "\n"), len(h.(handler).limiter.byText); lines > maxTracked+burst || kept > maxTracked+1 {
 			t.Errorf("%d lines, %d texts kept", lines, kept)
 		}
 	})
@@ -58,10 +60,10 @@ func TestSuppressedCountIsLoggedAfterBurst(t *testing.T) {
 			for n := range 1000 {
 				log.Warn(fmt.Sprint("error ", n))
 			}
-			time.Sleep(3 * every)
+			time.Sleep(3 * interval)
 			synctest.Wait()
 			text := out.String()
-			if strings.Count(text, "\n") != shown+1 || !strings.HasSuffix(text, `msg="error 999" node=us-east-1/1 alike=989`+"\n") {
+			if strings.Count(text, "\n") != burst+1 || !strings.HasSuffix(text, `msg="error 999" node=us-east-1/1 alike=989`+"\n") {
 				t.Errorf("the log does not account for 1,000 messages:\n%s", text)
 			}
 		}

@@ -1,13 +1,15 @@
-// Package archive keeps the records that have left the event log of a Region, in files of a folder or of S3-compatible storage.
+// Package archive stores the records truncated from a Region's event log in a directory or an
+// S3-compatible bucket.
 //
-// Each file is one keystore.Segment, compressed with gzip. Its name says which records it holds, and the beginnings of their chain's
-// hashes before and behind them:
+// Each file is one gzip-compressed keystore.Segment. The file name holds the first and last
+// sequence numbers, and prefixes of the hash chain values before and after the segment:
 //
 //	00000000000000000001-00000000000000018254-4d1ce7ad2f3b8a90-91b0c6e2d5a71f38.gz
 //
-// So the way back from what a state says of its archived records is found by names alone, also where a restored Region has gone
-// another way in the same place. The package promises that what it yields is that way, whole and unchanged, or an error. It deletes
-// nothing, and starts no goroutine that outlives a call.
+// A reader can therefore follow the chain backwards from the last archived record using only file
+// names, even if a restored Region has written a divergent history to the same location. Reads
+// yield exactly that history or fail. The package never deletes files and leaves no goroutines
+// running.
 package archive
 
 import (
@@ -26,10 +28,11 @@ import (
 	"github.com/meridian-kms/meridian/region/storage"
 )
 
-// Archive has the records of one Region.
+// Archive holds the archived log records of one Region.
 type Archive struct{ place storage.Place }
 
-// Open names the archive of a Region in a place as package storage names it. It looks at nothing yet.
+// Open returns the archive of region under place, a directory or S3 URL as accepted by
+// storage.Open. It does not access the storage yet.
 func Open(ctx context.Context, place, region string) (*Archive, error) {
 	p, err := storage.Open(ctx, strings.TrimSuffix(place, "/")+"/"+region)
 	if err != nil {
@@ -38,22 +41,23 @@ func Open(ctx context.Context, place, region string) (*Archive, error) {
 	return &Archive{p}, nil
 }
 
-// String is where the archive is.
+// String returns the archive's location.
 func (a *Archive) String() string { return a.place.String() }
 
-const nameForm = "%020d-%020d-%x-%x.gz"
+const nameFormat = "%020d-%020d-%x-%x.gz"
 
-func nameOf(behind, last eventlog.Link) string {
-	return fmt.Sprintf(nameForm, behind.Seq+1, last.Seq, behind.Chain[:8], last.Chain[:8])
+func nameOf(prev, last eventlog.Link) string {
+	return fmt.Sprintf(nameFormat, prev.Seq+1, last.Seq, prev.Chain[:8], last.Chain[:8])
 }
 
-// Put stores a segment. One that is there already is the same.
+// Put stores a segment of the event log. It is idempotent: an existing file with the same name has
+// the same content.
 func (a *Archive) Put(ctx context.Context, s keystore.Segment) error {
 	r, w := io.Pipe()
 	go func() {
 		out := gzip.NewWriter(w)
 		_, err := s.WriteTo(out)
-		w.CloseWithError(errors.Join(err, out.Close())) // nil is io.EOF
+		w.CloseWithError(errors.Join(err, out.Close())) // a nil error gives the reader io.EOF
 	}()
 	err := a.place.Put(ctx, nameOf(s.Behind, s.Last), r)
 	r.Close()
@@ -63,32 +67,33 @@ func (a *Archive) Put(ctx context.Context, s keystore.Segment) error {
 	return nil
 }
 
-// file is a name, taken apart.
-type file struct {
+// segmentFile is the parsed name of an archive file.
+type segmentFile struct {
 	name          string
 	first, last   uint64
-	before, after string // hex
+	before, after string // hex prefixes of the hash chain before and after the segment
 }
 
-func parse(name string) (f file, ok bool) {
+func parse(name string) (f segmentFile, ok bool) {
 	parts := strings.Split(strings.TrimSuffix(name, ".gz"), "-")
 	if len(parts) != 4 {
 		return f, false
 	}
-	f = file{name: name, before: parts[2], after: parts[3]}
+	f = segmentFile{name: name, before: parts[2], after: parts[3]}
 	if _, err := fmt.Sscanf(parts[0]+" "+parts[1], "%d %d", &f.first, &f.last); err != nil {
 		return f, false
 	}
 	return f, f.first > 0 && f.first <= f.last
 }
 
-// way lists the files that lead to gone, from the one with the record from on.
-func (a *Archive) way(ctx context.Context, gone keystore.Archived, from uint64) (way []file, err error) {
+// findSegments returns, oldest first, the files that hold the records numbered from through
+// archived.Seq. It follows the hash chain backwards through the file names.
+func (a *Archive) findSegments(ctx context.Context, archived keystore.Archived, from uint64) (files []segmentFile, err error) {
 	type end struct {
 		seq   uint64
 		chain string
 	}
-	ends := map[end]file{}
+	ends := map[end]segmentFile{}
 	for f, err := range a.place.List(ctx, "") {
 		if err != nil {
 			return nil, fmt.Errorf("archive %s: %w", a, err)
@@ -97,55 +102,55 @@ func (a *Archive) way(ctx context.Context, gone keystore.Archived, from uint64) 
 			ends[end{known.last, known.after}] = known
 		}
 	}
-	for at := (end{gone.Seq, fmt.Sprintf("%x", gone.Chain[:8])}); at.seq >= max(from, 1); {
+	for at := (end{archived.Seq, fmt.Sprintf("%x", archived.Chain[:8])}); at.seq >= max(from, 1); {
 		f, ok := ends[at]
 		if !ok {
 			return nil, fmt.Errorf("records up to %d have left the event log, and the archive %s lacks the file that ends with record %d (…-%020d-…-%s.gz): %w",
-				gone.Seq, a, at.seq, at.seq, at.chain, fs.ErrNotExist)
+				archived.Seq, a, at.seq, at.seq, at.chain, fs.ErrNotExist)
 		}
-		way = append(way, f)
+		files = append(files, f)
 		at = end{f.first - 1, f.before}
 	}
-	slices.Reverse(way)
-	return way, nil
+	slices.Reverse(files)
+	return files, nil
 }
 
-// Past is keystore.Past, until ctx ends.
+// Past returns a keystore.ArchiveReader for this archive that works until ctx is done.
 func (a *Archive) Past(ctx context.Context) keystore.Past {
-	return func(gone keystore.Archived, from uint64) iter.Seq2[keystore.Stored, error] {
+	return func(archived keystore.Archived, from uint64) iter.Seq2[keystore.Stored, error] {
 		return func(yield func(keystore.Stored, error) bool) {
-			if err := a.walk(ctx, gone, from, yield); err != nil && !errors.Is(err, errEnough) {
+			if err := a.walk(ctx, archived, from, yield); err != nil && !errors.Is(err, errStopIteration) {
 				yield(keystore.Stored{}, err)
 			}
 		}
 	}
 }
 
-// errEnough ends a walk when the caller wants no more records.
-var errEnough = errors.New("enough")
+// errStopIteration aborts a walk when the iterator's consumer stops early.
+var errStopIteration = errors.New("enough")
 
-func (a *Archive) walk(ctx context.Context, gone keystore.Archived, from uint64, yield func(keystore.Stored, error) bool) error {
-	way, err := a.way(ctx, gone, from)
+func (a *Archive) walk(ctx context.Context, archived keystore.Archived, from uint64, yield func(keystore.Stored, error) bool) error {
+	files, err := a.findSegments(ctx, archived, from)
 	if err != nil {
 		return err
 	}
 	var last keystore.Stored
-	for _, f := range way {
-		begins := last.Seq > 0
+	for _, f := range files {
+		atFileStart := last.Seq > 0
 		for e, err := range a.read(ctx, f.name) {
-			if err == nil && begins && keystore.ChainNext(last.Chain, e.Record) != e.Chain {
+			if err == nil && atFileStart && keystore.ChainNext(last.Chain, e.Record) != e.Chain {
 				err = fmt.Errorf("record %d does not follow on the file before it", e.Seq)
 			}
 			if err != nil {
 				return fmt.Errorf("archive %s: %s: %w", a, f.name, err)
 			}
 			if e.Seq >= from && !yield(e, nil) {
-				return errEnough
+				return errStopIteration
 			}
-			last, begins = e, false
+			last, atFileStart = e, false
 		}
 	}
-	if last.Chain != gone.Chain {
+	if last.Chain != archived.Chain {
 		return fmt.Errorf("archive %s: it ends with another record %d than the one that has left the event log", a, last.Seq)
 	}
 	return nil

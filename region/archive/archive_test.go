@@ -15,7 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/region/storage/storagetest"
 )
 
-// region is a store whose records leave.
+// region is a test store whose old log records can be archived.
 type region struct {
 	*keystore.Store
 	t testing.TB
@@ -32,15 +32,15 @@ func open(t testing.TB) region {
 	return region{s, t}
 }
 
-// add appends records that add to a counter.
+// add applies n records that each increment the named counter.
 func (r region) add(name string, n int) {
 	for range n {
 		r.Apply([]eventlog.Entry{{Index: r.Applied().Index + 1, Term: 1, Data: logtest.AddTo(1, name)}})
 	}
 }
 
-// leave archives the oldest records, and has them leave the event log.
-func (r region) leave(a *Archive) {
+// archiveOldest archives the oldest segment and truncates it from the event log.
+func (r region) archiveOldest(a *Archive) {
 	r.t.Helper()
 	v := r.View()
 	defer v.Close()
@@ -48,7 +48,7 @@ func (r region) leave(a *Archive) {
 	if !ok {
 		r.t.Fatal("no record can leave")
 	}
-	for range 2 { // as the next leader does whose predecessor died before it could say so
+	for range 2 { // a new leader repeats the upload if its predecessor crashed before logging it
 		if err := a.Put(r.t.Context(), s); err != nil {
 			r.t.Fatal(err)
 		}
@@ -58,8 +58,8 @@ func (r region) leave(a *Archive) {
 	}))}})
 }
 
-// tells reads the history from a seq on.
-func (r region) tells(a *Archive, from uint64) (n int, err error) {
+// countHistory reads the full history starting at record from and returns the number of records.
+func (r region) countHistory(a *Archive, from uint64) (n int, err error) {
 	for e, err := range r.History(a.Past(r.t.Context()), from) {
 		if err != nil {
 			return n, err
@@ -72,8 +72,9 @@ func (r region) tells(a *Archive, from uint64) (n int, err error) {
 	return n, nil
 }
 
-// TestWays: two histories with the same beginning lie in one bucket, as after a Region was restored, and each finds its own way.
-func TestWays(t *testing.T) {
+// TestDivergentHistoriesShareArchive stores two histories with a common prefix in one bucket, as
+// happens after a restore from backup, and checks that each reads back its own records.
+func TestDivergentHistoriesShareArchive(t *testing.T) {
 	storagetest.S3(t)
 	a, err := Open(t.Context(), "s3://"+storagetest.Bucket+"/events/", "us-east-1")
 	if err != nil {
@@ -82,16 +83,16 @@ func TestWays(t *testing.T) {
 	one, other := open(t), open(t)
 	for _, r := range []region{one, other} {
 		r.add("same", 20)
-		r.leave(a)
+		r.archiveOldest(a)
 	}
 	one.add("one", 40)
 	other.add("other", 50)
 	for _, r := range []region{one, other} {
-		r.leave(a)
-		r.leave(a)
+		r.archiveOldest(a)
+		r.archiveOldest(a)
 		all := int(r.Meta().Seq)
 		for _, from := range []int{1, 2, int(r.Meta().Archived.Seq), int(r.Meta().Archived.Seq) + 1, all} {
-			if n, err := r.tells(a, uint64(from)); err != nil || n != all+1-from {
+			if n, err := r.countHistory(a, uint64(from)); err != nil || n != all+1-from {
 				t.Errorf("%d records from %d to %d, %v", n, from, all, err)
 			}
 		}
@@ -110,10 +111,10 @@ func TestWays(t *testing.T) {
 	if names != 4 {
 		t.Errorf("%d files: what both have in common is there once", names)
 	}
-	if _, err := one.tells(a, 1); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := one.countHistory(a, 1); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("without the first file: %v", err)
 	}
-	if n, err := one.tells(a, one.Meta().Archived.Seq); err != nil || n == 0 {
+	if n, err := one.countHistory(a, one.Meta().Archived.Seq); err != nil || n == 0 {
 		t.Errorf("what is there is told: %d, %v", n, err)
 	}
 }

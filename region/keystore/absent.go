@@ -8,59 +8,61 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// absent knows most rows that are not in a generation. Every new key asks for several of them, in each node, and the
-// database would look for each in all of its tables.
+// keyFilter is an in-memory Bloom filter over all row keys except the event log's. Creating a KMS
+// key looks up several missing rows on every node, and Pebble would search each of its levels for
+// them.
 //
-// It is a set of the keys that there are, without those of the event log. The set may hold keys that are not there: rows
-// are deleted, and several keys can share their bits. Then the database is asked, as it is while the set is being read.
-type absent struct {
-	known   atomic.Pointer[keySet] // holds the key of every row that can be read; nil: there is no such set yet
-	next    atomic.Pointer[keySet] // will be known when the rows that there are have been read into it
-	reading sync.WaitGroup
-	closing atomic.Bool
+// Deleted rows and hash collisions cause false positives, which fall through to Pebble, as do all
+// lookups until the filter has been built.
+type keyFilter struct {
+	known    atomic.Pointer[keySet] // covers every readable row; nil until the first build finishes
+	next     atomic.Pointer[keySet] // filter being built in the background; replaces known when complete
+	building sync.WaitGroup
+	closing  atomic.Bool
 }
 
-// sure reports whether there is no row with the key.
-func (a *absent) sure(key []byte) bool {
-	known := a.known.Load()
+// definitelyAbsent reports whether the filter proves that no row has this key.
+func (f *keyFilter) definitelyAbsent(key []byte) bool {
+	known := f.known.Load()
 	return known != nil && key[0] != events && !known.has(key)
 }
 
-// puts notes a key before its row can be read.
-func (a *absent) puts(key []byte) {
+// willPut adds key to the filter. It must be called before the row becomes readable.
+func (f *keyFilter) willPut(key []byte) {
 	if key[0] == events {
 		return
 	}
-	if next := a.next.Load(); next != nil { // looked at first: what is no longer next is known
+	if next := f.next.Load(); next != nil { // load next before known, so that a concurrent promotion cannot lose the key
 		next.add(key)
 	}
-	if known := a.known.Load(); known != nil && !known.has(key) {
+	if known := f.known.Load(); known != nil && !known.has(key) {
 		known.add(key)
 	}
 }
 
-// learn sees to it that there is a set with room. A full one gets a larger part beside those that it has, and no row is
-// read for it. Where most of its keys must have been deleted, or where there is no set, the keys of the rows that are there
-// now are read in the background; those that come later are put into the new set, too. So no batch may be under way.
-func (a *absent) learn(db *pebble.DB) {
-	known := a.known.Load()
-	if a.next.Load() != nil || known != nil && (!known.full() || known.room() >= mostKeys) {
+// maintain ensures that the Bloom filter exists and has spare capacity. A full filter grows by
+// adding a larger layer. If there is no filter, or most of its keys appear to be deleted, a
+// background scan rebuilds it while new writes go to both filters. No batch may be in progress
+// during the call.
+func (f *keyFilter) maintain(db *pebble.DB) {
+	known := f.known.Load()
+	if f.next.Load() != nil || known != nil && (!known.full() || known.capacity() >= maxFilterKeys) {
 		return
 	}
-	rows := roughRows(db)
-	if known != nil && rows > known.room()/2 {
-		a.known.Store(known.more())
+	rows := estimateRows(db)
+	if known != nil && rows > known.capacity()/2 {
+		f.known.Store(known.grow())
 		return
 	}
-	s := newKeySet(min(max(leastKeys, rows), mostKeys))
-	a.next.Store(s)
+	s := newKeySet(min(max(minFilterKeys, rows), maxFilterKeys))
+	f.next.Store(s)
 	it, err := db.NewIter(nil)
 	if err != nil {
-		return // as below
+		return // next stays set, which disables further rebuilds
 	}
-	a.reading.Go(func() {
-		m := scanPacer{rest: rest}
-		for ok := it.First(); ok && !a.closing.Load(); ok = it.Next() {
+	f.building.Go(func() {
+		m := scanPacer{pause: scanPause}
+		for ok := it.First(); ok && !f.closing.Load(); ok = it.Next() {
 			if it.Key()[0] == events {
 				if ok = it.SeekGE([]byte{events + 1}); !ok {
 					break
@@ -69,58 +71,60 @@ func (a *absent) learn(db *pebble.DB) {
 			s.add(it.Key())
 			m.row()
 		}
-		// After an error no set is read again, and a call that needs a row that cannot be read meets the error.
-		if err := it.Close(); err == nil && !a.closing.Load() {
-			a.known.Store(s)
-			a.next.Store(nil)
+		// On error, leave next set so that no rebuild is tried again. Reads that need the
+		// unreadable rows will report the error.
+		if err := it.Close(); err == nil && !f.closing.Load() {
+			f.known.Store(s)
+			f.next.Store(nil)
 		}
 	})
 }
 
-// roughRows is about how many rows a database has beside those of the event log, or more: else it would be read twice at each start.
-func roughRows(db *pebble.DB) (n int) {
+// estimateRows estimates the number of rows outside the event log. It errs high, because an
+// undersized Bloom filter would need a second scan at every startup.
+func estimateRows(db *pebble.DB) (n int) {
 	for _, part := range [][2][]byte{{{0}, {events}}, {{events + 1}, {0xff}}} {
-		if size, err := db.EstimateDiskUsage(part[0], part[1]); err == nil { // else the set is too small, and the next one is not
-			n += int(size) / leastRowBytes
+		if size, err := db.EstimateDiskUsage(part[0], part[1]); err == nil { // on error the filter starts too small and grows later
+			n += int(size) / minRowBytes
 		}
 	}
 	return n
 }
 
-// leastRowBytes is what a row takes on the disk, compressed, where most of them are small.
-const leastRowBytes = 64
+// minRowBytes is a low estimate of the compressed size of a row on disk.
+const minRowBytes = 64
 
-// close ends the reading, which needs the database.
-func (a *absent) close() {
-	a.closing.Store(true)
-	a.reading.Wait()
+// close stops the background scan. It must be called before the database is closed.
+func (f *keyFilter) close() {
+	f.closing.Store(true)
+	f.building.Wait()
 }
 
-// How many keys a set has room for.
+// Capacity limits of the Bloom filter, in keys.
 const (
-	leastKeys = 1 << 16
-	mostKeys  = 1 << 24 // a set whose newest part has so much goes on being used, and tells less and less
+	minFilterKeys = 1 << 16
+	maxFilterKeys = 1 << 24 // beyond this the filter stops growing and false positives increase
 )
 
-// keySet is a Bloom filter with a byte for each key that it has room for. While it is not full, it holds one of forty
-// keys, or fewer, that were not added; each older part as many.
+// keySet is a scalable Bloom filter with 8 bits per key. The false positive rate is at most about
+// 2.5% per layer until the layer is full.
 type keySet struct {
 	seed  maphash.Seed
 	bits  []atomic.Uint64
-	keys  atomic.Int64 // that were added and not held
-	older *keySet      // is full; its keys are in the set, too
-	short *shortKeys   // are not in the bits
+	keys  atomic.Int64 // number of additions that set a new bit
+	older *keySet      // previous, full layer, which lookups also consult
+	short *shortKeys   // exact set for short keys, which bypass the Bloom filter
 }
 
-// shortKeys is exact. Rows with short keys, such as counters, are few, and each command asks for the same ones: if one of them shared its
-// bits, the database would be asked for it each time.
+// shortKeys is an exact set of short row keys, such as those of counters. They are few but read by
+// every command, so one Bloom filter false positive would cost a Pebble lookup each time.
 type shortKeys struct {
 	mu   sync.RWMutex
 	keys map[string]struct{}
 }
 
-// longestShort is the length of c/keys/ with an account.
-const longestShort = 19
+// maxShortKey is the length of the counter key "c/keys/" plus a 12-digit account ID.
+const maxShortKey = 19
 
 func (s *shortKeys) add(key []byte) {
 	s.mu.Lock()
@@ -135,27 +139,26 @@ func (s *shortKeys) has(key []byte) bool {
 	return ok
 }
 
-func newKeySet(room int) *keySet {
-	return &keySet{seed: maphash.MakeSeed(), bits: make([]atomic.Uint64, (room+7)/8), short: &shortKeys{keys: map[string]struct{}{}}}
+func newKeySet(capacity int) *keySet {
+	return &keySet{seed: maphash.MakeSeed(), bits: make([]atomic.Uint64, (capacity+7)/8), short: &shortKeys{keys: map[string]struct{}{}}}
 }
 
-// more returns a set with the same keys, and room for others.
-func (s *keySet) more() *keySet {
-	n := newKeySet(4 * s.room())
+// grow returns a filter that adds an empty layer, four times as large, on top of s.
+func (s *keySet) grow() *keySet {
+	n := newKeySet(4 * s.capacity())
 	n.older, n.short = s, s.short
 	return n
 }
 
-func (s *keySet) room() int { return 8 * len(s.bits) }
+func (s *keySet) capacity() int { return 8 * len(s.bits) }
 
-func (s *keySet) full() bool { return int(s.keys.Load()) >= s.room() }
+func (s *keySet) full() bool { return int(s.keys.Load()) >= s.capacity() }
 
-// probes is how many bits stand for a key.
+// probes is the number of Bloom filter bits set per key.
 const probes = 4
 
-// add puts a key into the set.
 func (s *keySet) add(key []byte) {
-	if len(key) <= longestShort {
+	if len(key) <= maxShortKey {
 		s.short.add(key)
 		return
 	}
@@ -172,9 +175,9 @@ func (s *keySet) add(key []byte) {
 	}
 }
 
-// has reports whether a key may be in the set.
+// has reports whether key may be in the set. False positives are possible.
 func (s *keySet) has(key []byte) bool {
-	if len(key) <= longestShort {
+	if len(key) <= maxShortKey {
 		return s.short.has(key)
 	}
 	h := maphash.Bytes(s.seed, key)

@@ -8,9 +8,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestAbsent: every row that is there is found, whatever the store knows of those that are not: while it reads which rows
-// there are and after, over starts and restores, and when it has seen too many, goes on with more room or reads them again.
-func TestAbsent(t *testing.T) {
+// TestKeyFilterHasNoFalseNegatives checks that every row stays readable while the Bloom filter is
+// built, grown and rebuilt, and across restarts and restores.
+func TestKeyFilterHasNoFalseNegatives(t *testing.T) {
 	fs, r := vfs.NewMem(), rand.New(rand.NewPCG(3, 4))
 	other := stream(t, filled(t, vfs.NewMem(), 8, 900))
 	entries := history(7, 600)
@@ -18,7 +18,7 @@ func TestAbsent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	look := func(when string) {
+	checkRows := func(when string) {
 		t.Helper()
 		for key, value := range s.Scan(nil, nil) {
 			if got, ok := s.Get(key); !ok || !bytes.Equal(got, value) {
@@ -28,17 +28,17 @@ func TestAbsent(t *testing.T) {
 	}
 	for i := 0; i < len(entries); i += 10 {
 		s.Apply(entries[i : i+10])
-		look("after records")
-		switch absent := &s.current.Load().absent; r.IntN(5) {
+		checkRows("after records")
+		switch filter := &s.current.Load().filter; r.IntN(5) {
 		case 0:
-			absent.reading.Wait()
+			filter.building.Wait()
 		case 1:
-			if known := absent.known.Load(); known != nil {
-				known.keys.Store(int64(known.room()))
+			if known := filter.known.Load(); known != nil {
+				known.keys.Store(int64(known.capacity()))
 			}
 		case 2:
-			if known := absent.known.Load(); known != nil && absent.next.Load() == nil {
-				absent.known.Store(known.more())
+			if known := filter.known.Load(); known != nil && filter.next.Load() == nil {
+				filter.known.Store(known.grow())
 			}
 		case 3:
 			if err := s.Close(); err != nil {
@@ -47,17 +47,17 @@ func TestAbsent(t *testing.T) {
 			if s, err = Open(config(fs)); err != nil {
 				t.Fatal(err)
 			}
-			look("after a start")
+			checkRows("after a start")
 		}
 	}
 	if err := s.Restore(bytes.NewReader(other)); err != nil {
 		t.Fatal(err)
 	}
-	look("after a restore")
-	absent := &s.current.Load().absent
-	absent.reading.Wait()
-	look("when all is known")
-	if !absent.sure([]byte("k/nobody")) || absent.sure(eventKey(1)) {
+	checkRows("after a restore")
+	filter := &s.current.Load().filter
+	filter.building.Wait()
+	checkRows("when all is known")
+	if !filter.definitelyAbsent([]byte("k/nobody")) || filter.definitelyAbsent(eventKey(1)) {
 		t.Error("the store does not know what is absent, or knows it of the event log")
 	}
 	if err := s.Close(); err != nil {

@@ -13,12 +13,12 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// Apply implements eventlog.StateMachine. Batches are not synced: what a power loss takes from this
-// database it takes from the end, and the log, which is synced, brings it again.
+// Apply implements eventlog.StateMachine. It does not fsync: a power loss drops only the most
+// recent batches, and the durable Raft log replays them.
 func (s *Store) Apply(entries []eventlog.Entry) []eventlog.Result {
 	g := s.acquire()
-	defer g.drop()
-	began := time.Now()
+	defer g.unref()
+	started := time.Now()
 	results := make([]eventlog.Result, len(entries))
 	for i, e := range entries {
 		if e.Index > s.Meta().Index {
@@ -26,37 +26,39 @@ func (s *Store) Apply(entries []eventlog.Entry) []eventlog.Result {
 		}
 		results[i].Seq = s.Meta().Seq
 	}
-	g.absent.learn(g.db)
-	s.tallies.applied(len(entries), time.Since(began))
+	g.filter.maintain(g.db)
+	s.counters.recordApply(len(entries), time.Since(started))
 	return results
 }
 
-// apply makes an entry part of the state. ErrStale: only the position moved.
+// apply commits one log entry. It returns ErrStale if the record was rejected and only the applied
+// position advanced. Any other error is fatal.
 func (s *Store) apply(g *generation, e eventlog.Entry) error {
 	b := s.begin(g)
 	err := b.apply(s.cfg.Domain, e)
 	if err != nil && !errors.Is(err, eventlog.ErrStale) {
-		s.fail(fmt.Sprintf("apply entry %d of term %d as record %d", e.Index, e.Term, b.was.Seq+1), err)
+		s.fail(fmt.Sprintf("apply entry %d of term %d as record %d", e.Index, e.Term, b.prev.Seq+1), err)
 	}
 	s.commit(b)
 	return err
 }
 
-// batch is an entry on its way into the database: its rows, and the position that it leads to.
+// batch accumulates the row changes and the new metadata for one log entry.
 type batch struct {
 	w    *writer
 	meta Meta
-	was  Meta
+	prev Meta
 }
 
-func (s *Store) begin(g *generation) *batch { return newBatch(g.db, g.newest(s.fail), s.Meta()) }
+func (s *Store) begin(g *generation) *batch { return newBatch(g.db, g.liveReader(s.fail), s.Meta()) }
 
-func newBatch(db *pebble.DB, r newest, m Meta) *batch {
+func newBatch(db *pebble.DB, r liveReader, m Meta) *batch {
 	before := rows.NewOnce(r)
-	return &batch{w: &writer{Overlay: rows.NewOverlay(before), before: before, base: r, b: db.NewBatch(), digest: m.Digest}, meta: m, was: m}
+	return &batch{w: &writer{Overlay: rows.NewOverlay(before), before: before, base: r, b: db.NewBatch(), digest: m.Digest}, meta: m, prev: m}
 }
 
-// apply adds an entry. ErrStale: only the position moved.
+// apply stages a log entry in the batch. It returns ErrStale, advancing only the position, if the
+// record was proposed in a different term.
 func (b *batch) apply(d Domain, e eventlog.Entry) error {
 	if e.Term < b.meta.Term {
 		return fmt.Errorf("term went back from %d", b.meta.Term)
@@ -65,7 +67,7 @@ func (b *batch) apply(d Domain, e eventlog.Entry) error {
 	if e.Data == nil {
 		return nil
 	}
-	raw, beside, err := d.Split(e.Data)
+	raw, materials, err := d.Split(e.Data)
 	if err != nil {
 		return fmt.Errorf("split: %w", err)
 	}
@@ -76,132 +78,135 @@ func (b *batch) apply(d Domain, e eventlog.Entry) error {
 	if record.Term != e.Term {
 		return eventlog.ErrStale
 	}
-	if err := b.agrees(record.Hash); err != nil {
+	if err := b.checkLeaderDigest(record.Hash); err != nil {
 		return err
 	}
-	for _, secret := range beside {
+	for _, secret := range materials {
 		b.w.Put(SecretKey(secret.ID), canonical.Marshal(secretRow{Leaf: secret.Leaf, Wrapped: secret.Wrapped}))
 	}
 	if err := b.record(d, raw, record); err != nil {
 		return err
 	}
-	b.keep(raw)
-	return b.leave(d, record.Archived)
+	b.storeRecord(raw)
+	return b.truncateArchived(d, record.Archived)
 }
 
-// leave removes the records that leave the event log. That they have left already is nothing: a leader whose record was of
-// unknown outcome says it again.
-func (b *batch) leave(d Domain, last *eventlog.Link) error {
-	gone := b.meta.Archived
-	if last == nil || last.Seq <= gone.Seq {
+// truncateArchived deletes the event log up to and including the archived record last. It is
+// idempotent, because a leader repeats the request after an append with an unknown outcome.
+func (b *batch) truncateArchived(d Domain, last *eventlog.Link) error {
+	archived := b.meta.Archived
+	if last == nil || last.Seq <= archived.Seq {
 		return nil
 	}
 	e, ok := b.w.base.event(last.Seq)
 	if !ok || e.Chain != last.Chain || last.Seq == b.meta.Seq {
 		return fmt.Errorf("%w: its leader archived record %d, which is another one here", ErrDiverged, last.Seq)
 	}
-	if gone.Seq == 0 {
+	if archived.Seq == 0 {
 		first, _ := b.w.base.event(1)
 		record, err := d.Decode(first.Record)
 		if err != nil {
 			return fmt.Errorf("record 1: %w", err)
 		}
-		gone.Born = record.At
+		archived.Born = record.At
 	}
-	gone.Seq, gone.Chain = last.Seq, last.Chain
-	b.meta.Archived = gone
-	return b.w.b.DeleteRange(eventKey(0), eventKey(gone.Seq+1), nil)
+	archived.Seq, archived.Chain = last.Seq, last.Chain
+	b.meta.Archived = archived
+	return b.w.b.DeleteRange(eventKey(0), eventKey(archived.Seq+1), nil)
 }
 
-// agrees compares the digest that the leader stated with this node's own after the same record.
-func (b *batch) agrees(stated *eventlog.StateHash) error {
-	if stated == nil {
+// checkLeaderDigest returns ErrDiverged if the leader's state digest differs from this node's at
+// the same sequence number.
+func (b *batch) checkLeaderDigest(leader *eventlog.StateHash) error {
+	if leader == nil {
 		return nil
 	}
-	own, known := b.meta.Digest, stated.Seq == b.meta.Seq
+	own, known := b.meta.Digest, leader.Seq == b.meta.Seq
 	if !known {
 		var e Stored
-		e, known = b.w.base.event(stated.Seq)
+		e, known = b.w.base.event(leader.Seq)
 		own = e.Digest
 	}
 	switch {
 	case !known:
-		return fmt.Errorf("%w: its leader states a digest after record %d, this node has %d records", ErrDiverged, stated.Seq, b.meta.Seq)
-	case own != stated.Digest:
-		return fmt.Errorf("%w: after record %d its digest is %s, its leader's %s", ErrDiverged, stated.Seq, own, Digest(stated.Digest))
+		return fmt.Errorf("%w: its leader states a digest after record %d, this node has %d records", ErrDiverged, leader.Seq, b.meta.Seq)
+	case own != leader.Digest:
+		return fmt.Errorf("%w: after record %d its digest is %s, its leader's %s", ErrDiverged, leader.Seq, own, Digest(leader.Digest))
 	}
 	return nil
 }
 
-// record makes a record part of the state, at the next seq.
+// record applies a record's events under the next sequence number and advances the hash chain and
+// the state digest.
 func (b *batch) record(d Domain, raw []byte, record *eventlog.Record) error {
 	seq := b.meta.Seq + 1
 	if err := d.Evolve(b.w, seq, record); err != nil {
 		return fmt.Errorf("evolve: %w", err)
 	}
-	b.w.settle()
+	b.w.flush()
 	b.meta.Seq, b.meta.At = seq, record.At
 	b.meta.Chain = ChainNext(b.meta.Chain, raw)
 	b.meta.Digest = b.w.digest
 	return nil
 }
 
-// keep adds the newest record to the event log.
-func (b *batch) keep(raw []byte) {
+// storeRecord adds the record that was just applied to the event log.
+func (b *batch) storeRecord(raw []byte) {
 	b.w.set(eventKey(b.meta.Seq), canonical.Marshal(Stored{
 		Index: b.meta.Index, Term: b.meta.Term, Chain: b.meta.Chain, Digest: b.meta.Digest, Record: raw,
 	}))
 }
 
-// commit makes the batch readable and tells of it: first the caches, then the calls that wait.
+// commit writes the batch, calls OnApply to invalidate caches, and only then wakes the goroutines
+// waiting for the applied position.
 func (s *Store) commit(b *batch) {
-	defer b.w.b.Close() // returns memory; there is nothing in its error
+	defer b.w.b.Close() // only frees memory, so the error is ignored
 	b.w.set(metaKey(), b.meta.encode())
-	s.writing.Store(b.meta.Seq) // before they can be read
+	s.writing.Store(b.meta.Seq) // publish the sequence number before its rows become readable
 	if err := b.write(); err != nil {
 		s.fail("write state", err)
 	}
-	s.tallies.batches.Add(1)
+	s.counters.batches.Add(1)
 	if s.cfg.OnApply != nil {
 		s.cfg.OnApply(Change{Seq: b.meta.Seq, At: b.meta.At, Keys: b.w.changed, Erased: b.w.erased})
 	}
 	s.meta.Store(&b.meta)
-	s.applied.call()
+	s.applied.broadcast()
 }
 
-// write makes the rows readable, and where the queue begins known.
+// write commits the batch without fsync and refreshes the cached head of the queue.
 func (b *batch) write() error {
 	if err := b.w.b.Commit(pebble.NoSync); err != nil {
 		return err
 	}
-	b.w.base.front.learn(b.w.base.reader, b.w.taken)
+	b.w.base.head.refresh(b.w.base.reader, b.w.dequeued)
 	return nil
 }
 
-// writer is the rows as a record makes them. Its changes lie over the database until all of them are known: many rows, such as
-// counters, change with each command.
+// writer buffers a record's row changes in an overlay on the database. Rows such as counters change
+// with every command, and buffering writes and hashes each of them only once.
 type writer struct {
 	*rows.Overlay
-	before  rows.Reader // the rows of base
-	base    newest
-	b       *pebble.Batch
-	digest  Digest
-	changed [][]byte
-	erased  []uint64
-	taken   bool // rows were taken out of the queue
+	before   rows.Reader // cached view of the rows before this record
+	base     liveReader
+	b        *pebble.Batch
+	digest   Digest
+	changed  [][]byte
+	erased   []uint64
+	dequeued bool // the batch deletes rows from the domain's queue
 }
 
 var _ rows.Writer = (*writer)(nil)
 
 // Put implements rows.Writer.
 func (w *writer) Put(key, value []byte) {
-	w.allow(key)
+	w.checkWritable(key)
 	w.Overlay.Put(key, value)
 }
 
 // Delete implements rows.Writer.
 func (w *writer) Delete(key []byte) {
-	w.allow(key)
+	w.checkWritable(key)
 	if old, had := w.secret(key); had {
 		leaf, err := leafOf(old)
 		if err != nil {
@@ -219,21 +224,21 @@ func (w *writer) secret(key []byte) (value []byte, ok bool) {
 	return w.Get(key)
 }
 
-// settle puts the rows that have changed into the batch and brings the digest up to date.
-func (w *writer) settle() {
+// flush moves the changed rows from the overlay into the Pebble batch and updates the state digest.
+func (w *writer) flush() {
 	for key := range w.Touched() {
 		old, had := w.before.Get(key)
-		value, there := w.Get(key)
-		if had == there && bytes.Equal(old, value) {
+		value, exists := w.Get(key)
+		if had == exists && bytes.Equal(old, value) {
 			continue
 		}
-		if had && has(digested, key) {
+		if had && hasPrefixIn(digested, key) {
 			w.digest.Sub(key, old)
 		}
-		if there && has(digested, key) {
+		if exists && hasPrefixIn(digested, key) {
 			w.digest.Add(key, value)
 		}
-		if there {
+		if exists {
 			w.set(key, value)
 		} else {
 			w.remove(key)
@@ -245,22 +250,23 @@ func (w *writer) settle() {
 }
 
 func (w *writer) set(key, value []byte) {
-	w.base.puts(key)
+	w.base.willPut(key)
 	if err := w.b.Set(key, value, nil); err != nil {
 		w.base.fail("write state", err)
 	}
 }
 
 func (w *writer) remove(key []byte) {
-	w.taken = w.taken || w.base.front.holds(key)
+	w.dequeued = w.dequeued || w.base.head.inQueue(key)
 	if err := w.b.Delete(key, nil); err != nil {
 		w.base.fail("write state", err)
 	}
 }
 
-// allow panics on a key that the domain may not write: that would be a defect of the domain, which every node has.
-func (w *writer) allow(key []byte) {
-	if !has(evolvable, key) || len(key) > maxKey {
+// checkWritable panics if the Domain may not write key. That is a programming error, which would
+// recur on every node.
+func (w *writer) checkWritable(key []byte) {
+	if !hasPrefixIn(domainWritable, key) || len(key) > maxKey {
 		panic(fmt.Sprintf("keystore: the domain may not write row %q", key))
 	}
 }

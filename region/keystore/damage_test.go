@@ -17,10 +17,9 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 )
 
-// TestDamage: one bit flipped, a byte overwritten, a page wiped, the end cut off or all of it gone, in any file of the
-// store: tables, write-ahead log, MANIFEST, OPTIONS, markers, CURRENT. The store does not open, or ends the process when
-// the place is read, each time with one line; or it is, row for row, what it was after some entry, and the log brings the
-// rest. It is never anything else.
+// TestDamage corrupts, truncates or deletes a random file of the store: an SSTable, the write-ahead
+// log, MANIFEST, OPTIONS, a marker or CURRENT. The store must either fail with a one-line error or
+// hold exactly the state after some log entry, from which Raft can catch it up.
 func TestDamage(t *testing.T) {
 	seeds := 130
 	if s := os.Getenv("MERIDIAN_CRASH_SEEDS"); s != "" {
@@ -32,18 +31,18 @@ func TestDamage(t *testing.T) {
 	}
 	entries := history(31, 400)
 	for _, c := range []struct {
-		what   string
+		name   string
 		closed bool
 	}{{"a store that was closed", true}, {"a store whose process was killed", false}} {
-		fs := worn(t, entries, c.closed)
+		fs := agedStore(t, entries, c.closed)
 		files := filesUnder(t, fs, "state")
-		tally := map[string]*[2]int{} // refused or stopped, harmless
+		tally := map[string]*[2]int{} // per file type: {detected, harmless}
 		for seed := range seeds {
 			r := rand.New(rand.NewPCG(uint64(seed), 31))
 			name := files[seed%len(files)]
 			copied := vfs.NewMem()
 			copyFiles(t, fs, copied, files)
-			how := spoil(t, copied, name, r)
+			how := corruptFile(t, copied, name, r)
 			kind := kindOf(name)
 			if tally[kind] == nil {
 				tally[kind] = new([2]int)
@@ -52,28 +51,28 @@ func TestDamage(t *testing.T) {
 			if err != nil {
 				tally[kind][0]++
 				if strings.Contains(err.Error(), "\n") {
-					t.Errorf("%s, seed %d: %s, %s: more than one line: %v", c.what, seed, name, how, err)
+					t.Errorf("%s, seed %d: %s, %s: more than one line: %v", c.name, seed, name, how, err)
 				}
 				continue
 			}
 			tally[kind][1]++
-			if want := after(t, entries, got.meta); !maps.Equal(got.rows, want) {
+			if want := rowsAt(t, entries, got.meta); !maps.Equal(got.rows, want) {
 				t.Errorf("%s, seed %d: %s, %s: it opened at record %d with %d rows, which are not those after it, %d",
-					c.what, seed, name, how, got.meta.Seq, len(got.rows), len(want))
+					c.name, seed, name, how, got.meta.Seq, len(got.rows), len(want))
 			}
 		}
 		for _, kind := range slices.Sorted(maps.Keys(tally)) {
-			t.Logf("%s: %s: refused %d, harmless %d", c.what, kind, tally[kind][0], tally[kind][1])
+			t.Logf("%s: %s: refused %d, harmless %d", c.name, kind, tally[kind][0], tally[kind][1])
 			if tally[kind][0] == 0 && kind != "LOCK" && kind != "OPTIONS" && kind != ".log" {
-				t.Errorf("%s: no damage to %s was noticed", c.what, kind)
+				t.Errorf("%s: no damage to %s was noticed", c.name, kind)
 			}
 		}
 	}
 }
 
-// TestHole: a MANIFEST that ends early forgets tables, and what the write-ahead log has of later records is put on those
-// that it still knows. That is noticed by the records between them, which are missing.
-func TestHole(t *testing.T) {
+// TestTruncatedManifest checks that Open detects the gap in the event log that results when a
+// truncated MANIFEST drops tables and Pebble replays its write-ahead log over the rest.
+func TestTruncatedManifest(t *testing.T) {
 	entries := history(32, 250)
 	disk := vfs.NewCrashableMem()
 	s := open(t, disk)
@@ -85,7 +84,7 @@ func TestHole(t *testing.T) {
 			}
 		}
 	}
-	fs := killed(disk)
+	fs := cloneAfterKill(disk)
 	files := filesUnder(t, fs, "state")
 	manifest := files[slices.IndexFunc(files, func(path string) bool { return kindOf(path) == "MANIFEST" })]
 	whole := contentsOf(t, fs, manifest)
@@ -97,7 +96,7 @@ func TestHole(t *testing.T) {
 		switch got, err := readAll(copied); {
 		case err != nil && strings.Contains(err.Error(), "damaged: record"):
 			holes++
-		case err == nil && !maps.Equal(got.rows, after(t, entries, got.meta)):
+		case err == nil && !maps.Equal(got.rows, rowsAt(t, entries, got.meta)):
 			t.Errorf("with the first %d of %d bytes of its MANIFEST the store opened at record %d with other rows", n, len(whole), got.meta.Seq)
 		}
 	}
@@ -106,9 +105,9 @@ func TestHole(t *testing.T) {
 	}
 }
 
-// worn is a store that has lived: tables of several flushes, merged ones among them, and a write-ahead log that is in no
-// table yet.
-func worn(t *testing.T, entries []eventlog.Entry, closed bool) vfs.FS {
+// agedStore returns the files of a store with flushed and compacted tables and an unflushed
+// write-ahead log.
+func agedStore(t *testing.T, entries []eventlog.Entry, closed bool) vfs.FS {
 	t.Helper()
 	disk := vfs.NewCrashableMem()
 	s, err := Open(config(disk))
@@ -128,28 +127,28 @@ func worn(t *testing.T, entries []eventlog.Entry, closed bool) vfs.FS {
 			}
 		}
 	}
-	left := killed(disk)
+	left := cloneAfterKill(disk)
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if closed {
-		left = killed(disk)
+		left = cloneAfterKill(disk)
 	}
 	return left
 }
 
-// killed is what is on a disk at one moment, all that was written to it.
-func killed(disk *vfs.MemFS) *vfs.MemFS {
+// cloneAfterKill returns the disk as it would be after kill -9, with all unsynced writes intact.
+func cloneAfterKill(disk *vfs.MemFS) *vfs.MemFS {
 	return disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})
 }
 
-// contents is all that a store holds.
+// contents is a full dump of a store.
 type contents struct {
 	meta Meta
 	rows map[string]string
 }
 
-// readAll opens a store and reads every row of it. What would have ended the process is an error.
+// readAll opens a store and reads every row, converting a call to Config.Fatal into an error.
 func readAll(fs vfs.FS) (contents, error) {
 	type outcome struct {
 		contents
@@ -159,7 +158,7 @@ func readAll(fs vfs.FS) (contents, error) {
 	c := config(fs)
 	c.Fatal = func(err error) {
 		over <- outcome{err: err}
-		select {} // as os.Exit would, never return; the goroutine stays until the tests end
+		select {} // block forever to mimic os.Exit; this leaks the goroutine
 	}
 	go func() {
 		s, err := Open(c)
@@ -174,8 +173,8 @@ func readAll(fs vfs.FS) (contents, error) {
 	return o.contents, o.err
 }
 
-// after is what a store holds that applied all entries up to a position and nothing else.
-func after(t *testing.T, entries []eventlog.Entry, m Meta) map[string]string {
+// rowsAt returns the expected rows of a store that has applied entries up to position m.
+func rowsAt(t *testing.T, entries []eventlog.Entry, m Meta) map[string]string {
 	t.Helper()
 	s := open(t, vfs.NewMem())
 	s.Apply(slices.DeleteFunc(slices.Clone(entries), func(e eventlog.Entry) bool { return e.Index > m.Index }))
@@ -185,7 +184,7 @@ func after(t *testing.T, entries []eventlog.Entry, m Meta) map[string]string {
 	return dump(s)
 }
 
-// kindOf is what a file of the store is called without its numbers.
+// kindOf returns the type of a Pebble file: its name without the numbers.
 func kindOf(path string) string {
 	base := path[strings.LastIndexByte(path, '/')+1:]
 	if dot := strings.IndexByte(base, '.'); dot > 0 && base[0] >= '0' && base[0] <= '9' {
@@ -249,15 +248,15 @@ func rewriteFile(t *testing.T, fs vfs.FS, path string, b []byte) {
 		f, err = fs.Create(path, vfs.WriteCategoryUnspecified)
 	}
 	if err == nil {
-		_, err = f.Write(slices.Clone(b)) // under the race detector a MemFS spoils what it is given
+		_, err = f.Write(slices.Clone(b)) // in race builds, MemFS overwrites the buffer that it is given
 	}
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// spoil damages a file somewhere and says how.
-func spoil(t *testing.T, fs vfs.FS, path string, r *rand.Rand) (how string) {
+// corruptFile corrupts or deletes a file at random and returns a description of the change.
+func corruptFile(t *testing.T, fs vfs.FS, path string, r *rand.Rand) (how string) {
 	t.Helper()
 	b := contentsOf(t, fs, path)
 	kind := r.IntN(8)

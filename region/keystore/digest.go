@@ -8,31 +8,31 @@ import (
 	"math/bits"
 )
 
-// Digest stands for a set of rows: the sum, modulo 2^256, of the SHA-256 of each row. A sum can be
-// kept up to date by each put and delete, and does not care for the order in which rows came.
-// It detects accidents and bugs, not an adversary who chooses rows.
+// Digest is an incremental multiset hash of rows: the sum of their SHA-256 hashes modulo 2^256. It
+// is independent of order and cheap to update on each put and delete. It detects corruption and
+// bugs, but does not resist an adversary who chooses the rows.
 type Digest [32]byte
 
 // String returns the digest in hexadecimal.
 func (d Digest) String() string { return hex.EncodeToString(d[:]) }
 
-// Add adds a row that was not in the set.
+// Add adds a row to the digest. The row must not be included already.
 func (d *Digest) Add(key, value []byte) { d.combine(key, value, bits.Add64) }
 
-// Sub removes a row that was in the set.
+// Sub removes a previously added row from the digest.
 func (d *Digest) Sub(key, value []byte) { d.combine(key, value, bits.Sub64) }
 
 func (d *Digest) combine(key, value []byte, op func(x, y, carry uint64) (uint64, uint64)) {
 	h := rowHash(key, value)
 	var carry uint64
-	for i := 24; i >= 0; i -= 8 { // limbs from the least significant, big-endian bytes
+	for i := 24; i >= 0; i -= 8 { // big-endian 64-bit limbs, least significant first
 		var limb uint64
 		limb, carry = op(binary.BigEndian.Uint64(d[i:]), binary.BigEndian.Uint64(h[i:]), carry)
 		binary.BigEndian.PutUint64(d[i:], limb)
 	}
 }
 
-// rowHash is SHA-256(length of key as 8 bytes ‖ key ‖ value).
+// rowHash returns SHA-256(8-byte key length ‖ key ‖ value).
 func rowHash(key, value []byte) (sum [32]byte) {
 	h := sha256.New()
 	var n [8]byte
@@ -42,7 +42,7 @@ func rowHash(key, value []byte) (sum [32]byte) {
 	return sum
 }
 
-// ChainStart is the chain's value before the first record.
+// ChainStart returns the initial value of the event log's hash chain.
 func ChainStart(clusterID, region string, life uint64) (sum [32]byte) {
 	h := sha256.New()
 	write(h, []byte("meridian/chain/1"), []byte(clusterID), []byte(region), binary.BigEndian.AppendUint64(nil, life))
@@ -50,7 +50,7 @@ func ChainStart(clusterID, region string, life uint64) (sum [32]byte) {
 	return sum
 }
 
-// ChainNext is the chain's value after a record.
+// ChainNext returns the hash chain value after appending record.
 func ChainNext(before [32]byte, record []byte) (sum [32]byte) {
 	h := sha256.New()
 	write(h, before[:], record)
@@ -60,6 +60,6 @@ func ChainNext(before [32]byte, record []byte) (sum [32]byte) {
 
 func write(h hash.Hash, parts ...[]byte) {
 	for _, p := range parts {
-		h.Write(p) // never fails, says its documentation
+		h.Write(p) // hash.Hash.Write never returns an error
 	}
 }

@@ -11,15 +11,15 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 )
 
-// stating is an entry with a record that states a digest.
-func stating(index uint64, h *eventlog.StateHash) eventlog.Entry {
+// entryWithDigest returns a log entry whose record carries the leader's state digest h.
+func entryWithDigest(index uint64, h *eventlog.StateHash) eventlog.Entry {
 	return eventlog.Entry{Index: index, Term: 1, Data: logtest.Framed(canonical.Marshal(eventlog.Record{
 		Version: eventlog.RecordVersion, Term: 1, Events: []eventlog.Event{logtest.Event(logtest.Add, "a")}, Hash: h,
 	}))}
 }
 
-// TestDiverged: a node whose digest is not the one that its leader states stops before it applies the record, and
-// again whenever it comes back; one that agrees goes on.
+// TestDiverged checks that a node stops, also after each restart, before applying a record whose
+// leader digest differs from its own. A matching digest is accepted.
 func TestDiverged(t *testing.T) {
 	fs := vfs.NewMem()
 	var reason error
@@ -36,7 +36,7 @@ func TestDiverged(t *testing.T) {
 	second := s.StateHash()
 	s.Apply([]eventlog.Entry{entry(3)})
 	third := s.StateHash()
-	s.Apply([]eventlog.Entry{stating(4, &third), stating(5, &second)}) // the newest record, and one before it
+	s.Apply([]eventlog.Entry{entryWithDigest(4, &third), entryWithDigest(5, &second)}) // digests of the latest record and of an earlier one
 	if at := s.Applied().Seq; at != 5 || reason != nil {
 		t.Fatalf("a node that agrees is at %d, %v", at, reason)
 	}
@@ -47,13 +47,13 @@ func TestDiverged(t *testing.T) {
 	for what, h := range map[string]eventlog.StateHash{"another digest": other, "a record that this node has not": ahead} {
 		for range 2 {
 			reason = nil
-			if !panics(func() { s.Apply([]eventlog.Entry{stating(6, &h)}) }) || !errors.Is(reason, ErrDiverged) {
+			if !panics(func() { s.Apply([]eventlog.Entry{entryWithDigest(6, &h)}) }) || !errors.Is(reason, ErrDiverged) {
 				t.Errorf("%s: %v", what, reason)
 			}
 			if at := s.Applied().Seq; at != 5 {
 				t.Errorf("%s: applied up to %d", what, at)
 			}
-			s.current.Load().refs.Store(1) // the batch of the call that never returned
+			s.current.Load().refs.Store(1) // reset the reference count after the aborted Apply
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}

@@ -1,20 +1,27 @@
-// Package keystore stores a Region's state on one node: rows in a Pebble database. It is the eventlog.StateMachine that writes
-// them.
+// Package keystore stores a Region's state on one node as key-value rows in Pebble. It implements
+// eventlog.StateMachine.
 //
-// It promises:
-//   - One atomic batch holds the rows of a record, the record itself, and its position in the log. After a crash the node
-//     continues exactly there.
-//   - A snapshot is on disk before the log below it may be cut off. A restore shows the whole new state or nothing of it.
-//   - The first error of the disk ends the process (Config.Fatal). It never becomes an answer.
-//   - Each record is chained to the one before it, and a digest covers the state. Two nodes compare themselves by one number, and
-//     Verify finds a changed byte.
+// It provides these guarantees:
 //
-// The package does not know what the rows mean: the Domain that Open is given decodes records and changes rows. Applying a
-// record does not sync the disk. The Raft log is synced, and replays what a crash took from here.
+//   - A log record, its row changes and the applied position are written in one atomic batch, so
+//     recovery resumes at a record boundary.
+//   - State is durable before a snapshot allows the Raft log to be truncated, and restoring a
+//     snapshot is atomic.
+//   - The first disk error is fatal (Config.Fatal) and is never returned to a client.
+//   - Records form a hash chain, and a digest covers the state. Nodes detect divergence by
+//     comparing digests, and [Verify] detects modified data.
 //
-// Open a Store and give it to a Log. Get and Scan read the newest state, a View one frozen state. Close the Log and the Views
-// before the Store.
+// The store does not interpret rows: a [Domain] decodes records and applies their events. Apply
+// does not fsync, because the durable Raft log replays anything lost in a crash.
 //
-// Pebble has goroutines, and one reads which rows there are; Close stops them. Config.OnApply runs on the goroutine that
-// applies.
+// [Store.Get] and [Store.Scan] read the latest state, and a [View] reads a point-in-time state.
+// Close the log and all views before the Store.
+//
+// # Terms
+//
+// A generation is one Pebble database; each snapshot restore creates a new one. A snapshot marker
+// is a header-only snapshot that refers to the local state. A secret is wrapped key material. A
+// Region's life is its recovery epoch, a counter that increases when the Region loses part of its
+// log. Region time is the Region's adjustable clock, and the feature level is the version that
+// gates formats during upgrades.
 package keystore

@@ -9,47 +9,53 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// Domain gives the bytes of the log their meaning. Its methods are functions of their arguments
-// alone: the same record on the same rows makes the same rows on every node.
+// Domain interprets log entries and applies them to rows. Its methods must be deterministic, so
+// that every node derives the same state.
 //
-// An error of Split, Decode or Evolve on a committed entry stops the node. To skip what one cannot
-// read would be to differ from the nodes that can.
+// An error from Split, Decode or Evolve on a committed entry stops the node, because skipping the
+// entry would make it diverge from its peers.
 type Domain interface {
-	// Split parts an entry of the log into the record and the secrets beside it.
+	// Split splits a log entry into its encoded record and its key material.
 	Split(entry []byte) (record []byte, secrets []eventlog.Secret, err error)
-	// Decode reads a record, down to its last event: an unknown event type or version is an error.
+	// Decode decodes a record and validates every event. An unknown event type or version is an
+	// error.
 	Decode(record []byte) (*eventlog.Record, error)
-	// Evolve changes the rows by the events of a decoded record, and by what its commands leave
-	// behind for their repeats. Seq is the record's own. Rows under e/ and x/ are out of its reach;
-	// those under m/ it may delete but must not read, since a replay of the event log has none.
+	// Evolve applies the events of the record numbered seq and stores its commands' cached
+	// responses for deduplication. It may not write the event log (e/) or metadata (x/). It may
+	// delete key material (m/) but must not depend on reading it, because a replay of the event log
+	// has none.
 	Evolve(w rows.Writer, seq uint64, record *eventlog.Record) error
-	// Materials yields the ids of the secrets that the rows demand, in any order; Verify holds
-	// them against m/.
+	// Materials yields the IDs of the key material that the state requires, in any order. [Verify]
+	// compares them with the rows under m/.
 	Materials(r rows.Reader) iter.Seq[[32]byte]
 }
 
-// Living is a Domain whose records can begin a new life of the Region.
+// LifeReporter is implemented by a [Domain] whose records can increase the Region's life (recovery
+// epoch).
 type Living interface {
 	Life(state rows.Reader) uint64
 }
 
-// IndexChecker is a Domain that can recompute its derived rows (o/, t/) from the others. Verify asks
-// it, since a replay alone would repeat a mistake of Evolve.
+// IndexChecker is implemented by a [Domain] that can independently recompute its derived rows (o/
+// and t/). [Verify] uses it, because a replay would only reproduce a bug in Evolve.
 type IndexChecker interface {
-	// CheckIndexes says what differs, a line for each row.
+	// CheckIndexes returns one message for each incorrect derived row.
 	CheckIndexes(r rows.Reader) []string
 }
 
-// Leveled is a Domain whose log may come to hold what older programs do not know. A Domain that is not has one level.
+// Leveled is implemented by a [Domain] that versions its data with feature levels. Other domains
+// are always at level 1.
 type Leveled interface {
-	// Level is the feature level that the rows have reached, from 1.
+	// Level returns the feature level of the state in r, starting at 1.
 	Level(r rows.Reader) uint32
-	// Newest is the newest feature level that this program knows. A state that has reached a higher one is refused.
+	// Newest returns the highest feature level that this build supports. State at a higher level is
+	// rejected.
 	Newest() uint32
 }
 
-// Marking is a Domain whose log lets a node keep a mark in place of a snapshot of its own: see eventlog.Snapshot. An older program
-// could not read one.
+// MarkerSupport is implemented by a [Domain] that can allow snapshot markers in place of full local
+// snapshots; see eventlog.Snapshot. Marks must return false while an older build, which cannot read
+// markers, might still open the data.
 type Marking interface {
 	Marks(r rows.Reader) bool
 }
@@ -68,8 +74,8 @@ func newestOf(d Domain) uint32 {
 	return 1
 }
 
-// knows refuses rows of a feature level that this program does not know.
-func knows(d Domain, level uint32) error {
+// checkLevel returns format.ErrNewer if this build does not support the given feature level.
+func checkLevel(d Domain, level uint32) error {
 	if newest := newestOf(d); level == 0 || level > newest {
 		return fmt.Errorf("the state has feature level %d, this program knows %d: %w", level, newest, format.ErrNewer)
 	}

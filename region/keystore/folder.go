@@ -13,8 +13,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
 
-// folder is state/: generations, and the file CURRENT, which names one of them.
-type folder struct {
+// stateDir is the node's state/ directory. It holds Pebble databases (generations) and a CURRENT
+// file that names the active one.
+type stateDir struct {
 	fs   vfs.FS
 	root string
 }
@@ -23,21 +24,21 @@ const (
 	currentFile   = "CURRENT"
 	currentMagic  = "meridian-state"
 	generationTag = "gen-"
-	maxCurrent    = 256 // bytes
+	maxCurrent    = 256 // size limit of the CURRENT file in bytes
 	currentFormat = 1
 )
 
-func (d folder) at(name string) string { return d.fs.PathJoin(d.root, name) }
+func (d stateDir) path(name string) string { return d.fs.PathJoin(d.root, name) }
 
-// prepare makes the folder and has its name survive a power loss.
-func (d folder) prepare() error {
+// prepare creates the directory and syncs its parent so that it survives a power loss.
+func (d stateDir) prepare() error {
 	if err := d.fs.MkdirAll(d.root, 0o700); err != nil {
 		return fmt.Errorf("make folder: %w", err)
 	}
 	return d.syncDir(d.fs.PathDir(d.root))
 }
 
-func (d folder) syncDir(path string) error {
+func (d stateDir) syncDir(path string) error {
 	f, err := d.fs.OpenDir(path)
 	if err != nil {
 		return fmt.Errorf("sync folder: %w", err)
@@ -48,9 +49,9 @@ func (d folder) syncDir(path string) error {
 	return nil
 }
 
-// current is the name of the current generation; empty: there is none yet.
-func (d folder) current() (string, error) {
-	f, err := d.fs.Open(d.at(currentFile))
+// current returns the name of the active database directory, or "" if CURRENT does not exist.
+func (d stateDir) current() (string, error) {
+	f, err := d.fs.Open(d.path(currentFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return "", nil
 	}
@@ -64,7 +65,7 @@ func (d folder) current() (string, error) {
 	return parseCurrent(string(b))
 }
 
-// parseCurrent reads "meridian-state <format> <generation>\n".
+// parseCurrent parses a CURRENT file, which has the form "meridian-state <format> <generation>\n".
 func parseCurrent(text string) (string, error) {
 	var (
 		magic, name string
@@ -82,10 +83,9 @@ func parseCurrent(text string) (string, error) {
 	return name, nil
 }
 
-// point makes name the current generation: all of it, or, at whatever instant the power goes,
-// nothing.
-func (d folder) point(name string) error {
-	temporary := d.at(currentFile + ".new")
+// setCurrent atomically and durably points the CURRENT file at the named database directory.
+func (d stateDir) setCurrent(name string) error {
+	temporary := d.path(currentFile + ".new")
 	f, err := d.fs.Create(temporary, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return fmt.Errorf("write %s: %w", currentFile, err)
@@ -97,14 +97,14 @@ func (d folder) point(name string) error {
 	if err := errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("write %s: %w", currentFile, err)
 	}
-	if err := d.fs.Rename(temporary, d.at(currentFile)); err != nil {
+	if err := d.fs.Rename(temporary, d.path(currentFile)); err != nil {
 		return fmt.Errorf("write %s: %w", currentFile, err)
 	}
 	return d.syncDir(d.root)
 }
 
-// next is a name that no generation has, later than all.
-func (d folder) next() (string, error) {
+// next returns a name for a new database directory, numbered after all existing ones.
+func (d stateDir) next() (string, error) {
 	names, err := d.fs.List(d.root)
 	if err != nil {
 		return "", fmt.Errorf("list folder: %w", err)
@@ -118,15 +118,15 @@ func (d folder) next() (string, error) {
 	return fmt.Sprintf("%s%06d", generationTag, last+1), nil
 }
 
-// sweep removes all generations but the one to keep.
-func (d folder) sweep(keep string) error {
+// removeAllExcept deletes every database directory except keep.
+func (d stateDir) removeAllExcept(keep string) error {
 	names, err := d.fs.List(d.root)
 	if err != nil {
 		return fmt.Errorf("list folder: %w", err)
 	}
 	for _, name := range names {
 		if _, ok := generationNumber(name); ok && name != keep {
-			err = errors.Join(err, d.fs.RemoveAll(d.at(name)))
+			err = errors.Join(err, d.fs.RemoveAll(d.path(name)))
 		}
 	}
 	return err

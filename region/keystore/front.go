@@ -5,59 +5,63 @@ import (
 	"sync/atomic"
 )
 
-// Queued is a Domain some of whose rows are a queue: put in anywhere, taken out at the front, with each record. What is
-// taken out stays in the database as a mark until it is merged away, and a look for the first row would pass all marks.
+// Queued is implemented by a [Domain] that uses a key range as a priority queue, deleting rows from
+// the front. Each deletion leaves a Pebble tombstone, so the store caches the queue's head to avoid
+// scanning past them all.
 type Queued interface {
-	// Queue is the prefix of the keys of those rows.
+	// Queue returns the key prefix of the queue's rows.
 	Queue() []byte
 }
 
-// front remembers where a queue's first row is, or where none is before. It is nothing but a place to begin to look:
-// what is found is the same without it.
-type front struct {
-	prefix []byte                 // nil: there is no queue
-	at     atomic.Pointer[[]byte] // no row of the queue is before it, now or in a batch under way; nil: that is not known
+// queueHead caches a lower bound on the first key of the Domain's queue, so that scans can skip
+// tombstones. It is only an optimization and never changes scan results.
+type queueHead struct {
+	prefix []byte                 // nil if the domain has no queue
+	at     atomic.Pointer[[]byte] // lower bound on all queue keys, including uncommitted ones; nil if unknown
 }
 
-func frontOf(d Domain) *front {
-	f := new(front)
+func newQueueHead(d Domain) *queueHead {
+	f := new(queueHead)
 	if q, ok := d.(Queued); ok {
 		f.prefix = q.Queue()
 	}
 	return f
 }
 
-// asks tells whether a scan is one for the first rows of the queue.
-func (f *front) asks(prefix, after []byte) bool {
-	return f.prefix != nil && after == nil && bytes.Equal(prefix, f.prefix)
+// isHeadScan reports whether a scan starts at the beginning of the queue.
+func (h *queueHead) isHeadScan(prefix, after []byte) bool {
+	return h.prefix != nil && after == nil && bytes.Equal(prefix, h.prefix)
 }
 
-// begin is where a scan for the first rows may begin.
-func (f *front) begin() []byte {
-	if at := f.at.Load(); at != nil {
+// lowerBound returns the key at which a scan of the whole queue can start.
+func (h *queueHead) lowerBound() []byte {
+	if at := h.at.Load(); at != nil {
 		return *at
 	}
-	return f.prefix
+	return h.prefix
 }
 
-func (f *front) holds(key []byte) bool { return f.prefix != nil && bytes.HasPrefix(key, f.prefix) }
+func (h *queueHead) inQueue(key []byte) bool {
+	return h.prefix != nil && bytes.HasPrefix(key, h.prefix)
+}
 
-// puts makes room for a row before it is readable: no scan that begins after may miss it.
-func (f *front) puts(key []byte) {
-	if at := f.at.Load(); at != nil && f.holds(key) && bytes.Compare(key, *at) < 0 {
-		f.at.Store(&key)
+// willPut lowers the cached queue head to key if needed. It must be called before the row becomes
+// readable, or a scan could skip the row.
+func (h *queueHead) willPut(key []byte) {
+	if at := h.at.Load(); at != nil && h.inQueue(key) && bytes.Compare(key, *at) < 0 {
+		h.at.Store(&key)
 	}
 }
 
-// learn looks where the queue begins, if rows were taken out of it or the place is unknown.
-func (f *front) learn(r reader, taken bool) {
-	if f.prefix == nil || !taken && f.at.Load() != nil {
+// refresh recomputes the queue head if rows were dequeued or the head is unknown.
+func (h *queueHead) refresh(r reader, dequeued bool) {
+	if h.prefix == nil || !dequeued && h.at.Load() != nil {
 		return
 	}
-	at := end(f.prefix)
-	for key := range r.between(f.begin(), at) {
+	at := prefixEnd(h.prefix)
+	for key := range r.between(h.lowerBound(), at) {
 		at = bytes.Clone(key)
 		break
 	}
-	f.at.Store(&at)
+	h.at.Store(&at)
 }

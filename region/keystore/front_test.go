@@ -13,10 +13,11 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// taking is Counters whose first counters are taken out now and then.
-type taking struct{ logtest.Counters }
+// dequeuing is a Counters domain that periodically deletes its first counters, like a queue
+// consumer.
+type dequeuing struct{ logtest.Counters }
 
-func (d taking) Evolve(w rows.Writer, seq uint64, r *eventlog.Record) error {
+func (d dequeuing) Evolve(w rows.Writer, seq uint64, r *eventlog.Record) error {
 	if err := d.Counters.Evolve(w, seq, r); err != nil || seq%5 < 2 {
 		return err
 	}
@@ -34,21 +35,20 @@ func (d taking) Evolve(w rows.Writer, seq uint64, r *eventlog.Record) error {
 	return nil
 }
 
-// remembering is taking in a store that remembers where its first counter is.
-type remembering struct{ taking }
+// queuedDomain is the dequeuing domain with the store's queue head cache enabled.
+type queuedDomain struct{ dequeuing }
 
-func (remembering) Queue() []byte { return []byte("k/") }
+func (queuedDomain) Queue() []byte { return []byte("k/") }
 
-// TestFront: where a store remembers the front of its queue, every record makes the same rows as where it does not,
-// reads see the same, and so does a replay; whatever is put before the front, in whatever batches, over starts and
-// restores.
-func TestFront(t *testing.T) {
+// TestQueueHeadCache checks that caching the queue head changes neither the state nor scan results,
+// across random batches, inserts before the head, snapshot restores and replay.
+func TestQueueHeadCache(t *testing.T) {
 	moved := 0
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 5))
 		entries := history(seed+100, 200)
 		plain, quick := config(vfs.NewMem()), config(vfs.NewMem())
-		plain.Domain, quick.Domain = taking{}, remembering{}
+		plain.Domain, quick.Domain = dequeuing{}, queuedDomain{}
 		want, got := openWith(t, plain), openWith(t, quick)
 		for len(entries) > 0 {
 			n := 1 + r.IntN(min(len(entries), 9))
@@ -60,13 +60,13 @@ func TestFront(t *testing.T) {
 			if !slices.Equal(keysOf(got), keysOf(want)) {
 				t.Fatalf("seed %d: after record %d it reads %q, want %q", seed, want.Meta().Seq, keysOf(got), keysOf(want))
 			}
-			if at := got.current.Load().front.at.Load(); at != nil && !bytes.Equal(*at, []byte("k/")) {
+			if at := got.current.Load().head.at.Load(); at != nil && !bytes.Equal(*at, []byte("k/")) {
 				moved++
 			}
 			entries = entries[n:]
-			if r.IntN(20) == 0 { // another node, that begins with a snapshot
+			if r.IntN(20) == 0 { // continue on a new store restored from a snapshot
 				c := config(vfs.NewMem())
-				c.Domain = remembering{}
+				c.Domain = queuedDomain{}
 				next := openWith(t, c)
 				if err := next.Restore(bytes.NewReader(stream(t, got))); err != nil {
 					t.Fatal(err)
@@ -77,7 +77,7 @@ func TestFront(t *testing.T) {
 		if err := got.Checkpoint("copy"); err != nil {
 			t.Fatal(err)
 		}
-		if r, err := Verify(got.cfg.FS, "copy", remembering{}, nil); err != nil || !r.OK() || r.Meta != want.Meta() {
+		if r, err := Verify(got.cfg.FS, "copy", queuedDomain{}, nil); err != nil || !r.OK() || r.Meta != want.Meta() {
 			t.Fatalf("seed %d: a replay finds %v, %+v", seed, err, r)
 		}
 	}

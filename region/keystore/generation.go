@@ -13,20 +13,22 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
 
-// generation is one database. A restore makes the next one; the old one is closed and removed when
-// its last reader is done.
+// generation is one reference-counted Pebble database. Restoring a snapshot creates a new
+// generation, and the old one is deleted after its last reader finishes.
 type generation struct {
 	name   string
 	db     *pebble.DB
-	front  *front // of the domain's queue
-	absent absent
-	// checked is the last record whose chain was looked at, when the state was opened or when a snapshot was made.
-	checked atomic.Uint64
-	// rowsAgain is the record from which on the next snapshot looks at all rows.
-	rowsAgain atomic.Uint64
-	hurry     atomic.Bool   // a snapshot that is under way leaves the rows to the next one
-	refs      atomic.Int64  // readers, and one more while it is the store's current
-	idle      chan struct{} // closed when refs is 0
+	head   *queueHead // cached head of the domain's queue
+	filter keyFilter
+	// chainVerified is the sequence number up to which the hash chain has been verified, at startup
+	// or by a snapshot.
+	chainVerified atomic.Uint64
+	// nextAudit is the sequence number from which the next snapshot recomputes the digest of all
+	// rows.
+	nextAudit atomic.Uint64
+	skipAudit atomic.Bool   // set at shutdown to abort a digest audit in progress
+	refs      atomic.Int64  // one per reader, plus one while this is the current generation
+	idle      chan struct{} // closed when refs drops to 0
 }
 
 func (g *generation) meta() (Meta, error) {
@@ -38,12 +40,12 @@ func (g *generation) meta() (Meta, error) {
 	return decodeMeta(v)
 }
 
-func (g *generation) newest(fail func(string, error)) newest {
-	return newest{reader{g.db, fail}, &g.absent, g.front}
+func (g *generation) liveReader(fail func(string, error)) liveReader {
+	return liveReader{reader{g.db, fail}, &g.filter, g.head}
 }
 
-// take adds a reader; false: g is on its way out.
-func (g *generation) take() bool {
+// tryRef takes a reference to g. It returns false if g has already been released.
+func (g *generation) tryRef() bool {
 	for {
 		n := g.refs.Load()
 		if n == 0 {
@@ -55,22 +57,22 @@ func (g *generation) take() bool {
 	}
 }
 
-func (g *generation) drop() {
+func (g *generation) unref() {
 	if g.refs.Add(-1) == 0 {
 		close(g.idle)
 	}
 }
 
 func (g *generation) close() error {
-	g.absent.close()
+	g.filter.close()
 	return g.db.Close()
 }
 
-// acquire returns the current generation with a reader added.
+// acquire returns the current database with a reference held. The caller must call unref.
 func (s *Store) acquire() *generation {
 	for {
 		g := s.current.Load()
-		if g.take() {
+		if g.tryRef() {
 			return g
 		}
 		if g == s.current.Load() {
@@ -79,18 +81,18 @@ func (s *Store) acquire() *generation {
 	}
 }
 
-// openGeneration opens the database of that name, which must be there already, or must not.
+// openGeneration opens the named Pebble database if exists is true, and creates it otherwise.
 func (s *Store) openGeneration(name string, exists bool) (*generation, error) {
 	o := s.options()
 	o.ErrorIfNotExists, o.ErrorIfExists = exists, !exists
-	db, err := pebble.Open(s.dir.at(name), o)
-	if err != nil && strings.Contains(err.Error(), "unknown format major version") { // Pebble has no other mark for it
+	db, err := pebble.Open(s.dir.path(name), o)
+	if err != nil && strings.Contains(err.Error(), "unknown format major version") { // Pebble has no sentinel for this error
 		err = fmt.Errorf("%w: this program reads up to version %d: %w", err, pebble.FormatNewest, format.ErrNewer)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("generation %s: %w", name, err)
 	}
-	g := &generation{name: name, db: db, front: frontOf(s.cfg.Domain), idle: make(chan struct{})}
+	g := &generation{name: name, db: db, head: newQueueHead(s.cfg.Domain), idle: make(chan struct{})}
 	g.refs.Store(1)
 	return g, nil
 }
@@ -100,7 +102,7 @@ func (s *Store) options() *pebble.Options {
 		FS:                 s.cfg.FS,
 		Cache:              s.cache,
 		MemTableSize:       s.cfg.MemTableBytes,
-		FormatMajorVersion: pebble.FormatTableFormatV6, // never lowered; raised together with Format
+		FormatMajorVersion: pebble.FormatTableFormatV6, // never lower this; raise it only together with Format
 		Logger:             pebbleLogger{s},
 		EventListener: &pebble.EventListener{
 			BackgroundError: func(err error) {
@@ -113,18 +115,19 @@ func (s *Store) options() *pebble.Options {
 			},
 		},
 	}
-	// Compactions read and write each row again and again, the more the more keys there are. With larger blocks each takes fewer
-	// steps, and where they are fewer, a read has a few more filters to look into.
+	// Larger blocks and a higher L0 threshold reduce compaction work, which grows with the number
+	// of keys. In exchange, reads check a few more Bloom filters.
 	for i := range o.Levels {
 		o.Levels[i].FilterPolicy, o.Levels[i].BlockSize = bloom.FilterPolicy(10), 8<<10
 	}
 	o.L0CompactionThreshold, o.L0StopWritesThreshold = 24, 48
-	// The event log, half of all bytes, has tables of its own: nothing is ever put between its rows, so they are written once.
-	o.Experimental.SpanPolicyFunc = pebble.MakeStaticSpanPolicyFunc(bytes.Compare, pebble.KeyRange{Start: eventKey(0), End: end([]byte("e/"))}, pebble.SpanPolicy{})
+	// Give the append-only event log, about half of all data, its own SSTables so that compactions
+	// never rewrite it.
+	o.Experimental.SpanPolicyFunc = pebble.MakeStaticSpanPolicyFunc(bytes.Compare, pebble.KeyRange{Start: eventKey(0), End: prefixEnd([]byte("e/"))}, pebble.SpanPolicy{})
 	return o
 }
 
-// pebbleLogger passes on what Pebble regards as an error, and ends the process where it would.
+// pebbleLogger forwards Pebble's errors to the store's logger and its fatal errors to Config.Fatal.
 type pebbleLogger struct{ s *Store }
 
 func (pebbleLogger) Infof(string, ...any) {}

@@ -9,87 +9,87 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// guard is a file system whose first failed read or write ends the process, before the database
-// sees the error: some it would try again, which after a failed sync only looks like success, and on
-// some it panics. It is armed when the store is open; until then errors are returned as they are.
-type guard struct {
+// failStopFS is a file system that exits the process on the first I/O error, before Pebble sees it.
+// Pebble would retry some errors, which is unsafe after a failed fsync, and panic on others. Errors
+// are returned normally until Open arms it.
+type failStopFS struct {
 	vfs.FS
 	armed atomic.Bool
 	fatal func(error) error
 }
 
-// check passes err on, and ends the process for one that is the disk's.
-func (g *guard) check(err error) error {
+// check treats a disk error as fatal and returns expected errors, such as io.EOF, unchanged.
+func (fs *failStopFS) check(err error) error {
 	switch {
-	case err == nil, !g.armed.Load(), errors.Is(err, io.EOF), errors.Is(err, os.ErrNotExist), errors.Is(err, os.ErrExist):
+	case err == nil, !fs.armed.Load(), errors.Is(err, io.EOF), errors.Is(err, os.ErrNotExist), errors.Is(err, os.ErrExist):
 		return err
 	}
-	return g.fatal(err)
+	return fs.fatal(err)
 }
 
-func (g *guard) file(f vfs.File, err error) (vfs.File, error) {
+func (fs *failStopFS) file(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
-		return nil, g.check(err)
+		return nil, fs.check(err)
 	}
-	return &guardedFile{f, g}, nil
+	return &failStopFile{f, fs}, nil
 }
 
-func (g *guard) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return g.file(g.FS.Create(name, c))
+func (fs *failStopFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	return fs.file(fs.FS.Create(name, c))
 }
 
-func (g *guard) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
-	return g.file(g.FS.Open(name, o...))
+func (fs *failStopFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+	return fs.file(fs.FS.Open(name, o...))
 }
 
-func (g *guard) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
-	return g.file(g.FS.OpenReadWrite(name, c, o...))
+func (fs *failStopFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
+	return fs.file(fs.FS.OpenReadWrite(name, c, o...))
 }
 
-func (g *guard) OpenDir(name string) (vfs.File, error) { return g.file(g.FS.OpenDir(name)) }
+func (fs *failStopFS) OpenDir(name string) (vfs.File, error) { return fs.file(fs.FS.OpenDir(name)) }
 
-func (g *guard) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return g.file(g.FS.ReuseForWrite(from, to, c))
+func (fs *failStopFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	return fs.file(fs.FS.ReuseForWrite(from, to, c))
 }
 
-func (g *guard) Link(from, to string) error   { return g.check(g.FS.Link(from, to)) }
-func (g *guard) Rename(from, to string) error { return g.check(g.FS.Rename(from, to)) }
+func (fs *failStopFS) Link(from, to string) error   { return fs.check(fs.FS.Link(from, to)) }
+func (fs *failStopFS) Rename(from, to string) error { return fs.check(fs.FS.Rename(from, to)) }
 
-func (g *guard) MkdirAll(dir string, perm os.FileMode) error {
-	return g.check(g.FS.MkdirAll(dir, perm))
+func (fs *failStopFS) MkdirAll(dir string, perm os.FileMode) error {
+	return fs.check(fs.FS.MkdirAll(dir, perm))
 }
 
-func (g *guard) Unwrap() vfs.FS { return g.FS }
+func (fs *failStopFS) Unwrap() vfs.FS { return fs.FS }
 
-type guardedFile struct {
+type failStopFile struct {
 	vfs.File
-	g *guard
+	fs *failStopFS
 }
 
-func (f *guardedFile) Read(b []byte) (int, error) {
+func (f *failStopFile) Read(b []byte) (int, error) {
 	n, err := f.File.Read(b)
-	return n, f.g.check(err)
+	return n, f.fs.check(err)
 }
 
-func (f *guardedFile) ReadAt(b []byte, at int64) (int, error) {
+func (f *failStopFile) ReadAt(b []byte, at int64) (int, error) {
 	n, err := f.File.ReadAt(b, at)
-	return n, f.g.check(err)
+	return n, f.fs.check(err)
 }
 
-func (f *guardedFile) Write(b []byte) (int, error) {
+func (f *failStopFile) Write(b []byte) (int, error) {
 	n, err := f.File.Write(b)
-	return n, f.g.check(err)
+	return n, f.fs.check(err)
 }
 
-func (f *guardedFile) WriteAt(b []byte, at int64) (int, error) {
+func (f *failStopFile) WriteAt(b []byte, at int64) (int, error) {
 	n, err := f.File.WriteAt(b, at)
-	return n, f.g.check(err)
+	return n, f.fs.check(err)
 }
 
-func (f *guardedFile) Sync() error     { return f.g.check(f.File.Sync()) }
-func (f *guardedFile) SyncData() error { return f.g.check(f.File.SyncData()) }
+func (f *failStopFile) Sync() error     { return f.fs.check(f.File.Sync()) }
+func (f *failStopFile) SyncData() error { return f.fs.check(f.File.SyncData()) }
 
-func (f *guardedFile) SyncTo(length int64) (bool, error) {
+func (f *failStopFile) SyncTo(length int64) (bool, error) {
 	full, err := f.File.SyncTo(length)
-	return full, f.g.check(err)
+	return full, f.fs.check(err)
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// unflushed is how many bytes the write-ahead log of a generation has, that of rows which are in tables by now included. It is asked
-// before the database opens, which empties it.
-func (d folder) unflushed(name string) (bytes uint64, err error) {
-	files, err := d.fs.List(d.at(name))
+// walBytes returns the total size of a database's write-ahead log files, including data already
+// flushed to tables. It must be called before pebble.Open, which discards those files.
+func (d stateDir) walBytes(name string) (bytes uint64, err error) {
+	files, err := d.fs.List(d.path(name))
 	if err != nil {
 		return 0, fmt.Errorf("list generation %s: %w", name, err)
 	}
@@ -19,7 +19,7 @@ func (d folder) unflushed(name string) (bytes uint64, err error) {
 		if !strings.HasSuffix(file, ".log") {
 			continue
 		}
-		info, err := d.fs.Stat(d.fs.PathJoin(d.at(name), file))
+		info, err := d.fs.Stat(d.fs.PathJoin(d.path(name), file))
 		if err != nil {
 			return 0, fmt.Errorf("look at write-ahead log: %w", err)
 		}
@@ -28,18 +28,18 @@ func (d folder) unflushed(name string) (bytes uint64, err error) {
 	return bytes, nil
 }
 
-// joined refuses a state with a hole in it. The database begins with the tables that its MANIFEST names and replays what
-// it finds of its write-ahead log on top, and never asks whether the one joins on to the other: where a damaged byte cuts
-// the MANIFEST short, the newest batches are put on tables of long ago. Each batch with a record has its row of the event
-// log, so a hole is one there, and lies no deeper than the write-ahead log reaches.
-func (g *generation) joined(m Meta, deep uint64) error {
-	it, err := g.db.NewIter(&pebble.IterOptions{LowerBound: []byte("e/"), UpperBound: end([]byte("e/"))})
+// checkContinuity detects a gap in the recovered state. Pebble replays its write-ahead log over the
+// tables listed in MANIFEST without checking that they are contiguous, so a truncated MANIFEST puts
+// recent batches on top of old tables. Every record has an event log row, so such a gap shows up
+// within the last depth bytes of the event log, where depth is the size of the write-ahead log.
+func (g *generation) checkContinuity(m Meta, depth uint64) error {
+	it, err := g.db.NewIter(&pebble.IterOptions{LowerBound: []byte("e/"), UpperBound: prefixEnd([]byte("e/"))})
 	if err != nil {
 		return fmt.Errorf("read event log: %w", err)
 	}
-	defer it.Close() // its error is that of Error
+	defer it.Close() // Close returns the same error as it.Error
 	next := Stored{Seq: m.Seq + 1}
-	for ok := it.Last(); ok && deep > 0; ok = it.Prev() {
+	for ok := it.Last(); ok && depth > 0; ok = it.Prev() {
 		value, err := it.ValueAndErr()
 		if err != nil {
 			return fmt.Errorf("read event log: %w", err)
@@ -48,23 +48,23 @@ func (g *generation) joined(m Meta, deep uint64) error {
 		if err != nil {
 			return err
 		}
-		if err := e.before(next, m); err != nil {
+		if err := e.checkNext(next, m); err != nil {
 			return err
 		}
-		next, deep = e, deep-min(deep, uint64(len(value)))
+		next, depth = e, depth-min(depth, uint64(len(value)))
 	}
 	if err := it.Error(); err != nil {
 		return fmt.Errorf("read event log: %w", err)
 	}
-	if deep == 0 {
+	if depth == 0 {
 		return nil
 	}
-	return m.start().before(next, m)
+	return m.start().checkNext(next, m)
 }
 
-// before refuses a record, or the beginning of all, that next does not follow on. Next is behind the last record where
-// its seq is.
-func (e Stored) before(next Stored, m Meta) error {
+// checkNext verifies that next directly follows e in the hash chain. If next.Seq is past the last
+// record, it verifies instead that e matches the store's metadata m.
+func (e Stored) checkNext(next Stored, m Meta) error {
 	switch {
 	case e.Seq+1 != next.Seq:
 		return fmt.Errorf("it is damaged: record %d follows record %d", next.Seq, e.Seq)

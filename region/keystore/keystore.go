@@ -21,56 +21,56 @@ var (
 	_ rows.Reader           = (*Store)(nil)
 )
 
-// Config says what a store is opened with.
+// Config holds the parameters of [Open].
 type Config struct {
-	Dir       string // the node's state/ folder
-	FS        vfs.FS // nil: the operating system's
+	Dir       string // the node's state/ directory
+	FS        vfs.FS // nil uses the OS file system
 	ClusterID string
 	Region    string
-	Life      uint64 // of the Region, for a store that is made now; 0: 1
+	Life      uint64 // the Region's life (recovery epoch) for a new store; default 1
 	Domain    Domain
 
-	// OnApply, if set, is told of each batch after it is readable and before Applied shows it. Calls
-	// come one at a time, in order; none may block.
+	// OnApply, if set, is called for each batch after its rows become readable and before Applied
+	// advances. Calls are serialized, in log order, and must not block.
 	OnApply func(Change)
-	// Fatal ends the process because of a failed read or write, or a record that this build cannot
-	// apply. It must not return, and may be called from any goroutine.
+	// Fatal is called on a disk error or on a record that this build cannot apply. It must exit the
+	// process, and may be called from any goroutine.
 	Fatal  func(error)
-	Logger *slog.Logger // nil: silent
+	Logger *slog.Logger // nil discards log output
 
-	MemTableBytes uint64 // 0: 4 MiB
-	CacheBytes    int64  // 0: 24 MiB, filled as there are rows to read; tables in memory count into it
+	MemTableBytes uint64 // default 4 MiB
+	CacheBytes    int64  // block cache size, including memtables; default 24 MiB
 }
 
-// Change is what one committed batch did: that of a record, or one that moved the position alone.
+// Change describes one committed batch. An entry without a record produces a Change with no keys.
 type Change struct {
-	Seq    uint64   // of the newest record
-	At     int64    // its Region time
-	Keys   [][]byte // of rows that were put or deleted, without those of e/, m/ and x/
-	Erased []uint64 // leaves of the secrets that were deleted
-	All    bool     // a restore replaced all rows; Keys is empty
+	Seq    uint64   // sequence number of the last applied record
+	At     int64    // Region time of that record, in Unix milliseconds
+	Keys   [][]byte // keys put or deleted, excluding the prefixes e/, m/ and x/
+	Erased []uint64 // key ring leaves of the key material that was deleted
+	All    bool     // a snapshot restore replaced all rows; Keys is empty
 }
 
-// Store is a Region's state on this node. Its methods may be called from any goroutine, but those of
-// eventlog.StateMachine only as that says.
+// Store holds a Region's state on this node. It is safe for concurrent use, except that the
+// eventlog.StateMachine methods follow that interface's rules.
 type Store struct {
-	cfg     Config
-	dir     folder
-	guard   *guard // is cfg.FS
-	cache   *pebble.Cache
-	current atomic.Pointer[generation]
-	meta    atomic.Pointer[Meta]
-	writing atomic.Uint64 // seq of the newest record whose rows were, or are being, made readable
-	applied notice
-	tallies tallies
-	once    sync.Once // of Close
-	broken  sync.Once // of Fatal
+	cfg       Config
+	dir       stateDir
+	fs        *failStopFS // the same value as cfg.FS
+	cache     *pebble.Cache
+	current   atomic.Pointer[generation]
+	meta      atomic.Pointer[Meta]
+	writing   atomic.Uint64 // sequence number of the last record that is committed or being committed
+	applied   notifier
+	counters  counters
+	closeOnce sync.Once // makes Close idempotent
+	fatalOnce sync.Once // ensures that Config.Fatal is called at most once
 
-	retiring sync.WaitGroup // generations that were replaced
+	retiring sync.WaitGroup // goroutines that delete databases replaced by a restore
 }
 
-// Open opens the state in cfg.Dir, or makes an empty one there. It refuses a state of a newer
-// format, of another cluster or of another Region.
+// Open opens the store in cfg.Dir, creating it if necessary. It rejects data that has a newer
+// format or belongs to another cluster or Region.
 func Open(cfg Config) (*Store, error) {
 	s, err := newStore(cfg)
 	if err != nil {
@@ -80,7 +80,7 @@ func Open(cfg Config) (*Store, error) {
 		s.cache.Unref()
 		return nil, fmt.Errorf("open state: %w", oneLine{err})
 	}
-	s.guard.armed.Store(true)
+	s.fs.armed.Store(true)
 	return s, nil
 }
 
@@ -102,17 +102,17 @@ func newStore(cfg Config) (*Store, error) {
 		cfg.MemTableBytes = 4 << 20
 	}
 	if cfg.CacheBytes == 0 {
-		cfg.CacheBytes = 24 << 20 // with too little, each look for a row that is not there reads indexes and filters again
+		cfg.CacheBytes = 24 << 20 // a smaller cache makes lookups of missing rows reload index and filter blocks
 	}
 	s := &Store{cache: pebble.NewCache(cfg.CacheBytes)}
-	s.guard = &guard{FS: cfg.FS, fatal: func(err error) error { return s.fatal(fmt.Errorf("disk of the state: %w", err)) }}
-	cfg.FS = s.guard
-	s.cfg, s.dir = cfg, folder{cfg.FS, cfg.Dir}
+	s.fs = &failStopFS{FS: cfg.FS, fatal: func(err error) error { return s.fatal(fmt.Errorf("disk of the state: %w", err)) }}
+	cfg.FS = s.fs
+	s.cfg, s.dir = cfg, stateDir{cfg.FS, cfg.Dir}
 	s.applied.init()
 	return s, nil
 }
 
-// load finds the current generation or makes the first, and reads its meta row.
+// load opens and validates the current database, or creates the first one.
 func (s *Store) load() error {
 	if err := s.dir.prepare(); err != nil {
 		return err
@@ -124,7 +124,7 @@ func (s *Store) load() error {
 	if name == "" {
 		return s.create()
 	}
-	unflushed, err := s.dir.unflushed(name)
+	unflushed, err := s.dir.walBytes(name)
 	if err != nil {
 		return err
 	}
@@ -134,25 +134,27 @@ func (s *Store) load() error {
 	}
 	m, err := g.meta()
 	if err == nil {
-		err = m.belongs(s.cfg.ClusterID, s.cfg.Region)
+		err = m.checkOwner(s.cfg.ClusterID, s.cfg.Region)
 	}
 	if err == nil {
-		err = knows(s.cfg.Domain, levelOf(s.cfg.Domain, reader{g.db, s.fail}))
+		err = checkLevel(s.cfg.Domain, levelOf(s.cfg.Domain, reader{g.db, s.fail}))
 	}
 	if err == nil {
-		err = g.joined(m, unflushed+1)
+		err = g.checkContinuity(m, unflushed+1)
 	}
 	if err != nil {
 		return errors.Join(err, g.db.Close())
 	}
-	g.checked.Store(m.Seq)
-	if rows := roughRows(g.db); rows > 1<<16 { // nodes look at so many one after the other, and starts put nothing off
-		g.rowsAgain.Store(m.Seq + rand.Uint64N(uint64(rows/perRecord)))
+	g.chainVerified.Store(m.Seq)
+	// Schedule the first digest audit of a large state at a random point. This staggers audits
+	// across nodes, and frequent restarts cannot postpone them forever.
+	if rows := estimateRows(g.db); rows > 1<<16 {
+		g.nextAudit.Store(m.Seq + rand.Uint64N(uint64(rows/auditRowsPerRecord)))
 	}
-	g.absent.learn(g.db)
+	g.filter.maintain(g.db)
 	s.current.Store(g)
 	s.meta.Store(&m)
-	if err := s.dir.sweep(name); err != nil { // what a crash in a restore left behind
+	if err := s.dir.removeAllExcept(name); err != nil { // left over from an interrupted restore
 		s.cfg.Logger.Warn("old state remains", "err", err)
 	}
 	return nil
@@ -172,25 +174,26 @@ func (s *Store) create() error {
 	if err := g.db.Set(metaKey(), m.encode(), pebble.Sync); err != nil {
 		return errors.Join(err, g.db.Close())
 	}
-	if err := s.dir.point(name); err != nil {
+	if err := s.dir.setCurrent(name); err != nil {
 		return errors.Join(err, g.db.Close())
 	}
-	g.absent.learn(g.db)
+	g.filter.maintain(g.db)
 	s.current.Store(g)
 	s.meta.Store(&m)
 	return nil
 }
 
-// Hurry is called before the node ends, which waits for a snapshot that is under way.
-func (s *Store) Hurry() { s.current.Load().hurry.Store(true) }
+// Hurry aborts the digest audit of any snapshot in progress. Call it before shutdown, which waits
+// for that snapshot.
+func (s *Store) Hurry() { s.current.Load().skipAudit.Store(true) }
 
-// Close waits until Views and snapshots are closed, then closes the database. Nothing may be applied
-// or read after it began.
+// Close waits for all views and snapshots to be released and then closes the database. The store
+// must not be used once Close has been called.
 func (s *Store) Close() error {
 	var err error
-	s.once.Do(func() {
+	s.closeOnce.Do(func() {
 		g := s.current.Load()
-		g.drop()
+		g.unref()
 		<-g.idle
 		err = g.close()
 		s.retiring.Wait()
@@ -202,10 +205,11 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// Meta says what the store holds and how far it is.
+// Meta returns the store's identity and applied position.
 func (s *Store) Meta() Meta { return *s.meta.Load() }
 
-// StateHash is the digest of the newest state, as a leader states it.
+// StateHash returns the digest of the latest state, which a leader embeds in log records so that
+// followers can detect divergence.
 func (s *Store) StateHash() eventlog.StateHash {
 	m := s.Meta()
 	return eventlog.StateHash{Seq: m.Seq, Digest: m.Digest}
@@ -214,21 +218,22 @@ func (s *Store) StateHash() eventlog.StateHash {
 // Applied implements eventlog.StateMachine.
 func (s *Store) Applied() eventlog.Position { return s.meta.Load().Position() }
 
-// fail stops the process because of err. It never returns; where Fatal wrongly does, it panics.
-func (s *Store) fail(doing string, err error) {
-	panic(s.fatal(fmt.Errorf("%s: %w", doing, err)))
+// fail reports err to Config.Fatal. It never returns: if Fatal returns, fail panics.
+func (s *Store) fail(op string, err error) {
+	panic(s.fatal(fmt.Errorf("%s: %w", op, err)))
 }
 
 func (s *Store) fatal(err error) error {
-	s.broken.Do(func() { s.cfg.Fatal(oneLine{err}) })
+	s.fatalOnce.Do(func() { s.cfg.Fatal(oneLine{err}) })
 	return err
 }
 
-// oneLine is an error in one line: the database names each of several missing files in a line of its own.
+// oneLine formats an error on a single line. Pebble otherwise lists each missing file on its own
+// line.
 type oneLine struct{ error }
 
 // Error implements error.
 func (e oneLine) Error() string { return strings.ReplaceAll(e.error.Error(), "\n", "; ") }
 
-// Unwrap returns the error as it came.
+// Unwrap returns the original error.
 func (e oneLine) Unwrap() error { return e.error }

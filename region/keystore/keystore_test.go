@@ -45,8 +45,8 @@ func openWith(t testing.TB, c Config) *Store {
 	return s
 }
 
-// history is a random but repeatable log: records that add to, drop and demand, entries of no
-// record, and stale records.
+// history returns n seeded random log entries: counter and secret updates, empty entries and stale
+// records.
 func history(seed uint64, n int) []eventlog.Entry {
 	r := rand.New(rand.NewPCG(seed, 2))
 	var entries []eventlog.Entry
@@ -54,7 +54,7 @@ func history(seed uint64, n int) []eventlog.Entry {
 	secretNames := []string{"red", "green", "blue"}
 	demanded := map[string]bool{}
 	for i := range n {
-		e := eventlog.Entry{Index: uint64(2*i + 3), Term: term} // gaps, as barriers leave them
+		e := eventlog.Entry{Index: uint64(2*i + 3), Term: term} // leave index gaps, as Raft barriers do
 		name := fmt.Sprintf("counter-%02d", r.IntN(12))
 		switch r.IntN(12) {
 		case 0:
@@ -83,7 +83,7 @@ func history(seed uint64, n int) []eventlog.Entry {
 	return entries
 }
 
-// apply applies entries in batches of random size.
+// apply applies entries in randomly sized batches.
 func apply(s *Store, entries []eventlog.Entry, r *rand.Rand) (results []eventlog.Result) {
 	for len(entries) > 0 {
 		n := 1 + r.IntN(min(len(entries), 7))
@@ -93,7 +93,7 @@ func apply(s *Store, entries []eventlog.Entry, r *rand.Rand) (results []eventlog
 	return results
 }
 
-// dump is every row.
+// dump returns all rows as a map.
 func dump(r rows.Reader) map[string]string {
 	all := map[string]string{}
 	for k, v := range r.Scan(nil, nil) {
@@ -104,15 +104,15 @@ func dump(r rows.Reader) map[string]string {
 
 func recomputed(r rows.Reader) (d Digest) {
 	for k, v := range r.Scan(nil, nil) {
-		if has(digested, k) {
+		if hasPrefixIn(digested, k) {
 			d.Add(k, v)
 		}
 	}
 	return d
 }
 
-// TestApply: however a log is cut into batches, and however often a store is closed on the way, the
-// rows, the position, the chain and the digest come out the same.
+// TestApply checks that the rows, position, hash chain and digest do not depend on batch boundaries
+// or restarts.
 func TestApply(t *testing.T) {
 	entries := history(1, 400)
 	whole := open(t, vfs.NewMem())
@@ -125,7 +125,7 @@ func TestApply(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		back := min(at, r.IntN(5)) // entries below the applied index come again after a restart
+		back := min(at, r.IntN(5)) // Raft redelivers already applied entries after a restart
 		n := min(len(entries), at+40)
 		results := apply(s, entries[at-back:n], r)
 		got = append(got, results[back:]...)
@@ -155,11 +155,11 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// TestApplied: what each kind of entry moves.
+// TestApplied checks how each kind of log entry advances the applied position.
 func TestApplied(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	for _, c := range []struct {
-		what   string
+		name   string
 		entry  eventlog.Entry
 		result eventlog.Result
 		after  eventlog.Position
@@ -173,7 +173,7 @@ func TestApplied(t *testing.T) {
 	} {
 		got := s.Apply([]eventlog.Entry{c.entry})
 		if got[0] != c.result || s.Applied() != c.after {
-			t.Errorf("%s: %+v, applied %+v, want %+v, %+v", c.what, got[0], s.Applied(), c.result, c.after)
+			t.Errorf("%s: %+v, applied %+v, want %+v, %+v", c.name, got[0], s.Applied(), c.result, c.after)
 		}
 	}
 	if n := logtest.Count(s, "a"); n != 2 {
@@ -187,8 +187,9 @@ func TestApplied(t *testing.T) {
 	}
 }
 
-// TestHalt: an entry that cannot be understood stops the node and leaves no trace.
-func TestHalt(t *testing.T) {
+// TestInvalidEntryIsFatal checks that an invalid log entry stops the node without changing the
+// state.
+func TestInvalidEntryIsFatal(t *testing.T) {
 	unknown := logtest.Entry(1, 0, []eventlog.Event{logtest.Event(99, "a")})
 	for what, e := range map[string]eventlog.Entry{
 		"unknown event":  {Index: 2, Term: 1, Data: unknown},
@@ -218,11 +219,11 @@ func panics(f func()) (yes bool) {
 	return false
 }
 
-// TestReach: the domain cannot write the store's own rows.
-func TestReach(t *testing.T) {
+// TestDomainCannotWriteReservedRows checks that writes outside the Domain's key prefixes panic.
+func TestDomainCannotWriteReservedRows(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	g := s.acquire()
-	defer g.drop()
+	defer g.unref()
 	b := s.begin(g)
 	defer b.w.b.Close()
 	for _, key := range []string{"x/meta", "e/12345678", "", "k", "k/", "z/a", "k/" + strings.Repeat("a", maxKey)} {
@@ -232,10 +233,11 @@ func TestReach(t *testing.T) {
 	}
 }
 
-// TestOpenRefuses: a store that is not this node's, or not of this time.
-func TestOpenRefuses(t *testing.T) {
-	newer := func(fs *vfs.MemFS) error { // meta row of the next format
-		db, err := pebble.Open("state/gen-000001", &pebble.Options{FS: fs, Logger: quiet{}, FormatMajorVersion: pebble.FormatTableFormatV6})
+// TestOpenRejectsIncompatibleStore covers foreign, newer and corrupt stores, and incomplete
+// configurations.
+func TestOpenRejectsIncompatibleStore(t *testing.T) {
+	newer := func(fs *vfs.MemFS) error { // writes a metadata row with a future format version
+		db, err := pebble.Open("state/gen-000001", &pebble.Options{FS: fs, Logger: quietLogger{}, FormatMajorVersion: pebble.FormatTableFormatV6})
 		if err != nil {
 			return err
 		}
@@ -252,10 +254,10 @@ func TestOpenRefuses(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		what   string
-		spoil  func(fs *vfs.MemFS) error
-		change func(c *Config)
-		says   string
+		name     string
+		corrupt  func(fs *vfs.MemFS) error
+		change   func(c *Config)
+		wantText string
 	}{
 		{"other cluster", nil, func(c *Config) { c.ClusterID = "other" }, "belongs to cluster"},
 		{"other region", nil, func(c *Config) { c.Region = "eu-west-1" }, "belongs to region"},
@@ -271,8 +273,8 @@ func TestOpenRefuses(t *testing.T) {
 		if err == nil {
 			err = s.Close()
 		}
-		if err == nil && c.spoil != nil {
-			err = c.spoil(fs)
+		if err == nil && c.corrupt != nil {
+			err = c.corrupt(fs)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -281,8 +283,8 @@ func TestOpenRefuses(t *testing.T) {
 		if c.change != nil {
 			c.change(&cfg)
 		}
-		if s, err := Open(cfg); err == nil || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: %v", c.what, err)
+		if s, err := Open(cfg); err == nil || !strings.Contains(err.Error(), c.wantText) {
+			t.Errorf("%s: %v", c.name, err)
 			if err == nil {
 				s.Close()
 			}
@@ -290,8 +292,9 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-// TestChange: OnApply is called after the rows can be read and before Applied shows them.
-func TestChange(t *testing.T) {
+// TestOnApplyOrdering checks that OnApply runs after the rows become readable and before Applied
+// advances.
+func TestOnApplyOrdering(t *testing.T) {
 	var (
 		s    *Store
 		seen []Change
@@ -324,7 +327,7 @@ func TestChange(t *testing.T) {
 	}
 }
 
-// TestView: a view does not move, and a scan breaks off where its user does.
+// TestView checks that a View is isolated from later writes and that a scan can stop early.
 func TestView(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	entries := history(4, 100)

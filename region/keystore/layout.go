@@ -7,28 +7,28 @@ import (
 	"strings"
 )
 
-// First bytes of the keys. The seven of digested make up the state that nodes compare; the rest
-// follows from it, or must stay out of a digest.
+// Row key prefixes. Only the rows under the digested prefixes count toward the state digest that
+// nodes compare; the others are derived from them or must stay out of the digest.
 const (
-	digested  = "kagfdcs" // keys, aliases, grants, families, replies, counters and peers, custom key stores
-	events    = 'e'       // the event log
-	secrets   = 'm'       // wrapped material
-	duties    = 'o'       // obligations, computed from families
-	dueRows   = 't'       // due dates, computed from families
-	poison    = 'q'       // messages that could not be used
-	metaRows  = 'x'       // of this store; the only rows that a snapshot carries in its header instead
-	evolvable = digested + "motq"
-	carried   = evolvable + "e" // by a snapshot
+	digested       = "kagfdcs" // keys, aliases, grants, families, cached responses, counters and peers, custom key stores
+	events         = 'e'       // event log records
+	secrets        = 'm'       // wrapped key material
+	obligations    = 'o'       // index of pending replication, derived from multi-Region key state
+	dueRows        = 't'       // index of due dates, derived from key state
+	poison         = 'q'       // quarantined replication messages that could not be applied
+	metaRows       = 'x'       // store metadata, which a snapshot carries in its header
+	domainWritable = digested + "motq"
+	snapshotted    = domainWritable + "e" // prefixes of the rows included in a snapshot
 )
 
-// Bounds of a row, for what arrives in a snapshot.
+// Row size limits in bytes, enforced when reading a snapshot.
 const (
 	maxKey   = 4 << 10
 	maxValue = 8 << 20
 )
 
-// has tells whether key has the form <one of prefixes>/….
-func has(prefixes string, key []byte) bool {
+// hasPrefixIn reports whether key starts with one of the bytes in prefixes, followed by a slash.
+func hasPrefixIn(prefixes string, key []byte) bool {
 	return len(key) > 2 && key[1] == '/' && strings.IndexByte(prefixes, key[0]) >= 0
 }
 
@@ -45,11 +45,12 @@ func eventSeq(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(key[2:]), nil
 }
 
-// SecretKey is the key of the row that holds a wrapped material.
+// SecretKey returns the row key of the wrapped key material with the given ID.
 func SecretKey(id [32]byte) []byte { return append([]byte("m/"), id[:]...) }
 
-// end is the least key that is greater than every key with the prefix; nil: there is none.
-func end(prefix []byte) []byte {
+// prefixEnd returns the smallest key greater than every key with the given prefix, or nil if there
+// is none.
+func prefixEnd(prefix []byte) []byte {
 	e := bytes.Clone(prefix)
 	for i := len(e) - 1; i >= 0; i-- {
 		if e[i]++; e[i] != 0 {

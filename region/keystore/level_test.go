@@ -14,7 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// leveled is a domain whose feature level is how often "level" was counted, and one.
+// leveled is a test domain whose feature level is one more than the counter named "level".
 type leveled struct {
 	logtest.Counters
 	newest uint32
@@ -23,8 +23,8 @@ type leveled struct {
 func (leveled) Level(r rows.Reader) uint32 { return 1 + uint32(logtest.Count(r, "level")) }
 func (l leveled) Newest() uint32           { return l.newest }
 
-// raised are entries that raise the level so many times, among others.
-func raised(times int) (entries []eventlog.Entry) {
+// levelEntries returns ten log entries, of which the first times raise the feature level.
+func levelEntries(times int) (entries []eventlog.Entry) {
 	for i := range 10 {
 		name := "other"
 		if i < times {
@@ -35,8 +35,8 @@ func raised(times int) (entries []eventlog.Entry) {
 	return entries
 }
 
-// TestLevels: a state and a snapshot have the feature level that the log has reached, not that of the program that
-// wrote them: an older program takes them for as long as it knows all that is in them.
+// TestLevels checks that a store and its snapshots carry the feature level of the data, not of the
+// build that wrote them, so that an older build can read them until the level is raised.
 func TestLevels(t *testing.T) {
 	for _, c := range []struct {
 		times  int
@@ -56,7 +56,7 @@ func TestLevels(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			s.Apply(raised(c.times))
+			s.Apply(levelEntries(c.times))
 			snap := stream(t, s)
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
@@ -72,7 +72,7 @@ func TestLevels(t *testing.T) {
 				t.Errorf("opened: %v", err)
 			}
 
-			var ended error // by Fatal, when a leader sends the snapshot
+			var ended error // the error that Check passes to Config.Fatal
 			older.FS = vfs.NewMem()
 			older.Fatal = func(err error) { ended = err }
 			to := openWith(t, older)
@@ -88,7 +88,8 @@ func TestLevels(t *testing.T) {
 	}
 }
 
-// check is Check, but returns the error with which a snapshot of a newer program would have ended the process.
+// check calls s.Check and converts the fatal error for a newer snapshot format into a returned
+// error.
 func check(s *Store, snap []byte) (err error) {
 	defer func() {
 		if r := recover(); r != nil {

@@ -9,35 +9,36 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
 
-// ErrDiverged is in what Fatal is called with where this node's state is not its leader's.
+// ErrDiverged is wrapped by the error passed to Config.Fatal when this node's state differs from
+// the leader's.
 var ErrDiverged = errors.New("state differs from the leader's")
 
-// Format is the newest version of the rows in a store and of a snapshot; a newer one is refused. Version 2 says what has left
-// the event log. Where nothing has, version 1 is written.
+// Format is the newest supported version of the store and snapshot formats. Version 2 adds
+// Meta.Archived and is written only after records have been archived.
 const Format = 2
 
-// Meta says what a store holds and how far it is.
+// Meta holds a store's identity, applied position, hash chain head and state digest.
 type Meta struct {
 	ClusterID string   `cbor:"1,keyasint"`
 	Region    string   `cbor:"2,keyasint"`
-	Life      uint64   `cbor:"3,keyasint"` // of the Region; from 1
+	Life      uint64   `cbor:"3,keyasint"` // the Region's recovery epoch, starting at 1
 	Index     uint64   `cbor:"4,keyasint"` // Raft index of the last applied entry
-	Term      uint64   `cbor:"5,keyasint"` // and its term
-	Seq       uint64   `cbor:"6,keyasint"` // of the last applied record
-	At        int64    `cbor:"7,keyasint"` // Region time of that record
+	Term      uint64   `cbor:"5,keyasint"` // Raft term of the last applied entry
+	Seq       uint64   `cbor:"6,keyasint"` // sequence number of the last applied record
+	At        int64    `cbor:"7,keyasint"` // Region time of the last applied record, in Unix milliseconds
 	Chain     [32]byte `cbor:"8,keyasint"`
 	Digest    Digest   `cbor:"9,keyasint"`
 	Archived  Archived `cbor:"10,keyasint,omitzero"`
 }
 
-// Archived says which records have left the event log: all up to one.
+// Archived describes the prefix of the event log that was archived and truncated.
 type Archived struct {
-	Seq   uint64   `cbor:"1,keyasint"` // of the last one; 0: none has left
-	Chain [32]byte `cbor:"2,keyasint"` // behind it
-	Born  int64    `cbor:"3,keyasint"` // Region time of the first one
+	Seq   uint64   `cbor:"1,keyasint"` // last archived record, or 0 if there is none
+	Chain [32]byte `cbor:"2,keyasint"` // hash chain value after the last archived record
+	Born  int64    `cbor:"3,keyasint"` // Region time of record 1, in Unix milliseconds
 }
 
-// start is what the first record of the event log follows on.
+// start returns the sequence number and hash chain value that precede the oldest retained record.
 func (m Meta) start() Stored {
 	if m.Archived.Seq == 0 {
 		return Stored{Chain: ChainStart(m.ClusterID, m.Region, m.Life)}
@@ -45,7 +46,7 @@ func (m Meta) start() Stored {
 	return Stored{Seq: m.Archived.Seq, Chain: m.Archived.Chain}
 }
 
-// format is the oldest version that can say m.
+// format returns the oldest format version that can represent m.
 func (m Meta) format() byte {
 	if m.Archived.Seq == 0 {
 		return 1
@@ -53,13 +54,13 @@ func (m Meta) format() byte {
 	return 2
 }
 
-// Position is the place of m in the log.
+// Position returns the applied log position.
 func (m Meta) Position() eventlog.Position {
 	return eventlog.Position{Term: m.Term, Index: m.Index, Seq: m.Seq}
 }
 
-// belongs refuses a state of another cluster or Region.
-func (m Meta) belongs(clusterID, region string) error {
+// checkOwner returns an error if m belongs to another cluster or Region.
+func (m Meta) checkOwner(clusterID, region string) error {
 	switch {
 	case m.ClusterID != clusterID:
 		return fmt.Errorf("state belongs to cluster %q, not to %q", m.ClusterID, clusterID)
@@ -69,7 +70,7 @@ func (m Meta) belongs(clusterID, region string) error {
 	return nil
 }
 
-// encode puts the format before the rest, so that any build can read that much.
+// encode serializes m with a leading format byte, so that any build can detect a newer format.
 func (m Meta) encode() []byte { return append([]byte{m.format()}, canonical.Marshal(m)...) }
 
 func decodeMeta(b []byte) (m Meta, err error) {
@@ -85,10 +86,10 @@ func decodeMeta(b []byte) (m Meta, err error) {
 	return m, nil
 }
 
-// Stored is a row of the event log: a record as it was received, with its place and the chain and
-// digest after it.
+// Stored is a row of the event log: an encoded record, its Raft position, and the hash chain value
+// and state digest after applying it.
 type Stored struct {
-	Seq    uint64   `cbor:"-"` // from the key
+	Seq    uint64   `cbor:"-"` // decoded from the row key
 	Index  uint64   `cbor:"1,keyasint"`
 	Term   uint64   `cbor:"2,keyasint"`
 	Chain  [32]byte `cbor:"3,keyasint"`
@@ -104,14 +105,14 @@ func decodeStored(key, value []byte) (e Stored, err error) {
 	return e, err
 }
 
-// secretRow is the value of a row under m/.
+// secretRow is the stored form of wrapped key material, under the prefix m/.
 type secretRow struct {
 	_       struct{} `cbor:",toarray"`
 	Leaf    uint64
 	Wrapped []byte
 }
 
-// leafOf reads the leaf in a row under m/.
+// leafOf returns the key ring leaf recorded in an encoded secretRow.
 func leafOf(value []byte) (uint64, error) {
 	var row secretRow
 	if err := canonical.UnmarshalOwn(value, &row); err != nil {

@@ -12,13 +12,13 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// reader is rows.Reader over anything of Pebble's that can be read.
+// reader implements rows.Reader on a Pebble database or snapshot.
 type reader struct {
 	src  pebble.Reader
-	fail func(doing string, err error) // never returns
+	fail func(op string, err error) // reports a fatal read error and never returns
 }
 
-// Get implements rows.Reader. The value is the caller's own.
+// Get implements rows.Reader. It returns a copy of the value.
 func (r reader) Get(key []byte) ([]byte, bool) {
 	v, closer, err := r.src.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -34,31 +34,31 @@ func (r reader) Get(key []byte) ([]byte, bool) {
 	return v, true
 }
 
-// Scan implements rows.Reader. It shows the rows as they are when the scan begins.
+// Scan implements rows.Reader. It reads a consistent view taken when iteration starts.
 func (r reader) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func([]byte, []byte) bool) {
 		lower := prefix
 		if after != nil && bytes.Compare(after, prefix) >= 0 {
 			lower = append(bytes.Clone(after), 0)
 		}
-		r.between(lower, end(prefix))(yield)
+		r.between(lower, prefixEnd(prefix))(yield)
 	}
 }
 
-// between yields the rows from one key on and before another.
+// between yields the rows with keys in [lower, upper).
 func (r reader) between(lower, upper []byte) iter.Seq2[[]byte, []byte] {
-	return r.scan(lower, upper, rest)
+	return r.scan(lower, upper, scanPause)
 }
 
-// scan is between, with so long a rest after each stretch of work.
-func (r reader) scan(lower, upper []byte, rest time.Duration) iter.Seq2[[]byte, []byte] {
+// scan is like between, but sleeps for pause after each time slice to limit CPU use.
+func (r reader) scan(lower, upper []byte, pause time.Duration) iter.Seq2[[]byte, []byte] {
 	return func(yield func([]byte, []byte) bool) {
 		it, err := r.src.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 		if err != nil {
 			r.fail("scan state", err)
 		}
-		defer it.Close() // its error is that of Error
-		m := scanPacer{rest: rest}
+		defer it.Close() // Close returns the same error as it.Error
+		m := scanPacer{pause: pause}
 		for ok := it.First(); ok; ok = it.Next() {
 			v, err := it.ValueAndErr()
 			if err != nil {
@@ -69,45 +69,47 @@ func (r reader) scan(lower, upper []byte, rest time.Duration) iter.Seq2[[]byte, 
 			}
 			m.row()
 		}
-		// A scan that broke off must not look like one that came to the end.
+		// A failed scan must not be mistaken for a complete one.
 		if err := it.Error(); err != nil {
 			r.fail("scan state", err)
 		}
 	}
 }
 
-// newest is a reader of a state that grows, with what the store remembers about its rows.
-type newest struct {
+// liveReader reads the latest state, using the Bloom filter and the cached queue head to avoid
+// Pebble lookups.
+type liveReader struct {
 	reader
-	absent *absent // nil: the database is asked for every row
-	front  *front
+	filter *keyFilter // nil sends every lookup to Pebble
+	head   *queueHead
 }
 
 // Get implements rows.Reader.
-func (r newest) Get(key []byte) ([]byte, bool) {
-	if r.absent != nil && r.absent.sure(key) {
+func (r liveReader) Get(key []byte) ([]byte, bool) {
+	if r.filter != nil && r.filter.definitelyAbsent(key) {
 		return nil, false
 	}
 	return r.reader.Get(key)
 }
 
 // Scan implements rows.Reader.
-func (r newest) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
-	if r.front.asks(prefix, after) {
-		return r.between(r.front.begin(), end(prefix))
+func (r liveReader) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
+	if r.head.isHeadScan(prefix, after) {
+		return r.between(r.head.lowerBound(), prefixEnd(prefix))
 	}
 	return r.reader.Scan(prefix, after)
 }
 
-// puts notes a row before it can be read.
-func (r newest) puts(key []byte) {
-	if r.absent != nil {
-		r.absent.puts(key)
+// willPut updates the Bloom filter and the queue head. It must be called before the row becomes
+// readable.
+func (r liveReader) willPut(key []byte) {
+	if r.filter != nil {
+		r.filter.willPut(key)
 	}
-	r.front.puts(key)
+	r.head.willPut(key)
 }
 
-// events yields the rows of the event log from a seq on.
+// events yields the event log's records, starting at sequence number from.
 func (r reader) events(from uint64) iter.Seq[Stored] {
 	return func(yield func(Stored) bool) {
 		var after []byte
@@ -138,42 +140,44 @@ func (r reader) event(seq uint64) (Stored, bool) {
 	return e, true
 }
 
-// Get implements rows.Reader on the newest state.
+// Get implements rows.Reader on the latest state.
 func (s *Store) Get(key []byte) ([]byte, bool) {
 	g := s.acquire()
-	defer g.drop()
-	return g.newest(s.fail).Get(key)
+	defer g.unref()
+	return g.liveReader(s.fail).Get(key)
 }
 
-// Scan implements rows.Reader on the newest state, frozen when the scan begins.
+// Scan implements rows.Reader on a consistent view of the state, taken when iteration starts.
 func (s *Store) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func([]byte, []byte) bool) {
 		g := s.acquire()
-		defer g.drop()
-		g.newest(s.fail).Scan(prefix, after)(yield)
+		defer g.unref()
+		g.liveReader(s.fail).Scan(prefix, after)(yield)
 	}
 }
 
-// Events yields the records of the event log from a seq on, up to the newest when the scan begins.
+// Events yields the event log's records from sequence number from through the last one applied when
+// iteration starts.
 func (s *Store) Events(from uint64) iter.Seq[Stored] {
 	return func(yield func(Stored) bool) {
 		g := s.acquire()
-		defer g.drop()
+		defer g.unref()
 		reader{g.db, s.fail}.events(from)(yield)
 	}
 }
 
-// Event returns one record of the event log.
+// Event returns the log record with sequence number seq, if the event log retains it.
 func (s *Store) Event(seq uint64) (Stored, bool) {
 	g := s.acquire()
-	defer g.drop()
+	defer g.unref()
 	return reader{g.db, s.fail}.event(seq)
 }
 
-// Born returns the Region time of the first record, ms since 1970 UTC; 0 while there is none.
+// Born returns the Region time of the first log record in Unix milliseconds, or 0 if the log is
+// empty.
 func (s *Store) Born() int64 {
-	if gone := s.Meta().Archived; gone.Seq > 0 {
-		return gone.Born
+	if archived := s.Meta().Archived; archived.Seq > 0 {
+		return archived.Born
 	}
 	e, ok := s.Event(1)
 	if !ok {
@@ -187,7 +191,7 @@ func (s *Store) Born() int64 {
 	return r.At
 }
 
-// View is one frozen state. It holds on to disk space: close it soon.
+// View is a point-in-time view of the store. It pins disk space, so close it promptly.
 type View struct {
 	reader
 	domain Domain
@@ -199,12 +203,12 @@ type View struct {
 
 var _ rows.Reader = (*View)(nil)
 
-// View freezes the newest state. The caller closes it.
+// View returns a point-in-time view of the latest state. The caller must close it.
 func (s *Store) View() *View {
 	g := s.acquire()
 	snap := g.db.NewSnapshot()
 	v := &View{reader: reader{snap, s.fail}, domain: s.cfg.Domain, snap: snap, gen: g}
-	// The row, not s.meta: a batch may have come in between.
+	// Read the metadata from the Pebble snapshot, because s.meta may belong to a different batch.
 	b, ok := v.Get(metaKey())
 	if !ok {
 		s.fail("read state", errors.New("no meta row"))
@@ -216,19 +220,19 @@ func (s *Store) View() *View {
 	return v
 }
 
-// Meta says what the view shows.
+// Meta returns the store's metadata as of the view.
 func (v *View) Meta() Meta { return v.meta }
 
-// Events yields the records of the event log from a seq on.
+// Events yields the view's log records, starting at sequence number from.
 func (v *View) Events(from uint64) iter.Seq[Stored] { return v.events(from) }
 
-// Event returns one record of the event log.
+// Event returns the log record with sequence number seq, if the view contains it.
 func (v *View) Event(seq uint64) (Stored, bool) { return v.event(seq) }
 
-// Close frees the view.
+// Close releases the view. It is idempotent.
 func (v *View) Close() {
 	v.once.Do(func() {
-		v.snap.Close() // an error would mean that it was closed twice
-		v.gen.drop()
+		v.snap.Close() // fails only on a double close, which once prevents
+		v.gen.unref()
 	})
 }

@@ -2,22 +2,22 @@ package keystore
 
 import "github.com/meridian-kms/meridian/keyengine/rows"
 
-// Reads is a Store as a Region reads it: a view for the length of a call, and the position it shows.
+// Reads adapts a [Store] to the read interface that package region uses to serve requests.
 type Reads struct{ *Store }
 
-// View calls f with the applied state as it is now; the reader is good until f returns.
+// View calls f with a point-in-time view of the applied state, which is valid until f returns.
 func (r Reads) View(f func(rows.Reader)) {
 	v := r.Store.View()
 	defer v.Close()
 	f(v)
 }
 
-// Seq is not less than the number of any record whose rows could be read when it was called. It may be ahead by the batch
-// that is being written: to wait for that does not take long.
+// Seq returns an upper bound on the sequence number of any record whose rows were readable at the
+// time of the call. It may include the batch that is being committed, which is applied shortly.
 func (r Reads) Seq() uint64 { return max(r.writing.Load(), r.meta.Load().Seq) }
 
-// Time is the Region time of the last record, in milliseconds since 1970 UTC.
+// Time returns the Region time of the last applied record, in Unix milliseconds.
 func (r Reads) Time() int64 { return r.Meta().At }
 
-// Life is the life of the Region that the store's history belongs to.
+// Life returns the Region's life (recovery epoch) recorded in the store's metadata.
 func (r Reads) Life() uint64 { return r.Meta().Life }

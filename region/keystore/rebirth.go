@@ -13,43 +13,48 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// Origin is the beginning of another history of the same records: of a Region that lost its majority, or that
-// came from a backup.
+// RewriteOptions configures [Rewrite], which rebuilds the state of a Region that lost its quorum or
+// is restored from a backup.
 type Origin struct {
-	ClusterID string // empty: as it was
-	Life      uint64 // 0: as it was
-	// Seq and At are where the history ends: the last record, and Region time in ms; 0: it does not end there. A time
-	// before the first record leads to an empty state.
+	ClusterID string // new cluster ID; empty keeps the snapshot's
+	Life      uint64 // new recovery epoch; 0 keeps the snapshot's
+	// Seq and At select a point-in-time restore: the last sequence number and the last Region time
+	// (Unix milliseconds) to include. Zero means no limit. A time before the first record yields an
+	// empty state.
 	Seq    uint64
 	At     int64
 	Domain Domain
-	// Past has what left the event log; nil: it is not kept. It is needed where the history ends somewhere.
+	// Past reads archived records, or is nil if there is no archive. A point-in-time restore needs
+	// it once records have been archived.
 	Past Past
-	// Opens reports whether the key ring still has the key of a leaf; nil: it has all.
+	// Opens reports whether the key ring still holds the key for a leaf. If nil, all leaves are
+	// assumed to exist.
 	Opens func(leaf uint64) bool
-	// Look, if set, is shown the rows of the state before it is written.
+	// Look, if set, is called with the rebuilt state before the new snapshot is written.
 	Look func(rows.Reader)
 }
 
-// Rewritten is what Rewrite did.
+// Rewritten is the result of [Rewrite].
 type Rewritten struct {
-	From Meta // of the snapshot that was read
-	Meta Meta // of the one that was written
-	// Lost are materials that the state demands at the point and that were deleted after it: deleted is deleted, whether the
-	// snapshot lacks them or the key ring cannot open them any more.
+	From Meta // metadata of the input snapshot
+	Meta Meta // metadata of the output snapshot
+	// Lost lists the IDs of key material that the restored state needs but that was deleted after
+	// the restore point. Either the snapshot lacks the material or its wrapping key has been
+	// crypto-shredded.
 	Lost [][32]byte
 }
 
-// Inspect reads a snapshot of any Region to its end, and returns what it holds if all of it is right: frames, sums,
-// the chain and the digest. An error says at which byte it is not. Look, if set, is shown every row.
-func Inspect(r io.Reader, look func(key, value []byte)) (Meta, error) {
+// Inspect validates the framing, checksums, hash chain and digest of a snapshot from any Region,
+// and returns its metadata. Errors include the offset of the bad frame. If visit is not nil, it is
+// called for every row.
+func Inspect(r io.Reader, visit func(key, value []byte)) (Meta, error) {
 	in, err := newStreamReader(r, stateMagic)
 	if err != nil {
 		return Meta{}, fmt.Errorf("read snapshot: %w", err)
 	}
 	if err := newAudit(in.header.Meta).read(in, func(key, value []byte) error {
-		if look != nil {
-			look(key, value)
+		if visit != nil {
+			visit(key, value)
 		}
 		return nil
 	}); err != nil {
@@ -58,13 +63,13 @@ func Inspect(r io.Reader, look func(key, value []byte)) (Meta, error) {
 	return in.header.Meta, nil
 }
 
-// Rewrite reads a snapshot and writes one of the state that its event log leads to, up to the point that o names, under
-// the cluster and the life of o. Every record is evolved again, and must lead to the digest that was stored with it. It
-// works in scratch, which must not exist and is removed.
+// Rewrite replays a snapshot's event log up to the restore point in o and writes a new snapshot
+// under o's cluster ID and life (recovery epoch). Each replayed record must reproduce its stored
+// digest. The scratch directory must not exist, and is removed afterwards.
 func Rewrite(in io.Reader, scratch string, o Origin, out io.Writer) (done Rewritten, err error) {
-	defer func() { // reads fail by a panic here, as under Verify
+	defer func() { // convert the panic of a failed read into an error
 		if p := recover(); p != nil {
-			f, ok := p.(unreadable)
+			f, ok := p.(readPanic)
 			if !ok {
 				panic(p)
 			}
@@ -74,21 +79,21 @@ func Rewrite(in io.Reader, scratch string, o Origin, out io.Writer) (done Rewrit
 	if err := os.Mkdir(scratch, 0o700); err != nil {
 		return Rewritten{}, fmt.Errorf("rewrite state: %w", err)
 	}
-	defer os.RemoveAll(scratch) // nothing of it is needed
-	w := rewriter{origin: o, front: frontOf(o.Domain)}
+	defer os.RemoveAll(scratch) // best-effort cleanup
+	w := rewriter{origin: o, head: newQueueHead(o.Domain)}
 	if err := w.run(in, scratch, out); err != nil {
 		return Rewritten{}, fmt.Errorf("rewrite state: %w", err)
 	}
 	return w.Rewritten, nil
 }
 
-// rewriter evolves the records of one database into another.
+// rewriter replays the log records of one scratch database into another.
 type rewriter struct {
 	Rewritten
 	origin Origin
 	old    *pebble.DB
 	new    *pebble.DB
-	front  *front // of the new one's queue
+	head   *queueHead // cached queue head of the new database
 }
 
 func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) {
@@ -96,7 +101,7 @@ func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) 
 	if err != nil {
 		return err
 	}
-	if err := knows(w.origin.Domain, stream.header.Feature); err != nil {
+	if err := checkLevel(w.origin.Domain, stream.header.Feature); err != nil {
 		return err
 	}
 	for name, db := range map[string]**pebble.DB{"old": &w.old, "new": &w.new} {
@@ -109,31 +114,31 @@ func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) 
 		return fmt.Errorf("in the frame at byte %d: %w", stream.at, err)
 	}
 	w.From = stream.header.Meta
-	w.begin()
+	w.initMeta()
 	evolve := w.replay
 	if w.From.Archived.Seq > 0 && w.origin.Seq == 0 && w.origin.At == 0 {
-		evolve = w.adopt
+		evolve = w.copyRows
 	}
 	if err := evolve(); err != nil {
 		return err
 	}
-	if err := w.carry(); err != nil {
+	if err := w.copySecrets(); err != nil {
 		return err
 	}
 	if o := w.origin; o.Look != nil {
-		o.Look(reader{w.new, unread})
+		o.Look(reader{w.new, panicOnRead})
 	}
 	return w.stream(out)
 }
 
 func openScratch(dir string) (*pebble.DB, error) {
 	return pebble.Open(dir, &pebble.Options{
-		MemTableSize: 16 << 20, Logger: quiet{}, FormatMajorVersion: pebble.FormatTableFormatV6,
+		MemTableSize: 16 << 20, Logger: quietLogger{}, FormatMajorVersion: pebble.FormatTableFormatV6,
 	})
 }
 
-// begin makes the position before the first record of the new history.
-func (w *rewriter) begin() {
+// initMeta sets the output's identity and the start of its hash chain.
+func (w *rewriter) initMeta() {
 	w.Meta = Meta{ClusterID: w.From.ClusterID, Region: w.From.Region, Life: w.From.Life}
 	if w.origin.ClusterID != "" {
 		w.Meta.ClusterID = w.origin.ClusterID
@@ -144,13 +149,13 @@ func (w *rewriter) begin() {
 	w.Meta.Chain = ChainStart(w.Meta.ClusterID, w.Meta.Region, w.Meta.Life)
 }
 
-// adopt goes on with the rows as they are. The first records are elsewhere, so the rows are not made anew of them, and those that
-// are left keep their chain.
-func (w *rewriter) adopt() error {
+// copyRows copies the state instead of replaying it, for a full restore of a log whose first
+// records are archived. The retained records keep their original hash chain.
+func (w *rewriter) copyRows() error {
 	b := w.new.NewBatch()
 	defer func() { _ = b.Close() }()
-	for key, value := range (reader{w.old, unread}).Scan(nil, nil) {
-		if !has(carried, key) || key[0] == secrets { // carry looks after those
+	for key, value := range (reader{w.old, panicOnRead}).Scan(nil, nil) {
+		if !hasPrefixIn(snapshotted, key) || key[0] == secrets { // copySecrets handles key material
 			continue
 		}
 		if err := b.Set(key, value, nil); err != nil {
@@ -169,10 +174,10 @@ func (w *rewriter) adopt() error {
 	return b.Commit(pebble.NoSync)
 }
 
-// replay evolves the records up to the point.
+// replay applies the log records up to the restore point to the new database.
 func (w *rewriter) replay() error {
 	o := w.origin
-	for e, err := range (reader{w.old, unread}).history(w.From, o.Past, 1) {
+	for e, err := range (reader{w.old, panicOnRead}).history(w.From, o.Past, 1) {
 		if err != nil {
 			return fmt.Errorf("a state of the past is made of all records: %w", err)
 		}
@@ -190,20 +195,20 @@ func (w *rewriter) replay() error {
 	switch {
 	case o.Seq > w.Meta.Seq && o.At == 0:
 		return fmt.Errorf("it ends with record %d, before record %d", w.Meta.Seq, o.Seq)
-	case w.Meta.Seq == w.From.Seq: // barriers after the last record count, too
+	case w.Meta.Seq == w.From.Seq: // include the empty entries after the last record
 		w.Meta.Index, w.Meta.Term = w.From.Index, w.From.Term
 	}
 	return nil
 }
 
 func (w *rewriter) evolve(e Stored, record *eventlog.Record) error {
-	b := newBatch(w.new, newest{reader: reader{w.new, unread}, front: w.front}, w.Meta)
-	defer b.w.b.Close() // returns memory; there is nothing in its error
+	b := newBatch(w.new, liveReader{reader: reader{w.new, panicOnRead}, head: w.head}, w.Meta)
+	defer b.w.b.Close() // only frees memory, so the error is ignored
 	b.meta.Index, b.meta.Term = e.Index, e.Term
 	if err := b.record(w.origin.Domain, e.Record, record); err != nil {
 		return err
 	}
-	b.keep(e.Record)
+	b.storeRecord(e.Record)
 	if b.meta.Digest != e.Digest {
 		return fmt.Errorf("it leads to digest %s, the node had %s", b.meta.Digest, e.Digest)
 	}
@@ -214,10 +219,11 @@ func (w *rewriter) evolve(e Stored, record *eventlog.Record) error {
 	return nil
 }
 
-// carry takes the secrets over that the new state demands.
-func (w *rewriter) carry() error {
-	from := reader{w.old, unread}
-	for id := range w.origin.Domain.Materials(reader{w.new, unread}) {
+// copySecrets copies the key material that the new state requires, and lists any that is
+// unavailable in Lost.
+func (w *rewriter) copySecrets() error {
+	from := reader{w.old, panicOnRead}
+	for id := range w.origin.Domain.Materials(reader{w.new, panicOnRead}) {
 		value, ok := from.Get(SecretKey(id))
 		if ok && w.origin.Opens != nil {
 			leaf, err := leafOf(value)
@@ -238,12 +244,12 @@ func (w *rewriter) carry() error {
 }
 
 func (w *rewriter) stream(out io.Writer) error {
-	s, err := newStreamWriter(out, stateMagic, w.Meta, levelOf(w.origin.Domain, reader{w.new, unread}))
+	s, err := newStreamWriter(out, stateMagic, w.Meta, levelOf(w.origin.Domain, reader{w.new, panicOnRead}))
 	if err != nil {
 		return err
 	}
-	for key, value := range (reader{w.new, unread}).Scan(nil, nil) {
-		if !has(carried, key) {
+	for key, value := range (reader{w.new, panicOnRead}).Scan(nil, nil) {
+		if !hasPrefixIn(snapshotted, key) {
 			continue
 		}
 		if err := s.row(key, value); err != nil {

@@ -13,21 +13,21 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 )
 
-// rewrite rewrites a snapshot and returns the new one.
+// rewrite runs Rewrite on snap and returns the new snapshot.
 func rewrite(t *testing.T, snap []byte, o Origin) (Rewritten, []byte, error) {
 	t.Helper()
 	o.Domain = logtest.Counters{}
 	var out bytes.Buffer
 	scratch := filepath.Join(t.TempDir(), "scratch")
 	done, err := Rewrite(bytes.NewReader(snap), scratch, o, &out)
-	if _, there := os.Stat(scratch); there == nil {
+	if _, exists := os.Stat(scratch); exists == nil {
 		t.Error("the scratch folder is still there")
 	}
 	return done, out.Bytes(), err
 }
 
-// reopened restores a snapshot into a new store and verifies it.
-func reopened(t *testing.T, snap []byte, m Meta) (*Store, Report) {
+// restoreAndVerify restores a snapshot into a new store and runs Verify on it.
+func restoreAndVerify(t *testing.T, snap []byte, m Meta) (*Store, Report) {
 	t.Helper()
 	c := config(vfs.NewMem())
 	c.ClusterID = m.ClusterID
@@ -48,8 +48,8 @@ func reopened(t *testing.T, snap []byte, m Meta) (*Store, Report) {
 	return s, r
 }
 
-// TestRewrite: another life of the same Region, and another cluster, hold the same rows under a chain of their own; the
-// same life of the same cluster keeps its chain.
+// TestRewrite checks that rewriting preserves the rows, and that the hash chain changes exactly
+// when the cluster ID or the life (recovery epoch) does.
 func TestRewrite(t *testing.T) {
 	s := filled(t, vfs.NewMem(), 11, 300)
 	snap, was := stream(t, s), s.Meta()
@@ -65,7 +65,7 @@ func TestRewrite(t *testing.T) {
 		if m.Life != max(o.Life, was.Life) {
 			t.Errorf("life %d", m.Life)
 		}
-		next, report := reopened(t, out, m)
+		next, report := restoreAndVerify(t, out, m)
 		if !report.OK() {
 			t.Errorf("verified: %q", report.Problems)
 		}
@@ -75,8 +75,8 @@ func TestRewrite(t *testing.T) {
 	}
 }
 
-// TestRewriteToAPoint: the state as it was at a record, and at a time.
-func TestRewriteToAPoint(t *testing.T) {
+// TestRewriteToSeq checks a point-in-time restore to a sequence number.
+func TestRewriteToSeq(t *testing.T) {
 	entries := history(12, 300)
 	s := open(t, vfs.NewMem())
 	s.Apply(entries[:150])
@@ -90,8 +90,8 @@ func TestRewriteToAPoint(t *testing.T) {
 	if done.Meta.Seq != then.Seq || done.Meta.Digest != then.Digest {
 		t.Errorf("rewritten to %+v, the state was %+v", done.Meta, then)
 	}
-	_, report := reopened(t, out, done.Meta)
-	for _, p := range report.Problems { // materials that were deleted later are gone, and nothing else is wrong
+	_, report := restoreAndVerify(t, out, done.Meta)
+	for _, p := range report.Problems { // the only acceptable problem is key material deleted after the restore point
 		if !strings.Contains(p, "is missing") {
 			t.Errorf("verified: %s", p)
 		}
@@ -104,10 +104,10 @@ func TestRewriteToAPoint(t *testing.T) {
 	}
 }
 
-// TestRewriteToATime: records carry Region time.
-func TestRewriteToATime(t *testing.T) {
+// TestRewriteToTime checks a point-in-time restore to a timestamp.
+func TestRewriteToTime(t *testing.T) {
 	s := open(t, vfs.NewMem())
-	s.Apply(timed(10, 20, 20, 35))
+	s.Apply(timedEntries(10, 20, 20, 35))
 	for at, seq := range map[int64]uint64{9: 0, 10: 1, 19: 1, 20: 3, 34: 3, 100: 4} {
 		if done, _, err := rewrite(t, stream(t, s), Origin{At: at}); err != nil || done.Meta.Seq != seq {
 			t.Errorf("at %d: record %d, %v; want %d", at, done.Meta.Seq, err, seq)
@@ -115,8 +115,8 @@ func TestRewriteToATime(t *testing.T) {
 	}
 }
 
-// timed is a log of records with these times.
-func timed(at ...int64) (entries []eventlog.Entry) {
+// timedEntries returns one log entry for each timestamp.
+func timedEntries(at ...int64) (entries []eventlog.Entry) {
 	for i, ms := range at {
 		data := logtest.Entry(1, ms, []eventlog.Event{logtest.Event(logtest.Add, "x")})
 		entries = append(entries, eventlog.Entry{Index: uint64(i + 2), Term: 1, Data: data})
@@ -124,17 +124,18 @@ func timed(at ...int64) (entries []eventlog.Entry) {
 	return entries
 }
 
-// TestInspectNamesThePlace: whatever byte is wrong, the snapshot is refused, and the frame that holds it is named.
-func TestInspectNamesThePlace(t *testing.T) {
+// TestInspectDetectsCorruption checks that Inspect rejects a snapshot that is corrupted or
+// truncated at any byte, and reports the frame offset.
+func TestInspectDetectsCorruption(t *testing.T) {
 	s := filled(t, vfs.NewMem(), 13, 40)
 	snap := stream(t, s)
 	if m, err := Inspect(bytes.NewReader(snap), nil); err != nil || m != s.Meta() {
 		t.Fatalf("a whole snapshot: %v", err)
 	}
 	for i := range snap {
-		spoiled := bytes.Clone(snap)
-		spoiled[i] ^= 0x10
-		_, err := Inspect(bytes.NewReader(spoiled), nil)
+		corrupted := bytes.Clone(snap)
+		corrupted[i] ^= 0x10
+		_, err := Inspect(bytes.NewReader(corrupted), nil)
 		if err == nil {
 			t.Errorf("byte %d changed unnoticed", i)
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
 
-// Check implements eventlog.StateMachine: it reads a snapshot to its end and tells whether Restore
-// would take it, without looking at the present state. One of a newer program ends this one: its Region has gone on
-// without it.
+// Check implements eventlog.StateMachine. It validates a whole snapshot without consulting the
+// current state. A snapshot in a newer format is fatal, because the Region has been upgraded beyond
+// this build.
 func (s *Store) Check(r io.Reader) error {
 	in, err := s.open(r, stateMagic)
 	if errors.Is(err, format.ErrNewer) {
@@ -28,13 +28,13 @@ func (s *Store) Check(r io.Reader) error {
 	return nil
 }
 
-// Restore implements eventlog.StateMachine. The new rows are gathered in a generation of their own,
-// which becomes the current one when all of it is checked and on disk.
+// Restore implements eventlog.StateMachine. It loads the snapshot into a new database and switches
+// to that database only after it is validated and durable.
 func (s *Store) Restore(r io.Reader) error {
 	buffered := bufio.NewReader(r)
 	magic, mark := stateMagic, false
-	if begin, err := buffered.Peek(len(markMagic)); err == nil && string(begin) == markMagic {
-		magic, mark = markMagic, true
+	if begin, err := buffered.Peek(len(markerMagic)); err == nil && string(begin) == markerMagic {
+		magic, mark = markerMagic, true
 	}
 	in, err := s.open(buffered, magic)
 	if err != nil {
@@ -52,49 +52,53 @@ func (s *Store) Restore(r io.Reader) error {
 	if s.contains(in.header.Meta) {
 		return nil
 	}
-	g, err := s.gather(in)
+	g, err := s.loadSnapshot(in)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	if err := s.dir.point(g.name); err != nil {
-		// CURRENT may be the old or the new one now, as after a crash. Only a start can tell.
+	if err := s.dir.setCurrent(g.name); err != nil {
+		// CURRENT may now name either database, as after a crash. Only a restart can recover
+		// safely.
 		s.fail("restore", err)
 	}
 	s.swap(g, in.header.Meta)
 	return nil
 }
 
-// open reads a snapshot's header and refuses what is not of this Region.
+// open reads a snapshot's header and rejects another cluster, another Region or an unsupported
+// feature level.
 func (s *Store) open(r io.Reader, magic string) (*streamReader, error) {
 	in, err := newStreamReader(r, magic)
 	if err != nil {
 		return nil, err
 	}
-	if err := in.header.Meta.belongs(s.cfg.ClusterID, s.cfg.Region); err != nil {
+	if err := in.header.Meta.checkOwner(s.cfg.ClusterID, s.cfg.Region); err != nil {
 		return nil, err
 	}
-	return in, knows(s.cfg.Domain, in.header.Feature)
+	return in, checkLevel(s.cfg.Domain, in.header.Feature)
 }
 
-// contains tells whether the present state grew out of the one that m describes. The position is
-// the one inside the snapshot: Raft's own counts barriers too, and would be ahead of any store.
+// contains reports whether the current state equals or descends from the snapshot described by m.
+// It uses the position inside the snapshot, because Raft's snapshot index also counts barriers,
+// which the store never sees.
 func (s *Store) contains(m Meta) bool {
 	now := s.Meta()
 	if m.Life != now.Life || m.Index > now.Index || m.Seq > now.Seq {
 		return false
 	}
-	switch gone := now.Archived.Seq; {
-	case m.Seq < gone: // what would tell has left the event log, which nothing does before a majority has it
+	switch archived := now.Archived.Seq; {
+	case m.Seq < archived: // the record is archived and cannot be compared, but only committed records are archived
 		return true
-	case m.Seq == gone:
+	case m.Seq == archived:
 		return m.Chain == now.start().Chain
 	}
 	e, ok := s.Event(m.Seq)
 	return ok && e.Chain == m.Chain
 }
 
-// gather makes a durable generation of a snapshot's rows; on an error nothing is left of it.
-func (s *Store) gather(in *streamReader) (*generation, error) {
+// loadSnapshot writes a snapshot's rows to a new, durable database. On error it deletes that
+// database.
+func (s *Store) loadSnapshot(in *streamReader) (*generation, error) {
 	name, err := s.dir.next()
 	if err != nil {
 		return nil, err
@@ -106,10 +110,10 @@ func (s *Store) gather(in *streamReader) (*generation, error) {
 		}
 		err = errors.Join(err, g.db.Close())
 	}
-	return nil, errors.Join(err, s.cfg.FS.RemoveAll(s.dir.at(name)))
+	return nil, errors.Join(err, s.cfg.FS.RemoveAll(s.dir.path(name)))
 }
 
-// maxBatch is how many bytes a batch of a snapshot's rows has at least, unless it is the last.
+// maxBatch is the size in bytes above which a bulk-load batch is committed.
 const maxBatch = 1 << 20
 
 func fill(db *pebble.DB, in *streamReader) error {
@@ -136,18 +140,18 @@ func fill(db *pebble.DB, in *streamReader) error {
 	return db.Flush()
 }
 
-// swap makes g the current generation. The old one goes when its readers have gone.
+// swap makes g the current database. The previous one is deleted after its readers finish.
 func (s *Store) swap(g *generation, m Meta) {
 	s.writing.Store(m.Seq)
-	g.checked.Store(m.Seq)
-	g.absent.learn(g.db)
+	g.chainVerified.Store(m.Seq)
+	g.filter.maintain(g.db)
 	old := s.current.Swap(g)
 	if s.cfg.OnApply != nil {
 		s.cfg.OnApply(Change{Seq: m.Seq, At: m.At, All: true})
 	}
 	s.meta.Store(&m)
-	s.applied.call()
-	old.drop()
+	s.applied.broadcast()
+	old.unref()
 	s.retiring.Go(func() { s.retire(old) })
 }
 
@@ -155,14 +159,14 @@ func (s *Store) retire(old *generation) {
 	<-old.idle
 	err := old.close()
 	if err == nil { // otherwise Pebble may still use the files; the next Open removes them
-		err = s.cfg.FS.RemoveAll(s.dir.at(old.name))
+		err = s.cfg.FS.RemoveAll(s.dir.path(old.name))
 	}
 	if err != nil {
 		s.cfg.Logger.Warn("old state remains", "err", err)
 	}
 }
 
-// audit recomputes from rows what a header claims about them.
+// audit recomputes a snapshot's hash chain and digest from its rows, to verify its header.
 type audit struct {
 	want   Meta
 	digest Digest
@@ -173,7 +177,7 @@ func newAudit(m Meta) *audit {
 	return &audit{want: m, last: m.start()}
 }
 
-// read passes all rows on to f and compares at the end.
+// read calls f for every row of the snapshot and then checks the rows against the header.
 func (a *audit) read(in *streamReader, f func(key, value []byte) error) error {
 	err := in.each(func(key, value []byte) error {
 		if err := a.add(key, value); err != nil {
@@ -188,7 +192,7 @@ func (a *audit) read(in *streamReader, f func(key, value []byte) error) error {
 }
 
 func (a *audit) add(key, value []byte) error {
-	if has(digested, key) {
+	if hasPrefixIn(digested, key) {
 		a.digest.Add(key, value)
 	}
 	if key[0] != events {

@@ -3,29 +3,29 @@ package keystore
 import "time"
 
 const (
-	stretch = time.Millisecond
-	rest    = 200 * time.Microsecond // enough for the network
-	look    = 64                     // rows between two looks at the clock
+	timeSlice         = time.Millisecond
+	scanPause         = 200 * time.Microsecond // long enough for the scheduler to poll the network
+	rowsPerClockCheck = 64                     // rows scanned between clock checks
 )
 
-// scanPacer lets a long scan rest a little after each stretch of work. Go's scheduler looks at the network only when a processor has nothing
-// else to do, or after ten milliseconds. The scans that follow a start would keep every heartbeat waiting for that long, several times
-// on its way, and a busy Region of a million keys would lose its leader again and again.
+// scanPacer makes a long scan sleep briefly after each time slice. A busy Go scheduler polls the
+// network only every 10 ms, so the scans after startup would delay each Raft heartbeat several
+// times, and a loaded Region with a million keys would keep losing its leader.
 type scanPacer struct {
-	rest  time.Duration // after each stretch
+	pause time.Duration // sleep after each time slice
 	rows  int
-	since time.Time // begin of the stretch
+	since time.Time // start of the current time slice
 }
 
-// row is called after each row.
-func (m *scanPacer) row() {
-	if m.rows++; m.rows%look > 0 {
+// row counts one scanned row and sleeps if the time slice is used up.
+func (p *scanPacer) row() {
+	if p.rows++; p.rows%rowsPerClockCheck > 0 {
 		return
 	}
-	if now := time.Now(); m.since.IsZero() {
-		m.since = now
-	} else if now.Sub(m.since) >= stretch {
-		time.Sleep(m.rest)
-		m.since = time.Now()
+	if now := time.Now(); p.since.IsZero() {
+		p.since = now
+	} else if now.Sub(p.since) >= timeSlice {
+		time.Sleep(p.pause)
+		p.since = time.Now()
 	}
 }

@@ -10,17 +10,17 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 )
 
-// Segment is the oldest part of an event log, which may leave it. Where it ends follows from the records alone: a node
-// that makes the same segment again, such as the next leader, makes the same bytes.
+// Segment is the oldest part of the event log, ready to be archived. Its bounds depend only on the
+// records, so a new leader produces an identical segment.
 type Segment struct {
-	Behind eventlog.Link // the record before its first one
+	Behind eventlog.Link // the record preceding the segment
 	Last   eventlog.Link
-	At     int64 // Region time of the last one
+	At     int64 // Region time of the segment's last record
 	view   *View
 	header Meta
 }
 
-// Since is the Region time of the oldest record in the event log.
+// OldestRecordTime returns the Region time of the oldest retained log record, in Unix milliseconds.
 func (v *View) Since() int64 {
 	e, ok := v.Event(v.meta.Archived.Seq + 1)
 	if !ok {
@@ -33,16 +33,18 @@ func (v *View) Since() int64 {
 	return record.At
 }
 
-// HistoryBytes is how much of the disk the event log takes, as far as it is no longer in memory alone.
+// HistoryBytes estimates the disk space used by the event log, excluding records still in
+// memtables.
 func (v *View) HistoryBytes() int64 {
-	n, err := v.gen.db.EstimateDiskUsage(eventKey(v.meta.Archived.Seq+1), end([]byte("e/")))
+	n, err := v.gen.db.EstimateDiskUsage(eventKey(v.meta.Archived.Seq+1), prefixEnd([]byte("e/")))
 	if err != nil {
 		v.fail("measure event log", err)
 	}
 	return int64(n)
 }
 
-// Oldest returns the shortest segment that has at least so many bytes of records, if another record follows on it.
+// OldestSegment returns the shortest prefix of the event log with at least size bytes of records.
+// It returns false if no such prefix excludes the newest record, which is never archived.
 func (v *View) Oldest(size int) (s Segment, ok bool) {
 	start := v.meta.start()
 	s = Segment{Behind: eventlog.Link{Seq: start.Seq, Chain: start.Chain}, view: v}
@@ -67,9 +69,10 @@ func (v *View) Oldest(size int) (s Segment, ok bool) {
 	return s, false
 }
 
-// WriteTo writes the segment in the form of a snapshot that has an event log and no other rows. Its view must be open.
+// WriteTo writes the segment in the snapshot stream format, with only event log rows. The segment's
+// View must still be open.
 func (s Segment) WriteTo(w io.Writer) (int64, error) {
-	out, err := newStreamWriter(w, pastMagic, s.header, 1)
+	out, err := newStreamWriter(w, segmentMagic, s.header, 1)
 	if err != nil {
 		return 0, fmt.Errorf("write records: %w", err)
 	}
@@ -81,14 +84,14 @@ func (s Segment) WriteTo(w io.Writer) (int64, error) {
 	return out.wrote, out.end()
 }
 
-// errStop ends a reading when the caller wants no more records.
+// errStop aborts a read when the iterator's consumer stops early.
 var errStop = errors.New("stop")
 
-// ReadSegment yields the records that Segment.WriteTo wrote, each after a look at its chain. An error says that some are missing or
-// not as they were written.
+// ReadSegment yields the records written by [Segment.WriteTo], verifying the hash chain as it goes.
+// It yields an error if records are missing or corrupt.
 func ReadSegment(r io.Reader) iter.Seq2[Stored, error] {
 	return func(yield func(Stored, error) bool) {
-		in, err := newStreamReader(r, pastMagic)
+		in, err := newStreamReader(r, segmentMagic)
 		if err == nil {
 			a := newAudit(in.header.Meta)
 			err = a.read(in, func([]byte, []byte) error {
@@ -104,25 +107,26 @@ func ReadSegment(r io.Reader) iter.Seq2[Stored, error] {
 	}
 }
 
-// Past yields the records that have left an event log, from a seq on, and an error if they end early: fs.ErrNotExist if some are
-// not there. What it yields follows on each other, up to what gone names.
-type Past func(gone Archived, from uint64) iter.Seq2[Stored, error]
+// ArchiveReader yields the consecutive archived records numbered from through archived.Seq. It
+// yields an error if it cannot reach the end, wrapping fs.ErrNotExist if records are missing.
+type Past func(archived Archived, from uint64) iter.Seq2[Stored, error]
 
-// history yields the records of an event log from a seq on, those that have left it first.
+// history yields all records starting at sequence number from, reading the archive first and then
+// the retained event log.
 func (r reader) history(m Meta, past Past, from uint64) iter.Seq2[Stored, error] {
 	return func(yield func(Stored, error) bool) {
-		gone := m.Archived
-		if from <= gone.Seq {
+		archived := m.Archived
+		if from <= archived.Seq {
 			if past == nil {
-				past = nowhere
+				past = noArchive
 			}
-			for e, err := range past(gone, from) {
+			for e, err := range past(archived, from) {
 				if !yield(e, err) || err != nil {
 					return
 				}
 			}
 		}
-		for e := range r.events(max(from, gone.Seq+1)) {
+		for e := range r.events(max(from, archived.Seq+1)) {
 			if !yield(e, nil) {
 				return
 			}
@@ -130,18 +134,20 @@ func (r reader) history(m Meta, past Past, from uint64) iter.Seq2[Stored, error]
 	}
 }
 
-// History yields the records from a seq on, those that have left the event log first, up to the newest when the others begin. An
-// error is that of past.
+// History yields all records starting at sequence number from: first the archived ones, then those
+// in the event log at that moment. Errors come only from the archive.
 func (s *Store) History(past Past, from uint64) iter.Seq2[Stored, error] {
 	if past == nil {
-		past = nowhere
+		past = noArchive
 	}
 	return func(yield func(Stored, error) bool) {
 		for {
 			v := s.View()
-			if gone := v.meta.Archived; from <= gone.Seq { // no view is kept while an archive is read, and more may leave meanwhile
+			// Do not hold a view during the slow archive read. More records may be archived
+			// meanwhile, hence the loop.
+			if archived := v.meta.Archived; from <= archived.Seq {
 				v.Close()
-				for e, err := range past(gone, from) {
+				for e, err := range past(archived, from) {
 					if !yield(e, err) || err != nil {
 						return
 					}
@@ -160,8 +166,8 @@ func (s *Store) History(past Past, from uint64) iter.Seq2[Stored, error] {
 	}
 }
 
-func nowhere(gone Archived, _ uint64) iter.Seq2[Stored, error] {
+func noArchive(archived Archived, _ uint64) iter.Seq2[Stored, error] {
 	return func(yield func(Stored, error) bool) {
-		yield(Stored{}, fmt.Errorf("records 1 to %d have left the event log, and no archive was named: %w", gone.Seq, fs.ErrNotExist))
+		yield(Stored{}, fmt.Errorf("records 1 to %d have left the event log, and no archive was named: %w", archived.Seq, fs.ErrNotExist))
 	}
 }

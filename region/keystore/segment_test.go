@@ -16,8 +16,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 )
 
-// shelf is an archive in memory.
-type shelf struct {
+// memArchive is an in-memory archive of event log segments.
+type memArchive struct {
 	parts []part
 }
 
@@ -26,8 +26,8 @@ type part struct {
 	bytes []byte
 }
 
-// fill takes the oldest parts of s of some records each, and has them leave the event log.
-func (a *shelf) fill(t testing.TB, s *Store, parts int) {
+// fill archives the given number of 1 KiB segments and truncates them from s's event log.
+func (a *memArchive) fill(t testing.TB, s *Store, parts int) {
 	t.Helper()
 	for range parts {
 		v := s.View()
@@ -41,19 +41,19 @@ func (a *shelf) fill(t testing.TB, s *Store, parts int) {
 		}
 		v.Close()
 		a.parts = append(a.parts, part{g, b.Bytes()})
-		leave(s, g.Last)
+		applyTruncation(s, g.Last)
 	}
 }
 
-// leave applies a record with which others leave.
-func leave(s *Store, last eventlog.Link) {
+// applyTruncation applies a record that truncates the event log up to and including last.
+func applyTruncation(s *Store, last eventlog.Link) {
 	at := s.Applied()
 	s.Apply([]eventlog.Entry{{Index: at.Index + 1, Term: at.Term, Data: logtest.Framed(canonical.Marshal(eventlog.Record{
 		Version: eventlog.RecordVersion, Term: at.Term, Archived: &last,
 	}))}})
 }
 
-func (a *shelf) past(Archived, uint64) iter.Seq2[Stored, error] {
+func (a *memArchive) past(Archived, uint64) iter.Seq2[Stored, error] {
 	return func(yield func(Stored, error) bool) {
 		for _, p := range a.parts {
 			for e, err := range ReadSegment(bytes.NewReader(p.bytes)) {
@@ -65,9 +65,9 @@ func (a *shelf) past(Archived, uint64) iter.Seq2[Stored, error] {
 	}
 }
 
-// TestRecordsLeave: old records leave the event log, and all that is promised of it stays true: the state is the same, a snapshot
-// is restored and goes on, a start finds no hole, and with the archive the whole history is verified.
-func TestRecordsLeave(t *testing.T) {
+// TestArchiveTruncation checks that truncating archived records preserves the state, and that
+// snapshots, restarts and Verify still work afterwards.
+func TestArchiveTruncation(t *testing.T) {
 	entries := history(21, 500)
 	disk := vfs.NewMem()
 	s, err := Open(config(disk))
@@ -76,20 +76,20 @@ func TestRecordsLeave(t *testing.T) {
 	}
 	s.Apply(entries[:400])
 	early, rows, digest := stream(t, s), len(dump(s)), s.Meta().Digest
-	var a shelf
+	var a memArchive
 	a.fill(t, s, 3)
-	gone := s.Meta().Archived
-	if left := rows - len(dump(s)); left != int(gone.Seq)-3 || s.Meta().Digest != digest || gone.Seq < 20 {
-		t.Fatalf("%d rows less after %+v, digest %s", left, gone, s.Meta().Digest)
+	archived := s.Meta().Archived
+	if left := rows - len(dump(s)); left != int(archived.Seq)-3 || s.Meta().Digest != digest || archived.Seq < 20 {
+		t.Fatalf("%d rows less after %+v, digest %s", left, archived, s.Meta().Digest)
 	}
-	if _, there := s.Event(gone.Seq); there {
+	if _, exists := s.Event(archived.Seq); exists {
 		t.Error("the last record that left is still there")
 	}
-	leave(s, a.parts[0].Last) // of a leader that did not hear that it was done
-	if s.Meta().Archived != gone {
+	applyTruncation(s, a.parts[0].Last) // a leader repeats an old truncation after an ambiguous append
+	if s.Meta().Archived != archived {
 		t.Errorf("went back to %+v", s.Meta().Archived)
 	}
-	if err := s.Restore(bytes.NewReader(early)); err != nil || s.Meta().Archived != gone {
+	if err := s.Restore(bytes.NewReader(early)); err != nil || s.Meta().Archived != archived {
 		t.Errorf("restored a snapshot from before: %v", err)
 	}
 
@@ -127,8 +127,9 @@ func TestRecordsLeave(t *testing.T) {
 	}
 }
 
-// TestSegmentsAreTheSame: every node makes the same segment, and none takes the newest record.
-func TestSegmentsAreTheSame(t *testing.T) {
+// TestSegmentsAreDeterministic checks that different nodes produce identical segments and that the
+// newest record is never archived.
+func TestSegmentsAreDeterministic(t *testing.T) {
 	entries := history(22, 200)
 	var made [][]byte
 	for _, n := range []int{150, 200} {
@@ -151,27 +152,29 @@ func TestSegmentsAreTheSame(t *testing.T) {
 	}
 }
 
-// TestAnotherRecordLeft: a node whose record is another one than its leader's stops.
-func TestAnotherRecordLeft(t *testing.T) {
+// TestTruncationMismatchIsFatal checks that a node stops if the record that the leader archived is
+// not in its own event log.
+func TestTruncationMismatchIsFatal(t *testing.T) {
 	for _, last := range []eventlog.Link{{Seq: 5}, {Seq: 1000}} {
 		s := filled(t, vfs.NewMem(), 23, 50)
-		if !panics(func() { leave(s, last) }) {
+		if !panics(func() { applyTruncation(s, last) }) {
 			t.Errorf("record %d left", last.Seq)
 		}
 	}
 }
 
-// TestRewriteWithoutTheBeginning: a state whose first records have left goes on in a new life, and goes back with the archive alone.
-func TestRewriteWithoutTheBeginning(t *testing.T) {
+// TestRewriteTruncatedLog checks that a full rewrite works without the archive, while a
+// point-in-time restore requires it.
+func TestRewriteTruncatedLog(t *testing.T) {
 	s := filled(t, vfs.NewMem(), 24, 300)
-	var a shelf
+	var a memArchive
 	a.fill(t, s, 2)
 	snap := stream(t, s)
 	done, out, err := rewrite(t, snap, Origin{ClusterID: "another", Life: 3})
 	if err != nil || done.Meta.Life != 3 || done.Meta.Digest != s.Meta().Digest || done.Meta.Archived != s.Meta().Archived {
 		t.Fatalf("%+v, %v", done.Meta, err)
 	}
-	if _, r := reopened(t, out, done.Meta); !r.OK() {
+	if _, r := restoreAndVerify(t, out, done.Meta); !r.OK() {
 		t.Errorf("verified: %q", r.Problems)
 	}
 	if _, _, err := rewrite(t, snap, Origin{Seq: 7}); !errors.Is(err, fs.ErrNotExist) {
@@ -181,14 +184,14 @@ func TestRewriteWithoutTheBeginning(t *testing.T) {
 	if err != nil || done.Meta.Seq != 7 || done.Meta.Archived.Seq != 0 {
 		t.Fatalf("to record 7: %+v, %v", done.Meta, err)
 	}
-	if _, r := reopened(t, out, done.Meta); !r.ChainOK {
+	if _, r := restoreAndVerify(t, out, done.Meta); !r.ChainOK {
 		t.Errorf("verified: %q", r.Problems)
 	}
 	done, out, err = rewrite(t, snap, Origin{ClusterID: "another", Seq: s.Meta().Seq, Past: a.past})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, r := reopened(t, out, done.Meta); !r.OK() {
+	if _, r := restoreAndVerify(t, out, done.Meta); !r.OK() {
 		t.Errorf("all of it: %q", r.Problems)
 	}
 }

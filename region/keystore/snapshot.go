@@ -15,20 +15,20 @@ type snapshot struct {
 	view *View
 }
 
-// WriteTo flushes the database, then streams the frozen rows. The order is what keeps the log's
-// promise: once the snapshot exists the log below it may go, and an unsynced database that a crash
-// throws back behind the snapshot would have a hole.
-func (n *snapshot) WriteTo(w io.Writer) (int64, error) {
-	if err := n.view.gen.db.Flush(); err != nil {
+// WriteTo flushes the database and then streams the snapshot's rows. The flush must come first:
+// Raft may truncate its log once the snapshot exists, and could then no longer replay writes lost
+// in a crash.
+func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
+	if err := s.view.gen.db.Flush(); err != nil {
 		return 0, fmt.Errorf("make state durable: %w", err)
 	}
-	out, err := newStreamWriter(w, stateMagic, n.view.meta, levelOf(n.view.domain, n.view))
+	out, err := newStreamWriter(w, stateMagic, s.view.meta, levelOf(s.view.domain, s.view))
 	if err != nil {
 		return 0, fmt.Errorf("write snapshot: %w", err)
 	}
-	for key, value := range n.view.Scan(nil, nil) {
-		if !has(carried, key) {
-			continue // meta travels in the header
+	for key, value := range s.view.Scan(nil, nil) {
+		if !hasPrefixIn(snapshotted, key) {
+			continue // the metadata row is in the header
 		}
 		if err := out.row(key, value); err != nil {
 			return out.wrote, fmt.Errorf("write snapshot: %w", err)
@@ -40,50 +40,52 @@ func (n *snapshot) WriteTo(w io.Writer) (int64, error) {
 	return out.wrote, nil
 }
 
-// Mark implements eventlog.Snapshot. It looks at the rows as the receiver of a snapshot does, and writes none: what it
-// costs does not grow with the history of the Region.
-func (n *snapshot) Mark() ([]byte, error) {
-	if m, ok := n.view.domain.(Marking); !ok || !m.Marks(n.view) {
+// Mark implements eventlog.Snapshot. It audits and flushes the local state and returns a
+// header-only snapshot, so its cost does not grow with the length of the event log.
+func (s *snapshot) Mark() ([]byte, error) {
+	if m, ok := s.view.domain.(Marking); !ok || !m.Marks(s.view) {
 		return nil, nil
 	}
-	if err := n.view.check(); err != nil {
-		n.view.fail("state is damaged", err)
+	if err := s.view.check(); err != nil {
+		s.view.fail("state is damaged", err)
 	}
-	if err := n.view.gen.db.Flush(); err != nil {
+	if err := s.view.gen.db.Flush(); err != nil {
 		return nil, fmt.Errorf("make state durable: %w", err)
 	}
 	var b bytes.Buffer
-	out, err := newStreamWriter(&b, markMagic, n.view.meta, levelOf(n.view.domain, n.view))
+	out, err := newStreamWriter(&b, markerMagic, s.view.meta, levelOf(s.view.domain, s.view))
 	if err == nil {
 		err = out.end()
 	}
 	return b.Bytes(), err
 }
 
-// perRecord is how often a node looks at all rows: each record pays for so many.
-const perRecord = 64
+// auditRowsPerRecord amortizes the full digest audit: a state of n rows is audited once per
+// n/auditRowsPerRecord log records.
+const auditRowsPerRecord = 64
 
-// check recomputes the digest of the state, if that is due, and the chain since the last time.
+// check verifies the hash chain since the previous check and, if an audit is due, recomputes the
+// state digest.
 func (v *View) check() error {
-	if v.meta.Seq >= v.gen.rowsAgain.Load() {
+	if v.meta.Seq >= v.gen.nextAudit.Load() {
 		if err := v.checkRows(); err != nil {
 			return err
 		}
 	}
 	last := v.meta.start()
-	if seen := v.gen.checked.Load(); seen > last.Seq {
+	if seen := v.gen.chainVerified.Load(); seen > last.Seq {
 		last, _ = v.Event(seen)
 	}
 	for e := range v.Events(last.Seq + 1) {
-		if err := last.before(e, v.meta); err != nil {
+		if err := last.checkNext(e, v.meta); err != nil {
 			return err
 		}
 		last = e
 	}
-	if err := last.before(Stored{Seq: v.meta.Seq + 1}, v.meta); v.meta.Seq > 0 && err != nil {
+	if err := last.checkNext(Stored{Seq: v.meta.Seq + 1}, v.meta); v.meta.Seq > 0 && err != nil {
 		return err
 	}
-	v.gen.checked.Store(last.Seq)
+	v.gen.chainVerified.Store(last.Seq)
 	return nil
 }
 
@@ -92,8 +94,10 @@ func (v *View) checkRows() error {
 	rows := 0
 	for _, prefix := range []byte(digested) {
 		prefix := []byte{prefix, '/'}
-		for key, value := range v.scan(prefix, end(prefix), 3*stretch) { // a million keys take seconds of a processor, which callers wait for
-			if v.gen.hurry.Load() {
+		// Throttle heavily: auditing a million keys takes seconds of CPU time, which would delay
+		// requests.
+		for key, value := range v.scan(prefix, prefixEnd(prefix), 3*timeSlice) {
+			if v.gen.skipAudit.Load() {
 				return nil
 			}
 			d.Add(key, value)
@@ -103,9 +107,9 @@ func (v *View) checkRows() error {
 	if d != v.meta.Digest {
 		return fmt.Errorf("rows have digest %s, not %s", d, v.meta.Digest)
 	}
-	v.gen.rowsAgain.Store(v.meta.Seq + uint64(rows/perRecord))
+	v.gen.nextAudit.Store(v.meta.Seq + uint64(rows/auditRowsPerRecord))
 	return nil
 }
 
 // Release implements eventlog.Snapshot.
-func (n *snapshot) Release() { n.view.Close() }
+func (s *snapshot) Release() { s.view.Close() }

@@ -19,7 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 )
 
-// stream is a snapshot of a store as bytes.
+// stream returns a serialized snapshot of s.
 func stream(t testing.TB, s *Store) []byte {
 	t.Helper()
 	n, err := s.Snapshot()
@@ -34,7 +34,7 @@ func stream(t testing.TB, s *Store) []byte {
 	return b.Bytes()
 }
 
-// filled is a store with a history in it.
+// filled returns a store with n seeded random log entries applied.
 func filled(t testing.TB, fs vfs.FS, seed uint64, n int) *Store {
 	t.Helper()
 	s := open(t, fs)
@@ -42,8 +42,8 @@ func filled(t testing.TB, fs vfs.FS, seed uint64, n int) *Store {
 	return s
 }
 
-// TestRestore: a restored store is the one that the snapshot was made of, it goes on like it, and a view of the old one
-// stays readable.
+// TestRestore checks that a restored store matches its source, also after further entries, and that
+// a View opened before the restore stays valid.
 func TestRestore(t *testing.T) {
 	entries := history(5, 300)
 	from := open(t, vfs.NewMem())
@@ -53,14 +53,14 @@ func TestRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	fs := vfs.NewMem()
-	told := 0
+	notified := 0
 	var to *Store
 	c := config(fs)
 	c.OnApply = func(ch Change) {
 		if !ch.All {
 			return
 		}
-		told++
+		notified++
 		if seq := (Reads{to}).Seq(); seq < ch.Seq {
 			t.Errorf("rows of record %d can be read, and Seq is %d", ch.Seq, seq)
 		}
@@ -75,8 +75,8 @@ func TestRestore(t *testing.T) {
 	if err := to.Restore(bytes.NewReader(snap)); err != nil {
 		t.Fatal(err)
 	}
-	if told != 1 || to.Meta() != from.Meta() || !maps.Equal(dump(to), dump(from)) {
-		t.Fatalf("told %d times; restored %+v, want %+v", told, to.Meta(), from.Meta())
+	if notified != 1 || to.Meta() != from.Meta() || !maps.Equal(dump(to), dump(from)) {
+		t.Fatalf("told %d times; restored %+v, want %+v", notified, to.Meta(), from.Meta())
 	}
 	if !maps.Equal(dump(old), before) {
 		t.Error("an old view changed")
@@ -99,9 +99,9 @@ func TestRestore(t *testing.T) {
 	}
 }
 
-// TestCloseWaitsForTheStateBefore: the state that a restore replaced is closed before Close returns, or the next
-// process that opens the folder would remove the files that it still writes.
-func TestCloseWaitsForTheStateBefore(t *testing.T) {
+// TestCloseWaitsForReplacedDatabase checks that Close also waits for the database replaced by a
+// restore. Otherwise the next Open could delete files that are still being written.
+func TestCloseWaitsForReplacedDatabase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		other := stream(t, filled(t, vfs.NewMem(), 8, 20))
 		s, err := Open(config(vfs.NewMem()))
@@ -139,8 +139,8 @@ func generations(t testing.TB, fs vfs.FS) (names []string) {
 	return names
 }
 
-// TestRestoreContained: a snapshot of a state that this one grew out of changes nothing, as at every
-// start after a crash; one of another history replaces it even if it is shorter.
+// TestRestoreContained checks that restoring an ancestor of the current state, as happens at every
+// restart, is a no-op, while a divergent snapshot replaces the state even if it is shorter.
 func TestRestoreContained(t *testing.T) {
 	entries := history(6, 100)
 	s := open(t, vfs.NewMem())
@@ -161,8 +161,9 @@ func TestRestoreContained(t *testing.T) {
 	}
 }
 
-// TestRestoreRefuses: no damaged, shortened, lengthened or foreign snapshot changes anything.
-func TestRestoreRefuses(t *testing.T) {
+// TestRestoreRejectsBadSnapshots checks that corrupt, truncated, padded and foreign snapshots leave
+// the store unchanged.
+func TestRestoreRejectsBadSnapshots(t *testing.T) {
 	snap := stream(t, filled(t, vfs.NewMem(), 8, 60))
 	foreign := func(change func(*Config)) []byte {
 		c := config(vfs.NewMem())
@@ -172,7 +173,7 @@ func TestRestoreRefuses(t *testing.T) {
 		return stream(t, s)
 	}
 	type bad struct {
-		what string
+		name string
 		snap []byte
 	}
 	list := []bad{
@@ -193,10 +194,10 @@ func TestRestoreRefuses(t *testing.T) {
 	before, rowsBefore := s.Meta(), dump(s)
 	for _, b := range list {
 		if err := s.Check(bytes.NewReader(b.snap)); err == nil {
-			t.Errorf("%s: checked", b.what)
+			t.Errorf("%s: checked", b.name)
 		}
 		if err := s.Restore(bytes.NewReader(b.snap)); err == nil {
-			t.Errorf("%s: restored", b.what)
+			t.Errorf("%s: restored", b.name)
 		}
 	}
 	if s.Meta() != before || !maps.Equal(dump(s), rowsBefore) || len(generations(t, fs)) != 1 {
@@ -204,18 +205,18 @@ func TestRestoreRefuses(t *testing.T) {
 	}
 }
 
-// TestSnapshotLies: a snapshot whose frames and sums are right, but whose rows are not what its header
-// says of them, is refused too: its maker's own state was wrong.
-func TestSnapshotLies(t *testing.T) {
+// TestRestoreRejectsInconsistentRows covers snapshots from a corrupt source: the checksums are
+// valid, but the rows do not match the header's digest or hash chain.
+func TestRestoreRejectsInconsistentRows(t *testing.T) {
 	s := filled(t, vfs.NewMem(), 11, 60)
 	v := s.View()
 	defer v.Close()
-	lie := func(m Meta, change func(key, value []byte) (bool, []byte)) []byte {
+	forge := func(m Meta, change func(key, value []byte) (bool, []byte)) []byte {
 		var b bytes.Buffer
 		w, err := newStreamWriter(&b, stateMagic, m, 1)
 		for k, value := range v.Scan(nil, nil) {
 			keep, value := change(k, bytes.Clone(value))
-			if keep && has(carried, k) {
+			if keep && hasPrefixIn(snapshotted, k) {
 				err = errors.Join(err, w.row(k, value))
 			}
 		}
@@ -224,44 +225,44 @@ func TestSnapshotLies(t *testing.T) {
 		}
 		return b.Bytes()
 	}
-	truth := func(_, value []byte) (bool, []byte) { return true, value }
+	unchanged := func(_, value []byte) (bool, []byte) { return true, value }
 	longer, otherDigest := v.Meta(), v.Meta()
 	longer.Seq++
 	otherDigest.Digest[0]++
 	to := open(t, vfs.NewMem())
 	for what, snap := range map[string][]byte{
-		"a counter is wrong": lie(v.Meta(), func(k, value []byte) (bool, []byte) {
+		"a counter is wrong": forge(v.Meta(), func(k, value []byte) (bool, []byte) {
 			if string(k) == "k/all" {
 				value[7]++
 			}
 			return true, value
 		}),
-		"a row is missing":    lie(v.Meta(), func(k, value []byte) (bool, []byte) { return string(k) != "k/all", value }),
-		"a record is missing": lie(v.Meta(), func(k, value []byte) (bool, []byte) { return !bytes.Equal(k, eventKey(5)), value }),
-		"a record is another": lie(v.Meta(), func(k, value []byte) (bool, []byte) {
+		"a row is missing":    forge(v.Meta(), func(k, value []byte) (bool, []byte) { return string(k) != "k/all", value }),
+		"a record is missing": forge(v.Meta(), func(k, value []byte) (bool, []byte) { return !bytes.Equal(k, eventKey(5)), value }),
+		"a record is another": forge(v.Meta(), func(k, value []byte) (bool, []byte) {
 			if bytes.Equal(k, eventKey(5)) {
 				value[len(value)-1] ^= 1
 			}
 			return true, value
 		}),
-		"the head is further": lie(longer, truth),
-		"the digest differs":  lie(otherDigest, truth),
+		"the head is further": forge(longer, unchanged),
+		"the digest differs":  forge(otherDigest, unchanged),
 	} {
 		if err := to.Restore(bytes.NewReader(snap)); err == nil || to.Meta().Seq != 0 {
 			t.Errorf("%s: restored", what)
 		}
 	}
-	if err := to.Restore(bytes.NewReader(lie(v.Meta(), truth))); err != nil {
+	if err := to.Restore(bytes.NewReader(forge(v.Meta(), unchanged))); err != nil {
 		t.Errorf("the truth: %v", err)
 	}
 }
 
-// TestSnapshotIsDurable: when a snapshot has been written, a power loss does not take the state behind
-// it, although applying syncs nothing.
+// TestSnapshotIsDurable checks that a power loss cannot roll the state back past a written
+// snapshot, although Apply does not fsync.
 func TestSnapshotIsDurable(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
-	for _, e := range history(12, 50) { // a batch that fills the memtable would be written at once
+	for _, e := range history(12, 50) { // one entry at a time, since a huge batch would be flushed immediately
 		s.Apply([]eventlog.Entry{e})
 	}
 	n, err := s.Snapshot()
@@ -281,8 +282,8 @@ func TestSnapshotIsDurable(t *testing.T) {
 	}
 }
 
-// TestPowerLossInRestore: the power goes at any step of a restore; the store opens as the old or the
-// new one, whole.
+// TestPowerLossInRestore cuts power at every file operation of a restore. The store must reopen
+// with either the complete old state or the complete new one.
 func TestPowerLossInRestore(t *testing.T) {
 	from := filled(t, vfs.NewMem(), 13, 100)
 	snap := stream(t, from)
@@ -306,8 +307,8 @@ func TestPowerLossInRestore(t *testing.T) {
 		}))
 		s := open(t, fs)
 		s.Apply(history(14, 30))
-		held := &snapshot{s.View()}                              // keeps the old state in its folder
-		if _, err := held.WriteTo(&bytes.Buffer{}); err != nil { // durable
+		held := &snapshot{s.View()}                              // prevents deletion of the old database
+		if _, err := held.WriteTo(&bytes.Buffer{}); err != nil { // makes the old state durable
 			t.Fatal(err)
 		}
 		old := s.Meta()
@@ -315,10 +316,10 @@ func TestPowerLossInRestore(t *testing.T) {
 		if err := s.Restore(bytes.NewReader(snap)); err != nil {
 			t.Fatal(err)
 		}
-		s.current.Load().absent.reading.Wait() // it uses the disk, too
+		s.current.Load().filter.building.Wait() // the Bloom filter's background scan also uses the disk
 		at = -1
 		held.Release()
-		if done = crashed == nil; done { // the restore has fewer steps: after the last
+		if done = crashed == nil; done { // the restore finished before this step, so crash after it
 			crashed = mem.CrashClone(vfs.CrashCloneCfg{})
 		}
 		c := open(t, crashed)
@@ -339,14 +340,15 @@ func TestPowerLossInRestore(t *testing.T) {
 	}
 }
 
-// FuzzRestore: no stream makes a store panic, take what it should not, or change when it refuses.
+// FuzzRestore checks that no input makes Restore panic, accept inconsistent rows, or change the
+// state when it fails.
 func FuzzRestore(f *testing.F) {
 	snap := stream(f, filled(f, vfs.NewMem(), 15, 30))
 	f.Add(snap)
 	f.Add(snap[:len(snap)/2])
 	f.Add(stream(f, open(f, vfs.NewMem())))
 	f.Add([]byte(stateMagic + "\x01H\xff\xff\xff\xff"))
-	f.Add([]byte(stateMagic + "0")) // of a newer program
+	f.Add([]byte(stateMagic + "0")) // a future format version
 	s := open(f, vfs.NewMem())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		before := s.Meta()
@@ -359,7 +361,7 @@ func FuzzRestore(f *testing.F) {
 	})
 }
 
-// FuzzRows: the decoders of what lies on the disk.
+// FuzzRows fuzzes the decoders for the metadata row, event log rows and the CURRENT file.
 func FuzzRows(f *testing.F) {
 	s := filled(f, vfs.NewMem(), 16, 5)
 	f.Add(eventKey(1), s.Meta().encode())
@@ -383,8 +385,8 @@ var _ eventlog.Snapshot = (*snapshot)(nil)
 
 var _ Domain = logtest.Counters{}
 
-// TestMark: a mark stands for a snapshot where the state is that grew out of it, and nowhere else. Making one checks
-// the state.
+// TestMark checks that a snapshot marker is accepted only by a store that descends from it, and
+// that creating one detects corrupt state.
 func TestMark(t *testing.T) {
 	mark := func(s *Store) []byte {
 		n, err := s.Snapshot()
@@ -403,7 +405,7 @@ func TestMark(t *testing.T) {
 	s.Apply(entries[:200])
 	b := mark(s)
 	s.Apply(entries[200:])
-	mark(s) // which looks at the records since
+	mark(s) // verifies the records applied since the first marker
 	at := s.Meta()
 	if err := s.Restore(bytes.NewReader(b)); err != nil || s.Meta() != at {
 		t.Errorf("on the same node: %v", err)
@@ -435,15 +437,15 @@ func TestMark(t *testing.T) {
 	}
 }
 
-// TestGreatStatesAreLookedAtLess: where there are many rows, a mark does without a look at them until enough records have come.
-func TestGreatStatesAreLookedAtLess(t *testing.T) {
+// TestDigestAuditIsAmortized checks that Mark skips the full digest audit until it is due.
+func TestDigestAuditIsAmortized(t *testing.T) {
 	c := config(vfs.NewMem())
 	c.Fatal = func(error) {}
 	s := openWith(t, c)
 	entries := history(31, 300)
 	s.Apply(entries[:200])
 	g := s.current.Load()
-	g.rowsAgain.Store(s.Meta().Seq + 10)
+	g.nextAudit.Store(s.Meta().Seq + 10)
 	if err := g.db.Set([]byte("k/all"), []byte("wrong"), pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
@@ -455,13 +457,14 @@ func TestGreatStatesAreLookedAtLess(t *testing.T) {
 	if stops() {
 		t.Error("all rows are looked at before it is due")
 	}
-	g.rowsAgain.Store(s.Meta().Seq)
+	g.nextAudit.Store(s.Meta().Seq)
 	if !stops() {
 		t.Error("a wrong row is not seen when it is due")
 	}
 }
 
-// TestHurry: a node that is about to end does not wait until all rows were looked at; the next snapshot looks at them.
+// TestHurry checks that Hurry aborts the digest audit, and that the audit detects corruption
+// otherwise.
 func TestHurry(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	var events []eventlog.Event
@@ -476,7 +479,7 @@ func TestHurry(t *testing.T) {
 	if err := v.checkRows(); err != nil {
 		t.Errorf("in a hurry it looked at all rows: %v", err)
 	}
-	v.gen.hurry.Store(false)
+	v.gen.skipAudit.Store(false)
 	if err := v.checkRows(); err == nil {
 		t.Error("it did not look at all rows")
 	}

@@ -5,50 +5,50 @@ import (
 	"time"
 )
 
-// Stats is how a store fares. Counts are since Open.
+// Stats holds the store's metrics. Counters start at zero on Open.
 type Stats struct {
-	Seq     uint64        // of the newest record
-	Entries uint64        // applied, those that only moved the position included
-	Batches uint64        // committed
-	Applied time.Duration // spent on applying them
+	Seq     uint64        // sequence number of the last applied record
+	Entries uint64        // Raft entries applied, including those without a record
+	Batches uint64        // Pebble batches committed
+	Applied time.Duration // total time spent in Apply
 
-	DiskBytes       uint64 // tables, the write-ahead log and what waits to be removed
+	DiskBytes       uint64 // SSTables, write-ahead log and obsolete files awaiting deletion
 	WALBytes        uint64
 	MemTableBytes   uint64
 	TableFiles      uint64
-	TopFiles        uint64 // tables of the first level, which every read must look at
+	TopFiles        uint64 // number of L0 SSTables, which every read may have to check
 	ReadAmp         int
 	Flushes         uint64
 	Compactions     uint64
-	CompactionBytes uint64 // written by them
+	CompactionBytes uint64 // bytes written by compactions
 	CacheBytes      uint64
 	CacheHits       uint64
 	CacheMisses     uint64
 }
 
-// tallies are the counts behind Stats.
-type tallies struct {
+// counters holds the cumulative counts reported in Stats.
+type counters struct {
 	entries, batches atomic.Uint64
-	spent            atomic.Int64 // ns
+	spent            atomic.Int64 // time spent in Apply, in nanoseconds
 }
 
-// applied counts a call of Apply.
-func (t *tallies) applied(entries int, took time.Duration) {
-	t.entries.Add(uint64(entries))
-	t.spent.Add(int64(took))
+// recordApply adds one Apply call to the counters.
+func (c *counters) recordApply(entries int, elapsed time.Duration) {
+	c.entries.Add(uint64(entries))
+	c.spent.Add(int64(elapsed))
 }
 
-// Stats returns how the store fares now; after Close, only what it has counted itself.
+// Stats returns the current metrics. After Close, the Pebble metrics are zero.
 func (s *Store) Stats() Stats {
 	out := Stats{
-		Seq: s.Meta().Seq, Entries: s.tallies.entries.Load(), Batches: s.tallies.batches.Load(),
-		Applied: time.Duration(s.tallies.spent.Load()),
+		Seq: s.Meta().Seq, Entries: s.counters.entries.Load(), Batches: s.counters.batches.Load(),
+		Applied: time.Duration(s.counters.spent.Load()),
 	}
 	g := s.current.Load()
-	if !g.take() {
+	if !g.tryRef() {
 		return out
 	}
-	defer g.drop()
+	defer g.unref()
 	m := g.db.Metrics()
 	out.DiskBytes, out.WALBytes, out.MemTableBytes = m.DiskSpaceUsage(), m.WAL.Size, m.MemTable.Size
 	for i := range m.Levels {

@@ -18,19 +18,19 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 )
 
-// TestStorageFails: the first write or read that fails ends the process, and no call returns as if
-// all were well after it.
+// TestStorageFails checks that the first failed disk read or write calls Config.Fatal, and that the
+// operation never returns.
 func TestStorageFails(t *testing.T) {
 	writes := []errorfs.OpKind{errorfs.OpFileWrite, errorfs.OpFileSync, errorfs.OpFileSyncData}
 	full := append(writes[:3:3], errorfs.OpCreate)
 	for _, c := range []struct {
-		what  string
+		name  string
 		kinds []errorfs.OpKind
 		err   error
 		use   func(s *Store)
 	}{
-		{"disk full", full, syscall.ENOSPC, applyMuch},
-		{"write error", writes, syscall.EIO, applyMuch},
+		{"disk full", full, syscall.ENOSPC, applyUntilFailure},
+		{"write error", writes, syscall.EIO, applyUntilFailure},
 		{"read error", []errorfs.OpKind{errorfs.OpFileRead, errorfs.OpFileReadAt}, syscall.EIO, func(s *Store) { dump(s) }},
 	} {
 		var failing atomic.Bool
@@ -45,20 +45,20 @@ func TestStorageFails(t *testing.T) {
 		cfg := config(fs)
 		cfg.Fatal = func(err error) {
 			reasons <- err
-			select {} // as os.Exit would, never return; the goroutine stays until the tests end
+			select {} // block forever to mimic os.Exit; this leaks the goroutine
 		}
 		s, err := Open(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range 400 { // enough that rows are in tables
+		for i := range 400 { // enough rows to fill SSTables
 			s.Apply([]eventlog.Entry{{Index: uint64(i + 1), Term: 1, Data: logtest.AddTo(1, fmt.Sprint("row", i))}})
 		}
 		g := s.acquire()
 		if err := g.db.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		s.cache.Unref() // give the reads no way around the disk
+		s.cache.Unref() // drop the block cache so that reads go to disk
 		s.cache = pebble.NewCache(0)
 		failing.Store(true)
 		returned := make(chan bool, 1)
@@ -69,24 +69,24 @@ func TestStorageFails(t *testing.T) {
 		select {
 		case err := <-reasons:
 			if !errors.Is(err, c.err) {
-				t.Errorf("%s: fatal %v", c.what, err)
+				t.Errorf("%s: fatal %v", c.name, err)
 			}
 		case <-returned:
-			t.Errorf("%s: the failure was not noticed", c.what)
+			t.Errorf("%s: the failure was not noticed", c.name)
 		}
 	}
 }
 
-// applyMuch writes until a failure stops it.
-func applyMuch(s *Store) {
+// applyUntilFailure applies enough data to hit an injected disk failure.
+func applyUntilFailure(s *Store) {
 	from := s.Applied().Index
 	for i := range uint64(100_000) {
 		s.Apply([]eventlog.Entry{{Index: from + i + 1, Term: 1, Data: logtest.AddTo(1, strings.Repeat("x", 1000))}})
 	}
 }
 
-// TestPowerLoss: what a power loss leaves of an unsynced store is an earlier state of it, whole; with
-// the log applied again it is the store that never crashed.
+// TestPowerLoss checks that a power loss leaves a consistent earlier state, and that replaying the
+// log then reproduces the state of a store that never crashed.
 func TestPowerLoss(t *testing.T) {
 	entries := history(20, 300)
 	whole := open(t, vfs.NewMem())
@@ -127,7 +127,7 @@ func TestPowerLoss(t *testing.T) {
 	}
 }
 
-// BenchmarkApply: one record of two counters in a batch of its own.
+// BenchmarkApply measures applying one record with two counter updates per batch.
 func BenchmarkApply(b *testing.B) {
 	c := config(nil)
 	c.Dir, c.MemTableBytes = b.TempDir()+"/state", 0
@@ -141,7 +141,7 @@ func BenchmarkApply(b *testing.B) {
 	}
 }
 
-// BenchmarkGet: one row by key.
+// BenchmarkGet measures a point lookup.
 func BenchmarkGet(b *testing.B) {
 	s := filled(b, vfs.NewMem(), 1, 400)
 	b.ReportAllocs()

@@ -15,24 +15,24 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
 
-// A snapshot is a magic with the format, then frames: one header, chunks of sorted rows, one
-// trailer, and nothing after it. A frame is type, length (4 bytes), CRC-32C of type and payload,
-// payload. The CRCs find a damaged place early; the SHA-256 in the trailer is over every byte before
-// the trailer's frame and decides.
+// A snapshot stream consists of a magic string, a format byte and then frames: one header, chunks
+// of sorted rows, and a trailer. Each frame is a type byte, a 4-byte length, a CRC-32C of the type
+// and payload, and the payload. The CRCs locate corruption early. The authoritative check is the
+// trailer's SHA-256, which covers every byte before the trailer frame.
 const (
-	stateMagic  = "MRDSTATE"
-	markMagic   = "MRDMARK." // of a snapshot without rows: see Mark
-	pastMagic   = "MRDEVENT" // of a part of an event log: see Segment
-	frameHeader = 'H'
-	frameRows   = 'R'
-	frameEnd    = 'E'
-	frameHead   = 1 + 4 + 4
-	chunkBytes  = 256 << 10
-	maxFrame    = chunkBytes + maxKey + maxValue + 2*binary.MaxVarintLen64
+	stateMagic   = "MRDSTATE"
+	markerMagic  = "MRDMARK." // a snapshot marker, which has no rows; see snapshot.Mark
+	segmentMagic = "MRDEVENT" // an archived part of the event log; see Segment
+	frameHeader  = 'H'
+	frameRows    = 'R'
+	frameEnd     = 'E'
+	frameHead    = 1 + 4 + 4
+	chunkBytes   = 256 << 10
+	maxFrame     = chunkBytes + maxKey + maxValue + 2*binary.MaxVarintLen64
 )
 
 type header struct {
-	Feature uint32 `cbor:"1,keyasint"` // level of the state, not of the program: an older one reads what it knows
+	Feature uint32 `cbor:"1,keyasint"` // feature level of the state, not of the build, so older builds can often read it
 	Meta    Meta   `cbor:"2,keyasint"`
 }
 
@@ -42,7 +42,7 @@ type trailer struct {
 	Sum  [32]byte
 }
 
-// streamWriter writes a snapshot.
+// streamWriter encodes rows in the snapshot stream format.
 type streamWriter struct {
 	w     io.Writer
 	sum   hash.Hash
@@ -112,17 +112,17 @@ func frameCRC(kind byte, payload []byte) uint32 {
 	return crc32.Update(crc32.Update(0, table, []byte{kind}), table, payload)
 }
 
-// streamReader reads a snapshot that anybody may have written. It holds one frame in memory.
+// streamReader decodes an untrusted snapshot stream, holding one frame in memory at a time.
 type streamReader struct {
 	r      *bufio.Reader
 	sum    hash.Hash
 	header header
 	rows   uint64
-	last   []byte // key
-	at     int64  // where the frame begins that is read now, or else the next one
+	last   []byte // previous row key, to enforce ordering
+	at     int64  // byte offset of the current frame, for error messages
 }
 
-// newStreamReader reads as far as the header.
+// newStreamReader checks the stream's magic string against want and reads the header frame.
 func newStreamReader(r io.Reader, want string) (*streamReader, error) {
 	s := &streamReader{r: bufio.NewReaderSize(r, 64<<10), sum: sha256.New()}
 	magic := make([]byte, len(want)+1)
@@ -151,7 +151,8 @@ func newStreamReader(r io.Reader, want string) (*streamReader, error) {
 	return s, nil
 }
 
-// frame reads a frame. All but the last count for the sum.
+// frame reads and CRC-checks the next frame. Every frame except the trailer is added to the running
+// SHA-256.
 func (s *streamReader) frame() (kind byte, payload []byte, err error) {
 	var head [frameHead]byte
 	if _, err := io.ReadFull(s.r, head[:]); err != nil {
@@ -161,7 +162,7 @@ func (s *streamReader) frame() (kind byte, payload []byte, err error) {
 	if n > maxFrame {
 		return 0, nil, fmt.Errorf("snapshot's frame of %d bytes is too long", n)
 	}
-	var b bytes.Buffer // grows with what arrives, not with what the length claims
+	var b bytes.Buffer // grows as data arrives, so a bogus length cannot force a large allocation
 	if _, err := io.CopyN(&b, s.r, int64(n)); err != nil {
 		return 0, nil, fmt.Errorf("snapshot's frame: %w", noEOF(err))
 	}
@@ -176,8 +177,8 @@ func (s *streamReader) frame() (kind byte, payload []byte, err error) {
 	return kind, payload, nil
 }
 
-// each calls f with each row, in key order, and returns nil after a right trailer alone. Rows that f
-// was given before are to be thrown away otherwise.
+// each calls f for every row in key order and then verifies the trailer. If it returns an error,
+// the caller must discard the rows already received.
 func (s *streamReader) each(f func(key, value []byte) error) error {
 	for {
 		kind, payload, err := s.frame()
@@ -208,7 +209,7 @@ func (s *streamReader) chunk(b []byte, f func(key, value []byte) error) error {
 		if err != nil {
 			return fmt.Errorf("snapshot's row %d: value: %w", s.rows, err)
 		}
-		if !has(carried, key) || bytes.Compare(key, s.last) <= 0 {
+		if !hasPrefixIn(snapshotted, key) || bytes.Compare(key, s.last) <= 0 {
 			return fmt.Errorf("snapshot's row %d: key %q is out of place", s.rows, key)
 		}
 		if err := f(key, value); err != nil {
@@ -246,7 +247,8 @@ func (s *streamReader) finish(payload []byte) error {
 	return nil
 }
 
-// noEOF turns an early end of a stream into an error of its own; io.EOF is good news to many callers.
+// noEOF converts io.EOF to io.ErrUnexpectedEOF, so that callers do not mistake a truncated stream
+// for a complete one.
 func noEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

@@ -14,35 +14,37 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// maxProblems bounds a Report; a damaged store could have one for each row.
+// maxProblems caps Report.Problems, since a corrupt store could have a problem in every row.
 const maxProblems = 20
 
-// Report is what Verify found.
+// Report is the result of [Verify].
 type Report struct {
-	Meta    Meta   // as stored; Meta.Digest is what the node itself believes
-	Life    uint64 // that the Region is in: that of Meta, or a later one that a record has begun
-	Digest  Digest // of the state that the event log leads to
-	Stored  Digest // of the state rows that are on disk
-	ChainOK bool   // every record hashes to what was stored with it, from the first to the head
-	// Unread is why the state was not compared with what its history leads to: records that have left the event log are not there.
+	Meta    Meta   // stored metadata, including the digest that the node maintained
+	Life    uint64 // current recovery epoch: Meta.Life, or a later one started by a log record
+	Digest  Digest // digest of the state obtained by replaying the event log
+	Stored  Digest // digest recomputed from the rows on disk
+	ChainOK bool   // the hash chain is intact from the first record to the last
+	// Unread, if not nil, is the reason why archived records could not be read. The state was then
+	// not compared with a replay of the log.
 	Unread   error
 	Problems []string
 }
 
-// OK tells whether nothing was found.
+// OK reports whether verification found no problems.
 func (r Report) OK() bool { return r.ChainOK && len(r.Problems) == 0 }
 
-// Checkpoint writes a copy of the running store into dir, which must not exist. Verify reads it.
+// Checkpoint writes a consistent copy of the open store to dir, which must not exist. Use it to run
+// [Verify] on a live node.
 func (s *Store) Checkpoint(dir string) error {
 	g := s.acquire()
-	defer g.drop()
-	to := folder{s.cfg.FS, dir}
+	defer g.unref()
+	to := stateDir{s.cfg.FS, dir}
 	err := to.prepare()
 	if err == nil {
-		err = g.db.Checkpoint(to.at(g.name), pebble.WithFlushedWAL())
+		err = g.db.Checkpoint(to.path(g.name), pebble.WithFlushedWAL())
 	}
 	if err == nil {
-		err = to.point(g.name)
+		err = to.setCurrent(g.name)
 	}
 	if err != nil {
 		return fmt.Errorf("checkpoint state: %w", err)
@@ -50,19 +52,21 @@ func (s *Store) Checkpoint(dir string) error {
 	return nil
 }
 
-// Told is what the Region once said of its history to a process that remembers it.
+// ChainWitness is a hash chain value that the Region reported earlier and another process
+// remembered. [Verify] uses it to detect a rewritten history.
 type Told struct {
 	Life, Seq uint64
-	Chain     [32]byte // behind the record Seq
+	Chain     [32]byte // hash chain value after record Seq
 }
 
-// Verify opens the state of a node that does not run, or a Checkpoint, without changing it, and
-// recomputes everything that can be computed from the event log, and compares it with what others were told. Past has
-// what left the log; nil: it is not kept. Disk nil: the operating system's. An error means that it could not be read at
-// all; what is wrong in it is in the Report.
-func Verify(disk vfs.FS, dir string, d Domain, past Past, told ...Told) (r Report, err error) {
-	err = examine(disk, dir, func(db *pebble.DB) (err error) {
-		r, err = verify(db, d, past, told)
+// Verify checks a stopped node's store, or a checkpoint, without modifying it. It replays the event
+// log, compares the result with the stored rows, and checks the hash chain against the witnesses.
+// Pass a nil past if there is no archive, and a nil disk for the OS file system.
+//
+// An error means that the store could not be read. Inconsistencies are listed in the Report.
+func Verify(disk vfs.FS, dir string, d Domain, past Past, witnesses ...Told) (r Report, err error) {
+	err = withReadOnlyDB(disk, dir, func(db *pebble.DB) (err error) {
+		r, err = verify(db, d, past, witnesses)
 		return err
 	})
 	if err != nil {
@@ -71,10 +75,10 @@ func Verify(disk vfs.FS, dir string, d Domain, past Past, told ...Told) (r Repor
 	return r, nil
 }
 
-// Read has f read the rows of a node that does not run, and changes nothing.
+// Read opens a stopped node's store read-only and calls f with its rows.
 func Read(dir string, f func(rows.Reader)) error {
-	err := examine(nil, dir, func(db *pebble.DB) error {
-		f(reader{db, unread})
+	err := withReadOnlyDB(nil, dir, func(db *pebble.DB) error {
+		f(reader{db, panicOnRead})
 		return nil
 	})
 	if err != nil {
@@ -89,14 +93,15 @@ var ErrDamaged = errors.New("damaged")
 // inconsistentTable matches Pebble's error for a missing or truncated table, which has no type of its own.
 var inconsistentTable = regexp.MustCompile(`^L\d: \d+: `)
 
-// examine has f read the state in a folder. Disk nil: the operating system's.
-func examine(disk vfs.FS, dir string, f func(*pebble.DB) error) (err error) {
+// withReadOnlyDB opens the store in dir read-only and calls f with its database. A nil disk means
+// the OS file system.
+func withReadOnlyDB(disk vfs.FS, dir string, f func(*pebble.DB) error) (err error) {
 	if disk == nil {
 		disk = vfs.Default
 	}
-	defer func() { // reads fail by a panic; here one is no reason to stop a process
+	defer func() { // convert the panic of a failed read into an error
 		if p := recover(); p != nil {
-			failed, ok := p.(unreadable)
+			failed, ok := p.(readPanic)
 			if !ok {
 				panic(p)
 			}
@@ -108,7 +113,7 @@ func examine(disk vfs.FS, dir string, f func(*pebble.DB) error) (err error) {
 			err = fmt.Errorf("the database is %w: %w", ErrDamaged, oneLine{err})
 		}
 	}()
-	in := folder{disk, dir}
+	in := stateDir{disk, dir}
 	name, err := in.current()
 	if err == nil && name == "" {
 		err = errors.New("no state here")
@@ -116,8 +121,8 @@ func examine(disk vfs.FS, dir string, f func(*pebble.DB) error) (err error) {
 	if err != nil {
 		return err
 	}
-	db, err := pebble.Open(in.at(name), &pebble.Options{
-		FS: disk, ReadOnly: true, Logger: quiet{},
+	db, err := pebble.Open(in.path(name), &pebble.Options{
+		FS: disk, ReadOnly: true, Logger: quietLogger{},
 		// The failed read returns the same error. Pebble's default listener would pass a stack trace to Fatalf.
 		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}},
 	})
@@ -127,25 +132,26 @@ func examine(disk vfs.FS, dir string, f func(*pebble.DB) error) (err error) {
 	if err != nil {
 		return err
 	}
-	defer db.Close() // nothing was written
+	defer db.Close() // read-only, so the error is irrelevant
 	return f(db)
 }
 
-// unreadable is the panic of a failed read under Verify.
-type unreadable struct{ err error }
+// readPanic is the panic value for a failed read in an offline operation such as Verify, which
+// recovers it.
+type readPanic struct{ err error }
 
-func unread(doing string, err error) { panic(unreadable{fmt.Errorf("%s: %w", doing, err)}) }
+func panicOnRead(op string, err error) { panic(readPanic{fmt.Errorf("%s: %w", op, err)}) }
 
-type quiet struct{}
+type quietLogger struct{}
 
-func (quiet) Infof(string, ...any)  {}
-func (quiet) Errorf(string, ...any) {}
-func (quiet) Fatalf(format string, args ...any) {
-	panic(unreadable{fmt.Errorf(format, args...)})
+func (quietLogger) Infof(string, ...any)  {}
+func (quietLogger) Errorf(string, ...any) {}
+func (quietLogger) Fatalf(format string, args ...any) {
+	panic(readPanic{fmt.Errorf(format, args...)})
 }
 
-func verify(db *pebble.DB, d Domain, past Past, told []Told) (Report, error) {
-	stored := reader{db, unread}
+func verify(db *pebble.DB, d Domain, past Past, witnesses []Told) (Report, error) {
+	stored := reader{db, panicOnRead}
 	raw, ok := stored.Get(metaKey())
 	if !ok {
 		return Report{}, errors.New("no meta row")
@@ -155,21 +161,21 @@ func verify(db *pebble.DB, d Domain, past Past, told []Told) (Report, error) {
 		return Report{}, err
 	}
 	empty, err := pebble.Open("replay", &pebble.Options{
-		FS: vfs.NewMem(), DisableWAL: true, MemTableSize: 16 << 20, Logger: quiet{},
+		FS: vfs.NewMem(), DisableWAL: true, MemTableSize: 16 << 20, Logger: quietLogger{},
 		FormatMajorVersion: pebble.FormatTableFormatV6,
 	})
 	if err != nil {
 		return Report{}, err
 	}
-	defer empty.Close() // in memory
-	v := verifier{Report: Report{Meta: m}, domain: d, past: past, stored: stored, replayed: reader{empty, unread}, front: frontOf(d), told: map[uint64][32]byte{}}
+	defer empty.Close() // in memory, so the error is irrelevant
+	v := verifier{Report: Report{Meta: m}, domain: d, past: past, stored: stored, replayed: reader{empty, panicOnRead}, head: newQueueHead(d), witnessed: map[uint64][32]byte{}}
 	v.Life = m.Life
 	if l, ok := d.(Living); ok {
 		v.Life = max(v.Life, l.Life(stored))
 	}
-	for _, t := range told { // what another life had is gone
+	for _, t := range witnesses { // witnesses from another life (recovery epoch) describe a different history
 		if t.Life == v.Life {
-			v.told[t.Seq] = t.Chain
+			v.witnessed[t.Seq] = t.Chain
 		}
 	}
 	if v.replay(empty) {
@@ -189,8 +195,8 @@ type verifier struct {
 	domain           Domain
 	past             Past
 	stored, replayed reader
-	told             map[uint64][32]byte // the chain behind records that others know
-	front            *front              // of the replayed queue: without it, a replay passes all that was ever taken out, at each record
+	witnessed        map[uint64][32]byte // witnessed hash chain values by sequence number
+	head             *queueHead          // cached queue head; without it, each replayed record rescans all tombstones
 }
 
 func (v *verifier) problem(format string, args ...any) {
@@ -199,8 +205,8 @@ func (v *verifier) problem(format string, args ...any) {
 	}
 }
 
-// replay walks the chain and evolves each record into the empty database. False: it could not go on
-// to the end, so the rows cannot be compared.
+// replay verifies the hash chain while applying every record to an empty database. It returns false
+// if it had to stop early, in which case the rows cannot be compared.
 func (v *verifier) replay(into *pebble.DB) bool {
 	v.ChainOK = true
 	last, state := Stored{Chain: v.Meta.start().Chain}, Meta{}
@@ -209,58 +215,60 @@ func (v *verifier) replay(into *pebble.DB) bool {
 			if v.Unread = err; !errors.Is(err, fs.ErrNotExist) {
 				v.problem("archive: %v", err)
 			}
-			return v.walk()
+			return v.checkChainOnly()
 		}
-		// Of the differing records only the first is reported.
-		was := state.Digest == last.Digest
-		if !v.follows(last, e) || !v.evolve(into, &state, e) {
+		// Report only the first record whose digest differs.
+		matched := state.Digest == last.Digest
+		if !v.checkLink(last, e) || !v.evolve(into, &state, e) {
 			return false
 		}
-		if was && state.Digest != e.Digest {
+		if matched && state.Digest != e.Digest {
 			v.problem("record %d leads to digest %s, the node had %s", e.Seq, state.Digest, e.Digest)
 		}
 		last = e
 	}
-	v.ends(last)
+	v.checkHead(last)
 	v.Digest = state.Digest
 	return true
 }
 
-// walk looks at the chain alone, from what has left the event log on.
-func (v *verifier) walk() bool {
+// checkChainOnly verifies the hash chain of the retained records, for use when the archive is
+// unreadable.
+func (v *verifier) checkChainOnly() bool {
 	last := v.Meta.start()
 	for e := range v.stored.events(last.Seq + 1) {
-		if !v.follows(last, e) {
+		if !v.checkLink(last, e) {
 			return false
 		}
 		last = e
 	}
-	v.ends(last)
+	v.checkHead(last)
 	return true
 }
 
-// follows holds a record against the one before it, and against what others were told. False: there is a hole.
-func (v *verifier) follows(last, e Stored) bool {
+// checkLink verifies e against the preceding record and any witnessed hash chain value. It returns
+// false if there is a gap in the sequence numbers.
+func (v *verifier) checkLink(last, e Stored) bool {
 	if e.Seq != last.Seq+1 {
 		v.ChainOK = false
 		v.problem("record %d follows record %d", e.Seq, last.Seq)
 		return false
 	}
-	archived := e.Seq <= v.Meta.Archived.Seq // its chain was checked when it was read
+	archived := e.Seq <= v.Meta.Archived.Seq // the archive reader has already verified its hash chain
 	if v.ChainOK && !archived && ChainNext(last.Chain, e.Record) != e.Chain {
 		v.ChainOK = false
 		v.problem("the chain breaks at record %d", e.Seq)
 	}
-	if told, known := v.told[e.Seq]; known && e.Chain != told {
+	if witnessed, known := v.witnessed[e.Seq]; known && e.Chain != witnessed {
 		v.ChainOK = false
 		v.problem("up to record %d this is another history than the one that other Regions were told", e.Seq)
-		clear(v.told) // all that follows differs, too
+		clear(v.witnessed) // every later witness would differ too
 	}
 	return true
 }
 
-// ends holds the last record against the position of the state.
-func (v *verifier) ends(last Stored) {
+// checkHead verifies that the last log record matches the store's metadata.
+func (v *verifier) checkHead(last Stored) {
 	if last.Seq != v.Meta.Seq {
 		v.problem("the event log ends at record %d, the state at %d", last.Seq, v.Meta.Seq)
 	}
@@ -276,21 +284,21 @@ func (v *verifier) evolve(into *pebble.DB, state *Meta, e Stored) bool {
 		v.problem("record %d: %v", e.Seq, err)
 		return false
 	}
-	b := newBatch(into, newest{reader: reader{into, unread}, front: v.front}, *state)
-	defer b.w.b.Close() // in memory
+	b := newBatch(into, liveReader{reader: reader{into, panicOnRead}, head: v.head}, *state)
+	defer b.w.b.Close() // in memory, so the error is irrelevant
 	b.meta.Index, b.meta.Term = e.Index, e.Term
 	if err := b.record(v.domain, e.Record, record); err != nil {
 		v.problem("record %d: %v", e.Seq, err)
 		return false
 	}
 	if err := b.write(); err != nil {
-		unread("replay", err)
+		panicOnRead("replay", err)
 	}
 	*state = b.meta
 	return true
 }
 
-// compare holds the rows on disk against the replayed ones.
+// compare reports differences between the rows on disk and the replayed rows.
 func (v *verifier) compare() {
 	for _, prefix := range []byte(digested) {
 		for key, value := range v.stored.Scan([]byte{prefix, '/'}, nil) {
@@ -307,18 +315,19 @@ func (v *verifier) compare() {
 	if v.Digest != v.Stored {
 		v.problem("the event log leads to digest %s, rows have %s", v.Digest, v.Stored)
 	}
-	for _, prefix := range []byte{duties, dueRows, poison} {
-		v.same([]byte{prefix, '/'})
+	for _, prefix := range []byte{obligations, dueRows, poison} {
+		v.diffPrefix([]byte{prefix, '/'})
 	}
-	if v.Digest != v.Stored { // say which
+	if v.Digest != v.Stored { // identify the rows that differ
 		for _, prefix := range []byte(digested) {
-			v.same([]byte{prefix, '/'})
+			v.diffPrefix([]byte{prefix, '/'})
 		}
 	}
 }
 
-// same reports rows under a prefix that are on one side only or differ.
-func (v *verifier) same(prefix []byte) {
+// diffPrefix reports the rows under prefix that are missing, extra or different on disk compared
+// with the replay.
+func (v *verifier) diffPrefix(prefix []byte) {
 	next, stop := iter.Pull2(v.replayed.Scan(prefix, nil))
 	defer stop()
 	want, value, more := next()

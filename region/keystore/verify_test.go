@@ -15,7 +15,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 )
 
-// TestVerify: a store as it should be has no problems; each single wrong row is found, and named.
+// TestVerify checks that an intact store has no problems and that Verify identifies each kind of
+// corrupt row.
 func TestVerify(t *testing.T) {
 	set := func(key, value []byte) func(db *pebble.DB) error {
 		return func(db *pebble.DB) error { return db.Set(key, value, pebble.Sync) }
@@ -55,10 +56,10 @@ func TestVerify(t *testing.T) {
 	}
 	otherRecord, _, _ := logtest.Counters{}.Split(logtest.AddTo(1, "z"))
 	for _, c := range []struct {
-		what   string
-		spoil  func(db *pebble.DB) error
-		chain  bool
-		naming string // part of a problem; empty: none
+		name        string
+		corrupt     func(db *pebble.DB) error
+		chain       bool
+		wantProblem string // expected substring of a problem; empty if none is expected
 	}{
 		{"nothing", func(*pebble.DB) error { return nil }, true, ""},
 		{"counter changed", set([]byte("k/b"), []byte{0, 0, 0, 0, 0, 0, 0, 9}), true, `row "k/b" differs`},
@@ -97,24 +98,24 @@ func TestVerify(t *testing.T) {
 		if err := errors.Join(s.Checkpoint("copy"), s.Close()); err != nil {
 			t.Fatal(err)
 		}
-		db, err := pebble.Open("copy/gen-000001", &pebble.Options{FS: fs, Logger: quiet{}})
+		db, err := pebble.Open("copy/gen-000001", &pebble.Options{FS: fs, Logger: quietLogger{}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(c.spoil(db), db.Close()); err != nil {
+		if err := errors.Join(c.corrupt(db), db.Close()); err != nil {
 			t.Fatal(err)
 		}
 		r, err := Verify(fs, "copy", logtest.Counters{}, nil)
 		if err != nil {
-			t.Errorf("%s: %v", c.what, err)
+			t.Errorf("%s: %v", c.name, err)
 			continue
 		}
 		found := strings.Join(r.Problems, "; ")
-		if r.ChainOK != c.chain || r.OK() != (c.naming == "") || !strings.Contains(found, c.naming) {
-			t.Errorf("%s: chain %v, problems %q, want %v, %q", c.what, r.ChainOK, found, c.chain, c.naming)
+		if r.ChainOK != c.chain || r.OK() != (c.wantProblem == "") || !strings.Contains(found, c.wantProblem) {
+			t.Errorf("%s: chain %v, problems %q, want %v, %q", c.name, r.ChainOK, found, c.chain, c.wantProblem)
 		}
 		if r, err := Verify(fs, "state", logtest.Counters{}, nil); err != nil || !r.OK() || r.Digest != r.Stored || r.Meta.Seq != 5 {
-			t.Errorf("%s: the original: %+v, %v", c.what, r, err)
+			t.Errorf("%s: the original: %+v, %v", c.name, r, err)
 		}
 	}
 }
@@ -128,16 +129,18 @@ func secretsOf(events []eventlog.Event) (list []eventlog.Secret) {
 	return list
 }
 
-// TestVerifyNothing: a folder without a state is an error, not a clean report.
-func TestVerifyNothing(t *testing.T) {
+// TestVerifyMissingStore checks that a directory without a store yields an error, not a clean
+// report.
+func TestVerifyMissingStore(t *testing.T) {
 	fs := vfs.NewMem()
 	if _, err := Verify(fs, "state", logtest.Counters{}, nil); err == nil {
 		t.Error("verified nothing")
 	}
 }
 
-// TestForms: the bytes that are chained, summed and stored. A change here is a change of Format.
-func TestForms(t *testing.T) {
+// TestGoldenEncodings pins the encodings of the hash chain, the digest and the stored rows.
+// Changing them requires a new Format.
+func TestGoldenEncodings(t *testing.T) {
 	chain := ChainNext(ChainStart("cluster", "us-east-1", 1), []byte("record"))
 	var d Digest
 	d.Add([]byte("k/a"), []byte("1"))
@@ -151,7 +154,7 @@ func TestForms(t *testing.T) {
 	}
 	m := Meta{ClusterID: "c", Region: "r", Life: 1, Index: 2, Term: 3, Seq: 4, At: 5, Chain: chain, Digest: one}
 	e := Stored{Seq: 4, Index: 2, Term: 3, Chain: chain, Digest: one, Record: []byte("record")}
-	for what, got := range map[string][]byte{ // chain and digest were computed by another program, too
+	for what, got := range map[string][]byte{ // the expected chain and digest were confirmed with an independent program
 		"chain": chain[:], "digest": one[:], "meta": m.encode(), "event": canonical.Marshal(e), "key": eventKey(4),
 	} {
 		if got, want := hex.EncodeToString(got), golden(what); got != want {
@@ -174,9 +177,9 @@ func golden(what string) string {
 	}[what]
 }
 
-// TestAttackHistoryWrittenAnew: an attacker with a node's files can write another log, all of whose hashes fit. It is
-// not the one that others were told of.
-func TestAttackHistoryWrittenAnew(t *testing.T) {
+// TestVerifyDetectsRewrittenHistory checks that a forged log with a self-consistent hash chain
+// fails verification against a chain value witnessed earlier.
+func TestVerifyDetectsRewrittenHistory(t *testing.T) {
 	write := func(second string) (vfs.FS, Told) {
 		fs := vfs.NewMem()
 		s, err := Open(config(fs))
@@ -192,19 +195,19 @@ func TestAttackHistoryWrittenAnew(t *testing.T) {
 		}
 		return fs, Told{Life: m.Life, Seq: m.Seq, Chain: m.Chain}
 	}
-	fs, told := write("b")
+	fs, witness := write("b")
 	other, _ := write("thief")
-	another := told
+	another := witness
 	another.Life++
 	for _, tt := range []struct {
-		what string
+		name string
 		fs   vfs.FS
 		told Told
 		ok   bool
-	}{{"the same", fs, told, true}, {"another", other, told, false}, {"of another life", other, another, true}} {
+	}{{"the same", fs, witness, true}, {"another", other, witness, false}, {"of another life", other, another, true}} {
 		r, err := Verify(tt.fs, "state", logtest.Counters{}, nil, tt.told)
-		if said := strings.Join(r.Problems, "; "); err != nil || r.OK() != tt.ok || !tt.ok && !strings.Contains(said, "up to record 3 this is another history") {
-			t.Errorf("%s: %v, %q", tt.what, err, said)
+		if problems := strings.Join(r.Problems, "; "); err != nil || r.OK() != tt.ok || !tt.ok && !strings.Contains(problems, "up to record 3 this is another history") {
+			t.Errorf("%s: %v, %q", tt.name, err, problems)
 		}
 	}
 }

@@ -6,41 +6,41 @@ import (
 	"sync"
 )
 
-// notice wakes the calls that wait for the next applied batch.
-type notice struct {
+// notifier wakes all goroutines that are waiting for the next applied batch.
+type notifier struct {
 	mu   sync.Mutex
-	next chan struct{} // closed by the next call
+	next chan struct{} // closed and replaced by broadcast
 }
 
-func (n *notice) init() { n.next = make(chan struct{}) }
+func (n *notifier) init() { n.next = make(chan struct{}) }
 
-func (n *notice) wait() <-chan struct{} {
+func (n *notifier) wait() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.next
 }
 
-func (n *notice) call() {
+func (n *notifier) broadcast() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	close(n.next)
 	n.next = make(chan struct{})
 }
 
-// WaitApplied returns when the record seq is applied here, or the context ends.
+// WaitApplied blocks until this node has applied the record numbered seq, or ctx is done.
 func (s *Store) WaitApplied(ctx context.Context, seq uint64) error {
 	return s.waitFor(ctx, func(m *Meta) bool { return m.Seq >= seq })
 }
 
-// WaitIndex returns when the Raft entry of that index is applied here, or the context ends. Entries
-// without a record count, except barriers, which Raft does not pass on.
+// WaitIndex blocks until this node has applied the Raft entry at index, or ctx is done. Barrier and
+// no-op entries never reach the store, so they do not advance its index.
 func (s *Store) WaitIndex(ctx context.Context, index uint64) error {
 	return s.waitFor(ctx, func(m *Meta) bool { return m.Index >= index })
 }
 
 func (s *Store) waitFor(ctx context.Context, done func(*Meta) bool) error {
 	for {
-		next := s.applied.wait() // before the look, or a batch could slip through between
+		next := s.applied.wait() // subscribe before checking, to avoid a lost wakeup
 		if done(s.meta.Load()) {
 			return nil
 		}

@@ -103,7 +103,7 @@ var (
 	ErrUnknown = errors.New("outcome unknown")
 	// ErrStale means that the entry was committed in a different term than the record's Term, so
 	// every node rejected the record.
-	ErrStale = errors.New("record of an older term")
+	ErrStale = errors.New("record was proposed in a different Raft term")
 	// ErrClosed means that the log has been closed.
 	ErrClosed = errors.New("log closed")
 )

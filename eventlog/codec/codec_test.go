@@ -22,7 +22,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
 
-var update = flag.Bool("update", false, "write golden files for events that have none")
+var update = flag.Bool("update", false, "create missing golden files")
 
 // sample returns an event of type k with every field set.
 func sample(k kind) keyengine.Event {
@@ -67,7 +67,7 @@ func fill(v reflect.Value, n *int64) {
 			}
 		}
 	default:
-		panic("no value for a " + v.Kind().String())
+		panic("cannot generate a sample value of kind " + v.Kind().String())
 	}
 }
 
@@ -109,7 +109,7 @@ func TestGoldenEvents(t *testing.T) {
 			continue
 		}
 		if got != string(want) {
-			t.Errorf("%s: the bytes of the event changed:\n%s", file, got)
+			t.Errorf("%s: event encoding changed:\n%s", file, got)
 		}
 	}
 }
@@ -145,7 +145,7 @@ func TestOldVersionsStillDecode(t *testing.T) {
 		if decoded, err := Decode(e); err != nil {
 			t.Errorf("%s: %v", file, err)
 		} else if again := Encode(decoded); Level(e) == 1 && (again.Version > e.Version && again.Version > byNumber[e.Type].version) {
-			t.Errorf("%s: is written as version %d now", file, again.Version)
+			t.Errorf("%s: re-encoded as newer version %d", file, again.Version)
 		}
 	}
 }
@@ -176,11 +176,11 @@ func TestTableIsComplete(t *testing.T) {
 	}
 	events := regexp.MustCompile(`(?m)^func \((?:e )?(\w+)\) written\(\)`).FindAllStringSubmatch(string(source), -1)
 	if len(events) != len(numbered) {
-		t.Errorf("%d numbers for %d events", len(numbered), len(events))
+		t.Errorf("type table has %d entries, but package family has %d events", len(numbered), len(events))
 	}
 	for _, e := range events {
 		if !numbered[e[1]] {
-			t.Errorf("%s has no number", e[1])
+			t.Errorf("event %s is missing from the type table", e[1])
 		}
 	}
 }
@@ -190,7 +190,7 @@ func TestLevelDoesNotAllocate(t *testing.T) {
 	for _, k := range kinds() {
 		e := Encode(sample(k))
 		if n := testing.AllocsPerRun(10, func() { Level(e) }); n > 0 {
-			t.Errorf("%s: %.0f allocations to find its level", k.name(), n)
+			t.Errorf("%s: Level made %.0f allocations, want 0", k.name(), n)
 		}
 	}
 }
@@ -217,12 +217,12 @@ func TestMalformedEvents(t *testing.T) {
 	peer := Encode(keyengine.PeerSeen{Region: "eu-west-1", Life: 1})
 	thawed := Encode(keyengine.FamilyEvent{Ref: keyengine.Ref{Account: "1", KeyID: "a/b"}, Event: family.Thawed{}})
 	for name, e := range map[string]eventlog.Event{
-		"empty":         {Type: peer.Type, Version: 1},
-		"cut off":       {Type: peer.Type, Version: 1, Body: peer.Body[:len(peer.Body)-1]},
-		"trailing":      {Type: peer.Type, Version: 1, Body: append(bytes.Clone(peer.Body), 0)},
-		"another type":  {Type: 1, Version: 1, Body: peer.Body},
-		"too long":      {Type: peer.Type, Version: 1, Body: make([]byte, MaxEventBytes+1)},
-		"no key's name": thawed,
+		"empty":          {Type: peer.Type, Version: 1},
+		"truncated":      {Type: peer.Type, Version: 1, Body: peer.Body[:len(peer.Body)-1]},
+		"trailing":       {Type: peer.Type, Version: 1, Body: append(bytes.Clone(peer.Body), 0)},
+		"wrong type":     {Type: 1, Version: 1, Body: peer.Body},
+		"too long":       {Type: peer.Type, Version: 1, Body: make([]byte, MaxEventBytes+1)},
+		"invalid key ID": thawed,
 	} {
 		if _, err := Decode(e); err == nil || errors.Is(err, format.ErrNewer) {
 			t.Errorf("%s: %v", name, err)
@@ -252,7 +252,7 @@ func TestGoldenEntry(t *testing.T) {
 			t.Fatal(err)
 		}
 	} else if err != nil || got != string(want) {
-		t.Errorf("%v: the bytes of an entry changed:\n%s", err, got)
+		t.Errorf("%v: log entry encoding changed:\n%s", err, got)
 	}
 
 	raw, decoded, err := SplitEntry(entry)
@@ -279,7 +279,7 @@ func TestCompressedEntry(t *testing.T) {
 	plain := EncodeEntry(repetitiveRecord(64), secrets)
 	short := Compress(plain)
 	if len(short) > len(plain)/4 {
-		t.Errorf("%d bytes of %d are left", len(short), len(plain))
+		t.Errorf("poor compression: %d bytes from %d", len(short), len(plain))
 	}
 	const file = "testdata/compressed.hex"
 	if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) && *update {
@@ -329,14 +329,14 @@ func TestMalformedEntries(t *testing.T) {
 	}
 	huge := eventlog.Secret{Wrapped: make([]byte, MaxWrappedBytes+1)}
 	for name, data := range map[string][]byte{
-		"trailing":       append(bytes.Clone(entry), 0),
-		"too long":       make([]byte, MaxEntryBytes+1),
-		"huge secret":    EncodeEntry(record(), []eventlog.Secret{huge}),
-		"many secrets":   EncodeEntry(record(), make([]eventlog.Secret, MaxSecrets+1)),
-		"not compressed": append([]byte{compressedTag}, entry...),
-		"too long again": Compress(frameEntry(nil, make([]byte, MaxEntryBytes), canonical.Marshal([]eventlog.Secret{}))),
-		"length of hell": bytes.Repeat([]byte{0xff}, 64),
-		"the same plain": bytes.Repeat([]byte{compressedTag - 1}, 64),
+		"trailing":                   append(bytes.Clone(entry), 0),
+		"too long":                   make([]byte, MaxEntryBytes+1),
+		"huge secret":                EncodeEntry(record(), []eventlog.Secret{huge}),
+		"many secrets":               EncodeEntry(record(), make([]eventlog.Secret, MaxSecrets+1)),
+		"not compressed":             append([]byte{compressedTag}, entry...),
+		"too long when decompressed": Compress(frameEntry(nil, make([]byte, MaxEntryBytes), canonical.Marshal([]eventlog.Secret{}))),
+		"huge compressed length":     bytes.Repeat([]byte{0xff}, 64),
+		"huge uncompressed length":   bytes.Repeat([]byte{compressedTag - 1}, 64),
 	} {
 		if _, _, err := SplitEntry(data); !errors.Is(err, ErrEntry) {
 			t.Errorf("%s: %v", name, err)
@@ -348,8 +348,8 @@ func TestMalformedRecords(t *testing.T) {
 	for name, corrupt := range map[string]func(*eventlog.Record){
 		"version zero":    func(r *eventlog.Record) { r.Version = 0 },
 		"newer version":   func(r *eventlog.Record) { r.Version++ },
-		"event too many":  func(r *eventlog.Record) { r.Events = append(r.Events, r.Events[0]) },
-		"event too few":   func(r *eventlog.Record) { r.Events = nil },
+		"extra event":     func(r *eventlog.Record) { r.Events = append(r.Events, r.Events[0]) },
+		"missing event":   func(r *eventlog.Record) { r.Events = nil },
 		"negative events": func(r *eventlog.Record) { r.Commands[0].Events, r.Commands[1].Events = 2, -1 },
 		"short dedup key": func(r *eventlog.Record) { r.Commands[0].Dedup = []byte{1} },
 		"huge reply":      func(r *eventlog.Record) { r.Commands[0].Reply = canonical.Marshal(make([]byte, maxReplyBytes)) },
@@ -358,7 +358,7 @@ func TestMalformedRecords(t *testing.T) {
 		r := record()
 		corrupt(r)
 		if _, err := DecodeRecord(canonical.Marshal(r)); err == nil {
-			t.Errorf("%s: decodes", name)
+			t.Errorf("%s: DecodeRecord succeeded, want error", name)
 		}
 	}
 }
@@ -396,7 +396,7 @@ func FuzzDecode(f *testing.F) {
 		again := Encode(e)
 		decoded, err := Decode(again)
 		if err != nil || !bytes.Equal(Encode(decoded).Body, again.Body) {
-			t.Fatalf("%s: its own bytes do not decode: %v", Name(in), err)
+			t.Fatalf("%s: re-encoded event does not round-trip: %v", Name(in), err)
 		}
 		if _, _, _, err := Describe(again); err != nil {
 			t.Fatal(err)
@@ -431,7 +431,7 @@ func FuzzDecodeRecord(f *testing.F) {
 			return
 		}
 		if _, err := DecodeRecord(canonical.Marshal(rec)); err != nil {
-			t.Fatalf("its own bytes do not decode: %v", err)
+			t.Fatalf("re-encoded record does not decode: %v", err)
 		}
 	})
 }

@@ -69,12 +69,12 @@ func frameEntry(head, record, secretBytes []byte) []byte {
 // are the input to the hash chain and may alias data.
 func SplitEntry(data []byte) (record []byte, secrets []eventlog.Secret, err error) {
 	if len(data) > MaxEntryBytes {
-		return nil, nil, fmt.Errorf("%w: %d bytes, at most %d", ErrEntry, len(data), MaxEntryBytes)
+		return nil, nil, fmt.Errorf("%w: %d bytes exceeds the limit of %d", ErrEntry, len(data), MaxEntryBytes)
 	}
 	data, isCompressed := bytes.CutPrefix(data, []byte{compressedTag})
 	record, rest, ok := cutLengthPrefixed(data)
 	if !ok {
-		return nil, nil, fmt.Errorf("%w: record cut off", ErrEntry)
+		return nil, nil, fmt.Errorf("%w: record is truncated", ErrEntry)
 	}
 	if isCompressed {
 		if record, err = decompress(record, MaxEntryBytes-lengthBytes-len(rest)); err != nil {
@@ -83,17 +83,17 @@ func SplitEntry(data []byte) (record []byte, secrets []eventlog.Secret, err erro
 	}
 	secretBytes, rest, ok := cutLengthPrefixed(rest)
 	if !ok || len(rest) != 0 {
-		return nil, nil, fmt.Errorf("%w: secrets cut off or followed by more", ErrEntry)
+		return nil, nil, fmt.Errorf("%w: key material section is truncated or has trailing data", ErrEntry)
 	}
 	if err := canonical.Unmarshal(secretBytes, &secrets); err != nil {
-		return nil, nil, fmt.Errorf("%w: secrets: %w", ErrEntry, err)
+		return nil, nil, fmt.Errorf("%w: decode key material: %w", ErrEntry, err)
 	}
 	if len(secrets) > MaxSecrets {
-		return nil, nil, fmt.Errorf("%w: %d secrets, at most %d", ErrEntry, len(secrets), MaxSecrets)
+		return nil, nil, fmt.Errorf("%w: %d key materials exceed the limit of %d", ErrEntry, len(secrets), MaxSecrets)
 	}
 	for _, s := range secrets {
 		if len(s.Wrapped) > MaxWrappedBytes {
-			return nil, nil, fmt.Errorf("%w: secret of %d bytes, at most %d", ErrEntry, len(s.Wrapped), MaxWrappedBytes)
+			return nil, nil, fmt.Errorf("%w: wrapped key material of %d bytes exceeds the limit of %d", ErrEntry, len(s.Wrapped), MaxWrappedBytes)
 		}
 	}
 	return record, secrets, nil
@@ -103,7 +103,7 @@ func SplitEntry(data []byte) (record []byte, secrets []eventlog.Secret, err erro
 // bombs.
 func decompress(packed []byte, limit int) ([]byte, error) {
 	if n, err := snappy.DecodedLen(packed); err == nil && n > limit {
-		return nil, fmt.Errorf("%d bytes, at most %d", n, limit)
+		return nil, fmt.Errorf("decompressed size of %d bytes exceeds the limit of %d", n, limit)
 	}
 	return snappy.Decode(nil, packed)
 }
@@ -123,39 +123,39 @@ func cutLengthPrefixed(data []byte) (first, rest []byte, ok bool) {
 // DecodeRecord decodes and validates a log record. The events stay encoded; see [Decode].
 func DecodeRecord(b []byte) (*eventlog.Record, error) {
 	if len(b) > MaxEntryBytes {
-		return nil, fmt.Errorf("record of %d bytes: at most %d", len(b), MaxEntryBytes)
+		return nil, fmt.Errorf("log record of %d bytes exceeds the limit of %d", len(b), MaxEntryBytes)
 	}
 	rec := new(eventlog.Record)
 	if err := canonical.Unmarshal(b, rec); err != nil {
-		return nil, fmt.Errorf("record: %w", err)
+		return nil, fmt.Errorf("decode log record: %w", err)
 	}
 	if err := format.Check("the record", rec.Version, eventlog.RecordVersion); err != nil {
 		return nil, err
 	}
 	if err := checkRecord(rec); err != nil {
-		return nil, fmt.Errorf("record: %w", err)
+		return nil, fmt.Errorf("decode log record: %w", err)
 	}
 	return rec, nil
 }
 
 func checkRecord(rec *eventlog.Record) error {
 	if len(rec.Commands) > MaxCommands || len(rec.Events) > MaxEvents {
-		return fmt.Errorf("%d commands, %d events: at most %d and %d", len(rec.Commands), len(rec.Events), MaxCommands, MaxEvents)
+		return fmt.Errorf("%d commands and %d events exceed the limits of %d and %d", len(rec.Commands), len(rec.Events), MaxCommands, MaxEvents)
 	}
 	events := 0
 	for _, c := range rec.Commands {
 		switch {
 		case c.Events < 0 || c.Events > len(rec.Events):
-			return fmt.Errorf("command with %d events", c.Events)
+			return fmt.Errorf("command has invalid event count %d", c.Events)
 		case len(c.Dedup) != 0 && len(c.Dedup) != dedupBytes:
-			return fmt.Errorf("de-duplication key of %d bytes", len(c.Dedup))
+			return fmt.Errorf("deduplication key has invalid length %d", len(c.Dedup))
 		case len(c.Reply) > maxReplyBytes:
-			return fmt.Errorf("reply of %d bytes", len(c.Reply))
+			return fmt.Errorf("cached response of %d bytes is too large", len(c.Reply))
 		}
 		events += c.Events
 	}
 	if events != len(rec.Events) {
-		return fmt.Errorf("%d events, but the commands have %d", len(rec.Events), events)
+		return fmt.Errorf("record has %d events, but its commands declare %d", len(rec.Events), events)
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func Encode(e keyengine.Event) eventlog.Event {
 func kindOf(e any) kind {
 	k, ok := byType[reflect.TypeOf(e)]
 	if !ok {
-		panic(fmt.Sprintf("codec: %T has no number", e))
+		panic(fmt.Sprintf("codec: event type %T is missing from the type table", e))
 	}
 	return k
 }
@@ -49,10 +49,10 @@ func kindOf(e any) kind {
 func Decode(e eventlog.Event) (keyengine.Event, error) {
 	k, ok := byNumber[e.Type]
 	if !ok || e.Version == 0 || e.Version > k.newest() {
-		return nil, fmt.Errorf("event type %d version %d is unknown to this program: %w", e.Type, e.Version, format.ErrNewer)
+		return nil, fmt.Errorf("event type %d version %d is not supported by this build: %w", e.Type, e.Version, format.ErrNewer)
 	}
 	if len(e.Body) > MaxEventBytes {
-		return nil, fmt.Errorf("event %s of %d bytes: at most %d", k.name(), len(e.Body), MaxEventBytes)
+		return nil, fmt.Errorf("event %s of %d bytes exceeds the limit of %d", k.name(), len(e.Body), MaxEventBytes)
 	}
 	if k.isFamilyEvent() {
 		return decodeFamily(k, e.Body)
@@ -70,7 +70,7 @@ func decodeFamily(k kind, raw canonical.Raw) (keyengine.Event, error) {
 		return nil, fmt.Errorf("event %s: %w", k.name(), err)
 	}
 	if !arn.ValidAccount(body.Account) || !arn.ValidKeyID(body.KeyID) {
-		return nil, fmt.Errorf("event %s: not a key's name", k.name())
+		return nil, fmt.Errorf("event %s has an invalid account or key ID", k.name())
 	}
 	v, err := k.decode(body.Event)
 	if err != nil {

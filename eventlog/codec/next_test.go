@@ -29,7 +29,7 @@ func TestNextLevel(t *testing.T) {
 		}
 		e.Version = 3
 		if _, err := Decode(e); err == nil {
-			t.Error("version 3 is read")
+			t.Error("Decode accepted unknown version 3")
 		}
 	}
 }

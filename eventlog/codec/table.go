@@ -108,7 +108,7 @@ func index[K comparable](keyOf func(kind) K) map[K]kind {
 	m := map[K]kind{}
 	for _, k := range append(localKinds(), familyKinds()...) {
 		if _, duplicate := m[keyOf(k)]; duplicate {
-			panic("codec: " + k.name() + " is in the table twice")
+			panic("codec: " + k.name() + " appears twice in the event type table")
 		}
 		m[keyOf(k)] = k
 	}

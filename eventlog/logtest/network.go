@@ -59,7 +59,7 @@ type transport struct {
 
 var _ raft.WithPreVote = (*transport)(nil)
 
-var errPartitioned = errors.New("cut off")
+var errPartitioned = errors.New("network partitioned")
 
 // call simulates an RPC round trip around f. The caller cannot tell a lost response from a lost
 // request.

@@ -62,7 +62,7 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 		}
 		meta := &raft.SnapshotMeta{}
 		if err := json.Unmarshal(b, meta); err != nil || meta.ID != id {
-			return nil, fmt.Errorf("snapshot %s: damaged", id)
+			return nil, fmt.Errorf("snapshot %s has corrupt metadata", id)
 		}
 		list = append(list, meta)
 	}

@@ -43,18 +43,18 @@ func Run(t *testing.T, open func(t *testing.T) Cluster) {
 		name string
 		run  func(t *testing.T, c Cluster)
 	}{
-		{"append is applied here when it returns and everywhere soon", appendApplies},
-		{"seqs are dense under concurrent appends", denseSeqs},
-		{"a follower refuses and appends nothing", followerRejects},
-		{"a record of another term is refused by all alike", staleRejected},
-		{"an empty entry is refused", emptyRejected},
-		{"one leader is known to all", leaderKnown},
-		{"leadership moves on request, in a later term", transfer},
+		{"append applies locally and replicates", appendApplies},
+		{"concurrent appends get gapless sequence numbers", denseSeqs},
+		{"follower rejects appends", followerRejects},
+		{"record from another term is rejected on all nodes", staleRejected},
+		{"empty entry is rejected", emptyRejected},
+		{"all nodes agree on the leader", leaderKnown},
+		{"leadership transfer starts a new term", transfer},
 		{"a new leader has every acknowledged record", takeover},
 		{"an isolated leader acknowledges nothing", isolatedLeader},
-		{"a node that was away catches up", catchUp},
-		{"watchers get the newest, and the end", watch},
-		{"a closed log says so", closedLog},
+		{"partitioned node catches up", catchUp},
+		{"watch reports changes and closes", watch},
+		{"closed log returns ErrClosed", closedLog},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -74,7 +74,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(waitTimeout); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("%s: not within %v", what, waitTimeout)
+			t.Fatalf("waiting for %s: timed out after %v", what, waitTimeout)
 		}
 	}
 }
@@ -117,7 +117,7 @@ func appendApplies(t *testing.T, c Cluster) {
 	for want := uint64(1); want <= 20; want++ {
 		at := add(t, c, l, "a")
 		if at.Seq != want || countOn(c, l, "a") != want {
-			t.Fatalf("append %d: at %+v, counter here %d", want, at, countOn(c, l, "a"))
+			t.Fatalf("append %d: position %+v, leader's counter %d", want, at, countOn(c, l, "a"))
 		}
 		if got := c.Nodes()[l].State.Applied(); got.Seq != at.Seq || got.Index < at.Index {
 			t.Fatalf("applied %+v after an append at %+v", got, at)
@@ -174,7 +174,7 @@ func followerRejects(t *testing.T, c Cluster) {
 		}
 	}
 	if at := add(t, c, l, "b"); at.Seq != 1 || countOn(c, l, "a") != 0 {
-		t.Errorf("after refusals: seq %d, counter %d", at.Seq, countOn(c, l, "a"))
+		t.Errorf("after rejected appends: seq %d, counter %d; want 1, 0", at.Seq, countOn(c, l, "a"))
 	}
 }
 
@@ -186,7 +186,7 @@ func staleRejected(t *testing.T, c Cluster) {
 	for _, wrong := range []uint64{term - 1, term + 1} {
 		at, err := n.Log.Append(t.Context(), AddTo(wrong, "a"))
 		if !errors.Is(err, eventlog.ErrStale) || at.Seq != 1 {
-			t.Errorf("append stamped %d in term %d: %+v, %v", wrong, term, at, err)
+			t.Errorf("append of a term %d record in term %d: %+v, %v; want ErrStale", wrong, term, at, err)
 		}
 	}
 	if at := add(t, c, l, "a"); at.Seq != 2 {
@@ -195,7 +195,7 @@ func staleRejected(t *testing.T, c Cluster) {
 	for i := range c.Nodes() {
 		eventually(t, "the second record", func() bool { return c.Nodes()[i].State.Applied().Seq == 2 })
 		if got := countOn(c, i, "a"); got != 2 {
-			t.Errorf("node %d counted %d", i, got)
+			t.Errorf("node %d: counter = %d, want 2", i, got)
 		}
 	}
 }
@@ -203,7 +203,7 @@ func staleRejected(t *testing.T, c Cluster) {
 func emptyRejected(t *testing.T, c Cluster) {
 	l := leader(t, c)
 	if _, err := c.Nodes()[l].Log.Append(t.Context(), nil); err == nil {
-		t.Error("appended nothing at all")
+		t.Error("Append accepted an empty entry")
 	}
 	if at := add(t, c, l, "a"); at.Seq != 1 {
 		t.Errorf("next record has seq %d", at.Seq)
@@ -214,7 +214,7 @@ func leaderKnown(t *testing.T, c Cluster) {
 	l := leader(t, c)
 	want := c.Nodes()[l].Log.Leadership()
 	if want.ID == "" || want.Addr == "" || want.Term == 0 {
-		t.Fatalf("leader calls itself %+v", want)
+		t.Fatalf("leader reports incomplete leadership %+v", want)
 	}
 	for i, n := range c.Nodes() {
 		eventually(t, fmt.Sprintf("node %d to know the leader", i), func() bool {
@@ -236,7 +236,7 @@ func transfer(t *testing.T, c Cluster) {
 	}
 	next := leader(t, c, l)
 	if newTerm := c.Nodes()[next].Log.Leadership().Term; newTerm <= oldTerm {
-		t.Errorf("term %d after %d", newTerm, oldTerm)
+		t.Errorf("term after transfer = %d, want more than %d", newTerm, oldTerm)
 	}
 	if at := add(t, c, next, "a"); at.Seq != 2 || countOn(c, next, "a") != 2 {
 		t.Errorf("after the transfer: seq %d, counter %d", at.Seq, countOn(c, next, "a"))
@@ -251,7 +251,7 @@ func takeover(t *testing.T, c Cluster) {
 	c.Isolate(l)
 	next := leader(t, c, l)
 	if got := countOn(c, next, "a"); got != 10 {
-		t.Errorf("new leader has %d of 10 records when it begins to lead", got)
+		t.Errorf("new leader has applied %d of 10 acknowledged records", got)
 	}
 }
 
@@ -267,14 +267,14 @@ func isolatedLeader(t *testing.T, c Cluster) {
 		t.Errorf("append: %v", err)
 	}
 	if err := old.Log.VerifyLeader(ctx); err == nil {
-		t.Error("an isolated node verified that it leads")
+		t.Error("VerifyLeader succeeded on a partitioned node")
 	}
 	next := leader(t, c, l)
 	add(t, c, next, "b")
 	c.Heal()
 	eventually(t, "the old leader to follow", func() bool { return countOn(c, l, "b") == 1 })
 	if old.Log.Leadership().Leader {
-		t.Error("two nodes lead")
+		t.Error("old leader still reports leadership after the partition healed")
 	}
 }
 
@@ -286,10 +286,10 @@ func catchUp(t *testing.T, c Cluster) {
 		add(t, c, leader(t, c, isolated), "a")
 	}
 	if got := countOn(c, isolated, "a"); got != 0 {
-		t.Errorf("an isolated node counted %d", got)
+		t.Errorf("partitioned node's counter = %d, want 0", got)
 	}
 	c.Heal()
-	eventually(t, "the node that was away", func() bool { return countOn(c, isolated, "a") == 30 })
+	eventually(t, "the partitioned node to catch up", func() bool { return countOn(c, isolated, "a") == 30 })
 }
 
 func watch(t *testing.T, c Cluster) {
@@ -297,14 +297,14 @@ func watch(t *testing.T, c Cluster) {
 	n := c.Nodes()[l]
 	w := n.Log.Watch()
 	if got := <-w; got != n.Log.Leadership() {
-		t.Errorf("first: %+v, leadership %+v", got, n.Log.Leadership())
+		t.Errorf("first watched value = %+v, want %+v", got, n.Log.Leadership())
 	}
 	if err := n.Log.Transfer(t.Context()); err != nil {
 		t.Fatalf("transfer: %v", err)
 	}
 	next := leader(t, c, l)
 	want := c.Nodes()[next].Log.Leadership().ID
-	eventually(t, "news of the new leader", func() bool {
+	eventually(t, "the watcher to see the new leader", func() bool {
 		select {
 		case got := <-w:
 			return !got.Leader && got.ID == want
@@ -315,7 +315,7 @@ func watch(t *testing.T, c Cluster) {
 	if err := n.Log.Close(); err != nil {
 		t.Fatalf("close: %v", err)
 	}
-	eventually(t, "the end of news", func() bool {
+	eventually(t, "the watch channel to close", func() bool {
 		select {
 		case _, more := <-w:
 			return !more
@@ -344,6 +344,6 @@ func closedLog(t *testing.T, c Cluster) {
 		t.Errorf("leadership %+v", got)
 	}
 	if _, more := <-n.Log.Watch(); more {
-		t.Error("watching goes on")
+		t.Error("watch channel is open after Close")
 	}
 }

@@ -79,7 +79,7 @@ func (g *Group) Elect(i int) {
 func (g *Group) elect(i int) {
 	n := g.nodes[i]
 	if n.closed || n.partitioned || n.held {
-		panic(fmt.Sprintf("memlog: %s cannot lead", n.id))
+		panic(fmt.Sprintf("memlog: cannot elect %s: node is closed, partitioned or held", n.id))
 	}
 	g.depose()
 	for _, e := range g.late {
@@ -143,7 +143,7 @@ func (g *Group) Heal(i int) {
 func (g *Group) Hold(i int) {
 	defer g.lock()()
 	if g.leader == i {
-		panic("memlog: the leader cannot be held")
+		panic("memlog: Hold called on the leader")
 	}
 	g.nodes[i].held = true
 }
@@ -261,7 +261,7 @@ func (n *Log) Transfer(ctx context.Context) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("transfer leadership: no other node can lead")
+	return fmt.Errorf("transfer leadership: no other node is available")
 }
 
 // Close implements eventlog.Log. Closing the leader leaves the group leaderless.

@@ -101,7 +101,7 @@ func TestOutcomes(t *testing.T) {
 			t.Errorf("outcome %d: counter %d, want %d", c.outcome, got, c.now)
 		}
 		if got := log.Leadership().Leader; got != c.leads {
-			t.Errorf("outcome %d: leads %v, want %v", c.outcome, got, c.leads)
+			t.Errorf("outcome %d: Leader = %v, want %v", c.outcome, got, c.leads)
 		}
 		g.Elect(2)
 		if got := logtest.Count(g.stores[0], "a"); got != c.then {
@@ -121,11 +121,11 @@ func TestHold(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := logtest.Count(g.stores[2], "a"); got != 0 {
-		t.Errorf("held node counted %d", got)
+		t.Errorf("held node's counter = %d, want 0", got)
 	}
 	g.Release(2)
 	if got := logtest.Count(g.stores[2], "a"); got != 1 {
-		t.Errorf("released node counted %d", got)
+		t.Errorf("released node's counter = %d, want 1", got)
 	}
 }
 

@@ -106,11 +106,11 @@ const (
 func (c *Config) setDefaults() error {
 	switch {
 	case c.ID == "" || c.Addr == "":
-		return errors.New("id and address are needed")
+		return errors.New("invalid config: ID and Addr are required")
 	case c.Dir == "" && c.Stores == nil:
-		return errors.New("a folder or stores are needed")
+		return errors.New("invalid config: Dir or Stores is required")
 	case c.Transport == nil || c.StateMachine == nil || c.Fatal == nil:
-		return errors.New("transport, state machine and fatal are needed")
+		return errors.New("invalid config: Transport, StateMachine and Fatal are required")
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

@@ -134,10 +134,10 @@ func TestDamage(t *testing.T) {
 		}
 		n.close(t)
 	}
-	t.Logf("refused %v, harmless %v", rejected, harmless)
+	t.Logf("rejected %v, harmless %v", rejected, harmless)
 	for _, name := range files {
 		if rejected[filepath.Base(name)] == 0 {
-			t.Errorf("no damage to %s was noticed", name)
+			t.Errorf("corruption of %s was never detected", name)
 		}
 	}
 }
@@ -165,7 +165,7 @@ func TestCorruptMetaPageIsRejected(t *testing.T) {
 		}
 		if n, err := openDiskNode(t, dir, vfs.NewMem()); err == nil {
 			n.close(t)
-			t.Errorf("head %d is damaged, and the log was opened", i)
+			t.Errorf("Open succeeded with corrupt meta page %d", i)
 		}
 	}
 }
@@ -222,7 +222,7 @@ func TestCorruptBranchPage(t *testing.T) {
 		n.close(t)
 	}
 	if rejected == 0 {
-		t.Error("no damage was noticed")
+		t.Error("corruption was never detected")
 	}
 }
 
@@ -272,7 +272,7 @@ func corruptFile(t *testing.T, path string, r *rand.Rand) string {
 	what := ""
 	switch r.IntN(8) {
 	case 0:
-		b, what = b[:at], fmt.Sprintf("cut off at %d", at)
+		b, what = b[:at], fmt.Sprintf("truncated at %d", at)
 	case 1:
 		what = fmt.Sprintf("page at %d wiped", at&^4095)
 		clear(b[at&^4095 : min(len(b), at&^4095+4096)])

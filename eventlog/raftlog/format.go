@@ -19,7 +19,7 @@ func (g *guard) migrateFormat() (hasFormat bool, err error) {
 		return false, err
 	case format < Format:
 		if err := g.addChecksums(); err != nil {
-			return false, fmt.Errorf("bring the log to format %d: %w", Format, err)
+			return false, fmt.Errorf("migrate Raft log to format %d: %w", Format, err)
 		}
 	}
 	return true, nil
@@ -28,7 +28,7 @@ func (g *guard) migrateFormat() (hasFormat bool, err error) {
 // format reads the log's format version, which is stored without a checksum so that every build can
 // read it. A newer version yields format.ErrNewer.
 func (g *guard) format() (v uint64, err error) {
-	err = g.do("read its format", func() (err error) {
+	err = g.do("read format version", func() (err error) {
 		v, err = g.stable.GetUint64(formatKey)
 		return err
 	})
@@ -39,14 +39,14 @@ func (g *guard) format() (v uint64, err error) {
 }
 
 func (g *guard) setFormat(v uint64) error {
-	return g.do("write its format", func() error { return g.stable.SetUint64(formatKey, v) })
+	return g.do("write format version", func() error { return g.stable.SetUint64(formatKey, v) })
 }
 
 // addChecksums migrates a format 1 log by adding a checksum to every entry and stable-store value.
 // It skips items that already have one, so it can resume after a crash.
 func (g *guard) addChecksums() error {
 	for _, key := range checksummedKeys() {
-		err := g.do("frame "+string(key), func() error {
+		err := g.do("add checksum to "+string(key), func() error {
 			value, err := g.stable.Get(key)
 			if err != nil && isNotFound(err) {
 				return nil
@@ -68,7 +68,7 @@ func (g *guard) addChecksums() error {
 
 func (g *guard) addEntryChecksums() error {
 	return g.forEachIndex(func(i uint64) error {
-		return g.do(fmt.Sprintf("frame entry %d", i), func() error {
+		return g.do(fmt.Sprintf("add checksum to entry %d", i), func() error {
 			var l raft.Log
 			if err := g.logs.GetLog(i, &l); err != nil {
 				return err

@@ -76,16 +76,16 @@ func TestCreateFromAndReplay(t *testing.T) {
 	if err := raftlog.CreateFrom(dir, "n1-new", f); err != nil {
 		t.Fatal(err)
 	}
-	if err := raftlog.CreateFrom(dir, "n1-new", f); err == nil || !strings.Contains(err.Error(), "there is one") {
-		t.Errorf("founded twice: %v", err)
+	if err := raftlog.CreateFrom(dir, "n1-new", f); err == nil || !strings.Contains(err.Error(), "already exists") {
+		t.Errorf("second CreateFrom: got %v, want an already-exists error", err)
 	}
 	state := memoryState(t)
 	log := openLeader(t, dir, "n1-new", state)
 	if at := state.Applied(); at.Seq != 7 || logtest.Count(state, "a") != 7 {
-		t.Errorf("it begins at %+v, with %d", at, logtest.Count(state, "a"))
+		t.Errorf("initial position %+v and counter %d, want seq 7 and counter 7", at, logtest.Count(state, "a"))
 	}
 	if term := log.Leadership().Term; term <= 5 {
-		t.Errorf("it leads in term %d, the state is of term 5", term)
+		t.Errorf("leader's term = %d, want more than the snapshot's term 5", term)
 	}
 	for range 5 {
 		at, err := log.Append(t.Context(), logtest.AddTo(log.Leadership().Term, "a"))
@@ -105,6 +105,6 @@ func TestCreateFromAndReplay(t *testing.T) {
 		t.Errorf("replayed to %+v, the node had %+v", again.Meta(), state.Meta())
 	}
 	if err := raftlog.Replay(t.TempDir(), memoryState(t)); err == nil {
-		t.Error("replayed nothing")
+		t.Error("Replay of an empty directory succeeded")
 	}
 }

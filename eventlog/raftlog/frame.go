@@ -10,7 +10,7 @@ import (
 )
 
 // errChecksum reports a corrupt log entry or stable-store value.
-var errChecksum = errors.New("its checksum is wrong")
+var errChecksum = errors.New("checksum mismatch")
 
 // checksumBytes is the size of the CRC-32C appended to each log entry and stable-store value. bbolt
 // checksums only its two meta pages, so a flipped bit would otherwise be applied and replicated.

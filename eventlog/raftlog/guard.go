@@ -53,7 +53,7 @@ func (g *guard) writeWithWatchdog(op string, f func() error) error {
 		// them.
 		time.Sleep(writeTimeout / 2)
 		if !done.Load() {
-			_ = g.fail(fmt.Errorf("raft log: %s: the disk has not answered for %v", op, writeTimeout)) // the next write returns this error
+			_ = g.fail(fmt.Errorf("raft log: %s: disk did not respond within %v", op, writeTimeout)) // the next write returns this error
 		}
 	})
 	defer watchdog.Stop()
@@ -99,7 +99,7 @@ func isNotFound(err error) bool {
 
 // FirstIndex implements raft.LogStore.
 func (g *guard) FirstIndex() (i uint64, err error) {
-	err = g.do("first entry", func() (err error) {
+	err = g.do("read first index", func() (err error) {
 		i, err = g.logs.FirstIndex()
 		return err
 	})
@@ -108,7 +108,7 @@ func (g *guard) FirstIndex() (i uint64, err error) {
 
 // LastIndex implements raft.LogStore.
 func (g *guard) LastIndex() (i uint64, err error) {
-	err = g.do("last entry", func() (err error) {
+	err = g.do("read last index", func() (err error) {
 		i, err = g.logs.LastIndex()
 		return err
 	})
@@ -182,7 +182,7 @@ func (g *guard) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(b) != 8 {
-		return 0, g.fail(fmt.Errorf("raft log: read %s: %d bytes are no number", key, len(b)))
+		return 0, g.fail(fmt.Errorf("raft log: read %s: value has %d bytes, want 8", key, len(b)))
 	}
 	return binary.BigEndian.Uint64(b), nil
 }

@@ -56,10 +56,10 @@ func TestGuard(t *testing.T) {
 		}
 		c.store.err, c.store.panic = nil, nil // the disk recovers, but the guard must keep failing
 		if err := g.SetUint64([]byte("k"), 1); (err != nil) != c.fails {
-			t.Errorf("%s: write after it: %v", c.name, err)
+			t.Errorf("%s: subsequent write: %v", c.name, err)
 		}
 		if _, err := g.LastIndex(); (err != nil) != c.fails {
-			t.Errorf("%s: read after it: %v", c.name, err)
+			t.Errorf("%s: subsequent read: %v", c.name, err)
 		}
 		if len(reported) > 1 {
 			t.Errorf("%s: reported more than once: %v", c.name, reported)
@@ -74,11 +74,11 @@ func TestReadAfterCloseIsNotFatal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := &guard{logs: bolt, stable: bolt, fatal: func(err error) { t.Errorf("the node would end: %v", err) }}
+	g := &guard{logs: bolt, stable: bolt, fatal: func(err error) { t.Errorf("unexpected fatal error: %v", err) }}
 	if err := (&stores{guard: g, bolt: bolt}).close(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := g.FirstIndex(); err == nil {
-		t.Error("a closed log was read")
+		t.Error("read from a closed log succeeded")
 	}
 }

@@ -25,18 +25,18 @@ type InitialState struct {
 // is not mistaken for a member of the new one.
 func CreateFrom(dir, id string, f InitialState) (err error) {
 	if _, err := os.Stat(filepath.Join(dir, "raft.db")); err == nil {
-		return fmt.Errorf("found log: there is one in %s", dir)
+		return fmt.Errorf("create Raft log: a log already exists in %s", dir)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("found log: %w", err)
+		return fmt.Errorf("create Raft log: %w", err)
 	}
 	bolt, files, err := openFiles(dir, false, false, nil)
 	if err != nil {
-		return fmt.Errorf("found log: %w", err)
+		return fmt.Errorf("create Raft log: %w", err)
 	}
 	defer func() {
 		if failed := errors.Join(err, bolt.Close()); failed != nil {
-			err = fmt.Errorf("found log: %w", failed)
+			err = fmt.Errorf("create Raft log: %w", failed)
 		}
 	}()
 	at := eventlog.Position{Index: max(f.At.Index, 1), Term: max(f.At.Term, 1)}

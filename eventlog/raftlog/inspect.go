@@ -33,7 +33,7 @@ func checkBolt(path string, snapshot uint64, toWrite bool) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a truncated file causes a memory fault in the mmap
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("its pages contradict each other: %.200s", fmt.Sprint(p))
+			err = fmt.Errorf("inconsistent bbolt pages: %.200s", fmt.Sprint(p))
 		}
 	}()
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
@@ -61,10 +61,10 @@ func checkKeys(tx *bbolt.Tx) error {
 		c, seeker := b.Cursor(), b.Cursor()
 		for k, _ := c.First(); k != nil; k, _ = c.Next() {
 			if found, _ := seeker.Seek(k); !bytes.Equal(found, k) || last != nil && bytes.Compare(k, last) <= 0 {
-				return fmt.Errorf("keys of %.20q are out of order", name)
+				return fmt.Errorf("keys in bucket %.20q are out of order", name)
 			}
 			if string(name) == "logs" && (len(k) != 8 || last != nil && binary.BigEndian.Uint64(k) != binary.BigEndian.Uint64(last)+1) {
-				return fmt.Errorf("entries do not follow each other after %x", last)
+				return fmt.Errorf("log indexes are not contiguous after key %x", last)
 			}
 			last = append(last[:0], k...)
 		}
@@ -93,7 +93,7 @@ func rebuild(path string, snapshot uint64) (err error) {
 		return err
 	}
 	if err := checkBolt(fresh, snapshot, false); err != nil {
-		return fmt.Errorf("the renewed log is damaged, and the old one stays: %w", err)
+		return fmt.Errorf("rebuilt Raft log is corrupt, keeping the original: %w", err)
 	}
 	if err := os.Rename(fresh, path); err != nil {
 		return err
@@ -124,7 +124,7 @@ func copyTail(old, to *raftboltdb.BoltStore, snapshot uint64) error {
 	for ; from > first && (from > snapshot+1 || size < snapshotBytes); from-- {
 		var l raft.Log
 		if err := old.GetLog(from-1, &l); err != nil {
-			return fmt.Errorf("entry %d of %d to %d: %w", from-1, first, last, err)
+			return fmt.Errorf("read entry %d (log spans %d to %d): %w", from-1, first, last, err)
 		}
 		size += len(l.Data)
 	}
@@ -169,22 +169,22 @@ func checkMetaPages(path string, pageSize int) error {
 	for i := range tx {
 		page := make([]byte, pageSize)
 		if _, err := pages.ReadAt(page, int64(i*pageSize)); err != nil {
-			return fmt.Errorf("head %d: %w", i, err)
+			return fmt.Errorf("bbolt meta page %d: %w", i, err)
 		}
 		if err := os.WriteFile(scratch, bytes.Repeat(page, len(tx)), 0o600); err != nil {
 			return err
 		}
 		db, err := bbolt.Open(scratch, 0o600, &bbolt.Options{ReadOnly: true, PageSize: pageSize})
 		if err != nil {
-			return fmt.Errorf("head %d: %w", i, err)
+			return fmt.Errorf("bbolt meta page %d: %w", i, err)
 		}
 		err = errors.Join(db.View(func(t *bbolt.Tx) error { tx[i] = t.ID(); return nil }), db.Close())
 		if err != nil {
-			return fmt.Errorf("head %d: %w", i, err)
+			return fmt.Errorf("bbolt meta page %d: %w", i, err)
 		}
 	}
 	if tx[0] != tx[1]+1 && tx[1] != tx[0]+1 {
-		return fmt.Errorf("its heads are of transactions %d and %d, which do not follow each other", tx[0], tx[1])
+		return fmt.Errorf("bbolt meta pages have non-consecutive transaction IDs %d and %d", tx[0], tx[1])
 	}
 	return nil
 }

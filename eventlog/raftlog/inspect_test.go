@@ -33,7 +33,7 @@ func TestRebuildLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		if before, after := stat(t, long), stat(t, path); !os.SameFile(before, after) || before.ModTime() != written {
-			t.Error("a start wrote to the log")
+			t.Error("a normal startup modified raft.db")
 		}
 		if err := errors.Join(os.WriteFile(openingSentinel(path), nil, 0o600), checkBolt(path, snapshot, true)); err != nil {
 			t.Fatal(err)
@@ -44,11 +44,11 @@ func TestRebuildLog(t *testing.T) {
 		}
 		first, err := db.FirstIndex()
 		if err != nil || first != from {
-			t.Errorf("with a snapshot of entry %d it begins at %d, not at %d (%v)", snapshot, first, from, err)
+			t.Errorf("snapshot at %d: first index = %d, want %d (%v)", snapshot, first, from, err)
 		}
 		for i := first; i <= entries && i > 0; i++ {
 			if err := db.GetLog(i, new(raft.Log)); err != nil {
-				t.Errorf("with a snapshot of entry %d it lacks %d: %v", snapshot, i, err)
+				t.Errorf("snapshot at %d: entry %d is missing: %v", snapshot, i, err)
 			}
 		}
 		if err := db.Close(); err != nil {

@@ -53,12 +53,12 @@ func TestCrashDuringBootstrap(t *testing.T) {
 			}
 		})
 		if err := first.Close(); err != nil || len(left) == 0 {
-			t.Fatalf("after %d moments: %v", len(left), err)
+			t.Fatalf("first startup recorded %d crash points: %v", len(left), err)
 		}
 		for dir, op := range left {
 			log := open(dir, nil)
 			if time.Sleep(time.Minute); !log.Leadership().Leader {
-				t.Errorf("killed at %q, it does not lead", op)
+				t.Errorf("node does not lead after a crash at %q", op)
 			}
 			if err := log.Close(); err != nil {
 				t.Error(err)
@@ -101,11 +101,11 @@ func TestPartialSnapshotCleanup(t *testing.T) {
 			t.Error(err)
 		}
 		if _, err := os.Stat(part); err != nil {
-			t.Errorf("after the folder was read: %v", err)
+			t.Errorf("Replay removed the partial snapshot: %v", err)
 		}
 		startDiskLeader(t, dir, state).close(t)
 		if _, err := os.Stat(part); !os.IsNotExist(err) {
-			t.Errorf("after the next start the part is there: %v", err)
+			t.Errorf("partial snapshot still exists after restart: %v", err)
 		}
 	})
 }
@@ -143,7 +143,7 @@ func TestCloseWaitsForHeartbeat(t *testing.T) {
 			t.Error(err)
 		}
 		if !wrote.Load() {
-			t.Error("it closed its files before the term was written")
+			t.Error("Close returned before the new term was persisted")
 		}
 	})
 }
@@ -176,12 +176,12 @@ func TestVerifyLeaderWithSlowDisk(t *testing.T) {
 		for range 500 {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			if log.VerifyLeader(ctx) == nil {
-				t.Fatal("the leader answers while it writes")
+				t.Fatal("VerifyLeader succeeded while the leader was blocked on a write")
 			}
 			cancel()
 		}
 		if waiting := runtime.NumGoroutine() - before; waiting >= 64 {
-			t.Errorf("%d questions wait", waiting)
+			t.Errorf("%d VerifyLeader calls are queued, want fewer than 64", waiting)
 		}
 		if err := log.VerifyLeader(t.Context()); err != nil {
 			t.Errorf("after the write: %v", err)

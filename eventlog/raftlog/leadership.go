@@ -85,6 +85,6 @@ func (l *Log) Campaign() {
 	defer l.calls.leave()
 	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 	if err := l.cfg.Transport.TimeoutNow(raft.ServerID(l.cfg.ID), raft.ServerAddress(l.cfg.Addr), req, new(raft.TimeoutNowResponse)); err != nil {
-		l.cfg.Logger.Info("the election waits for its time-out", "err", err)
+		l.cfg.Logger.Info("could not start an election early; waiting for the election timeout", "err", err)
 	}
 }

@@ -25,7 +25,7 @@ const (
 	headerPrefixBytes   = len(headerMagic) + 4 + checksumBytes
 )
 
-var errMeta = errors.New("its meta.json is not what was written with it")
+var errMeta = errors.New("meta.json does not match the snapshot header")
 
 func encodeHeader(m *raft.SnapshotMeta) ([]byte, error) {
 	body, err := json.Marshal(raft.SnapshotMeta{
@@ -68,24 +68,24 @@ func readHeader(in *bufio.Reader, meta *raft.SnapshotMeta) (int, error) {
 	case err != nil:
 		return 0, nil // the caller's next read returns the same error
 	case string(magic) > headerMagic && string(magic[:headerVersionOffset]) == headerMagic[:headerVersionOffset]:
-		return 0, fmt.Errorf("the snapshot's head has version %q, this program reads up to %q: %w", magic[headerVersionOffset:], headerMagic[headerVersionOffset:], format.ErrNewer)
+		return 0, fmt.Errorf("snapshot header has version %q, but this build supports up to %q: %w", magic[headerVersionOffset:], headerMagic[headerVersionOffset:], format.ErrNewer)
 	case string(magic) != headerMagic:
 		return 0, nil
 	}
 	prefix := make([]byte, headerPrefixBytes)
 	if _, err := io.ReadFull(in, prefix); err != nil {
-		return 0, fmt.Errorf("head: %w", err)
+		return 0, fmt.Errorf("read snapshot header: %w", err)
 	}
 	n := binary.BigEndian.Uint32(prefix[len(headerMagic):])
 	if n > maxHeaderBytes {
-		return 0, fmt.Errorf("head of %d bytes is too long", n)
+		return 0, fmt.Errorf("snapshot header of %d bytes is too large", n)
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(in, body); err != nil {
-		return 0, fmt.Errorf("head: %w", err)
+		return 0, fmt.Errorf("read snapshot header: %w", err)
 	}
 	if checksum(body) != binary.BigEndian.Uint32(prefix[len(headerMagic)+4:]) {
-		return 0, fmt.Errorf("head: %w", errChecksum)
+		return 0, fmt.Errorf("read snapshot header: %w", errChecksum)
 	}
 	want, err := encodeHeader(meta)
 	if err != nil {

@@ -58,7 +58,7 @@ func TestPowerLoss(t *testing.T) {
 			}
 			t.Logf("%+v", sum)
 			if !shown() {
-				t.Error("the run shows nothing")
+				t.Error("the runs did not exercise every failure mode")
 			}
 		})
 	}
@@ -94,8 +94,8 @@ func TestVoteSurvivesPowerLoss(t *testing.T) {
 // injected.
 func TestPowerLossDetectsInjectedBugs(t *testing.T) {
 	for what, o := range map[string]options{
-		"Raft's log not synced":          {unsyncedLog: true},
-		"applied position not with rows": {forgetful: true, duration: 8 * time.Second},
+		"Raft's log not synced":       {unsyncedLog: true},
+		"applied index not persisted": {forgetful: true, duration: 8 * time.Second},
 	} {
 		t.Run(what, func(t *testing.T) {
 			const most = 40
@@ -105,7 +105,7 @@ func TestPowerLossDetectsInjectedBugs(t *testing.T) {
 					return
 				}
 			}
-			t.Errorf("%d seeds went well", most)
+			t.Errorf("injected bug was not detected in %d seeds", most)
 		})
 	}
 }
@@ -231,7 +231,7 @@ func (p *powerLoss) crash(out *runStats, stop func()) error {
 		p.servers[i] = s
 		if err != nil {
 			p.servers[i] = &server{fs: kept[i]}
-			return fmt.Errorf("start on what the disk kept: %w", err)
+			return fmt.Errorf("restart after power loss: %w", err)
 		}
 		if s.state.Applied().Index < at {
 			out.regressed++
@@ -252,7 +252,7 @@ func (p *powerLoss) converge() error {
 	for name, c := range p.counts {
 		for i, s := range p.servers {
 			if got := logtest.Count(s.state, name); got < c.acked || got > c.tried {
-				return fmt.Errorf("node %d counts %d for %s: acknowledged %d, tried %d", i, got, name, c.acked, c.tried)
+				return fmt.Errorf("node %d has count %d for %s: acknowledged %d, attempted %d", i, got, name, c.acked, c.tried)
 			}
 		}
 	}

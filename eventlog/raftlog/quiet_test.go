@@ -36,7 +36,7 @@ func TestDedupPipeline(t *testing.T) {
 		expectSent := func(what string, commits ...uint64) {
 			t.Helper()
 			if !slices.Equal(l.sent, commits) {
-				t.Errorf("%s: the follower heard of %d, not %d", what, l.sent, commits)
+				t.Errorf("%s: sent commit indexes %d, want %d", what, l.sent, commits)
 			}
 			l.sent = nil
 		}
@@ -45,16 +45,16 @@ func TestDedupPipeline(t *testing.T) {
 		send(time.Millisecond, 7, new(raft.Log))
 		expectSent("an entry", 7)
 		send(time.Millisecond, 8)
-		expectSent("its commit", 8)
+		expectSent("new commit index", 8)
 		for range 2*resendEvery + 1 {
 			send(time.Millisecond, 8)
 		}
-		expectSent("nothing new for a while", 8, 8)
+		expectSent("unchanged commit index", 8, 8)
 		send(time.Millisecond, 9)
 		send(0, 9)
-		expectSent("Raft waits for an answer", 9, 9) // back-to-back RPCs, as during a leadership transfer
+		expectSent("back-to-back RPCs", 9, 9) // back-to-back RPCs, as during a leadership transfer
 		send(time.Millisecond, 9)
 		send(0, 9)
-		expectSent("Raft waits for an answer after a message that was left out", 9)
+		expectSent("back-to-back RPC after a dropped one", 9)
 	})
 }

@@ -149,7 +149,7 @@ func (l *Log) start(cfg *Config) error {
 // Append implements eventlog.Log.
 func (l *Log) Append(ctx context.Context, entry []byte) (eventlog.Position, error) {
 	if len(entry) == 0 || len(entry) > MaxEntry {
-		return eventlog.Position{}, fmt.Errorf("append: entry of %d bytes", len(entry))
+		return eventlog.Position{}, fmt.Errorf("append: invalid entry size of %d bytes", len(entry))
 	}
 	select {
 	case l.appendSem <- struct{}{}:

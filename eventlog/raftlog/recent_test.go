@@ -50,7 +50,7 @@ func TestLogCache(t *testing.T) {
 			kept += len(l.Data)
 		}
 		if kept != log.bytes || kept > cacheBytes {
-			t.Fatalf("%d bytes are in memory, %d are counted; %d may be there", kept, log.bytes, cacheBytes)
+			t.Fatalf("cache holds %d bytes and reports %d; limit is %d", kept, log.bytes, cacheBytes)
 		}
 		for i := max(last, 5) - 5; i <= last+1; i++ {
 			var got, want raft.Log
@@ -60,7 +60,7 @@ func TestLogCache(t *testing.T) {
 			}
 			if err == nil {
 				if err := log.guard.GetLog(i, &want); err != nil || got.Term != want.Term || !bytes.Equal(got.Data, want.Data) {
-					t.Fatalf("entry %d is not the stored one: %v", i, err)
+					t.Fatalf("cached entry %d differs from the store: %v", i, err)
 				}
 			}
 		}
@@ -75,11 +75,11 @@ func TestCacheReadsDoNotBlockOnDisk(t *testing.T) {
 	log.onWrite = func(op string) {
 		writes++
 		if !log.mu.TryRLock() {
-			t.Fatalf("%s: a read would wait for the disk", op)
+			t.Fatalf("%s: cache is locked during a disk write", op)
 		}
 		log.mu.RUnlock()
 	}
 	if err := errors.Join(log.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}}), log.DeleteRange(1, 1)); err != nil || writes != 4 {
-		t.Errorf("%v after %d moments of writing", err, writes)
+		t.Errorf("got error %v and %d OnWrite calls, want nil and 4", err, writes)
 	}
 }

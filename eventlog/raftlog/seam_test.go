@@ -21,11 +21,11 @@ import (
 // quorum could never commit again.
 func TestAppendAfterSnapshot(t *testing.T) {
 	for name, before := range map[string]func(*fakeLeader){
-		"the first entries come twice": func(l *fakeLeader) { l.snapshot(); l.entries(3, 5, 3, 8, 5) },
-		"the snapshot comes again":     func(l *fakeLeader) { l.snapshot(); l.entries(3, 5, 3, 8, 5); l.snapshot() },
-		"an old log is longer":         func(l *fakeLeader) { l.entries(2, 0, 0, 12, 0); l.snapshot() },
-		"an old log is as long":        func(l *fakeLeader) { l.entries(2, 0, 0, 5, 0); l.snapshot() },
-		"an old log is not committed":  func(l *fakeLeader) { l.entries(2, 0, 0, 12, 0); l.snapshot(); l.entries(3, 5, 3, 5, 8) },
+		"duplicate entries":               func(l *fakeLeader) { l.snapshot(); l.entries(3, 5, 3, 8, 5) },
+		"duplicate snapshot":              func(l *fakeLeader) { l.snapshot(); l.entries(3, 5, 3, 8, 5); l.snapshot() },
+		"stale log longer than snapshot":  func(l *fakeLeader) { l.entries(2, 0, 0, 12, 0); l.snapshot() },
+		"stale log as long as snapshot":   func(l *fakeLeader) { l.entries(2, 0, 0, 5, 0); l.snapshot() },
+		"stale entries are not committed": func(l *fakeLeader) { l.entries(2, 0, 0, 12, 0); l.snapshot(); l.entries(3, 5, 3, 5, 8) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -38,7 +38,7 @@ func TestAppendAfterSnapshot(t *testing.T) {
 				}
 				// As leader, it would replicate any stale entries left before index 6.
 				if first, err := l.disk.FirstIndex(); err != nil || first != 6 {
-					t.Errorf("its log begins at entry %d: %v", first, err)
+					t.Errorf("follower's first index = %d, want 6: %v", first, err)
 				}
 			})
 		})
@@ -90,7 +90,7 @@ func (l *fakeLeader) entries(term, prevIndex, prevTerm, last, committed uint64) 
 	}
 	var resp raft.AppendEntriesResponse
 	if err := l.from.AppendEntries("n2", l.to, req, &resp); err != nil || !resp.Success {
-		l.t.Errorf("the entries behind %d were refused: %v", prevIndex, err)
+		l.t.Errorf("follower rejected the entries after index %d: %v", prevIndex, err)
 	}
 }
 
@@ -114,6 +114,6 @@ func (l *fakeLeader) snapshot() {
 		}, &resp, &body)
 	}
 	if err != nil || !resp.Success {
-		l.t.Errorf("the snapshot was refused: %v", err)
+		l.t.Errorf("follower rejected the snapshot: %v", err)
 	}
 }

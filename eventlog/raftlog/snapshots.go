@@ -30,13 +30,13 @@ func (l *Log) snapshotOnSize(log *slog.Logger) {
 		if err := l.Snapshot(l.ctx); err == nil {
 			l.stores.guard.bytes.Add(-wrote)
 		} else if l.ctx.Err() == nil {
-			log.Info("no snapshot of a long log, which will be tried again", "err", err)
+			log.Info("size-triggered Raft snapshot failed; will retry", "err", err)
 		}
 	}
 }
 
 // errInvalidSnapshot reports a snapshot that failed the state machine's validation.
-var errInvalidSnapshot = errors.New("snapshot is not fit to be kept")
+var errInvalidSnapshot = errors.New("snapshot failed validation")
 
 // snapshotStore is a raft.SnapshotStore that commits a snapshot only after the state machine has
 // validated it. Raft commits a received snapshot before restoring it, so a corrupt one would
@@ -139,7 +139,7 @@ func (s *validatingSink) Cancel() error {
 		return nil
 	}
 	s.closed = true
-	s.pipe.CloseWithError(errors.New("snapshot was given up"))
+	s.pipe.CloseWithError(errors.New("snapshot was canceled"))
 	<-s.checkResult
 	return s.SnapshotSink.Cancel()
 }

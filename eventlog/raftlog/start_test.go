@@ -82,16 +82,16 @@ func TestStart(t *testing.T) {
 		{name: "new region", again: alone},
 		{name: "empty log, nothing to bootstrap", err: raftlog.ErrLostDisk, wantText: "it is empty"},
 		{name: "restart", first: true, count: 20},
-		{name: "restart of the node that was to bootstrap", first: true, again: alone, count: 20},
-		{name: "state is lost", first: true, corrupt: corrupt("state"), wantText: "the state is gone that this node had at record 10"},
-		{name: "log is lost", first: true, corrupt: corrupt("raft"), err: raftlog.ErrLostDisk, wantText: "it has no mark"},
+		{name: "restart with Bootstrap set", first: true, again: alone, count: 20},
+		{name: "state is lost", first: true, corrupt: corrupt("state"), wantText: "local state no longer contains record 10"},
+		{name: "log is lost", first: true, corrupt: corrupt("raft"), err: raftlog.ErrLostDisk, wantText: "format version is missing"},
 		{
 			name: "log and snapshots are lost", first: true, again: alone, err: raftlog.ErrLostDisk, wantText: "the state is at entry",
 			corrupt: func(fs *vfs.MemFS) { corrupt("raft")(fs); corrupt("snapshots")(fs) },
 		},
 		{name: "snapshots are lost", first: true, corrupt: corrupt("snapshots"), err: raftlog.ErrLostDisk, wantText: "it begins at"},
 		{
-			name: "the log's end is lost", first: true, err: raftlog.ErrLostDisk, wantText: "the state is at",
+			name: "log tail is lost", first: true, err: raftlog.ErrLostDisk, wantText: "the state is at",
 			corrupt: func(fs *vfs.MemFS) {
 				disk(fs, func(d *logtest.Disk) error { return d.DeleteRange(18, 1000) })
 			},
@@ -105,7 +105,7 @@ func TestStart(t *testing.T) {
 		{name: "another server's log", first: true, as: "n2", wantText: "log belongs to server n1, not to n2"},
 		{name: "a log of format 1", first: true, corrupt: func(fs *vfs.MemFS) { disk(fs, downgradeToFormat1) }, count: 20},
 		{
-			name: "a log of format 1 that was half brought to this one", first: true, count: 20,
+			name: "interrupted migration from format 1", first: true, count: 20,
 			corrupt: func(fs *vfs.MemFS) {
 				disk(fs, func(d *logtest.Disk) error {
 					whole := new(raft.Log)
@@ -117,7 +117,7 @@ func TestStart(t *testing.T) {
 			},
 		},
 		{
-			name: "a bit of an entry flipped", first: true, wantText: "read entry 16: its checksum is wrong",
+			name: "a bit of an entry flipped", first: true, wantText: "read entry 16: checksum mismatch",
 			corrupt: func(fs *vfs.MemFS) {
 				disk(fs, func(d *logtest.Disk) error {
 					l := new(raft.Log)
@@ -128,7 +128,7 @@ func TestStart(t *testing.T) {
 			},
 		},
 		{
-			name: "an entry in the place of another", first: true, wantText: "read entry 16: its checksum is wrong",
+			name: "entry stored at the wrong index", first: true, wantText: "read entry 16: checksum mismatch",
 			corrupt: func(fs *vfs.MemFS) {
 				disk(fs, func(d *logtest.Disk) error {
 					l := new(raft.Log)
@@ -139,7 +139,7 @@ func TestStart(t *testing.T) {
 			},
 		},
 		{
-			name: "a bit of the vote flipped", first: true, wantText: "read LastVoteTerm: its checksum is wrong",
+			name: "a bit of the vote flipped", first: true, wantText: "read LastVoteTerm: checksum mismatch",
 			corrupt: func(fs *vfs.MemFS) {
 				disk(fs, func(d *logtest.Disk) error {
 					v, err := d.Get([]byte("LastVoteTerm"))
@@ -149,7 +149,7 @@ func TestStart(t *testing.T) {
 			},
 		},
 		{
-			name: "snapshot is damaged, state is lost", first: true, wantText: "snapshot's",
+			name: "snapshot is damaged, state is lost", first: true, wantText: "read snapshot frame",
 			corrupt: func(fs *vfs.MemFS) {
 				corrupt("state")(fs)
 				truncateSnapshot(t, fs)
@@ -189,7 +189,7 @@ func TestStart(t *testing.T) {
 			}
 			waitLeader(t, s)
 			if got := logtest.Count(s.state, "a"); got != c.count {
-				t.Errorf("%s: counted %d, want %d", c.name, got, c.count)
+				t.Errorf("%s: counter = %d, want %d", c.name, got, c.count)
 			}
 			mustStop(t, s)
 		})
@@ -274,7 +274,7 @@ func catchUpBySnapshot(t *testing.T) (c *cluster, leader, lagging *server, befor
 	c.Heal()
 	waitConverged(lagging, l)
 	if got := snapshotsOf(t, lagging.fs); got == 0 {
-		t.Fatal("it caught up without a snapshot: this test shows nothing")
+		t.Fatal("test setup failed: the follower caught up without a snapshot")
 	}
 	return c, l, lagging, before
 }
@@ -296,7 +296,7 @@ func TestReceivedButNotRestored(t *testing.T) {
 		c, _, lagging, before := catchUpBySnapshot(t)
 		want := lagging.state.Meta()
 		if want.Seq != 105 {
-			t.Fatalf("the node that was away is at %+v", want)
+			t.Fatalf("lagging node is at %+v, want seq 105", want)
 		}
 		c.Close()
 		// Combine the current log and snapshots with the state from before the restore.
@@ -326,7 +326,7 @@ func TestNoLogGapAfterSnapshot(t *testing.T) {
 		first, err1 := lagging.disk.FirstIndex()
 		last, err2 := lagging.disk.LastIndex()
 		if err := errors.Join(err1, err2); err != nil || last < 105 {
-			t.Fatalf("its log ends at %d, %v", last, err)
+			t.Fatalf("follower's last index = %d, want at least 105: %v", last, err)
 		}
 		for i := first; i <= last; i++ {
 			if err := lagging.disk.GetLog(i, new(raft.Log)); err != nil {
@@ -422,7 +422,7 @@ func TestMembership(t *testing.T) {
 			t.Errorf("members %+v, %v", list, err)
 		}
 		if err := s.log.Add(ctx, raftlog.Member{ID: "n5", Addr: "n5"}); !errors.Is(err, eventlog.ErrNotLeader) {
-			t.Errorf("a node that does not lead added a member: %v", err)
+			t.Errorf("Add on a non-leader: got %v, want ErrNotLeader", err)
 		}
 		c.Close()
 	})
@@ -434,9 +434,9 @@ func TestConfig(t *testing.T) {
 	sm := new(keystore.Store)
 	fatal := func(error) {}
 	for wantText, c := range map[string]raftlog.Config{
-		"id and address":   {Dir: "d", Transport: trans, StateMachine: sm, Fatal: fatal},
-		"a folder":         {ID: "1", Addr: "a", Transport: trans, StateMachine: sm, Fatal: fatal},
-		"transport, state": {ID: "1", Addr: "a", Dir: "d", Transport: trans, StateMachine: sm},
+		"ID and Addr":             {Dir: "d", Transport: trans, StateMachine: sm, Fatal: fatal},
+		"Dir or Stores":           {ID: "1", Addr: "a", Transport: trans, StateMachine: sm, Fatal: fatal},
+		"Transport, StateMachine": {ID: "1", Addr: "a", Dir: "d", Transport: trans, StateMachine: sm},
 	} {
 		if _, err := raftlog.Open(c); err == nil || !strings.Contains(err.Error(), wantText) {
 			t.Errorf("%s: %v", wantText, err)
@@ -475,7 +475,7 @@ func TestFiles(t *testing.T) {
 			}
 		}
 		if got := logtest.Count(state, "a"); got != round*5 {
-			t.Errorf("round %d: counted %d", round, got)
+			t.Errorf("round %d: unexpected counter %d", round, got)
 		}
 		for range 5 {
 			if _, err := log.Append(t.Context(), logtest.AddTo(log.Leadership().Term, "a")); err != nil {
@@ -507,7 +507,7 @@ func TestInvalidSnapshotIsNotStored(t *testing.T) {
 				Configuration: raft.EncodeConfiguration(raft.Configuration{}),
 			}, bytes.NewReader(body))
 			if err == nil {
-				t.Errorf("%d bytes of nonsense were installed", len(body))
+				t.Errorf("invalid snapshot of %d bytes was installed", len(body))
 			}
 		}
 		if n := snapshotsOf(t, s.fs); n != 0 {

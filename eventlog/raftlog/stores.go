@@ -40,7 +40,7 @@ func openStores(cfg *Config) (*stores, error) {
 		return newStores(cfg, *cfg.Stores, nil), nil
 	}
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make folder: %w", err)
+		return nil, fmt.Errorf("create Raft directory: %w", err)
 	}
 	bolt, files, err := openFiles(cfg.Dir, false, cfg.NoSync, cfg.Logger)
 	if err != nil {
@@ -101,7 +101,7 @@ func removePartialSnapshots(snapshots string) error {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(snapshots, name)))
 	}
 	if err != nil {
-		return fmt.Errorf("remove parts of snapshots, which can be deleted by hand: %w", err)
+		return fmt.Errorf("remove unfinished *.tmp snapshots (safe to delete manually): %w", err)
 	}
 	return nil
 }
@@ -134,7 +134,7 @@ func (s *stores) prepare(cfg *Config) error {
 	}
 	switch {
 	case exists && !hasFormat: // only snapshots remain, so the node has forgotten its vote
-		return fmt.Errorf("%w: it has no mark of its format", ErrLostDisk)
+		return fmt.Errorf("%w: its format version is missing", ErrLostDisk)
 	case exists:
 		if err := s.checkIdentity(cfg); err != nil {
 			return err
@@ -144,10 +144,10 @@ func (s *stores) prepare(cfg *Config) error {
 		return s.bootstrap(cfg, raft.NewInmemStore())
 	}
 	if len(cfg.Bootstrap) == 0 && !cfg.Join {
-		return fmt.Errorf("%w: it is empty, in a region that was bootstrapped", ErrLostDisk)
+		return fmt.Errorf("%w: it is empty, but the Region was already bootstrapped", ErrLostDisk)
 	}
 	if at := cfg.StateMachine.Applied(); at.Index > 0 {
-		return fmt.Errorf("%w: it is empty, the state is at entry %d", ErrLostDisk, at.Index)
+		return fmt.Errorf("%w: it is empty, but the state is at entry %d", ErrLostDisk, at.Index)
 	}
 	if err := s.guard.Set(serverKey, []byte(cfg.ID)); err != nil {
 		return err
@@ -178,7 +178,7 @@ func (s *stores) checkIdentity(cfg *Config) error {
 	}
 	id, err := s.guard.Get(serverKey)
 	if err != nil {
-		return fmt.Errorf("owner of the log: %w", err)
+		return fmt.Errorf("read server ID from Raft log: %w", err)
 	}
 	if string(id) != cfg.ID {
 		return fmt.Errorf("log belongs to server %s, not to %s", id, cfg.ID)
@@ -214,17 +214,17 @@ func (s *stores) restore(sm eventlog.StateMachine) error {
 func (s *stores) checkCoverage(state, snapshot uint64) error {
 	first, err := s.log.FirstIndex()
 	if err != nil {
-		return fmt.Errorf("first entry: %w", err)
+		return fmt.Errorf("read first index: %w", err)
 	}
 	last, err := s.log.LastIndex()
 	if err != nil {
-		return fmt.Errorf("last entry: %w", err)
+		return fmt.Errorf("read last index: %w", err)
 	}
 	if first > snapshot+1 {
-		return fmt.Errorf("%w: it begins at entry %d, the newest snapshot is of %d", ErrLostDisk, first, snapshot)
+		return fmt.Errorf("%w: it begins at entry %d, but the latest snapshot ends at entry %d", ErrLostDisk, first, snapshot)
 	}
 	if end := max(last, snapshot); state > end {
-		return fmt.Errorf("%w: it ends at entry %d, the state is at %d", ErrLostDisk, end, state)
+		return fmt.Errorf("%w: it ends at entry %d, but the state is at entry %d", ErrLostDisk, end, state)
 	}
 	return nil
 }

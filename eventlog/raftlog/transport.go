@@ -159,7 +159,7 @@ func (n *Network) sendLarge(size int64, send func(*raft.NetworkTransport) error)
 	defer dedicated.Close()
 	err := send(dedicated)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Errorf("no answer to %d bytes within %v: %w", size, timeout, err)
+		return fmt.Errorf("sending %d bytes timed out after %v: %w", size, timeout, err)
 	}
 	return err
 }

@@ -101,7 +101,7 @@ func TestLargeEntriesOnSlowLink(t *testing.T) {
 		for _, c := range []struct{ each, sent int }{{100, 256}, {8_000, 8}, {60_000, 1}, {4 << 20, 1}} {
 			args, started := &raft.AppendEntriesRequest{Entries: entries(256, c.each)}, time.Now()
 			if err := leader.AppendEntries("follower", follower.LocalAddr(), args, new(raft.AppendEntriesResponse)); err != nil || len(args.Entries) != c.sent {
-				t.Errorf("of entries of %d bytes %d were sent, want %d: %v after %v", c.each, len(args.Entries), c.sent, err, time.Since(started))
+				t.Errorf("%d-byte entries: sent %d, want %d: %v after %v", c.each, len(args.Entries), c.sent, err, time.Since(started))
 			}
 		}
 		p, err := leader.AppendEntriesPipeline("follower", follower.LocalAddr())
@@ -111,13 +111,13 @@ func TestLargeEntriesOnSlowLink(t *testing.T) {
 		defer p.Close()
 		args := &raft.AppendEntriesRequest{Entries: entries(256, 8_000)}
 		if _, err := p.AppendEntries(args, new(raft.AppendEntriesResponse)); err != nil || args.Entries[len(args.Entries)-1].Index != 256 {
-			t.Errorf("Raft would go on behind entry %d, %v", args.Entries[len(args.Entries)-1].Index, err)
+			t.Errorf("Raft would resume after entry %d, want 256: %v", args.Entries[len(args.Entries)-1].Index, err)
 		}
 		for last := uint64(0); last < 256; {
 			ready := <-p.Consumer()
 			sent := ready.Request()
 			if err := ready.Error(); err != nil || sent.PrevLogEntry != last || sent.Entries[0].Index != last+1 {
-				t.Fatalf("behind entry %d came %d, for a log that ends with %d: %v", last, sent.Entries[0].Index, sent.PrevLogEntry, err)
+				t.Fatalf("after entry %d: got first index %d with PrevLogEntry %d: %v", last, sent.Entries[0].Index, sent.PrevLogEntry, err)
 			}
 			last = sent.Entries[len(sent.Entries)-1].Index
 		}

@@ -31,7 +31,7 @@ func TestRepeatedMessageIsRateLimited(t *testing.T) {
 		out.Reset()
 		log.Warn("no answer from 127.0.0.1:1")
 		if out.Len() == 0 {
-			t.Error("after a pause it is held back")
+			t.Error("message is still suppressed after a pause")
 		}
 	})
 }
@@ -46,7 +46,7 @@ func TestDistinctMessagesAreBounded(t *testing.T) {
 			slog.New(h).Warn(strings.Repeat("x", n))
 		}
 		if lines, kept := strings.Count(out.String(), "\n"), len(h.(handler).limiter.byText); lines > maxTracked+burst || kept > maxTracked+1 {
-			t.Errorf("%d lines, %d texts kept", lines, kept)
+			t.Errorf("%d lines logged and %d messages tracked, want both bounded", lines, kept)
 		}
 	})
 }

@@ -36,7 +36,7 @@ type Archive struct{ place storage.Place }
 func Open(ctx context.Context, place, region string) (*Archive, error) {
 	p, err := storage.Open(ctx, strings.TrimSuffix(place, "/")+"/"+region)
 	if err != nil {
-		return nil, fmt.Errorf("archive of the event log: %w", err)
+		return nil, fmt.Errorf("open event log archive: %w", err)
 	}
 	return &Archive{p}, nil
 }
@@ -105,7 +105,7 @@ func (a *Archive) findSegments(ctx context.Context, archived keystore.Archived, 
 	for at := (end{archived.Seq, fmt.Sprintf("%x", archived.Chain[:8])}); at.seq >= max(from, 1); {
 		f, ok := ends[at]
 		if !ok {
-			return nil, fmt.Errorf("records up to %d have left the event log, and the archive %s lacks the file that ends with record %d (…-%020d-…-%s.gz): %w",
+			return nil, fmt.Errorf("records up to %d were archived, but archive %s is missing the file that ends with record %d (…-%020d-…-%s.gz): %w",
 				archived.Seq, a, at.seq, at.seq, at.chain, fs.ErrNotExist)
 		}
 		files = append(files, f)
@@ -139,7 +139,7 @@ func (a *Archive) walk(ctx context.Context, archived keystore.Archived, from uin
 		atFileStart := last.Seq > 0
 		for e, err := range a.read(ctx, f.name) {
 			if err == nil && atFileStart && keystore.ChainNext(last.Chain, e.Record) != e.Chain {
-				err = fmt.Errorf("record %d does not follow on the file before it", e.Seq)
+				err = fmt.Errorf("record %d does not continue the hash chain of the previous file", e.Seq)
 			}
 			if err != nil {
 				return fmt.Errorf("archive %s: %s: %w", a, f.name, err)
@@ -151,7 +151,7 @@ func (a *Archive) walk(ctx context.Context, archived keystore.Archived, from uin
 		}
 	}
 	if last.Chain != archived.Chain {
-		return fmt.Errorf("archive %s: it ends with another record %d than the one that has left the event log", a, last.Seq)
+		return fmt.Errorf("archive %s: hash of the last record, %d, does not match the event log", a, last.Seq)
 	}
 	return nil
 }

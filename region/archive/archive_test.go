@@ -46,7 +46,7 @@ func (r region) archiveOldest(a *Archive) {
 	defer v.Close()
 	s, ok := v.Oldest(200)
 	if !ok {
-		r.t.Fatal("no record can leave")
+		r.t.Fatal("no segment is ready to archive")
 	}
 	for range 2 { // a new leader repeats the upload if its predecessor crashed before logging it
 		if err := a.Put(r.t.Context(), s); err != nil {
@@ -65,7 +65,7 @@ func (r region) countHistory(a *Archive, from uint64) (n int, err error) {
 			return n, err
 		}
 		if want := from + uint64(n); e.Seq != want {
-			r.t.Errorf("record %d in place of %d", e.Seq, want)
+			r.t.Errorf("got record %d, want %d", e.Seq, want)
 		}
 		n++
 	}
@@ -109,12 +109,12 @@ func TestDivergentHistoriesShareArchive(t *testing.T) {
 		}
 	}
 	if names != 4 {
-		t.Errorf("%d files: what both have in common is there once", names)
+		t.Errorf("archive has %d files, want 4 with the common prefix stored once", names)
 	}
 	if _, err := one.countHistory(a, 1); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("without the first file: %v", err)
 	}
 	if n, err := one.countHistory(a, one.Meta().Archived.Seq); err != nil || n == 0 {
-		t.Errorf("what is there is told: %d, %v", n, err)
+		t.Errorf("reading the remaining files: %d records, %v", n, err)
 	}
 }

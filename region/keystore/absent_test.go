@@ -56,9 +56,9 @@ func TestKeyFilterHasNoFalseNegatives(t *testing.T) {
 	checkRows("after a restore")
 	filter := &s.current.Load().filter
 	filter.building.Wait()
-	checkRows("when all is known")
+	checkRows("after the filter is built")
 	if !filter.definitelyAbsent([]byte("k/nobody")) || filter.definitelyAbsent(eventKey(1)) {
-		t.Error("the store does not know what is absent, or knows it of the event log")
+		t.Error("filter must exclude a missing row and must never exclude an event log row")
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)

@@ -61,7 +61,7 @@ func newBatch(db *pebble.DB, r liveReader, m Meta) *batch {
 // record was proposed in a different term.
 func (b *batch) apply(d Domain, e eventlog.Entry) error {
 	if e.Term < b.meta.Term {
-		return fmt.Errorf("term went back from %d", b.meta.Term)
+		return fmt.Errorf("entry's term is lower than the applied term %d", b.meta.Term)
 	}
 	b.meta.Index, b.meta.Term = e.Index, e.Term
 	if e.Data == nil {
@@ -100,7 +100,7 @@ func (b *batch) truncateArchived(d Domain, last *eventlog.Link) error {
 	}
 	e, ok := b.w.base.event(last.Seq)
 	if !ok || e.Chain != last.Chain || last.Seq == b.meta.Seq {
-		return fmt.Errorf("%w: its leader archived record %d, which is another one here", ErrDiverged, last.Seq)
+		return fmt.Errorf("%w: the leader archived record %d, which does not match this node's event log", ErrDiverged, last.Seq)
 	}
 	if archived.Seq == 0 {
 		first, _ := b.w.base.event(1)
@@ -129,9 +129,9 @@ func (b *batch) checkLeaderDigest(leader *eventlog.StateHash) error {
 	}
 	switch {
 	case !known:
-		return fmt.Errorf("%w: its leader states a digest after record %d, this node has %d records", ErrDiverged, leader.Seq, b.meta.Seq)
+		return fmt.Errorf("%w: the leader sent a digest for record %d, but this node is at record %d and cannot compare it", ErrDiverged, leader.Seq, b.meta.Seq)
 	case own != leader.Digest:
-		return fmt.Errorf("%w: after record %d its digest is %s, its leader's %s", ErrDiverged, leader.Seq, own, Digest(leader.Digest))
+		return fmt.Errorf("%w: after record %d the local digest is %s and the leader's is %s", ErrDiverged, leader.Seq, own, Digest(leader.Digest))
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func (b *batch) checkLeaderDigest(leader *eventlog.StateHash) error {
 func (b *batch) record(d Domain, raw []byte, record *eventlog.Record) error {
 	seq := b.meta.Seq + 1
 	if err := d.Evolve(b.w, seq, record); err != nil {
-		return fmt.Errorf("evolve: %w", err)
+		return fmt.Errorf("apply events: %w", err)
 	}
 	b.w.flush()
 	b.meta.Seq, b.meta.At = seq, record.At

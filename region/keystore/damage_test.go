@@ -57,14 +57,14 @@ func TestDamage(t *testing.T) {
 			}
 			tally[kind][1]++
 			if want := rowsAt(t, entries, got.meta); !maps.Equal(got.rows, want) {
-				t.Errorf("%s, seed %d: %s, %s: it opened at record %d with %d rows, which are not those after it, %d",
+				t.Errorf("%s, seed %d: %s, %s: opened at record %d with wrong contents: %d rows, want %d",
 					c.name, seed, name, how, got.meta.Seq, len(got.rows), len(want))
 			}
 		}
 		for _, kind := range slices.Sorted(maps.Keys(tally)) {
-			t.Logf("%s: %s: refused %d, harmless %d", c.name, kind, tally[kind][0], tally[kind][1])
+			t.Logf("%s: %s: detected %d, harmless %d", c.name, kind, tally[kind][0], tally[kind][1])
 			if tally[kind][0] == 0 && kind != "LOCK" && kind != "OPTIONS" && kind != ".log" {
-				t.Errorf("%s: no damage to %s was noticed", c.name, kind)
+				t.Errorf("%s: corruption of %s was never detected", c.name, kind)
 			}
 		}
 	}
@@ -97,11 +97,11 @@ func TestTruncatedManifest(t *testing.T) {
 		case err != nil && strings.Contains(err.Error(), "damaged: record"):
 			holes++
 		case err == nil && !maps.Equal(got.rows, rowsAt(t, entries, got.meta)):
-			t.Errorf("with the first %d of %d bytes of its MANIFEST the store opened at record %d with other rows", n, len(whole), got.meta.Seq)
+			t.Errorf("MANIFEST truncated to %d of %d bytes: opened at record %d with wrong rows", n, len(whole), got.meta.Seq)
 		}
 	}
 	if holes == 0 {
-		t.Error("no cut made a hole: the test does not test what it should")
+		t.Error("test setup failed: no truncation produced a gap")
 	}
 }
 
@@ -269,7 +269,7 @@ func corruptFile(t *testing.T, fs vfs.FS, path string, r *rand.Rand) (how string
 	at := r.IntN(len(b))
 	switch kind {
 	case 1:
-		b, how = b[:at], fmt.Sprintf("cut off at %d of %d", at, len(b))
+		b, how = b[:at], fmt.Sprintf("truncated at %d of %d", at, len(b))
 	case 2:
 		clear(b[at&^511 : min(len(b), at&^511+512)])
 		how = fmt.Sprintf("sector at %d of %d wiped", at&^511, len(b))

@@ -38,13 +38,13 @@ func TestDiverged(t *testing.T) {
 	third := s.StateHash()
 	s.Apply([]eventlog.Entry{entryWithDigest(4, &third), entryWithDigest(5, &second)}) // digests of the latest record and of an earlier one
 	if at := s.Applied().Seq; at != 5 || reason != nil {
-		t.Fatalf("a node that agrees is at %d, %v", at, reason)
+		t.Fatalf("matching digests: applied seq = %d, fatal error %v; want 5, nil", at, reason)
 	}
 	other := s.StateHash()
 	other.Digest[31]++
 	ahead := s.StateHash()
 	ahead.Seq++
-	for what, h := range map[string]eventlog.StateHash{"another digest": other, "a record that this node has not": ahead} {
+	for what, h := range map[string]eventlog.StateHash{"different digest": other, "digest of a future record": ahead} {
 		for range 2 {
 			reason = nil
 			if !panics(func() { s.Apply([]eventlog.Entry{entryWithDigest(6, &h)}) }) || !errors.Is(reason, ErrDiverged) {

@@ -33,7 +33,7 @@ func (d stateDir) path(name string) string { return d.fs.PathJoin(d.root, name) 
 // prepare creates the directory and syncs its parent so that it survives a power loss.
 func (d stateDir) prepare() error {
 	if err := d.fs.MkdirAll(d.root, 0o700); err != nil {
-		return fmt.Errorf("make folder: %w", err)
+		return fmt.Errorf("create state directory: %w", err)
 	}
 	return d.syncDir(d.fs.PathDir(d.root))
 }
@@ -41,10 +41,10 @@ func (d stateDir) prepare() error {
 func (d stateDir) syncDir(path string) error {
 	f, err := d.fs.OpenDir(path)
 	if err != nil {
-		return fmt.Errorf("sync folder: %w", err)
+		return fmt.Errorf("sync directory: %w", err)
 	}
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("sync folder: %w", err)
+		return fmt.Errorf("sync directory: %w", err)
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func (d stateDir) setCurrent(name string) error {
 func (d stateDir) next() (string, error) {
 	names, err := d.fs.List(d.root)
 	if err != nil {
-		return "", fmt.Errorf("list folder: %w", err)
+		return "", fmt.Errorf("list state directory: %w", err)
 	}
 	var last uint64
 	for _, name := range names {
@@ -122,7 +122,7 @@ func (d stateDir) next() (string, error) {
 func (d stateDir) removeAllExcept(keep string) error {
 	names, err := d.fs.List(d.root)
 	if err != nil {
-		return fmt.Errorf("list folder: %w", err)
+		return fmt.Errorf("list state directory: %w", err)
 	}
 	for _, name := range names {
 		if _, ok := generationNumber(name); ok && name != keep {

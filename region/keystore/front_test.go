@@ -58,7 +58,7 @@ func TestQueueHeadCache(t *testing.T) {
 				t.Fatalf("seed %d: %+v, want %+v", seed, got.Meta(), want.Meta())
 			}
 			if !slices.Equal(keysOf(got), keysOf(want)) {
-				t.Fatalf("seed %d: after record %d it reads %q, want %q", seed, want.Meta().Seq, keysOf(got), keysOf(want))
+				t.Fatalf("seed %d: after record %d: keys = %q, want %q", seed, want.Meta().Seq, keysOf(got), keysOf(want))
 			}
 			if at := got.current.Load().head.at.Load(); at != nil && !bytes.Equal(*at, []byte("k/")) {
 				moved++
@@ -78,11 +78,11 @@ func TestQueueHeadCache(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r, err := Verify(got.cfg.FS, "copy", queuedDomain{}, nil); err != nil || !r.OK() || r.Meta != want.Meta() {
-			t.Fatalf("seed %d: a replay finds %v, %+v", seed, err, r)
+			t.Fatalf("seed %d: Verify returned %v, %+v", seed, err, r)
 		}
 	}
 	if moved == 0 {
-		t.Error("no front was ever remembered")
+		t.Error("the queue head was never cached")
 	}
 }
 

@@ -34,7 +34,7 @@ type generation struct {
 func (g *generation) meta() (Meta, error) {
 	v, closer, err := g.db.Get(metaKey())
 	if err != nil {
-		return Meta{}, fmt.Errorf("meta row: %w", err)
+		return Meta{}, fmt.Errorf("read metadata row: %w", err)
 	}
 	defer closer.Close()
 	return decodeMeta(v)
@@ -90,7 +90,7 @@ func (s *Store) openGeneration(name string, exists bool) (*generation, error) {
 		err = fmt.Errorf("%w: this program reads up to version %d: %w", err, pebble.FormatNewest, format.ErrNewer)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("generation %s: %w", name, err)
+		return nil, fmt.Errorf("open database %s: %w", name, err)
 	}
 	g := &generation{name: name, db: db, head: newQueueHead(s.cfg.Domain), idle: make(chan struct{})}
 	g.refs.Store(1)
@@ -107,7 +107,7 @@ func (s *Store) options() *pebble.Options {
 		EventListener: &pebble.EventListener{
 			BackgroundError: func(err error) {
 				if !errors.Is(err, pebble.ErrCancelledCompaction) {
-					s.fatal(fmt.Errorf("state in background: %w", err))
+					s.fatal(fmt.Errorf("state database background error: %w", err))
 				}
 			},
 			DataCorruption: func(info pebble.DataCorruptionInfo) {

@@ -13,7 +13,7 @@ import (
 func (d stateDir) walBytes(name string) (bytes uint64, err error) {
 	files, err := d.fs.List(d.path(name))
 	if err != nil {
-		return 0, fmt.Errorf("list generation %s: %w", name, err)
+		return 0, fmt.Errorf("list database %s: %w", name, err)
 	}
 	for _, file := range files {
 		if !strings.HasSuffix(file, ".log") {
@@ -21,7 +21,7 @@ func (d stateDir) walBytes(name string) (bytes uint64, err error) {
 		}
 		info, err := d.fs.Stat(d.fs.PathJoin(d.path(name), file))
 		if err != nil {
-			return 0, fmt.Errorf("look at write-ahead log: %w", err)
+			return 0, fmt.Errorf("stat write-ahead log: %w", err)
 		}
 		bytes += uint64(info.Size())
 	}
@@ -67,11 +67,11 @@ func (g *generation) checkContinuity(m Meta, depth uint64) error {
 func (e Stored) checkNext(next Stored, m Meta) error {
 	switch {
 	case e.Seq+1 != next.Seq:
-		return fmt.Errorf("it is damaged: record %d follows record %d", next.Seq, e.Seq)
+		return fmt.Errorf("event log is damaged: record %d follows record %d", next.Seq, e.Seq)
 	case next.Seq <= m.Seq && ChainNext(e.Chain, next.Record) != next.Chain:
-		return fmt.Errorf("it is damaged: the chain breaks at record %d", next.Seq)
+		return fmt.Errorf("event log is damaged: the hash chain breaks at record %d", next.Seq)
 	case next.Seq > m.Seq && (e.Chain != m.Chain || e.Digest != m.Digest):
-		return errors.New("it is damaged: its last record is not the one that its position names")
+		return errors.New("event log is damaged: the last record does not match the store's metadata")
 	}
 	return nil
 }

@@ -87,9 +87,9 @@ func Open(cfg Config) (*Store, error) {
 func newStore(cfg Config) (*Store, error) {
 	switch {
 	case cfg.Dir == "" || cfg.ClusterID == "" || cfg.Region == "":
-		return nil, errors.New("folder, cluster id and region are needed")
+		return nil, errors.New("invalid config: Dir, ClusterID and Region are required")
 	case cfg.Domain == nil || cfg.Fatal == nil:
-		return nil, errors.New("domain and fatal are needed")
+		return nil, errors.New("invalid config: Domain and Fatal are required")
 	}
 	if cfg.FS == nil {
 		cfg.FS = vfs.Default
@@ -105,7 +105,7 @@ func newStore(cfg Config) (*Store, error) {
 		cfg.CacheBytes = 24 << 20 // a smaller cache makes lookups of missing rows reload index and filter blocks
 	}
 	s := &Store{cache: pebble.NewCache(cfg.CacheBytes)}
-	s.fs = &failStopFS{FS: cfg.FS, fatal: func(err error) error { return s.fatal(fmt.Errorf("disk of the state: %w", err)) }}
+	s.fs = &failStopFS{FS: cfg.FS, fatal: func(err error) error { return s.fatal(fmt.Errorf("state disk I/O: %w", err)) }}
 	cfg.FS = s.fs
 	s.cfg, s.dir = cfg, stateDir{cfg.FS, cfg.Dir}
 	s.applied.init()
@@ -155,7 +155,7 @@ func (s *Store) load() error {
 	s.current.Store(g)
 	s.meta.Store(&m)
 	if err := s.dir.removeAllExcept(name); err != nil { // left over from an interrupted restore
-		s.cfg.Logger.Warn("old state remains", "err", err)
+		s.cfg.Logger.Warn("could not delete an obsolete state database", "err", err)
 	}
 	return nil
 }

@@ -167,8 +167,8 @@ func TestApplied(t *testing.T) {
 		{"configuration", eventlog.Entry{Index: 1, Term: 1}, eventlog.Result{}, eventlog.Position{Term: 1, Index: 1}},
 		{"record", eventlog.Entry{Index: 3, Term: 2, Data: logtest.AddTo(2, "a")}, eventlog.Result{Seq: 1}, eventlog.Position{Term: 2, Index: 3, Seq: 1}},
 		{"repeated", eventlog.Entry{Index: 3, Term: 2, Data: logtest.AddTo(2, "a")}, eventlog.Result{Seq: 1}, eventlog.Position{Term: 2, Index: 3, Seq: 1}},
-		{"stamp too old", eventlog.Entry{Index: 4, Term: 3, Data: logtest.AddTo(2, "a")}, eventlog.Result{Seq: 1, Err: eventlog.ErrStale}, eventlog.Position{Term: 3, Index: 4, Seq: 1}},
-		{"stamp too new", eventlog.Entry{Index: 5, Term: 3, Data: logtest.AddTo(4, "a")}, eventlog.Result{Seq: 1, Err: eventlog.ErrStale}, eventlog.Position{Term: 3, Index: 5, Seq: 1}},
+		{"record term too old", eventlog.Entry{Index: 4, Term: 3, Data: logtest.AddTo(2, "a")}, eventlog.Result{Seq: 1, Err: eventlog.ErrStale}, eventlog.Position{Term: 3, Index: 4, Seq: 1}},
+		{"record term too new", eventlog.Entry{Index: 5, Term: 3, Data: logtest.AddTo(4, "a")}, eventlog.Result{Seq: 1, Err: eventlog.ErrStale}, eventlog.Position{Term: 3, Index: 5, Seq: 1}},
 		{"record", eventlog.Entry{Index: 6, Term: 3, Data: logtest.AddTo(3, "a")}, eventlog.Result{Seq: 2}, eventlog.Position{Term: 3, Index: 6, Seq: 2}},
 	} {
 		got := s.Apply([]eventlog.Entry{c.entry})
@@ -177,13 +177,13 @@ func TestApplied(t *testing.T) {
 		}
 	}
 	if n := logtest.Count(s, "a"); n != 2 {
-		t.Errorf("counted %d", n)
+		t.Errorf("counter = %d, want 2", n)
 	}
 	if e, ok := s.Event(2); !ok || e.Index != 6 || e.Term != 3 || e.Chain != s.Meta().Chain || e.Digest != s.Meta().Digest {
 		t.Errorf("event row %+v, %v", e, ok)
 	}
 	if _, ok := s.Event(3); ok {
-		t.Error("a record that was never appended")
+		t.Error("Event returned a record that was never appended")
 	}
 }
 
@@ -192,10 +192,10 @@ func TestApplied(t *testing.T) {
 func TestInvalidEntryIsFatal(t *testing.T) {
 	unknown := logtest.Entry(1, 0, []eventlog.Event{logtest.Event(99, "a")})
 	for what, e := range map[string]eventlog.Entry{
-		"unknown event":  {Index: 2, Term: 1, Data: unknown},
-		"no record":      {Index: 2, Term: 1, Data: []byte{0, 0, 0, 9, 1}},
-		"not an entry":   {Index: 2, Term: 1, Data: []byte{1}},
-		"term goes back": {Index: 2, Term: 0, Data: logtest.AddTo(0, "a")},
+		"unknown event":    {Index: 2, Term: 1, Data: unknown},
+		"truncated record": {Index: 2, Term: 1, Data: []byte{0, 0, 0, 9, 1}},
+		"not an entry":     {Index: 2, Term: 1, Data: []byte{1}},
+		"term decreases":   {Index: 2, Term: 0, Data: logtest.AddTo(0, "a")},
 	} {
 		fs := vfs.NewMem()
 		var reason error
@@ -205,7 +205,7 @@ func TestInvalidEntryIsFatal(t *testing.T) {
 		s.Apply([]eventlog.Entry{{Index: 1, Term: 1, Data: logtest.AddTo(1, "a")}})
 		before, rowsBefore := s.Meta(), dump(s)
 		if !panics(func() { s.Apply([]eventlog.Entry{e}) }) {
-			t.Errorf("%s: applying went on", what)
+			t.Errorf("%s: Apply did not stop the node", what)
 		}
 		if reason == nil || s.Meta() != before || !maps.Equal(dump(s), rowsBefore) {
 			t.Errorf("%s: fatal %v, at %+v", what, reason, s.Meta())
@@ -262,11 +262,11 @@ func TestOpenRejectsIncompatibleStore(t *testing.T) {
 		{"other cluster", nil, func(c *Config) { c.ClusterID = "other" }, "belongs to cluster"},
 		{"other region", nil, func(c *Config) { c.Region = "eu-west-1" }, "belongs to region"},
 		{"newer rows", newer, nil, "has format 3, this program reads up to 2: written by a newer version"},
-		{"newer folder", current("meridian-state 2 gen-000001\n"), nil, "has format 2, this program reads up to 1: written by a newer version"},
+		{"newer CURRENT format", current("meridian-state 2 gen-000001\n"), nil, "has format 2, this program reads up to 1: written by a newer version"},
 		{"damaged CURRENT", current("meridian"), nil, "CURRENT is damaged"},
-		{"CURRENT leads elsewhere", current("meridian-state 1 ../other\n"), nil, "CURRENT is damaged"},
-		{"no domain", nil, func(c *Config) { c.Domain = nil }, "are needed"},
-		{"no region", nil, func(c *Config) { c.Region = "" }, "are needed"},
+		{"CURRENT points outside the directory", current("meridian-state 1 ../other\n"), nil, "CURRENT is damaged"},
+		{"no domain", nil, func(c *Config) { c.Domain = nil }, "are required"},
+		{"no region", nil, func(c *Config) { c.Region = "" }, "are required"},
 	} {
 		fs := vfs.NewMem()
 		s, err := Open(config(fs))
@@ -302,13 +302,13 @@ func TestOnApplyOrdering(t *testing.T) {
 	c := config(vfs.NewMem())
 	c.OnApply = func(ch Change) {
 		if ch.Seq > 0 && logtest.Count(s, "a") == 0 {
-			t.Error("told of rows that cannot be read")
+			t.Error("OnApply ran before the rows were readable")
 		}
 		if ch.Seq > 0 && s.Applied().Seq >= ch.Seq {
-			t.Error("told after Applied")
+			t.Error("OnApply ran after Applied advanced")
 		}
 		if seq := (Reads{s}).Seq(); seq < ch.Seq {
-			t.Errorf("rows of record %d can be read, and Seq is %d", ch.Seq, seq)
+			t.Errorf("rows of record %d are readable, but Seq = %d", ch.Seq, seq)
 		}
 		seen = append(seen, ch)
 	}
@@ -337,7 +337,7 @@ func TestView(t *testing.T) {
 	before := dump(v)
 	s.Apply(entries[50:])
 	if !maps.Equal(dump(v), before) || v.Meta().Seq >= s.Meta().Seq {
-		t.Error("a view moved")
+		t.Error("view changed after later writes")
 	}
 	n := uint64(0)
 	for e := range v.Events(3) {

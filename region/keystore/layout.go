@@ -40,7 +40,7 @@ func eventKey(seq uint64) []byte {
 
 func eventSeq(key []byte) (uint64, error) {
 	if len(key) != 10 || !bytes.HasPrefix(key, []byte("e/")) {
-		return 0, fmt.Errorf("key %x is not of an event row", key)
+		return 0, fmt.Errorf("invalid event log row key %x", key)
 	}
 	return binary.BigEndian.Uint64(key[2:]), nil
 }

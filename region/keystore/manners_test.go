@@ -19,7 +19,7 @@ func TestScanPacer(t *testing.T) {
 				m.row()
 			}
 			if rested := time.Since(started) - rows*each; rested != rests*scanPause {
-				t.Errorf("%v a row: rested %v, want %v", each, rested, rests*scanPause)
+				t.Errorf("%v per row: slept %v, want %v", each, rested, rests*scanPause)
 			}
 		})
 	}

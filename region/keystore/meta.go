@@ -75,13 +75,13 @@ func (m Meta) encode() []byte { return append([]byte{m.format()}, canonical.Mars
 
 func decodeMeta(b []byte) (m Meta, err error) {
 	if len(b) == 0 {
-		return Meta{}, errors.New("meta row: it is empty")
+		return Meta{}, errors.New("metadata row is empty")
 	}
 	if err := format.Check("the state", b[0], Format); err != nil {
 		return Meta{}, err
 	}
 	if err := canonical.Unmarshal(b[1:], &m); err != nil {
-		return Meta{}, fmt.Errorf("meta row: %w", err)
+		return Meta{}, fmt.Errorf("read metadata row: %w", err)
 	}
 	return m, nil
 }
@@ -99,7 +99,7 @@ type Stored struct {
 
 func decodeStored(key, value []byte) (e Stored, err error) {
 	if err := canonical.UnmarshalOwn(value, &e); err != nil {
-		return Stored{}, fmt.Errorf("event row: %w", err)
+		return Stored{}, fmt.Errorf("decode event log row: %w", err)
 	}
 	e.Seq, err = eventSeq(key)
 	return e, err
@@ -116,7 +116,7 @@ type secretRow struct {
 func leafOf(value []byte) (uint64, error) {
 	var row secretRow
 	if err := canonical.UnmarshalOwn(value, &row); err != nil {
-		return 0, fmt.Errorf("secret row: %w", err)
+		return 0, fmt.Errorf("decode key material row: %w", err)
 	}
 	return row.Leaf, nil
 }

@@ -211,7 +211,7 @@ func (s *Store) View() *View {
 	// Read the metadata from the Pebble snapshot, because s.meta may belong to a different batch.
 	b, ok := v.Get(metaKey())
 	if !ok {
-		s.fail("read state", errors.New("no meta row"))
+		s.fail("read state", errors.New("metadata row is missing"))
 	}
 	var err error
 	if v.meta, err = decodeMeta(b); err != nil {

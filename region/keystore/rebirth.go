@@ -179,7 +179,7 @@ func (w *rewriter) replay() error {
 	o := w.origin
 	for e, err := range (reader{w.old, panicOnRead}).history(w.From, o.Past, 1) {
 		if err != nil {
-			return fmt.Errorf("a state of the past is made of all records: %w", err)
+			return fmt.Errorf("replaying to the restore point requires the complete event log: %w", err)
 		}
 		record, err := o.Domain.Decode(e.Record)
 		if err != nil {
@@ -194,7 +194,7 @@ func (w *rewriter) replay() error {
 	}
 	switch {
 	case o.Seq > w.Meta.Seq && o.At == 0:
-		return fmt.Errorf("it ends with record %d, before record %d", w.Meta.Seq, o.Seq)
+		return fmt.Errorf("the event log ends with record %d, before the requested record %d", w.Meta.Seq, o.Seq)
 	case w.Meta.Seq == w.From.Seq: // include the empty entries after the last record
 		w.Meta.Index, w.Meta.Term = w.From.Index, w.From.Term
 	}
@@ -210,7 +210,7 @@ func (w *rewriter) evolve(e Stored, record *eventlog.Record) error {
 	}
 	b.storeRecord(e.Record)
 	if b.meta.Digest != e.Digest {
-		return fmt.Errorf("it leads to digest %s, the node had %s", b.meta.Digest, e.Digest)
+		return fmt.Errorf("replay produces digest %s, but the node stored %s", b.meta.Digest, e.Digest)
 	}
 	if err := b.write(); err != nil {
 		return err

@@ -21,7 +21,7 @@ func rewrite(t *testing.T, snap []byte, o Origin) (Rewritten, []byte, error) {
 	scratch := filepath.Join(t.TempDir(), "scratch")
 	done, err := Rewrite(bytes.NewReader(snap), scratch, o, &out)
 	if _, exists := os.Stat(scratch); exists == nil {
-		t.Error("the scratch folder is still there")
+		t.Error("scratch directory was not removed")
 	}
 	return done, out.Bytes(), err
 }
@@ -36,7 +36,7 @@ func restoreAndVerify(t *testing.T, snap []byte, m Meta) (*Store, Report) {
 		t.Fatal(err)
 	}
 	if s.Meta() != m {
-		t.Errorf("restored %+v, was told %+v", s.Meta(), m)
+		t.Errorf("restored %+v, want %+v", s.Meta(), m)
 	}
 	if err := s.Checkpoint("copy"); err != nil {
 		t.Fatal(err)
@@ -99,7 +99,7 @@ func TestRewriteToSeq(t *testing.T) {
 	if len(report.Problems) != len(done.Lost) || !report.ChainOK {
 		t.Errorf("problems %q, but %d materials are lost", report.Problems, len(done.Lost))
 	}
-	if _, _, err := rewrite(t, snap, Origin{Seq: s.Meta().Seq + 1}); err == nil || !strings.Contains(err.Error(), "it ends with record") {
+	if _, _, err := rewrite(t, snap, Origin{Seq: s.Meta().Seq + 1}); err == nil || !strings.Contains(err.Error(), "ends with record") {
 		t.Errorf("beyond the end: %v", err)
 	}
 }

@@ -41,11 +41,11 @@ func (s *Store) Restore(r io.Reader) error {
 		return fmt.Errorf("restore: %w", err)
 	}
 	if mark {
-		if err := in.each(func([]byte, []byte) error { return errors.New("a mark has no rows") }); err != nil {
+		if err := in.each(func([]byte, []byte) error { return errors.New("snapshot marker unexpectedly contains rows") }); err != nil {
 			return fmt.Errorf("restore: %w", err)
 		}
 		if !s.contains(in.header.Meta) {
-			return fmt.Errorf("restore: the state is gone that this node had at record %d", in.header.Meta.Seq)
+			return fmt.Errorf("restore: local state no longer contains record %d, which the snapshot marker refers to", in.header.Meta.Seq)
 		}
 		return nil
 	}
@@ -162,7 +162,7 @@ func (s *Store) retire(old *generation) {
 		err = s.cfg.FS.RemoveAll(s.dir.path(old.name))
 	}
 	if err != nil {
-		s.cfg.Logger.Warn("old state remains", "err", err)
+		s.cfg.Logger.Warn("could not delete an obsolete state database", "err", err)
 	}
 }
 
@@ -206,7 +206,7 @@ func (a *audit) add(key, value []byte) error {
 		return fmt.Errorf("record %d follows record %d", e.Seq, a.last.Seq)
 	}
 	if ChainNext(a.last.Chain, e.Record) != e.Chain {
-		return fmt.Errorf("the chain breaks at record %d", e.Seq)
+		return fmt.Errorf("the hash chain breaks at record %d", e.Seq)
 	}
 	a.last = e
 	return nil
@@ -215,11 +215,11 @@ func (a *audit) add(key, value []byte) error {
 func (a *audit) finish() error {
 	switch m := a.want; {
 	case a.last.Seq != m.Seq || a.last.Index > m.Index || a.last.Term > m.Term:
-		return fmt.Errorf("ends with record %d at %d, not %d at %d", a.last.Seq, a.last.Index, m.Seq, m.Index)
+		return fmt.Errorf("event log ends with record %d at Raft index %d, but the header has record %d at index %d", a.last.Seq, a.last.Index, m.Seq, m.Index)
 	case a.last.Chain != m.Chain:
-		return errors.New("head of the chain differs")
+		return errors.New("hash chain head does not match the metadata")
 	case a.digest != m.Digest:
-		return fmt.Errorf("rows have digest %s, not %s", a.digest, m.Digest)
+		return fmt.Errorf("rows have digest %s, expected %s", a.digest, m.Digest)
 	}
 	return nil
 }

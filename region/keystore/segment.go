@@ -168,6 +168,6 @@ func (s *Store) History(past Past, from uint64) iter.Seq2[Stored, error] {
 
 func noArchive(archived Archived, _ uint64) iter.Seq2[Stored, error] {
 	return func(yield func(Stored, error) bool) {
-		yield(Stored{}, fmt.Errorf("records 1 to %d have left the event log, and no archive was named: %w", archived.Seq, fs.ErrNotExist))
+		yield(Stored{}, fmt.Errorf("records 1 to %d were archived, but no archive was specified: %w", archived.Seq, fs.ErrNotExist))
 	}
 }

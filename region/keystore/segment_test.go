@@ -33,7 +33,7 @@ func (a *memArchive) fill(t testing.TB, s *Store, parts int) {
 		v := s.View()
 		g, ok := v.Oldest(1 << 10)
 		if !ok {
-			t.Fatal("nothing can leave")
+			t.Fatal("no segment is ready to archive")
 		}
 		var b bytes.Buffer
 		if _, err := g.WriteTo(&b); err != nil {
@@ -80,17 +80,17 @@ func TestArchiveTruncation(t *testing.T) {
 	a.fill(t, s, 3)
 	archived := s.Meta().Archived
 	if left := rows - len(dump(s)); left != int(archived.Seq)-3 || s.Meta().Digest != digest || archived.Seq < 20 {
-		t.Fatalf("%d rows less after %+v, digest %s", left, archived, s.Meta().Digest)
+		t.Fatalf("%d fewer rows after archiving %+v, digest %s", left, archived, s.Meta().Digest)
 	}
 	if _, exists := s.Event(archived.Seq); exists {
-		t.Error("the last record that left is still there")
+		t.Error("the last archived record is still in the event log")
 	}
 	applyTruncation(s, a.parts[0].Last) // a leader repeats an old truncation after an ambiguous append
 	if s.Meta().Archived != archived {
-		t.Errorf("went back to %+v", s.Meta().Archived)
+		t.Errorf("archived position regressed to %+v", s.Meta().Archived)
 	}
 	if err := s.Restore(bytes.NewReader(early)); err != nil || s.Meta().Archived != archived {
-		t.Errorf("restored a snapshot from before: %v", err)
+		t.Errorf("restoring an older snapshot changed the archived position or failed: %v", err)
 	}
 
 	other := open(t, vfs.NewMem())
@@ -102,7 +102,7 @@ func TestArchiveTruncation(t *testing.T) {
 		s.Apply([]eventlog.Entry{{Index: 5000, Term: 99, Data: more}})
 	}
 	if other.Meta() != s.Meta() {
-		t.Error("the restored one goes another way")
+		t.Error("restored store diverged from its source")
 	}
 	if err := errors.Join(s.Checkpoint("copy"), s.Close()); err != nil {
 		t.Fatal(err)
@@ -142,7 +142,7 @@ func TestSegmentsAreDeterministic(t *testing.T) {
 			t.Fatal(ok, err)
 		}
 		if _, ok := v.Oldest(1 << 20); ok {
-			t.Error("all records may leave")
+			t.Error("segment includes the newest record")
 		}
 		v.Close()
 		made = append(made, b.Bytes())
@@ -158,7 +158,7 @@ func TestTruncationMismatchIsFatal(t *testing.T) {
 	for _, last := range []eventlog.Link{{Seq: 5}, {Seq: 1000}} {
 		s := filled(t, vfs.NewMem(), 23, 50)
 		if !panics(func() { applyTruncation(s, last) }) {
-			t.Errorf("record %d left", last.Seq)
+			t.Errorf("truncation at mismatched record %d was accepted", last.Seq)
 		}
 	}
 }
@@ -192,6 +192,6 @@ func TestRewriteTruncatedLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, r := restoreAndVerify(t, out, done.Meta); !r.OK() {
-		t.Errorf("all of it: %q", r.Problems)
+		t.Errorf("full replay: %q", r.Problems)
 	}
 }

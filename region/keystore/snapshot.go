@@ -20,7 +20,7 @@ type snapshot struct {
 // in a crash.
 func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
 	if err := s.view.gen.db.Flush(); err != nil {
-		return 0, fmt.Errorf("make state durable: %w", err)
+		return 0, fmt.Errorf("flush state to disk: %w", err)
 	}
 	out, err := newStreamWriter(w, stateMagic, s.view.meta, levelOf(s.view.domain, s.view))
 	if err != nil {
@@ -50,7 +50,7 @@ func (s *snapshot) Mark() ([]byte, error) {
 		s.view.fail("state is damaged", err)
 	}
 	if err := s.view.gen.db.Flush(); err != nil {
-		return nil, fmt.Errorf("make state durable: %w", err)
+		return nil, fmt.Errorf("flush state to disk: %w", err)
 	}
 	var b bytes.Buffer
 	out, err := newStreamWriter(&b, markerMagic, s.view.meta, levelOf(s.view.domain, s.view))
@@ -105,7 +105,7 @@ func (v *View) checkRows() error {
 		}
 	}
 	if d != v.meta.Digest {
-		return fmt.Errorf("rows have digest %s, not %s", d, v.meta.Digest)
+		return fmt.Errorf("rows have digest %s, expected %s", d, v.meta.Digest)
 	}
 	v.gen.nextAudit.Store(v.meta.Seq + uint64(rows/auditRowsPerRecord))
 	return nil

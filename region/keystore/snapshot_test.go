@@ -62,7 +62,7 @@ func TestRestore(t *testing.T) {
 		}
 		notified++
 		if seq := (Reads{to}).Seq(); seq < ch.Seq {
-			t.Errorf("rows of record %d can be read, and Seq is %d", ch.Seq, seq)
+			t.Errorf("rows of record %d are readable, but Seq = %d", ch.Seq, seq)
 		}
 	}
 	to, err := Open(c)
@@ -76,7 +76,7 @@ func TestRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	if notified != 1 || to.Meta() != from.Meta() || !maps.Equal(dump(to), dump(from)) {
-		t.Fatalf("told %d times; restored %+v, want %+v", notified, to.Meta(), from.Meta())
+		t.Fatalf("OnApply called %d times; restored %+v, want %+v", notified, to.Meta(), from.Meta())
 	}
 	if !maps.Equal(dump(old), before) {
 		t.Error("an old view changed")
@@ -85,7 +85,7 @@ func TestRestore(t *testing.T) {
 	from.Apply(entries[200:])
 	to.Apply(entries[150:])
 	if to.Meta() != from.Meta() {
-		t.Errorf("went on to %+v, want %+v", to.Meta(), from.Meta())
+		t.Errorf("advanced to %+v, want %+v", to.Meta(), from.Meta())
 	}
 	if err := to.Close(); err != nil {
 		t.Fatal(err)
@@ -116,7 +116,7 @@ func TestCloseWaitsForReplacedDatabase(t *testing.T) {
 		go func() { closed <- s.Close() }()
 		synctest.Wait()
 		if len(closed) > 0 {
-			t.Error("closed while the state before is being read")
+			t.Error("Close returned while a view of the replaced database was open")
 		}
 		before.Close()
 		if err := <-closed; err != nil {
@@ -152,12 +152,12 @@ func TestRestoreContained(t *testing.T) {
 	gen := s.current.Load()
 	for _, snap := range [][]byte{empty, early, stream(t, s)} {
 		if err := s.Restore(bytes.NewReader(snap)); err != nil || s.Meta() != at || s.current.Load() != gen {
-			t.Errorf("restored a state that was there: %v", err)
+			t.Errorf("restoring an already applied snapshot was not a no-op: %v", err)
 		}
 	}
 	other := filled(t, vfs.NewMem(), 7, 60)
 	if err := s.Restore(bytes.NewReader(stream(t, other))); err != nil || s.Meta() != other.Meta() {
-		t.Errorf("restored another history: %v, at %+v", err, s.Meta())
+		t.Errorf("restoring a divergent history: %v, at %+v", err, s.Meta())
 	}
 }
 
@@ -194,10 +194,10 @@ func TestRestoreRejectsBadSnapshots(t *testing.T) {
 	before, rowsBefore := s.Meta(), dump(s)
 	for _, b := range list {
 		if err := s.Check(bytes.NewReader(b.snap)); err == nil {
-			t.Errorf("%s: checked", b.name)
+			t.Errorf("%s: Check succeeded, want error", b.name)
 		}
 		if err := s.Restore(bytes.NewReader(b.snap)); err == nil {
-			t.Errorf("%s: restored", b.name)
+			t.Errorf("%s: Restore succeeded, want error", b.name)
 		}
 	}
 	if s.Meta() != before || !maps.Equal(dump(s), rowsBefore) || len(generations(t, fs)) != 1 {
@@ -239,21 +239,21 @@ func TestRestoreRejectsInconsistentRows(t *testing.T) {
 		}),
 		"a row is missing":    forge(v.Meta(), func(k, value []byte) (bool, []byte) { return string(k) != "k/all", value }),
 		"a record is missing": forge(v.Meta(), func(k, value []byte) (bool, []byte) { return !bytes.Equal(k, eventKey(5)), value }),
-		"a record is another": forge(v.Meta(), func(k, value []byte) (bool, []byte) {
+		"a record is modified": forge(v.Meta(), func(k, value []byte) (bool, []byte) {
 			if bytes.Equal(k, eventKey(5)) {
 				value[len(value)-1] ^= 1
 			}
 			return true, value
 		}),
-		"the head is further": forge(longer, unchanged),
-		"the digest differs":  forge(otherDigest, unchanged),
+		"the header is ahead of the rows": forge(longer, unchanged),
+		"the digest differs":              forge(otherDigest, unchanged),
 	} {
 		if err := to.Restore(bytes.NewReader(snap)); err == nil || to.Meta().Seq != 0 {
-			t.Errorf("%s: restored", what)
+			t.Errorf("%s: Restore succeeded, want error", what)
 		}
 	}
 	if err := to.Restore(bytes.NewReader(forge(v.Meta(), unchanged))); err != nil {
-		t.Errorf("the truth: %v", err)
+		t.Errorf("unmodified snapshot: %v", err)
 	}
 }
 
@@ -272,7 +272,7 @@ func TestSnapshotIsDurable(t *testing.T) {
 	defer n.Release()
 	lost := open(t, fs.CrashClone(vfs.CrashCloneCfg{}))
 	if lost.Applied().Index >= s.Applied().Index {
-		t.Fatal("nothing is lost without a snapshot: this test shows nothing")
+		t.Fatal("test setup failed: power loss dropped no writes")
 	}
 	if _, err := n.WriteTo(&bytes.Buffer{}); err != nil {
 		t.Fatal(err)
@@ -336,7 +336,7 @@ func TestPowerLossInRestore(t *testing.T) {
 		}
 	}
 	if olds == 0 || news == 0 {
-		t.Errorf("%d old, %d new stores: the steps do not cover the change", olds, news)
+		t.Errorf("reopened %d old and %d new states, want some of each", olds, news)
 	}
 }
 
@@ -354,9 +354,9 @@ func FuzzRestore(f *testing.F) {
 		before := s.Meta()
 		checked := check(s, b)
 		if err := s.Restore(bytes.NewReader(b)); err != nil && s.Meta() != before {
-			t.Errorf("refused and changed: %v", err)
+			t.Errorf("failed Restore changed the state: %v", err)
 		} else if err == nil && checked == nil && recomputed(s) != s.Meta().Digest {
-			t.Error("took rows that are not what the header says")
+			t.Error("Restore accepted rows that do not match the header")
 		}
 	})
 }
@@ -370,13 +370,13 @@ func FuzzRows(f *testing.F) {
 	f.Add([]byte("e/"), []byte("meridian-state 1 gen-000001\n"))
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		if m, err := decodeMeta(value); err == nil && !bytes.Equal(m.encode()[1:], value[1:]) {
-			t.Errorf("meta %x is not in its one form", value)
+			t.Errorf("metadata %x is not canonically encoded", value)
 		}
 		if _, err := decodeStored(key, value); err == nil && len(key) != 10 {
-			t.Errorf("key %x taken for an event's", key)
+			t.Errorf("accepted invalid event log key %x", key)
 		}
 		if name, err := parseCurrent(string(value)); err == nil && strings.ContainsAny(name, "/\\.") {
-			t.Errorf("CURRENT leads to %q", name)
+			t.Errorf("CURRENT points to unsafe path %q", name)
 		}
 	})
 }
@@ -396,7 +396,7 @@ func TestMark(t *testing.T) {
 		defer n.Release()
 		b, err := n.Mark()
 		if err != nil || len(b) == 0 || len(b) > 1000 {
-			t.Fatalf("a mark of %d bytes: %v", len(b), err)
+			t.Fatalf("marker has %d bytes: %v", len(b), err)
 		}
 		return b
 	}
@@ -412,11 +412,11 @@ func TestMark(t *testing.T) {
 	}
 	for what, other := range map[string]*Store{"an empty state": open(t, vfs.NewMem()), "another history": filled(t, vfs.NewMem(), 32, 300)} {
 		if err := other.Restore(bytes.NewReader(b)); err == nil {
-			t.Errorf("%s took the mark", what)
+			t.Errorf("%s accepted the marker", what)
 		}
 	}
 	if err := s.Check(bytes.NewReader(b)); err == nil {
-		t.Error("a mark passes for a snapshot of another node")
+		t.Error("Check accepted a marker as a snapshot from another node")
 	}
 	for what, spoil := range map[string]struct{ key, value []byte }{
 		"a counter": {[]byte("k/all"), []byte("wrong")}, "a record": {eventKey(at.Seq - 3), canonical.Marshal(Stored{Record: []byte("x")})},
@@ -431,7 +431,7 @@ func TestMark(t *testing.T) {
 		}
 		v := s.View()
 		if !panics(func() { _, _ = (&snapshot{v}).Mark() }) || reason == nil || !strings.Contains(reason.Error(), "damaged") {
-			t.Errorf("%s is wrong, and the node goes on: %v", what, reason)
+			t.Errorf("%s is corrupt, but Mark did not stop the node: %v", what, reason)
 		}
 		v.Close()
 	}
@@ -455,11 +455,11 @@ func TestDigestAuditIsAmortized(t *testing.T) {
 		return panics(func() { _, _ = (&snapshot{v}).Mark() })
 	}
 	if stops() {
-		t.Error("all rows are looked at before it is due")
+		t.Error("digest audit ran before it was due")
 	}
 	g.nextAudit.Store(s.Meta().Seq)
 	if !stops() {
-		t.Error("a wrong row is not seen when it is due")
+		t.Error("digest audit missed a corrupt row")
 	}
 }
 
@@ -477,10 +477,10 @@ func TestHurry(t *testing.T) {
 	v.meta.Digest[0] ^= 1
 	s.Hurry()
 	if err := v.checkRows(); err != nil {
-		t.Errorf("in a hurry it looked at all rows: %v", err)
+		t.Errorf("digest audit ran despite Hurry: %v", err)
 	}
 	v.gen.skipAudit.Store(false)
 	if err := v.checkRows(); err == nil {
-		t.Error("it did not look at all rows")
+		t.Error("digest audit missed a wrong digest")
 	}
 }

@@ -123,7 +123,7 @@ func TestPowerLoss(t *testing.T) {
 		}
 	}
 	if behind == 0 {
-		t.Error("no power loss took anything")
+		t.Error("test setup failed: no power loss dropped any writes")
 	}
 }
 

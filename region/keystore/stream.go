@@ -127,12 +127,12 @@ func newStreamReader(r io.Reader, want string) (*streamReader, error) {
 	s := &streamReader{r: bufio.NewReaderSize(r, 64<<10), sum: sha256.New()}
 	magic := make([]byte, len(want)+1)
 	if _, err := io.ReadFull(s.r, magic); err != nil {
-		return nil, fmt.Errorf("snapshot's beginning: %w", noEOF(err))
+		return nil, fmt.Errorf("read snapshot magic: %w", noEOF(err))
 	}
 	s.at = int64(len(magic))
 	s.sum.Write(magic)
 	if !bytes.HasPrefix(magic, []byte(want)) {
-		return nil, fmt.Errorf("it begins with %q, not with %s", magic[:len(want)], want)
+		return nil, fmt.Errorf("wrong file type: magic is %q, expected %s", magic[:len(want)], want)
 	}
 	if err := format.Check("the snapshot", magic[len(want)], Format); err != nil {
 		return nil, err
@@ -142,10 +142,10 @@ func newStreamReader(r io.Reader, want string) (*streamReader, error) {
 		return nil, err
 	}
 	if kind != frameHeader {
-		return nil, errors.New("snapshot without a header")
+		return nil, errors.New("snapshot header is missing")
 	}
 	if err := canonical.Unmarshal(payload, &s.header); err != nil {
-		return nil, fmt.Errorf("snapshot's header: %w", err)
+		return nil, fmt.Errorf("decode snapshot header: %w", err)
 	}
 	s.at += int64(frameHead + len(payload))
 	return s, nil
@@ -156,19 +156,19 @@ func newStreamReader(r io.Reader, want string) (*streamReader, error) {
 func (s *streamReader) frame() (kind byte, payload []byte, err error) {
 	var head [frameHead]byte
 	if _, err := io.ReadFull(s.r, head[:]); err != nil {
-		return 0, nil, fmt.Errorf("snapshot's frame: %w", noEOF(err))
+		return 0, nil, fmt.Errorf("read snapshot frame: %w", noEOF(err))
 	}
 	n := binary.BigEndian.Uint32(head[1:])
 	if n > maxFrame {
-		return 0, nil, fmt.Errorf("snapshot's frame of %d bytes is too long", n)
+		return 0, nil, fmt.Errorf("snapshot frame of %d bytes is too large", n)
 	}
 	var b bytes.Buffer // grows as data arrives, so a bogus length cannot force a large allocation
 	if _, err := io.CopyN(&b, s.r, int64(n)); err != nil {
-		return 0, nil, fmt.Errorf("snapshot's frame: %w", noEOF(err))
+		return 0, nil, fmt.Errorf("read snapshot frame: %w", noEOF(err))
 	}
 	kind, payload = head[0], b.Bytes()
 	if frameCRC(kind, payload) != binary.BigEndian.Uint32(head[5:]) {
-		return 0, nil, errors.New("snapshot's frame is damaged")
+		return 0, nil, errors.New("snapshot frame is damaged: checksum mismatch")
 	}
 	if kind != frameEnd {
 		s.sum.Write(head[:])
@@ -194,7 +194,7 @@ func (s *streamReader) each(f func(key, value []byte) error) error {
 		case frameEnd:
 			return s.finish(payload)
 		default:
-			return fmt.Errorf("snapshot's frame of unknown type %d", kind)
+			return fmt.Errorf("snapshot frame has unknown type %d", kind)
 		}
 	}
 }
@@ -203,17 +203,17 @@ func (s *streamReader) chunk(b []byte, f func(key, value []byte) error) error {
 	for len(b) > 0 {
 		key, rest, err := field(b, maxKey)
 		if err != nil {
-			return fmt.Errorf("snapshot's row %d: key: %w", s.rows, err)
+			return fmt.Errorf("snapshot row %d: key: %w", s.rows, err)
 		}
 		value, rest, err := field(rest, maxValue)
 		if err != nil {
-			return fmt.Errorf("snapshot's row %d: value: %w", s.rows, err)
+			return fmt.Errorf("snapshot row %d: value: %w", s.rows, err)
 		}
 		if !hasPrefixIn(snapshotted, key) || bytes.Compare(key, s.last) <= 0 {
-			return fmt.Errorf("snapshot's row %d: key %q is out of place", s.rows, key)
+			return fmt.Errorf("snapshot row %d: key %q is out of order or has an invalid prefix", s.rows, key)
 		}
 		if err := f(key, value); err != nil {
-			return fmt.Errorf("snapshot's row %d: %w", s.rows, err)
+			return fmt.Errorf("snapshot row %d: %w", s.rows, err)
 		}
 		s.last = append(s.last[:0], key...)
 		s.rows++
@@ -225,7 +225,7 @@ func (s *streamReader) chunk(b []byte, f func(key, value []byte) error) error {
 func field(b []byte, limit uint64) (v, rest []byte, err error) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > limit || n > uint64(len(b)-size) {
-		return nil, nil, errors.New("wrong length")
+		return nil, nil, errors.New("invalid length prefix")
 	}
 	b = b[size:]
 	return b[:n], b[n:], nil
@@ -234,15 +234,15 @@ func field(b []byte, limit uint64) (v, rest []byte, err error) {
 func (s *streamReader) finish(payload []byte) error {
 	var want trailer
 	if err := canonical.Unmarshal(payload, &want); err != nil {
-		return fmt.Errorf("snapshot's trailer: %w", err)
+		return fmt.Errorf("decode snapshot trailer: %w", err)
 	}
 	got := trailer{Rows: s.rows}
 	s.sum.Sum(got.Sum[:0])
 	if got != want {
-		return fmt.Errorf("snapshot's trailer says %d rows, sum %x; found %d, %x", want.Rows, want.Sum, got.Rows, got.Sum)
+		return fmt.Errorf("snapshot trailer declares %d rows with SHA-256 %x, but found %d rows with %x", want.Rows, want.Sum, got.Rows, got.Sum)
 	}
 	if _, err := s.r.ReadByte(); !errors.Is(err, io.EOF) {
-		return errors.New("snapshot goes on after its trailer")
+		return errors.New("snapshot has unexpected data after its trailer")
 	}
 	return nil
 }

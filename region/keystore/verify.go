@@ -116,7 +116,7 @@ func withReadOnlyDB(disk vfs.FS, dir string, f func(*pebble.DB) error) (err erro
 	in := stateDir{disk, dir}
 	name, err := in.current()
 	if err == nil && name == "" {
-		err = errors.New("no state here")
+		err = errors.New("directory contains no state database")
 	}
 	if err != nil {
 		return err
@@ -154,7 +154,7 @@ func verify(db *pebble.DB, d Domain, past Past, witnesses []Told) (Report, error
 	stored := reader{db, panicOnRead}
 	raw, ok := stored.Get(metaKey())
 	if !ok {
-		return Report{}, errors.New("no meta row")
+		return Report{}, errors.New("metadata row is missing")
 	}
 	m, err := decodeMeta(raw)
 	if err != nil {
@@ -223,7 +223,7 @@ func (v *verifier) replay(into *pebble.DB) bool {
 			return false
 		}
 		if matched && state.Digest != e.Digest {
-			v.problem("record %d leads to digest %s, the node had %s", e.Seq, state.Digest, e.Digest)
+			v.problem("replaying record %d produces digest %s, but the node stored %s", e.Seq, state.Digest, e.Digest)
 		}
 		last = e
 	}
@@ -257,11 +257,11 @@ func (v *verifier) checkLink(last, e Stored) bool {
 	archived := e.Seq <= v.Meta.Archived.Seq // the archive reader has already verified its hash chain
 	if v.ChainOK && !archived && ChainNext(last.Chain, e.Record) != e.Chain {
 		v.ChainOK = false
-		v.problem("the chain breaks at record %d", e.Seq)
+		v.problem("the hash chain breaks at record %d", e.Seq)
 	}
 	if witnessed, known := v.witnessed[e.Seq]; known && e.Chain != witnessed {
 		v.ChainOK = false
-		v.problem("up to record %d this is another history than the one that other Regions were told", e.Seq)
+		v.problem("history up to record %d differs from the hash previously reported to other Regions", e.Seq)
 		clear(v.witnessed) // every later witness would differ too
 	}
 	return true
@@ -270,11 +270,11 @@ func (v *verifier) checkLink(last, e Stored) bool {
 // checkHead verifies that the last log record matches the store's metadata.
 func (v *verifier) checkHead(last Stored) {
 	if last.Seq != v.Meta.Seq {
-		v.problem("the event log ends at record %d, the state at %d", last.Seq, v.Meta.Seq)
+		v.problem("the event log ends at record %d, but the state is at record %d", last.Seq, v.Meta.Seq)
 	}
 	if v.ChainOK && last.Chain != v.Meta.Chain {
 		v.ChainOK = false
-		v.problem("head of the chain differs")
+		v.problem("hash chain head does not match the metadata")
 	}
 }
 
@@ -306,14 +306,14 @@ func (v *verifier) compare() {
 		}
 	}
 	if v.Stored != v.Meta.Digest {
-		v.problem("rows have digest %s, the node kept %s", v.Stored, v.Meta.Digest)
+		v.problem("rows have digest %s, but the metadata has %s", v.Stored, v.Meta.Digest)
 	}
 	if v.Unread != nil {
 		v.Digest = v.Stored
 		return
 	}
 	if v.Digest != v.Stored {
-		v.problem("the event log leads to digest %s, rows have %s", v.Digest, v.Stored)
+		v.problem("replaying the event log produces digest %s, but the rows have %s", v.Digest, v.Stored)
 	}
 	for _, prefix := range []byte{obligations, dueRows, poison} {
 		v.diffPrefix([]byte{prefix, '/'})
@@ -338,10 +338,10 @@ func (v *verifier) diffPrefix(prefix []byte) {
 		}
 		switch {
 		case !more || !bytes.Equal(want, key):
-			v.problem("row %q is not from the event log", key)
+			v.problem("row %q was not produced by the event log", key)
 			continue
 		case !bytes.Equal(value, got):
-			v.problem("row %q differs from the event log's", key)
+			v.problem("row %q differs from the event log replay", key)
 		}
 		want, value, more = next()
 	}
@@ -360,12 +360,12 @@ func (v *verifier) secrets() {
 	for key := range v.stored.Scan([]byte{secrets, '/'}, nil) {
 		id := [32]byte{}
 		if copy(id[:], key[2:]) != 32 || len(key) != 34 || !wanted[id] {
-			v.problem("secret %x is demanded by no key", key[2:])
+			v.problem("key material %x is not used by any key", key[2:])
 			continue
 		}
 		delete(wanted, id)
 	}
 	for id := range wanted {
-		v.problem("secret %x is missing", id)
+		v.problem("key material %x is missing", id)
 	}
 }

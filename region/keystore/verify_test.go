@@ -64,19 +64,19 @@ func TestVerify(t *testing.T) {
 		{"nothing", func(*pebble.DB) error { return nil }, true, ""},
 		{"counter changed", set([]byte("k/b"), []byte{0, 0, 0, 0, 0, 0, 0, 9}), true, `row "k/b" differs`},
 		{"counter removed", del([]byte("k/b")), true, `row "k/b" is missing`},
-		{"counter from nowhere", set([]byte("k/z"), []byte{1}), true, `row "k/z" is not from the event log`},
+		{"extra counter", set([]byte("k/z"), []byte{1}), true, `row "k/z" was not produced by the event log`},
 		{"index row removed", del([]byte("o/b")), true, `row "o/b" is missing`},
-		{"index row from nowhere", set([]byte("o/z"), nil), true, `row "o/z" is not from the event log`},
+		{"extra index row", set([]byte("o/z"), nil), true, `row "o/z" was not produced by the event log`},
 		{"secret removed", del(SecretKey(logtest.SecretID("s"))), true, "is missing"},
-		{"secret from nowhere", set(SecretKey(logtest.SecretID("z")), nil), true, "is demanded by no key"},
+		{"extra secret", set(SecretKey(logtest.SecretID("z")), nil), true, "is not used by any key"},
 		{"record removed", del(eventKey(2)), false, "record 3 follows record 1"},
-		{"last record removed", del(eventKey(5)), false, "the event log ends at record 4, the state at 5"},
-		{"record changed", change(eventKey(2), stored(func(e *Stored) { e.Record = otherRecord })), false, "the chain breaks at record 2"},
+		{"last record removed", del(eventKey(5)), false, "the event log ends at record 4, but the state is at record 5"},
+		{"record changed", change(eventKey(2), stored(func(e *Stored) { e.Record = otherRecord })), false, "the hash chain breaks at record 2"},
 		{"record unreadable", change(eventKey(2), stored(func(e *Stored) { e.Record = []byte{0xff} })), false, "record 2: "},
-		{"digest on the way changed", change(eventKey(2), stored(func(e *Stored) { e.Digest[0]++ })), true, "record 2 leads to digest"},
-		{"digest changed", change(metaKey(), meta(func(m *Meta) { m.Digest[0]++ })), true, "the node kept"},
-		{"head changed", change(metaKey(), meta(func(m *Meta) { m.Chain[0]++ })), false, "head of the chain differs"},
-		{"position changed", change(metaKey(), meta(func(m *Meta) { m.Seq++ })), true, "the event log ends at record 5, the state at 6"},
+		{"intermediate digest changed", change(eventKey(2), stored(func(e *Stored) { e.Digest[0]++ })), true, "replaying record 2 produces digest"},
+		{"digest changed", change(metaKey(), meta(func(m *Meta) { m.Digest[0]++ })), true, "but the metadata has"},
+		{"head changed", change(metaKey(), meta(func(m *Meta) { m.Chain[0]++ })), false, "hash chain head does not match the metadata"},
+		{"position changed", change(metaKey(), meta(func(m *Meta) { m.Seq++ })), true, "the event log ends at record 5, but the state is at record 6"},
 	} {
 		fs := vfs.NewMem()
 		s, err := Open(config(fs))
@@ -134,7 +134,7 @@ func secretsOf(events []eventlog.Event) (list []eventlog.Secret) {
 func TestVerifyMissingStore(t *testing.T) {
 	fs := vfs.NewMem()
 	if _, err := Verify(fs, "state", logtest.Counters{}, nil); err == nil {
-		t.Error("verified nothing")
+		t.Error("Verify succeeded without a store")
 	}
 }
 
@@ -204,9 +204,9 @@ func TestVerifyDetectsRewrittenHistory(t *testing.T) {
 		fs   vfs.FS
 		told Told
 		ok   bool
-	}{{"the same", fs, witness, true}, {"another", other, witness, false}, {"of another life", other, another, true}} {
+	}{{"original history", fs, witness, true}, {"another", other, witness, false}, {"witness from another life", other, another, true}} {
 		r, err := Verify(tt.fs, "state", logtest.Counters{}, nil, tt.told)
-		if problems := strings.Join(r.Problems, "; "); err != nil || r.OK() != tt.ok || !tt.ok && !strings.Contains(problems, "up to record 3 this is another history") {
+		if problems := strings.Join(r.Problems, "; "); err != nil || r.OK() != tt.ok || !tt.ok && !strings.Contains(problems, "history up to record 3 differs") {
 			t.Errorf("%s: %v, %q", tt.name, err, problems)
 		}
 	}

@@ -23,6 +23,9 @@ require (
 	github.com/golang/snappy v0.0.5-0.20231225225746-43d5d4cd4e0e
 	github.com/google/uuid v1.6.0
 	github.com/hashicorp/go-hclog v1.6.3
+	// eventlog/raftlog works around hashicorp/raft 1.7 by rewriting Raft RPCs (reconcile.go,
+	// transport.go) and dropping them (dedup.go). These files depend on the library's internals,
+	// so every upgrade needs a safety review of them.
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
 	github.com/miekg/pkcs11 v1.1.2

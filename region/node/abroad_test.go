@@ -18,13 +18,13 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// session is what AssumeRole gives a session of the role envoy.
+// session holds the AssumeRole parameters for a session of the role "envoy".
 type session struct{ shift, source, policy, managed string }
 
-// may is a session that both Regions let through.
-var may = session{shift: "night", source: "alice"}
+// allowedSession is a role session that both Regions authorize.
+var allowedSession = session{shift: "night", source: "alice"}
 
-// twoRegions knows the callers of the file, and the Regions reach each other.
+// twoRegions starts two connected Regions that use the test identity file.
 func twoRegions(t *testing.T) *nodetest.Cluster {
 	t.Helper()
 	c := withCallers(t, func(*node.Config) {}, 1, "us-east-1", "eu-west-1")
@@ -32,8 +32,8 @@ func twoRegions(t *testing.T) *nodetest.Cluster {
 	return c
 }
 
-// in returns a client of us-east-1 that acts in a session.
-func in(c *nodetest.Cluster, s session) *kms.Client {
+// sessionClient returns a us-east-1 client that uses the role session s.
+func sessionClient(c *nodetest.Cluster, s session) *kms.Client {
 	role := stscreds.NewAssumeRoleProvider(sts.NewFromConfig(c.Config(east, admin)), "arn:aws:iam::111122223333:role/envoy", func(o *stscreds.AssumeRoleOptions) {
 		o.RoleSessionName = "tour"
 		if s.shift != "" {
@@ -49,24 +49,25 @@ func in(c *nodetest.Cluster, s session) *kms.Client {
 			o.PolicyARNs = []types.PolicyDescriptorType{{Arn: &s.managed}}
 		}
 	})
-	return as(c, aws.NewCredentialsCache(role), east)
+	return clientAs(c, aws.NewCredentialsCache(role), east)
 }
 
-func copyWest(t testing.TB, c *kms.Client, id *string) error {
+func replicateToWest(t testing.TB, c *kms.Client, id *string) error {
 	_, err := c.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: id, ReplicaRegion: aws.String("eu-west-1")})
 	return err
 }
 
-func handOver(t testing.TB, c *kms.Client, id *string) error {
+func movePrimaryToWest(t testing.TB, c *kms.Client, id *string) error {
 	_, err := c.UpdatePrimaryRegion(t.Context(), &kms.UpdatePrimaryRegionInput{KeyId: id, PrimaryRegion: aws.String("eu-west-1")})
 	return err
 }
 
-// refusedAbroad are sessions that us-east-1 lets through and eu-west-1 does not, and what it says.
-var refusedAbroad = []struct {
-	name    string
-	session session
-	says    string
+// deniedInWest lists sessions that us-east-1 authorizes but eu-west-1 denies, with the expected
+// error text.
+var deniedInWest = []struct {
+	name     string
+	session  session
+	wantText string
 }{
 	{"without the tag that eu-west-1 asks for", session{source: "alice"}, "because no identity-based policy allows"},
 	{"with another tag", session{shift: "day"}, "because no identity-based policy allows"},
@@ -77,20 +78,20 @@ var refusedAbroad = []struct {
 	{"with a managed policy that allows us-east-1 alone", session{shift: "night", managed: "arn:aws:iam::111122223333:policy/east-alone"}, "because no session policy allows"},
 }
 
-// TestBothRegionsDecideAboutTheSameSession asks for replicas and hand-offs in sessions that eu-west-1 alone refuses or
-// lets through for what only the session says.
-func TestBothRegionsDecideAboutTheSameSession(t *testing.T) {
+// TestBothRegionsAuthorizeSession checks that the destination Region of ReplicateKey and
+// UpdatePrimaryRegion evaluates the caller's session tags, source identity and session policies.
+func TestBothRegionsAuthorizeSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := twoRegions(t)
 		alone, whole := create(c, kms.CreateKeyInput{MultiRegion: new(true)}).KeyId, replicated(c, kms.CreateKeyInput{})
-		for _, tt := range refusedAbroad {
-			denied(t, "ReplicateKey "+tt.name, copyWest(t, in(c, tt.session), alone), "assumed-role/envoy/tour", "kms:CreateKey on resource: *", tt.says)
-			denied(t, "UpdatePrimaryRegion "+tt.name, handOver(t, in(c, tt.session), whole), "kms:UpdatePrimaryRegion on resource: arn:aws:kms:eu-west-1:", tt.says)
+		for _, tt := range deniedInWest {
+			denied(t, "ReplicateKey "+tt.name, replicateToWest(t, sessionClient(c, tt.session), alone), "assumed-role/envoy/tour", "kms:CreateKey on resource: *", tt.wantText)
+			denied(t, "UpdatePrimaryRegion "+tt.name, movePrimaryToWest(t, sessionClient(c, tt.session), whole), "kms:UpdatePrimaryRegion on resource: arn:aws:kms:eu-west-1:", tt.wantText)
 		}
-		answers(t, "ReplicateKey by a caller that may", copyWest(t, in(c, may), alone), "")
-		answers(t, "UpdatePrimaryRegion by a caller that may", handOver(t, in(c, may), whole), "")
+		wantCode(t, "ReplicateKey by a caller that may", replicateToWest(t, sessionClient(c, allowedSession), alone), "")
+		wantCode(t, "UpdatePrimaryRegion by a caller that may", movePrimaryToWest(t, sessionClient(c, allowedSession), whole), "")
 		c.Eventually("what is allowed has happened", func() bool {
-			return member(c, west, alone).KeyState == kmstypes.KeyStateEnabled && isPrimary(member(c, west, whole))
+			return describeKey(c, west, alone).KeyState == kmstypes.KeyStateEnabled && isPrimary(describeKey(c, west, whole))
 		})
 	})
 }
@@ -99,43 +100,44 @@ func isPrimary(m kmstypes.KeyMetadata) bool {
 	return m.KeyState == kmstypes.KeyStateEnabled && m.MultiRegionConfiguration.MultiRegionKeyType == kmstypes.MultiRegionKeyTypePrimary
 }
 
-// TestWhatIsDecidedOnArrival calls while the other Region cannot be asked: the caller hears of a beginning, and the
-// other Region decides when it hears of it. A no takes it back, and is recorded there as the call's outcome.
-func TestWhatIsDecidedOnArrival(t *testing.T) {
+// TestDeferredAuthorizationAfterPartition checks that requests accepted during a partition are
+// authorized by the destination Region once the partition heals. A denial rolls the change back and
+// appears in that Region's audit log.
+func TestDeferredAuthorizationAfterPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := twoRegions(t)
-		refused := in(c, refusedAbroad[3].session)
+		refused := sessionClient(c, deniedInWest[3].session)
 		multi := kms.CreateKeyInput{MultiRegion: new(true)}
 		replica, noReplica, moves, stays := create(c, multi).KeyId, create(c, multi).KeyId, replicated(c, multi), replicated(c, multi)
 		c.Faults(fault.Rule{Kind: fault.Partition, A: "us-east-1", B: "eu-west-1"})
-		time.Sleep(30 * time.Second) // us-east-1 knows by now that it is cut off
-		for _, err := range []error{copyWest(t, in(c, may), replica), copyWest(t, refused, noReplica), handOver(t, in(c, may), moves), handOver(t, refused, stays)} {
+		time.Sleep(30 * time.Second) // long enough for us-east-1 to detect the partition
+		for _, err := range []error{replicateToWest(t, sessionClient(c, allowedSession), replica), replicateToWest(t, refused, noReplica), movePrimaryToWest(t, sessionClient(c, allowedSession), moves), movePrimaryToWest(t, refused, stays)} {
 			ok(t, err)
 		}
 		for _, id := range []*string{moves, stays} {
-			if m := member(c, east, id); m.KeyState != kmstypes.KeyStateUpdating || m.MultiRegionConfiguration.MultiRegionKeyType != kmstypes.MultiRegionKeyTypePrimary {
+			if m := describeKey(c, east, id); m.KeyState != kmstypes.KeyStateUpdating || m.MultiRegionConfiguration.MultiRegionKeyType != kmstypes.MultiRegionKeyTypePrimary {
 				t.Errorf("before the other Region consents, the primary is %s %s", m.KeyState, m.MultiRegionConfiguration.MultiRegionKeyType)
 			}
 		}
 		c.Faults()
 		c.Eventually("what is allowed has happened", func() bool {
-			return member(c, west, replica).KeyState == kmstypes.KeyStateEnabled && isPrimary(member(c, west, moves))
+			return describeKey(c, west, replica).KeyState == kmstypes.KeyStateEnabled && isPrimary(describeKey(c, west, moves))
 		})
 		c.Eventually("what is refused was taken back", func() bool {
-			here := member(c, east, noReplica)
-			return isPrimary(member(c, east, stays)) && len(here.MultiRegionConfiguration.ReplicaKeys) == 0
+			local := describeKey(c, east, noReplica)
+			return isPrimary(describeKey(c, east, stays)) && len(local.MultiRegionConfiguration.ReplicaKeys) == 0
 		})
-		if m := member(c, west, stays); m.KeyState != kmstypes.KeyStateEnabled || isPrimary(m) {
+		if m := describeKey(c, west, stays); m.KeyState != kmstypes.KeyStateEnabled || isPrimary(m) {
 			t.Errorf("the replica that may not become primary: %+v", m)
 		}
-		if m := member(c, west, noReplica); m.KeyState != gone {
+		if m := describeKey(c, west, noReplica); m.KeyState != gone {
 			t.Errorf("a replica that may not be: %+v", m)
 		}
 		want := map[string]string{
 			"CreateKey " + *noReplica: "AccessDeniedException", "UpdatePrimaryRegion " + *stays: "AccessDeniedException",
 			"CreateKey " + *replica: "", "UpdatePrimaryRegion " + *moves: "",
 		}
-		for _, record := range calls(c, west) {
+		for _, record := range auditRecords(c, west) {
 			for name, code := range want {
 				operation, id, _ := strings.Cut(name, " ")
 				if record.Event.Name != operation || !strings.Contains(record.Line, id) {

@@ -26,19 +26,19 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// maxAdminBody bounds the body of an admin request in bytes.
+// maxAdminBody is the maximum size of an admin request body, in bytes.
 const maxAdminBody = 1 << 20
 
-// checkpointPrefix begins the names of copies of the state.
+// checkpointPrefix is the name prefix of state store checkpoints in the node directory.
 const checkpointPrefix = "checkpoint-"
 
-// adminHandler serves the admin protocol.
+// adminHandler returns the handler for the admin API, whose client is in package control.
 func (n *Node) adminHandler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { reply(w, n.Status()) })
+	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.Status()) })
 	mux.HandleFunc("GET /v1/serves", n.serves)
-	mux.HandleFunc("GET /v1/lag", func(w http.ResponseWriter, _ *http.Request) { reply(w, n.lag()) })
-	mux.HandleFunc("GET /v1/clock", func(w http.ResponseWriter, _ *http.Request) { reply(w, n.clock()) })
+	mux.HandleFunc("GET /v1/lag", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.lag()) })
+	mux.HandleFunc("GET /v1/clock", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.clock()) })
 	mux.HandleFunc("POST /v1/clock", n.advanceClock)
 	mux.HandleFunc("POST /v1/seed", n.seedKey)
 	mux.HandleFunc("POST /v1/call", n.callAsRoot)
@@ -50,7 +50,7 @@ func (n *Node) adminHandler() http.Handler {
 	mux.HandleFunc("POST /v1/ring", n.copyRing)
 	mux.HandleFunc("GET /v1/ring/check", n.checkRing)
 	mux.HandleFunc("POST /v1/identity", n.reloadIdentity)
-	mux.HandleFunc("GET /v1/dials", func(w http.ResponseWriter, _ *http.Request) { reply(w, n.replicationSettings().Now()) })
+	mux.HandleFunc("GET /v1/dials", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.replicationSettings().Now()) })
 	mux.HandleFunc("PUT /v1/dials", n.putSettings)
 	mux.HandleFunc("GET /v1/events", n.getEvents)
 	mux.HandleFunc("GET /v1/records", n.getRecords)
@@ -71,28 +71,28 @@ func (n *Node) adminHandler() http.Handler {
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		most := int64(maxAdminBody)
+		limit := int64(maxAdminBody)
 		if r.Method == http.MethodPut && r.URL.Path == "/v1/shared" {
-			most = control.MaxShared
+			limit = control.MaxShared
 		}
-		r.Body = http.MaxBytesReader(w, r.Body, most)
+		r.Body = http.MaxBytesReader(w, r.Body, limit)
 		mux.ServeHTTP(w, r)
 	})
 }
 
-// authorized lets requests through that carry the token.
-func (n *Node) authorized(h http.Handler) http.Handler {
+// requireToken wraps h to reject requests that lack the admin bearer token.
+func (n *Node) requireToken(h http.Handler) http.Handler {
 	want := []byte("Bearer " + n.config.Token)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), want) != 1 {
-			refuse(w, http.StatusUnauthorized, errors.New("the token of admin.json is needed"))
+			writeError(w, http.StatusUnauthorized, errors.New("the token of admin.json is needed"))
 			return
 		}
 		h.ServeHTTP(w, r)
 	})
 }
 
-// Status returns what this node knows about itself.
+// Status returns the node's identity, Raft role, readiness and applied log position.
 func (n *Node) Status() control.Status {
 	c, meta, lead := &n.config, n.store.Meta(), n.log.Leadership()
 	s := control.Status{
@@ -100,7 +100,7 @@ func (n *Node) Status() control.Status {
 		Role: control.Follower, Term: n.log.Term(), Ready: n.ready(),
 		Seq: meta.Seq, Digest: hex.EncodeToString(meta.Digest[:]), Chain: hex.EncodeToString(meta.Chain[:]), Life: n.region.Life(), Archived: meta.Archived.Seq,
 		FeatureLevel: n.region.Level(), KnownLevel: keyengine.FeatureLevel,
-		Endpoint: "http://" + c.Node.KMS, FaultVersion: c.Faults.Version(), Identity: control.Identity(n.keys.State()), StartedAt: n.started.UnixMilli(),
+		Endpoint: "http://" + c.Node.KMS, FaultVersion: c.Faults.Version(), Identity: control.Identity(n.identities.State()), StartedAt: n.started.UnixMilli(),
 	}
 	if own, member := n.membership(context.Background()); member && !own.Voter {
 		s.Role = control.Nonvoter
@@ -111,7 +111,9 @@ func (n *Node) Status() control.Status {
 	if u := n.region.Undestroyed(); u != nil && len(u.Nodes) > 0 {
 		s.Undestroyed = &control.Undestroyed{Materials: u.Materials, Nodes: u.Nodes}
 	}
-	for _, other := range n.currentRegion().Nodes { // by address: a node that was replaced has an id that this one never read
+	// Match the leader by address, because a replaced node has a new ID that this node may not have
+	// loaded yet.
+	for _, other := range n.currentRegion().Nodes {
 		if other.Internal == lead.Addr {
 			s.Leader = other.Name
 		}
@@ -124,126 +126,129 @@ func (n *Node) lag() []relay.Lag { return append([]relay.Lag{}, n.region.Lag()..
 func (n *Node) putFaults(w http.ResponseWriter, r *http.Request) {
 	var t fault.Table
 	if err := json.NewDecoder(r.Body).Decode(&t); err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("fault table: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("fault table: %w", err))
 		return
 	}
 	if err := n.config.Faults.Set(t); err != nil {
-		refuse(w, http.StatusBadRequest, err)
+		writeError(w, http.StatusBadRequest, err)
 		return
 	}
-	reply(w, control.Faults{Version: n.config.Faults.Version()})
+	writeJSON(w, control.Faults{Version: n.config.Faults.Version()})
 }
 
 func (n *Node) reloadIdentity(w http.ResponseWriter, _ *http.Request) {
-	if err := n.keys.Reload(); err != nil {
+	if err := n.identities.Reload(); err != nil {
 		n.config.Logger.Warn("the identity file is not in force, the old one stays", "err", err)
 	}
-	reply(w, control.Identity(n.keys.State()))
+	writeJSON(w, control.Identity(n.identities.State()))
 }
 
-// sweep removes copies of the state that a killed node or command left behind.
-func (n *Node) sweep() error {
+// sweepCheckpoints removes checkpoints left behind by a killed node or command. A failure is only
+// logged.
+func (n *Node) sweepCheckpoints() error {
 	if err := scratch.Sweep(string(n.config.Dir), checkpointPrefix); err != nil {
 		n.config.Logger.Warn("old copies of the state stay: delete them by hand", "err", err)
 	}
 	return nil
 }
 
-// newCheckpoint is where a copy of the state may be made. What a killed node leaves there, sweep removes.
-func (n *Node) newCheckpoint() string {
+// newCheckpointPath returns an unused path for a checkpoint. After a crash, sweepCheckpoints
+// removes anything left at that path.
+func (n *Node) newCheckpointPath() string {
 	return filepath.Join(string(n.config.Dir), checkpointPrefix+strconv.FormatInt(time.Now().UnixNano(), 36))
 }
 
 func (n *Node) checkpoint(w http.ResponseWriter, _ *http.Request) {
-	path := n.newCheckpoint()
+	path := n.newCheckpointPath()
 	if err := n.store.Checkpoint(path); err != nil {
-		refuse(w, http.StatusInternalServerError, errors.Join(err, os.RemoveAll(path)))
+		writeError(w, http.StatusInternalServerError, errors.Join(err, os.RemoveAll(path)))
 		return
 	}
-	reply(w, control.Checkpoint{Path: path})
+	writeJSON(w, control.Checkpoint{Path: path})
 }
 
-// checkRing serves `meridian verify` when it cannot open this node's key ring itself.
+// checkRing checks that the key ring can unwrap the stored key material. `meridian verify` uses
+// this endpoint when it cannot open the key ring itself.
 func (n *Node) checkRing(w http.ResponseWriter, _ *http.Request) {
 	state := n.store.View()
 	defer state.Close()
-	reply(w, control.RingCheck(region.CheckRing(state, n.config.Ring)))
+	writeJSON(w, control.RingCheck(region.CheckRing(state, n.config.Ring)))
 }
 
 func (n *Node) getMembers(w http.ResponseWriter, r *http.Request) {
 	list, err := n.log.Members(r.Context())
 	if err != nil {
-		refuse(w, statusOf(err), err)
+		writeError(w, statusOf(err), err)
 		return
 	}
-	answer := make([]control.Member, 0, len(list))
+	out := make([]control.Member, 0, len(list))
 	for _, m := range list {
-		answer = append(answer, control.Member(m))
+		out = append(out, control.Member(m))
 	}
-	reply(w, answer)
+	writeJSON(w, out)
 }
 
 func (n *Node) postMember(w http.ResponseWriter, r *http.Request) {
 	var m control.Member
 	if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("member: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("member: %w", err))
 		return
 	}
-	n.changed(w, n.members.add(r.Context(), raftlog.Member(m)), "added", m.ID)
+	n.writeMembershipResult(w, n.members.add(r.Context(), raftlog.Member(m)), "added", m.ID)
 }
 
 func (n *Node) deleteMember(w http.ResponseWriter, r *http.Request) {
 	id := r.PathValue("id")
-	n.changed(w, n.members.remove(r.Context(), id), "removed", id)
+	n.writeMembershipResult(w, n.members.remove(r.Context(), id), "removed", id)
 }
 
-// changed answers a change of the membership.
-func (n *Node) changed(w http.ResponseWriter, err error, what, id string) {
+// writeMembershipResult writes the HTTP response to a Raft membership change and logs a success.
+func (n *Node) writeMembershipResult(w http.ResponseWriter, err error, action, id string) {
 	if err != nil {
-		refuse(w, statusOf(err), err)
+		writeError(w, statusOf(err), err)
 		return
 	}
-	n.config.Logger.Info("membership changed", what, id)
+	n.config.Logger.Info("membership changed", action, id)
 	w.WriteHeader(http.StatusNoContent)
 }
 
 func (n *Node) shutdown(w http.ResponseWriter, _ *http.Request) {
 	if n.config.Stop == nil {
-		refuse(w, http.StatusNotImplemented, errors.New("this node is stopped by what started it"))
+		writeError(w, http.StatusNotImplemented, errors.New("this node is stopped by what started it"))
 		return
 	}
 	w.WriteHeader(http.StatusAccepted)
 	n.config.Stop()
 }
 
-// kill ends the process as a crash would. There is no answer.
+// kill terminates the process with SIGKILL to simulate a crash. The client gets no response.
 func (n *Node) kill(w http.ResponseWriter, _ *http.Request) {
 	if n.config.Stop == nil {
-		refuse(w, http.StatusNotImplemented, errors.New("this node shares its process with others"))
+		writeError(w, http.StatusNotImplemented, errors.New("this node shares its process with others"))
 		return
 	}
 	n.config.Logger.Warn("this node is killed, as an operator wants")
 	_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
-	os.Exit(128 + int(syscall.SIGKILL)) // the first process of a container cannot kill itself
+	os.Exit(128 + int(syscall.SIGKILL)) // PID 1 in a container cannot send itself SIGKILL
 }
 
-// getEvents streams the events of the log, and with follow=1 goes on with those to come.
+// getEvents streams the event log as JSON lines. With follow=1 it keeps streaming new events.
 func (n *Node) getEvents(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	from, err := seqOf(q.Get("from"))
+	from, err := parseSeq(q.Get("from"))
 	if err != nil {
-		refuse(w, http.StatusBadRequest, err)
+		writeError(w, http.StatusBadRequest, err)
 		return
 	}
 	key := q.Get("key")
 	if i := strings.LastIndex(key, "/"); i >= 0 {
-		key = key[i+1:] // of a key ARN
+		key = key[i+1:] // reduce a key ARN to its key ID
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out := json.NewEncoder(w)
 	flush := http.NewResponseController(w)
 	for {
-		for stored := range n.history(r.Context(), from, missing(w)) {
+		for stored := range n.history(r.Context(), from, missingTrailer(w)) {
 			for _, e := range n.describe(stored) {
 				if key != "" && e.Key != key {
 					continue
@@ -260,31 +265,32 @@ func (n *Node) getEvents(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// getRecords streams the records of the log as they are stored, to the present end.
+// getRecords streams the encoded log records, up to the last one applied.
 func (n *Node) getRecords(w http.ResponseWriter, r *http.Request) {
-	from, err := seqOf(r.URL.Query().Get("from"))
+	from, err := parseSeq(r.URL.Query().Get("from"))
 	if err != nil {
-		refuse(w, http.StatusBadRequest, err)
+		writeError(w, http.StatusBadRequest, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out := json.NewEncoder(w)
-	for stored := range n.history(r.Context(), from, missing(w)) {
+	for stored := range n.history(r.Context(), from, missingTrailer(w)) {
 		if out.Encode(control.Record{Seq: stored.Seq, Record: stored.Record}) != nil {
 			return
 		}
 	}
 }
 
-// missing says at the end of an answer why it lacks something.
-func missing(w http.ResponseWriter) func(error) {
+// missingTrailer returns a callback that reports, in an HTTP trailer, why a streamed response is
+// incomplete.
+func missingTrailer(w http.ResponseWriter) func(error) {
 	return func(err error) {
 		w.Header().Set(http.TrailerPrefix+control.MissingTrailer, strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 }
 
-// seqOf is the seq that a query asks for; empty: the first.
-func seqOf(text string) (uint64, error) {
+// parseSeq parses the "from" query parameter as a log sequence number. The default is 1.
+func parseSeq(text string) (uint64, error) {
 	if text == "" {
 		return 1, nil
 	}
@@ -295,17 +301,18 @@ func seqOf(text string) (uint64, error) {
 	return max(seq, 1), nil
 }
 
-// writeAdminFile writes the address and the token of the admin socket, for operators that may read the node's folder.
+// writeAdminFile writes the admin listener's address and token to admin.json, which only the file's
+// owner can read.
 func (c *Config) writeAdminFile() error {
 	return layout.WriteFile(c.Dir.Admin(), layout.AdminFile{Format: layout.Format, Addr: c.Admin.Addr().String(), Token: c.Token}, 0o600)
 }
 
-func reply(w http.ResponseWriter, v any) {
+func writeJSON(w http.ResponseWriter, v any) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(v) // an error means that the client is gone
+	_ = json.NewEncoder(w).Encode(v) // fails only if the client disconnected
 }
 
-func refuse(w http.ResponseWriter, status int, err error) {
+func writeError(w http.ResponseWriter, status int, err error) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(map[string]string{"error": err.Error()})

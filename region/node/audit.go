@@ -11,40 +11,43 @@ import (
 	"github.com/meridian-kms/meridian/region/sts"
 )
 
-// openAudit begins this node's record of calls. It must be open before the first call.
+// openAudit opens this node's audit log. It must run before the node serves requests.
 func (n *Node) openAudit() (err error) {
 	c := &n.config
 	n.audit, err = audit.Open(audit.Config{
 		Dir: c.Dir.Audit(), Region: c.Region.Name, Node: c.Node.Name, NewID: uuid.NewString,
-		Resolve: n.keyNamed, Now: func() int64 { return n.region.Now() }, Logger: c.Logger,
+		Resolve: n.resolveKeyARN, Now: func() int64 { return n.region.Now() }, Logger: c.Logger,
 	})
 	if err != nil {
 		return err
 	}
-	n.later(n.audit.Close)
+	n.addCleanup(n.audit.Close)
 	return nil
 }
 
-// followLogs records what the Region does by itself, and keeps up with where the other nodes' records of calls end.
-func (n *Node) followLogs() error {
+// startAuditLoops starts two goroutines: one writes service-initiated events to the audit log, and
+// the other polls the other nodes for the heads of their audit logs.
+func (n *Node) startAuditLoops() error {
 	ctx, cancel := context.WithCancel(context.Background())
-	var following sync.WaitGroup
-	following.Go(func() { n.auditEvents(ctx) })
-	following.Go(func() { n.histories.ask(ctx) })
-	n.later(func() { cancel(); following.Wait() })
+	var wg sync.WaitGroup
+	wg.Go(func() { n.auditEvents(ctx) })
+	wg.Go(func() { n.heads.poll(ctx) })
+	n.addCleanup(func() { cancel(); wg.Wait() })
 	return nil
 }
 
-// keyNamed finds the key that a caller of an account means.
-func (n *Node) keyNamed(account, id string) string {
+// resolveKeyARN resolves a key ID, ARN or alias for a caller in account. It returns the key's ARN,
+// or "" if no key matches.
+func (n *Node) resolveKeyARN(account, id string) string {
 	if key, ok := n.region.KeyNamed(account, id); ok {
 		return key.String()
 	}
 	return ""
 }
 
-// noteTokenCall has a call of the Security Token Service recorded. Any node answers those by itself.
-func (n *Node) noteTokenCall(o sts.Outcome) {
+// auditSTSRequest writes an authenticated STS request to the audit log. STS requests are never
+// forwarded, so each is logged once.
+func (n *Node) auditSTSRequest(o sts.Outcome) {
 	if o.Operation == "" || o.Caller == nil {
 		return
 	}
@@ -58,8 +61,9 @@ func (n *Node) noteTokenCall(o sts.Outcome) {
 	n.audit.NoteToken(c)
 }
 
-// noteCall has a call recorded that ended before the Region could decide about it.
-func (n *Node) noteCall(o awsjson.Outcome) {
+// auditRejectedRequest writes a KMS request to the audit log if it failed before reaching package
+// region, which logs all other requests.
+func (n *Node) auditRejectedRequest(o awsjson.Outcome) {
 	if c, ok := o.Undecided(n.region.Now); ok {
 		n.audit.Note(c)
 	}

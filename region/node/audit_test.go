@@ -21,14 +21,14 @@ import (
 	"github.com/meridian-kms/meridian/region/throttle"
 )
 
-// TestACallIsRecordedOnce calls each node: what changes state is sent on by two of the three, and recorded by the one
-// that was called.
-func TestACallIsRecordedOnce(t *testing.T) {
+// TestRequestIsAuditedOnce checks that a request is audited only by the node that received it, even
+// if that node forwarded it to the leader.
+func TestRequestIsAuditedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, "us-east-1")
 		c.Ready()
 		names := c.File.Regions[0].Names()
-		want := map[string]string{} // request id: node and operation
+		want := map[string]string{} // request ID to node, operation and key
 		for _, name := range names {
 			client := c.Client(name)
 			key := must(client.CreateKey(t.Context(), &kms.CreateKeyInput{}))(t)
@@ -40,20 +40,20 @@ func TestACallIsRecordedOnce(t *testing.T) {
 			expect("Encrypt", must(client.Encrypt(t.Context(), &kms.EncryptInput{KeyId: key.KeyMetadata.KeyId, Plaintext: []byte("secret")}))(t).ResultMetadata)
 			expect("DisableKey", must(client.DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: key.KeyMetadata.KeyId}))(t).ResultMetadata)
 			_, err := client.Encrypt(t.Context(), &kms.EncryptInput{KeyId: new("alias/nothing"), Plaintext: []byte("secret")})
-			answers(t, "an alias that is not there", err, "NotFoundException")
+			wantCode(t, "an alias that is not there", err, "NotFoundException")
 		}
 		refused := 0
 		for _, name := range names {
-			for _, record := range calls(c, name) {
+			for _, record := range auditRecords(c, name) {
 				e := &record.Event
 				if e.ErrorCode == "NotFoundException" {
 					refused++
 					continue
 				}
-				if got := name + " " + e.Name + " " + about(record); want[e.RequestID] != got || e.Meridian.Node != name {
+				if got := name + " " + e.Name + " " + resourceARNs(record); want[e.RequestID] != got || e.Meridian.Node != name {
 					t.Errorf("recorded %s by %s, want %s: %s", got, e.Meridian.Node, want[e.RequestID], record.Line)
 				}
-				if !strings.Contains(string(record.Line), `"userAgent":"aws-sdk-go-v2/`) { // it is written when the request is long gone
+				if !strings.Contains(string(record.Line), `"userAgent":"aws-sdk-go-v2/`) { // must outlive the request, since auditing is asynchronous
 					t.Errorf("the caller's agent is missing: %s", record.Line)
 				}
 				delete(want, e.RequestID)
@@ -65,8 +65,8 @@ func TestACallIsRecordedOnce(t *testing.T) {
 	})
 }
 
-// about is what a call was about.
-func about(r *audit.Record) string {
+// resourceARNs returns the resource ARNs of an audit record, separated by spaces.
+func resourceARNs(r *audit.Record) string {
 	var list []string
 	for _, one := range r.Event.Resources {
 		list = append(list, one.ARN)
@@ -74,21 +74,21 @@ func about(r *audit.Record) string {
 	return strings.Join(list, " ")
 }
 
-// TestBothRegionsRecordWhatConcernsBoth replicates a key and moves its primary: the Region that was not called records
-// its side, once for each of its nodes and under one id.
-func TestBothRegionsRecordWhatConcernsBoth(t *testing.T) {
+// TestBothRegionsAuditCrossRegionRequests replicates a key and moves its primary, then checks that
+// each Region audits its side once, under the caller's request ID.
+func TestBothRegionsAuditCrossRegionRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
 		c.Leveled()
 		id := replicated(c, kms.CreateKeyInput{})
-		ok(t, handOver(t, c.Client(east), id))
-		c.Eventually("the primary has moved", func() bool { return isPrimary(member(c, west, id)) })
+		ok(t, movePrimaryToWest(t, c.Client(east), id))
+		c.Eventually("the primary has moved", func() bool { return isPrimary(describeKey(c, west, id)) })
 		c.Settled(west)
-		seen := map[string]int{}     // Region, operation and caller
-		requests := map[string]int{} // operation and request id
+		seen := map[string]int{}     // count by Region, operation and caller
+		requests := map[string]int{} // count by operation and request ID
 		for _, name := range []string{east, west} {
-			for _, record := range calls(c, name) {
+			for _, record := range auditRecords(c, name) {
 				e := &record.Event
 				if e.ReadOnly {
 					continue
@@ -118,9 +118,9 @@ func TestBothRegionsRecordWhatConcernsBoth(t *testing.T) {
 	})
 }
 
-// TestWhoCalledWhat makes calls that an ordinary record forgets: of the Security Token Service, that are throttled, that take
-// an alias away. Calls without a caller are not recorded, and no secret is.
-func TestWhoCalledWhat(t *testing.T) {
+// TestAuditEdgeCases checks that STS requests, throttled requests and DeleteAlias are audited, and
+// that unauthenticated requests and secrets are not.
+func TestAuditEdgeCases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withCallers(t, func(config *node.Config) { config.Throttle = throttle.Profile{"EnableKey": 0} }, 1, "us-east-1")
 		ctx, client, alias := t.Context(), c.Client(east), new("alias/gone")
@@ -129,24 +129,24 @@ func TestWhoCalledWhat(t *testing.T) {
 		must(client.UpdateAlias(ctx, &kms.UpdateAliasInput{AliasName: alias, TargetKeyId: key.KeyId}))(t)
 		must(client.DeleteAlias(ctx, &kms.DeleteAliasInput{AliasName: alias}))(t)
 		_, err := client.EnableKey(ctx, &kms.EnableKeyInput{KeyId: key.KeyId}, func(o *kms.Options) { o.RetryMaxAttempts = 1 })
-		answers(t, "what is throttled", err, "ThrottlingException")
+		wantCode(t, "what is throttled", err, "ThrottlingException")
 		wrong := static("AKIAADMINEXAMPLE0001", "wrong", "")
-		_, err = as(c, wrong, east).DisableKey(ctx, &kms.DisableKeyInput{KeyId: key.KeyId})
-		answers(t, "with a wrong secret", err, "InvalidSignatureException")
+		_, err = clientAs(c, wrong, east).DisableKey(ctx, &kms.DisableKeyInput{KeyId: key.KeyId})
+		wantCode(t, "with a wrong secret", err, "InvalidSignatureException")
 		tokens := sts.NewFromConfig(c.Config(east, admin))
 		must(tokens.GetCallerIdentity(ctx, nil))(t)
 		session := must(tokens.GetSessionToken(ctx, &sts.GetSessionTokenInput{DurationSeconds: new(int32(900))}))(t).Credentials
 		_, err = tokens.AssumeRole(ctx, &sts.AssumeRoleInput{
 			RoleArn: new("arn:aws:iam::111122223333:role/none"), RoleSessionName: new("s1"), Tags: []ststypes.Tag{{Key: new("a"), Value: new("b")}},
 		})
-		answers(t, "a role that is not there", err, "AccessDenied")
+		wantCode(t, "a role that is not there", err, "AccessDenied")
 		_, err = sts.NewFromConfig(c.Config(east, wrong)).GetCallerIdentity(ctx, nil)
-		answers(t, "with a wrong secret", err, "SignatureDoesNotMatch")
+		wantCode(t, "with a wrong secret", err, "SignatureDoesNotMatch")
 
 		var got []string
-		for _, record := range calls(c, east) {
+		for _, record := range auditRecords(c, east) {
 			e := &record.Event
-			got = append(got, strings.TrimRight(e.Name+" "+e.ErrorCode+" "+strings.ReplaceAll(about(record), "arn:aws:kms:us-east-1:111122223333:", ""), " "))
+			got = append(got, strings.TrimRight(e.Name+" "+e.ErrorCode+" "+strings.ReplaceAll(resourceARNs(record), "arn:aws:kms:us-east-1:111122223333:", ""), " "))
 			for _, secret := range []string{*session.SecretAccessKey, *session.SessionToken, "admins-secret"} {
 				if strings.Contains(record.Line, secret) {
 					t.Errorf("%s records a secret", e.Name)

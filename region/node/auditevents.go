@@ -28,29 +28,30 @@ import (
 )
 
 const (
-	auditPositionEvery = time.Second            // is how often at most a node notes how far it has recorded its Region's log
-	auditGather        = 100 * time.Millisecond // is how long it lets records come before it looks at them: each look costs as much as ten
+	auditCursorInterval = time.Second            // minimum interval between saves of the audit cursor
+	auditBatchDelay     = 100 * time.Millisecond // delay to batch log records; one scan costs as much as ten records
 )
 
-// auditEvents records what the Region did by itself, as its log tells. Every node does, under the same event ids, so
-// that the record is whole as long as one of them keeps its files. After a crash a node records the
-// last second's events again, under the same ids.
+// auditEvents tails the event log and writes service-initiated events, such as automatic rotations,
+// to the audit log. Every node does so with the same event IDs, so the audit trail is complete as
+// long as one node keeps its files. After a crash, a node logs the last second's events again under
+// the same IDs.
 func (n *Node) auditEvents(ctx context.Context) {
-	position := filepath.Join(n.config.Dir.Audit(), "position")
-	from := readPosition(position) + 1
-	saved, wrote := from, time.Time{}
+	cursorPath := filepath.Join(n.config.Dir.Audit(), "position")
+	from := readCursor(cursorPath) + 1
+	saved, savedAt := from, time.Time{}
 	save := func() {
 		if saved == from {
 			return
 		}
-		if err := writePosition(position, from-1); err != nil {
+		if err := writeCursor(cursorPath, from-1); err != nil {
 			n.config.Logger.Warn("position in the log is not saved; its events may be recorded twice", "err", err)
 		}
-		saved, wrote = from, time.Now()
+		saved, savedAt = from, time.Now()
 	}
 	defer save()
 	for {
-		if seq := n.store.Applied().Seq; n.telling.Load() < from { // most records tell nothing
+		if seq := n.store.Applied().Seq; n.lastAuditable.Load() < from { // no auditable record is pending, so skip the scan
 			from = max(from, seq+1)
 		}
 		for stored := range n.history(ctx, from, func(err error) {
@@ -64,7 +65,7 @@ func (n *Node) auditEvents(ctx context.Context) {
 				return
 			}
 		}
-		if time.Since(wrote) >= auditPositionEvery {
+		if time.Since(savedAt) >= auditCursorInterval {
 			save()
 		}
 		if n.store.WaitApplied(ctx, from) != nil {
@@ -73,27 +74,28 @@ func (n *Node) auditEvents(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(auditGather):
+		case <-time.After(auditBatchDelay):
 		}
 	}
 }
 
-// telling is the meaning of records, of which it notes the newest one that auditEvents has to look at.
-type telling struct {
+// auditTracker wraps region.Domain to track the sequence number of the newest log record that
+// contains an auditable event.
+type auditTracker struct {
 	region.Domain
 	newest *atomic.Uint64
 }
 
 // Evolve implements keystore.Domain.
-func (t telling) Evolve(w rows.Writer, seq uint64, record *eventlog.Record) error {
+func (t auditTracker) Evolve(w rows.Writer, seq uint64, record *eventlog.Record) error {
 	if slices.ContainsFunc(record.Events, audited) {
 		t.newest.Store(seq)
 	}
 	return t.Domain.Evolve(w, seq, record)
 }
 
-// eventsOf returns what a stored record tells of the Region's own doings. A record that it cannot read is left out: the next start would
-// meet it again.
+// eventsOf returns the audit events for one log record. It skips an unreadable record, even on a
+// panic, because the node would otherwise fail on the same record after every restart.
 func (n *Node) eventsOf(stored keystore.Stored) (found []audit.Event) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -127,7 +129,8 @@ func (n *Node) eventsOf(stored keystore.Stored) (found []audit.Event) {
 	return found
 }
 
-// audited reports whether auditEvent may record an event of this type. Most events of a log are not decoded for it.
+// audited reports whether auditEvent may log an event of this type, so that callers can skip
+// decoding all other events.
 func audited(e eventlog.Event) bool {
 	switch codec.Name(e) {
 	case "ReplicaCreated", "ReplicaRefused", "RecordAccepted", "Frozen", "HandoffRefused", "RotationActivated", "KeyDeleted", "MaterialErased", "MemberFenced", "PrimaryForced":
@@ -136,7 +139,7 @@ func audited(e eventlog.Event) bool {
 	return false
 }
 
-// eventID is a UUID that every node gives an event of the log, and no other event.
+// eventID returns a deterministic UUID for event i of a log record. All nodes compute the same ID.
 func (n *Node) eventID(record *eventlog.Record, seq uint64, i int) string {
 	name := []byte(n.config.Cluster.ID + "/" + n.config.Region.Name)
 	for _, v := range []uint64{record.Term, uint64(record.At), seq, uint64(i)} {
@@ -145,23 +148,24 @@ func (n *Node) eventID(record *eventlog.Record, seq uint64, i int) string {
 	return uuid.NewSHA1(uuid.NameSpaceURL, name).String()
 }
 
-// auditEvent says how an event of a family is recorded, if it is. What a caller asked this Region for is not: the call is.
-// accepted is the record that came with the same command.
+// auditEvent converts a key event to an audit event. It returns false for events that are not
+// audited, including those caused by a request to this Region, which is logged itself. accepted is
+// the key record received in the same command, or nil.
 func (n *Node) auditEvent(command *eventlog.Command, fe keyengine.FamilyEvent, accepted *family.Shared) (audit.Event, bool) {
 	e := audit.Event{Key: n.arnOf(fe.Ref, n.config.Region.Name)}
 	switch event := fe.Event.(type) {
 	case family.ReplicaCreated:
-		n.createdFor(&e, &event.Record)
+		n.fillCreateKey(&e, &event.Record)
 	case family.ReplicaRefused:
-		n.createdFor(&e, &event.Record)
-		e.Output, e.Fault = nil, faultIn(event.Reason)
-	case family.Frozen: // consents: the role follows
-		n.handedTo(&e, accepted)
+		n.fillCreateKey(&e, &event.Record)
+		e.Output, e.Fault = nil, rejectionError(event.Reason)
+	case family.Frozen: // this replica agreed to become the primary
+		n.fillUpdatePrimaryRegion(&e, accepted)
 	case family.HandoffRefused:
-		n.handedTo(&e, accepted)
-		e.Fault = faultIn(event.Reason)
+		n.fillUpdatePrimaryRegion(&e, accepted)
+		e.Fault = rejectionError(event.Reason)
 	case family.RecordAccepted:
-		// It is the primary's key that was synchronised: AWS names that one alone.
+		// AWS lists only the primary key's ARN in this event.
 		e.Name, e.API, e.Key = "SynchronizeMultiRegionKey", true, n.arnOf(fe.Ref, event.Record.Primary)
 	case family.RotationActivated:
 		e.Name, e.RotationType = "RotateKey", rotationType(&event.Record)
@@ -180,8 +184,9 @@ func (n *Node) auditEvent(command *eventlog.Command, fe keyengine.FamilyEvent, a
 	return e, true
 }
 
-// createdFor is the CreateKey that a ReplicateKey of another Region became here.
-func (n *Node) createdFor(e *audit.Event, r *family.Shared) {
+// fillCreateKey fills e with the CreateKey event that the replica's Region logs for a ReplicateKey
+// request made in the primary's Region.
+func (n *Node) fillCreateKey(e *audit.Event, r *family.Shared) {
 	e.Name, e.API = "CreateKey", true
 	init := family.Init{}
 	for _, m := range r.Members {
@@ -190,20 +195,22 @@ func (n *Node) createdFor(e *audit.Event, r *family.Shared) {
 		}
 	}
 	in, out := keyengine.ReplicaCall(n.place(), r, init)
-	e.Input, e.Output, e.Caller = in, out, callerIn(init.Caller)
+	e.Input, e.Output, e.Caller = in, out, decodeCaller(init.Caller)
 }
 
-// handedTo is the UpdatePrimaryRegion that one of another Region became here.
-func (n *Node) handedTo(e *audit.Event, accepted *family.Shared) {
+// fillUpdatePrimaryRegion fills e with the event that the new primary's Region logs for an
+// UpdatePrimaryRegion request made in another Region.
+func (n *Node) fillUpdatePrimaryRegion(e *audit.Event, accepted *family.Shared) {
 	e.Name, e.API = "UpdatePrimaryRegion", true
 	e.Input = &kmsapi.UpdatePrimaryRegionRequest{KeyId: new(e.Key.String()), PrimaryRegion: new(n.config.Region.Name)}
 	if accepted != nil && accepted.Handoff != nil {
-		e.Caller = callerIn(accepted.Handoff.Caller)
+		e.Caller = decodeCaller(accepted.Handoff.Caller)
 	}
 }
 
-// callerIn decodes the caller in the other Region; nil where a record of an older or a newer version has none.
-func callerIn(b []byte) *identity.RemoteCaller {
+// decodeCaller decodes the identity of a caller in another Region. It returns nil if the encoding
+// is absent or unknown, as in records written by other releases.
+func decodeCaller(b []byte) *identity.RemoteCaller {
 	t, err := identity.DecodeRemoteCaller(b)
 	if err != nil {
 		return nil
@@ -211,8 +218,9 @@ func callerIn(b []byte) *identity.RemoteCaller {
 	return t
 }
 
-// faultIn is the fault that a reason of a refusal is: a code and a message, or what state the key is in.
-func faultIn(reason string) *kmsapi.Fault {
+// rejectionError converts a rejection reason, either "code: message" or a key state, to an API
+// error.
+func rejectionError(reason string) *kmsapi.Fault {
 	if code, message, ok := strings.Cut(reason, ": "); ok {
 		return &kmsapi.Fault{Code: code, Message: message}
 	}
@@ -223,7 +231,7 @@ func (n *Node) arnOf(ref keyengine.Ref, region string) arn.Key {
 	return arn.Key{Partition: n.place().Partition, Region: region, Account: ref.Account, ID: ref.KeyID}
 }
 
-// rotationType says why the current material of a record was made.
+// rotationType returns the KMS rotation type that produced the key's current material.
 func rotationType(r *family.Shared) string {
 	for _, m := range r.Materials {
 		if m.ID == r.Current && m.Type == family.OnDemand {
@@ -233,9 +241,9 @@ func rotationType(r *family.Shared) string {
 	return "AUTOMATIC"
 }
 
-// readPosition reads how far the log has been recorded. Without a file, or with one that makes no sense, it begins at
-// the first record that there is: what is recorded twice has the same id.
-func readPosition(path string) uint64 {
+// readCursor returns the sequence number of the last audited log record, or 0 if the cursor file is
+// missing or corrupt. Starting over is safe because duplicate audit events have the same ID.
+func readCursor(path string) uint64 {
 	text, err := os.ReadFile(path)
 	if err != nil || len(text) > 32 {
 		return 0
@@ -247,7 +255,7 @@ func readPosition(path string) uint64 {
 	return seq
 }
 
-func writePosition(path string, seq uint64) error {
+func writeCursor(path string, seq uint64) error {
 	next := path + ".new"
 	if err := os.WriteFile(next, strconv.AppendUint(nil, seq, 10), 0o600); err != nil {
 		return err

@@ -12,30 +12,30 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// TestEventsThatAreRecorded gives one record of the log with an event of each kind, and looks at what is recorded.
-func TestEventsThatAreRecorded(t *testing.T) {
+// TestEventsOf checks the audit events derived from a log record that has one event of each type.
+func TestEventsOf(t *testing.T) {
 	ref := keyengine.Ref{Account: "111122223333", KeyID: "mrk-1234abcd12ab34cd56ef1234567890ab"}
 	current, next := family.MaterialID{1}, family.MaterialID{2}
 	rotated := family.Shared{Current: next, Materials: []family.Material{{ID: current, Type: family.OnDemand}, {ID: next, Type: family.Automatic}}}
 	byCaller := family.Shared{Current: current, Materials: rotated.Materials}
-	const here, there = "arn:aws:kms:eu-west-1:111122223333:key/", "arn:aws:kms:us-east-1:111122223333:key/"
+	const local, remote = "arn:aws:kms:eu-west-1:111122223333:key/", "arn:aws:kms:us-east-1:111122223333:key/"
 	due := keyengine.RunDue{}.Operation()
 	table := []struct {
 		operation string
 		event     family.Event
-		want      string // name, key, rotation, code; empty: not recorded
+		want      string // name, key, rotation type and error code; empty if not audited
 	}{
-		{"ReceiveRecord", family.ReplicaCreated{}, "CreateKey " + here + "  "},
-		{"ReceiveRecord", family.ReplicaRefused{Reason: "LimitExceededException: too many"}, "CreateKey " + here + "  LimitExceededException"},
-		{"ReceiveRecord", family.RecordAccepted{Record: family.Shared{Primary: "us-east-1"}}, "SynchronizeMultiRegionKey " + there + "  "},
+		{"ReceiveRecord", family.ReplicaCreated{}, "CreateKey " + local + "  "},
+		{"ReceiveRecord", family.ReplicaRefused{Reason: "LimitExceededException: too many"}, "CreateKey " + local + "  LimitExceededException"},
+		{"ReceiveRecord", family.RecordAccepted{Record: family.Shared{Primary: "us-east-1"}}, "SynchronizeMultiRegionKey " + remote + "  "},
 		{"ReceiveRecord", family.PrimaryTaken{}, ""},
-		{"ReceiveRecord", family.Frozen{Attempt: 1}, "UpdatePrimaryRegion " + here + "  "},
-		{"ReceiveRecord", family.HandoffRefused{Attempt: 1, Reason: "AccessDeniedException: no"}, "UpdatePrimaryRegion " + here + "  AccessDeniedException"},
-		{"ReceiveRecord", family.HandoffRefused{Attempt: 1, Reason: "Disabled"}, "UpdatePrimaryRegion " + here + "  KMSInvalidStateException"},
-		{due, family.RotationActivated{Record: rotated}, "RotateKey " + here + " AUTOMATIC "},
-		{"RotateKeyOnDemand", family.RotationActivated{Record: byCaller}, "RotateKey " + here + " ON_DEMAND "},
-		{due, family.KeyDeleted{}, "DeleteKey " + here + "  "},
-		{due, family.MaterialErased{Materials: []family.MaterialID{current}}, "DeleteExpiredKeyMaterial " + here + "  "},
+		{"ReceiveRecord", family.Frozen{Attempt: 1}, "UpdatePrimaryRegion " + local + "  "},
+		{"ReceiveRecord", family.HandoffRefused{Attempt: 1, Reason: "AccessDeniedException: no"}, "UpdatePrimaryRegion " + local + "  AccessDeniedException"},
+		{"ReceiveRecord", family.HandoffRefused{Attempt: 1, Reason: "Disabled"}, "UpdatePrimaryRegion " + local + "  KMSInvalidStateException"},
+		{due, family.RotationActivated{Record: rotated}, "RotateKey " + local + " AUTOMATIC "},
+		{"RotateKeyOnDemand", family.RotationActivated{Record: byCaller}, "RotateKey " + local + " ON_DEMAND "},
+		{due, family.KeyDeleted{}, "DeleteKey " + local + "  "},
+		{due, family.MaterialErased{Materials: []family.MaterialID{current}}, "DeleteExpiredKeyMaterial " + local + "  "},
 		{"DeleteImportedKeyMaterial", family.MaterialErased{Materials: []family.MaterialID{current}}, ""},
 		{"EnableKey", family.KeyEnabled{}, ""},
 	}

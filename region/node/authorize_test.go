@@ -21,7 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// grantToAlice makes a grant on a key for alice.
+// grantToAlice grants the user alice permission to encrypt with key.
 func grantToAlice(c *nodetest.Cluster, key *string) *kms.CreateGrantOutput {
 	c.T.Helper()
 	return must(c.Client(east).CreateGrant(c.T.Context(), &kms.CreateGrantInput{
@@ -29,14 +29,14 @@ func grantToAlice(c *nodetest.Cluster, key *string) *kms.CreateGrantOutput {
 	}))(c.T)
 }
 
-// encrypt is a call of alice.
+// encrypt sends an Encrypt request as the user alice to the named node.
 func encrypt(c *nodetest.Cluster, name string, key *string, tokens ...string) error {
-	_, err := as(c, alice, name).Encrypt(c.T.Context(), &kms.EncryptInput{KeyId: key, Plaintext: []byte("top-secret-plaintext"), GrantTokens: tokens})
+	_, err := clientAs(c, alice, name).Encrypt(c.T.Context(), &kms.EncryptInput{KeyId: key, Plaintext: []byte("top-secret-plaintext"), GrantTokens: tokens})
 	return err
 }
 
-// TestGrantTokens: a grant counts at once on every node for a caller that sends its token, a minute later for others, and no more
-// once its revocation is applied, token or not.
+// TestGrantTokens checks that a grant takes effect immediately with its token and after the grant
+// delay without it, and that the token is useless after revocation.
 func TestGrantTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withCallers(t, func(config *node.Config) { config.Cluster.GrantDelayMillis = new(time.Minute.Milliseconds()) }, 3, "us-east-1")
@@ -44,11 +44,11 @@ func TestGrantTokens(t *testing.T) {
 		granted := grantToAlice(c, key.KeyId)
 		for _, name := range names {
 			denied(t, name+" without the token", encrypt(c, name, key.KeyId), "because no identity-based policy allows the kms:Encrypt action", *key.Arn)
-			answers(t, name+" with the token", encrypt(c, name, key.KeyId, *granted.GrantToken), "")
+			wantCode(t, name+" with the token", encrypt(c, name, key.KeyId, *granted.GrantToken), "")
 		}
 		time.Sleep(time.Minute)
 		for _, name := range names {
-			answers(t, name+" a minute later", encrypt(c, name, key.KeyId), "")
+			wantCode(t, name+" a minute later", encrypt(c, name, key.KeyId), "")
 		}
 		must(c.Client(east).RevokeGrant(t.Context(), &kms.RevokeGrantInput{KeyId: key.KeyId, GrantId: granted.GrantId}))(t)
 		for _, name := range names {
@@ -57,8 +57,9 @@ func TestGrantTokens(t *testing.T) {
 	})
 }
 
-// TestWhoeverIsDeniedHearsWhy: a caller learns which policy denied it, and no more of a key that it cannot see.
-func TestWhoeverIsDeniedHearsWhy(t *testing.T) {
+// TestAccessDeniedMessages checks that a denial names the type of policy responsible, and does not
+// reveal the key behind a ciphertext.
+func TestAccessDeniedMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withCallers(t, func(*node.Config) {}, 1, "us-east-1")
 		key := create(c, kms.CreateKeyInput{})
@@ -68,17 +69,18 @@ func TestWhoeverIsDeniedHearsWhy(t *testing.T) {
 			KeyId: key.KeyId, GranteePrincipal: new("arn:aws:iam::111122223333:user/admin"), Operations: []types.GrantOperation{types.GrantOperationEncrypt},
 		}))(t)
 
-		_, err := as(c, alice, east).Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: sealed})
+		_, err := clientAs(c, alice, east).Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: sealed})
 		denied(t, "Decrypt", err, "User: "+aliceARN+" is not authorized to perform: kms:Decrypt on the resource associated with this ciphertext because no identity-based policy allows the kms:Decrypt action")
-		_, err = as(c, alice, east).RetireGrant(t.Context(), &kms.RetireGrantInput{KeyId: key.Arn, GrantId: granted.GrantId})
+		_, err = clientAs(c, alice, east).RetireGrant(t.Context(), &kms.RetireGrantInput{KeyId: key.Arn, GrantId: granted.GrantId})
 		denied(t, "RetireGrant", err, "User: "+aliceARN+" is not authorized to perform: kms:RetireGrant on resource: "+*key.Arn+" because no identity-based policy allows the kms:RetireGrant action")
 		denied(t, "Encrypt with a token that is none", encrypt(c, east, key.KeyId, "no token"), "kms:Encrypt on resource: "+*key.Arn+" because no identity-based policy allows the kms:Encrypt action")
 		denied(t, "Encrypt", encrypt(c, east, denying.KeyId), "kms:Encrypt on resource: "+*denying.Arn+" with an explicit deny in a resource-based policy")
 	})
 }
 
-// TestHeadersInConditions: a policy sees the headers of the call at hand, not those of the one before on its connection. Only a
-// service may name the customer that it calls for, and an empty header names none.
+// TestHeadersInConditions checks that policy conditions see the current request's headers, not
+// those of an earlier request on the connection. Only a service principal may set the source
+// account and ARN, and an empty header counts as absent.
 func TestHeadersInConditions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withCallers(t, func(*node.Config) {}, 1, "us-east-1")
@@ -101,14 +103,15 @@ func TestHeadersInConditions(t *testing.T) {
 			{"the agent that is named", "User-Agent", "backup/2", alice, ""},
 			{"another agent", "User-Agent", "restore/2", alice, "AccessDeniedException"},
 		} {
-			_, err := as(c, call.caller, east).Encrypt(t.Context(), &kms.EncryptInput{KeyId: key.Arn, Plaintext: []byte("x")},
+			_, err := clientAs(c, call.caller, east).Encrypt(t.Context(), &kms.EncryptInput{KeyId: key.Arn, Plaintext: []byte("x")},
 				kms.WithAPIOptions(smithyhttp.SetHeaderValue(call.header, call.value)))
-			answers(t, call.what, err, call.code)
+			wantCode(t, call.what, err, call.code)
 		}
 	})
 }
 
-// TestLagProfileDelaysGrants: the lag profile in force says when a grant counts without its token, unless the cluster has a setting for that.
+// TestLagProfileDelaysGrants checks that the active lag profile sets the grant delay unless the
+// cluster configures one explicitly.
 func TestLagProfileDelaysGrants(t *testing.T) {
 	for name, test := range map[string]struct {
 		explicit *int64
@@ -123,34 +126,37 @@ func TestLagProfileDelaysGrants(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var dial *replication.LiveSettings
-				c := withCallers(t, func(config *node.Config) { dial, config.Cluster.GrantDelayMillis = config.Replication, test.explicit }, 1, "us-east-1")
-				turn := func(version uint64, p lagprofile.Profile) {
-					ok(t, dial.Set(replication.Settings{Format: replication.SettingsFormat, Version: version, Lag: p}))
+				var settings *replication.LiveSettings
+				c := withCallers(t, func(config *node.Config) {
+					settings, config.Cluster.GrantDelayMillis = config.Replication, test.explicit
+				}, 1, "us-east-1")
+				setProfile := func(version uint64, p lagprofile.Profile) {
+					ok(t, settings.Set(replication.Settings{Format: replication.SettingsFormat, Version: version, Lag: p}))
 				}
-				turn(1, lagprofile.Profile{Grants: lagprofile.Of(test.profile)})
+				setProfile(1, lagprofile.Profile{Grants: lagprofile.Of(test.profile)})
 				key := create(c, kms.CreateKeyInput{}).KeyId
-				answers(t, "with the token", encrypt(c, east, key, *grantToAlice(c, key).GrantToken), "")
-				says := map[bool]string{true: "AccessDeniedException"}
-				answers(t, "without the token", encrypt(c, east, key), says[test.late])
-				turn(2, lagprofile.Profile{})
-				answers(t, "when no profile is in force any more", encrypt(c, east, key), says[test.late && test.explicit != nil])
+				wantCode(t, "with the token", encrypt(c, east, key, *grantToAlice(c, key).GrantToken), "")
+				wantCodes := map[bool]string{true: "AccessDeniedException"}
+				wantCode(t, "without the token", encrypt(c, east, key), wantCodes[test.late])
+				setProfile(2, lagprofile.Profile{})
+				wantCode(t, "when no profile is in force any more", encrypt(c, east, key), wantCodes[test.late && test.explicit != nil])
 			})
 		})
 	}
 }
 
-// TestBothRegionsDecide: what reaches into another Region is decided there, too, by that Region's policies, and its no is the caller's.
-func TestBothRegionsDecide(t *testing.T) {
+// TestDestinationRegionAuthorizes checks that the destination Region also authorizes a cross-Region
+// request, and that the caller receives its denial.
+func TestDestinationRegionAuthorizes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withCallers(t, func(config *node.Config) { config.Cluster.Explain = true }, 1, "us-east-1", "eu-west-1")
-		c.Leveled() // a Region that does not answer yet says its no when the record arrives
-		client := as(c, easterly, east)
+		c.Leveled() // until the link is up, a denial would be asynchronous
+		client := clientAs(c, eastOnlyUser, east)
 		id := must(client.CreateKey(t.Context(), &kms.CreateKeyInput{MultiRegion: new(true)}))(t).KeyMetadata.KeyId
-		denied(t, "ReplicateKey", copyWest(t, client, id), "kms:CreateKey on resource: *")
+		denied(t, "ReplicateKey", replicateToWest(t, client, id), "kms:CreateKey on resource: *")
 		replicate(c, id)
-		denied(t, "UpdatePrimaryRegion", handOver(t, client, id), "kms:UpdatePrimaryRegion on resource: arn:aws:kms:eu-west-1:111122223333:key/"+*id)
-		answers(t, "UpdatePrimaryRegion by a caller that may", handOver(t, c.Client(east), id), "")
+		denied(t, "UpdatePrimaryRegion", movePrimaryToWest(t, client, id), "kms:UpdatePrimaryRegion on resource: arn:aws:kms:eu-west-1:111122223333:key/"+*id)
+		wantCode(t, "UpdatePrimaryRegion by a caller that may", movePrimaryToWest(t, c.Client(east), id), "")
 
 		out := must(client.DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: id}, kms.WithAPIOptions(smithyhttp.AddHeaderValue("X-Meridian-Explain", "1"))))(t)
 		var list []region.Explanation
@@ -161,30 +167,30 @@ func TestBothRegionsDecide(t *testing.T) {
 	})
 }
 
-// TestSoftAuthorization: with soft authorization a node carries out calls that policies deny, and logs each with its fault. Otherwise it denies
-// them. Allowed calls are never in that log.
+// TestSoftAuthorization checks that soft mode executes denied requests and logs each with its
+// error. Allowed requests are not logged, and the default mode still denies.
 func TestSoftAuthorization(t *testing.T) {
 	for mode, want := range map[string]int{"": 0, "soft": 1} {
 		t.Run("mode "+mode, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var log strings.Builder // a node writes its lines one after another
+				var log strings.Builder // the slog handler serializes writes
 				c := withCallers(t, func(config *node.Config) {
 					config.Cluster.Authorization = mode
 					config.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 				}, 1, "us-east-1")
 				key := create(c, kms.CreateKeyInput{})
-				answers(t, "what alice may not do", encrypt(c, east, key.KeyId), map[string]string{"": "AccessDeniedException"}[mode])
+				wantCode(t, "what alice may not do", encrypt(c, east, key.KeyId), map[string]string{"": "AccessDeniedException"}[mode])
 				c.Stop(east)
-				var said []string
+				var output []string
 				for line := range strings.Lines(log.String()) {
 					if strings.Contains(line, "authorization is soft") {
-						said = append(said, line)
+						output = append(output, line)
 					}
 				}
-				if len(said) != want {
-					t.Fatalf("the log says %q", said)
+				if len(output) != want {
+					t.Fatalf("the log says %q", output)
 				}
-				for _, line := range said {
+				for _, line := range output {
 					for _, word := range []string{"user/alice", "action=kms:Encrypt", *key.Arn, "no identity-based policy allows"} {
 						if !strings.Contains(line, word) {
 							t.Errorf("%q lacks %q", line, word)

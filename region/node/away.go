@@ -10,12 +10,13 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// A node on a machine that joined has copies of the files that every node reads. The cluster's supervisor sends them whenever they change.
+// A node on a remote machine keeps its own copies of the cluster's shared files, such as
+// cluster.json. The supervisor pushes the files whenever they change.
 
-// putShared stores such files, and uses them from now on.
+// putShared stores the shared cluster files pushed by the supervisor and reloads cluster.json.
 func (n *Node) putShared(w http.ResponseWriter, r *http.Request) {
 	if !n.config.Node.Remote || n.config.Layout == "" {
-		refuse(w, http.StatusConflict, errors.New("this node reads the cluster's own folder"))
+		writeError(w, http.StatusConflict, errors.New("this node reads the cluster's own folder"))
 		return
 	}
 	var f layout.Files
@@ -24,25 +25,26 @@ func (n *Node) putShared(w http.ResponseWriter, r *http.Request) {
 		err = n.config.Layout.CheckShared(f)
 	}
 	if err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("files for every node: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("files for every node: %w", err))
 		return
 	}
-	if err := errors.Join(n.config.Layout.Take(f), n.reread()); err != nil {
-		refuse(w, http.StatusConflict, err)
+	if err := errors.Join(n.config.Layout.Take(f), n.reloadLayout()); err != nil {
+		writeError(w, http.StatusConflict, err)
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// copyRing makes a key ring for another node of the Region: the same keys under another root key, kept as this node's. It is in no file
-// here: one that a killed node left would open keys that are deleted since.
+// copyRing returns a copy of the key ring for another node of the Region, encrypted under a new
+// root key that is protected the same way as this node's. The copy never touches the local disk,
+// because a file left by a crash could decrypt keys that are deleted later.
 func (n *Node) copyRing(w http.ResponseWriter, _ *http.Request) {
 	safe := n.config.Safe
 	root, keystore, err := n.config.Ring.Files(safe.Lock, n.config.Random)
 	if err != nil {
-		refuse(w, http.StatusInternalServerError, fmt.Errorf("copy the key ring: %w", err))
+		writeError(w, http.StatusInternalServerError, fmt.Errorf("copy the key ring: %w", err))
 		return
 	}
 	n.config.Logger.Info("the key ring was given to an operator, for another node of the Region")
-	reply(w, layout.Files{filepath.Base(safe.Root): root, filepath.Base(safe.Keystore): keystore})
+	writeJSON(w, layout.Files{filepath.Base(safe.Root): root, filepath.Base(safe.Keystore): keystore})
 }

@@ -8,54 +8,55 @@ import (
 	"github.com/meridian-kms/meridian/region/node/rebirth"
 )
 
-// getBackup streams the state as it is now, while it changes on. It holds wrapped material and nothing that could
-// unwrap it.
+// getBackup streams a consistent snapshot of the state store without blocking writes. The snapshot
+// contains wrapped key material but no key that could unwrap it.
 func (n *Node) getBackup(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Get("log") == "all" {
-		n.getRemains(w)
+		n.getFullLogBackup(w)
 		return
 	}
 	s, err := n.store.Snapshot()
 	if err != nil {
-		refuse(w, http.StatusInternalServerError, err)
+		writeError(w, http.StatusInternalServerError, err)
 		return
 	}
 	defer s.Release()
-	n.stream(w, func() error {
+	n.streamBackup(w, func() error {
 		_, err := s.WriteTo(w)
 		return err
 	})
 }
 
-// getRemains is getBackup of the state to which the node's whole log leads. Without a leader the node does not know which entries are
-// committed, and after a restart it may have applied none.
-func (n *Node) getRemains(w http.ResponseWriter) {
+// getFullLogBackup streams the state that results from applying the node's entire Raft log,
+// including entries not known to be committed. Recovery needs this because a node without a leader
+// does not know the commit index, and after a restart may have applied no entries.
+func (n *Node) getFullLogBackup(w http.ResponseWriter) {
 	disk, _ := n.config.Machine.state(n.config.Dir)
-	folder := n.newCheckpoint()
-	file, err := os.OpenFile(folder+".state", os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
+	dir := n.newCheckpointPath()
+	file, err := os.OpenFile(dir+".state", os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 	if err == nil {
 		defer os.Remove(file.Name())
 		defer file.Close()
-		_, err = rebirth.ExtractLive(disk, n.store, n.log, n.config.Cluster.ID, n.config.Region.Name, folder, file)
+		_, err = rebirth.ExtractLive(disk, n.store, n.log, n.config.Cluster.ID, n.config.Region.Name, dir, file)
 	}
 	if err == nil {
 		_, err = file.Seek(0, io.SeekStart)
 	}
 	if err != nil {
-		refuse(w, http.StatusInternalServerError, err)
+		writeError(w, http.StatusInternalServerError, err)
 		return
 	}
-	n.stream(w, func() error {
+	n.streamBackup(w, func() error {
 		_, err := io.Copy(w, file)
 		return err
 	})
 }
 
-// stream answers with a state.
-func (n *Node) stream(w http.ResponseWriter, write func() error) {
+// streamBackup sends the output of write as the response body.
+func (n *Node) streamBackup(w http.ResponseWriter, write func() error) {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	if err := write(); err != nil {
 		n.config.Logger.Warn("a backup was not finished", "err", err)
-		panic(http.ErrAbortHandler) // not as if it had ended here
+		panic(http.ErrAbortHandler) // abort, so that a truncated backup does not look complete
 	}
 }

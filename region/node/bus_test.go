@@ -11,23 +11,24 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// TestAClosedPortIsACutThatHeals: a replica waits while its Region's NATS port is closed, and comes when it opens.
-func TestAClosedPortIsACutThatHeals(t *testing.T) {
+// TestReplicationResumesAfterNATSOutage checks that a replica is created only once its Region's
+// NATS port is reachable again.
+func TestReplicationResumesAfterNATSOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		closed := true
 		c := nodetest.NewWith(t, func(c *node.Config) {
 			if closed && c.Node.Name == west {
-				c.Node.NATS = "127.0.0.1:0" // not where cluster.json says
+				c.Node.NATS = "127.0.0.1:0" // differs from the address in cluster.json
 			}
 		}, 1, "us-east-1", "eu-west-1")
 		c.Ready()
 		id := create(c, kms.CreateKeyInput{MultiRegion: new(true)}).KeyId
-		ok(t, copyWest(t, c.Client(east), id))
+		ok(t, replicateToWest(t, c.Client(east), id))
 		time.Sleep(time.Minute)
 		if lags := must(must(c.Connect(east))(t).Lag(t.Context()))(t); len(lags) != 1 || lags[0].LinkUp || lags[0].PendingKeys != 1 {
 			t.Errorf("while the port is closed: %+v", lags)
 		}
-		if state := member(c, west, id).KeyState; state != gone {
+		if state := describeKey(c, west, id).KeyState; state != gone {
 			t.Errorf("the replica is %s, though no message could reach its Region", state)
 		}
 		closed = false
@@ -35,7 +36,7 @@ func TestAClosedPortIsACutThatHeals(t *testing.T) {
 		c.Start(west)
 		c.Ready()
 		c.Settled(east)
-		if !decrypts(c, west, id, sealed(c, east, id)) {
+		if !decrypts(c, west, id, encryptOn(c, east, id)) {
 			t.Error("the west does not decrypt")
 		}
 	})

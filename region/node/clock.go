@@ -11,7 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// clock is what the Region's clock shows here.
+// clock returns this node's view of Region time and the next scheduled key action.
 func (n *Node) clock() control.Clock {
 	r := n.region.ReadClock()
 	c := control.Clock{Region: n.config.Region.Name, TimeMillis: r.Now, OffsetMillis: r.Offset, Overdue: r.Overdue}
@@ -21,23 +21,23 @@ func (n *Node) clock() control.Clock {
 	return c
 }
 
-// advanceClock raises the offset of the Region's time.
+// advanceClock moves Region time forward by raising its offset from the wall clock.
 func (n *Node) advanceClock(w http.ResponseWriter, r *http.Request) {
-	var asked control.ClockOffset
-	if err := json.NewDecoder(r.Body).Decode(&asked); err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("clock offset: %w", err))
+	var req control.ClockOffset
+	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
+		writeError(w, http.StatusBadRequest, fmt.Errorf("clock offset: %w", err))
 		return
 	}
-	err := n.region.AdvanceClock(r.Context(), asked.OffsetMillis)
-	var fault *kmsapi.Fault
+	err := n.region.AdvanceClock(r.Context(), req.OffsetMillis)
+	var apiErr *kmsapi.Fault
 	switch {
 	case err == nil:
-		reply(w, n.clock())
+		writeJSON(w, n.clock())
 	case errors.Is(err, eventlog.ErrNotLeader):
-		refuse(w, http.StatusConflict, fmt.Errorf("node %s does not lead its Region", n.config.Node.Name))
-	case errors.As(err, &fault) && fault.Code == kmsapi.ValidationException:
-		refuse(w, http.StatusBadRequest, errors.New(fault.Message))
+		writeError(w, http.StatusConflict, fmt.Errorf("node %s does not lead its Region", n.config.Node.Name))
+	case errors.As(err, &apiErr) && apiErr.Code == kmsapi.ValidationException:
+		writeError(w, http.StatusBadRequest, errors.New(apiErr.Message))
 	default:
-		refuse(w, http.StatusServiceUnavailable, err)
+		writeError(w, http.StatusServiceUnavailable, err)
 	}
 }

@@ -14,7 +14,8 @@ import (
 
 const dayMillis = 24 * 60 * 60 * 1000
 
-// advance sets the clock offset of the Regions that nodes lead, as the command does, and waits until what fell due by it is done.
+// advance sets the clock offset on each leader to the given number of days, and waits until all
+// overdue key actions have run.
 func advance(c *nodetest.Cluster, days int64, leaders ...string) {
 	c.T.Helper()
 	for _, name := range leaders {
@@ -30,8 +31,9 @@ func advance(c *nodetest.Cluster, days int64, leaders ...string) {
 	}
 }
 
-// TestDeletionOfAPrimaryTakesTwiceItsTime: a primary's waiting period begins when its last replica is gone. Two Regions, twice seven days.
-func TestDeletionOfAPrimaryTakesTwiceItsTime(t *testing.T) {
+// TestPrimaryDeletionWaitsForReplica checks that a primary's waiting period starts only after its
+// last replica is deleted, so two 7-day windows take 14 days.
+func TestPrimaryDeletionWaitsForReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
@@ -49,15 +51,15 @@ func TestDeletionOfAPrimaryTakesTwiceItsTime(t *testing.T) {
 			{14, gone, gone},
 		} {
 			advance(c, then.days, east, west)
-			time.Sleep(10 * time.Second) // the Regions tell each other
-			if e, w := member(c, east, id).KeyState, member(c, west, id).KeyState; e != then.primary || w != then.copy {
+			time.Sleep(10 * time.Second) // wait for replication
+			if e, w := describeKey(c, east, id).KeyState, describeKey(c, west, id).KeyState; e != then.primary || w != then.copy {
 				t.Fatalf("after %d days the primary is %s, the replica %s", then.days, e, w)
 			}
 		}
 	})
 }
 
-func TestClockOfANode(t *testing.T) {
+func TestAdminClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1")
 		c.Ready()
@@ -75,10 +77,10 @@ func TestClockOfANode(t *testing.T) {
 			}
 		}
 		advance(c, 91, east)
-		c.Stop(east) // the offset is in the log
+		c.Stop(east) // the offset must survive a restart
 		c.Start(east)
 		c.Ready()
-		if now := member(c, east, key.KeyId); now.CurrentKeyMaterialId == nil || *now.CurrentKeyMaterialId == *key.CurrentKeyMaterialId {
+		if now := describeKey(c, east, key.KeyId); now.CurrentKeyMaterialId == nil || *now.CurrentKeyMaterialId == *key.CurrentKeyMaterialId {
 			t.Errorf("90 days and one later the key has its first material: %+v", now)
 		}
 		if k, err := must(c.Connect(east))(t).Clock(t.Context()); err != nil || k.OffsetMillis != 91*dayMillis {

@@ -29,71 +29,79 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// Config is what a node is made of.
+// Config holds a node's settings and dependencies.
 type Config struct {
 	Cluster layout.Cluster
-	Region  layout.Region // this node's
-	Node    layout.Node   // this node
+	Region  layout.Region // the Region that this node belongs to
+	Node    layout.Node   // this node's entry in cluster.json
 	Dir     layout.NodeDir
-	Joining bool // the Region does not count on this node's log yet, which may be empty
-	// Layout is the folder whose cluster.json says which nodes there are while this one runs; empty: those in Cluster.
+	Joining bool // not yet a Raft member, so an empty log is expected
+	// Layout is the directory whose cluster.json the running node watches for added and removed
+	// nodes. If empty, the nodes are fixed to those in Cluster.
 	Layout layout.Dir
 
-	Machine  Machine      // what the node runs on
-	KMS      net.Listener // the AWS API
-	Internal net.Listener // Raft and forwarding
+	Machine  Machine      // network and disk
+	KMS      net.Listener // listener for the AWS API
+	Internal net.Listener // listener for Raft and forwarded requests
 
-	// Trust is this node's certificate for the cluster's other processes; nil: the cluster has no authority, and they need none.
-	// Then commands come to a port of their own, on loopback, with a token.
+	// Trust is this node's identity for mutual TLS with the cluster's other processes. If nil, the
+	// cluster has no certificate authority, and the admin API is also served on Admin, a loopback
+	// listener protected by Token.
 	Trust *trust.Identity
 	Admin net.Listener
 	Token string
 
-	Safe        keyring.Safe // where the Ring is kept
+	Safe        keyring.Safe // on-disk storage for Ring
 	Ring        *keyring.Ring
-	Sessions    *keyring.Sessions  // seals the session tokens of the cluster
-	Identity    string             // path of the identity file, which need not be there
-	Throttle    throttle.Profile   // request quotas; nil: calls are not counted
-	Attestation *attestation.Roots // root certificates of attested callers; nil: no caller is attested
-	// KeyManagers opens the key managers of custom key stores, without calling them; nil: the node has none.
+	Sessions    *keyring.Sessions  // encrypts STS session tokens
+	Identity    string             // path of the identity file, which may not exist
+	Throttle    throttle.Profile   // request quotas; nil disables throttling
+	Attestation *attestation.Roots // trusted attestation roots; nil rejects all attestations
+	// KeyManagers returns a client for the HSM cluster or XKS proxy behind a custom key store,
+	// without contacting it. If nil, the node has no such backends.
 	KeyManagers func(keymanager.Settings) keymanager.Manager
 	Faults      *fault.Layer
-	Replication *replication.LiveSettings // how the synchronisation between Regions is set; nil: nothing is held back
+	Replication *replication.LiveSettings // lag profile and pauses for cross-Region replication; nil means none
 	Wall        func() time.Time
 	Random      io.Reader
-	RegionTime  func() time.Time               // the clock behind the Region's time here; nil: Wall
-	DrawID      func(account string, b []byte) // makes ids; nil: Random does
-	Generator   region.Generator               // makes key material; nil: a bounded pool of RSA keys, all else at once
+	RegionTime  func() time.Time               // base clock for Region time; nil means Wall
+	DrawID      func(account string, b []byte) // fills b with the bytes of a new ID; nil means Random
+	// Generator generates key material. If nil, RSA keys come from a bounded pool and all other
+	// material is generated inline.
+	Generator   region.Generator
 	Consistency region.Consistency
-	Timeouts    raftlog.Timeouts  // zero: those of a local cluster
-	Snapshots   raftlog.Snapshots // zero: the usual ones
-	Archive     *archive.Archive  // of records that left the event log; nil: they all stay there
-	Leaving     Leaving           // zero: the usual pace
-	HashEvery   uint64            // records between two that state the leader's digest; 0: the usual number
+	Timeouts    raftlog.Timeouts  // zero selects the defaults for a local cluster
+	Snapshots   raftlog.Snapshots // zero selects the defaults
+	Archive     *archive.Archive  // destination for old log records; nil disables archiving
+	Leaving     Leaving           // archiving pace; zero selects the defaults
+	HashEvery   uint64            // log records between state digest checks; 0 selects the default
 	Version     string
-	Tracer      *trace.Tracer // nil: calls are not traced
+	Tracer      *trace.Tracer // nil disables tracing
 	Logger      *slog.Logger
 
-	// Fatal ends the process: this node's files cannot be trusted or written any more.
+	// Fatal terminates the process when the node's files are corrupt or unwritable.
 	Fatal func(error)
-	// Stop asks for an orderly end, as the admin socket does; nil: it cannot be asked for.
+	// Stop requests a graceful shutdown on behalf of the admin API. If nil, shutdown and kill
+	// requests are rejected.
 	Stop func()
-	// Hold starts a process that calls the function Hold with this port; nil: the node cannot be paused from afar.
+	// Hold starts a helper process that calls [RunPauseHelper] with the given listener. If nil, the
+	// node cannot be paused through the admin API.
 	Hold func(port *os.File) error
 }
 
-// Load makes the Config of the node called name from a cluster's folder, and opens its ports.
-// Whatever it opened before an error is closed again.
-func Load(dir layout.Dir, name string, on Machine, log *slog.Logger) (c Config, err error) {
-	safe, err := rootlock.OpenSafe(context.Background(), on.folder(dir, name).Ring(), rootlock.Given())
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // of a folder that lacks more than that, there is more to say
+// Load builds the Config of the named node from a cluster directory and opens the node's listeners.
+// On error, no listener is left open.
+func Load(dir layout.Dir, name string, machine Machine, log *slog.Logger) (c Config, err error) {
+	safe, err := rootlock.OpenSafe(context.Background(), machine.nodeDir(dir, name).Ring(), rootlock.Given())
+	// For a missing key ring, load gives a better error, since other files may be missing too.
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return c, fmt.Errorf("open the key ring of %s: %w", name, err)
 	}
-	return load(dir, name, on, safe, log)
+	return load(dir, name, machine, safe, log)
 }
 
-// load is Load with the lock of the root key opened.
-func load(dir layout.Dir, name string, on Machine, safe keyring.Safe, log *slog.Logger) (c Config, err error) {
+// load is like Load, but takes key ring storage whose root key is already unsealed.
+func load(dir layout.Dir, name string, machine Machine, safe keyring.Safe, log *slog.Logger) (c Config, err error) {
 	cluster, err := layout.ReadCluster(dir)
 	if err != nil {
 		return c, err
@@ -102,10 +110,10 @@ func load(dir layout.Dir, name string, on Machine, safe keyring.Safe, log *slog.
 	if !ok {
 		return c, fmt.Errorf("the cluster in %s has no node %q", dir, name)
 	}
-	ofNode, _ := cluster.Region(layout.RegionOf(name))
-	c.Cluster, c.Region, c.Node = *cluster, *ofNode, *node
-	c.Dir, c.Layout, c.Machine, c.Logger, c.Safe = on.folder(dir, name), dir, on, log, safe
-	c.Machine.Network, c.Safe.OnWrite = network.Or(on.Network), on.OnWrite
+	nodeRegion, _ := cluster.Region(layout.RegionOf(name))
+	c.Cluster, c.Region, c.Node = *cluster, *nodeRegion, *node
+	c.Dir, c.Layout, c.Machine, c.Logger, c.Safe = machine.nodeDir(dir, name), dir, machine, log, safe
+	c.Machine.Network, c.Safe.OnWrite = network.Or(machine.Network), machine.OnWrite
 	if err := checkNodeFile(&c); err != nil {
 		return c, err
 	}
@@ -113,7 +121,7 @@ func load(dir layout.Dir, name string, on Machine, safe keyring.Safe, log *slog.
 		return c, fmt.Errorf("%s: %w", dir.ClusterFile(), err)
 	}
 	if c.Ring, err = openRing(&c); err != nil {
-		return c, c.unusable(fmt.Errorf("open the key ring of %s: %w", name, err))
+		return c, c.startupError(fmt.Errorf("open the key ring of %s: %w", name, err))
 	}
 	if c.Trust, err = trust.Load(dir, cluster, trust.Name{Role: trust.Node, Node: name, ID: node.ID}); err != nil {
 		return c, fmt.Errorf("node %s cannot load its certificate: %w", name, err)
@@ -151,7 +159,7 @@ func load(dir layout.Dir, name string, on Machine, safe keyring.Safe, log *slog.
 	return c, c.listen()
 }
 
-// openRing opens the Region's key ring.
+// openRing opens the node's key ring and checks that it belongs to this cluster and Region.
 func openRing(c *Config) (*keyring.Ring, error) {
 	ring, err := c.Safe.Open()
 	if err != nil {
@@ -163,7 +171,7 @@ func openRing(c *Config) (*keyring.Ring, error) {
 	return ring, nil
 }
 
-// loadRoots reads the roots of attestation documents, if the cluster has any.
+// loadRoots reads the trusted attestation root certificates. It returns nil if the file is absent.
 func loadRoots(dir layout.Dir) (*attestation.Roots, error) {
 	text, err := textfile.ReadFile(os.Open, dir.AttestationRoots(), attestation.MaxRootsBytes)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -179,19 +187,19 @@ func loadRoots(dir layout.Dir) (*attestation.Roots, error) {
 	return roots, nil
 }
 
-// listen opens the ports, all or none.
+// listen opens the node's listeners. If one fails, it closes the others.
 func (c *Config) listen() (err error) {
-	var opened []net.Listener
+	var decrypted []net.Listener
 	open := func(addr string) net.Listener {
 		if err != nil {
 			return nil
 		}
-		l, failed := c.Machine.Network.Listen(layout.Bind(addr))
-		if failed != nil {
-			err = fmt.Errorf("node %s cannot listen on %s: %w", c.Node.Name, addr, failed)
+		l, listenErr := c.Machine.Network.Listen(layout.Bind(addr))
+		if listenErr != nil {
+			err = fmt.Errorf("node %s cannot listen on %s: %w", c.Node.Name, addr, listenErr)
 			return nil
 		}
-		opened = append(opened, l)
+		decrypted = append(decrypted, l)
 		return l
 	}
 	c.KMS, c.Internal = open(c.Node.KMS), open(c.Node.Internal)
@@ -199,32 +207,33 @@ func (c *Config) listen() (err error) {
 		c.Admin = open("127.0.0.1:0")
 	}
 	if err != nil {
-		for _, l := range opened {
+		for _, l := range decrypted {
 			l.Close()
 		}
 	}
 	return err
 }
 
-// checkNodeFile makes sure that the folder is this node's.
+// checkNodeFile verifies that the node directory belongs to this node, and sets c.Joining.
 func checkNodeFile(c *Config) error {
 	f, err := layout.ReadNode(c.Dir)
 	if err != nil {
-		return c.unusable(fmt.Errorf("node %s: %w", c.Node.Name, err))
+		return c.startupError(fmt.Errorf("node %s: %w", c.Node.Name, err))
 	}
 	if f.ClusterID != c.Cluster.ID || f.ID != c.Node.ID || f.Name != c.Node.Name {
 		err := fmt.Errorf("%s belongs to node %s (%s) of cluster %s, not to node %s (%s) of cluster %s; nothing was changed",
 			c.Dir, f.Name, f.ID, f.ClusterID, c.Node.Name, c.Node.ID, c.Cluster.ID)
-		if f.ClusterID == c.Cluster.ID && f.Name == c.Node.Name { // it was this node, which was made anew since
-			return c.unusable(err)
+		if f.ClusterID == c.Cluster.ID && f.Name == c.Node.Name { // the directory predates this node's replacement
+			return c.startupError(err)
 		}
-		return err // another folder may be mounted here by mistake
+		return err // not Unusable: the wrong volume may be mounted
 	}
 	c.Joining = f.Joining
 	return nil
 }
 
-// loadFaults makes the fault layer with the faults in force, before the first dial.
+// loadFaults creates the fault injection layer from faults.json, so that active faults apply from
+// the node's first connection.
 func loadFaults(dir layout.Dir, c *Config) (*fault.Layer, error) {
 	layer := fault.New(c.Node.Name, fault.Names(&c.Cluster), uint64(time.Now().UnixNano()))
 	table, err := fault.Load(dir.FaultsFile())

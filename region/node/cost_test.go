@@ -24,22 +24,22 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// cost is what a call takes in this process, from the client to the answer.
+// cost is the resource usage of one request, for client and server together.
 type cost struct {
 	allocations, bytes uint64
-	processor          time.Duration
+	cpu                time.Duration
 }
 
-// least is the cost without what the process does beside.
+// least returns the field-wise minimum of two samples, which filters out background work.
 func (c cost) least(other cost) cost {
-	return cost{min(c.allocations, other.allocations), min(c.bytes, other.bytes), min(c.processor, other.processor)}
+	return cost{min(c.allocations, other.allocations), min(c.bytes, other.bytes), min(c.cpu, other.cpu)}
 }
 
-// TestACallCostsLittle holds what a call takes in a node below ceilings: what it allocates, which is the same on every machine, and its
-// processor time, as a multiple of what a server takes that only sends the same requests back. That hardly depends on the machine, nor
-// on what else it does. A call that takes twice the processor time of today is above the ceiling. A change that makes calls cheaper lowers it.
-// Under the race detector each call costs several times as much.
-func TestACallCostsLittle(t *testing.T) {
+// TestRequestCost enforces upper limits on the allocations and CPU time per request. CPU time is
+// measured relative to an HTTP echo server, so it barely depends on the machine or its load.
+// Doubling a request's CPU time exceeds the limit; lower the limits when requests get cheaper. The
+// test is excluded from race builds, which cost several times more.
+func TestRequestCost(t *testing.T) {
 	c := nodetest.New(t, 1, "us-east-1")
 	c.Ready()
 	id := *create(c, kms.CreateKeyInput{}).KeyId
@@ -51,11 +51,11 @@ func TestACallCostsLittle(t *testing.T) {
 	defer echo.Close()
 	const batch = 16
 	for _, x := range []struct {
-		operation, body string // #: the number of the call
+		operation, body string // "#" in body is replaced by the request number
 		batches         int
 		allocations     uint64
 		bytes           uint64
-		echoes          float64 // +Inf: a call waits for the disk, and the processor time of a node that waits says little
+		echoes          float64 // CPU limit as a multiple of an echo; +Inf for disk-bound requests
 	}{
 		{"Encrypt", fmt.Sprintf(`{"KeyId":%q,"Plaintext":"AAAA","EncryptionContext":{"app":"orders","call":"#"}}`, id), 64, 85, 7_800, 3.5},
 		{"Decrypt", fmt.Sprintf(`{"CiphertextBlob":%s}`, ciphertext), 64, 84, 8_000, 3.5},
@@ -65,20 +65,20 @@ func TestACallCostsLittle(t *testing.T) {
 		{"CreateKey", `{"Description":"#"}`, 6, 695, 89_000, math.Inf(1)},
 	} {
 		ours, bare := dial(t, node.KMS), dial(t, echo.Listener.Addr().String())
-		call, floor := cost{math.MaxUint64, math.MaxUint64, math.MaxInt64}, cost{math.MaxUint64, math.MaxUint64, math.MaxInt64}
+		call, baseline := cost{math.MaxUint64, math.MaxUint64, math.MaxInt64}, cost{math.MaxUint64, math.MaxUint64, math.MaxInt64}
 		tooMuch := func() bool {
-			return call.allocations > x.allocations || call.bytes > x.bytes || float64(call.processor) > x.echoes*float64(floor.processor)
+			return call.allocations > x.allocations || call.bytes > x.bytes || float64(call.cpu) > x.echoes*float64(baseline.cpu)
 		}
-		for b := 0; b < x.batches || b < 20*x.batches && tooMuch(); b++ { // what a node does beside for a while is not what a call costs
+		for b := 0; b < x.batches || b < 20*x.batches && tooMuch(); b++ { // take more samples if background work inflated the cost
 			var requests [batch]bytes.Buffer
 			for i := range requests {
 				r := signed(t, c.Caller, node, x.operation, strings.ReplaceAll(x.body, "#", strconv.Itoa(b*batch+i)))
 				ok(t, r.Write(&requests[i]))
 			}
-			call, floor = call.least(ours.costOf(t, requests[:])), floor.least(bare.costOf(t, requests[:]))
+			call, baseline = call.least(ours.costOf(t, requests[:])), baseline.least(bare.costOf(t, requests[:]))
 		}
-		echoes := float64(call.processor) / float64(floor.processor)
-		t.Logf("%s: %d allocations, %d bytes, %v of processor time, which is %.1f echoes", x.operation, call.allocations, call.bytes, call.processor, echoes)
+		echoes := float64(call.cpu) / float64(baseline.cpu)
+		t.Logf("%s: %d allocations, %d bytes, %v of processor time, which is %.1f echoes", x.operation, call.allocations, call.bytes, call.cpu, echoes)
 		if tooMuch() {
 			t.Errorf("%s makes %d allocations of %d bytes and takes as much processor time as %.1f echoes; the ceilings are %d, %d and %.1f",
 				x.operation, call.allocations, call.bytes, echoes, x.allocations, x.bytes, x.echoes)
@@ -86,48 +86,48 @@ func TestACallCostsLittle(t *testing.T) {
 	}
 }
 
-// caller is a connection to a server.
-type caller struct {
+// clientConn is a raw HTTP/1.1 client connection.
+type clientConn struct {
 	net.Conn
-	answers *bufio.Reader
+	reader *bufio.Reader
 }
 
-func dial(t *testing.T, addr string) caller {
+func dial(t *testing.T, addr string) clientConn {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	return caller{conn, bufio.NewReader(conn)}
+	return clientConn{conn, bufio.NewReader(conn)}
 }
 
-// costOf returns what one of the requests costs.
-func (c caller) costOf(t *testing.T, requests []bytes.Buffer) cost {
+// costOf sends the requests one at a time and returns their mean cost.
+func (c clientConn) costOf(t *testing.T, requests []bytes.Buffer) cost {
 	t.Helper()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	began := processorTime(t)
+	start := cpuTime(t)
 	for i := range requests {
 		if _, err := c.Write(requests[i].Bytes()); err != nil {
 			t.Fatal(err)
 		}
-		answer, err := http.ReadResponse(c.answers, nil)
+		resp, err := http.ReadResponse(c.reader, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := io.Copy(io.Discard, answer.Body); err != nil || answer.StatusCode != http.StatusOK {
-			t.Fatalf("%s, %v", answer.Status, err)
+		if _, err := io.Copy(io.Discard, resp.Body); err != nil || resp.StatusCode != http.StatusOK {
+			t.Fatalf("%s, %v", resp.Status, err)
 		}
 	}
-	took := processorTime(t) - began
+	took := cpuTime(t) - start
 	runtime.ReadMemStats(&after)
 	n := uint64(len(requests))
 	return cost{(after.Mallocs - before.Mallocs) / n, (after.TotalAlloc - before.TotalAlloc) / n, took / time.Duration(n)}
 }
 
-// processorTime is what this process has used.
-func processorTime(t *testing.T) time.Duration {
+// cpuTime returns the user and system CPU time consumed by this process.
+func cpuTime(t *testing.T) time.Duration {
 	t.Helper()
 	var used syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {

@@ -27,8 +27,9 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// used is the folder of a cluster of one node that has made keys and snapshots, and was stopped.
-func used(t *testing.T) layout.Dir {
+// populatedDir returns the directory of a stopped one-node cluster that has keys and Raft
+// snapshots.
+func populatedDir(t *testing.T) layout.Dir {
 	t.Helper()
 	dir := layout.Dir(nodetest.Folder(t))
 	synctest.Test(t, func(t *testing.T) {
@@ -38,42 +39,42 @@ func used(t *testing.T) layout.Dir {
 			for i := range 20 {
 				create(c, kms.CreateKeyInput{Description: new(fmt.Sprint("key ", i))})
 			}
-			time.Sleep(2 * time.Minute) // there is a snapshot now
+			time.Sleep(2 * time.Minute) // wait for a Raft snapshot
 		}
 		create(c, kms.CreateKeyInput{})
 		c.Stop(east)
 		c.File.Regions[0].Bootstrapped = true
 		ok(t, layout.WriteCluster(c.Dir, &c.File))
-		place := string(c.Dir.Node(east)) // which leads to the machine's folder
+		place := string(c.Dir.Node(east)) // a symlink to the simulated machine's directory
 		machine := must(filepath.EvalSymlinks(place))(t)
 		ok(t, errors.Join(os.Remove(place), os.Rename(machine, place)))
-		copyFolder(t, dir, c.Dir)
+		copyDir(t, dir, c.Dir)
 	})
 	return dir
 }
 
-// TestDamage: a bit flipped, a byte overwritten, a page wiped, the end cut off or all of it gone, in any file of a node's
-// folder: its name, its keys, its state, its log, its snapshots. The node does not start or stops, with one line; or it
-// has, row for row, what it had, and its event log leads there; or the place was not read yet, and cannot be.
-func TestDamage(t *testing.T) {
+// TestFileCorruption corrupts, truncates or deletes each kind of file in a node directory. Three
+// outcomes are acceptable: the node fails with a one-line error; its state is intact and matches
+// its event log; or the damage is in a block not read yet, and reading it fails a checksum.
+func TestFileCorruption(t *testing.T) {
 	seeds := 48
 	if s := os.Getenv("MERIDIAN_CRASH_SEEDS"); s != "" {
 		seeds = must(strconv.Atoi(s))(t)
 	}
-	dir := used(t)
+	dir := populatedDir(t)
 	want, err := keystore.Verify(nil, dir.Node(east).State(), domain(), nil)
 	if err != nil || !want.OK() {
 		t.Fatal(want, err)
 	}
 
-	files := slices.DeleteFunc(pathsUnder(t, dir), func(path string) bool { return !spoilable.MatchString(path) })
+	files := slices.DeleteFunc(pathsUnder(t, dir), func(path string) bool { return !corruptible.MatchString(path) })
 	refused, unread, harmless := map[string]int{}, map[string]int{}, map[string]int{}
 	for seed := range seeds {
 		r := rand.New(rand.NewPCG(uint64(seed), 17))
 		path := files[seed%len(files)]
 		kind, _ := kindOf(path)
 		copied := copyOf(t, dir)
-		how := spoil(t, filepath.Join(string(copied), path), r)
+		how := corrupt(t, filepath.Join(string(copied), path), r)
 		err := runOnce(copied)
 		if err != nil {
 			refused[kind.path]++
@@ -83,7 +84,7 @@ func TestDamage(t *testing.T) {
 			continue
 		}
 		got, err := keystore.Verify(nil, copied.Node(east).State(), domain(), nil)
-		if err != nil && strings.Contains(err.Error(), "checksum mismatch") { // nothing has read the place yet; the next read of it fails
+		if err != nil && strings.Contains(err.Error(), "checksum mismatch") { // the corrupt block is detected on first read
 			unread[kind.path]++
 			continue
 		}
@@ -95,40 +96,41 @@ func TestDamage(t *testing.T) {
 	t.Logf("%d files damaged; refused %v, noticed when read %v, harmless %v", seeds, refused, unread, harmless)
 }
 
-// spoilable are the files that a node reads to learn its name and its state.
-var spoilable = regexp.MustCompile(`/(node.json|root.key|keystore|CURRENT|.*\.sst|.*\.log|MANIFEST.*|marker.*|raft.db|state.bin|meta.json)$`)
+// corruptible matches the files from which a node reads its identity and state.
+var corruptible = regexp.MustCompile(`/(node.json|root.key|keystore|CURRENT|.*\.sst|.*\.log|MANIFEST.*|marker.*|raft.db|state.bin|meta.json)$`)
 
 func domain() keystore.Domain {
 	return region.Domain{Place: keyengine.Place{Partition: "aws", Region: "us-east-1"}}
 }
 
-// copyOf is a copy of a cluster's folder.
+// copyOf copies a cluster directory to a temporary directory.
 func copyOf(t *testing.T, dir layout.Dir) layout.Dir {
 	t.Helper()
 	copied := layout.Dir(nodetest.Folder(t))
-	copyFolder(t, copied, dir)
+	copyDir(t, copied, dir)
 	return copied
 }
 
-func copyFolder(t *testing.T, to, from layout.Dir) {
+func copyDir(t *testing.T, to, from layout.Dir) {
 	t.Helper()
 	ok(t, os.CopyFS(string(to), os.DirFS(string(from))))
-	for _, path := range pathsUnder(t, to) { // copies can be read by others
+	for _, path := range pathsUnder(t, to) { // os.CopyFS makes files world-readable
 		ok(t, os.Chmod(filepath.Join(string(to), path), 0o600))
 	}
 }
 
-// runOnce starts the node of a folder, waits until it answers for its Region and stops it. What would have ended its process is an error.
+// runOnce starts the node in dir, waits until it is ready, and stops it. It returns any startup or
+// fatal error.
 func runOnce(dir layout.Dir) error {
 	config, err := node.Load(dir, east, node.Machine{Network: memnet.New().Host()}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
-	config.Timeouts = raftlog.Timeouts{Heartbeat: 20 * time.Millisecond, Election: 20 * time.Millisecond, Lease: 20 * time.Millisecond} // it is alone
+	config.Timeouts = raftlog.Timeouts{Heartbeat: 20 * time.Millisecond, Election: 20 * time.Millisecond, Lease: 20 * time.Millisecond} // short timeouts are safe with one voter
 	over := make(chan error, 2)
 	config.Fatal = func(err error) {
 		over <- fmt.Errorf("fatal: %w", err)
-		select {} // as os.Exit would, never return; what the node has stays until the tests end
+		select {} // block forever in place of os.Exit; this leaks the node
 	}
 	go func() {
 		n, err := node.Start(config)
@@ -145,8 +147,8 @@ func runOnce(dir layout.Dir) error {
 	return <-over
 }
 
-// spoil damages a file somewhere and says how.
-func spoil(t *testing.T, path string, r *rand.Rand) (how string) {
+// corrupt damages the file at a random place and returns a description of the damage.
+func corrupt(t *testing.T, path string, r *rand.Rand) (how string) {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err != nil {

@@ -19,10 +19,10 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// TestAttackDeletedKeysInOldFiles has every file of every node: as they were before the deletion of some keys, with a backup from that time,
-// and as they are after it. With the key rings of today they open what other keys encrypted, and nothing of the deleted
-// ones. With a ring from before they open everything, which shows that the thief knows his work, and what a copy of a
-// ring is worth.
+// TestAttackDeletedKeysInOldFiles tests crypto-shredding. The attacker has a backup and every
+// node's files from before and after some keys are deleted. With the current key rings, the
+// attacker can decrypt only under live keys. As a control, a key ring from before the deletion
+// decrypts everything.
 func TestAttackDeletedKeysInOldFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, "us-east-1")
@@ -38,9 +38,9 @@ func TestAttackDeletedKeysInOldFiles(t *testing.T) {
 		alive, deleted, rotated := key(""), key(""), key("")
 		imported, expiring, returned := key(types.OriginTypeExternal), key(types.OriginTypeExternal), key(types.OriginTypeExternal)
 		material := bytes.Repeat([]byte("imported"), 4)
-		ok(t, bring(t, client, kms.ImportKeyMaterialInput{KeyId: imported}, material))
-		ok(t, bring(t, client, kms.ImportKeyMaterialInput{KeyId: returned}, material))
-		ok(t, bring(t, client, kms.ImportKeyMaterialInput{KeyId: expiring, ValidTo: new(time.Now().Add(24 * time.Hour))}, material))
+		ok(t, importMaterial(t, client, kms.ImportKeyMaterialInput{KeyId: imported}, material))
+		ok(t, importMaterial(t, client, kms.ImportKeyMaterialInput{KeyId: returned}, material))
+		ok(t, importMaterial(t, client, kms.ImportKeyMaterialInput{KeyId: expiring, ValidTo: new(time.Now().Add(24 * time.Hour))}, material))
 		use("the first material of a key that is deleted", rotated)
 		must(client.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: rotated}))(t)
 		use("a key that lives", alive)
@@ -48,7 +48,7 @@ func TestAttackDeletedKeysInOldFiles(t *testing.T) {
 		use("imported material that is deleted", imported)
 		use("imported material that expires", expiring)
 		use("imported material that is deleted and imported again", returned)
-		shut := []string{
+		shredded := []string{
 			"the first material of a key that is deleted", "a key that is deleted", "imported material that is deleted", "imported material that expires",
 		}
 
@@ -64,7 +64,7 @@ func TestAttackDeletedKeysInOldFiles(t *testing.T) {
 		for _, id := range []*string{imported, returned} {
 			must(client.DeleteImportedKeyMaterial(ctx, &kms.DeleteImportedKeyMaterialInput{KeyId: id}))(t)
 		}
-		ok(t, bring(t, client, kms.ImportKeyMaterialInput{KeyId: returned}, material))
+		ok(t, importMaterial(t, client, kms.ImportKeyMaterialInput{KeyId: returned}, material))
 		leader := c.Leader("us-east-1")
 		advance(c, 8, leader)
 		c.Eventually("every node has destroyed what was deleted", func() bool {
@@ -83,7 +83,7 @@ func TestAttackDeletedKeysInOldFiles(t *testing.T) {
 		for name, blob := range blobs {
 			plaintext, err := thief.Open(blob)
 			switch {
-			case slices.Contains(shut, name):
+			case slices.Contains(shredded, name):
 				if !errors.Is(err, nodetest.ErrShut) {
 					t.Errorf("%s: files open it: %q, %v", name, plaintext, err)
 				}
@@ -92,7 +92,7 @@ func TestAttackDeletedKeysInOldFiles(t *testing.T) {
 			}
 		}
 		earlier := layout.Dir(filepath.Join(before, "nodes")).Node(east)
-		ok(t, errors.Join(os.Chmod(earlier.Ring().Root, 0o600), os.Chmod(earlier.Keystore(), 0o600))) // as they were
+		ok(t, errors.Join(os.Chmod(earlier.Ring().Root, 0o600), os.Chmod(earlier.Keystore(), 0o600))) // restore the original modes
 		ok(t, thief.TakeRing(earlier))
 		for name, blob := range blobs {
 			if plaintext, err := thief.Open(blob); err != nil || string(plaintext) != "encrypted under "+name {
@@ -102,9 +102,9 @@ func TestAttackDeletedKeysInOldFiles(t *testing.T) {
 	})
 }
 
-// TestWhoIsAwayIsNamed deletes a key while a node is stopped: it could still open the key with old files. The leader says so until
-// the node is back and has caught up.
-func TestWhoIsAwayIsNamed(t *testing.T) {
+// TestShreddingWaitsForStoppedNode deletes a key while a node is stopped. The leader must report
+// that node as still able to decrypt the key material until the node returns and catches up.
+func TestShreddingWaitsForStoppedNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, "us-east-1")
 		c.Ready()
@@ -132,7 +132,7 @@ func TestWhoIsAwayIsNamed(t *testing.T) {
 	})
 }
 
-// destroyed are the keys whose material no node can open any more, by a node's event log.
+// destroyed returns the IDs of the keys with a KeyMaterialDestroyed event in the named node's log.
 func destroyed(c *nodetest.Cluster, name string) (keys []string) {
 	c.T.Helper()
 	for e, err := range must(c.Connect(name))(c.T).Events(c.T.Context(), control.EventQuery{}) {

@@ -10,7 +10,7 @@ import (
 // Operators are advised to replace an Unusable node, which would discard intact files.
 func TestFullDiskIsNotUnusable(t *testing.T) {
 	for cause, want := range map[syscall.Errno]bool{syscall.ENOSPC: false, syscall.EDQUOT: false, syscall.ENOENT: true} {
-		err := new(Config).unusable(fmt.Errorf("open state: %s", cause.Error()))
+		err := new(Config).startupError(fmt.Errorf("open state: %s", cause.Error()))
 		if got := errors.As(err, new(Unusable)); got != want {
 			t.Errorf("%v: Unusable is %t, want %t", err, got, want)
 		}

@@ -17,17 +17,17 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// TestANodeThatDivergedStops: a node whose state went another way than its leader's stops at the next digest that the leader states, and the
-// Region goes on without it.
-func TestANodeThatDivergedStops(t *testing.T) {
+// TestDivergedNodeStops checks that a node stops when its state digest differs from the leader's,
+// and that the Region keeps accepting writes.
+func TestDivergedNodeStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const name = "us-east-1/3"
 		c := nodetest.New(t, 3, "us-east-1")
 		c.Ready()
 		create(c, kms.CreateKeyInput{})
-		time.Sleep(time.Second) // the node has the record
+		time.Sleep(time.Second) // wait until the node has applied the write
 		c.Stop(name)
-		plant(t, c.Dir.Node(name).State())
+		corruptDigest(t, c.Dir.Node(name).State())
 
 		reasons := make(chan error, 1)
 		c.Failed = func(_ string, err error) { reasons <- err }
@@ -43,10 +43,11 @@ func TestANodeThatDivergedStops(t *testing.T) {
 	})
 }
 
-// plant changes the digest that a stopped node keeps, as if it had evolved its last record differently.
-func plant(t *testing.T, state string) {
+// corruptDigest alters a stopped node's stored state digest, as if the node had applied its last
+// log record differently.
+func corruptDigest(t *testing.T, state string) {
 	t.Helper()
-	r, err := keystore.Verify(nil, state, domain(), nil) // its digest now: records may follow until it stops
+	r, err := keystore.Verify(nil, state, domain(), nil) // read the digest as of shutdown
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +56,7 @@ func plant(t *testing.T, state string) {
 	if err != nil || len(generations) != 1 {
 		t.Fatalf("generations %q, %v", generations, err)
 	}
-	db, err := pebble.Open(generations[0], &pebble.Options{FormatMajorVersion: pebble.FormatTableFormatV6, Logger: quiet{}})
+	db, err := pebble.Open(generations[0], &pebble.Options{FormatMajorVersion: pebble.FormatTableFormatV6, Logger: discardLogger{}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +66,7 @@ func plant(t *testing.T, state string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	changed := map[string][]byte{} // the position and the last record's row
+	changed := map[string][]byte{} // the metadata row and the last log record's row
 	for ok := rows.First(); ok; ok = rows.Next() {
 		if bytes.Contains(rows.Value(), was) {
 			changed[string(rows.Key())] = bytes.Replace(rows.Value(), was, now, 1)
@@ -80,8 +81,8 @@ func plant(t *testing.T, state string) {
 	}
 }
 
-type quiet struct{}
+type discardLogger struct{}
 
-func (quiet) Infof(string, ...any)  {}
-func (quiet) Errorf(string, ...any) {}
-func (quiet) Fatalf(string, ...any) { os.Exit(2) }
+func (discardLogger) Infof(string, ...any)  {}
+func (discardLogger) Errorf(string, ...any) {}
+func (discardLogger) Fatalf(string, ...any) { os.Exit(2) }

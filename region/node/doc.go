@@ -1,11 +1,20 @@
-// Package node puts one node of a Region together: store, log, bus, ports, and the behaviour of package region.
+// Package node assembles one node of a Region from its state store, Raft log, cross-Region message
+// bus and network listeners. The request handling itself is in package region.
 //
-// A process reads its Config from the node's folder (Load). A cluster inside one process brings its own listeners, dialer, clock
-// and key ring. Nothing else differs between the two.
+// A node process builds its [Config] from the cluster directory with [Load]. A test can substitute
+// the network, disk, clock and key ring; the node is otherwise the same.
 //
-// The leader's admin port changes the membership, one node at a time. A new node starts without a vote and with an empty log. It
-// gets its vote when it has the log and has written down that it is a member.
+// Raft membership changes go through the leader's admin API, one node at a time. A new node joins
+// as a non-voter with an empty log. It becomes a voter after it has caught up and has recorded its
+// membership on disk.
 //
-// Start returns when every port is open. The node is ready later, when it has caught up with its leader. Close hands leadership
-// over, stops all goroutines and closes the files.
+// [Start] returns once every port is open. The node becomes ready later, when it has caught up with
+// the leader. [Node.Close] transfers leadership, stops all goroutines and closes the files.
+//
+// # Terms
+//
+// A family is one multi-Region key, and its members are the primary and the replicas. A Region's
+// life is its recovery epoch, which increases when the Region loses part of its log. Region time is
+// the adjustable clock behind key dates. The feature level gates stored and wire formats during
+// upgrades. The front door is the gateway that routes requests to Regions.
 package node

@@ -4,5 +4,5 @@ package node
 
 import "syscall"
 
-// KeepMemory has the operating system write no core file of this process.
+// DisableCoreDumps disables core files for this process, since they would contain key material.
 func KeepMemory() error { return syscall.Setrlimit(syscall.RLIMIT_CORE, new(syscall.Rlimit)) }

@@ -6,8 +6,8 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
-// describe says what the events of a stored record are. A record that this program cannot read would
-// have stopped the node before.
+// describe decodes a log record into events for the admin API. A decoding error is only logged,
+// because applying such a record would already have stopped the node.
 func (n *Node) describe(stored keystore.Stored) []control.Event {
 	record, err := codec.DecodeRecord(stored.Record)
 	if err != nil {

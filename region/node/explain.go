@@ -14,28 +14,29 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// errBehind says that a node could not hear from its leader what there is.
+// errBehind indicates that the read barrier failed, so the node's state may be stale.
 var errBehind = errors.New("the node could not catch up with its Region's leader; --consistency eventual uses the node's own state")
 
-// explain answers whether a principal may do something, now or in the Region's state at a point of the past. The principals
-// and their policies are always the present ones: they are in a file, not in the log.
+// explain reports whether a principal is authorized for an action, and why, against the current
+// state or a past one. Principals and identity policies are always the current ones, because they
+// come from the identity file and not from the log.
 func (n *Node) explain(w http.ResponseWriter, r *http.Request) {
 	var q control.Question
 	if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("question: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("question: %w", err))
 		return
 	}
 	reasons, err := n.reasons(r, q)
-	var fault *kmsapi.Fault
+	var apiErr *kmsapi.Fault
 	switch {
 	case errors.Is(err, errBehind):
-		refuse(w, http.StatusServiceUnavailable, err)
-	case errors.As(err, &fault):
-		refuse(w, http.StatusBadRequest, errors.New(fault.Message))
+		writeError(w, http.StatusServiceUnavailable, err)
+	case errors.As(err, &apiErr):
+		writeError(w, http.StatusBadRequest, errors.New(apiErr.Message))
 	case err != nil:
-		refuse(w, http.StatusBadRequest, err)
+		writeError(w, http.StatusBadRequest, err)
 	default:
-		reply(w, reasons)
+		writeJSON(w, reasons)
 	}
 }
 
@@ -58,8 +59,8 @@ func (n *Node) reasons(r *http.Request, q control.Question) (control.Reasons, er
 		if err != nil || name.Form.IsAlias() {
 			return out, errors.New("the past is asked about a key by its id or ARN")
 		}
-		p := past{keyID: name.ID, place: n.place()}
-		if err := p.replay(r.Context(), n.past(r.Context(), 1), control.Point{Seq: q.Seq, AtMillis: q.AtMillis}); err != nil {
+		p := replayState{keyID: name.ID, place: n.place()}
+		if err := p.replay(r.Context(), n.fullHistory(r.Context(), 1), control.Point{Seq: q.Seq, AtMillis: q.AtMillis}); err != nil {
 			return out, err
 		}
 		out.Seq, now, from = p.seq, p.at, &p.rows

@@ -11,8 +11,9 @@ import (
 	"github.com/meridian-kms/meridian/region/node"
 )
 
-// TestEverybodyMayBeAskedAbout: explain answers for whoever a key policy can name, also for those whom no file lists.
-func TestEverybodyMayBeAskedAbout(t *testing.T) {
+// TestExplainAnyPrincipal checks that explain accepts any principal that a key policy can name,
+// including principals absent from the identity file.
+func TestExplainAnyPrincipal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withCallers(t, func(*node.Config) {}, 1, "us-east-1")
 		text := strings.Replace(accountPolicy, `"Statement" : [`, `"Statement" : [
@@ -25,7 +26,7 @@ func TestEverybodyMayBeAskedAbout(t *testing.T) {
 			principal string
 			context   map[string]string
 			reason    string
-			note      string // a part of it
+			note      string // expected substring of the note
 		}{
 			{aliceARN, nil, "no-identity", ""},
 			{"arn:aws:iam::111122223333:role/envoy", nil, "identity", ""},
@@ -40,7 +41,7 @@ func TestEverybodyMayBeAskedAbout(t *testing.T) {
 			{"events.amazonaws.com", nil, "no-key-policy", ""},
 		} {
 			name := *key
-			if strings.Contains(q.principal, "444455556666") { // who has to name the account, too
+			if strings.Contains(q.principal, "444455556666") { // cross-account access requires the key ARN
 				name = "arn:aws:kms:us-east-1:111122223333:key/" + name
 			}
 			got, err := must(c.Connect(east))(t).Explain(t.Context(), control.Question{Principal: q.principal, Action: "kms:Decrypt", Key: name, Context: q.context})
@@ -51,9 +52,9 @@ func TestEverybodyMayBeAskedAbout(t *testing.T) {
 	})
 }
 
-// TestPoliciesAreCheckedBeforehand: explain says where a policy is wrong, in more words than AWS, and decides by one that is not
-// stored.
-func TestPoliciesAreCheckedBeforehand(t *testing.T) {
+// TestExplainCandidatePolicy checks that explain locates errors in a key policy that is not stored
+// yet, and evaluates requests against it.
+func TestExplainCandidatePolicy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withCallers(t, func(*node.Config) {}, 1, "us-east-1")
 		key := *create(c, kms.CreateKeyInput{}).KeyId

@@ -21,24 +21,24 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// TestKilledWhileItDestroysAKey: a node dies when its new root key is on the disk and has not got its name yet. It would open keys that are
-// deleted later, so the next start erases it.
-func TestKilledWhileItDestroysAKey(t *testing.T) {
+// TestCrashDuringKeyRingSave kills a node after it writes a new root key but before the rename. The
+// next start must erase the temporary file, which could decrypt keys that are deleted later.
+func TestCrashDuringKeyRingSave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const victim = "us-east-1/3"
 		c := nodetest.New(t, 3, "us-east-1")
 		c.Ready()
 		c.Leveled()
 		client := c.Client("us-east-1/1")
-		made, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{Origin: types.OriginTypeExternal})
+		created, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{Origin: types.OriginTypeExternal})
 		if err != nil {
 			t.Fatal(err)
 		}
-		key := made.KeyMetadata.KeyId
-		if err := bring(t, client, kms.ImportKeyMaterialInput{KeyId: key}, bytes.Repeat([]byte("imported"), 4)); err != nil {
+		key := created.KeyMetadata.KeyId
+		if err := importMaterial(t, client, kms.ImportKeyMaterialInput{KeyId: key}, bytes.Repeat([]byte("imported"), 4)); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Minute) // all rings are saved
+		time.Sleep(time.Minute) // wait until all key rings are saved
 		saves := c.Trap(victim, "save root.key")
 		if _, err := client.DeleteImportedKeyMaterial(t.Context(), &kms.DeleteImportedKeyMaterialInput{KeyId: key}); err != nil {
 			t.Fatal(err)
@@ -64,8 +64,8 @@ func TestKilledWhileItDestroysAKey(t *testing.T) {
 	})
 }
 
-// TestCopyOfTheRing: an operator gets the key ring of a node for another machine, under a root key of its own.
-func TestCopyOfTheRing(t *testing.T) {
+// TestCopyRing checks that the admin API exports the key ring under a new root key.
+func TestCopyRing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1")
 		admin, err := c.Connect("us-east-1/1")
@@ -76,11 +76,11 @@ func TestCopyOfTheRing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		there := t.TempDir()
-		if err := layout.Dir(there).Take(files); err != nil {
+		remote := t.TempDir()
+		if err := layout.Dir(remote).Take(files); err != nil {
 			t.Fatal(err)
 		}
-		ring, err := layout.NodeDir(there).Ring().Open()
+		ring, err := layout.NodeDir(remote).Ring().Open()
 		if err != nil || ring.Region() != "us-east-1" {
 			t.Errorf("it opens as %v, %v", ring, err)
 		}
@@ -91,8 +91,8 @@ func TestCopyOfTheRing(t *testing.T) {
 	})
 }
 
-// write makes so many keys, ten a second.
-func write(t *testing.T, client *kms.Client, keys int) {
+// createKeys creates the given number of keys at ten per second.
+func createKeys(t *testing.T, client *kms.Client, keys int) {
 	t.Helper()
 	for range keys {
 		if _, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{}); err != nil {
@@ -102,22 +102,24 @@ func write(t *testing.T, client *kms.Client, keys int) {
 	}
 }
 
-// often has nodes make many snapshots, so that one that was away gets one of its leader.
-func often(c *node.Config) {
+// frequentSnapshots makes nodes compact their Raft logs often, so that a node that was down needs a
+// snapshot from the leader.
+func frequentSnapshots(c *node.Config) {
 	c.Snapshots = raftlog.Snapshots{Threshold: 5, Trailing: 4, Interval: time.Second}
 }
 
-// TestKilledBetweenSnapshotAndOldLog: a node dies when it has its leader's snapshot, and its old log still. Another leader, whose log is no
-// longer than that snapshot, sends it what comes next. It started once more with that, and then never again.
-func TestKilledBetweenSnapshotAndOldLog(t *testing.T) {
+// TestCrashAfterSnapshotInstall kills a node after it installs the leader's snapshot but before it
+// discards its old log. A new leader then sends the entries after the snapshot. In this regression,
+// the node restarted once and failed on every later start.
+func TestCrashAfterSnapshotInstall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const victim = "us-east-1/3"
-		c := nodetest.NewWith(t, often, 3, "us-east-1")
+		c := nodetest.NewWith(t, frequentSnapshots, 3, "us-east-1")
 		c.Ready()
 		client := c.Client("us-east-1/1")
-		write(t, client, 5)
+		createKeys(t, client, 5)
 		c.Kill(victim)
-		write(t, client, 50)
+		createKeys(t, client, 50)
 		restored := c.Trap(victim, "restored")
 		c.Start(victim)
 		<-restored
@@ -128,29 +130,29 @@ func TestKilledBetweenSnapshotAndOldLog(t *testing.T) {
 		for range 3 {
 			c.Start(victim)
 			c.Ready()
-			write(t, client, 3)
+			createKeys(t, client, 3)
 			c.Stop(victim)
 		}
 	})
 }
 
-// TestFarBehindOnANarrowLink: a node was away while 400 records of 8 KB were written, and comes back over a link of 100 KB a second. Its
-// Region writes on meanwhile.
-func TestFarBehindOnANarrowLink(t *testing.T) {
+// TestCatchUpOverSlowLink checks that a node that missed 400 records of 8 KB catches up over a 100
+// KB/s link while writes continue.
+func TestCatchUpOverSlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const victim = "us-east-1/3"
 		c := nodetest.New(t, 3, "us-east-1")
 		c.Ready()
 		client := c.Client("us-east-1/1")
-		made, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{})
+		created, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		change := func(i int) {
-			random := make([]byte, 4000) // so that it is as long in the log
+			random := make([]byte, 4000) // incompressible
 			_, _ = mathrand.NewChaCha8([32]byte{byte(i)}).Read(random)
 			text := hex.EncodeToString(random)
-			if _, err := client.UpdateKeyDescription(t.Context(), &kms.UpdateKeyDescriptionInput{KeyId: made.KeyMetadata.KeyId, Description: &text}); err != nil {
+			if _, err := client.UpdateKeyDescription(t.Context(), &kms.UpdateKeyDescriptionInput{KeyId: created.KeyMetadata.KeyId, Description: &text}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -160,22 +162,23 @@ func TestFarBehindOnANarrowLink(t *testing.T) {
 		}
 		c.Start(victim)
 		c.Narrow(victim, 100_000)
-		began := time.Now()
+		start := time.Now()
 		for i := 0; c.Nodes[victim].Status().Seq+1 < c.Nodes["us-east-1/1"].Status().Seq; i++ {
 			change(i)
-			if time.Sleep(250 * time.Millisecond); time.Since(began) > 10*time.Minute {
+			if time.Sleep(250 * time.Millisecond); time.Since(start) > 10*time.Minute {
 				t.Fatalf("after ten minutes it is at record %d of %d", c.Nodes[victim].Status().Seq, c.Nodes["us-east-1/1"].Status().Seq)
 			}
 		}
-		t.Logf("it has caught up after %v", time.Since(began))
+		t.Logf("it has caught up after %v", time.Since(start))
 	})
 }
 
-// writesAgain returns how long it takes until a key can be made: ten minutes, or never.
-func writesAgain(t *testing.T, client *kms.Client) time.Duration {
+// timeUntilWritable retries CreateKey until it succeeds, for up to ten minutes, and returns the
+// elapsed time.
+func timeUntilWritable(t *testing.T, client *kms.Client) time.Duration {
 	t.Helper()
-	began := time.Now()
-	for time.Since(began) < 10*time.Minute {
+	start := time.Now()
+	for time.Since(start) < 10*time.Minute {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		_, err := client.CreateKey(ctx, &kms.CreateKeyInput{})
 		cancel()
@@ -184,18 +187,19 @@ func writesAgain(t *testing.T, client *kms.Client) time.Duration {
 		}
 		time.Sleep(time.Second)
 	}
-	t.Logf("a key was made after %v", time.Since(began))
-	return time.Since(began)
+	t.Logf("a key was made after %v", time.Since(start))
+	return time.Since(start)
 }
 
-// TestSnapshotToASlowDisk: a Region has one node left, and one that needs a snapshot, whose disk takes 150 ms before and after each write.
-func TestSnapshotToASlowDisk(t *testing.T) {
+// TestSnapshotToSlowDisk checks that writes resume when the quorum depends on a node that must
+// install a snapshot on a disk with 150 ms delays before and after each write.
+func TestSnapshotToSlowDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const slow = "us-east-1/3"
-		c := nodetest.NewWith(t, often, 3, "us-east-1")
+		c := nodetest.NewWith(t, frequentSnapshots, 3, "us-east-1")
 		c.Ready()
 		c.Kill(slow)
-		write(t, c.Client("us-east-1/1"), 200)
+		createKeys(t, c.Client("us-east-1/1"), 200)
 		leader, other := c.Leader("us-east-1"), "us-east-1/1"
 		if leader == other {
 			other = "us-east-1/2"
@@ -203,33 +207,35 @@ func TestSnapshotToASlowDisk(t *testing.T) {
 		c.SetDisk(slow, func(string) time.Duration { return 150 * time.Millisecond })
 		c.Start(slow)
 		c.Kill(other)
-		if after := writesAgain(t, c.Client(leader)); after > time.Minute {
+		if after := timeUntilWritable(t, c.Client(leader)); after > time.Minute {
 			t.Errorf("the Region did not write for %v", after)
 		}
 	})
 }
 
-// TestLeaderEndsWhileItSendsASnapshot: it does not wait for the answer of a node whose disk is very slow.
-func TestLeaderEndsWhileItSendsASnapshot(t *testing.T) {
+// TestLeaderStopsWhileSendingSnapshot checks that shutdown does not wait for a follower that is
+// stuck writing a snapshot.
+func TestLeaderStopsWhileSendingSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const slow = "us-east-1/3"
-		c := nodetest.NewWith(t, often, 3, "us-east-1")
+		c := nodetest.NewWith(t, frequentSnapshots, 3, "us-east-1")
 		c.Ready()
 		c.Kill(slow)
-		write(t, c.Client("us-east-1/1"), 50)
+		createKeys(t, c.Client("us-east-1/1"), 50)
 		writes := c.Trap(slow, "write snapshot")
 		c.Start(slow)
 		<-writes
-		began := time.Now()
+		start := time.Now()
 		c.Stop(c.Leader("us-east-1"))
-		if after := time.Since(began); after > 10*time.Second {
+		if after := time.Since(start); after > 10*time.Second {
 			t.Errorf("it ended after %v", after)
 		}
 	})
 }
 
-// TestDiskThatHangs: the disk of a leader answers no more, and reports no error. The leader ends, so another one leads.
-func TestDiskThatHangs(t *testing.T) {
+// TestHungDisk checks that a leader whose disk hangs without an error exits, so that another node
+// takes over.
+func TestHungDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, "us-east-1")
 		var failed atomic.Value
@@ -240,7 +246,7 @@ func TestDiskThatHangs(t *testing.T) {
 			other = "us-east-1/2"
 		}
 		c.SetDisk(leader, func(string) time.Duration { return time.Hour })
-		if after := writesAgain(t, c.Client(other)); after > time.Minute || failed.Load() != leader {
+		if after := timeUntilWritable(t, c.Client(other)); after > time.Minute || failed.Load() != leader {
 			t.Errorf("the Region did not write for %v, and %v has failed, not %s", after, failed.Load(), leader)
 		}
 		c.SetDisk(leader, nil)

@@ -13,38 +13,39 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// TestWhyANodeEnds: the exit code tells whether a restart, a replacement or an operator helps.
-func TestWhyANodeEnds(t *testing.T) {
+// TestClassifyFatal checks the exit code and the advice for each kind of fatal error.
+func TestClassifyFatal(t *testing.T) {
 	c := &Config{Node: layout.Node{Name: "us-east-1/1"}}
 	for _, end := range []struct {
-		err  error
-		code int
-		cure string
+		err    error
+		code   int
+		advice string
 	}{
 		{errors.New("no space left on device"), ExitFatal, "`meridian status`"},
 		{keystore.ErrDiverged, ExitDiverged, "`meridian verify`"},
 		{format.ErrNewer, ExitOutdated, "nothing is wrong with its files"},
 	} {
-		if code, _, cure := c.ending(fmt.Errorf("it: %w", end.err)); code != end.code || !strings.Contains(cure, end.cure) {
-			t.Errorf("%v: code %d, %s", end.err, code, cure)
+		if code, _, advice := c.classifyFatal(fmt.Errorf("it: %w", end.err)); code != end.code || !strings.Contains(advice, end.advice) {
+			t.Errorf("%v: code %d, %s", end.err, code, advice)
 		}
 	}
 }
 
-// TestLastWords: a process that ends says why first. It does not wait for that when its disk hangs.
-func TestLastWords(t *testing.T) {
+// TestExitReportTimeout checks that exit waits for the error report, but only up to
+// exitReportTimeout.
+func TestExitReportTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ends := make(chan int, 2)
-		say := func(takes time.Duration) {
+		runExit := func(takes time.Duration) {
 			exit(func(code int) { ends <- code }, ExitDiverged, func() { time.Sleep(takes) })
 		}
-		for takes, most := range map[time.Duration]time.Duration{time.Second: time.Second, time.Hour: lastWords} {
-			began := time.Now()
-			go say(takes)
-			if code, after := <-ends, time.Since(began); code != ExitDiverged || after != most {
+		for takes, most := range map[time.Duration]time.Duration{time.Second: time.Second, time.Hour: exitReportTimeout} {
+			start := time.Now()
+			go runExit(takes)
+			if code, after := <-ends, time.Since(start); code != ExitDiverged || after != most {
 				t.Errorf("it said why for %v, and ended with %d after %v", takes, code, after)
 			}
-			<-ends // nothing ends here
+			<-ends // the fake exit function returns, so it is called twice
 		}
 	})
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// What people read of a node's folder, an operator on another machine gets from the node: its log, its record of calls, what other Regions
-// said of their histories, and copies of its state.
+// The files API lets a remote operator read parts of the node directory: the process log, the audit
+// log, the signed log heads of other Regions, and checkpoints.
 
-// readable says whether a path in the node's folder is among that.
+// readable reports whether the files API may serve path, which is relative to the node directory.
 func (n *Node) readable(path string) bool {
 	d := n.config.Dir
 	first, _, _ := strings.Cut(path, "/")
@@ -26,11 +26,12 @@ func (n *Node) readable(path string) bool {
 		first == filepath.Base(d.Audit()) || strings.HasPrefix(first, checkpointPrefix))
 }
 
-// getFiles lists these files, or sends one from a byte on.
+// getFiles lists the readable files if the path is empty. Otherwise it sends one file, starting at
+// the byte offset in the "from" parameter.
 func (n *Node) getFiles(w http.ResponseWriter, r *http.Request) {
-	root, err := os.OpenRoot(string(n.config.Dir)) // which no link leads out of
+	root, err := os.OpenRoot(string(n.config.Dir)) // prevents escapes through symlinks
 	if err != nil {
-		refuse(w, http.StatusInternalServerError, err)
+		writeError(w, http.StatusInternalServerError, err)
 		return
 	}
 	defer root.Close()
@@ -43,51 +44,51 @@ func (n *Node) getFiles(w http.ResponseWriter, r *http.Request) {
 			case !n.readable(path) && e.IsDir():
 				return fs.SkipDir
 			case err == nil && n.readable(path) && e.Type().IsRegular():
-				if info, gone := e.Info(); gone == nil {
+				if info, statErr := e.Info(); statErr == nil {
 					list = append(list, control.File{Path: path, Size: info.Size()})
 				}
 			}
-			return nil // what is gone by now was no longer needed
+			return nil // ignore files deleted during the walk
 		})
 		if err != nil {
-			refuse(w, http.StatusInternalServerError, err)
+			writeError(w, http.StatusInternalServerError, err)
 			return
 		}
-		reply(w, list)
+		writeJSON(w, list)
 		return
 	}
 	if !n.readable(path) {
-		refuse(w, http.StatusForbidden, fmt.Errorf("%.100q is not for others", path))
+		writeError(w, http.StatusForbidden, fmt.Errorf("%.100q is not for others", path))
 		return
 	}
 	from, err := strconv.ParseInt("0"+r.URL.Query().Get("from"), 10, 64)
 	if err != nil {
-		refuse(w, http.StatusBadRequest, err)
+		writeError(w, http.StatusBadRequest, err)
 		return
 	}
 	f, err := root.Open(path)
 	if err != nil {
-		refuse(w, http.StatusNotFound, err)
+		writeError(w, http.StatusNotFound, err)
 		return
 	}
 	defer f.Close()
 	if _, err := f.Seek(from, io.SeekStart); err != nil {
-		refuse(w, http.StatusInternalServerError, err)
+		writeError(w, http.StatusInternalServerError, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	_, _ = io.Copy(w, f) // the client notices a missing rest by the length
+	_, _ = io.Copy(w, f) // the client detects truncation from the listed size
 }
 
-// deleteCheckpoint removes a copy of the state.
+// deleteCheckpoint removes the named checkpoint from the node directory.
 func (n *Node) deleteCheckpoint(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	if !strings.HasPrefix(name, checkpointPrefix) || name != filepath.Base(name) {
-		refuse(w, http.StatusBadRequest, errors.New("that is no copy of the state"))
+		writeError(w, http.StatusBadRequest, errors.New("that is no copy of the state"))
 		return
 	}
 	if err := os.RemoveAll(filepath.Join(string(n.config.Dir), name)); err != nil {
-		refuse(w, http.StatusInternalServerError, err)
+		writeError(w, http.StatusInternalServerError, err)
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)

@@ -21,46 +21,47 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// file is a kind of file in a cluster's folder.
-type file struct {
-	path  string // a regular expression that its path in the folder matches
-	newer func(t *testing.T, path string)
-	says  string // what is said of a newer one, beside its name; empty: why has the reason that nothing is
-	why   string
-	reads func(path string) error // nil: a node that starts reads it
+// fileKind describes one kind of file in a cluster directory.
+type fileKind struct {
+	path      string // regular expression for the relative path
+	newer     func(t *testing.T, path string)
+	wantText  string // expected error text for a newer format; if empty, exemption must be set
+	exemption string
+	reads     func(path string) error // reads the file; nil means start a node
 }
 
-// files are all kinds of files of a cluster's folder. What has a format of its own is refused where it is newer.
-var files = []file{
-	{path: `cluster.json`, newer: jsonFormat, says: "has format 99, this program reads up to 1"},
-	{path: `faults.json`, newer: jsonFormat, says: "has format 99, this program reads up to 1"},
-	{path: `dials.json`, newer: jsonFormat, says: "has format 99, this program reads up to 1"},
-	{path: `session.key`, newer: rootFormat, says: "has format 99, this program reads up to 2"},
-	{path: `NODE/node.json`, newer: jsonFormat, says: "has format 99, this program reads up to 1"},
-	{path: `NODE/root.key`, newer: rootFormat, says: "has format 99, this program reads up to 2"},
-	{path: `NODE/keystore`, newer: keystoreFormat, says: "has format 99, this program reads up to 2"},
-	{path: `NODE/state/CURRENT`, newer: currentFormat, says: "has format 99, this program reads up to 1"},
-	{path: `NODE/state/gen-\d+/marker.format-version.*`, newer: pebbleFormat, says: "format major version 99"},
-	{path: `NODE/state/gen-\d+/\d+\.sst`, newer: metaFormat, says: "has format 99, this program reads up to 2"},
-	{path: `NODE/state/gen-\d+/(\d+\.log|MANIFEST-\d+|OPTIONS-\d+|marker.manifest.*|LOCK)`, why: "Pebble's, of the version that marker.format-version names"},
-	{path: `NODE/raft/raft.db`, newer: raftFormat, says: "has format 99, this program reads up to 2"},
-	{path: `NODE/raft/snapshots/[^/]+/state.bin`, newer: snapshotFormat, says: "has format 99, this program reads up to 2"},
-	{path: `NODE/raft/snapshots/[^/]+/meta.json`, why: "Raft's own; it is compared with the head of state.bin"},
-	{path: `NODE/audit/.*`, why: "written here and never read by a node; each record names the version of its form"},
-	{path: `[a-z0-9-]+/audit/.*`, why: "the same, of nodes that are gone"},
-	{path: `supervisor.json|front.pid`, newer: jsonFormat, says: "has format 99, this program reads up to 1", reads: layout.KnownFormat},
-	{path: `NODE/(log|pid|exit.json)`, why: "for people, and for the process that started it"},
-	{path: `(identity|throttle).yaml`, why: "written by people; a member that this build does not know is refused by its line"},
-	{path: `NODE/heads.jsonl(.old)?`, why: "written here and read by `verify` alone, which passes over what it does not know"},
-	{path: `attestation-roots.pem`, why: "certificates"},
-	{path: `authority.(key|pem)`, why: "a private key and a certificate, in PEM"},
+// fileKinds lists every kind of file in a cluster directory. A file with a versioned format must be
+// rejected if its version is too new.
+var fileKinds = []fileKind{
+	{path: `cluster.json`, newer: jsonFormat, wantText: "has format 99, this program reads up to 1"},
+	{path: `faults.json`, newer: jsonFormat, wantText: "has format 99, this program reads up to 1"},
+	{path: `dials.json`, newer: jsonFormat, wantText: "has format 99, this program reads up to 1"},
+	{path: `session.key`, newer: rootFormat, wantText: "has format 99, this program reads up to 2"},
+	{path: `NODE/node.json`, newer: jsonFormat, wantText: "has format 99, this program reads up to 1"},
+	{path: `NODE/root.key`, newer: rootFormat, wantText: "has format 99, this program reads up to 2"},
+	{path: `NODE/keystore`, newer: keystoreFormat, wantText: "has format 99, this program reads up to 2"},
+	{path: `NODE/state/CURRENT`, newer: currentFormat, wantText: "has format 99, this program reads up to 1"},
+	{path: `NODE/state/gen-\d+/marker.format-version.*`, newer: pebbleFormat, wantText: "format major version 99"},
+	{path: `NODE/state/gen-\d+/\d+\.sst`, newer: metaFormat, wantText: "has format 99, this program reads up to 2"},
+	{path: `NODE/state/gen-\d+/(\d+\.log|MANIFEST-\d+|OPTIONS-\d+|marker.manifest.*|LOCK)`, exemption: "Pebble's, of the version that marker.format-version names"},
+	{path: `NODE/raft/raft.db`, newer: raftFormat, wantText: "has format 99, this program reads up to 2"},
+	{path: `NODE/raft/snapshots/[^/]+/state.bin`, newer: snapshotFormat, wantText: "has format 99, this program reads up to 2"},
+	{path: `NODE/raft/snapshots/[^/]+/meta.json`, exemption: "Raft's own; it is compared with the head of state.bin"},
+	{path: `NODE/audit/.*`, exemption: "written here and never read by a node; each record names the version of its form"},
+	{path: `[a-z0-9-]+/audit/.*`, exemption: "the same, of nodes that are gone"},
+	{path: `supervisor.json|front.pid`, newer: jsonFormat, wantText: "has format 99, this program reads up to 1", reads: layout.KnownFormat},
+	{path: `NODE/(log|pid|exit.json)`, exemption: "for people, and for the process that started it"},
+	{path: `(identity|throttle).yaml`, exemption: "written by people; a member that this build does not know is refused by its line"},
+	{path: `NODE/heads.jsonl(.old)?`, exemption: "written here and read by `verify` alone, which passes over what it does not know"},
+	{path: `attestation-roots.pem`, exemption: "certificates"},
+	{path: `authority.(key|pem)`, exemption: "a private key and a certificate, in PEM"},
 }
 
-// TestNewerFormats: whatever a newer program wrote is refused by a line that names the file, the version in it and the
-// one that this build knows, and says which program to use: nothing is wrong with the node. And there is no file in a
-// cluster's folder that this does not know about.
+// TestNewerFormats checks that a file from a newer release is rejected with a one-line error that
+// names the file and both format versions, and does not suggest corruption. It also checks that
+// fileKinds covers every file in a cluster directory.
 func TestNewerFormats(t *testing.T) {
-	dir := used(t)
+	dir := populatedDir(t)
 	for path, text := range map[string]string{dir.FaultsFile(): `{"format":1}`, dir.DialsFile(): `{"format":1}`, dir.SupervisorFile(): `{"format":1}`, dir.FrontPID(): `{"format":1}`} {
 		ok(t, os.WriteFile(path, []byte(text), 0o600))
 	}
@@ -70,22 +71,23 @@ func TestNewerFormats(t *testing.T) {
 		switch {
 		case !known:
 			t.Errorf("%s is a file of which it is not said here what becomes of a newer one", path)
-		case kind.says == "" && kind.why == "":
+		case kind.wantText == "" && kind.exemption == "":
 			t.Errorf("%s: neither refused nor explained", path)
-		case kind.says != "" && !met[kind.path]:
+		case kind.wantText != "" && !met[kind.path]:
 			met[kind.path] = true
-			t.Run(path, func(t *testing.T) { refusesNewer(t, dir, kind, path) })
+			t.Run(path, func(t *testing.T) { checkRejectsNewer(t, dir, kind, path) })
 		}
 	}
-	for _, kind := range files {
-		if kind.says != "" && !met[kind.path] {
+	for _, kind := range fileKinds {
+		if kind.wantText != "" && !met[kind.path] {
 			t.Errorf("there was no %s to try", kind.path)
 		}
 	}
 }
 
-// refusesNewer tries a kind of file in a copy of the folder.
-func refusesNewer(t *testing.T, dir layout.Dir, kind file, path string) {
+// checkRejectsNewer raises one file's format version in a copy of dir and checks the resulting
+// error.
+func checkRejectsNewer(t *testing.T, dir layout.Dir, kind fileKind, path string) {
 	copied := copyOf(t, dir)
 	path = filepath.Join(string(copied), path)
 	kind.newer(t, path)
@@ -99,12 +101,12 @@ func refusesNewer(t *testing.T, dir layout.Dir, kind file, path string) {
 	}
 	t.Log(strings.ReplaceAll(err.Error(), string(copied), "DIR"))
 	names := filepath.Base(path)
-	if strings.Contains(path, "/raft/") { // its files are told apart by what is said
+	if strings.Contains(path, "/raft/") { // the error names only the directory
 		names = "/raft"
 	} else if strings.Contains(path, "/state/") {
 		names = "/state"
 	}
-	for _, want := range []string{names, kind.says, "newer"} {
+	for _, want := range []string{names, kind.wantText, "newer"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("no %q in: %v", want, err)
 		}
@@ -114,7 +116,7 @@ func refusesNewer(t *testing.T, dir layout.Dir, kind file, path string) {
 	}
 }
 
-// TestNewerBackup: a backup is a snapshot, and is refused like one.
+// TestNewerBackup checks that a backup in a newer snapshot format is rejected.
 func TestNewerBackup(t *testing.T) {
 	_, err := keystore.Inspect(strings.NewReader("MRDSTATE\x63and whatever comes with that"), nil)
 	if !errors.Is(err, format.ErrNewer) || !strings.Contains(err.Error(), "format 99, this program reads up to 2") {
@@ -122,13 +124,13 @@ func TestNewerBackup(t *testing.T) {
 	}
 }
 
-func kindOf(path string) (file, bool) {
-	for _, kind := range files {
+func kindOf(path string) (fileKind, bool) {
+	for _, kind := range fileKinds {
 		if regexp.MustCompile(`^` + strings.Replace(kind.path, "NODE", `[a-z0-9-]+/\d`, 1) + `$`).MatchString(path) {
 			return kind, true
 		}
 	}
-	return file{}, false
+	return fileKind{}, false
 }
 
 func pathsUnder(t *testing.T, dir layout.Dir) (paths []string) {
@@ -145,8 +147,8 @@ func pathsUnder(t *testing.T, dir layout.Dir) (paths []string) {
 	return paths
 }
 
-// change rewrites a file.
-func change(t *testing.T, path string, f func(b []byte) []byte) {
+// editFile rewrites a file with f, and fails the test if the contents do not change.
+func editFile(t *testing.T, path string, f func(b []byte) []byte) {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err == nil {
@@ -162,40 +164,40 @@ func change(t *testing.T, path string, f func(b []byte) []byte) {
 }
 
 func jsonFormat(t *testing.T, path string) {
-	change(t, path, func(b []byte) []byte {
+	editFile(t, path, func(b []byte) []byte {
 		return regexp.MustCompile(`"format":\s*1`).ReplaceAll(b, []byte(`"format":99`))
 	})
 }
 
 func rootFormat(t *testing.T, path string) {
-	change(t, path, func(b []byte) []byte {
+	editFile(t, path, func(b []byte) []byte {
 		return append([]byte("meridian-root-key 99\n"), "of another form"...)
 	})
 }
 
 func keystoreFormat(t *testing.T, path string) {
-	change(t, path, func(b []byte) []byte {
+	editFile(t, path, func(b []byte) []byte {
 		binary.BigEndian.PutUint16(b[len("MERIDIANKEYS"):], 99)
 		return b
 	})
 }
 
 func currentFormat(t *testing.T, path string) {
-	change(t, path, func(b []byte) []byte {
+	editFile(t, path, func(b []byte) []byte {
 		return bytes.Replace(b, []byte("meridian-state 1 "), []byte("meridian-state 99 "), 1)
 	})
 }
 
-// pebbleFormat gives the database's own marker, whose name is its content, a version of the future.
+// pebbleFormat sets Pebble's format version to 99 by renaming the marker file that encodes it.
 func pebbleFormat(t *testing.T, path string) {
 	if err := os.Rename(path, regexp.MustCompile(`\d+$`).ReplaceAllString(path, "099")); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// metaFormat changes the format in the row that says what the store is.
+// metaFormat sets the format version in the store's metadata row to 99.
 func metaFormat(t *testing.T, path string) {
-	db, err := pebble.Open(filepath.Dir(path), &pebble.Options{FormatMajorVersion: pebble.FormatTableFormatV6, Logger: quiet{}})
+	db, err := pebble.Open(filepath.Dir(path), &pebble.Options{FormatMajorVersion: pebble.FormatTableFormatV6, Logger: discardLogger{}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -219,7 +221,8 @@ func raftFormat(t *testing.T, path string) {
 	}
 }
 
-// snapshotFormat changes the format of all snapshots: a node looks at its newest alone.
+// snapshotFormat raises the format version of every Raft snapshot, because a node reads only the
+// newest.
 func snapshotFormat(t *testing.T, path string) {
 	all, err := filepath.Glob(filepath.Join(filepath.Dir(filepath.Dir(path)), "*", "state.bin"))
 	if err != nil {
@@ -230,16 +233,17 @@ func snapshotFormat(t *testing.T, path string) {
 	}
 }
 
-// stateFormat changes the format of a state, and the checksum that Raft keeps of it.
+// stateFormat raises the format version of a snapshot's state.bin and updates Raft's checksum to
+// match.
 func stateFormat(t *testing.T, path string) {
 	sum := crc64.New(crc64.MakeTable(crc64.ECMA))
-	change(t, path, func(b []byte) []byte {
-		at := regexp.MustCompile("MRD(STATE|MARK[.])").FindIndex(b)[1] // the rows, or what stands for them
+	editFile(t, path, func(b []byte) []byte {
+		at := regexp.MustCompile("MRD(STATE|MARK[.])").FindIndex(b)[1] // magic number of a full snapshot or a marker
 		b[at] = 99
 		sum.Write(b)
 		return b
 	})
-	change(t, filepath.Join(filepath.Dir(path), "meta.json"), func(b []byte) []byte {
+	editFile(t, filepath.Join(filepath.Dir(path), "meta.json"), func(b []byte) []byte {
 		var meta map[string]any
 		if err := json.Unmarshal(b, &meta); err != nil {
 			t.Fatal(err)

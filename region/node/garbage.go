@@ -8,92 +8,96 @@ import (
 	"time"
 )
 
-// How much garbage a process may hold however little of its memory is in use: that of one node, and one with a whole cluster, where each call
-// makes the garbage of several processes.
+// GC headroom is the garbage, in bytes, that a small heap may accumulate between collections. A
+// process that hosts a whole cluster gets more, because each request allocates in several
+// components.
 const (
-	spareBytes    = 16 << 20
-	spareTogether = 3 * spareBytes
+	nodeHeadroom    = 16 << 20
+	clusterHeadroom = 3 * nodeHeadroom
 )
 
-// A process that allocates hurryBytes between two looks would collect five times a second, and its slowest calls are those that meet a
-// collection. For two seconds it has at least hurrySpare.
+// A process that allocates more than burstBytes per poll would run the GC five times per second,
+// which raises tail latency. It gets at least burstHeadroom for the next two seconds.
 const (
-	hurryBytes = spareBytes / 2
-	hurrySpare = 2 * spareBytes
+	burstBytes    = nodeHeadroom / 2
+	burstHeadroom = 2 * nodeHeadroom
 )
 
-// garbagePercent is how much garbage, in percent of the memory in use, a node collects at. Go's own 100 has a young node,
-// which uses little, collect several times a second, and a greater constant lets an old one grow to several times its size.
-// Much of an old one is blocks of tables, which cost the collector nothing: so half as much garbage is enough there.
-func garbagePercent(used, spare uint64) int {
-	const step = 25 // a new value stops the process for a moment: not for every byte
-	return int(min(max(100*spare/max(used, 1), 50), 400)) / step * step
+// gcPercent returns the GOGC value, from 50 to 400, that gives a live heap of used bytes about
+// headroom bytes of garbage. Go's default of 100 collects a small heap several times per second,
+// while a larger constant would let a large heap grow severalfold. A large heap is mostly cached
+// table blocks, which are cheap to scan, so 50 is enough for it.
+func gcPercent(used, headroom uint64) int {
+	const step = 25 // round, because SetGCPercent briefly stops the world
+	return int(min(max(100*headroom/max(used, 1), 50), 400)) / step * step
 }
 
-// A process looks at itself so often that the first calls after a rest have room at once. It rests when it has allocated less than quietBytes
-// between any two looks for two seconds.
+// The heap is polled often so that the first requests after an idle period get GC headroom quickly.
+// A process is idle once it has allocated at most idleBytes per poll for two seconds.
 const (
-	garbageLook = 100 * time.Millisecond
-	quietBytes  = 1 << 20
-	restAfter   = int(2 * time.Second / garbageLook)
+	gcPollInterval = 100 * time.Millisecond
+	idleBytes      = 1 << 20
+	idlePolls      = int(2 * time.Second / gcPollInterval)
 )
 
-// rest says when a process gives memory back: once after each piece of work that left garbage.
-// Go alone would keep that memory for minutes.
-type rest struct {
-	allocated uint64 // until the last look
-	worked    uint64 // bytes allocated at work, since memory was given back
-	quiet     int    // looks
-	hurried   int    // looks to come
+// gcTuner tracks the allocation rate to choose the GC headroom and to release memory to the OS once
+// after each busy period. The Go runtime alone would keep that memory for minutes.
+type gcTuner struct {
+	allocated      uint64 // cumulative bytes allocated at the last poll
+	busyBytes      uint64 // bytes allocated while busy since memory was last released
+	idleCount      int    // consecutive idle polls
+	burstPollsLeft int    // polls left with burst headroom
 }
 
-// due takes what was allocated until now, at each look.
-func (r *rest) due(allocated, spare uint64) bool {
-	lately := allocated - r.allocated
-	r.allocated, r.quiet, r.hurried = allocated, r.quiet+1, max(r.hurried-1, 0)
-	if lately > hurryBytes {
-		r.hurried = restAfter
+// poll records the cumulative bytes allocated and reports whether to release memory to the OS now.
+func (g *gcTuner) poll(allocated, headroom uint64) bool {
+	delta := allocated - g.allocated
+	g.allocated, g.idleCount, g.burstPollsLeft = allocated, g.idleCount+1, max(g.burstPollsLeft-1, 0)
+	if delta > burstBytes {
+		g.burstPollsLeft = idlePolls
 	}
-	if lately > quietBytes {
-		r.worked, r.quiet = r.worked+lately, 0
+	if delta > idleBytes {
+		g.busyBytes, g.idleCount = g.busyBytes+delta, 0
 	}
-	if r.quiet < restAfter || r.worked < spare {
+	if g.idleCount < idlePolls || g.busyBytes < headroom {
 		return false
 	}
-	r.worked = 0
+	g.busyBytes = 0
 	return true
 }
 
-// room is how much garbage there may be: a process that rests needs little.
-func (r *rest) room(spare uint64) uint64 {
+// headroom returns the bytes of garbage to allow: more than base during a burst, and less when
+// idle.
+func (g *gcTuner) headroom(base uint64) uint64 {
 	switch {
-	case r.hurried > 0:
-		return max(spare, hurrySpare)
-	case r.quiet >= restAfter:
-		return spare / 8
+	case g.burstPollsLeft > 0:
+		return max(base, burstHeadroom)
+	case g.idleCount >= idlePolls:
+		return base / 8
 	}
-	return spare
+	return base
 }
 
-// CollectGarbage tunes the collector of a process without a node as that of a node is, until ctx ends.
-func CollectGarbage(ctx context.Context) { collectGarbage(ctx, spareBytes) }
+// TuneGC applies a node's garbage collector tuning to a process that runs no node. It blocks until
+// ctx is done.
+func CollectGarbage(ctx context.Context) { tuneGC(ctx, nodeHeadroom) }
 
-// collectGarbage keeps the collector at garbagePercent until ctx ends, and gives memory back after work, unless GOGC says what the user
-// wants. A limit in GOMEMLIMIT counts in any case.
-func collectGarbage(ctx context.Context, spare uint64) {
+// tuneGC adjusts GOGC to the heap size and allocation rate, and releases memory after busy periods,
+// until ctx is done. It does nothing if the user set GOGC. GOMEMLIMIT applies either way.
+func tuneGC(ctx context.Context, headroom uint64) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
 	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
-	tick := time.NewTicker(garbageLook)
+	tick := time.NewTicker(gcPollInterval)
 	defer tick.Stop()
-	var r rest
+	var tuner gcTuner
 	for last := 0; ; {
 		metrics.Read(heap)
-		if r.due(heap[1].Value.Uint64(), spare) {
+		if tuner.poll(heap[1].Value.Uint64(), headroom) {
 			debug.FreeOSMemory()
 		}
-		if percent := garbagePercent(heap[0].Value.Uint64(), r.room(spare)); percent != last {
+		if percent := gcPercent(heap[0].Value.Uint64(), tuner.headroom(headroom)); percent != last {
 			debug.SetGCPercent(percent)
 			last = percent
 		}

@@ -8,10 +8,12 @@ import (
 	"github.com/meridian-kms/meridian/region/trust"
 )
 
-// What processes may do here follows from their certificates (package trust), and from cluster.json: a node that is not in it has
-// left the cluster, even if its certificate is valid.
+// Connections are authorized by the role in the peer's certificate (see package trust) and by
+// cluster.json. A node that cluster.json no longer lists is rejected even if its certificate is
+// valid.
 
-// gate lets in processes of some roles. When a node is removed, applyLayout closes its connections.
+// gate returns a TLS gate that accepts peers with one of the given roles. When a node is removed
+// from cluster.json, applyLayout closes its connections.
 func (n *Node) gate(roles ...trust.Role) *trust.Gate {
 	g := n.config.Trust.Gate(func(peer trust.Name) error {
 		if !slices.Contains(roles, peer.Role) {
@@ -28,7 +30,8 @@ func (n *Node) gate(roles ...trust.Role) *trust.Gate {
 	return g
 }
 
-// isMember says whether cluster.json names a node under its ID. The file may be newer than this node's copy.
+// isMember reports whether cluster.json lists the peer's name and ID. On a miss it rereads the
+// file, because the cached copy may be stale.
 func (n *Node) isMember(peer trust.Name) bool {
 	known := func(c *layout.Cluster) bool {
 		node, ok := c.Node(peer.Node)
@@ -44,7 +47,8 @@ func (n *Node) isMember(peer trust.Name) bool {
 	return err == nil && newest.ID == n.config.Cluster.ID && known(newest)
 }
 
-// dialer is how this node opens connections: to the nodes that cluster.json names for their addresses.
+// dialer wraps dial with TLS that verifies the peer is the node that cluster.json lists for the
+// address.
 func (n *Node) dialer(dial trust.Dial) trust.Dial {
 	return n.config.Trust.Dialer(dial, n.idAt)
 }

@@ -10,23 +10,25 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/rsa"
 )
 
-// Bounds of the pool of RSA keys: a key of 4096 bits takes seconds, and a node has other work.
+// Limits of the RSA key pool. Generating a 4096-bit key takes seconds of CPU time, which the node
+// needs for other requests.
 const (
-	readyKeys    = 2
-	waitingCalls = 16
+	rsaPoolSize   = 2
+	rsaMaxWaiters = 16
 )
 
-// generator makes material: RSA keys one after another in the background, some ahead, all else at once.
+// generator generates key material. RSA keys come from a pool that is refilled serially in the
+// background; all other material is generated inline.
 type generator struct {
 	pool   *rsa.Pool
 	set    primitive.Set
 	random io.Reader
 }
 
-// newGenerator returns a generator whose pool Close ends.
+// newGenerator returns a generator. The caller must Close it to stop the RSA pool.
 func newGenerator(set primitive.Set, random io.Reader) *generator {
 	return &generator{
-		pool: rsa.NewPool(rsa.Config{Rand: random, Ready: readyKeys, Waiting: waitingCalls}),
+		pool: rsa.NewPool(rsa.Config{Rand: random, Ready: rsaPoolSize, Waiting: rsaMaxWaiters}),
 		set:  set, random: random,
 	}
 }
@@ -43,5 +45,5 @@ func (g *generator) Generate(ctx context.Context, account, spec string) (primiti
 	return m, err
 }
 
-// Close ends the pool.
+// Close stops the RSA pool.
 func (g *generator) Close() { g.pool.Close() }

@@ -11,12 +11,13 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 )
 
-// Of calls for RSA keys only so many wait; the others are told at once, and other specs do not wait.
-func TestRSAKeysAreMadeOneAfterAnother(t *testing.T) {
+// Requests for RSA keys beyond the queue limit are throttled immediately, and other key specs do
+// not wait for the queue.
+func TestRSAQueueIsBounded(t *testing.T) {
 	g := newGenerator(builtin.Set(), rand.Reader)
 	defer g.Close()
 	ctx, cancel := context.WithCancel(t.Context())
-	const calls = waitingCalls + 8
+	const calls = rsaMaxWaiters + 8
 	results := make(chan error, calls)
 	for range calls {
 		go func() {
@@ -25,7 +26,7 @@ func TestRSAKeysAreMadeOneAfterAnother(t *testing.T) {
 		}()
 	}
 	throttled := 0
-	for range calls - waitingCalls - 1 { // one may be made meanwhile
+	for range calls - rsaMaxWaiters - 1 { // one request may be in progress outside the queue
 		var f *kmsapi.Fault
 		if err := <-results; errors.As(err, &f) && f.Code == kmsapi.ThrottlingException {
 			throttled++
@@ -41,7 +42,7 @@ func TestRSAKeysAreMadeOneAfterAnother(t *testing.T) {
 		t.Errorf("what is quick: %v", err)
 	}
 	cancel()
-	for range waitingCalls + 1 {
+	for range rsaMaxWaiters + 1 {
 		<-results
 	}
 }

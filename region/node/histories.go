@@ -13,29 +13,30 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// Times of telling where histories end.
+// Intervals for exchanging log heads, the last position and hash of each log.
 const (
-	askEvery  = 5 * time.Second  // the Region's other nodes, where their records of calls end; each brings its own to the disk
-	keepEvery = 30 * time.Second // what another Region says
+	headPollInterval = 5 * time.Second  // between audit log syncs and polls of the Region's other nodes
+	headSaveInterval = 30 * time.Second // minimum time between saves of one peer Region's head
 )
 
-// maxHeads bounds the file of what others said, in bytes. The one before it stays.
-const maxHeads = 4 << 20
+// maxHeadsFileSize is the size in bytes at which heads.jsonl is rotated. One old file is kept.
+const maxHeadsFileSize = 4 << 20
 
-// histories are where the logs of this Region end, as its leader tells other Regions, and what those say of theirs. `verify` compares
-// a Region's logs with what others remember of them.
-type histories struct {
+// logHeads tracks the heads of this Region's event log and audit logs, which the leader signs and
+// sends to other Regions, and saves the heads received from them. `meridian verify` detects
+// rewritten or truncated logs by comparing them with the heads that other Regions saved.
+type logHeads struct {
 	node *Node
 
-	mu      sync.Mutex
-	asked   map[string]audit.Head // where the other nodes' records of calls end, by their ids
-	savedAt map[string]time.Time  // when a Region's word was last kept
+	mu         sync.Mutex
+	auditHeads map[string]audit.Head // audit log heads of the other nodes, by node ID
+	savedAt    map[string]time.Time  // when each peer Region's head was last saved
 }
 
-// ask brings this node's record of calls to the disk, since only what stays there is told, and keeps up with those of the other nodes
-// while this one leads.
-func (h *histories) ask(ctx context.Context) {
-	tick := time.NewTicker(askEvery)
+// poll periodically syncs the audit log, because only durable heads are published. On the leader it
+// also fetches the other nodes' audit log heads. It runs until ctx is done.
+func (h *logHeads) poll(ctx context.Context) {
+	tick := time.NewTicker(headPollInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -53,17 +54,17 @@ func (h *histories) ask(ctx context.Context) {
 			if other.ID == h.node.config.Node.ID {
 				continue
 			}
-			if s, err := h.node.members.standing(ctx, other.Internal); err == nil && s.ID == other.ID && s.Audit.Number > 0 {
+			if s, err := h.node.members.fetchStatus(ctx, other.Internal); err == nil && s.ID == other.ID && s.Audit.Number > 0 {
 				h.mu.Lock()
-				h.asked[s.ID] = s.Audit
+				h.auditHeads[s.ID] = s.Audit
 				h.mu.Unlock()
 			}
 		}
 	}
 }
 
-// own is where this Region's logs end now.
-func (h *histories) own() replication.Head {
+// local returns the current heads of this Region's event log and audit logs.
+func (h *logHeads) local() replication.Head {
 	meta := h.node.store.Meta()
 	head := replication.Head{Life: h.node.region.Life(), Seq: meta.Seq, Chain: meta.Chain[:]}
 	add := func(id string, a audit.Head) {
@@ -74,35 +75,36 @@ func (h *histories) own() replication.Head {
 	add(h.node.config.Node.ID, h.node.audit.Head())
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, other := range h.node.currentRegion().Nodes { // those that are gone are of no interest
-		if a, ok := h.asked[other.ID]; ok {
+	for _, other := range h.node.currentRegion().Nodes { // omit removed nodes
+		if a, ok := h.auditHeads[other.ID]; ok {
 			add(other.ID, a)
 		}
 	}
 	return head
 }
 
-// heard keeps what another Region said, now and then.
-func (h *histories) heard(said replication.Head) {
+// receive saves a peer Region's signed log head, at most once per headSaveInterval.
+func (h *logHeads) receive(head replication.Head) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if time.Since(h.savedAt[said.Region]) < keepEvery {
+	if time.Since(h.savedAt[head.Region]) < headSaveInterval {
 		return
 	}
-	h.savedAt[said.Region] = time.Now()
-	if err := keepHead(h.node.config.Dir.Heads(), said); err != nil {
-		h.node.config.Logger.Warn("what another Region said of its history is not kept", "from", said.Region, "err", err)
+	h.savedAt[head.Region] = time.Now()
+	if err := appendHead(h.node.config.Dir.Heads(), head); err != nil {
+		h.node.config.Logger.Warn("what another Region said of its history is not kept", "from", head.Region, "err", err)
 	}
 }
 
-// keepHead appends what a Region said.
-func keepHead(path string, said replication.Head) error {
-	if info, err := os.Stat(path); err == nil && info.Size() > maxHeads {
+// appendHead appends a signed log head to the file at path as a JSON line, rotating a full file
+// first.
+func appendHead(path string, head replication.Head) error {
+	if info, err := os.Stat(path); err == nil && info.Size() > maxHeadsFileSize {
 		if err := os.Rename(path, path+".old"); err != nil {
 			return err
 		}
 	}
-	line, err := json.Marshal(said)
+	line, err := json.Marshal(head)
 	if err != nil {
 		return err
 	}

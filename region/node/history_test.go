@@ -23,9 +23,10 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// TestOldRecordsLeave: old records move to the archive, from all nodes. The history is told, replayed and verified with them, and
-// a command without them names the missing records, and shows the rest. A node that was away takes part in that.
-func TestOldRecordsLeave(t *testing.T) {
+// TestOldRecordsAreArchived checks that all nodes, including one that was down, drop archived log
+// records, and that event listing, replay and verification read them from the archive. If an
+// archive file is missing, listing reports the gap and returns the remaining events.
+func TestOldRecordsAreArchived(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		place := t.TempDir()
 		archived := must(archive.Open(t.Context(), place, "us-east-1"))(t)
@@ -39,13 +40,13 @@ func TestOldRecordsLeave(t *testing.T) {
 		admin := func(name string) *control.Client { return must(c.Connect(name))(t) }
 		id := *create(c, kms.CreateKeyInput{}).KeyId
 		then := must(admin(east).Key(ctx, id, control.Point{}))(t)
-		leave := func(beyond uint64) {
+		archiveBeyond := func(beyond uint64) {
 			t.Helper()
 			for range 50 {
 				create(c, kms.CreateKeyInput{})
 			}
 			time.Sleep(2 * time.Minute)
-			create(c, kms.CreateKeyInput{}) // its record says that others have left
+			create(c, kms.CreateKeyInput{}) // the next log record carries the archive position
 			time.Sleep(time.Second)
 			for name, n := range c.Nodes {
 				if left := n.Status().Archived; left < beyond {
@@ -54,11 +55,11 @@ func TestOldRecordsLeave(t *testing.T) {
 			}
 		}
 		c.Stop(names[2])
-		leave(then.Seq + 1)
+		archiveBeyond(then.Seq + 1)
 		c.Start(names[2])
-		leave(c.Nodes[east].Status().Archived + 1)
+		archiveBeyond(c.Nodes[east].Status().Archived + 1)
 
-		told := func(name string) (first, last uint64, err error) {
+		eventRange := func(name string) (first, last uint64, err error) {
 			for e, err := range admin(name).Events(ctx, control.EventQuery{}) {
 				if err != nil {
 					return first, last, err
@@ -71,7 +72,7 @@ func TestOldRecordsLeave(t *testing.T) {
 			return first, last, nil
 		}
 		for _, name := range names {
-			if first, last, err := told(name); err != nil || first != 1 || last <= c.Nodes[name].Status().Archived {
+			if first, last, err := eventRange(name); err != nil || first != 1 || last <= c.Nodes[name].Status().Archived {
 				t.Errorf("%s tells records %d to %d, %v", name, first, last, err)
 			}
 			now, err := admin(name).Key(ctx, id, control.Point{Seq: then.Seq})
@@ -86,7 +87,7 @@ func TestOldRecordsLeave(t *testing.T) {
 		}
 
 		ok(t, os.Remove(must(filepath.Glob(filepath.Join(place, "us-east-1", "*.gz")))(t)[0]))
-		first, last, err := told(east)
+		first, last, err := eventRange(east)
 		if seen := fmt.Sprint(err); !strings.Contains(seen, "lacks the file that ends with record") || first < 2 || last <= first {
 			t.Errorf("without a file: records %d to %d, %s", first, last, seen)
 		}
@@ -96,8 +97,8 @@ func TestOldRecordsLeave(t *testing.T) {
 	})
 }
 
-// TestRegionsRememberEachOthersHistories: each Region soon has the other's signed word of where its logs end.
-func TestRegionsRememberEachOthersHistories(t *testing.T) {
+// TestRegionsSavePeerLogHeads checks that each Region saves the other Region's signed log head.
+func TestRegionsSavePeerLogHeads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
@@ -106,14 +107,14 @@ func TestRegionsRememberEachOthersHistories(t *testing.T) {
 		time.Sleep(time.Minute)
 		for by, about := range map[string]string{west: "us-east-1", east: "eu-west-1"} {
 			line, _, _ := bytes.Cut(must(os.ReadFile(c.Dir.Node(by).Heads()))(t), []byte("\n"))
-			var said replication.Head
-			ok(t, json.Unmarshal(line, &said))
+			var head replication.Head
+			ok(t, json.Unmarshal(line, &head))
 			r, _ := c.File.Region(about)
-			if err := said.Verify(r.SigningKey); err != nil || said.Region != about || said.Seq == 0 || said.Life != 1 {
-				t.Errorf("%+v: %v", said, err)
+			if err := head.Verify(r.SigningKey); err != nil || head.Region != about || head.Seq == 0 || head.Life != 1 {
+				t.Errorf("%+v: %v", head, err)
 			}
-			said.Seq++
-			if said.Verify(r.SigningKey) == nil {
+			head.Seq++
+			if head.Verify(r.SigningKey) == nil {
 				t.Error("another word has the same signature")
 			}
 		}

@@ -19,23 +19,25 @@ import (
 	"github.com/meridian-kms/meridian/region/trust"
 )
 
-// An operator on another machine cannot signal a node's process, and a stopped process answers no request. So the node starts a second
-// process, its holder, which shares the internal port, stops the node, and lets it go on when the operator says so.
+// A remote operator cannot signal the node's process, and a process stopped with SIGSTOP cannot
+// serve a resume request. To pause, the node therefore starts a helper process that inherits the
+// internal listener, sends SIGSTOP, and sends SIGCONT when the operator asks.
 
 const (
-	holderLooks = 100 * time.Millisecond // between two looks whether the node still lives
-	patience    = 5 * time.Second        // a connection that gets no answer
+	parentPollInterval = 100 * time.Millisecond // between checks that the node process still exists
+	pausedConnTimeout  = 5 * time.Second        // how long a non-operator connection hangs before it is closed
 )
 
-// pause has the holder stop this process. The answer may come before that, or not at all.
+// pause starts the helper process that stops this node. The node may stop before it sends the
+// response.
 func (n *Node) pause(w http.ResponseWriter, _ *http.Request) {
 	port, shared := n.config.Internal.(*net.TCPListener)
 	if n.config.Hold == nil || !shared {
-		refuse(w, http.StatusNotImplemented, errors.New("this node shares its process with others"))
+		writeError(w, http.StatusNotImplemented, errors.New("this node shares its process with others"))
 		return
 	}
-	if os.Getpid() == 1 { // the kernel keeps such signals from it
-		refuse(w, http.StatusConflict, errors.New("the node is the first process of its container, which cannot be paused: start the container with an init, as `docker run --init` does"))
+	if os.Getpid() == 1 { // the kernel ignores SIGSTOP sent to PID 1 from inside its container
+		writeError(w, http.StatusConflict, errors.New("the node is the first process of its container, which cannot be paused: start the container with an init, as `docker run --init` does"))
 		return
 	}
 	file, err := port.File()
@@ -43,18 +45,19 @@ func (n *Node) pause(w http.ResponseWriter, _ *http.Request) {
 		err = errors.Join(n.config.Hold(file), syscall.SetNonblock(int(file.Fd()), true), file.Close())
 	}
 	if err != nil {
-		refuse(w, http.StatusInternalServerError, fmt.Errorf("start what lets the node go on later: %w", err))
+		writeError(w, http.StatusInternalServerError, fmt.Errorf("start what lets the node go on later: %w", err))
 		return
 	}
 	n.config.Logger.Warn("this node is paused, as an operator wants")
-	w.Header().Set("Connection", "close") // the next question is for the holder
+	w.Header().Set("Connection", "close") // the next request must reach the helper
 	w.WriteHeader(http.StatusAccepted)
 }
 
-// Hold pauses the node that started this process, and lets it go on when an operator asks for that. It returns then, or when the node has
-// ended. Meanwhile it has the node's internal port: operators get answers there, and all other connections wait.
+// RunPauseHelper stops the parent node process, pid, with SIGSTOP. It returns when an operator
+// resumes, shuts down or kills the node, or when the node exits. Meanwhile it serves operators on
+// the node's internal port and leaves all other connections hanging.
 func Hold(dir layout.Dir, name string, pid int, port net.Listener, log *slog.Logger) error {
-	h := &holder{node: pid, port: port, done: make(chan struct{})}
+	h := &pauseHelper{pid: pid, port: port, done: make(chan struct{})}
 	file, err := layout.ReadCluster(dir)
 	if err != nil {
 		return err
@@ -70,65 +73,66 @@ func Hold(dir layout.Dir, name string, pid int, port net.Listener, log *slog.Log
 	if self == nil {
 		return errors.New("the cluster has no authority, so the holder could not tell an operator from others")
 	}
-	h.status = control.Status{ClusterID: file.ID, Region: layout.RegionOf(name), Name: name, ID: node.ID, PID: h.node, Paused: true}
-	gate := self.Gate(func(who trust.Name) error {
-		if who.Role == trust.Operator {
+	h.status = control.Status{ClusterID: file.ID, Region: layout.RegionOf(name), Name: name, ID: node.ID, PID: h.pid, Paused: true}
+	gate := self.Gate(func(peer trust.Name) error {
+		if peer.Role == trust.Operator {
 			return nil
 		}
 		select {
 		case <-h.done:
-		case <-time.After(patience):
+		case <-time.After(pausedConnTimeout):
 		}
 		return errors.New("the node is paused")
 	})
-	holderPort := forward.Listen(port, forward.Hello{Cluster: file.ID, Region: h.status.Region, Node: name}, gate, nil, log)
+	helperPort := forward.Listen(port, forward.Hello{Cluster: file.ID, Region: h.status.Region, Node: name}, gate, nil, log)
 	server := httpserver.New(httpserver.Config{Handler: h.handler(), Names: file.CallerNames(), Log: log})
-	go func() { _ = server.Serve(holderPort.Admin()) }() // it ends with Shutdown
-	if os.Getppid() != h.node {
+	go func() { _ = server.Serve(helperPort.Admin()) }() // returns on Shutdown
+	if os.Getppid() != h.pid {
 		return errors.New("only a node starts this, and it has ended")
 	}
-	if err := syscall.Kill(h.node, syscall.SIGSTOP); err != nil {
+	if err := syscall.Kill(h.pid, syscall.SIGSTOP); err != nil {
 		return fmt.Errorf("pause node %s: %w", name, err)
 	}
-	for os.Getppid() == h.node {
+	for os.Getppid() == h.pid {
 		select {
 		case <-h.done:
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			defer cancel()
 			return server.Shutdown(ctx)
-		case <-time.After(holderLooks):
+		case <-time.After(parentPollInterval):
 		}
 	}
 	return nil
 }
 
-type holder struct {
-	node   int // process
+type pauseHelper struct {
+	pid    int // the paused node's process
 	port   net.Listener
 	status control.Status
 	once   sync.Once
-	done   chan struct{} // closed when the node goes on
+	done   chan struct{} // closed when the pause ends
 }
 
-func (h *holder) handler() http.Handler {
+func (h *pauseHelper) handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { reply(w, h.status) })
-	mux.HandleFunc("POST /v1/resume", h.end(syscall.SIGCONT))
-	mux.HandleFunc("POST /v1/shutdown", h.end(syscall.SIGTERM, syscall.SIGCONT))
-	mux.HandleFunc("POST /v1/kill", h.end(syscall.SIGKILL))
+	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, h.status) })
+	mux.HandleFunc("POST /v1/resume", h.release(syscall.SIGCONT))
+	mux.HandleFunc("POST /v1/shutdown", h.release(syscall.SIGTERM, syscall.SIGCONT))
+	mux.HandleFunc("POST /v1/kill", h.release(syscall.SIGKILL))
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		refuse(w, http.StatusConflict, fmt.Errorf("node %s is paused: `meridian resume %[1]s`", h.status.Name))
+		writeError(w, http.StatusConflict, fmt.Errorf("node %s is paused: `meridian resume %[1]s`", h.status.Name))
 	})
 	return mux
 }
 
-// end gives the port back to the node, and sends it signals.
-func (h *holder) end(signals ...syscall.Signal) http.HandlerFunc {
+// release returns a handler that closes the helper's copy of the listener and sends signals to the
+// node.
+func (h *pauseHelper) release(signals ...syscall.Signal) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		h.once.Do(func() {
 			h.port.Close()
 			for _, s := range signals {
-				_ = syscall.Kill(h.node, s) // it may have ended
+				_ = syscall.Kill(h.pid, s) // the node may already have exited
 			}
 			close(h.done)
 		})

@@ -21,30 +21,30 @@ const auditor = "arn:aws:iam::111122223333:role/auditor"
 
 var staffAlice = static("AKIAALICE00000000001", "alice-secret-for-tests", "")
 
-// staff is a cluster of two Regions that knows the callers of the example of package identity.
-type staff struct {
+// identityCluster is a two-Region cluster that uses the example identity file of package identity.
+type identityCluster struct {
 	*nodetest.Cluster
 	example string
 }
 
-func newStaff(t *testing.T) staff {
+func newIdentityCluster(t *testing.T) identityCluster {
 	t.Helper()
-	c := staff{nodetest.New(t, 1, "us-east-1", "eu-west-1"), string(must(os.ReadFile("../../keyengine/identity/testdata/identity.yaml"))(t))}
+	c := identityCluster{nodetest.New(t, 1, "us-east-1", "eu-west-1"), string(must(os.ReadFile("../../keyengine/identity/testdata/identity.yaml"))(t))}
 	c.Ready()
 	c.write(c.example)
 	return c
 }
 
-// write replaces the identity file, and waits until every node has looked at it.
-func (c staff) write(text string) {
+// write replaces the identity file and waits until every node has reloaded it.
+func (c identityCluster) write(text string) {
 	c.T.Helper()
 	temp := c.Dir.IdentityFile() + ".new"
 	ok(c.T, errors.Join(os.WriteFile(temp, []byte(text), 0o600), os.Rename(temp, c.Dir.IdentityFile())))
 	time.Sleep(10 * time.Second)
 }
 
-// is requires that a node identifies a caller by an ARN.
-func (c staff) is(name string, caller aws.CredentialsProvider, arn string) {
+// wantARN checks that GetCallerIdentity on the named node returns arn for caller.
+func (c identityCluster) wantARN(name string, caller aws.CredentialsProvider, arn string) {
 	c.T.Helper()
 	out, err := sts.NewFromConfig(c.Config(name, caller)).GetCallerIdentity(c.T.Context(), nil)
 	if err != nil || *out.Arn != arn {
@@ -52,18 +52,18 @@ func (c staff) is(name string, caller aws.CredentialsProvider, arn string) {
 	}
 }
 
-// refused requires what the key service and the Security Token Service answer a caller; an empty code is no fault.
-func (c staff) refused(what, name string, caller aws.CredentialsProvider, keys, tokens string) {
+// wantCodes checks the error codes that KMS and STS return to caller. An empty code means success.
+func (c identityCluster) wantCodes(what, name string, caller aws.CredentialsProvider, kmsCode, stsCode string) {
 	c.T.Helper()
-	_, err := as(c.Cluster, caller, name).ListKeys(c.T.Context(), nil)
-	answers(c.T, what, err, keys)
+	_, err := clientAs(c.Cluster, caller, name).ListKeys(c.T.Context(), nil)
+	wantCode(c.T, what, err, kmsCode)
 	_, err = sts.NewFromConfig(c.Config(name, caller)).GetCallerIdentity(c.T.Context(), nil)
-	answers(c.T, what, err, tokens)
+	wantCode(c.T, what, err, stsCode)
 }
 
 func TestAccessKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newStaff(t)
+		c := newIdentityCluster(t)
 		for _, tt := range []struct{ name, id, secret, token, kms, sts string }{
 			{"a user", "AKIAALICE00000000001", "alice-secret-for-tests", "", "", ""},
 			{"a wrong secret", "AKIAALICE00000000001", "alice-secret", "", "InvalidSignatureException", "SignatureDoesNotMatch"},
@@ -72,33 +72,34 @@ func TestAccessKeys(t *testing.T) {
 			{"an invalid token", "AKIAALICE00000000001", "alice-secret-for-tests", "dG9rZW4=", "UnrecognizedClientException", "InvalidClientTokenId"},
 			{"the access key of development, which the file turns off", "test", "test", "", "UnrecognizedClientException", "InvalidClientTokenId"},
 		} {
-			c.refused(tt.name, east, static(tt.id, tt.secret, tt.token), tt.kms, tt.sts)
+			c.wantCodes(tt.name, east, static(tt.id, tt.secret, tt.token), tt.kms, tt.sts)
 		}
 		signed := must(sts.NewPresignClient(sts.NewFromConfig(c.Config(east, staffAlice))).PresignGetCallerIdentity(t.Context(), nil))(t)
-		for url, want := range map[string]string{ // for the holder of the token
+		for url, want := range map[string]string{ // presigned URL to expected response text
 			signed.URL: "<Arn>arn:aws:iam::111122223333:user/staff/alice</Arn>",
 			strings.Replace(signed.URL, "GetCallerIdentity", "GetSessionToken", 1): "<Code>SignatureDoesNotMatch</Code>",
 		} {
-			if _, says := send(c.Cluster, must(http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))(t)); !strings.Contains(says, want) {
-				t.Errorf("a presigned URL: %s, want %s", says, want)
+			if _, got := send(c.Cluster, must(http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil))(t)); !strings.Contains(got, want) {
+				t.Errorf("a presigned URL: %s, want %s", got, want)
 			}
 		}
 	})
 }
 
-// TestSessions: temporary credentials are good in every Region, as they were given and until they expire.
+// TestSessions checks that temporary credentials work in every Region, unless they are altered or
+// expired.
 func TestSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newStaff(t)
+		c := newIdentityCluster(t)
 		role := stscreds.NewAssumeRoleProvider(sts.NewFromConfig(c.Config(east, staffAlice)), auditor, func(o *stscreds.AssumeRoleOptions) { o.RoleSessionName = "night-shift" })
 		got := must(role.Retrieve(t.Context()))(t)
 		session := static(got.AccessKeyID, got.SecretAccessKey, got.SessionToken)
 		for _, name := range []string{east, west} {
-			c.is(name, session, "arn:aws:sts::111122223333:assumed-role/auditor/night-shift")
-			c.refused("a session", name, session, "", "")
+			c.wantARN(name, session, "arn:aws:sts::111122223333:assumed-role/auditor/night-shift")
+			c.wantCodes("a session", name, session, "", "")
 		}
 		changed := "A"
-		if got.SessionToken[0] == 'A' { // as one token in 64 begins
+		if got.SessionToken[0] == 'A' { // true for one token in 64
 			changed = "B"
 		}
 		for name, p := range map[string]aws.CredentialsProvider{
@@ -108,54 +109,54 @@ func TestSessions(t *testing.T) {
 			"with a lasting access key":    static("AKIAALICE00000000001", "alice-secret-for-tests", got.SessionToken),
 			"with a token of great length": static(got.AccessKeyID, got.SecretAccessKey, strings.Repeat("QUFB", 8000)),
 		} {
-			c.refused(name, west, p, "UnrecognizedClientException", "InvalidClientTokenId")
+			c.wantCodes(name, west, p, "UnrecognizedClientException", "InvalidClientTokenId")
 		}
-		c.refused("with another secret", west, static(got.AccessKeyID, "secret", got.SessionToken), "InvalidSignatureException", "SignatureDoesNotMatch")
+		c.wantCodes("with another secret", west, static(got.AccessKeyID, "secret", got.SessionToken), "InvalidSignatureException", "SignatureDoesNotMatch")
 
 		own := must(sts.NewFromConfig(c.Config(east, staffAlice)).GetSessionToken(t.Context(), &sts.GetSessionTokenInput{DurationSeconds: new(int32(900))}))(t).Credentials
 		mine := static(*own.AccessKeyId, *own.SecretAccessKey, *own.SessionToken)
-		c.is(west, mine, "arn:aws:iam::111122223333:user/staff/alice")
+		c.wantARN(west, mine, "arn:aws:iam::111122223333:user/staff/alice")
 		_, err := sts.NewFromConfig(c.Config(east, mine)).GetSessionToken(t.Context(), nil)
-		answers(t, "a session asks for another", err, "AccessDenied")
+		wantCode(t, "a session asks for another", err, "AccessDenied")
 
 		time.Sleep(15 * time.Minute)
 		for _, expired := range []aws.CredentialsProvider{session, mine} {
-			c.refused("a quarter of an hour later", east, expired, "ExpiredTokenException", "ExpiredToken")
+			c.wantCodes("a quarter of an hour later", east, expired, "ExpiredTokenException", "ExpiredToken")
 		}
 	})
 }
 
-// TestARoleThatIsMadeAnew: a role with another unique id gets nothing from the policies of a key and its replica that hold the
-// one before.
-func TestARoleThatIsMadeAnew(t *testing.T) {
+// TestRecreatedRoleLosesAccess checks that key policies, on the primary and the replica, do not
+// apply to a role that has the same name but a new unique ID.
+func TestRecreatedRoleLosesAccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newStaff(t)
+		c := newIdentityCluster(t)
 		policy := new(`{"Version":"2012-10-17","Statement":[
 			{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::111122223333:user/staff/alice"},"Action":"kms:*","Resource":"*"},
 			{"Effect":"Allow","Principal":{"AWS":"` + auditor + `"},"Action":"kms:DescribeKey","Resource":"*"}]}`)
-		alice := as(c.Cluster, staffAlice, east)
+		alice := clientAs(c.Cluster, staffAlice, east)
 		key := must(alice.CreateKey(t.Context(), &kms.CreateKeyInput{MultiRegion: new(true), Policy: policy}))(t).KeyMetadata.KeyId
 		must(alice.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: key, ReplicaRegion: new("eu-west-1"), Policy: policy}))(t)
 		time.Sleep(10 * time.Second)
-		looks := func(what, shown, code string) {
+		check := func(what, shown, code string) {
 			session := stscreds.NewAssumeRoleProvider(sts.NewFromConfig(c.Config(east, staffAlice)), auditor)
 			for _, name := range []string{east, west} {
-				_, err := as(c.Cluster, session, name).DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: key})
-				answers(t, what, err, code)
-				if text := must(as(c.Cluster, staffAlice, name).GetKeyPolicy(t.Context(), &kms.GetKeyPolicyInput{KeyId: key}))(t).Policy; !strings.Contains(*text, `"AWS" : "`+shown) {
+				_, err := clientAs(c.Cluster, session, name).DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: key})
+				wantCode(t, what, err, code)
+				if text := must(clientAs(c.Cluster, staffAlice, name).GetKeyPolicy(t.Context(), &kms.GetKeyPolicyInput{KeyId: key}))(t).Policy; !strings.Contains(*text, `"AWS" : "`+shown) {
 					t.Errorf("%s, %s shows the policy %s", what, name, *text)
 				}
 			}
 		}
-		looks("the role that the policies name", auditor, "")
+		check("the role that the policies name", auditor, "")
 		c.write(strings.Replace(c.example, "- name: auditor", "- name: auditor\n        id: AROANEWAUDITOR0000001", 1))
-		looks("a new role of that name", "AROA", "AccessDeniedException")
+		check("a new role of that name", "AROA", "AccessDeniedException")
 	})
 }
 
-func TestRolesThatMayNotBeAssumed(t *testing.T) {
+func TestAssumeRoleErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newStaff(t)
+		c := newIdentityCluster(t)
 		const partner = "arn:aws:iam::444455556666:role/team/partner"
 		for _, tt := range []struct {
 			what   string
@@ -171,22 +172,23 @@ func TestRolesThatMayNotBeAssumed(t *testing.T) {
 		} {
 			tt.in.RoleSessionName = new("s1")
 			_, err := sts.NewFromConfig(c.Config(east, tt.caller)).AssumeRole(t.Context(), &tt.in)
-			answers(t, tt.what, err, tt.code)
+			wantCode(t, tt.what, err, tt.code)
 		}
 	})
 }
 
-// TestAnIdentityFileThatIsWrongChangesNothing, also when a node starts with it.
-func TestAnIdentityFileThatIsWrongChangesNothing(t *testing.T) {
+// TestInvalidIdentityFileIsIgnored checks that a node keeps the last valid identity file, even
+// across a restart.
+func TestInvalidIdentityFileIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newStaff(t)
+		c := newIdentityCluster(t)
 		before := c.Nodes[east].Status().Identity.Digest
 		c.write("acounts: []\n")
 		for _, when := range []string{"while it runs", "when it starts"} {
 			if s := c.Nodes[east].Status().Identity; !strings.Contains(s.Error, "did you mean accounts?") || s.Digest != before {
 				t.Errorf("of a wrong file the node says %s: %+v", when, s)
 			}
-			c.refused("a user "+when, east, staffAlice, "", "")
+			c.wantCodes("a user "+when, east, staffAlice, "", "")
 			c.Kill(east)
 			c.Start(east)
 			c.Ready()
@@ -195,6 +197,6 @@ func TestAnIdentityFileThatIsWrongChangesNothing(t *testing.T) {
 		if s := c.Nodes[east].Status().Identity; s.Error != "" || s.Digest == before {
 			t.Errorf("of the next file the node says %+v", s)
 		}
-		c.refused("a user whose access key is gone", east, staffAlice, "UnrecognizedClientException", "InvalidClientTokenId")
+		c.wantCodes("a user whose access key is gone", east, staffAlice, "UnrecognizedClientException", "InvalidClientTokenId")
 	})
 }

@@ -17,14 +17,14 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// bring imports material into a Region's member as a caller of AWS's SDK does.
-func bring(t testing.TB, client *kms.Client, in kms.ImportKeyMaterialInput, material []byte) error {
+// importMaterial wraps and imports key material with the AWS SDK.
+func importMaterial(t testing.TB, client *kms.Client, in kms.ImportKeyMaterialInput, material []byte) error {
 	t.Helper()
 	_, err := client.ImportKeyMaterial(t.Context(), wrapped(t, client, in, material))
 	return err
 }
 
-// wrapped is the input of an import, with material in it.
+// wrapped completes an ImportKeyMaterial request with an import token and the wrapped material.
 func wrapped(t testing.TB, client *kms.Client, in kms.ImportKeyMaterialInput, material []byte) *kms.ImportKeyMaterialInput {
 	t.Helper()
 	p := must(client.GetParametersForImport(t.Context(), &kms.GetParametersForImportInput{
@@ -38,16 +38,17 @@ func wrapped(t testing.TB, client *kms.Client, in kms.ImportKeyMaterialInput, ma
 	return &in
 }
 
-// TestImportedMaterialInTwoRegions: each Region gets a multi-Region key's imported material from its own callers, a rotation waits for
-// all of them, and what expires in one Region is missed there alone.
+// TestImportedMaterialInTwoRegions checks that material for a multi-Region key is imported in each
+// Region separately, that rotation waits for all imports, and that expiry affects only one Region.
 func TestImportedMaterialInTwoRegions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
-		ctx, here, there := t.Context(), c.Client(east), c.Client(west)
+		ctx, local, remote := t.Context(), c.Client(east), c.Client(west)
 		id := create(c, kms.CreateKeyInput{MultiRegion: new(true), Origin: types.OriginTypeExternal}).KeyId
-		// shows requires the member's state, and those of its materials, when the Regions have heard of each other.
-		shows := func(what, name string, state types.KeyState, materials ...types.KeyMaterialState) {
+		// checkState waits for replication, then checks the states of the key and its materials on
+		// one node.
+		checkState := func(what, name string, state types.KeyState, materials ...types.KeyMaterialState) {
 			t.Helper()
 			time.Sleep(10 * time.Second)
 			l := must(c.Client(name).ListKeyRotations(ctx, &kms.ListKeyRotationsInput{KeyId: id, IncludeKeyMaterial: types.IncludeKeyMaterialAllKeyMaterial}))(t)
@@ -55,34 +56,34 @@ func TestImportedMaterialInTwoRegions(t *testing.T) {
 			for _, r := range l.Rotations {
 				are = append(are, r.KeyMaterialState)
 			}
-			if now := member(c, name, id).KeyState; now != state || !slices.Equal(are, materials) {
+			if now := describeKey(c, name, id).KeyState; now != state || !slices.Equal(are, materials) {
 				t.Fatalf("%s: %s, materials %v; want %s, %v", what, now, are, state, materials)
 			}
 		}
 		one, two := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
 		const current, former = types.KeyMaterialStateCurrent, types.KeyMaterialStateNonCurrent
 
-		ok(t, bring(t, here, kms.ImportKeyMaterialInput{KeyId: id}, one))
-		ok(t, copyWest(t, here, id))
-		shows("the replica waits for its import", west, types.KeyStatePendingImport, current)
-		answers(t, "other bytes at the replica", bring(t, there, kms.ImportKeyMaterialInput{KeyId: id}, two), "IncorrectKeyMaterialException")
-		ok(t, bring(t, there, kms.ImportKeyMaterialInput{KeyId: id, ValidTo: new(time.Now().Add(48 * time.Hour))}, one))
-		sealed := must(here.Encrypt(ctx, &kms.EncryptInput{KeyId: id, Plaintext: []byte("hello")}))(t).CiphertextBlob
-		must(there.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: sealed}))(t)
+		ok(t, importMaterial(t, local, kms.ImportKeyMaterialInput{KeyId: id}, one))
+		ok(t, replicateToWest(t, local, id))
+		checkState("the replica waits for its import", west, types.KeyStatePendingImport, current)
+		wantCode(t, "other bytes at the replica", importMaterial(t, remote, kms.ImportKeyMaterialInput{KeyId: id}, two), "IncorrectKeyMaterialException")
+		ok(t, importMaterial(t, remote, kms.ImportKeyMaterialInput{KeyId: id, ValidTo: new(time.Now().Add(48 * time.Hour))}, one))
+		sealed := must(local.Encrypt(ctx, &kms.EncryptInput{KeyId: id, Plaintext: []byte("hello")}))(t).CiphertextBlob
+		must(remote.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: sealed}))(t)
 
-		ok(t, bring(t, here, kms.ImportKeyMaterialInput{KeyId: id, ImportType: types.ImportTypeNewKeyMaterial}, two))
-		shows("the material waits for the replica", east, types.KeyStateEnabled, current, types.KeyMaterialStatePendingMultiRegionImportAndRotation)
-		ok(t, bring(t, there, kms.ImportKeyMaterialInput{KeyId: id}, two))
-		shows("the material waits for its rotation", east, types.KeyStateEnabled, current, types.KeyMaterialStatePendingRotation)
-		must(here.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: id}))(t)
-		shows("the replica knows of the rotation", west, types.KeyStateEnabled, former, current)
+		ok(t, importMaterial(t, local, kms.ImportKeyMaterialInput{KeyId: id, ImportType: types.ImportTypeNewKeyMaterial}, two))
+		checkState("the material waits for the replica", east, types.KeyStateEnabled, current, types.KeyMaterialStatePendingMultiRegionImportAndRotation)
+		ok(t, importMaterial(t, remote, kms.ImportKeyMaterialInput{KeyId: id}, two))
+		checkState("the material waits for its rotation", east, types.KeyStateEnabled, current, types.KeyMaterialStatePendingRotation)
+		must(local.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: id}))(t)
+		checkState("the replica knows of the rotation", west, types.KeyStateEnabled, former, current)
 
 		advance(c, 3, west)
-		shows("what expires in one Region is missed there", west, types.KeyStatePendingImport, former, current)
-		shows("and there alone", east, types.KeyStateEnabled, former, current)
-		ok(t, bring(t, there, kms.ImportKeyMaterialInput{KeyId: id}, one))
-		if opened, err := there.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: sealed}); err != nil || string(opened.Plaintext) != "hello" {
-			t.Errorf("after the second import it opens %+v, %v", opened, err)
+		checkState("what expires in one Region is missed there", west, types.KeyStatePendingImport, former, current)
+		checkState("and there alone", east, types.KeyStateEnabled, former, current)
+		ok(t, importMaterial(t, remote, kms.ImportKeyMaterialInput{KeyId: id}, one))
+		if decrypted, err := remote.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: sealed}); err != nil || string(decrypted.Plaintext) != "hello" {
+			t.Errorf("after the second import it opens %+v, %v", decrypted, err)
 		}
 	})
 }

@@ -13,13 +13,13 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// joinEvery is how often a node that joins looks whether it is a member.
-const joinEvery = 50 * time.Millisecond
+// joinPollInterval is how often a joining node checks whether it is in the Raft configuration.
+const joinPollInterval = 50 * time.Millisecond
 
-// openMembers begins to follow the membership.
+// openMembers sets up Raft membership changes. On a joining node it also starts the join goroutine.
 func (n *Node) openMembers() error {
 	c := &n.config
-	n.members = &members{self: c.Node.ID, log: n.log, own: peer{node: n}.Standing, ask: n.peers.Standing, find: n.findNode}
+	n.members = &members{self: c.Node.ID, log: n.log, localStatus: peer{node: n}.Standing, remoteStatus: n.peers.Standing, find: n.findNode}
 	n.joining.Store(c.Joining)
 	if !c.Joining {
 		return nil
@@ -30,16 +30,16 @@ func (n *Node) openMembers() error {
 		defer close(done)
 		n.join(ctx)
 	}()
-	n.later(func() { cancel(); <-done })
+	n.addCleanup(func() { cancel(); <-done })
 	return nil
 }
 
-// join waits until the log says that this node is a member, and writes that down: from then on an
-// empty log is a lost one. Only after that may the node get a vote.
+// join waits until this node appears in the Raft configuration and records that in node.json. From
+// then on, an empty log at startup means a lost disk. The node cannot become a voter before this.
 func (n *Node) join(ctx context.Context) {
 	c := &n.config
 	c.Logger.Info("joining the Region", "id", c.Node.ID)
-	tick := time.NewTicker(joinEvery)
+	tick := time.NewTicker(joinPollInterval)
 	defer tick.Stop()
 	for {
 		if _, member := n.membership(ctx); member {
@@ -60,9 +60,10 @@ func (n *Node) join(ctx context.Context) {
 	c.Logger.Info("a member of the Region", "id", c.Node.ID)
 }
 
-// findNode finds the node of this Region with that internal address: the file may be newer than what this node knows.
+// findNode returns the node of this Region with the given internal address. It reloads cluster.json
+// first, because the node may have just been added.
 func (n *Node) findNode(addr string) (found layout.Node, ok bool) {
-	if err := n.reread(); err != nil {
+	if err := n.reloadLayout(); err != nil {
 		n.config.Logger.Warn("cluster.json could not be read again", "err", err)
 	}
 	nodes := n.currentRegion().Nodes
@@ -73,10 +74,10 @@ func (n *Node) findNode(addr string) (found layout.Node, ok bool) {
 	return nodes[i], true
 }
 
-// membership returns this node's own, as far as its log tells.
+// membership returns this node's entry in its latest Raft configuration, if any.
 func (n *Node) membership(ctx context.Context) (m raftlog.Member, ok bool) {
 	list, err := n.log.Members(ctx)
-	if err != nil { // the log is closed
+	if err != nil { // the Raft log is closed
 		return m, false
 	}
 	i := slices.IndexFunc(list, func(m raftlog.Member) bool { return m.ID == n.config.Node.ID })
@@ -86,7 +87,7 @@ func (n *Node) membership(ctx context.Context) (m raftlog.Member, ok bool) {
 	return list[i], true
 }
 
-// peer is what other nodes may ask this one.
+// peer serves RPCs from the Region's other nodes.
 type peer struct {
 	*region.Region
 	node *Node
@@ -94,11 +95,11 @@ type peer struct {
 
 var _ forward.Peer = peer{}
 
-// Standing implements forward.Peer.
+// Standing implements forward.Peer. It returns this node's ID, last log index and feature level.
 func (p peer) Standing() forward.MemberStatus {
 	n := p.node
 	s := forward.MemberStatus{ID: n.config.Node.ID, Last: n.log.Status().Last, Joining: n.joining.Load(), Level: keyengine.FeatureLevel, Audit: n.audit.Head()}
-	if r := n.behind.Load(); r != nil {
+	if r := n.regionRef.Load(); r != nil {
 		s.Destroyed = r.DestroyedTo()
 	}
 	return s

@@ -9,9 +9,9 @@ import (
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
-// loadKeyManagers returns what opens the key managers of a Region's custom key stores. Proxies that ask for a client certificate get one of the
-// cluster's authority.
-func loadKeyManagers(dir layout.Dir, region string, self *trust.Identity, over network.Network) (func(keymanager.Settings) keymanager.Manager, error) {
+// loadKeyManagers returns a factory for clients of a Region's custom key store backends. XKS
+// proxies that require mutual TLS get a client certificate issued by the cluster's CA.
+func loadKeyManagers(dir layout.Dir, region string, self *trust.Identity, nw network.Network) (func(keymanager.Settings) keymanager.Manager, error) {
 	certificate, err := self.Outside(xks.KMSName(region))
 	if err != nil {
 		return nil, err
@@ -20,6 +20,6 @@ func loadKeyManagers(dir layout.Dir, region string, self *trust.Identity, over n
 		if store.Cluster != "" {
 			return hsm.Open(dir.HSMs(), store)
 		}
-		return xks.New(store, xks.Options{Routes: dir.XKSRoutes(), Certificate: certificate, Dial: over.DialContext})
+		return xks.New(store, xks.Options{Routes: dir.XKSRoutes(), Certificate: certificate, Dial: nw.DialContext})
 	}, nil
 }

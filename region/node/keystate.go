@@ -13,7 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// getKey answers with what this Region knows about a key, now or as it was.
+// getKey returns a key's state in this Region, either now or at a past sequence number or time.
 func (n *Node) getKey(w http.ResponseWriter, r *http.Request) {
 	q, id := r.URL.Query(), r.PathValue("id")
 	at := control.Point{Account: q.Get("account")}
@@ -25,15 +25,15 @@ func (n *Node) getKey(w http.ResponseWriter, r *http.Request) {
 		at.AtMillis, err = strconv.ParseInt(s, 10, 64)
 	}
 	if err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("point of the past: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("point of the past: %w", err))
 		return
 	}
 	state, err := n.keyState(r, id, at)
 	if err != nil {
-		refuse(w, http.StatusBadRequest, err)
+		writeError(w, http.StatusBadRequest, err)
 		return
 	}
-	reply(w, state)
+	writeJSON(w, state)
 }
 
 func (n *Node) keyState(r *http.Request, id string, at control.Point) (control.KeyState, error) {
@@ -50,18 +50,19 @@ func (n *Node) keyState(r *http.Request, id string, at control.Point) (control.K
 				s.Time = timeOf(record.At)
 			}
 		}
-		return s, fill(&s, view, n.place(), at.Account)
+		return s, fillKeyState(&s, view, n.place(), at.Account)
 	}
-	p := past{keyID: id, place: n.place()}
-	if err := p.replay(r.Context(), n.past(r.Context(), 1), at); err != nil {
+	p := replayState{keyID: id, place: n.place()}
+	if err := p.replay(r.Context(), n.fullHistory(r.Context(), 1), at); err != nil {
 		return s, err
 	}
 	s.Seq, s.Time = p.seq, timeOf(p.at)
-	return s, fill(&s, &p.rows, n.place(), at.Account)
+	return s, fillKeyState(&s, &p.rows, n.place(), at.Account)
 }
 
-// fill says what the rows hold of the key.
-func fill(s *control.KeyState, from rows.Reader, place keyengine.Place, account string) error {
+// fillKeyState fills s from the stored rows of key s.KeyID. It leaves s unchanged if the key is
+// absent.
+func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, account string) error {
 	view := keyengine.NewView(from, place)
 	var found []keyengine.Ref
 	for _, ref := range view.WithID(s.KeyID) {
@@ -80,34 +81,34 @@ func fill(s *control.KeyState, from rows.Reader, place keyengine.Place, account 
 	return nil
 }
 
-// getHoldings streams what this Region knows about each of its multi-Region keys, and then the rest. With all=1 it also
-// streams the other keys, and aliases.
+// getHoldings streams the state of each multi-Region key in this Region, followed by a summary.
+// With all=1 it includes single-Region keys and aliases.
 func (n *Node) getHoldings(w http.ResponseWriter, r *http.Request) {
 	all := r.URL.Query().Get("all") == "1"
 	view := n.store.View()
 	defer view.Close()
-	head, here := view.Meta().Seq, n.config.Region.Name
-	end := control.HoldingsSummary{Region: here, TimeMillis: n.region.Now()}
+	head, regionName := view.Meta().Seq, n.config.Region.Name
+	summary := control.HoldingsSummary{Region: regionName, TimeMillis: n.region.Now()}
 	var from rows.Reader = view
 	if at, _ := strconv.ParseInt(r.URL.Query().Get("at"), 10, 64); at > 0 {
-		p := past{place: n.place()}
-		if err := p.replay(r.Context(), n.past(r.Context(), 1), control.Point{AtMillis: at}); err != nil {
-			refuse(w, http.StatusInternalServerError, err)
+		p := replayState{place: n.place()}
+		if err := p.replay(r.Context(), n.fullHistory(r.Context(), 1), control.Point{AtMillis: at}); err != nil {
+			writeError(w, http.StatusInternalServerError, err)
 			return
 		}
-		head, end.TimeMillis, from = p.seq, at, &p.rows
+		head, summary.TimeMillis, from = p.seq, at, &p.rows
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out := json.NewEncoder(w)
 	keys := keyengine.NewView(from, n.place())
 	for ref, l := range keys.Families() {
 		if !l.Shared.Multi && l.Live() {
-			end.SingleRegion++
+			summary.SingleRegion++
 		}
 		if !l.Shared.Multi && !all {
 			continue
 		}
-		s := control.KeyState{Region: here, Seq: head, Head: head, KeyID: ref.KeyID}
+		s := control.KeyState{Region: regionName, Seq: head, Head: head, KeyID: ref.KeyID}
 		i := keyengine.Inspection{Ref: ref, Local: l}
 		if all {
 			i.Aliases = keys.AliasesOf(ref)
@@ -117,21 +118,22 @@ func (n *Node) getHoldings(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	_ = out.Encode(control.Holding{Rest: &end}) // an error means that the client is gone
+	_ = out.Encode(control.Holding{Rest: &summary}) // fails only if the client disconnected
 }
 
-// serves answers when a client's Encrypt would have been answered.
+// serves responds with success if the node could serve a client's Encrypt request now, or else with
+// 503.
 func (n *Node) serves(w http.ResponseWriter, r *http.Request) {
 	call, err := n.operatorCall(r, "000000000000")
 	if err == nil {
 		err = n.region.Serves(r.Context(), call)
 	}
 	if err != nil {
-		refuse(w, http.StatusServiceUnavailable, err)
+		writeError(w, http.StatusServiceUnavailable, err)
 		return
 	}
-	reply(w, struct{}{})
+	writeJSON(w, struct{}{})
 }
 
-// timeOf formats a time in ms; 0 is no time.
+// timeOf formats a Unix time in milliseconds; 0 means unset.
 func timeOf(ms int64) string { return control.Time(ms) }

@@ -15,69 +15,71 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// TestAKeyAsItWas: what a Region says about a key now is what a replay of its event log says later about this moment.
-func TestAKeyAsItWas(t *testing.T) {
+// TestHistoricalKeyState checks that replaying the event log to a past point reproduces the key
+// state that the Region reported at that point.
+func TestHistoricalKeyState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
-		ctx, here, there := t.Context(), c.Client(east), c.Client(west)
-		asked := map[string]*control.Client{east: must(c.Connect(east))(t), west: must(c.Connect(west))(t)}
+		ctx, local, remote := t.Context(), c.Client(east), c.Client(west)
+		clients := map[string]*control.Client{east: must(c.Connect(east))(t), west: must(c.Connect(west))(t)}
 		old := kms.CreateKeyInput{MultiRegion: new(true), Description: new("it is old")}
 		other, id := create(c, old).KeyId, create(c, old).KeyId
-		said := map[string][]control.KeyState{}
+		reported := map[string][]control.KeyState{}
 		for _, step := range []func(){
 			func() {
-				must(here.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: new("alias/a"), TargetKeyId: other}))(t)
+				must(local.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: new("alias/a"), TargetKeyId: other}))(t)
 			},
 			func() {
-				must(here.UpdateAlias(ctx, &kms.UpdateAliasInput{AliasName: new("alias/a"), TargetKeyId: id}))(t)
+				must(local.UpdateAlias(ctx, &kms.UpdateAliasInput{AliasName: new("alias/a"), TargetKeyId: id}))(t)
 			},
 			func() {
-				must(here.TagResource(ctx, &kms.TagResourceInput{KeyId: id, Tags: []types.Tag{{TagKey: new("k"), TagValue: new("v")}}}))(t)
+				must(local.TagResource(ctx, &kms.TagResourceInput{KeyId: id, Tags: []types.Tag{{TagKey: new("k"), TagValue: new("v")}}}))(t)
 			},
 			func() { replicate(c, id) },
 			func() {
-				must(there.UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionInput{KeyId: id, Description: new("it is new")}))(t)
+				must(remote.UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionInput{KeyId: id, Description: new("it is new")}))(t)
 			},
-			func() { must(here.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: id}))(t) },
+			func() { must(local.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: id}))(t) },
 			func() {
-				must(there.CreateGrant(ctx, &kms.CreateGrantInput{
+				must(remote.CreateGrant(ctx, &kms.CreateGrantInput{
 					KeyId: id, GranteePrincipal: new("arn:aws:iam::000000000000:role/r"), Operations: []types.GrantOperation{types.GrantOperationDecrypt},
 				}))(t)
 			},
-			func() { must(here.DeleteAlias(ctx, &kms.DeleteAliasInput{AliasName: new("alias/a")}))(t) },
+			func() { must(local.DeleteAlias(ctx, &kms.DeleteAliasInput{AliasName: new("alias/a")}))(t) },
 		} {
 			step()
-			for name, client := range asked {
-				said[name] = append(said[name], must(client.Key(ctx, *id, control.Point{}))(t))
+			for name, client := range clients {
+				reported[name] = append(reported[name], must(client.Key(ctx, *id, control.Point{}))(t))
 			}
 			time.Sleep(2 * time.Second)
 		}
-		for name, then := range said {
+		for name, then := range reported {
 			for _, want := range then {
-				got := must(asked[name].Key(ctx, *id, control.Point{Seq: want.Seq}))(t)
-				alike(t, asked[name], *id, want.Time)
+				got := must(clients[name].Key(ctx, *id, control.Point{Seq: want.Seq}))(t)
+				checkMatchesListing(t, clients[name], *id, want.Time)
 				want.Head, got.Head = 0, 0
 				if !reflect.DeepEqual(got, want) {
 					t.Errorf("%s behind record %d:\n%+v %+v\nsaid then\n%+v %+v", name, want.Seq, got, got.Own, want, want.Own)
 				}
 			}
 		}
-		shown := said[east][1] // after the alias was moved
+		shown := reported[east][1] // after UpdateAlias
 		if !shown.Known || !reflect.DeepEqual(shown.Own.Aliases, []string{"alias/a"}) || shown.Own.Description != "it is old" {
 			t.Errorf("%+v", shown.Own)
 		}
-		if first := said[west][0]; first.Known {
+		if first := reported[west][0]; first.Known {
 			t.Errorf("before it was replicated: %+v", first)
 		}
-		if _, err := asked[east].Key(ctx, *id, control.Point{Seq: 1 << 40}); err == nil || !strings.Contains(err.Error(), "ends with record") {
+		if _, err := clients[east].Key(ctx, *id, control.Point{Seq: 1 << 40}); err == nil || !strings.Contains(err.Error(), "ends with record") {
 			t.Errorf("a record that is not there yet: %v", err)
 		}
 	})
 }
 
-// alike holds what a node says of all keys at a time against what it says of one.
-func alike(t *testing.T, node *control.Client, id, at string) {
+// checkMatchesListing checks that a key's state at a past time is the same whether it is queried
+// alone or in the list of all keys.
+func checkMatchesListing(t *testing.T, node *control.Client, id, at string) {
 	t.Helper()
 	when := must(time.Parse(time.RFC3339, at))(t).UnixMilli()
 	one := must(node.Key(t.Context(), id, control.Point{AtMillis: when}))(t)

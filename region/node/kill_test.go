@@ -12,8 +12,9 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// TestEveryKeySurvives: each node is stopped in turn, killed, or loses its power, and then all three at once. Every acknowledged key is there.
-func TestEveryKeySurvives(t *testing.T) {
+// TestKeysSurviveCrashes stops, kills or cuts power to each node in turn and then to all three, and
+// checks that no acknowledged key is lost.
+func TestKeysSurviveCrashes(t *testing.T) {
 	const stopped, killed = -2, -1
 	for what, kept := range map[string]int{"stopped": stopped, "killed": killed, "without power": 0, "without power, and half of the blocks kept": 50} {
 		t.Run(what, func(t *testing.T) {
@@ -55,13 +56,14 @@ func TestEveryKeySurvives(t *testing.T) {
 	}
 }
 
-// TestARegionWithPowerAgainIsReachedSoon: the others were dialing it while it was off, and heard nothing.
-func TestARegionWithPowerAgainIsReachedSoon(t *testing.T) {
+// TestReconnectAfterPowerLoss checks that replication resumes soon after a Region regains power,
+// although the peer's earlier connection attempts got no reply.
+func TestReconnectAfterPowerLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.NewCrashable(t, func(*node.Config) {}, 1, "us-east-1", "eu-west-1")
 		c.Ready()
 		c.CutPower(west, 100, rand.New(rand.NewPCG(1, 1)))
-		c.Stop(east) // with its connections
+		c.Stop(east) // drop its open connections
 		c.Start(east)
 		time.Sleep(20 * time.Second)
 		c.Start(west)

@@ -15,19 +15,21 @@ import (
 	"github.com/meridian-kms/meridian/replication/natsbus"
 )
 
-// lookEvery is how often a node looks whether cluster.json has changed.
-const lookEvery = 500 * time.Millisecond
+// layoutPollInterval is how often a node checks cluster.json for changes.
+const layoutPollInterval = 500 * time.Millisecond
 
-// currentLayout returns the cluster.json that this node uses. Its nodes may change while the node runs, and nothing else.
+// currentLayout returns the most recently loaded cluster.json. A running node applies changes to
+// the node lists, but not to cluster settings.
 func (n *Node) currentLayout() *layout.Cluster { return n.layout.Load() }
 
-// currentRegion is this node's Region in that file.
+// currentRegion returns this node's Region from the most recently loaded cluster.json.
 func (n *Node) currentRegion() *layout.Region {
-	r, _ := n.currentLayout().Region(n.config.Region.Name) // reread lets nothing else in
+	r, _ := n.currentLayout().Region(n.config.Region.Name) // reloadLayout rejects a file without this Region
 	return r
 }
 
-// signingKeys are the public keys of a Region in that file.
+// signingKeys returns a Region's public signing keys from cluster.json, or nil for an unknown
+// Region.
 func (n *Node) signingKeys(region string) [][]byte {
 	r, ok := n.currentLayout().Region(region)
 	if !ok {
@@ -36,7 +38,7 @@ func (n *Node) signingKeys(region string) [][]byte {
 	return r.SigningKeys()
 }
 
-// openLayout starts to follow cluster.json.
+// openLayout applies the initial cluster.json and starts watching the file for changes.
 func (n *Node) openLayout() error {
 	n.applyLayout(&n.config.Cluster)
 	if n.config.Layout == "" {
@@ -48,25 +50,26 @@ func (n *Node) openLayout() error {
 		defer close(done)
 		n.watchLayout(ctx)
 	}()
-	n.later(func() { cancel(); <-done })
+	n.addCleanup(func() { cancel(); <-done })
 	return nil
 }
 
-// watchLayout reads cluster.json whenever it is another file than before. It also silences the port for other Regions, once that may be.
+// watchLayout reloads cluster.json whenever the file is replaced or modified. It also switches the
+// NATS server to TLS-first handshakes once all Regions support them.
 func (n *Node) watchLayout(ctx context.Context) {
 	var seen os.FileInfo
-	var silent bool
-	tick := time.NewTicker(lookEvery)
+	var tlsFirst bool
+	tick := time.NewTicker(layoutPollInterval)
 	defer tick.Stop()
 	for {
 		now, err := os.Stat(n.config.Layout.ClusterFile())
 		if err == nil && (seen == nil || !os.SameFile(seen, now) || !seen.ModTime().Equal(now.ModTime())) {
 			seen = now
-			if err := n.reread(); err != nil {
+			if err := n.reloadLayout(); err != nil {
 				n.config.Logger.Warn("cluster.json is not followed, the nodes stay as they were", "err", err)
 			}
 		}
-		silent = silent || n.allSpeakFirst() && n.silence()
+		tlsFirst = tlsFirst || n.allRegionsUseTLSFirst() && n.enableTLSFirst()
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -75,14 +78,14 @@ func (n *Node) watchLayout(ctx context.Context) {
 	}
 }
 
-// reread reads cluster.json and uses its nodes from now on. A removed node keeps its last copy; the command that removed
-// it also stops it.
-func (n *Node) reread() error {
+// reloadLayout reads cluster.json and applies its node lists. A node that the file no longer lists
+// keeps its previous copy until the command that removed the node stops it.
+func (n *Node) reloadLayout() error {
 	if n.config.Layout == "" {
 		return nil
 	}
-	n.rereading <- struct{}{}
-	defer func() { <-n.rereading }()
+	n.reloadLock <- struct{}{}
+	defer func() { <-n.reloadLock }()
 	next, err := layout.ReadCluster(n.config.Layout)
 	if err != nil {
 		return err
@@ -94,7 +97,8 @@ func (n *Node) reread() error {
 	return nil
 }
 
-// checkLayout refuses a cluster.json that a running node cannot use.
+// checkLayout rejects a cluster.json that changes the cluster ID or the Regions, or omits this
+// node.
 func checkLayout(next *layout.Cluster, c *Config) error {
 	own, ok := next.Node(c.Node.Name)
 	switch {
@@ -106,14 +110,15 @@ func checkLayout(next *layout.Cluster, c *Config) error {
 	return nil
 }
 
-// applyLayout tells every part of this node which nodes there are, and closes the connections of those that were removed.
+// applyLayout passes the new node lists to every component and closes connections from removed
+// nodes.
 func (n *Node) applyLayout(next *layout.Cluster) {
 	n.layout.Store(next)
 	for _, g := range n.gates {
 		g.Review()
 	}
 	n.config.Faults.SetNames(fault.Names(next))
-	if err := n.visitors.SetUsers(users(next)); err != nil {
+	if err := n.natsServer.SetUsers(natsUsers(next)); err != nil {
 		n.config.Logger.Error("a Region that was made anew cannot connect before this node starts again", "err", err)
 	}
 	for _, r := range next.Regions {
@@ -128,19 +133,20 @@ func (n *Node) applyLayout(next *layout.Cluster) {
 	}
 }
 
-// neighbours are the nodes around one of a Region.
+// neighbours returns the voter count of Region r and the internal addresses of its nodes other than
+// self.
 func neighbours(r *layout.Region, self string) region.Neighbours {
-	around := region.Neighbours{Voters: len(r.Voters())}
+	result := region.Neighbours{Voters: len(r.Voters())}
 	for _, other := range r.Nodes {
 		if other.Name == self {
 			continue
 		}
-		around.Others = append(around.Others, other.Internal)
+		result.Others = append(result.Others, other.Internal)
 		if !other.ReadReplica {
-			around.OtherVoters = append(around.OtherVoters, other.Internal)
+			result.OtherVoters = append(result.OtherVoters, other.Internal)
 		}
 	}
-	return around
+	return result
 }
 
 func natsNodes(r *layout.Region) (nodes []natsbus.Node) {
@@ -150,10 +156,10 @@ func natsNodes(r *layout.Region) (nodes []natsbus.Node) {
 	return nodes
 }
 
-// postLayout has this node read cluster.json now, not at its next look.
+// postLayout reloads cluster.json immediately instead of at the next poll.
 func (n *Node) postLayout(w http.ResponseWriter, _ *http.Request) {
-	if err := n.reread(); err != nil {
-		refuse(w, http.StatusConflict, err)
+	if err := n.reloadLayout(); err != nil {
+		writeError(w, http.StatusConflict, err)
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)

@@ -8,8 +8,9 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// TestWhichLayoutIsFollowed: a node takes new lists of nodes, but no file of another cluster, or of its own successor.
-func TestWhichLayoutIsFollowed(t *testing.T) {
+// TestCheckLayout checks that a node accepts changes to the node list, but not a cluster.json that
+// describes another cluster or has replaced this node.
+func TestCheckLayout(t *testing.T) {
 	east := func(ids ...string) layout.Region {
 		r := layout.Region{Name: "us-east-1"}
 		for i, id := range ids {
@@ -20,9 +21,9 @@ func TestWhichLayoutIsFollowed(t *testing.T) {
 	started := layout.Cluster{ID: "c", Regions: []layout.Region{east("a", "b"), {Name: "eu-west-1"}}}
 	c := &Config{Cluster: started, Node: started.Regions[0].Nodes[1]}
 	for _, try := range []struct {
-		what string
-		next layout.Cluster
-		says string // empty: it is followed
+		what     string
+		next     layout.Cluster
+		wantText string // expected error text; empty if the layout is accepted
 	}{
 		{"the same", started, ""},
 		{"another came", layout.Cluster{ID: "c", Regions: []layout.Region{east("a", "b", "d"), {Name: "eu-west-1"}}}, ""},
@@ -33,13 +34,14 @@ func TestWhichLayoutIsFollowed(t *testing.T) {
 		{"a Region more", layout.Cluster{ID: "c", Regions: append(slices.Clone(started.Regions), layout.Region{Name: "mars-1"})}, "other Regions"},
 	} {
 		err := checkLayout(&try.next, c)
-		if (err == nil) != (try.says == "") || err != nil && !strings.Contains(err.Error(), try.says) {
-			t.Errorf("%s: %v, want %q", try.what, err, try.says)
+		if (err == nil) != (try.wantText == "") || err != nil && !strings.Contains(err.Error(), try.wantText) {
+			t.Errorf("%s: %v, want %q", try.what, err, try.wantText)
 		}
 	}
 }
 
-// TestNeighbours: a read replica is asked as any other, but neither counted nor asked for its clock.
+// TestNeighbours checks that a read replica is listed among the other nodes but not among the
+// voters.
 func TestNeighbours(t *testing.T) {
 	r := &layout.Region{Name: "us-east-1", Nodes: []layout.Node{
 		{Name: "us-east-1/1", Internal: "one"}, {Name: "us-east-1/3", Internal: "three"}, {Name: "us-east-1/4", Internal: "four", ReadReplica: true},

@@ -13,13 +13,14 @@ import (
 	"github.com/meridian-kms/meridian/region/lease"
 )
 
-// goneTimeout bounds the wait for an answer of this machine, which takes microseconds unless the machine is very busy.
-const goneTimeout = time.Second
+// probeTimeout limits the loopback dial in isDead, which takes microseconds unless the machine is
+// overloaded.
+const probeTimeout = time.Second
 
-// leases is what the Region needs to give and get leases.
+// leases returns the transport and Raft hooks that the Region needs to grant and hold read leases.
 func (n *Node) leases() *region.Leases {
 	return &region.Leases{
-		ID: n.config.Node.ID, Dial: n.port.DialLease, Listener: n.port.Leases(), Gone: n.gone, Campaign: n.log.Campaign,
+		ID: n.config.Node.ID, Dial: n.port.DialLease, Listener: n.port.Leases(), Gone: n.isDead, Campaign: n.log.Campaign,
 		Members: func() (members []lease.Member, known bool) {
 			list, known := n.log.Committed()
 			for _, m := range list {
@@ -30,17 +31,18 @@ func (n *Node) leases() *region.Leases {
 	}
 }
 
-// gone reports whether it is certain that no process of a member runs: it would listen on this very machine, where no
-// firewall refuses a connection in its place. Of other machines a refusal proves nothing.
-func (n *Node) gone(ctx context.Context, id string) bool {
+// isDead reports whether a Raft member's process is certainly not running, which is the case if its
+// loopback address refuses connections. For a remote address a refusal proves nothing, since it
+// could come from a firewall.
+func (n *Node) isDead(ctx context.Context, id string) bool {
 	list, _ := n.log.Committed()
 	i := slices.IndexFunc(list, func(m raftlog.Member) bool { return m.ID == id })
 	if i < 0 || !loopback(list[i].Addr) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, goneTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	// The system accepts for a process that is paused, so nothing more than the connection is waited for.
+	// The kernel accepts connections for a paused process, so a paused node does not count as dead.
 	conn, err := n.config.Faults.CallDialer(n.config.Machine.Network.DialContext)(ctx, "tcp", list[i].Addr)
 	if err == nil {
 		conn.Close()
@@ -48,7 +50,7 @@ func (n *Node) gone(ctx context.Context, id string) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// loopback reports whether an address can only be on this machine.
+// loopback reports whether addr has a loopback IP address.
 func loopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	ip := net.ParseIP(host)

@@ -10,15 +10,16 @@ import (
 	"github.com/meridian-kms/meridian/region/scratch"
 )
 
-// TestCopiesOfTheStateAreRemoved: a node that starts removes the copies that it made for commands, unless a command still reads one.
-func TestCopiesOfTheStateAreRemoved(t *testing.T) {
+// TestStartRemovesStaleCheckpoints checks that startup removes old checkpoints, except those that a
+// command is still reading.
+func TestStartRemovesStaleCheckpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const name = "us-east-1/1"
 		c := nodetest.New(t, 1, "us-east-1")
 		c.Ready()
 		admin := must(c.Connect(name))(t)
 		left := must(admin.Checkpoint(t.Context()))(t).Path
-		time.Sleep(time.Second) // the time names them
+		time.Sleep(time.Second) // checkpoints are named by timestamp
 		read := must(admin.Checkpoint(t.Context()))(t).Path
 		release := must(scratch.Hold(read))(t)
 		defer release()

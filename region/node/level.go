@@ -13,14 +13,15 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// able returns the feature level that every member of the Region's log knows, with or without a vote.
-func (m *members) able(ctx context.Context) (uint32, error) {
+// minFeatureLevel returns the lowest feature level among the Region's Raft members, including
+// non-voters. It fails if any member is unreachable.
+func (m *members) minFeatureLevel(ctx context.Context) (uint32, error) {
 	list, err := m.log.Members(ctx)
 	if err != nil {
 		return 0, err
 	}
 	least := uint32(keyengine.FeatureLevel)
-	for _, s := range m.askAll(ctx, list) {
+	for _, s := range m.fetchStatuses(ctx, list) {
 		err = errors.Join(err, s.err)
 		least = min(least, max(s.Level, 1))
 	}
@@ -30,13 +31,14 @@ func (m *members) able(ctx context.Context) (uint32, error) {
 	return least, nil
 }
 
-// opening names the members that may still open, with old files, what the Region had erased by the record seq.
-func (m *members) opening(ctx context.Context, seq uint64) (names []string, err error) {
+// pendingShredders returns the names of the nodes that have not confirmed crypto-shredding up to
+// log record seq. Such a node might still decrypt deleted key material from old files.
+func (m *members) pendingShredders(ctx context.Context, seq uint64) (names []string, err error) {
 	list, err := m.log.Members(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for i, s := range m.askAll(ctx, list) {
+	for i, s := range m.fetchStatuses(ctx, list) {
 		if s.err != nil || s.Destroyed < seq {
 			name := list[i].ID
 			if node, ok := m.find(list[i].Addr); ok {
@@ -48,48 +50,50 @@ func (m *members) opening(ctx context.Context, seq uint64) (names []string, err 
 	return names, nil
 }
 
-// said is how a member stands, or why it does not say.
-type said struct {
+// statusResult is a Raft member's status, or the error from fetching it.
+type statusResult struct {
 	forward.MemberStatus
 	err error
 }
 
-// askAll asks members for their status, all at once.
-func (m *members) askAll(ctx context.Context, list []raftlog.Member) []said {
-	answers := make([]said, len(list))
+// fetchStatuses fetches the status of each Raft member concurrently. Results are in the order of
+// list.
+func (m *members) fetchStatuses(ctx context.Context, list []raftlog.Member) []statusResult {
+	results := make([]statusResult, len(list))
 	var wg sync.WaitGroup
 	for i, member := range list {
 		if member.ID == m.self {
-			answers[i].MemberStatus = m.own()
+			results[i].MemberStatus = m.localStatus()
 			continue
 		}
 		wg.Go(func() {
-			s, err := m.standing(ctx, member.Addr)
+			s, err := m.fetchStatus(ctx, member.Addr)
 			switch {
 			case err != nil:
 				err = fmt.Errorf("member %s does not say how it stands: %w", member.ID, err)
 			case s.ID != member.ID:
 				err = fmt.Errorf("at %s there is server %s, not member %s", member.Addr, s.ID, member.ID)
 			}
-			answers[i] = said{s, err}
+			results[i] = statusResult{s, err}
 		})
 	}
 	wg.Wait()
-	return answers
+	return results
 }
 
-// unusable is the error of a node that cannot start with its files: they are lost or damaged, or from a newer program.
-func (c *Config) unusable(err error) error {
+// startupError adds recovery advice to an error from opening the node's files. The result is
+// [Unusable] unless the cause is a newer file format or a full disk.
+func (c *Config) startupError(err error) error {
 	if errors.Is(err, format.ErrNewer) {
-		return fmt.Errorf("%w; %s", err, c.outdated())
+		return fmt.Errorf("%w; %s", err, c.upgradeAdvice())
 	}
-	if layout.IsDiskFull(err) { // the files are intact: as Unusable, they would be replaced
+	if layout.IsDiskFull(err) { // not Unusable, which would advise replacing intact files
 		return fmt.Errorf("%w; the disk is full: make room, then start node %s again", err, c.Node.Name)
 	}
 	return Unusable{fmt.Errorf("%w; %s", err, seeStatus)}
 }
 
-// outdated tells the operator how to help a node whose program is too old.
-func (c *Config) outdated() string {
+// upgradeAdvice returns the advice for a node whose binary is too old for its data.
+func (c *Config) upgradeAdvice() string {
 	return fmt.Sprintf("nothing is wrong with its files: start node %s with the program that the other nodes of %s run", c.Node.Name, c.Region.Name)
 }

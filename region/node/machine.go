@@ -8,28 +8,32 @@ import (
 	"github.com/meridian-kms/meridian/region/network"
 )
 
-// Machine is what a node runs on. Its zero value is the operating system.
+// Machine provides a node's network and disk, so that tests can simulate them. The zero value uses
+// the real ones.
 type Machine struct {
-	Network network.Network // nil: TCP
-	Near    *forward.Near   // of the front door that runs in the same process; nil: none does
-	// Folder is where the node has its files; empty: its place in the cluster's folder.
+	Network network.Network // nil means TCP
+	Near    *forward.Near   // in-process link from the front door gateway; may be nil
+	// Folder is the node directory. If empty, the default path inside the cluster directory is
+	// used.
 	Folder layout.NodeDir
-	// Disk holds the applied state, in its folder "state"; nil: it is in Folder.
+	// Disk is the file system for the state store, which uses its "state" directory. If nil, the
+	// store is in Folder.
 	Disk vfs.FS
-	// OnWrite, if set, is called before and after each write to the node's log, each batch that is applied to its state, and before a file
-	// of its key ring gets its name. The disk is as slow as OnWrite, and a test that ends the machine in it ends it in the middle of that.
+	// OnWrite, if set, is called before and after each Raft log write and each batch applied to the
+	// state store, and before a key ring file is renamed into place. Tests block in it to simulate
+	// a slow disk or to crash the node in the middle of a write.
 	OnWrite func(doing string)
 }
 
-// folder is where the node of that name has its files.
-func (m *Machine) folder(dir layout.Dir, name string) layout.NodeDir {
+// nodeDir returns the directory of the named node.
+func (m *Machine) nodeDir(dir layout.Dir, name string) layout.NodeDir {
 	if m.Folder != "" {
 		return m.Folder
 	}
 	return dir.Node(name)
 }
 
-// state is where the applied state is.
+// state returns the file system and directory of the state store.
 func (m *Machine) state(dir layout.NodeDir) (vfs.FS, string) {
 	if m.Disk != nil {
 		return m.Disk, "state"

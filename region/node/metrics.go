@@ -7,35 +7,35 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// watchParts lets the metrics ask the node's parts.
-func (n *Node) watchParts() {
+// registerMetrics registers the node's components as metric sources.
+func (n *Node) registerMetrics() {
 	n.metrics.Watch(metrics.Parts{
 		Log: n.log.Stats, Region: n.region.Stats, Store: n.store.Stats, Audit: n.audit.Stats,
 		Relay: n.relay.Stats, Lag: n.relay.Lag, Ready: n.ready,
 	})
 }
 
-// newRelay makes what carries families to other Regions.
+// newRelay creates the cross-Region replication driver and keeps it in n.relay for metrics.
 func (n *Node) newRelay(c replication.Config) *replication.Relay {
 	n.relay = replication.New(c)
 	return n.relay
 }
 
-// answered counts a call that this node has answered, and has it recorded.
-func (n *Node) answered(o awsjson.Outcome) {
+// observeRequest updates the metrics and the audit log for a completed KMS request.
+func (n *Node) observeRequest(o awsjson.Outcome) {
 	n.metrics.Called(o.Operation, o.Code, o.Took, o.Call.Forwarded)
-	n.noteCall(o)
+	n.auditRejectedRequest(o)
 }
 
-// answeredSTS counts a call of the Security Token Service, and has it recorded.
-func (n *Node) answeredSTS(o sts.Outcome) {
+// observeSTSRequest updates the metrics and the audit log for a completed STS request.
+func (n *Node) observeSTSRequest(o sts.Outcome) {
 	code := ""
 	if o.Fault != nil {
 		code = o.Fault.Code
 	}
 	n.metrics.CalledSTS(o.Operation, code)
-	n.noteTokenCall(o)
+	n.auditSTSRequest(o)
 }
 
-// Metrics are this node's metrics.
+// Metrics returns the node's Prometheus metrics.
 func (n *Node) Metrics() *metrics.Node { return n.metrics }

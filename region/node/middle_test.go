@@ -21,38 +21,38 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// TestManInTheMiddle puts an attacker on every connection between nodes, inside Regions and between them. It changes, repeats, swaps,
-// withholds and cuts off what they send. That costs connections, and nothing else: each call is carried out, and all nodes and Regions
-// agree.
+// TestManInTheMiddle proxies every connection between nodes, within and across Regions, and
+// corrupts, repeats, reorders, drops and truncates TLS records. Connections may break, but every
+// request must succeed and all nodes must converge.
 func TestManInTheMiddle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var m middle
+		var m mitmProxy
 		c := nodetest.NewWith(t, func(c *node.Config) {
-			// The nodes listen elsewhere, and the man where the others look for them.
+			// Move the nodes to other ports, and put the proxy on their advertised addresses.
 			behind := must(c.Machine.Network.Listen("127.0.0.1:0"))(t)
-			m.sit(t, c.Machine.Network, c.Internal, behind.Addr().String())
-			c.Internal = hidden{behind, c.Internal.Addr()}
+			m.proxy(t, c.Machine.Network, c.Internal, behind.Addr().String())
+			c.Internal = aliasedListener{behind, c.Internal.Addr()}
 			l, free := must(c.Machine.Network.Listen(c.Node.NATS))(t), must(c.Machine.Network.Listen("127.0.0.1:0"))(t)
 			c.Node.NATS = free.Addr().String()
 			free.Close()
-			m.sit(t, c.Machine.Network, l, c.Node.NATS)
+			m.proxy(t, c.Machine.Network, l, c.Node.NATS)
 		}, 3, "us-east-1", "eu-west-1")
 		c.Ready()
 		c.Leveled()
-		patient := func(o *kms.Options) { o.RetryMaxAttempts = 20 }
+		withRetries := func(o *kms.Options) { o.RetryMaxAttempts = 20 }
 		client := c.Client(east)
 		var ids []*string
 		for range 10 {
-			id := must(client.CreateKey(t.Context(), &kms.CreateKeyInput{MultiRegion: new(true)}, patient))(t).KeyMetadata.KeyId
-			must(client.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: id, ReplicaRegion: new("eu-west-1")}, patient))(t)
+			id := must(client.CreateKey(t.Context(), &kms.CreateKeyInput{MultiRegion: new(true)}, withRetries))(t).KeyMetadata.KeyId
+			must(client.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: id, ReplicaRegion: new("eu-west-1")}, withRetries))(t)
 			ids = append(ids, id)
 			time.Sleep(time.Second)
 		}
 		time.Sleep(30 * time.Second)
 		for _, id := range ids {
-			there, err := c.Client("eu-west-1/2").DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: id}, patient)
-			if err != nil || there.KeyMetadata.KeyState != types.KeyStateEnabled {
-				t.Errorf("a replica: %+v, %v", there, err)
+			remote, err := c.Client("eu-west-1/2").DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: id}, withRetries)
+			if err != nil || remote.KeyMetadata.KeyState != types.KeyStateEnabled {
+				t.Errorf("a replica: %+v, %v", remote, err)
 			}
 		}
 		for _, r := range c.File.Regions {
@@ -64,25 +64,25 @@ func TestManInTheMiddle(t *testing.T) {
 				})
 			})
 		}
-		if m.deeds.Load() < 20 {
-			t.Errorf("the man did %d things", m.deeds.Load())
+		if m.tampered.Load() < 20 {
+			t.Errorf("the man did %d things", m.tampered.Load())
 		}
 	})
 }
 
-// hidden is a listener that others know by another address.
-type hidden struct {
+// aliasedListener is a listener that reports another address than the one it is bound to.
+type aliasedListener struct {
 	net.Listener
 	known net.Addr
 }
 
-func (h hidden) Addr() net.Addr { return h.known }
+func (h aliasedListener) Addr() net.Addr { return h.known }
 
-// middle is the man. He sees whole records of TLS, and can open none.
-type middle struct{ deeds atomic.Int64 }
+// mitmProxy tampers with whole TLS records, which it cannot decrypt.
+type mitmProxy struct{ tampered atomic.Int64 }
 
-// sit takes the connections of l to where they should go.
-func (m *middle) sit(t *testing.T, n network.Network, l net.Listener, to string) {
+// proxy forwards the connections accepted on l to the address to.
+func (m *mitmProxy) proxy(t *testing.T, n network.Network, l net.Listener, to string) {
 	t.Cleanup(func() { l.Close() })
 	go func() {
 		for {
@@ -95,17 +95,17 @@ func (m *middle) sit(t *testing.T, n network.Network, l net.Listener, to string)
 				near.Close()
 				continue
 			}
-			go m.carry(far, bufio.NewReader(near), near)
-			go m.carry(near, bufio.NewReader(far), far)
+			go m.copyRecords(far, bufio.NewReader(near), near)
+			go m.copyRecords(near, bufio.NewReader(far), far)
 		}
 	}()
 }
 
-// carry passes records on, and after some dozens of them does something to the next.
-func (m *middle) carry(to net.Conn, from *bufio.Reader, end io.Closer) {
+// copyRecords forwards TLS records in one direction, and tampers with one after 50 to 349 records.
+func (m *mitmProxy) copyRecords(to net.Conn, from *bufio.Reader, end io.Closer) {
 	defer to.Close()
 	defer end.Close()
-	if start, err := from.Peek(4); err == nil && string(start) == "INFO" { // a NATS server says a line before TLS begins
+	if start, err := from.Peek(4); err == nil && string(start) == "INFO" { // NATS may send a plaintext INFO line before TLS
 		line, _ := from.ReadBytes('\n')
 		_, _ = to.Write(line)
 	}
@@ -121,7 +121,7 @@ func (m *middle) carry(to net.Conn, from *bufio.Reader, end io.Closer) {
 		}
 		out := record
 		if left == 0 {
-			switch []string{"change", "repeat", "swap", "withhold", "cut off"}[m.deeds.Add(1)%5] {
+			switch []string{"change", "repeat", "swap", "withhold", "cut off"}[m.tampered.Add(1)%5] {
 			case "change":
 				record[5+rand.IntN(len(record)-5)] ^= 1
 			case "repeat":

@@ -31,7 +31,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/natsbus"
 )
 
-// closeTimeout bounds the orderly part of Close: moving leadership, ending running requests.
+// closeTimeout limits the graceful phase of Close: the leadership transfer and the draining of
+// requests.
 const closeTimeout = 2 * time.Second
 
 // Node is a running node.
@@ -39,41 +40,43 @@ type Node struct {
 	config  Config
 	started time.Time
 
-	store  *keystore.Store
-	port   *forward.Port
-	peers  *forward.Client
-	log    *raftlog.Log
-	bus    *natsbus.Bus // between Regions
-	region *region.Region
-	keys   *sessions.Keeper
-	audit  *audit.Log
-	// telling is a record after which none tells audit anything, as far as this node has applied them.
-	telling atomic.Uint64
-	relay   *replication.Relay
-	// visitors is the server by which other Regions come in.
-	visitors *natsbus.Server
-	// metrics say how all of these fare.
-	metrics *metrics.Node
-	// limiter enforces request quotas; nil: there are none.
-	limiter *throttle.Limiter
-	turns   *httpserver.FairQueue         // of callers' requests, however they come
-	behind  atomic.Pointer[region.Region] // the same, for the store's callback, which is older
+	store      *keystore.Store
+	port       *forward.Port
+	peers      *forward.Client
+	log        *raftlog.Log
+	bus        *natsbus.Bus // cross-Region message bus
+	region     *region.Region
+	identities *sessions.Keeper
+	audit      *audit.Log
+	// lastAuditable is an upper bound on the sequence number of the newest applied log record that
+	// contains an auditable event.
+	lastAuditable atomic.Uint64
+	relay         *replication.Relay
+	// natsServer is the embedded NATS server that other Regions connect to.
+	natsServer *natsbus.Server
+	metrics    *metrics.Node
+	// limiter enforces request quotas. It is nil if throttling is disabled.
+	limiter   *throttle.Limiter
+	fairQueue *httpserver.FairQueue         // shared by all of the node's HTTP servers
+	regionRef atomic.Pointer[region.Region] // region, for the store's OnApply callback, which starts earlier
 
-	layout    atomic.Pointer[layout.Cluster] // as this node uses it
-	rereading chan struct{}                  // holds one; no mutex, which would stop virtual time while the bus waits
-	members   *members
-	histories *histories
-	joining   atomic.Bool   // this node's folder does not say yet that it is a member
-	gates     []*trust.Gate // by which other processes come in
+	layout atomic.Pointer[layout.Cluster] // the most recently loaded cluster.json
+	// reloadLock serializes reloads. It is a channel because a mutex held while the bus blocks
+	// would stall virtual time under testing/synctest.
+	reloadLock chan struct{}
+	members    *members
+	heads      *logHeads
+	joining    atomic.Bool   // node.json does not yet record Raft membership
+	gates      []*trust.Gate // TLS gates to recheck when cluster.json changes
 
-	servers []*httpserver.Server
-	undo    []func() // what Close does, last first
+	servers  []*httpserver.Server
+	cleanups []func() // run by Close in reverse order
 }
 
-// Start starts a node. Whatever it started before an error is stopped again; the listeners of c are
-// closed in any case.
+// Start starts a node and takes ownership of the listeners in c. On error it stops all components
+// that it started and closes the listeners.
 func Start(c Config) (*Node, error) {
-	n := &Node{config: c, rereading: make(chan struct{}, 1), started: c.Wall(), turns: httpserver.NewFairQueue(max(2, runtime.GOMAXPROCS(0)))}
+	n := &Node{config: c, reloadLock: make(chan struct{}, 1), started: c.Wall(), fairQueue: httpserver.NewFairQueue(max(2, runtime.GOMAXPROCS(0)))}
 	n.layout.Store(&n.config.Cluster)
 	n.metrics = metrics.New(metrics.Identity{Region: c.Region.Name, Node: c.Node.Name, Version: c.Version})
 	if c.Throttle != nil {
@@ -81,28 +84,29 @@ func Start(c Config) (*Node, error) {
 	}
 	for _, l := range []net.Listener{c.KMS, c.Internal, c.Admin} {
 		if l != nil {
-			n.later(func() { l.Close() })
+			n.addCleanup(func() { l.Close() })
 		}
 	}
-	for _, step := range []func() error{n.openStore, n.openPort, n.openLog, c.Safe.Sweep, n.sweep, n.openMembers, n.openBus, n.openIdentity, n.openAudit, n.openRegion, n.openHistory, n.openLayout, n.followLogs, n.serve} {
+	for _, step := range []func() error{n.openStore, n.openPort, n.openLog, c.Safe.Sweep, n.sweepCheckpoints, n.openMembers, n.openBus, n.openIdentity, n.openAudit, n.openRegion, n.startArchiver, n.openLayout, n.startAuditLoops, n.serve} {
 		if err := step(); err != nil {
-			n.unwind()
+			n.runCleanups()
 			return nil, fmt.Errorf("start node %s: %w", c.Node.Name, err)
 		}
 	}
 	return n, nil
 }
 
-func (n *Node) later(f func()) { n.undo = append(n.undo, f) }
+func (n *Node) addCleanup(f func()) { n.cleanups = append(n.cleanups, f) }
 
-func (n *Node) unwind() {
-	for i := len(n.undo) - 1; i >= 0; i-- {
-		n.undo[i]()
+func (n *Node) runCleanups() {
+	for i := len(n.cleanups) - 1; i >= 0; i-- {
+		n.cleanups[i]()
 	}
-	n.undo = nil
+	n.cleanups = nil
 }
 
-// Close ends the node: leadership moves away, requests that run are given time, files are closed.
+// Close shuts the node down gracefully: it transfers leadership, drains in-flight requests and
+// closes all files.
 func (n *Node) Close() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
@@ -119,7 +123,7 @@ func (n *Node) Close() {
 			s.Close()
 		}
 	}
-	n.unwind()
+	n.runCleanups()
 }
 
 func (n *Node) place() keyengine.Place {
@@ -127,27 +131,27 @@ func (n *Node) place() keyengine.Place {
 	return keyengine.Place{Partition: arn.PartitionOf(name), Region: name}
 }
 
-// openStore opens the applied state.
+// openStore opens the state store, which is Raft's state machine.
 func (n *Node) openStore() (err error) {
 	c := &n.config
 	disk, dir := c.Machine.state(c.Dir)
 	n.store, err = keystore.Open(keystore.Config{
 		FS: disk, Dir: dir, ClusterID: c.Cluster.ID, Region: c.Region.Name,
-		Domain: telling{region.Domain{Place: n.place()}, &n.telling}, Fatal: c.Fatal, Logger: c.Logger,
+		Domain: auditTracker{region.Domain{Place: n.place()}, &n.lastAuditable}, Fatal: c.Fatal, Logger: c.Logger,
 		OnApply: func(change keystore.Change) {
 			if change.All {
-				n.telling.Store(change.Seq)
+				n.lastAuditable.Store(change.Seq)
 			}
-			if r := n.behind.Load(); r != nil {
+			if r := n.regionRef.Load(); r != nil {
 				r.Changed(change.Keys, change.Erased, change.At, change.All)
 			}
 		},
 	})
 	if err != nil {
-		return c.unusable(fmt.Errorf("%s: %w", c.Dir.State(), err))
+		return c.startupError(fmt.Errorf("%s: %w", c.Dir.State(), err))
 	}
-	n.telling.Store(n.store.Applied().Seq) // events of earlier records are recorded already
-	n.later(func() {
+	n.lastAuditable.Store(n.store.Applied().Seq) // the audit cursor covers earlier records
+	n.addCleanup(func() {
 		if err := n.store.Close(); err != nil {
 			c.Logger.Warn("store not closed in order", "err", err)
 		}
@@ -155,27 +159,29 @@ func (n *Node) openStore() (err error) {
 	return nil
 }
 
-// openPort opens the internal port.
+// openPort opens the internal port, which carries Raft, leases, forwarded requests and the admin
+// API.
 func (n *Node) openPort() error {
 	c := &n.config
 	self := forward.Hello{Cluster: c.Cluster.ID, Region: c.Region.Name, Node: c.Node.Name}
 	n.port = forward.Listen(c.Internal, self, n.gate(trust.Node, trust.Front, trust.Operator), n.dialer(c.Faults.CallDialer(c.Machine.Network.DialContext)), c.Logger)
 	n.peers = forward.NewClient(n.port)
-	n.later(func() { n.peers.Close(); n.port.Close() })
+	n.addCleanup(func() { n.peers.Close(); n.port.Close() })
 	return nil
 }
 
-// raftStream carries Raft over the internal port.
+// raftStream implements raft.StreamLayer over the internal port.
 type raftStream struct {
 	net.Listener
 	port *forward.Port
 	addr internalAddr
 }
 
-// Addr is what the leader tells its followers of itself: where they reach it, not what it listens on.
+// Addr returns the address that this node advertises to Raft peers, which may differ from the bind
+// address.
 func (s raftStream) Addr() net.Addr { return s.addr }
 
-// internalAddr is the internal address of a node, which may be a name.
+// internalAddr is a node's internal address as a net.Addr. The host may be a DNS name.
 type internalAddr string
 
 // Network implements net.Addr.
@@ -191,8 +197,9 @@ func (s raftStream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Co
 	return s.port.DialRaft(ctx, string(addr))
 }
 
-// where says where a node of the Region is, by its id: `up --port` moves them.
-func (n *Node) where(id string) string {
+// addrOf returns the current internal address of the node with the given ID, or "" if unknown.
+// Raft's stored addresses can be stale, because `up --port` changes them.
+func (n *Node) addrOf(id string) string {
 	region, _ := n.layout.Load().Region(n.config.Region.Name)
 	for _, other := range region.Nodes {
 		if other.ID == id {
@@ -202,10 +209,10 @@ func (n *Node) where(id string) string {
 	return ""
 }
 
-// openLog joins the Region's Raft group.
+// openLog opens the Raft log and starts Raft, bootstrapping the group if the Region is new.
 func (n *Node) openLog() (err error) {
 	c := &n.config
-	transport := raftlog.NewTransport(raftStream{n.port.Raft(), n.port, internalAddr(c.Node.Internal)}, n.where, c.Logger)
+	transport := raftlog.NewTransport(raftStream{n.port.Raft(), n.port, internalAddr(c.Node.Internal)}, n.addrOf, c.Logger)
 	var bootstrap []raftlog.Member
 	if !c.Region.Bootstrapped {
 		for _, other := range c.Region.Nodes {
@@ -213,7 +220,7 @@ func (n *Node) openLog() (err error) {
 		}
 	}
 	n.log, err = raftlog.Open(raftlog.Config{
-		Dir: c.Dir.Raft(), ID: c.Node.ID, Addr: c.Node.Internal, Transport: transport, StateMachine: n.store, Where: n.where,
+		Dir: c.Dir.Raft(), ID: c.Node.ID, Addr: c.Node.Internal, Transport: transport, StateMachine: n.store, Where: n.addrOf,
 		Bootstrap: bootstrap, Join: c.Joining, Logger: c.Logger, Fatal: c.Fatal,
 		NoSync: c.Cluster.Ephemeral, Timeouts: c.Timeouts, Snapshots: c.Snapshots, Wrote: n.metrics.Wrote, OnWrite: c.Machine.OnWrite,
 	})
@@ -222,24 +229,26 @@ func (n *Node) openLog() (err error) {
 	}
 	switch {
 	case errors.Is(err, raftlog.ErrLostDisk):
-		return c.unusable(fmt.Errorf("%s: %w: this node lost its disk and must not come back under its old id, for it forgot its votes", c.Dir.Raft(), err))
+		return c.startupError(fmt.Errorf("%s: %w: this node lost its disk and must not come back under its old id, for it forgot its votes", c.Dir.Raft(), err))
 	case err != nil:
-		return c.unusable(fmt.Errorf("%s: %w: do not repair it", c.Dir.Raft(), err))
+		return c.startupError(fmt.Errorf("%s: %w: do not repair it", c.Dir.Raft(), err))
 	}
-	n.later(func() {
+	n.addCleanup(func() {
 		if err := n.log.Close(); err != nil {
 			c.Logger.Warn("log not closed in order", "err", err)
 		}
-		transport.CloseStreams() // it keeps those that wait for use, and a node that elected itself has one to itself, which holds all of it
+		// Close the pooled connections. A node that elected itself has one to itself, which would
+		// keep the whole node in memory.
+		transport.CloseStreams()
 	})
 	return nil
 }
 
-// openRegion starts this node's part of the Region.
+// openRegion starts the request handling and cross-Region replication of package region.
 func (n *Node) openRegion() error {
 	c := &n.config
 	var regions []string
-	around := neighbours(&c.Region, c.Node.Name)
+	others := neighbours(&c.Region, c.Node.Name)
 	var peers []replication.Peer
 	for _, r := range c.Cluster.Regions {
 		regions = append(regions, r.Name)
@@ -248,34 +257,34 @@ func (n *Node) openRegion() error {
 	primitives := builtin.Set()
 	if c.Generator == nil {
 		keys := newGenerator(primitives, c.Random)
-		n.later(keys.Close)
+		n.addCleanup(keys.Close)
 		c.Generator = keys
 	}
-	n.histories = &histories{node: n, asked: map[string]audit.Head{}, savedAt: map[string]time.Time{}}
+	n.heads = &logHeads{node: n, auditHeads: map[string]audit.Head{}, savedAt: map[string]time.Time{}}
 	n.region = region.New(region.Config{
-		Place: n.place(), Regions: regions, Node: c.Node.Name, Nodes: around.Voters, OtherNodes: around.Others,
+		Place: n.place(), Regions: regions, Node: c.Node.Name, Nodes: others.Voters, OtherNodes: others.Others,
 		LeastLife: c.Region.Life, Store: keystore.Reads{Store: n.store}, Log: n.log, Ring: c.Ring, SaveRing: func() error { return c.Safe.Save(c.Ring, c.Random) }, Peers: n.peers, Leases: n.leases(),
 		Primitives: primitives, Generator: c.Generator, Random: c.Random, Wall: c.Wall, RegionTime: c.RegionTime, DrawID: c.DrawID, Consistency: c.Consistency, HashEvery: c.HashEvery,
-		Attestation: c.Attestation, KeyManagers: c.KeyManagers, Directory: n.keys.Directory, Replication: c.Replication, Able: n.members.able, Opening: n.members.opening,
+		Attestation: c.Attestation, KeyManagers: c.KeyManagers, Directory: n.identities.Directory, Replication: c.Replication, Able: n.members.minFeatureLevel, Opening: n.members.pendingShredders,
 		Soft: c.Cluster.Authorization == "soft", Explain: c.Cluster.Explain, Choosable: c.Cluster.DropIn, GrantDelay: c.Cluster.GrantDelay(),
 		NewRelay: func(of replication.Region) region.Relay {
 			return n.newRelay(replication.Config{
-				Place: n.place(), ClusterID: c.Cluster.ID, Peers: peers, Keys: n.signingKeys, Region: of, Ring: c.Ring, Bus: n.bus, Settings: c.Replication, Head: n.histories.own, Heard: n.histories.heard, Tracer: c.Tracer, Logger: c.Logger,
+				Place: n.place(), ClusterID: c.Cluster.ID, Peers: peers, Keys: n.signingKeys, Region: of, Ring: c.Ring, Bus: n.bus, Settings: c.Replication, Head: n.heads.local, Heard: n.heads.receive, Tracer: c.Tracer, Logger: c.Logger,
 			})
 		},
 		Record: func(call audit.Call) { n.audit.Note(call) }, Observe: n.metrics.Decided, Logger: c.Logger,
 	})
 	n.members.leases = n.region
-	n.behind.Store(n.region)
-	n.region.Changed(nil, nil, 0, true) // what it has read by now may have changed unnoticed
-	n.later(n.region.Close)
+	n.regionRef.Store(n.region)
+	n.region.Changed(nil, nil, 0, true) // invalidate caches: OnApply dropped changes until now
+	n.addCleanup(n.region.Close)
 	return nil
 }
 
-// openIdentity reads the identity file, and follows its changes.
+// openIdentity loads the identity file and starts watching it for changes.
 func (n *Node) openIdentity() (err error) {
 	c := &n.config
-	n.keys, err = sessions.Open(sessions.Config{
+	n.identities, err = sessions.Open(sessions.Config{
 		File: c.Identity, Partition: n.place().Partition, Seal: c.Sessions, Random: c.Random,
 		Cluster: &c.Cluster, Logger: c.Logger,
 	})
@@ -286,18 +295,18 @@ func (n *Node) openIdentity() (err error) {
 	watched := make(chan struct{})
 	go func() {
 		defer close(watched)
-		n.keys.Watch(ctx)
+		n.identities.Watch(ctx)
 	}()
-	n.later(func() { cancel(); <-watched })
+	n.addCleanup(func() { cancel(); <-watched })
 	return nil
 }
 
-// ready reports whether this node answers for its Region: it has caught up once, knows a leader and has
-// heard it lately.
-func (n *Node) ready() bool { return n.unready() == "" }
+// ready reports whether this node can serve requests: it has caught up at least once, knows the
+// leader, and has had recent contact with the leader.
+func (n *Node) ready() bool { return n.notReadyReason() == "" }
 
-// unready says why this node does not answer for its Region; empty: it does.
-func (n *Node) unready() string {
+// notReadyReason returns why this node is not ready, or "" if it is ready.
+func (n *Node) notReadyReason() string {
 	l := n.log.Leadership()
 	switch {
 	case n.joining.Load():
@@ -312,9 +321,9 @@ func (n *Node) unready() string {
 	return ""
 }
 
-// logServer answers for an HTTP server that ended on its own.
-func logServer(log *slog.Logger, what string, err error) {
+// logServerExit logs an HTTP server's exit unless it was a requested shutdown.
+func logServerExit(log *slog.Logger, name string, err error) {
 	if !errors.Is(err, http.ErrServerClosed) {
-		log.Error(what+" ended", "err", err)
+		log.Error(name+" ended", "err", err)
 	}
 }

@@ -18,59 +18,60 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-func TestOneRegionAnswersOnEveryNode(t *testing.T) {
+func TestEveryNodeServesRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, "us-east-1")
 		c.Ready()
 		ctx, id, about := t.Context(), create(c, kms.CreateKeyInput{Description: new("orders")}).KeyId, map[string]string{"app": "orders"}
 		sealed := must(c.Client(east).Encrypt(ctx, &kms.EncryptInput{KeyId: id, Plaintext: []byte("hello"), EncryptionContext: about}))(t).CiphertextBlob
 		for _, name := range c.File.Regions[0].Names() {
-			if m := member(c, name, id); m.KeyState != types.KeyStateEnabled || *m.Description != "orders" {
+			if m := describeKey(c, name, id); m.KeyState != types.KeyStateEnabled || *m.Description != "orders" {
 				t.Errorf("%s: DescribeKey: %+v", name, m)
 			}
-			opened, err := c.Client(name).Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: sealed, EncryptionContext: about})
-			if err != nil || string(opened.Plaintext) != "hello" {
-				t.Errorf("%s: Decrypt: %v, %v", name, opened, err)
+			decrypted, err := c.Client(name).Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: sealed, EncryptionContext: about})
+			if err != nil || string(decrypted.Plaintext) != "hello" {
+				t.Errorf("%s: Decrypt: %v, %v", name, decrypted, err)
 			}
 			_, err = c.Client(name).Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: sealed})
-			answers(t, name+": Decrypt without the context", err, "InvalidCiphertextException")
+			wantCode(t, name+": Decrypt without the context", err, "InvalidCiphertextException")
 		}
-		// A call that is repeated under its invocation id happens once, whichever node it comes to.
+		// Retries with the same SDK invocation ID are deduplicated, whichever node receives them.
 		once := func(o *kms.Options) {
 			o.APIOptions = append(o.APIOptions, smithyhttp.SetHeaderValue("Amz-Sdk-Invocation-Id", "aa32cd1e-2f4e-4a4c-8a4f-0a6b4b3b9f7d"))
 		}
-		made := map[string]bool{}
+		created := map[string]bool{}
 		for _, name := range c.File.Regions[0].Names() {
-			made[*must(c.Client(name).CreateKey(ctx, &kms.CreateKeyInput{}, once))(t).KeyMetadata.KeyId] = true
+			created[*must(c.Client(name).CreateKey(ctx, &kms.CreateKeyInput{}, once))(t).KeyMetadata.KeyId] = true
 			must(c.Client(name).CreateAlias(ctx, &kms.CreateAliasInput{AliasName: new("alias/once"), TargetKeyId: id}, once))(t)
 		}
-		if len(made) != 1 {
-			t.Errorf("one call made %d keys", len(made))
+		if len(created) != 1 {
+			t.Errorf("one call made %d keys", len(created))
 		}
-		// A write through one node is refused on every other at once, however far that one has applied.
+		// A write through one node is immediately visible on the others, even if they lag.
 		must(c.Client("us-east-1/2").DisableKey(ctx, &kms.DisableKeyInput{KeyId: id}))(t)
-		if state := member(c, "us-east-1/3", id).KeyState; state != types.KeyStateDisabled {
+		if state := describeKey(c, "us-east-1/3", id).KeyState; state != types.KeyStateDisabled {
 			t.Errorf("after DisableKey the key is %s", state)
 		}
 	})
 }
 
-// TestCallsDoNotWaitForALeader that was stopped, or whose process was killed: the next one leads before Raft's election timeout.
-func TestCallsDoNotWaitForALeader(t *testing.T) {
+// TestFastFailover checks that after the leader is stopped or killed, a new leader takes over
+// before Raft's election timeout.
+func TestFastFailover(t *testing.T) {
 	for what, end := range map[string]func(*nodetest.Cluster, string){"stopped": (*nodetest.Cluster).Stop, "killed": (*nodetest.Cluster).Kill} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := nodetest.New(t, 3, "us-east-1")
 				c.Ready()
-				time.Sleep(time.Minute) // the others have leases
+				time.Sleep(time.Minute) // wait until the followers hold read leases
 				old := c.Leader("us-east-1")
-				term, began := c.Nodes[old].Status().Term, time.Now()
+				term, start := c.Nodes[old].Status().Term, time.Now()
 				end(c, old)
 				for c.Leader("us-east-1") == "" {
 					time.Sleep(time.Millisecond)
 				}
 				next := c.Leader("us-east-1")
-				if took := time.Since(began); c.Nodes[next].Status().Term != term+1 || took >= 200*time.Millisecond {
+				if took := time.Since(start); c.Nodes[next].Status().Term != term+1 || took >= 200*time.Millisecond {
 					t.Errorf("%s led in term %d; after %v %s leads in term %d", old, term, took, next, c.Nodes[next].Status().Term)
 				}
 			})
@@ -78,15 +79,16 @@ func TestCallsDoNotWaitForALeader(t *testing.T) {
 	}
 }
 
-// TestADamagedNodeDoesNotStart: a node that cannot go on says why in one line, names the cure and leaves everything as it is.
-func TestADamagedNodeDoesNotStart(t *testing.T) {
-	dir := used(t)
+// TestDamagedNodeDoesNotStart checks that a node with missing or corrupt files fails to start, with
+// a one-line error that names the problem.
+func TestDamagedNodeDoesNotStart(t *testing.T) {
+	dir := populatedDir(t)
 	at := dir.Node(east)
 	raftFile := filepath.Join(at.Raft(), "raft.db")
 	for what, damage := range map[string]struct {
-		path  string
-		bytes []byte // what is written over its beginning, or in place of a short file; nil: it is gone
-		says  string
+		path     string
+		bytes    []byte // overwrites the start of raft.db or all of another file; nil deletes the file
+		wantText string
 	}{
 		"lost log":           {raftFile, nil, "lost its disk"},
 		"damaged log":        {raftFile, bytes.Repeat([]byte{0xa5}, 3*4096), "raft.db"},
@@ -110,42 +112,43 @@ func TestADamagedNodeDoesNotStart(t *testing.T) {
 			if err == nil {
 				t.Fatal("the node started")
 			}
-			// What only another node can read is not the disk's fault.
+			// A directory that belongs to another node is not corrupt, so that error is not
+			// Unusable.
 			if errors.As(err, new(node.Unusable)) != (what != "another's folder") {
 				t.Errorf("its files are unusable, or not: %v", err)
 			}
-			if !strings.Contains(err.Error(), damage.says) || strings.Contains(err.Error(), "\n") {
+			if !strings.Contains(err.Error(), damage.wantText) || strings.Contains(err.Error(), "\n") {
 				t.Errorf("the node says: %v", err)
 			}
 		})
 	}
 }
 
-func TestAKeyLivesInThreeRegions(t *testing.T) {
+func TestKeyLifecycleInThreeRegions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1", "ap-southeast-2")
 		c.Ready()
-		ctx, here := t.Context(), c.Client(east)
+		ctx, local := t.Context(), c.Client(east)
 		key := create(c, kms.CreateKeyInput{MultiRegion: new(true)})
 		id := key.KeyId
 		for _, region := range []string{"eu-west-1", "ap-southeast-2"} {
-			r := must(here.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: id, ReplicaRegion: &region}))(t)
+			r := must(local.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: id, ReplicaRegion: &region}))(t)
 			if state := r.ReplicaKeyMetadata.KeyState; state != types.KeyStateCreating {
 				t.Errorf("ReplicateKey to %s: %s", region, state)
 			}
 		}
 		time.Sleep(10 * time.Second)
-		blob := sealed(c, east, id)
-		must(here.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: id}))(t)
+		blob := encryptOn(c, east, id)
+		must(local.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: id}))(t)
 		time.Sleep(10 * time.Second)
-		must(here.UpdatePrimaryRegion(ctx, &kms.UpdatePrimaryRegionInput{KeyId: id, PrimaryRegion: new("eu-west-1")}))(t)
+		must(local.UpdatePrimaryRegion(ctx, &kms.UpdatePrimaryRegionInput{KeyId: id, PrimaryRegion: new("eu-west-1")}))(t)
 		time.Sleep(10 * time.Second)
-		current := *member(c, east, id).CurrentKeyMaterialId
+		current := *describeKey(c, east, id).CurrentKeyMaterialId
 		if current == *key.CurrentKeyMaterialId {
 			t.Error("the key was not rotated")
 		}
 		for _, name := range []string{east, west, "ap-southeast-2/1"} {
-			m := member(c, name, id)
+			m := describeKey(c, name, id)
 			if m.KeyState != types.KeyStateEnabled || *m.CurrentKeyMaterialId != current || *m.MultiRegionConfiguration.PrimaryKey.Region != "eu-west-1" {
 				t.Errorf("%s says %+v", name, m)
 			}

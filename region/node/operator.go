@@ -9,34 +9,34 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// fenceLost declares another Region lost for ever.
+// fenceLost declares another Region permanently lost and fences its replicas of multi-Region keys.
 func (n *Node) fenceLost(w http.ResponseWriter, r *http.Request) {
-	var asked control.Fence
-	if err := json.NewDecoder(r.Body).Decode(&asked); err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("fence: %w", err))
+	var req control.Fence
+	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
+		writeError(w, http.StatusBadRequest, fmt.Errorf("fence: %w", err))
 		return
 	}
-	did, err := n.region.FenceLost(r.Context(), asked.Lost)
-	answer := control.Fenced{Fencing: did}
-	if answer.Fault, err = faultOf(err); err != nil {
-		n.refuseSeed(w, err)
+	result, err := n.region.FenceLost(r.Context(), req.Lost)
+	resp := control.Fenced{Fencing: result}
+	if resp.Fault, err = splitAPIError(err); err != nil {
+		n.writeOperatorError(w, err)
 		return
 	}
-	reply(w, answer)
+	writeJSON(w, resp)
 }
 
-// forcePromote makes this Region's member of a key primary.
+// forcePromote makes this Region's replica of a key the primary, without the old primary's consent.
 func (n *Node) forcePromote(w http.ResponseWriter, r *http.Request) {
-	var asked control.Promote
-	if err := json.NewDecoder(r.Body).Decode(&asked); err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("promote: %w", err))
+	var req control.Promote
+	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
+		writeError(w, http.StatusBadRequest, fmt.Errorf("promote: %w", err))
 		return
 	}
-	did, err := n.region.ForcePromote(r.Context(), keyengine.Ref{Account: asked.Account, KeyID: asked.Key})
-	answer := control.Promoted{Declared: did}
-	if answer.Fault, err = faultOf(err); err != nil {
-		n.refuseSeed(w, err)
+	result, err := n.region.ForcePromote(r.Context(), keyengine.Ref{Account: req.Account, KeyID: req.Key})
+	resp := control.Promoted{Declared: result}
+	if resp.Fault, err = splitAPIError(err); err != nil {
+		n.writeOperatorError(w, err)
 		return
 	}
-	reply(w, answer)
+	writeJSON(w, resp)
 }

@@ -14,21 +14,21 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// TestBothSidesOfASplitAreUnited: each Region is declared lost by the other's operator, each rotates the key and
-// encrypts. When they meet, the promoted one goes on, the other's member is its replica, and what either encrypted is
-// decrypted by both.
-func TestBothSidesOfASplitAreUnited(t *testing.T) {
+// TestSplitBrainMerges has two Regions declare each other lost, rotate the same key and encrypt.
+// After they reconnect, the force-promoted key must be the primary, the other its replica, and both
+// must decrypt all ciphertexts.
+func TestSplitBrainMerges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
 		ctx, id := t.Context(), replicated(c, kms.CreateKeyInput{})
-		first := sealed(c, east, id)
-		rotate := func(name string) { // it waits for no Region any more
+		first := encryptOn(c, east, id)
+		rotate := func(name string) { // must not wait for the fenced Region
 			t.Helper()
-			before := *member(c, name, id).CurrentKeyMaterialId
+			before := *describeKey(c, name, id).CurrentKeyMaterialId
 			must(c.Client(name).RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: id}))(t)
 			time.Sleep(time.Second)
-			if *member(c, name, id).CurrentKeyMaterialId == before {
+			if *describeKey(c, name, id).CurrentKeyMaterialId == before {
 				t.Errorf("%s has not rotated the key", name)
 			}
 		}
@@ -42,7 +42,7 @@ func TestBothSidesOfASplitAreUnited(t *testing.T) {
 			t.Fatalf("fenced again %+v, %v", again, err)
 		}
 		rotate(east)
-		fromEast := sealed(c, east, id)
+		fromEast := encryptOn(c, east, id)
 		c.Stop(east)
 
 		c.Start(west)
@@ -56,7 +56,7 @@ func TestBothSidesOfASplitAreUnited(t *testing.T) {
 			t.Fatalf("promoted %+v, %v", promoted, err)
 		}
 		rotate(west)
-		fromWest := sealed(c, west, id)
+		fromWest := encryptOn(c, west, id)
 		if decrypts(c, west, id, fromEast) {
 			t.Fatal("the west decrypts what it has no material for")
 		}
@@ -87,9 +87,10 @@ func TestBothSidesOfASplitAreUnited(t *testing.T) {
 	})
 }
 
-// regionsOf are those whose members a node shows of an enabled key, the primary's first.
+// regionsOf returns the Regions of a multi-Region key as seen by a node, primary first. It returns
+// nil unless the key is enabled.
 func regionsOf(c *nodetest.Cluster, name string, id *string) (regions []string) {
-	m := member(c, name, id)
+	m := describeKey(c, name, id)
 	if m.KeyState != types.KeyStateEnabled {
 		return nil
 	}
@@ -99,8 +100,8 @@ func regionsOf(c *nodetest.Cluster, name string, id *string) (regions []string) 
 	return regions
 }
 
-// sealed is a ciphertext that a node made.
-func sealed(c *nodetest.Cluster, name string, id *string) []byte {
+// encryptOn returns a ciphertext of a fixed plaintext, encrypted on the named node.
+func encryptOn(c *nodetest.Cluster, name string, id *string) []byte {
 	c.T.Helper()
 	return must(c.Client(name).Encrypt(c.T.Context(), &kms.EncryptInput{KeyId: id, Plaintext: []byte("over the sea")}))(c.T).CiphertextBlob
 }
@@ -110,9 +111,10 @@ func decrypts(c *nodetest.Cluster, name string, id *string, blob []byte) bool {
 	return err == nil && string(out.Plaintext) == "over the sea"
 }
 
-// TestOperatorsAreRefused: what makes no sense changes nothing, and says why. Only a primary moves its role, so a caller whose primary is
-// lost is told what else there is.
-func TestOperatorsAreRefused(t *testing.T) {
+// TestInvalidFenceAndPromote checks that invalid fence and force-promote requests fail without
+// effect, and that UpdatePrimaryRegion on a replica suggests force-promote only if the primary is
+// unreachable.
+func TestInvalidFenceAndPromote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
@@ -123,7 +125,7 @@ func TestOperatorsAreRefused(t *testing.T) {
 			}
 		}
 		for _, ask := range []struct{ node, account, key string }{
-			{east, "000000000000", *id}, // it is the primary
+			{east, "000000000000", *id}, // already the primary
 			{west, "000000000000", "mrk-00000000000000000000000000000009"},
 			{west, "111111111111", *id},
 			{west, "", ""},
@@ -135,12 +137,12 @@ func TestOperatorsAreRefused(t *testing.T) {
 		if regions := regionsOf(c, west, id); !slices.Equal(regions, []string{"us-east-1", "eu-west-1"}) {
 			t.Errorf("the west shows %v", regions)
 		}
-		if err := handOver(t, c.Client(west), id); err == nil || strings.Contains(err.Error(), "force-promote") {
+		if err := movePrimaryToWest(t, c.Client(west), id); err == nil || strings.Contains(err.Error(), "force-promote") {
 			t.Errorf("a replica moves the role while its primary answers: %v", err)
 		}
 		c.Stop(east)
 		time.Sleep(time.Minute)
-		if err := handOver(t, c.Client(west), id); err == nil || !strings.Contains(err.Error(), "`meridian force-promote "+*id+" --region eu-west-1 --accept-data-loss`") {
+		if err := movePrimaryToWest(t, c.Client(west), id); err == nil || !strings.Contains(err.Error(), "`meridian force-promote "+*id+" --region eu-west-1 --accept-data-loss`") {
 			t.Errorf("a replica moves the role of a primary that is lost: %v", err)
 		}
 	})

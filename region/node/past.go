@@ -12,20 +12,19 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
-// past is a Region's state at a point of its history. Of one key alone it needs every event of that key and of every alias, for
-// an alias moves between keys. No other event changes what is shown of the key, so the memory it takes does not grow
-// with the log.
-type past struct {
-	keyID string // empty: of all keys
+// replayState is a Region's state at a past point, rebuilt by replaying the event log. For a single
+// key it applies only that key's events and all alias events, since an alias can move between keys.
+// Events of other keys therefore use no memory.
+type replayState struct {
+	keyID string // empty means all keys
 	place keyengine.Place
 	rows  rows.Memory
-	seq   uint64 // of the last record that counts
-	at    int64  // its Region time
+	seq   uint64 // sequence number of the last replayed record
+	at    int64  // Region time of the last replayed record
 }
 
-// replay evolves the records up to a point. It reads the log from its first record, and ends early when the client
-// is gone.
-func (p *past) replay(ctx context.Context, log iter.Seq2[keystore.Stored, error], until control.Point) error {
+// replay applies log records, from the first one up to until. It stops early if ctx is canceled.
+func (p *replayState) replay(ctx context.Context, log iter.Seq2[keystore.Stored, error], until control.Point) error {
 	for stored, err := range log {
 		if err != nil {
 			return fmt.Errorf("the past is made of all records: %w", err)
@@ -57,7 +56,7 @@ func (p *past) replay(ctx context.Context, log iter.Seq2[keystore.Stored, error]
 	return nil
 }
 
-func (p *past) concerns(e keyengine.Event) bool {
+func (p *replayState) concerns(e keyengine.Event) bool {
 	switch e.(type) {
 	case keyengine.AliasCreated, keyengine.AliasUpdated, keyengine.AliasDeleted:
 		return true

@@ -11,43 +11,44 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// ask returns the status and the JSON of one of a node's public pages.
-func ask(c *nodetest.Cluster, name, what string) (int, map[string]any) {
+// getProbe fetches /_meridian/<endpoint> from a node and returns the HTTP status and the decoded
+// JSON.
+func getProbe(c *nodetest.Cluster, name, endpoint string) (int, map[string]any) {
 	c.T.Helper()
 	n, _ := c.File.Node(name)
-	answer, text := send(c, must(http.NewRequestWithContext(c.T.Context(), http.MethodGet, "http://"+n.KMS+"/_meridian/"+what, nil))(c.T))
-	var says map[string]any
-	if err := json.Unmarshal([]byte(text), &says); err != nil {
-		c.T.Fatalf("%s: %s %q", what, answer.Status, text)
+	resp, text := send(c, must(http.NewRequestWithContext(c.T.Context(), http.MethodGet, "http://"+n.KMS+"/_meridian/"+endpoint, nil))(c.T))
+	var got map[string]any
+	if err := json.Unmarshal([]byte(text), &got); err != nil {
+		c.T.Fatalf("%s: %s %q", endpoint, resp.Status, text)
 	}
-	return answer.StatusCode, says
+	return resp.StatusCode, got
 }
 
-// TestHealthReadyInfo asks a node of a whole Region, and one whose Region has no majority. A health check sees the
-// same port as clients do.
+// TestHealthReadyInfo checks the probe endpoints on the public port, with and without a Raft
+// quorum.
 func TestHealthReadyInfo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 2, "us-east-1")
 		c.Ready()
-		if status, says := ask(c, east, "ready"); status != http.StatusOK || says["ready"] != true || says["why"] != nil {
-			t.Errorf("a node that is ready: %d, %v", status, says)
+		if status, got := getProbe(c, east, "ready"); status != http.StatusOK || got["ready"] != true || got["why"] != nil {
+			t.Errorf("a node that is ready: %d, %v", status, got)
 		}
-		if _, says := ask(c, east, "info"); says["name"] != east || says["region"] != "us-east-1" || len(says["digest"].(string)) != 64 {
-			t.Errorf("info: %v", says)
+		if _, got := getProbe(c, east, "info"); got["name"] != east || got["region"] != "us-east-1" || len(got["digest"].(string)) != 64 {
+			t.Errorf("info: %v", got)
 		}
 		if err := must(c.Connect(east))(t).Serves(t.Context()); err != nil {
 			t.Errorf("a node that is ready answers no call: %v", err)
 		}
 		c.Stop("us-east-1/2")
 		c.Stop(east)
-		c.Start(east) // alone, it finds no leader
-		if status, says := ask(c, east, "health"); status != http.StatusOK || says["status"] != "alive" {
-			t.Errorf("a process that lives: %d, %v", status, says)
+		c.Start(east) // one node of two cannot elect a leader
+		if status, got := getProbe(c, east, "health"); status != http.StatusOK || got["status"] != "alive" {
+			t.Errorf("a process that lives: %d, %v", status, got)
 		}
-		status, says := ask(c, east, "ready")
-		why, _ := says["why"].(string)
-		if status != http.StatusServiceUnavailable || says["ready"] != false || !strings.Contains(why, "has not caught up") {
-			t.Errorf("a node without a majority: %d, %v", status, says)
+		status, got := getProbe(c, east, "ready")
+		reason, _ := got["why"].(string)
+		if status != http.StatusServiceUnavailable || got["ready"] != false || !strings.Contains(reason, "has not caught up") {
+			t.Errorf("a node without a majority: %d, %v", status, got)
 		}
 		if must(c.Connect(east))(t).Serves(t.Context()) == nil {
 			t.Error("a node without a majority serves clients")
@@ -55,8 +56,8 @@ func TestHealthReadyInfo(t *testing.T) {
 	})
 }
 
-// TestProfilesAreForOperators asks for a profile as an operator, and without a certificate.
-func TestProfilesAreForOperators(t *testing.T) {
+// TestProfilesRequireOperator checks that pprof profiles require an operator certificate.
+func TestProfilesRequireOperator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1")
 		for _, what := range []string{"heap", "goroutine", "mutex"} {
@@ -65,10 +66,10 @@ func TestProfilesAreForOperators(t *testing.T) {
 				t.Errorf("%s: %d bytes, %v; want what gzip makes", what, out.Len(), err)
 			}
 		}
-		plain := &http.Client{Transport: &http.Transport{DialContext: stranger(c, east, 'A')}}
-		if answer, err := plain.Get("http://node/debug/pprof/heap"); err == nil {
-			answer.Body.Close()
-			t.Errorf("without a certificate: %s", answer.Status)
+		plain := &http.Client{Transport: &http.Transport{DialContext: unauthenticatedDialer(c, east, 'A')}}
+		if resp, err := plain.Get("http://node/debug/pprof/heap"); err == nil {
+			resp.Body.Close()
+			t.Errorf("without a certificate: %s", resp.Status)
 		}
 	})
 }

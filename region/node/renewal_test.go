@@ -19,15 +19,16 @@ import (
 	"github.com/meridian-kms/meridian/region/trust"
 )
 
-// TestCertificatesAreRenewedWhileClientsCall gives nodes certificates that are good for a minute, and lets clients call for much
-// longer. A node that starts again in the middle makes all others connect anew. No call may fail that the SDK repeats.
-func TestCertificatesAreRenewedWhileClientsCall(t *testing.T) {
+// TestCertificateRenewalUnderLoad runs clients for five minutes against nodes with one-minute
+// certificates, and restarts a node to force new TLS handshakes. No request may fail after the
+// SDK's retries.
+func TestCertificateRenewalUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.NewWith(t, func(c *node.Config) { c.Trust.Lifetime = time.Minute }, 3, "us-east-1")
 		c.Ready()
 		until := time.Now().Add(5 * time.Minute)
 		var callers sync.WaitGroup
-		for _, name := range []string{east, "us-east-1/2"} { // one of them passes its changes on
+		for _, name := range []string{east, "us-east-1/2"} { // at least one of these forwards its writes
 			callers.Go(func() {
 				for client := c.Client(name); time.Now().Before(until); time.Sleep(3 * time.Second) {
 					if _, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{}); err != nil {
@@ -37,7 +38,7 @@ func TestCertificatesAreRenewedWhileClientsCall(t *testing.T) {
 			})
 		}
 		for range 2 {
-			time.Sleep(90 * time.Second) // by now every certificate of the start has expired
+			time.Sleep(90 * time.Second) // all initial certificates have expired by now
 			c.Stop("us-east-1/3")
 			c.Start("us-east-1/3")
 		}
@@ -46,8 +47,8 @@ func TestCertificatesAreRenewedWhileClientsCall(t *testing.T) {
 	})
 }
 
-// TestAttackRemovedMember goes on with the certificate of a node that cluster.json names no more: what it has open ends, and it gets
-// nothing new.
+// TestAttackRemovedMember checks that a node removed from cluster.json loses its open connections
+// and cannot make new requests, although its certificate is valid.
 func TestAttackRemovedMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 2, "us-east-1")
@@ -60,7 +61,7 @@ func TestAttackRemovedMember(t *testing.T) {
 		defer port.Close()
 		client := forward.NewClient(port)
 		defer client.Close()
-		must(client.Standing(t.Context(), victim.Internal))(t) // a member
+		must(client.Standing(t.Context(), victim.Internal))(t) // succeeds while the node is still listed
 		open := must(port.DialLease(t.Context(), victim.Internal))(t)
 		defer open.Close()
 

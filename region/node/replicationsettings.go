@@ -9,34 +9,36 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// replicationSettings is how the synchronisation between Regions is set.
+// replicationSettings returns the live settings for cross-Region replication: lag profile and
+// pauses.
 func (n *Node) replicationSettings() *replication.LiveSettings {
-	if n.config.Replication == nil { // without a file of settings
+	if n.config.Replication == nil { // not configured: use the defaults
 		return new(replication.LiveSettings)
 	}
 	return n.config.Replication
 }
 
-// putSettings sets how the Regions follow each other. The answer comes when this node obeys.
+// putSettings replaces the replication settings. It responds once they are active on this node.
 func (n *Node) putSettings(w http.ResponseWriter, r *http.Request) {
 	var d replication.Settings
 	if err := json.NewDecoder(r.Body).Decode(&d); err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("dials: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("dials: %w", err))
 		return
 	}
 	if err := n.replicationSettings().Set(d); err != nil {
-		refuse(w, http.StatusBadRequest, err)
+		writeError(w, http.StatusBadRequest, err)
 		return
 	}
-	reply(w, n.replicationSettings().Now())
+	writeJSON(w, n.replicationSettings().Now())
 }
 
-// loadSettings reads how the synchronisation is set, before the first word to another Region.
+// loadSettings reads the replication settings from dials.json, so that they apply from the node's
+// first message to another Region.
 func loadSettings(dir layout.Dir) (*replication.LiveSettings, error) {
-	dials, err := replication.LoadSettings(dir.DialsFile())
+	settings, err := replication.LoadSettings(dir.DialsFile())
 	if err != nil {
 		return nil, err
 	}
-	dial := new(replication.LiveSettings)
-	return dial, dial.Set(dials)
+	live := new(replication.LiveSettings)
+	return live, live.Set(settings)
 }

@@ -19,39 +19,40 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// Exit codes of a node that stopped by itself and should not be trusted as it is.
+// Exit codes of a node process that stopped on an unrecoverable error.
 const (
-	ExitFatal    = 3 // its files cannot be trusted or written
-	ExitDiverged = 4 // its state is not its leader's
-	ExitOutdated = 5 // its program does not know what the Region's log holds
-	ExitUnusable = 6 // it cannot start: its files are lost or damaged
+	ExitFatal    = 3 // its files are corrupt or unwritable
+	ExitDiverged = 4 // its state differs from the leader's
+	ExitOutdated = 5 // its binary is too old for the Region's log
+	ExitUnusable = 6 // it cannot start because files are missing or corrupt
 )
 
-// Unusable is why a node cannot start with its files, and never will.
+// Unusable wraps a startup error caused by missing or corrupt files. Restarting the node will not
+// help.
 type Unusable struct{ error }
 
-// Unwrap returns what was found.
+// Unwrap returns the underlying error.
 func (u Unusable) Unwrap() error { return u.error }
 
-// seeStatus leads people to what helps, which depends on the other nodes.
+// seeStatus is the advice for failures whose fix depends on the health of the other nodes.
 const seeStatus = "`meridian status` says what to do"
 
-// Options are what a node process is told beside its folder.
+// Options holds the settings of a node process that do not come from the cluster directory.
 type Options struct {
 	Version string
-	Tracer  *trace.Tracer // nil: calls are not traced
+	Tracer  *trace.Tracer // nil disables tracing
 	Logger  *slog.Logger
-	Hold    func(port *os.File) error // as in Config
-	Near    *forward.Near             // as in Machine
+	Hold    func(port *os.File) error // see Config.Hold
+	Near    *forward.Near             // see Machine.Near
 }
 
-// Run runs the node called name of the cluster in dir until ctx ends or an orderly end is asked for
-// on the admin socket. A failed read or write of the node's files ends the process with ExitFatal.
+// Run runs the named node of the cluster in dir until ctx is done or the admin API requests a
+// shutdown. If the node's files cannot be read or written, the process exits with [ExitFatal].
 func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	if err := KeepMemory(); err != nil {
 		o.Logger.Warn("core files are not turned off: one would hold keys", "err", err)
 	}
-	safe, err := unsealed(ctx, dir.Node(name), o.Logger)
+	safe, err := awaitUnseal(ctx, dir.Node(name), o.Logger)
 	if err != nil {
 		return fmt.Errorf("node %s: %w", name, err)
 	}
@@ -59,27 +60,27 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	if err != nil {
 		return err
 	}
-	asked := make(chan struct{})
+	stopRequested := make(chan struct{})
 	c.Version, c.Tracer, c.Hold = o.Version, o.Tracer, o.Hold
-	c.Stop = sync.OnceFunc(func() { close(asked) })
+	c.Stop = sync.OnceFunc(func() { close(stopRequested) })
 	c.Fatal = func(err error) {
-		code, why, cure := c.ending(err)
+		code, reason, advice := c.classifyFatal(err)
 		exit(os.Exit, code, func() {
-			o.Logger.Error("this node stops: "+why, "node", name, "err", err)
-			fmt.Fprintf(os.Stderr, "meridian: node %s stops: %v; %s\n", name, err, cure)
-			c.leaveWord(code)
+			o.Logger.Error("this node stops: "+reason, "node", name, "err", err)
+			fmt.Fprintf(os.Stderr, "meridian: node %s stops: %v; %s\n", name, err, advice)
+			c.writeExitFile(code)
 		})
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	spare := uint64(spareBytes)
+	headroom := uint64(nodeHeadroom)
 	if o.Near != nil {
-		spare = spareTogether
+		headroom = clusterHeadroom
 	}
-	go collectGarbage(ctx, spare)
+	go tuneGC(ctx, headroom)
 	n, err := Start(c)
 	if layout.IsDiskFull(err) {
-		c.leaveWord(ExitFatal)
+		c.writeExitFile(ExitFatal)
 	}
 	if err != nil {
 		return err
@@ -87,29 +88,30 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	o.Logger.Info("node started", "node", name, "kms", c.Node.KMS, "internal", c.Node.Internal, "nats", c.Node.NATS)
 	select {
 	case <-ctx.Done():
-	case <-asked:
+	case <-stopRequested:
 	}
 	n.Close()
 	o.Logger.Info("node stopped", "node", name)
 	return nil
 }
 
-// ending says how a node ends that cannot go on: with which exit code, why, and what helps.
-func (c *Config) ending(err error) (code int, why, cure string) {
+// classifyFatal returns the exit code, the reason and the operator advice for a fatal error.
+func (c *Config) classifyFatal(err error) (code int, reason, advice string) {
 	switch {
 	case errors.Is(err, keystore.ErrDiverged):
 		return ExitDiverged, "its state differs from its leader's", "`meridian verify` says which node left the log's way, and " + seeStatus
 	case errors.Is(err, format.ErrNewer):
-		return ExitOutdated, "its program is too old for its Region", c.outdated()
+		return ExitOutdated, "its program is too old for its Region", c.upgradeAdvice()
 	case layout.IsDiskFull(err):
 		return ExitFatal, "its disk is full", "make room, then `meridian start " + c.Node.Name + "`"
 	}
 	return ExitFatal, "its files cannot be trusted or written", seeStatus
 }
 
-// unsealed returns where the node keeps its key ring, once the lock of the root key is open: at once, or when an operator gives
-// the secret. It ignores damaged and missing files: the steps after it report them.
-func unsealed(ctx context.Context, d layout.NodeDir, log *slog.Logger) (keyring.Safe, error) {
+// awaitUnseal returns the node's key ring storage once the root key is unsealed, waiting if
+// necessary for an operator to supply the secret. It ignores corrupt and missing files, which later
+// startup steps report.
+func awaitUnseal(ctx context.Context, d layout.NodeDir, log *slog.Logger) (keyring.Safe, error) {
 	safe := d.Ring()
 	note, err := safe.Note()
 	if err != nil || note == "" {
@@ -126,22 +128,23 @@ func unsealed(ctx context.Context, d layout.NodeDir, log *slog.Logger) (keyring.
 	return safe, err
 }
 
-// lastWords is how long a process may take to say why it ends.
-const lastWords = 5 * time.Second
+// exitReportTimeout limits how long an exiting process may spend reporting the cause.
+const exitReportTimeout = 5 * time.Second
 
-// exit ends the process after it has said why, or without that: the words go to files, and the disk may be why it ends.
-func exit(end func(code int), code int, say func()) {
-	time.AfterFunc(lastWords, func() { end(code) })
-	say()
-	end(code)
+// exit calls report and then osExit. It exits after exitReportTimeout even if report blocks,
+// because report writes to files and a hung disk may be the reason for exiting.
+func exit(osExit func(code int), code int, report func()) {
+	time.AfterFunc(exitReportTimeout, func() { osExit(code) })
+	report()
+	osExit(code)
 }
 
-// leaveWord writes down the exit code for later commands: the node's parent may be a command that has ended long ago.
-// On a full disk only an empty file can be created, which readers take for ExitFatal.
-func (c *Config) leaveWord(code int) {
+// writeExitFile saves the exit code for later commands, because the node's parent process may be
+// long gone. On a full disk only an empty file can be created, which readers treat as ExitFatal.
+func (c *Config) writeExitFile(code int) {
 	f := layout.ExitFile{Format: layout.Format, PID: os.Getpid(), Code: code, At: c.Wall().UTC().Format(time.RFC3339)}
-	if layout.WriteFile(c.Dir.Exit(), f, 0o644) != nil { // on the disk that failed, perhaps: then without a sync
-		text, _ := json.Marshal(f) // numbers and a string
+	if layout.WriteFile(c.Dir.Exit(), f, 0o644) != nil { // the disk may be failing: retry without fsync
+		text, _ := json.Marshal(f) // cannot fail for numbers and a string
 		_ = os.WriteFile(c.Dir.Exit(), text, 0o644)
 	}
 }

@@ -16,71 +16,71 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// seedKey makes a key with an id that is given.
+// seedKey creates a key with a caller-chosen ID and, optionally, caller-chosen key material.
 func (n *Node) seedKey(w http.ResponseWriter, r *http.Request) {
-	var asked control.SeedKey
-	if err := json.NewDecoder(r.Body).Decode(&asked); err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("seed key: %w", err))
+	var req control.SeedKey
+	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
+		writeError(w, http.StatusBadRequest, fmt.Errorf("seed key: %w", err))
 		return
 	}
-	defer clear(asked.Material)
-	call, err := n.operatorCall(r, asked.Account)
+	defer clear(req.Material)
+	call, err := n.operatorCall(r, req.Account)
 	in := new(kmsapi.CreateKeyRequest)
 	if err == nil {
-		err = readInput(in, asked.Request)
+		err = readInput(in, req.Request)
 	}
 	var seeded control.Seeded
 	if err == nil {
 		call.Seeding = true
-		seeded.Made, err = n.region.Seed(r.Context(), call, region.SeedKey{Request: in, KeyID: asked.KeyID, Material: asked.Material})
+		seeded.Made, err = n.region.Seed(r.Context(), call, region.SeedKey{Request: in, KeyID: req.KeyID, Material: req.Material})
 	}
-	if seeded.Fault, err = faultOf(err); err != nil {
-		n.refuseSeed(w, err)
+	if seeded.Fault, err = splitAPIError(err); err != nil {
+		n.writeOperatorError(w, err)
 		return
 	}
-	reply(w, seeded)
+	writeJSON(w, seeded)
 }
 
-// callAsRoot makes a call of the API as the root of an account.
+// callAsRoot executes a KMS operation as the root user of an account.
 func (n *Node) callAsRoot(w http.ResponseWriter, r *http.Request) {
-	var asked control.Call
-	if err := json.NewDecoder(r.Body).Decode(&asked); err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("call: %w", err))
+	var req control.Call
+	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
+		writeError(w, http.StatusBadRequest, fmt.Errorf("call: %w", err))
 		return
 	}
-	out, err := n.dispatch(r, asked)
-	var answer control.Answer
-	if answer.Fault, err = faultOf(err); err == nil && answer.Fault == nil && out != nil {
-		answer.Output, err = json.Marshal(out)
+	out, err := n.dispatch(r, req)
+	var resp control.Answer
+	if resp.Fault, err = splitAPIError(err); err == nil && resp.Fault == nil && out != nil {
+		resp.Output, err = json.Marshal(out)
 	}
 	if err != nil {
-		n.refuseSeed(w, err)
+		n.writeOperatorError(w, err)
 		return
 	}
-	reply(w, answer)
+	writeJSON(w, resp)
 }
 
-func (n *Node) dispatch(r *http.Request, asked control.Call) (any, error) {
-	call, err := n.operatorCall(r, asked.Account)
+func (n *Node) dispatch(r *http.Request, req control.Call) (any, error) {
+	call, err := n.operatorCall(r, req.Account)
 	if err != nil {
 		return nil, err
 	}
-	call.Seeding = asked.Seeding
-	op, ok := kmsapi.Lookup(asked.Operation)
+	call.Seeding = req.Seeding
+	op, ok := kmsapi.Lookup(req.Operation)
 	if !ok {
-		return nil, kmsapi.Errorf(kmsapi.ValidationException, "There is no operation %.64q.", asked.Operation)
+		return nil, kmsapi.Errorf(kmsapi.ValidationException, "There is no operation %.64q.", req.Operation)
 	}
 	in := op.New()
-	if err := readInput(in, asked.Input); err != nil {
+	if err := readInput(in, req.Input); err != nil {
 		return nil, err
 	}
-	if op.Mutating() && !n.log.Leadership().Leader { // an unsigned call cannot be forwarded
+	if op.Mutating() && !n.log.Leadership().Leader { // an unsigned request cannot be forwarded to the leader
 		return nil, eventlog.ErrNotLeader
 	}
 	return n.region.Dispatch(r.Context(), op, call, in)
 }
 
-// operatorCall is a call by the root of an account that the operator makes.
+// operatorCall returns the request metadata for an operator acting as the root user of account.
 func (n *Node) operatorCall(r *http.Request, account string) (*kmsapi.Call, error) {
 	if len(account) != 12 || strings.Trim(account, "0123456789") != "" {
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "%.20q is not the id of an account.", account)
@@ -92,7 +92,7 @@ func (n *Node) operatorCall(r *http.Request, account string) (*kmsapi.Call, erro
 	place := n.place()
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	return &kmsapi.Call{
-		SourceIP: host, UserAgent: "meridian-operator", // for the record of calls
+		SourceIP: host, UserAgent: "meridian-operator", // for the audit log
 		RequestID: id.String(), Region: place.Region,
 		Caller: kmsapi.Principal{Account: account, ARN: fmt.Sprintf("arn:%s:iam::%s:root", place.Partition, account)},
 	}, nil
@@ -108,19 +108,20 @@ func readInput(in kmsapi.Input, text json.RawMessage) error {
 	return kmsapi.Validate(in)
 }
 
-// faultOf takes a fault out of err; what is left is no answer of the API.
-func faultOf(err error) (*control.Fault, error) {
-	var fault *kmsapi.Fault
-	if errors.As(err, &fault) {
-		return &control.Fault{Code: fault.Code, Message: fault.Message}, nil
+// splitAPIError returns err as its first result if it is a KMS API error, and otherwise as its
+// second.
+func splitAPIError(err error) (*control.Fault, error) {
+	var apiErr *kmsapi.Fault
+	if errors.As(err, &apiErr) {
+		return &control.Fault{Code: apiErr.Code, Message: apiErr.Message}, nil
 	}
 	return nil, err
 }
 
-func (n *Node) refuseSeed(w http.ResponseWriter, err error) {
+func (n *Node) writeOperatorError(w http.ResponseWriter, err error) {
 	if errors.Is(err, eventlog.ErrNotLeader) {
-		refuse(w, http.StatusConflict, fmt.Errorf("node %s does not lead its Region", n.config.Node.Name))
+		writeError(w, http.StatusConflict, fmt.Errorf("node %s does not lead its Region", n.config.Node.Name))
 		return
 	}
-	refuse(w, http.StatusServiceUnavailable, err)
+	writeError(w, http.StatusServiceUnavailable, err)
 }

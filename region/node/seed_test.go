@@ -10,8 +10,9 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// What an operator asks for wrongly is answered with a fault, as a caller's request is.
-func TestTheAdminSocketMakesKeysAndCalls(t *testing.T) {
+// TestAdminSeedKeyAndCall checks key seeding and KMS requests through the admin API. Invalid input
+// must produce a KMS API error, as it does for ordinary clients.
+func TestAdminSeedKeyAndCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1")
 		c.Ready()

@@ -18,31 +18,32 @@ import (
 	"github.com/meridian-kms/meridian/region/sts"
 )
 
-// serve opens the three HTTP servers: the AWS API, the calls of other nodes, the admin socket.
+// serve starts the HTTP servers for the admin API, forwarded requests, the front door gateway and
+// the AWS API.
 func (n *Node) serve() error {
 	c := &n.config
-	find := credentials(n.keys)
+	lookup := credentials(n.identities)
 	if c.Cluster.DropIn {
-		find = acceptUnknown(find)
+		lookup = acceptUnknown(lookup)
 	}
 	verifier := &sigv4.Verifier{
-		Credentials: find, Now: time.Now,
+		Credentials: lookup, Now: time.Now,
 		Regions: func(region string) bool { return region == c.Region.Name },
 	}
 	tokens := sts.New(sts.Config{
 		Verifier: &sigv4.Verifier{
-			Credentials: find, Now: time.Now, Service: sts.Service,
+			Credentials: lookup, Now: time.Now, Service: sts.Service,
 			Regions: func(region string) bool {
 				_, ok := c.Cluster.Region(region)
 				return ok || region == sts.GlobalRegion
 			},
 		},
-		Sessions: n.keys, Partition: n.place().Partition, Region: c.Region.Name,
-		RequestID: uuid.NewString, Now: time.Now, Logger: c.Logger, Observe: n.answeredSTS,
+		Sessions: n.identities, Partition: n.place().Partition, Region: c.Region.Name,
+		RequestID: uuid.NewString, Now: time.Now, Logger: c.Logger, Observe: n.observeSTSRequest,
 	})
 	api := awsjson.New(awsjson.Config{
 		Dispatch: n.region.Dispatch, Verifier: verifier,
-		RequestID: uuid.NewString, Node: c.Node.Name, Log: c.Logger, Admit: n.arrived, Observe: n.answered,
+		RequestID: uuid.NewString, Node: c.Node.Name, Log: c.Logger, Admit: n.beforeDispatch, Observe: n.observeRequest,
 	})
 	mux := http.NewServeMux()
 	calls := n.traced("node", api)
@@ -55,7 +56,7 @@ func (n *Node) serve() error {
 	}
 	mux.HandleFunc("/", services)
 	callers := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/" { // as in nearly all requests: there is no need to search
+		if r.URL.Path == "/" { // fast path: nearly all requests can skip the mux
 			services(w, r)
 			return
 		}
@@ -63,28 +64,30 @@ func (n *Node) serve() error {
 	})
 	mux.HandleFunc("GET /_meridian/health", n.getHealth)
 	mux.HandleFunc("GET /_meridian/ready", n.getReady)
-	mux.HandleFunc("GET /_meridian/info", func(w http.ResponseWriter, _ *http.Request) { reply(w, n.Status()) })
-	n.watchParts()
+	mux.HandleFunc("GET /_meridian/info", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.Status()) })
+	n.registerMetrics()
 	mux.Handle("GET /metrics", n.metrics.Handler())
-	// Commands are served before the API: once that reports the node as ready, an operator can command it.
-	n.start("commands", n.port.Admin(), n.adminHandler())
+	// Start the admin API first, so that it is reachable by the time the public port reports
+	// readiness.
+	n.startServer("commands", n.port.Admin(), n.adminHandler())
 	if c.Trust == nil {
-		n.start("the admin socket", c.Admin, n.authorized(n.adminHandler()))
+		n.startServer("the admin socket", c.Admin, n.requireToken(n.adminHandler()))
 		if err := c.writeAdminFile(); err != nil {
 			return err
 		}
 	}
-	n.start("forwarding", n.port.Calls(), forward.Handler(n.traced("leader", forwarded(api)), peer{n.region, n}))
-	front := n.start("the front door's calls", n.port.Front(), fromFront(callers))
+	n.startServer("forwarding", n.port.Calls(), forward.Handler(n.traced("leader", forwarded(api)), peer{n.region, n}))
+	front := n.startServer("the front door's calls", n.port.Front(), fromFront(callers))
 	if c.Machine.Near != nil {
-		n.later(c.Machine.Near.Enter(c.Node.Name, front))
+		n.addCleanup(c.Machine.Near.Enter(c.Node.Name, front))
 	}
-	n.start("the AWS API", c.KMS, callers)
+	n.startServer("the AWS API", c.KMS, callers)
 	return nil
 }
 
-// fromFront answers what the front door passes on: it alone may state a call's source and id. It sends a call
-// that one node did not answer to another.
+// fromFront wraps h for requests from the front door gateway, which is trusted to supply the
+// client's address and the request ID. The gateway supplies the ID because it may retry a request
+// on another node.
 func fromFront(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.RemoteAddr = r.Header.Get(forward.SourceHeader)
@@ -97,11 +100,11 @@ func fromFront(h http.Handler) http.Handler {
 	})
 }
 
-// finder finds an access key for the verifiers of signatures.
-type finder = func(accessKeyID, token string, now time.Time) (sigv4.Credential, error)
+// credentialLookup resolves an access key ID and session token for SigV4 verification.
+type credentialLookup = func(accessKeyID, token string, now time.Time) (sigv4.Credential, error)
 
-// credentials finds the access keys that callers were given.
-func credentials(keys *sessions.Keeper) finder {
+// credentials adapts the credential store to the SigV4 verifier.
+func credentials(keys *sessions.Keeper) credentialLookup {
 	return func(accessKeyID, token string, now time.Time) (sigv4.Credential, error) {
 		known, err := keys.Find(accessKeyID, token, now)
 		switch {
@@ -114,13 +117,15 @@ func credentials(keys *sessions.Keeper) finder {
 	}
 }
 
-// acceptUnknown takes callers with an unknown access key for root of the development account, and does not check signatures of the
-// development keys. Where those keys do not count, it refuses unknown ones, too. Sessions and keys of an identity file are checked.
-func acceptUnknown(find finder) finder {
+// acceptUnknown wraps lookup for drop-in mode. It treats an unknown access key as the development
+// account's root user and skips signature checks for development keys. If development keys are
+// disabled, unknown keys are still rejected. Sessions and keys from the identity file are always
+// verified.
+func acceptUnknown(lookup credentialLookup) credentialLookup {
 	return func(accessKeyID, token string, now time.Time) (sigv4.Credential, error) {
-		c, err := find(accessKeyID, token, now)
+		c, err := lookup(accessKeyID, token, now)
 		if errors.Is(err, sigv4.ErrUnknown) {
-			c, err = find(sigv4.DevelopmentAccessKeyID, "", now)
+			c, err = lookup(sigv4.DevelopmentAccessKeyID, "", now)
 			c.Unverified = true
 		} else if _, development := sigv4.DevelopmentAccountOf(accessKeyID); development {
 			c.Unverified = true
@@ -129,12 +134,12 @@ func acceptUnknown(find finder) finder {
 	}
 }
 
-// forwarded answers calls that another node received and sent on.
+// forwarded returns the handler for KMS requests that another node forwarded to this one.
 func forwarded(api *awsjson.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, fault := awsjson.ReadBody(w, r, awsjson.DefaultMaxBody)
-		if fault != nil {
-			api.TurnAway(w, fault)
+		body, apiErr := awsjson.ReadBody(w, r, awsjson.DefaultMaxBody)
+		if apiErr != nil {
+			api.TurnAway(w, apiErr)
 			return
 		}
 		id, err := uuid.Parse(r.Header.Get(forward.RequestIDHeader))
@@ -145,43 +150,44 @@ func forwarded(api *awsjson.Handler) http.Handler {
 		r.Header.Del(forward.RequestIDHeader)
 		source := r.Header.Get(forward.SourceHeader)
 		r.Header.Del(forward.SourceHeader)
-		answer := api.Handle(r.Context(), awsjson.Request{
+		resp := api.Handle(r.Context(), awsjson.Request{
 			ID: id.String(), Forwarded: true,
 			Raw: kmsapi.Raw{Host: r.Host, Query: r.URL.RawQuery, Header: r.Header, Body: body}, SourceIP: source,
 			Answer: w.Header(), Room: httpserver.Room(w),
 		})
-		w.WriteHeader(answer.Status)
-		_, _ = w.Write(answer.Body) // an error means that the node that asked is gone
+		w.WriteHeader(resp.Status)
+		_, _ = w.Write(resp.Body) // fails only if the forwarding node disconnected
 	})
 }
 
-// start serves h on l until Close.
-func (n *Node) start(what string, l net.Listener, h http.Handler) *httpserver.Server {
-	s := httpserver.New(httpserver.Config{Handler: h, Names: n.config.Cluster.CallerNames(), Turns: n.turns, Log: n.config.Logger})
+// startServer serves h on l in the background until the node closes. name identifies the server in
+// logs.
+func (n *Node) startServer(name string, l net.Listener, h http.Handler) *httpserver.Server {
+	s := httpserver.New(httpserver.Config{Handler: h, Names: n.config.Cluster.CallerNames(), Turns: n.fairQueue, Log: n.config.Logger})
 	n.servers = append(n.servers, s)
-	n.later(func() { s.Close() })
-	go func() { logServer(n.config.Logger, what, s.Serve(l)) }()
+	n.addCleanup(func() { s.Close() })
+	go func() { logServerExit(n.config.Logger, name, s.Serve(l)) }()
 	return s
 }
 
-// getHealth says that the process lives.
+// getHealth serves the liveness probe.
 func (n *Node) getHealth(w http.ResponseWriter, _ *http.Request) {
-	reply(w, map[string]string{"status": "alive", "node": n.config.Node.Name, "region": n.config.Region.Name})
+	writeJSON(w, map[string]string{"status": "alive", "node": n.config.Node.Name, "region": n.config.Region.Name})
 }
 
-// readiness is the answer of a node's health check.
+// readiness is the response body of the readiness probe.
 type readiness struct {
 	Ready bool   `json:"ready"`
 	Node  string `json:"node"`
-	Why   string `json:"why,omitempty"` // it does not
+	Why   string `json:"why,omitempty"` // the reason, if not ready
 }
 
-// getReady says whether this node answers for its Region, and why not.
+// getReady serves the readiness probe: 200 if the node is ready, or 503 with the reason.
 func (n *Node) getReady(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
-	why := n.unready()
-	if why != "" {
+	reason := n.notReadyReason()
+	if reason != "" {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
-	_ = json.NewEncoder(w).Encode(readiness{Ready: why == "", Node: n.config.Node.Name, Why: why})
+	_ = json.NewEncoder(w).Encode(readiness{Ready: reason == "", Node: n.config.Node.Name, Why: reason})
 }

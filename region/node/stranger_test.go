@@ -20,15 +20,16 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// The attacks of these tests worked once. Each is made by a user of the same machine that has no credentials and knows what every
-// node publishes.
+// These are regression tests for attacks by a local user who has no credentials and knows only the
+// information that nodes publish.
 
-// stranger says the hello of a node at an internal port, for a kind of it.
-func stranger(c *nodetest.Cluster, node string, kind byte) func(context.Context, string, string) (net.Conn, error) {
+// unauthenticatedDialer returns a dialer that connects to a node's internal port without TLS and
+// sends the hello for the given stream kind.
+func unauthenticatedDialer(c *nodetest.Cluster, node string, kind byte) func(context.Context, string, string) (net.Conn, error) {
 	c.T.Helper()
 	n, _ := c.File.Node(node)
-	_, told := ask(c, node, "info")
-	hello := canonical.Marshal(forward.Hello{Version: forward.Version, Cluster: told["clusterId"].(string), Region: told["region"].(string), Node: node})
+	_, info := getProbe(c, node, "info")
+	hello := canonical.Marshal(forward.Hello{Version: forward.Version, Cluster: info["clusterId"].(string), Region: info["region"].(string), Node: node})
 	return func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := c.Network.DialContext(ctx, "tcp", n.Internal)
 		if err == nil {
@@ -38,39 +39,39 @@ func stranger(c *nodetest.Cluster, node string, kind byte) func(context.Context,
 	}
 }
 
-// strangerRaft is a Raft transport of a stranger.
-type strangerRaft struct {
+// unauthenticatedRaft is a raft.StreamLayer that connects without a certificate.
+type unauthenticatedRaft struct {
 	net.Listener
 	dial func(context.Context, string, string) (net.Conn, error)
 }
 
-func (s strangerRaft) Dial(_ raft.ServerAddress, _ time.Duration) (net.Conn, error) {
+func (s unauthenticatedRaft) Dial(_ raft.ServerAddress, _ time.Duration) (net.Conn, error) {
 	return s.dial(context.Background(), "", "")
 }
 
-// TestAttackForgedAppendEntries sends a node entries in the name of a leader of a later term. It used to write what it was sent to
-// its log: any policy, any key.
+// TestAttackForgedAppendEntries checks that a node rejects an unauthenticated AppendEntries with a
+// higher term, which could otherwise write any policy or key to its log.
 func TestAttackForgedAppendEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1")
 		c.Ready()
 		before := c.Nodes[east].Status()
-		transport := raft.NewNetworkTransport(strangerRaft{must(c.Network.Listen("127.0.0.1:0"))(t), stranger(c, east, 'R')}, 1, 2*time.Second, io.Discard)
+		transport := raft.NewNetworkTransport(unauthenticatedRaft{must(c.Network.Listen("127.0.0.1:0"))(t), unauthenticatedDialer(c, east, 'R')}, 1, 2*time.Second, io.Discard)
 		defer transport.Close()
-		var answer raft.AppendEntriesResponse
+		var resp raft.AppendEntriesResponse
 		err := transport.AppendEntries(raft.ServerID(before.ID), "x", &raft.AppendEntriesRequest{
 			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(before.ID), Addr: []byte("x")},
 			Term:      before.Term + 100,
-		}, &answer)
+		}, &resp)
 		if after := c.Nodes[east].Status(); err == nil || after.Term != before.Term {
-			t.Errorf("a stranger was answered by %+v (%v), and moved term %d to %d", answer, err, before.Term, after.Term)
+			t.Errorf("a stranger was answered by %+v (%v), and moved term %d to %d", resp, err, before.Term, after.Term)
 		}
 	})
 }
 
-// TestAttackInventedSource calls as if another node had received the call, and names an address that a policy allows. The call was
-// carried out, and in no audit record.
-func TestAttackInventedSource(t *testing.T) {
+// TestAttackForgedSourceIP poses as a forwarding node to claim a source IP that the key policy
+// allows. Such a request would bypass both the policy and the audit log.
+func TestAttackForgedSourceIP(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1")
 		c.Ready()
@@ -78,25 +79,26 @@ func TestAttackInventedSource(t *testing.T) {
 			"Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*", "Condition": {"IpAddress": {"aws:SourceIp": "10.1.2.3"}}}]}`)})
 		n, _ := c.File.Node(east)
 		for way, dial := range map[string]func(context.Context, string, string) (net.Conn, error){
-			"over the nodes' own port": stranger(c, east, 'F'), "over the port for callers": c.Network.DialContext,
+			"over the nodes' own port": unauthenticatedDialer(c, east, 'F'), "over the port for callers": c.Network.DialContext,
 		} {
 			r := signed(t, c.Caller, n, "DescribeKey", `{"KeyId": "`+*key.KeyId+`"}`)
 			r.Header.Set("x-meridian-source", "10.1.2.3")
 			r.Header.Set("x-meridian-request-id", "5a3f1f4e-0f0b-4b5e-9d0e-0d6f3c1b2a39")
-			answer, err := (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(r)
+			resp, err := (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(r)
 			if err != nil {
-				continue // as it should be: no node talks to a stranger
+				continue // expected: the node drops unauthenticated connections
 			}
-			answer.Body.Close()
-			if answer.StatusCode == http.StatusOK {
+			resp.Body.Close()
+			if resp.StatusCode == http.StatusOK {
 				t.Errorf("%s the call is carried out", way)
 			}
 		}
 	})
 }
 
-// TestAttackNATSImpostor listens in the place of a dead node's NATS server, accepts every client, and writes down what it is sent. That
-// used to be key policies, tags and names of callers in clear.
+// TestAttackNATSImpostor runs a fake NATS server on a stopped node's address, and checks that the
+// other Region sends it no plaintext messages, which would expose key policies, tags and caller
+// names.
 func TestAttackNATSImpostor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
@@ -108,48 +110,50 @@ func TestAttackNATSImpostor(t *testing.T) {
 		visits := make(chan string, 1000)
 		go impostor(l, visits)
 		id := create(c, kms.CreateKeyInput{MultiRegion: new(true), Tags: []types.Tag{{TagKey: new("secret"), TagValue: new("in-clear")}}}).KeyId
-		ok(t, copyWest(t, c.Client(east), id))
+		ok(t, replicateToWest(t, c.Client(east), id))
 		time.Sleep(time.Minute)
 		l.Close()
 		if len(visits) < 3 {
 			t.Errorf("in a minute the Region has tried %d times to tell the impostor", len(visits))
 		}
 		for len(visits) > 0 {
-			if said := <-visits; said != "" {
-				t.Errorf("the impostor was told: %.300q", said)
+			if output := <-visits; output != "" {
+				t.Errorf("the impostor was told: %.300q", output)
 			}
 		}
 	})
 }
 
-// TestPortsSayNothingToStrangers: the port for other Regions used to name the node and its NATS server's version.
-func TestPortsSayNothingToStrangers(t *testing.T) {
-	c := nodetest.New(t, 1, "us-east-1", "eu-west-1") // on real ports: in a bubble, NATS takes everybody for its own process
+// TestNATSPortSendsNoGreeting checks that the NATS port does not reveal the node's name or the
+// server version before the TLS handshake.
+func TestNATSPortSendsNoGreeting(t *testing.T) {
+	c := nodetest.New(t, 1, "us-east-1", "eu-west-1") // real sockets, because NATS treats in-memory connections as in-process
 	c.Ready()
 	own, _ := c.File.Node(west)
-	says := func() string {
+	greeting := func() string {
 		conn := must(c.Network.DialContext(t.Context(), "tcp", own.NATS))(t)
 		defer conn.Close()
-		_, _ = io.WriteString(conn, "PING\r\n") // the server ends the connection at that
-		said, _ := io.ReadAll(conn)
-		return string(said)
+		_, _ = io.WriteString(conn, "PING\r\n") // makes the server close the connection
+		output, _ := io.ReadAll(conn)
+		return string(output)
 	}
-	c.Eventually("the port is silent", func() bool { return says() == "" })
+	c.Eventually("the port is silent", func() bool { return greeting() == "" })
 	c.Stop(west)
 	c.Start(west)
-	if said := says(); said != "" {
-		t.Errorf("right after a start the port says %.60q", said)
+	if output := greeting(); output != "" {
+		t.Errorf("right after a start the port says %.60q", output)
 	}
 	c.Ready()
 	id := create(c, kms.CreateKeyInput{MultiRegion: new(true)}).KeyId
-	ok(t, copyWest(t, c.Client(east), id))
+	ok(t, replicateToWest(t, c.Client(east), id))
 	c.Eventually("the replica arrives", func() bool {
 		_, err := c.Client(west).DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: id})
 		return err == nil
 	})
 }
 
-// impostor plays a NATS server that accepts every client. It reports the messages that clients send in clear.
+// impostor runs a fake NATS server that accepts every client. For each connection it sends the
+// plaintext that the client published, or "" if there was none, to visits.
 func impostor(l net.Listener, visits chan<- string) {
 	for {
 		conn, err := l.Accept()
@@ -159,15 +163,15 @@ func impostor(l net.Listener, visits chan<- string) {
 		go func() {
 			defer conn.Close()
 			io.WriteString(conn, `INFO {"server_id":"x","version":"2.15.0","proto":1,"headers":true,"max_payload":1048576,"nonce":"abcdefghijk"}`+"\r\n")
-			var said []byte
+			var output []byte
 			for b := make([]byte, 64<<10); ; {
 				n, err := conn.Read(b)
-				said = append(said, b[:n]...)
+				output = append(output, b[:n]...)
 				switch {
-				case bytes.Contains(said, []byte("PUB mr.v1.")):
-					visits <- string(said)
+				case bytes.Contains(output, []byte("PUB mr.v1.")):
+					visits <- string(output)
 					return
-				case err != nil || said[0] == 0x16: // a record of TLS, which it cannot answer
+				case err != nil || output[0] == 0x16: // 0x16 starts a TLS handshake record
 					visits <- ""
 					return
 				case bytes.Contains(b[:n], []byte("PING\r\n")):

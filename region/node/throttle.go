@@ -12,7 +12,8 @@ import (
 	"github.com/meridian-kms/meridian/region/throttle"
 )
 
-// loadThrottle reads the cluster's request quotas; without a file calls are unlimited.
+// loadThrottle reads the cluster's request quotas. It returns nil, meaning unlimited, if the file
+// is absent.
 func loadThrottle(dir layout.Dir, region string) (throttle.Profile, error) {
 	text, err := textfile.ReadFile(os.Open, dir.ThrottleFile(), throttle.MaxBytes)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -28,19 +29,20 @@ func loadThrottle(dir layout.Dir, region string) (throttle.Profile, error) {
 	return p, nil
 }
 
-// arrived is told of each call before it is carried out: it remembers which key an alias means that the call will take away,
-// counts the call, and knows whose access key it is.
-func (n *Node) arrived(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) *kmsapi.Fault {
-	if gone, ok := in.(*kmsapi.DeleteAliasRequest); ok && !call.Forwarded {
-		call.Meant = n.keyNamed(call.Caller.Account, *gone.AliasName)
+// beforeDispatch runs before each KMS request executes. It resolves the target of a DeleteAlias for
+// the audit log while the alias still exists, tells the fair queue the caller's account, and
+// applies request quotas.
+func (n *Node) beforeDispatch(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) *kmsapi.Fault {
+	if deletion, ok := in.(*kmsapi.DeleteAliasRequest); ok && !call.Forwarded {
+		call.Meant = n.resolveKeyARN(call.Caller.Account, *deletion.AliasName)
 	}
-	n.turns.Know(call.Caller.AccessKeyID, call.Caller.Account)
+	n.fairQueue.Know(call.Caller.AccessKeyID, call.Caller.Account)
 	return n.admit(op, call, in)
 }
 
-// admit counts a call against the caller's quotas, once in the Region: what changes state at the leader, which decides
-// about it; anything else at the node that it came to. A leader that is about to change may count a call, and the next
-// one again.
+// admit charges a request to the caller's quota on one node of the Region: a write on the leader,
+// and any other request on the node that received it. A write may be charged twice if the leader
+// changes.
 func (n *Node) admit(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) *kmsapi.Fault {
 	switch {
 	case n.limiter == nil:

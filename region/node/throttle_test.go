@@ -13,9 +13,9 @@ import (
 	"github.com/meridian-kms/meridian/region/throttle"
 )
 
-// TestThrottledCalls has quotas of a call in ten seconds. Aliases are made through every node and are counted once, at the leader; reads are
-// counted by each node, a third of the quota each.
-func TestThrottledCalls(t *testing.T) {
+// TestThrottling checks that writes through any node are counted once, on the leader, and that each
+// of three nodes enforces a third of the read quota.
+func TestThrottling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.NewWith(t, func(config *node.Config) { config.Throttle = throttle.Profile{"CreateAlias": 0.1, "ListKeys": 0.3} }, 3, "us-east-1")
 		c.Ready()
@@ -28,26 +28,26 @@ func TestThrottledCalls(t *testing.T) {
 			return err
 		}
 		for range 2 {
-			made, listed := 0, 0
+			created, listed := 0, 0
 			for i := range 9 {
 				if err := makeAlias(names[i%3], once); err == nil {
-					made++
+					created++
 				} else {
-					answers(t, "CreateAlias", err, "ThrottlingException")
+					wantCode(t, "CreateAlias", err, "ThrottlingException")
 				}
 				if _, err := c.Client(names[i%3]).ListKeys(ctx, nil, once); err == nil {
 					listed++
 				} else {
-					answers(t, "ListKeys", err, "ThrottlingException")
+					wantCode(t, "ListKeys", err, "ThrottlingException")
 				}
 			}
-			if made != 1 || listed != 3 {
-				t.Errorf("%d aliases were made, want 1 in the Region; %d lists were answered, want 1 by each node", made, listed)
+			if created != 1 || listed != 3 {
+				t.Errorf("%d aliases were made, want 1 in the Region; %d lists were answered, want 1 by each node", created, listed)
 			}
 			time.Sleep(10 * time.Second)
 		}
 		for range 5 {
-			answers(t, "an SDK that tries again", makeAlias(names[1], func(o *kms.Options) { o.RetryMaxAttempts = 10 }), "")
+			wantCode(t, "an SDK that tries again", makeAlias(names[1], func(o *kms.Options) { o.RetryMaxAttempts = 10 }), "")
 		}
 	})
 }

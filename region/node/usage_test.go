@@ -11,8 +11,9 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// TestUsesAreKnownOnEveryNode: what one node has seen of a key's use, every node soon knows. One of them leads, the others report to it.
-func TestUsesAreKnownOnEveryNode(t *testing.T) {
+// TestKeyUsageReachesEveryNode checks that GetKeyLastUsage on every node eventually reflects a use
+// on any node, leader or follower.
+func TestKeyUsageReachesEveryNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, "us-east-1")
 		c.Ready()

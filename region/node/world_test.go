@@ -26,12 +26,12 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// The first nodes of the Regions that most tests have.
+// The first node of each of the two Regions that most tests use.
 const east, west = "us-east-1/1", "eu-west-1/1"
 
-// callers is an identity file. Its role envoy may do in us-east-1 whatever it likes; what it may do in eu-west-1 its session decides: its
-// tags and its source identity say so in the role's own policy, and AssumeRole adds policies.
-const callers = `
+// identityFile is the identity file for tests. The role "envoy" has full KMS access in us-east-1.
+// Its access in eu-west-1 depends on the session's tags, source identity and session policies.
+const identityFile = `
 services: [{name: logs.amazonaws.com, accessKeys: [{id: AKIALOGSEXAMPLE00001, secret: logs-secret}]}]
 accounts:
 - id: "111122223333"
@@ -63,25 +63,26 @@ accounts:
 
 const aliceARN = "arn:aws:iam::111122223333:user/alice"
 
-// accountPolicy is the policy of a key that was made without one.
+// accountPolicy is the default key policy for the test account.
 var accountPolicy = policy.Default("aws", "111122223333")
 
 var (
-	admin    = static("AKIAADMINEXAMPLE0001", "admins-secret", "")
-	alice    = static("AKIAALICEEXAMPLE0001", "alices-secret", "")
-	easterly = static("AKIAEASTEREXAMPLE001", "easts-secret", "")
-	logs     = static("AKIALOGSEXAMPLE00001", "logs-secret", "")
+	admin        = static("AKIAADMINEXAMPLE0001", "admins-secret", "")
+	alice        = static("AKIAALICEEXAMPLE0001", "alices-secret", "")
+	eastOnlyUser = static("AKIAEASTEREXAMPLE001", "easts-secret", "")
+	logs         = static("AKIALOGSEXAMPLE00001", "logs-secret", "")
 )
 
 func static(id, secret, token string) aws.CredentialsProvider {
 	return credentials.NewStaticCredentialsProvider(id, secret, token)
 }
 
-// withCallers is a cluster that knows the callers of the file, and is ready. Its Client is admin.
+// withCallers starts a cluster that uses identityFile and waits until it is ready. Its Client acts
+// as the user admin.
 func withCallers(t testing.TB, change func(*node.Config), nodes int, regions ...string) *nodetest.Cluster {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "identity.yaml")
-	ok(t, os.WriteFile(file, []byte(callers), 0o600))
+	ok(t, os.WriteFile(file, []byte(identityFile), 0o600))
 	c := nodetest.NewWith(t, func(config *node.Config) {
 		config.Identity = file
 		change(config)
@@ -91,17 +92,17 @@ func withCallers(t testing.TB, change func(*node.Config), nodes int, regions ...
 	return c
 }
 
-// as is a client of a node.
-func as(c *nodetest.Cluster, caller aws.CredentialsProvider, name string) *kms.Client {
+// clientAs returns a KMS client for the named node that signs with the given credentials.
+func clientAs(c *nodetest.Cluster, caller aws.CredentialsProvider, name string) *kms.Client {
 	return kms.NewFromConfig(c.Config(name, caller))
 }
 
-// must returns what a call answered without which the test has nothing to go on with.
-func must[T any](answer T, err error) func(testing.TB) T {
+// must returns a function that returns v, or fails the test immediately if err is not nil.
+func must[T any](resp T, err error) func(testing.TB) T {
 	return func(t testing.TB) T {
 		t.Helper()
 		ok(t, err)
-		return answer
+		return resp
 	}
 }
 
@@ -112,8 +113,9 @@ func ok(t testing.TB, err error) {
 	}
 }
 
-// answers requires a fault with a code and with words in its message; an empty code is no fault.
-func answers(t testing.TB, what string, err error, code string, words ...string) {
+// wantCode checks that err is an API error with the given code and that its message contains all
+// words. An empty code means that err must be nil.
+func wantCode(t testing.TB, what string, err error, code string, words ...string) {
 	t.Helper()
 	var fault smithy.APIError
 	switch {
@@ -132,16 +134,17 @@ func answers(t testing.TB, what string, err error, code string, words ...string)
 
 func denied(t testing.TB, what string, err error, words ...string) {
 	t.Helper()
-	answers(t, what, err, "AccessDeniedException", words...)
+	wantCode(t, what, err, "AccessDeniedException", words...)
 }
 
-// create makes a key in the first Region.
+// create creates a key in the first Region and returns its metadata.
 func create(c *nodetest.Cluster, in kms.CreateKeyInput) *types.KeyMetadata {
 	c.T.Helper()
 	return must(c.Client(c.File.Regions[0].Nodes[0].Name).CreateKey(c.T.Context(), &in))(c.T).KeyMetadata
 }
 
-// replicated makes a key in the first Region, with a replica in the second.
+// replicated creates a multi-Region key in the first Region, replicates it to the second, and
+// returns its ID.
 func replicated(c *nodetest.Cluster, in kms.CreateKeyInput) *string {
 	c.T.Helper()
 	in.MultiRegion = new(true)
@@ -150,20 +153,22 @@ func replicated(c *nodetest.Cluster, in kms.CreateKeyInput) *string {
 	return id
 }
 
-// replicate gives a key of the first Region a replica in the second, and waits until it can be used and the first one knows that.
+// replicate replicates a key from the first Region to the second, and waits until both Regions know
+// that the replica is enabled.
 func replicate(c *nodetest.Cluster, id *string) {
 	c.T.Helper()
 	from, to := c.File.Regions[0].Nodes[0].Name, c.File.Regions[1]
 	must(c.Client(from).ReplicateKey(c.T.Context(), &kms.ReplicateKeyInput{KeyId: id, ReplicaRegion: &to.Name}))(c.T)
-	c.Eventually("the replica is enabled", func() bool { return member(c, to.Nodes[0].Name, id).KeyState == types.KeyStateEnabled })
+	c.Eventually("the replica is enabled", func() bool { return describeKey(c, to.Nodes[0].Name, id).KeyState == types.KeyStateEnabled })
 	c.Settled(from)
 }
 
-// gone is the state of a key that a Region has not.
+// gone is the pseudo-state that describeKey returns for a key that does not exist.
 const gone types.KeyState = "gone"
 
-// member is what a node says of a key.
-func member(c *nodetest.Cluster, name string, id *string) types.KeyMetadata {
+// describeKey returns a key's metadata from the named node. The state is gone for a missing key,
+// and empty on any other error.
+func describeKey(c *nodetest.Cluster, name string, id *string) types.KeyMetadata {
 	out, err := c.Client(name).DescribeKey(c.T.Context(), &kms.DescribeKeyInput{KeyId: id})
 	var missing *types.NotFoundException
 	switch {
@@ -175,8 +180,8 @@ func member(c *nodetest.Cluster, name string, id *string) types.KeyMetadata {
 	return *out.KeyMetadata
 }
 
-// calls stops a node that had time to look at the newest events, and returns the calls that it recorded.
-func calls(c *nodetest.Cluster, name string) (all []*audit.Record) {
+// auditRecords lets the named node audit its latest events, stops it, and returns its audit log.
+func auditRecords(c *nodetest.Cluster, name string) (all []*audit.Record) {
 	c.T.Helper()
 	time.Sleep(10 * time.Second)
 	c.Stop(name)
@@ -189,7 +194,8 @@ func calls(c *nodetest.Cluster, name string) (all []*audit.Record) {
 	return all
 }
 
-// signed is a call of a node in us-east-1. The signature does not cover what tells two equal calls apart.
+// signed returns a SigV4-signed request to a node in us-east-1. It has no SDK invocation ID, so
+// identical requests in the same second have the same signature.
 func signed(t testing.TB, caller aws.CredentialsProvider, n *layout.Node, operation, body string) *http.Request {
 	t.Helper()
 	r := must(http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+n.KMS+"/", strings.NewReader(body)))(t)
@@ -200,10 +206,10 @@ func signed(t testing.TB, caller aws.CredentialsProvider, n *layout.Node, operat
 	return r
 }
 
-// send returns an answer, and its body.
+// send sends r and returns the response and its body.
 func send(c *nodetest.Cluster, r *http.Request) (*http.Response, string) {
 	c.T.Helper()
-	answer := must(c.HTTP.Do(r))(c.T)
-	defer answer.Body.Close()
-	return answer, string(must(io.ReadAll(answer.Body))(c.T))
+	resp := must(c.HTTP.Do(r))(c.T)
+	defer resp.Body.Close()
+	return resp, string(must(io.ReadAll(resp.Body))(c.T))
 }

@@ -9,16 +9,16 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Values of labels that stand for no or for many others.
+// Special label values.
 const (
-	ok    = "OK"    // the code of a call that succeeded
-	other = "other" // an operation that does not exist, a code beyond the greatest number
+	ok    = "OK"    // code label of a successful request
+	other = "other" // an unknown operation, or an error code beyond maxCodes
 )
 
-// maxCodes bounds the codes of faults that have a series of their own. Callers cannot make any up.
+// maxCodes limits the number of distinct error code labels. Clients cannot choose error codes.
 const maxCodes = 100
 
-func (n *Node) newCalls() {
+func (n *Node) initRequestMetrics() {
 	n.calls = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "meridian_calls_total", Help: "Calls of the API that this node answered, by operation, by code of the fault (OK: none) and by who sent them: a client, or a node that sent one on.",
 	}, []string{"operation", "code", "from"})
@@ -31,7 +31,8 @@ func (n *Node) newCalls() {
 	}, []string{"operation", "code"})
 }
 
-// Called counts a call of the API. The operation is empty where there is no such one, the code after success.
+// ObserveRequest counts a KMS request and, unless another node forwarded it, records its latency.
+// An empty code means success. Unknown operations are labeled "other".
 func (n *Node) Called(operation, code string, took time.Duration, forwarded bool) {
 	if _, known := kmsapi.Lookup(operation); !known {
 		operation = other
@@ -45,7 +46,7 @@ func (n *Node) Called(operation, code string, took time.Duration, forwarded bool
 	n.duration.WithLabelValues(operation).Observe(took.Seconds())
 }
 
-// CalledSTS counts a call of the Security Token Service.
+// ObserveSTSRequest counts an STS request. An empty code means success.
 func (n *Node) CalledSTS(operation, code string) {
 	switch operation {
 	case "GetCallerIdentity", "AssumeRole", "GetSessionToken":
@@ -62,28 +63,28 @@ func (n *Node) code(code string) string {
 	return n.codes.value(code, maxCodes)
 }
 
-// bounded keeps the number of values of a label within bounds.
-type bounded struct {
+// labelLimiter limits the cardinality of one label.
+type labelLimiter struct {
 	mu   sync.RWMutex
 	seen map[string]struct{}
 }
 
-// value is v, or other once there are most values.
-func (b *bounded) value(v string, most int) string {
-	b.mu.RLock()
-	_, known := b.seen[v]
-	b.mu.RUnlock()
+// value returns v, or "other" if v is new and limit distinct values have already been seen.
+func (l *labelLimiter) value(v string, limit int) string {
+	l.mu.RLock()
+	_, known := l.seen[v]
+	l.mu.RUnlock()
 	if known {
 		return v
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if _, known := b.seen[v]; !known && len(b.seen) >= most {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, known := l.seen[v]; !known && len(l.seen) >= limit {
 		return other
 	}
-	if b.seen == nil {
-		b.seen = make(map[string]struct{})
+	if l.seen == nil {
+		l.seen = make(map[string]struct{})
 	}
-	b.seen[v] = struct{}{}
+	l.seen[v] = struct{}{}
 	return v
 }

@@ -12,22 +12,22 @@ import (
 	"github.com/meridian-kms/meridian/region"
 )
 
-// Identity is whose metrics they are.
+// Identity identifies the node in metric labels.
 type Identity struct {
 	Region  string
 	Node    string
-	Version string // of the program
+	Version string // version of the binary
 }
 
-// Node is the metrics of one node.
+// Node holds the metrics of one node.
 type Node struct {
-	registry *prometheus.Registry
-	own      prometheus.Registerer // adds the node's labels
+	registry   *prometheus.Registry
+	registerer prometheus.Registerer // adds the region and node labels
 
 	calls    *prometheus.CounterVec
 	duration *prometheus.HistogramVec
 	sts      *prometheus.CounterVec
-	codes    bounded
+	codes    labelLimiter
 
 	rounds      prometheus.Histogram
 	batches     prometheus.Histogram
@@ -36,44 +36,45 @@ type Node struct {
 	writtenLogs prometheus.Counter
 }
 
-// New returns metrics that nothing was counted in.
+// New returns the metrics for a node, in a new registry.
 func New(id Identity) *Node {
 	n := &Node{registry: prometheus.NewRegistry()}
-	n.own = Own(n.registry, prometheus.Labels{"region": id.Region, "node": id.Node}, id.Version)
-	n.newCalls()
-	n.newLog()
-	n.own.MustRegister(n.calls, n.duration, n.sts, n.rounds, n.batches, n.commands, n.writes, n.writtenLogs)
+	n.registerer = Own(n.registry, prometheus.Labels{"region": id.Region, "node": id.Node}, id.Version)
+	n.initRequestMetrics()
+	n.initLogMetrics()
+	n.registerer.MustRegister(n.calls, n.duration, n.sts, n.rounds, n.batches, n.commands, n.writes, n.writtenLogs)
 	return n
 }
 
-// Own makes a registry say whose metrics it holds, in labels, and adds what is known of every process. What is registered
-// with the answer gets the labels too.
+// NewRegisterer returns a Registerer that adds labels to every metric it registers in r. It also
+// registers the build info, Go runtime and process collectors.
 func Own(r *prometheus.Registry, labels prometheus.Labels, version string) prometheus.Registerer {
-	own := prometheus.WrapRegistererWith(labels, r)
+	registerer := prometheus.WrapRegistererWith(labels, r)
 	info := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "meridian_build_info", Help: "1, with the version of this program and of Go in its labels.",
 		ConstLabels: prometheus.Labels{"version": version, "go_version": runtime.Version()},
 	})
 	info.Set(1)
-	own.MustRegister(info, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	return own
+	registerer.MustRegister(info, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return registerer
 }
 
-// Handler serves the metrics.
+// Handler returns the HTTP handler for Prometheus scrapes of this node.
 func (n *Node) Handler() http.Handler { return Handler(n.registry) }
 
-// Handler serves what a registry gathers, and what it could gather where a part of it fails.
+// Handler returns an HTTP handler that serves r. If a collector fails, the other metrics are still
+// served.
 func Handler(r *prometheus.Registry) http.Handler {
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{
 		ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: 4, Timeout: 10 * time.Second,
 	})
 }
 
-// Registry is where the metrics are, for tests, and for parts of a node that add their own.
+// Registry returns the node's registry, for tests and for components that add their own metrics.
 func (n *Node) Registry() *prometheus.Registry { return n.registry }
 
-// newLog makes the metrics of the proposer and of the log's disk.
-func (n *Node) newLog() {
+// initLogMetrics creates the metrics for the proposer and for Raft log writes.
+func (n *Node) initLogMetrics() {
 	n.rounds = prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: "meridian_proposer_round_duration_seconds", Help: "Time of one round of the leader's proposer: commands decided, one record appended and applied.",
 		Buckets: Durations(),
@@ -97,7 +98,7 @@ func (n *Node) newLog() {
 	}
 }
 
-// Decided counts a round of the proposer.
+// ObserveRound records the duration, size and outcome of one group commit by the leader's proposer.
 func (n *Node) Decided(r region.Round) {
 	n.rounds.Observe(r.Took.Seconds())
 	n.batches.Observe(float64(r.Commands))
@@ -109,14 +110,14 @@ func (n *Node) Decided(r region.Round) {
 	n.commands.WithLabelValues("answered").Add(float64(r.Commands - r.Appended))
 }
 
-// Wrote counts a write to the Raft log.
+// ObserveLogWrite records one synced write to the Raft log.
 func (n *Node) Wrote(entries int, took time.Duration) {
 	n.writes.Observe(took.Seconds())
 	n.writtenLogs.Add(float64(entries))
 }
 
-// Durations are the bounds of histograms of time, in seconds: from a part of a millisecond to the time after which callers
-// give up.
+// DurationBuckets returns the bucket bounds for latency histograms, in seconds: from 250 µs to 10
+// s, by when clients have timed out.
 func Durations() []float64 {
 	return []float64{.00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}
 }

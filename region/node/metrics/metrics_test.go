@@ -17,10 +17,10 @@ func newNode() *metrics.Node {
 	return metrics.New(metrics.Identity{Region: "us-east-1", Node: "us-east-1/1", Version: "v1"})
 }
 
-// TestCountingCallsCostsNoMemory holds the hot path to no allocation: every call goes through it.
-func TestCountingCallsCostsNoMemory(t *testing.T) {
+// TestObserveRequestDoesNotAllocate guards the hot path that every API request takes.
+func TestObserveRequestDoesNotAllocate(t *testing.T) {
 	n := newNode()
-	n.Called("Encrypt", "", time.Millisecond, false) // makes the series
+	n.Called("Encrypt", "", time.Millisecond, false) // creates the series
 	n.Called("Encrypt", "NotFoundException", time.Millisecond, true)
 	allocated := testing.AllocsPerRun(200, func() {
 		n.Called("Encrypt", "", time.Millisecond, false)
@@ -31,8 +31,9 @@ func TestCountingCallsCostsNoMemory(t *testing.T) {
 	}
 }
 
-// TestCalls counts what came from clients apart from what other nodes sent on.
-func TestCalls(t *testing.T) {
+// TestRequestCounters checks that requests from clients and forwarded requests are counted
+// separately.
+func TestRequestCounters(t *testing.T) {
 	n := newNode()
 	n.Called("Encrypt", "", 3*time.Millisecond, false)
 	n.Called("Encrypt", "DisabledException", time.Millisecond, false)
@@ -54,7 +55,8 @@ meridian_calls_total{code="UnknownOperationException",from="client",node="us-eas
 	}
 }
 
-// TestSeriesAreBounded counts more codes and operations than there can be.
+// TestSeriesAreBounded checks that unknown operations and excess error codes share the label
+// "other".
 func TestSeriesAreBounded(t *testing.T) {
 	n := newNode()
 	for i := range 500 {
@@ -68,7 +70,7 @@ func TestSeriesAreBounded(t *testing.T) {
 	}
 }
 
-// TestRounds tells what became of the proposer's commands.
+// TestRounds checks that the proposer's commands are counted by outcome.
 func TestRounds(t *testing.T) {
 	n := newNode()
 	n.Decided(region.Round{Commands: 5, Appended: 3, Took: time.Millisecond})
@@ -89,8 +91,8 @@ meridian_raft_log_written_entries_total{node="us-east-1/1",region="us-east-1"} 4
 	}
 }
 
-// BenchmarkCalled is what each call pays.
-func BenchmarkCalled(b *testing.B) {
+// BenchmarkObserveRequest measures the metrics overhead per request.
+func BenchmarkObserveRequest(b *testing.B) {
 	n := newNode()
 	for b.Loop() {
 		n.Called("Encrypt", "", time.Millisecond, false)

@@ -11,24 +11,25 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// Parts are the parts of a node that count by themselves. They are asked at each request for the metrics.
+// Parts holds the functions that report a node's component statistics. They are called on each
+// scrape.
 type Parts struct {
 	Log    func() raftlog.Stats
 	Region func() region.Stats
 	Store  func() keystore.Stats
 	Audit  func() audit.Stats
 	Relay  func() replication.Stats
-	Lag    func() []relay.Lag // nil where the node does not lead
+	Lag    func() []relay.Lag // returns nil unless the node is the leader
 	Ready  func() bool
 }
 
-// Watch adds the metrics of a node's parts. It is called once.
+// Watch registers a collector for the statistics in p. Call it only once.
 func (n *Node) Watch(p Parts) {
-	n.own.MustRegister(&watcher{parts: p, plain: plain(), perRegion: perRegion(), roles: roles(), members: members()})
+	n.registerer.MustRegister(&collector{parts: p, perNode: nodeMetrics(), perRegion: perRegion(), roles: roles(), members: members()})
 }
 
-// reading is what the parts say at one time.
-type reading struct {
+// sample holds the component statistics read in one scrape.
+type sample struct {
 	log    raftlog.Stats
 	region region.Stats
 	store  keystore.Stats
@@ -37,58 +38,58 @@ type reading struct {
 	ready  bool
 }
 
-// measure is a metric of a reading.
-type measure[T any] struct {
+// metric is a Prometheus metric whose value is computed from a T.
+type metric[T any] struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType
 	value func(*T) float64
-	known func(*T) bool // nil: always
+	known func(*T) bool // whether to export the metric; nil means always
 }
 
-// watcher asks the parts.
-type watcher struct {
+// collector is a prometheus.Collector that reads component statistics on each scrape.
+type collector struct {
 	parts     Parts
-	plain     []measure[reading]
-	perRegion []measure[relay.Lag]
+	perNode   []metric[sample]
+	perRegion []metric[relay.Lag]
 	roles     *prometheus.Desc
 	members   *prometheus.Desc
 }
 
-var _ prometheus.Collector = (*watcher)(nil)
+var _ prometheus.Collector = (*collector)(nil)
 
 // Describe implements prometheus.Collector.
-func (w *watcher) Describe(to chan<- *prometheus.Desc) {
-	for _, m := range w.plain {
+func (c *collector) Describe(to chan<- *prometheus.Desc) {
+	for _, m := range c.perNode {
 		to <- m.desc
 	}
-	for _, m := range w.perRegion {
+	for _, m := range c.perRegion {
 		to <- m.desc
 	}
-	to <- w.roles
-	to <- w.members
+	to <- c.roles
+	to <- c.members
 }
 
 // Collect implements prometheus.Collector.
-func (w *watcher) Collect(to chan<- prometheus.Metric) {
-	now := reading{
-		log: w.parts.Log(), region: w.parts.Region(), store: w.parts.Store(), audit: w.parts.Audit(), relay: w.parts.Relay(), ready: w.parts.Ready(),
+func (c *collector) Collect(to chan<- prometheus.Metric) {
+	now := sample{
+		log: c.parts.Log(), region: c.parts.Region(), store: c.parts.Store(), audit: c.parts.Audit(), relay: c.parts.Relay(), ready: c.parts.Ready(),
 	}
-	for _, m := range w.plain {
+	for _, m := range c.perNode {
 		m.collect(to, &now)
 	}
-	for _, lag := range w.parts.Lag() {
-		for _, m := range w.perRegion {
+	for _, lag := range c.parts.Lag() {
+		for _, m := range c.perRegion {
 			m.collect(to, &lag, lag.To)
 		}
 	}
 	for _, role := range []string{raftlog.RoleLeader, raftlog.RoleFollower, raftlog.RoleCandidate} {
-		to <- prometheus.MustNewConstMetric(w.roles, prometheus.GaugeValue, truth(now.log.Role == role), role)
+		to <- prometheus.MustNewConstMetric(c.roles, prometheus.GaugeValue, boolValue(now.log.Role == role), role)
 	}
-	to <- prometheus.MustNewConstMetric(w.members, prometheus.GaugeValue, float64(now.log.Voters), "voter")
-	to <- prometheus.MustNewConstMetric(w.members, prometheus.GaugeValue, float64(now.log.Nonvoters), "nonvoter")
+	to <- prometheus.MustNewConstMetric(c.members, prometheus.GaugeValue, float64(now.log.Voters), "voter")
+	to <- prometheus.MustNewConstMetric(c.members, prometheus.GaugeValue, float64(now.log.Nonvoters), "nonvoter")
 }
 
-func (m *measure[T]) collect(to chan<- prometheus.Metric, from *T, labels ...string) {
+func (m *metric[T]) collect(to chan<- prometheus.Metric, from *T, labels ...string) {
 	if m.known == nil || m.known(from) {
 		to <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(from), labels...)
 	}
@@ -102,8 +103,8 @@ func members() *prometheus.Desc {
 	return prometheus.NewDesc("meridian_raft_members", "Members of the Region's Raft group as this node knows it, with a vote and without.", []string{"suffrage"}, nil)
 }
 
-// truth is 1 for what is true.
-func truth(v bool) float64 {
+// boolValue returns 1 for true and 0 for false.
+func boolValue(v bool) float64 {
 	if v {
 		return 1
 	}

@@ -17,64 +17,72 @@ import (
 	"github.com/meridian-kms/meridian/region/node"
 )
 
-// Machines are what the nodes of a cluster in a bubble run on. Their methods may be called from any goroutine, unless they say otherwise.
+// Machines simulates the hosts, disks and network of a cluster in a testing/synctest bubble. Its
+// methods are safe for concurrent use unless documented otherwise.
 type Machines struct {
 	Net *memnet.Net
 
 	dir       layout.Dir
-	addr      string // see Beside
+	addr      string // IP address of the hosts; see OnSameNetwork
 	crashable bool
-	turn      chan struct{} // of who exchanges folders, see still
+	swapLock  chan struct{} // held while node directories are swapped; see quiesce
 
 	mu  sync.Mutex
-	all map[string]*Machine // that were started last, by the names of their nodes
+	all map[string]*Machine // the latest machine of each node, by node name
 }
 
-// NewMachines returns machines for the nodes of a cluster's folder. Those that are crashable have states in memory, and can lose their power.
+// NewMachines returns simulated machines for the nodes in a cluster directory. Crashable machines
+// keep their state stores in memory and support CutPower.
 func NewMachines(dir layout.Dir, crashable bool) *Machines {
-	return &Machines{Net: memnet.New(), dir: dir, crashable: crashable, turn: make(chan struct{}, 1), all: map[string]*Machine{}}
+	return &Machines{Net: memnet.New(), dir: dir, crashable: crashable, swapLock: make(chan struct{}, 1), all: map[string]*Machine{}}
 }
 
-// Beside returns machines on the same network for the folder of another cluster, or of a machine that joined one. They have an address of their
-// own; empty: they share 127.0.0.1 with the others.
+// OnSameNetwork returns machines that share the network of s but use another directory, such as
+// that of a second cluster or a joined host. addr is their IP address; if empty, they share
+// 127.0.0.1.
 func (s *Machines) Beside(dir layout.Dir, addr string) *Machines {
 	other := NewMachines(dir, s.crashable)
-	other.Net, other.turn, other.addr = s.Net, s.turn, addr
+	other.Net, other.swapLock, other.addr = s.Net, s.swapLock, addr
 	return other
 }
 
-// Machine is one machine of a node, until it is killed. The next one goes on with a copy of its disks: the goroutines of a dead node need
-// time to end, and what they still write must not reach the new one.
+// Machine is a node's simulated host until it is killed. Its successor gets a copy of the disks,
+// because the killed node's goroutines take time to exit and their late writes must not reach the
+// restarted node.
 type Machine struct {
 	node.Machine
 	Gone <-chan struct{} // closed when the machine is killed
 
-	host *memnet.Host
-	disk *vfs.MemFS // of the state; nil: it is in Folder
-	gone chan struct{}
-	dead bool // it was killed, and nothing has started on its disks since
-	slow *slowness
+	host    *memnet.Host
+	disk    *vfs.MemFS // holds the state store; nil if the store is in Folder
+	gone    chan struct{}
+	dead    bool // killed and not restarted since
+	latency *diskLatency
 }
 
-// Ended says whether the machine was killed. Its node is cut off, and errors of goroutines that still end there mean nothing.
+// Ended reports whether the machine was killed. Errors from its remaining goroutines should be
+// ignored.
 func (m *Machine) Ended() bool { return m.host.Ended() }
 
-// Crash ends the machine at once, as the node's own process does that cannot go on. Kill makes the next one.
+// Crash kills the machine immediately, as if the node had exited on a fatal error. Call
+// [Machines.Kill] before restarting the node.
 func (m *Machine) Crash() { m.host.Kill() }
 
-// still waits until all other goroutines of the bubble wait: then no file is half written, and no node sees a folder while it is exchanged.
-// One caller at a time may do that, and must not wait for a mutex meanwhile. The function that it returns ends that.
-func (s *Machines) still() (end func()) {
-	s.turn <- struct{}{}
+// quiesce waits until all other goroutines in the synctest bubble are blocked, so that no file is
+// half written and node directories can be swapped safely. Callers are serialized until they call
+// release, and must not wait for a mutex before then.
+func (s *Machines) quiesce() (release func()) {
+	s.swapLock <- struct{}{}
 	synctest.Wait()
-	return func() { <-s.turn }
+	return func() { <-s.swapLock }
 }
 
-// Start returns what the next process of a node runs on: what it ran on before, or a new machine if a command gave it a new folder.
+// Start returns the machine for a node's next process. It has the node's previous disks, unless a
+// command has given the node a new directory.
 func (s *Machines) Start(name string) (*Machine, error) {
-	defer s.still()()
-	place := string(s.dir.Node(name))
-	info, err := os.Lstat(place)
+	defer s.quiesce()()
+	path := string(s.dir.Node(name))
+	info, err := os.Lstat(path)
 	if err != nil {
 		return nil, err
 	}
@@ -84,57 +92,57 @@ func (s *Machines) Start(name string) (*Machine, error) {
 	next := &Machine{host: s.Net.HostAt(s.addr), gone: make(chan struct{})}
 	switch {
 	case info.IsDir():
-		if next.Folder, err = s.folder(); err != nil {
+		if next.Folder, err = s.newDir(); err != nil {
 			return nil, err
 		}
 		if err := os.Remove(string(next.Folder)); err != nil {
 			return nil, err
 		}
-		if err := os.Rename(place, string(next.Folder)); err != nil {
+		if err := os.Rename(path, string(next.Folder)); err != nil {
 			return nil, err
 		}
-		err = link(next.Folder, place)
-		next.slow = &slowness{changed: make(chan struct{}), traps: map[string]chan struct{}{}}
+		err = link(next.Folder, path)
+		next.latency = &diskLatency{changed: make(chan struct{}), traps: map[string]chan struct{}{}}
 		if s.crashable {
 			next.disk = vfs.NewCrashableMem()
 		}
 	default:
-		next.Folder, next.slow, next.disk = old.Folder, old.slow, old.disk
+		next.Folder, next.latency, next.disk = old.Folder, old.latency, old.disk
 	}
 	next.Network, next.Gone = next.host, next.gone
 	if next.disk != nil {
 		next.Disk = next.disk
 	}
-	next.OnWrite = func(doing string) { next.slow.write(doing, next.gone) }
+	next.OnWrite = func(op string) { next.latency.write(op, next.gone) }
 	s.all[name] = next
 	return next, err
 }
 
-func (s *Machines) folder() (layout.NodeDir, error) {
+func (s *Machines) newDir() (layout.NodeDir, error) {
 	dir, err := os.MkdirTemp(string(s.dir), ".machine-")
 	return layout.NodeDir(dir), err
 }
 
-// Of returns the machine of a node that was started.
+// Of returns the latest machine of the named node, or nil if the node was never started.
 func (s *Machines) Of(name string) *Machine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.all[name]
 }
 
-// Kill ends a node as SIGKILL does: it comes back with all that it had written.
+// Kill simulates SIGKILL on a node. All of its writes survive, synced or not.
 func (s *Machines) Kill(name string) error {
 	return s.crash(name, 100, rand.New(rand.NewPCG(0, 0)), (*memnet.Host).Kill)
 }
 
-// CutPower ends a node as a power loss does: the others hear nothing until it is back, and of the blocks that it had not synced a part is on
-// its disk then, in percent.
+// CutPower simulates a power loss on a node. Its peers get no replies until it restarts, and only
+// kept percent of the state store's unsynced blocks survive.
 func (s *Machines) CutPower(name string, kept int, r *rand.Rand) error {
 	return s.crash(name, kept, r, (*memnet.Host).PowerOff)
 }
 
 func (s *Machines) crash(name string, kept int, r *rand.Rand, end func(*memnet.Host)) error {
-	defer s.still()()
+	defer s.quiesce()()
 	old := s.Of(name)
 	if old.dead {
 		return nil
@@ -145,20 +153,20 @@ func (s *Machines) crash(name string, kept int, r *rand.Rand, end func(*memnet.H
 		next.disk = old.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: kept, RNG: r})
 	}
 	var err error
-	if next.Folder, err = s.folder(); err == nil {
-		err = copyFolder(string(next.Folder), string(old.Folder))
+	if next.Folder, err = s.newDir(); err == nil {
+		err = copyDir(string(next.Folder), string(old.Folder))
 	}
 	if err != nil {
 		return err
 	}
-	place := string(s.dir.Node(name))
-	if err := os.Remove(place); err != nil {
+	path := string(s.dir.Node(name))
+	if err := os.Remove(path); err != nil {
 		return err
 	}
-	if err := link(next.Folder, place); err != nil {
+	if err := link(next.Folder, path); err != nil {
 		return err
 	}
-	end(old.host) // last: it wakes the node's goroutines, which would change the files
+	end(old.host) // last, because it wakes goroutines that would modify the files
 	s.mu.Lock()
 	s.all[name] = &next
 	s.mu.Unlock()
@@ -166,17 +174,18 @@ func (s *Machines) crash(name string, kept int, r *rand.Rand, end func(*memnet.H
 	return nil
 }
 
-// link has a place lead to a node's folder beside it, also in a copy of both.
-func link(to layout.NodeDir, place string) error {
-	near, err := filepath.Rel(filepath.Dir(place), string(to))
+// link creates a symlink at path to a node directory. The link is relative, so it also works in a
+// copy of the cluster directory.
+func link(to layout.NodeDir, path string) error {
+	rel, err := filepath.Rel(filepath.Dir(path), string(to))
 	if err != nil {
 		return err
 	}
-	return os.Symlink(near, place)
+	return os.Symlink(rel, path)
 }
 
-// copyFolder copies what is in a folder into another that is there.
-func copyFolder(to, from string) error {
+// copyDir copies the contents of from into the existing directory to.
+func copyDir(to, from string) error {
 	return filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || path == from {
 			return err
@@ -193,74 +202,80 @@ func copyFolder(to, from string) error {
 	})
 }
 
-// slowness is how long the disk of a node takes.
-type slowness struct {
+// diskLatency injects delays into a node's disk writes.
+type diskLatency struct {
 	mu      sync.Mutex
-	takes   func(doing string) time.Duration // nil: no time
-	changed chan struct{}                    // closed when takes does
+	delay   func(op string) time.Duration // delay for each operation; nil means none
+	changed chan struct{}                 // closed when delay is replaced
 	traps   map[string]chan struct{}
 }
 
-// held is how long a node stands still in a trap: it would not wait for a disk much longer.
-const held = 20 * time.Second
+// trapDuration is how long a trap blocks a write. A node would treat a much longer stall as a hung
+// disk.
+const trapDuration = 20 * time.Second
 
-func (s *slowness) write(doing string, gone <-chan struct{}) {
-	s.mu.Lock()
-	var takes time.Duration
-	if s.takes != nil {
-		takes = s.takes(doing)
+func (d *diskLatency) write(op string, gone <-chan struct{}) {
+	d.mu.Lock()
+	var delay time.Duration
+	if d.delay != nil {
+		delay = d.delay(op)
 	}
-	for at, sprung := range s.traps {
-		if strings.HasPrefix(doing, at) {
-			delete(s.traps, at)
-			close(sprung)
-			takes = held
+	for at, fired := range d.traps {
+		if strings.HasPrefix(op, at) {
+			delete(d.traps, at)
+			close(fired)
+			delay = trapDuration
 		}
 	}
-	changed := s.changed
-	s.mu.Unlock()
-	if takes == 0 {
+	changed := d.changed
+	d.mu.Unlock()
+	if delay == 0 {
 		return
 	}
 	select {
-	case <-time.After(takes):
+	case <-time.After(delay):
 	case <-changed:
 	case <-gone:
 	}
 }
 
-// SetDisk says how long a node's disk takes before and after it does something, as OnWrite of node.Machine names it; nil: no time. What is
-// under way ends.
-func (s *Machines) SetDisk(name string, takes func(doing string) time.Duration) {
-	d := s.Of(name).slow
+// SetDisk sets the delay before and after each of a node's disk operations, by the operation name
+// that node.Machine.OnWrite receives. A nil function removes the delay. Delays in progress end
+// immediately.
+func (s *Machines) SetDisk(name string, delay func(op string) time.Duration) {
+	d := s.Of(name).latency
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.takes = takes
+	d.delay = delay
 	close(d.changed)
 	d.changed = make(chan struct{})
 }
 
-// Trap has a node stand still for a while the next time that it does something, and closes the channel then: time to kill it.
-func (s *Machines) Trap(name, doing string) <-chan struct{} {
-	d, sprung := s.Of(name).slow, make(chan struct{})
+// Trap blocks the node for 20 seconds at its next disk operation whose name starts with op. The
+// returned channel is closed at that moment, so that the test can kill the node in the middle of
+// the write.
+func (s *Machines) Trap(name, op string) <-chan struct{} {
+	d, fired := s.Of(name).latency, make(chan struct{})
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.traps[doing] = sprung
-	return sprung
+	d.traps[op] = fired
+	return fired
 }
 
-// State returns a copy of a node's state, on a disk that nothing else uses, and the folder there. The machines must be crashable.
+// State returns a private copy of the file system that holds a node's state store, and the store's
+// directory in it. The machines must be crashable.
 func (s *Machines) State(name string) (disk vfs.FS, dir string) {
 	return s.Of(name).disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(0, 0))}), "state"
 }
 
-// Disarm removes the traps of a node that nothing has sprung.
+// Disarm removes a node's traps that have not fired.
 func (s *Machines) Disarm(name string) {
-	d := s.Of(name).slow
+	d := s.Of(name).latency
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	clear(d.traps)
 }
 
-// Narrow lets so many bytes a second into a node over each connection, until it ends; 0: there is no limit.
+// LimitBandwidth limits each connection into a node to bytesPerSecond until the node exits. Zero
+// means unlimited.
 func (s *Machines) Narrow(name string, bytesPerSecond int64) { s.Of(name).host.Narrow(bytesPerSecond) }

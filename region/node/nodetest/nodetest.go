@@ -1,7 +1,8 @@
-// Package nodetest runs real nodes in the process of a test.
+// Package nodetest runs real nodes inside a test process.
 //
-// In a testing/synctest bubble they meet over a network in memory, and the time is virtual: it moves on when everybody waits, so hours of an
-// outage take moments, and how busy the machine is changes nothing. Nodes can be killed there, at any write, and lose their power.
+// In a testing/synctest bubble, nodes use an in-memory network and virtual time, which advances
+// when all goroutines are blocked. An outage of hours therefore takes moments, and results do not
+// depend on machine load. A test can kill a node or cut its power at any write.
 //
 //	synctest.Test(t, func(t *testing.T) {
 //		c := nodetest.New(t, 3, "us-east-1")
@@ -12,10 +13,11 @@
 //		c.Ready()
 //	})
 //
-// A goroutine that waits for a mutex stops the time of a bubble, so none may sleep while it holds one that others want. Real sockets,
-// pipes and processes stop the time, too: a test uses the cluster's Network and HTTP. A goroutine that a closed node leaves behind fails the test.
+// Virtual time does not advance while a goroutine waits for a mutex, so no goroutine may sleep
+// while holding a contended one. Real sockets, pipes and processes also stall virtual time; use the
+// Cluster's Network and HTTP fields instead. A goroutine leaked by a closed node fails the test.
 //
-// Outside of a bubble the nodes have real sockets and real time.
+// Outside a bubble, nodes use real sockets and real time.
 package nodetest
 
 import (
@@ -58,65 +60,71 @@ type Cluster struct {
 	T     testing.TB
 	Dir   layout.Dir
 	File  layout.Cluster
-	Nodes map[string]*node.Node // the running ones, by name
+	Nodes map[string]*node.Node // running nodes, by name
 
-	Network network.Network         // that callers and commands use
-	HTTP    *http.Client            // over Network
-	Caller  aws.CredentialsProvider // of Client; one who may do everything
-	// Failed, if set, is told of a node that stopped because it cannot trust or write its files. Else the test panics.
+	Network network.Network         // for KMS and admin clients
+	HTTP    *http.Client            // uses Network
+	Caller  aws.CredentialsProvider // credentials for Client; full access by default
+	// Failed, if set, is called when a node stops on a fatal error. If it is nil, such an error
+	// panics.
 	Failed func(name string, err error)
 
-	*Machines // nil: this is outside of a bubble
+	*Machines // nil outside a synctest bubble
 
-	change func(*node.Config)
-	keys   rsatest.Generator
-	held   map[string][]net.Listener // ports of nodes that have not been started, by name; outside of a bubble
-	ends   *sync.WaitGroup           // of nodes that were killed
+	configure func(*node.Config)
+	keys      rsatest.Generator
+	reserved  map[string][]net.Listener // reserved real ports of nodes not yet started, by node name
+	closing   *sync.WaitGroup           // waits for killed nodes to close
 }
 
-// New makes a cluster and starts its nodes. They end with the test.
+// New starts a cluster with the given number of nodes per Region. The nodes stop when the test
+// ends.
 func New(t testing.TB, nodes int, regions ...string) *Cluster {
 	t.Helper()
 	return NewWith(t, func(*node.Config) {}, nodes, regions...)
 }
 
-// NewWith is New with nodes whose configuration is changed before each start.
-func NewWith(t testing.TB, change func(*node.Config), nodes int, regions ...string) *Cluster {
+// NewWith is like [New], but calls configure on a node's Config before each start.
+func NewWith(t testing.TB, configure func(*node.Config), nodes int, regions ...string) *Cluster {
 	t.Helper()
-	return newCluster(t, false, change, nodes, regions...)
+	return newCluster(t, false, configure, nodes, regions...)
 }
 
-// NewCrashable is NewWith in a bubble, with nodes that CutPower can end: their states are in memory.
-func NewCrashable(t testing.TB, change func(*node.Config), nodes int, regions ...string) *Cluster {
+// NewCrashable is like [NewWith], but keeps the state stores in memory so that CutPower works. It
+// requires a synctest bubble.
+func NewCrashable(t testing.TB, configure func(*node.Config), nodes int, regions ...string) *Cluster {
 	t.Helper()
-	return newCluster(t, true, change, nodes, regions...)
+	return newCluster(t, true, configure, nodes, regions...)
 }
 
-// inBubble says whether this is a bubble, whose time begins in the year 2000.
+// inBubble reports whether the caller is in a synctest bubble, whose clock starts in the year 2000.
 func inBubble() bool { return time.Now().Year() < 2020 }
 
-// hosts has the tests that Host has prepared.
-var hosts sync.Map
+// prepared is the set of tests for which PrepareBubble has run.
+var prepared sync.Map
 
-// Host prepares a test in a bubble for clusters. Call it before a cluster starts.
+// PrepareBubble prepares a synctest bubble for running clusters. Call it before starting one; later
+// calls do nothing.
 func Host(t testing.TB) {
-	if _, second := hosts.LoadOrStore(t, true); second {
+	if _, second := prepared.LoadOrStore(t, true); second {
 		return
 	}
-	debug.SetGCPercent(400) // a cluster is small and makes much garbage
+	debug.SetGCPercent(400) // test clusters have small heaps and allocate heavily
 	t.Cleanup(func() {
-		hosts.Delete(t)
-		// A bubble waits for the rest of its clusters, and its time stands still after the test. Connections still wait for use or for
-		// a machine without power, and Raft for its time-outs. Once is enough, when all have ended: minutes of a running one take seconds.
+		prepared.Delete(t)
+		// Virtual time stops when the test ends, and the bubble then waits for all goroutines.
+		// Sleep so that idle connections, dials to powered-off machines and Raft timers expire
+		// first. Do this once, after all clusters have stopped, because simulating minutes of a
+		// running cluster takes seconds.
 		time.Sleep(memnet.Unreachable + 30*time.Second)
 	})
 }
 
-func newCluster(t testing.TB, crashable bool, change func(*node.Config), nodes int, regions ...string) *Cluster {
+func newCluster(t testing.TB, crashable bool, configure func(*node.Config), nodes int, regions ...string) *Cluster {
 	t.Helper()
 	c := &Cluster{
 		T: t, Dir: layout.Dir(Folder(t)), Nodes: map[string]*node.Node{}, Network: new(network.TCP), HTTP: http.DefaultClient,
-		Caller: credentials.NewStaticCredentialsProvider("test", "test", ""), change: change, held: map[string][]net.Listener{}, ends: new(sync.WaitGroup),
+		Caller: credentials.NewStaticCredentialsProvider("test", "test", ""), configure: configure, reserved: map[string][]net.Listener{}, closing: new(sync.WaitGroup),
 	}
 	if inBubble() {
 		Host(t)
@@ -140,14 +148,15 @@ func newCluster(t testing.TB, crashable bool, change func(*node.Config), nodes i
 	}
 	t.Cleanup(func() {
 		for _, n := range c.Nodes {
-			c.ends.Go(n.Close)
+			c.closing.Go(n.Close)
 		}
-		c.ends.Wait()
+		c.closing.Wait()
 	})
 	return c
 }
 
-// Folder is one for the test, in memory where there is such a place: nodes wait for their disks all the time.
+// TempDir returns a temporary directory for the test, on tmpfs if available, because nodes fsync
+// constantly.
 func Folder(t testing.TB) string {
 	dir, err := os.MkdirTemp("/dev/shm", "nodetest-")
 	if err != nil {
@@ -157,7 +166,8 @@ func Folder(t testing.TB) string {
 	return dir
 }
 
-// region makes the folders of a Region's nodes.
+// region creates the directories and key rings for a Region's nodes and returns its cluster.json
+// entry.
 func (c *Cluster) region(name string, i, nodes int) layout.Region {
 	ring, err := keyring.New(c.File.ID, name, crand.Reader)
 	c.must(err)
@@ -170,8 +180,8 @@ func (c *Cluster) region(name string, i, nodes int) layout.Region {
 				*addr = fmt.Sprintf("127.0.0.1:%d", 10_000+i*100+n*10+j)
 				continue
 			}
-			l := hold(c.T)
-			*addr, c.held[node.Name] = l.Addr().String(), append(c.held[node.Name], l)
+			l := reservePort(c.T)
+			*addr, c.reserved[node.Name] = l.Addr().String(), append(c.reserved[node.Name], l)
 		}
 		dir := c.Dir.Node(node.Name)
 		c.must(os.MkdirAll(string(dir), 0o700))
@@ -184,58 +194,59 @@ func (c *Cluster) region(name string, i, nodes int) layout.Region {
 	return r
 }
 
-// Start starts the node called name.
+// Start starts or restarts the named node.
 func (c *Cluster) Start(name string) {
 	c.T.Helper()
-	for _, l := range c.held[name] {
+	for _, l := range c.reserved[name] {
 		l.Close()
 	}
-	delete(c.held, name)
-	on := new(Machine)
+	delete(c.reserved, name)
+	machine := new(Machine)
 	if c.Machines != nil {
 		var err error
-		on, err = c.Machines.Start(name)
+		machine, err = c.Machines.Start(name)
 		c.must(err)
 	}
-	config, err := node.Load(c.Dir, name, on.Machine, Log(c.T).With("node", name))
+	config, err := node.Load(c.Dir, name, machine.Machine, Log(c.T).With("node", name))
 	c.must(err)
-	if c.Machines == nil { // there is no time to lose
+	if c.Machines == nil { // real time: shorten elections
 		config.Timeouts = raftlog.Timeouts{Heartbeat: 200 * time.Millisecond, Election: 200 * time.Millisecond, Lease: 100 * time.Millisecond}
 	} else {
 		config.Generator = &c.keys
 	}
-	config.HashEvery = 8 // often enough for short tests
+	config.HashEvery = 8 // check state digests even in short tests
 	config.Fatal = func(err error) {
 		switch {
-		case c.Machines != nil && on.Ended():
+		case c.Machines != nil && machine.Ended():
 		case c.Failed == nil:
 			panic(fmt.Sprintf("node %s: %v", name, err))
 		default:
-			on.Crash()
+			machine.Crash()
 			c.Failed(name, err)
-			runtime.Goexit() // its process would do nothing more, either
+			runtime.Goexit() // stands in for os.Exit
 		}
 	}
-	c.change(&config)
+	c.configure(&config)
 	n, err := node.Start(config)
 	c.must(err)
 	c.Nodes[name] = n
 }
 
-// Stop stops the node called name in order.
+// Stop shuts the named node down gracefully.
 func (c *Cluster) Stop(name string) {
 	c.Nodes[name].Close()
 	delete(c.Nodes, name)
 }
 
-// Kill ends a node as SIGKILL does. Start brings it back with all that it had written.
+// Kill simulates SIGKILL on a node. All of its writes survive for the next Start.
 func (c *Cluster) Kill(name string) {
 	c.T.Helper()
 	c.must(c.Machines.Kill(name))
 	c.killed(name)
 }
 
-// CutPower ends a node as a power loss does, after which so many percent of what it had not synced is there.
+// CutPower simulates a power loss on a node. Only kept percent of its state store's unsynced blocks
+// survive.
 func (c *Cluster) CutPower(name string, kept int, r *rand.Rand) {
 	c.T.Helper()
 	c.must(c.Machines.CutPower(name, kept, r))
@@ -243,11 +254,11 @@ func (c *Cluster) CutPower(name string, kept int, r *rand.Rand) {
 }
 
 func (c *Cluster) killed(name string) {
-	c.ends.Go(c.Nodes[name].Close)
+	c.closing.Go(c.Nodes[name].Close)
 	delete(c.Nodes, name)
 }
 
-// Ready waits until every running node answers for its Region.
+// Ready waits until every running node reports that it is ready.
 func (c *Cluster) Ready() {
 	c.T.Helper()
 	c.Eventually("every node is ready", func() bool {
@@ -260,7 +271,7 @@ func (c *Cluster) Ready() {
 	})
 }
 
-// Config is the SDK's, for a caller of one node.
+// Config returns an AWS SDK configuration for the named node with the given credentials.
 func (c *Cluster) Config(name string, caller aws.CredentialsProvider) aws.Config {
 	n, ok := c.File.Node(name)
 	if !ok {
@@ -269,17 +280,18 @@ func (c *Cluster) Config(name string, caller aws.CredentialsProvider) aws.Config
 	return aws.Config{HTTPClient: c.HTTP, Region: layout.RegionOf(name), BaseEndpoint: aws.String("http://" + n.KMS), Credentials: caller}
 }
 
-// Client returns an SDK client of one node.
+// Client returns a KMS client for the named node.
 func (c *Cluster) Client(name string) *kms.Client {
 	return kms.NewFromConfig(c.Config(name, c.Caller))
 }
 
-// Connect returns an operator's client of one node.
+// Connect returns an admin API client for the named node.
 func (c *Cluster) Connect(name string) (*control.Client, error) {
 	return control.Connect(c.Network, c.Dir, name)
 }
 
-// Faults puts faults between nodes in force, in place of those before.
+// Faults replaces the injected network faults on all running nodes. With no rules, it heals all
+// faults.
 func (c *Cluster) Faults(rules ...fault.Rule) {
 	c.T.Helper()
 	for name := range c.Nodes {
@@ -290,7 +302,7 @@ func (c *Cluster) Faults(rules ...fault.Rule) {
 	}
 }
 
-// Leader returns the name of the node that leads a Region; empty: none does.
+// Leader returns the name of a Region's Raft leader, or "" if there is none.
 func (c *Cluster) Leader(region string) string {
 	for name, n := range c.Nodes {
 		if s := n.Status(); s.Region == region && s.Role == control.Leader {
@@ -300,8 +312,8 @@ func (c *Cluster) Leader(region string) string {
 	return ""
 }
 
-// Leveled waits until every Region has the newest feature level, as it has soon after its nodes run the same program, and
-// knows that the others do, and they answer it.
+// AwaitFeatureLevel waits until every Region has reached the newest feature level, is connected to
+// the other Regions, and knows that they have reached it too.
 func (c *Cluster) Leveled() {
 	c.T.Helper()
 	c.Eventually("every Region has the newest feature level and reaches the others", func() bool {
@@ -314,7 +326,8 @@ func (c *Cluster) Leveled() {
 	})
 }
 
-// lags is what a node says of the other Regions if it leads.
+// lags returns a node's replication status for each peer Region. It is empty unless the node is the
+// leader.
 func (c *Cluster) lags(name string) []relay.Lag {
 	admin, err := c.Connect(name)
 	if err != nil {
@@ -324,8 +337,8 @@ func (c *Cluster) lags(name string) []relay.Lag {
 	return lags
 }
 
-// Settled waits until the other Regions have told the Region of a node, its leader, that they know all it has to say: a
-// replica that is Enabled is known as such then.
+// AwaitReplication waits until the named node, which must be its Region's leader, has no pending
+// replication to any other Region.
 func (c *Cluster) Settled(name string) {
 	c.T.Helper()
 	c.Eventually("the other Regions know all that "+name+" says", func() bool {
@@ -334,14 +347,15 @@ func (c *Cluster) Settled(name string) {
 	})
 }
 
-// Eventually waits for a condition, for half a minute. Outside of a bubble it has more patience, for the machine may be busy.
+// Eventually polls ok until it returns true. It fails the test after 30 seconds of virtual time, or
+// after 8 minutes of real time to allow for a busy machine.
 func (c *Cluster) Eventually(what string, ok func() bool) {
 	c.T.Helper()
-	patience := 30 * time.Second
+	timeout := 30 * time.Second
 	if c.Machines == nil {
-		patience = 8 * time.Minute
+		timeout = 8 * time.Minute
 	}
-	deadline := time.NewTimer(patience)
+	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
@@ -361,9 +375,9 @@ func (c *Cluster) must(err error) {
 	}
 }
 
-// hold takes a free port, and keeps it from others until the node is started. Outgoing
-// connections never get one of these: they come from ports beyond.
-func hold(t testing.TB) net.Listener {
+// reservePort listens on a free port to reserve it until the node starts. The port is below the
+// ephemeral range, so outgoing connections never take it.
+func reservePort(t testing.TB) net.Listener {
 	const first, beyond, tries = 10_240, 20_000, 100
 	var err error
 	for range tries {
@@ -377,7 +391,7 @@ func hold(t testing.TB) net.Listener {
 	return nil
 }
 
-// Log returns a log that is part of what the test says.
+// Log returns a logger that writes warnings and errors to t.Log, and also info messages with -v.
 func Log(t testing.TB) *slog.Logger {
 	level := slog.LevelWarn
 	if testing.Verbose() {
@@ -386,7 +400,7 @@ func Log(t testing.TB) *slog.Logger {
 	return slog.New(slog.NewTextHandler(writer{t}, &slog.HandlerOptions{Level: level}))
 }
 
-// writer sends log lines to the test.
+// writer is an io.Writer that writes to t.Log.
 type writer struct{ t testing.TB }
 
 func (w writer) Write(b []byte) (int, error) {

@@ -14,15 +14,17 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Thief opens ciphertexts of symmetric keys with files alone. He looks for wrapped key material at every byte of every
-// file, so also in old logs, free pages and backups, and tries each piece with every key ring and under every leaf that a
-// young Region can have used.
+// Thief is an attacker who tries to decrypt symmetric ciphertexts from stolen files alone, for
+// testing crypto-shredding. It scans every byte offset for wrapped key material, so it also
+// searches old logs, free pages and backups. It tries each candidate with every key ring and every
+// key-tree leaf that a new Region can have used.
 type Thief struct {
 	wrapped map[string]bool
 	rings   []*keyring.Ring
 }
 
-// Take reads all files below a folder, or one file.
+// ScanFiles collects candidates for wrapped key material from a file, or from all files under a
+// directory.
 func (t *Thief) Take(path string) error {
 	if t.wrapped == nil {
 		t.wrapped = map[string]bool{}
@@ -32,7 +34,8 @@ func (t *Thief) Take(path string) error {
 			return err
 		}
 		text, err := os.ReadFile(path)
-		// A symmetric key's material as the log and the store have it: a CBOR string of 61 bytes, of which the first is the version.
+		// Wrapped symmetric key material is stored as a 61-byte CBOR byte string whose first byte
+		// is the version.
 		const size = 61
 		head := []byte{0x58, size, 1}
 		for at := bytes.Index(text, head); at >= 0; {
@@ -46,17 +49,17 @@ func (t *Thief) Take(path string) error {
 	})
 }
 
-// TakeRing opens the key ring of a node.
+// AddRing adds a node's key ring to those that Open tries.
 func (t *Thief) TakeRing(d layout.NodeDir) error {
 	ring, err := d.Ring().Open()
 	t.rings = append(t.rings, ring)
 	return err
 }
 
-// ErrShut says that nothing the Thief has opens a ciphertext.
+// ErrCannotDecrypt indicates that the collected files and key rings cannot decrypt a ciphertext.
 var ErrShut = errors.New("no file opens it")
 
-// Open decrypts a ciphertext.
+// Open decrypts a ciphertext with the collected key material, or returns [ErrCannotDecrypt].
 func (t *Thief) Open(blob []byte) ([]byte, error) {
 	b, err := ciphertext.Parse(blob)
 	if err != nil {
@@ -85,7 +88,8 @@ func (t *Thief) Open(blob []byte) ([]byte, error) {
 	return nil, ErrShut
 }
 
-// leaves are those that the first leaders of a Region can have used for its first keys, and those of earlier versions.
+// leaves returns the key-tree leaves that can wrap a test's keys: the first 24 of each early Raft
+// term, including term 0, which older releases used.
 func leaves() (all []uint64) {
 	const terms, materials = 12, 24
 	for term := range uint64(terms) {

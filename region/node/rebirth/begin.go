@@ -24,7 +24,7 @@ const wrongRingAdvice = "name the key ring that was saved with this backup, or a
 // Begun describes the initial state of a Region's new history.
 type Begun struct {
 	keystore.Rewritten
-	Life      uint64        // the latest life in the snapshot; the new history needs a greater one
+	Life      uint64        // latest life (recovery epoch) in the snapshot; the new one must be greater
 	Ring      *keyring.Ring // the key ring of the new history
 	Unwrapped int           // key materials that the old ring decrypted: all that are not Lost
 }

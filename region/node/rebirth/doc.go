@@ -1,11 +1,14 @@
-// Package rebirth starts a Region again from what is left of it: the nodes that survived the loss of a majority, or a backup.
+// Package rebirth implements disaster recovery for a Region, from the nodes that survived a loss of
+// quorum or from a backup.
 //
-// Extract the history from a node that does not run, or take a backup. Begin replays it into a new state. Plant writes that state
-// into every node's new folder.
+// [Extract] reads a snapshot from a stopped node; a backup is already a snapshot. [Begin] replays
+// the snapshot's event log into a new state, and [Install] writes that state into each node's new
+// directory.
 //
-// The old folders stay as they are. Every record of the event log is applied again, and all nodes begin with the same state, in a
-// new Raft group and under new ids. A lost node that returns can neither join nor outvote them.
+// The old directories are not modified. All nodes start from the same state, in a new Raft group
+// and with new IDs, so a lost node that returns can neither join nor outvote them.
 //
-// Package cluster deals with processes, cluster.json and the key ring. The Region's first leader begins the new life, because
-// cluster.json asks for it. No goroutine outlives a call.
+// Package cluster manages the processes, cluster.json and the key ring files. The first leader of
+// the recovered Region starts the new life (recovery epoch) that cluster.json specifies. No
+// goroutine outlives a call.
 package rebirth

@@ -21,24 +21,25 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Domain is what the records of a Region mean.
+// Domain returns the state machine logic that applies the named Region's log records.
 func Domain(name string) region.Domain {
 	return region.Domain{Place: keyengine.Place{Partition: arn.PartitionOf(name), Region: name}}
 }
 
-// Extract writes the whole state of a node that does not run to out: entries of its log that it had not applied, or
-// not known to be committed, included. It works on a copy in scratch, which must not exist and is removed.
+// Extract writes a snapshot of a stopped node's state to out, after applying its entire Raft log,
+// including entries not known to be committed. It works on a copy in the directory scratch, which
+// must not exist and is removed afterwards.
 func Extract(d layout.NodeDir, clusterID, name, scratch string, out io.Writer) (m keystore.Meta, err error) {
 	return extract(nil, clusterID, name, scratch, out, func(to string) error {
 		err := os.CopyFS(to, os.DirFS(d.State()))
-		if errors.Is(err, fs.ErrNotExist) { // it never ran with what was planted in it, and has that in its log
+		if errors.Is(err, fs.ErrNotExist) { // never started since Install; the Raft log has the state
 			return nil
 		}
 		return err
 	}, func(sm eventlog.StateMachine) error { return raftlog.Replay(d.Raft(), sm) })
 }
 
-// ExtractLive is Extract for a node that runs, whose state is in store on disk.
+// ExtractLive is like [Extract] for a running node. disk is the file system that holds store.
 func ExtractLive(disk vfs.FS, store *keystore.Store, log *raftlog.Log, clusterID, name, scratch string, out io.Writer) (m keystore.Meta, err error) {
 	return extract(disk, clusterID, name, scratch, out, store.Checkpoint, log.Replay)
 }
@@ -47,42 +48,42 @@ func extract(disk vfs.FS, clusterID, name, scratch string, out io.Writer, copySt
 	if err := os.Mkdir(scratch, 0o700); err != nil {
 		return m, err
 	}
-	defer os.RemoveAll(scratch) // a copy
+	defer os.RemoveAll(scratch)
 	copied := filepath.Join(scratch, "state")
 	if err := copyState(copied); err != nil {
 		return m, fmt.Errorf("copy state: %w", err)
 	}
-	defer func() { // a store that cannot be read stops what reads it
+	defer func() { // the store panics on read errors
 		if p := recover(); p != nil {
 			err = fmt.Errorf("copy of the state: %v", p)
 		}
 	}()
-	var broken failure
+	var fatal firstError
 	store, err := keystore.Open(keystore.Config{
-		FS: disk, Dir: copied, ClusterID: clusterID, Region: name, Domain: Domain(name), Fatal: broken.set,
+		FS: disk, Dir: copied, ClusterID: clusterID, Region: name, Domain: Domain(name), Fatal: fatal.set,
 	})
 	if err != nil {
 		return m, err
 	}
-	defer func() { err = errors.Join(err, store.Close(), broken.get()) }()
+	defer func() { err = errors.Join(err, store.Close(), fatal.get()) }()
 	if err := replay(store); err != nil {
 		return m, err
 	}
 	return write(store, out)
 }
 
-// Empty writes the state of a Region without keys to out. It works in scratch, as Extract does.
+// Empty writes a snapshot of a Region without keys to out. It uses scratch as [Extract] does.
 func Empty(clusterID, name, scratch string, out io.Writer) (m keystore.Meta, err error) {
 	if err := os.Mkdir(scratch, 0o700); err != nil {
 		return m, err
 	}
 	defer os.RemoveAll(scratch)
-	var broken failure
-	store, err := keystore.Open(keystore.Config{Dir: filepath.Join(scratch, "state"), ClusterID: clusterID, Region: name, Domain: Domain(name), Fatal: broken.set})
+	var fatal firstError
+	store, err := keystore.Open(keystore.Config{Dir: filepath.Join(scratch, "state"), ClusterID: clusterID, Region: name, Domain: Domain(name), Fatal: fatal.set})
 	if err != nil {
 		return m, err
 	}
-	defer func() { err = errors.Join(err, store.Close(), broken.get()) }()
+	defer func() { err = errors.Join(err, store.Close(), fatal.get()) }()
 	return write(store, out)
 }
 
@@ -98,13 +99,13 @@ func write(store *keystore.Store, out io.Writer) (keystore.Meta, error) {
 	return m, err
 }
 
-// failure keeps the first error of a store's background work.
-type failure struct {
+// firstError records the first fatal error from a store's background goroutines.
+type firstError struct {
 	mu  sync.Mutex
 	err error
 }
 
-func (f *failure) set(err error) {
+func (f *firstError) set(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.err == nil {
@@ -112,14 +113,14 @@ func (f *failure) set(err error) {
 	}
 }
 
-func (f *failure) get() error {
+func (f *firstError) get() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.err
 }
 
-// Later says whether the state of a is to be preferred to that of b: of a later life, or with more of the log, as
-// Raft counts it.
+// Newer reports whether state a is more up to date than b. It compares the life (recovery epoch),
+// then the Raft term, then the Raft index.
 func Later(a, b keystore.Meta) bool {
 	switch {
 	case a.Life != b.Life:
@@ -130,7 +131,8 @@ func Later(a, b keystore.Meta) bool {
 	return a.Index > b.Index
 }
 
-// Plant has a node with a new folder begin with the snapshot in file, in a group of all nodes of r.
+// Install initializes the Raft log in a new node directory from the snapshot in file, with all
+// nodes of r as the Raft configuration.
 func Plant(d layout.NodeDir, r layout.Region, id, file string, m keystore.Meta) error {
 	in, err := os.Open(file)
 	if err != nil {

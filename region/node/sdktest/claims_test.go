@@ -15,11 +15,12 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the list of known differences again")
 
-// knownDifferences is the list of claims about AWS that Meridian does not keep.
+// knownDifferences is the path of the list of AWS behavior claims that Meridian does not satisfy.
 const knownDifferences = "../../../cluster/compare/results/meridian.txt"
 
-// claims plays all claims about AWS KMS. Write the list of known differences again with -args -rewrite.
-func claims(t *testing.T, w *world) {
+// claims checks Meridian against all claims about AWS KMS behavior in package compare. Pass -args
+// -rewrite to regenerate the list of known differences.
+func claims(t *testing.T, fx *fixture) {
 	set, err := compare.Builtin()
 	ok(t, err)
 	text, err := os.ReadFile(knownDifferences)
@@ -27,7 +28,7 @@ func claims(t *testing.T, w *world) {
 	known, err := set.ParseKnown(string(text))
 	ok(t, err)
 	report, err := compare.Run(t.Context(), set.Claims, endpoint.Endpoint{
-		URL: "http://127.0.0.1", Key: w.cluster.Caller, HTTP: &http.Client{Transport: byRegion{w}}, Heard: w.recorder.heard,
+		URL: "http://127.0.0.1", Key: fx.cluster.Caller, HTTP: &http.Client{Transport: byRegion{fx}}, Heard: fx.recorder.recordError,
 	}, compare.Options{Regions: []string{"us-east-1", "eu-west-1"}, Patience: time.Minute, Note: t.Errorf})
 	ok(t, err)
 	all := compare.Counting{Words: true, SecondHand: true}
@@ -51,8 +52,9 @@ func claims(t *testing.T, w *world) {
 	}
 }
 
-// byRegion sends each call to a node of the Region that it was signed for, as the front door does.
-type byRegion struct{ *world }
+// byRegion is an http.RoundTripper that routes each request to a node of the Region in its SigV4
+// scope.
+type byRegion struct{ *fixture }
 
 // RoundTrip implements http.RoundTripper.
 func (b byRegion) RoundTrip(r *http.Request) (*http.Response, error) {

@@ -15,14 +15,15 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 )
 
-// commandLine has the AWS CLI carry blobs through files, as scripts do: what it writes others can read.
-func commandLine(t *testing.T, w *world) {
+// commandLine checks that binary values round-trip through the AWS CLI and fileb:// files, as in
+// shell scripts.
+func commandLine(t *testing.T, fx *fixture) {
 	program, err := exec.LookPath("aws")
 	if err != nil {
 		t.Skip("the AWS CLI is not installed")
 	}
 	dir := t.TempDir()
-	n, _ := w.cluster.File.Node("us-east-1/1")
+	n, _ := fx.cluster.File.Node("us-east-1/1")
 	run := func(args ...string) string {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), program, append([]string{"kms", "--output", "text"}, args...)...)
@@ -56,7 +57,7 @@ func commandLine(t *testing.T, w *world) {
 	}
 	message := file("message", all)
 
-	key := *create(t, w.east, inputOf(signing)).KeyId
+	key := *create(t, fx.east, inputOf(signing)).KeyId
 	signed := blob(run("sign", "--key-id", key, "--signing-algorithm", "ECDSA_SHA_256", "--message", message, "--query", "Signature"))
 	spki := blob(run("get-public-key", "--key-id", key, "--query", "PublicKey"))
 	public, err := x509.ParsePKIXPublicKey(spki)
@@ -65,11 +66,11 @@ func commandLine(t *testing.T, w *world) {
 	equal(t, "the signature in the file is the key's", ecdsa.VerifyASN1(public.(*ecdsa.PublicKey), digest[:], signed), true)
 	verify := []string{"verify", "--key-id", key, "--signing-algorithm", "ECDSA_SHA_256", "--message", message, "--query", "SignatureValid", "--signature"}
 	equal(t, "what verify says", run(append(verify, file("signature", signed))...), "True")
-	if says := run(append(verify, message)...); !strings.Contains(says, "KMSInvalidSignatureException") {
-		t.Errorf("verify says of what is no signature: %s", says)
+	if output := run(append(verify, message)...); !strings.Contains(output, "KMSInvalidSignatureException") {
+		t.Errorf("verify says of what is no signature: %s", output)
 	}
 
-	external := create(t, w.east, kms.CreateKeyInput{Origin: types.OriginTypeExternal}).KeyId
+	external := create(t, fx.east, kms.CreateKeyInput{Origin: types.OriginTypeExternal}).KeyId
 	parameters := strings.Fields(run("get-parameters-for-import", "--key-id", *external, "--wrapping-algorithm", "RSAES_OAEP_SHA_256",
 		"--wrapping-key-spec", "RSA_2048", "--query", "[PublicKey,ImportToken]"))
 	if len(parameters) != 2 {
@@ -77,5 +78,5 @@ func commandLine(t *testing.T, w *world) {
 	}
 	run("import-key-material", "--key-id", *external, "--expiration-model", "KEY_MATERIAL_DOES_NOT_EXPIRE", "--import-token", file("token", blob(parameters[1])),
 		"--encrypted-key-material", file("material", wrap(t, blob(parameters[0]), types.AlgorithmSpecRsaesOaepSha256, all[:32])))
-	equal(t, "the state after the import", describe(t, w.east, external).KeyState, types.KeyStateEnabled)
+	equal(t, "the state after the import", describe(t, fx.east, external).KeyState, types.KeyStateEnabled)
 }

@@ -12,24 +12,24 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// compare holds what was seen against the service model and the tables of what cannot be.
+// compare checks the recorded coverage against the service model and the exemption tables.
 func (r *recorder) compare(t *testing.T) {
 	r.compareErrors(t)
 	operations, inputs, outputs := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for op := range kmsapi.Operations() {
 		operations[op.Name] = true
-		membersOf(reflect.TypeOf(op.New()), op.Name, inputs)
+		fieldsOf(reflect.TypeOf(op.New()), op.Name, inputs)
 		if out := op.ReadOutput([]byte("{}")); out != nil {
-			membersOf(reflect.TypeOf(out), op.Name, outputs)
+			fieldsOf(reflect.TypeOf(out), op.Name, outputs)
 		}
 	}
 	unseen := map[string]map[string]bool{
-		"operation never answered":     missing(operations, r.answered),
-		"member of an input not given": missing(inputs, r.given),
-		"member of an output not seen": missing(outputs, r.seen),
+		"operation never answered":     missing(operations, r.succeeded),
+		"member of an input not given": missing(inputs, r.inputFields),
+		"member of an output not seen": missing(outputs, r.outputFields),
 		"value not used":               missing(valuesOfInputs(), r.values),
 	}
-	expected := unseenReasons()
+	expected := coverageExemptions()
 	for what, names := range unseen {
 		for _, name := range slices.Sorted(maps.Keys(names)) {
 			if expected.match(what, name) == "" {
@@ -44,7 +44,7 @@ func (r *recorder) compare(t *testing.T) {
 	}
 }
 
-// missing is what is in want and not in have.
+// missing returns the set difference want minus have.
 func missing(want, have map[string]bool) map[string]bool {
 	out := map[string]bool{}
 	for name := range want {
@@ -55,7 +55,7 @@ func missing(want, have map[string]bool) map[string]bool {
 	return out
 }
 
-// valuesOfInputs are all values of all enumerations that the SDK's inputs have.
+// valuesOfInputs returns every enum value in the SDK's input types, as "Type=VALUE".
 func valuesOfInputs() map[string]bool {
 	list := map[string]bool{}
 	client := reflect.TypeFor[*kms.Client]()
@@ -88,7 +88,8 @@ func collectValues(t reflect.Type, list map[string]bool) {
 	}
 }
 
-// compareErrors finds errors that were not provoked, that were in spite of the table, and that are not declared.
+// compareErrors reports declared errors that never occurred, errors that occurred despite an
+// exemption, and undeclared errors.
 func (r *recorder) compareErrors(t *testing.T) {
 	impossible := impossibleErrors()
 	declared := map[pair]bool{}
@@ -123,7 +124,7 @@ func (r *recorder) compareErrors(t *testing.T) {
 	}
 }
 
-// statusOf is the HTTP status of an error: all are the caller's but three.
+// statusOf returns the expected HTTP status for a KMS error code.
 func statusOf(code string) int {
 	switch code {
 	case "KMSInternalException", "KeyUnavailableException":
@@ -136,8 +137,9 @@ func statusOf(code string) int {
 
 func (p pair) compare(q pair) int { return strings.Compare(p.operation+p.code, q.operation+q.code) }
 
-// common reports whether any operation may give an error. InvalidArnException is among them by Meridian's own decision,
-// NotAuthorizedException because AWS gives it for the aliases that are its own.
+// common reports whether any operation may return the error code without declaring it.
+// InvalidArnException is Meridian's own choice, and AWS returns NotAuthorizedException for its
+// reserved aliases.
 func common(code string) bool {
 	return slices.Contains([]string{"ValidationException", "AccessDeniedException", "InvalidArnException", "NotAuthorizedException"}, code)
 }

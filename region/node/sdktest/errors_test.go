@@ -16,19 +16,21 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-const nobody = "12345678-1234-1234-1234-123456789012" // a key that is not there
+const missingKeyID = "12345678-1234-1234-1234-123456789012" // ID of a key that does not exist
 
-// keyARN is the ARN of a key in us-east-1.
+// keyARN returns the ARN of a key in us-east-1.
 func keyARN(id string) string { return "arn:aws:kms:us-east-1:" + account + ":key/" + id }
 
-// call calls an operation by name. The first answer counts: the SDK would try again also where a quota is used up.
+// call invokes an SDK operation by name. Retries are disabled, because the SDK would retry quota
+// errors.
 func call(ctx context.Context, client *kms.Client, operation string, in any) error {
-	out := reflect.ValueOf(client).MethodByName(operation).Call([]reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf(in), reflect.ValueOf(once)})
+	out := reflect.ValueOf(client).MethodByName(operation).Call([]reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf(in), reflect.ValueOf(noRetry)})
 	err, _ := out[1].Interface().(error)
 	return err
 }
 
-// fails makes a call that must fail with an error, and returns its message.
+// fails checks that an operation returns the error code, given without the "Exception" suffix, and
+// returns the error message.
 func fails(t *testing.T, client *kms.Client, operation, code string, in any) string {
 	t.Helper()
 	err := call(t.Context(), client, operation, in)
@@ -40,22 +42,22 @@ func fails(t *testing.T, client *kms.Client, operation, code string, in any) str
 	return api.ErrorMessage()
 }
 
-// set gives an input's member a value and reports whether there is such a member.
-func set(in any, member string, value any) bool {
-	m := reflect.ValueOf(in).Elem().FieldByName(member)
+// set sets a field of an SDK input struct and reports whether the field exists.
+func set(in any, field string, value any) bool {
+	m := reflect.ValueOf(in).Elem().FieldByName(field)
 	if m.IsValid() {
 		m.Set(reflect.ValueOf(value))
 	}
 	return m.IsValid()
 }
 
-// named gives an input the key that it is about. Of several keys it is the first that is looked for.
-func named(t *testing.T, in any, id string) any {
+// withKey sets the input's KeyId, TargetKeyId or SourceKeyId field, whichever exists first, to id.
+func withKey(t *testing.T, in any, id string) any {
 	if _, retires := in.(*kms.RetireGrantInput); retires && !strings.HasPrefix(id, "arn:") {
-		id = keyARN(id) // it takes nothing else
+		id = keyARN(id) // RetireGrant accepts only ARNs
 	}
-	for _, member := range []string{"KeyId", "TargetKeyId", "SourceKeyId"} {
-		if set(in, member, new(id)) {
+	for _, field := range []string{"KeyId", "TargetKeyId", "SourceKeyId"} {
+		if set(in, field, new(id)) {
 			return in
 		}
 	}
@@ -63,7 +65,7 @@ func named(t *testing.T, in any, id string) any {
 	return nil
 }
 
-// kind is what an operation's key has to be.
+// kind is the type of key that an operation requires.
 type kind string
 
 const (
@@ -112,44 +114,45 @@ func inputOf(k kind) kms.CreateKeyInput {
 	return kms.CreateKeyInput{}
 }
 
-// zoo is a key of each kind, in the states that errors need, and what they have made.
-type zoo struct {
+// testKeys holds one key of each kind in each of three states, and other resources needed to
+// trigger errors.
+type testKeys struct {
 	enabled, disabled, pending map[kind]string
-	sealed                     []byte // by the symmetric key
-	alias                      string // of the symmetric key
-	full                       string // the id of a key with the most aliases and tags there may be
+	ciphertext                 []byte // encrypted under the enabled symmetric key
+	alias                      string // alias of the enabled symmetric key
+	full                       string // ID of a key at its alias and tag quotas
 	grant                      *kms.CreateGrantOutput
 }
 
-func newZoo(t *testing.T, w *world) *zoo {
-	z := &zoo{enabled: map[kind]string{}, disabled: map[kind]string{}, pending: map[kind]string{}, alias: "alias/zoo"}
+func newTestKeys(t *testing.T, fx *fixture) *testKeys {
+	tk := &testKeys{enabled: map[kind]string{}, disabled: map[kind]string{}, pending: map[kind]string{}, alias: "alias/zoo"}
 	for _, k := range []kind{symmetric, signing, macs, agreement, kem, external, primary} {
-		for state, keys := range map[string]map[kind]string{"": z.enabled, "disabled": z.disabled, "pending": z.pending} {
-			key := create(t, w.east, inputOf(k))
+		for state, keys := range map[string]map[kind]string{"": tk.enabled, "disabled": tk.disabled, "pending": tk.pending} {
+			key := create(t, fx.east, inputOf(k))
 			keys[k] = *key.KeyId
 			switch {
-			case state == "disabled" && k != external: // which is PendingImport
-				must[kms.DisableKeyOutput](t)(w.east.DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: key.KeyId}))
+			case state == "disabled" && k != external: // an external key stays in PendingImport
+				must[kms.DisableKeyOutput](t)(fx.east.DisableKey(t.Context(), &kms.DisableKeyInput{KeyId: key.KeyId}))
 			case state == "pending":
-				must[kms.ScheduleKeyDeletionOutput](t)(w.east.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: key.KeyId}))
+				must[kms.ScheduleKeyDeletionOutput](t)(fx.east.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: key.KeyId}))
 			}
 		}
 	}
-	key := new(z.enabled[symmetric])
-	z.sealed = must[kms.EncryptOutput](t)(w.east.Encrypt(t.Context(), &kms.EncryptInput{KeyId: key, Plaintext: []byte("zoo")})).CiphertextBlob
-	must[kms.CreateAliasOutput](t)(w.east.CreateAlias(t.Context(), &kms.CreateAliasInput{AliasName: new(z.alias), TargetKeyId: key}))
-	z.grant = must[kms.CreateGrantOutput](t)(w.east.CreateGrant(t.Context(), &kms.CreateGrantInput{
+	key := new(tk.enabled[symmetric])
+	tk.ciphertext = must[kms.EncryptOutput](t)(fx.east.Encrypt(t.Context(), &kms.EncryptInput{KeyId: key, Plaintext: []byte("zoo")})).CiphertextBlob
+	must[kms.CreateAliasOutput](t)(fx.east.CreateAlias(t.Context(), &kms.CreateAliasInput{AliasName: new(tk.alias), TargetKeyId: key}))
+	tk.grant = must[kms.CreateGrantOutput](t)(fx.east.CreateGrant(t.Context(), &kms.CreateGrantInput{
 		KeyId: key, GranteePrincipal: new(alice), Operations: []types.GrantOperation{types.GrantOperationDecrypt},
 	}))
-	full := create(t, w.east, kms.CreateKeyInput{Tags: tags(50)})
-	z.full = *full.KeyId
+	full := create(t, fx.east, kms.CreateKeyInput{Tags: tags(50)})
+	tk.full = *full.KeyId
 	for i := range 50 {
-		must[kms.CreateAliasOutput](t)(w.east.CreateAlias(t.Context(), &kms.CreateAliasInput{AliasName: new(fmt.Sprintf("alias/full-%d", i)), TargetKeyId: full.KeyId}))
+		must[kms.CreateAliasOutput](t)(fx.east.CreateAlias(t.Context(), &kms.CreateAliasInput{AliasName: new(fmt.Sprintf("alias/full-%d", i)), TargetKeyId: full.KeyId}))
 	}
-	return z
+	return tk
 }
 
-// tags returns n tags.
+// tags returns n distinct tags.
 func tags(n int) (list []types.Tag) {
 	for i := range n {
 		list = append(list, types.Tag{TagKey: new(fmt.Sprintf("key-%02d", i)), TagValue: new("value")})
@@ -157,9 +160,9 @@ func tags(n int) (list []types.Tag) {
 	return list
 }
 
-// input returns an input that an operation would take if nothing were made wrong with it.
-func (z *zoo) input(operation string) any {
-	key := new(z.enabled[kindOf(operation)])
+// input returns a well-formed input for an operation, which tests then alter to trigger an error.
+func (tk *testKeys) input(operation string) any {
+	key := new(tk.enabled[kindOf(operation)])
 	message := []byte("message")
 	switch operation {
 	case "CreateAlias":
@@ -169,11 +172,11 @@ func (z *zoo) input(operation string) any {
 	case "CreateKey":
 		return &kms.CreateKeyInput{}
 	case "Decrypt":
-		return &kms.DecryptInput{KeyId: key, CiphertextBlob: z.sealed}
+		return &kms.DecryptInput{KeyId: key, CiphertextBlob: tk.ciphertext}
 	case "DeleteAlias":
 		return &kms.DeleteAliasInput{AliasName: new("alias/nobody")}
 	case "DeriveSharedSecret":
-		return &kms.DeriveSharedSecretInput{KeyId: key, KeyAgreementAlgorithm: types.KeyAgreementAlgorithmSpecEcdh, PublicKey: peer("ECC_NIST_P256")}
+		return &kms.DeriveSharedSecretInput{KeyId: key, KeyAgreementAlgorithm: types.KeyAgreementAlgorithmSpecEcdh, PublicKey: peerPublicKey("ECC_NIST_P256")}
 	case "Encapsulate":
 		return &kms.EncapsulateInput{KeyId: key, EncapsulationAlgorithm: types.EncapsulationAlgorithmSpecMlKem}
 	case "Decapsulate":
@@ -201,13 +204,13 @@ func (z *zoo) input(operation string) any {
 	case "PutKeyPolicy":
 		return &kms.PutKeyPolicyInput{KeyId: key, Policy: new(policyOf(root))}
 	case "ReEncrypt":
-		return &kms.ReEncryptInput{CiphertextBlob: z.sealed, SourceKeyId: key, DestinationKeyId: new(z.full)}
+		return &kms.ReEncryptInput{CiphertextBlob: tk.ciphertext, SourceKeyId: key, DestinationKeyId: new(tk.full)}
 	case "ReplicateKey":
 		return &kms.ReplicateKeyInput{KeyId: key, ReplicaRegion: new("eu-west-1")}
 	case "RetireGrant":
-		return &kms.RetireGrantInput{KeyId: new(keyARN(*key)), GrantId: z.grant.GrantId}
+		return &kms.RetireGrantInput{KeyId: new(keyARN(*key)), GrantId: tk.grant.GrantId}
 	case "RevokeGrant":
-		return &kms.RevokeGrantInput{KeyId: key, GrantId: z.grant.GrantId}
+		return &kms.RevokeGrantInput{KeyId: key, GrantId: tk.grant.GrantId}
 	case "Sign":
 		return &kms.SignInput{KeyId: key, Message: message, SigningAlgorithm: types.SigningAlgorithmSpecEcdsaSha256}
 	case "Verify":
@@ -217,41 +220,41 @@ func (z *zoo) input(operation string) any {
 	case "UntagResource":
 		return &kms.UntagResourceInput{KeyId: key, TagKeys: []string{"nothing"}}
 	case "UpdateAlias":
-		return &kms.UpdateAliasInput{AliasName: new(z.alias), TargetKeyId: key}
+		return &kms.UpdateAliasInput{AliasName: new(tk.alias), TargetKeyId: key}
 	case "UpdateKeyDescription":
 		return &kms.UpdateKeyDescriptionInput{KeyId: key, Description: new("zoo")}
 	case "UpdatePrimaryRegion":
 		return &kms.UpdatePrimaryRegionInput{KeyId: key, PrimaryRegion: new("eu-west-1")}
 	}
 	in := emptyInput(operation)
-	set(in, "KeyId", key) // what names a key and nothing else
+	set(in, "KeyId", key) // the remaining operations need at most a key ID
 	return in
 }
 
-// emptyInput returns an input without members.
+// emptyInput returns a pointer to the zero value of an operation's SDK input type.
 func emptyInput(operation string) any {
 	method, _ := reflect.TypeFor[*kms.Client]().MethodByName(operation)
 	return reflect.New(method.Type.In(2).Elem()).Interface()
 }
 
-// policyOf is a policy that allows everything to a principal.
+// policyOf returns a key policy that allows principal all actions.
 func policyOf(principal string) string {
 	return `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"AWS":"` + principal + `"},"Action":"kms:*","Resource":"*"}}`
 }
 
-// errorsOfEveryOperation provokes each declared error in the same way for all operations, where there is one. The claims about AWS provoke
-// the others.
-func errorsOfEveryOperation(t *testing.T, w *world) {
-	z := newZoo(t, w)
+// errorsOfEveryOperation triggers each declared error that has a generic trigger, on every
+// operation. The claims test triggers the others.
+func errorsOfEveryOperation(t *testing.T, fx *fixture) {
+	tk := newTestKeys(t, fx)
 	for op := range kmsapi.Operations() {
 		if slices.Contains(storeOperations(), op.Name) {
 			continue
 		}
 		for _, code := range op.Errors {
 			code = strings.TrimSuffix(code, "Exception")
-			in := z.input(op.Name)
-			if wrong, message := z.wrong(t, op.Name, code, in); wrong != nil {
-				if got := fails(t, w.east, op.Name, code, wrong); message != "" && got != message {
+			in := tk.input(op.Name)
+			if wrong, message := tk.invalidate(t, op.Name, code, in); wrong != nil {
+				if got := fails(t, fx.east, op.Name, code, wrong); message != "" && got != message {
 					t.Errorf("%s: %s says %q, want %q", op.Name, code, got, message)
 				}
 			}
@@ -259,9 +262,10 @@ func errorsOfEveryOperation(t *testing.T, w *world) {
 	}
 }
 
-// wrong makes an input wrong in the way that all operations share, and says what the answer's words are; nil: there
-// is no such way.
-func (z *zoo) wrong(t *testing.T, operation, code string, in any) (any, string) {
+// invalidate alters in to trigger the error code. It returns the input and the expected message, or
+// "" if any message is fine. It returns a nil input if the code has no generic trigger for the
+// operation.
+func (tk *testKeys) invalidate(t *testing.T, operation, code string, in any) (any, string) {
 	k := kindOf(operation)
 	switch code {
 	case "NotFound":
@@ -271,7 +275,7 @@ func (z *zoo) wrong(t *testing.T, operation, code string, in any) (any, string) 
 		case "ListRetirableGrants":
 			return nil, ""
 		}
-		return named(t, in, nobody), "Key '" + keyARN(nobody) + "' does not exist"
+		return withKey(t, in, missingKeyID), "Key '" + keyARN(missingKeyID) + "' does not exist"
 	case "InvalidArn":
 		switch operation {
 		case "CreateKey":
@@ -280,52 +284,52 @@ func (z *zoo) wrong(t *testing.T, operation, code string, in any) (any, string) 
 		case "ListRetirableGrants":
 			set(in, "RetiringPrincipal", new("alice"))
 			return in, ""
-		case "DescribeKey", "GetPublicKey": // which take aliases, too
+		case "DescribeKey", "GetPublicKey": // these accept aliases
 			return nil, ""
 		}
-		return named(t, in, "arn:aws:kms:us-east-1:"+account+":"+z.alias), "Key Aliases are not supported for this operation."
+		return withKey(t, in, "arn:aws:kms:us-east-1:"+account+":"+tk.alias), "Key Aliases are not supported for this operation."
 	case "Disabled":
 		if operation == "GetPublicKey" {
-			return nil, "" // it works
+			return nil, "" // succeeds on a disabled key
 		}
-		set(in, "CiphertextBlob", []byte("names no key")) // otherwise it is said that it names another
-		return named(t, in, z.disabled[k]), keyARN(z.disabled[k]) + " is disabled."
+		set(in, "CiphertextBlob", []byte("names no key")) // a real ciphertext would fail with IncorrectKeyException
+		return withKey(t, in, tk.disabled[k]), keyARN(tk.disabled[k]) + " is disabled."
 	case "KMSInvalidState":
 		switch operation {
 		case "CancelKeyDeletion":
-			return in, keyARN(z.enabled[k]) + " is not pending deletion."
+			return in, keyARN(tk.enabled[k]) + " is not pending deletion."
 		case "DeleteImportedKeyMaterial", "DeleteAlias", "GetKeyPolicy", "GetKeyRotationStatus", "ListGrants", "ListKeyPolicies",
 			"ListKeyRotations", "PutKeyPolicy", "RetireGrant", "RevokeGrant":
-			return nil, "" // pending deletion does not stop them
+			return nil, "" // allowed while deletion is pending
 		}
 		set(in, "CiphertextBlob", []byte("names no key"))
-		return named(t, in, z.pending[k]), keyARN(z.pending[k]) + " is pending deletion."
+		return withKey(t, in, tk.pending[k]), keyARN(tk.pending[k]) + " is pending deletion."
 	case "DryRunOperation":
 		set(in, "DryRun", new(true))
 		if operation == "Verify" || operation == "VerifyMac" {
-			return nil, "" // what is not valid is refused: keysOfEverySpec has valid ones
+			return nil, "" // needs a valid signature or MAC; covered by keysOfEverySpec
 		}
 		return in, "The request would have succeeded, but the DryRun option is set."
 	case "InvalidGrantToken":
 		if operation != "RetireGrant" {
-			return nil, "" // the token has no effect
+			return nil, "" // other operations ignore an invalid token
 		}
 		return &kms.RetireGrantInput{GrantToken: new("bm9uZQ==")}, ""
 	case "InvalidMarker":
 		set(in, "Marker", new("nonsense"))
 		return in, ""
 	case "InvalidKeyUsage":
-		set(in, "CiphertextBlob", []byte("names no key")) // otherwise it is said that it names another
+		set(in, "CiphertextBlob", []byte("names no key")) // a real ciphertext would fail with IncorrectKeyException
 		switch {
 		case operation == "GetPublicKey":
 			return nil, ""
 		case k == macs:
-			return named(t, in, z.enabled[symmetric]), ""
+			return withKey(t, in, tk.enabled[symmetric]), ""
 		}
-		return named(t, in, z.enabled[macs]), ""
+		return withKey(t, in, tk.enabled[macs]), ""
 	case "LimitExceeded":
 		if strings.HasSuffix(operation, "Alias") {
-			set(in, "TargetKeyId", new(z.full))
+			set(in, "TargetKeyId", new(tk.full))
 			return in, ""
 		}
 		if !set(in, "Policy", new(`{"Version":"2012-10-17","Id":"`+strings.Repeat("x", 32768)+`","Statement":[]}`)) {
@@ -350,11 +354,11 @@ func (z *zoo) wrong(t *testing.T, operation, code string, in any) (any, string) 
 	return nil, ""
 }
 
-// with returns an operation's input with a member changed.
-func (z *zoo) with(operation, member string, value any) any {
-	in := z.input(operation)
-	if !set(in, member, value) {
-		panic(operation + " has no member " + member)
+// with returns an operation's default input with one field replaced.
+func (tk *testKeys) with(operation, field string, value any) any {
+	in := tk.input(operation)
+	if !set(in, field, value) {
+		panic(operation + " has no member " + field)
 	}
 	return in
 }

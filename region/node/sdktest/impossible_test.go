@@ -7,17 +7,17 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// rule says of some errors of some operations why nothing provokes them.
+// rule exempts some error codes of some operations from the coverage check, with a reason.
 type rule struct {
-	codes      []string // without the suffix Exception
-	operations []string // nil: all that declare them
+	codes      []string // without the "Exception" suffix
+	operations []string // nil means all operations
 	why        string
 	used       bool
 }
 
 type rules []*rule
 
-// reason is why an error is impossible, "" if it is not.
+// reason returns why an operation cannot return an error code, or "" if no rule matches.
 func (r rules) reason(p pair) string {
 	for _, rule := range r {
 		if slices.Contains(rule.codes, strings.TrimSuffix(p.code, "Exception")) &&
@@ -29,7 +29,7 @@ func (r rules) reason(p pair) string {
 	return ""
 }
 
-// storeOperations are those on custom key stores.
+// storeOperations returns the names of the custom key store operations.
 func storeOperations() (names []string) {
 	for op := range kmsapi.Operations() {
 		if strings.Contains(op.Name, "CustomKeyStore") {
@@ -39,7 +39,8 @@ func storeOperations() (names []string) {
 	return names
 }
 
-// withTokens are the operations that take grant tokens to be allowed. RetireGrant takes one to know the grant.
+// withTokens returns all operations except RetireGrant, which uses its grant token to identify a
+// grant instead of for authorization.
 func withTokens() (names []string) {
 	for op := range kmsapi.Operations() {
 		if op.Name != "RetireGrant" {
@@ -49,11 +50,12 @@ func withTokens() (names []string) {
 	return names
 }
 
-// impossibleErrors is the table of declared errors that nothing provokes. The first rule that fits counts.
+// impossibleErrors lists the declared errors that the suite cannot trigger. The first matching rule
+// applies.
 func impossibleErrors() rules {
 	return rules{
 		{codes: []string{"KeyUnavailable"}, why: "key material is on every node that has applied the record it came with; a node that has not answers KMSInternalException"},
-		{codes: []string{"DependencyTimeout"}, operations: timeless(), why: "nothing but RSA keys is waited for beside the Region itself, and a Region that does not answer in time is told by KMSInternalException"},
+		{codes: []string{"DependencyTimeout"}, operations: nonRSAOperations(), why: "nothing but RSA keys is waited for beside the Region itself, and a Region that does not answer in time is told by KMSInternalException"},
 		{codes: []string{"KMSInvalidState"}, operations: []string{
 			"DeleteAlias", "GetKeyPolicy", "GetKeyRotationStatus", "ListGrants", "ListKeyPolicies", "ListKeyRotations",
 			"PutKeyPolicy", "RetireGrant", "RevokeGrant",
@@ -71,8 +73,8 @@ func impossibleErrors() rules {
 	}
 }
 
-// timeless are the operations that wait for no RSA key.
-func timeless() (names []string) {
+// nonRSAOperations returns the operations that never wait for RSA key generation.
+func nonRSAOperations() (names []string) {
 	for op := range kmsapi.Operations() {
 		switch op.Name {
 		case "CreateKey", "GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext", "GetParametersForImport":
@@ -83,18 +85,18 @@ func timeless() (names []string) {
 	return names
 }
 
-// unseen is something that the suite is not to see beside errors.
-type unseen struct {
-	what, name string // a name that ends in * stands for all that begin so
+// exemption excludes an operation, field or enum value from the coverage check.
+type exemption struct {
+	what, name string // a name ending in * matches by prefix
 	why        string
 	used       bool
 }
 
-type unseens []*unseen
+type exemptions []*exemption
 
-// match finds the entry for a name and returns its reason.
-func (u unseens) match(what, name string) string {
-	for _, e := range u {
+// match marks the exemption for name as used and returns its reason, or "" if there is none.
+func (list exemptions) match(what, name string) string {
+	for _, e := range list {
 		start, all := strings.CutSuffix(e.name, "*")
 		if e.what == what && (e.name == name || all && strings.HasPrefix(name, start)) {
 			e.used = true
@@ -104,20 +106,20 @@ func (u unseens) match(what, name string) string {
 	return ""
 }
 
-// unseenReasons is the table of what is not answered, given, seen or used.
-func unseenReasons() unseens {
+// coverageExemptions lists the fields and enum values that the suite does not cover.
+func coverageExemptions() exemptions {
 	const (
 		operation, given, seen, value = "operation never answered", "member of an input not given", "member of an output not seen", "value not used"
 		unpublished                   = "the SDK does not know it"
 		onePolicy                     = "a key has one policy: the list is never cut"
 	)
-	var table unseens
+	var table exemptions
 	for _, name := range []string{
 		"CreateGrant", "Decrypt", "GetPublicKey", "Sign", "Verify", "GenerateMac", "VerifyMac", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext", "GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext",
 	} {
-		table = append(table, &unseen{what: seen, name: name + ".KeyOrigin", why: unpublished})
+		table = append(table, &exemption{what: seen, name: name + ".KeyOrigin", why: unpublished})
 	}
-	return append(table, []*unseen{
+	return append(table, []*exemption{
 		{what: seen, name: "ListGrants.GrantCount", why: unpublished},
 		{what: seen, name: "ListRetirableGrants.GrantCount", why: unpublished},
 		{what: seen, name: "ReEncrypt.SourceKeyOrigin", why: unpublished},

@@ -15,8 +15,8 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
 
-func aliases(t *testing.T, w *world) {
-	ctx, c := t.Context(), w.east
+func aliases(t *testing.T, fx *fixture) {
+	ctx, c := t.Context(), fx.east
 	one, two := create(t, c, kms.CreateKeyInput{}), create(t, c, kms.CreateKeyInput{})
 	name := new("alias/moves/from_one-to/two")
 	must[kms.CreateAliasOutput](t)(c.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: name, TargetKeyId: one.KeyId}))
@@ -39,17 +39,17 @@ func aliases(t *testing.T, w *world) {
 	}
 }
 
-// properties changes what a key has of its own.
-func properties(t *testing.T, w *world) {
-	ctx, c := t.Context(), w.east
+// properties tests changes to a key's policy, description, tags and state.
+func properties(t *testing.T, fx *fixture) {
+	ctx, c := t.Context(), fx.east
 	policy := policyOf(root)
 	key := create(t, c, kms.CreateKeyInput{Policy: &policy, Tags: tags(2), BypassPolicyLockoutSafetyCheck: true, Description: new("before"), Origin: types.OriginTypeAwsKms})
 	got := must[kms.GetKeyPolicyOutput](t)(c.GetKeyPolicy(ctx, &kms.GetKeyPolicyInput{KeyId: key.KeyId, PolicyName: new("default")}))
-	equal(t, "the policy", inOneLine(t, got.Policy), policy)
+	equal(t, "the policy", compactJSON(t, got.Policy), policy)
 	equal(t, "its name", *got.PolicyName, "default")
 	other := policyOf(account)
 	must[kms.PutKeyPolicyOutput](t)(c.PutKeyPolicy(ctx, &kms.PutKeyPolicyInput{KeyId: key.Arn, Policy: &other, PolicyName: new("default"), BypassPolicyLockoutSafetyCheck: true}))
-	equal(t, "the other policy", inOneLine(t, must[kms.GetKeyPolicyOutput](t)(c.GetKeyPolicy(ctx, &kms.GetKeyPolicyInput{KeyId: key.KeyId})).Policy), other)
+	equal(t, "the other policy", compactJSON(t, must[kms.GetKeyPolicyOutput](t)(c.GetKeyPolicy(ctx, &kms.GetKeyPolicyInput{KeyId: key.KeyId})).Policy), other)
 	names := must[kms.ListKeyPoliciesOutput](t)(c.ListKeyPolicies(ctx, &kms.ListKeyPoliciesInput{KeyId: key.KeyId, Limit: new(int32(1000))}))
 	equal(t, "the policies' names", fmt.Sprint(names.PolicyNames), "[default]")
 	equal(t, "there are more", names.Truncated, false)
@@ -81,16 +81,16 @@ func properties(t *testing.T, w *world) {
 	equal(t, "there is a date", m.DeletionDate != nil, false)
 }
 
-// inOneLine takes the white space out of a policy.
-func inOneLine(t *testing.T, policy *string) string {
+// compactJSON removes insignificant white space from a policy.
+func compactJSON(t *testing.T, policy *string) string {
 	t.Helper()
 	var line bytes.Buffer
 	ok(t, json.Compact(&line, []byte(*policy)))
 	return line.String()
 }
 
-func grants(t *testing.T, w *world) {
-	ctx, c := t.Context(), w.east
+func grants(t *testing.T, fx *fixture) {
+	ctx, c := t.Context(), fx.east
 	bob := new("arn:aws:iam::" + account + ":role/bob")
 	for k, operations := range grantable() {
 		key := create(t, c, inputOf(k))
@@ -121,7 +121,7 @@ func grants(t *testing.T, w *world) {
 			equal(t, "there are Constraints", g.Constraints != nil, k == symmetric)
 			equal(t, "there is a CreationDate", g.CreationDate != nil, true)
 		}
-		with(t, c, k, key.KeyId, in.GrantTokens)
+		useWithTokens(t, c, k, key.KeyId, in.GrantTokens)
 		retirable := must[kms.ListRetirableGrantsOutput](t)(c.ListRetirableGrants(ctx, &kms.ListRetirableGrantsInput{RetiringPrincipal: bob, Limit: new(int32(100))}))
 		equal(t, "the grant can be retired", slices.ContainsFunc(retirable.Grants, func(g types.GrantListEntry) bool { return *g.GrantId == *first.GrantId }), true)
 		fails(t, c, "RetireGrant", "DryRunOperation", &kms.RetireGrantInput{GrantToken: first.GrantToken, DryRun: new(true)})
@@ -143,9 +143,9 @@ func grants(t *testing.T, w *world) {
 	equal(t, "the constraint", fmt.Sprint(listed.EncryptionContextEquals, listed.EncryptionContextSubset), fmt.Sprint(none, some))
 }
 
-// serviceGrants has a service use a key for one of its customers' resources.
-func serviceGrants(t *testing.T, w *world) {
-	ctx, c, name := t.Context(), w.east, new("logs.amazonaws.com")
+// serviceGrants tests a grant to a service principal with a SourceArn constraint.
+func serviceGrants(t *testing.T, fx *fixture) {
+	ctx, c, name := t.Context(), fx.east, new("logs.amazonaws.com")
 	source := new("arn:aws:logs:us-east-1:" + account + ":log-group:orders")
 	lists := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"` + root + `"},"Action":"kms:*","Resource":"*"},
 		{"Effect":"Allow","Principal":{"Service":"` + *name + `"},"Action":"kms:ListGrants","Resource":"*"}]}`
@@ -155,7 +155,7 @@ func serviceGrants(t *testing.T, w *world) {
 		Operations: []types.GrantOperation{types.GrantOperationEncrypt, types.GrantOperationDescribeKey},
 	}))
 	calls := func(source string) *kms.Client {
-		return w.recorder.client(w.cluster, "us-east-1/1", func(o *kms.Options) {
+		return fx.recorder.client(fx.cluster, "us-east-1/1", func(o *kms.Options) {
 			o.Credentials = credentials.NewStaticCredentialsProvider("AKIALOGS000000000001", "logs-secret", "")
 			o.APIOptions = append(o.APIOptions, smithyhttp.AddHeaderValue("x-amz-source-arn", source))
 		})
@@ -184,12 +184,12 @@ func serviceGrants(t *testing.T, w *world) {
 	fails(t, service, "Encrypt", "AccessDenied", encrypt)
 }
 
-// sharedKeys shares a key with another account, which finds and uses it.
-func sharedKeys(t *testing.T, w *world) {
-	ctx, c := t.Context(), w.east
+// sharedKeys tests that another account can list and use a key shared with it, as through AWS RAM.
+func sharedKeys(t *testing.T, fx *fixture) {
+	ctx, c := t.Context(), fx.east
 	key := create(t, c, kms.CreateKeyInput{})
-	ok(t, os.WriteFile(w.identity, []byte(callers+`shares: [{keys: ["`+*key.Arn+`"], principals: ["111122223333"]}]`+"\n"), 0o600))
-	w.cluster.Eventually("the key has a second policy", func() bool {
+	ok(t, os.WriteFile(fx.identity, []byte(identityFile+`shares: [{keys: ["`+*key.Arn+`"], principals: ["111122223333"]}]`+"\n"), 0o600))
+	fx.cluster.Eventually("the key has a second policy", func() bool {
 		out, err := c.ListKeyPolicies(ctx, &kms.ListKeyPoliciesInput{KeyId: key.KeyId})
 		return err == nil && fmt.Sprint(out.PolicyNames) == "[AWS_RAM default]"
 	})
@@ -199,7 +199,7 @@ func sharedKeys(t *testing.T, w *world) {
 	message := fails(t, c, "PutKeyPolicy", "Validation", &kms.PutKeyPolicyInput{KeyId: key.KeyId, PolicyName: new("AWS_RAM"), Policy: new(policyOf(root))})
 	equal(t, "who writes it", message, "The AWS_RAM policy can only be managed by the RAM service.")
 
-	other := w.recorder.client(w.cluster, "us-east-1/1", func(o *kms.Options) {
+	other := fx.recorder.client(fx.cluster, "us-east-1/1", func(o *kms.Options) {
 		o.Credentials = credentials.NewStaticCredentialsProvider("111122223333", "test", "")
 	})
 	own := create(t, other, kms.CreateKeyInput{})
@@ -214,7 +214,7 @@ func sharedKeys(t *testing.T, w *world) {
 	fails(t, other, "GetKeyPolicy", "AccessDenied", &kms.GetKeyPolicyInput{KeyId: key.Arn})
 }
 
-// grantable are the operations that a grant may hold, by the kind of its key.
+// grantable returns the valid grant operations for each kind of key.
 func grantable() map[kind][]types.GrantOperation {
 	return map[kind][]types.GrantOperation{
 		symmetric: {
@@ -228,8 +228,8 @@ func grantable() map[kind][]types.GrantOperation {
 	}
 }
 
-// with uses a key with a token of one of its grants.
-func with(t *testing.T, c *kms.Client, k kind, key *string, tokens []string) {
+// useWithTokens runs a key's signing, MAC, KEM or key agreement operations with grant tokens.
+func useWithTokens(t *testing.T, c *kms.Client, k kind, key *string, tokens []string) {
 	t.Helper()
 	ctx, message := t.Context(), []byte("x")
 	switch k {
@@ -243,20 +243,20 @@ func with(t *testing.T, c *kms.Client, k kind, key *string, tokens []string) {
 		mac := must[kms.GenerateMacOutput](t)(c.GenerateMac(ctx, &kms.GenerateMacInput{KeyId: key, Message: message, MacAlgorithm: types.MacAlgorithmSpecHmacSha256, GrantTokens: tokens}))
 		must[kms.VerifyMacOutput](t)(c.VerifyMac(ctx, &kms.VerifyMacInput{KeyId: key, Message: message, Mac: mac.Mac, MacAlgorithm: mac.MacAlgorithm, GrantTokens: tokens}))
 	case kem:
-		made := must[kms.EncapsulateOutput](t)(c.Encapsulate(ctx, &kms.EncapsulateInput{KeyId: key, EncapsulationAlgorithm: types.EncapsulationAlgorithmSpecMlKem, GrantTokens: tokens}))
+		created := must[kms.EncapsulateOutput](t)(c.Encapsulate(ctx, &kms.EncapsulateInput{KeyId: key, EncapsulationAlgorithm: types.EncapsulationAlgorithmSpecMlKem, GrantTokens: tokens}))
 		must[kms.DecapsulateOutput](t)(c.Decapsulate(ctx, &kms.DecapsulateInput{
-			KeyId: key, EncapsulationAlgorithm: types.EncapsulationAlgorithmSpecMlKem, SharedSecretCiphertextBlob: made.SharedSecretCiphertextBlob, GrantTokens: tokens,
+			KeyId: key, EncapsulationAlgorithm: types.EncapsulationAlgorithmSpecMlKem, SharedSecretCiphertextBlob: created.SharedSecretCiphertextBlob, GrantTokens: tokens,
 		}))
 	case agreement:
 		must[kms.DeriveSharedSecretOutput](t)(c.DeriveSharedSecret(ctx, &kms.DeriveSharedSecretInput{
-			KeyId: key, KeyAgreementAlgorithm: types.KeyAgreementAlgorithmSpecEcdh, PublicKey: peer("ECC_NIST_P256"), GrantTokens: tokens,
+			KeyId: key, KeyAgreementAlgorithm: types.KeyAgreementAlgorithmSpecEcdh, PublicKey: peerPublicKey("ECC_NIST_P256"), GrantTokens: tokens,
 		}))
 	}
 }
 
-// rotation turns it on, changes it, turns it off, and rotates on demand as often as a key allows.
-func rotation(t *testing.T, w *world) {
-	ctx, c := t.Context(), w.east
+// rotation tests the automatic rotation settings, and on-demand rotation up to its quota.
+func rotation(t *testing.T, fx *fixture) {
+	ctx, c := t.Context(), fx.east
 	key := create(t, c, kms.CreateKeyInput{})
 	status := func() *kms.GetKeyRotationStatusOutput {
 		t.Helper()
@@ -283,15 +283,15 @@ func rotation(t *testing.T, w *world) {
 	must[kms.DisableKeyRotationOutput](t)(c.DisableKeyRotation(ctx, &kms.DisableKeyRotationInput{KeyId: key.KeyId}))
 	off()
 
-	sealed := must[kms.EncryptOutput](t)(c.Encrypt(ctx, &kms.EncryptInput{KeyId: key.KeyId, Plaintext: []byte("x")})).CiphertextBlob
+	encrypted := must[kms.EncryptOutput](t)(c.Encrypt(ctx, &kms.EncryptInput{KeyId: key.KeyId, Plaintext: []byte("x")})).CiphertextBlob
 	for range 25 {
 		equal(t, "RotateKeyOnDemand's KeyId", *must[kms.RotateKeyOnDemandOutput](t)(c.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: key.KeyId})).KeyId, *key.Arn)
 	}
 	fails(t, c, "RotateKeyOnDemand", "LimitExceeded", &kms.RotateKeyOnDemandInput{KeyId: key.KeyId})
 	now := describe(t, c, key.KeyId)
 	equal(t, "the material changed", *now.CurrentKeyMaterialId != *key.CurrentKeyMaterialId, true)
-	opened := must[kms.DecryptOutput](t)(c.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: sealed}))
-	equal(t, "the material that opens what is old", *opened.KeyMaterialId, *key.CurrentKeyMaterialId)
+	decrypted := must[kms.DecryptOutput](t)(c.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: encrypted}))
+	equal(t, "the material that opens what is old", *decrypted.KeyMaterialId, *key.CurrentKeyMaterialId)
 	rotations := must[kms.ListKeyRotationsOutput](t)(c.ListKeyRotations(ctx, &kms.ListKeyRotationsInput{KeyId: key.KeyId, IncludeKeyMaterial: types.IncludeKeyMaterialRotationsOnly})).Rotations
 	equal(t, "rotations", len(rotations), 25)
 	all := must[kms.ListKeyRotationsOutput](t)(c.ListKeyRotations(ctx, &kms.ListKeyRotationsInput{KeyId: key.KeyId, IncludeKeyMaterial: types.IncludeKeyMaterialAllKeyMaterial})).Rotations
@@ -313,9 +313,9 @@ func rotation(t *testing.T, w *world) {
 	equal(t, "rotations of an asymmetric key", len(none.Rotations), 0)
 }
 
-// pages reads every list item by item: all are there, once.
-func pages(t *testing.T, w *world) {
-	ctx, c, limit := t.Context(), w.east, new(int32(1))
+// pages checks that the paginated List operations return every item exactly once.
+func pages(t *testing.T, fx *fixture) {
+	ctx, c, limit := t.Context(), fx.east, new(int32(1))
 	key := create(t, c, kms.CreateKeyInput{Tags: tags(3)})
 	carol := new("arn:aws:iam::" + account + ":user/carol")
 	for i := range 3 {

@@ -17,11 +17,11 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// stuck never makes an RSA key in time.
-type stuck struct{ rsatest.Generator }
+// stuckGenerator is a key generator that blocks on RSA_3072 keys until the request times out.
+type stuckGenerator struct{ rsatest.Generator }
 
 // Generate implements region.Generator.
-func (s *stuck) Generate(ctx context.Context, account, spec string) (primitive.Material, error) {
+func (s *stuckGenerator) Generate(ctx context.Context, account, spec string) (primitive.Material, error) {
 	if spec == "RSA_3072" {
 		<-ctx.Done()
 		return primitive.Material{}, ctx.Err()
@@ -29,53 +29,54 @@ func (s *stuck) Generate(ctx context.Context, account, spec string) (primitive.M
 	return s.Generator.Generate(ctx, account, spec)
 }
 
-// strong asks for answers that the Region's leader has confirmed.
+// strong is an SDK option that requests strong (linearizable) consistency.
 func strong(o *kms.Options) {
 	o.APIOptions = append(o.APIOptions, smithyhttp.AddHeaderValue("x-meridian-consistency", "strong"))
 }
 
-// outage has a Region of two nodes that make no RSA keys, and then takes one of them away: the other one can neither
-// write nor confirm what it knows.
-func outage(t *testing.T, w *world) {
-	c := nodetest.NewWith(t, func(c *node.Config) { c.Generator = new(stuck) }, 2, "ap-southeast-2")
+// outage tests timeouts in a two-node Region whose RSA key generation hangs. It then stops one
+// node, so that the other has no quorum for writes or linearizable reads.
+func outage(t *testing.T, fx *fixture) {
+	c := nodetest.NewWith(t, func(c *node.Config) { c.Generator = new(stuckGenerator) }, 2, "ap-southeast-2")
 	c.Ready()
-	client := w.recorder.client(c, "ap-southeast-2/1")
-	z := &zoo{enabled: map[kind]string{}}
+	client := fx.recorder.client(c, "ap-southeast-2/1")
+	tk := &testKeys{enabled: map[kind]string{}}
 	for _, k := range []kind{symmetric, signing, macs, agreement, kem, external, primary} {
-		z.enabled[k] = *create(t, client, inputOf(k)).KeyId
+		tk.enabled[k] = *create(t, client, inputOf(k)).KeyId
 	}
-	z.full, z.alias = z.enabled[symmetric], "alias/zoo"
-	z.sealed = must[kms.EncryptOutput](t)(client.Encrypt(t.Context(), &kms.EncryptInput{KeyId: new(z.full), Plaintext: []byte("x")})).CiphertextBlob
-	z.grant = &kms.CreateGrantOutput{GrantId: new("0000000000000000000000000000000000000000000000000000000000000000")}
+	tk.full, tk.alias = tk.enabled[symmetric], "alias/zoo"
+	tk.ciphertext = must[kms.EncryptOutput](t)(client.Encrypt(t.Context(), &kms.EncryptInput{KeyId: new(tk.full), Plaintext: []byte("x")})).CiphertextBlob
+	tk.grant = &kms.CreateGrantOutput{GrantId: new("0000000000000000000000000000000000000000000000000000000000000000")}
 
 	slow := &kms.CreateKeyInput{KeySpec: types.KeySpecRsa3072, KeyUsage: types.KeyUsageTypeSignVerify}
-	together( // CreateKey at both nodes: one of them leads, the other sends it on
+	concurrently( // send CreateKey to both the leader and the follower
 		func() { fails(t, client, "CreateKey", "DependencyTimeout", slow) },
-		func() { fails(t, w.recorder.client(c, "ap-southeast-2/2"), "CreateKey", "DependencyTimeout", slow) },
+		func() { fails(t, fx.recorder.client(c, "ap-southeast-2/2"), "CreateKey", "DependencyTimeout", slow) },
 		func() {
-			fails(t, client, "GenerateDataKeyPair", "DependencyTimeout", z.with("GenerateDataKeyPair", "KeyPairSpec", types.DataKeyPairSpecRsa3072))
+			fails(t, client, "GenerateDataKeyPair", "DependencyTimeout", tk.with("GenerateDataKeyPair", "KeyPairSpec", types.DataKeyPairSpecRsa3072))
 		},
 		func() {
-			fails(t, client, "GenerateDataKeyPairWithoutPlaintext", "DependencyTimeout", z.with("GenerateDataKeyPairWithoutPlaintext", "KeyPairSpec", types.DataKeyPairSpecRsa3072))
+			fails(t, client, "GenerateDataKeyPairWithoutPlaintext", "DependencyTimeout", tk.with("GenerateDataKeyPairWithoutPlaintext", "KeyPairSpec", types.DataKeyPairSpecRsa3072))
 		},
 		func() {
-			fails(t, client, "GetParametersForImport", "DependencyTimeout", z.with("GetParametersForImport", "WrappingKeySpec", types.WrappingKeySpecRsa3072))
+			fails(t, client, "GetParametersForImport", "DependencyTimeout", tk.with("GetParametersForImport", "WrappingKeySpec", types.WrappingKeySpecRsa3072))
 		},
 	)
-	fails(t, client, "GenerateRandom", "UnsupportedOperation", &kms.GenerateRandomInput{NumberOfBytes: new(int32(1)), Recipient: w.recipient()}) // it trusts no root
+	fails(t, client, "GenerateRandom", "UnsupportedOperation", &kms.GenerateRandomInput{NumberOfBytes: new(int32(1)), Recipient: fx.recipient()}) // this cluster has no attestation roots
 
 	c.Stop("ap-southeast-2/2")
-	time.Sleep(10 * time.Second) // the node that is left has not heard a leader for so long
-	confirmed := w.recorder.client(c, "ap-southeast-2/1", strong)
+	time.Sleep(10 * time.Second) // let the remaining node's state become stale
+	confirmed := fx.recorder.client(c, "ap-southeast-2/1", strong)
 	var calls []func()
 	for op := range kmsapi.Operations() {
-		calls = append(calls, func() { fails(t, confirmed, op.Name, "KMSInternal", z.outageInput(op.Name)) })
+		calls = append(calls, func() { fails(t, confirmed, op.Name, "KMSInternal", tk.outageInput(op.Name)) })
 	}
-	together(calls...)
+	concurrently(calls...)
 }
 
-// outageInput is an input that the model allows, of operations on custom key stores too.
-func (z *zoo) outageInput(operation string) any {
+// outageInput returns an input that passes validation for any operation, including those on custom
+// key stores.
+func (tk *testKeys) outageInput(operation string) any {
 	store := new("cks-1234567890abcdef0")
 	switch operation {
 	case "CreateCustomKeyStore":
@@ -83,7 +84,7 @@ func (z *zoo) outageInput(operation string) any {
 	case "GenerateRandom":
 		return &kms.GenerateRandomInput{NumberOfBytes: new(int32(1))}
 	}
-	in := z.input(operation)
+	in := tk.input(operation)
 	for _, names := range storeOperations() {
 		if names == operation {
 			set(in, "CustomKeyStoreId", store)
@@ -92,8 +93,8 @@ func (z *zoo) outageInput(operation string) any {
 	return in
 }
 
-// together runs functions at once and waits for all of them.
-func together(all ...func()) {
+// concurrently runs the functions in parallel and waits for all of them.
+func concurrently(all ...func()) {
 	var wg sync.WaitGroup
 	for _, f := range all {
 		wg.Go(f)

@@ -16,29 +16,29 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// pair is an operation and an error that it declares.
+// pair is an operation name and an error code.
 type pair struct{ operation, code string }
 
-// recorder writes down what the SDK's clients asked and were told.
+// recorder records which parts of the service model the SDK clients have exercised.
 type recorder struct {
-	mu       sync.Mutex
-	answered map[string]bool // operations that succeeded
-	errors   map[pair]string // to the first message
-	generic  map[string]bool // codes that came without a type of the SDK's own
-	status   map[string]int  // of the answer with a code; 0: they differ, or an answer had no request id
-	given    map[string]bool // members of inputs, of calls that succeeded: Operation.Member or Shape.Member
-	seen     map[string]bool // members of outputs, in the same form
-	values   map[string]bool // values of enumerations in inputs: Type=VALUE
+	mu           sync.Mutex
+	succeeded    map[string]bool // operations that succeeded
+	errors       map[pair]string // the first message seen for each operation and code
+	generic      map[string]bool // codes that the SDK could not map to a typed error
+	status       map[string]int  // HTTP status by error code; 0 if inconsistent or a request ID was missing
+	inputFields  map[string]bool // input fields of successful requests, as Operation.Field or Shape.Field
+	outputFields map[string]bool // output fields, as Operation.Field or Shape.Field
+	values       map[string]bool // enum values in inputs, as Type=VALUE
 }
 
 func newRecorder() *recorder {
 	return &recorder{
-		answered: map[string]bool{}, errors: map[pair]string{}, generic: map[string]bool{}, status: map[string]int{},
-		given: map[string]bool{}, seen: map[string]bool{}, values: map[string]bool{},
+		succeeded: map[string]bool{}, errors: map[pair]string{}, generic: map[string]bool{}, status: map[string]int{},
+		inputFields: map[string]bool{}, outputFields: map[string]bool{}, values: map[string]bool{},
 	}
 }
 
-// client returns a client of a node whose calls are recorded.
+// client returns a KMS client for the named node that records its requests in r.
 func (r *recorder) client(c *nodetest.Cluster, name string, options ...func(*kms.Options)) *kms.Client {
 	recorded := func(o *kms.Options) {
 		o.APIOptions = append(o.APIOptions, func(s *middleware.Stack) error {
@@ -48,8 +48,8 @@ func (r *recorder) client(c *nodetest.Cluster, name string, options ...func(*kms
 	return kms.NewFromConfig(c.Config(name, c.Caller), append([]func(*kms.Options){recorded}, options...)...)
 }
 
-// once makes a client take the first answer for an answer, also where it invites to try again.
-func once(o *kms.Options) { o.Retryer = aws.NopRetryer{} }
+// noRetry is an SDK option that disables retries.
+func noRetry(o *kms.Options) { o.Retryer = aws.NopRetryer{} }
 
 func (r *recorder) record(ctx context.Context, in middleware.InitializeInput, next middleware.InitializeHandler) (middleware.InitializeOutput, middleware.Metadata, error) {
 	out, meta, err := next.HandleInitialize(ctx, in)
@@ -59,26 +59,26 @@ func (r *recorder) record(ctx context.Context, in middleware.InitializeInput, ne
 	var api smithy.APIError
 	switch {
 	case err == nil:
-		r.answered[operation] = true
-		r.walk(reflect.ValueOf(in.Parameters), operation, r.given, r.values)
-		r.walk(reflect.ValueOf(out.Result), operation, r.seen, nil)
+		r.succeeded[operation] = true
+		r.walk(reflect.ValueOf(in.Parameters), operation, r.inputFields, r.values)
+		r.walk(reflect.ValueOf(out.Result), operation, r.outputFields, nil)
 	case errors.As(err, &api):
 		if _, known := r.errors[pair{operation, api.ErrorCode()}]; !known {
 			r.errors[pair{operation, api.ErrorCode()}] = api.ErrorMessage()
 		}
-		r.noteStatus(api.ErrorCode(), err)
+		r.recordStatus(api.ErrorCode(), err)
 		if generic := new(smithy.GenericAPIError); errors.As(err, &generic) {
 			r.generic[api.ErrorCode()] = true
 		}
-		if api.ErrorCode() == "DryRunOperationException" { // as good as an answer
-			r.walk(reflect.ValueOf(in.Parameters), operation, r.given, r.values)
+		if api.ErrorCode() == "DryRunOperationException" { // a successful dry run covers the input fields
+			r.walk(reflect.ValueOf(in.Parameters), operation, r.inputFields, r.values)
 		}
 	}
 	return out, meta, err
 }
 
-// heard notes what a client other than the SDK was told.
-func (r *recorder) heard(operation, code string) {
+// recordError records an error code received by a client other than the SDK.
+func (r *recorder) recordError(operation, code string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, known := r.errors[pair{operation, code}]; code != "" && !known {
@@ -86,8 +86,8 @@ func (r *recorder) heard(operation, code string) {
 	}
 }
 
-// noteStatus notes the HTTP status that a code came with.
-func (r *recorder) noteStatus(code string, err error) {
+// recordStatus records the HTTP status of an error response.
+func (r *recorder) recordStatus(code string, err error) {
 	var response *awshttp.ResponseError
 	if !errors.As(err, &response) {
 		return
@@ -102,17 +102,17 @@ func (r *recorder) noteStatus(code string, err error) {
 	r.status[code] = status
 }
 
-// walk notes the members of a value that are there, by the name of the structure that they are of; the outermost
-// goes by its operation's name.
-func (r *recorder) walk(v reflect.Value, of string, members, values map[string]bool) {
+// walk adds the nonzero fields of v to fields as "Struct.Field", and its enum values to values. If
+// of is not empty, it replaces the outermost struct's name.
+func (r *recorder) walk(v reflect.Value, of string, fields, values map[string]bool) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
-			r.walk(v.Elem(), of, members, values)
+			r.walk(v.Elem(), of, fields, values)
 		}
 	case reflect.Slice:
 		for i := range v.Len() {
-			r.walk(v.Index(i), "", members, values)
+			r.walk(v.Index(i), "", fields, values)
 		}
 	case reflect.String:
 		if values != nil && v.Type().PkgPath() != "" {
@@ -127,15 +127,15 @@ func (r *recorder) walk(v reflect.Value, of string, members, values map[string]b
 		}
 		for f, m := range v.Fields() {
 			if f.IsExported() && f.Name != "ResultMetadata" && !m.IsZero() {
-				members[of+"."+f.Name] = true
-				r.walk(m, "", members, values)
+				fields[of+"."+f.Name] = true
+				r.walk(m, "", fields, values)
 			}
 		}
 	}
 }
 
-// membersOf lists what walk could note of a type of the service model.
-func membersOf(t reflect.Type, of string, list map[string]bool) {
+// fieldsOf adds all fields of a service model type to list, recursively, named as in walk.
+func fieldsOf(t reflect.Type, of string, list map[string]bool) {
 	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice {
 		t = t.Elem()
 	}
@@ -149,7 +149,7 @@ func membersOf(t reflect.Type, of string, list map[string]bool) {
 		name := of + "." + f.Name
 		if !list[name] {
 			list[name] = true
-			membersOf(f.Type, "", list)
+			fieldsOf(f.Type, "", list)
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 )
 
-// peer returns somebody's public key of a spec, as SPKI.
-func peer(spec string) []byte {
+// peerPublicKey generates a key of the given spec and returns its public key in SPKI form.
+func peerPublicKey(spec string) []byte {
 	set := builtin.Set()
 	m, err := set.Generate(spec, rand.Reader)
 	if err != nil {
@@ -28,24 +28,24 @@ func peer(spec string) []byte {
 	return spki
 }
 
-// keysOfEverySpec makes a key of every spec and usage and does with it all that it is for.
-func keysOfEverySpec(t *testing.T, w *world) {
+// keysOfEverySpec creates a key for every spec and usage, and tests each of its algorithms.
+func keysOfEverySpec(t *testing.T, fx *fixture) {
 	for _, s := range keyspec.All() {
 		if s.In("aws") {
-			keysOfSpec(t, w.east, s, "arn:aws:kms:us-east-1:")
+			keysOfSpec(t, fx.east, s, "arn:aws:kms:us-east-1:")
 		}
 	}
 }
 
-// keysOfChina does so with the specs that only Regions in China have.
-func keysOfChina(t *testing.T, w *world) {
+// keysOfChina tests the key specs that exist only in China Regions.
+func keysOfChina(t *testing.T, fx *fixture) {
 	for _, s := range keyspec.All() {
 		if !s.In("aws") {
-			keysOfSpec(t, w.china, s, "arn:aws-cn:kms:cn-north-1:")
+			keysOfSpec(t, fx.china, s, "arn:aws-cn:kms:cn-north-1:")
 		}
 	}
-	pair := must[kms.GenerateDataKeyPairOutput](t)(w.china.GenerateDataKeyPair(t.Context(), &kms.GenerateDataKeyPairInput{
-		KeyId: create(t, w.china, kms.CreateKeyInput{}).KeyId, KeyPairSpec: types.DataKeyPairSpecSm2,
+	pair := must[kms.GenerateDataKeyPairOutput](t)(fx.china.GenerateDataKeyPair(t.Context(), &kms.GenerateDataKeyPairInput{
+		KeyId: create(t, fx.china, kms.CreateKeyInput{}).KeyId, KeyPairSpec: types.DataKeyPairSpecSm2,
 	}))
 	if len(pair.PublicKey) == 0 || len(pair.PrivateKeyPlaintext) == 0 {
 		t.Errorf("a data key pair of spec SM2 is %+v", pair)
@@ -58,12 +58,12 @@ func keysOfSpec(t *testing.T, client *kms.Client, s keyspec.Spec, arn string) {
 			in := kms.CreateKeyInput{
 				KeySpec: types.KeySpec(s.Name), KeyUsage: types.KeyUsageType(u.Name), MultiRegion: new(i == 0), Description: new(t.Name()),
 			}
-			if old := types.CustomerMasterKeySpec(s.Name); slices.Contains(old.Values(), old) { // the name of former days
+			if old := types.CustomerMasterKeySpec(s.Name); slices.Contains(old.Values(), old) { // use the deprecated field where it applies
 				//lint:ignore SA1019 callers still use the name of former days
 				in.KeySpec, in.CustomerMasterKeySpec = "", old
 			}
 			m := create(t, client, in)
-			if s.Usages[0].Name == u.Name { // the new name does as well
+			if s.Usages[0].Name == u.Name { // KeySpec must work too
 				create(t, client, kms.CreateKeyInput{KeySpec: types.KeySpec(s.Name), KeyUsage: types.KeyUsageType(u.Name)})
 			}
 			checkMetadata(t, m, s, u)
@@ -73,7 +73,7 @@ func keysOfSpec(t *testing.T, client *kms.Client, s keyspec.Spec, arn string) {
 	}
 }
 
-// checkMetadata holds a new key's metadata against the table of key specs.
+// checkMetadata checks a new key's metadata against the key spec table.
 func checkMetadata(t *testing.T, m *types.KeyMetadata, s keyspec.Spec, u keyspec.Usage) {
 	t.Helper()
 	equal(t, "KeySpec", m.KeySpec, types.KeySpec(s.Name))
@@ -95,7 +95,7 @@ func checkMetadata(t *testing.T, m *types.KeyMetadata, s keyspec.Spec, u keyspec
 	}
 }
 
-// algorithmsOf are the algorithms of a key, of whatever usage. Only one of the lists may be there.
+// algorithmsOf concatenates a key's algorithm lists, of which only one should be set.
 func algorithmsOf(m *types.KeyMetadata) (names []string) {
 	for _, a := range m.EncryptionAlgorithms {
 		names = append(names, string(a))
@@ -115,22 +115,22 @@ func algorithmsOf(m *types.KeyMetadata) (names []string) {
 	return names
 }
 
-// use does with a key what its usage is, with each of its algorithms.
+// use tests a key's cryptographic operations with each of its algorithms.
 func use(t *testing.T, client *kms.Client, m *types.KeyMetadata, s keyspec.Spec, u keyspec.Usage) {
 	t.Helper()
 	if s.Class == keyspec.Asymmetric {
-		half := must[kms.GetPublicKeyOutput](t)(client.GetPublicKey(t.Context(), &kms.GetPublicKeyInput{KeyId: m.KeyId}))
+		publicKey := must[kms.GetPublicKeyOutput](t)(client.GetPublicKey(t.Context(), &kms.GetPublicKeyInput{KeyId: m.KeyId}))
 		names := algorithmsOf(&types.KeyMetadata{
-			EncryptionAlgorithms: half.EncryptionAlgorithms, SigningAlgorithms: half.SigningAlgorithms, KeyAgreementAlgorithms: half.KeyAgreementAlgorithms,
-			EncapsulationAlgorithms: half.EncapsulationAlgorithms,
+			EncryptionAlgorithms: publicKey.EncryptionAlgorithms, SigningAlgorithms: publicKey.SigningAlgorithms, KeyAgreementAlgorithms: publicKey.KeyAgreementAlgorithms,
+			EncapsulationAlgorithms: publicKey.EncapsulationAlgorithms,
 		})
 		equal(t, "GetPublicKey's algorithms", fmt.Sprint(names), fmt.Sprint(u.Names()))
-		equal(t, "GetPublicKey's KeyId", *half.KeyId, *m.Arn)
-		equal(t, "GetPublicKey's KeySpec", half.KeySpec, m.KeySpec)
+		equal(t, "GetPublicKey's KeyId", *publicKey.KeyId, *m.Arn)
+		equal(t, "GetPublicKey's KeySpec", publicKey.KeySpec, m.KeySpec)
 		//lint:ignore SA1019 it is answered all the same
-		equal(t, "GetPublicKey's CustomerMasterKeySpec", string(half.CustomerMasterKeySpec), s.Name)
-		equal(t, "GetPublicKey's KeyUsage", half.KeyUsage, m.KeyUsage)
-		equal(t, "a public key is there", len(half.PublicKey) > 0, true)
+		equal(t, "GetPublicKey's CustomerMasterKeySpec", string(publicKey.CustomerMasterKeySpec), s.Name)
+		equal(t, "GetPublicKey's KeyUsage", publicKey.KeyUsage, m.KeyUsage)
+		equal(t, "a public key is there", len(publicKey.PublicKey) > 0, true)
 	}
 	for _, a := range u.Algorithms {
 		switch u.Name {
@@ -152,14 +152,14 @@ func encrypts(t *testing.T, client *kms.Client, m *types.KeyMetadata, a keyspec.
 	t.Helper()
 	algorithm, ctx := types.EncryptionAlgorithmSpec(a.Name), t.Context()
 	longest := make([]byte, a.MaxBytes)
-	sealed := must[kms.EncryptOutput](t)(client.Encrypt(ctx, &kms.EncryptInput{KeyId: m.KeyId, Plaintext: longest, EncryptionAlgorithm: algorithm}))
-	equal(t, "Encrypt's KeyId", *sealed.KeyId, *m.Arn)
-	equal(t, "Encrypt's algorithm", sealed.EncryptionAlgorithm, algorithm)
-	opened := must[kms.DecryptOutput](t)(client.Decrypt(ctx, &kms.DecryptInput{KeyId: m.KeyId, CiphertextBlob: sealed.CiphertextBlob, EncryptionAlgorithm: algorithm}))
-	equal(t, "the plaintext", string(opened.Plaintext), string(longest))
-	equal(t, "Decrypt's KeyId", *opened.KeyId, *m.Arn)
-	equal(t, "Decrypt's algorithm", opened.EncryptionAlgorithm, algorithm)
-	equal(t, "Decrypt's KeyMaterialId", val(opened.KeyMaterialId), val(m.CurrentKeyMaterialId))
+	encrypted := must[kms.EncryptOutput](t)(client.Encrypt(ctx, &kms.EncryptInput{KeyId: m.KeyId, Plaintext: longest, EncryptionAlgorithm: algorithm}))
+	equal(t, "Encrypt's KeyId", *encrypted.KeyId, *m.Arn)
+	equal(t, "Encrypt's algorithm", encrypted.EncryptionAlgorithm, algorithm)
+	decrypted := must[kms.DecryptOutput](t)(client.Decrypt(ctx, &kms.DecryptInput{KeyId: m.KeyId, CiphertextBlob: encrypted.CiphertextBlob, EncryptionAlgorithm: algorithm}))
+	equal(t, "the plaintext", string(decrypted.Plaintext), string(longest))
+	equal(t, "Decrypt's KeyId", *decrypted.KeyId, *m.Arn)
+	equal(t, "Decrypt's algorithm", decrypted.EncryptionAlgorithm, algorithm)
+	equal(t, "Decrypt's KeyMaterialId", val(decrypted.KeyMaterialId), val(m.CurrentKeyMaterialId))
 	if a.MaxBytes < 4096 {
 		fails(t, client, "Encrypt", "Validation", &kms.EncryptInput{KeyId: m.KeyId, Plaintext: make([]byte, a.MaxBytes+1), EncryptionAlgorithm: algorithm})
 		fails(t, client, "Encrypt", "Validation", &kms.EncryptInput{
@@ -211,44 +211,45 @@ func authenticates(t *testing.T, client *kms.Client, m *types.KeyMetadata, a key
 	fails(t, client, "VerifyMac", "KMSInvalidMac", verify)
 }
 
-// agrees has two keys of the service derive the same secret from each other's public half.
+// agrees checks that two KMS keys derive the same ECDH secret from each other's public keys.
 func agrees(t *testing.T, client *kms.Client, m *types.KeyMetadata, spec string) {
 	t.Helper()
 	ctx, ecdh := t.Context(), types.KeyAgreementAlgorithmSpecEcdh
 	other := create(t, client, kms.CreateKeyInput{KeySpec: m.KeySpec, KeyUsage: m.KeyUsage})
 	secret := func(one, two *types.KeyMetadata) *kms.DeriveSharedSecretOutput {
-		half := must[kms.GetPublicKeyOutput](t)(client.GetPublicKey(ctx, &kms.GetPublicKeyInput{KeyId: two.KeyId}))
-		return must[kms.DeriveSharedSecretOutput](t)(client.DeriveSharedSecret(ctx, &kms.DeriveSharedSecretInput{KeyId: one.KeyId, KeyAgreementAlgorithm: ecdh, PublicKey: half.PublicKey}))
+		publicKey := must[kms.GetPublicKeyOutput](t)(client.GetPublicKey(ctx, &kms.GetPublicKeyInput{KeyId: two.KeyId}))
+		return must[kms.DeriveSharedSecretOutput](t)(client.DeriveSharedSecret(ctx, &kms.DeriveSharedSecretInput{KeyId: one.KeyId, KeyAgreementAlgorithm: ecdh, PublicKey: publicKey.PublicKey}))
 	}
-	here, there := secret(m, other), secret(other, m)
-	equal(t, "the shared secret", string(here.SharedSecret), string(there.SharedSecret))
-	equal(t, "DeriveSharedSecret's KeyId", *here.KeyId, *m.Arn)
-	equal(t, "DeriveSharedSecret's KeyOrigin", here.KeyOrigin, types.OriginTypeAwsKms)
-	equal(t, "DeriveSharedSecret's algorithm", here.KeyAgreementAlgorithm, ecdh)
+	local, remote := secret(m, other), secret(other, m)
+	equal(t, "the shared secret", string(local.SharedSecret), string(remote.SharedSecret))
+	equal(t, "DeriveSharedSecret's KeyId", *local.KeyId, *m.Arn)
+	equal(t, "DeriveSharedSecret's KeyOrigin", local.KeyOrigin, types.OriginTypeAwsKms)
+	equal(t, "DeriveSharedSecret's algorithm", local.KeyAgreementAlgorithm, ecdh)
 	strange := "ECC_NIST_P256"
 	if spec == strange {
 		strange = "ECC_NIST_P384"
 	}
-	fails(t, client, "DeriveSharedSecret", "Validation", &kms.DeriveSharedSecretInput{KeyId: m.KeyId, KeyAgreementAlgorithm: ecdh, PublicKey: peer(strange)})
+	fails(t, client, "DeriveSharedSecret", "Validation", &kms.DeriveSharedSecretInput{KeyId: m.KeyId, KeyAgreementAlgorithm: ecdh, PublicKey: peerPublicKey(strange)})
 }
 
-// encapsulates makes a secret for a key and opens it; of what was changed there is another secret.
+// encapsulates checks a KEM round trip, and that a modified ciphertext yields a different secret
+// (implicit rejection).
 func encapsulates(t *testing.T, client *kms.Client, m *types.KeyMetadata, a keyspec.Algorithm) {
 	t.Helper()
 	ctx, algorithm := t.Context(), types.EncapsulationAlgorithmSpec(a.Name)
-	made := must[kms.EncapsulateOutput](t)(client.Encapsulate(ctx, &kms.EncapsulateInput{KeyId: m.KeyId, EncapsulationAlgorithm: algorithm}))
-	equal(t, "Encapsulate's KeyId", *made.KeyId, *m.Arn)
-	equal(t, "Encapsulate's algorithm", made.EncapsulationAlgorithm, algorithm)
+	created := must[kms.EncapsulateOutput](t)(client.Encapsulate(ctx, &kms.EncapsulateInput{KeyId: m.KeyId, EncapsulationAlgorithm: algorithm}))
+	equal(t, "Encapsulate's KeyId", *created.KeyId, *m.Arn)
+	equal(t, "Encapsulate's algorithm", created.EncapsulationAlgorithm, algorithm)
 	open := func(ciphertext []byte) string {
 		out := must[kms.DecapsulateOutput](t)(client.Decapsulate(ctx, &kms.DecapsulateInput{KeyId: m.Arn, EncapsulationAlgorithm: algorithm, SharedSecretCiphertextBlob: ciphertext}))
 		equal(t, "Decapsulate's KeyId", *out.KeyId, *m.Arn)
 		equal(t, "Decapsulate's algorithm", out.EncapsulationAlgorithm, algorithm)
 		return string(out.SharedSecret)
 	}
-	equal(t, "the shared secret", open(made.SharedSecretCiphertextBlob), string(made.SharedSecret))
-	made.SharedSecretCiphertextBlob[0] ^= 1
-	rejected := open(made.SharedSecretCiphertextBlob)
+	equal(t, "the shared secret", open(created.SharedSecretCiphertextBlob), string(created.SharedSecret))
+	created.SharedSecretCiphertextBlob[0] ^= 1
+	rejected := open(created.SharedSecretCiphertextBlob)
 	equal(t, "the secret of a changed ciphertext is as long", len(rejected), 32)
-	equal(t, "it is the same each time", open(made.SharedSecretCiphertextBlob), rejected)
-	equal(t, "it is the secret", rejected == string(made.SharedSecret), false)
+	equal(t, "it is the same each time", open(created.SharedSecretCiphertextBlob), rejected)
+	equal(t, "it is the secret", rejected == string(created.SharedSecret), false)
 }

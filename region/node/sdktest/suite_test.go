@@ -25,33 +25,34 @@ const (
 	alice   = "arn:aws:iam::" + account + ":user/alice"
 )
 
-// callers is the identity file: who calls beside the roots of accounts, whom the access keys of development are for.
-const callers = `
+// identityFile enables the development keys, which act as account root users, and adds one service
+// principal.
+const identityFile = `
 developmentKeys: true
 services: [{name: logs.amazonaws.com, accessKeys: [{id: AKIALOGS000000000001, secret: logs-secret}]}]
 `
 
-// world is the cluster that the cases share.
-type world struct {
+// fixture holds the cluster and clients that all test cases share.
+type fixture struct {
 	cluster           *nodetest.Cluster
 	recorder          *recorder
 	keys              *rsatest.Generator
 	east, west, china *kms.Client
 	enclave           *attestationtest.Enclave
-	document          []byte // the enclave's
+	document          []byte // the enclave's attestation document
 	identity          string // path of the identity file
 	ran               atomic.Int32
 }
 
-// part is a part of the suite. Parts on their own run after those that run side by side, in their order.
-type part struct {
-	name  string
-	run   func(*testing.T, *world)
-	alone bool
+// testCase is one subtest of the suite. Cases marked serial run in order, after the parallel ones.
+type testCase struct {
+	name   string
+	run    func(*testing.T, *fixture)
+	serial bool
 }
 
-func parts() []part {
-	return []part{
+func testCases() []testCase {
+	return []testCase{
 		{name: "keys of every spec", run: keysOfEverySpec},
 		{name: "keys of China", run: keysOfChina},
 		{name: "symmetric cryptography", run: symmetricCryptography},
@@ -71,51 +72,52 @@ func parts() []part {
 		{name: "the AWS CLI", run: commandLine},
 		{name: "errors", run: errorsOfEveryOperation},
 		{name: "claims about AWS", run: claims},
-		{name: "a service that cannot answer", run: func(t *testing.T, w *world) {
-			synctest.Test(t, func(t *testing.T) { outage(t, w) })
+		{name: "a service that cannot answer", run: func(t *testing.T, fx *fixture) {
+			synctest.Test(t, func(t *testing.T) { outage(t, fx) })
 		}},
-		{name: "Regions cut apart", run: cutApart, alone: true},
-		{name: "time", run: timePasses, alone: true},
+		{name: "Regions cut apart", run: partitioned, serial: true},
+		{name: "time", run: timePasses, serial: true},
 	}
 }
 
-// do runs a part. An answer without a member that must be there ends this part alone.
-func (p part) do(t *testing.T, w *world) {
-	w.ran.Add(1)
+// do runs a test case. It recovers from a panic, typically a nil response field, so that other
+// cases still run.
+func (tc testCase) do(t *testing.T, fx *fixture) {
+	fx.ran.Add(1)
 	defer func() {
 		if r := recover(); r != nil {
 			t.Errorf("an answer lacks a member: %v\n%s", r, debug.Stack())
 		}
 	}()
-	p.run(t, w)
+	tc.run(t, fx)
 }
 
-// TestSDK runs the suite and compares what it has seen with what the service model knows.
+// TestSDK runs the suite and checks its coverage of the KMS service model.
 func TestSDK(t *testing.T) {
-	w := newWorld(t)
+	fx := newFixture(t)
 	t.Run("at once", func(t *testing.T) {
-		for _, p := range parts() {
-			if !p.alone {
+		for _, p := range testCases() {
+			if !p.serial {
 				t.Run(p.name, func(t *testing.T) {
 					t.Parallel()
-					p.do(t, w)
+					p.do(t, fx)
 				})
 			}
 		}
 	})
-	for _, p := range parts() {
-		if p.alone {
-			t.Run(p.name, func(t *testing.T) { p.do(t, w) })
+	for _, p := range testCases() {
+		if p.serial {
+			t.Run(p.name, func(t *testing.T) { p.do(t, fx) })
 		}
 	}
-	if int(w.ran.Load()) != len(parts()) {
+	if int(fx.ran.Load()) != len(testCases()) {
 		t.Log("parts of the suite were left out: what it has seen is not compared with the service model")
 		return
 	}
-	w.recorder.compare(t)
+	fx.recorder.compare(t)
 }
 
-func newWorld(t *testing.T) *world {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	authority := attestationtest.NewAuthority(time.Now())
 	roots, err := attestation.ParseRoots(authority.Root())
@@ -123,24 +125,24 @@ func newWorld(t *testing.T) *world {
 		t.Fatal(err)
 	}
 	keys := new(rsatest.Generator)
-	w := &world{recorder: newRecorder(), keys: keys, enclave: attestationtest.NewEnclave()}
-	w.document = authority.Document(w.enclave, time.Now())
-	w.identity = filepath.Join(t.TempDir(), "identity.yaml")
-	ok(t, os.WriteFile(w.identity, []byte(callers), 0o600))
-	w.cluster = nodetest.NewWith(t, func(c *node.Config) { c.Attestation, c.Generator, c.Identity = roots, keys, w.identity }, 1, "us-east-1", "eu-west-1", "cn-north-1")
-	w.cluster.Ready()
-	w.east, w.west, w.china = w.client("us-east-1/1"), w.client("eu-west-1/1"), w.client("cn-north-1/1")
-	return w
+	fx := &fixture{recorder: newRecorder(), keys: keys, enclave: attestationtest.NewEnclave()}
+	fx.document = authority.Document(fx.enclave, time.Now())
+	fx.identity = filepath.Join(t.TempDir(), "identity.yaml")
+	ok(t, os.WriteFile(fx.identity, []byte(identityFile), 0o600))
+	fx.cluster = nodetest.NewWith(t, func(c *node.Config) { c.Attestation, c.Generator, c.Identity = roots, keys, fx.identity }, 1, "us-east-1", "eu-west-1", "cn-north-1")
+	fx.cluster.Ready()
+	fx.east, fx.west, fx.china = fx.client("us-east-1/1"), fx.client("eu-west-1/1"), fx.client("cn-north-1/1")
+	return fx
 }
 
-func (w *world) client(name string) *kms.Client { return w.recorder.client(w.cluster, name) }
+func (fx *fixture) client(name string) *kms.Client { return fx.recorder.client(fx.cluster, name) }
 
-// recipient is the request's half of an attested answer.
-func (w *world) recipient() *types.RecipientInfo {
-	return &types.RecipientInfo{AttestationDocument: w.document, KeyEncryptionAlgorithm: types.KeyEncryptionMechanismRsaesOaepSha256}
+// recipient returns the Recipient request field for the test enclave.
+func (fx *fixture) recipient() *types.RecipientInfo {
+	return &types.RecipientInfo{AttestationDocument: fx.document, KeyEncryptionAlgorithm: types.KeyEncryptionMechanismRsaesOaepSha256}
 }
 
-// must returns what a call that must succeed answered.
+// must returns a function that unwraps an SDK result and fails the test on error.
 func must[T any](t *testing.T) func(*T, error) *T {
 	return func(out *T, err error) *T {
 		t.Helper()
@@ -158,7 +160,7 @@ func ok(t *testing.T, err error) {
 	}
 }
 
-// equal fails a test unless a value that was answered is the expected one.
+// equal reports a test error if got differs from want.
 func equal[T comparable](t *testing.T, what string, got, want T) {
 	t.Helper()
 	if got != want {
@@ -166,7 +168,7 @@ func equal[T comparable](t *testing.T, what string, got, want T) {
 	}
 }
 
-// val is what p points to, or the zero value.
+// val returns *p, or the zero value if p is nil.
 func val[T any](p *T) (v T) {
 	if p != nil {
 		v = *p
@@ -174,7 +176,7 @@ func val[T any](p *T) (v T) {
 	return v
 }
 
-// create makes a key and returns its metadata.
+// create creates a key and returns its metadata.
 func create(t *testing.T, client *kms.Client, in kms.CreateKeyInput) *types.KeyMetadata {
 	t.Helper()
 	return must[kms.CreateKeyOutput](t)(client.CreateKey(t.Context(), &in)).KeyMetadata

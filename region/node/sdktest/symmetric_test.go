@@ -9,9 +9,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 )
 
-// symmetricCryptography encrypts under every name that a key has, and re-encrypts.
-func symmetricCryptography(t *testing.T, w *world) {
-	ctx, c := t.Context(), w.east
+// symmetricCryptography tests Encrypt, Decrypt and ReEncrypt by key ID, key ARN, alias name and
+// alias ARN.
+func symmetricCryptography(t *testing.T, fx *fixture) {
+	ctx, c := t.Context(), fx.east
 	one, two := create(t, c, kms.CreateKeyInput{}), create(t, c, kms.CreateKeyInput{})
 	alias := new("alias/symmetric")
 	must[kms.CreateAliasOutput](t)(c.CreateAlias(ctx, &kms.CreateAliasInput{AliasName: alias, TargetKeyId: one.Arn}))
@@ -22,19 +23,19 @@ func symmetricCryptography(t *testing.T, w *world) {
 	context := map[string]string{"Purpose": "tests", "leer": ""}
 	def := types.EncryptionAlgorithmSpecSymmetricDefault
 	for _, name := range []*string{one.KeyId, one.Arn, alias, new("arn:aws:kms:us-east-1:" + account + ":alias/symmetric")} {
-		sealed := must[kms.EncryptOutput](t)(c.Encrypt(ctx, &kms.EncryptInput{
+		encrypted := must[kms.EncryptOutput](t)(c.Encrypt(ctx, &kms.EncryptInput{
 			KeyId: name, Plaintext: []byte("hello"), EncryptionContext: context, EncryptionAlgorithm: def, GrantTokens: tokens,
 		}))
-		equal(t, "Encrypt's KeyId", *sealed.KeyId, *one.Arn)
+		equal(t, "Encrypt's KeyId", *encrypted.KeyId, *one.Arn)
 		for _, by := range []*string{nil, name} {
-			opened := must[kms.DecryptOutput](t)(c.Decrypt(ctx, &kms.DecryptInput{
-				KeyId: by, CiphertextBlob: sealed.CiphertextBlob, EncryptionContext: context, GrantTokens: tokens,
+			decrypted := must[kms.DecryptOutput](t)(c.Decrypt(ctx, &kms.DecryptInput{
+				KeyId: by, CiphertextBlob: encrypted.CiphertextBlob, EncryptionContext: context, GrantTokens: tokens,
 			}))
-			equal(t, "the plaintext", string(opened.Plaintext), "hello")
-			equal(t, "Decrypt's KeyMaterialId", *opened.KeyMaterialId, *one.CurrentKeyMaterialId)
+			equal(t, "the plaintext", string(decrypted.Plaintext), "hello")
+			equal(t, "Decrypt's KeyMaterialId", *decrypted.KeyMaterialId, *one.CurrentKeyMaterialId)
 		}
 		in := kms.ReEncryptInput{
-			CiphertextBlob: sealed.CiphertextBlob, SourceKeyId: name, SourceEncryptionContext: context, SourceEncryptionAlgorithm: def,
+			CiphertextBlob: encrypted.CiphertextBlob, SourceKeyId: name, SourceEncryptionContext: context, SourceEncryptionAlgorithm: def,
 			DestinationKeyId: two.KeyId, DestinationEncryptionContext: map[string]string{"now": "another"}, DestinationEncryptionAlgorithm: def, GrantTokens: tokens,
 		}
 		again := must[kms.ReEncryptOutput](t)(c.ReEncrypt(ctx, &in))
@@ -44,10 +45,10 @@ func symmetricCryptography(t *testing.T, w *world) {
 		equal(t, "DestinationEncryptionAlgorithm", again.DestinationEncryptionAlgorithm, def)
 		equal(t, "SourceKeyMaterialId", *again.SourceKeyMaterialId, *one.CurrentKeyMaterialId)
 		equal(t, "DestinationKeyMaterialId", *again.DestinationKeyMaterialId, *two.CurrentKeyMaterialId)
-		opened := must[kms.DecryptOutput](t)(c.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: again.CiphertextBlob, EncryptionContext: in.DestinationEncryptionContext}))
-		equal(t, "the plaintext of the other", string(opened.Plaintext), "hello")
+		decrypted := must[kms.DecryptOutput](t)(c.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: again.CiphertextBlob, EncryptionContext: in.DestinationEncryptionContext}))
+		equal(t, "the plaintext of the other", string(decrypted.Plaintext), "hello")
 	}
-	// Only the permission is asked for: no ciphertext is needed.
+	// A dry run with IGNORE_CIPHERTEXT checks only permissions, so it needs no ciphertext.
 	ignore := []types.DryRunModifierType{types.DryRunModifierTypeIgnoreCiphertext}
 	fails(t, c, "Decrypt", "DryRunOperation", &kms.DecryptInput{KeyId: one.KeyId, DryRun: new(true), DryRunModifiers: ignore})
 	fails(t, c, "ReEncrypt", "DryRunOperation", &kms.ReEncryptInput{SourceKeyId: one.KeyId, DestinationKeyId: two.KeyId, DryRun: new(true), DryRunModifiers: ignore})
@@ -56,16 +57,17 @@ func symmetricCryptography(t *testing.T, w *world) {
 	managed := describe(t, c, new("alias/aws/s3"))
 	equal(t, "an AWS managed key's KeyManager", managed.KeyManager, types.KeyManagerTypeAws)
 	must[kms.EncryptOutput](t)(c.Encrypt(ctx, &kms.EncryptInput{KeyId: new("alias/aws/s3"), Plaintext: []byte("x")}))
-	w.cluster.Eventually("the last use is known", func() bool {
+	fx.cluster.Eventually("the last use is known", func() bool {
 		u, err := c.GetKeyLastUsage(ctx, &kms.GetKeyLastUsageInput{KeyId: two.KeyId})
 		return err == nil && u.KeyLastUsage.Operation == types.KeyLastUsageTrackingOperationDecrypt && u.KeyLastUsage.Timestamp != nil &&
 			u.KeyCreationDate.Equal(*two.CreationDate) && u.TrackingStartDate != nil && *u.KeyId == *two.KeyId
 	})
 }
 
-// dataKeys makes data keys of every size and data key pairs of every spec, and opens them again.
-func dataKeys(t *testing.T, w *world) {
-	ctx, c := t.Context(), w.east
+// dataKeys generates data keys of several sizes and data key pairs of every spec, and decrypts
+// them.
+func dataKeys(t *testing.T, fx *fixture) {
+	ctx, c := t.Context(), fx.east
 	key := create(t, c, kms.CreateKeyInput{})
 	context := map[string]string{"a": "b"}
 	token := []string{*must[kms.CreateGrantOutput](t)(c.CreateGrant(ctx, &kms.CreateGrantInput{
@@ -82,13 +84,13 @@ func dataKeys(t *testing.T, w *world) {
 		bytes *int32
 		want  int
 	}{{spec: types.DataKeySpecAes128, want: 16}, {spec: types.DataKeySpecAes256, want: 32}, {bytes: new(int32(1)), want: 1}, {bytes: new(int32(1024)), want: 1024}} {
-		made := must[kms.GenerateDataKeyOutput](t)(c.GenerateDataKey(ctx, &kms.GenerateDataKeyInput{
+		created := must[kms.GenerateDataKeyOutput](t)(c.GenerateDataKey(ctx, &kms.GenerateDataKeyInput{
 			KeyId: key.KeyId, KeySpec: size.spec, NumberOfBytes: size.bytes, EncryptionContext: context, GrantTokens: token,
 		}))
-		equal(t, "length of the data key", len(made.Plaintext), size.want)
-		equal(t, "the data key", string(opens(made.CiphertextBlob)), string(made.Plaintext))
-		equal(t, "GenerateDataKey's KeyId", *made.KeyId, *key.Arn)
-		equal(t, "GenerateDataKey's KeyMaterialId", *made.KeyMaterialId, *key.CurrentKeyMaterialId)
+		equal(t, "length of the data key", len(created.Plaintext), size.want)
+		equal(t, "the data key", string(opens(created.CiphertextBlob)), string(created.Plaintext))
+		equal(t, "GenerateDataKey's KeyId", *created.KeyId, *key.Arn)
+		equal(t, "GenerateDataKey's KeyMaterialId", *created.KeyMaterialId, *key.CurrentKeyMaterialId)
 		bare := must[kms.GenerateDataKeyWithoutPlaintextOutput](t)(c.GenerateDataKeyWithoutPlaintext(ctx, &kms.GenerateDataKeyWithoutPlaintextInput{
 			KeyId: key.KeyId, KeySpec: size.spec, NumberOfBytes: size.bytes, EncryptionContext: context, GrantTokens: token,
 		}))
@@ -98,7 +100,7 @@ func dataKeys(t *testing.T, w *world) {
 	}
 	for _, spec := range types.DataKeyPairSpec("").Values() {
 		if spec == types.DataKeyPairSpecSm2 {
-			continue // keysOfChina has it
+			continue // covered by keysOfChina
 		}
 		pair := must[kms.GenerateDataKeyPairOutput](t)(c.GenerateDataKeyPair(ctx, &kms.GenerateDataKeyPairInput{
 			KeyId: key.KeyId, KeyPairSpec: spec, EncryptionContext: context, GrantTokens: token,
@@ -107,7 +109,7 @@ func dataKeys(t *testing.T, w *world) {
 		equal(t, "GenerateDataKeyPair's KeyId", *pair.KeyId, *key.Arn)
 		equal(t, "GenerateDataKeyPair's KeyMaterialId", *pair.KeyMaterialId, *key.CurrentKeyMaterialId)
 		equal(t, "KeyPairSpec", pair.KeyPairSpec, spec)
-		if spec != types.DataKeyPairSpecEccSecgP256k1 && !strings.HasPrefix(string(spec), "ML_KEM_") { // which x509 does not know
+		if spec != types.DataKeyPairSpecEccSecgP256k1 && !strings.HasPrefix(string(spec), "ML_KEM_") { // crypto/x509 cannot parse these
 			_, err := x509.ParsePKCS8PrivateKey(pair.PrivateKeyPlaintext)
 			ok(t, err)
 			_, err = x509.ParsePKIXPublicKey(pair.PublicKey)
@@ -124,46 +126,46 @@ func dataKeys(t *testing.T, w *world) {
 	}
 }
 
-// recipients has every operation that can answer an attested enclave do so: the answer has no plaintext, and the
-// enclave reads what the caller cannot.
-func recipients(t *testing.T, w *world) {
-	ctx, c := t.Context(), w.east
+// recipients checks that each operation with a Recipient field returns no plaintext, and that the
+// enclave can decrypt the result.
+func recipients(t *testing.T, fx *fixture) {
+	ctx, c := t.Context(), fx.east
 	key, agreement := create(t, c, kms.CreateKeyInput{}), create(t, c, inputOf(agreement))
-	read := func(sealed, plain []byte) string {
+	read := func(encrypted, plain []byte) string {
 		t.Helper()
 		if len(plain) > 0 {
 			t.Error("the answer to a recipient has a plaintext")
 		}
-		opened, err := w.enclave.Open(sealed)
+		decrypted, err := fx.enclave.Open(encrypted)
 		ok(t, err)
-		return string(opened)
+		return string(decrypted)
 	}
 	blob := must[kms.EncryptOutput](t)(c.Encrypt(ctx, &kms.EncryptInput{KeyId: key.KeyId, Plaintext: []byte("for the enclave")})).CiphertextBlob
-	opened := must[kms.DecryptOutput](t)(c.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: blob, Recipient: w.recipient()}))
-	equal(t, "Decrypt's plaintext", read(opened.CiphertextForRecipient, opened.Plaintext), "for the enclave")
-	equal(t, "Decrypt shows a material", opened.KeyMaterialId != nil, false)
+	decrypted := must[kms.DecryptOutput](t)(c.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: blob, Recipient: fx.recipient()}))
+	equal(t, "Decrypt's plaintext", read(decrypted.CiphertextForRecipient, decrypted.Plaintext), "for the enclave")
+	equal(t, "Decrypt shows a material", decrypted.KeyMaterialId != nil, false)
 
-	made := must[kms.GenerateDataKeyOutput](t)(c.GenerateDataKey(ctx, &kms.GenerateDataKeyInput{KeyId: key.KeyId, KeySpec: types.DataKeySpecAes128, Recipient: w.recipient()}))
-	equal(t, "length of the data key", len(read(made.CiphertextForRecipient, made.Plaintext)), 16)
-	equal(t, "GenerateDataKey shows a material", made.KeyMaterialId != nil, false)
+	created := must[kms.GenerateDataKeyOutput](t)(c.GenerateDataKey(ctx, &kms.GenerateDataKeyInput{KeyId: key.KeyId, KeySpec: types.DataKeySpecAes128, Recipient: fx.recipient()}))
+	equal(t, "length of the data key", len(read(created.CiphertextForRecipient, created.Plaintext)), 16)
+	equal(t, "GenerateDataKey shows a material", created.KeyMaterialId != nil, false)
 
 	pair := must[kms.GenerateDataKeyPairOutput](t)(c.GenerateDataKeyPair(ctx, &kms.GenerateDataKeyPairInput{
-		KeyId: key.KeyId, KeyPairSpec: types.DataKeyPairSpecEccNistP256, Recipient: w.recipient(),
+		KeyId: key.KeyId, KeyPairSpec: types.DataKeyPairSpecEccNistP256, Recipient: fx.recipient(),
 	}))
 	_, err := x509.ParsePKCS8PrivateKey([]byte(read(pair.CiphertextForRecipient, pair.PrivateKeyPlaintext)))
 	ok(t, err)
 
 	derived := must[kms.DeriveSharedSecretOutput](t)(c.DeriveSharedSecret(ctx, &kms.DeriveSharedSecretInput{
-		KeyId: agreement.KeyId, KeyAgreementAlgorithm: types.KeyAgreementAlgorithmSpecEcdh, PublicKey: peer("ECC_NIST_P256"), Recipient: w.recipient(),
+		KeyId: agreement.KeyId, KeyAgreementAlgorithm: types.KeyAgreementAlgorithmSpecEcdh, PublicKey: peerPublicKey("ECC_NIST_P256"), Recipient: fx.recipient(),
 	}))
 	equal(t, "length of the shared secret", len(read(derived.CiphertextForRecipient, derived.SharedSecret)), 32)
 
-	random := must[kms.GenerateRandomOutput](t)(c.GenerateRandom(ctx, &kms.GenerateRandomInput{NumberOfBytes: new(int32(100)), Recipient: w.recipient()}))
+	random := must[kms.GenerateRandomOutput](t)(c.GenerateRandom(ctx, &kms.GenerateRandomInput{NumberOfBytes: new(int32(100)), Recipient: fx.recipient()}))
 	equal(t, "length of the random bytes", len(read(random.CiphertextForRecipient, random.Plaintext)), 100)
 	plain := must[kms.GenerateRandomOutput](t)(c.GenerateRandom(ctx, &kms.GenerateRandomInput{NumberOfBytes: new(int32(1024))}))
 	equal(t, "length of the random bytes", len(plain.Plaintext), 1024)
 
-	forged := w.recipient()
+	forged := fx.recipient()
 	forged.AttestationDocument = forged.AttestationDocument[:len(forged.AttestationDocument)-1]
 	fails(t, c, "GenerateRandom", "Validation", &kms.GenerateRandomInput{NumberOfBytes: new(int32(1)), Recipient: forged})
 }

@@ -85,7 +85,7 @@ func (n *Node) requireToken(h http.Handler) http.Handler {
 	want := []byte("Bearer " + n.config.Token)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), want) != 1 {
-			writeError(w, http.StatusUnauthorized, errors.New("the token of admin.json is needed"))
+			writeError(w, http.StatusUnauthorized, errors.New("missing or invalid admin token; use the token in admin.json"))
 			return
 		}
 		h.ServeHTTP(w, r)
@@ -126,7 +126,7 @@ func (n *Node) lag() []relay.Lag { return append([]relay.Lag{}, n.region.Lag()..
 func (n *Node) putFaults(w http.ResponseWriter, r *http.Request) {
 	var t fault.Table
 	if err := json.NewDecoder(r.Body).Decode(&t); err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("fault table: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("decode fault table: %w", err))
 		return
 	}
 	if err := n.config.Faults.Set(t); err != nil {
@@ -138,7 +138,7 @@ func (n *Node) putFaults(w http.ResponseWriter, r *http.Request) {
 
 func (n *Node) reloadIdentity(w http.ResponseWriter, _ *http.Request) {
 	if err := n.identities.Reload(); err != nil {
-		n.config.Logger.Warn("the identity file is not in force, the old one stays", "err", err)
+		n.config.Logger.Warn("failed to reload the identity file; keeping the previous one", "err", err)
 	}
 	writeJSON(w, control.Identity(n.identities.State()))
 }
@@ -147,7 +147,7 @@ func (n *Node) reloadIdentity(w http.ResponseWriter, _ *http.Request) {
 // logged.
 func (n *Node) sweepCheckpoints() error {
 	if err := scratch.Sweep(string(n.config.Dir), checkpointPrefix); err != nil {
-		n.config.Logger.Warn("old copies of the state stay: delete them by hand", "err", err)
+		n.config.Logger.Warn("failed to remove old checkpoints; delete them manually", "err", err)
 	}
 	return nil
 }
@@ -191,7 +191,7 @@ func (n *Node) getMembers(w http.ResponseWriter, r *http.Request) {
 func (n *Node) postMember(w http.ResponseWriter, r *http.Request) {
 	var m control.Member
 	if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("member: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("decode Raft member: %w", err))
 		return
 	}
 	n.writeMembershipResult(w, n.members.add(r.Context(), raftlog.Member(m)), "added", m.ID)
@@ -214,7 +214,7 @@ func (n *Node) writeMembershipResult(w http.ResponseWriter, err error, action, i
 
 func (n *Node) shutdown(w http.ResponseWriter, _ *http.Request) {
 	if n.config.Stop == nil {
-		writeError(w, http.StatusNotImplemented, errors.New("this node is stopped by what started it"))
+		writeError(w, http.StatusNotImplemented, errors.New("this node cannot be shut down through the admin API; stop the process that hosts it"))
 		return
 	}
 	w.WriteHeader(http.StatusAccepted)
@@ -224,10 +224,10 @@ func (n *Node) shutdown(w http.ResponseWriter, _ *http.Request) {
 // kill terminates the process with SIGKILL to simulate a crash. The client gets no response.
 func (n *Node) kill(w http.ResponseWriter, _ *http.Request) {
 	if n.config.Stop == nil {
-		writeError(w, http.StatusNotImplemented, errors.New("this node shares its process with others"))
+		writeError(w, http.StatusNotImplemented, errors.New("this node shares its process with other nodes, so it cannot be killed or paused on its own"))
 		return
 	}
-	n.config.Logger.Warn("this node is killed, as an operator wants")
+	n.config.Logger.Warn("killing this node at an operator's request")
 	_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
 	os.Exit(128 + int(syscall.SIGKILL)) // PID 1 in a container cannot send itself SIGKILL
 }
@@ -296,7 +296,7 @@ func parseSeq(text string) (uint64, error) {
 	}
 	seq, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf("from=%s is not a seq", text)
+		return 0, fmt.Errorf("from=%s is not a valid log sequence number", text)
 	}
 	return max(seq, 1), nil
 }

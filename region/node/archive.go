@@ -47,7 +47,7 @@ func (n *Node) startArchiver() error {
 			case <-tick.C:
 			}
 			if err := a.archiveOldest(ctx); err != nil && ctx.Err() == nil {
-				n.config.Logger.Warn("old records stay in the event log, which will be tried again", "err", err)
+				n.config.Logger.Warn("failed to archive old log records; will retry", "err", err)
 			}
 		}
 	}()
@@ -75,7 +75,7 @@ func (a *archiver) archiveOldest(ctx context.Context) error {
 			return err
 		}
 		a.stored = oldest.Last
-		a.node.config.Logger.Info("records leave the event log", "from", oldest.Behind.Seq+1, "to", oldest.Last.Seq, "archive", a.node.config.Archive)
+		a.node.config.Logger.Info("archived log records", "from", oldest.Behind.Seq+1, "to", oldest.Last.Seq, "archive", a.node.config.Archive)
 	}
 	a.node.region.Archived(a.stored)
 	return nil

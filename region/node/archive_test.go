@@ -50,7 +50,7 @@ func TestOldRecordsAreArchived(t *testing.T) {
 			time.Sleep(time.Second)
 			for name, n := range c.Nodes {
 				if left := n.Status().Archived; left < beyond {
-					t.Fatalf("%d records have left %s, want %d", left, name, beyond)
+					t.Fatalf("%d records archived on %s, want %d", left, name, beyond)
 				}
 			}
 		}
@@ -73,11 +73,11 @@ func TestOldRecordsAreArchived(t *testing.T) {
 		}
 		for _, name := range names {
 			if first, last, err := eventRange(name); err != nil || first != 1 || last <= c.Nodes[name].Status().Archived {
-				t.Errorf("%s tells records %d to %d, %v", name, first, last, err)
+				t.Errorf("%s listed records %d to %d, %v", name, first, last, err)
 			}
 			now, err := admin(name).Key(ctx, id, control.Point{Seq: then.Seq})
 			if now.Head = then.Head; err != nil || !reflect.DeepEqual(now, then) {
-				t.Errorf("%s says %+v of the past, want %+v; %v", name, now, then, err)
+				t.Errorf("%s returned past state %+v, want %+v; %v", name, now, then, err)
 			}
 		}
 		c.Stop(names[1])
@@ -92,7 +92,7 @@ func TestOldRecordsAreArchived(t *testing.T) {
 			t.Errorf("without a file: records %d to %d, %s", first, last, seen)
 		}
 		if _, err := admin(east).Key(ctx, id, control.Point{Seq: then.Seq}); err == nil || !strings.Contains(err.Error(), "lacks the file") {
-			t.Errorf("the past without a file: %v", err)
+			t.Errorf("replay with a missing archive file: %v", err)
 		}
 	})
 }
@@ -115,7 +115,7 @@ func TestRegionsSavePeerLogHeads(t *testing.T) {
 			}
 			head.Seq++
 			if head.Verify(r.SigningKey) == nil {
-				t.Error("another word has the same signature")
+				t.Error("a modified log head still verifies")
 			}
 		}
 	})

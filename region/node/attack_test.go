@@ -36,7 +36,7 @@ func TestAttackCapturedSignature(t *testing.T) {
 		create := capture("CreateKey")
 		for _, name := range []string{east, "us-east-1/2"} {
 			if status, output := create(name); status != http.StatusOK {
-				t.Fatalf("an equal call within a second: %d %s", status, output)
+				t.Fatalf("identical request within one second: %d %s", status, output)
 			}
 		}
 		time.Sleep(5 * time.Second)
@@ -47,7 +47,7 @@ func TestAttackCapturedSignature(t *testing.T) {
 		before := keys()
 		for name := range c.Nodes {
 			if status, output := create(name); status == http.StatusOK || !strings.Contains(output, "was used before") {
-				t.Errorf("%s takes it once more: %d %s", name, status, output)
+				t.Errorf("%s accepted a replayed request: %d %s", name, status, output)
 			}
 		}
 		if after := keys(); after != before {
@@ -76,11 +76,11 @@ func TestAttackExplainAnotherAccount(t *testing.T) {
 			return resp.Header.Get("X-Meridian-Explain")
 		}
 		if output := ask("000000000000", *key.Arn); !strings.Contains(output, `"allowed":true`) {
-			t.Errorf("the key's own account hears %q", output)
+			t.Errorf("explanation for the key's own account is %q", output)
 		}
 		missing := strings.Replace(*key.Arn, *key.KeyId, "1234abcd-12ab-34cd-56ef-1234567890ab", 1)
 		if remote, gone := ask("111122223333", *key.Arn), ask("111122223333", missing); remote != gone || strings.Contains(remote, "secret-name") {
-			t.Errorf("another account hears %q of the key, and %q of one that is not there", remote, gone)
+			t.Errorf("another account got explanation %q for the key and %q for a missing key", remote, gone)
 		}
 	})
 }

@@ -54,13 +54,13 @@ func TestRequestIsAuditedOnce(t *testing.T) {
 					t.Errorf("recorded %s by %s, want %s: %s", got, e.Meridian.Node, want[e.RequestID], record.Line)
 				}
 				if !strings.Contains(string(record.Line), `"userAgent":"aws-sdk-go-v2/`) { // must outlive the request, since auditing is asynchronous
-					t.Errorf("the caller's agent is missing: %s", record.Line)
+					t.Errorf("audit record lacks the user agent: %s", record.Line)
 				}
 				delete(want, e.RequestID)
 			}
 		}
 		if len(want) > 0 || refused != len(names) {
-			t.Errorf("not recorded: %v; %d refusals, want %d", want, refused, len(names))
+			t.Errorf("not audited: %v; %d failed requests audited, want %d", want, refused, len(names))
 		}
 	})
 }
@@ -96,7 +96,7 @@ func TestBothRegionsAuditCrossRegionRequests(t *testing.T) {
 				seen[e.Region+" "+e.Name+" "+e.Identity.InvokedBy]++
 				requests[e.Name+e.RequestID]++
 				if !record.About(*id) && e.Name != "CreateKey" || e.Region != layout.RegionOf(name) {
-					t.Errorf("of no key or another Region: %s", record.Line)
+					t.Errorf("audit record has the wrong key or Region: %s", record.Line)
 				}
 			}
 		}
@@ -108,7 +108,7 @@ func TestBothRegionsAuditCrossRegionRequests(t *testing.T) {
 			}
 		}
 		if seen["eu-west-1 SynchronizeMultiRegionKey AWS Internal"] == 0 {
-			t.Errorf("eu-west-1 recorded no record of the primary: %v", seen)
+			t.Errorf("eu-west-1 audited no SynchronizeMultiRegionKey event: %v", seen)
 		}
 		for name, n := range requests {
 			if strings.HasPrefix(name, "UpdatePrimaryRegion") && n != 2 {
@@ -129,7 +129,7 @@ func TestAuditEdgeCases(t *testing.T) {
 		must(client.UpdateAlias(ctx, &kms.UpdateAliasInput{AliasName: alias, TargetKeyId: key.KeyId}))(t)
 		must(client.DeleteAlias(ctx, &kms.DeleteAliasInput{AliasName: alias}))(t)
 		_, err := client.EnableKey(ctx, &kms.EnableKeyInput{KeyId: key.KeyId}, func(o *kms.Options) { o.RetryMaxAttempts = 1 })
-		wantCode(t, "what is throttled", err, "ThrottlingException")
+		wantCode(t, "throttled request", err, "ThrottlingException")
 		wrong := static("AKIAADMINEXAMPLE0001", "wrong", "")
 		_, err = clientAs(c, wrong, east).DisableKey(ctx, &kms.DisableKeyInput{KeyId: key.KeyId})
 		wantCode(t, "with a wrong secret", err, "InvalidSignatureException")

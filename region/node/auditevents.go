@@ -45,7 +45,7 @@ func (n *Node) auditEvents(ctx context.Context) {
 			return
 		}
 		if err := writeCursor(cursorPath, from-1); err != nil {
-			n.config.Logger.Warn("position in the log is not saved; its events may be recorded twice", "err", err)
+			n.config.Logger.Warn("failed to save the audit cursor; some events may be audited twice", "err", err)
 		}
 		saved, savedAt = from, time.Now()
 	}
@@ -55,7 +55,7 @@ func (n *Node) auditEvents(ctx context.Context) {
 			from = max(from, seq+1)
 		}
 		for stored := range n.history(ctx, from, func(err error) {
-			n.config.Logger.Warn("what the Region did by itself while this node was away is missing in its record of calls", "err", err)
+			n.config.Logger.Warn("cannot read archived log records; their service-initiated events are missing from this node's audit log", "err", err)
 		}) {
 			for _, e := range n.eventsOf(stored) {
 				n.audit.NoteEvent(e)
@@ -99,12 +99,12 @@ func (t auditTracker) Evolve(w rows.Writer, seq uint64, record *eventlog.Record)
 func (n *Node) eventsOf(stored keystore.Stored) (found []audit.Event) {
 	defer func() {
 		if p := recover(); p != nil {
-			n.config.Logger.Error("what the Region did by itself is missing in its record of calls", "seq", stored.Seq, panics.Details(p))
+			n.config.Logger.Error("panic while auditing a log record; its events are missing from the audit log", "seq", stored.Seq, panics.Details(p))
 		}
 	}()
 	record, err := codec.DecodeRecord(stored.Record)
 	if err != nil {
-		n.config.Logger.Error("event log row cannot be read", "seq", stored.Seq, "err", err)
+		n.config.Logger.Error("failed to decode an event log record", "seq", stored.Seq, "err", err)
 		return nil
 	}
 	i := -1

@@ -63,7 +63,7 @@ func TestEventsOf(t *testing.T) {
 		key := e.Key
 		key.ID = ""
 		if got := e.Name + " " + key.String() + " " + e.RotationType + " " + code; got != want[i] || e.Key.ID != ref.KeyID || e.At != record.At {
-			t.Errorf("recorded is %q, want %q: %+v", got, want[i], e)
+			t.Errorf("got audit event %q, want %q: %+v", got, want[i], e)
 		}
 		ids[e.ID] = true
 	}

@@ -73,7 +73,7 @@ func TestAccessDeniedMessages(t *testing.T) {
 		denied(t, "Decrypt", err, "User: "+aliceARN+" is not authorized to perform: kms:Decrypt on the resource associated with this ciphertext because no identity-based policy allows the kms:Decrypt action")
 		_, err = clientAs(c, alice, east).RetireGrant(t.Context(), &kms.RetireGrantInput{KeyId: key.Arn, GrantId: granted.GrantId})
 		denied(t, "RetireGrant", err, "User: "+aliceARN+" is not authorized to perform: kms:RetireGrant on resource: "+*key.Arn+" because no identity-based policy allows the kms:RetireGrant action")
-		denied(t, "Encrypt with a token that is none", encrypt(c, east, key.KeyId, "no token"), "kms:Encrypt on resource: "+*key.Arn+" because no identity-based policy allows the kms:Encrypt action")
+		denied(t, "Encrypt with an invalid grant token", encrypt(c, east, key.KeyId, "no token"), "kms:Encrypt on resource: "+*key.Arn+" because no identity-based policy allows the kms:Encrypt action")
 		denied(t, "Encrypt", encrypt(c, east, denying.KeyId), "kms:Encrypt on resource: "+*denying.Arn+" with an explicit deny in a resource-based policy")
 	})
 }
@@ -95,12 +95,12 @@ func TestHeadersInConditions(t *testing.T) {
 			code                string
 		}{
 			{"a service for this account", account, "111122223333", logs, ""},
-			{"a service for nobody", "X-Other", "x", logs, "AccessDeniedException"},
+			{"a service without a source account", "X-Other", "x", logs, "AccessDeniedException"},
 			{"a service for another account", account, "444455556666", logs, "AccessDeniedException"},
 			{"a user who poses as one", account, "111122223333", alice, "AccessDeniedException"},
 			{"a service for a resource", source, "arn:aws:logs:us-east-1:111122223333:log-group:orders", logs, ""},
-			{"a service for an empty one", source, "", logs, "AccessDeniedException"},
-			{"the agent that is named", "User-Agent", "backup/2", alice, ""},
+			{"a service with an empty source ARN", source, "", logs, "AccessDeniedException"},
+			{"matching user agent", "User-Agent", "backup/2", alice, ""},
 			{"another agent", "User-Agent", "restore/2", alice, "AccessDeniedException"},
 		} {
 			_, err := clientAs(c, call.caller, east).Encrypt(t.Context(), &kms.EncryptInput{KeyId: key.Arn, Plaintext: []byte("x")},
@@ -118,11 +118,11 @@ func TestLagProfileDelaysGrants(t *testing.T) {
 		profile  time.Duration
 		late     bool
 	}{
-		"by the profile":         {profile: time.Hour, late: true},
-		"the profile has none":   {},
-		"said to be at once":     {profile: time.Hour, explicit: new(int64(0))},
-		"said to be in an hour":  {explicit: new(time.Hour.Milliseconds()), late: true},
-		"said, and by a profile": {profile: time.Millisecond, explicit: new(time.Hour.Milliseconds()), late: true},
+		"delay from the profile":               {profile: time.Hour, late: true},
+		"no delay in the profile":              {},
+		"explicit zero delay":                  {profile: time.Hour, explicit: new(int64(0))},
+		"explicit delay":                       {explicit: new(time.Hour.Milliseconds()), late: true},
+		"explicit delay overrides the profile": {profile: time.Millisecond, explicit: new(time.Hour.Milliseconds()), late: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -139,7 +139,7 @@ func TestLagProfileDelaysGrants(t *testing.T) {
 				wantCodes := map[bool]string{true: "AccessDeniedException"}
 				wantCode(t, "without the token", encrypt(c, east, key), wantCodes[test.late])
 				setProfile(2, lagprofile.Profile{})
-				wantCode(t, "when no profile is in force any more", encrypt(c, east, key), wantCodes[test.late && test.explicit != nil])
+				wantCode(t, "after clearing the profile", encrypt(c, east, key), wantCodes[test.late && test.explicit != nil])
 			})
 		})
 	}
@@ -156,7 +156,7 @@ func TestDestinationRegionAuthorizes(t *testing.T) {
 		denied(t, "ReplicateKey", replicateToWest(t, client, id), "kms:CreateKey on resource: *")
 		replicate(c, id)
 		denied(t, "UpdatePrimaryRegion", movePrimaryToWest(t, client, id), "kms:UpdatePrimaryRegion on resource: arn:aws:kms:eu-west-1:111122223333:key/"+*id)
-		wantCode(t, "UpdatePrimaryRegion by a caller that may", movePrimaryToWest(t, c.Client(east), id), "")
+		wantCode(t, "UpdatePrimaryRegion by an authorized caller", movePrimaryToWest(t, c.Client(east), id), "")
 
 		out := must(client.DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: id}, kms.WithAPIOptions(smithyhttp.AddHeaderValue("X-Meridian-Explain", "1"))))(t)
 		var list []region.Explanation
@@ -179,7 +179,7 @@ func TestSoftAuthorization(t *testing.T) {
 					config.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 				}, 1, "us-east-1")
 				key := create(c, kms.CreateKeyInput{})
-				wantCode(t, "what alice may not do", encrypt(c, east, key.KeyId), map[string]string{"": "AccessDeniedException"}[mode])
+				wantCode(t, "unauthorized Encrypt", encrypt(c, east, key.KeyId), map[string]string{"": "AccessDeniedException"}[mode])
 				c.Stop(east)
 				var output []string
 				for line := range strings.Lines(log.String()) {
@@ -188,7 +188,7 @@ func TestSoftAuthorization(t *testing.T) {
 					}
 				}
 				if len(output) != want {
-					t.Fatalf("the log says %q", output)
+					t.Fatalf("unexpected soft authorization log lines: %q", output)
 				}
 				for _, line := range output {
 					for _, word := range []string{"user/alice", "action=kms:Encrypt", *key.Arn, "no identity-based policy allows"} {

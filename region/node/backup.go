@@ -56,7 +56,7 @@ func (n *Node) getFullLogBackup(w http.ResponseWriter) {
 func (n *Node) streamBackup(w http.ResponseWriter, write func() error) {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	if err := write(); err != nil {
-		n.config.Logger.Warn("a backup was not finished", "err", err)
+		n.config.Logger.Warn("backup stream failed", "err", err)
 		panic(http.ErrAbortHandler) // abort, so that a truncated backup does not look complete
 	}
 }

@@ -69,7 +69,7 @@ func (n *Node) enableTLSFirst() bool {
 	defer func() { <-n.reloadLock }()
 	err := n.natsServer.Silence()
 	if err != nil {
-		n.config.Logger.Warn("the port for other Regions still says what it is before TLS", "err", err)
+		n.config.Logger.Warn("failed to enable TLS-first on the NATS port; it still sends a plaintext greeting", "err", err)
 	}
 	return err == nil
 }

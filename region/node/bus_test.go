@@ -37,7 +37,7 @@ func TestReplicationResumesAfterNATSOutage(t *testing.T) {
 		c.Ready()
 		c.Settled(east)
 		if !decrypts(c, west, id, encryptOn(c, east, id)) {
-			t.Error("the west does not decrypt")
+			t.Error("eu-west-1 cannot decrypt")
 		}
 	})
 }

@@ -25,7 +25,7 @@ func (n *Node) clock() control.Clock {
 func (n *Node) advanceClock(w http.ResponseWriter, r *http.Request) {
 	var req control.ClockOffset
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("clock offset: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("decode clock offset: %w", err))
 		return
 	}
 	err := n.region.AdvanceClock(r.Context(), req.OffsetMillis)
@@ -34,7 +34,7 @@ func (n *Node) advanceClock(w http.ResponseWriter, r *http.Request) {
 	case err == nil:
 		writeJSON(w, n.clock())
 	case errors.Is(err, eventlog.ErrNotLeader):
-		writeError(w, http.StatusConflict, fmt.Errorf("node %s does not lead its Region", n.config.Node.Name))
+		writeError(w, http.StatusConflict, fmt.Errorf("node %s is not the leader of its Region", n.config.Node.Name))
 	case errors.As(err, &apiErr) && apiErr.Code == kmsapi.ValidationException:
 		writeError(w, http.StatusBadRequest, errors.New(apiErr.Message))
 	default:

@@ -24,7 +24,7 @@ func advance(c *nodetest.Cluster, days int64, leaders ...string) {
 		if err != nil || k.OffsetMillis != days*dayMillis {
 			c.T.Fatalf("%s: %+v, %v", name, k, err)
 		}
-		c.Eventually(name+" did what fell due", func() bool {
+		c.Eventually(name+" has run all overdue actions", func() bool {
 			k, err := client.Clock(c.T.Context())
 			return err == nil && !k.Overdue
 		})

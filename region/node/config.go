@@ -166,7 +166,7 @@ func openRing(c *Config) (*keyring.Ring, error) {
 		return nil, err
 	}
 	if ring.ClusterID() != c.Cluster.ID || ring.Region() != c.Region.Name {
-		return nil, fmt.Errorf("%s is the key ring of Region %s of cluster %s", c.Dir.Keystore(), ring.Region(), ring.ClusterID())
+		return nil, fmt.Errorf("wrong key ring: %s belongs to Region %s of cluster %s", c.Dir.Keystore(), ring.Region(), ring.ClusterID())
 	}
 	return ring, nil
 }

@@ -79,7 +79,7 @@ func TestFileCorruption(t *testing.T) {
 		if err != nil {
 			refused[kind.path]++
 			if text := err.Error(); strings.Contains(text, "\n") || !strings.Contains(text, east) && !strings.Contains(text, "fatal") {
-				t.Errorf("seed %d: %s, %s: it says: %s", seed, path, how, text)
+				t.Errorf("seed %d: %s, %s: unexpected error text: %s", seed, path, how, text)
 			}
 			continue
 		}
@@ -93,7 +93,7 @@ func TestFileCorruption(t *testing.T) {
 			t.Errorf("seed %d: %s, %s: it started, and had %+v (%v), want %+v", seed, path, how, got, err, want)
 		}
 	}
-	t.Logf("%d files damaged; refused %v, noticed when read %v, harmless %v", seeds, refused, unread, harmless)
+	t.Logf("%d files corrupted; rejected at startup %v, detected on read %v, harmless %v", seeds, refused, unread, harmless)
 }
 
 // corruptible matches the files from which a node reads its identity and state.

@@ -71,7 +71,7 @@ var deniedInWest = []struct {
 }{
 	{"without the tag that eu-west-1 asks for", session{source: "alice"}, "because no identity-based policy allows"},
 	{"with another tag", session{shift: "day"}, "because no identity-based policy allows"},
-	{"of a source identity that eu-west-1 turns away", session{shift: "night", source: "mallory"}, "with an explicit deny in an identity-based policy"},
+	{"with a source identity that eu-west-1 denies", session{shift: "night", source: "mallory"}, "with an explicit deny in an identity-based policy"},
 	{"with a policy that denies it there", session{shift: "night", policy: `{"Version":"2012-10-17","Statement":[` +
 		`{"Effect":"Allow","Action":"kms:*","Resource":"*"},` +
 		`{"Effect":"Deny","Action":["kms:CreateKey","kms:UpdatePrimaryRegion"],"Resource":"*","Condition":{"StringEquals":{"aws:RequestedRegion":"eu-west-1"}}}]}`}, "with an explicit deny in a session policy"},
@@ -88,9 +88,9 @@ func TestBothRegionsAuthorizeSession(t *testing.T) {
 			denied(t, "ReplicateKey "+tt.name, replicateToWest(t, sessionClient(c, tt.session), alone), "assumed-role/envoy/tour", "kms:CreateKey on resource: *", tt.wantText)
 			denied(t, "UpdatePrimaryRegion "+tt.name, movePrimaryToWest(t, sessionClient(c, tt.session), whole), "kms:UpdatePrimaryRegion on resource: arn:aws:kms:eu-west-1:", tt.wantText)
 		}
-		wantCode(t, "ReplicateKey by a caller that may", replicateToWest(t, sessionClient(c, allowedSession), alone), "")
-		wantCode(t, "UpdatePrimaryRegion by a caller that may", movePrimaryToWest(t, sessionClient(c, allowedSession), whole), "")
-		c.Eventually("what is allowed has happened", func() bool {
+		wantCode(t, "ReplicateKey by an authorized caller", replicateToWest(t, sessionClient(c, allowedSession), alone), "")
+		wantCode(t, "UpdatePrimaryRegion by an authorized caller", movePrimaryToWest(t, sessionClient(c, allowedSession), whole), "")
+		c.Eventually("the authorized changes are applied", func() bool {
 			return describeKey(c, west, alone).KeyState == kmstypes.KeyStateEnabled && isPrimary(describeKey(c, west, whole))
 		})
 	})
@@ -120,18 +120,18 @@ func TestDeferredAuthorizationAfterPartition(t *testing.T) {
 			}
 		}
 		c.Faults()
-		c.Eventually("what is allowed has happened", func() bool {
+		c.Eventually("the authorized changes are applied", func() bool {
 			return describeKey(c, west, replica).KeyState == kmstypes.KeyStateEnabled && isPrimary(describeKey(c, west, moves))
 		})
-		c.Eventually("what is refused was taken back", func() bool {
+		c.Eventually("the denied changes are rolled back", func() bool {
 			local := describeKey(c, east, noReplica)
 			return isPrimary(describeKey(c, east, stays)) && len(local.MultiRegionConfiguration.ReplicaKeys) == 0
 		})
 		if m := describeKey(c, west, stays); m.KeyState != kmstypes.KeyStateEnabled || isPrimary(m) {
-			t.Errorf("the replica that may not become primary: %+v", m)
+			t.Errorf("replica after a denied promotion: %+v", m)
 		}
 		if m := describeKey(c, west, noReplica); m.KeyState != gone {
-			t.Errorf("a replica that may not be: %+v", m)
+			t.Errorf("denied replica exists: %+v", m)
 		}
 		want := map[string]string{
 			"CreateKey " + *noReplica: "AccessDeniedException", "UpdatePrimaryRegion " + *stays: "AccessDeniedException",
@@ -144,7 +144,7 @@ func TestDeferredAuthorizationAfterPartition(t *testing.T) {
 					continue
 				}
 				if e := &record.Event; e.ErrorCode != code || code != "" && !strings.Contains(e.ErrorText, "assumed-role/envoy/tour") {
-					t.Errorf("recorded otherwise: %s", record.Line)
+					t.Errorf("unexpected audit record: %s", record.Line)
 				}
 				delete(want, name)
 			}

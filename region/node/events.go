@@ -11,7 +11,7 @@ import (
 func (n *Node) describe(stored keystore.Stored) []control.Event {
 	record, err := codec.DecodeRecord(stored.Record)
 	if err != nil {
-		n.config.Logger.Error("event log row cannot be read", "seq", stored.Seq, "err", err)
+		n.config.Logger.Error("failed to decode an event log record", "seq", stored.Seq, "err", err)
 		return nil
 	}
 	return control.EventsOf(n.config.Region.Name, stored.Seq, record)

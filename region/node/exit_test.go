@@ -43,7 +43,7 @@ func TestExitReportTimeout(t *testing.T) {
 			start := time.Now()
 			go runExit(takes)
 			if code, after := <-ends, time.Since(start); code != ExitDiverged || after != most {
-				t.Errorf("it said why for %v, and ended with %d after %v", takes, code, after)
+				t.Errorf("report took %v; exited with code %d after %v", takes, code, after)
 			}
 			<-ends // the fake exit function returns, so it is called twice
 		}

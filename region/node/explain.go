@@ -23,7 +23,7 @@ var errBehind = errors.New("the node could not catch up with its Region's leader
 func (n *Node) explain(w http.ResponseWriter, r *http.Request) {
 	var q control.Question
 	if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("question: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("decode explain query: %w", err))
 		return
 	}
 	reasons, err := n.reasons(r, q)
@@ -57,7 +57,7 @@ func (n *Node) reasons(r *http.Request, q control.Question) (control.Reasons, er
 	if q.Seq > 0 || q.AtMillis > 0 {
 		name, err := arn.Parse(q.Key)
 		if err != nil || name.Form.IsAlias() {
-			return out, errors.New("the past is asked about a key by its id or ARN")
+			return out, errors.New("explaining a past state requires a key ID or key ARN")
 		}
 		p := replayState{keyID: name.ID, place: n.place()}
 		if err := p.replay(r.Context(), n.fullHistory(r.Context(), 1), control.Point{Seq: q.Seq, AtMillis: q.AtMillis}); err != nil {

@@ -54,11 +54,11 @@ func TestCrashDuringKeyRingSave(t *testing.T) {
 			return parts
 		}
 		if len(left()) == 0 {
-			t.Fatal("it left nothing: this test shows nothing")
+			t.Fatal("the crash left no temporary file, so the test is ineffective")
 		}
 		c.Start(victim)
 		if parts := left(); len(parts) > 0 {
-			t.Errorf("after the next start there is %q", parts)
+			t.Errorf("temporary files remain after restart: %q", parts)
 		}
 		c.Ready()
 	})
@@ -82,11 +82,11 @@ func TestCopyRing(t *testing.T) {
 		}
 		ring, err := layout.NodeDir(remote).Ring().Open()
 		if err != nil || ring.Region() != "us-east-1" {
-			t.Errorf("it opens as %v, %v", ring, err)
+			t.Errorf("opening the copied ring returned %v, %v", ring, err)
 		}
 		own, err := os.ReadFile(c.Dir.Node("us-east-1/1").Ring().Root)
 		if err != nil || bytes.Equal(own, files["root.key"]) {
-			t.Errorf("it has the node's own root key, %v", err)
+			t.Errorf("the copy reuses the node's root key, or reading it failed: %v", err)
 		}
 	})
 }
@@ -166,7 +166,7 @@ func TestCatchUpOverSlowLink(t *testing.T) {
 		for i := 0; c.Nodes[victim].Status().Seq+1 < c.Nodes["us-east-1/1"].Status().Seq; i++ {
 			change(i)
 			if time.Sleep(250 * time.Millisecond); time.Since(start) > 10*time.Minute {
-				t.Fatalf("after ten minutes it is at record %d of %d", c.Nodes[victim].Status().Seq, c.Nodes["us-east-1/1"].Status().Seq)
+				t.Fatalf("after ten minutes the node is at record %d of %d", c.Nodes[victim].Status().Seq, c.Nodes["us-east-1/1"].Status().Seq)
 			}
 		}
 		t.Logf("it has caught up after %v", time.Since(start))
@@ -228,7 +228,7 @@ func TestLeaderStopsWhileSendingSnapshot(t *testing.T) {
 		start := time.Now()
 		c.Stop(c.Leader("us-east-1"))
 		if after := time.Since(start); after > 10*time.Second {
-			t.Errorf("it ended after %v", after)
+			t.Errorf("shutdown took %v", after)
 		}
 	})
 }

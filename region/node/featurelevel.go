@@ -70,9 +70,9 @@ func (m *members) fetchStatuses(ctx context.Context, list []raftlog.Member) []st
 			s, err := m.fetchStatus(ctx, member.Addr)
 			switch {
 			case err != nil:
-				err = fmt.Errorf("member %s does not say how it stands: %w", member.ID, err)
+				err = fmt.Errorf("get the status of Raft member %s: %w", member.ID, err)
 			case s.ID != member.ID:
-				err = fmt.Errorf("at %s there is server %s, not member %s", member.Addr, s.ID, member.ID)
+				err = fmt.Errorf("the server at %s has ID %s, expected Raft member %s", member.Addr, s.ID, member.ID)
 			}
 			results[i] = statusResult{s, err}
 		})

@@ -27,12 +27,12 @@ func TestMinFeatureLevel(t *testing.T) {
 		want     uint32
 		fails    bool
 	}{
-		{what: "all know what this program knows", list: voters, wantText: knows(local, local), want: local},
-		{what: "others know more", list: voters, wantText: knows(local+1, local+7), want: local},
-		{what: "one is of a program that does not speak of levels", list: voters, wantText: knows(local+1, 0), want: 1},
-		{what: "one does not answer", list: voters, wantText: map[string]forward.MemberStatus{addrs[1]: {ID: ids[1], Level: local}}, fails: true},
-		{what: "at one's address there is another", list: listener, wantText: knows(local, local), fails: true},
-		{what: "one without a vote does not answer", list: listener, wantText: map[string]forward.MemberStatus{addrs[1]: {ID: ids[1], Level: local}}, fails: true},
+		{what: "same level", list: voters, wantText: knows(local, local), want: local},
+		{what: "others are newer", list: voters, wantText: knows(local+1, local+7), want: local},
+		{what: "one predates feature levels", list: voters, wantText: knows(local+1, 0), want: 1},
+		{what: "unreachable voter", list: voters, wantText: map[string]forward.MemberStatus{addrs[1]: {ID: ids[1], Level: local}}, fails: true},
+		{what: "wrong server at an address", list: listener, wantText: knows(local, local), fails: true},
+		{what: "unreachable non-voter", list: listener, wantText: map[string]forward.MemberStatus{addrs[1]: {ID: ids[1], Level: local}}, fails: true},
 		{what: "alone", list: voters[:1], want: local},
 	} {
 		own := func() forward.MemberStatus { return forward.MemberStatus{ID: ids[0], Level: local} }

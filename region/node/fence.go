@@ -13,7 +13,7 @@ import (
 func (n *Node) fenceLost(w http.ResponseWriter, r *http.Request) {
 	var req control.Fence
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("fence: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("decode fence request: %w", err))
 		return
 	}
 	result, err := n.region.FenceLost(r.Context(), req.Lost)
@@ -29,7 +29,7 @@ func (n *Node) fenceLost(w http.ResponseWriter, r *http.Request) {
 func (n *Node) forcePromote(w http.ResponseWriter, r *http.Request) {
 	var req control.Promote
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("promote: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("decode promote request: %w", err))
 		return
 	}
 	result, err := n.region.ForcePromote(r.Context(), keyengine.Ref{Account: req.Account, KeyID: req.Key})

@@ -58,7 +58,7 @@ func TestSplitBrainMerges(t *testing.T) {
 		rotate(west)
 		fromWest := encryptOn(c, west, id)
 		if decrypts(c, west, id, fromEast) {
-			t.Fatal("the west decrypts what it has no material for")
+			t.Fatal("eu-west-1 decrypted without the key material")
 		}
 
 		c.Start(east)
@@ -66,7 +66,7 @@ func TestSplitBrainMerges(t *testing.T) {
 		time.Sleep(time.Minute)
 		for name, events := range map[string][]string{west: {"PrimaryForced", "MaterialSalvaged"}, east: {"MemberFenced", "Returned"}} {
 			if regions := regionsOf(c, name, id); !slices.Equal(regions, []string{"eu-west-1", "us-east-1"}) {
-				t.Errorf("%s counts %v in", name, regions)
+				t.Errorf("%s lists Regions %v", name, regions)
 			}
 			for i, blob := range [][]byte{first, fromEast, fromWest} {
 				if !decrypts(c, name, id, blob) {
@@ -135,15 +135,15 @@ func TestInvalidFenceAndPromote(t *testing.T) {
 			}
 		}
 		if regions := regionsOf(c, west, id); !slices.Equal(regions, []string{"us-east-1", "eu-west-1"}) {
-			t.Errorf("the west shows %v", regions)
+			t.Errorf("eu-west-1 lists Regions %v", regions)
 		}
 		if err := movePrimaryToWest(t, c.Client(west), id); err == nil || strings.Contains(err.Error(), "force-promote") {
-			t.Errorf("a replica moves the role while its primary answers: %v", err)
+			t.Errorf("UpdatePrimaryRegion on a replica with a reachable primary: %v", err)
 		}
 		c.Stop(east)
 		time.Sleep(time.Minute)
 		if err := movePrimaryToWest(t, c.Client(west), id); err == nil || !strings.Contains(err.Error(), "`meridian force-promote "+*id+" --region eu-west-1 --accept-data-loss`") {
-			t.Errorf("a replica moves the role of a primary that is lost: %v", err)
+			t.Errorf("UpdatePrimaryRegion on a replica with a lost primary: %v", err)
 		}
 	})
 }

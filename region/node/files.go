@@ -58,7 +58,7 @@ func (n *Node) getFiles(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if !n.readable(path) {
-		writeError(w, http.StatusForbidden, fmt.Errorf("%.100q is not for others", path))
+		writeError(w, http.StatusForbidden, fmt.Errorf("file %.100q cannot be read through the admin API", path))
 		return
 	}
 	from, err := strconv.ParseInt("0"+r.URL.Query().Get("from"), 10, 64)
@@ -84,7 +84,7 @@ func (n *Node) getFiles(w http.ResponseWriter, r *http.Request) {
 func (n *Node) deleteCheckpoint(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	if !strings.HasPrefix(name, checkpointPrefix) || name != filepath.Base(name) {
-		writeError(w, http.StatusBadRequest, errors.New("that is no copy of the state"))
+		writeError(w, http.StatusBadRequest, errors.New("invalid checkpoint name"))
 		return
 	}
 	if err := os.RemoveAll(filepath.Join(string(n.config.Dir), name)); err != nil {

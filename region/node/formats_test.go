@@ -70,9 +70,9 @@ func TestNewerFormats(t *testing.T) {
 		kind, known := kindOf(path)
 		switch {
 		case !known:
-			t.Errorf("%s is a file of which it is not said here what becomes of a newer one", path)
+			t.Errorf("%s is not listed in fileKinds", path)
 		case kind.wantText == "" && kind.exemption == "":
-			t.Errorf("%s: neither refused nor explained", path)
+			t.Errorf("%s: fileKinds entry has neither wantText nor exemption", path)
 		case kind.wantText != "" && !met[kind.path]:
 			met[kind.path] = true
 			t.Run(path, func(t *testing.T) { checkRejectsNewer(t, dir, kind, path) })
@@ -80,7 +80,7 @@ func TestNewerFormats(t *testing.T) {
 	}
 	for _, kind := range fileKinds {
 		if kind.wantText != "" && !met[kind.path] {
-			t.Errorf("there was no %s to try", kind.path)
+			t.Errorf("no file matched %s", kind.path)
 		}
 	}
 }
@@ -97,7 +97,7 @@ func checkRejectsNewer(t *testing.T, dir layout.Dir, kind fileKind, path string)
 	}
 	err := reads(path)
 	if err == nil {
-		t.Fatal("it was read")
+		t.Fatal("a newer format was accepted")
 	}
 	t.Log(strings.ReplaceAll(err.Error(), string(copied), "DIR"))
 	names := filepath.Base(path)
@@ -112,7 +112,7 @@ func checkRejectsNewer(t *testing.T, dir layout.Dir, kind fileKind, path string)
 		}
 	}
 	if strings.Contains(err.Error(), "meridian status") || strings.Contains(err.Error(), "\n") {
-		t.Errorf("it says: %v", err)
+		t.Errorf("error suggests corruption or spans lines: %v", err)
 	}
 }
 

@@ -46,7 +46,7 @@ func TestMemoryIsReleasedOnceAfterLoad(t *testing.T) {
 		}
 	}
 	if !slices.Equal(given, []int{1003 + idlePolls}) {
-		t.Errorf("memory was given back at the looks %v", given)
+		t.Errorf("memory was released at polls %v", given)
 	}
 }
 
@@ -72,7 +72,7 @@ func TestGCHeadroomFollowsLoad(t *testing.T) {
 			r.poll(allocated, nodeHeadroom)
 		}
 		if room := r.headroom(nodeHeadroom); room != step.room {
-			t.Errorf("step %d: there is room for %d bytes of garbage, want %d", i, room, step.room)
+			t.Errorf("step %d: headroom is %d bytes, want %d", i, room, step.room)
 		}
 	}
 }

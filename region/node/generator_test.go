@@ -35,11 +35,11 @@ func TestRSAQueueIsBounded(t *testing.T) {
 		}
 	}
 	if throttled == 0 {
-		t.Error("no call was told to come later")
+		t.Error("no request was throttled")
 	}
 	m, err := g.Generate(ctx, "000000000000", keyspec.SymmetricDefault)
 	if err != nil || m.Len() == 0 {
-		t.Errorf("what is quick: %v", err)
+		t.Errorf("generate a symmetric key: %v", err)
 	}
 	cancel()
 	for range rsaMaxWaiters + 1 {

@@ -48,7 +48,7 @@ func (c identityCluster) wantARN(name string, caller aws.CredentialsProvider, ar
 	c.T.Helper()
 	out, err := sts.NewFromConfig(c.Config(name, caller)).GetCallerIdentity(c.T.Context(), nil)
 	if err != nil || *out.Arn != arn {
-		c.T.Errorf("%s takes %s for %+v, %v", name, arn, out, err)
+		c.T.Errorf("%s: want identity %s, got %+v, %v", name, arn, out, err)
 	}
 }
 
@@ -186,7 +186,7 @@ func TestInvalidIdentityFileIsIgnored(t *testing.T) {
 		c.write("acounts: []\n")
 		for _, when := range []string{"while it runs", "when it starts"} {
 			if s := c.Nodes[east].Status().Identity; !strings.Contains(s.Error, "did you mean accounts?") || s.Digest != before {
-				t.Errorf("of a wrong file the node says %s: %+v", when, s)
+				t.Errorf("identity status with an invalid file %s: %+v", when, s)
 			}
 			c.wantCodes("a user "+when, east, staffAlice, "", "")
 			c.Kill(east)
@@ -195,7 +195,7 @@ func TestInvalidIdentityFileIsIgnored(t *testing.T) {
 		}
 		c.write(strings.Replace(c.example, "AKIAALICE00000000001", "AKIAALICE00000000003", 1))
 		if s := c.Nodes[east].Status().Identity; s.Error != "" || s.Digest == before {
-			t.Errorf("of the next file the node says %+v", s)
+			t.Errorf("identity status with a valid file: %+v", s)
 		}
 		c.wantCodes("a user whose access key is gone", east, staffAlice, "UnrecognizedClientException", "InvalidClientTokenId")
 	})

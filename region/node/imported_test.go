@@ -79,11 +79,11 @@ func TestImportedMaterialInTwoRegions(t *testing.T) {
 		checkState("the replica knows of the rotation", west, types.KeyStateEnabled, former, current)
 
 		advance(c, 3, west)
-		checkState("what expires in one Region is missed there", west, types.KeyStatePendingImport, former, current)
-		checkState("and there alone", east, types.KeyStateEnabled, former, current)
+		checkState("material expired in eu-west-1", west, types.KeyStatePendingImport, former, current)
+		checkState("us-east-1 is unaffected by the expiry", east, types.KeyStateEnabled, former, current)
 		ok(t, importMaterial(t, remote, kms.ImportKeyMaterialInput{KeyId: id}, one))
 		if decrypted, err := remote.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: sealed}); err != nil || string(decrypted.Plaintext) != "hello" {
-			t.Errorf("after the second import it opens %+v, %v", decrypted, err)
+			t.Errorf("Decrypt after reimport: %+v, %v", decrypted, err)
 		}
 	})
 }

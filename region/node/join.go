@@ -53,18 +53,18 @@ func (n *Node) join(ctx context.Context) {
 	}
 	f := layout.NodeFile{Format: layout.Format, ClusterID: c.Cluster.ID, Region: c.Region.Name, Name: c.Node.Name, ID: c.Node.ID}
 	if err := layout.WriteNode(c.Dir, f); err != nil {
-		c.Fatal(fmt.Errorf("write down that this node is a member: %w", err))
+		c.Fatal(fmt.Errorf("record Raft membership in node.json: %w", err))
 		return
 	}
 	n.joining.Store(false)
-	c.Logger.Info("a member of the Region", "id", c.Node.ID)
+	c.Logger.Info("joined the Region", "id", c.Node.ID)
 }
 
 // findNode returns the node of this Region with the given internal address. It reloads cluster.json
 // first, because the node may have just been added.
 func (n *Node) findNode(addr string) (found layout.Node, ok bool) {
 	if err := n.reloadLayout(); err != nil {
-		n.config.Logger.Warn("cluster.json could not be read again", "err", err)
+		n.config.Logger.Warn("failed to reload cluster.json", "err", err)
 	}
 	nodes := n.currentRegion().Nodes
 	i := slices.IndexFunc(nodes, func(node layout.Node) bool { return node.Internal == addr })

@@ -25,7 +25,7 @@ func (n *Node) getKey(w http.ResponseWriter, r *http.Request) {
 		at.AtMillis, err = strconv.ParseInt(s, 10, 64)
 	}
 	if err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("point of the past: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("invalid seq or at parameter: %w", err))
 		return
 	}
 	state, err := n.keyState(r, id, at)
@@ -72,7 +72,7 @@ func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, 
 	}
 	switch {
 	case len(found) > 1:
-		return errors.New("several accounts have a key of that id: name it by its ARN")
+		return errors.New("several accounts have a key with this ID; use the key's ARN")
 	case len(found) == 0:
 		return nil
 	}

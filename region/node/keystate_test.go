@@ -60,7 +60,7 @@ func TestHistoricalKeyState(t *testing.T) {
 				checkMatchesListing(t, clients[name], *id, want.Time)
 				want.Head, got.Head = 0, 0
 				if !reflect.DeepEqual(got, want) {
-					t.Errorf("%s behind record %d:\n%+v %+v\nsaid then\n%+v %+v", name, want.Seq, got, got.Own, want, want.Own)
+					t.Errorf("%s replayed to record %d:\n%+v %+v\nreported at the time:\n%+v %+v", name, want.Seq, got, got.Own, want, want.Own)
 				}
 			}
 		}

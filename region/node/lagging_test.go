@@ -45,7 +45,7 @@ func endLag(c *nodetest.Cluster) {
 	c.Faults()
 	time.Sleep(10 * time.Second)
 	if !c.Nodes[laggingNode].Status().Ready {
-		c.T.Fatal("the node that was held back is not ready")
+		c.T.Fatal("the lagging node is not ready")
 	}
 }
 
@@ -72,8 +72,8 @@ func TestGrantOnLaggingNode(t *testing.T) {
 			wantCode(t, "with the token, "+level, encrypt(level, *granted.GrantToken), "")
 		}
 		revoke(granted)
-		denied(t, "with the token of a grant that was revoked before the node heard of it", encrypt("eventual", *granted.GrantToken))
-		wantCode(t, "without the token, by a node that must make sure of a no", encrypt("default"), unconfirmed)
+		denied(t, "with the token of a grant that was revoked before the node applied it", encrypt("eventual", *granted.GrantToken))
+		wantCode(t, "without the token, on a node that must confirm the denial", encrypt("default"), unconfirmed)
 
 		endLag(c)
 		granted = grantToAlice(c, key)
@@ -85,7 +85,7 @@ func TestGrantOnLaggingNode(t *testing.T) {
 		wantCode(t, "eventual, by a node that does not know of the revocation yet", encrypt("eventual", *granted.GrantToken), "")
 		time.Sleep(time.Second)
 		for _, tokens := range [][]string{nil, {*granted.GrantToken}} {
-			wantCode(t, "five seconds after it last heard the leader", encrypt("eventual", tokens...), unconfirmed)
+			wantCode(t, "five seconds after the last leader contact", encrypt("eventual", tokens...), unconfirmed)
 		}
 		wantCode(t, "with the token of a grant that was revoked, by a node that lacks the revocation", encrypt("default", *granted.GrantToken), unconfirmed)
 		endLag(c)
@@ -114,7 +114,7 @@ func TestExplainOnLaggingNode(t *testing.T) {
 		}
 		var rejection *control.Refusal
 		if r, err := ask("strong"); !errors.As(err, &rejection) || rejection.Status != http.StatusServiceUnavailable {
-			t.Errorf("strong, behind: %+v, %v; want no answer", r, err)
+			t.Errorf("strong consistency on a lagging node: %+v, %v; want 503", r, err)
 		}
 		if _, err := ask("soon"); !errors.As(err, &rejection) || rejection.Status != http.StatusBadRequest {
 			t.Errorf("an invalid consistency: %v", err)

@@ -66,7 +66,7 @@ func (n *Node) watchLayout(ctx context.Context) {
 		if err == nil && (seen == nil || !os.SameFile(seen, now) || !seen.ModTime().Equal(now.ModTime())) {
 			seen = now
 			if err := n.reloadLayout(); err != nil {
-				n.config.Logger.Warn("cluster.json is not followed, the nodes stay as they were", "err", err)
+				n.config.Logger.Warn("failed to reload cluster.json; keeping the previous node list", "err", err)
 			}
 		}
 		tlsFirst = tlsFirst || n.allRegionsUseTLSFirst() && n.enableTLSFirst()
@@ -103,9 +103,9 @@ func checkLayout(next *layout.Cluster, c *Config) error {
 	own, ok := next.Node(c.Node.Name)
 	switch {
 	case next.ID != c.Cluster.ID || !slices.Equal(next.Names(), c.Cluster.Names()):
-		return errors.New("is of another cluster, or of other Regions, than this node was started with")
+		return errors.New("describes another cluster or other Regions than this node was started with")
 	case !ok || own.ID != c.Node.ID:
-		return fmt.Errorf("does not name this node (%s) any more", c.Node.ID)
+		return fmt.Errorf("no longer lists this node (%s)", c.Node.ID)
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func (n *Node) applyLayout(next *layout.Cluster) {
 	}
 	n.config.Faults.SetNames(fault.Names(next))
 	if err := n.natsServer.SetUsers(natsUsers(next)); err != nil {
-		n.config.Logger.Error("a Region that was made anew cannot connect before this node starts again", "err", err)
+		n.config.Logger.Error("failed to update NATS logins; a re-created Region cannot connect until this node restarts", "err", err)
 	}
 	for _, r := range next.Regions {
 		if r.Name == n.config.Region.Name {

@@ -26,12 +26,12 @@ func TestCheckLayout(t *testing.T) {
 		wantText string // expected error text; empty if the layout is accepted
 	}{
 		{"the same", started, ""},
-		{"another came", layout.Cluster{ID: "c", Regions: []layout.Region{east("a", "b", "d"), {Name: "eu-west-1"}}}, ""},
-		{"another was replaced", layout.Cluster{ID: "c", Regions: []layout.Region{east("e", "b"), {Name: "eu-west-1"}}}, ""},
-		{"this one was replaced", layout.Cluster{ID: "c", Regions: []layout.Region{east("a", "e"), {Name: "eu-west-1"}}}, "does not name this node (b)"},
-		{"this one was removed", layout.Cluster{ID: "c", Regions: []layout.Region{east("a"), {Name: "eu-west-1"}}}, "does not name this node (b)"},
+		{"node added", layout.Cluster{ID: "c", Regions: []layout.Region{east("a", "b", "d"), {Name: "eu-west-1"}}}, ""},
+		{"other node replaced", layout.Cluster{ID: "c", Regions: []layout.Region{east("e", "b"), {Name: "eu-west-1"}}}, ""},
+		{"this one was replaced", layout.Cluster{ID: "c", Regions: []layout.Region{east("a", "e"), {Name: "eu-west-1"}}}, "no longer lists this node (b)"},
+		{"this one was removed", layout.Cluster{ID: "c", Regions: []layout.Region{east("a"), {Name: "eu-west-1"}}}, "no longer lists this node (b)"},
 		{"another cluster", layout.Cluster{ID: "d", Regions: started.Regions}, "another cluster"},
-		{"a Region more", layout.Cluster{ID: "c", Regions: append(slices.Clone(started.Regions), layout.Region{Name: "mars-1"})}, "other Regions"},
+		{"Region added", layout.Cluster{ID: "c", Regions: append(slices.Clone(started.Regions), layout.Region{Name: "mars-1"})}, "other Regions"},
 	} {
 		err := checkLayout(&try.next, c)
 		if (err == nil) != (try.wantText == "") || err != nil && !strings.Contains(err.Error(), try.wantText) {
@@ -55,7 +55,7 @@ func TestNeighbours(t *testing.T) {
 	} {
 		got := neighbours(r, want.self)
 		if got.Voters != 2 || !slices.Equal(got.Others, want.others) || !slices.Equal(got.OtherVoters, want.voters) {
-			t.Errorf("around %s: %+v", want.self, got)
+			t.Errorf("neighbours of %s: %+v", want.self, got)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func (h *logHeads) poll(ctx context.Context) {
 		case <-tick.C:
 		}
 		if err := h.node.audit.Sync(); err != nil {
-			h.node.config.Logger.Warn("the record of calls is not brought to the disk", "err", err)
+			h.node.config.Logger.Warn("failed to sync the audit log", "err", err)
 		}
 		if !h.node.log.Leadership().Leader {
 			continue
@@ -92,7 +92,7 @@ func (h *logHeads) receive(head replication.Head) {
 	}
 	h.savedAt[head.Region] = time.Now()
 	if err := appendHead(h.node.config.Dir.Heads(), head); err != nil {
-		h.node.config.Logger.Warn("what another Region said of its history is not kept", "from", head.Region, "err", err)
+		h.node.config.Logger.Warn("failed to save a peer Region's log head", "from", head.Region, "err", err)
 	}
 }
 

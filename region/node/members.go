@@ -72,10 +72,10 @@ func rejectf(status int, format string, args ...any) error {
 // uncommitted. The caller must call unlock.
 func (m *members) begin(ctx context.Context) (list []raftlog.Member, unlock func(), err error) {
 	if !m.log.Leadership().Leader {
-		return nil, nil, rejectf(http.StatusServiceUnavailable, "this node does not lead its Region")
+		return nil, nil, rejectf(http.StatusServiceUnavailable, "this node is not the leader of its Region")
 	}
 	if !m.mu.TryLock() {
-		return nil, nil, rejectf(http.StatusServiceUnavailable, "another change of the membership is under way")
+		return nil, nil, rejectf(http.StatusServiceUnavailable, "another membership change is in progress; retry later")
 	}
 	if list, err = m.log.Members(ctx); err != nil {
 		m.mu.Unlock()
@@ -99,19 +99,19 @@ func (m *members) add(ctx context.Context, next raftlog.Member) error {
 	i := slices.IndexFunc(list, func(old raftlog.Member) bool { return old.ID == next.ID })
 	switch {
 	case i >= 0 && list[i].Addr != next.Addr:
-		return rejectf(http.StatusBadRequest, "member %s is at %s: it cannot move", next.ID, list[i].Addr)
+		return rejectf(http.StatusBadRequest, "member %s has address %s, which cannot be changed", next.ID, list[i].Addr)
 	case i >= 0 && list[i].Voter == next.Voter:
 		return nil
 	case i >= 0 && !next.Voter:
-		return rejectf(http.StatusBadRequest, "member %s has a vote: remove it, its id may not be used again", next.ID)
+		return rejectf(http.StatusBadRequest, "member %s is a voter and cannot be demoted; remove it and add a node with a new ID", next.ID)
 	case i >= 0:
 		return m.promote(ctx, list, next)
 	case next.Voter:
-		return rejectf(http.StatusConflict, "%s is not a member: add it without a vote, and let it catch up", next.ID)
+		return rejectf(http.StatusConflict, "%s is not a member; add it as a non-voter and let it catch up first", next.ID)
 	}
 	for _, old := range list {
 		if old.Addr == next.Addr {
-			return rejectf(http.StatusConflict, "%s is the address of member %s: remove that one first", next.Addr, old.ID)
+			return rejectf(http.StatusConflict, "address %s is in use by member %s; remove that member first", next.Addr, old.ID)
 		}
 	}
 	if err := m.leases.Steady(ctx); err != nil {
@@ -123,14 +123,14 @@ func (m *members) add(ctx context.Context, next raftlog.Member) error {
 // check rejects a server with an invalid ID or unknown address, and a read replica that would vote.
 func (m *members) check(next raftlog.Member) error {
 	if _, err := uuid.Parse(next.ID); err != nil || len(next.ID) != len(uuid.UUID{}.String()) {
-		return rejectf(http.StatusBadRequest, "the id of a member is a UUID, not %.64q", next.ID)
+		return rejectf(http.StatusBadRequest, "invalid member ID %.64q: must be a UUID", next.ID)
 	}
 	node, ok := m.find(next.Addr)
 	switch {
 	case !ok:
 		return rejectf(http.StatusBadRequest, "%.64q is not the internal address of a node of this Region", next.Addr)
 	case node.ReadReplica && next.Voter:
-		return rejectf(http.StatusBadRequest, "node %s is a read replica: it gets no vote", node.Name)
+		return rejectf(http.StatusBadRequest, "node %s is a read replica and cannot be a voter", node.Name)
 	}
 	return nil
 }
@@ -140,16 +140,16 @@ func (m *members) check(next raftlog.Member) error {
 func (m *members) promote(ctx context.Context, list []raftlog.Member, next raftlog.Member) error {
 	s, err := m.fetchStatus(ctx, next.Addr)
 	if err != nil {
-		return rejectf(http.StatusConflict, "member %s does not answer: %v", next.ID, err)
+		return rejectf(http.StatusConflict, "member %s is unreachable: %v", next.ID, err)
 	}
 	last := m.log.Status().Last
 	switch {
 	case s.ID != next.ID:
-		return rejectf(http.StatusConflict, "at %s there is server %s, not %s", next.Addr, s.ID, next.ID)
+		return rejectf(http.StatusConflict, "the server at %s has ID %s, expected %s", next.Addr, s.ID, next.ID)
 	case s.Joining:
-		return rejectf(http.StatusConflict, "member %s does not know yet that it is one", next.ID)
+		return rejectf(http.StatusConflict, "member %s has not finished joining; retry later", next.ID)
 	case s.Last+maxPromotionLag < last:
-		return rejectf(http.StatusConflict, "member %s lacks %d entries", next.ID, last-s.Last)
+		return rejectf(http.StatusConflict, "member %s is %d log entries behind; retry when it has caught up", next.ID, last-s.Last)
 	}
 	if err := m.checkQuorum(ctx, append(voters(list, next.ID), next)); err != nil {
 		return err
@@ -181,9 +181,9 @@ func (m *members) remove(ctx context.Context, id string) error {
 	}
 	if id == m.self {
 		if err := m.log.Transfer(ctx); err != nil {
-			return rejectf(http.StatusServiceUnavailable, "this node leads, and leadership could not be moved away yet: %v", err)
+			return rejectf(http.StatusServiceUnavailable, "cannot remove the leader yet: leadership transfer failed: %v", err)
 		}
-		return rejectf(http.StatusServiceUnavailable, "this node led and has handed over: ask the new leader")
+		return rejectf(http.StatusServiceUnavailable, "this node transferred its leadership; retry on the new leader")
 	}
 	if err := m.leases.Steady(ctx); err != nil {
 		return err
@@ -227,7 +227,7 @@ func (m *members) checkQuorum(ctx context.Context, voters []raftlog.Member) erro
 	}
 	wg.Wait()
 	if n := int(alive.Load()); n < len(voters)/2+1 {
-		return rejectf(http.StatusConflict, "of the %d voters that it would leave only %d answer: that is no majority", len(voters), n)
+		return rejectf(http.StatusConflict, "the change would leave no majority: %d voters would remain, with only %d reachable", len(voters), n)
 	}
 	return nil
 }

@@ -103,35 +103,35 @@ func TestMembershipChanges(t *testing.T) {
 		wantTransfer bool // a leadership transfer is expected
 		err          error
 	}{
-		{what: "a dead voter leaves", list: three, alive: all, do: remove(3), want: two},
-		{what: "the leader hands over first", list: three, alive: with(forward.MemberStatus{ID: ids[2]}), do: remove(1), status: 503, wantText: "has handed over", wantTransfer: true},
-		{what: "the leader cannot hand over", list: three, alive: with(forward.MemberStatus{ID: ids[2]}), do: remove(1), status: 503, wantText: "not be moved away yet", wantTransfer: true, err: errors.New("no follower has caught up")},
-		{what: "the leader stays that the others need", list: three, do: remove(1), status: 409, wantText: "of the 2 voters that it would leave only 0 answer"},
-		{what: "a node that is no member leaves", list: two, alive: all, do: remove(3)},
-		{what: "one without a vote leaves, even if no other answers", list: waiting, do: remove(4), want: two},
-		{what: "a voter leaves one of two", list: three, do: remove(3), status: 409, wantText: "only 1 answer"},
-		{what: "another server answers at a voter's address", list: three, alive: all, do: remove(2), status: 409, wantText: "only 1 answer"},
-		{what: "the last one leaves", list: three[:1], do: remove(1), status: 409, wantText: "0 voters"},
-		{what: "a new one comes", list: two, do: add(member(4, false)), want: waiting},
-		{what: "it comes again", list: waiting, do: add(member(4, false))},
-		{what: "the address is another's", list: three, do: add(member(4, false)), status: 409, wantText: "remove that one first"},
-		{what: "it comes with a vote", list: two, alive: all, do: add(member(4, true)), status: 409, wantText: "without a vote"},
-		{what: "it gets its vote", list: waiting, alive: all, do: add(member(4, true)), want: append(slices.Clone(two), member(4, true))},
-		{what: "it has its vote", list: three, do: add(member(3, true))},
-		{what: "it is to lose its vote", list: three, do: add(member(3, false)), status: 400, wantText: "may not be used again"},
-		{what: "it moves", list: waiting, do: add(raftlog.Member{ID: ids[3], Addr: addrs[0]}), status: 400, wantText: "cannot move"},
-		{what: "it is silent", list: waiting, do: add(member(4, true)), status: 409, wantText: "does not answer"},
-		{what: "it is behind", list: waiting, alive: with(forward.MemberStatus{ID: ids[3], Last: 899}), do: add(member(4, true)), status: 409, wantText: "lacks 101 entries"},
-		{what: "it is just near enough", list: waiting, alive: with(forward.MemberStatus{ID: ids[3], Last: 900}), do: add(member(4, true)), want: append(slices.Clone(two), member(4, true))},
-		{what: "it is not on its disk that it is a member", list: waiting, alive: with(forward.MemberStatus{ID: ids[3], Last: 1000, Joining: true}), do: add(member(4, true)), status: 409, wantText: "does not know yet"},
-		{what: "the old one is still there", list: waiting, alive: with(forward.MemberStatus{ID: ids[2], Last: 1000}), do: add(member(4, true)), status: 409, wantText: "there is server " + ids[2]},
+		{what: "remove a dead voter", list: three, alive: all, do: remove(3), want: two},
+		{what: "removing the leader transfers leadership", list: three, alive: with(forward.MemberStatus{ID: ids[2]}), do: remove(1), status: 503, wantText: "transferred its leadership", wantTransfer: true},
+		{what: "leadership transfer fails", list: three, alive: with(forward.MemberStatus{ID: ids[2]}), do: remove(1), status: 503, wantText: "leadership transfer failed", wantTransfer: true, err: errors.New("no follower has caught up")},
+		{what: "remove the leader without quorum", list: three, do: remove(1), status: 409, wantText: "2 voters would remain, with only 0 reachable"},
+		{what: "remove a non-member", list: two, alive: all, do: remove(3)},
+		{what: "remove a non-voter without quorum", list: waiting, do: remove(4), want: two},
+		{what: "remove a voter without quorum", list: three, do: remove(3), status: 409, wantText: "only 1 reachable"},
+		{what: "wrong server at a voter's address", list: three, alive: all, do: remove(2), status: 409, wantText: "only 1 reachable"},
+		{what: "remove the last voter", list: three[:1], do: remove(1), status: 409, wantText: "0 voters"},
+		{what: "add a non-voter", list: two, do: add(member(4, false)), want: waiting},
+		{what: "add a non-voter twice", list: waiting, do: add(member(4, false))},
+		{what: "address in use", list: three, do: add(member(4, false)), status: 409, wantText: "remove that member first"},
+		{what: "add directly as a voter", list: two, alive: all, do: add(member(4, true)), status: 409, wantText: "as a non-voter"},
+		{what: "promote a non-voter", list: waiting, alive: all, do: add(member(4, true)), want: append(slices.Clone(two), member(4, true))},
+		{what: "promote a voter", list: three, do: add(member(3, true))},
+		{what: "demote a voter", list: three, do: add(member(3, false)), status: 400, wantText: "cannot be demoted"},
+		{what: "change an address", list: waiting, do: add(raftlog.Member{ID: ids[3], Addr: addrs[0]}), status: 400, wantText: "cannot be changed"},
+		{what: "promote an unreachable node", list: waiting, do: add(member(4, true)), status: 409, wantText: "is unreachable"},
+		{what: "promote a lagging node", list: waiting, alive: with(forward.MemberStatus{ID: ids[3], Last: 899}), do: add(member(4, true)), status: 409, wantText: "101 log entries behind"},
+		{what: "promote at the lag limit", list: waiting, alive: with(forward.MemberStatus{ID: ids[3], Last: 900}), do: add(member(4, true)), want: append(slices.Clone(two), member(4, true))},
+		{what: "promote a node that is still joining", list: waiting, alive: with(forward.MemberStatus{ID: ids[3], Last: 1000, Joining: true}), do: add(member(4, true)), status: 409, wantText: "has not finished joining"},
+		{what: "promote while the replaced node still runs", list: waiting, alive: with(forward.MemberStatus{ID: ids[2], Last: 1000}), do: add(member(4, true)), status: 409, wantText: "has ID " + ids[2]},
 		{what: "no UUID", list: two, do: add(raftlog.Member{ID: "n4", Addr: addrs[2]}), status: 400, wantText: "UUID"},
-		{what: "an address elsewhere", list: two, do: add(raftlog.Member{ID: ids[3], Addr: "192.0.2.1:80"}), status: 400, wantText: "not the internal address"},
-		{what: "a read replica is to vote", list: waiting, alive: all, replica: true, do: add(member(4, true)), status: 400, wantText: "us-east-1/3 is a read replica"},
-		{what: "a read replica comes", list: two, replica: true, do: add(member(4, false)), want: waiting},
-		{what: "not the leader", list: two, do: add(member(4, false)), follower: true, status: 503, wantText: "does not lead"},
-		{what: "not the leader any more", list: three, alive: all, do: remove(3), want: two, err: eventlog.ErrNotLeader, status: 503},
-		{what: "out of time", list: three, alive: all, do: remove(3), want: two, err: context.DeadlineExceeded, status: 500},
+		{what: "unknown address", list: two, do: add(raftlog.Member{ID: ids[3], Addr: "192.0.2.1:80"}), status: 400, wantText: "not the internal address"},
+		{what: "promote a read replica", list: waiting, alive: all, replica: true, do: add(member(4, true)), status: 400, wantText: "us-east-1/3 is a read replica"},
+		{what: "add a read replica", list: two, replica: true, do: add(member(4, false)), want: waiting},
+		{what: "not the leader", list: two, do: add(member(4, false)), follower: true, status: 503, wantText: "is not the leader"},
+		{what: "leadership lost", list: three, alive: all, do: remove(3), want: two, err: eventlog.ErrNotLeader, status: 503},
+		{what: "deadline exceeded", list: three, alive: all, do: remove(3), want: two, err: context.DeadlineExceeded, status: 500},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			log := &fakeLog{list: slices.Clone(c.list), follower: c.follower, err: c.err}
@@ -148,7 +148,7 @@ func TestMembershipChanges(t *testing.T) {
 				status = statusOf(err)
 			}
 			if status != c.status || err != nil && !strings.Contains(err.Error(), c.wantText) {
-				t.Errorf("answer %d, %v; want %d, %q", status, err, c.status, c.wantText)
+				t.Errorf("got status %d, %v; want %d, %q", status, err, c.status, c.wantText)
 			}
 			want := c.want
 			if want == nil {
@@ -158,7 +158,7 @@ func TestMembershipChanges(t *testing.T) {
 				t.Errorf("members are %+v, want %+v", log.list, want)
 			}
 			if log.transferred != c.wantTransfer {
-				t.Errorf("leadership moved away: %t", log.transferred)
+				t.Errorf("leadership transferred: %t", log.transferred)
 			}
 		})
 	}
@@ -177,7 +177,7 @@ func TestOneChangeAtATime(t *testing.T) {
 	if err := c.remove(t.Context(), ids[2]); err != nil {
 		t.Fatal(err)
 	}
-	if second == nil || statusOf(second) != http.StatusServiceUnavailable || !strings.Contains(second.Error(), "under way") {
+	if second == nil || statusOf(second) != http.StatusServiceUnavailable || !strings.Contains(second.Error(), "in progress") {
 		t.Errorf("the second change: %v", second)
 	}
 	if len(log.list) != 2 {

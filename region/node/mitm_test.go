@@ -65,7 +65,7 @@ func TestManInTheMiddle(t *testing.T) {
 			})
 		}
 		if m.tampered.Load() < 20 {
-			t.Errorf("the man did %d things", m.tampered.Load())
+			t.Errorf("the proxy tampered with only %d records", m.tampered.Load())
 		}
 	})
 }

@@ -115,7 +115,7 @@ func (n *Node) Close() {
 		if err := n.log.Transfer(ctx); err == nil {
 			n.region.AwaitLease(ctx, led.Term)
 		} else {
-			n.config.Logger.Info("leadership could not be moved away", "err", err)
+			n.config.Logger.Info("leadership transfer failed during shutdown", "err", err)
 		}
 	}
 	for _, s := range n.servers {
@@ -153,7 +153,7 @@ func (n *Node) openStore() (err error) {
 	n.lastAuditable.Store(n.store.Applied().Seq) // the audit cursor covers earlier records
 	n.addCleanup(func() {
 		if err := n.store.Close(); err != nil {
-			c.Logger.Warn("store not closed in order", "err", err)
+			c.Logger.Warn("failed to close the state store cleanly", "err", err)
 		}
 	})
 	return nil
@@ -229,13 +229,13 @@ func (n *Node) openLog() (err error) {
 	}
 	switch {
 	case errors.Is(err, raftlog.ErrLostDisk):
-		return c.startupError(fmt.Errorf("%s: %w: this node lost its disk and must not come back under its old id, for it forgot its votes", c.Dir.Raft(), err))
+		return c.startupError(fmt.Errorf("%s: %w: this node lost its disk, including its Raft votes, and must not rejoin under its old ID", c.Dir.Raft(), err))
 	case err != nil:
-		return c.startupError(fmt.Errorf("%s: %w: do not repair it", c.Dir.Raft(), err))
+		return c.startupError(fmt.Errorf("%s: %w: do not repair the Raft log by hand", c.Dir.Raft(), err))
 	}
 	n.addCleanup(func() {
 		if err := n.log.Close(); err != nil {
-			c.Logger.Warn("log not closed in order", "err", err)
+			c.Logger.Warn("failed to close the Raft log cleanly", "err", err)
 		}
 		// Close the pooled connections. A node that elected itself has one to itself, which would
 		// keep the whole node in memory.
@@ -310,13 +310,13 @@ func (n *Node) notReadyReason() string {
 	l := n.log.Leadership()
 	switch {
 	case n.joining.Load():
-		return "does not know yet that it is a member of its Region"
+		return "has not finished joining its Region"
 	case !n.region.Ready():
 		return "has not caught up with its Region's leader yet"
 	case !n.region.Fresh():
-		return "has not heard its Region's leader lately: cut off, or its Region has no majority"
+		return "has had no recent contact with its Region's leader: it is partitioned, or the Region has no quorum"
 	case !l.Leader && l.Addr == "":
-		return "knows no leader of its Region"
+		return "does not know its Region's leader"
 	}
 	return ""
 }
@@ -324,6 +324,6 @@ func (n *Node) notReadyReason() string {
 // logServerExit logs an HTTP server's exit unless it was a requested shutdown.
 func logServerExit(log *slog.Logger, name string, err error) {
 	if !errors.Is(err, http.ErrServerClosed) {
-		log.Error(name+" ended", "err", err)
+		log.Error(name+" stopped unexpectedly", "err", err)
 	}
 }

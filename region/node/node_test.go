@@ -115,10 +115,10 @@ func TestDamagedNodeDoesNotStart(t *testing.T) {
 			// A directory that belongs to another node is not corrupt, so that error is not
 			// Unusable.
 			if errors.As(err, new(node.Unusable)) != (what != "another's folder") {
-				t.Errorf("its files are unusable, or not: %v", err)
+				t.Errorf("error is misclassified as Unusable or not: %v", err)
 			}
 			if !strings.Contains(err.Error(), damage.wantText) || strings.Contains(err.Error(), "\n") {
-				t.Errorf("the node says: %v", err)
+				t.Errorf("unexpected error text: %v", err)
 			}
 		})
 	}
@@ -150,7 +150,7 @@ func TestKeyLifecycleInThreeRegions(t *testing.T) {
 		for _, name := range []string{east, west, "ap-southeast-2/1"} {
 			m := describeKey(c, name, id)
 			if m.KeyState != types.KeyStateEnabled || *m.CurrentKeyMaterialId != current || *m.MultiRegionConfiguration.PrimaryKey.Region != "eu-west-1" {
-				t.Errorf("%s says %+v", name, m)
+				t.Errorf("%s returned %+v", name, m)
 			}
 			if !decrypts(c, name, id, blob) {
 				t.Errorf("%s does not decrypt what was encrypted before the rotation", name)

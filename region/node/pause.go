@@ -33,11 +33,11 @@ const (
 func (n *Node) pause(w http.ResponseWriter, _ *http.Request) {
 	port, shared := n.config.Internal.(*net.TCPListener)
 	if n.config.Hold == nil || !shared {
-		writeError(w, http.StatusNotImplemented, errors.New("this node shares its process with others"))
+		writeError(w, http.StatusNotImplemented, errors.New("this node shares its process with other nodes, so it cannot be killed or paused on its own"))
 		return
 	}
 	if os.Getpid() == 1 { // the kernel ignores SIGSTOP sent to PID 1 from inside its container
-		writeError(w, http.StatusConflict, errors.New("the node is the first process of its container, which cannot be paused: start the container with an init, as `docker run --init` does"))
+		writeError(w, http.StatusConflict, errors.New("cannot pause a node that is PID 1 of its container; start the container with an init process, such as `docker run --init`"))
 		return
 	}
 	file, err := port.File()
@@ -45,10 +45,10 @@ func (n *Node) pause(w http.ResponseWriter, _ *http.Request) {
 		err = errors.Join(n.config.Hold(file), syscall.SetNonblock(int(file.Fd()), true), file.Close())
 	}
 	if err != nil {
-		writeError(w, http.StatusInternalServerError, fmt.Errorf("start what lets the node go on later: %w", err))
+		writeError(w, http.StatusInternalServerError, fmt.Errorf("start the pause helper: %w", err))
 		return
 	}
-	n.config.Logger.Warn("this node is paused, as an operator wants")
+	n.config.Logger.Warn("pausing this node at an operator's request")
 	w.Header().Set("Connection", "close") // the next request must reach the helper
 	w.WriteHeader(http.StatusAccepted)
 }
@@ -71,7 +71,7 @@ func Hold(dir layout.Dir, name string, pid int, port net.Listener, log *slog.Log
 		return err
 	}
 	if self == nil {
-		return errors.New("the cluster has no authority, so the holder could not tell an operator from others")
+		return errors.New("cannot pause the node: the cluster has no certificate authority to authenticate the resume request")
 	}
 	h.status = control.Status{ClusterID: file.ID, Region: layout.RegionOf(name), Name: name, ID: node.ID, PID: h.pid, Paused: true}
 	gate := self.Gate(func(peer trust.Name) error {
@@ -88,7 +88,7 @@ func Hold(dir layout.Dir, name string, pid int, port net.Listener, log *slog.Log
 	server := httpserver.New(httpserver.Config{Handler: h.handler(), Names: file.CallerNames(), Log: log})
 	go func() { _ = server.Serve(helperPort.Admin()) }() // returns on Shutdown
 	if os.Getppid() != h.pid {
-		return errors.New("only a node starts this, and it has ended")
+		return errors.New("the pause helper must be started by a running node, but its parent is a different process")
 	}
 	if err := syscall.Kill(h.pid, syscall.SIGSTOP); err != nil {
 		return fmt.Errorf("pause node %s: %w", name, err)
@@ -120,7 +120,7 @@ func (h *pauseHelper) handler() http.Handler {
 	mux.HandleFunc("POST /v1/shutdown", h.release(syscall.SIGTERM, syscall.SIGCONT))
 	mux.HandleFunc("POST /v1/kill", h.release(syscall.SIGKILL))
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		writeError(w, http.StatusConflict, fmt.Errorf("node %s is paused: `meridian resume %[1]s`", h.status.Name))
+		writeError(w, http.StatusConflict, fmt.Errorf("node %s is paused; run `meridian resume %[1]s`", h.status.Name))
 	})
 	return mux
 }

@@ -17,10 +17,10 @@ import (
 func (n *Node) gate(roles ...trust.Role) *trust.Gate {
 	g := n.config.Trust.Gate(func(peer trust.Name) error {
 		if !slices.Contains(roles, peer.Role) {
-			return fmt.Errorf("%v has no business here", peer)
+			return fmt.Errorf("%v is not allowed to connect to this port", peer)
 		}
 		if peer.Role == trust.Node && !n.isMember(peer) {
-			return fmt.Errorf("%v is not in the cluster any more", peer)
+			return fmt.Errorf("%v is no longer a member of the cluster", peer)
 		}
 		return nil
 	})

@@ -37,13 +37,13 @@ func TestHealthReadyInfo(t *testing.T) {
 			t.Errorf("info: %v", got)
 		}
 		if err := must(c.Connect(east))(t).Serves(t.Context()); err != nil {
-			t.Errorf("a node that is ready answers no call: %v", err)
+			t.Errorf("a ready node does not serve requests: %v", err)
 		}
 		c.Stop("us-east-1/2")
 		c.Stop(east)
 		c.Start(east) // one node of two cannot elect a leader
 		if status, got := getProbe(c, east, "health"); status != http.StatusOK || got["status"] != "alive" {
-			t.Errorf("a process that lives: %d, %v", status, got)
+			t.Errorf("liveness probe: %d, %v", status, got)
 		}
 		status, got := getProbe(c, east, "ready")
 		reason, _ := got["why"].(string)
@@ -63,7 +63,7 @@ func TestProfilesRequireOperator(t *testing.T) {
 		for _, what := range []string{"heap", "goroutine", "mutex"} {
 			var out bytes.Buffer
 			if err := must(c.Connect(east))(t).Profile(t.Context(), what, 1, &out); err != nil || !bytes.HasPrefix(out.Bytes(), []byte{0x1f, 0x8b}) {
-				t.Errorf("%s: %d bytes, %v; want what gzip makes", what, out.Len(), err)
+				t.Errorf("%s: %d bytes, %v; want gzip data", what, out.Len(), err)
 			}
 		}
 		plain := &http.Client{Transport: &http.Transport{DialContext: unauthenticatedDialer(c, east, 'A')}}

@@ -16,7 +16,7 @@ import (
 // putShared stores the shared cluster files pushed by the supervisor and reloads cluster.json.
 func (n *Node) putShared(w http.ResponseWriter, r *http.Request) {
 	if !n.config.Node.Remote || n.config.Layout == "" {
-		writeError(w, http.StatusConflict, errors.New("this node reads the cluster's own folder"))
+		writeError(w, http.StatusConflict, errors.New("this node reads the cluster directory directly; only remote nodes accept shared files"))
 		return
 	}
 	var f layout.Files
@@ -25,7 +25,7 @@ func (n *Node) putShared(w http.ResponseWriter, r *http.Request) {
 		err = n.config.Layout.CheckShared(f)
 	}
 	if err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("files for every node: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("invalid shared cluster files: %w", err))
 		return
 	}
 	if err := errors.Join(n.config.Layout.Take(f), n.reloadLayout()); err != nil {
@@ -45,6 +45,6 @@ func (n *Node) copyRing(w http.ResponseWriter, _ *http.Request) {
 		writeError(w, http.StatusInternalServerError, fmt.Errorf("copy the key ring: %w", err))
 		return
 	}
-	n.config.Logger.Info("the key ring was given to an operator, for another node of the Region")
+	n.config.Logger.Info("exported the key ring to an operator for another node of the Region")
 	writeJSON(w, layout.Files{filepath.Base(safe.Root): root, filepath.Base(safe.Keystore): keystore})
 }

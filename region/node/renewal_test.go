@@ -71,11 +71,11 @@ func TestAttackRemovedMember(t *testing.T) {
 		ok(t, layout.WriteCluster(c.Dir, &next))
 		time.Sleep(time.Minute)
 		if _, err := client.Standing(t.Context(), victim.Internal); err == nil {
-			t.Error("the removed member is answered")
+			t.Error("the removed member's request succeeded")
 		}
 		_ = open.SetReadDeadline(time.Now().Add(time.Second))
 		if _, err := io.Copy(io.Discard, open); errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Error("the connection that it had stays open")
+			t.Error("the removed member's connection is still open")
 		}
 	})
 }

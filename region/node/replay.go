@@ -27,7 +27,7 @@ type replayState struct {
 func (p *replayState) replay(ctx context.Context, log iter.Seq2[keystore.Stored, error], until control.Point) error {
 	for stored, err := range log {
 		if err != nil {
-			return fmt.Errorf("the past is made of all records: %w", err)
+			return fmt.Errorf("replaying a past state requires the complete event log: %w", err)
 		}
 		if until.Seq > 0 && stored.Seq > until.Seq {
 			return nil

@@ -22,7 +22,7 @@ func (n *Node) replicationSettings() *replication.LiveSettings {
 func (n *Node) putSettings(w http.ResponseWriter, r *http.Request) {
 	var d replication.Settings
 	if err := json.NewDecoder(r.Body).Decode(&d); err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("dials: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("decode replication settings: %w", err))
 		return
 	}
 	if err := n.replicationSettings().Set(d); err != nil {

@@ -35,7 +35,7 @@ type Unusable struct{ error }
 func (u Unusable) Unwrap() error { return u.error }
 
 // seeStatus is the advice for failures whose fix depends on the health of the other nodes.
-const seeStatus = "`meridian status` says what to do"
+const seeStatus = "run `meridian status` for recovery steps"
 
 // Options holds the settings of a node process that do not come from the cluster directory.
 type Options struct {
@@ -50,7 +50,7 @@ type Options struct {
 // shutdown. If the node's files cannot be read or written, the process exits with [ExitFatal].
 func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	if err := KeepMemory(); err != nil {
-		o.Logger.Warn("core files are not turned off: one would hold keys", "err", err)
+		o.Logger.Warn("failed to disable core dumps; a core file would contain key material", "err", err)
 	}
 	safe, err := awaitUnseal(ctx, dir.Node(name), o.Logger)
 	if err != nil {
@@ -66,8 +66,8 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	c.Fatal = func(err error) {
 		code, reason, advice := c.classifyFatal(err)
 		exit(os.Exit, code, func() {
-			o.Logger.Error("this node stops: "+reason, "node", name, "err", err)
-			fmt.Fprintf(os.Stderr, "meridian: node %s stops: %v; %s\n", name, err, advice)
+			o.Logger.Error("node is exiting: "+reason, "node", name, "err", err)
+			fmt.Fprintf(os.Stderr, "meridian: node %s is exiting: %v; %s\n", name, err, advice)
 			c.writeExitFile(code)
 		})
 	}
@@ -99,13 +99,13 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 func (c *Config) classifyFatal(err error) (code int, reason, advice string) {
 	switch {
 	case errors.Is(err, keystore.ErrDiverged):
-		return ExitDiverged, "its state differs from its leader's", "`meridian verify` says which node left the log's way, and " + seeStatus
+		return ExitDiverged, "its state differs from its leader's", "run `meridian verify` to find the node that diverged from the log, then " + seeStatus
 	case errors.Is(err, format.ErrNewer):
-		return ExitOutdated, "its program is too old for its Region", c.upgradeAdvice()
+		return ExitOutdated, "its binary is too old for its Region", c.upgradeAdvice()
 	case layout.IsDiskFull(err):
 		return ExitFatal, "its disk is full", "make room, then `meridian start " + c.Node.Name + "`"
 	}
-	return ExitFatal, "its files cannot be trusted or written", seeStatus
+	return ExitFatal, "its files are corrupt or unwritable", seeStatus
 }
 
 // awaitUnseal returns the node's key ring storage once the root key is unsealed, waiting if
@@ -120,7 +120,7 @@ func awaitUnseal(ctx context.Context, d layout.NodeDir, log *slog.Logger) (keyri
 	if safe.Lock, err = rootlock.Open(ctx, note, rootlock.Given()); err == nil {
 		return safe, nil
 	}
-	log.Warn("this node is sealed: it has no key ring until `meridian unseal` opens its root key", "err", err)
+	log.Warn("node is sealed; run `meridian unseal` to unlock its key ring", "err", err)
 	safe.Lock, err = rootlock.Door{Pipe: d.Unseal(), State: d.Sealed()}.Await(ctx, note, err)
 	if err == nil {
 		log.Info("this node is unsealed")

@@ -20,7 +20,7 @@ import (
 func (n *Node) seedKey(w http.ResponseWriter, r *http.Request) {
 	var req control.SeedKey
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("seed key: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("decode seed key request: %w", err))
 		return
 	}
 	defer clear(req.Material)
@@ -45,7 +45,7 @@ func (n *Node) seedKey(w http.ResponseWriter, r *http.Request) {
 func (n *Node) callAsRoot(w http.ResponseWriter, r *http.Request) {
 	var req control.Call
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("call: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("decode call request: %w", err))
 		return
 	}
 	out, err := n.dispatch(r, req)
@@ -68,7 +68,7 @@ func (n *Node) dispatch(r *http.Request, req control.Call) (any, error) {
 	call.Seeding = req.Seeding
 	op, ok := kmsapi.Lookup(req.Operation)
 	if !ok {
-		return nil, kmsapi.Errorf(kmsapi.ValidationException, "There is no operation %.64q.", req.Operation)
+		return nil, kmsapi.Errorf(kmsapi.ValidationException, "Unknown operation %.64q.", req.Operation)
 	}
 	in := op.New()
 	if err := readInput(in, req.Input); err != nil {
@@ -83,7 +83,7 @@ func (n *Node) dispatch(r *http.Request, req control.Call) (any, error) {
 // operatorCall returns the request metadata for an operator acting as the root user of account.
 func (n *Node) operatorCall(r *http.Request, account string) (*kmsapi.Call, error) {
 	if len(account) != 12 || strings.Trim(account, "0123456789") != "" {
-		return nil, kmsapi.Errorf(kmsapi.ValidationException, "%.20q is not the id of an account.", account)
+		return nil, kmsapi.Errorf(kmsapi.ValidationException, "%.20q is not a valid 12-digit account ID.", account)
 	}
 	id, err := uuid.NewRandomFromReader(n.config.Random)
 	if err != nil {
@@ -103,7 +103,7 @@ func readInput(in kmsapi.Input, text json.RawMessage) error {
 		text = json.RawMessage("{}")
 	}
 	if err := in.UnmarshalJSON(text); err != nil {
-		return kmsapi.Errorf(kmsapi.ValidationException, "The input cannot be read: %v.", err)
+		return kmsapi.Errorf(kmsapi.ValidationException, "The input cannot be parsed: %v.", err)
 	}
 	return kmsapi.Validate(in)
 }
@@ -120,7 +120,7 @@ func splitAPIError(err error) (*control.Fault, error) {
 
 func (n *Node) writeOperatorError(w http.ResponseWriter, err error) {
 	if errors.Is(err, eventlog.ErrNotLeader) {
-		writeError(w, http.StatusConflict, fmt.Errorf("node %s does not lead its Region", n.config.Node.Name))
+		writeError(w, http.StatusConflict, fmt.Errorf("node %s is not the leader of its Region", n.config.Node.Name))
 		return
 	}
 	writeError(w, http.StatusServiceUnavailable, err)

@@ -28,7 +28,7 @@ func TestAdminSeedKeyAndCall(t *testing.T) {
 		for what, k := range map[string]control.SeedKey{
 			"no account":          {KeyID: id, Request: key.Request},
 			"no key id":           {Account: account, KeyID: "key"},
-			"input of no form":    {Account: account, KeyID: id, Request: json.RawMessage(`[]`)},
+			"malformed input":     {Account: account, KeyID: id, Request: json.RawMessage(`[]`)},
 			"input out of bounds": {Account: account, KeyID: id, Request: json.RawMessage(`{"KeySpec":"AES"}`)},
 			"material too short":  {Account: account, KeyID: "00000000-0000-4000-8000-000000000002", Material: []byte{1}},
 		} {

@@ -71,17 +71,17 @@ func (n *Node) serve() error {
 	// readiness.
 	n.startServer("commands", n.port.Admin(), n.adminHandler())
 	if c.Trust == nil {
-		n.startServer("the admin socket", c.Admin, n.requireToken(n.adminHandler()))
+		n.startServer("admin listener", c.Admin, n.requireToken(n.adminHandler()))
 		if err := c.writeAdminFile(); err != nil {
 			return err
 		}
 	}
 	n.startServer("forwarding", n.port.Calls(), forward.Handler(n.traced("leader", forwarded(api)), peer{n.region, n}))
-	front := n.startServer("the front door's calls", n.port.Front(), fromFront(callers))
+	front := n.startServer("front door listener", n.port.Front(), fromFront(callers))
 	if c.Machine.Near != nil {
 		n.addCleanup(c.Machine.Near.Enter(c.Node.Name, front))
 	}
-	n.startServer("the AWS API", c.KMS, callers)
+	n.startServer("AWS API listener", c.KMS, callers)
 	return nil
 }
 
@@ -144,7 +144,7 @@ func forwarded(api *awsjson.Handler) http.Handler {
 		}
 		id, err := uuid.Parse(r.Header.Get(forward.RequestIDHeader))
 		if err != nil {
-			http.Error(w, "a forwarded call has a request id", http.StatusBadRequest)
+			http.Error(w, "forwarded request has no valid request ID", http.StatusBadRequest)
 			return
 		}
 		r.Header.Del(forward.RequestIDHeader)

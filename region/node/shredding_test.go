@@ -67,7 +67,7 @@ func TestAttackDeletedKeysInOldFiles(t *testing.T) {
 		ok(t, importMaterial(t, client, kms.ImportKeyMaterialInput{KeyId: returned}, material))
 		leader := c.Leader("us-east-1")
 		advance(c, 8, leader)
-		c.Eventually("every node has destroyed what was deleted", func() bool {
+		c.Eventually("every node has shredded the deleted key material", func() bool {
 			keys := destroyed(c, leader)
 			return !slices.ContainsFunc([]*string{deleted, rotated, imported, expiring}, func(id *string) bool { return !slices.Contains(keys, *id) })
 		})
@@ -85,10 +85,10 @@ func TestAttackDeletedKeysInOldFiles(t *testing.T) {
 			switch {
 			case slices.Contains(shredded, name):
 				if !errors.Is(err, nodetest.ErrShut) {
-					t.Errorf("%s: files open it: %q, %v", name, plaintext, err)
+					t.Errorf("%s: still decryptable from files: %q, %v", name, plaintext, err)
 				}
 			case err != nil || string(plaintext) != "encrypted under "+name:
-				t.Errorf("%s: the thief should open it: %q, %v", name, plaintext, err)
+				t.Errorf("%s: want decryptable from files, got %q, %v", name, plaintext, err)
 			}
 		}
 		earlier := layout.Dir(filepath.Join(before, "nodes")).Node(east)
@@ -96,7 +96,7 @@ func TestAttackDeletedKeysInOldFiles(t *testing.T) {
 		ok(t, thief.TakeRing(earlier))
 		for name, blob := range blobs {
 			if plaintext, err := thief.Open(blob); err != nil || string(plaintext) != "encrypted under "+name {
-				t.Errorf("%s: with a key ring from before the thief should open it: %q, %v", name, plaintext, err)
+				t.Errorf("%s: want decryptable with the old key ring, got %q, %v", name, plaintext, err)
 			}
 		}
 	})
@@ -120,10 +120,10 @@ func TestShreddingWaitsForStoppedNode(t *testing.T) {
 		advance(c, 8, leader)
 		time.Sleep(time.Minute)
 		if u := c.Nodes[leader].Status().Undestroyed; u == nil || u.Materials != 1 || !slices.Equal(u.Nodes, []string{away}) {
-			t.Errorf("of the node that is away the leader says %+v", u)
+			t.Errorf("leader reports Undestroyed = %+v, want the stopped node", u)
 		}
 		if slices.Contains(destroyed(c, leader), *id) {
-			t.Error("the key material counts as destroyed, and a node is away")
+			t.Error("key material is reported destroyed while a node is stopped")
 		}
 		c.Start(away)
 		c.Eventually("every node has destroyed it", func() bool {

@@ -42,7 +42,7 @@ func TestThrottling(t *testing.T) {
 				}
 			}
 			if created != 1 || listed != 3 {
-				t.Errorf("%d aliases were made, want 1 in the Region; %d lists were answered, want 1 by each node", created, listed)
+				t.Errorf("%d CreateAlias requests succeeded, want 1 per Region; %d ListKeys requests succeeded, want 1 per node", created, listed)
 			}
 			time.Sleep(10 * time.Second)
 		}

@@ -64,7 +64,7 @@ func TestAttackForgedAppendEntries(t *testing.T) {
 			Term:      before.Term + 100,
 		}, &resp)
 		if after := c.Nodes[east].Status(); err == nil || after.Term != before.Term {
-			t.Errorf("a stranger was answered by %+v (%v), and moved term %d to %d", resp, err, before.Term, after.Term)
+			t.Errorf("unauthenticated AppendEntries returned %+v (%v) and changed term %d to %d", resp, err, before.Term, after.Term)
 		}
 	})
 }
@@ -90,7 +90,7 @@ func TestAttackForgedSourceIP(t *testing.T) {
 			}
 			resp.Body.Close()
 			if resp.StatusCode == http.StatusOK {
-				t.Errorf("%s the call is carried out", way)
+				t.Errorf("%s: the forged request succeeded", way)
 			}
 		}
 	})
@@ -114,11 +114,11 @@ func TestAttackNATSImpostor(t *testing.T) {
 		time.Sleep(time.Minute)
 		l.Close()
 		if len(visits) < 3 {
-			t.Errorf("in a minute the Region has tried %d times to tell the impostor", len(visits))
+			t.Errorf("the Region made only %d connection attempts in a minute", len(visits))
 		}
 		for len(visits) > 0 {
 			if output := <-visits; output != "" {
-				t.Errorf("the impostor was told: %.300q", output)
+				t.Errorf("the impostor received plaintext: %.300q", output)
 			}
 		}
 	})
@@ -141,7 +141,7 @@ func TestNATSPortSendsNoGreeting(t *testing.T) {
 	c.Stop(west)
 	c.Start(west)
 	if output := greeting(); output != "" {
-		t.Errorf("right after a start the port says %.60q", output)
+		t.Errorf("right after a restart the port sent %.60q", output)
 	}
 	c.Ready()
 	id := create(c, kms.CreateKeyInput{MultiRegion: new(true)}).KeyId

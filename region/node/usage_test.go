@@ -22,7 +22,7 @@ func TestKeyUsageReachesEveryNode(t *testing.T) {
 			return must(c.Client(name).GetKeyLastUsage(ctx, &kms.GetKeyLastUsageInput{KeyId: id}))(t).KeyLastUsage
 		}
 		if u := last(east); u == nil || u.Operation != "" || u.Timestamp != nil {
-			t.Errorf("of a key that was never used: %+v", u)
+			t.Errorf("last usage of an unused key: %+v", u)
 		}
 		var blob []byte
 		for i, use := range []struct {
@@ -43,7 +43,7 @@ func TestKeyUsageReachesEveryNode(t *testing.T) {
 			time.Sleep(time.Minute)
 			for _, other := range names {
 				if u := last(other); u.Operation != use.operation || u.KmsRequestId == nil || u.CloudTrailEventId == nil {
-					t.Errorf("of %s at %s, %s knows %+v", use.operation, names[i], other, u)
+					t.Errorf("after %s on %s, %s reports %+v", use.operation, names[i], other, u)
 				}
 			}
 		}

@@ -96,11 +96,11 @@ func (m *metric[T]) collect(to chan<- prometheus.Metric, from *T, labels ...stri
 }
 
 func roles() *prometheus.Desc {
-	return prometheus.NewDesc("meridian_raft_role", "1 for the role that this node has in its Region's Raft group, 0 for the others.", []string{"role"}, nil)
+	return prometheus.NewDesc("meridian_raft_role", "1 for this node's current Raft role, 0 for the other roles.", []string{"role"}, nil)
 }
 
 func members() *prometheus.Desc {
-	return prometheus.NewDesc("meridian_raft_members", "Members of the Region's Raft group as this node knows it, with a vote and without.", []string{"suffrage"}, nil)
+	return prometheus.NewDesc("meridian_raft_members", "Number of voters and non-voters in this node's Raft configuration.", []string{"suffrage"}, nil)
 }
 
 // boolValue returns 1 for true and 0 for false.

@@ -51,7 +51,7 @@ func New(id Identity) *Node {
 func Own(r *prometheus.Registry, labels prometheus.Labels, version string) prometheus.Registerer {
 	registerer := prometheus.WrapRegistererWith(labels, r)
 	info := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "meridian_build_info", Help: "1, with the version of this program and of Go in its labels.",
+		Name: "meridian_build_info", Help: "Always 1. The labels give the Meridian and Go versions.",
 		ConstLabels: prometheus.Labels{"version": version, "go_version": runtime.Version()},
 	})
 	info.Set(1)
@@ -76,18 +76,18 @@ func (n *Node) Registry() *prometheus.Registry { return n.registry }
 // initLogMetrics creates the metrics for the proposer and for Raft log writes.
 func (n *Node) initLogMetrics() {
 	n.rounds = prometheus.NewHistogram(prometheus.HistogramOpts{
-		Name: "meridian_proposer_round_duration_seconds", Help: "Time of one round of the leader's proposer: commands decided, one record appended and applied.",
+		Name: "meridian_proposer_round_duration_seconds", Help: "Duration of one group commit on the leader: evaluating commands, then appending and applying one log record.",
 		Buckets: Durations(),
 	})
 	n.batches = prometheus.NewHistogram(prometheus.HistogramOpts{
-		Name: "meridian_proposer_round_commands", Help: "Commands that were decided in one round of the leader's proposer.",
+		Name: "meridian_proposer_round_commands", Help: "Number of commands in one group commit on the leader.",
 		Buckets: prometheus.ExponentialBuckets(1, 2, 8),
 	})
 	n.commands = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "meridian_proposer_commands_total", Help: "Commands that the leader's proposer took, by outcome: logged, answered (refused, or a repeat), failed (the log did not take the record, or it is not known).",
+		Name: "meridian_proposer_commands_total", Help: "Commands processed by the leader, by outcome: logged, answered (rejected or duplicate) or failed (the append failed or its result is unknown).",
 	}, []string{"outcome"})
 	n.writes = prometheus.NewHistogram(prometheus.HistogramOpts{
-		Name: "meridian_raft_log_write_duration_seconds", Help: "Time of one synced write of entries to this node's Raft log.",
+		Name: "meridian_raft_log_write_duration_seconds", Help: "Duration of one synced write to this node's Raft log.",
 		Buckets: Durations(),
 	})
 	n.writtenLogs = prometheus.NewCounter(prometheus.CounterOpts{

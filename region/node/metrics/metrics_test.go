@@ -40,7 +40,7 @@ func TestRequestCounters(t *testing.T) {
 	n.Called("CreateKey", "", time.Second, true)
 	n.Called("Unheard", "UnknownOperationException", time.Millisecond, false)
 	want := `
-# HELP meridian_calls_total Calls of the API that this node answered, by operation, by code of the fault (OK: none) and by who sent them: a client, or a node that sent one on.
+# HELP meridian_calls_total KMS API requests served by this node, by operation, error code (OK on success) and source (a client, or a node that forwarded the request).
 # TYPE meridian_calls_total counter
 meridian_calls_total{code="DisabledException",from="client",node="us-east-1/1",operation="Encrypt",region="us-east-1"} 1
 meridian_calls_total{code="OK",from="client",node="us-east-1/1",operation="Encrypt",region="us-east-1"} 1
@@ -51,7 +51,7 @@ meridian_calls_total{code="UnknownOperationException",from="client",node="us-eas
 		t.Error(err)
 	}
 	if n, err := testutil.GatherAndCount(n.Registry(), "meridian_call_duration_seconds"); n != 2 || err != nil {
-		t.Errorf("times of %d operations, %v: those of Encrypt and of what does not exist are clients'", n, err)
+		t.Errorf("latency histograms for %d operations, %v; want Encrypt and other", n, err)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestRounds(t *testing.T) {
 	n.Decided(region.Round{Commands: 2, Appended: 2, Took: time.Second, Err: errors.New("not the leader")})
 	n.Wrote(4, time.Millisecond)
 	want := `
-# HELP meridian_proposer_commands_total Commands that the leader's proposer took, by outcome: logged, answered (refused, or a repeat), failed (the log did not take the record, or it is not known).
+# HELP meridian_proposer_commands_total Commands processed by the leader, by outcome: logged, answered (rejected or duplicate) or failed (the append failed or its result is unknown).
 # TYPE meridian_proposer_commands_total counter
 meridian_proposer_commands_total{node="us-east-1/1",outcome="answered",region="us-east-1"} 2
 meridian_proposer_commands_total{node="us-east-1/1",outcome="failed",region="us-east-1"} 2

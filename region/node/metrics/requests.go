@@ -20,14 +20,14 @@ const maxCodes = 100
 
 func (n *Node) initRequestMetrics() {
 	n.calls = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "meridian_calls_total", Help: "Calls of the API that this node answered, by operation, by code of the fault (OK: none) and by who sent them: a client, or a node that sent one on.",
+		Name: "meridian_calls_total", Help: "KMS API requests served by this node, by operation, error code (OK on success) and source (a client, or a node that forwarded the request).",
 	}, []string{"operation", "code", "from"})
 	n.duration = prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "meridian_call_duration_seconds", Help: "Time in which this node answered clients' calls of the API, whoever decided about them.",
+		Name: "meridian_call_duration_seconds", Help: "Latency of KMS API requests that clients sent to this node, including any forwarding to the leader.",
 		Buckets: Durations(),
 	}, []string{"operation"})
 	n.sts = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "meridian_sts_calls_total", Help: "Calls of the Security Token Service that this node answered, by operation and code.",
+		Name: "meridian_sts_calls_total", Help: "STS requests served by this node, by operation and error code.",
 	}, []string{"operation", "code"})
 }
 

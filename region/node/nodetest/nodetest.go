@@ -316,7 +316,7 @@ func (c *Cluster) Leader(region string) string {
 // the other Regions, and knows that they have reached it too.
 func (c *Cluster) Leveled() {
 	c.T.Helper()
-	c.Eventually("every Region has the newest feature level and reaches the others", func() bool {
+	c.Eventually("every Region has the newest feature level and is connected to its peers", func() bool {
 		for name, n := range c.Nodes {
 			if n.Status().FeatureLevel < keyengine.FeatureLevel || slices.ContainsFunc(c.lags(name), func(l relay.Lag) bool { return !l.LinkUp || l.FeatureLevel < keyengine.FeatureLevel }) {
 				return false
@@ -341,7 +341,7 @@ func (c *Cluster) lags(name string) []relay.Lag {
 // replication to any other Region.
 func (c *Cluster) Settled(name string) {
 	c.T.Helper()
-	c.Eventually("the other Regions know all that "+name+" says", func() bool {
+	c.Eventually("replication from "+name+" is complete", func() bool {
 		lags := c.lags(name)
 		return len(lags) > 0 && !slices.ContainsFunc(lags, func(l relay.Lag) bool { return l.PendingKeys > 0 })
 	})
@@ -363,7 +363,7 @@ func (c *Cluster) Eventually(what string, ok func() bool) {
 		select {
 		case <-tick.C:
 		case <-deadline.C:
-			c.T.Fatalf("waited in vain until %s", what)
+			c.T.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }

@@ -57,7 +57,7 @@ func (t *Thief) TakeRing(d layout.NodeDir) error {
 }
 
 // ErrCannotDecrypt indicates that the collected files and key rings cannot decrypt a ciphertext.
-var ErrShut = errors.New("no file opens it")
+var ErrShut = errors.New("cannot decrypt the ciphertext with the collected files and key rings")
 
 // Open decrypts a ciphertext with the collected key material, or returns [ErrCannotDecrypt].
 func (t *Thief) Open(blob []byte) ([]byte, error) {

@@ -55,7 +55,7 @@ func extract(disk vfs.FS, clusterID, name, scratch string, out io.Writer, copySt
 	}
 	defer func() { // the store panics on read errors
 		if p := recover(); p != nil {
-			err = fmt.Errorf("copy of the state: %v", p)
+			err = fmt.Errorf("read the copied state: %v", p)
 		}
 	}()
 	var fatal firstError

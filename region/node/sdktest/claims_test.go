@@ -13,7 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the list of known differences again")
+var rewrite = flag.Bool("rewrite", false, "regenerate the list of known differences")
 
 // knownDifferences is the path of the list of AWS behavior claims that Meridian does not satisfy.
 const knownDifferences = "../../../cluster/compare/results/meridian.txt"
@@ -48,7 +48,7 @@ func claims(t *testing.T, fx *fixture) {
 		}
 	}
 	for _, r := range better {
-		t.Errorf("%s is %s now: %s says worse", r.ID, r.Verdict, knownDifferences)
+		t.Errorf("%s improved to %s; update %s", r.ID, r.Verdict, knownDifferences)
 	}
 }
 

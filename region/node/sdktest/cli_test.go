@@ -65,16 +65,16 @@ func commandLine(t *testing.T, fx *fixture) {
 	digest := sha256.Sum256(all)
 	equal(t, "the signature in the file is the key's", ecdsa.VerifyASN1(public.(*ecdsa.PublicKey), digest[:], signed), true)
 	verify := []string{"verify", "--key-id", key, "--signing-algorithm", "ECDSA_SHA_256", "--message", message, "--query", "SignatureValid", "--signature"}
-	equal(t, "what verify says", run(append(verify, file("signature", signed))...), "True")
+	equal(t, "verify output", run(append(verify, file("signature", signed))...), "True")
 	if output := run(append(verify, message)...); !strings.Contains(output, "KMSInvalidSignatureException") {
-		t.Errorf("verify says of what is no signature: %s", output)
+		t.Errorf("verify output for an invalid signature: %s", output)
 	}
 
 	external := create(t, fx.east, kms.CreateKeyInput{Origin: types.OriginTypeExternal}).KeyId
 	parameters := strings.Fields(run("get-parameters-for-import", "--key-id", *external, "--wrapping-algorithm", "RSAES_OAEP_SHA_256",
 		"--wrapping-key-spec", "RSA_2048", "--query", "[PublicKey,ImportToken]"))
 	if len(parameters) != 2 {
-		t.Fatalf("get-parameters-for-import says %v", parameters)
+		t.Fatalf("get-parameters-for-import returned %v", parameters)
 	}
 	run("import-key-material", "--key-id", *external, "--expiration-model", "KEY_MATERIAL_DOES_NOT_EXPIRE", "--import-token", file("token", blob(parameters[1])),
 		"--encrypted-key-material", file("material", wrap(t, blob(parameters[0]), types.AlgorithmSpecRsaesOaepSha256, all[:32])))

@@ -24,10 +24,10 @@ func (r *recorder) compare(t *testing.T) {
 		}
 	}
 	unseen := map[string]map[string]bool{
-		"operation never answered":     missing(operations, r.succeeded),
-		"member of an input not given": missing(inputs, r.inputFields),
-		"member of an output not seen": missing(outputs, r.outputFields),
-		"value not used":               missing(valuesOfInputs(), r.values),
+		"operation never succeeded":   missing(operations, r.succeeded),
+		"input field never set":       missing(inputs, r.inputFields),
+		"output field never returned": missing(outputs, r.outputFields),
+		"enum value never used":       missing(valuesOfInputs(), r.values),
 	}
 	expected := coverageExemptions()
 	for what, names := range unseen {
@@ -39,7 +39,7 @@ func (r *recorder) compare(t *testing.T) {
 	}
 	for _, e := range expected {
 		if !e.used {
-			t.Errorf("%s: %s is in the table, but it was seen, or there is no such thing", e.what, e.name)
+			t.Errorf("%s: %s is exempt, but it was covered or does not exist", e.what, e.name)
 		}
 	}
 }
@@ -100,18 +100,18 @@ func (r *recorder) compareErrors(t *testing.T) {
 			message, provoked := r.errors[p]
 			switch reason := impossible.reason(p); {
 			case !provoked && reason == "":
-				t.Errorf("%s never gave %s", p.operation, p.code)
+				t.Errorf("%s never returned %s", p.operation, p.code)
 			case provoked && reason != "":
-				t.Errorf("%s gave %s (%s), which the table calls impossible", p.operation, p.code, message)
+				t.Errorf("%s returned %s (%s), which is listed as impossible", p.operation, p.code, message)
 			}
 			if r.generic[code] {
-				t.Errorf("%s came without the SDK's own type", code)
+				t.Errorf("the SDK did not map %s to a typed error", code)
 			}
 		}
 	}
 	for _, p := range slices.SortedFunc(maps.Keys(r.errors), pair.compare) {
 		if !declared[p] && !common(p.code) {
-			t.Errorf("%s gave %s (%s), which it does not declare", p.operation, p.code, r.errors[p])
+			t.Errorf("%s returned %s (%s), which it does not declare", p.operation, p.code, r.errors[p])
 		}
 	}
 	for code, got := range r.status {
@@ -119,7 +119,7 @@ func (r *recorder) compareErrors(t *testing.T) {
 	}
 	for _, rule := range impossible {
 		if !rule.used {
-			t.Errorf("a rule of impossible errors is about nothing: %v of %v", rule.codes, rule.operations)
+			t.Errorf("unused rule in impossibleErrors: %v for %v", rule.codes, rule.operations)
 		}
 	}
 }

@@ -61,7 +61,7 @@ func withKey(t *testing.T, in any, id string) any {
 			return in
 		}
 	}
-	t.Fatalf("%T names no key", in)
+	t.Fatalf("%T has no key ID field", in)
 	return nil
 }
 
@@ -255,7 +255,7 @@ func errorsOfEveryOperation(t *testing.T, fx *fixture) {
 			in := tk.input(op.Name)
 			if wrong, message := tk.invalidate(t, op.Name, code, in); wrong != nil {
 				if got := fails(t, fx.east, op.Name, code, wrong); message != "" && got != message {
-					t.Errorf("%s: %s says %q, want %q", op.Name, code, got, message)
+					t.Errorf("%s: %s has message %q, want %q", op.Name, code, got, message)
 				}
 			}
 		}
@@ -358,7 +358,7 @@ func (tk *testKeys) invalidate(t *testing.T, operation, code string, in any) (an
 func (tk *testKeys) with(operation, field string, value any) any {
 	in := tk.input(operation)
 	if !set(in, field, value) {
-		panic(operation + " has no member " + field)
+		panic(operation + " has no field " + field)
 	}
 	return in
 }

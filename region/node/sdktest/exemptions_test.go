@@ -54,22 +54,22 @@ func withTokens() (names []string) {
 // applies.
 func impossibleErrors() rules {
 	return rules{
-		{codes: []string{"KeyUnavailable"}, why: "key material is on every node that has applied the record it came with; a node that has not answers KMSInternalException"},
-		{codes: []string{"DependencyTimeout"}, operations: nonRSAOperations(), why: "nothing but RSA keys is waited for beside the Region itself, and a Region that does not answer in time is told by KMSInternalException"},
+		{codes: []string{"KeyUnavailable"}, why: "key material is stored in the log record that creates it; a node that has not applied the record returns KMSInternalException"},
+		{codes: []string{"DependencyTimeout"}, operations: nonRSAOperations(), why: "only RSA key generation can time out this way; a Region that does not respond in time causes KMSInternalException"},
 		{codes: []string{"KMSInvalidState"}, operations: []string{
 			"DeleteAlias", "GetKeyPolicy", "GetKeyRotationStatus", "ListGrants", "ListKeyPolicies", "ListKeyRotations",
 			"PutKeyPolicy", "RetireGrant", "RevokeGrant",
 		}, why: "the table of key states allows the operation in every state"},
-		{codes: []string{"InvalidGrantToken"}, operations: withTokens(), why: "a token that names no grant has no effect"},
+		{codes: []string{"InvalidGrantToken"}, operations: withTokens(), why: "an invalid grant token is ignored"},
 		{codes: []string{"LimitExceeded"}, operations: []string{"EnableKey"}, why: "no quota counts enabled keys"},
-		{codes: []string{"LimitExceeded"}, operations: []string{"TagResource"}, why: "AWS answers too many tags with TagException"},
-		{codes: []string{"InvalidArn"}, operations: []string{"DescribeKey", "GetPublicKey"}, why: "AWS answers a malformed ARN with NotFoundException"},
-		{codes: []string{"LimitExceeded"}, operations: []string{"CreateGrant"}, why: "it takes 50,000 grants; the engine's own test begins with as many"},
-		{codes: []string{"NotFound"}, operations: []string{"ListRetirableGrants"}, why: "it names no key, and a principal without grants has an empty list"},
-		{codes: []string{"Disabled"}, operations: []string{"GetPublicKey"}, why: "it works while the key is disabled"},
-		{codes: []string{"InvalidKeyUsage"}, operations: []string{"GetPublicKey"}, why: "a key without a public key is refused with UnsupportedOperationException, whatever its usage"},
-		{codes: []string{"UnsupportedOperation"}, operations: []string{"PutKeyPolicy"}, why: "a policy name that cannot be is refused with ValidationException"},
-		{codes: []string{"CloudHsmClusterNotActive"}, operations: storeOperations(), why: "the simulated clusters are initialized when they are made"},
+		{codes: []string{"LimitExceeded"}, operations: []string{"TagResource"}, why: "AWS returns TagException for too many tags"},
+		{codes: []string{"InvalidArn"}, operations: []string{"DescribeKey", "GetPublicKey"}, why: "AWS returns NotFoundException for a malformed ARN"},
+		{codes: []string{"LimitExceeded"}, operations: []string{"CreateGrant"}, why: "the quota is 50,000 grants; the key engine's tests cover it"},
+		{codes: []string{"NotFound"}, operations: []string{"ListRetirableGrants"}, why: "the request names no key, and a principal without grants gets an empty list"},
+		{codes: []string{"Disabled"}, operations: []string{"GetPublicKey"}, why: "the operation succeeds on a disabled key"},
+		{codes: []string{"InvalidKeyUsage"}, operations: []string{"GetPublicKey"}, why: "a key without a public key causes UnsupportedOperationException, whatever its usage"},
+		{codes: []string{"UnsupportedOperation"}, operations: []string{"PutKeyPolicy"}, why: "an invalid policy name causes ValidationException"},
+		{codes: []string{"CloudHsmClusterNotActive"}, operations: storeOperations(), why: "simulated HSM clusters are initialized on creation"},
 	}
 }
 
@@ -109,9 +109,9 @@ func (list exemptions) match(what, name string) string {
 // coverageExemptions lists the fields and enum values that the suite does not cover.
 func coverageExemptions() exemptions {
 	const (
-		operation, given, seen, value = "operation never answered", "member of an input not given", "member of an output not seen", "value not used"
-		unpublished                   = "the SDK does not know it"
-		onePolicy                     = "a key has one policy: the list is never cut"
+		operation, given, seen, value = "operation never succeeded", "input field never set", "output field never returned", "enum value never used"
+		unpublished                   = "the SDK does not have this field"
+		onePolicy                     = "a key has one policy, so the list is never truncated"
 	)
 	var table exemptions
 	for _, name := range []string{
@@ -127,6 +127,6 @@ func coverageExemptions() exemptions {
 		{what: given, name: "ListKeyPolicies.Marker", why: onePolicy},
 		{what: seen, name: "ListKeyPolicies.NextMarker", why: onePolicy},
 		{what: seen, name: "ListKeyPolicies.Truncated", why: onePolicy},
-		{what: value, name: "AlgorithmSpec=RSAES_PKCS1_V1_5", why: "AWS does not support it any more"},
+		{what: value, name: "AlgorithmSpec=RSAES_PKCS1_V1_5", why: "AWS no longer supports this algorithm"},
 	}...)
 }

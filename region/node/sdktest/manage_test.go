@@ -28,7 +28,7 @@ func aliases(t *testing.T, fx *fixture) {
 	equal(t, "AliasName", *list[0].AliasName, *name)
 	equal(t, "AliasArn", *list[0].AliasArn, "arn:aws:kms:us-east-1:"+account+":"+*name)
 	equal(t, "TargetKeyId", *list[0].TargetKeyId, *two.KeyId)
-	equal(t, "it was updated after it was made", list[0].LastUpdatedDate.Before(*list[0].CreationDate), false)
+	equal(t, "LastUpdatedDate precedes CreationDate", list[0].LastUpdatedDate.Before(*list[0].CreationDate), false)
 	equal(t, "the key behind the alias", *describe(t, c, name).KeyId, *two.KeyId)
 	must[kms.DeleteAliasOutput](t)(c.DeleteAlias(ctx, &kms.DeleteAliasInput{AliasName: name}))
 	fails(t, c, "DescribeKey", "NotFound", &kms.DescribeKeyInput{KeyId: name})
@@ -52,7 +52,7 @@ func properties(t *testing.T, fx *fixture) {
 	equal(t, "the other policy", compactJSON(t, must[kms.GetKeyPolicyOutput](t)(c.GetKeyPolicy(ctx, &kms.GetKeyPolicyInput{KeyId: key.KeyId})).Policy), other)
 	names := must[kms.ListKeyPoliciesOutput](t)(c.ListKeyPolicies(ctx, &kms.ListKeyPoliciesInput{KeyId: key.KeyId, Limit: new(int32(1000))}))
 	equal(t, "the policies' names", fmt.Sprint(names.PolicyNames), "[default]")
-	equal(t, "there are more", names.Truncated, false)
+	equal(t, "Truncated", names.Truncated, false)
 
 	must[kms.UpdateKeyDescriptionOutput](t)(c.UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionInput{KeyId: key.KeyId, Description: new("after")}))
 	equal(t, "the description", *describe(t, c, key.KeyId).Description, "after")
@@ -73,12 +73,12 @@ func properties(t *testing.T, fx *fixture) {
 	equal(t, "its KeyState", scheduled.KeyState, types.KeyStatePendingDeletion)
 	equal(t, "its window", *scheduled.PendingWindowInDays, 7)
 	m := describe(t, c, key.KeyId)
-	equal(t, "the dates agree", m.DeletionDate.Equal(*scheduled.DeletionDate), true)
+	equal(t, "DeletionDate matches", m.DeletionDate.Equal(*scheduled.DeletionDate), true)
 	equal(t, "Enabled", m.Enabled, false)
 	equal(t, "CancelKeyDeletion's KeyId", *must[kms.CancelKeyDeletionOutput](t)(c.CancelKeyDeletion(ctx, &kms.CancelKeyDeletionInput{KeyId: key.KeyId})).KeyId, *key.Arn)
 	m = describe(t, c, key.KeyId)
 	equal(t, "the state", m.KeyState, types.KeyStateDisabled)
-	equal(t, "there is a date", m.DeletionDate != nil, false)
+	equal(t, "DeletionDate is set", m.DeletionDate != nil, false)
 }
 
 // compactJSON removes insignificant white space from a policy.
@@ -197,7 +197,7 @@ func sharedKeys(t *testing.T, fx *fixture) {
 	equal(t, "PolicyName", *ram.PolicyName, "AWS_RAM")
 	equal(t, "the policy names the other account", strings.Contains(*ram.Policy, "arn:aws:iam::111122223333:root"), true)
 	message := fails(t, c, "PutKeyPolicy", "Validation", &kms.PutKeyPolicyInput{KeyId: key.KeyId, PolicyName: new("AWS_RAM"), Policy: new(policyOf(root))})
-	equal(t, "who writes it", message, "The AWS_RAM policy can only be managed by the RAM service.")
+	equal(t, "error message", message, "The AWS_RAM policy can only be managed by the RAM service.")
 
 	other := fx.recorder.client(fx.cluster, "us-east-1/1", func(o *kms.Options) {
 		o.Credentials = credentials.NewStaticCredentialsProvider("111122223333", "test", "")
@@ -291,7 +291,7 @@ func rotation(t *testing.T, fx *fixture) {
 	now := describe(t, c, key.KeyId)
 	equal(t, "the material changed", *now.CurrentKeyMaterialId != *key.CurrentKeyMaterialId, true)
 	decrypted := must[kms.DecryptOutput](t)(c.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: encrypted}))
-	equal(t, "the material that opens what is old", *decrypted.KeyMaterialId, *key.CurrentKeyMaterialId)
+	equal(t, "KeyMaterialId of an old ciphertext", *decrypted.KeyMaterialId, *key.CurrentKeyMaterialId)
 	rotations := must[kms.ListKeyRotationsOutput](t)(c.ListKeyRotations(ctx, &kms.ListKeyRotationsInput{KeyId: key.KeyId, IncludeKeyMaterial: types.IncludeKeyMaterialRotationsOnly})).Rotations
 	equal(t, "rotations", len(rotations), 25)
 	all := must[kms.ListKeyRotationsOutput](t)(c.ListKeyRotations(ctx, &kms.ListKeyRotationsInput{KeyId: key.KeyId, IncludeKeyMaterial: types.IncludeKeyMaterialAllKeyMaterial})).Rotations

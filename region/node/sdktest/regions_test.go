@@ -77,11 +77,11 @@ func severalRegions(t *testing.T, fx *fixture) {
 	})
 	scheduled := must[kms.ScheduleKeyDeletionOutput](t)(fx.west.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: key.KeyId, PendingWindowInDays: new(int32(9))}))
 	equal(t, "the primary's state", scheduled.KeyState, types.KeyStatePendingReplicaDeletion)
-	equal(t, "there is a date", scheduled.DeletionDate != nil, false)
+	equal(t, "DeletionDate is set", scheduled.DeletionDate != nil, false)
 	equal(t, "the window", *scheduled.PendingWindowInDays, 9)
 	equal(t, "PendingDeletionWindowInDays", val(describe(t, fx.west, key.KeyId).PendingDeletionWindowInDays), 9)
 	output := fails(t, fx.west, "Encrypt", "KMSInvalidState", &kms.EncryptInput{KeyId: key.KeyId, Plaintext: []byte("x")})
-	equal(t, "what is said", output, *m.Arn+" is pending replica deletion.")
+	equal(t, "error message", output, *m.Arn+" is pending replica deletion.")
 }
 
 // partitioned tests states that persist only during a partition between Regions: a rotation and an
@@ -100,13 +100,13 @@ func partitioned(t *testing.T, fx *fixture) {
 	fx.cluster.Faults(fault.Rule{Kind: fault.Partition, A: east, B: west})
 	must[kms.RotateKeyOnDemandOutput](t)(fx.east.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: rotates.KeyId}))
 	status := must[kms.GetKeyRotationStatusOutput](t)(fx.east.GetKeyRotationStatus(ctx, &kms.GetKeyRotationStatusInput{KeyId: rotates.KeyId}))
-	equal(t, "the rotation goes on", status.OnDemandRotationStartDate != nil, true)
+	equal(t, "rotation in progress", status.OnDemandRotationStartDate != nil, true)
 	fails(t, fx.east, "RotateKeyOnDemand", "Conflict", &kms.RotateKeyOnDemandInput{KeyId: rotates.KeyId})
 	equal(t, "the material is used already", *describe(t, fx.east, rotates.KeyId).CurrentKeyMaterialId != *rotates.CurrentKeyMaterialId, false)
 
 	must[kms.UpdatePrimaryRegionOutput](t)(fx.east.UpdatePrimaryRegion(ctx, &kms.UpdatePrimaryRegionInput{KeyId: imported.KeyId, PrimaryRegion: new(west)}))
 	m := describe(t, fx.east, imported.KeyId)
-	equal(t, "the state during a hand-off", m.KeyState, types.KeyStateUpdating)
+	equal(t, "KeyState during UpdatePrimaryRegion", m.KeyState, types.KeyStateUpdating)
 	equal(t, "Enabled", m.Enabled, false)
 	must[kms.EncryptOutput](t)(fx.east.Encrypt(ctx, &kms.EncryptInput{KeyId: imported.KeyId, Plaintext: []byte("x")}))
 	for operation, in := range map[string]any{
@@ -114,11 +114,11 @@ func partitioned(t *testing.T, fx *fixture) {
 		"DisableKey":                &kms.DisableKeyInput{KeyId: imported.KeyId},
 		"ScheduleKeyDeletion":       &kms.ScheduleKeyDeletionInput{KeyId: imported.KeyId},
 	} {
-		equal(t, "what "+operation+" says", fails(t, fx.east, operation, "KMSInvalidState", in), *m.Arn+" is updating.")
+		equal(t, operation+" error message", fails(t, fx.east, operation, "KMSInvalidState", in), *m.Arn+" is updating.")
 	}
 
 	fx.cluster.Faults()
-	fx.cluster.Eventually("the rotation and the hand-off are over", func() bool {
+	fx.cluster.Eventually("the rotation and UpdatePrimaryRegion have completed", func() bool {
 		return *describe(t, fx.west, rotates.KeyId).CurrentKeyMaterialId != *rotates.CurrentKeyMaterialId &&
 			describe(t, fx.west, imported.KeyId).MultiRegionConfiguration.MultiRegionKeyType == types.MultiRegionKeyTypePrimary
 	})
@@ -136,7 +136,7 @@ func timePasses(t *testing.T, fx *fixture) {
 
 	fx.advance(t, 90*day-10*time.Minute)
 	output := fails(t, c, "ImportKeyMaterial", "ExpiredImportToken", late)
-	equal(t, "something is said of the token", output != "", true)
+	equal(t, "error message is set", output != "", true)
 	fails(t, c, "DescribeKey", "NotFound", &kms.DescribeKeyInput{KeyId: deleted.KeyId})
 	fails(t, c, "RotateKeyOnDemand", "Conflict", &kms.RotateKeyOnDemandInput{KeyId: rotates.KeyId})
 	fx.advance(t, 91*day)
@@ -153,7 +153,7 @@ func (fx *fixture) advance(t *testing.T, offset time.Duration) {
 	ok(t, err)
 	_, err = admin.AdvanceClock(t.Context(), offset.Milliseconds())
 	ok(t, err)
-	fx.cluster.Eventually("what fell due is done", func() bool {
+	fx.cluster.Eventually("all overdue actions have run", func() bool {
 		k, err := admin.Clock(t.Context())
 		return err == nil && !k.Overdue
 	})

@@ -91,7 +91,7 @@ func checkMetadata(t *testing.T, m *types.KeyMetadata, s keyspec.Spec, u keyspec
 	equal(t, "CurrentKeyMaterialId", m.CurrentKeyMaterialId != nil, s.Rotates)
 	if m.CreationDate == nil || m.DeletionDate != nil || m.ValidTo != nil || m.ExpirationModel != "" || m.PendingDeletionWindowInDays != nil ||
 		m.CustomKeyStoreId != nil || m.CloudHsmClusterId != nil || m.XksKeyConfiguration != nil {
-		t.Errorf("metadata has too little or too much: %+v", m)
+		t.Errorf("metadata has missing or unexpected fields: %+v", m)
 	}
 }
 

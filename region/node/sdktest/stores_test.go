@@ -199,7 +199,7 @@ func (k *storeTester) external(t *testing.T, credential *types.XksProxyAuthentic
 	k.fault(xksproxy.Garbage, func() {
 		k.wantError("XksProxyInvalidResponse", update(func(in *kms.UpdateCustomKeyStoreInput) { in.XksProxyAuthenticationCredential = credential }))
 		k.connect(store)
-		equal(t, "the reason", k.awaitState(store, types.ConnectionStateTypeFailed).ConnectionErrorCode, types.ConnectionErrorCodeTypeXksProxyInvalidResponse)
+		equal(t, "ConnectionErrorCode", k.awaitState(store, types.ConnectionStateTypeFailed).ConnectionErrorCode, types.ConnectionErrorCodeTypeXksProxyInvalidResponse)
 	})
 
 	key := func(id string) *kms.CreateKeyInput {
@@ -228,7 +228,7 @@ func (k *storeTester) external(t *testing.T, credential *types.XksProxyAuthentic
 			in.XksProxyVpcEndpointServiceName = new("com.amazonaws.vpce.us-east-1.vpce-svc-3")
 		}))).CustomKeyStoreId
 		k.connect(id)
-		equal(t, "the reason", k.awaitState(id, types.ConnectionStateTypeFailed).ConnectionErrorCode, types.ConnectionErrorCodeTypeXksProxyNotReachable)
+		equal(t, "ConnectionErrorCode", k.awaitState(id, types.ConnectionStateTypeFailed).ConnectionErrorCode, types.ConnectionErrorCodeTypeXksProxyNotReachable)
 		return id
 	}()})
 	k.wantError("CustomKeyStoreHasCMKs", &kms.DeleteCustomKeyStoreInput{CustomKeyStoreId: store})

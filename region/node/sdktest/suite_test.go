@@ -72,10 +72,10 @@ func testCases() []testCase {
 		{name: "the AWS CLI", run: commandLine},
 		{name: "errors", run: errorsOfEveryOperation},
 		{name: "claims about AWS", run: claims},
-		{name: "a service that cannot answer", run: func(t *testing.T, fx *fixture) {
+		{name: "outage", run: func(t *testing.T, fx *fixture) {
 			synctest.Test(t, func(t *testing.T) { outage(t, fx) })
 		}},
-		{name: "Regions cut apart", run: partitioned, serial: true},
+		{name: "partitioned Regions", run: partitioned, serial: true},
 		{name: "time", run: timePasses, serial: true},
 	}
 }
@@ -86,7 +86,7 @@ func (tc testCase) do(t *testing.T, fx *fixture) {
 	fx.ran.Add(1)
 	defer func() {
 		if r := recover(); r != nil {
-			t.Errorf("an answer lacks a member: %v\n%s", r, debug.Stack())
+			t.Errorf("panic, probably from a missing response field: %v\n%s", r, debug.Stack())
 		}
 	}()
 	tc.run(t, fx)
@@ -95,7 +95,7 @@ func (tc testCase) do(t *testing.T, fx *fixture) {
 // TestSDK runs the suite and checks its coverage of the KMS service model.
 func TestSDK(t *testing.T) {
 	fx := newFixture(t)
-	t.Run("at once", func(t *testing.T) {
+	t.Run("parallel", func(t *testing.T) {
 		for _, p := range testCases() {
 			if !p.serial {
 				t.Run(p.name, func(t *testing.T) {
@@ -111,7 +111,7 @@ func TestSDK(t *testing.T) {
 		}
 	}
 	if int(fx.ran.Load()) != len(testCases()) {
-		t.Log("parts of the suite were left out: what it has seen is not compared with the service model")
+		t.Log("some test cases were filtered out, so service model coverage was not checked")
 		return
 	}
 	fx.recorder.compare(t)

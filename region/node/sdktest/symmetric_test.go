@@ -134,7 +134,7 @@ func recipients(t *testing.T, fx *fixture) {
 	read := func(encrypted, plain []byte) string {
 		t.Helper()
 		if len(plain) > 0 {
-			t.Error("the answer to a recipient has a plaintext")
+			t.Error("the response for a Recipient contains plaintext")
 		}
 		decrypted, err := fx.enclave.Open(encrypted)
 		ok(t, err)

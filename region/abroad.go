@@ -12,25 +12,28 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// A call that reaches into another Region is decided there about the same caller. What the other Region cannot look up
-// travels: what the session alone knows, and how the call came.
+// Cross-Region operations are also authorized in the destination Region, for the same caller. The
+// source Region therefore sends the session attributes and request metadata that the destination
+// cannot look up.
 
-// callerOf returns the caller of a call. A call without a verified signature acts as its account's root user.
-func (r *callers) callerOf(call *kmsapi.Call) *identity.Caller {
+// callerOf returns the request's authenticated caller. A request without a verified signature acts
+// as its account's root user.
+func (az *authorizer) callerOf(call *kmsapi.Call) *identity.Caller {
 	if c := identity.Of(call); c != nil {
 		return c
 	}
-	return r.directory().RootCaller(r.Place.Partition, call.Caller.Account)
+	return az.directory().RootCaller(az.Place.Partition, call.Caller.Account)
 }
 
-// principal is who called, as AWS tells a key manager: of a session of a role, the role.
-func (r *callers) principal(call *kmsapi.Call) string {
-	return cmp.Or(r.callerOf(call).Who.Role, call.Caller.ARN)
+// principal returns the caller ARN to send to an external key manager. As in AWS, a role session is
+// identified by its role's ARN.
+func (az *authorizer) principal(call *kmsapi.Call) string {
+	return cmp.Or(az.callerOf(call).Who.Role, call.Caller.ARN)
 }
 
-// remoteCaller is a call's caller as another Region needs to know it.
-func (r *callers) remoteCaller(call *kmsapi.Call) ([]byte, error) {
-	t := r.callerOf(call).RemoteCaller()
+// remoteCaller encodes the caller and request metadata for authorization in another Region.
+func (az *authorizer) remoteCaller(call *kmsapi.Call) ([]byte, error) {
+	t := az.callerOf(call).RemoteCaller()
 	t.RequestID, t.SourceIP, t.UserAgent = call.RequestID, call.SourceIP, call.UserAgent
 	b, err := t.Encode()
 	if err != nil {
@@ -39,67 +42,69 @@ func (r *callers) remoteCaller(call *kmsapi.Call) ([]byte, error) {
 	return b, nil
 }
 
-// cameFrom enters the caller in another Region into facts, with the policies that this Region has for it. An older Region
-// names no caller. One that a newer version wrote cannot be decided about: the fault is no verdict, and the question comes
-// again.
-func (r *callers) cameFrom(pre replication.Pre, facts *keyengine.Facts) *kmsapi.Fault {
-	caller, came := (*identity.Caller)(nil), policy.Context(nil)
+// setRemoteCaller adds the caller of a cross-Region precheck to facts, with this Region's IAM
+// policies for that caller. It does nothing if the sender is too old to include a caller. A caller
+// encoded in a newer format yields KMSInternalException instead of a denial, so that the sender
+// retries.
+func (az *authorizer) setRemoteCaller(pre replication.Pre, facts *keyengine.Facts) *kmsapi.Fault {
+	caller, conditions := (*identity.Caller)(nil), policy.Context(nil)
 	switch {
 	case len(pre.Init.Caller) > 0:
 		t, err := identity.DecodeRemoteCaller(pre.Init.Caller)
 		switch {
 		case errors.Is(err, format.ErrNewer):
-			return kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s cannot read the caller that Region %s names, which is newer: upgrade it.", r.Place.Region, pre.From)
+			return kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s cannot read the caller that Region %s names, which is newer: upgrade it.", az.Place.Region, pre.From)
 		case err != nil:
-			return kmsapi.Errorf(kmsapi.AccessDeniedException, "Region %s cannot read the caller that Region %s names.", r.Place.Region, pre.From)
+			return kmsapi.Errorf(kmsapi.AccessDeniedException, "Region %s cannot read the caller that Region %s names.", az.Place.Region, pre.From)
 		case t.ARN != pre.Init.By:
 			return kmsapi.Errorf(kmsapi.AccessDeniedException, "Region %s names two callers.", pre.From)
 		}
-		if caller, err = r.directory().RemoteCaller(r.Place.Partition, t); err != nil {
-			return r.stranger(pre.Init.By)
+		if caller, err = az.directory().RemoteCaller(az.Place.Partition, t); err != nil {
+			return az.unknownPrincipal(pre.Init.By)
 		}
-		came = abroad{t, caller}
-	case pre.Init.By != "": // an older Region, which tells the name alone
+		conditions = remoteConditions{t, caller}
+	case pre.Init.By != "": // older releases send only the caller's ARN
 		var ok bool
-		if caller, ok = r.directory().Principal(r.Place.Partition, pre.Init.By); !ok {
-			return r.stranger(pre.Init.By)
+		if caller, ok = az.directory().Principal(az.Place.Partition, pre.Init.By); !ok {
+			return az.unknownPrincipal(pre.Init.By)
 		}
 	default:
 		return nil
 	}
-	a := r.askerFor(caller)
-	a.Context = came
+	a := az.authRequestFor(caller)
+	a.Context = conditions
 	facts.Asker, facts.Caller = a, kmsapi.Principal{Account: a.Who.Account, ARN: a.Who.ARN}
 	return nil
 }
 
-func (r *callers) stranger(name string) *kmsapi.Fault {
-	return kmsapi.Errorf(kmsapi.AccessDeniedException, "User: %.256s is not known in Region %s.", name, r.Place.Region)
+func (az *authorizer) unknownPrincipal(name string) *kmsapi.Fault {
+	return kmsapi.Errorf(kmsapi.AccessDeniedException, "User: %.256s is not known in Region %s.", name, az.Place.Region)
 }
 
-// abroad answers for the condition keys about how a call came to another Region.
-type abroad struct {
+// remoteConditions supplies the policy condition keys of a request that originated in another
+// Region.
+type remoteConditions struct {
 	*identity.RemoteCaller
 	caller *identity.Caller
 }
 
-var _ policy.Context = abroad{}
+var _ policy.Context = remoteConditions{}
 
 // Lookup implements policy.Context.
-func (a abroad) Lookup(key string) []string {
+func (a remoteConditions) Lookup(key string) []string {
 	switch key {
 	case "aws:sourceip":
-		return some(a.SourceIP)
+		return nonEmpty(a.SourceIP)
 	case "aws:useragent":
-		return some(a.UserAgent)
+		return nonEmpty(a.UserAgent)
 	case "aws:securetransport":
-		return some("true")
-	case "aws:viaawsservice": // the caller called another Region, and this service goes on from there
-		return some("true")
+		return nonEmpty("true")
+	case "aws:viaawsservice": // KMS is acting on the caller's behalf
+		return nonEmpty("true")
 	case "aws:sourceidentity":
-		return some(a.SourceID)
+		return nonEmpty(a.SourceID)
 	case "sts:rolesessionname":
-		return some(a.caller.SessionName)
+		return nonEmpty(a.caller.SessionName)
 	}
 	return nil
 }

@@ -8,15 +8,15 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// errPeer is the one answer to what is no public key on the key's curve.
-var errPeer = &kmsapi.Fault{Code: kmsapi.ValidationException}
+// errPeerPublicKey is returned when the ECDH peer's public key is malformed or on the wrong curve.
+var errPeerPublicKey = &kmsapi.Fault{Code: kmsapi.ValidationException}
 
-func (r *cryptographer) deriveSharedSecret(_ context.Context, call *kmsapi.Call, in *kmsapi.DeriveSharedSecretRequest) (*kmsapi.DeriveSharedSecretResponse, error) {
-	to, err := r.recipient(in.Recipient)
+func (cr *cryptographer) deriveSharedSecret(_ context.Context, call *kmsapi.Call, in *kmsapi.DeriveSharedSecretRequest) (*kmsapi.DeriveSharedSecretResponse, error) {
+	to, err := cr.recipient(in.Recipient)
 	if err != nil {
 		return nil, err
 	}
-	key, err := r.view().Use(r.facts(call), "DeriveSharedSecret", *in.KeyId)
+	key, err := cr.view().Use(cr.facts(call), "DeriveSharedSecret", *in.KeyId)
 	if err != nil {
 		return nil, err
 	}
@@ -24,22 +24,22 @@ func (r *cryptographer) deriveSharedSecret(_ context.Context, call *kmsapi.Call,
 		return nil, err
 	}
 	var secret []byte
-	err = withCurrent(r, key, primitive.Set.Agreement, func(a primitive.Agreement) (err error) {
+	err = withCurrent(cr, key, primitive.Set.Agreement, func(a primitive.Agreement) (err error) {
 		secret, err = a.Derive(in.PublicKey)
 		return err
 	})
 	switch {
 	case errors.Is(err, primitive.ErrPeer):
-		return nil, errPeer
+		return nil, errPeerPublicKey
 	case err != nil:
 		return nil, err
-	case dryRun(in.DryRun): // whether the other public key will do is part of the answer
+	case dryRun(in.DryRun): // checked last: a dry run also validates the peer's public key
 		clear(secret)
 		return nil, errDryRun
 	}
 	out := &kmsapi.DeriveSharedSecretResponse{
 		KeyId: new(key.ARN), KeyAgreementAlgorithm: in.KeyAgreementAlgorithm, KeyOrigin: key.KeyOrigin(),
 	}
-	out.SharedSecret, out.CiphertextForRecipient, err = to.deliver(r.Random, secret)
-	return answer(out, err)
+	out.SharedSecret, out.CiphertextForRecipient, err = to.deliver(cr.Random, secret)
+	return resultOrError(out, err)
 }

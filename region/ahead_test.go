@@ -19,7 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/region"
 )
 
-// raftLogs opens the parts of a log on real Raft, over a network in memory.
+// raftLogs returns a function that opens node i's log on real Raft over an in-memory network.
 func raftLogs(t *testing.T, net *logtest.Network) func(i int, state eventlog.StateMachine) eventlog.Log {
 	var members []raftlog.Member
 	for i := range 3 {
@@ -49,52 +49,53 @@ func raftLogs(t *testing.T, net *logtest.Network) func(i int, state eventlog.Sta
 	}
 }
 
-// slow is a state that takes its time to apply.
-type slow struct {
+// slowMachine is a state machine that delays each Apply.
+type slowMachine struct {
 	eventlog.StateMachine
-	takes atomic.Int64
+	delay atomic.Int64
 }
 
 // Apply implements eventlog.StateMachine.
-func (s *slow) Apply(entries []eventlog.Entry) []eventlog.Result {
-	time.Sleep(time.Duration(s.takes.Load()))
+func (s *slowMachine) Apply(entries []eventlog.Entry) []eventlog.Result {
+	time.Sleep(time.Duration(s.delay.Load()))
 	return s.StateMachine.Apply(entries)
 }
 
-// TestFollowersAheadOfTheirLeader: Raft tells followers that an entry is committed before the leader has applied it. What a
-// follower has shown, a strong read at the leader, and a describing one anywhere, show too.
-func TestFollowersAheadOfTheirLeader(t *testing.T) {
+// TestFollowerAheadOfLeader covers a follower that applies a committed entry before the leader
+// does. Once the follower has served the change, strong and default reads on every node must see it
+// too.
+func TestFollowerAheadOfLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var states [3]*slow
+		var states [3]*slowMachine
 		open := raftLogs(t, logtest.NewNetwork(nil))
-		w := newWorldIn(t, setting{
+		fx := newFixtureWith(t, fixtureConfig{
 			place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
 			log: func(i int, state eventlog.StateMachine) eventlog.Log {
-				states[i] = &slow{StateMachine: state}
+				states[i] = &slowMachine{StateMachine: state}
 				return open(i, states[i])
 			},
 		})
-		until(t.Context(), func() bool { return slices.ContainsFunc(w.nodes, (*region.Region).Decides) })
-		leader := slices.IndexFunc(w.nodes, (*region.Region).Decides)
-		for _, r := range w.nodes {
+		until(t.Context(), func() bool { return slices.ContainsFunc(fx.nodes, (*region.Region).IsLeading) })
+		leader := slices.IndexFunc(fx.nodes, (*region.Region).IsLeading)
+		for _, r := range fx.nodes {
 			until(t.Context(), r.Ready)
 		}
 		var created kmsapi.CreateKeyResponse
-		w.do(leader, "CreateKey", `{}`, &created)
+		fx.do(leader, "CreateKey", `{}`, &created)
 		key := *created.KeyMetadata.KeyId
 		state := func(i int, level string) string {
-			out, _, err := w.callAt(i, "DescribeKey", level, input("KeyId", key))
-			if err != nil { // the key may be unknown there
+			out, _, err := fx.callAt(i, "DescribeKey", level, input("KeyId", key))
+			if err != nil { // the node may not have the key yet
 				return err.Error()
 			}
-			var told kmsapi.DescribeKeyResponse
-			decode(t, out, &told)
-			return string(*told.KeyMetadata.KeyState)
+			var described kmsapi.DescribeKeyResponse
+			decode(t, out, &described)
+			return string(*described.KeyMetadata.KeyState)
 		}
 
-		states[leader].takes.Store(int64(100 * time.Millisecond))
+		states[leader].delay.Store(int64(100 * time.Millisecond))
 		var change sync.WaitGroup
-		change.Go(func() { w.do(leader, "DisableKey", input("KeyId", key), nil) })
+		change.Go(func() { fx.do(leader, "DisableKey", input("KeyId", key), nil) })
 		until(t.Context(), func() bool { return state((leader+1)%3, "eventual") == "Disabled" })
 		for i := range 3 {
 			for _, level := range []string{"strong", "default"} {

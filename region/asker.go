@@ -13,163 +13,167 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// asked is the asker of a call with the call: one piece of memory.
-type asked struct {
+// authState combines a request's AuthRequest and condition keys to save an allocation.
+type authState struct {
 	keyengine.AuthRequest
-	arrival
+	requestConditions
 }
 
-// asker returns the caller and the context of a call, for the decisions about it.
-func (r *callers) asker(call *kmsapi.Call, in kmsapi.Input, tokens []keyengine.GrantRef) *keyengine.AuthRequest {
-	caller := r.callerOf(call)
-	whole := &asked{AuthRequest: r.asks, arrival: arrival{r: r, call: call, caller: caller, in: in}}
-	a := &whole.AuthRequest
+// newAuthRequest builds the input to authorization for a request: its principal, IAM policies,
+// grant tokens and condition keys.
+func (az *authorizer) newAuthRequest(call *kmsapi.Call, in kmsapi.Input, tokens []keyengine.GrantRef) *keyengine.AuthRequest {
+	caller := az.callerOf(call)
+	auth := &authState{AuthRequest: az.baseAuth, requestConditions: requestConditions{az: az, call: call, caller: caller, in: in}}
+	a := &auth.AuthRequest
 	a.Who, a.Policies = &caller.Who, &caller.Policies
-	a.Input, a.Tokens, a.Shares = in, tokens, r.directory()
-	a.Context = &whole.arrival
-	if r.Explain && len(call.Raw.Header[headerExplainAsk]) > 0 {
+	a.Input, a.Tokens, a.Shares = in, tokens, az.directory()
+	a.Context = &auth.requestConditions
+	if az.Explain && len(call.Raw.Header[headerExplainRequest]) > 0 {
 		a.Explain = true
-		call.Judgements = new(judgements)
+		call.Judgements = new(decisionLog)
 	}
-	if said, _ := call.Judgements.(*judgements); a.Soft || said != nil {
+	if decisions, _ := call.Judgements.(*decisionLog); a.Soft || decisions != nil {
 		a.Decided = func(j keyengine.AuthDecision) {
-			r.decided(call, j)
-			if said != nil && j.Account == call.Caller.Account { // what another account's policies say is for that account
-				said.add(j)
+			az.logSoftDenial(call, j)
+			if decisions != nil && j.Account == call.Caller.Account { // never reveal another account's policies
+				decisions.add(j)
 			}
 		}
 	}
 	return a
 }
 
-// askerFor is a caller as decisions need it.
-func (r *callers) askerFor(caller *identity.Caller) *keyengine.AuthRequest {
-	a := r.asks
-	a.Who, a.Policies, a.Shares = &caller.Who, &caller.Policies, r.directory()
+// authRequestFor returns an AuthRequest with only the caller's principal and policies set.
+func (az *authorizer) authRequestFor(caller *identity.Caller) *keyengine.AuthRequest {
+	a := az.baseAuth
+	a.Who, a.Policies, a.Shares = &caller.Who, &caller.Policies, az.directory()
 	return &a
 }
 
-// commonAsker is what the askers of all calls have in common.
-func (r *callers) commonAsker() keyengine.AuthRequest {
-	a := keyengine.AuthRequest{Soft: r.Soft}
-	if r.GrantDelay != nil || r.Replication != nil {
-		a.Unseen = r.unseen
+// baseAuthRequest returns the AuthRequest fields that are the same for every request.
+func (az *authorizer) baseAuthRequest() keyengine.AuthRequest {
+	a := keyengine.AuthRequest{Soft: az.Soft}
+	if az.GrantDelay != nil || az.Replication != nil {
+		a.Unseen = az.grantPending
 	}
-	if r.Replication != nil {
-		a.UnseenAlias = r.unseenAlias
+	if az.Replication != nil {
+		a.UnseenAlias = az.aliasPending
 	}
 	return a
 }
 
-// identify is keyengine.Identify by the identity file in force.
-func (r *callers) identify(principal string) (id string, ok bool) {
-	return r.directory().Identify(r.Place.Partition, principal)
+// identify implements keyengine.Identify using the current identity file.
+func (az *authorizer) identify(principal string) (id string, ok bool) {
+	return az.directory().Identify(az.Place.Partition, principal)
 }
 
-// unseen reports whether a grant of an age, in ms, does not count yet without its token.
-func (r *callers) unseen(grant keyengine.GrantRef, age int64) bool {
-	if r.GrantDelay != nil {
-		return age < r.GrantDelay.Milliseconds()
+// grantPending reports whether a grant created age milliseconds ago still requires its grant token.
+// This emulates the eventual consistency of grants in AWS.
+func (az *authorizer) grantPending(grant keyengine.GrantRef, age int64) bool {
+	if az.GrantDelay != nil {
+		return age < az.GrantDelay.Milliseconds()
 	}
-	lag := r.Replication.Now().Lag
-	if age >= lag.Grants.Longest().Milliseconds() { // as almost every grant is: no need to draw its delay
+	lag := az.Replication.Now().Lag
+	if age >= lag.Grants.Longest().Milliseconds() { // fast path: older than any possible delay
 		return false
 	}
-	return age < lag.GrantDelay(r.Place.Region, grant.Key.KeyID, grant.ID).Milliseconds()
+	return age < lag.GrantDelay(az.Place.Region, grant.Key.KeyID, grant.ID).Milliseconds()
 }
 
-// unseenAlias reports whether callers do not see yet that an alias was made or moved, so many ms ago.
-func (r *callers) unseenAlias(account, name string, age int64) bool {
-	lag := r.Replication.Now().Lag
-	return age < lag.Aliases.Longest().Milliseconds() && age < lag.AliasDelay(r.Place.Region, account, name).Milliseconds()
+// aliasPending reports whether an alias created or updated age milliseconds ago is still hidden
+// from clients by the configured propagation delay.
+func (az *authorizer) aliasPending(account, name string, age int64) bool {
+	lag := az.Replication.Now().Lag
+	return age < lag.Aliases.Longest().Milliseconds() && age < lag.AliasDelay(az.Place.Region, account, name).Milliseconds()
 }
 
-// decided says in the log what would have been denied.
-func (r *callers) decided(call *kmsapi.Call, j keyengine.AuthDecision) {
+// logSoftDenial logs a request that policies deny but audit-only authorization lets through.
+func (az *authorizer) logSoftDenial(call *kmsapi.Call, j keyengine.AuthDecision) {
 	if j.Soft {
-		r.Logger.Warn("authorization is soft: a call goes on that would have been denied",
+		az.Logger.Warn("authorization is soft: a call goes on that would have been denied",
 			"request", call.RequestID, "principal", j.Principal, "action", j.Action, "resource", j.Resource, "why", j.Message)
 	}
 }
 
-// askerOf is the asker of a call that is being answered.
-func (r *callers) askerOf(call *kmsapi.Call) *keyengine.AuthRequest {
+// authRequestOf returns the AuthRequest that dispatch attached to call, or builds a new one.
+func (az *authorizer) authRequestOf(call *kmsapi.Call) *keyengine.AuthRequest {
 	if a, ok := call.Asker.(*keyengine.AuthRequest); ok {
 		return a
 	}
-	return r.asker(call, nil, nil)
+	return az.newAuthRequest(call, nil, nil)
 }
 
-// directory returns the identity file in force; nil without one.
-func (r *callers) directory() *identity.Directory {
-	if r.Directory == nil {
+// directory returns the current identity file, or nil if none is configured.
+func (az *authorizer) directory() *identity.Directory {
+	if az.Directory == nil {
 		return nil
 	}
-	return r.Directory()
+	return az.Directory()
 }
 
-// arrival answers for the condition keys about how a call came.
-type arrival struct {
-	r      *callers
-	call   *kmsapi.Call
-	caller *identity.Caller
-	in     kmsapi.Input
-	vouch  sync.Once
-	pcrs   map[uint64][]byte // that the request's attestation document vouches for
+// requestConditions supplies the policy condition keys of a request, such as aws:SourceIp.
+type requestConditions struct {
+	az         *authorizer
+	call       *kmsapi.Call
+	caller     *identity.Caller
+	in         kmsapi.Input
+	verifyOnce sync.Once
+	pcrs       map[uint64][]byte // from the verified attestation document, by PCR index
 }
 
-var _ policy.Context = (*arrival)(nil)
+var _ policy.Context = (*requestConditions)(nil)
 
 // Lookup implements policy.Context.
-func (a *arrival) Lookup(key string) []string {
+func (a *requestConditions) Lookup(key string) []string {
 	switch key {
 	case "aws:sourceip":
-		return some(a.call.SourceIP)
+		return nonEmpty(a.call.SourceIP)
 	case "aws:useragent":
-		return some(a.call.UserAgent)
-	case "aws:securetransport": // as always at AWS, whose KMS has no plain HTTP
-		return some("true")
+		return nonEmpty(a.call.UserAgent)
+	case "aws:securetransport": // always true, because AWS KMS only accepts TLS
+		return nonEmpty("true")
 	case "aws:viaawsservice":
-		return some("false")
+		return nonEmpty("false")
 	case "aws:sourceidentity":
-		return some(a.caller.SourceIdentity)
+		return nonEmpty(a.caller.SourceIdentity)
 	case "aws:sourcearn":
-		return a.forCustomer(a.call.SourceARN)
+		return a.serviceHeader(a.call.SourceARN)
 	case "aws:sourceaccount":
-		return a.forCustomer(a.call.SourceAccount)
+		return a.serviceHeader(a.call.SourceAccount)
 	case "sts:rolesessionname":
-		return some(a.caller.SessionName)
+		return nonEmpty(a.caller.SessionName)
 	}
 	if register, ok := strings.CutPrefix(key, "kms:recipientattestation:"); ok {
-		return some(a.attested(register))
+		return nonEmpty(a.attested(register))
 	}
 	return nil
 }
 
-// forCustomer returns a header in which a service describes the customer that it calls for. Only a service may send it.
-func (a *arrival) forCustomer(header string) []string {
+// serviceHeader returns a source ARN or source account header as a condition value. The header is
+// ignored unless the caller is an AWS service principal.
+func (a *requestConditions) serviceHeader(header string) []string {
 	if a.caller == nil || !a.caller.IsService() {
 		return nil
 	}
-	return some(header)
+	return nonEmpty(header)
 }
 
-func some(s string) []string {
+func nonEmpty(s string) []string {
 	if s == "" {
 		return nil
 	}
 	return []string{s}
 }
 
-// attested is a value of the request's attestation document, if that can be trusted. That is found out once, however often
-// policies ask.
-func (a *arrival) attested(register string) string {
-	a.vouch.Do(func() {
+// attested returns a PCR from the request's attestation document in hex, or "" if the document is
+// missing or untrusted. The document is verified at most once per request.
+func (a *requestConditions) attested(register string) string {
+	a.verifyOnce.Do(func() {
 		in := kmsapi.Member[*kmsapi.RecipientInfo](a.in, "Recipient")
-		if in == nil || a.r.Attestation.Len() == 0 {
+		if in == nil || a.az.Attestation.Len() == 0 {
 			return
 		}
-		if d, err := attestation.Parse(in.AttestationDocument); err == nil && d.Verify(a.r.Attestation, a.r.Wall()) == nil {
+		if d, err := attestation.Parse(in.AttestationDocument); err == nil && d.Verify(a.az.Attestation, a.az.Wall()) == nil {
 			a.pcrs = d.PCRs
 		}
 	})

@@ -40,9 +40,9 @@ func document(statements ...string) string {
 	return `{"Version":"2012-10-17","Statement":[` + strings.Join(statements, ",") + `]}`
 }
 
-// BenchmarkAuthorize encrypts 32 bytes, each time once without a decision and once with one, inside the Region and as a
-// signed call over HTTP, and reports what the
-// call with the decision takes as a multiple of the bare one, by their medians.
+// BenchmarkAuthorize measures the overhead of authorization on a 32-byte Encrypt, both in process
+// and over signed HTTP. It reports the ratio of the median latencies with and without
+// authorization.
 func BenchmarkAuthorize(b *testing.B) {
 	var largest []string
 	for n := 0; len(document(append(largest, delegates, allowsKey)...)) < 32_000; n++ {
@@ -58,9 +58,10 @@ func BenchmarkAuthorize(b *testing.B) {
 		name      string
 		key       string
 		iam       []string
-		others    int // grants to others
-		ownGrants int // grants to the caller that do not fit
-		// constrained says that they do not fit by the encryption context, else by the operation.
+		others    int // grants to other principals
+		ownGrants int // non-matching grants to the caller
+		// constrained makes the caller's grants mismatch on encryption context instead of
+		// operation.
 		constrained bool
 		andOneFits  bool
 	}{
@@ -73,22 +74,22 @@ func BenchmarkAuthorize(b *testing.B) {
 		{name: "10,000 grants to the caller, of a context each", key: document(delegates), ownGrants: 9_999, constrained: true, andOneFits: true},
 	} {
 		b.Run(x.name, func(b *testing.B) {
-			w := newWorld(b)
-			w.lead(0)
+			fx := newFixture(b)
+			fx.lead(0)
 			var made kmsapi.CreateKeyResponse
-			w.do(0, "CreateKey", `{}`, &made)
+			fx.do(0, "CreateKey", `{}`, &made)
 			id := *made.KeyMetadata.KeyId
-			text, _ := json.Marshal(x.key) // a string
-			w.do(0, "PutKeyPolicy", fmt.Sprintf(`{"KeyId":%q,"Policy":%s}`, id, text), nil)
+			text, _ := json.Marshal(x.key) // marshaling a string cannot fail
+			fx.do(0, "PutKeyPolicy", fmt.Sprintf(`{"KeyId":%q,"Policy":%s}`, id, text), nil)
 			grant := func(to, op string) {
-				w.do(0, "CreateGrant", fmt.Sprintf(`{"KeyId":%q,"GranteePrincipal":%q,"Operations":[%q]}`, id, to, op), nil)
+				fx.do(0, "CreateGrant", fmt.Sprintf(`{"KeyId":%q,"GranteePrincipal":%q,"Operations":[%q]}`, id, to, op), nil)
 			}
 			for n := range x.others {
 				grant(fmt.Sprintf("arn:aws:iam::000000000000:user/u%d", n), "Encrypt")
 			}
 			for n := range x.ownGrants {
 				if x.constrained {
-					w.do(0, "CreateGrant", fmt.Sprintf(
+					fx.do(0, "CreateGrant", fmt.Sprintf(
 						`{"KeyId":%q,"GranteePrincipal":%q,"Operations":["Encrypt"],"Constraints":{"EncryptionContextSubset":{"id":"%d"}}}`, id, benchUser, n,
 					), nil)
 				} else {
@@ -106,34 +107,35 @@ func BenchmarkAuthorize(b *testing.B) {
 				}
 				caller.Policies.Identity = []policy.Attached{{Name: "own", Document: d}}
 			}
-			measure(b, w, caller, id)
+			measure(b, fx, caller, id)
 		})
 	}
 }
 
-// measure takes turns, so that whatever else the machine does slows all alike.
-func measure(b *testing.B, w *world, caller *identity.Caller, key string) {
-	r := w.nodes[0]
+// measure interleaves requests with and without authorization, so that machine load affects both
+// equally.
+func measure(b *testing.B, fx *fixture, caller *identity.Caller, key string) {
+	r := fx.nodes[0]
 	in := &kmsapi.EncryptRequest{KeyId: &key, Plaintext: make([]byte, 32)}
 	encrypt := func(decided bool) time.Duration {
 		call := &kmsapi.Call{RequestID: "r", Caller: caller.Principal(), Identity: caller}
-		began := time.Now()
+		start := time.Now()
 		call.Asker = (*keyengine.AuthRequest)(nil)
 		if decided {
-			call.Asker = r.AskerOf(call, in)
+			call.Asker = r.NewAuthRequest(call, in)
 		}
 		if _, err := r.EncryptHere(context.Background(), call, in); err != nil {
 			b.Fatal(err)
 		}
-		return time.Since(began)
+		return time.Since(start)
 	}
 	over := overHTTP(b, r, caller, fmt.Appendf(nil, `{"KeyId":%q,"Plaintext":%q}`, key, base64.StdEncoding.EncodeToString(make([]byte, 32))))
-	encrypt(true) // what is kept is read once
+	encrypt(true) // warm the caches
 	over(true)
-	var inside, outside [2][]time.Duration // bare, decided
+	var inside, outside [2][]time.Duration // indexed by 0: no authorization, 1: with authorization
 	turn := 0
 	for b.Loop() {
-		encrypt(turn == 0) // after what the turn before left in the processor's caches
+		encrypt(turn == 0) // rewarm the CPU caches after the HTTP requests
 		for _, i := range [...]int{turn, 1 - turn} {
 			inside[i] = append(inside[i], encrypt(i == 1))
 		}
@@ -152,13 +154,13 @@ func measure(b *testing.B, w *world, caller *identity.Caller, key string) {
 	report("http-", outside)
 }
 
-// median is what half of the calls took at most: what else the machine does makes a few take long.
 func median(took []time.Duration) time.Duration {
 	slices.Sort(took)
 	return took[len(took)/2]
 }
 
-// overHTTP returns what makes the call over a connection, its signature checked, as a node serves it.
+// overHTTP starts an HTTP server for r and returns a function that times one signed Encrypt
+// request.
 func overHTTP(b *testing.B, r *region.Region, caller *identity.Caller, body []byte) func(decided bool) time.Duration {
 	const bareHeader = "X-Bare"
 	server := httptest.NewServer(awsjson.New(awsjson.Config{
@@ -186,21 +188,21 @@ func overHTTP(b *testing.B, r *region.Region, caller *identity.Caller, body []by
 		if !decided {
 			request.Header.Set(bareHeader, "1")
 		}
-		began := time.Now()
-		answer, err := server.Client().Do(request)
+		start := time.Now()
+		resp, err := server.Client().Do(request)
 		if err != nil {
 			b.Fatal(err)
 		}
-		text, err := io.ReadAll(answer.Body)
-		answer.Body.Close()
-		if err != nil || answer.StatusCode != http.StatusOK {
-			b.Fatal(answer.Status, string(text), err)
+		text, err := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		if err != nil || resp.StatusCode != http.StatusOK {
+			b.Fatal(resp.Status, string(text), err)
 		}
-		return time.Since(began)
+		return time.Since(start)
 	}
 }
 
-// sign signs a request for Encrypt with the key AKIATEST and its secret.
+// sign adds a SigV4 signature for access key AKIATEST to an Encrypt request.
 func sign(r *http.Request, body []byte) {
 	now := time.Now().UTC()
 	date, stamp := now.Format("20060102"), now.Format("20060102T150405Z")

@@ -11,32 +11,32 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// blocking is a provider whose material is made when the test says so.
-type blocking struct {
+// blockingProvider is a key material provider whose Generate blocks until release is closed.
+type blockingProvider struct {
 	spec    string
 	running *atomic.Int32
 	release chan struct{}
 }
 
-func (b blocking) Spec() string { return b.spec }
+func (b blockingProvider) Spec() string { return b.spec }
 
-func (b blocking) Generate(io.Reader) (primitive.Material, error) {
+func (b blockingProvider) Generate(io.Reader) (primitive.Material, error) {
 	b.running.Add(1)
 	defer b.running.Add(-1)
 	<-b.release
 	return primitive.NewMaterial([]byte(b.spec)), nil
 }
 
-func (b blocking) Import([]byte) (primitive.Material, error) {
+func (b blockingProvider) Import([]byte) (primitive.Material, error) {
 	return primitive.Material{}, primitive.ErrMaterial
 }
 
-func TestSlowMaterialIsMadeAFewAtATime(t *testing.T) {
+func TestGeneratorLimitsRSAConcurrency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		rsa := blocking{"RSA_2048", new(atomic.Int32), make(chan struct{})}
-		aes := blocking{"SYMMETRIC_DEFAULT", new(atomic.Int32), make(chan struct{})}
+		rsa := blockingProvider{"RSA_2048", new(atomic.Int32), make(chan struct{})}
+		aes := blockingProvider{"SYMMETRIC_DEFAULT", new(atomic.Int32), make(chan struct{})}
 		close(aes.release)
-		b := newBounded(primitive.NewSet(rsa, aes), nil)
+		b := newBoundedGenerator(primitive.NewSet(rsa, aes), nil)
 		b.slots = make(chan struct{}, 2)
 		made := make(chan error, 5)
 		for range 5 {

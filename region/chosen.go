@@ -7,15 +7,18 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Tags of CreateKey by which callers choose the id and the material of a key, as other emulators have it.
+// CreateKey tags that let a client choose a key's ID and material, for compatibility with other KMS
+// emulators.
 const (
 	tagID       = "_custom_id_"
-	tagMaterial = "_custom_key_material_" // in base64
+	tagMaterial = "_custom_key_material_" // value is base64
 )
 
-// takeChoice takes these tags out of a request, where they count: nothing stores or records them, for one is a secret.
-func (r *state) takeChoice(in *kmsapi.CreateKeyRequest) (id string, material *string) {
-	if !r.Choosable {
+// extractCustomTags removes the custom key ID and material tags from the request and returns their
+// values, so that the material is never stored as a tag or audited. It does nothing unless
+// Config.Choosable is set.
+func (st *state) extractCustomTags(in *kmsapi.CreateKeyRequest) (id string, material *string) {
+	if !st.Choosable {
 		return "", nil
 	}
 	var rest []kmsapi.Tag
@@ -35,8 +38,9 @@ func (r *state) takeChoice(in *kmsapi.CreateKeyRequest) (id string, material *st
 	return id, material
 }
 
-// createChosen makes a key with the id and the material that a caller chose; empty: the caller left that to the Region.
-func (r *writer) createChosen(ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateKeyRequest, id string, encoded *string) (*kmsapi.CreateKeyResponse, error) {
+// createCustomKey creates a key with a client-chosen ID and base64-encoded material. An empty id or
+// nil material is generated as usual.
+func (w *writer) createCustomKey(ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateKeyRequest, id string, encoded *string) (*kmsapi.CreateKeyResponse, error) {
 	var material []byte
 	if encoded != nil {
 		var err error
@@ -46,15 +50,15 @@ func (r *writer) createChosen(ctx context.Context, call *kmsapi.Call, in *kmsapi
 		defer clear(material)
 	}
 	if id == "" {
-		drawn, err := r.newKeyID(call.Caller.Account, in.MultiRegion)
+		generated, err := w.newKeyID(call.Caller.Account, in.MultiRegion)
 		if err != nil {
 			return nil, err
 		}
-		id = drawn
+		id = generated
 	}
-	made, err := r.seed(ctx, call, SeedKey{Request: in, KeyID: id, Material: material})
-	if err == nil && made == nil {
+	created, err := w.seed(ctx, call, SeedKey{Request: in, KeyID: id, Material: material})
+	if err == nil && created == nil {
 		err = kmsapi.Errorf(kmsapi.AlreadyExistsException, "The key %s, which the tag %s asks for, exists already, or did before it was deleted.", id, tagID)
 	}
-	return made, err
+	return created, err
 }

@@ -9,42 +9,41 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
-// How often a leader asks for its nodes' clocks, and how long it waits for them.
+// How often the leader samples the voters' clocks, and how long it waits for their responses.
 const (
-	clockEvery   = 30 * time.Second
-	clockTimeout = 500 * time.Millisecond
+	clockInterval = 30 * time.Second
+	clockTimeout  = 500 * time.Millisecond
 )
 
-// Clock is a Region's time, as one node reckons it: milliseconds since 1970 UTC, never going back
-// behind what is logged.
+// Clock is one node's estimate of Region time, in Unix milliseconds.
 //
-// It is the median of the wall clocks of a quorum of nodes, sampled, plus the monotonic time since,
-// plus the offset that the Region has logged (AdvanceClock). A node whose clock is an hour off therefore moves
-// nothing: the maximum of the own clock and the last logged time would delete keys early.
+// It is the last sampled median of a quorum's wall clocks, plus the monotonic time since that
+// sample, plus the offset logged by AdvanceClock. The median keeps a single node with a wrong clock
+// from deleting keys early.
 type Clock struct {
 	wall   func() time.Time
-	offset func() int64 // ms, of the applied state: the same on every node that has applied as much
+	offset func() int64 // milliseconds, read from the replicated state
 
 	mu      sync.Mutex
-	base    int64     // ms, at sampled
-	sampled time.Time // with the monotonic reading
+	base    int64     // Unix milliseconds at the last sample
+	sampled time.Time // local time of the last sample, with its monotonic reading
 }
 
-// NewClock returns a Clock that starts from this node's own wall clock and runs ahead by offset.
+// NewClock returns a Clock that follows the local wall clock, plus offset, until its first sample.
 func NewClock(wall func() time.Time, offset func() int64) *Clock {
 	now := wall()
 	return &Clock{wall: wall, offset: offset, base: now.UnixMilli(), sampled: now}
 }
 
-// Now returns the time, not before last.
+// Now returns the Region time in Unix milliseconds. The result is never less than last.
 func (c *Clock) Now(last int64) int64 {
-	offset := c.offset() // reads the store: not under the lock
+	offset := c.offset() // reads the store, so call it outside the lock
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return max(last, c.base+c.wall().Sub(c.sampled).Milliseconds()+offset)
 }
 
-// Sample sets the clock to the lower median of the readings of a quorum.
+// Sample sets the clock to the lower median of a quorum's readings. It sorts readings in place.
 func (c *Clock) Sample(readings []int64) {
 	slices.Sort(readings)
 	median := readings[(len(readings)-1)/2]
@@ -53,12 +52,12 @@ func (c *Clock) Sample(readings []int64) {
 	c.base, c.sampled = median, c.wall()
 }
 
-// sample reads the clocks of a quorum once; false: too few nodes answered. ask returns the wall clocks
-// of the other nodes that answered; quorum is how many readings, this node's included, make a sample.
-func (c *Clock) sample(ctx context.Context, ask func(context.Context) []int64, quorum int) bool {
+// sample sets the clock from this node's wall clock and those returned by readPeers. It returns
+// false, leaving the clock unchanged, if there are fewer than quorum readings in total.
+func (c *Clock) sample(ctx context.Context, readPeers func(context.Context) []int64, quorum int) bool {
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
-	readings := append(ask(ctx), c.wall().UnixMilli())
+	readings := append(readPeers(ctx), c.wall().UnixMilli())
 	if len(readings) < quorum {
 		return false
 	}
@@ -66,22 +65,23 @@ func (c *Clock) sample(ctx context.Context, ask func(context.Context) []int64, q
 	return true
 }
 
-// AdvanceClock raises the offset of the Region's time to that many ms, at its leader, and returns when
-// it is applied here and the work that falls due by it has been called for. An offset that the Region
-// has, or has exceeded, is no error.
+// AdvanceClock raises the Region's clock offset to offset milliseconds and must be called on the
+// leader. It returns once the change is applied locally, without waiting for the scheduled work
+// that becomes due. An offset at or below the current one is a no-op, but a negative one is an
+// error.
 func (r *Region) AdvanceClock(ctx context.Context, offset int64) error {
-	p, err := r.decider()
+	p, err := r.activeProposer()
 	if err != nil {
 		return err
 	}
 	if offset < 0 || offset > r.view().ClockOffset() {
-		if err := r.decideOwn(ctx, p, keyengine.AdvanceClock{Offset: offset}, nil); err != nil {
+		if err := r.proposeInternal(ctx, p, keyengine.AdvanceClock{Offset: offset}, nil); err != nil {
 			return err
 		}
 	}
 	select {
 	case r.dueNow <- struct{}{}:
-	default: // called for already
+	default: // a wakeup is already pending
 	}
 	if r.relay != nil {
 		r.relay.TimeMoved()
@@ -89,15 +89,15 @@ func (r *Region) AdvanceClock(ctx context.Context, offset int64) error {
 	return nil
 }
 
-// Reading is what a Region's clock shows, and what waits for it.
+// ClockStatus reports the Region time and the next scheduled work.
 type Reading struct {
-	Now     int64           // ms since 1970 UTC
-	Offset  int64           // ms ahead of the nodes' clocks
-	Overdue bool            // work is due that is not done yet
-	Next    *keyengine.Work // the first that will be due; nil: none
+	Now     int64           // Unix milliseconds
+	Offset  int64           // milliseconds ahead of the nodes' wall clocks
+	Overdue bool            // some scheduled work is due but has not run yet
+	Next    *keyengine.Work // earliest future work, or nil
 }
 
-// ReadClock reads the clock.
+// ReadClock returns the Region time and the next scheduled work, as seen by this node.
 func (r *Region) ReadClock() (c Reading) {
 	c.Now = r.Now()
 	r.snapshot(func(v *keyengine.View) {
@@ -112,19 +112,19 @@ func (r *Region) ReadClock() (c Reading) {
 				c.Overdue = true
 				break
 			}
-			c.sooner(keyengine.Work{Ref: ref, At: until, What: "end of the hand-off"})
+			c.keepEarliest(keyengine.Work{Ref: ref, At: until, What: "end of the hand-off"})
 		}
 	})
 	for _, l := range r.Lag() {
 		if l.NextDueMillis > 0 && !l.Paused && l.LinkUp {
-			c.sooner(keyengine.Work{At: l.NextDueMillis, What: "word to " + l.To + " that the lag profile holds back"})
+			c.keepEarliest(keyengine.Work{At: l.NextDueMillis, What: "word to " + l.To + " that the lag profile holds back"})
 		}
 	}
 	return c
 }
 
-// sooner makes w the next work if it is.
-func (c *Reading) sooner(w keyengine.Work) {
+// keepEarliest sets c.Next to w if w is due earlier.
+func (c *Reading) keepEarliest(w keyengine.Work) {
 	if c.Next == nil || w.At < c.Next.At {
 		c.Next = &w
 	}

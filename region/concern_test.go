@@ -12,37 +12,37 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// heard is a relay that notes which keys it hears of.
-type heard struct {
+// recordingRelay is a fake Relay that records the key IDs passed to Changed.
+type recordingRelay struct {
 	region.Relay
 	mu   sync.Mutex
 	keys []string
 }
 
-func (*heard) Start(uint64) error { return nil }
-func (*heard) Stop()              {}
-func (*heard) LevelRaised()       {}
+func (*recordingRelay) Start(uint64) error { return nil }
+func (*recordingRelay) Stop()              {}
+func (*recordingRelay) LevelRaised()       {}
 
-func (h *heard) Changed(_ int64, refs ...keyengine.Ref) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (r *recordingRelay) Changed(_ int64, refs ...keyengine.Ref) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, ref := range refs {
-		h.keys = append(h.keys, ref.KeyID)
+		r.keys = append(r.keys, ref.KeyID)
 	}
 }
 
-// Changes of keys that other Regions can never have cost the relay nothing: it would read and keep each of them.
-func TestOtherRegionsAreConcernedByMultiRegionKeysAlone(t *testing.T) {
-	h := new(heard)
-	w := newWorldIn(t, setting{
+// Single-Region keys must not be reported to the relay, which would load and track each of them.
+func TestRelaySeesOnlyMultiRegionKeys(t *testing.T) {
+	h := new(recordingRelay)
+	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region, "eu-west-1"}, logger: slog.New(slog.DiscardHandler),
 		relay: func(replication.Region) region.Relay { return h },
 	})
-	w.lead(0)
+	fx.lead(0)
 	var single, multi kmsapi.CreateKeyResponse
-	w.do(0, "CreateKey", `{}`, &single)
-	w.do(0, "CreateKey", `{"MultiRegion":true}`, &multi)
-	w.do(0, "DisableKey", `{"KeyId":"`+*single.KeyMetadata.KeyId+`"}`, nil)
+	fx.do(0, "CreateKey", `{}`, &single)
+	fx.do(0, "CreateKey", `{"MultiRegion":true}`, &multi)
+	fx.do(0, "DisableKey", `{"KeyId":"`+*single.KeyMetadata.KeyId+`"}`, nil)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.keys = slices.Compact(h.keys); !slices.Equal(h.keys, []string{*multi.KeyMetadata.KeyId}) {

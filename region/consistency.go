@@ -7,12 +7,17 @@ import (
 	"time"
 )
 
-// Level is how fresh an answer must be.
+// Level is a read consistency level.
 type Level uint8
 
-// The levels. Default answers from the state of any node that is as new as any answer given before; Eventual from the state
-// of any node as it is; Bounded is Eventual with an age that must not be exceeded; Strong is answered by the leader. Flapping
-// is Eventual at a random node for each metadata read, and Default for cryptography.
+// The read consistency levels:
+//
+//   - Default: any node serves the read after a linearizable read barrier.
+//   - Eventual: any node serves the read from possibly stale state.
+//   - SessionOnly: like Eventual, but a failed cryptographic operation is retried on fresh state.
+//   - Bounded: like SessionOnly, with a limit on staleness.
+//   - Strong: the leader serves the read.
+//   - Flapping: a random node serves each metadata read as at Eventual. Cryptography uses Default.
 const (
 	Default Level = iota
 	Eventual
@@ -22,15 +27,15 @@ const (
 	Flapping
 )
 
-// Consistency is a level with its parameter.
+// Consistency is a read consistency level and its parameters.
 type Consistency struct {
 	Level Level
-	Age   time.Duration // of Bounded
-	Seed  uint64        // of Flapping
+	Age   time.Duration // maximum staleness for Bounded
+	Seed  uint64        // seeds the random choice of node for Flapping
 }
 
-// ParseConsistency parses the value of the header x-meridian-consistency or of --consistency:
-// default, eventual, session, bounded=<ms>, strong, flapping, flapping=<seed>.
+// ParseConsistency parses an x-meridian-consistency header or a --consistency flag: default,
+// eventual, session, bounded=<ms>, strong, flapping or flapping=<seed>.
 func ParseConsistency(s string) (Consistency, error) {
 	switch s {
 	case "", "default":
@@ -58,14 +63,14 @@ func ParseConsistency(s string) (Consistency, error) {
 	return Consistency{}, fmt.Errorf("consistency %q is not one of default, eventual, session, bounded=<ms>, strong, flapping[=<seed>]", s)
 }
 
-// Session is a place in a Region's history that a caller has seen.
+// Session is a read-your-writes token: the latest log position that a client has observed.
 type Session struct {
 	Region string
 	Life   uint64
 	Seq    uint64
 }
 
-// ParseSession parses the form of String.
+// ParseSession parses a session token of the form <region>.<life>.<index>.
 func ParseSession(s string) (Session, error) {
 	parts := strings.Split(s, ".")
 	if len(parts) == 3 {

@@ -6,43 +6,44 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Faults of cryptography that have one text each.
+// API errors shared by the cryptographic operations.
 var (
-	// errCiphertext is the one answer to whatever cannot be opened; like AWS's, it has no text.
+	// errCiphertext is returned for every ciphertext that fails to decrypt. As in AWS, it has no
+	// message.
 	errCiphertext = &kmsapi.Fault{Code: kmsapi.InvalidCiphertextException}
 	errDryRun     = &kmsapi.Fault{
 		Code: kmsapi.DryRunOperationException, Message: "The request would have succeeded, but the DryRun option is set.",
 	}
 )
 
-func (r *cryptographer) encrypt(ctx context.Context, call *kmsapi.Call, in *kmsapi.EncryptRequest) (*kmsapi.EncryptResponse, error) {
-	s, err := r.seal(call, "Encrypt", *in.KeyId, in.EncryptionAlgorithm, in.EncryptionContext)
+func (cr *cryptographer) encrypt(ctx context.Context, call *kmsapi.Call, in *kmsapi.EncryptRequest) (*kmsapi.EncryptResponse, error) {
+	enc, err := cr.prepareEncrypt(call, "Encrypt", *in.KeyId, in.EncryptionAlgorithm, in.EncryptionContext)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.fits(in.Plaintext); err != nil {
+	if err := enc.checkSize(in.Plaintext); err != nil {
 		return nil, err
 	}
 	if dryRun(in.DryRun) {
 		return nil, errDryRun
 	}
-	blob, err := s.seal(ctx, in.Plaintext)
+	blob, err := enc.encrypt(ctx, in.Plaintext)
 	if err != nil {
 		return nil, err
 	}
-	return &kmsapi.EncryptResponse{CiphertextBlob: blob, KeyId: new(s.key.ARN), EncryptionAlgorithm: s.algorithmName()}, nil
+	return &kmsapi.EncryptResponse{CiphertextBlob: blob, KeyId: new(enc.key.ARN), EncryptionAlgorithm: enc.algorithmName()}, nil
 }
 
-func (r *cryptographer) decrypt(ctx context.Context, call *kmsapi.Call, in *kmsapi.DecryptRequest) (*kmsapi.DecryptResponse, error) {
-	to, err := r.recipient(in.Recipient)
+func (cr *cryptographer) decrypt(ctx context.Context, call *kmsapi.Call, in *kmsapi.DecryptRequest) (*kmsapi.DecryptResponse, error) {
+	to, err := cr.recipient(in.Recipient)
 	if err != nil {
 		return nil, err
 	}
-	o, err := r.open(call, "Decrypt", in.KeyId, in.CiphertextBlob, in.EncryptionAlgorithm, in.DryRun, in.DryRunModifiers)
+	dec, err := cr.prepareDecrypt(call, "Decrypt", in.KeyId, in.CiphertextBlob, in.EncryptionAlgorithm, in.DryRun, in.DryRunModifiers)
 	if err != nil {
 		return nil, err
 	}
-	plaintext, err := o.open(ctx, in.EncryptionContext)
+	plaintext, err := dec.decrypt(ctx, in.EncryptionContext)
 	if err != nil {
 		return nil, err
 	}
@@ -50,43 +51,43 @@ func (r *cryptographer) decrypt(ctx context.Context, call *kmsapi.Call, in *kmsa
 		clear(plaintext)
 		return nil, errDryRun
 	}
-	out := &kmsapi.DecryptResponse{KeyId: new(o.key.ARN), KeyOrigin: o.key.KeyOrigin(), EncryptionAlgorithm: o.algorithmName()}
+	out := &kmsapi.DecryptResponse{KeyId: new(dec.key.ARN), KeyOrigin: dec.key.KeyOrigin(), EncryptionAlgorithm: dec.algorithmName()}
 	if to == nil {
-		out.KeyMaterialId = o.materialName()
+		out.KeyMaterialId = dec.materialName()
 	}
-	out.Plaintext, out.CiphertextForRecipient, err = to.deliver(r.Random, plaintext)
-	return answer(out, err)
+	out.Plaintext, out.CiphertextForRecipient, err = to.deliver(cr.Random, plaintext)
+	return resultOrError(out, err)
 }
 
-func (r *cryptographer) reEncrypt(ctx context.Context, call *kmsapi.Call, in *kmsapi.ReEncryptRequest) (*kmsapi.ReEncryptResponse, error) {
-	o, err := r.open(call, "ReEncryptFrom", in.SourceKeyId, in.CiphertextBlob, in.SourceEncryptionAlgorithm, in.DryRun, in.DryRunModifiers)
+func (cr *cryptographer) reEncrypt(ctx context.Context, call *kmsapi.Call, in *kmsapi.ReEncryptRequest) (*kmsapi.ReEncryptResponse, error) {
+	dec, err := cr.prepareDecrypt(call, "ReEncryptFrom", in.SourceKeyId, in.CiphertextBlob, in.SourceEncryptionAlgorithm, in.DryRun, in.DryRunModifiers)
 	if err != nil {
 		return nil, err
 	}
-	s, err := r.seal(call, "ReEncryptTo", *in.DestinationKeyId, in.DestinationEncryptionAlgorithm, in.DestinationEncryptionContext)
+	enc, err := cr.prepareEncrypt(call, "ReEncryptTo", *in.DestinationKeyId, in.DestinationEncryptionAlgorithm, in.DestinationEncryptionContext)
 	if err != nil {
 		return nil, err
 	}
-	plaintext, err := o.open(ctx, in.SourceEncryptionContext)
+	plaintext, err := dec.decrypt(ctx, in.SourceEncryptionContext)
 	if err != nil {
 		return nil, err
 	}
 	defer clear(plaintext)
-	if err := s.fits(plaintext); err != nil {
+	if err := enc.checkSize(plaintext); err != nil {
 		return nil, err
 	}
 	if dryRun(in.DryRun) {
 		return nil, errDryRun
 	}
-	blob, err := s.seal(ctx, plaintext)
+	blob, err := enc.encrypt(ctx, plaintext)
 	if err != nil {
 		return nil, err
 	}
 	return &kmsapi.ReEncryptResponse{
-		CiphertextBlob: blob, SourceKeyId: new(o.key.ARN), KeyId: new(s.key.ARN),
-		SourceEncryptionAlgorithm: o.algorithmName(), DestinationEncryptionAlgorithm: s.algorithmName(),
-		SourceKeyOrigin: o.key.KeyOrigin(), DestinationKeyOrigin: s.key.KeyOrigin(),
-		SourceKeyMaterialId: o.materialName(), DestinationKeyMaterialId: s.materialName(),
+		CiphertextBlob: blob, SourceKeyId: new(dec.key.ARN), KeyId: new(enc.key.ARN),
+		SourceEncryptionAlgorithm: dec.algorithmName(), DestinationEncryptionAlgorithm: enc.algorithmName(),
+		SourceKeyOrigin: dec.key.KeyOrigin(), DestinationKeyOrigin: enc.key.KeyOrigin(),
+		SourceKeyMaterialId: dec.materialName(), DestinationKeyMaterialId: enc.materialName(),
 	}, nil
 }
 

@@ -22,49 +22,49 @@ import (
 	"github.com/meridian-kms/meridian/region/keymanager"
 )
 
-// managers are key managers in memory, which all nodes of a world reach.
-type managers struct {
-	mu     sync.Mutex
-	secret string                  // the only one that lets a Region in
-	keys   map[string]bool         // HSMs have these, and external managers only these
-	ails   map[int]keymanager.Kind // what a node hears instead of an answer
-	gates  map[int]chan struct{}   // what a node waits for before it hears anything
-	saw    [][]byte                // plaintexts that were to be encrypted
-	uses   []keymanager.Use
-	made   int
+// fakeBackend is an in-memory HSM and XKS backend shared by all nodes of a fixture.
+type fakeBackend struct {
+	mu         sync.Mutex
+	secret     string                  // the only accepted credential; empty accepts any
+	keys       map[string]bool         // IDs of the keys that exist
+	failure    map[int]keymanager.Kind // injected error, by node
+	gates      map[int]chan struct{}   // blocks a node's requests until closed
+	plaintexts [][]byte                // plaintexts passed to Encrypt
+	uses       []keymanager.Use
+	made       int
 }
 
-func newManagers() *managers {
-	return &managers{secret: xksSecret, keys: map[string]bool{"key-1": true, "key-2": true}, ails: map[int]keymanager.Kind{}, gates: map[int]chan struct{}{}}
+func newFakeBackend() *fakeBackend {
+	return &fakeBackend{secret: xksSecret, keys: map[string]bool{"key-1": true, "key-2": true}, failure: map[int]keymanager.Kind{}, gates: map[int]chan struct{}{}}
 }
 
-// of is what node i has to reach them; nil: it has nothing.
-func (ms *managers) of(i int) func(keymanager.Settings) keymanager.Manager {
-	if ms == nil {
+// factory returns Config.KeyManagers for node i, or nil if there is no backend.
+func (b *fakeBackend) factory(i int) func(keymanager.Settings) keymanager.Manager {
+	if b == nil {
 		return nil
 	}
 	return func(s keymanager.Settings) keymanager.Manager {
-		return &manager{managers: ms, node: i, secret: s.Secret + s.Password}
+		return &fakeManager{fakeBackend: b, node: i, secret: s.Secret + s.Password}
 	}
 }
 
-func (ms *managers) set(change func()) {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
+func (b *fakeBackend) set(change func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	change()
 }
 
-// manager is one node's way to them.
-type manager struct {
-	*managers
+// fakeManager is one node's client for the fake key manager backend.
+type fakeManager struct {
+	*fakeBackend
 	node   int
 	secret string
 }
 
-func (m *manager) answer(ctx context.Context, use keymanager.Use) error {
+func (m *fakeManager) respond(ctx context.Context, use keymanager.Use) error {
 	m.mu.Lock()
 	m.uses = append(m.uses, use)
-	ails, gate, known := m.ails[m.node], m.gates[m.node], m.managers.secret == "" || m.managers.secret == m.secret
+	failure, gate, known := m.failure[m.node], m.gates[m.node], m.fakeBackend.secret == "" || m.fakeBackend.secret == m.secret
 	m.mu.Unlock()
 	if gate != nil {
 		select {
@@ -74,18 +74,20 @@ func (m *manager) answer(ctx context.Context, use keymanager.Use) error {
 		}
 	}
 	switch {
-	case ails != "":
-		return keymanager.Errorf(ails, "as the test wants it")
+	case failure != "":
+		return keymanager.Errorf(failure, "as the test wants it")
 	case !known:
 		return keymanager.Errorf(keymanager.AuthenticationFailed, "another secret")
 	}
 	return nil
 }
 
-func (m *manager) Check(ctx context.Context, use keymanager.Use) error { return m.answer(ctx, use) }
+func (m *fakeManager) Check(ctx context.Context, use keymanager.Use) error {
+	return m.respond(ctx, use)
+}
 
-func (m *manager) Key(ctx context.Context, use keymanager.Use) error {
-	if err := m.answer(ctx, use); err != nil {
+func (m *fakeManager) Key(ctx context.Context, use keymanager.Use) error {
+	if err := m.respond(ctx, use); err != nil {
 		return err
 	}
 	m.mu.Lock()
@@ -96,8 +98,8 @@ func (m *manager) Key(ctx context.Context, use keymanager.Use) error {
 	return nil
 }
 
-func (m *manager) NewKey(ctx context.Context) (string, error) {
-	if err := m.answer(ctx, keymanager.Use{}); err != nil {
+func (m *fakeManager) NewKey(ctx context.Context) (string, error) {
+	if err := m.respond(ctx, keymanager.Use{}); err != nil {
 		return "", err
 	}
 	m.mu.Lock()
@@ -108,44 +110,44 @@ func (m *manager) NewKey(ctx context.Context) (string, error) {
 	return id, nil
 }
 
-func (m *manager) DeleteKey(ctx context.Context, id string) error {
+func (m *fakeManager) DeleteKey(ctx context.Context, id string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.keys, id)
 	return nil
 }
 
-// seal is no encryption: it shows the test what was to be encrypted, under what.
-func seal(use keymanager.Use, plaintext, aad []byte) []byte {
+// fakeCiphertext concatenates the key ID, AAD and plaintext, so that tests can inspect them.
+func fakeCiphertext(use keymanager.Use, plaintext, aad []byte) []byte {
 	return append(fmt.Appendf(nil, "%s|%x|", use.Key, aad), plaintext...)
 }
 
-func (m *manager) Encrypt(ctx context.Context, use keymanager.Use, plaintext, aad []byte) ([]byte, error) {
+func (m *fakeManager) Encrypt(ctx context.Context, use keymanager.Use, plaintext, aad []byte) ([]byte, error) {
 	if err := m.Key(ctx, use); err != nil {
 		return nil, err
 	}
-	m.set(func() { m.saw = append(m.saw, bytes.Clone(plaintext)) })
-	return seal(use, plaintext, aad), nil
+	m.set(func() { m.plaintexts = append(m.plaintexts, bytes.Clone(plaintext)) })
+	return fakeCiphertext(use, plaintext, aad), nil
 }
 
-func (m *manager) Decrypt(ctx context.Context, use keymanager.Use, sealed, aad []byte) ([]byte, error) {
+func (m *fakeManager) Decrypt(ctx context.Context, use keymanager.Use, sealed, aad []byte) ([]byte, error) {
 	if err := m.Key(ctx, use); err != nil {
 		return nil, err
 	}
-	plaintext, ok := bytes.CutPrefix(sealed, seal(use, nil, aad))
+	plaintext, ok := bytes.CutPrefix(sealed, fakeCiphertext(use, nil, aad))
 	if !ok {
 		return nil, keymanager.Errorf(keymanager.InvalidCiphertext, "it does not begin as it should")
 	}
 	return plaintext, nil
 }
 
-func (m *manager) Random(ctx context.Context, n int) ([]byte, error) {
+func (m *fakeManager) Random(ctx context.Context, n int) ([]byte, error) {
 	b := make([]byte, n)
 	_, err := rand.Read(b)
-	return b, errors.Join(err, m.answer(ctx, keymanager.Use{}))
+	return b, errors.Join(err, m.respond(ctx, keymanager.Use{}))
 }
 
-func (m *manager) Close() error { return nil }
+func (m *fakeManager) Close() error { return nil }
 
 const (
 	xksSecret = "0123456789012345678901234567890123456789012="
@@ -155,7 +157,6 @@ const (
 	hsmStore = `{"CustomKeyStoreName":"hsm","CloudHsmClusterId":"cluster-2abcdefghij","KeyStorePassword":"a password of kmsuser","TrustAnchorCertificate":"cert"}`
 )
 
-// jsonOf is a request as clients send it.
 func jsonOf(t testing.TB, in any) string {
 	t.Helper()
 	b, err := json.Marshal(in)
@@ -165,43 +166,43 @@ func jsonOf(t testing.TB, in any) string {
 	return string(b)
 }
 
-// storeWorld is a world with key managers, led by its first node.
-func storeWorld(t testing.TB) (*world, *managers) {
-	return storeWorldThatLogs(t, slog.New(slog.DiscardHandler))
+// newStoreFixture returns a fixture with fake key managers and node 0 as the leader.
+func newStoreFixture(t testing.TB) (*fixture, *fakeBackend) {
+	return newStoreFixtureWithLogger(t, slog.New(slog.DiscardHandler))
 }
 
-func storeWorldThatLogs(t testing.TB, logger *slog.Logger) (*world, *managers) {
-	ms := newManagers()
-	w := newWorldIn(t, setting{place: place, regions: []string{place.Region}, logger: logger, managers: ms, able: newestLevel})
-	w.lead(0)
-	until(t.Context(), func() bool { return w.nodes[0].Level() == keyengine.FeatureLevel })
-	return w, ms
+func newStoreFixtureWithLogger(t testing.TB, logger *slog.Logger) (*fixture, *fakeBackend) {
+	ms := newFakeBackend()
+	fx := newFixtureWith(t, fixtureConfig{place: place, regions: []string{place.Region}, logger: logger, managers: ms, able: newestLevel})
+	fx.lead(0)
+	until(t.Context(), func() bool { return fx.nodes[0].Level() == keyengine.FeatureLevel })
+	return fx, ms
 }
 
 func newestLevel(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil }
 
-// store makes a custom key store and connects it.
-func (w *world) store(body string) (id string) {
-	w.t.Helper()
+// store creates and connects a custom key store, and returns its ID.
+func (fx *fixture) store(body string) (id string) {
+	fx.t.Helper()
 	var created kmsapi.CreateCustomKeyStoreResponse
-	w.do(0, "CreateCustomKeyStore", body, &created)
-	w.do(0, "ConnectCustomKeyStore", input("CustomKeyStoreId", *created.CustomKeyStoreId), nil)
-	w.reaches(*created.CustomKeyStoreId, "CONNECTED")
+	fx.do(0, "CreateCustomKeyStore", body, &created)
+	fx.do(0, "ConnectCustomKeyStore", input("CustomKeyStoreId", *created.CustomKeyStoreId), nil)
+	fx.awaitStoreState(*created.CustomKeyStoreId, "CONNECTED")
 	return *created.CustomKeyStoreId
 }
 
-// reaches waits until every node shows a store in a state.
-func (w *world) reaches(id, state string) {
-	w.t.Helper()
-	for i := range w.nodes {
-		until(w.t.Context(), func() bool { return w.connection(i, id) == state })
+// awaitStoreState waits until every node reports the given connection state for a custom key store.
+func (fx *fixture) awaitStoreState(id, state string) {
+	fx.t.Helper()
+	for i := range fx.nodes {
+		until(fx.t.Context(), func() bool { return fx.connection(i, id) == state })
 	}
 }
 
-func (w *world) connection(node int, id string) string {
-	w.t.Helper()
+func (fx *fixture) connection(node int, id string) string {
+	fx.t.Helper()
 	var out kmsapi.DescribeCustomKeyStoresResponse
-	w.do(node, "DescribeCustomKeyStores", input("CustomKeyStoreId", id), &out)
+	fx.do(node, "DescribeCustomKeyStores", input("CustomKeyStoreId", id), &out)
 	s := string(*out.CustomKeyStores[0].ConnectionState)
 	if code := out.CustomKeyStores[0].ConnectionErrorCode; code != nil {
 		s += " " + string(*code)
@@ -209,21 +210,21 @@ func (w *world) connection(node int, id string) string {
 	return s
 }
 
-// externalKey makes a key in an external key store.
-func (w *world) externalKey(store, id string) string {
-	w.t.Helper()
+// externalKey creates a KMS key in an external key store and returns its ID.
+func (fx *fixture) externalKey(store, id string) string {
+	fx.t.Helper()
 	var created kmsapi.CreateKeyResponse
-	w.do(0, "CreateKey", input("Origin", "EXTERNAL_KEY_STORE", "CustomKeyStoreId", store, "XksKeyId", id), &created)
+	fx.do(0, "CreateKey", input("Origin", "EXTERNAL_KEY_STORE", "CustomKeyStoreId", store, "XksKeyId", id), &created)
 	return *created.KeyMetadata.KeyId
 }
 
-// code is the code of a call's error; empty: it worked.
-func (w *world) code(node int, operation, body string) string {
-	w.t.Helper()
-	_, _, err := w.call(node, operation, "", body)
+// code sends a request and returns its API error code, or "" on success.
+func (fx *fixture) code(node int, operation, body string) string {
+	fx.t.Helper()
+	_, _, err := fx.call(node, operation, "", body)
 	var fault *kmsapi.Fault
 	if err != nil && !errors.As(err, &fault) {
-		w.t.Fatalf("%s: %v", operation, err)
+		fx.t.Fatalf("%s: %v", operation, err)
 	}
 	if fault == nil {
 		return ""
@@ -231,16 +232,16 @@ func (w *world) code(node int, operation, body string) string {
 	return fault.Code
 }
 
-// TestExternalKeyStoreHearsOfRoles: of a session of a role it is told the role, as AWS does.
-func TestExternalKeyStoreHearsOfRoles(t *testing.T) {
-	w, ms := storeWorld(t)
+// As in AWS, the XKS proxy receives the role's ARN when the caller is a role session.
+func TestExternalKeyStoreReceivesRoleARN(t *testing.T) {
+	fx, ms := newStoreFixture(t)
 	var created kmsapi.CreateKeyResponse
-	w.do(0, "CreateKey", input(
-		"Origin", "EXTERNAL_KEY_STORE", "CustomKeyStoreId", w.store(xksStore), "XksKeyId", "key-1",
+	fx.do(0, "CreateKey", input(
+		"Origin", "EXTERNAL_KEY_STORE", "CustomKeyStoreId", fx.store(xksStore), "XksKeyId", "key-1",
 		"Policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"*"},"Action":"kms:*","Resource":"*"}]}`,
 	), &created)
 	const account, role, session = "000000000000", "arn:aws:iam::000000000000:role/shop/till", "arn:aws:sts::000000000000:assumed-role/till/today"
-	_, err := w.dispatch(t.Context(), 0, "Encrypt", &kmsapi.Call{
+	_, err := fx.dispatch(t.Context(), 0, "Encrypt", &kmsapi.Call{
 		RequestID: "r", Caller: kmsapi.Principal{Account: account, ARN: session, AccessKeyID: "ASIA"},
 		Identity: &identity.Caller{Who: policy.Principal{Kind: policy.RoleSession, Account: account, ARN: session, Role: role}},
 		Raw:      kmsapi.Raw{Header: map[string][]string{"X-Operation": {"Encrypt"}}, Body: []byte(input("KeyId", *created.KeyMetadata.KeyId, "Plaintext", "YQ=="))},
@@ -255,89 +256,90 @@ func TestExternalKeyStoreHearsOfRoles(t *testing.T) {
 	})
 }
 
-// TestExternalKeyStore: the Region encrypts first, then the external key manager does, and both are needed to decrypt.
+// TestExternalKeyStore checks double encryption: the Region encrypts first, then the external key
+// manager, and decryption needs both.
 func TestExternalKeyStore(t *testing.T) {
-	w, ms := storeWorld(t)
-	store := w.store(xksStore)
-	key := w.externalKey(store, "key-1")
+	fx, ms := newStoreFixture(t)
+	store := fx.store(xksStore)
+	key := fx.externalKey(store, "key-1")
 
 	var sealed kmsapi.EncryptResponse
-	w.do(1, "Encrypt", `{"KeyId":"`+key+`","Plaintext":"YXR0YWNrIGF0IGRhd24=","EncryptionContext":{"b":"2","a":"1"}}`, &sealed)
+	fx.do(1, "Encrypt", `{"KeyId":"`+key+`","Plaintext":"YXR0YWNrIGF0IGRhd24=","EncryptionContext":{"b":"2","a":"1"}}`, &sealed)
 	ms.set(func() {
 		last := ms.uses[len(ms.uses)-1]
-		if len(ms.saw) != 1 || bytes.Contains(ms.saw[0], []byte("attack")) {
-			t.Errorf("the external key manager saw %q", ms.saw)
+		if len(ms.plaintexts) != 1 || bytes.Contains(ms.plaintexts[0], []byte("attack")) {
+			t.Errorf("the external key manager saw %q", ms.plaintexts)
 		}
 		if last.Operation != "Encrypt" || last.Key != "key-1" || last.KeyARN != *sealed.KeyId || last.Caller == "" || last.RequestID == "" {
 			t.Errorf("the external key manager was told %+v", last)
 		}
 	})
-	if !bytes.Contains(sealed.CiphertextBlob, seal(keymanager.Use{Key: "key-1"}, nil, []byte("a=1,b=2"))) {
+	if !bytes.Contains(sealed.CiphertextBlob, fakeCiphertext(keymanager.Use{Key: "key-1"}, nil, []byte("a=1,b=2"))) {
 		t.Errorf("the encryption context did not reach the key manager: %q", sealed.CiphertextBlob)
 	}
 	var opened kmsapi.DecryptResponse
-	w.do(2, "Decrypt", jsonOf(t, &kmsapi.DecryptRequest{CiphertextBlob: sealed.CiphertextBlob, EncryptionContext: map[string]string{"a": "1", "b": "2"}}), &opened)
+	fx.do(2, "Decrypt", jsonOf(t, &kmsapi.DecryptRequest{CiphertextBlob: sealed.CiphertextBlob, EncryptionContext: map[string]string{"a": "1", "b": "2"}}), &opened)
 	if string(opened.Plaintext) != "attack at dawn" || opened.KeyMaterialId != nil {
 		t.Errorf("opened: %+v", opened)
 	}
-	if got := w.code(2, "Decrypt", jsonOf(t, &kmsapi.DecryptRequest{CiphertextBlob: sealed.CiphertextBlob})); got != kmsapi.KMSInvalidStateException {
+	if got := fx.code(2, "Decrypt", jsonOf(t, &kmsapi.DecryptRequest{CiphertextBlob: sealed.CiphertextBlob})); got != kmsapi.KMSInvalidStateException {
 		t.Errorf("without the context: %s", got)
 	}
 
-	// What the key manager was shown is a ciphertext of the Region. It does not open without the manager.
+	// The inner ciphertext, which the key manager sees, must not decrypt on its own.
 	bare := bytes.Clone(sealed.CiphertextBlob)
 	bare[3] = 1
-	bare = bytes.Replace(bare, seal(keymanager.Use{Key: "key-1"}, nil, []byte("a=1,b=2")), nil, 1)
+	bare = bytes.Replace(bare, fakeCiphertext(keymanager.Use{Key: "key-1"}, nil, []byte("a=1,b=2")), nil, 1)
 	forged := &kmsapi.DecryptRequest{CiphertextBlob: bare, EncryptionContext: map[string]string{"a": "1", "b": "2"}}
-	if got := w.code(2, "Decrypt", jsonOf(t, forged)); got != kmsapi.InvalidCiphertextException {
+	if got := fx.code(2, "Decrypt", jsonOf(t, forged)); got != kmsapi.InvalidCiphertextException {
 		t.Errorf("the inner ciphertext alone: %s", got)
 	}
 
 	for _, op := range []string{"GenerateDataKey", "GenerateDataKeyWithoutPlaintext"} {
-		if got := w.code(1, op, input("KeyId", key, "KeySpec", "AES_256")); got != "" {
+		if got := fx.code(1, op, input("KeyId", key, "KeySpec", "AES_256")); got != "" {
 			t.Errorf("%s: %s", op, got)
 		}
 	}
-	if got := w.code(1, "GenerateRandom", `{"NumberOfBytes":8,"CustomKeyStoreId":"`+store+`"}`); got != kmsapi.UnsupportedOperationException {
+	if got := fx.code(1, "GenerateRandom", `{"NumberOfBytes":8,"CustomKeyStoreId":"`+store+`"}`); got != kmsapi.UnsupportedOperationException {
 		t.Errorf("GenerateRandom: %s", got)
 	}
 }
 
-// TestHSMKeyStore: a key is made in the cluster with the KMS key and ends with it.
+// TestHSMKeyStore checks that the HSM key is created and deleted together with its KMS key.
 func TestHSMKeyStore(t *testing.T) {
-	w, ms := storeWorld(t)
+	fx, ms := newStoreFixture(t)
 	ms.set(func() { ms.secret = "a password of kmsuser" })
 	var first, again kmsapi.CreateCustomKeyStoreResponse
-	w.do(0, "CreateCustomKeyStore", hsmStore, &first)
-	w.do(0, "CreateCustomKeyStore", hsmStore, &again)
-	store := w.store(hsmStore)
+	fx.do(0, "CreateCustomKeyStore", hsmStore, &first)
+	fx.do(0, "CreateCustomKeyStore", hsmStore, &again)
+	store := fx.store(hsmStore)
 	if *first.CustomKeyStoreId != store || *again.CustomKeyStoreId != store {
 		t.Errorf("the same request made the stores %s, %s and %s", *first.CustomKeyStoreId, *again.CustomKeyStoreId, store)
 	}
 	var created kmsapi.CreateKeyResponse
-	w.do(0, "CreateKey", input("Origin", "AWS_CLOUDHSM", "CustomKeyStoreId", store), &created)
+	fx.do(0, "CreateKey", input("Origin", "AWS_CLOUDHSM", "CustomKeyStoreId", store), &created)
 	key := *created.KeyMetadata.KeyId
 	if got := created.KeyMetadata; got.CurrentKeyMaterialId != nil || *got.CloudHsmClusterId != "cluster-2abcdefghij" || *got.KeyState != kmsapi.KeyStateEnabled {
 		t.Errorf("created: %+v", got)
 	}
 
 	var sealed kmsapi.EncryptResponse
-	w.do(1, "Encrypt", `{"KeyId":"`+key+`","Plaintext":"YXR0YWNrIGF0IGRhd24="}`, &sealed)
+	fx.do(1, "Encrypt", `{"KeyId":"`+key+`","Plaintext":"YXR0YWNrIGF0IGRhd24="}`, &sealed)
 	var opened kmsapi.DecryptResponse
-	w.do(2, "Decrypt", jsonOf(t, &kmsapi.DecryptRequest{CiphertextBlob: sealed.CiphertextBlob}), &opened)
+	fx.do(2, "Decrypt", jsonOf(t, &kmsapi.DecryptRequest{CiphertextBlob: sealed.CiphertextBlob}), &opened)
 	if string(opened.Plaintext) != "attack at dawn" {
 		t.Errorf("opened: %q", opened.Plaintext)
 	}
 	wrong := &kmsapi.DecryptRequest{CiphertextBlob: sealed.CiphertextBlob, EncryptionContext: map[string]string{"a": "1"}}
-	if got := w.code(2, "Decrypt", jsonOf(t, wrong)); got != kmsapi.InvalidCiphertextException {
+	if got := fx.code(2, "Decrypt", jsonOf(t, wrong)); got != kmsapi.InvalidCiphertextException {
 		t.Errorf("with another context: %s", got)
 	}
-	if got := w.code(1, "GenerateRandom", `{"NumberOfBytes":8,"CustomKeyStoreId":"`+store+`"}`); got != "" {
+	if got := fx.code(1, "GenerateRandom", `{"NumberOfBytes":8,"CustomKeyStoreId":"`+store+`"}`); got != "" {
 		t.Errorf("GenerateRandom: %s", got)
 	}
 
-	w.do(0, "ScheduleKeyDeletion", `{"KeyId":"`+key+`","PendingWindowInDays":7}`, nil)
-	if err := w.nodes[0].AdvanceClock(t.Context(), 8*24*60*60*1000); err != nil {
+	fx.do(0, "ScheduleKeyDeletion", `{"KeyId":"`+key+`","PendingWindowInDays":7}`, nil)
+	if err := fx.nodes[0].AdvanceClock(t.Context(), 8*24*60*60*1000); err != nil {
 		t.Fatal(err)
 	}
 	until(t.Context(), func() (gone bool) {
@@ -349,157 +351,158 @@ func TestHSMKeyStore(t *testing.T) {
 	}
 }
 
-// TestStoreIsConnectedByAnotherLeader: a leader that dies while it connects a store leaves the work to the next one.
-func TestStoreIsConnectedByAnotherLeader(t *testing.T) {
-	w, ms := storeWorld(t)
+// If the leader is replaced while connecting a custom key store, the next leader finishes the job.
+func TestNewLeaderFinishesStoreConnection(t *testing.T) {
+	fx, ms := newStoreFixture(t)
 	var created kmsapi.CreateCustomKeyStoreResponse
-	w.do(0, "CreateCustomKeyStore", xksStore, &created)
+	fx.do(0, "CreateCustomKeyStore", xksStore, &created)
 	never := make(chan struct{})
 	defer close(never)
 	ms.set(func() { ms.gates[0] = never })
-	w.do(0, "ConnectCustomKeyStore", input("CustomKeyStoreId", *created.CustomKeyStoreId), nil)
-	if got := w.connection(1, *created.CustomKeyStoreId); got != "CONNECTING" {
+	fx.do(0, "ConnectCustomKeyStore", input("CustomKeyStoreId", *created.CustomKeyStoreId), nil)
+	if got := fx.connection(1, *created.CustomKeyStoreId); got != "CONNECTING" {
 		t.Errorf("while its leader connects it, the store is %s", got)
 	}
-	w.lead(1)
-	w.reaches(*created.CustomKeyStoreId, "CONNECTED")
+	fx.lead(1)
+	fx.awaitStoreState(*created.CustomKeyStoreId, "CONNECTED")
 }
 
-// TestConnectionFails: the outcome is in the log, with its reason.
+// A failed connection leaves the custom key store in state FAILED, with an error code, on every
+// node.
 func TestConnectionFails(t *testing.T) {
-	w, ms := storeWorld(t)
+	fx, ms := newStoreFixture(t)
 	var created kmsapi.CreateCustomKeyStoreResponse
-	w.do(0, "CreateCustomKeyStore", xksStore, &created)
+	fx.do(0, "CreateCustomKeyStore", xksStore, &created)
 	id := input("CustomKeyStoreId", *created.CustomKeyStoreId)
 	ms.set(func() { ms.secret = "another" })
-	w.do(0, "ConnectCustomKeyStore", id, nil)
-	w.reaches(*created.CustomKeyStoreId, "FAILED INVALID_CREDENTIALS")
-	if got := w.code(1, "ConnectCustomKeyStore", id); got != kmsapi.CustomKeyStoreInvalidStateException {
+	fx.do(0, "ConnectCustomKeyStore", id, nil)
+	fx.awaitStoreState(*created.CustomKeyStoreId, "FAILED INVALID_CREDENTIALS")
+	if got := fx.code(1, "ConnectCustomKeyStore", id); got != kmsapi.CustomKeyStoreInvalidStateException {
 		t.Errorf("connecting a store that failed: %q", got)
 	}
-	w.do(0, "DisconnectCustomKeyStore", id, nil)
-	w.reaches(*created.CustomKeyStoreId, "DISCONNECTED")
+	fx.do(0, "DisconnectCustomKeyStore", id, nil)
+	fx.awaitStoreState(*created.CustomKeyStoreId, "DISCONNECTED")
 }
 
-// TestHangingKeyManager: calls for other keys, and changes, do not wait for a key manager that does not answer.
+// A hung key manager must not block mutations or requests for other keys.
 func TestHangingKeyManager(t *testing.T) {
-	w, ms := storeWorld(t)
-	store := w.store(xksStore)
-	key := w.externalKey(store, "key-1")
+	fx, ms := newStoreFixture(t)
+	store := fx.store(xksStore)
+	key := fx.externalKey(store, "key-1")
 	var ordinary kmsapi.CreateKeyResponse
-	w.do(0, "CreateKey", `{}`, &ordinary)
+	fx.do(0, "CreateKey", `{}`, &ordinary)
 
 	gate := make(chan struct{})
 	ms.set(func() { ms.gates[0] = gate })
-	answers := make(chan error)
+	results := make(chan error)
 	for range 8 {
 		go func() {
-			_, _, err := w.call(0, "Encrypt", "", `{"KeyId":"`+key+`","Plaintext":"AA=="}`)
-			answers <- err
+			_, _, err := fx.call(0, "Encrypt", "", `{"KeyId":"`+key+`","Plaintext":"AA=="}`)
+			results <- err
 		}()
 	}
 	go func() {
-		_, _, err := w.call(0, "CreateKey", "", input("Origin", "EXTERNAL_KEY_STORE", "CustomKeyStoreId", store, "XksKeyId", "key-2"))
-		answers <- err
+		_, _, err := fx.call(0, "CreateKey", "", input("Origin", "EXTERNAL_KEY_STORE", "CustomKeyStoreId", store, "XksKeyId", "key-2"))
+		results <- err
 	}()
-	for range 3 { // none of these ends if it waits for the gate, which opens after them
-		w.do(0, "Encrypt", `{"KeyId":"`+*ordinary.KeyMetadata.KeyId+`","Plaintext":"AA=="}`, nil)
-		w.do(0, "CreateKey", `{}`, nil)
+	for range 3 { // these would hang if they waited for the key manager
+		fx.do(0, "Encrypt", `{"KeyId":"`+*ordinary.KeyMetadata.KeyId+`","Plaintext":"AA=="}`, nil)
+		fx.do(0, "CreateKey", `{}`, nil)
 	}
 	close(gate)
 	for range 9 {
-		if err := <-answers; err != nil {
+		if err := <-results; err != nil {
 			t.Error(err)
 		}
 	}
 }
 
-// TestKeyManagerWithTooManyCalls: a node brings 450 calls at once to a key manager, and throttles those beyond.
-func TestKeyManagerWithTooManyCalls(t *testing.T) {
-	w, ms := storeWorld(t)
-	encrypt := `{"KeyId":"` + w.externalKey(w.store(xksStore), "key-1") + `","Plaintext":"AA=="}`
+// A node allows 450 concurrent requests to a key manager and throttles the rest.
+func TestKeyManagerConcurrencyLimit(t *testing.T) {
+	fx, ms := newStoreFixture(t)
+	encrypt := `{"KeyId":"` + fx.externalKey(fx.store(xksStore), "key-1") + `","Plaintext":"AA=="}`
 	gate := make(chan struct{})
 	ms.set(func() { ms.gates[0] = gate })
-	answers := make(chan error)
+	results := make(chan error)
 	const most, beyond = 450, 10
 	for range most + beyond {
 		go func() {
-			_, _, err := w.call(0, "Encrypt", "", encrypt)
-			answers <- err
+			_, _, err := fx.call(0, "Encrypt", "", encrypt)
+			results <- err
 		}()
 	}
-	for range beyond { // the others wait for the gate
+	for range beyond { // only the throttled requests can return before the gate opens
 		var fault *kmsapi.Fault
-		if err := <-answers; !errors.As(err, &fault) || fault.Code != kmsapi.ThrottlingException {
+		if err := <-results; !errors.As(err, &fault) || fault.Code != kmsapi.ThrottlingException {
 			t.Errorf("while %d calls wait: %v", most, err)
 		}
 	}
 	close(gate)
 	for range most {
-		<-answers
+		<-results
 	}
 }
 
-// TestNodeCutOffFromKeyManager: a node that cannot reach the key manager has its leader answer, which connected the store.
-func TestNodeCutOffFromKeyManager(t *testing.T) {
-	w, ms := storeWorld(t)
-	key := w.externalKey(w.store(xksStore), "key-1")
+// A node that cannot reach the key manager forwards the request to the leader.
+func TestUnreachableKeyManagerForwardsToLeader(t *testing.T) {
+	fx, ms := newStoreFixture(t)
+	key := fx.externalKey(fx.store(xksStore), "key-1")
 	encrypt := `{"KeyId":"` + key + `","Plaintext":"AA=="}`
-	ms.set(func() { ms.ails[1] = keymanager.Unreachable })
-	if got := w.code(1, "Encrypt", encrypt); got != "" {
+	ms.set(func() { ms.failure[1] = keymanager.Unreachable })
+	if got := fx.code(1, "Encrypt", encrypt); got != "" {
 		t.Errorf("a node that is cut off: %s", got)
 	}
-	ms.set(func() { ms.ails[0] = keymanager.Unreachable })
+	ms.set(func() { ms.failure[0] = keymanager.Unreachable })
 	for node, want := range []string{kmsapi.KMSInvalidStateException, kmsapi.KMSInvalidStateException, ""} {
-		if got := w.code(node, "Encrypt", encrypt); got != want {
+		if got := fx.code(node, "Encrypt", encrypt); got != want {
 			t.Errorf("node %d, when it and the leader are cut off: %q, want %q", node+1, got, want)
 		}
 	}
 }
 
-// TestKeyManagersAreLookedAt: every few minutes each node checks the key managers that it uses, even without calls, and logs when
-// the health of one changes. The store stays connected.
-func TestKeyManagersAreLookedAt(t *testing.T) {
+// Nodes health-check their key managers periodically, even when idle, and log each change in
+// health. The custom key store stays connected throughout.
+func TestKeyManagerHealthChecks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var said bytes.Buffer
-		w, ms := storeWorldThatLogs(t, slog.New(slog.NewTextHandler(&said, nil)))
-		store := w.store(xksStore)
-		w.do(0, "Encrypt", `{"KeyId":"`+w.externalKey(store, "key-1")+`","Plaintext":"AA=="}`, nil)
+		var got bytes.Buffer
+		fx, ms := newStoreFixtureWithLogger(t, slog.New(slog.NewTextHandler(&got, nil)))
+		store := fx.store(xksStore)
+		fx.do(0, "Encrypt", `{"KeyId":"`+fx.externalKey(store, "key-1")+`","Plaintext":"AA=="}`, nil)
 		for _, tt := range []struct {
-			ails   keymanager.Kind
-			passes time.Duration
-			says   string
+			failure  keymanager.Kind
+			passes   time.Duration
+			wantText string
 		}{{keymanager.Unreachable, 7 * time.Minute, "does not work"}, {"", 4 * time.Minute, "works again"}} {
 			synctest.Wait()
-			ms.set(func() { ms.ails[0] = tt.ails })
-			said.Reset()
+			ms.set(func() { ms.failure[0] = tt.failure })
+			got.Reset()
 			time.Sleep(tt.passes)
 			synctest.Wait()
-			if got := said.String(); strings.Count(got, "key manager") != 1 || !strings.Contains(got, tt.says) {
-				t.Errorf("after %v with the trouble %q the log says %q, want once %q", tt.passes, tt.ails, got, tt.says)
+			if got := got.String(); strings.Count(got, "key manager") != 1 || !strings.Contains(got, tt.wantText) {
+				t.Errorf("after %v with the trouble %q the log says %q, want once %q", tt.passes, tt.failure, got, tt.wantText)
 			}
 		}
-		if got := w.connection(0, store); got != "CONNECTED" {
+		if got := fx.connection(0, store); got != "CONNECTED" {
 			t.Errorf("the store is %s", got)
 		}
 	})
 }
 
-// TestCredentialIsWrapped: neither the log nor the state of any node has a credential in clear.
+// Custom key store credentials must never appear in the log in plaintext.
 func TestCredentialIsWrapped(t *testing.T) {
-	ms := newManagers()
+	ms := newFakeBackend()
 	var mu sync.Mutex
 	var seen [][]byte
-	w := newWorldIn(t, setting{
+	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler), managers: ms, able: newestLevel,
 		wrap: func(l eventlog.Log) eventlog.Log {
-			return &appended{l, func(entry []byte) { mu.Lock(); seen = append(seen, bytes.Clone(entry)); mu.Unlock() }}
+			return &spyLog{l, func(entry []byte) { mu.Lock(); seen = append(seen, bytes.Clone(entry)); mu.Unlock() }}
 		},
 	})
-	w.lead(0)
-	until(t.Context(), func() bool { return w.nodes[0].Level() == keyengine.FeatureLevel })
-	id := w.store(xksStore)
-	w.do(0, "UpdateCustomKeyStore", `{"CustomKeyStoreId":"`+id+`","XksProxyAuthenticationCredential":{"AccessKeyId":"ABCDEFGHIJKLMNOPQRST","RawSecretAccessKey":"`+xksSecret+`"}}`, nil)
+	fx.lead(0)
+	until(t.Context(), func() bool { return fx.nodes[0].Level() == keyengine.FeatureLevel })
+	id := fx.store(xksStore)
+	fx.do(0, "UpdateCustomKeyStore", `{"CustomKeyStoreId":"`+id+`","XksProxyAuthenticationCredential":{"AccessKeyId":"ABCDEFGHIJKLMNOPQRST","RawSecretAccessKey":"`+xksSecret+`"}}`, nil)
 	mu.Lock()
 	defer mu.Unlock()
 	for _, entry := range seen {
@@ -512,13 +515,13 @@ func TestCredentialIsWrapped(t *testing.T) {
 	}
 }
 
-// appended shows what is appended to a log.
-type appended struct {
+// spyLog passes every appended log entry to a callback.
+type spyLog struct {
 	eventlog.Log
-	show func(entry []byte)
+	onAppend func(entry []byte)
 }
 
-func (a *appended) Append(ctx context.Context, entry []byte) (eventlog.Position, error) {
-	a.show(entry)
+func (a *spyLog) Append(ctx context.Context, entry []byte) (eventlog.Position, error) {
+	a.onAppend(entry)
 	return a.Log.Append(ctx, entry)
 }

@@ -8,76 +8,77 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-func (r *cryptographer) generateDataKey(ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateDataKeyRequest) (*kmsapi.GenerateDataKeyResponse, error) {
-	to, err := r.recipient(in.Recipient)
+func (cr *cryptographer) generateDataKey(ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateDataKeyRequest) (*kmsapi.GenerateDataKeyResponse, error) {
+	to, err := cr.recipient(in.Recipient)
 	if err != nil {
 		return nil, err
 	}
-	plaintext, blob, s, err := r.dataKey(ctx, call, "GenerateDataKey", *in.KeyId, in.KeySpec, in.NumberOfBytes, in.EncryptionContext, in.DryRun)
+	plaintext, blob, enc, err := cr.dataKey(ctx, call, "GenerateDataKey", *in.KeyId, in.KeySpec, in.NumberOfBytes, in.EncryptionContext, in.DryRun)
 	if err != nil {
 		return nil, err
 	}
-	out := &kmsapi.GenerateDataKeyResponse{CiphertextBlob: blob, KeyId: new(s.key.ARN), KeyOrigin: s.key.KeyOrigin()}
+	out := &kmsapi.GenerateDataKeyResponse{CiphertextBlob: blob, KeyId: new(enc.key.ARN), KeyOrigin: enc.key.KeyOrigin()}
 	if to == nil {
-		out.KeyMaterialId = s.materialName()
+		out.KeyMaterialId = enc.materialName()
 	}
-	out.Plaintext, out.CiphertextForRecipient, err = to.deliver(r.Random, plaintext)
-	return answer(out, err)
+	out.Plaintext, out.CiphertextForRecipient, err = to.deliver(cr.Random, plaintext)
+	return resultOrError(out, err)
 }
 
-func (r *cryptographer) generateDataKeyWithoutPlaintext(ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateDataKeyWithoutPlaintextRequest) (*kmsapi.GenerateDataKeyWithoutPlaintextResponse, error) {
-	plaintext, blob, s, err := r.dataKey(ctx, call, "GenerateDataKeyWithoutPlaintext", *in.KeyId, in.KeySpec, in.NumberOfBytes, in.EncryptionContext, in.DryRun)
+func (cr *cryptographer) generateDataKeyWithoutPlaintext(ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateDataKeyWithoutPlaintextRequest) (*kmsapi.GenerateDataKeyWithoutPlaintextResponse, error) {
+	plaintext, blob, enc, err := cr.dataKey(ctx, call, "GenerateDataKeyWithoutPlaintext", *in.KeyId, in.KeySpec, in.NumberOfBytes, in.EncryptionContext, in.DryRun)
 	if err != nil {
 		return nil, err
 	}
 	clear(plaintext)
 	return &kmsapi.GenerateDataKeyWithoutPlaintextResponse{
-		CiphertextBlob: blob, KeyId: new(s.key.ARN), KeyOrigin: s.key.KeyOrigin(), KeyMaterialId: s.materialName(),
+		CiphertextBlob: blob, KeyId: new(enc.key.ARN), KeyOrigin: enc.key.KeyOrigin(), KeyMaterialId: enc.materialName(),
 	}, nil
 }
 
-func (r *cryptographer) generateRandom(ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateRandomRequest) (*kmsapi.GenerateRandomResponse, error) {
-	if err := r.view().AuthorizeAlone(r.facts(call), "GenerateRandom", "*"); err != nil {
+func (cr *cryptographer) generateRandom(ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateRandomRequest) (*kmsapi.GenerateRandomResponse, error) {
+	if err := cr.view().AuthorizeAlone(cr.facts(call), "GenerateRandom", "*"); err != nil {
 		return nil, err
 	}
 	if in.NumberOfBytes == nil {
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "NumberOfBytes is required.")
 	}
-	to, err := r.recipient(in.Recipient)
+	to, err := cr.recipient(in.Recipient)
 	if err != nil {
 		return nil, err
 	}
 	var random []byte
 	if in.CustomKeyStoreId != nil {
-		random, err = r.randomStored(ctx, call, in.CustomKeyStoreId, int(*in.NumberOfBytes))
+		random, err = cr.randomFromStore(ctx, call, in.CustomKeyStoreId, int(*in.NumberOfBytes))
 	} else {
-		random, err = r.random(int(*in.NumberOfBytes))
+		random, err = cr.random(int(*in.NumberOfBytes))
 	}
 	if err != nil {
 		return nil, err
 	}
 	out := new(kmsapi.GenerateRandomResponse)
-	out.Plaintext, out.CiphertextForRecipient, err = to.deliver(r.Random, random)
-	return answer(out, err)
+	out.Plaintext, out.CiphertextForRecipient, err = to.deliver(cr.Random, random)
+	return resultOrError(out, err)
 }
 
-// dataKey makes a data key and encrypts it. How long it is to be is asked before what key encrypts it.
-func (r *cryptographer) dataKey(ctx context.Context, call *kmsapi.Call, op, keyID string, spec *kmsapi.DataKeySpec, size *int32, encryptionContext map[string]string, dry *bool) (plaintext, blob []byte, s *sealing, err error) {
+// dataKey generates a data key and encrypts it under keyID. The requested length is validated
+// before the KMS key is looked up.
+func (cr *cryptographer) dataKey(ctx context.Context, call *kmsapi.Call, op, keyID string, spec *kmsapi.DataKeySpec, size *int32, encryptionContext map[string]string, dry *bool) (plaintext, blob []byte, enc *encryption, err error) {
 	n, err := dataKeyBytes(spec, size)
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	if s, err = r.seal(call, op, keyID, nil, encryptionContext); err != nil {
+	if enc, err = cr.prepareEncrypt(call, op, keyID, nil, encryptionContext); err != nil {
 		return nil, nil, nil, err
 	}
 	if dryRun(dry) {
 		return nil, nil, nil, errDryRun
 	}
-	if plaintext, err = r.random(n); err != nil {
+	if plaintext, err = cr.random(n); err != nil {
 		return nil, nil, nil, err
 	}
-	blob, err = s.seal(ctx, plaintext)
-	return plaintext, blob, s, err
+	blob, err = enc.encrypt(ctx, plaintext)
+	return plaintext, blob, enc, err
 }
 
 func dataKeyBytes(spec *kmsapi.DataKeySpec, size *int32) (int, error) {
@@ -89,12 +90,12 @@ func dataKeyBytes(spec *kmsapi.DataKeySpec, size *int32) (int, error) {
 	case *spec == kmsapi.DataKeySpecAes128:
 		return 16, nil
 	}
-	return 32, nil // AES_256, the only other spec that the service model lets through
+	return 32, nil // AES_256, the only other spec that passes validation
 }
 
-func (r *state) random(n int) ([]byte, error) {
+func (st *state) random(n int) ([]byte, error) {
 	b := make([]byte, n)
-	if _, err := io.ReadFull(r.Random, b); err != nil {
+	if _, err := io.ReadFull(st.Random, b); err != nil {
 		return nil, fmt.Errorf("draw random bytes: %w", err)
 	}
 	return b, nil

@@ -10,19 +10,19 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Limits of the work that falls due.
+// Polling interval and batch size for scheduled work, such as key rotation and deletion.
 const (
-	dueEvery = 500 * time.Millisecond
-	dueAtOne = 256 // families looked at in one round
+	schedulerInterval = 500 * time.Millisecond
+	maxDuePerRound    = 256 // keys processed per round
 )
 
-// automatic is the caller of the Region's own commands.
-var automatic = kmsapi.Principal{ARN: "meridian"}
+// systemPrincipal is the caller recorded for commands that the Region issues itself.
+var systemPrincipal = kmsapi.Principal{ARN: "meridian"}
 
-// executeDue proposes what falls due, in order, until ctx ends: deletions at their date, automatic
-// rotations, hand-offs that got no consent in time.
-func (r *Region) executeDue(ctx context.Context) {
-	tick := time.NewTicker(dueEvery)
+// runScheduler executes scheduled work in due order until ctx is done: key deletions, automatic
+// rotations and timeouts of primary Region handoffs.
+func (r *Region) runScheduler(ctx context.Context) {
+	tick := time.NewTicker(schedulerInterval)
 	defer tick.Stop()
 	for {
 		r.dueRound(ctx)
@@ -43,7 +43,7 @@ func (r *Region) dueRound(ctx context.Context) {
 		if _, waits := view.HandsOver(ref, now, r.handoffTimeout()); waits {
 			continue
 		}
-		if due = append(due, ref); len(due) == dueAtOne {
+		if due = append(due, ref); len(due) == maxDuePerRound {
 			break
 		}
 	}
@@ -58,11 +58,14 @@ func (r *Region) dueRound(ctx context.Context) {
 	}
 }
 
-// handoffTimeout is how long a hand-off may take, in ms: the lag profile's delays must not end it.
-func (r *state) handoffTimeout() int64 { return r.Replication.Handoff(r.HandoffTimeout).Milliseconds() }
+// handoffTimeout returns the time limit for moving a key's primary Region, in milliseconds. The
+// limit is extended so that configured replication delays cannot trigger it.
+func (st *state) handoffTimeout() int64 {
+	return st.Replication.Handoff(st.HandoffTimeout).Milliseconds()
+}
 
 func (r *Region) runDue(ctx context.Context, ref keyengine.Ref, now int64) error {
-	p, err := r.decider()
+	p, err := r.activeProposer()
 	if err != nil {
 		return err
 	}
@@ -77,30 +80,30 @@ func (r *Region) runDue(ctx context.Context, ref keyengine.Ref, now int64) error
 		command.Material, secrets = material, []eventlog.Secret{secret}
 	}
 	stored := r.view().StoredKey(ref)
-	if err := r.decideOwn(ctx, p, command, secrets); err != nil {
+	if err := r.proposeInternal(ctx, p, command, secrets); err != nil {
 		return err
 	}
 	if stored != nil && r.view().StoredKey(ref) == nil {
-		r.aside(func() {
-			r.contain("delete a key", func() { r.deleteStored(stored.Store, stored.ManagerKey) })
+		r.background(func() {
+			r.recoverPanic("delete a key", func() { r.deleteHSMKey(stored.Store, stored.ManagerKey) })
 		})
 	}
 	return nil
 }
 
-// aside runs slow work that no caller waits for.
-func (r *Region) aside(f func()) {
-	if r.still {
+// background runs f in a goroutine that Close waits for. In manual mode, it runs f synchronously.
+func (r *Region) background(f func()) {
+	if r.manual {
 		f()
 		return
 	}
 	r.wg.Go(f)
 }
 
-// decideOwn decides a command of the Region itself.
-func (r *writer) decideOwn(ctx context.Context, p *proposer, c keyengine.Command, secrets []eventlog.Secret) error {
+// proposeInternal submits a command on behalf of the Region itself and waits for the result.
+func (w *writer) proposeInternal(ctx context.Context, p *proposer, c keyengine.Command, secrets []eventlog.Secret) error {
 	return p.submit(ctx, &proposal{
 		command: c, secrets: secrets,
-		facts: r.ownFacts(),
+		facts: w.systemFacts(),
 	}).err
 }

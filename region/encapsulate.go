@@ -9,8 +9,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-func (r *cryptographer) encapsulate(_ context.Context, call *kmsapi.Call, in *kmsapi.EncapsulateRequest) (*kmsapi.EncapsulateResponse, error) {
-	key, err := r.kemKey(call, "Encapsulate", *in.KeyId, *in.EncapsulationAlgorithm)
+func (cr *cryptographer) encapsulate(_ context.Context, call *kmsapi.Call, in *kmsapi.EncapsulateRequest) (*kmsapi.EncapsulateResponse, error) {
+	key, err := cr.kemKey(call, "Encapsulate", *in.KeyId, *in.EncapsulationAlgorithm)
 	if err != nil {
 		return nil, err
 	}
@@ -18,39 +18,40 @@ func (r *cryptographer) encapsulate(_ context.Context, call *kmsapi.Call, in *km
 		return nil, errDryRun
 	}
 	out := &kmsapi.EncapsulateResponse{KeyId: new(key.ARN), EncapsulationAlgorithm: in.EncapsulationAlgorithm}
-	err = withCurrent(r, key, primitive.Set.KEM, func(k primitive.KEM) (err error) {
-		out.SharedSecret, out.SharedSecretCiphertextBlob, err = k.Encapsulate(r.Random)
+	err = withCurrent(cr, key, primitive.Set.KEM, func(k primitive.KEM) (err error) {
+		out.SharedSecret, out.SharedSecretCiphertextBlob, err = k.Encapsulate(cr.Random)
 		return err
 	})
-	return answer(out, err)
+	return resultOrError(out, err)
 }
 
-// decapsulate refuses only a wrong length: a ciphertext that was not made for the key has a secret too (FIPS 203, implicit rejection).
-func (r *cryptographer) decapsulate(_ context.Context, call *kmsapi.Call, in *kmsapi.DecapsulateRequest) (*kmsapi.DecapsulateResponse, error) {
-	key, err := r.kemKey(call, "Decapsulate", *in.KeyId, *in.EncapsulationAlgorithm)
+// decapsulate rejects a ciphertext only if its length is wrong. Any other invalid ciphertext yields
+// a pseudorandom secret (implicit rejection, FIPS 203).
+func (cr *cryptographer) decapsulate(_ context.Context, call *kmsapi.Call, in *kmsapi.DecapsulateRequest) (*kmsapi.DecapsulateResponse, error) {
+	key, err := cr.kemKey(call, "Decapsulate", *in.KeyId, *in.EncapsulationAlgorithm)
 	if err != nil {
 		return nil, err
 	}
 	out := &kmsapi.DecapsulateResponse{KeyId: new(key.ARN), EncapsulationAlgorithm: in.EncapsulationAlgorithm}
-	err = withCurrent(r, key, primitive.Set.KEM, func(k primitive.KEM) (err error) {
+	err = withCurrent(cr, key, primitive.Set.KEM, func(k primitive.KEM) (err error) {
 		out.SharedSecret, err = k.Decapsulate(in.SharedSecretCiphertextBlob)
 		return err
 	})
 	switch {
 	case errors.Is(err, primitive.ErrOpen):
 		return nil, errCiphertext
-	case err == nil && dryRun(in.DryRun): // whether the ciphertext will do is part of the answer
+	case err == nil && dryRun(in.DryRun): // checked last: a dry run also validates the ciphertext
 		clear(out.SharedSecret)
 		return nil, errDryRun
 	}
-	return answer(out, err)
+	return resultOrError(out, err)
 }
 
-func (r *cryptographer) kemKey(call *kmsapi.Call, op, keyID string, asked kmsapi.EncapsulationAlgorithmSpec) (*keyengine.Usable, error) {
-	key, err := r.view().Use(r.facts(call), op, keyID)
+func (cr *cryptographer) kemKey(call *kmsapi.Call, op, keyID string, algorithm kmsapi.EncapsulationAlgorithmSpec) (*keyengine.Usable, error) {
+	key, err := cr.view().Use(cr.facts(call), op, keyID)
 	if err != nil {
 		return nil, err
 	}
-	_, err = key.Algorithm(string(asked))
+	_, err = key.Algorithm(string(algorithm))
 	return key, err
 }

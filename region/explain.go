@@ -11,23 +11,23 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// Question asks whether a principal may do something, without doing it.
+// AccessQuery asks whether a principal would be allowed to perform an action.
 type Question struct {
-	Principal string            // ARN, unique id, or the name of a service
-	Action    string            // kms:Decrypt; of ReEncrypt kms:ReEncryptFrom and kms:ReEncryptTo
-	Key       string            // any identifier; empty: the action needs no key
-	Context   map[string]string // condition keys, which begin with aws: or kms:, and an encryption context
+	Principal string            // ARN, unique ID or service name
+	Action    string            // such as kms:Decrypt or kms:ReEncryptFrom
+	Key       string            // any key identifier; empty if the action takes no key
+	Context   map[string]string // condition keys (aws:*, kms:*) and encryption context pairs
 	Tokens    []string          // grant tokens
-	Policy    string            // counts in place of the key's policy; without a Principal it is only checked
+	Policy    string            // replaces the key policy; only validated if Principal is empty
 }
 
-// Why answers a question about a state of this Region at a Region time. Its error is a *kmsapi.Fault that says what
-// is wrong with the question.
+// ExplainAccess simulates the authorization of q against the state v at Region time now. It returns
+// a *kmsapi.Fault if the query is invalid.
 func (r *Region) Why(v *keyengine.View, now int64, q Question) (Explanation, error) {
-	var instead *policy.Document
+	var override *policy.Document
 	if q.Policy != "" {
 		var e Explanation
-		if instead, e = r.examine(q.Policy); instead == nil || q.Principal == "" {
+		if override, e = r.validatePolicy(q.Policy); override == nil || q.Principal == "" {
 			return e, nil
 		}
 		if q.Key == "" {
@@ -38,22 +38,22 @@ func (r *Region) Why(v *keyengine.View, now int64, q Question) (Explanation, err
 	if !ok || !keyengine.Aware(permission) {
 		return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException, "%.80q is no action such as kms:Decrypt; ReEncrypt is kms:ReEncryptFrom and kms:ReEncryptTo.", q.Action)
 	}
-	caller, standing, ok := r.directory().Asked(r.Place.Partition, q.Principal)
+	caller, status, ok := r.directory().Asked(r.Place.Partition, q.Principal)
 	switch {
 	case !ok:
 		return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException, "%.256q can be nobody: ask about the ARN of an account's root, a user, a role or a session of one, or about a service such as sns.amazonaws.com.", q.Principal)
-	case standing == identity.Gone:
+	case status == identity.Gone:
 		return Explanation{
 			Action: q.Action, Resource: cmp.Or(q.Key, "*"), Principal: q.Principal, Reason: "no-principal",
 			Note: "the identity file has no such user or role: it was deleted, or never made",
 		}, nil
 	}
 	account := caller.Who.Account
-	a := r.askerFor(caller)
-	a.Given, a.EncryptionContext = given(q.Context)
+	a := r.authRequestFor(caller)
+	a.Given, a.EncryptionContext = splitContext(q.Context)
 	if caller.IsService() {
 		account = v.Owner(q.Key)
-		brings(q.Principal, account, a)
+		addServiceDefaults(q.Principal, account, a)
 	}
 	for _, text := range q.Tokens {
 		t, err := r.openGrantToken(text)
@@ -62,26 +62,26 @@ func (r *Region) Why(v *keyengine.View, now int64, q Question) (Explanation, err
 		}
 		a.Tokens = append(a.Tokens, t.ref())
 	}
-	var said *keyengine.AuthDecision
-	a.Instead = instead
-	a.Explain, a.Decided = true, func(j keyengine.AuthDecision) { said = &j }
-	facts := r.ownFacts()
+	var decision *keyengine.AuthDecision
+	a.Instead = override
+	a.Explain, a.Decided = true, func(j keyengine.AuthDecision) { decision = &j }
+	facts := r.systemFacts()
 	facts.Now, facts.Asker = now, a
 	facts.Caller = kmsapi.Principal{Account: account, ARN: caller.Who.ARN}
 	err := v.Judge(facts, permission, q.Key)
-	if said == nil {
+	if decision == nil {
 		return Explanation{}, err
 	}
-	e := Explained(*said)
-	if standing == identity.Unlisted && said.Reason == policy.NoIdentity {
+	e := Explained(*decision)
+	if status == identity.Unlisted && decision.Reason == policy.NoIdentity {
 		e.Note = "IAM policies of " + q.Principal + " would decide, and no identity file has its account " + account
 	}
 	return e, nil
 }
 
-// brings completes what a question says about an AWS service's call: services call for a resource of a customer, and some
-// encrypt with its ARN as encryption context.
-func brings(service, account string, a *keyengine.AuthRequest) {
+// addServiceDefaults fills in the request context that an AWS service would send: aws:SourceAccount
+// and, for S3 and CloudWatch Logs, the source ARN as encryption context.
+func addServiceDefaults(service, account string, a *keyengine.AuthRequest) {
 	source := a.Given["aws:sourcearn"]
 	if len(source) > 0 {
 		if part := strings.SplitN(source[0], ":", 6); len(part) == 6 && part[4] != "" {
@@ -93,19 +93,19 @@ func brings(service, account string, a *keyengine.AuthRequest) {
 		}
 	}
 	if a.Given["aws:sourceaccount"] == nil {
-		a.Given["aws:sourceaccount"] = some(account)
+		a.Given["aws:sourceaccount"] = nonEmpty(account)
 	}
 }
 
-// given parts what a question says of the circumstances: names of condition keys and of an encryption context.
-func given(context map[string]string) (policy.Values, map[string]string) {
+// splitContext separates a query's context into policy condition keys and encryption context pairs.
+func splitContext(context map[string]string) (policy.Values, map[string]string) {
 	values, pairs := policy.Values{}, map[string]string{}
 	for name, value := range context {
 		const own = "kms:encryptioncontext:"
 		switch lower := strings.ToLower(name); {
 		case strings.HasPrefix(lower, own):
 			pairs[name[len(own):]] = value
-		case strings.HasPrefix(lower, "aws:") && strings.Count(name, ":") > 1 && !strings.Contains(name, "/"): // such as aws:s3:arn
+		case strings.HasPrefix(lower, "aws:") && strings.Count(name, ":") > 1 && !strings.Contains(name, "/"): // an encryption context key such as aws:s3:arn
 			pairs[name] = value
 		case strings.HasPrefix(lower, "aws:"), strings.HasPrefix(lower, "kms:"):
 			values[lower] = append(values[lower], value)
@@ -114,26 +114,26 @@ func given(context map[string]string) (policy.Values, map[string]string) {
 		}
 	}
 	if values["aws:securetransport"] == nil {
-		values["aws:securetransport"] = some("true") // as of every call
+		values["aws:securetransport"] = nonEmpty("true") // matches real requests
 	}
 	return values, pairs
 }
 
-// examine checks a key policy as PutKeyPolicy would, and says what is wrong in more words. The document is nil if AWS would
-// refuse it.
-func (r *Region) examine(text string) (*policy.Document, Explanation) {
+// validatePolicy checks a key policy as PutKeyPolicy does, but with more detailed diagnostics. It
+// returns a nil document if AWS would reject the policy.
+func (r *Region) validatePolicy(text string) (*policy.Document, Explanation) {
 	doc, err := policy.Parse(text)
 	if err != nil {
 		return nil, Explanation{Reason: InvalidPolicy, Message: err.Error(), Wrong: []string{policy.Defect(text).Error()}}
 	}
-	var wrong []string
+	var problems []string
 	for s, name := range doc.ARNs() {
 		if _, ok := r.identify(name); !ok {
-			wrong = append(wrong, fmt.Sprintf("line %d: %s: the identity file has no such user or role", s.Line, name))
+			problems = append(problems, fmt.Sprintf("line %d: %s: the identity file has no such user or role", s.Line, name))
 		}
 	}
-	if len(wrong) > 0 {
-		return nil, Explanation{Reason: InvalidPolicy, Message: policy.InvalidPrincipals().Error(), Wrong: wrong}
+	if len(problems) > 0 {
+		return nil, Explanation{Reason: InvalidPolicy, Message: policy.InvalidPrincipals().Error(), Wrong: problems}
 	}
 	e := Explanation{Allowed: true, Reason: ValidPolicy}
 	if r.directory() == nil {

@@ -8,44 +8,46 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// The header by which a caller asks why a call is allowed or denied, and that of the answer.
+// HeaderExplain is the request header that asks for an explanation of the authorization decision,
+// and the response header that carries it.
 const (
-	HeaderExplain    = "x-meridian-explain"
-	headerExplainAsk = "X-Meridian-Explain"
-	// maxExplanation bounds the answer's header: clients read no longer ones.
+	HeaderExplain        = "x-meridian-explain"
+	headerExplainRequest = "X-Meridian-Explain"
+	// maxExplanation limits the explanation header, in bytes, because clients reject longer
+	// headers.
 	maxExplanation = 6 << 10
 )
 
-// Reasons of an Explanation that is about a policy alone.
+// Values of Explanation.Reason for a query that only validates a policy.
 const (
 	ValidPolicy   = "valid-policy"
 	InvalidPolicy = "invalid-policy"
 )
 
-// Explanation is a decision in words.
+// Explanation is a human-readable account of an authorization decision.
 type Explanation struct {
 	Action    string   `json:"action"`
 	Resource  string   `json:"resource"`
 	Principal string   `json:"principal"`
 	Allowed   bool     `json:"allowed"`
-	Reason    string   `json:"reason"`            // key-policy, identity, root, grant, explicit-deny, no-…
-	By        string   `json:"by,omitempty"`      // the statement or grant that decided, and where it stands
-	Via       string   `json:"via,omitempty"`     // the statement of the key policy that lets IAM policies decide
-	Message   string   `json:"message,omitempty"` // what a caller that is denied is told
-	Note      string   `json:"note,omitempty"`    // what the answer depends on and nobody here knows
-	Wrong     []string `json:"wrong,omitempty"`   // what is wrong with the policy of the question, and where
-	Soft      bool     `json:"soft,omitempty"`    // it was denied and goes on all the same
+	Reason    string   `json:"reason"`            // such as key-policy, identity, root, grant or explicit-deny
+	By        string   `json:"by,omitempty"`      // location of the deciding statement or grant
+	Via       string   `json:"via,omitempty"`     // key policy statement that delegates to IAM
+	Message   string   `json:"message,omitempty"` // error message that a denied caller receives
+	Note      string   `json:"note,omitempty"`    // caveat, such as missing identity information
+	Wrong     []string `json:"wrong,omitempty"`   // problems in the submitted policy, with line numbers
+	Soft      bool     `json:"soft,omitempty"`    // denied, but let through in audit-only mode
 	Near      []Nearly `json:"near,omitempty"`    // statements and grants that nearly matched
 }
 
-// Nearly is a statement or a grant that would have counted but for what Failed says.
+// NearMiss is a policy statement or grant that matched except for the checks listed in Failed.
 type Nearly struct {
 	Where  string   `json:"where"`
 	Deny   bool     `json:"deny,omitempty"`
 	Failed []string `json:"failed"`
 }
 
-// Explained puts a decision into words.
+// NewExplanation converts an authorization decision to its human-readable form.
 func Explained(j keyengine.AuthDecision) Explanation {
 	e := Explanation{
 		Action: j.Action, Resource: j.Resource, Principal: j.Principal,
@@ -63,54 +65,57 @@ func Explained(j keyengine.AuthDecision) Explanation {
 	return e
 }
 
-// judgements are the decisions about a call. The leader's proposer may add one after the caller has left.
-type judgements struct {
+// decisionLog collects a request's authorization decisions. It needs a lock because the proposer
+// may add a decision after the request has timed out.
+type decisionLog struct {
 	mu   sync.Mutex
 	list []Explanation
 }
 
-func (s *judgements) add(j keyengine.AuthDecision) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (l *decisionLog) add(j keyengine.AuthDecision) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	e := Explained(j)
-	for i := range s.list { // asked again after a catch-up, or before and in the log's order
-		if s.list[i].Action == e.Action && s.list[i].Resource == e.Resource {
-			s.list[i] = e
+	for i := range l.list { // a request can be authorized more than once: keep the latest decision
+		if l.list[i].Action == e.Action && l.list[i].Resource == e.Resource {
+			l.list[i] = e
 			return
 		}
 	}
-	s.list = append(s.list, e)
+	l.list = append(l.list, e)
 }
 
-// explain puts the decisions about a call into its answer: fewer near misses where they do not fit.
-func explain(call *kmsapi.Call) {
-	said, ok := call.Judgements.(*judgements)
+// setExplainHeader writes the request's authorization decisions to the response header, dropping
+// near misses until the header fits in maxExplanation.
+func setExplainHeader(call *kmsapi.Call) {
+	decisions, ok := call.Judgements.(*decisionLog)
 	if !ok || call.Replied(HeaderExplain) != "" {
 		return
 	}
-	said.mu.Lock()
-	defer said.mu.Unlock()
-	if len(said.list) == 0 {
+	decisions.mu.Lock()
+	defer decisions.mu.Unlock()
+	if len(decisions.list) == 0 {
 		return
 	}
-	list := append([]Explanation(nil), said.list...)
+	list := append([]Explanation(nil), decisions.list...)
 	for {
-		b, err := json.Marshal(list) // ASCII, but for what policies name
+		b, err := json.Marshal(list)
 		if err != nil {
 			return
 		}
-		if text := ascii(b); len(text) <= maxExplanation {
+		if text := escapeNonASCII(b); len(text) <= maxExplanation {
 			call.Set(HeaderExplain, text)
 			return
 		}
-		if !shorten(list) {
+		if !dropNearMiss(list) {
 			return
 		}
 	}
 }
 
-// shorten leaves out a near miss, of the decision that has most.
-func shorten(list []Explanation) bool {
+// dropNearMiss removes one near miss from the explanation that has the most. It returns false if
+// none is left.
+func dropNearMiss(list []Explanation) bool {
 	most := 0
 	for i := range list {
 		if len(list[i].Near) > len(list[most].Near) {
@@ -125,8 +130,9 @@ func shorten(list []Explanation) bool {
 	return true
 }
 
-// ascii writes JSON without characters that a header cannot carry.
-func ascii(b []byte) string {
+// escapeNonASCII rewrites the non-ASCII characters in JSON as \u escapes, for use in an HTTP
+// header.
+func escapeNonASCII(b []byte) string {
 	const hex = "0123456789abcdef"
 	out := make([]byte, 0, len(b))
 	for _, r := range string(b) {

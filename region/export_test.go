@@ -9,19 +9,19 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// ReportUses is reportUses.
+// ReportUses sends all pending key usage to the leader.
 func (r *Region) ReportUses(ctx context.Context) { r.reportUses(ctx, true) }
 
-// Decides reports whether this node decides commands: it leads, and knows it.
-func (r *Region) Decides() bool { return r.proposer.Load() != nil }
+// IsLeading reports whether this node has started its proposer as the leader.
+func (r *Region) IsLeading() bool { return r.proposer.Load() != nil }
 
-// StepSealingKey is stepSealingKey.
+// StepSealingKey exposes stepSealingKey to tests.
 func (r *Region) StepSealingKey(ctx context.Context) { r.stepSealingKey(ctx) }
 
-// LookAtLevel is raiseLevel.
-func (r *Region) LookAtLevel(ctx context.Context) { r.raiseLevel(ctx) }
+// RaiseLevel exposes raiseLevel to tests.
+func (r *Region) RaiseLevel(ctx context.Context) { r.raiseLevel(ctx) }
 
-// OpenGrantToken returns the grant that a token names.
+// OpenGrantToken returns the grant that a grant token refers to.
 func (r *Region) OpenGrantToken(text string) (keyengine.GrantRef, error) {
 	t, err := r.openGrantToken(text)
 	if err != nil {
@@ -30,52 +30,52 @@ func (r *Region) OpenGrantToken(text string) (keyengine.GrantRef, error) {
 	return t.ref(), nil
 }
 
-// AskerOf is the asker of a call, as Dispatch makes it.
-func (r *Region) AskerOf(call *kmsapi.Call, in kmsapi.Input) *keyengine.AuthRequest {
-	return r.asker(call, in, nil)
+// NewAuthRequest builds a request's authorization input, as Dispatch does.
+func (r *Region) NewAuthRequest(call *kmsapi.Call, in kmsapi.Input) *keyengine.AuthRequest {
+	return r.newAuthRequest(call, in, nil)
 }
 
-// Subjects is what a call looks at.
+// Subjects returns the request's read set.
 func (r *Region) Subjects(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) ([]keyengine.Subject, bool) {
 	return r.subjects(op, call, in)
 }
 
-// RowCache is a node's cache of rows.
+// RowCache exposes rowCache to tests.
 type RowCache = rowCache
 
-// NewRowCache returns an empty cache of a state's rows.
+// NewRowCache returns an empty cache over rows.
 func NewRowCache(rows rows.Reader, place keyengine.Place) *RowCache {
 	return &rowCache{rows: rows, place: place}
 }
 
-// Changed is changed.
-func (k *rowCache) Changed(rows [][]byte) { k.changed(rows) }
+// Changed invalidates the given rows.
+func (c *rowCache) Changed(rows [][]byte) { c.invalidate(rows) }
 
-// Clear is clear.
-func (k *rowCache) Clear() { k.clear() }
+// Clear empties the cache.
+func (c *rowCache) Clear() { c.clear() }
 
-// DecodedBytes is what decoded rows take, and the most that they may.
-func (k *rowCache) DecodedBytes() (size, most int) { return k.size, decodedBytes }
+// DecodedBytes returns the estimated size of the cached rows and the cache's limit.
+func (c *rowCache) DecodedBytes() (size, most int) { return c.size, maxRowCacheBytes }
 
-// GrantBytes is what the indexes of grants take.
-func (k *rowCache) GrantBytes() int { return k.grants.size }
+// GrantBytes returns the estimated size of the cached grant indexes.
+func (c *rowCache) GrantBytes() int { return c.grants.size }
 
-// EncryptHere is Encrypt as this node answers it.
+// EncryptHere calls the Encrypt handler directly, bypassing routing.
 func (r *Region) EncryptHere(ctx context.Context, call *kmsapi.Call, in *kmsapi.EncryptRequest) (*kmsapi.EncryptResponse, error) {
 	return r.encrypt(ctx, call, in)
 }
 
-// DispatchBare is Dispatch of a cryptographic operation, without authorization.
+// DispatchBare dispatches a cryptographic operation without authorization.
 func (r *Region) DispatchBare(ctx context.Context, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (any, error) {
 	call.Asker = (*keyengine.AuthRequest)(nil)
-	out, err := r.answerBy(ctx, route{kind: op.Kind}, op, call, in)
+	out, err := r.serveRoute(ctx, route{kind: op.Kind}, op, call, in)
 	if err == nil {
-		r.noteUses(call, op.Name, out, r.Now())
+		r.recordUsage(call, op.Name, out, r.Now())
 	}
 	return out, err
 }
 
-// WhileUsing calls f while an operation with the material of a key runs.
+// WhileUsing calls f while holding a key's material in use, as a running GenerateMac would.
 func (r *Region) WhileUsing(call *kmsapi.Call, keyID string, f func()) error {
 	key, err := r.view().Use(r.facts(call), "GenerateMac", keyID)
 	if err != nil {

@@ -8,18 +8,19 @@ import (
 	"github.com/meridian-kms/meridian/region"
 )
 
-// TestFlapping: with one node of three behind, reads show a new key and show it not, in an order that the seed repeats.
+// With one of three nodes lagging, flapping reads of a new key alternate between found and not
+// found, in an order determined by the seed.
 func TestFlapping(t *testing.T) {
 	order := func(level string) (shown string) {
-		w := newWorld(t)
-		w.lead(0)
-		w.group.Hold(2)
+		fx := newFixture(t)
+		fx.lead(0)
+		fx.group.Hold(2)
 		var created kmsapi.CreateKeyResponse
-		w.do(0, "CreateKey", `{}`, &created)
+		fx.do(0, "CreateKey", `{}`, &created)
 		body := fmt.Sprintf(`{"KeyId":%q}`, *created.KeyMetadata.KeyId)
-		w.do(1, "DescribeKey", body, nil) // node 2 has caught up
+		fx.do(1, "DescribeKey", body, nil) // wait for node 2 to catch up
 		for range 40 {
-			_, _, err := w.callAt(0, "DescribeKey", level, body)
+			_, _, err := fx.callAt(0, "DescribeKey", level, body)
 			switch {
 			case err == nil:
 				shown += "+"
@@ -29,20 +30,20 @@ func TestFlapping(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w.nodes[0].SetNeighbours(region.Neighbours{Voters: 3}) // there is no other node to ask
+		fx.nodes[0].SetNeighbours(region.Neighbours{Voters: 3}) // leaves no other node to forward to
 		for range 10 {
-			if _, _, err := w.callAt(0, "DescribeKey", level, body); err != nil {
+			if _, _, err := fx.callAt(0, "DescribeKey", level, body); err != nil {
 				t.Fatalf("without neighbours: %v", err)
 			}
 		}
-		w.nodes[0].SetNeighbours(region.Neighbours{Voters: 3, Others: w.nodes[0].OtherNodes, OtherVoters: w.nodes[0].OtherNodes})
-		w.down.Store(true) // then this node answers alone, and it has the key
+		fx.nodes[0].SetNeighbours(region.Neighbours{Voters: 3, Others: fx.nodes[0].OtherNodes, OtherVoters: fx.nodes[0].OtherNodes})
+		fx.down.Store(true) // forwarding fails, so the leader serves every read itself
 		for range 10 {
-			if _, _, err := w.callAt(0, "DescribeKey", level, body); err != nil {
+			if _, _, err := fx.callAt(0, "DescribeKey", level, body); err != nil {
 				t.Fatalf("on its own: %v", err)
 			}
 		}
-		w.down.Store(false)
+		fx.down.Store(false)
 		return shown
 	}
 	a, again, other := order("flapping=7"), order("flapping=7"), order("flapping=8")
@@ -65,17 +66,18 @@ func TestFlapping(t *testing.T) {
 	}
 }
 
-// TestFlappingKnowsGrants: a node that lacks what the caller was granted leaves the read to the one that the call came to.
-func TestFlappingKnowsGrants(t *testing.T) {
-	w := newWorld(t)
-	w.lead(0)
-	key, body := granted(t, w)
-	w.do(2, "DescribeKey", input("KeyId", key), nil)
-	w.group.Hold(2)
+// If the randomly chosen node has not applied the grant token's grant, the receiving node serves
+// the read.
+func TestFlappingHonorsGrantTokens(t *testing.T) {
+	fx := newFixture(t)
+	fx.lead(0)
+	key, body := newGrantRequest(t, fx)
+	fx.do(2, "DescribeKey", input("KeyId", key), nil)
+	fx.group.Hold(2)
 	var grant kmsapi.CreateGrantResponse
-	w.do(0, "CreateGrant", body, &grant)
+	fx.do(0, "CreateGrant", body, &grant)
 	for range 20 {
-		if _, _, err := w.callAt(0, "DescribeKey", "flapping=7", fmt.Sprintf(`{"KeyId":%q,"GrantTokens":[%q]}`, key, *grant.GrantToken)); err != nil {
+		if _, _, err := fx.callAt(0, "DescribeKey", "flapping=7", fmt.Sprintf(`{"KeyId":%q,"GrantTokens":[%q]}`, key, *grant.GrantToken)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -14,44 +14,43 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// Generator makes key material. RSA takes seconds of a processor: a Generator bounds how much of that
-// goes on at once, and only the calls that need it wait.
+// Generator generates key material. RSA generation takes seconds of CPU time, so implementations
+// limit its concurrency without delaying other key specs.
 type Generator interface {
-	// Generate makes material of a key spec for an account. Its errors are a *kmsapi.Fault for the caller, ctx's error
-	// or a defect.
+	// Generate returns new key material of the given spec. It returns a *kmsapi.Fault for the
+	// client, ctx.Err(), or an internal error.
 	Generate(ctx context.Context, account, spec string) (primitive.Material, error)
 }
 
-// slowExtra is how much longer a call may take that makes material of a slow spec. With it a call ends a little before the
-// least patient SDKs give it up, after 30 seconds.
-const slowExtra = 22 * time.Second
+// slowKeyGenTimeout is the extra time allowed for a request that generates an RSA key. The total
+// stays below 30 seconds, the shortest SDK timeout.
+const slowKeyGenTimeout = 22 * time.Second
 
-// errSlow is the fault of a call that ended before its material was made.
-var errSlow = &kmsapi.Fault{
+// errKeyGenTimeout is returned when a request times out while key material is being generated.
+var errKeyGenTimeout = &kmsapi.Fault{
 	Code: kmsapi.DependencyTimeoutException, Message: "The system timed out while it made key material. Try again.",
 }
 
-// slowSpecs is how the names of slow specs begin.
-const slowSpecs = "RSA_"
+// slowSpecPrefix identifies the key specs that take seconds to generate.
+const slowSpecPrefix = "RSA_"
 
-// slow reports whether material of a spec takes long to make.
-func slow(spec string) bool { return strings.HasPrefix(spec, slowSpecs) }
+func isSlowSpec(spec string) bool { return strings.HasPrefix(spec, slowSpecPrefix) }
 
-// bounded makes material when it is asked for.
-type bounded struct {
+// boundedGenerator generates key material on demand and limits concurrent RSA generation.
+type boundedGenerator struct {
 	set    primitive.Set
 	random io.Reader
-	slots  chan struct{} // of slow specs at once
+	slots  chan struct{} // semaphore for RSA generation
 }
 
-// newBounded returns a Generator that leaves a processor to the rest of the node.
-func newBounded(set primitive.Set, random io.Reader) *bounded {
-	return &bounded{set: set, random: random, slots: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)-1))}
+// newBoundedGenerator returns a Generator that leaves one CPU free, if there are several.
+func newBoundedGenerator(set primitive.Set, random io.Reader) *boundedGenerator {
+	return &boundedGenerator{set: set, random: random, slots: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)-1))}
 }
 
 // Generate implements Generator.
-func (b *bounded) Generate(ctx context.Context, _, spec string) (primitive.Material, error) {
-	if slow(spec) {
+func (b *boundedGenerator) Generate(ctx context.Context, _, spec string) (primitive.Material, error) {
+	if isSlowSpec(spec) {
 		select {
 		case b.slots <- struct{}{}:
 			defer func() { <-b.slots }()
@@ -62,12 +61,12 @@ func (b *bounded) Generate(ctx context.Context, _, spec string) (primitive.Mater
 	return b.set.Generate(spec, b.random)
 }
 
-// generate makes material for a call. Its errors are faults, but for defects.
-func (r *state) generate(ctx context.Context, account, spec string) (primitive.Material, error) {
-	m, err := r.Generator.Generate(ctx, account, spec)
-	if ctx.Err() != nil { // the caller has left
+// generate returns new key material for a request. It converts cancellation to errKeyGenTimeout.
+func (st *state) generate(ctx context.Context, account, spec string) (primitive.Material, error) {
+	m, err := st.Generator.Generate(ctx, account, spec)
+	if ctx.Err() != nil {
 		m.Destroy()
-		return primitive.Material{}, errSlow
+		return primitive.Material{}, errKeyGenTimeout
 	}
 	var fault *kmsapi.Fault
 	switch {
@@ -79,9 +78,10 @@ func (r *state) generate(ctx context.Context, account, spec string) (primitive.M
 	return m, nil
 }
 
-// makes returns the spec of the material that a call has the leader make; empty: none. Any node could make the keys that wrap
-// imports, but then a call that is repeated, because it took too long, would miss the key that was made for it.
-func makes(in kmsapi.Input) string {
+// generatedSpec returns the key spec that the leader must generate for a request, or "" if the
+// request names none. Import wrapping keys are also generated on the leader, so that a client that
+// retries after a timeout can get the key generated for its first attempt.
+func generatedSpec(in kmsapi.Input) string {
 	switch in := in.(type) {
 	case *kmsapi.CreateKeyRequest:
 		if in.KeySpec != nil {
@@ -96,20 +96,20 @@ func makes(in kmsapi.Input) string {
 	return ""
 }
 
-// MayTakeLong reports whether a call, of which no more than its operation and its body is known, may have a key made of a slow spec. Then a
-// node may take 25 seconds to answer it.
+// MayTakeLong reports whether an unparsed request might generate an RSA key, in which case a node
+// can take up to 25 seconds to respond.
 func MayTakeLong(operation string, body []byte) bool {
 	switch operation {
 	case "CreateKey", "GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext", "GetParametersForImport":
-		return bytes.Contains(body, []byte(slowSpecs))
+		return bytes.Contains(body, []byte(slowSpecPrefix))
 	}
 	return false
 }
 
-// patience is how long a call may take at the leader.
-func patience(in kmsapi.Input) time.Duration {
-	if slow(makes(in)) {
-		return leaderTimeout + slowExtra
+// timeoutFor returns how long the leader may spend on a request.
+func timeoutFor(in kmsapi.Input) time.Duration {
+	if isSlowSpec(generatedSpec(in)) {
+		return leaderTimeout + slowKeyGenTimeout
 	}
 	return leaderTimeout
 }

@@ -13,40 +13,40 @@ import (
 	"github.com/meridian-kms/meridian/region"
 )
 
-// While material is made that takes long, everything else goes on.
-func TestOnlyTheCallThatMakesMaterialWaits(t *testing.T) {
+// Slow key generation must not block other requests.
+func TestKeyGenerationDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.gate = make(chan struct{})
-		w.lead(0)
+		fx := newFixture(t)
+		fx.gate = make(chan struct{})
+		fx.lead(0)
 		slow := make(chan error, 1)
 		go func() {
-			_, _, err := w.call(0, "CreateKey", "", `{"KeySpec":"HMAC_224","KeyUsage":"GENERATE_VERIFY_MAC"}`)
+			_, _, err := fx.call(0, "CreateKey", "", `{"KeySpec":"HMAC_224","KeyUsage":"GENERATE_VERIFY_MAC"}`)
 			slow <- err
 		}()
-		id := w.key(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
-		w.do(0, "DisableKey", input("KeyId", id), nil)
+		id := fx.key(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
+		fx.do(0, "DisableKey", input("KeyId", id), nil)
 		select {
 		case err := <-slow:
 			t.Fatalf("the call did not wait: %v", err)
 		default:
 		}
-		close(w.gate)
+		close(fx.gate)
 		if err := <-slow; err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-// A call whose material is not made in time says so, and leaves no key.
-func TestMaterialThatTakesTooLong(t *testing.T) {
+// A CreateKey whose key generation times out returns DependencyTimeoutException and creates no key.
+func TestKeyGenerationTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.gate = make(chan struct{})
-		w.lead(0)
+		fx := newFixture(t)
+		fx.gate = make(chan struct{})
+		fx.lead(0)
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 		defer cancel()
-		_, err := w.dispatch(ctx, 0, "CreateKey", &kmsapi.Call{
+		_, err := fx.dispatch(ctx, 0, "CreateKey", &kmsapi.Call{
 			RequestID: "r", Caller: kmsapi.Principal{Account: "000000000000", ARN: "arn:aws:iam::000000000000:root"},
 			Raw: kmsapi.Raw{Body: []byte(`{"KeySpec":"HMAC_224","KeyUsage":"GENERATE_VERIFY_MAC"}`)},
 		})
@@ -54,46 +54,45 @@ func TestMaterialThatTakesTooLong(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 		var keys kmsapi.ListKeysResponse
-		w.do(0, "ListKeys", `{}`, &keys)
+		fx.do(0, "ListKeys", `{}`, &keys)
 		if len(keys.Keys) != 0 {
 			t.Errorf("%d keys", len(keys.Keys))
 		}
 	})
 }
 
-// Material is dear: none is made for a call that is refused, or that repeats one.
-func TestNoMaterialIsMadeInVain(t *testing.T) {
+// Key generation is expensive, so rejected requests and retries must not trigger it.
+func TestRejectionsAndRetriesSkipKeyGeneration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.lead(0)
+		fx := newFixture(t)
+		fx.lead(0)
 		for _, body := range []string{
 			`{"KeySpec":"HMAC_256"}`,
 			`{"KeySpec":"HMAC_256","KeyUsage":"SIGN_VERIFY"}`,
 			`{"KeySpec":"HMAC_256","KeyUsage":"GENERATE_VERIFY_MAC","Policy":"{}"}`,
 			`{"KeySpec":"HMAC_256","KeyUsage":"GENERATE_VERIFY_MAC","Tags":[{"TagKey":"aws:a","TagValue":""}]}`,
 		} {
-			if _, _, err := w.call(0, "CreateKey", "", body); err == nil {
+			if _, _, err := fx.call(0, "CreateKey", "", body); err == nil {
 				t.Errorf("%s: no error", body)
 			}
 		}
-		if n := w.made.Load(); n != 0 {
+		if n := fx.generated.Load(); n != 0 {
 			t.Errorf("%d materials for refused calls", n)
 		}
 		var ids []string
 		for range 3 {
-			out, _, err := w.call(1, "CreateKey", "one", `{"KeySpec":"HMAC_256","KeyUsage":"GENERATE_VERIFY_MAC"}`)
+			out, _, err := fx.call(1, "CreateKey", "one", `{"KeySpec":"HMAC_256","KeyUsage":"GENERATE_VERIFY_MAC"}`)
 			if err != nil {
 				t.Fatal(err)
 			}
 			ids = append(ids, keyID(t, out))
 		}
-		if n := w.made.Load(); n != 1 || ids[0] != ids[1] || ids[1] != ids[2] {
+		if n := fx.generated.Load(); n != 1 || ids[0] != ids[1] || ids[1] != ids[2] {
 			t.Errorf("%d materials for keys %s", n, fmt.Sprint(ids))
 		}
 	})
 }
 
-// TestMayTakeLong: who passes a call on knows by its operation and its body that the answer may take long.
 func TestMayTakeLong(t *testing.T) {
 	for call, want := range map[string]bool{
 		`CreateKey {"KeySpec":"RSA_4096"}`: true, `CreateKey {"CustomerMasterKeySpec":"RSA_2048"}`: true, `CreateKey {}`: false,

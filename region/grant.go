@@ -10,31 +10,31 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// createGrant answers a repeat with the same grant and another token.
-func (r *writer) createGrant(ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateGrantRequest) (*kmsapi.CreateGrantResponse, error) {
-	p, err := r.decider()
+// createGrant implements CreateGrant. A retry returns the same grant ID with a new grant token.
+func (w *writer) createGrant(ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateGrantRequest) (*kmsapi.CreateGrantResponse, error) {
+	p, err := w.activeProposer()
 	if err != nil {
 		return nil, err
 	}
-	id, err := r.drawID(call.Caller.Account, len(grantToken{}.GrantID))
+	id, err := w.idBytes(call.Caller.Account, len(grantToken{}.GrantID))
 	if err != nil {
 		return nil, err
 	}
-	out, seq, err := decideAt[kmsapi.CreateGrantResponse](ctx, r, p, call, keyengine.CreateGrant{Request: in, GrantID: hex.EncodeToString(id)})
+	out, seq, err := proposeWithSeq[kmsapi.CreateGrantResponse](ctx, w, p, call, keyengine.CreateGrant{Request: in, GrantID: hex.EncodeToString(id)})
 	if err != nil {
 		return nil, err
 	}
 	if out == nil || out.GrantId == nil {
 		return nil, errors.New("reply of CreateGrant has no grant id")
 	}
-	token, err := r.sealGrantToken(keyengine.GrantRef{Key: grantedKey(call, *in.KeyId), ID: *out.GrantId}, seq)
+	token, err := w.sealGrantToken(keyengine.GrantRef{Key: grantedKey(call, *in.KeyId), ID: *out.GrantId}, seq)
 	if err != nil {
 		return nil, err
 	}
 	return &kmsapi.CreateGrantResponse{GrantId: out.GrantId, GrantToken: new(token), KeyOrigin: out.KeyOrigin}, nil
 }
 
-// grantedKey is the key that an identifier names which the engine took for a key id or a key ARN.
+// grantedKey converts a key ID or key ARN, already validated by the engine, to a key reference.
 func grantedKey(call *kmsapi.Call, id string) keyengine.Ref {
 	name, _ := arn.Parse(id)
 	ref := keyengine.Ref{Account: name.Account, KeyID: name.ID}
@@ -44,14 +44,14 @@ func grantedKey(call *kmsapi.Call, id string) keyengine.Ref {
 	return ref
 }
 
-func (r *writer) retireGrant(ctx context.Context, call *kmsapi.Call, in *kmsapi.RetireGrantRequest) error {
+func (w *writer) retireGrant(ctx context.Context, call *kmsapi.Call, in *kmsapi.RetireGrantRequest) error {
 	command := keyengine.RetireGrant{Request: in}
 	if in.GrantToken != nil {
-		t, err := r.openGrantToken(*in.GrantToken)
+		t, err := w.openGrantToken(*in.GrantToken)
 		if err != nil {
 			return err
 		}
 		command.Token = new(t.ref())
 	}
-	return silent(ctx, r, call, command)
+	return proposeVoid(ctx, w, call, command)
 }

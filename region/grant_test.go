@@ -17,25 +17,25 @@ import (
 
 const grantee = "arn:aws:iam::111122223333:role/app"
 
-// granted makes a key at node 1 and returns its id and a body for CreateGrant.
-func granted(t *testing.T, w *world) (key, body string) {
+// newGrantRequest creates a key and returns its ID and a CreateGrant request body for it.
+func newGrantRequest(t *testing.T, fx *fixture) (key, body string) {
 	t.Helper()
 	var created kmsapi.CreateKeyResponse
-	w.do(0, "CreateKey", `{}`, &created)
+	fx.do(0, "CreateKey", `{}`, &created)
 	key = *created.KeyMetadata.KeyId
 	return key, fmt.Sprintf(`{"KeyId":%q,"GranteePrincipal":%q,"RetiringPrincipal":%q,"Operations":["Decrypt","RetireGrant"]}`, key, grantee, grantee)
 }
 
-func grants(w *world, node int, key string) []kmsapi.GrantListEntry {
+func grants(fx *fixture, node int, key string) []kmsapi.GrantListEntry {
 	var out kmsapi.ListGrantsResponse
-	w.do(node, "ListGrants", fmt.Sprintf(`{"KeyId":%q}`, key), &out)
+	fx.do(node, "ListGrants", fmt.Sprintf(`{"KeyId":%q}`, key), &out)
 	return out.Grants
 }
 
-// decodeInto reads an answer that came from this node or, as JSON, from the leader.
-func decodeInto(t *testing.T, answer, out any) {
+// decodeInto copies a response, either a struct or forwarded raw JSON, into out.
+func decodeInto(t *testing.T, resp, out any) {
 	t.Helper()
-	if err := json.Unmarshal([]byte(asText(answer)), out); err != nil {
+	if err := json.Unmarshal([]byte(asText(resp)), out); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -48,89 +48,91 @@ func asText(v any) string {
 	return string(b)
 }
 
-// Every call of CreateGrant has a token of its own, whichever node answers; all tokens of a grant end it.
-func TestGrantLives(t *testing.T) {
-	w := newWorld(t)
-	w.lead(0)
-	key, body := granted(t, w)
+// Each CreateGrant returns a new token, even for an existing grant, and the token can retire the
+// grant on any node.
+func TestGrantLifecycle(t *testing.T) {
+	fx := newFixture(t)
+	fx.lead(0)
+	key, body := newGrantRequest(t, fx)
 	body = strings.Replace(body, `{`, `{"Name":"app",`, 1)
 	var first, second kmsapi.CreateGrantResponse
-	w.do(1, "CreateGrant", body, &first)
-	w.do(0, "CreateGrant", body, &second)
+	fx.do(1, "CreateGrant", body, &first)
+	fx.do(0, "CreateGrant", body, &second)
 	if *first.GrantId != *second.GrantId || *first.GrantToken == *second.GrantToken {
 		t.Errorf("the same grant again: %v, %v", asText(first), asText(second))
 	}
-	if got := grants(w, 2, key); len(got) != 1 || *got[0].GrantId != *first.GrantId || *got[0].GranteePrincipal != grantee {
+	if got := grants(fx, 2, key); len(got) != 1 || *got[0].GrantId != *first.GrantId || *got[0].GranteePrincipal != grantee {
 		t.Errorf("grants: %v", got)
 	}
 	retire := fmt.Sprintf(`{"GrantToken":%q}`, *second.GrantToken)
-	if _, _, err := w.call(2, "RetireGrant", "", strings.Replace(retire, `{`, `{"DryRun":true,`, 1)); code(err) != kmsapi.DryRunOperationException {
+	if _, _, err := fx.call(2, "RetireGrant", "", strings.Replace(retire, `{`, `{"DryRun":true,`, 1)); code(err) != kmsapi.DryRunOperationException {
 		t.Errorf("dry run: %v", err)
 	}
-	w.do(2, "RetireGrant", retire, nil)
-	if got := grants(w, 1, key); len(got) != 0 {
+	fx.do(2, "RetireGrant", retire, nil)
+	if got := grants(fx, 1, key); len(got) != 0 {
 		t.Errorf("grants after the end: %v", got)
 	}
-	if _, _, err := w.call(1, "RetireGrant", "", fmt.Sprintf(`{"GrantToken":%q}`, *first.GrantToken)); code(err) != kmsapi.AccessDeniedException {
+	if _, _, err := fx.call(1, "RetireGrant", "", fmt.Sprintf(`{"GrantToken":%q}`, *first.GrantToken)); code(err) != kmsapi.AccessDeniedException {
 		t.Errorf("a token whose grant ended: %v", err)
 	}
 	var third kmsapi.CreateGrantResponse
-	w.do(2, "CreateGrant", body, &third)
+	fx.do(2, "CreateGrant", body, &third)
 	if *third.GrantId != *first.GrantId {
 		t.Error("a named grant that was made again has another id")
 	}
-	w.do(1, "RevokeGrant", fmt.Sprintf(`{"KeyId":%q,"GrantId":%q}`, key, *third.GrantId), nil)
+	fx.do(1, "RevokeGrant", fmt.Sprintf(`{"KeyId":%q,"GrantId":%q}`, key, *third.GrantId), nil)
 	var retirable kmsapi.ListGrantsResponse
-	w.do(0, "ListRetirableGrants", `{"RetiringPrincipal":"arn:aws:iam::000000000000:root"}`, &retirable)
-	if got := grants(w, 0, key); len(got)+len(retirable.Grants) != 0 {
+	fx.do(0, "ListRetirableGrants", `{"RetiringPrincipal":"arn:aws:iam::000000000000:root"}`, &retirable)
+	if got := grants(fx, 0, key); len(got)+len(retirable.Grants) != 0 {
 		t.Errorf("grants: %v, retirable: %v", got, retirable.Grants)
 	}
 }
 
-// A repeated CreateGrant makes one grant, whatever became of the first answer; its token is new and good.
-func TestARepeatedGrantIsOne(t *testing.T) {
+// A retried CreateGrant creates one grant, even if the first response was lost, and returns a new
+// valid token.
+func TestCreateGrantRetryIsIdempotent(t *testing.T) {
 	for name, outcome := range map[string]memlog.Outcome{"answered": memlog.Done, "reply lost": memlog.LostReply} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			w.lead(0)
-			key, body := granted(t, w)
+			fx := newFixture(t)
+			fx.lead(0)
+			key, body := newGrantRequest(t, fx)
 			ctx, cancel := context.WithCancel(t.Context())
 			var elections sync.WaitGroup
-			elections.Go(func() { w.keepElecting(ctx, mathrand.New(mathrand.NewPCG(1, 2))) })
+			elections.Go(func() { fx.keepElecting(ctx, mathrand.New(mathrand.NewPCG(1, 2))) })
 			defer elections.Wait()
 			defer cancel()
-			w.group.Next(outcome)
-			var answers []kmsapi.CreateGrantResponse
+			fx.group.Next(outcome)
+			var results []kmsapi.CreateGrantResponse
 			for node := range 2 {
-				out, _, err := w.call(node, "CreateGrant", "one", body)
+				out, _, err := fx.call(node, "CreateGrant", "one", body)
 				if err != nil {
 					t.Fatal(err)
 				}
-				var answer kmsapi.CreateGrantResponse
-				decodeInto(t, out, &answer)
-				answers = append(answers, answer)
+				var resp kmsapi.CreateGrantResponse
+				decodeInto(t, out, &resp)
+				results = append(results, resp)
 			}
-			a, b := answers[0], answers[1]
+			a, b := results[0], results[1]
 			if *a.GrantId != *b.GrantId || *a.GrantToken == *b.GrantToken {
 				t.Errorf("answers %s and %s", asText(a), asText(b))
 			}
-			if got := grants(w, 2, key); len(got) != 1 {
+			if got := grants(fx, 2, key); len(got) != 1 {
 				t.Errorf("%d grants after one call", len(got))
 			}
-			w.do(0, "RetireGrant", fmt.Sprintf(`{"GrantToken":%q}`, *b.GrantToken), nil)
+			fx.do(0, "RetireGrant", fmt.Sprintf(`{"GrantToken":%q}`, *b.GrantToken), nil)
 		})
 	}
 }
 
-// A node that is behind the record of a grant's token waits for it before it answers.
-func TestATokenMakesANodeCatchUp(t *testing.T) {
+// A lagging node waits until it has applied a grant token's grant before serving the request.
+func TestGrantTokenWaitsForGrant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.lead(0)
-		w.group.Hold(2)
-		key, body := granted(t, w)
+		fx := newFixture(t)
+		fx.lead(0)
+		fx.group.Hold(2)
+		key, body := newGrantRequest(t, fx)
 		var grant kmsapi.CreateGrantResponse
-		w.do(0, "CreateGrant", body, &grant)
+		fx.do(0, "CreateGrant", body, &grant)
 		describe := func(tokens string) error {
 			op, _ := kmsapi.Lookup("DescribeKey")
 			in := op.New()
@@ -141,67 +143,67 @@ func TestATokenMakesANodeCatchUp(t *testing.T) {
 				RequestID: "r", Consistency: "eventual",
 				Caller: kmsapi.Principal{Account: "000000000000", ARN: "arn:aws:iam::000000000000:root"},
 			}
-			_, err := w.nodes[2].Dispatch(t.Context(), op, call, in)
+			_, err := fx.nodes[2].Dispatch(t.Context(), op, call, in)
 			return err
 		}
 		if err := describe(""); code(err) != kmsapi.NotFoundException {
 			t.Errorf("without the token: %v", err)
 		}
-		answered := make(chan error, 1)
-		go func() { answered <- describe(fmt.Sprintf("%q", *grant.GrantToken)) }()
+		result := make(chan error, 1)
+		go func() { result <- describe(fmt.Sprintf("%q", *grant.GrantToken)) }()
 		synctest.Wait()
-		w.group.Release(2)
-		if err := <-answered; err != nil {
+		fx.group.Release(2)
+		if err := <-result; err != nil {
 			t.Errorf("with the token: %v", err)
 		}
 	})
 }
 
-func TestTokensThatAreNone(t *testing.T) {
-	w := newWorld(t)
-	w.lead(0)
-	key, body := granted(t, w)
+func TestInvalidGrantTokens(t *testing.T) {
+	fx := newFixture(t)
+	fx.lead(0)
+	key, body := newGrantRequest(t, fx)
 	var grant kmsapi.CreateGrantResponse
-	w.do(0, "CreateGrant", body, &grant)
+	fx.do(0, "CreateGrant", body, &grant)
 	good := *grant.GrantToken
 	raw, err := base64.StdEncoding.DecodeString(good)
 	if err != nil {
 		t.Fatal(err)
 	}
 	raw[len(raw)-1] ^= 1
-	elsewhere := newWorld(t) // another key ring
+	elsewhere := newFixture(t) // has a different key ring
 	elsewhere.lead(0)
-	_, body = granted(t, elsewhere)
+	_, body = newGrantRequest(t, elsewhere)
 	var other kmsapi.CreateGrantResponse
 	elsewhere.do(0, "CreateGrant", body, &other)
 	for name, token := range map[string]string{
 		"no base64": "§", "empty plaintext": "AA==", "one bit": base64.StdEncoding.EncodeToString(raw),
 		"shortened": good[:len(good)-4], "with a line feed": good + "\n", "of another region": *other.GrantToken,
 	} {
-		if _, _, err := w.call(1, "RetireGrant", "", fmt.Sprintf(`{"GrantToken":%q}`, token)); code(err) != kmsapi.InvalidGrantTokenException {
+		if _, _, err := fx.call(1, "RetireGrant", "", fmt.Sprintf(`{"GrantToken":%q}`, token)); code(err) != kmsapi.InvalidGrantTokenException {
 			t.Errorf("RetireGrant with a token: %s: %v", name, err)
 		}
-		// Elsewhere it changes nothing for a caller that needs no grant.
-		w.do(1, "Encrypt", fmt.Sprintf(`{"KeyId":%q,"Plaintext":"AA==","GrantTokens":[%q]}`, key, token), nil)
-		w.do(1, "DescribeKey", fmt.Sprintf(`{"KeyId":%q,"GrantTokens":[%q,%q]}`, key, good, token), nil)
+		// Other operations ignore an invalid grant token if the caller needs no grant.
+		fx.do(1, "Encrypt", fmt.Sprintf(`{"KeyId":%q,"Plaintext":"AA==","GrantTokens":[%q]}`, key, token), nil)
+		fx.do(1, "DescribeKey", fmt.Sprintf(`{"KeyId":%q,"GrantTokens":[%q,%q]}`, key, good, token), nil)
 	}
-	w.do(1, "Encrypt", fmt.Sprintf(`{"KeyId":%q,"Plaintext":"AA==","GrantTokens":[%q]}`, key, good), nil)
-	w.do(0, "RevokeGrant", fmt.Sprintf(`{"KeyId":%q,"GrantId":%q}`, key, *grant.GrantId), nil)
-	// Nor does the token of a grant that ended.
-	w.do(1, "Encrypt", fmt.Sprintf(`{"KeyId":%q,"Plaintext":"AA==","GrantTokens":[%q]}`, key, good), nil)
+	fx.do(1, "Encrypt", fmt.Sprintf(`{"KeyId":%q,"Plaintext":"AA==","GrantTokens":[%q]}`, key, good), nil)
+	fx.do(0, "RevokeGrant", fmt.Sprintf(`{"KeyId":%q,"GrantId":%q}`, key, *grant.GrantId), nil)
+	// The token of a revoked grant is ignored too.
+	fx.do(1, "Encrypt", fmt.Sprintf(`{"KeyId":%q,"Plaintext":"AA==","GrantTokens":[%q]}`, key, good), nil)
 }
 
 func FuzzGrantToken(f *testing.F) {
-	w := newWorld(f)
-	w.lead(0)
+	fx := newFixture(f)
+	fx.lead(0)
 	var created kmsapi.CreateKeyResponse
-	w.do(0, "CreateKey", `{}`, &created)
+	fx.do(0, "CreateKey", `{}`, &created)
 	var grant kmsapi.CreateGrantResponse
-	w.do(0, "CreateGrant", fmt.Sprintf(`{"KeyId":%q,"GranteePrincipal":%q,"Operations":["Decrypt"]}`, *created.KeyMetadata.KeyId, grantee), &grant)
+	fx.do(0, "CreateGrant", fmt.Sprintf(`{"KeyId":%q,"GranteePrincipal":%q,"Operations":["Decrypt"]}`, *created.KeyMetadata.KeyId, grantee), &grant)
 	f.Add(*grant.GrantToken)
 	f.Add("")
 	f.Fuzz(func(t *testing.T, token string) {
-		ref, err := w.nodes[0].OpenGrantToken(token)
+		ref, err := fx.nodes[0].OpenGrantToken(token)
 		switch {
 		case token == *grant.GrantToken:
 			if err != nil || ref.ID != *grant.GrantId || ref.Key.KeyID != *created.KeyMetadata.KeyId {

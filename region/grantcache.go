@@ -10,48 +10,49 @@ import (
 )
 
 const (
-	// grantBytes bounds what the indexes of grants take.
-	grantBytes = 64 << 20
-	// listBytes is what an index takes beside its grants, and maxNotedGrants how many changes of one are noted before it
-	// is dropped: it may have had no reader for a while.
-	listBytes      = 768
-	maxNotedGrants = 4096
+	// maxGrantCacheBytes limits the total memory of the cached grant indexes.
+	maxGrantCacheBytes = 64 << 20
+	// listOverheadBytes is the estimated size of an empty grant index. An index with more than
+	// maxPendingGrants pending changes is evicted, since it has not been read recently.
+	listOverheadBytes = 768
+	maxPendingGrants  = 4096
 )
 
-// grantCache caches indexes of the grants of a key to a grantee. It notes each grant that is made or ended, and the next
-// reader of the index reads only those grants again.
+// grantCache caches one grant index per key and grantee. Invalidation is incremental: the cache
+// tracks created and deleted grants, and the next reader reloads only those.
 type grantCache struct {
 	mu    sync.RWMutex
 	size  int
-	lists map[string]*grantList // by how their rows begin
+	lists map[string]*grantList // by row key prefix
 }
 
-// grantList is the index of the grants of one key to one grantee.
+// grantList is the cached index of one grantee's grants on one key.
 type grantList struct {
 	mu    sync.RWMutex
-	index *keyengine.GrantIndex // nil: yet to be read
-	size  int                   // as the cache counts it; held by the cache's lock
+	index *keyengine.GrantIndex // nil until first loaded
+	size  int                   // estimated bytes; guarded by grantCache.mu
 
-	notes   sync.Mutex
-	changed map[string]struct{} // grants that were made or ended since the index was brought up to date
+	changedMu sync.Mutex
+	changed   map[string]struct{} // IDs of grants created or deleted since the last refresh
 }
 
-// fitting yields the ids of grants that may fit. Renew adds to an index, which may be new, what it lacks.
-func (c *grantCache) fitting(prefix string, ask keyengine.Fit, renew func(string, *keyengine.GrantIndex, []string)) iter.Seq[string] {
+// candidates yields the IDs of the grants that may match query. It first calls load if the index is
+// new or has pending changes.
+func (c *grantCache) candidates(prefix string, query keyengine.Fit, load func(string, *keyengine.GrantIndex, []string)) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		l := c.list(prefix)
 		l.mu.RLock()
-		if !l.current() {
+		if !l.upToDate() {
 			l.mu.RUnlock()
-			c.renew(prefix, l, renew)
-			l.mu.RLock() // what changes from here on changes while the call is answered
+			c.refresh(prefix, l, load)
+			l.mu.RLock() // any later change is concurrent with this request
 		}
 		defer l.mu.RUnlock()
-		l.index.Fitting(ask)(yield)
+		l.index.Fitting(query)(yield)
 	}
 }
 
-// list returns the list with the prefix, which takes note of changes from now on.
+// list returns the grant list for prefix, creating it if needed so that later changes are tracked.
 func (c *grantCache) list(prefix string) *grantList {
 	c.mu.RLock()
 	l := c.lists[prefix]
@@ -71,62 +72,64 @@ func (c *grantCache) list(prefix string) *grantList {
 	return l
 }
 
-// current reports whether the index is read and nothing changed since. The caller holds the list's lock.
-func (l *grantList) current() bool {
-	l.notes.Lock()
-	defer l.notes.Unlock()
+// upToDate reports whether the index is loaded and has no pending changes. The caller must hold
+// l.mu.
+func (l *grantList) upToDate() bool {
+	l.changedMu.Lock()
+	defer l.changedMu.Unlock()
 	return l.index != nil && len(l.changed) == 0
 }
 
-// renew brings a list up to date.
-func (c *grantCache) renew(prefix string, l *grantList, renew func(string, *keyengine.GrantIndex, []string)) {
+// refresh applies a grant list's pending changes to its index by calling load.
+func (c *grantCache) refresh(prefix string, l *grantList, load func(string, *keyengine.GrantIndex, []string)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.notes.Lock() // before the rows are read: what changes later is noted again
+	l.changedMu.Lock() // clear before reading the rows, so that concurrent changes are not lost
 	changed := slices.Collect(maps.Keys(l.changed))
 	clear(l.changed)
-	l.notes.Unlock()
+	l.changedMu.Unlock()
 	index := l.index
 	if index == nil {
 		index = new(keyengine.GrantIndex)
 	}
-	renew(prefix, index, changed)
+	load(prefix, index, changed)
 	l.index = index
-	c.resize(prefix, l, listBytes+len(prefix)+index.Size())
+	c.resize(prefix, l, listOverheadBytes+len(prefix)+index.Size())
 }
 
-// resize counts what a list takes, and drops all others where that is too much together.
+// resize records a list's new size, and evicts all other lists if the cache exceeds its limit.
 func (c *grantCache) resize(prefix string, l *grantList, size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.lists[prefix] != l { // dropped meanwhile
+	if c.lists[prefix] != l { // concurrently evicted
 		return
 	}
-	if c.size += size - l.size; c.size > grantBytes {
+	if c.size += size - l.size; c.size > maxGrantCacheBytes {
 		clear(c.lists)
 		c.lists[prefix], c.size = l, size
 	}
 	l.size = size
 }
 
-// changed notes that a grant was made or ended.
-func (c *grantCache) changed(prefix, id []byte) {
+// invalidate marks a grant as created or deleted, so that the next reader reloads it.
+func (c *grantCache) invalidate(prefix, id []byte) {
 	c.mu.RLock()
 	l := c.lists[string(prefix)]
 	c.mu.RUnlock()
 	if l == nil {
 		return
 	}
-	l.notes.Lock()
+	l.changedMu.Lock()
 	l.changed[string(id)] = struct{}{}
 	n := len(l.changed)
-	l.notes.Unlock()
-	if n > maxNotedGrants {
+	l.changedMu.Unlock()
+	if n > maxPendingGrants {
 		c.drop(prefix)
 	}
 }
 
-// drop forgets a list. A reader that still uses it started before the change that was one too many.
+// drop evicts a grant list. Readers that still hold the list are unaffected, because they started
+// before the change that caused the eviction.
 func (c *grantCache) drop(prefix []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -136,7 +139,6 @@ func (c *grantCache) drop(prefix []byte) {
 	}
 }
 
-// clear forgets all lists.
 func (c *grantCache) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,19 +11,19 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// A grant token names a grant and the record of the log that made it. A node
-// that has not applied that record catches up before it uses the token. A token holds nothing of the grant
-// itself: once a grant is revoked, its tokens are worth nothing.
+// A grant token identifies a grant and the log record that created it, so that a lagging node can
+// catch up before using the token. The token carries no permissions, so revoking the grant
+// invalidates it.
 
 const (
 	grantTokenPurpose = "grant"
 	grantTokenVersion = 1
 )
 
-// errGrantToken is the one answer to whatever is not a grant token of this Region.
+// errGrantToken is returned for any grant token that this Region did not issue.
 var errGrantToken = &kmsapi.Fault{Code: kmsapi.InvalidGrantTokenException, Message: "The grant token is not valid."}
 
-// grantToken is what a grant token says.
+// grantToken is the plaintext of a grant token. The field order is the wire format.
 type grantToken struct {
 	_       struct{} `cbor:",toarray"`
 	Version uint64
@@ -40,26 +40,26 @@ func (t *grantToken) ref() keyengine.GrantRef {
 	}
 }
 
-// sealGrantToken makes a new token of a grant that is there since record seq.
-func (r *state) sealGrantToken(g keyengine.GrantRef, seq uint64) (string, error) {
-	t := grantToken{Version: grantTokenVersion, Account: g.Key.Account, KeyID: g.Key.KeyID, Life: r.life(), Seq: seq}
+// sealGrantToken returns a new encrypted token for a grant that exists as of log record seq.
+func (st *state) sealGrantToken(g keyengine.GrantRef, seq uint64) (string, error) {
+	t := grantToken{Version: grantTokenVersion, Account: g.Key.Account, KeyID: g.Key.KeyID, Life: st.life(), Seq: seq}
 	if n, err := hex.Decode(t.GrantID[:], []byte(g.ID)); err != nil || n != len(t.GrantID) {
 		return "", fmt.Errorf("grant id %q is malformed", g.ID)
 	}
-	sealed, err := r.Ring.SealToken(r.Random, grantTokenPurpose, canonical.Marshal(t))
+	sealed, err := st.Ring.SealToken(st.Random, grantTokenPurpose, canonical.Marshal(t))
 	if err != nil {
 		return "", err
 	}
 	return base64.StdEncoding.EncodeToString(sealed), nil
 }
 
-// openGrantToken reads a token that a caller brought. The error is errGrantToken.
-func (r *state) openGrantToken(text string) (*grantToken, error) {
+// openGrantToken decrypts and decodes a client's grant token. The only error is errGrantToken.
+func (st *state) openGrantToken(text string) (*grantToken, error) {
 	sealed, err := base64.StdEncoding.Strict().DecodeString(text)
-	if err != nil || strings.ContainsAny(text, "\r\n") { // which the decoder skips
+	if err != nil || strings.ContainsAny(text, "\r\n") { // the base64 decoder ignores newlines
 		return nil, errGrantToken
 	}
-	plaintext, err := r.Ring.OpenToken(grantTokenPurpose, sealed)
+	plaintext, err := st.Ring.OpenToken(grantTokenPurpose, sealed)
 	if err != nil {
 		return nil, errGrantToken
 	}
@@ -70,16 +70,16 @@ func (r *state) openGrantToken(text string) (*grantToken, error) {
 	return t, nil
 }
 
-// openGrantTokens returns the grants that a call's tokens name, and the record that must be applied before they count; 0
-// if any state will do. A token of no grant has no effect.
-func (r *state) openGrantTokens(in kmsapi.Input) (grants []keyengine.GrantRef, seq uint64) {
+// openGrantTokens returns the grants named by a request's grant tokens, ignoring invalid tokens.
+// seq is the log record that this node must apply before it can see those grants, or 0.
+func (st *state) openGrantTokens(in kmsapi.Input) (grants []keyengine.GrantRef, seq uint64) {
 	for _, text := range kmsapi.Member[[]string](in, "GrantTokens") {
-		t, err := r.openGrantToken(text)
+		t, err := st.openGrantToken(text)
 		if err != nil {
 			continue
 		}
 		grants = append(grants, t.ref())
-		if t.Life == r.life() { // of another history: there is nothing to wait for
+		if t.Life == st.life() { // sequence numbers from another life (recovery epoch) are meaningless
 			seq = max(seq, t.Seq)
 		}
 	}

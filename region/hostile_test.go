@@ -36,35 +36,34 @@ import (
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// planted is how every symmetric key of a hostile world begins: wherever these bytes show, a key does.
-const planted = "\x9f planted here!\xf1"
+// canary prefixes all symmetric key material in a hostile fixture, so that tests can detect leaks.
+const canary = "\x9f planted here!\xf1"
 
-// hostile is a Region behind its whole front: HTTP, signatures, JSON. Everything it answers and logs
-// is looked through for planted secrets.
+// hostile is a fixture for malformed-input tests: a Region behind the full HTTP, SigV4 and JSON
+// stack. Its responses and logs are scanned for leaked secrets.
 type hostile struct {
-	*world
-	front http.Handler
-	spill *spill
-	fix   map[string]string
-	// document is an attestation document that is trusted.
+	*fixture
+	front     http.Handler
+	leaks     *leakDetector
+	resources map[string]string
+	// document is an attestation document that the Region trusts.
 	document []byte
-	seen     map[*shape][]json.RawMessage // hostile values that were made
-	told     map[string]bool              // what was reported: once is enough
+	seen     map[*shape][]json.RawMessage // cache of generated invalid values
+	reported map[string]bool              // failures already reported, to avoid duplicates
 }
 
-// newHostile starts a hostile world in a Region.
 func newHostile(t testing.TB, region string) *hostile {
-	h := &hostile{spill: &spill{}, fix: map[string]string{}, told: map[string]bool{}, seen: map[*shape][]json.RawMessage{}}
-	logger := slog.New(slog.NewJSONHandler(h.spill, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	h := &hostile{leaks: &leakDetector{}, resources: map[string]string{}, reported: map[string]bool{}, seen: map[*shape][]json.RawMessage{}}
+	logger := slog.New(slog.NewJSONHandler(h.leaks, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	partition := arn.PartitionOf(region)
 	regions := []string{region, "eu-west-1"}
 	if partition == "aws-cn" {
 		regions = []string{region, "cn-northwest-1"}
 	}
-	open := newManagers()
-	open.secret = "" // any will do
-	h.world = newWorldIn(t, setting{
-		place: keyengine.Place{Partition: partition, Region: region}, regions: regions, logger: logger, plant: plant, managers: open,
+	open := newFakeBackend()
+	open.secret = "" // accept any credential
+	h.fixture = newFixtureWith(t, fixtureConfig{
+		place: keyengine.Place{Partition: partition, Region: region}, regions: regions, logger: logger, generate: generateWithCanary, managers: open,
 		able: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
 	})
 	authority := attestationtest.NewAuthority(time.Now())
@@ -78,7 +77,7 @@ func newHostile(t testing.TB, region string) *hostile {
 	h.document = authority.Document(attestationtest.NewEnclave(), time.Now())
 	h.lead(0)
 	node := h.nodes[0]
-	node.LookAtLevel(t.Context())
+	node.RaiseLevel(t.Context())
 	h.front = awsjson.New(awsjson.Config{
 		Verifier: &sigv4.Verifier{
 			Credentials: sigv4.Development(partition), Now: time.Now, Regions: func(r string) bool { return r == region },
@@ -88,20 +87,20 @@ func newHostile(t testing.TB, region string) *hostile {
 	return h
 }
 
-// plant makes material that can be recognised.
-func plant(spec string) (primitive.Material, error) {
+// generateWithCanary generates key material that, for symmetric and HMAC specs, starts with canary.
+func generateWithCanary(spec string) (primitive.Material, error) {
 	random := io.Reader(rand.Reader)
 	if spec == "SYMMETRIC_DEFAULT" || strings.HasPrefix(spec, "HMAC_") {
-		random = io.MultiReader(strings.NewReader(planted), rand.Reader)
+		random = io.MultiReader(strings.NewReader(canary), rand.Reader)
 	}
 	return builtin.Set().Generate(spec, random)
 }
 
-// spill counts the lines of a log that show a secret.
-type spill struct{ secrets, lines atomic.Int64 }
+// leakDetector is a log sink that counts all lines and those that contain a secret.
+type leakDetector struct{ secrets, lines atomic.Int64 }
 
 // Write implements io.Writer.
-func (s *spill) Write(line []byte) (int, error) {
+func (s *leakDetector) Write(line []byte) (int, error) {
 	s.lines.Add(1)
 	if shown := secretIn(line); shown != "" {
 		s.secrets.Add(1)
@@ -109,14 +108,15 @@ func (s *spill) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// secretForms are the ways in which bytes that begin with planted show in text, and the credentials of custom key stores.
+// secretForms lists the strings that indicate a leak: canary in common encodings, and the custom
+// key store credentials.
 var secretForms = func() (forms []string) {
-	forms = append(forms, "a password of kmsuser", xksSecret, planted, hex.EncodeToString([]byte(planted)), strings.ToUpper(hex.EncodeToString([]byte(planted))))
-	quoted, _ := json.Marshal(planted)
-	forms = append(forms, string(quoted[1:len(quoted)-1]), strings.Trim(fmt.Sprint([]byte(planted)), "[]"))
+	forms = append(forms, "a password of kmsuser", xksSecret, canary, hex.EncodeToString([]byte(canary)), strings.ToUpper(hex.EncodeToString([]byte(canary))))
+	quoted, _ := json.Marshal(canary)
+	forms = append(forms, string(quoted[1:len(quoted)-1]), strings.Trim(fmt.Sprint([]byte(canary)), "[]"))
 	for shift := range 3 {
-		encoded := base64.StdEncoding.EncodeToString(append(make([]byte, shift), planted...))
-		forms = append(forms, encoded[4:len(encoded)-4]) // without the edges, where other bytes mix in
+		encoded := base64.StdEncoding.EncodeToString(append(make([]byte, shift), canary...))
+		forms = append(forms, encoded[4:len(encoded)-4]) // trim the base64 groups that depend on neighboring bytes
 	}
 	return forms
 }()
@@ -130,22 +130,22 @@ func secretIn(text []byte) string {
 	return ""
 }
 
-// sign returns a signed request of the account root.
+// sign returns a request signed as the account's root user.
 func (h *hostile) sign(operation string, body []byte) *http.Request {
 	r := httptest.NewRequest(http.MethodPost, "http://kms/", bytes.NewReader(body))
 	r.Header.Set("Content-Type", awsjson.ContentType)
 	r.Header.Set("X-Amz-Target", "TrentService."+operation)
-	h.seal(r, body)
+	h.addSignature(r, body)
 	return r
 }
 
-// seal signs what is in a request.
-func (h *hostile) seal(r *http.Request, body []byte) {
-	h.sealAs(r, body, aws.Credentials{AccessKeyID: "test", SecretAccessKey: "test"})
+// addSignature signs r's current headers and body as the account's root user.
+func (h *hostile) addSignature(r *http.Request, body []byte) {
+	h.addSignatureAs(r, body, aws.Credentials{AccessKeyID: "test", SecretAccessKey: "test"})
 }
 
-// sealAs is seal for another caller.
-func (h *hostile) sealAs(r *http.Request, body []byte, caller aws.Credentials) {
+// addSignatureAs signs r with the given credentials.
+func (h *hostile) addSignatureAs(r *http.Request, body []byte, caller aws.Credentials) {
 	sum := sha256.Sum256(body)
 	region := h.nodes[0].Place.Region
 	err := v4.NewSigner().SignHTTP(context.Background(), caller, r, hex.EncodeToString(sum[:]), "kms", region, time.Now())
@@ -154,16 +154,15 @@ func (h *hostile) sealAs(r *http.Request, body []byte, caller aws.Credentials) {
 	}
 }
 
-// answer is what came back.
-type answer struct {
+type response struct {
 	status int
-	code   string // of the error
+	code   string // API error code; empty on success
 	body   []byte
 }
 
-// send makes a signed call, and again where a busy machine kept a node from confirming its answer: it
-// says so, and a client would try again too.
-func (h *hostile) send(operation string, body []byte) (a answer) {
+// send sends a signed request. Like an SDK, it retries the transient errors that a read barrier can
+// return on a loaded machine.
+func (h *hostile) send(operation string, body []byte) (a response) {
 	for range 20 {
 		a = h.exchange(h.sign(operation, body))
 		if a.code != kmsapi.KMSInternalException || bytes.Contains(a.body, []byte("internal failure")) {
@@ -173,10 +172,10 @@ func (h *hostile) send(operation string, body []byte) (a answer) {
 	return a
 }
 
-func (h *hostile) exchange(r *http.Request) answer {
+func (h *hostile) exchange(r *http.Request) response {
 	w := httptest.NewRecorder()
 	h.front.ServeHTTP(w, r)
-	a := answer{status: w.Code, body: w.Body.Bytes()}
+	a := response{status: w.Code, body: w.Body.Bytes()}
 	if w.Code != http.StatusOK {
 		var fault struct {
 			Type string `json:"__type"`
@@ -188,18 +187,18 @@ func (h *hostile) exchange(r *http.Request) answer {
 	return a
 }
 
-// common are the errors that every operation may answer with, though no operation declares them.
-var common = []string{
+// commonErrors are the error codes that any operation may return without declaring them.
+var commonErrors = []string{
 	kmsapi.AccessDeniedException, kmsapi.SerializationException, kmsapi.ThrottlingException, kmsapi.ValidationException,
 }
 
-// undeclared are the errors that Meridian answers with though the operation does not declare them, each
-// decided in keyengine/DESIGN.md.
+// undeclared reports whether Meridian deliberately returns an error code that the service model
+// does not declare for the operation. keyengine/DESIGN.md gives the reasons.
 func undeclared(operation, code string) bool {
 	switch code {
-	case kmsapi.InvalidArnException: // an alias's ARN in place of a key's, for all operations
+	case kmsapi.InvalidArnException: // any operation, when given an alias ARN instead of a key ARN
 		return true
-	case kmsapi.NotAuthorizedException: // the aliases that AWS makes
+	case kmsapi.NotAuthorizedException: // for the reserved alias/aws/ prefix
 		return strings.HasSuffix(operation, "Alias")
 	case kmsapi.InvalidGrantTokenException:
 		return operation == "DescribeKey"
@@ -209,12 +208,12 @@ func undeclared(operation, code string) bool {
 	return false
 }
 
-// judge says what is wrong with an answer; empty: nothing.
-func (h *hostile) judge(op *kmsapi.Operation, a answer) string {
+// check describes what is wrong with a response, or returns "" if it is acceptable.
+func (h *hostile) check(op *kmsapi.Operation, a response) string {
 	switch {
 	case secretIn(a.body) != "":
 		return "a secret is in the answer"
-	case h.spill.secrets.Load() > 0:
+	case h.leaks.secrets.Load() > 0:
 		return "a secret is in the log"
 	case a.status == http.StatusOK:
 		if len(a.body) > 0 && !json.Valid(a.body) {
@@ -229,32 +228,32 @@ func (h *hostile) judge(op *kmsapi.Operation, a answer) string {
 		return "an error without a type"
 	case len(a.body) > 8192:
 		return "an error of more than 8 KiB"
-	case slices.Contains(op.Errors, a.code), slices.Contains(common, a.code), undeclared(op.Name, a.code):
+	case slices.Contains(op.Errors, a.code), slices.Contains(commonErrors, a.code), undeclared(op.Name, a.code):
 		return ""
 	}
 	return "an error that the operation does not declare"
 }
 
-// try sends one body and judges the answer.
-func (h *hostile) try(t testing.TB, op *kmsapi.Operation, what string, body []byte) answer {
+// try sends one request body and fails the test if the response is unacceptable.
+func (h *hostile) try(t testing.TB, op *kmsapi.Operation, name string, body []byte) response {
 	t.Helper()
 	a := h.send(op.Name, body)
-	if wrong := h.judge(op, a); wrong != "" && !h.told[op.Name+wrong+a.code] {
-		h.told[op.Name+wrong+a.code] = true
-		t.Errorf("%s, %s: %s: %d %s\nasked: %s", op.Name, what, wrong, a.status, cut(a.body), cut(body))
+	if wrong := h.check(op, a); wrong != "" && !h.reported[op.Name+wrong+a.code] {
+		h.reported[op.Name+wrong+a.code] = true
+		t.Errorf("%s, %s: %s: %d %s\nasked: %s", op.Name, name, wrong, a.status, truncate(a.body), truncate(body))
 	}
 	return a
 }
 
-func cut(b []byte) string {
+func truncate(b []byte) string {
 	if len(b) > 300 {
 		return fmt.Sprintf("%.300q…(%d bytes)", b, len(b))
 	}
 	return fmt.Sprintf("%q", b)
 }
 
-// mixed returns a body: the members that make a good request, with some put in the place of theirs.
-func mixed(good map[string]any, instead map[string]json.RawMessage) []byte {
+// buildBody returns a JSON request body with the fields in good, overridden by those in instead.
+func buildBody(good map[string]any, instead map[string]json.RawMessage) []byte {
 	var b bytes.Buffer
 	b.WriteByte('{')
 	member := func(name string, value []byte) {
@@ -280,38 +279,38 @@ func mixed(good map[string]any, instead map[string]json.RawMessage) []byte {
 	return b.Bytes()
 }
 
-// TestHostileMembers gives every member of every operation every hostile value, the other members
-// being good: none is answered with a failure, an undeclared error or a secret.
-func TestHostileMembers(t *testing.T) {
+// TestHostileFields sets each field of each operation to every invalid value in turn. No response
+// may be a server error, use an undeclared error code or leak a secret.
+func TestHostileFields(t *testing.T) {
 	h := newHostile(t, "us-east-1")
 	model := readModel(t)
 	sent, done := 0, map[string]bool{}
 	for op := range kmsapi.Operations() {
-		if a := h.try(t, op, "as it should be", mixed(h.good(op.Name), nil)); a.status == http.StatusOK {
+		if a := h.try(t, op, "as it should be", buildBody(h.validFields(op.Name), nil)); a.status == http.StatusOK {
 			done[op.Name] = true
-		} else if op.Name != "UpdatePrimaryRegion" { // whose replica is never completed
+		} else if op.Name != "UpdatePrimaryRegion" { // needs a completed replica, which this fixture cannot create
 			t.Errorf("%s does not work: %s", op.Name, a.body)
 		}
-		h.spoiled(op)
-		for _, good := range h.goods(op.Name) {
-			for name, shape := range model.members(op.Name) {
+		h.resetAfter(op)
+		for _, good := range h.validVariants(op.Name) {
+			for name, shape := range model.fields(op.Name) {
 				for _, value := range h.values(model, shape, 0) {
-					a := h.try(t, op, name, mixed(good(), map[string]json.RawMessage{name: value}))
+					a := h.try(t, op, name, buildBody(good(), map[string]json.RawMessage{name: value}))
 					if sent++; a.status == http.StatusOK {
-						h.spoiled(op)
+						h.resetAfter(op)
 					}
 				}
 			}
 		}
 	}
-	t.Logf("%d bodies, %d operations that work, %d log lines", sent, len(done), h.spill.lines.Load())
-	if h.spill.lines.Load() == 0 {
+	t.Logf("%d bodies, %d operations that work, %d log lines", sent, len(done), h.leaks.lines.Load())
+	if h.leaks.lines.Load() == 0 {
 		t.Error("nothing was logged: this test would not see a secret in a log")
 	}
 }
 
-// TestHostileMixtures puts hostile values into several members at once, drawn from a seed. With MERIDIAN_HOSTILE the seed is a new one, and
-// the test goes on for as long as that says.
+// TestHostileMixtures sets several random fields at once to invalid values. If MERIDIAN_HOSTILE is
+// a duration, the test uses a random seed and runs for that long.
 func TestHostileMixtures(t *testing.T) {
 	const least = 500
 	seed, end := uint64(1), time.Now()
@@ -330,23 +329,23 @@ func TestHostileMixtures(t *testing.T) {
 	for ; (sent < least || time.Now().Before(end)) && !t.Failed(); sent++ {
 		op := ops[source.IntN(len(ops))]
 		instead := map[string]json.RawMessage{}
-		for name, shape := range model.members(op.Name) {
+		for name, shape := range model.fields(op.Name) {
 			if source.IntN(3) == 0 {
-				instead[name] = h.some(source, model, shape)
+				instead[name] = h.randomValue(source, model, shape)
 			}
 		}
-		body := mixed(h.good(op.Name), instead)
+		body := buildBody(h.validFields(op.Name), instead)
 		if source.IntN(8) == 0 {
 			body = scramble(source, body)
 		}
 		if a := h.try(t, op, fmt.Sprintf("seed %d", seed), body); a.status == http.StatusOK {
-			h.spoiled(op)
+			h.resetAfter(op)
 		}
 	}
 	t.Logf("seed %d, %d bodies", seed, sent)
 }
 
-// scramble changes, drops or repeats bytes.
+// scramble returns a copy of b with random bytes flipped, dropped or duplicated.
 func scramble(source *mathrand.Rand, b []byte) []byte {
 	b = bytes.Clone(b)
 	for range 1 + source.IntN(4) {
@@ -366,10 +365,10 @@ func scramble(source *mathrand.Rand, b []byte) []byte {
 	return b
 }
 
-// TestHostileWorldSees makes sure that the look for secrets would find one.
-func TestHostileWorldSees(t *testing.T) {
-	m, err := plant("HMAC_512")
-	if err != nil || !strings.HasPrefix(string(m.Bytes()), planted) {
+// TestLeakDetection checks that secretIn recognizes leaked key material in each encoding.
+func TestLeakDetection(t *testing.T) {
+	m, err := generateWithCanary("HMAC_512")
+	if err != nil || !strings.HasPrefix(string(m.Bytes()), canary) {
 		t.Fatalf("not planted: %v", err)
 	}
 	for shift := range 4 {
@@ -389,12 +388,12 @@ func TestHostileWorldSees(t *testing.T) {
 	}
 }
 
-// FuzzRequest sends any body as any operation, with any headers of Meridian's own.
+// FuzzRequest sends arbitrary bodies, consistency headers and session headers to every operation.
 func FuzzRequest(f *testing.F) {
 	h := newHostile(f, "us-east-1")
 	ops := slices.Collect(kmsapi.Operations())
 	for i, op := range ops {
-		f.Add(uint8(i), mixed(h.good(op.Name), nil), "", "")
+		f.Add(uint8(i), buildBody(h.validFields(op.Name), nil), "", "")
 	}
 	f.Add(uint8(0), []byte(`{}`), "bounded=9999999999999999999", "us-east-1/1/2")
 	f.Fuzz(func(t *testing.T, n uint8, body []byte, consistency, session string) {
@@ -407,8 +406,8 @@ func FuzzRequest(f *testing.F) {
 			r.Header.Set(awsjson.SessionHeader, session)
 		}
 		a := h.exchange(r)
-		if wrong := h.judge(op, a); wrong != "" && a.code != kmsapi.KMSInternalException && a.status != http.StatusServiceUnavailable {
-			t.Errorf("%s: %s: %d %s", op.Name, wrong, a.status, cut(a.body))
+		if wrong := h.check(op, a); wrong != "" && a.code != kmsapi.KMSInternalException && a.status != http.StatusServiceUnavailable {
+			t.Errorf("%s: %s: %d %s", op.Name, wrong, a.status, truncate(a.body))
 		}
 		if bytes.Contains(a.body, []byte("internal failure")) {
 			t.Errorf("%s: %s", op.Name, a.body)

@@ -20,7 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
-// serve puts the front of a hostile world behind the server that nodes use.
+// serve starts the production HTTP server on a loopback port and returns its address.
 func (h *hostile) serve() (addr string) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -32,11 +32,11 @@ func (h *hostile) serve() (addr string) {
 	return listener.Addr().String()
 }
 
-// TestHostileHeaders changes what is around a good body, signed as it is sent.
+// TestHostileHeaders sends correctly signed requests with malformed headers or body framing.
 func TestHostileHeaders(t *testing.T) {
 	h := newHostile(t, "us-east-1")
 	op, _ := kmsapi.Lookup("Encrypt")
-	good := mixed(h.good("Encrypt"), nil)
+	good := buildBody(h.validFields("Encrypt"), nil)
 	var packed bytes.Buffer
 	z := gzip.NewWriter(&packed)
 	_, _ = z.Write(good)
@@ -45,7 +45,7 @@ func TestHostileHeaders(t *testing.T) {
 		header string
 		values []string
 		body   []byte
-		want   string // code, or ok
+		want   string // error code, "ok" or "any"
 	}{
 		"no target":                 {"X-Amz-Target", nil, good, kmsapi.UnknownOperationException},
 		"two targets":               {"X-Amz-Target", []string{"TrentService.Encrypt", "TrentService.ListKeys"}, good, kmsapi.UnknownOperationException},
@@ -85,25 +85,25 @@ func TestHostileHeaders(t *testing.T) {
 			r.Header.Add(c.header, v)
 		}
 		r.Header.Del("Authorization")
-		h.seal(r, c.body)
+		h.addSignature(r, c.body)
 		a := h.exchange(r)
 		got := a.code
 		if a.status == http.StatusOK {
 			got = "ok"
 		}
-		if wrong := h.judge(op, a); wrong != "" && got != kmsapi.UnknownOperationException {
-			t.Errorf("%s: %s: %d %s", name, wrong, a.status, cut(a.body))
+		if wrong := h.check(op, a); wrong != "" && got != kmsapi.UnknownOperationException {
+			t.Errorf("%s: %s: %d %s", name, wrong, a.status, truncate(a.body))
 		} else if got != c.want && c.want != "any" {
-			t.Errorf("%s: %s, want %s: %s", name, got, c.want, cut(a.body))
+			t.Errorf("%s: %s, want %s: %s", name, got, c.want, truncate(a.body))
 		}
 	}
 }
 
-// TestHostileAuthorization spoils the signature: whatever it is, the answer is an error of
-// authentication, and says nothing of keys.
+// TestHostileAuthorization corrupts the Authorization header. Every response must be an
+// authentication error that leaks no secret.
 func TestHostileAuthorization(t *testing.T) {
 	h := newHostile(t, "us-east-1")
-	body := mixed(h.good("Encrypt"), nil)
+	body := buildBody(h.validFields("Encrypt"), nil)
 	good := h.sign("Encrypt", body).Header.Get("Authorization")
 	spoiled := []string{"", "x", "Basic dGVzdDp0ZXN0", "Bearer test", good + ",", good[:len(good)-1], strings.ToLower(good), strings.Repeat("A", 60_000), good + "\x00"}
 	for i := 0; i < len(good); i += 3 {
@@ -118,30 +118,30 @@ func TestHostileAuthorization(t *testing.T) {
 		switch a := h.exchange(r); a.code {
 		case kmsapi.MissingAuthenticationTokenException, kmsapi.IncompleteSignatureException, kmsapi.InvalidSignatureException, kmsapi.UnrecognizedClientException:
 			if secretIn(a.body) != "" || len(a.body) > 8192 {
-				t.Errorf("%s: %s", cut([]byte(authorization)), cut(a.body))
+				t.Errorf("%s: %s", truncate([]byte(authorization)), truncate(a.body))
 			}
 		default:
-			t.Errorf("%s: %d %s", cut([]byte(authorization)), a.status, cut(a.body))
+			t.Errorf("%s: %d %s", truncate([]byte(authorization)), a.status, truncate(a.body))
 		}
 	}
-	for _, id := range []string{"123456789012", "other", "", "0", strings.Repeat("1", 5000)} { // callers that are not root of account 0
+	for _, id := range []string{"123456789012", "other", "", "0", strings.Repeat("1", 5000)} { // access keys of other or invalid accounts
 		r := h.sign("Encrypt", body)
 		r.Header.Del("Authorization")
-		h.sealAs(r, body, aws.Credentials{AccessKeyID: id, SecretAccessKey: "test"})
+		h.addSignatureAs(r, body, aws.Credentials{AccessKeyID: id, SecretAccessKey: "test"})
 		if a := h.exchange(r); a.status == http.StatusOK || a.status >= 500 {
-			t.Errorf("%s: %d %s", cut([]byte(id)), a.status, cut(a.body))
+			t.Errorf("%s: %d %s", truncate([]byte(id)), a.status, truncate(a.body))
 		}
 	}
 }
 
-// TestHostileBytes writes what is hardly HTTP to a real server, which answers with an error or hangs up,
-// and goes on serving.
+// TestHostileBytes sends malformed HTTP to a real server, which must return an error or close the
+// connection, and keep serving.
 func TestHostileBytes(t *testing.T) {
 	h := newHostile(t, "us-east-1")
 	addr := h.serve()
 	for name, c := range map[string]struct {
 		request string
-		want    []string // statuses; empty: it may hang up
+		want    []string // acceptable statuses; nil allows a 4xx or a closed connection
 	}{
 		"another method":      {"PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n", []string{"404"}},
 		"a method of its own": {"HACK / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n", []string{"404"}},
@@ -179,7 +179,7 @@ func TestHostileBytes(t *testing.T) {
 	if a := h.send("ListKeys", []byte("{}")); a.status != http.StatusOK {
 		t.Errorf("afterwards: %s", a.body)
 	}
-	if h.spill.secrets.Load() > 0 {
+	if h.leaks.secrets.Load() > 0 {
 		t.Error("a secret is in the log")
 	}
 }
@@ -191,7 +191,8 @@ func allowed(got string, want []string) bool {
 	return len(want) == 0 && got != "200" && !strings.HasPrefix(got, "5")
 }
 
-// raw writes bytes and returns the status of the answer; empty: the server hung up.
+// raw sends request verbatim and returns the response's status code, or "" if the server closed the
+// connection.
 func raw(t *testing.T, addr, request string) string {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
@@ -199,7 +200,7 @@ func raw(t *testing.T, addr, request string) string {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	go func() { // the server may stop reading
+	go func() { // write concurrently, because the server may stop reading
 		_, _ = io.WriteString(conn, request)
 		_ = conn.(*net.TCPConn).CloseWrite()
 	}()

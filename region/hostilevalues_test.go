@@ -17,7 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// model is the service model, as far as hostile values are made from it.
+// model is the part of the AWS service model needed to generate invalid values.
 type model struct {
 	Operations map[string]struct {
 		Input struct{ Shape string }
@@ -45,8 +45,8 @@ func readModel(t testing.TB) *model {
 	return m
 }
 
-// members yields an operation's members in the order of their names.
-func (m *model) members(operation string) iter.Seq2[string, *shape] {
+// fields yields an operation's input fields, sorted by name.
+func (m *model) fields(operation string) iter.Seq2[string, *shape] {
 	return m.of(m.Shapes[m.Operations[operation].Input.Shape])
 }
 
@@ -60,8 +60,7 @@ func (m *model) of(s *shape) iter.Seq2[string, *shape] {
 	}
 }
 
-// text is a value as JSON.
-func text(v any) json.RawMessage {
+func toJSON(v any) json.RawMessage {
 	b, err := json.Marshal(v)
 	if err != nil {
 		panic(err)
@@ -69,7 +68,7 @@ func text(v any) json.RawMessage {
 	return b
 }
 
-// wrongTypes are values of every JSON type, and what is hardly JSON at all.
+// wrongTypes returns values of every JSON type, and malformed JSON.
 func wrongTypes() []json.RawMessage {
 	var all []json.RawMessage
 	for _, s := range []string{
@@ -83,7 +82,7 @@ func wrongTypes() []json.RawMessage {
 	return all
 }
 
-// values are hostile values for a shape.
+// values returns invalid and boundary values for a shape in the service model.
 func (h *hostile) values(m *model, s *shape, depth int) []json.RawMessage {
 	var all []json.RawMessage
 	if depth == 0 {
@@ -96,12 +95,12 @@ func (h *hostile) values(m *model, s *shape, depth int) []json.RawMessage {
 		all = append(all, h.strings(s)...)
 	case "integer":
 		for _, n := range slices.Concat(bounds(s), []int{-1 << 31, 1<<31 - 1, 1 << 31, -1<<31 - 1, 6, 7, 8, 30, 31, 89, 90, 91, 2560, 2561}) {
-			all = append(all, text(n))
+			all = append(all, toJSON(n))
 		}
 	case "blob":
 		all = append(all, h.blobs(s)...)
 	case "boolean":
-		all = append(all, text("true"), text("false"), text(true), text(false))
+		all = append(all, toJSON("true"), toJSON("false"), toJSON(true), toJSON(false))
 	case "timestamp":
 		for _, v := range []string{`1`, `-62135596801`, `253402300799`, `253402300800`, `1e18`, `1e300`, `-1e300`, `9223372036854775807`, `9223372036854775.8`, `1795435097.5921`, `"2030-01-01T00:00:00Z"`, `4102444800`} {
 			all = append(all, json.RawMessage(v))
@@ -116,15 +115,15 @@ func (h *hostile) values(m *model, s *shape, depth int) []json.RawMessage {
 	return all
 }
 
-// some is one of the hostile values for a shape.
-func (h *hostile) some(source *mathrand.Rand, m *model, s *shape) json.RawMessage {
+// randomValue picks one of the invalid or boundary values for a shape.
+func (h *hostile) randomValue(source *mathrand.Rand, m *model, s *shape) json.RawMessage {
 	if h.seen[s] == nil {
 		h.seen[s] = h.values(m, s, 0)
 	}
 	return h.seen[s][source.IntN(len(h.seen[s]))]
 }
 
-// bounds are the lengths or values around a shape's limits.
+// bounds returns the lengths or values at and around a shape's minimum and maximum.
 func bounds(s *shape) []int {
 	ns := []int{0, 1}
 	if s.Min != nil {
@@ -139,27 +138,28 @@ func bounds(s *shape) []int {
 func (h *hostile) strings(s *shape) (all []json.RawMessage) {
 	for _, n := range bounds(s) {
 		if n >= 0 && n < 200_000 {
-			all = append(all, text(strings.Repeat("a", n)), text(strings.Repeat("é", n)))
+			all = append(all, toJSON(strings.Repeat("a", n)), toJSON(strings.Repeat("é", n)))
 		}
 	}
 	for _, v := range s.Enum {
-		all = append(all, text(v))
+		all = append(all, toJSON(v))
 	}
 	if len(s.Enum) > 0 {
-		return append(all, text(strings.ToLower(s.Enum[0])), text(s.Enum[0]+" "), text(s.Enum[0]+"\x00"))
+		return append(all, toJSON(strings.ToLower(s.Enum[0])), toJSON(s.Enum[0]+" "), toJSON(s.Enum[0]+"\x00"))
 	}
 	for _, v := range append(
 		h.names(),
-		"ключ💥", "a\x00b", "../../etc/passwd", "%s%n%d", "<script>", "' or 1=1", "\r\nX-A: b", "\u202e", "a\u0301", " ", "\t", "\"", `\`, planted,
+		"ключ💥", "a\x00b", "../../etc/passwd", "%s%n%d", "<script>", "' or 1=1", "\r\nX-A: b", "\u202e", "a\u0301", " ", "\t", "\"", `\`, canary,
 		"default", `{"Version":"2012-10-17","Statement":[]}`, `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}}`,
 		strings.Repeat("[", 30_000), "2012-10-17", strings.Repeat("0", 64), strings.Repeat("f", 64), strings.Repeat("A", 1<<17),
 	) {
-		all = append(all, text(v))
+		all = append(all, toJSON(v))
 	}
 	return all
 }
 
-// names are what could name a key, an alias, a principal, a Region, a grant or a place in a list.
+// names returns valid and malformed identifiers of keys, aliases, principals, Regions and grants,
+// plus pagination markers.
 func (h *hostile) names() []string {
 	region := h.nodes[0].Place.Region
 	partition := h.nodes[0].Place.Partition
@@ -180,10 +180,10 @@ func (h *hostile) names() []string {
 	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
 		names = append(names, h.key(kind))
 	}
-	return append(names, h.fixed("marker"), h.fixed("grantToken"), tampered(h.fixed("marker")), tampered(h.fixed("grantToken")), h.fixed("grantID"))
+	return append(names, h.resource("marker"), h.resource("grantToken"), tampered(h.resource("marker")), tampered(h.resource("grantToken")), h.resource("grantID"))
 }
 
-// tampered changes one character in the middle.
+// tampered returns s with its middle character changed.
 func tampered(s string) string {
 	b := []byte(s)
 	if len(b) == 0 {
@@ -198,12 +198,12 @@ func tampered(s string) string {
 func (h *hostile) blobs(s *shape) (all []json.RawMessage) {
 	for _, n := range bounds(s) {
 		if n >= 0 && n < 300_000 {
-			all = append(all, text(bytes.Repeat([]byte{0x4d}, n)))
+			all = append(all, toJSON(bytes.Repeat([]byte{0x4d}, n)))
 		}
 	}
-	all = append(all, text("!!!"), text("AA"), text("AA="), text("A A=="), text("AA==\n"), text("AA-_"), text("AB=="))
+	all = append(all, toJSON("!!!"), toJSON("AA"), toJSON("AA="), toJSON("A A=="), toJSON("AA==\n"), toJSON("AA-_"), toJSON("AB=="))
 	for _, name := range []string{"blob", "signature", "mac", "importToken", "wrapped", "public", "document"} {
-		b, err := base64.StdEncoding.DecodeString(h.fixed(name))
+		b, err := base64.StdEncoding.DecodeString(h.resource(name))
 		if err != nil {
 			panic(err)
 		}
@@ -211,13 +211,13 @@ func (h *hostile) blobs(s *shape) (all []json.RawMessage) {
 			if i < len(b) {
 				changed := bytes.Clone(b)
 				changed[i] ^= 1
-				all = append(all, text(changed), text(b[:i]))
+				all = append(all, toJSON(changed), toJSON(b[:i]))
 			}
 		}
-		all = append(all, text(b), text(append(bytes.Clone(b), 0)), text(append(bytes.Clone(b), b...)))
+		all = append(all, toJSON(b), toJSON(append(bytes.Clone(b), 0)), toJSON(append(bytes.Clone(b), b...)))
 	}
 	digest := sha256.Sum256(nil)
-	return append(all, text(digest[:]), text(make([]byte, 48)), text(make([]byte, 64)))
+	return append(all, toJSON(digest[:]), toJSON(make([]byte, 48)), toJSON(make([]byte, 64)))
 }
 
 func (h *hostile) lists(m *model, s *shape, depth int) (all []json.RawMessage) {
@@ -230,20 +230,20 @@ func (h *hostile) lists(m *model, s *shape, depth int) (all []json.RawMessage) {
 	case element.Type == "structure":
 		one = json.RawMessage(`{"TagKey":"k","TagValue":"v"}`)
 	case len(element.Enum) > 0:
-		one = text(element.Enum[0])
+		one = toJSON(element.Enum[0])
 	}
 	for _, n := range append(bounds(s), 2, 50, 51, 5000) {
 		if n > 0 {
-			all = append(all, text(slices.Repeat([]json.RawMessage{one}, n)))
+			all = append(all, toJSON(slices.Repeat([]json.RawMessage{one}, n)))
 		}
 	}
-	if element.Type == "structure" { // tags that differ
+	if element.Type == "structure" { // also try lists of distinct tags
 		for _, n := range []int{49, 50, 51, 200} {
 			var tags []map[string]string
 			for i := range n {
 				tags = append(tags, map[string]string{"TagKey": fmt.Sprint("k", i), "TagValue": "v"})
 			}
-			all = append(all, text(tags))
+			all = append(all, toJSON(tags))
 		}
 	}
 	return all
@@ -266,7 +266,7 @@ func contexts() (all []json.RawMessage) {
 		map[string]string{"k": strings.Repeat("v", 100_000)},
 		map[string]string{"a": "b"},
 	} {
-		all = append(all, text(v))
+		all = append(all, toJSON(v))
 	}
 	return append(all, json.RawMessage(`{"a":"b","a":"c"}`))
 }
@@ -286,10 +286,9 @@ func (h *hostile) structures(m *model, s *shape, depth int) (all []json.RawMessa
 	return append(all, json.RawMessage(`{"Unknown":1}`))
 }
 
-// account is the account of the callers.
 const account = "000000000000"
 
-// kinds are the keys of a hostile world: the members of CreateKey that make them.
+// kinds maps each kind of test key to the CreateKey request that creates it.
 var kinds = map[string]string{
 	"sym": `{}`, "mrk": `{"MultiRegion":true}`, "rsa": `{"KeySpec":"RSA_2048","KeyUsage":"ENCRYPT_DECRYPT"}`,
 	"ecc": `{"KeySpec":"ECC_NIST_P256","KeyUsage":"SIGN_VERIFY"}`, "kx": `{"KeySpec":"ECC_NIST_P256","KeyUsage":"KEY_AGREEMENT"}`,
@@ -298,9 +297,9 @@ var kinds = map[string]string{
 	"kem": `{"KeySpec":"ML_KEM_512","KeyUsage":"ENCAPSULATE_DECAPSULATE"}`, "rsasign": `{"KeySpec":"RSA_2048","KeyUsage":"SIGN_VERIFY"}`,
 }
 
-// key is the id of a key of a kind; it is made when it is asked for.
+// key returns the ID of a test key of the given kind, creating the key on first use.
 func (h *hostile) key(kind string) string {
-	if id := h.fix["key "+kind]; id != "" {
+	if id := h.resources["key "+kind]; id != "" {
 		return id
 	}
 	var created kmsapi.CreateKeyResponse
@@ -310,10 +309,10 @@ func (h *hostile) key(kind string) string {
 	}
 	h.do(0, "CreateKey", members, &created)
 	id := *created.KeyMetadata.KeyId
-	h.fix["key "+kind] = id
+	h.resources["key "+kind] = id
 	switch kind {
 	case "full":
-		imported{h.world, id}.fill(append([]byte(planted), id[:16]...))
+		imported{h.fixture, id}.fill(append([]byte(canary), id[:16]...))
 	case "off":
 		h.do(0, "DisableKey", input("KeyId", id), nil)
 	case "dying":
@@ -322,38 +321,39 @@ func (h *hostile) key(kind string) string {
 	return id
 }
 
-// hasMLKEM reports whether this Region has keys of ML-KEM: those of China do not.
+// hasMLKEM reports whether the Region supports ML-KEM keys. The China partition does not.
 func (h *hostile) hasMLKEM() bool { return h.nodes[0].Place.Partition != "aws-cn" }
 
-// fill imports material.
+// fill imports material into the key.
 func (k imported) fill(material []byte) {
-	k.do(0, "ImportKeyMaterial", k.bring("RSAES_OAEP_SHA_256", "RSA_2048", material), nil)
+	k.do(0, "ImportKeyMaterial", k.importRequest("RSAES_OAEP_SHA_256", "RSA_2048", material), nil)
 }
 
-// spoiled makes the world forget what an operation that worked may have changed.
-func (h *hostile) spoiled(op *kmsapi.Operation) {
+// resetAfter discards the cached test resources if op is a mutation, which may have changed them.
+func (h *hostile) resetAfter(op *kmsapi.Operation) {
 	if !op.Mutating() {
 		return
 	}
-	clear(h.fix)
+	clear(h.resources)
 	clear(h.seen)
 }
 
-// user is a principal that grants may name.
+// user returns an IAM user ARN for use as a grantee.
 func (h *hostile) user() string {
 	return "arn:" + h.nodes[0].Place.Partition + ":iam::" + account + ":user/a"
 }
 
-// fixed is a thing of this world by its name: text, or bytes in base64. It is made when it is asked for.
-func (h *hostile) fixed(name string) string {
-	if v := h.fix[name]; v != "" {
+// resource returns a named test value, such as a ciphertext or grant token, creating it on first
+// use. Binary values are base64-encoded.
+func (h *hostile) resource(name string) string {
+	if v := h.resources[name]; v != "" {
 		return v
 	}
-	maps.Copy(h.fix, h.made(name))
-	return h.fix[name]
+	maps.Copy(h.resources, h.createResource(name))
+	return h.resources[name]
 }
 
-func (h *hostile) made(name string) map[string]string {
+func (h *hostile) createResource(name string) map[string]string {
 	get := func(operation, body string, members ...string) []string {
 		var out map[string]any
 		h.do(0, operation, body, &out)
@@ -397,17 +397,17 @@ func (h *hostile) made(name string) map[string]string {
 		got := get("CreateGrant", input("KeyId", h.key("sym"), "GranteePrincipal", h.user(), "Operations", []string{"Decrypt"}), "GrantId", "GrantToken")
 		return map[string]string{"grantID": got[0], "grantToken": got[1]}
 	case "importToken", "wrapped":
-		k := imported{h.world, h.key("ext")}
+		k := imported{h.fixture, h.key("ext")}
 		p := k.parameters(0, "RSAES_OAEP_SHA_256", "RSA_2048")
-		wrapped := wrap(h.t, "RSAES_OAEP_SHA_256", p.PublicKey, append([]byte(planted), k.id[:16]...))
+		wrapped := wrap(h.t, "RSAES_OAEP_SHA_256", p.PublicKey, append([]byte(canary), k.id[:16]...))
 		return map[string]string{"importToken": base64.StdEncoding.EncodeToString(p.ImportToken), "wrapped": base64.StdEncoding.EncodeToString(wrapped)}
 	}
 	panic("nothing is called " + name)
 }
 
-// goods make the requests that work, where members exclude each other one for each way.
-func (h *hostile) goods(operation string) []func() map[string]any {
-	all := []func() map[string]any{func() map[string]any { return h.good(operation) }}
+// validVariants returns builders of valid requests, one for each set of mutually exclusive fields.
+func (h *hostile) validVariants(operation string) []func() map[string]any {
+	all := []func() map[string]any{func() map[string]any { return h.validFields(operation) }}
 	if operation == "CreateGrant" {
 		all = append(all, func() map[string]any {
 			place := h.nodes[0].Place
@@ -434,21 +434,21 @@ func (h *hostile) goods(operation string) []func() map[string]any {
 	return all
 }
 
-// stores are the custom key stores that there are.
 func (h *hostile) stores() []kmsapi.CustomKeyStoresListEntry {
 	var all kmsapi.DescribeCustomKeyStoresResponse
 	h.do(0, "DescribeCustomKeyStores", `{}`, &all)
 	return all.CustomKeyStores
 }
 
-// removeStore removes a custom key store, whatever its state.
+// removeStore disconnects and deletes a custom key store.
 func (h *hostile) removeStore(id string) {
-	h.bring(id, "DISCONNECTED")
+	h.setStoreState(id, "DISCONNECTED")
 	h.do(0, "DeleteCustomKeyStore", input("CustomKeyStoreId", id), nil)
 }
 
-// storeThatIs is a custom key store in a state. Others of its kind, which hostile values made or changed, would be in its way.
-func (h *hostile) storeThatIs(state string) (id string) {
+// storeInState returns an HSM custom key store in the given connection state. It deletes other HSM
+// stores left by earlier requests, because they would conflict.
+func (h *hostile) storeInState(state string) (id string) {
 	for _, s := range h.stores() {
 		switch {
 		case s.CloudHsmClusterId == nil:
@@ -463,12 +463,12 @@ func (h *hostile) storeThatIs(state string) (id string) {
 		h.do(0, "CreateCustomKeyStore", hsmStore, &created)
 		id = *created.CustomKeyStoreId
 	}
-	h.bring(id, state)
+	h.setStoreState(id, state)
 	return id
 }
 
-// bring connects or disconnects a store, if need be.
-func (h *hostile) bring(id, state string) {
+// setStoreState connects or disconnects a custom key store and waits for the result.
+func (h *hostile) setStoreState(id, state string) {
 	until(h.t.Context(), func() bool { s := h.connection(0, id); return s != "CONNECTING" && s != "DISCONNECTING" })
 	switch was := h.connection(0, id); {
 	case was == state:
@@ -478,11 +478,11 @@ func (h *hostile) bring(id, state string) {
 	default:
 		h.do(0, "DisconnectCustomKeyStore", input("CustomKeyStoreId", id), nil)
 	}
-	h.reaches(id, state)
+	h.awaitStoreState(id, state)
 }
 
-// good are the members of a request that works.
-func (h *hostile) good(operation string) map[string]any {
+// validFields returns the fields of a valid request for the operation.
+func (h *hostile) validFields(operation string) map[string]any {
 	of := func(members ...any) map[string]any {
 		m := map[string]any{}
 		for i := 0; i < len(members); i += 2 {
@@ -493,34 +493,34 @@ func (h *hostile) good(operation string) map[string]any {
 	hello := []byte("hello")
 	switch operation {
 	case "CancelKeyDeletion":
-		delete(h.fix, "key dying")
+		delete(h.resources, "key dying")
 		return of("KeyId", h.key("dying"))
 	case "CreateAlias":
 		return of("AliasName", "alias/n"+fmt.Sprint(h.calls.Load()), "TargetKeyId", h.key("sym"))
 	case "UpdateAlias":
-		return of("AliasName", h.fixed("alias"), "TargetKeyId", h.key("sym"))
+		return of("AliasName", h.resource("alias"), "TargetKeyId", h.key("sym"))
 	case "DeleteAlias":
-		return of("AliasName", h.fixed("alias"))
+		return of("AliasName", h.resource("alias"))
 	case "CreateGrant":
 		return of("KeyId", h.key("sym"), "GranteePrincipal", h.user(), "Operations", []string{"Decrypt"})
 	case "RetireGrant", "RevokeGrant":
 		place := h.nodes[0].Place
-		return of("KeyId", "arn:"+place.Partition+":kms:"+place.Region+":000000000000:key/"+h.key("sym"), "GrantId", h.fixed("grantID"))
+		return of("KeyId", "arn:"+place.Partition+":kms:"+place.Region+":000000000000:key/"+h.key("sym"), "GrantId", h.resource("grantID"))
 	case "ListRetirableGrants":
 		return of("RetiringPrincipal", h.user())
 	case "CreateKey", "ListKeys", "ListAliases", "DescribeCustomKeyStores":
 		return of()
-	case "CreateCustomKeyStore": // the same as before, which is no error
-		h.storeThatIs("DISCONNECTED")
+	case "CreateCustomKeyStore": // re-creating an identical store succeeds
+		h.storeInState("DISCONNECTED")
 		return of("CustomKeyStoreName", "hsm", "CloudHsmClusterId", "cluster-2abcdefghij", "KeyStorePassword", "a password of kmsuser", "TrustAnchorCertificate", "cert")
 	case "ConnectCustomKeyStore", "DeleteCustomKeyStore", "UpdateCustomKeyStore":
-		return of("CustomKeyStoreId", h.storeThatIs("DISCONNECTED"))
+		return of("CustomKeyStoreId", h.storeInState("DISCONNECTED"))
 	case "DisconnectCustomKeyStore":
-		return of("CustomKeyStoreId", h.storeThatIs("CONNECTED"))
+		return of("CustomKeyStoreId", h.storeInState("CONNECTED"))
 	case "Decrypt":
-		return of("CiphertextBlob", h.fixed("blob"))
+		return of("CiphertextBlob", h.resource("blob"))
 	case "ReEncrypt":
-		return of("CiphertextBlob", h.fixed("blob"), "DestinationKeyId", h.key("mrk"))
+		return of("CiphertextBlob", h.resource("blob"), "DestinationKeyId", h.key("mrk"))
 	case "Encrypt":
 		return of("KeyId", h.key("sym"), "Plaintext", hello)
 	case "GenerateDataKey", "GenerateDataKeyWithoutPlaintext":
@@ -532,23 +532,23 @@ func (h *hostile) good(operation string) map[string]any {
 	case "Sign":
 		return of("KeyId", h.key("ecc"), "Message", hello, "SigningAlgorithm", "ECDSA_SHA_256")
 	case "Verify":
-		return of("KeyId", h.key("ecc"), "Message", hello, "SigningAlgorithm", "ECDSA_SHA_256", "Signature", h.fixed("signature"))
+		return of("KeyId", h.key("ecc"), "Message", hello, "SigningAlgorithm", "ECDSA_SHA_256", "Signature", h.resource("signature"))
 	case "GenerateMac":
 		return of("KeyId", h.key("mac"), "Message", hello, "MacAlgorithm", "HMAC_SHA_256")
 	case "VerifyMac":
-		return of("KeyId", h.key("mac"), "Message", hello, "MacAlgorithm", "HMAC_SHA_256", "Mac", h.fixed("mac"))
+		return of("KeyId", h.key("mac"), "Message", hello, "MacAlgorithm", "HMAC_SHA_256", "Mac", h.resource("mac"))
 	case "DeriveSharedSecret":
-		return of("KeyId", h.key("kx"), "KeyAgreementAlgorithm", "ECDH", "PublicKey", h.fixed("public"))
+		return of("KeyId", h.key("kx"), "KeyAgreementAlgorithm", "ECDH", "PublicKey", h.resource("public"))
 	case "Encapsulate":
 		return of("KeyId", h.key("kem"), "EncapsulationAlgorithm", "ML_KEM")
 	case "Decapsulate":
-		return of("KeyId", h.key("kem"), "EncapsulationAlgorithm", "ML_KEM", "SharedSecretCiphertextBlob", h.fixed("encapsulated"))
+		return of("KeyId", h.key("kem"), "EncapsulationAlgorithm", "ML_KEM", "SharedSecretCiphertextBlob", h.resource("encapsulated"))
 	case "GetPublicKey":
 		return of("KeyId", h.key("rsa"))
 	case "GetParametersForImport":
 		return of("KeyId", h.key("ext"), "WrappingAlgorithm", "RSAES_OAEP_SHA_256", "WrappingKeySpec", "RSA_2048")
 	case "ImportKeyMaterial":
-		return of("KeyId", h.key("ext"), "ImportToken", h.fixed("importToken"), "EncryptedKeyMaterial", h.fixed("wrapped"), "ExpirationModel", "KEY_MATERIAL_DOES_NOT_EXPIRE")
+		return of("KeyId", h.key("ext"), "ImportToken", h.resource("importToken"), "EncryptedKeyMaterial", h.resource("wrapped"), "ExpirationModel", "KEY_MATERIAL_DOES_NOT_EXPIRE")
 	case "DeleteImportedKeyMaterial":
 		return of("KeyId", h.key("full"))
 	case "PutKeyPolicy":
@@ -556,7 +556,7 @@ func (h *hostile) good(operation string) map[string]any {
 	case "ReplicateKey":
 		return of("KeyId", h.key("mrk"), "ReplicaRegion", h.nodes[0].Regions[1])
 	case "UpdatePrimaryRegion":
-		return of("KeyId", h.fixed("replicated"), "PrimaryRegion", h.nodes[0].Regions[1])
+		return of("KeyId", h.resource("replicated"), "PrimaryRegion", h.nodes[0].Regions[1])
 	case "TagResource":
 		return of("KeyId", h.key("sym"), "Tags", []map[string]string{{"TagKey": "k", "TagValue": "v"}})
 	case "UntagResource":

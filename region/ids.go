@@ -12,19 +12,18 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 
-// drawID draws n bytes that an id is made of.
-func (r *state) drawID(account string, n int) ([]byte, error) {
-	if r.DrawID == nil {
-		return r.random(n)
+// idBytes returns n bytes for a new identifier, from Config.DrawID if set and otherwise at random.
+func (st *state) idBytes(account string, n int) ([]byte, error) {
+	if st.DrawID == nil {
+		return st.random(n)
 	}
 	b := make([]byte, n)
-	r.DrawID(account, b)
+	st.DrawID(account, b)
 	return b, nil
 }
 
-// newKeyID draws the id of a new key.
-func (r *state) newKeyID(account string, multiRegion *bool) (string, error) {
-	b, err := r.drawID(account, len(uuid.UUID{}))
+func (st *state) newKeyID(account string, multiRegion *bool) (string, error) {
+	b, err := st.idBytes(account, len(uuid.UUID{}))
 	if err != nil {
 		return "", err
 	}
@@ -35,11 +34,12 @@ func (r *state) newKeyID(account string, multiRegion *bool) (string, error) {
 	return arn.NewKeyID(id, multiRegion != nil && *multiRegion), nil
 }
 
-// SeededIDs returns a Config's DrawID whose bytes follow from seed. Each account has its own, so tests that run at the same time, in
-// accounts of their own, do not change each other's. A Region that has such ids already must not begin with the same ones again.
+// SeededIDs returns a deterministic ID source for Config.DrawID. Each account has its own stream,
+// so parallel tests in different accounts do not affect each other's IDs. Do not reuse a seed in a
+// Region that already has IDs generated from it.
 func SeededIDs(seed string) func(account string, b []byte) {
 	var mu sync.Mutex
-	accounts := make(map[string]*rand.ChaCha8) // unbounded: the keys of an account take more memory than its entry
+	accounts := make(map[string]*rand.ChaCha8) // never evicted: an entry is smaller than the account's keys
 	return func(account string, b []byte) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -48,6 +48,6 @@ func SeededIDs(seed string) func(account string, b []byte) {
 			ids = rand.NewChaCha8(sha256.Sum256([]byte(account + "/" + seed)))
 			accounts[account] = ids
 		}
-		_, _ = ids.Read(b) // it does not fail
+		_, _ = ids.Read(b) // ChaCha8.Read never fails
 	}
 }

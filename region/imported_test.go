@@ -22,24 +22,24 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/keywrap"
 )
 
-// imported is a key whose material the test brings.
+// imported is a test key with origin EXTERNAL.
 type imported struct {
-	*world
+	*fixture
 	id string
 }
 
-// external makes a key without material.
-func (w *world) external(spec, usage string) imported {
-	w.t.Helper()
+// external creates a key with origin EXTERNAL, in state PendingImport.
+func (fx *fixture) external(spec, usage string) imported {
+	fx.t.Helper()
 	var created kmsapi.CreateKeyResponse
-	w.do(0, "CreateKey", input("Origin", "EXTERNAL", "KeySpec", spec, "KeyUsage", usage), &created)
+	fx.do(0, "CreateKey", input("Origin", "EXTERNAL", "KeySpec", spec, "KeyUsage", usage), &created)
 	if state := *created.KeyMetadata.KeyState; state != kmsapi.KeyStatePendingImport {
-		w.t.Errorf("%s begins as %s", spec, state)
+		fx.t.Errorf("%s begins as %s", spec, state)
 	}
-	return imported{w, *created.KeyMetadata.KeyId}
+	return imported{fx, *created.KeyMetadata.KeyId}
 }
 
-// parameters asks a node for a wrapping key and a token.
+// parameters calls GetParametersForImport on the given node.
 func (k imported) parameters(node int, algorithm, wrapper string) *kmsapi.GetParametersForImportResponse {
 	k.t.Helper()
 	out := new(kmsapi.GetParametersForImportResponse)
@@ -47,7 +47,7 @@ func (k imported) parameters(node int, algorithm, wrapper string) *kmsapi.GetPar
 	return out
 }
 
-// wrap is what a caller does with its material: with the standard library, not with ours.
+// wrap encrypts key material for import as a client would, using the standard library's RSA-OAEP.
 func wrap(t testing.TB, algorithm string, spki, material []byte) []byte {
 	t.Helper()
 	parsed, err := x509.ParsePKIXPublicKey(spki)
@@ -79,10 +79,11 @@ func wrap(t testing.TB, algorithm string, spki, material []byte) []byte {
 	return append(oaep(kek), wrapped...)
 }
 
-// bring imports material, with what more the request is to say.
-func (k imported) bring(algorithm, wrapper string, material []byte, more ...any) string {
+// importRequest returns an ImportKeyMaterial request body for material. more holds extra field
+// names and values.
+func (k imported) importRequest(algorithm, wrapper string, material []byte, more ...any) string {
 	k.t.Helper()
-	p := k.parameters(1, algorithm, wrapper) // another node than the one that will open it
+	p := k.parameters(1, algorithm, wrapper) // a different node from the one that receives the import
 	members := append([]any{
 		"KeyId", k.id, "ImportToken", p.ImportToken, "EncryptedKeyMaterial", wrap(k.t, algorithm, p.PublicKey, material),
 		"ExpirationModel", "KEY_MATERIAL_DOES_NOT_EXPIRE",
@@ -90,14 +91,15 @@ func (k imported) bring(algorithm, wrapper string, material []byte, more ...any)
 	return input(members...)
 }
 
-// Every spec that takes material takes what its provider makes, and has its public key, also when the material is gone.
+// Every importable spec accepts generated material, and an asymmetric key keeps its public key
+// after the material is deleted.
 func TestImportEverySpec(t *testing.T) {
-	w := newWorldIn(t, setting{
+	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
 		able: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
 	})
-	w.lead(0)
-	w.nodes[0].LookAtLevel(t.Context())
+	fx.lead(0)
+	fx.nodes[0].RaiseLevel(t.Context())
 	for spec, usage := range usages {
 		if !spec.Importable {
 			continue
@@ -106,13 +108,13 @@ func TestImportEverySpec(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		k := w.external(spec.Name, usage.Name)
+		k := fx.external(spec.Name, usage.Name)
 		if spec.Class == keyspec.Asymmetric {
-			w.refused(kmsapi.KMSInvalidStateException, "GetPublicKey", input("KeyId", k.id))
+			fx.wantError(kmsapi.KMSInvalidStateException, "GetPublicKey", input("KeyId", k.id))
 		}
-		w.do(0, "ImportKeyMaterial", k.bring("RSA_AES_KEY_WRAP_SHA_256", "RSA_2048", material.Bytes()), nil)
+		fx.do(0, "ImportKeyMaterial", k.importRequest("RSA_AES_KEY_WRAP_SHA_256", "RSA_2048", material.Bytes()), nil)
 		var described kmsapi.DescribeKeyResponse
-		w.do(2, "DescribeKey", input("KeyId", k.id), &described)
+		fx.do(2, "DescribeKey", input("KeyId", k.id), &described)
 		if m := described.KeyMetadata; *m.KeyState != kmsapi.KeyStateEnabled || *m.ExpirationModel != "KEY_MATERIAL_DOES_NOT_EXPIRE" {
 			t.Errorf("%s is %s, %s", spec.Name, *m.KeyState, *m.ExpirationModel)
 		}
@@ -120,61 +122,62 @@ func TestImportEverySpec(t *testing.T) {
 			want, err := builtin.Set().PublicKey(spec.Name, material)
 			for _, then := range []string{"DeleteImportedKeyMaterial", "DescribeKey"} {
 				var public kmsapi.GetPublicKeyResponse
-				w.do(2, "GetPublicKey", input("KeyId", k.id), &public)
+				fx.do(2, "GetPublicKey", input("KeyId", k.id), &public)
 				if err != nil || !bytes.Equal(public.PublicKey, want) {
 					t.Errorf("%s: another public key before %s, %v", spec.Name, then, err)
 				}
-				w.do(0, then, input("KeyId", k.id), nil)
+				fx.do(0, then, input("KeyId", k.id), nil)
 			}
 		}
 	}
 }
 
-// The leader makes the keys that wrap imports, whichever node was asked: a call that is repeated at another node finds what was
-// made for it.
-func TestTheLeaderMakesWrappingKeys(t *testing.T) {
-	w := newWorld(t)
-	w.lead(1)
-	k := w.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
-	for node := range w.nodes {
-		w.maker.Store(-1)
-		if k.parameters(node, "RSAES_OAEP_SHA_256", "RSA_2048"); w.maker.Load() != 1 {
-			t.Errorf("asked at node %d, node %d made the key", node, w.maker.Load())
+// The leader generates import wrapping keys, whichever node receives the request, so that a retry
+// on another node can use the key generated for the first attempt.
+func TestLeaderGeneratesWrappingKeys(t *testing.T) {
+	fx := newFixture(t)
+	fx.lead(1)
+	k := fx.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
+	for node := range fx.nodes {
+		fx.lastGenerator.Store(-1)
+		if k.parameters(node, "RSAES_OAEP_SHA_256", "RSA_2048"); fx.lastGenerator.Load() != 1 {
+			t.Errorf("asked at node %d, node %d made the key", node, fx.lastGenerator.Load())
 		}
 	}
 }
 
-// Each wrapping opens, and a change of it does not.
+// Every wrapping algorithm works, and tampered or truncated wrapped material is rejected.
 func TestImportWrappings(t *testing.T) {
-	w := newWorld(t)
-	w.lead(0)
-	k := w.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
+	fx := newFixture(t)
+	fx.lead(0)
+	k := fx.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
 	material := bytes.Repeat([]byte{7}, 32)
 	for i, algorithm := range []string{"RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256", "RSA_AES_KEY_WRAP_SHA_1", "RSA_AES_KEY_WRAP_SHA_256"} {
 		wrapper := []string{"RSA_2048", "RSA_3072"}[i%2]
-		w.do(0, "ImportKeyMaterial", k.bring(algorithm, wrapper, material), nil)
-		w.do(0, "DeleteImportedKeyMaterial", input("KeyId", k.id), nil)
+		fx.do(0, "ImportKeyMaterial", k.importRequest(algorithm, wrapper, material), nil)
+		fx.do(0, "DeleteImportedKeyMaterial", input("KeyId", k.id), nil)
 
 		p := k.parameters(0, algorithm, wrapper)
 		good := wrap(t, algorithm, p.PublicKey, material)
 		for name, wrapped := range map[string][]byte{
 			"changed": append(bytes.Clone(good[:len(good)-1]), good[len(good)-1]^1), "cut off": good[:len(good)-8], "short": good[:5],
 		} {
-			w.refused(kmsapi.InvalidCiphertextException, "ImportKeyMaterial", input("KeyId", k.id, "ImportToken", p.ImportToken,
+			fx.wantError(kmsapi.InvalidCiphertextException, "ImportKeyMaterial", input("KeyId", k.id, "ImportToken", p.ImportToken,
 				"EncryptedKeyMaterial", wrapped, "ExpirationModel", "KEY_MATERIAL_DOES_NOT_EXPIRE"))
 			if t.Failed() {
 				t.Fatalf("%s, %s", algorithm, name)
 			}
 		}
 	}
-	w.refused(kmsapi.KMSInvalidStateException, "Encrypt", input("KeyId", k.id, "Plaintext", []byte{1}))
+	fx.wantError(kmsapi.KMSInvalidStateException, "Encrypt", input("KeyId", k.id, "Plaintext", []byte{1}))
 }
 
-// A token is of one key, and none that a caller could make; the material has to be one of the spec.
-func TestImportRefusals(t *testing.T) {
-	w := newWorld(t)
-	w.lead(0)
-	k, other := w.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt), w.external("HMAC_256", keyspec.MAC)
+// An import token must be authentic and belong to the key, and the material must match the key
+// spec.
+func TestImportRejectsInvalidInput(t *testing.T) {
+	fx := newFixture(t)
+	fx.lead(0)
+	k, other := fx.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt), fx.external("HMAC_256", keyspec.MAC)
 	const algorithm = "RSAES_OAEP_SHA_256"
 	p, q := k.parameters(0, algorithm, "RSA_2048"), other.parameters(0, algorithm, "RSA_2048")
 	request := func(token, spki, material []byte) string {
@@ -182,59 +185,59 @@ func TestImportRefusals(t *testing.T) {
 			"ExpirationModel", "KEY_MATERIAL_DOES_NOT_EXPIRE")
 	}
 	good := make([]byte, 32)
-	w.refused(kmsapi.InvalidImportTokenException, "ImportKeyMaterial", request(q.ImportToken, q.PublicKey, good))
-	w.refused(kmsapi.InvalidImportTokenException, "ImportKeyMaterial", request([]byte("no token"), p.PublicKey, good))
-	w.refused(kmsapi.InvalidImportTokenException, "ImportKeyMaterial", request(p.ImportToken[:len(p.ImportToken)-1], p.PublicKey, good))
-	w.refused(kmsapi.InvalidCiphertextException, "ImportKeyMaterial", request(p.ImportToken, q.PublicKey, good))
-	w.refused(kmsapi.IncorrectKeyMaterialException, "ImportKeyMaterial", request(p.ImportToken, p.PublicKey, good[:31]))
-	w.do(0, "ImportKeyMaterial", request(p.ImportToken, p.PublicKey, good), nil)
-	w.do(0, "ImportKeyMaterial", request(p.ImportToken, p.PublicKey, good), nil) // a token serves until it expires
-	w.refused(kmsapi.IncorrectKeyMaterialException, "ImportKeyMaterial", request(p.ImportToken, p.PublicKey, bytes.Repeat([]byte{1}, 32)))
+	fx.wantError(kmsapi.InvalidImportTokenException, "ImportKeyMaterial", request(q.ImportToken, q.PublicKey, good))
+	fx.wantError(kmsapi.InvalidImportTokenException, "ImportKeyMaterial", request([]byte("no token"), p.PublicKey, good))
+	fx.wantError(kmsapi.InvalidImportTokenException, "ImportKeyMaterial", request(p.ImportToken[:len(p.ImportToken)-1], p.PublicKey, good))
+	fx.wantError(kmsapi.InvalidCiphertextException, "ImportKeyMaterial", request(p.ImportToken, q.PublicKey, good))
+	fx.wantError(kmsapi.IncorrectKeyMaterialException, "ImportKeyMaterial", request(p.ImportToken, p.PublicKey, good[:31]))
+	fx.do(0, "ImportKeyMaterial", request(p.ImportToken, p.PublicKey, good), nil)
+	fx.do(0, "ImportKeyMaterial", request(p.ImportToken, p.PublicKey, good), nil) // an import token can be reused until it expires
+	fx.wantError(kmsapi.IncorrectKeyMaterialException, "ImportKeyMaterial", request(p.ImportToken, p.PublicKey, bytes.Repeat([]byte{1}, 32)))
 }
 
-// Ciphertexts outlive the deletion of their material, and open again when the same bytes are back; those
-// of another key with the same bytes never do.
-func TestImportedMaterialComesBack(t *testing.T) {
-	w := newWorld(t)
-	w.lead(0)
+// Ciphertexts decrypt again after their deleted key material is reimported, but never under another
+// key with the same material.
+func TestReimportRestoresDecryption(t *testing.T) {
+	fx := newFixture(t)
+	fx.lead(0)
 	first, second := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
-	k, twin := w.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt), w.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
+	k, twin := fx.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt), fx.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
 	const algorithm = "RSAES_OAEP_SHA_256"
 	for _, key := range []imported{k, twin} {
-		w.do(0, "ImportKeyMaterial", key.bring(algorithm, "RSA_2048", first), nil)
+		fx.do(0, "ImportKeyMaterial", key.importRequest(algorithm, "RSA_2048", first), nil)
 	}
 	var old, fresh kmsapi.EncryptResponse
-	w.do(0, "Encrypt", input("KeyId", k.id, "Plaintext", []byte("old")), &old)
-	w.do(0, "ImportKeyMaterial", k.bring(algorithm, "RSA_2048", second, "ImportType", "NEW_KEY_MATERIAL"), nil)
-	w.do(0, "RotateKeyOnDemand", input("KeyId", k.id), nil)
-	w.do(1, "Encrypt", input("KeyId", k.id, "Plaintext", []byte("new")), &fresh)
+	fx.do(0, "Encrypt", input("KeyId", k.id, "Plaintext", []byte("old")), &old)
+	fx.do(0, "ImportKeyMaterial", k.importRequest(algorithm, "RSA_2048", second, "ImportType", "NEW_KEY_MATERIAL"), nil)
+	fx.do(0, "RotateKeyOnDemand", input("KeyId", k.id), nil)
+	fx.do(1, "Encrypt", input("KeyId", k.id, "Plaintext", []byte("new")), &fresh)
 	var listed kmsapi.ListKeyRotationsResponse
-	w.do(0, "ListKeyRotations", input("KeyId", k.id, "IncludeKeyMaterial", "ALL_KEY_MATERIAL"), &listed)
+	fx.do(0, "ListKeyRotations", input("KeyId", k.id, "IncludeKeyMaterial", "ALL_KEY_MATERIAL"), &listed)
 	if len(listed.Rotations) != 2 {
 		t.Fatalf("%d materials", len(listed.Rotations))
 	}
-	w.do(0, "DeleteImportedKeyMaterial", input("KeyId", k.id, "KeyMaterialId", *listed.Rotations[0].KeyMaterialId), nil)
+	fx.do(0, "DeleteImportedKeyMaterial", input("KeyId", k.id, "KeyMaterialId", *listed.Rotations[0].KeyMaterialId), nil)
 	for _, blob := range [][]byte{old.CiphertextBlob, fresh.CiphertextBlob} {
-		w.refused(kmsapi.KMSInvalidStateException, "Decrypt", input("CiphertextBlob", blob))
+		fx.wantError(kmsapi.KMSInvalidStateException, "Decrypt", input("CiphertextBlob", blob))
 	}
-	w.do(0, "ImportKeyMaterial", k.bring(algorithm, "RSA_2048", first), nil)
+	fx.do(0, "ImportKeyMaterial", k.importRequest(algorithm, "RSA_2048", first), nil)
 	for want, blob := range map[string][]byte{"old": old.CiphertextBlob, "new": fresh.CiphertextBlob} {
 		var got kmsapi.DecryptResponse
-		w.do(2, "Decrypt", input("CiphertextBlob", blob), &got)
+		fx.do(2, "Decrypt", input("CiphertextBlob", blob), &got)
 		if string(got.Plaintext) != want {
 			t.Errorf("%q opens to %q", want, got.Plaintext)
 		}
-		w.refused(kmsapi.IncorrectKeyException, "Decrypt", input("CiphertextBlob", blob, "KeyId", twin.id))
+		fx.wantError(kmsapi.IncorrectKeyException, "Decrypt", input("CiphertextBlob", blob, "KeyId", twin.id))
 	}
 }
 
-// Many callers bring and delete one material at once: whatever shares a record of the log, a key that
-// says it is enabled can encrypt.
-func TestImportsThatShareARecord(t *testing.T) {
-	w := newWorld(t)
-	w.lead(0)
-	k := w.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
-	bring := k.bring("RSAES_OAEP_SHA_256", "RSA_2048", make([]byte, 32))
+// Concurrent imports and deletions of the same material can share a log record. Afterwards, the key
+// must be able to encrypt exactly when it is enabled.
+func TestConcurrentImportAndDelete(t *testing.T) {
+	fx := newFixture(t)
+	fx.lead(0)
+	k := fx.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
+	bring := k.importRequest("RSAES_OAEP_SHA_256", "RSA_2048", make([]byte, 32))
 	for round := range 20 {
 		done := make(chan error, 12)
 		for i := range cap(done) {
@@ -243,7 +246,7 @@ func TestImportsThatShareARecord(t *testing.T) {
 				operation, body = "DeleteImportedKeyMaterial", input("KeyId", k.id)
 			}
 			go func() {
-				_, _, err := w.call(0, operation, fmt.Sprintf("%d-%d", round, i), body)
+				_, _, err := fx.call(0, operation, fmt.Sprintf("%d-%d", round, i), body)
 				done <- err
 			}()
 		}
@@ -253,24 +256,24 @@ func TestImportsThatShareARecord(t *testing.T) {
 			}
 		}
 		var described kmsapi.DescribeKeyResponse
-		w.do(0, "DescribeKey", input("KeyId", k.id), &described)
-		_, _, err := w.call(0, "Encrypt", "", input("KeyId", k.id, "Plaintext", []byte{1}))
+		fx.do(0, "DescribeKey", input("KeyId", k.id), &described)
+		_, _, err := fx.call(0, "Encrypt", "", input("KeyId", k.id, "Plaintext", []byte{1}))
 		if enabled := *described.KeyMetadata.Enabled; enabled != (err == nil) {
 			t.Fatalf("round %d: enabled %t, encrypt: %v", round, enabled, err)
 		}
 	}
 }
 
-// FuzzImportToken gives arbitrary bytes as a token and as wrapped material.
+// FuzzImportToken passes arbitrary bytes as the import token and the wrapped material.
 func FuzzImportToken(f *testing.F) {
-	w := newWorld(f)
-	w.lead(0)
-	k := w.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
+	fx := newFixture(f)
+	fx.lead(0)
+	k := fx.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
 	p := k.parameters(0, "RSA_AES_KEY_WRAP_SHA_256", "RSA_2048")
 	f.Add(p.ImportToken, wrap(f, "RSA_AES_KEY_WRAP_SHA_256", p.PublicKey, make([]byte, 32)))
 	f.Add([]byte{}, []byte{1})
 	f.Fuzz(func(t *testing.T, token, wrapped []byte) {
-		out, _, err := w.call(0, "ImportKeyMaterial", "", input("KeyId", k.id, "ImportToken", token, "EncryptedKeyMaterial", wrapped,
+		out, _, err := fx.call(0, "ImportKeyMaterial", "", input("KeyId", k.id, "ImportToken", token, "EncryptedKeyMaterial", wrapped,
 			"ExpirationModel", "KEY_MATERIAL_DOES_NOT_EXPIRE"))
 		if err != nil && code(err) == kmsapi.KMSInternalException {
 			t.Fatal(err)

@@ -14,47 +14,48 @@ import (
 const (
 	importTokenPurpose = "import"
 	importTokenVersion = 1
-	importTokenLife    = 24 * time.Hour
+	importTokenTTL     = 24 * time.Hour
 )
 
-// Faults of what a caller brings for an import.
+// API errors for invalid ImportKeyMaterial input.
 var (
-	// errImportToken is the one answer to whatever is not an import token of this key.
+	// errImportToken is returned for any import token that is invalid or belongs to another key.
 	errImportToken = &kmsapi.Fault{
 		Code: kmsapi.InvalidImportTokenException, Message: "The import token is not valid, or is of another KMS key.",
 	}
-	// errWrapped is the one answer to whatever cannot be unwrapped.
+	// errWrapped is returned for every failure to unwrap imported material, to avoid a padding
+	// oracle.
 	errWrapped = &kmsapi.Fault{
 		Code: kmsapi.InvalidCiphertextException, Message: "The encrypted key material cannot be decrypted with this import token.",
 	}
 )
 
-// importToken is what an import token says: which key's material may come, in which wrapping, until when.
+// importToken is the plaintext of an import token. The field order is the wire format.
 type importToken struct {
 	_          struct{} `cbor:",toarray"`
 	Version    uint64
 	Account    string
 	KeyID      string
 	Region     string
-	Algorithm  string // of the wrapping
-	Wrapper    string // spec of the wrapping key
-	Expires    int64  // Region time, ms since 1970 UTC
-	PrivateKey []byte // of the wrapping key
+	Algorithm  string // wrapping algorithm
+	Wrapper    string // wrapping key spec
+	Expires    int64  // Region time in Unix milliseconds
+	PrivateKey []byte // private wrapping key
 }
 
-// sealImportToken makes the token that private travels in.
-func (r *importer) sealImportToken(t importToken, private primitive.Material) ([]byte, error) {
+// sealImportToken encrypts t, together with the private wrapping key, into an import token.
+func (im *importer) sealImportToken(t importToken, private primitive.Material) ([]byte, error) {
 	t.PrivateKey = private.Bytes()
 	defer clear(t.PrivateKey)
 	plaintext := canonical.Marshal(t)
 	defer clear(plaintext)
-	return r.Ring.SealToken(r.Random, importTokenPurpose, plaintext)
+	return im.Ring.SealToken(im.Random, importTokenPurpose, plaintext)
 }
 
-// openImportToken reads a token that a caller brought, and the private key in it. The error is
-// errImportToken.
-func (r *importer) openImportToken(sealed []byte) (*importToken, primitive.Material, error) {
-	plaintext, err := r.Ring.OpenToken(importTokenPurpose, sealed)
+// openImportToken decrypts a client's import token and returns it with its private wrapping key.
+// The only error is errImportToken.
+func (im *importer) openImportToken(sealed []byte) (*importToken, primitive.Material, error) {
+	plaintext, err := im.Ring.OpenToken(importTokenPurpose, sealed)
 	if err != nil {
 		return nil, primitive.Material{}, errImportToken
 	}
@@ -69,8 +70,9 @@ func (r *importer) openImportToken(sealed []byte) (*importToken, primitive.Mater
 	return t, private, nil
 }
 
-// openWrapped decrypts what a caller wrapped as its token says. The error is errWrapped, or a defect.
-func (r *importer) openWrapped(t *importToken, private primitive.Material, wrapped []byte) ([]byte, error) {
+// openWrapped decrypts imported key material using the token's wrapping algorithm. It returns
+// errWrapped for invalid input; any other error is internal.
+func (im *importer) openWrapped(t *importToken, private primitive.Material, wrapped []byte) ([]byte, error) {
 	algorithm, rest := t.Algorithm, []byte(nil)
 	var bits int
 	switch t.Algorithm {
@@ -80,13 +82,13 @@ func (r *importer) openWrapped(t *importToken, private primitive.Material, wrapp
 		algorithm = "RSAES_OAEP_SHA_256"
 	}
 	combined := algorithm != t.Algorithm
-	if combined { // an AES key under RSA, then the material under the AES key
+	if combined { // an RSA-encrypted AES key, followed by the AES-wrapped material
 		if _, err := fmt.Sscanf(t.Wrapper, "RSA_%d", &bits); err != nil || len(wrapped) <= bits/8 {
 			return nil, errWrapped
 		}
 		wrapped, rest = wrapped[:bits/8], wrapped[bits/8:]
 	}
-	opener, err := r.Primitives.BareEncrypter(t.Wrapper, private)
+	opener, err := im.Primitives.BareEncrypter(t.Wrapper, private)
 	if err != nil {
 		return nil, fmt.Errorf("use a wrapping key: %w", err)
 	}

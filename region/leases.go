@@ -12,154 +12,161 @@ import (
 	"github.com/meridian-kms/meridian/region/lease"
 )
 
-// Leases are what a node needs to answer reads without a message to its leader: see package lease.
+// Leases configures read leases, which let a node serve linearizable reads without contacting the
+// leader. Package lease describes the protocol.
 type Leases struct {
-	ID string // of this node in the log's membership
-	// Members returns the members of the log, and whether all changes of them are known to be committed.
+	ID string // this node's Raft server ID
+	// Members returns the Raft configuration and whether that configuration is known to be
+	// committed.
 	Members func() (members []lease.Member, known bool)
-	// Dial opens a connection to the Listener of the node at an internal address.
+	// Dial connects to the lease Listener of the node at the internal address addr.
 	Dial     func(ctx context.Context, addr string) (net.Conn, error)
 	Listener net.Listener
-	// Gone reports whether it is certain that no process of a member runs; nil: it never is.
+	// Gone reports whether a node's process has definitely exited. If Gone is nil, leases must
+	// expire instead.
 	Gone func(ctx context.Context, id string) bool
-	// Campaign has this node ask the others for their votes.
+	// Campaign starts a Raft election on this node.
 	Campaign func()
 }
 
 const (
-	lineHello  = time.Second            // how long a node may take to send its hello
-	firstRenew = 5 * time.Millisecond   // between the first attempts to get a lease: a leader may need to hear others before
-	goneEvery  = 5 * time.Millisecond   // between two looks whether a node still runs
-	lastLooks  = 10                     // at a leader whose connection broke
-	succession = 200 * time.Millisecond // is how long a node leaves the others to the one that stands before it
+	handshakeTimeout = time.Second            // to dial, and to receive the handshake
+	minRenewDelay    = 5 * time.Millisecond   // initial backoff between lease requests
+	exitPollInterval = 5 * time.Millisecond   // between checks whether a node's process has exited
+	maxExitPolls     = 10                     // exit checks after the connection to the leader breaks
+	campaignStagger  = 200 * time.Millisecond // delay between successive candidates' elections
 )
 
-// leased reports whether nodes of this Region have leases: all members of its log must know of them.
-func (r *state) leased() bool { return r.Leases != nil && r.Level() >= keyengine.Level12 }
+// leasesEnabled reports whether read leases are configured and, by the feature level, supported by
+// every node.
+func (st *state) leasesEnabled() bool { return st.Leases != nil && st.Level() >= keyengine.Level12 }
 
-// ticks is this node's monotonic clock.
-func (r *state) ticks() time.Duration { return time.Since(r.began) }
+// ticks returns the monotonic time since this Region object was created.
+func (st *state) ticks() time.Duration { return time.Since(st.started) }
 
-// keepLease has this node ask its leader for a lease until ctx ends, and then gives it up.
-func (r *Region) keepLease(ctx context.Context) {
+// maintainLease acquires and renews this node's read lease until ctx is done, then releases it.
+func (r *Region) maintainLease(ctx context.Context) {
 	lessee, changes := lease.NewLessee(r.ticks()), r.Log.Watch()
-	for pause := firstRenew; ctx.Err() == nil; pause = min(2*pause, lease.Renew/2) {
+	for backoff := minRenewDelay; ctx.Err() == nil; backoff = min(2*backoff, lease.Renew/2) {
 		l, term := r.Log.Leadership(), r.Log.Term()
 		switch lessor := r.lessor.Load(); {
-		case !r.leased():
+		case !r.leasesEnabled():
 		case l.Leader && lessor != nil && lessor.term == l.Term:
-			lessor.keepOwn(lessee)
-			pause = firstRenew
+			lessor.maintainOwnLease(lessee)
+			backoff = minRenewDelay
 		case !l.Leader && l.Addr != "":
 			if r.leaseFrom(ctx, lessee, l.Addr, term) {
-				pause = firstRenew
+				backoff = minRenewDelay
 				if r.Log.Term() == term {
-					r.wg.Go(func() { r.succeed(ctx, l.ID, term) })
+					r.wg.Go(func() { r.campaignIfLeaderExited(ctx, l.ID, term) })
 				}
 			}
 		}
-		again := time.NewTimer(pause)
+		timer := time.NewTimer(backoff)
 		select {
 		case <-changes:
-			pause = firstRenew
-		case <-again.C:
+			backoff = minRenewDelay
+		case <-timer.C:
 		case <-ctx.Done():
 		}
-		again.Stop()
+		timer.Stop()
 	}
 }
 
-// leaseFrom keeps a lease from the leader of a term, until the line to it breaks or there is a newer term. It reports
-// whether it had one.
-func (r *Region) leaseFrom(ctx context.Context, lessee *lease.Lessee, addr string, term uint64) (had bool) {
-	dialing, cancel := context.WithTimeout(ctx, lineHello)
+// leaseFrom acquires and renews a read lease from the leader of term, until the connection breaks
+// or the term changes. It reports whether a lease was ever granted.
+func (r *Region) leaseFrom(ctx context.Context, lessee *lease.Lessee, addr string, term uint64) (granted bool) {
+	dialing, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	conn, err := r.Leases.Dial(dialing, addr)
 	cancel()
-	if err != nil { // the lease that this node may have stays good until there is another line
+	if err != nil { // any existing lease stays valid until a new connection opens
 		return false
 	}
-	line := forward.NewLeaseConn(conn)
-	defer line.Close()
-	defer context.AfterFunc(ctx, line.Interrupt)()
+	leaseConn := forward.NewLeaseConn(conn)
+	defer leaseConn.Close()
+	defer context.AfterFunc(ctx, leaseConn.Interrupt)()
 	holder := lessee.Open(term)
-	r.holder.Store(holder) // first: the leader takes the line for a proof that the lease before it is over
-	if line.Send(forward.Frame(forward.LineHello{ID: r.Leases.ID, Term: term})) != nil {
+	r.holder.Store(holder) // before the handshake, which tells the leader that the old lease has ended
+	if leaseConn.Send(forward.Frame(forward.LineHello{ID: r.Leases.ID, Term: term})) != nil {
 		return false
 	}
-	next, pause := r.ticks()+lease.Renew, firstRenew
+	next, backoff := r.ticks()+lease.Renew, minRenewDelay
 	for first := true; r.Log.Term() == term; first = false {
-		var word lease.LeaderMessage
-		err := line.Receive(&word, r.began.Add(next))
-		now, news := r.ticks(), false
+		var msg lease.LeaderMessage
+		err := leaseConn.Receive(&msg, r.started.Add(next))
+		now, needsAck := r.ticks(), false
 		switch {
 		case ctx.Err() != nil:
-			_ = line.Send(forward.Frame(holder.End(now))) // a leader that does not hear it waits until the lease is over
-			return had
+			_ = leaseConn.Send(forward.Frame(holder.End(now))) // if this is lost, the leader waits for the lease to expire
+			return granted
 		case err == nil:
-			news = holder.Take(word, now)
+			needsAck = holder.Take(msg, now)
 		case !errors.Is(err, os.ErrDeadlineExceeded):
-			return had
+			return granted
 		}
-		if word.Left > 0 {
-			had, pause, next = true, lease.Renew, now+lease.Renew
+		if msg.Left > 0 {
+			granted, backoff, next = true, lease.Renew, now+lease.Renew
 		}
 		renew := first || now >= next
 		if renew {
-			next, pause = now+pause, min(2*pause, lease.Renew)
+			next, backoff = now+backoff, min(2*backoff, lease.Renew)
 		}
-		if (renew || news) && line.Send(forward.Frame(holder.Ask(renew, now))) != nil {
-			return had
+		if (renew || needsAck) && leaseConn.Send(forward.Frame(holder.Ask(renew, now))) != nil {
+			return granted
 		}
 	}
-	return had
+	return granted
 }
 
-// succeed has this node stand for election if the process of its leader has ended: Raft's election timeout would take more
-// than a second. One node after the other does, so that they do not split the votes.
-func (r *Region) succeed(ctx context.Context, leader string, term uint64) {
+// campaignIfLeaderExited starts an election as soon as the leader's process has exited, instead of
+// waiting over a second for Raft's election timeout. Voters campaign in ID order to avoid split
+// votes.
+func (r *Region) campaignIfLeaderExited(ctx context.Context, leader string, term uint64) {
 	members, _ := r.Leases.Members()
-	turn, votes := 0, false
+	rank, isVoter := 0, false
 	for _, m := range members {
-		votes = votes || m.Voter && m.ID == r.Leases.ID
+		isVoter = isVoter || m.Voter && m.ID == r.Leases.ID
 		if m.Voter && m.ID != leader && m.ID < r.Leases.ID {
-			turn++
+			rank++
 		}
 	}
-	if !votes || !r.ended(ctx, leader) {
+	if !isVoter || !r.processExited(ctx, leader) {
 		return
 	}
-	if turn == 0 && r.Log.Term() != term {
-		return // the leader ended in order, and the node that it chose to succeed it stands already
+	if rank == 0 && r.Log.Term() != term {
+		return // the leader shut down gracefully, and its chosen successor is campaigning
 	}
-	pause(ctx, time.Duration(turn)*succession)
+	sleep(ctx, time.Duration(rank)*campaignStagger)
 	if l := r.Log.Leadership(); ctx.Err() == nil && !l.Leader && (l.ID == "" || l.ID == leader) {
 		r.Leases.Campaign()
 	}
 }
 
-// ended reports whether the process of a member has certainly ended. Its connection broke just now; its ports may close a little later.
-func (r *Region) ended(ctx context.Context, id string) bool {
-	for range lastLooks {
+// processExited reports whether a node's process has definitely exited. It polls briefly, because
+// the node's ports may close slightly after its connection breaks.
+func (r *Region) processExited(ctx context.Context, id string) bool {
+	for range maxExitPolls {
 		if r.Leases.Gone == nil || ctx.Err() != nil {
 			return false
 		}
 		if r.Leases.Gone(ctx, id) {
 			return true
 		}
-		pause(ctx, goneEvery)
+		sleep(ctx, exitPollInterval)
 	}
 	return false
 }
 
-// awaitedLease bounds how long a node waits for a lease that only the next leader could give.
-const awaitedLease = 250 * time.Millisecond
+// awaitLeaseTimeout limits how long a former leader waits for a lease from its successor.
+const awaitLeaseTimeout = 250 * time.Millisecond
 
-// AwaitLease returns when this node, which led in a term, has a lease from the next leader, or soon. It should not end before: it has a vote
-// that the next leader may need, and as long as that one does not know that its lease is over, the Region's writes wait.
+// AwaitLease waits briefly until this node, the leader of term led, holds a lease from a later
+// leader. Call it before shutting down: the successor may need this node's vote, and blocks writes
+// until it knows that this node's old lease has ended.
 func (r *Region) AwaitLease(ctx context.Context, led uint64) {
-	ctx, cancel := context.WithTimeout(ctx, awaitedLease)
+	ctx, cancel := context.WithTimeout(ctx, awaitLeaseTimeout)
 	defer cancel()
-	for ; r.Leases != nil && r.leased() && ctx.Err() == nil; pause(ctx, time.Millisecond) {
+	for ; r.Leases != nil && r.leasesEnabled() && ctx.Err() == nil; sleep(ctx, time.Millisecond) {
 		if h := r.holder.Load(); h.Term > led && h.Term == r.Log.Term() {
 			if _, has := h.Known(r.ticks); has {
 				return
@@ -168,7 +175,7 @@ func (r *Region) AwaitLease(ctx context.Context, led uint64) {
 	}
 }
 
-// acceptLeases talks to the other nodes of the Region that ask for leases, until ctx ends.
+// acceptLeases accepts lease connections from the Region's other nodes until ctx is done.
 func (r *Region) acceptLeases(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() { r.Leases.Listener.Close() })()
 	for {
@@ -177,15 +184,15 @@ func (r *Region) acceptLeases(ctx context.Context) {
 			return
 		}
 		r.wg.Go(func() {
-			line := forward.NewLeaseConn(conn)
-			defer line.Close()
-			defer context.AfterFunc(ctx, func() { line.Close() })()
+			leaseConn := forward.NewLeaseConn(conn)
+			defer leaseConn.Close()
+			defer context.AfterFunc(ctx, func() { leaseConn.Close() })()
 			var hello forward.LineHello
-			if line.Receive(&hello, time.Now().Add(lineHello)) != nil {
+			if leaseConn.Receive(&hello, time.Now().Add(handshakeTimeout)) != nil {
 				return
 			}
 			if l := r.lessor.Load(); l != nil && l.term == hello.Term {
-				l.serve(line, hello.ID)
+				l.serve(leaseConn, hello.ID)
 			}
 		})
 	}

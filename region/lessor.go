@@ -12,42 +12,43 @@ import (
 	"github.com/meridian-kms/meridian/region/lease"
 )
 
-// lessor gives the nodes of the Region leases while this node leads in one term, and tells them of records before they are
-// appended: see package lease.
+// lessor is the leader's side of read leases for one term. It grants leases and announces each log
+// record to the lease holders before the record is appended. See package lease.
 type lessor struct {
 	r    *Region
 	term uint64
-	ctx  context.Context // ends with the term
+	ctx  context.Context // canceled when the term ends
 
-	mu    sync.Mutex // guards the rest, and the own Holder
-	lease *lease.Lessor
-	lines []*forward.LeaseConn
-	own   *ownLease                         // of this node; nil: none
-	left  func(time.Duration) time.Duration // what announce waits for; nil: nothing
-	now   chan struct{}                     // gets a value when that is over
+	mu        sync.Mutex // guards the fields below and own.holder
+	lease     *lease.Lessor
+	conns     []*forward.LeaseConn
+	own       *ownLease                         // the leader's own lease, or nil
+	remaining func(time.Duration) time.Duration // time left in announce's current wait; nil if not waiting
+	wake      chan struct{}                     // signaled when announce can stop waiting
 }
 
-// ownLease is the lease of the node that leads: it needs no line.
+// ownLease is the leader's own read lease, which needs no connection.
 type ownLease struct {
 	holder *lease.Holder
 	stream lease.Stream
 }
 
-// newLessor begins a term in which nothing is proposed yet.
+// newLessor returns the lessor for a new term. It must be called before the term's first proposal.
 func (r *Region) newLessor(ctx context.Context, term uint64) *lessor {
 	var members []lease.Member
-	if r.leased() {
+	if r.leasesEnabled() {
 		members, _ = r.Leases.Members()
 	}
 	return &lessor{
-		r: r, term: term, ctx: ctx, now: make(chan struct{}, 1),
-		lease: lease.NewLessor(r.Store.Applied().Seq, members, !r.leased()),
+		r: r, term: term, ctx: ctx, wake: make(chan struct{}, 1),
+		lease: lease.NewLessor(r.Store.Applied().Seq, members, !r.leasesEnabled()),
 	}
 }
 
-// succeed ends the leases of earlier terms if the one member that has not joined this term has ended: usually its last leader.
-func (l *lessor) succeed() {
-	for ; l.ctx.Err() == nil; pause(l.ctx, goneEvery) {
+// expireExitedNode ends earlier terms' leases early if the only node that has not joined this term,
+// usually the previous leader, has exited. This unblocks writes sooner after a failover.
+func (l *lessor) expireExitedNode() {
+	for ; l.ctx.Err() == nil; sleep(l.ctx, exitPollInterval) {
 		l.mu.Lock()
 		settled, missing := l.lease.Settled(l.r.ticks()) == 0, l.lease.Missing()
 		l.mu.Unlock()
@@ -58,16 +59,16 @@ func (l *lessor) succeed() {
 			l.mu.Lock()
 			now := l.r.ticks()
 			l.lease.Ended(missing, now)
-			l.heard(now)
+			l.wakeIfDone(now)
 			l.mu.Unlock()
 		}
 	}
 }
 
-// run follows the membership until the term ends.
+// run tracks Raft membership changes until the term ends, then closes all lease connections.
 func (l *lessor) run() {
 	every(l.ctx, lease.Renew, func() {
-		if members, known := l.r.Leases.Members(); known && l.r.leased() {
+		if members, known := l.r.Leases.Members(); known && l.r.leasesEnabled() {
 			l.mu.Lock()
 			l.lease.SetMembers(members, l.r.ticks())
 			l.mu.Unlock()
@@ -75,42 +76,42 @@ func (l *lessor) run() {
 	})
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, line := range l.lines { // their nodes look for the next leader
-		line.Close()
+	for _, conn := range l.conns { // makes the lease holders look for the next leader
+		conn.Close()
 	}
 }
 
-// announce tells all nodes that the record seq is coming, and returns when it may be appended. An error means that the term
-// is over.
+// announce notifies all lease holders of the upcoming log record seq, and waits until each has
+// acknowledged it or lost its lease. An error means that the term has ended.
 func (l *lessor) announce(seq uint64, change lease.Change) error {
 	if err := l.wait(l.lease.Settled); err != nil {
 		return err
 	}
 	l.mu.Lock()
 	now := l.r.ticks()
-	word := l.lease.Announce(seq, change, now)
+	msg := l.lease.Announce(seq, change, now)
 	if o := l.own; o != nil {
-		o.holder.Take(word, now)
+		o.holder.Take(msg, now)
 		l.lease.Hear(o.stream, o.holder.Ask(false, now), now)
 	}
-	lines := slices.Clone(l.lines)
+	conns := slices.Clone(l.conns)
 	l.mu.Unlock()
-	if len(lines) > 0 {
-		frame := forward.Frame(word)
-		for _, line := range lines {
-			_ = line.Send(frame) // a node that does not get it has no lease soon
+	if len(conns) > 0 {
+		frame := forward.Frame(msg)
+		for _, conn := range conns {
+			_ = conn.Send(frame) // a node that misses the announcement loses its lease
 		}
 	}
 	return l.wait(l.lease.Told)
 }
 
-// wait returns when there is nothing left to wait for. Only announce calls it.
-func (l *lessor) wait(left func(time.Duration) time.Duration) error {
+// wait blocks until remaining returns zero or the term ends. It allows only one waiter: announce.
+func (l *lessor) wait(remaining func(time.Duration) time.Duration) error {
 	for {
 		l.mu.Lock()
-		d := left(l.r.ticks())
-		if l.left = left; d == 0 {
-			l.left = nil
+		d := remaining(l.r.ticks())
+		if l.remaining = remaining; d == 0 {
+			l.remaining = nil
 		}
 		l.mu.Unlock()
 		if d == 0 {
@@ -118,7 +119,7 @@ func (l *lessor) wait(left func(time.Duration) time.Duration) error {
 		}
 		timer := time.NewTimer(d)
 		select {
-		case <-l.now:
+		case <-l.wake:
 		case <-timer.C:
 		case <-l.ctx.Done():
 		}
@@ -129,83 +130,84 @@ func (l *lessor) wait(left func(time.Duration) time.Duration) error {
 	}
 }
 
-// heard wakes announce if that has nothing left to wait for. The caller holds the lock.
-func (l *lessor) heard(now time.Duration) {
-	if l.left == nil || l.left(now) > 0 {
+// wakeIfDone wakes announce if its wait is over. The caller must hold l.mu.
+func (l *lessor) wakeIfDone(now time.Duration) {
+	if l.remaining == nil || l.remaining(now) > 0 {
 		return
 	}
-	l.left = nil
+	l.remaining = nil
 	select {
-	case l.now <- struct{}{}:
+	case l.wake <- struct{}{}:
 	default:
 	}
 }
 
-// serve talks to a node until its line breaks.
-func (l *lessor) serve(line *forward.LeaseConn, id string) {
+// serve handles one node's lease requests and acknowledgments until its connection breaks.
+func (l *lessor) serve(conn *forward.LeaseConn, id string) {
 	l.mu.Lock()
-	stream, word := l.lease.Open(id, l.r.ticks())
-	l.lines = append(l.lines, line)
+	stream, msg := l.lease.Open(id, l.r.ticks())
+	l.conns = append(l.conns, conn)
 	l.mu.Unlock()
-	for err := line.Send(forward.Frame(word)); err == nil; {
-		var ask lease.NodeMessage
-		if err = line.Receive(&ask, time.Now().Add(2*lease.Length)); err != nil {
+	for err := conn.Send(forward.Frame(msg)); err == nil; {
+		var req lease.NodeMessage
+		if err = conn.Receive(&req, time.Now().Add(2*lease.Length)); err != nil {
 			break
 		}
 		l.mu.Lock()
 		now := l.r.ticks()
-		word, answer := l.lease.Hear(stream, ask, now)
-		l.heard(now)
+		msg, respond := l.lease.Hear(stream, req, now)
+		l.wakeIfDone(now)
 		l.mu.Unlock()
-		if answer {
-			err = line.Send(forward.Frame(word))
+		if respond {
+			err = conn.Send(forward.Frame(msg))
 		}
 	}
 	l.mu.Lock()
-	l.lines = slices.DeleteFunc(l.lines, func(other *forward.LeaseConn) bool { return other == line })
+	l.conns = slices.DeleteFunc(l.conns, func(other *forward.LeaseConn) bool { return other == conn })
 	l.mu.Unlock()
-	l.missing(id)
+	l.watchDisconnected(id)
 }
 
-// missing looks whether a node has ended whose connection broke: then no record needs to wait for the end of its lease.
-func (l *lessor) missing(id string) {
+// watchDisconnected polls whether a disconnected node's process has exited. If so, it ends the
+// node's lease, so that writes need not wait for the lease to expire.
+func (l *lessor) watchDisconnected(id string) {
 	l.mu.Lock()
-	last := l.lease.Newest(id) // first: a process that starts later has another one
+	last := l.lease.Newest(id) // read before polling: a restarted process gets a new stream
 	l.mu.Unlock()
-	for gone := false; !gone; pause(l.ctx, goneEvery) {
+	for gone := false; !gone; sleep(l.ctx, exitPollInterval) {
 		gone = l.r.Leases.Gone != nil && l.r.Leases.Gone(l.ctx, id)
 		l.mu.Lock()
 		now := l.r.ticks()
 		if gone {
 			l.lease.Gone(last)
-			l.heard(now)
+			l.wakeIfDone(now)
 		}
-		left := l.lease.Left(last, now)
+		remaining := l.lease.Left(last, now)
 		l.mu.Unlock()
-		if left == 0 || l.ctx.Err() != nil {
+		if remaining == 0 || l.ctx.Err() != nil {
 			return
 		}
 	}
 }
 
-// keepOwn keeps the lease of the node that leads until the term ends.
-func (l *lessor) keepOwn(lessee *lease.Lessee) {
+// maintainOwnLease renews the leader's own read lease until the term ends.
+func (l *lessor) maintainOwnLease(lessee *lease.Lessee) {
 	l.mu.Lock()
 	now := l.r.ticks()
 	holder := lessee.Open(l.term)
-	stream, word := l.lease.Open(l.r.Leases.ID, now)
-	holder.Take(word, now)
+	stream, msg := l.lease.Open(l.r.Leases.ID, now)
+	holder.Take(msg, now)
 	l.own = &ownLease{holder, stream}
 	l.r.holder.Store(holder)
 	l.mu.Unlock()
-	for d := firstRenew; l.ctx.Err() == nil; pause(l.ctx, d) {
+	for d := minRenewDelay; l.ctx.Err() == nil; sleep(l.ctx, d) {
 		l.mu.Lock()
 		now := l.r.ticks()
-		word, _ := l.lease.Hear(stream, holder.Ask(true, now), now)
-		holder.Take(word, now)
-		l.heard(now)
+		msg, _ := l.lease.Hear(stream, holder.Ask(true, now), now)
+		holder.Take(msg, now)
+		l.wakeIfDone(now)
 		l.mu.Unlock()
-		if d = min(2*d, lease.Renew); word.Left > 0 {
+		if d = min(2*d, lease.Renew); msg.Left > 0 {
 			d = lease.Renew
 		}
 	}
@@ -214,7 +216,8 @@ func (l *lessor) keepOwn(lessee *lease.Lessee) {
 	l.mu.Unlock()
 }
 
-// Steady returns when the membership of the log may change, if this node leads.
+// Steady blocks until the read leases allow the Raft membership to change. It
+// returns eventlog.ErrNotLeader on a follower.
 func (r *Region) Steady(ctx context.Context) error {
 	l := r.lessor.Load()
 	if l == nil {
@@ -223,34 +226,35 @@ func (r *Region) Steady(ctx context.Context) error {
 	return l.poll(ctx, l.lease.Steady)
 }
 
-// Leave returns when a node has no lease and gets none any more: then its membership may end. Stay takes it back.
-func (r *Region) Leave(ctx context.Context, id string) (stay func(), err error) {
+// Leave stops granting read leases to a node and waits until its current lease ends, after
+// which the node can be removed from the Raft group. Calling undo allows leases again.
+func (r *Region) Leave(ctx context.Context, id string) (undo func(), err error) {
 	l := r.lessor.Load()
 	if l == nil {
 		return nil, eventlog.ErrNotLeader
 	}
-	stay = func() {
+	undo = func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.lease.Stay(id)
 	}
 	if err := l.poll(ctx, func(now time.Duration) time.Duration { return l.lease.Leave(id, now) }); err != nil {
-		stay()
+		undo()
 		return nil, err
 	}
-	return stay, nil
+	return undo, nil
 }
 
-// poll looks from time to time until there is nothing left to wait for.
-func (l *lessor) poll(ctx context.Context, left func(time.Duration) time.Duration) error {
+// poll calls remaining periodically until it returns zero, ctx is done or the term ends.
+func (l *lessor) poll(ctx context.Context, remaining func(time.Duration) time.Duration) error {
 	for {
 		l.mu.Lock()
-		d := left(l.r.ticks())
+		d := remaining(l.r.ticks())
 		l.mu.Unlock()
 		if d == 0 {
 			return nil
 		}
-		pause(ctx, min(d, lease.Renew/10))
+		sleep(ctx, min(d, lease.Renew/10))
 		if err := ctx.Err(); err != nil {
 			return err
 		}

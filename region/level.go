@@ -8,39 +8,40 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
-// levelEvery is how often a leader looks whether the Region's feature level can rise.
-const levelEvery = time.Second
+// levelInterval is how often the leader checks whether the Region's feature level can be raised.
+const levelInterval = time.Second
 
-// Level is the feature level that this node knows its Region to have: the greatest whose events may be in the log.
-func (r *state) Level() uint32 { return r.view().Level() }
+// Level returns the Region's feature level, which gates the event formats allowed in its log.
+func (st *state) Level() uint32 { return st.view().Level() }
 
-// Archived lets records leave the event logs of all nodes, up to one that is in an archive: the next record of this leader says so.
-// Nothing happens below Level12, on a node that does not lead, or if the record is lost, so the caller looks and says it again.
-func (r *writer) Archived(last eventlog.Link) { r.leaving.Store(&last) }
+// Archived reports that the log up to last is in an archive. The leader's next log record carries
+// that position, which lets all nodes truncate their event logs. The report is lost on a follower,
+// below Level12, or if that record does not commit, so the caller must check and retry.
+func (w *writer) Archived(last eventlog.Link) { w.archived.Store(&last) }
 
-// raiseLevel raises the Region's feature level to what every member of its log knows. A member that does not answer
-// may know anything, so nothing is raised without it.
+// raiseLevel raises the Region's feature level to the highest one that every node supports. It does
+// nothing while any node is unreachable, because that node's version is unknown.
 func (r *Region) raiseLevel(ctx context.Context) {
-	was := r.Level()
-	if r.Able == nil || was >= keyengine.FeatureLevel {
+	current := r.Level()
+	if r.Able == nil || current >= keyengine.FeatureLevel {
 		return
 	}
-	able, err := r.Able(ctx)
-	able = min(able, keyengine.FeatureLevel)
-	if err != nil || able <= was {
-		r.Logger.Debug("the feature level stays", "level", was, "members know", able, "err", err)
+	supported, err := r.Able(ctx)
+	supported = min(supported, keyengine.FeatureLevel)
+	if err != nil || supported <= current {
+		r.Logger.Debug("the feature level stays", "level", current, "members know", supported, "err", err)
 		return
 	}
-	p, err := r.decider()
+	p, err := r.activeProposer()
 	if err != nil {
 		return
 	}
-	if err := r.decideOwn(ctx, p, keyengine.RaiseLevel{Level: able}, nil); err != nil {
-		r.Logger.Warn("the feature level could not be raised and will be tried again", "level", was, "to", able, "err", err)
+	if err := r.proposeInternal(ctx, p, keyengine.RaiseLevel{Level: supported}, nil); err != nil {
+		r.Logger.Warn("the feature level could not be raised and will be tried again", "level", current, "to", supported, "err", err)
 		return
 	}
 	if r.relay != nil {
 		r.relay.LevelRaised()
 	}
-	r.Logger.Info("the feature level is raised: programs that know less cannot be nodes of this Region any more", "from", was, "to", able)
+	r.Logger.Info("the feature level is raised: programs that know less cannot be nodes of this Region any more", "from", current, "to", supported)
 }

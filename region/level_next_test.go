@@ -19,12 +19,11 @@ import (
 	"github.com/meridian-kms/meridian/region"
 )
 
-// TestLevelRises: while one member knows less, nothing of the new level is written; when all know it, the level rises
-// and what it brings is there.
+// The next feature level's events are written only after every node supports that level.
 func TestLevelRises(t *testing.T) {
 	var able atomic.Uint32
 	able.Store(1)
-	w := newWorldIn(t, setting{
+	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
 		able: func(context.Context) (uint32, error) {
 			if able.Load() == 0 {
@@ -33,31 +32,32 @@ func TestLevelRises(t *testing.T) {
 			return able.Load(), nil
 		},
 	})
-	w.lead(0)
+	fx.lead(0)
 	var key kmsapi.CreateKeyResponse
-	w.do(0, "CreateKey", `{}`, &key)
+	fx.do(0, "CreateKey", `{}`, &key)
 	describe := func() string {
-		w.do(0, "UpdateKeyDescription", input("KeyId", *key.KeyMetadata.KeyId, "Description", "text"), nil)
+		fx.do(0, "UpdateKeyDescription", input("KeyId", *key.KeyMetadata.KeyId, "Description", "text"), nil)
 		var d kmsapi.DescribeKeyResponse
-		w.do(1, "DescribeKey", input("KeyId", *key.KeyMetadata.KeyId), &d)
-		w.do(0, "UpdateKeyDescription", input("KeyId", *key.KeyMetadata.KeyId, "Description", ""), nil)
+		fx.do(1, "DescribeKey", input("KeyId", *key.KeyMetadata.KeyId), &d)
+		fx.do(0, "UpdateKeyDescription", input("KeyId", *key.KeyMetadata.KeyId, "Description", ""), nil)
 		return *d.KeyMetadata.Description
 	}
 	for _, n := range []uint32{1, 0} {
 		able.Store(n)
-		w.nodes[0].LookAtLevel(t.Context())
-		if got := describe(); got != "text" || w.nodes[0].Level() != 1 {
-			t.Errorf("before all know it: level %d, %q", w.nodes[0].Level(), got)
+		fx.nodes[0].RaiseLevel(t.Context())
+		if got := describe(); got != "text" || fx.nodes[0].Level() != 1 {
+			t.Errorf("before all know it: level %d, %q", fx.nodes[0].Level(), got)
 		}
 	}
-	able.Store(keyengine.FeatureLevel + 1) // the others are newer still
-	w.nodes[0].LookAtLevel(t.Context())
-	if got := describe(); !strings.HasSuffix(got, keyengine.NextMark) || w.nodes[0].Level() != keyengine.FeatureLevel {
-		t.Errorf("after all know it: level %d, %q", w.nodes[0].Level(), got)
+	able.Store(keyengine.FeatureLevel + 1) // the other nodes run an even newer release
+	fx.nodes[0].RaiseLevel(t.Context())
+	if got := describe(); !strings.HasSuffix(got, keyengine.NextMark) || fx.nodes[0].Level() != keyengine.FeatureLevel {
+		t.Errorf("after all know it: level %d, %q", fx.nodes[0].Level(), got)
 	}
 }
 
-// TestEventsAboveTheLevel: an event that this program knows, but that the log has not begun the level of, stops it.
+// Applying a known event fails if the log has not yet raised the feature level that the event
+// requires.
 func TestEventsAboveTheLevel(t *testing.T) {
 	marked := codec.Encode(keyengine.DescriptionUpdated{Account: "000000000000", KeyID: "k", Mark: "!"})
 	early := &eventlog.Record{Events: []eventlog.Event{marked}}

@@ -12,13 +12,12 @@ import (
 	"github.com/meridian-kms/meridian/region"
 )
 
-// TestEventsBeyondThisProgram: what a newer program brought into the log is an error that says so, whatever form it has;
-// the rows stay as they were.
-func TestEventsBeyondThisProgram(t *testing.T) {
+// An event written by a newer release fails with format.ErrNewer and leaves the state unchanged.
+func TestEventsFromNewerRelease(t *testing.T) {
 	known := codec.Encode(keyengine.PeerSeen{Region: "eu-west-1", Life: 2})
 	later := known
 	later.Version += 7
-	for what, e := range map[string]eventlog.Event{
+	for name, e := range map[string]eventlog.Event{
 		"a level beyond":    codec.Encode(keyengine.LevelRaised{Level: keyengine.FeatureLevel + 1}),
 		"a version unknown": later,
 		"a type unknown":    {Type: 9999, Version: 1, Body: known.Body},
@@ -26,10 +25,10 @@ func TestEventsBeyondThisProgram(t *testing.T) {
 		w := new(rows.Memory)
 		err := region.Domain{Place: place}.Evolve(w, 1, &eventlog.Record{Events: []eventlog.Event{e}})
 		if !errors.Is(err, format.ErrNewer) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
 		for k := range w.Scan(nil, nil) {
-			t.Errorf("%s: wrote row %q", what, k)
+			t.Errorf("%s: wrote row %q", name, k)
 		}
 	}
 	w := new(rows.Memory)

@@ -6,36 +6,37 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
-// life is the life number of the Region's history: the one that its store began with, or the newest that
-// the log has begun since.
-func (r *state) life() uint64 { return max(r.Store.Life(), r.view().Life()) }
+// life returns the Region's life (recovery epoch): the store's initial life, or a later one from
+// the log.
+func (st *state) life() uint64 { return max(st.Store.Life(), st.view().Life()) }
 
-// Life is the life number that this node knows its Region to be in.
-func (r *state) Life() uint64 { return r.life() }
+// Life returns the Region's life (recovery epoch), as applied on this node.
+func (st *state) Life() uint64 { return st.life() }
 
-// beginLife makes the beginning of a new life the first decision of a term, if the Region needs one:
-// nothing may be decided on what it may have forgotten.
-func (r *writer) beginLife(p *proposer) {
-	if r.life() >= r.LeastLife {
+// beginLife queues BeginLife as the term's first command if the Region's life (recovery epoch) is
+// below Config.LeastLife. Going first keeps other commands from being decided on state that may
+// have lost writes.
+func (w *writer) beginLife(p *proposer) {
+	if w.life() >= w.LeastLife {
 		return
 	}
-	r.Logger.Warn("a new life begins: multi-Region keys are not changed until the other Regions were heard", "life", r.LeastLife, "before", r.life())
-	p.queue <- &proposal{ // the queue is empty, and no caller waits for the outcome
-		command: keyengine.BeginLife{Life: r.LeastLife}, facts: r.ownFacts(), done: make(chan outcome, 1),
+	w.Logger.Warn("a new life begins: multi-Region keys are not changed until the other Regions were heard", "life", w.LeastLife, "before", w.life())
+	p.queue <- &proposal{ // cannot block: the queue is new and empty
+		command: keyengine.BeginLife{Life: w.LeastLife}, facts: w.systemFacts(), done: make(chan outcome, 1),
 	}
 }
 
-// outlived begins a life after the one that another Region remembers of this one: this one lost a part of its
-// history, and no operator declared that.
-func (r *Region) outlived(ctx context.Context, remembered uint64) error {
-	p, err := r.decider()
+// beginLifeAfter starts a life (recovery epoch) greater than the one that a peer Region remembers.
+// It handles log loss that a peer detected and no operator declared.
+func (r *Region) beginLifeAfter(ctx context.Context, remembered uint64) error {
+	p, err := r.activeProposer()
 	if err != nil {
 		return err
 	}
-	return r.decideOwn(ctx, p, keyengine.BeginLife{Life: remembered + 1}, nil)
+	return r.proposeInternal(ctx, p, keyengine.BeginLife{Life: remembered + 1}, nil)
 }
 
-// ownFacts are the facts of the Region's own commands.
-func (r *state) ownFacts() keyengine.Facts {
-	return keyengine.Facts{Caller: automatic, HandoffTimeout: r.handoffTimeout(), Regions: r.Regions, Identify: r.knows}
+// systemFacts returns the engine inputs for commands that the Region issues itself.
+func (st *state) systemFacts() keyengine.Facts {
+	return keyengine.Facts{Caller: systemPrincipal, HandoffTimeout: st.handoffTimeout(), Regions: st.Regions, Identify: st.identifyFunc}
 }

@@ -9,11 +9,11 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// errMAC is the one answer to a code that does not verify.
+// errMAC is returned for any MAC that fails verification.
 var errMAC = &kmsapi.Fault{Code: kmsapi.KMSInvalidMacException}
 
-func (r *cryptographer) generateMac(_ context.Context, call *kmsapi.Call, in *kmsapi.GenerateMacRequest) (*kmsapi.GenerateMacResponse, error) {
-	key, err := r.macKey(call, "GenerateMac", *in.KeyId, *in.MacAlgorithm)
+func (cr *cryptographer) generateMac(_ context.Context, call *kmsapi.Call, in *kmsapi.GenerateMacRequest) (*kmsapi.GenerateMacResponse, error) {
+	key, err := cr.macKey(call, "GenerateMac", *in.KeyId, *in.MacAlgorithm)
 	if err != nil {
 		return nil, err
 	}
@@ -21,7 +21,7 @@ func (r *cryptographer) generateMac(_ context.Context, call *kmsapi.Call, in *km
 		return nil, errDryRun
 	}
 	var code []byte
-	err = withCurrent(r, key, primitive.Set.MAC, func(m primitive.MAC) (err error) {
+	err = withCurrent(cr, key, primitive.Set.MAC, func(m primitive.MAC) (err error) {
 		code, err = m.Generate(string(*in.MacAlgorithm), in.Message)
 		return err
 	})
@@ -31,13 +31,13 @@ func (r *cryptographer) generateMac(_ context.Context, call *kmsapi.Call, in *km
 	return &kmsapi.GenerateMacResponse{KeyId: new(key.ARN), KeyOrigin: key.KeyOrigin(), Mac: code, MacAlgorithm: in.MacAlgorithm}, nil
 }
 
-// verifyMac returns an error for a code that does not verify, never an answer.
-func (r *cryptographer) verifyMac(_ context.Context, call *kmsapi.Call, in *kmsapi.VerifyMacRequest) (*kmsapi.VerifyMacResponse, error) {
-	key, err := r.macKey(call, "VerifyMac", *in.KeyId, *in.MacAlgorithm)
+// verifyMac implements VerifyMac. As in AWS, an invalid MAC is an error, never MacValid=false.
+func (cr *cryptographer) verifyMac(_ context.Context, call *kmsapi.Call, in *kmsapi.VerifyMacRequest) (*kmsapi.VerifyMacResponse, error) {
+	key, err := cr.macKey(call, "VerifyMac", *in.KeyId, *in.MacAlgorithm)
 	if err != nil {
 		return nil, err
 	}
-	err = withCurrent(r, key, primitive.Set.MAC, func(m primitive.MAC) error {
+	err = withCurrent(cr, key, primitive.Set.MAC, func(m primitive.MAC) error {
 		return m.Verify(string(*in.MacAlgorithm), in.Message, in.Mac)
 	})
 	switch {
@@ -51,11 +51,11 @@ func (r *cryptographer) verifyMac(_ context.Context, call *kmsapi.Call, in *kmsa
 	return &kmsapi.VerifyMacResponse{KeyId: new(key.ARN), KeyOrigin: key.KeyOrigin(), MacValid: new(true), MacAlgorithm: in.MacAlgorithm}, nil
 }
 
-func (r *cryptographer) macKey(call *kmsapi.Call, op, keyID string, asked kmsapi.MacAlgorithmSpec) (*keyengine.Usable, error) {
-	key, err := r.view().Use(r.facts(call), op, keyID)
+func (cr *cryptographer) macKey(call *kmsapi.Call, op, keyID string, algorithm kmsapi.MacAlgorithmSpec) (*keyengine.Usable, error) {
+	key, err := cr.view().Use(cr.facts(call), op, keyID)
 	if err != nil {
 		return nil, err
 	}
-	_, err = key.Algorithm(string(asked))
+	_, err = key.Algorithm(string(algorithm))
 	return key, err
 }

@@ -9,16 +9,17 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// unmade returns the predefined aliases in a request whose keys are not there, as far as this node
-// has applied.
-func (r *Region) unmade(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (aliases []string) {
+// missingManagedKeys returns the alias/aws/* aliases in a request whose AWS managed keys do not
+// exist yet in this node's state.
+func (r *Region) missingManagedKeys(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (aliases []string) {
 	return r.view().Unmade(keyengine.Facts{Caller: call.Caller}, op.Name, in)
 }
 
-// makeManaged creates the AWS managed keys that a request needs, if this node leads.
-func (r *Region) makeManaged(ctx context.Context, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) error {
-	for _, alias := range r.unmade(op, call, in) {
-		p, err := r.decider()
+// createManagedKeys creates the AWS managed keys that a request refers to, on first use. It must
+// run on the leader.
+func (r *Region) createManagedKeys(ctx context.Context, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) error {
+	for _, alias := range r.missingManagedKeys(op, call, in) {
+		p, err := r.activeProposer()
 		if err != nil {
 			return err
 		}
@@ -32,7 +33,7 @@ func (r *Region) makeManaged(ctx context.Context, op *kmsapi.Operation, call *km
 			return err
 		}
 		command := keyengine.MakeManagedKey{Account: ref.Account, Alias: alias, KeyID: ref.KeyID, Material: material}
-		if err := r.decideOwn(ctx, p, command, []eventlog.Secret{secret}); err != nil {
+		if err := r.proposeInternal(ctx, p, command, []eventlog.Secret{secret}); err != nil {
 			return err
 		}
 	}

@@ -7,10 +7,14 @@ import (
 	"github.com/meridian-kms/meridian/region/keymanager"
 )
 
-// managerAnswers is what becomes of an error of a key manager; never changed. Create is the fault of CreateCustomKeyStore and, if
-// update is empty, of UpdateCustomKeyStore; connect is the ConnectionErrorCode; key is the fault of CreateKey. Cryptography has one
-// answer for all: KMSInvalidStateException, with the words of the kind.
-var managerAnswers = map[keymanager.Kind]struct{ create, update, connect, key string }{
+// managerErrorCodes maps key manager errors to AWS error codes, by operation:
+//
+//   - create: CreateCustomKeyStore, and UpdateCustomKeyStore if update is empty.
+//   - connect: the store's ConnectionErrorCode.
+//   - key: CreateKey.
+//
+// Cryptographic operations use cryptoError instead. The map is read-only.
+var managerErrorCodes = map[keymanager.Kind]struct{ create, update, connect, key string }{
 	keymanager.Unreachable:          {create: kmsapi.XksProxyUriUnreachableException, connect: "XKS_PROXY_NOT_REACHABLE"},
 	keymanager.Unavailable:          {create: kmsapi.XksProxyUriUnreachableException, connect: "XKS_PROXY_NOT_REACHABLE"},
 	keymanager.Throttled:            {create: kmsapi.XksProxyUriUnreachableException, connect: "XKS_PROXY_NOT_REACHABLE"},
@@ -39,22 +43,23 @@ var managerAnswers = map[keymanager.Kind]struct{ create, update, connect, key st
 	keymanager.UserNotFound:     {connect: "USER_NOT_FOUND"},
 }
 
-// storeFault is what a caller hears of a key manager's error, for an operation that makes or changes a store or makes a key in one.
-func storeFault(operation string, err error) *kmsapi.Fault {
+// storeError converts a key manager error to the API error for CreateCustomKeyStore,
+// UpdateCustomKeyStore or CreateKey.
+func storeError(operation string, err error) *kmsapi.Fault {
 	var fault *kmsapi.Fault
 	if errors.As(err, &fault) {
 		return fault
 	}
 	kind := keymanager.KindOf(err)
-	answer := managerAnswers[kind]
-	code := answer.create
+	codes := managerErrorCodes[kind]
+	code := codes.create
 	switch {
 	case operation == "CreateKey":
-		if code = answer.key; code == "" {
+		if code = codes.key; code == "" {
 			code = kmsapi.CustomKeyStoreInvalidStateException
 		}
-	case operation == keymanager.UpdateStore && answer.update != "":
-		code = answer.update
+	case operation == keymanager.UpdateStore && codes.update != "":
+		code = codes.update
 	}
 	if code == "" {
 		return kmsapi.Errorf(kmsapi.KMSInternalException, "The key manager of the custom key store did not answer as expected. Try again.")
@@ -62,28 +67,29 @@ func storeFault(operation string, err error) *kmsapi.Fault {
 	return &kmsapi.Fault{Code: code, Message: kind.Message()}
 }
 
-// connectionFailure is the ConnectionErrorCode for an error of a key manager.
+// connectionFailure converts a key manager error to a ConnectionErrorCode.
 func connectionFailure(err error) string {
-	if code := managerAnswers[keymanager.KindOf(err)].connect; code != "" {
+	if code := managerErrorCodes[keymanager.KindOf(err)].connect; code != "" {
 		return code
 	}
 	return "INTERNAL_ERROR"
 }
 
-// away is the fault of a call whose key manager this node cannot reach. The leader, which connected the store, may.
-type away struct{ *kmsapi.Fault }
+// unreachableError is the API error for a key manager that this node cannot reach. The request can
+// be retried on the leader, which connected the store.
+type unreachableError struct{ *kmsapi.Fault }
 
-func (a away) Unwrap() error { return a.Fault }
+func (e unreachableError) Unwrap() error { return e.Fault }
 
-// useFault is what a caller hears of a key manager's error in cryptography.
-func useFault(err error) error {
+// cryptoError converts a key manager error to the API error for a cryptographic operation.
+func cryptoError(err error) error {
 	kind := keymanager.KindOf(err)
 	fault := &kmsapi.Fault{Code: kmsapi.KMSInvalidStateException, Message: kind.Message()}
 	switch kind {
 	case "":
 		return err
 	case keymanager.Unreachable:
-		return away{fault}
+		return unreachableError{fault}
 	}
 	return fault
 }

@@ -11,188 +11,193 @@ import (
 	"github.com/meridian-kms/meridian/region/keymanager"
 )
 
-// maxManaged is how many calls of a store this node brings to its key manager at once. It is what AWS lets an account ask of a store
-// in a quarter of a second, the longest time that a call takes there. So a key manager that hangs holds up no more than these.
-const maxManaged = 450
+// maxManagerRequests limits this node's concurrent requests to one custom key store, so that a hung
+// key manager cannot tie up more. It equals AWS's per-store request quota over 250 ms, AWS's
+// timeout for such a request.
+const maxManagerRequests = 450
 
-// errManaged is the fault of a call beyond maxManaged.
-var errManaged = &kmsapi.Fault{
+// errManagerBusy throttles requests beyond maxManagerRequests.
+var errManagerBusy = &kmsapi.Fault{
 	Code:    kmsapi.ThrottlingException,
 	Message: "You have exceeded the rate at which you may use the keys of this custom key store. Reduce the frequency of your calls.",
 }
 
-// managers are this node's own ways to the key managers of connected stores. Each is opened by the first call that needs it.
-type managers struct {
+// managerPool holds this node's key manager clients, one per custom key store, opened on first use.
+type managerPool struct {
 	mu   sync.Mutex
-	open map[keyengine.StoreRef]*managed
+	open map[keyengine.StoreRef]*pooledManager
 }
 
-// managed is a key manager in use.
-type managed struct {
+// pooledManager is a reference-counted key manager client.
+type pooledManager struct {
 	keymanager.Manager
 	description keyengine.KeyManager
 	credential  keyengine.NewMaterial
-	users       int             // calls under way
-	dropped     bool            // closed by the last user
-	ailing      keymanager.Kind // what the last look at its health found
+	users       int             // requests in flight
+	dropped     bool            // removed from the pool; the last user closes it
+	lastFailure keymanager.Kind // error from the last health check; empty if healthy
 }
 
-// fits reports whether the key manager is the one that a store has now.
-func (m *managed) fits(s *keyengine.CustomStore) bool {
+// matches reports whether the client was opened with the store's current settings and credential.
+func (m *pooledManager) matches(s *keyengine.CustomStore) bool {
 	return m.description == s.Manager && m.credential == s.Credential
 }
 
-// withManager lets f use a store's key manager. Its errors are those of f, a fault, or a *keymanager.Error.
-func (r *state) withManager(ref keyengine.StoreRef, s *keyengine.CustomStore, f func(keymanager.Manager) error) error {
-	m, err := r.enter(ref, s)
+// withManager calls f with a custom key store's key manager client. It returns f's error, or the
+// error from acquiring the client.
+func (st *state) withManager(ref keyengine.StoreRef, s *keyengine.CustomStore, f func(keymanager.Manager) error) error {
+	m, err := st.acquireManager(ref, s)
 	if err != nil {
 		return err
 	}
-	defer r.managers.leave(m)
+	defer st.managers.release(m)
 	return f(m)
 }
 
-// enter returns a store's key manager for a use that leave ends.
-func (r *state) enter(ref keyengine.StoreRef, s *keyengine.CustomStore) (*managed, error) {
-	if m, err := r.managers.use(ref, s, nil); m != nil || err != nil {
+// acquireManager returns a custom key store's key manager client, opening it if needed. The caller
+// must release the client.
+func (st *state) acquireManager(ref keyengine.StoreRef, s *keyengine.CustomStore) (*pooledManager, error) {
+	if m, err := st.managers.acquire(ref, s, nil); m != nil || err != nil {
 		return m, err
 	}
-	login, err := r.credential(ref, s) // without the lock: it reads the state, whose changes wait for the lock
+	login, err := st.credential(ref, s) // outside the pool lock, which applying a log record also takes
 	if err != nil {
 		return nil, err
 	}
-	opened, err := r.openManager(ref, s.Manager, login)
+	opened, err := st.openManager(ref, s.Manager, login)
 	if err != nil {
 		return nil, err
 	}
-	return r.managers.use(ref, s, opened)
+	return st.managers.acquire(ref, s, opened)
 }
 
-// use begins a use of a store's key manager: the open one if it fits, else opened, which may be nil.
-func (ms *managers) use(ref keyengine.StoreRef, s *keyengine.CustomStore, opened keymanager.Manager) (*managed, error) {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	m := ms.open[ref]
+// acquire takes a reference to the pooled client if it matches s. Otherwise it replaces that client
+// with opened, or returns nil if opened is nil.
+func (p *managerPool) acquire(ref keyengine.StoreRef, s *keyengine.CustomStore, opened keymanager.Manager) (*pooledManager, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.open[ref]
 	switch {
-	case m != nil && m.fits(s):
-		if opened != nil { // another call was faster
+	case m != nil && m.matches(s):
+		if opened != nil { // lost a race to open the client
 			go opened.Close()
 		}
 	case opened == nil:
 		return nil, nil
 	default:
-		ms.drop(ref)
-		m = &managed{Manager: opened, description: s.Manager, credential: s.Credential}
-		if ms.open == nil {
-			ms.open = map[keyengine.StoreRef]*managed{}
+		p.drop(ref)
+		m = &pooledManager{Manager: opened, description: s.Manager, credential: s.Credential}
+		if p.open == nil {
+			p.open = map[keyengine.StoreRef]*pooledManager{}
 		}
-		ms.open[ref] = m
+		p.open[ref] = m
 	}
-	if m.users >= maxManaged {
-		return nil, errManaged
+	if m.users >= maxManagerRequests {
+		return nil, errManagerBusy
 	}
 	m.users++
 	return m, nil
 }
 
-func (ms *managers) leave(m *managed) {
-	ms.mu.Lock()
+func (p *managerPool) release(m *pooledManager) {
+	p.mu.Lock()
 	m.users--
 	last := m.dropped && m.users == 0
-	ms.mu.Unlock()
+	p.mu.Unlock()
 	if last {
-		_ = m.Close() // no caller waits for the outcome
+		_ = m.Close()
 	}
 }
 
-// drop closes a key manager as soon as no call uses it. The caller holds mu.
-func (ms *managers) drop(ref keyengine.StoreRef) {
-	m := ms.open[ref]
+// drop removes a client from the pool and closes it once it is idle. The caller must hold p.mu.
+func (p *managerPool) drop(ref keyengine.StoreRef) {
+	m := p.open[ref]
 	if m == nil {
 		return
 	}
-	delete(ms.open, ref)
+	delete(p.open, ref)
 	m.dropped = true
 	if m.users == 0 {
 		go m.Close()
 	}
 }
 
-// forgetManagers closes the key managers of stores that are no longer connected.
-func (r *state) forgetManagers() {
-	view := r.view()
-	r.managers.mu.Lock()
-	defer r.managers.mu.Unlock()
-	for ref := range r.managers.open {
+// pruneManagers closes the key manager clients of custom key stores that are no longer connected.
+func (st *state) pruneManagers() {
+	view := st.view()
+	st.managers.mu.Lock()
+	defer st.managers.mu.Unlock()
+	for ref := range st.managers.open {
 		if s, ok := view.CustomStore(ref); !ok || s.Connection.State != keyengine.Connected && s.Connection.State != keyengine.Connecting {
-			r.managers.drop(ref)
+			st.managers.drop(ref)
 		}
 	}
 }
 
-func (r *state) closeManagers() {
-	r.managers.mu.Lock()
-	defer r.managers.mu.Unlock()
-	for ref := range r.managers.open {
-		r.managers.drop(ref)
+func (st *state) closeManagers() {
+	st.managers.mu.Lock()
+	defer st.managers.mu.Unlock()
+	for ref := range st.managers.open {
+		st.managers.drop(ref)
 	}
 }
 
-// checkManagers checks the key managers that this node uses, and logs when the health of one changes. It changes no state: a store
-// stays connected until a caller disconnects it.
-func (r *state) checkManagers(ctx context.Context) {
-	r.managers.mu.Lock()
+// checkManagers health-checks this node's open key manager clients and logs changes in health. A
+// failed check does not disconnect the custom key store.
+func (st *state) checkManagers(ctx context.Context) {
+	st.managers.mu.Lock()
 	var refs []keyengine.StoreRef
-	for ref := range r.managers.open {
+	for ref := range st.managers.open {
 		refs = append(refs, ref)
 	}
-	r.managers.mu.Unlock()
+	st.managers.mu.Unlock()
 	var all sync.WaitGroup
 	for _, ref := range refs {
-		all.Go(func() { r.contain("check a key manager", func() { r.checkManager(ctx, ref) }) })
+		all.Go(func() { st.recoverPanic("check a key manager", func() { st.checkManager(ctx, ref) }) })
 	}
 	all.Wait()
 }
 
-// contain runs work that depends on what a machine outside the cluster answers. A panic over such an answer ends that work alone.
-func (r *state) contain(doing string, f func()) {
+// recoverPanic calls f and logs any panic, so that a bad response from an external key manager
+// cannot crash the node.
+func (st *state) recoverPanic(task string, f func()) {
 	defer func() {
 		if p := recover(); p != nil {
-			r.Logger.Error("work for a custom key store ended", "doing", doing, panics.Details(p))
+			st.Logger.Error("work for a custom key store ended", "doing", task, panics.Details(p))
 		}
 	}()
 	f()
 }
 
-func (r *state) checkManager(ctx context.Context, ref keyengine.StoreRef) {
-	store, ok := r.view().CustomStore(ref)
+func (st *state) checkManager(ctx context.Context, ref keyengine.StoreRef) {
+	store, ok := st.view().CustomStore(ref)
 	if !ok || store.Connection.State != keyengine.Connected {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()
-	began := time.Now()
-	m, err := r.enter(ref, store)
-	if err != nil { // as busy as can be, or replaced
+	start := time.Now()
+	m, err := st.acquireManager(ref, store)
+	if err != nil { // at the concurrency limit, or the credential changed
 		return
 	}
-	defer r.managers.leave(m)
-	err = m.Check(ctx, keymanager.Use{Operation: keymanager.HealthCheck, RequestID: ref.ID, Caller: automatic.ARN})
+	defer st.managers.release(m)
+	err = m.Check(ctx, keymanager.Use{Operation: keymanager.HealthCheck, RequestID: ref.ID, Caller: systemPrincipal.ARN})
 	found := keymanager.KindOf(err)
-	r.managers.mu.Lock()
-	was := m.ailing
-	m.ailing = found
-	r.managers.mu.Unlock()
+	st.managers.mu.Lock()
+	was := m.lastFailure
+	m.lastFailure = found
+	st.managers.mu.Unlock()
 	switch {
 	case found == was:
 	case err != nil:
-		r.Logger.Warn("the key manager of a custom key store does not work", "store", ref.ID, "err", err)
+		st.Logger.Warn("the key manager of a custom key store does not work", "store", ref.ID, "err", err)
 	default:
-		r.Logger.Info("the key manager of a custom key store works again", "store", ref.ID, "took", time.Since(began))
+		st.Logger.Info("the key manager of a custom key store works again", "store", ref.ID, "took", time.Since(start))
 	}
 }
 
-// StoresOf returns the ids of the custom key stores that a request for cryptography uses.
+// StoresOf returns the IDs of the custom key stores that a cryptographic request uses.
 func (r *Region) StoresOf(account string, in kmsapi.Input) []string {
 	return r.view().StoresOf(account, in)
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// dedupKey is the key under which a repeat of the call finds the first reply. It is scoped by the
-// caller and the body: the header amz-sdk-invocation-id that identifies a retry is not signed.
+// dedupKey returns the idempotency key under which a retry finds the original response. The key
+// also covers the caller and the body, because the amz-sdk-invocation-id header is not signed.
 func dedupKey(call *kmsapi.Call, operation string) []byte {
 	id := call.InvocationID
 	if id == "" {
-		id = call.RequestID // of the node that the call entered by
+		id = call.RequestID // stable across forwarding retries
 	}
 	h := sha256.New()
 	for _, part := range []string{call.Caller.Account, call.Caller.AccessKeyID, operation, id, string(call.BodyHash[:])} {
@@ -29,54 +29,55 @@ func dedupKey(call *kmsapi.Call, operation string) []byte {
 	return h.Sum(nil)
 }
 
-// decider is the proposer of the present term; eventlog.ErrNotLeader if this node does not lead.
-func (r *writer) decider() (*proposer, error) {
-	if r.still {
-		return r.deciderInPlace()
+// activeProposer returns the current term's proposer, or eventlog.ErrNotLeader on a follower.
+func (w *writer) activeProposer() (*proposer, error) {
+	if w.manual {
+		return w.inlineProposer()
 	}
-	if p := r.proposer.Load(); p != nil {
+	if p := w.proposer.Load(); p != nil {
 		return p, nil
 	}
 	return nil, eventlog.ErrNotLeader
 }
 
-// lookingDecider is decider for a command that needs facts from the state: a follower may have shown the caller a record that
-// this node has yet to apply.
-func (r *writer) lookingDecider(ctx context.Context) (*proposer, error) {
-	p, err := r.decider()
-	if err == nil && r.Store.WaitApplied(ctx, p.newest.Load()) != nil {
+// syncedProposer is like activeProposer, but first waits for the in-flight log record to be
+// applied. Use it in handlers that read state before proposing, because the client may already have
+// seen that record on a follower.
+func (w *writer) syncedProposer(ctx context.Context) (*proposer, error) {
+	p, err := w.activeProposer()
+	if err == nil && w.Store.WaitApplied(ctx, p.newest.Load()) != nil {
 		return nil, eventlog.ErrNotLeader
 	}
 	return p, err
 }
 
-// decide carries a caller's command through the log and returns the decision's reply.
-func decide[Reply any](ctx context.Context, r *writer, p *proposer, call *kmsapi.Call, c keyengine.Command, secrets ...eventlog.Secret) (*Reply, error) {
-	reply, _, err := decideAt[Reply](ctx, r, p, call, c, secrets...)
+// propose commits a client's command through the log and returns the engine's response.
+func propose[Reply any](ctx context.Context, w *writer, p *proposer, call *kmsapi.Call, c keyengine.Command, secrets ...eventlog.Secret) (*Reply, error) {
+	reply, _, err := proposeWithSeq[Reply](ctx, w, p, call, c, secrets...)
 	return reply, err
 }
 
-// decideAt also returns the number of the record that the reply reflects.
-func decideAt[Reply any](ctx context.Context, r *writer, p *proposer, call *kmsapi.Call, c keyengine.Command, secrets ...eventlog.Secret) (reply *Reply, seq uint64, err error) {
+// proposeWithSeq is like propose, but also returns a log sequence number that covers the command.
+func proposeWithSeq[Reply any](ctx context.Context, w *writer, p *proposer, call *kmsapi.Call, c keyengine.Command, secrets ...eventlog.Secret) (reply *Reply, seq uint64, err error) {
 	o := p.submit(ctx, &proposal{
 		dedup: dedupKey(call, c.Operation()), command: c, secrets: secrets,
 		facts: keyengine.Facts{
 			Seeding:   call.Seeding,
-			RequestID: call.RequestID, Caller: call.Caller, HandoffTimeout: r.handoffTimeout(), Regions: r.Regions,
-			Asker: r.askerOf(call), Identify: r.knows,
+			RequestID: call.RequestID, Caller: call.Caller, HandoffTimeout: w.handoffTimeout(), Regions: w.Regions,
+			Asker: w.authRequestOf(call), Identify: w.identifyFunc,
 		},
 	})
 	if o.err != nil {
 		return nil, 0, o.err
 	}
-	seq = max(o.seq, r.Store.Applied().Seq)
-	r.setSession(call, seq)
+	seq = max(o.seq, w.Store.Applied().Seq)
+	w.setSession(call, seq)
 	switch reply := o.reply.(type) {
-	case nil: // an answer without members is one all the same
+	case nil:
 		return new(Reply), seq, nil
 	case *Reply:
 		return reply, seq, nil
-	case json.RawMessage: // remembered from an earlier attempt
+	case json.RawMessage: // stored response from an earlier attempt
 		v := new(Reply)
 		if err := json.Unmarshal(reply, v); err != nil {
 			return nil, 0, fmt.Errorf("remembered reply of %s: %w", c.Operation(), err)
@@ -87,17 +88,17 @@ func decideAt[Reply any](ctx context.Context, r *writer, p *proposer, call *kmsa
 	}
 }
 
-// simple is decide for a command that needs no fact but the caller.
-func simple[Reply any](ctx context.Context, r *writer, call *kmsapi.Call, c keyengine.Command) (*Reply, error) {
-	p, err := r.decider()
+// proposeSimple proposes a command that needs no preparation, such as new IDs or key material.
+func proposeSimple[Reply any](ctx context.Context, w *writer, call *kmsapi.Call, c keyengine.Command) (*Reply, error) {
+	p, err := w.activeProposer()
 	if err != nil {
 		return nil, err
 	}
-	return decide[Reply](ctx, r, p, call, c)
+	return propose[Reply](ctx, w, p, call, c)
 }
 
-// silent is simple for an operation without output.
-func silent(ctx context.Context, r *writer, call *kmsapi.Call, c keyengine.Command) error {
-	_, err := simple[struct{}](ctx, r, call, c)
+// proposeVoid is proposeSimple for an operation without output.
+func proposeVoid(ctx context.Context, w *writer, call *kmsapi.Call, c keyengine.Command) error {
+	_, err := proposeSimple[struct{}](ctx, w, call, c)
 	return err
 }

@@ -1,12 +1,12 @@
 package region
 
-// Neighbours are the nodes around this one.
+// Neighbours describes the other nodes of this node's Region.
 type Neighbours struct {
-	Voters      int      // of the Region, this node among them if it is one
+	Voters      int      // number of Raft voters, including this node if it is one
 	Others      []string // internal addresses of the other nodes, read replicas included
-	OtherVoters []string // of those that vote, or will
+	OtherVoters []string // the subset of Others that are or will become voters
 }
 
-// SetNeighbours says which nodes the Region has from now on: they come and go. Clock readings and
-// forwarded reads that are under way still use the previous ones.
-func (r *Region) SetNeighbours(n Neighbours) { r.around.Store(&n) }
+// SetNeighbours updates the Region's node list after a membership change. Clock samples and
+// forwarded reads that are in flight keep using the old list.
+func (r *Region) SetNeighbours(n Neighbours) { r.neighbours.Store(&n) }

@@ -5,45 +5,45 @@ import (
 	"time"
 )
 
-// Round is one turn of the proposer: commands that waited were decided, and what they bring about was appended as one
+// Round describes one group commit: a batch of commands decided together and appended as one log
 // record.
 type Round struct {
-	Commands int           // taken from the queue
-	Appended int           // of them, those that are in the record; 0: nothing was appended
-	Took     time.Duration // from the first decision to the answers, the log's part included
-	Err      error         // why it is not known, or known not to be, in the log; nil: it is, and is applied
+	Commands int           // commands taken from the queue
+	Appended int           // commands in the log record; 0 if nothing was appended
+	Took     time.Duration // time to decide, append and apply the batch
+	Err      error         // non-nil if the append failed or its outcome is unknown
 }
 
-// Never is the staleness of a node that has not caught up yet.
+// Never is the staleness of a node that has never caught up with a leader.
 const Never time.Duration = math.MaxInt64
 
-// Stats is how this node's part of the Region fares.
+// Stats is a snapshot of this node's health and queue sizes.
 type Stats struct {
-	Ready     bool          // caught up with a leader since it started
-	Staleness time.Duration // how old an answer from its applied state may be; Never before it is ready
+	Ready     bool          // has caught up with a leader since startup
+	Staleness time.Duration // upper bound on the age of the applied state, or Never
 	Life      uint64
-	Queued    int    // commands that wait for a decision, where this node leads
-	TurnedOff uint64 // commands that found the queue full, since the start
-	Uses      int    // keys whose use is noted and not reported to the leader yet
-	Materials int    // key materials that are unwrapped in memory
+	Queued    int    // commands in the proposer's queue; 0 on a follower
+	TurnedOff uint64 // total commands throttled because the queue was full
+	Uses      int    // keys with usage not yet reported to the leader
+	Materials int    // unwrapped key materials in the cache
 }
 
-// Stats returns how this node's part of the Region fares now.
+// Stats returns this node's current statistics.
 func (r *Region) Stats() Stats {
-	s := Stats{Ready: r.Ready(), Staleness: r.staleness(), Life: r.life(), TurnedOff: r.turnedOff.Load(), Uses: r.useNotes.count(), Materials: r.materials.held()}
+	s := Stats{Ready: r.Ready(), Staleness: r.staleness(), Life: r.life(), TurnedOff: r.throttled.Load(), Uses: r.usage.count(), Materials: r.materials.size()}
 	if p := r.proposer.Load(); p != nil {
 		s.Queued = len(p.queue)
 	}
 	return s
 }
 
-func (n *useNotes) count() int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return len(n.newest)
+func (b *usageBuffer) count() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.newest)
 }
 
-func (c *materialCache) held() int {
+func (c *materialCache) size() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.count

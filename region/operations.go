@@ -7,76 +7,76 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// An answerer answers an operation where it may be answered: here, or at the leader. The output is nil for operations without one, and
-// whenever there is an error.
-type answerer func(ctx context.Context, call *kmsapi.Call, in kmsapi.Input) (any, error)
+// A handler executes one KMS operation on this node. Its output is nil on error and for operations
+// without a response body.
+type handler func(ctx context.Context, call *kmsapi.Call, in kmsapi.Input) (any, error)
 
-// operations are all that a Region answers.
-func (r *Region) operations() map[string]answerer {
-	return map[string]answerer{
-		"CancelKeyDeletion":                   replies[keyengine.CancelKeyDeletion, kmsapi.CancelKeyDeletionResponse](r.writer),
-		"ConnectCustomKeyStore":               answers(r.connectCustomKeyStore),
-		"CreateAlias":                         decides[keyengine.CreateAlias](r.writer),
-		"CreateCustomKeyStore":                answers(r.createCustomKeyStore),
-		"CreateGrant":                         answers(r.createGrant),
-		"CreateKey":                           answers(r.createKey),
-		"Decapsulate":                         answers(r.decapsulate),
-		"Decrypt":                             answers(r.decrypt),
-		"DeleteAlias":                         decides[keyengine.DeleteAlias](r.writer),
-		"DeleteCustomKeyStore":                replies[keyengine.DeleteCustomKeyStore, kmsapi.DeleteCustomKeyStoreResponse](r.writer),
-		"DeleteImportedKeyMaterial":           answers(r.deleteImportedKeyMaterial),
-		"DeriveSharedSecret":                  answers(r.deriveSharedSecret),
-		"DescribeCustomKeyStores":             answers(r.describeCustomKeyStores),
-		"DescribeKey":                         reads(r.state, (*keyengine.View).DescribeKey),
-		"DisableKey":                          decides[keyengine.DisableKey](r.writer),
-		"DisableKeyRotation":                  decides[keyengine.DisableKeyRotation](r.writer),
-		"DisconnectCustomKeyStore":            answers(r.disconnectCustomKeyStore),
-		"EnableKey":                           decides[keyengine.EnableKey](r.writer),
-		"EnableKeyRotation":                   decides[keyengine.EnableKeyRotation](r.writer),
-		"Encapsulate":                         answers(r.encapsulate),
-		"Encrypt":                             answers(r.encrypt),
-		"GenerateDataKey":                     answers(r.generateDataKey),
-		"GenerateDataKeyPair":                 answers(r.generateDataKeyPair),
-		"GenerateDataKeyPairWithoutPlaintext": answers(r.generateDataKeyPairWithoutPlaintext),
-		"GenerateDataKeyWithoutPlaintext":     answers(r.generateDataKeyWithoutPlaintext),
-		"GenerateMac":                         answers(r.generateMac),
-		"GenerateRandom":                      answers(r.generateRandom),
-		"GetKeyLastUsage":                     reads(r.state, (*keyengine.View).GetKeyLastUsage),
-		"GetKeyPolicy":                        reads(r.state, (*keyengine.View).GetKeyPolicy),
-		"GetKeyRotationStatus":                reads(r.state, (*keyengine.View).GetKeyRotationStatus),
-		"GetParametersForImport":              answers(r.getParametersForImport),
-		"GetPublicKey":                        answers(r.getPublicKey),
-		"ImportKeyMaterial":                   answers(r.importKeyMaterial),
-		"ListAliases":                         lists(r.state, (*keyengine.View).ListAliases),
-		"ListGrants":                          lists(r.state, (*keyengine.View).ListGrants),
-		"ListKeyPolicies":                     reads(r.state, (*keyengine.View).ListKeyPolicies),
-		"ListKeyRotations":                    reads(r.state, (*keyengine.View).ListKeyRotations),
-		"ListKeys":                            lists(r.state, (*keyengine.View).ListKeys),
-		"ListResourceTags":                    reads(r.state, (*keyengine.View).ListResourceTags),
-		"ListRetirableGrants":                 lists(r.state, (*keyengine.View).ListRetirableGrants),
-		"PutKeyPolicy":                        decides[keyengine.PutKeyPolicy](r.writer),
-		"ReEncrypt":                           answers(r.reEncrypt),
-		"ReplicateKey":                        answers(r.replicateKey),
-		"RetireGrant":                         acts(r.retireGrant),
-		"RevokeGrant":                         decides[keyengine.RevokeGrant](r.writer),
-		"RotateKeyOnDemand":                   answers(r.rotateKeyOnDemand),
-		"ScheduleKeyDeletion":                 replies[keyengine.ScheduleKeyDeletion, kmsapi.ScheduleKeyDeletionResponse](r.writer),
-		"Sign":                                answers(r.sign),
-		"TagResource":                         decides[keyengine.TagResource](r.writer),
-		"UntagResource":                       decides[keyengine.UntagResource](r.writer),
-		"UpdateAlias":                         decides[keyengine.UpdateAlias](r.writer),
-		"UpdateCustomKeyStore":                answers(r.updateCustomKeyStore),
-		"UpdateKeyDescription":                decides[keyengine.UpdateKeyDescription](r.writer),
-		"UpdatePrimaryRegion":                 acts(r.updatePrimaryRegion),
-		"Verify":                              answers(r.verify),
-		"VerifyMac":                           answers(r.verifyMac),
+// operations returns the handler for every KMS operation, by name.
+func (r *Region) operations() map[string]handler {
+	return map[string]handler{
+		"CancelKeyDeletion":                   handleCommand[keyengine.CancelKeyDeletion, kmsapi.CancelKeyDeletionResponse](r.writer),
+		"ConnectCustomKeyStore":               handle(r.connectCustomKeyStore),
+		"CreateAlias":                         handleVoidCommand[keyengine.CreateAlias](r.writer),
+		"CreateCustomKeyStore":                handle(r.createCustomKeyStore),
+		"CreateGrant":                         handle(r.createGrant),
+		"CreateKey":                           handle(r.createKey),
+		"Decapsulate":                         handle(r.decapsulate),
+		"Decrypt":                             handle(r.decrypt),
+		"DeleteAlias":                         handleVoidCommand[keyengine.DeleteAlias](r.writer),
+		"DeleteCustomKeyStore":                handleCommand[keyengine.DeleteCustomKeyStore, kmsapi.DeleteCustomKeyStoreResponse](r.writer),
+		"DeleteImportedKeyMaterial":           handle(r.deleteImportedKeyMaterial),
+		"DeriveSharedSecret":                  handle(r.deriveSharedSecret),
+		"DescribeCustomKeyStores":             handle(r.describeCustomKeyStores),
+		"DescribeKey":                         handleRead(r.state, (*keyengine.View).DescribeKey),
+		"DisableKey":                          handleVoidCommand[keyengine.DisableKey](r.writer),
+		"DisableKeyRotation":                  handleVoidCommand[keyengine.DisableKeyRotation](r.writer),
+		"DisconnectCustomKeyStore":            handle(r.disconnectCustomKeyStore),
+		"EnableKey":                           handleVoidCommand[keyengine.EnableKey](r.writer),
+		"EnableKeyRotation":                   handleVoidCommand[keyengine.EnableKeyRotation](r.writer),
+		"Encapsulate":                         handle(r.encapsulate),
+		"Encrypt":                             handle(r.encrypt),
+		"GenerateDataKey":                     handle(r.generateDataKey),
+		"GenerateDataKeyPair":                 handle(r.generateDataKeyPair),
+		"GenerateDataKeyPairWithoutPlaintext": handle(r.generateDataKeyPairWithoutPlaintext),
+		"GenerateDataKeyWithoutPlaintext":     handle(r.generateDataKeyWithoutPlaintext),
+		"GenerateMac":                         handle(r.generateMac),
+		"GenerateRandom":                      handle(r.generateRandom),
+		"GetKeyLastUsage":                     handleRead(r.state, (*keyengine.View).GetKeyLastUsage),
+		"GetKeyPolicy":                        handleRead(r.state, (*keyengine.View).GetKeyPolicy),
+		"GetKeyRotationStatus":                handleRead(r.state, (*keyengine.View).GetKeyRotationStatus),
+		"GetParametersForImport":              handle(r.getParametersForImport),
+		"GetPublicKey":                        handle(r.getPublicKey),
+		"ImportKeyMaterial":                   handle(r.importKeyMaterial),
+		"ListAliases":                         handleList(r.state, (*keyengine.View).ListAliases),
+		"ListGrants":                          handleList(r.state, (*keyengine.View).ListGrants),
+		"ListKeyPolicies":                     handleRead(r.state, (*keyengine.View).ListKeyPolicies),
+		"ListKeyRotations":                    handleRead(r.state, (*keyengine.View).ListKeyRotations),
+		"ListKeys":                            handleList(r.state, (*keyengine.View).ListKeys),
+		"ListResourceTags":                    handleRead(r.state, (*keyengine.View).ListResourceTags),
+		"ListRetirableGrants":                 handleList(r.state, (*keyengine.View).ListRetirableGrants),
+		"PutKeyPolicy":                        handleVoidCommand[keyengine.PutKeyPolicy](r.writer),
+		"ReEncrypt":                           handle(r.reEncrypt),
+		"ReplicateKey":                        handle(r.replicateKey),
+		"RetireGrant":                         handleVoid(r.retireGrant),
+		"RevokeGrant":                         handleVoidCommand[keyengine.RevokeGrant](r.writer),
+		"RotateKeyOnDemand":                   handle(r.rotateKeyOnDemand),
+		"ScheduleKeyDeletion":                 handleCommand[keyengine.ScheduleKeyDeletion, kmsapi.ScheduleKeyDeletionResponse](r.writer),
+		"Sign":                                handle(r.sign),
+		"TagResource":                         handleVoidCommand[keyengine.TagResource](r.writer),
+		"UntagResource":                       handleVoidCommand[keyengine.UntagResource](r.writer),
+		"UpdateAlias":                         handleVoidCommand[keyengine.UpdateAlias](r.writer),
+		"UpdateCustomKeyStore":                handle(r.updateCustomKeyStore),
+		"UpdateKeyDescription":                handleVoidCommand[keyengine.UpdateKeyDescription](r.writer),
+		"UpdatePrimaryRegion":                 handleVoid(r.updatePrimaryRegion),
+		"Verify":                              handle(r.verify),
+		"VerifyMac":                           handle(r.verifyMac),
 	}
 }
 
-// answers is an operation with an output.
-func answers[In, Out any](answer func(context.Context, *kmsapi.Call, *In) (*Out, error)) answerer {
+// handle adapts a typed function with an output to a handler.
+func handle[In, Out any](f func(context.Context, *kmsapi.Call, *In) (*Out, error)) handler {
 	return func(ctx context.Context, call *kmsapi.Call, in kmsapi.Input) (any, error) {
-		out, err := answer(ctx, call, any(in).(*In))
+		out, err := f(ctx, call, any(in).(*In))
 		if err != nil {
 			return nil, err
 		}
@@ -84,43 +84,43 @@ func answers[In, Out any](answer func(context.Context, *kmsapi.Call, *In) (*Out,
 	}
 }
 
-// acts is an operation without one.
-func acts[In any](act func(context.Context, *kmsapi.Call, *In) error) answerer {
+// handleVoid adapts a typed function without an output to a handler.
+func handleVoid[In any](f func(context.Context, *kmsapi.Call, *In) error) handler {
 	return func(ctx context.Context, call *kmsapi.Call, in kmsapi.Input) (any, error) {
-		return nil, act(ctx, call, any(in).(*In))
+		return nil, f(ctx, call, any(in).(*In))
 	}
 }
 
-// reads is an operation that the key engine answers from a few rows of one key.
-func reads[In, Out any](r *state, read func(*keyengine.View, keyengine.Facts, *In) (*Out, error)) answerer {
-	return answers(func(_ context.Context, call *kmsapi.Call, in *In) (*Out, error) {
-		return ask(r, call, in, (*state).settled, read)
+// handleRead returns a handler for a read of a few rows, served from the row cache when possible.
+func handleRead[In, Out any](st *state, read func(*keyengine.View, keyengine.Facts, *In) (*Out, error)) handler {
+	return handle(func(_ context.Context, call *kmsapi.Call, in *In) (*Out, error) {
+		return runRead(st, call, in, (*state).cachedSnapshot, read)
 	})
 }
 
-// lists is an operation that the key engine answers from many rows.
-func lists[In, Out any](r *state, read func(*keyengine.View, keyengine.Facts, *In) (*Out, error)) answerer {
-	return answers(func(_ context.Context, call *kmsapi.Call, in *In) (*Out, error) {
-		return ask(r, call, in, (*state).snapshot, read)
+// handleList returns a handler for a read that scans many rows, served from a snapshot.
+func handleList[In, Out any](st *state, read func(*keyengine.View, keyengine.Facts, *In) (*Out, error)) handler {
+	return handle(func(_ context.Context, call *kmsapi.Call, in *In) (*Out, error) {
+		return runRead(st, call, in, (*state).snapshot, read)
 	})
 }
 
-// plain is a command that needs nothing which the request does not say.
-type plain[In any] interface {
+// simpleCommand is an engine command whose only field is the API request.
+type simpleCommand[In any] interface {
 	~struct{ Request *In }
 	keyengine.Command
 }
 
-// replies is an operation of a plain command, with what the decision replies.
-func replies[C plain[In], Reply, In any](r *writer) answerer {
-	return answers(func(ctx context.Context, call *kmsapi.Call, in *In) (*Reply, error) {
-		return simple[Reply](ctx, r, call, C{Request: in})
+// handleCommand returns a handler that proposes the request as command C and returns its response.
+func handleCommand[C simpleCommand[In], Reply, In any](w *writer) handler {
+	return handle(func(ctx context.Context, call *kmsapi.Call, in *In) (*Reply, error) {
+		return proposeSimple[Reply](ctx, w, call, C{Request: in})
 	})
 }
 
-// decides is an operation of a plain command without an output.
-func decides[C plain[In], In any](r *writer) answerer {
-	return acts(func(ctx context.Context, call *kmsapi.Call, in *In) error {
-		return silent(ctx, r, call, C{Request: in})
+// handleVoidCommand is handleCommand for an operation without output.
+func handleVoidCommand[C simpleCommand[In], In any](w *writer) handler {
+	return handleVoid(func(ctx context.Context, call *kmsapi.Call, in *In) error {
+		return proposeVoid(ctx, w, call, C{Request: in})
 	})
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// TestAllOperationsWork asks a Region for each operation of the service model.
-func TestAllOperationsWork(t *testing.T) {
-	w := newWorld(t)
-	w.lead(0)
+// TestAllOperationsImplemented checks that every operation in the service model has a handler.
+func TestAllOperationsImplemented(t *testing.T) {
+	fx := newFixture(t)
+	fx.lead(0)
 	n := 0
 	for op := range kmsapi.Operations() {
 		n++
-		if !w.implements(t, op) {
+		if !fx.implements(t, op) {
 			t.Errorf("%s is not supported", op.Name)
 		}
 	}
@@ -24,20 +24,20 @@ func TestAllOperationsWork(t *testing.T) {
 	}
 }
 
-// implements calls an operation with an input that most refuse, and reports whether the answer is any
-// other than that it is not supported.
-func (w *world) implements(t *testing.T, op *kmsapi.Operation) bool {
+// implements sends an empty request for op and reports whether the result is anything but "not
+// supported".
+func (fx *fixture) implements(t *testing.T, op *kmsapi.Operation) bool {
 	t.Helper()
 	call := &kmsapi.Call{RequestID: "ask-" + op.Name, Caller: kmsapi.Principal{
 		Account: "000000000000", ARN: "arn:aws:iam::000000000000:root", AccessKeyID: "test",
 	}}
-	_, err := w.nodes[0].Dispatch(t.Context(), op, call, emptyInput(op))
+	_, err := fx.nodes[0].Dispatch(t.Context(), op, call, emptyInput(op))
 	var got *kmsapi.Fault
 	return !errors.As(err, &got) || *got != *kmsapi.Errorf(kmsapi.UnsupportedOperationException, "%s is not supported.", op.Name)
 }
 
-// emptyInput is an input whose scalar members are all there and empty: validation, which is left out,
-// promises to what comes after it that some are.
+// emptyInput returns a request whose scalar fields are all set to zero values. Handlers rely on
+// validation, which this test skips, to guarantee that required fields are non-nil.
 func emptyInput(op *kmsapi.Operation) kmsapi.Input {
 	in := op.New()
 	members := reflect.ValueOf(in).Elem()

@@ -11,58 +11,60 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Declared is what an operator's act did to one key.
+// Declared describes how FenceLost or ForcePromote changed one multi-Region key.
 type Declared struct {
-	Region string `json:"region"` // that wrote it down
-	Key    string `json:"key"`    // ARN in that Region
-	Before string `json:"before"` // version of the family's record
-	After  string `json:"after"`  // as Before where the act wrote no record
-	// Dropped are the ids of materials that the record listed and that are not here. Only the old primary's Region, if it
-	// returns, can still send them.
+	Region string `json:"region"` // Region that committed the change
+	Key    string `json:"key"`    // key ARN in that Region
+	Before string `json:"before"` // version of the replicated key record
+	After  string `json:"after"`  // same as Before if the key record did not change
+	// Dropped lists the IDs of key materials that had not been replicated to this Region. Only the
+	// old primary Region can still supply them, if it returns.
 	Dropped []string `json:"dropped"`
 }
 
-// Fencing is what FenceLost did.
+// Fencing is the result of FenceLost.
 type Fencing struct {
-	Keys []Declared `json:"keys"` // whose member in the lost Region was fenced out
-	// Headless are ARNs of members whose primary is in the lost Region: an operator has to choose another one (ForcePromote).
+	Keys []Declared `json:"keys"` // keys whose replica in the lost Region was fenced
+	// Headless lists the ARNs of local replicas whose primary is in the lost Region. An operator
+	// must choose a new primary with ForcePromote.
 	Headless []string `json:"headless"`
 }
 
-// FenceLost declares, at the leader, that a Region will never return: its members of all families whose primary is
-// here end, so that rotations and deletions wait for them no longer, and families of a new life wait no longer for its
-// word. It may be repeated after whatever ended it.
+// FenceLost declares a Region permanently lost. It fences that Region's replicas of all keys whose
+// primary is in this Region, so that rotation and deletion stop waiting for them. Keys suspended
+// during recovery also stop waiting for that Region. FenceLost must run on the leader and is safe
+// to retry.
 func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err error) {
 	f = Fencing{Keys: []Declared{}, Headless: []string{}}
 	if !arn.ValidRegion(lost) || lost == r.Place.Region {
 		return f, kmsapi.Errorf(kmsapi.ValidationException, "%.64q is not another Region.", lost)
 	}
-	p, err := r.decider()
+	p, err := r.activeProposer()
 	if err != nil {
 		return f, err
 	}
-	var concerned []keyengine.Ref
+	var affected []keyengine.Ref
 	r.snapshot(func(v *keyengine.View) {
 		for ref, l := range v.Families() {
 			switch {
 			case waitsFor(l, r.Place.Region, lost):
-				concerned = append(concerned, ref)
+				affected = append(affected, ref)
 			case l.Live() && l.Shared.Primary == lost:
 				f.Headless = append(f.Headless, r.keyARN(ref))
 			}
 		}
 	})
-	for _, ref := range concerned {
+	for _, ref := range affected {
 		before, _ := r.view().Family(ref)
-		err := r.decideOwn(ctx, p, keyengine.FenceLost{Ref: ref, Region: lost}, nil)
+		err := r.proposeInternal(ctx, p, keyengine.FenceLost{Ref: ref, Region: lost}, nil)
 		var fault *kmsapi.Fault
-		if errors.As(err, &fault) { // it changed since it was looked at: nothing waits for the lost Region there
+		if errors.As(err, &fault) { // the key changed concurrently and no longer needs fencing
 			continue
 		}
 		if err != nil {
 			return f, err
 		}
-		d, _ := r.declared(ref, &before.Shared)
+		d, _ := r.overrideResult(ref, &before.Shared)
 		f.Keys = append(f.Keys, d)
 		r.Logger.Warn("an operator declared a Region lost for ever: its member of the key is fenced out", "lost", lost,
 			"account", ref.Account, "key", ref.KeyID, "before", d.Before, "after", d.After)
@@ -70,21 +72,21 @@ func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err err
 	return f, nil
 }
 
-// waitsFor says whether the member in Region here waits for the one in a lost Region, or for that Region's word.
-func waitsFor(l *family.Local, here, lost string) bool {
+// waitsFor reports whether a multi-Region key in Region local depends on hearing from Region lost.
+func waitsFor(l *family.Local, local, lost string) bool {
 	if l.Suspended {
-		return family.WaitsFor(here, l, lost)
+		return family.WaitsFor(local, l, lost)
 	}
-	return l.Live() && l.Shared.Primary == here && slices.ContainsFunc(l.Shared.Members, func(m family.Member) bool {
+	return l.Live() && l.Shared.Primary == local && slices.ContainsFunc(l.Shared.Members, func(m family.Member) bool {
 		return m.Region == lost && !m.Gone
 	})
 }
 
-// ForcePromote makes the member of this Region primary, at the leader, without the consent of the old one, which is
-// fenced out: an operator says that its Region will never return. What only the old primary's Region had is lost if
-// that is true.
+// ForcePromote makes this Region's replica the primary without the old primary's consent, and
+// fences the old primary. Changes that had not been replicated from the old primary are lost. It
+// must run on the leader.
 func (r *Region) ForcePromote(ctx context.Context, ref keyengine.Ref) (d Declared, err error) {
-	p, err := r.decider()
+	p, err := r.activeProposer()
 	if err != nil {
 		return d, err
 	}
@@ -92,12 +94,12 @@ func (r *Region) ForcePromote(ctx context.Context, ref keyengine.Ref) (d Declare
 	if !known {
 		return d, kmsapi.Errorf(kmsapi.NotFoundException, "%s has no key %.100s.", r.Place.Region, ref)
 	}
-	if err := r.decideOwn(ctx, p, keyengine.ForcePromote{Ref: ref}, nil); err != nil {
+	if err := r.proposeInternal(ctx, p, keyengine.ForcePromote{Ref: ref}, nil); err != nil {
 		return d, err
 	}
-	d, after := r.declared(ref, &before.Shared)
+	d, after := r.overrideResult(ref, &before.Shared)
 	for _, m := range before.Shared.Materials {
-		if !slices.ContainsFunc(after.Materials, func(kept family.Material) bool { return kept.ID == m.ID }) {
+		if !slices.ContainsFunc(after.Materials, func(cache family.Material) bool { return cache.ID == m.ID }) {
 			d.Dropped = append(d.Dropped, m.ID.String())
 		}
 	}
@@ -106,8 +108,9 @@ func (r *Region) ForcePromote(ctx context.Context, ref keyengine.Ref) (d Declare
 	return d, nil
 }
 
-// declared compares a family's record with what it was before an operator's act, and returns the record.
-func (r *Region) declared(ref keyengine.Ref, before *family.Shared) (Declared, *family.Shared) {
+// overrideResult reports a key record's version before and after an operator override. It also
+// returns the current key record.
+func (r *Region) overrideResult(ref keyengine.Ref, before *family.Shared) (Declared, *family.Shared) {
 	now := before
 	if l, ok := r.view().Family(ref); ok {
 		now = &l.Shared

@@ -8,18 +8,18 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
-// TestUsesBecomeRareInTheLog: keys that are used all the time are reported soon at first, and together once an hour in the end; the last
-// use of one that is left alone is reported, too, and the next one after a long time at once.
-func TestUsesBecomeRareInTheLog(t *testing.T) {
-	var n useNotes
+// Usage reports for busy keys start frequent and back off to one shared report per hour. A key's
+// final use is still reported, and the first use after a long idle period is reported immediately.
+func TestUsageReportBackoff(t *testing.T) {
+	var n usageBuffer
 	key := func(i int) keyengine.Use { return keyengine.Use{Account: "000000000000", KeyID: fmt.Sprint(i)} }
-	tick, day := reportEvery.Milliseconds(), (24 * time.Hour).Milliseconds()
+	tick, day := minReportInterval.Milliseconds(), (24 * time.Hour).Milliseconds()
 	now, reports, first := day, 0, 0
 	for ; now < 2*day; now += tick {
 		for i := range 20 {
 			u := key(i)
 			u.At = now
-			n.note(u)
+			n.add(u)
 		}
 		if uses := n.take(now, false); len(uses) > 0 {
 			reports++
@@ -32,7 +32,7 @@ func TestUsesBecomeRareInTheLog(t *testing.T) {
 		t.Errorf("%d reports in a day, %d in the first minute", reports, first)
 	}
 	last := n.count()
-	for end := now + reportAtLeast.Milliseconds(); now <= end; now += tick {
+	for end := now + maxReportInterval.Milliseconds(); now <= end; now += tick {
 		last -= len(n.take(now, false))
 	}
 	if last != 0 || n.count() != 0 {
@@ -40,7 +40,7 @@ func TestUsesBecomeRareInTheLog(t *testing.T) {
 	}
 	again := key(3)
 	again.At = now + day
-	n.note(again)
+	n.add(again)
 	if uses := n.take(again.At, false); len(uses) != 1 || uses[0] != again {
 		t.Errorf("a day later: %v", uses)
 	}

@@ -25,90 +25,96 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// Limits of the proposer.
+// Queue and batch limits for group commit.
 const (
-	maxWaiting     = 256     // commands that wait for a decision; one more is throttled
-	maxBatch       = 128     // commands of one record
-	maxRecordBytes = 1 << 20 // of events, replies and secrets, after which a record takes no further command
-	maxSecrets     = 512     // likewise; a command brings a few, a relay's 64
-	hashEvery      = 1024    // records between two that state the digest
+	maxQueued      = 256     // queued commands; further ones are throttled
+	maxBatch       = 128     // commands per log record
+	maxRecordBytes = 1 << 20 // soft limit on a record's events, responses and secrets
+	maxSecrets     = 512     // soft limit on key materials per record; a command adds up to 64
+	hashEvery      = 1024    // log records between state hash checks
 )
 
-// A record answers many callers at once, whose next commands come soon after, one behind the other. Where there are many,
-// the next record waits for most of them. Else the first ones would be written alone, and all others wait for that.
+// After a group commit, its clients tend to send their next commands in quick succession. With at
+// least minLingerClients of them, the next batch lingers for those commands. Otherwise the first
+// arrival would be committed alone while all the others waited.
 const (
-	many   = 8
-	linger = 500 * time.Microsecond // is how long a record waits for one more command, at most
+	minLingerClients = 8
+	linger           = 500 * time.Microsecond // maximum wait for each further command
 )
 
-// errTooMany is the fault of a command that found the queue full.
-var errTooMany = &kmsapi.Fault{
+// errQueueFull throttles a command that arrives when the proposer's queue is full.
+var errQueueFull = &kmsapi.Fault{
 	Code:    kmsapi.ThrottlingException,
 	Message: "You have exceeded the rate at which you may call KMS. Reduce the frequency of your calls.",
 }
 
-// proposal is one command on its way into the log.
+// proposal is a command waiting to be decided and appended to the log.
 type proposal struct {
-	dedup   []byte // nil: not remembered
-	facts   keyengine.Facts
-	command keyengine.Command
-	secrets []eventlog.Secret // of the materials in command
-	done    chan outcome      // gets exactly one outcome
-	traced  context.Context   // the trace that it is part of; nil: none
+	dedup    []byte // idempotency key; nil disables deduplication
+	facts    keyengine.Facts
+	command  keyengine.Command
+	secrets  []eventlog.Secret // wrapped key materials that the command refers to
+	done     chan outcome      // receives at most one outcome
+	traceCtx context.Context   // trace context, or nil if not traced
 }
 
-// outcome is what became of a proposal.
+// outcome is the result of a proposal.
 type outcome struct {
-	reply any    // the decision's reply, or json.RawMessage where an earlier attempt's was remembered
-	seq   uint64 // of the record; of the applied state where nothing was appended
+	reply any    // the engine's response, or a json.RawMessage if replayed for a retry
+	seq   uint64 // sequence number of the log record; 0 if nothing was appended
 	err   error
 }
 
-// proposer decides commands for one term of leadership. It is one goroutine: it takes what waits,
-// decides each command against the applied state plus the events of those before it, appends one
-// record, waits until it is applied and answers all. One record is in flight at a time.
+// proposer implements group commit for one leadership term. Its single goroutine drains the queue,
+// decides each command against the applied state plus the earlier commands in the batch, appends
+// one log record, and responds once the record is applied. At most one record is in flight.
 type proposer struct {
-	term  uint64
-	place keyengine.Place
-	state rows.Reader
-	cache keyengine.RowCache
-	log   eventlog.Log
-	now   func(last int64) int64
-	last  int64 // Region time of the newest record
-	slog  *slog.Logger
-	hash  func() eventlog.StateHash
-	// applied is the position of this node's state.
+	term   uint64
+	place  keyengine.Place
+	state  rows.Reader
+	cache  keyengine.RowCache
+	log    eventlog.Log
+	now    func(last int64) int64
+	last   int64 // Region time of the latest log record
+	logger *slog.Logger
+	hash   func() eventlog.StateHash
+	// applied returns the log position that this node has applied.
 	applied func() eventlog.Position
 
 	hashEvery uint64
 
-	newest atomic.Uint64 // number of the newest record that was on its way into the log; 0: none was
-	// announce returns when a record that makes a change may be appended; nil: at once. After an error it must not be.
+	newest atomic.Uint64 // sequence number of the latest record passed to Append, or 0
+	// announce notifies read lease holders of a log record and blocks until it may be appended.
+	// After an error, the record must not be appended. announce is nil if leases are not
+	// configured.
 	announce func(seq uint64, change lease.Change) error
 
 	ring    *keyring.Ring
 	binding func(ref keyengine.Ref, id family.MaterialID, spec string) keyring.Binding
 
-	callers int // that the last record answered, and that waited then
+	clients int // size of the last batch plus the commands queued behind it
 
-	inPlace   bool // the caller of submit decides: see Still
+	inline    bool // commit on the submitter's goroutine; see Manual
 	queue     chan *proposal
-	stopped   chan struct{} // closed when no proposal will be decided any more
-	turnedOff *atomic.Uint64
-	leaving   *atomic.Pointer[eventlog.Link]        // the last record that the event log can do without: see Archived
-	observe   func(Round)                           // nil: rounds are not reported
-	caused    func(parent string, keyIDs ...string) // names the trace that changes keys; nil: traces are not followed
+	stopped   chan struct{} // closed when run returns
+	throttled *atomic.Uint64
+	archived  *atomic.Pointer[eventlog.Link]        // archived log position to put in the next record
+	observe   func(Round)                           // called after each batch; may be nil
+	linkTrace func(parent string, keyIDs ...string) // links a trace to the keys it changes; may be nil
 }
 
-// firstLeaf is the first leaf for materials of this term. No other leader uses one from there on: what a deposed one has
-// written, and what never counted, is wrapped under keys that nothing else needs.
+// firstLeaf returns the first key ring leaf for materials created in this term. Terms use disjoint
+// ranges, so a deposed leader's uncommitted material never shares a wrapping key with live
+// material.
 func (p *proposer) firstLeaf() uint64 { return p.term * keyring.FirstLeaf }
 
-// submit decides p. Its errors are a *kmsapi.Fault, or one of eventlog's with their meaning.
+// submit proposes pr and waits for its outcome. A rejection is a *kmsapi.Fault.
+// eventlog.ErrNotLeader means that the command was not committed, and eventlog.ErrUnknown that it
+// may have been.
 func (p *proposer) submit(ctx context.Context, pr *proposal) outcome {
 	ctx, span := trace.Start(ctx, "decide")
 	if span.Recording() {
-		pr.traced = trace.Detach(ctx)
+		pr.traceCtx = trace.Detach(ctx)
 		span.Text("meridian.operation", pr.command.Operation())
 		span.Text("meridian.request_id", pr.facts.RequestID)
 	}
@@ -118,11 +124,11 @@ func (p *proposer) submit(ctx context.Context, pr *proposal) outcome {
 	return o
 }
 
-// await puts p into the queue and waits for its outcome.
+// await enqueues pr and waits for its outcome.
 func (p *proposer) await(ctx context.Context, pr *proposal) outcome {
 	pr.done = make(chan outcome, 1)
-	if p.inPlace {
-		_, _ = p.round(pr) // its error is in the outcome
+	if p.inline {
+		_, _ = p.round(pr) // the error is also delivered in the outcome
 		return <-pr.done
 	}
 	select {
@@ -130,8 +136,8 @@ func (p *proposer) await(ctx context.Context, pr *proposal) outcome {
 		return outcome{err: eventlog.ErrNotLeader}
 	case p.queue <- pr:
 	default:
-		p.turnedOff.Add(1)
-		return outcome{err: errTooMany}
+		p.throttled.Add(1)
+		return outcome{err: errQueueFull}
 	}
 	select {
 	case o := <-pr.done:
@@ -140,15 +146,15 @@ func (p *proposer) await(ctx context.Context, pr *proposal) outcome {
 		return outcome{err: fmt.Errorf("%w: %w", eventlog.ErrUnknown, ctx.Err())}
 	case <-p.stopped:
 	}
-	select { // an answer given before the proposer stopped counts
+	select { // prefer an outcome delivered just before the proposer stopped
 	case o := <-pr.done:
 		return o
 	default:
-		return outcome{err: eventlog.ErrNotLeader} // it was never taken from the queue
+		return outcome{err: eventlog.ErrNotLeader} // never dequeued, so safe to retry
 	}
 }
 
-// run decides until ctx ends or the outcome of a record is unknown.
+// run commits batches until ctx is done or a commit fails.
 func (p *proposer) run(ctx context.Context) {
 	defer close(p.stopped)
 	var next *proposal
@@ -162,19 +168,20 @@ func (p *proposer) run(ctx context.Context) {
 		}
 		var err error
 		if next, err = p.round(next); err != nil {
-			p.slog.Info("proposer stops", "term", p.term, "err", err)
+			p.logger.Info("proposer stops", "term", p.term, "err", err)
 			return
 		}
 	}
 }
 
-// round makes one record of first and what else waits, up to a command that needs a record of its own,
-// which it returns. An error ends the term: what the log holds is not known any more.
+// round commits one batch, made of first and the proposals queued behind it. If a proposal
+// conflicts with the batch, round returns it to start the next one. An error means that the
+// proposer must stop, because it no longer knows the log's contents.
 func (p *proposer) round(first *proposal) (next *proposal, err error) {
 	b := newBatch(p)
-	defer func() { p.callers = len(b.taken) + len(p.queue) }()
+	defer func() { p.clients = len(b.taken) + len(p.queue) }()
 	for pr := first; pr != nil; {
-		if b.collides(pr) {
+		if b.conflicts(pr) {
 			return pr, b.commit()
 		}
 		b.add(pr)
@@ -186,27 +193,28 @@ func (p *proposer) round(first *proposal) (next *proposal, err error) {
 	return nil, b.commit()
 }
 
-// next returns a further command for a record that has some; nil: the record is to be written.
+// next returns another proposal for a batch that has taken proposals so far, or nil if the batch
+// should be committed now.
 func (p *proposer) next(taken int) *proposal {
 	select {
 	case pr := <-p.queue:
 		return pr
 	default:
 	}
-	if p.callers < many || taken >= p.callers {
+	if p.clients < minLingerClients || taken >= p.clients {
 		return nil
 	}
-	patience := time.NewTimer(linger)
-	defer patience.Stop()
+	timer := time.NewTimer(linger)
+	defer timer.Stop()
 	select {
 	case pr := <-p.queue:
 		return pr
-	case <-patience.C:
+	case <-timer.C:
 		return nil
 	}
 }
 
-// batch is a record being made.
+// batch accumulates the commands of one group commit into a log record.
 type batch struct {
 	p       *proposer
 	overlay *rows.Overlay
@@ -215,10 +223,10 @@ type batch struct {
 	secrets []eventlog.Secret
 	bytes   int
 	taken   []*proposal
-	results []outcome         // at the same places
-	replies map[string][]byte // to the commands of the record, by de-duplication key
+	results []outcome         // parallel to taken
+	replies map[string][]byte // responses in this batch, by idempotency key
 	began   time.Time
-	spans   []trace.Span // of the append, one in each trace that the record is part of
+	spans   []trace.Span // one append span per traced proposal
 }
 
 func newBatch(p *proposer) *batch {
@@ -230,22 +238,22 @@ func newBatch(p *proposer) *batch {
 	}
 }
 
-// collides reports whether pr brings a secret that a command of the record brought or erased before it.
-// A store takes all secrets of a record before its events, so within one record the secret that comes
-// back would be lost.
-func (b *batch) collides(pr *proposal) bool {
+// conflicts reports whether pr adds key material that an earlier command in the batch added or
+// erased. The store writes all of a record's secrets before applying its events, so material that
+// is re-added within one record would be lost.
+func (b *batch) conflicts(pr *proposal) bool {
 	for _, s := range pr.secrets {
 		key := keyengine.SecretKey(s.ID)
 		_, stored := b.p.state.Get(key)
-		_, kept := b.overlay.Get(key)
-		if stored && !kept || slices.ContainsFunc(b.secrets, func(other eventlog.Secret) bool { return other.ID == s.ID }) {
+		_, cache := b.overlay.Get(key)
+		if stored && !cache || slices.ContainsFunc(b.secrets, func(other eventlog.Secret) bool { return other.ID == s.ID }) {
 			return true
 		}
 	}
 	return false
 }
 
-// add decides pr against the state plus the batch so far.
+// add decides pr against the applied state plus the batch so far, and saves the outcome.
 func (b *batch) add(pr *proposal) {
 	b.taken = append(b.taken, pr)
 	b.results = append(b.results, b.decide(pr))
@@ -253,8 +261,8 @@ func (b *batch) add(pr *proposal) {
 
 func (b *batch) decide(pr *proposal) (o outcome) {
 	defer func() {
-		if v := recover(); v != nil { // a defect of the engine: one caller sees it, the Region goes on
-			b.p.slog.Error("decision panicked", "operation", pr.command.Operation(), "requestId", pr.facts.RequestID, panics.Details(v))
+		if v := recover(); v != nil { // an engine bug fails this command only
+			b.p.logger.Error("decision panicked", "operation", pr.command.Operation(), "requestId", pr.facts.RequestID, panics.Details(v))
 			o = outcome{err: kmsapi.Errorf(kmsapi.KMSInternalException, "%s could not be decided.", pr.command.Operation())}
 		}
 	}()
@@ -274,18 +282,18 @@ func (b *batch) decide(pr *proposal) (o outcome) {
 	if err != nil {
 		return outcome{err: err}
 	}
-	return b.take(pr, d)
+	return b.include(pr, d)
 }
 
-// take puts a decision into the record, or fails and leaves the batch as it was.
-func (b *batch) take(pr *proposal, d keyengine.Decision) outcome {
+// include adds a decision's events and secrets to the log record. On error, the batch is unchanged.
+func (b *batch) include(pr *proposal, d keyengine.Decision) outcome {
 	command := eventlog.Command{
 		RequestID: pr.facts.RequestID, Operation: pr.command.Operation(), Caller: pr.facts.Caller.ARN, Events: len(d.Events),
 	}
 	var reply []byte
 	if pr.dedup != nil {
 		var err error
-		if reply, err = remembered(d.Reply); err != nil {
+		if reply, err = encodeReply(d.Reply); err != nil {
 			return outcome{err: fmt.Errorf("reply of %s: %w", pr.command.Operation(), err)}
 		}
 		command.Dedup, command.Reply = pr.dedup, canonical.Marshal(reply)
@@ -293,7 +301,7 @@ func (b *batch) take(pr *proposal, d keyengine.Decision) outcome {
 	encoded := make([]eventlog.Event, len(d.Events))
 	for i, e := range d.Events {
 		encoded[i] = codec.Encode(e)
-		if needs, has := codec.Level(encoded[i]), b.view.Level(); needs > 1 && needs > has { // nodes that do not know it would stop
+		if needs, has := codec.Level(encoded[i]), b.view.Level(); needs > 1 && needs > has { // the event would halt nodes that run an older release
 			return outcome{err: kmsapi.Errorf(kmsapi.KMSInternalException, "%s needs feature level %d, Region %s has %d.", pr.command.Operation(), needs, b.p.place.Region, has)}
 		}
 	}
@@ -301,7 +309,7 @@ func (b *batch) take(pr *proposal, d keyengine.Decision) outcome {
 	if err != nil {
 		return outcome{err: err}
 	}
-	b.overlay.Take(d.Changes) // nothing fails any more
+	b.overlay.Take(d.Changes) // nothing below can fail
 	if pr.dedup != nil {
 		b.replies[string(pr.dedup)] = reply
 	}
@@ -309,7 +317,7 @@ func (b *batch) take(pr *proposal, d keyengine.Decision) outcome {
 		b.bytes += len(e.Body)
 	}
 	b.bytes += len(command.Reply)
-	b.follow(pr, encoded)
+	b.startAppendSpan(pr, encoded)
 	b.record.Events = append(b.record.Events, encoded...)
 	b.record.Commands = append(b.record.Commands, command)
 	for _, s := range secrets {
@@ -319,16 +327,17 @@ func (b *batch) take(pr *proposal, d keyengine.Decision) outcome {
 	return outcome{reply: d.Reply}
 }
 
-// remembered is a reply in the form in which the log has always had it: with escapes for HTML.
-func remembered(reply any) ([]byte, error) {
+// encodeReply encodes a response for the log. The stored format is encoding/json's, with HTML
+// escapes, so the fast encoder is used only when nothing needs escaping.
+func encodeReply(reply any) ([]byte, error) {
 	if text, ok := kmsapi.Append(make([]byte, 0, 1<<10), reply); ok && !bytes.ContainsAny(text, "<>&") {
 		return text, nil
 	}
 	return json.Marshal(reply)
 }
 
-// wrap wraps the secrets that a decision takes up for good, each under the leaf that it got. A secret that no event took in
-// has no place in the store.
+// wrap rewraps each key material that the decision accepted under its assigned key ring leaf.
+// Unused materials are discarded.
 func (b *batch) wrap(secrets []eventlog.Secret, taken []keyengine.TakenUp) (wrapped []eventlog.Secret, err error) {
 	for _, m := range taken {
 		i := slices.IndexFunc(secrets, func(s eventlog.Secret) bool { return s.ID == m.ID })
@@ -337,7 +346,7 @@ func (b *batch) wrap(secrets []eventlog.Secret, taken []keyengine.TakenUp) (wrap
 		}
 		s := secrets[i]
 		s.Wrapped, err = b.p.ring.Rewrap(rand.Reader, s.Leaf, m.Leaf, b.p.binding(m.Ref, m.ID, m.Spec), s.Wrapped)
-		if errors.Is(err, keyring.ErrDestroyed) { // by the records of a later leader
+		if errors.Is(err, keyring.ErrDestroyed) { // a later leader has already shredded this term's leaves
 			return nil, fmt.Errorf("%w: %w", eventlog.ErrNotLeader, err)
 		}
 		if err != nil {
@@ -349,10 +358,11 @@ func (b *batch) wrap(secrets []eventlog.Secret, taken []keyengine.TakenUp) (wrap
 	return wrapped, nil
 }
 
-// commit appends the record and answers every proposal. A batch that only refused appends nothing,
-// but is answered only if this node still leads: a refusal can be out of date too.
+// commit appends the log record and delivers every proposal's outcome. If all commands were
+// rejected, it appends nothing but still verifies leadership, because a deposed leader's rejections
+// could be stale.
 func (b *batch) commit() error {
-	ctx := context.Background() // the outcome of an append that is given up would be unknown
+	ctx := context.Background() // canceling an append would leave its outcome unknown
 	var seq uint64
 	var err error
 	if len(b.record.Commands) == 0 {
@@ -361,16 +371,17 @@ func (b *batch) commit() error {
 		}
 	} else {
 		b.stateHash()
-		if b.view.Level() >= keyengine.Level12 && b.p.leaving != nil {
-			b.record.Archived = b.p.leaving.Swap(nil)
+		if b.view.Level() >= keyengine.Level12 && b.p.archived != nil {
+			b.record.Archived = b.p.archived.Swap(nil)
 		}
 		entry := codec.EncodeEntry(&b.record, b.secrets)
-		// By the applied state: an older program must be able to read the record that raises the level, to say why it stops.
+		// Use the applied feature level, not the batch's. The record that raises the level stays
+		// uncompressed, so that an older binary can read it and report why it must stop.
 		if keyengine.NewestView(b.p.state, b.p.place, b.p.cache).Level() >= keyengine.Level15 {
 			entry = codec.Compress(entry)
 		}
-		if refused := readable(entry); refused != nil {
-			return b.refuse(refused)
+		if decodeErr := checkDecodable(entry); decodeErr != nil {
+			return b.reject(decodeErr)
 		}
 		seq = b.p.applied().Seq + 1
 		if b.p.announce != nil {
@@ -378,11 +389,11 @@ func (b *batch) commit() error {
 		}
 		if err == nil {
 			var pos eventlog.Position
-			b.p.newest.Store(seq) // first: once it is in the log, followers may show it before this node does
+			b.p.newest.Store(seq) // before Append: followers may serve the record before this node applies it
 			pos, err = b.p.log.Append(ctx, entry)
 			seq = pos.Seq
 		}
-		b.traced(seq, err)
+		b.endAppendSpans(seq, err)
 	}
 	if err == nil {
 		b.p.last = b.record.At
@@ -399,10 +410,12 @@ func (b *batch) commit() error {
 	return err
 }
 
-// maxStripes is how many stripes a change names before it is said to concern anything.
+// maxStripes is the number of stripes (key hash buckets) above which a log record is announced as
+// affecting all reads.
 const maxStripes = lease.Stripes / 8
 
-// change is what the record changes, for nodes that have to decide whether a call must wait for it.
+// change summarizes the keys and aliases that the batch modifies, so that lease holders delay only
+// the reads that it affects.
 func (b *batch) change() (c lease.Change) {
 	last := keyengine.Subject("")
 	for row := range b.overlay.Touched() {
@@ -420,24 +433,26 @@ func (b *batch) change() (c lease.Change) {
 	return c
 }
 
-// report passes the round to observe before the callers are answered: their next step may ask for it.
+// report passes the batch's statistics to the observer. It runs before clients get their responses,
+// so that their next request sees updated metrics.
 func (b *batch) report(err error) {
 	if b.p.observe != nil {
 		b.p.observe(Round{Commands: len(b.taken), Appended: len(b.record.Commands), Took: time.Since(b.began), Err: err})
 	}
 }
 
-// stateHash states the digest before every so many records. One record is in flight at a time, so the
-// applied state is the one that this record will meet.
+// stateHash adds the leader's state hash to every hashEvery-th record, so that followers can detect
+// divergence. With only one record in flight, the applied state is exactly the one preceding this
+// record.
 func (b *batch) stateHash() {
 	if h := b.p.hash(); h.Seq > 0 && h.Seq%b.p.hashEvery == 0 {
 		b.record.Hash = &h
 	}
 }
 
-// readable returns why the nodes could not read an entry. One that is in the log stops every node
-// that cannot, for good: it must not get there.
-func readable(entry []byte) error {
+// checkDecodable returns an error if entry cannot be decoded. Such an entry must never be appended,
+// because it would permanently halt every node.
+func checkDecodable(entry []byte) error {
 	record, _, err := codec.SplitEntry(entry)
 	if err == nil {
 		_, err = codec.DecodeRecord(record)
@@ -445,9 +460,10 @@ func readable(entry []byte) error {
 	return err
 }
 
-// refuse answers every proposal of a batch that cannot be appended.
-func (b *batch) refuse(err error) error {
-	b.p.slog.Error("a record that cannot be read was not appended", "commands", len(b.record.Commands), "bytes", b.bytes, "err", err)
+// reject fails every proposal in a batch that cannot be appended. It returns nil because the log is
+// unchanged and the proposer can continue.
+func (b *batch) reject(err error) error {
+	b.p.logger.Error("a record that cannot be read was not appended", "commands", len(b.record.Commands), "bytes", b.bytes, "err", err)
 	b.report(err)
 	for i, pr := range b.taken {
 		o := b.results[i]

@@ -19,8 +19,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// tooNew is a command that is decided and then cannot be written: its events need a feature level that a new Region does
-// not have. It is the record of a replica that names its caller.
+// tooNew returns a command that the engine accepts but the proposer cannot write, because its
+// events need a feature level above a new Region's. The command receives a replica's key record
+// with caller details.
 func tooNew(t *testing.T) keyengine.Command {
 	west, state := keyengine.Place{Partition: "aws", Region: "us-west-2"}, new(rows.Memory)
 	ref := keyengine.Ref{Account: "111122223333", KeyID: arn.NewKeyID([16]byte{1}, true)}
@@ -46,12 +47,12 @@ func tooNew(t *testing.T) keyengine.Command {
 	return keyengine.ReceiveRecord{Record: l.Shared}
 }
 
-// TestAFailedCommandLeavesNoTrace: where a command fails after it was decided, the commands behind it in the same record
-// are decided as if it had never come. Its repeat fails, too.
-func TestAFailedCommandLeavesNoTrace(t *testing.T) {
+// A command that fails after being decided must leave the batch unchanged, so that later commands
+// are unaffected and its retry fails too.
+func TestFailedCommandLeavesBatchUnchanged(t *testing.T) {
 	b := newBatch(&proposer{
 		place: keyengine.Place{Partition: "aws", Region: "us-east-1"}, state: new(rows.Memory),
-		now: func(int64) int64 { return 1 }, slog: slog.New(slog.DiscardHandler),
+		now: func(int64) int64 { return 1 }, logger: slog.New(slog.DiscardHandler),
 	})
 	command := tooNew(t)
 	for _, attempt := range []string{"the command", "its repeat"} {
@@ -64,7 +65,7 @@ func TestAFailedCommandLeavesNoTrace(t *testing.T) {
 	}
 }
 
-// lastEntry is a log that keeps what was appended last.
+// lastEntry is a fake log that keeps only the last appended entry.
 type lastEntry struct {
 	eventlog.Log
 	entry []byte
@@ -76,13 +77,14 @@ func (l *lastEntry) Append(_ context.Context, entry []byte) (eventlog.Position, 
 	return eventlog.Position{}, nil
 }
 
-// TestRecordsAreCompressedFromTheirLevelOn: an older program can read every record up to the one that raises the level, and that one.
-func TestRecordsAreCompressedFromTheirLevelOn(t *testing.T) {
+// Compression starts after the log record that raises the feature level, so that an older binary
+// can read that record.
+func TestCompressionStartsAfterLevelRaise(t *testing.T) {
 	for _, level := range []uint32{keyengine.Level14, keyengine.Level15} {
 		place, state, log := keyengine.Place{Partition: "aws", Region: "us-east-1"}, new(rows.Memory), new(lastEntry)
 		keyengine.Evolve(state, place, keyengine.LevelRaised{Level: level})
 		b := newBatch(&proposer{
-			place: place, state: state, log: log, now: func(int64) int64 { return 1 }, slog: slog.New(slog.DiscardHandler),
+			place: place, state: state, log: log, now: func(int64) int64 { return 1 }, logger: slog.New(slog.DiscardHandler),
 			hash: func() eventlog.StateHash { return eventlog.StateHash{} }, applied: func() eventlog.Position { return eventlog.Position{} },
 		})
 		b.add(&proposal{command: keyengine.RaiseLevel{Level: keyengine.Level15}, done: make(chan outcome, 1)})
@@ -99,7 +101,7 @@ func TestRecordsAreCompressedFromTheirLevelOn(t *testing.T) {
 	}
 }
 
-// slowLog takes a millisecond for each record.
+// slowLog is a fake log in which each append takes a millisecond.
 type slowLog struct{ eventlog.Log }
 
 // Append implements eventlog.Log.
@@ -108,24 +110,24 @@ func (slowLog) Append(context.Context, []byte) (eventlog.Position, error) {
 	return eventlog.Position{}, nil
 }
 
-// TestRecordsAreShared: callers that are answered together and come back one after another share the next record, too. A
-// single caller does not wait for others.
-func TestRecordsAreShared(t *testing.T) {
+// Clients that shared one group commit and return in quick succession also share the next one. A
+// lone client is never delayed.
+func TestGroupCommit(t *testing.T) {
 	for _, callers := range []int{1, 20} {
 		t.Run(fmt.Sprint(callers), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var records, life atomic.Uint64
 				p := &proposer{
 					place: keyengine.Place{Partition: "aws", Region: "us-east-1"}, state: new(rows.Memory), log: slowLog{},
-					now: func(int64) int64 { return 1 }, slog: slog.New(slog.DiscardHandler),
+					now: func(int64) int64 { return 1 }, logger: slog.New(slog.DiscardHandler),
 					hash: func() eventlog.StateHash { return eventlog.StateHash{} }, hashEvery: 1, applied: func() eventlog.Position { return eventlog.Position{} },
-					queue: make(chan *proposal, maxWaiting), stopped: make(chan struct{}),
+					queue: make(chan *proposal, maxQueued), stopped: make(chan struct{}),
 					observe: func(Round) { records.Add(1) },
 				}
 				ctx, stop := context.WithCancel(t.Context())
 				go p.run(ctx)
 				const each = 10
-				began := time.Now()
+				start := time.Now()
 				var wg sync.WaitGroup
 				for i := range callers {
 					wg.Go(func() {
@@ -138,7 +140,7 @@ func TestRecordsAreShared(t *testing.T) {
 					})
 				}
 				wg.Wait()
-				if took := time.Since(began); callers == 1 && took != each*time.Millisecond {
+				if took := time.Since(start); callers == 1 && took != each*time.Millisecond {
 					t.Errorf("alone, %d commands took %v", each, took)
 				}
 				if n := records.Load(); n > each*3/2 {

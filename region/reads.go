@@ -6,23 +6,24 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// facts are what the engine must know of a call that changes nothing.
-func (r *state) facts(call *kmsapi.Call) keyengine.Facts {
-	return keyengine.Facts{Now: r.Now(), RequestID: call.RequestID, Caller: call.Caller, Regions: r.Regions, Asker: r.askerOf(call), Identify: r.knows, Seeding: call.Seeding}
+// facts returns the engine inputs for a read-only request, such as the time and the caller.
+func (st *state) facts(call *kmsapi.Call) keyengine.Facts {
+	return keyengine.Facts{Now: st.Now(), RequestID: call.RequestID, Caller: call.Caller, Regions: st.Regions, Asker: st.authRequestOf(call), Identify: st.identifyFunc, Seeding: call.Seeding}
 }
 
-// within is settled or snapshot.
-type within func(r *state, f func(*keyengine.View))
+// viewFunc calls f with a consistent view. It is either state.cachedSnapshot or state.snapshot.
+type viewFunc func(r *state, f func(*keyengine.View))
 
-// ask answers a read from one consistent state.
-func ask[In, Out any](r *state, call *kmsapi.Call, in In, state within, read func(*keyengine.View, keyengine.Facts, In) (Out, error)) (out Out, err error) {
-	facts := r.facts(call)
-	state(r, func(v *keyengine.View) { out, err = read(v, facts, in) })
+// runRead calls read with the request's facts and a consistent view of the applied state.
+func runRead[In, Out any](st *state, call *kmsapi.Call, in In, withView viewFunc, read func(*keyengine.View, keyengine.Facts, In) (Out, error)) (out Out, err error) {
+	facts := st.facts(call)
+	withView(st, func(v *keyengine.View) { out, err = read(v, facts, in) })
 	return out, err
 }
 
-// KeyNamed returns the key that a caller of an account means by an identifier, as far as this node knows.
+// ResolveKey resolves a key ID, alias or ARN for an account, using this node's possibly stale
+// state.
 func (r *Region) KeyNamed(account, id string) (key arn.Key, ok bool) {
-	r.settled(func(v *keyengine.View) { key, ok = v.KeyNamed(account, id) })
+	r.cachedSnapshot(func(v *keyengine.View) { key, ok = v.KeyNamed(account, id) })
 	return key, ok
 }

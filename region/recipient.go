@@ -9,16 +9,18 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// recipient holds the only key that opens an answer; nil: the answer is in clear, for the caller.
+// recipient is an attested enclave to which response secrets are encrypted. With a nil *recipient,
+// they are returned in plaintext.
 type recipient struct{ key *rsa.PublicKey }
 
-// recipient judges the Recipient of a request; without one it is nil. A document comes from outside and
-// carries that world's time, so the wall clock judges it and not the Region's, which may have been moved.
-func (r *cryptographer) recipient(in *kmsapi.RecipientInfo) (*recipient, error) {
+// recipient verifies a request's attestation document, and returns nil if the request has no
+// Recipient. Certificates are checked against the wall clock, because Region time may have been
+// advanced.
+func (cr *cryptographer) recipient(in *kmsapi.RecipientInfo) (*recipient, error) {
 	switch {
 	case in == nil:
 		return nil, nil
-	case r.Attestation.Len() == 0:
+	case cr.Attestation.Len() == 0:
 		return nil, kmsapi.Errorf(kmsapi.UnsupportedOperationException,
 			"Recipient is not supported: this cluster trusts no root of attestation documents. Start it with --attestation-roots.")
 	case in.KeyEncryptionAlgorithm == nil:
@@ -28,7 +30,7 @@ func (r *cryptographer) recipient(in *kmsapi.RecipientInfo) (*recipient, error) 
 	}
 	d, err := attestation.Parse(in.AttestationDocument)
 	if err == nil {
-		err = d.Verify(r.Attestation, r.Wall())
+		err = d.Verify(cr.Attestation, cr.Wall())
 	}
 	to := new(recipient)
 	if err == nil {
@@ -44,8 +46,8 @@ func badDocument(err error) error {
 	return kmsapi.Errorf(kmsapi.ValidationException, "Recipient.AttestationDocument is refused: %v.", err)
 }
 
-// deliver returns plaintext as it goes into an answer: as it is for the caller, or encrypted to the
-// recipient, and then no more in plain.
+// deliver encrypts plaintext to the recipient and zeroes the original. If to is nil, it returns
+// plaintext unchanged.
 func (to *recipient) deliver(random io.Reader, plaintext []byte) (plain, sealed []byte, err error) {
 	if to == nil {
 		return plaintext, nil, nil
@@ -58,8 +60,8 @@ func (to *recipient) deliver(random io.Reader, plaintext []byte) (plain, sealed 
 	return nil, sealed, err
 }
 
-// answer is what was made, or why it was not.
-func answer[T any](out *T, err error) (*T, error) {
+// resultOrError returns out, or nil if err is set.
+func resultOrError[T any](out *T, err error) (*T, error) {
 	if err != nil {
 		return nil, err
 	}

@@ -15,76 +15,77 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// attestedWorld is a world that trusts an authority.
-func attestedWorld(t *testing.T) (*world, *attestationtest.Authority) {
-	w, ca := newWorld(t), attestationtest.NewAuthority(time.Now())
+// newAttestedFixture returns a fixture whose nodes trust the returned attestation authority.
+func newAttestedFixture(t *testing.T) (*fixture, *attestationtest.Authority) {
+	fx, ca := newFixture(t), attestationtest.NewAuthority(time.Now())
 	roots, err := attestation.ParseRoots(ca.Root())
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range w.nodes {
+	for _, n := range fx.nodes {
 		n.Attestation = roots
 	}
-	w.lead(0)
-	return w, ca
+	fx.lead(0)
+	return fx, ca
 }
 
 func recipientOf(document []byte) map[string]any {
 	return map[string]any{"KeyEncryptionAlgorithm": "RSAES_OAEP_SHA_256", "AttestationDocument": document}
 }
 
-// attested is any answer to a call with a recipient.
+// attested holds the response fields of all operations that accept a Recipient.
 type attested struct {
 	CiphertextForRecipient, Plaintext, SharedSecret, PrivateKeyPlaintext []byte
 	CiphertextBlob, PrivateKeyCiphertextBlob, PublicKey                  []byte
 	KeyMaterialId                                                        *string
 }
 
-// ask makes a call with a recipient, which alone must be able to read the answer.
-func (w *world) ask(e *attestationtest.Enclave, document []byte, operation string, members ...any) (answer attested, secret []byte) {
-	w.t.Helper()
-	w.do(0, operation, input(append(members, "Recipient", recipientOf(document))...), &answer)
-	if answer.Plaintext != nil || answer.SharedSecret != nil || answer.PrivateKeyPlaintext != nil {
-		w.t.Errorf("%s: the answer is in plain too", operation)
+// callWithRecipient sends a request with a Recipient, checks that the response has no plaintext,
+// and returns the secret that the enclave decrypts.
+func (fx *fixture) callWithRecipient(e *attestationtest.Enclave, document []byte, operation string, members ...any) (resp attested, secret []byte) {
+	fx.t.Helper()
+	fx.do(0, operation, input(append(members, "Recipient", recipientOf(document))...), &resp)
+	if resp.Plaintext != nil || resp.SharedSecret != nil || resp.PrivateKeyPlaintext != nil {
+		fx.t.Errorf("%s: the answer is in plain too", operation)
 	}
-	secret, err := e.Open(answer.CiphertextForRecipient)
+	secret, err := e.Open(resp.CiphertextForRecipient)
 	if err != nil {
-		w.t.Fatalf("%s: %v", operation, err)
+		fx.t.Fatalf("%s: %v", operation, err)
 	}
-	return answer, secret
+	return resp, secret
 }
 
-// What a recipient reads is what the caller would have been given.
+// The enclave decrypts the same secret that a request without a Recipient would have returned.
 func TestRecipient(t *testing.T) {
-	w, ca := attestedWorld(t)
+	fx, ca := newAttestedFixture(t)
 	enclave := attestationtest.NewEnclave()
 	document := ca.Document(enclave, time.Now())
-	id := w.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
+	id := fx.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
 	decrypt := func(blob []byte) []byte {
 		var opened kmsapi.DecryptResponse
-		w.do(0, "Decrypt", input("CiphertextBlob", blob), &opened)
+		fx.do(0, "Decrypt", input("CiphertextBlob", blob), &opened)
 		return opened.Plaintext
 	}
 
 	var sealed kmsapi.EncryptResponse
-	w.do(0, "Encrypt", input("KeyId", id, "Plaintext", []byte("for the enclave")), &sealed)
-	answer, secret := w.ask(enclave, document, "Decrypt", "CiphertextBlob", sealed.CiphertextBlob)
-	if string(secret) != "for the enclave" || answer.KeyMaterialId != nil {
-		t.Errorf("Decrypt: %q, KeyMaterialId %v", secret, answer.KeyMaterialId)
+	fx.do(0, "Encrypt", input("KeyId", id, "Plaintext", []byte("for the enclave")), &sealed)
+	resp, secret := fx.callWithRecipient(enclave, document, "Decrypt", "CiphertextBlob", sealed.CiphertextBlob)
+	if string(secret) != "for the enclave" || resp.KeyMaterialId != nil {
+		t.Errorf("Decrypt: %q, KeyMaterialId %v", secret, resp.KeyMaterialId)
 	}
-	answer, secret = w.ask(enclave, document, "GenerateDataKey", "KeyId", id, "KeySpec", "AES_256")
-	if len(secret) != 32 || !bytes.Equal(decrypt(answer.CiphertextBlob), secret) || answer.KeyMaterialId != nil {
-		t.Errorf("GenerateDataKey: %d bytes, KeyMaterialId %v", len(secret), answer.KeyMaterialId)
+	resp, secret = fx.callWithRecipient(enclave, document, "GenerateDataKey", "KeyId", id, "KeySpec", "AES_256")
+	if len(secret) != 32 || !bytes.Equal(decrypt(resp.CiphertextBlob), secret) || resp.KeyMaterialId != nil {
+		t.Errorf("GenerateDataKey: %d bytes, KeyMaterialId %v", len(secret), resp.KeyMaterialId)
 	}
-	answer, secret = w.ask(enclave, document, "GenerateDataKeyPair", "KeyId", id, "KeyPairSpec", "ECC_NIST_P256")
-	if _, err := x509.ParsePKCS8PrivateKey(secret); err != nil || !bytes.Equal(decrypt(answer.PrivateKeyCiphertextBlob), secret) || answer.KeyMaterialId == nil {
-		t.Errorf("GenerateDataKeyPair: %v, KeyMaterialId %v", err, answer.KeyMaterialId)
+	resp, secret = fx.callWithRecipient(enclave, document, "GenerateDataKeyPair", "KeyId", id, "KeyPairSpec", "ECC_NIST_P256")
+	if _, err := x509.ParsePKCS8PrivateKey(secret); err != nil || !bytes.Equal(decrypt(resp.PrivateKeyCiphertextBlob), secret) || resp.KeyMaterialId == nil {
+		t.Errorf("GenerateDataKeyPair: %v, KeyMaterialId %v", err, resp.KeyMaterialId)
 	}
-	if _, secret = w.ask(enclave, document, "GenerateRandom", "NumberOfBytes", 24); len(secret) != 24 || bytes.Equal(secret, make([]byte, 24)) {
+	if _, secret = fx.callWithRecipient(enclave, document, "GenerateRandom", "NumberOfBytes", 24); len(secret) != 24 || bytes.Equal(secret, make([]byte, 24)) {
 		t.Errorf("GenerateRandom: %d bytes", len(secret))
 	}
 
-	agreeing := w.key("ECC_NIST_P256", "KEY_AGREEMENT")
+	agreeing := fx.key("ECC_NIST_P256", "KEY_AGREEMENT")
 	mine, err := ecdh.P256().GenerateKey(rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -95,20 +96,20 @@ func TestRecipient(t *testing.T) {
 	}
 	agreement := []any{"KeyId", agreeing, "KeyAgreementAlgorithm", "ECDH", "PublicKey", spki}
 	var plain kmsapi.DeriveSharedSecretResponse
-	w.do(0, "DeriveSharedSecret", input(agreement...), &plain)
-	if _, secret = w.ask(enclave, document, "DeriveSharedSecret", agreement...); !bytes.Equal(secret, plain.SharedSecret) {
+	fx.do(0, "DeriveSharedSecret", input(agreement...), &plain)
+	if _, secret = fx.callWithRecipient(enclave, document, "DeriveSharedSecret", agreement...); !bytes.Equal(secret, plain.SharedSecret) {
 		t.Error("DeriveSharedSecret: another secret")
 	}
 }
 
-func TestRecipientsThatAreRefused(t *testing.T) {
-	w, ca := attestedWorld(t)
+func TestInvalidRecipients(t *testing.T) {
+	fx, ca := newAttestedFixture(t)
 	enclave := attestationtest.NewEnclave()
 	now := time.Now()
 	random := func(recipient any) string { return input("NumberOfBytes", 32, "Recipient", recipient) }
-	for what, test := range map[string]struct {
+	for name, test := range map[string]struct {
 		recipient any
-		says      string
+		wantText  string
 	}{
 		"nothing":           {map[string]any{}, "KeyEncryptionAlgorithm is required"},
 		"no document":       {map[string]any{"KeyEncryptionAlgorithm": "RSAES_OAEP_SHA_256"}, "AttestationDocument is required"},
@@ -120,28 +121,28 @@ func TestRecipientsThatAreRefused(t *testing.T) {
 			recipientOf(ca.Document(enclave, now, func(p attestationtest.Payload) { p["public_key"] = nil })), "no usable public key",
 		},
 	} {
-		_, _, err := w.call(0, "GenerateRandom", "", random(test.recipient))
-		if code(err) != kmsapi.ValidationException || !strings.Contains(fmt.Sprint(err), test.says) {
-			t.Errorf("%s: %v, want ValidationException with %q", what, err, test.says)
+		_, _, err := fx.call(0, "GenerateRandom", "", random(test.recipient))
+		if code(err) != kmsapi.ValidationException || !strings.Contains(fmt.Sprint(err), test.wantText) {
+			t.Errorf("%s: %v, want ValidationException with %q", name, err, test.wantText)
 		}
 	}
 	good := recipientOf(ca.Document(enclave, now))
-	for i := range w.skew { // judged when the certificates are not valid any more
-		w.skew[i].Store(int64(attestationtest.Validity))
+	for i := range fx.skew { // advance the wall clocks past the certificates' expiry
+		fx.skew[i].Store(int64(attestationtest.Validity))
 	}
-	if _, _, err := w.call(0, "GenerateRandom", "", random(good)); code(err) != kmsapi.ValidationException || !strings.Contains(fmt.Sprint(err), "expired") {
+	if _, _, err := fx.call(0, "GenerateRandom", "", random(good)); code(err) != kmsapi.ValidationException || !strings.Contains(fmt.Sprint(err), "expired") {
 		t.Errorf("too late: %v", err)
 	}
-	for i := range w.skew {
-		w.skew[i].Store(0)
+	for i := range fx.skew {
+		fx.skew[i].Store(0)
 	}
-	id := w.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
-	w.refused(kmsapi.DryRunOperationException, "GenerateDataKey", input("KeyId", id, "KeySpec", "AES_256", "DryRun", true, "Recipient", good))
-	w.refused(kmsapi.ValidationException, "GenerateDataKey", input("KeyId", id, "KeySpec", "AES_256", "DryRun", true, "Recipient", recipientOf([]byte("x"))))
-	for _, n := range w.nodes {
+	id := fx.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
+	fx.wantError(kmsapi.DryRunOperationException, "GenerateDataKey", input("KeyId", id, "KeySpec", "AES_256", "DryRun", true, "Recipient", good))
+	fx.wantError(kmsapi.ValidationException, "GenerateDataKey", input("KeyId", id, "KeySpec", "AES_256", "DryRun", true, "Recipient", recipientOf([]byte("x"))))
+	for _, n := range fx.nodes {
 		n.Attestation = nil
 	}
-	_, _, err := w.call(0, "GenerateRandom", "", random(good))
+	_, _, err := fx.call(0, "GenerateRandom", "", random(good))
 	if code(err) != kmsapi.UnsupportedOperationException || !strings.Contains(err.Error(), "--attestation-roots") {
 		t.Errorf("without roots: %v", err)
 	}

@@ -10,86 +10,90 @@ import (
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// again is how long a signature may come again after it was first seen. boto3 and the AWS CLI sign equal calls of one second alike,
-// and those are different calls.
-const again = 2 * time.Second
+// duplicateWindow is how long a signature may be reused after its first use. boto3 and the AWS CLI
+// give identical signatures to identical requests made within the same second.
+const duplicateWindow = 2 * time.Second
 
-// maxSightings bounds the signatures that a leader remembers, at about 60 bytes each.
-const maxSightings = 1 << 18
+// maxSignatures limits the replay cache, whose entries take about 60 bytes each.
+const maxSignatures = 1 << 18
 
-// replayCache holds the signatures of changes that came to this node while it led: an attacker must not repeat a captured request.
-// A signature counts for some minutes, so they are kept by the minute in which they were made. Another leader knows none of them;
-// there, an SDK's invocation id makes the second call an answer to the first.
+// replayCache rejects replays of captured mutation requests by remembering their SigV4 signatures.
+// Signatures are bucketed by signing minute and expire with their validity. The cache is local to
+// the leader; after a failover, deduplication by SDK invocation ID turns a replay into a repeated
+// response.
 type replayCache struct {
-	mu      sync.Mutex
-	minutes map[int64]map[signature]sighting
-	count   int
-	lost    int64 // the last minute of which signatures were forgotten for want of room: whatever was made by then counts as seen
+	mu          sync.Mutex
+	minutes     map[int64]map[signature]firstUse
+	count       int
+	evictedUpTo int64 // latest minute evicted early; signatures up to it count as replays
 }
 
-// signature is the first half of one: finding two with the same half is infeasible.
+// signature is the first 128 bits of a SigV4 signature, which is enough to avoid collisions.
 type signature [16]byte
 
-// sighting is when a signature came, ms since 1970, and with which request.
-type sighting struct {
+// firstUse records when a signature first arrived, in Unix milliseconds, and with which request ID.
+type firstUse struct {
 	at      int64
 	request [16]byte
 }
 
-// admit notes the signature of a call; a fault: it was captured. A node that sends a call on again gives it the same request id.
-func (s *replayCache) admit(call *kmsapi.Call, now time.Time) *kmsapi.Fault {
+// admit records a request's signature and returns an API error if the request is a replay.
+// Forwarding retries are allowed, because they keep their request ID.
+func (c *replayCache) admit(call *kmsapi.Call, now time.Time) *kmsapi.Fault {
 	var sign signature
 	if n, err := hex.Decode(sign[:], []byte(call.Signature[:min(len(call.Signature), 2*len(sign))])); err != nil || n < len(sign) {
-		return nil // it is unsigned, or may come again
+		return nil // unsigned, or exempt from replay protection
 	}
-	seen := sighting{at: now.UnixMilli()}
-	copy(seen.request[:], call.RequestID) // the beginning of a random UUID
+	seen := firstUse{at: now.UnixMilli()}
+	copy(seen.request[:], call.RequestID) // a prefix of the random UUID is enough
 	minute := call.SignedAt.Unix() / 60
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if first, known := s.minutes[minute][sign]; known || minute <= s.lost {
-		if first.request == seen.request || known && seen.at-first.at <= again.Milliseconds() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if first, known := c.minutes[minute][sign]; known || minute <= c.evictedUpTo {
+		if first.request == seen.request || known && seen.at-first.at <= duplicateWindow.Milliseconds() {
 			return nil
 		}
 		return &kmsapi.Fault{
 			Code:    kmsapi.InvalidSignatureException,
 			Message: "The signature of this call was used before. Nothing was done; sign the call again.",
-			Status:  http.StatusServiceUnavailable, // SDKs sign again then, in case it was they
+			Status:  http.StatusServiceUnavailable, // makes a legitimate SDK re-sign and retry
 		}
 	}
-	if s.minutes[minute] == nil {
-		s.forget(now)
-		s.minutes[minute] = map[signature]sighting{}
+	if c.minutes[minute] == nil {
+		c.expire(now)
+		c.minutes[minute] = map[signature]firstUse{}
 	}
-	s.minutes[minute][sign] = seen
-	if s.count++; s.count > maxSightings {
-		s.forgetOldest(now.Unix() / 60)
+	c.minutes[minute][sign] = seen
+	if c.count++; c.count > maxSignatures {
+		c.evictOldest(now.Unix() / 60)
 	}
 	return nil
 }
 
-// forget drops the signatures that no longer count.
-func (s *replayCache) forget(now time.Time) {
-	if s.minutes == nil {
-		s.minutes = map[int64]map[signature]sighting{}
+// expire drops the signatures that are too old to pass SigV4 verification.
+func (c *replayCache) expire(now time.Time) {
+	if c.minutes == nil {
+		c.minutes = map[int64]map[signature]firstUse{}
 	}
-	for minute, list := range s.minutes {
+	for minute, list := range c.minutes {
 		if time.Unix(60*(minute+1), 0).Add(sigv4.Skew).Before(now) {
-			s.count -= len(list)
-			delete(s.minutes, minute)
+			c.count -= len(list)
+			delete(c.minutes, minute)
 		}
 	}
 }
 
-// forgetOldest makes room. It may forget signatures of the last two minutes: a client that floods a Region must not keep others from calling.
-func (s *replayCache) forgetOldest(present int64) {
+// evictOldest drops the oldest minute's signatures, and from then on rejects anything signed in or
+// before that minute. The last two minutes are exempt from rejection, so that a flooding client
+// cannot lock out others.
+func (c *replayCache) evictOldest(present int64) {
 	oldest := int64(1) << 62
-	for minute := range s.minutes {
+	for minute := range c.minutes {
 		oldest = min(oldest, minute)
 	}
-	s.count -= len(s.minutes[oldest])
-	delete(s.minutes, oldest)
+	c.count -= len(c.minutes[oldest])
+	delete(c.minutes, oldest)
 	if oldest < present-1 {
-		s.lost = oldest
+		c.evictedUpTo = oldest
 	}
 }

@@ -10,39 +10,42 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 )
 
-// A node's key ring follows the state. A material that no key holds any more is still in old logs, snapshots and backups,
-// wrapped under the key of its leaf. So each node destroys that key, in memory while it applies the record and on its disk
-// soon after. Which leaves are in use follows from the state alone: those that it holds, and all from View.NextLeaf on. That is why a
-// crash at any point loses nothing and revives nothing: a node that starts, or that got its state from a snapshot,
-// compares.
+// Erased key material survives in old logs, snapshots and backups, wrapped under its own leaf key
+// in the key ring. Each node therefore crypto-shreds it by destroying that leaf key: in memory
+// while applying the log record, and on disk soon after.
+//
+// The live leaves are derived from the state alone: those it refers to, plus all from View.NextLeaf
+// on. This makes shredding crash-safe, because a node reconciles its ring with the state after a
+// restart or snapshot restore.
 const (
-	saveEvery    = 100 * time.Millisecond // between two writes at least: a thousand deletions cost a few
-	saveShare    = 10                     // a great ring is written for a tenth of the time, whatever is deleted meanwhile
-	confirmEvery = time.Second
-	forgetEvery  = 5 * time.Second
-	maxConfirmed = 1024 // materials that one command confirms
+	minSaveInterval = 100 * time.Millisecond // minimum time between key ring saves, to batch deletions
+	saveDelayFactor = 10                     // wait this many times the last save's duration before the next
+	confirmInterval = time.Second
+	scrubInterval   = 5 * time.Second
+	maxConfirmed    = 1024 // materials per ConfirmDestroyed command
 )
 
-// ringKeeper is how far this node's ring has followed.
-type ringKeeper struct {
-	moved    chan struct{} // asks for a look at it
-	asked    atomic.Uint64 // how often all leaves were to be compared
-	compared atomic.Uint64 // the same, done
-	saved    atomic.Uint64 // the ring's changes that are on the disk
-	term     atomic.Uint64 // of the newest leaf
-	waits    atomic.Pointer[Undestroyed]
-	erased   atomic.Uint64 // batches of materials
-	upTo     atomic.Uint64 // the record up to which the ring on the disk has destroyed what was erased
+// ringProgress tracks how far this node's key ring has caught up with the applied state.
+type ringProgress struct {
+	wakeup      chan struct{} // wakes maintainRing
+	requested   atomic.Uint64 // full reconciliations requested
+	reconciled  atomic.Uint64 // value of requested at the last completed reconciliation
+	saved       atomic.Uint64 // value of Ring.Changes at the last save
+	term        atomic.Uint64 // Raft term of the latest allocated leaf
+	backlog     atomic.Pointer[Undestroyed]
+	erased      atomic.Uint64 // number of times that leaves were erased
+	shreddedSeq atomic.Uint64 // log record up to which shredding is durable
 }
 
-func (k *ringKeeper) wake() {
+func (p *ringProgress) wake() {
 	select {
-	case k.moved <- struct{}{}:
-	default: // asked for already
+	case p.wakeup <- struct{}{}:
+	default: // a wakeup is already pending
 	}
 }
 
-// eraseLeaves destroys the keys of leaves that the state has erased.
+// eraseLeaves crypto-shreds erased key material by destroying its leaf keys in the in-memory key
+// ring, and schedules a save.
 func (r *Region) eraseLeaves(leaves []uint64) {
 	if len(leaves) == 0 || r.Level() < keyengine.Level12 {
 		return
@@ -54,53 +57,55 @@ func (r *Region) eraseLeaves(leaves []uint64) {
 	r.rings.wake()
 }
 
-// followRows looks at what rows that a record changed mean for the ring.
-func (r *Region) followRows(keys [][]byte) {
+// updateRingForRows updates the key ring if a log record changed the sealing key step, the feature
+// level or the leaf allocator.
+func (r *Region) updateRingForRows(keys [][]byte) {
 	for _, k := range keys {
 		switch string(k) {
 		case keyengine.RowStep:
-			r.followSealingKey()
+			r.syncSealingKey()
 		case keyengine.RowLevel:
-			r.compareLeaves()
-		case keyengine.RowLeaf: // with the first leaf of a leader, all others of earlier ones are out of use
+			r.requestRingReconcile()
+		case keyengine.RowLeaf: // a term's first leaf retires the unused leaves of earlier terms
 			if term := r.view().NextLeaf() / keyring.FirstLeaf; r.rings.term.Swap(term) != term {
-				r.compareLeaves()
+				r.requestRingReconcile()
 			}
 		}
 	}
 }
 
-// compareLeaves has the whole ring compared with the state.
-func (r *Region) compareLeaves() {
-	r.rings.asked.Add(1)
+// requestRingReconcile schedules a full comparison of the key ring with the applied state.
+func (r *Region) requestRingReconcile() {
+	r.rings.requested.Add(1)
 	r.rings.wake()
 }
 
-// keepRing keeps the ring in step with the state, and the one on the disk with that in memory, until ctx ends.
-func (r *Region) keepRing(ctx context.Context) {
+// maintainRing reconciles and saves the key ring whenever it is woken, until ctx is done.
+func (r *Region) maintainRing(ctx context.Context) {
 	for {
 		select {
-		case <-r.rings.moved:
+		case <-r.rings.wakeup:
 		case <-ctx.Done():
 			return
 		}
-		began := time.Now()
+		start := time.Now()
 		for ctx.Err() == nil {
-			err := r.settleRing(ctx)
+			err := r.syncRing(ctx)
 			if err == nil {
 				break
 			}
 			r.Logger.Error("the key ring was not saved, which will be tried again: keys that were destroyed are still on the disk", "err", err)
-			pause(ctx, saveAgain)
+			sleep(ctx, saveRetryDelay)
 		}
-		pause(ctx, max(saveEvery, saveShare*time.Since(began)))
+		sleep(ctx, max(minSaveInterval, saveDelayFactor*time.Since(start)))
 	}
 }
 
-// settleRing does what there is to do for the ring, once.
-func (r *Region) settleRing(ctx context.Context) error {
-	asked := r.rings.asked.Load()
-	if asked != r.rings.compared.Load() {
+// syncRing runs any requested reconciliation of the key ring, then saves the ring if it has
+// changed.
+func (r *Region) syncRing(ctx context.Context) error {
+	requested := r.rings.requested.Load()
+	if requested != r.rings.reconciled.Load() {
 		var leaves []uint64
 		var next uint64
 		r.snapshot(func(v *keyengine.View) {
@@ -108,7 +113,7 @@ func (r *Region) settleRing(ctx context.Context) error {
 				next = v.NextLeaf()
 				for leaf := range v.Leaves() {
 					if leaves = append(leaves, leaf); ctx.Err() != nil {
-						return // a million take a while, and the node waits for the end of this
+						return // do not delay shutdown by scanning millions of leaves
 					}
 				}
 			}
@@ -122,23 +127,24 @@ func (r *Region) settleRing(ctx context.Context) error {
 			}
 		}
 	}
-	seq := r.Store.Applied().Seq // all that it erased is gone from memory
+	seq := r.Store.Applied().Seq // leaves erased up to seq are already destroyed in memory
 	if changes := r.Ring.Changes(); changes != r.rings.saved.Load() {
 		if err := r.SaveRing(); err != nil {
 			return err
 		}
 		r.rings.saved.Store(changes)
 	}
-	r.rings.upTo.Store(seq)
-	r.rings.compared.Store(asked)
+	r.rings.shreddedSeq.Store(seq)
+	r.rings.reconciled.Store(requested)
 	return nil
 }
 
-// forget has Go free and overwrite unused memory soon after a key was erased: plaintexts of that key may be there. It does so
-// twice, because pools release their memory at the second collection, and again later, for memory that was still in use.
-func (r *Region) forget(ctx context.Context) {
+// scrubHeap forces garbage collection after a key is erased, so that freed copies of its plaintext
+// are overwritten (this relies on GODEBUG=clobberfree=1). Each round collects twice to empty
+// sync.Pools, and later rounds catch memory that was still in use.
+func (r *Region) scrubHeap(ctx context.Context) {
 	seen, rounds := r.rings.erased.Load(), 0
-	every(ctx, forgetEvery, func() {
+	every(ctx, scrubInterval, func() {
 		if now := r.rings.erased.Load(); now != seen {
 			seen, rounds = now, 4
 		}
@@ -150,31 +156,34 @@ func (r *Region) forget(ctx context.Context) {
 	})
 }
 
-// DestroyedTo returns a record such that this node can open nothing, not even with what is on its disk, that the Region had
-// erased by then.
+// ShreddedSeq returns the log record up to which this node has finished crypto-shredding: its key
+// ring, in memory and on disk, cannot unwrap any material erased by then.
 func (r *Region) DestroyedTo() uint64 {
 	seq := r.Store.Applied().Seq
-	if r.rings.asked.Load() == r.rings.compared.Load() && r.Ring.Changes() == r.rings.saved.Load() {
+	if r.rings.requested.Load() == r.rings.reconciled.Load() && r.Ring.Changes() == r.rings.saved.Load() {
 		return seq
 	}
-	return r.rings.upTo.Load()
+	return r.rings.shreddedSeq.Load()
 }
 
-// Undestroyed are materials that no key holds any more, and the nodes that could still open them with old files.
+// ShredBacklog counts erased key materials whose crypto-shredding is not confirmed, and lists the
+// nodes that may still be able to unwrap them.
 type Undestroyed struct {
-	Materials int // maxConfirmed: or more
+	Materials int // capped at 1024
 	Nodes     []string
 }
 
-// Undestroyed returns what the leader knows; nil: there is nothing of that kind, or this node does not lead.
+// ShredBacklog returns the erased key materials that still await crypto-shredding. It returns nil
+// if there are none or this node is not the leader.
 func (r *Region) Undestroyed() *Undestroyed {
 	if r.proposer.Load() == nil {
 		return nil
 	}
-	return r.rings.waits.Load()
+	return r.rings.backlog.Load()
 }
 
-// confirmDestroyed logs which erased materials no member of the log can open any more.
+// confirmDestroyed commits ConfirmDestroyed for erased key materials once every node has
+// crypto-shredded them.
 func (r *Region) confirmDestroyed(ctx context.Context) {
 	var erased []keyengine.Erased
 	for m := range r.view().Erased() {
@@ -183,17 +192,17 @@ func (r *Region) confirmDestroyed(ctx context.Context) {
 		}
 	}
 	if len(erased) == 0 {
-		r.rings.waits.Store(nil)
+		r.rings.backlog.Store(nil)
 		return
 	}
 	names, err := r.Opening(ctx, r.Store.Applied().Seq)
-	r.rings.waits.Store(&Undestroyed{Materials: len(erased), Nodes: names})
+	r.rings.backlog.Store(&Undestroyed{Materials: len(erased), Nodes: names})
 	if err != nil || len(names) > 0 {
 		return
 	}
-	p, err := r.decider()
+	p, err := r.activeProposer()
 	if err == nil {
-		err = r.decideOwn(ctx, p, keyengine.ConfirmDestroyed{Materials: erased}, nil)
+		err = r.proposeInternal(ctx, p, keyengine.ConfirmDestroyed{Materials: erased}, nil)
 	}
 	if err != nil && ctx.Err() == nil {
 		r.Logger.Warn("the end of key material was not logged, which will be tried again", "materials", len(erased), "err", err)

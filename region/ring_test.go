@@ -13,47 +13,47 @@ import (
 	"github.com/meridian-kms/meridian/region"
 )
 
-// leaf is where a node has the only material of a key.
-func (w *world) leaf(i int, keyID string) (leaf uint64, there bool) {
-	v := keyengine.NewView(w.nodes[i].Store, place)
+// leaf returns the key ring leaf that wraps a key's only material on node i.
+func (fx *fixture) leaf(i int, keyID string) (leaf uint64, found bool) {
+	v := keyengine.NewView(fx.nodes[i].Store, place)
 	for ref, id := range v.Materials() {
 		if ref.KeyID == keyID {
-			leaf, _, there = v.Secret(id)
+			leaf, _, found = v.Secret(id)
 		}
 	}
-	return leaf, there
+	return leaf, found
 }
 
-// TestDeletedKeysAreDestroyed deletes a key. One node cannot write its key ring, and dies. What is on its disk still opens the
-// key's material, and it says so; once it is back, nothing does any more.
-func TestDeletedKeysAreDestroyed(t *testing.T) {
+// TestDeletedKeysAreShredded deletes a key while one node cannot save its key ring. That node must
+// report shredding as incomplete, and must finish it after a restart.
+func TestDeletedKeysAreShredded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisks(t)
-		w := newWorldIn(t, setting{
+		fx := newFixtureWith(t, fixtureConfig{
 			place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
 			ring: func(i int) *keyring.Ring { return d.rings[i] }, save: d.save,
 			able: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
 		})
-		w.lead(0)
-		until(soon(t), func() bool { return w.nodes[0].Level() >= keyengine.Level12 })
-		doomed, kept := w.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT"), w.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
-		gone, _ := w.leaf(0, doomed)
-		lives, _ := w.leaf(0, kept)
+		fx.lead(0)
+		until(soon(t), func() bool { return fx.nodes[0].Level() >= keyengine.Level12 })
+		doomed, cache := fx.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT"), fx.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
+		gone, _ := fx.leaf(0, doomed)
+		lives, _ := fx.leaf(0, cache)
 		if gone < keyring.FirstLeaf || lives != gone+1 {
 			t.Fatalf("the keys have leaves %d and %d", gone, lives)
 		}
-		for i := range w.nodes { // what the feature level brought is written
-			until(soon(t), func() bool { return w.nodes[i].DestroyedTo() >= w.nodes[0].Store.Seq() })
+		for i := range fx.nodes { // wait for the key ring save triggered by the new feature level
+			until(soon(t), func() bool { return fx.nodes[i].DestroyedTo() >= fx.nodes[0].Store.Seq() })
 		}
 
-		d.breaks(2, true)
-		w.do(0, "ScheduleKeyDeletion", fmt.Sprintf(`{"KeyId":%q,"PendingWindowInDays":7}`, doomed), nil)
-		for i := range w.nodes {
+		d.setBroken(2, true)
+		fx.do(0, "ScheduleKeyDeletion", fmt.Sprintf(`{"KeyId":%q,"PendingWindowInDays":7}`, doomed), nil)
+		for i := range fx.nodes {
 			if !d.load(i).Holds(gone) {
 				t.Errorf("node %d has destroyed a key that only awaits its deletion", i+1)
 			}
 		}
-		if err := w.nodes[0].AdvanceClock(t.Context(), 8*24*time.Hour.Milliseconds()); err != nil {
+		if err := fx.nodes[0].AdvanceClock(t.Context(), 8*24*time.Hour.Milliseconds()); err != nil {
 			t.Fatal(err)
 		}
 		for i, ring := range d.rings {
@@ -62,21 +62,21 @@ func TestDeletedKeysAreDestroyed(t *testing.T) {
 				t.Errorf("node %d has destroyed the other key", i+1)
 			}
 		}
-		seq := w.nodes[0].Store.Seq()
+		seq := fx.nodes[0].Store.Seq()
 		for i := range 2 {
-			until(soon(t), func() bool { return w.nodes[i].DestroyedTo() >= seq })
+			until(soon(t), func() bool { return fx.nodes[i].DestroyedTo() >= seq })
 			if d.load(i).Holds(gone) {
 				t.Errorf("node %d says that it has destroyed the key, and its disk has it", i+1)
 			}
 		}
-		if to := w.nodes[2].DestroyedTo(); to >= seq || !d.load(2).Holds(gone) {
+		if to := fx.nodes[2].DestroyedTo(); to >= seq || !d.load(2).Holds(gone) {
 			t.Fatalf("node 3 says that it has destroyed all up to record %d of %d: nothing is tested", to, seq)
 		}
 
-		w.nodes[2].Close()
-		d.breaks(2, false)
+		fx.nodes[2].Close()
+		d.setBroken(2, false)
 		d.rings[2] = d.load(2)
-		c := w.nodes[2].Config
+		c := fx.nodes[2].Config
 		c.Ring = d.rings[2]
 		again := region.New(c)
 		defer again.Close()

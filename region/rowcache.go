@@ -8,71 +8,72 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// decodedBytes bounds the decoded rows in a rowCache.
-const decodedBytes = 64 << 20
+// maxRowCacheBytes limits the estimated memory of the decoded rows in a rowCache.
+const maxRowCacheBytes = 64 << 20
 
-// rowCache caches decoded rows and indexes of grants of the newest state. The store names the rows that a record changed when
-// they can be read, and before it reports the record as applied. So a caller that has heard of a change reads nothing older
-// here.
+// rowCache caches decoded rows and grant indexes for the latest state. The store invalidates
+// changed rows after they become readable but before it reports the log record as applied, so a
+// client never reads a cached row older than an acknowledged write.
 type rowCache struct {
 	rows   rows.Reader
 	place  keyengine.Place
 	grants grantCache
 
-	mu      sync.RWMutex
-	decoded map[string]keyengine.Decoded // by the keys of their rows
-	size    int                          // of decoded
-	changes uint64                       // how often rows changed
+	mu         sync.RWMutex
+	decoded    map[string]keyengine.Decoded // by row key
+	size       int                          // estimated bytes in decoded
+	generation uint64                       // incremented on every invalidation
 }
 
 var _ keyengine.RowCache = (*rowCache)(nil)
 
 // Row implements keyengine.RowCache.
-func (k *rowCache) Row(key []byte, decode func(key, row []byte) any) keyengine.Decoded {
-	k.mu.RLock()
-	d, ok := k.decoded[string(key)]
-	asOf := k.changes
-	k.mu.RUnlock()
+func (c *rowCache) Row(key []byte, decode func(key, row []byte) any) keyengine.Decoded {
+	c.mu.RLock()
+	d, ok := c.decoded[string(key)]
+	asOf := c.generation
+	c.mu.RUnlock()
 	if ok {
 		return d
 	}
-	if row, there := k.rows.Get(key); there {
+	if row, found := c.rows.Get(key); found {
 		d = keyengine.Decoded{Row: row, Value: decode(key, row)}
 	}
-	k.keep(key, d, asOf)
+	c.put(key, d, asOf)
 	return d
 }
 
-// keep keeps a row that was read after so many changes, unless there was another since: it may have been of this row.
-func (k *rowCache) keep(key []byte, d keyengine.Decoded, asOf uint64) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if _, twice := k.decoded[string(key)]; twice || k.changes != asOf {
+// put caches a row that was read at generation asOf. It discards the row if an invalidation has
+// happened since, because the row may be stale.
+func (c *rowCache) put(key []byte, d keyengine.Decoded, asOf uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, cached := c.decoded[string(key)]; cached || c.generation != asOf {
 		return
 	}
 	size := sizeOf(key, d)
-	if k.decoded == nil || k.size+size > decodedBytes {
-		k.decoded, k.size = map[string]keyengine.Decoded{}, 0
+	if c.decoded == nil || c.size+size > maxRowCacheBytes {
+		c.decoded, c.size = map[string]keyengine.Decoded{}, 0
 	}
-	k.decoded[string(key)] = d
-	k.size += size
+	c.decoded[string(key)] = d
+	c.size += size
 }
 
-// sizeOf estimates the memory of a row and its decoded value.
+// sizeOf estimates the bytes used by a cached row and its decoded value.
 func sizeOf(key []byte, d keyengine.Decoded) int { return len(key) + 4*len(d.Row) + 512 }
 
 // Fitting implements keyengine.RowCache.
-func (k *rowCache) Fitting(key keyengine.Ref, grantee string, ask keyengine.Fit) iter.Seq[string] {
-	return k.grants.fitting(keyengine.GrantsOf(key, grantee), ask, func(prefix string, index *keyengine.GrantIndex, changed []string) {
-		k.renew(key, prefix, index, changed)
+func (c *rowCache) Fitting(key keyengine.Ref, grantee string, query keyengine.Fit) iter.Seq[string] {
+	return c.grants.candidates(keyengine.GrantsOf(key, grantee), query, func(prefix string, index *keyengine.GrantIndex, changed []string) {
+		c.loadGrants(key, prefix, index, changed)
 	})
 }
 
-// renew brings an index up to date: reads all grants where it is new, or those that changed.
-func (k *rowCache) renew(key keyengine.Ref, prefix string, index *keyengine.GrantIndex, changed []string) {
-	view := keyengine.NewView(k.rows, k.place)
+// loadGrants reloads the changed grants into index, or all grants under prefix if index is empty.
+func (c *rowCache) loadGrants(key keyengine.Ref, prefix string, index *keyengine.GrantIndex, changed []string) {
+	view := keyengine.NewView(c.rows, c.place)
 	if index.Len() == 0 {
-		for row := range k.rows.Scan([]byte(prefix), nil) {
+		for row := range c.rows.Scan([]byte(prefix), nil) {
 			changed = append(changed, string(row[len(prefix):]))
 		}
 	}
@@ -85,29 +86,29 @@ func (k *rowCache) renew(key keyengine.Ref, prefix string, index *keyengine.Gran
 	}
 }
 
-// changed drops what rows had before a record changed them.
-func (k *rowCache) changed(rows [][]byte) {
-	k.mu.Lock()
-	k.changes++
+// invalidate evicts the rows that a log record changed.
+func (c *rowCache) invalidate(rows [][]byte) {
+	c.mu.Lock()
+	c.generation++
 	for _, row := range rows {
-		if d, ok := k.decoded[string(row)]; ok {
-			k.size -= sizeOf(row, d)
-			delete(k.decoded, string(row))
+		if d, ok := c.decoded[string(row)]; ok {
+			c.size -= sizeOf(row, d)
+			delete(c.decoded, string(row))
 		}
 	}
-	k.mu.Unlock()
+	c.mu.Unlock()
 	for _, row := range rows {
 		if prefix, id, ok := keyengine.GranteeOfRow(row); ok {
-			k.grants.changed(prefix, id)
+			c.grants.invalidate(prefix, id)
 		}
 	}
 }
 
-// clear drops everything: other rows are in place of all.
-func (k *rowCache) clear() {
-	k.mu.Lock()
-	k.changes++
-	k.decoded, k.size = nil, 0
-	k.mu.Unlock()
-	k.grants.clear()
+// clear empties the cache after a snapshot restore replaces the state.
+func (c *rowCache) clear() {
+	c.mu.Lock()
+	c.generation++
+	c.decoded, c.size = nil, 0
+	c.mu.Unlock()
+	c.grants.clear()
 }

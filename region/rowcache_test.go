@@ -21,87 +21,87 @@ import (
 	"github.com/meridian-kms/meridian/region"
 )
 
-// ledger is a state whose changes are noted, as a store notes them.
-type ledger struct {
+// trackedState is an in-memory state that records the keys of changed rows, as the real store does.
+type trackedState struct {
 	*rows.Memory
 	changed [][]byte
 }
 
-func (l *ledger) Put(key, value []byte) {
-	l.Memory.Put(key, value)
-	l.changed = append(l.changed, key)
+func (s *trackedState) Put(key, value []byte) {
+	s.Memory.Put(key, value)
+	s.changed = append(s.changed, key)
 }
 
-func (l *ledger) Delete(key []byte) {
-	l.Memory.Delete(key)
-	l.changed = append(l.changed, key)
+func (s *trackedState) Delete(key []byte) {
+	s.Memory.Delete(key)
+	s.changed = append(s.changed, key)
 }
 
 const (
-	ledgerAccount = "111122223333"
-	granteeUser   = "arn:aws:iam::111122223333:user/alice"
-	granteeRole   = "arn:aws:iam::111122223333:role/app"
-	granteeOne    = "arn:aws:sts::111122223333:assumed-role/app/one"
-	granteeRoot   = "arn:aws:iam::111122223333:root"
+	cacheAccount = "111122223333"
+	granteeUser  = "arn:aws:iam::111122223333:user/alice"
+	granteeRole  = "arn:aws:iam::111122223333:role/app"
+	granteeOne   = "arn:aws:sts::111122223333:assumed-role/app/one"
+	granteeRoot  = "arn:aws:iam::111122223333:root"
 )
 
-// cacheWorld is one key with grants, and a cache of it.
-type cacheWorld struct {
+// cacheFixture holds one key with grants, and a row cache over that state.
+type cacheFixture struct {
 	t      *rapid.T
-	state  *ledger
+	state  *trackedState
 	cache  *region.RowCache
 	key    keyengine.Ref
 	grants []string
 	made   int
 }
 
-func newKeptWorld(t *rapid.T) *cacheWorld {
-	w := &cacheWorld{t: t, state: &ledger{Memory: new(rows.Memory)}}
-	w.cache = region.NewRowCache(w.state, place)
+func newCacheFixture(t *rapid.T) *cacheFixture {
+	fx := &cacheFixture{t: t, state: &trackedState{Memory: new(rows.Memory)}}
+	fx.cache = region.NewRowCache(fx.state, place)
 	id := arn.NewKeyID([16]byte{1}, false)
-	w.key = keyengine.Ref{Account: ledgerAccount, KeyID: id}
-	w.decide(w.state, keyengine.CreateKey{
+	fx.key = keyengine.Ref{Account: cacheAccount, KeyID: id}
+	fx.decide(fx.state, keyengine.CreateKey{
 		Request: new(kmsapi.CreateKeyRequest), KeyID: id, Material: keyengine.NewMaterial{ID: family.MaterialID{1}},
 	})
-	return w
+	return fx
 }
 
-// decide decides and evolves a command of the Region itself.
-func (w *cacheWorld) decide(state rows.Writer, c keyengine.Command) {
-	w.t.Helper()
+// decide runs a command without authorization and applies its events to state.
+func (fx *cacheFixture) decide(state rows.Writer, c keyengine.Command) {
+	fx.t.Helper()
 	d, err := keyengine.Decide(keyengine.NewView(state, place), facts(nil), c)
 	if err != nil {
-		w.t.Fatal(err)
+		fx.t.Fatal(err)
 	}
 	for _, e := range d.Events {
 		keyengine.Evolve(state, place, e)
 	}
-	if state == rows.Writer(w.state) {
-		w.cache.Changed(w.state.changed)
-		w.state.changed = nil
+	if state == rows.Writer(fx.state) {
+		fx.cache.Changed(fx.state.changed)
+		fx.state.changed = nil
 	}
 }
 
 func facts(a *keyengine.AuthRequest) keyengine.Facts {
-	return keyengine.Facts{Now: 1_000_000, Caller: kmsapi.Principal{Account: ledgerAccount, ARN: granteeRoot}, Asker: a}
+	return keyengine.Facts{Now: 1_000_000, Caller: kmsapi.Principal{Account: cacheAccount, ARN: granteeRoot}, Asker: a}
 }
 
-// drawContext draws an encryption context of few names, some of which differ in case alone.
+// drawContext generates a small encryption context whose keys may differ only in case.
 func drawContext(t *rapid.T) map[string]string {
 	return rapid.MapOfN(rapid.SampledFrom([]string{"a", "A", "b", "c"}), rapid.SampledFrom([]string{"1", "2"}), 0, 3).Draw(t, "context")
 }
 
-func (w *cacheWorld) grantRequest() *kmsapi.CreateGrantRequest {
+func (fx *cacheFixture) grantRequest() *kmsapi.CreateGrantRequest {
 	in := &kmsapi.CreateGrantRequest{
-		KeyId: new(w.key.KeyID), GranteePrincipal: new(rapid.SampledFrom([]string{granteeUser, granteeRole, granteeOne, granteeRoot}).Draw(w.t, "grantee")),
-		Operations: rapid.SliceOfNDistinct(rapid.SampledFrom([]kmsapi.GrantOperation{"Encrypt", "Decrypt", "DescribeKey", "CreateGrant"}), 1, 3, rapid.ID).Draw(w.t, "operations"),
+		KeyId: new(fx.key.KeyID), GranteePrincipal: new(rapid.SampledFrom([]string{granteeUser, granteeRole, granteeOne, granteeRoot}).Draw(fx.t, "grantee")),
+		Operations: rapid.SliceOfNDistinct(rapid.SampledFrom([]kmsapi.GrantOperation{"Encrypt", "Decrypt", "DescribeKey", "CreateGrant"}), 1, 3, rapid.ID).Draw(fx.t, "operations"),
 	}
-	if len(in.Operations) == 1 && in.Operations[0] == "CreateGrant" { // which alone no grant may have
+	if len(in.Operations) == 1 && in.Operations[0] == "CreateGrant" { // a grant may not allow only CreateGrant
 		in.Operations = append(in.Operations, "Encrypt")
 	}
-	switch context := drawContext(w.t); {
+	switch context := drawContext(fx.t); {
 	case len(context) == 0:
-	case rapid.Bool().Draw(w.t, "equals"):
+	case rapid.Bool().Draw(fx.t, "equals"):
 		in.Constraints = &kmsapi.GrantConstraints{EncryptionContextEquals: context}
 	default:
 		in.Constraints = &kmsapi.GrantConstraints{EncryptionContextSubset: context}
@@ -109,83 +109,83 @@ func (w *cacheWorld) grantRequest() *kmsapi.CreateGrantRequest {
 	return in
 }
 
-func (w *cacheWorld) grant(state rows.Writer) {
-	w.made++
-	sum := sha256.Sum256(fmt.Append(nil, w.made)) // so that ids are not in the order in which they are made
+func (fx *cacheFixture) grant(state rows.Writer) {
+	fx.made++
+	sum := sha256.Sum256(fmt.Append(nil, fx.made)) // hash, so that ID order differs from creation order
 	id := hex.EncodeToString(sum[:])
-	w.decide(state, keyengine.CreateGrant{Request: w.grantRequest(), GrantID: id})
-	if state == rows.Writer(w.state) {
-		w.grants = append(w.grants, id)
+	fx.decide(state, keyengine.CreateGrant{Request: fx.grantRequest(), GrantID: id})
+	if state == rows.Writer(fx.state) {
+		fx.grants = append(fx.grants, id)
 	}
 }
 
-func (w *cacheWorld) revoke(state rows.Writer) {
-	if len(w.grants) == 0 {
+func (fx *cacheFixture) revoke(state rows.Writer) {
+	if len(fx.grants) == 0 {
 		return
 	}
-	i := rapid.IntRange(0, len(w.grants)-1).Draw(w.t, "which")
-	id := w.grants[i]
-	if state == rows.Writer(w.state) {
-		w.grants = slices.Delete(w.grants, i, i+1)
-	} else if _, there := keyengine.NewView(state, place).Grant(keyengine.GrantRef{Key: w.key, ID: id}); !there {
+	i := rapid.IntRange(0, len(fx.grants)-1).Draw(fx.t, "which")
+	id := fx.grants[i]
+	if state == rows.Writer(fx.state) {
+		fx.grants = slices.Delete(fx.grants, i, i+1)
+	} else if _, found := keyengine.NewView(state, place).Grant(keyengine.GrantRef{Key: fx.key, ID: id}); !found {
 		return
 	}
-	w.decide(state, keyengine.RevokeGrant{Request: &kmsapi.RevokeGrantRequest{KeyId: new(w.key.KeyID), GrantId: &id}})
+	fx.decide(state, keyengine.RevokeGrant{Request: &kmsapi.RevokeGrantRequest{KeyId: new(fx.key.KeyID), GrantId: &id}})
 }
 
-var keptPolicies = []string{
+var cachePolicies = []string{
 	`{"Effect":"Allow","Principal":{"AWS":"` + granteeRoot + `"},"Action":"kms:*","Resource":"*"}`,
 	`{"Effect":"Allow","Principal":{"AWS":"` + granteeUser + `"},"Action":"kms:Encrypt","Resource":"*"}`,
 	`{"Effect":"Deny","Principal":"*","Action":"kms:Decrypt","Resource":"*"}`,
 }
 
-func (w *cacheWorld) policy(state rows.Writer) {
-	text := document(rapid.SampledFrom(keptPolicies).Draw(w.t, "policy"))
-	w.decide(state, keyengine.PutKeyPolicy{Request: &kmsapi.PutKeyPolicyRequest{KeyId: &w.key.KeyID, Policy: &text}})
+func (fx *cacheFixture) policy(state rows.Writer) {
+	text := document(rapid.SampledFrom(cachePolicies).Draw(fx.t, "policy"))
+	fx.decide(state, keyengine.PutKeyPolicy{Request: &kmsapi.PutKeyPolicyRequest{KeyId: &fx.key.KeyID, Policy: &text}})
 }
 
-// change does one of the things that change a decision.
-func (w *cacheWorld) change(state rows.Writer) {
-	switch rapid.IntRange(0, 6).Draw(w.t, "change") {
+// change applies a random change to the key's grants, policy or rotation setting.
+func (fx *cacheFixture) change(state rows.Writer) {
+	switch rapid.IntRange(0, 6).Draw(fx.t, "change") {
 	case 0:
-		w.revoke(state)
+		fx.revoke(state)
 	case 1:
-		w.policy(state)
+		fx.policy(state)
 	case 2:
-		days := rapid.Int32Range(90, 99).Draw(w.t, "days")
-		w.decide(state, keyengine.EnableKeyRotation{Request: &kmsapi.EnableKeyRotationRequest{KeyId: &w.key.KeyID, RotationPeriodInDays: &days}})
+		days := rapid.Int32Range(90, 99).Draw(fx.t, "days")
+		fx.decide(state, keyengine.EnableKeyRotation{Request: &kmsapi.EnableKeyRotationRequest{KeyId: &fx.key.KeyID, RotationPeriodInDays: &days}})
 	default:
-		w.grant(state)
+		fx.grant(state)
 	}
 }
 
-// question is a call that is to be decided.
-type question struct {
+// authQuery is a randomly generated request to authorize.
+type authQuery struct {
 	who     policy.Principal
 	op      string
 	context map[string]string
 	child   *kmsapi.CreateGrantRequest
 }
 
-func (w *cacheWorld) question() question {
-	q := question{op: rapid.SampledFrom([]string{"Encrypt", "Decrypt", "DescribeKey", "CreateGrant", "EnableKey"}).Draw(w.t, "op"), context: drawContext(w.t), child: w.grantRequest()}
+func (fx *cacheFixture) query() authQuery {
+	q := authQuery{op: rapid.SampledFrom([]string{"Encrypt", "Decrypt", "DescribeKey", "CreateGrant", "EnableKey"}).Draw(fx.t, "op"), context: drawContext(fx.t), child: fx.grantRequest()}
 	q.who = rapid.SampledFrom([]policy.Principal{
-		{Kind: policy.User, Account: ledgerAccount, ARN: granteeUser},
-		{Kind: policy.RoleSession, Account: ledgerAccount, ARN: granteeOne, Role: granteeRole},
-		{Kind: policy.Root, Account: ledgerAccount, ARN: granteeRoot},
-		{Kind: policy.FederatedUser, Account: ledgerAccount, ARN: "arn:aws:sts::111122223333:federated-user/bob", User: granteeUser},
-	}).Draw(w.t, "who")
+		{Kind: policy.User, Account: cacheAccount, ARN: granteeUser},
+		{Kind: policy.RoleSession, Account: cacheAccount, ARN: granteeOne, Role: granteeRole},
+		{Kind: policy.Root, Account: cacheAccount, ARN: granteeRoot},
+		{Kind: policy.FederatedUser, Account: cacheAccount, ARN: "arn:aws:sts::111122223333:federated-user/bob", User: granteeUser},
+	}).Draw(fx.t, "who")
 	return q
 }
 
-// ask is how a view decides it.
-func (q question) ask(v *keyengine.View, key keyengine.Ref) (said keyengine.AuthDecision) {
-	a := &keyengine.AuthRequest{Who: &q.who, Policies: new(policy.Policies), Decided: func(j keyengine.AuthDecision) { said = j }}
+// authorize returns the authorization decision for q under view v.
+func (q authQuery) authorize(v *keyengine.View, key keyengine.Ref) (got keyengine.AuthDecision) {
+	a := &keyengine.AuthRequest{Who: &q.who, Policies: new(policy.Policies), Decided: func(j keyengine.AuthDecision) { got = j }}
 	f, id := facts(a), &key.KeyID
 	switch q.op {
 	case "Encrypt":
 		a.Input = &kmsapi.EncryptRequest{KeyId: id, EncryptionContext: q.context}
-		_, _ = v.Use(f, q.op, *id) // the judgement says it
+		_, _ = v.Use(f, q.op, *id) // the decision is captured by the Decided callback
 	case "Decrypt":
 		a.Input = &kmsapi.DecryptRequest{KeyId: id, EncryptionContext: q.context}
 		_, _ = v.Use(f, q.op, *id)
@@ -202,48 +202,48 @@ func (q question) ask(v *keyengine.View, key keyengine.Ref) (said keyengine.Auth
 		a.Input = in
 		_, _ = keyengine.Decide(v, f, keyengine.EnableKey{Request: in})
 	}
-	return said
+	return got
 }
 
-// TestWhatIsKeptDecidesNothing: each call is decided alike, by the same grant, with the cache and from the rows
-// alone: on the newest state, over it by a proposer's batch, and on a state that was frozen before.
-func TestWhatIsKeptDecidesNothing(t *testing.T) {
+// Authorization must give the same decision with and without the row cache: on the latest state, on
+// a proposer's uncommitted batch, and on an older snapshot.
+func TestRowCacheMatchesUncachedDecisions(t *testing.T) {
 	allowed := 0
 	rapid.Check(t, func(t *rapid.T) {
-		w := newKeptWorld(t)
-		frozen := w.frozen()
+		fx := newCacheFixture(t)
+		frozen := fx.frozen()
 		for range rapid.IntRange(1, 25).Draw(t, "steps") {
 			switch rapid.IntRange(0, 9).Draw(t, "step") {
 			case 0:
-				frozen = w.frozen()
+				frozen = fx.frozen()
 			case 1:
-				w.cache.Clear()
+				fx.cache.Clear()
 			default:
-				w.change(w.state)
+				fx.change(fx.state)
 			}
-			q := w.question()
-			for _, r := range []rows.Reader{w.state, rows.NewOverlay(w.state)} {
-				w.sameState(keyengine.NewestView(r, place, w.cache), r)
+			q := fx.query()
+			for _, r := range []rows.Reader{fx.state, rows.NewOverlay(fx.state)} {
+				fx.sameState(keyengine.NewestView(r, place, fx.cache), r)
 			}
-			w.sameState(keyengine.FrozenView(frozen, place, w.cache), frozen)
-			newest := q.ask(keyengine.NewestView(w.state, place, w.cache), w.key)
-			if want := q.ask(keyengine.NewView(w.state, place), w.key); !reflect.DeepEqual(newest, want) {
+			fx.sameState(keyengine.FrozenView(frozen, place, fx.cache), frozen)
+			newest := q.authorize(keyengine.NewestView(fx.state, place, fx.cache), fx.key)
+			if want := q.authorize(keyengine.NewView(fx.state, place), fx.key); !reflect.DeepEqual(newest, want) {
 				t.Fatalf("%+v:\n%+v, and by the rows\n%+v", q, newest, want)
 			}
 			if newest.Reason == policy.ByGrant {
 				allowed++
 			}
-			was := q.ask(keyengine.FrozenView(frozen, place, w.cache), w.key)
-			if want := q.ask(keyengine.NewView(frozen, place), w.key); was.Allowed != want.Allowed || was.Reason != want.Reason {
+			was := q.authorize(keyengine.FrozenView(frozen, place, fx.cache), fx.key)
+			if want := q.authorize(keyengine.NewView(frozen, place), fx.key); was.Allowed != want.Allowed || was.Reason != want.Reason {
 				t.Fatalf("%+v before:\n%+v, and by the rows\n%+v", q, was, want)
 			}
-			draft := rows.NewOverlay(w.state)
+			draft := rows.NewOverlay(fx.state)
 			for range rapid.IntRange(1, 3).Draw(t, "drafted") {
-				w.change(draft)
+				fx.change(draft)
 			}
-			w.sameState(keyengine.NewestView(draft, place, w.cache), draft)
-			over := q.ask(keyengine.NewestView(draft, place, w.cache), w.key)
-			if want := q.ask(keyengine.NewView(draft, place), w.key); !reflect.DeepEqual(over, want) {
+			fx.sameState(keyengine.NewestView(draft, place, fx.cache), draft)
+			over := q.authorize(keyengine.NewestView(draft, place, fx.cache), fx.key)
+			if want := q.authorize(keyengine.NewView(draft, place), fx.key); !reflect.DeepEqual(over, want) {
 				t.Fatalf("%+v in a batch:\n%+v, and by the rows\n%+v", q, over, want)
 			}
 		}
@@ -253,46 +253,48 @@ func TestWhatIsKeptDecidesNothing(t *testing.T) {
 	}
 }
 
-// sameState compares what a view says of the key with the rows: no reader may have changed a shared value.
-func (w *cacheWorld) sameState(v *keyengine.View, r rows.Reader) {
-	w.t.Helper()
-	said, _ := v.Family(w.key)
-	if want, _ := keyengine.NewView(r, place).Family(w.key); !reflect.DeepEqual(said, want) {
-		w.t.Fatalf("%+v, and by the rows\n%+v", said, want)
+// sameState checks the cached key against a fresh decode of its rows, to detect mutation of shared
+// cached values.
+func (fx *cacheFixture) sameState(v *keyengine.View, r rows.Reader) {
+	fx.t.Helper()
+	got, _ := v.Family(fx.key)
+	if want, _ := keyengine.NewView(r, place).Family(fx.key); !reflect.DeepEqual(got, want) {
+		fx.t.Fatalf("%+v, and by the rows\n%+v", got, want)
 	}
 }
 
-func (w *cacheWorld) frozen() *rows.Memory {
+func (fx *cacheFixture) frozen() *rows.Memory {
 	m := new(rows.Memory)
-	for k, v := range w.state.Scan(nil, nil) {
+	for k, v := range fx.state.Scan(nil, nil) {
 		m.Put(k, v)
 	}
 	return m
 }
 
-// during is a state that changes right after a row was read.
-type during struct {
+// racingReader runs a change once, immediately after the next row is read.
+type racingReader struct {
 	rows.Reader
 	change func()
 }
 
-func (d *during) Get(key []byte) ([]byte, bool) {
-	row, ok := d.Reader.Get(key)
-	if change := d.change; change != nil {
-		d.change = nil
+func (r *racingReader) Get(key []byte) ([]byte, bool) {
+	row, ok := r.Reader.Get(key)
+	if change := r.change; change != nil {
+		r.change = nil
 		change()
 	}
 	return row, ok
 }
 
-// TestARowThatChangesWhileItIsReadIsNotCached: a call after a record or a restore reads the new row.
-func TestARowThatChangesWhileItIsReadIsNotCached(t *testing.T) {
+// A row that is invalidated while being read must not be cached, so that the next read sees the new
+// value.
+func TestRowCacheInvalidationRace(t *testing.T) {
 	id := arn.NewKeyID([16]byte{1}, false)
-	for name, tell := range map[string]func(k *region.RowCache, changed [][]byte){
+	for name, invalidate := range map[string]func(k *region.RowCache, changed [][]byte){
 		"record":  (*region.RowCache).Changed,
 		"restore": func(k *region.RowCache, _ [][]byte) { k.Clear() },
 	} {
-		state := &ledger{Memory: new(rows.Memory)}
+		state := &trackedState{Memory: new(rows.Memory)}
 		decide := func(c keyengine.Command) {
 			d, err := keyengine.Decide(keyengine.NewView(state, place), facts(nil), c)
 			if err != nil {
@@ -303,15 +305,15 @@ func TestARowThatChangesWhileItIsReadIsNotCached(t *testing.T) {
 			}
 		}
 		decide(keyengine.CreateKey{Request: new(kmsapi.CreateKeyRequest), KeyID: id, Material: keyengine.NewMaterial{ID: family.MaterialID{1}}})
-		reader := &during{Reader: state}
-		kept := region.NewRowCache(reader, place)
+		reader := &racingReader{Reader: state}
+		cache := region.NewRowCache(reader, place)
 		reader.change = func() {
 			state.changed = nil
 			decide(keyengine.DisableKey{Request: &kmsapi.DisableKeyRequest{KeyId: &id}})
-			tell(kept, state.changed)
+			invalidate(cache, state.changed)
 		}
 		for _, want := range []family.State{family.Enabled, family.Disabled} {
-			l, _ := keyengine.NewestView(reader, place, kept).Family(keyengine.Ref{Account: ledgerAccount, KeyID: id})
+			l, _ := keyengine.NewestView(reader, place, cache).Family(keyengine.Ref{Account: cacheAccount, KeyID: id})
 			if l.State != want {
 				t.Errorf("%s: the key is %v, want %v", name, l.State, want)
 			}
@@ -319,14 +321,14 @@ func TestARowThatChangesWhileItIsReadIsNotCached(t *testing.T) {
 	}
 }
 
-// TestWhatIsKeptIsBounded: also of what callers name that is not there.
-func TestWhatIsKeptIsBounded(t *testing.T) {
-	kept := region.NewRowCache(new(rows.Memory), place)
-	view := keyengine.NewestView(new(rows.Memory), place, kept)
+// The row cache stays within its limit even when it fills with lookups of nonexistent keys.
+func TestRowCacheIsBounded(t *testing.T) {
+	cache := region.NewRowCache(new(rows.Memory), place)
+	view := keyengine.NewestView(new(rows.Memory), place, cache)
 	least, fell := 0, false
 	for n := range 150_000 {
-		view.Family(keyengine.Ref{Account: ledgerAccount, KeyID: fmt.Sprint(n)})
-		size, most := kept.DecodedBytes()
+		view.Family(keyengine.Ref{Account: cacheAccount, KeyID: fmt.Sprint(n)})
+		size, most := cache.DecodedBytes()
 		if size > most {
 			t.Fatalf("%d bytes of %d are cached", size, most)
 		}
@@ -337,13 +339,13 @@ func TestWhatIsKeptIsBounded(t *testing.T) {
 	}
 }
 
-// TestAGrantCountsFromItsAnswerToItsEnd: after a caller hears that a grant was made, it may use the key at that node; after it
-// hears that the grant ended, it may not. Others make and use grants of the same grantee all the time.
-func TestAGrantCountsFromItsAnswerToItsEnd(t *testing.T) {
-	w := newWorld(t)
-	w.lead(0)
+// A grant takes effect as soon as CreateGrant returns and ends as soon as RevokeGrant returns,
+// despite concurrent changes to the same grantee's other grants.
+func TestGrantCacheIsLinearizable(t *testing.T) {
+	fx := newFixture(t)
+	fx.lead(0)
 	var made kmsapi.CreateKeyResponse
-	w.do(0, "CreateKey", `{}`, &made)
+	fx.do(0, "CreateKey", `{}`, &made)
 	key := *made.KeyMetadata.KeyId
 	caller := &identity.Caller{Who: policy.Principal{Kind: policy.User, Account: "000000000000", ARN: benchUser, UserName: "alice"}}
 	encrypt := func(context string) error {
@@ -351,21 +353,21 @@ func TestAGrantCountsFromItsAnswerToItsEnd(t *testing.T) {
 			RequestID: "r", Caller: caller.Principal(), Identity: caller, Consistency: "eventual",
 			Raw: kmsapi.Raw{Body: fmt.Appendf(nil, `{"KeyId":%q,"Plaintext":"eA==","EncryptionContext":{"of":%q}}`, key, context)},
 		}
-		_, err := w.dispatch(t.Context(), 0, "Encrypt", call)
+		_, err := fx.dispatch(t.Context(), 0, "Encrypt", call)
 		return err
 	}
 	grant := func(context string) string {
 		var out kmsapi.CreateGrantResponse
-		w.do(0, "CreateGrant", fmt.Sprintf(
+		fx.do(0, "CreateGrant", fmt.Sprintf(
 			`{"KeyId":%q,"GranteePrincipal":%q,"Operations":["Encrypt"],"Constraints":{"EncryptionContextSubset":{"of":%q}}}`, key, benchUser, context,
 		), &out)
 		return *out.GrantId
 	}
-	revoke := func(id string) { w.do(0, "RevokeGrant", fmt.Sprintf(`{"KeyId":%q,"GrantId":%q}`, key, id), nil) }
+	revoke := func(id string) { fx.do(0, "RevokeGrant", fmt.Sprintf(`{"KeyId":%q,"GrantId":%q}`, key, id), nil) }
 	stop := make(chan struct{})
 	var others sync.WaitGroup
 	for _, busy := range []func(){
-		func() { _ = encrypt("both") }, // whose grants come and go: either answer is right
+		func() { _ = encrypt("both") }, // races with the grant changes, so either result is valid
 		func() { revoke(grant("both")) },
 	} {
 		others.Go(func() {

@@ -12,33 +12,34 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// maxContextBytes bounds the names and values of an encryption context together.
+// maxContextBytes limits the total length of an encryption context's keys and values.
 const maxContextBytes = 8192
 
-// cipherKey is a key that may be used now, with the algorithm to use.
+// cipherKey is an authorized, usable KMS key together with the request's encryption algorithm.
 type cipherKey struct {
-	r         *cryptographer
+	cr        *cryptographer
 	call      *kmsapi.Call
 	operation string
 	key       *keyengine.Usable
 	algorithm keyspec.Algorithm
 }
 
-// cipherKey takes the algorithm that a caller asks for.
-func (r *cryptographer) cipherKey(call *kmsapi.Call, op string, key *keyengine.Usable, asked *kmsapi.EncryptionAlgorithmSpec) (cipherKey, error) {
+// cipherKey checks that key supports the requested algorithm, which defaults to SYMMETRIC_DEFAULT.
+func (cr *cryptographer) cipherKey(call *kmsapi.Call, op string, key *keyengine.Usable, algorithm *kmsapi.EncryptionAlgorithmSpec) (cipherKey, error) {
 	name := keyspec.SymmetricDefault
-	if asked != nil {
-		name = string(*asked)
+	if algorithm != nil {
+		name = string(*algorithm)
 	}
 	a, err := key.Algorithm(name)
-	return cipherKey{r, call, op, key, a}, err
+	return cipherKey{cr, call, op, key, a}, err
 }
 
 func (c cipherKey) algorithmName() *kmsapi.EncryptionAlgorithmSpec {
 	return new(kmsapi.EncryptionAlgorithmSpec(c.algorithm.Name))
 }
 
-// materialName is the id of a material as an answer shows it: of keys that can have several.
+// materialName returns the KeyMaterialId response field. It is nil for asymmetric keys and keys in
+// custom key stores, which cannot rotate.
 func (c cipherKey) materialName(id family.MaterialID) *string {
 	if !c.key.Symmetric() || c.key.Stored != nil {
 		return nil
@@ -46,7 +47,7 @@ func (c cipherKey) materialName(id family.MaterialID) *string {
 	return new(id.String())
 }
 
-// checkContext refuses an encryption context that is too long, or that nothing would authenticate.
+// checkContext rejects an encryption context that is too long or is used with an asymmetric key.
 func (c cipherKey) checkContext(context map[string]string) error {
 	size := 0
 	for k, v := range context {
@@ -61,84 +62,87 @@ func (c cipherKey) checkContext(context map[string]string) error {
 	return nil
 }
 
-// sealing is an encryption whose caller may do it.
-type sealing struct {
+// encryption is an authorized encrypt operation that is ready to run.
+type encryption struct {
 	cipherKey
 	context map[string]string
 }
 
-// seal prepares an encryption under the key that keyID names.
-func (r *cryptographer) seal(call *kmsapi.Call, op, keyID string, algorithm *kmsapi.EncryptionAlgorithmSpec, context map[string]string) (*sealing, error) {
-	key, err := r.view().Use(r.facts(call), op, keyID)
+// prepareEncrypt resolves keyID, authorizes the caller, and validates the algorithm and encryption
+// context.
+func (cr *cryptographer) prepareEncrypt(call *kmsapi.Call, op, keyID string, algorithm *kmsapi.EncryptionAlgorithmSpec, context map[string]string) (*encryption, error) {
+	key, err := cr.view().Use(cr.facts(call), op, keyID)
 	if err != nil {
 		return nil, err
 	}
-	c, err := r.cipherKey(call, op, key, algorithm)
+	c, err := cr.cipherKey(call, op, key, algorithm)
 	if err != nil {
 		return nil, err
 	}
 	if err := c.checkContext(context); err != nil {
 		return nil, err
 	}
-	return &sealing{c, context}, nil
+	return &encryption{c, context}, nil
 }
 
-func (s *sealing) materialName() *string { return s.cipherKey.materialName(s.key.Current) }
+func (enc *encryption) materialName() *string { return enc.cipherKey.materialName(enc.key.Current) }
 
-// fits refuses a plaintext that is too long for the algorithm.
-func (s *sealing) fits(plaintext []byte) error {
-	return s.key.CheckPlaintext(s.algorithm, len(plaintext))
+// checkSize rejects a plaintext that is too long for the algorithm.
+func (enc *encryption) checkSize(plaintext []byte) error {
+	return enc.key.CheckPlaintext(enc.algorithm, len(plaintext))
 }
 
-// seal encrypts: to a blob that names the key, or to the algorithm's bare output.
-func (s *sealing) seal(ctx context.Context, plaintext []byte) (blob []byte, err error) {
-	if s.key.Stored != nil {
-		return s.sealStored(ctx, plaintext)
+// encrypt returns a ciphertext blob that identifies the key or, for an asymmetric key, the
+// algorithm's raw output.
+func (enc *encryption) encrypt(ctx context.Context, plaintext []byte) (blob []byte, err error) {
+	if enc.key.Stored != nil {
+		return enc.encryptInStore(ctx, plaintext)
 	}
-	return s.sealHere(plaintext)
+	return enc.encryptLocal(plaintext)
 }
 
-// name is the key as its ciphertexts name it.
-func (s *sealing) name() ciphertext.Key {
-	return ciphertext.Key{Account: s.key.Ref.Account, KeyID: s.key.Ref.KeyID, Material: s.key.Current}
+// headerKey returns the key and material IDs to put in the ciphertext header.
+func (enc *encryption) headerKey() ciphertext.Key {
+	return ciphertext.Key{Account: enc.key.Ref.Account, KeyID: enc.key.Ref.KeyID, Material: enc.key.Current}
 }
 
-// sealHere encrypts with key material of this Region.
-func (s *sealing) sealHere(plaintext []byte) (blob []byte, err error) {
-	if !s.key.Symmetric() {
-		return blob, withCurrent(s.r, s.key, primitive.Set.BareEncrypter, func(e primitive.BareEncrypter) error {
-			blob, err = e.Encrypt(s.r.Random, s.algorithm.Name, plaintext)
+// encryptLocal encrypts with key material held by this Region, rather than by a custom key store.
+func (enc *encryption) encryptLocal(plaintext []byte) (blob []byte, err error) {
+	if !enc.key.Symmetric() {
+		return blob, withCurrent(enc.cr, enc.key, primitive.Set.BareEncrypter, func(e primitive.BareEncrypter) error {
+			blob, err = e.Encrypt(enc.cr.Random, enc.algorithm.Name, plaintext)
 			return err
 		})
 	}
-	return blob, withCurrent(s.r, s.key, primitive.Set.Encrypter, func(e primitive.Encrypter) error {
-		blob, err = e.Seal(s.r.Random, s.name(), s.context, plaintext)
+	return blob, withCurrent(enc.cr, enc.key, primitive.Set.Encrypter, func(e primitive.Encrypter) error {
+		blob, err = e.Seal(enc.cr.Random, enc.headerKey(), enc.context, plaintext)
 		return err
 	})
 }
 
-// opening is a decryption whose caller may do it.
-type opening struct {
+// decryption is an authorized decrypt operation that is ready to run.
+type decryption struct {
 	cipherKey
-	blob *ciphertext.Blob // of a symmetric key
-	bare []byte           // of an asymmetric one; both nil: a dry run without a ciphertext
+	blob *ciphertext.Blob // parsed ciphertext, for a symmetric key
+	raw  []byte           // raw ciphertext, for an asymmetric key; both are nil with IGNORE_CIPHERTEXT
 }
 
-// open prepares a decryption. Without keyID the blob names the key.
-func (r *cryptographer) open(call *kmsapi.Call, op string, keyID *string, blob []byte, algorithm *kmsapi.EncryptionAlgorithmSpec, dry *bool, modifiers []kmsapi.DryRunModifierType) (*opening, error) {
+// prepareDecrypt resolves the key and authorizes the caller. If keyID is nil, the key comes from
+// the ciphertext header.
+func (cr *cryptographer) prepareDecrypt(call *kmsapi.Call, op string, keyID *string, blob []byte, algorithm *kmsapi.EncryptionAlgorithmSpec, dry *bool, modifiers []kmsapi.DryRunModifierType) (*decryption, error) {
 	if len(modifiers) > 0 {
-		return r.openNothing(call, op, keyID, algorithm, dry)
+		return cr.prepareDryRunDecrypt(call, op, keyID, algorithm, dry)
 	}
 	if blob == nil {
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "1 validation error detected: Value null at 'ciphertextBlob' failed to satisfy constraint: Member must not be null")
 	}
-	if algorithm != nil && *algorithm != keyspec.SymmetricDefault { // those of asymmetric keys name no key
-		return r.openBare(call, op, keyID, blob, algorithm)
+	if algorithm != nil && *algorithm != keyspec.SymmetricDefault { // asymmetric ciphertexts have no header
+		return cr.prepareAsymmetricDecrypt(call, op, keyID, blob, algorithm)
 	}
-	facts, view := r.facts(call), r.view()
+	facts, view := cr.facts(call), cr.view()
 	parsed, malformed := ciphertext.Parse(blob)
 	if malformed != nil {
-		if keyID != nil { // only a caller that may use the key that it names is told
+		if keyID != nil { // key and authorization errors take precedence over a malformed ciphertext
 			if _, err := view.Use(facts, op, *keyID); err != nil {
 				return nil, err
 			}
@@ -149,62 +153,62 @@ func (r *cryptographer) open(call *kmsapi.Call, op string, keyID *string, blob [
 	if err != nil {
 		return nil, err
 	}
-	c, err := r.cipherKey(call, op, key, algorithm)
-	return &opening{cipherKey: c, blob: parsed}, err
+	c, err := cr.cipherKey(call, op, key, algorithm)
+	return &decryption{cipherKey: c, blob: parsed}, err
 }
 
-// openBare is open for the bare output of an asymmetric key's algorithm.
-func (r *cryptographer) openBare(call *kmsapi.Call, op string, keyID *string, blob []byte, algorithm *kmsapi.EncryptionAlgorithmSpec) (*opening, error) {
+// prepareAsymmetricDecrypt is prepareDecrypt for a raw asymmetric ciphertext, which requires keyID.
+func (cr *cryptographer) prepareAsymmetricDecrypt(call *kmsapi.Call, op string, keyID *string, blob []byte, algorithm *kmsapi.EncryptionAlgorithmSpec) (*decryption, error) {
 	if keyID == nil {
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "KeyId must not be null")
 	}
-	key, err := r.view().Use(r.facts(call), op, *keyID)
+	key, err := cr.view().Use(cr.facts(call), op, *keyID)
 	if err != nil {
 		return nil, err
 	}
-	c, err := r.cipherKey(call, op, key, algorithm)
-	return &opening{cipherKey: c, bare: blob}, err
+	c, err := cr.cipherKey(call, op, key, algorithm)
+	return &decryption{cipherKey: c, raw: blob}, err
 }
 
-// openNothing is open for a dry run that asks about the key alone.
-func (r *cryptographer) openNothing(call *kmsapi.Call, op string, keyID *string, algorithm *kmsapi.EncryptionAlgorithmSpec, dry *bool) (*opening, error) {
+// prepareDryRunDecrypt is prepareDecrypt for a dry run with the IGNORE_CIPHERTEXT modifier.
+func (cr *cryptographer) prepareDryRunDecrypt(call *kmsapi.Call, op string, keyID *string, algorithm *kmsapi.EncryptionAlgorithmSpec, dry *bool) (*decryption, error) {
 	switch {
 	case !dryRun(dry):
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "DryRunModifiers is only valid when DryRun is true.")
 	case keyID == nil:
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "A key ID is required when the ciphertext is ignored.")
 	}
-	key, err := r.view().Use(r.facts(call), op, *keyID)
+	key, err := cr.view().Use(cr.facts(call), op, *keyID)
 	if err != nil {
 		return nil, err
 	}
-	c, err := r.cipherKey(call, op, key, algorithm)
-	return &opening{cipherKey: c}, err
+	c, err := cr.cipherKey(call, op, key, algorithm)
+	return &decryption{cipherKey: c}, err
 }
 
-func (o *opening) materialName() *string {
-	if o.blob == nil {
+func (dec *decryption) materialName() *string {
+	if dec.blob == nil {
 		return nil
 	}
-	return o.cipherKey.materialName(o.blob.Key.Material)
+	return dec.cipherKey.materialName(dec.blob.Key.Material)
 }
 
-func (o *opening) open(ctx context.Context, encryptionContext map[string]string) (plaintext []byte, err error) {
-	if err := o.checkContext(encryptionContext); err != nil {
+func (dec *decryption) decrypt(ctx context.Context, encryptionContext map[string]string) (plaintext []byte, err error) {
+	if err := dec.checkContext(encryptionContext); err != nil {
 		return nil, err
 	}
-	if o.key.Stored != nil && o.blob != nil {
-		return o.openStored(ctx, encryptionContext)
+	if dec.key.Stored != nil && dec.blob != nil {
+		return dec.decryptInStore(ctx, encryptionContext)
 	}
 	switch {
-	case o.bare != nil:
-		err = with(o.r, o.key, o.key.Current, primitive.Set.BareEncrypter, func(e primitive.BareEncrypter) error {
-			plaintext, err = e.Decrypt(o.algorithm.Name, o.bare)
+	case dec.raw != nil:
+		err = withMaterial(dec.cr, dec.key, dec.key.Current, primitive.Set.BareEncrypter, func(e primitive.BareEncrypter) error {
+			plaintext, err = e.Decrypt(dec.algorithm.Name, dec.raw)
 			return err
 		})
-	case o.blob != nil:
-		err = with(o.r, o.key, o.blob.Key.Material, primitive.Set.Encrypter, func(e primitive.Encrypter) error {
-			plaintext, err = e.Open(o.blob, encryptionContext)
+	case dec.blob != nil:
+		err = withMaterial(dec.cr, dec.key, dec.blob.Key.Material, primitive.Set.Encrypter, func(e primitive.Encrypter) error {
+			plaintext, err = e.Open(dec.blob, encryptionContext)
 			return err
 		})
 	}

@@ -7,21 +7,23 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
-// A Region's sealing key moves on with time: step n is due n periods after the Region's first record, by
-// the nodes' own clocks and not by the offset of clock advance: the steps bound how much of the past a stolen
-// key opens, in real time. The leader logs the step; every node follows when it has applied it, and keeps
-// the key ring on its disk in step. The ring on the disk is never ahead of the log: a node that dies
-// before it has saved derives the same seeds again when it starts.
+// The sealing key, which protects key material sent from other Regions, is ratcheted forward for
+// forward secrecy. Step n is due n periods after the Region's first log record. The AdvanceClock
+// offset is ignored, because the steps limit exposure in real time.
+//
+// The leader commits each step, and every node then advances and saves its key ring. The saved ring
+// is never ahead of the log, and a node that crashes before saving derives the same keys on
+// restart.
 const (
-	sealingPeriod = 24 * time.Hour
-	sealingEvery  = time.Minute // the leader looks that often whether a step is due
-	saveAgain     = 5 * time.Second
-	// maxSteps bounds the steps of one command. A ring does not follow a greater leap, and a clock that is
-	// wrong by years is put right some day.
+	sealingPeriod        = 24 * time.Hour
+	sealingCheckInterval = time.Minute // how often the leader checks whether a step is due
+	saveRetryDelay       = 5 * time.Second
+	// maxSteps limits the ratchet steps in one command. The key ring rejects larger jumps, which
+	// could come from a clock that is wrong by years.
 	maxSteps = 1024
 )
 
-// stepSealingKey logs the step that is due by now, if the log has not reached it.
+// stepSealingKey commits the sealing key's next ratchet step if one is due.
 func (r *Region) stepSealingKey(ctx context.Context) {
 	view := r.view()
 	born, at := r.Store.Born(), view.SealingStep()
@@ -33,17 +35,18 @@ func (r *Region) stepSealingKey(ctx context.Context) {
 	if due <= at {
 		return
 	}
-	p, err := r.decider()
+	p, err := r.activeProposer()
 	if err != nil {
 		return
 	}
-	if err := r.decideOwn(ctx, p, keyengine.AdvanceSealingKey{Step: due}, nil); err != nil && ctx.Err() == nil {
+	if err := r.proposeInternal(ctx, p, keyengine.AdvanceSealingKey{Step: due}, nil); err != nil && ctx.Err() == nil {
 		r.Logger.Warn("the sealing key was not advanced, which will be tried again", "step", due, "err", err)
 	}
 }
 
-// followSealingKey brings this node's ring to the step of the applied state, in memory, and has it saved.
-func (r *Region) followSealingKey() {
+// syncSealingKey ratchets the in-memory key ring to the step in the applied state and schedules a
+// save.
+func (r *Region) syncSealingKey() {
 	step := r.view().SealingStep()
 	if step <= r.Ring.SealingStep() {
 		return

@@ -15,7 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/region"
 )
 
-// disks are the key rings of a world's nodes, in memory and on their disks.
+// disks holds each node's key ring, both in memory and as saved on a fake disk.
 type disks struct {
 	t     *testing.T
 	root  *keyring.Root
@@ -23,7 +23,7 @@ type disks struct {
 
 	mu     sync.Mutex
 	saved  [3][]byte
-	broken [3]bool // saving fails
+	broken [3]bool // makes save fail
 }
 
 func newDisks(t *testing.T) *disks {
@@ -47,7 +47,7 @@ func newDisks(t *testing.T) *disks {
 	return d
 }
 
-// load reads the ring that is on a node's disk.
+// load decodes node i's saved key ring.
 func (d *disks) load(i int) *keyring.Ring {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -71,59 +71,59 @@ func (d *disks) save(i int) error {
 	return err
 }
 
-// breaks has a node fail to write from now on, or not any more.
-func (d *disks) breaks(i int, broken bool) {
+// setBroken controls whether saving node i's key ring fails.
+func (d *disks) setBroken(i int, broken bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.broken[i] = broken
 }
 
-func (d *disks) world() *world {
-	return newWorldIn(d.t, setting{
+func (d *disks) fixture() *fixture {
+	return newFixtureWith(d.t, fixtureConfig{
 		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
 		ring: func(i int) *keyring.Ring { return d.rings[i] }, save: d.save,
 	})
 }
 
-// later moves every wall clock on and has node i lead, which samples them. It must not lead already: a
-// leader that loses its term in the middle of something steps down, and might do so in its next term.
-func (w *world) later(by time.Duration, i int) {
-	w.t.Helper()
-	before := w.nodes[i].Now()
-	for j := range w.skew {
-		w.skew[j].Add(int64(by))
+// later advances all wall clocks and elects node i, which then samples them. Node i must not be the
+// current leader, because a leader interrupted mid-commit could step down during its next term.
+func (fx *fixture) later(by time.Duration, i int) {
+	fx.t.Helper()
+	before := fx.nodes[i].Now()
+	for j := range fx.skew {
+		fx.skew[j].Add(int64(by))
 	}
-	w.lead(i)
-	until(w.t.Context(), func() bool { return w.nodes[i].Now() >= before+by.Milliseconds() })
+	fx.lead(i)
+	until(fx.t.Context(), func() bool { return fx.nodes[i].Now() >= before+by.Milliseconds() })
 }
 
-// soon ends where a test should have failed long ago.
+// soon returns a context with a generous timeout for polling in tests.
 func soon(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// step has a leader look whether a step is due, again until it can decide, and a ring follow.
-func (w *world) step(leader int, ring *keyring.Ring, want uint64) {
-	until(soon(w.t), func() bool {
-		w.nodes[leader].StepSealingKey(w.t.Context())
+// step repeatedly triggers the leader's sealing key check until ring reaches step want.
+func (fx *fixture) step(leader int, ring *keyring.Ring, want uint64) {
+	until(soon(fx.t), func() bool {
+		fx.nodes[leader].StepSealingKey(fx.t.Context())
 		return ring.SealingStep() >= want
 	})
 }
 
-// TestSealingKeysAdvance lets days go by: a step is logged for each, every node's ring follows, in memory
-// and on the disk, and what is older than two steps is gone from both.
+// The sealing key ratchets once a day on every node, in memory and on disk, and keys more than two
+// steps old are erased from both.
 func TestSealingKeysAdvance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisks(t)
-		w := d.world()
-		w.lead(0)
-		w.nodes[0].StepSealingKey(t.Context()) // nothing is logged yet: the Region has no age
-		w.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
+		fx := d.fixture()
+		fx.lead(0)
+		fx.nodes[0].StepSealingKey(t.Context()) // a no-op while the log is empty
+		fx.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
 		steps := func(leader int, want uint64) {
 			t.Helper()
-			w.step(leader, d.rings[leader], want)
+			fx.step(leader, d.rings[leader], want)
 			for i, ring := range d.rings {
 				until(soon(t), func() bool { return ring.SealingStep() >= want })
 				until(soon(t), func() bool { return d.load(i).SealingStep() >= want })
@@ -133,18 +133,18 @@ func TestSealingKeysAdvance(t *testing.T) {
 			}
 		}
 		steps(0, 0)
-		if err := w.nodes[0].AdvanceClock(t.Context(), 90*24*time.Hour.Milliseconds()); err != nil {
+		if err := fx.nodes[0].AdvanceClock(t.Context(), 90*24*time.Hour.Milliseconds()); err != nil {
 			t.Fatal(err)
 		}
-		steps(0, 0) // the Region's time is not the world's
-		w.later(25*time.Hour, 1)
+		steps(0, 0) // AdvanceClock must not ratchet the sealing key
+		fx.later(25*time.Hour, 1)
 		steps(1, 1)
-		seq := w.nodes[1].Store.Seq()
+		seq := fx.nodes[1].Store.Seq()
 		steps(1, 1)
-		if w.nodes[1].Store.Seq() != seq {
+		if fx.nodes[1].Store.Seq() != seq {
 			t.Error("a step was logged twice")
 		}
-		w.later(96*time.Hour, 2)
+		fx.later(96*time.Hour, 2)
 		steps(2, 5)
 		for i, memory := range d.rings {
 			for _, ring := range []*keyring.Ring{memory, d.load(i)} {
@@ -159,29 +159,29 @@ func TestSealingKeysAdvance(t *testing.T) {
 	})
 }
 
-// TestSealingKeyAfterCrash applies steps and dies before the ring is saved: the ring that is on the disk is
-// brought to the same key when the node starts, and then saved.
+// A node that crashes before saving its ratcheted key ring derives the same sealing key on restart,
+// and saves it.
 func TestSealingKeyAfterCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisks(t)
-		w := d.world()
-		w.lead(0)
-		w.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
-		d.breaks(2, true)
-		w.later(121*time.Hour, 1)
-		w.step(1, d.rings[2], 5)
+		fx := d.fixture()
+		fx.lead(0)
+		fx.key("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT")
+		d.setBroken(2, true)
+		fx.later(121*time.Hour, 1)
+		fx.step(1, d.rings[2], 5)
 		want, err := d.rings[2].SealingKey(5)
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.nodes[2].Close()
+		fx.nodes[2].Close()
 		if step := d.load(2).SealingStep(); step != 0 {
 			t.Fatalf("step %d was saved: nothing is tested", step)
 		}
 
 		d.rings[2] = d.load(2)
-		d.breaks(2, false)
-		c := w.nodes[2].Config
+		d.setBroken(2, false)
+		c := fx.nodes[2].Config
 		c.Ring = d.rings[2]
 		again := region.New(c)
 		defer again.Close()

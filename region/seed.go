@@ -14,30 +14,31 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// SeedKey is a key whose id, and perhaps material, an operator gives: what no caller of the API can.
+// SeedKey describes a key to create with an operator-chosen ID and, optionally, key material.
 type SeedKey struct {
 	Request  *kmsapi.CreateKeyRequest
 	KeyID    string
-	Material []byte // in the form in which keys of the spec are imported; empty: new material
+	Material []byte // in the ImportKeyMaterial format; generated if empty
 }
 
-// Seed makes a key at the leader, unless the Region knows its id already, of a live key or of a deleted one;
-// made tells. Its errors are a *kmsapi.Fault, eventlog.ErrNotLeader or a defect.
-func (r *writer) Seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (made bool, err error) {
-	out, err := r.seed(ctx, call, s)
+// Seed creates a key with a chosen ID and reports whether it did. It does nothing if the ID belongs
+// to an existing or deleted key. It returns eventlog.ErrNotLeader on a follower and a *kmsapi.Fault
+// for invalid input.
+func (w *writer) Seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (created bool, err error) {
+	out, err := w.seed(ctx, call, s)
 	op, _ := kmsapi.Lookup("CreateKey")
-	switch made = out != nil; {
+	switch created = out != nil; {
 	case err != nil:
-		r.record(op, call, s.Request, nil, err, r.Now())
-	case made:
-		r.record(op, call, s.Request, out, nil, r.Now())
+		w.auditRequest(op, call, s.Request, nil, err, w.Now())
+	case created:
+		w.auditRequest(op, call, s.Request, out, nil, w.Now())
 	}
-	return made, err
+	return created, err
 }
 
-// seed is Seed that answers as CreateKey does; nil: nothing was made.
-func (r *writer) seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (*kmsapi.CreateKeyResponse, error) {
-	p, err := r.decider()
+// seed implements Seed and returns the CreateKey response, or nil if the key ID is already taken.
+func (w *writer) seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (*kmsapi.CreateKeyResponse, error) {
+	p, err := w.activeProposer()
 	if err != nil {
 		return nil, err
 	}
@@ -49,14 +50,14 @@ func (r *writer) seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (*kmsap
 	if !arn.ValidKeyID(s.KeyID) || arn.IsMultiRegion(s.KeyID) != multi {
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "%.80q is not the id of a %s key, such as %s.", s.KeyID, kind, example)
 	}
-	spec, err := keyengine.NewKeySpec(r.Place, s.Request)
+	spec, err := keyengine.NewKeySpec(w.Place, s.Request)
 	if err != nil {
 		return nil, err
 	}
 	ref := keyengine.Ref{Account: call.Caller.Account, KeyID: s.KeyID}
 	command := keyengine.CreateKey{Request: s.Request, KeyID: s.KeyID}
-	view := r.view()
-	_, _, repeated := view.Remembered(dedupKey(call, command.Operation())) // then the answer is the first one
+	view := w.view()
+	_, _, repeated := view.Remembered(dedupKey(call, command.Operation())) // a retry gets the original response
 	if _, known := view.Family(ref); known && !repeated {
 		return nil, nil
 	}
@@ -66,22 +67,22 @@ func (r *writer) seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (*kmsap
 	case external && len(s.Material) > 0:
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "Material of keys with origin EXTERNAL comes by ImportKeyMaterial.")
 	case !external:
-		material, secret, err := r.seedMaterial(ctx, ref, spec, s.Material)
+		material, secret, err := w.seedMaterial(ctx, ref, spec, s.Material)
 		if err != nil {
 			return nil, err
 		}
 		command.Material, secrets = material, []eventlog.Secret{secret}
 	}
-	return decide[kmsapi.CreateKeyResponse](ctx, r, p, call, command, secrets...)
+	return propose[kmsapi.CreateKeyResponse](ctx, w, p, call, command, secrets...)
 }
 
-// seedMaterial wraps material that is given, or makes new one.
-func (r *writer) seedMaterial(ctx context.Context, ref keyengine.Ref, spec string, raw []byte) (keyengine.NewMaterial, eventlog.Secret, error) {
+// seedMaterial validates and wraps the key material in raw, or generates material if raw is empty.
+func (w *writer) seedMaterial(ctx context.Context, ref keyengine.Ref, spec string, raw []byte) (keyengine.NewMaterial, eventlog.Secret, error) {
 	if len(raw) == 0 {
-		return r.newMaterial(ctx, ref, spec)
+		return w.newMaterial(ctx, ref, spec)
 	}
 	var none keyengine.NewMaterial
-	material, err := r.Primitives.Import(spec, raw)
+	material, err := w.Primitives.Import(spec, raw)
 	if errors.Is(err, primitive.ErrMaterial) {
 		return none, eventlog.Secret{}, kmsapi.Errorf(kmsapi.ValidationException, "The key material is not that of a key of spec %s.", spec)
 	}
@@ -89,9 +90,9 @@ func (r *writer) seedMaterial(ctx context.Context, ref keyengine.Ref, spec strin
 		return none, eventlog.Secret{}, fmt.Errorf("import key material: %w", err)
 	}
 	defer material.Destroy()
-	salt, err := r.drawID(ref.Account, 32)
+	salt, err := w.idBytes(ref.Account, 32)
 	if err != nil {
 		return none, eventlog.Secret{}, err
 	}
-	return r.wrapNew(ref, keyring.MaterialID(family.OriginAWS, ref.KeyID, salt), spec, material)
+	return w.wrapNew(ref, keyring.MaterialID(family.OriginAWS, ref.KeyID, salt), spec, material)
 }

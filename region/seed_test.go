@@ -24,58 +24,58 @@ func seedCall(id string) *kmsapi.Call {
 	}
 }
 
-func TestSeedMakesAKeyOnce(t *testing.T) {
-	w := newWorld(t)
-	w.lead(0)
+func TestSeedIsIdempotent(t *testing.T) {
+	fx := newFixture(t)
+	fx.lead(0)
 	material := bytes.Repeat([]byte{7}, 32)
 	key := region.SeedKey{
 		KeyID: seededID, Material: material, Request: &kmsapi.CreateKeyRequest{
 			Description: new("seeded"), KeySpec: new(kmsapi.KeySpec("HMAC_256")), KeyUsage: new(kmsapi.KeyUsageType("GENERATE_VERIFY_MAC")),
 		},
 	}
-	if made, err := w.nodes[0].Seed(t.Context(), seedCall("s-1"), key); !made || err != nil {
+	if made, err := fx.nodes[0].Seed(t.Context(), seedCall("s-1"), key); !made || err != nil {
 		t.Fatalf("made %t, %v", made, err)
 	}
 	var mac kmsapi.GenerateMacResponse
-	w.do(1, "GenerateMac", input("KeyId", seededID, "Message", []byte("m"), "MacAlgorithm", "HMAC_SHA_256"), &mac)
+	fx.do(1, "GenerateMac", input("KeyId", seededID, "Message", []byte("m"), "MacAlgorithm", "HMAC_SHA_256"), &mac)
 	want := hmac.New(sha256.New, material)
 	want.Write([]byte("m"))
 	if !bytes.Equal(mac.Mac, want.Sum(nil)) {
 		t.Error("the key does not have the material that was given")
 	}
-	w.do(0, "UpdateKeyDescription", input("KeyId", seededID, "Description", "changed since"), nil)
-	if made, err := w.nodes[0].Seed(t.Context(), seedCall("s-2"), key); made || err != nil {
+	fx.do(0, "UpdateKeyDescription", input("KeyId", seededID, "Description", "changed since"), nil)
+	if made, err := fx.nodes[0].Seed(t.Context(), seedCall("s-2"), key); made || err != nil {
 		t.Errorf("again: made %t, %v", made, err)
 	}
 	var described kmsapi.DescribeKeyResponse
-	w.do(2, "DescribeKey", input("KeyId", seededID), &described)
+	fx.do(2, "DescribeKey", input("KeyId", seededID), &described)
 	if *described.KeyMetadata.Description != "changed since" {
 		t.Errorf("the second seed changed the key: %q", *described.KeyMetadata.Description)
 	}
-	if _, err := w.nodes[1].Seed(t.Context(), seedCall("s-3"), key); !errors.Is(err, eventlog.ErrNotLeader) {
+	if _, err := fx.nodes[1].Seed(t.Context(), seedCall("s-3"), key); !errors.Is(err, eventlog.ErrNotLeader) {
 		t.Errorf("at a follower: %v", err)
 	}
 }
 
-func TestSeedMakesMaterialWhereNoneIsGiven(t *testing.T) {
-	w := newWorld(t)
-	w.lead(0)
+func TestSeedGeneratesMaterial(t *testing.T) {
+	fx := newFixture(t)
+	fx.lead(0)
 	key := region.SeedKey{KeyID: seededMR, Request: &kmsapi.CreateKeyRequest{MultiRegion: new(true)}}
-	if made, err := w.nodes[0].Seed(t.Context(), seedCall("s-1"), key); !made || err != nil {
+	if made, err := fx.nodes[0].Seed(t.Context(), seedCall("s-1"), key); !made || err != nil {
 		t.Fatalf("made %t, %v", made, err)
 	}
 	var sealed kmsapi.EncryptResponse
-	w.do(0, "Encrypt", input("KeyId", seededMR, "Plaintext", []byte("x")), &sealed)
-	w.do(1, "Decrypt", input("CiphertextBlob", sealed.CiphertextBlob), nil)
+	fx.do(0, "Encrypt", input("KeyId", seededMR, "Plaintext", []byte("x")), &sealed)
+	fx.do(1, "Decrypt", input("CiphertextBlob", sealed.CiphertextBlob), nil)
 }
 
-func TestSeedsThatAreRefused(t *testing.T) {
-	w := newWorld(t)
-	w.lead(0)
+func TestInvalidSeeds(t *testing.T) {
+	fx := newFixture(t)
+	fx.lead(0)
 	spec := func(s string) *kmsapi.CreateKeyRequest {
 		return &kmsapi.CreateKeyRequest{KeySpec: new(kmsapi.KeySpec(s)), KeyUsage: new(kmsapi.KeyUsageType("SIGN_VERIFY"))}
 	}
-	for what, key := range map[string]region.SeedKey{
+	for name, key := range map[string]region.SeedKey{
 		"no key id":               {KeyID: "key", Request: &kmsapi.CreateKeyRequest{}},
 		"multi-Region by id":      {KeyID: seededMR, Request: &kmsapi.CreateKeyRequest{}},
 		"multi-Region by request": {KeyID: seededID, Request: &kmsapi.CreateKeyRequest{MultiRegion: new(true)}},
@@ -84,9 +84,9 @@ func TestSeedsThatAreRefused(t *testing.T) {
 		"spec without the usage":  {KeyID: seededID, Request: spec("SYMMETRIC_DEFAULT")},
 	} {
 		recorded := false
-		w.nodes[0].Record = func(c audit.Call) { recorded = c.Fault != nil && c.Output == nil }
-		if made, err := w.nodes[0].Seed(t.Context(), seedCall(what), key); made || code(err) != kmsapi.ValidationException || !recorded {
-			t.Errorf("%s: made %t, recorded rightly %t, %v", what, made, recorded, err)
+		fx.nodes[0].Record = func(c audit.Call) { recorded = c.Fault != nil && c.Output == nil }
+		if made, err := fx.nodes[0].Seed(t.Context(), seedCall(name), key); made || code(err) != kmsapi.ValidationException || !recorded {
+			t.Errorf("%s: made %t, recorded rightly %t, %v", name, made, recorded, err)
 		}
 	}
 }

@@ -11,26 +11,26 @@ import (
 	"github.com/meridian-kms/meridian/region"
 )
 
-// meddled is a state in which something happens before a row is read.
-type meddled struct {
+// hookedStore calls a hook before each row is read.
+type hookedStore struct {
 	region.Store
 	before func(row string)
 }
 
-func (m meddled) Get(key []byte) ([]byte, bool) {
-	m.before(string(key))
-	return m.Store.Get(key)
+func (s hookedStore) Get(key []byte) ([]byte, bool) {
+	s.before(string(key))
+	return s.Store.Get(key)
 }
 
-// TestReadsBelongTogether has a key disabled and then described anew, after a call has read the one and before it reads the other. The
-// answer is from before both changes or from after both.
-func TestReadsBelongTogether(t *testing.T) {
+// TestReadIsAtomic disables a key and changes its description in the middle of a DescribeKey. The
+// response must reflect both changes or neither.
+func TestReadIsAtomic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var meanwhile func()
-		w := newWorldIn(t, setting{
+		fx := newFixtureWith(t, fixtureConfig{
 			place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
 			reads: func(_ int, s region.Store) region.Store {
-				return meddled{s, func(row string) {
+				return hookedStore{s, func(row string) {
 					if !strings.HasPrefix(row, "k/") || meanwhile == nil {
 						return
 					}
@@ -40,20 +40,20 @@ func TestReadsBelongTogether(t *testing.T) {
 				}}
 			},
 		})
-		w.lead(0)
+		fx.lead(0)
 		var created kmsapi.CreateKeyResponse
-		w.do(0, "CreateKey", `{"Description":"old"}`, &created)
+		fx.do(0, "CreateKey", `{"Description":"old"}`, &created)
 		id := *created.KeyMetadata.KeyId
 		meanwhile = func() {
-			w.do(0, "DisableKey", fmt.Sprintf(`{"KeyId":%q}`, id), nil)
-			w.do(0, "UpdateKeyDescription", fmt.Sprintf(`{"KeyId":%q,"Description":"new"}`, id), nil)
+			fx.do(0, "DisableKey", fmt.Sprintf(`{"KeyId":%q}`, id), nil)
+			fx.do(0, "UpdateKeyDescription", fmt.Sprintf(`{"KeyId":%q,"Description":"new"}`, id), nil)
 		}
-		var told kmsapi.DescribeKeyResponse
-		w.do(0, "DescribeKey", fmt.Sprintf(`{"KeyId":%q}`, id), &told)
+		var described kmsapi.DescribeKeyResponse
+		fx.do(0, "DescribeKey", fmt.Sprintf(`{"KeyId":%q}`, id), &described)
 		if meanwhile != nil {
 			t.Fatal("nothing happened meanwhile")
 		}
-		if state, text := *told.KeyMetadata.KeyState, *told.KeyMetadata.Description; (state == kmsapi.KeyStateEnabled) != (text == "old") {
+		if state, text := *described.KeyMetadata.KeyState, *described.KeyMetadata.Description; (state == kmsapi.KeyStateEnabled) != (text == "old") {
 			t.Errorf("a key is %s and described as %s, which it never was", state, text)
 		}
 	})

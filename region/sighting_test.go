@@ -8,17 +8,17 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// TestSightings: a signature counts for two seconds, and for longer where a node sends the same request on again. What it takes to
-// remember is bounded, and what was forgotten does not count.
-func TestSightings(t *testing.T) {
+// A signature can be reused for two seconds, or for longer with the same request ID. The cache is
+// bounded, and evicted signatures are still rejected.
+func TestReplayCache(t *testing.T) {
 	var s replayCache
-	began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	sign := func(n int) string { return fmt.Sprintf("%032x%032x", n, 0) }
 	call := func(n int, made, after time.Duration, request string) bool {
-		return s.admit(&kmsapi.Call{Signature: sign(n), RequestID: request, SignedAt: began.Add(made)}, began.Add(after)) == nil
+		return s.admit(&kmsapi.Call{Signature: sign(n), RequestID: request, SignedAt: start.Add(made)}, start.Add(after)) == nil
 	}
 	for _, tt := range []struct {
-		what    string
+		name    string
 		n       int
 		after   time.Duration
 		request string
@@ -32,27 +32,27 @@ func TestSightings(t *testing.T) {
 		{"captured, minutes later", 1, 4 * time.Minute, "5", false},
 	} {
 		if got := call(tt.n, 0, tt.after, tt.request); got != tt.good {
-			t.Errorf("%s: %v", tt.what, got)
+			t.Errorf("%s: %v", tt.name, got)
 		}
 	}
-	if s.admit(&kmsapi.Call{}, began) != nil || s.admit(&kmsapi.Call{}, began.Add(time.Hour)) != nil {
+	if s.admit(&kmsapi.Call{}, start) != nil || s.admit(&kmsapi.Call{}, start.Add(time.Hour)) != nil {
 		t.Error("an unsigned call is refused")
 	}
-	for i := range maxSightings + 10 {
+	for i := range maxSignatures + 10 {
 		made := time.Duration(i%300) * time.Second
 		call(10+i, made, 5*time.Minute, "6")
 	}
-	if s.count > maxSightings {
+	if s.count > maxSignatures {
 		t.Errorf("%d signatures are remembered", s.count)
 	}
 	if call(1, 0, 5*time.Minute, "7") {
 		t.Error("a signature that was forgotten counts again")
 	}
 	var flooded replayCache
-	for i := range maxSightings + 2 {
-		flooded.admit(&kmsapi.Call{Signature: sign(i), RequestID: "x", SignedAt: began}, began)
+	for i := range maxSignatures + 2 {
+		flooded.admit(&kmsapi.Call{Signature: sign(i), RequestID: "x", SignedAt: start}, start)
 	}
-	if flooded.admit(&kmsapi.Call{Signature: sign(1 << 30), RequestID: "y", SignedAt: began}, began) != nil {
+	if flooded.admit(&kmsapi.Call{Signature: sign(1 << 30), RequestID: "y", SignedAt: start}, start) != nil {
 		t.Error("a client that floods a Region keeps others from calling")
 	}
 	if call(1<<30, 10*time.Minute, 12*time.Minute, "8"); len(s.minutes) > 8 {

@@ -9,11 +9,11 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// errSignature is the one answer to a signature that does not verify.
+// errSignature is returned for any signature that fails verification.
 var errSignature = &kmsapi.Fault{Code: kmsapi.KMSInvalidSignatureException}
 
-func (r *cryptographer) sign(_ context.Context, call *kmsapi.Call, in *kmsapi.SignRequest) (*kmsapi.SignResponse, error) {
-	s, err := r.signing(call, "Sign", *in.KeyId, *in.SigningAlgorithm, in.MessageType, in.Message)
+func (cr *cryptographer) sign(_ context.Context, call *kmsapi.Call, in *kmsapi.SignRequest) (*kmsapi.SignResponse, error) {
+	s, err := cr.signing(call, "Sign", *in.KeyId, *in.SigningAlgorithm, in.MessageType, in.Message)
 	if err != nil {
 		return nil, err
 	}
@@ -21,8 +21,8 @@ func (r *cryptographer) sign(_ context.Context, call *kmsapi.Call, in *kmsapi.Si
 		return nil, errDryRun
 	}
 	var signature []byte
-	err = withCurrent(r, s.key, primitive.Set.Signer, func(signer primitive.Signer) (err error) {
-		signature, err = signer.Sign(r.Random, s.algorithm, s.kind, in.Message)
+	err = withCurrent(cr, s.key, primitive.Set.Signer, func(signer primitive.Signer) (err error) {
+		signature, err = signer.Sign(cr.Random, s.algorithm, s.kind, in.Message)
 		return err
 	})
 	if err != nil {
@@ -31,13 +31,14 @@ func (r *cryptographer) sign(_ context.Context, call *kmsapi.Call, in *kmsapi.Si
 	return &kmsapi.SignResponse{KeyId: new(s.key.ARN), KeyOrigin: s.key.KeyOrigin(), Signature: signature, SigningAlgorithm: in.SigningAlgorithm}, nil
 }
 
-// verify returns an error for a signature that does not verify, never an answer.
-func (r *cryptographer) verify(_ context.Context, call *kmsapi.Call, in *kmsapi.VerifyRequest) (*kmsapi.VerifyResponse, error) {
-	s, err := r.signing(call, "Verify", *in.KeyId, *in.SigningAlgorithm, in.MessageType, in.Message)
+// verify implements Verify. As in AWS, an invalid signature is an error, never
+// SignatureValid=false.
+func (cr *cryptographer) verify(_ context.Context, call *kmsapi.Call, in *kmsapi.VerifyRequest) (*kmsapi.VerifyResponse, error) {
+	s, err := cr.signing(call, "Verify", *in.KeyId, *in.SigningAlgorithm, in.MessageType, in.Message)
 	if err != nil {
 		return nil, err
 	}
-	err = withCurrent(r, s.key, primitive.Set.Signer, func(signer primitive.Signer) error {
+	err = withCurrent(cr, s.key, primitive.Set.Signer, func(signer primitive.Signer) error {
 		return signer.Verify(s.algorithm, s.kind, in.Message, in.Signature)
 	})
 	switch {
@@ -51,20 +52,20 @@ func (r *cryptographer) verify(_ context.Context, call *kmsapi.Call, in *kmsapi.
 	return &kmsapi.VerifyResponse{KeyId: new(s.key.ARN), KeyOrigin: s.key.KeyOrigin(), SignatureValid: new(true), SigningAlgorithm: in.SigningAlgorithm}, nil
 }
 
-// signing is a signature, to be made or verified, whose caller may do it.
+// signing is an authorized Sign or Verify operation that is ready to run.
 type signing struct {
 	key       *keyengine.Usable
 	algorithm string
-	kind      string // of the message
+	kind      string // MessageType: RAW, DIGEST or EXTERNAL_MU
 }
 
-// signing prepares the use of a signing key.
-func (r *cryptographer) signing(call *kmsapi.Call, op, keyID string, asked kmsapi.SigningAlgorithmSpec, kind *kmsapi.MessageType, message []byte) (*signing, error) {
-	key, err := r.view().Use(r.facts(call), op, keyID)
+// signing resolves keyID, authorizes the caller, and validates the algorithm and message.
+func (cr *cryptographer) signing(call *kmsapi.Call, op, keyID string, algorithm kmsapi.SigningAlgorithmSpec, kind *kmsapi.MessageType, message []byte) (*signing, error) {
+	key, err := cr.view().Use(cr.facts(call), op, keyID)
 	if err != nil {
 		return nil, err
 	}
-	a, err := key.Algorithm(string(asked))
+	a, err := key.Algorithm(string(algorithm))
 	if err != nil {
 		return nil, err
 	}
@@ -72,15 +73,16 @@ func (r *cryptographer) signing(call *kmsapi.Call, op, keyID string, asked kmsap
 	return &signing{key: key, algorithm: a.Name, kind: name}, err
 }
 
-// getPublicKey derives the public half from the material on every node, unless an import left it.
-func (r *cryptographer) getPublicKey(_ context.Context, call *kmsapi.Call, in *kmsapi.GetPublicKeyRequest) (out *kmsapi.GetPublicKeyResponse, err error) {
+// getPublicKey returns the public key stored at import, or derives it from the private key
+// material.
+func (cr *cryptographer) getPublicKey(_ context.Context, call *kmsapi.Call, in *kmsapi.GetPublicKeyRequest) (out *kmsapi.GetPublicKeyResponse, err error) {
 	var key *keyengine.Usable
-	facts := r.facts(call)
-	r.settled(func(v *keyengine.View) { out, key, err = v.DescribePublicKey(facts, in) })
+	facts := cr.facts(call)
+	cr.cachedSnapshot(func(v *keyengine.View) { out, key, err = v.DescribePublicKey(facts, in) })
 	if err != nil || len(out.PublicKey) > 0 {
 		return out, err
 	}
-	err = withCurrent(r, key, primitive.Set.PublicKey, func(spki []byte) error {
+	err = withCurrent(cr, key, primitive.Set.PublicKey, func(spki []byte) error {
 		out.PublicKey = spki
 		return nil
 	})

@@ -21,11 +21,10 @@ import (
 	"github.com/meridian-kms/meridian/region/regiontest"
 )
 
-// TestSizes measures a Region as it grows on real files: half of its keys have an alias and a tenth a grant. What does a
-// call cost that makes a key; how large is a snapshot, how long does it take and what does it cost writers
-// meanwhile; how long until a node is there again, from its own files and from a snapshot alone; how much memory does
-// each take. No time is asserted. What is held: writes go on while the snapshot is written, and it leads to the same
-// state.
+// TestSizes measures an on-disk Region as it grows: CreateKey latency, snapshot size and duration,
+// the snapshot's effect on writes, restart and restore times, and peak memory. Half of the keys
+// have an alias and a tenth have a grant. It asserts only that writes continue during a snapshot
+// and that a restore reproduces the state.
 func TestSizes(t *testing.T) {
 	counts := []string{"1000"}
 	if s := os.Getenv("MERIDIAN_SNAPSHOT_KEYS"); s != "" {
@@ -47,7 +46,7 @@ func TestSizes(t *testing.T) {
 	}
 	c.Close()
 	if os.Getenv("MERIDIAN_SNAPSHOT_KEYS") != "" {
-		return // the log of a million keys takes minutes to be replayed
+		return // replaying the log of a million keys takes minutes
 	}
 	report, err := keystore.Verify(nil, filepath.Join(dir, "state"), region.Domain{Place: place}, nil)
 	if err != nil || !report.OK() {
@@ -55,7 +54,7 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-// measureSize says what c costs at its present size.
+// measureSize takes TestSizes' measurements at c's current size and returns them as one line.
 func measureSize(t *testing.T, c *regiontest.LargeRegion, dir string) string {
 	quiet := c.Writes(func(i int) bool { return i < 500 })
 	path, done := filepath.Join(dir, "snapshot"), make(chan int64)
@@ -64,11 +63,11 @@ func measureSize(t *testing.T, c *regiontest.LargeRegion, dir string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	at, keys, began := c.Store.Meta(), c.Keys, time.Now()
+	at, keys, start := c.Store.Meta(), c.Keys, time.Now()
 	var took time.Duration
 	go func() {
 		size := saveSnapshot(t, path, snap)
-		took = time.Since(began)
+		took = time.Since(start)
 		done <- size
 	}()
 	var size int64
@@ -132,21 +131,22 @@ func saveSnapshot(t *testing.T, path string, snap eventlog.Snapshot) int64 {
 	return size
 }
 
-// step is what something took.
-type step struct {
+// measurement is the duration and peak memory of one phase.
+type measurement struct {
 	took   time.Duration
 	memory int64 // MiB
 }
 
-func measured(f func()) (s step) {
+func measured(f func()) (s measurement) {
 	largest := peakMemory()
 	s.took = clocked(f)
 	s.memory = largest()
 	return s
 }
 
-// restoreSnapshot does with a snapshot what a node does that is sent one: it checks it, then takes it.
-func restoreSnapshot(t *testing.T, c keystore.Config, path string, want keystore.Meta) (steps [2]step) {
+// restoreSnapshot checks and then restores a snapshot, as a follower would, and measures both
+// phases.
+func restoreSnapshot(t *testing.T, c keystore.Config, path string, want keystore.Meta) (steps [2]measurement) {
 	t.Helper()
 	defer os.RemoveAll(c.Dir)
 	s := openStore(t, c)
@@ -167,18 +167,18 @@ func restoreSnapshot(t *testing.T, c keystore.Config, path string, want keystore
 	return steps
 }
 
-// peakMemory begins to look at how much memory the process has, as the kernel counts it, and returns what says how
-// much it was at most, in MiB; 0 where the kernel does not tell.
+// peakMemory resets the process's peak resident set size and returns a function that reads it in
+// MiB, or 0 if the kernel does not report it.
 func peakMemory() func() int64 {
-	debug.FreeOSMemory()                                      // what was measured before is over
-	_ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0) // without it the peak is the whole test's
+	debug.FreeOSMemory()                                      // release memory left over from earlier phases
+	_ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0) // resets VmHWM; best effort
 	return func() int64 {
 		status, _ := os.ReadFile("/proc/self/status")
 		m := regexp.MustCompile(`VmHWM:\s+(\d+) kB`).FindSubmatch(status)
 		if m == nil {
 			return 0
 		}
-		kib, _ := strconv.ParseInt(string(m[1]), 10, 64) // digits
+		kib, _ := strconv.ParseInt(string(m[1]), 10, 64) // the regexp matched only digits
 		return kib >> 10
 	}
 }
@@ -186,7 +186,7 @@ func peakMemory() func() int64 {
 func rounded(d time.Duration) time.Duration { return d.Round(10 * time.Millisecond) }
 
 func clocked(f func()) time.Duration {
-	began := time.Now()
+	start := time.Now()
 	f()
-	return time.Since(began)
+	return time.Since(start)
 }

@@ -14,11 +14,11 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/sm2"
 )
 
-// TestSM2 signs, encrypts and agrees with SM2 keys in China, brings one of its own under an SM2 wrapping
-// key, and finds none elsewhere.
+// TestSM2 covers signing, encryption, key agreement and import with SM2 keys in a China Region, and
+// checks that other partitions reject SM2.
 func TestSM2(t *testing.T) {
 	h := newHostile(t, "cn-north-1")
-	signs, opens, agrees := h.world.key("SM2", "SIGN_VERIFY"), h.world.key("SM2", "ENCRYPT_DECRYPT"), h.world.key("SM2", "KEY_AGREEMENT")
+	signs, opens, agrees := h.fixture.key("SM2", "SIGN_VERIFY"), h.fixture.key("SM2", "ENCRYPT_DECRYPT"), h.fixture.key("SM2", "KEY_AGREEMENT")
 	var described kmsapi.DescribeKeyResponse
 	h.do(0, "DescribeKey", input("KeyId", signs), &described)
 	if got, want := *described.KeyMetadata.Arn, "arn:aws-cn:kms:cn-north-1:000000000000:key/"+signs; string(got) != want {
@@ -33,7 +33,7 @@ func TestSM2(t *testing.T) {
 			return input("KeyId", signs, "Message", message, "MessageType", kind, "SigningAlgorithm", "SM2DSA", "Signature", s.Signature)
 		}
 		h.do(2, "Verify", verify(signed), nil)
-		h.refused(kmsapi.KMSInvalidSignatureException, "Verify", verify(bytes.Repeat([]byte{1}, len(signed))))
+		h.wantError(kmsapi.KMSInvalidSignatureException, "Verify", verify(bytes.Repeat([]byte{1}, len(signed))))
 	}
 
 	var sealed kmsapi.EncryptResponse
@@ -44,7 +44,7 @@ func TestSM2(t *testing.T) {
 		t.Errorf("opened %q", opened.Plaintext)
 	}
 
-	other := h.world.key("SM2", "KEY_AGREEMENT")
+	other := h.fixture.key("SM2", "KEY_AGREEMENT")
 	derive := func(mine, theirs string) []byte {
 		var public kmsapi.GetPublicKeyResponse
 		h.do(0, "GetPublicKey", input("KeyId", theirs), &public)
@@ -72,12 +72,12 @@ func TestSM2(t *testing.T) {
 	}
 
 	elsewhere := newHostile(t, "us-east-1")
-	elsewhere.refused(kmsapi.UnsupportedOperationException, "CreateKey", input("KeySpec", "SM2", "KeyUsage", "SIGN_VERIFY"))
+	elsewhere.wantError(kmsapi.UnsupportedOperationException, "CreateKey", input("KeySpec", "SM2", "KeyUsage", "SIGN_VERIFY"))
 	rsa := elsewhere.external("RSA_2048", "SIGN_VERIFY")
-	elsewhere.refused(kmsapi.UnsupportedOperationException, "GetParametersForImport", input("KeyId", rsa.id, "WrappingAlgorithm", "SM2PKE", "WrappingKeySpec", "SM2"))
+	elsewhere.wantError(kmsapi.UnsupportedOperationException, "GetParametersForImport", input("KeyId", rsa.id, "WrappingAlgorithm", "SM2PKE", "WrappingKeySpec", "SM2"))
 }
 
-// sm2Wrapped is what a caller in China does with its material.
+// sm2Wrapped encrypts key material for import with SM2PKE, as a client would.
 func sm2Wrapped(t *testing.T, spki, material []byte) []byte {
 	t.Helper()
 	public, err := smx509.ParsePKIXPublicKey(spki)

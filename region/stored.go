@@ -15,37 +15,40 @@ import (
 	"github.com/meridian-kms/meridian/region/keymanager"
 )
 
-// Cryptography with the keys of custom key stores. An HSM encrypts what the caller sends. For an external key manager the Region
-// encrypts it first, with material of its own, and what the manager gets and could read is that. So both are needed to decrypt.
+// This file implements cryptography for keys in custom key stores. An HSM encrypts the plaintext
+// directly. External key stores (XKS) use double encryption: the Region encrypts with its own
+// material first, so the external key manager never sees plaintext, and decryption needs both.
 
-// keyspecOfStores is the spec of all keys in custom key stores.
-const keyspecOfStores = keyspec.SymmetricDefault
+// customStoreKeySpec is the only key spec that custom key stores support.
+const customStoreKeySpec = keyspec.SymmetricDefault
 
-// manage lets f use the key manager of a key.
-func (c cipherKey) manage(ctx context.Context, f func(context.Context, keymanager.Manager, keymanager.Use) error) error {
-	store, ok := c.r.view().CustomStore(c.key.Stored.Store)
+// callManager calls f with the key's HSM or XKS client, under a timeout, and converts failures to
+// API errors.
+func (c cipherKey) callManager(ctx context.Context, f func(context.Context, keymanager.Manager, keymanager.Use) error) error {
+	store, ok := c.cr.view().CustomStore(c.key.Stored.Store)
 	if !ok {
 		return kmsapi.Errorf(kmsapi.KMSInvalidStateException, "%s is unavailable.", c.key.ARN)
 	}
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()
-	err := c.r.withManager(c.key.Stored.Store, store, func(m keymanager.Manager) error {
+	err := c.cr.withManager(c.key.Stored.Store, store, func(m keymanager.Manager) error {
 		return f(ctx, m, keymanager.Use{
-			Operation: c.operation, RequestID: c.call.RequestID, Caller: c.r.principal(c.call), KeyARN: c.key.ARN, Key: c.key.Stored.ManagerKey,
+			Operation: c.operation, RequestID: c.call.RequestID, Caller: c.cr.principal(c.call), KeyARN: c.key.ARN, Key: c.key.Stored.ManagerKey,
 		})
 	})
 	if err != nil {
-		c.r.Logger.Debug("a key manager refused a call", "store", c.key.Stored.Store.ID, "request", c.call.RequestID, "err", err)
+		c.cr.Logger.Debug("a key manager refused a call", "store", c.key.Stored.Store.ID, "request", c.call.RequestID, "err", err)
 	}
 	if keymanager.KindOf(err) == keymanager.InvalidCiphertext && c.key.Origin == keyengine.StoreHSM {
 		return errCiphertext
 	}
-	return useFault(err)
+	return cryptoError(err)
 }
 
-// bound is what the key manager authenticates beside the ciphertext. An external one gets the encryption context as people read it,
-// for its own rules and records: the material inside is bound to all of it anyway.
-func (c cipherKey) bound(head []byte, encryptionContext map[string]string) ([]byte, error) {
+// managerAAD returns the additional authenticated data to send to the key manager. An XKS proxy
+// gets the encryption context as readable text, for its own policies and logs. That ambiguous
+// encoding is safe because the inner ciphertext authenticates the exact context.
+func (c cipherKey) managerAAD(head []byte, encryptionContext map[string]string) ([]byte, error) {
 	if c.key.Origin == keyengine.StoreHSM {
 		return ciphertext.AAD(head, encryptionContext), nil
 	}
@@ -60,11 +63,11 @@ func (c cipherKey) bound(head []byte, encryptionContext map[string]string) ([]by
 	return []byte(text), nil
 }
 
-// sealStored encrypts in the key's custom key store.
-func (s *sealing) sealStored(ctx context.Context, plaintext []byte) ([]byte, error) {
-	blob := &ciphertext.Blob{Header: ciphertext.Header{Key: s.name()}, Sealed: plaintext}
-	if s.key.Origin == keyengine.StoreExternal {
-		inner, err := s.sealHere(plaintext)
+// encryptInStore encrypts using the key's custom key store.
+func (enc *encryption) encryptInStore(ctx context.Context, plaintext []byte) ([]byte, error) {
+	blob := &ciphertext.Blob{Header: ciphertext.Header{Key: enc.headerKey()}, Sealed: plaintext}
+	if enc.key.Origin == keyengine.StoreExternal {
+		inner, err := enc.encryptLocal(plaintext)
 		if err != nil {
 			return nil, err
 		}
@@ -73,11 +76,11 @@ func (s *sealing) sealStored(ctx context.Context, plaintext []byte) ([]byte, err
 		}
 	}
 	blob.Algorithm = ciphertext.Stored
-	aad, err := s.bound(blob.Header.Append(nil), s.context)
+	aad, err := enc.managerAAD(blob.Header.Append(nil), enc.context)
 	if err != nil {
 		return nil, err
 	}
-	err = s.manage(ctx, func(ctx context.Context, m keymanager.Manager, use keymanager.Use) (err error) {
+	err = enc.callManager(ctx, func(ctx context.Context, m keymanager.Manager, use keymanager.Use) (err error) {
 		blob.Sealed, err = m.Encrypt(ctx, use, blob.Sealed, aad)
 		return err
 	})
@@ -87,44 +90,44 @@ func (s *sealing) sealStored(ctx context.Context, plaintext []byte) ([]byte, err
 	return blob.Append(nil), nil
 }
 
-// openStored decrypts in the key's custom key store.
-func (o *opening) openStored(ctx context.Context, encryptionContext map[string]string) (plaintext []byte, err error) {
-	if o.blob.Algorithm != ciphertext.Stored { // what the key manager alone has seen does not open without it
+// decryptInStore decrypts using the key's custom key store.
+func (dec *decryption) decryptInStore(ctx context.Context, encryptionContext map[string]string) (plaintext []byte, err error) {
+	if dec.blob.Algorithm != ciphertext.Stored { // reject a bare inner ciphertext, which would bypass the key manager
 		return nil, errCiphertext
 	}
-	aad, err := o.bound(o.blob.Head, encryptionContext)
+	aad, err := dec.managerAAD(dec.blob.Head, encryptionContext)
 	if err != nil {
 		return nil, err
 	}
-	err = o.manage(ctx, func(ctx context.Context, m keymanager.Manager, use keymanager.Use) (err error) {
-		plaintext, err = m.Decrypt(ctx, use, o.blob.Sealed, aad)
+	err = dec.callManager(ctx, func(ctx context.Context, m keymanager.Manager, use keymanager.Use) (err error) {
+		plaintext, err = m.Decrypt(ctx, use, dec.blob.Sealed, aad)
 		return err
 	})
-	if err != nil || o.key.Origin == keyengine.StoreHSM {
+	if err != nil || dec.key.Origin == keyengine.StoreHSM {
 		return plaintext, err
 	}
-	inner := *o.blob
+	inner := *dec.blob
 	inner.Algorithm, inner.Sealed = ciphertext.AES256GCM, plaintext
 	inner.Head = inner.Header.Append(nil)
-	err = with(o.r, o.key, inner.Key.Material, primitive.Set.Encrypter, func(e primitive.Encrypter) error {
+	err = withMaterial(dec.cr, dec.key, inner.Key.Material, primitive.Set.Encrypter, func(e primitive.Encrypter) error {
 		plaintext, err = e.Open(&inner, encryptionContext)
 		return err
 	})
-	if errors.Is(err, primitive.ErrOpen) || errors.Is(err, errNoMaterial) { // as if the key manager had said so
+	if errors.Is(err, primitive.ErrOpen) || errors.Is(err, errNoMaterial) { // report it like the key manager's own rejection
 		return nil, &kmsapi.Fault{Code: kmsapi.KMSInvalidStateException, Message: keymanager.InvalidCiphertext.Message()}
 	}
 	return plaintext, err
 }
 
-// randomStored draws random bytes from the HSMs of a custom key store.
-func (r *cryptographer) randomStored(ctx context.Context, call *kmsapi.Call, id *string, n int) (random []byte, err error) {
-	ref, store, err := r.view().StoreToDraw(r.facts(call), id)
+// randomFromStore returns n random bytes from a custom key store's HSM cluster.
+func (cr *cryptographer) randomFromStore(ctx context.Context, call *kmsapi.Call, id *string, n int) (random []byte, err error) {
+	ref, store, err := cr.view().StoreToDraw(cr.facts(call), id)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()
-	err = r.withManager(ref, store, func(m keymanager.Manager) (err error) {
+	err = cr.withManager(ref, store, func(m keymanager.Manager) (err error) {
 		random, err = m.Random(ctx, n)
 		return err
 	})

@@ -20,29 +20,29 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// believing is a log on which a node never asks whether it still leads.
-type believing struct{ eventlog.Log }
+// unverifiedLog is a deliberately broken log whose VerifyLeader always succeeds.
+type unverifiedLog struct{ eventlog.Log }
 
-func (believing) VerifyLeader(context.Context) error { return nil }
+func (unverifiedLog) VerifyLeader(context.Context) error { return nil }
 
-// TestStrongReads cuts leaders off that go on believing that they lead, while others are elected and clients write and
-// read at every node. Strong reads fit into one order with the writes. The control is a leader that takes its own word
-// for it: then they do not.
+// TestStrongReads checks that strong reads stay linearizable while leaders are partitioned and
+// replaced. As a negative control, it checks that the history is not linearizable if leaders skip
+// VerifyLeader.
 func TestStrongReads(t *testing.T) {
 	for _, c := range []struct {
-		what    string
+		name    string
 		log     func(eventlog.Log) eventlog.Log
-		writers int // at any node; a leader that is cut off and tries to write finds out that it does not lead
+		writers int // concurrent writers; a write makes a partitioned leader notice that it was deposed
 		rounds  int
 		linear  bool
 	}{
-		{what: "a leader asks whether it leads", writers: 2, rounds: 12, linear: true},
-		{what: "a leader takes its own word for it", rounds: 2, log: func(l eventlog.Log) eventlog.Log { return believing{l} }},
+		{name: "a leader asks whether it leads", writers: 2, rounds: 12, linear: true},
+		{name: "a leader takes its own word for it", rounds: 2, log: func(l eventlog.Log) eventlog.Log { return unverifiedLog{l} }},
 	} {
-		t.Run(c.what, func(t *testing.T) {
-			var told *history.History
-			synctest.Test(t, func(t *testing.T) { told = newStrongLoad(t, c.log).play(c.writers, c.rounds) })
-			v := clients.Linearizable(told, clients.Options{})
+		t.Run(c.name, func(t *testing.T) {
+			var described *history.History
+			synctest.Test(t, func(t *testing.T) { described = newStrongLoad(t, c.log).run(c.writers, c.rounds) })
+			v := clients.Linearizable(described, clients.Options{})
 			t.Logf("%d calls", v.Checked)
 			switch {
 			case c.linear && !v.OK():
@@ -54,19 +54,19 @@ func TestStrongReads(t *testing.T) {
 	}
 }
 
-// strongLoad is a Region with clients that write and read one key, and what they were told.
+// strongLoad runs clients that read and write one key, and records their history.
 type strongLoad struct {
 	t     *testing.T
-	w     *world
+	w     *fixture
 	key   string
-	clock atomic.Int64 // a tick for each beginning and end
+	clock atomic.Int64 // logical clock for request start and end times
 
 	mu      sync.Mutex
 	entries []history.Entry
 }
 
 func newStrongLoad(t *testing.T, log func(eventlog.Log) eventlog.Log) *strongLoad {
-	s := &strongLoad{t: t, w: newWorldIn(t, setting{place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler), wrap: log})}
+	s := &strongLoad{t: t, w: newFixtureWith(t, fixtureConfig{place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler), wrap: log})}
 	s.w.lead(0)
 	var created kmsapi.CreateKeyResponse
 	s.w.do(0, "CreateKey", `{}`, &created)
@@ -78,8 +78,8 @@ func newStrongLoad(t *testing.T, log func(eventlog.Log) eventlog.Log) *strongLoa
 	return s
 }
 
-// play cuts leaders off for so many rounds, and returns what the clients were told meanwhile.
-func (s *strongLoad) play(writers, rounds int) *history.History {
+// run partitions and replaces the leader once per round, and returns the clients' history.
+func (s *strongLoad) run(writers, rounds int) *history.History {
 	ctx, stop := context.WithCancel(s.t.Context())
 	defer stop()
 	var clients sync.WaitGroup
@@ -100,7 +100,7 @@ func (s *strongLoad) play(writers, rounds int) *history.History {
 	for range writers {
 		client(func(name string, i int) { s.write(name, i%3) })
 	}
-	some := func() { // calls end
+	awaitProgress := func() { // waits for a dozen more requests to complete
 		from := calls.Load()
 		until(ctx, func() bool { return calls.Load() > from+12 })
 	}
@@ -111,11 +111,11 @@ func (s *strongLoad) play(writers, rounds int) *history.History {
 		s.w.group.Elect(next)
 		s.write("main", next)
 		var deposed sync.WaitGroup
-		deposed.Go(func() { s.read("main", leader) }) // by its own word it still leads
-		some()
+		deposed.Go(func() { s.read("main", leader) }) // the old leader still believes it leads
+		awaitProgress()
 		s.w.group.Heal(leader)
 		deposed.Wait()
-		some()
+		awaitProgress()
 		leader = next
 	}
 	stop()
@@ -124,7 +124,7 @@ func (s *strongLoad) play(writers, rounds int) *history.History {
 	return &history.History{Entries: s.entries}
 }
 
-// read has a client describe the key at node i, write has it change the description to one that no other client writes.
+// read sends a strong DescribeKey to node i and records the result.
 func (s *strongLoad) read(client string, i int) {
 	s.call(client, i, "DescribeKey", "", input("KeyId", s.key))
 }
@@ -144,13 +144,13 @@ func (s *strongLoad) call(client string, i int, operation, text, body string) {
 	var fault *kmsapi.Fault
 	switch {
 	case errors.As(err, &fault):
-		e.Outcome, e.Code = history.Unknown, fault.Code // none of these calls is ever refused for good
+		e.Outcome, e.Code = history.Unknown, fault.Code // any error here is transient, so the outcome is unknown
 	case err != nil:
 		s.t.Error(err)
 	case operation == "DescribeKey":
-		var told kmsapi.DescribeKeyResponse
-		decode(s.t, out, &told)
-		e.Answer = history.Answer{Key: s.key, State: string(*told.KeyMetadata.KeyState), Description: *told.KeyMetadata.Description}
+		var described kmsapi.DescribeKeyResponse
+		decode(s.t, out, &described)
+		e.Answer = history.Answer{Key: s.key, State: string(*described.KeyMetadata.KeyState), Description: *described.KeyMetadata.Description}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

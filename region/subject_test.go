@@ -16,25 +16,25 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
-// noting notes which rows of a state are read.
-type noting struct {
+// recordingStore records which rows are read from a Store.
+type recordingStore struct {
 	region.Store
-	*notes
+	*readLog
 }
 
-type notes struct {
+type readLog struct {
 	mu   sync.Mutex
 	rows [][]byte
 }
 
-func (n *notes) note(row []byte) {
+func (n *readLog) add(row []byte) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.rows = append(n.rows, bytes.Clone(row))
 }
 
-// take returns what was noted since the last time.
-func (n *notes) take() [][]byte {
+// take returns and clears the recorded row keys.
+func (n *readLog) take() [][]byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	list := n.rows
@@ -42,55 +42,57 @@ func (n *notes) take() [][]byte {
 	return list
 }
 
-func (n noting) Get(key []byte) ([]byte, bool) { return notingReader{n.Store, n.notes}.Get(key) }
-
-func (n noting) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
-	return notingReader{n.Store, n.notes}.Scan(prefix, after)
+func (n recordingStore) Get(key []byte) ([]byte, bool) {
+	return recordingReader{n.Store, n.readLog}.Get(key)
 }
 
-func (n noting) View(f func(rows.Reader)) {
-	n.Store.View(func(r rows.Reader) { f(notingReader{r, n.notes}) })
+func (n recordingStore) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
+	return recordingReader{n.Store, n.readLog}.Scan(prefix, after)
 }
 
-type notingReader struct {
+func (n recordingStore) View(f func(rows.Reader)) {
+	n.Store.View(func(r rows.Reader) { f(recordingReader{r, n.readLog}) })
+}
+
+type recordingReader struct {
 	rows.Reader
-	*notes
+	*readLog
 }
 
-func (n notingReader) Get(key []byte) ([]byte, bool) {
-	n.note(key)
+func (n recordingReader) Get(key []byte) ([]byte, bool) {
+	n.add(key)
 	return n.Reader.Get(key)
 }
 
-// Scan notes the prefix, too: that there is no row is also an answer.
-func (n notingReader) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
-	n.note(prefix)
+// Scan records the prefix, because a scan also depends on the absence of rows.
+func (n recordingReader) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
+	n.add(prefix)
 	return n.Reader.Scan(prefix, after)
 }
 
-// A call waits for records that change what it looks at. So it must read nothing else: each row that a call reads belongs to a
-// subject of the call.
-func TestCallsReadTheirSubjectsAlone(t *testing.T) {
-	var read notes
-	w := newWorldIn(t, setting{
+// Under a read lease, a request waits only for writes to its declared subjects (keys and aliases).
+// It must therefore read no row outside those subjects.
+func TestRequestsReadOnlyTheirSubjects(t *testing.T) {
+	var read readLog
+	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
 		reads: func(i int, s region.Store) region.Store {
 			if i == 1 {
-				return noting{s, &read}
+				return recordingStore{s, &read}
 			}
 			return s
 		},
 	})
-	w.lead(0)
+	fx.lead(0)
 	const alias = "alias/orders"
-	symmetric, other := w.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt), w.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt)
-	signing, mac := w.key("ECC_NIST_P256", keyspec.SignVerify), w.key("HMAC_256", keyspec.MAC)
-	w.do(0, "CreateAlias", input("AliasName", alias, "TargetKeyId", symmetric), nil)
+	symmetric, other := fx.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt), fx.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt)
+	signing, mac := fx.key("ECC_NIST_P256", keyspec.SignVerify), fx.key("HMAC_256", keyspec.MAC)
+	fx.do(0, "CreateAlias", input("AliasName", alias, "TargetKeyId", symmetric), nil)
 	var grant kmsapi.CreateGrantResponse
-	w.do(0, "CreateGrant", input("KeyId", symmetric, "GranteePrincipal", "arn:aws:iam::000000000000:user/alice", "Operations", []string{"Encrypt", "DescribeKey"}), &grant)
+	fx.do(0, "CreateGrant", input("KeyId", symmetric, "GranteePrincipal", "arn:aws:iam::000000000000:user/alice", "Operations", []string{"Encrypt", "DescribeKey"}), &grant)
 	var sealed kmsapi.EncryptResponse
-	w.do(0, "Encrypt", input("KeyId", symmetric, "Plaintext", []byte("x")), &sealed)
-	w.settle()
+	fx.do(0, "Encrypt", input("KeyId", symmetric, "Plaintext", []byte("x")), &sealed)
+	fx.syncNodes()
 
 	alice := kmsapi.Principal{Account: "000000000000", ARN: "arn:aws:iam::000000000000:user/alice", AccessKeyID: "alice"}
 	message := []byte("x")
@@ -132,15 +134,15 @@ func TestCallsReadTheirSubjectsAlone(t *testing.T) {
 		}
 		for _, caller := range []kmsapi.Principal{alice, {Account: alice.Account, ARN: "arn:aws:iam::000000000000:root", AccessKeyID: "test"}} {
 			call := &kmsapi.Call{RequestID: "r", Caller: caller}
-			subjects, all := w.nodes[1].Subjects(op, call, in)
-			w.nodes[1].Changed(nil, nil, 0, true) // nothing is kept from before
+			subjects, all := fx.nodes[1].Subjects(op, call, in)
+			fx.nodes[1].Changed(nil, nil, 0, true) // clear the caches, so that every read reaches the store
 			read.take()
-			_, err := w.nodes[1].Dispatch(t.Context(), op, call, in)
-			looked := read.take()
-			if len(looked) == 0 && c.operation != "GenerateRandom" {
+			_, err := fx.nodes[1].Dispatch(t.Context(), op, call, in)
+			rowsRead := read.take()
+			if len(rowsRead) == 0 && c.operation != "GenerateRandom" {
 				t.Errorf("%s %s reads nothing: %v", c.operation, c.in, err)
 			}
-			for _, row := range looked {
+			for _, row := range rowsRead {
 				if s, every := keyengine.SubjectOfRow(row); s != "" && !every && !all && !slices.Contains(subjects, s) {
 					t.Errorf("%s %s by %s looks at %s, and would not wait for a change there; it waits for those of %q", c.operation, c.in, caller.ARN, row, subjects)
 				}
@@ -149,11 +151,12 @@ func TestCallsReadTheirSubjectsAlone(t *testing.T) {
 	}
 }
 
-// What usual commands change concerns their keys and aliases, so that reads of other keys do not wait for them.
-func TestCommandsChangeTheirSubjectsAlone(t *testing.T) {
+// Common mutations must change only rows of their own keys and aliases, so that reads of other keys
+// need not wait for them.
+func TestCommandsChangeOnlyTheirSubjects(t *testing.T) {
 	var mu sync.Mutex
 	var changed []string
-	w := newWorldIn(t, setting{
+	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
 		applied: func(i int, c keystore.Change) {
 			mu.Lock()
@@ -165,8 +168,8 @@ func TestCommandsChangeTheirSubjectsAlone(t *testing.T) {
 			}
 		},
 	})
-	w.lead(0)
-	key := w.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt) // the first of its account
+	fx.lead(0)
+	key := fx.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt) // an account's first key is excluded from the check
 	for _, c := range []struct{ operation, in string }{
 		{"CreateKey", input()},
 		{"CreateAlias", input("AliasName", "alias/a", "TargetKeyId", key)},
@@ -180,7 +183,7 @@ func TestCommandsChangeTheirSubjectsAlone(t *testing.T) {
 		mu.Lock()
 		changed = nil
 		mu.Unlock()
-		w.do(0, c.operation, c.in, nil)
+		fx.do(0, c.operation, c.in, nil)
 		mu.Lock()
 		if len(changed) > 0 {
 			t.Errorf("%s changes rows that concern every call: %q", c.operation, changed)

@@ -6,15 +6,16 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// follow begins the span of the append in the trace of a command, and names the keys that it will change. It must do so before
-// the append, because messages to other Regions leave as soon as the record is applied, before the append returns.
-func (b *batch) follow(pr *proposal, events []eventlog.Event) {
-	if pr.traced == nil {
+// startAppendSpan starts the log append span in a command's trace and tells the replicator which
+// keys the command changes. It must run before Append, because replication messages can be sent
+// before Append returns.
+func (b *batch) startAppendSpan(pr *proposal, events []eventlog.Event) {
+	if pr.traceCtx == nil {
 		return
 	}
-	ctx, span := trace.Start(pr.traced, "append to log")
+	ctx, span := trace.Start(pr.traceCtx, "append to log")
 	b.spans = append(b.spans, span)
-	if b.p.caused == nil {
+	if b.p.linkTrace == nil {
 		return
 	}
 	var keys []string
@@ -23,11 +24,11 @@ func (b *batch) follow(pr *proposal, events []eventlog.Event) {
 			keys = append(keys, key)
 		}
 	}
-	b.p.caused(trace.Parent(ctx), keys...)
+	b.p.linkTrace(trace.Parent(ctx), keys...)
 }
 
-// traced ends the spans of an append.
-func (b *batch) traced(seq uint64, err error) {
+// endAppendSpans ends the log append span of every traced command in the batch.
+func (b *batch) endAppendSpans(seq uint64, err error) {
 	for _, span := range b.spans {
 		span.Number("meridian.seq", int64(seq))
 		span.Number("meridian.term", int64(b.p.term))
@@ -36,9 +37,10 @@ func (b *batch) traced(seq uint64, err error) {
 	}
 }
 
-// causes is how the relay is told which trace changes keys; nil: it does not want to know.
-func (r *state) causes() func(parent string, keyIDs ...string) {
-	if relay, ok := r.relay.(interface {
+// traceLinker returns the replicator's hook for linking a trace to the keys it changes, or nil if
+// there is none.
+func (st *state) traceLinker() func(parent string, keyIDs ...string) {
+	if relay, ok := st.relay.(interface {
 		Caused(parent string, keyIDs ...string)
 	}); ok {
 		return relay.Caused

@@ -16,51 +16,52 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// materialLimit bounds the cache of unwrapped materials.
-const materialLimit = 4096
+// maxCachedMaterials limits the number of unwrapped key materials in the cache.
+const maxCachedMaterials = 4096
 
-// errNoMaterial says that this node does not hold a material.
+// errNoMaterial means that a key material is missing from this node's state or has been destroyed.
 var errNoMaterial = errors.New("no such key material")
 
-// unwrapped is a material in use, with what was made ready of it: to parse a private key can take
-// longer than to use it.
+// unwrapped is plaintext key material with the primitives built from it. They are cached because
+// parsing a private key can cost more than using it.
 type unwrapped struct {
 	primitive.Material
-	ready sync.Map // reflect.Type of a capability to the capability
+	primitives sync.Map // primitives, such as a Signer, by reflect.Type
 }
 
-// materialCache holds unwrapped materials of keys in use. Whatever changes a key empties it of that
-// key's materials and clears their bytes.
+// materialCache caches unwrapped key material. Any change to a key evicts and zeroes that key's
+// materials.
 type materialCache struct {
-	mu      sync.Mutex
-	count   int
-	dropped uint64 // how often something was dropped
-	keys    map[keyengine.Ref]map[family.MaterialID]*unwrapped
+	mu         sync.Mutex
+	count      int
+	generation uint64 // incremented on every invalidation
+	keys       map[keyengine.Ref]map[family.MaterialID]*unwrapped
 }
 
-// get returns a material that is cached, and what put needs to keep one that was read after get.
+// get looks up a cached material. On a miss, pass the returned generation asOf to put.
 func (c *materialCache) get(ref keyengine.Ref, id family.MaterialID) (m *unwrapped, ok bool, asOf uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m, ok = c.keys[ref][id]
-	return m, ok, c.dropped
+	return m, ok, c.generation
 }
 
-// put keeps m, unless another call was faster, or something was dropped since asOf: it may have been
-// this. It returns the material to use.
+// put caches m and returns the material to use, which is the existing entry if another request won
+// the race. It skips caching if an invalidation has happened since generation asOf, because m may
+// be stale.
 func (c *materialCache) put(ref keyengine.Ref, id family.MaterialID, m *unwrapped, asOf uint64) *unwrapped {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.dropped != asOf {
+	if c.generation != asOf {
 		return m
 	}
 	if cached, ok := c.keys[ref][id]; ok {
 		m.Destroy()
 		return cached
 	}
-	if c.count >= materialLimit || c.keys == nil {
+	if c.count >= maxCachedMaterials || c.keys == nil {
 		for ref := range c.keys {
-			c.forget(ref)
+			c.evictLocked(ref)
 		}
 		c.keys = map[keyengine.Ref]map[family.MaterialID]*unwrapped{}
 	}
@@ -72,15 +73,15 @@ func (c *materialCache) put(ref keyengine.Ref, id family.MaterialID, m *unwrappe
 	return m
 }
 
-// drop forgets the materials of ref.
+// drop evicts and zeroes a key's cached materials.
 func (c *materialCache) drop(ref keyengine.Ref) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.dropped++
-	c.forget(ref)
+	c.generation++
+	c.evictLocked(ref)
 }
 
-func (c *materialCache) forget(ref keyengine.Ref) {
+func (c *materialCache) evictLocked(ref keyengine.Ref) {
 	for _, m := range c.keys[ref] {
 		m.Destroy()
 	}
@@ -88,21 +89,22 @@ func (c *materialCache) forget(ref keyengine.Ref) {
 	delete(c.keys, ref)
 }
 
-// Changed tells the Region which rows a record of the Region time at changed, and the leaves of which materials it
-// erased; all where a restore replaced the state. It does not block.
+// OnApply must be called for each applied log record, with its changed row keys, erased key ring
+// leaves and Region time. It invalidates caches, crypto-shreds erased material and notifies the
+// replicator. all means that a restore replaced the whole state. OnApply does not block.
 func (r *Region) Changed(keys [][]byte, erased []uint64, at int64, all bool) {
 	if all {
 		r.materials.clear()
 		r.cache.clear()
-		r.followSealingKey()
-		r.compareLeaves()
-		r.forgetManagers()
+		r.syncSealingKey()
+		r.requestRingReconcile()
+		r.pruneManagers()
 		return
 	}
-	r.cache.changed(keys)
-	r.followRows(keys)
+	r.cache.invalidate(keys)
+	r.updateRingForRows(keys)
 	if slices.ContainsFunc(keys, keyengine.IsStoreRow) {
-		r.forgetManagers()
+		r.pruneManagers()
 	}
 	var refs []keyengine.Ref
 	for _, k := range keys {
@@ -113,7 +115,7 @@ func (r *Region) Changed(keys [][]byte, erased []uint64, at int64, all bool) {
 	}
 	refs = slices.DeleteFunc(refs, func(ref keyengine.Ref) bool { return !arn.IsMultiRegion(ref.KeyID) })
 	r.eraseLeaves(erased)
-	if r.relay != nil && len(refs) > 0 { // no other Region is concerned by other keys
+	if r.relay != nil && len(refs) > 0 { // only multi-Region keys are replicated
 		r.relay.Changed(at, refs...)
 	}
 }
@@ -121,21 +123,22 @@ func (r *Region) Changed(keys [][]byte, erased []uint64, at int64, all bool) {
 func (c *materialCache) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.dropped++
+	c.generation++
 	for ref := range c.keys {
-		c.forget(ref)
+		c.evictLocked(ref)
 	}
 }
 
-// with calls use with what prepare makes of a key's material. The material may be cleared by a change
-// of the key at any time; then it is unwrapped again, if the key still has it.
-func with[C any](r *cryptographer, key *keyengine.Usable, id family.MaterialID, prepare func(primitive.Set, string, primitive.Material) (C, error), use func(C) error) error {
+// withMaterial calls use with the primitive that prepare builds from key material id. If a
+// concurrent change to the key zeroes the cached material, it unwraps the material again and
+// retries.
+func withMaterial[C any](cr *cryptographer, key *keyengine.Usable, id family.MaterialID, prepare func(primitive.Set, string, primitive.Material) (C, error), use func(C) error) error {
 	for {
-		material, err := r.material(key.Ref, key.Spec, id)
+		material, err := cr.material(key.Ref, key.Spec, id)
 		if err != nil {
 			return err
 		}
-		capability, err := ready(material, func() (C, error) { return prepare(r.Primitives, key.Spec, material.Material) })
+		capability, err := cachedPrimitive(material, func() (C, error) { return prepare(cr.Primitives, key.Spec, material.Material) })
 		if err == nil {
 			err = use(capability)
 		}
@@ -146,47 +149,48 @@ func with[C any](r *cryptographer, key *keyengine.Usable, id family.MaterialID, 
 	}
 }
 
-// ready returns what was made of m, or makes it.
-func ready[C any](m *unwrapped, prepare func() (C, error)) (C, error) {
+// cachedPrimitive returns m's cached primitive of type C, calling prepare on first use.
+func cachedPrimitive[C any](m *unwrapped, prepare func() (C, error)) (C, error) {
 	kind := reflect.TypeFor[C]()
-	if c, ok := m.ready.Load(kind); ok {
+	if c, ok := m.primitives.Load(kind); ok {
 		return c.(C), nil
 	}
 	c, err := prepare()
 	if err == nil {
-		m.ready.Store(kind, c)
+		m.primitives.Store(kind, c)
 	}
 	return c, err
 }
 
-// withCurrent is with for the current material of a key that was found a moment ago.
-func withCurrent[C any](r *cryptographer, key *keyengine.Usable, prepare func(primitive.Set, string, primitive.Material) (C, error), use func(C) error) error {
-	err := with(r, key, key.Current, prepare, use)
-	if errors.Is(err, errNoMaterial) && key.Origin != family.OriginAWS { // its material was deleted since
+// withCurrent is withMaterial for the key's current material. If that material was deleted after
+// the key lookup, it returns the matching API error.
+func withCurrent[C any](cr *cryptographer, key *keyengine.Usable, prepare func(primitive.Set, string, primitive.Material) (C, error), use func(C) error) error {
+	err := withMaterial(cr, key, key.Current, prepare, use)
+	if errors.Is(err, errNoMaterial) && key.Origin != family.OriginAWS { // the imported material was concurrently deleted
 		return kmsapi.Errorf(kmsapi.KMSInvalidStateException, "%s is pending import.", key.ARN)
 	}
-	if errors.Is(err, errNoMaterial) { // the key was deleted since
+	if errors.Is(err, errNoMaterial) { // the key was concurrently deleted
 		return kmsapi.Errorf(kmsapi.NotFoundException, "Key '%s' does not exist", key.ARN)
 	}
 	return err
 }
 
-// material returns an unwrapped material of a key.
-func (r *cryptographer) material(ref keyengine.Ref, spec string, id family.MaterialID) (*unwrapped, error) {
-	m, ok, asOf := r.materials.get(ref, id)
+// material returns a key's plaintext material from the cache, unwrapping it on a miss.
+func (cr *cryptographer) material(ref keyengine.Ref, spec string, id family.MaterialID) (*unwrapped, error) {
+	m, ok, asOf := cr.materials.get(ref, id)
 	if ok {
 		return m, nil
 	}
-	leaf, wrapped, ok := r.view().Secret(id)
+	leaf, wrapped, ok := cr.view().Secret(id)
 	if !ok {
 		return nil, errNoMaterial
 	}
-	opened, err := r.Ring.Unwrap(leaf, r.binding(ref, id, spec), wrapped)
-	if errors.Is(err, keyring.ErrDestroyed) { // it was erased since
+	opened, err := cr.Ring.Unwrap(leaf, cr.binding(ref, id, spec), wrapped)
+	if errors.Is(err, keyring.ErrDestroyed) { // concurrently shredded
 		return nil, errNoMaterial
 	}
 	if err != nil {
 		return nil, fmt.Errorf("unwrap material of key %s: %w", strings.TrimSpace(ref.KeyID), err)
 	}
-	return r.materials.put(ref, id, &unwrapped{Material: opened}, asOf), nil
+	return cr.materials.put(ref, id, &unwrapped{Material: opened}, asOf), nil
 }

@@ -10,85 +10,89 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// How a node reports the use of keys. Each report is a record in the log for ever, so those of a key in constant use become rare: the
-// time between two doubles, up to an hour. What a node has noted and not reported is lost with it, unless it ends in order.
+// Intervals and limits for reporting key usage (GetKeyLastUsage) to the leader. Every report adds a
+// log record, so reports for a busy key back off exponentially, up to an hour. Unreported usage is
+// flushed on graceful shutdown and lost in a crash.
 const (
-	reportEvery   = 2 * time.Second
-	reportAtLeast = time.Hour
-	reportAtEnd   = 500 * time.Millisecond // is what the end waits for a report
-	reportTimeout = 2 * time.Second        // for one command's worth of uses
-	maxNoted      = 16_384                 // keys; uses of others are not noted before the next report
+	minReportInterval  = 2 * time.Second
+	maxReportInterval  = time.Hour
+	finalReportTimeout = 500 * time.Millisecond // for the final report in Close
+	reportTimeout      = 2 * time.Second        // per batch of uses
+	maxBufferedKeys    = 16_384                 // uses of further keys are dropped until the next report
 )
 
-// useNotes holds the newest use of each key that this node has seen and not reported.
-type useNotes struct {
-	mu     sync.Mutex
-	newest map[keyengine.Ref]keyengine.Use
-	paces  map[keyengine.Ref]pace
+// usageBuffer holds each key's latest use that this node has not yet reported to the leader.
+type usageBuffer struct {
+	mu        sync.Mutex
+	newest    map[keyengine.Ref]keyengine.Use
+	schedules map[keyengine.Ref]reportSchedule
 }
 
-// pace is how often the uses of a key are reported. The times of all keys with the same pace fall together, so that their
-// uses share a record.
-type pace struct {
-	at    int64 // of the last report, in Region time
-	every int64 // ms
+// reportSchedule is one key's backoff state for usage reports. Reports are aligned to multiples of
+// the interval, so that keys with the same interval share a log record.
+type reportSchedule struct {
+	at       int64 // Region time of the last report
+	interval int64 // milliseconds; 0 before the first report
 }
 
-func (p pace) due(now int64) bool { return p.every == 0 || now/p.every != p.at/p.every }
+func (s reportSchedule) due(now int64) bool {
+	return s.interval == 0 || now/s.interval != s.at/s.interval
+}
 
-// next is the pace after a report: slower for a key that was used all the time since the last one.
-func (p pace) next(now int64) pace {
-	if p.every == 0 || now-p.at > 2*reportAtLeast.Milliseconds() {
-		return pace{now, reportEvery.Milliseconds()}
+// next returns the schedule after a report at now. The interval doubles, or resets if the key has
+// been idle.
+func (s reportSchedule) next(now int64) reportSchedule {
+	if s.interval == 0 || now-s.at > 2*maxReportInterval.Milliseconds() {
+		return reportSchedule{now, minReportInterval.Milliseconds()}
 	}
-	return pace{now, min(2*p.every, reportAtLeast.Milliseconds())}
+	return reportSchedule{now, min(2*s.interval, maxReportInterval.Milliseconds())}
 }
 
-func (n *useNotes) note(u keyengine.Use) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	known, ok := n.newest[u.Ref()]
+func (b *usageBuffer) add(u keyengine.Use) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	known, ok := b.newest[u.Ref()]
 	switch {
-	case ok && known.At > u.At, !ok && len(n.newest) >= maxNoted:
+	case ok && known.At > u.At, !ok && len(b.newest) >= maxBufferedKeys:
 		return
-	case n.newest == nil:
-		n.newest = map[keyengine.Ref]keyengine.Use{}
+	case b.newest == nil:
+		b.newest = map[keyengine.Ref]keyengine.Use{}
 	}
-	n.newest[u.Ref()] = u
+	b.newest[u.Ref()] = u
 }
 
-// take returns what is to be reported now, or all that is noted, and forgets it.
-func (n *useNotes) take(now int64, all bool) (uses []keyengine.Use) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.paces == nil || len(n.paces) > maxNoted {
-		n.paces = map[keyengine.Ref]pace{}
+// take removes and returns the uses that are due for reporting, or every use if all is set.
+func (b *usageBuffer) take(now int64, all bool) (uses []keyengine.Use) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.schedules == nil || len(b.schedules) > maxBufferedKeys {
+		b.schedules = map[keyengine.Ref]reportSchedule{}
 	}
-	for ref, u := range n.newest {
-		if p := n.paces[ref]; all || p.due(now) {
+	for ref, u := range b.newest {
+		if p := b.schedules[ref]; all || p.due(now) {
 			uses = append(uses, u)
-			delete(n.newest, ref)
-			n.paces[ref] = p.next(now)
+			delete(b.newest, ref)
+			b.schedules[ref] = p.next(now)
 		}
 	}
 	return uses
 }
 
-// back notes uses again that could not be reported, for the next time.
-func (n *useNotes) back(uses []keyengine.Use) {
+// requeue puts back uses that could not be reported and resets their backoff.
+func (b *usageBuffer) requeue(uses []keyengine.Use) {
 	for _, u := range uses {
-		n.note(u)
-		n.mu.Lock()
-		delete(n.paces, u.Ref())
-		n.mu.Unlock()
+		b.add(u)
+		b.mu.Lock()
+		delete(b.schedules, u.Ref())
+		b.mu.Unlock()
 	}
 }
 
-// noteUses notes that a call which is answered with out has used keys. It is the only way to a use: a
-// call that fails and one that is answered elsewhere do not come here with an answer of cryptography.
-func (r *Region) noteUses(call *kmsapi.Call, operation string, out any, at int64) {
-	for _, member := range [...]string{"SourceKeyId", "KeyId"} {
-		key := kmsapi.Member[*string](out, member)
+// recordUsage buffers a use of each key named in a successful cryptographic response. A forwarded
+// response is raw JSON and is skipped, because the node that served it records the use.
+func (r *Region) recordUsage(call *kmsapi.Call, operation string, out any, at int64) {
+	for _, field := range [...]string{"SourceKeyId", "KeyId"} {
+		key := kmsapi.Member[*string](out, field)
 		if key == nil {
 			continue
 		}
@@ -96,23 +100,23 @@ func (r *Region) noteUses(call *kmsapi.Call, operation string, out any, at int64
 		if err != nil {
 			continue
 		}
-		r.useNotes.note(keyengine.Use{
+		r.usage.add(keyengine.Use{
 			Account: name.Account, KeyID: name.ID, Operation: operation, At: at, RequestID: call.RequestID,
 		})
 	}
 }
 
-// reportUses brings what is noted to the leader, if it is time for it or all is asked for; what does not get there is noted again.
+// reportUses sends due key usage, or all of it, to the leader, and requeues it on failure.
 func (r *Region) reportUses(ctx context.Context, all bool) {
-	noted := r.useNotes.take(r.Now(), all)
-	for len(noted) > 0 {
-		n := min(len(noted), keyengine.MaxUses)
-		if err := r.report(ctx, noted[:n]); err != nil {
-			r.Logger.Debug("uses of keys are not reported yet", "keys", len(noted), "err", err)
-			r.useNotes.back(noted)
+	pending := r.usage.take(r.Now(), all)
+	for len(pending) > 0 {
+		n := min(len(pending), keyengine.MaxUses)
+		if err := r.report(ctx, pending[:n]); err != nil {
+			r.Logger.Debug("uses of keys are not reported yet", "keys", len(pending), "err", err)
+			r.usage.requeue(pending)
 			return
 		}
-		noted = noted[n:]
+		pending = pending[n:]
 	}
 }
 
@@ -129,12 +133,12 @@ func (r *Region) report(ctx context.Context, uses []keyengine.Use) error {
 	return r.Peers.ReportUses(ctx, l.Addr, uses)
 }
 
-// RecordUses implements forward.Peer: it records what a node reports, if this node leads. A report
-// that is made twice, because its outcome was unknown, changes nothing.
+// RecordUses implements forward.Peer. It commits a node's key usage report and must run on the
+// leader. It is idempotent, so a report with an unknown outcome can be retried.
 func (r *Region) RecordUses(ctx context.Context, uses []keyengine.Use) error {
-	p, err := r.decider()
+	p, err := r.activeProposer()
 	if err != nil {
 		return err
 	}
-	return r.decideOwn(ctx, p, keyengine.RecordUse{Uses: uses}, nil)
+	return r.proposeInternal(ctx, p, keyengine.RecordUse{Uses: uses}, nil)
 }

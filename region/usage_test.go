@@ -12,146 +12,146 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// lastUse asks node i for the last use of a key, after all nodes have reported.
-func (w *world) lastUse(i int, key string) (operation, request string, out kmsapi.GetKeyLastUsageResponse) {
-	w.t.Helper()
-	for _, r := range w.nodes {
-		r.ReportUses(w.t.Context())
+// lastUse flushes every node's key usage, then calls GetKeyLastUsage on node i.
+func (fx *fixture) lastUse(i int, key string) (operation, request string, out kmsapi.GetKeyLastUsageResponse) {
+	fx.t.Helper()
+	for _, r := range fx.nodes {
+		r.ReportUses(fx.t.Context())
 	}
-	w.do(i, "GetKeyLastUsage", input("KeyId", key), &out)
+	fx.do(i, "GetKeyLastUsage", input("KeyId", key), &out)
 	if u := out.KeyLastUsage; u.Operation != nil {
 		return string(*u.Operation), *u.KmsRequestId, out
 	}
 	return "", "", out
 }
 
-// uses makes a call at node i and holds that it is what the leader then has as the keys' last use.
-func (w *world) uses(i int, operation, body string, out any, keys ...string) {
-	w.t.Helper()
-	answer, call, err := w.call(i, operation, "", body)
+// uses sends a request to node i and checks that it becomes the last recorded use of each key.
+func (fx *fixture) uses(i int, operation, body string, out any, keys ...string) {
+	fx.t.Helper()
+	resp, call, err := fx.call(i, operation, "", body)
 	if err != nil {
-		w.t.Fatalf("%s: %v", operation, err)
+		fx.t.Fatalf("%s: %v", operation, err)
 	}
 	if out != nil {
-		decodeInto(w.t.(*testing.T), answer, out)
+		decodeInto(fx.t.(*testing.T), resp, out)
 	}
 	for _, key := range keys {
-		if op, request, _ := w.lastUse(0, key); op != operation || request != call.RequestID {
-			w.t.Errorf("after %s by %s the last use of %s is %q by %q", operation, call.RequestID, key, op, request)
+		if op, request, _ := fx.lastUse(0, key); op != operation || request != call.RequestID {
+			fx.t.Errorf("after %s by %s the last use of %s is %q by %q", operation, call.RequestID, key, op, request)
 		}
 	}
 }
 
-// Every operation of cryptography is a use of its keys, at whatever node it is made.
-func TestCryptographyIsUse(t *testing.T) {
-	w := newWorld(t)
-	w.lead(0)
-	data, other := w.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt), w.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt)
-	signs, mac, agrees := w.key("ECC_NIST_P256", keyspec.SignVerify), w.key("HMAC_256", keyspec.MAC), w.key("ECC_NIST_P256", keyspec.KeyAgreement)
-	w.settle()
+// Every cryptographic operation updates GetKeyLastUsage, whichever node serves it.
+func TestCryptographyRecordsUsage(t *testing.T) {
+	fx := newFixture(t)
+	fx.lead(0)
+	data, other := fx.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt), fx.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt)
+	signs, mac, agrees := fx.key("ECC_NIST_P256", keyspec.SignVerify), fx.key("HMAC_256", keyspec.MAC), fx.key("ECC_NIST_P256", keyspec.KeyAgreement)
+	fx.syncNodes()
 
 	var sealed kmsapi.EncryptResponse
-	w.uses(1, "Encrypt", input("KeyId", data, "Plaintext", []byte("x")), &sealed, data)
-	w.uses(2, "Decrypt", input("CiphertextBlob", sealed.CiphertextBlob), nil, data)
-	w.uses(0, "ReEncrypt", input("CiphertextBlob", sealed.CiphertextBlob, "DestinationKeyId", other), nil, data, other)
-	w.uses(1, "GenerateDataKey", input("KeyId", data, "KeySpec", "AES_256"), nil, data)
-	w.uses(2, "GenerateDataKeyWithoutPlaintext", input("KeyId", data, "KeySpec", "AES_256"), nil, data)
-	w.uses(0, "GenerateDataKeyPair", input("KeyId", data, "KeyPairSpec", "ECC_NIST_P256"), nil, data)
-	w.uses(1, "GenerateDataKeyPairWithoutPlaintext", input("KeyId", data, "KeyPairSpec", "ECC_NIST_P256"), nil, data)
+	fx.uses(1, "Encrypt", input("KeyId", data, "Plaintext", []byte("x")), &sealed, data)
+	fx.uses(2, "Decrypt", input("CiphertextBlob", sealed.CiphertextBlob), nil, data)
+	fx.uses(0, "ReEncrypt", input("CiphertextBlob", sealed.CiphertextBlob, "DestinationKeyId", other), nil, data, other)
+	fx.uses(1, "GenerateDataKey", input("KeyId", data, "KeySpec", "AES_256"), nil, data)
+	fx.uses(2, "GenerateDataKeyWithoutPlaintext", input("KeyId", data, "KeySpec", "AES_256"), nil, data)
+	fx.uses(0, "GenerateDataKeyPair", input("KeyId", data, "KeyPairSpec", "ECC_NIST_P256"), nil, data)
+	fx.uses(1, "GenerateDataKeyPairWithoutPlaintext", input("KeyId", data, "KeyPairSpec", "ECC_NIST_P256"), nil, data)
 
 	var signed kmsapi.SignResponse
-	w.uses(1, "Sign", input("KeyId", signs, "Message", []byte("m"), "SigningAlgorithm", "ECDSA_SHA_256"), &signed, signs)
-	w.uses(2, "Verify", input("KeyId", signs, "Message", []byte("m"), "SigningAlgorithm", "ECDSA_SHA_256", "Signature", signed.Signature), nil, signs)
+	fx.uses(1, "Sign", input("KeyId", signs, "Message", []byte("m"), "SigningAlgorithm", "ECDSA_SHA_256"), &signed, signs)
+	fx.uses(2, "Verify", input("KeyId", signs, "Message", []byte("m"), "SigningAlgorithm", "ECDSA_SHA_256", "Signature", signed.Signature), nil, signs)
 	var code kmsapi.GenerateMacResponse
-	w.uses(1, "GenerateMac", input("KeyId", mac, "Message", []byte("m"), "MacAlgorithm", "HMAC_SHA_256"), &code, mac)
-	w.uses(2, "VerifyMac", input("KeyId", mac, "Message", []byte("m"), "MacAlgorithm", "HMAC_SHA_256", "Mac", code.Mac), nil, mac)
+	fx.uses(1, "GenerateMac", input("KeyId", mac, "Message", []byte("m"), "MacAlgorithm", "HMAC_SHA_256"), &code, mac)
+	fx.uses(2, "VerifyMac", input("KeyId", mac, "Message", []byte("m"), "MacAlgorithm", "HMAC_SHA_256", "Mac", code.Mac), nil, mac)
 	var public kmsapi.GetPublicKeyResponse
-	w.do(0, "GetPublicKey", input("KeyId", agrees), &public)
-	w.uses(2, "DeriveSharedSecret", input("KeyId", agrees, "KeyAgreementAlgorithm", "ECDH", "PublicKey", public.PublicKey), nil, agrees)
+	fx.do(0, "GetPublicKey", input("KeyId", agrees), &public)
+	fx.uses(2, "DeriveSharedSecret", input("KeyId", agrees, "KeyAgreementAlgorithm", "ECDH", "PublicKey", public.PublicKey), nil, agrees)
 
-	kem := w.key("ML_KEM_768", keyspec.Encapsulation)
-	w.settle()
+	kem := fx.key("ML_KEM_768", keyspec.Encapsulation)
+	fx.syncNodes()
 	var made kmsapi.EncapsulateResponse
-	w.uses(1, "Encapsulate", input("KeyId", kem, "EncapsulationAlgorithm", "ML_KEM"), &made, kem)
-	w.uses(2, "Decapsulate", input("KeyId", kem, "EncapsulationAlgorithm", "ML_KEM", "SharedSecretCiphertextBlob", made.SharedSecretCiphertextBlob), nil, kem)
+	fx.uses(1, "Encapsulate", input("KeyId", kem, "EncapsulationAlgorithm", "ML_KEM"), &made, kem)
+	fx.uses(2, "Decapsulate", input("KeyId", kem, "EncapsulationAlgorithm", "ML_KEM", "SharedSecretCiphertextBlob", made.SharedSecretCiphertextBlob), nil, kem)
 
-	_, _, of := w.lastUse(0, data)
-	_, _, also := w.lastUse(0, other)
+	_, _, of := fx.lastUse(0, data)
+	_, _, also := fx.lastUse(0, other)
 	if *of.KeyLastUsage.CloudTrailEventId == *also.KeyLastUsage.CloudTrailEventId {
 		t.Error("two keys share an event")
 	}
 }
 
-// What fails, what is tried only, and what reads a key is no use of it.
-func TestOnlySuccessIsUse(t *testing.T) {
-	w := newWorld(t)
-	w.lead(0)
-	data, mac, public := w.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt), w.key("HMAC_256", keyspec.MAC), w.key("ECC_NIST_P256", keyspec.SignVerify)
-	w.settle()
-	w.refused(kmsapi.DryRunOperationException, "Encrypt", input("KeyId", data, "Plaintext", []byte("x"), "DryRun", true))
-	w.refused(kmsapi.InvalidKeyUsageException, "GenerateMac", input("KeyId", data, "Message", []byte("m"), "MacAlgorithm", "HMAC_SHA_256"))
-	w.refused(kmsapi.KMSInvalidMacException, "VerifyMac", input("KeyId", mac, "Message", []byte("m"), "MacAlgorithm", "HMAC_SHA_256", "Mac", []byte("wrong")))
-	w.do(0, "DescribeKey", input("KeyId", data), nil)
-	w.do(0, "GetPublicKey", input("KeyId", public), nil)
-	w.do(0, "GenerateRandom", input("NumberOfBytes", 8), nil)
+// Failed requests, dry runs and metadata reads do not count as key usage.
+func TestOnlySuccessRecordsUsage(t *testing.T) {
+	fx := newFixture(t)
+	fx.lead(0)
+	data, mac, public := fx.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt), fx.key("HMAC_256", keyspec.MAC), fx.key("ECC_NIST_P256", keyspec.SignVerify)
+	fx.syncNodes()
+	fx.wantError(kmsapi.DryRunOperationException, "Encrypt", input("KeyId", data, "Plaintext", []byte("x"), "DryRun", true))
+	fx.wantError(kmsapi.InvalidKeyUsageException, "GenerateMac", input("KeyId", data, "Message", []byte("m"), "MacAlgorithm", "HMAC_SHA_256"))
+	fx.wantError(kmsapi.KMSInvalidMacException, "VerifyMac", input("KeyId", mac, "Message", []byte("m"), "MacAlgorithm", "HMAC_SHA_256", "Mac", []byte("wrong")))
+	fx.do(0, "DescribeKey", input("KeyId", data), nil)
+	fx.do(0, "GetPublicKey", input("KeyId", public), nil)
+	fx.do(0, "GenerateRandom", input("NumberOfBytes", 8), nil)
 	for _, key := range []string{data, mac, public} {
-		if op, _, out := w.lastUse(1, key); op != "" || out.KeyLastUsage == nil || *out.TrackingStartDate != *out.KeyCreationDate {
+		if op, _, out := fx.lastUse(1, key); op != "" || out.KeyLastUsage == nil || *out.TrackingStartDate != *out.KeyCreationDate {
 			t.Errorf("%s: %q, %+v", key, op, out)
 		}
 	}
 }
 
-// A report that does not reach a leader is made again; meanwhile the newest use stays the newest.
-func TestUsesWaitForALeader(t *testing.T) {
-	w := newWorld(t)
-	w.lead(0)
-	key := w.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt)
-	w.settle()
+// A usage report that cannot reach the leader is retried without overwriting a newer use.
+func TestUsageReportIsRetried(t *testing.T) {
+	fx := newFixture(t)
+	fx.lead(0)
+	key := fx.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt)
+	fx.syncNodes()
 	use := func(operation string) string {
-		_, call, err := w.callAt(1, operation, "eventual", input("KeyId", key, "NumberOfBytes", 16, "Plaintext", []byte("x")))
+		_, call, err := fx.callAt(1, operation, "eventual", input("KeyId", key, "NumberOfBytes", 16, "Plaintext", []byte("x")))
 		if err != nil {
 			t.Fatal(err)
 		}
 		return call.RequestID
 	}
 	use("GenerateDataKeyWithoutPlaintext")
-	w.down.Store(true)
-	w.nodes[1].ReportUses(t.Context())
+	fx.down.Store(true)
+	fx.nodes[1].ReportUses(t.Context())
 	want := use("Encrypt")
-	w.nodes[1].ReportUses(t.Context())
-	w.down.Store(false)
-	w.lead(2)
+	fx.nodes[1].ReportUses(t.Context())
+	fx.down.Store(false)
+	fx.lead(2)
 	var op, request string
-	until(t.Context(), func() bool { // the new leader may not be at work yet
-		op, request, _ = w.lastUse(0, key)
+	until(t.Context(), func() bool { // the new leader may not accept reports yet
+		op, request, _ = fx.lastUse(0, key)
 		return op != ""
 	})
 	if op != "Encrypt" || request != want {
 		t.Errorf("the last use is %q by %q, want %s", op, request, want)
 	}
-	if err := w.nodes[1].RecordUses(t.Context(), []keyengine.Use{}); err == nil || !strings.Contains(err.Error(), "leader") {
+	if err := fx.nodes[1].RecordUses(t.Context(), []keyengine.Use{}); err == nil || !strings.Contains(err.Error(), "leader") {
 		t.Errorf("a follower records: %v", err)
 	}
 }
 
-// TestUsesAreReportedBySomeTime: nodes report uses by themselves, also those of more keys than one command takes.
-func TestUsesAreReportedBySomeTime(t *testing.T) {
+// Nodes report key usage in the background, even for more keys than fit in one command.
+func TestUsageIsReportedInBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.lead(0)
+		fx := newFixture(t)
+		fx.lead(0)
 		var keys []string
 		for range keyengine.MaxUses + 1 {
-			keys = append(keys, w.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt))
+			keys = append(keys, fx.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt))
 		}
-		w.settle()
+		fx.syncNodes()
 		for _, key := range keys {
-			w.do(1, "Encrypt", input("KeyId", key, "Plaintext", []byte("x")), nil)
+			fx.do(1, "Encrypt", input("KeyId", key, "Plaintext", []byte("x")), nil)
 		}
-		time.Sleep(5 * time.Second) // of the bubble's time
+		time.Sleep(5 * time.Second) // virtual time
 		synctest.Wait()
 		for i, key := range keys {
 			var out kmsapi.GetKeyLastUsageResponse
-			w.do(2, "GetKeyLastUsage", fmt.Sprintf(`{"KeyId":%q}`, key), &out)
+			fx.do(2, "GetKeyLastUsage", fmt.Sprintf(`{"KeyId":%q}`, key), &out)
 			if out.KeyLastUsage.Operation == nil {
 				t.Fatalf("the use of key %d is not known", i)
 			}

@@ -31,60 +31,61 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// world is one Region of three nodes on a modelled log.
-type world struct {
-	t     testing.TB
-	group *memlog.Group
-	nodes []*region.Region
-	down  atomic.Bool // calls between nodes fail
-	calls atomic.Int64
-	skew  [3]atomic.Int64 // of the nodes' wall clocks, in ns
-	lies  atomic.Int64    // how often node 1 still hears that it leads term 1
-	made  atomic.Int64    // materials
-	maker atomic.Int32    // node that made the newest
-	gate  chan struct{}   // if there is one, HMAC_224 is not made before it is closed
-	// plant, if set, makes the material of keys.
-	plant func(spec string) (primitive.Material, error)
+// fixture is a three-node Region on a simulated in-memory log.
+type fixture struct {
+	t             testing.TB
+	group         *memlog.Group
+	nodes         []*region.Region
+	down          atomic.Bool // makes RPCs between nodes fail
+	calls         atomic.Int64
+	skew          [3]atomic.Int64 // wall clock offset per node, in nanoseconds
+	staleClaims   atomic.Int64    // Leadership calls for which node 1 still claims to lead term 1
+	generated     atomic.Int64    // number of key materials generated
+	lastGenerator atomic.Int32    // index of the node that last generated material
+	gate          chan struct{}   // if set, HMAC_224 generation blocks until it is closed
+	// generate, if set, replaces the built-in generator for all key specs except RSA.
+	generate func(spec string) (primitive.Material, error)
 }
 
-// setting is where and of what a world is.
-type setting struct {
-	place   keyengine.Place
-	regions []string // of the cluster
-	logger  *slog.Logger
-	plant   func(spec string) (primitive.Material, error)
-	// ring, if set, is the key ring of node i, and save what puts it on a disk. Without, nodes share one.
+// fixtureConfig customizes a test fixture.
+type fixtureConfig struct {
+	place    keyengine.Place
+	regions  []string // all Regions in the cluster
+	logger   *slog.Logger
+	generate func(spec string) (primitive.Material, error)
+	// ring, if set, returns node i's key ring, and save persists it. By default all nodes share one
+	// ring.
 	ring func(i int) *keyring.Ring
 	save func(i int) error
 	able func(context.Context) (uint32, error)
-	// wrap, if set, puts something between a node and its log.
+	// wrap, if set, decorates each node's log.
 	wrap  func(eventlog.Log) eventlog.Log
-	relay func(replication.Region) region.Relay // nil: nothing goes to other Regions
-	// reads, if set, puts something between node i and its state, and applied hears what changed there.
+	relay func(replication.Region) region.Relay // nil disables cross-Region replication
+	// reads, if set, decorates node i's store, and applied observes each change to that store.
 	reads   func(i int, s region.Store) region.Store
 	applied func(i int, c keystore.Change)
-	// managers, if set, has the key managers of custom key stores.
-	managers *managers
-	// log, if set, opens node i's part of a log in place of the modelled one.
+	// managers, if set, is the backend for custom key stores.
+	managers *fakeBackend
+	// log, if set, opens node i's log instead of the simulated one.
 	log func(i int, state eventlog.StateMachine) eventlog.Log
 }
 
-func (w *world) wall(i int) func() time.Time {
-	return func() time.Time { return time.Now().Add(time.Duration(w.skew[i].Load())) }
+func (fx *fixture) wall(i int) func() time.Time {
+	return func() time.Time { return time.Now().Add(time.Duration(fx.skew[i].Load())) }
 }
 
 var place = keyengine.Place{Partition: "aws", Region: "us-east-1"}
 
-func newWorld(t testing.TB, skew ...time.Duration) *world {
-	return newWorldIn(t, setting{place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler)}, skew...)
+func newFixture(t testing.TB, skew ...time.Duration) *fixture {
+	return newFixtureWith(t, fixtureConfig{place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler)}, skew...)
 }
 
-// newWorldIn is newWorld elsewhere, or of other parts.
-func newWorldIn(t testing.TB, in setting, skew ...time.Duration) *world {
-	w := &world{t: t, plant: in.plant}
+// newFixtureWith returns a customized fixture. skew gives each node's wall clock offset.
+func newFixtureWith(t testing.TB, in fixtureConfig, skew ...time.Duration) *fixture {
+	fx := &fixture{t: t, generate: in.generate}
 	place := in.place
 	for i, d := range skew {
-		w.skew[i].Store(int64(d))
+		fx.skew[i].Store(int64(d))
 	}
 	ring, err := keyring.New("cluster", place.Region, rand.Reader)
 	if err != nil {
@@ -112,13 +113,13 @@ func newWorldIn(t testing.TB, in setting, skew ...time.Duration) *world {
 		t.Cleanup(func() { s.Close() })
 		stores, machines = append(stores, s), append(machines, s)
 	}
-	w.group = memlog.New(machines...)
+	fx.group = memlog.New(machines...)
 	for i := range 3 {
 		ring, save := ring, func() error { return nil }
 		if in.ring != nil {
 			ring, save = in.ring(i), func() error { return in.save(i) }
 		}
-		log := w.log(i)
+		log := fx.log(i)
 		if in.log != nil {
 			log = in.log(i, stores[i])
 		}
@@ -131,21 +132,21 @@ func newWorldIn(t testing.TB, in setting, skew ...time.Duration) *world {
 		}
 		r := region.New(region.Config{
 			Place: place, Regions: in.regions, Node: fmt.Sprintf("%s/%d", place.Region, i+1), Nodes: 3, OtherNodes: others(i),
-			Store: reads, Log: log, Ring: ring, SaveRing: save, Peers: w,
-			Primitives: builtin.Set(), Generator: generator{w, i}, Random: rand.Reader, Wall: w.wall(i),
-			Logger: in.logger, Able: in.able, NewRelay: in.relay, KeyManagers: in.managers.of(i),
+			Store: reads, Log: log, Ring: ring, SaveRing: save, Peers: fx,
+			Primitives: builtin.Set(), Generator: generator{fx, i}, Random: rand.Reader, Wall: fx.wall(i),
+			Logger: in.logger, Able: in.able, NewRelay: in.relay, KeyManagers: in.managers.factory(i),
 		})
 		behind[i].Store(r)
 		r.Changed(nil, nil, 0, true)
 		t.Cleanup(r.Close)
-		w.nodes = append(w.nodes, r)
+		fx.nodes = append(fx.nodes, r)
 	}
-	return w
+	return fx
 }
 
-// generator makes material for a world.
+// generator is a fixture's region.Generator. It counts calls and uses pregenerated RSA keys.
 type generator struct {
-	w    *world
+	w    *fixture
 	node int
 }
 
@@ -158,40 +159,40 @@ func (g generator) Generate(ctx context.Context, _, spec string) (primitive.Mate
 			return primitive.Material{}, ctx.Err()
 		}
 	}
-	made := g.w.made.Add(1)
-	g.w.maker.Store(int32(g.node))
+	made := g.w.generated.Add(1)
+	g.w.lastGenerator.Store(int32(g.node))
 	if strings.HasPrefix(spec, "RSA_") {
 		der, err := rsatest.Key(spec, int(made%2))
 		return primitive.NewMaterial(der), err
 	}
-	if g.w.plant != nil {
-		return g.w.plant(spec)
+	if g.w.generate != nil {
+		return g.w.generate(spec)
 	}
 	return builtin.Set().Generate(spec, rand.Reader)
 }
 
-// log is node i's part of the log. Node 1 may hear late that it was deposed, as a real node does whose
-// goroutines have not run yet.
-func (w *world) log(i int) eventlog.Log {
+// log returns node i's simulated log. The first node can be made to notice late that it was
+// deposed, as a real node does when its goroutines are delayed.
+func (fx *fixture) log(i int) eventlog.Log {
 	if i == 0 {
-		return late{w.group.Node(0), &w.lies}
+		return staleLeaderLog{fx.group.Node(0), &fx.staleClaims}
 	}
-	return w.group.Node(i)
+	return fx.group.Node(i)
 }
 
-type late struct {
+type staleLeaderLog struct {
 	*memlog.Log
-	lies *atomic.Int64
+	staleClaims *atomic.Int64
 }
 
-func (l late) Leadership() eventlog.Leadership {
-	if l.lies.Add(-1) >= 0 {
+func (l staleLeaderLog) Leadership() eventlog.Leadership {
+	if l.staleClaims.Add(-1) >= 0 {
 		return eventlog.Leadership{Leader: true, Term: 1, ID: "n1", Addr: "n1"}
 	}
 	return l.Log.Leadership()
 }
 
-// others are the addresses of the nodes that are not node i.
+// others returns the addresses of all nodes except node i.
 func others(i int) (addrs []string) {
 	for j, addr := range []string{"n1", "n2", "n3"} {
 		if j != i {
@@ -201,16 +202,16 @@ func others(i int) (addrs []string) {
 	return addrs
 }
 
-// lead has node i lead, and waits until it decides and every node that can hear it is ready.
-func (w *world) lead(i int) {
-	w.group.Elect(i)
-	until(w.t.Context(), w.nodes[i].Decides)
-	for _, r := range w.nodes {
-		until(w.t.Context(), r.Ready)
+// lead elects node i and waits until it has started its proposer and every node is ready.
+func (fx *fixture) lead(i int) {
+	fx.group.Elect(i)
+	until(fx.t.Context(), fx.nodes[i].IsLeading)
+	for _, r := range fx.nodes {
+		until(fx.t.Context(), r.Ready)
 	}
 }
 
-// until looks every millisecond until done, or ctx ends.
+// until polls done every millisecond until it returns true or ctx is done.
 func until(ctx context.Context, done func() bool) {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
@@ -224,38 +225,38 @@ func until(ctx context.Context, done func() bool) {
 }
 
 // keepElecting elects a random node whenever there is no leader.
-func (w *world) keepElecting(ctx context.Context, source *mathrand.Rand) {
+func (fx *fixture) keepElecting(ctx context.Context, source *mathrand.Rand) {
 	until(ctx, func() bool {
-		if w.group.Leader() < 0 {
-			w.group.Elect(source.IntN(3))
+		if fx.group.Leader() < 0 {
+			fx.group.Elect(source.IntN(3))
 		}
 		return false
 	})
 }
 
-// call makes a call at node i as the account root.
-func (w *world) call(i int, operation string, invocation string, body string) (any, *kmsapi.Call, error) {
+// call sends a request to node i as the account's root user.
+func (fx *fixture) call(i int, operation string, invocation string, body string) (any, *kmsapi.Call, error) {
 	call := &kmsapi.Call{
-		RequestID: "r-" + strconv.FormatInt(w.calls.Add(1), 10), InvocationID: invocation,
+		RequestID: "r-" + strconv.FormatInt(fx.calls.Add(1), 10), InvocationID: invocation,
 		Caller: kmsapi.Principal{Account: "000000000000", ARN: "arn:aws:iam::000000000000:root", AccessKeyID: "test"},
 		Raw:    kmsapi.Raw{Header: map[string][]string{"X-Operation": {operation}, "X-Invocation": {invocation}}, Body: []byte(body)},
 	}
-	out, err := w.dispatch(context.Background(), i, operation, call)
+	out, err := fx.dispatch(context.Background(), i, operation, call)
 	return out, call, err
 }
 
-// callAt is call at a level of consistency.
-func (w *world) callAt(i int, operation, level, body string) (any, *kmsapi.Call, error) {
+// callAt is like call, but with an explicit consistency level.
+func (fx *fixture) callAt(i int, operation, level, body string) (any, *kmsapi.Call, error) {
 	call := &kmsapi.Call{
-		RequestID: "r-" + strconv.FormatInt(w.calls.Add(1), 10), Consistency: level,
+		RequestID: "r-" + strconv.FormatInt(fx.calls.Add(1), 10), Consistency: level,
 		Caller: kmsapi.Principal{Account: "000000000000", ARN: "arn:aws:iam::000000000000:root", AccessKeyID: "test"},
 		Raw:    kmsapi.Raw{Header: map[string][]string{"X-Operation": {operation}, "X-Level": {level}}, Body: []byte(body)},
 	}
-	out, err := w.dispatch(context.Background(), i, operation, call)
+	out, err := fx.dispatch(context.Background(), i, operation, call)
 	return out, call, err
 }
 
-func (w *world) dispatch(ctx context.Context, i int, operation string, call *kmsapi.Call) (any, error) {
+func (fx *fixture) dispatch(ctx context.Context, i int, operation string, call *kmsapi.Call) (any, error) {
 	op, ok := kmsapi.Lookup(operation)
 	if !ok {
 		return nil, fmt.Errorf("no operation %s", operation)
@@ -267,25 +268,25 @@ func (w *world) dispatch(ctx context.Context, i int, operation string, call *kms
 	if err := kmsapi.Validate(in); err != nil {
 		return nil, err
 	}
-	return w.nodes[i].Dispatch(ctx, op, call, in)
+	return fx.nodes[i].Dispatch(ctx, op, call, in)
 }
 
-// do is call for a call that must work, decoded into out.
-func (w *world) do(i int, operation, body string, out any) {
-	w.t.Helper()
-	got, _, err := w.call(i, operation, "", body)
+// do sends a request that must succeed, and decodes the response into out unless out is nil.
+func (fx *fixture) do(i int, operation, body string, out any) {
+	fx.t.Helper()
+	got, _, err := fx.call(i, operation, "", body)
 	if err != nil {
-		w.t.Fatalf("%s at node %d: %v", operation, i+1, err)
+		fx.t.Fatalf("%s at node %d: %v", operation, i+1, err)
 	}
 	if out != nil {
-		decode(w.t, got, out)
+		decode(fx.t, got, out)
 	}
 }
 
-// decode reads an answer: a structure, or JSON where it came from the leader.
-func decode(t testing.TB, answer, into any) {
+// decode copies a response, either a struct or forwarded raw JSON, into a typed value.
+func decode(t testing.TB, resp, into any) {
 	t.Helper()
-	b, err := json.Marshal(answer)
+	b, err := json.Marshal(resp)
 	if err == nil {
 		err = json.Unmarshal(b, into)
 	}
@@ -297,8 +298,8 @@ func decode(t testing.TB, answer, into any) {
 var errDown = errors.New("the network is down")
 
 // Forward implements region.Peers.
-func (w *world) Forward(_ context.Context, addr string, c forward.Call) (*forward.Answer, error) {
-	if w.down.Load() {
+func (fx *fixture) Forward(_ context.Context, addr string, c forward.Call) (*forward.Answer, error) {
+	if fx.down.Load() {
 		return nil, errDown
 	}
 	call := &kmsapi.Call{
@@ -306,7 +307,7 @@ func (w *world) Forward(_ context.Context, addr string, c forward.Call) (*forwar
 		Caller: kmsapi.Principal{Account: "000000000000", ARN: "arn:aws:iam::000000000000:root", AccessKeyID: "test"},
 		Raw:    kmsapi.Raw{Header: c.Header, Body: c.Body},
 	}
-	out, err := w.dispatch(context.Background(), w.index(addr), c.Header.Get("X-Operation"), call)
+	out, err := fx.dispatch(context.Background(), fx.index(addr), c.Header.Get("X-Operation"), call)
 	a := &forward.Answer{Status: http.StatusOK, Header: http.Header{}}
 	for _, h := range call.Reply {
 		a.Header.Set(h.Name, h.Value)
@@ -323,28 +324,28 @@ func (w *world) Forward(_ context.Context, addr string, c forward.Call) (*forwar
 }
 
 // Position implements region.Peers.
-func (w *world) Position(ctx context.Context, addr string) (forward.Position, error) {
-	if w.down.Load() {
+func (fx *fixture) Position(ctx context.Context, addr string) (forward.Position, error) {
+	if fx.down.Load() {
 		return forward.Position{}, errDown
 	}
-	return w.nodes[w.index(addr)].Position(ctx)
+	return fx.nodes[fx.index(addr)].Position(ctx)
 }
 
 // Clock implements region.Peers.
-func (w *world) Clock(_ context.Context, addr string) (int64, error) {
-	if w.down.Load() {
+func (fx *fixture) Clock(_ context.Context, addr string) (int64, error) {
+	if fx.down.Load() {
 		return 0, errDown
 	}
-	return w.nodes[w.index(addr)].WallClock(), nil
+	return fx.nodes[fx.index(addr)].WallClock(), nil
 }
 
 // ReportUses implements region.Peers.
-func (w *world) ReportUses(ctx context.Context, addr string, uses []keyengine.Use) error {
-	if w.down.Load() {
+func (fx *fixture) ReportUses(ctx context.Context, addr string, uses []keyengine.Use) error {
+	if fx.down.Load() {
 		return errDown
 	}
-	return w.nodes[w.index(addr)].RecordUses(ctx, uses)
+	return fx.nodes[fx.index(addr)].RecordUses(ctx, uses)
 }
 
-// index is the node at an address of the modelled log: n1, n2, n3.
-func (w *world) index(addr string) int { return int(addr[1] - '1') }
+// index converts a node address (n1, n2 or n3) to an index into the fixture's nodes.
+func (fx *fixture) index(addr string) int { return int(addr[1] - '1') }

@@ -71,7 +71,7 @@ func BenchmarkAuthorize(b *testing.B) {
 		{name: "50 IAM statements", key: document(delegates), iam: append(fifty, allowsIAM)},
 		{name: "10,000 grants", key: document(delegates), others: 9_999, andOneFits: true},
 		{name: "10,000 grants to the caller", key: document(delegates), ownGrants: 9_999, andOneFits: true},
-		{name: "10,000 grants to the caller, of a context each", key: document(delegates), ownGrants: 9_999, constrained: true, andOneFits: true},
+		{name: "10,000 grants to the caller, with distinct contexts", key: document(delegates), ownGrants: 9_999, constrained: true, andOneFits: true},
 	} {
 		b.Run(x.name, func(b *testing.B) {
 			fx := newFixture(b)

@@ -31,17 +31,17 @@ func (r *Region) Why(v *keyengine.View, now int64, q Question) (Explanation, err
 			return e, nil
 		}
 		if q.Key == "" {
-			return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException, "A question about a principal and a policy needs the key that the policy is for.")
+			return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException, "A key is required to evaluate a policy for a principal.")
 		}
 	}
 	permission, ok := strings.CutPrefix(q.Action, "kms:")
 	if !ok || !keyengine.Aware(permission) {
-		return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException, "%.80q is no action such as kms:Decrypt; ReEncrypt is kms:ReEncryptFrom and kms:ReEncryptTo.", q.Action)
+		return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException, "%.80q is not a KMS action. Use a name such as kms:Decrypt; for ReEncrypt, use kms:ReEncryptFrom or kms:ReEncryptTo.", q.Action)
 	}
 	caller, status, ok := r.directory().Asked(r.Place.Partition, q.Principal)
 	switch {
 	case !ok:
-		return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException, "%.256q can be nobody: ask about the ARN of an account's root, a user, a role or a session of one, or about a service such as sns.amazonaws.com.", q.Principal)
+		return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException, "%.256q is not a valid principal. Use the ARN of an account root, user, role or role session, or a service name such as sns.amazonaws.com.", q.Principal)
 	case status == identity.Gone:
 		return Explanation{
 			Action: q.Action, Resource: cmp.Or(q.Key, "*"), Principal: q.Principal, Reason: "no-principal",
@@ -74,7 +74,7 @@ func (r *Region) Why(v *keyengine.View, now int64, q Question) (Explanation, err
 	}
 	e := Explained(*decision)
 	if status == identity.Unlisted && decision.Reason == policy.NoIdentity {
-		e.Note = "IAM policies of " + q.Principal + " would decide, and no identity file has its account " + account
+		e.Note = "the result depends on the IAM policies of " + q.Principal + ", but no identity file has its account " + account
 	}
 	return e, nil
 }
@@ -137,7 +137,7 @@ func (r *Region) validatePolicy(text string) (*policy.Document, Explanation) {
 	}
 	e := Explanation{Allowed: true, Reason: ValidPolicy}
 	if r.directory() == nil {
-		e.Note = "without an identity file nobody knows which users and roles exist"
+		e.Note = "principals were not checked, because no identity file is configured"
 	}
 	return doc, e
 }

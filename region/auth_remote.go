@@ -53,11 +53,11 @@ func (az *authorizer) setRemoteCaller(pre replication.Pre, facts *keyengine.Fact
 		t, err := identity.DecodeRemoteCaller(pre.Init.Caller)
 		switch {
 		case errors.Is(err, format.ErrNewer):
-			return kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s cannot read the caller that Region %s names, which is newer: upgrade it.", az.Place.Region, pre.From)
+			return kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s cannot decode the caller identity sent by Region %s, which runs a newer release. Upgrade the older Region.", az.Place.Region, pre.From)
 		case err != nil:
-			return kmsapi.Errorf(kmsapi.AccessDeniedException, "Region %s cannot read the caller that Region %s names.", az.Place.Region, pre.From)
+			return kmsapi.Errorf(kmsapi.AccessDeniedException, "Region %s cannot decode the caller identity sent by Region %s.", az.Place.Region, pre.From)
 		case t.ARN != pre.Init.By:
-			return kmsapi.Errorf(kmsapi.AccessDeniedException, "Region %s names two callers.", pre.From)
+			return kmsapi.Errorf(kmsapi.AccessDeniedException, "Region %s sent inconsistent caller identities.", pre.From)
 		}
 		if caller, err = az.directory().RemoteCaller(az.Place.Partition, t); err != nil {
 			return az.unknownPrincipal(pre.Init.By)

@@ -90,7 +90,7 @@ func (az *authorizer) aliasPending(account, name string, age int64) bool {
 // logSoftDenial logs a request that policies deny but audit-only authorization lets through.
 func (az *authorizer) logSoftDenial(call *kmsapi.Call, j keyengine.AuthDecision) {
 	if j.Soft {
-		az.Logger.Warn("authorization is soft: a call goes on that would have been denied",
+		az.Logger.Warn("authorization is soft (audit only): allowing a request that policies deny",
 			"request", call.RequestID, "principal", j.Principal, "action", j.Action, "resource", j.Resource, "why", j.Message)
 	}
 }

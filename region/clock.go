@@ -117,7 +117,7 @@ func (r *Region) ReadClock() (c Reading) {
 	})
 	for _, l := range r.Lag() {
 		if l.NextDueMillis > 0 && !l.Paused && l.LinkUp {
-			c.keepEarliest(keyengine.Work{At: l.NextDueMillis, What: "word to " + l.To + " that the lag profile holds back"})
+			c.keepEarliest(keyengine.Work{At: l.NextDueMillis, What: "replication to " + l.To + ", delayed by the lag profile"})
 		}
 	}
 	return c

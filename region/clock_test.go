@@ -51,7 +51,7 @@ func TestAdvanceClockRunsDueWork(t *testing.T) {
 			t.Fatalf("after 6 of 7 days the next work is %+v", c.Next)
 		}
 		if left := c.Next.At - c.Now; left > 24*hours+60_000 || left < 24*hours-60_000 {
-			t.Errorf("%v are left of one day", time.Duration(left)*time.Millisecond)
+			t.Errorf("%v until deletion, want one day", time.Duration(left)*time.Millisecond)
 		}
 
 		fx.advance(0, 7*24*hours)
@@ -61,7 +61,7 @@ func TestAdvanceClockRunsDueWork(t *testing.T) {
 			}
 		}
 		if c := fx.nodes[0].ReadClock(); c.Next != nil {
-			t.Errorf("the last key is gone, and %+v waits", c.Next)
+			t.Errorf("next scheduled work is %+v, want none", c.Next)
 		}
 	})
 }
@@ -74,7 +74,7 @@ func TestClockOffsetSurvivesFailover(t *testing.T) {
 		offset := 30 * 24 * hours
 		fx.advance(0, offset)
 		if err := fx.nodes[1].AdvanceClock(t.Context(), 31*24*hours); !errors.Is(err, eventlog.ErrNotLeader) {
-			t.Errorf("a follower moves time: %v", err)
+			t.Errorf("AdvanceClock on a follower returned %v, want ErrNotLeader", err)
 		}
 		fx.lead(1)
 		until(t.Context(), func() bool { return fx.nodes[1].AdvanceClock(t.Context(), 0) == nil })
@@ -85,7 +85,7 @@ func TestClockOffsetSurvivesFailover(t *testing.T) {
 			}
 		}
 		if got := fx.nodes[1].Store.Applied().Seq; got != seq {
-			t.Errorf("offsets that change nothing made %d records", got-seq)
+			t.Errorf("no-op offsets appended %d log records", got-seq)
 		}
 		if err := fx.nodes[1].AdvanceClock(t.Context(), -1); code(err) != kmsapi.ValidationException {
 			t.Errorf("a negative offset: %v", err)
@@ -94,7 +94,7 @@ func TestClockOffsetSurvivesFailover(t *testing.T) {
 		fx.do(1, "CreateKey", `{}`, &created)
 		at := time.UnixMilli(int64(*created.KeyMetadata.CreationDate))
 		if d := time.Until(at) - 30*24*time.Hour; d.Abs() > time.Minute {
-			t.Errorf("the new leader dates by %v, 30 days are %v off", at, d)
+			t.Errorf("creation date %v differs from now+30d by %v", at, d)
 		}
 	})
 }
@@ -115,12 +115,12 @@ func TestStoredResponsesExpire(t *testing.T) {
 		fx.advance(0, hours/4-60_000)
 		create("two")
 		if again := create("one"); again != first {
-			t.Errorf("14 minutes later a repeat made %s beside %s", again, first)
+			t.Errorf("retry after 14 minutes created key %s, want %s", again, first)
 		}
 		fx.advance(0, hours/4+60_000)
 		create("three")
 		if again := create("one"); again == first {
-			t.Error("16 minutes later the reply is still remembered")
+			t.Error("stored response did not expire after 16 minutes")
 		}
 	})
 }

@@ -18,9 +18,9 @@ func TestEventsFromNewerRelease(t *testing.T) {
 	later := known
 	later.Version += 7
 	for name, e := range map[string]eventlog.Event{
-		"a level beyond":    codec.Encode(keyengine.LevelRaised{Level: keyengine.FeatureLevel + 1}),
-		"a version unknown": later,
-		"a type unknown":    {Type: 9999, Version: 1, Body: known.Body},
+		"unsupported feature level": codec.Encode(keyengine.LevelRaised{Level: keyengine.FeatureLevel + 1}),
+		"unknown event version":     later,
+		"unknown event type":        {Type: 9999, Version: 1, Body: known.Body},
 	} {
 		w := new(rows.Memory)
 		err := region.Domain{Place: place}.Evolve(w, 1, &eventlog.Record{Events: []eventlog.Event{e}})

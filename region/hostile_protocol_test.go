@@ -47,37 +47,37 @@ func TestHostileHeaders(t *testing.T) {
 		body   []byte
 		want   string // error code, "ok" or "any"
 	}{
-		"no target":                 {"X-Amz-Target", nil, good, kmsapi.UnknownOperationException},
-		"two targets":               {"X-Amz-Target", []string{"TrentService.Encrypt", "TrentService.ListKeys"}, good, kmsapi.UnknownOperationException},
-		"target of another service": {"X-Amz-Target", []string{"DynamoDB_20120810.ListTables"}, good, kmsapi.UnknownOperationException},
-		"target in lower case":      {"X-Amz-Target", []string{"TrentService.encrypt"}, good, kmsapi.UnknownOperationException},
-		"target with a dot":         {"X-Amz-Target", []string{"TrentService.Encrypt."}, good, kmsapi.UnknownOperationException},
-		"target with a space":       {"X-Amz-Target", []string{"TrentService.Encrypt x"}, good, kmsapi.UnknownOperationException},
-		"long target":               {"X-Amz-Target", []string{"TrentService." + strings.Repeat("A", 50_000)}, good, kmsapi.UnknownOperationException},
-		"target of an own command":  {"X-Amz-Target", []string{"TrentService.AdvanceClock"}, good, kmsapi.UnknownOperationException},
-		"no content type":           {"Content-Type", nil, good, "ok"},
-		"content type of JSON 1.0":  {"Content-Type", []string{"application/x-amz-json-1.0"}, good, "ok"},
-		"content type of a form":    {"Content-Type", []string{"application/x-www-form-urlencoded"}, good, "ok"},
-		"content type of CBOR":      {"Content-Type", []string{"application/cbor"}, good, "ok"},
-		"content type with charset": {"Content-Type", []string{"application/x-amz-json-1.1; charset=utf-16"}, good, "ok"},
-		"compressed":                {"Content-Encoding", []string{"gzip"}, packed.Bytes(), kmsapi.SerializationException},
-		"chunks of AWS's own":       {"Content-Encoding", []string{"aws-chunked"}, fmt.Appendf(nil, "%x;chunk-signature=0\r\n%s\r\n0\r\n\r\n", len(good), good), kmsapi.SerializationException},
-		"byte order mark":           {"X-Any", []string{"1"}, append([]byte("\xef\xbb\xbf"), good...), kmsapi.SerializationException},
-		"two bodies":                {"X-Any", []string{"1"}, append(bytes.Clone(good), good...), kmsapi.SerializationException},
-		"no body":                   {"X-Any", []string{"1"}, nil, kmsapi.ValidationException},
-		"white space":               {"X-Any", []string{"1"}, []byte(" \n\t"), kmsapi.SerializationException},
-		"a list":                    {"X-Any", []string{"1"}, []byte("[]"), kmsapi.SerializationException},
-		"null":                      {"X-Any", []string{"1"}, []byte("null"), kmsapi.SerializationException},
-		"a member twice":            {"X-Any", []string{"1"}, []byte(strings.Replace(string(good), "{", `{"KeyId":"x",`, 1)), "any"},
-		"unknown members":           {"X-Any", []string{"1"}, []byte(strings.Replace(string(good), "{", `{"x":{"y":[1,{"z":null}]},"keyid":"x",`, 1)), "ok"},
-		"an unknown level":          {awsjson.ConsistencyHeader, []string{"perfect"}, good, kmsapi.ValidationException},
-		"a bound beyond numbers":    {awsjson.ConsistencyHeader, []string{"bounded=99999999999999999999999"}, good, kmsapi.ValidationException},
-		"a negative bound":          {awsjson.ConsistencyHeader, []string{"bounded=-1"}, good, kmsapi.ValidationException},
-		"two levels":                {awsjson.ConsistencyHeader, []string{"strong", "eventual"}, good, kmsapi.ValidationException},
-		"a session of nonsense":     {awsjson.SessionHeader, []string{"x/y/z"}, good, kmsapi.ValidationException},
-		"a long session":            {awsjson.SessionHeader, []string{strings.Repeat("a", 5000)}, good, kmsapi.ValidationException},
-		"an invocation of nonsense": {"Amz-Sdk-Invocation-Id", []string{strings.Repeat("é", 500)}, good, "ok"},
-		"an invocation of NULs":     {"Amz-Sdk-Invocation-Id", []string{"00000000-0000-0000-0000-00000000000\x00"}, good, "ok"},
+		"no target":                  {"X-Amz-Target", nil, good, kmsapi.UnknownOperationException},
+		"two targets":                {"X-Amz-Target", []string{"TrentService.Encrypt", "TrentService.ListKeys"}, good, kmsapi.UnknownOperationException},
+		"target of another service":  {"X-Amz-Target", []string{"DynamoDB_20120810.ListTables"}, good, kmsapi.UnknownOperationException},
+		"target in lower case":       {"X-Amz-Target", []string{"TrentService.encrypt"}, good, kmsapi.UnknownOperationException},
+		"target with a dot":          {"X-Amz-Target", []string{"TrentService.Encrypt."}, good, kmsapi.UnknownOperationException},
+		"target with a space":        {"X-Amz-Target", []string{"TrentService.Encrypt x"}, good, kmsapi.UnknownOperationException},
+		"long target":                {"X-Amz-Target", []string{"TrentService." + strings.Repeat("A", 50_000)}, good, kmsapi.UnknownOperationException},
+		"internal command as target": {"X-Amz-Target", []string{"TrentService.AdvanceClock"}, good, kmsapi.UnknownOperationException},
+		"no content type":            {"Content-Type", nil, good, "ok"},
+		"content type of JSON 1.0":   {"Content-Type", []string{"application/x-amz-json-1.0"}, good, "ok"},
+		"content type of a form":     {"Content-Type", []string{"application/x-www-form-urlencoded"}, good, "ok"},
+		"content type of CBOR":       {"Content-Type", []string{"application/cbor"}, good, "ok"},
+		"content type with charset":  {"Content-Type", []string{"application/x-amz-json-1.1; charset=utf-16"}, good, "ok"},
+		"compressed":                 {"Content-Encoding", []string{"gzip"}, packed.Bytes(), kmsapi.SerializationException},
+		"aws-chunked encoding":       {"Content-Encoding", []string{"aws-chunked"}, fmt.Appendf(nil, "%x;chunk-signature=0\r\n%s\r\n0\r\n\r\n", len(good), good), kmsapi.SerializationException},
+		"byte order mark":            {"X-Any", []string{"1"}, append([]byte("\xef\xbb\xbf"), good...), kmsapi.SerializationException},
+		"two bodies":                 {"X-Any", []string{"1"}, append(bytes.Clone(good), good...), kmsapi.SerializationException},
+		"no body":                    {"X-Any", []string{"1"}, nil, kmsapi.ValidationException},
+		"white space":                {"X-Any", []string{"1"}, []byte(" \n\t"), kmsapi.SerializationException},
+		"a list":                     {"X-Any", []string{"1"}, []byte("[]"), kmsapi.SerializationException},
+		"null":                       {"X-Any", []string{"1"}, []byte("null"), kmsapi.SerializationException},
+		"duplicate field":            {"X-Any", []string{"1"}, []byte(strings.Replace(string(good), "{", `{"KeyId":"x",`, 1)), "any"},
+		"unknown fields":             {"X-Any", []string{"1"}, []byte(strings.Replace(string(good), "{", `{"x":{"y":[1,{"z":null}]},"keyid":"x",`, 1)), "ok"},
+		"an unknown level":           {awsjson.ConsistencyHeader, []string{"perfect"}, good, kmsapi.ValidationException},
+		"overflowing bound":          {awsjson.ConsistencyHeader, []string{"bounded=99999999999999999999999"}, good, kmsapi.ValidationException},
+		"a negative bound":           {awsjson.ConsistencyHeader, []string{"bounded=-1"}, good, kmsapi.ValidationException},
+		"two levels":                 {awsjson.ConsistencyHeader, []string{"strong", "eventual"}, good, kmsapi.ValidationException},
+		"malformed session token":    {awsjson.SessionHeader, []string{"x/y/z"}, good, kmsapi.ValidationException},
+		"a long session":             {awsjson.SessionHeader, []string{strings.Repeat("a", 5000)}, good, kmsapi.ValidationException},
+		"malformed invocation ID":    {"Amz-Sdk-Invocation-Id", []string{strings.Repeat("é", 500)}, good, "ok"},
+		"invocation ID with NUL":     {"Amz-Sdk-Invocation-Id", []string{"00000000-0000-0000-0000-00000000000\x00"}, good, "ok"},
 	} {
 		r := h.sign("Encrypt", c.body)
 		r.Header.Del(c.header)
@@ -143,27 +143,27 @@ func TestHostileBytes(t *testing.T) {
 		request string
 		want    []string // acceptable statuses; nil allows a 4xx or a closed connection
 	}{
-		"another method":      {"PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n", []string{"404"}},
-		"a method of its own": {"HACK / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n", []string{"404"}},
-		"get":                 {"GET / HTTP/1.1\r\nHost: a\r\n\r\n", []string{"404"}},
-		"another path":        {"POST /../../etc/passwd HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n", []string{"404", "400"}},
-		"a proxy's path":      {"POST http://elsewhere/x HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n", []string{"404"}},
-		"a tunnel":            {"CONNECT a:1 HTTP/1.1\r\nHost: a\r\n\r\n", []string{"404"}},
-		"no host":             {"POST / HTTP/1.1\r\n\r\n", []string{"400"}},
-		"two lengths":         {"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\nContent-Length: 3\r\n\r\n{}", []string{"400"}},
-		"negative length":     {"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: -1\r\n\r\n", []string{"400"}},
-		"length too great":    {"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 99999999999999999999\r\n\r\n", []string{"400"}},
-		"length and chunks":   {"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", []string{"400"}},
-		"chunks":              {"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n", []string{"400"}},
-		"a chunk that lies":   {"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\nfffffffffffffffff\r\n{}", []string{"400"}},
-		"another encoding":    {"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip\r\n\r\n{}", []string{"501", "400"}},
-		"a header bomb":       {"POST / HTTP/1.1\r\nHost: a\r\n" + strings.Repeat("X-A: "+strings.Repeat("b", 1000)+"\r\n", 100) + "\r\n", []string{"431"}},
-		"many headers":        {"POST / HTTP/1.1\r\nHost: a\r\n" + strings.Repeat("X-A: b\r\n", 20_000) + "\r\n", []string{"431"}},
-		"a header of NULs":    {"POST / HTTP/1.1\r\nHost: a\r\nX-A: \x00\r\n\r\n", []string{"400"}},
-		"another protocol":    {"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", nil},
-		"an old protocol":     {"POST / HTTP/0.9\r\n\r\n", []string{"505"}},
-		"TLS":                 {"\x16\x03\x01\x00\xa5\x01\x00\x00\xa1\x03\x03", nil},
-		"noise":               {strings.Repeat("\x00\xff", 3000) + "\r\n\r\n", nil},
+		"another method":         {"PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n", []string{"404"}},
+		"unknown method":         {"HACK / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n", []string{"404"}},
+		"get":                    {"GET / HTTP/1.1\r\nHost: a\r\n\r\n", []string{"404"}},
+		"another path":           {"POST /../../etc/passwd HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n", []string{"404", "400"}},
+		"a proxy's path":         {"POST http://elsewhere/x HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n", []string{"404"}},
+		"a tunnel":               {"CONNECT a:1 HTTP/1.1\r\nHost: a\r\n\r\n", []string{"404"}},
+		"no host":                {"POST / HTTP/1.1\r\n\r\n", []string{"400"}},
+		"two lengths":            {"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\nContent-Length: 3\r\n\r\n{}", []string{"400"}},
+		"negative length":        {"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: -1\r\n\r\n", []string{"400"}},
+		"length too great":       {"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 99999999999999999999\r\n\r\n", []string{"400"}},
+		"length and chunks":      {"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", []string{"400"}},
+		"chunks":                 {"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n", []string{"400"}},
+		"overflowing chunk size": {"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\nfffffffffffffffff\r\n{}", []string{"400"}},
+		"another encoding":       {"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip\r\n\r\n{}", []string{"501", "400"}},
+		"a header bomb":          {"POST / HTTP/1.1\r\nHost: a\r\n" + strings.Repeat("X-A: "+strings.Repeat("b", 1000)+"\r\n", 100) + "\r\n", []string{"431"}},
+		"many headers":           {"POST / HTTP/1.1\r\nHost: a\r\n" + strings.Repeat("X-A: b\r\n", 20_000) + "\r\n", []string{"431"}},
+		"a header of NULs":       {"POST / HTTP/1.1\r\nHost: a\r\nX-A: \x00\r\n\r\n", []string{"400"}},
+		"another protocol":       {"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", nil},
+		"an old protocol":        {"POST / HTTP/0.9\r\n\r\n", []string{"505"}},
+		"TLS":                    {"\x16\x03\x01\x00\xa5\x01\x00\x00\xa1\x03\x03", nil},
+		"noise":                  {strings.Repeat("\x00\xff", 3000) + "\r\n\r\n", nil},
 	} {
 		if got := raw(t, addr, c.request); !allowed(got, c.want) {
 			t.Errorf("%s: %q, want %v", name, got, c.want)
@@ -174,13 +174,13 @@ func TestHostileBytes(t *testing.T) {
 		t.Errorf("a body too long: %q", got)
 	}
 	if got := raw(t, addr, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n"); got != "400" {
-		t.Errorf("afterwards it answers %q", got)
+		t.Errorf("status after malformed requests is %q, want 400", got)
 	}
 	if a := h.send("ListKeys", []byte("{}")); a.status != http.StatusOK {
 		t.Errorf("afterwards: %s", a.body)
 	}
 	if h.leaks.secrets.Load() > 0 {
-		t.Error("a secret is in the log")
+		t.Error("log leaks a secret")
 	}
 }
 

@@ -212,18 +212,18 @@ func undeclared(operation, code string) bool {
 func (h *hostile) check(op *kmsapi.Operation, a response) string {
 	switch {
 	case secretIn(a.body) != "":
-		return "a secret is in the answer"
+		return "response leaks a secret"
 	case h.leaks.secrets.Load() > 0:
-		return "a secret is in the log"
+		return "log leaks a secret"
 	case a.status == http.StatusOK:
 		if len(a.body) > 0 && !json.Valid(a.body) {
-			return "an answer that is no JSON"
+			return "response is not valid JSON"
 		}
 		return ""
 	case a.status >= http.StatusInternalServerError:
-		return "a failure of the service"
+		return "server error"
 	case a.status != http.StatusBadRequest:
-		return "an unusual status"
+		return "unexpected HTTP status"
 	case a.code == "":
 		return "an error without a type"
 	case len(a.body) > 8192:
@@ -240,7 +240,7 @@ func (h *hostile) try(t testing.TB, op *kmsapi.Operation, name string, body []by
 	a := h.send(op.Name, body)
 	if wrong := h.check(op, a); wrong != "" && !h.reported[op.Name+wrong+a.code] {
 		h.reported[op.Name+wrong+a.code] = true
-		t.Errorf("%s, %s: %s: %d %s\nasked: %s", op.Name, name, wrong, a.status, truncate(a.body), truncate(body))
+		t.Errorf("%s, %s: %s: %d %s\nrequest: %s", op.Name, name, wrong, a.status, truncate(a.body), truncate(body))
 	}
 	return a
 }
@@ -286,10 +286,10 @@ func TestHostileFields(t *testing.T) {
 	model := readModel(t)
 	sent, done := 0, map[string]bool{}
 	for op := range kmsapi.Operations() {
-		if a := h.try(t, op, "as it should be", buildBody(h.validFields(op.Name), nil)); a.status == http.StatusOK {
+		if a := h.try(t, op, "valid request", buildBody(h.validFields(op.Name), nil)); a.status == http.StatusOK {
 			done[op.Name] = true
 		} else if op.Name != "UpdatePrimaryRegion" { // needs a completed replica, which this fixture cannot create
-			t.Errorf("%s does not work: %s", op.Name, a.body)
+			t.Errorf("valid %s request failed: %s", op.Name, a.body)
 		}
 		h.resetAfter(op)
 		for _, good := range h.validVariants(op.Name) {
@@ -369,7 +369,7 @@ func scramble(source *mathrand.Rand, b []byte) []byte {
 func TestLeakDetection(t *testing.T) {
 	m, err := generateWithCanary("HMAC_512")
 	if err != nil || !strings.HasPrefix(string(m.Bytes()), canary) {
-		t.Fatalf("not planted: %v", err)
+		t.Fatalf("key material lacks the canary: %v", err)
 	}
 	for shift := range 4 {
 		key := append(make([]byte, shift), m.Bytes()...)
@@ -379,12 +379,12 @@ func TestLeakDetection(t *testing.T) {
 		}
 		for _, text := range []string{string(asJSON), fmt.Sprintf("%x", key), fmt.Sprintf("%v", key), fmt.Sprintf("%X", key)} {
 			if secretIn([]byte(text)) == "" {
-				t.Errorf("not seen: %s", text)
+				t.Errorf("leak not detected: %s", text)
 			}
 		}
 	}
 	if secretIn([]byte(base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{0}, 100)))) != "" {
-		t.Error("zeros are taken for a secret")
+		t.Error("zero bytes were reported as a secret")
 	}
 }
 

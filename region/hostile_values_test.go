@@ -402,7 +402,7 @@ func (h *hostile) createResource(name string) map[string]string {
 		wrapped := wrap(h.t, "RSAES_OAEP_SHA_256", p.PublicKey, append([]byte(canary), k.id[:16]...))
 		return map[string]string{"importToken": base64.StdEncoding.EncodeToString(p.ImportToken), "wrapped": base64.StdEncoding.EncodeToString(wrapped)}
 	}
-	panic("nothing is called " + name)
+	panic("unknown test resource " + name)
 }
 
 // validVariants returns builders of valid requests, one for each set of mutually exclusive fields.

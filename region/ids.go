@@ -29,7 +29,7 @@ func (st *state) newKeyID(account string, multiRegion *bool) (string, error) {
 	}
 	id, err := uuid.NewRandomFromReader(bytes.NewReader(b))
 	if err != nil {
-		return "", fmt.Errorf("make a key id: %w", err)
+		return "", fmt.Errorf("generate key ID: %w", err)
 	}
 	return arn.NewKeyID(id, multiRegion != nil && *multiRegion), nil
 }

@@ -62,7 +62,7 @@ func storeError(operation string, err error) *kmsapi.Fault {
 		code = codes.update
 	}
 	if code == "" {
-		return kmsapi.Errorf(kmsapi.KMSInternalException, "The key manager of the custom key store did not answer as expected. Try again.")
+		return kmsapi.Errorf(kmsapi.KMSInternalException, "The custom key store's key manager returned an unexpected response. Try again.")
 	}
 	return &kmsapi.Fault{Code: code, Message: kind.Message()}
 }

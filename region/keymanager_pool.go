@@ -163,7 +163,7 @@ func (st *state) checkManagers(ctx context.Context) {
 func (st *state) recoverPanic(task string, f func()) {
 	defer func() {
 		if p := recover(); p != nil {
-			st.Logger.Error("work for a custom key store ended", "doing", task, panics.Details(p))
+			st.Logger.Error("recovered from a panic in a custom key store task", "doing", task, panics.Details(p))
 		}
 	}()
 	f()
@@ -191,9 +191,9 @@ func (st *state) checkManager(ctx context.Context, ref keyengine.StoreRef) {
 	switch {
 	case found == was:
 	case err != nil:
-		st.Logger.Warn("the key manager of a custom key store does not work", "store", ref.ID, "err", err)
+		st.Logger.Warn("custom key store's key manager is unhealthy", "store", ref.ID, "err", err)
 	default:
-		st.Logger.Info("the key manager of a custom key store works again", "store", ref.ID, "took", time.Since(start))
+		st.Logger.Info("custom key store's key manager has recovered", "store", ref.ID, "took", time.Since(start))
 	}
 }
 

@@ -29,7 +29,7 @@ func (r *Region) raiseLevel(ctx context.Context) {
 	supported, err := r.Able(ctx)
 	supported = min(supported, keyengine.FeatureLevel)
 	if err != nil || supported <= current {
-		r.Logger.Debug("the feature level stays", "level", current, "members know", supported, "err", err)
+		r.Logger.Debug("feature level not raised", "level", current, "supported", supported, "err", err)
 		return
 	}
 	p, err := r.activeProposer()
@@ -37,11 +37,11 @@ func (r *Region) raiseLevel(ctx context.Context) {
 		return
 	}
 	if err := r.proposeInternal(ctx, p, keyengine.RaiseLevel{Level: supported}, nil); err != nil {
-		r.Logger.Warn("the feature level could not be raised and will be tried again", "level", current, "to", supported, "err", err)
+		r.Logger.Warn("failed to raise the feature level; will retry", "level", current, "to", supported, "err", err)
 		return
 	}
 	if r.relay != nil {
 		r.relay.LevelRaised()
 	}
-	r.Logger.Info("the feature level is raised: programs that know less cannot be nodes of this Region any more", "from", current, "to", supported)
+	r.Logger.Info("feature level raised: releases that do not support it can no longer run in this Region", "from", current, "to", supported)
 }

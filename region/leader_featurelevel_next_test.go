@@ -27,7 +27,7 @@ func TestLevelRises(t *testing.T) {
 		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
 		able: func(context.Context) (uint32, error) {
 			if able.Load() == 0 {
-				return 0, errors.New("one does not say")
+				return 0, errors.New("a node did not respond")
 			}
 			return able.Load(), nil
 		},
@@ -46,13 +46,13 @@ func TestLevelRises(t *testing.T) {
 		able.Store(n)
 		fx.nodes[0].RaiseLevel(t.Context())
 		if got := describe(); got != "text" || fx.nodes[0].Level() != 1 {
-			t.Errorf("before all know it: level %d, %q", fx.nodes[0].Level(), got)
+			t.Errorf("before all nodes support the next level: level %d, %q", fx.nodes[0].Level(), got)
 		}
 	}
 	able.Store(keyengine.FeatureLevel + 1) // the other nodes run an even newer release
 	fx.nodes[0].RaiseLevel(t.Context())
 	if got := describe(); !strings.HasSuffix(got, keyengine.NextMark) || fx.nodes[0].Level() != keyengine.FeatureLevel {
-		t.Errorf("after all know it: level %d, %q", fx.nodes[0].Level(), got)
+		t.Errorf("after all nodes support the next level: level %d, %q", fx.nodes[0].Level(), got)
 	}
 }
 

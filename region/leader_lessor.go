@@ -125,7 +125,7 @@ func (l *lessor) wait(remaining func(time.Duration) time.Duration) error {
 		}
 		timer.Stop()
 		if l.ctx.Err() != nil {
-			return fmt.Errorf("%w: the term ended before all nodes knew of the record", eventlog.ErrNotLeader)
+			return fmt.Errorf("%w: the term ended before all lease holders acknowledged the log record", eventlog.ErrNotLeader)
 		}
 	}
 }

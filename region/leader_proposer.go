@@ -168,7 +168,7 @@ func (p *proposer) run(ctx context.Context) {
 		}
 		var err error
 		if next, err = p.round(next); err != nil {
-			p.logger.Info("proposer stops", "term", p.term, "err", err)
+			p.logger.Info("proposer stopped after a failed commit", "term", p.term, "err", err)
 			return
 		}
 	}
@@ -262,8 +262,8 @@ func (b *batch) add(pr *proposal) {
 func (b *batch) decide(pr *proposal) (o outcome) {
 	defer func() {
 		if v := recover(); v != nil { // an engine bug fails this command only
-			b.p.logger.Error("decision panicked", "operation", pr.command.Operation(), "requestId", pr.facts.RequestID, panics.Details(v))
-			o = outcome{err: kmsapi.Errorf(kmsapi.KMSInternalException, "%s could not be decided.", pr.command.Operation())}
+			b.p.logger.Error("key engine panicked while deciding a command", "operation", pr.command.Operation(), "requestId", pr.facts.RequestID, panics.Details(v))
+			o = outcome{err: kmsapi.Errorf(kmsapi.KMSInternalException, "%s failed because of an internal error.", pr.command.Operation())}
 		}
 	}()
 	if pr.dedup != nil {
@@ -294,7 +294,7 @@ func (b *batch) include(pr *proposal, d keyengine.Decision) outcome {
 	if pr.dedup != nil {
 		var err error
 		if reply, err = encodeReply(d.Reply); err != nil {
-			return outcome{err: fmt.Errorf("reply of %s: %w", pr.command.Operation(), err)}
+			return outcome{err: fmt.Errorf("encode %s response: %w", pr.command.Operation(), err)}
 		}
 		command.Dedup, command.Reply = pr.dedup, canonical.Marshal(reply)
 	}
@@ -302,7 +302,7 @@ func (b *batch) include(pr *proposal, d keyengine.Decision) outcome {
 	for i, e := range d.Events {
 		encoded[i] = codec.Encode(e)
 		if needs, has := codec.Level(encoded[i]), b.view.Level(); needs > 1 && needs > has { // the event would halt nodes that run an older release
-			return outcome{err: kmsapi.Errorf(kmsapi.KMSInternalException, "%s needs feature level %d, Region %s has %d.", pr.command.Operation(), needs, b.p.place.Region, has)}
+			return outcome{err: kmsapi.Errorf(kmsapi.KMSInternalException, "%s requires feature level %d, but Region %s is at level %d. Upgrade all of its nodes.", pr.command.Operation(), needs, b.p.place.Region, has)}
 		}
 	}
 	secrets, err := b.wrap(pr.secrets, d.Materials)
@@ -463,7 +463,7 @@ func checkDecodable(entry []byte) error {
 // reject fails every proposal in a batch that cannot be appended. It returns nil because the log is
 // unchanged and the proposer can continue.
 func (b *batch) reject(err error) error {
-	b.p.logger.Error("a record that cannot be read was not appended", "commands", len(b.record.Commands), "bytes", b.bytes, "err", err)
+	b.p.logger.Error("discarded a log record that nodes would be unable to decode", "commands", len(b.record.Commands), "bytes", b.bytes, "err", err)
 	b.report(err)
 	for i, pr := range b.taken {
 		o := b.results[i]

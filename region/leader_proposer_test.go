@@ -55,13 +55,13 @@ func TestFailedCommandLeavesBatchUnchanged(t *testing.T) {
 		now: func(int64) int64 { return 1 }, logger: slog.New(slog.DiscardHandler),
 	})
 	command := tooNew(t)
-	for _, attempt := range []string{"the command", "its repeat"} {
+	for _, attempt := range []string{"the command", "its retry"} {
 		if o := b.decide(&proposal{dedup: make([]byte, 32), command: command}); o.err == nil {
-			t.Errorf("%s was answered: %s", attempt, o.reply)
+			t.Errorf("%s succeeded: %s", attempt, o.reply)
 		}
 	}
 	for row := range b.overlay.Scan(nil, nil) {
-		t.Errorf("row %q is left", row)
+		t.Errorf("batch still contains row %q", row)
 	}
 }
 

@@ -53,7 +53,7 @@ func (r *Region) dueRound(ctx context.Context) {
 			return
 		}
 		if err != nil {
-			r.Logger.Warn("due work failed and will be tried again", "key", ref.KeyID, "err", err)
+			r.Logger.Warn("scheduled key operation failed; will retry", "key", ref.KeyID, "err", err)
 		}
 	}
 }
@@ -85,7 +85,7 @@ func (r *Region) runDue(ctx context.Context, ref keyengine.Ref, now int64) error
 	}
 	if stored != nil && r.view().StoredKey(ref) == nil {
 		r.background(func() {
-			r.recoverPanic("delete a key", func() { r.deleteHSMKey(stored.Store, stored.ManagerKey) })
+			r.recoverPanic("delete an HSM key", func() { r.deleteHSMKey(stored.Store, stored.ManagerKey) })
 		})
 	}
 	return nil

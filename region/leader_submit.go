@@ -80,11 +80,11 @@ func proposeWithSeq[Reply any](ctx context.Context, w *writer, p *proposer, call
 	case json.RawMessage: // stored response from an earlier attempt
 		v := new(Reply)
 		if err := json.Unmarshal(reply, v); err != nil {
-			return nil, 0, fmt.Errorf("remembered reply of %s: %w", c.Operation(), err)
+			return nil, 0, fmt.Errorf("decode stored %s response: %w", c.Operation(), err)
 		}
 		return v, seq, nil
 	default:
-		return nil, 0, fmt.Errorf("reply of %s is a %T", c.Operation(), reply)
+		return nil, 0, fmt.Errorf("%s response has unexpected type %T", c.Operation(), reply)
 	}
 }
 

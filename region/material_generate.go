@@ -28,7 +28,7 @@ const slowKeyGenTimeout = 22 * time.Second
 
 // errKeyGenTimeout is returned when a request times out while key material is being generated.
 var errKeyGenTimeout = &kmsapi.Fault{
-	Code: kmsapi.DependencyTimeoutException, Message: "The system timed out while it made key material. Try again.",
+	Code: kmsapi.DependencyTimeoutException, Message: "The system timed out while generating key material. Try again.",
 }
 
 // slowSpecPrefix identifies the key specs that take seconds to generate.
@@ -73,7 +73,7 @@ func (st *state) generate(ctx context.Context, account, spec string) (primitive.
 	case errors.As(err, &fault):
 		return primitive.Material{}, fault
 	case err != nil:
-		return primitive.Material{}, fmt.Errorf("make key material: %w", err)
+		return primitive.Material{}, fmt.Errorf("generate key material: %w", err)
 	}
 	return m, nil
 }

@@ -77,7 +77,7 @@ func TestRejectionsAndRetriesSkipKeyGeneration(t *testing.T) {
 			}
 		}
 		if n := fx.generated.Load(); n != 0 {
-			t.Errorf("%d materials for refused calls", n)
+			t.Errorf("generated %d key materials for rejected requests", n)
 		}
 		var ids []string
 		for range 3 {

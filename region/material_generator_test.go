@@ -47,15 +47,15 @@ func TestGeneratorLimitsRSAConcurrency(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := rsa.running.Load(); n != 2 {
-			t.Errorf("%d are made at once", n)
+			t.Errorf("%d concurrent RSA generations, want 2", n)
 		}
 		if m, err := b.Generate(t.Context(), "", "SYMMETRIC_DEFAULT"); err != nil || m.Len() == 0 {
-			t.Errorf("what is quick had to wait: %v", err)
+			t.Errorf("symmetric key generation failed while RSA slots were full: %v", err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if _, err := b.Generate(ctx, "", "RSA_2048"); !errors.Is(err, context.Canceled) {
-			t.Errorf("a call that has ended still waits: %v", err)
+			t.Errorf("canceled Generate returned %v, want context.Canceled", err)
 		}
 		close(rsa.release)
 		for range 5 {

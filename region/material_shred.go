@@ -94,7 +94,7 @@ func (r *Region) maintainRing(ctx context.Context) {
 			if err == nil {
 				break
 			}
-			r.Logger.Error("the key ring was not saved, which will be tried again: keys that were destroyed are still on the disk", "err", err)
+			r.Logger.Error("failed to save the key ring; deleted key material remains recoverable from disk until a retry succeeds", "err", err)
 			sleep(ctx, saveRetryDelay)
 		}
 		sleep(ctx, max(minSaveInterval, saveDelayFactor*time.Since(start)))
@@ -205,6 +205,6 @@ func (r *Region) confirmDestroyed(ctx context.Context) {
 		err = r.proposeInternal(ctx, p, keyengine.ConfirmDestroyed{Materials: erased}, nil)
 	}
 	if err != nil && ctx.Err() == nil {
-		r.Logger.Warn("the end of key material was not logged, which will be tried again", "materials", len(erased), "err", err)
+		r.Logger.Warn("failed to commit the confirmation that key material was destroyed; will retry", "materials", len(erased), "err", err)
 	}
 }

@@ -50,7 +50,7 @@ func TestDeletedKeysAreShredded(t *testing.T) {
 		fx.do(0, "ScheduleKeyDeletion", fmt.Sprintf(`{"KeyId":%q,"PendingWindowInDays":7}`, doomed), nil)
 		for i := range fx.nodes {
 			if !d.load(i).Holds(gone) {
-				t.Errorf("node %d has destroyed a key that only awaits its deletion", i+1)
+				t.Errorf("node %d shredded a key that is still pending deletion", i+1)
 			}
 		}
 		if err := fx.nodes[0].AdvanceClock(t.Context(), 8*24*time.Hour.Milliseconds()); err != nil {
@@ -66,11 +66,11 @@ func TestDeletedKeysAreShredded(t *testing.T) {
 		for i := range 2 {
 			until(soon(t), func() bool { return fx.nodes[i].DestroyedTo() >= seq })
 			if d.load(i).Holds(gone) {
-				t.Errorf("node %d says that it has destroyed the key, and its disk has it", i+1)
+				t.Errorf("node %d reports the key as shredded, but its saved ring still holds the leaf", i+1)
 			}
 		}
 		if to := fx.nodes[2].DestroyedTo(); to >= seq || !d.load(2).Holds(gone) {
-			t.Fatalf("node 3 says that it has destroyed all up to record %d of %d: nothing is tested", to, seq)
+			t.Fatalf("test setup: node 3 reports shredding up to record %d of %d despite its broken disk", to, seq)
 		}
 
 		fx.nodes[2].Close()

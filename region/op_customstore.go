@@ -187,7 +187,7 @@ func (w *writer) newCredential(ref keyengine.StoreRef, c credential) (keyengine.
 func (st *state) credential(ref keyengine.StoreRef, s *keyengine.CustomStore) (c credential, err error) {
 	leaf, wrapped, ok := st.view().Secret(s.Credential.ID)
 	if !ok { // concurrently replaced or deleted
-		return c, kmsapi.Errorf(kmsapi.KMSInternalException, "Custom key store %s changed meanwhile. Try again.", ref.ID)
+		return c, kmsapi.Errorf(kmsapi.KMSInternalException, "Custom key store %s was modified concurrently. Try again.", ref.ID)
 	}
 	secret, err := st.Ring.Unwrap(leaf, st.binding(keyengine.CredentialOwner(ref.Account), s.Credential.ID, keyengine.CredentialSpec), wrapped)
 	if err == nil {
@@ -195,7 +195,7 @@ func (st *state) credential(ref keyengine.StoreRef, s *keyengine.CustomStore) (c
 		err = secret.Use(func(b []byte) error { return canonical.Unmarshal(b, &c) })
 	}
 	if err != nil {
-		return c, fmt.Errorf("open the credential of custom key store %s: %w", ref.ID, err)
+		return c, fmt.Errorf("unwrap credential of custom key store %s: %w", ref.ID, err)
 	}
 	return c, nil
 }
@@ -215,13 +215,13 @@ func (st *state) probe(ctx context.Context, call *kmsapi.Call, ref keyengine.Sto
 	if err == nil || !mustReach && kind != "" && kind != keymanager.VPCServiceNotFound && kind != keymanager.VPCServiceUnsuitable {
 		return nil
 	}
-	st.Logger.Info("a key manager does not fit a custom key store", "store", ref.ID, "operation", operation, "request", call.RequestID, "err", err)
+	st.Logger.Info("custom key store settings failed the key manager check", "store", ref.ID, "operation", operation, "request", call.RequestID, "err", err)
 	return storeError(operation, err)
 }
 
 func (st *state) openManager(ref keyengine.StoreRef, m keyengine.KeyManager, c credential) (keymanager.Manager, error) {
 	if st.KeyManagers == nil {
-		return nil, kmsapi.Errorf(kmsapi.UnsupportedOperationException, "This Region cannot reach key managers.")
+		return nil, kmsapi.Errorf(kmsapi.UnsupportedOperationException, "Custom key stores are not configured in this Region.")
 	}
 	s := keymanager.Settings{
 		Region: st.Place.Region, StoreID: ref.ID, Cluster: m.Cluster, TrustAnchor: m.TrustAnchor,
@@ -299,11 +299,11 @@ func (r *Region) reconcileStore(ctx context.Context, ref keyengine.StoreRef) boo
 		}
 		if err != nil {
 			command.Failure = connectionFailure(err)
-			r.Logger.Warn("a custom key store could not be connected", "store", ref.ID, "code", command.Failure, "err", err)
+			r.Logger.Warn("failed to connect custom key store", "store", ref.ID, "code", command.Failure, "err", err)
 		}
 	}
 	if err := r.proposeInternal(ctx, p, command, nil); err != nil {
-		r.Logger.Warn("the state of a custom key store could not be written and will be tried again", "store", ref.ID, "err", err)
+		r.Logger.Warn("failed to commit custom key store connection state; will retry", "store", ref.ID, "err", err)
 		return false
 	}
 	return true
@@ -347,7 +347,7 @@ func (w *writer) createKeyInStore(ctx context.Context, call *kmsapi.Call, p *pro
 		return m.Key(limited, keymanager.Use{Operation: "CreateKey", RequestID: call.RequestID, Caller: w.principal(call), Key: *in.XksKeyId})
 	})
 	if err != nil {
-		w.Logger.Info("a key manager has no key for a custom key store", "store", ref.ID, "request", call.RequestID, "err", err)
+		w.Logger.Info("key manager failed to provide a key for a custom key store", "store", ref.ID, "request", call.RequestID, "err", err)
 		command.Unfit = storeError("CreateKey", err)
 	}
 	out, err := propose[kmsapi.CreateKeyResponse](ctx, w, p, call, command, secrets...)
@@ -365,10 +365,10 @@ func (w *writer) deleteHSMKey(ref keyengine.StoreRef, managerKey string) {
 	defer cancel()
 	store, ok := w.view().CustomStore(ref)
 	if !ok || store.Type != keyengine.StoreHSM || store.Connection.State != keyengine.Connected {
-		w.Logger.Warn("the cluster of a disconnected custom key store keeps a key that no KMS key needs", "store", ref.ID, "key", managerKey)
+		w.Logger.Warn("orphaned key left in HSM cluster: the custom key store is disconnected", "store", ref.ID, "key", managerKey)
 		return
 	}
 	if err := w.withManager(ref, store, func(m keymanager.Manager) error { return m.DeleteKey(ctx, managerKey) }); err != nil {
-		w.Logger.Warn("a cluster of HSMs keeps a key that no KMS key needs", "store", ref.ID, "key", managerKey, "err", err)
+		w.Logger.Warn("orphaned key left in HSM cluster: deletion failed", "store", ref.ID, "key", managerKey, "err", err)
 	}
 }

@@ -37,7 +37,7 @@ func (c cipherKey) callManager(ctx context.Context, f func(context.Context, keym
 		})
 	})
 	if err != nil {
-		c.cr.Logger.Debug("a key manager refused a call", "store", c.key.Stored.Store.ID, "request", c.call.RequestID, "err", err)
+		c.cr.Logger.Debug("key manager request failed", "store", c.key.Stored.Store.ID, "request", c.call.RequestID, "err", err)
 	}
 	if keymanager.KindOf(err) == keymanager.InvalidCiphertext && c.key.Origin == keyengine.StoreHSM {
 		return errCiphertext
@@ -58,7 +58,7 @@ func (c cipherKey) managerAAD(head []byte, encryptionContext map[string]string) 
 	}
 	text := strings.Join(pairs, ",")
 	if len(text) > keymanager.MaxAAD {
-		return nil, kmsapi.Errorf(kmsapi.ValidationException, "EncryptionContext takes %d bytes: an external key store takes %d.", len(text), keymanager.MaxAAD)
+		return nil, kmsapi.Errorf(kmsapi.ValidationException, "EncryptionContext is %d bytes long, but an external key store accepts at most %d.", len(text), keymanager.MaxAAD)
 	}
 	return []byte(text), nil
 }

@@ -75,9 +75,9 @@ func (m *fakeManager) respond(ctx context.Context, use keymanager.Use) error {
 	}
 	switch {
 	case failure != "":
-		return keymanager.Errorf(failure, "as the test wants it")
+		return keymanager.Errorf(failure, "injected failure")
 	case !known:
-		return keymanager.Errorf(keymanager.AuthenticationFailed, "another secret")
+		return keymanager.Errorf(keymanager.AuthenticationFailed, "wrong secret")
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (m *fakeManager) Decrypt(ctx context.Context, use keymanager.Use, sealed, a
 	}
 	plaintext, ok := bytes.CutPrefix(sealed, fakeCiphertext(use, nil, aad))
 	if !ok {
-		return nil, keymanager.Errorf(keymanager.InvalidCiphertext, "it does not begin as it should")
+		return nil, keymanager.Errorf(keymanager.InvalidCiphertext, "key ID or AAD mismatch")
 	}
 	return plaintext, nil
 }
@@ -251,7 +251,7 @@ func TestExternalKeyStoreReceivesRoleARN(t *testing.T) {
 	}
 	ms.set(func() {
 		if last := ms.uses[len(ms.uses)-1]; last.Caller != role {
-			t.Errorf("the external key manager was told of %s", last.Caller)
+			t.Errorf("external key manager received caller %s, want the role ARN", last.Caller)
 		}
 	})
 }
@@ -271,7 +271,7 @@ func TestExternalKeyStore(t *testing.T) {
 			t.Errorf("the external key manager saw %q", ms.plaintexts)
 		}
 		if last.Operation != "Encrypt" || last.Key != "key-1" || last.KeyARN != *sealed.KeyId || last.Caller == "" || last.RequestID == "" {
-			t.Errorf("the external key manager was told %+v", last)
+			t.Errorf("external key manager received %+v", last)
 		}
 	})
 	if !bytes.Contains(sealed.CiphertextBlob, fakeCiphertext(keymanager.Use{Key: "key-1"}, nil, []byte("a=1,b=2"))) {
@@ -347,7 +347,7 @@ func TestHSMKeyStore(t *testing.T) {
 		return gone
 	})
 	if t.Context().Err() != nil {
-		t.Error("the cluster still has the key")
+		t.Error("the HSM key was not deleted")
 	}
 }
 
@@ -434,7 +434,7 @@ func TestKeyManagerConcurrencyLimit(t *testing.T) {
 	for range beyond { // only the throttled requests can return before the gate opens
 		var fault *kmsapi.Fault
 		if err := <-results; !errors.As(err, &fault) || fault.Code != kmsapi.ThrottlingException {
-			t.Errorf("while %d calls wait: %v", most, err)
+			t.Errorf("with %d requests in flight: got %v, want ThrottlingException", most, err)
 		}
 	}
 	close(gate)
@@ -450,12 +450,12 @@ func TestUnreachableKeyManagerForwardsToLeader(t *testing.T) {
 	encrypt := `{"KeyId":"` + key + `","Plaintext":"AA=="}`
 	ms.set(func() { ms.failure[1] = keymanager.Unreachable })
 	if got := fx.code(1, "Encrypt", encrypt); got != "" {
-		t.Errorf("a node that is cut off: %s", got)
+		t.Errorf("node that cannot reach the key manager returned %s", got)
 	}
 	ms.set(func() { ms.failure[0] = keymanager.Unreachable })
 	for node, want := range []string{kmsapi.KMSInvalidStateException, kmsapi.KMSInvalidStateException, ""} {
 		if got := fx.code(node, "Encrypt", encrypt); got != want {
-			t.Errorf("node %d, when it and the leader are cut off: %q, want %q", node+1, got, want)
+			t.Errorf("node %d, with nodes 1 and 2 unable to reach the key manager: got %q, want %q", node+1, got, want)
 		}
 	}
 }
@@ -472,14 +472,14 @@ func TestKeyManagerHealthChecks(t *testing.T) {
 			failure  keymanager.Kind
 			passes   time.Duration
 			wantText string
-		}{{keymanager.Unreachable, 7 * time.Minute, "does not work"}, {"", 4 * time.Minute, "works again"}} {
+		}{{keymanager.Unreachable, 7 * time.Minute, "is unhealthy"}, {"", 4 * time.Minute, "has recovered"}} {
 			synctest.Wait()
 			ms.set(func() { ms.failure[0] = tt.failure })
 			got.Reset()
 			time.Sleep(tt.passes)
 			synctest.Wait()
 			if got := got.String(); strings.Count(got, "key manager") != 1 || !strings.Contains(got, tt.wantText) {
-				t.Errorf("after %v with the trouble %q the log says %q, want once %q", tt.passes, tt.failure, got, tt.wantText)
+				t.Errorf("after %v with failure %q, log is %q, want one %q", tt.passes, tt.failure, got, tt.wantText)
 			}
 		}
 		if got := fx.connection(0, store); got != "CONNECTED" {
@@ -507,7 +507,7 @@ func TestCredentialIsWrapped(t *testing.T) {
 	defer mu.Unlock()
 	for _, entry := range seen {
 		if bytes.Contains(entry, []byte(xksSecret)) || bytes.Contains(entry, []byte("ABCDEFGHIJKLMNOPQRST")) {
-			t.Errorf("the log has a credential in clear: %q", entry)
+			t.Errorf("log entry contains a plaintext credential: %q", entry)
 		}
 	}
 	if len(seen) < 4 {

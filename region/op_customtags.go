@@ -45,7 +45,7 @@ func (w *writer) createCustomKey(ctx context.Context, call *kmsapi.Call, in *kms
 	if encoded != nil {
 		var err error
 		if material, err = base64.StdEncoding.DecodeString(*encoded); err != nil || len(material) == 0 {
-			return nil, kmsapi.Errorf(kmsapi.ValidationException, "The tag %s is not key material in base64.", tagMaterial)
+			return nil, kmsapi.Errorf(kmsapi.ValidationException, "The value of tag %s must be base64-encoded key material.", tagMaterial)
 		}
 		defer clear(material)
 	}
@@ -58,7 +58,7 @@ func (w *writer) createCustomKey(ctx context.Context, call *kmsapi.Call, in *kms
 	}
 	created, err := w.seed(ctx, call, SeedKey{Request: in, KeyID: id, Material: material})
 	if err == nil && created == nil {
-		err = kmsapi.Errorf(kmsapi.AlreadyExistsException, "The key %s, which the tag %s asks for, exists already, or did before it was deleted.", id, tagID)
+		err = kmsapi.Errorf(kmsapi.AlreadyExistsException, "Key ID %s, requested by tag %s, belongs to an existing or deleted key. Choose another ID.", id, tagID)
 	}
 	return created, err
 }

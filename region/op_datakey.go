@@ -96,7 +96,7 @@ func dataKeyBytes(spec *kmsapi.DataKeySpec, size *int32) (int, error) {
 func (st *state) random(n int) ([]byte, error) {
 	b := make([]byte, n)
 	if _, err := io.ReadFull(st.Random, b); err != nil {
-		return nil, fmt.Errorf("draw random bytes: %w", err)
+		return nil, fmt.Errorf("read random bytes: %w", err)
 	}
 	return b, nil
 }

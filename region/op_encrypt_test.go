@@ -102,7 +102,7 @@ func TestUseDuringKeyChanges(t *testing.T) {
 						first = mac
 					}
 					if mac != first {
-						t.Errorf("node %d: another code for the same message", i+1)
+						t.Errorf("node %d: different MAC for the same message", i+1)
 						return
 					}
 					done.Add(1)

@@ -25,7 +25,7 @@ func (w *writer) createGrant(ctx context.Context, call *kmsapi.Call, in *kmsapi.
 		return nil, err
 	}
 	if out == nil || out.GrantId == nil {
-		return nil, errors.New("reply of CreateGrant has no grant id")
+		return nil, errors.New("CreateGrant response has no grant ID")
 	}
 	token, err := w.sealGrantToken(keyengine.GrantRef{Key: grantedKey(call, *in.KeyId), ID: *out.GrantId}, seq)
 	if err != nil {

@@ -70,15 +70,15 @@ func TestGrantLifecycle(t *testing.T) {
 	}
 	fx.do(2, "RetireGrant", retire, nil)
 	if got := grants(fx, 1, key); len(got) != 0 {
-		t.Errorf("grants after the end: %v", got)
+		t.Errorf("grants after retirement: %v", got)
 	}
 	if _, _, err := fx.call(1, "RetireGrant", "", fmt.Sprintf(`{"GrantToken":%q}`, *first.GrantToken)); code(err) != kmsapi.AccessDeniedException {
-		t.Errorf("a token whose grant ended: %v", err)
+		t.Errorf("token of a retired grant: %v", err)
 	}
 	var third kmsapi.CreateGrantResponse
 	fx.do(2, "CreateGrant", body, &third)
 	if *third.GrantId != *first.GrantId {
-		t.Error("a named grant that was made again has another id")
+		t.Error("re-created named grant has a different ID")
 	}
 	fx.do(1, "RevokeGrant", fmt.Sprintf(`{"KeyId":%q,"GrantId":%q}`, key, *third.GrantId), nil)
 	var retirable kmsapi.ListGrantsResponse
@@ -114,7 +114,7 @@ func TestCreateGrantRetryIsIdempotent(t *testing.T) {
 			}
 			a, b := results[0], results[1]
 			if *a.GrantId != *b.GrantId || *a.GrantToken == *b.GrantToken {
-				t.Errorf("answers %s and %s", asText(a), asText(b))
+				t.Errorf("want the same grant ID and different tokens, got %s and %s", asText(a), asText(b))
 			}
 			if got := grants(fx, 2, key); len(got) != 1 {
 				t.Errorf("%d grants after one call", len(got))
@@ -207,10 +207,10 @@ func FuzzGrantToken(f *testing.F) {
 		switch {
 		case token == *grant.GrantToken:
 			if err != nil || ref.ID != *grant.GrantId || ref.Key.KeyID != *created.KeyMetadata.KeyId {
-				t.Errorf("the token itself: %v, %v", ref, err)
+				t.Errorf("valid token: got %v, %v", ref, err)
 			}
 		case code(err) != kmsapi.InvalidGrantTokenException:
-			t.Errorf("%q opens: %v, %v", token, ref, err)
+			t.Errorf("invalid token %q: got %v, %v", token, ref, err)
 		}
 	})
 }

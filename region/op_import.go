@@ -29,7 +29,7 @@ func (im *importer) getParametersForImport(ctx context.Context, call *kmsapi.Cal
 	defer private.Destroy()
 	public, err := im.Primitives.PublicKey(wrapper, private)
 	if err != nil {
-		return nil, fmt.Errorf("public half of a wrapping key: %w", err)
+		return nil, fmt.Errorf("derive public wrapping key: %w", err)
 	}
 	t := importToken{
 		Version: importTokenVersion, Account: key.Ref.Account, KeyID: key.Ref.KeyID, Region: im.Place.Region,
@@ -91,14 +91,14 @@ func (im *importer) openImport(ref keyengine.Ref, spec string, in *kmsapi.Import
 	material, err := im.Primitives.Import(spec, raw)
 	switch {
 	case errors.Is(err, primitive.ErrMaterial):
-		return eventlog.Secret{}, kmsapi.Errorf(kmsapi.IncorrectKeyMaterialException, "The key material is not that of a key of spec %s.", spec)
+		return eventlog.Secret{}, kmsapi.Errorf(kmsapi.IncorrectKeyMaterialException, "The key material is not valid for key spec %s.", spec)
 	case err != nil:
 		return eventlog.Secret{}, fmt.Errorf("import key material: %w", err)
 	}
 	defer material.Destroy()
 	if s, _ := keyspec.Lookup(spec); s.Class == keyspec.Asymmetric {
 		if command.Public, err = im.Primitives.PublicKey(spec, material); err != nil {
-			return eventlog.Secret{}, fmt.Errorf("public half of imported key material: %w", err)
+			return eventlog.Secret{}, fmt.Errorf("derive public key from imported key material: %w", err)
 		}
 	}
 	canonical := material.Bytes() // normalized, so the material ID does not depend on the encoding

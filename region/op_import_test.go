@@ -34,7 +34,7 @@ func (fx *fixture) external(spec, usage string) imported {
 	var created kmsapi.CreateKeyResponse
 	fx.do(0, "CreateKey", input("Origin", "EXTERNAL", "KeySpec", spec, "KeyUsage", usage), &created)
 	if state := *created.KeyMetadata.KeyState; state != kmsapi.KeyStatePendingImport {
-		fx.t.Errorf("%s begins as %s", spec, state)
+		fx.t.Errorf("new %s key is in state %s, want PendingImport", spec, state)
 	}
 	return imported{fx, *created.KeyMetadata.KeyId}
 }
@@ -124,7 +124,7 @@ func TestImportEverySpec(t *testing.T) {
 				var public kmsapi.GetPublicKeyResponse
 				fx.do(2, "GetPublicKey", input("KeyId", k.id), &public)
 				if err != nil || !bytes.Equal(public.PublicKey, want) {
-					t.Errorf("%s: another public key before %s, %v", spec.Name, then, err)
+					t.Errorf("%s: wrong public key before %s, %v", spec.Name, then, err)
 				}
 				fx.do(0, then, input("KeyId", k.id), nil)
 			}
@@ -141,7 +141,7 @@ func TestLeaderGeneratesWrappingKeys(t *testing.T) {
 	for node := range fx.nodes {
 		fx.lastGenerator.Store(-1)
 		if k.parameters(node, "RSAES_OAEP_SHA_256", "RSA_2048"); fx.lastGenerator.Load() != 1 {
-			t.Errorf("asked at node %d, node %d made the key", node, fx.lastGenerator.Load())
+			t.Errorf("request sent to node %d: node %d generated the key, want the leader", node, fx.lastGenerator.Load())
 		}
 	}
 }
@@ -225,7 +225,7 @@ func TestReimportRestoresDecryption(t *testing.T) {
 		var got kmsapi.DecryptResponse
 		fx.do(2, "Decrypt", input("CiphertextBlob", blob), &got)
 		if string(got.Plaintext) != want {
-			t.Errorf("%q opens to %q", want, got.Plaintext)
+			t.Errorf("ciphertext of %q decrypted to %q", want, got.Plaintext)
 		}
 		fx.wantError(kmsapi.IncorrectKeyException, "Decrypt", input("CiphertextBlob", blob, "KeyId", twin.id))
 	}

@@ -21,7 +21,7 @@ const (
 var (
 	// errImportToken is returned for any import token that is invalid or belongs to another key.
 	errImportToken = &kmsapi.Fault{
-		Code: kmsapi.InvalidImportTokenException, Message: "The import token is not valid, or is of another KMS key.",
+		Code: kmsapi.InvalidImportTokenException, Message: "The import token is not valid or belongs to another KMS key.",
 	}
 	// errWrapped is returned for every failure to unwrap imported material, to avoid a padding
 	// oracle.
@@ -90,7 +90,7 @@ func (im *importer) openWrapped(t *importToken, private primitive.Material, wrap
 	}
 	opener, err := im.Primitives.BareEncrypter(t.Wrapper, private)
 	if err != nil {
-		return nil, fmt.Errorf("use a wrapping key: %w", err)
+		return nil, fmt.Errorf("load wrapping key: %w", err)
 	}
 	raw, err := opener.Decrypt(algorithm, wrapped)
 	if err == nil && combined {
@@ -102,7 +102,7 @@ func (im *importer) openWrapped(t *importToken, private primitive.Material, wrap
 	case errors.Is(err, primitive.ErrOpen):
 		return nil, errWrapped
 	case err != nil:
-		return nil, fmt.Errorf("open wrapped key material: %w", err)
+		return nil, fmt.Errorf("unwrap imported key material: %w", err)
 	}
 	return raw, nil
 }

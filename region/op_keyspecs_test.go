@@ -119,7 +119,7 @@ func (fx *fixture) encrypts(id string, spec keyspec.Spec, a keyspec.Algorithm) {
 		fx.t.Errorf("%s: got %d bytes under %s", a.Name, len(opened.Plaintext), *opened.EncryptionAlgorithm)
 	}
 	if symmetric := spec.Class == keyspec.Symmetric; (opened.KeyMaterialId != nil) != symmetric {
-		fx.t.Errorf("KeyMaterialId is there: %t", !symmetric)
+		fx.t.Errorf("KeyMaterialId present: %t", !symmetric)
 	}
 	sealed.CiphertextBlob[len(sealed.CiphertextBlob)-1] ^= 1
 	fx.wantError(kmsapi.InvalidCiphertextException, "Decrypt", input("KeyId", id, "CiphertextBlob", sealed.CiphertextBlob, "EncryptionAlgorithm", a.Name))
@@ -237,7 +237,7 @@ func (fx *fixture) encapsulates(id string, spec keyspec.Spec, a keyspec.Algorith
 	// rejection, FIPS 203).
 	rejected := open(other, made.SharedSecretCiphertextBlob)
 	if bytes.Equal(rejected, made.SharedSecret) || !bytes.Equal(rejected, open(other, made.SharedSecretCiphertextBlob)) {
-		fx.t.Error("another key opens the secret, or answers another one each time")
+		fx.t.Error("implicit rejection returned the real secret or was not deterministic")
 	}
 	request := []any{"KeyId", id, "EncapsulationAlgorithm", a.Name, "DryRun", true}
 	fx.wantError(kmsapi.DryRunOperationException, "Encapsulate", input(request...))
@@ -293,7 +293,7 @@ func TestSignaturesVerifyLocally(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !c.verify(public, signed.Signature) {
-				t.Error("the signature does not verify outside")
+				t.Error("the signature does not verify with the public key")
 			}
 		})
 	}
@@ -321,16 +321,16 @@ func TestDataKeyPairs(t *testing.T) {
 		var opened kmsapi.DecryptResponse
 		fx.do(2, "Decrypt", input("CiphertextBlob", pair.PrivateKeyCiphertextBlob, "EncryptionContext", map[string]string{"for": "test"}), &opened)
 		if len(opened.Plaintext) == 0 || !bytes.Equal(opened.Plaintext, pair.PrivateKeyPlaintext) {
-			t.Errorf("%s: the private half does not decrypt to itself", spec)
+			t.Errorf("%s: decrypted private key differs from the plaintext", spec)
 		}
 		if public, err := builtinPublic(s.Name, pair.PrivateKeyPlaintext); err != nil || !bytes.Equal(public, pair.PublicKey) {
-			t.Errorf("%s: the halves do not belong together: %v", spec, err)
+			t.Errorf("%s: public and private keys do not match: %v", spec, err)
 		}
 		var without kmsapi.GenerateDataKeyPairWithoutPlaintextResponse
 		fx.do(1, "GenerateDataKeyPairWithoutPlaintext", request, &without)
 		fx.do(2, "Decrypt", input("CiphertextBlob", without.PrivateKeyCiphertextBlob, "EncryptionContext", map[string]string{"for": "test"}), &opened)
 		if public, err := builtinPublic(s.Name, opened.Plaintext); err != nil || !bytes.Equal(public, without.PublicKey) {
-			t.Errorf("%s without plaintext: the halves do not belong together: %v", spec, err)
+			t.Errorf("%s without plaintext: public and private keys do not match: %v", spec, err)
 		}
 		if *without.KeyMaterialId == "" || *without.KeyPairSpec != spec {
 			t.Errorf("%+v", without)

@@ -53,7 +53,7 @@ func TestCryptographyCreatesManagedKeys(t *testing.T) {
 	var opened kmsapi.DecryptResponse
 	fx.do(2, "Decrypt", input("CiphertextBlob", moved.CiphertextBlob, "KeyId", "alias/aws/rds"), &opened)
 	if string(opened.Plaintext) != "x" || *opened.KeyId == *sealed.KeyId {
-		t.Errorf("opened %q under %s", opened.Plaintext, *opened.KeyId)
+		t.Errorf("decrypted %q under %s", opened.Plaintext, *opened.KeyId)
 	}
 	for _, alias := range []string{"alias/aws/sqs", "alias/aws/sns"} {
 		fx.do(1, "GenerateDataKey", input("KeyId", alias, "KeySpec", "AES_128"), nil)
@@ -83,7 +83,7 @@ func TestManagedAliasWithoutLeader(t *testing.T) {
 			t.Error(err)
 		}
 		if _, _, err := fx.call(1, "Encrypt", "", input("KeyId", "alias/aws/ebs", "Plaintext", []byte("x"))); code(err) != kmsapi.KMSInternalException {
-			t.Errorf("a key was made of nothing: %v", err)
+			t.Errorf("managed key creation without a leader returned %v, want KMSInternalException", err)
 		}
 	})
 }

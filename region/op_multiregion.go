@@ -83,7 +83,7 @@ func (w *writer) suggestForcePromote(call *kmsapi.Call, keyID string, err error)
 	if !ok || !l.Shared.Multi || view.PrecheckPrimary(ref) != nil || !slices.ContainsFunc(w.relay.Lag(), func(lag relay.Lag) bool { return lag.To == l.Shared.Primary && !lag.LinkUp }) {
 		return err
 	}
-	return kmsapi.Errorf(rejection.Code, "%s Its primary is in %s, which does not answer. If that Region is lost, `meridian force-promote %s --region %s --accept-data-loss` makes this replica the primary.",
+	return kmsapi.Errorf(rejection.Code, "%s Its primary is in %s, which is unreachable. If that Region is lost, `meridian force-promote %s --region %s --accept-data-loss` makes this replica the primary.",
 		rejection.Message, l.Shared.Primary, ref.KeyID, w.Place.Region)
 }
 

@@ -46,6 +46,6 @@ func TestRelaySeesOnlyMultiRegionKeys(t *testing.T) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.keys = slices.Compact(h.keys); !slices.Equal(h.keys, []string{*multi.KeyMetadata.KeyId}) {
-		t.Errorf("the relay heard of %q", h.keys)
+		t.Errorf("relay was notified of keys %q, want only the multi-Region key", h.keys)
 	}
 }

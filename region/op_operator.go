@@ -37,7 +37,7 @@ type Fencing struct {
 func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err error) {
 	f = Fencing{Keys: []Declared{}, Headless: []string{}}
 	if !arn.ValidRegion(lost) || lost == r.Place.Region {
-		return f, kmsapi.Errorf(kmsapi.ValidationException, "%.64q is not another Region.", lost)
+		return f, kmsapi.Errorf(kmsapi.ValidationException, "%.64q is not a valid name of another Region.", lost)
 	}
 	p, err := r.activeProposer()
 	if err != nil {
@@ -66,7 +66,7 @@ func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err err
 		}
 		d, _ := r.overrideResult(ref, &before.Shared)
 		f.Keys = append(f.Keys, d)
-		r.Logger.Warn("an operator declared a Region lost for ever: its member of the key is fenced out", "lost", lost,
+		r.Logger.Warn("operator declared a Region permanently lost: fenced its replica of the key", "lost", lost,
 			"account", ref.Account, "key", ref.KeyID, "before", d.Before, "after", d.After)
 	}
 	return f, nil
@@ -92,7 +92,7 @@ func (r *Region) ForcePromote(ctx context.Context, ref keyengine.Ref) (d Declare
 	}
 	before, known := r.view().Family(ref)
 	if !known {
-		return d, kmsapi.Errorf(kmsapi.NotFoundException, "%s has no key %.100s.", r.Place.Region, ref)
+		return d, kmsapi.Errorf(kmsapi.NotFoundException, "Region %s has no key %.100s.", r.Place.Region, ref)
 	}
 	if err := r.proposeInternal(ctx, p, keyengine.ForcePromote{Ref: ref}, nil); err != nil {
 		return d, err
@@ -103,7 +103,7 @@ func (r *Region) ForcePromote(ctx context.Context, ref keyengine.Ref) (d Declare
 			d.Dropped = append(d.Dropped, m.ID.String())
 		}
 	}
-	r.Logger.Warn("an operator made this Region's member primary without the old one's consent: the old one is fenced out", "old", before.Shared.Primary,
+	r.Logger.Warn("operator force-promoted this Region's replica to primary: fenced the old primary", "old", before.Shared.Primary,
 		"account", ref.Account, "key", ref.KeyID, "before", d.Before, "after", d.After, "dropped", len(d.Dropped))
 	return d, nil
 }

@@ -22,7 +22,7 @@ func (cr *cryptographer) recipient(in *kmsapi.RecipientInfo) (*recipient, error)
 		return nil, nil
 	case cr.Attestation.Len() == 0:
 		return nil, kmsapi.Errorf(kmsapi.UnsupportedOperationException,
-			"Recipient is not supported: this cluster trusts no root of attestation documents. Start it with --attestation-roots.")
+			"Recipient is not supported: this cluster has no trusted attestation roots. Start it with --attestation-roots.")
 	case in.KeyEncryptionAlgorithm == nil:
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "Recipient.KeyEncryptionAlgorithm is required.")
 	case len(in.AttestationDocument) == 0:
@@ -43,7 +43,7 @@ func (cr *cryptographer) recipient(in *kmsapi.RecipientInfo) (*recipient, error)
 }
 
 func badDocument(err error) error {
-	return kmsapi.Errorf(kmsapi.ValidationException, "Recipient.AttestationDocument is refused: %v.", err)
+	return kmsapi.Errorf(kmsapi.ValidationException, "Recipient.AttestationDocument is not valid: %v.", err)
 }
 
 // deliver encrypts plaintext to the recipient and zeroes the original. If to is nil, it returns

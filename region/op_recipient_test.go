@@ -46,7 +46,7 @@ func (fx *fixture) callWithRecipient(e *attestationtest.Enclave, document []byte
 	fx.t.Helper()
 	fx.do(0, operation, input(append(members, "Recipient", recipientOf(document))...), &resp)
 	if resp.Plaintext != nil || resp.SharedSecret != nil || resp.PrivateKeyPlaintext != nil {
-		fx.t.Errorf("%s: the answer is in plain too", operation)
+		fx.t.Errorf("%s: response also contains the plaintext", operation)
 	}
 	secret, err := e.Open(resp.CiphertextForRecipient)
 	if err != nil {
@@ -98,7 +98,7 @@ func TestRecipient(t *testing.T) {
 	var plain kmsapi.DeriveSharedSecretResponse
 	fx.do(0, "DeriveSharedSecret", input(agreement...), &plain)
 	if _, secret = fx.callWithRecipient(enclave, document, "DeriveSharedSecret", agreement...); !bytes.Equal(secret, plain.SharedSecret) {
-		t.Error("DeriveSharedSecret: another secret")
+		t.Error("DeriveSharedSecret: the enclave got a different secret")
 	}
 }
 

@@ -48,7 +48,7 @@ func (w *writer) seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (*kmsap
 		kind, example = "multi-Region", "mrk-1234abcd12ab34cd56ef1234567890ab"
 	}
 	if !arn.ValidKeyID(s.KeyID) || arn.IsMultiRegion(s.KeyID) != multi {
-		return nil, kmsapi.Errorf(kmsapi.ValidationException, "%.80q is not the id of a %s key, such as %s.", s.KeyID, kind, example)
+		return nil, kmsapi.Errorf(kmsapi.ValidationException, "%.80q is not a valid ID for a %s key. Use an ID such as %s.", s.KeyID, kind, example)
 	}
 	spec, err := keyengine.NewKeySpec(w.Place, s.Request)
 	if err != nil {
@@ -65,7 +65,7 @@ func (w *writer) seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (*kmsap
 	external := s.Request.Origin != nil && *s.Request.Origin == family.OriginExternal
 	switch {
 	case external && len(s.Material) > 0:
-		return nil, kmsapi.Errorf(kmsapi.ValidationException, "Material of keys with origin EXTERNAL comes by ImportKeyMaterial.")
+		return nil, kmsapi.Errorf(kmsapi.ValidationException, "A key with origin EXTERNAL cannot be created with key material. Use ImportKeyMaterial.")
 	case !external:
 		material, secret, err := w.seedMaterial(ctx, ref, spec, s.Material)
 		if err != nil {
@@ -84,7 +84,7 @@ func (w *writer) seedMaterial(ctx context.Context, ref keyengine.Ref, spec strin
 	var none keyengine.NewMaterial
 	material, err := w.Primitives.Import(spec, raw)
 	if errors.Is(err, primitive.ErrMaterial) {
-		return none, eventlog.Secret{}, kmsapi.Errorf(kmsapi.ValidationException, "The key material is not that of a key of spec %s.", spec)
+		return none, eventlog.Secret{}, kmsapi.Errorf(kmsapi.ValidationException, "The key material is not valid for key spec %s.", spec)
 	}
 	if err != nil {
 		return none, eventlog.Secret{}, fmt.Errorf("import key material: %w", err)

@@ -34,7 +34,7 @@ func TestSeedIsIdempotent(t *testing.T) {
 		},
 	}
 	if made, err := fx.nodes[0].Seed(t.Context(), seedCall("s-1"), key); !made || err != nil {
-		t.Fatalf("made %t, %v", made, err)
+		t.Fatalf("Seed returned %t, %v", made, err)
 	}
 	var mac kmsapi.GenerateMacResponse
 	fx.do(1, "GenerateMac", input("KeyId", seededID, "Message", []byte("m"), "MacAlgorithm", "HMAC_SHA_256"), &mac)
@@ -45,7 +45,7 @@ func TestSeedIsIdempotent(t *testing.T) {
 	}
 	fx.do(0, "UpdateKeyDescription", input("KeyId", seededID, "Description", "changed since"), nil)
 	if made, err := fx.nodes[0].Seed(t.Context(), seedCall("s-2"), key); made || err != nil {
-		t.Errorf("again: made %t, %v", made, err)
+		t.Errorf("second Seed returned %t, %v", made, err)
 	}
 	var described kmsapi.DescribeKeyResponse
 	fx.do(2, "DescribeKey", input("KeyId", seededID), &described)
@@ -62,7 +62,7 @@ func TestSeedGeneratesMaterial(t *testing.T) {
 	fx.lead(0)
 	key := region.SeedKey{KeyID: seededMR, Request: &kmsapi.CreateKeyRequest{MultiRegion: new(true)}}
 	if made, err := fx.nodes[0].Seed(t.Context(), seedCall("s-1"), key); !made || err != nil {
-		t.Fatalf("made %t, %v", made, err)
+		t.Fatalf("Seed returned %t, %v", made, err)
 	}
 	var sealed kmsapi.EncryptResponse
 	fx.do(0, "Encrypt", input("KeyId", seededMR, "Plaintext", []byte("x")), &sealed)
@@ -80,13 +80,13 @@ func TestInvalidSeeds(t *testing.T) {
 		"multi-Region by id":      {KeyID: seededMR, Request: &kmsapi.CreateKeyRequest{}},
 		"multi-Region by request": {KeyID: seededID, Request: &kmsapi.CreateKeyRequest{MultiRegion: new(true)}},
 		"short material":          {KeyID: seededID, Request: &kmsapi.CreateKeyRequest{}, Material: make([]byte, 31)},
-		"material of no key":      {KeyID: seededID, Request: spec("ECC_NIST_P256"), Material: []byte("x")},
+		"malformed material":      {KeyID: seededID, Request: spec("ECC_NIST_P256"), Material: []byte("x")},
 		"spec without the usage":  {KeyID: seededID, Request: spec("SYMMETRIC_DEFAULT")},
 	} {
 		recorded := false
 		fx.nodes[0].Record = func(c audit.Call) { recorded = c.Fault != nil && c.Output == nil }
 		if made, err := fx.nodes[0].Seed(t.Context(), seedCall(name), key); made || code(err) != kmsapi.ValidationException || !recorded {
-			t.Errorf("%s: made %t, recorded rightly %t, %v", name, made, recorded, err)
+			t.Errorf("%s: created %t, audited as a failure %t, %v", name, made, recorded, err)
 		}
 	}
 }

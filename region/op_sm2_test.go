@@ -53,7 +53,7 @@ func TestSM2(t *testing.T) {
 		return shared.SharedSecret
 	}
 	if a, b := derive(agrees, other), derive(other, agrees); len(a) != 32 || !bytes.Equal(a, b) {
-		t.Errorf("no common secret: %x, %x", a, b)
+		t.Errorf("shared secrets differ: %x, %x", a, b)
 	}
 
 	material, err := builtin.Set().Generate("SM2", rand.Reader)
@@ -68,7 +68,7 @@ func TestSM2(t *testing.T) {
 	h.do(0, "GetPublicKey", input("KeyId", k.id), &public)
 	want, err := sm2.Provider{}.PublicKey(material)
 	if err != nil || !bytes.Equal(public.PublicKey, want) {
-		t.Errorf("another key was imported: %v", err)
+		t.Errorf("imported key has the wrong public key: %v", err)
 	}
 
 	elsewhere := newHostile(t, "us-east-1")

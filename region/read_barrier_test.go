@@ -144,7 +144,7 @@ func TestRequestsReadOnlyTheirSubjects(t *testing.T) {
 			}
 			for _, row := range rowsRead {
 				if s, every := keyengine.SubjectOfRow(row); s != "" && !every && !all && !slices.Contains(subjects, s) {
-					t.Errorf("%s %s by %s looks at %s, and would not wait for a change there; it waits for those of %q", c.operation, c.in, caller.ARN, row, subjects)
+					t.Errorf("%s %s by %s reads row %s outside its subjects %q", c.operation, c.in, caller.ARN, row, subjects)
 				}
 			}
 		}
@@ -186,7 +186,7 @@ func TestCommandsChangeOnlyTheirSubjects(t *testing.T) {
 		fx.do(0, c.operation, c.in, nil)
 		mu.Lock()
 		if len(changed) > 0 {
-			t.Errorf("%s changes rows that concern every call: %q", c.operation, changed)
+			t.Errorf("%s changes rows that would block every read: %q", c.operation, changed)
 		}
 		mu.Unlock()
 	}

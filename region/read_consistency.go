@@ -60,7 +60,7 @@ func ParseConsistency(s string) (Consistency, error) {
 			return Consistency{Level: Bounded, Age: time.Duration(n) * time.Millisecond}, nil
 		}
 	}
-	return Consistency{}, fmt.Errorf("consistency %q is not one of default, eventual, session, bounded=<ms>, strong, flapping[=<seed>]", s)
+	return Consistency{}, fmt.Errorf("invalid consistency level %q: use default, eventual, session, bounded=<ms>, strong or flapping[=<seed>]", s)
 }
 
 // Session is a read-your-writes token: the latest log position that a client has observed.
@@ -80,7 +80,7 @@ func ParseSession(s string) (Session, error) {
 			return Session{Region: parts[0], Life: life, Seq: seq}, nil
 		}
 	}
-	return Session{}, fmt.Errorf("session %q is not <region>.<life>.<index>", s)
+	return Session{}, fmt.Errorf("invalid session token %q: want <region>.<life>.<index>", s)
 }
 
 func (s Session) String() string {

@@ -40,7 +40,7 @@ func TestFlapping(t *testing.T) {
 		fx.down.Store(true) // forwarding fails, so the leader serves every read itself
 		for range 10 {
 			if _, _, err := fx.callAt(0, "DescribeKey", level, body); err != nil {
-				t.Fatalf("on its own: %v", err)
+				t.Fatalf("with the network down: %v", err)
 			}
 		}
 		fx.down.Store(false)
@@ -51,7 +51,7 @@ func TestFlapping(t *testing.T) {
 		t.Errorf("the same seed gave\n%s and\n%s", a, again)
 	}
 	if a == other {
-		t.Errorf("another seed gave %s, too", a)
+		t.Errorf("a different seed gave the same sequence %s", a)
 	}
 	for _, s := range []string{a, other} {
 		behind := 0

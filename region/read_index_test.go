@@ -100,7 +100,7 @@ func TestFollowerAheadOfLeader(t *testing.T) {
 		for i := range 3 {
 			for _, level := range []string{"strong", "default"} {
 				if got := state(i, level); got != "Disabled" {
-					t.Errorf("a follower has shown the key as Disabled, node %d (%s) then says %s", i+1, level, got)
+					t.Errorf("a follower returned Disabled, but node %d (%s) then returned %s", i+1, level, got)
 				}
 			}
 		}

@@ -228,14 +228,14 @@ func TestRowCacheMatchesUncachedDecisions(t *testing.T) {
 			fx.sameState(keyengine.FrozenView(frozen, place, fx.cache), frozen)
 			newest := q.authorize(keyengine.NewestView(fx.state, place, fx.cache), fx.key)
 			if want := q.authorize(keyengine.NewView(fx.state, place), fx.key); !reflect.DeepEqual(newest, want) {
-				t.Fatalf("%+v:\n%+v, and by the rows\n%+v", q, newest, want)
+				t.Fatalf("%+v:\ncached %+v\nuncached %+v", q, newest, want)
 			}
 			if newest.Reason == policy.ByGrant {
 				allowed++
 			}
 			was := q.authorize(keyengine.FrozenView(frozen, place, fx.cache), fx.key)
 			if want := q.authorize(keyengine.NewView(frozen, place), fx.key); was.Allowed != want.Allowed || was.Reason != want.Reason {
-				t.Fatalf("%+v before:\n%+v, and by the rows\n%+v", q, was, want)
+				t.Fatalf("%+v on an old snapshot:\ncached %+v\nuncached %+v", q, was, want)
 			}
 			draft := rows.NewOverlay(fx.state)
 			for range rapid.IntRange(1, 3).Draw(t, "drafted") {
@@ -244,7 +244,7 @@ func TestRowCacheMatchesUncachedDecisions(t *testing.T) {
 			fx.sameState(keyengine.NewestView(draft, place, fx.cache), draft)
 			over := q.authorize(keyengine.NewestView(draft, place, fx.cache), fx.key)
 			if want := q.authorize(keyengine.NewView(draft, place), fx.key); !reflect.DeepEqual(over, want) {
-				t.Fatalf("%+v in a batch:\n%+v, and by the rows\n%+v", q, over, want)
+				t.Fatalf("%+v in a batch:\ncached %+v\nuncached %+v", q, over, want)
 			}
 		}
 	})
@@ -259,7 +259,7 @@ func (fx *cacheFixture) sameState(v *keyengine.View, r rows.Reader) {
 	fx.t.Helper()
 	got, _ := v.Family(fx.key)
 	if want, _ := keyengine.NewView(r, place).Family(fx.key); !reflect.DeepEqual(got, want) {
-		fx.t.Fatalf("%+v, and by the rows\n%+v", got, want)
+		fx.t.Fatalf("cached %+v\nuncached %+v", got, want)
 	}
 }
 
@@ -388,7 +388,7 @@ func TestGrantCacheIsLinearizable(t *testing.T) {
 		}
 		revoke(id)
 		if err := encrypt("mine"); code(err) != kmsapi.AccessDeniedException {
-			t.Errorf("after its end: %v", err)
+			t.Errorf("after revoking the grant: %v", err)
 		}
 	}
 	close(stop)

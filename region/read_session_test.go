@@ -23,10 +23,10 @@ func TestSessionTokenWait(t *testing.T) {
 		took    time.Duration
 		code    string
 	}{
-		{name: "it gets there", level: "eventual", happens: func(fx *fixture) { time.Sleep(time.Second); fx.group.Release(2) }, took: time.Second},
-		{name: "the leader answers", level: "eventual", took: 2 * time.Second},
-		{name: "at the level session", level: "session", took: 2 * time.Second},
-		{name: "at the level bounded", level: "bounded=60000", took: 2 * time.Second},
+		{name: "node catches up", level: "eventual", happens: func(fx *fixture) { time.Sleep(time.Second); fx.group.Release(2) }, took: time.Second},
+		{name: "forwarded to the leader", level: "eventual", took: 2 * time.Second},
+		{name: "session level", level: "session", took: 2 * time.Second},
+		{name: "bounded level", level: "bounded=60000", took: 2 * time.Second},
 		{name: "no leader", level: "session", happens: func(fx *fixture) { fx.group.Depose() }, took: 5 * time.Second, code: kmsapi.KMSInternalException},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -43,18 +43,18 @@ func TestSessionTokenWait(t *testing.T) {
 				call, err := fx.inSession(2, c.level, fmt.Sprintf("%s.1.1", place.Region), input("KeyId", *created.KeyMetadata.KeyId))
 				took := time.Since(begun)
 				if c.code == "" && err != nil || c.code != "" && code(err) != c.code || took < c.took || took > c.took+time.Second/2 {
-					t.Errorf("after %v, not %v: %v", took, c.took, err)
+					t.Errorf("took %v, want %v: %v", took, c.took, err)
 				}
 				if err != nil {
 					var f *kmsapi.Fault
 					if !errors.As(err, &f) || f.StatusCode() < http.StatusInternalServerError || !strings.Contains(f.Message, "try again") {
-						t.Errorf("a refusal that no client tries again: %v", err)
+						t.Errorf("error is not retryable: %v", err)
 					}
 					return
 				}
 				s, err := region.ParseSession(call.Replied(region.HeaderSession))
 				if err != nil || s.Seq < 1 {
-					t.Errorf("the answer is of session %q, %v", call.Replied(region.HeaderSession), err)
+					t.Errorf("response has session token %q, %v", call.Replied(region.HeaderSession), err)
 				}
 			})
 		})

@@ -36,8 +36,8 @@ func TestStrongReads(t *testing.T) {
 		rounds  int
 		linear  bool
 	}{
-		{name: "a leader asks whether it leads", writers: 2, rounds: 12, linear: true},
-		{name: "a leader takes its own word for it", rounds: 2, log: func(l eventlog.Log) eventlog.Log { return unverifiedLog{l} }},
+		{name: "leader verifies leadership", writers: 2, rounds: 12, linear: true},
+		{name: "leader skips verification", rounds: 2, log: func(l eventlog.Log) eventlog.Log { return unverifiedLog{l} }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var described *history.History
@@ -46,7 +46,7 @@ func TestStrongReads(t *testing.T) {
 			t.Logf("%d calls", v.Checked)
 			switch {
 			case c.linear && !v.OK():
-				t.Errorf("strong reads that fit into no order: %s", v)
+				t.Errorf("strong reads are not linearizable: %s", v)
 			case !c.linear && v.Violation == "":
 				t.Error("the check did not notice that strong reads were stale")
 			}

@@ -51,10 +51,10 @@ func TestReadIsAtomic(t *testing.T) {
 		var described kmsapi.DescribeKeyResponse
 		fx.do(0, "DescribeKey", fmt.Sprintf(`{"KeyId":%q}`, id), &described)
 		if meanwhile != nil {
-			t.Fatal("nothing happened meanwhile")
+			t.Fatal("the concurrent changes did not run")
 		}
 		if state, text := *described.KeyMetadata.KeyState, *described.KeyMetadata.Description; (state == kmsapi.KeyStateEnabled) != (text == "old") {
-			t.Errorf("a key is %s and described as %s, which it never was", state, text)
+			t.Errorf("torn read: state %s with description %s", state, text)
 		}
 	})
 }

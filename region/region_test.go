@@ -136,7 +136,7 @@ func TestAcknowledgedRequestsApplyOnce(t *testing.T) {
 				}
 				for name, id := range acknowledged {
 					if found[name] != id {
-						t.Errorf("call %s was answered with key %s, there is %q", name, id, found[name])
+						t.Errorf("request %s returned key %s, but the stored key is %q", name, id, found[name])
 					}
 				}
 				if len(acknowledged) < 50 {
@@ -159,7 +159,7 @@ func TestCryptographyOnLaggingNode(t *testing.T) {
 
 		_, _, err := fx.call(2, "Encrypt", "", encrypt)
 		if code(err) != kmsapi.KMSInternalException {
-			t.Errorf("a node that cannot catch up said %v; the key is there", err)
+			t.Errorf("Encrypt with a new key on a lagging node returned %v, want KMSInternalException", err)
 		}
 		fx.group.Release(2)
 		fx.do(2, "Encrypt", encrypt, nil)
@@ -170,7 +170,7 @@ func TestCryptographyOnLaggingNode(t *testing.T) {
 			t.Errorf("eventual, from the applied state: %v", err)
 		}
 		if _, _, err := fx.call(2, "Encrypt", "", encrypt); code(err) != kmsapi.KMSInternalException {
-			t.Errorf("a node that cannot catch up said %v; the key is disabled", err)
+			t.Errorf("Encrypt with a disabled key on a lagging node returned %v, want KMSInternalException", err)
 		}
 		fx.group.Release(2)
 		if _, _, err := fx.call(2, "Encrypt", "", encrypt); code(err) != kmsapi.DisabledException {
@@ -256,7 +256,7 @@ func TestDeposedLeaderServesNoStaleReads(t *testing.T) {
 					var d kmsapi.DescribeKeyResponse
 					decode(t, out, &d)
 					if err == nil && *d.KeyMetadata.KeyState == kmsapi.KeyStateEnabled {
-						t.Errorf("the old leader says %s of a key that is Disabled", *d.KeyMetadata.KeyState)
+						t.Errorf("deposed leader returned state %s for a disabled key", *d.KeyMetadata.KeyState)
 					}
 					fx.group.Release(0)
 				})
@@ -281,7 +281,7 @@ func TestStaleAliasCausesNoRejection(t *testing.T) {
 		fx.do(0, "GenerateMac", `{"KeyId":"alias/x","MacAlgorithm":"HMAC_SHA_256","Message":"aGVsbG8="}`, &mac)
 		verify := fmt.Sprintf(`{"KeyId":"alias/x","MacAlgorithm":"HMAC_SHA_256","Message":"aGVsbG8=","Mac":%q}`, base64.StdEncoding.EncodeToString(mac.Mac))
 		if _, _, err := fx.call(2, "VerifyMac", "", verify); code(err) != kmsapi.KMSInternalException {
-			t.Errorf("a node that is behind says %v of a MAC that is right", err)
+			t.Errorf("VerifyMac on a lagging node returned %v, want KMSInternalException", err)
 		}
 		fx.group.Release(2)
 		fx.do(2, "VerifyMac", verify, nil)
@@ -305,10 +305,10 @@ func TestPartitionedNodeStopsCryptography(t *testing.T) {
 		time.Sleep(6 * time.Second)
 		_, call, err := fx.callAt(2, "Encrypt", "eventual", encrypt)
 		if code(err) != kmsapi.KMSInternalException || fx.nodes[2].Fresh() {
-			t.Errorf("six seconds after the last word of a leader: %v", err)
+			t.Errorf("Encrypt six seconds into a partition returned %v, want KMSInternalException", err)
 		}
 		if call.Replied(region.HeaderUnready) == "" {
-			t.Error("the front door is not told that another node may answer")
+			t.Error("response lacks HeaderUnready")
 		}
 		fx.down.Store(false)
 		fx.do(2, "Encrypt", encrypt, nil)
@@ -336,7 +336,7 @@ func keyID(t *testing.T, resp any) string {
 	t.Helper()
 	var created kmsapi.CreateKeyResponse
 	if decode(t, resp, &created); created.KeyMetadata == nil {
-		t.Fatalf("not an answer of CreateKey: %v", resp)
+		t.Fatalf("not a CreateKey response: %v", resp)
 	}
 	return *created.KeyMetadata.KeyId
 }

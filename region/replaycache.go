@@ -55,7 +55,7 @@ func (c *replayCache) admit(call *kmsapi.Call, now time.Time) *kmsapi.Fault {
 		}
 		return &kmsapi.Fault{
 			Code:    kmsapi.InvalidSignatureException,
-			Message: "The signature of this call was used before. Nothing was done; sign the call again.",
+			Message: "This request's signature was used before. Nothing was done; sign the request again and retry.",
 			Status:  http.StatusServiceUnavailable, // makes a legitimate SDK re-sign and retry
 		}
 	}

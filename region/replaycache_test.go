@@ -24,19 +24,19 @@ func TestReplayCache(t *testing.T) {
 		request string
 		good    bool
 	}{
-		{"the first", 1, 0, "1", true},
-		{"an equal call of the same second", 1, time.Second, "2", true},
-		{"a captured one", 1, 3 * time.Second, "3", false},
-		{"the first again, sent on by its node", 1, 4 * time.Second, "1", true},
+		{"first use", 1, 0, "1", true},
+		{"identical request one second later", 1, time.Second, "2", true},
+		{"replay", 1, 3 * time.Second, "3", false},
+		{"forwarding retry", 1, 4 * time.Second, "1", true},
 		{"another", 2, 4 * time.Second, "4", true},
-		{"captured, minutes later", 1, 4 * time.Minute, "5", false},
+		{"replay minutes later", 1, 4 * time.Minute, "5", false},
 	} {
 		if got := call(tt.n, 0, tt.after, tt.request); got != tt.good {
 			t.Errorf("%s: %v", tt.name, got)
 		}
 	}
 	if s.admit(&kmsapi.Call{}, start) != nil || s.admit(&kmsapi.Call{}, start.Add(time.Hour)) != nil {
-		t.Error("an unsigned call is refused")
+		t.Error("unsigned request was rejected")
 	}
 	for i := range maxSignatures + 10 {
 		made := time.Duration(i%300) * time.Second
@@ -46,14 +46,14 @@ func TestReplayCache(t *testing.T) {
 		t.Errorf("%d signatures are remembered", s.count)
 	}
 	if call(1, 0, 5*time.Minute, "7") {
-		t.Error("a signature that was forgotten counts again")
+		t.Error("evicted signature was accepted again")
 	}
 	var flooded replayCache
 	for i := range maxSignatures + 2 {
 		flooded.admit(&kmsapi.Call{Signature: sign(i), RequestID: "x", SignedAt: start}, start)
 	}
 	if flooded.admit(&kmsapi.Call{Signature: sign(1 << 30), RequestID: "y", SignedAt: start}, start) != nil {
-		t.Error("a client that floods a Region keeps others from calling")
+		t.Error("flooding the cache locked out another client")
 	}
 	if call(1<<30, 10*time.Minute, 12*time.Minute, "8"); len(s.minutes) > 8 {
 		t.Errorf("%d minutes are remembered", len(s.minutes))

@@ -40,7 +40,7 @@ func (r *Region) stepSealingKey(ctx context.Context) {
 		return
 	}
 	if err := r.proposeInternal(ctx, p, keyengine.AdvanceSealingKey{Step: due}, nil); err != nil && ctx.Err() == nil {
-		r.Logger.Warn("the sealing key was not advanced, which will be tried again", "step", due, "err", err)
+		r.Logger.Warn("failed to advance the sealing key; will retry", "step", due, "err", err)
 	}
 }
 
@@ -52,7 +52,7 @@ func (r *Region) syncSealingKey() {
 		return
 	}
 	if err := r.Ring.AdvanceTo(step); err != nil {
-		r.Logger.Error("the key ring does not follow the log: what other Regions seal will not open here", "step", step, "err", err)
+		r.Logger.Error("failed to advance the key ring to the logged sealing key step: this node cannot decrypt key material from other Regions", "step", step, "err", err)
 		return
 	}
 	r.Logger.Info("sealing key advanced", "step", step)

@@ -62,7 +62,7 @@ func (d *disks) save(i int) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.broken[i] {
-		return errors.New("the disk is gone")
+		return errors.New("injected disk failure")
 	}
 	bytes, err := d.rings[i].Encode(d.root, rand.Reader)
 	if err == nil {
@@ -187,7 +187,7 @@ func TestSealingKeyAfterCrash(t *testing.T) {
 		defer again.Close()
 		got, err := d.rings[2].SealingKey(5)
 		if err != nil || string(got) != string(want) {
-			t.Errorf("another key of step 5: %v", err)
+			t.Errorf("sealing key of step 5 differs after restart: %v", err)
 		}
 		until(soon(t), func() bool { return d.load(2).SealingStep() == 5 })
 		if _, err := d.load(2).SealingKey(2); !errors.Is(err, keyring.ErrErased) {

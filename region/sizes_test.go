@@ -39,7 +39,7 @@ func TestSizes(t *testing.T) {
 	for _, count := range counts {
 		n, err := strconv.Atoi(count)
 		if err != nil || n < c.Keys {
-			t.Fatalf("%q is no number of keys, or there are %d already", count, c.Keys)
+			t.Fatalf("key count %q must be an integer of at least %d", count, c.Keys)
 		}
 		filled := clocked(func() { c.Grow(n) })
 		t.Logf("filled up in %v: %s", filled.Round(time.Second), measureSize(t, c, dir))
@@ -50,7 +50,7 @@ func TestSizes(t *testing.T) {
 	}
 	report, err := keystore.Verify(nil, filepath.Join(dir, "state"), region.Domain{Place: place}, nil)
 	if err != nil || !report.OK() {
-		t.Errorf("the crowd is not as its log says: %+v, %v", report, err)
+		t.Errorf("state does not match its log: %+v, %v", report, err)
 	}
 }
 
@@ -82,7 +82,7 @@ func measureSize(t *testing.T, c *regiontest.LargeRegion, dir string) string {
 	memory := largest()
 	snap.Release()
 	if c.Store.Meta().Seq == at.Seq {
-		t.Errorf("%d keys: nothing was written beside the snapshot", keys)
+		t.Errorf("%d keys: no writes completed during the snapshot", keys)
 	}
 	disk := c.Store.Stats().DiskBytes
 	c.Close()

@@ -112,7 +112,7 @@ func (r *Region) reportUses(ctx context.Context, all bool) {
 	for len(pending) > 0 {
 		n := min(len(pending), keyengine.MaxUses)
 		if err := r.report(ctx, pending[:n]); err != nil {
-			r.Logger.Debug("uses of keys are not reported yet", "keys", len(pending), "err", err)
+			r.Logger.Debug("failed to report key usage to the leader; will retry", "keys", len(pending), "err", err)
 			r.usage.requeue(pending)
 			return
 		}

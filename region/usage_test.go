@@ -78,7 +78,7 @@ func TestCryptographyRecordsUsage(t *testing.T) {
 	_, _, of := fx.lastUse(0, data)
 	_, _, also := fx.lastUse(0, other)
 	if *of.KeyLastUsage.CloudTrailEventId == *also.KeyLastUsage.CloudTrailEventId {
-		t.Error("two keys share an event")
+		t.Error("two keys have the same CloudTrailEventId")
 	}
 }
 
@@ -130,7 +130,7 @@ func TestUsageReportIsRetried(t *testing.T) {
 		t.Errorf("the last use is %q by %q, want %s", op, request, want)
 	}
 	if err := fx.nodes[1].RecordUses(t.Context(), []keyengine.Use{}); err == nil || !strings.Contains(err.Error(), "leader") {
-		t.Errorf("a follower records: %v", err)
+		t.Errorf("RecordUses on a follower returned %v, want a leadership error", err)
 	}
 }
 

@@ -13,8 +13,9 @@
 //   - A mutation that returned success is in the Region's log. If its outcome is unknown, it is
 //     retried under the same deduplication key, or the client gets an error that SDKs retry.
 //   - At the default consistency level, a node never rejects a request because of stale state.
-//   - Cryptographic operations never write to the log. Key usage is reported in the background,
-//     within seconds at first and at least hourly, and is lost if the node crashes before then.
+//   - Cryptographic operations do not wait for key usage to be logged. Usage is reported in the
+//     background, within seconds at first and at least hourly, and is lost if the node crashes
+//     before then.
 //
 // # Terms
 //

@@ -1,0 +1,150 @@
+package region
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+)
+
+// watchLeadership starts the leader's goroutines when this node wins a term, and stops them when it
+// loses leadership.
+func (r *Region) watchLeadership(ctx context.Context) {
+	var end func()
+	defer func() {
+		if end != nil {
+			end()
+		}
+	}()
+	var term uint64
+	for l := range orDone(ctx, r.Log.Watch()) {
+		if l.Leader && l.Term == term && end != nil {
+			continue
+		}
+		if end != nil {
+			end()
+			end = nil
+		}
+		if l.Leader {
+			term, end = l.Term, r.lead(ctx, l.Term)
+		}
+	}
+}
+
+// lead starts the leader's goroutines for one term and returns a function that stops them.
+func (r *Region) lead(ctx context.Context, term uint64) (end func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	p := r.newProposer(term)
+	var wg sync.WaitGroup
+	if r.Leases != nil {
+		l := r.newLessor(ctx, term)
+		p.announce = l.announce
+		r.lessor.Store(l)
+		wg.Go(l.run)
+		wg.Go(l.expireExitedNode)
+	}
+	r.proposer.Store(p)
+	sample := func() bool { return r.clock.sample(ctx, r.otherClocks, r.neighbours.Load().Voters/2+1) }
+	wg.Go(func() {
+		// Sample a quorum's clocks before proposing anything. If this node's clock were wrong, keys
+		// could be deleted early.
+		for !sample() && ctx.Err() == nil {
+			sleep(ctx, leaderRetryDelay)
+		}
+		wg.Go(func() {
+			every(ctx, clockInterval, func() {
+				if !sample() {
+					r.Logger.Debug("clock not sampled: fewer than a quorum of nodes responded")
+				}
+			})
+		})
+		p.run(ctx)
+		for ctx.Err() == nil { // a commit failed or has an unknown outcome: only a new term can resolve it
+			r.stepDown(ctx)
+		}
+	})
+	wg.Go(func() { r.runScheduler(ctx) })
+	wg.Go(func() { r.reconcileStores(ctx) })
+	wg.Go(func() { every(ctx, sealingCheckInterval, func() { r.stepSealingKey(ctx) }) })
+	if r.Opening != nil {
+		wg.Go(func() { every(ctx, confirmInterval, func() { r.confirmDestroyed(ctx) }) })
+	}
+	wg.Go(func() {
+		r.raiseLevel(ctx) // run immediately, so that a new Region starts at the highest level
+		every(ctx, levelInterval, func() { r.raiseLevel(ctx) })
+	})
+	if r.relay != nil {
+		wg.Go(func() { r.replicate(ctx, term) })
+	}
+	r.Logger.Info("leading", "term", term)
+	return func() {
+		r.proposer.CompareAndSwap(p, nil)
+		r.lessor.Store(nil)
+		cancel()
+		wg.Wait()
+		r.Logger.Info("no longer leading", "term", term)
+	}
+}
+
+func (w *writer) newProposer(term uint64) *proposer {
+	p := &proposer{
+		term: term, place: w.Place, state: w.Store, cache: w.cache, log: w.Log, now: w.clock.Now, last: w.Store.Time(), logger: w.Logger,
+		hash: w.Store.StateHash, applied: w.Store.Applied, hashEvery: cmp.Or(w.HashEvery, hashEvery),
+		queue: make(chan *proposal, maxQueued), stopped: make(chan struct{}), throttled: &w.throttled, archived: &w.archived, observe: w.Observe, linkTrace: w.traceLinker(),
+		ring: w.Ring, binding: w.binding,
+	}
+	w.beginLife(p)
+	return p
+}
+
+// replicate runs cross-Region replication for one leadership term, until ctx is done.
+func (r *Region) replicate(ctx context.Context, term uint64) {
+	for r.life() < r.LeastLife { // peers reject messages from an earlier life (recovery epoch)
+		if sleep(ctx, leaderRetryDelay); ctx.Err() != nil {
+			return
+		}
+	}
+	for {
+		err := r.relay.Start(term)
+		if err == nil {
+			break
+		}
+		r.Logger.Error("failed to start cross-Region replication; will retry", "term", term, "err", err)
+		if sleep(ctx, time.Second); ctx.Err() != nil {
+			return
+		}
+	}
+	<-ctx.Done()
+	r.relay.Stop()
+}
+
+func (r *Region) stepDown(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	if err := r.Log.Transfer(ctx); err != nil {
+		r.Logger.Warn("failed to transfer leadership", "err", err)
+		sleep(ctx, time.Second)
+	}
+}
+
+// otherClocks returns the wall clocks, in Unix milliseconds, of the other voters that respond in
+// time.
+func (r *Region) otherClocks(ctx context.Context) []int64 {
+	others := r.neighbours.Load().OtherVoters
+	results := make(chan int64, len(others))
+	var wg sync.WaitGroup
+	for _, addr := range others {
+		wg.Go(func() {
+			if ms, err := r.Peers.Clock(ctx, addr); err == nil {
+				results <- ms
+			}
+		})
+	}
+	wg.Wait()
+	close(results)
+	var readings []int64
+	for ms := range results {
+		readings = append(readings, ms)
+	}
+	return readings
+}

@@ -225,14 +225,14 @@ type batch struct {
 	taken   []*proposal
 	results []outcome         // parallel to taken
 	replies map[string][]byte // responses in this batch, by idempotency key
-	began   time.Time
+	start   time.Time
 	spans   []trace.Span // one append span per traced proposal
 }
 
 func newBatch(p *proposer) *batch {
 	overlay := rows.NewOverlay(rows.NewOnce(p.state))
 	return &batch{
-		p: p, overlay: overlay, view: keyengine.NewestView(overlay, p.place, p.cache), began: time.Now(),
+		p: p, overlay: overlay, view: keyengine.NewestView(overlay, p.place, p.cache), start: time.Now(),
 		replies: map[string][]byte{},
 		record:  eventlog.Record{Version: eventlog.RecordVersion, Term: p.term, At: p.now(p.last)},
 	}
@@ -245,8 +245,8 @@ func (b *batch) conflicts(pr *proposal) bool {
 	for _, s := range pr.secrets {
 		key := keyengine.SecretKey(s.ID)
 		_, stored := b.p.state.Get(key)
-		_, cache := b.overlay.Get(key)
-		if stored && !cache || slices.ContainsFunc(b.secrets, func(other eventlog.Secret) bool { return other.ID == s.ID }) {
+		_, kept := b.overlay.Get(key)
+		if stored && !kept || slices.ContainsFunc(b.secrets, func(other eventlog.Secret) bool { return other.ID == s.ID }) {
 			return true
 		}
 	}
@@ -437,7 +437,7 @@ func (b *batch) change() (c lease.Change) {
 // so that their next request sees updated metrics.
 func (b *batch) report(err error) {
 	if b.p.observe != nil {
-		b.p.observe(Round{Commands: len(b.taken), Appended: len(b.record.Commands), Took: time.Since(b.began), Err: err})
+		b.p.observe(Round{Commands: len(b.taken), Appended: len(b.record.Commands), Took: time.Since(b.start), Err: err})
 	}
 }
 

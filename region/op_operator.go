@@ -99,7 +99,7 @@ func (r *Region) ForcePromote(ctx context.Context, ref keyengine.Ref) (d Declare
 	}
 	d, after := r.overrideResult(ref, &before.Shared)
 	for _, m := range before.Shared.Materials {
-		if !slices.ContainsFunc(after.Materials, func(cache family.Material) bool { return cache.ID == m.ID }) {
+		if !slices.ContainsFunc(after.Materials, func(kept family.Material) bool { return kept.ID == m.ID }) {
 			d.Dropped = append(d.Dropped, m.ID.String())
 		}
 	}

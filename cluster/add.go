@@ -10,43 +10,43 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Addition is what Add did.
+// Addition describes the node that Add or Invite added.
 type Addition struct {
 	Name        string `json:"name"`
 	ID          string `json:"id"`
 	ReadReplica bool   `json:"readReplica,omitempty"`
 }
 
-// Add makes one more node of a running Region and returns when it has its vote and is ready; a read replica gets no
-// vote, and is ready when it has caught up. Place is a Region, whose first free number the node gets, or the name of
-// the node. Until the node has caught up the Region does not count on it.
+// Add adds a node to a running Region and waits until it is a ready voter, or a caught-up non-voter
+// if readReplica is set. place is a node name, or a Region name to use the lowest free node number.
+// The node does not count toward the quorum until it has caught up.
 //
-// Whatever ends Add early, the same call again goes on from there.
-func (c *Cluster) Add(ctx context.Context, place string, readReplica bool) (did Addition, err error) {
-	region, err := c.regionToGrow(place)
+// Calling Add again resumes an interrupted addition.
+func (c *Cluster) Add(ctx context.Context, place string, readReplica bool) (result Addition, err error) {
+	region, err := c.targetRegion(place)
 	if err != nil {
-		return did, err
+		return result, err
 	}
-	unlock, err := c.claimRegion(ctx, region.Name)
+	unlock, err := c.lockRegion(ctx, region.Name)
 	if err != nil {
-		return did, err
+		return result, err
 	}
 	defer unlock()
-	n, begun := c.begun(ctx, place, readReplica)
-	if begun {
+	n, resuming := c.findJoining(ctx, place, readReplica)
+	if resuming {
 		c.Note("node %s joins its Region already: going on from there", n.Name)
-	} else if n, err = c.grow(ctx, place, readReplica, ""); err != nil {
-		return did, err
+	} else if n, err = c.provisionNew(ctx, place, readReplica, ""); err != nil {
+		return result, err
 	}
-	did = Addition{Name: n.Name, ID: n.ID, ReadReplica: readReplica}
+	result = Addition{Name: n.Name, ID: n.ID, ReadReplica: readReplica}
 	if err := c.admit(ctx, n); err != nil {
-		return did, fmt.Errorf("%w; `meridian add %s` goes on from there", err, n.Name)
+		return result, fmt.Errorf("%w; `meridian add %s` goes on from there", err, n.Name)
 	}
-	return did, nil
+	return result, nil
 }
 
-// regionToGrow is the Region in which a place for a new node is.
-func (c *Cluster) regionToGrow(place string) (*layout.Region, error) {
+// targetRegion validates place, a Region or node name, and returns its Region.
+func (c *Cluster) targetRegion(place string) (*layout.Region, error) {
 	region, ok := c.File.Region(layout.RegionOf(place))
 	if !ok || place != region.Name && layout.NodeNumber(place) == 0 {
 		return nil, fmt.Errorf("%w: %q is neither a Region of the cluster (%s) nor a node with a number from 1 to %d, such as %s",
@@ -55,31 +55,34 @@ func (c *Cluster) regionToGrow(place string) (*layout.Region, error) {
 	return region, nil
 }
 
-// begun finds the node that an earlier call of Add listed, and that is not yet what it is to be.
-func (c *Cluster) begun(ctx context.Context, place string, readReplica bool) (n layout.Node, ok bool) {
-	_, list, _ := c.members(ctx, layout.RegionOf(place)) // without a leader only the folders tell
+// findJoining returns the node that an interrupted Add or Replace registered but did not finish
+// admitting.
+func (c *Cluster) findJoining(ctx context.Context, place string, readReplica bool) (n layout.Node, ok bool) {
+	_, list, _ := c.members(ctx, layout.RegionOf(place)) // without a leader, rely on the node directories
 	region, _ := c.File.Region(layout.RegionOf(place))
 	for _, n := range region.Nodes {
-		if n.ReadReplica == readReplica && (place == region.Name || place == n.Name) && c.joins(n, list) {
+		if n.ReadReplica == readReplica && (place == region.Name || place == n.Name) && c.admissionPending(n, list) {
 			return n, true
 		}
 	}
 	return n, false
 }
 
-// joins says whether a node that runs here is yet to be a member, or to get its vote.
-func (c *Cluster) joins(n layout.Node, members []control.Member) bool {
+// admissionPending reports whether a local node has yet to join the Raft configuration or be
+// promoted to voter.
+func (c *Cluster) admissionPending(n layout.Node, members []control.Member) bool {
 	f, err := layout.ReadNode(c.Dir.Node(n.Name))
 	waits := slices.Contains(members, control.Member{ID: n.ID, Addr: n.Internal}) && !n.ReadReplica
 	return err == nil && !n.Remote && f.ID == n.ID && (f.Joining || waits)
 }
 
-// grow lists one more node of a Region, on the machine that others reach at host; empty: on this one.
-func (c *Cluster) grow(ctx context.Context, place string, readReplica bool, host string) (n layout.Node, err error) {
+// provisionNew allocates a name and ports for a new node and provisions it. host is the address of
+// the node's machine, or empty for a local node.
+func (c *Cluster) provisionNew(ctx context.Context, place string, readReplica bool, host string) (n layout.Node, err error) {
 	region, _ := c.File.Region(layout.RegionOf(place))
 	number := layout.NodeNumber(place)
 	if number == 0 {
-		for number = 1; slices.Contains(region.Names(), layout.NodeName(region.Name, number)); number++ { // until one is free
+		for number = 1; slices.Contains(region.Names(), layout.NodeName(region.Name, number)); number++ {
 		}
 	}
 	if number > layout.MaxNodes {
@@ -94,6 +97,6 @@ func (c *Cluster) grow(ctx context.Context, place string, readReplica bool, host
 	if err := c.checkPorts(nodePorts(n)); err != nil {
 		return n, err
 	}
-	n, _, err = c.place(ctx, n)
+	n, _, err = c.provision(ctx, n)
 	return n, err
 }

@@ -14,115 +14,119 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// A stage is how far a listed node is on its way into its Region. It is derived each time, and never stored.
+// A stage is a node's progress in joining its Region's Raft group. It is derived from the Raft
+// configuration and the node's status, and never stored.
 type stage int
 
 const (
-	silent   stage = iota // nothing answers under the node's id
-	outside               // it runs, and is no member
-	nonvoter              // it is a member, and gets its vote when it has caught up
-	member                // it is the member that it is to be; a read replica never has a vote
-	ready                 // it answers callers, too
+	stageUnreachable stage = iota // no process responds with the node's ID
+	stageNonMember                // running, but not in the Raft configuration
+	stageNonvoter                 // catching up before promotion to voter
+	stageMember                   // has its final Raft role: voter or read replica
+	stageReady                    // also serves requests
 )
 
 func stageOf(n layout.Node, members []control.Member, s control.Status) stage {
 	i := slices.IndexFunc(members, func(m control.Member) bool { return m.ID == n.ID })
 	switch {
 	case s.ID != n.ID:
-		return silent
+		return stageUnreachable
 	case i < 0:
-		return outside
+		return stageNonMember
 	case !members[i].Voter && !n.ReadReplica:
-		return nonvoter
+		return stageNonvoter
 	case !s.Ready:
-		return member
+		return stageMember
 	}
-	return ready
+	return stageReady
 }
 
-// String completes the sentence that begins with the node's name.
+// String returns a predicate for messages of the form "node NAME ...".
 func (s stage) String() string {
 	return [...]string{"does not answer", "has no vote yet", "has no vote yet", "is not ready yet", "is ready"}[s]
 }
 
 const (
-	joinTime  = 5 * time.Minute        // until a new node has the whole state
-	joinEvery = 100 * time.Millisecond // between two looks
-	sayEvery  = 5 * time.Second        // while a node does not get further
+	joinTimeout      = 5 * time.Minute        // for a new node to catch up with the leader
+	pollInterval     = 100 * time.Millisecond // between status polls
+	progressInterval = 5 * time.Second        // between log messages while a node is stuck
 )
 
-// admit starts a listed node, if it is to run here, and returns when it is the member of its Region that it is to be, and ready.
+// admit starts a provisioned node if it is local, and drives it through the join stages until it is
+// ready.
 func (c *Cluster) admit(ctx context.Context, n layout.Node) error {
 	if !n.Remote {
 		if err := c.launch(ctx, n.Name); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, joinTime)
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	at, heard, said := silent, time.Now(), time.Now()
+	at, lastSeen, lastLog := stageUnreachable, time.Now(), time.Now()
 	for {
 		now, err := c.advance(ctx, n)
-		if now > silent {
-			at, heard = now, time.Now()
+		if now > stageUnreachable {
+			at, lastSeen = now, time.Now()
 		}
-		var no *control.Refusal
+		var rejection *control.Refusal
 		switch {
-		case now == ready:
+		case now == stageReady:
 			return nil
-		case errors.As(err, &no) && no.Status == http.StatusBadRequest:
+		case errors.As(err, &rejection) && rejection.Status == http.StatusBadRequest:
 			return err
 		case !n.Remote && !c.node(n.Name).Lives():
 			return fmt.Errorf("node %s ended while it joined:\n%s", n.Name, c.node(n.Name).LastWords())
-		case time.Since(heard) > startTime, client.Wait(ctx, joinEvery) != nil:
+		case time.Since(lastSeen) > startTimeout, client.Wait(ctx, pollInterval) != nil:
 			return fmt.Errorf("%w: node %s %v (%v)", ErrUnknown, n.Name, at, cmp.Or(err, ctx.Err()))
-		case err != nil && time.Since(said) > sayEvery:
-			said = time.Now()
+		case err != nil && time.Since(lastLog) > progressInterval:
+			lastLog = time.Now()
 			c.Note("waiting: node %s %v (%v)", n.Name, at, err)
 		}
 	}
 }
 
-// advance has the leader bring a listed node one stage further, where that can be done now, and returns at which it was.
+// advance asks the leader to add the node as a non-voter or promote it to voter, whichever is next.
+// It returns the node's stage before that change.
 func (c *Cluster) advance(ctx context.Context, n layout.Node) (stage, error) {
-	ctx, cancel := context.WithTimeout(ctx, changeTime)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	at, leader, err := c.look(ctx, n)
-	if err != nil || at != outside && at != nonvoter {
+	at, leader, err := c.observe(ctx, n)
+	if err != nil || at != stageNonMember && at != stageNonvoter {
 		return at, err
 	}
-	if err := leader.AddMember(ctx, control.Member{ID: n.ID, Addr: n.Internal, Voter: at == nonvoter}); err != nil {
+	if err := leader.AddMember(ctx, control.Member{ID: n.ID, Addr: n.Internal, Voter: at == stageNonvoter}); err != nil {
 		return at, err
 	}
-	c.Note("node %s %s", n.Name, map[stage]string{outside: "is a member, and catches up", nonvoter: "has its vote"}[at])
+	c.Note("node %s %s", n.Name, map[stage]string{stageNonMember: "is a member, and catches up", stageNonvoter: "has its vote"}[at])
 	return at, nil
 }
 
-// look finds out at which stage a node is, and its Region's leader.
-func (c *Cluster) look(ctx context.Context, n layout.Node) (at stage, leader *control.Client, err error) {
+// observe returns a node's join stage and a client for its Region's leader.
+func (c *Cluster) observe(ctx context.Context, n layout.Node) (at stage, leader *control.Client, err error) {
 	s, err := c.Client().NodeStatus(ctx, n.Name)
 	if err != nil {
-		return silent, nil, err
+		return stageUnreachable, nil, err
 	}
 	leader, list, err := c.members(ctx, layout.RegionOf(n.Name))
 	if err != nil {
-		return outside, nil, err
+		return stageNonMember, nil, err
 	}
-	if at = stageOf(n, list, s); at > silent {
-		err = c.delivered(n)
+	if at = stageOf(n, list, s); at > stageUnreachable {
+		err = c.removeDelivered(n)
 	}
 	return at, leader, err
 }
 
-// keepMembers admits listed nodes that run, until ctx ends: those of machines that joined, and those that a command left half-way. A node that
-// does not run may have been stopped by an operator.
-func (c *Cluster) keepMembers(ctx context.Context) {
-	admitted, said := map[string]bool{}, time.Now() // by their ids
-	for client.Wait(ctx, machinesEvery) == nil {
-		now := c.now()
+// runAdmission admits running nodes to their Raft groups until ctx is canceled. It covers remote
+// nodes that joined, and nodes left by an interrupted command. It never starts a node, because an
+// operator may have stopped it on purpose.
+func (c *Cluster) runAdmission(ctx context.Context) {
+	admitted, lastLog := map[string]bool{}, time.Now() // keyed by node ID
+	for client.Wait(ctx, remotePollInterval) == nil {
+		now := c.reloaded()
 		for _, region := range now.File.Names() {
-			if err := now.endStandIn(ctx, region); err != nil && time.Since(said) > sayEvery {
-				said = time.Now()
+			if err := now.removeStandIn(ctx, region); err != nil && time.Since(lastLog) > progressInterval {
+				lastLog = time.Now()
 				c.Note("%v", err)
 			}
 		}
@@ -131,30 +135,31 @@ func (c *Cluster) keepMembers(ctx context.Context) {
 			if admitted[n.ID] {
 				continue
 			}
-			at, err := now.advanceAlone(ctx, *n)
-			admitted[n.ID] = at >= member
-			if err != nil && time.Since(said) > sayEvery {
-				said = time.Now()
+			at, err := now.tryAdvance(ctx, *n)
+			admitted[n.ID] = at >= stageMember
+			if err != nil && time.Since(lastLog) > progressInterval {
+				lastLog = time.Now()
 				c.Note("node %s %v (%v)", name, at, err)
 			}
 		}
 	}
 }
 
-// advanceAlone is advance where no command changes the Region, and it has a leader. Else there is nothing to do now.
-func (c *Cluster) advanceAlone(ctx context.Context, n layout.Node) (stage, error) {
-	looking, cancel := context.WithTimeout(ctx, adminTime)
+// tryAdvance is the non-blocking form of advance. It does nothing if the Region has no leader or
+// another command holds the Region's lock.
+func (c *Cluster) tryAdvance(ctx context.Context, n layout.Node) (stage, error) {
+	pollCtx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	if at, _, err := c.look(looking, n); err != nil || at != outside && at != nonvoter {
+	if at, _, err := c.observe(pollCtx, n); err != nil || at != stageNonMember && at != stageNonvoter {
 		return at, nil
 	}
-	unlock, err := c.tryRegion(layout.RegionOf(n.Name))
+	unlock, err := c.tryLockRegion(layout.RegionOf(n.Name))
 	if err != nil {
-		return silent, nil
+		return stageUnreachable, nil
 	}
 	defer unlock()
 	if listed, ok := c.File.Node(n.Name); !ok || listed.ID != n.ID {
-		return silent, nil
+		return stageUnreachable, nil
 	}
 	return c.advance(ctx, n)
 }

@@ -10,28 +10,30 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// advice is what `meridian status` says about Regions or nodes, in one line; empty: nothing is wrong with them, or nobody knows.
+// advice returns, as one line, the repair advice that `meridian status` gives for the named Regions
+// or nodes. It is empty if they are healthy or the status is unavailable.
 func (c *Cluster) advice(ctx context.Context, places ...string) string {
 	s, err := c.Client().Status(ctx)
 	if err != nil {
 		return ""
 	}
-	var says []string
+	var text []string
 	for _, a := range s.Advice() {
 		if slices.ContainsFunc(places, func(place string) bool { return a.Concerns(layout.RegionOf(place)) }) {
-			says = append(says, a.Text("meridian"))
+			text = append(text, a.Text("meridian"))
 		}
 	}
-	return strings.Join(says, "; ")
+	return strings.Join(text, "; ")
 }
 
-// advise adds to the error of a command about Regions or nodes what to do instead.
-func (c *Cluster) advise(ctx context.Context, err error, places ...string) error {
+// withAdvice appends repair advice for the named Regions or nodes to err, unless err is a usage
+// error or ctx is canceled.
+func (c *Cluster) withAdvice(ctx context.Context, err error, places ...string) error {
 	if err == nil || errors.Is(err, ErrUsage) || ctx.Err() != nil {
 		return err
 	}
-	if says := c.advice(ctx, places...); says != "" {
-		return fmt.Errorf("%w. Now: %s", err, says)
+	if text := c.advice(ctx, places...); text != "" {
+		return fmt.Errorf("%w. Now: %s", err, text)
 	}
 	return err
 }

@@ -165,7 +165,7 @@ func (s *backupSearch) report(info cluster.BackupInfo, manual bool) {
 	delete(s.toShred, meta.Region)
 }
 
-// scheduledBackup does what the supervisor does when a backup is due.
+// scheduledBackup runs the supervisor's scheduled backup and checks retention.
 func (s *backupSearch) scheduledBackup() {
 	s.t.Log("scheduled backup")
 	s.beforeBackup(false, east, west)

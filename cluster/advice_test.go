@@ -21,7 +21,7 @@ import (
 
 // runAdvice runs an advised command line through the Go API.
 func runAdvice(ctx context.Context, c *bubbletest.Cluster, command string) (err error) {
-	if c.File, err = layout.ReadCluster(c.Dir); err != nil { // as each command does
+	if c.File, err = layout.ReadCluster(c.Dir); err != nil { // reload cluster.json, as each CLI command does
 		return err
 	}
 	words := strings.Fields(command)
@@ -61,11 +61,11 @@ func runAdvice(ctx context.Context, c *bubbletest.Cluster, command string) (err 
 	return fmt.Errorf("the search cannot run %q", command)
 }
 
-// TestTheAdviceLeadsHome is the recovery search. It runs seeded random histories of two kinds:
-// "nodes" loses processes, disks and machines (see disaster), and "backups" mixes backups with
-// deletions, damage, crashes and restores (see backupSearch). MERIDIAN_LOSSES sets the number of
-// seeds of each kind, and MERIDIAN_LOSS_SEED the first seed.
-func TestTheAdviceLeadsHome(t *testing.T) {
+// TestRecoverySearch checks that following the repair advice always recovers the cluster. It runs
+// seeded random histories of two kinds: "nodes" loses processes, disks and machines (see disaster),
+// and "backups" mixes backups with deletions, damage, crashes and restores (see backupSearch).
+// MERIDIAN_LOSSES sets the number of seeds of each kind, and MERIDIAN_LOSS_SEED the first seed.
+func TestRecoverySearch(t *testing.T) {
 	first := clustertest.Setting(t, "MERIDIAN_LOSS_SEED", 4) // seeds 4 to 6 cover the three layouts of searchNodeLosses
 	count := clustertest.Setting(t, "MERIDIAN_LOSSES", 3)
 	run := func(name string, search func(*testing.T, *rand.Rand)) {
@@ -85,11 +85,11 @@ func searchNodeLosses(t *testing.T, r *rand.Rand) {
 	regions := []string{east, west}
 	switch d.IntN(4) {
 	case 0, 1: // all nodes run on the coordinator host
-		story(t, regions, func(t *testing.T, c *bubbletest.Cluster) { d.run(t, c) })
-	case 2: // one node of each Region does
-		onMachines(t, regions, 2, d.run)
-	case 3: // none does
-		onMachines(t, regions, 3, func(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletest.Guest) {
+		withCluster(t, regions, func(t *testing.T, c *bubbletest.Cluster) { d.run(t, c) })
+	case 2: // one node per Region runs on the coordinator host
+		withMachines(t, regions, 2, d.run)
+	case 3: // all nodes are remote
+		withMachines(t, regions, 3, func(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletest.Guest) {
 			for _, region := range regions {
 				must(t, second(c.Remove(t.Context(), region+"/1", true)))
 			}
@@ -152,7 +152,7 @@ func (d *disaster) fill() {
 		must(d.t, c.BackupRing(region, filepath.Join(safe, region)))
 	}
 	for _, region := range regions {
-		d.blobs[region]["late"] = c.KMS(region).Seal(c.KMS(region).Make(false), "late") // which no backup has
+		d.blobs[region]["late"] = c.KMS(region).Seal(c.KMS(region).Make(false), "late") // this key is in no backup
 	}
 	c.Sound()
 }
@@ -163,7 +163,7 @@ func (d *disaster) injectLosses() {
 	if d.IntN(3) == 0 {
 		must(t, c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
 	}
-	machines := 0 // that keep their disks
+	machines := 0 // number of machines that keep their disks
 	for _, g := range d.guests {
 		switch fate := d.IntN(6); fate {
 		case 0:
@@ -196,7 +196,7 @@ func (d *disaster) injectLosses() {
 			case what == 1:
 				t.Logf("%s is killed, and its key ring spoilt", name)
 				must(t, c.Kill(ctx, name))
-				spoil(t, c.Dir.Node(name).Keystore())
+				corrupt(t, c.Dir.Node(name).Keystore())
 				continue
 			case what < 4:
 				t.Logf("%s is killed", name)
@@ -252,7 +252,7 @@ func (d *disaster) followAdvice() {
 // TestAdviceAfterInterruptedRecovery stops recover-region after it has installed the new node
 // directories, which cluster.json does not know yet. The advice must continue from them.
 func TestAdviceAfterInterruptedRecovery(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		ciphertext := c.KMS(east).Seal(c.KMS(east).Make(false), "kept")
 		c.Sound()
 		loseDisk(t, c, east+"/1")
@@ -264,7 +264,7 @@ func TestAdviceAfterInterruptedRecovery(t *testing.T) {
 			}
 			return nil
 		})
-		wants(t, second(c.RecoverRegion(t.Context(), east, cluster.Rescue{})), errCrash)
+		wantError(t, second(c.RecoverRegion(t.Context(), east, cluster.Rescue{})), errCrash)
 		c.SetBeforeStep(nil)
 		time.Sleep(time.Second) // old node directories are named by the time
 		(&disaster{t: t, c: c}).followAdvice()

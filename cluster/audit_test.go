@@ -13,10 +13,10 @@ import (
 	"github.com/meridian-kms/meridian/region/audit"
 )
 
-// TestAuditRemembersNodesThatAreGone: what a node recorded is told when the node was removed, its folder deleted or put
-// aside, or replaced by another of its name.
-func TestAuditRemembersNodesThatAreGone(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+// TestAuditLogSurvivesNodeRemoval checks that audit queries still return the records of nodes that
+// were removed or replaced.
+func TestAuditLogSurvivesNodeRemoval(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx := t.Context()
 		want := map[string]int{}
 		call := func(numbers ...string) {
@@ -35,7 +35,7 @@ func TestAuditRemembersNodesThatAreGone(t *testing.T) {
 		must(t, second(c.Add(ctx, east+"/3", false)))
 		must(t, second(c.Replace(ctx, east+"/2", true)))
 		call("2", "3")
-		time.Sleep(time.Minute) // nodes write their records from time to time
+		time.Sleep(time.Minute) // wait for the periodic audit log flush
 		told := map[string]int{}
 		must(t, c.Client().Audit(ctx, client.AuditQuery{}, func(r *audit.Record) error {
 			told[r.Event.Meridian.Node]++

@@ -5,26 +5,28 @@ import (
 	"github.com/meridian-kms/meridian/region/trust"
 )
 
-// found gives a cluster in a folder its authority: from now on its processes authenticate each other, and refuse other clients.
-func found(d layout.Dir, c *layout.Cluster) (err error) {
+// createAuthority creates the cluster's certificate authority, with which its processes
+// authenticate each other over mutual TLS.
+func createAuthority(d layout.Dir, c *layout.Cluster) (err error) {
 	if c.Authority, err = trust.Create(d.AuthorityKey()); err != nil {
 		return err
 	}
-	return layout.WriteText(d.AuthorityBundle(), trust.Bundle(c.Authority), 0o600) // others ask the front door for it
+	return layout.WriteText(d.AuthorityBundle(), trust.Bundle(c.Authority), 0o600) // other users fetch it from the front door
 }
 
-// foundLate does that for a cluster which an earlier version made, as soon as none of its processes runs: those that do would not
-// understand the others.
-func (c *Cluster) foundLate() error {
+// ensureAuthority adds a certificate authority to a cluster that an earlier release created without
+// one. It does nothing while any process runs, because that process could not talk to peers that
+// use TLS.
+func (c *Cluster) ensureAuthority() error {
 	if len(c.File.Authority) > 0 {
 		return nil
 	}
 	return c.update(func(file *layout.Cluster) error {
-		if c.alive() || len(file.Authority) > 0 {
+		if c.anyRunning() || len(file.Authority) > 0 {
 			return nil
 		}
 		c.Note("the cluster gets an authority of its own: from now on its processes talk over TLS")
 		file.DevelopmentKeysStay = true
-		return found(c.Dir, file)
+		return createAuthority(c.Dir, file)
 	})
 }

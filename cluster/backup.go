@@ -15,16 +15,16 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// BackupInfo says what is in the file of a backup.
+// BackupInfo describes the contents of a backup file.
 type BackupInfo struct {
 	File      string `json:"file"`
 	ClusterID string `json:"clusterId"`
 	Region    string `json:"region"`
-	Node      string `json:"node,omitempty"` // that it came from
+	Node      string `json:"node,omitempty"` // node that supplied the snapshot
 	Life      uint64 `json:"life"`
-	Seq       uint64 `json:"seq"`            // of the last record
-	Time      string `json:"time,omitempty"` // of that record: RFC 3339, Region time
-	Digest    string `json:"digest"`         // of the state, hex
+	Seq       uint64 `json:"seq"`            // sequence number of the last log record
+	Time      string `json:"time,omitempty"` // Region time of the last log record, RFC 3339
+	Digest    string `json:"digest"`         // hex digest of the state
 	Chain     string `json:"chain"`          // head of the event log's hash chain, hex
 	Bytes     int64  `json:"bytes"`
 }
@@ -44,12 +44,12 @@ func (c *Cluster) Backup(ctx context.Context, region, file string) (BackupInfo, 
 // older copy of the same ring. Rings from before a restore or recovery are retained for their
 // backups, and key material that has been deleted since is crypto-shredded in them. The copy's root
 // key is protected like those of the nodes.
-func (c *Cluster) BackupRing(region, folder string) error {
+func (c *Cluster) BackupRing(region, dir string) error {
 	m, err := c.backups(region)
 	if err != nil {
 		return err
 	}
-	return asUsage(m.CopyRing(context.Background(), folder))
+	return asUsage(m.CopyRing(context.Background(), dir))
 }
 
 // PackRing returns the current key ring of a running Region as one file, which [Restore] accepts in
@@ -126,12 +126,12 @@ func (s backupSource) Snapshot(ctx context.Context, name string) (io.ReadCloser,
 // Ring prefers the most up-to-date node, because a partitioned one misses deletions.
 func (s backupSource) Ring() (*keyring.Ring, error) {
 	ranked := s.Nodes(context.Background())
-	slices.Reverse(ranked) // a silent node has index -1, and sorts last
+	slices.Reverse(ranked) // an unreachable node has index -1 and sorts last
 	region := *s.region
 	region.Nodes = slices.SortedStableFunc(slices.Values(region.Nodes), func(a, b layout.Node) int {
 		return cmp.Compare(slices.Index(ranked, b.Name), slices.Index(ranked, a.Name))
 	})
-	return s.c.ring(&region, "")
+	return s.c.regionRing(&region, "")
 }
 
 func (s backupSource) Lock() (*keyring.Lock, error) { return rootLock(s.c.File) }

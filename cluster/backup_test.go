@@ -16,10 +16,10 @@ import (
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
 
-// TestBackupAndRestore backs two Regions up while they work, makes a new cluster of the files, and another one of what was there at an
-// earlier record.
+// TestBackupAndRestore backs up two Regions under write load, and restores them both in full and to
+// an earlier log record.
 func TestBackupAndRestore(t *testing.T) {
-	story(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
+	withCluster(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us := t.Context(), c.KMS(east)
 		key := us.Make(true)
 		us.Replicate(key, c.KMS(west))
@@ -33,32 +33,32 @@ func TestBackupAndRestore(t *testing.T) {
 		files, safe := t.TempDir(), t.TempDir()
 		for _, region := range []string{east, west} {
 			must(t, second(c.Backup(ctx, region, filepath.Join(files, region))))
-			for range 2 { // in place of the older copy
+			for range 2 { // the second copy replaces the first
 				must(t, c.BackupRing(region, filepath.Join(safe, region)))
 			}
-			wants(t, second(c.Backup(ctx, east, filepath.Join(files, region))), cluster.ErrUsage, "is there already")
+			wantError(t, second(c.Backup(ctx, east, filepath.Join(files, region))), cluster.ErrUsage, "is there already")
 		}
-		wants(t, second(c.Backup(ctx, east, filepath.Join(files, east, "below"))), nil, "not a directory: nothing was left there")
+		wantError(t, second(c.Backup(ctx, east, filepath.Join(files, east, "below"))), nil, "not a directory: nothing was left there")
 		w.Check()
 
-		restore := func(o cluster.RestoreOptions) (dir string, did []cluster.Restored, err error) {
+		restore := func(o cluster.RestoreOptions) (dir string, result []cluster.Restored, err error) {
 			dir = filepath.Join(t.TempDir(), "new")
 			o.Nodes, o.Port = 1, cluster.DefaultPort
-			_, did, err = cluster.Restore(ctx, dir, o, process.Program{Network: memnet.New().Host()}, t.Logf)
+			_, result, err = cluster.Restore(ctx, dir, o, process.Program{Network: memnet.New().Host()}, t.Logf)
 			if _, there := os.Stat(dir); (there == nil) != (err == nil) {
 				t.Errorf("the folder of the new cluster: %v, and the restoration: %v", there, err)
 			}
-			return dir, did, err
+			return dir, result, err
 		}
-		refuses := func(says string, o cluster.RestoreOptions) {
+		refuses := func(text string, o cluster.RestoreOptions) {
 			t.Helper()
 			_, _, err := restore(o)
-			wants(t, err, nil, says)
+			wantError(t, err, nil, text)
 		}
 		eastFile, spoilt, rings := filepath.Join(files, east), filepath.Join(files, "spoilt"), []string{safe}
 		b, err := os.ReadFile(eastFile)
 		must(t, err)
-		for says, bytes := range map[string][]byte{
+		for text, bytes := range map[string][]byte{
 			"in the frame at byte ":     slices.Concat(b[:len(b)/2], []byte{b[len(b)/2] ^ 1}, b[len(b)/2+1:]),
 			"use another backup":        b[:len(b)*2/3],
 			"goes on after its trailer": append(slices.Clone(b), "more"...),
@@ -66,7 +66,7 @@ func TestBackupAndRestore(t *testing.T) {
 			"the snapshot has format 99, this program reads up to 2: written by a newer version of meridian: restore it with the version": slices.Concat(b[:8], []byte{99}, b[9:]),
 		} {
 			must(t, os.WriteFile(spoilt, bytes, 0o600))
-			refuses(says, cluster.RestoreOptions{Backups: []string{spoilt}, Keys: rings})
+			refuses(text, cluster.RestoreOptions{Backups: []string{spoilt}, Keys: rings})
 		}
 		refuses("both backups of "+east, cluster.RestoreOptions{Backups: []string{eastFile, eastFile}, Keys: rings})
 		refuses("it ends with record", cluster.RestoreOptions{Backups: []string{eastFile}, Keys: rings, Until: []string{east + "=999999"}})
@@ -75,10 +75,10 @@ func TestBackupAndRestore(t *testing.T) {
 		refuses("a backup does not hold it", cluster.RestoreOptions{Backups: []string{eastFile}})
 		refuses("is the key ring of "+west, cluster.RestoreOptions{Backups: []string{eastFile}, Keys: []string{filepath.Join(safe, west)}})
 
-		// All of it: both Regions go on, and with each other.
-		dir, did, err := restore(cluster.RestoreOptions{Backups: []string{eastFile, filepath.Join(files, west)}, Keys: rings})
+		// Restore both Regions and check that they replicate to each other.
+		dir, result, err := restore(cluster.RestoreOptions{Backups: []string{eastFile, filepath.Join(files, west)}, Keys: rings})
 		must(t, err)
-		for _, r := range did {
+		for _, r := range result {
 			if r.Seq != r.From || r.Life < 2 || len(r.Lost) > 0 {
 				t.Errorf("restored %+v", r)
 			}
@@ -89,10 +89,10 @@ func TestBackupAndRestore(t *testing.T) {
 		next.KMS(east).Promote(key, next.KMS(west))
 		next.Sound()
 
-		// As it was before the last key.
-		dir, did, err = restore(cluster.RestoreOptions{Backups: []string{eastFile}, Keys: []string{string(c.Dir)}, Until: []string{fmt.Sprintf("%s=%d", east, early.Seq)}})
-		if must(t, err); len(did) != 1 || did[0].Seq != early.Seq {
-			t.Errorf("restored %+v, wanted record %d", did, early.Seq)
+		// Restore to the point before the last key was created.
+		dir, result, err = restore(cluster.RestoreOptions{Backups: []string{eastFile}, Keys: []string{string(c.Dir)}, Until: []string{fmt.Sprintf("%s=%d", east, early.Seq)}})
+		if must(t, err); len(result) != 1 || result[0].Seq != early.Seq {
+			t.Errorf("restored %+v, wanted record %d", result, early.Seq)
 		}
 		then := bubbletest.New(t, bubbletest.Options{Folder: dir})
 		then.KMS(east).Opens(blob, "before")
@@ -100,8 +100,9 @@ func TestBackupAndRestore(t *testing.T) {
 		kmstest.Refused(t, err, "NotFoundException")
 		then.Sound()
 
-		// The other Region was not restored, and its replica never answers.
-		wants(t, second(then.FenceLost(ctx, "sa-east-1", false)), cluster.ErrUsage, "sa-east-1")
+		// Fence the Region that was not restored, so that key rotation stops waiting for its
+		// replica.
+		wantError(t, second(then.FenceLost(ctx, "sa-east-1", false)), cluster.ErrUsage, "sa-east-1")
 		must(t, second(then.FenceLost(ctx, west, false)))
 		_, err = then.KMS(east).Patient().RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &key})
 		must(t, err)

@@ -20,25 +20,28 @@ import (
 )
 
 const (
-	leaderTime = 15 * time.Second // until a Region that can have a leader has one
-	changeTime = 30 * time.Second // for one change of a membership, a new leader included
+	leaderTimeout = 15 * time.Second // for a Region with a quorum to elect a leader
+	changeTimeout = 30 * time.Second // for one Raft membership change, including an election
 )
 
-// Every command that changes the nodes of a Region is made of four steps. Each looks first how far things are, so a command that was broken
-// off is repeated, and goes on from there.
+// Every membership command is built from four steps. Each step first checks the current state, so
+// rerunning an interrupted command resumes it.
 //
-//	add      place, admit
-//	replace  place, admit
-//	remove   evict, forget
-//	invite   place, admit; evict and forget if the node does not get ready
-//	join     place if the machine has no node, or lost it; the supervisor admits
+//	add      provision, admit
+//	replace  provision, admit
+//	remove   evict, unregister
+//	invite   provision, admit; evict and unregister if the node does not become ready
+//	join     provision if the machine has no node or lost it; the supervisor admits
 //
-// The order matters. An id has one log for ever, or a vote could be forgotten: only place makes ids, each for one new folder. And the nodes let
-// in only those that cluster.json lists, so a voter must be there: place comes before admit, and evict before forget and before a new id.
+// Two invariants fix the order. First, a node ID is never reused with another Raft log, or the node
+// could vote twice in a term: only provision generates IDs, one per new directory. Second, nodes
+// accept connections only from peers in cluster.json, so every voter must be listed there:
+// provision precedes admit, and evict precedes unregister and any change of ID.
 
-// members asks a Region's leader for the Region's members. The Region may be without a leader for a moment.
+// members fetches a Region's Raft configuration from its leader, retrying for up to leaderTimeout
+// to ride out an election.
 func (c *Cluster) members(ctx context.Context, region string) (leader *control.Client, list []control.Member, err error) {
-	ctx, cancel := context.WithTimeout(ctx, leaderTime)
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	r, _ := c.File.Region(region)
 	for {
@@ -48,54 +51,54 @@ func (c *Cluster) members(ctx context.Context, region string) (leader *control.C
 		if err == nil {
 			return leader, list, nil
 		}
-		if client.Wait(ctx, joinEvery) != nil {
+		if client.Wait(ctx, pollInterval) != nil {
 			return nil, nil, fmt.Errorf("%w: %w: its nodes can be changed only while a majority of them runs", ErrUnknown, err)
 		}
 	}
 }
 
-// claimTime is how long a command waits for another one that changes the same Region.
-const claimTime = 5 * time.Minute
+// lockTimeout limits the wait for a Region's membership lock.
+const lockTimeout = 5 * time.Minute
 
-// claimRegion keeps others from changing the nodes of a Region meanwhile, and reads cluster.json as the last one left it. People who type two
-// commands at once see them done one after the other.
-func (c *Cluster) claimRegion(ctx context.Context, name string) (unlock func(), err error) {
-	ctx, cancel := context.WithTimeout(ctx, claimTime)
+// lockRegion serializes membership changes of a Region across processes. It waits for the Region's
+// lock and then reloads cluster.json, which the previous holder may have changed.
+func (c *Cluster) lockRegion(ctx context.Context, name string) (unlock func(), err error) {
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
-	for said := false; ; {
-		unlock, err := c.tryRegion(name)
-		if !errors.Is(err, errClaimed) {
+	for logged := false; ; {
+		unlock, err := c.tryLockRegion(name)
+		if !errors.Is(err, errLocked) {
 			return unlock, err
 		}
-		if !said {
-			said = true
+		if !logged {
+			logged = true
 			c.Note("waiting: %v", err)
 		}
-		if client.Wait(ctx, joinEvery) != nil {
+		if client.Wait(ctx, pollInterval) != nil {
 			return nil, fmt.Errorf("%w: %w", ErrUnknown, err)
 		}
 	}
 }
 
-// errClaimed is that another command is at work.
-var errClaimed = errors.New("the nodes of that Region are being changed by another command")
+// errLocked means that another command holds the Region's membership lock.
+var errLocked = errors.New("the nodes of that Region are being changed by another command")
 
-// tryRegion is claimRegion that does not wait.
-func (c *Cluster) tryRegion(name string) (unlock func(), err error) {
-	folder := filepath.Join(string(c.Dir), name)
-	if err := os.MkdirAll(folder, 0o700); err != nil { // it may have been deleted with all nodes
+// tryLockRegion is the non-blocking form of lockRegion. It returns errLocked if the lock is held.
+func (c *Cluster) tryLockRegion(name string) (unlock func(), err error) {
+	dir := filepath.Join(string(c.Dir), name)
+	if err := os.MkdirAll(dir, 0o700); err != nil { // the Region's directory may have been deleted
 		return nil, err
 	}
-	f, err := os.Open(folder)
+	f, err := os.Open(dir)
 	if err != nil {
 		return nil, err
 	}
 	if syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
 		f.Close()
-		return nil, errClaimed
+		return nil, errLocked
 	}
 	file, err := layout.ReadCluster(c.Dir)
-	if err = errors.Join(err, discard(c.draft(name))); err != nil {
+	if err = errors.Join(err, eraseDir(c.stagingDir(name))); err != nil {
 		f.Close()
 		return nil, err
 	}
@@ -103,57 +106,60 @@ func (c *Cluster) tryRegion(name string) (unlock func(), err error) {
 	return func() { f.Close() }, nil
 }
 
-// evict ends the membership of a node, and of whatever else an earlier command may have left at its address. Then it ends the process. The
-// leader refuses if too few of the other voters answer.
+// evict removes a node, and any stale member at its address, from the Raft configuration, and then
+// stops the node's process. The leader rejects the removal if the remaining voters would have no
+// reachable quorum.
 func (c *Cluster) evict(ctx context.Context, n layout.Node) error {
 	region := layout.RegionOf(n.Name)
-	changing, cancel := context.WithTimeout(ctx, changeTime)
+	changeCtx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	for {
-		leader, list, err := c.members(changing, region)
+		leader, list, err := c.members(changeCtx, region)
 		if err != nil {
 			return err
 		}
 		i := slices.IndexFunc(list, func(m control.Member) bool { return m.ID == n.ID || m.Addr == n.Internal })
 		if i < 0 {
-			return c.endEvicted(ctx, n)
+			return c.stopEvicted(ctx, n)
 		}
-		var no *control.Refusal
-		switch err := leader.RemoveMember(changing, list[i].ID); {
+		var rejection *control.Refusal
+		switch err := leader.RemoveMember(changeCtx, list[i].ID); {
 		case err == nil:
 			c.Note("%s goes on without member %s", region, list[i].ID)
-		case errors.As(err, &no) && no.Status == http.StatusConflict: // all else says too little, or that it may still come to be
+		// Only a conflict is a definite rejection. After other errors the removal may still commit.
+		case errors.As(err, &rejection) && rejection.Status == http.StatusConflict:
 			return fmt.Errorf("node %s stays as it is: without it %s could not go on, or not now: %w", n.Name, region, err)
-		case client.Wait(changing, joinEvery) != nil:
+		case client.Wait(changeCtx, pollInterval) != nil:
 			return fmt.Errorf("%w: node %s may still be a member of %s: %w", ErrUnknown, n.Name, region, err)
 		}
 	}
 }
 
-// place gives a node an empty folder with a new id, lists it in cluster.json, and returns it as it is there. Whatever had its name or its
-// address is evicted, and its folder put aside. What can fail without harm comes first.
-func (c *Cluster) place(ctx context.Context, n layout.Node) (placed layout.Node, aside string, err error) {
+// provision gives a node a new ID and an empty directory, and registers it in cluster.json. Any
+// previous node with the same name or address is evicted and its directory moved aside. Steps that
+// can fail harmlessly run first.
+func (c *Cluster) provision(ctx context.Context, n layout.Node) (placed layout.Node, aside string, err error) {
 	old := n
 	n.ID = uuid.NewString()
-	if err := c.checkComplete(ctx, n); err != nil {
+	if err := c.checkBootstrapped(ctx, n); err != nil {
 		return n, "", err
 	}
-	temp, err := c.makeFolder(n)
-	defer discard(temp) // moved away if all went well
+	temp, err := c.stageNodeDir(n)
+	defer eraseDir(temp) // no-op after a successful rename
 	if err != nil {
 		return n, "", err
 	}
 	if err := c.evict(ctx, old); err != nil {
 		return n, "", err
 	}
-	if aside, err = c.retire(n.Name, lostSuffix); err != nil {
+	if aside, err = c.retireNodeDir(n.Name, lostSuffix); err != nil {
 		return n, "", err
 	}
 	if err := os.Rename(temp, string(c.Dir.Node(n.Name))); err != nil {
 		return n, aside, err
 	}
-	if err := c.changeRegion(layout.RegionOf(n.Name), func(region *layout.Region) {
-		region.Bootstrapped = true // see checkComplete
+	if err := c.updateRegion(layout.RegionOf(n.Name), func(region *layout.Region) {
+		region.Bootstrapped = true // see checkBootstrapped
 		region.Awaits = slices.DeleteFunc(region.Awaits, func(m layout.Awaited) bool { return m.Name == n.Name })
 		region.Nodes = append(slices.DeleteFunc(region.Nodes, func(old layout.Node) bool { return old.Name == n.Name }), n)
 		slices.SortFunc(region.Nodes, func(x, y layout.Node) int { return layout.NodeNumber(x.Name) - layout.NodeNumber(y.Name) })
@@ -165,26 +171,27 @@ func (c *Cluster) place(ctx context.Context, n layout.Node) (placed layout.Node,
 	return n, aside, nil
 }
 
-// checkComplete refuses to change a Region while another node of it may never have started. A node begins its log with the members that
-// cluster.json lists at its first start, and these must be the same for all.
-func (c *Cluster) checkComplete(ctx context.Context, but layout.Node) error {
-	region, _ := c.File.Region(layout.RegionOf(but.Name))
+// checkBootstrapped rejects a membership change while another node of the Region may never have
+// started. Each node bootstraps Raft with the members in cluster.json at its first start, and that
+// initial configuration must be the same on all nodes.
+func (c *Cluster) checkBootstrapped(ctx context.Context, except layout.Node) error {
+	region, _ := c.File.Region(layout.RegionOf(except.Name))
 	if region.Bootstrapped {
 		return nil
 	}
 	statuses := c.Client().Statuses(ctx, region)
 	for _, n := range region.Nodes {
-		if n.Name != but.Name && !statuses[n.Name].Ready {
+		if n.Name != except.Name && !statuses[n.Name].Ready {
 			return fmt.Errorf("%s was never complete: bring up its other nodes first (`meridian up`): %s is not ready", region.Name, n.Name)
 		}
 	}
 	return nil
 }
 
-// endEvicted ends the process of a node that is no member any more.
-func (c *Cluster) endEvicted(ctx context.Context, n layout.Node) error {
-	if c.away(n.Name) {
-		if err := c.Stop(ctx, n.Name); err != nil { // it can do no harm any more
+// stopEvicted stops the process of a node that has left the Raft configuration.
+func (c *Cluster) stopEvicted(ctx context.Context, n layout.Node) error {
+	if c.isRemote(n.Name) {
+		if err := c.Stop(ctx, n.Name); err != nil { // best effort: an evicted node is harmless
 			c.Note("end it on its machine: %v", err)
 		}
 		return nil
@@ -195,14 +202,15 @@ func (c *Cluster) endEvicted(ctx context.Context, n layout.Node) error {
 	return c.release(c.node(n.Name))
 }
 
-// forget takes a node that was evicted out of cluster.json, which comes last, and ends its faults. Its folder is deleted, or put aside.
-func (c *Cluster) forget(ctx context.Context, n layout.Node, deleteFolder bool) (aside string, err error) {
-	if deleteFolder {
-		if err = keepAudit(string(c.Dir.Node(n.Name)), time.Now()); err == nil {
-			err = discard(string(c.Dir.Node(n.Name)))
+// unregister deletes or moves aside the directory of an evicted node, removes the node from
+// cluster.json, and clears its injected faults.
+func (c *Cluster) unregister(ctx context.Context, n layout.Node, deleteDir bool) (aside string, err error) {
+	if deleteDir {
+		if err = archiveAuditLog(string(c.Dir.Node(n.Name)), time.Now()); err == nil {
+			err = eraseDir(string(c.Dir.Node(n.Name)))
 		}
 	} else {
-		aside, err = c.retire(n.Name, removedSuffix)
+		aside, err = c.retireNodeDir(n.Name, removedSuffix)
 	}
 	if err != nil {
 		return aside, err
@@ -210,7 +218,7 @@ func (c *Cluster) forget(ctx context.Context, n layout.Node, deleteFolder bool) 
 	if n.Remote {
 		c.Note("delete the folder of %s on its machine: it holds the key ring of %s", n.Name, layout.RegionOf(n.Name))
 	}
-	if err := c.changeRegion(layout.RegionOf(n.Name), func(region *layout.Region) {
+	if err := c.updateRegion(layout.RegionOf(n.Name), func(region *layout.Region) {
 		region.Nodes = slices.DeleteFunc(region.Nodes, func(old layout.Node) bool { return old.Name == n.Name })
 	}); err != nil {
 		return aside, err
@@ -219,7 +227,8 @@ func (c *Cluster) forget(ctx context.Context, n layout.Node, deleteFolder bool) 
 	return aside, c.dropFaults(ctx, n.Name)
 }
 
-// dropFaults ends the faults of a node: one that comes under its name is not to find itself cut off.
+// dropFaults clears the injected faults that name a node, so that a later node with the same name
+// does not inherit them.
 func (c *Cluster) dropFaults(ctx context.Context, name string) error {
 	names := func(rule fault.Rule) bool { return rule.A == name || rule.B == name }
 	rules, err := c.Client().Faults()
@@ -231,8 +240,8 @@ func (c *Cluster) dropFaults(ctx context.Context, name string) error {
 	})
 }
 
-// changeRegion changes a Region in cluster.json.
-func (c *Cluster) changeRegion(name string, change func(*layout.Region)) error {
+// updateRegion applies change to one Region in cluster.json.
+func (c *Cluster) updateRegion(name string, change func(*layout.Region)) error {
 	return c.update(func(file *layout.Cluster) error {
 		region, ok := file.Region(name)
 		if !ok {
@@ -243,12 +252,13 @@ func (c *Cluster) changeRegion(name string, change func(*layout.Region)) error {
 	})
 }
 
-// pushLayout has every node that runs read cluster.json now. A node that misses the call reads the file at its next look.
+// pushLayout asks all running nodes to reload cluster.json. It is best effort, because nodes also
+// poll the file.
 func (c *Cluster) pushLayout(ctx context.Context) {
 	_ = c.push(ctx, c.running(), "the nodes of cluster.json", func(ctx context.Context, node *control.Client) error {
 		err := node.ReloadLayout(ctx)
-		var no *control.Refusal
-		if errors.As(err, &no) { // it keeps its last copy, and has said why in its log
+		var rejection *control.Refusal
+		if errors.As(err, &rejection) { // the node keeps its previous copy and logs the reason
 			return nil
 		}
 		return err

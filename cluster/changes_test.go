@@ -23,8 +23,8 @@ import (
 	"github.com/meridian-kms/meridian/region/trust"
 )
 
-// during does something while a part of the supervisor runs.
-func during(t *testing.T, keep func(context.Context), do func()) {
+// withLoop calls do while one of the supervisor's background loops runs.
+func withLoop(t *testing.T, keep func(context.Context), do func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); keep(ctx) }()
@@ -32,22 +32,23 @@ func during(t *testing.T, keep func(context.Context), do func()) {
 	do()
 }
 
-// TestTheSupervisorCompletesAnAddition that was broken off, and leaves a node alone that an operator stopped.
-func TestTheSupervisorCompletesAnAddition(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
-		wants(t, second(c.Add(halfway(t, c), east, false)), cluster.ErrUnknown, "no vote yet")
+// TestSupervisorCompletesAddition checks that the supervisor finishes an interrupted Add, but does
+// not restart a node that an operator killed.
+func TestSupervisorCompletesAddition(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+		wantError(t, second(c.Add(cancelAtNonvoter(t, c), east, false)), cluster.ErrUnknown, "no vote yet")
 		must(t, c.Kill(t.Context(), east+"/2"))
-		during(t, c.KeepMembers(), func() { time.Sleep(time.Minute) })
+		withLoop(t, c.AdmissionLoop(), func() { time.Sleep(time.Minute) })
 		if got := members(t, c); got != "1 2 3 4" || nodeOf(t, status(t, c.Cluster.Cluster), east+"/2").State == view.Running {
 			t.Errorf("nodes %s, and the one that was killed runs", got)
 		}
 	})
 }
 
-// TestChangesAreBrokenOff after each step that they tell people of: by the end of their context, and by that of their process. The same call
-// again leads to the same end.
-func TestChangesAreBrokenOff(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+// TestMembershipChangesResume interrupts Add, Replace and Remove at each progress message, by
+// cancellation and by a simulated crash. Repeating the call must complete the change.
+func TestMembershipChangesResume(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		c.KMS(east).Make(false)
 		victim, extra := followers(c.Leader(east))[0], east+"/4"
 		changes := []struct {
@@ -63,9 +64,9 @@ func TestChangesAreBrokenOff(t *testing.T) {
 				broke = false
 				for _, change := range changes {
 					what := fmt.Sprintf("%s, broken off after step %d (its process: %v)", change.what, step, killed)
-					if said := breakOff(t, c, step, killed, change.do); said != "" {
+					if message := interruptAt(t, c, step, killed, change.do); message != "" {
 						broke = true
-						what += ": " + said
+						what += ": " + message
 						time.Sleep(time.Second)
 						err := change.do(t.Context())
 						if err != nil && !strings.Contains(err.Error(), "is there already") && !strings.Contains(err.Error(), "there is no node") {
@@ -82,8 +83,9 @@ func TestChangesAreBrokenOff(t *testing.T) {
 	})
 }
 
-// breakOff does something until it tells people of a step, by its number, and returns what it said there; empty: it did not get so far.
-func breakOff(t *testing.T, c *bubbletest.Cluster, step int, killed bool, do func(context.Context) error) (said string) {
+// interruptAt runs do and interrupts it at its step-th progress message, which it returns. It
+// returns "" if do finished first.
+func interruptAt(t *testing.T, c *bubbletest.Cluster, step int, killed bool, do func(context.Context) error) (message string) {
 	note := c.Note
 	defer func() { c.Note = note }()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -92,8 +94,8 @@ func breakOff(t *testing.T, c *bubbletest.Cluster, step int, killed bool, do fun
 		if step--; step > 0 {
 			return
 		}
-		if said == "" {
-			said = fmt.Sprintf(format, args...)
+		if message == "" {
+			message = fmt.Sprintf(format, args...)
 		}
 		cancel()
 		if killed {
@@ -103,29 +105,30 @@ func breakOff(t *testing.T, c *bubbletest.Cluster, step int, killed bool, do fun
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if err := do(ctx); err != nil && said == "" {
+		if err := do(ctx); err != nil && message == "" {
 			t.Error(err)
 		}
 	}()
 	<-done
-	return said
+	return message
 }
 
-// onMachines tells what becomes of a cluster with a node of each Region at home, and one on each of some machines.
-func onMachines(t *testing.T, regions []string, machines int, tell func(*testing.T, *bubbletest.Cluster, ...*bubbletest.Guest)) {
+// withMachines runs a test on a cluster in which each Region has one local node and one node on
+// each remote machine.
+func withMachines(t *testing.T, regions []string, machines int, test func(*testing.T, *bubbletest.Cluster, ...*bubbletest.Guest)) {
 	token := trust.NewToken("10.0.0.1:5566")
 	t.Setenv(cluster.TokenVariable, token.String())
 	synctest.Test(t, func(t *testing.T) {
 		o := cluster.Options{Regions: regions, Nodes: 1, Access: cluster.Access{ListenPeers: "10.0.0.1"}}
 		c := bubbletest.New(t, bubbletest.Options{Options: o})
-		keepMachines, keepMembers := c.KeepMachines(), c.KeepMembers()
+		keepMachines, keepMembers := c.RemoteSyncLoop(), c.AdmissionLoop()
 		supervise := func(ctx context.Context) {
 			var g sync.WaitGroup
 			g.Go(func() { keepMachines(ctx) })
 			keepMembers(ctx)
 			g.Wait()
 		}
-		during(t, supervise, func() {
+		withLoop(t, supervise, func() {
 			var guests []*bubbletest.Guest
 			for n := range machines {
 				guests = append(guests, c.Guest(fmt.Sprint("10.0.0.", n+2), token))
@@ -140,22 +143,22 @@ func onMachines(t *testing.T, regions []string, machines int, tell func(*testing
 				}
 				return err
 			})
-			tell(t, c, guests...)
+			test(t, c, guests...)
 		})
 	})
 }
 
-// guest is a machine that joins a cluster in a bubble.
-type guest struct {
-	t    *testing.T
-	home *bubbletest.Cluster
-	node *node.Node // nil: it has none, or has lost it
+// remoteMachine simulates a machine that joins a cluster inside a synctest bubble.
+type remoteMachine struct {
+	t           *testing.T
+	coordinator *bubbletest.Cluster
+	node        *node.Node // nil before joining and after a disk loss
 }
 
-// join has the machine come with a token and an empty disk, and run the node that it gets.
-func (g *guest) join(token trust.Token) (name, id string) {
+// join joins the cluster with an empty disk and starts the assigned node.
+func (g *remoteMachine) join(token trust.Token) (name, id string) {
 	g.t.Helper()
-	req := cluster.JoinRequest{Region: east, Host: "127.0.0.1", Network: g.home.Machines.Net.Host()}
+	req := cluster.JoinRequest{Region: east, Host: "127.0.0.1", Network: g.coordinator.Machines.Net.Host()}
 	ctx, cancel := context.WithTimeout(g.t.Context(), 10*time.Second)
 	defer cancel()
 	d, name, err := cluster.JoinPatiently(ctx, filepath.Join(nodetest.Folder(g.t), "there"), token, req, g.t.Logf)
@@ -163,7 +166,7 @@ func (g *guest) join(token trust.Token) (name, id string) {
 		g.t.Logf("the machine gets no node: %v", err)
 		return "", ""
 	}
-	on, err := g.home.Machines.Beside(d, "").Start(name)
+	on, err := g.coordinator.Machines.Beside(d, "").Start(name)
 	must(g.t, err)
 	config, err := node.Load(d, name, on.Machine, nodetest.Log(g.t))
 	must(g.t, err)
@@ -173,32 +176,33 @@ func (g *guest) join(token trust.Token) (name, id string) {
 	return name, config.Node.ID
 }
 
-func (g *guest) lose() {
+func (g *remoteMachine) lose() {
 	if g.node != nil {
 		g.node.Close()
 		g.node = nil
 	}
 }
 
-// TestAMachineLosesItsDisk before the home has reached its node. It gets a new one in its place, for the old one may have voted.
-func TestAMachineLosesItsDisk(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+// TestMachineWithLostDiskGetsNewID loses a machine's disk before the coordinator has contacted its
+// node. The machine must get a new node ID, because the old one may have voted.
+func TestMachineWithLostDiskGetsNewID(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		token := trust.NewToken("127.0.0.1:5566")
 		t.Setenv(cluster.TokenVariable, token.String())
-		g := &guest{t: t, home: c}
+		g := &remoteMachine{t: t, coordinator: c}
 		defer g.lose()
-		during(t, c.KeepMachines(), func() {
+		withLoop(t, c.RemoteSyncLoop(), func() {
 			name, first := g.join(token)
 			g.lose()
 			file, err := layout.ReadCluster(c.Dir)
 			must(t, err)
-			file.Regions[0].Bootstrapped = false // as if its nodes had never all been ready
+			file.Regions[0].Bootstrapped = false // simulate a Region whose first start never completed
 			must(t, layout.WriteCluster(c.Dir, file))
 			again, second := g.join(token)
 			if name != east+"/4" || name != again || first == second {
 				t.Errorf("it had %s (%s), and got %s (%s)", name, first, again, second)
 			}
-			during(t, c.KeepMembers(), func() { time.Sleep(time.Minute) })
+			withLoop(t, c.AdmissionLoop(), func() { time.Sleep(time.Minute) })
 			if got := members(t, c); got != "1 2 3 4" {
 				t.Errorf("nodes %s", got)
 			}
@@ -206,15 +210,16 @@ func TestAMachineLosesItsDisk(t *testing.T) {
 	})
 }
 
-// TestAnInvitationIsBrokenOff after each step: the node is out of the cluster again. At last one is not.
-func TestAnInvitationIsBrokenOff(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
-		g := &guest{t: t, home: c}
+// TestInterruptedInviteRollsBack cancels Invite at each progress message and checks that the node
+// is removed again. The last iteration runs to completion.
+func TestInterruptedInviteRollsBack(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+		g := &remoteMachine{t: t, coordinator: c}
 		defer g.lose()
 		var joins sync.WaitGroup
-		for step, said := 1, "?"; said != ""; step++ {
+		for step, message := 1, "?"; message != ""; step++ {
 			g.lose()
-			said = breakOff(t, c, step, false, func(ctx context.Context) error {
+			message = interruptAt(t, c, step, false, func(ctx context.Context) error {
 				return second(c.Invite(ctx, east, false, time.Minute, func(text string) {
 					token, err := trust.ParseToken(text)
 					must(t, err)
@@ -222,8 +227,8 @@ func TestAnInvitationIsBrokenOff(t *testing.T) {
 				}))
 			})
 			joins.Wait()
-			if got, want := members(t, c), map[bool]string{true: "1 2 3 4", false: "1 2 3"}[said == ""]; got != want {
-				t.Errorf("broken off after step %d (%s): nodes %s, want %s", step, said, got, want)
+			if got, want := members(t, c), map[bool]string{true: "1 2 3 4", false: "1 2 3"}[message == ""]; got != want {
+				t.Errorf("broken off after step %d (%s): nodes %s, want %s", step, message, got, want)
 			}
 		}
 	})

@@ -13,14 +13,14 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// maxOffset is how far Region time may run ahead, in seconds.
+// maxOffset is the maximum offset of Region time from real time, in seconds.
 const maxOffset = keyengine.MaxClockOffset / 1000
 
-// clockEvery is how often the supervisor looks for Regions whose time has to be moved ahead.
-const clockEvery = time.Second
+// clockSyncInterval is how often the supervisor checks for Regions whose clock offset is behind.
+const clockSyncInterval = time.Second
 
-// recordOffset writes down how far every Region's time is to run ahead, before any Region is told: one that is
-// away finds it when it is back. It never falls.
+// recordOffset persists the target clock offset before any Region is advanced, so that an
+// unreachable Region catches up when it returns. The offset never decreases.
 func (c *Cluster) recordOffset(seconds int64) error {
 	return c.update(func(file *layout.Cluster) error {
 		file.ClockOffsetSeconds = max(file.ClockOffsetSeconds, seconds)
@@ -28,33 +28,34 @@ func (c *Cluster) recordOffset(seconds int64) error {
 	})
 }
 
-// bringClock moves the time of Regions to the recorded offset, those that can have a leader.
-func (c *Cluster) bringClock(ctx context.Context, names ...string) error {
+// syncClocks advances the named Regions to the persisted clock offset, skipping those without a
+// quorum.
+func (c *Cluster) syncClocks(ctx context.Context, names ...string) error {
 	file, err := layout.ReadCluster(c.Dir)
 	if err != nil || file.ClockOffsetSeconds == 0 {
 		return err
 	}
 	var g errgroup.Group
-	for _, p := range c.newWalk().places {
+	for _, p := range c.newClockStepper().regions {
 		if slices.Contains(names, p.region.Name) && c.hasQuorum(p.region.Name) {
-			g.Go(func() error { return p.ask(ctx, advanceTo(file.ClockOffsetSeconds*1000)) })
+			g.Go(func() error { return p.retry(ctx, advanceTo(file.ClockOffsetSeconds*1000)) })
 		}
 	}
 	return g.Wait()
 }
 
-// keepClock moves the time of Regions to the recorded offset whenever one can be reached that has not heard of it,
-// until ctx ends.
-func (c *Cluster) keepClock(ctx context.Context) {
-	told := make(map[string]int64)
-	tick := time.NewTicker(clockEvery)
+// runClockSync advances each Region to the persisted clock offset as soon as it is reachable, until
+// ctx is canceled.
+func (c *Cluster) runClockSync(ctx context.Context) {
+	synced := make(map[string]int64)
+	tick := time.NewTicker(clockSyncInterval)
 	defer tick.Stop()
 	for {
-		now := c.now()
-		for _, p := range now.newWalk().places {
+		now := c.reloaded()
+		for _, p := range now.newClockStepper().regions {
 			name, offset := p.region.Name, now.File.ClockOffsetSeconds
-			if told[name] < offset && p.try(ctx, advanceTo(offset*1000)) == nil {
-				told[name] = offset
+			if synced[name] < offset && p.try(ctx, advanceTo(offset*1000)) == nil {
+				synced[name] = offset
 			}
 		}
 		select {
@@ -65,9 +66,10 @@ func (c *Cluster) keepClock(ctx context.Context) {
 	}
 }
 
-// ParseSpan reads a length of time: days, hours, minutes and seconds, as in 30d, 1h30m or 7d12h.
+// ParseSpan parses a positive duration in days, hours, minutes and whole seconds, such as 30d,
+// 1h30m or 7d12h.
 func ParseSpan(text string) (time.Duration, error) {
-	wrong := fmt.Errorf("%w: %q is not a length of time such as 30d, 12h or 1h30m", ErrUsage, text)
+	errInvalid := fmt.Errorf("%w: %q is not a length of time such as 30d, 12h or 1h30m", ErrUsage, text)
 	if strings.HasPrefix(text, "-") {
 		return 0, fmt.Errorf("%w: time never goes back: name a length such as 30d, 12h or 1h30m", ErrUsage)
 	}
@@ -75,7 +77,7 @@ func ParseSpan(text string) (time.Duration, error) {
 	rest := text
 	if before, after, ok := strings.Cut(text, "d"); ok {
 		if n, err := fmt.Sscanf(before+"!", "%d!", &days); n != 1 || err != nil || strings.TrimLeft(before, "0123456789") != "" || days > maxOffset {
-			return 0, wrong
+			return 0, errInvalid
 		}
 		rest = after
 	}
@@ -83,13 +85,13 @@ func ParseSpan(text string) (time.Duration, error) {
 	if rest != "" {
 		more, err := time.ParseDuration(rest)
 		if err != nil || more < 0 || strings.ContainsAny(rest, "+-") {
-			return 0, wrong
+			return 0, errInvalid
 		}
 		d += more
 	}
 	switch {
 	case text == "":
-		return 0, wrong
+		return 0, errInvalid
 	case d == 0:
 		return 0, fmt.Errorf("%w: %s would not move time at all", ErrUsage, text)
 	case d%time.Second != 0:

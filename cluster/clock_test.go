@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-func TestLengthsOfTime(t *testing.T) {
+func TestParseSpan(t *testing.T) {
 	day := 24 * time.Hour
 	for text, want := range map[string]time.Duration{
 		"30d": 30 * day, "1h30m": 90 * time.Minute, "7d12h": 7*day + 12*time.Hour, "45m": 45 * time.Minute, "1s": time.Second,
@@ -80,38 +80,38 @@ func TestNextOffset(t *testing.T) {
 	}
 }
 
-// Only what can be done is waited for.
-func TestWhatIsOpen(t *testing.T) {
+// TestPendingWork checks that AdvanceClock waits only for work that can make progress.
+func TestPendingWork(t *testing.T) {
 	owes := func(from, to string, up bool) relay.Lag {
 		return relay.Lag{From: from, To: to, LinkUp: up, PendingKeys: 2}
 	}
-	at := func(name string, overdue bool, away error, lags ...relay.Lag) *place {
-		p := &place{region: &layout.Region{Name: name}, away: away, lags: lags}
+	at := func(name string, overdue bool, away error, lags ...relay.Lag) *regionClock {
+		p := &regionClock{region: &layout.Region{Name: name}, err: away, lags: lags}
 		p.clock.Overdue = overdue
 		return p
 	}
 	away := errors.New("no leader")
 	for _, tc := range []struct {
 		name   string
-		places []*place
+		places []*regionClock
 		want   string
 	}{
-		{"all is done", []*place{at("us-east-1", false, nil, relay.Lag{LinkUp: true})}, ""},
-		{"due work", []*place{at("us-east-1", true, nil)}, "us-east-1 has work that is due"},
-		{"a link that is up", []*place{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", true))}, "us-east-1 has news of 2 keys for eu-west-1"},
-		{"a link that is down", []*place{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", false))}, ""},
-		{"a Region that is away owes", []*place{at("us-east-1", true, away, owes("us-east-1", "eu-west-1", true))}, ""},
+		{"all is done", []*regionClock{at("us-east-1", false, nil, relay.Lag{LinkUp: true})}, ""},
+		{"due work", []*regionClock{at("us-east-1", true, nil)}, "us-east-1 has work that is due"},
+		{"a link that is up", []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", true))}, "us-east-1 has news of 2 keys for eu-west-1"},
+		{"a link that is down", []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", false))}, ""},
+		{"a Region that is away owes", []*regionClock{at("us-east-1", true, away, owes("us-east-1", "eu-west-1", true))}, ""},
 		{
 			"a Region that is away is owed",
-			[]*place{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", true)), at("eu-west-1", false, away)},
+			[]*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", true)), at("eu-west-1", false, away)},
 			"",
 		},
 	} {
-		if got := (&walk{places: tc.places, moved: true}).open(); got != tc.want {
+		if got := (&clockStepper{regions: tc.places, started: true}).pending(); got != tc.want {
 			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
 		}
 	}
-	if (&walk{places: []*place{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", false))}}).open() == "" {
+	if (&clockStepper{regions: []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", false))}}).pending() == "" {
 		t.Error("time is moved while Regions that have just started may be about to find each other")
 	}
 }

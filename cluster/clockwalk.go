@@ -17,60 +17,67 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// stepTime bounds how long a walk waits at one date until what fell due is done.
-const stepTime = 10 * time.Second
+// stepTimeout limits how long AdvanceClock waits for scheduled work and replication at each step.
+const stepTimeout = 10 * time.Second
 
-// rising is how long a Region may take to notice that it reaches another one, as in a cluster that has just started.
-const rising = 2 * time.Second
+// linkStartupGrace is how long a replication link may take to come up in a cluster that has just
+// started.
+const linkStartupGrace = 2 * time.Second
 
-// ErrAway is that the time of a Region was not moved yet, and that nothing else is amiss.
+// ErrAway means that AdvanceClock succeeded except for unreachable Regions, which catch up when
+// they return.
 var ErrAway = errors.New("could not be reached and will be moved when it is back")
 
-// AdvanceClock moves the time of every Region ahead by d: from one due date of any Region to the next, waiting at
-// each until due work is done and no message is open on a link that is up. show is called with what fell due, in
-// order. Regions that cannot be reached are left out and named in the error; the recorded offset waits for them.
+// AdvanceClock advances Region time by d in all Regions. It steps from one scheduled event (such as
+// a key deletion or rotation) to the next, and at each step waits until the work is done and
+// replicated over all working links. It calls show for each event, in order.
+//
+// Unreachable Regions are skipped and named in the error. They catch up when they return.
 func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(view.FellDue) error) error {
-	w := c.newWalk()
-	w.each(ctx, beginWalk)
-	if len(w.away()) == len(w.places) {
-		return fmt.Errorf("no Region answers, so nothing was moved: %w", w.places[0].away)
+	s := c.newClockStepper()
+	s.each(ctx, readInitialState)
+	if len(s.unreachable()) == len(s.regions) {
+		return fmt.Errorf("no Region answers, so nothing was moved: %w", s.regions[0].err)
 	}
 	base := c.File.ClockOffsetSeconds * 1000
-	for _, k := range w.clocks() {
+	for _, k := range s.clocks() {
 		base = max(base, k.OffsetMillis)
 	}
 	target := base + d.Milliseconds()
 	if target > maxOffset*1000 {
 		return fmt.Errorf("%w: time is %s ahead already, and may be %s", ErrUsage, view.Span(base/1000), view.Span(maxOffset))
 	}
-	var late []string
-	settle := func() {
-		if open := w.settle(ctx); open != "" {
-			late = append(late, open)
-			c.Note("not all is done in time, going on: %s", open)
+	var timeouts []string
+	awaitIdle := func() {
+		if pending := s.awaitIdle(ctx); pending != "" {
+			timeouts = append(timeouts, pending)
+			c.Note("not all is done in time, going on: %s", pending)
 		}
 	}
-	settle() // a hand-off that goes well must not meet its time-out
-	w.moved = true
+	awaitIdle() // let a handoff in progress finish before its timeout is skipped over
+	s.started = true
 	for offset := int64(0); offset < target && ctx.Err() == nil; {
-		offset = nextOffset(w.clocks(), target)
+		offset = nextOffset(s.clocks(), target)
 		if err := c.recordOffset(offset / 1000); err != nil {
 			return err
 		}
-		w.each(ctx, approach(offset)) // what falls due in one Region must not reach another that is still in the past
-		w.each(ctx, advanceTo(offset))
-		settle()
-		for _, f := range w.fellDue(ctx) {
+		// Move all clocks close to the target first, so that no Region receives an event from its
+		// future.
+		s.each(ctx, approach(offset))
+		s.each(ctx, advanceTo(offset))
+		awaitIdle()
+		for _, f := range s.dueEvents(ctx) {
 			if err := show(f); err != nil {
 				return err
 			}
 		}
 	}
-	return w.conclude(ctx, late)
+	return s.result(ctx, timeouts)
 }
 
-// nextOffset is the least offset, in whole seconds, at which something falls due in some Region; target if nothing
-// does before. It is greater than that of the Region it is due in, so a walk comes to its end.
+// nextOffset returns the earliest clock offset at which any Region has scheduled work, capped at
+// target. Offsets are in milliseconds, rounded up to whole seconds. The result exceeds that
+// Region's current offset, so AdvanceClock always makes progress.
 func nextOffset(clocks []control.Clock, target int64) int64 {
 	next := target
 	for _, k := range clocks {
@@ -81,7 +88,8 @@ func nextOffset(clocks []control.Clock, target int64) int64 {
 	return next
 }
 
-// dueOffset is the least offset, in whole seconds, at which something falls due in a Region; ok is false if nothing is.
+// dueOffset returns the clock offset of a Region's next scheduled work in milliseconds, rounded up
+// to whole seconds. ok is false if nothing is scheduled.
 func dueOffset(k control.Clock) (offset int64, ok bool) {
 	if k.Next == nil {
 		return 0, false
@@ -90,73 +98,75 @@ func dueOffset(k control.Clock) (offset int64, ok bool) {
 	return (ms + 999) / 1000 * 1000, true
 }
 
-// walk is a visit to the leaders of all Regions.
-type walk struct {
-	places []*place
-	moved  bool // time was, in some Region
+// clockStepper advances the clocks of all Regions in lockstep through their leaders.
+type clockStepper struct {
+	regions []*regionClock
+	started bool // whether advancing has started
 }
 
-// place is a Region in a walk.
-type place struct {
-	c      *Cluster
-	region *layout.Region
-	leader *control.Client // nil: to be found
-	away   error           // why it could not be reached; nil: it could
-	clock  control.Clock   // as last read
-	lags   []relay.Lag
-	seen   uint64 // the last seq whose events were looked at
-	events []control.Event
+// regionClock is one Region's state in a clockStepper.
+type regionClock struct {
+	c       *Cluster
+	region  *layout.Region
+	leader  *control.Client // cached; nil if unknown
+	err     error           // non-nil once the Region is unreachable
+	clock   control.Clock   // most recent reading
+	lags    []relay.Lag
+	lastSeq uint64 // sequence number of the last log record read
+	events  []control.Event
 }
 
-// question is something to ask the leader of a Region.
-type question func(ctx context.Context, p *place) error
+// leaderOp is an operation on a Region's leader.
+type leaderOp func(ctx context.Context, rc *regionClock) error
 
-func (c *Cluster) newWalk() *walk {
-	w := &walk{}
+func (c *Cluster) newClockStepper() *clockStepper {
+	s := &clockStepper{}
 	for i := range c.File.Regions {
-		w.places = append(w.places, &place{c: c, region: &c.File.Regions[i]})
+		s.regions = append(s.regions, &regionClock{c: c, region: &c.File.Regions[i]})
 	}
-	return w
+	return s
 }
 
-// try asks the Region's leader once.
-func (p *place) try(ctx context.Context, q question) (err error) {
-	if p.leader == nil {
-		if p.leader, err = p.c.Client().Leader(ctx, p.region); err != nil {
+// try runs op once on the Region's leader, discovering the leader if necessary.
+func (rc *regionClock) try(ctx context.Context, op leaderOp) (err error) {
+	if rc.leader == nil {
+		if rc.leader, err = rc.c.Client().Leader(ctx, rc.region); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, adminTime)
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	if err = q(ctx, p); err != nil {
-		p.leader = nil // it may have another one by now
+	if err = op(ctx, rc); err != nil {
+		rc.leader = nil // leadership may have moved
 	}
 	return err
 }
 
-// ask asks the Region's leader, again as long as enough nodes run to elect one, for pushTime at most.
-func (p *place) ask(ctx context.Context, q question) error {
-	ctx, cancel := context.WithTimeout(ctx, pushTime)
+// retry runs op on the Region's leader, retrying for up to pushTimeout while the Region has a
+// quorum.
+func (rc *regionClock) retry(ctx context.Context, op leaderOp) error {
+	ctx, cancel := context.WithTimeout(ctx, pushTimeout)
 	defer cancel()
 	for {
-		err := p.try(ctx, q)
-		if err == nil || !p.c.hasQuorum(p.region.Name) {
+		err := rc.try(ctx, op)
+		if err == nil || !rc.c.hasQuorum(rc.region.Name) {
 			return err
 		}
 		if client.Wait(ctx, 50*time.Millisecond) != nil {
-			return fmt.Errorf("%w: %s does not answer: %w", ErrUnknown, p.region.Name, err)
+			return fmt.Errorf("%w: %s does not answer: %w", ErrUnknown, rc.region.Name, err)
 		}
 	}
 }
 
-// each asks all Regions that are not away, at once. A Region that does not answer is skipped from then on.
-func (w *walk) each(ctx context.Context, q question) {
+// each runs op concurrently on all reachable Regions. A Region where op fails is marked unreachable
+// and skipped from then on.
+func (s *clockStepper) each(ctx context.Context, op leaderOp) {
 	var g errgroup.Group
-	for _, p := range w.places {
-		if p.away == nil {
+	for _, rc := range s.regions {
+		if rc.err == nil {
 			g.Go(func() error {
-				if err := p.ask(ctx, q); err != nil && ctx.Err() == nil {
-					p.away = err
+				if err := rc.retry(ctx, op); err != nil && ctx.Err() == nil {
+					rc.err = err
 				}
 				return nil
 			})
@@ -165,104 +175,106 @@ func (w *walk) each(ctx context.Context, q question) {
 	_ = g.Wait()
 }
 
-// away names the Regions that could not be reached.
-func (w *walk) away() (names []string) {
-	for _, p := range w.places {
-		if p.away != nil {
-			names = append(names, p.region.Name)
+// unreachable returns the names of the Regions that were marked unreachable.
+func (s *clockStepper) unreachable() (names []string) {
+	for _, rc := range s.regions {
+		if rc.err != nil {
+			names = append(names, rc.region.Name)
 		}
 	}
 	return names
 }
 
-// clocks are the clocks of the Regions that are not away, as last read.
-func (w *walk) clocks() (clocks []control.Clock) {
-	for _, p := range w.places {
-		if p.away == nil {
-			clocks = append(clocks, p.clock)
+// clocks returns the latest clock readings of the reachable Regions.
+func (s *clockStepper) clocks() (clocks []control.Clock) {
+	for _, rc := range s.regions {
+		if rc.err == nil {
+			clocks = append(clocks, rc.clock)
 		}
 	}
 	return clocks
 }
 
-// beginWalk reads the clock and where the log ends.
-func beginWalk(ctx context.Context, p *place) error {
-	s, err := p.leader.Status(ctx)
+// readInitialState records the Region's last log sequence number and reads its clock.
+func readInitialState(ctx context.Context, rc *regionClock) error {
+	s, err := rc.leader.Status(ctx)
 	if err != nil {
 		return err
 	}
-	p.seen = s.Seq
-	return readClock(ctx, p)
+	rc.lastSeq = s.Seq
+	return readClock(ctx, rc)
 }
 
-// readClock reads the clock and what is owed.
-func readClock(ctx context.Context, p *place) (err error) {
-	if p.clock, err = p.leader.Clock(ctx); err != nil {
+// readClock reads the Region's clock and replication lag.
+func readClock(ctx context.Context, rc *regionClock) (err error) {
+	if rc.clock, err = rc.leader.Clock(ctx); err != nil {
 		return err
 	}
-	p.lags, err = p.leader.Lag(ctx)
+	rc.lags, err = rc.leader.Lag(ctx)
 	return err
 }
 
-// advanceTo moves a Region's time to an offset in ms.
-func advanceTo(offset int64) question {
-	return func(ctx context.Context, p *place) (err error) {
-		p.clock, err = p.leader.AdvanceClock(ctx, offset)
+// advanceTo returns an operation that sets a Region's clock offset, in milliseconds.
+func advanceTo(offset int64) leaderOp {
+	return func(ctx context.Context, rc *regionClock) (err error) {
+		rc.clock, err = rc.leader.AdvanceClock(ctx, offset)
 		return err
 	}
 }
 
-// approach moves a Region's time as near to an offset as it can go while nothing falls due in it.
-func approach(offset int64) question {
-	return func(ctx context.Context, p *place) error {
+// approach returns an operation that advances a Region's clock toward offset, but stops one second
+// before its next scheduled work.
+func approach(offset int64) leaderOp {
+	return func(ctx context.Context, rc *regionClock) error {
 		near := offset
-		if due, ok := dueOffset(p.clock); ok && due <= offset {
+		if due, ok := dueOffset(rc.clock); ok && due <= offset {
 			near = due - 1000
 		}
-		if near <= p.clock.OffsetMillis {
+		if near <= rc.clock.OffsetMillis {
 			return nil
 		}
-		return advanceTo(near)(ctx, p)
+		return advanceTo(near)(ctx, rc)
 	}
 }
 
-// settle waits until all due work is done and nothing is owed over links that are up, and returns what is not. It
-// looks twice: between two answers a key may be on its way from one leader to the next.
-func (w *walk) settle(ctx context.Context) (open string) {
-	deadline := time.After(stepTime)
-	for calm := 0; calm < 2; {
-		w.each(ctx, readClock)
-		if open = w.open(); open == "" {
-			calm++
+// awaitIdle waits until scheduled work and replication are done, and describes whatever is still
+// pending after stepTimeout. It requires two idle polls in a row, because an update in flight
+// between Regions can be missed by one.
+func (s *clockStepper) awaitIdle(ctx context.Context) (pending string) {
+	deadline := time.After(stepTimeout)
+	for idlePolls := 0; idlePolls < 2; {
+		s.each(ctx, readClock)
+		if pending = s.pending(); pending == "" {
+			idlePolls++
 		} else {
-			calm = 0
+			idlePolls = 0
 		}
 		select {
 		case <-ctx.Done():
-			return open
+			return pending
 		case <-deadline:
-			return open
+			return pending
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
 	return ""
 }
 
-// open says what is not done yet.
-func (w *walk) open() string {
+// pending describes overdue work and unreplicated updates. It is empty if all Regions are idle.
+func (s *clockStepper) pending() string {
 	var parts []string
-	away := w.away()
-	for _, p := range w.places {
-		if p.away != nil {
+	unreachable := s.unreachable()
+	for _, rc := range s.regions {
+		if rc.err != nil {
 			continue
 		}
-		if p.clock.Overdue {
-			parts = append(parts, p.region.Name+" has work that is due")
+		if rc.clock.Overdue {
+			parts = append(parts, rc.region.Name+" has work that is due")
 		}
-		for _, l := range p.lags {
-			keys := l.PendingKeys - l.DelayedKeys - l.SaidKeys // which no profile holds back
-			opens := l.LinkUp || !w.moved && !l.Paused && l.OldestMillis < rising.Milliseconds()
-			if keys > 0 && opens && !slices.Contains(away, l.To) {
+		for _, l := range rc.lags {
+			keys := l.PendingKeys - l.DelayedKeys - l.SaidKeys // exclude updates that the lag profile delays
+			linkUsable := l.LinkUp || !s.started && !l.Paused && l.OldestMillis < linkStartupGrace.Milliseconds()
+			if keys > 0 && linkUsable && !slices.Contains(unreachable, l.To) {
 				parts = append(parts, view.Untold(l.From, l.To, keys))
 			}
 		}
@@ -270,48 +282,49 @@ func (w *walk) open() string {
 	return strings.Join(parts, "; ")
 }
 
-// fellDue returns what happened since it was asked last.
-func (w *walk) fellDue(ctx context.Context) (fell []view.FellDue) {
-	w.each(ctx, readEvents)
-	for _, p := range w.places {
-		for _, e := range p.events {
+// dueEvents returns the scheduled events that fired since the previous call, in time order.
+func (s *clockStepper) dueEvents(ctx context.Context) (events []view.FellDue) {
+	s.each(ctx, readEvents)
+	for _, rc := range s.regions {
+		for _, e := range rc.events {
 			if f, ok := view.Due(e); ok {
-				fell = append(fell, f)
+				events = append(events, f)
 			}
 		}
-		p.events = nil
+		rc.events = nil
 	}
-	slices.SortStableFunc(fell, func(a, b view.FellDue) int { return strings.Compare(a.Time, b.Time) })
-	return fell
+	slices.SortStableFunc(events, func(a, b view.FellDue) int { return strings.Compare(a.Time, b.Time) })
+	return events
 }
 
-// readEvents reads the events since the last time.
-func readEvents(ctx context.Context, p *place) error {
+// readEvents fetches the Region's events after the last one read.
+func readEvents(ctx context.Context, rc *regionClock) error {
 	var events []control.Event
-	for e, err := range p.leader.Events(ctx, control.EventQuery{From: p.seen + 1}) {
+	for e, err := range rc.leader.Events(ctx, control.EventQuery{From: rc.lastSeq + 1}) {
 		if err != nil {
 			return err
 		}
 		events = append(events, e)
 	}
-	p.events = events
+	rc.events = events
 	if len(events) > 0 {
-		p.seen = events[len(events)-1].Seq
+		rc.lastSeq = events[len(events)-1].Seq
 	}
 	return nil
 }
 
-// conclude says what is not as it was asked.
-func (w *walk) conclude(ctx context.Context, late []string) error {
+// result combines timeouts, cancellation and unreachable Regions into one error. The error matches
+// ErrAway only if unreachable Regions were the sole problem.
+func (s *clockStepper) result(ctx context.Context, timeouts []string) error {
 	var errs []error
-	if len(late) > 0 {
-		errs = append(errs, fmt.Errorf("%w: not all was done in time at %d dates, last: %s", ErrUnknown, len(late), late[len(late)-1]))
+	if len(timeouts) > 0 {
+		errs = append(errs, fmt.Errorf("%w: not all was done in time at %d dates, last: %s", ErrUnknown, len(timeouts), timeouts[len(timeouts)-1]))
 	}
 	if err := ctx.Err(); err != nil {
 		errs = append(errs, fmt.Errorf("%w: broken off on the way: %w", ErrUnknown, err))
 	}
-	if away := w.away(); len(away) > 0 {
-		err := fmt.Errorf("%w: %s %w", ErrUnknown, strings.Join(away, ", "), ErrAway)
+	if unreachable := s.unreachable(); len(unreachable) > 0 {
+		err := fmt.Errorf("%w: %s %w", ErrUnknown, strings.Join(unreachable, ", "), ErrAway)
 		if len(errs) == 0 {
 			return err
 		}

@@ -16,10 +16,10 @@ import (
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
-// TestTimeIsMovedAhead: what falls due is done in its order, a primary's waiting only after its last replica's, and a hand-off is not given
-// up that only needs a moment. A Region that is down is named, and moved when it is back.
-func TestTimeIsMovedAhead(t *testing.T) {
-	story(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
+// TestAdvanceClock checks that scheduled events fire in order across Regions, that a slow primary
+// handoff does not time out, and that a stopped Region is reported and catches up after a restart.
+func TestAdvanceClock(t *testing.T) {
+	withCluster(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us, eu := t.Context(), c.KMS(east), c.KMS(west)
 		key, moving := us.Make(true), us.Make(true)
 		for _, k := range []string{key, moving} {
@@ -53,7 +53,7 @@ func TestTimeIsMovedAhead(t *testing.T) {
 
 		must(t, c.Kill(ctx, west+"/1", west+"/2", west+"/3"))
 		err := c.AdvanceClock(ctx, time.Hour, func(view.FellDue) error { return nil })
-		if wants(t, err, cluster.ErrUnknown, west+" could not be reached"); !errors.Is(err, cluster.ErrAway) {
+		if wantError(t, err, cluster.ErrUnknown, west+" could not be reached"); !errors.Is(err, cluster.ErrAway) {
 			t.Error(err)
 		}
 		must(t, c.Start(ctx, west+"/1", west+"/2", west+"/3"))

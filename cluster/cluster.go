@@ -6,26 +6,27 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Errors that the command line tells apart: those of package client.
+// Errors that the CLI maps to distinct exit codes: ErrUsage marks an invalid request, and
+// ErrUnknown an operation with an unknown outcome, such as a timeout.
 var (
 	ErrUsage   = client.ErrUsage
 	ErrUnknown = client.ErrUnknown
 )
 
-// Cluster is a cluster in a folder, running or not. It is not safe for concurrent use, because
-// methods that change cluster.json replace File.
+// Cluster is a handle to the cluster in a data directory, whether running or not. It is not safe
+// for concurrent use, because methods that change cluster.json replace File.
 type Cluster struct {
-	Dir     layout.Dir // absolute
+	Dir     layout.Dir // absolute path of the data directory
 	File    *layout.Cluster
 	Program process.Program
-	Note    func(format string, args ...any) // tells people what happens
+	Note    func(format string, args ...any) // reports progress to the operator
 
 	// beforeStep, if set, is called before each file change of a backup or recovery. Tests return an
 	// error to simulate a crash.
 	beforeStep func(name string) error
 }
 
-// Open opens the cluster of a folder.
+// Open returns the existing cluster in the data directory dir. note receives progress messages.
 func Open(dir string, p process.Program, note func(string, ...any)) (*Cluster, error) {
 	c, err := client.Open(dir, note)
 	if err != nil {
@@ -34,12 +35,13 @@ func Open(dir string, p process.Program, note func(string, ...any)) (*Cluster, e
 	return &Cluster{Dir: c.Dir, File: c.File, Program: p, Note: note}, nil
 }
 
-// Client asks the cluster as it is known here now.
+// Client returns a query client that uses the currently loaded cluster.json.
 func (c *Cluster) Client() *client.Client {
 	return &client.Client{Dir: c.Dir, File: c.File, Note: c.Note, Network: c.Program.Network}
 }
 
-// update changes cluster.json as it is now: others may have changed it since it was read.
+// update performs a read-modify-write of cluster.json under the directory lock, so that changes by
+// other processes are not lost.
 func (c *Cluster) update(change func(*layout.Cluster) error) error {
 	unlock, err := c.Dir.Lock()
 	if err != nil {
@@ -62,7 +64,8 @@ func (c *Cluster) update(change func(*layout.Cluster) error) error {
 
 func (c *Cluster) node(name string) process.Role { return process.Node(c.Dir, name) }
 
-// running returns the nodes that have a live process which is not paused, and those on other machines, whose state is unknown.
+// running returns the local nodes that run and are not paused, plus all remote nodes, whose state
+// is unknown.
 func (c *Cluster) running() (names []string) {
 	for _, r := range c.File.Regions {
 		for _, n := range r.Nodes {
@@ -74,5 +77,5 @@ func (c *Cluster) running() (names []string) {
 	return names
 }
 
-// alive says whether any process of the cluster lives.
-func (c *Cluster) alive() bool { return process.Living(c.Dir) > 0 }
+// anyRunning reports whether any local process of the cluster exists.
+func (c *Cluster) anyRunning() bool { return process.Living(c.Dir) > 0 }

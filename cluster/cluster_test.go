@@ -53,7 +53,7 @@ func options(t *testing.T) cluster.Options {
 	return cluster.Options{Regions: []string{east, west}, Nodes: 2, Port: port}
 }
 
-// prepare makes a cluster of two Regions with two nodes each; whatever runs of it is ended with the test.
+// prepare creates a cluster in a temporary directory and stops it when the test ends.
 func prepare(t *testing.T, o cluster.Options) *cluster.Cluster {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -69,10 +69,10 @@ func prepare(t *testing.T, o cluster.Options) *cluster.Cluster {
 	return c
 }
 
-// up starts it and waits.
+// up starts the cluster, waits until it is ready, and returns its status.
 func up(t *testing.T, c *cluster.Cluster) view.Status {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), hang)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	must(t, c.Detach(ctx))
 	must(t, c.AwaitReady(ctx))
@@ -108,31 +108,31 @@ func pids(s view.Status) (p []int) {
 	return p
 }
 
-// must ends a test that met an error.
+// must fails the test immediately on a non-nil error.
 var must = kmstest.OK
 
-// wants requires an error of a kind that says something.
-func wants(t *testing.T, err, kind error, says ...string) {
+// wantError checks that err is non-nil, matches kind (if set), and contains all substrings.
+func wantError(t *testing.T, err, kind error, text ...string) {
 	t.Helper()
 	if err == nil || kind != nil && !errors.Is(err, kind) {
 		t.Errorf("error is %v, want %v", err, kind)
 		return
 	}
-	for _, s := range says {
+	for _, s := range text {
 		if !strings.Contains(err.Error(), s) {
 			t.Errorf("error %q does not say %q", err, s)
 		}
 	}
 }
 
-// hang is how long no process of a test takes, on the busiest machine.
-const hang = 3 * time.Minute
+// hangTimeout is long enough that only a hung process exceeds it, even on a loaded machine.
+const hangTimeout = 3 * time.Minute
 
-// eventually waits for what another process does.
-func eventually(t *testing.T, what string, holds func() bool) {
+// eventually polls until cond is true, and fails the test on a timeout.
+func eventually(t *testing.T, what string, cond func() bool) {
 	t.Helper()
 	kmstest.Eventually(t, what, func() error {
-		if !holds() {
+		if !cond() {
 			return errors.New("not yet")
 		}
 		return nil
@@ -144,7 +144,7 @@ func lives(pid int) bool {
 	return ok
 }
 
-func TestLifeOfACluster(t *testing.T) {
+func TestClusterLifecycle(t *testing.T) {
 	c := prepare(t, options(t))
 	first := up(t, c)
 	for _, r := range first.Regions {
@@ -193,7 +193,7 @@ func TestLifeOfACluster(t *testing.T) {
 	if _, err := os.Stat(string(c.Dir)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("after purge: %v", err)
 	}
-	must(t, os.MkdirAll(string(c.Dir), 0o755)) // for the last Down
+	must(t, os.MkdirAll(string(c.Dir), 0o755)) // for the Down call in the test's cleanup
 	must(t, os.WriteFile(c.Dir.ClusterFile(), nil, 0o644))
 }
 
@@ -205,7 +205,7 @@ func TestNodesOutliveTheSupervisor(t *testing.T) {
 	if s := status(t, c); !slices.Equal(pids(s), pids(before)) || s.FrontPID != before.FrontPID {
 		t.Fatalf("processes went with their supervisor: %+v", s)
 	}
-	must(t, c.Kill(t.Context(), east+"/2")) // works without it
+	must(t, c.Kill(t.Context(), east+"/2")) // Kill needs no supervisor
 
 	after := up(t, c)
 	if after.SupervisorPID == 0 || after.FrontPID != before.FrontPID {
@@ -221,7 +221,7 @@ func TestNodesOutliveTheSupervisor(t *testing.T) {
 	}
 }
 
-func TestOnlyTheFrontDoorIsStartedAgain(t *testing.T) {
+func TestSupervisorRestartsOnlyFrontDoor(t *testing.T) {
 	c := prepare(t, options(t))
 	before := up(t, c)
 	must(t, syscall.Kill(nodeOf(t, before, west+"/2").PID, syscall.SIGKILL))
@@ -271,18 +271,18 @@ func TestNodesAreKilledPausedAndStopped(t *testing.T) {
 	if err := c.Pause(t.Context(), east+"/1"); err == nil {
 		t.Error("a node that does not run was paused")
 	}
-	wants(t, c.Resume(t.Context(), east+"/1"), nil, "start it")
-	must(t, c.Kill(t.Context(), east+"/1")) // as it is
+	wantError(t, c.Resume(t.Context(), east+"/1"), nil, "start it")
+	must(t, c.Kill(t.Context(), east+"/1")) // killing a stopped node is a no-op
 	must(t, c.Start(t.Context(), east+"/1"))
 	must(t, c.Start(t.Context(), east+"/1"))
 	is(east+"/1", view.Running)
 
-	must(t, c.Pause(t.Context(), west+"/1")) // a paused node can be stopped in order
+	must(t, c.Pause(t.Context(), west+"/1")) // a paused node must still stop gracefully
 	must(t, c.Stop(t.Context(), west+"/1", west+"/2"))
 	is(west+"/1", view.Stopped)
 	is(west+"/2", view.Stopped)
 	_, err := c.Client().Resolve(t.Context(), west+"/leader")
-	wants(t, err, nil, "no leader")
+	wantError(t, err, nil, "no leader")
 	must(t, c.Restart(t.Context(), west+"/1", west+"/2"))
 	is(west+"/1", view.Running)
 	if nodeOf(t, status(t, c), west+"/2").PID == nodeOf(t, before, west+"/2").PID {
@@ -290,7 +290,7 @@ func TestNodesAreKilledPausedAndStopped(t *testing.T) {
 	}
 	for _, target := range []string{"", "mars-1", east + "/3", "mars-1/leader", east + "/1/1"} {
 		_, err := c.Client().Resolve(t.Context(), target)
-		wants(t, err, cluster.ErrUsage)
+		wantError(t, err, cluster.ErrUsage)
 	}
 }
 
@@ -311,13 +311,13 @@ func TestFaultsReachEveryLiveNode(t *testing.T) {
 	if len(silent) != 0 || len(lags) != 2 || lags[0].LinkUp || lags[0].PendingKeys != 1 {
 		t.Errorf("lag is %+v, silent %v", lags, silent)
 	}
-	must(t, c.Resume(t.Context(), east+"/1")) // returns when it obeys
-	must(t, c.Start(t.Context(), west+"/2"))  // read the file
+	must(t, c.Resume(t.Context(), east+"/1")) // returns once the node has applied the faults
+	must(t, c.Start(t.Context(), west+"/2"))  // loads the fault table at startup
 
-	short, cancel := context.WithTimeout(t.Context(), time.Millisecond) // the last look has time of its own
+	short, cancel := context.WithTimeout(t.Context(), time.Millisecond) // the final poll has its own timeout
 	defer cancel()
 	_, err = c.Client().AwaitConverged(short)
-	wants(t, err, cluster.ErrUnknown, "link down")
+	wantError(t, err, cluster.ErrUnknown, "link down")
 	must(t, c.Heal(t.Context(), west, east))
 	if rules, err := c.Client().Faults(); err != nil || len(rules) != 1 {
 		t.Errorf("after healing one pair: %v, %v", rules, err)
@@ -326,24 +326,24 @@ func TestFaultsReachEveryLiveNode(t *testing.T) {
 	_, err = c.Client().AwaitConverged(t.Context())
 	must(t, err)
 
-	wants(t, c.AddFault(t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: "mars-1"}), cluster.ErrUsage, "mars-1", east)
-	wants(t, c.AddFault(t.Context(), fault.Rule{Kind: fault.Drop, A: east, B: west}), cluster.ErrUsage, "probability")
+	wantError(t, c.AddFault(t.Context(), fault.Rule{Kind: fault.Partition, A: east, B: "mars-1"}), cluster.ErrUsage, "mars-1", east)
+	wantError(t, c.AddFault(t.Context(), fault.Rule{Kind: fault.Drop, A: east, B: west}), cluster.ErrUsage, "probability")
 }
 
-func TestANodeThatEndsAtOnceIsExplained(t *testing.T) {
+func TestStartupCrashIsReported(t *testing.T) {
 	c := prepare(t, options(t))
 	must(t, os.WriteFile(filepath.Join(string(c.Dir.Node(east+"/2")), clustertest.Crash), nil, 0o644))
-	ctx, cancel := context.WithTimeout(t.Context(), hang)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	must(t, c.Detach(ctx))
-	wants(t, c.AwaitReady(ctx), nil, east+"/2 ended", "as it was told")
+	wantError(t, c.AwaitReady(ctx), nil, east+"/2 ended", "as it was told")
 	eventually(t, "its code is known", func() bool {
 		n := nodeOf(t, status(t, c), east+"/2")
 		return n.State == view.Failed && n.ExitCode != nil && *n.ExitCode == clustertest.CrashCode
 	})
 }
 
-func TestANodeThatNeverAnswersIsNotWaitedForForEver(t *testing.T) {
+func TestAwaitReadyNamesUnresponsiveNode(t *testing.T) {
 	c := prepare(t, options(t))
 	must(t, os.WriteFile(filepath.Join(string(c.Dir.Node(east+"/2")), clustertest.Deaf), nil, 0o644))
 	must(t, c.Detach(t.Context()))
@@ -351,13 +351,14 @@ func TestANodeThatNeverAnswersIsNotWaitedForForEver(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err := c.AwaitReady(ctx)
-		wants(t, err, cluster.ErrUnknown)
+		wantError(t, err, cluster.ErrUnknown)
 		return strings.Contains(err.Error(), east+"/2")
 	})
 }
 
-// A pid file may name a process that is not the cluster's: the pid was given to another one, or the folder is a copy.
-func TestAnotherProcessIsNeverTouched(t *testing.T) {
+// TestUnrelatedProcessIsNotSignaled covers PID files that name another process, because the PID was
+// reused or the data directory was copied.
+func TestUnrelatedProcessIsNotSignaled(t *testing.T) {
 	c := prepare(t, options(t))
 	name := east + "/1"
 	other := exec.Command("sleep", "3600")
@@ -377,7 +378,7 @@ func TestAnotherProcessIsNeverTouched(t *testing.T) {
 		must(t, c.Kill(t.Context(), name))
 	}
 
-	up(t, c) // and a copy of a running cluster's folder runs nothing
+	up(t, c) // a copy of a running cluster's directory must own no processes
 	copied := filepath.Join(t.TempDir(), "copy")
 	must(t, os.CopyFS(copied, os.DirFS(string(c.Dir))))
 	ran, err := cluster.Down(t.Context(), copied, t.Logf)
@@ -392,7 +393,7 @@ func TestAnotherProcessIsNeverTouched(t *testing.T) {
 	}
 }
 
-func TestATakenPortIsNamedBeforeAnythingIsWritten(t *testing.T) {
+func TestPortConflictWritesNothing(t *testing.T) {
 	o := options(t)
 	taken := layout.NodePort(o.Port, 2, 1) + layout.InternalOffset
 	l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(taken))
@@ -400,7 +401,7 @@ func TestATakenPortIsNamedBeforeAnythingIsWritten(t *testing.T) {
 	defer l.Close()
 	parent := t.TempDir()
 	_, err = cluster.Prepare(filepath.Join(parent, "data"), o, program(t), t.Logf)
-	wants(t, err, nil, strconv.Itoa(taken), west+"/1", "ss -ltnp")
+	wantError(t, err, nil, strconv.Itoa(taken), west+"/1", "ss -ltnp")
 	if left, _ := os.ReadDir(parent); len(left) != 0 {
 		t.Errorf("left behind: %v", left)
 	}
@@ -410,14 +411,15 @@ func TestATakenPortIsNamedBeforeAnythingIsWritten(t *testing.T) {
 	l, err = net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(taken))
 	must(t, err)
 	defer l.Close()
-	wants(t, c.Detach(t.Context()), nil, strconv.Itoa(taken))
+	wantError(t, c.Detach(t.Context()), nil, strconv.Itoa(taken))
 	if s := status(t, c); s.SupervisorPID != 0 || slices.Max(pids(s)) != 0 {
 		t.Errorf("started all the same: %+v", s)
 	}
 }
 
-// An empty folder may be a mount, or where a shell stands: it is filled, not replaced. What a killed up left does not count.
-func TestAnEmptyFolderIsFilled(t *testing.T) {
+// TestEmptyDirectoryIsFilledInPlace checks that Prepare keeps an existing directory, which may be a
+// mount point, and removes a staging directory left by a killed command.
+func TestEmptyDirectoryIsFilledInPlace(t *testing.T) {
 	dir := t.TempDir()
 	before, err := os.Stat(dir)
 	must(t, err)
@@ -438,10 +440,10 @@ func TestAnEmptyFolderIsFilled(t *testing.T) {
 	}
 }
 
-func TestUpSeveralTimesAtOnce(t *testing.T) {
+func TestConcurrentUp(t *testing.T) {
 	o, dir := options(t), filepath.Join(t.TempDir(), "data")
 	t.Cleanup(func() { _, _ = cluster.Down(context.Background(), dir, t.Logf) })
-	ctx, cancel := context.WithTimeout(t.Context(), hang)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	var all errgroup.Group
 	for range 4 {
@@ -459,13 +461,14 @@ func TestUpSeveralTimesAtOnce(t *testing.T) {
 	must(t, all.Wait())
 }
 
-// TestTwoPeopleStartTheSameNodes, and a third has the cluster up again. All see it ready, and each node runs once.
-func TestTwoPeopleStartTheSameNodes(t *testing.T) {
+// TestConcurrentStart starts the same nodes from three handles at once. All calls must succeed, and
+// each node must have exactly one process.
+func TestConcurrentStart(t *testing.T) {
 	c := prepare(t, options(t))
 	up(t, c)
 	nodes := c.File.Regions[0].Names()
 	must(t, c.Kill(t.Context(), nodes...))
-	ctx, cancel := context.WithTimeout(t.Context(), hang)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	var people errgroup.Group
 	for _, does := range []func(*cluster.Cluster) error{
@@ -478,12 +481,12 @@ func TestTwoPeopleStartTheSameNodes(t *testing.T) {
 		people.Go(func() error { return does(own) })
 	}
 	must(t, people.Wait())
-	if n, want := process.Living(c.Dir), len(c.File.Nodes())+2; n != want { // the front door and the supervisor, too
+	if n, want := process.Living(c.Dir), len(c.File.Nodes())+2; n != want { // plus the front door and the supervisor
 		t.Errorf("%d processes live, want %d", n, want)
 	}
 }
 
-func TestAFolderThatIsNotOursOrDamagedIsLeftAlone(t *testing.T) {
+func TestForeignOrDamagedDirectoryIsUntouched(t *testing.T) {
 	for name, content := range map[string]string{
 		"notes.txt":    "mine",
 		"cluster.json": `{"format":1,"clusterId":"x"`,
@@ -491,7 +494,7 @@ func TestAFolderThatIsNotOursOrDamagedIsLeftAlone(t *testing.T) {
 		dir := t.TempDir()
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644))
 		_, err := cluster.Prepare(dir, options(t), program(t), t.Logf)
-		wants(t, err, nil, dir)
+		wantError(t, err, nil, dir)
 		left, _ := os.ReadDir(dir)
 		b, _ := os.ReadFile(filepath.Join(dir, name))
 		if len(left) != 1 || string(b) != content {
@@ -501,12 +504,12 @@ func TestAFolderThatIsNotOursOrDamagedIsLeftAlone(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "cluster.json"), []byte(`{"format":9}`), 0o644))
 	_, err := cluster.Prepare(dir, options(t), program(t), t.Logf)
-	wants(t, err, format.ErrNewer)
-	t.Run("what a newer program runs", func(t *testing.T) { refusesNewerProcesses(t) })
+	wantError(t, err, format.ErrNewer)
+	t.Run("what a newer program runs", func(t *testing.T) { testNewerPIDFile(t) })
 
 	mine := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(mine, "notes.txt"), nil, 0o644))
-	wants(t, cluster.Purge(mine), nil, "not removed")
+	wantError(t, cluster.Purge(mine), nil, "not removed")
 	if ran, err := cluster.Down(t.Context(), mine, t.Logf); err != nil || ran {
 		t.Errorf("down of a folder without a cluster: %v, %v", ran, err)
 	}
@@ -515,7 +518,7 @@ func TestAFolderThatIsNotOursOrDamagedIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestUpAgainWithOtherWishes(t *testing.T) {
+func TestPrepareWithChangedOptions(t *testing.T) {
 	o := options(t)
 	c := prepare(t, o)
 	again := func(change func(*cluster.Options)) error {
@@ -526,10 +529,10 @@ func TestUpAgainWithOtherWishes(t *testing.T) {
 		return err
 	}
 	must(t, again(func(*cluster.Options) {}))
-	must(t, again(func(o *cluster.Options) { o.Port++ })) // and back with the next
-	wants(t, again(func(o *cluster.Options) { o.Nodes++ }), cluster.ErrUsage, "nodes")
-	wants(t, again(func(o *cluster.Options) { o.Regions = []string{east} }), cluster.ErrUsage, west)
-	wants(t, again(func(o *cluster.Options) { o.Regions = append(o.Regions, "Mars") }), cluster.ErrUsage, "Mars")
+	must(t, again(func(o *cluster.Options) { o.Port++ })) // the next call moves the ports back
+	wantError(t, again(func(o *cluster.Options) { o.Nodes++ }), cluster.ErrUsage, "nodes")
+	wantError(t, again(func(o *cluster.Options) { o.Regions = []string{east} }), cluster.ErrUsage, west)
+	wantError(t, again(func(o *cluster.Options) { o.Regions = append(o.Regions, "Mars") }), cluster.ErrUsage, "Mars")
 
 	old, err := os.ReadFile(c.Dir.Node(east + "/1").Ring().Root)
 	must(t, err)
@@ -552,14 +555,15 @@ func TestUpAgainWithOtherWishes(t *testing.T) {
 	c, err = cluster.Open(string(c.Dir), program(t), t.Logf)
 	must(t, err)
 	up(t, c)
-	wants(t, again(func(o *cluster.Options) { o.Regions = append(o.Regions, "ap-south-1", "sa-east-1") }), cluster.ErrUsage, "meridian down")
+	wantError(t, again(func(o *cluster.Options) { o.Regions = append(o.Regions, "ap-south-1", "sa-east-1") }), cluster.ErrUsage, "meridian down")
 }
 
-// refusesNewerProcesses: a supervisor or a front door that a newer program started is not taken for dead.
-func refusesNewerProcesses(t *testing.T) {
+// testNewerPIDFile checks that a PID file in a newer format is an error, and is not treated as a
+// dead process.
+func testNewerPIDFile(t *testing.T) {
 	c := prepare(t, options(t))
 	for _, path := range []string{c.Dir.SupervisorFile(), c.Dir.FrontPID()} {
-		for i, want := range []error{nil, format.ErrNewer} { // what down finds dead it removes; the newer file stays
+		for i, want := range []error{nil, format.ErrNewer} { // Down removes the stale file, but keeps the newer one
 			format := i + 1
 			must(t, os.WriteFile(path, fmt.Appendf(nil, `{"format":%d,"pid":%d,"start":"of another form"}`, format, os.Getpid()), 0o644))
 			_, opened := cluster.Open(string(c.Dir), c.Program, t.Logf)

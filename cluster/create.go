@@ -27,48 +27,50 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Defaults of a new cluster.
+// Default settings of a new cluster.
 const (
 	DefaultPort  = 4566
 	DefaultNodes = 3
 	DefaultHost  = "127.0.0.1"
 )
 
-// Where the front doors of clusters are put that take any port: below the ports that systems give to clients, in steps that leave
-// room for some Regions.
+// Options.AnyPort picks the front door's port from anyPorts slots, anyPortStep apart. The slots lie
+// below the ephemeral port range and leave room for several Regions each.
 const (
 	firstAnyPort = 10000
 	anyPortStep  = 50
 	anyPorts     = 400
 )
 
-// DefaultRegions are the Regions of a new cluster.
+// DefaultRegions returns the Regions that a new cluster gets unless others are specified.
 func DefaultRegions() []string { return []string{"us-east-1", "eu-west-1", "ap-southeast-2"} }
 
-// Options are what `up` was asked for; zero values: as stored, or the defaults of a new cluster.
+// Options holds the settings of `meridian up`. A zero field keeps the stored setting, or selects
+// the default for a new cluster.
 type Options struct {
 	Regions     []string
 	Nodes       int
-	Hosts       map[string]string // of nodes that run on machines of their own: where others reach these
+	Hosts       map[string]string // host of each remote node, by node name
 	Port        int
-	AnyPort     bool // a new cluster takes ports that are free
+	AnyPort     bool // pick free ports for a new cluster
 	Consistency string
-	RootKey     string // what keeps the nodes' root keys: RootInFile, or as package rootlock reads it
-	// Throttle is the YAML of package throttle; empty: no request quotas, nil: those that the cluster has.
+	RootKey     string // root key provider: RootInFile or a rootlock specification
+	// Throttle configures request quotas, in the YAML format of package throttle. Nil keeps the
+	// stored quotas, and an empty slice removes them.
 	Throttle []byte
 	Decisions
 	Logging
 	Access
 	Retention
 	Schedule
-	Fixed    layout.Fixed // of a new cluster
-	Fleeting bool         // a new cluster ends with this process
-	// AttestationRoots is PEM: the certificates that attestation documents must lead to.
+	Fixed    layout.Fixed // deterministic clock and IDs; new clusters only
+	Fleeting bool         // ephemeral: a new cluster stops with this process
+	// AttestationRoots holds the PEM root certificates for verifying attestation documents.
 	AttestationRoots []byte
-	// Identity is the identity file; nil: keep the stored file, if there is one.
+	// Identity replaces the cluster's identity file. Nil keeps the stored file, if any.
 	Identity *Identity
-	like     *layout.Cluster // whose ports, and numbers of nodes, the new cluster gets where nothing else is asked for; nil: none
-	// Check judges the Regions that the cluster is to have before anything is written; nil: all will do.
+	template *layout.Cluster // supplies default ports and node counts in a restore; may be nil
+	// Check, if set, validates the resulting list of Regions before anything is written.
 	Check func(regions []string) error
 }
 
@@ -82,8 +84,8 @@ func (o *Options) check(regions []string) error {
 	return nil
 }
 
-// Prepare opens the cluster of a folder, adds the Regions that it lacks, or makes a new cluster. It writes nothing
-// before it knows that nothing is in the way.
+// Prepare creates a cluster in dir, or opens the existing one and applies o to it, adding any new
+// Regions. It validates options and ports before it creates anything.
 func Prepare(dir string, o Options, p process.Program, note func(string, ...any)) (*Cluster, error) {
 	d, err := client.Folder(dir)
 	if err != nil {
@@ -100,7 +102,7 @@ func Prepare(dir string, o Options, p process.Program, note func(string, ...any)
 		if err = c.create(o); err == nil {
 			return c, nil
 		}
-		if errors.Is(err, errMade) { // another process was faster
+		if errors.Is(err, errExists) { // another process won the race
 			c.File, err = layout.ReadCluster(d)
 		}
 	}
@@ -113,12 +115,12 @@ func Prepare(dir string, o Options, p process.Program, note func(string, ...any)
 	return c, c.applyOptions(o)
 }
 
-// create makes the folder of a new cluster.
+// create plans a new cluster and writes its data directory.
 func (c *Cluster) create(o Options) (err error) {
 	if c.File, err = plan(o); err != nil {
 		return err
 	}
-	for try := 0; o.AnyPort && try < anyPorts && !c.allFree(); try++ {
+	for try := 0; o.AnyPort && try < anyPorts && !c.allPortsFree(); try++ {
 		if c.File, err = plan(o); err != nil {
 			return err
 		}
@@ -126,30 +128,30 @@ func (c *Cluster) create(o Options) (err error) {
 	if err := o.check(c.File.Names()); err != nil {
 		return err
 	}
-	err = createAtomically(c.Dir, func(made layout.Dir) error {
+	err = createAtomically(c.Dir, func(staged layout.Dir) error {
 		if err := c.checkPorts(allPorts(c.File)); err != nil {
 			return err
 		}
 		lock, err := rootLock(c.File)
 		for i := range c.File.Regions {
 			if err == nil {
-				err = writeRegion(made, c.File, &c.File.Regions[i], lock)
+				err = writeRegion(staged, c.File, &c.File.Regions[i], lock)
 			}
 		}
 		if err != nil {
 			return err
 		}
-		err = errors.Join(writeText(made.AttestationRoots(), o.AttestationRoots), writeText(made.ThrottleFile(), o.Throttle))
+		err = errors.Join(writeText(staged.AttestationRoots(), o.AttestationRoots), writeText(staged.ThrottleFile(), o.Throttle))
 		if err == nil && o.Identity != nil {
-			err = o.Identity.enter(made, c.File)
+			err = o.Identity.apply(staged, c.File)
 		}
 		if err == nil {
-			err = found(made, c.File)
+			err = createAuthority(staged, c.File)
 		}
 		if err != nil {
 			return err
 		}
-		return layout.WriteCluster(made, c.File)
+		return layout.WriteCluster(staged, c.File)
 	})
 	if err != nil {
 		return err
@@ -158,20 +160,22 @@ func (c *Cluster) create(o Options) (err error) {
 	return nil
 }
 
-// unfinished begins the name of the folder in which createAtomically works. A command that was killed leaves one.
-const unfinished = ".meridian-new-"
+// stagingPrefix starts the name of createAtomically's temporary directory, which a killed command
+// leaves behind.
+const stagingPrefix = ".meridian-new-"
 
-// errMade means that another process has just made a cluster in the folder.
-var errMade = errors.New("there is a cluster by now")
+// errExists means that the directory already holds a cluster, possibly created concurrently.
+var errExists = errors.New("there is a cluster by now")
 
-// createAtomically makes the folder of a new cluster: all that fill writes, or nothing. An empty folder that exists is filled and not
-// replaced, for it may be a mount, or the place where a shell stands. A second caller waits, and gets errMade.
+// createAtomically populates the data directory d with everything that fill writes, or with
+// nothing. An existing empty directory is filled in place, because it may be a mount point or a
+// shell's working directory. A concurrent caller blocks and then gets errExists.
 func createAtomically(d layout.Dir, fill func(layout.Dir) error) (err error) {
 	if err := os.MkdirAll(filepath.Dir(string(d)), 0o755); err != nil {
 		return err
 	}
 	err = os.Mkdir(string(d), 0o700)
-	mine := err == nil
+	created := err == nil
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%w: name a folder that you may write to with --data", err)
 	}
@@ -181,12 +185,12 @@ func createAtomically(d layout.Dir, fill func(layout.Dir) error) (err error) {
 	}
 	defer unlock()
 	defer func() {
-		if err != nil && mine {
-			_ = os.Remove(string(d)) // it stays if there is something in it
+		if err != nil && created {
+			_ = os.Remove(string(d)) // succeeds only if the directory is empty
 		}
 	}()
 	if exists(d.ClusterFile()) {
-		return errMade
+		return errExists
 	}
 	entries, err := os.ReadDir(string(d))
 	if err != nil {
@@ -196,45 +200,45 @@ func createAtomically(d layout.Dir, fill func(layout.Dir) error) (err error) {
 		if strings.HasPrefix(e.Name(), asidePrefix) {
 			continue
 		}
-		if !strings.HasPrefix(e.Name(), unfinished) {
+		if !strings.HasPrefix(e.Name(), stagingPrefix) {
 			return fmt.Errorf("%w: %s is not empty and holds no cluster: empty it, or name another folder with --data; nothing was changed", ErrUsage, d)
 		}
-		if err := discard(filepath.Join(string(d), e.Name())); err != nil {
+		if err := eraseDir(filepath.Join(string(d), e.Name())); err != nil {
 			return err
 		}
 	}
-	temp, err := os.MkdirTemp(string(d), unfinished+"*")
+	temp, err := os.MkdirTemp(string(d), stagingPrefix+"*")
 	if err != nil {
 		return err
 	}
-	defer discard(temp)
-	made := layout.Dir(filepath.Join(temp, "cluster"))
-	if err := os.Mkdir(string(made), 0o700); err != nil {
+	defer eraseDir(temp)
+	staged := layout.Dir(filepath.Join(temp, "cluster"))
+	if err := os.Mkdir(string(staged), 0o700); err != nil {
 		return err
 	}
-	if err := fill(made); err != nil {
+	if err := fill(staged); err != nil {
 		return err
 	}
-	if entries, err = os.ReadDir(string(made)); err != nil {
+	if entries, err = os.ReadDir(string(staged)); err != nil {
 		return err
 	}
 	for _, e := range entries {
-		if path := filepath.Join(string(made), e.Name()); path != made.ClusterFile() {
+		if path := filepath.Join(string(staged), e.Name()); path != staged.ClusterFile() {
 			if err := os.Rename(path, filepath.Join(string(d), e.Name())); err != nil {
 				return err
 			}
 		}
 	}
-	return os.Rename(made.ClusterFile(), d.ClusterFile()) // last: without it the rest is no cluster
+	return os.Rename(staged.ClusterFile(), d.ClusterFile()) // commit point: cluster.json marks the directory as a cluster
 }
 
-// plan lays out a new cluster.
+// plan returns the validated layout of a new cluster. It writes nothing.
 func plan(o Options) (*layout.Cluster, error) {
 	if len(o.Regions) == 0 {
 		o.Regions = DefaultRegions()
 	}
-	if o.Port == 0 && o.like != nil {
-		o.Port = o.like.Port
+	if o.Port == 0 && o.template != nil {
+		o.Port = o.template.Port
 	}
 	asked := o.Nodes
 	o.Nodes = cmp.Or(o.Nodes, DefaultNodes)
@@ -251,17 +255,17 @@ func plan(o Options) (*layout.Cluster, error) {
 		Format: layout.Format, ID: uuid.NewString(), Host: DefaultHost, Port: o.Port, Consistency: o.Consistency, Fixed: o.Fixed, Ephemeral: o.Fleeting,
 		Level: keyengine.FeatureLevel,
 	}
-	if err := errors.Join(o.Logging.enter(c), enterRootKey(o.RootKey)(c)); err != nil {
+	if err := errors.Join(o.Logging.apply(c), applyRootKey(o.RootKey)(c)); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(o.Decisions.enter(c), o.Access.enter(c), o.Retention.enter(c), o.Schedule.enter(c)); err != nil {
+	if err := errors.Join(o.Decisions.apply(c), o.Access.apply(c), o.Retention.apply(c), o.Schedule.apply(c)); err != nil {
 		return nil, err
 	}
 	for _, name := range o.Regions {
 		nodes, port := o.Nodes, freePort(c)
-		if o.like != nil {
-			was, _ := o.like.Region(name) // it has all
-			nodes, port = cmp.Or(asked, len(was.Voters())), c.Port+was.Port-o.like.Port
+		if o.template != nil {
+			was, _ := o.template.Region(name) // the template has every restored Region
+			nodes, port = cmp.Or(asked, len(was.Voters())), c.Port+was.Port-o.template.Port
 		}
 		c.Regions = append(c.Regions, planRegion(c, name, port, nodes, o.Hosts))
 	}
@@ -271,7 +275,7 @@ func plan(o Options) (*layout.Cluster, error) {
 	return c, nil
 }
 
-// checkHosts refuses nodes that a new cluster does not have.
+// checkHosts rejects --host entries for nodes that are not in the cluster.
 func (o *Options) checkHosts(c *layout.Cluster) error {
 	for _, name := range slices.Sorted(maps.Keys(o.Hosts)) {
 		if _, ok := c.Node(name); !ok {
@@ -281,8 +285,9 @@ func (o *Options) checkHosts(c *layout.Cluster) error {
 	return nil
 }
 
-// noteHosts says which nodes are not where they are asked for: they stay where they were made.
-func (c *Cluster) noteHosts(hosts map[string]string) {
+// warnIgnoredHosts warns about --host entries that differ from a node's stored host, because
+// existing nodes are not moved.
+func (c *Cluster) warnIgnoredHosts(hosts map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(hosts)) {
 		if n, ok := c.File.Node(name); ok && n.Host() != hosts[name] {
 			c.Note("--host %s=%s has no effect: the node is on %s", name, hosts[name], n.Host())
@@ -290,7 +295,7 @@ func (c *Cluster) noteHosts(hosts map[string]string) {
 	}
 }
 
-// freePort is the first port that no Region of a cluster has.
+// freePort returns the lowest Region port that the cluster does not use yet.
 func freePort(c *layout.Cluster) int {
 	for i := 1; ; i++ {
 		port := layout.RegionPort(c.Port, i)
@@ -300,7 +305,7 @@ func freePort(c *layout.Cluster) int {
 	}
 }
 
-// planRegion lays out one more Region of a cluster.
+// planRegion returns the layout of a new Region with the given number of nodes.
 func planRegion(c *layout.Cluster, name string, port, nodes int, hosts map[string]string) layout.Region {
 	r := layout.Region{Name: name, Port: port}
 	for n := 1; n <= nodes; n++ {
@@ -309,37 +314,40 @@ func planRegion(c *layout.Cluster, name string, port, nodes int, hosts map[strin
 	return r
 }
 
-// planNode lays out node n of a Region, on the machine that others reach at host; empty: on this one. The only node of its Region on a
-// machine has the Region's port there, so that all machines of a Region are alike.
+// planNode returns the layout of node number n of a Region. host is the node's machine, or empty
+// for a local node. The Region's first node on a remote machine uses the Region's own port, so that
+// all such machines can be configured alike.
 func planNode(c *layout.Cluster, r *layout.Region, n int, host string) layout.Node {
-	port, away, callers := r.Port+n, host != "", c.Host
-	if !away {
+	port, remote, callers := r.Port+n, host != "", c.Host
+	if !remote {
 		host = peersHost(c)
 	} else if host != peersHost(c) && !slices.ContainsFunc(r.Nodes, func(other layout.Node) bool { return other.Host() == host }) {
 		port = r.Port
 	}
-	if away {
-		callers = callersHost(c, host)
+	if remote {
+		callers = clientHost(c, host)
 	}
 	at := func(host string, offset int) string { return net.JoinHostPort(host, strconv.Itoa(port+offset)) }
 	return layout.Node{
-		Name: layout.NodeName(r.Name, n), ID: uuid.NewString(), Remote: away,
+		Name: layout.NodeName(r.Name, n), ID: uuid.NewString(), Remote: remote,
 		KMS: at(callers, 0), Internal: at(host, layout.InternalOffset), NATS: at(host, layout.NATSOffset),
 	}
 }
 
-// callersHost is where a node on another machine answers callers: those of that machine alone, unless the front door is open to others.
-func callersHost(c *layout.Cluster, host string) string {
+// clientHost returns the address on which a remote node serves KMS requests: loopback, unless the
+// front door is exposed to other machines.
+func clientHost(c *layout.Cluster, host string) string {
 	if c.Listen == "" || c.Listen == "localhost" || net.ParseIP(c.Listen).IsLoopback() {
 		return c.Host
 	}
 	return host
 }
 
-// peersHost is where the nodes in a cluster's own folder listen for other processes.
+// peersHost returns the address on which local nodes listen for peers.
 func peersHost(c *layout.Cluster) string { return cmp.Or(c.ListenPeers, c.Host) }
 
-// writeRegion makes the key ring of a Region and the folders of its nodes below d, and enters its public keys in r.
+// writeRegion generates a Region's key ring, creates its node directories under d, and stores the
+// ring's public keys in r.
 func writeRegion(d layout.Dir, c *layout.Cluster, r *layout.Region, lock *keyring.Lock) error {
 	ring, err := keyring.New(c.ID, r.Name, rand.Reader)
 	if err != nil {
@@ -358,12 +366,13 @@ func writeRegion(d layout.Dir, c *layout.Cluster, r *layout.Region, lock *keyrin
 	return nil
 }
 
-// applyOptions refuses what differs from the stored cluster and adds Regions that are new.
+// applyOptions applies o to an existing cluster and adds new Regions. It rejects changes to the
+// node count and the removal of Regions.
 func (c *Cluster) applyOptions(o Options) error {
 	if have := len(c.File.Regions[0].Nodes); o.Nodes != 0 && !slices.ContainsFunc(c.File.Regions, func(r layout.Region) bool { return len(r.Nodes) == o.Nodes }) {
 		return fmt.Errorf("%w: the cluster in %s has %s in a Region, not %d: `meridian add` and `meridian remove` change that, or name another folder with --data for a new cluster", ErrUsage, c.Dir, view.Count(have, "node"), o.Nodes)
 	}
-	c.noteHosts(o.Hosts)
+	c.warnIgnoredHosts(o.Hosts)
 	c.NoteUpgrade(context.Background())
 	added := slices.DeleteFunc(slices.Clone(o.Regions), func(name string) bool {
 		_, ok := c.File.Region(name)
@@ -374,19 +383,19 @@ func (c *Cluster) applyOptions(o Options) error {
 	}
 	for _, change := range []func() error{
 		func() error {
-			return c.change("--consistency", func(f *layout.Cluster) error { f.Consistency = cmp.Or(o.Consistency, f.Consistency); return nil })
+			return c.changeStopped("--consistency", func(f *layout.Cluster) error { f.Consistency = cmp.Or(o.Consistency, f.Consistency); return nil })
 		},
-		func() error { return c.change("--log-format or --log-level", o.Logging.enter) },
+		func() error { return c.changeStopped("--log-format or --log-level", o.Logging.apply) },
 		func() error { return c.movePorts(o.Port) },
 		func() error { return c.changeAccess(o.Access) },
-		func() error { return c.change("--keep-events or --event-archive", o.Retention.enter) },
+		func() error { return c.changeStopped("--keep-events or --event-archive", o.Retention.apply) },
 		func() error { return c.changeSchedule(o.Schedule) },
 		func() error { return c.changeRootKey(o.RootKey) },
-		func() error { return c.change("--authorization, --explain or --grant-delay", o.Decisions.enter) },
+		func() error { return c.changeStopped("--authorization, --explain or --grant-delay", o.Decisions.apply) },
 		func() error { return c.changeFile(c.Dir.AttestationRoots(), o.AttestationRoots, "attestation roots") },
 		func() error { return c.changeFile(c.Dir.ThrottleFile(), o.Throttle, "request quotas") },
 		func() error { return c.changeIdentity(o.Identity) },
-		c.foundLate,
+		c.ensureAuthority,
 	} {
 		if err := change(); err != nil {
 			return err
@@ -403,12 +412,13 @@ func (c *Cluster) applyOptions(o Options) error {
 	return c.addRegions(added, o.Hosts)
 }
 
-// addRegions makes Regions in a cluster that does not run: its nodes learn of each other when they start.
+// addRegions adds Regions to a stopped cluster. A running cluster is rejected because nodes
+// discover Regions only at startup.
 func (c *Cluster) addRegions(names []string, hosts map[string]string) error {
 	if len(names) == 0 {
 		return nil
 	}
-	if c.alive() {
+	if c.anyRunning() {
 		return fmt.Errorf("%w: a running cluster cannot get new Regions (%s): stop it with `meridian down`, then repeat this", ErrUsage, strings.Join(names, ", "))
 	}
 	unlock, err := c.Dir.Lock()
@@ -428,13 +438,13 @@ func (c *Cluster) addRegions(names []string, hosts map[string]string) error {
 		return err
 	}
 	temp := filepath.Join(string(c.Dir), ".new-regions")
-	if err := discard(temp); err != nil { // a killed command may have left one
+	if err := eraseDir(temp); err != nil { // left over from a killed command
 		return err
 	}
 	if err := os.Mkdir(temp, 0o700); err != nil {
 		return err
 	}
-	defer discard(temp)
+	defer eraseDir(temp)
 	lock, err := rootLock(&next)
 	if err != nil {
 		return err
@@ -445,7 +455,7 @@ func (c *Cluster) addRegions(names []string, hosts map[string]string) error {
 			return err
 		}
 		place := filepath.Join(string(c.Dir), r.Name)
-		if exists(place) { // a command was killed before it entered the Region in cluster.json
+		if exists(place) { // left by a command that was killed before updating cluster.json
 			aside := place + lostSuffix + time.Now().UTC().Format(asideStamp)
 			if err := os.Rename(place, aside); err != nil {
 				return err

@@ -12,8 +12,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// checkLag refuses an invalid profile, and one about a Region that this cluster does not have. Profiles in files may be
-// about more Regions than a cluster has, so that only exceptions that never count are refused.
+// checkLag rejects a lag profile that is invalid or has a link rule for a Region outside this
+// cluster, since that rule would never apply.
 func (c *Cluster) checkLag(p *lagprofile.Profile) error {
 	if err := p.Validate(); err != nil {
 		return fmt.Errorf("%w: lag profile: %w", ErrUsage, err)
@@ -29,8 +29,8 @@ func (c *Cluster) checkLag(p *lagprofile.Profile) error {
 	return nil
 }
 
-// PauseSync stops the synchronisation of a Region with all others, or of all with an empty name, or lets it go on;
-// everything else goes on. It returns when every live node obeys.
+// PauseSync pauses or resumes cross-Region replication for one Region, or for all if region is
+// empty. Requests are still served. It returns once every running node has applied the change.
 func (c *Cluster) PauseSync(ctx context.Context, region string, paused bool) error {
 	names := c.File.Names()
 	if region != "" {
@@ -47,8 +47,9 @@ func (c *Cluster) PauseSync(ctx context.Context, region string, paused bool) err
 	})
 }
 
-// TurnDials changes how the synchronisation is set. It writes that before it tells the nodes, so that one which starts
-// meanwhile has it, and returns when every live node obeys.
+// UpdateReplicationSettings applies change to the replication settings and waits until every
+// running node uses them. It persists the settings first, so that a node that starts concurrently
+// also gets them.
 func (c *Cluster) TurnDials(ctx context.Context, change func(*replication.Settings)) error {
 	unlock, err := c.Dir.Lock()
 	if err != nil {
@@ -69,11 +70,12 @@ func (c *Cluster) TurnDials(ctx context.Context, change func(*replication.Settin
 	if err != nil {
 		return err
 	}
-	return c.pushDials(ctx, c.running())
+	return c.pushReplicationSettings(ctx, c.running())
 }
 
-// pushDials brings nodes the dials in force and waits for their word.
-func (c *Cluster) pushDials(ctx context.Context, names []string) error {
+// pushReplicationSettings sends the stored replication settings to the named nodes and waits for
+// their acknowledgments.
+func (c *Cluster) pushReplicationSettings(ctx context.Context, names []string) error {
 	d, err := c.Client().Dials()
 	if err != nil {
 		return err

@@ -1,19 +1,28 @@
-// Package cluster runs a cluster of processes on this machine: one for each node, and the front door.
+// Package cluster creates and operates a Meridian cluster from its data directory. It manages one
+// process per node, a supervisor, and the front door (the gateway that routes requests to Regions).
 //
-//	c, err := cluster.Open(dir, program, note)  // or Prepare a new one
-//	err = c.Detach(ctx)                         // or Supervise, in a process that stays
+//	c, err := cluster.Open(dir, program, note)  // or Prepare, to create one
+//	err = c.Detach(ctx)                         // or Supervise, in the foreground
 //	err = c.Kill(ctx, "us-east-1/1")
 //
-// It promises:
-//   - Prepare makes the whole folder of a cluster or nothing, and only after it found every port free.
-//   - Nodes outlive the supervisor. The next one finds them by their pid files (see package process). A node that
-//     ended is not restarted, but the front door is.
-//   - Replace never brings a node back under an id whose votes or log it lost. It changes nothing if the Region could not go
-//     on without the node. If it is interrupted, repeating it finishes the work.
+// The coordinator host is the machine that holds the data directory with cluster.json. Remote nodes
+// run on other machines and join with a token. A Region's life is its recovery epoch: a counter
+// that increases with each restore or recovery. Region time is the adjustable clock behind key
+// dates.
+//
+// The package guarantees that:
+//
+//   - Prepare creates the data directory completely or not at all, and only if every port is free.
+//   - Nodes outlive the supervisor. The next supervisor adopts them by their PID files (see package
+//     process). It restarts the front door, but not a node that exited.
+//   - Replace never reuses the ID of a node whose Raft votes or log were lost. It changes nothing
+//     if the Region would lose its quorum, and running it again completes an interrupted
+//     replacement.
 //   - Down stops every process, with or without a supervisor.
 //
-// The package knows only a node's command line, folder, admin port and ports. Package client asks a running cluster; see
-// Cluster.Client.
+// The package treats a node as a black box with a command line, a directory and ports. For
+// read-only queries of a running cluster, see [Cluster.Client].
 //
-// Supervise works until its context ends, and stops its goroutines then. Nothing else leaves a goroutine behind.
+// Supervise stops its goroutines when its context is canceled. Other methods leave only goroutines
+// that reap child processes.
 package cluster

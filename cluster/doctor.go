@@ -15,22 +15,22 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Grades of a Finding.
+// Severity levels for Finding.Grade.
 const (
 	Good    = "ok"
-	Warning = "warning" // something may surprise
-	Bad     = "bad"     // something will not work
+	Warning = "warning" // may cause unexpected behavior
+	Bad     = "bad"     // will cause failures
 )
 
-// Finding is what Diagnose says about one thing.
+// Finding is the result of one Diagnose check: a severity, a subject and a message.
 type Finding struct {
 	Grade string `json:"grade"`
 	About string `json:"about"`
 	Says  string `json:"says"`
 }
 
-// Diagnose looks for what commonly goes wrong, in a folder with a cluster or without one. Env tells the values of
-// environment variables. It changes nothing.
+// Diagnose checks for common setup problems and changes nothing. dir need not hold a cluster. env
+// looks up environment variables.
 func Diagnose(ctx context.Context, dir string, env func(string) string) []Finding {
 	d, err := client.Folder(dir)
 	if err != nil {
@@ -51,12 +51,12 @@ func Diagnose(ctx context.Context, dir string, env func(string) string) []Findin
 	c := &Cluster{Dir: d, File: file, Note: func(string, ...any) {}}
 	findings = append(findings, c.portFindings())
 	if exists(d.ClusterFile()) {
-		if says := c.upgrade(ctx); says != "" {
-			findings = append(findings, Finding{Warning, "upgrade", says})
+		if text := c.upgradeWarning(ctx); text != "" {
+			findings = append(findings, Finding{Warning, "upgrade", text})
 		}
 		findings = append(findings, c.processFindings(ctx)...)
 	}
-	findings = append(findings, c.environment(env)...)
+	findings = append(findings, c.environmentFindings(env)...)
 	return append(findings, c.clockFinding())
 }
 
@@ -82,7 +82,7 @@ func (c *Cluster) portFindings() Finding {
 }
 
 func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
-	if !c.alive() {
+	if !c.anyRunning() {
 		if full := view.DiskFull(); c.Dir.DiskFull() {
 			f = append(f, Finding{Bad, full.About, full.Says})
 		}
@@ -120,9 +120,9 @@ func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
 	return f
 }
 
-// environment finds variables that lead AWS clients past the profiles of aws-config. Any endpoint in the environment
-// beats the one of a profile.
-func (c *Cluster) environment(env func(string) string) (f []Finding) {
+// environmentFindings reports environment variables that would direct AWS clients away from the
+// cluster. An endpoint in the environment overrides the profiles of `meridian aws-config`.
+func (c *Cluster) environmentFindings(env func(string) string) (f []Finding) {
 	door := c.File.Addr(c.File.Port)
 	if v := env("AWS_ENDPOINT_URL"); v != "" {
 		f = append(f, Finding{Warning, "AWS_ENDPOINT_URL", fmt.Sprintf("is %s and defeats the profiles of `meridian aws-config` for every service: unset it", v)})
@@ -146,7 +146,8 @@ func (c *Cluster) environment(env func(string) string) (f []Finding) {
 	return f
 }
 
-// clockFinding looks for a clock that went back: signatures and deletion dates are bound to it.
+// clockFinding detects a system clock that has moved backward, which affects request signatures and
+// key deletion dates.
 func (c *Cluster) clockFinding() Finding {
 	now := time.Now()
 	info, err := os.Stat(c.Dir.ClusterFile())

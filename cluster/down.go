@@ -15,11 +15,12 @@ import (
 	"github.com/meridian-kms/meridian/cluster/process"
 )
 
-// superviseEnd bounds how long a supervisor may take to end everything.
-const superviseEnd = 40 * time.Second
+// supervisorStopTimeout limits how long the supervisor may take to shut the cluster down.
+const supervisorStopTimeout = 40 * time.Second
 
-// Down ends every process of the cluster in a folder. It needs neither a supervisor nor a readable cluster.json, and
-// doing it twice is the same as once, also where no cluster is any more. It returns whether anything ran.
+// Down stops every process of the cluster in dir and reports whether any was running. It is
+// idempotent, needs neither a supervisor nor a readable cluster.json, and succeeds if dir holds no
+// cluster.
 func Down(ctx context.Context, dir string, note func(string, ...any)) (ran bool, err error) {
 	d, err := client.Folder(dir)
 	if err != nil {
@@ -39,7 +40,7 @@ func Down(ctx context.Context, dir string, note func(string, ...any)) (ran bool,
 	if p, ok := s.Find(); ok {
 		ran = true
 		note("ending the supervisor (process %d)", p.PID)
-		if !s.Terminate(p, superviseEnd) {
+		if !s.Terminate(p, supervisorStopTimeout) {
 			s.Kill(p)
 		}
 	}
@@ -50,14 +51,14 @@ func Down(ctx context.Context, dir string, note func(string, ...any)) (ran bool,
 	return ran, c.stopAll()
 }
 
-// stopAll ends the front door and all nodes at the same time: no node is left to hand leadership to. Then it
-// gives up supervision.
+// stopAll stops the front door and all nodes concurrently, since no node remains to take over
+// leadership. It then removes the supervisor's PID file.
 func (c *Cluster) stopAll() error {
 	var g errgroup.Group
 	for _, r := range process.Left(c.Dir) {
 		g.Go(func() error {
 			p, ok := r.Find()
-			if ok && !r.Terminate(p, termTime) && !r.Kill(p) {
+			if ok && !r.Terminate(p, termTimeout) && !r.Kill(p) {
 				return fmt.Errorf("%w: process %d is still there after SIGKILL", ErrUnknown, p.PID)
 			}
 			return r.Release()
@@ -66,8 +67,8 @@ func (c *Cluster) stopAll() error {
 	return errors.Join(g.Wait(), process.Supervisor(c.Dir).Release())
 }
 
-// Purge removes the folder of a cluster that does not run, and only a folder that is a cluster's. One that is not there is
-// removed already.
+// Purge deletes the data directory of a stopped cluster. It rejects a directory without
+// cluster.json, and succeeds if dir does not exist.
 func Purge(dir string) error {
 	d, err := client.Folder(dir)
 	if err != nil {
@@ -85,7 +86,7 @@ func Purge(dir string) error {
 			return fmt.Errorf("process %d still works on %s: not removed", p.PID, d)
 		}
 	}
-	// cluster.json goes last: while it is there, removing can be tried again.
+	// Delete cluster.json last, so that an interrupted Purge can be retried.
 	entries, err := os.ReadDir(string(d))
 	if err != nil {
 		return err
@@ -100,6 +101,6 @@ func Purge(dir string) error {
 	if err := os.Remove(d.ClusterFile()); err != nil {
 		return err
 	}
-	_ = os.Remove(string(d)) // an empty folder may have to stay: a mount does
+	_ = os.Remove(string(d)) // best effort: a mount point cannot be removed
 	return nil
 }

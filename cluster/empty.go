@@ -6,8 +6,9 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Empty forgets what a cluster did, while none of its nodes runs and its root keys have no lock: keys, records of calls, faults and moved
-// time. Addresses, settings and identities stay; what is fixed is told anew.
+// Empty resets a cluster's keys, audit logs, injected faults and clock offset. It keeps addresses,
+// settings and identities, and replaces the deterministic clock and ID settings with fixed. All
+// nodes must be stopped, and the root keys must be stored in plain files.
 func (c *Cluster) Empty(fixed layout.Fixed) error {
 	return c.update(func(file *layout.Cluster) error {
 		gone := []string{c.Dir.FaultsFile()}
@@ -23,8 +24,9 @@ func (c *Cluster) Empty(fixed layout.Fixed) error {
 		file.ClockOffsetSeconds, file.Fixed = 0, fixed
 		for i := range file.Regions {
 			r := &file.Regions[i]
-			r.Bootstrapped = false // a log that is not there is a new one, not a lost one
-			// The old key ring remembers which keys were destroyed, by numbers that the new log gives again.
+			r.Bootstrapped = false // so that nodes do not treat the missing Raft log as a lost disk
+			// Replace the key ring: it records destroyed keys by leaf numbers that the new log will
+			// reuse.
 			for _, n := range r.Nodes {
 				if err := c.Dir.Node(n.Name).Ring().Erase(); err != nil {
 					return err

@@ -7,10 +7,10 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 )
 
-// TestRemovedWhileADiskHangs: the leader's disk hangs while a node is removed, so the leader cannot say in time what became of that. The command
-// asks again until it knows.
-func TestRemovedWhileADiskHangs(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+// TestRemoveWithStalledLeaderDisk stalls the leader's disk so that the removal request times out.
+// Remove must retry until it learns the outcome.
+func TestRemoveWithStalledLeaderDisk(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		added, err := c.Add(t.Context(), east, false)
 		must(t, err)
 		back := time.Now().Add(15 * time.Second)

@@ -2,10 +2,10 @@ package cluster
 
 import "context"
 
-// KeepMembers returns what the supervisor does for nodes that still join, KeepMachines what it does for other machines. Like the
-// supervisor, each has a Cluster of its own.
-func (c *Cluster) KeepMembers() func(context.Context)  { return c.now().keepMembers }
-func (c *Cluster) KeepMachines() func(context.Context) { return c.now().keepMachines }
+// AdmissionLoop and RemoteSyncLoop return the supervisor's loops for node admission and remote
+// machines, each on its own Cluster handle.
+func (c *Cluster) AdmissionLoop() func(context.Context)  { return c.reloaded().runAdmission }
+func (c *Cluster) RemoteSyncLoop() func(context.Context) { return c.reloaded().runRemoteSync }
 
 // SetBeforeStep sets the hook that runs before each file change of a backup or recovery.
 func (c *Cluster) SetBeforeStep(hook func(step string) error) { c.beforeStep = hook }
@@ -13,5 +13,5 @@ func (c *Cluster) SetBeforeStep(hook func(step string) error) { c.beforeStep = h
 // SetBeforeStep sets the hook that runs before each step of a restore.
 func (o *RestoreOptions) SetBeforeStep(hook func(step string) error) { o.beforeStep = hook }
 
-// KeepShredding returns the supervisor's loop that shreds key ring copies.
-func (c *Cluster) KeepShredding() func(context.Context) { return c.now().keepShredding }
+// ShredderLoop returns the supervisor's loop that shreds key ring copies.
+func (c *Cluster) ShredderLoop() func(context.Context) { return c.reloaded().runShredder }

@@ -13,10 +13,10 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// pushTime bounds how long a live node may take to confirm a table of faults.
-const pushTime = 10 * time.Second
+// pushTimeout limits how long a running node may take to acknowledge a configuration change.
+const pushTimeout = 10 * time.Second
 
-// AddFault puts one more fault in force. It returns when every live node obeys it.
+// AddFault injects a network fault and waits until every running node applies it.
 func (c *Cluster) AddFault(ctx context.Context, r fault.Rule) error {
 	if err := r.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", ErrUsage, err)
@@ -27,7 +27,8 @@ func (c *Cluster) AddFault(ctx context.Context, r fault.Rule) error {
 	return c.changeFaults(ctx, func(t fault.Table) fault.Table { return t.With(r, time.Now()) })
 }
 
-// Heal removes the faults between two places, or all with empty names. It returns when every live node knows.
+// Heal removes the injected faults between a and b (Regions or nodes), or all faults if both are
+// empty. It waits until every running node applies the change.
 func (c *Cluster) Heal(ctx context.Context, a, b string) error {
 	if a != "" || b != "" {
 		if err := errors.Join(c.Client().Check(a), c.Client().Check(b)); err != nil {
@@ -37,7 +38,8 @@ func (c *Cluster) Heal(ctx context.Context, a, b string) error {
 	return c.changeFaults(ctx, func(t fault.Table) fault.Table { return t.Without(a, b, time.Now()) })
 }
 
-// changeFaults writes the next table before it tells the nodes, so that one which starts meanwhile has it.
+// changeFaults updates the fault table and pushes it to the nodes. It persists the table first, so
+// that a node that starts concurrently also gets it.
 func (c *Cluster) changeFaults(ctx context.Context, change func(fault.Table) fault.Table) error {
 	unlock, err := c.Dir.Lock()
 	if err != nil {
@@ -57,7 +59,7 @@ func (c *Cluster) changeFaults(ctx context.Context, change func(fault.Table) fau
 	return c.pushFaults(ctx, c.running())
 }
 
-// pushFaults brings nodes the table in force and waits for their word. Nodes that end meanwhile need none.
+// pushFaults sends the stored fault table to the named nodes and waits for their acknowledgments.
 func (c *Cluster) pushFaults(ctx context.Context, names []string) error {
 	t, err := fault.Load(c.Dir.FaultsFile())
 	if err != nil {
@@ -72,13 +74,14 @@ func (c *Cluster) pushFaults(ctx context.Context, names []string) error {
 	})
 }
 
-// push tells nodes something until each has confirmed it. Nodes that end meanwhile need not.
-func (c *Cluster) push(ctx context.Context, names []string, what string, tell func(context.Context, *control.Client) error) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, pushTime)
+// push calls send for the named nodes concurrently, retrying until each one acknowledges or exits.
+// subject names the change in messages.
+func (c *Cluster) push(ctx context.Context, names []string, subject string, send func(context.Context, *control.Client) error) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, pushTimeout)
 	defer cancel()
 	errs := make(chan error)
 	for _, name := range names {
-		go func() { errs <- c.pushTo(ctx, name, what, tell) }()
+		go func() { errs <- c.pushTo(ctx, name, subject, send) }()
 	}
 	for range names {
 		err = errors.Join(err, <-errs)
@@ -86,33 +89,34 @@ func (c *Cluster) push(ctx context.Context, names []string, what string, tell fu
 	return err
 }
 
-// pushTo tries until a node confirms: one that just started may have read the old file and have no admin socket
-// yet. One that had a socket and closed it is on its way out.
-func (c *Cluster) pushTo(ctx context.Context, name, what string, tell func(context.Context, *control.Client) error) error {
+// pushTo retries until a node acknowledges, because a starting node may have read the old file but
+// not yet opened its admin socket. Nodes that are stopping (connection refused), paused or on an
+// unreachable machine are skipped.
+func (c *Cluster) pushTo(ctx context.Context, name, subject string, send func(context.Context, *control.Client) error) error {
 	for {
-		err := c.pushOnce(ctx, name, tell)
+		err := c.pushOnce(ctx, name, send)
 		if err == nil {
 			return nil
 		}
-		if errors.Is(err, syscall.ECONNREFUSED) || !c.away(name) && !c.node(name).Lives() || c.paused(ctx, name) {
+		if errors.Is(err, syscall.ECONNREFUSED) || !c.isRemote(name) && !c.node(name).Lives() || c.paused(ctx, name) {
 			return nil
 		}
-		if c.away(name) && unreachable(err) {
-			c.Note("the machine of node %s cannot be reached: it hears of %s when it can", name, what)
+		if c.isRemote(name) && isDialError(err) {
+			c.Note("the machine of node %s cannot be reached: it hears of %s when it can", name, subject)
 			return nil
 		}
 		if client.Wait(ctx, 50*time.Millisecond) != nil {
-			return fmt.Errorf("%w: node %s did not confirm %s: %w", ErrUnknown, name, what, err)
+			return fmt.Errorf("%w: node %s did not confirm %s: %w", ErrUnknown, name, subject, err)
 		}
 	}
 }
 
-func (c *Cluster) pushOnce(ctx context.Context, name string, tell func(context.Context, *control.Client) error) error {
-	node, err := c.connect(ctx, name)
+func (c *Cluster) pushOnce(ctx context.Context, name string, send func(context.Context, *control.Client) error) error {
+	node, err := c.connectSynced(ctx, name)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, adminTime)
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	return tell(ctx, node)
+	return send(ctx, node)
 }

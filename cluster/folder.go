@@ -17,31 +17,32 @@ import (
 	"github.com/meridian-kms/meridian/region/rootlock"
 )
 
-// The folders of nodes: how a new one is made, and an old one put aside.
-
-// draft is where commands make the folders of a Region's nodes, before they put them into their places. claimRegion removes what a killed command left.
-func (c *Cluster) draft(region string) string {
+// stagingDir returns the directory in which a Region's new node directories are built before they
+// are renamed into place. lockRegion removes any leftovers of a killed command.
+func (c *Cluster) stagingDir(region string) string {
 	return filepath.Join(string(c.Dir), region, ".new-node")
 }
 
-// discard removes a folder, if it is there, and overwrites the key rings below it.
-func discard(folder string) error {
-	err := filepath.WalkDir(folder, func(path string, e fs.DirEntry, err error) error {
+// eraseDir overwrites all key rings under dir and then removes dir. A missing directory is not an
+// error.
+func eraseDir(dir string) error {
+	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.IsDir() {
 			err = layout.NodeDir(path).Ring().Erase()
 		}
 		return err
 	})
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err // a key ring that is unlinked now can never be overwritten
+		return err // unlinking now would leave a key ring on disk that can never be overwritten
 	}
-	return os.RemoveAll(folder)
+	return os.RemoveAll(dir)
 }
 
-// makeFolder makes the folder of a new node beside its place: a new root key, and under it the Region's key ring, which a node that runs gives.
-func (c *Cluster) makeFolder(n layout.Node) (temp string, err error) {
+// stageNodeDir builds a new node's directory in the staging area. It copies the Region's key ring
+// from a running node and wraps it under a new root key.
+func (c *Cluster) stageNodeDir(n layout.Node) (temp string, err error) {
 	region, _ := c.File.Region(layout.RegionOf(n.Name))
-	ring, err := c.ring(region, n.Name)
+	ring, err := c.regionRing(region, n.Name)
 	if err != nil {
 		return "", err
 	}
@@ -49,7 +50,7 @@ func (c *Cluster) makeFolder(n layout.Node) (temp string, err error) {
 	if err != nil {
 		return "", err
 	}
-	temp = c.draft(region.Name)
+	temp = c.stagingDir(region.Name)
 	if err := os.Mkdir(temp, 0o700); err != nil {
 		return "", err
 	}
@@ -57,14 +58,15 @@ func (c *Cluster) makeFolder(n layout.Node) (temp string, err error) {
 	return temp, writeNode(layout.NodeDir(temp), ring, lock, f)
 }
 
-// ring opens the key ring of a node of a Region that runs, but for one. It must be the Region's by the keys that cluster.json names.
-func (c *Cluster) ring(region *layout.Region, but string) (*keyring.Ring, error) {
+// regionRing opens a Region's key ring from any running node other than except, and verifies it
+// against the public keys in cluster.json.
+func (c *Cluster) regionRing(region *layout.Region, except string) (*keyring.Ring, error) {
 	reasons := fmt.Errorf("no other node of %s runs: its key ring cannot be had", region.Name)
 	for _, n := range region.Nodes {
-		if n.Name == but || !n.Remote && !c.node(n.Name).Lives() {
+		if n.Name == except || !n.Remote && !c.node(n.Name).Lives() {
 			continue
 		}
-		ring, err := c.ringOf(n)
+		ring, err := c.nodeRing(n)
 		if err != nil {
 			reasons = fmt.Errorf("key ring of node %s: %w", n.Name, err)
 			continue
@@ -79,12 +81,13 @@ func (c *Cluster) ring(region *layout.Region, but string) (*keyring.Ring, error)
 	return nil, reasons
 }
 
-// ringOf opens the key ring of a node that runs. A node on another machine sends a copy, which gets into no file here.
-func (c *Cluster) ringOf(n layout.Node) (*keyring.Ring, error) {
+// nodeRing opens the key ring of one node. A remote node's ring is fetched into memory and never
+// written to the local disk.
+func (c *Cluster) nodeRing(n layout.Node) (*keyring.Ring, error) {
 	if !n.Remote {
 		return openRing(c.Dir.Node(n.Name))
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), changeTime)
+	ctx, cancel := context.WithTimeout(context.Background(), changeTimeout)
 	defer cancel()
 	node, err := control.Connect(c.Program.Network, c.Dir, n.Name)
 	if err != nil {
@@ -100,7 +103,7 @@ func (c *Cluster) ringOf(n layout.Node) (*keyring.Ring, error) {
 	return rootlock.ReadRing(ctx, root, files[names.Keystore], rootlock.Given())
 }
 
-// writeNode fills the folder of a new node.
+// writeNode writes the key ring and node.json of a new node to d.
 func writeNode(d layout.NodeDir, ring *keyring.Ring, lock *keyring.Lock, f layout.NodeFile) error {
 	safe := d.Ring()
 	safe.Lock = lock
@@ -113,11 +116,11 @@ func writeNode(d layout.NodeDir, ring *keyring.Ring, lock *keyring.Lock, f layou
 	return nil
 }
 
-// retire puts a node's folder aside, and ends its key ring before that: the Region has it elsewhere, and moves on. With the old one, old files would open
-// keys that are deleted from now on.
-func (c *Cluster) retire(name, suffix string) (aside string, err error) {
+// retireNodeDir erases a node's key ring and moves its directory aside. A stale ring would keep
+// decrypting keys that the Region deletes later, which defeats crypto-shredding.
+func (c *Cluster) retireNodeDir(name, suffix string) (aside string, err error) {
 	erased := c.Dir.Node(name).Ring().Erase()
-	aside, err = putAside(string(c.Dir.Node(name)), suffix, time.Now())
+	aside, err = moveAside(string(c.Dir.Node(name)), suffix, time.Now())
 	switch {
 	case err != nil || aside == "":
 		return "", err
@@ -129,25 +132,27 @@ func (c *Cluster) retire(name, suffix string) (aside string, err error) {
 	return aside, nil
 }
 
-// asideStamp is the form of the time in the name of what is put aside.
+// asideStamp is the timestamp format in the names of directories that were moved aside.
 const asideStamp = "20060102T150405.000Z"
 
-// asidePrefix begins the name of a folder, in that of a machine that joined, with the files of a node that is in the cluster no more.
+// asidePrefix starts the name of the subdirectory in which a remote machine keeps the files of a
+// node that has left the cluster.
 const asidePrefix = ".lost-"
 
-// What is appended to the name of a folder that is put aside, before the time.
+// Suffixes for node directories that were moved aside. A timestamp follows the suffix.
 const (
 	lostSuffix    = backup.LostSuffix
 	removedSuffix = ".removed-"
 )
 
-// putAside gives a node's folder a name under which nothing looks for a node; empty: there was no folder.
-func putAside(place, suffix string, at time.Time) (lost string, err error) {
-	if err := keepAudit(place, at); err != nil {
+// moveAside archives a node's audit log and renames its directory with suffix and a timestamp. It
+// returns the new path, or "" if the directory did not exist.
+func moveAside(dir, suffix string, at time.Time) (lost string, err error) {
+	if err := archiveAuditLog(dir, at); err != nil {
 		return "", err
 	}
-	lost = place + suffix + at.UTC().Format(asideStamp)
-	err = os.Rename(place, lost)
+	lost = dir + suffix + at.UTC().Format(asideStamp)
+	err = os.Rename(dir, lost)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}

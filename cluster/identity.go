@@ -9,48 +9,49 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Identity is an identity file that was read and is in order.
+// Identity is a validated identity file, which defines accounts and credentials.
 type Identity struct {
-	Path string // where it came from
+	Path string // source file
 	Text []byte
 }
 
-// changeIdentity puts an identity file into the cluster's folder and remembers where it came from. Nodes that run take
-// it up by themselves.
+// changeIdentity copies an identity file into the data directory and records its source path.
+// Running nodes pick up the change by polling. A nil f is a no-op.
 func (c *Cluster) changeIdentity(f *Identity) error {
 	if f == nil {
 		return nil
 	}
-	return c.update(func(file *layout.Cluster) error { return f.enter(c.Dir, file) })
+	return c.update(func(file *layout.Cluster) error { return f.apply(c.Dir, file) })
 }
 
-// enter writes the file for the owner alone: it holds secrets.
-func (f *Identity) enter(d layout.Dir, file *layout.Cluster) (err error) {
+// apply writes the identity file with mode 0600, because it contains secrets, and records its
+// source path in file.
+func (f *Identity) apply(d layout.Dir, file *layout.Cluster) (err error) {
 	if file.Identity, err = filepath.Abs(f.Path); err != nil {
 		return err
 	}
 	return layout.WriteText(d.IdentityFile(), f.Text, 0o600)
 }
 
-// NodeIdentity says which identity file a node uses.
+// NodeIdentity reports which identity file a node has loaded.
 type NodeIdentity struct {
 	Node   string `json:"node"`
-	Digest string `json:"digest"`          // SHA-256, hexadecimal; empty: none
-	Error  string `json:"error,omitempty"` // why the newest one is not in force, or the node's silence
+	Digest string `json:"digest"`          // hex SHA-256; empty if the node has no identity file
+	Error  string `json:"error,omitempty"` // why the reload failed or the node did not respond
 }
 
-// ReloadIdentity puts an identity file in force at every node that runs and says what became of it. Nil: the one in
-// the folder is read again.
+// ReloadIdentity installs f, reloads it on every running node, and returns each node's result. If f
+// is nil, the nodes reload the stored identity file.
 func (c *Cluster) ReloadIdentity(ctx context.Context, f *Identity) ([]NodeIdentity, error) {
 	if err := c.changeIdentity(f); err != nil {
 		return nil, err
 	}
 	names := c.running()
-	said := make([]NodeIdentity, len(names))
+	results := make([]NodeIdentity, len(names))
 	done := make(chan struct{})
 	for i, name := range names {
 		go func() {
-			said[i] = c.reloadAt(ctx, name)
+			results[i] = c.reloadAt(ctx, name)
 			done <- struct{}{}
 		}()
 	}
@@ -58,18 +59,18 @@ func (c *Cluster) ReloadIdentity(ctx context.Context, f *Identity) ([]NodeIdenti
 	for range names {
 		<-done
 	}
-	for _, s := range said {
+	for _, s := range results {
 		if s.Error != "" {
 			failed = errors.Join(failed, fmt.Errorf("%s: %s", s.Node, s.Error))
 		}
 	}
-	return said, failed
+	return results, failed
 }
 
 func (c *Cluster) reloadAt(ctx context.Context, name string) NodeIdentity {
-	ctx, cancel := context.WithTimeout(ctx, adminTime)
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	node, err := c.connect(ctx, name)
+	node, err := c.connectSynced(ctx, name)
 	if err != nil {
 		return NodeIdentity{Node: name, Error: err.Error()}
 	}

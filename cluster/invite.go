@@ -30,40 +30,45 @@ import (
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
-// A node on another machine comes with a token. Here the token is taken by `meridian invite`, once, or by the supervisor, for as long as
-// it runs. Join, on the other machine, shows the token and gets the folder of one node. That folder waits here until the node answers.
+// A remote machine joins by presenting a token to the coordinator host. `meridian invite` accepts
+// its token once, and the supervisor accepts its token repeatedly. The machine receives one node
+// directory, and the coordinator keeps a copy until that node responds.
 
-// DefaultInvitation is how long an invitation waits.
+// DefaultInvitation is the default validity period of an invitation token.
 const DefaultInvitation = time.Hour
 
 const (
-	joinPath   = "/_meridian/join"
-	rejoinPath = "/_meridian/rejoin" // for a machine that has a node: the answer has no files if that is still one
-	maxWelcome = 64 << 20            // bytes: a key ring grows with the keys that were deleted
+	joinPath = "/_meridian/join"
+	// rejoinPath is for a machine that already has a node. The response has no files if that node
+	// is still in the cluster.
+	rejoinPath      = "/_meridian/rejoin"
+	maxJoinResponse = 64 << 20 // bytes; key rings grow with each deleted key
 )
 
-// JoinRequest is what the other machine says of itself.
+// JoinRequest describes a remote machine that wants to run a node.
 type JoinRequest struct {
-	Region string `json:"region,omitempty"` // in which it is to have a node; empty: as the invitation says
-	Host   string `json:"host,omitempty"`   // where others reach it; empty: where it comes from
-	// Attempt is a random text that only the asking process has. As long as that asks, it has started no node: it may get the same one again.
+	Region string `json:"region,omitempty"` // Region to join; empty to use the invitation's
+	Host   string `json:"host,omitempty"`   // address for peers; empty to use the source address
+	// Attempt is a random ID of the requesting process. A retry with the same ID may receive the
+	// same node again, because that process cannot have started the node yet.
 	Attempt string `json:"attempt,omitempty"`
-	// Has is the id of the node whose folder the machine has; empty: none.
+	// Has is the ID of the node whose directory the machine already holds, if any.
 	Has string `json:"has,omitempty"`
-	// Network leads it to the home; nil: TCP.
+	// Network connects to the coordinator host. Nil means TCP.
 	Network network.Network `json:"-"`
 }
 
-// joinResponse is what it gets.
+// joinResponse carries a node's files to a joining machine.
 type joinResponse struct {
-	Node  string       `json:"node"`  // its name
-	Files layout.Files `json:"files"` // of the cluster's folder there
+	Node  string       `json:"node"`  // node name
+	Files layout.Files `json:"files"` // contents of the machine's data directory
 }
 
-// pack is what the machine of a node on another machine needs. The folder here says first which attempt to join gets it.
-func (c *Cluster) pack(n layout.Node, attempt string) (w joinResponse, err error) {
+// packNode collects the files and certificate that a remote machine needs to run n. It first
+// records the join attempt in node.json, so that no other attempt gets the same node ID.
+func (c *Cluster) packNode(n layout.Node, attempt string) (w joinResponse, err error) {
 	w.Node = n.Name
-	if _, err := keyring.OpenSessions(c.Dir.SessionKey(), c.File.ID, rand.Reader); err != nil { // no node may have run here that made it
+	if _, err := keyring.OpenSessions(c.Dir.SessionKey(), c.File.ID, rand.Reader); err != nil { // create the session key if no local node has done so
 		return w, err
 	}
 	if w.Files, err = c.Dir.Shared(); err != nil {
@@ -94,15 +99,17 @@ func (c *Cluster) pack(n layout.Node, attempt string) (w joinResponse, err error
 	return w, err
 }
 
-// waitsFor says whether the folder of a node on another machine is here, and no other attempt to join can have started the node. One that
-// lost its disk since may have voted: under its old id it would not know.
-func (c *Cluster) waitsFor(n layout.Node, attempt string) bool {
+// canDeliver reports whether a remote node's staged directory may be sent to this join attempt. It
+// may not if another attempt received it: that copy may have voted and then lost its disk, so
+// reusing the ID could cast a second vote.
+func (c *Cluster) canDeliver(n layout.Node, attempt string) bool {
 	f, err := layout.ReadNode(c.Dir.Node(n.Name))
 	return err == nil && f.ID == n.ID && exists(c.Dir.Node(n.Name).Keystore()) && (f.TakenBy == "" || f.TakenBy == attempt)
 }
 
-// delivered removes the folder that waited here for the machine of a node, which has it. The supervisor and `meridian invite` may both do so.
-func (c *Cluster) delivered(n layout.Node) error {
+// removeDelivered erases the coordinator's copy of a remote node's directory once the node is
+// running. The supervisor and `meridian invite` may call it concurrently.
+func (c *Cluster) removeDelivered(n layout.Node) error {
 	d := c.Dir.Node(n.Name)
 	if !n.Remote || !exists(d.Keystore()) {
 		return nil
@@ -119,12 +126,13 @@ func (c *Cluster) delivered(n layout.Node) error {
 		return err
 	}
 	err = os.Remove(d.NodeFile())
-	_ = os.Remove(string(d)) // it stays if there is something in it
+	_ = os.Remove(string(d)) // succeeds only if the directory is empty
 	return err
 }
 
-// takeToken listens for machines that come with a token, and answers each with what give returns.
-func (c *Cluster) takeToken(token trust.Token, give func(JoinRequest) (joinResponse, error)) (end func(context.Context), err error) {
+// serveJoins starts a TLS server that authenticates join requests with token and passes them to
+// handle. The returned function shuts the server down.
+func (c *Cluster) serveJoins(token trust.Token, handle func(JoinRequest) (joinResponse, error)) (end func(context.Context), err error) {
 	_, port, err := net.SplitHostPort(token.Addr)
 	if err != nil {
 		return nil, err
@@ -149,26 +157,26 @@ func (c *Cluster) takeToken(token trust.Token, give func(JoinRequest) (joinRespo
 			return
 		}
 		if req.Host == "" {
-			req.Host, _, _ = net.SplitHostPort(r.RemoteAddr) // of a connection
+			req.Host, _, _ = net.SplitHostPort(r.RemoteAddr) // RemoteAddr is always host:port
 		}
 		err := CheckHost(req.Host)
-		var answer joinResponse
+		var resp joinResponse
 		if err == nil {
-			answer, err = give(req)
+			resp, err = handle(req)
 		}
 		switch {
-		case errors.Is(err, errUsed):
+		case errors.Is(err, errTokenUsed):
 			http.Error(w, err.Error(), http.StatusGone)
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusConflict)
 		default:
 			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(answer) // a machine that misses the answer asks again
+			_ = json.NewEncoder(w).Encode(resp) // the machine retries if the response is lost
 		}
 	})})
-	go func() { _ = server.Serve(tls.NewListener(listener, config)) }() // it ends with Shutdown
+	go func() { _ = server.Serve(tls.NewListener(listener, config)) }() // returns on Shutdown
 	return func(ctx context.Context) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), adminTime)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), adminTimeout)
 		defer cancel()
 		if server.Shutdown(ctx) != nil {
 			server.Close()
@@ -176,15 +184,16 @@ func (c *Cluster) takeToken(token trust.Token, give func(JoinRequest) (joinRespo
 	}, nil
 }
 
-// errUsed is that a machine came with the token already.
-var errUsed = errors.New("this token was used already: each lets in one node, and `meridian invite` makes another")
+// errTokenUsed means that a single-use invitation token was presented a second time.
+var errTokenUsed = errors.New("this token was used already: each lets in one node, and `meridian invite` makes another")
 
-// Invite adds a node on the machine that comes with a token, which say passes on, and returns when that node is ready. Place and
-// readReplica are as for Add. The token is good once, and until the time is over or ctx ends.
+// Invite issues a single-use join token, passes it to onToken, and adds a node on the machine that
+// presents it. It returns when the node is ready. place and readReplica are as for Add. The token
+// expires after within, or when ctx is canceled.
 //
-// If the node does not become ready, it is out of the cluster again when Invite returns.
-func (c *Cluster) Invite(ctx context.Context, place string, readReplica bool, within time.Duration, say func(token string)) (Addition, error) {
-	region, err := c.regionToGrow(place)
+// If the node does not become ready, Invite removes it from the cluster before returning.
+func (c *Cluster) Invite(ctx context.Context, place string, readReplica bool, within time.Duration, onToken func(token string)) (Addition, error) {
+	region, err := c.targetRegion(place)
 	if err != nil {
 		return Addition{}, err
 	}
@@ -197,12 +206,12 @@ func (c *Cluster) Invite(ctx context.Context, place string, readReplica bool, wi
 		err error
 	}
 	var used atomic.Bool
-	came, replies := make(chan JoinRequest), make(chan reply)
-	end, err := c.takeToken(token, func(req JoinRequest) (joinResponse, error) {
+	requests, replies := make(chan JoinRequest), make(chan reply)
+	end, err := c.serveJoins(token, func(req JoinRequest) (joinResponse, error) {
 		if !used.CompareAndSwap(false, true) {
-			return joinResponse{}, errUsed
+			return joinResponse{}, errTokenUsed
 		}
-		came <- req
+		requests <- req
 		r := <-replies
 		return r.joinResponse, r.err
 	})
@@ -210,105 +219,107 @@ func (c *Cluster) Invite(ctx context.Context, place string, readReplica bool, wi
 		return Addition{}, fmt.Errorf("no machine can be invited to %s now, perhaps because another invitation waits: %w", region.Name, err)
 	}
 	defer end(ctx)
-	say(token.String())
-	waiting, cancel := context.WithTimeout(ctx, within)
+	onToken(token.String())
+	waitCtx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	var req JoinRequest
 	select {
-	case req = <-came:
-	case <-waiting.Done():
+	case req = <-requests:
+	case <-waitCtx.Done():
 		if used.CompareAndSwap(false, true) {
 			return Addition{}, cmp.Or(ctx.Err(), fmt.Errorf("%w: no machine joined within %v, and the token has expired", ErrUnknown, within))
 		}
-		req = <-came // in the last moment
+		req = <-requests // a request arrived just before the deadline
 	}
-	return c.receive(ctx, place, readReplica, req, func(w joinResponse, err error) { replies <- reply{w, err} })
+	return c.addInvited(ctx, place, readReplica, req, func(w joinResponse, err error) { replies <- reply{w, err} })
 }
 
-// receive answers a machine that came with a new node, and returns when that is ready, or out of the cluster again.
-func (c *Cluster) receive(ctx context.Context, place string, readReplica bool, req JoinRequest, answer func(joinResponse, error)) (did Addition, err error) {
+// addInvited provisions a node for an invited machine, sends its files through respond, and admits
+// it. It rolls the addition back if the node does not become ready.
+func (c *Cluster) addInvited(ctx context.Context, place string, readReplica bool, req JoinRequest, respond func(joinResponse, error)) (result Addition, err error) {
 	c.Note("a machine came: %s", req.Host)
-	unlock, err := c.claimRegion(ctx, layout.RegionOf(place))
+	unlock, err := c.lockRegion(ctx, layout.RegionOf(place))
 	if err != nil {
-		answer(joinResponse{}, err)
-		return did, err
+		respond(joinResponse{}, err)
+		return result, err
 	}
 	defer unlock()
-	n, err := c.grow(ctx, place, readReplica, req.Host)
+	n, err := c.provisionNew(ctx, place, readReplica, req.Host)
 	if err != nil {
-		answer(joinResponse{}, err)
-		return did, err
+		respond(joinResponse{}, err)
+		return result, err
 	}
-	did = Addition{Name: n.Name, ID: n.ID, ReadReplica: readReplica}
-	w, err := c.pack(n, req.Attempt)
-	answer(w, err)
+	result = Addition{Name: n.Name, ID: n.ID, ReadReplica: readReplica}
+	w, err := c.packNode(n, req.Attempt)
+	respond(w, err)
 	if err == nil {
 		err = c.admit(ctx, n)
 	}
 	if err == nil {
-		return did, nil
+		return result, nil
 	}
-	undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTime)
+	undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTimeout)
 	defer cancel()
-	left := c.evict(undo, n)
-	if left == nil {
-		_, left = c.forget(undo, n, true)
+	undoErr := c.evict(undo, n)
+	if undoErr == nil {
+		_, undoErr = c.unregister(undo, n, true)
 	}
-	if left != nil {
-		return did, fmt.Errorf("%w; and node %s is still in the cluster: `meridian remove %s`: %w", err, n.Name, n.Name, left)
+	if undoErr != nil {
+		return result, fmt.Errorf("%w; and node %s is still in the cluster: `meridian remove %s`: %w", err, n.Name, n.Name, undoErr)
 	}
-	return did, fmt.Errorf("node %s did not become ready, and is out of the cluster again: %w", n.Name, err)
+	return result, fmt.Errorf("node %s did not become ready, and is out of the cluster again: %w", n.Name, err)
 }
 
-// Join makes the folder of a node for which a cluster on another machine waits, and returns the node's name. The folder must be empty, or
-// not be there. If the token is refused, nothing is left in it.
+// Join presents token to a cluster's coordinator host, stores the node that it receives in dir, and
+// returns the node's name. dir must be empty or absent, and stays that way if the token is
+// rejected.
 func Join(ctx context.Context, dir string, token trust.Token, req JoinRequest) (d layout.Dir, name string, err error) {
 	if d, err = client.Folder(dir); err != nil {
 		return d, "", err
 	}
-	err = createAtomically(d, func(made layout.Dir) error {
-		got, err := show(ctx, token, req)
+	err = createAtomically(d, func(staged layout.Dir) error {
+		got, err := requestJoin(ctx, token, req)
 		if err != nil {
 			return err
 		}
 		name = got.Node
-		return made.Take(got.Files)
+		return staged.Take(got.Files)
 	})
-	if errors.Is(err, errMade) {
+	if errors.Is(err, errExists) {
 		err = fmt.Errorf("%w: %s holds a cluster, or a node, already: name another folder with --data", ErrUsage, d)
 	}
 	return d, name, err
 }
 
-// later is an error of what may succeed later.
-type later struct{ error }
+// retryableError marks a join failure that may succeed on a retry.
+type retryableError struct{ error }
 
-// Unwrap returns what is in the way.
-func (l later) Unwrap() error { return l.error }
+// Unwrap returns the cause.
+func (l retryableError) Unwrap() error { return l.error }
 
-// JoinPatiently is Join for a machine that joins by itself whenever it starts: it waits for the cluster, and finds what an earlier call
-// left in the folder.
+// JoinWithRetry is an idempotent Join for machines that join at every startup. It retries until the
+// cluster accepts it, and reuses the node already in dir if that is still in the cluster.
 func JoinPatiently(ctx context.Context, dir string, token trust.Token, req JoinRequest, note func(string, ...any)) (d layout.Dir, name string, err error) {
 	if d, err = client.Folder(dir); err != nil {
 		return d, "", err
 	}
 	req.Attempt = rand.Text()
-	if err := completeAside(d); err != nil {
+	if err := finishMoveAside(d); err != nil {
 		return d, "", err
 	}
-	name, err = joined(d)
+	name, err = joinedNode(d)
 	if err == nil && name != "" {
-		name, err = renew(ctx, d, name, token, req, note)
+		name, err = rejoin(ctx, d, name, token, req, note)
 	}
 	if name != "" || err != nil {
 		return d, name, err
 	}
-	for said := ""; ; {
-		if d, name, err = Join(ctx, dir, token, req); !errors.As(err, new(later)) {
+	for lastMessage := ""; ; {
+		if d, name, err = Join(ctx, dir, token, req); !errors.As(err, new(retryableError)) {
 			return d, name, err
 		}
-		if now := err.Error(); now != said {
-			said = now
+		if now := err.Error(); now != lastMessage {
+			lastMessage = now
 			note("waiting: %s", now)
 		}
 		if client.Wait(ctx, time.Second) != nil {
@@ -317,38 +328,41 @@ func JoinPatiently(ctx context.Context, dir string, token trust.Token, req JoinR
 	}
 }
 
-// renewTime is how long a machine waits for word whether its node is still one, while its Region is made anew.
-const renewTime = time.Minute
+// rejoinTimeout limits how long a restarting machine retries while the coordinator host is busy,
+// for example recovering the Region.
+const rejoinTimeout = time.Minute
 
-// renew asks the home whether the node in a folder is still one. If its Region was made anew without it, the machine gets another node, and the
-// old one's files are put aside. Where the home is away, or does not say, the node goes on as it is.
-func renew(ctx context.Context, d layout.Dir, name string, token trust.Token, req JoinRequest, note func(string, ...any)) (string, error) {
+// rejoin asks the coordinator host whether the node in d is still in the cluster. If the Region was
+// recovered without it, rejoin moves the old files aside and stores a new node. If the coordinator
+// gives no verdict, the machine keeps its node.
+func rejoin(ctx context.Context, d layout.Dir, name string, token trust.Token, req JoinRequest, note func(string, ...any)) (string, error) {
 	f, err := layout.ReadNode(d.Node(name))
 	if err != nil {
-		return name, nil // the node says by itself what is wrong with it
+		return name, nil // the node reports the error itself at startup
 	}
 	req.Has = f.ID
-	asking, cancel := context.WithTimeout(ctx, renewTime)
+	reqCtx, cancel := context.WithTimeout(ctx, rejoinTimeout)
 	defer cancel()
 	for {
-		got, err := show(asking, token, req)
+		got, err := requestJoin(reqCtx, token, req)
 		switch {
 		case err == nil && len(got.Files) > 0:
-			aside, err := setAside(d)
+			aside, err := moveJoinedAside(d)
 			if err != nil {
 				return "", err
 			}
 			note("node %s (%s) is in the cluster no more. Its files are in %s: delete them when you no longer need them, they hold keys", name, f.ID, aside)
-			return got.Node, createAtomically(d, func(made layout.Dir) error { return made.Take(got.Files) })
-		case !errors.As(err, new(busy)) || client.Wait(asking, time.Second) != nil:
+			return got.Node, createAtomically(d, func(staged layout.Dir) error { return staged.Take(got.Files) })
+		case !errors.As(err, new(busyError)) || client.Wait(reqCtx, time.Second) != nil:
 			return name, ctx.Err()
 		}
 	}
 }
 
-// setAside moves all files of a machine that joined into a folder among them: the folder itself may be a mount. The mark of such a machine goes
-// first: where it is gone, and others are still there, completeAside goes on.
-func setAside(d layout.Dir) (aside string, err error) {
+// moveJoinedAside moves a remote machine's files into a subdirectory, because d itself may be a
+// mount point. The join marker moves first, which lets finishMoveAside detect and complete an
+// interrupted move.
+func moveJoinedAside(d layout.Dir) (aside string, err error) {
 	aside = filepath.Join(string(d), asidePrefix+time.Now().UTC().Format(asideStamp))
 	if err := os.Mkdir(aside, 0o700); err != nil {
 		return "", err
@@ -356,11 +370,12 @@ func setAside(d layout.Dir) (aside string, err error) {
 	if err := os.Rename(d.Joined(), filepath.Join(aside, filepath.Base(d.Joined()))); err != nil {
 		return "", err
 	}
-	return aside, completeAside(d)
+	return aside, finishMoveAside(d)
 }
 
-// completeAside moves what a setAside that was broken off left behind to where the mark is.
-func completeAside(d layout.Dir) error {
+// finishMoveAside completes an interrupted moveJoinedAside by moving the remaining files to the
+// subdirectory that holds the join marker.
+func finishMoveAside(d layout.Dir) error {
 	if exists(d.Joined()) {
 		return nil
 	}
@@ -379,7 +394,7 @@ func completeAside(d layout.Dir) error {
 		return nil
 	}
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), asidePrefix) || strings.HasPrefix(e.Name(), unfinished) {
+		if strings.HasPrefix(e.Name(), asidePrefix) || strings.HasPrefix(e.Name(), stagingPrefix) {
 			continue
 		}
 		if err := os.Rename(filepath.Join(string(d), e.Name()), filepath.Join(aside, e.Name())); err != nil {
@@ -389,11 +404,12 @@ func completeAside(d layout.Dir) error {
 	return nil
 }
 
-// busy is a later of a home that answers.
-type busy struct{ error }
+// busyError marks a retryable join failure from a coordinator host that did respond.
+type busyError struct{ error }
 
-// joined returns the name of the node that the folder of a machine that joined has; empty: none.
-func joined(d layout.Dir) (string, error) {
+// joinedNode returns the name of the node in a remote machine's data directory, or "" if the
+// machine has not joined.
+func joinedNode(d layout.Dir) (string, error) {
 	if !exists(d.Joined()) {
 		return "", nil
 	}
@@ -405,17 +421,17 @@ func joined(d layout.Dir) (string, error) {
 	return f.Name, err
 }
 
-// show presents the token to the cluster and returns the node's files.
-func show(ctx context.Context, token trust.Token, req JoinRequest) (got joinResponse, err error) {
-	about, err := json.Marshal(req)
+// requestJoin sends a join request to the coordinator host and returns the node's files.
+func requestJoin(ctx context.Context, token trust.Token, req JoinRequest) (got joinResponse, err error) {
+	payload, err := json.Marshal(req)
 	if err != nil {
 		return got, err
 	}
-	way := joinPath
+	urlPath := joinPath
 	if req.Has != "" {
-		way = rejoinPath
+		urlPath = rejoinPath
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+token.Addr+way, bytes.NewReader(about))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+token.Addr+urlPath, bytes.NewReader(payload))
 	if err != nil {
 		return got, err
 	}
@@ -424,19 +440,19 @@ func show(ctx context.Context, token trust.Token, req JoinRequest) (got joinResp
 	transport.TLSClientConfig, transport.DisableKeepAlives = token.Client(), true
 	resp, err := (&http.Client{Transport: transport}).Do(r)
 	if err != nil {
-		return got, later{fmt.Errorf("cannot reach the cluster: %w. Does `meridian invite` still run there, and does a firewall block this machine?", err)}
+		return got, retryableError{fmt.Errorf("cannot reach the cluster: %w. Does `meridian invite` still run there, and does a firewall block this machine?", err)}
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxWelcome+1))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxJoinResponse+1))
 	switch {
 	case err != nil:
-		return got, later{fmt.Errorf("the cluster's answer broke off; a token of `meridian invite` is used then: ask for another: %w", err)}
+		return got, retryableError{fmt.Errorf("the cluster's answer broke off; a token of `meridian invite` is used then: ask for another: %w", err)}
 	case resp.StatusCode == http.StatusConflict:
-		return got, later{busy{fmt.Errorf("the cluster refused: %s", strings.TrimSpace(string(body[:min(len(body), 1000)])))}}
+		return got, retryableError{busyError{fmt.Errorf("the cluster refused: %s", strings.TrimSpace(string(body[:min(len(body), 1000)])))}}
 	case resp.StatusCode != http.StatusOK:
 		return got, fmt.Errorf("the cluster refused: %s", strings.TrimSpace(string(body[:min(len(body), 1000)])))
-	case len(body) > maxWelcome:
-		return got, fmt.Errorf("the cluster's answer is longer than %d bytes", maxWelcome)
+	case len(body) > maxJoinResponse:
+		return got, fmt.Errorf("the cluster's answer is longer than %d bytes", maxJoinResponse)
 	}
 	if err := json.Unmarshal(body, &got); err != nil {
 		return got, fmt.Errorf("the cluster's answer is damaged: %w", err)

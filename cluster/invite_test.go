@@ -14,8 +14,8 @@ import (
 	"github.com/meridian-kms/meridian/region/trust"
 )
 
-// three makes a cluster of one Region with three played nodes and starts it.
-func three(t *testing.T) *cluster.Cluster {
+// startThreeNodes starts a cluster with one Region of three fake nodes.
+func startThreeNodes(t *testing.T) *cluster.Cluster {
 	t.Helper()
 	port := clustertest.FreePort(t, 1, 3)
 	c := prepare(t, cluster.Options{Regions: []string{east}, Nodes: 3, Port: port})
@@ -23,7 +23,7 @@ func three(t *testing.T) *cluster.Cluster {
 	return c
 }
 
-// invite waits for another machine, and returns the token and what will have become of it.
+// invite runs Invite in the background, and returns the token and a channel for the result.
 func invite(ctx context.Context, t *testing.T, c *cluster.Cluster, within time.Duration) (string, <-chan error) {
 	t.Helper()
 	tokens, ended := make(chan string, 1), make(chan error, 1)
@@ -40,10 +40,10 @@ func invite(ctx context.Context, t *testing.T, c *cluster.Cluster, within time.D
 	}
 }
 
-// TestATokenLetsInOneNode: a changed token is refused, and the right one admits one machine, once. Its node never
-// starts here, so that it is out of the cluster again.
-func TestATokenLetsInOneNode(t *testing.T) {
-	c := three(t)
+// TestTokenAdmitsOneNode checks that a modified token is rejected and that the valid token works
+// exactly once. The node is never started, so Invite must roll it back.
+func TestTokenAdmitsOneNode(t *testing.T) {
+	c := startThreeNodes(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	text, ended := invite(ctx, t, c, time.Minute)
@@ -57,13 +57,13 @@ func TestATokenLetsInOneNode(t *testing.T) {
 	}
 	token, err := trust.ParseToken(text)
 	must(t, err)
-	for says, change := range map[string]func(*trust.Token){
+	for text, change := range map[string]func(*trust.Token){
 		"did not issue this token": func(token *trust.Token) { token.Secret[0] ^= 1 },
 		"cannot reach the cluster": func(token *trust.Token) { token.Addr = "127.0.0.1:1" },
 	} {
 		changed := token
 		change(&changed)
-		wants(t, second(join(changed)), nil, says)
+		wantError(t, second(join(changed)), nil, text)
 	}
 
 	dir, err := join(token)
@@ -88,24 +88,24 @@ func TestATokenLetsInOneNode(t *testing.T) {
 	if n, ok := file.Node(name); !ok || !n.Remote {
 		t.Errorf("the cluster has %+v", n)
 	}
-	wants(t, second(join(token)), nil, "used already")
-	wants(t, second(cluster.Open(dir, program(t), t.Logf)), cluster.ErrUsage, "another machine")
-	wants(t, second(cluster.Prepare(dir, cluster.Options{}, program(t), t.Logf)), cluster.ErrUsage, "another machine")
+	wantError(t, second(join(token)), nil, "used already")
+	wantError(t, second(cluster.Open(dir, program(t), t.Logf)), cluster.ErrUsage, "another machine")
+	wantError(t, second(cluster.Prepare(dir, cluster.Options{}, program(t), t.Logf)), cluster.ErrUsage, "another machine")
 
 	cancel()
-	wants(t, <-ended, nil, "out of the cluster again")
+	wantError(t, <-ended, nil, "out of the cluster again")
 	if file, err = layout.ReadCluster(c.Dir); err != nil || len(file.Nodes()) != 3 {
 		t.Errorf("nodes %v, %v", file.Nodes(), err)
 	}
 }
 
-// TestAnInvitationEnds: a token is good only while the command that made it waits.
-func TestAnInvitationEnds(t *testing.T) {
-	c := three(t)
+// TestInvitationExpires checks that a token stops working when Invite times out.
+func TestInvitationExpires(t *testing.T) {
+	c := startThreeNodes(t)
 	text, ended := invite(t.Context(), t, c, 50*time.Millisecond)
 	token, err := trust.ParseToken(text)
 	must(t, err)
-	wants(t, <-ended, cluster.ErrUnknown, "the token has expired")
+	wantError(t, <-ended, cluster.ErrUnknown, "the token has expired")
 	_, _, err = cluster.Join(t.Context(), filepath.Join(t.TempDir(), "away"), token, cluster.JoinRequest{})
-	wants(t, err, nil, "cannot reach the cluster")
+	wantError(t, err, nil, "cannot reach the cluster")
 }

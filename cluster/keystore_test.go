@@ -19,8 +19,9 @@ import (
 
 const host = "xks.example.com"
 
-// proxied has an external key store whose proxy runs beside the cluster, until end.
-func proxied(t *testing.T, c *bubbletest.Cluster) (store string, change func(func(*xksproxy.Settings)), end func()) {
+// externalKeyStore creates an external key store with a running XKS proxy. change edits the proxy's
+// settings, and end stops the proxy.
+func externalKeyStore(t *testing.T, c *bubbletest.Cluster) (store string, change func(func(*xksproxy.Settings)), end func()) {
 	t.Helper()
 	proxies := &xksproxy.Fleet{Dir: c.Dir, Network: c.Program.Network}
 	change = func(change func(*xksproxy.Settings)) {
@@ -31,12 +32,12 @@ func proxied(t *testing.T, c *bubbletest.Cluster) (store string, change func(fun
 	return c.KMS(east).ExternalStore(c.Dir.XKSProxy(host)), change, func() { must(t, proxies.Close()) }
 }
 
-// TestKeyStoreThatFlaps encrypts while the proxy of an external key store hangs, goes down and comes back. What was encrypted decrypts in
-// the end, and calls with other keys do not notice.
-func TestKeyStoreThatFlaps(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+// TestFlappingKeyStore encrypts while an XKS proxy repeatedly fails and recovers. All ciphertexts
+// must decrypt afterwards, and ordinary keys must be unaffected.
+func TestFlappingKeyStore(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		us := c.KMS(east)
-		store, change, end := proxied(t, c)
+		store, change, end := externalKeyStore(t, c)
 		defer end()
 		us.Connect(store)
 		us.Connected(store)
@@ -104,13 +105,14 @@ func TestKeyStoreThatFlaps(t *testing.T) {
 	})
 }
 
-// TestLeaderKilledWhileItConnects: the next leader goes on, and every node reaches the proxy by itself.
-func TestLeaderKilledWhileItConnects(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+// TestLeaderKilledDuringKeyStoreConnect checks that the next leader finishes connecting an external
+// key store, and that every node can then use it.
+func TestLeaderKilledDuringKeyStoreConnect(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		us := c.KMS(east)
-		store, change, end := proxied(t, c)
+		store, change, end := externalKeyStore(t, c)
 		defer end()
-		change(func(s *xksproxy.Settings) { s.DelayMillis = 200 }) // the leader dies long before it has an answer
+		change(func(s *xksproxy.Settings) { s.DelayMillis = 200 }) // kill the leader before the proxy responds
 		us.Connect(store)
 		leader := c.Leader(east)
 		must(t, c.Kill(t.Context(), leader))
@@ -124,9 +126,9 @@ func TestLeaderKilledWhileItConnects(t *testing.T) {
 	})
 }
 
-// TestKeysStayInTheirHSMs has every node use a key of a CloudHSM cluster, and takes the HSMs away: then no node has the key.
-func TestKeysStayInTheirHSMs(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+// TestKeysStayInHSMs checks that no node can use a CloudHSM key while the HSMs are unavailable.
+func TestKeysStayInHSMs(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us, password := t.Context(), c.KMS(east), "a password of kmsuser"
 		made, err := hsm.Create(c.Dir.HSMs(), east, "", password, 2)
 		must(t, err)

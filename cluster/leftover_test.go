@@ -12,10 +12,10 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// TestWhatAKilledCommandLeft: the next command that changes a Region removes the folder of a node that never came to be, and overwrites the key
-// ring in it.
-func TestWhatAKilledCommandLeft(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+// TestStagingLeftoversAreErased checks that the next membership command removes a staged node
+// directory left by a killed command, and overwrites its key ring.
+func TestStagingLeftoversAreErased(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		left := filepath.Join(string(c.Dir), east, ".new-node")
 		from, to := c.Dir.Node(east+"/1").Ring(), layout.NodeDir(filepath.Join(left, "nodes", "1")).Ring()
 		must(t, os.MkdirAll(filepath.Dir(to.Root), 0o700))
@@ -42,8 +42,9 @@ func TestWhatAKilledCommandLeft(t *testing.T) {
 	})
 }
 
-// TestARegionThatNeverCameToBe: a command was killed while it gave a cluster a Region. The same command makes it, and deletes nothing.
-func TestARegionThatNeverCameToBe(t *testing.T) {
+// TestInterruptedRegionAddition checks that adding a Region moves aside, rather than deletes, a
+// directory left by a killed attempt.
+func TestInterruptedRegionAddition(t *testing.T) {
 	dir := t.TempDir()
 	more := func(regions ...string) {
 		t.Helper()
@@ -58,10 +59,10 @@ func TestARegionThatNeverCameToBe(t *testing.T) {
 	}
 }
 
-// TestCopiesFromAnotherMachine: the key ring of a node that runs elsewhere gets into no file here, and a command that copies its
-// state removes what a killed one left of another copy.
-func TestCopiesFromAnotherMachine(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+// TestCopiesFromRemoteNode copies the key ring and state of a remote node, and checks that stale
+// state copies are cleaned up.
+func TestCopiesFromRemoteNode(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		for i := range c.File.Regions[0].Nodes {
 			c.File.Regions[0].Nodes[i].Remote = true
 		}

@@ -11,8 +11,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 )
 
-// TestWhomToPromote: of two replicas, one has missed the primary's last change. The other one is the better heir.
-func TestWhomToPromote(t *testing.T) {
+// TestLossReportRanksReplicas checks that the loss report marks a replica that missed the primary's
+// last update as behind the other replica.
+func TestLossReportRanksReplicas(t *testing.T) {
 	const third = "ap-southeast-2"
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Nodes: 1}})

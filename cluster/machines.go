@@ -16,25 +16,26 @@ import (
 	"github.com/meridian-kms/meridian/region/trust"
 )
 
-// What the supervisor, on the machine with the cluster's folder, does for nodes on other machines.
-
-// TokenVariable names the token with which machines may join for as long as the supervisor runs.
+// TokenVariable is the environment variable with a reusable join token, which the supervisor
+// accepts for as long as it runs.
 const TokenVariable = "MERIDIAN_JOIN_TOKEN"
 
-// JoinPort is the port where it is taken, from that of the front door.
+// JoinPort is the offset of the supervisor's join port from the front door's port.
 const JoinPort = layout.InternalOffset
 
-// machinesEvery is how often the supervisor looks after nodes on other machines.
-const machinesEvery = 500 * time.Millisecond
+// remotePollInterval is how often the supervisor polls for nodes that need admission or updated
+// files.
+const remotePollInterval = 500 * time.Millisecond
 
-// keepMachines lets machines join, and brings their nodes what every node reads, until ctx ends.
-func (c *Cluster) keepMachines(ctx context.Context) {
+// runRemoteSync serves join requests and keeps the shared configuration files of remote nodes up to
+// date, until ctx is canceled.
+func (c *Cluster) runRemoteSync(ctx context.Context) {
 	if text := os.Getenv(TokenVariable); text != "" {
 		token, err := trust.ParseToken(text)
 		if err != nil {
 			c.Note("no machine can join: %s: %v", TokenVariable, err)
 		} else {
-			end, err := c.takeToken(token, func(req JoinRequest) (joinResponse, error) { return c.now().settleMachine(ctx, req) })
+			end, err := c.serveJoins(token, func(req JoinRequest) (joinResponse, error) { return c.reloaded().handleJoin(ctx, req) })
 			if err != nil {
 				c.Note("no machine can join: %v", err)
 			} else {
@@ -43,19 +44,19 @@ func (c *Cluster) keepMachines(ctx context.Context) {
 			}
 		}
 	}
-	var sent sync.Map // digests of the files that nodes have, by their ids
-	for client.Wait(ctx, machinesEvery) == nil {
-		now := c.now()
+	var sent sync.Map // node ID to digest of the files last sent
+	for client.Wait(ctx, remotePollInterval) == nil {
+		now := c.reloaded()
 		files, err := c.Dir.Shared()
 		if err != nil {
-			continue // they are being changed
+			continue // a concurrent writer; retry at the next poll
 		}
 		digest := files.Digest()
 		var g errgroup.Group
 		for _, name := range now.File.Nodes() {
 			if n, _ := now.File.Node(name); n.Remote {
 				g.Go(func() error {
-					now.refresh(ctx, n, files, digest, &sent)
+					now.syncRemote(ctx, n, files, digest, &sent)
 					return nil
 				})
 			}
@@ -64,8 +65,9 @@ func (c *Cluster) keepMachines(ctx context.Context) {
 	}
 }
 
-// now is the cluster as its file says now, for a goroutine of its own.
-func (c *Cluster) now() *Cluster {
+// reloaded returns a new handle with the current cluster.json, for use by one goroutine. If the
+// file cannot be read, the handle keeps c's copy.
+func (c *Cluster) reloaded() *Cluster {
 	own := &Cluster{Dir: c.Dir, File: c.File, Program: c.Program, Note: c.Note}
 	if file, err := layout.ReadCluster(c.Dir); err == nil {
 		own.File = file
@@ -73,32 +75,34 @@ func (c *Cluster) now() *Cluster {
 	return own
 }
 
-// refresh brings a node on another machine the files that every node reads, unless it has them.
-func (c *Cluster) refresh(ctx context.Context, n *layout.Node, files layout.Files, digest string, sent *sync.Map) {
+// syncRemote sends the shared configuration files to a remote node, unless it already has this
+// digest.
+func (c *Cluster) syncRemote(ctx context.Context, n *layout.Node, files layout.Files, digest string, sent *sync.Map) {
 	if _, err := c.Client().NodeStatus(ctx, n.Name); err != nil {
-		sent.Delete(n.ID) // it may come back with older ones
-	} else if has, _ := sent.Load(n.ID); has != digest && c.share(ctx, n.Name, files) == nil {
+		sent.Delete(n.ID) // the node may restart with older files
+	} else if has, _ := sent.Load(n.ID); has != digest && c.sendShared(ctx, n.Name, files) == nil {
 		sent.Store(n.ID, digest)
 	}
 }
 
-// share sends a node on another machine the files that every node reads.
-func (c *Cluster) share(ctx context.Context, name string, files layout.Files) error {
+// sendShared sends the shared configuration files to a remote node.
+func (c *Cluster) sendShared(ctx context.Context, name string, files layout.Files) error {
 	node, err := control.Connect(c.Program.Network, c.Dir, name)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, adminTime)
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	return node.SetShared(ctx, files)
 }
 
-// connect is control.Connect to a node that is to read its files again: one on another machine gets them first.
-func (c *Cluster) connect(ctx context.Context, name string) (*control.Client, error) {
+// connectSynced connects to a node that is about to reload its configuration. A remote node is
+// first sent the current shared files.
+func (c *Cluster) connectSynced(ctx context.Context, name string) (*control.Client, error) {
 	if n, ok := c.File.Node(name); ok && n.Remote {
 		files, err := c.Dir.Shared()
 		if err == nil {
-			err = c.share(ctx, name, files)
+			err = c.sendShared(ctx, name, files)
 		}
 		if err != nil {
 			return nil, err
@@ -107,17 +111,18 @@ func (c *Cluster) connect(ctx context.Context, name string) (*control.Client, er
 	return control.Connect(c.Program.Network, c.Dir, name)
 }
 
-// settleMachine gives a machine its node: the one that waits for it, a new one in the place of one that it lost, or one more. It keeps nobody
-// waiting who mends the Region: the machine asks again.
-func (c *Cluster) settleMachine(ctx context.Context, req JoinRequest) (w joinResponse, err error) {
+// handleJoin assigns a node to a joining machine: its staged node, a replacement for one that it
+// lost, or a new one. It fails instead of waiting for the Region's lock, so that it never delays a
+// recovery; the machine retries.
+func (c *Cluster) handleJoin(ctx context.Context, req JoinRequest) (w joinResponse, err error) {
 	region, ok := c.File.Region(req.Region)
 	if !ok {
 		return w, fmt.Errorf("the cluster has no Region %.80q: name one with --region", req.Region)
 	}
 	if req.Has != "" {
 		listed := slices.IndexFunc(region.Nodes, func(n layout.Node) bool { return n.ID == req.Has })
-		if exists(c.draft(region.Name)) { // somebody may be making the Region anew, without that node
-			if unlock, err := c.tryRegion(region.Name); err != nil {
+		if exists(c.stagingDir(region.Name)) { // a recovery that drops this node may be in progress
+			if unlock, err := c.tryLockRegion(region.Name); err != nil {
 				return w, err
 			} else {
 				unlock()
@@ -130,18 +135,18 @@ func (c *Cluster) settleMachine(ctx context.Context, req JoinRequest) (w joinRes
 	at := func(r *layout.Region) int {
 		return slices.IndexFunc(r.Nodes, func(n layout.Node) bool { return n.Remote && n.Host() == req.Host })
 	}
-	waits := func(i int) bool { return i >= 0 && c.waitsFor(region.Nodes[i], req.Attempt) }
+	waits := func(i int) bool { return i >= 0 && c.canDeliver(region.Nodes[i], req.Attempt) }
 	if region.Bootstrapped && !waits(at(region)) {
 		if _, err := c.Client().Leader(ctx, region); err != nil {
 			return w, fmt.Errorf("%w, and takes in no node: the command status, at home, says what to do", err)
 		}
 	}
-	unlock, err := c.tryRegion(region.Name)
+	unlock, err := c.tryLockRegion(region.Name)
 	if err != nil {
 		return w, err
 	}
 	defer unlock()
-	region, _ = c.File.Region(req.Region) // no Region ever goes
+	region, _ = c.File.Region(req.Region) // Regions are never removed
 	var n layout.Node
 	if i := at(region); i < 0 {
 		place := region.Name
@@ -150,12 +155,12 @@ func (c *Cluster) settleMachine(ctx context.Context, req JoinRequest) (w joinRes
 				place = m.Name
 			}
 		}
-		n, err = c.grow(ctx, place, false, req.Host)
+		n, err = c.provisionNew(ctx, place, false, req.Host)
 	} else if n = region.Nodes[i]; !waits(i) {
 		if _, err := c.Client().NodeStatus(ctx, n.Name); err == nil {
 			return w, fmt.Errorf("node %s runs at %s: no other machine can take its place", n.Name, req.Host)
 		}
-		if n, _, err = c.place(ctx, n); err != nil {
+		if n, _, err = c.provision(ctx, n); err != nil {
 			err = fmt.Errorf("node %s may have run at %s before, and voted, so it needs a new id: %w", n.Name, req.Host, err)
 		}
 	}
@@ -163,5 +168,5 @@ func (c *Cluster) settleMachine(ctx context.Context, req JoinRequest) (w joinRes
 		return w, err
 	}
 	c.Note("node %s goes to %s", n.Name, req.Host)
-	return c.pack(n, req.Attempt)
+	return c.packNode(n, req.Attempt)
 }

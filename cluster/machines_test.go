@@ -13,9 +13,9 @@ import (
 	"github.com/meridian-kms/meridian/region/trust"
 )
 
-// TestALostDiskDoesNotGetItsNodeBack: a machine took its node, whose vote may have made a leader, and comes again with an empty disk before the
-// home has reached the node. Under its old id it would have forgotten the vote.
-func TestALostDiskDoesNotGetItsNodeBack(t *testing.T) {
+// TestNodeIDIsDeliveredOnce checks that a machine that returns with an empty disk does not get its
+// old node ID back. The old node may have voted, and reusing the ID could cast a second vote.
+func TestNodeIDIsDeliveredOnce(t *testing.T) {
 	const name, host = "us-east-1/3", "c.example.com"
 	o := Options{Regions: []string{"us-east-1"}, Hosts: map[string]string{name: host}, AnyPort: true}
 	c, err := Prepare(t.TempDir(), o, process.Program{}, t.Logf)
@@ -23,7 +23,7 @@ func TestALostDiskDoesNotGetItsNodeBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	join := func(attempt string) (joinResponse, error) {
-		return c.settleMachine(t.Context(), JoinRequest{Region: "us-east-1", Host: host, Attempt: attempt})
+		return c.handleJoin(t.Context(), JoinRequest{Region: "us-east-1", Host: host, Attempt: attempt})
 	}
 	node := path.Join(name, "node.json")
 	first, err := join("first")
@@ -33,7 +33,7 @@ func TestALostDiskDoesNotGetItsNodeBack(t *testing.T) {
 	if again, err := join("first"); err != nil || string(again.Files[node]) != string(first.Files[node]) {
 		t.Errorf("a machine that missed the answer gets %s: %v", again.Files[node], err)
 	}
-	for _, attempt := range []string{"second", ""} { // earlier versions send none
+	for _, attempt := range []string{"second", ""} { // earlier releases send no attempt ID
 		if got, err := join(attempt); err == nil || !strings.Contains(err.Error(), "meridian up") {
 			t.Errorf("attempt %q got %s: %v", attempt, got.Files[node], err)
 		}
@@ -43,16 +43,16 @@ func TestALostDiskDoesNotGetItsNodeBack(t *testing.T) {
 	}
 }
 
-// TestAMachineWhoseNodeIsGone: a machine that starts again keeps its node. If the cluster has another one for it by then, because the Region was
-// made anew, the machine gets that, and what it had is kept aside: also if it died while it did that.
-func TestAMachineWhoseNodeIsGone(t *testing.T) {
+// TestRejoinReplacesObsoleteNode checks that a restarting machine keeps its node unless the cluster
+// has replaced it. In that case the old files are moved aside, even after a crash during the move.
+func TestRejoinReplacesObsoleteNode(t *testing.T) {
 	const name, host = "us-east-1/3", "c.example.com"
 	c, err := Prepare(t.TempDir(), Options{Regions: []string{"us-east-1"}, AnyPort: true, Hosts: map[string]string{name: host}}, process.Program{}, t.Logf)
 	if err != nil {
 		t.Fatal(err)
 	}
 	token := trust.NewToken(c.File.Addr(c.File.Port + JoinPort))
-	end, err := c.takeToken(token, func(req JoinRequest) (joinResponse, error) { return c.now().settleMachine(t.Context(), req) })
+	end, err := c.serveJoins(token, func(req JoinRequest) (joinResponse, error) { return c.reloaded().handleJoin(t.Context(), req) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestAMachineWhoseNodeIsGone(t *testing.T) {
 	if again := join(); again != first {
 		t.Errorf("it got %s in place of %s, which is in the cluster", again, first)
 	}
-	give := func(next string) { // the cluster has another node for the machine
+	give := func(next string) { // assigns the machine a new node ID, as a recovery would
 		t.Helper()
 		if err := c.update(func(f *layout.Cluster) error {
 			n, _ := f.Node(name)
@@ -87,7 +87,7 @@ func TestAMachineWhoseNodeIsGone(t *testing.T) {
 		}
 	}
 	kept := func() []string {
-		folders, _ := filepath.Glob(filepath.Join(string(machine), asidePrefix+"*", filepath.FromSlash(name), "keystore")) // the pattern is good
+		folders, _ := filepath.Glob(filepath.Join(string(machine), asidePrefix+"*", filepath.FromSlash(name), "keystore")) // the pattern is valid
 		return folders
 	}
 	const second, third = "22222222-2222-4222-8222-222222222222", "33333333-3333-4333-8333-333333333333"
@@ -100,8 +100,8 @@ func TestAMachineWhoseNodeIsGone(t *testing.T) {
 	}
 
 	give(third)
-	moved, err := setAside(machine)
-	if err == nil { // as if it had been killed meanwhile
+	moved, err := moveJoinedAside(machine)
+	if err == nil { // simulate a crash partway through the move
 		err = os.Rename(filepath.Join(moved, "us-east-1"), filepath.Join(string(machine), "us-east-1"))
 	}
 	if err != nil {

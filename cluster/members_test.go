@@ -24,14 +24,14 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// story tells what becomes of a cluster with three nodes in each Region. Its time is virtual.
-func story(t *testing.T, regions []string, tell func(*testing.T, *bubbletest.Cluster)) {
+// withCluster runs a test in virtual time on a cluster with three nodes per Region.
+func withCluster(t *testing.T, regions []string, test func(*testing.T, *bubbletest.Cluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		tell(t, bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: regions, Nodes: 3}}))
+		test(t, bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: regions, Nodes: 3}}))
 	})
 }
 
-// followers are the nodes beside one, of those that a Region has at first.
+// followers returns the Region's three initial nodes, excluding leader.
 func followers(leader string) (names []string) {
 	for n := range 3 {
 		if name := layout.NodeName(layout.RegionOf(leader), n+1); name != leader {
@@ -41,10 +41,10 @@ func followers(leader string) (names []string) {
 	return names
 }
 
-// list is the membership of the first Region, as its leader has it.
-func list(t *testing.T, c *bubbletest.Cluster) []control.Member {
+// raftMembers returns the first Region's Raft configuration from its leader.
+func raftMembers(t *testing.T, c *bubbletest.Cluster) []control.Member {
 	t.Helper()
-	c.Leader(east) // there may be a new one in a moment
+	c.Leader(east) // wait out an election
 	leader, err := c.Client().Leader(t.Context(), &c.File.Regions[0])
 	must(t, err)
 	all, err := leader.Members(t.Context())
@@ -52,8 +52,9 @@ func list(t *testing.T, c *bubbletest.Cluster) []control.Member {
 	return all
 }
 
-// halfway returns a context that ends when a member of the first Region waits for its vote.
-func halfway(t *testing.T, c *bubbletest.Cluster) context.Context {
+// cancelAtNonvoter returns a context that is canceled once the first Region has a non-voter, which
+// interrupts an addition halfway.
+func cancelAtNonvoter(t *testing.T, c *bubbletest.Cluster) context.Context {
 	ctx, cancel := context.WithCancel(t.Context())
 	asked, region := c.Client(), c.File.Regions[0]
 	go func() {
@@ -68,12 +69,13 @@ func halfway(t *testing.T, c *bubbletest.Cluster) context.Context {
 	return ctx
 }
 
-// members are the numbers of the first Region's nodes, those of read replicas in brackets: as its leader and cluster.json have them.
+// members checks that cluster.json matches the first Region's Raft configuration, and returns the
+// node numbers with read replicas in parentheses.
 func members(t *testing.T, c *bubbletest.Cluster) string {
 	t.Helper()
 	file, err := layout.ReadCluster(c.Dir)
 	must(t, err)
-	list := list(t, c)
+	list := raftMembers(t, c)
 	var names []string
 	for _, n := range file.Regions[0].Nodes {
 		name := strings.TrimPrefix(n.Name, east+"/")
@@ -96,13 +98,13 @@ func members(t *testing.T, c *bubbletest.Cluster) string {
 	return strings.Join(names, " ")
 }
 
-// second is the error of a call that answers something, too.
+// second returns the error of a call with two results.
 func second[T any](_ T, err error) error { return err }
 
-// TestNodesAreAddedAndRemoved: a Region grows by a voter and a read replica, and loses its leader, which hands over. Writes go on, and
-// no node is removed that the others need.
-func TestNodesAreAddedAndRemoved(t *testing.T) {
-	story(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
+// TestAddAndRemoveNodes adds a voter and a read replica and removes the leader, all under write
+// load. A removal that would lose the quorum must be rejected.
+func TestAddAndRemoveNodes(t *testing.T) {
+	withCluster(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us := t.Context(), c.KMS(east)
 		key := us.Make(true)
 		us.Replicate(key, c.KMS(west))
@@ -140,10 +142,10 @@ func TestNodesAreAddedAndRemoved(t *testing.T) {
 		}
 		must(t, c.Heal(ctx, "", ""))
 
-		// Of the three that are there now one may be lost.
+		// With one of three voters down, removing another would lose the quorum.
 		victim := followers(gone)[0]
 		must(t, c.Kill(ctx, victim))
-		wants(t, second(c.Remove(ctx, added.Name, false)), nil, "no majority")
+		wantError(t, second(c.Remove(ctx, added.Name, false)), nil, "no majority")
 		w.More(5)
 		must(t, c.Start(ctx, victim))
 		again, err := c.Add(ctx, east, false)
@@ -154,37 +156,38 @@ func TestNodesAreAddedAndRemoved(t *testing.T) {
 		w.Check()
 		must(t, c.Stop(ctx, c.File.Nodes()...))
 		must(t, c.Start(ctx, c.File.Nodes()...))
-		us.Promote(key, c.KMS(west)) // the other Regions find the leader, wherever it is
+		us.Promote(key, c.KMS(west)) // peers must find the Region's new leader
 		c.Sound()
 	})
 }
 
-// TestReadReplica: a node without a vote answers what any node answers, counts for nothing, and refuses cryptography when it has not heard
-// its leader for so long that a key may have been disabled.
+// TestReadReplica checks that a read replica serves all requests and does not count toward the
+// quorum. After a long partition it must reject cryptographic requests, because a key may have been
+// disabled.
 func TestReadReplica(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx := t.Context()
 		added, err := c.Add(ctx, east, true)
 		must(t, err)
-		key := c.At(added.Name).Make(false) // at the leader, in truth
+		key := c.At(added.Name).Make(false) // forwarded to the leader
 		blob := c.At(added.Name).Seal(key, "read here")
 		for _, level := range []string{"strong", "", "session", "eventual", "bounded=2000"} {
-			asking := c.At(added.Name).With(func(o *kms.Options) {
+			reqCtx := c.At(added.Name).With(func(o *kms.Options) {
 				o.APIOptions = append(o.APIOptions, smithyhttp.AddHeaderValue("x-meridian-consistency", level))
 			})
-			if m, err := asking.Describe(key); err != nil || *m.KeyId != key {
+			if m, err := reqCtx.Describe(key); err != nil || *m.KeyId != key {
 				t.Errorf("read of the level %q: %v", level, err)
 			}
 		}
 
-		// One of two voters is no majority, although the replica is there, too.
+		// One of two voters is not a quorum, even with the read replica running.
 		leader := c.Leader(east)
 		followers := followers(leader)
 		must(t, c.Kill(ctx, followers[1]))
-		wants(t, second(c.Remove(ctx, followers[0], false)), nil, "of the 2 voters that it would leave only 1 answer")
+		wantError(t, second(c.Remove(ctx, followers[0], false)), nil, "of the 2 voters that it would leave only 1 answer")
 		must(t, c.Start(ctx, followers[1]))
 
-		// After the loss of its disk it comes back as what it was.
+		// A replaced read replica stays a read replica.
 		must(t, c.Kill(ctx, added.Name))
 		must(t, second(c.Replace(ctx, added.Name, false)))
 		if got := members(t, c); got != "1 2 3 (4)" {
@@ -204,56 +207,56 @@ func TestReadReplica(t *testing.T) {
 	})
 }
 
-func TestWhoIsNotAddedOrRemoved(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+func TestAddAndRemoveErrors(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		add := func(place string) error { return second(c.Add(t.Context(), place, false)) }
 		remove := func(name string) error { return second(c.Remove(t.Context(), name, false)) }
-		wants(t, add("mars-1"), cluster.ErrUsage, east)
-		wants(t, add(east+"/10"), cluster.ErrUsage, "1 to 9")
-		wants(t, add(east+"/04"), cluster.ErrUsage, "1 to 9")
-		wants(t, add(east+"/2"), cluster.ErrUsage, "there already")
-		wants(t, remove(east), cluster.ErrUsage, "not a node")
-		wants(t, remove(east+"/4"), cluster.ErrUsage, "there is no node", east+"/3")
+		wantError(t, add("mars-1"), cluster.ErrUsage, east)
+		wantError(t, add(east+"/10"), cluster.ErrUsage, "1 to 9")
+		wantError(t, add(east+"/04"), cluster.ErrUsage, "1 to 9")
+		wantError(t, add(east+"/2"), cluster.ErrUsage, "there already")
+		wantError(t, remove(east), cluster.ErrUsage, "not a node")
+		wantError(t, remove(east+"/4"), cluster.ErrUsage, "there is no node", east+"/3")
 
 		must(t, c.Kill(t.Context(), east+"/3"))
-		wants(t, remove(east+"/2"), nil, "no majority")
+		wantError(t, remove(east+"/2"), nil, "no majority")
 		if got := members(t, c); got != "1 2 3" || nodeOf(t, status(t, c.Cluster.Cluster), east+"/2").State != view.Running {
 			t.Errorf("a refused removal changed something: nodes %s", got)
 		}
-		must(t, remove(east+"/3")) // which is dead: two of two answer
+		must(t, remove(east+"/3")) // node 3 is down, but both remaining voters respond
 		must(t, remove(east+"/1"))
-		wants(t, remove(east+"/2"), nil, "0 voters")
+		wantError(t, remove(east+"/2"), nil, "0 voters")
 		if got := members(t, c); got != "2" {
 			t.Errorf("nodes %s", got)
 		}
 	})
 }
 
-// TestAChangeIsRepeated: whatever ends an addition or a removal, the same call again completes it.
-func TestAChangeIsRepeated(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+// TestAddAndRemoveAreRepeatable checks that repeating an interrupted Add or Remove completes it.
+func TestAddAndRemoveAreRepeatable(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		name := east + "/4"
-		first, err := c.Add(halfway(t, c), east, false)
-		wants(t, err, cluster.ErrUnknown, "no vote yet", "meridian add "+east)
-		must(t, c.Kill(t.Context(), name)) // and it does not even run
+		first, err := c.Add(cancelAtNonvoter(t, c), east, false)
+		wantError(t, err, cluster.ErrUnknown, "no vote yet", "meridian add "+east)
+		must(t, c.Kill(t.Context(), name)) // the second Add must also restart the node
 		again, err := c.Add(t.Context(), east, false)
 		if must(t, err); again != first || members(t, c) != "1 2 3 4" {
 			t.Errorf("not gone on with: %+v, then %+v", first, again)
 		}
 
-		// Before cluster.json forgot the node.
+		// Simulate a crash of Remove before it updated cluster.json.
 		with, err := layout.ReadCluster(c.Dir)
 		must(t, err)
 		must(t, second(c.Remove(t.Context(), name, false)))
 		must(t, layout.WriteCluster(c.Dir, with))
 		c.File = with
-		wants(t, second(c.Add(t.Context(), name, false)), cluster.ErrUsage, "`meridian remove` completes")
+		wantError(t, second(c.Add(t.Context(), name, false)), cluster.ErrUsage, "`meridian remove` completes")
 		must(t, second(c.Remove(t.Context(), name, false)))
 		if got := members(t, c); got != "1 2 3" {
 			t.Errorf("nodes %s", got)
 		}
 
-		// Before cluster.json knew it.
+		// Simulate a crash of Add before it updated cluster.json.
 		must(t, os.MkdirAll(string(c.Dir.Node(name)), 0o700))
 		must(t, layout.WriteNode(c.Dir.Node(name), layout.NodeFile{Format: layout.Format, ClusterID: c.File.ID, Region: east, Name: name, ID: "4", Joining: true}))
 		must(t, second(c.Add(t.Context(), name, false)))

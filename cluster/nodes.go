@@ -22,18 +22,19 @@ import (
 	"github.com/meridian-kms/meridian/region/network"
 )
 
-// How long things may take.
+// Timeouts for node operations.
 const (
-	startTime    = 30 * time.Second // until a started node answers
-	shutdownTime = 15 * time.Second // until an orderly end is over
-	termTime     = 10 * time.Second // after SIGTERM
-	pausedTime   = 10 * time.Second // after SIGSTOP
-	adminTime    = 2 * time.Second  // for one question
-	firstLook    = adminTime / 8    // for the first question whether a node is paused; each further one may take longer
+	startTimeout      = 30 * time.Second // for a started node to respond
+	shutdownTimeout   = 15 * time.Second // for a graceful shutdown
+	termTimeout       = 10 * time.Second // for a process to exit after SIGTERM
+	pauseTimeout      = 10 * time.Second // for a process to stop after SIGSTOP
+	adminTimeout      = 2 * time.Second  // for one admin request
+	pauseProbeTimeout = adminTimeout / 8 // for the first check of a remote pause; doubles on failure
 )
 
-// Start starts the nodes that do not run and returns when each answers: ready, if enough of its Region runs for
-// that. It starts every one that can, and says of the others what to do.
+// Start starts or resumes the named nodes and waits until each is ready, or merely healthy if its
+// Region has no quorum. One failure does not stop the other nodes from starting. The error includes
+// repair advice.
 func (c *Cluster) Start(ctx context.Context, names ...string) error {
 	var failed error
 	var started []string
@@ -45,7 +46,7 @@ func (c *Cluster) Start(ctx context.Context, names ...string) error {
 		}
 	}
 	if failed = errors.Join(failed, c.awaitNodes(ctx, started)); failed != nil {
-		return c.advise(ctx, failed, names...)
+		return c.withAdvice(ctx, failed, names...)
 	}
 	var regions []string
 	for _, name := range started {
@@ -53,13 +54,13 @@ func (c *Cluster) Start(ctx context.Context, names ...string) error {
 			regions = append(regions, region)
 		}
 	}
-	if err := c.bringClock(ctx, regions...); err != nil {
+	if err := c.syncClocks(ctx, regions...); err != nil {
 		c.Note("the time of %s is not moved ahead yet: %v", strings.Join(regions, ", "), err)
 	}
 	return nil
 }
 
-// startOne starts a node, or lets it go on, and does not wait for it.
+// startOne starts or resumes a node without waiting for readiness.
 func (c *Cluster) startOne(ctx context.Context, name string) error {
 	if c.paused(ctx, name) {
 		c.Note("node %s was paused: resuming it", name)
@@ -67,31 +68,32 @@ func (c *Cluster) startOne(ctx context.Context, name string) error {
 			return err
 		}
 	}
-	if c.away(name) { // its machine starts it
+	if c.isRemote(name) { // a remote node is started by its own machine
 		return nil
 	}
 	if n, ok := c.File.Node(name); ok && !c.node(name).Lives() {
-		if err := c.checkPorts(nodePorts(*n)); err != nil { // a process whose folder was deleted would answer in place of this one
+		if err := c.checkPorts(nodePorts(*n)); err != nil { // an orphaned process could otherwise pass this node's health check
 			return err
 		}
 	}
 	return c.launch(ctx, name)
 }
 
-// away says whether a node is on another machine.
-func (c *Cluster) away(name string) bool {
+// isRemote reports whether a node runs on another machine.
+func (c *Cluster) isRemote(name string) bool {
 	n, ok := c.File.Node(name)
 	return ok && n.Remote
 }
 
-// unreachable says whether no connection to a node could be made: it does not run, or its machine is away.
-func unreachable(err error) bool {
+// isDialError reports whether err is a failure to connect, meaning that the node or its machine is
+// down.
+func isDialError(err error) bool {
 	var failed *net.OpError
 	return errors.As(err, &failed) && failed.Op == "dial"
 }
 
 func (c *Cluster) paused(ctx context.Context, name string) bool {
-	if c.away(name) {
+	if c.isRemote(name) {
 		s, err := c.Client().NodeStatus(ctx, name)
 		return err == nil && s.Paused
 	}
@@ -99,63 +101,65 @@ func (c *Cluster) paused(ctx context.Context, name string) bool {
 	return ok && p.Paused
 }
 
-// endAway ends a node on another machine, and returns when the process is gone that ran. Its machine may start the next one at once.
-func (c *Cluster) endAway(ctx context.Context, name string, end func(*control.Client, context.Context) error) error {
+// stopRemote stops a remote node and waits until its process has exited. A changed start time
+// counts as an exit, because the machine may restart the node immediately.
+func (c *Cluster) stopRemote(ctx context.Context, name string, end func(*control.Client, context.Context) error) error {
 	before, err := c.Client().NodeStatus(ctx, name)
 	if err != nil {
 		c.Note("node %s does not answer from its machine", name)
 		return nil
 	}
-	return c.actAway(ctx, name, "end", end, func() bool {
+	return c.remoteAction(ctx, name, "end", end, func() bool {
 		now, err := c.Client().NodeStatus(ctx, name)
-		return unreachable(err) || err == nil && !now.Paused && now.StartedAt != before.StartedAt
+		return isDialError(err) || err == nil && !now.Paused && now.StartedAt != before.StartedAt
 	})
 }
 
-// actAway has a node on another machine do something, and returns when that is done.
-func (c *Cluster) actAway(ctx context.Context, name, what string, act func(*control.Client, context.Context) error, done func() bool) error {
+// remoteAction sends an admin request to a remote node and polls until done reports that it took
+// effect.
+func (c *Cluster) remoteAction(ctx context.Context, name, verb string, act func(*control.Client, context.Context) error, done func() bool) error {
 	node, err := control.Connect(c.Program.Network, c.Dir, name)
 	if err != nil {
 		return err
 	}
-	asking, cancel := context.WithTimeout(ctx, adminTime)
+	reqCtx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	if err := act(node, asking); err != nil {
-		return fmt.Errorf("%s node %s on its machine: %w", what, name, err)
+	if err := act(node, reqCtx); err != nil {
+		return fmt.Errorf("%s node %s on its machine: %w", verb, name, err)
 	}
-	if !process.Poll(shutdownTime, done) {
-		return fmt.Errorf("%w: %s node %s: nothing came of it on its machine", ErrUnknown, what, name)
+	if !process.Poll(shutdownTimeout, done) {
+		return fmt.Errorf("%w: %s node %s: nothing came of it on its machine", ErrUnknown, verb, name)
 	}
 	return nil
 }
 
-// freezeAway pauses a node on another machine, or lets it go on.
-func (c *Cluster) freezeAway(ctx context.Context, name string, paused bool) error {
-	what, act := "resume", (*control.Client).Resume
+// setRemotePaused pauses or resumes a remote node.
+func (c *Cluster) setRemotePaused(ctx context.Context, name string, paused bool) error {
+	verb, act := "resume", (*control.Client).Resume
 	if paused {
-		what, act = "pause", (*control.Client).Pause
+		verb, act = "pause", (*control.Client).Pause
 	}
 	before, err := c.Client().NodeStatus(ctx, name)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: node %s does not answer from its machine: nothing to %s", ErrUnknown, name, what)
+		return fmt.Errorf("%w: node %s does not answer from its machine: nothing to %s", ErrUnknown, name, verb)
 	case before.Paused == paused:
 		return nil
 	}
-	patience := firstLook
-	return c.actAway(ctx, name, what, act, func() bool {
-		looking, cancel := context.WithTimeout(ctx, patience) // a process that stands still may have taken the question
+	timeout := pauseProbeTimeout
+	return c.remoteAction(ctx, name, verb, act, func() bool {
+		pollCtx, cancel := context.WithTimeout(ctx, timeout) // a process that is pausing may accept the request and never respond
 		defer cancel()
-		now, err := c.Client().NodeStatus(looking, name)
+		now, err := c.Client().NodeStatus(pollCtx, name)
 		if err != nil {
-			patience *= 2
+			timeout *= 2
 		}
 		return err == nil && now.Paused == paused
 	})
 }
 
-// spawn starts the process of a node, if it does not live; the command is nil then. The caller must outlive
-// the process and wait for it.
+// spawn starts a node's process, or returns a nil command if it is already running. The caller must
+// call Wait on the command to reap the process.
 func (c *Cluster) spawn(name string) (*exec.Cmd, error) {
 	unlock, err := c.Dir.Lock()
 	if err != nil {
@@ -166,11 +170,12 @@ func (c *Cluster) spawn(name string) (*exec.Cmd, error) {
 	if r.Lives() {
 		return nil, nil
 	}
-	// A node whose folder is lost says so itself, and how to replace it.
+	// Re-create a lost directory, so that the node can start and log how to replace it.
 	if err := os.MkdirAll(string(c.Dir.Node(name)), 0o700); err != nil {
 		return nil, err
 	}
-	// What the last process left would answer for this one.
+	// Remove the previous process's admin address and exit status, which would be mistaken for the
+	// new one's.
 	for _, stale := range []string{c.Dir.Node(name).Admin(), c.Dir.Node(name).Exit()} {
 		if err := os.Remove(stale); err != nil && !os.IsNotExist(err) {
 			return nil, err
@@ -179,19 +184,20 @@ func (c *Cluster) spawn(name string) (*exec.Cmd, error) {
 	return r.Start(c.Program)
 }
 
-// launch is spawn for callers that may end before the node. While the caller lives, it reaps a node that ended.
+// launch starts a node that may outlive the caller, and reaps the process in the background. In
+// single-process mode it delegates to the node runner.
 func (c *Cluster) launch(ctx context.Context, name string) error {
 	if keeper := c.Program.Keeper; keeper != nil {
 		return keeper.StartNode(ctx, name)
 	}
 	cmd, err := c.spawn(name)
 	if cmd != nil {
-		go func() { _ = cmd.Wait() }() // how it ended, the node says itself
+		go func() { _ = cmd.Wait() }() // the node records its own exit status
 	}
 	return err
 }
 
-// awaitNodes waits until nodes answer.
+// awaitNodes waits concurrently for the named nodes to start, and joins their errors.
 func (c *Cluster) awaitNodes(ctx context.Context, names []string) error {
 	failed := make([]error, len(names))
 	var g errgroup.Group
@@ -201,12 +207,12 @@ func (c *Cluster) awaitNodes(ctx context.Context, names []string) error {
 			return nil
 		})
 	}
-	_ = g.Wait() // each says by itself what failed
+	_ = g.Wait() // errors are collected in failed
 	return errors.Join(failed...)
 }
 
 func (c *Cluster) awaitNode(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, startTime)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	n, _ := c.File.Node(name)
 	for pace := client.NewPace(); ; {
@@ -220,13 +226,14 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 			continue
 		}
 		path := "/_meridian/ready"
-		if !c.hasQuorum(layout.RegionOf(name)) || c.joining(name) {
-			path = "/_meridian/health" // no leader can be, or it is no member: it cannot become ready
+		if !c.hasQuorum(layout.RegionOf(name)) || c.markedJoining(name) {
+			// Readiness requires a leader and Raft membership, so check only liveness.
+			path = "/_meridian/health"
 		}
 		if !c.node(name).Lives() {
 			return fmt.Errorf("node %s ended while it started:\n%s", name, c.node(name).LastWords())
 		}
-		if c.answers(ctx, n.KMS, path) {
+		if c.probe(ctx, n.KMS, path) {
 			return nil
 		}
 		if c.sealed(name) {
@@ -238,7 +245,8 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 	}
 }
 
-// hasQuorum says whether enough nodes of a Region that vote run to elect a leader. Those on other machines are taken to run.
+// hasQuorum reports whether a majority of a Region's voters is running and not paused. Remote nodes
+// are assumed to be running.
 func (c *Cluster) hasQuorum(region string) bool {
 	r, ok := c.File.Region(region)
 	if !ok {
@@ -246,7 +254,7 @@ func (c *Cluster) hasQuorum(region string) bool {
 	}
 	n, voters := 0, 0
 	for _, node := range r.Voters() {
-		if c.joining(node.Name) {
+		if c.markedJoining(node.Name) {
 			continue
 		}
 		voters++
@@ -257,23 +265,23 @@ func (c *Cluster) hasQuorum(region string) bool {
 	return n > voters/2
 }
 
-// joining says whether a node is not a member of its Region yet, by its own word.
-func (c *Cluster) joining(name string) bool {
+// markedJoining reports whether a node's node.json says that it has not yet joined its Raft group.
+func (c *Cluster) markedJoining(name string) bool {
 	f, err := layout.ReadNode(c.Dir.Node(name))
 	return err == nil && f.Joining
 }
 
-// answers says whether a port answers 200 on a path.
-func (c *Cluster) answers(ctx context.Context, addr, path string) bool {
-	ctx, cancel := context.WithTimeout(ctx, adminTime)
+// probe reports whether an HTTP GET of path at addr returns 200 OK.
+func (c *Cluster) probe(ctx context.Context, addr, path string) bool {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, nil)
 	if err != nil {
 		return false
 	}
-	way := network.HTTP(c.Program.Network)
-	way.DisableKeepAlives = true
-	resp, err := (&http.Client{Transport: way}).Do(req)
+	transport := network.HTTP(c.Program.Network)
+	transport.DisableKeepAlives = true
+	resp, err := (&http.Client{Transport: transport}).Do(req)
 	if err != nil {
 		return false
 	}
@@ -281,54 +289,55 @@ func (c *Cluster) answers(ctx context.Context, addr, path string) bool {
 	return resp.StatusCode == http.StatusOK
 }
 
-// Kill ends nodes at once, as a power cut of the process would (SIGKILL).
+// Kill terminates the named nodes immediately with SIGKILL, simulating a crash.
 func (c *Cluster) Kill(ctx context.Context, names ...string) error {
 	for _, name := range names {
-		if c.away(name) {
-			if err := c.endAway(ctx, name, (*control.Client).Kill); err != nil {
+		if c.isRemote(name) {
+			if err := c.stopRemote(ctx, name, (*control.Client).Kill); err != nil {
 				return err
 			}
 			continue
 		}
-		if err := c.end(ctx, name, nil); err != nil {
+		if err := c.terminate(ctx, name, nil); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Stop ends nodes in order: a leader hands over first. A node that has not stopped in time is killed.
+// Stop shuts the named nodes down gracefully; a leader transfers leadership first. A node that does
+// not exit in time is killed.
 func (c *Cluster) Stop(ctx context.Context, names ...string) error {
 	var g errgroup.Group
 	for _, name := range names {
 		g.Go(func() error {
-			if c.away(name) {
-				return c.endAway(ctx, name, (*control.Client).Shutdown)
+			if c.isRemote(name) {
+				return c.stopRemote(ctx, name, (*control.Client).Shutdown)
 			}
-			return c.end(ctx, name, func(r process.Role, p process.Process) bool {
-				return c.askToEnd(ctx, name, r, p) || r.Terminate(p, termTime)
+			return c.terminate(ctx, name, func(r process.Role, p process.Process) bool {
+				return c.requestShutdown(ctx, name, r, p) || r.Terminate(p, termTimeout)
 			})
 		})
 	}
 	return g.Wait()
 }
 
-// end ends the process of a node: gently, if that is given and works, else by SIGKILL. The pid file goes: that the node does not run is as
-// it should be.
-func (c *Cluster) end(ctx context.Context, name string, gently func(process.Role, process.Process) bool) error {
+// terminate stops a local node with graceful, falling back to SIGKILL if that is nil or fails. It
+// removes the PID file, which marks the node as stopped rather than crashed.
+func (c *Cluster) terminate(ctx context.Context, name string, graceful func(process.Role, process.Process) bool) error {
 	r := c.node(name)
 	p, ok := r.Find()
 	if p.Shared {
-		return c.Program.Keeper.EndNode(ctx, name, gently == nil)
+		return c.Program.Keeper.EndNode(ctx, name, graceful == nil)
 	}
-	if ok && (gently == nil || !gently(r, p)) && !r.Kill(p) {
+	if ok && (graceful == nil || !graceful(r, p)) && !r.Kill(p) {
 		return fmt.Errorf("%w: node %s (process %d) is still there after SIGKILL", ErrUnknown, name, p.PID)
 	}
 	return c.release(r)
 }
 
-// release gives up a role whose process has ended. It waits for a supervisor that is writing down how: afterwards nothing
-// is written to the node's folder, and the caller may remove it.
+// release removes the PID file of an exited process. Taking the directory lock waits out a
+// supervisor that is recording the exit status, so the caller may then delete the node's directory.
 func (c *Cluster) release(r process.Role) error {
 	unlock, err := c.Dir.Lock()
 	if err != nil {
@@ -338,8 +347,9 @@ func (c *Cluster) release(r process.Role) error {
 	return r.Release()
 }
 
-// askToEnd asks a node to end over its admin socket.
-func (c *Cluster) askToEnd(ctx context.Context, name string, r process.Role, p process.Process) bool {
+// requestShutdown asks a node over its admin socket to shut down, and reports whether it exited in
+// time.
+func (c *Cluster) requestShutdown(ctx context.Context, name string, r process.Role, p process.Process) bool {
 	if p.Paused && r.Signal(p, syscall.SIGCONT) != nil {
 		return false
 	}
@@ -347,12 +357,12 @@ func (c *Cluster) askToEnd(ctx context.Context, name string, r process.Role, p p
 	if err != nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, adminTime)
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	return node.Shutdown(ctx) == nil && r.Await(p, shutdownTime)
+	return node.Shutdown(ctx) == nil && r.Await(p, shutdownTimeout)
 }
 
-// Restart stops and starts nodes, one after the other.
+// Restart stops and starts the named nodes, one at a time.
 func (c *Cluster) Restart(ctx context.Context, names ...string) error {
 	for _, name := range names {
 		if err := c.Stop(ctx, name); err != nil {
@@ -365,11 +375,12 @@ func (c *Cluster) Restart(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// Pause stops the clock of nodes (SIGSTOP): their connections stay, nothing answers.
+// Pause suspends the named nodes with SIGSTOP. Their connections stay open, but they do not
+// respond.
 func (c *Cluster) Pause(ctx context.Context, names ...string) error {
 	for _, name := range names {
-		if c.away(name) {
-			if err := c.freezeAway(ctx, name, true); err != nil {
+		if c.isRemote(name) {
+			if err := c.setRemotePaused(ctx, name, true); err != nil {
 				return err
 			}
 			continue
@@ -386,18 +397,19 @@ func (c *Cluster) Pause(ctx context.Context, names ...string) error {
 		if err := r.Signal(p, syscall.SIGSTOP); err != nil {
 			return fmt.Errorf("pause node %s: %w", name, err)
 		}
-		if !process.Poll(pausedTime, func() bool { now, ok := r.Find(); return !ok || now.Paused }) {
+		if !process.Poll(pauseTimeout, func() bool { now, ok := r.Find(); return !ok || now.Paused }) {
 			return fmt.Errorf("%w: node %s does not stop", ErrUnknown, name)
 		}
 	}
 	return nil
 }
 
-// Resume lets paused nodes go on (SIGCONT) and brings them the faults in force.
+// Resume continues paused nodes with SIGCONT and sends them the current faults and replication
+// settings.
 func (c *Cluster) Resume(ctx context.Context, names ...string) error {
 	for _, name := range names {
-		if c.away(name) {
-			if err := c.freezeAway(ctx, name, false); err != nil {
+		if c.isRemote(name) {
+			if err := c.setRemotePaused(ctx, name, false); err != nil {
 				return err
 			}
 			continue
@@ -411,5 +423,5 @@ func (c *Cluster) Resume(ctx context.Context, names ...string) error {
 			return fmt.Errorf("resume node %s: %w", name, err)
 		}
 	}
-	return errors.Join(c.pushFaults(ctx, names), c.pushDials(ctx, names))
+	return errors.Join(c.pushFaults(ctx, names), c.pushReplicationSettings(ctx, names))
 }

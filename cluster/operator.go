@@ -14,27 +14,28 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// fenceTime bounds how long a Region may take to declare another one lost, with all its keys.
-const fenceTime = 5 * time.Minute
+// fenceTimeout limits how long one Region may take to fence a lost peer across all its keys.
+const fenceTimeout = 5 * time.Minute
 
-// ErrNotLost is why an operator's act against a Region is refused that answers.
+// ErrNotLost means that fencing or forced promotion was rejected because the supposedly lost Region
+// still responds.
 var ErrNotLost = errors.New("that Region is not lost")
 
-// Fencing is what FenceLost did.
+// Fencing is the result of FenceLost. Silent lists the Regions that did not acknowledge.
 type Fencing struct {
 	Lost string `json:"lost"`
 	region.Fencing
 	Silent []string `json:"silent,omitempty"`
 }
 
-// FenceLost has every other Region declare that a Region will never return. It refuses, without force, while a node
-// of that Region answers. Regions that could not be asked are named in the answer, with ErrUnknown; asking again does
-// no harm.
+// FenceLost tells all other Regions that the Region lost is permanently gone. Unless force is set,
+// it fails with ErrNotLost if a node of that Region responds. If some Regions are unreachable, it
+// lists them in the result and returns ErrUnknown. It is safe to retry.
 func (c *Cluster) FenceLost(ctx context.Context, lost string, force bool) (f Fencing, err error) {
 	f = Fencing{Lost: lost, Fencing: region.Fencing{Keys: []region.Declared{}, Headless: []string{}}}
-	r, unknown := c.Client().Region(lost) // keys may know of one that was not restored with this cluster
+	r, unknown := c.Client().Region(lost) // keys may refer to a Region that was not restored with this cluster
 	if unknown == nil {
-		if err := c.mustBeSilent(ctx, r, force); err != nil {
+		if err := c.requireUnreachable(ctx, r, force); err != nil {
 			return f, err
 		}
 	}
@@ -42,8 +43,8 @@ func (c *Cluster) FenceLost(ctx context.Context, lost string, force bool) (f Fen
 		if r.Name == lost {
 			continue
 		}
-		answer, err := c.fenceAt(ctx, &r, lost)
-		f.Keys, f.Headless = append(f.Keys, answer.Keys...), append(f.Headless, answer.Headless...)
+		resp, err := c.fenceAt(ctx, &r, lost)
+		f.Keys, f.Headless = append(f.Keys, resp.Keys...), append(f.Headless, resp.Headless...)
 		if err != nil {
 			c.Note("%s has not declared it: %v", r.Name, err)
 			f.Silent = append(f.Silent, r.Name)
@@ -63,17 +64,17 @@ func (c *Cluster) fenceAt(ctx context.Context, r *layout.Region, lost string) (c
 	if err != nil {
 		return control.Fenced{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, fenceTime)
+	ctx, cancel := context.WithTimeout(ctx, fenceTimeout)
 	defer cancel()
-	answer, err := leader.FenceLost(ctx, lost)
-	if err == nil && answer.Fault != nil {
-		err = answer.Fault
+	resp, err := leader.FenceLost(ctx, lost)
+	if err == nil && resp.Fault != nil {
+		err = resp.Fault
 	}
-	return answer, err
+	return resp, err
 }
 
-// mustBeSilent refuses an act against a Region of which a node answers.
-func (c *Cluster) mustBeSilent(ctx context.Context, r *layout.Region, force bool) error {
+// requireUnreachable returns ErrNotLost if any node of r responds, unless force is set.
+func (c *Cluster) requireUnreachable(ctx context.Context, r *layout.Region, force bool) error {
 	if force {
 		return nil
 	}
@@ -83,40 +84,41 @@ func (c *Cluster) mustBeSilent(ctx context.Context, r *layout.Region, force bool
 	return nil
 }
 
-// ForcePromote makes a Region's member of a key primary without the consent of the old primary. It refuses, without
-// force, while a node of the old primary's Region answers.
-func (c *Cluster) ForcePromote(ctx context.Context, key client.KeyName, region string, force bool) (did region.Declared, err error) {
+// ForcePromote makes the replica of a multi-Region key in region the primary, without the old
+// primary's consent. Unless force is set, it fails with ErrNotLost if a node in the old primary's
+// Region responds.
+func (c *Cluster) ForcePromote(ctx context.Context, key client.KeyName, region string, force bool) (result region.Declared, err error) {
 	if !arn.IsMultiRegion(key.ID) {
-		return did, fmt.Errorf("%w: %s is not a multi-Region key (mrk-...)", ErrUsage, key.ID)
+		return result, fmt.Errorf("%w: %s is not a multi-Region key (mrk-...)", ErrUsage, key.ID)
 	}
 	at, err := c.Client().Region(region)
 	if err != nil {
-		return did, err
+		return result, err
 	}
 	states, silent, err := c.Client().KeyStates(ctx, []string{region}, key, control.Point{})
 	switch {
 	case err != nil:
-		return did, err
+		return result, err
 	case len(silent) > 0:
-		return did, fmt.Errorf("%w: no node of %s answers", ErrUnknown, region)
+		return result, fmt.Errorf("%w: no node of %s answers", ErrUnknown, region)
 	case !states[0].Known:
-		return did, fmt.Errorf("%s has no key %s", region, key.ID)
+		return result, fmt.Errorf("%s has no key %s", region, key.ID)
 	}
 	if r, ok := c.File.Region(states[0].Shared.Primary); ok && r.Name != region {
-		if err := c.mustBeSilent(ctx, r, force); err != nil {
-			return did, fmt.Errorf("%w (UpdatePrimaryRegion moves the role and loses nothing)", err)
+		if err := c.requireUnreachable(ctx, r, force); err != nil {
+			return result, fmt.Errorf("%w (UpdatePrimaryRegion moves the role and loses nothing)", err)
 		}
 	}
 	leader, err := c.Client().Leader(ctx, at)
 	if err != nil {
-		return did, err
+		return result, err
 	}
-	answer, err := leader.ForcePromote(ctx, states[0].Shared.Account, key.ID)
+	resp, err := leader.ForcePromote(ctx, states[0].Shared.Account, key.ID)
 	switch {
 	case err != nil:
-		return did, fmt.Errorf("%w: whether %s is primary now: %w", ErrUnknown, region, err)
-	case answer.Fault != nil:
-		return did, answer.Fault
+		return result, fmt.Errorf("%w: whether %s is primary now: %w", ErrUnknown, region, err)
+	case resp.Fault != nil:
+		return result, resp.Fault
 	}
-	return answer.Declared, nil
+	return resp.Declared, nil
 }

@@ -20,10 +20,10 @@ func TestJoinedMachineWithGlobCharactersInPath(t *testing.T) {
 	if err := os.WriteFile(d.Joined(), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := joined(d); got != name || err != nil {
+	if got, err := joinedNode(d); got != name || err != nil {
 		t.Errorf("joined = %q, %v; want %q, nil", got, err, name)
 	}
-	aside, err := setAside(d)
+	aside, err := moveJoinedAside(d)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestDiscardKeepsFilesThatItCannotErase(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := discard(dir); err == nil || !exists(file) {
+	if err := eraseDir(dir); err == nil || !exists(file) {
 		t.Errorf("discard returned %v and kept the file: %t; want an error and true", err, exists(file))
 	}
 }

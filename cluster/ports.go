@@ -19,18 +19,18 @@ import (
 	"github.com/meridian-kms/meridian/region/network"
 )
 
-// port is an address that a process of the cluster listens on.
+// port is a listen address of one of the cluster's processes.
 type port struct {
-	addr string
-	what string // for people
-	role string // the node's name; empty: the front door
+	addr  string
+	label string // description for error messages
+	owner string // owning node; empty for the front door
 }
 
-// allPorts lists the ports of a cluster.
+// allPorts returns the local listen addresses of the front door and all nodes.
 func allPorts(c *layout.Cluster) []port {
-	ports := []port{{addr: c.Addr(c.Port), what: "front door"}}
+	ports := []port{{addr: c.Addr(c.Port), label: "front door"}}
 	for _, r := range c.Regions {
-		ports = append(ports, port{addr: c.Addr(r.Port), what: "endpoint of " + r.Name})
+		ports = append(ports, port{addr: c.Addr(r.Port), label: "endpoint of " + r.Name})
 		for _, n := range r.Nodes {
 			ports = append(ports, nodePorts(n)...)
 		}
@@ -38,7 +38,7 @@ func allPorts(c *layout.Cluster) []port {
 	return ports
 }
 
-// nodePorts lists those that a node takes on this machine.
+// nodePorts returns a node's local listen addresses. A remote node has none.
 func nodePorts(n layout.Node) []port {
 	if n.Remote {
 		return nil
@@ -46,27 +46,28 @@ func nodePorts(n layout.Node) []port {
 	return []port{{n.KMS, "node " + n.Name, n.Name}, {n.Internal, "node " + n.Name + ", internal", n.Name}, {n.NATS, "node " + n.Name + ", NATS", n.Name}}
 }
 
-// allFree says whether the cluster could listen on all its ports now.
-func (c *Cluster) allFree() bool {
-	return !slices.ContainsFunc(allPorts(c.File), func(p port) bool { return c.try(p) != nil })
+// allPortsFree reports whether all of the cluster's ports can be bound right now.
+func (c *Cluster) allPortsFree() bool {
+	return !slices.ContainsFunc(allPorts(c.File), func(p port) bool { return c.tryListen(p) != nil })
 }
 
-// portsGrace is how long a taken port may take to become free: the kernel gives a killed process's back only when the
-// last of its threads has ended, a moment after it no longer counts as running.
+// portsGrace is how long to wait for a busy port. The kernel releases a killed process's ports only
+// when its last thread exits, shortly after the process stops counting as running.
 const portsGrace = time.Second
 
-// Which port is advised in the place of one that is taken: the next one that leaves room for the others of a cluster, and is not for root.
+// When a port is in use, the error suggests an unprivileged alternative that leaves room for the
+// cluster's other ports.
 const (
-	otherPort = 134 // from the usual one to 4700
-	firstFree = 1024
+	suggestedPortOffset   = 134 // turns the default 4566 into 4700
+	firstUnprivilegedPort = 1024
 )
 
-// checkPorts says on which ports a process of this cluster could not listen, and what to do about it. Those of processes that
-// live are theirs.
+// checkPorts returns an error with advice if any of the ports cannot be bound. It ignores ports
+// whose own cluster process is already running.
 func (c *Cluster) checkPorts(ports []port) error {
 	var held []port
 	process.Poll(portsGrace, func() bool {
-		held = slices.DeleteFunc(slices.Clone(ports), func(p port) bool { return c.try(p) == nil || c.role(p).Lives() })
+		held = slices.DeleteFunc(slices.Clone(ports), func(p port) bool { return c.tryListen(p) == nil || c.portOwner(p).Lives() })
 		return len(held) == 0
 	})
 	if len(held) == 0 {
@@ -74,15 +75,15 @@ func (c *Cluster) checkPorts(ports []port) error {
 	}
 	var names []string
 	for _, p := range held[:min(len(held), 3)] {
-		names = append(names, fmt.Sprintf("%s (%s)", p.addr, p.what))
+		names = append(names, fmt.Sprintf("%s (%s)", p.addr, p.label))
 	}
 	what := strings.Join(names, ", ")
 	if n := len(held) - len(names); n > 0 {
 		what += fmt.Sprintf(" and %d more", n)
 	}
-	free := max(c.File.Port, firstFree) + otherPort
+	free := max(c.File.Port, firstUnprivilegedPort) + suggestedPortOffset
 	elsewhere := fmt.Sprintf("`meridian up --port %d`, or `meridian serve --listen %s:%[1]d`", free, DefaultHost)
-	err := c.try(held[0])
+	err := c.tryListen(held[0])
 	if err != nil && !errors.Is(err, syscall.EADDRINUSE) {
 		below := ""
 		if errors.Is(err, fs.ErrPermission) {
@@ -90,9 +91,9 @@ func (c *Cluster) checkPorts(ports []port) error {
 		}
 		return fmt.Errorf("cannot listen on %s: %w; nothing was changed%s", what, err, below)
 	}
-	asking, cancel := context.WithTimeout(context.Background(), portsGrace) // the program there may never answer
+	reqCtx, cancel := context.WithTimeout(context.Background(), portsGrace) // the program on that port may never respond
 	defer cancel()
-	if o, err := frontdoor.Ask(asking, c.Client()); err == nil && o.Folder != "" && o.Folder != string(c.Dir) {
+	if o, err := frontdoor.Ask(reqCtx, c.Client()); err == nil && o.Folder != "" && o.Folder != string(c.Dir) {
 		return fmt.Errorf("another cluster runs on %s; nothing was changed. End it with `meridian down --data %s`, or choose another port: %s",
 			c.File.Addr(c.File.Port), view.Quoted(o.Folder), elsewhere)
 	}
@@ -101,7 +102,8 @@ func (c *Cluster) checkPorts(ports []port) error {
 		what, first, first, elsewhere)
 }
 
-// movePorts gives a cluster that does not run other ports; 0: it keeps them. Those of nodes on other machines are known there, so such a cluster keeps its own.
+// movePorts shifts all ports of a stopped cluster so that the front door listens on to; 0 is a
+// no-op. It rejects a cluster that other machines can join, because they store its addresses.
 func (c *Cluster) movePorts(to int) error {
 	if to == 0 || to == c.File.Port {
 		return nil
@@ -114,7 +116,7 @@ func (c *Cluster) movePorts(to int) error {
 		f.Port = to
 		moveNodes(f, func(n *layout.Node) {
 			for _, addr := range []*string{&n.KMS, &n.Internal, &n.NATS} {
-				host, port, _ := net.SplitHostPort(*addr) // a file that was read has addresses
+				host, port, _ := net.SplitHostPort(*addr) // addresses were validated on load
 				number, _ := strconv.Atoi(port)
 				*addr = net.JoinHostPort(host, strconv.Itoa(number+by))
 			}
@@ -128,14 +130,15 @@ func (c *Cluster) movePorts(to int) error {
 		return c.checkPorts(allPorts(f))
 	}
 	from := c.File.Port
-	if err := c.change("--port", move); err != nil {
+	if err := c.changeStopped("--port", move); err != nil {
 		return err
 	}
 	c.Note("the cluster moves from port %d to %d, and its other ports with it", from, to)
 	return nil
 }
 
-// moveNodes gives the nodes of a cluster other addresses. What shares its Regions with other copies of the file stays as it is there.
+// moveNodes applies move to every node of f. It clones the Region and node slices first, because
+// shallow copies of f share them.
 func moveNodes(f *layout.Cluster, move func(*layout.Node)) {
 	f.Regions = slices.Clone(f.Regions)
 	for i := range f.Regions {
@@ -147,27 +150,28 @@ func moveNodes(f *layout.Cluster, move func(*layout.Node)) {
 	}
 }
 
-// movedTo is an address with another host.
-func movedTo(host, addr string) string {
-	_, port, _ := net.SplitHostPort(addr) // a file that was read has addresses
+// withHost returns addr with its host replaced.
+func withHost(host, addr string) string {
+	_, port, _ := net.SplitHostPort(addr) // addresses were validated on load
 	return net.JoinHostPort(host, port)
 }
 
-// checkStart is checkPorts before a start. Once a cluster has worked, a port that one node lacks is that node's affair.
-func (c *Cluster) checkStart() error {
-	return c.checkPorts(slices.DeleteFunc(allPorts(c.File), func(p port) bool { return p.role != "" && c.founded() }))
+// checkStartPorts checks the ports needed to start the cluster. After the first successful start it
+// checks only the front door's, so that one node's port conflict does not block the other nodes.
+func (c *Cluster) checkStartPorts() error {
+	return c.checkPorts(slices.DeleteFunc(allPorts(c.File), func(p port) bool { return p.owner != "" && c.everBootstrapped() }))
 }
 
-// role returns the process that a port belongs to.
-func (c *Cluster) role(p port) process.Role {
-	if p.role == "" {
+// portOwner returns the cluster process that should listen on p.
+func (c *Cluster) portOwner(p port) process.Role {
+	if p.owner == "" {
 		return process.Front(c.Dir)
 	}
-	return c.node(p.role)
+	return c.node(p.owner)
 }
 
-// try returns an error if the port cannot be listened on.
-func (c *Cluster) try(p port) error {
+// tryListen binds p and releases it again.
+func (c *Cluster) tryListen(p port) error {
 	l, err := network.Or(c.Program.Network).Listen(layout.Bind(p.addr))
 	if err != nil {
 		return err

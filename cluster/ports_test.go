@@ -17,9 +17,9 @@ import (
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
 
-// TestOtherAddresses: a cluster that was down goes on at other ports, and where other machines reach it, though its Raft logs name the old
-// addresses. Nobody listens there any more.
-func TestOtherAddresses(t *testing.T) {
+// TestChangeAddresses restarts a cluster with different ports and a different peer address,
+// although its Raft logs contain the old addresses.
+func TestChangeAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		at := cluster.Options{Regions: []string{east, west}, Nodes: 3, Port: 4566}
 		c := bubbletest.New(t, bubbletest.Options{Options: at})
@@ -30,7 +30,7 @@ func TestOtherAddresses(t *testing.T) {
 			t.Errorf("a cluster that runs moves: %v", err)
 		}
 		kmstest.OK(t, c.Close())
-		for _, name := range c.File.Nodes() { // from their machines, which end with the first cluster
+		for _, name := range c.File.Nodes() { // move node directories off the simulated machines, which end with the first cluster
 			place := string(c.Dir.Node(name))
 			home, err := filepath.EvalSymlinks(place)
 			kmstest.OK(t, errors.Join(err, os.Remove(place), os.Rename(home, place)))
@@ -39,7 +39,7 @@ func TestOtherAddresses(t *testing.T) {
 		next := bubbletest.New(t, bubbletest.Options{Options: at, Folder: string(c.Dir)})
 		next.KMS(east).Opens(blob, "before")
 		next.KMS(east).Replicate(key, next.KMS(west))
-		for range 2 { // whoever leads next finds the others
+		for range 2 { // each new leader must reach its peers
 			kmstest.OK(t, next.Restart(t.Context(), next.Leader(east)))
 			next.KMS(east).Patient().Make(false)
 		}
@@ -49,8 +49,9 @@ func TestOtherAddresses(t *testing.T) {
 	})
 }
 
-// TestARestoreNeedsNotBeAtItsName: a Job restores for a home that does not run yet, so the home's name leads nowhere.
-func TestARestoreNeedsNotBeAtItsName(t *testing.T) {
+// TestRestoreWithUnresolvablePeerHost covers a Kubernetes Job that restores for a coordinator host
+// whose DNS name does not resolve yet.
+func TestRestoreWithUnresolvablePeerHost(t *testing.T) {
 	safe := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east}, Nodes: 1}})
@@ -58,15 +59,15 @@ func TestARestoreNeedsNotBeAtItsName(t *testing.T) {
 		kmstest.OK(t, err)
 		o := cluster.RestoreOptions{Backups: []string{b.File}, Keys: []string{string(c.Dir)}, Hosts: map[string]string{east + "/1": "a.example.com"}}
 		o.ListenPeers = "home.example.com"
-		_, _, err = cluster.Restore(t.Context(), filepath.Join(safe, "again"), o, process.Program{Network: nameless{memnet.New().Host()}}, t.Logf)
+		_, _, err = cluster.Restore(t.Context(), filepath.Join(safe, "again"), o, process.Program{Network: noDNS{memnet.New().Host()}}, t.Logf)
 		kmstest.OK(t, err)
 	})
 }
 
-// nameless is a network in which no name is known.
-type nameless struct{ network.Network }
+// noDNS is a network on which example.com names do not resolve.
+type noDNS struct{ network.Network }
 
-func (n nameless) Listen(addr string) (net.Listener, error) {
+func (n noDNS) Listen(addr string) (net.Listener, error) {
 	if strings.Contains(addr, "example.com") {
 		return nil, errors.New("no such host")
 	}

@@ -27,84 +27,86 @@ import (
 	"github.com/meridian-kms/meridian/region/node/rebirth"
 )
 
-// Recovery is what RecoverRegion did.
+// Recovery is the result of RecoverRegion.
 type Recovery struct {
 	Region string   `json:"region"`
-	Source string   `json:"source"` // node or backup whose state the Region goes on with; empty: none
+	Source string   `json:"source"` // node or backup that supplied the state; empty if none
 	Life   uint64   `json:"life"`
-	Seq    uint64   `json:"seq"` // last record that was kept
+	Seq    uint64   `json:"seq"` // sequence number of the last log record kept
 	Nodes  []string `json:"nodes"`
-	Aside  []string `json:"aside"` // where the old folders are
+	Aside  []string `json:"aside"` // new paths of the old node directories
 	Unread []string `json:"unread,omitempty"`
 }
 
-// Rescue says what a Region goes on from that lost its majority; zero: from the node that survived with the most of the log.
+// RecoverOptions selects the state from which RecoverRegion rebuilds a Region. The zero value
+// selects the surviving node with the most recent log.
 type Rescue struct {
-	Force  bool     // although a majority can be read, or a node has more than the backup
-	Empty  bool     // from nothing
-	Backup string   // from a backup, or from the newest usable one in a directory
-	Keys   []string // folders with its key ring, likewise
-	Until  []string // where to stop, likewise
+	Force  bool     // proceed even if a majority or a better source survives
+	Empty  bool     // start without any keys
+	Backup string   // backup file, or a directory for its newest usable backup
+	Keys   []string // key ring locations, as in RestoreOptions
+	Until  []string // recovery point, as in RestoreOptions
 }
 
-// RecoverRegion makes a Region anew, in its place, that lost the majority of its nodes for ever. What the lost nodes alone had is lost. The
-// Region gets a new life number, by which other Regions see that it forgot something and tell it again, and all its nodes get new ids: a lost
-// one that turns up again is refused.
+// RecoverRegion rebuilds a Region that has permanently lost its Raft quorum. Writes that only the
+// lost nodes had are lost. The Region starts a new life (recovery epoch), which makes its peers
+// resend their multi-Region keys. All nodes get new IDs, which fences off any lost node that
+// reappears.
 //
-// It changes nothing where the Region has a leader, or, without force, where a majority of its nodes can still be read.
-// It may be repeated after whatever ended it.
+// It changes nothing if the Region has a leader or, without Force, if a majority of its nodes is
+// still readable. It is safe to retry after an interruption.
 func (c *Cluster) RecoverRegion(ctx context.Context, name string, from Rescue) (Recovery, error) {
-	r := &recoverer{Cluster: c, from: from, did: Recovery{Region: name, Aside: []string{}}, stamp: time.Now()}
+	r := &recoverer{Cluster: c, from: from, result: Recovery{Region: name, Aside: []string{}}, stamp: time.Now()}
 	if _, err := c.Client().Region(name); err != nil {
-		return r.did, err
+		return r.result, err
 	}
 	if from.Empty && from.Backup != "" {
-		return r.did, fmt.Errorf("%w: a Region is made anew empty or from a backup, not both", ErrUsage)
+		return r.result, fmt.Errorf("%w: a Region is made anew empty or from a backup, not both", ErrUsage)
 	}
-	unlock, err := c.claimRegion(ctx, name)
+	unlock, err := c.lockRegion(ctx, name)
 	if err != nil {
-		return r.did, err
+		return r.result, err
 	}
 	defer unlock()
 	region, err := c.Client().Region(name)
 	if err != nil {
-		return r.did, err
+		return r.result, err
 	}
 	r.region = *region
 	leader := ""
-	if !process.Poll(deposedTime, func() bool { leader, _ = client.LeaderOf(c.Client().Statuses(ctx, region)); return leader == "" }) {
-		return r.did, c.advise(ctx, fmt.Errorf("%s has a leader (%s): it lost nothing", name, leader), name)
+	if !process.Poll(stepDownTimeout, func() bool { leader, _ = client.LeaderOf(c.Client().Statuses(ctx, region)); return leader == "" }) {
+		return r.result, c.withAdvice(ctx, fmt.Errorf("%s has a leader (%s): it lost nothing", name, leader), name)
 	}
-	return r.did, c.advise(ctx, asUsage(r.run(ctx)), name)
+	return r.result, c.withAdvice(ctx, asUsage(r.run(ctx)), name)
 }
 
-// deposedTime is how long a leader that has lost its majority may go on saying that it leads.
-const deposedTime = 3 * time.Second
+// stepDownTimeout is how long a leader that has lost its quorum may still report itself as leader.
+const stepDownTimeout = 3 * time.Second
 
-// recoverer recovers one Region.
+// recoverer holds the state of one RecoverRegion call.
 type recoverer struct {
 	*Cluster
 	from   Rescue
 	region layout.Region
-	did    Recovery
+	result Recovery
 	stamp  time.Time
-	temp   string // folder for all that is made, in the Region's folder
+	temp   string // staging directory
 
 	lostFiles layout.Files // added to each old node directory; see backup.LostFiles
 }
 
 func (r *recoverer) run(ctx context.Context) (err error) {
-	r.temp = r.draft(r.region.Name)
+	r.temp = r.stagingDir(r.region.Name)
 	if err := os.Mkdir(r.temp, 0o700); err != nil {
 		return err
 	}
-	defer discard(r.temp) // what is of use was moved away
+	defer eraseDir(r.temp) // by then the results have been renamed out of it
 	var alive []string
 	voting, voters := 0, len(r.region.Voters())
 	for _, n := range r.region.Nodes {
-		_, silent := r.Client().NodeStatus(ctx, n.Name)
-		if n.Remote && silent == nil || r.node(n.Name).Lives() {
-			if !n.Remote { // the others are asked for their state
+		_, statusErr := r.Client().NodeStatus(ctx, n.Name)
+		if n.Remote && statusErr == nil || r.node(n.Name).Lives() {
+			if !n.Remote { // remote nodes keep running to serve their state
 				alive = append(alive, n.Name)
 			}
 			if !n.ReadReplica {
@@ -122,7 +124,7 @@ func (r *recoverer) run(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	best, err := r.choose(ctx)
+	best, err := r.chooseSource(ctx)
 	if err != nil {
 		return err
 	}
@@ -131,34 +133,35 @@ func (r *recoverer) run(ctx context.Context) (err error) {
 		return err
 	}
 	for _, n := range r.region.Nodes {
-		if n.Remote { // it has no part in what comes, and its machine gets a new one when it starts it again
+		if n.Remote { // the machine receives a new node when it rejoins
 			if err := r.Stop(ctx, n.Name); err != nil {
 				r.Note("end node %s on its machine: %v", n.Name, err)
 			}
 		}
 	}
-	if err := r.begin(best, points[r.region.Name]); err != nil {
+	if err := r.rebuild(best, points[r.region.Name]); err != nil {
 		return err
 	}
 	return r.resume(ctx)
 }
 
-// survivor is a node's state, extracted.
+// survivor is a candidate source for a recovery: a node's extracted state, or a backup.
 type survivor struct {
 	name    string
 	file    string
 	meta    keystore.Meta
 	ring    *keyring.Ring
-	current bool // the folder is that of the node in cluster.json, not one that an earlier call made
+	current bool // the ID matches cluster.json; false after an interrupted recovery
 
 	// For a backup, these replace the fields above.
 	backup backup.Info
 	rings  *backup.Rings
 }
 
-// choose returns the state to go on with.
-func (r *recoverer) choose(ctx context.Context) (best survivor, err error) {
-	best, readable := r.best(ctx)
+// chooseSource selects the state to recover from. Without Force, it rejects a recovery that would
+// lose data needlessly.
+func (r *recoverer) chooseSource(ctx context.Context) (best survivor, err error) {
+	best, readable := r.bestSurvivor(ctx)
 	if r.lostFiles, err = backup.LostFiles(r.Dir, best.ring, best.file); err != nil {
 		r.Note("warning: the old key rings of %s may keep decrypting keys that are deleted later: %v", r.region.Name, err)
 	}
@@ -176,13 +179,13 @@ func (r *recoverer) choose(ctx context.Context) (best survivor, err error) {
 		return best, fmt.Errorf("node %s has record %d of %s: `meridian recover-region %s --accept-data-loss` goes on from there, and --force does as you say",
 			best.name, best.meta.Seq, r.region.Name, r.region.Name)
 	case r.from.Empty:
-		return r.empty()
+		return r.emptySource()
 	}
 	return r.backup(ctx)
 }
 
-// empty is the state of a Region without keys, under a key ring of its own.
-func (r *recoverer) empty() (s survivor, err error) {
+// emptySource returns the state of a Region without keys, with a newly generated key ring.
+func (r *recoverer) emptySource() (s survivor, err error) {
 	s.file = filepath.Join(r.temp, "empty")
 	if s.ring, err = keyring.New(r.File.ID, r.region.Name, rand.Reader); err != nil {
 		return s, err
@@ -216,9 +219,9 @@ func (r *recoverer) backup(ctx context.Context) (s survivor, err error) {
 	return s, accept(s.backup)
 }
 
-// best extracts the state of every node that can be read, and returns the one with the most of the log. Readable are voters as cluster.json
-// has them.
-func (r *recoverer) best(ctx context.Context) (best survivor, readable int) {
+// bestSurvivor extracts the state of every readable node and returns the one with the most recent
+// log. readable counts the readable voters whose IDs match cluster.json.
+func (r *recoverer) bestSurvivor(ctx context.Context) (best survivor, readable int) {
 	for i, n := range r.region.Nodes {
 		s := survivor{name: n.Name, file: filepath.Join(r.temp, fmt.Sprintf("state-%d", i+1))}
 		extract := r.extract
@@ -226,9 +229,9 @@ func (r *recoverer) best(ctx context.Context) (best survivor, readable int) {
 			extract = r.fetch
 		}
 		if err := extract(ctx, &s, n); err != nil {
-			r.did.Unread = append(r.did.Unread, fmt.Sprintf("%s: %v", n.Name, err))
+			r.result.Unread = append(r.result.Unread, fmt.Sprintf("%s: %v", n.Name, err))
 			r.Note("node %s cannot be read: %v", n.Name, err)
-			if place := r.Dir.Node(n.Name); !n.Remote && exists(place.NodeFile()) { // later advice counts on it no more
+			if place := r.Dir.Node(n.Name); !n.Remote && exists(place.NodeFile()) { // mark the node unusable, so that later advice ignores it
 				_ = r.node(n.Name).Fail(node.ExitUnusable)
 			}
 			continue
@@ -244,7 +247,7 @@ func (r *recoverer) best(ctx context.Context) (best survivor, readable int) {
 	return best, readable
 }
 
-// fetch is extract for a node on another machine, which goes on running.
+// fetch downloads the state of a running remote node to s.file.
 func (r *recoverer) fetch(ctx context.Context, s *survivor, n layout.Node) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, backup.SnapshotTimeout)
 	defer cancel()
@@ -264,12 +267,12 @@ func (r *recoverer) fetch(ctx context.Context, s *survivor, n layout.Node) (err 
 	s.current = true
 	s.meta, err = backup.InspectState(io.TeeReader(state, out), nil)
 	if err = errors.Join(err, out.Close()); err == nil {
-		s.ring, err = r.ringOf(n)
+		s.ring, err = r.nodeRing(n)
 	}
 	return err
 }
 
-// extract writes the state of a node to s.file.
+// extract writes the state of a stopped local node to s.file.
 func (r *recoverer) extract(_ context.Context, s *survivor, n layout.Node) error {
 	d := r.Dir.Node(s.name)
 	f, err := layout.ReadNode(d)
@@ -322,52 +325,54 @@ func (c *Cluster) step(name string) error {
 	return c.beforeStep(name)
 }
 
-// begin makes the folders of all nodes anew, puts them in the place of the old ones, and enters the new ids.
-func (r *recoverer) begin(best survivor, until keystore.Origin) error {
+// rebuild creates new directories for all local nodes from the chosen state, swaps them in, and
+// records the new node IDs in cluster.json.
+func (r *recoverer) rebuild(best survivor, until keystore.Origin) error {
 	file := filepath.Join(r.temp, "reborn")
-	begun, err := r.replay(best, file, until)
+	restored, err := r.replay(best, file, until)
 	if err != nil {
 		return err
 	}
-	if len(begun.Lost) > 0 {
-		r.Note("%s: %d key materials were deleted after that point: nothing they encrypted can be read", r.region.Name, len(begun.Lost))
+	if len(restored.Lost) > 0 {
+		r.Note("%s: %d key materials were deleted after that point: nothing they encrypted can be read", r.region.Name, len(restored.Lost))
 	}
 	next := r.region
-	next.RingLineage = begun.Lineage
-	next.NewLife(begun.Life)
-	if public := begun.Ring.Public(); !bytes.Equal(public.Signing, next.SigningKey) {
+	next.RingLineage = restored.Lineage
+	next.NewLife(restored.Life)
+	if public := restored.Ring.Public(); !bytes.Equal(public.Signing, next.SigningKey) {
 		next.FormerKeys = append([][]byte{next.SigningKey}, next.FormerKeys...)
 		next.SigningKey, next.NKey = public.Signing, public.NKey
 	}
-	r.keepPlaces(&next)
+	r.keepLocalNodes(&next)
 	for i := range next.Nodes {
 		next.Nodes[i].ID = uuid.NewString()
 	}
-	made := layout.Dir(filepath.Join(r.temp, "nodes"))
-	if err := writeReborn(made, r.File, next, begun.Ring, file, begun.Meta); err != nil {
+	staged := layout.Dir(filepath.Join(r.temp, "nodes"))
+	if err := writeSeededNodes(staged, r.File, next, restored.Ring, file, restored.Meta); err != nil {
 		return err
 	}
-	r.did.Source, r.did.Life, r.did.Seq = cmp.Or(best.name, best.backup.File), next.Life, begun.Meta.Seq
-	// The survivor that everything was made of goes last: until then it can all be made again.
+	r.result.Source, r.result.Life, r.result.Seq = cmp.Or(best.name, best.backup.File), next.Life, restored.Meta.Seq
+	// Replace the source node last, so that an interrupted recovery can start over from it.
 	for _, last := range []bool{false, true} {
 		for _, n := range next.Nodes {
 			if (n.Name == best.name) != last {
 				continue
 			}
-			if err := r.swap(string(made.Node(n.Name)), n.Name); err != nil {
+			if err := r.swap(string(staged.Node(n.Name)), n.Name); err != nil {
 				return err
 			}
-			r.did.Nodes = append(r.did.Nodes, n.Name)
+			r.result.Nodes = append(r.result.Nodes, n.Name)
 		}
 	}
 	if err := r.step("write cluster file"); err != nil {
 		return err
 	}
-	return r.enterRegion(next)
+	return r.replaceRegion(next)
 }
 
-// keepPlaces leaves the nodes that run here in a Region. Those on other machines are awaited; if there are no others, one here stands in.
-func (r *recoverer) keepPlaces(next *layout.Region) {
+// keepLocalNodes fills next with the Region's local nodes and marks the remote ones as awaited. If
+// no node is local, it adds a temporary stand-in node to hold the state.
+func (r *recoverer) keepLocalNodes(next *layout.Region) {
 	next.Nodes = nil
 	next.Awaits = slices.Clone(r.region.Awaits)
 	for _, n := range r.region.Nodes {
@@ -379,12 +384,13 @@ func (r *recoverer) keepPlaces(next *layout.Region) {
 		next.Nodes = append(next.Nodes, n)
 	}
 	if len(next.Nodes) == 0 {
-		standIn(r.File, next)
+		addStandIn(r.File, next)
 	}
 }
 
-// writeReborn makes below d the folders of a Region's nodes that begin with a state.
-func writeReborn(d layout.Dir, c *layout.Cluster, r layout.Region, ring *keyring.Ring, file string, m keystore.Meta) error {
+// writeSeededNodes creates a Region's node directories under d, each seeded with the snapshot in
+// file.
+func writeSeededNodes(d layout.Dir, c *layout.Cluster, r layout.Region, ring *keyring.Ring, file string, m keystore.Meta) error {
 	lock, err := rootLock(c)
 	if err != nil {
 		return err
@@ -405,17 +411,17 @@ func writeReborn(d layout.Dir, c *layout.Cluster, r layout.Region, ring *keyring
 	return nil
 }
 
-// swap puts a node's old folder aside and a new one in its place.
-func (r *recoverer) swap(made, name string) error {
+// swap moves a node's old directory aside and renames the staged one into its place.
+func (r *recoverer) swap(staged, name string) error {
 	if err := r.step("move old node directory aside"); err != nil {
 		return err
 	}
-	aside, err := putAside(string(r.Dir.Node(name)), lostSuffix, r.stamp)
+	aside, err := moveAside(string(r.Dir.Node(name)), lostSuffix, r.stamp)
 	if err != nil {
 		return err
 	}
 	if aside != "" {
-		r.did.Aside = append(r.did.Aside, aside)
+		r.result.Aside = append(r.result.Aside, aside)
 		if err := layout.Dir(aside).Take(r.lostFiles); err != nil { // a failed disk must not stop the recovery
 			r.Note("warning: the key ring in %s may keep decrypting keys that are deleted later: %v", aside, err)
 		}
@@ -423,24 +429,24 @@ func (r *recoverer) swap(made, name string) error {
 	if err := r.step("install node directory"); err != nil {
 		return err
 	}
-	return os.Rename(made, string(r.Dir.Node(name)))
+	return os.Rename(staged, string(r.Dir.Node(name)))
 }
 
-// enterRegion writes a Region's nodes and life to cluster.json, as that is now.
-func (c *Cluster) enterRegion(next layout.Region) error {
-	return c.changeRegion(next.Name, func(region *layout.Region) { *region = next })
+// replaceRegion overwrites one Region's entry in cluster.json.
+func (c *Cluster) replaceRegion(next layout.Region) error {
+	return c.updateRegion(next.Name, func(region *layout.Region) { *region = next })
 }
 
-// resume starts the nodes where a cluster runs around them.
+// resume reports the recovery and starts the new nodes if the cluster is running.
 func (r *recoverer) resume(ctx context.Context) error {
-	r.Note("%s goes on from record %d of %s, in life %d", r.region.Name, r.did.Seq, cmp.Or(r.did.Source, "nothing"), r.did.Life)
+	r.Note("%s goes on from record %d of %s, in life %d", r.region.Name, r.result.Seq, cmp.Or(r.result.Source, "nothing"), r.result.Life)
 	r.pushLayout(ctx)
-	for _, old := range r.did.Aside {
+	for _, old := range r.result.Aside {
 		r.Note("an old folder is %s: remove it when you no longer need it, its key ring still decrypts keys that have not been deleted", old)
 	}
 	if !process.Supervisor(r.Dir).Lives() {
 		r.Note("the cluster is down: `meridian up` starts it")
 		return nil
 	}
-	return r.Start(ctx, r.did.Nodes...)
+	return r.Start(ctx, r.result.Nodes...)
 }

@@ -7,56 +7,57 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Replacement is what Replace did.
+// Replacement is the result of Replace.
 type Replacement struct {
 	Name  string `json:"name"`
 	OldID string `json:"oldId"`
 	ID    string `json:"id"`
-	Lost  string `json:"lost,omitempty"` // where the old folder is now; empty: there was none
+	Lost  string `json:"lost,omitempty"` // new path of the old directory; empty if there was none
 }
 
-// Replace makes a node anew whose disk is lost or damaged: a new member of its Region with a new id, an empty log
-// and the old addresses. It returns when the new node has its vote and is ready. The old folder is put aside.
+// Replace rebuilds a node whose disk is lost or damaged. The new node has the same name and
+// addresses, a new ID and an empty Raft log. Replace moves the old directory aside and returns when
+// the new node has its Raft role and is ready.
 //
-// A node that runs is replaced only with force. Whatever ends Replace early, the same call again goes on from there
-// or begins anew: the Region is one voter short meanwhile, and nothing else.
-func (c *Cluster) Replace(ctx context.Context, name string, force bool) (did Replacement, err error) {
-	n, unlock, err := c.claimNode(ctx, name, "replace")
+// Replacing a running node requires force. An interruption leaves the Region one voter short, and
+// calling Replace again resumes or restarts the replacement.
+func (c *Cluster) Replace(ctx context.Context, name string, force bool) (result Replacement, err error) {
+	n, unlock, err := c.lockNode(ctx, name, "replace")
 	if err != nil {
-		return did, err
+		return result, err
 	}
 	defer unlock()
-	defer func() { err = c.advise(ctx, err, name) }()
+	defer func() { err = c.withAdvice(ctx, err, name) }()
 	region, _ := c.File.Region(layout.RegionOf(name))
 	switch {
 	case n.Remote:
-		return did, fmt.Errorf("%w: node %s runs on another machine, which makes it anew by itself when it joins with an empty folder; else `meridian remove %s`, then `meridian invite %s`",
+		return result, fmt.Errorf("%w: node %s runs on another machine, which makes it anew by itself when it joins with an empty folder; else `meridian remove %s`, then `meridian invite %s`",
 			ErrUsage, name, name, region.Name)
 	case len(region.Nodes) == 1:
-		return did, fmt.Errorf("node %s is all of %s: there is no other node to make it anew from", name, region.Name)
+		return result, fmt.Errorf("node %s is all of %s: there is no other node to make it anew from", name, region.Name)
 	}
 	p, runs := c.node(name).Find()
-	begun := false
+	resuming := false
 	if runs && !p.Paused {
-		_, begun = c.begun(ctx, name, n.ReadReplica)
+		_, resuming = c.findJoining(ctx, name, n.ReadReplica)
 	}
-	if runs && !begun && !force {
-		return did, fmt.Errorf("node %s runs (process %d): stop it first if its disk is at fault, or use --force", name, p.PID)
+	if runs && !resuming && !force {
+		return result, fmt.Errorf("node %s runs (process %d): stop it first if its disk is at fault, or use --force", name, p.PID)
 	}
-	did = Replacement{Name: name, OldID: n.ID}
+	result = Replacement{Name: name, OldID: n.ID}
 	if !runs {
-		if err := c.checkPorts(nodePorts(n)); err != nil { // a process whose folder was deleted is about to end
-			return did, err
+		if err := c.checkPorts(nodePorts(n)); err != nil { // wait for a process that exits because its directory was deleted
+			return result, err
 		}
 	}
-	if !begun {
-		if n, did.Lost, err = c.place(ctx, n); err != nil {
+	if !resuming {
+		if n, result.Lost, err = c.provision(ctx, n); err != nil {
 			return Replacement{}, err
 		}
 	}
-	did.ID = n.ID
+	result.ID = n.ID
 	if err := c.admit(ctx, n); err != nil {
-		return did, fmt.Errorf("%w; `meridian replace %s` goes on from there", err, name)
+		return result, fmt.Errorf("%w; `meridian replace %s` goes on from there", err, name)
 	}
-	return did, nil
+	return result, nil
 }

@@ -14,18 +14,18 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// lost counts the folders that were put aside.
-func lost(t *testing.T, c *bubbletest.Cluster) int {
+// countLostDirs counts the node directories that were moved aside.
+func countLostDirs(t *testing.T, c *bubbletest.Cluster) int {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(string(c.Dir), east, "*.lost-*"))
 	must(t, err)
 	return len(found)
 }
 
-// TestADamagedNodeIsReplaced spoils files of a node that was killed, while clients write: its log, its wrapped keys, its
-// state. It does not start and says what helps, and a new member takes its place, on which the Region can count.
-func TestADamagedNodeIsReplaced(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+// TestReplaceDamagedNode corrupts a node's Raft log, key ring and state in turn, under write load.
+// Each time, Start must advise a replacement, and the new node must become a working voter.
+func TestReplaceDamagedNode(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us := t.Context(), c.KMS(east)
 		blob := us.Seal(us.Make(false), "before the loss")
 		w := kmstest.Write(us.Patient(), 2)
@@ -35,13 +35,13 @@ func TestADamagedNodeIsReplaced(t *testing.T) {
 		for i, files := range []string{filepath.Join(dir.Raft(), "raft.db"), dir.Keystore(), filepath.Join(dir.State(), "gen-*", "MANIFEST-*")} {
 			w.More(5)
 			must(t, c.Kill(ctx, victim))
-			spoil(t, files)
-			wants(t, c.Start(ctx, victim), nil, east+" goes on with its other nodes", " replace "+victim+"`")
+			corrupt(t, files)
+			wantError(t, c.Start(ctx, victim), nil, east+" goes on with its other nodes", " replace "+victim+"`")
 			was, _ := c.File.Node(victim)
 			got, err := c.Replace(ctx, victim, false)
 			must(t, err)
 			is, _ := c.File.Node(victim)
-			if got.Name != victim || got.OldID != was.ID || got.ID != is.ID || is.ID == was.ID || is.KMS != was.KMS || lost(t, c) != i+1 || members(t, c) != "1 2 3" {
+			if got.Name != victim || got.OldID != was.ID || got.ID != is.ID || is.ID == was.ID || is.KMS != was.KMS || countLostDirs(t, c) != i+1 || members(t, c) != "1 2 3" {
 				t.Errorf("%+v; it was %+v and is %+v", got, was, is)
 			}
 		}
@@ -58,8 +58,8 @@ func TestADamagedNodeIsReplaced(t *testing.T) {
 	})
 }
 
-// spoil writes over the beginnings of files.
-func spoil(t *testing.T, pattern string) {
+// corrupt overwrites the first 12 KiB of each file that matches pattern.
+func corrupt(t *testing.T, pattern string) {
 	t.Helper()
 	found, err := filepath.Glob(pattern)
 	if err != nil || len(found) == 0 {
@@ -73,33 +73,34 @@ func spoil(t *testing.T, pattern string) {
 	}
 }
 
-func TestWhoIsNotReplaced(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+func TestReplaceErrors(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		replace := func(name string, force bool) error { return second(c.Replace(t.Context(), name, force)) }
-		wants(t, replace(east, false), cluster.ErrUsage, east+"/1")
-		wants(t, replace(east+"/4", false), cluster.ErrUsage, "there is no node", east+"/3")
-		wants(t, replace(east+"/2", false), nil, "runs", "--force")
+		wantError(t, replace(east, false), cluster.ErrUsage, east+"/1")
+		wantError(t, replace(east+"/4", false), cluster.ErrUsage, "there is no node", east+"/3")
+		wantError(t, replace(east+"/2", false), nil, "runs", "--force")
 
-		// No node is left that could give the vote, or the key ring.
+		// With another node down, a replacement would lose the quorum.
 		must(t, c.Kill(t.Context(), east+"/3"))
-		before := list(t, c)
-		wants(t, replace(east+"/2", true), nil, "no majority")
+		before := raftMembers(t, c)
+		wantError(t, replace(east+"/2", true), nil, "no majority")
 		c.KMS(east).Make(false)
-		if after := list(t, c); len(after) != 3 || members(t, c) != "1 2 3" || lost(t, c) != 0 {
+		if after := raftMembers(t, c); len(after) != 3 || members(t, c) != "1 2 3" || countLostDirs(t, c) != 0 {
 			t.Errorf("a refused replacement changed something: %+v, then %+v", before, after)
 		}
 		must(t, c.Kill(t.Context(), east+"/1", east+"/2"))
-		wants(t, replace(east+"/2", false), nil, "no other node")
+		wantError(t, replace(east+"/2", false), nil, "no other node")
 	})
 	alone := clustertest.FreePort(t, 1, 1)
 	one := prepare(t, cluster.Options{Regions: []string{east}, Nodes: 1, Port: alone})
-	wants(t, second(one.Replace(t.Context(), east+"/1", true)), nil, "all of "+east)
-	wants(t, second(prepare(t, options(t)).Replace(t.Context(), east+"/1", true)), nil, "meridian up")
+	wantError(t, second(one.Replace(t.Context(), east+"/1", true)), nil, "all of "+east)
+	wantError(t, second(prepare(t, options(t)).Replace(t.Context(), east+"/1", true)), nil, "meridian up")
 }
 
-// TestAReplacementIsRepeated: a leader that is well is replaced by force. Whatever ends that, the same call again brings the node back.
-func TestAReplacementIsRepeated(t *testing.T) {
-	story(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+// TestReplaceIsRepeatable interrupts the forced replacement of a leader at several points, and
+// checks that repeating it restores the node.
+func TestReplaceIsRepeatable(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		name := c.Leader(east)
 		place := c.Dir.Node(name)
 		replace := func() cluster.Replacement {
@@ -113,32 +114,32 @@ func TestAReplacementIsRepeated(t *testing.T) {
 		}
 		brokenOff := func(force bool) cluster.Replacement {
 			t.Helper()
-			got, err := c.Replace(halfway(t, c), name, force)
-			wants(t, err, cluster.ErrUnknown, "no vote yet", "meridian replace "+name)
+			got, err := c.Replace(cancelAtNonvoter(t, c), name, force)
+			wantError(t, err, cluster.ErrUnknown, "no vote yet", "meridian replace "+name)
 			return got
 		}
 		first := brokenOff(true)
-		if again := replace(); again.ID != first.ID || lost(t, c) != 1 {
+		if again := replace(); again.ID != first.ID || countLostDirs(t, c) != 1 {
 			t.Errorf("not gone on with: %+v, then %+v", first, again)
 		}
 
-		// Between the folder and cluster.json.
+		// Simulate a crash between installing the node directory and updating cluster.json.
 		must(t, c.Kill(t.Context(), name))
 		f, err := layout.ReadNode(place)
 		must(t, err)
 		f.ID = "11111111-1111-4111-8111-111111111111"
 		must(t, layout.WriteNode(place, f))
-		wants(t, c.Start(t.Context(), name), nil, "belongs to")
+		wantError(t, c.Start(t.Context(), name), nil, "belongs to")
 		replace()
 
-		// After the old folder was lost.
+		// Simulate a crash after the old directory was moved away.
 		must(t, c.Kill(t.Context(), name))
 		must(t, os.Remove(string(place)))
 		if got := replace(); got.Lost != "" {
 			t.Errorf("put aside: %+v", got)
 		}
 
-		// After a member was added that never came.
+		// Simulate a new non-voter that dies before its promotion.
 		must(t, c.Kill(t.Context(), name))
 		brokenOff(false)
 		must(t, c.Kill(t.Context(), name))

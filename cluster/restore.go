@@ -28,66 +28,67 @@ import (
 	"github.com/meridian-kms/meridian/region/node/rebirth"
 )
 
-// RestoreOptions say what Restore makes of backups.
+// RestoreOptions configures Restore.
 type RestoreOptions struct {
-	Backups []string          // one file for each Region, in the order of the Regions; a directory stands for the newest usable ones
-	Keys    []string          // with the key rings: folders of a node (root.key and keystore), of such folders by Region, or of a whole cluster; files of PackRing
-	Until   []string          // where to stop: a time (RFC 3339) for all Regions, or REGION=SEQ; none: at the end
-	Nodes   int               // 0: as many as there were
-	Port    int               // 0: as it was
-	RootKey string            // as Options has it
-	Hosts   map[string]string // likewise: these nodes come to be when their machines join
+	Backups []string          // one file per Region, in order, or a directory for its newest usable backups
+	Keys    []string          // key ring sources: node, per-Region or cluster directories, or PackRing files
+	Until   []string          // restore point: an RFC 3339 time or REGION=SEQ; empty for the latest
+	Nodes   int               // nodes per Region; 0 keeps the original count
+	Port    int               // front door port; 0 keeps the original
+	RootKey string            // as in Options
+	Hosts   map[string]string // as in Options; these nodes are created when their machines join
 	Access
-	Archive string // of records that have left the event logs, to restore an earlier state; empty: none
+	Archive string // optional event archive, for restore points before the retained log
 
 	beforeStep func(name string) error // as in Cluster
 }
 
-// Restored is what Restore did with one Region.
+// Restored describes the outcome of Restore for one Region.
 type Restored struct {
 	Region  string   `json:"region"`
-	From    uint64   `json:"from"` // last record of the backup
-	Seq     uint64   `json:"seq"`  // last record that was kept
+	From    uint64   `json:"from"` // sequence number of the backup's last log record
+	Seq     uint64   `json:"seq"`  // sequence number of the last log record kept
 	Time    string   `json:"time,omitempty"`
 	Life    uint64   `json:"life"`
 	Digest  string   `json:"digest"`
-	Dropped uint64   `json:"dropped"`        // records after the point
-	Lost    []string `json:"lost,omitempty"` // materials that were deleted after the point
+	Dropped uint64   `json:"dropped"`        // number of log records after the restore point
+	Lost    []string `json:"lost,omitempty"` // IDs of key material that was crypto-shredded since
 }
 
-// Restore makes a new cluster of backups, with a cluster id of its own and each Region in its next life. It is there
-// whole or not at all, and does not run yet. The backups and the folders with the keys are left as they are.
+// Restore creates a stopped cluster in dir from backups, completely or not at all. The cluster gets
+// a new ID, and each Region starts a new life (recovery epoch). The backups and key ring sources
+// are not modified.
 func Restore(ctx context.Context, dir string, o RestoreOptions, p process.Program, note func(string, ...any)) (*Cluster, []Restored, error) {
 	d, err := client.Folder(dir)
 	if err != nil {
 		return nil, nil, err
 	}
 	r := &restorer{options: o, program: p, note: note, rings: backup.NewRings(ctx, o.Keys)}
-	err = createAtomically(d, func(made layout.Dir) error {
-		r.made = made
+	err = createAtomically(d, func(staged layout.Dir) error {
+		r.staged = staged
 		return r.run(ctx)
 	})
 	switch {
-	case errors.Is(err, errMade):
+	case errors.Is(err, errExists):
 		return nil, nil, fmt.Errorf("%w: %s holds a cluster: name another folder for the new one with --data", ErrUsage, d)
-	case err != nil && strings.Contains(err.Error(), syscall.ENOSPC.Error()): // the store says it in words alone
-		return nil, r.did, fmt.Errorf("%w: nothing was left of the new cluster; make room for %s, or name a folder elsewhere with --data", err, d)
+	case err != nil && strings.Contains(err.Error(), syscall.ENOSPC.Error()): // the storage engine does not wrap the errno
+		return nil, r.results, fmt.Errorf("%w: nothing was left of the new cluster; make room for %s, or name a folder elsewhere with --data", err, d)
 	case err != nil:
-		return nil, r.did, asUsage(err)
+		return nil, r.results, asUsage(err)
 	}
-	return &Cluster{Dir: d, File: r.file, Program: p, Note: note}, r.did, nil
+	return &Cluster{Dir: d, File: r.file, Program: p, Note: note}, r.results, nil
 }
 
-// restorer makes the folder of one new cluster.
+// restorer holds the state of one Restore call.
 type restorer struct {
-	options RestoreOptions
-	program process.Program
-	note    func(string, ...any)
-	rings   *backup.Rings
-	file    *layout.Cluster
-	was     *layout.Cluster // that of the backups; nil: it is not known
-	made    layout.Dir      // its parent takes what is needed on the way
-	did     []Restored
+	options  RestoreOptions
+	program  process.Program
+	note     func(string, ...any)
+	rings    *backup.Rings
+	file     *layout.Cluster
+	original *layout.Cluster // layout of the backed-up cluster; nil if unknown
+	staged   layout.Dir      // staged data directory; its parent holds scratch files
+	results  []Restored
 }
 
 func (r *restorer) run(ctx context.Context) error {
@@ -95,7 +96,7 @@ func (r *restorer) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c := &Cluster{Dir: r.made, File: r.file, Program: r.program, Note: r.note, beforeStep: r.options.beforeStep}
+	c := &Cluster{Dir: r.staged, File: r.file, Program: r.program, Note: r.note, beforeStep: r.options.beforeStep}
 	if err := c.checkPorts(allPorts(r.file)); err != nil {
 		return err
 	}
@@ -104,10 +105,10 @@ func (r *restorer) run(ctx context.Context) error {
 		if err := c.step("restore Region"); err != nil {
 			return err
 		}
-		if err := r.region(ctx, &r.file.Regions[i], b, points[b.Region]); err != nil {
+		if err := r.restoreRegion(ctx, &r.file.Regions[i], b, points[b.Region]); err != nil {
 			return err
 		}
-		kept = kept || r.did[i].Seq > 0 || r.did[i].From == 0
+		kept = kept || r.results[i].Seq > 0 || r.results[i].From == 0
 	}
 	if !kept {
 		return fmt.Errorf("%w: no Region has a record up to that time", ErrUsage)
@@ -115,13 +116,13 @@ func (r *restorer) run(ctx context.Context) error {
 	if err := c.step("create authority"); err != nil {
 		return err
 	}
-	if err := found(r.made, r.file); err != nil {
+	if err := createAuthority(r.staged, r.file); err != nil {
 		return err
 	}
 	if err := c.step("write cluster file"); err != nil {
 		return err
 	}
-	return layout.WriteCluster(r.made, r.file)
+	return layout.WriteCluster(r.staged, r.file)
 }
 
 // plan selects the backups and lays out the cluster.
@@ -130,20 +131,20 @@ func (r *restorer) plan(ctx context.Context) (backups []backup.Info, points map[
 		return nil, nil, err
 	}
 	var settings layout.Files
-	r.was, settings = r.rings.Settings(backups...)
+	r.original, settings = r.rings.Settings(backups...)
 	for i, b := range backups {
-		if b.ClusterID != backups[0].ClusterID && r.was == nil {
+		if b.ClusterID != backups[0].ClusterID && r.original == nil {
 			return nil, nil, fmt.Errorf("%w: %s and %s are of different clusters", ErrUsage, backups[0].File, b.File)
 		}
 		if j := slices.IndexFunc(backups[:i], func(other backup.Info) bool { return other.Region == b.Region }); j >= 0 {
 			return nil, nil, fmt.Errorf("%w: %s and %s are both backups of %s: name one of them", ErrUsage, backups[j].File, b.File, b.Region)
 		}
 	}
-	o := Options{Nodes: r.options.Nodes, Port: r.options.Port, RootKey: r.options.RootKey, Hosts: r.options.Hosts, Access: r.options.Access, like: r.was}
-	if r.was != nil {
-		place := func(b backup.Info) int { return slices.Index(r.was.Names(), b.Region) }
+	o := Options{Nodes: r.options.Nodes, Port: r.options.Port, RootKey: r.options.RootKey, Hosts: r.options.Hosts, Access: r.options.Access, template: r.original}
+	if r.original != nil {
+		place := func(b backup.Info) int { return slices.Index(r.original.Names(), b.Region) }
 		slices.SortStableFunc(backups, func(a, b backup.Info) int { return place(a) - place(b) })
-		r.noteMachines(r.was)
+		r.suggestHosts(r.original)
 		r.inheritAccess(&o)
 	} else {
 		r.note("warning: no cluster.json was saved with the key rings, so the cluster has default settings and no backup schedule: give `meridian up` its flags again, such as --backup-to")
@@ -155,15 +156,15 @@ func (r *restorer) plan(ctx context.Context) (backups []backup.Info, points map[
 		return nil, nil, err
 	}
 	r.file.RestoredFrom = []string{backups[0].ClusterID}
-	if r.was != nil {
-		r.file.RestoredFrom = append([]string{r.was.ID}, r.was.RestoredFrom...)
+	if r.original != nil {
+		r.file.RestoredFrom = append([]string{r.original.ID}, r.original.RestoredFrom...)
 		r.inheritSettings()
-		if err := r.made.Take(settings); err != nil {
+		if err := r.staged.Take(settings); err != nil {
 			return nil, nil, err
 		}
 	}
 	for i := range r.file.Regions {
-		awaitMachines(r.file, &r.file.Regions[i])
+		awaitRemoteNodes(r.file, &r.file.Regions[i])
 	}
 	points, err = parsePoints(r.options.Until, o.Regions)
 	return backups, points, err
@@ -205,17 +206,17 @@ func (r *restorer) selectBackups(ctx context.Context) (backups []backup.Info, er
 // inheritAccess fills in the former cluster's root key provider and front door settings, unless
 // they were given or cannot work on this machine.
 func (r *restorer) inheritAccess(o *Options) {
-	was := r.was
-	o.RootKey = cmp.Or(o.RootKey, was.RootKey)
-	o.PublicCredentials = cmp.Or(o.PublicCredentials, &was.PublicCredentials)
-	if o.Listen == nil && was.Listen != "" {
-		if r.tryListen(net.JoinHostPort(was.Listen, "0")) == nil {
-			o.Listen = &was.Listen
+	original := r.original
+	o.RootKey = cmp.Or(o.RootKey, original.RootKey)
+	o.PublicCredentials = cmp.Or(o.PublicCredentials, &original.PublicCredentials)
+	if o.Listen == nil && original.Listen != "" {
+		if r.tryListen(net.JoinHostPort(original.Listen, "0")) == nil {
+			o.Listen = &original.Listen
 		} else {
-			r.note("warning: %s is not an address of this machine: give `meridian up` another with --listen", was.Listen)
+			r.note("warning: %s is not an address of this machine: give `meridian up` another with --listen", original.Listen)
 		}
 	}
-	if c := was.Certificate; o.Certificate == nil && c != nil {
+	if c := original.Certificate; o.Certificate == nil && c != nil {
 		if exists(c.File) && exists(c.Key) {
 			o.Certificate = c
 		} else {
@@ -226,21 +227,21 @@ func (r *restorer) inheritAccess(o *Options) {
 
 // inheritSettings gives the new cluster the remaining settings of the former one.
 func (r *restorer) inheritSettings() {
-	f, was := r.file, r.was
-	f.Consistency, f.Authorization, f.Explain, f.DropIn = was.Consistency, was.Authorization, was.Explain, was.DropIn
-	f.GrantDelayMillis, f.LogFormat, f.LogLevel, f.Fixed = was.GrantDelayMillis, was.LogFormat, was.LogLevel, was.Fixed
-	if h := was.History; h != nil {
+	f, original := r.file, r.original
+	f.Consistency, f.Authorization, f.Explain, f.DropIn = original.Consistency, original.Authorization, original.Explain, original.DropIn
+	f.GrantDelayMillis, f.LogFormat, f.LogLevel, f.Fixed = original.GrantDelayMillis, original.LogFormat, original.LogLevel, original.Fixed
+	if h := original.History; h != nil {
 		f.History = &layout.History{Millis: h.Millis, Bytes: h.Bytes, Archive: h.Archive}
 		if h.Archive == "" && len(r.options.Hosts) > 0 {
 			f.History = nil
 			r.note("warning: nodes on other machines need a shared archive: give `meridian up` --keep-events and --event-archive again")
 		}
 	}
-	switch s := was.Backups; {
+	switch s := original.Backups; {
 	case s == nil:
-	case f.Port != was.Port && errors.Is(r.tryListen(was.Addr(was.Port)), syscall.EADDRINUSE):
+	case f.Port != original.Port && errors.Is(r.tryListen(original.Addr(original.Port)), syscall.EADDRINUSE):
 		// Two clusters with one schedule would expire each other's backups and shred each other's rings.
-		r.note("warning: the original cluster seems to run on port %d, so this one makes no backups to %s: give `meridian up` another place with --backup-to and --backup-keyring", was.Port, s.To)
+		r.note("warning: the original cluster seems to run on port %d, so this one makes no backups to %s: give `meridian up` another place with --backup-to and --backup-keyring", original.Port, s.To)
 	default:
 		f.Backups = s
 		r.note("scheduled backups continue to %s; `meridian up --backup-to %s` turns them off", s.To, NoBackups)
@@ -248,13 +249,14 @@ func (r *restorer) inheritSettings() {
 }
 
 func (r *restorer) tryListen(addr string) error {
-	return (&Cluster{Program: r.program}).try(port{addr: addr})
+	return (&Cluster{Program: r.program}).tryListen(port{addr: addr})
 }
 
-// noteMachines says how nodes come back to the machines that they were on, where nobody asked for that.
-func (r *restorer) noteMachines(was *layout.Cluster) {
+// suggestHosts logs the flags that would put formerly remote nodes back on their machines, unless
+// --host was given.
+func (r *restorer) suggestHosts(original *layout.Cluster) {
 	var flags []string
-	for _, region := range was.Regions {
+	for _, region := range original.Regions {
 		for _, n := range region.Nodes {
 			if n.Remote {
 				flags = append(flags, "--host "+n.Name+"="+n.Host())
@@ -262,12 +264,13 @@ func (r *restorer) noteMachines(was *layout.Cluster) {
 		}
 	}
 	if len(r.options.Hosts) == 0 && len(flags) > 0 {
-		r.note("all nodes will be on this machine. As it was, restore with: --listen-peers %s %s", peersHost(was), strings.Join(flags, " "))
+		r.note("all nodes will be on this machine. As it was, restore with: --listen-peers %s %s", peersHost(original), strings.Join(flags, " "))
 	}
 }
 
-// awaitMachines leaves the nodes of a Region here. The others come to be when their machines join, and until then one here stands in.
-func awaitMachines(c *layout.Cluster, r *layout.Region) {
+// awaitRemoteNodes replaces a Region's remote nodes with reservations that their machines fill by
+// joining. If no local node remains, it adds a temporary stand-in node to hold the state.
+func awaitRemoteNodes(c *layout.Cluster, r *layout.Region) {
 	for _, n := range r.Nodes {
 		if n.Remote {
 			r.Awaits = append(r.Awaits, layout.Awaited{Name: n.Name, Host: n.Host()})
@@ -275,11 +278,11 @@ func awaitMachines(c *layout.Cluster, r *layout.Region) {
 	}
 	r.Nodes = slices.DeleteFunc(r.Nodes, func(n layout.Node) bool { return n.Remote })
 	if len(r.Nodes) == 0 {
-		standIn(c, r)
+		addStandIn(c, r)
 	}
 }
 
-// parsePoints reads where each Region's history is to end.
+// parsePoints parses --until values into a restore point for each Region.
 func parsePoints(until, regions []string) (map[string]keystore.Origin, error) {
 	points := map[string]keystore.Origin{}
 	for _, text := range until {
@@ -303,8 +306,8 @@ func parsePoints(until, regions []string) (map[string]keystore.Origin, error) {
 	return points, nil
 }
 
-// region makes the folders of one Region's nodes.
-func (r *restorer) region(ctx context.Context, region *layout.Region, b backup.Info, o keystore.Origin) error {
+// restoreRegion restores one backup and creates the Region's node directories from it.
+func (r *restorer) restoreRegion(ctx context.Context, region *layout.Region, b backup.Info, o keystore.Origin) error {
 	o.ClusterID, o.Domain = r.file.ID, rebirth.Domain(region.Name)
 	if r.options.Archive != "" {
 		past, err := archive.Open(ctx, r.options.Archive, region.Name)
@@ -313,30 +316,30 @@ func (r *restorer) region(ctx context.Context, region *layout.Region, b backup.I
 		}
 		o.Past = past.Past(ctx)
 	}
-	file := filepath.Join(filepath.Dir(string(r.made)), region.Name)
-	begun, err := r.rings.Restore(b, file, o)
+	file := filepath.Join(filepath.Dir(string(r.staged)), region.Name)
+	restored, err := r.rings.Restore(b, file, o)
 	if err != nil {
 		return err
 	}
-	public := begun.Ring.Public()
-	region.RingLineage = begun.Lineage
+	public := restored.Ring.Public()
+	region.RingLineage = restored.Lineage
 	region.SigningKey, region.NKey, region.Bootstrapped = public.Signing, public.NKey, true
-	if r.was != nil { // other Regions have records that the Region signed before it lost everything once
-		was, _ := r.was.Region(region.Name)
-		region.FormerKeys = slices.DeleteFunc(was.SigningKeys(), func(key []byte) bool { return bytes.Equal(key, public.Signing) })
+	if r.original != nil { // peers may hold key records signed with the Region's earlier keys
+		original, _ := r.original.Region(region.Name)
+		region.FormerKeys = slices.DeleteFunc(original.SigningKeys(), func(key []byte) bool { return bytes.Equal(key, public.Signing) })
 	}
 	for i := range region.Nodes {
 		region.Nodes[i].ID = uuid.NewString()
 	}
-	region.NewLife(begun.Life)
-	if err := writeReborn(r.made, r.file, *region, begun.Ring, file, begun.Meta); err != nil {
+	region.NewLife(restored.Life)
+	if err := writeSeededNodes(r.staged, r.file, *region, restored.Ring, file, restored.Meta); err != nil {
 		return err
 	}
-	r.did = append(r.did, r.told(*region, begun.Rewritten))
-	return backup.Catalog{Dir: r.made}.AddOrigin(b, begun.Keyring)
+	r.results = append(r.results, r.summarize(*region, restored.Rewritten))
+	return backup.Catalog{Dir: r.staged}.AddOrigin(b, restored.Keyring)
 }
 
-func (r *restorer) told(region layout.Region, done keystore.Rewritten) Restored {
+func (r *restorer) summarize(region layout.Region, done keystore.Rewritten) Restored {
 	t := Restored{
 		Region: region.Name, From: done.From.Seq, Seq: done.Meta.Seq, Life: region.Life, Digest: done.Meta.Digest.String(),
 		Dropped: done.From.Seq - done.Meta.Seq,

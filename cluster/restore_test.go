@@ -21,10 +21,10 @@ import (
 // restoreElsewhere restores backups on a network of its own.
 func restoreElsewhere(t *testing.T, rings string, backups ...string) (*cluster.Cluster, []cluster.Restored) {
 	t.Helper()
-	c, did, err := cluster.Restore(t.Context(), filepath.Join(t.TempDir(), "restored"), cluster.RestoreOptions{Backups: backups, Keys: []string{rings}},
+	c, result, err := cluster.Restore(t.Context(), filepath.Join(t.TempDir(), "restored"), cluster.RestoreOptions{Backups: backups, Keys: []string{rings}},
 		process.Program{Network: memnet.New().Host()}, t.Logf)
 	must(t, err)
-	return c, did
+	return c, result
 }
 
 // destroyKey deletes a key, and waits until the Region has destroyed its material.
@@ -61,9 +61,9 @@ func TestRestoredClusterShredsRetainedRing(t *testing.T) {
 		destroyKey(t, next, east, deleted)
 		backUp(next)
 
-		again, did := restoreElsewhere(t, rings, later)
-		if len(did[0].Lost) != 1 {
-			t.Errorf("lost %q, want only the deleted key's material", did[0].Lost)
+		again, result := restoreElsewhere(t, rings, later)
+		if len(result[0].Lost) != 1 {
+			t.Errorf("lost %q, want only the deleted key's material", result[0].Lost)
 		}
 		bubbletest.New(t, bubbletest.Options{Folder: string(again.Dir)}).KMS(east).Opens(blob, "only in the second backup")
 	})
@@ -87,9 +87,9 @@ func TestRetainedRingAfterEmptyRecovery(t *testing.T) {
 		destroyKey(t, c, east, shared)
 		must(t, c.BackupRing(east, rings))
 
-		again, did := restoreElsewhere(t, rings, file)
-		if len(did[0].Lost) != 1 {
-			t.Errorf("lost %q, want only the deleted replica's material", did[0].Lost)
+		again, result := restoreElsewhere(t, rings, file)
+		if len(result[0].Lost) != 1 {
+			t.Errorf("lost %q, want only the deleted replica's material", result[0].Lost)
 		}
 		bubbletest.New(t, bubbletest.Options{Folder: string(again.Dir)}).KMS(east).Opens(blob, "single-Region")
 	})

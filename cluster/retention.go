@@ -10,17 +10,18 @@ import (
 	"github.com/meridian-kms/meridian/region/storage"
 )
 
-// Retention is how long the nodes keep the records of their event logs; zero values: as stored, or for ever.
+// Retention configures how long nodes keep event log records. Zero fields keep the stored settings;
+// the default is to keep records forever.
 type Retention struct {
-	KeepEvents string // KeepForever, or an age, a size or both, as in 90d, 10GiB or 90d,10GiB
-	Archive    string // where records go that leave: a folder or s3://BUCKET/PREFIX
+	KeepEvents string // KeepForever, an age, a size or both: 90d, 10GiB or 90d,10GiB
+	Archive    string // destination for expired records: a directory or s3://BUCKET/PREFIX
 }
 
-// KeepForever lets no record leave.
+// KeepForever is the KeepEvents value that disables event log truncation.
 const KeepForever = "forever"
 
-// enter puts what was asked for into the cluster's file.
-func (r Retention) enter(f *layout.Cluster) error {
+// apply validates the retention settings and stores them in f.
+func (r Retention) apply(f *layout.Cluster) error {
 	var h layout.History
 	if f.History != nil {
 		h = *f.History
@@ -57,7 +58,7 @@ func (r Retention) enter(f *layout.Cluster) error {
 	return nil
 }
 
-// parseSize reads a number of bytes such as 500MiB or 10GiB.
+// parseSize parses a positive size such as 500MiB or 10GiB.
 func parseSize(text string) (bytes int64, ok bool) {
 	for i, unit := range []string{"MiB", "GiB", "TiB"} {
 		if number, found := strings.CutSuffix(text, unit); found {

@@ -11,9 +11,9 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// RollingRestart restarts the nodes of Regions one at a time, so that each Region answers all the while: followers
-// first, the leader, which hands over, last. It touches the next node when all of the Region are ready again, and stops
-// where one does not come back: the Region then goes on without it.
+// RollingRestart restarts the nodes of each Region one at a time, followers first and the leader
+// last, so that the Region stays available. It waits for all nodes to be ready between restarts,
+// and aborts if a node does not come back.
 func (c *Cluster) RollingRestart(ctx context.Context, regions ...string) error {
 	for _, name := range regions {
 		r, err := c.Client().Region(name)
@@ -31,14 +31,14 @@ func (c *Cluster) rollRegion(ctx context.Context, r layout.Region) error {
 	if voters := len(r.Voters()); voters < 3 {
 		return fmt.Errorf("%w: %s has %d voting node(s): it cannot answer without one of them; use restart without --rolling", ErrUsage, r.Name, voters)
 	}
-	unlock, err := c.claimRegion(ctx, r.Name)
+	unlock, err := c.lockRegion(ctx, r.Name)
 	if err != nil {
 		return err
 	}
 	defer unlock()
 	left := r.Names()
 	for len(left) > 0 {
-		leader, err := c.awaitWhole(ctx, r)
+		leader, err := c.awaitAllReady(ctx, r)
 		if err != nil {
 			return err
 		}
@@ -46,20 +46,21 @@ func (c *Cluster) rollRegion(ctx context.Context, r layout.Region) error {
 		if next == leader && len(left) > 1 {
 			next = left[1]
 		}
-		begun := time.Now()
+		start := time.Now()
 		if err := c.Restart(ctx, next); err != nil {
 			return err
 		}
-		c.Note("node %s is back after %s", next, time.Since(begun).Round(10*time.Millisecond))
+		c.Note("node %s is back after %s", next, time.Since(start).Round(10*time.Millisecond))
 		left = slices.DeleteFunc(left, func(name string) bool { return name == next })
 	}
-	_, err = c.awaitWhole(ctx, r)
+	_, err = c.awaitAllReady(ctx, r)
 	return err
 }
 
-// awaitWhole returns a Region's leader once all of its nodes are ready and know it.
-func (c *Cluster) awaitWhole(ctx context.Context, r layout.Region) (leader string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, startTime)
+// awaitAllReady waits until all nodes of a Region are ready and agree on the leader, and returns
+// that leader.
+func (c *Cluster) awaitAllReady(ctx context.Context, r layout.Region) (leader string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
 		statuses := c.Client().Statuses(ctx, &r)
@@ -68,7 +69,7 @@ func (c *Cluster) awaitWhole(ctx context.Context, r layout.Region) (leader strin
 		if leader != "" && len(missing) == 0 {
 			return leader, nil
 		}
-		if client.Wait(ctx, joinEvery) != nil {
+		if client.Wait(ctx, pollInterval) != nil {
 			return "", fmt.Errorf("%w: %s is not whole (not ready: %v): nothing more was restarted", ErrUnknown, r.Name, missing)
 		}
 	}

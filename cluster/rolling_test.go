@@ -14,8 +14,8 @@ import (
 	"github.com/meridian-kms/meridian/region/node"
 )
 
-// TestRollingRestart restarts a Region node by node under load: clients with the SDK's defaults see no failure, even if a node is slow
-// to start.
+// TestRollingRestart checks that clients with default SDK retries see no errors during a rolling
+// restart, even if nodes start slowly.
 func TestRollingRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{

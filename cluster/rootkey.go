@@ -13,28 +13,31 @@ import (
 	"github.com/meridian-kms/meridian/region/rootlock"
 )
 
-// RootInFile keeps a node's root key in its folder, where any process that can read the folder can use it.
+// RootInFile is the root key provider that stores each node's root key unencrypted in its
+// directory, protected only by file permissions.
 const RootInFile = "file"
 
-// enterRootKey puts into the cluster's file what keeps root keys; empty: as stored.
-func enterRootKey(asked string) func(*layout.Cluster) error {
+// applyRootKey returns a function that validates a root key provider and stores it in a cluster
+// layout. An empty provider keeps the stored one.
+func applyRootKey(provider string) func(*layout.Cluster) error {
 	return func(f *layout.Cluster) error {
-		switch asked {
+		switch provider {
 		case "":
 			return nil
 		case RootInFile:
 			f.RootKey = ""
 			return nil
 		}
-		if err := rootlock.Check(asked); err != nil {
+		if err := rootlock.Check(provider); err != nil {
 			return fmt.Errorf("%w: --root-key: %w", ErrUsage, err)
 		}
-		f.RootKey = asked
+		f.RootKey = provider
 		return nil
 	}
 }
 
-// rootLock makes the lock of root keys that are made now; nil: they lie in their files.
+// rootLock returns the lock that encrypts new root keys, or nil if root keys are stored in plain
+// files.
 func rootLock(f *layout.Cluster) (*keyring.Lock, error) {
 	if f.RootKey == "" {
 		return nil, nil
@@ -42,7 +45,8 @@ func rootLock(f *layout.Cluster) (*keyring.Lock, error) {
 	return rootlock.New(context.Background(), f.RootKey, rootlock.Given())
 }
 
-// openRing opens the key ring of a node, with secrets of the environment where its root key is locked.
+// openRing opens a node's key ring, taking any secrets needed to decrypt the root key from the
+// environment.
 func openRing(d layout.NodeDir) (*keyring.Ring, error) {
 	safe, err := rootlock.OpenSafe(context.Background(), d.Ring(), rootlock.Given())
 	if err != nil {
@@ -51,10 +55,10 @@ func openRing(d layout.NodeDir) (*keyring.Ring, error) {
 	return safe.Open()
 }
 
-// changeRootKey puts the root keys of a cluster that is down under another lock.
-func (c *Cluster) changeRootKey(asked string) error {
+// changeRootKey re-encrypts the local root keys of a stopped cluster with another provider.
+func (c *Cluster) changeRootKey(provider string) error {
 	before := c.File.RootKey
-	if err := c.change("--root-key", enterRootKey(asked)); err != nil || c.File.RootKey == before {
+	if err := c.changeStopped("--root-key", applyRootKey(provider)); err != nil || c.File.RootKey == before {
 		return err
 	}
 	lock, err := rootLock(c.File)
@@ -67,33 +71,35 @@ func (c *Cluster) changeRootKey(asked string) error {
 			err = safe.Relock(lock)
 		}
 	}
-	if err != nil { // those that were changed open as they are: each file says by what
+	if err != nil { // keys already converted still open, because each file names its provider
 		return errors.Join(fmt.Errorf("the root keys stay as they were, some perhaps changed: %w", err), c.update(func(f *layout.Cluster) error { f.RootKey = before; return nil }))
 	}
-	c.Note("root keys are kept by %s now", asked)
+	c.Note("root keys are kept by %s now", provider)
 	return nil
 }
 
-// door is where a node waits while it is sealed.
-func (c *Cluster) door(name string) rootlock.Door {
+// unsealDoor returns the pipe and state file through which a sealed node receives its unseal
+// secrets.
+func (c *Cluster) unsealDoor(name string) rootlock.Door {
 	d := c.Dir.Node(name)
 	return rootlock.Door{Pipe: d.Unseal(), State: d.Sealed()}
 }
 
-// sealed says whether a node waits there.
+// sealed reports whether a node's current process is waiting to be unsealed.
 func (c *Cluster) sealed(name string) bool {
-	s, waits := c.door(name).Look()
+	s, waits := c.unsealDoor(name).Look()
 	p, lives := c.node(name).Find()
 	return waits && lives && p.PID == s.PID
 }
 
-// Unseal gives secrets to those of some nodes that are sealed, and returns their names when they are open.
+// Unseal sends the secrets to those of the named nodes that are sealed, waits until they accept,
+// and returns their names.
 func (c *Cluster) Unseal(ctx context.Context, s rootlock.Secrets, names ...string) (opened []string, err error) {
 	for _, name := range names {
 		switch {
 		case c.sealed(name):
 			opened = append(opened, name)
-		case c.away(name) && client.Whole(c.Dir) == nil:
+		case c.isRemote(name) && client.Whole(c.Dir) == nil:
 			err = fmt.Errorf("%w: node %s runs on another machine, and is unsealed there", ErrUsage, name)
 		}
 	}
@@ -103,7 +109,7 @@ func (c *Cluster) Unseal(ctx context.Context, s rootlock.Secrets, names ...strin
 	g, ctx := errgroup.WithContext(ctx)
 	for _, name := range opened {
 		g.Go(func() error {
-			if err := c.door(name).Give(ctx, s); err != nil {
+			if err := c.unsealDoor(name).Give(ctx, s); err != nil {
 				return fmt.Errorf("node %s stays sealed: %w", name, err)
 			}
 			return nil

@@ -13,27 +13,26 @@ import (
 	"github.com/meridian-kms/meridian/region/storage"
 )
 
-// Backups that the supervisor makes by itself.
-
-// Schedule is when all Regions are backed up; zero values: as stored, or the defaults.
+// Schedule configures the supervisor's periodic backups of all Regions. Zero fields keep the stored
+// settings or select the defaults.
 type Schedule struct {
-	BackupTo      string // a folder or s3://BUCKET/PREFIX; NoBackups ends it
-	BackupEvery   string // as ParseSpan reads it
-	BackupKeep    string // likewise: older ones are removed
-	BackupKeyring string // folder that gets copies of the key rings; it belongs elsewhere than BackupTo
+	BackupTo      string // a directory or s3://BUCKET/PREFIX; NoBackups disables the schedule
+	BackupEvery   string // interval, in ParseSpan format
+	BackupKeep    string // retention period, in ParseSpan format
+	BackupKeyring string // directory for key ring copies; keep it separate from BackupTo
 }
 
-// NoBackups ends the backups that are made by themselves.
+// NoBackups is the BackupTo value that disables scheduled backups.
 const NoBackups = "none"
 
-// Defaults of a schedule.
+// Default backup interval and retention period.
 const (
-	backupEvery = 24 * time.Hour
-	backupKeep  = 30 * 24 * time.Hour
+	defaultBackupInterval  = 24 * time.Hour
+	defaultBackupRetention = 30 * 24 * time.Hour
 )
 
-// enter puts what was asked for into the cluster's file.
-func (s Schedule) enter(f *layout.Cluster) error {
+// apply validates the backup schedule and stores it in f.
+func (s Schedule) apply(f *layout.Cluster) error {
 	if s == (Schedule{}) {
 		return nil
 	}
@@ -41,7 +40,7 @@ func (s Schedule) enter(f *layout.Cluster) error {
 		f.Backups = nil
 		return nil
 	}
-	b := layout.Backups{Every: backupEvery.Milliseconds(), Keep: backupKeep.Milliseconds()}
+	b := layout.Backups{Every: defaultBackupInterval.Milliseconds(), Keep: defaultBackupRetention.Milliseconds()}
 	if f.Backups != nil {
 		b = *f.Backups
 	}
@@ -85,12 +84,13 @@ func (s Schedule) enter(f *layout.Cluster) error {
 	return nil
 }
 
-// changeSchedule changes when backups are made. The supervisor looks each time.
+// changeSchedule updates the backup schedule. No restart is needed, because the supervisor rereads
+// the schedule at every poll.
 func (c *Cluster) changeSchedule(s Schedule) error {
 	if s == (Schedule{}) {
 		return nil
 	}
-	return c.update(s.enter)
+	return c.update(s.apply)
 }
 
 // BackUpAll runs the backup schedule once for every Region: it copies the key ring, writes a backup,
@@ -119,19 +119,19 @@ func (c *Cluster) BackUpAll(ctx context.Context) (made []BackupInfo, err error) 
 }
 
 const (
-	backupLook  = 30 * time.Second // between two looks whether a backup is due
-	backupRetry = 10 * time.Minute // after one that failed
+	backupPollInterval = 30 * time.Second // between checks for a due backup
+	backupRetry        = 10 * time.Minute // delay after a failed backup
 )
 
-// keepShredding crypto-shreds destroyed material in the key ring copies, until ctx ends.
-func (c *Cluster) keepShredding(ctx context.Context) {
+// runShredder crypto-shreds destroyed key material in the key ring copies, until ctx is canceled.
+func (c *Cluster) runShredder(ctx context.Context) {
 	type progress struct {
 		backup.Shredder
 		failure string // logged once, because it may repeat at every poll
 	}
 	regions := map[string]progress{}
-	for client.Wait(ctx, backupLook) == nil {
-		now := c.now()
+	for client.Wait(ctx, backupPollInterval) == nil {
+		now := c.reloaded()
 		for _, region := range now.File.Names() {
 			p := regions[region]
 			m, err := now.backups(region)
@@ -145,18 +145,18 @@ func (c *Cluster) keepShredding(ctx context.Context) {
 				p.failure = ""
 			case err.Error() != p.failure:
 				p.failure = err.Error()
-				c.Note("warning: key ring copies of %s may still decrypt deleted keys, retrying every %v: %v", region, backupLook, err)
+				c.Note("warning: key ring copies of %s may still decrypt deleted keys, retrying every %v: %v", region, backupPollInterval, err)
 			}
 			regions[region] = p
 		}
 	}
 }
 
-// keepBackups backs up the Regions when that is due, until ctx ends.
-func (c *Cluster) keepBackups(ctx context.Context) {
+// runBackups makes scheduled backups when they are due, until ctx is canceled.
+func (c *Cluster) runBackups(ctx context.Context) {
 	var failed time.Time
-	for client.Wait(ctx, backupLook) == nil {
-		now := c.now()
+	for client.Wait(ctx, backupPollInterval) == nil {
+		now := c.reloaded()
 		if now.File.Backups == nil || !now.Client().BackupDue(time.Duration(now.File.Backups.Every)*time.Millisecond) || time.Since(failed) < backupRetry {
 			continue
 		}

@@ -14,9 +14,9 @@ import (
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
 
-// TestBackupsByThemselves: all Regions are backed up as the cluster's schedule says, and backups that are too old go, but no other file. Such a
-// backup and a key ring in one file make a cluster, with the ports that it had. Of their whole place, the newest are restored.
-func TestBackupsByThemselves(t *testing.T) {
+// TestScheduledBackups checks that retention removes only expired backups, and restores from a
+// single backup with a packed key ring and from the whole backup directory.
+func TestScheduledBackups(t *testing.T) {
 	safe := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		to := filepath.Join(safe, "backups")

@@ -17,22 +17,24 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// What `up` may be asked for that every node reads when it starts: it is changed while none runs.
+// Nodes read the settings in this file only at startup, so they can change only while the cluster
+// is stopped.
 
-// Forms of the processes' logs.
+// Values for Logging.LogFormat.
 const (
 	LogText = "text"
 	LogJSON = "json"
 )
 
-// Logging is how the processes of a cluster write their logs; zero values: as stored, or as text at level info.
+// Logging configures the logs of the cluster's processes. Zero fields keep the stored settings; the
+// default is text at level info.
 type Logging struct {
-	LogFormat string // LogText, LogJSON
-	LogLevel  string // debug, info, warn, error
+	LogFormat string // LogText or LogJSON
+	LogLevel  string // debug, info, warn or error
 }
 
-// enter puts what was asked for into the cluster's file.
-func (l Logging) enter(f *layout.Cluster) error {
+// apply validates the logging settings and stores them in f.
+func (l Logging) apply(f *layout.Cluster) error {
 	switch l.LogFormat {
 	case "":
 	case LogText:
@@ -54,17 +56,20 @@ func (l Logging) enter(f *layout.Cluster) error {
 	return nil
 }
 
-// Access says which machines can call, and how; nil: as stored, or this machine alone.
+// Access configures the cluster's network exposure. Zero fields keep the stored settings; the
+// default is loopback only.
 type Access struct {
-	Listen      *string // where the front door listens: an address or a name
-	ListenPeers string  // where nodes listen for each other; empty: as stored, or where the front door does by default
-	// Certificate is for callers; nil: as stored, without a file: none.
+	Listen      *string // IP address or host name on which the front door listens
+	ListenPeers string  // address on which local nodes listen for peers
+	// Certificate is the TLS certificate presented to clients. Nil keeps the stored one, and an
+	// empty File removes it.
 	Certificate       *layout.Certificate
-	PublicCredentials *bool // whether the access keys of development work although other machines can call
+	PublicCredentials *bool // accept the development access keys even when exposed to other machines
 }
 
-// enter puts what was asked for into the cluster's file.
-func (a Access) enter(f *layout.Cluster) error {
+// apply validates the access settings, stores them in f, and updates the node addresses that depend
+// on them.
+func (a Access) apply(f *layout.Cluster) error {
 	if a.Listen != nil {
 		f.Listen = *a.Listen
 		if f.Listen == f.Host {
@@ -72,7 +77,7 @@ func (a Access) enter(f *layout.Cluster) error {
 		}
 		moveNodes(f, func(n *layout.Node) {
 			if n.Remote {
-				n.KMS = movedTo(callersHost(f, n.Host()), n.KMS)
+				n.KMS = withHost(clientHost(f, n.Host()), n.KMS)
 			}
 		})
 	}
@@ -88,7 +93,7 @@ func (a Access) enter(f *layout.Cluster) error {
 			f.ListenPeers = ""
 		}
 		moveNodes(f, func(n *layout.Node) {
-			n.Internal, n.NATS = movedTo(a.ListenPeers, n.Internal), movedTo(a.ListenPeers, n.NATS)
+			n.Internal, n.NATS = withHost(a.ListenPeers, n.Internal), withHost(a.ListenPeers, n.NATS)
 		})
 	}
 	if a.Certificate != nil {
@@ -102,21 +107,22 @@ func (a Access) enter(f *layout.Cluster) error {
 	return nil
 }
 
-// changeAccess changes who can call, and where nodes listen for each other.
+// changeAccess updates the access settings of a stopped cluster, checking ports if the peer address
+// changes.
 func (c *Cluster) changeAccess(a Access) error {
-	return c.change("--listen, --listen-peers, --tls-certificate or --public-credentials", func(f *layout.Cluster) error {
+	return c.changeStopped("--listen, --listen-peers, --tls-certificate or --public-credentials", func(f *layout.Cluster) error {
 		before := peersHost(f)
-		if err := a.enter(f); err != nil || peersHost(f) == before {
+		if err := a.apply(f); err != nil || peersHost(f) == before {
 			return err
 		}
 		return c.checkPorts(allPorts(f))
 	})
 }
 
-// hostName is a name as DNS has them. Containers may have an underscore.
+// hostName matches DNS names. It also allows underscores, which occur in container names.
 var hostName = regexp.MustCompile(`^[A-Za-z0-9_]([-A-Za-z0-9_]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([-A-Za-z0-9_]*[A-Za-z0-9_])?)*$`)
 
-// CheckHost refuses what cannot be where others reach a machine.
+// CheckHost returns an error unless host is a DNS name or a specific IP address, without a port.
 func CheckHost(host string) error {
 	if ip := net.ParseIP(host); ip != nil && !ip.IsUnspecified() || ip == nil && len(host) <= 253 && hostName.MatchString(host) {
 		return nil
@@ -124,22 +130,23 @@ func CheckHost(host string) error {
 	return fmt.Errorf("%.100q is not how others reach a machine: give a name or an address, such as kms-1.example.com or 10.0.0.1", host)
 }
 
-// MaxGrantDelay is the longest time after which a new grant counts.
+// MaxGrantDelay is the upper limit for Decisions.GrantDelay.
 const MaxGrantDelay = time.Hour
 
-// Decisions is how a cluster decides who may do what; zero values: as stored, or as AWS does.
+// Decisions configures authorization. Zero fields keep the stored settings; the defaults match AWS.
 type Decisions struct {
-	Authorization string // enforce, soft
-	Explain       *bool  // whether callers may ask for reasons
-	DropIn        *bool  // whether any access key may call, and tags choose the ids and material of new keys
-	GrantDelay    string // until a grant counts for those without its token, in Region time; GrantDelayLag
+	Authorization string // "enforce", or "soft" to log denials without enforcing them
+	Explain       *bool  // let clients request explanations of authorization decisions
+	DropIn        *bool  // accept any access key, and let tags set key IDs and material
+	GrantDelay    string // grant propagation delay in Region time, or GrantDelayLag
 }
 
-// GrantDelayLag leaves it to the lag profile when a grant counts.
+// GrantDelayLag is the GrantDelay value that takes the grant propagation delay from the lag
+// profile.
 const GrantDelayLag = "lag"
 
-// enter puts what was asked for into the cluster's file.
-func (d Decisions) enter(f *layout.Cluster) error {
+// apply validates the authorization settings and stores them in f.
+func (d Decisions) apply(f *layout.Cluster) error {
 	switch d.Authorization {
 	case "":
 	case "enforce":
@@ -169,19 +176,21 @@ func (d Decisions) enter(f *layout.Cluster) error {
 	return nil
 }
 
-// change writes to cluster.json what enter enters, unless processes run by what is there now.
-func (c *Cluster) change(flags string, enter func(*layout.Cluster) error) error {
+// changeStopped applies a settings change to cluster.json. If the change has any effect, the
+// cluster must be stopped; flags names the settings in that error.
+func (c *Cluster) changeStopped(flags string, apply func(*layout.Cluster) error) error {
 	next := *c.File
-	if err := enter(&next); err != nil || reflect.DeepEqual(&next, c.File) {
+	if err := apply(&next); err != nil || reflect.DeepEqual(&next, c.File) {
 		return err
 	}
-	if c.alive() {
+	if c.anyRunning() {
 		return fmt.Errorf("%w: the cluster runs; stop it with `meridian down` to change %s", ErrUsage, flags)
 	}
-	return c.update(enter)
+	return c.update(apply)
 }
 
-// changeFile writes another text to a file, unless processes run by what it holds now. Nil leaves it as it is.
+// changeFile replaces a configuration file, which requires a stopped cluster if the contents
+// differ. A nil text is a no-op.
 func (c *Cluster) changeFile(path string, text []byte, what string) error {
 	have, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -190,13 +199,13 @@ func (c *Cluster) changeFile(path string, text []byte, what string) error {
 	if text == nil || bytes.Equal(have, text) {
 		return nil
 	}
-	if c.alive() {
+	if c.anyRunning() {
 		return fmt.Errorf("%w: the cluster runs with other %s; stop it with `meridian down` to change them", ErrUsage, what)
 	}
 	return writeText(path, text)
 }
 
-// writeText writes a file by rename; no text is no file.
+// writeText replaces a file atomically, or removes it if text is empty.
 func writeText(path string, text []byte) error {
 	if len(text) > 0 {
 		return layout.WriteText(path, text, 0o644)
@@ -207,12 +216,13 @@ func writeText(path string, text []byte) error {
 	return nil
 }
 
-// Logger is what a process of the cluster writes its log with.
+// Logger returns a logger that writes to out with the cluster's log format and level, escaping
+// control characters.
 func Logger(f *layout.Cluster, out io.Writer) *slog.Logger {
 	out = escape.Writer(out) // slog passes DEL through, and in JSON also C1 and bidirectional controls
 	o := &slog.HandlerOptions{}
 	var level slog.Level
-	if level.UnmarshalText([]byte(f.LogLevel)) == nil { // else info, which is what nothing stands for
+	if level.UnmarshalText([]byte(f.LogLevel)) == nil { // an empty level means info
 		o.Level = level
 	}
 	if f.LogFormat == LogJSON {
@@ -221,9 +231,10 @@ func Logger(f *layout.Cluster, out io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(out, o))
 }
 
-// ParseFixed reads what is to be the same each time: a date, with a time of day if you like, and any text that ids follow from; empty: neither.
+// ParseFixed parses the settings for deterministic runs. clock is a date or an RFC 3339 time, and
+// ids is a seed for generated IDs. Either may be empty to disable it.
 func ParseFixed(clock, ids string) (f layout.Fixed, err error) {
-	const longest = 100 // characters
+	const longest = 100 // bytes
 	if f.IDs = ids; len(ids) > longest {
 		return f, fmt.Errorf("the text for fixed ids has %d characters, and %d are enough", len(ids), longest)
 	}

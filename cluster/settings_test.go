@@ -8,11 +8,11 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// TestLogging says what a process writes, by what was asked for at the start.
+// TestLogging checks the logger's output for each format and level.
 func TestLogging(t *testing.T) {
 	for _, tc := range []struct {
 		ask   Logging
-		lines []string // how the lines begin of a debug, an info and a warning
+		lines []string // expected line prefixes after logging at debug, info and warn
 		err   bool
 	}{
 		{ask: Logging{}, lines: []string{"time=", "time="}},
@@ -24,7 +24,7 @@ func TestLogging(t *testing.T) {
 		{ask: Logging{LogLevel: "loud"}, err: true},
 	} {
 		file := &layout.Cluster{}
-		if err := tc.ask.enter(file); (err != nil) != tc.err || err != nil && !errors.Is(err, ErrUsage) {
+		if err := tc.ask.apply(file); (err != nil) != tc.err || err != nil && !errors.Is(err, ErrUsage) {
 			t.Errorf("%+v: %v", tc.ask, err)
 		}
 		if tc.err {

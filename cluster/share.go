@@ -11,13 +11,13 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Shares returns the keys that accounts share with others: those of the identity file in the folder.
+// Shares returns the cross-account key shares in the cluster's identity file.
 func (c *Cluster) Shares() ([]identity.Share, error) {
 	_, d, err := c.readIdentity()
 	return d.Shares(), err
 }
 
-// readIdentity reads the identity file in the folder; nil: none.
+// readIdentity reads and parses the cluster's identity file. It returns nil if there is none.
 func (c *Cluster) readIdentity() ([]byte, *identity.Directory, error) {
 	text, err := textfile.ReadFile(os.Open, c.Dir.IdentityFile(), identity.MaxBytes)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -30,8 +30,9 @@ func (c *Cluster) readIdentity() ([]byte, *identity.Directory, error) {
 	return text, d, err
 }
 
-// ChangeShares changes what is shared, and puts it in force at every node that runs. From now on the file in the folder is the
-// cluster's own: the one that it was copied from lacks the change.
+// ChangeShares edits the cross-account key shares and reloads them on every running node. The
+// cluster's copy of the identity file becomes its source from then on, because the original lacks
+// the change.
 func (c *Cluster) ChangeShares(ctx context.Context, change func([]identity.Share) []identity.Share) ([]NodeIdentity, error) {
 	err := c.update(func(file *layout.Cluster) error {
 		text, d, err := c.readIdentity()
@@ -41,7 +42,7 @@ func (c *Cluster) ChangeShares(ctx context.Context, change func([]identity.Share
 		if text, err = identity.WithShares(text, change(d.Shares())); err != nil {
 			return err
 		}
-		return (&Identity{Path: c.Dir.IdentityFile(), Text: text}).enter(c.Dir, file)
+		return (&Identity{Path: c.Dir.IdentityFile(), Text: text}).apply(c.Dir, file)
 	})
 	if err != nil {
 		return nil, err

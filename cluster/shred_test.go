@@ -19,7 +19,7 @@ const shredPoll = 31 * time.Second
 // startShredding runs the supervisor's shredding loop, which bubbletest omits, until the test ends.
 func startShredding(t *testing.T, c *bubbletest.Cluster) {
 	var g sync.WaitGroup
-	loop := c.KeepShredding()
+	loop := c.ShredderLoop()
 	g.Go(func() { loop(t.Context()) })
 	t.Cleanup(g.Wait)
 }
@@ -27,8 +27,8 @@ func startShredding(t *testing.T, c *bubbletest.Cluster) {
 // wantLost restores a backup with the rings in dir, and counts the materials they cannot decrypt.
 func wantLost(t *testing.T, dir, file string, want int) {
 	t.Helper()
-	if _, did := restoreElsewhere(t, dir, file); len(did[0].Lost) != want {
-		t.Errorf("the key ring in %s cannot decrypt %d materials, want %d", dir, len(did[0].Lost), want)
+	if _, result := restoreElsewhere(t, dir, file); len(result[0].Lost) != want {
+		t.Errorf("the key ring in %s cannot decrypt %d materials, want %d", dir, len(result[0].Lost), want)
 	}
 }
 
@@ -89,12 +89,12 @@ func TestSupervisorShredsOldNodeDirectories(t *testing.T) {
 				c.KMS(east).Make(false) // after an empty recovery, only the old ring decrypts this key
 				must(t, second(c.Backup(ctx, east, file)))
 				must(t, c.Stop(ctx, east+"/1"))
-				did, err := c.RecoverRegion(ctx, east, cluster.Rescue{Empty: empty, Force: true})
+				result, err := c.RecoverRegion(ctx, east, cluster.Rescue{Empty: empty, Force: true})
 				must(t, err)
 				c.Sound()
 				destroyKey(t, c, east, shared)
 				time.Sleep(shredPoll)
-				wantLost(t, did.Aside[0], file, 1)
+				wantLost(t, result.Aside[0], file, 1)
 			})
 		})
 	}

@@ -8,11 +8,12 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// A Region that is made anew for machines that have yet to join begins with one node here, which has its state. This node stands in: the
-// machines' nodes copy the state from it, and when all are voters it leaves.
+// A restored or recovered Region whose nodes are all remote starts with one temporary local node,
+// the stand-in, which holds its state. The remote nodes replicate from the stand-in as their
+// machines join, and it is removed once they are all voters.
 
-// standIn gives a Region without nodes one here.
-func standIn(c *layout.Cluster, r *layout.Region) {
+// addStandIn gives a Region without nodes a temporary local node.
+func addStandIn(c *layout.Cluster, r *layout.Region) {
 	taken := func(number int) bool {
 		return slices.ContainsFunc(r.Awaits, func(m layout.Awaited) bool { return m.Name == layout.NodeName(r.Name, number) })
 	}
@@ -21,21 +22,21 @@ func standIn(c *layout.Cluster, r *layout.Region) {
 		number++
 	}
 	n := planNode(c, r, number, "")
-	r.Awaits = slices.DeleteFunc(r.Awaits, func(m layout.Awaited) bool { return m.Name == n.Name }) // where there can be no more nodes
+	r.Awaits = slices.DeleteFunc(r.Awaits, func(m layout.Awaited) bool { return m.Name == n.Name }) // if all node numbers are reserved, take over the last one
 	r.Nodes, r.StandIn = []layout.Node{n}, ""
 	if len(r.Awaits) > 0 {
 		r.StandIn = n.Name
 	}
 }
 
-// endStandIn ends the membership of the node that stands in for machines, once all of them have come. Where that cannot be done now, it is
-// tried again.
-func (c *Cluster) endStandIn(ctx context.Context, region string) error {
+// removeStandIn removes a Region's temporary stand-in node once all awaited machines have joined.
+// It does nothing if the Region is not ready for that or is locked; the supervisor retries.
+func (c *Cluster) removeStandIn(ctx context.Context, region string) error {
 	r, _ := c.File.Region(region)
-	if r.StandIn == "" || len(r.Awaits) > 0 || !c.replaceable(ctx, r) {
+	if r.StandIn == "" || len(r.Awaits) > 0 || !c.standInRedundant(ctx, r) {
 		return nil
 	}
-	unlock, err := c.tryRegion(region)
+	unlock, err := c.tryLockRegion(region)
 	if err != nil {
 		return nil
 	}
@@ -47,19 +48,20 @@ func (c *Cluster) endStandIn(ctx context.Context, region string) error {
 		if err := c.evict(ctx, *n); err != nil {
 			return err
 		}
-		if _, err := c.forget(ctx, *n, true); err != nil {
+		if _, err := c.unregister(ctx, *n, true); err != nil {
 			return err
 		}
 		c.Note("node %s, which stood in for machines, is not needed any more", n.Name)
 	}
-	return c.changeRegion(region, func(r *layout.Region) { r.StandIn = "" })
+	return c.updateRegion(region, func(r *layout.Region) { r.StandIn = "" })
 }
 
-// replaceable says whether a Region's other nodes are ready, and have the votes that they are to have.
-func (c *Cluster) replaceable(ctx context.Context, r *layout.Region) bool {
-	asking, cancel := context.WithTimeout(ctx, adminTime)
+// standInRedundant reports whether all of a Region's nodes other than the stand-in are ready and
+// have their final Raft roles.
+func (c *Cluster) standInRedundant(ctx context.Context, r *layout.Region) bool {
+	reqCtx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	_, list, err := c.members(asking, r.Name)
+	_, list, err := c.members(reqCtx, r.Name)
 	if err != nil {
 		return false
 	}

@@ -13,41 +13,43 @@ import (
 	"github.com/meridian-kms/meridian/cluster/process"
 )
 
-// Pace of the supervisor: how often it looks for the front door, and how long it waits at least between two starts.
+// The supervisor checks the front door every watchInterval, and restarts it at most once per
+// restartInterval.
 const (
-	watchEvery   = 200 * time.Millisecond
-	restartEvery = time.Second
+	watchInterval   = 200 * time.Millisecond
+	restartInterval = time.Second
 )
 
-// Supervise starts what does not run, keeps the front door running, and records how nodes end, until ctx ends.
-// Then it takes everything down. One supervisor works on a cluster at a time: ClaimSupervision says whether this is it.
+// Supervise starts any stopped nodes, keeps the front door running, records node exits and runs the
+// background tasks. When ctx is canceled, it stops the whole cluster. It returns ErrSupervised if
+// another process is the supervisor.
 func (c *Cluster) Supervise(ctx context.Context) error {
 	if err := c.ClaimSupervision(); err != nil {
 		return err
 	}
-	if err := c.checkStart(); err != nil { // nodes that run may go on
+	if err := c.checkStartPorts(); err != nil { // leave running nodes untouched
 		return errors.Join(err, process.Supervisor(c.Dir).Release())
 	}
 	ctx, cancel := process.Supervisor(c.Dir).WhileThere(ctx)
 	defer cancel()
 	s := &supervisor{c: c}
 	s.startNodes()
-	s.children.Go(func() { c.keepClock(ctx) })
-	s.children.Go(func() { c.keepMachines(ctx) })
-	s.children.Go(func() { c.keepMembers(ctx) })
-	s.children.Go(func() { c.keepBackups(ctx) })
-	s.children.Go(func() { c.keepShredding(ctx) })
-	s.keepFront(ctx)
+	s.children.Go(func() { c.runClockSync(ctx) })
+	s.children.Go(func() { c.runRemoteSync(ctx) })
+	s.children.Go(func() { c.runAdmission(ctx) })
+	s.children.Go(func() { c.runBackups(ctx) })
+	s.children.Go(func() { c.runShredder(ctx) })
+	s.runFrontDoor(ctx)
 	c.Note("taking everything down")
 	stopped := c.stopAll()
 	s.children.Wait()
 	return cmp.Or(process.Removed(ctx), stopped)
 }
 
-// ErrSupervised is that another process supervises the cluster.
+// ErrSupervised means that another process already supervises the cluster.
 var ErrSupervised = errors.New("the cluster is supervised already")
 
-// ClaimSupervision makes this process the supervisor; doing it twice is the same as once.
+// ClaimSupervision registers this process as the cluster's supervisor. It is idempotent.
 func (c *Cluster) ClaimSupervision() error {
 	unlock, err := c.Dir.Lock()
 	if err != nil {
@@ -67,13 +69,14 @@ func (c *Cluster) ClaimSupervision() error {
 	return r.Claim()
 }
 
-// supervisor is the parent of the processes it started.
+// supervisor starts and reaps the cluster's child processes.
 type supervisor struct {
 	c        *Cluster
 	children sync.WaitGroup
 }
 
-// startNodes starts all nodes that do not live; those that do are adopted as they are. One that cannot start keeps no other down.
+// startNodes starts all stopped local nodes and leaves running ones alone. A node that fails to
+// start does not block the others.
 func (s *supervisor) startNodes() {
 	for _, name := range s.c.File.Here() {
 		cmd, err := s.c.spawn(name)
@@ -86,7 +89,8 @@ func (s *supervisor) startNodes() {
 	}
 }
 
-// reap waits for the end of a node and writes it down, unless another process has its place by then.
+// reap waits for a node's process to exit and records its exit code, unless the node has been
+// restarted since.
 func (s *supervisor) reap(name string, cmd *exec.Cmd) {
 	_ = cmd.Wait()
 	code := cmd.ProcessState.ExitCode()
@@ -99,14 +103,14 @@ func (s *supervisor) reap(name string, cmd *exec.Cmd) {
 	}
 }
 
-// keepFront starts the front door whenever it does not live, until ctx ends.
-func (s *supervisor) keepFront(ctx context.Context) {
+// runFrontDoor starts the front door and restarts it whenever it exits, until ctx is canceled.
+func (s *supervisor) runFrontDoor(ctx context.Context) {
 	r := process.Front(s.c.Dir)
 	var last time.Time
-	tick := time.NewTicker(watchEvery)
+	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
 	for {
-		if !r.Lives() && time.Since(last) >= restartEvery {
+		if !r.Lives() && time.Since(last) >= restartInterval {
 			if !last.IsZero() {
 				s.c.Note("the front door ended: starting it again")
 			}

@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-func TestTheDoctorFindsWhatDefeatsProfiles(t *testing.T) {
+func TestDiagnoseEnvironment(t *testing.T) {
 	for _, tc := range []struct {
 		name, value string
 		found       bool
@@ -40,7 +40,7 @@ func TestTheDoctorFindsWhatDefeatsProfiles(t *testing.T) {
 	}
 }
 
-func TestPlansAreRefused(t *testing.T) {
+func TestPlanRejectsInvalidOptions(t *testing.T) {
 	for _, o := range []Options{
 		{Nodes: 10},
 		{Nodes: -1},
@@ -56,21 +56,21 @@ func TestPlansAreRefused(t *testing.T) {
 	}
 }
 
-// TestUnusablePort: an address that this machine does not have is not reported as taken.
+// TestUnusablePort checks that a non-local address is not reported as a port conflict.
 func TestUnusablePort(t *testing.T) {
 	file, err := plan(Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := &Cluster{Dir: layout.Dir(t.TempDir()), File: file}
-	err = c.checkPorts([]port{{addr: "192.0.2.1:80", what: "front door"}}) // an address of no machine
+	err = c.checkPorts([]port{{addr: "192.0.2.1:80", label: "front door"}}) // TEST-NET-1, never a local address
 	if err == nil || !strings.Contains(err.Error(), "cannot listen on 192.0.2.1:80 (front door)") || strings.Contains(err.Error(), "taken") {
 		t.Error(err)
 	}
 }
 
-// TestAttackFileModes looks, as another user of the machine, for files of a new cluster that can be read. The folder is one that
-// everybody may enter. What is left tells addresses and public keys.
+// TestAttackFileModes checks that other users can read no file of a new cluster except
+// cluster.json, which holds only addresses and public keys, even in a world-readable directory.
 func TestAttackFileModes(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Chmod(dir, 0o755); err != nil {
@@ -91,7 +91,7 @@ func TestAttackFileModes(t *testing.T) {
 		}
 		switch others := info.Mode().Perm() & 0o077; {
 		case e.IsDir() && others&0o011 == 0:
-			return fs.SkipDir // other users cannot enter it
+			return fs.SkipDir // inaccessible to other users
 		case !e.IsDir() && others != 0 && e.Name() != "cluster.json" && info.Size() > 0:
 			t.Errorf("others can read %s", path)
 		}
@@ -102,9 +102,9 @@ func TestAttackFileModes(t *testing.T) {
 	}
 }
 
-// TestWhereNodesAre: the only node of its Region on a machine has the Region's port there, and answers callers of other machines only where
-// the front door does.
-func TestWhereNodesAre(t *testing.T) {
+// TestRemoteNodeAddresses checks that a machine's first node uses the Region's port, and is exposed
+// to clients only if the front door is.
+func TestRemoteNodeAddresses(t *testing.T) {
 	hosts := map[string]string{"us-east-1/2": "b.example.com", "us-east-1/3": "b.example.com"}
 	open := "0.0.0.0"
 	for listen, callers := range map[*string]string{nil: "127.0.0.1", &open: "b.example.com"} {

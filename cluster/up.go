@@ -15,10 +15,10 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Detach leaves a supervisor in a session of its own that runs everything, unless one does already. AwaitReady
-// waits until all is ready.
+// Detach starts the cluster under a background supervisor. If a supervisor is already running, it
+// starts only the stopped nodes. Use AwaitReady to wait for readiness.
 func (c *Cluster) Detach(ctx context.Context) error {
-	p, err := c.leaveSupervisor()
+	p, err := c.startSupervisor()
 	if err != nil || p.PID == 0 {
 		return err
 	}
@@ -26,28 +26,29 @@ func (c *Cluster) Detach(ctx context.Context) error {
 	return c.startMissing(ctx)
 }
 
-// leaveSupervisor starts a supervisor, or returns the one that lives.
-func (c *Cluster) leaveSupervisor() (lives process.Process, err error) {
+// startSupervisor starts a detached supervisor and returns a zero Process, or returns the
+// supervisor that is already running.
+func (c *Cluster) startSupervisor() (existing process.Process, err error) {
 	unlock, err := c.Dir.Lock()
 	if err != nil {
-		return lives, err
+		return existing, err
 	}
 	defer unlock()
 	r := process.Supervisor(c.Dir)
 	if p, ok := r.Find(); ok {
 		return p, nil
 	}
-	if err := errors.Join(c.checkStart(), c.releaseDead()); err != nil {
-		return lives, err
+	if err := errors.Join(c.checkStartPorts(), c.releaseDead()); err != nil {
+		return existing, err
 	}
 	cmd, err := r.Start(c.Program)
 	if err != nil {
-		return lives, err
+		return existing, err
 	}
-	return lives, cmd.Process.Release()
+	return existing, cmd.Process.Release()
 }
 
-// releaseDead removes the pid files of processes that are gone: how they ended matters no more.
+// releaseDead removes the stale PID files of processes that have exited.
 func (c *Cluster) releaseDead() error {
 	for _, r := range process.Left(c.Dir) {
 		if !r.Lives() {
@@ -59,7 +60,7 @@ func (c *Cluster) releaseDead() error {
 	return nil
 }
 
-// startMissing starts the nodes that do not run, below a supervisor that lives.
+// startMissing starts the stopped local nodes of a cluster whose supervisor is running.
 func (c *Cluster) startMissing(ctx context.Context) error {
 	var missing []string
 	for _, name := range c.File.Here() {
@@ -74,20 +75,23 @@ func (c *Cluster) startMissing(ctx context.Context) error {
 	return c.Start(ctx, missing...)
 }
 
-// ErrIncomplete is that a cluster runs, but for Regions that cannot.
+// ErrIncomplete means that the cluster started, but some Regions cannot serve requests.
 var ErrIncomplete = errors.New("not all Regions can work")
 
-// AwaitReady returns when every Region has a leader, every node that is not paused is ready, and the front door
-// reaches all Regions. It waits for no node that ended: that is said, and the rest goes on. If a Region cannot do without such nodes, the
-// error is an ErrIncomplete once all else is ready, and says what to do. Only the first start of a cluster fails as soon as a node does.
+// AwaitReady waits until every Region has a leader, every unpaused node is ready, and the front
+// door reaches all Regions.
+//
+// A node that exits is reported and no longer waited for, except during a cluster's first start,
+// which fails immediately. If exited nodes cost a Region its quorum, AwaitReady waits for the other
+// Regions and returns ErrIncomplete with repair advice.
 func (c *Cluster) AwaitReady(ctx context.Context) error {
-	said := ""
-	lost := map[string]bool{} // nodes whose end was said
-	for begun, pace := time.Now(), client.NewPace(); ; {
+	lastMessage := ""
+	lost := map[string]bool{} // exited nodes that were already reported
+	for start, pace := time.Now(), client.NewPace(); ; {
 		if !process.Supervisor(c.Dir).Lives() {
 			return fmt.Errorf("the supervisor ended%s:\n%s", c.diskHint(), process.Supervisor(c.Dir).LastWords())
 		}
-		missing, cannot, err := c.missing(ctx, lost)
+		missing, noQuorum, err := c.readiness(ctx, lost)
 		if err != nil {
 			return err
 		}
@@ -99,13 +103,13 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 			if err := c.markLevel(ctx); err != nil {
 				return err
 			}
-			return errors.Join(c.incomplete(ctx, cannot), c.bringClock(ctx, slices.DeleteFunc(c.File.Names(), func(name string) bool { return slices.Contains(cannot, name) })...))
+			return errors.Join(c.incompleteError(ctx, noQuorum), c.syncClocks(ctx, slices.DeleteFunc(c.File.Names(), func(name string) bool { return slices.Contains(noQuorum, name) })...))
 		}
-		if now := strings.Join(missing, ", "); now != said && time.Since(begun) > time.Second {
-			said = now
+		if now := strings.Join(missing, ", "); now != lastMessage && time.Since(start) > time.Second {
+			lastMessage = now
 			c.Note("waiting for %s", now)
 		}
-		if said != "" && c.Dir.DiskFull() && !process.Front(c.Dir).Lives() { // its pid file cannot be written
+		if lastMessage != "" && c.Dir.DiskFull() && !process.Front(c.Dir).Lives() { // the front door cannot write its PID file
 			return fmt.Errorf("%w: the front door cannot start%s", ErrIncomplete, c.diskHint())
 		}
 		if pace.Wait(ctx) != nil {
@@ -123,33 +127,36 @@ func (c *Cluster) diskHint() string {
 	return fmt.Sprintf(" (the disk that holds %s is full: make room, then run the command again)", c.Dir)
 }
 
-// incomplete says what to do about Regions that cannot work; none: nothing.
-func (c *Cluster) incomplete(ctx context.Context, cannot []string) error {
-	if len(cannot) == 0 {
+// incompleteError returns ErrIncomplete with repair advice for the Regions without a quorum, or nil
+// if there are none.
+func (c *Cluster) incompleteError(ctx context.Context, noQuorum []string) error {
+	if len(noQuorum) == 0 {
 		return nil
 	}
-	var says []string
-	for _, name := range cannot {
-		says = append(says, cmp.Or(c.advice(ctx, name), name+" has too few nodes that run: see `meridian status`"))
+	var text []string
+	for _, name := range noQuorum {
+		text = append(text, cmp.Or(c.advice(ctx, name), name+" has too few nodes that run: see `meridian status`"))
 	}
-	return fmt.Errorf("%w: %s", ErrIncomplete, strings.Join(says, "; "))
+	return fmt.Errorf("%w: %s", ErrIncomplete, strings.Join(text, "; "))
 }
 
-// levelPatience is how long a start waits for feature levels to rise, which usually takes some milliseconds.
-const levelPatience = 2 * time.Second
+// featureLevelTimeout limits the wait for feature level upgrades at startup, which usually take
+// milliseconds.
+const featureLevelTimeout = 2 * time.Second
 
-// awaitLevels waits a moment for Regions whose nodes all know a greater feature level: what came with it then works from the
-// first call on.
+// awaitLevels briefly waits for pending feature level upgrades, so that new features work from the
+// first request.
 func (c *Cluster) awaitLevels(ctx context.Context) {
-	for end := time.Now().Add(levelPatience); time.Now().Before(end) && c.levelsRise(ctx); {
+	for end := time.Now().Add(featureLevelTimeout); time.Now().Before(end) && c.levelUpgradePending(ctx); {
 		if client.Wait(ctx, 20*time.Millisecond) != nil {
 			return
 		}
 	}
 }
 
-// levelsRise reports whether the feature level of a Region is about to rise.
-func (c *Cluster) levelsRise(ctx context.Context) bool {
+// levelUpgradePending reports whether all nodes of some Region support a higher feature level than
+// the active one.
+func (c *Cluster) levelUpgradePending(ctx context.Context) bool {
 	return slices.ContainsFunc(c.File.Regions, func(r layout.Region) bool {
 		statuses := c.Client().Statuses(ctx, &r)
 		for _, s := range statuses {
@@ -161,16 +168,18 @@ func (c *Cluster) levelsRise(ctx context.Context) bool {
 	})
 }
 
-// founded says whether any Region was ever complete: else this is the first start.
-func (c *Cluster) founded() bool {
+// everBootstrapped reports whether any Region has been bootstrapped, that is, whether this is not
+// the first start.
+func (c *Cluster) everBootstrapped() bool {
 	return slices.ContainsFunc(c.File.Regions, func(r layout.Region) bool { return r.Bootstrapped })
 }
 
-// missing lists what is not ready yet, and the Regions that cannot be before somebody does something.
-func (c *Cluster) missing(ctx context.Context, lost map[string]bool) (missing, cannot []string, err error) {
+// readiness returns the components that are not ready yet, and the Regions that lack a quorum until
+// an operator intervenes. It adds exited nodes to lost.
+func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing, noQuorum []string, err error) {
 	ready := "/_meridian/ready"
 	for _, r := range c.File.Regions {
-		if r.Bootstrapped && len(r.Here()) == 0 { // it is up to other machines, which may be off
+		if r.Bootstrapped && len(r.Here()) == 0 { // all nodes are remote, and their machines may be off
 			ready = "/_meridian/health"
 			continue
 		}
@@ -187,32 +196,34 @@ func (c *Cluster) missing(ctx context.Context, lost map[string]bool) (missing, c
 			}
 			lost[n.Name] = true
 			why := fmt.Errorf("node %s ended while it started%s:\n%s", n.Name, c.diskHint(), c.node(n.Name).LastWords())
-			if !c.founded() {
+			if !c.everBootstrapped() {
 				return nil, nil, why
 			}
 			c.Note("%v", why)
 		}
 		if voters := len(r.Voters()); voters-ended <= voters/2 {
-			cannot, ready = append(cannot, r.Name), "/_meridian/health"
+			noQuorum, ready = append(noQuorum, r.Name), "/_meridian/health"
 			continue
 		}
 		missing = append(missing, c.unreadyOf(ctx, r, lost)...)
 	}
-	if len(missing) == 0 && !c.answers(ctx, c.File.Addr(c.File.Port), ready) {
-		missing = append(missing, "the front door"+c.taken())
+	if len(missing) == 0 && !c.probe(ctx, c.File.Addr(c.File.Port), ready) {
+		missing = append(missing, "the front door"+c.portConflictHint())
 	}
-	return missing, cannot, nil
+	return missing, noQuorum, nil
 }
 
-// taken says so if the front door cannot have its port, which was free when the start began.
-func (c *Cluster) taken() string {
+// portConflictHint returns a message suffix if the front door failed because its port was taken
+// after the initial check.
+func (c *Cluster) portConflictHint() string {
 	if !strings.Contains(process.Front(c.Dir).LastWords(), syscall.EADDRINUSE.Error()) {
 		return ""
 	}
 	return ", because another program has taken " + c.File.Addr(c.File.Port)
 }
 
-// unreadyOf lists what is not ready yet of a Region that can be. Of the lost nodes it was said that they ended.
+// unreadyOf lists the components of a Region that AwaitReady still waits for. lost holds the exited
+// nodes that were already reported.
 func (c *Cluster) unreadyOf(ctx context.Context, r layout.Region, lost map[string]bool) (missing []string) {
 	statuses := c.Client().Statuses(ctx, &r)
 	leader, _ := client.LeaderOf(statuses)
@@ -222,14 +233,14 @@ func (c *Cluster) unreadyOf(ctx context.Context, r layout.Region, lost map[strin
 	for _, n := range r.Nodes {
 		p, ok := c.node(n.Name).Find()
 		switch {
-		case n.Remote && (r.Bootstrapped || statuses[n.Name].Ready): // its machine may be off
+		case n.Remote && (r.Bootstrapped || statuses[n.Name].Ready): // do not wait: its machine may be off
 		case n.Remote:
 			missing = append(missing, n.Name+" on "+n.Host())
 		case c.node(n.Name).Ended():
-			if !lost[n.Name] { // it ended a moment ago, and the next look says why
+			if !lost[n.Name] { // just exited; the next poll reports why
 				missing = append(missing, n.Name)
 			}
-		case ok && c.joining(n.Name): // the supervisor admits it, and nothing waits for it
+		case ok && c.markedJoining(n.Name): // do not wait: the supervisor admits it in the background
 		case c.sealed(n.Name):
 			missing = append(missing, n.Name+", which is sealed: `meridian unseal`")
 		case leader != "" && !p.Paused && !statuses[n.Name].Ready:
@@ -239,8 +250,8 @@ func (c *Cluster) unreadyOf(ctx context.Context, r layout.Region, lost map[strin
 	return missing
 }
 
-// markBootstrapped writes down that every node of a Region has had a leader: from now on an empty Raft folder is a lost disk. Lost are nodes
-// that ended.
+// markBootstrapped records that all nodes of a Region have started, so that an empty Raft directory
+// is treated as a lost disk from then on. Regions with a node in lost are skipped.
 func (c *Cluster) markBootstrapped(lost map[string]bool) error {
 	late := func(r layout.Region) bool {
 		return !r.Bootstrapped && !slices.ContainsFunc(r.Names(), func(name string) bool { return lost[name] })

@@ -12,8 +12,9 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// upgrade says what this program changes for good when it runs the cluster's nodes, and until when there is a way back; empty: nothing.
-func (c *Cluster) upgrade(ctx context.Context) string {
+// upgradeWarning describes the irreversible feature level upgrade that this binary will perform,
+// and how to keep a rollback path. It is empty if no upgrade is pending.
+func (c *Cluster) upgradeWarning(ctx context.Context) string {
 	if c.File.Level >= keyengine.FeatureLevel {
 		return ""
 	}
@@ -28,21 +29,22 @@ func (c *Cluster) upgrade(ctx context.Context) string {
 		return ""
 	}
 	back := "run one node of each Region with the earlier one until you are sure"
-	if !c.alive() {
+	if !c.anyRunning() {
 		back = fmt.Sprintf("copy %s while nothing runs", c.Dir)
 	}
 	return fmt.Sprintf("an earlier version made what %s stores. This one raises its feature level from %d to %d as soon as it runs every node, and then the earlier one cannot open it any more. To keep a way back, %s",
 		strings.Join(old, " and "), least, keyengine.FeatureLevel, back)
 }
 
-// NoteUpgrade says it to people before it happens.
+// NoteUpgrade warns the operator if starting the cluster will irreversibly raise its feature level.
 func (c *Cluster) NoteUpgrade(ctx context.Context) {
-	if says := c.upgrade(ctx); says != "" {
-		c.Note("%s", says)
+	if text := c.upgradeWarning(ctx); text != "" {
+		c.Note("%s", text)
 	}
 }
 
-// levelOf is the feature level of a Region, as its nodes say, or the state of one that does not run; 0: it is not known here.
+// levelOf returns a Region's feature level from its running nodes, or else from a stopped node's
+// state on disk. It returns 0 if the level is unknown.
 func (c *Cluster) levelOf(ctx context.Context, r *layout.Region) (level uint32) {
 	for _, s := range c.Client().Statuses(ctx, r) {
 		level = max(level, s.FeatureLevel)
@@ -51,14 +53,15 @@ func (c *Cluster) levelOf(ctx context.Context, r *layout.Region) (level uint32) 
 		if level > 0 {
 			break
 		}
-		_ = keystore.Read(c.Dir.Node(name).State(), func(state rows.Reader) { // a node without a state says nothing
+		_ = keystore.Read(c.Dir.Node(name).State(), func(state rows.Reader) { // skip nodes without readable state
 			level = keyengine.NewView(state, keyengine.Place{Region: r.Name}).Level()
 		})
 	}
 	return level
 }
 
-// markLevel writes down that all Regions have this program's feature level, so that no later start has to look.
+// markLevel records in cluster.json that all Regions have reached this binary's feature level, so
+// that later starts skip the check.
 func (c *Cluster) markLevel(ctx context.Context) error {
 	if c.File.Level >= keyengine.FeatureLevel || slices.ContainsFunc(c.File.Regions, func(r layout.Region) bool { return c.levelOf(ctx, &r) < keyengine.FeatureLevel }) {
 		return nil

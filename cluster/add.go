@@ -34,13 +34,13 @@ func (c *Cluster) Add(ctx context.Context, place string, readReplica bool) (resu
 	defer unlock()
 	n, resuming := c.findJoining(ctx, place, readReplica)
 	if resuming {
-		c.Note("node %s joins its Region already: going on from there", n.Name)
+		c.Note("node %s is already joining its Region; resuming", n.Name)
 	} else if n, err = c.provisionNew(ctx, place, readReplica, ""); err != nil {
 		return result, err
 	}
 	result = Addition{Name: n.Name, ID: n.ID, ReadReplica: readReplica}
 	if err := c.admit(ctx, n); err != nil {
-		return result, fmt.Errorf("%w; `meridian add %s` goes on from there", err, n.Name)
+		return result, fmt.Errorf("%w; run `meridian add %s` to resume", err, n.Name)
 	}
 	return result, nil
 }
@@ -86,13 +86,13 @@ func (c *Cluster) provisionNew(ctx context.Context, place string, readReplica bo
 		}
 	}
 	if number > layout.MaxNodes {
-		return n, fmt.Errorf("%s has %d nodes: there cannot be more", region.Name, layout.MaxNodes)
+		return n, fmt.Errorf("%s already has the maximum of %d nodes", region.Name, layout.MaxNodes)
 	}
 	n = planNode(c.File, region, number, host)
 	n.ReadReplica = readReplica
 	if old, taken := c.File.Node(n.Name); taken {
-		return n, fmt.Errorf("%w: node %s is there already%s; `meridian replace` makes a lost node anew, and `meridian remove` completes a removal",
-			ErrUsage, old.Name, map[bool]string{true: ", as a read replica"}[old.ReadReplica])
+		return n, fmt.Errorf("%w: node %s already exists%s; `meridian replace` rebuilds a lost node, and `meridian remove` completes an interrupted removal",
+			ErrUsage, old.Name, map[bool]string{true: " as a read replica"}[old.ReadReplica])
 	}
 	if err := c.checkPorts(nodePorts(n)); err != nil {
 		return n, err

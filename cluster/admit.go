@@ -43,7 +43,7 @@ func stageOf(n layout.Node, members []control.Member, s control.Status) stage {
 
 // String returns a predicate for messages of the form "node NAME ...".
 func (s stage) String() string {
-	return [...]string{"does not answer", "has no vote yet", "has no vote yet", "is not ready yet", "is ready"}[s]
+	return [...]string{"does not respond", "is not a voter yet", "is not a voter yet", "is not ready yet", "is ready"}[s]
 }
 
 const (
@@ -75,7 +75,7 @@ func (c *Cluster) admit(ctx context.Context, n layout.Node) error {
 		case errors.As(err, &rejection) && rejection.Status == http.StatusBadRequest:
 			return err
 		case !n.Remote && !c.node(n.Name).Lives():
-			return fmt.Errorf("node %s ended while it joined:\n%s", n.Name, c.node(n.Name).LastWords())
+			return fmt.Errorf("node %s exited while joining:\n%s", n.Name, c.node(n.Name).LastWords())
 		case time.Since(lastSeen) > startTimeout, client.Wait(ctx, pollInterval) != nil:
 			return fmt.Errorf("%w: node %s %v (%v)", ErrUnknown, n.Name, at, cmp.Or(err, ctx.Err()))
 		case err != nil && time.Since(lastLog) > progressInterval:
@@ -97,7 +97,7 @@ func (c *Cluster) advance(ctx context.Context, n layout.Node) (stage, error) {
 	if err := leader.AddMember(ctx, control.Member{ID: n.ID, Addr: n.Internal, Voter: at == stageNonvoter}); err != nil {
 		return at, err
 	}
-	c.Note("node %s %s", n.Name, map[stage]string{stageNonMember: "is a member, and catches up", stageNonvoter: "has its vote"}[at])
+	c.Note("node %s %s", n.Name, map[stage]string{stageNonMember: "joined the Raft group and is catching up", stageNonvoter: "is now a voter"}[at])
 	return at, nil
 }
 

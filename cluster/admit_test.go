@@ -17,14 +17,14 @@ func TestStageOf(t *testing.T) {
 		says    control.Status
 		want    stage
 	}{
-		{what: "nothing answers", member: voter, want: stageUnreachable},
-		{what: "another node has its address", member: voter, says: control.Status{ID: "the one before", Ready: true}, want: stageUnreachable},
-		{what: "a new folder", says: runs, want: stageNonMember},
-		{what: "it was removed, and does not know yet", says: isReady, want: stageNonMember},
-		{what: "it catches up", member: nonvoting, says: runs, want: stageNonvoter},
-		{what: "it has caught up", member: nonvoting, says: isReady, want: stageNonvoter},
-		{what: "it has its vote, and does not know yet", member: voter, says: runs, want: stageMember},
-		{what: "it is as it is to be", member: voter, says: isReady, want: stageReady},
+		{what: "no response", member: voter, want: stageUnreachable},
+		{what: "another node has its address", member: voter, says: control.Status{ID: "previous-node", Ready: true}, want: stageUnreachable},
+		{what: "new node", says: runs, want: stageNonMember},
+		{what: "removed but still reports ready", says: isReady, want: stageNonMember},
+		{what: "non-voter catching up", member: nonvoting, says: runs, want: stageNonvoter},
+		{what: "non-voter caught up", member: nonvoting, says: isReady, want: stageNonvoter},
+		{what: "voter not ready yet", member: voter, says: runs, want: stageMember},
+		{what: "ready voter", member: voter, says: isReady, want: stageReady},
 		{what: "a new read replica", replica: true, says: runs, want: stageNonMember},
 		{what: "a read replica catches up", replica: true, member: nonvoting, says: runs, want: stageMember},
 		{what: "a read replica has caught up", replica: true, member: nonvoting, says: isReady, want: stageReady},

@@ -33,7 +33,7 @@ func (c *Cluster) withAdvice(ctx context.Context, err error, places ...string) e
 		return err
 	}
 	if text := c.advice(ctx, places...); text != "" {
-		return fmt.Errorf("%w. Now: %s", err, text)
+		return fmt.Errorf("%w. Advice: %s", err, text)
 	}
 	return err
 }

@@ -20,10 +20,10 @@ func archiveAuditLog(nodeDir string, at time.Time) error {
 		return nil
 	}
 	if err := os.MkdirAll(archive, 0o700); err != nil {
-		return fmt.Errorf("keep the record of calls of %s: %w", nodeDir, err)
+		return fmt.Errorf("archive the audit log of %s: %w", nodeDir, err)
 	}
 	if err := os.Rename(from, filepath.Join(archive, filepath.Base(nodeDir)+"-"+at.UTC().Format(asideStamp))); err != nil {
-		return fmt.Errorf("keep the record of calls of %s: %w", nodeDir, err)
+		return fmt.Errorf("archive the audit log of %s: %w", nodeDir, err)
 	}
 	return nil
 }

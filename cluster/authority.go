@@ -25,7 +25,7 @@ func (c *Cluster) ensureAuthority() error {
 		if c.anyRunning() || len(file.Authority) > 0 {
 			return nil
 		}
-		c.Note("the cluster gets an authority of its own: from now on its processes talk over TLS")
+		c.Note("creating a certificate authority: the cluster's processes now communicate over TLS")
 		file.DevelopmentKeysStay = true
 		return createAuthority(c.Dir, file)
 	})

@@ -70,7 +70,7 @@ func TestBackupAndRestore(t *testing.T) {
 		}
 		refuses("both backups of "+east, cluster.RestoreOptions{Backups: []string{eastFile, eastFile}, Keys: rings})
 		refuses("it ends with record", cluster.RestoreOptions{Backups: []string{eastFile}, Keys: rings, Until: []string{east + "=999999"}})
-		refuses("no Region has a record up to that time", cluster.RestoreOptions{Backups: []string{eastFile}, Keys: rings, Until: []string{"1999-01-01T00:00:00Z"}})
+		refuses("no Region has a log record at or before that time", cluster.RestoreOptions{Backups: []string{eastFile}, Keys: rings, Until: []string{"1999-01-01T00:00:00Z"}})
 		refuses("neither a time", cluster.RestoreOptions{Backups: []string{eastFile}, Keys: rings, Until: []string{"yesterday"}})
 		refuses("a backup does not hold it", cluster.RestoreOptions{Backups: []string{eastFile}})
 		refuses("is the key ring of "+west, cluster.RestoreOptions{Backups: []string{eastFile}, Keys: []string{filepath.Join(safe, west)}})

@@ -72,7 +72,7 @@ func TestNextOffset(t *testing.T) {
 		{"the first of two", []control.Clock{clock(0, 70_000), clock(0, 30_000)}, 30_000},
 		{"in whole seconds, never too early", []control.Clock{clock(0, 30_001)}, 31_000},
 		{"from the offset that it has", []control.Clock{clock(40_000, 30_000)}, 70_000},
-		{"one that is behind goes its own way", []control.Clock{clock(0, 10_000), clock(40_000, 10_000)}, 10_000},
+		{"Regions at different offsets", []control.Clock{clock(0, 10_000), clock(40_000, 10_000)}, 10_000},
 	} {
 		if got := nextOffset(tc.clocks, target); got != tc.want {
 			t.Errorf("%s: %d, want %d", tc.name, got, tc.want)
@@ -97,12 +97,12 @@ func TestPendingWork(t *testing.T) {
 		want   string
 	}{
 		{"all is done", []*regionClock{at("us-east-1", false, nil, relay.Lag{LinkUp: true})}, ""},
-		{"due work", []*regionClock{at("us-east-1", true, nil)}, "us-east-1 has work that is due"},
+		{"due work", []*regionClock{at("us-east-1", true, nil)}, "us-east-1 has overdue scheduled work"},
 		{"a link that is up", []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", true))}, "us-east-1 has news of 2 keys for eu-west-1"},
 		{"a link that is down", []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", false))}, ""},
-		{"a Region that is away owes", []*regionClock{at("us-east-1", true, away, owes("us-east-1", "eu-west-1", true))}, ""},
+		{"pending updates from an unreachable Region", []*regionClock{at("us-east-1", true, away, owes("us-east-1", "eu-west-1", true))}, ""},
 		{
-			"a Region that is away is owed",
+			"pending updates to an unreachable Region",
 			[]*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", true)), at("eu-west-1", false, away)},
 			"",
 		},
@@ -112,6 +112,6 @@ func TestPendingWork(t *testing.T) {
 		}
 	}
 	if (&clockStepper{regions: []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", false))}}).pending() == "" {
-		t.Error("time is moved while Regions that have just started may be about to find each other")
+		t.Error("a link that is still starting up was not waited for")
 	}
 }

@@ -26,7 +26,7 @@ const linkStartupGrace = 2 * time.Second
 
 // ErrAway means that AdvanceClock succeeded except for unreachable Regions, which catch up when
 // they return.
-var ErrAway = errors.New("could not be reached and will be moved when it is back")
+var ErrAway = errors.New("could not be reached; the clock will catch up when the Region returns")
 
 // AdvanceClock advances Region time by d in all Regions. It steps from one scheduled event (such as
 // a key deletion or rotation) to the next, and at each step waits until the work is done and
@@ -37,7 +37,7 @@ func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(v
 	s := c.newClockStepper()
 	s.each(ctx, readInitialState)
 	if len(s.unreachable()) == len(s.regions) {
-		return fmt.Errorf("no Region answers, so nothing was moved: %w", s.regions[0].err)
+		return fmt.Errorf("no Region responds, so the clock was not advanced: %w", s.regions[0].err)
 	}
 	base := c.File.ClockOffsetSeconds * 1000
 	for _, k := range s.clocks() {
@@ -45,13 +45,13 @@ func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(v
 	}
 	target := base + d.Milliseconds()
 	if target > maxOffset*1000 {
-		return fmt.Errorf("%w: time is %s ahead already, and may be %s", ErrUsage, view.Span(base/1000), view.Span(maxOffset))
+		return fmt.Errorf("%w: the clock is already %s ahead, and the maximum offset is %s", ErrUsage, view.Span(base/1000), view.Span(maxOffset))
 	}
 	var timeouts []string
 	awaitIdle := func() {
 		if pending := s.awaitIdle(ctx); pending != "" {
 			timeouts = append(timeouts, pending)
-			c.Note("not all is done in time, going on: %s", pending)
+			c.Note("timed out waiting for pending work, continuing: %s", pending)
 		}
 	}
 	awaitIdle() // let a handoff in progress finish before its timeout is skipped over
@@ -153,7 +153,7 @@ func (rc *regionClock) retry(ctx context.Context, op leaderOp) error {
 			return err
 		}
 		if client.Wait(ctx, 50*time.Millisecond) != nil {
-			return fmt.Errorf("%w: %s does not answer: %w", ErrUnknown, rc.region.Name, err)
+			return fmt.Errorf("%w: %s does not respond: %w", ErrUnknown, rc.region.Name, err)
 		}
 	}
 }
@@ -269,7 +269,7 @@ func (s *clockStepper) pending() string {
 			continue
 		}
 		if rc.clock.Overdue {
-			parts = append(parts, rc.region.Name+" has work that is due")
+			parts = append(parts, rc.region.Name+" has overdue scheduled work")
 		}
 		for _, l := range rc.lags {
 			keys := l.PendingKeys - l.DelayedKeys - l.SaidKeys // exclude updates that the lag profile delays
@@ -318,10 +318,10 @@ func readEvents(ctx context.Context, rc *regionClock) error {
 func (s *clockStepper) result(ctx context.Context, timeouts []string) error {
 	var errs []error
 	if len(timeouts) > 0 {
-		errs = append(errs, fmt.Errorf("%w: not all was done in time at %d dates, last: %s", ErrUnknown, len(timeouts), timeouts[len(timeouts)-1]))
+		errs = append(errs, fmt.Errorf("%w: pending work timed out at %d steps, most recently: %s", ErrUnknown, len(timeouts), timeouts[len(timeouts)-1]))
 	}
 	if err := ctx.Err(); err != nil {
-		errs = append(errs, fmt.Errorf("%w: broken off on the way: %w", ErrUnknown, err))
+		errs = append(errs, fmt.Errorf("%w: interrupted while advancing the clock: %w", ErrUnknown, err))
 	}
 	if unreachable := s.unreachable(); len(unreachable) > 0 {
 		err := fmt.Errorf("%w: %s %w", ErrUnknown, strings.Join(unreachable, ", "), ErrAway)

@@ -40,7 +40,7 @@ func TestAdvanceClock(t *testing.T) {
 				return nil
 			}))
 			if !slices.Equal(due, want) {
-				t.Errorf("after %v fell due %q, want %q", d, due, want)
+				t.Errorf("events after %v: %q, want %q", d, due, want)
 			}
 		}
 		const day = 24 * time.Hour

@@ -120,7 +120,7 @@ func wantError(t *testing.T, err, kind error, text ...string) {
 	}
 	for _, s := range text {
 		if !strings.Contains(err.Error(), s) {
-			t.Errorf("error %q does not say %q", err, s)
+			t.Errorf("error %q does not contain %q", err, s)
 		}
 	}
 }
@@ -230,7 +230,7 @@ func TestSupervisorRestartsOnlyFrontDoor(t *testing.T) {
 		pid := status(t, c).FrontPID
 		return pid != 0 && pid != before.FrontPID
 	})
-	eventually(t, "the end is written down", func() bool {
+	eventually(t, "the exit status is recorded", func() bool {
 		n := nodeOf(t, status(t, c), west+"/2")
 		return n.State == view.Failed && n.ExitCode != nil && *n.ExitCode == 137
 	})
@@ -286,7 +286,7 @@ func TestNodesAreKilledPausedAndStopped(t *testing.T) {
 	must(t, c.Restart(t.Context(), west+"/1", west+"/2"))
 	is(west+"/1", view.Running)
 	if nodeOf(t, status(t, c), west+"/2").PID == nodeOf(t, before, west+"/2").PID {
-		t.Error("restart left the process")
+		t.Error("Restart kept the old process")
 	}
 	for _, target := range []string{"", "mars-1", east + "/3", "mars-1/leader", east + "/1/1"} {
 		_, err := c.Client().Resolve(t.Context(), target)
@@ -336,7 +336,7 @@ func TestStartupCrashIsReported(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	must(t, c.Detach(ctx))
-	wantError(t, c.AwaitReady(ctx), nil, east+"/2 ended", "as it was told")
+	wantError(t, c.AwaitReady(ctx), nil, east+"/2 exited", "as it was told")
 	eventually(t, "its code is known", func() bool {
 		n := nodeOf(t, status(t, c), east+"/2")
 		return n.State == view.Failed && n.ExitCode != nil && *n.ExitCode == clustertest.CrashCode
@@ -389,7 +389,7 @@ func TestUnrelatedProcessIsNotSignaled(t *testing.T) {
 		t.Errorf("down of a copy hit the original: %+v", n)
 	}
 	if !lives(other.Process.Pid) {
-		t.Error("another process was ended")
+		t.Error("an unrelated process was killed")
 	}
 }
 
@@ -413,7 +413,7 @@ func TestPortConflictWritesNothing(t *testing.T) {
 	defer l.Close()
 	wantError(t, c.Detach(t.Context()), nil, strconv.Itoa(taken))
 	if s := status(t, c); s.SupervisorPID != 0 || slices.Max(pids(s)) != 0 {
-		t.Errorf("started all the same: %+v", s)
+		t.Errorf("processes started despite the port conflict: %+v", s)
 	}
 }
 
@@ -505,7 +505,7 @@ func TestForeignOrDamagedDirectoryIsUntouched(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(dir, "cluster.json"), []byte(`{"format":9}`), 0o644))
 	_, err := cluster.Prepare(dir, options(t), program(t), t.Logf)
 	wantError(t, err, format.ErrNewer)
-	t.Run("what a newer program runs", func(t *testing.T) { testNewerPIDFile(t) })
+	t.Run("newer PID file format", func(t *testing.T) { testNewerPIDFile(t) })
 
 	mine := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(mine, "notes.txt"), nil, 0o644))

@@ -156,7 +156,7 @@ func (c *Cluster) create(o Options) (err error) {
 	if err != nil {
 		return err
 	}
-	c.Note("made a cluster in %s: %s, %s each", c.Dir, strings.Join(c.File.Names(), ", "), view.Count(len(c.File.Regions[0].Nodes), "node"))
+	c.Note("created a cluster in %s: %s, %s each", c.Dir, strings.Join(c.File.Names(), ", "), view.Count(len(c.File.Regions[0].Nodes), "node"))
 	return nil
 }
 
@@ -165,7 +165,7 @@ func (c *Cluster) create(o Options) (err error) {
 const stagingPrefix = ".meridian-new-"
 
 // errExists means that the directory already holds a cluster, possibly created concurrently.
-var errExists = errors.New("there is a cluster by now")
+var errExists = errors.New("the directory already holds a cluster")
 
 // createAtomically populates the data directory d with everything that fill writes, or with
 // nothing. An existing empty directory is filled in place, because it may be a mount point or a
@@ -177,7 +177,7 @@ func createAtomically(d layout.Dir, fill func(layout.Dir) error) (err error) {
 	err = os.Mkdir(string(d), 0o700)
 	created := err == nil
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%w: name a folder that you may write to with --data", err)
+		return fmt.Errorf("%w: choose a writable directory with --data", err)
 	}
 	unlock, err := d.Lock()
 	if err != nil {
@@ -201,7 +201,7 @@ func createAtomically(d layout.Dir, fill func(layout.Dir) error) (err error) {
 			continue
 		}
 		if !strings.HasPrefix(e.Name(), stagingPrefix) {
-			return fmt.Errorf("%w: %s is not empty and holds no cluster: empty it, or name another folder with --data; nothing was changed", ErrUsage, d)
+			return fmt.Errorf("%w: %s is not empty and holds no cluster: empty it, or choose another directory with --data; nothing was changed", ErrUsage, d)
 		}
 		if err := eraseDir(filepath.Join(string(d), e.Name())); err != nil {
 			return err
@@ -279,7 +279,7 @@ func plan(o Options) (*layout.Cluster, error) {
 func (o *Options) checkHosts(c *layout.Cluster) error {
 	for _, name := range slices.Sorted(maps.Keys(o.Hosts)) {
 		if _, ok := c.Node(name); !ok {
-			return fmt.Errorf("--host %s=%s: there is no such node; there are %s", name, o.Hosts[name], strings.Join(c.Nodes(), ", "))
+			return fmt.Errorf("--host %s=%s: no such node; the nodes are %s", name, o.Hosts[name], strings.Join(c.Nodes(), ", "))
 		}
 	}
 	return nil
@@ -370,7 +370,7 @@ func writeRegion(d layout.Dir, c *layout.Cluster, r *layout.Region, lock *keyrin
 // node count and the removal of Regions.
 func (c *Cluster) applyOptions(o Options) error {
 	if have := len(c.File.Regions[0].Nodes); o.Nodes != 0 && !slices.ContainsFunc(c.File.Regions, func(r layout.Region) bool { return len(r.Nodes) == o.Nodes }) {
-		return fmt.Errorf("%w: the cluster in %s has %s in a Region, not %d: `meridian add` and `meridian remove` change that, or name another folder with --data for a new cluster", ErrUsage, c.Dir, view.Count(have, "node"), o.Nodes)
+		return fmt.Errorf("%w: the cluster in %s has %s per Region, not %d: resize it with `meridian add` or `meridian remove`, or create a new cluster in another directory with --data", ErrUsage, c.Dir, view.Count(have, "node"), o.Nodes)
 	}
 	c.warnIgnoredHosts(o.Hosts)
 	c.NoteUpgrade(context.Background())
@@ -419,7 +419,7 @@ func (c *Cluster) addRegions(names []string, hosts map[string]string) error {
 		return nil
 	}
 	if c.anyRunning() {
-		return fmt.Errorf("%w: a running cluster cannot get new Regions (%s): stop it with `meridian down`, then repeat this", ErrUsage, strings.Join(names, ", "))
+		return fmt.Errorf("%w: cannot add Regions (%s) to a running cluster: stop it with `meridian down`, then try again", ErrUsage, strings.Join(names, ", "))
 	}
 	unlock, err := c.Dir.Lock()
 	if err != nil {
@@ -460,7 +460,7 @@ func (c *Cluster) addRegions(names []string, hosts map[string]string) error {
 			if err := os.Rename(place, aside); err != nil {
 				return err
 			}
-			c.Note("a folder that was in the way is %s", aside)
+			c.Note("moved a leftover directory to %s", aside)
 		}
 		if err := os.Rename(filepath.Join(temp, r.Name), place); err != nil {
 			return err

@@ -62,8 +62,8 @@ func Diagnose(ctx context.Context, dir string, env func(string) string) []Findin
 
 func programs() (f []Finding) {
 	for _, p := range []struct{ name, without string }{
-		{"aws", "the AWS CLI is not installed: examples that use it do not work here"},
-		{"go", "Go is not installed: scripts/cluster.sh cannot build the program"},
+		{"aws", "the AWS CLI is not installed: examples that use it will not work"},
+		{"go", "Go is not installed: scripts/cluster.sh cannot build the binary"},
 	} {
 		if path, err := exec.LookPath(p.name); err == nil {
 			f = append(f, Finding{Good, p.name, path})
@@ -78,7 +78,7 @@ func (c *Cluster) portFindings() Finding {
 	if err := c.checkPorts(allPorts(c.File)); err != nil {
 		return Finding{Bad, "ports", err.Error()}
 	}
-	return Finding{Good, "ports", fmt.Sprintf("no other program has one that this cluster needs, from %d on", c.File.Port)}
+	return Finding{Good, "ports", fmt.Sprintf("no conflicts with other programs (ports from %d)", c.File.Port)}
 }
 
 func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
@@ -86,17 +86,17 @@ func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
 		if full := view.DiskFull(); c.Dir.DiskFull() {
 			f = append(f, Finding{Bad, full.About, full.Says})
 		}
-		return append(f, Finding{Warning, "cluster", "does not run: `meridian up --detach` starts it"})
+		return append(f, Finding{Warning, "cluster", "not running: start it with `meridian up --detach`"})
 	}
 	for _, name := range c.File.Here() {
 		if p, ok := c.node(name).Find(); ok && !p.Paused {
 			if _, err := c.Client().NodeStatus(ctx, name); err != nil {
-				f = append(f, Finding{Bad, "node " + name, fmt.Sprintf("runs as process %d but does not answer commands: %v", p.PID, err)})
+				f = append(f, Finding{Bad, "node " + name, fmt.Sprintf("runs as process %d but does not respond to admin requests: %v", p.PID, err)})
 			}
 		}
 	}
 	if len(c.File.Authority) == 0 {
-		f = append(f, Finding{Warning, "authority", "an earlier version made this cluster, and its processes talk to anybody on this machine: `meridian down` and `meridian up` end that"})
+		f = append(f, Finding{Warning, "authority", "this cluster was created by an earlier release, and its processes accept unauthenticated local connections: run `meridian down` and `meridian up` to enable mutual TLS"})
 	}
 	status, err := c.Client().Status(ctx)
 	if err != nil {
@@ -115,7 +115,7 @@ func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
 		f = append(f, Finding{grade, a.About, a.Answer("meridian")})
 	}
 	if dials, err := c.Client().Dials(); err == nil && !dials.Lag.Instant() {
-		f = append(f, Finding{Warning, "lag profile", dials.Lag.Name + " holds back what Regions tell each other: `meridian lag set instant` ends that"})
+		f = append(f, Finding{Warning, "lag profile", dials.Lag.Name + " delays cross-Region replication: `meridian lag set instant` removes the delay"})
 	}
 	return f
 }
@@ -125,23 +125,23 @@ func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
 func (c *Cluster) environmentFindings(env func(string) string) (f []Finding) {
 	door := c.File.Addr(c.File.Port)
 	if v := env("AWS_ENDPOINT_URL"); v != "" {
-		f = append(f, Finding{Warning, "AWS_ENDPOINT_URL", fmt.Sprintf("is %s and defeats the profiles of `meridian aws-config` for every service: unset it", v)})
+		f = append(f, Finding{Warning, "AWS_ENDPOINT_URL", fmt.Sprintf("is %s, which overrides the profiles of `meridian aws-config` for every service: unset it", v)})
 	}
 	if v := env("AWS_ENDPOINT_URL_KMS"); v != "" && strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(v, "http://"), "https://"), "/") != door {
-		f = append(f, Finding{Warning, "AWS_ENDPOINT_URL_KMS", fmt.Sprintf("is %s, not this cluster's http://%s: it defeats the profiles too; unset it or take `meridian env`", v, door)})
+		f = append(f, Finding{Warning, "AWS_ENDPOINT_URL_KMS", fmt.Sprintf("is %s, not this cluster's http://%s, and overrides the profiles: unset it or use `meridian env`", v, door)})
 	}
 	if v := env("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"); strings.EqualFold(v, "true") {
-		f = append(f, Finding{Warning, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "is true: clients ignore every endpoint that is configured and call AWS itself; unset it"})
+		f = append(f, Finding{Warning, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "is true: clients ignore all configured endpoints and call the real AWS; unset it"})
 	}
 	if env("AWS_SESSION_TOKEN") != "" {
-		f = append(f, Finding{Warning, "AWS_SESSION_TOKEN", "is set: clients send it beside the credentials of `meridian env`, which have none; unset it"})
+		f = append(f, Finding{Warning, "AWS_SESSION_TOKEN", "is set: clients will send it with the credentials of `meridian env`, which have no session token; unset it"})
 	}
 	proxy, none := env("HTTP_PROXY")+env("http_proxy"), env("NO_PROXY")+env("no_proxy")
 	if proxy != "" && none != "*" && !strings.Contains(none, c.File.Host) {
-		f = append(f, Finding{Warning, "HTTP_PROXY", "is set: some clients, the AWS CLI among them, ask the proxy for " + c.File.Host + " too; add that to NO_PROXY"})
+		f = append(f, Finding{Warning, "HTTP_PROXY", "is set: some clients, including the AWS CLI, will use the proxy for " + c.File.Host + "; add that address to NO_PROXY"})
 	}
 	if len(f) == 0 {
-		f = append(f, Finding{Good, "environment", "nothing leads AWS clients elsewhere"})
+		f = append(f, Finding{Good, "environment", "no variable directs AWS clients away from the cluster"})
 	}
 	return f
 }
@@ -152,7 +152,7 @@ func (c *Cluster) clockFinding() Finding {
 	now := time.Now()
 	info, err := os.Stat(c.Dir.ClusterFile())
 	if err == nil && info.ModTime().After(now.Add(time.Minute)) {
-		return Finding{Bad, "clock", fmt.Sprintf("says %s, but the cluster was written at %s: the clock went back", now.UTC().Format(time.RFC3339), info.ModTime().UTC().Format(time.RFC3339))}
+		return Finding{Bad, "clock", fmt.Sprintf("the time is %s, but cluster.json was written at %s: the system clock moved backward", now.UTC().Format(time.RFC3339), info.ModTime().UTC().Format(time.RFC3339))}
 	}
 	return Finding{Good, "clock", now.UTC().Format(time.RFC3339)}
 }

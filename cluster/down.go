@@ -39,7 +39,7 @@ func Down(ctx context.Context, dir string, note func(string, ...any)) (ran bool,
 	s := process.Supervisor(d)
 	if p, ok := s.Find(); ok {
 		ran = true
-		note("ending the supervisor (process %d)", p.PID)
+		note("stopping the supervisor (process %d)", p.PID)
 		if !s.Terminate(p, supervisorStopTimeout) {
 			s.Kill(p)
 		}
@@ -59,7 +59,7 @@ func (c *Cluster) stopAll() error {
 		g.Go(func() error {
 			p, ok := r.Find()
 			if ok && !r.Terminate(p, termTimeout) && !r.Kill(p) {
-				return fmt.Errorf("%w: process %d is still there after SIGKILL", ErrUnknown, p.PID)
+				return fmt.Errorf("%w: process %d is still running after SIGKILL", ErrUnknown, p.PID)
 			}
 			return r.Release()
 		})
@@ -83,7 +83,7 @@ func Purge(dir string) error {
 	c := &Cluster{Dir: d}
 	for _, r := range append(process.Left(c.Dir), process.Supervisor(d)) {
 		if p, ok := r.Find(); ok {
-			return fmt.Errorf("process %d still works on %s: not removed", p.PID, d)
+			return fmt.Errorf("process %d is still using %s: not removed", p.PID, d)
 		}
 	}
 	// Delete cluster.json last, so that an interrupted Purge can be retried.

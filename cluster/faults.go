@@ -65,10 +65,10 @@ func (c *Cluster) pushFaults(ctx context.Context, names []string) error {
 	if err != nil {
 		return err
 	}
-	return c.push(ctx, names, "the faults", func(ctx context.Context, node *control.Client) error {
+	return c.push(ctx, names, "the injected faults", func(ctx context.Context, node *control.Client) error {
 		version, err := node.SetFaults(ctx, t)
 		if err == nil && version < t.Version {
-			err = fmt.Errorf("version %d is in force, not %d", version, t.Version)
+			err = fmt.Errorf("the node uses version %d of the fault table, want %d", version, t.Version)
 		}
 		return err
 	})
@@ -102,11 +102,11 @@ func (c *Cluster) pushTo(ctx context.Context, name, subject string, send func(co
 			return nil
 		}
 		if c.isRemote(name) && isDialError(err) {
-			c.Note("the machine of node %s cannot be reached: it hears of %s when it can", name, subject)
+			c.Note("the machine of node %s is unreachable; it will receive %s when it returns", name, subject)
 			return nil
 		}
 		if client.Wait(ctx, 50*time.Millisecond) != nil {
-			return fmt.Errorf("%w: node %s did not confirm %s: %w", ErrUnknown, name, subject, err)
+			return fmt.Errorf("%w: node %s did not acknowledge %s: %w", ErrUnknown, name, subject, err)
 		}
 	}
 }

@@ -46,12 +46,12 @@ func (c *Cluster) FenceLost(ctx context.Context, lost string, force bool) (f Fen
 		resp, err := c.fenceAt(ctx, &r, lost)
 		f.Keys, f.Headless = append(f.Keys, resp.Keys...), append(f.Headless, resp.Headless...)
 		if err != nil {
-			c.Note("%s has not declared it: %v", r.Name, err)
+			c.Note("%s did not fence the lost Region: %v", r.Name, err)
 			f.Silent = append(f.Silent, r.Name)
 		}
 	}
 	if len(f.Silent) > 0 {
-		return f, fmt.Errorf("%w: ask again when %s can be reached", ErrUnknown, strings.Join(f.Silent, " and "))
+		return f, fmt.Errorf("%w: try again when %s can be reached", ErrUnknown, strings.Join(f.Silent, " and "))
 	}
 	if len(f.Keys)+len(f.Headless) == 0 {
 		return f, unknown
@@ -79,7 +79,7 @@ func (c *Cluster) requireUnreachable(ctx context.Context, r *layout.Region, forc
 		return nil
 	}
 	for name := range c.Client().Statuses(ctx, r) {
-		return fmt.Errorf("node %s of %s answers: %w; --force does it all the same", name, r.Name, ErrNotLost)
+		return fmt.Errorf("node %s of %s responds: %w; use --force to proceed anyway", name, r.Name, ErrNotLost)
 	}
 	return nil
 }
@@ -100,13 +100,13 @@ func (c *Cluster) ForcePromote(ctx context.Context, key client.KeyName, region s
 	case err != nil:
 		return result, err
 	case len(silent) > 0:
-		return result, fmt.Errorf("%w: no node of %s answers", ErrUnknown, region)
+		return result, fmt.Errorf("%w: no node of %s responds", ErrUnknown, region)
 	case !states[0].Known:
 		return result, fmt.Errorf("%s has no key %s", region, key.ID)
 	}
 	if r, ok := c.File.Region(states[0].Shared.Primary); ok && r.Name != region {
 		if err := c.requireUnreachable(ctx, r, force); err != nil {
-			return result, fmt.Errorf("%w (UpdatePrimaryRegion moves the role and loses nothing)", err)
+			return result, fmt.Errorf("%w (UpdatePrimaryRegion moves the primary without data loss)", err)
 		}
 	}
 	leader, err := c.Client().Leader(ctx, at)
@@ -116,7 +116,7 @@ func (c *Cluster) ForcePromote(ctx context.Context, key client.KeyName, region s
 	resp, err := leader.ForcePromote(ctx, states[0].Shared.Account, key.ID)
 	switch {
 	case err != nil:
-		return result, fmt.Errorf("%w: whether %s is primary now: %w", ErrUnknown, region, err)
+		return result, fmt.Errorf("%w: cannot tell whether %s became the primary: %w", ErrUnknown, region, err)
 	case resp.Fault != nil:
 		return result, resp.Fault
 	}

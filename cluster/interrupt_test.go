@@ -36,11 +36,11 @@ func withLoop(t *testing.T, keep func(context.Context), do func()) {
 // not restart a node that an operator killed.
 func TestSupervisorCompletesAddition(t *testing.T) {
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
-		wantError(t, second(c.Add(cancelAtNonvoter(t, c), east, false)), cluster.ErrUnknown, "no vote yet")
+		wantError(t, second(c.Add(cancelAtNonvoter(t, c), east, false)), cluster.ErrUnknown, "not a voter yet")
 		must(t, c.Kill(t.Context(), east+"/2"))
 		withLoop(t, c.AdmissionLoop(), func() { time.Sleep(time.Minute) })
 		if got := members(t, c); got != "1 2 3 4" || nodeOf(t, status(t, c.Cluster.Cluster), east+"/2").State == view.Running {
-			t.Errorf("nodes %s, and the one that was killed runs", got)
+			t.Errorf("nodes are %s, want 1 2 3 4 with node 2 still stopped", got)
 		}
 	})
 }
@@ -63,13 +63,13 @@ func TestMembershipChangesResume(t *testing.T) {
 			for step, broke := 1, true; broke; step++ {
 				broke = false
 				for _, change := range changes {
-					what := fmt.Sprintf("%s, broken off after step %d (its process: %v)", change.what, step, killed)
+					what := fmt.Sprintf("%s interrupted after step %d (crash: %v)", change.what, step, killed)
 					if message := interruptAt(t, c, step, killed, change.do); message != "" {
 						broke = true
 						what += ": " + message
 						time.Sleep(time.Second)
 						err := change.do(t.Context())
-						if err != nil && !strings.Contains(err.Error(), "is there already") && !strings.Contains(err.Error(), "there is no node") {
+						if err != nil && !strings.Contains(err.Error(), "already exists") && !strings.Contains(err.Error(), "there is no node") {
 							t.Errorf("%s: %v", what, err)
 						}
 					}
@@ -163,7 +163,7 @@ func (g *remoteMachine) join(token trust.Token) (name, id string) {
 	defer cancel()
 	d, name, err := cluster.JoinPatiently(ctx, filepath.Join(nodetest.Folder(g.t), "there"), token, req, g.t.Logf)
 	if err != nil {
-		g.t.Logf("the machine gets no node: %v", err)
+		g.t.Logf("join failed: %v", err)
 		return "", ""
 	}
 	on, err := g.coordinator.Machines.Beside(d, "").Start(name)
@@ -200,7 +200,7 @@ func TestMachineWithLostDiskGetsNewID(t *testing.T) {
 			must(t, layout.WriteCluster(c.Dir, file))
 			again, second := g.join(token)
 			if name != east+"/4" || name != again || first == second {
-				t.Errorf("it had %s (%s), and got %s (%s)", name, first, again, second)
+				t.Errorf("machine had %s (%s) and got %s (%s), want the same name with a new ID", name, first, again, second)
 			}
 			withLoop(t, c.AdmissionLoop(), func() { time.Sleep(time.Minute) })
 			if got := members(t, c); got != "1 2 3 4" {
@@ -228,7 +228,7 @@ func TestInterruptedInviteRollsBack(t *testing.T) {
 			})
 			joins.Wait()
 			if got, want := members(t, c), map[bool]string{true: "1 2 3 4", false: "1 2 3"}[message == ""]; got != want {
-				t.Errorf("broken off after step %d (%s): nodes %s, want %s", step, message, got, want)
+				t.Errorf("interrupted after step %d (%s): nodes %s, want %s", step, message, got, want)
 			}
 		}
 	})

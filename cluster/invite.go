@@ -153,7 +153,7 @@ func (c *Cluster) serveJoins(token trust.Token, handle func(JoinRequest) (joinRe
 		}
 		var req JoinRequest
 		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 4096)).Decode(&req); err != nil {
-			http.Error(w, "the request is damaged: "+err.Error(), http.StatusBadRequest)
+			http.Error(w, "malformed join request: "+err.Error(), http.StatusBadRequest)
 			return
 		}
 		if req.Host == "" {
@@ -185,7 +185,7 @@ func (c *Cluster) serveJoins(token trust.Token, handle func(JoinRequest) (joinRe
 }
 
 // errTokenUsed means that a single-use invitation token was presented a second time.
-var errTokenUsed = errors.New("this token was used already: each lets in one node, and `meridian invite` makes another")
+var errTokenUsed = errors.New("this token was already used: each token admits one node; create another with `meridian invite`")
 
 // Invite issues a single-use join token, passes it to onToken, and adds a node on the machine that
 // presents it. It returns when the node is ready. place and readReplica are as for Add. The token
@@ -198,7 +198,7 @@ func (c *Cluster) Invite(ctx context.Context, place string, readReplica bool, wi
 		return Addition{}, err
 	}
 	if len(c.File.Authority) == 0 {
-		return Addition{}, errors.New("an earlier version made this cluster, and it has no authority yet: `meridian down` and `meridian up` once")
+		return Addition{}, errors.New("this cluster was created by an earlier release and has no certificate authority: run `meridian down` and `meridian up` to create one")
 	}
 	token := trust.NewToken(net.JoinHostPort(peersHost(c.File), strconv.Itoa(region.Port+layout.InternalOffset)))
 	type reply struct {
@@ -216,7 +216,7 @@ func (c *Cluster) Invite(ctx context.Context, place string, readReplica bool, wi
 		return r.joinResponse, r.err
 	})
 	if err != nil {
-		return Addition{}, fmt.Errorf("no machine can be invited to %s now, perhaps because another invitation waits: %w", region.Name, err)
+		return Addition{}, fmt.Errorf("cannot listen for a machine to join %s; another invitation may be pending: %w", region.Name, err)
 	}
 	defer end(ctx)
 	onToken(token.String())
@@ -237,7 +237,7 @@ func (c *Cluster) Invite(ctx context.Context, place string, readReplica bool, wi
 // addInvited provisions a node for an invited machine, sends its files through respond, and admits
 // it. It rolls the addition back if the node does not become ready.
 func (c *Cluster) addInvited(ctx context.Context, place string, readReplica bool, req JoinRequest, respond func(joinResponse, error)) (result Addition, err error) {
-	c.Note("a machine came: %s", req.Host)
+	c.Note("received a join request from %s", req.Host)
 	unlock, err := c.lockRegion(ctx, layout.RegionOf(place))
 	if err != nil {
 		respond(joinResponse{}, err)
@@ -265,9 +265,9 @@ func (c *Cluster) addInvited(ctx context.Context, place string, readReplica bool
 		_, undoErr = c.unregister(undo, n, true)
 	}
 	if undoErr != nil {
-		return result, fmt.Errorf("%w; and node %s is still in the cluster: `meridian remove %s`: %w", err, n.Name, n.Name, undoErr)
+		return result, fmt.Errorf("%w; node %s is still in the cluster, so run `meridian remove %s`: %w", err, n.Name, n.Name, undoErr)
 	}
-	return result, fmt.Errorf("node %s did not become ready, and is out of the cluster again: %w", n.Name, err)
+	return result, fmt.Errorf("node %s did not become ready and was removed from the cluster: %w", n.Name, err)
 }
 
 // Join presents token to a cluster's coordinator host, stores the node that it receives in dir, and
@@ -286,7 +286,7 @@ func Join(ctx context.Context, dir string, token trust.Token, req JoinRequest) (
 		return staged.Take(got.Files)
 	})
 	if errors.Is(err, errExists) {
-		err = fmt.Errorf("%w: %s holds a cluster, or a node, already: name another folder with --data", ErrUsage, d)
+		err = fmt.Errorf("%w: %s already holds a cluster or a node: choose another directory with --data", ErrUsage, d)
 	}
 	return d, name, err
 }
@@ -351,7 +351,7 @@ func rejoin(ctx context.Context, d layout.Dir, name string, token trust.Token, r
 			if err != nil {
 				return "", err
 			}
-			note("node %s (%s) is in the cluster no more. Its files are in %s: delete them when you no longer need them, they hold keys", name, f.ID, aside)
+			note("node %s (%s) is no longer in the cluster. Its files were moved to %s; they contain keys, so delete them when you no longer need them", name, f.ID, aside)
 			return got.Node, createAtomically(d, func(staged layout.Dir) error { return staged.Take(got.Files) })
 		case !errors.As(err, new(busyError)) || client.Wait(reqCtx, time.Second) != nil:
 			return name, ctx.Err()
@@ -415,7 +415,7 @@ func joinedNode(d layout.Dir) (string, error) {
 	}
 	files, _ := fs.Glob(os.DirFS(string(d)), "*/*/node.json") // fails only on a malformed pattern
 	if len(files) != 1 {
-		return "", fmt.Errorf("%s holds %d nodes, and not one: delete it, and the machine joins anew", d, len(files))
+		return "", fmt.Errorf("%s holds %d nodes instead of one: delete it, and the machine will join again", d, len(files))
 	}
 	f, err := layout.ReadNode(d.Node(filepath.Dir(files[0])))
 	return f.Name, err
@@ -440,22 +440,22 @@ func requestJoin(ctx context.Context, token trust.Token, req JoinRequest) (got j
 	transport.TLSClientConfig, transport.DisableKeepAlives = token.Client(), true
 	resp, err := (&http.Client{Transport: transport}).Do(r)
 	if err != nil {
-		return got, retryableError{fmt.Errorf("cannot reach the cluster: %w. Does `meridian invite` still run there, and does a firewall block this machine?", err)}
+		return got, retryableError{fmt.Errorf("cannot reach the cluster: %w. Check that `meridian invite` is still running and that no firewall blocks this machine", err)}
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxJoinResponse+1))
 	switch {
 	case err != nil:
-		return got, retryableError{fmt.Errorf("the cluster's answer broke off; a token of `meridian invite` is used then: ask for another: %w", err)}
+		return got, retryableError{fmt.Errorf("the cluster's response was cut off; a token from `meridian invite` is now used up, so create another: %w", err)}
 	case resp.StatusCode == http.StatusConflict:
-		return got, retryableError{busyError{fmt.Errorf("the cluster refused: %s", strings.TrimSpace(string(body[:min(len(body), 1000)])))}}
+		return got, retryableError{busyError{fmt.Errorf("the cluster rejected the join request: %s", strings.TrimSpace(string(body[:min(len(body), 1000)])))}}
 	case resp.StatusCode != http.StatusOK:
-		return got, fmt.Errorf("the cluster refused: %s", strings.TrimSpace(string(body[:min(len(body), 1000)])))
+		return got, fmt.Errorf("the cluster rejected the join request: %s", strings.TrimSpace(string(body[:min(len(body), 1000)])))
 	case len(body) > maxJoinResponse:
-		return got, fmt.Errorf("the cluster's answer is longer than %d bytes", maxJoinResponse)
+		return got, fmt.Errorf("the cluster's response exceeds %d bytes", maxJoinResponse)
 	}
 	if err := json.Unmarshal(body, &got); err != nil {
-		return got, fmt.Errorf("the cluster's answer is damaged: %w", err)
+		return got, fmt.Errorf("malformed response from the cluster: %w", err)
 	}
 	return got, nil
 }

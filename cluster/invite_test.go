@@ -88,12 +88,12 @@ func TestTokenAdmitsOneNode(t *testing.T) {
 	if n, ok := file.Node(name); !ok || !n.Remote {
 		t.Errorf("the cluster has %+v", n)
 	}
-	wantError(t, second(join(token)), nil, "used already")
+	wantError(t, second(join(token)), nil, "already used")
 	wantError(t, second(cluster.Open(dir, program(t), t.Logf)), cluster.ErrUsage, "another machine")
 	wantError(t, second(cluster.Prepare(dir, cluster.Options{}, program(t), t.Logf)), cluster.ErrUsage, "another machine")
 
 	cancel()
-	wantError(t, <-ended, nil, "out of the cluster again")
+	wantError(t, <-ended, nil, "removed from the cluster")
 	if file, err = layout.ReadCluster(c.Dir); err != nil || len(file.Nodes()) != 3 {
 		t.Errorf("nodes %v, %v", file.Nodes(), err)
 	}

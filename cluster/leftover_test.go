@@ -55,7 +55,7 @@ func TestInterruptedRegionAddition(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(dir, west, "a file"), nil, 0o600))
 	more(east, west)
 	if found, err := filepath.Glob(filepath.Join(dir, west+".lost-*", "a file")); err != nil || len(found) != 1 {
-		t.Errorf("what was in the way is at %q, %v", found, err)
+		t.Errorf("leftover files moved aside: %q, %v", found, err)
 	}
 }
 

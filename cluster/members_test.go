@@ -86,14 +86,14 @@ func members(t *testing.T, c *bubbletest.Cluster) string {
 		if i := slices.Index(list, control.Member{ID: n.ID, Addr: n.Internal, Voter: !n.ReadReplica}); i >= 0 {
 			list = slices.Delete(list, i, i+1)
 		} else {
-			t.Errorf("%+v is no such member", n)
+			t.Errorf("%+v is not in the Raft configuration with that role", n)
 		}
 	}
 	if len(list) > 0 {
 		t.Errorf("members that cluster.json does not have: %+v", list)
 	}
 	if left, err := filepath.Glob(filepath.Join(string(c.Dir), east, ".new-*")); err != nil || len(left) > 0 {
-		t.Errorf("half-made folders: %v, %v", left, err)
+		t.Errorf("leftover staging directories: %v, %v", left, err)
 	}
 	return strings.Join(names, " ")
 }
@@ -214,7 +214,7 @@ func TestAddAndRemoveErrors(t *testing.T) {
 		wantError(t, add("mars-1"), cluster.ErrUsage, east)
 		wantError(t, add(east+"/10"), cluster.ErrUsage, "1 to 9")
 		wantError(t, add(east+"/04"), cluster.ErrUsage, "1 to 9")
-		wantError(t, add(east+"/2"), cluster.ErrUsage, "there already")
+		wantError(t, add(east+"/2"), cluster.ErrUsage, "already exists")
 		wantError(t, remove(east), cluster.ErrUsage, "not a node")
 		wantError(t, remove(east+"/4"), cluster.ErrUsage, "there is no node", east+"/3")
 
@@ -237,11 +237,11 @@ func TestAddAndRemoveAreRepeatable(t *testing.T) {
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		name := east + "/4"
 		first, err := c.Add(cancelAtNonvoter(t, c), east, false)
-		wantError(t, err, cluster.ErrUnknown, "no vote yet", "meridian add "+east)
+		wantError(t, err, cluster.ErrUnknown, "not a voter yet", "meridian add "+east)
 		must(t, c.Kill(t.Context(), name)) // the second Add must also restart the node
 		again, err := c.Add(t.Context(), east, false)
 		if must(t, err); again != first || members(t, c) != "1 2 3 4" {
-			t.Errorf("not gone on with: %+v, then %+v", first, again)
+			t.Errorf("the addition was not resumed: %+v, then %+v", first, again)
 		}
 
 		// Simulate a crash of Remove before it updated cluster.json.

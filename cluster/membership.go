@@ -52,7 +52,7 @@ func (c *Cluster) members(ctx context.Context, region string) (leader *control.C
 			return leader, list, nil
 		}
 		if client.Wait(ctx, pollInterval) != nil {
-			return nil, nil, fmt.Errorf("%w: %w: its nodes can be changed only while a majority of them runs", ErrUnknown, err)
+			return nil, nil, fmt.Errorf("%w: %w: membership changes require a running majority of the Region's nodes", ErrUnknown, err)
 		}
 	}
 }
@@ -81,7 +81,7 @@ func (c *Cluster) lockRegion(ctx context.Context, name string) (unlock func(), e
 }
 
 // errLocked means that another command holds the Region's membership lock.
-var errLocked = errors.New("the nodes of that Region are being changed by another command")
+var errLocked = errors.New("another command is changing this Region's membership")
 
 // tryLockRegion is the non-blocking form of lockRegion. It returns errLocked if the lock is held.
 func (c *Cluster) tryLockRegion(name string) (unlock func(), err error) {
@@ -125,10 +125,10 @@ func (c *Cluster) evict(ctx context.Context, n layout.Node) error {
 		var rejection *control.Refusal
 		switch err := leader.RemoveMember(changeCtx, list[i].ID); {
 		case err == nil:
-			c.Note("%s goes on without member %s", region, list[i].ID)
+			c.Note("%s: removed member %s from the Raft group", region, list[i].ID)
 		// Only a conflict is a definite rejection. After other errors the removal may still commit.
 		case errors.As(err, &rejection) && rejection.Status == http.StatusConflict:
-			return fmt.Errorf("node %s stays as it is: without it %s could not go on, or not now: %w", n.Name, region, err)
+			return fmt.Errorf("node %s was not removed, because %s cannot safely continue without it right now: %w", n.Name, region, err)
 		case client.Wait(changeCtx, pollInterval) != nil:
 			return fmt.Errorf("%w: node %s may still be a member of %s: %w", ErrUnknown, n.Name, region, err)
 		}
@@ -166,7 +166,7 @@ func (c *Cluster) provision(ctx context.Context, n layout.Node) (placed layout.N
 	}); err != nil {
 		return n, aside, err
 	}
-	c.Note("node %s is %s", n.Name, n.ID)
+	c.Note("node %s has ID %s", n.Name, n.ID)
 	c.pushLayout(ctx)
 	return n, aside, nil
 }
@@ -182,7 +182,7 @@ func (c *Cluster) checkBootstrapped(ctx context.Context, except layout.Node) err
 	statuses := c.Client().Statuses(ctx, region)
 	for _, n := range region.Nodes {
 		if n.Name != except.Name && !statuses[n.Name].Ready {
-			return fmt.Errorf("%s was never complete: bring up its other nodes first (`meridian up`): %s is not ready", region.Name, n.Name)
+			return fmt.Errorf("%s has never fully started: start its other nodes first with `meridian up` (%s is not ready)", region.Name, n.Name)
 		}
 	}
 	return nil
@@ -192,7 +192,7 @@ func (c *Cluster) checkBootstrapped(ctx context.Context, except layout.Node) err
 func (c *Cluster) stopEvicted(ctx context.Context, n layout.Node) error {
 	if c.isRemote(n.Name) {
 		if err := c.Stop(ctx, n.Name); err != nil { // best effort: an evicted node is harmless
-			c.Note("end it on its machine: %v", err)
+			c.Note("stop the removed node manually on its machine: %v", err)
 		}
 		return nil
 	}
@@ -216,7 +216,7 @@ func (c *Cluster) unregister(ctx context.Context, n layout.Node, deleteDir bool)
 		return aside, err
 	}
 	if n.Remote {
-		c.Note("delete the folder of %s on its machine: it holds the key ring of %s", n.Name, layout.RegionOf(n.Name))
+		c.Note("delete the directory of %s on its machine: it holds the key ring of %s", n.Name, layout.RegionOf(n.Name))
 	}
 	if err := c.updateRegion(layout.RegionOf(n.Name), func(region *layout.Region) {
 		region.Nodes = slices.DeleteFunc(region.Nodes, func(old layout.Node) bool { return old.Name == n.Name })
@@ -245,7 +245,7 @@ func (c *Cluster) updateRegion(name string, change func(*layout.Region)) error {
 	return c.update(func(file *layout.Cluster) error {
 		region, ok := file.Region(name)
 		if !ok {
-			return fmt.Errorf("%s has no Region %s any more", c.Dir.ClusterFile(), name)
+			return fmt.Errorf("%s no longer lists Region %s", c.Dir.ClusterFile(), name)
 		}
 		change(region)
 		return nil
@@ -255,7 +255,7 @@ func (c *Cluster) updateRegion(name string, change func(*layout.Region)) error {
 // pushLayout asks all running nodes to reload cluster.json. It is best effort, because nodes also
 // poll the file.
 func (c *Cluster) pushLayout(ctx context.Context) {
-	_ = c.push(ctx, c.running(), "the nodes of cluster.json", func(ctx context.Context, node *control.Client) error {
+	_ = c.push(ctx, c.running(), "the updated cluster.json", func(ctx context.Context, node *control.Client) error {
 		err := node.ReloadLayout(ctx)
 		var rejection *control.Refusal
 		if errors.As(err, &rejection) { // the node keeps its previous copy and logs the reason

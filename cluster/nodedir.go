@@ -61,7 +61,7 @@ func (c *Cluster) stageNodeDir(n layout.Node) (temp string, err error) {
 // regionRing opens a Region's key ring from any running node other than except, and verifies it
 // against the public keys in cluster.json.
 func (c *Cluster) regionRing(region *layout.Region, except string) (*keyring.Ring, error) {
-	reasons := fmt.Errorf("no other node of %s runs: its key ring cannot be had", region.Name)
+	reasons := fmt.Errorf("cannot copy the key ring: no other node of %s is running", region.Name)
 	for _, n := range region.Nodes {
 		if n.Name == except || !n.Remote && !c.node(n.Name).Lives() {
 			continue
@@ -73,7 +73,7 @@ func (c *Cluster) regionRing(region *layout.Region, except string) (*keyring.Rin
 		}
 		public := ring.Public()
 		if ring.ClusterID() != c.File.ID || ring.Region() != region.Name || string(public.Signing) != string(region.SigningKey) || public.NKey != region.NKey {
-			reasons = fmt.Errorf("key ring of node %s is not that of %s in cluster.json", n.Name, region.Name)
+			reasons = fmt.Errorf("the key ring of node %s does not match the public keys of %s in cluster.json", n.Name, region.Name)
 			continue
 		}
 		return ring, nil
@@ -125,9 +125,9 @@ func (c *Cluster) retireNodeDir(name, suffix string) (aside string, err error) {
 	case err != nil || aside == "":
 		return "", err
 	case erased != nil:
-		c.Note("the old folder is %s: remove it, its key ring opens keys that will be deleted, and could not be erased: %v", aside, erased)
+		c.Note("moved the old node directory to %s, but could not erase its key ring; delete the directory, or it will keep decrypting deleted keys: %v", aside, erased)
 	default:
-		c.Note("the old folder is %s, without its key ring: remove it when you no longer need it", aside)
+		c.Note("moved the old node directory to %s and erased its key ring; delete it when you no longer need it", aside)
 	}
 	return aside, nil
 }

@@ -55,7 +55,7 @@ func (c *Cluster) Start(ctx context.Context, names ...string) error {
 		}
 	}
 	if err := c.syncClocks(ctx, regions...); err != nil {
-		c.Note("the time of %s is not moved ahead yet: %v", strings.Join(regions, ", "), err)
+		c.Note("could not advance the clock of %s yet: %v", strings.Join(regions, ", "), err)
 	}
 	return nil
 }
@@ -106,10 +106,10 @@ func (c *Cluster) paused(ctx context.Context, name string) bool {
 func (c *Cluster) stopRemote(ctx context.Context, name string, end func(*control.Client, context.Context) error) error {
 	before, err := c.Client().NodeStatus(ctx, name)
 	if err != nil {
-		c.Note("node %s does not answer from its machine", name)
+		c.Note("remote node %s does not respond", name)
 		return nil
 	}
-	return c.remoteAction(ctx, name, "end", end, func() bool {
+	return c.remoteAction(ctx, name, "stop", end, func() bool {
 		now, err := c.Client().NodeStatus(ctx, name)
 		return isDialError(err) || err == nil && !now.Paused && now.StartedAt != before.StartedAt
 	})
@@ -128,7 +128,7 @@ func (c *Cluster) remoteAction(ctx context.Context, name, verb string, act func(
 		return fmt.Errorf("%s node %s on its machine: %w", verb, name, err)
 	}
 	if !process.Poll(shutdownTimeout, done) {
-		return fmt.Errorf("%w: %s node %s: nothing came of it on its machine", ErrUnknown, verb, name)
+		return fmt.Errorf("%w: %s remote node %s: timed out waiting for the request to take effect", ErrUnknown, verb, name)
 	}
 	return nil
 }
@@ -142,7 +142,7 @@ func (c *Cluster) setRemotePaused(ctx context.Context, name string, paused bool)
 	before, err := c.Client().NodeStatus(ctx, name)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: node %s does not answer from its machine: nothing to %s", ErrUnknown, name, verb)
+		return fmt.Errorf("%w: remote node %s does not respond: cannot %s it", ErrUnknown, name, verb)
 	case before.Paused == paused:
 		return nil
 	}
@@ -221,7 +221,7 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 				return nil
 			}
 			if pace.Wait(ctx) != nil {
-				return fmt.Errorf("%w: node %s is not ready: its machine, %s, has to start it, with `meridian join` or `meridian node --name %s`", ErrUnknown, name, n.Host(), name)
+				return fmt.Errorf("%w: node %s is not ready: start it on its machine, %s, with `meridian join` or `meridian node --name %s`", ErrUnknown, name, n.Host(), name)
 			}
 			continue
 		}
@@ -231,16 +231,16 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 			path = "/_meridian/health"
 		}
 		if !c.node(name).Lives() {
-			return fmt.Errorf("node %s ended while it started:\n%s", name, c.node(name).LastWords())
+			return fmt.Errorf("node %s exited during startup:\n%s", name, c.node(name).LastWords())
 		}
 		if c.probe(ctx, n.KMS, path) {
 			return nil
 		}
 		if c.sealed(name) {
-			return fmt.Errorf("%w: node %s runs and is sealed: `meridian unseal` opens it", ErrUnknown, name)
+			return fmt.Errorf("%w: node %s is running but sealed: run `meridian unseal`", ErrUnknown, name)
 		}
 		if pace.Wait(ctx) != nil {
-			return fmt.Errorf("%w: node %s runs but does not answer; see `meridian logs %s`", ErrUnknown, name, name)
+			return fmt.Errorf("%w: node %s is running but does not respond; see `meridian logs %s`", ErrUnknown, name, name)
 		}
 	}
 }
@@ -331,7 +331,7 @@ func (c *Cluster) terminate(ctx context.Context, name string, graceful func(proc
 		return c.Program.Keeper.EndNode(ctx, name, graceful == nil)
 	}
 	if ok && (graceful == nil || !graceful(r, p)) && !r.Kill(p) {
-		return fmt.Errorf("%w: node %s (process %d) is still there after SIGKILL", ErrUnknown, name, p.PID)
+		return fmt.Errorf("%w: node %s (process %d) is still running after SIGKILL", ErrUnknown, name, p.PID)
 	}
 	return c.release(r)
 }
@@ -388,17 +388,17 @@ func (c *Cluster) Pause(ctx context.Context, names ...string) error {
 		r := c.node(name)
 		p, ok := r.Find()
 		if !ok {
-			return fmt.Errorf("node %s does not run: nothing to pause", name)
+			return fmt.Errorf("cannot pause node %s: it is not running", name)
 		}
 		if p.Shared {
-			return fmt.Errorf("%w: all nodes run in one process, so that %s cannot stand still alone: `meridian kill` ends it, `meridian partition` cuts it off, and `meridian up` gives each a process",
+			return fmt.Errorf("%w: cannot pause %s, because all nodes share one process: use `meridian kill` or `meridian partition`, or run one process per node with `meridian up`",
 				ErrUsage, name)
 		}
 		if err := r.Signal(p, syscall.SIGSTOP); err != nil {
 			return fmt.Errorf("pause node %s: %w", name, err)
 		}
 		if !process.Poll(pauseTimeout, func() bool { now, ok := r.Find(); return !ok || now.Paused }) {
-			return fmt.Errorf("%w: node %s does not stop", ErrUnknown, name)
+			return fmt.Errorf("%w: node %s did not pause after SIGSTOP", ErrUnknown, name)
 		}
 	}
 	return nil
@@ -417,7 +417,7 @@ func (c *Cluster) Resume(ctx context.Context, names ...string) error {
 		r := c.node(name)
 		p, ok := r.Find()
 		if !ok {
-			return fmt.Errorf("node %s does not run: start it with `meridian start %s`", name, name)
+			return fmt.Errorf("node %s is not running: start it with `meridian start %s`", name, name)
 		}
 		if err := r.Signal(p, syscall.SIGCONT); err != nil {
 			return fmt.Errorf("resume node %s: %w", name, err)

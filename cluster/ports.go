@@ -87,14 +87,14 @@ func (c *Cluster) checkPorts(ports []port) error {
 	if err != nil && !errors.Is(err, syscall.EADDRINUSE) {
 		below := ""
 		if errors.Is(err, fs.ErrPermission) {
-			below = ". Ports below 1024 are for root. Choose another port: " + elsewhere
+			below = ". Ports below 1024 require root. Choose another port: " + elsewhere
 		}
 		return fmt.Errorf("cannot listen on %s: %w; nothing was changed%s", what, err, below)
 	}
 	reqCtx, cancel := context.WithTimeout(context.Background(), portsGrace) // the program on that port may never respond
 	defer cancel()
 	if o, err := frontdoor.Ask(reqCtx, c.Client()); err == nil && o.Folder != "" && o.Folder != string(c.Dir) {
-		return fmt.Errorf("another cluster runs on %s; nothing was changed. End it with `meridian down --data %s`, or choose another port: %s",
+		return fmt.Errorf("another cluster runs on %s; nothing was changed. Stop it with `meridian down --data %s`, or choose another port: %s",
 			c.File.Addr(c.File.Port), view.Quoted(o.Folder), elsewhere)
 	}
 	_, first, _ := net.SplitHostPort(held[0].addr)
@@ -109,7 +109,7 @@ func (c *Cluster) movePorts(to int) error {
 		return nil
 	}
 	if c.File.ListenPeers != "" || len(c.File.Here()) < len(c.File.Nodes()) {
-		return fmt.Errorf("%w: other machines know the ports of the cluster in %s, so it keeps port %d", ErrUsage, c.Dir, c.File.Port)
+		return fmt.Errorf("%w: cannot change the ports of the cluster in %s, because other machines depend on them; keep port %d", ErrUsage, c.Dir, c.File.Port)
 	}
 	move := func(f *layout.Cluster) error {
 		by := to - f.Port
@@ -133,7 +133,7 @@ func (c *Cluster) movePorts(to int) error {
 	if err := c.changeStopped("--port", move); err != nil {
 		return err
 	}
-	c.Note("the cluster moves from port %d to %d, and its other ports with it", from, to)
+	c.Note("moving the cluster from port %d to %d, and shifting its other ports to match", from, to)
 	return nil
 }
 

@@ -27,7 +27,7 @@ func TestChangeAddresses(t *testing.T) {
 		blob := c.KMS(east).Seal(key, "before")
 		at.Port, at.ListenPeers = 4700, "10.0.0.1"
 		if _, err := cluster.Prepare(string(c.Dir), at, c.Program, t.Logf); !errors.Is(err, cluster.ErrUsage) {
-			t.Errorf("a cluster that runs moves: %v", err)
+			t.Errorf("changing the ports of a running cluster: got %v, want ErrUsage", err)
 		}
 		kmstest.OK(t, c.Close())
 		for _, name := range c.File.Nodes() { // move node directories off the simulated machines, which end with the first cluster

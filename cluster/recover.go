@@ -61,7 +61,7 @@ func (c *Cluster) RecoverRegion(ctx context.Context, name string, from Rescue) (
 		return r.result, err
 	}
 	if from.Empty && from.Backup != "" {
-		return r.result, fmt.Errorf("%w: a Region is made anew empty or from a backup, not both", ErrUsage)
+		return r.result, fmt.Errorf("%w: --empty and --backup cannot be combined", ErrUsage)
 	}
 	unlock, err := c.lockRegion(ctx, name)
 	if err != nil {
@@ -75,7 +75,7 @@ func (c *Cluster) RecoverRegion(ctx context.Context, name string, from Rescue) (
 	r.region = *region
 	leader := ""
 	if !process.Poll(stepDownTimeout, func() bool { leader, _ = client.LeaderOf(c.Client().Statuses(ctx, region)); return leader == "" }) {
-		return r.result, c.withAdvice(ctx, fmt.Errorf("%s has a leader (%s): it lost nothing", name, leader), name)
+		return r.result, c.withAdvice(ctx, fmt.Errorf("%s has a leader (%s) and needs no recovery", name, leader), name)
 	}
 	return r.result, c.withAdvice(ctx, asUsage(r.run(ctx)), name)
 }
@@ -115,7 +115,7 @@ func (r *recoverer) run(ctx context.Context) (err error) {
 		}
 	}
 	if voting > voters/2 && !r.from.Force {
-		return fmt.Errorf("%d of %d voting nodes of %s run: they may yet elect a leader (`meridian status`, `meridian heal`); --force recovers it all the same",
+		return fmt.Errorf("%d of %d voting nodes of %s are running and may still elect a leader (see `meridian status` and `meridian heal`); use --force to recover anyway",
 			voting, voters, r.region.Name)
 	}
 	if len(alive) > 0 {
@@ -135,7 +135,7 @@ func (r *recoverer) run(ctx context.Context) (err error) {
 	for _, n := range r.region.Nodes {
 		if n.Remote { // the machine receives a new node when it rejoins
 			if err := r.Stop(ctx, n.Name); err != nil {
-				r.Note("end node %s on its machine: %v", n.Name, err)
+				r.Note("stop node %s manually on its machine: %v", n.Name, err)
 			}
 		}
 	}
@@ -168,7 +168,7 @@ func (r *recoverer) chooseSource(ctx context.Context) (best survivor, err error)
 	voters := len(r.region.Voters())
 	switch {
 	case readable > voters/2 && !r.from.Force:
-		return best, fmt.Errorf("%d of %d voting nodes of %s can be read: that is a majority, so `meridian start %s` loses nothing; --force recovers it all the same",
+		return best, fmt.Errorf("%d of %d voting nodes of %s can be read, which is a majority: `meridian start %s` loses no data; use --force to recover anyway",
 			readable, voters, r.region.Name, r.region.Name)
 	case !r.from.Empty && r.from.Backup == "":
 		if best.name == "" {
@@ -176,7 +176,7 @@ func (r *recoverer) chooseSource(ctx context.Context) (best survivor, err error)
 		}
 		return best, nil
 	case best.name != "" && !r.from.Force:
-		return best, fmt.Errorf("node %s has record %d of %s: `meridian recover-region %s --accept-data-loss` goes on from there, and --force does as you say",
+		return best, fmt.Errorf("node %s survives with log record %d of %s: `meridian recover-region %s --accept-data-loss` recovers from that node; use --force to ignore it",
 			best.name, best.meta.Seq, r.region.Name, r.region.Name)
 	case r.from.Empty:
 		return r.emptySource()
@@ -205,7 +205,7 @@ func (r *recoverer) backup(ctx context.Context) (s survivor, err error) {
 		case b.Region != r.region.Name:
 			return fmt.Errorf("%w: %s is a backup of %s, not of %s", ErrUsage, b.File, b.Region, r.region.Name)
 		case !backup.BelongsTo(b, r.File) && !r.from.Force:
-			return fmt.Errorf("%s is a backup of cluster %s, and this one is %s: --force takes it all the same, which is right if this cluster was restored from that one",
+			return fmt.Errorf("%s is a backup of cluster %s, but this is cluster %s: use --force if this cluster was restored from that one",
 				b.File, b.ClusterID, r.File.ID)
 		}
 		return nil
@@ -239,7 +239,7 @@ func (r *recoverer) bestSurvivor(ctx context.Context) (best survivor, readable i
 		if s.current && !n.ReadReplica {
 			readable++
 		}
-		r.Note("node %s has record %d of life %d (entry %d of term %d)", n.Name, s.meta.Seq, s.meta.Life, s.meta.Index, s.meta.Term)
+		r.Note("node %s has log record %d of life %d (Raft index %d, term %d)", n.Name, s.meta.Seq, s.meta.Life, s.meta.Index, s.meta.Term)
 		if best.name == "" || rebirth.Later(s.meta, best.meta) {
 			best = s
 		}
@@ -280,10 +280,10 @@ func (r *recoverer) extract(_ context.Context, s *survivor, n layout.Node) error
 		return err
 	}
 	if f.ClusterID != r.File.ID || f.Name != s.name {
-		return fmt.Errorf("%s is the folder of node %s of cluster %s", d, f.Name, f.ClusterID)
+		return fmt.Errorf("%s is the directory of node %s of cluster %s", d, f.Name, f.ClusterID)
 	}
 	if f.Joining {
-		return errors.New("it was still joining")
+		return errors.New("the node had not finished joining")
 	}
 	if s.ring, err = openRing(d); err != nil {
 		return err
@@ -334,7 +334,7 @@ func (r *recoverer) rebuild(best survivor, until keystore.Origin) error {
 		return err
 	}
 	if len(restored.Lost) > 0 {
-		r.Note("%s: %d key materials were deleted after that point: nothing they encrypted can be read", r.region.Name, len(restored.Lost))
+		r.Note("%s: %d key materials were deleted after the restore point; data encrypted with them cannot be decrypted", r.region.Name, len(restored.Lost))
 	}
 	next := r.region
 	next.RingLineage = restored.Lineage
@@ -378,7 +378,7 @@ func (r *recoverer) keepLocalNodes(next *layout.Region) {
 	for _, n := range r.region.Nodes {
 		if n.Remote {
 			next.Awaits = append(next.Awaits, layout.Awaited{Name: n.Name, Host: n.Host()})
-			r.Note("node %s is made anew when its machine, %s, joins again", n.Name, n.Host())
+			r.Note("node %s will be rebuilt when its machine, %s, rejoins", n.Name, n.Host())
 			continue
 		}
 		next.Nodes = append(next.Nodes, n)
@@ -439,13 +439,13 @@ func (c *Cluster) replaceRegion(next layout.Region) error {
 
 // resume reports the recovery and starts the new nodes if the cluster is running.
 func (r *recoverer) resume(ctx context.Context) error {
-	r.Note("%s goes on from record %d of %s, in life %d", r.region.Name, r.result.Seq, cmp.Or(r.result.Source, "nothing"), r.result.Life)
+	r.Note("recovered %s at log record %d from %s; it is now in life %d", r.region.Name, r.result.Seq, cmp.Or(r.result.Source, "nothing"), r.result.Life)
 	r.pushLayout(ctx)
 	for _, old := range r.result.Aside {
-		r.Note("an old folder is %s: remove it when you no longer need it, its key ring still decrypts keys that have not been deleted", old)
+		r.Note("moved an old node directory to %s; delete it when you no longer need it, because its key ring still decrypts keys that have not been deleted", old)
 	}
 	if !process.Supervisor(r.Dir).Lives() {
-		r.Note("the cluster is down: `meridian up` starts it")
+		r.Note("the cluster is stopped: start it with `meridian up`")
 		return nil
 	}
 	return r.Start(ctx, r.result.Nodes...)

@@ -74,7 +74,7 @@ func TestRecoverFromRemoteNode(t *testing.T) {
 		result, err := c.RecoverRegion(t.Context(), east, cluster.Rescue{})
 		must(t, err)
 		if result.Seq == 0 {
-			t.Errorf("it goes on from nothing: %+v", result)
+			t.Errorf("recovered an empty log: %+v", result)
 		}
 		us.Patient().Opens(blob, "kept by one")
 		c.Sound()

@@ -126,7 +126,7 @@ func (d *disaster) run(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletes
 			c.KMS(region).Patient().Opens(blob, text)
 		}
 	}
-	kmstest.Eventually(t, "no node stands in for machines that are there", func() (err error) {
+	kmstest.Eventually(t, "all stand-in nodes are removed", func() (err error) {
 		c.File, err = layout.ReadCluster(c.Dir)
 		if err == nil && slices.ContainsFunc(c.File.Regions, func(r layout.Region) bool { return r.StandIn != "" && len(r.Nodes) > 1 }) {
 			err = fmt.Errorf("%+v", c.File.Regions)
@@ -194,7 +194,7 @@ func (d *disaster) injectLosses() {
 				loseDisk(t, c, name)
 				continue
 			case what == 1:
-				t.Logf("%s is killed, and its key ring spoilt", name)
+				t.Logf("%s is killed and its key ring corrupted", name)
 				must(t, c.Kill(ctx, name))
 				corrupt(t, c.Dir.Node(name).Keystore())
 				continue

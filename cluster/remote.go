@@ -33,14 +33,14 @@ func (c *Cluster) runRemoteSync(ctx context.Context) {
 	if text := os.Getenv(TokenVariable); text != "" {
 		token, err := trust.ParseToken(text)
 		if err != nil {
-			c.Note("no machine can join: %s: %v", TokenVariable, err)
+			c.Note("joining is disabled: invalid %s: %v", TokenVariable, err)
 		} else {
 			end, err := c.serveJoins(token, func(req JoinRequest) (joinResponse, error) { return c.reloaded().handleJoin(ctx, req) })
 			if err != nil {
-				c.Note("no machine can join: %v", err)
+				c.Note("joining is disabled: %v", err)
 			} else {
 				defer end(ctx)
-				c.Note("machines with the token of %s may join at %s", TokenVariable, token.Addr)
+				c.Note("accepting machines with the token in %s at %s", TokenVariable, token.Addr)
 			}
 		}
 	}
@@ -117,7 +117,7 @@ func (c *Cluster) connectSynced(ctx context.Context, name string) (*control.Clie
 func (c *Cluster) handleJoin(ctx context.Context, req JoinRequest) (w joinResponse, err error) {
 	region, ok := c.File.Region(req.Region)
 	if !ok {
-		return w, fmt.Errorf("the cluster has no Region %.80q: name one with --region", req.Region)
+		return w, fmt.Errorf("the cluster has no Region %.80q: choose one with --region", req.Region)
 	}
 	if req.Has != "" {
 		listed := slices.IndexFunc(region.Nodes, func(n layout.Node) bool { return n.ID == req.Has })
@@ -138,7 +138,7 @@ func (c *Cluster) handleJoin(ctx context.Context, req JoinRequest) (w joinRespon
 	waits := func(i int) bool { return i >= 0 && c.canDeliver(region.Nodes[i], req.Attempt) }
 	if region.Bootstrapped && !waits(at(region)) {
 		if _, err := c.Client().Leader(ctx, region); err != nil {
-			return w, fmt.Errorf("%w, and takes in no node: the command status, at home, says what to do", err)
+			return w, fmt.Errorf("%w and cannot accept nodes: run `meridian status` on the coordinator host for advice", err)
 		}
 	}
 	unlock, err := c.tryLockRegion(region.Name)
@@ -158,15 +158,15 @@ func (c *Cluster) handleJoin(ctx context.Context, req JoinRequest) (w joinRespon
 		n, err = c.provisionNew(ctx, place, false, req.Host)
 	} else if n = region.Nodes[i]; !waits(i) {
 		if _, err := c.Client().NodeStatus(ctx, n.Name); err == nil {
-			return w, fmt.Errorf("node %s runs at %s: no other machine can take its place", n.Name, req.Host)
+			return w, fmt.Errorf("node %s is still running at %s, so another machine cannot replace it", n.Name, req.Host)
 		}
 		if n, _, err = c.provision(ctx, n); err != nil {
-			err = fmt.Errorf("node %s may have run at %s before, and voted, so it needs a new id: %w", n.Name, req.Host, err)
+			err = fmt.Errorf("node %s needs a new ID, because it may already have run and voted at %s: %w", n.Name, req.Host, err)
 		}
 	}
 	if err != nil {
 		return w, err
 	}
-	c.Note("node %s goes to %s", n.Name, req.Host)
+	c.Note("assigned node %s to %s", n.Name, req.Host)
 	return c.packNode(n, req.Attempt)
 }

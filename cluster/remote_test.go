@@ -31,7 +31,7 @@ func TestNodeIDIsDeliveredOnce(t *testing.T) {
 		t.Fatalf("it got %q: %v", first.Node, err)
 	}
 	if again, err := join("first"); err != nil || string(again.Files[node]) != string(first.Files[node]) {
-		t.Errorf("a machine that missed the answer gets %s: %v", again.Files[node], err)
+		t.Errorf("a retry of the same attempt got %s: %v", again.Files[node], err)
 	}
 	for _, attempt := range []string{"second", ""} { // earlier releases send no attempt ID
 		if got, err := join(attempt); err == nil || !strings.Contains(err.Error(), "meridian up") {
@@ -93,10 +93,10 @@ func TestRejoinReplacesObsoleteNode(t *testing.T) {
 	const second, third = "22222222-2222-4222-8222-222222222222", "33333333-3333-4333-8333-333333333333"
 	give(second)
 	if now := join(); now != second {
-		t.Errorf("it still has %s", now)
+		t.Errorf("the machine kept its old node ID %s", now)
 	}
 	if had := kept(); len(had) != 1 {
-		t.Errorf("what it had is at %q", had)
+		t.Errorf("old key rings moved aside: %q", had)
 	}
 
 	give(third)
@@ -108,9 +108,9 @@ func TestRejoinReplacesObsoleteNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	if now := join(); now != third {
-		t.Errorf("it still has %s", now)
+		t.Errorf("the machine kept its old node ID %s", now)
 	}
 	if had := kept(); len(had) != 2 {
-		t.Errorf("what it had is at %q", had)
+		t.Errorf("old key rings moved aside: %q", had)
 	}
 }

@@ -32,7 +32,7 @@ func (c *Cluster) Remove(ctx context.Context, name string, deleteDir bool) (resu
 	}
 	defer unlock()
 	if region, _ := c.File.Region(layout.RegionOf(name)); !n.ReadReplica && len(region.Voters()) == 1 {
-		return result, fmt.Errorf("node %s is the only one of %s that votes: 0 voters would be left", name, region.Name)
+		return result, fmt.Errorf("cannot remove node %s: it is the only voter of %s, and 0 voters would be left", name, region.Name)
 	}
 	result = Removal{Name: name, ID: n.ID}
 	if err := c.evict(ctx, n); err != nil {
@@ -63,7 +63,7 @@ func (c *Cluster) lockNode(ctx context.Context, name, verb string) (n layout.Nod
 	listed, ok := c.File.Node(name)
 	if !ok {
 		unlock()
-		return n, nil, fmt.Errorf("node %s was removed by another command meanwhile", name)
+		return n, nil, fmt.Errorf("node %s was just removed by another command", name)
 	}
 	return *listed, unlock, nil
 }

@@ -31,10 +31,10 @@ func (c *Cluster) Replace(ctx context.Context, name string, force bool) (result 
 	region, _ := c.File.Region(layout.RegionOf(name))
 	switch {
 	case n.Remote:
-		return result, fmt.Errorf("%w: node %s runs on another machine, which makes it anew by itself when it joins with an empty folder; else `meridian remove %s`, then `meridian invite %s`",
+		return result, fmt.Errorf("%w: node %s runs on another machine, which gets a new node when it joins with an empty directory; otherwise run `meridian remove %s`, then `meridian invite %s`",
 			ErrUsage, name, name, region.Name)
 	case len(region.Nodes) == 1:
-		return result, fmt.Errorf("node %s is all of %s: there is no other node to make it anew from", name, region.Name)
+		return result, fmt.Errorf("node %s is the only node of %s: there is no other node to rebuild it from", name, region.Name)
 	}
 	p, runs := c.node(name).Find()
 	resuming := false
@@ -42,7 +42,7 @@ func (c *Cluster) Replace(ctx context.Context, name string, force bool) (result 
 		_, resuming = c.findJoining(ctx, name, n.ReadReplica)
 	}
 	if runs && !resuming && !force {
-		return result, fmt.Errorf("node %s runs (process %d): stop it first if its disk is at fault, or use --force", name, p.PID)
+		return result, fmt.Errorf("node %s is running (process %d): stop it first if its disk is faulty, or use --force", name, p.PID)
 	}
 	result = Replacement{Name: name, OldID: n.ID}
 	if !runs {
@@ -57,7 +57,7 @@ func (c *Cluster) Replace(ctx context.Context, name string, force bool) (result 
 	}
 	result.ID = n.ID
 	if err := c.admit(ctx, n); err != nil {
-		return result, fmt.Errorf("%w; `meridian replace %s` goes on from there", err, name)
+		return result, fmt.Errorf("%w; run `meridian replace %s` to resume", err, name)
 	}
 	return result, nil
 }

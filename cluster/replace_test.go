@@ -63,7 +63,7 @@ func corrupt(t *testing.T, pattern string) {
 	t.Helper()
 	found, err := filepath.Glob(pattern)
 	if err != nil || len(found) == 0 {
-		t.Fatalf("there is nothing to spoil at %s: %v", pattern, err)
+		t.Fatalf("no file to corrupt at %s: %v", pattern, err)
 	}
 	for _, path := range found {
 		text, err := os.ReadFile(path)
@@ -78,7 +78,7 @@ func TestReplaceErrors(t *testing.T) {
 		replace := func(name string, force bool) error { return second(c.Replace(t.Context(), name, force)) }
 		wantError(t, replace(east, false), cluster.ErrUsage, east+"/1")
 		wantError(t, replace(east+"/4", false), cluster.ErrUsage, "there is no node", east+"/3")
-		wantError(t, replace(east+"/2", false), nil, "runs", "--force")
+		wantError(t, replace(east+"/2", false), nil, "is running", "--force")
 
 		// With another node down, a replacement would lose the quorum.
 		must(t, c.Kill(t.Context(), east+"/3"))
@@ -93,7 +93,7 @@ func TestReplaceErrors(t *testing.T) {
 	})
 	alone := clustertest.FreePort(t, 1, 1)
 	one := prepare(t, cluster.Options{Regions: []string{east}, Nodes: 1, Port: alone})
-	wantError(t, second(one.Replace(t.Context(), east+"/1", true)), nil, "all of "+east)
+	wantError(t, second(one.Replace(t.Context(), east+"/1", true)), nil, "the only node of "+east)
 	wantError(t, second(prepare(t, options(t)).Replace(t.Context(), east+"/1", true)), nil, "meridian up")
 }
 
@@ -115,12 +115,12 @@ func TestReplaceIsRepeatable(t *testing.T) {
 		brokenOff := func(force bool) cluster.Replacement {
 			t.Helper()
 			got, err := c.Replace(cancelAtNonvoter(t, c), name, force)
-			wantError(t, err, cluster.ErrUnknown, "no vote yet", "meridian replace "+name)
+			wantError(t, err, cluster.ErrUnknown, "not a voter yet", "meridian replace "+name)
 			return got
 		}
 		first := brokenOff(true)
 		if again := replace(); again.ID != first.ID || countLostDirs(t, c) != 1 {
-			t.Errorf("not gone on with: %+v, then %+v", first, again)
+			t.Errorf("the addition was not resumed: %+v, then %+v", first, again)
 		}
 
 		// Simulate a crash between installing the node directory and updating cluster.json.

@@ -80,10 +80,10 @@ func (c *Cluster) pushReplicationSettings(ctx context.Context, names []string) e
 	if err != nil {
 		return err
 	}
-	return c.push(ctx, names, "the dials", func(ctx context.Context, node *control.Client) error {
+	return c.push(ctx, names, "the replication settings", func(ctx context.Context, node *control.Client) error {
 		version, err := node.SetDials(ctx, d)
 		if err == nil && version < d.Version {
-			err = fmt.Errorf("version %d of the dials is in force, not %d", version, d.Version)
+			err = fmt.Errorf("the node uses version %d of the replication settings, want %d", version, d.Version)
 		}
 		return err
 	})

@@ -70,9 +70,9 @@ func Restore(ctx context.Context, dir string, o RestoreOptions, p process.Progra
 	})
 	switch {
 	case errors.Is(err, errExists):
-		return nil, nil, fmt.Errorf("%w: %s holds a cluster: name another folder for the new one with --data", ErrUsage, d)
+		return nil, nil, fmt.Errorf("%w: %s already holds a cluster: restore to another directory with --data", ErrUsage, d)
 	case err != nil && strings.Contains(err.Error(), syscall.ENOSPC.Error()): // the storage engine does not wrap the errno
-		return nil, r.results, fmt.Errorf("%w: nothing was left of the new cluster; make room for %s, or name a folder elsewhere with --data", err, d)
+		return nil, r.results, fmt.Errorf("%w: the partial restore was removed; free up space for %s, or choose another directory with --data", err, d)
 	case err != nil:
 		return nil, r.results, asUsage(err)
 	}
@@ -111,7 +111,7 @@ func (r *restorer) run(ctx context.Context) error {
 		kept = kept || r.results[i].Seq > 0 || r.results[i].From == 0
 	}
 	if !kept {
-		return fmt.Errorf("%w: no Region has a record up to that time", ErrUsage)
+		return fmt.Errorf("%w: no Region has a log record at or before that time", ErrUsage)
 	}
 	if err := c.step("create authority"); err != nil {
 		return err
@@ -134,7 +134,7 @@ func (r *restorer) plan(ctx context.Context) (backups []backup.Info, points map[
 	r.original, settings = r.rings.Settings(backups...)
 	for i, b := range backups {
 		if b.ClusterID != backups[0].ClusterID && r.original == nil {
-			return nil, nil, fmt.Errorf("%w: %s and %s are of different clusters", ErrUsage, backups[0].File, b.File)
+			return nil, nil, fmt.Errorf("%w: %s and %s are backups of different clusters", ErrUsage, backups[0].File, b.File)
 		}
 		if j := slices.IndexFunc(backups[:i], func(other backup.Info) bool { return other.Region == b.Region }); j >= 0 {
 			return nil, nil, fmt.Errorf("%w: %s and %s are both backups of %s: name one of them", ErrUsage, backups[j].File, b.File, b.Region)
@@ -264,7 +264,7 @@ func (r *restorer) suggestHosts(original *layout.Cluster) {
 		}
 	}
 	if len(r.options.Hosts) == 0 && len(flags) > 0 {
-		r.note("all nodes will be on this machine. As it was, restore with: --listen-peers %s %s", peersHost(original), strings.Join(flags, " "))
+		r.note("all nodes will run on this machine. To keep the original layout, restore with: --listen-peers %s %s", peersHost(original), strings.Join(flags, " "))
 	}
 }
 
@@ -297,7 +297,7 @@ func parsePoints(until, regions []string) (map[string]keystore.Origin, error) {
 		name, number, _ := strings.Cut(text, "=")
 		seq, err := strconv.ParseUint(number, 10, 64)
 		if err != nil || seq == 0 || !slices.Contains(regions, name) {
-			return nil, fmt.Errorf("%w: %.80q is neither a time such as 2026-01-31T12:00:00Z nor a Region of the backups with a seq such as %s=42", ErrUsage, text, regions[0])
+			return nil, fmt.Errorf("%w: %.80q is neither a time such as 2026-01-31T12:00:00Z nor a restored Region with a sequence number such as %s=42", ErrUsage, text, regions[0])
 		}
 		o := points[name]
 		o.Seq = seq
@@ -351,7 +351,7 @@ func (r *restorer) summarize(region layout.Region, done keystore.Rewritten) Rest
 		t.Lost = append(t.Lost, hex.EncodeToString(id[:]))
 	}
 	if len(t.Lost) > 0 {
-		r.note("%s: %d key materials were deleted after that point: nothing they encrypted can be read", region.Name, len(t.Lost))
+		r.note("%s: %d key materials were deleted after the restore point; data encrypted with them cannot be decrypted", region.Name, len(t.Lost))
 	}
 	return t
 }

@@ -29,7 +29,7 @@ func (c *Cluster) RollingRestart(ctx context.Context, regions ...string) error {
 
 func (c *Cluster) rollRegion(ctx context.Context, r layout.Region) error {
 	if voters := len(r.Voters()); voters < 3 {
-		return fmt.Errorf("%w: %s has %d voting node(s): it cannot answer without one of them; use restart without --rolling", ErrUsage, r.Name, voters)
+		return fmt.Errorf("%w: %s has %d voting node(s), too few to stay available during a restart; use restart without --rolling", ErrUsage, r.Name, voters)
 	}
 	unlock, err := c.lockRegion(ctx, r.Name)
 	if err != nil {
@@ -50,7 +50,7 @@ func (c *Cluster) rollRegion(ctx context.Context, r layout.Region) error {
 		if err := c.Restart(ctx, next); err != nil {
 			return err
 		}
-		c.Note("node %s is back after %s", next, time.Since(start).Round(10*time.Millisecond))
+		c.Note("node %s restarted in %s", next, time.Since(start).Round(10*time.Millisecond))
 		left = slices.DeleteFunc(left, func(name string) bool { return name == next })
 	}
 	_, err = c.awaitAllReady(ctx, r)
@@ -70,7 +70,7 @@ func (c *Cluster) awaitAllReady(ctx context.Context, r layout.Region) (leader st
 			return leader, nil
 		}
 		if client.Wait(ctx, pollInterval) != nil {
-			return "", fmt.Errorf("%w: %s is not whole (not ready: %v): nothing more was restarted", ErrUnknown, r.Name, missing)
+			return "", fmt.Errorf("%w: not all nodes of %s are ready (waiting for %v): the rolling restart was aborted", ErrUnknown, r.Name, missing)
 		}
 	}
 }

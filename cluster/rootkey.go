@@ -72,9 +72,9 @@ func (c *Cluster) changeRootKey(provider string) error {
 		}
 	}
 	if err != nil { // keys already converted still open, because each file names its provider
-		return errors.Join(fmt.Errorf("the root keys stay as they were, some perhaps changed: %w", err), c.update(func(f *layout.Cluster) error { f.RootKey = before; return nil }))
+		return errors.Join(fmt.Errorf("could not change the root key provider; some nodes may already use the new one: %w", err), c.update(func(f *layout.Cluster) error { f.RootKey = before; return nil }))
 	}
-	c.Note("root keys are kept by %s now", provider)
+	c.Note("the root key provider is now %s", provider)
 	return nil
 }
 
@@ -100,7 +100,7 @@ func (c *Cluster) Unseal(ctx context.Context, s rootlock.Secrets, names ...strin
 		case c.sealed(name):
 			opened = append(opened, name)
 		case c.isRemote(name) && client.Whole(c.Dir) == nil:
-			err = fmt.Errorf("%w: node %s runs on another machine, and is unsealed there", ErrUsage, name)
+			err = fmt.Errorf("%w: node %s runs on another machine and must be unsealed on that machine", ErrUsage, name)
 		}
 	}
 	if err != nil {

@@ -74,11 +74,11 @@ func (s Schedule) apply(f *layout.Cluster) error {
 	}
 	switch {
 	case b.To == "":
-		return fmt.Errorf("%w: where do the backups go? --backup-to FOLDER or s3://BUCKET/PREFIX", ErrUsage)
+		return fmt.Errorf("%w: a backup schedule needs a destination: --backup-to DIRECTORY or s3://BUCKET/PREFIX", ErrUsage)
 	case storage.Remote(b.Keyring):
-		return fmt.Errorf("%w: --backup-keyring %s is no folder of this machine: a key ring does not go where backups are", ErrUsage, b.Keyring)
+		return fmt.Errorf("%w: --backup-keyring %s must be a local directory: key rings must be stored separately from backups", ErrUsage, b.Keyring)
 	case b.Every < time.Minute.Milliseconds() || b.Keep < b.Every:
-		return fmt.Errorf("%w: backups are made once a minute at most, and kept until the next one is there", ErrUsage)
+		return fmt.Errorf("%w: --backup-every must be at least 1m, and --backup-keep at least as long as --backup-every", ErrUsage)
 	}
 	f.Backups = &b
 	return nil
@@ -98,7 +98,7 @@ func (c *Cluster) changeSchedule(s Schedule) error {
 // fails keeps its old ones, and does not stop the other Regions.
 func (c *Cluster) BackUpAll(ctx context.Context) (made []BackupInfo, err error) {
 	if c.File.Backups == nil {
-		return nil, fmt.Errorf("%w: which Region, and where to? `meridian backup REGION FILE`, or `meridian up --backup-to PLACE` for all Regions every day", ErrUsage)
+		return nil, fmt.Errorf("%w: no backup schedule is set: run `meridian backup REGION FILE`, or `meridian up --backup-to PLACE` for daily backups of all Regions", ErrUsage)
 	}
 	var errs []error
 	for _, region := range c.File.Names() {
@@ -162,11 +162,11 @@ func (c *Cluster) runBackups(ctx context.Context) {
 		}
 		made, err := now.BackUpAll(ctx)
 		for _, b := range made {
-			c.Note("backed up %s: %s, which was tried by a restore", b.Region, b.File)
+			c.Note("backed up %s to %s, verified by a trial restore", b.Region, b.File)
 		}
 		if err != nil {
 			failed = time.Now()
-			c.Note("not all Regions are backed up: %v", err)
+			c.Note("scheduled backup failed: %v", err)
 		}
 	}
 }

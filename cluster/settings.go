@@ -86,7 +86,7 @@ func (a Access) apply(f *layout.Cluster) error {
 			return fmt.Errorf("%w: --listen-peers: %w", ErrUsage, err)
 		}
 		if len(f.Here()) < len(f.Nodes()) {
-			return fmt.Errorf("%w: --listen-peers %.100s: nodes on other machines know this one as %s. Have that lead here, or make the cluster anew with `meridian restore --listen-peers %[2]s`",
+			return fmt.Errorf("%w: --listen-peers %.100s: remote nodes reach this machine as %s. Point that name at this machine, or rebuild the cluster with `meridian restore --listen-peers %[2]s`",
 				ErrUsage, a.ListenPeers, peersHost(f))
 		}
 		if f.ListenPeers = a.ListenPeers; f.ListenPeers == f.Host {
@@ -127,7 +127,7 @@ func CheckHost(host string) error {
 	if ip := net.ParseIP(host); ip != nil && !ip.IsUnspecified() || ip == nil && len(host) <= 253 && hostName.MatchString(host) {
 		return nil
 	}
-	return fmt.Errorf("%.100q is not how others reach a machine: give a name or an address, such as kms-1.example.com or 10.0.0.1", host)
+	return fmt.Errorf("%.100q is not a valid host: use a DNS name or a specific IP address, such as kms-1.example.com or 10.0.0.1", host)
 }
 
 // MaxGrantDelay is the upper limit for Decisions.GrantDelay.
@@ -169,7 +169,7 @@ func (d Decisions) apply(f *layout.Cluster) error {
 	default:
 		delay, err := time.ParseDuration(d.GrantDelay)
 		if err != nil || delay < 0 || delay > MaxGrantDelay {
-			return fmt.Errorf("%w: --grant-delay %.40q is neither a time from 0s to %v nor %s", ErrUsage, d.GrantDelay, MaxGrantDelay, GrantDelayLag)
+			return fmt.Errorf("%w: --grant-delay %.40q is neither a duration from 0s to %v nor %s", ErrUsage, d.GrantDelay, MaxGrantDelay, GrantDelayLag)
 		}
 		f.GrantDelayMillis = new(delay.Milliseconds())
 	}
@@ -184,7 +184,7 @@ func (c *Cluster) changeStopped(flags string, apply func(*layout.Cluster) error)
 		return err
 	}
 	if c.anyRunning() {
-		return fmt.Errorf("%w: the cluster runs; stop it with `meridian down` to change %s", ErrUsage, flags)
+		return fmt.Errorf("%w: the cluster is running; stop it with `meridian down` to change %s", ErrUsage, flags)
 	}
 	return c.update(apply)
 }
@@ -200,7 +200,7 @@ func (c *Cluster) changeFile(path string, text []byte, what string) error {
 		return nil
 	}
 	if c.anyRunning() {
-		return fmt.Errorf("%w: the cluster runs with other %s; stop it with `meridian down` to change them", ErrUsage, what)
+		return fmt.Errorf("%w: the cluster is running with different %s; stop it with `meridian down` to change them", ErrUsage, what)
 	}
 	return writeText(path, text)
 }
@@ -236,7 +236,7 @@ func Logger(f *layout.Cluster, out io.Writer) *slog.Logger {
 func ParseFixed(clock, ids string) (f layout.Fixed, err error) {
 	const longest = 100 // bytes
 	if f.IDs = ids; len(ids) > longest {
-		return f, fmt.Errorf("the text for fixed ids has %d characters, and %d are enough", len(ids), longest)
+		return f, fmt.Errorf("the seed for fixed IDs has %d characters; the maximum is %d", len(ids), longest)
 	}
 	if clock == "" {
 		return f, nil
@@ -246,7 +246,7 @@ func ParseFixed(clock, ids string) (f layout.Fixed, err error) {
 		at, err = time.Parse(time.DateOnly, clock)
 	}
 	if err != nil || at.Year() < 1970 || at.Year() > 2999 {
-		return f, fmt.Errorf("the fixed clock %.40q is no date such as 2026-01-31, nor a time such as 2026-01-31T12:00:00Z, from 1970 to 2999", clock)
+		return f, fmt.Errorf("the fixed clock %.40q must be a date such as 2026-01-31 or a time such as 2026-01-31T12:00:00Z, between 1970 and 2999", clock)
 	}
 	f.Clock = new(at.UTC())
 	return f, nil

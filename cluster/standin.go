@@ -51,7 +51,7 @@ func (c *Cluster) removeStandIn(ctx context.Context, region string) error {
 		if _, err := c.unregister(ctx, *n, true); err != nil {
 			return err
 		}
-		c.Note("node %s, which stood in for machines, is not needed any more", n.Name)
+		c.Note("removed the temporary node %s, because all machines have joined", n.Name)
 	}
 	return c.updateRegion(region, func(r *layout.Region) { r.StandIn = "" })
 }

@@ -40,14 +40,14 @@ func (c *Cluster) Supervise(ctx context.Context) error {
 	s.children.Go(func() { c.runBackups(ctx) })
 	s.children.Go(func() { c.runShredder(ctx) })
 	s.runFrontDoor(ctx)
-	c.Note("taking everything down")
+	c.Note("stopping the cluster")
 	stopped := c.stopAll()
 	s.children.Wait()
 	return cmp.Or(process.Removed(ctx), stopped)
 }
 
 // ErrSupervised means that another process already supervises the cluster.
-var ErrSupervised = errors.New("the cluster is supervised already")
+var ErrSupervised = errors.New("the cluster already has a supervisor")
 
 // ClaimSupervision registers this process as the cluster's supervisor. It is idempotent.
 func (c *Cluster) ClaimSupervision() error {
@@ -81,7 +81,7 @@ func (s *supervisor) startNodes() {
 	for _, name := range s.c.File.Here() {
 		cmd, err := s.c.spawn(name)
 		if err != nil {
-			s.c.Note("node %s does not start: %v", name, err)
+			s.c.Note("cannot start node %s: %v", name, err)
 		}
 		if cmd != nil {
 			s.children.Go(func() { s.reap(name, cmd) })
@@ -97,9 +97,9 @@ func (s *supervisor) reap(name string, cmd *exec.Cmd) {
 	if status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signaled() {
 		code = 128 + int(status.Signal())
 	}
-	s.c.Note("node %s (process %d) ended with code %d", name, cmd.Process.Pid, code)
+	s.c.Note("node %s (process %d) exited with code %d", name, cmd.Process.Pid, code)
 	if err := s.c.node(name).NoteEnd(cmd.Process.Pid, code); err != nil {
-		s.c.Note("node %s: cannot record its end: %v", name, err)
+		s.c.Note("node %s: cannot record its exit status: %v", name, err)
 	}
 }
 
@@ -112,7 +112,7 @@ func (s *supervisor) runFrontDoor(ctx context.Context) {
 	for {
 		if !r.Lives() && time.Since(last) >= restartInterval {
 			if !last.IsZero() {
-				s.c.Note("the front door ended: starting it again")
+				s.c.Note("the front door exited; restarting it")
 			}
 			last = time.Now()
 			cmd, err := r.Start(s.c.Program)

@@ -118,7 +118,7 @@ func TestRemoteNodeAddresses(t *testing.T) {
 		}
 	}
 	if _, err := plan(Options{Regions: []string{"us-east-1"}, Hosts: map[string]string{"us-east-1/4": "b"}}); err == nil {
-		t.Error("a node that there is not has a machine")
+		t.Error("plan accepted a host for a nonexistent node")
 	}
 	for host, good := range map[string]bool{
 		"b": true, "b.example.com": true, "10.0.0.1": true, "fd00::1": true, "us_east_1.default.svc": true,

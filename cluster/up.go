@@ -22,7 +22,7 @@ func (c *Cluster) Detach(ctx context.Context) error {
 	if err != nil || p.PID == 0 {
 		return err
 	}
-	c.Note("runs already, supervised by process %d", p.PID)
+	c.Note("already running, supervised by process %d", p.PID)
 	return c.startMissing(ctx)
 }
 
@@ -76,7 +76,7 @@ func (c *Cluster) startMissing(ctx context.Context) error {
 }
 
 // ErrIncomplete means that the cluster started, but some Regions cannot serve requests.
-var ErrIncomplete = errors.New("not all Regions can work")
+var ErrIncomplete = errors.New("some Regions are unavailable")
 
 // AwaitReady waits until every Region has a leader, every unpaused node is ready, and the front
 // door reaches all Regions.
@@ -89,7 +89,7 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 	lost := map[string]bool{} // exited nodes that were already reported
 	for start, pace := time.Now(), client.NewPace(); ; {
 		if !process.Supervisor(c.Dir).Lives() {
-			return fmt.Errorf("the supervisor ended%s:\n%s", c.diskHint(), process.Supervisor(c.Dir).LastWords())
+			return fmt.Errorf("the supervisor exited%s:\n%s", c.diskHint(), process.Supervisor(c.Dir).LastWords())
 		}
 		missing, noQuorum, err := c.readiness(ctx, lost)
 		if err != nil {
@@ -135,7 +135,7 @@ func (c *Cluster) incompleteError(ctx context.Context, noQuorum []string) error 
 	}
 	var text []string
 	for _, name := range noQuorum {
-		text = append(text, cmp.Or(c.advice(ctx, name), name+" has too few nodes that run: see `meridian status`"))
+		text = append(text, cmp.Or(c.advice(ctx, name), name+" has too few running nodes: see `meridian status`"))
 	}
 	return fmt.Errorf("%w: %s", ErrIncomplete, strings.Join(text, "; "))
 }
@@ -195,7 +195,7 @@ func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing,
 				continue
 			}
 			lost[n.Name] = true
-			why := fmt.Errorf("node %s ended while it started%s:\n%s", n.Name, c.diskHint(), c.node(n.Name).LastWords())
+			why := fmt.Errorf("node %s exited during startup%s:\n%s", n.Name, c.diskHint(), c.node(n.Name).LastWords())
 			if !c.everBootstrapped() {
 				return nil, nil, why
 			}

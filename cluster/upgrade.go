@@ -28,11 +28,11 @@ func (c *Cluster) upgradeWarning(ctx context.Context) string {
 	if len(old) == 0 {
 		return ""
 	}
-	back := "run one node of each Region with the earlier one until you are sure"
+	back := "keep one node of each Region on the earlier release until you are sure"
 	if !c.anyRunning() {
-		back = fmt.Sprintf("copy %s while nothing runs", c.Dir)
+		back = fmt.Sprintf("copy %s while the cluster is stopped", c.Dir)
 	}
-	return fmt.Sprintf("an earlier version made what %s stores. This one raises its feature level from %d to %d as soon as it runs every node, and then the earlier one cannot open it any more. To keep a way back, %s",
+	return fmt.Sprintf("the data of %s was written by an earlier release. Once all nodes run this release, the feature level rises from %d to %d, and the earlier release can no longer open the data. To be able to roll back, %s",
 		strings.Join(old, " and "), least, keyengine.FeatureLevel, back)
 }
 

@@ -12,15 +12,15 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// A batch is several messages in one envelope. Signatures, the bus and the switches between goroutines then cost as much for many
-// families as for one. Each part is taken in as if it had come alone.
+// Limits of a batch, which packs several messages into one envelope to amortize signatures, bus
+// requests and goroutine switches. The receiver processes each part independently.
 
 const (
 	maxParts = 64
-	maxBatch = MaxEnvelope / 2 // bytes, about; what does not fit goes alone
+	maxBatch = MaxEnvelope / 2 // approximate size in bytes; parts that do not fit are sent separately
 )
 
-// Item is what an envelope of its own would hold.
+// Item is one message in a batch: the fields of an [Envelope] that differ between messages.
 type Item struct {
 	_      struct{} `cbor:",toarray"`
 	Kind   Kind
@@ -28,7 +28,7 @@ type Item struct {
 	Sealed *Sealed
 }
 
-// BatchBody is the body of a batch. Nonces are in its parts.
+// BatchBody is the body of a KindBatch envelope. It needs no nonce, because each part has one.
 type BatchBody struct {
 	Parts []Item `cbor:"1,keyasint"`
 }
@@ -38,7 +38,7 @@ func (b *BatchBody) validate() error {
 }
 
 func validateParts(parts []Item, kinds ...Kind) error {
-	if err := within(len(parts) > 0, len(parts) <= maxParts); err != nil {
+	if err := checkBounds(len(parts) > 0, len(parts) <= maxParts); err != nil {
 		return err
 	}
 	for _, p := range parts {
@@ -63,34 +63,37 @@ func (p *Item) size() int {
 	return size
 }
 
-// batches groups messages into envelopes: those about families, to a Region that knows batches. A message that is traced goes alone,
-// because a trace belongs to an envelope.
+// batches groups messages by destination, one group per envelope. Only messages about a key are
+// batched, and only to peers whose feature level supports it. A traced message is sent alone,
+// because an envelope carries a single trace context.
 func (s *session) batches(messages []*relay.Message) (out [][]*relay.Message) {
-	filling := make(map[string]int) // by Region: the index of its last batch in out; -1: it does not know batches
+	open := make(map[string]int) // by peer: index in out of its open batch, or -1 if it cannot batch
 	for _, m := range messages {
-		at, begun := filling[m.To]
-		if !begun && s.level(m.To) < keyengine.Level12 {
+		at, seen := open[m.To]
+		if !seen && s.level(m.To) < keyengine.Level12 {
 			at = -1
-			filling[m.To] = at
+			open[m.To] = at
 		}
-		alone := at < 0 || m.Ref.KeyID == "" || s.config.Tracer != nil && s.traces.of(time.Now(), m.Ref.KeyID) != ""
+		alone := at < 0 || m.Ref.KeyID == "" || s.config.Tracer != nil && s.traces.lookup(time.Now(), m.Ref.KeyID) != ""
 		switch {
 		case alone:
 			out = append(out, []*relay.Message{m})
-		case begun && len(out[at]) < maxParts:
+		case seen && len(out[at]) < maxParts:
 			out[at] = append(out[at], m)
 		default:
-			filling[m.To] = len(out)
+			open[m.To] = len(out)
 			out = append(out, []*relay.Message{m})
 		}
 	}
 	return out
 }
 
-// carryAll brings messages to one Region together.
-func (s *session) carryAll(messages []*relay.Message) {
+// sendBatch sends messages to one peer in a single envelope and reports each outcome to the state
+// machine. A message that does not fit, or whose key material the peer cannot decrypt, is sent
+// separately.
+func (s *session) sendBatch(messages []*relay.Message) {
 	if len(messages) == 1 {
-		s.carry(messages[0])
+		s.send(messages[0])
 		return
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, messages[0].Patience)
@@ -99,10 +102,10 @@ func (s *session) carryAll(messages []*relay.Message) {
 	var sent []*relay.Message
 	size := 0
 	for _, m := range messages {
-		kind, body, sealed, err := s.write(m)
+		kind, body, sealed, err := s.encodeMessage(m)
 		part := Item{Kind: kind, Body: body, Sealed: sealed}
 		if err != nil || size+part.size() > maxBatch {
-			s.task(func() { s.carry(m) })
+			s.spawn(func() { s.send(m) })
 			continue
 		}
 		size += part.size()
@@ -114,26 +117,27 @@ func (s *session) carryAll(messages []*relay.Message) {
 	a, e, err := s.request(ctx, sent[0].To, KindBatch, canonical.Marshal(&batch), nil)
 	outcomes := make([]relay.Event, 0, len(sent))
 	for i, m := range sent {
-		var answer *relay.Answer
+		var response *relay.Answer
 		each := err
 		if each == nil {
-			answer, each = s.answeredItem(ctx, batch.Parts[i].Kind, i, len(sent), a, e)
+			response, each = s.handlePartResponse(ctx, batch.Parts[i].Kind, i, len(sent), a, e)
 		}
 		if errors.Is(each, errCannotOpen) {
-			s.task(func() { s.carry(m) })
+			s.spawn(func() { s.send(m) })
 			continue
 		}
-		outcomes = append(outcomes, s.outcome(m, answer, each))
+		outcomes = append(outcomes, s.outcome(m, response, each))
 	}
 	s.inbox.put(outcomes...)
 }
 
-// answeredItem is what the answer to a batch tells the machine about the i-th of its parts. For a part that the other Region
-// could not open it returns errCannotOpen, and has learned the key to seal it to.
-func (s *session) answeredItem(ctx context.Context, kind Kind, i, parts int, a *AnswerBody, e *Envelope) (*relay.Answer, error) {
+// handlePartResponse extracts the response to part i from a batch's response. If the peer could not
+// decrypt that part's key material, it stores the peer's current sealing key and returns
+// errCannotOpen.
+func (s *session) handlePartResponse(ctx context.Context, kind Kind, i, parts int, a *AnswerBody, e *Envelope) (*relay.Answer, error) {
 	switch {
-	case a.Code == CodeRetry, a.Code == CodeRefused: // the whole batch
-		return s.answered(ctx, kind, a, e)
+	case a.Code == CodeRetry, a.Code == CodeRefused: // applies to the whole batch
+		return s.handleResponse(ctx, kind, a, e)
 	case a.Code != CodeBatch || len(a.Parts) != parts:
 		return nil, fmt.Errorf("answer to a batch of %d: code %d with %d parts", parts, a.Code, len(a.Parts))
 	}
@@ -143,51 +147,52 @@ func (s *session) answeredItem(ctx context.Context, kind Kind, i, parts int, a *
 		return nil, err
 	}
 	if own.Code == CodeReseal {
-		s.links[e.Src].announced(own.Key, e.SrcLife, true)
+		s.links[e.Src].update(own.Key, e.SrcLife, true)
 		return nil, errCannotOpen
 	}
-	return s.answered(ctx, kind, own, e.with(part))
+	return s.handleResponse(ctx, kind, own, e.withPart(part))
 }
 
-// with is the envelope in which a part would have come alone.
-func (e *Envelope) with(p Item) *Envelope {
+// withPart returns a copy of batch envelope e that contains only part p.
+func (e *Envelope) withPart(p Item) *Envelope {
 	alone := *e
 	alone.Kind, alone.Body, alone.Sealed = p.Kind, p.Body, p.Sealed
 	return &alone
 }
 
-// actOnParts does what the parts of a batch ask. The machine hears of all at once.
-func (s *session) actOnParts(ctx context.Context, e *Envelope) (*AnswerBody, error) {
-	b, err := read[BatchBody](e.Body)
+// serveBatch serves a batch request. It queues all parts for the state machine together, so that
+// their proposals can share a group commit, and returns one response per part.
+func (s *session) serveBatch(ctx context.Context, e *Envelope) (*AnswerBody, error) {
+	b, err := decodeRequest[BatchBody](e.Body)
 	if err != nil {
 		return nil, err
 	}
-	type visit struct {
-		m      *relay.Message // nil: there is an answer already
+	type partState struct {
+		m      *relay.Message // nil if resp or err is already set
 		answer <-chan *relay.Answer
 		said   *AnswerBody
 		err    error
 	}
-	visits := make([]visit, len(b.Parts))
-	var heard []relay.Event
-	for i := range visits {
-		v := &visits[i]
-		if v.m, v.said, v.err = s.read(ctx, e.with(b.Parts[i])); v.m != nil {
-			var leave func()
-			v.answer, leave = s.pending.wait(v.m)
-			defer leave()
-			heard = append(heard, v.m)
+	parts := make([]partState, len(b.Parts))
+	var events []relay.Event
+	for i := range parts {
+		v := &parts[i]
+		if v.m, v.said, v.err = s.decodeMessage(ctx, e.withPart(b.Parts[i])); v.m != nil {
+			var unregister func()
+			v.answer, unregister = s.pending.register(v.m)
+			defer unregister()
+			events = append(events, v.m)
 		}
 	}
-	s.inbox.put(heard...)
+	s.inbox.put(events...)
 	out, size := &AnswerBody{Code: CodeBatch}, 0
-	for i, v := range visits {
+	for i, v := range parts {
 		var sealed *Sealed
 		if v.m != nil {
 			v.said, sealed, v.err = s.await(ctx, v.m, v.answer)
 		}
-		said, sealed := s.verdict(e.Src, b.Parts[i].Kind, b.Parts[i].Body, v.said, sealed, v.err)
-		part := Item{Kind: kindAnswer, Body: canonical.Marshal(said), Sealed: sealed}
+		resp, sealed := s.responseFor(e.Src, b.Parts[i].Kind, b.Parts[i].Body, v.said, sealed, v.err)
+		part := Item{Kind: kindResponse, Body: canonical.Marshal(resp), Sealed: sealed}
 		if size > 0 && size+part.size() > maxBatch {
 			part.Body, part.Sealed = canonical.Marshal(&AnswerBody{Code: CodeRetry}), nil
 		}

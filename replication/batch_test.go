@@ -12,72 +12,77 @@ import (
 	"github.com/meridian-kms/meridian/replication/membus"
 )
 
-// upgrade has all Regions know batches, and each other's level.
-func (w *world) upgrade() {
-	for region, s := range w.sites {
-		w.do(region, keyengine.RaiseLevel{Level: keyengine.Level12})
+// upgrade raises every Region to the feature level that supports batching, and waits for the peers
+// to learn of it.
+func (fx *fixture) upgrade() {
+	for region, s := range fx.regions {
+		fx.do(region, keyengine.RaiseLevel{Level: keyengine.Level12})
 		s.relay.LevelRaised()
 	}
 	time.Sleep(time.Second)
 }
 
-// many makes keys with a replica each, of which the leader hears at once, and waits for these.
-func (w *world) many(keys int, patience time.Duration) (refs []keyengine.Ref) {
-	w.sites[east].relay.Stop()
-	for range keys {
-		refs = append(refs, w.create(east))
-		w.replicate(east, refs[len(refs)-1], west)
+// replicateMany creates n replicated keys while the relay is stopped, so that all are sent together
+// when it restarts, and waits for convergence.
+func (fx *fixture) replicateMany(n int, timeout time.Duration) (refs []keyengine.Ref) {
+	fx.regions[east].relay.Stop()
+	for range n {
+		refs = append(refs, fx.create(east))
+		fx.replicate(east, refs[len(refs)-1], west)
 	}
-	w.lead(w.sites[east])
-	w.within(patience, "all have converged", func() bool {
-		time.Sleep(time.Second) // to look costs more than to pass it
-		return !slices.ContainsFunc(refs, func(ref keyengine.Ref) bool { return !w.converged(ref, east, west) }) && w.idle()
+	fx.lead(fx.regions[east])
+	fx.within(timeout, "all have converged", func() bool {
+		time.Sleep(time.Second) // virtual time is cheaper than frequent polling
+		return !slices.ContainsFunc(refs, func(ref keyengine.Ref) bool { return !fx.converged(ref, east, west) }) && fx.idle()
 	})
 	return refs
 }
 
-// TestManyFamiliesInFewEnvelopes: a new Region is told of many keys at once. Each needs two records and two statuses.
-func TestManyFamiliesInFewEnvelopes(t *testing.T) {
+// TestBatchingReducesEnvelopes replicates many keys at once. Without batching, each key takes two
+// record and two status envelopes.
+func TestBatchingReducesEnvelopes(t *testing.T) {
 	const keys = 16
-	inWorld(t, whole, func(w *world) {
-		sent := func() (n uint64) { return w.sites[east].relay.Stats().Sent + w.sites[west].relay.Stats().Sent }
+	withFixture(t, reliable, func(fx *fixture) {
+		sent := func() (n uint64) { return fx.regions[east].relay.Stats().Sent + fx.regions[west].relay.Stats().Sent }
 		before := sent()
-		w.many(keys, time.Minute)
+		fx.replicateMany(keys, time.Minute)
 		if n := sent() - before; n < 4*keys {
 			t.Errorf("Regions that know no batches sent %d envelopes for %d keys", n, keys)
 		}
-		w.upgrade()
+		fx.upgrade()
 		before = sent()
-		refs := w.many(keys, time.Minute)
+		refs := fx.replicateMany(keys, time.Minute)
 		if n := sent() - before; n > 3*keys {
 			t.Errorf("%d envelopes for %d keys", n, keys)
 		}
-		w.sameSecrets(refs[keys-1], east, west)
+		fx.sameSecrets(refs[keys-1], east, west)
 	})
 }
 
-// TestBatchesOnALossyNetwork: batches are lost, come twice and late, and are sealed to a key that is not the newest.
-func TestBatchesOnALossyNetwork(t *testing.T) {
-	inWorld(t, membus.Options{Seed: 1, Loss: 0.3, Duplicate: 0.2, Delay: 200 * time.Millisecond}, func(w *world) {
-		w.upgrade()
-		if err := w.sites[west].ring.AdvanceTo(5); err != nil {
+// TestBatchesOnLossyNetwork checks convergence when batches are lost, duplicated, delayed and
+// encrypted to an outdated sealing key.
+func TestBatchesOnLossyNetwork(t *testing.T) {
+	withFixture(t, membus.Options{Seed: 1, Loss: 0.3, Duplicate: 0.2, Delay: 200 * time.Millisecond}, func(fx *fixture) {
+		fx.upgrade()
+		if err := fx.regions[west].ring.AdvanceTo(5); err != nil {
 			t.Fatal(err)
 		}
-		w.do(west, keyengine.AdvanceSealingKey{Step: 5})
-		for _, ref := range w.many(20, 5*time.Minute) {
-			w.sameSecrets(ref, east, west)
+		fx.do(west, keyengine.AdvanceSealingKey{Step: 5})
+		for _, ref := range fx.replicateMany(20, 5*time.Minute) {
+			fx.sameSecrets(ref, east, west)
 		}
 	})
 }
 
-// TestPartsHaveTheirOwnAnswers: a part that is not what it says harms no other.
-func TestPartsHaveTheirOwnAnswers(t *testing.T) {
-	inWorld(t, whole, func(w *world) {
-		w.upgrade()
-		ref := w.create(east)
-		w.replicate(east, ref, west)
-		w.within(time.Second, "converged", func() bool { return w.converged(ref, east, west) && w.idle() })
-		l := w.sites[west].family(ref)
+// TestInvalidBatchPartIsIsolated checks that a forged or malformed part of a batch does not affect
+// the other parts.
+func TestInvalidBatchPartIsIsolated(t *testing.T) {
+	withFixture(t, reliable, func(fx *fixture) {
+		fx.upgrade()
+		ref := fx.create(east)
+		fx.replicate(east, ref, west)
+		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west) && fx.idle() })
+		l := fx.regions[west].family(ref)
 		status := func(from string) replication.Item {
 			s := family.StatusOf(west, l)
 			s.From = from
@@ -88,9 +93,9 @@ func TestPartsHaveTheirOwnAnswers(t *testing.T) {
 		forged := l.Shared
 		forged.Version.Seq += 9
 		record := replication.Item{Kind: replication.KindRecord, Body: canonical.Marshal(&replication.RecordBody{
-			Record: forged, Signature: w.sites[west].ring.Sign("meridian/record/1", canonical.Marshal(&forged)), // its writer is east
+			Record: forged, Signature: fx.regions[west].ring.Sign("meridian/record/1", canonical.Marshal(&forged)), // wrong signer: the record's writer is east
 		})}
-		a := w.say(west, east, replication.KindBatch, canonical.Marshal(&replication.BatchBody{Parts: []replication.Item{
+		a := fx.sendSigned(west, east, replication.KindBatch, canonical.Marshal(&replication.BatchBody{Parts: []replication.Item{
 			status(west), status(south), record, {Kind: replication.KindStatus, Body: []byte("none")}, status(west),
 		}}))
 		var codes []replication.Code
@@ -105,7 +110,7 @@ func TestPartsHaveTheirOwnAnswers(t *testing.T) {
 		if want := []replication.Code{replication.CodeOK, refused, refused, refused, replication.CodeOK}; !slices.Equal(codes, want) {
 			t.Errorf("answers %v, want %v", codes, want)
 		}
-		if w.sites[east].family(ref).Shared.Version != l.Shared.Version {
+		if fx.regions[east].family(ref).Shared.Version != l.Shared.Version {
 			t.Error("a forged record was taken in")
 		}
 	})

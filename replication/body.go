@@ -11,113 +11,119 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// Bounds of bodies.
+// Limits on message bodies.
 const (
-	maxName         = 128 // bytes of a name: Region, account, key id
+	maxName         = 128 // bytes in a Region name, account ID or key ID
 	maxText         = 1024
 	maxCertificates = 256
-	maxEntries      = 1500 // of a digest
+	maxEntries      = 1500 // entries in one anti-entropy digest
 	maxPublicKey    = 4 << 10
 )
 
-// Nonce makes each request unlike every other, so that an answer belongs to one request alone.
+// Nonce makes each request unique, so that a response cannot be replayed for another request.
 type Nonce [16]byte
 
 func newNonce() (n Nonce) {
-	_, _ = rand.Read(n[:]) // never fails: it ends the process instead
+	_, _ = rand.Read(n[:]) // crypto/rand.Read never returns an error
 	return n
 }
 
-// RecordBody is a family record with what proves it. The materials are in the envelope's Sealed.
+// RecordBody carries a key record with its signature and handoff certificates. Any key material is
+// in [Envelope.Sealed].
 type RecordBody struct {
 	Nonce        Nonce                `cbor:"1,keyasint"`
 	Record       family.Shared        `cbor:"2,keyasint"`
-	Signature    []byte               `cbor:"3,keyasint"` // by Record.Writer
+	Signature    []byte               `cbor:"3,keyasint"` // signature of Record by Region Record.Writer
 	Certificates []family.Certificate `cbor:"4,keyasint,omitempty"`
 }
 
-// KeyBody announces a Region's public sealing key, its feature level and where its history ends, and tells the other the life it remembers of
-// it.
+// KeyBody is the body of a link probe and of its response. It announces the sender's public sealing
+// key (the HPKE key for key material sent to it), feature level and signed log head. LifeSeen is
+// the highest life (recovery epoch) that the sender knows for the recipient.
 type KeyBody struct {
 	Nonce    Nonce  `cbor:"1,keyasint"`
 	Step     uint64 `cbor:"2,keyasint"`
 	Public   []byte `cbor:"3,keyasint"`
 	LifeSeen uint64 `cbor:"4,keyasint"`
-	Level    uint32 `cbor:"5,keyasint,omitempty"` // 0: the first
-	Head     *Head  `cbor:"6,keyasint,omitempty"` // from keyengine.Level12 on
+	Level    uint32 `cbor:"5,keyasint,omitempty"` // feature level; 0 means 1
+	Head     *Head  `cbor:"6,keyasint,omitempty"` // only from keyengine.Level12 on
 }
 
-// PreBody asks for consent.
+// ConsentBody is the body of a KindPre request, which asks a peer to approve a new replica or a
+// handoff.
 type PreBody struct {
 	Nonce Nonce `cbor:"1,keyasint"`
 	Pre   Pre   `cbor:"2,keyasint"`
 }
 
-// AskBody is the question of a Region in a new life: what do you have of this family?
+// RecoveryQueryBody asks a peer for its record and key material for one key. A Region sends it
+// while recovering from log loss.
 type AskBody struct {
 	Nonce     Nonce               `cbor:"1,keyasint"`
 	Partition string              `cbor:"2,keyasint"`
 	Account   string              `cbor:"3,keyasint"`
 	KeyID     string              `cbor:"4,keyasint"`
-	Applied   family.Version      `cbor:"5,keyasint"`           // of the record that it has
-	Held      []family.MaterialID `cbor:"6,keyasint,omitempty"` // the materials that it holds
+	Applied   family.Version      `cbor:"5,keyasint"`           // version of the sender's key record
+	Held      []family.MaterialID `cbor:"6,keyasint,omitempty"` // key material that the sender holds
 }
 
-// DigestBody is a step of anti-entropy. The question is Sums; its answer lists, for the buckets that
-// differ, what the answering Region has; the asking Region then sends its own list of the same
-// buckets, so that both know what to send.
+// DigestBody is one message of an anti-entropy round. The initiator sends Sums. The peer responds
+// with its Entries for the buckets whose hashes differ. The initiator then sends its own Entries
+// for those buckets, so that each side knows what to repair.
 type DigestBody struct {
 	Nonce   Nonce   `cbor:"1,keyasint"`
-	Sums    []byte  `cbor:"2,keyasint,omitempty"` // of all buckets, sumSize bytes each
-	Buckets []byte  `cbor:"3,keyasint,omitempty"` // that Entries lists, ascending
-	Entries []Entry `cbor:"4,keyasint,omitempty"` // in the order of account and key id
-	More    bool    `cbor:"5,keyasint,omitempty"` // further buckets differ
+	Sums    []byte  `cbor:"2,keyasint,omitempty"` // concatenated hashes of all buckets, sumSize bytes each
+	Buckets []byte  `cbor:"3,keyasint,omitempty"` // the buckets that Entries covers, in ascending order
+	Entries []Entry `cbor:"4,keyasint,omitempty"` // sorted by account and key ID
+	More    bool    `cbor:"5,keyasint,omitempty"` // Entries was truncated to fit the message
 }
 
-// Entry is what a digest says about one family.
+// Entry summarizes one key's replication state in an anti-entropy digest.
 type Entry = relay.Entry
 
-// Code is what an answer says.
+// Code is the result code of a response. It determines which fields of [AnswerBody] are set.
 type Code uint8
 
-// The codes of an answer.
+// Response codes.
 const (
-	CodeOK      Code = iota + 1 // applied, or known already
-	CodeNewer                   // Record is newer than what was sent or is known to the sender
-	CodeReseal                  // cannot open the materials: seal them to Key
-	CodeRefused                 // for Reason; sending it again will not help
-	CodeRetry                   // not now: this node could not get it into its log
-	CodeKey                     // Key
-	CodeDigest                  // Digest
-	CodeConsent                 // FaultCode and Reason; an empty FaultCode is consent
-	CodeBatch                   // Parts
+	CodeOK      Code = iota + 1 // the request was applied, now or earlier
+	CodeNewer                   // Record holds a key record or key material that the requester lacks
+	CodeReseal                  // the key material could not be decrypted; resend it encrypted to Key
+	CodeRefused                 // rejected for Reason; resending the same message will not help
+	CodeRetry                   // temporary failure, such as a failed Raft proposal
+	CodeKey                     // response to a probe, in Key
+	CodeDigest                  // anti-entropy response, in Digest
+	CodeConsent                 // consent granted if FaultCode is empty, else denied for Reason
+	CodeBatch                   // one response per batch part, in Parts
 )
 
-// AnswerBody answers the request whose envelope has the SHA-256 Request. It is given after apply.
+// AnswerBody is the body of a response. Request is the SHA-256 hash of the request's envelope. A
+// Region responds only after it has applied the request, so CodeOK means that the change is
+// durable.
 type AnswerBody struct {
 	Request   [32]byte            `cbor:"1,keyasint"`
 	Code      Code                `cbor:"2,keyasint"`
-	Version   family.Version      `cbor:"3,keyasint"`           // of the record that the answering Region has now
-	Inc       family.Version      `cbor:"4,keyasint"`           // of its member
-	SV        uint64              `cbor:"5,keyasint,omitempty"` // of its member's status
-	Lacks     []family.MaterialID `cbor:"6,keyasint,omitempty"` // materials of its record that it does not hold
+	Version   family.Version      `cbor:"3,keyasint"`           // version of the responder's key record
+	Inc       family.Version      `cbor:"4,keyasint"`           // incarnation of the responder's replica
+	SV        uint64              `cbor:"5,keyasint,omitempty"` // the responder's status version
+	Lacks     []family.MaterialID `cbor:"6,keyasint,omitempty"` // key material that the responder's record lists but it does not hold
 	Reason    string              `cbor:"7,keyasint,omitempty"`
 	FaultCode string              `cbor:"8,keyasint,omitempty"`
 	Key       *KeyBody            `cbor:"9,keyasint,omitempty"`
 	Record    *RecordBody         `cbor:"10,keyasint,omitempty"`
 	Digest    *DigestBody         `cbor:"11,keyasint,omitempty"`
-	Held      []family.MaterialID `cbor:"12,keyasint,omitempty"` // to an AskBody: what the answering Region holds and the asking one does not
-	Lives     []family.Life       `cbor:"13,keyasint,omitempty"` // to an AskBody: the other Regions' lives, as the answering one has met them
-	Parts     []Item              `cbor:"14,keyasint,omitempty"` // to a ParcelBody: an AnswerBody for each of its parts, in their order
+	Held      []family.MaterialID `cbor:"12,keyasint,omitempty"` // recovery query: key material that only the responder holds
+	Lives     []family.Life       `cbor:"13,keyasint,omitempty"` // recovery query: the lives (recovery epochs) that the responder knows
+	Parts     []Item              `cbor:"14,keyasint,omitempty"` // batch: one encoded AnswerBody per part, in order
 }
 
-// body is what DecodeBody returns: a body that knows its bounds.
+// body constrains DecodeBody to pointers to message bodies that can validate themselves.
 type body[T any] interface {
 	*T
 	validate() error
 }
 
-// DecodeBody reads a body and checks its bounds.
+// DecodeBody decodes a message body from canonical CBOR and validates it.
 func DecodeBody[T any, P body[T]](b []byte) (*T, error) {
 	v := new(T)
 	if err := canonical.Unmarshal(b, v); err != nil {
@@ -131,8 +137,8 @@ func DecodeBody[T any, P body[T]](b []byte) (*T, error) {
 
 var errBounds = errors.New("out of bounds")
 
-// within is errBounds unless every condition holds.
-func within(conditions ...bool) error {
+// checkBounds returns errBounds unless all conditions are true.
+func checkBounds(conditions ...bool) error {
 	for _, ok := range conditions {
 		if !ok {
 			return errBounds
@@ -141,12 +147,12 @@ func within(conditions ...bool) error {
 	return nil
 }
 
-func name(s string) bool { return s != "" && len(s) <= maxName }
+func validName(s string) bool { return s != "" && len(s) <= maxName }
 
 func (b *RecordBody) validate() error {
 	r := &b.Record
-	if err := within(
-		name(r.Partition), name(r.Account), name(r.KeyID), name(r.Primary), name(r.Writer),
+	if err := checkBounds(
+		validName(r.Partition), validName(r.Account), validName(r.KeyID), validName(r.Primary), validName(r.Writer),
 		len(b.Signature) == ed25519.SignatureSize, len(b.Certificates) <= maxCertificates,
 	); err != nil {
 		return err
@@ -155,7 +161,7 @@ func (b *RecordBody) validate() error {
 		return err
 	}
 	for _, c := range b.Certificates {
-		if !name(c.From) || !name(c.To) || len(c.Signature) != ed25519.SignatureSize {
+		if !validName(c.From) || !validName(c.To) || len(c.Signature) != ed25519.SignatureSize {
 			return errBounds
 		}
 	}
@@ -163,14 +169,14 @@ func (b *RecordBody) validate() error {
 }
 
 func (b *StatusBody) validate() error {
-	if err := within(name(b.Partition), name(b.Account), name(b.KeyID)); err != nil {
+	if err := checkBounds(validName(b.Partition), validName(b.Account), validName(b.KeyID)); err != nil {
 		return err
 	}
 	return b.Status.Validate()
 }
 
 func (b *AskBody) validate() error {
-	return within(name(b.Partition), name(b.Account), name(b.KeyID), len(b.Held) <= family.MaxHeld)
+	return checkBounds(validName(b.Partition), validName(b.Account), validName(b.KeyID), len(b.Held) <= family.MaxHeld)
 }
 
 func (b *KeyBody) validate() error {
@@ -179,19 +185,19 @@ func (b *KeyBody) validate() error {
 			return err
 		}
 	}
-	return within(len(b.Public) > 0, len(b.Public) <= maxPublicKey)
+	return checkBounds(len(b.Public) > 0, len(b.Public) <= maxPublicKey)
 }
 
 func (b *PreBody) validate() error {
 	p := &b.Pre
-	return within(
-		name(string(p.Operation)), name(p.Partition), name(p.Account), name(p.KeyID), name(p.From),
+	return checkBounds(
+		validName(string(p.Operation)), validName(p.Partition), validName(p.Account), validName(p.KeyID), validName(p.From),
 		len(p.Init.Caller) <= family.MaxCaller, len(p.Spec) <= maxName, len(p.Usage) <= maxName, len(p.Origin) <= maxName,
 	)
 }
 
 func (b *DigestBody) validate() error {
-	if err := within(
+	if err := checkBounds(
 		len(b.Sums) == 0 || len(b.Sums) == buckets*sumSize,
 		len(b.Buckets) <= buckets, len(b.Entries) <= maxEntries,
 	); err != nil {
@@ -203,7 +209,7 @@ func (b *DigestBody) validate() error {
 		}
 	}
 	for _, e := range b.Entries {
-		if !name(e.Account) || !name(e.KeyID) {
+		if !validName(e.Account) || !validName(e.KeyID) {
 			return errBounds
 		}
 	}
@@ -211,7 +217,7 @@ func (b *DigestBody) validate() error {
 }
 
 func (b *AnswerBody) validate() error {
-	if err := within(b.Code >= CodeOK, b.Code <= CodeBatch, len(b.Reason) <= maxText, len(b.FaultCode) <= maxName, len(b.Held) <= family.MaxHeld, len(b.Lives) <= family.MaxMembers); err != nil {
+	if err := checkBounds(b.Code >= CodeOK, b.Code <= CodeBatch, len(b.Reason) <= maxText, len(b.FaultCode) <= maxName, len(b.Held) <= family.MaxHeld, len(b.Lives) <= family.MaxMembers); err != nil {
 		return err
 	}
 	switch b.Code {
@@ -231,7 +237,7 @@ func (b *AnswerBody) validate() error {
 		}
 		return b.Digest.validate()
 	case CodeBatch:
-		return validateParts(b.Parts, kindAnswer)
+		return validateParts(b.Parts, kindResponse)
 	}
 	return nil
 }

@@ -5,45 +5,49 @@ import (
 	"errors"
 )
 
-// Kind is what an envelope carries; it is part of the NATS subject.
+// Kind is the message type of an envelope. It is part of the NATS subject.
 type Kind string
 
-// The kinds of an envelope.
+// Request kinds.
 const (
-	KindRecord Kind = "rec" // a family record with sealed materials
-	KindStatus Kind = "st"  // a member's status
-	KindDigest Kind = "dig" // anti-entropy
-	KindKey    Kind = "key" // the sender's public sealing key and life
-	KindPre    Kind = "pre" // may this caller make a replica at yours?
-	KindAsk    Kind = "ask" // what do you have of this family? asked in a new life
-	KindBatch  Kind = "par" // several of KindRecord, KindStatus and KindAsk
+	KindRecord Kind = "rec" // a key record, with encrypted key material
+	KindStatus Kind = "st"  // a replica's status report to the primary
+	KindDigest Kind = "dig" // an anti-entropy digest
+	KindKey    Kind = "key" // a link probe, which announces the sender's public sealing key
+	KindPre    Kind = "pre" // a consent request for a new replica or a handoff
+	KindAsk    Kind = "ask" // a query from a Region that is recovering from log loss
+	KindBatch  Kind = "par" // a batch of KindRecord, KindStatus and KindAsk messages
 )
 
-// Kinds lists all kinds.
+// Kinds lists all request kinds.
 var Kinds = []Kind{KindRecord, KindStatus, KindDigest, KindKey, KindPre, KindAsk, KindBatch}
 
-// MaxEnvelope bounds an envelope in bytes.
+// MaxEnvelope is the maximum size of an encoded envelope, in bytes.
 const MaxEnvelope = 512 << 10
 
-// Errors of a Bus.
+// Errors returned by [Bus.Request].
 var (
-	// ErrUnreachable: no node of the Region could be asked, or none of them leads.
+	// ErrUnreachable means that no node of the destination Region was both reachable and its
+	// leader.
 	ErrUnreachable = errors.New("region unreachable")
-	// ErrNoAnswer: the request may have arrived; no answer came in time.
+	// ErrNoResponse means that the request timed out. It may still have been delivered.
 	ErrNoAnswer = errors.New("no answer")
 )
 
-// Handler answers a request that arrived; nil: it sends no answer. It may be called from many goroutines.
+// Handler serves a request from Region src and returns the response envelope, or nil to send no
+// response. It must be safe for concurrent use.
 type Handler func(ctx context.Context, src string, kind Kind, envelope []byte) []byte
 
-// Bus carries envelopes between the leaders of Regions. It may lose, repeat, delay and reorder them;
-// nothing that it carries is trusted because of it, and nothing is stored in it.
+// Bus is a request-response transport between the leaders of Regions. It may lose, duplicate, delay
+// and reorder envelopes. It is not trusted and stores nothing.
 type Bus interface {
-	// Request sends an envelope to the leader of dst and returns its answer.
-	// Errors: ErrUnreachable, ErrNoAnswer, the context's, each possibly wrapped. The trace of ctx goes along, beside the
-	// envelope; the handler finds it with trace.Incoming. It is not signed, so nothing may depend on it.
+	// Request sends an envelope to the leader of Region dst and returns the response. The error
+	// wraps ErrUnreachable, ErrNoResponse or the context's error.
+	//
+	// The trace context of ctx is sent alongside the envelope, and the handler reads it with
+	// trace.Incoming. It is not signed, so it must not affect behavior.
 	Request(ctx context.Context, dst string, kind Kind, envelope []byte) ([]byte, error)
-	// Serve answers requests to this Region with h until stop is called, which waits for the calls of
-	// h that run. Only the Region's leader serves.
+	// Serve handles requests to the local Region with h until stop is called; stop waits for
+	// running handlers. Only the Region's leader may call Serve.
 	Serve(h Handler) (stop func(), err error)
 }

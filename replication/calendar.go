@@ -10,69 +10,73 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// Dues are when what is to be said to a Region about a family may leave, in Region time.
+// Dues holds the earliest Region times at which a key's messages to a peer may be sent.
 type Dues = relay.Dues
 
-// Confirmed is the status of a Region's own member that another Region is known to have.
+// Confirmed identifies the latest local status that a peer has acknowledged.
 type Confirmed = relay.Confirmed
 
-// A Calendar knows when multi-Region families changed, and by that when a lag profile lets word of it leave. The zero
-// Calendar is ready, and safe for concurrent use.
-type Calendar struct{ moments moments }
+// LagSchedule remembers when multi-Region keys changed, and computes when a lag profile (configured
+// replication delays) allows each change to be sent. The zero value is ready to use, and it is safe
+// for concurrent use.
+type Calendar struct{ changes changeTimes }
 
-// Note remembers that a family changed, by a record of the Region time at.
+// Note records that key ref changed to state l at Region time at, in Unix milliseconds.
 func (c *Calendar) Note(p *lagprofile.Profile, ref keyengine.Ref, l *family.Local, at int64) {
-	c.moments.note(ref, l, at, at-p.Longest().Milliseconds())
+	c.changes.note(ref, l, at, at-p.Longest().Milliseconds())
 }
 
-// Dues returns when messages about a family may leave Region here for another, which has confirmed a status.
-func (c *Calendar) Dues(p *lagprofile.Profile, here string, ref keyengine.Ref, l *family.Local, to string, confirmed Confirmed, now int64) (d Dues) {
+// Dues returns the earliest times at which Region self may send key ref's record, key material and
+// status to Region to, which has acknowledged the status confirmed. Each delay runs from the oldest
+// unacknowledged change, so that frequent changes cannot postpone sending forever.
+func (c *Calendar) Dues(p *lagprofile.Profile, self string, ref keyengine.Ref, l *family.Local, to string, confirmed Confirmed, now int64) (d Dues) {
 	if p.Instant() {
 		return d
 	}
-	after := func(base int64, c lagprofile.Class, what string) int64 {
-		return base + p.Delay(lagprofile.Link{From: here, To: to}, c, ref.KeyID, what).Milliseconds()
+	after := func(base int64, c lagprofile.Class, change string) int64 {
+		return base + p.Delay(lagprofile.Link{From: self, To: to}, c, ref.KeyID, change).Milliseconds()
 	}
 	member, status := memberOf(l, to), statusOf(l, to)
-	class := recordClass(here, l, member, status)
+	class := recordClass(self, l, member, status)
 	switch {
 	case status != nil && member != nil && status.Inc == member.Inc:
-		d.Record = after(c.moments.record(ref, l, status.Applied, now), class, "after "+status.Applied.String())
+		d.Record = after(c.changes.firstRecordAfter(ref, l, status.Applied, now), class, "after "+status.Applied.String())
 	case class == lagprofile.Appearance:
-		d.Record = after(c.moments.written(ref, l, member.Inc, now), class, "of "+member.Inc.String())
-	default: // it is unknown what the other Region has
-		d.Record = after(c.moments.written(ref, l, l.Shared.Version, now), class, "of "+l.Shared.Version.String())
+		d.Record = after(c.changes.recordTime(ref, l, member.Inc, now), class, "of "+member.Inc.String())
+	default: // the peer's record version is unknown
+		d.Record = after(c.changes.recordTime(ref, l, l.Shared.Version, now), class, "of "+l.Shared.Version.String())
 	}
 	d.Materials = d.Record
-	if isBirth(member, status) {
-		birth := after(c.moments.written(ref, l, member.Inc, now), lagprofile.Creation, "since "+member.Inc.String())
-		d.Materials = max(d.Record, birth)
+	if isCreating(member, status) {
+		created := after(c.changes.recordTime(ref, l, member.Inc, now), lagprofile.Creation, "since "+member.Inc.String())
+		d.Materials = max(d.Record, created)
 	}
-	if isBirth(member, status) && l.Shared.Origin == originExternal { // without material the record is the birth
+	if isCreating(member, status) && l.Shared.Origin == originExternal { // with imported material, the record alone completes the replica
 		d.Record = d.Materials
 	}
-	d.Status = after(c.moments.status(ref, l, confirmed, now), lagprofile.Status, fmt.Sprintf("%v %d", l.Inc, l.SV))
+	d.Status = after(c.changes.firstStatusAfter(ref, l, confirmed, now), lagprofile.Status, fmt.Sprintf("%v %d", l.Inc, l.SV))
 	return d
 }
 
-// recordClass returns the class of l's record for a member.
-func recordClass(here string, l *family.Local, member *family.Member, status *family.Status) lagprofile.Class {
+// recordClass returns the lag class that applies to sending l's key record to member.
+func recordClass(self string, l *family.Local, member *family.Member, status *family.Status) lagprofile.Class {
 	r := &l.Shared
 	switch {
 	case member != nil && !member.Gone && member.Init != nil && (status == nil || status.Inc != member.Inc):
 		return lagprofile.Appearance
-	case r.Handoff != nil, r.Primary != here, r.Writer != r.Primary:
+	case r.Handoff != nil, r.Primary != self, r.Writer != r.Primary:
 		return lagprofile.Primary
 	case status == nil, status.Applied.Gen != r.Version.Gen, status.Applied.Epoch != r.Version.Epoch:
-		return lagprofile.Primary // the role was just taken: nothing is known of the members yet
+		return lagprofile.Primary // new primary, with no current status from this member
 	case !r.Pending.IsZero() && !slices.Contains(status.Held, r.Pending):
 		return lagprofile.Material
 	}
 	return lagprofile.Properties
 }
 
-// isBirth reports whether a member has not been complete yet.
-func isBirth(member *family.Member, status *family.Status) bool {
+// isCreating reports whether, as far as the primary knows, member is a new replica that has not yet
+// received all its key material.
+func isCreating(member *family.Member, status *family.Status) bool {
 	if member == nil || member.Gone {
 		return false
 	}

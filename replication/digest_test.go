@@ -8,8 +8,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// TestSumsAreThoseOfOtherReleases: Regions that run different programs compare sums, and would find a difference for ever.
-func TestSumsAreThoseOfOtherReleases(t *testing.T) {
+// TestDigestHashIsStable pins the anti-entropy bucket hash. If it changed, Regions that run
+// different releases would report a mismatch forever.
+func TestDigestHashIsStable(t *testing.T) {
 	first := Entry{Account: "111122223333", KeyID: "mrk-1234abcd12ab34cd56ef1234567890ab", Version: family.Version{Epoch: 1, Seq: 1}}
 	later := first
 	later.Version.Seq, later.Inc, later.SV = 300, family.Version{Gen: 2, GenBy: "eu-west-1"}, 7

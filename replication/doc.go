@@ -1,23 +1,27 @@
-// Package replication carries family records and statuses between Regions.
+// Package replication replicates multi-Region keys between Regions. It is the I/O driver for the
+// state machine in package relay, which decides what to send and when. Package family holds the
+// rules that change a key's state.
 //
-// A Relay runs on a Region's leader. It sends what the state says must be sent (obligations are a
-// function of the state, there is no outbox), sends it again until the other Region has said that it
-// applied it, and compares digests with every other Region at link-up, at a new leader and every
-// minute, so that whatever was lost on the way is found and repaired. What arrives is verified,
-// its key material is opened and wrapped anew, and the Region is asked to take it into its log.
+// A family is one multi-Region key, and its members are the primary and the replicas. The primary
+// sends a versioned key record to the other members, and each of them reports its status to the
+// primary. A peer is another Region. A Region's life is its recovery epoch: a counter that
+// increases when the Region loses part of its log.
 //
-// It promises that two Regions whose links work end with the same records and statuses, whatever
-// was lost, repeated, delayed or reordered before, and that key material leaves a Region only sealed
-// to the Region that lacks it. It does not promise order or delivery in time, and decides nothing
-// about keys: that is package family's. A Bus is never trusted: every message is signed by its
-// Region, and every answer is bound to its request.
+// A [Relay] runs on a Region's Raft leader. It derives pending messages from the applied state, so
+// there is no outbox, and resends each until the peer acknowledges that it was applied.
+// Anti-entropy repairs anything else; it runs when a link comes up, after a leader change, and
+// every minute. Two Regions with a working link therefore converge despite lost, duplicated,
+// delayed or reordered messages. Delivery order and latency are not guaranteed.
 //
-//	relay := replication.New(replication.Config{…})
-//	relay.Start(term)            // this node became leader
-//	relay.Changed(at, ref)         // a family's row changed
-//	relay.Stop()                 // it leads no more
+// The [Bus] is untrusted. Every message is signed by its Region, and every response includes the
+// hash of its request. Key material is encrypted to the destination Region with HPKE, and is
+// rewrapped under that Region's key ring before it is proposed to the log.
 //
-// What is said when is decided by package relay; a Relay is its driver in a node. Between Start and Stop it owns one
-// goroutine that asks it, and a bounded number of others that do what it says; Stop waits for all of them and for handlers
-// that run.
+//	r := replication.New(config)
+//	r.Start(term)      // this node became the leader
+//	r.Changed(at, ref) // a key's state changed
+//	r.Stop()           // this node lost leadership
+//
+// Between Start and Stop, one goroutine steps the state machine and a bounded number of others
+// perform its I/O. Stop waits for all of them and for running request handlers.
 package replication

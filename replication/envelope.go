@@ -11,55 +11,57 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// EnvelopeVersion is the newest form of an Envelope.
+// EnvelopeVersion is the current version of the [Envelope] wire format.
 const EnvelopeVersion = 1
 
-// MaxMaterials bounds the sealed materials of one envelope; more follow in further ones.
+// MaxMaterials is the maximum number of key materials in one message. Any others are sent in later
+// messages.
 const MaxMaterials = relay.MaxMaterials
 
-// Domains of the signatures that cross Regions: each signature says what kind of thing it signs, so
-// that none can be passed off as another.
+// Domain-separation labels for cross-Region signatures, so that a signature of one kind of object
+// is not valid for another.
 const (
 	domainEnvelope = "meridian/envelope/1"
 	domainRecord   = "meridian/record/1"
 	domainHandoff  = "meridian/handoff/1"
 )
 
-// kindAnswer is the kind of an answer's envelope. It is on no subject, so that an answer cannot be
-// sent as a question.
-const kindAnswer Kind = "ans"
+// kindResponse is the kind of every response envelope. It is not a valid request kind, so a
+// response cannot be replayed as a request.
+const kindResponse Kind = "ans"
 
-// Envelope is what travels: a CBOR array, signed by the Region that sends it.
+// Envelope is the wire format of a request or response: a CBOR array signed by the sending Region.
+// The field order is part of the format.
 type Envelope struct {
 	_         struct{} `cbor:",toarray"`
 	Version   uint8
 	ClusterID string
 	Src       string
-	SrcLife   uint64 // see Region.Life
+	SrcLife   uint64 // the sender's life (recovery epoch)
 	Dst       string
 	Kind      Kind
-	Body      []byte // canonical CBOR of the kind's body
+	Body      []byte // canonical CBOR of the body type for Kind
 	Sealed    *Sealed
-	Signature []byte // Ed25519 over domainEnvelope and the rest
+	Signature []byte // Ed25519 signature of the other fields, in domainEnvelope
 }
 
-// Sealed is key material that only the destination can open: one HPKE context, whose messages are
-// opened in their order.
+// Sealed is key material encrypted with HPKE to the destination Region's sealing key. All boxes
+// share one HPKE context and must be decrypted in order.
 type Sealed struct {
 	_     struct{} `cbor:",toarray"`
-	Step  uint64   // of the destination's sealing key
-	Enc   []byte   // the encapsulated key
+	Step  uint64   // version of the destination's sealing key
+	Enc   []byte   // HPKE encapsulated key
 	Boxes []Box
 }
 
-// Box is one sealed material.
+// Box is one encrypted key material in a [Sealed].
 type Box struct {
 	_          struct{} `cbor:",toarray"`
 	ID         family.MaterialID
 	Ciphertext []byte
 }
 
-// unsigned is an Envelope without its signature: the bytes that are signed.
+// unsigned is the signed part of an Envelope: every field except Signature.
 type unsigned struct {
 	_         struct{} `cbor:",toarray"`
 	Version   uint8
@@ -79,10 +81,11 @@ func (e *Envelope) signed() []byte {
 	})
 }
 
-// EncodeEnvelope returns the bytes of e, which is signed already.
+// EncodeEnvelope returns the canonical CBOR encoding of e, which must already be signed.
 func EncodeEnvelope(e *Envelope) []byte { return canonical.Marshal(e) }
 
-// DecodeEnvelope reads an envelope. It checks the form and the bounds, but not the sender.
+// DecodeEnvelope decodes an envelope and checks its version and size limits. It does not verify the
+// signature.
 func DecodeEnvelope(b []byte) (*Envelope, error) {
 	if len(b) > MaxEnvelope {
 		return nil, fmt.Errorf("envelope of %d bytes: too large", len(b))
@@ -110,15 +113,15 @@ func (s *Sealed) validate() error {
 	return nil
 }
 
-// digestOf names a request in its answer.
-func digestOf(request []byte) [32]byte { return sha256.Sum256(request) }
+// requestHash returns the hash that binds a response to its request.
+func requestHash(request []byte) [32]byte { return sha256.Sum256(request) }
 
-// errForged is a message that is not what it says it is.
+// errForged marks a message that failed authentication.
 var errForged = errors.New("not a valid message of that Region")
 
-// check says whether e came from src to this Region, signed with the key that the cluster's file
-// gives for src.
-func (r *Relay) check(e *Envelope, src string, kind Kind) error {
+// verifyEnvelope checks that e has the expected kind, is addressed from src to the local Region in
+// this cluster, and is signed with src's current signing key.
+func (r *Relay) verifyEnvelope(e *Envelope, src string, kind Kind) error {
 	_, known := r.peers[src]
 	switch {
 	case !known:
@@ -137,7 +140,7 @@ func (r *Relay) check(e *Envelope, src string, kind Kind) error {
 	return nil
 }
 
-// envelope makes and signs an envelope.
+// envelope returns a signed, encoded envelope from the local Region to dst.
 func (r *Relay) envelope(dst string, kind Kind, body []byte, sealed *Sealed) []byte {
 	e := &Envelope{
 		Version: EnvelopeVersion, ClusterID: r.config.ClusterID,

@@ -39,7 +39,7 @@ func sampleRecord() family.Shared {
 	}
 }
 
-// samples is one body of each kind, with everything in it.
+// samples returns a populated example of each wire type, by name.
 func samples() map[string]any {
 	signature := bytes.Repeat([]byte{7}, ed25519.SignatureSize)
 	nonce := replication.Nonce{1, 2, 3}
@@ -77,7 +77,7 @@ func samples() map[string]any {
 	}
 }
 
-// decodeAs decodes bytes as the sample's type.
+// decodeAs decodes b as the type of the named sample.
 func decodeAs(name string, b []byte) (any, error) {
 	switch name {
 	case "record":
@@ -100,7 +100,8 @@ func decodeAs(name string, b []byte) (any, error) {
 
 func some[T any](v *T, err error) (any, error) { return v, err }
 
-// TestGoldenBytes holds the form of everything that travels: Regions of different builds talk.
+// TestGoldenBytes pins the wire format, so that Regions that run different releases can
+// communicate.
 func TestGoldenBytes(t *testing.T) {
 	for name, v := range samples() {
 		file := filepath.Join("testdata", name+".hex")
@@ -143,7 +144,7 @@ func TestBounds(t *testing.T) {
 	envelope := func(f func(*replication.Envelope)) []byte {
 		return change("envelope", func(v any) { f(v.(*replication.Envelope)) })
 	}
-	answer := func(f func(*replication.AnswerBody)) []byte {
+	response := func(f func(*replication.AnswerBody)) []byte {
 		return change("answer", func(v any) { f(v.(*replication.AnswerBody)) })
 	}
 	digest := func(f func(*replication.DigestBody)) []byte {
@@ -179,12 +180,12 @@ func TestBounds(t *testing.T) {
 				b.Entries = append(b.Entries, b.Entries[0])
 			}
 		})},
-		{"an unknown code", "answer", answer(func(b *replication.AnswerBody) { b.Code = 0 })},
-		{"a newer record that is not there", "answer", answer(func(b *replication.AnswerBody) { b.Record = nil })},
-		{"a reseal without key", "answer", answer(func(b *replication.AnswerBody) { b.Code, b.Key = replication.CodeReseal, nil })},
-		{"a digest that is not there", "answer", answer(func(b *replication.AnswerBody) { b.Code, b.Digest = replication.CodeDigest, nil })},
-		{"a long reason", "answer", answer(func(b *replication.AnswerBody) { b.Reason = long })},
-		{"parts that are not there", "answer", answer(func(b *replication.AnswerBody) { b.Code = replication.CodeBatch })},
+		{"an unknown code", "answer", response(func(b *replication.AnswerBody) { b.Code = 0 })},
+		{"a newer record that is not there", "answer", response(func(b *replication.AnswerBody) { b.Record = nil })},
+		{"a reseal without key", "answer", response(func(b *replication.AnswerBody) { b.Code, b.Key = replication.CodeReseal, nil })},
+		{"a digest that is not there", "answer", response(func(b *replication.AnswerBody) { b.Code, b.Digest = replication.CodeDigest, nil })},
+		{"a long reason", "answer", response(func(b *replication.AnswerBody) { b.Reason = long })},
+		{"parts that are not there", "answer", response(func(b *replication.AnswerBody) { b.Code = replication.CodeBatch })},
 		{"no parts", "batch", batch(func(b *replication.BatchBody) { b.Parts = nil })},
 		{"a batch in it", "batch", batch(func(b *replication.BatchBody) { b.Parts[0].Kind = replication.KindBatch })},
 		{"no materials in a box", "batch", batch(func(b *replication.BatchBody) { b.Parts[0].Sealed.Boxes = nil })},
@@ -208,7 +209,8 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// fuzz seeds a fuzz target with a sample and checks that what decodes has one form.
+// fuzz runs a fuzz target, seeded with the named sample, which checks that any decoded value
+// survives an encoding round trip.
 func fuzz(f *testing.F, name string) {
 	f.Add(canonical.Marshal(samples()[name]))
 	f.Add([]byte{})

@@ -7,28 +7,29 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 )
 
-// domainHead is what the signature of a Head signs.
+// domainHead is the domain-separation label for the signature of a Head.
 const domainHead = "meridian/head/1"
 
-// maxAudits bounds the records of calls that a Head speaks of: one for each node.
+// maxAudits is the maximum number of audit logs, one per node, in a Head.
 const maxAudits = 64
 
-// Head is what a Region says of its history: where it ends now, and where the records of calls of its nodes do. Region tells it to
-// Region in each probe, and each keeps what it heard: so a Region cannot change its past, or tell two of them, and deny it.
+// Head is a Region's signed checkpoint of its event log and its nodes' audit logs. Regions exchange
+// heads in link probes and store the ones they receive, so a Region that rewrites or forks its
+// history can be proven to have done so.
 type Head struct {
 	Region    string      `cbor:"1,keyasint" json:"region"`
 	Life      uint64      `cbor:"2,keyasint" json:"life"`
-	Seq       uint64      `cbor:"3,keyasint" json:"seq"`   // of the newest record of the event log
-	Chain     []byte      `cbor:"4,keyasint" json:"chain"` // hash of the chain behind it
+	Seq       uint64      `cbor:"3,keyasint" json:"seq"`   // sequence number of the last event log record
+	Chain     []byte      `cbor:"4,keyasint" json:"chain"` // hash chain value after that record
 	Audits    []AuditHead `cbor:"5,keyasint,omitempty" json:"audits,omitempty"`
-	Signature []byte      `cbor:"6,keyasint,omitempty" json:"signature"` // by Region, over the rest
+	Signature []byte      `cbor:"6,keyasint,omitempty" json:"signature"` // Region's signature of the other fields
 }
 
-// AuditHead is where a node's record of calls ends.
+// AuditHead identifies the last record in one node's audit log.
 type AuditHead struct {
-	Node   string `cbor:"1,keyasint" json:"node"`   // its id, which is a new one when it is replaced
-	Number uint64 `cbor:"2,keyasint" json:"number"` // of the last record
-	Hash   []byte `cbor:"3,keyasint" json:"hash"`   // SHA-256 of its line
+	Node   string `cbor:"1,keyasint" json:"node"`   // node ID; a replacement node has a new one
+	Number uint64 `cbor:"2,keyasint" json:"number"` // sequence number of the last audit record
+	Hash   []byte `cbor:"3,keyasint" json:"hash"`   // SHA-256 of that record's line
 }
 
 func (h Head) signed() []byte {
@@ -36,10 +37,10 @@ func (h Head) signed() []byte {
 	return canonical.Marshal(h)
 }
 
-// Sign signs the head as the Region whose ring it is.
+// Sign sets h.Signature using the signing key in ring.
 func (h *Head) Sign(ring *keyring.Ring) { h.Signature = ring.Sign(domainHead, h.signed()) }
 
-// Verify says whether the Region with that public signing key said this.
+// Verify returns an error unless h is signed by the given Ed25519 public key.
 func (h *Head) Verify(public []byte) error {
 	if !keyring.Verify(public, domainHead, h.signed(), h.Signature) {
 		return errors.New("the signature is not that of Region " + h.Region)
@@ -48,9 +49,9 @@ func (h *Head) Verify(public []byte) error {
 }
 
 func (h *Head) validate() error {
-	ok := name(h.Region) && len(h.Chain) == 32 && len(h.Audits) <= maxAudits && len(h.Signature) <= 64
+	ok := validName(h.Region) && len(h.Chain) == 32 && len(h.Audits) <= maxAudits && len(h.Signature) <= 64
 	for _, a := range h.Audits {
-		ok = ok && name(a.Node) && len(a.Hash) == 32
+		ok = ok && validName(a.Node) && len(a.Hash) == 32
 	}
-	return within(ok)
+	return checkBounds(ok)
 }

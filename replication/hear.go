@@ -13,13 +13,14 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// handle answers a request of another Region. A message that its Region did not send gets an answer only if the Region
-// is known: that Region may have made a mistake and learns of it.
-func (s *session) handle(ctx context.Context, src string, kind Kind, raw []byte) (answer []byte) {
+// handle is the bus [Handler] for requests from peers. An invalid request from a known Region gets
+// a rejection, which helps diagnose misconfiguration. A request from an unknown or paused Region
+// gets no response.
+func (s *session) handle(ctx context.Context, src string, kind Kind, raw []byte) (response []byte) {
 	defer func() {
-		if p := recover(); p != nil { // the other Region asks again, and this one goes on
+		if p := recover(); p != nil { // drop only this request; the peer will retry
 			s.log.Error("a request of another Region could not be answered", "from", src, "kind", kind, panics.Details(p))
-			answer = nil
+			response = nil
 		}
 	}()
 	if s.peers[src] == nil {
@@ -29,54 +30,55 @@ func (s *session) handle(ctx context.Context, src string, kind Kind, raw []byte)
 	if s.paused(src) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, entryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	ctx, span := s.arrived(ctx, src, kind)
+	ctx, span := s.startReceiveSpan(ctx, src, kind)
 	defer span.End(nil)
-	a, sealed := s.consider(ctx, src, kind, raw)
+	a, sealed := s.verifyAndServe(ctx, src, kind, raw)
 	span.Number("meridian.answer", int64(a.Code))
-	a.Request = digestOf(raw)
-	answer = s.envelope(src, kindAnswer, canonical.Marshal(a), sealed)
-	if len(answer) > MaxEnvelope {
-		a = refusal("the answer is too large")
-		a.Request = digestOf(raw)
-		answer = s.envelope(src, kindAnswer, canonical.Marshal(a), nil)
+	a.Request = requestHash(raw)
+	response = s.envelope(src, kindResponse, canonical.Marshal(a), sealed)
+	if len(response) > MaxEnvelope {
+		a = rejection("the answer is too large")
+		a.Request = requestHash(raw)
+		response = s.envelope(src, kindResponse, canonical.Marshal(a), nil)
 	}
-	return answer
+	return response
 }
 
-func refusal(reason string) *AnswerBody {
-	return &AnswerBody{Code: CodeRefused, Reason: shorten(reason)}
+func rejection(reason string) *AnswerBody {
+	return &AnswerBody{Code: CodeRefused, Reason: truncate(reason)}
 }
 
-// consider verifies a request and does what it asks.
-func (s *session) consider(ctx context.Context, src string, kind Kind, raw []byte) (*AnswerBody, *Sealed) {
+// verifyAndServe authenticates a request, serves it and returns the response.
+func (s *session) verifyAndServe(ctx context.Context, src string, kind Kind, raw []byte) (*AnswerBody, *Sealed) {
 	e, err := DecodeEnvelope(raw)
 	if err == nil {
-		err = s.check(e, src, kind)
+		err = s.verifyEnvelope(e, src, kind)
 	}
 	if err != nil {
 		s.poison(src, kind, raw, err)
-		return refusal(err.Error()), nil
+		return rejection(err.Error()), nil
 	}
-	a, sealed, err := s.act(ctx, e)
+	a, sealed, err := s.serve(ctx, e)
 	if err == nil {
 		s.counters.received.Add(1)
 	}
-	return s.verdict(src, kind, raw, a, sealed, err)
+	return s.responseFor(src, kind, raw, a, sealed, err)
 }
 
-// verdict is the answer to what a Region asked, where doing it may have failed.
-func (s *session) verdict(src string, kind Kind, raw []byte, a *AnswerBody, sealed *Sealed, err error) (*AnswerBody, *Sealed) {
+// responseFor returns response a if err is nil. Otherwise it returns a rejection for a stale,
+// forged or malformed request, and CodeRetry for any other error.
+func (s *session) responseFor(src string, kind Kind, raw []byte, a *AnswerBody, sealed *Sealed, err error) (*AnswerBody, *Sealed) {
 	switch {
 	case err == nil:
 		return a, sealed
-	case errors.Is(err, errOutlived):
-		return refusal(err.Error()), nil
+	case errors.Is(err, errStaleLife):
+		return rejection(err.Error()), nil
 	case isPoison(err):
-		err = s.ahead(src, err)
+		err = s.withUpgradeHint(src, err)
 		s.poison(src, kind, raw, err)
-		return refusal(err.Error()), nil
+		return rejection(err.Error()), nil
 	default:
 		s.log.Info("request not taken in", "from", src, "kind", kind, "err", err)
 		return &AnswerBody{Code: CodeRetry}, nil
@@ -84,31 +86,32 @@ func (s *session) verdict(src string, kind Kind, raw []byte, a *AnswerBody, seal
 }
 
 var (
-	// errMalformed is a body that cannot be decoded, or whose content is impossible.
+	// errMalformed marks a message body that cannot be decoded or fails validation.
 	errMalformed = errors.New("malformed")
-	// errOutlived is a message of a life that is over.
-	errOutlived = errors.New("of an earlier life")
+	// errStaleLife marks a message that was sent before its Region lost part of its log.
+	errStaleLife = errors.New("of an earlier life")
 )
 
-// isPoison reports whether a message will never be taken in: it is forged or malformed, in this
-// package's eyes or in the engine's.
+// isPoison reports whether err means that a message can never be applied, because this package or
+// the key engine found it forged or malformed.
 func isPoison(err error) bool {
 	var f *kmsapi.Fault
 	return errors.Is(err, errMalformed) || errors.Is(err, errForged) ||
 		errors.As(err, &f) && f.Code == kmsapi.ValidationException
 }
 
-// ahead adds to the error of a message what its cause may be: the other Region is newer than this program. It sends the
-// message again until this one was upgraded.
-func (s *session) ahead(src string, err error) error {
+// withUpgradeHint adds an upgrade hint to err if peer src has a higher feature level than this
+// binary supports, which may be why its message is unreadable. The peer resends the message until
+// this Region is upgraded.
+func (s *session) withUpgradeHint(src string, err error) error {
 	if _, level := s.links[src].last(); level > keyengine.FeatureLevel {
 		return fmt.Errorf("%w (Region %s is at feature level %d, Region %s knows %d: upgrade it)", err, src, level, s.config.Place.Region, keyengine.FeatureLevel)
 	}
 	return err
 }
 
-// read is DecodeBody with a poison's error.
-func read[T any, P body[T]](b []byte) (*T, error) {
+// decodeRequest calls DecodeBody and wraps any error in errMalformed.
+func decodeRequest[T any, P body[T]](b []byte) (*T, error) {
 	v, err := DecodeBody[T, P](b)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errMalformed, err)
@@ -116,44 +119,47 @@ func read[T any, P body[T]](b []byte) (*T, error) {
 	return v, nil
 }
 
-// act does what a verified request asks. Comparisons and questions of consent are answered here, the rest by the machine.
-func (s *session) act(ctx context.Context, e *Envelope) (*AnswerBody, *Sealed, error) {
+// serve serves an authenticated request. Anti-entropy and consent requests are handled directly;
+// all others go through the state machine.
+func (s *session) serve(ctx context.Context, e *Envelope) (*AnswerBody, *Sealed, error) {
 	var seen uint64
 	s.config.Region.View(func(v *keyengine.View) { seen = v.Peer(e.Src) })
-	if e.SrcLife < seen && e.Kind != KindKey { // a meeting tells the other Region that it is in a new life
-		return nil, nil, fmt.Errorf("%w: life %d, but life %d was seen", errOutlived, e.SrcLife, seen)
+	// Probes are exempt, because the response is how a restored peer learns that its life is stale.
+	if e.SrcLife < seen && e.Kind != KindKey {
+		return nil, nil, fmt.Errorf("%w: life %d, but life %d was seen", errStaleLife, e.SrcLife, seen)
 	}
 	switch e.Kind {
 	case KindDigest, KindPre:
 		s.inbox.put(relay.PeerSeen{From: e.Src, Life: e.SrcLife})
-		a, err := s.answerAlone(ctx, e)
+		a, err := s.serveDirectly(ctx, e)
 		return a, nil, err
 	case KindBatch:
-		a, err := s.actOnParts(ctx, e)
+		a, err := s.serveBatch(ctx, e)
 		return a, nil, err
 	}
-	m, a, err := s.read(ctx, e)
+	m, a, err := s.decodeMessage(ctx, e)
 	if m == nil {
 		return a, nil, err
 	}
-	answer, leave := s.pending.wait(m)
-	defer leave()
+	response, unregister := s.pending.register(m)
+	defer unregister()
 	s.inbox.put(m)
-	return s.await(ctx, m, answer)
+	return s.await(ctx, m, response)
 }
 
-// read turns a verified request into a message for the machine. Without a message it returns an answer, or an error.
-func (s *session) read(ctx context.Context, e *Envelope) (m *relay.Message, a *AnswerBody, err error) {
+// decodeMessage converts an authenticated request to a message for the state machine. If m is nil,
+// the request failed with err or must be answered with a.
+func (s *session) decodeMessage(ctx context.Context, e *Envelope) (m *relay.Message, a *AnswerBody, err error) {
 	m = &relay.Message{From: e.Src, To: e.Dst, Life: e.SrcLife}
 	switch e.Kind {
 	case KindKey:
-		err = s.readKey(e, m)
+		err = s.decodeProbe(e, m)
 	case KindRecord:
-		err = s.readRecord(ctx, e, m)
+		err = s.decodeRecord(ctx, e, m)
 	case KindStatus:
-		err = s.readStatus(ctx, e, m)
+		err = s.decodeStatus(ctx, e, m)
 	case KindAsk:
-		err = s.readQuestion(e, m)
+		err = s.decodeRecoveryQuery(e, m)
 	default:
 		err = fmt.Errorf("%w: unknown kind", errMalformed)
 	}
@@ -168,11 +174,11 @@ func (s *session) read(ctx context.Context, e *Envelope) (m *relay.Message, a *A
 	return m, nil, nil
 }
 
-// await waits for what the machine says to a message.
-func (s *session) await(ctx context.Context, m *relay.Message, answer <-chan *relay.Answer) (*AnswerBody, *Sealed, error) {
+// await waits for the state machine's response to message m and converts it to wire format.
+func (s *session) await(ctx context.Context, m *relay.Message, response <-chan *relay.Answer) (*AnswerBody, *Sealed, error) {
 	select {
-	case a := <-answer:
-		return s.answer(m, a)
+	case a := <-response:
+		return s.encodeResponse(m, a)
 	case <-ctx.Done():
 		return nil, nil, ctx.Err()
 	case <-s.ctx.Done():
@@ -180,34 +186,34 @@ func (s *session) await(ctx context.Context, m *relay.Message, answer <-chan *re
 	}
 }
 
-func (s *session) answerAlone(ctx context.Context, e *Envelope) (*AnswerBody, error) {
+func (s *session) serveDirectly(ctx context.Context, e *Envelope) (*AnswerBody, error) {
 	if e.Kind == KindDigest {
-		b, err := read[DigestBody](e.Body)
+		b, err := decodeRequest[DigestBody](e.Body)
 		if err != nil {
 			return nil, err
 		}
-		return s.answerDigest(e.Src, b), nil
+		return s.serveDigest(e.Src, b), nil
 	}
-	b, err := read[PreBody](e.Body)
+	b, err := decodeRequest[PreBody](e.Body)
 	if err != nil {
 		return nil, err
 	}
-	return s.giveConsent(ctx, e.Src, b), nil
+	return s.serveConsent(ctx, e.Src, b), nil
 }
 
-func (s *session) readKey(e *Envelope, m *relay.Message) error {
-	b, err := read[KeyBody](e.Body)
+func (s *session) decodeProbe(e *Envelope, m *relay.Message) error {
+	b, err := decodeRequest[KeyBody](e.Body)
 	if err != nil {
 		return err
 	}
-	s.links[e.Src].announced(b, e.SrcLife, false)
-	s.witness(e.Src, b)
+	s.links[e.Src].update(b, e.SrcLife, false)
+	s.recordHead(e.Src, b)
 	m.Body = relay.Probe{Seen: b.LifeSeen, Level: b.Level}
 	return nil
 }
 
-func (s *session) readRecord(ctx context.Context, e *Envelope, m *relay.Message) error {
-	b, err := read[RecordBody](e.Body)
+func (s *session) decodeRecord(ctx context.Context, e *Envelope, m *relay.Message) error {
+	b, err := decodeRequest[RecordBody](e.Body)
 	if err != nil {
 		return err
 	}
@@ -216,8 +222,8 @@ func (s *session) readRecord(ctx context.Context, e *Envelope, m *relay.Message)
 	return err
 }
 
-func (s *session) readStatus(ctx context.Context, e *Envelope, m *relay.Message) error {
-	b, err := read[StatusBody](e.Body)
+func (s *session) decodeStatus(ctx context.Context, e *Envelope, m *relay.Message) error {
+	b, err := decodeRequest[StatusBody](e.Body)
 	if err != nil {
 		return err
 	}
@@ -227,18 +233,18 @@ func (s *session) readStatus(ctx context.Context, e *Envelope, m *relay.Message)
 	m.Ref = keyengine.Ref{Account: b.Account, KeyID: b.KeyID}
 	status := &family.ReceiveStatus{Status: b.Status}
 	m.Body = status
-	if l := s.local(m.Ref); l.Shared.Primary == s.config.Place.Region { // only the primary takes it in
-		brought, err := s.open(ctx, e, &l.Shared, b.Status.Applied, l.Held)
+	if l := s.local(m.Ref); l.Shared.Primary == s.config.Place.Region { // only the primary salvages key material from a status
+		received, err := s.open(ctx, e, &l.Shared, b.Status.Applied, l.Held)
 		if err != nil {
 			return err
 		}
-		status.Carried, m.Secrets = brought.ids(), brought
+		status.Carried, m.Secrets = received.ids(), received
 	}
 	return nil
 }
 
-func (s *session) readQuestion(e *Envelope, m *relay.Message) error {
-	b, err := read[AskBody](e.Body)
+func (s *session) decodeRecoveryQuery(e *Envelope, m *relay.Message) error {
+	b, err := decodeRequest[AskBody](e.Body)
 	if err != nil {
 		return err
 	}
@@ -247,8 +253,9 @@ func (s *session) readQuestion(e *Envelope, m *relay.Message) error {
 	return nil
 }
 
-// answer puts the machine's answer into the form that travels, with the materials sealed.
-func (s *session) answer(m *relay.Message, a *relay.Answer) (out *AnswerBody, sealed *Sealed, err error) {
+// encodeResponse converts the state machine's response to wire format and encrypts any key material
+// in it.
+func (s *session) encodeResponse(m *relay.Message, a *relay.Answer) (out *AnswerBody, sealed *Sealed, err error) {
 	switch a.Code {
 	case relay.Later:
 		return &AnswerBody{Code: CodeRetry}, nil, nil
@@ -263,7 +270,7 @@ func (s *session) answer(m *relay.Message, a *relay.Answer) (out *AnswerBody, se
 	if r := a.Record; r != nil {
 		out.Code, out.Record = CodeNewer, s.recordBody(r)
 		sealed, err = s.seal(m.From, &r.Record, r.Record.Version, r.Carried)
-		if errors.Is(err, errNoKey) { // the other Region says then what it lacks
+		if errors.Is(err, errNoKey) { // send the record alone; the peer will report the missing material
 			err = nil
 		}
 	}

@@ -7,17 +7,19 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// maxChanged bounds the families that changed since the machine was last told. Of what is beyond a comparison tells.
+// maxChanged limits how many changed keys are buffered between steps of the state machine. Further
+// changes are dropped, and anti-entropy finds them later.
 const maxChanged = 1 << 16
 
-// inbox is what the machine has not been told yet. Putting something into it never blocks. All events but changes come
-// of tasks that report once, so that there are no more than tasks.
+// inbox queues events for the state machine, and never blocks a producer. It is bounded
+// nonetheless: key changes are deduplicated and capped, and other events come from tasks that each
+// report once.
 type inbox struct {
-	wake chan struct{} // there is something
+	wake chan struct{} // signaled when the inbox is not empty
 
 	mu     sync.Mutex
 	events []relay.Event
-	refs   relay.Changed // each once
+	refs   relay.Changed // changed keys, without duplicates
 	known  map[keyengine.Ref]struct{}
 }
 
@@ -29,7 +31,7 @@ func (i *inbox) put(events ...relay.Event) {
 	i.mu.Lock()
 	i.events = append(i.events, events...)
 	i.mu.Unlock()
-	i.ring()
+	i.signal()
 }
 
 func (i *inbox) changed(refs []keyengine.Ref) {
@@ -38,23 +40,23 @@ func (i *inbox) changed(refs []keyengine.Ref) {
 	}
 	i.mu.Lock()
 	for _, ref := range refs {
-		if _, twice := i.known[ref]; !twice && len(i.refs) < maxChanged {
+		if _, queued := i.known[ref]; !queued && len(i.refs) < maxChanged {
 			i.known[ref] = struct{}{}
 			i.refs = append(i.refs, ref)
 		}
 	}
 	i.mu.Unlock()
-	i.ring()
+	i.signal()
 }
 
-func (i *inbox) ring() {
+func (i *inbox) signal() {
 	select {
 	case i.wake <- struct{}{}:
 	default:
 	}
 }
 
-// take empties the inbox.
+// take removes and returns all queued events.
 func (i *inbox) take() (events []relay.Event) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -66,36 +68,38 @@ func (i *inbox) take() (events []relay.Event) {
 	return events
 }
 
-// pendingAnswers is where handlers wait for the machine's answers to messages of other Regions. The zero value is ready.
-type pendingAnswers struct {
+// pendingResponses routes the state machine's responses to the request handlers that are waiting
+// for them. The zero value is ready to use.
+type pendingResponses struct {
 	mu      sync.Mutex
 	last    uint64
 	waiting map[uint64]chan *relay.Answer
 }
 
-// wait gives a message its number. The answer comes to the channel, if there is one before leave is called.
-func (d *pendingAnswers) wait(m *relay.Message) (answer <-chan *relay.Answer, leave func()) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.waiting == nil {
-		d.waiting = make(map[uint64]chan *relay.Answer)
+// register assigns m a unique ID and returns the channel for its response. The caller must call
+// unregister when it stops waiting.
+func (p *pendingResponses) register(m *relay.Message) (response <-chan *relay.Answer, unregister func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.waiting == nil {
+		p.waiting = make(map[uint64]chan *relay.Answer)
 	}
-	d.last++
-	m.ID = d.last
+	p.last++
+	m.ID = p.last
 	c := make(chan *relay.Answer, 1)
-	d.waiting[m.ID] = c
+	p.waiting[m.ID] = c
 	return c, func() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		delete(d.waiting, m.ID)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		delete(p.waiting, m.ID)
 	}
 }
 
-func (d *pendingAnswers) answer(a *relay.Answer) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if c := d.waiting[a.ID]; c != nil {
+func (p *pendingResponses) deliver(a *relay.Answer) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if c := p.waiting[a.ID]; c != nil {
 		c <- a
-		delete(d.waiting, a.ID) // one answer each
+		delete(p.waiting, a.ID) // a second send could block
 	}
 }

@@ -12,20 +12,20 @@ import (
 	"github.com/meridian-kms/meridian/replication/membus"
 )
 
-// turn sets the dials.
-func (w *world) turn(change func(*replication.Settings)) {
-	w.t.Helper()
-	d := w.dial.Now()
+// updateSettings changes the replication settings of all Regions.
+func (fx *fixture) updateSettings(change func(*replication.Settings)) {
+	fx.t.Helper()
+	d := fx.settings.Now()
 	d.Format, d.Version = replication.SettingsFormat, d.Version+1
 	change(&d)
-	if err := w.dial.Set(d); err != nil {
-		w.t.Fatal(err)
+	if err := fx.settings.Set(d); err != nil {
+		fx.t.Fatal(err)
 	}
 }
 
-// lag sets constant delays.
-func (w *world) lag(classes map[lagprofile.Class]time.Duration) {
-	w.turn(func(d *replication.Settings) {
+// lag sets a lag profile with a constant delay for each given class.
+func (fx *fixture) lag(classes map[lagprofile.Class]time.Duration) {
+	fx.updateSettings(func(d *replication.Settings) {
 		d.Lag = lagprofile.Profile{Seed: 7, Classes: map[lagprofile.Class]lagprofile.Dist{}}
 		for c, delay := range classes {
 			d.Lag.Classes[c] = lagprofile.Of(delay)
@@ -33,100 +33,102 @@ func (w *world) lag(classes map[lagprofile.Class]time.Duration) {
 	})
 }
 
-// quick is a network whose own delays do not matter beside those of a profile.
+// quick is a network whose latency is negligible compared with the tests' lag profiles.
 var quick = membus.Options{Seed: 1, Delay: 5 * time.Millisecond}
 
-// about checks that something took as long as a profile says.
-func (w *world) about(what string, took, want time.Duration) {
-	w.t.Helper()
+// checkDuration checks that took, in virtual time, is close to the lag profile's delay want.
+func (fx *fixture) checkDuration(what string, took, want time.Duration) {
+	fx.t.Helper()
 	if took < want-10*time.Millisecond || took > want+300*time.Millisecond {
-		w.t.Errorf("%s took %v, want %v", what, took, want)
+		fx.t.Errorf("%s took %v, want %v", what, took, want)
 	}
 }
 
-func (w *world) member(region string, ref keyengine.Ref) *family.Local {
-	return w.sites[region].family(ref)
+func (fx *fixture) member(region string, ref keyengine.Ref) *family.Local {
+	return fx.regions[region].family(ref)
 }
 
-func TestReplicaStaysCreatingForTheProfilesTime(t *testing.T) {
-	inWorld(t, quick, func(w *world) {
-		w.lag(map[lagprofile.Class]time.Duration{lagprofile.Appearance: 2 * time.Second, lagprofile.Creation: 9 * time.Second})
+func TestLagDelaysReplicaCreation(t *testing.T) {
+	withFixture(t, quick, func(fx *fixture) {
+		fx.lag(map[lagprofile.Class]time.Duration{lagprofile.Appearance: 2 * time.Second, lagprofile.Creation: 9 * time.Second})
 		time.Sleep(time.Second)
-		ref := w.create(east)
-		w.replicate(east, ref, west)
-		took := w.within(time.Minute, "the replica is seen", func() bool { return w.member(west, ref).State == family.Creating })
-		w.about("its appearance", took, 2*time.Second)
-		took += w.within(time.Minute, "the replica is enabled", func() bool { return w.member(west, ref).State == family.Enabled })
-		w.about("its creation", took, 9*time.Second)
-		w.sameSecrets(ref, east, west)
-		w.within(time.Second, "all is said", w.idle)
+		ref := fx.create(east)
+		fx.replicate(east, ref, west)
+		took := fx.within(time.Minute, "the replica is seen", func() bool { return fx.member(west, ref).State == family.Creating })
+		fx.checkDuration("its appearance", took, 2*time.Second)
+		took += fx.within(time.Minute, "the replica is enabled", func() bool { return fx.member(west, ref).State == family.Enabled })
+		fx.checkDuration("its creation", took, 9*time.Second)
+		fx.sameSecrets(ref, east, west)
+		fx.within(time.Second, "all is said", fx.idle)
 	})
 }
 
-func TestBothRegionsAreUpdatingForTheProfilesTime(t *testing.T) {
-	inWorld(t, quick, func(w *world) {
-		ref := w.create(east)
-		w.replicate(east, ref, west, south)
-		w.within(time.Second, "converged", func() bool { return w.converged(ref, east, west, south) && w.idle() })
-		w.lag(map[lagprofile.Class]time.Duration{lagprofile.Primary: 4 * time.Second, lagprofile.Status: time.Second})
-		w.handOff(east, ref, west)
-		took := w.within(time.Minute, "both are Updating", func() bool { return w.member(east, ref).Updating && w.member(west, ref).Updating })
-		w.about("the offer", took, 4*time.Second)
-		took = w.within(time.Minute, "both are replicas", func() bool {
-			return w.member(east, ref).Shared.Primary == west && w.member(west, ref).Shared.Primary == east
+func TestLagDelaysHandoff(t *testing.T) {
+	withFixture(t, quick, func(fx *fixture) {
+		ref := fx.create(east)
+		fx.replicate(east, ref, west, south)
+		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west, south) && fx.idle() })
+		fx.lag(map[lagprofile.Class]time.Duration{lagprofile.Primary: 4 * time.Second, lagprofile.Status: time.Second})
+		fx.handOff(east, ref, west)
+		took := fx.within(time.Minute, "both are Updating", func() bool { return fx.member(east, ref).Updating && fx.member(west, ref).Updating })
+		fx.checkDuration("the offer", took, 4*time.Second)
+		took = fx.within(time.Minute, "both are replicas", func() bool {
+			return fx.member(east, ref).Shared.Primary == west && fx.member(west, ref).Shared.Primary == east
 		})
-		w.about("the consent", took, time.Second)
-		took = w.within(time.Minute, "west is primary", func() bool { return w.member(west, ref).Shared.Writer == west })
-		w.about("the role's way", took, 4*time.Second)
-		w.within(time.Minute, "all agree", func() bool { return w.converged(ref, east, west, south) && w.idle() })
+		fx.checkDuration("the consent", took, time.Second)
+		took = fx.within(time.Minute, "west is primary", func() bool { return fx.member(west, ref).Shared.Writer == west })
+		fx.checkDuration("the role's way", took, 4*time.Second)
+		fx.within(time.Minute, "all agree", func() bool { return fx.converged(ref, east, west, south) && fx.idle() })
 	})
 }
 
-func TestRotationIsHeldBackAndOldMaterialServes(t *testing.T) {
-	inWorld(t, quick, func(w *world) {
-		ref := w.create(east)
-		w.replicate(east, ref, west)
-		w.within(time.Second, "converged", func() bool { return w.converged(ref, east, west) && w.idle() })
-		w.lag(map[lagprofile.Class]time.Duration{lagprofile.Material: 30 * time.Second, lagprofile.Properties: 3 * time.Second})
-		old := w.member(west, ref).Shared.Current
+func TestLagDelaysRotation(t *testing.T) {
+	withFixture(t, quick, func(fx *fixture) {
+		ref := fx.create(east)
+		fx.replicate(east, ref, west)
+		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west) && fx.idle() })
+		fx.lag(map[lagprofile.Class]time.Duration{lagprofile.Material: 30 * time.Second, lagprofile.Properties: 3 * time.Second})
+		old := fx.member(west, ref).Shared.Current
 		began := time.Now()
-		w.rotate(east, ref)
-		w.within(time.Minute, "the material is in the west", func() bool { return len(w.member(west, ref).Held) == 2 })
-		w.about("the material", time.Since(began), 30*time.Second)
-		if l := w.member(west, ref); l.Shared.Current != old {
+		fx.rotate(east, ref)
+		fx.within(time.Minute, "the material is in the west", func() bool { return len(fx.member(west, ref).Held) == 2 })
+		fx.checkDuration("the material", time.Since(began), 30*time.Second)
+		if l := fx.member(west, ref); l.Shared.Current != old {
 			t.Error("the west uses the new material before its primary does")
 		}
-		w.within(time.Minute, "the new material is current everywhere", func() bool {
-			return w.member(west, ref).Shared.Current != old && w.converged(ref, east, west)
+		fx.within(time.Minute, "the new material is current everywhere", func() bool {
+			return fx.member(west, ref).Shared.Current != old && fx.converged(ref, east, west)
 		})
-		w.about("all", time.Since(began), 33*time.Second)
+		fx.checkDuration("all", time.Since(began), 33*time.Second)
 	})
 }
 
-// TestHeldBackUntilARegionTime: moving a Region's time ahead releases what waits for that time.
-func TestHeldBackUntilARegionTime(t *testing.T) {
-	inWorld(t, quick, func(w *world) {
-		w.lag(map[lagprofile.Class]time.Duration{lagprofile.Appearance: 3 * time.Hour})
+// TestAdvancingTimeReleasesDelayedMessages checks that moving Region time forward sends the
+// messages that the lag profile delayed until then.
+func TestAdvancingTimeReleasesDelayedMessages(t *testing.T) {
+	withFixture(t, quick, func(fx *fixture) {
+		fx.lag(map[lagprofile.Class]time.Duration{lagprofile.Appearance: 3 * time.Hour})
 		time.Sleep(time.Second)
-		ref := w.create(east)
-		begun := w.sites[east].Now()
-		w.replicate(east, ref, west)
+		ref := fx.create(east)
+		begun := fx.regions[east].Now()
+		fx.replicate(east, ref, west)
 		time.Sleep(time.Minute)
-		lag := w.sites[east].relay.Lag()[1]
+		lag := fx.regions[east].relay.Lag()[1]
 		if lag.To != west || lag.PendingKeys != 1 || lag.DelayedKeys != 1 || lag.NextDueMillis != begun+3*time.Hour.Milliseconds() {
 			t.Errorf("lag %+v, want one key that waits until %d", lag, begun+3*time.Hour.Milliseconds())
 		}
-		w.sites[east].set(func(s *site) { s.ahead = 3 * time.Hour })
-		w.sites[east].relay.TimeMoved()
-		w.within(time.Second, "the replica is there", func() bool { return w.converged(ref, east, west) })
+		fx.regions[east].set(func(s *fakeRegion) { s.ahead = 3 * time.Hour })
+		fx.regions[east].relay.TimeMoved()
+		fx.within(time.Second, "the replica is there", func() bool { return fx.converged(ref, east, west) })
 	})
 }
 
-// TestNextLeaderHoldsBackAsLong: a new leader sends delayed messages at the same time as the old one would have.
-func TestNextLeaderHoldsBackAsLong(t *testing.T) {
+// TestNewLeaderKeepsDelay checks that a new leader sends delayed messages when the old one would
+// have.
+func TestNewLeaderKeepsDelay(t *testing.T) {
 	for _, changes := range []int{0, 3} {
-		inWorld(t, quick, func(w *world) {
-			w.turn(func(d *replication.Settings) {
+		withFixture(t, quick, func(fx *fixture) {
+			fx.updateSettings(func(d *replication.Settings) {
 				p, err := lagprofile.Preset("azure-mhsm-like")
 				if err != nil {
 					t.Fatal(err)
@@ -134,83 +136,84 @@ func TestNextLeaderHoldsBackAsLong(t *testing.T) {
 				p.Seed, d.Lag = 99, p
 			})
 			time.Sleep(time.Second)
-			ref := w.create(east)
-			w.replicate(east, ref, west)
+			ref := fx.create(east)
+			fx.replicate(east, ref, west)
 			time.Sleep(time.Second)
-			due := w.sites[east].relay.Lag()[1].NextDueMillis
+			due := fx.regions[east].relay.Lag()[1].NextDueMillis
 			for range changes {
-				w.sites[east].relay.Stop()
+				fx.regions[east].relay.Stop()
 				time.Sleep(200 * time.Millisecond)
-				w.lead(w.sites[east])
+				fx.lead(fx.regions[east])
 				time.Sleep(200 * time.Millisecond)
 			}
-			if again := w.sites[east].relay.Lag()[1].NextDueMillis; again != due || due == 0 {
+			if again := fx.regions[east].relay.Lag()[1].NextDueMillis; again != due || due == 0 {
 				t.Errorf("after %d more leaders the record leaves at %d, before at %d", changes, again, due)
 			}
-			w.within(20*time.Minute, "the replica is there", func() bool { return w.converged(ref, east, west) })
+			fx.within(20*time.Minute, "the replica is there", func() bool { return fx.converged(ref, east, west) })
 		})
 	}
 }
 
-// TestSteadyChangesAreNotHeldBackForEver: the first change of many decides.
-func TestSteadyChangesAreNotHeldBackForEver(t *testing.T) {
-	inWorld(t, quick, func(w *world) {
-		ref := w.create(east)
-		w.replicate(east, ref, west)
-		w.within(time.Second, "converged", func() bool { return w.converged(ref, east, west) && w.idle() })
-		w.lag(map[lagprofile.Class]time.Duration{lagprofile.Properties: 10 * time.Second})
-		before := w.member(west, ref).Shared.Version
+// TestFrequentChangesAreNotDelayedForever checks that a lag profile's delay runs from a key's first
+// unsent change, not its latest.
+func TestFrequentChangesAreNotDelayedForever(t *testing.T) {
+	withFixture(t, quick, func(fx *fixture) {
+		ref := fx.create(east)
+		fx.replicate(east, ref, west)
+		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west) && fx.idle() })
+		fx.lag(map[lagprofile.Class]time.Duration{lagprofile.Properties: 10 * time.Second})
+		before := fx.member(west, ref).Shared.Version
 		for i := range 12 {
 			if i%2 == 0 {
-				w.rotation(east, ref, true)
+				fx.rotation(east, ref, true)
 			} else {
-				w.rotation(east, ref, false)
+				fx.rotation(east, ref, false)
 			}
 			time.Sleep(time.Second)
 		}
-		if !before.Less(w.member(west, ref).Shared.Version) {
+		if !before.Less(fx.member(west, ref).Shared.Version) {
 			t.Error("twelve seconds of changes, and none has arrived after ten")
 		}
 	})
 }
 
-func TestPausedSynchronisation(t *testing.T) {
-	inWorld(t, quick, func(w *world) {
-		ref := w.create(east)
-		w.replicate(east, ref, west, south)
-		w.within(time.Second, "converged", func() bool { return w.converged(ref, east, west, south) && w.idle() })
-		w.turn(func(d *replication.Settings) { d.Paused = []string{west} })
-		other := w.create(east)
-		w.replicate(east, other, west, south)
-		w.rotate(west, w.create(west))
+func TestPausedReplication(t *testing.T) {
+	withFixture(t, quick, func(fx *fixture) {
+		ref := fx.create(east)
+		fx.replicate(east, ref, west, south)
+		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west, south) && fx.idle() })
+		fx.updateSettings(func(d *replication.Settings) { d.Paused = []string{west} })
+		other := fx.create(east)
+		fx.replicate(east, other, west, south)
+		fx.rotate(west, fx.create(west))
 		time.Sleep(5 * time.Minute)
-		if l := w.member(west, other); l.State != family.None {
+		if l := fx.member(west, other); l.State != family.None {
 			t.Errorf("the west, whose synchronisation is paused, has heard of a key: %v", l.State)
 		}
-		if l := w.member(south, other); l.State != family.Enabled {
+		if l := fx.member(south, other); l.State != family.Enabled {
 			t.Errorf("the south, whose synchronisation goes on, has the replica in state %v", l.State)
 		}
-		if lag := w.sites[east].relay.Lag()[1]; !lag.Paused || lag.LinkUp || lag.PendingKeys != 1 {
+		if lag := fx.regions[east].relay.Lag()[1]; !lag.Paused || lag.LinkUp || lag.PendingKeys != 1 {
 			t.Errorf("lag of a paused Region: %+v", lag)
 		}
-		for _, s := range w.sites { // the pause is not the leader's alone
+		for _, s := range fx.regions { // the pause must survive a leader change
 			s.relay.Stop()
-			w.lead(s)
+			fx.lead(s)
 		}
 		time.Sleep(time.Minute)
-		if l := w.member(west, other); l.State != family.None {
+		if l := fx.member(west, other); l.State != family.None {
 			t.Errorf("another leader ended the pause: %v", l.State)
 		}
-		w.turn(func(d *replication.Settings) { d.Paused = nil })
-		w.within(2*time.Second, "the west has caught up", func() bool { return w.converged(other, east, west, south) })
+		fx.updateSettings(func(d *replication.Settings) { d.Paused = nil })
+		fx.within(2*time.Second, "the west has caught up", func() bool { return fx.converged(other, east, west, south) })
 	})
 }
 
-func (w *world) rotation(region string, ref keyengine.Ref, on bool) {
-	w.t.Helper()
+func (fx *fixture) rotation(region string, ref keyengine.Ref, on bool) {
+	fx.t.Helper()
 	if on {
-		w.do(region, keyengine.EnableKeyRotation{Request: &kmsapi.EnableKeyRotationRequest{KeyId: &ref.KeyID}})
+		fx.do(region, keyengine.EnableKeyRotation{Request: &kmsapi.EnableKeyRotationRequest{KeyId: &ref.KeyID}})
 	} else {
-		w.do(region, keyengine.DisableKeyRotation{Request: &kmsapi.DisableKeyRotationRequest{KeyId: &ref.KeyID}})
+		fx.do(region, keyengine.DisableKeyRotation{Request: &kmsapi.DisableKeyRotationRequest{KeyId: &ref.KeyID}})
 	}
 }

@@ -13,12 +13,13 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// TestLevelOfAPair: what two Regions may say to each other is what the older of the two can read.
-func TestLevelOfAPair(t *testing.T) {
-	inWorld(t, whole, func(w *world) {
+// TestLinkUsesLowerFeatureLevel checks that a link's feature level is the lower of its two Regions'
+// levels.
+func TestLinkUsesLowerFeatureLevel(t *testing.T) {
+	withFixture(t, reliable, func(fx *fixture) {
 		holds := func(when string, want map[[2]string]uint32) {
-			time.Sleep(10 * time.Second) // the links tell each other
-			for from, s := range w.sites {
+			time.Sleep(10 * time.Second) // let probes exchange the feature levels
+			for from, s := range fx.regions {
 				for _, lag := range s.relay.Lag() {
 					if got := lag.FeatureLevel; got != max(want[[2]string{from, lag.To}], 1) {
 						t.Errorf("%s: level %d from %s to %s", when, got, from, lag.To)
@@ -27,7 +28,7 @@ func TestLevelOfAPair(t *testing.T) {
 			}
 		}
 		raise := func(region string, level uint32) {
-			w.sites[region].set(func(s *site) { keyengine.Evolve(&s.rows, s.place, keyengine.LevelRaised{Level: level}) })
+			fx.regions[region].set(func(s *fakeRegion) { keyengine.Evolve(&s.rows, s.place, keyengine.LevelRaised{Level: level}) })
 		}
 		holds("at first", nil)
 		raise(east, 3)
@@ -39,43 +40,44 @@ func TestLevelOfAPair(t *testing.T) {
 	})
 }
 
-// TestLevelIsHeardAtOnce: the others do not wait for the next probe of a quiet link to hear that a Region was upgraded.
-func TestLevelIsHeardAtOnce(t *testing.T) {
-	inWorld(t, whole, func(w *world) {
-		time.Sleep(time.Second) // the links are up
+// TestLevelIsAnnouncedImmediately checks that peers learn of a raised feature level without waiting
+// for the next periodic probe.
+func TestLevelIsAnnouncedImmediately(t *testing.T) {
+	withFixture(t, reliable, func(fx *fixture) {
+		time.Sleep(time.Second) // let the links come up
 		for _, region := range []string{east, west} {
-			w.do(region, keyengine.RaiseLevel{Level: keyengine.Level2})
-			w.sites[region].relay.LevelRaised()
+			fx.do(region, keyengine.RaiseLevel{Level: keyengine.Level2})
+			fx.regions[region].relay.LevelRaised()
 		}
-		w.within(time.Second, "both know", func() bool {
+		fx.within(time.Second, "both know", func() bool {
 			know := 0
 			for _, pair := range [][2]string{{east, west}, {west, east}} {
-				w.sites[pair[0]].View(func(v *keyengine.View) { know += int(v.PeerLevel(pair[1])) - 1 })
+				fx.regions[pair[0]].View(func(v *keyengine.View) { know += int(v.PeerLevel(pair[1])) - 1 })
 			}
 			return know == 2
 		})
 	})
 }
 
-// TestRecordsOfALowerLevel: what a record gained with a level is left out while one Region may not know the level, though
-// the record's own two do: any Region may come to hold it. Nothing waits for the upgrade, and what a Region knew of the
-// others its next leader knows, too.
-func TestRecordsOfALowerLevel(t *testing.T) {
-	inWorld(t, whole, func(w *world) {
-		raise := func(region string, level uint32) { w.do(region, keyengine.RaiseLevel{Level: level}) }
+// TestRecordsUseLowestClusterLevel checks that a key record omits newer fields until every Region
+// supports them, since any Region may later receive it. Operations must not block on the upgrade,
+// and peers' feature levels must survive a leader change.
+func TestRecordsUseLowestClusterLevel(t *testing.T) {
+	withFixture(t, reliable, func(fx *fixture) {
+		raise := func(region string, level uint32) { fx.do(region, keyengine.RaiseLevel{Level: level}) }
 		asked := func() (named bool) {
-			ref := w.create(east)
-			w.do(east, keyengine.ReplicateKey{Request: &kmsapi.ReplicateKeyRequest{KeyId: &ref.KeyID, ReplicaRegion: new(south)}, Caller: []byte("who asks")})
-			for _, m := range w.sites[east].family(ref).Shared.Members {
+			ref := fx.create(east)
+			fx.do(east, keyengine.ReplicateKey{Request: &kmsapi.ReplicateKeyRequest{KeyId: &ref.KeyID, ReplicaRegion: new(south)}, Caller: []byte("who asks")})
+			for _, m := range fx.regions[east].family(ref).Shared.Members {
 				named = named || m.Init != nil && len(m.Init.Caller) > 0
 			}
-			w.within(5*time.Second, "the replica is there", func() bool { return w.sites[south].family(ref).State == family.Enabled })
-			w.within(5*time.Second, "both agree", func() bool { return w.converged(ref, east, south) })
-			w.do(east, keyengine.UpdatePrimaryRegion{Request: &kmsapi.UpdatePrimaryRegionRequest{KeyId: &ref.KeyID, PrimaryRegion: new(south)}, Caller: []byte("who asks")})
-			if h := w.sites[east].family(ref).Shared.Handoff; named != (h != nil && len(h.Caller) > 0) {
+			fx.within(5*time.Second, "the replica is there", func() bool { return fx.regions[south].family(ref).State == family.Enabled })
+			fx.within(5*time.Second, "both agree", func() bool { return fx.converged(ref, east, south) })
+			fx.do(east, keyengine.UpdatePrimaryRegion{Request: &kmsapi.UpdatePrimaryRegionRequest{KeyId: &ref.KeyID, PrimaryRegion: new(south)}, Caller: []byte("who asks")})
+			if h := fx.regions[east].family(ref).Shared.Handoff; named != (h != nil && len(h.Caller) > 0) {
 				t.Errorf("the replica's record names the caller: %t, the hand-off's: %+v", named, h)
 			}
-			w.within(5*time.Second, "the role has moved", func() bool { return w.sites[south].family(ref).Shared.Primary == south })
+			fx.within(5*time.Second, "the role has moved", func() bool { return fx.regions[south].family(ref).Shared.Primary == south })
 			return named
 		}
 		for _, step := range []struct {
@@ -83,16 +85,16 @@ func TestRecordsOfALowerLevel(t *testing.T) {
 			named  bool
 		}{{east, false}, {south, false}, {west, true}} {
 			raise(step.region, keyengine.Level2)
-			time.Sleep(10 * time.Second) // the links tell each other
+			time.Sleep(10 * time.Second) // let probes exchange the feature levels
 			if named := asked(); named != step.named {
 				t.Errorf("after %s was upgraded a record names the caller: %t", step.region, named)
 			}
 		}
-		s := w.sites[east]
+		s := fx.regions[east]
 		s.relay.Stop()
-		w.network.Cut(east, west, true)
-		w.network.Cut(west, east, true)
-		w.lead(s) // in another place, say: what leaders remember is gone
+		fx.network.Cut(east, west, true)
+		fx.network.Cut(west, east, true)
+		fx.lead(s) // a new leader starts with no in-memory state
 		time.Sleep(time.Second)
 		if !asked() {
 			t.Error("a new leader has forgotten the level of a Region that is away")
@@ -100,21 +102,22 @@ func TestRecordsOfALowerLevel(t *testing.T) {
 	})
 }
 
-// TestQuestionsOfANewerRegion: an older Region refuses a question that says more of a caller than it can read, and is then
-// asked by the name alone; one of the same level is asked once, and its refusal is the caller's to try again.
-func TestQuestionsOfANewerRegion(t *testing.T) {
-	inWorld(t, whole, func(w *world) {
+// TestConsentFallsBackForOlderRegion checks that a consent request that an older Region cannot
+// decode is retried with only the client's ARN. A Region at the same feature level is not retried,
+// and the client gets KMSInternalException.
+func TestConsentFallsBackForOlderRegion(t *testing.T) {
+	withFixture(t, reliable, func(fx *fixture) {
 		time.Sleep(time.Second)
-		ref, relay := w.create(east), w.sites[east].relay
+		ref, relay := fx.create(east), fx.regions[east].relay
 		pre := preOf(ref)
-		pre.Init.Caller = make([]byte, family.MaxCaller+1) // too long for any Region
+		pre.Init.Caller = make([]byte, family.MaxCaller+1) // over the limit at every feature level
 		no := &kmsapi.Fault{Code: kmsapi.AccessDeniedException, Message: "not this one"}
-		w.sites[west].set(func(s *site) { s.refuse = no })
+		fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = no })
 		if f := relay.Precheck(context.Background(), west, pre); f == nil || *f != *no {
 			t.Errorf("asked by the name alone it says %v", f)
 		}
 		for _, region := range []string{east, west} {
-			w.do(region, keyengine.RaiseLevel{Level: keyengine.Level2})
+			fx.do(region, keyengine.RaiseLevel{Level: keyengine.Level2})
 		}
 		time.Sleep(10 * time.Second)
 		if f := relay.Precheck(context.Background(), west, pre); f == nil || f.Code != kmsapi.KMSInternalException {
@@ -123,16 +126,17 @@ func TestQuestionsOfANewerRegion(t *testing.T) {
 	})
 }
 
-// TestMessagesOfANewerProgram: what this program cannot read is refused, and the refusal names the Region to upgrade.
-func TestMessagesOfANewerProgram(t *testing.T) {
-	inWorld(t, whole, func(w *world) {
-		w.sites[west].set(func(s *site) {
+// TestUnreadableMessageSuggestsUpgrade checks that rejecting a newer release's message names the
+// Region that needs an upgrade.
+func TestUnreadableMessageSuggestsUpgrade(t *testing.T) {
+	withFixture(t, reliable, func(fx *fixture) {
+		fx.regions[west].set(func(s *fakeRegion) {
 			keyengine.Evolve(&s.rows, s.place, keyengine.LevelRaised{Level: keyengine.FeatureLevel + 1})
 		})
 		time.Sleep(10 * time.Second)
 		beyond := canonical.Marshal(map[int]string{1: "of the next level"})
 		for from, want := range map[string]bool{west: true, south: false} {
-			a := w.say(from, east, replication.KindRecord, beyond)
+			a := fx.sendSigned(from, east, replication.KindRecord, beyond)
 			if a.Code != replication.CodeRefused || strings.Contains(a.Reason, "Region us-east-1 knows") != want {
 				t.Errorf("from %s: %d %q", from, a.Code, a.Reason)
 			}

@@ -8,85 +8,86 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// Limits of what is remembered of when families changed.
+// Limits on the change history that is kept for lag profiles.
 const (
-	maxMoments  = 1 << 16 // families
-	maxVersions = 16      // of a family
+	maxTrackedKeys = 1 << 16 // keys
+	maxVersions    = 16      // record versions, and statuses, per key
 )
 
-// moments are when multi-Region families changed, in Region time as logged. Every node of a Region notes them as it
-// applies, the leader or not, so that the next leader holds messages back until the same time as this one would have.
-// They only ever delay: what is not known counts as changed when it is first looked at.
-type moments struct {
+// changeTimes remembers the logged Region time of recent changes to multi-Region keys. Followers
+// track them too, so that a new leader sends delayed messages when the old one would have. An
+// unknown change is timed from its first lookup, which can only lengthen a delay.
+type changeTimes struct {
 	mu    sync.Mutex
-	known map[keyengine.Ref]*moment
+	known map[keyengine.Ref]*keyHistory
 }
 
-// moment is the recent past of one family.
-type moment struct {
-	records  []recordMoment // oldest first
-	statuses []statusMoment
+// keyHistory holds the times of one key's recent record and status changes.
+type keyHistory struct {
+	records  []recordChange // oldest first
+	statuses []statusChange
 	last     int64
 }
 
-type recordMoment struct {
+type recordChange struct {
 	version family.Version
 	at      int64
 }
 
-type statusMoment struct {
+type statusChange struct {
 	inc family.Version
 	sv  uint64
 	at  int64
 }
 
-// note remembers that the family is now as l, unless that is known. Those that changed before since are forgotten
-// when there are too many.
-func (m *moments) note(ref keyengine.Ref, l *family.Local, at, since int64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.noteLocked(ref, l, at, since)
+// note records that key ref reached state l at time at, unless that state is already recorded. If
+// the table is full, it evicts keys last changed before since.
+func (c *changeTimes) note(ref keyengine.Ref, l *family.Local, at, since int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.noteLocked(ref, l, at, since)
 }
 
-func (m *moments) noteLocked(ref keyengine.Ref, l *family.Local, at, since int64) *moment {
-	if m.known == nil {
-		m.known = make(map[keyengine.Ref]*moment)
+func (c *changeTimes) noteLocked(ref keyengine.Ref, l *family.Local, at, since int64) *keyHistory {
+	if c.known == nil {
+		c.known = make(map[keyengine.Ref]*keyHistory)
 	}
-	f := m.known[ref]
+	f := c.known[ref]
 	if f == nil {
-		if len(m.known) >= maxMoments {
-			m.forget(since)
+		if len(c.known) >= maxTrackedKeys {
+			c.evict(since)
 		}
-		f = new(moment)
-		m.known[ref] = f
+		f = new(keyHistory)
+		c.known[ref] = f
 	}
 	if n := len(f.records); n == 0 || f.records[n-1].version != l.Shared.Version {
-		f.records = append(f.records[max(0, n-maxVersions+1):n:n], recordMoment{l.Shared.Version, at})
+		f.records = append(f.records[max(0, n-maxVersions+1):n:n], recordChange{l.Shared.Version, at})
 		f.last = at
 	}
 	if n := len(f.statuses); n == 0 || f.statuses[n-1].inc != l.Inc || f.statuses[n-1].sv != l.SV {
-		f.statuses = append(f.statuses[max(0, n-maxVersions+1):n:n], statusMoment{l.Inc, l.SV, at})
+		f.statuses = append(f.statuses[max(0, n-maxVersions+1):n:n], statusChange{l.Inc, l.SV, at})
 		f.last = at
 	}
 	return f
 }
 
-func (m *moments) forget(since int64) {
-	for ref, f := range m.known {
+func (c *changeTimes) evict(since int64) {
+	for ref, f := range c.known {
 		if f.last < since {
-			delete(m.known, ref)
+			delete(c.known, ref)
 		}
 	}
-	if len(m.known) >= maxMoments { // all are new: better early than without bound
-		clear(m.known)
+	if len(c.known) >= maxTrackedKeys { // every entry is recent; bound memory at the cost of inexact delays
+		clear(c.known)
 	}
 }
 
-// record returns when the first record after the one of version known came to be.
-func (m *moments) record(ref keyengine.Ref, l *family.Local, known family.Version, now int64) int64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	f := m.noteLocked(ref, l, now, 0)
+// firstRecordAfter returns the time of the oldest remembered key record newer than version known,
+// or 0 if there is none.
+func (c *changeTimes) firstRecordAfter(ref keyengine.Ref, l *family.Local, known family.Version, now int64) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f := c.noteLocked(ref, l, now, 0)
 	for _, r := range f.records {
 		if known.Less(r.version) {
 			return r.at
@@ -95,11 +96,12 @@ func (m *moments) record(ref keyengine.Ref, l *family.Local, known family.Versio
 	return 0
 }
 
-// written returns when the record of that version, or the first after it that is known, came to be.
-func (m *moments) written(ref keyengine.Ref, l *family.Local, version family.Version, now int64) int64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	f := m.noteLocked(ref, l, now, 0)
+// recordTime returns the time of the oldest remembered key record whose version is at least
+// version, or now if there is none.
+func (c *changeTimes) recordTime(ref keyengine.Ref, l *family.Local, version family.Version, now int64) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f := c.noteLocked(ref, l, now, 0)
 	for _, r := range f.records {
 		if !r.version.Less(version) {
 			return r.at
@@ -108,18 +110,19 @@ func (m *moments) written(ref keyengine.Ref, l *family.Local, version family.Ver
 	return now
 }
 
-// status returns when the first status after the confirmed one came to be.
-func (m *moments) status(ref keyengine.Ref, l *family.Local, known Confirmed, now int64) int64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	f := m.noteLocked(ref, l, now, 0)
+// firstStatusAfter returns the time of the oldest remembered status that the peer has not
+// acknowledged.
+func (c *changeTimes) firstStatusAfter(ref keyengine.Ref, l *family.Local, known Confirmed, now int64) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f := c.noteLocked(ref, l, now, 0)
 	for _, s := range f.statuses {
 		if s.inc == l.Inc && known.Inc == l.Inc && known.SV < s.sv {
 			return s.at
 		}
 	}
-	return f.statuses[len(f.statuses)-1].at // it is unknown what was confirmed: when the newest came to be
+	return f.statuses[len(f.statuses)-1].at // no usable acknowledgment; use the newest status
 }
 
-// multiRegion reports whether a key id may be of a family with more than one member.
+// multiRegion reports whether ref has a multi-Region key ID.
 func multiRegion(ref keyengine.Ref) bool { return strings.HasPrefix(ref.KeyID, "mrk-") }

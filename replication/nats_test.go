@@ -13,10 +13,11 @@ import (
 	"github.com/meridian-kms/meridian/replication/natsbus"
 )
 
-// TestOverNATS tells a key's story over real NATS servers, with two nodes a Region of which the second leads.
+// TestOverNATS replicates a key and moves its primary over real NATS servers. Each Region has two
+// nodes, and the second is the leader.
 func TestOverNATS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, n := &world{t: t, sites: make(map[string]*site)}, memnet.New().Host()
+		fx, n := &fixture{t: t, regions: make(map[string]*fakeRegion)}, memnet.New().Host()
 		regions := []string{east, west, south}
 		var peers []replication.Peer
 		var users []natsbus.User
@@ -25,7 +26,7 @@ func TestOverNATS(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			w.sites[region] = &site{place: keyengine.Place{Partition: "aws", Region: region}, ring: ring, life: 1}
+			fx.regions[region] = &fakeRegion{place: keyengine.Place{Partition: "aws", Region: region}, ring: ring, life: 1}
 			peers = append(peers, replication.Peer{Region: region, SigningKey: ring.Public().Signing})
 			users = append(users, natsbus.User{Region: region, NKey: ring.Public().NKey})
 		}
@@ -46,23 +47,23 @@ func TestOverNATS(t *testing.T) {
 			}
 		}
 		for _, region := range regions {
-			s := w.sites[region]
+			s := fx.regions[region]
 			bus := natsbus.New(natsbus.Config{
 				Region: region, NKey: s.ring.Public().NKey, Sign: s.ring.SignNonce, Server: leaders[region], Peers: nodes, Dial: n.DialContext,
 			})
 			t.Cleanup(bus.Close)
 			s.bus = bus
-			s.relay = w.newRelay(s, peers)
-			w.lead(s)
+			s.relay = fx.newRelay(s, peers)
+			fx.lead(s)
 			t.Cleanup(s.relay.Stop)
 		}
-		ref := w.create(east)
-		w.replicate(east, ref, west, south)
-		w.within(10*time.Second, "replicas are enabled", func() bool { return w.converged(ref, east, west, south) })
-		w.handOff(east, ref, west)
-		w.within(10*time.Second, "the role has moved", func() bool {
-			return w.sites[west].family(ref).Shared.Primary == west && w.converged(ref, east, west, south)
+		ref := fx.create(east)
+		fx.replicate(east, ref, west, south)
+		fx.within(10*time.Second, "replicas are enabled", func() bool { return fx.converged(ref, east, west, south) })
+		fx.handOff(east, ref, west)
+		fx.within(10*time.Second, "the role has moved", func() bool {
+			return fx.regions[west].family(ref).Shared.Primary == west && fx.converged(ref, east, west, south)
 		})
-		w.sameSecrets(ref, west, east, south)
+		fx.sameSecrets(ref, west, east, south)
 	})
 }

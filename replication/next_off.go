@@ -4,7 +4,7 @@ package replication
 
 import "github.com/meridian-kms/meridian/keyengine/family"
 
-// StatusBody is a member's status.
+// StatusBody carries a replica's status report to the primary.
 type StatusBody struct {
 	Nonce     Nonce         `cbor:"1,keyasint"`
 	Partition string        `cbor:"2,keyasint"`
@@ -13,5 +13,5 @@ type StatusBody struct {
 	Status    family.Status `cbor:"5,keyasint"`
 }
 
-// since fills in what a status gained with the feature levels of the pair: nothing yet.
-func (b *StatusBody) since(uint32) {}
+// setLevelFields sets the fields that require a minimum feature level. There are none yet.
+func (b *StatusBody) setLevelFields(uint32) {}

@@ -10,25 +10,27 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// consentTimeout bounds how long a caller waits for another Region's consent.
+// consentTimeout limits how long a client request waits for another Region's consent.
 const consentTimeout = time.Second
 
-// askConsent is Precheck in a session.
-func (s *session) askConsent(ctx context.Context, dst string, p Pre) *kmsapi.Fault {
+// requestConsent implements [Relay.Precheck] for a running session.
+func (s *session) requestConsent(ctx context.Context, dst string, p Pre) *kmsapi.Fault {
 	p.From = s.config.Place.Region
 	body := PreBody{Nonce: newNonce(), Pre: p}
-	asking, cancel := context.WithTimeout(ctx, consentTimeout)
+	requestCtx, cancel := context.WithTimeout(ctx, consentTimeout)
 	defer cancel()
-	a, _, err := s.request(asking, dst, KindPre, canonical.Marshal(&body), nil)
+	a, _, err := s.request(requestCtx, dst, KindPre, canonical.Marshal(&body), nil)
 	if err != nil {
 		s.log.Info("no word on consent", "from", dst, "operation", p.Operation, "key", p.KeyID, "err", err)
 		return nil
 	}
 	switch {
 	case a.Code == CodeRefused && len(p.Init.Caller) > 0 && s.level(dst) < keyengine.Level2:
-		p.Init.Caller = nil // it is older, and decides by the name alone
-		return s.askConsent(ctx, dst, p)
-	case a.Code == CodeRefused: // it does not take the question as it is, and so would not take the record: it may be older
+		p.Init.Caller = nil // an older Region authorizes by ARN only; retry without the full identity
+		return s.requestConsent(ctx, dst, p)
+	// The peer cannot decode the request, perhaps because it is older, and would reject the key
+	// record too.
+	case a.Code == CodeRefused:
 		return kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s cannot decide about %s: %s. Try again when it runs the same version.", dst, p.Operation, a.Reason)
 	case a.Code != CodeConsent || a.FaultCode == "":
 		return nil
@@ -36,21 +38,22 @@ func (s *session) askConsent(ctx context.Context, dst string, p Pre) *kmsapi.Fau
 	return &kmsapi.Fault{Code: a.FaultCode, Message: a.Reason}
 }
 
-// giveConsent answers another Region's question.
-func (s *session) giveConsent(ctx context.Context, src string, b *PreBody) *AnswerBody {
+// serveConsent responds to a peer's consent request.
+func (s *session) serveConsent(ctx context.Context, src string, b *PreBody) *AnswerBody {
 	if b.Pre.From != src {
-		return refusal("asks for another Region")
+		return rejection("asks for another Region")
 	}
 	a := &AnswerBody{Code: CodeConsent}
 	if f := s.config.Region.Precheck(ctx, b.Pre); f != nil {
-		a.FaultCode, a.Reason = f.Code, shorten(f.Message)
+		a.FaultCode, a.Reason = f.Code, truncate(f.Message)
 	}
 	return a
 }
 
-// Asks returns what a record that has arrived asks of this Region, so that the Region decides about its caller: to make
-// a replica, or to take the primary role. What was consented to before is not asked again.
-func Asks(region string, l *family.Local, r *family.Shared) (p Pre, asks bool) {
+// ConsentNeeded reports whether received key record r asks region to create a replica or to become
+// the primary, and returns the request that region must authorize. It returns false for a stale
+// record, and for a handoff attempt that already has consent.
+func Asks(region string, l *family.Local, r *family.Shared) (p Pre, needed bool) {
 	p = Pre{
 		Partition: r.Partition, Account: r.Account, KeyID: r.KeyID, From: r.Primary,
 		Spec: r.Spec, Usage: r.Usage, Origin: r.Origin, Arrived: true,
@@ -76,8 +79,8 @@ func Asks(region string, l *family.Local, r *family.Shared) (p Pre, asks bool) {
 	return p, false
 }
 
-// shorten keeps a text within what an answer may hold, cutting between characters.
-func shorten(s string) string {
+// truncate limits s to maxText bytes without splitting a UTF-8 character.
+func truncate(s string) string {
 	if len(s) <= maxText {
 		return s
 	}

@@ -9,20 +9,21 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 )
 
-// Signatures of records and of hand-offs are made when they are sent: Ed25519 is deterministic, so
-// that a decision needs no key, and each sending makes the same bytes.
+// Key records and handoff certificates are signed when sent, not when written, so that the pure
+// decision code needs no signing key. Ed25519 is deterministic, so every resend has the same
+// signature.
 
 func verify(key []byte, domain string, msg, sig []byte) bool {
 	return keyring.Verify(key, domain, msg, sig)
 }
 
-// handoff is what the signature of a Certificate covers. It names the family, so that a certificate
-// of one cannot serve another.
+// handoff is the signed content of a handoff certificate. It includes the account and key ID, so
+// that a certificate cannot be reused for another key.
 type handoff struct {
 	_           struct{} `cbor:",toarray"`
 	Account     string
 	KeyID       string
-	Certificate family.Certificate // without its signature
+	Certificate family.Certificate // with Signature cleared
 }
 
 func handoffBytes(rec *family.Shared, c family.Certificate) []byte {
@@ -30,8 +31,8 @@ func handoffBytes(rec *family.Shared, c family.Certificate) []byte {
 	return canonical.Marshal(handoff{Account: rec.Account, KeyID: rec.KeyID, Certificate: c})
 }
 
-// recordBody returns a record as it travels: with its writer's signature, which is made here if the writer is this Region,
-// and the certificates of its hand-offs.
+// recordBody converts a key record to wire format. It signs the record and any certificates that
+// the local Region issued, and forwards other Regions' signatures unchanged.
 func (r *Relay) recordBody(in *family.ReceiveRecord) *RecordBody {
 	b := &RecordBody{Nonce: newNonce(), Record: in.Record, Signature: in.Signature}
 	if in.Record.Writer == r.config.Place.Region {
@@ -48,29 +49,31 @@ func (r *Relay) recordBody(in *family.ReceiveRecord) *RecordBody {
 	return b
 }
 
-// prove checks that the record was written by the Region it names and that its certificates are
-// genuine. It does not matter which Region sent it here.
-func (r *Relay) prove(b *RecordBody) error {
+// verifyRecord checks the writer's signature on a key record and each issuer's signature on its
+// certificates. Any Region may forward a record, so the sender is not checked.
+func (r *Relay) verifyRecord(b *RecordBody) error {
 	if b.Record.Partition != r.config.Place.Partition {
 		return fmt.Errorf("%w: record of another partition", errForged)
 	}
-	if !r.signed(b.Record.Writer, domainRecord, canonical.Marshal(&b.Record), b.Signature) {
+	if !r.signedBy(b.Record.Writer, domainRecord, canonical.Marshal(&b.Record), b.Signature) {
 		return fmt.Errorf("%w: record without its writer's signature", errForged)
 	}
 	for _, c := range b.Certificates {
-		if !r.signed(c.From, domainHandoff, handoffBytes(&b.Record, c), c.Signature) {
+		if !r.signedBy(c.From, domainHandoff, handoffBytes(&b.Record, c), c.Signature) {
 			return fmt.Errorf("%w: certificate without its Region's signature", errForged)
 		}
 	}
 	return nil
 }
 
-// signed says whether a Region signed something, with the key that it has or one that it lost.
-func (r *Relay) signed(region, domain string, text, signature []byte) bool {
+// signedBy reports whether signature is valid under region's current signing key or one of its
+// former keys.
+func (r *Relay) signedBy(region, domain string, text, signature []byte) bool {
 	return slices.ContainsFunc(r.keysOf(region), func(key []byte) bool { return verify(key, domain, text, signature) })
 }
 
-// keysOf returns the public signing keys of a Region, this one's included, the present one first. It has one for each Region in peers.
+// keysOf returns a Region's public signing keys, the current one first. The result is not empty for
+// the local Region or any Region in r.peers.
 func (r *Relay) keysOf(region string) [][]byte {
 	if r.config.Keys != nil {
 		return r.config.Keys(region)

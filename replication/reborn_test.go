@@ -14,129 +14,131 @@ import (
 	"github.com/meridian-kms/meridian/replication/membus"
 )
 
-// TestRebornPrimaryFindsWhatItForgot restores the primary's Region from a state before a rotation and a replica. It
-// must write nothing before both others were heard, and then have the forgotten material.
-func TestRebornPrimaryFindsWhatItForgot(t *testing.T) {
-	inWorld(t, membus.Options{}, func(w *world) {
-		ref := w.create(east)
-		w.replicate(east, ref, west)
-		w.within(10*time.Second, "the replica is whole", func() bool { return w.converged(ref, east, west) })
-		kept := w.sites[east].backup()
+// TestRestoredPrimaryRecoversLostState restores the primary's Region to before a rotation and a new
+// replica. It must reject changes until both peers have responded, and must then hold the lost key
+// material.
+func TestRestoredPrimaryRecoversLostState(t *testing.T) {
+	withFixture(t, membus.Options{}, func(fx *fixture) {
+		ref := fx.create(east)
+		fx.replicate(east, ref, west)
+		fx.within(10*time.Second, "the replica is whole", func() bool { return fx.converged(ref, east, west) })
+		backup := fx.regions[east].backup()
 
-		forgotten := w.rotate(east, ref)
-		w.replicate(east, ref, south)
-		w.within(10*time.Second, "the rotation is done", func() bool {
-			return w.converged(ref, east, west, south) && w.sites[south].family(ref).Shared.Current == forgotten
+		forgotten := fx.rotate(east, ref)
+		fx.replicate(east, ref, south)
+		fx.within(10*time.Second, "the rotation is done", func() bool {
+			return fx.converged(ref, east, west, south) && fx.regions[south].family(ref).Shared.Current == forgotten
 		})
-		secret := w.sites[west].plain(t, ref, forgotten)
-		before := w.sites[west].family(ref).Shared.Version
+		secret := fx.regions[west].plain(t, ref, forgotten)
+		before := fx.regions[west].family(ref).Shared.Version
 
-		w.network.Cut(east, south, true)
-		w.rebirth(east, kept, 2)
-		w.within(10*time.Second, "the record is adopted, and all are heard but one", func() bool {
-			l := w.sites[east].family(ref)
+		fx.network.Cut(east, south, true)
+		fx.restore(east, backup, 2)
+		fx.within(10*time.Second, "the record is adopted, and all are heard but one", func() bool {
+			l := fx.regions[east].family(ref)
 			return l.Shared.Version == before && strings.Join(l.Awaits, " ") == south
 		})
-		if l := w.sites[east].family(ref); !l.Suspended {
+		if l := fx.regions[east].family(ref); !l.Suspended {
 			t.Fatalf("goes on with %s unheard", south)
 		}
-		_, err := w.sites[east].decide(keyengine.DisableKey{Request: &kmsapi.DisableKeyRequest{KeyId: &ref.KeyID}}, nil)
+		_, err := fx.regions[east].decide(keyengine.DisableKey{Request: &kmsapi.DisableKeyRequest{KeyId: &ref.KeyID}}, nil)
 		if err == nil {
 			t.Error("a suspended key was disabled")
 		}
-		w.network.Cut(east, south, false)
-		w.within(time.Minute, "the family goes on", func() bool {
-			l := w.sites[east].family(ref)
-			return !l.Suspended && w.converged(ref, east, west, south) && before.Less(l.Shared.Version)
+		fx.network.Cut(east, south, false)
+		fx.within(time.Minute, "the family goes on", func() bool {
+			l := fx.regions[east].family(ref)
+			return !l.Suspended && fx.converged(ref, east, west, south) && before.Less(l.Shared.Version)
 		})
-		l := w.sites[east].family(ref)
+		l := fx.regions[east].family(ref)
 		if l.Shared.Version.Epoch <= before.Epoch || l.Shared.Primary != east {
 			t.Errorf("goes on as %v of %s, want an epoch after %d", l.Shared.Version, l.Shared.Primary, before.Epoch)
 		}
-		if got := w.sites[east].plain(t, ref, forgotten); !bytes.Equal(got, secret) {
+		if got := fx.regions[east].plain(t, ref, forgotten); !bytes.Equal(got, secret) {
 			t.Error("the forgotten material came back as another")
 		}
 	})
 }
 
-// TestNothingIsOwedToWhoWasHeard: a Region that has no member of a family is asked about it too. When it has answered,
-// nothing is owed to it. So a test that waits for the Regions to agree does not wait for a reminder of the question.
-func TestNothingIsOwedToWhoWasHeard(t *testing.T) {
-	inWorld(t, membus.Options{}, func(w *world) {
-		ref := w.create(east)
-		w.replicate(east, ref, west)
-		w.within(10*time.Second, "the replica is whole", func() bool { return w.converged(ref, east, west) })
-		w.rebirth(east, w.sites[east].backup(), 2)
-		w.within(10*time.Second, "the family goes on, and nothing is owed", func() bool {
-			return !w.sites[east].family(ref).Suspended && w.converged(ref, east, west) && w.idle()
+// TestRecoveryLeavesNoBacklog checks that a recovery query to a Region without a replica stops
+// counting as pending as soon as that Region responds.
+func TestRecoveryLeavesNoBacklog(t *testing.T) {
+	withFixture(t, membus.Options{}, func(fx *fixture) {
+		ref := fx.create(east)
+		fx.replicate(east, ref, west)
+		fx.within(10*time.Second, "the replica is whole", func() bool { return fx.converged(ref, east, west) })
+		fx.restore(east, fx.regions[east].backup(), 2)
+		fx.within(10*time.Second, "the family goes on, and nothing is owed", func() bool {
+			return !fx.regions[east].family(ref).Suspended && fx.converged(ref, east, west) && fx.idle()
 		})
 	})
 }
 
-// TestRebornRegionThatKnowsNothing restores the primary's Region from a state before the key: it is made anew from what
-// its replica holds, and is primary again.
-func TestRebornRegionThatKnowsNothing(t *testing.T) {
-	inWorld(t, membus.Options{}, func(w *world) {
-		ref := w.create(east)
-		w.replicate(east, ref, west)
-		w.within(10*time.Second, "the replica is whole", func() bool { return w.converged(ref, east, west) })
-		w.rebirth(east, rows.Memory{}, 2)
-		w.within(3*time.Minute, "the key is back", func() bool {
-			l := w.sites[east].family(ref)
-			return l.State == family.Enabled && !l.Suspended && w.converged(ref, east, west)
+// TestRestoredRegionRecoversUnknownKey restores the primary's Region to before the key existed. The
+// key must be rebuilt from its replica and be the primary again.
+func TestRestoredRegionRecoversUnknownKey(t *testing.T) {
+	withFixture(t, membus.Options{}, func(fx *fixture) {
+		ref := fx.create(east)
+		fx.replicate(east, ref, west)
+		fx.within(10*time.Second, "the replica is whole", func() bool { return fx.converged(ref, east, west) })
+		fx.restore(east, rows.Memory{}, 2)
+		fx.within(3*time.Minute, "the key is back", func() bool {
+			l := fx.regions[east].family(ref)
+			return l.State == family.Enabled && !l.Suspended && fx.converged(ref, east, west)
 		})
-		if l := w.sites[east].family(ref); l.Shared.Primary != east || l.Halted != "" {
+		if l := fx.regions[east].family(ref); l.Shared.Primary != east || l.Halted != "" {
 			t.Errorf("primary %s, halted %q", l.Shared.Primary, l.Halted)
 		}
 	})
 }
 
-// TestRememberedLifeBeginsAnother restores a Region to before a life that the others remember: it is not told so, and
-// finds out.
-func TestRememberedLifeBeginsAnother(t *testing.T) {
-	inWorld(t, membus.Options{}, func(w *world) {
-		ref := w.create(east)
-		w.replicate(east, ref, west)
-		w.within(10*time.Second, "the replica is whole", func() bool { return w.converged(ref, east, west) })
-		kept := w.sites[east].backup()
-		w.rebirth(east, w.sites[east].backup(), 2)
-		w.within(time.Minute, "life 2 is known", func() bool {
+// TestRegionDetectsUnannouncedRestore rolls a Region back without starting recovery. It must detect
+// the rollback when peers report a later life (recovery epoch) for it.
+func TestRegionDetectsUnannouncedRestore(t *testing.T) {
+	withFixture(t, membus.Options{}, func(fx *fixture) {
+		ref := fx.create(east)
+		fx.replicate(east, ref, west)
+		fx.within(10*time.Second, "the replica is whole", func() bool { return fx.converged(ref, east, west) })
+		backup := fx.regions[east].backup()
+		fx.restore(east, fx.regions[east].backup(), 2)
+		fx.within(time.Minute, "life 2 is known", func() bool {
 			var seen uint64
-			w.sites[west].View(func(v *keyengine.View) { seen = v.Peer(east) })
+			fx.regions[west].View(func(v *keyengine.View) { seen = v.Peer(east) })
 			return seen == 2
 		})
-		w.rebirth(east, kept, 1) // nothing begins: it is in life 1
-		w.within(time.Minute, "a third life begins and ends well", func() bool {
-			return w.sites[east].Life() == 3 && !w.sites[east].family(ref).Suspended && w.converged(ref, east, west)
+		fx.restore(east, backup, 1) // life 1 does not start recovery
+		fx.within(time.Minute, "a third life begins and ends well", func() bool {
+			return fx.regions[east].Life() == 3 && !fx.regions[east].family(ref).Suspended && fx.converged(ref, east, west)
 		})
 	})
 }
 
-// TestNewLifeIsToldAtOnce: what a Region confirmed in an earlier life counts for nothing in its new one. Whichever
-// Region was restored, and whatever it still knows, the role can change hands within seconds, both ways.
-func TestNewLifeIsToldAtOnce(t *testing.T) {
+// TestHandoffWorksSoonAfterRestore checks that peers discard a Region's acknowledgments when it is
+// restored. Whichever Region is restored, and to whatever point, handoffs in both directions must
+// succeed within seconds.
+func TestHandoffWorksSoonAfterRestore(t *testing.T) {
 	for _, remembers := range []string{"nothing", "the key", "the replicas", "all"} {
-		for _, reborn := range []string{east, west} {
-			t.Run(reborn+" remembers "+remembers, func(t *testing.T) {
-				inWorld(t, membus.Options{}, func(w *world) {
-					kept := map[string]rows.Memory{"nothing": w.sites[reborn].backup()}
-					ref := w.create(east)
-					kept["the key"] = w.sites[reborn].backup()
-					w.replicate(east, ref, west, south)
-					w.within(10*time.Second, "the replicas are whole", func() bool { return w.converged(ref, east, west, south) })
-					kept["the replicas"] = w.sites[reborn].backup()
-					w.rotate(east, ref)
-					w.within(10*time.Second, "the rotation is done", func() bool { return w.converged(ref, east, west, south) })
-					kept["all"] = w.sites[reborn].backup()
-					w.rebirth(reborn, kept[remembers], 2)
+		for _, restored := range []string{east, west} {
+			t.Run(restored+" remembers "+remembers, func(t *testing.T) {
+				withFixture(t, membus.Options{}, func(fx *fixture) {
+					backup := map[string]rows.Memory{"nothing": fx.regions[restored].backup()}
+					ref := fx.create(east)
+					backup["the key"] = fx.regions[restored].backup()
+					fx.replicate(east, ref, west, south)
+					fx.within(10*time.Second, "the replicas are whole", func() bool { return fx.converged(ref, east, west, south) })
+					backup["the replicas"] = fx.regions[restored].backup()
+					fx.rotate(east, ref)
+					fx.within(10*time.Second, "the rotation is done", func() bool { return fx.converged(ref, east, west, south) })
+					backup["all"] = fx.regions[restored].backup()
+					fx.restore(restored, backup[remembers], 2)
 					for _, to := range []string{west, east} {
 						from := map[string]string{west: east, east: west}[to]
-						w.within(15*time.Second, from+" may give the role to "+to, func() bool {
-							_, err := w.sites[from].decide(keyengine.UpdatePrimaryRegion{Request: &kmsapi.UpdatePrimaryRegionRequest{KeyId: &ref.KeyID, PrimaryRegion: new(to)}}, nil)
+						fx.within(15*time.Second, from+" may give the role to "+to, func() bool {
+							_, err := fx.regions[from].decide(keyengine.UpdatePrimaryRegion{Request: &kmsapi.UpdatePrimaryRegionRequest{KeyId: &ref.KeyID, PrimaryRegion: new(to)}}, nil)
 							return err == nil
 						})
-						w.within(15*time.Second, "the role is with "+to, func() bool {
-							return w.sites[to].family(ref).Shared.Primary == to && w.converged(ref, east, west, south)
+						fx.within(15*time.Second, "the role is with "+to, func() bool {
+							return fx.regions[to].family(ref).Shared.Primary == to && fx.converged(ref, east, west, south)
 						})
 					}
 				})
@@ -145,45 +147,45 @@ func TestNewLifeIsToldAtOnce(t *testing.T) {
 	}
 }
 
-// TestTwoRegionsRestored restores the primary's Region and a replica's at once: each asks the other too, and the third
-// Region's answer counts only when it has met both in their new lives.
+// TestTwoRegionsRestored restores the primary's Region and a replica's at the same time. The third
+// Region's response must count only after it has learned of both restores.
 func TestTwoRegionsRestored(t *testing.T) {
-	inWorld(t, membus.Options{}, func(w *world) {
-		ref := w.create(east)
-		w.replicate(east, ref, west, south)
-		w.within(10*time.Second, "the replicas are whole", func() bool { return w.converged(ref, east, west, south) })
-		eastern, western := w.sites[east].backup(), w.sites[west].backup()
-		forgotten := w.rotate(east, ref)
-		w.within(10*time.Second, "the rotation is done", func() bool { return w.converged(ref, east, west, south) })
+	withFixture(t, membus.Options{}, func(fx *fixture) {
+		ref := fx.create(east)
+		fx.replicate(east, ref, west, south)
+		fx.within(10*time.Second, "the replicas are whole", func() bool { return fx.converged(ref, east, west, south) })
+		eastern, western := fx.regions[east].backup(), fx.regions[west].backup()
+		forgotten := fx.rotate(east, ref)
+		fx.within(10*time.Second, "the rotation is done", func() bool { return fx.converged(ref, east, west, south) })
 
-		cut := func(cut bool) { // south cannot meet the west in its new life
-			w.network.Cut(west, south, cut)
-			w.network.Cut(south, west, cut)
+		cut := func(cut bool) { // keeps south from learning of west's restore
+			fx.network.Cut(west, south, cut)
+			fx.network.Cut(south, west, cut)
 		}
 		cut(true)
-		w.rebirth(east, eastern, 2)
-		w.rebirth(west, western, 2)
-		w.within(20*time.Second, "the east has adopted what south has", func() bool {
-			return w.sites[east].family(ref).Shared.Current == forgotten
+		fx.restore(east, eastern, 2)
+		fx.restore(west, western, 2)
+		fx.within(20*time.Second, "the east has adopted what south has", func() bool {
+			return fx.regions[east].family(ref).Shared.Current == forgotten
 		})
-		w.within(20*time.Second, "the east has met the west", func() bool {
+		fx.within(20*time.Second, "the east has met the west", func() bool {
 			var lives []family.Life
-			w.sites[east].View(func(v *keyengine.View) { lives = v.Lives() })
+			fx.regions[east].View(func(v *keyengine.View) { lives = v.Lives() })
 			return slices.Contains(lives, family.Life{Region: west, Life: 2})
 		})
 		time.Sleep(time.Minute)
-		if l := w.sites[east].family(ref); !l.Suspended || !slices.Contains(l.Awaits, south) {
+		if l := fx.regions[east].family(ref); !l.Suspended || !slices.Contains(l.Awaits, south) {
 			t.Errorf("goes on although %s may still take in what %s sent in its earlier life", south, west)
 		}
 		cut(false)
-		w.within(2*time.Minute, "both go on", func() bool {
+		fx.within(2*time.Minute, "both go on", func() bool {
 			for _, region := range []string{east, west} {
-				if w.sites[region].family(ref).Suspended {
+				if fx.regions[region].family(ref).Suspended {
 					return false
 				}
 			}
-			return w.converged(ref, east, west, south)
+			return fx.converged(ref, east, west, south)
 		})
-		w.sameSecrets(ref, east, west, south)
+		fx.sameSecrets(ref, east, west, south)
 	})
 }

@@ -9,55 +9,61 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Region is what a Relay needs of the Region whose leader it serves. Its methods are called from
-// many goroutines.
+// Region is the Relay's interface to the local Region's state and log. Implementations must be safe
+// for concurrent use.
 type Region interface {
-	// View calls f with a view of the applied state, secrets included. Each read may show a later state than the one
-	// before. The view is valid only until f returns; f does not call back into the Region.
+	// View calls f with a view of the applied state, including wrapped key material. The view is
+	// not a snapshot: later reads may see newer state. It is valid only until f returns, and f must
+	// not call the Region's methods.
 	View(f func(*keyengine.View))
-	// Propose decides c on the leader and returns nil once it is applied, also where the decision
-	// had no events. The secrets are those of the materials that c carries, wrapped under keyring.Transit;
-	// the Region keeps the ones that the events took in, and no other.
+	// Propose runs command c on the leader and returns nil once it is applied, even if it produced
+	// no events. The secrets are the key materials that c lists, wrapped under keyring.Transit. The
+	// Region stores only those that the resulting events accept.
 	Propose(ctx context.Context, c keyengine.Command, secrets []eventlog.Secret) error
-	// Precheck says whether this Region, as things are now, would refuse p; nil: it would not.
+	// Precheck returns the API error with which the Region would currently deny p, or nil if it
+	// consents.
 	Precheck(ctx context.Context, p Pre) *kmsapi.Fault
-	// Now is the Region's time, ms since 1970 UTC.
+	// Now returns the Region time in Unix milliseconds.
 	Now() int64
-	// Life is how often the Region's history was begun anew; it starts at 1.
+	// Life returns the Region's recovery epoch, which starts at 1 and increases each time the
+	// Region loses part of its log.
 	Life() uint64
-	// Outlived begins a life after remembered, which another Region knows of this one.
+	// Outlived starts recovery with a life (recovery epoch) greater than remembered, which is the
+	// life that a peer last saw for this Region.
 	Outlived(ctx context.Context, remembered uint64) error
 }
 
-// Peer is another Region, as the cluster's file names it.
+// Peer identifies another Region, as listed in cluster.json.
 type Peer struct {
 	Region     string
 	SigningKey []byte // Ed25519 public key
 }
 
-// PreOperation is what a Pre asks about.
+// ConsentOperation is the API operation for which a [ConsentRequest] is made.
 type PreOperation string
 
-// The operations that need another Region's consent.
+// Operations that need the consent of another Region.
 const (
 	PreReplicate     PreOperation = "ReplicateKey"
 	PreUpdatePrimary PreOperation = "UpdatePrimaryRegion"
 )
 
-// Pre asks a Region for its consent before the primary commits to something that needs it: may this
-// caller make a replica of this key at yours, is your replica fit to become the primary?
+// ConsentRequest asks a Region whether it would create a replica, or accept the primary role, for a
+// given client. The primary sends it before committing the operation, so that a denial reaches the
+// client as an API error.
 type Pre struct {
 	Operation PreOperation `cbor:"1,keyasint"`
 	Partition string       `cbor:"2,keyasint"`
 	Account   string       `cbor:"3,keyasint"`
 	KeyID     string       `cbor:"4,keyasint"`
-	From      string       `cbor:"5,keyasint"` // the primary that asks; filled in and checked by the relays
-	Init      family.Init  `cbor:"6,keyasint"` // By and Caller name the caller; the rest is of a replica to be made
-	// Spec, Usage and Origin are those of the key that a replica is to be made of; an older Region leaves them out.
+	From      string       `cbor:"5,keyasint"` // the primary's Region; set by the sending Relay, checked by the receiver
+	Init      family.Init  `cbor:"6,keyasint"` // the client's identity and, for ReplicateKey, the replica's parameters
+	// Spec, Usage and Origin describe the key to replicate. Older releases omit them.
 	Spec   string `cbor:"7,keyasint,omitempty"`
 	Usage  string `cbor:"8,keyasint,omitempty"`
 	Origin string `cbor:"9,keyasint,omitempty"`
-	// Arrived says that the question comes with the record itself: for a hand-off, only whether the caller may have
-	// it is left to be decided, for the family decides the rest.
+	// Arrived is set if the request was derived locally from a received key record. For a handoff,
+	// the Region then checks only the client's authorization, since package family checks the key
+	// state.
 	Arrived bool `cbor:"-"`
 }

@@ -18,42 +18,43 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// Config is what a Relay is made of.
+// Config configures a [Relay].
 type Config struct {
 	Place     keyengine.Place
 	ClusterID string
-	Peers     []Peer // the other Regions; this one's own entry is ignored
-	// Keys returns the public signing keys of a Region as the cluster's file has them now, this one's included: the present one first, then those
-	// that it lost, which signed older records. Nil: each has the one in Peers.
+	Peers     []Peer // the other Regions; an entry for the local Region is ignored
+	// Keys returns the public signing keys of any Region, including the local one, from the current
+	// cluster.json. The current key comes first, followed by lost keys that signed older records.
+	// If Keys is nil, the keys in Peers are used.
 	Keys     func(region string) [][]byte
 	Region   Region
 	Ring     *keyring.Ring
 	Bus      Bus
-	Head     func() Head   // where this Region's history ends, for the others; nil: they are not told
-	Heard    func(Head)    // keeps what others say of theirs; nil: it is not kept
-	Tracer   *trace.Tracer // nil: what is said to other Regions is not traced
-	Settings *LiveSettings // how the synchronisation is set; nil: nothing is held back or paused
-	Logger   *slog.Logger  // nil: none
+	Head     func() Head   // returns the local log head to send in probes; optional
+	Heard    func(Head)    // receives peers' verified log heads; optional
+	Tracer   *trace.Tracer // nil disables tracing
+	Settings *LiveSettings // lag profile and paused Regions; nil means no delays or pauses
+	Logger   *slog.Logger  // nil disables logging
 }
 
-// Relay carries the families of one Region to the others and takes in what they send, while its
-// node leads the Region. It is safe for concurrent use.
+// Relay sends a Region's multi-Region key changes to its peers and applies theirs, while its node
+// is the Region's leader. It is safe for concurrent use.
 type Relay struct {
 	config   Config
 	log      *slog.Logger
-	peers    map[string][]byte // the others' public signing keys, if Config has no Keys
+	peers    map[string][]byte // each peer's public signing key; Config.Keys takes precedence
 	counters counters
 	poisons  poisons
 	traces   traces
-	calendar Calendar
+	schedule Calendar
 
-	turns   sync.Mutex // who starts or ends a session has it
-	turn    uint64     // counts calls of Start and Stop
-	mu      sync.Mutex
-	session *session // nil while stopped
+	lifecycleMu sync.Mutex // serializes starting and stopping sessions
+	generation  uint64     // number of calls to Start and Stop
+	mu          sync.Mutex
+	session     *session // nil while stopped
 }
 
-// New returns a Relay that is not started.
+// New returns a stopped Relay.
 func New(c Config) *Relay {
 	r := &Relay{config: c, log: c.Logger, peers: make(map[string][]byte)}
 	if r.log == nil {
@@ -67,17 +68,19 @@ func New(c Config) *Relay {
 	if r.config.Settings == nil {
 		r.config.Settings = new(LiveSettings)
 	}
-	r.config.Settings.tell(r)
+	r.config.Settings.subscribe(r)
 	return r
 }
 
-// Start begins the work of a term of leadership: it serves the bus, meets every other Region and
-// sends what is owed. The term is for the log alone: a deposed leader's Relay can do no harm, for it
-// cannot propose. Starting a started Relay is an error.
+// Start starts replication when the node becomes leader: it serves the bus, probes every peer and
+// sends all pending updates. It returns an error if the Relay is already started.
+//
+// The Raft term is only logged. No fencing is needed, because a deposed leader cannot commit
+// proposals.
 func (r *Relay) Start(term uint64) error {
-	r.turns.Lock()
-	defer r.turns.Unlock()
-	r.turn++
+	r.lifecycleMu.Lock()
+	defer r.lifecycleMu.Unlock()
+	r.generation++
 	return r.start(term)
 }
 
@@ -88,48 +91,53 @@ func (r *Relay) start(term uint64) (err error) {
 			err = errors.New("panic")
 		}
 	}()
-	if r.started() != nil {
+	if r.currentSession() != nil {
 		return errors.New("relay is started already")
 	}
-	s := &session{Relay: r, term: term, turn: r.turn, began: time.Now(), inbox: newInbox(), links: make(map[string]*link), state: state{Relay: r}}
-	s.waiting = make(chan chan struct{})
+	s := &session{Relay: r, term: term, generation: r.generation, began: time.Now(), inbox: newInbox(), links: make(map[string]*link), state: state{Relay: r}}
+	s.flushes = make(chan chan struct{})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	for region := range r.peers {
 		s.links[region] = new(link)
 	}
-	r.begin(s)
-	if s.stop, err = r.config.Bus.Serve(s.handle); err != nil { // it takes a moment, for which nothing that the Region applies may wait
+	r.installSession(s)
+	// Serve can be slow, so it runs without r.mu, which the Region's apply path takes in Changed.
+	if s.stop, err = r.config.Bus.Serve(s.handle); err != nil {
 		s.cancel()
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.session = nil
 		return err
 	}
-	s.task(s.run)
-	s.task(func() { s.compares("", func(*keyengine.View, *digestBuckets) {}) }) // reads the shared families before a peer waits for them
+	s.spawn(s.run)
+	// Build the anti-entropy buckets now, so that a peer's first digest request does not wait for
+	// the scan.
+	s.spawn(func() { s.withDigest("", func(*keyengine.View, *digestBuckets) {}) })
 	r.log.Info("relay started", "term", term, "peers", len(s.links))
 	return nil
 }
 
-// begin reads the Region's state. What changes from then on waits in the session's inbox.
-func (r *Relay) begin(s *session) {
+// installSession creates the state machine from the Region's current state and makes s the current
+// session. Holding r.mu throughout ensures that every later change reaches the session's inbox.
+func (r *Relay) installSession(s *session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s.consult(func() {
+	s.withMachine(func() {
 		s.machine = relay.New(r.config.Place.Region, slices.Collect(maps.Keys(r.peers)), &s.state, rand.Uint64())
 	})
 	r.session = s
 }
 
-// Stop ends it and waits for everything that Start began. What is owed is in the Region's state.
+// Stop stops replication and waits for its goroutines. Nothing is lost, because the next leader
+// derives pending updates from the Region's state.
 func (r *Relay) Stop() {
-	r.turns.Lock()
-	defer r.turns.Unlock()
-	r.turn++
-	r.end()
+	r.lifecycleMu.Lock()
+	defer r.lifecycleMu.Unlock()
+	r.generation++
+	r.stopSession()
 }
 
-func (r *Relay) end() {
+func (r *Relay) stopSession() {
 	r.mu.Lock()
 	s := r.session
 	r.session = nil
@@ -143,28 +151,29 @@ func (r *Relay) end() {
 	r.log.Info("relay stopped")
 }
 
-func (r *Relay) started() *session {
+func (r *Relay) currentSession() *session {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.session
 }
 
-// Changed says that the rows of these families changed, by records up to the Region time at: it is called after
-// what was applied can be read, and never waits. While the Relay is stopped it only notes the time.
+// Changed notifies the Relay that the given keys changed, in log records up to Region time at. Call
+// it once the changes are visible in [Region.View]. It does not wait for replication. A stopped
+// Relay only records the time, for lag profiles.
 func (r *Relay) Changed(at int64, refs ...keyengine.Ref) {
 	refs = slices.DeleteFunc(slices.Clone(refs), func(ref keyengine.Ref) bool { return !multiRegion(ref) })
 	if len(refs) == 0 {
 		return
 	}
-	r.noteMoments(at, refs)
-	if s := r.started(); s != nil {
+	r.noteChangeTimes(at, refs)
+	if s := r.currentSession(); s != nil {
 		s.digests.note(refs)
 		s.inbox.changed(refs)
 	}
 }
 
-// noteMoments notes when families changed, if a lag profile needs to know.
-func (r *Relay) noteMoments(at int64, refs []keyengine.Ref) {
+// noteChangeTimes records when keys changed, if the lag profile has any delays.
+func (r *Relay) noteChangeTimes(at int64, refs []keyengine.Ref) {
 	profile := r.config.Settings.Now().Lag
 	if profile.Instant() {
 		return
@@ -172,44 +181,48 @@ func (r *Relay) noteMoments(at int64, refs []keyengine.Ref) {
 	r.config.Region.View(func(v *keyengine.View) {
 		for _, ref := range refs {
 			if l, ok := v.Family(ref); ok && l.Shared.Multi {
-				r.calendar.Note(&profile, ref, l, at)
+				r.schedule.Note(&profile, ref, l, at)
 			}
 		}
 	})
 }
 
-// TimeMoved says that the Region's time has been moved ahead: what became due leaves.
-func (r *Relay) TimeMoved() { r.turned() }
+// TimeMoved notifies the Relay that Region time jumped forward, so that it sends delayed messages
+// that are now due.
+func (r *Relay) TimeMoved() { r.settingsChanged() }
 
-// LevelRaised says that the Region has a greater feature level, which the others then hear of at once.
-func (r *Relay) LevelRaised() { r.turned() }
+// LevelRaised notifies the Relay that the Region's feature level increased, so that it informs its
+// peers immediately.
+func (r *Relay) LevelRaised() { r.settingsChanged() }
 
-func (r *Relay) turned() {
-	if s := r.started(); s != nil {
+func (r *Relay) settingsChanged() {
+	if s := r.currentSession(); s != nil {
 		s.inbox.put(relay.SettingsChanged{})
 	}
 }
 
-// paused reports whether nothing goes on between this Region and another.
+// paused reports whether replication with region is paused.
 func (r *Relay) paused(region string) bool {
 	return r.config.Settings.Pauses(r.config.Place.Region, region)
 }
 
-// Lag returns how far each other Region is behind, sorted by Region; nil while stopped.
+// Lag returns the replication backlog for each peer, sorted by Region, or nil if the Relay is
+// stopped.
 func (r *Relay) Lag() (all []relay.Lag) {
-	if s := r.started(); s != nil {
-		s.catchUp() // only the machine knows what a replica has to tell its primary
-		s.consult(func() { all = s.machine.Lag() })
+	if s := r.currentSession(); s != nil {
+		s.flush() // an unsent status is counted only once the state machine has seen the change
+		s.withMachine(func() { all = s.machine.Lag() })
 	}
 	return all
 }
 
-// Precheck asks dst for its consent and returns its definite no. Silence for a second, or any
-// failure, is nil: the record will ask again when it arrives.
+// Precheck asks Region dst to consent to p, and returns an API error only if dst denies or cannot
+// decode the request. After a one-second timeout or any other failure it returns nil, which is safe
+// because dst checks again when the key record arrives.
 func (r *Relay) Precheck(ctx context.Context, dst string, p Pre) *kmsapi.Fault {
-	s := r.started()
+	s := r.currentSession()
 	if s == nil || r.peers[dst] == nil {
 		return nil
 	}
-	return s.askConsent(ctx, dst, p)
+	return s.requestConsent(ctx, dst, p)
 }

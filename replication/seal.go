@@ -17,61 +17,64 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// originExternal is the origin of families whose material callers bring themselves, in each Region:
-// it never travels.
+// originExternal is the origin of keys with imported key material, which is never replicated.
 const originExternal = "EXTERNAL"
 
-// sealingKey is a Region's public sealing key, as it announced it.
+// sealingKey is the HPKE public key that a peer announced for receiving key material. The step is
+// the key's version.
 type sealingKey struct {
 	step   uint64
 	public []byte
 }
 
-// label is what sealing is bound to: the HPKE info. Each box is bound to labelOf its material.
-type label struct {
+// hpkeInfo is the HPKE info parameter, which binds encrypted key material to its source,
+// destination and sealing key.
+type hpkeInfo struct {
 	_    struct{} `cbor:",toarray"`
 	Src  string
 	Dst  string
 	Step uint64
 }
 
-// boxLabel is the associated data of a box.
-type boxLabel struct {
+// boxAAD is the associated data of one encrypted key material, which binds it to its key and
+// message.
+type boxAAD struct {
 	_       struct{} `cbor:",toarray"`
 	Account string
 	KeyID   string
 	ID      family.MaterialID
-	Version family.Version // of the record, or the Applied of the status, that the material goes with
+	Version family.Version // version of the accompanying record, or Applied of the status
 }
 
-// stored is a material as this Region keeps it.
-type stored struct {
+// storedMaterial is key material as stored locally, wrapped under the Region's key ring.
+type storedMaterial struct {
 	id      family.MaterialID
 	leaf    uint64
 	wrapped []byte
 }
 
-// storedOf reads materials from the state; what is not there is left out.
-func storedOf(v *keyengine.View, ids []family.MaterialID) (out []stored) {
+// readMaterials reads wrapped key materials from the state, skipping any that no longer exist.
+func readMaterials(v *keyengine.View, ids []family.MaterialID) (out []storedMaterial) {
 	for _, id := range ids {
 		if leaf, wrapped, ok := v.Secret(id); ok {
-			out = append(out, stored{id, leaf, wrapped})
+			out = append(out, storedMaterial{id, leaf, wrapped})
 		}
 	}
 	return out
 }
 
-// binding ties a wrapped material to its family.
+// binding returns the associated data that ties wrapped key material to its key.
 func (r *Relay) binding(rec *family.Shared, id family.MaterialID) keyring.Binding {
 	return keyring.Binding{
 		Partition: rec.Partition, Account: rec.Account, KeyID: rec.KeyID, ID: id, Spec: rec.Spec,
 	}
 }
 
-// errNoKey: another Region has not announced a sealing key to this leader yet.
+// errNoKey means that the peer has not yet announced a sealing key to this leader.
 var errNoKey = errors.New("no key to seal to is known")
 
-// seal opens the materials that are still there and seals them to dst's key.
+// seal unwraps the given key materials and encrypts them to Region dst's sealing key. It skips
+// materials that no longer exist, and returns nil if none remain.
 func (s *session) seal(dst string, rec *family.Shared, version family.Version, ids []family.MaterialID) (*Sealed, error) {
 	if len(ids) == 0 {
 		return nil, nil
@@ -80,12 +83,12 @@ func (s *session) seal(dst string, rec *family.Shared, version family.Version, i
 	if len(key.public) == 0 {
 		return nil, errNoKey
 	}
-	var materials []stored
-	s.config.Region.View(func(v *keyengine.View) { materials = storedOf(v, ids) })
+	var materials []storedMaterial
+	s.config.Region.View(func(v *keyengine.View) { materials = readMaterials(v, ids) })
 	if len(materials) == 0 {
 		return nil, nil
 	}
-	info := canonical.Marshal(label{Src: s.config.Place.Region, Dst: dst, Step: key.step})
+	info := canonical.Marshal(hpkeInfo{Src: s.config.Place.Region, Dst: dst, Step: key.step})
 	sealer, enc, err := keyring.SealTo(key.public, info)
 	if err != nil {
 		return nil, fmt.Errorf("seal to %s: %w", dst, err)
@@ -101,14 +104,14 @@ func (s *session) seal(dst string, rec *family.Shared, version family.Version, i
 	return out, nil
 }
 
-func (r *Relay) box(sealer *keyring.Sealer, rec *family.Shared, version family.Version, m stored) (Box, error) {
+func (r *Relay) box(sealer *keyring.Sealer, rec *family.Shared, version family.Version, m storedMaterial) (Box, error) {
 	material, err := r.config.Ring.Unwrap(m.leaf, r.binding(rec, m.id), m.wrapped)
 	if err != nil {
 		return Box{}, err
 	}
 	defer material.Destroy()
 	box := Box{ID: m.id}
-	aad := canonical.Marshal(boxLabel{Account: rec.Account, KeyID: rec.KeyID, ID: m.id, Version: version})
+	aad := canonical.Marshal(boxAAD{Account: rec.Account, KeyID: rec.KeyID, ID: m.id, Version: version})
 	err = material.Use(func(secret []byte) error {
 		box.Ciphertext, err = sealer.Seal(aad, secret)
 		return err
@@ -116,48 +119,50 @@ func (r *Relay) box(sealer *keyring.Sealer, rec *family.Shared, version family.V
 	return box, err
 }
 
-// errCannotOpen: the key it was sealed to is not here (any more), and a newer one is.
+// errCannotOpen means that received key material could not be decrypted, usually because the sender
+// used a sealing key that has since been rotated.
 var errCannotOpen = errors.New("sealed to a key that is not here")
 
-// messageSecrets is what came with a message and the machine does not look at. It comes back with the proposals that need it: the
-// materials, wrapped under this Region's own hierarchy.
+// messageSecrets holds the key material from a received message, rewrapped under the local key
+// ring. The state machine passes it through, unread, to the proposals that need it.
 type messageSecrets struct {
-	traced    context.Context // of the message, as far as it is traced
+	traced    context.Context // the message's trace context, without its deadline
 	materials []keyengine.NewMaterial
 	secrets   []eventlog.Secret
 }
 
-func (o *messageSecrets) ids() (ids []family.MaterialID) {
-	for _, m := range o.materials {
+func (s *messageSecrets) ids() (ids []family.MaterialID) {
+	for _, m := range s.materials {
 		ids = append(ids, m.ID)
 	}
 	return ids
 }
 
-// named are the materials of these names.
-func (o *messageSecrets) named(ids []family.MaterialID) (materials []keyengine.NewMaterial, secrets []eventlog.Secret) {
-	for i, m := range o.materials {
+// pick returns the materials and secrets with the given IDs.
+func (s *messageSecrets) pick(ids []family.MaterialID) (materials []keyengine.NewMaterial, secrets []eventlog.Secret) {
+	for i, m := range s.materials {
 		if slices.Contains(ids, m.ID) {
-			materials, secrets = append(materials, m), append(secrets, o.secrets[i])
+			materials, secrets = append(materials, m), append(secrets, s.secrets[i])
 		}
 	}
 	return materials, secrets
 }
 
-// open opens what came sealed to this Region and wraps it anew. Materials that are held are opened, because the boxes have an order, and dropped.
+// open decrypts the key material in e and rewraps it under the local key ring. Materials in held
+// are discarded, but are still decrypted because an HPKE context must open its messages in order.
 func (r *Relay) open(ctx context.Context, e *Envelope, rec *family.Shared, version family.Version, held []family.MaterialID) (*messageSecrets, error) {
 	out, sealed := &messageSecrets{traced: trace.Detach(ctx)}, e.Sealed
 	if sealed == nil || !slices.ContainsFunc(sealed.Boxes, func(b Box) bool { return !slices.Contains(held, b.ID) }) {
 		return out, nil
 	}
-	info := canonical.Marshal(label{Src: e.Src, Dst: r.config.Place.Region, Step: sealed.Step})
+	info := canonical.Marshal(hpkeInfo{Src: e.Src, Dst: r.config.Place.Region, Step: sealed.Step})
 	opener, err := r.config.Ring.OpenFrom(sealed.Step, sealed.Enc, info)
 	if err != nil {
 		r.counters.resealed.Add(1)
 		return nil, fmt.Errorf("%w: %w", errCannotOpen, err)
 	}
 	for _, b := range sealed.Boxes {
-		aad := canonical.Marshal(boxLabel{Account: rec.Account, KeyID: rec.KeyID, ID: b.ID, Version: version})
+		aad := canonical.Marshal(boxAAD{Account: rec.Account, KeyID: rec.KeyID, ID: b.ID, Version: version})
 		plain, err := opener.Open(aad, b.Ciphertext)
 		if err != nil {
 			r.counters.resealed.Add(1)
@@ -187,7 +192,8 @@ func (r *Relay) rewrap(out *messageSecrets, rec *family.Shared, id family.Materi
 	return nil
 }
 
-// announcement is this Region's sealing key, with what a probe says. The first feature level is not said.
+// announcement returns the body of a probe, or probe response, for Region to. It includes the local
+// sealing key and, if both Regions support it, the signed log head. Feature level 1 is omitted.
 func (s *session) announcement(to string, p relay.Probe) (*KeyBody, error) {
 	b := &KeyBody{Nonce: newNonce(), LifeSeen: p.Seen}
 	if p.Level > 1 {
@@ -207,8 +213,8 @@ func (s *session) announcement(to string, p relay.Probe) (*KeyBody, error) {
 	return b, nil
 }
 
-// witness keeps what another Region says of its history.
-func (s *session) witness(src string, b *KeyBody) {
+// recordHead verifies the log head in a peer's probe and passes it to Config.Heard.
+func (s *session) recordHead(src string, b *KeyBody) {
 	if b.Head == nil || s.config.Heard == nil {
 		return
 	}

@@ -15,64 +15,67 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// entryTimeout bounds how long an entry into the Region's log is waited for, and an answer that needs some.
-const entryTimeout = 8 * time.Second
+// proposeTimeout limits the wait for a proposal to be applied, and for handling a peer's request.
+const proposeTimeout = 8 * time.Second
 
-// session is the work between Start and Stop. It drives the machine that decides what is said to other Regions, see package
-// relay: one goroutine steps it, and each thing that it asks for is done in a goroutine of its own, which reports back. The
-// machine bounds how many there are.
+// session is one run of a Relay, from Start to Stop. One goroutine steps the state machine of
+// package relay. Each send or proposal runs in its own goroutine and reports back through the
+// inbox; the state machine limits how many are in flight.
 type session struct {
 	*Relay
-	term     uint64
-	turn     uint64 // of the Relay, when it began
-	ctx      context.Context
-	cancel   context.CancelFunc
-	tasks    sync.WaitGroup
-	stop     func() // ends serving
-	began    time.Time
-	inbox    *inbox
-	waiting  chan chan struct{} // for the next step; see catchUp
-	pending  pendingAnswers
-	digests  digests
-	links    map[string]*link // what the other Regions announced
-	reviving atomic.Bool      // a new life is being begun
+	term       uint64
+	generation uint64 // Relay.generation when the session started
+	ctx        context.Context
+	cancel     context.CancelFunc
+	tasks      sync.WaitGroup
+	stop       func() // stops serving the bus
+	began      time.Time
+	inbox      *inbox
+	flushes    chan chan struct{} // requests for an immediate step; see flush
+	pending    pendingResponses
+	digests    digests
+	links      map[string]*link // each peer's announced sealing key and feature level
+	recovering atomic.Bool      // a call to Region.Outlived is in progress
 
-	moving  sync.Mutex // one at a time asks the machine
-	machine *relay.Relay
-	state   state
+	machineMu sync.Mutex // guards machine and state
+	machine   *relay.Relay
+	state     state
 }
 
-// task runs work of the session. After a panic nobody knows what the machine still waits for, so a new session begins: what is owed is in the
-// Region's state.
-func (s *session) task(f func()) {
+// spawn runs f in a goroutine that Stop waits for. If f panics, the state machine may wait forever
+// for its result, so the session is restarted. Pending updates survive, because they are derived
+// from the Region's state.
+func (s *session) spawn(f func()) {
 	s.tasks.Go(func() {
 		defer func() {
 			if p := recover(); p != nil {
 				s.log.Error("the work between Regions begins anew", panics.Details(p))
-				go s.renew()
+				go s.restart()
 			}
 		}()
 		f()
 	})
 }
 
-// renewPause keeps a panic that comes again from taking all the time.
-const renewPause = time.Second
+// restartDelay keeps a recurring panic from causing a busy restart loop.
+const restartDelay = time.Second
 
-// renew puts another session in the place of this one, unless Start or Stop has been called since.
-func (s *session) renew() {
+// restart replaces the session with a new one, retrying until it succeeds or Start or Stop is
+// called.
+func (s *session) restart() {
 	for again := true; again; {
-		time.Sleep(renewPause)
-		s.turns.Lock()
-		if again = s.turn == s.Relay.turn; again {
-			s.end()
+		time.Sleep(restartDelay)
+		s.lifecycleMu.Lock()
+		if again = s.generation == s.Relay.generation; again {
+			s.stopSession()
 			again = s.start(s.term) != nil
 		}
-		s.turns.Unlock()
+		s.lifecycleMu.Unlock()
 	}
 }
 
-// run steps the machine whenever something happened or is due, until the session ends.
+// run is the session's event loop. It steps the state machine on each event or timer until the
+// session ends.
 func (s *session) run() {
 	wake := time.NewTimer(0)
 	defer wake.Stop()
@@ -81,27 +84,28 @@ func (s *session) run() {
 		select {
 		case <-s.ctx.Done():
 			return
-		case stepped = <-s.waiting:
+		case stepped = <-s.flushes:
 		case <-s.inbox.wake:
 		case <-wake.C:
 		}
-		runtime.Gosched() // let other goroutines that waited for the same record report, too
+		runtime.Gosched() // let tasks from the same group commit report, so that one step handles them all
 		var work relay.Work
 		events := s.inbox.take()
-		s.consult(func() { work = s.machine.Step(time.Since(s.began), events...) })
+		s.withMachine(func() { work = s.machine.Step(time.Since(s.began), events...) })
 		if stepped != nil {
 			close(stepped)
 		}
-		s.do(&work)
+		s.dispatch(&work)
 		wake.Reset(work.Wake - time.Since(s.began))
 	}
 }
 
-// catchUp returns when the machine has heard of all that was in the inbox, or the session has ended.
-func (s *session) catchUp() {
+// flush waits until the state machine has processed every event now in the inbox, or the session
+// ends.
+func (s *session) flush() {
 	stepped := make(chan struct{})
 	select {
-	case s.waiting <- stepped:
+	case s.flushes <- stepped:
 	case <-s.ctx.Done():
 	}
 	select {
@@ -110,10 +114,11 @@ func (s *session) catchUp() {
 	}
 }
 
-// consult calls f, which asks the machine.
-func (s *session) consult(f func()) {
-	s.moving.Lock()
-	defer s.moving.Unlock()
+// withMachine calls f with exclusive access to the state machine and a fresh view of the Region's
+// state.
+func (s *session) withMachine(f func()) {
+	s.machineMu.Lock()
+	defer s.machineMu.Unlock()
 	s.state.now, s.state.life = s.config.Region.Now(), s.config.Region.Life()
 	s.config.Region.View(func(v *keyengine.View) {
 		s.state.View = v
@@ -121,87 +126,89 @@ func (s *session) consult(f func()) {
 	})
 }
 
-// do begins what the machine asks for.
-func (s *session) do(work *relay.Work) {
+// dispatch starts the sends and proposals that the state machine requested, and delivers its
+// responses.
+func (s *session) dispatch(work *relay.Work) {
 	for _, a := range work.Answers {
-		s.pending.answer(a)
+		s.pending.deliver(a)
 	}
-	for _, together := range s.batches(work.Messages) {
-		s.task(func() { s.carryAll(together) })
+	for _, batch := range s.batches(work.Messages) {
+		s.spawn(func() { s.sendBatch(batch) })
 	}
 	for _, p := range work.Proposals {
-		s.task(func() { s.propose(p) })
+		s.spawn(func() { s.propose(p) })
 	}
-	if work.Outlived > 0 && s.reviving.CompareAndSwap(false, true) {
-		s.task(func() {
-			defer s.reviving.Store(false)
-			s.outlived(work.Outlived)
+	if work.Outlived > 0 && s.recovering.CompareAndSwap(false, true) {
+		s.spawn(func() {
+			defer s.recovering.Store(false)
+			s.startRecovery(work.Outlived)
 		})
 	}
 }
 
-// outlived begins a life after the one that another Region remembers of this one: this Region was restored from a state
-// older than what others have seen.
-func (s *session) outlived(remembered uint64) {
+// startRecovery starts a new life (recovery epoch) after a peer reported a later one than the local
+// Region's, which proves that this Region was restored from an old state.
+func (s *session) startRecovery(remembered uint64) {
 	s.log.Error("another Region remembers a later life of this one: its history was lost, and a new life begins", "remembered", remembered)
-	ctx, cancel := context.WithTimeout(s.ctx, entryTimeout)
+	ctx, cancel := context.WithTimeout(s.ctx, proposeTimeout)
 	defer cancel()
 	if err := s.config.Region.Outlived(ctx, remembered); err != nil {
 		s.log.Warn("the new life did not begin and will be tried again", "err", err)
 	}
 }
 
-// propose has the Region's log decide what the machine proposes, and reports the outcome.
+// propose submits a proposal to the Region's log and reports the outcome to the state machine.
 func (s *session) propose(p *relay.Proposal) {
-	err := s.enter(p)
+	err := s.submit(p)
 	if err != nil && s.ctx.Err() == nil {
 		s.log.Info("not taken in", "from", p.By.Region, "key", p.Ref.KeyID, "err", err)
 	}
 	s.inbox.put(p.Outcome(err))
 }
 
-func (s *session) enter(p *relay.Proposal) (err error) {
+func (s *session) submit(p *relay.Proposal) (err error) {
 	defer func() {
-		if p := recover(); p != nil { // over what another Region brought: it comes again
+		if p := recover(); p != nil { // fail only this proposal; the peer will resend its message
 			s.log.Error("what another Region sent could not be taken in", panics.Details(p))
 			err = errors.New("panic")
 		}
 	}()
-	brought, _ := p.Secrets.(*messageSecrets)
-	if brought == nil {
-		brought = &messageSecrets{traced: context.Background()}
+	received, _ := p.Secrets.(*messageSecrets)
+	if received == nil {
+		received = &messageSecrets{traced: context.Background()}
 	}
-	ctx, cancel := context.WithTimeout(brought.traced, entryTimeout)
+	ctx, cancel := context.WithTimeout(received.traced, proposeTimeout)
 	defer cancel()
 	defer context.AfterFunc(s.ctx, cancel)()
 	if c, ok := p.Command.(family.ReceiveRecord); ok {
-		if c.Refuse, err = s.reasonAgainst(ctx, p.Ref, &c.Record); err != nil {
+		if c.Refuse, err = s.denialReason(ctx, p.Ref, &c.Record); err != nil {
 			return err
 		}
 		p.Command = c
 	}
-	materials, secrets := brought.named(p.Carried())
+	materials, secrets := received.pick(p.Carried())
 	return s.config.Region.Propose(ctx, p.Engine(materials), secrets)
 }
 
-// reasonAgainst is why this Region does not do what the record asks of it, or "". A question that cannot be decided now
-// is an error: the record is not taken in, and comes again.
-func (s *session) reasonAgainst(ctx context.Context, ref keyengine.Ref, r *family.Shared) (string, error) {
-	p, asks := Asks(s.config.Place.Region, s.local(ref), r)
-	if !asks {
+// denialReason returns why the local Region declines the replica creation or handoff that key
+// record r requests, or "" if there is nothing to decline. If authorization fails temporarily, it
+// returns an error, so that the record is not applied and the peer resends it.
+func (s *session) denialReason(ctx context.Context, ref keyengine.Ref, r *family.Shared) (string, error) {
+	p, needed := Asks(s.config.Place.Region, s.local(ref), r)
+	if !needed {
 		return "", nil
 	}
 	switch f := s.config.Region.Precheck(ctx, p); {
 	case f == nil:
 		return "", nil
-	case f.StatusCode() >= 500: // a failure of the service and no verdict
+	case f.StatusCode() >= 500: // a server error is not a denial
 		return "", fmt.Errorf("decide about the caller of %s: %w", p.Operation, f)
 	default:
-		return shorten(f.Error()), nil
+		return truncate(f.Error()), nil
 	}
 }
 
-// local returns this Region's state of a family; it is empty for an unknown one.
+// local returns the local state of a key, which is empty if the key is unknown.
 func (s *session) local(ref keyengine.Ref) (l *family.Local) {
 	s.config.Region.View(func(v *keyengine.View) { l = (&state{View: v}).Family(ref) })
 	return l

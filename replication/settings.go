@@ -11,95 +11,96 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// SettingsFormat is the version of the form of Settings.
+// SettingsFormat is the current version of the [Settings] file format.
 const SettingsFormat = 1
 
-// Settings are how the synchronisation between Regions is set: how long messages are held back, and for which Regions
-// it stands still. They are the same in every Region.
+// Settings are the cluster-wide replication settings, stored in dials.json: the lag profile, which
+// delays messages, and the Regions whose replication is paused.
 type Settings struct {
-	Format  int                `json:"format"`  // 1
-	Version uint64             `json:"version"` // grows with each change
+	Format  int                `json:"format"`  // SettingsFormat
+	Version uint64             `json:"version"` // increases with each change
 	Lag     lagprofile.Profile `json:"lag"`
-	Paused  []string           `json:"paused,omitempty"` // Regions that neither send to others nor hear them; sorted
+	Paused  []string           `json:"paused,omitempty"` // Regions that neither send nor receive replication messages, sorted
 }
 
-// Validate says what is wrong with dials.
-func (d *Settings) Validate() error {
-	if err := format.Check("it", d.Format, SettingsFormat); err != nil {
+// Validate returns an error if the settings are invalid or have an unsupported format.
+func (s *Settings) Validate() error {
+	if err := format.Check("it", s.Format, SettingsFormat); err != nil {
 		return err
 	}
-	if len(d.Paused) > 1024 || slices.Contains(d.Paused, "") {
+	if len(s.Paused) > 1024 || slices.Contains(s.Paused, "") {
 		return errors.New("dials: the paused Regions are not names of Regions")
 	}
-	if err := d.Lag.Validate(); err != nil {
+	if err := s.Lag.Validate(); err != nil {
 		return fmt.Errorf("lag profile: %w", err)
 	}
 	return nil
 }
 
-// Pauses reports whether nothing goes on between two Regions.
-func (d *Settings) Pauses(a, b string) bool {
-	return slices.Contains(d.Paused, a) || slices.Contains(d.Paused, b)
+// Pauses reports whether replication between Regions a and b is paused.
+func (s *Settings) Pauses(a, b string) bool {
+	return slices.Contains(s.Paused, a) || slices.Contains(s.Paused, b)
 }
 
-// LiveSettings holds the Settings in force in a Region. It is safe for concurrent use; the zero value pauses nothing and
-// holds nothing back.
+// LiveSettings holds a Region's active replication [Settings]. It is safe for concurrent use. The
+// zero value has no delays or pauses.
 type LiveSettings struct {
-	mu     sync.Mutex
-	dials  Settings
-	turned map[*Relay]struct{} // to be told of a change
+	mu          sync.Mutex
+	settings    Settings
+	subscribers map[*Relay]struct{} // Relays to notify of changes
 }
 
-// Set puts dials in force. An older version than the one in force is passed over, so that changes may overtake
-// each other on their way.
-func (d *LiveSettings) Set(dials Settings) error {
-	if err := dials.Validate(); err != nil {
+// Set validates and activates settings. It ignores a version older than the active one, so updates
+// may arrive out of order.
+func (s *LiveSettings) Set(settings Settings) error {
+	if err := settings.Validate(); err != nil {
 		return err
 	}
-	d.mu.Lock()
-	if dials.Version < d.dials.Version {
-		d.mu.Unlock()
+	s.mu.Lock()
+	if settings.Version < s.settings.Version {
+		s.mu.Unlock()
 		return nil
 	}
-	d.dials = dials
-	var told []*Relay
-	for r := range d.turned {
-		told = append(told, r)
+	s.settings = settings
+	var relays []*Relay
+	for r := range s.subscribers {
+		relays = append(relays, r)
 	}
-	d.mu.Unlock()
-	for _, r := range told {
-		r.turned()
+	s.mu.Unlock()
+	for _, r := range relays {
+		r.settingsChanged()
 	}
 	return nil
 }
 
-// Now returns the dials in force.
-func (d *LiveSettings) Now() Settings {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.dials
+// Current returns the active settings.
+func (s *LiveSettings) Now() Settings {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.settings
 }
 
-// Pauses reports whether nothing goes on between two Regions.
-func (d *LiveSettings) Pauses(a, b string) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.dials.Pauses(a, b)
+// Pauses reports whether replication between Regions a and b is paused.
+func (s *LiveSettings) Pauses(a, b string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.settings.Pauses(a, b)
 }
 
-// Handoff is how long a hand-off of the primary role may take.
-func (d *LiveSettings) Handoff(usual time.Duration) time.Duration {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.dials.Lag.Handoff(usual)
+// HandoffTimeout returns the timeout for a primary handoff: usual, extended as needed for the
+// active lag profile.
+func (s *LiveSettings) Handoff(usual time.Duration) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.settings.Lag.Handoff(usual)
 }
 
-// tell has r told of changes.
-func (d *LiveSettings) tell(r *Relay) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.turned == nil {
-		d.turned = make(map[*Relay]struct{})
+// subscribe registers r to be notified when the settings change.
+func (s *LiveSettings) subscribe(r *Relay) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.subscribers == nil {
+		s.subscribers = make(map[*Relay]struct{})
 	}
-	d.turned[r] = struct{}{}
+	s.subscribers[r] = struct{}{}
 }

@@ -9,25 +9,26 @@ import (
 	"os"
 )
 
-// maxSettings bounds the file of Settings in bytes.
+// maxSettings is the maximum size of the settings file, in bytes.
 const maxSettings = 1 << 20
 
-// ParseSettings reads Settings; it trusts nothing.
+// ParseSettings decodes and validates replication settings from untrusted JSON.
 func ParseSettings(b []byte) (Settings, error) {
-	var d Settings
+	var s Settings
 	if len(b) > maxSettings {
 		return Settings{}, fmt.Errorf("dials: more than %d bytes are too many", maxSettings)
 	}
-	if err := json.Unmarshal(b, &d); err != nil {
+	if err := json.Unmarshal(b, &s); err != nil {
 		return Settings{}, fmt.Errorf("dials: %w", err)
 	}
-	if err := d.Validate(); err != nil {
+	if err := s.Validate(); err != nil {
 		return Settings{}, err
 	}
-	return d, nil
+	return s, nil
 }
 
-// LoadSettings reads the file of Settings. Without it nothing is held back or paused.
+// LoadSettings reads the replication settings file at path. A missing file means no delays or
+// pauses.
 func LoadSettings(path string) (Settings, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -41,9 +42,9 @@ func LoadSettings(path string) (Settings, error) {
 	if err != nil {
 		return Settings{}, err
 	}
-	d, err := ParseSettings(b)
+	s, err := ParseSettings(b)
 	if err != nil {
 		return Settings{}, fmt.Errorf("%s: %w", path, err)
 	}
-	return d, nil
+	return s, nil
 }

@@ -11,8 +11,9 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// dialFiles are dials as they stand in files, and what is wrong with them; empty: nothing.
-var dialFiles = map[string]string{
+// settingsFiles maps the contents of a settings file to the expected error text, or "" if it is
+// valid.
+var settingsFiles = map[string]string{
 	`{"format":1,"version":7,"lag":{"name":"x","seed":3,"classes":{"status":{"shape":"constant","valuesNanos":[5]}}},"paused":["us-east-1"]}`: "",
 	`{"format":1}`:               "",
 	`{"format":2}`:               "it has format 2, this program reads up to 1",
@@ -26,8 +27,8 @@ var dialFiles = map[string]string{
 	`{"format":1,"lag":{"links":[{"from":"","to":"b"}]}}`:                               "lacks from or to",
 }
 
-func TestDialsInFiles(t *testing.T) {
-	for text, wrong := range dialFiles {
+func TestLoadSettings(t *testing.T) {
+	for text, wrong := range settingsFiles {
 		path := filepath.Join(t.TempDir(), "dials.json")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -52,9 +53,9 @@ func TestDialsInFiles(t *testing.T) {
 	}
 }
 
-// FuzzParseSettings: what is taken is in order, and means the same when it is written and read again.
+// FuzzParseSettings checks that accepted settings are valid and survive a JSON round trip.
 func FuzzParseSettings(f *testing.F) {
-	for text := range dialFiles {
+	for text := range settingsFiles {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -6,7 +6,7 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// state is the Region as the machine reads it.
+// state adapts a view of the Region to the relay.State interface.
 type state struct {
 	*keyengine.View
 	*Relay
@@ -35,7 +35,8 @@ func (s *state) Life(of string) uint64 {
 // Levels implements relay.State.
 func (s *state) Levels(of string) (own, other uint32) { return s.Level(), s.PeerLevel(of) }
 
-// Refusal implements relay.State. The Region is asked when the record is proposed: it may have to wait for an answer.
+// Refusal implements relay.State. It never declines, because authorization may block;
+// session.submit does it when the record is proposed.
 func (s *state) Refusal(*family.Shared) (reason string, later bool) { return "", false }
 
 // Now implements relay.State.
@@ -44,7 +45,7 @@ func (s *state) Now() int64 { return s.now }
 // Dues implements relay.State.
 func (s *state) Dues(ref keyengine.Ref, to string, c Confirmed) Dues {
 	profile := s.config.Settings.Now().Lag
-	return s.calendar.Dues(&profile, s.config.Place.Region, ref, s.Family(ref), to, c, s.now)
+	return s.schedule.Dues(&profile, s.config.Place.Region, ref, s.Family(ref), to, c, s.now)
 }
 
 // Paused implements relay.State.

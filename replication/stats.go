@@ -8,24 +8,24 @@ import (
 	"time"
 )
 
-// Stats counts what a Relay has done since it was made.
+// Stats holds a Relay's cumulative counters.
 type Stats struct {
-	Sent      uint64 // requests, probes and digests included
-	Answered  uint64 // of them
-	Received  uint64 // requests that were what they say they are
-	Refused   uint64 // of our requests, by the other Region
-	Poison    uint64 // messages that are not what they say they are
-	Resealed  uint64 // materials' boxes that the other Region could not open, or we could not
-	Opened    uint64 // materials that arrived and were wrapped anew
-	Digests   uint64 // comparisons that we began
-	Differing uint64 // families that a comparison showed to differ
+	Sent      uint64 // requests sent, including probes and digests
+	Answered  uint64 // valid responses received
+	Received  uint64 // authenticated requests served
+	Refused   uint64 // local requests that a peer rejected
+	Poison    uint64 // forged or malformed messages received
+	Resealed  uint64 // received messages whose key material could not be decrypted
+	Opened    uint64 // key materials received and rewrapped
+	Digests   uint64 // anti-entropy rounds initiated
+	Differing uint64 // keys that anti-entropy found out of sync
 }
 
 type counters struct {
 	sent, answered, received, refused, poison, resealed, opened, digests, differing atomic.Uint64
 }
 
-// Stats returns the counters.
+// Stats returns the Relay's current counters.
 func (r *Relay) Stats() Stats {
 	c := &r.counters
 	return Stats{
@@ -35,33 +35,33 @@ func (r *Relay) Stats() Stats {
 	}
 }
 
-// maxPoison bounds how many poisoned messages are remembered.
+// maxPoison is the number of recent poison messages that are remembered.
 const maxPoison = 64
 
-// Poison is a message that was refused because of what it is: it cannot be decoded, or its Region did not send it. What
-// it contained is not kept.
+// Poison describes a poison message: one that was rejected as forged or malformed. The content is
+// not kept.
 type Poison struct {
 	At     time.Time
-	Src    string // as the bus, not the message, says
+	Src    string // source Region according to the bus; not authenticated
 	Kind   Kind
 	Reason string
-	SHA256 [32]byte // of the envelope
+	SHA256 [32]byte // hash of the envelope
 }
 
-// poisons is the newest poison, oldest first.
+// poisons holds the most recent poison messages, oldest first.
 type poisons struct {
 	mu   sync.Mutex
 	list []Poison
 }
 
-// Poison returns the newest poisoned messages, oldest first.
+// Poison returns the most recent forged or malformed messages, oldest first.
 func (r *Relay) Poison() []Poison {
 	r.poisons.mu.Lock()
 	defer r.poisons.mu.Unlock()
 	return slices.Clone(r.poisons.list)
 }
 
-// poison remembers and logs a message that is not what it says it is.
+// poison counts, logs and remembers a forged or malformed message.
 func (r *Relay) poison(src string, kind Kind, envelope []byte, reason error) {
 	r.counters.poison.Add(1)
 	p := Poison{At: time.Now(), Src: src, Kind: kind, Reason: reason.Error(), SHA256: sha256.Sum256(envelope)}

@@ -13,20 +13,21 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// link is what another Region announced to this leader.
+// link caches a peer's announced sealing key and feature level for one session.
 type link struct {
 	mu    sync.Mutex
 	key   sealingKey
-	life  uint64 // in which it announced the key
-	level uint32 // the greatest feature level that it named
+	life  uint64 // the peer's life (recovery epoch) when it announced key
+	level uint32 // highest feature level announced
 }
 
-// announced takes in an announcement. One that the other Region sent by itself may be an old one, repeated: only a later one
-// counts.
-func (l *link) announced(b *KeyBody, life uint64, answered bool) {
+// update stores a peer's announced sealing key. A key in a response is always fresh, because
+// responses are bound to requests. A key in a request could be a replay, so it is ignored if it is
+// older than the stored one.
+func (l *link) update(b *KeyBody, life uint64, inResponse bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if answered || life > l.life || life == l.life && b.Step >= l.key.step {
+	if inResponse || life > l.life || life == l.life && b.Step >= l.key.step {
 		l.key, l.life, l.level = sealingKey{b.Step, b.Public}, life, max(l.level, b.Level)
 	}
 }
@@ -37,17 +38,17 @@ func (l *link) last() (key sealingKey, level uint32) {
 	return l.key, l.level
 }
 
-// carry brings a message to its Region and reports the answer, or that none will come.
-func (s *session) carry(m *relay.Message) {
+// send sends one message to a peer and reports the response, or the failure, to the state machine.
+func (s *session) send(m *relay.Message) {
 	ctx, cancel := context.WithTimeout(s.ctx, m.Patience)
 	defer cancel()
-	ctx, span := s.tracing(ctx, m)
-	a, err := s.tell(ctx, m)
+	ctx, span := s.startSendSpan(ctx, m)
+	a, err := s.roundTrip(ctx, m)
 	span.End(err)
 	s.inbox.put(s.outcome(m, a, err))
 }
 
-// outcome tells the machine what became of a message.
+// outcome converts the result of sending m to an event for the state machine.
 func (s *session) outcome(m *relay.Message, a *relay.Answer, err error) relay.Event {
 	if err != nil {
 		s.log.Debug("not said", "to", m.To, "key", m.Ref.KeyID, "err", err)
@@ -57,14 +58,14 @@ func (s *session) outcome(m *relay.Message, a *relay.Answer, err error) relay.Ev
 	return a
 }
 
-// tell sends a message and returns its answer. If the other Region cannot open what is sealed to the key that it announced,
-// it answers another, once.
-func (s *session) tell(ctx context.Context, m *relay.Message) (*relay.Answer, error) {
+// roundTrip sends m and returns the response. If the peer cannot decrypt the key material, it
+// responds with its current sealing key, and roundTrip retries once.
+func (s *session) roundTrip(ctx context.Context, m *relay.Message) (*relay.Answer, error) {
 	if m.Body == (relay.Compare{}) {
 		return s.compare(ctx, m.To)
 	}
 	for range 2 {
-		kind, body, sealed, err := s.write(m)
+		kind, body, sealed, err := s.encodeMessage(m)
 		if err != nil {
 			return nil, err
 		}
@@ -73,15 +74,16 @@ func (s *session) tell(ctx context.Context, m *relay.Message) (*relay.Answer, er
 			return nil, err
 		}
 		if a.Code != CodeReseal {
-			return s.answered(ctx, kind, a, e)
+			return s.handleResponse(ctx, kind, a, e)
 		}
-		s.links[m.To].announced(a.Key, e.SrcLife, true)
+		s.links[m.To].update(a.Key, e.SrcLife, true)
 	}
 	return nil, errors.New("it cannot open what is sealed to the key it gave")
 }
 
-// write puts a message into the form that travels, with a nonce of its own and the materials sealed.
-func (s *session) write(m *relay.Message) (kind Kind, _ []byte, sealed *Sealed, err error) {
+// encodeMessage converts m to wire format, with a fresh nonce and its key material encrypted to the
+// peer.
+func (s *session) encodeMessage(m *relay.Message) (kind Kind, _ []byte, sealed *Sealed, err error) {
 	var body any
 	switch b := m.Body.(type) {
 	case relay.Probe:
@@ -99,7 +101,7 @@ func (s *session) write(m *relay.Message) (kind Kind, _ []byte, sealed *Sealed, 
 		status := &StatusBody{
 			Nonce: newNonce(), Partition: s.config.Place.Partition, Account: m.Ref.Account, KeyID: m.Ref.KeyID, Status: b.Status,
 		}
-		status.since(s.level(m.To))
+		status.setLevelFields(s.level(m.To))
 		kind, body = KindStatus, status
 		sealed, err = s.seal(m.To, &s.local(m.Ref).Shared, b.Status.Applied, b.Carried)
 	default:
@@ -108,31 +110,32 @@ func (s *session) write(m *relay.Message) (kind Kind, _ []byte, sealed *Sealed, 
 	return kind, canonical.Marshal(body), sealed, err
 }
 
-// level is the feature level of the pair, as the log knows it: the least of the two Regions'. What messages gained with a
-// higher one is left out of what this Region sends, for the other could not read it. A record follows the level of all
-// Regions instead: see keyengine.View.SharedLevel.
+// level returns the lower of the local Region's and the peer's feature levels, as recorded in the
+// log. Messages to the peer must omit fields from higher levels. Key records can be forwarded, so
+// they use the cluster-wide minimum instead; see keyengine.View.SharedLevel.
 func (s *session) level(to string) (level uint32) {
 	s.config.Region.View(func(v *keyengine.View) { level = min(v.Level(), v.PeerLevel(to)) })
 	return level
 }
 
-// answered is what an answer tells the machine.
-func (s *session) answered(ctx context.Context, kind Kind, a *AnswerBody, e *Envelope) (*relay.Answer, error) {
+// handleResponse converts a peer's response for the state machine, and stores any sealing key or
+// log head in it.
+func (s *session) handleResponse(ctx context.Context, kind Kind, a *AnswerBody, e *Envelope) (*relay.Answer, error) {
 	out := &relay.Answer{
 		Life: e.SrcLife, Reason: a.Reason, Version: a.Version, Inc: a.Inc, SV: a.SV, Lacks: a.Lacks, Held: a.Held, Lives: a.Lives,
 	}
 	switch {
 	case a.Code == CodeKey && kind == KindKey:
-		s.links[e.Src].announced(a.Key, e.SrcLife, true)
-		s.witness(e.Src, a.Key)
+		s.links[e.Src].update(a.Key, e.SrcLife, true)
+		s.recordHead(e.Src, a.Key)
 		out.Probe = relay.Probe{Seen: a.Key.LifeSeen, Level: a.Key.Level}
 	case a.Code == CodeOK && kind != KindKey:
 	case a.Code == CodeNewer:
-		record, brought, err := s.unpack(ctx, e, a.Record)
-		if err != nil && !errors.Is(err, errCannotOpen) { // what cannot be opened comes again
+		record, received, err := s.unpack(ctx, e, a.Record)
+		if err != nil && !errors.Is(err, errCannotOpen) { // key material that cannot be decrypted will be resent
 			return nil, fmt.Errorf("newer record from %s: %w", e.Src, err)
 		}
-		out.Record, out.Secrets = record, brought
+		out.Record, out.Secrets = record, received
 	case a.Code == CodeRetry:
 		out.Code = relay.Later
 	default:
@@ -143,23 +146,24 @@ func (s *session) answered(ctx context.Context, kind Kind, a *AnswerBody, e *Env
 	return out, nil
 }
 
-// unpack proves a record that arrived, opens its materials and wraps them anew. If it cannot open them, the record comes
-// without them, with an error.
+// unpack verifies a received key record, then decrypts and rewraps its key material. If decryption
+// fails, it returns both the record, without material, and the error.
 func (s *session) unpack(ctx context.Context, e *Envelope, b *RecordBody) (*family.ReceiveRecord, *messageSecrets, error) {
-	if err := s.prove(b); err != nil {
+	if err := s.verifyRecord(b); err != nil {
 		return nil, nil, err
 	}
 	record := &family.ReceiveRecord{From: e.Src, Record: b.Record, Signature: b.Signature, Certificates: b.Certificates}
 	held := s.local(keyengine.Ref{Account: b.Record.Account, KeyID: b.Record.KeyID}).Held
-	brought, err := s.open(ctx, e, &b.Record, b.Record.Version, held)
+	received, err := s.open(ctx, e, &b.Record, b.Record.Version, held)
 	if err != nil {
 		return record, nil, err
 	}
-	record.Carried = brought.ids()
-	return record, brought, nil
+	record.Carried = received.ids()
+	return record, received, nil
 }
 
-// request sends a request and returns its answer, which is from dst and belongs to this request.
+// request sends a signed request to Region dst and returns the response, after verifying that dst
+// signed it for this request.
 func (s *session) request(ctx context.Context, dst string, kind Kind, body []byte, sealed *Sealed) (a *AnswerBody, e *Envelope, err error) {
 	if s.paused(dst) {
 		return nil, nil, fmt.Errorf("%w: synchronisation with %s is paused", ErrUnreachable, dst)
@@ -174,28 +178,28 @@ func (s *session) request(ctx context.Context, dst string, kind Kind, body []byt
 	if err != nil {
 		return nil, nil, fmt.Errorf("ask %s: %w", dst, err)
 	}
-	a, e, err = s.readAnswer(dst, request, raw)
+	a, e, err = s.verifyResponse(dst, request, raw)
 	if err != nil {
-		s.poison(dst, kindAnswer, raw, err)
+		s.poison(dst, kindResponse, raw, err)
 		return nil, nil, fmt.Errorf("answer of %s: %w", dst, err)
 	}
 	s.counters.answered.Add(1)
 	return a, e, nil
 }
 
-func (s *session) readAnswer(dst string, request, raw []byte) (*AnswerBody, *Envelope, error) {
+func (s *session) verifyResponse(dst string, request, raw []byte) (*AnswerBody, *Envelope, error) {
 	e, err := DecodeEnvelope(raw)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := s.check(e, dst, kindAnswer); err != nil {
+	if err := s.verifyEnvelope(e, dst, kindResponse); err != nil {
 		return nil, nil, err
 	}
 	a, err := DecodeBody[AnswerBody](e.Body)
 	if err != nil {
 		return nil, nil, err
 	}
-	if a.Request != digestOf(request) {
+	if a.Request != requestHash(request) {
 		return nil, nil, fmt.Errorf("%w: answer to another request", errForged)
 	}
 	return a, e, nil

@@ -11,17 +11,17 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// Bounds of what is remembered of traces.
+// Limits on the trace contexts that are remembered for changed keys.
 const (
 	maxTraced = 1024
 	tracedFor = time.Minute
 )
 
-// traces remembers which trace last changed a key, so that what is then said about the key to other Regions belongs to
-// it: envelopes are signed and do not carry it. Nothing depends on it.
+// traces remembers which trace last changed each key, so that the resulting replication messages
+// join that trace. It is best effort and affects only tracing.
 type traces struct {
 	mu   sync.Mutex
-	keys map[string]traced // by key id
+	keys map[string]traced // by key ID
 }
 
 type traced struct {
@@ -29,7 +29,7 @@ type traced struct {
 	until  time.Time
 }
 
-// note remembers a trace for keys. Where there is no room it is not remembered.
+// note associates keys with the trace context parent. New keys are dropped while the table is full.
 func (t *traces) note(now time.Time, parent string, keys []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -50,8 +50,8 @@ func (t *traces) note(now time.Time, parent string, keys []string) {
 	}
 }
 
-// of is the trace that changed a key lately; empty: none.
-func (t *traces) of(now time.Time, key string) string {
+// lookup returns the context of the trace that recently changed key, or "".
+func (t *traces) lookup(now time.Time, key string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if old, ok := t.keys[key]; ok && now.Before(old.until) {
@@ -60,19 +60,20 @@ func (t *traces) of(now time.Time, key string) string {
 	return ""
 }
 
-// Caused adds the next change of some keys to a trace. Messages about them to other Regions then belong to it, too.
+// LinkTrace makes upcoming replication messages for the given keys part of the trace that parent, a
+// W3C traceparent value, identifies.
 func (r *Relay) Caused(parent string, keyIDs ...string) {
 	if r.config.Tracer != nil && parent != "" {
 		r.traces.note(time.Now(), parent, keyIDs)
 	}
 }
 
-// tracing is a context for saying something about a family, in the trace that changed it, if any.
-func (s *session) tracing(ctx context.Context, m *relay.Message) (context.Context, trace.Span) {
+// startSendSpan starts a span for sending m, if a traced request recently changed m's key.
+func (s *session) startSendSpan(ctx context.Context, m *relay.Message) (context.Context, trace.Span) {
 	if s.config.Tracer == nil || m.Ref.KeyID == "" {
 		return ctx, trace.Span{}
 	}
-	ctx, span := s.config.Tracer.Continue(ctx, "tell Region", s.traces.of(time.Now(), m.Ref.KeyID))
+	ctx, span := s.config.Tracer.Continue(ctx, "tell Region", s.traces.lookup(time.Now(), m.Ref.KeyID))
 	span.Text("meridian.to", m.To)
 	span.Text("meridian.key", m.Ref.KeyID)
 	switch body := m.Body.(type) {
@@ -84,8 +85,8 @@ func (s *session) tracing(ctx context.Context, m *relay.Message) (context.Contex
 	return ctx, span
 }
 
-// arrived begins a span for a request of another Region, if it belongs to a trace.
-func (s *session) arrived(ctx context.Context, src string, kind Kind) (context.Context, trace.Span) {
+// startReceiveSpan starts a span for a peer's request, if the request carries a trace context.
+func (s *session) startReceiveSpan(ctx context.Context, src string, kind Kind) (context.Context, trace.Span) {
 	ctx, span := s.config.Tracer.Continue(ctx, "hear Region", trace.Incoming(ctx))
 	span.Text("meridian.from", src)
 	if slices.Contains(Kinds, kind) {

@@ -36,38 +36,38 @@ const (
 	south = "ap-southeast-2"
 )
 
-// site is a Region whose log is a lock and whose store is memory: what it appends is applied.
-type site struct {
+// fakeRegion is an in-memory Region. A mutex replaces Raft, and commands are applied immediately.
+type fakeRegion struct {
 	place keyengine.Place
 	ring  *keyring.Ring
 	bus   replication.Bus
 	relay *replication.Relay
 
-	mu         sync.Mutex
-	rows       rows.Memory
-	life       uint64
-	ahead      time.Duration // of Region time
-	records    int           // in the log
-	refuse     *kmsapi.Fault // given to every Precheck
-	broken     bool          // every Precheck panics
-	torn       int           // so many times View panics, outside of calls
-	proposeErr error
+	mu             sync.Mutex
+	rows           rows.Memory
+	life           uint64
+	ahead          time.Duration // offset of Region time from the clock
+	records        int           // number of log records written
+	precheckErr    *kmsapi.Fault // result of every Precheck
+	precheckPanics bool          // makes every Precheck panic
+	viewPanics     int           // number of upcoming calls to View that panic
+	proposeErr     error
 }
 
-var _ replication.Region = (*site)(nil)
+var _ replication.Region = (*fakeRegion)(nil)
 
-func (s *site) View(f func(*keyengine.View)) {
+func (s *fakeRegion) View(f func(*keyengine.View)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.torn > 0 {
-		s.torn--
+	if s.viewPanics > 0 {
+		s.viewPanics--
 		panic("a defect")
 	}
 	f(keyengine.NewView(&s.rows, s.place))
 }
 
-func (s *site) Propose(ctx context.Context, c keyengine.Command, secrets []eventlog.Secret) error {
-	time.Sleep(time.Millisecond) // the log takes its time
+func (s *fakeRegion) Propose(ctx context.Context, c keyengine.Command, secrets []eventlog.Secret) error {
+	time.Sleep(time.Millisecond) // simulated commit latency
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (s *site) Propose(ctx context.Context, c keyengine.Command, secrets []event
 	return err
 }
 
-func (s *site) decide(c keyengine.Command, secrets []eventlog.Secret) (any, error) {
+func (s *fakeRegion) decide(c keyengine.Command, secrets []eventlog.Secret) (any, error) {
 	changed := make(map[keyengine.Ref]bool)
 	d, err := s.append(c, secrets, changed)
 	if err != nil {
@@ -85,7 +85,7 @@ func (s *site) decide(c keyengine.Command, secrets []eventlog.Secret) (any, erro
 	return d.Reply, nil
 }
 
-func (s *site) append(c keyengine.Command, secrets []eventlog.Secret, changed map[keyengine.Ref]bool) (keyengine.Decision, error) {
+func (s *fakeRegion) append(c keyengine.Command, secrets []eventlog.Secret, changed map[keyengine.Ref]bool) (keyengine.Decision, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.proposeErr != nil {
@@ -100,7 +100,7 @@ func (s *site) append(c keyengine.Command, secrets []eventlog.Secret, changed ma
 		return d, err
 	}
 	if level := keyengine.NewView(&s.rows, s.place).Level(); slices.ContainsFunc(d.Events, func(e keyengine.Event) bool { return codec.Level(codec.Encode(e)) > level }) {
-		return keyengine.Decision{}, kmsapi.Errorf(kmsapi.KMSInternalException, "it needs a feature level that %s does not have", s.place.Region) // as the proposer says
+		return keyengine.Decision{}, kmsapi.Errorf(kmsapi.KMSInternalException, "it needs a feature level that %s does not have", s.place.Region) // mirrors the real proposer
 	}
 	for _, e := range d.Events {
 		keyengine.Evolve(&s.rows, s.place, e)
@@ -120,62 +120,62 @@ func (s *site) append(c keyengine.Command, secrets []eventlog.Secret, changed ma
 	return d, nil
 }
 
-func (s *site) Precheck(context.Context, replication.Pre) *kmsapi.Fault {
+func (s *fakeRegion) Precheck(context.Context, replication.Pre) *kmsapi.Fault {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.broken {
+	if s.precheckPanics {
 		panic("a defect")
 	}
-	return s.refuse
+	return s.precheckErr
 }
 
-func (s *site) Now() int64 {
+func (s *fakeRegion) Now() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Now().Add(s.ahead).UnixMilli()
 }
 
-func (s *site) Life() uint64 {
+func (s *fakeRegion) Life() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return max(s.life, keyengine.NewView(&s.rows, s.place).Life())
 }
 
-func (s *site) Outlived(ctx context.Context, remembered uint64) error {
+func (s *fakeRegion) Outlived(ctx context.Context, remembered uint64) error {
 	return s.Propose(ctx, keyengine.BeginLife{Life: remembered + 1}, nil)
 }
 
-// backup returns the rows as they are; rebirth goes back to them and begins a new life.
-func (s *site) backup() (kept rows.Memory) {
+// backup returns a copy of the Region's rows, for use with restore.
+func (s *fakeRegion) backup() (backup rows.Memory) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k, v := range s.rows.Scan(nil, nil) {
-		kept.Put(bytes.Clone(k), bytes.Clone(v))
+		backup.Put(bytes.Clone(k), bytes.Clone(v))
 	}
-	return kept
+	return backup
 }
 
-func (w *world) rebirth(region string, kept rows.Memory, life uint64) {
-	s := w.sites[region]
+func (fx *fixture) restore(region string, backup rows.Memory, life uint64) {
+	s := fx.regions[region]
 	s.relay.Stop()
-	s.set(func(s *site) { s.rows = kept })
-	w.do(region, keyengine.BeginLife{Life: life})
-	w.lead(s)
+	s.set(func(s *fakeRegion) { s.rows = backup })
+	fx.do(region, keyengine.BeginLife{Life: life})
+	fx.lead(s)
 }
 
-func (s *site) set(change func(*site)) {
+func (s *fakeRegion) set(change func(*fakeRegion)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change(s)
 }
 
-func (s *site) logged() int {
+func (s *fakeRegion) logged() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.records
 }
 
-func (s *site) family(ref keyengine.Ref) *family.Local {
+func (s *fakeRegion) family(ref keyengine.Ref) *family.Local {
 	out := new(family.Local)
 	s.View(func(v *keyengine.View) {
 		if l, ok := v.Family(ref); ok {
@@ -185,8 +185,8 @@ func (s *site) family(ref keyengine.Ref) *family.Local {
 	return out
 }
 
-// dump is every row f/, c/, k/ as text, to compare states.
-func (s *site) dump() string {
+// dump returns the Region's key-related rows as text, for comparing states.
+func (s *fakeRegion) dump() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var b bytes.Buffer
@@ -198,8 +198,8 @@ func (s *site) dump() string {
 	return b.String()
 }
 
-// plain is a material's secret as this Region holds it.
-func (s *site) plain(t *testing.T, ref keyengine.Ref, id family.MaterialID) []byte {
+// plain returns the plaintext of a key material that the Region holds.
+func (s *fakeRegion) plain(t *testing.T, ref keyengine.Ref, id family.MaterialID) []byte {
 	t.Helper()
 	var leaf uint64
 	var wrapped []byte
@@ -217,8 +217,8 @@ func (s *site) plain(t *testing.T, ref keyengine.Ref, id family.MaterialID) []by
 	return m.Bytes()
 }
 
-// material makes key material as a Region's service does.
-func (s *site) material(t *testing.T, ref keyengine.Ref) (keyengine.NewMaterial, []eventlog.Secret) {
+// material generates and wraps new key material, as a real Region does.
+func (s *fakeRegion) material(t *testing.T, ref keyengine.Ref) (keyengine.NewMaterial, []eventlog.Secret) {
 	t.Helper()
 	m, err := primitive.ReadMaterial(rand.Reader, 32)
 	if err != nil {
@@ -236,113 +236,113 @@ func (s *site) material(t *testing.T, ref keyengine.Ref) (keyengine.NewMaterial,
 	return keyengine.NewMaterial{ID: id}, []eventlog.Secret{{ID: id, Leaf: keyring.Transit, Wrapped: wrapped}}
 }
 
-// world is three Regions on one bus.
-type world struct {
-	t       *testing.T
-	network *membus.Network
-	dial    *replication.LiveSettings
-	sites   map[string]*site
+// fixture is three fake Regions connected by one in-memory bus.
+type fixture struct {
+	t        *testing.T
+	network  *membus.Network
+	settings *replication.LiveSettings
+	regions  map[string]*fakeRegion
 }
 
-// inWorld runs a story in a bubble, whose time is free.
-func inWorld(t *testing.T, o membus.Options, story func(w *world)) {
+// withFixture runs test with a new fixture in a synctest bubble, where time is virtual.
+func withFixture(t *testing.T, o membus.Options, test func(fx *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, network: membus.New(o), dial: new(replication.LiveSettings), sites: make(map[string]*site)}
+		fx := &fixture{t: t, network: membus.New(o), settings: new(replication.LiveSettings), regions: make(map[string]*fakeRegion)}
 		var peers []replication.Peer
 		for _, region := range []string{east, west, south} {
 			ring, err := keyring.New(cluster, region, rand.Reader)
 			if err != nil {
 				t.Fatal(err)
 			}
-			w.sites[region] = &site{
-				place: keyengine.Place{Partition: "aws", Region: region}, ring: ring, bus: w.network.Join(region), life: 1,
+			fx.regions[region] = &fakeRegion{
+				place: keyengine.Place{Partition: "aws", Region: region}, ring: ring, bus: fx.network.Join(region), life: 1,
 			}
 			peers = append(peers, replication.Peer{Region: region, SigningKey: ring.Public().Signing})
 		}
-		for _, s := range w.sites {
-			s.relay = w.newRelay(s, peers)
+		for _, s := range fx.regions {
+			s.relay = fx.newRelay(s, peers)
 		}
-		for _, s := range w.sites {
-			w.lead(s)
+		for _, s := range fx.regions {
+			fx.lead(s)
 		}
-		defer w.network.Close()
+		defer fx.network.Close()
 		defer func() {
-			for _, s := range w.sites {
+			for _, s := range fx.regions {
 				s.relay.Stop()
 			}
 		}()
-		story(w)
+		test(fx)
 	})
 }
 
-func (w *world) newRelay(s *site, peers []replication.Peer) *replication.Relay {
+func (fx *fixture) newRelay(s *fakeRegion, peers []replication.Peer) *replication.Relay {
 	return replication.New(replication.Config{
-		Place: s.place, ClusterID: cluster, Peers: peers, Region: s, Ring: s.ring, Bus: s.bus, Settings: w.dial,
+		Place: s.place, ClusterID: cluster, Peers: peers, Region: s, Ring: s.ring, Bus: s.bus, Settings: fx.settings,
 	})
 }
 
-func (w *world) lead(s *site) {
-	w.t.Helper()
+func (fx *fixture) lead(s *fakeRegion) {
+	fx.t.Helper()
 	if err := s.relay.Start(1); err != nil {
-		w.t.Fatal(err)
+		fx.t.Fatal(err)
 	}
 }
 
-// create makes a multi-Region key.
-func (w *world) create(region string) keyengine.Ref {
-	w.t.Helper()
+// create creates a multi-Region key in region.
+func (fx *fixture) create(region string) keyengine.Ref {
+	fx.t.Helper()
 	var u [16]byte
 	_, _ = rand.Read(u[:])
 	ref := keyengine.Ref{Account: account, KeyID: arn.NewKeyID(u, true)}
-	s := w.sites[region]
-	m, secrets := s.material(w.t, ref)
-	w.do(region, keyengine.CreateKey{Request: &kmsapi.CreateKeyRequest{MultiRegion: new(true)}, KeyID: ref.KeyID, Material: m}, secrets...)
+	s := fx.regions[region]
+	m, secrets := s.material(fx.t, ref)
+	fx.do(region, keyengine.CreateKey{Request: &kmsapi.CreateKeyRequest{MultiRegion: new(true)}, KeyID: ref.KeyID, Material: m}, secrets...)
 	return ref
 }
 
-func (w *world) do(region string, c keyengine.Command, secrets ...eventlog.Secret) {
-	w.t.Helper()
-	if _, err := w.sites[region].decide(c, secrets); err != nil {
-		w.t.Fatalf("%s in %s: %v", c.Operation(), region, err)
+func (fx *fixture) do(region string, c keyengine.Command, secrets ...eventlog.Secret) {
+	fx.t.Helper()
+	if _, err := fx.regions[region].decide(c, secrets); err != nil {
+		fx.t.Fatalf("%s in %s: %v", c.Operation(), region, err)
 	}
 }
 
-func (w *world) replicate(from string, ref keyengine.Ref, to ...string) {
-	w.t.Helper()
+func (fx *fixture) replicate(from string, ref keyengine.Ref, to ...string) {
+	fx.t.Helper()
 	for _, region := range to {
-		w.do(from, keyengine.ReplicateKey{Request: &kmsapi.ReplicateKeyRequest{KeyId: &ref.KeyID, ReplicaRegion: new(region)}})
+		fx.do(from, keyengine.ReplicateKey{Request: &kmsapi.ReplicateKeyRequest{KeyId: &ref.KeyID, ReplicaRegion: new(region)}})
 	}
 }
 
-func (w *world) handOff(from string, ref keyengine.Ref, to string) {
-	w.t.Helper()
-	w.do(from, keyengine.UpdatePrimaryRegion{Request: &kmsapi.UpdatePrimaryRegionRequest{KeyId: &ref.KeyID, PrimaryRegion: new(to)}})
+func (fx *fixture) handOff(from string, ref keyengine.Ref, to string) {
+	fx.t.Helper()
+	fx.do(from, keyengine.UpdatePrimaryRegion{Request: &kmsapi.UpdatePrimaryRegionRequest{KeyId: &ref.KeyID, PrimaryRegion: new(to)}})
 }
 
-func (w *world) rotate(region string, ref keyengine.Ref) family.MaterialID {
-	w.t.Helper()
-	m, secrets := w.sites[region].material(w.t, ref)
-	w.do(region, keyengine.RotateKeyOnDemand{Request: &kmsapi.RotateKeyOnDemandRequest{KeyId: &ref.KeyID}, Material: m}, secrets...)
+func (fx *fixture) rotate(region string, ref keyengine.Ref) family.MaterialID {
+	fx.t.Helper()
+	m, secrets := fx.regions[region].material(fx.t, ref)
+	fx.do(region, keyengine.RotateKeyOnDemand{Request: &kmsapi.RotateKeyOnDemandRequest{KeyId: &ref.KeyID}, Material: m}, secrets...)
 	return m.ID
 }
 
-// within lets at most d pass until the condition holds.
-func (w *world) within(d time.Duration, what string, holds func() bool) time.Duration {
-	w.t.Helper()
+// within polls cond until it is true and returns the time taken. It fails the test after d.
+func (fx *fixture) within(d time.Duration, what string, cond func() bool) time.Duration {
+	fx.t.Helper()
 	begin := time.Now()
-	for !holds() {
+	for !cond() {
 		if time.Since(begin) > d {
-			w.t.Fatalf("not within %v: %s\n%s", d, what, w.describe())
+			fx.t.Fatalf("not within %v: %s\n%s", d, what, fx.describe())
 		}
-		time.Sleep(max(5*time.Millisecond, d/1000)) // to look costs more than to wait
+		time.Sleep(max(5*time.Millisecond, d/1000)) // virtual time is cheaper than frequent polling
 	}
 	return time.Since(begin)
 }
 
-func (w *world) describe() string {
+func (fx *fixture) describe() string {
 	var b bytes.Buffer
-	for _, region := range slices.Sorted(maps.Keys(w.sites)) {
-		s := w.sites[region]
+	for _, region := range slices.Sorted(maps.Keys(fx.regions)) {
+		s := fx.regions[region]
 		fmt.Fprintf(&b, "%s lag %+v stats %+v\n", region, s.relay.Lag(), s.relay.Stats())
 		for _, p := range s.relay.Poison() {
 			fmt.Fprintf(&b, "  poison %s %s: %s\n", p.Src, p.Kind, p.Reason)
@@ -357,11 +357,12 @@ func (w *world) describe() string {
 	return b.String()
 }
 
-// converged reports whether all members of the family agree, and the primary knows it.
-func (w *world) converged(ref keyengine.Ref, members ...string) bool {
-	first := w.sites[members[0]].family(ref)
+// converged reports whether all the given members are enabled with the same record and key
+// material, and the primary has nothing left to send.
+func (fx *fixture) converged(ref keyengine.Ref, members ...string) bool {
+	first := fx.regions[members[0]].family(ref)
 	for _, region := range members {
-		l := w.sites[region].family(ref)
+		l := fx.regions[region].family(ref)
 		if l.State != family.Enabled || l.Updating || l.Shared.Version != first.Shared.Version || len(l.Held) != len(l.Shared.Materials) {
 			return false
 		}
@@ -372,9 +373,9 @@ func (w *world) converged(ref keyengine.Ref, members ...string) bool {
 	return first.Shared.Pending.IsZero() && first.Shared.Handoff == nil
 }
 
-// idle reports whether no Region has anything left to send.
-func (w *world) idle() bool {
-	for _, s := range w.sites {
+// idle reports whether no Region has pending replication.
+func (fx *fixture) idle() bool {
+	for _, s := range fx.regions {
 		for _, lag := range s.relay.Lag() {
 			if lag.PendingKeys > 0 {
 				return false
@@ -384,15 +385,15 @@ func (w *world) idle() bool {
 	return true
 }
 
-// sameSecrets checks that every member holds the same material under its own wrapping.
-func (w *world) sameSecrets(ref keyengine.Ref, members ...string) {
-	w.t.Helper()
-	first := w.sites[members[0]]
+// sameSecrets checks that the given members all hold the same plaintext key material.
+func (fx *fixture) sameSecrets(ref keyengine.Ref, members ...string) {
+	fx.t.Helper()
+	first := fx.regions[members[0]]
 	for _, m := range first.family(ref).Shared.Materials {
-		want := first.plain(w.t, ref, m.ID)
+		want := first.plain(fx.t, ref, m.ID)
 		for _, region := range members[1:] {
-			if !bytes.Equal(want, w.sites[region].plain(w.t, ref, m.ID)) {
-				w.t.Errorf("%s holds another secret under %v", region, m.ID)
+			if !bytes.Equal(want, fx.regions[region].plain(fx.t, ref, m.ID)) {
+				fx.t.Errorf("%s holds another secret under %v", region, m.ID)
 			}
 		}
 	}

@@ -2,43 +2,43 @@ package family
 
 import "fmt"
 
-// Cause is why a caller's command is refused.
+// Cause identifies why [Decide] rejected a client or operator command.
 type Cause uint8
 
-// The causes of a refusal. "Self" causes speak of the key the command names in this Region, "target"
-// causes of the Region the command names.
+// Rejection causes. "The key" is the local Region's key; "the target" is the other Region that the
+// command names.
 const (
-	NotFound           Cause = iota + 1 // no such key here, or deleted
-	AlreadyExists                       // Create of a family that is there; Replicate to a Region that has a member
-	NotMultiRegion                      // the key is single-Region
-	NotPrimary                          // this member is a replica
-	StateDisabled                       // the key is Disabled
-	StatePending                        // PendingDeletion or PendingReplicaDeletion: see Refusal.State
-	StatePendingImport                  // PendingImport
-	StateCreating                       // Creating, or not complete yet
-	StateUpdating                       // Updating
+	NotFound           Cause = iota + 1 // the key does not exist in this Region, or is deleted
+	AlreadyExists                       // Create of an existing key, or Replicate to a Region that has a member
+	NotMultiRegion                      // the key is a single-Region key
+	NotPrimary                          // the key is a replica
+	StateDisabled                       // the key state is Disabled
+	StatePending                        // PendingDeletion or PendingReplicaDeletion; see Rejection.State
+	StatePendingImport                  // the key needs imported key material
+	StateCreating                       // the replica is Creating, or never received all its key material
+	StateUpdating                       // a handoff of the primary role is in progress
 	NotPendingDeletion                  // CancelDeletion of a key that is not pending deletion
-	NoReplica                           // the target Region has no member
-	TargetIsSelf                        // the target is this Region
-	TargetNotEnabled                    // the target's member is not Enabled: see Refusal.State
-	RotationInProgress                  // a pending material exists
-	StateOrphan                         // fenced out
-	StateHalted                         // halted by an alarm: see Local.Halted
-	AlreadyPrimary                      // ForcePromote of the primary
-	NotImportable                       // the key's material is not imported
-	MaterialKnown                       // ImportMaterial of new material that the family lists
-	MaterialUnknown                     // the family does not list the material
-	MaterialPending                     // new material while another waits for a rotation
-	NothingToRotate                     // Rotate of origin EXTERNAL without a pending material
-	NotEverywhere                       // … that a member does not hold
-	StateSuspended                      // R13: this Region may have forgotten what it wrote
+	NoReplica                           // the target Region has no replica
+	TargetIsSelf                        // the target is the local Region
+	TargetNotEnabled                    // the target's replica is not Enabled; see Rejection.State
+	RotationInProgress                  // the previous rotation's key material is still pending
+	StateOrphan                         // the key was removed from its family and only holds material for salvage
+	StateHalted                         // an invariant violation halted the key; see MemberState.Halted
+	AlreadyPrimary                      // ForcePromote of a key that is already the primary
+	NotImportable                       // the key's origin is not EXTERNAL
+	MaterialKnown                       // material imported as new is already associated with the key
+	MaterialUnknown                     // the key record does not list the material
+	MaterialPending                     // new material was imported while another is pending rotation
+	NothingToRotate                     // Rotate of an EXTERNAL key that has no pending material
+	NotEverywhere                       // Rotate of an EXTERNAL key before every member imported the material
+	StateSuspended                      // the Region lost part of its log and is still recovering (rule R13)
 )
 
-// Refusal is the error of a caller's command.
+// Rejection is the error that [Decide] returns when a client or operator command is not allowed.
 type Refusal struct {
 	Cause  Cause
-	State  State  // the state that stands in the way, where one does
-	Region string // the Region whose state that is, where it is not this one
+	State  State  // the key state that prevents the command, or None
+	Region string // the Region that State refers to; empty for the local Region
 }
 
 var causeTexts = [...]string{
@@ -75,7 +75,7 @@ func (c Cause) String() string {
 	return fmt.Sprintf("Cause(%d)", uint8(c))
 }
 
-// Error says why, for people; callers get the API's own words.
+// Error describes the rejection for logs and tests. API clients get AWS's error texts instead.
 func (r *Refusal) Error() string {
 	switch {
 	case r.Region != "":

@@ -1,79 +1,90 @@
 package family
 
-// Env is where and when a command is decided.
+// Env holds the inputs to [Decide] that are not part of the key's state: the local Region, the time
+// and the cluster's membership.
 type Env struct {
 	Region         string
-	Now            int64    // Region time, ms since 1970 UTC
-	HandoffTimeout int64    // ms; see rule R6
-	Life           uint64   // of the Region's history, from 1; 0 is 1. See rule R13
-	Peers          []string // the Regions of the cluster
-	Lives          []Life   // of them, as far as this Region has met them
+	Now            int64    // Region time, in Unix milliseconds
+	HandoffTimeout int64    // milliseconds until the primary aborts a handoff (rule R6)
+	Life           uint64   // the local Region's life (recovery epoch); 0 means 1
+	Peers          []string // all Regions of the cluster
+	Lives          []Life   // the latest known life of each peer; absent means 1
 }
 
-// Life is how often a Region's history was begun anew, from 1.
+// Life pairs a Region with its life: a recovery epoch that starts at 1 and increases each time the
+// Region loses part of its log, for example by restoring a backup.
 type Life struct {
 	_      struct{} `cbor:",toarray"`
 	Region string
 	Life   uint64
 }
 
-// Command is a wish that Decide turns into events or refuses.
+// Command is an input that [Decide] either turns into events or rejects.
 type Command interface{ command() }
 
-// The commands of callers. Decide refuses them with a *Refusal.
+// Client commands, which correspond to KMS API operations. Decide may reject them with a
+// [*Rejection].
 type (
-	// Create makes a family of one member, this Region, its primary. The record given is complete
-	// but for Version, Primary, Writer, Members, Materials and Current, which Decide fills in.
-	// Material is zero for origin EXTERNAL, whose family begins in PendingImport, and for keys that an HSM keeps.
+	// Create creates a key whose only member, and primary, is in the local Region. Decide fills in
+	// Record's Version, Primary, Writer, Members, Materials and Current; the caller sets the rest.
+	// Material is zero for origin EXTERNAL, which starts in PendingImport, and for keys stored in
+	// an HSM.
 	Create struct {
 		Record   Shared
 		Material MaterialID
 	}
-	// Replicate adds a member.
+	// Replicate adds a replica in Region To to the key record. The replica is created when the
+	// record reaches that Region.
 	Replicate struct {
 		To   string
 		Init Init
-		Life uint64 // of the Region To, as far as it is known; 0 is 1
+		Life uint64 // the latest known life (recovery epoch) of Region To; 0 means 1
 	}
-	// UpdatePrimary begins a hand-off of the primary role. By and Caller name the caller: the other Region decides
-	// about it, too.
+	// UpdatePrimary starts a handoff of the primary role to Region To. By and Caller identify the
+	// client, so that the target Region can authorize the request too.
 	UpdatePrimary struct {
 		To     string
 		By     string
 		Caller []byte
 	}
-	// Rotate adds a pending material. With origin EXTERNAL it makes the pending material current instead,
-	// and Material and Type are ignored.
+	// Rotate adds new key material as pending. For origin EXTERNAL it instead makes the already
+	// imported pending material current, and ignores Material and Type.
 	Rotate struct {
 		Material MaterialID
 		Type     RotationType
 	}
-	// SetRotation changes the automatic rotation.
+	// SetRotation changes the key's automatic rotation settings.
 	SetRotation struct{ Rotation Rotation }
-	// Enable lets this member alone be used again.
+	// Enable enables the local key. Related keys in other Regions are not affected.
 	Enable struct{}
-	// Disable stops the use of this member alone.
+	// Disable disables the local key. Related keys in other Regions are not affected.
 	Disable struct{}
-	// ScheduleDeletion begins the waiting period.
+	// ScheduleDeletion starts the local key's waiting period. For a primary, the period starts only
+	// when all replicas are deleted.
 	ScheduleDeletion struct{ WindowDays uint16 }
-	// CancelDeletion ends it.
+	// CancelDeletion cancels a scheduled deletion and leaves the key Disabled.
 	CancelDeletion struct{}
-	// ImportMaterial brings the secret of a material of origin EXTERNAL to this Region: one that the
-	// family lists already, or a New one, which only the primary takes.
+	// ImportMaterial imports key material into the local Region for a key of origin EXTERNAL. If
+	// New is false, the key record must already list the material. Only the primary accepts new
+	// material.
 	ImportMaterial struct {
 		Import Import
 		New    bool
 	}
-	// DeleteMaterial erases an imported material in this Region; the current one if Material is zero.
+	// DeleteMaterial erases imported key material in the local Region. A zero Material means the
+	// current one.
 	DeleteMaterial struct{ Material MaterialID }
 )
 
-// The commands of the protocol itself. They are never refused; what changes nothing has no events.
+// Protocol commands, which deliver replication messages and the passage of time. Decide never
+// rejects them: a stale or duplicate message produces no events.
 type (
-	// ReceiveRecord is a record that arrived From a Region (empty: from its primary), with the materials whose secrets
-	// came along and could be opened. Refuse, when not empty, is this Region's reason not to become a
-	// member (no permission, no quota, a bad policy) or not to take the primary role (no permission): it
-	// counts only where the record would create a member, or offers a hand-off that is not consented to yet.
+	// ReceiveRecord delivers a key record sent by Region From; an empty From means the primary.
+	// Carried lists the key material that came with the record and was decrypted successfully.
+	//
+	// A non-empty Refuse is the local Region's reason to decline what the record requests, such as
+	// missing permission, an exhausted quota or an invalid policy. It matters only if the record
+	// would create a replica here, or proposes a handoff that this Region has not yet consented to.
 	ReceiveRecord struct {
 		From         string
 		Record       Shared
@@ -82,39 +93,44 @@ type (
 		Carried      []MaterialID
 		Refuse       string
 	}
-	// ReceiveStatus is a member's status that arrived, with the materials whose secrets came along.
+	// ReceiveStatus delivers a member's status report to the primary. Carried lists the key
+	// material that came with the report.
 	ReceiveStatus struct {
 		Status  Status
 		Carried []MaterialID
 	}
-	// FinishCreate is the second log entry of a replica's birth: the secrets of Materials are here. They came From a
-	// Region with a record of the version Of.
+	// FinishCreate is the second step of replica creation. It stores Materials, which Region From
+	// sent with a record of version Of, and completes the replica if no key material is missing.
 	FinishCreate struct {
 		From      string
 		Of        Version
 		Materials []MaterialID
 	}
-	// Hear is what another Region answered to the question of a suspended member (R13): the version of its
-	// record, zero if it has none, and the materials it holds and lacks.
-	// Life is the life of this Region in which it asked, Lives are those of all Regions as the other knew them when it
-	// answered: of an earlier one it has taken in nothing since.
+	// Hear delivers Region From's response to a recovery query (rule R13). Version is the version
+	// of From's key record, or zero if it has none, and Held lists key material that From has.
+	//
+	// Life is the local Region's life (recovery epoch) when it sent the query. Lives are the lives
+	// that From knew when it responded; From rejects messages of earlier lives from then on.
 	Hear struct {
 		From    string
 		Life    uint64
 		Lives   []Life
 		Version Version
 		Held    []MaterialID
-		Lacks   []MaterialID // of its record
+		Lacks   []MaterialID // key material that From's record lists but From does not have
 	}
-	// Tick is the passing of time: due deletions and the hand-off's time-out.
+	// Tick runs whatever is due at [Env.Now]: key deletion, the handoff timeout and the expiry of
+	// imported key material.
 	Tick struct{}
 )
 
-// The commands of an operator.
+// Operator commands, used after the loss of a Region.
 type (
-	// FenceLost declares a member's Region lost for ever. A suspended member only waits for it no longer.
+	// FenceLost declares a Region permanently lost, so that the primary stops waiting for its
+	// member. On a key that is suspended for recovery, it only stops the wait for that Region's
+	// response.
 	FenceLost struct{ Region string }
-	// ForcePromote makes this member primary without the old primary's consent.
+	// ForcePromote makes the local replica the primary without the old primary's consent.
 	ForcePromote struct{}
 )
 

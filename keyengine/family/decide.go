@@ -2,18 +2,19 @@ package family
 
 import "slices"
 
-// day is one day of Region time.
+// day is 24 hours in milliseconds, the unit of all times in this package.
 const day int64 = 24 * 60 * 60 * 1000
 
-// Decide says what c makes of l, nil where there is no key: events to be applied in order, none if
-// nothing changes, or a *Refusal. It never changes l.
-func Decide(here Env, l *Local, c Command) ([]Event, error) {
-	d := decision{here: here}
+// Decide evaluates command c against l, the local Region's state of one key; l is nil if the key is
+// unknown. It returns the events to log and apply in order, no events if nothing changes, or a
+// [*Rejection]. Decide does not modify l.
+func Decide(env Env, l *Local, c Command) ([]Event, error) {
+	d := decision{env: env}
 	if l != nil {
-		d.l = *l
+		d.local = *l
 	}
-	if d.l.Halted != "" {
-		return nil, haltedAnswer(c)
+	if d.local.Halted != "" {
+		return nil, haltedError(c)
 	}
 	err := d.decide(c)
 	if err != nil {
@@ -25,27 +26,27 @@ func Decide(here Env, l *Local, c Command) ([]Event, error) {
 	return d.events, nil
 }
 
-// decision is a copy of the member on which each event is applied as soon as it is decided, so that
-// what follows from an event sees it.
+// decision is the working state of one call to Decide. Each emitted event is applied at once to a
+// shallow copy of the member's state, so that later steps see its effect.
 type decision struct {
-	here   Env
-	l      Local
+	env    Env
+	local  Local
 	events []Event
 }
 
 func (d *decision) emit(e Event) {
-	Evolve(d.here.Region, &d.l, e)
+	Evolve(d.env.Region, &d.local, e)
 	d.events = append(d.events, e)
 }
 
 func (d *decision) decide(c Command) error {
-	if d.l.Suspended {
-		return d.whileSuspended(c)
+	if d.local.Suspended {
+		return d.decideSuspended(c)
 	}
-	return d.command(c)
+	return d.dispatch(c)
 }
 
-func (d *decision) command(c Command) error {
+func (d *decision) dispatch(c Command) error {
 	switch c := c.(type) {
 	case ReceiveRecord:
 		d.receiveRecord(&c)
@@ -85,8 +86,9 @@ func (d *decision) command(c Command) error {
 	return nil
 }
 
-// haltedAnswer is R14: management is refused, messages and time pass without effect.
-func haltedAnswer(c Command) error {
+// haltedError returns the result of any command on a halted key (rule R14): protocol commands are
+// ignored, and client and operator commands are rejected.
+func haltedError(c Command) error {
 	switch c.(type) {
 	case ReceiveRecord, ReceiveStatus, FinishCreate, Hear, Tick:
 		return nil
@@ -94,19 +96,21 @@ func haltedAnswer(c Command) error {
 	return &Refusal{Cause: StateHalted}
 }
 
-// advanceStatus numbers the member's status if the decision changed its content. The primary's own
-// status goes nowhere, so it is not numbered; giving the role up changes the content, so no two
-// contents ever go out under one number.
+// advanceStatus increments the status version (SV) if the decision changed the member's status. The
+// primary orders reports by SV (rule R12), so two different statuses must never share one.
+//
+// A primary sends no status and does not count its changes. SV is therefore always incremented when
+// a primary becomes a replica.
 func (d *decision) advanceStatus(before *Local) {
-	if d.l.Shared.Primary == d.here.Region || d.l.Shared.Version.IsZero() {
+	if d.local.Shared.Primary == d.env.Region || d.local.Shared.Version.IsZero() {
 		return
 	}
 	was := Local{}
 	if before != nil {
 		was = *before
 	}
-	if was.SV == 0 || was.SV < d.floor() || was.Shared.Primary == d.here.Region || !sameStatus(&was, &d.l) {
-		d.emit(StatusAdvanced{SV: max(d.l.SV, d.floor()) + 1})
+	if was.SV == 0 || was.SV < d.minStatusVersion() || was.Shared.Primary == d.env.Region || !sameStatus(&was, &d.local) {
+		d.emit(StatusAdvanced{SV: max(d.local.SV, d.minStatusVersion()) + 1})
 	}
 }
 
@@ -116,24 +120,26 @@ func sameStatus(a, b *Local) bool {
 		a.Ready == b.Ready && a.Refused == b.Refused && a.Reason == b.Reason
 }
 
-// Live reports whether there is a key: made, and not deleted.
+// Live reports whether the key exists in this Region, that is, was created and not deleted. The
+// receiver may be nil.
 func (l *Local) Live() bool { return l != nil && l.State != None && l.State != Deleted }
 
-// IsPrimary reports whether region may write the family's record, l being its state of it.
+// IsPrimary reports whether region, whose state of the key is l, may write the key record now. A
+// primary that is suspended for recovery may not.
 func IsPrimary(region string, l *Local) bool {
 	return l.Live() && !l.Suspended && l.Shared.Primary == region
 }
 
-func (d *decision) isPrimary() bool { return IsPrimary(d.here.Region, &d.l) }
+func (d *decision) isPrimary() bool { return IsPrimary(d.env.Region, &d.local) }
 
-// next returns the record with a version one write on, for the caller to change. It shares all
-// slices with the present one: they must be replaced.
-func (d *decision) next() Shared {
-	r := d.l.Shared
+// nextRecord returns a copy of the key record with the next sequence number and the local Region as
+// writer. The copy is shallow: callers must replace its slices, not modify them.
+func (d *decision) nextRecord() Shared {
+	r := d.local.Shared
 	r.Version.Seq++
-	r.Writer = d.here.Region
+	r.Writer = d.env.Region
 	return r
 }
 
-// alarm is R14.
+// alarm halts the key after an invariant violation (rule R14).
 func (d *decision) alarm(reason string) { d.emit(AlarmRaised{Reason: reason}) }

@@ -5,12 +5,13 @@ import (
 	"testing"
 )
 
-// TestRecordsDifferByEachField changes one value after the other in a record: Equal must know all that there are.
-func TestRecordsDifferByEachField(t *testing.T) {
-	whole := func() *Shared {
+// TestRecordEqualCoversEveryField changes each field of a record in turn, so that it fails if a new
+// field is not added to Equal.
+func TestRecordEqualCoversEveryField(t *testing.T) {
+	newRecord := func() *Shared {
 		return &Shared{Members: []Member{{Init: &Init{}}}, Materials: []Material{{}}, Handoff: &Handoff{}}
 	}
-	changed, same := whole(), whole()
+	changed, same := newRecord(), newRecord()
 	var walk func(path string, v reflect.Value)
 	walk = func(path string, v reflect.Value) {
 		switch v.Kind() {

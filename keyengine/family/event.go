@@ -1,117 +1,131 @@
 package family
 
-// Event is something that happened to one member of a family in its own Region. Events that write
-// the family's record carry the whole new record, so that a log can be read without its past.
+// Event is a change to one Region's state of a key. An event that changes the key record contains
+// the whole new record, so that it can be interpreted without the earlier log.
+//
+// The Go type names of events appear in logs and output and must not change.
 type Event interface{ written() (Shared, bool) }
 
-// Events of the primary: each but HandoffAborted's consequences is one write of the record.
+// Events that only the primary emits. Each one except StatusReceived writes a new version of the
+// key record.
 type (
-	// FamilyCreated begins a family with this Region as its only member and primary.
+	// FamilyCreated creates a key with the local Region as its primary and only member.
 	FamilyCreated struct {
 		Record Shared `cbor:"1,keyasint"`
-		State  State  `cbor:"2,keyasint"` // Enabled, or PendingImport
+		State  State  `cbor:"2,keyasint"` // Enabled, or PendingImport for origin EXTERNAL
 	}
-	// ReplicaAdded lists a new member, which the record's arrival there will create.
+	// ReplicaAdded adds a member to the key record. Region creates the replica on receiving the
+	// record.
 	ReplicaAdded struct {
 		Record Shared `cbor:"1,keyasint"`
 		Region string `cbor:"2,keyasint"`
 	}
-	// ReplicaReported notes that a member is there: its Init is dropped, and one that was given up counts again.
+	// ReplicaReported records that Region has confirmed its replica. It drops a new member's
+	// creation parameters (Init), or readmits a fenced member (rule R16).
 	ReplicaReported struct {
 		Record Shared `cbor:"1,keyasint"`
 		Region string `cbor:"2,keyasint"`
 	}
-	// MemberGone marks a member that is deleted for good, or was never made.
+	// MemberGone marks a member as permanently deleted, or as never created.
 	MemberGone struct {
 		Record Shared `cbor:"1,keyasint"`
 		Region string `cbor:"2,keyasint"`
-		Reason string `cbor:"3,keyasint,omitempty"` // the member's, if it refused to be made
+		Reason string `cbor:"3,keyasint,omitempty"` // why the Region declined to create the replica, if it did
 	}
-	// MemberFenced marks a member that an operator declared lost.
+	// MemberFenced marks a member as gone because an operator declared its Region lost.
 	MemberFenced struct {
 		Record Shared `cbor:"1,keyasint"`
 		Region string `cbor:"2,keyasint"`
 	}
-	// HandoffBegun announces the wish to hand the primary role over.
+	// HandoffBegun proposes moving the primary role to another Region and starts the handoff
+	// timeout.
 	HandoffBegun struct {
 		Record Shared `cbor:"1,keyasint"`
 		At     int64  `cbor:"2,keyasint"`
 	}
-	// HandoffAborted takes the wish back: the target refused, did not answer in time, or is lost.
+	// HandoffAborted withdraws a proposed handoff because the target declined, timed out, was
+	// deleted or was fenced.
 	HandoffAborted struct {
 		Record Shared `cbor:"1,keyasint"`
 		Reason string `cbor:"2,keyasint,omitempty"`
 	}
-	// PrimaryRelinquished gives the role up and offers it, in one.
+	// PrimaryRelinquished gives up the primary role and offers it to the handoff's target in a
+	// single write (rule R5).
 	PrimaryRelinquished struct {
 		Record      Shared      `cbor:"1,keyasint"`
 		Certificate Certificate `cbor:"2,keyasint"`
 	}
-	// PrimaryTaken is the first write of the new primary.
+	// PrimaryTaken completes a handoff with the new primary's first write (rule R3).
 	PrimaryTaken struct {
 		Record Shared `cbor:"1,keyasint"`
 	}
-	// PrimaryForced makes this member primary by an operator's word.
+	// PrimaryForced makes the local key the primary without a handoff, in a new generation. It
+	// follows ForcePromote, or a fenced member's discovery that all other members were deleted.
 	PrimaryForced struct {
 		Record      Shared      `cbor:"1,keyasint"`
 		Certificate Certificate `cbor:"2,keyasint"`
 	}
-	// RotationStarted adds a pending material; its secret is in this Region.
+	// RotationStarted adds pending key material, which the primary already holds.
 	RotationStarted struct {
 		Record Shared `cbor:"1,keyasint"`
 	}
-	// RotationActivated makes the pending material the current one.
+	// RotationActivated makes the pending key material current, so that it is used to encrypt.
 	RotationActivated struct {
 		Record Shared `cbor:"1,keyasint"`
 	}
-	// RotationSet changes the automatic rotation.
+	// RotationSet changes the key's automatic rotation settings.
 	RotationSet struct {
 		Record Shared `cbor:"1,keyasint"`
 	}
-	// MaterialSalvaged takes materials into the family that only another member knew.
+	// MaterialSalvaged adds to the key record key material that a member held but the record did
+	// not list (rule R11).
 	MaterialSalvaged struct {
 		Record    Shared       `cbor:"1,keyasint"`
-		Materials []MaterialID `cbor:"2,keyasint"` // sorted; their secrets are in this Region now
+		Materials []MaterialID `cbor:"2,keyasint"` // sorted; the primary now holds these materials
 	}
-	// MaterialAdded lists an imported material: the first becomes current, another is pending.
+	// MaterialAdded adds imported key material to the key record. A key's first material becomes
+	// current; any later one is pending until a rotation.
 	MaterialAdded struct {
 		Record Shared `cbor:"1,keyasint"`
 	}
-	// MaterialRemoved drops the pending imported material from the family.
+	// MaterialRemoved removes the pending imported key material from the key record.
 	MaterialRemoved struct {
 		Record Shared `cbor:"1,keyasint"`
 	}
-	// PrimaryResumed is the first write of a primary in a new life of its Region.
+	// PrimaryResumed is a primary's first write after its Region recovered from log loss. It starts
+	// a new generation (rule R13).
 	PrimaryResumed struct {
 		Record      Shared      `cbor:"1,keyasint"`
 		Certificate Certificate `cbor:"2,keyasint"`
 	}
-	// FamilyEnded is the last write: the primary is deleted as the last of its family.
+	// FamilyEnded writes the final key record when the primary, the last remaining member, is
+	// deleted.
 	FamilyEnded struct {
 		Record Shared `cbor:"1,keyasint"`
 	}
-	// StatusReceived replaces what the primary knows about a member.
+	// StatusReceived replaces the primary's copy of a member's status.
 	StatusReceived struct {
 		Status Status `cbor:"1,keyasint"`
 	}
 )
 
-// Events of any member.
+// Events that any member, primary or replica, may emit.
 type (
-	// RecordAccepted replaces the record by a newer one.
+	// RecordAccepted replaces the local key record with a newer one from another Region.
 	RecordAccepted struct {
 		Record       Shared        `cbor:"1,keyasint"`
 		Signature    []byte        `cbor:"2,keyasint,omitempty"`
-		Certificates []Certificate `cbor:"3,keyasint,omitempty"` // those not known before
+		Certificates []Certificate `cbor:"3,keyasint,omitempty"` // only those not already stored
 	}
-	// ReplicaCreated makes this Region's member, or makes it anew. It cannot be used yet.
+	// ReplicaCreated creates or re-creates the local replica in state Creating.
 	ReplicaCreated struct {
 		Record       Shared        `cbor:"1,keyasint"`
 		Signature    []byte        `cbor:"2,keyasint,omitempty"`
 		Certificates []Certificate `cbor:"3,keyasint,omitempty"`
 		Inc          Version       `cbor:"4,keyasint"`
 	}
-	// ReplicaRefused leaves a tombstone where a member was asked for, so that the primary learns.
+	// ReplicaRefused declines to create a replica. It leaves a tombstone, whose status informs the
+	// primary.
 	ReplicaRefused struct {
 		Record       Shared        `cbor:"1,keyasint"`
 		Signature    []byte        `cbor:"2,keyasint,omitempty"`
@@ -119,97 +133,107 @@ type (
 		Inc          Version       `cbor:"4,keyasint"`
 		Reason       string        `cbor:"5,keyasint"`
 	}
-	// ReplicaCompleted notes that every material of the record has been here.
+	// ReplicaCompleted records that a new replica has received all the key material in its record.
 	ReplicaCompleted struct {
-		State State `cbor:"1,keyasint"` // Enabled or PendingImport after Creating, else unchanged
+		State State `cbor:"1,keyasint"` // Enabled or PendingImport if the key was Creating; otherwise unchanged
 	}
-	// MaterialImported notes materials whose secrets came to this Region.
+	// MaterialImported stores key material replicated from another Region. Imports by clients are
+	// recorded as [MaterialPlaced].
 	MaterialImported struct {
 		Materials []MaterialID `cbor:"1,keyasint"` // sorted
 	}
-	// Frozen makes this member wait for the primary role: it refuses what would make it unfit.
+	// Frozen records a replica's consent to a handoff. The replica enters Updating, which blocks
+	// disabling and deletion until the handoff ends (rule R4).
 	Frozen struct {
 		Attempt uint32 `cbor:"1,keyasint"`
 	}
-	// Thawed ends the waiting, for the role or, at an old primary, for its acceptance.
+	// Thawed ends the Updating state, at a handoff's target or at the old primary.
 	Thawed struct{}
-	// HandoffRefused says no to the role.
+	// HandoffRefused records that the local replica declines a handoff attempt.
 	HandoffRefused struct {
 		Attempt uint32 `cbor:"1,keyasint"`
 		Reason  string `cbor:"2,keyasint,omitempty"`
 	}
-	// KeyEnabled lets this member be used.
+	// KeyEnabled sets the local key's state to Enabled.
 	KeyEnabled struct{}
-	// KeyDisabled stops its use.
+	// KeyDisabled sets the local key's state to Disabled.
 	KeyDisabled struct{}
-	// DeletionScheduled sets the date of this member's end.
+	// DeletionScheduled puts the local key in PendingDeletion until time At, in Unix milliseconds.
 	DeletionScheduled struct {
 		At         int64  `cbor:"1,keyasint"`
 		WindowDays uint16 `cbor:"2,keyasint"`
 	}
-	// ReplicaDeletionAwaited stores the window of a primary that still has replicas.
+	// ReplicaDeletionAwaited puts a primary that still has replicas in PendingReplicaDeletion, and
+	// stores the waiting period for later.
 	ReplicaDeletionAwaited struct {
 		WindowDays uint16 `cbor:"1,keyasint"`
 	}
-	// DeletionCancelled ends either waiting.
+	// DeletionCancelled moves the key from PendingDeletion or PendingReplicaDeletion to Disabled.
 	DeletionCancelled struct{}
-	// KeyDeleted is this member's end. Its secrets are gone; a tombstone stays.
+	// KeyDeleted deletes the local key. Its key material is erased, and a tombstone with the key
+	// record remains.
 	KeyDeleted struct{}
-	// Orphaned ends a member that a newer record does not know as it is: an operator declared its
-	// Region lost, or promoted another. Its secrets stay until the family has them.
+	// Orphaned deletes the local key because a newer key record excludes it, or because the Region
+	// declined to re-create it. Unlike KeyDeleted, it keeps the key material, which may be the last
+	// copy, until the primary has salvaged it (rule R11).
 	Orphaned struct {
 		Record       Shared        `cbor:"1,keyasint"`
 		Signature    []byte        `cbor:"2,keyasint,omitempty"`
 		Certificates []Certificate `cbor:"3,keyasint,omitempty"`
 		Inc          Version       `cbor:"4,keyasint"`
-		Reason       string        `cbor:"5,keyasint,omitempty"` // why it does not join again, if it was asked to
+		Reason       string        `cbor:"5,keyasint,omitempty"` // why the Region declined to re-create the replica, if it did
 	}
-	// Returned has this member follow a primary that did not count it in: an operator promoted another in its place, or
-	// declared its Region lost. The member keeps its state, and all that is its Region's own. See rule R16.
+	// Returned accepts a key record written after an operator fenced this member or promoted
+	// another in its place. The member continues as a replica and keeps its key state and other
+	// Region-specific properties (rule R16).
 	Returned struct {
 		Record       Shared        `cbor:"1,keyasint"`
 		Signature    []byte        `cbor:"2,keyasint,omitempty"`
 		Certificates []Certificate `cbor:"3,keyasint,omitempty"`
 		Inc          Version       `cbor:"4,keyasint"`
-		Overruled    Version       `cbor:"5,keyasint"` // of the last record that this Region wrote as primary, if it was
+		Overruled    Version       `cbor:"5,keyasint"` // version of the superseded record, if this Region wrote it
 	}
-	// OrphanReleased erases an orphan's secrets: the family has them.
+	// OrphanReleased erases the key material that a deleted member was keeping for salvage.
 	OrphanReleased struct{}
-	// StatusAdvanced gives a changed Status its number.
+	// StatusAdvanced assigns a new status version (SV) after the member's status changed.
 	StatusAdvanced struct {
 		SV uint64 `cbor:"1,keyasint"`
 	}
-	// MaterialPlaced notes an imported material whose secret callers brought to this Region, or new
-	// terms for one that is here.
+	// MaterialPlaced records key material that a client imported into the local Region, or new
+	// metadata, such as the expiry, for material already held.
 	MaterialPlaced struct {
 		Import Import `cbor:"1,keyasint"`
 	}
-	// MaterialErased erases imported secrets in this Region: a caller's wish, their date, or because the
-	// family does not list them any more.
+	// MaterialErased erases imported key material in the local Region because a client deleted it,
+	// it expired, or the key record no longer lists it.
 	MaterialErased struct {
 		Materials []MaterialID `cbor:"1,keyasint"` // sorted
 	}
-	// ImportAwaited makes this member wait for material to be imported.
+	// ImportAwaited sets the local key's state to PendingImport.
 	ImportAwaited struct{}
-	// FamilySuspended begins the search for what this Region forgot, in a new life of it. See rule R13.
+	// FamilySuspended starts or restarts recovery of a key after the Region lost part of its log.
+	// The key accepts no changes until the Regions in Awaits have responded (rule R13).
 	FamilySuspended struct {
-		Awaits []string `cbor:"1,keyasint,omitempty"` // the Regions that must be heard, sorted
+		Awaits []string `cbor:"1,keyasint,omitempty"` // the Regions that must respond, sorted
 	}
-	// PeerHeard notes that a Region has nothing newer than what is here, or is lost for ever.
+	// PeerHeard ends recovery's wait for one Region, which either has nothing that the local Region
+	// lacks or was declared lost.
 	PeerHeard struct {
 		Region string `cbor:"1,keyasint"`
-		Lost   bool   `cbor:"2,keyasint,omitempty"` // an operator said so
-		Known  uint64 `cbor:"3,keyasint,omitempty"` // how many new lives of other Regions were known then
+		Lost   bool   `cbor:"2,keyasint,omitempty"` // an operator declared the Region lost
+		Known  uint64 `cbor:"3,keyasint,omitempty"` // total recoveries of other Regions known at the time
 	}
-	// FamilyResumed ends the search where another Region is primary.
+	// FamilyResumed ends recovery without writing the key record. A primary emits [PrimaryResumed]
+	// instead.
 	FamilyResumed struct{}
-	// AlarmRaised halts this member: a promise of the protocol is broken. See rule R14.
+	// AlarmRaised halts management of the key because a protocol invariant was violated (rule R14).
 	AlarmRaised struct {
 		Reason string `cbor:"1,keyasint"`
 	}
 )
 
-// WrittenRecord returns the record that e writes, where e is one of the primary's own writes.
+// WrittenRecord returns the key record that e writes. It returns false unless e is a write by the
+// local Region as primary.
 func WrittenRecord(e Event) (Shared, bool) { return e.written() }
 
 func (e FamilyCreated) written() (Shared, bool)        { return e.Record, true }

@@ -2,8 +2,9 @@ package family
 
 import "slices"
 
-// Evolve applies e to l. It only assigns: whether e may happen was decided when it did, and an old
-// log must read the same for ever. Slices and pointers in l are replaced, never changed in place.
+// Evolve applies event e to l, region's state of a key. It makes no checks: the rules are in
+// [Decide], so that changing them never changes the result of replaying an old log. Evolve replaces
+// slices and pointers in l instead of modifying them, so shallow copies of l stay valid.
 func Evolve(region string, l *Local, e Event) {
 	if r, ok := WrittenRecord(e); ok {
 		l.Shared, l.Signature = r, nil
@@ -14,21 +15,21 @@ func Evolve(region string, l *Local, e Event) {
 	case StatusReceived:
 		l.View = withStatus(l.View, e.Status)
 	case RecordAccepted:
-		accept(region, l, e.Record, e.Signature, e.Certificates)
+		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
 	case ReplicaCreated:
-		accept(region, l, e.Record, e.Signature, e.Certificates)
-		reset(l, Creating)
+		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
+		resetMember(l, Creating)
 		l.Inc = e.Inc
 	case ReplicaRefused:
-		accept(region, l, e.Record, e.Signature, e.Certificates)
-		reset(l, Deleted)
+		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
+		resetMember(l, Deleted)
 		l.Inc, l.Reason = e.Inc, e.Reason
 	case Orphaned:
-		accept(region, l, e.Record, e.Signature, e.Certificates)
-		reset(l, Deleted)
+		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
+		resetMember(l, Deleted)
 		l.Inc, l.Reason, l.Orphan = e.Inc, e.Reason, true
 	case Returned:
-		accept(region, l, e.Record, e.Signature, e.Certificates)
+		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
 		l.Inc, l.Updating, l.Ready, l.Refused, l.Reason = e.Inc, false, 0, 0, ""
 	case OrphanReleased:
 		l.Orphan, l.Held = false, nil
@@ -51,9 +52,9 @@ func Evolve(region string, l *Local, e Event) {
 	case FamilySuspended:
 		l.Suspended, l.Awaits = true, e.Awaits
 	case PeerHeard:
-		heard(l, e)
+		applyPeerHeard(l, e)
 	case FamilyResumed:
-		endSearch(l)
+		clearRecovery(l)
 	case AlarmRaised:
 		l.Halted = e.Reason
 	default:
@@ -79,7 +80,7 @@ func evolvePrimary(region string, l *Local, e Event) {
 		l.Updating, l.Ready, l.View, l.HandoffAt = false, 0, nil, 0
 		l.Certificates = withCertificates(l.Certificates, []Certificate{e.Certificate})
 	case PrimaryResumed:
-		endSearch(l)
+		clearRecovery(l)
 		l.Updating, l.Ready, l.View, l.HandoffAt = false, 0, nil, 0
 		l.Certificates = withCertificates(l.Certificates, []Certificate{e.Certificate})
 	case RotationStarted:
@@ -104,13 +105,13 @@ func evolveState(l *Local, e Event) {
 	case DeletionCancelled:
 		l.State, l.DeletionAt, l.WindowDays = Disabled, 0, 0
 	case KeyDeleted:
-		reset(l, Deleted)
+		resetMember(l, Deleted)
 		l.Held = nil
 	}
 }
 
-// heard notes that a Region was heard, or given up.
-func heard(l *Local, e PeerHeard) {
+// applyPeerHeard removes a Region from the set whose responses recovery is waiting for.
+func applyPeerHeard(l *Local, e PeerHeard) {
 	l.Awaits = slices.DeleteFunc(slices.Clone(l.Awaits), func(r string) bool { return r == e.Region })
 	l.Known = e.Known
 	if e.Lost {
@@ -118,11 +119,11 @@ func heard(l *Local, e PeerHeard) {
 	}
 }
 
-func endSearch(l *Local) { l.Suspended, l.Awaits, l.Lost, l.Known = false, nil, nil, 0 }
+func clearRecovery(l *Local) { l.Suspended, l.Awaits, l.Lost, l.Known = false, nil, nil, 0 }
 
-// accept replaces the record by one that another Region wrote. What this Region knew as primary of
-// its members is worth nothing once another is primary.
-func accept(region string, l *Local, r Shared, signature []byte, certificates []Certificate) {
+// replaceRecord stores a received key record. If the record names another Region as primary, it
+// also discards the member statuses and handoff timer, which only a primary uses.
+func replaceRecord(region string, l *Local, r Shared, signature []byte, certificates []Certificate) {
 	if r.Primary != region {
 		l.View, l.HandoffAt = nil, 0
 	}
@@ -130,9 +131,10 @@ func accept(region string, l *Local, r Shared, signature []byte, certificates []
 	l.Certificates = withCertificates(l.Certificates, certificates)
 }
 
-// reset begins a member's life, or its end, in state: nothing of an earlier life but the held
-// materials, the record and the status number goes over.
-func reset(l *Local, state State) {
+// resetMember sets the key state and clears the fields that belong to one incarnation of a member,
+// when the member is created or deleted. The key record, the held key material and the status
+// version are kept.
+func resetMember(l *Local, state State) {
 	l.State, l.Updating, l.Complete, l.Orphan = state, false, false, false
 	l.Ready, l.Refused, l.Reason = 0, 0, ""
 	l.DeletionAt, l.WindowDays, l.HandoffAt = 0, 0, 0

@@ -5,40 +5,42 @@ import (
 	"slices"
 )
 
-// Imported material (origin EXTERNAL). Which materials a key has is in the record, as for any key; but
-// the secrets never travel: each Region gets the same bytes from its own callers, may lose them at a
-// date of its own, and cannot be used while it lacks one. New material begins at the primary.
+// This file implements imported key material (origin EXTERNAL, rule R15). The key record lists the
+// materials, as for any key, but the bytes are never replicated. Clients import the same bytes into
+// each Region, each copy has its own expiry, and a member is unusable while it lacks a non-pending
+// material. New material must be imported into the primary first.
 
-// Origins of a family's materials, by the API's names.
+// Origins of key material, spelled as in the KMS API.
 const (
 	OriginAWS      = "AWS_KMS"
-	OriginExternal = "EXTERNAL" // callers bring them
+	OriginExternal = "EXTERNAL" // imported by clients
 )
 
-// Import is what a Region knows of a material that its callers brought. It stays when the secret goes,
-// without its date, as long as the family lists the material.
+// Import is a Region's metadata for one imported key material. If the material is erased, the
+// description and public key remain for as long as the key record lists the material.
 type Import struct {
 	ID          MaterialID `cbor:"1,keyasint"`
 	Expires     bool       `cbor:"2,keyasint,omitempty"`
-	ValidTo     int64      `cbor:"3,keyasint,omitempty"` // when the secret is erased, ms since 1970 UTC
+	ValidTo     int64      `cbor:"3,keyasint,omitempty"` // expiry time in Unix milliseconds, if Expires is set
 	Description string     `cbor:"4,keyasint,omitempty"`
-	// Public is the public half of an asymmetric key, as DER: callers may ask for it when the secret is gone. Empty: the
-	// material was imported before Regions kept it.
+	// Public is the DER-encoded public key of an asymmetric key, kept so that GetPublicKey works
+	// after the private key is erased. It is empty if an older release did the import.
 	Public []byte `cbor:"5,keyasint,omitempty"`
 }
 
-func (i Import) same(o Import) bool {
+func (i Import) equal(o Import) bool {
 	return i.ID == o.ID && i.Expires == o.Expires && i.ValidTo == o.ValidTo && i.Description == o.Description && bytes.Equal(i.Public, o.Public)
 }
 
-// External reports whether callers bring the family's materials.
+// External reports whether the key's material is imported by clients.
 func (r *Shared) External() bool { return r.Origin == OriginExternal }
 
-// Permanent reports whether the material of that id is associated with the key for good: it is listed,
-// and not pending.
+// Permanent reports whether material id is permanently associated with the key: the record lists it
+// and it is not pending rotation.
 func (r *Shared) Permanent(id MaterialID) bool { return id != r.Pending && lists(r.Materials, id) }
 
-// holdsPermanent reports whether held has all that a key with imported material needs to be used.
+// holdsPermanent reports whether a key with imported material is usable: r has a current material,
+// and held includes every material that is not pending rotation.
 func holdsPermanent(held []MaterialID, r *Shared) bool {
 	for i := range r.Materials {
 		if id := r.Materials[i].ID; id != r.Pending && !has(held, id) {
@@ -48,15 +50,16 @@ func holdsPermanent(held []MaterialID, r *Shared) bool {
 	return !r.Current.IsZero()
 }
 
-// EverywhereHeld reports whether, as far as region knows, every member that is not gone holds the
-// material. Only the primary knows of others.
+// HeldByAllMembers reports whether every member that is not gone has reported holding key material
+// id. It returns false unless region is the primary, which alone receives those reports.
 func EverywhereHeld(region string, l *Local, id MaterialID) bool {
-	d := decision{here: Env{Region: region}, l: *l}
+	d := decision{env: Env{Region: region}, local: *l}
 	return l.Shared.Primary == region && d.allHold(id)
 }
 
-// Expiry returns when the first of the materials held here expires. A member of a hand-off keeps what
-// it has: the role is on its way to a member that is whole.
+// Expiry returns the earliest expiry time, in Unix milliseconds, of the imported key material that
+// l holds. It returns false if nothing expires, or if the key is suspended, halted or Updating.
+// Expiry is postponed during a handoff so that the target is still usable when it becomes primary.
 func Expiry(l *Local) (at int64, ok bool) {
 	if !l.Live() || l.Updating || l.Suspended || l.Halted != "" {
 		return 0, false
@@ -69,7 +72,7 @@ func Expiry(l *Local) (at int64, ok bool) {
 	return at, ok
 }
 
-// ImportOf returns what is known of a material's import; nothing but the id if it never was imported here.
+// ImportOf returns the local import metadata of material id. Only the ID is set if there is none.
 func (l *Local) ImportOf(id MaterialID) Import {
 	for i := range l.Imports {
 		if l.Imports[i].ID == id {
@@ -80,47 +83,48 @@ func (l *Local) ImportOf(id MaterialID) Import {
 }
 
 func (d *decision) mustBeExternal() error {
-	if !d.l.Shared.External() {
-		return refuse(NotImportable)
+	if !d.local.Shared.External() {
+		return reject(NotImportable)
 	}
 	return nil
 }
 
 func (d *decision) importMaterial(c ImportMaterial) error {
-	if err := first(d.l.Allows("ImportKeyMaterial"), d.mustBeExternal()); err != nil {
+	if err := firstError(d.local.Allows("ImportKeyMaterial"), d.mustBeExternal()); err != nil {
 		return err
 	}
-	known := lists(d.l.Shared.Materials, c.Import.ID)
+	known := lists(d.local.Shared.Materials, c.Import.ID)
 	switch {
 	case !c.New && !known:
-		return refuse(MaterialUnknown)
+		return reject(MaterialUnknown)
 	case c.New && known:
-		return refuse(MaterialKnown)
+		return reject(MaterialKnown)
 	case c.New:
 		if err := d.addMaterial(c.Import.ID); err != nil {
 			return err
 		}
 	}
-	if !has(d.l.Held, c.Import.ID) || !d.l.ImportOf(c.Import.ID).same(c.Import) {
+	if !has(d.local.Held, c.Import.ID) || !d.local.ImportOf(c.Import.ID).equal(c.Import) {
 		d.emit(MaterialPlaced{Import: c.Import})
 	}
-	if d.l.State == PendingImport && holdsPermanent(d.l.Held, &d.l.Shared) {
+	if d.local.State == PendingImport && holdsPermanent(d.local.Held, &d.local.Shared) {
 		d.emit(KeyEnabled{})
 	}
 	return nil
 }
 
-// addMaterial lists a material: the first becomes current, another waits for a rotation.
+// addMaterial adds imported key material to the key record. A key's first material becomes current;
+// any later one is pending until a rotation.
 func (d *decision) addMaterial(id MaterialID) error {
 	switch {
 	case !d.isPrimary():
-		return first(d.lostRole(), refuse(NotPrimary))
-	case !d.l.Shared.Pending.IsZero():
-		return refuse(MaterialPending)
+		return firstError(d.mustNotBeHandingOff(), reject(NotPrimary))
+	case !d.local.Shared.Pending.IsZero():
+		return reject(MaterialPending)
 	}
-	r := d.next()
+	r := d.nextRecord()
 	r.Materials = append(r.Materials[:len(r.Materials):len(r.Materials)],
-		Material{ID: id, Number: nextNumber(r.Materials), CreatedAt: d.here.Now})
+		Material{ID: id, Number: nextNumber(r.Materials), CreatedAt: d.env.Now})
 	if r.Current.IsZero() {
 		r.Current = id
 	} else {
@@ -130,100 +134,104 @@ func (d *decision) addMaterial(id MaterialID) error {
 	return nil
 }
 
-// deleteMaterial erases a material here. One that is pending at the primary leaves the family, and so
-// all its members.
+// deleteMaterial erases imported key material in the local Region. Deleting the pending material at
+// the primary also removes it from the key record, so every member erases it.
 func (d *decision) deleteMaterial(id MaterialID) error {
-	if err := first(d.l.Allows("DeleteImportedKeyMaterial"), d.mustBeExternal()); err != nil {
+	if err := firstError(d.local.Allows("DeleteImportedKeyMaterial"), d.mustBeExternal()); err != nil {
 		return err
 	}
 	if id.IsZero() {
-		id = d.l.Shared.Current
-	} else if !lists(d.l.Shared.Materials, id) {
-		return refuse(MaterialUnknown)
+		id = d.local.Shared.Current
+	} else if !lists(d.local.Shared.Materials, id) {
+		return reject(MaterialUnknown)
 	}
-	if id == d.l.Shared.Pending && !id.IsZero() && d.isPrimary() {
-		r := d.next()
+	if id == d.local.Shared.Pending && !id.IsZero() && d.isPrimary() {
+		r := d.nextRecord()
 		r.Materials = slices.DeleteFunc(slices.Clone(r.Materials), func(m Material) bool { return m.ID == id })
 		r.Pending = MaterialID{}
 		d.emit(MaterialRemoved{Record: r})
-		d.dropStrays()
+		d.eraseUnlisted()
 		return nil
 	}
 	d.erase([]MaterialID{id})
 	return nil
 }
 
-// erase lets go of secrets that are here. What a key needs to be used then has to be imported again.
+// erase erases those of the given materials that the local Region holds, and moves the key to
+// PendingImport if that makes it unusable.
 func (d *decision) erase(materials []MaterialID) {
-	materials = intersection(materials, d.l.Held)
+	materials = intersection(materials, d.local.Held)
 	if len(materials) == 0 {
 		return
 	}
-	whole := holdsPermanent(d.l.Held, &d.l.Shared)
+	wasUsable := holdsPermanent(d.local.Held, &d.local.Shared)
 	d.emit(MaterialErased{Materials: materials})
-	d.await(whole)
+	d.awaitImportIfUnusable(wasUsable)
 }
 
-// await makes a key wait for its callers that was whole and is not any more. A key that was not keeps
-// its state: it may be Disabled, because its deletion was cancelled.
-func (d *decision) await(whole bool) {
-	if whole && (d.l.State == Enabled || d.l.State == Disabled) && !holdsPermanent(d.l.Held, &d.l.Shared) {
+// awaitImportIfUnusable moves an Enabled or Disabled key to PendingImport if it has just lost
+// required key material. A key that already lacked material keeps its state, since cancelling a
+// deletion leaves even such a key Disabled.
+func (d *decision) awaitImportIfUnusable(wasUsable bool) {
+	if wasUsable && (d.local.State == Enabled || d.local.State == Disabled) && !holdsPermanent(d.local.Held, &d.local.Shared) {
 		d.emit(ImportAwaited{})
 	}
 }
 
-// expire erases what is beyond its date.
+// expire erases imported key material whose expiry time has passed.
 func (d *decision) expire() {
-	if at, ok := Expiry(&d.l); !ok || at > d.here.Now {
+	if at, ok := Expiry(&d.local); !ok || at > d.env.Now {
 		return
 	}
 	var due []MaterialID
-	for i := range d.l.Imports {
-		if m := &d.l.Imports[i]; m.Expires && m.ValidTo <= d.here.Now {
+	for i := range d.local.Imports {
+		if m := &d.local.Imports[i]; m.Expires && m.ValidTo <= d.env.Now {
 			due = append(due, m.ID)
 		}
 	}
 	d.erase(due)
 }
 
-// followImports is what a newer record means for imported materials: those that it does not list any
-// more go, and it may list one that this member never got.
-func (d *decision) followImports(whole bool) {
-	d.dropStrays()
-	d.await(whole)
+// reconcileImports brings imported key material in line with a new key record. It erases material
+// that the record dropped, and moves the key to PendingImport if the record requires material that
+// was never imported here.
+func (d *decision) reconcileImports(wasUsable bool) {
+	d.eraseUnlisted()
+	d.awaitImportIfUnusable(wasUsable)
 }
 
-// dropStrays erases all that is held or known of materials that the family does not list any more.
-func (d *decision) dropStrays() {
-	var strays []MaterialID
-	for _, id := range d.l.Held {
-		if !lists(d.l.Shared.Materials, id) {
-			strays = append(strays, id)
+// eraseUnlisted erases the key material and import metadata that the key record no longer lists.
+func (d *decision) eraseUnlisted() {
+	var unlisted []MaterialID
+	for _, id := range d.local.Held {
+		if !lists(d.local.Shared.Materials, id) {
+			unlisted = append(unlisted, id)
 		}
 	}
-	for i := range d.l.Imports {
-		if id := d.l.Imports[i].ID; !lists(d.l.Shared.Materials, id) {
-			strays = union(strays, []MaterialID{id})
+	for i := range d.local.Imports {
+		if id := d.local.Imports[i].ID; !lists(d.local.Shared.Materials, id) {
+			unlisted = union(unlisted, []MaterialID{id})
 		}
 	}
-	if len(strays) > 0 {
-		d.emit(MaterialErased{Materials: strays})
+	if len(unlisted) > 0 {
+		d.emit(MaterialErased{Materials: unlisted})
 	}
 }
 
-// rotateImported makes the pending material current, once every member has it.
+// rotateImported makes the pending imported material current. Every member must have reported
+// importing it, so that each can decrypt new ciphertexts.
 func (d *decision) rotateImported() error {
-	switch id := d.l.Shared.Pending; {
+	switch id := d.local.Shared.Pending; {
 	case id.IsZero():
-		return refuse(NothingToRotate)
+		return reject(NothingToRotate)
 	case !d.allHold(id):
-		return refuse(NotEverywhere)
+		return reject(NotEverywhere)
 	}
 	d.activate()
 	return nil
 }
 
-// intersection returns the ids of set that are in other, as a set.
+// intersection returns the IDs that are in both set and other, in the order of other.
 func intersection(set, other []MaterialID) []MaterialID {
 	var out []MaterialID
 	for _, id := range other {
@@ -234,12 +242,13 @@ func intersection(set, other []MaterialID) []MaterialID {
 	return out
 }
 
-// without returns set without the ids of less, in a new slice.
-func without(set, less []MaterialID) []MaterialID {
-	return slices.DeleteFunc(slices.Clone(set), func(id MaterialID) bool { return has(less, id) })
+// without returns a new slice with the IDs of set that are not in remove.
+func without(set, remove []MaterialID) []MaterialID {
+	return slices.DeleteFunc(slices.Clone(set), func(id MaterialID) bool { return has(remove, id) })
 }
 
-// erasedImports returns imports after the secrets of ids went: what is listed keeps its description and its public half.
+// erasedImports returns the import metadata that remains after the materials in ids are erased. A
+// material that r still lists keeps its description and public key.
 func erasedImports(imports []Import, ids []MaterialID, r *Shared) []Import {
 	var out []Import
 	for _, m := range imports {

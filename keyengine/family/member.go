@@ -2,12 +2,13 @@ package family
 
 import "slices"
 
-// The commands that concern this Region's member alone.
+// This file implements the commands that concern only the local Region's key: creation, enabling,
+// disabling and deletion.
 
-func refuse(c Cause) error { return &Refusal{Cause: c} }
+func reject(c Cause) error { return &Refusal{Cause: c} }
 
-// first returns the first refusal.
-func first(errs ...error) error {
+// firstError returns the first non-nil error.
+func firstError(errs ...error) error {
 	for _, err := range errs {
 		if err != nil {
 			return err
@@ -17,21 +18,21 @@ func first(errs ...error) error {
 }
 
 func (d *decision) create(c *Create) error {
-	if d.l.State != None || !d.l.Shared.Version.IsZero() {
-		return refuse(AlreadyExists)
+	if d.local.State != None || !d.local.Shared.Version.IsZero() {
+		return reject(AlreadyExists)
 	}
 	r := c.Record
 	r.Version = Version{Epoch: 1}
-	r.Primary, r.Writer = d.here.Region, d.here.Region
-	r.Members = []Member{{Region: d.here.Region, Inc: r.Version}}
+	r.Primary, r.Writer = d.env.Region, d.env.Region
+	r.Members = []Member{{Region: d.env.Region, Inc: r.Version}}
 	r.Materials, r.Current, r.Pending, r.PendingAt = nil, MaterialID{}, MaterialID{}, 0
 	r.Handoff, r.Attempt = nil, 0
 	state := Enabled
 	switch {
 	case r.External():
 		state = PendingImport
-	case !c.Material.IsZero(): // that of a key in an HSM is nowhere else
-		r.Materials = []Material{{ID: c.Material, Number: 1, CreatedAt: d.here.Now}}
+	case !c.Material.IsZero(): // zero for a key whose material stays in an HSM
+		r.Materials = []Material{{ID: c.Material, Number: 1, CreatedAt: d.env.Now}}
 		r.Current = c.Material
 	}
 	d.emit(FamilyCreated{Record: r, State: state})
@@ -39,75 +40,77 @@ func (d *decision) create(c *Create) error {
 }
 
 func (d *decision) enable() error {
-	if err := d.l.Allows("EnableKey"); err != nil {
+	if err := d.local.Allows("EnableKey"); err != nil {
 		return err
 	}
-	if !d.l.Complete { // was Creating, scheduled for deletion and cancelled
-		return &Refusal{Cause: StateCreating, State: d.l.State}
+	if !d.local.Complete { // deletion was scheduled during Creating, then cancelled
+		return &Refusal{Cause: StateCreating, State: d.local.State}
 	}
-	if d.l.Shared.External() && !holdsPermanent(d.l.Held, &d.l.Shared) { // its deletion was cancelled, too
-		return &Refusal{Cause: StatePendingImport, State: d.l.State}
+	if d.local.Shared.External() && !holdsPermanent(d.local.Held, &d.local.Shared) { // Disabled by a cancelled deletion
+		return &Refusal{Cause: StatePendingImport, State: d.local.State}
 	}
-	if d.l.State != Enabled {
+	if d.local.State != Enabled {
 		d.emit(KeyEnabled{})
 	}
 	return nil
 }
 
 func (d *decision) disable() error {
-	if err := d.l.Allows("DisableKey"); err != nil {
+	if err := d.local.Allows("DisableKey"); err != nil {
 		return err
 	}
-	if d.l.State != Disabled {
+	if d.local.State != Disabled {
 		d.emit(KeyDisabled{})
 	}
 	return nil
 }
 
 func (d *decision) scheduleDeletion(windowDays uint16) error {
-	if err := d.l.Allows("ScheduleKeyDeletion"); err != nil {
+	if err := d.local.Allows("ScheduleKeyDeletion"); err != nil {
 		return err
 	}
 	if d.isPrimary() && d.othersLive() {
 		d.emit(ReplicaDeletionAwaited{WindowDays: windowDays})
 		return nil
 	}
-	d.emit(DeletionScheduled{At: d.here.Now + int64(windowDays)*day, WindowDays: windowDays})
+	d.emit(DeletionScheduled{At: d.env.Now + int64(windowDays)*day, WindowDays: windowDays})
 	return nil
 }
 
-// othersLive reports whether a member other than this one is not gone. A member that is pending
-// deletion lives: its deletion may be cancelled.
+// othersLive reports whether the key record lists another member that is not gone. A replica that
+// is pending deletion still counts, because its deletion can be cancelled (rule R8).
 func (d *decision) othersLive() bool {
-	return slices.ContainsFunc(d.l.Shared.Members, func(m Member) bool { return m.Region != d.here.Region && !m.Gone })
+	return slices.ContainsFunc(d.local.Shared.Members, func(m Member) bool { return m.Region != d.env.Region && !m.Gone })
 }
 
 func (d *decision) cancelDeletion() error {
-	if err := d.l.Allows("CancelKeyDeletion"); err != nil {
+	if err := d.local.Allows("CancelKeyDeletion"); err != nil {
 		return err
 	}
 	d.emit(DeletionCancelled{})
 	return nil
 }
 
-// tick is the passing of time: R8, R9, R6, R15.
+// tick deletes the key if its waiting period is over. Otherwise it aborts a handoff that has timed
+// out (rule R6) and erases expired imported key material (rule R15).
 func (d *decision) tick() {
-	if d.l.State == PendingDeletion && d.here.Now >= d.l.DeletionAt {
-		if d.isPrimary() && len(d.l.Shared.Members) > 1 {
-			d.end()
+	if d.local.State == PendingDeletion && d.env.Now >= d.local.DeletionAt {
+		if d.isPrimary() && len(d.local.Shared.Members) > 1 {
+			d.endFamily()
 		}
 		d.emit(KeyDeleted{})
 		return
 	}
-	if d.isPrimary() && d.l.Shared.Handoff != nil && d.here.Now >= d.l.HandoffAt+d.here.HandoffTimeout {
+	if d.isPrimary() && d.local.Shared.Handoff != nil && d.env.Now >= d.local.HandoffAt+d.env.HandoffTimeout {
 		d.abortHandoff("time-out")
 	}
 	d.expire()
 }
 
-// end is a family's last write. Orphans that receive it have no member left to give their secrets to.
-func (d *decision) end() {
-	r := d.next()
+// endFamily writes the final key record before the primary is deleted. The record informs orphans
+// that no member is left to salvage their key material.
+func (d *decision) endFamily() {
+	r := d.nextRecord()
 	r.Handoff, r.Ended = nil, true
 	d.emit(FamilyEnded{Record: r})
 }

@@ -7,93 +7,94 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/mutanttest"
 )
 
-// simulation is the search of cluster/sim; the other tests are stories of this package.
+// simulation names the randomized test in cluster/sim. The other tests in the mutant table are
+// scenarios in this package.
 const simulation = "../../cluster/sim/TestSeeds"
 
-// mutants are rules of the protocol done wrongly, one at a time, and the tests that must find them.
+// mutants lists deliberate protocol bugs, each with the test that must detect it.
 var mutants = []struct {
 	name, test string
-	edits      [][3]string // in a file: a text, and what stands there instead
+	edits      [][3]string // file name, original text, replacement
 }{
-	{"ActivateEarly", simulation, [][3]string{ // a rotation does not wait for the members
-		{"primary.go", " && d.allHold(d.l.Shared.Pending)", ""},
+	{"ActivateEarly", simulation, [][3]string{ // rotation does not wait for members to hold the material
+		{"primary.go", " && d.allHold(d.local.Shared.Pending)", ""},
 	}},
-	{"NoVerCheck", simulation, [][3]string{ // older records are accepted
-		{"receive.go", "if !d.l.Shared.Version.Less(r.Version) {", "if d.l.Shared.Version == r.Version {"},
-		{"receive.go", "	switch {\n	case r.Writer == here:", "	switch {\n	case !own.Less(r.Version):\n	case r.Writer == here:"},
+	{"NoVerCheck", simulation, [][3]string{ // stale key records are accepted
+		{"receive.go", "if !d.local.Shared.Version.Less(r.Version) {", "if d.local.Shared.Version == r.Version {"},
+		{"receive.go", "	switch {\n	case r.Writer == self:", "	switch {\n	case !own.Less(r.Version):\n	case r.Writer == self:"},
 	}},
-	{"CreateBeforeMats", simulation, [][3]string{ // a replica is enabled before its materials came
-		{"evolve.go", "reset(l, Creating)", "reset(l, Enabled)"},
+	{"CreateBeforeMats", simulation, [][3]string{ // a replica is enabled before its key material arrives
+		{"evolve.go", "resetMember(l, Creating)", "resetMember(l, Enabled)"},
 	}},
-	{"LateRelinquish", simulation, [][3]string{ // the role is offered, and kept until the offer is acknowledged
+	{"LateRelinquish", simulation, [][3]string{ // the old primary keeps writing until its offer is acknowledged
 		{"decide.go", "l.Shared.Primary == region\n}", "(l.Shared.Primary == region || l.Updating && l.Shared.Writer == region && l.Shared.Version.Seq == 0)\n}"},
 	}},
-	{"NoFreeze", simulation, [][3]string{ // the role is offered to a member that did not freeze
-		{"primary.go", "d.emit(HandoffBegun{Record: r, At: d.here.Now})", "d.emit(HandoffBegun{Record: r, At: d.here.Now})\n	d.relinquish()"},
+	{"NoFreeze", simulation, [][3]string{ // the primary role is offered without the target's consent
+		{"primary.go", "d.emit(HandoffBegun{Record: r, At: d.env.Now})", "d.emit(HandoffBegun{Record: r, At: d.env.Now})\n	d.relinquish()"},
 	}},
-	{"NoTombstone", simulation, [][3]string{ // a deleted member is made again by the record that made it
-		{"receive.go", "!m.Gone && d.l.Inc.Less(m.Inc):", "!m.Gone && (d.l.Inc.Less(m.Inc) || !d.l.Live()):"},
+	{"NoTombstone", simulation, [][3]string{ // a replayed record resurrects a deleted replica
+		{"receive.go", "!m.Gone && d.local.Inc.Less(m.Inc):", "!m.Gone && (d.local.Inc.Less(m.Inc) || !d.local.Live()):"},
 	}},
-	{"PendDelIsGone", simulation, [][3]string{ // a member pending deletion counts as gone
-		{"member.go", "m.Region != d.here.Region && !m.Gone })", "m.Region != d.here.Region && !m.Gone && (d.l.status(m.Region) == nil || d.l.status(m.Region).State != PendingDeletion) })"},
+	{"PendDelIsGone", simulation, [][3]string{ // a replica that is pending deletion counts as deleted
+		{"member.go", "m.Region != d.env.Region && !m.Gone })", "m.Region != d.env.Region && !m.Gone && (d.local.status(m.Region) == nil || d.local.status(m.Region).State != PendingDeletion) })"},
 	}},
-	{"UnfreezeAlone", "TestConsentHolds", [][3]string{ // a frozen member thaws after some time
-		{"member.go", "	d.expire()\n", "	d.expire()\n	if d.l.Ready > 0 && d.here.Now/d.here.HandoffTimeout%3 == 0 {\n		d.emit(Thawed{})\n	}\n"},
+	{"UnfreezeAlone", "TestHandoffConsentDoesNotExpire", [][3]string{ // a handoff target withdraws its consent after a timeout
+		{"member.go", "	d.expire()\n", "	d.expire()\n	if d.local.Ready > 0 && d.env.Now/d.env.HandoffTimeout%3 == 0 {\n		d.emit(Thawed{})\n	}\n"},
 	}},
-	{"NoSalvage", "TestLastCopy", [][3]string{ // an orphan erases its secrets at once
-		{"receive.go", "listsAll(d.l.Shared.Materials, d.l.Held)", "true"},
+	{"NoSalvage", "TestOrphanKeepsLastCopy", [][3]string{ // an orphan erases its key material without waiting for salvage
+		{"receive.go", "listsAll(d.local.Shared.Materials, d.local.Held)", "true"},
 	}},
-	{"NoReturn", simulation, [][3]string{ // a member that was given up ends when it hears of it
-		{"returned.go", "m.Fenced || m.Inc.Less(d.l.Inc))", "false)"},
+	{"NoReturn", simulation, [][3]string{ // a fenced member is deleted instead of rejoining
+		{"returned.go", "m.Fenced || m.Inc.Less(d.local.Inc))", "false)"},
 	}},
-	{"NoReadmission", simulation, [][3]string{ // the primary does not count a member in again that returns
+	{"NoReadmission", simulation, [][3]string{ // the primary never readmits a fenced member
 		{"returned.go", "return s.State != Deleted && ", "return false && "},
 	}},
-	{"NoSuspension", simulation, [][3]string{ // a reborn Region goes on without having heard the others
+	{"NoSuspension", simulation, [][3]string{ // a restored Region resumes without waiting for responses
 		{"reborn.go", "return l.Suspended && len(l.Awaits) == 0 && (", "return l.Suspended && ("},
 	}},
-	{"SameEpoch", simulation, [][3]string{ // a reborn primary goes on in the epoch that it remembers
-		{"reborn.go", "r.Version = d.generation(d.l.Shared.Version)", ""},
+	{"SameEpoch", simulation, [][3]string{ // a restored primary resumes without a new generation
+		{"reborn.go", "r.Version = d.nextGeneration(d.local.Shared.Version)", ""},
 	}},
-	{"OldNumbers", simulation, [][3]string{ // a reborn member numbers its status as it remembers
-		{"reborn.go", "if d.here.Life <= 1 {", "if true {"},
+	{"ReuseStatusVersions", simulation, [][3]string{ // a restored member reuses status versions
+		{"reborn.go", "if d.env.Life <= 1 {", "if true {"},
 	}},
-	{"RotateUnheld", simulation, [][3]string{ // an imported material is used before every member has it
+	{"RotateUnheld", simulation, [][3]string{ // imported material becomes current before every member has it
 		{"imported.go", "case !d.allHold(id):", "case false:"},
 	}},
-	{"KeepStrays", simulation, [][3]string{ // a member keeps imported material that the family dropped
-		{"imported.go", "	d.dropStrays()\n	d.await(whole)", "	d.await(whole)"},
+	{"KeepUnlisted", simulation, [][3]string{ // a member keeps imported material that the record dropped
+		{"imported.go", "	d.eraseUnlisted()\n	d.awaitImportIfUnusable(wasUsable)", "	d.awaitImportIfUnusable(wasUsable)"},
 	}},
-	{"StayEnabled", simulation, [][3]string{ // a member whose imported material is gone stays enabled
-		{"imported.go", "if whole && (", "if false && ("},
+	{"StayEnabled", simulation, [][3]string{ // a key stays Enabled after its imported material is erased
+		{"imported.go", "if wasUsable && (", "if false && ("},
 	}},
-	{"NoAttemptCheck", "TestStaleConsent", [][3]string{ // the consent to an earlier hand-off counts
+	{"NoAttemptCheck", "TestStaleHandoffConsentIsIgnored", [][3]string{ // consent to an earlier handoff attempt is accepted
 		{"primary.go", "ready := s.Ready == h.Attempt", "ready := s.Ready > 0"},
 	}},
-	{"NoIncCheck", "TestReportOfAnEarlierMember", [][3]string{ // what an earlier incarnation held counts
+	{"NoIncCheck", "TestRotationIgnoresEarlierIncarnation", [][3]string{ // a status from an earlier incarnation unblocks rotation
 		{"primary.go", "s.Inc != m.Inc || !has(s.Held, id)", "!has(s.Held, id)"},
 	}},
-	{"OldAnswers", "TestAnswerOfAnEarlierLife", [][3]string{ // an answer to a question of an earlier life counts
-		{"reborn.go", "c.Life != d.here.Life || ", ""},
+	{"StaleResponse", "TestResponseFromEarlierLifeIsIgnored", [][3]string{ // a response to an earlier recovery's query is accepted
+		{"reborn.go", "c.Life != d.env.Life || ", ""},
 	}},
-	{"OldWorld", "TestWhoKnowsLess", [][3]string{ // a Region counts as heard that has not met another in its new life
-		{"reborn.go", "if d.l.Known == d.known() {", "if true {"},
-		{"reborn.go", "lifeOf(d.here.Lives, p) {\n			return false", "lifeOf(d.here.Lives, p) {\n			return true"},
+	{"MissedRecovery", "TestResponderMustKnowAllRecoveries", [][3]string{ // a response counts although its sender missed another recovery
+		{"reborn.go", "if d.local.Known == d.knownRecoveries() {", "if true {"},
+		{"reborn.go", "lifeOf(d.env.Lives, p) {\n			return false", "lifeOf(d.env.Lives, p) {\n			return true"},
 	}},
-	{"EarlyRelease", "TestEarlyRelease", [][3]string{ // a reborn orphan erases what a reborn primary's record lists
-		{"receive.go", "if d.l.Suspended && !d.l.Shared.External() {", "if false {"},
-		{"reborn.go", "if d.l.Orphan && d.forgetful(c) {", "if false {"},
+	{"EarlyRelease", "TestOrphanWaitsForRecoveringPrimary", [][3]string{ // a restored orphan erases material that the primary also lost
+		{"receive.go", "if d.local.Suspended && !d.local.Shared.External() {", "if false {"},
+		{"reborn.go", "if d.local.Orphan && d.primaryLostData(c) {", "if false {"},
 	}},
-	{"SecondHand", "TestSecondHand", [][3]string{ // secrets are taken in from any member, and of any term
+	{"AnySender", "TestRecoveryBlocksReplicaToReplicaTransfer", [][3]string{ // key material is accepted from any member and any term
 		{"receive.go", "if r.Version.sameTerm(own.Version) && (", "if true || ("},
 	}},
-	{"OtherTerms", "TestOtherTerms", [][3]string{ // an answer counts whose sender follows another primary
-		{"reborn.go", "if !d.l.Shared.Version.sameTerm(r.Version) {", "if false {"},
-		{"reborn.go", " || Outdated(&d.l, c.From, c.Version)", ""},
+	{"OtherTerms", "TestResponseFromOtherTermIsIgnored", [][3]string{ // a response counts although its sender follows another primary
+		{"reborn.go", "if !d.local.Shared.Version.sameTerm(r.Version) {", "if false {"},
+		{"reborn.go", " || Outdated(&d.local, c.From, c.Version)", ""},
 	}},
 }
 
-// TestMutants holds that tests which find nothing would find something.
+// TestMutants checks that the tests detect each deliberate bug in the mutants table.
 func TestMutants(t *testing.T) {
 	found := regexp.MustCompile(`seed \d+, .*|rare_test.go:.*`)
 	for _, m := range mutants {

@@ -1,34 +1,36 @@
 package family
 
-// What is to be sent, as functions of the state.
+// This file derives pending replication from a key's state. There is no outbox, so a lost message
+// or a leader change cannot lose an update.
 
-// What is the kind of a message.
+// MessageKind is the kind of message that an [Obligation] requires.
 type What uint8
 
-// The kinds.
+// Message kinds.
 const (
 	SendRecord What = iota + 1
 	SendStatus
-	SendQuestion // R13: what do you have?
+	SendQuestion // a recovery query (rule R13)
 )
 
-// Obligation is a message that is owed until the state says otherwise.
+// Obligation is a message that a Region must keep resending to Region To until a change in the
+// key's state makes it unnecessary.
 type Obligation struct {
 	To   string
 	What What
 }
 
-// Obligations returns what region owes to others, sorted by Region. They are open until a message
-// arrives that changes the state; until then they are sent again and again.
+// Obligations returns the messages that region must send for the key whose state is l. An
+// obligation ends only when the state changes, typically on a response from its destination.
 //
-// One thing is owed that cannot be told from the state: a member's changed Status, see
-// SendsStatusTo. A relay sends it when it changes, and remembers what each Region has seen.
+// Ordinary status changes are not included, because a replica's state does not record which status
+// the primary has acknowledged. The relay tracks that in memory; see [SendsStatusTo].
 func Obligations(region string, l *Local) []Obligation {
 	if l == nil || l.Shared.Version.IsZero() || l.Halted != "" {
 		return nil
 	}
 	if l.Suspended {
-		return questions(l)
+		return recoveryQueries(l)
 	}
 	if l.Shared.Primary != region {
 		return memberObligations(region, l)
@@ -38,15 +40,16 @@ func Obligations(region string, l *Local) []Obligation {
 	}
 	var out []Obligation
 	for i := range l.Shared.Members {
-		if m := &l.Shared.Members[i]; m.Region != region && owesRecord(l, m) {
+		if m := &l.Shared.Members[i]; m.Region != region && needsRecord(l, m) {
 			out = append(out, Obligation{To: m.Region, What: SendRecord})
 		}
 	}
 	return out
 }
 
-// questions are those of a suspended member, which says nothing else by itself: what it has is old.
-func questions(l *Local) []Obligation {
+// recoveryQueries returns one query for each Region that a suspended member is waiting for. The
+// member has no other obligations, because its state may be stale.
+func recoveryQueries(l *Local) []Obligation {
 	var out []Obligation
 	for _, region := range l.Awaits {
 		out = append(out, Obligation{To: region, What: SendQuestion})
@@ -54,10 +57,11 @@ func questions(l *Local) []Obligation {
 	return out
 }
 
-// Gives returns the materials whose secrets go with the answer to a suspended member's question: what
-// the member of asker lacks and this one holds.
-func Gives(asker string, l *Local, lacks []MaterialID) []MaterialID {
-	m := l.Shared.member(asker)
+// RecoveryMaterials returns the key material to include in the response to a recovery query from
+// Region requester: the materials in lacks that l both holds and lists in its record. It returns
+// nil for imported material, and if requester is not a current member.
+func Gives(requester string, l *Local, lacks []MaterialID) []MaterialID {
+	m := l.Shared.member(requester)
 	if l.Shared.External() || m == nil || m.Gone || !l.Live() && !l.Orphan {
 		return nil
 	}
@@ -70,9 +74,10 @@ func Gives(asker string, l *Local, lacks []MaterialID) []MaterialID {
 	return out
 }
 
-// owesRecord reports whether the primary must send its record to m. A fenced member is told too,
-// if it ever comes back, and until it says that it is deleted.
-func owesRecord(l *Local, m *Member) bool {
+// needsRecord reports whether the primary must send its key record to member m, because m's last
+// status shows an older record or missing key material. A fenced member is sent the record until it
+// reports its deletion, so that it learns of the fencing if its Region comes back.
+func needsRecord(l *Local, m *Member) bool {
 	s := l.status(m.Region)
 	if m.Gone {
 		return m.Fenced && (s == nil || s.State != Deleted)
@@ -81,20 +86,22 @@ func owesRecord(l *Local, m *Member) bool {
 		!holdsAll(s.Held, l.Shared.Materials) && !l.Shared.External()
 }
 
-// memberObligations are those of a member that is not primary. The offer of the role (R5) is owed by every member that
-// has it, as the old primary may be lost.
+// memberObligations returns the obligations of a member that is not the primary. Every member that
+// holds a handoff offer (rule R5) forwards it to the new primary, because the old primary may fail
+// before delivering it.
 func memberObligations(region string, l *Local) []Obligation {
 	var out []Obligation
 	if l.Shared.Writer != l.Shared.Primary {
 		out = append(out, Obligation{To: l.Shared.Primary, What: SendRecord})
 	}
-	if !listsAll(l.Shared.Materials, l.Held) || l.Live() && !l.Shared.Lists(region, l.Inc) { // R11: to be salvaged; R16: to be taken back
+	// Request salvage of unlisted key material (rule R11), or readmission (rule R16).
+	if !listsAll(l.Shared.Materials, l.Held) || l.Live() && !l.Shared.Lists(region, l.Inc) {
 		out = append(out, Obligation{To: l.Shared.Primary, What: SendStatus})
 	}
 	return out
 }
 
-// StatusOf returns what the member of region says about itself.
+// StatusOf returns the status that region reports to the primary for the key whose state is l.
 func StatusOf(region string, l *Local) Status {
 	return Status{
 		From: region, Inc: l.Inc, SV: l.SV, State: l.State, Complete: l.Complete,
@@ -102,7 +109,8 @@ func StatusOf(region string, l *Local) Status {
 	}
 }
 
-// SendsStatusTo returns the Region to which the member of region reports, or "" if to none.
+// SendsStatusTo returns the primary Region to which region reports its status. It returns "" if
+// region is the primary, or if the key is unknown, halted or waiting for recovery responses.
 func SendsStatusTo(region string, l *Local) string {
 	if l == nil || l.Shared.Version.IsZero() || l.Shared.Primary == region || l.Halted != "" || len(l.Awaits) > 0 {
 		return ""
@@ -110,8 +118,9 @@ func SendsStatusTo(region string, l *Local) string {
 	return l.Shared.Primary
 }
 
-// Carries returns the materials whose secrets must go along with a message to a Region: with a
-// record what the member there lacks, with a status what the primary may not know. Imported ones never.
+// MaterialsToSend returns the key material to include in the message for obligation o. A record
+// carries the material that the destination has not reported holding. A status carries held
+// material that the record does not list, for salvage. Imported material is never sent.
 func Carries(region string, l *Local, o Obligation) []MaterialID {
 	if l.Shared.External() {
 		return nil
@@ -139,21 +148,22 @@ func Carries(region string, l *Local, o Obligation) []MaterialID {
 	return out
 }
 
-// MustTell reports whether the sender of a message must be sent l's record in answer, because what
-// arrived shows that the sender has an older one. The version is that of the received record, or
-// the Applied of the received status.
+// SenderIsStale reports whether a message shows that its sender has an older key record than l, in
+// which case the response must include l's record. Pass the version of a received record, or the
+// Applied field of a received status. It returns false for a halted key.
 func MustTell(l *Local, received Version) bool {
 	return l != nil && received.Less(l.Shared.Version) && l.Halted == ""
 }
 
-// Completable reports whether FinishCreate, without more materials, would complete the member. Where all materials are
-// lost (R13), nothing is complete.
+// Completable reports whether FinishCreate would complete the replica without further key material.
+// A replica cannot complete if all of the key's material was lost with a Region's log (rule R13).
 func Completable(l *Local) bool {
 	return l.Live() && !l.Complete &&
 		(l.Shared.External() || !l.Shared.Current.IsZero() && holdsAll(l.Held, l.Shared.Materials))
 }
 
-// Lacks returns the materials of the record whose secrets are not in this Region.
+// MissingMaterials returns the key material that l's record lists but the local Region does not
+// hold.
 func Lacks(l *Local) []MaterialID {
 	var out []MaterialID
 	for i := range l.Shared.Materials {

@@ -1,23 +1,25 @@
 package family
 
-// The acts of an operator. They are safe for data also when the operator was wrong: see R11.
+// This file implements the operator commands for Region loss. They lose no key material even if the
+// "lost" Region is still running, because its material is salvaged later (rule R11).
 
-// fenceLost declares a member's Region lost: rotation and deletion wait for it no longer.
+// fenceLost marks the member in a lost Region as gone, so that rotation and deletion stop waiting
+// for it. It also aborts a pending handoff to that Region.
 func (d *decision) fenceLost(lost string) error {
-	if err := first(d.l.mustLive(), d.mustBeMulti(), d.mustBePrimary()); err != nil {
+	if err := firstError(d.local.mustExist(), d.mustBeMulti(), d.mustBePrimary()); err != nil {
 		return err
 	}
-	if lost == d.here.Region {
-		return refuse(TargetIsSelf)
+	if lost == d.env.Region {
+		return reject(TargetIsSelf)
 	}
-	m := d.l.Shared.member(lost)
+	m := d.local.Shared.member(lost)
 	if m == nil || m.Gone {
-		return refuse(NoReplica)
+		return reject(NoReplica)
 	}
-	if h := d.l.Shared.Handoff; h != nil && h.To == lost {
+	if h := d.local.Shared.Handoff; h != nil && h.To == lost {
 		d.abortHandoff("the target was declared lost")
 	}
-	r := d.next()
+	r := d.nextRecord()
 	r.Members = fence(r.Members, *m)
 	d.emit(MemberFenced{Record: r, Region: lost})
 	d.progress()
@@ -29,39 +31,40 @@ func fence(members []Member, m Member) []Member {
 	return withMember(members, m)
 }
 
-// forcePromote makes this member primary in a new generation. A material that the old primary
-// announced and that never came is dropped: nothing was ever encrypted under it, or its holder
-// will report it (R11).
+// forcePromote makes the local replica the primary in a new generation. Key material that the
+// record lists but this Region never received is dropped from the record. Either nothing was
+// encrypted with it, or a member that holds it will report it for salvage (rule R11).
 func (d *decision) forcePromote() error {
-	if err := first(d.l.Allows("ForcePromote"), d.mustBeMulti()); err != nil {
+	if err := firstError(d.local.Allows("ForcePromote"), d.mustBeMulti()); err != nil {
 		return err
 	}
 	if d.isPrimary() {
-		return refuse(AlreadyPrimary)
+		return reject(AlreadyPrimary)
 	}
-	if !d.l.Complete {
-		return &Refusal{Cause: StateCreating, State: d.l.State}
+	if !d.local.Complete {
+		return &Refusal{Cause: StateCreating, State: d.local.State}
 	}
 	d.promote()
 	return nil
 }
 
-// promote opens a generation of this member's own. It gives up the old primary, and counts this member in even if the
-// record had given it up.
+// promote makes the local member the primary in a new generation, which outranks all later writes
+// in the old one. It fences the old primary and lists the local member as live, even if the
+// previous record had fenced it.
 func (d *decision) promote() {
-	r := d.next()
-	r.Version = d.generation(r.Version)
+	r := d.nextRecord()
+	r.Version = d.nextGeneration(r.Version)
 	if m := r.member(r.Primary); m != nil {
 		r.Members = fence(r.Members, *m)
 	}
-	own := Member{Region: d.here.Region, Inc: d.l.Inc}
+	own := Member{Region: d.env.Region, Inc: d.local.Inc}
 	if m := r.member(own.Region); m != nil {
 		own.Life = m.Life
 	}
 	r.Members = withMember(r.Members, own)
-	r.Primary, r.Handoff, r.Ended = d.here.Region, nil, false
-	r.Materials, r.Current, r.Pending, r.PendingAt = d.surviving()
-	d.emit(PrimaryForced{Record: r, Certificate: certify(r, d.here.Region)})
+	r.Primary, r.Handoff, r.Ended = d.env.Region, nil, false
+	r.Materials, r.Current, r.Pending, r.PendingAt = d.survivingMaterials()
+	d.emit(PrimaryForced{Record: r, Certificate: newCertificate(r, d.env.Region)})
 	d.salvageOwn()
 	d.progress()
 }

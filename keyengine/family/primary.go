@@ -1,42 +1,45 @@
 package family
 
-// The commands that write the family's record, and what follows from the members' reports.
+// This file implements the primary's commands that write the key record, and the steps that member
+// status reports unblock.
 
-// mustBeMulti and mustBePrimary are asked after the state: a caller learns of the state first.
+// mustBeMulti rejects a single-Region key. Callers check the key state first, so that a state error
+// takes precedence over this one and mustBePrimary's.
 
 func (d *decision) mustBeMulti() error {
-	if !d.l.Shared.Multi {
-		return refuse(NotMultiRegion)
+	if !d.local.Shared.Multi {
+		return reject(NotMultiRegion)
 	}
 	return nil
 }
 
 func (d *decision) mustBePrimary() error {
 	if !d.isPrimary() {
-		return refuse(NotPrimary)
+		return reject(NotPrimary)
 	}
 	return nil
 }
 
 func (d *decision) replicate(c *Replicate) error {
-	if err := first(d.l.Allows("ReplicateKey"), d.mustBeMulti(), d.mustBePrimary()); err != nil {
+	if err := firstError(d.local.Allows("ReplicateKey"), d.mustBeMulti(), d.mustBePrimary()); err != nil {
 		return err
 	}
-	if c.To == d.here.Region {
-		return refuse(TargetIsSelf)
+	if c.To == d.env.Region {
+		return reject(TargetIsSelf)
 	}
-	if m := d.l.Shared.member(c.To); m != nil && !m.Gone {
-		return refuse(AlreadyExists)
+	if m := d.local.Shared.member(c.To); m != nil && !m.Gone {
+		return reject(AlreadyExists)
 	}
-	r := d.next()
+	r := d.nextRecord()
 	init := c.Init
-	r.Members = withMember(r.Members, Member{Region: c.To, Inc: r.Version, Init: &init, Life: laterLife(c.Life)})
+	r.Members = withMember(r.Members, Member{Region: c.To, Inc: r.Version, Init: &init, Life: encodeLife(c.Life)})
 	d.emit(ReplicaAdded{Record: r, Region: c.To})
 	return nil
 }
 
-// laterLife is what a record says of a life: nothing of the first.
-func laterLife(life uint64) uint64 {
+// encodeLife returns a Region's life (recovery epoch) as stored in [Member]. The first life is
+// stored as 0, which the encoding omits.
+func encodeLife(life uint64) uint64 {
 	if life <= 1 {
 		return 0
 	}
@@ -45,75 +48,80 @@ func laterLife(life uint64) uint64 {
 
 func (d *decision) updatePrimary(c *UpdatePrimary) error {
 	to := c.To
-	if err := first(d.l.Allows("UpdatePrimaryRegion"), d.mustBeMulti()); err != nil {
+	if err := firstError(d.local.Allows("UpdatePrimaryRegion"), d.mustBeMulti()); err != nil {
 		return err
 	}
-	if d.l.Updating && d.l.Ready == 0 { // the primary, or the old one whose offer is on its way
-		if h := d.l.Shared.Handoff; h != nil && h.To == to || h == nil && d.l.Shared.Primary == to {
+	// A handoff from this Region is in progress. Repeating the same request is a no-op.
+	if d.local.Updating && d.local.Ready == 0 {
+		if h := d.local.Shared.Handoff; h != nil && h.To == to || h == nil && d.local.Shared.Primary == to {
 			return nil
 		}
-		return refuse(StateUpdating)
+		return reject(StateUpdating)
 	}
 	if err := d.mustBePrimary(); err != nil {
 		return err
 	}
-	if to == d.here.Region {
-		return refuse(TargetIsSelf)
+	if to == d.env.Region {
+		return reject(TargetIsSelf)
 	}
-	m := d.l.Shared.member(to)
+	m := d.local.Shared.member(to)
 	if m == nil || m.Gone {
-		return refuse(NoReplica)
+		return reject(NoReplica)
 	}
-	if s := d.l.status(to); s == nil || s.Inc != m.Inc {
+	if s := d.local.status(to); s == nil || s.Inc != m.Inc {
 		return &Refusal{Cause: TargetNotEnabled, State: Creating, Region: to}
 	} else if s.State != Enabled {
 		return &Refusal{Cause: TargetNotEnabled, State: s.State, Region: to}
 	}
-	r := d.next()
+	r := d.nextRecord()
 	r.Attempt++
 	r.Handoff = &Handoff{To: to, Attempt: r.Attempt, By: c.By, Caller: c.Caller}
-	d.emit(HandoffBegun{Record: r, At: d.here.Now})
+	d.emit(HandoffBegun{Record: r, At: d.env.Now})
 	return nil
 }
 
-// abortHandoff is R6. There is no way back after R5.
+// abortHandoff withdraws a proposed handoff (rule R6). The local Region must still be the primary:
+// after relinquish, the target may already have taken over, and aborting would create two
+// primaries.
 func (d *decision) abortHandoff(reason string) {
-	r := d.next()
+	r := d.nextRecord()
 	r.Handoff = nil
 	d.emit(HandoffAborted{Record: r, Reason: reason})
 }
 
-// relinquish is R5: the role is given up and offered in one log entry. Between that entry and the offer's arrival no
-// Region is primary.
+// relinquish gives up the primary role and offers it to the handoff's target in one write (rule
+// R5). The target must have consented to this attempt. No Region can write the key record until the
+// offer arrives, so two Regions never write at once.
 func (d *decision) relinquish() {
-	r := d.next()
+	r := d.nextRecord()
 	r.Version.Epoch, r.Version.Seq = r.Version.Epoch+1, 0
 	r.Primary, r.Handoff = r.Handoff.To, nil
-	d.emit(PrimaryRelinquished{Record: r, Certificate: certify(r, d.here.Region)})
+	d.emit(PrimaryRelinquished{Record: r, Certificate: newCertificate(r, d.env.Region)})
 }
 
-// certify returns the proof, not signed yet, that r opens its epoch.
-func certify(r Shared, from string) Certificate {
+// newCertificate returns an unsigned certificate stating that Region from started the epoch of
+// record r. The replication layer signs it when sending.
+func newCertificate(r Shared, from string) Certificate {
 	v := r.Version
 	return Certificate{Gen: v.Gen, GenBy: v.GenBy, Epoch: v.Epoch, From: from, To: r.Primary}
 }
 
 func (d *decision) rotate(c Rotate) error {
-	if err := first(d.l.Allows("RotateKeyOnDemand"), d.mustBePrimary()); err != nil {
+	if err := firstError(d.local.Allows("RotateKeyOnDemand"), d.mustBePrimary()); err != nil {
 		return err
 	}
-	if d.l.Shared.External() {
+	if d.local.Shared.External() {
 		return d.rotateImported()
 	}
-	if !d.l.Shared.Pending.IsZero() {
-		return refuse(RotationInProgress)
+	if !d.local.Shared.Pending.IsZero() {
+		return reject(RotationInProgress)
 	}
-	r := d.next()
+	r := d.nextRecord()
 	r.Materials = append(r.Materials[:len(r.Materials):len(r.Materials)],
-		Material{ID: c.Material, Number: nextNumber(r.Materials), CreatedAt: d.here.Now, Type: c.Type})
-	r.Pending, r.PendingAt = c.Material, d.here.Now
+		Material{ID: c.Material, Number: nextNumber(r.Materials), CreatedAt: d.env.Now, Type: c.Type})
+	r.Pending, r.PendingAt = c.Material, d.env.Now
 	if c.Type == Automatic && r.Rotation.Enabled {
-		r.Rotation.NextAt = d.here.Now + int64(r.Rotation.PeriodDays)*day
+		r.Rotation.NextAt = d.env.Now + int64(r.Rotation.PeriodDays)*day
 	}
 	d.emit(RotationStarted{Record: r})
 	d.progress()
@@ -128,57 +136,62 @@ func nextNumber(materials []Material) uint32 {
 }
 
 func (d *decision) setRotation(rotation Rotation) error {
-	if err := d.l.Allows("EnableKeyRotation"); err != nil {
+	if err := d.local.Allows("EnableKeyRotation"); err != nil {
 		return err
 	}
 	if !d.isPrimary() {
-		return first(d.lostRole(), refuse(NotPrimary))
+		return firstError(d.mustNotBeHandingOff(), reject(NotPrimary))
 	}
-	if d.l.Shared.Rotation == rotation {
+	if d.local.Shared.Rotation == rotation {
 		return nil
 	}
-	r := d.next()
+	r := d.nextRecord()
 	r.Rotation = rotation
 	d.emit(RotationSet{Record: r})
 	return nil
 }
 
-// lostRole refuses at an old primary whose offer is on its way: it is updating, not yet a replica.
-func (d *decision) lostRole() error {
-	if d.l.Updating && d.l.Ready == 0 {
-		return refuse(StateUpdating)
+// mustNotBeHandingOff returns a StateUpdating rejection at an old primary that has not yet seen its
+// handoff complete. Clients see that key as Updating, not as a replica.
+func (d *decision) mustNotBeHandingOff() error {
+	if d.local.Updating && d.local.Ready == 0 {
+		return reject(StateUpdating)
 	}
 	return nil
 }
 
-// progress does what the reports of the members allow the primary: R7, R9, R5, R6.
+// progress takes the steps that member status reports have unblocked at the primary: activating a
+// rotation (rule R7), starting the deletion waiting period (R9), and committing or aborting a
+// handoff (R5, R6).
 func (d *decision) progress() {
 	if !d.isPrimary() {
 		return
 	}
-	if !d.l.Shared.Pending.IsZero() && !d.l.Shared.External() && d.allHold(d.l.Shared.Pending) {
+	if !d.local.Shared.Pending.IsZero() && !d.local.Shared.External() && d.allHold(d.local.Shared.Pending) {
 		d.activate()
 	}
-	if d.l.State == PendingReplicaDeletion && !d.othersLive() {
-		w := d.l.WindowDays
-		d.emit(DeletionScheduled{At: d.here.Now + int64(w)*day, WindowDays: w})
+	if d.local.State == PendingReplicaDeletion && !d.othersLive() {
+		w := d.local.WindowDays
+		d.emit(DeletionScheduled{At: d.env.Now + int64(w)*day, WindowDays: w})
 	}
-	if h := d.l.Shared.Handoff; h != nil {
-		d.answered(h)
+	if h := d.local.Shared.Handoff; h != nil {
+		d.checkHandoffResponse(h)
 	}
 }
 
-// allHold is the gate of R7: every member that is not gone holds id, also those still Creating.
+// allHold reports whether every member that is not gone holds key material id, including members
+// still in Creating. Rotation waits for this (rule R7), so that every member can decrypt any
+// ciphertext. Reports from an earlier incarnation of a member do not count.
 func (d *decision) allHold(id MaterialID) bool {
-	if !has(d.l.Held, id) {
+	if !has(d.local.Held, id) {
 		return false
 	}
-	for i := range d.l.Shared.Members {
-		m := &d.l.Shared.Members[i]
-		if m.Region == d.here.Region || m.Gone {
+	for i := range d.local.Shared.Members {
+		m := &d.local.Shared.Members[i]
+		if m.Region == d.env.Region || m.Gone {
 			continue
 		}
-		s := d.l.status(m.Region)
+		s := d.local.status(m.Region)
 		if s == nil || s.Inc != m.Inc || !has(s.Held, id) {
 			return false
 		}
@@ -187,12 +200,12 @@ func (d *decision) allHold(id MaterialID) bool {
 }
 
 func (d *decision) activate() {
-	r := d.next()
+	r := d.nextRecord()
 	r.Materials = append([]Material(nil), r.Materials...)
 	for i := range r.Materials {
 		if r.Materials[i].ID == r.Pending {
-			r.Materials[i].RotatedAt = d.here.Now
-			if r.External() { // no rotation was wanted before
+			r.Materials[i].RotatedAt = d.env.Now
+			if r.External() { // imported material gets its rotation type on activation
 				r.Materials[i].Type = OnDemand
 			}
 		}
@@ -201,24 +214,26 @@ func (d *decision) activate() {
 	d.emit(RotationActivated{Record: r})
 }
 
-// answered looks at the target's answer to a hand-off. The role goes only to a member that has
-// every material: the new primary must give them to the others. Regions never send each other imported material; there
-// it is enough that the key can be used.
-func (d *decision) answered(h *Handoff) {
-	m, s := d.l.Shared.member(h.To), d.l.status(h.To)
+// checkHandoffResponse commits or aborts handoff h according to the target's latest status. Only a
+// response to this attempt, from the target's current incarnation, counts.
+//
+// The target must hold all key material, because as primary it has to supply the other members.
+// Imported material is never replicated, so the target of an EXTERNAL key only has to be usable.
+func (d *decision) checkHandoffResponse(h *Handoff) {
+	m, s := d.local.Shared.member(h.To), d.local.status(h.To)
 	if m == nil || s == nil || s.Inc != m.Inc {
 		return
 	}
 	ready := s.Ready == h.Attempt
 	switch {
-	case ready && (holdsAll(s.Held, d.l.Shared.Materials) || d.l.Shared.External() && holdsPermanent(s.Held, &d.l.Shared)):
+	case ready && (holdsAll(s.Held, d.local.Shared.Materials) || d.local.Shared.External() && holdsPermanent(s.Held, &d.local.Shared)):
 		d.relinquish()
 	case s.Refused == h.Attempt:
-		d.abortHandoff(refusalReason(s))
+		d.abortHandoff(rejectionReason(s))
 	}
 }
 
-func refusalReason(s *Status) string {
+func rejectionReason(s *Status) string {
 	if s.Reason != "" {
 		return s.Reason
 	}

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// EventName returns the name of e's type.
+// EventName returns the name of e's Go type, which identifies the event in logs and output.
 func EventName(e Event) string { return reflect.TypeOf(e).Name() }
 
-// Describe returns one line about e for people.
+// Describe returns a one-line, human-readable description of e.
 func Describe(e Event) string {
 	name := EventName(e)
 	if r, ok := WrittenRecord(e); ok {
@@ -35,11 +35,11 @@ func Describe(e Event) string {
 	case ReplicaCompleted:
 		return fmt.Sprintf("%s %v", name, e.State)
 	case MaterialImported:
-		return name + shorts(e.Materials)
+		return name + shortIDs(e.Materials)
 	case MaterialPlaced:
-		return name + shorts([]MaterialID{e.Import.ID})
+		return name + shortIDs([]MaterialID{e.Import.ID})
 	case MaterialErased:
-		return name + shorts(e.Materials)
+		return name + shortIDs(e.Materials)
 	case Frozen:
 		return fmt.Sprintf("%s for attempt %d", name, e.Attempt)
 	case HandoffRefused:
@@ -81,16 +81,16 @@ func describeWrite(e Event, r Shared) string {
 	case PrimaryRelinquished:
 		return s + " to " + r.Primary
 	case RotationStarted:
-		return s + shorts([]MaterialID{r.Pending})
+		return s + shortIDs([]MaterialID{r.Pending})
 	case RotationActivated:
-		return s + shorts([]MaterialID{r.Current})
+		return s + shortIDs([]MaterialID{r.Current})
 	case MaterialSalvaged:
-		return s + shorts(e.Materials)
+		return s + shortIDs(e.Materials)
 	}
 	return s
 }
 
-// String returns one line about s for people.
+// String returns a one-line, human-readable description of s.
 func (s Status) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%v inc %v sv %d applied %v", s.State, s.Inc, s.SV, s.Applied)
@@ -101,13 +101,13 @@ func (s Status) String() string {
 		fmt.Fprintf(&b, " refused %d", s.Refused)
 	}
 	if len(s.Held) > 0 {
-		b.WriteString(" holds" + shorts(s.Held))
+		b.WriteString(" holds" + shortIDs(s.Held))
 	}
 	return b.String()
 }
 
-// shorts returns the first bytes of each id, which is enough for people.
-func shorts(set []MaterialID) string {
+// shortIDs formats the first four bytes of each material ID in hex, each preceded by a space.
+func shortIDs(set []MaterialID) string {
 	var b strings.Builder
 	for _, id := range set {
 		fmt.Fprintf(&b, " %x", id[:4])

@@ -5,19 +5,20 @@ import (
 	"testing"
 )
 
-// These stories end well because of rules that random histories need too rarely to prove anything of them. TestMutants does
-// each of these rules wrongly, and then the story must end badly.
+// These scenarios cover rules that the randomized simulation exercises too rarely. TestMutants
+// breaks such a rule and requires the matching scenario to fail.
 
-// tell plays a story without a golden output.
-func (s *stage) tell(story string) {
-	for line := range strings.Lines(strings.TrimSpace(story)) {
-		s.act(strings.Fields(line))
+// run executes a scenario script without comparing its output.
+func (s *fixture) run(script string) {
+	for line := range strings.Lines(strings.TrimSpace(script)) {
+		s.step(strings.Fields(line))
 	}
 }
 
-// TestStaleConsent: a consent to an earlier hand-off does not count. Else the role would go to a disabled key, which halts.
-func TestStaleConsent(t *testing.T) {
-	if strings.Contains(play(t, `
+// TestStaleHandoffConsentIsIgnored checks that consent to an earlier handoff attempt does not
+// count. Otherwise a disabled key would be offered the primary role and halt.
+func TestStaleHandoffConsentIsIgnored(t *testing.T) {
+	if strings.Contains(runScript(t, `
 		A create m1
 		A replicate B
 		A -> B record
@@ -38,11 +39,12 @@ func TestStaleConsent(t *testing.T) {
 	}
 }
 
-// TestReportOfAnEarlierMember: what a member reported that was declared lost does not count for the one that is made in its
-// Region again. Else A would encrypt with m2 before that one has it.
-func TestReportOfAnEarlierMember(t *testing.T) {
-	s := newStage(t)
-	s.tell(`A create m1
+// TestRotationIgnoresEarlierIncarnation checks that a fenced replica's status does not count for
+// its replacement in the same Region. Otherwise A would encrypt with m2 before the new replica has
+// it.
+func TestRotationIgnoresEarlierIncarnation(t *testing.T) {
+	s := newFixture(t)
+	s.run(`A create m1
 		A replicate B
 		A -> B record
 		B finish
@@ -63,19 +65,19 @@ func TestReportOfAnEarlierMember(t *testing.T) {
 	}
 }
 
-// TestAnswerOfAnEarlierLife: the answer to a question of one life does not count in the next. Else a Region that is restored
-// twice would go on without a rotation that it forgot twice.
-func TestAnswerOfAnEarlierLife(t *testing.T) {
-	s := newStage(t)
-	s.tell(`A create m1
+// TestResponseFromEarlierLifeIsIgnored checks that a response from one recovery does not count in
+// the next. Otherwise a Region that is restored twice would resume without a rotation that it lost.
+func TestResponseFromEarlierLifeIsIgnored(t *testing.T) {
+	s := newFixture(t)
+	s.run(`A create m1
 		A replicate B
 		A -> B record
 		B finish
 		B -> A status
 		save A`)
-	reborn := func(life uint64, answer Hear) {
+	recoverWith := func(life uint64, response Hear) {
 		Evolve("A", s.local("A"), FamilySuspended{Awaits: []string{"B"}})
-		events, err := Decide(Env{Region: "A", Now: s.now, HandoffTimeout: hour, Life: life, Peers: []string{"B"}}, s.local("A"), answer)
+		events, err := Decide(Env{Region: "A", Now: s.now, HandoffTimeout: hour, Life: life, Peers: []string{"B"}}, s.local("A"), response)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -83,12 +85,12 @@ func TestAnswerOfAnEarlierLife(t *testing.T) {
 			Evolve("A", s.local("A"), e)
 		}
 	}
-	answer := Hear{From: "B", Life: 2, Version: s.local("B").Shared.Version, Held: s.local("B").Held}
-	reborn(2, answer)
+	response := Hear{From: "B", Life: 2, Version: s.local("B").Shared.Version, Held: s.local("B").Held}
+	recoverWith(2, response)
 	if s.local("A").Suspended {
 		t.Fatal("A does not go on although B was heard")
 	}
-	s.tell(`A -> B record
+	s.run(`A -> B record
 		B -> A status
 		A rotate m2
 		A -> B record
@@ -97,29 +99,31 @@ func TestAnswerOfAnEarlierLife(t *testing.T) {
 	if s.local("B").Shared.Current != material("m2") {
 		t.Fatalf("B encrypts with %v", s.local("B").Shared.Current)
 	}
-	s.tell("restore A") // the third life begins with the same backup
-	reborn(3, answer)
+	s.run("restore A") // restore the same backup again, for life 3
+	recoverWith(3, response)
 	if l := s.local("A"); !l.Suspended && !lists(l.Shared.Materials, material("m2")) {
 		t.Error("A goes on without the material that B encrypts with")
 	}
 }
 
-// TestWhoKnowsLess: a Region does not count as heard that has not met another in its new life. Else A would go on with what
-// it remembers, while C encrypts with what A forgot.
-func TestWhoKnowsLess(t *testing.T) {
-	story, _, _ := strings.Cut(twoRestored, "B -> C question")
-	s := newStage(t)
-	s.tell(story)
+// TestResponderMustKnowAllRecoveries checks that a recovery response does not count if its sender
+// is unaware that a third Region was also restored. Otherwise A would resume without key material
+// that C encrypts with.
+func TestResponderMustKnowAllRecoveries(t *testing.T) {
+	script, _, _ := strings.Cut(twoRestored, "B -> C question")
+	s := newFixture(t)
+	s.run(script)
 	if !s.local("A").Suspended {
 		t.Error("A goes on")
 	}
 }
 
-// TestEarlyRelease: an orphan waits until the primary has what it holds. Else C would erase the last copy of what B, the
-// primary, has forgotten. testdata/rebirth.txt tells it at length.
-func TestEarlyRelease(t *testing.T) {
-	s := newStage(t)
-	s.tell(`B create m1
+// TestOrphanWaitsForRecoveringPrimary checks that a restored orphan keeps its key material until
+// the primary has it. Otherwise C would erase the last copy of material that the primary, B, lost.
+// testdata/recovery.txt has the full transcript.
+func TestOrphanWaitsForRecoveringPrimary(t *testing.T) {
+	s := newFixture(t)
+	s.run(`B create m1
 		B replicate A
 		B -> A record
 		A finish
@@ -151,11 +155,11 @@ func TestEarlyRelease(t *testing.T) {
 	}
 }
 
-// TestLastCopy: an orphan keeps its secrets until the family has them. Here A has lost its history, and B, which had ended, is
-// restored with the only copy of their material.
-func TestLastCopy(t *testing.T) {
-	s := newStage(t)
-	s.tell(`A create m1
+// TestOrphanKeepsLastCopy checks that an orphan keeps its key material until it is salvaged. A
+// loses its whole log, and the deleted replica B is restored with the only copy of the material.
+func TestOrphanKeepsLastCopy(t *testing.T) {
+	s := newFixture(t)
+	s.run(`A create m1
 		A replicate B
 		A -> B record
 		B finish
@@ -182,10 +186,10 @@ func TestLastCopy(t *testing.T) {
 	}
 }
 
-// TestConsentHolds: a member that consented to take the role stays as it is, however long the answer travels. Else the role would
-// go to a disabled key, which halts.
-func TestConsentHolds(t *testing.T) {
-	if strings.Contains(play(t, `
+// TestHandoffConsentDoesNotExpire checks that a handoff's target stays frozen however long its
+// consent is in flight. Otherwise a disabled key could be offered the primary role and halt.
+func TestHandoffConsentDoesNotExpire(t *testing.T) {
+	if strings.Contains(runScript(t, `
 		A create m1
 		A replicate B
 		A -> B record
@@ -208,11 +212,12 @@ func TestConsentHolds(t *testing.T) {
 	}
 }
 
-// TestSecondHand: while a primary searches, other members' secrets go to it alone. Else C would take in B's after A, the
-// primary, has heard it, and A would go on without what C uses.
-func TestSecondHand(t *testing.T) {
-	s := newStage(t)
-	s.tell(`A create m1
+// TestRecoveryBlocksReplicaToReplicaTransfer checks that replicas accept no key material from each
+// other while the primary is recovering. Otherwise C would receive B's material after responding to
+// the primary, A, and A would resume without it.
+func TestRecoveryBlocksReplicaToReplicaTransfer(t *testing.T) {
+	s := newFixture(t)
+	s.run(`A create m1
 		A replicate B
 		A -> B record
 		B finish
@@ -250,11 +255,12 @@ func TestSecondHand(t *testing.T) {
 	}
 }
 
-// TestOtherTerms: an answer does not count whose sender follows another primary. Else C would take in A's secrets of A's term
-// after B, the primary, has heard it. testdata/rebirth.txt tells it at length.
-func TestOtherTerms(t *testing.T) {
-	s := newStage(t)
-	s.tell(`A create m1
+// TestResponseFromOtherTermIsIgnored checks that a recovery response does not count if its sender
+// follows a different primary. Otherwise C could receive key material from the old primary, A,
+// after responding to the new one, B. testdata/recovery.txt has the full transcript.
+func TestResponseFromOtherTermIsIgnored(t *testing.T) {
+	s := newFixture(t)
+	s.run(`A create m1
 		A replicate B
 		A -> B record
 		B finish
@@ -289,17 +295,18 @@ func TestOtherTerms(t *testing.T) {
 	if !s.local("B").Suspended || !has(s.local("C").Held, material("m2")) {
 		t.Fatal("B goes on without what C holds")
 	}
-	s.tell("B -> A question\nB -> C record\nB -> C question\nB -> C question")
+	s.run("B -> A question\nB -> C record\nB -> C question\nB -> C question")
 	if b := s.local("B"); b.Suspended || !has(b.Held, material("m2")) {
 		t.Errorf("B is suspended: %v, holds %v", b.Suspended, b.Held)
 	}
 }
 
-// TestNobodyToAsk: a Region that is restored goes on in a generation of its own also where it has given up all others. B, which
-// lives after all, has a record that A forgot: A would write another one under the same version.
-func TestNobodyToAsk(t *testing.T) {
-	s := newStage(t)
-	s.tell(`A create m1
+// TestRecoveryWithAllPeersFenced checks that a restored primary starts a new generation even when
+// it has no Region to query. The fenced Region B is still running and has a record that A lost,
+// whose version A would otherwise reuse.
+func TestRecoveryWithAllPeersFenced(t *testing.T) {
+	s := newFixture(t)
+	s.run(`A create m1
 		A replicate B
 		A -> B record
 		B finish
@@ -327,11 +334,11 @@ func TestNobodyToAsk(t *testing.T) {
 	}
 }
 
-// TestBornAfterTheEnd: a replica whose making arrives when its family is over ends, too. No member is left that could
-// give it a material, and as the primary it would wait for one for ever.
-func TestBornAfterTheEnd(t *testing.T) {
-	s := newStage(t)
-	s.tell(`A create m1
+// TestReplicaCreatedAfterFamilyEnded checks that an incomplete replica is deleted on learning that
+// all other members are. If it became the primary instead, it would wait forever for key material.
+func TestReplicaCreatedAfterFamilyEnded(t *testing.T) {
+	s := newFixture(t)
+	s.run(`A create m1
 		A replicate B
 		A -> B record
 		B finish
@@ -350,12 +357,13 @@ func TestBornAfterTheEnd(t *testing.T) {
 	}
 }
 
-// TestRestoredBeforeItTookOver: B is restored to when it was not whole, and hears first that the family has ended. It has forgotten
-// that it was promoted meanwhile. If it ended there, C would be a replica of a primary that is deleted.
-func TestRestoredBeforeItTookOver(t *testing.T) {
+// TestRestoredBeforePromotion restores B to a time when it was incomplete, so that it forgets its
+// later promotion, and first delivers a record that ends the family. If B deleted itself at that
+// point, C would be left with a deleted primary.
+func TestRestoredBeforePromotion(t *testing.T) {
 	for name, more := range map[string]string{"it had": "B promote\nB replicate C\nB -> C record\nC finish\n", "it had not": ""} {
-		s := newStage(t)
-		s.tell(`A create m1
+		s := newFixture(t)
+		s.run(`A create m1
 			A replicate B
 			A -> B record bare
 			save B
@@ -372,7 +380,7 @@ func TestRestoredBeforeItTookOver(t *testing.T) {
 			B -> A question
 			B -> C question`)
 		b := s.local("B")
-		if goesOn := IsPrimary("B", b) && has(b.Held, material("m1")); b.Suspended || goesOn != (more != "") || !goesOn && b.State != Deleted {
+		if resumed := IsPrimary("B", b) && has(b.Held, material("m1")); b.Suspended || resumed != (more != "") || !resumed && b.State != Deleted {
 			t.Errorf("%s taken over: B is %v at %v with %v, and awaits %v", name, b.State, b.Shared.Version, b.Held, b.Awaits)
 		}
 	}

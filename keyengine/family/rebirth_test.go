@@ -7,60 +7,61 @@ import (
 	"testing"
 )
 
-// What stories say of new lives.
+// This file has the scenario steps and tests for recovery from log loss.
 
-func (s *stage) life(name string) uint64 { return max(s.lives[name], 1) }
+func (s *fixture) life(name string) uint64 { return max(s.lives[name], 1) }
 
-func (s *stage) meet(name, other string, life uint64) {
-	if s.met[name] == nil {
-		s.met[name] = map[string]uint64{}
+func (s *fixture) learnLife(name, other string, life uint64) {
+	if s.knownLives[name] == nil {
+		s.knownLives[name] = map[string]uint64{}
 	}
-	s.met[name][other] = max(s.met[name][other], life)
+	s.knownLives[name][other] = max(s.knownLives[name][other], life)
 }
 
-func (s *stage) here(name string) Env {
+func (s *fixture) env(name string) Env {
 	h := Env{Region: name, Now: s.now, HandoffTimeout: hour, Life: s.life(name), Peers: []string{"A", "B", "C"}}
-	for _, other := range slices.Sorted(maps.Keys(s.met[name])) {
-		h.Lives = append(h.Lives, Life{Region: other, Life: s.met[name][other]})
+	for _, other := range slices.Sorted(maps.Keys(s.knownLives[name])) {
+		h.Lives = append(h.Lives, Life{Region: other, Life: s.knownLives[name][other]})
 	}
 	return h
 }
 
-// reborn begins a life, as the Region's log does: every family is suspended.
-func (s *stage) reborn(name string) {
+// beginLife starts a Region's next life (recovery epoch) and suspends its key, as keyengine does
+// after a restore.
+func (s *fixture) beginLife(name string) {
 	s.lives[name] = s.life(name) + 1
 	l := s.local(name)
 	if l.Shared.Version.IsZero() {
 		return
 	}
-	e := FamilySuspended{Awaits: Awaited(name, s.here(name).Peers, &l.Shared)}
+	e := FamilySuspended{Awaits: Awaited(name, s.env(name).Peers, &l.Shared)}
 	Evolve(name, l, e)
-	s.say("%s", Describe(e))
+	s.printf("%s", Describe(e))
 }
 
-// question is one that from asks and to answers.
-func (s *stage) question(from, to string, options []string) {
-	s.meet(to, from, s.life(from))
-	asker, l := s.local(from), s.local(to)
-	missing := without(l.Held, asker.Held)
-	hear := Hear{From: to, Life: s.life(from), Lives: s.here(to).Lives, Version: l.Shared.Version, Held: missing}
+// query simulates a recovery query from Region from to Region to, and its response.
+func (s *fixture) query(from, to string, options []string) {
+	s.learnLife(to, from, s.life(from))
+	requester, l := s.local(from), s.local(to)
+	missing := without(l.Held, requester.Held)
+	hear := Hear{From: to, Life: s.life(from), Lives: s.env(to).Lives, Version: l.Shared.Version, Held: missing}
 	if l.Live() {
 		hear.Lacks = Lacks(l)
 	}
-	x := letter{from: to, to: from, life: s.life(to), command: hear}
+	x := message{from: to, to: from, life: s.life(to), command: hear}
 	gives := Gives(from, l, missing)
-	if asker.Shared.Version.Less(l.Shared.Version) || len(gives) > 0 {
+	if requester.Shared.Version.Less(l.Shared.Version) || len(gives) > 0 {
 		x.command, x.then = ReceiveRecord{From: to, Record: l.Shared, Certificates: l.Certificates, Carried: gives}, hear
 	}
 	if i := slices.Index(options, "as"); i >= 0 {
-		s.letters[options[i+1]] = x
+		s.delayed[options[i+1]] = x
 		return
 	}
-	s.arrive(x)
+	s.deliver(x)
 }
 
-// twoRestored is the story of two Regions that are restored at once. C answers A before it has met B in its new life,
-// and then takes in what B sent in the old one.
+// twoRestored is a scenario in which A and B are restored at the same time. C responds to A before
+// learning of B's restore, then accepts a delayed message that B sent before it.
 const twoRestored = `
 	B create m1
 	B replicate A
@@ -92,31 +93,32 @@ const twoRestored = `
 	A -> B question
 	show A B C`
 
-// TestTwoRestored holds that A does not go on before C has met B in its new life, and then knows what C knows.
+// TestTwoRestored checks that A stays suspended until C has learned of B's restore, and then
+// obtains C's key material.
 func TestTwoRestored(t *testing.T) {
 	before, after, _ := strings.Cut(twoRestored, "B -> C question")
-	s := newStage(t)
-	tell := func(story string) {
-		for line := range strings.Lines(strings.TrimSpace(story)) {
-			s.act(strings.Fields(line))
+	s := newFixture(t)
+	run := func(script string) {
+		for line := range strings.Lines(strings.TrimSpace(script)) {
+			s.step(strings.Fields(line))
 		}
 	}
-	tell(before)
+	run(before)
 	if a := s.local("A"); !a.Suspended || !slices.Contains(a.Awaits, "C") {
 		t.Errorf("A is suspended: %v, awaits %v", a.Suspended, a.Awaits)
 	}
 	if !has(s.local("C").Held, material("m2")) {
 		t.Fatal("C did not take in what B sent in its earlier life")
 	}
-	tell("B -> C question" + after)
+	run("B -> C question" + after)
 	if a := s.local("A"); a.Suspended || !has(a.Held, material("m2")) {
 		t.Errorf("A is suspended: %v, holds %v", a.Suspended, a.Held)
 	}
 }
 
-// TestGenerationsOfLives holds that a life opens ever later generations, and no two lives of a Region the same one,
-// whatever either knew.
-func TestGenerationsOfLives(t *testing.T) {
+// TestGenerationsAreUniquePerLife checks that generation numbers always increase and that no two
+// lives (recovery epochs) of a Region produce the same one, whichever generation each starts from.
+func TestGenerationsAreUniquePerLife(t *testing.T) {
 	taken := map[uint32]uint64{}
 	for life := uint64(1); life < 200; life++ {
 		for _, last := range []uint32{0, 1, 7, 1<<blockShift - 1, 1 << blockShift, 1<<blockShift | 199, 3<<blockShift | 4, 1 << 29} {

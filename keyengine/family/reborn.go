@@ -2,88 +2,99 @@ package family
 
 import "slices"
 
-// R13: a Region whose history was cut short (restored from a backup, or formed anew from a node that was
-// behind) begins a new life. It may have written records that it forgot, so it must not write another
-// before it knows the greatest there is. Its families are suspended: what is here may be used, nothing is
-// written, until every other Region has said, in the new life, what it has.
+// This file implements recovery from log loss (rule R13). A Region that is restored from a backup,
+// or rebuilt from a lagging node, starts a new life (recovery epoch). It may have written key
+// records that it no longer has, so it must not write again until it knows the newest one. Its
+// multi-Region keys are therefore suspended: cryptographic operations continue, but changes are
+// rejected until every other Region has responded to a query sent in the new life.
+//
+// A recovering primary drops any key material that no response reported, so each response must be
+// final: the responder must not be able to obtain more material afterwards. Most of the conditions
+// in this file, and admissibleMaterials, exist to guarantee that.
 
-// lifeShift places a life in a status number, above all numbers of the lives before: what a member says
-// after its rebirth is newer than what it said and forgot.
+// lifeShift is the bit position of the Region's life (recovery epoch) in a status version. Putting
+// the life in the high bits makes every status sent after a recovery newer than any sent before it.
 const lifeShift = 32
 
-// floor is the least number of a status of this life.
-func (d *decision) floor() uint64 {
-	if d.here.Life <= 1 {
+// minStatusVersion returns the lower bound for status versions in the Region's current life
+// (recovery epoch).
+func (d *decision) minStatusVersion() uint64 {
+	if d.env.Life <= 1 {
 		return 0
 	}
-	return (d.here.Life - 1) << lifeShift
+	return (d.env.Life - 1) << lifeShift
 }
 
-// whileSuspended decides what a suspended member takes in. All else waits.
-func (d *decision) whileSuspended(c Command) error {
-	d.searchAnew()
-	if Resumes(d.here.Region, &d.l) { // there was no Region to ask when the new life began
+// decideSuspended handles a command for a key that is suspended for recovery. Only commands that
+// advance recovery take effect. Statuses and ticks are ignored, and client commands are rejected.
+func (d *decision) decideSuspended(c Command) error {
+	d.restartRecoveryIfNeeded()
+	if Resumes(d.env.Region, &d.local) { // recovery started with no Region to query
 		d.resume()
-		return d.command(c)
+		return d.dispatch(c)
 	}
 	switch c := c.(type) {
 	case ReceiveRecord:
 		d.adopt(&c)
 	case Hear:
-		d.hear(&c)
+		d.handleQueryResponse(&c)
 	case FinishCreate:
 		d.finishCreate(&c)
 	case FenceLost:
-		if err := d.excuse(c.Region); err != nil {
+		if err := d.stopAwaiting(c.Region); err != nil {
 			return err
 		}
 	case ReceiveStatus, Tick:
 		return nil
 	case ForcePromote:
-		if len(d.l.Awaits) == 0 { // every Region was heard or given up, and none has what is missing
+		if len(d.local.Awaits) == 0 { // no Region can supply the missing key material
 			d.emit(FamilyResumed{})
 			return d.forcePromote()
 		}
-		return first(d.l.mustLive(), refuse(StateSuspended))
+		return firstError(d.local.mustExist(), reject(StateSuspended))
 	default:
-		return first(d.l.mustLive(), refuse(StateSuspended))
+		return firstError(d.local.mustExist(), reject(StateSuspended))
 	}
 	d.resume()
 	return nil
 }
 
-// searchAnew begins the search again when another Region's new life became known under way. A Region that has answered
-// already may not have known of that life, and may since have taken in messages of the one before.
-func (d *decision) searchAnew() {
-	if d.l.Known == d.known() {
+// restartRecoveryIfNeeded queries all Regions again if another Region is found to have lost its log
+// since the last response. An earlier responder may not have known that, and may since have
+// accepted delayed messages from that Region's previous life.
+func (d *decision) restartRecoveryIfNeeded() {
+	if d.local.Known == d.knownRecoveries() {
 		return
 	}
-	d.askAgain()
+	d.awaitAllPeers()
 }
 
-// askAgain awaits all Regions, but those that an operator gave up.
-func (d *decision) askAgain() {
-	all := slices.DeleteFunc(Awaited(d.here.Region, d.here.Peers, &d.l.Shared), d.givenUp)
-	if !slices.Equal(all, d.l.Awaits) {
+// awaitAllPeers discards the recovery responses received so far and waits for every Region again,
+// except those that an operator declared lost.
+func (d *decision) awaitAllPeers() {
+	all := slices.DeleteFunc(Awaited(d.env.Region, d.env.Peers, &d.local.Shared), d.declaredLost)
+	if !slices.Equal(all, d.local.Awaits) {
 		d.emit(FamilySuspended{Awaits: all})
 	}
 }
 
-// known counts the new lives of other Regions that are known here. It only grows, so that equal counts mean equal lives.
-func (d *decision) known() (n uint64) {
-	for _, o := range d.here.Lives {
-		if o.Region != d.here.Region {
+// knownRecoveries returns the total number of log-loss recoveries known for other Regions. No
+// Region's count ever decreases, so an unchanged total means that no count changed.
+func (d *decision) knownRecoveries() (n uint64) {
+	for _, o := range d.env.Lives {
+		if o.Region != d.env.Region {
 			n += max(o.Life, 1) - 1
 		}
 	}
 	return n
 }
 
-// knowsAsMuch reports whether another Region, when it answered, was in the picture about the lives of all the rest: then
-// it takes in nothing any more of the lives that are over.
-func (d *decision) knowsAsMuch(c *Hear) bool {
-	for _, p := range d.here.Peers {
-		if p != d.here.Region && p != c.From && !d.givenUp(p) && lifeOf(c.Lives, p) != lifeOf(d.here.Lives, p) {
+// livesMatch reports whether the sender of a recovery response knew the same life (recovery epoch)
+// for every third Region as the local Region does. If so, the sender already rejects delayed
+// messages from earlier lives, which could otherwise bring it key material after its response.
+func (d *decision) livesMatch(c *Hear) bool {
+	for _, p := range d.env.Peers {
+		if p != d.env.Region && p != c.From && !d.declaredLost(p) && lifeOf(c.Lives, p) != lifeOf(d.env.Lives, p) {
 			return false
 		}
 	}
@@ -99,25 +110,27 @@ func lifeOf(lives []Life, region string) uint64 {
 	return 1
 }
 
-func (d *decision) givenUp(region string) bool { return slices.Contains(d.l.Lost, region) }
+func (d *decision) declaredLost(region string) bool { return slices.Contains(d.local.Lost, region) }
 
-// forgot reports whether a record shows that this Region forgot a part of the family's history: the
-// family is unknown, and in an earlier life this Region wrote in it, was its primary or became its member.
-func (d *decision) forgot(r *Shared) bool {
-	if d.here.Life <= 1 || !d.l.Shared.Version.IsZero() {
+// forgotFamily reports whether record r proves that the local Region lost a key with its log. That
+// is so if the key is unknown here, yet r names this Region as writer or primary, or lists it as a
+// member added in an earlier life (recovery epoch).
+func (d *decision) forgotFamily(r *Shared) bool {
+	if d.env.Life <= 1 || !d.local.Shared.Version.IsZero() {
 		return false
 	}
-	m := r.member(d.here.Region)
-	return r.Writer == d.here.Region || r.Primary == d.here.Region || m != nil && max(m.Life, 1) < d.here.Life
+	m := r.member(d.env.Region)
+	return r.Writer == d.env.Region || r.Primary == d.env.Region || m != nil && max(m.Life, 1) < d.env.Life
 }
 
-// suspend begins R13 for a family that was met after the rebirth.
+// suspend starts recovery (rule R13) for a key whose lost history is revealed by record r.
 func (d *decision) suspend(r *Shared) {
-	d.emit(FamilySuspended{Awaits: Awaited(d.here.Region, d.here.Peers, r)})
+	d.emit(FamilySuspended{Awaits: Awaited(d.env.Region, d.env.Peers, r)})
 }
 
-// Awaited returns the Regions that must be heard before a family goes on: all of the cluster, and all
-// members that no operator fenced, but region itself.
+// RecoveryPeers returns, sorted, the Regions that must respond before region resumes a suspended
+// key: every other cluster Region that r has not fenced, and every other member of r that is not
+// gone. Non-members are included because r may be stale.
 func Awaited(region string, peers []string, r *Shared) []string {
 	var out []string
 	for _, p := range peers {
@@ -134,72 +147,79 @@ func Awaited(region string, peers []string, r *Shared) []string {
 	return slices.Compact(out)
 }
 
-// adopt takes a newer record for what it is, also one that this Region wrote and forgot.
+// adopt applies a received key record during recovery. Unlike receiveRecord, it accepts records
+// that the local Region itself wrote, and neither takes over as primary nor consents to a handoff.
+// A record from a different primary term invalidates the responses received so far.
 func (d *decision) adopt(c *ReceiveRecord) {
 	r := &c.Record
-	if !d.l.Shared.Version.Less(r.Version) {
-		if d.l.Live() {
-			d.importMaterials(d.entrusted(c.From, r, c.Carried))
+	if !d.local.Shared.Version.Less(r.Version) {
+		if d.local.Live() {
+			d.importMaterials(d.admissibleMaterials(c.From, r, c.Carried))
 		}
 		return
 	}
-	if !d.l.Shared.Version.sameTerm(r.Version) {
-		defer d.askAgain()
+	if !d.local.Shared.Version.sameTerm(r.Version) {
+		defer d.awaitAllPeers()
 	}
-	m := r.member(d.here.Region)
+	m := r.member(d.env.Region)
 	switch {
-	case d.stays(r):
-		d.follow(c)
-		if d.l.Updating { // consent is given anew, if it is still wanted
+	case d.survives(r):
+		d.acceptRecord(c)
+		if d.local.Updating { // resume reconsiders any handoff that is still pending
 			d.emit(Thawed{})
 		}
-	case m != nil && !m.Gone && d.l.Inc.Less(m.Inc):
+	case m != nil && !m.Gone && d.local.Inc.Less(m.Inc):
 		forgotten := *c
-		forgotten.Refuse = "" // it was taken in once
+		forgotten.Refuse = "" // the Region may have accepted this replica before losing its log
 		d.join(&forgotten, m.Inc)
 	default:
-		d.unlisted(c, m)
+		d.handleUnlisted(c, m)
 	}
 }
 
-// hear notes what another Region has, when nothing of it is missing here any more.
-func (d *decision) hear(c *Hear) {
-	if c.Life != d.here.Life || d.l.Shared.Version.Less(c.Version) {
-		return // of an earlier life; or its record comes first
+// handleQueryResponse counts a Region's response to a recovery query, but only if the response is
+// final and the local Region has already obtained the responder's record and key material.
+// Otherwise the Region stays in Awaits and is queried again.
+func (d *decision) handleQueryResponse(c *Hear) {
+	if c.Life != d.env.Life || d.local.Shared.Version.Less(c.Version) {
+		return // response to an earlier life's query, or its newer record is not yet applied
 	}
-	if !d.knowsAsMuch(c) || Outdated(&d.l, c.From, c.Version) {
-		return // it is asked again
+	if !d.livesMatch(c) || Outdated(&d.local, c.From, c.Version) {
+		return // the responder may still receive key material; query it again
 	}
-	counted := d.l.Live() && d.l.Shared.Lists(d.here.Region, d.l.Inc)
-	if counted && (d.l.Shared.Primary == d.here.Region || !d.primarySearches()) { // else the primary gives it all
+	listed := d.local.Live() && d.local.Shared.Lists(d.env.Region, d.local.Inc)
+	// Obtain the responder's key material first, unless a recovering primary will supply it.
+	if listed && (d.local.Shared.Primary == d.env.Region || !d.primaryRecovering()) {
 		for _, id := range c.Held {
-			if !d.l.Shared.External() && lists(d.l.Shared.Materials, id) && !has(d.l.Held, id) {
+			if !d.local.Shared.External() && lists(d.local.Shared.Materials, id) && !has(d.local.Held, id) {
 				return
 			}
 		}
 	}
-	if d.l.Orphan && d.forgetful(c) {
-		return // this orphan gives it what it forgot, when it is asked
+	if d.local.Orphan && d.primaryLostData(c) {
+		return // wait until the primary has recovered this orphan's key material
 	}
-	if slices.Contains(d.l.Awaits, c.From) {
-		d.emit(PeerHeard{Region: c.From, Known: d.known()})
+	if slices.Contains(d.local.Awaits, c.From) {
+		d.emit(PeerHeard{Region: c.From, Known: d.knownRecoveries()})
 	}
 }
 
-// primarySearches reports whether the primary, as far as can be told, is suspended: it was met in a life of which the record
-// says nothing. Each life of a primary opens a generation of its own when it goes on.
-func (d *decision) primarySearches() bool {
-	r := &d.l.Shared
+// primaryRecovering reports whether the primary appears to be suspended for recovery. A primary
+// that resumes starts a generation whose low bits encode its life (recovery epoch), so a known life
+// greater than the record's means that it has not resumed yet.
+func (d *decision) primaryRecovering() bool {
+	r := &d.local.Shared
 	life := uint64(1)
 	if r.Version.GenBy == r.Primary && r.Version.Gen>>blockShift > 0 {
 		life = uint64(r.Version.Gen & (1<<blockShift - 1))
 	}
-	return lifeOf(d.here.Lives, r.Primary) > life
+	return lifeOf(d.env.Lives, r.Primary) > life
 }
 
-// Outdated reports whether a Region's answer is from another primary's term than the one known here, or from before it
-// became a member. Such a Region may still take in secrets from the primary of that time, so it must get the newer
-// record first.
+// Outdated reports whether a recovery response with the given record version is not final, because
+// Region from is in a different primary term than l, or is a member that has no record yet. Such a
+// Region could still accept key material from that term's primary, so it must be sent l's record
+// and queried again.
 func Outdated(l *Local, from string, version Version) bool {
 	if version.IsZero() {
 		m := l.Shared.member(from)
@@ -208,108 +228,117 @@ func Outdated(l *Local, from string, version Version) bool {
 	return !version.sameTerm(l.Shared.Version)
 }
 
-// forgetful reports whether an answer is of a primary that has forgotten what is held here: its record is an older one, or
-// lists what it lacks.
-func (d *decision) forgetful(c *Hear) bool {
-	return c.From == d.l.Shared.Primary && (c.Version.Less(d.l.Shared.Version) || len(intersection(d.l.Held, c.Lacks)) > 0)
+// primaryLostData reports whether a recovery response comes from a primary that has lost data held
+// locally: its key record is older, or it lacks key material that the local Region has.
+func (d *decision) primaryLostData(c *Hear) bool {
+	return c.From == d.local.Shared.Primary && (c.Version.Less(d.local.Shared.Version) || len(intersection(d.local.Held, c.Lacks)) > 0)
 }
 
-// excuse gives a Region up that will never answer.
-func (d *decision) excuse(region string) error {
-	if !WaitsFor(d.here.Region, &d.l, region) || !slices.Contains(d.l.Awaits, region) && !slices.Contains(d.here.Peers, region) {
-		return first(d.l.mustLive(), refuse(StateSuspended))
+// stopAwaiting ends recovery's wait for a Region that an operator has declared lost.
+func (d *decision) stopAwaiting(region string) error {
+	if !WaitsFor(d.env.Region, &d.local, region) || !slices.Contains(d.local.Awaits, region) && !slices.Contains(d.env.Peers, region) {
+		return firstError(d.local.mustExist(), reject(StateSuspended))
 	}
-	d.emit(PeerHeard{Region: region, Lost: true, Known: d.known()})
+	d.emit(PeerHeard{Region: region, Lost: true, Known: d.knownRecoveries()})
 	return nil
 }
 
-// WaitsFor reports whether a suspended member waits for a Region's word: its own, or that the Regions which are to be
-// heard have met it in its present life.
-func WaitsFor(here string, l *Local, region string) bool {
-	return l.Suspended && region != here && len(l.Awaits) > 0 && !slices.Contains(l.Lost, region)
+// WaitsFor reports whether the recovery of Region self's key may be blocked on region. That
+// includes a region that has already responded, because other Regions' responses count only once
+// they know its current life (recovery epoch).
+func WaitsFor(self string, l *Local, region string) bool {
+	return l.Suspended && region != self && len(l.Awaits) > 0 && !slices.Contains(l.Lost, region)
 }
 
-// Resumes reports whether the suspension of region's member ends with the next command: all were heard. One that lacks
-// materials waits on, for the primary gives them to it, or drops them.
+// CanResume reports whether region's suspended key will resume with the next command, because all
+// Regions have responded. A replica that still lacks key material keeps waiting until the primary
+// either sends the material or drops it from the record.
 func Resumes(region string, l *Local) bool {
-	return l.Suspended && len(l.Awaits) == 0 && (!l.Live() || l.Shared.Primary == region || l.Shared.Ended || l.whole())
+	return l.Suspended && len(l.Awaits) == 0 && (!l.Live() || l.Shared.Primary == region || l.Shared.Ended || l.hasAllMaterials())
 }
 
-// resume ends the suspension when nothing is waited for. A primary goes on in a generation of its own.
+// resume ends a key's suspension if recovery is complete. A primary continues in a new generation.
+// A replica takes the steps that were deferred during recovery.
 func (d *decision) resume() {
-	if !Resumes(d.here.Region, &d.l) {
+	if !Resumes(d.env.Region, &d.local) {
 		return
 	}
-	if d.l.Live() && d.l.Shared.Ended && !d.l.Complete { // see stays
-		d.orphan(&ReceiveRecord{Record: d.l.Shared, Signature: d.l.Signature}, d.l.Inc, "")
+	if d.local.Live() && d.local.Shared.Ended && !d.local.Complete { // an incomplete replica cannot outlive its family; see survives
+		d.orphan(&ReceiveRecord{Record: d.local.Shared, Signature: d.local.Signature}, d.local.Inc, "")
 	}
-	if d.l.Shared.Primary == d.here.Region && d.l.Live() {
+	if d.local.Shared.Primary == d.env.Region && d.local.Live() {
 		d.resumePrimary()
 		return
 	}
-	if d.l.Live() && d.l.Shared.Ended {
+	if d.local.Live() && d.local.Shared.Ended {
 		d.emit(FamilyResumed{})
-		d.inherit()
+		d.reviveFamily()
 		return
 	}
 	d.emit(FamilyResumed{})
-	d.release()
-	if h := d.l.Shared.Handoff; h != nil && h.To == d.here.Region && d.l.Live() {
-		d.consider(h.Attempt, undecided(h))
+	d.releaseOrphan()
+	if h := d.local.Shared.Handoff; h != nil && h.To == d.env.Region && d.local.Live() {
+		d.respondToHandoff(h.Attempt, unauthorizedReason(h))
 	}
 }
 
-// undecided returns why a hand-off that was met while suspended is refused: this Region never decided whether its
-// caller may have it. The caller may try again.
-func undecided(h *Handoff) string {
+// unauthorizedReason returns the reason for declining a handoff that was received during recovery,
+// when the Region could not authorize the client. The client may retry. It returns "" if the
+// handoff names no client.
+func unauthorizedReason(h *Handoff) string {
 	if h.By == "" && len(h.Caller) == 0 {
 		return ""
 	}
 	return "KMSInternalException: the Region was restored before it could decide about the caller"
 }
 
-// whole reports whether every material of the record is here, also one that is pending: the primary may believe so,
-// from an earlier report. A replica that was complete needs one to encrypt with, too; where the family has none, it gives the
-// primary its own.
-func (l *Local) whole() bool {
+// hasAllMaterials reports whether a replica has enough key material to resume after recovery. It
+// needs every material in the record, even a pending one, because the primary may rely on a status
+// sent before the log was lost. A replica that was once complete must also hold at least one
+// material: if the record has none, the primary will salvage the replica's.
+func (l *Local) hasAllMaterials() bool {
 	r := &l.Shared
 	return r.External() || holdsAll(l.Held, r.Materials) && !(l.Complete && r.Current.IsZero() && len(l.Held) == 0)
 }
 
-// resumePrimary goes on with what is left, even if that is nothing: then the key cannot be used, but its callers can
-// delete it, and what is found again later, in another Region that is restored, makes it whole.
+// resumePrimary ends a primary's recovery by starting a new generation with the key material that
+// survived. It resumes even if none did: the key is then unusable, but clients can delete it, and
+// it works again if another Region is later restored with the material.
 func (d *decision) resumePrimary() {
-	r := d.next()
+	r := d.nextRecord()
 	r.Handoff = nil
-	r.Version = d.generation(d.l.Shared.Version)
-	r.Materials, r.Current, r.Pending, r.PendingAt = d.surviving()
-	whole := holdsPermanent(d.l.Held, &d.l.Shared)
-	d.emit(PrimaryResumed{Record: r, Certificate: certify(r, d.here.Region)})
+	r.Version = d.nextGeneration(d.local.Shared.Version)
+	r.Materials, r.Current, r.Pending, r.PendingAt = d.survivingMaterials()
+	wasUsable := holdsPermanent(d.local.Held, &d.local.Shared)
+	d.emit(PrimaryResumed{Record: r, Certificate: newCertificate(r, d.env.Region)})
 	d.salvageOwn()
 	d.finishCreate(&FinishCreate{})
-	if d.l.Shared.External() {
-		d.followImports(whole)
+	if d.local.Shared.External() {
+		d.reconcileImports(wasUsable)
 	}
-	if d.l.State == PendingDeletion && d.othersLive() {
-		d.emit(ReplicaDeletionAwaited{WindowDays: d.l.WindowDays})
+	if d.local.State == PendingDeletion && d.othersLive() {
+		d.emit(ReplicaDeletionAwaited{WindowDays: d.local.WindowDays})
 	}
 	d.progress()
 }
 
-// generation returns the version of the first record of a generation that this Region opens after v.
-func (d *decision) generation(v Version) Version {
-	return Version{Gen: generationOf(v.Gen, d.here.Life), GenBy: d.here.Region, Epoch: v.Epoch + 1, Seq: 1}
+// nextGeneration returns the version of the first key record in a generation that the local Region
+// starts after version v.
+func (d *decision) nextGeneration(v Version) Version {
+	return Version{Gen: generationOf(v.Gen, d.env.Life), GenBy: d.env.Region, Epoch: v.Epoch + 1, Seq: 1}
 }
 
-// Generations are numbered in blocks: each life of a Region has one place in every block, and the next generation that it
-// opens is at that place of the next block. So no two lives of a Region open the same one, whatever the later life forgot;
-// and no two Regions do, for the version names the Region. In the first life, the first block is counted through.
+// Generation numbers must stay unique even when a Region has forgotten which ones it used. The high
+// bits are a block number and the low blockShift bits are the Region's life (recovery epoch); a new
+// generation uses the next block, so two lives never produce the same number. Version.GenBy
+// distinguishes Regions. As an exception, the first life counts 1, 2, 3 and so on through block 0.
 const (
 	blockShift = 16
 	lastBlock  = MaxCount >> (blockShift + 1)
 )
 
-// generationOf returns the generation that a life opens where last is the greatest that it knows.
+// generationOf returns the generation number that a Region in the given life (recovery epoch)
+// starts when last is the highest generation it knows.
 func generationOf(last uint32, life uint64) uint32 {
 	block := last >> blockShift
 	if life <= 1 && (last+1)>>blockShift == 0 || block >= lastBlock {
@@ -318,17 +347,18 @@ func generationOf(last uint32, life uint64) uint32 {
 	return (block+1)<<blockShift | uint32(max(life, 1)&(1<<blockShift-1))
 }
 
-// surviving is what is left of the record's materials: those whose secret is here. All other Regions were heard, so
-// none has the rest. Imported ones are brought again, but for a pending one.
-func (d *decision) surviving() (materials []Material, current, pending MaterialID, pendingAt int64) {
-	r := &d.l.Shared
+// survivingMaterials returns the key record's material fields, restricted to the materials that the
+// local Region holds. Imported materials that are not pending stay listed, since clients can import
+// them again. If the current material is dropped, the newest remaining non-pending one replaces it.
+func (d *decision) survivingMaterials() (materials []Material, current, pending MaterialID, pendingAt int64) {
+	r := &d.local.Shared
 	current = r.Current
 	for _, m := range r.Materials {
-		if has(d.l.Held, m.ID) || r.External() && m.ID != r.Pending {
+		if has(d.local.Held, m.ID) || r.External() && m.ID != r.Pending {
 			materials = append(materials, m)
 		}
 	}
-	if has(d.l.Held, r.Pending) {
+	if has(d.local.Held, r.Pending) {
 		pending, pendingAt = r.Pending, r.PendingAt
 	}
 	if lists(materials, current) {

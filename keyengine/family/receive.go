@@ -1,24 +1,27 @@
 package family
 
-// What arrives from other Regions.
+// This file handles the key records and statuses that arrive from other Regions.
 
-// receiveRecord is R1. An older record is answered by the relay, see MustTell; one that is known
-// may still bring secrets.
+// receiveRecord applies a key record only if it is newer than the local one (rule R1), so that
+// duplicated and reordered messages never move the state backwards. A record that is not newer may
+// still deliver key material. The relay corrects a stale sender; see [SenderIsStale].
 func (d *decision) receiveRecord(c *ReceiveRecord) {
 	r := &c.Record
-	if !d.l.Shared.Version.Less(r.Version) {
-		if d.l.Live() {
-			d.importMaterials(d.entrusted(c.From, r, c.Carried))
+	if !d.local.Shared.Version.Less(r.Version) {
+		if d.local.Live() {
+			d.importMaterials(d.admissibleMaterials(c.From, r, c.Carried))
 		}
 		return
 	}
-	if d.forgot(r) {
+	if d.forgotFamily(r) {
 		d.suspend(r)
 		d.adopt(c)
 		return
 	}
-	if reason := d.brokenPromise(r); reason != "" {
-		if d.here.Life > 1 && r.Writer == d.here.Region { // written in an earlier life, and sent by a Region that was given up
+	if reason := d.invariantViolation(r); reason != "" {
+		// This Region wrote the record before losing its log, and recovery missed it because its
+		// holder had been declared lost. Recover again instead of halting.
+		if d.env.Life > 1 && r.Writer == d.env.Region {
 			d.suspend(r)
 			d.adopt(c)
 			return
@@ -26,184 +29,207 @@ func (d *decision) receiveRecord(c *ReceiveRecord) {
 		d.alarm(reason)
 		return
 	}
-	m := r.member(d.here.Region)
+	m := r.member(d.env.Region)
 	switch {
-	case d.stays(r):
-		d.acceptLiving(c)
-	case m != nil && !m.Gone && d.l.Inc.Less(m.Inc):
+	case d.survives(r):
+		d.acceptAsLiveMember(c)
+	case m != nil && !m.Gone && d.local.Inc.Less(m.Inc):
 		d.join(c, m.Inc)
 	default:
-		d.unlisted(c, m)
+		d.handleUnlisted(c, m)
 	}
 }
 
-// unlisted is what a record means to a member that it does not list as it is; m is what it says of this Region, if anything.
-// A Region that was given up before it heard of the key leaves a tombstone, too: the primary waits for its word, and an older
-// record that is still on its way must not make a member here. A Region that was restored may have forgotten a newer record, in
-// which it counts.
-func (d *decision) unlisted(c *ReceiveRecord, m *Member) {
+// handleUnlisted applies a key record under which the local Region has no live member; m is the
+// record's entry for this Region, if any. A live key becomes an orphan.
+//
+// A Region that was fenced before it learned of the key stores a tombstone, because the primary is
+// waiting for its status and a delayed older record must not create a replica. A recovering Region
+// does not, because it may have lost a newer record in which it is a live member.
+func (d *decision) handleUnlisted(c *ReceiveRecord, m *Member) {
 	switch {
-	case d.l.Live() || m != nil && d.l.Shared.Version.IsZero() && !d.l.Suspended:
-		inc := d.l.Inc
+	case d.local.Live() || m != nil && d.local.Shared.Version.IsZero() && !d.local.Suspended:
+		inc := d.local.Inc
 		if m != nil && inc.Less(m.Inc) {
 			inc = m.Inc
 		}
 		d.orphan(c, inc, "")
-	case !d.l.Shared.Version.IsZero():
-		d.acceptEvent(c)
-		d.release()
+	case !d.local.Shared.Version.IsZero():
+		d.emitAccepted(c)
+		d.releaseOrphan()
 	}
 }
 
-// brokenPromise is R14 for a record newer than all this Region knows.
-func (d *decision) brokenPromise(r *Shared) string {
-	here, own := d.here.Region, d.l.Shared.Version
+// invariantViolation returns why record r proves that the protocol's assumptions were broken, or ""
+// if it does not (rule R14). The record must be newer than the local one. The usual cause is log
+// loss that the Region was not informed of; writing again could then give two records the same
+// version.
+func (d *decision) invariantViolation(r *Shared) string {
+	self, own := d.env.Region, d.local.Shared.Version
 	switch {
-	case r.Writer == here:
+	case r.Writer == self:
 		return "a record in this Region's name that it did not write"
 	case d.isPrimary() && r.Version.sameTerm(own):
 		return "a record of this Region's own epoch that it did not write"
-	case r.Primary == here && r.Version.Seq != 0:
+	case r.Primary == self && r.Version.Seq != 0:
 		return "a record of a primary that this Region is not"
-	case r.Primary == here && (d.l.State != Enabled || !d.l.Complete):
-		return "the primary role came to a key that is " + d.l.State.String()
+	case r.Primary == self && (d.local.State != Enabled || !d.local.Complete):
+		return "the primary role came to a key that is " + d.local.State.String()
 	}
 	return ""
 }
 
-func (d *decision) acceptEvent(c *ReceiveRecord) {
-	d.emit(RecordAccepted{Record: c.Record, Signature: c.Signature, Certificates: d.news(c)})
+func (d *decision) emitAccepted(c *ReceiveRecord) {
+	d.emit(RecordAccepted{Record: c.Record, Signature: c.Signature, Certificates: d.newCertificates(c)})
 }
 
-func (d *decision) news(c *ReceiveRecord) []Certificate {
-	return unknown(d.l.Certificates, c.Certificates)
+func (d *decision) newCertificates(c *ReceiveRecord) []Certificate {
+	return missingCertificates(d.local.Certificates, c.Certificates)
 }
 
-// acceptLiving accepts a record at a member that lives on.
-func (d *decision) acceptLiving(c *ReceiveRecord) {
-	d.follow(c)
-	r := &d.l.Shared
+// acceptAsLiveMember applies a newer key record to a member that survives it, then acts on the
+// record's handoff state.
+func (d *decision) acceptAsLiveMember(c *ReceiveRecord) {
+	d.acceptRecord(c)
+	r := &d.local.Shared
 	switch {
 	case r.Ended:
-		d.inherit()
-	case r.Primary == d.here.Region:
+		d.reviveFamily()
+	case r.Primary == d.env.Region:
 		d.takeOver()
-	case r.Handoff != nil && r.Handoff.To == d.here.Region:
-		d.consider(r.Handoff.Attempt, c.Refuse)
-	case d.l.Updating:
+	case r.Handoff != nil && r.Handoff.To == d.env.Region:
+		d.respondToHandoff(r.Handoff.Attempt, c.Refuse)
+	case d.local.Updating:
 		d.emit(Thawed{})
 	}
 }
 
-// takeOver is R3: (epoch, 0) becomes (epoch, 1), the new primary's first write.
+// takeOver accepts a handoff offer (rule R3). The offer has sequence number 0, and the new primary
+// writes number 1 in the same log record, which informs the other members that the handoff is
+// complete.
 func (d *decision) takeOver() {
-	d.emit(PrimaryTaken{Record: d.next()})
+	d.emit(PrimaryTaken{Record: d.nextRecord()})
 	d.salvageOwn()
 	d.progress()
 }
 
-// consider is R4. A member that is frozen stays so until a newer record says otherwise; it never
-// thaws alone, because the role may be on its way. This Region can refuse the caller until it has consented to an
-// attempt; it does not take back its consent.
-func (d *decision) consider(attempt uint32, refuse string) {
-	consented := d.l.Updating && d.l.Ready == attempt
+// respondToHandoff consents to or declines a handoff attempt that targets the local replica (rule
+// R4). A non-empty denial means that the Region did not authorize the client.
+//
+// Consent requires an Enabled, complete replica, and freezes it in that state. Consent is never
+// withdrawn and never times out, because the offer may already be in flight; only a newer key
+// record ends the freeze. This guarantees that the new primary is usable.
+func (d *decision) respondToHandoff(attempt uint32, denial string) {
+	consented := d.local.Updating && d.local.Ready == attempt
 	switch {
-	case d.l.State != Enabled || !d.l.Complete:
-		if d.l.Refused != attempt {
-			d.emit(HandoffRefused{Attempt: attempt, Reason: d.l.State.String()})
+	case d.local.State != Enabled || !d.local.Complete:
+		if d.local.Refused != attempt {
+			d.emit(HandoffRefused{Attempt: attempt, Reason: d.local.State.String()})
 		}
-	case refuse != "" && !consented:
-		if d.l.Refused != attempt {
-			d.emit(HandoffRefused{Attempt: attempt, Reason: refuse})
+	case denial != "" && !consented:
+		if d.local.Refused != attempt {
+			d.emit(HandoffRefused{Attempt: attempt, Reason: denial})
 		}
 	case !consented:
 		d.emit(Frozen{Attempt: attempt})
 	}
 }
 
-// join is R2, also for a member that was fenced and is asked for anew: it begins again, with what
-// secrets it has.
+// join creates the local replica as incarnation inc (rule R2), or leaves a tombstone if the Region
+// declines. The caller checks that inc is newer than any earlier local incarnation, so that a
+// delayed record cannot resurrect a deleted replica. Key material kept by an orphan carries over,
+// unless it was imported.
 func (d *decision) join(c *ReceiveRecord, inc Version) {
-	if d.l.Shared.External() && len(d.l.Held) > 0 { // a new life begins without material
-		d.emit(MaterialErased{Materials: d.l.Held})
+	if d.local.Shared.External() && len(d.local.Held) > 0 { // a re-created replica needs a new import
+		d.emit(MaterialErased{Materials: d.local.Held})
 	}
 	switch {
 	case c.Refuse == "":
-		d.emit(ReplicaCreated{Record: c.Record, Signature: c.Signature, Certificates: d.news(c), Inc: inc})
-		d.importMaterials(d.entrusted(c.From, &c.Record, c.Carried))
-	case len(d.l.Held) > 0:
+		d.emit(ReplicaCreated{Record: c.Record, Signature: c.Signature, Certificates: d.newCertificates(c), Inc: inc})
+		d.importMaterials(d.admissibleMaterials(c.From, &c.Record, c.Carried))
+	case len(d.local.Held) > 0:
 		d.orphan(c, inc, c.Refuse)
 	default:
-		d.emit(ReplicaRefused{Record: c.Record, Signature: c.Signature, Certificates: d.news(c), Inc: inc, Reason: c.Refuse})
+		d.emit(ReplicaRefused{Record: c.Record, Signature: c.Signature, Certificates: d.newCertificates(c), Inc: inc, Reason: c.Refuse})
 	}
 }
 
-// orphan is R11.
+// orphan deletes the local key but keeps its key material until the primary has salvaged it (rule
+// R11).
 func (d *decision) orphan(c *ReceiveRecord, inc Version, reason string) {
-	d.emit(Orphaned{Record: c.Record, Signature: c.Signature, Certificates: d.news(c), Inc: inc, Reason: reason})
-	d.release()
+	d.emit(Orphaned{Record: c.Record, Signature: c.Signature, Certificates: d.newCertificates(c), Inc: inc, Reason: reason})
+	d.releaseOrphan()
 }
 
-// release erases an orphan's secrets once the family lists them all: a primary lists a material
-// only when it holds it. Imported ones go at once: callers have them. In a rebirth the primary may have forgotten what its
-// record lists: then the orphan waits until it has heard it.
-func (d *decision) release() {
-	if d.l.Suspended && !d.l.Shared.External() {
+// releaseOrphan erases an orphan's key material once it cannot be the last useful copy: when the
+// key record lists all of it, which implies that the primary holds it, or when the whole family is
+// deleted. Imported material is erased at once, since clients have their own copy.
+//
+// During recovery the orphan keeps its material, because the primary may also have lost material
+// that the record lists.
+func (d *decision) releaseOrphan() {
+	if d.local.Suspended && !d.local.Shared.External() {
 		return
 	}
-	if d.l.Orphan && (d.l.Shared.External() || d.l.Shared.Ended || listsAll(d.l.Shared.Materials, d.l.Held)) {
+	if d.local.Orphan && (d.local.Shared.External() || d.local.Shared.Ended || listsAll(d.local.Shared.Materials, d.local.Held)) {
 		d.emit(OrphanReleased{})
 	}
 }
 
-// entrusted returns those of the secrets that came with a record which this Region may take in: all, or none. It takes
-// none from another primary's term; and while the primary looks for what it forgot, other members' secrets go to it
-// alone. So what the others hold can only become less once it has asked them (R13).
-func (d *decision) entrusted(from string, r *Shared, carried []MaterialID) []MaterialID {
-	own := &d.l.Shared
+// admissibleMaterials returns carried if the local Region may store the key material that Region
+// from sent with record r, and nil otherwise. The record must be from the current primary term, and
+// while the primary is recovering, a replica accepts material only from the primary.
+//
+// This keeps recovery responses final (rule R13). Otherwise a replica that had reported lacking a
+// material could then receive the last copy, which the primary would never learn of.
+func (d *decision) admissibleMaterials(from string, r *Shared, carried []MaterialID) []MaterialID {
+	own := &d.local.Shared
 	fromPrimary := from == "" || from == own.Primary
-	if r.Version.sameTerm(own.Version) && (own.Primary == d.here.Region || fromPrimary || !d.primarySearches()) {
+	if r.Version.sameTerm(own.Version) && (own.Primary == d.env.Region || fromPrimary || !d.primaryRecovering()) {
 		return carried
 	}
 	return nil
 }
 
 func (d *decision) importMaterials(offered []MaterialID) {
-	if d.l.Shared.External() { // such secrets come by callers' hands alone
+	if d.local.Shared.External() { // imported key material is never replicated
 		return
 	}
-	if fresh := importable(offered, d.l.Held, d.l.Shared.Materials); len(fresh) > 0 {
+	if fresh := importable(offered, d.local.Held, d.local.Shared.Materials); len(fresh) > 0 {
 		d.emit(MaterialImported{Materials: fresh})
 	}
 }
 
-// finishCreate completes a replica when all its record's materials are here. Imported material
-// comes by the callers' own hands, so its replica is complete at once and waits for them.
+// finishCreate completes a new replica once it holds all the key material in its record (rule R2),
+// so that an Enabled replica can decrypt every existing ciphertext. A replica of an EXTERNAL key
+// completes at once, in state PendingImport.
 func (d *decision) finishCreate(c *FinishCreate) {
-	if !d.l.Live() || d.l.Complete {
+	if !d.local.Live() || d.local.Complete {
 		return
 	}
-	d.importMaterials(d.entrusted(c.From, &Shared{Version: c.Of}, c.Materials))
-	if !Completable(&d.l) {
+	d.importMaterials(d.admissibleMaterials(c.From, &Shared{Version: c.Of}, c.Materials))
+	if !Completable(&d.local) {
 		return
 	}
-	state := d.l.State
+	state := d.local.State
 	if state == Creating {
 		state = Enabled
-		if d.l.Shared.External() {
+		if d.local.Shared.External() {
 			state = PendingImport
 		}
 	}
 	d.emit(ReplicaCompleted{State: state})
 }
 
-// receiveStatus is R12, R8, R11 and R16.
+// receiveStatus stores a member's status at the primary unless a newer one, by incarnation and then
+// status version, is known (rule R12). It then readmits the member (R16), salvages its key material
+// (R11), records its deletion (R8), and takes any steps that the status unblocks.
 func (d *decision) receiveStatus(c *ReceiveStatus) {
-	if d.l.Shared.Primary != d.here.Region || d.l.Orphan || c.Status.From == d.here.Region {
+	if d.local.Shared.Primary != d.env.Region || d.local.Orphan || c.Status.From == d.env.Region {
 		return
 	}
 	s := &c.Status
-	if old := d.l.status(s.From); old != nil {
+	if old := d.local.status(s.From); old != nil {
 		if order := s.Inc.Compare(old.Inc); order < 0 || order == 0 && s.SV < old.SV {
 			return
 		}
@@ -216,54 +242,57 @@ func (d *decision) receiveStatus(c *ReceiveStatus) {
 	if !d.isPrimary() {
 		return
 	}
-	if TakesBack(&d.l, s) {
-		d.takeBack(s)
+	if TakesBack(&d.local, s) {
+		d.readmit(s)
 	}
 	d.salvage(s, c.Carried)
-	d.believe(s)
+	d.updateMembership(s)
 	d.progress()
 }
 
-// salvage takes materials into the family that only the sender knew: it followed a primary that an
-// operator declared lost, or was that primary. They decrypt; they become current only where nothing is.
+// salvage adds key material that came with status s but is not in the key record (rule R11). Such
+// material comes from a history that was superseded, for example by a forced promotion, and may
+// have encrypted data.
 func (d *decision) salvage(s *Status, carried []MaterialID) {
-	if d.l.Shared.External() {
+	if d.local.Shared.External() {
 		return
 	}
 	var fresh []MaterialID
 	for _, id := range s.Held {
-		if has(carried, id) && !lists(d.l.Shared.Materials, id) && len(d.l.Shared.Materials)+len(fresh) < MaxMaterials {
+		if has(carried, id) && !lists(d.local.Shared.Materials, id) && len(d.local.Shared.Materials)+len(fresh) < MaxMaterials {
 			fresh = append(fresh, id)
 		}
 	}
-	d.takeIn(fresh)
+	d.addSalvaged(fresh)
 }
 
-// salvageOwn is salvage of what a new primary holds itself: it was fenced once, and no member has taken over what it
-// alone knew.
+// salvageOwn adds to the key record any key material that a new primary holds but the record does
+// not list. This happens if the member was once fenced and no earlier primary salvaged its
+// material.
 func (d *decision) salvageOwn() {
-	if d.l.Shared.External() {
+	if d.local.Shared.External() {
 		return
 	}
 	var fresh []MaterialID
-	for _, id := range d.l.Held {
-		if !lists(d.l.Shared.Materials, id) {
+	for _, id := range d.local.Held {
+		if !lists(d.local.Shared.Materials, id) {
 			fresh = append(fresh, id)
 		}
 	}
-	d.takeIn(fresh)
+	d.addSalvaged(fresh)
 }
 
-// takeIn lists materials that are found. A family that had lost all it had (R13) encrypts with what is found again.
-func (d *decision) takeIn(fresh []MaterialID) {
+// addSalvaged appends salvaged key material to the key record. It is used only to decrypt, unless
+// the key has no current material because all of it was lost (rule R13).
+func (d *decision) addSalvaged(fresh []MaterialID) {
 	if len(fresh) == 0 {
 		return
 	}
-	r := d.next()
+	r := d.nextRecord()
 	n := len(r.Materials)
 	r.Materials = r.Materials[:n:n]
 	for _, id := range fresh {
-		r.Materials = append(r.Materials, Material{ID: id, Number: nextNumber(r.Materials), CreatedAt: d.here.Now})
+		r.Materials = append(r.Materials, Material{ID: id, Number: nextNumber(r.Materials), CreatedAt: d.env.Now})
 	}
 	if r.Current.IsZero() {
 		r.Current = fresh[len(fresh)-1]
@@ -271,26 +300,28 @@ func (d *decision) takeIn(fresh []MaterialID) {
 	d.emit(MaterialSalvaged{Record: r, Materials: fresh})
 }
 
-// believe writes into the record what a status says for good. A status Deleted of a later
-// incarnation, even one that a losing generation made, proves this one gone.
-func (d *decision) believe(s *Status) {
-	m := d.l.Shared.member(s.From)
+// updateMembership writes the irreversible facts in a member's status to the key record: that the
+// replica was deleted (rule R8), or that it was created, after which its creation parameters are
+// dropped. A tombstone of a later incarnation, even from a superseded generation, also proves that
+// the listed incarnation is gone.
+func (d *decision) updateMembership(s *Status) {
+	m := d.local.Shared.member(s.From)
 	if m == nil || m.Gone {
 		return
 	}
 	switch {
 	case s.State == Deleted && !s.Inc.Less(m.Inc):
-		if h := d.l.Shared.Handoff; h != nil && h.To == s.From {
+		if h := d.local.Shared.Handoff; h != nil && h.To == s.From {
 			d.abortHandoff("the target is deleted")
 		}
-		r, gone := d.next(), *m
+		r, gone := d.nextRecord(), *m
 		gone.Gone, gone.Init = true, nil
 		r.Members = withMember(r.Members, gone)
 		d.emit(MemberGone{Record: r, Region: s.From, Reason: s.Reason})
 	case s.Inc == m.Inc && m.Init != nil:
-		r, there := d.next(), *m
-		there.Init = nil
-		r.Members = withMember(r.Members, there)
+		r, created := d.nextRecord(), *m
+		created.Init = nil
+		r.Members = withMember(r.Members, created)
 		d.emit(ReplicaReported{Record: r, Region: s.From})
 	}
 }

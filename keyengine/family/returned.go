@@ -1,17 +1,20 @@
 package family
 
-// R16: a member that its family gave up, and that lives, comes back as a replica. An operator promoted another while it was
-// primary, or declared its Region lost. What its Region alone decides about stays as it is; of what the family shares, the
-// family's record holds; and material that only this member has goes to the family (R11).
+// This file implements rejoining (rule R16). A member that was fenced, or replaced as primary by a
+// forced promotion, but whose Region is still running, returns as a replica. It keeps its
+// Region-specific properties and adopts the shared ones from the newer key record. Key material
+// that only it holds is salvaged (rule R11).
 
-// Lists reports whether a record counts a member in as it is.
+// Lists reports whether the record lists incarnation inc in region as a member that is not gone.
 func (r *Shared) Lists(region string, inc Version) bool {
 	m := r.member(region)
 	return m != nil && !m.Gone && m.Inc == inc
 }
 
-// Encrypts returns the material that a member encrypts with: the record's current one. One that comes back may not have it
-// yet. Until then it takes the newest that it shares with the others, or else one that they will take over from it.
+// EncryptionMaterial returns the key material that the member encrypts with, normally the record's
+// current one. A rejoining member may not have that yet. Until it does, it uses the newest
+// non-pending material in the record that it holds, or else an unlisted one, which the primary will
+// salvage.
 func (l *Local) Encrypts() MaterialID {
 	r := &l.Shared
 	if r.External() || len(l.Held) == 0 || has(l.Held, r.Current) {
@@ -25,78 +28,89 @@ func (l *Local) Encrypts() MaterialID {
 	return l.Held[0]
 }
 
-// stays reports whether this member lives on under a record. It does so if the record counts it in, and where only an
-// operator gave it up. One that the record knows to have ended by its own callers' will was restored to a time before.
-// One that was never whole ends with its family: no member is left that could give it the rest. In a rebirth that waits until
-// all are heard, for the member may have forgotten that it took over.
-func (d *decision) stays(r *Shared) bool {
-	m := r.member(d.here.Region)
-	return d.l.Live() && (m == nil || !m.Gone || m.Fenced || m.Inc.Less(d.l.Inc)) && (d.l.Complete || !r.Ended || d.l.Suspended)
+// survives reports whether the local key still exists after accepting record r. Fencing alone does
+// not delete a key. There are two exceptions:
+//
+//   - r lists this incarnation as deleted by a client, which means that the Region was restored to
+//     a time before the deletion.
+//   - The replica is incomplete and its family has ended, so no member can supply the missing key
+//     material. During recovery this check is deferred to resume, because the Region may have
+//     forgotten that it was promoted.
+func (d *decision) survives(r *Shared) bool {
+	m := r.member(d.env.Region)
+	return d.local.Live() && (m == nil || !m.Gone || m.Fenced || m.Inc.Less(d.local.Inc)) && (d.local.Complete || !r.Ended || d.local.Suspended)
 }
 
-// Returns reports whether a record would have the member of region return, by the event Returned.
+// CausesRejoin reports whether receiving record r would make region's member rejoin its family with
+// a [Returned] event (rule R16).
 func Returns(region string, l *Local, r *Shared) bool {
-	d := decision{here: Env{Region: region}, l: *l}
-	_, returns := d.returns(r)
-	return returns && l.Shared.Version.Less(r.Version) && d.stays(r)
+	d := decision{env: Env{Region: region}, local: *l}
+	_, rejoins := d.rejoins(r)
+	return rejoins && l.Shared.Version.Less(r.Version) && d.survives(r)
 }
 
-// returns reports whether a record gives this member up that counted before, replaces it as primary without its consent, or
-// asks for it anew; and the member's incarnation from then on.
-func (d *decision) returns(r *Shared) (inc Version, returns bool) {
-	here, inc := d.here.Region, d.l.Inc
-	if m := r.member(here); m != nil && inc.Less(m.Inc) { // it was asked for anew while it was away
+// rejoins reports whether record r excludes the previously listed local member, replaces it as
+// primary without a handoff, or lists it under a new incarnation. It also returns the incarnation
+// to use from then on.
+func (d *decision) rejoins(r *Shared) (inc Version, rejoins bool) {
+	self, inc := d.env.Region, d.local.Inc
+	if m := r.member(self); m != nil && inc.Less(m.Inc) { // replicated to again while it was fenced
 		return m.Inc, true
 	}
-	return inc, d.l.Shared.Lists(here, inc) && !r.Lists(here, inc) || d.isPrimary() && r.Primary != here
+	return inc, d.local.Shared.Lists(self, inc) && !r.Lists(self, inc) || d.isPrimary() && r.Primary != self
 }
 
-// follow accepts a record at a member that lives on.
-func (d *decision) follow(c *ReceiveRecord) {
-	whole, r := holdsPermanent(d.l.Held, &d.l.Shared), &c.Record
-	if inc, returns := d.returns(r); returns {
-		e := Returned{Record: *r, Signature: c.Signature, Certificates: d.news(c), Inc: inc}
-		if d.l.Shared.Writer == d.here.Region {
-			e.Overruled = d.l.Shared.Version
+// acceptRecord stores a newer key record, and the key material sent with it, at a member that
+// survives the record.
+func (d *decision) acceptRecord(c *ReceiveRecord) {
+	wasUsable, r := holdsPermanent(d.local.Held, &d.local.Shared), &c.Record
+	if inc, rejoins := d.rejoins(r); rejoins {
+		e := Returned{Record: *r, Signature: c.Signature, Certificates: d.newCertificates(c), Inc: inc}
+		if d.local.Shared.Writer == d.env.Region {
+			e.Overruled = d.local.Shared.Version
 		}
 		d.emit(e)
 	} else {
-		d.acceptEvent(c)
+		d.emitAccepted(c)
 	}
-	d.importMaterials(d.entrusted(c.From, r, c.Carried))
-	if d.l.Shared.External() {
-		d.followImports(whole)
+	d.importMaterials(d.admissibleMaterials(c.From, r, c.Carried))
+	if d.local.Shared.External() {
+		d.reconcileImports(wasUsable)
 	}
-	if d.l.State == PendingReplicaDeletion && d.l.Shared.Primary != d.here.Region { // a replica's deletion does not wait for other members
-		d.emit(DeletionScheduled{At: d.here.Now + int64(d.l.WindowDays)*day, WindowDays: d.l.WindowDays})
+	// A demoted primary no longer waits for other members, so its waiting period starts now.
+	if d.local.State == PendingReplicaDeletion && d.local.Shared.Primary != d.env.Region {
+		d.emit(DeletionScheduled{At: d.env.Now + int64(d.local.WindowDays)*day, WindowDays: d.local.WindowDays})
 	}
 }
 
-// inherit makes this member primary where the family ended without it: no other member is left to write.
-func (d *decision) inherit() {
-	if d.l.Shared.Ended && d.l.Live() {
+// reviveFamily promotes a live member that finds that all other members were deleted while it was
+// fenced. No client deleted this member, and it may be the only key that can decrypt some data.
+func (d *decision) reviveFamily() {
+	if d.local.Shared.Ended && d.local.Live() {
 		d.promote()
 	}
 }
 
-// TakesBack reports whether a status asks the primary of l to count its sender in again: it lives, and knows that it was given up.
+// ShouldReadmit reports whether the primary, whose state is l, should list the sender of status s
+// as a member again (rule R16). The sender must be live and must have applied the current key
+// record, which shows that it knows it was excluded.
 func TakesBack(l *Local, s *Status) bool {
 	m := l.Shared.member(s.From)
-	if s.Applied.Less(s.Inc) { // no record has made such a member, and none could list it
+	if s.Applied.Less(s.Inc) { // invalid: the incarnation is newer than the sender's own record
 		return false
 	}
 	return s.State != Deleted && s.Applied == l.Shared.Version && (m == nil || m.Gone || m.Inc.Less(s.Inc))
 }
 
-// takeBack counts a member in again.
-func (d *decision) takeBack(s *Status) {
-	r, back := d.next(), Member{Region: s.From, Inc: s.Inc}
+// readmit lists a previously fenced member in the key record again.
+func (d *decision) readmit(s *Status) {
+	r, member := d.nextRecord(), Member{Region: s.From, Inc: s.Inc}
 	if m := r.member(s.From); m != nil {
-		back.Life = m.Life
+		member.Life = m.Life
 	}
-	r.Members = withMember(r.Members, back)
+	r.Members = withMember(r.Members, member)
 	d.emit(ReplicaReported{Record: r, Region: s.From})
-	if d.l.State == PendingDeletion { // it waits for all its replicas (R9)
-		d.emit(ReplicaDeletionAwaited{WindowDays: d.l.WindowDays})
+	if d.local.State == PendingDeletion { // a primary must outlive its replicas (rule R9)
+		d.emit(ReplicaDeletionAwaited{WindowDays: d.local.WindowDays})
 	}
 }

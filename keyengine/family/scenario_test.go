@@ -10,88 +10,88 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestScenarios plays the stories of testdata. Each line of a story is one act in one Region, or
-// one message on its way; the golden output says what became of it. Rewrite it with -rewrite, and
-// read the difference.
+// TestScenarios runs the scripts in testdata and compares the resulting events with golden output.
+// Each script line is one command in a Region or one message delivery. Run with -rewrite to update
+// the output, then review the diff.
 //
-//	A create m1                  a key is made in Region A; "single" and "external" may follow
-//	A replicate B                callers: also update-primary B, rotate m2, set-rotation 90, enable,
-//	                             disable, schedule-deletion 7, cancel-deletion
-//	A import m1 new              callers bring a material; a number of days to live may follow
-//	A delete-material m1         and take it away
-//	A fence B                    operators: also promote
-//	A finish                     the second entry of a replica's birth
-//	A tick                       A looks at the time
-//	wait 7d                      time passes; also h
-//	A -> B record                A's record arrives at B with the secrets that B lacks; then may
-//	                             follow: bare (no secrets), refuse (B does not want to be a member)
-//	A -> B status                A's status arrives at B
-//	A -> B record as old         the message is only written; "deliver old" lets it arrive
-//	forget A                     A loses all it knows; "save A" and "restore A": A goes back in time
-//	reborn A                     A, restored or not, begins a new life
-//	A -> B question              B answers what it has; "as" lets the answer be late
-//	A meets B                    each notes the other's life
-//	show A B                     what the Regions say
-//	owes                         the messages that are owed
+//	A create m1            create a key in Region A; options: single, external
+//	A replicate B          client command; also update-primary B, rotate m2, set-rotation 90,
+//	                       enable, disable, schedule-deletion 7, cancel-deletion
+//	A import m1 new        import key material; a number sets the expiry in days
+//	A delete-material m1   delete imported key material
+//	A fence B              operator command; also promote
+//	A finish               run FinishCreate
+//	A tick                 run Tick
+//	wait 7d                advance the clock by days (d) or hours (h)
+//	A -> B record          deliver A's record with the key material that B lacks; options:
+//	                       bare (no key material), refuse (B declines the request)
+//	A -> B status          deliver A's status
+//	A -> B record as old   delay the message until "deliver old"
+//	forget A               erase A's state; "save A" and "restore A" back it up and restore it
+//	reborn A               start A's next life (recovery epoch)
+//	A -> B question        send a recovery query to B; "as" delays the response
+//	A meets B              let A and B learn each other's life
+//	show A B               print the Regions' states
+//	owes                   print all obligations (pending messages)
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			if d.Cmd != "story" {
 				d.Fatalf(t, "unknown directive %s", d.Cmd)
 			}
-			return play(t, d.Input)
+			return runScript(t, d.Input)
 		})
 	})
 }
 
 const hour = int64(60 * 60 * 1000)
 
-// stage is a small world: Regions, letters that were written, the time.
-type stage struct {
-	t       testing.TB
-	now     int64
-	regions map[string]*Local
-	letters map[string]letter
-	saved   map[string]Local
-	lives   map[string]uint64            // a Region that was never reborn is in none
-	met     map[string]map[string]uint64 // the lives of others, by Region
-	out     strings.Builder
+// fixture simulates one key in several Regions, with a manual clock and manual message delivery.
+type fixture struct {
+	t          testing.TB
+	now        int64
+	regions    map[string]*Local
+	delayed    map[string]message
+	saved      map[string]Local
+	lives      map[string]uint64            // each Region's life (recovery epoch); absent means 1
+	knownLives map[string]map[string]uint64 // for each Region, the lives that it knows of its peers
+	out        strings.Builder
 }
 
-type letter struct {
+type message struct {
 	from, to string
-	life     uint64 // of from
+	life     uint64 // the sender's life (recovery epoch)
 	command  Command
-	then     Command // of an answer: what follows the record
+	then     Command // in a recovery response, the Hear that follows the record
 }
 
-func newStage(t testing.TB) *stage {
-	return &stage{
-		t: t, now: 1_700_000_000_000, regions: map[string]*Local{}, letters: map[string]letter{}, saved: map[string]Local{},
-		lives: map[string]uint64{}, met: map[string]map[string]uint64{},
+func newFixture(t testing.TB) *fixture {
+	return &fixture{
+		t: t, now: 1_700_000_000_000, regions: map[string]*Local{}, delayed: map[string]message{}, saved: map[string]Local{},
+		lives: map[string]uint64{}, knownLives: map[string]map[string]uint64{},
 	}
 }
 
-// play runs a story and returns its golden output.
-func play(t testing.TB, story string) string {
-	s := newStage(t)
-	for line := range strings.Lines(story) {
+// runScript executes a scenario script and returns its transcript.
+func runScript(t testing.TB, script string) string {
+	s := newFixture(t)
+	for line := range strings.Lines(script) {
 		line = strings.TrimSpace(line)
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
 		s.out.WriteString(line + "\n")
-		s.act(strings.Fields(line))
+		s.step(strings.Fields(line))
 	}
 	return s.out.String()
 }
 
-func (s *stage) act(words []string) {
+func (s *fixture) step(words []string) {
 	switch {
 	case words[0] == "wait":
 		s.wait(words[1])
 	case words[0] == "deliver":
-		s.arrive(s.letters[words[1]])
+		s.deliver(s.delayed[words[1]])
 	case words[0] == "forget":
 		s.regions[words[1]] = nil
 	case words[0] == "save":
@@ -100,36 +100,36 @@ func (s *stage) act(words []string) {
 		*s.local(words[1]) = s.saved[words[1]]
 	case words[0] == "show":
 		for _, name := range words[1:] {
-			s.say("%s", s.show(name))
+			s.printf("%s", s.show(name))
 		}
 	case words[0] == "owes":
-		s.owes()
+		s.printObligations()
 	case words[0] == "reborn":
-		s.reborn(words[1])
+		s.beginLife(words[1])
 	case words[1] == "meets":
-		s.meet(words[0], words[2], s.life(words[2]))
-		s.meet(words[2], words[0], s.life(words[0]))
+		s.learnLife(words[0], words[2], s.life(words[2]))
+		s.learnLife(words[2], words[0], s.life(words[0]))
 	case words[1] == "->" && words[3] == "question":
-		s.question(words[0], words[2], words[4:])
+		s.query(words[0], words[2], words[4:])
 	case words[1] == "->":
-		s.message(words[0], words[2], words[3], words[4:])
+		s.send(words[0], words[2], words[3], words[4:])
 	default:
 		s.apply(words[0], s.command(words[1:]))
 	}
 }
 
-func (s *stage) say(format string, args ...any) {
+func (s *fixture) printf(format string, args ...any) {
 	s.out.WriteString("    " + fmt.Sprintf(format, args...) + "\n")
 }
 
-func (s *stage) local(name string) *Local {
+func (s *fixture) local(name string) *Local {
 	if s.regions[name] == nil {
 		s.regions[name] = &Local{}
 	}
 	return s.regions[name]
 }
 
-func (s *stage) wait(span string) {
+func (s *fixture) wait(span string) {
 	n, err := strconv.ParseInt(span[:len(span)-1], 10, 64)
 	if err != nil {
 		s.t.Fatalf("wait %s: %v", span, err)
@@ -140,23 +140,23 @@ func (s *stage) wait(span string) {
 	s.now += n * hour
 }
 
-func (s *stage) apply(name string, c Command) {
+func (s *fixture) apply(name string, c Command) {
 	l := s.local(name)
-	events, err := Decide(s.here(name), l, c)
+	events, err := Decide(s.env(name), l, c)
 	if err != nil {
-		s.say("refused: %v", err)
+		s.printf("refused: %v", err)
 		return
 	}
 	for _, e := range events {
 		Evolve(name, l, e)
-		s.say("%s", Describe(e))
+		s.printf("%s", Describe(e))
 	}
 	if len(events) == 0 {
-		s.say("nothing")
+		s.printf("nothing")
 	}
 }
 
-func (s *stage) command(words []string) Command {
+func (s *fixture) command(words []string) Command {
 	arg := ""
 	if len(words) > 1 {
 		arg = words[1]
@@ -178,7 +178,7 @@ func (s *stage) command(words []string) Command {
 	case "schedule-deletion":
 		return ScheduleDeletion{WindowDays: uint16(s.number(arg))}
 	case "import":
-		return s.importing(arg, words[2:])
+		return s.importCommand(arg, words[2:])
 	case "delete-material":
 		return DeleteMaterial{Material: material(arg)}
 	case "fence":
@@ -194,7 +194,7 @@ func (s *stage) command(words []string) Command {
 	return c
 }
 
-func (s *stage) importing(name string, options []string) Command {
+func (s *fixture) importCommand(name string, options []string) Command {
 	c := ImportMaterial{Import: Import{ID: material(name)}}
 	for _, option := range options {
 		if option == "new" {
@@ -206,7 +206,7 @@ func (s *stage) importing(name string, options []string) Command {
 	return c
 }
 
-func (s *stage) number(word string) int {
+func (s *fixture) number(word string) int {
 	n, err := strconv.Atoi(word)
 	if err != nil {
 		s.t.Fatal(err)
@@ -227,7 +227,7 @@ func newKey(arg string, options []string) Create {
 	return c
 }
 
-// material returns the id written "m1": its first byte is 0xa1.
+// material returns the material ID for a script name: "m1" has the first byte 0xa1, and so on.
 func material(name string) MaterialID {
 	n, err := strconv.ParseUint(strings.TrimPrefix(name, "m"), 16, 4)
 	if err != nil {
@@ -236,10 +236,10 @@ func material(name string) MaterialID {
 	return MaterialID{0xa0 + byte(n)}
 }
 
-func (s *stage) message(from, to, what string, options []string) {
+func (s *fixture) send(from, to, kind string, options []string) {
 	l := s.local(from)
-	x := letter{from: from, to: to, life: s.life(from)}
-	switch what {
+	x := message{from: from, to: to, life: s.life(from)}
+	switch kind {
 	case "record":
 		c := ReceiveRecord{From: from, Record: l.Shared, Certificates: l.Certificates}
 		if !slices.Contains(options, "bare") {
@@ -257,22 +257,23 @@ func (s *stage) message(from, to, what string, options []string) {
 		x.command = c
 	}
 	if i := slices.Index(options, "as"); i >= 0 {
-		s.letters[options[i+1]] = x
+		s.delayed[options[i+1]] = x
 		return
 	}
-	s.arrive(x)
+	s.deliver(x)
 }
 
-// arrive delivers a message and says if the receiver knows better than the sender.
-func (s *stage) arrive(x letter) {
+// deliver applies a message at its destination, and notes in the transcript if the sender's key
+// record is stale.
+func (s *fixture) deliver(x message) {
 	if x.command == nil {
 		s.t.Fatal("no such letter")
 	}
-	if x.life < s.met[x.to][x.from] {
-		s.say("is of a life that is over")
+	if x.life < s.knownLives[x.to][x.from] {
+		s.printf("is of a life that is over")
 		return
 	}
-	s.meet(x.to, x.from, x.life)
+	s.learnLife(x.to, x.from, x.life)
 	s.apply(x.to, x.command)
 	if x.then != nil {
 		s.apply(x.to, x.then)
@@ -285,11 +286,11 @@ func (s *stage) arrive(x letter) {
 		version = c.Status.Applied
 	}
 	if l := s.local(x.to); MustTell(l, version) {
-		s.say("and tells the sender of %v", l.Shared.Version)
+		s.printf("and tells the sender of %v", l.Shared.Version)
 	}
 }
 
-func (s *stage) show(name string) string {
+func (s *fixture) show(name string) string {
 	l := s.local(name)
 	if l.Shared.Version.IsZero() {
 		return name + ": no key"
@@ -310,16 +311,16 @@ func (s *stage) show(name string) string {
 	}
 	fmt.Fprintf(&b, ", record %v of %s, primary %s", l.Shared.Version, l.Shared.Writer, l.Shared.Primary)
 	if !l.Shared.Current.IsZero() {
-		b.WriteString(", uses" + shorts([]MaterialID{l.Shared.Current}))
+		b.WriteString(", uses" + shortIDs([]MaterialID{l.Shared.Current}))
 	}
-	fmt.Fprintf(&b, ", holds%s", shorts(l.Held))
+	fmt.Fprintf(&b, ", holds%s", shortIDs(l.Held))
 	if len(l.Awaits) > 0 {
 		fmt.Fprintf(&b, ", awaits %s", strings.Join(l.Awaits, " "))
 	}
 	return b.String()
 }
 
-func (s *stage) owes() {
+func (s *fixture) printObligations() {
 	names := make([]string, 0, len(s.regions))
 	for name := range s.regions {
 		names = append(names, name)
@@ -328,12 +329,12 @@ func (s *stage) owes() {
 	nothing := true
 	for _, name := range names {
 		for _, o := range Obligations(name, s.regions[name]) {
-			what := map[What]string{SendRecord: "record", SendStatus: "status", SendQuestion: "question"}[o.What]
-			s.say("%s owes %s its %s with%s", name, o.To, what, shorts(Carries(name, s.regions[name], o)))
+			kind := map[What]string{SendRecord: "record", SendStatus: "status", SendQuestion: "question"}[o.What]
+			s.printf("%s owes %s its %s with%s", name, o.To, kind, shortIDs(Carries(name, s.regions[name], o)))
 			nothing = false
 		}
 	}
 	if nothing {
-		s.say("nothing is owed")
+		s.printf("nothing is owed")
 	}
 }

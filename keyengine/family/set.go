@@ -5,14 +5,16 @@ import (
 	"strings"
 )
 
-// Sets of material ids are sorted slices. They are never changed in place: many values share them.
+// Sets of material IDs are sorted slices. Many values share one slice, so a set is never modified
+// in place.
 
 func has(set []MaterialID, id MaterialID) bool {
-	// Sets are small; a linear search is the fastest for the sizes that occur.
+	// Sets are small enough that linear search is faster than binary search.
 	return slices.Contains(set, id)
 }
 
-// union returns set with more, which need not be sorted. It returns set itself if nothing is new.
+// union returns the sorted union of set and more, which need not be sorted. It returns set itself
+// if more adds nothing.
 func union(set, more []MaterialID) []MaterialID {
 	fresh := 0
 	for _, id := range more {
@@ -29,7 +31,7 @@ func union(set, more []MaterialID) []MaterialID {
 	return slices.Compact(out)
 }
 
-// ids returns the ids of materials as a set.
+// ids returns the sorted IDs of materials.
 func ids(materials []Material) []MaterialID {
 	out := make([]MaterialID, 0, len(materials))
 	for i := range materials {
@@ -48,7 +50,7 @@ func lists(materials []Material, id MaterialID) bool {
 	return false
 }
 
-// holdsAll reports whether held has every one of materials.
+// holdsAll reports whether held contains the ID of every material in materials.
 func holdsAll(held []MaterialID, materials []Material) bool {
 	for i := range materials {
 		if !has(held, materials[i].ID) {
@@ -58,7 +60,7 @@ func holdsAll(held []MaterialID, materials []Material) bool {
 	return true
 }
 
-// listsAll reports whether materials has every id of held.
+// listsAll reports whether every ID in held appears in materials.
 func listsAll(materials []Material, held []MaterialID) bool {
 	for _, id := range held {
 		if !lists(materials, id) {
@@ -68,7 +70,7 @@ func listsAll(materials []Material, held []MaterialID) bool {
 	return true
 }
 
-// importable returns, as a set, the ids of offered that materials lists and held lacks.
+// importable returns the sorted IDs in offered that appear in materials but not in held.
 func importable(offered, held []MaterialID, materials []Material) []MaterialID {
 	var out []MaterialID
 	for _, id := range offered {
@@ -80,7 +82,7 @@ func importable(offered, held []MaterialID, materials []Material) []MaterialID {
 	return out
 }
 
-// member returns the entry of region, or nil. The entry must not be changed.
+// member returns the record's entry for region, or nil. Callers must not modify the entry.
 func (r *Shared) member(region string) *Member {
 	for i := range r.Members {
 		if r.Members[i].Region == region {
@@ -90,8 +92,9 @@ func (r *Shared) member(region string) *Member {
 	return nil
 }
 
-// placed returns list, which is sorted, with x in the place of what equals it, in a new slice.
-func placed[T any](list []T, x T, compare func(a, b T) int) []T {
+// upsert returns a copy of the sorted list with x inserted, replacing any element that compares
+// equal.
+func upsert[T any](list []T, x T, compare func(a, b T) int) []T {
 	i, found := slices.BinarySearchFunc(list, x, compare)
 	if list = slices.Clone(list); !found {
 		return slices.Insert(list, i, x)
@@ -101,18 +104,18 @@ func placed[T any](list []T, x T, compare func(a, b T) int) []T {
 }
 
 func withMember(members []Member, m Member) []Member {
-	return placed(members, m, func(a, b Member) int { return strings.Compare(a.Region, b.Region) })
+	return upsert(members, m, func(a, b Member) int { return strings.Compare(a.Region, b.Region) })
 }
 
 func withStatus(view []Status, s Status) []Status {
-	return placed(view, s, func(a, b Status) int { return strings.Compare(a.From, b.From) })
+	return upsert(view, s, func(a, b Status) int { return strings.Compare(a.From, b.From) })
 }
 
 func withImport(imports []Import, m Import) []Import {
-	return placed(imports, m, func(a, b Import) int { return a.ID.Compare(b.ID) })
+	return upsert(imports, m, func(a, b Import) int { return a.ID.Compare(b.ID) })
 }
 
-// status returns what this Region knows of from, or nil. The entry must not be changed.
+// status returns the last status received from Region from, or nil. Callers must not modify it.
 func (l *Local) status(from string) *Status {
 	for i := range l.View {
 		if l.View[i].From == from {
@@ -122,12 +125,14 @@ func (l *Local) status(from string) *Status {
 	return nil
 }
 
-// opens compares certificates by the generation and epoch that they open.
+// opens returns the version that starts the certified epoch. It is the certificate's identity and
+// sort key.
 func (c Certificate) opens() Version {
 	return Version{Gen: c.Gen, GenBy: c.GenBy, Epoch: c.Epoch}
 }
 
-// withCertificates returns certificates with more, sorted, in a new slice. What is known stays.
+// withCertificates returns the sorted union of certificates and more, without modifying either. If
+// both cover an epoch, the entry in certificates is kept.
 func withCertificates(certificates, more []Certificate) []Certificate {
 	if len(more) == 0 {
 		return certificates
@@ -138,8 +143,9 @@ func withCertificates(certificates, more []Certificate) []Certificate {
 	return slices.CompactFunc(out, func(a, b Certificate) bool { return a.opens() == b.opens() })
 }
 
-// unknown returns those of offered whose hand-off is not proven by certificates yet.
-func unknown(certificates, offered []Certificate) []Certificate {
+// missingCertificates returns the certificates in offered for epochs that certificates does not
+// cover.
+func missingCertificates(certificates, offered []Certificate) []Certificate {
 	var out []Certificate
 	for _, c := range offered {
 		same := func(k Certificate) bool { return k.opens() == c.opens() }

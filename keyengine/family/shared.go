@@ -9,16 +9,17 @@ import (
 	"strings"
 )
 
-// Version totally orders all records of one key family, lexicographically in field order.
+// Version totally orders the records of one multi-Region key. Versions compare lexicographically in
+// field order.
 type Version struct {
 	_     struct{} `cbor:",toarray"`
-	Gen   uint32   // moves where the right to write is not handed over: by an operator's promotion, and by a rebirth
-	GenBy string   // the Region that opened it; empty in generation 0
-	Epoch uint32   // moves by a hand-off of the primary role
-	Seq   uint32   // moves by any other write of the primary
+	Gen   uint32   // generation; increases on forced promotion and when a primary recovers from log loss
+	GenBy string   // Region that started the generation, which breaks ties; empty in generation 0
+	Epoch uint32   // increases with each handoff and each new generation
+	Seq   uint32   // increases with every other write by the primary
 }
 
-// Compare returns -1, 0 or +1.
+// Compare returns -1, 0 or +1 as v is older than, equal to or newer than w.
 func (v Version) Compare(w Version) int {
 	switch {
 	case v.Gen != w.Gen:
@@ -36,12 +37,12 @@ func (v Version) Compare(w Version) int {
 // Less reports whether v is older than w.
 func (v Version) Less(w Version) bool { return v.Compare(w) < 0 }
 
-// sameTerm reports whether v and w are versions of one primary's term.
+// sameTerm reports whether v and w belong to the same primary term, that is, differ at most in Seq.
 func (v Version) sameTerm(w Version) bool {
 	return v.Gen == w.Gen && v.GenBy == w.GenBy && v.Epoch == w.Epoch
 }
 
-// IsZero reports whether v is no version at all: versions of records start at epoch 1.
+// IsZero reports whether v is unset. Valid versions start at epoch 1.
 func (v Version) IsZero() bool { return v == Version{} }
 
 func (v Version) String() string {
@@ -58,114 +59,117 @@ func order(less bool) int {
 	return +1
 }
 
-// MaterialID names key material, the same in every Region: SHA-256 over a prefix, the key id and 32
-// random bytes (AWS_KMS) or the material itself (EXTERNAL).
+// MaterialID identifies key material, and is the same in every Region. It is a SHA-256 hash of a
+// prefix, the key ID, and either 32 random bytes (origin AWS_KMS) or the material itself
+// (EXTERNAL).
 type MaterialID [32]byte
 
 func (id MaterialID) String() string { return hex.EncodeToString(id[:]) }
 
-// IsZero reports whether id names nothing.
+// IsZero reports whether id is unset.
 func (id MaterialID) IsZero() bool { return id == MaterialID{} }
 
-// Compare orders ids by bytes.
+// Compare orders material IDs bytewise and returns -1, 0 or +1.
 func (id MaterialID) Compare(other MaterialID) int {
 	return bytes.Compare(id[:], other[:])
 }
 
-// RotationType says why a material came to be.
+// RotationType is the kind of rotation that produced a key material.
 type RotationType uint8
 
-// The types of a rotation. The first material of a key has none.
+// Rotation types. Initial marks key material that did not come from a rotation.
 const (
 	Initial RotationType = iota
 	Automatic
 	OnDemand
 )
 
-// Material is one material of a family, without its secret.
+// Material is the metadata of one version of a key's material. It contains no secret bytes.
 type Material struct {
 	ID        MaterialID   `cbor:"1,keyasint"`
-	Number    uint32       `cbor:"2,keyasint"`           // 1, 2, … in the order of creation at the primary
-	CreatedAt int64        `cbor:"3,keyasint"`           // Region time of the primary, ms since 1970 UTC
-	Type      RotationType `cbor:"4,keyasint,omitempty"` // why it was made
-	RotatedAt int64        `cbor:"5,keyasint,omitempty"` // when it became current; 0 for the first and for a pending one
+	Number    uint32       `cbor:"2,keyasint"`           // 1-based order in which the primary added it
+	CreatedAt int64        `cbor:"3,keyasint"`           // the primary's Region time, in Unix milliseconds
+	Type      RotationType `cbor:"4,keyasint,omitempty"` // the kind of rotation that produced it
+	RotatedAt int64        `cbor:"5,keyasint,omitempty"` // when a rotation made it current, or 0
 }
 
-// Rotation is the automatic rotation of a family.
+// Rotation holds a key's automatic rotation settings.
 type Rotation struct {
 	Enabled    bool   `cbor:"1,keyasint,omitempty"`
 	PeriodDays uint16 `cbor:"2,keyasint,omitempty"`
-	NextAt     int64  `cbor:"3,keyasint,omitempty"` // ms since 1970 UTC
+	NextAt     int64  `cbor:"3,keyasint,omitempty"` // next rotation, in Unix milliseconds
 }
 
-// Handoff is the primary's intent to give up its role.
+// Handoff is the primary's proposal to move the primary role to Region To.
 type Handoff struct {
 	To      string `cbor:"1,keyasint"`
 	Attempt uint32 `cbor:"2,keyasint"`
-	By      string `cbor:"3,keyasint,omitempty"` // ARN of the caller
-	Caller  []byte `cbor:"4,keyasint,omitempty"` // the caller as the other Region needs to know it
+	By      string `cbor:"3,keyasint,omitempty"` // ARN of the client that requested the handoff
+	Caller  []byte `cbor:"4,keyasint,omitempty"` // encoded client identity, for authorization in Region To
 }
 
-// Tag is a tag of a replica to be made.
+// Tag is a resource tag to set on a new replica.
 type Tag struct {
 	_     struct{} `cbor:",toarray"`
 	Key   string
 	Value string
 }
 
-// Init is what ReplicateKey gives a new replica for its independent properties. It is in the record
-// until the replica has reported, is used at creation alone, and never changes a living member.
+// Init holds the ReplicateKey parameters for a new replica's Region-specific properties. It stays
+// in the key record until the replica's first status arrives. It is used only at creation and never
+// changes an existing replica.
 type Init struct {
-	Policy       string `cbor:"1,keyasint,omitempty"` // empty: the default policy
+	Policy       string `cbor:"1,keyasint,omitempty"` // key policy; empty means the default policy
 	Description  string `cbor:"2,keyasint,omitempty"`
 	Tags         []Tag  `cbor:"3,keyasint,omitempty"`
-	By           string `cbor:"4,keyasint,omitempty"` // ARN of the caller
-	BypassSafety bool   `cbor:"5,keyasint,omitempty"` // BypassPolicyLockoutSafetyCheck
-	Caller       []byte `cbor:"6,keyasint,omitempty"` // the caller as the other Region needs to know it
+	By           string `cbor:"4,keyasint,omitempty"` // ARN of the client that called ReplicateKey
+	BypassSafety bool   `cbor:"5,keyasint,omitempty"` // the request's BypassPolicyLockoutSafetyCheck
+	Caller       []byte `cbor:"6,keyasint,omitempty"` // encoded client identity, for authorization in the new Region
 }
 
-// Member is one Region's place in a family.
+// Member is a key record's entry for the primary or replica in one Region.
 type Member struct {
 	Region string  `cbor:"1,keyasint"`
-	Inc    Version `cbor:"2,keyasint"`           // the incarnation: the version of the record that added it
-	Gone   bool    `cbor:"3,keyasint,omitempty"` // irrevocably deleted, or fenced
-	Fenced bool    `cbor:"4,keyasint,omitempty"` // declared lost by an operator
+	Inc    Version `cbor:"2,keyasint"`           // incarnation: the version of the record that added the member
+	Gone   bool    `cbor:"3,keyasint,omitempty"` // deleted or fenced; the primary no longer waits for it
+	Fenced bool    `cbor:"4,keyasint,omitempty"` // declared lost by an operator; implies Gone
 	Init   *Init   `cbor:"5,keyasint,omitempty"`
-	Life   uint64  `cbor:"6,keyasint,omitempty"` // of the Region when it was listed, if greater than 1
+	Life   uint64  `cbor:"6,keyasint,omitempty"` // the Region's life (recovery epoch) when added; 0 means 1
 }
 
-// Shared is the family's record: what all its members share. Only the primary writes it, and its Version
-// orders all records that the family will ever have. It is a value: a record that has been passed on is never changed,
-// only replaced.
+// Record is the key record: the versioned state that all members of a multi-Region key share. Only
+// the primary writes it, and Version orders all records that the key will ever have. Copies share
+// slices, so a record is replaced, never modified in place.
 type Shared struct {
 	Version   Version    `cbor:"1,keyasint"`
 	Partition string     `cbor:"2,keyasint"`
 	Account   string     `cbor:"3,keyasint"`
 	KeyID     string     `cbor:"4,keyasint"`
 	Primary   string     `cbor:"5,keyasint"`
-	Writer    string     `cbor:"6,keyasint"` // the Region that wrote it; of (e+1, 0) the old primary
+	Writer    string     `cbor:"6,keyasint"` // equals Primary, except in a handoff offer (Seq 0)
 	Multi     bool       `cbor:"7,keyasint,omitempty"`
-	Spec      string     `cbor:"8,keyasint"`            // KeySpec
-	Usage     string     `cbor:"9,keyasint"`            // KeyUsage
-	Origin    string     `cbor:"10,keyasint"`           // Origin
+	Spec      string     `cbor:"8,keyasint"`            // the API's KeySpec
+	Usage     string     `cbor:"9,keyasint"`            // the API's KeyUsage
+	Origin    string     `cbor:"10,keyasint"`           // the API's Origin
 	Members   []Member   `cbor:"11,keyasint"`           // sorted by Region
-	Materials []Material `cbor:"12,keyasint,omitempty"` // sorted by Number, then ID
-	Current   MaterialID `cbor:"13,keyasint"`           // encrypts; zero: none yet
-	Pending   MaterialID `cbor:"14,keyasint"`           // distributed, not active yet; zero: none
-	PendingAt int64      `cbor:"15,keyasint,omitempty"` // when the pending rotation began
+	Materials []Material `cbor:"12,keyasint,omitempty"` // sorted by Number
+	Current   MaterialID `cbor:"13,keyasint"`           // material used to encrypt; zero if none
+	Pending   MaterialID `cbor:"14,keyasint"`           // material awaiting activation; zero if none
+	PendingAt int64      `cbor:"15,keyasint,omitempty"` // start of the pending rotation, in Unix milliseconds
 	Rotation  Rotation   `cbor:"16,keyasint"`
 	Handoff   *Handoff   `cbor:"17,keyasint,omitempty"`
-	Attempt   uint32     `cbor:"18,keyasint,omitempty"` // number of hand-offs ever begun
-	Ended     bool       `cbor:"19,keyasint,omitempty"` // the last record there is: the primary is deleted too
+	Attempt   uint32     `cbor:"18,keyasint,omitempty"` // number of handoffs ever started
+	Ended     bool       `cbor:"19,keyasint,omitempty"` // final record: the primary is deleted too
 }
 
-// Equal reports whether two records say the same. The simulation asks this all the time: reflection would take a tenth of it.
-func (s *Shared) Equal(o *Shared) bool {
-	return s.Version == o.Version && s.Partition == o.Partition && s.Account == o.Account && s.KeyID == o.KeyID &&
-		s.Primary == o.Primary && s.Writer == o.Writer && s.Multi == o.Multi && s.Spec == o.Spec && s.Usage == o.Usage && s.Origin == o.Origin &&
-		slices.EqualFunc(s.Members, o.Members, sameMember) && slices.Equal(s.Materials, o.Materials) &&
-		s.Current == o.Current && s.Pending == o.Pending && s.PendingAt == o.PendingAt && s.Rotation == o.Rotation &&
-		(s.Handoff == o.Handoff || reflect.DeepEqual(s.Handoff, o.Handoff)) && s.Attempt == o.Attempt && s.Ended == o.Ended
+// Equal reports whether two key records have the same content. It compares fields by hand because
+// reflect.DeepEqual would take a tenth of the simulation's running time.
+func (r *Shared) Equal(o *Shared) bool {
+	return r.Version == o.Version && r.Partition == o.Partition && r.Account == o.Account && r.KeyID == o.KeyID &&
+		r.Primary == o.Primary && r.Writer == o.Writer && r.Multi == o.Multi && r.Spec == o.Spec && r.Usage == o.Usage && r.Origin == o.Origin &&
+		slices.EqualFunc(r.Members, o.Members, sameMember) && slices.Equal(r.Materials, o.Materials) &&
+		r.Current == o.Current && r.Pending == o.Pending && r.PendingAt == o.PendingAt && r.Rotation == o.Rotation &&
+		(r.Handoff == o.Handoff || reflect.DeepEqual(r.Handoff, o.Handoff)) && r.Attempt == o.Attempt && r.Ended == o.Ended
 }
 
 func sameMember(m, n Member) bool {
@@ -174,54 +178,55 @@ func sameMember(m, n Member) bool {
 	return same && m == n
 }
 
-// Status is what a member says about itself. It is level-triggered: only the newest counts, and
-// saying it twice changes nothing.
+// Status is a member's report of its own state to the primary. It is a snapshot, not a delta, so
+// only the newest matters and duplicates are harmless.
 type Status struct {
 	From     string       `cbor:"1,keyasint"`
 	Inc      Version      `cbor:"2,keyasint"`
-	SV       uint64       `cbor:"3,keyasint"` // grows only when the content changes
+	SV       uint64       `cbor:"3,keyasint"` // status version; increases when the content changes
 	State    State        `cbor:"4,keyasint"`
-	Complete bool         `cbor:"5,keyasint,omitempty"`  // material was complete once: see Local
-	Applied  Version      `cbor:"6,keyasint"`            // of the member's record
-	Held     []MaterialID `cbor:"7,keyasint,omitempty"`  // sorted
-	Ready    uint32       `cbor:"8,keyasint,omitempty"`  // attempt for which this member is frozen and consents
-	Refused  uint32       `cbor:"9,keyasint,omitempty"`  // attempt that this member refuses
-	Reason   string       `cbor:"10,keyasint,omitempty"` // why a replica could not be made, or a hand-off was refused
+	Complete bool         `cbor:"5,keyasint,omitempty"`  // see MemberState.Complete
+	Applied  Version      `cbor:"6,keyasint"`            // version of the member's key record
+	Held     []MaterialID `cbor:"7,keyasint,omitempty"`  // key material that the member holds, sorted
+	Ready    uint32       `cbor:"8,keyasint,omitempty"`  // handoff attempt that the member consents to, or 0
+	Refused  uint32       `cbor:"9,keyasint,omitempty"`  // handoff attempt that the member declined, or 0
+	Reason   string       `cbor:"10,keyasint,omitempty"` // why replica creation or a handoff was declined
 }
 
-// Certificate proves one hand-off: the Region that had the role gave it to another.
+// Certificate is Region From's signed statement that Region To became primary in an epoch. From
+// equals To after a forced promotion or a recovery.
 type Certificate struct {
 	Gen       uint32 `cbor:"1,keyasint,omitempty"`
 	GenBy     string `cbor:"2,keyasint,omitempty"`
-	Epoch     uint32 `cbor:"3,keyasint"` // the epoch that it opens
+	Epoch     uint32 `cbor:"3,keyasint"` // the epoch in which To became primary
 	From      string `cbor:"4,keyasint"`
 	To        string `cbor:"5,keyasint"`
-	Signature []byte `cbor:"6,keyasint,omitempty"` // by From; made when sent, so empty in From's own state
+	Signature []byte `cbor:"6,keyasint,omitempty"` // added when From sends it, so empty in From's own state
 }
 
-// Local is one Region's state of one family: what a row f/ holds.
+// MemberState is one Region's complete state of one key. It is stored in the key's "f/" row.
 type Local struct {
 	State        State         `cbor:"1,keyasint"`
-	Updating     bool          `cbor:"2,keyasint,omitempty"` // shown as Updating; cryptography goes on
-	Complete     bool          `cbor:"3,keyasint,omitempty"` // every material of the creating record arrived once
-	Orphan       bool          `cbor:"4,keyasint,omitempty"` // fenced out; keeps material until the family has taken it
+	Updating     bool          `cbor:"2,keyasint,omitempty"` // in a handoff; cryptographic operations continue
+	Complete     bool          `cbor:"3,keyasint,omitempty"` // has at some point held all material in its record
+	Orphan       bool          `cbor:"4,keyasint,omitempty"` // deleted, but keeps key material for salvage (rule R11)
 	Inc          Version       `cbor:"5,keyasint"`
 	Shared       Shared        `cbor:"6,keyasint"`
-	Signature    []byte        `cbor:"7,keyasint,omitempty"` // of Shared, by its writer; empty where this Region is the writer
-	Held         []MaterialID  `cbor:"8,keyasint,omitempty"` // sorted; materials whose secret is in this Region
+	Signature    []byte        `cbor:"7,keyasint,omitempty"` // the writer's signature of Shared; empty if written locally
+	Held         []MaterialID  `cbor:"8,keyasint,omitempty"` // key material stored in this Region, sorted
 	SV           uint64        `cbor:"9,keyasint,omitempty"`
 	Ready        uint32        `cbor:"10,keyasint,omitempty"`
 	Refused      uint32        `cbor:"11,keyasint,omitempty"`
 	Reason       string        `cbor:"12,keyasint,omitempty"`
-	View         []Status      `cbor:"13,keyasint,omitempty"` // at the primary: the newest Status of each member, sorted by From
-	DeletionAt   int64         `cbor:"14,keyasint,omitempty"` // in PendingDeletion, ms since 1970 UTC
-	WindowDays   uint16        `cbor:"15,keyasint,omitempty"` // in PendingDeletion and PendingReplicaDeletion
-	HandoffAt    int64         `cbor:"16,keyasint,omitempty"` // when this Region, as primary, began the hand-off
+	View         []Status      `cbor:"13,keyasint,omitempty"` // primary only: each member's latest status, sorted by From
+	DeletionAt   int64         `cbor:"14,keyasint,omitempty"` // deletion time in Unix milliseconds, in PendingDeletion
+	WindowDays   uint16        `cbor:"15,keyasint,omitempty"` // waiting period, while deletion is pending
+	HandoffAt    int64         `cbor:"16,keyasint,omitempty"` // primary only: start of the handoff, in Unix milliseconds
 	Certificates []Certificate `cbor:"17,keyasint,omitempty"` // sorted by generation and epoch
-	Halted       string        `cbor:"18,keyasint,omitempty"` // rule R14: the broken promise that stopped this member; cryptography goes on
-	Suspended    bool          `cbor:"20,keyasint,omitempty"` // rule R13: nothing is written until Awaits were heard; cryptography goes on
-	Awaits       []string      `cbor:"21,keyasint,omitempty"` // while Suspended: the Regions that were not heard yet, sorted
-	Lost         []string      `cbor:"22,keyasint,omitempty"` // while Suspended: the Regions that an operator gave up
-	Known        uint64        `cbor:"23,keyasint,omitempty"` // while Suspended: new lives of other Regions known when one was heard last
-	Imports      []Import      `cbor:"19,keyasint,omitempty"` // origin EXTERNAL: what is known of the materials imported here, sorted by ID
+	Halted       string        `cbor:"18,keyasint,omitempty"` // the invariant violation that halted the key (rule R14)
+	Suspended    bool          `cbor:"20,keyasint,omitempty"` // recovering from log loss; changes are rejected (rule R13)
+	Awaits       []string      `cbor:"21,keyasint,omitempty"` // during recovery: Regions yet to respond, sorted
+	Lost         []string      `cbor:"22,keyasint,omitempty"` // during recovery: Regions that an operator declared lost
+	Known        uint64        `cbor:"23,keyasint,omitempty"` // during recovery: PeerHeard.Known of the last response
+	Imports      []Import      `cbor:"19,keyasint,omitempty"` // origin EXTERNAL: local import metadata, sorted by ID
 }

@@ -2,10 +2,11 @@ package family
 
 import "fmt"
 
-// State is the life of a member, without the overlay Updating.
+// State is a member's key state. The API's Updating state is stored separately, in
+// [MemberState.Updating].
 type State uint8
 
-// The states of a member. The order is part of the stored form.
+// Key states. The numeric values are stored and must not change.
 const (
 	None State = iota
 	Creating
@@ -14,7 +15,7 @@ const (
 	PendingImport
 	PendingDeletion
 	PendingReplicaDeletion
-	Deleted // a tombstone: the record stays for ever, the secrets of its materials do not
+	Deleted // tombstone: the key record is kept forever, without key material
 )
 
 var stateNames = [...]string{"None", "Creating", "Enabled", "Disabled", "PendingImport", "PendingDeletion", "PendingReplicaDeletion", "Deleted"}
@@ -26,27 +27,27 @@ func (s State) String() string {
 	return fmt.Sprintf("State(%d)", uint8(s))
 }
 
-// states is a set of states, and of Updating, which may lie over any of them.
-type states uint16
+// stateSet is a bit set of key states, with an extra bit for Updating.
+type stateSet uint16
 
 const (
-	onCreating states = 1 << Creating
-	onEnabled  states = 1 << Enabled
-	onDisabled states = 1 << Disabled
-	onImport   states = 1 << PendingImport
-	onDeletion states = 1<<PendingDeletion | 1<<PendingReplicaDeletion
-	onUpdating states = 1 << 15
+	onCreating stateSet = 1 << Creating
+	onEnabled  stateSet = 1 << Enabled
+	onDisabled stateSet = 1 << Disabled
+	onImport   stateSet = 1 << PendingImport
+	onDeletion stateSet = 1<<PendingDeletion | 1<<PendingReplicaDeletion
+	onUpdating stateSet = 1 << 15
 )
 
-// refusedOn is the table of key states: the states in which a key refuses an operation of the API, or of an operator.
-// No state refuses an operation that is not here.
-func refusedOn(op string) states {
+// rejectedIn returns the key states in which an API or operator operation is rejected (rule R10).
+// Operations that are not listed are allowed in every state.
+func rejectedIn(op string) stateSet {
 	switch op {
 	case "Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext",
 		"GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext", "Sign", "Verify", "GenerateMac", "VerifyMac",
 		"DeriveSharedSecret", "Encapsulate", "Decapsulate", "CreateGrant", "UpdatePrimaryRegion", "EnableKeyRotation", "DisableKeyRotation":
 		return onDisabled | onDeletion | onImport | onCreating
-	case "GetPublicKey": // nothing secret is used
+	case "GetPublicKey": // needs no secret key material
 		return onDeletion | onCreating
 	case "ReplicateKey", "RotateKeyOnDemand":
 		return onDisabled | onDeletion | onImport | onCreating | onUpdating
@@ -70,33 +71,35 @@ func refusedOn(op string) states {
 	return 0
 }
 
-// Allows returns a *Refusal if the key is not here, or if its state forbids an operation.
+// Allows returns a [*Rejection] if the key does not exist or its state forbids operation op, such
+// as "Encrypt", and nil otherwise.
 func (l *Local) Allows(op string) error {
-	if err := l.mustLive(); err != nil {
+	if err := l.mustExist(); err != nil {
 		return err
 	}
-	switch refused := refusedOn(op); {
-	case refused&(1<<l.State) != 0 && op == "CancelKeyDeletion":
+	switch rejected := rejectedIn(op); {
+	case rejected&(1<<l.State) != 0 && op == "CancelKeyDeletion":
 		return &Refusal{Cause: NotPendingDeletion, State: l.State}
-	case refused&(1<<l.State) != 0:
+	case rejected&(1<<l.State) != 0:
 		return &Refusal{Cause: CauseOf(l.State), State: l.State}
-	case refused&onUpdating != 0 && l.Updating:
-		return refuse(StateUpdating)
+	case rejected&onUpdating != 0 && l.Updating:
+		return reject(StateUpdating)
 	}
 	return nil
 }
 
-func (l *Local) mustLive() error {
+func (l *Local) mustExist() error {
 	switch {
 	case l.Orphan:
-		return refuse(StateOrphan)
+		return reject(StateOrphan)
 	case !l.Live():
-		return refuse(NotFound)
+		return reject(NotFound)
 	}
 	return nil
 }
 
-// CauseOf returns why a key in a state refuses what the state forbids; 0 for states that forbid nothing.
+// CauseOf returns the rejection cause for an operation that key state s forbids, or 0 if s has no
+// cause of its own.
 func CauseOf(s State) Cause {
 	switch s {
 	case Creating:

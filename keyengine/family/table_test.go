@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// settled returns a member of region A in state, the primary of a family with a replica in B.
-func settled(state State) *Local {
+// primaryIn returns Region A's state of a primary key in the given state, with an up-to-date
+// replica in B.
+func primaryIn(state State) *Local {
 	first := Version{Epoch: 1}
 	l := &Local{
 		State: state, Complete: state != Creating, Inc: first, Held: []MaterialID{material("m1")},
@@ -23,38 +24,38 @@ func settled(state State) *Local {
 }
 
 func updating() *Local {
-	l := settled(Enabled)
+	l := primaryIn(Enabled)
 	l.Updating = true
 	l.Shared.Handoff, l.Shared.Attempt = &Handoff{To: "B", Attempt: 1}, 1
 	return l
 }
 
 func orphaned() *Local {
-	l := settled(Deleted)
+	l := primaryIn(Deleted)
 	l.Orphan = true
 	return l
 }
 
 func halted() *Local {
-	l := settled(Enabled)
+	l := primaryIn(Enabled)
 	l.Halted = "a broken promise"
 	return l
 }
 
-// TestStates holds each command of a caller against each state of a primary. 0 means done.
+// TestStates checks each client command against each key state of a primary.
 func TestStates(t *testing.T) {
 	states := []struct {
 		name string
 		l    *Local
 	}{
-		{"Enabled", settled(Enabled)},
-		{"Disabled", settled(Disabled)},
-		{"PendingDeletion", settled(PendingDeletion)},
-		{"PendingReplicaDeletion", settled(PendingReplicaDeletion)},
-		{"PendingImport", settled(PendingImport)},
-		{"Creating", settled(Creating)},
+		{"Enabled", primaryIn(Enabled)},
+		{"Disabled", primaryIn(Disabled)},
+		{"PendingDeletion", primaryIn(PendingDeletion)},
+		{"PendingReplicaDeletion", primaryIn(PendingReplicaDeletion)},
+		{"PendingImport", primaryIn(PendingImport)},
+		{"Creating", primaryIn(Creating)},
 		{"Updating", updating()},
-		{"Deleted", settled(Deleted)},
+		{"Deleted", primaryIn(Deleted)},
 		{"None", nil},
 		{"orphan", orphaned()},
 		{"halted", halted()},
@@ -89,14 +90,15 @@ func TestStates(t *testing.T) {
 	}
 }
 
-// TestDecideLeavesItsArgument runs commands that change every slice of a member.
-func TestDecideLeavesItsArgument(t *testing.T) {
+// TestDecideDoesNotModifyState runs commands that change each slice of a member's state and checks
+// that the original is untouched.
+func TestDecideDoesNotModifyState(t *testing.T) {
 	heard := ReceiveStatus{Status: Status{From: "B", Inc: Version{Epoch: 1, Seq: 1}, SV: 2, State: Deleted, Applied: Version{Epoch: 1, Seq: 2}, Held: []MaterialID{material("m3")}}, Carried: []MaterialID{material("m3")}}
 	for _, c := range []Command{
 		Replicate{To: "C"}, Replicate{To: "0"}, Rotate{Material: material("m2")}, FenceLost{Region: "B"}, heard,
 	} {
-		l, same := settled(Enabled), settled(Enabled)
-		l.Shared.Materials = append(make([]Material, 0, 8), l.Shared.Materials...) // room to write by mistake
+		l, same := primaryIn(Enabled), primaryIn(Enabled)
+		l.Shared.Materials = append(make([]Material, 0, 8), l.Shared.Materials...) // spare capacity exposes in-place appends
 		l.Shared.Members = append(make([]Member, 0, 8), l.Shared.Members...)
 		l.View = append(make([]Status, 0, 8), l.View...)
 		l.Held = append(make([]MaterialID, 0, 8), l.Held...)
@@ -104,14 +106,14 @@ func TestDecideLeavesItsArgument(t *testing.T) {
 		if err != nil || len(events) == 0 {
 			t.Fatalf("%T: %v, %v", c, events, err)
 		}
-		if !reflect.DeepEqual(l, same) || !zero(l) {
+		if !reflect.DeepEqual(l, same) || !spareCapacityIsZero(l) {
 			t.Errorf("%T changed its argument", c)
 		}
 	}
 }
 
-// zero reports whether the room behind the slices of l is untouched.
-func zero(l *Local) bool {
+// spareCapacityIsZero reports whether the unused capacity of l's slices is still zeroed.
+func spareCapacityIsZero(l *Local) bool {
 	for _, m := range l.Shared.Materials[len(l.Shared.Materials):cap(l.Shared.Materials)] {
 		if m != (Material{}) {
 			return false
@@ -130,9 +132,10 @@ func zero(l *Local) bool {
 	return true
 }
 
-// TestMaterialsOfARotation holds what a caller sees of a rotation.
-func TestMaterialsOfARotation(t *testing.T) {
-	l := settled(Enabled)
+// TestRotationMetadata checks the client-visible material metadata and schedule after an automatic
+// rotation.
+func TestRotationMetadata(t *testing.T) {
+	l := primaryIn(Enabled)
 	l.Shared.Members = l.Shared.Members[:1]
 	l.Shared.Rotation = Rotation{Enabled: true, PeriodDays: 90, NextAt: 5}
 	events, err := Decide(Env{Region: "A", Now: 1000}, l, Rotate{Material: material("m2"), Type: Automatic})

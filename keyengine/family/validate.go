@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Bounds of what another Region may send.
+// Limits on the key records and statuses that are accepted from other Regions.
 const (
 	MaxMembers   = 128
 	MaxMaterials = 2048
@@ -15,11 +15,12 @@ const (
 	MaxReason    = 1024
 	MaxRegion    = 64
 	MaxCaller    = 16 << 10
-	MaxCount     = 1 << 31 // of generations, epochs, writes, attempts, materials: none of them wraps around
+	MaxCount     = 1 << 31 // upper bound for uint32 counters, which keeps them from overflowing
 )
 
-// Validate reports whether a received record is well-formed. Decide relies on it. Whether its
-// writer may say what it says is another question, which signatures and the rules answer.
+// Validate returns an error if a received key record is malformed. [Decide] assumes that records
+// have passed this check. Validate does not check the writer's authority; signatures and the
+// protocol rules do.
 func (r *Shared) Validate() error {
 	v := r.Version
 	switch {
@@ -95,7 +96,7 @@ func (r *Shared) validateMaterials() error {
 	return nil
 }
 
-// Validate reports whether a received status is well-formed.
+// Validate returns an error if a received status is malformed.
 func (s *Status) Validate() error {
 	switch {
 	case s.From == "" || len(s.From) > MaxRegion:

@@ -7,10 +7,10 @@ import (
 )
 
 func TestValidateRecord(t *testing.T) {
-	if r := settled(Enabled).Shared; r.Validate() != nil {
+	if r := primaryIn(Enabled).Shared; r.Validate() != nil {
 		t.Fatalf("a good record is refused: %v", r.Validate())
 	}
-	for name, spoil := range map[string]func(r *Shared){
+	for name, corrupt := range map[string]func(r *Shared){
 		"no version":                func(r *Shared) { r.Version = Version{} },
 		"generation without Region": func(r *Shared) { r.Version.Gen = 1 },
 		"version at the end":        func(r *Shared) { r.Version.Seq = MaxCount + 1 },
@@ -36,8 +36,8 @@ func TestValidateRecord(t *testing.T) {
 		"unlisted current":          func(r *Shared) { r.Current = material("m2") },
 		"unlisted pending":          func(r *Shared) { r.Pending = material("m2") },
 	} {
-		r := settled(Enabled).Shared
-		spoil(&r)
+		r := primaryIn(Enabled).Shared
+		corrupt(&r)
 		if r.Validate() == nil {
 			t.Errorf("%s: not refused", name)
 		}
@@ -45,11 +45,11 @@ func TestValidateRecord(t *testing.T) {
 }
 
 func TestValidateStatus(t *testing.T) {
-	good := StatusOf("A", settled(Enabled))
+	good := StatusOf("A", primaryIn(Enabled))
 	if err := good.Validate(); err != nil {
 		t.Fatalf("a good status is refused: %v", err)
 	}
-	for name, spoil := range map[string]func(s *Status){
+	for name, corrupt := range map[string]func(s *Status){
 		"no sender":      func(s *Status) { s.From = "" },
 		"no life":        func(s *Status) { s.Inc = Version{} },
 		"nothing known":  func(s *Status) { s.Applied = Version{} },
@@ -61,34 +61,34 @@ func TestValidateStatus(t *testing.T) {
 		"talks too much": func(s *Status) { s.Reason = string(make([]byte, MaxReason+1)) },
 	} {
 		s := good
-		spoil(&s)
+		corrupt(&s)
 		if s.Validate() == nil {
 			t.Errorf("%s: not refused", name)
 		}
 	}
 }
 
-// FuzzReceive gives records and statuses of any content, once valid, to members of all kinds. What
-// they decide must evolve, and leave a record that is valid again.
+// FuzzReceive delivers arbitrary valid records and statuses to members in various states. Decide
+// must not fail, and the resulting key record must be valid.
 func FuzzReceive(f *testing.F) {
-	f.Add(canonical.Marshal(settled(Enabled).Shared), canonical.Marshal(StatusOf("B", settled(Enabled))), byte(0))
-	f.Add(canonical.Marshal(updating().Shared), canonical.Marshal(StatusOf("B", settled(Deleted))), byte(3))
-	for _, spoil := range []func(*Status){
-		func(s *Status) { s.Inc.Epoch = 22 }, // newer than all that its Region has applied
-		func(s *Status) { // more than a record may list
+	f.Add(canonical.Marshal(primaryIn(Enabled).Shared), canonical.Marshal(StatusOf("B", primaryIn(Enabled))), byte(0))
+	f.Add(canonical.Marshal(updating().Shared), canonical.Marshal(StatusOf("B", primaryIn(Deleted))), byte(3))
+	for _, corrupt := range []func(*Status){
+		func(s *Status) { s.Inc.Epoch = 22 }, // incarnation newer than the sender's record
+		func(s *Status) { // more materials than a record may list
 			s.Held = make([]MaterialID, MaxHeld)
 			for i := range s.Held {
 				s.Held[i] = MaterialID{1, byte(i >> 8), byte(i)}
 			}
 		},
 	} {
-		s := settled(Enabled).View[0]
+		s := primaryIn(Enabled).View[0]
 		s.SV++
-		spoil(&s)
+		corrupt(&s)
 		f.Add([]byte(nil), canonical.Marshal(s), byte(1))
 	}
 	f.Fuzz(func(t *testing.T, record, status []byte, which byte) {
-		members := []*Local{nil, settled(Enabled), updating(), orphaned(), settled(Creating), settled(PendingReplicaDeletion), settled(Deleted)}
+		members := []*Local{nil, primaryIn(Enabled), updating(), orphaned(), primaryIn(Creating), primaryIn(PendingReplicaDeletion), primaryIn(Deleted)}
 		l := &Local{}
 		if m := members[int(which)%len(members)]; m != nil {
 			l = m

@@ -1,8 +1,9 @@
-// Package mutanttest shows that tests which find nothing would find something: it compiles a test with a defect in a copy of the
-// source, and requires that the test fails.
+// Package mutanttest supports mutation testing: it compiles a test against a copy of the source
+// that has a deliberate bug, and requires the test to fail.
 //
-// A defect is a text of the source and what stands there instead, so the source itself knows nothing of it. To compile all of them
-// takes minutes, so that is left to `make mutants`. Any other run looks whether the texts are still there.
+// A mutant is a list of text replacements, applied with "go test -overlay", so production code
+// needs no hooks. Compiling every mutant takes minutes and is done only if MERIDIAN_MUTANTS is set,
+// as by "make mutants". Other runs check that the text to replace still exists, then skip.
 package mutanttest
 
 import (
@@ -15,12 +16,13 @@ import (
 	"testing"
 )
 
-// Finds requires that a test fails with a defect: edits are, in a file of the caller's folder, a text and what stands there instead.
-// The test is called by its name, behind its folder if that is another one. Found is what it prints then; env is added to its
-// environment.
+// Finds applies a mutant and fails t unless the named test then fails with output that matches
+// found. Each edit is a file name relative to the current directory, a text that must occur exactly
+// once in that file, and its replacement. A test in another package is named by its directory, as
+// in "../sim/TestSeeds". The variables in env are added to the test's environment.
 func Finds(t *testing.T, test string, edits [][3]string, found *regexp.Regexp, env ...string) {
 	t.Helper()
-	overlay, err := json.Marshal(map[string]any{"Replace": plant(t, edits)})
+	overlay, err := json.Marshal(map[string]any{"Replace": applyEdits(t, edits)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,8 +33,8 @@ func Finds(t *testing.T, test string, edits [][3]string, found *regexp.Regexp, e
 	if os.Getenv("MERIDIAN_MUTANTS") == "" {
 		return
 	}
-	folder, name := filepath.Split(test)
-	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", file, "-run", "^"+name+"$", "./"+folder)
+	dir, name := filepath.Split(test)
+	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", file, "-run", "^"+name+"$", "./"+dir)
 	run.Env = append(os.Environ(), env...)
 	out, err := run.CombinedOutput()
 	first := found.Find(out)
@@ -42,8 +44,9 @@ func Finds(t *testing.T, test string, edits [][3]string, found *regexp.Regexp, e
 	t.Logf("%s", first)
 }
 
-// plant writes changed copies of files, and returns them by the files' paths.
-func plant(t *testing.T, edits [][3]string) map[string]string {
+// applyEdits writes edited copies of source files to temporary directories, and returns a map from
+// each original path to its copy.
+func applyEdits(t *testing.T, edits [][3]string) map[string]string {
 	copies := map[string]string{}
 	for _, e := range edits {
 		path, err := filepath.Abs(e[0])

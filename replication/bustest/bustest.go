@@ -1,5 +1,5 @@
-// Package bustest is the conformance suite of replication.Bus: what every bus must do when the
-// network is whole, and when the way is cut.
+// Package bustest is a conformance test suite for implementations of replication.Bus. It covers
+// both a healthy network and a one-way partition.
 //
 //	bustest.Run(t, func(t *testing.T, a, b string) bustest.Fixture { … })
 package bustest
@@ -20,42 +20,43 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// Fixture is two Regions' ends of a bus that loses nothing.
+// Fixture holds two Regions' endpoints of a lossless bus under test.
 type Fixture struct {
 	A, B replication.Bus
-	// Cut cuts, or heals, the way of A's requests to B; nil where the bus cannot be cut.
+	// Cut blocks or unblocks requests from A to B. If it is nil, the partition test is skipped.
 	Cut func(cut bool)
 }
 
-// Names of the Regions in a Fixture.
+// Names of the two Regions in a Fixture.
 const (
 	a = "us-east-1"
 	b = "eu-west-1"
 )
 
-// patience bounds what must happen; it is never waited for in full by a bus that conforms.
-const patience = 10 * time.Second
+// timeout limits operations that are expected to succeed. A conforming bus never reaches it.
+const timeout = 10 * time.Second
 
-// Run runs the suite. Each test has a testing/synctest bubble, makes a Fixture there and cleans up with t.
+// Run runs the conformance suite. Each subtest calls fixture inside its own testing/synctest
+// bubble; fixture should register its cleanup with t.
 func Run(t *testing.T, fixture func(t *testing.T, a, b string) Fixture) {
 	for _, c := range []struct {
 		name string
 		run  func(t *testing.T, f Fixture)
 	}{
-		{"AnswersArrive", answersArrive},
-		{"AnswersBelongToTheirRequests", answersBelong},
-		{"LargestEnvelopePasses", largestPasses},
-		{"LargerEnvelopeIsRefused", largerIsRefused},
-		{"BothWaysAtOnce", bothWays},
-		{"NobodyServes", nobodyServes},
-		{"UnknownRegion", unknownRegion},
-		{"NoAnswer", noAnswer},
-		{"CallerGivesUp", callerGivesUp},
-		{"StopWaitsForHandlers", stopWaits},
-		{"StopEndsServing", stopEnds},
-		{"AnotherServesAfterStop", servesAgain},
-		{"CutAndHealed", cutAndHealed},
-		{"ATraceGoesAlong", traceGoesAlong},
+		{"AnswersArrive", testRoundTrip},
+		{"AnswersBelongToTheirRequests", testConcurrentRequests},
+		{"LargestEnvelopePasses", testMaxEnvelope},
+		{"LargerEnvelopeIsRefused", testOversizedEnvelope},
+		{"BothWaysAtOnce", testBidirectional},
+		{"NobodyServes", testNoHandler},
+		{"UnknownRegion", testUnknownRegion},
+		{"NoAnswer", testNoResponse},
+		{"CallerGivesUp", testCancellation},
+		{"StopWaitsForHandlers", testStopWaitsForHandlers},
+		{"StopEndsServing", testStopEndsServing},
+		{"AnotherServesAfterStop", testServeAfterStop},
+		{"CutAndHealed", testPartitionAndHeal},
+		{"ATraceGoesAlong", testTracePropagation},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { c.run(t, fixture(t, a, b)) })
@@ -63,7 +64,7 @@ func Run(t *testing.T, fixture func(t *testing.T, a, b string) Fixture) {
 	}
 }
 
-// Serve has a bus answer with h until the test ends, or stop is called.
+// Serve serves requests on bus with h until the test ends or stop is called.
 func Serve(t *testing.T, bus replication.Bus, h replication.Handler) (stop func()) {
 	t.Helper()
 	stop, err := bus.Serve(h)
@@ -75,13 +76,13 @@ func Serve(t *testing.T, bus replication.Bus, h replication.Handler) (stop func(
 }
 
 func request(bus replication.Bus, dst string, kind replication.Kind, envelope []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return bus.Request(ctx, dst, kind, envelope)
 }
 
-// describe answers with what arrived.
-func describe(_ context.Context, src string, kind replication.Kind, envelope []byte) []byte {
+// echo is a handler that responds with the request's source, kind and envelope.
+func echo(_ context.Context, src string, kind replication.Kind, envelope []byte) []byte {
 	return fmt.Appendf(nil, "%s %s %s", src, kind, envelope)
 }
 
@@ -105,13 +106,14 @@ func wantError(t *testing.T, err error, either ...error) {
 	t.Fatalf("error %v, not one of %v", err, either)
 }
 
-// traceGoesAlong sends a request in a trace, and one in none.
-func traceGoesAlong(t *testing.T, f Fixture) {
+// testTracePropagation checks that the handler sees the trace context of a traced request, and none
+// for an untraced one.
+func testTracePropagation(t *testing.T, f Fixture) {
 	Serve(t, f.B, func(ctx context.Context, _ string, _ replication.Kind, _ []byte) []byte {
 		return []byte("in " + trace.Incoming(ctx))
 	})
 	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	traced, _ := trace.New(noop.NewTracerProvider()).Continue(ctx, "tell", parent)
 	got, err := f.A.Request(traced, b, replication.KindRecord, []byte("hello"))
@@ -120,16 +122,16 @@ func traceGoesAlong(t *testing.T, f Fixture) {
 	want(t, got, err, "in ")
 }
 
-func answersArrive(t *testing.T, f Fixture) {
-	Serve(t, f.B, describe)
+func testRoundTrip(t *testing.T, f Fixture) {
+	Serve(t, f.B, echo)
 	for _, kind := range replication.Kinds {
 		got, err := request(f.A, b, kind, []byte("hello"))
 		want(t, got, err, a+" "+string(kind)+" hello")
 	}
 }
 
-func answersBelong(t *testing.T, f Fixture) {
-	Serve(t, f.B, describe)
+func testConcurrentRequests(t *testing.T, f Fixture) {
+	Serve(t, f.B, echo)
 	var wg sync.WaitGroup
 	for i := range 100 {
 		wg.Go(func() {
@@ -143,24 +145,24 @@ func answersBelong(t *testing.T, f Fixture) {
 	wg.Wait()
 }
 
-func largestPasses(t *testing.T, f Fixture) {
+func testMaxEnvelope(t *testing.T, f Fixture) {
 	envelope := bytes.Repeat([]byte{0xa5}, replication.MaxEnvelope)
 	Serve(t, f.B, func(_ context.Context, _ string, _ replication.Kind, e []byte) []byte { return e })
 	got, err := request(f.A, b, replication.KindRecord, envelope)
 	want(t, got, err, string(envelope))
 }
 
-func largerIsRefused(t *testing.T, f Fixture) {
-	Serve(t, f.B, describe)
+func testOversizedEnvelope(t *testing.T, f Fixture) {
+	Serve(t, f.B, echo)
 	if _, err := request(f.A, b, replication.KindRecord, make([]byte, replication.MaxEnvelope+1)); err == nil {
 		t.Fatal("an envelope larger than the limit passed")
 	}
 }
 
-func bothWays(t *testing.T, f Fixture) {
-	Serve(t, f.A, describe)
+func testBidirectional(t *testing.T, f Fixture) {
+	Serve(t, f.A, echo)
 	Serve(t, f.B, func(ctx context.Context, src string, kind replication.Kind, e []byte) []byte {
-		got, err := f.B.Request(ctx, src, kind, e) // ask back while being asked
+		got, err := f.B.Request(ctx, src, kind, e) // send a request back from inside the handler
 		if err != nil {
 			return []byte(err.Error())
 		}
@@ -170,17 +172,17 @@ func bothWays(t *testing.T, f Fixture) {
 	want(t, got, err, b+" dig x")
 }
 
-func nobodyServes(t *testing.T, f Fixture) {
+func testNoHandler(t *testing.T, f Fixture) {
 	_, err := request(f.A, b, replication.KindRecord, nil)
 	wantError(t, err, replication.ErrUnreachable)
 }
 
-func unknownRegion(t *testing.T, f Fixture) {
+func testUnknownRegion(t *testing.T, f Fixture) {
 	_, err := request(f.A, "mars-north-1", replication.KindRecord, nil)
 	wantError(t, err, replication.ErrUnreachable)
 }
 
-func noAnswer(t *testing.T, f Fixture) {
+func testNoResponse(t *testing.T, f Fixture) {
 	Serve(t, f.B, func(context.Context, string, replication.Kind, []byte) []byte { return nil })
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
@@ -188,7 +190,7 @@ func noAnswer(t *testing.T, f Fixture) {
 	wantError(t, err, replication.ErrNoAnswer)
 }
 
-func callerGivesUp(t *testing.T, f Fixture) {
+func testCancellation(t *testing.T, f Fixture) {
 	arrived, release := make(chan struct{}), make(chan struct{})
 	Serve(t, f.B, func(context.Context, string, replication.Kind, []byte) []byte {
 		close(arrived)
@@ -205,11 +207,11 @@ func callerGivesUp(t *testing.T, f Fixture) {
 	wantError(t, err, context.Canceled, replication.ErrNoAnswer)
 }
 
-func stopWaits(t *testing.T, f Fixture) {
+func testStopWaitsForHandlers(t *testing.T, f Fixture) {
 	arrived, ended := make(chan struct{}), make(chan struct{})
 	stop := Serve(t, f.B, func(ctx context.Context, _ string, _ replication.Kind, _ []byte) []byte {
 		close(arrived)
-		<-ctx.Done() // stop tells the handlers, then waits for them
+		<-ctx.Done() // stop must cancel handlers before waiting for them
 		close(ended)
 		return []byte("done")
 	})
@@ -230,29 +232,29 @@ func stopWaits(t *testing.T, f Fixture) {
 	<-asked
 }
 
-func stopEnds(t *testing.T, f Fixture) {
-	stop := Serve(t, f.B, describe)
+func testStopEndsServing(t *testing.T, f Fixture) {
+	stop := Serve(t, f.B, echo)
 	got, err := request(f.A, b, replication.KindStatus, nil)
 	want(t, got, err, a+" st ")
 	stop()
-	stop() // harmless
+	stop() // stop must be idempotent
 	_, err = request(f.A, b, replication.KindStatus, nil)
 	wantError(t, err, replication.ErrUnreachable)
 }
 
-func servesAgain(t *testing.T, f Fixture) {
-	Serve(t, f.B, describe)()
+func testServeAfterStop(t *testing.T, f Fixture) {
+	Serve(t, f.B, echo)()
 	Serve(t, f.B, func(context.Context, string, replication.Kind, []byte) []byte { return []byte("second") })
 	got, err := request(f.A, b, replication.KindStatus, nil)
 	want(t, got, err, "second")
 }
 
-func cutAndHealed(t *testing.T, f Fixture) {
+func testPartitionAndHeal(t *testing.T, f Fixture) {
 	if f.Cut == nil {
 		t.Skip("this bus cannot be cut")
 	}
-	Serve(t, f.A, describe)
-	Serve(t, f.B, describe)
+	Serve(t, f.A, echo)
+	Serve(t, f.B, echo)
 	f.Cut(true)
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	defer cancel()
@@ -265,9 +267,10 @@ func cutAndHealed(t *testing.T, f Fixture) {
 	want(t, got, err, a+" st again")
 }
 
-// eventually repeats an attempt: a bus may need a moment to see that the way is whole again.
+// eventually retries attempt until it succeeds or times out, since a bus may need time to reconnect
+// after a partition heals.
 func eventually(attempt func() ([]byte, error)) (got []byte, err error) {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for time.Now().Before(deadline) {
 		if got, err = attempt(); err == nil {
 			return got, nil

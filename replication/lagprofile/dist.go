@@ -9,31 +9,31 @@ import (
 	"time"
 )
 
-// Shape is the form of a distribution.
+// Shape is the type of a delay distribution.
 type Shape string
 
-// The shapes.
+// Distribution shapes. The comments describe how each uses the fields of [Dist].
 const (
 	Constant    Shape = "constant"    // always Values[0]
 	Uniform     Shape = "uniform"     // between Values[0] and Values[1]
-	Exponential Shape = "exponential" // with the mean Values[0], at most Most
-	Lognormal   Shape = "lognormal"   // with the median Values[0] and the 99th percentile Values[1], at most Most
-	Percentiles Shape = "percentiles" // Values at the percentages Points, straight between them
+	Exponential Shape = "exponential" // mean Values[0], capped at Most
+	Lognormal   Shape = "lognormal"   // median Values[0] and p99 Values[1], capped at Most
+	Percentiles Shape = "percentiles" // Values at the percentiles in Points, interpolated linearly
 )
 
-// Dist is a distribution of delays. The zero Dist is no delay.
+// Dist is a probability distribution of delays. The zero value means no delay.
 type Dist struct {
 	Shape  Shape           `json:"shape,omitempty"`
 	Values []time.Duration `json:"valuesNanos,omitempty"`
-	Points []float64       `json:"points,omitempty"` // of Percentiles, from 0 to 100
+	Points []float64       `json:"points,omitempty"` // for shape Percentiles: increasing from 0 to 100
 	Most   time.Duration   `json:"mostNanos,omitempty"`
 }
 
-// Of returns the distribution that is always d.
+// Fixed returns a distribution whose delay is always d.
 func Of(d time.Duration) Dist { return Dist{Shape: Constant, Values: []time.Duration{d}} }
 
-// needs is how many values a shape has.
-func (s Shape) needs() int {
+// numValues returns how many Values the shape requires, or -1 if the number is not fixed.
+func (s Shape) numValues() int {
 	switch s {
 	case Constant, Exponential:
 		return 1
@@ -43,7 +43,7 @@ func (s Shape) needs() int {
 	return -1
 }
 
-// Validate says what is wrong with a distribution.
+// Validate returns an error if the distribution's parameters do not suit its shape.
 func (d Dist) Validate() error {
 	if d.Shape == "" {
 		if len(d.Values)+len(d.Points) > 0 {
@@ -51,7 +51,7 @@ func (d Dist) Validate() error {
 		}
 		return nil
 	}
-	if n := d.Shape.needs(); n >= 0 && len(d.Values) != n {
+	if n := d.Shape.numValues(); n >= 0 && len(d.Values) != n {
 		return fmt.Errorf("%s has %d delays, not %d", d.Shape, len(d.Values), n)
 	}
 	for _, v := range append([]time.Duration{d.Most}, d.Values...) {
@@ -92,10 +92,11 @@ func (d Dist) checkPoints() error {
 	return nil
 }
 
-// p99 is how many standard deviations the 99th percentile of a normal distribution is above its middle.
+// p99 is the z-score of the 99th percentile of a normal distribution.
 const p99 = 2.3263478740408408
 
-// At returns the delay below which the part u of all delays is, for u in [0, 1); whole milliseconds.
+// At returns the delay at quantile u, for u in [0, 1), rounded to milliseconds. It is the inverse
+// of the cumulative distribution function.
 func (d Dist) At(u float64) time.Duration {
 	var v float64
 	switch d.Shape {
@@ -121,11 +122,11 @@ func (d Dist) At(u float64) time.Duration {
 		part := (100*u - d.Points[i-1]) / (d.Points[i] - d.Points[i-1])
 		v = float64(d.Values[i-1]) + part*float64(d.Values[i]-d.Values[i-1])
 	}
-	v = min(v, float64(d.Longest())) // before it is a whole number: it may be too great for one
+	v = min(v, float64(d.Longest())) // cap before converting, to avoid overflowing time.Duration
 	return min(time.Duration(v).Round(time.Millisecond), d.Longest())
 }
 
-// Longest is the longest delay that there can be.
+// Longest returns the maximum delay that the distribution can produce.
 func (d Dist) Longest() time.Duration {
 	switch d.Shape {
 	case "":
@@ -136,7 +137,7 @@ func (d Dist) Longest() time.Duration {
 	return d.Values[len(d.Values)-1]
 }
 
-// String says what the distribution is, for people.
+// String returns a human-readable description of the distribution.
 func (d Dist) String() string {
 	switch d.Shape {
 	case "":

@@ -1,15 +1,13 @@
-// Package lagprofile says how long what one Region tells another stays on its way.
+// Package lagprofile defines lag profiles: configurable delays that simulate eventual consistency,
+// mainly in cross-Region replication.
 //
-// A Profile gives each class of message (a replica's birth, a change of shared properties, a move of the primary
-// role, key material, a status) a distribution of delays, for all links or for some, each direction by itself. A
-// delay is a function of the profile's seed and of what is delayed: asking again gives the same delay, so a new leader
-// goes on where the last one left off.
+// A [Profile] assigns a delay distribution to each [Class] of message, either for all links or for
+// one direction between two Regions. Each delay is a deterministic function of the profile's seed
+// and the message, so a new leader computes the same delay as its predecessor.
 //
-// Profiles are YAML files; seven are built in, see Presets. Parse promises that a file is a profile or is refused with
-// each defect and its line. This package moves nothing and reads no clock: package replication holds messages back.
+// Profiles are written in YAML, and [Presets] lists the built-in ones. The package only computes
+// delays; package replication applies them. It reads no clock and starts no goroutines.
 //
 //	p, err := lagprofile.Preset("aws-like")
 //	d := p.Delay(lagprofile.Link{From: "us-east-1", To: "eu-west-1"}, lagprofile.Creation, key, version)
-//
-// All of it are values; nothing here starts a goroutine.
 package lagprofile

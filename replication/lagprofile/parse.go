@@ -15,20 +15,20 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
-// MaxBytes bounds the file of a profile.
+// MaxBytes is the maximum size of a lag profile file.
 const MaxBytes = 1 << 16
 
-// presets are the profiles that are built in.
+// presets holds the YAML files of the built-in profiles.
 //
 //go:embed presets/*.yaml
 var presets embed.FS
 
-// Presets are the names of the profiles that are built in, the least delays first.
+// Presets returns the names of the built-in lag profiles, starting with the least delayed.
 func Presets() []string {
 	return []string{"instant", "aws-like", "gcp-like", "azure-mhsm-like", "slow-replicas", "yandex-like", "adversarial"}
 }
 
-// Preset returns a profile that is built in.
+// Preset returns the built-in lag profile with the given name.
 func Preset(name string) (Profile, error) {
 	text, err := PresetText(name)
 	if err != nil {
@@ -37,7 +37,7 @@ func Preset(name string) (Profile, error) {
 	return Parse(text)
 }
 
-// PresetText returns the file of a profile that is built in.
+// PresetText returns the YAML source of the built-in lag profile with the given name.
 func PresetText(name string) ([]byte, error) {
 	if !slices.Contains(Presets(), name) {
 		return nil, fmt.Errorf("no lag profile %.40q is built in: there are %s", name, strings.Join(Presets(), ", "))
@@ -45,7 +45,8 @@ func PresetText(name string) ([]byte, error) {
 	return presets.ReadFile(path.Join("presets", name+".yaml"))
 }
 
-// Parse reads the file of a profile; it trusts nothing. An error names each defect and its line.
+// Parse parses and validates a lag profile from untrusted YAML. The error lists each problem with
+// its line number.
 func Parse(text []byte) (Profile, error) {
 	var p Profile
 	r := &reader{}
@@ -99,8 +100,8 @@ func (r *reader) classes(into *map[Class]Dist) func(*yaml.Node) {
 
 func (r *reader) rule(n *yaml.Node) (out Rule) {
 	r.Fields(n, "a link", strictyaml.Members{
-		"from":    r.place(&out.From),
-		"to":      r.place(&out.To),
+		"from":    r.region(&out.From),
+		"to":      r.region(&out.To),
 		"both":    r.Bool(&out.Both),
 		"classes": r.classes(&out.Classes),
 	})
@@ -110,7 +111,7 @@ func (r *reader) rule(n *yaml.Node) (out Rule) {
 	return out
 }
 
-func (r *reader) place(into *string) func(*yaml.Node) {
+func (r *reader) region(into *string) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		r.Text(into)(n)
 		if len(*into) > maxName {
@@ -119,12 +120,13 @@ func (r *reader) place(into *string) func(*yaml.Node) {
 	}
 }
 
-// dist reads a delay, or a mapping with one shape.
+// dist returns a YAML decoder for a distribution, written either as a constant duration or as a
+// mapping with exactly one shape.
 func (r *reader) dist(into *Dist) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		n = strictyaml.Resolve(n)
 		if n.Kind == yaml.ScalarNode {
-			*into = Of(r.span(n))
+			*into = Of(r.duration(n))
 			return
 		}
 		var shapes []Shape
@@ -135,26 +137,26 @@ func (r *reader) dist(into *Dist) func(*yaml.Node) {
 				read(n)
 			}
 		}
-		spans := func(n *yaml.Node) {
+		durations := func(n *yaml.Node) {
 			if n.Kind == yaml.ScalarNode {
-				into.Values = append(into.Values, r.span(n))
+				into.Values = append(into.Values, r.duration(n))
 				return
 			}
-			r.List(n, "delays", 2, func(n *yaml.Node) { into.Values = append(into.Values, r.span(n)) })
+			r.List(n, "delays", 2, func(n *yaml.Node) { into.Values = append(into.Values, r.duration(n)) })
 		}
 		before := len(shapes)
 		r.Fields(n, "a distribution", strictyaml.Members{
-			string(Constant): shape(Constant, spans), string(Uniform): shape(Uniform, spans),
-			string(Exponential): shape(Exponential, spans), string(Lognormal): shape(Lognormal, spans),
+			string(Constant): shape(Constant, durations), string(Uniform): shape(Uniform, durations),
+			string(Exponential): shape(Exponential, durations), string(Lognormal): shape(Lognormal, durations),
 			string(Percentiles): shape(Percentiles, r.points(into)),
-			"most":              func(n *yaml.Node) { into.Most = r.span(n) },
+			"most":              func(n *yaml.Node) { into.Most = r.duration(n) },
 		})
 		switch {
 		case len(shapes)-before != 1:
 			r.Fail(n, "a distribution has one shape, not %d", len(shapes)-before)
 			*into = Dist{}
-		case into.Shape.needs() >= 0 && into.Shape.needs() != len(into.Values):
-			r.Fail(n, "%s has %d delay(s), not %d", into.Shape, into.Shape.needs(), len(into.Values))
+		case into.Shape.numValues() >= 0 && into.Shape.numValues() != len(into.Values):
+			r.Fail(n, "%s has %d delay(s), not %d", into.Shape, into.Shape.numValues(), len(into.Values))
 			*into = Dist{}
 		default:
 			if err := into.Validate(); err != nil {
@@ -173,17 +175,17 @@ func (r *reader) points(into *Dist) func(*yaml.Node) {
 			return
 		}
 		into.Points = append(into.Points, at)
-		into.Values = append(into.Values, r.spanOf(n, value))
+		into.Values = append(into.Values, r.parseDuration(n, value))
 	})
 }
 
-func (r *reader) span(n *yaml.Node) time.Duration {
+func (r *reader) duration(n *yaml.Node) time.Duration {
 	var text string
 	r.Text(&text)(strictyaml.Resolve(n))
-	return r.spanOf(n, text)
+	return r.parseDuration(n, text)
 }
 
-func (r *reader) spanOf(n *yaml.Node, text string) time.Duration {
+func (r *reader) parseDuration(n *yaml.Node, text string) time.Duration {
 	d, err := time.ParseDuration(text)
 	if err != nil || d < 0 || d > MaxDelay {
 		r.Fail(n, "must be a delay such as 200ms, 3s or 6m, of at most %v, not %.20q", MaxDelay, text)

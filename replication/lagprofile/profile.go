@@ -12,77 +12,77 @@ import (
 	"time"
 )
 
-// Class is what a message is about.
+// Class is a category of update that has its own delay distribution.
 type Class string
 
-// The classes.
+// Classes of cross-Region messages.
 const (
-	Appearance Class = "appearance" // the record of a new replica: until it is there, the Region knows no such key
-	Creation   Class = "creation"   // the material of a new replica, since ReplicateKey: until it is there, it is Creating
-	Properties Class = "properties" // a record with changed shared properties
-	Primary    Class = "primary"    // a record of a hand-off of the primary role
-	Material   Class = "material"   // material of a rotation or an import for a replica that has others
-	Status     Class = "status"     // what a replica reports to its primary
+	Appearance Class = "appearance" // a new replica's key record; the key is not found until it arrives
+	Creation   Class = "creation"   // a new replica's key material, timed from ReplicateKey; it is Creating until then
+	Properties Class = "properties" // a key record with changed shared properties
+	Primary    Class = "primary"    // a key record that is part of a primary handoff
+	Material   Class = "material"   // rotated or imported key material for an existing replica
+	Status     Class = "status"     // a replica's status report to the primary
 )
 
-// The classes of what callers see late inside a Region.
+// Classes of updates that become visible late within a single Region.
 const (
-	Grants  Class = "grants"  // a new grant, without its token
-	Aliases Class = "aliases" // that an alias was made, or leads to another key
+	Grants  Class = "grants"  // a new grant, for requests without its grant token
+	Aliases Class = "aliases" // a new or retargeted alias
 )
 
-// InsideClasses are the classes that have no links.
+// LocalClasses returns the classes that apply within a Region instead of to a link.
 func InsideClasses() []Class { return []Class{Grants, Aliases} }
 
-// Classes are all classes of messages between Regions, in the order in which they are listed.
+// Classes returns all classes of cross-Region messages, in display order.
 func Classes() []Class {
 	return []Class{Appearance, Creation, Properties, Primary, Material, Status}
 }
 
-// Limits of a profile.
+// Limits on a lag profile.
 const (
 	MaxDelay = 7 * 24 * time.Hour
 	MaxLinks = 512
 	maxName  = 64
 )
 
-// Any stands for every Region in a Rule.
+// Any is the wildcard that matches every Region in a [Rule].
 const Any = "*"
 
-// Link is a direction between two Regions.
+// Link is one direction of replication between two Regions.
 type Link struct{ From, To string }
 
-// Profile is how long messages stay on their way. The zero Profile delays nothing.
+// Profile is a set of delay distributions. The zero value has no delays.
 type Profile struct {
 	Name    string         `json:"name"`
 	Seed    uint64         `json:"seed"`
-	Classes map[Class]Dist `json:"classes,omitempty"` // of every link; a class without one is not delayed
-	Links   []Rule         `json:"links,omitempty"`   // exceptions; the last that fits counts
+	Classes map[Class]Dist `json:"classes,omitempty"` // defaults for all links; a missing class is not delayed
+	Links   []Rule         `json:"links,omitempty"`   // per-link overrides; the last match wins
 	Grants  Dist           `json:"grants,omitzero"`
 	Aliases Dist           `json:"aliases,omitzero"`
 }
 
-// Rule gives classes other delays on some links.
+// Rule overrides the delays of some classes on the links that it matches.
 type Rule struct {
-	From    string         `json:"from"` // a Region, or Any
+	From    string         `json:"from"` // a Region name, or Any
 	To      string         `json:"to"`
-	Both    bool           `json:"both,omitempty"` // and the other direction
+	Both    bool           `json:"both,omitempty"` // also match the reverse direction
 	Classes map[Class]Dist `json:"classes"`
 }
 
-func (r *Rule) fits(l Link) bool {
+func (r *Rule) matches(l Link) bool {
 	one := func(rule, name string) bool { return rule == Any || rule == name }
 	return one(r.From, l.From) && one(r.To, l.To) || r.Both && one(r.From, l.To) && one(r.To, l.From)
 }
 
-// Instant reports whether nothing between Regions is ever delayed.
+// Instant reports whether the profile has no cross-Region delays.
 func (p *Profile) Instant() bool { return p.Longest() == 0 }
 
-// Dist returns the distribution of a class on a link.
+// Dist returns the delay distribution for class c on link l.
 func (p *Profile) Dist(l Link, c Class) Dist {
 	d := p.Classes[c]
 	for i := range p.Links {
-		if r := &p.Links[i]; r.fits(l) {
+		if r := &p.Links[i]; r.matches(l) {
 			if other, ok := r.Classes[c]; ok {
 				d = other
 			}
@@ -91,36 +91,37 @@ func (p *Profile) Dist(l Link, c Class) Dist {
 	return d
 }
 
-// Delay returns how long the message about a key that what names stays on its way.
-func (p *Profile) Delay(l Link, c Class, key, what string) time.Duration {
+// Delay returns the delay for a message of class c on link l. The key ID and change identify the
+// message; the same arguments always give the same delay.
+func (p *Profile) Delay(l Link, c Class, key, change string) time.Duration {
 	d := p.Dist(l, c)
 	if d.Longest() == 0 {
 		return 0
 	}
-	return d.At(chance(p.Seed, l.From, l.To, string(c), key, what))
+	return d.At(hashUniform(p.Seed, l.From, l.To, string(c), key, change))
 }
 
-// Inside is what callers see late inside a Region.
+// LocalDelays returns the nonzero delay distributions that apply within a Region.
 func (p *Profile) Inside() map[Class]Dist {
 	late := map[Class]Dist{Grants: p.Grants, Aliases: p.Aliases}
 	maps.DeleteFunc(late, func(_ Class, d Dist) bool { return d.Longest() == 0 })
 	return late
 }
 
-// GrantDelay returns how long a new grant does not count yet.
+// GrantDelay returns how long a new grant takes to become effective without its grant token.
 func (p *Profile) GrantDelay(region, key, grant string) time.Duration {
-	return p.Grants.At(chance(p.Seed, region, "grants", key, grant))
+	return p.Grants.At(hashUniform(p.Seed, region, "grants", key, grant))
 }
 
-// AliasDelay returns how long callers do not see that an alias was made or moved.
+// AliasDelay returns how long a new or retargeted alias takes to become visible.
 func (p *Profile) AliasDelay(region, account, name string) time.Duration {
-	return p.Aliases.At(chance(p.Seed, region, "aliases", account, name))
+	return p.Aliases.At(hashUniform(p.Seed, region, "aliases", account, name))
 }
 
-// chance is a number in [0, 1) that depends on all that it is given, and on nothing else.
-func chance(seed uint64, words ...string) float64 {
+// hashUniform hashes its arguments to a uniformly distributed number in [0, 1).
+func hashUniform(seed uint64, words ...string) float64 {
 	h := sha256.New()
-	_ = binary.Write(h, binary.BigEndian, seed) // a hash takes everything
+	_ = binary.Write(h, binary.BigEndian, seed) // writes to a hash never fail
 	for _, w := range words {
 		_ = binary.Write(h, binary.BigEndian, uint32(len(w)))
 		h.Write([]byte(w))
@@ -128,7 +129,7 @@ func chance(seed uint64, words ...string) float64 {
 	return float64(binary.BigEndian.Uint64(h.Sum(nil))>>11) / (1 << 53)
 }
 
-// Longest is the longest delay between Regions that there can be.
+// Longest returns the maximum cross-Region delay that the profile can produce.
 func (p *Profile) Longest() (longest time.Duration) {
 	for _, d := range p.Classes {
 		longest = max(longest, d.Longest())
@@ -141,11 +142,13 @@ func (p *Profile) Longest() (longest time.Duration) {
 	return longest
 }
 
-// Handoff is how long a hand-off of the primary role may take before it is given up: usual, or four times the
-// longest delay, whichever is more.
+// HandoffTimeout returns the timeout for a primary handoff under this profile: the greater of usual
+// and four times the longest delay.
 func (p *Profile) Handoff(usual time.Duration) time.Duration { return max(usual, 4*p.Longest()) }
 
-// With returns the profile with one class, or all messages with an empty c, on one link, or all with empty names, delayed by d.
+// With returns a copy of the profile in which class c has distribution d on link l, and on the
+// reverse link if both is set. An empty c means all cross-Region classes, and an empty Region name
+// means any Region. The link is ignored for Grants and Aliases.
 func (p *Profile) With(l Link, both bool, c Class, d Dist) Profile {
 	classes := Classes()
 	if c != "" {
@@ -156,7 +159,7 @@ func (p *Profile) With(l Link, both bool, c Class, d Dist) Profile {
 		given[c] = d
 	}
 	out := *p
-	out.Name = cmp.Or(strings.TrimSuffix(p.Name, changed), "instant") + changed
+	out.Name = cmp.Or(strings.TrimSuffix(p.Name, changedSuffix), "instant") + changedSuffix
 	switch c {
 	case Grants:
 		out.Grants = d
@@ -173,8 +176,8 @@ func (p *Profile) With(l Link, both bool, c Class, d Dist) Profile {
 	return out
 }
 
-// changed is added to the name of a profile that was changed since it was read.
-const changed = " (changed)"
+// changedSuffix is appended to the name of a profile modified by With.
+const changedSuffix = " (changed)"
 
 func orAny(name string) string {
 	if name == "" {
@@ -183,7 +186,7 @@ func orAny(name string) string {
 	return name
 }
 
-// covered reports whether b gives every class that a gives.
+// covered reports whether every class in a is also in b.
 func covered(a, b map[Class]Dist) bool {
 	for c := range a {
 		if _, ok := b[c]; !ok {
@@ -193,7 +196,8 @@ func covered(a, b map[Class]Dist) bool {
 	return true
 }
 
-// Validate says what is wrong with a profile.
+// Validate returns an error if the profile exceeds a limit or has an invalid class, link or
+// distribution.
 func (p *Profile) Validate() error {
 	if len(p.Name) > maxName {
 		return fmt.Errorf("a name of %d bytes, at most %d", len(p.Name), maxName)
@@ -215,7 +219,7 @@ func (p *Profile) Validate() error {
 func checkClasses(classes map[Class]Dist) error {
 	for c, d := range classes {
 		if !slices.Contains(Classes(), c) {
-			return fmt.Errorf("there is no class %.40q: it is one of %s", c, joined())
+			return fmt.Errorf("there is no class %.40q: it is one of %s", c, classNames())
 		}
 		if err := d.Validate(); err != nil {
 			return fmt.Errorf("%s: %w", c, err)
@@ -224,7 +228,7 @@ func checkClasses(classes map[Class]Dist) error {
 	return nil
 }
 
-func joined() string {
+func classNames() string {
 	var names []string
 	for _, c := range Classes() {
 		names = append(names, string(c))

@@ -13,7 +13,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-// TestPresets shows what each profile that is built in means.
+// TestPresets compares the quantiles of each built-in profile with a golden file.
 func TestPresets(t *testing.T) {
 	var b strings.Builder
 	for _, name := range Presets() {
@@ -47,7 +47,7 @@ func TestPresets(t *testing.T) {
 	}
 }
 
-func TestDefectsAreNamedWithTheirLines(t *testing.T) {
+func TestParseErrorsIncludeLine(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"", "line 1: the file is empty"},
 		{"name: x\nclases: {}\n", "line 2: a lag profile has no member \"clases\" (did you mean classes?)"},
@@ -74,7 +74,7 @@ func TestDefectsAreNamedWithTheirLines(t *testing.T) {
 	}
 }
 
-func TestExceptionsOfLinks(t *testing.T) {
+func TestLinkOverrides(t *testing.T) {
 	p, err := Parse([]byte(`
 classes: {properties: 1s, status: 2s}
 links:
@@ -115,9 +115,9 @@ links:
 	}
 }
 
-// TestDelaysFollowTheirDistribution: over many keys, delays lie where the distribution says, and are the same when
-// asked again.
-func TestDelaysFollowTheirDistribution(t *testing.T) {
+// TestDelaysFollowDistribution checks, over many keys, that delays are deterministic, within
+// bounds, and have the expected median.
+func TestDelaysFollowDistribution(t *testing.T) {
 	l := Link{"us-east-1", "eu-west-1"}
 	for _, name := range Presets()[1:] {
 		p, _ := Preset(name)

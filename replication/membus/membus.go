@@ -1,10 +1,12 @@
-// Package membus is replication's Bus inside one process: it loses, repeats, delays and reorders
-// messages by seed, and is cut per direction, on command.
+// Package membus is an in-process replication.Bus for tests. It loses, duplicates, delays and
+// reorders messages pseudo-randomly, and supports one-way partitions.
 //
-// A request that is lost, or whose answer is, ends in ErrNoAnswer; a cut is felt only at the moment
-// of delivery, as on a network. With the same seed and the same order of calls the fates are the
-// same. It waits with the time package alone and never holds a lock over a wait, so it runs in a
-// testing/synctest bubble. Each message on its way has a goroutine; Close ends them and waits.
+// The same seed and order of calls produce the same faults. A lost request or response results in
+// ErrNoResponse. As on a real network, a partition affects a message at delivery time, not when it
+// is sent.
+//
+// The package never waits while holding a lock, so it works in a testing/synctest bubble. Each
+// message in flight has a goroutine, which Close stops and waits for.
 //
 //	network := membus.New(membus.Options{Seed: 1, Loss: 0.3, Delay: 50 * time.Millisecond})
 //	a, b := network.Join("us-east-1"), network.Join("eu-west-1")
@@ -22,33 +24,33 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// Options are a network's habits.
+// Options configures the faults and timing of a [Network].
 type Options struct {
 	Seed      uint64
-	Loss      float64       // probability that a message, or an answer, is lost
-	Duplicate float64       // probability that a message arrives twice
-	Delay     time.Duration // each message takes between nothing and this
-	Timeout   time.Duration // for an answer; 0: two seconds
+	Loss      float64       // probability of losing each request and each response
+	Duplicate float64       // probability that a request is delivered twice
+	Delay     time.Duration // maximum one-way delay; delays are uniformly distributed
+	Timeout   time.Duration // response timeout; 0 means two seconds
 }
 
 const defaultTimeout = 2 * time.Second
 
-// Network connects the Regions that joined it.
+// Network is a simulated network between Regions.
 type Network struct {
-	ctx    context.Context
-	cancel context.CancelFunc
-	onWay  sync.WaitGroup
+	ctx      context.Context
+	cancel   context.CancelFunc
+	inflight sync.WaitGroup
 
 	mu      sync.Mutex
 	options Options
 	random  *rand.Rand
 	cut     map[[2]string]bool
 	serving map[string]*serving
-	storm   int // grows with each Wipe: what left in an older one is lost
+	epoch   int // incremented by Wipe; messages sent in an earlier epoch are dropped
 	tap     func(src, dst string, kind replication.Kind, envelope []byte)
 }
 
-// New returns a network without Regions.
+// New returns a network with no Regions.
 func New(o Options) *Network {
 	if o.Timeout == 0 {
 		o.Timeout = defaultTimeout
@@ -61,44 +63,46 @@ func New(o Options) *Network {
 	return n
 }
 
-// Close loses everything on its way and waits for the goroutines.
+// Close drops all messages in flight and waits for their goroutines to exit.
 func (n *Network) Close() {
 	n.cancel()
-	n.onWay.Wait()
+	n.inflight.Wait()
 }
 
-// Join returns the end of a Region's leader.
+// Join returns the bus endpoint for a Region's leader.
 func (n *Network) Join(region string) *Bus { return &Bus{network: n, region: region} }
 
-// SetLoss changes the probability that a message is lost.
+// SetLoss sets the probability of losing each request and each response.
 func (n *Network) SetLoss(p float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.options.Loss = p
 }
 
-// Cut cuts, or heals, the way of requests from one Region to another, their answers included.
+// Cut blocks or unblocks requests from one Region to another, and their responses. Requests in the
+// opposite direction are not affected.
 func (n *Network) Cut(from, to string, cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cut[[2]string{from, to}] = cut
 }
 
-// Wipe loses everything that is on its way now.
+// Wipe drops all messages that are currently in flight.
 func (n *Network) Wipe() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.storm++
+	n.epoch++
 }
 
-// Tap shows every request to f when it is sent. f may keep the envelope and must not block.
+// Tap makes the network call f for every request sent. The function may retain the envelope and
+// must not block.
 func (n *Network) Tap(f func(src, dst string, kind replication.Kind, envelope []byte)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tap = f
 }
 
-// Bus is one Region's end.
+// Bus is one Region's endpoint on a [Network].
 type Bus struct {
 	network *Network
 	region  string
@@ -106,28 +110,28 @@ type Bus struct {
 
 var _ replication.Bus = (*Bus)(nil)
 
-// fate is what becomes of a request.
-type fate struct {
-	storm     int
-	there     []time.Duration // one for each copy that arrives
-	back      time.Duration
-	lostThere bool
-	lostBack  bool
-	timeout   time.Duration
-	trace     string // that the request is part of
+// faultPlan holds the randomly chosen delays and losses for one request and its response.
+type faultPlan struct {
+	epoch         int
+	requestDelays []time.Duration // one delay per delivered copy of the request
+	responseDelay time.Duration
+	requestLost   bool
+	responseLost  bool
+	timeout       time.Duration
+	trace         string // the request's trace context
 }
 
-func (n *Network) fate(src, dst string, kind replication.Kind, envelope []byte) fate {
+func (n *Network) planFaults(src, dst string, kind replication.Kind, envelope []byte) faultPlan {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.tap != nil {
 		n.tap(src, dst, kind, slices.Clone(envelope))
 	}
 	o := n.options
-	f := fate{storm: n.storm, timeout: o.Timeout, there: []time.Duration{n.delay()}, back: n.delay()}
-	f.lostThere, f.lostBack = n.random.Float64() < o.Loss, n.random.Float64() < o.Loss
+	f := faultPlan{epoch: n.epoch, timeout: o.Timeout, requestDelays: []time.Duration{n.delay()}, responseDelay: n.delay()}
+	f.requestLost, f.responseLost = n.random.Float64() < o.Loss, n.random.Float64() < o.Loss
 	if n.random.Float64() < o.Duplicate {
-		f.there = append(f.there, n.delay())
+		f.requestDelays = append(f.requestDelays, n.delay())
 	}
 	return f
 }
@@ -139,11 +143,11 @@ func (n *Network) delay() time.Duration {
 	return time.Duration(n.random.Int64N(int64(n.options.Delay)))
 }
 
-// open reports whether what left in a storm passes now.
-func (n *Network) open(src, dst string, storm int) bool {
+// canDeliver reports whether a message sent in the given Wipe epoch can be delivered now.
+func (n *Network) canDeliver(src, dst string, epoch int) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.storm == storm && !n.cut[[2]string{src, dst}]
+	return n.epoch == epoch && !n.cut[[2]string{src, dst}]
 }
 
 // Request implements replication.Bus.
@@ -152,18 +156,18 @@ func (b *Bus) Request(ctx context.Context, dst string, kind replication.Kind, en
 		return nil, fmt.Errorf("envelope of %d bytes: too large", len(envelope))
 	}
 	n := b.network
-	f := n.fate(b.region, dst, kind, envelope)
+	f := n.planFaults(b.region, dst, kind, envelope)
 	f.trace = trace.Parent(ctx)
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
-	answers := make(chan answer, len(f.there))
-	if !f.lostThere {
-		for _, delay := range f.there {
-			n.onWay.Go(func() { n.carry(b.region, dst, kind, slices.Clone(envelope), f, delay, answers) })
+	responses := make(chan response, len(f.requestDelays))
+	if !f.requestLost {
+		for _, delay := range f.requestDelays {
+			n.inflight.Go(func() { n.deliver(b.region, dst, kind, slices.Clone(envelope), f, delay, responses) })
 		}
 	}
 	select {
-	case a := <-answers:
+	case a := <-responses:
 		return a.envelope, a.err
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w from %s: %w", replication.ErrNoAnswer, dst, ctx.Err())
@@ -172,18 +176,19 @@ func (b *Bus) Request(ctx context.Context, dst string, kind replication.Kind, en
 	}
 }
 
-type answer struct {
+type response struct {
 	envelope []byte
 	err      error
 }
 
-// carry brings one copy of a request to dst and its answer back.
-func (n *Network) carry(src, dst string, kind replication.Kind, envelope []byte, f fate, delay time.Duration, answers chan<- answer) {
-	if !n.wait(delay) || !n.open(src, dst, f.storm) {
+// deliver delivers one copy of a request to dst and sends the response to responses, unless either
+// is lost.
+func (n *Network) deliver(src, dst string, kind replication.Kind, envelope []byte, f faultPlan, delay time.Duration, responses chan<- response) {
+	if !n.wait(delay) || !n.canDeliver(src, dst, f.epoch) {
 		return
 	}
-	var a answer
-	if s := n.server(dst); s == nil {
+	var a response
+	if s := n.acquireServer(dst); s == nil {
 		a.err = fmt.Errorf("%w: %s has no leader", replication.ErrUnreachable, dst)
 	} else {
 		a.envelope = s.handle(f.trace, src, kind, envelope)
@@ -191,13 +196,13 @@ func (n *Network) carry(src, dst string, kind replication.Kind, envelope []byte,
 			return
 		}
 	}
-	if f.lostBack || !n.wait(f.back) || !n.open(src, dst, f.storm) {
+	if f.responseLost || !n.wait(f.responseDelay) || !n.canDeliver(src, dst, f.epoch) {
 		return
 	}
-	answers <- a
+	responses <- a
 }
 
-// wait lets d pass; it returns false if the network is closed.
+// wait sleeps for d. It returns false if the network is closed first.
 func (n *Network) wait(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -209,8 +214,9 @@ func (n *Network) wait(d time.Duration) bool {
 	}
 }
 
-// server returns the Region's serving with one more call counted, or nil.
-func (n *Network) server(region string) *serving {
+// acquireServer returns the Region's handler, or nil if it has none. It counts a running request,
+// so the caller must call handle.
+func (n *Network) acquireServer(region string) *serving {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	s := n.serving[region]
@@ -220,7 +226,7 @@ func (n *Network) server(region string) *serving {
 	return s
 }
 
-// serving is a Serve in force.
+// serving is the state of one active call to Serve.
 type serving struct {
 	handler replication.Handler
 	ctx     context.Context

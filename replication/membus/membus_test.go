@@ -22,7 +22,8 @@ func TestConformance(t *testing.T) {
 	})
 }
 
-// echo serves b and returns what arrived, in order of arrival, once the bubble is idle.
+// echo serves b with an echo handler. The returned function drains the requests received so far, in
+// arrival order.
 func echo(t *testing.T, b *membus.Bus) func() []string {
 	t.Helper()
 	arrived := make(chan string, 1000)
@@ -38,8 +39,8 @@ func echo(t *testing.T, b *membus.Bus) func() []string {
 	}
 }
 
-// send sends the messages at once and returns how many were answered and how many were not.
-func send(t *testing.T, a *membus.Bus, messages int) (answered, silent int) {
+// send sends concurrent requests and returns how many got a response and how many timed out.
+func send(t *testing.T, a *membus.Bus, messages int) (answered, timedOut int) {
 	t.Helper()
 	errs := make(chan error, messages)
 	for i := range messages {
@@ -54,12 +55,12 @@ func send(t *testing.T, a *membus.Bus, messages int) (answered, silent int) {
 		case err == nil:
 			answered++
 		case errors.Is(err, replication.ErrNoAnswer):
-			silent++
+			timedOut++
 		default:
 			t.Fatal(err)
 		}
 	}
-	return answered, silent
+	return answered, timedOut
 }
 
 func TestLosesRepeatsAndReorders(t *testing.T) {
@@ -69,11 +70,11 @@ func TestLosesRepeatsAndReorders(t *testing.T) {
 			defer network.Close()
 			got := echo(t, network.Join("b"))
 			const messages = 200
-			ok, silent := send(t, network.Join("a"), messages)
-			if ok == 0 || silent == 0 || ok+silent != messages {
-				t.Fatalf("%d answered, %d silent of %d", ok, silent, messages)
+			ok, timedOut := send(t, network.Join("a"), messages)
+			if ok == 0 || timedOut == 0 || ok+timedOut != messages {
+				t.Fatalf("%d answered, %d silent of %d", ok, timedOut, messages)
 			}
-			time.Sleep(time.Second) // of the bubble: the last repeats arrive
+			time.Sleep(time.Second) // virtual time, for the last duplicates to arrive
 			arrived, answered = got(), ok
 		})
 		return arrived, answered
@@ -92,7 +93,7 @@ func TestLosesRepeatsAndReorders(t *testing.T) {
 	}
 }
 
-func TestWipeLosesWhatIsOnItsWay(t *testing.T) {
+func TestWipeDropsMessagesInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := membus.New(membus.Options{Seed: 1, Delay: time.Second})
 		defer network.Close()
@@ -124,7 +125,7 @@ func TestCutIsOneWay(t *testing.T) {
 		echo(t, a)
 		echo(t, b)
 		network.Cut("a", "b", true)
-		if _, silent := send(t, a, 1); silent != 1 {
+		if _, timedOut := send(t, a, 1); timedOut != 1 {
 			t.Error("the cut lets a request through")
 		}
 		if _, err := b.Request(context.Background(), "a", replication.KindKey, []byte("x")); err != nil {

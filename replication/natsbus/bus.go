@@ -17,43 +17,45 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// maxHandling is how many requests are handled at a time.
+// maxHandling is the maximum number of requests handled concurrently.
 const maxHandling = 64
 
-// Node is a node of another Region.
+// Node identifies a node of another Region.
 type Node struct {
-	Name string // "eu-west-1/2"
-	Addr string // of its NATS server
+	Name string // for example, "eu-west-1/2"
+	Addr string // host:port of the node's NATS server
 }
 
-// Config is what a Bus is made of.
+// Config configures a [Bus].
 type Config struct {
 	Region string
-	NKey   string                             // the Region's public user key
-	Sign   func(nonce []byte) ([]byte, error) // with the Region's user key
-	Server *Server                            // of this node
-	Peers  map[string][]Node                  // by Region
-	// Dial dials another Region's node; nil: the network itself.
+	NKey   string                             // the Region's public NATS user key
+	Sign   func(nonce []byte) ([]byte, error) // signs a NATS login nonce with the Region's user key
+	Server *Server                            // this node's embedded NATS server
+	Peers  map[string][]Node                  // the nodes of each other Region
+	// Dial connects to another Region's node. If it is nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
-	// TLS is what a connection to the node at an address is secured with; nil: connections are plain.
+	// TLS returns the client TLS configuration for the node at addr. If TLS is nil, connections are
+	// unencrypted.
 	TLS func(addr string) *tls.Config
-	// Fate says what becomes of a message to that node; nil: nothing.
+	// Fate is an optional fault-injection hook that decides whether to drop or duplicate a request
+	// to the named node.
 	Fate   func(node string) (drop, duplicate bool)
-	Logger *slog.Logger // nil: none
+	Logger *slog.Logger // nil disables logging
 }
 
-// Bus is one node's end of the bus.
+// Bus is one node's endpoint for replication over NATS.
 type Bus struct {
 	config Config
 	log    *slog.Logger
-	ctx    context.Context // ends with Close
+	ctx    context.Context // cancelled by Close
 	cancel context.CancelFunc
 	routes map[string]*route
 }
 
 var _ replication.Bus = (*Bus)(nil)
 
-// New returns a Bus. It connects when it is used.
+// New returns a Bus. Connections are made on first use.
 func New(c Config) *Bus {
 	b := &Bus{config: c, log: c.Logger, routes: make(map[string]*route)}
 	if b.log == nil {
@@ -72,15 +74,16 @@ func New(c Config) *Bus {
 	return b
 }
 
-// SetNodes says which nodes another Region has from now on. Regions neither come nor go.
+// SetNodes replaces the list of nodes for a peer Region. It ignores a Region that was not in
+// Config.Peers.
 func (b *Bus) SetNodes(region string, nodes []Node) {
 	if r, ok := b.routes[region]; ok {
 		r.set(nodes)
 	}
 }
 
-// Close ends the connections to other Regions. Requests that run fail. What serves is stopped by its
-// own stop function.
+// Close closes the connections to other Regions, which fails requests in flight. It does not stop
+// serving; call the function that Serve returned.
 func (b *Bus) Close() {
 	b.cancel()
 	for _, r := range b.routes {
@@ -111,26 +114,27 @@ func (b *Bus) Serve(h replication.Handler) (stop func(), err error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &serving{bus: b, handler: h, ctx: ctx, slots: make(chan struct{}, maxHandling)}
-	sub, err := conn.Subscribe(questions(b.config.Region), s.receive)
+	sub, err := conn.Subscribe(requestSubjects(b.config.Region), s.receive)
 	if err != nil {
 		cancel()
 		return nil, fmt.Errorf("serve: %w", err)
 	}
 	stop = sync.OnceFunc(func() {
 		_ = sub.Unsubscribe()
-		_ = flush(conn, time.Second) // from here on the server says "no responders"
+		_ = flush(conn, time.Second) // after this, the server reports "no responders"
 		cancel()
-		s.end()
+		s.drain()
 	})
-	if err := flush(conn, readyWithin); err != nil {
+	if err := flush(conn, readyTimeout); err != nil {
 		stop()
 		return nil, fmt.Errorf("serve: %w", err)
 	}
 	return stop, nil
 }
 
-// flush waits until the server has heard all that was said. The library's own time-outs come from a pool of timers, and none may pass from
-// one bubble of virtual time to another.
+// flush waits until the NATS server has processed everything sent on conn. It uses a context
+// because the timeouts in nats.go use pooled timers, which must not be shared between synctest
+// bubbles.
 func flush(conn *nats.Conn, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
@@ -141,7 +145,7 @@ func (b *Bus) logError(_ *nats.Conn, _ *nats.Subscription, err error) {
 	b.log.Warn("nats", "err", err)
 }
 
-// serving is a Serve in force.
+// serving is the state of one active call to Serve.
 type serving struct {
 	bus     *Bus
 	handler replication.Handler
@@ -153,15 +157,15 @@ type serving struct {
 	running sync.WaitGroup
 }
 
-// receive hands a message to a goroutine of its own. Where too many run it waits, and so do the
-// messages behind it.
+// receive handles a request in a new goroutine. It blocks while maxHandling requests are running,
+// which applies backpressure to the subscription.
 func (s *serving) receive(m *nats.Msg) {
-	src, kind, ok := parse(m.Subject)
+	src, kind, ok := parseSubject(m.Subject)
 	if !ok || len(m.Data) > replication.MaxEnvelope {
 		return
 	}
 	if r, ok := s.bus.routes[src]; ok {
-		r.heard()
+		r.resetBackoff()
 	}
 	select {
 	case s.slots <- struct{}{}:
@@ -175,26 +179,27 @@ func (s *serving) receive(m *nats.Msg) {
 	}
 	s.running.Go(func() {
 		defer func() { <-s.slots }()
-		answer := s.handler(trace.Arrived(s.ctx, m.Header.Get(trace.Header)), src, kind, m.Data)
-		if answer == nil || m.Reply == "" {
+		response := s.handler(trace.Arrived(s.ctx, m.Header.Get(trace.Header)), src, kind, m.Data)
+		if response == nil || m.Reply == "" {
 			return
 		}
-		if err := m.Respond(answer); err != nil && !errors.Is(err, nats.ErrConnectionClosed) {
+		if err := m.Respond(response); err != nil && !errors.Is(err, nats.ErrConnectionClosed) {
 			s.bus.log.Warn("answer", "to", src, "kind", kind, "err", err)
 		}
 	})
 }
 
-// end waits for the handlers that run.
-func (s *serving) end() {
+// drain stops accepting requests and waits for running handlers.
+func (s *serving) drain() {
 	s.mu.Lock()
 	s.ended = true
 	s.mu.Unlock()
 	s.running.Wait()
 }
 
-// parse reads mr.v1.<dst>.<kind>.<src>.
-func parse(subject string) (src string, kind replication.Kind, ok bool) {
+// parseSubject extracts the source Region and kind from a subject of the form
+// mr.v1.<dst>.<kind>.<src>.
+func parseSubject(subject string) (src string, kind replication.Kind, ok bool) {
 	parts := strings.Split(subject, ".")
 	if len(parts) != 5 {
 		return "", "", false

@@ -1,16 +1,15 @@
-// Package natsbus is replication's Bus on NATS.
+// Package natsbus implements replication.Bus with NATS request-reply.
 //
-// Every node runs a Server: a NATS server of its own, without routes and without storage, open from
-// the node's start to its end. Only the Region's leader subscribes, in process, for as long as it
-// leads. A sender dials one node of the other Region and sends it NATS requests; a node that does
-// not lead has no responder, which the server says at once, and the sender goes on to the next node.
-// It stays with a node that answered.
+// Every node runs an embedded NATS [Server], without clustering or persistence. Only the Region's
+// Raft leader subscribes, over an in-process connection. A sender finds the leader by trying the
+// destination Region's nodes in turn: a follower's server immediately reports "no responders". The
+// sender then keeps using the node that responded.
 //
-// Connections of other processes are secured by TLS, if there is a configuration for it; then both sides know each other.
-// The sender speaks first, so a port can be silent until then.
-// Regions log in with their nkey and may publish under their own name and hear their own inbox,
-// nothing else. The bus is still not trusted: what it carries is signed.
+// Connections between processes use mutual TLS if it is configured. The client starts the
+// handshake, so a server can be set to send nothing before TLS. Each Region authenticates with its
+// nkey, and may only publish under its own name and subscribe to its own inbox. The bus is still
+// untrusted: package replication signs every message.
 //
-// A Bus has one goroutine while it serves plus one for each request being handled, and those of
-// nats.go for each connection; Close ends them. A Server has the NATS server's; Close ends them too.
+// A [Bus] uses one goroutine while serving, one per request being handled, and those of nats.go for
+// each connection. Closing a Bus or a Server stops its goroutines.
 package natsbus

@@ -32,7 +32,7 @@ const (
 	west = "eu-west-1"
 )
 
-// region is a Region's nodes: a server and a bus each.
+// region is a test Region with one server and one bus per node.
 type region struct {
 	name    string
 	key     nkeys.KeyPair
@@ -61,7 +61,8 @@ func (r *region) nodes() (nodes []natsbus.Node) {
 	return nodes
 }
 
-// start starts the servers of the Regions, then a bus for each; tune changes a bus's configuration.
+// start starts count servers for each Region, and a bus for each server. The optional tune function
+// edits each bus's configuration.
 func start(t *testing.T, n network.Network, count int, tune func(*natsbus.Config), regions ...*region) {
 	t.Helper()
 	var users []natsbus.User
@@ -105,7 +106,7 @@ func start(t *testing.T, n network.Network, count int, tune func(*natsbus.Config
 	}
 }
 
-// memory is a network for tests in bubbles.
+// memory returns an in-memory network that works inside a synctest bubble.
 func memory() network.Network { return memnet.New().Host() }
 
 func pair(t *testing.T, n network.Network, count int, tune func(*natsbus.Config)) (a, b *region) {
@@ -124,12 +125,12 @@ func TestConformance(t *testing.T) {
 				c.Dial = cuttable(c.Dial, &cut)
 			}
 		}, ra, rb)
-		// the leaders are at different places in the lists of nodes
+		// Use a different node as the leader in each Region.
 		return bustest.Fixture{A: ra.buses[0], B: rb.buses[1], Cut: cut.Store}
 	})
 }
 
-// cuttable dials connections that break, and cannot be made, while cut.
+// cuttable wraps dial so that new dials and writes to existing connections fail while cut is true.
 func cuttable(dial func(context.Context, string, string) (net.Conn, error), cut *atomic.Bool) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if cut.Load() {
@@ -153,11 +154,11 @@ func (c *cutConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func answer(text string) replication.Handler {
+func respondWith(text string) replication.Handler {
 	return func(context.Context, string, replication.Kind, []byte) []byte { return []byte(text) }
 }
 
-func ask(t *testing.T, b *natsbus.Bus, dst string) (string, error) {
+func request(t *testing.T, b *natsbus.Bus, dst string) (string, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -170,76 +171,78 @@ func TestFindsTheLeaderAmongNodes(t *testing.T) {
 		a, b := pair(t, memory(), 3, nil)
 		for i, leader := range []int{2, 0, 1} {
 			text := fmt.Sprintf("from node %d", leader+1)
-			stop := bustest.Serve(t, b.buses[leader], answer(text))
-			if got, err := ask(t, a.buses[0], west); err != nil || got != text {
+			stop := bustest.Serve(t, b.buses[leader], respondWith(text))
+			if got, err := request(t, a.buses[0], west); err != nil || got != text {
 				t.Errorf("term %d: %q, %v", i, got, err)
 			}
 			stop()
 		}
-		if _, err := ask(t, a.buses[0], west); !errors.Is(err, replication.ErrUnreachable) {
+		if _, err := request(t, a.buses[0], west); !errors.Is(err, replication.ErrUnreachable) {
 			t.Errorf("without a leader: %v", err)
 		}
 	})
 }
 
-func TestGoesOnWhenNodesAreDown(t *testing.T) {
+func TestSkipsNodesThatAreDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, memory(), 3, nil)
-		bustest.Serve(t, b.buses[2], answer("here"))
+		bustest.Serve(t, b.buses[2], respondWith("here"))
 		for down := range 2 {
-			if got, err := ask(t, a.buses[0], west); err != nil || got != "here" {
+			if got, err := request(t, a.buses[0], west); err != nil || got != "here" {
 				t.Fatalf("with %d nodes down: %q, %v", down, got, err)
 			}
 			b.servers[down].Close()
 		}
-		if got, err := ask(t, a.buses[0], west); err != nil || got != "here" {
+		if got, err := request(t, a.buses[0], west); err != nil || got != "here" {
 			t.Fatalf("with two nodes down: %q, %v", got, err)
 		}
 	})
 }
 
-// TestARegionThatSpeaksIsDialedAtOnce: the Region that starts first finds no other. It does not wait for its next try when they are there.
-func TestARegionThatSpeaksIsDialedAtOnce(t *testing.T) {
+// TestIncomingRequestResetsBackoff checks that a Region that failed to reach a peer redials
+// immediately after receiving a request from that peer.
+func TestIncomingRequestResetsBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var away atomic.Bool
 		a, b := pair(t, memory(), 1, func(c *natsbus.Config) { c.Dial = cuttable(c.Dial, &away) })
-		bustest.Serve(t, a.buses[0], answer("east"))
-		bustest.Serve(t, b.buses[0], answer("west"))
+		bustest.Serve(t, a.buses[0], respondWith("east"))
+		bustest.Serve(t, b.buses[0], respondWith("west"))
 		away.Store(true)
-		if got, err := ask(t, a.buses[0], west); !errors.Is(err, replication.ErrUnreachable) {
+		if got, err := request(t, a.buses[0], west); !errors.Is(err, replication.ErrUnreachable) {
 			t.Fatalf("while it is away: %q, %v", got, err)
 		}
 		away.Store(false)
-		if got, err := ask(t, b.buses[0], east); err != nil || got != "east" {
+		if got, err := request(t, b.buses[0], east); err != nil || got != "east" {
 			t.Fatalf("its first word: %q, %v", got, err)
 		}
-		if got, err := ask(t, a.buses[0], west); err != nil || got != "west" {
+		if got, err := request(t, a.buses[0], west); err != nil || got != "west" {
 			t.Errorf("in the same instant: %q, %v", got, err)
 		}
 	})
 }
 
-// TestNodesComeAndGo: the leader is found at a node that came later, and one that went is not asked any more.
-func TestNodesComeAndGo(t *testing.T) {
+// TestSetNodes checks that requests reach a leader on an added node and stop going to a removed
+// one.
+func TestSetNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, memory(), 3, nil)
 		all := b.nodes()
 		asking := a.buses[0]
 		asking.SetNodes(west, all[:1])
-		bustest.Serve(t, b.buses[2], answer("from the third"))
-		if got, err := ask(t, asking, west); !errors.Is(err, replication.ErrUnreachable) {
+		bustest.Serve(t, b.buses[2], respondWith("from the third"))
+		if got, err := request(t, asking, west); !errors.Is(err, replication.ErrUnreachable) {
 			t.Errorf("before the third came: %q, %v", got, err)
 		}
 		asking.SetNodes(west, all)
-		if got, err := ask(t, asking, west); err != nil || got != "from the third" {
+		if got, err := request(t, asking, west); err != nil || got != "from the third" {
 			t.Errorf("when it came: %q, %v", got, err)
 		}
 		asking.SetNodes(west, all[:2])
-		if got, err := ask(t, asking, west); !errors.Is(err, replication.ErrUnreachable) {
+		if got, err := request(t, asking, west); !errors.Is(err, replication.ErrUnreachable) {
 			t.Errorf("when it went: %q, %v", got, err)
 		}
-		asking.SetNodes("ap-southeast-2", all) // of which it never heard
-		if _, err := ask(t, asking, "ap-southeast-2"); !errors.Is(err, replication.ErrUnreachable) {
+		asking.SetNodes("ap-southeast-2", all) // an unknown Region is ignored
+		if _, err := request(t, asking, "ap-southeast-2"); !errors.Is(err, replication.ErrUnreachable) {
 			t.Errorf("a Region that is not in the cluster: %v", err)
 		}
 	})
@@ -247,7 +250,7 @@ func TestNodesComeAndGo(t *testing.T) {
 
 func TestSilentNodeDoesNotHideTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		// The first node's address accepts connections and never says a word.
+		// The first node accepts connections but never sends anything.
 		n := memory()
 		silent, err := n.Listen("127.0.0.1:0")
 		if err != nil {
@@ -261,17 +264,18 @@ func TestSilentNodeDoesNotHideTheLeader(t *testing.T) {
 				c.Peers = map[string][]natsbus.Node{west: nodes}
 			}
 		}, a, b)
-		bustest.Serve(t, b.buses[0], answer("here"))
+		bustest.Serve(t, b.buses[0], respondWith("here"))
 		for range 2 {
-			if got, err := ask(t, a.buses[0], west); err != nil || got != "here" {
+			if got, err := request(t, a.buses[0], west); err != nil || got != "here" {
 				t.Fatalf("%q, %v", got, err)
 			}
 		}
 	})
 }
 
-// TestASlowLinkConnects: no request waits for a connection that takes seconds, and one of the next finds it made.
-func TestASlowLinkConnects(t *testing.T) {
+// TestSlowDialCompletesInBackground checks that a request does not wait for a slow dial, and that a
+// later request uses the resulting connection.
+func TestSlowDialCompletesInBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var dials atomic.Int32
 		a, b := pair(t, memory(), 1, func(c *natsbus.Config) {
@@ -282,20 +286,20 @@ func TestASlowLinkConnects(t *testing.T) {
 				return &lateConn{Conn: conn}, err
 			}
 		})
-		bustest.Serve(t, b.buses[0], answer("here"))
-		got, err := ask(t, a.buses[0], west)
+		bustest.Serve(t, b.buses[0], respondWith("here"))
+		got, err := request(t, a.buses[0], west)
 		if !errors.Is(err, replication.ErrUnreachable) {
 			t.Errorf("while the connection is made: %q, %v", got, err)
 		}
 		time.Sleep(2 * time.Second)
-		got, err = ask(t, a.buses[0], west)
+		got, err = request(t, a.buses[0], west)
 		if err != nil || got != "here" || dials.Load() != 1 {
 			t.Errorf("at the end: %q, %v; %d connections were begun, not 1", got, err, dials.Load())
 		}
 	})
 }
 
-// lateConn is a connection whose first bytes take longer than a NATS server usually is silent.
+// lateConn delays its first write by longer than the default NATS connect timeout.
 type lateConn struct {
 	net.Conn
 	once sync.Once
@@ -306,8 +310,9 @@ func (c *lateConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// TestTheSearchGoesOn: what a request has found out about nodes that do not lead, the next one does not ask again.
-func TestTheSearchGoesOn(t *testing.T) {
+// TestLeaderSearchResumes checks that a request skips the followers that an earlier, cancelled
+// request already tried.
+func TestLeaderSearchResumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var asked []string
@@ -320,11 +325,11 @@ func TestTheSearchGoesOn(t *testing.T) {
 				return false, false
 			}
 		})
-		bustest.Serve(t, b.buses[2], answer("here"))
+		bustest.Serve(t, b.buses[2], respondWith("here"))
 		if got, err := a.buses[0].Request(ctx, west, replication.KindStatus, nil); !errors.Is(err, replication.ErrNoAnswer) {
 			t.Errorf("given up at the second node: %q, %v", got, err)
 		}
-		if got, err := ask(t, a.buses[0], west); err != nil || got != "here" {
+		if got, err := request(t, a.buses[0], west); err != nil || got != "here" {
 			t.Errorf("%q, %v", got, err)
 		}
 		if want := []string{"eu-west-1/1", "eu-west-1/2", "eu-west-1/2", "eu-west-1/3"}; !slices.Equal(asked, want) {
@@ -350,7 +355,7 @@ func TestFateDropsAndDuplicates(t *testing.T) {
 		})
 
 		duplicate.Store(true)
-		if got, err := ask(t, a.buses[0], west); err != nil || got != "ok" {
+		if got, err := request(t, a.buses[0], west); err != nil || got != "ok" {
 			t.Fatalf("duplicated: %q, %v", got, err)
 		}
 		<-arrived
@@ -371,26 +376,26 @@ func TestFateDropsAndDuplicates(t *testing.T) {
 	})
 }
 
-func TestStrangersAreRefused(t *testing.T) {
+func TestUnknownKeysAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memory()
 		a, b := pair(t, n, 1, nil)
-		stranger := newRegion(t, east) // the right name, another key
-		own := natsbus.New(natsbus.Config{Region: east, NKey: stranger.nkey, Sign: stranger.key.Sign, Peers: map[string][]natsbus.Node{west: b.nodes()}, Dial: n.DialContext})
+		impostor := newRegion(t, east) // a valid Region name with an unknown key
+		own := natsbus.New(natsbus.Config{Region: east, NKey: impostor.nkey, Sign: impostor.key.Sign, Peers: map[string][]natsbus.Node{west: b.nodes()}, Dial: n.DialContext})
 		defer own.Close()
-		bustest.Serve(t, b.buses[0], answer("secret"))
-		if got, err := ask(t, own, west); !errors.Is(err, replication.ErrUnreachable) {
+		bustest.Serve(t, b.buses[0], respondWith("secret"))
+		if got, err := request(t, own, west); !errors.Is(err, replication.ErrUnreachable) {
 			t.Errorf("another key: %q, %v", got, err)
 		}
-		forger := natsbus.New(natsbus.Config{Region: east, NKey: a.nkey, Sign: stranger.key.Sign, Peers: map[string][]natsbus.Node{west: b.nodes()}, Dial: n.DialContext})
+		forger := natsbus.New(natsbus.Config{Region: east, NKey: a.nkey, Sign: impostor.key.Sign, Peers: map[string][]natsbus.Node{west: b.nodes()}, Dial: n.DialContext})
 		defer forger.Close()
-		if got, err := ask(t, forger, west); !errors.Is(err, replication.ErrUnreachable) {
+		if got, err := request(t, forger, west); !errors.Is(err, replication.ErrUnreachable) {
 			t.Errorf("a signature by another key: %q, %v", got, err)
 		}
 	})
 }
 
-// TestPermissions logs in as a Region and tries what it may not do.
+// TestPermissions connects as a peer Region and checks that it cannot use other Regions' subjects.
 func TestPermissions(t *testing.T) {
 	a, b := pair(t, new(network.TCP), 1, nil)
 	violations := make(chan error, 10)
@@ -420,7 +425,7 @@ func TestPermissions(t *testing.T) {
 	}
 }
 
-func TestLocalUserIsForTheProcessAlone(t *testing.T) {
+func TestLocalUserIsInProcessOnly(t *testing.T) {
 	a, _ := pair(t, new(network.TCP), 1, nil)
 	for _, password := range []string{"", "leader", "x"} {
 		if conn, err := nats.Connect("nats://"+a.servers[0].Addr(), nats.UserInfo("leader", password)); err == nil {
@@ -449,11 +454,11 @@ func TestPortTaken(t *testing.T) {
 	}
 }
 
-func TestServerOutlivesGarbage(t *testing.T) {
+func TestServerSurvivesGarbage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memory()
 		a, b := pair(t, n, 1, nil)
-		bustest.Serve(t, b.buses[0], answer("here"))
+		bustest.Serve(t, b.buses[0], respondWith("here"))
 		for _, garbage := range []string{"", "GET / HTTP/1.1\r\n\r\n", strings.Repeat("A", 1<<16), "CONNECT {\r\n", "PUB mr.v1.eu-west-1.rec.us-east-1 3\r\nabc\r\n"} {
 			conn, err := n.DialContext(t.Context(), "tcp", b.servers[0].Addr())
 			if err != nil {
@@ -462,15 +467,15 @@ func TestServerOutlivesGarbage(t *testing.T) {
 			_, _ = conn.Write([]byte(garbage))
 			_ = conn.Close()
 		}
-		if got, err := ask(t, a.buses[0], west); err != nil || got != "here" {
+		if got, err := request(t, a.buses[0], west); err != nil || got != "here" {
 			t.Errorf("%q, %v", got, err)
 		}
 	})
 }
 
-// TestNewUsersWhileItStarts: when its settings change, the server ends connections that have not logged in yet. The node's own may be
-// among them.
-func TestNewUsersWhileItStarts(t *testing.T) {
+// TestSetUsersDuringStartup reloads the configuration while the node's in-process connection may
+// still be authenticating. A reload closes such connections, and serving must still work.
+func TestSetUsersDuringStartup(t *testing.T) {
 	for turns := range 200 {
 		synctest.Test(t, func(t *testing.T) {
 			a := newRegion(t, east)
@@ -481,7 +486,7 @@ func TestNewUsersWhileItStarts(t *testing.T) {
 			if err := a.servers[0].SetUsers(nil); err != nil {
 				t.Fatal(err)
 			}
-			bustest.Serve(t, a.buses[0], answer("here"))
+			bustest.Serve(t, a.buses[0], respondWith("here"))
 		})
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/meridian-kms/meridian/replication/natsbus"
 )
 
-// TestRemovedWhileItIsSilent: a machine lost its power after it had taken a connection. When its node is removed, no
-// call waits for it any more.
-func TestRemovedWhileItIsSilent(t *testing.T) {
+// TestRemovingUnresponsiveNodeAbortsDial simulates a host that lost power after accepting a
+// connection. Removing its node must not block, and must fail the waiting request.
+func TestRemovingUnresponsiveNodeAbortsDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bus := natsbus.New(natsbus.Config{
 			Region: east, Peers: map[string][]natsbus.Node{west: {{Name: west + "/1", Addr: "127.0.0.1:1"}}},

@@ -15,27 +15,30 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// How a node is dialed. A link may be slow, and is found out to be so only by waiting.
+// Dial timeouts and reconnection backoff. The timeouts are generous because a slow link looks like
+// a dead one until it responds.
 const (
-	slowestTrip = 2 * time.Minute // there and back, at most
-	// dialPatience is how long a request waits for a connection before it asks the next node. The dial goes on, so that
-	// a slow link has its connection later, and a node that is cut off hides no other.
-	dialPatience = time.Second
-	redialFirst  = 100 * time.Millisecond
-	redialAtMost = time.Second
+	maxRTT = 2 * time.Minute // longest supported round-trip time
+	// dialWait is how long a request waits for a connection before trying the next node, so that an
+	// unreachable node cannot hide the leader. The dial continues in the background, so a slow link
+	// still connects.
+	dialWait         = time.Second
+	minRedialBackoff = 100 * time.Millisecond
+	maxRedialBackoff = time.Second
 )
 
-// silence is how long a node may be silent before the next one is asked as well, and more where answers took long lately.
-const silence = 4 * time.Second
+// minHedgeDelay is the minimum wait for a node's response before the request is also sent to the
+// next node. The wait grows with the recent round-trip time.
+const minHedgeDelay = 4 * time.Second
 
-// route is the way to another Region: its nodes, and the one that answered last.
+// route holds the connections to one peer Region's nodes and remembers which node responded last.
 type route struct {
 	bus *Bus
 
 	mu    sync.Mutex
-	nodes []*node       // replaced, never changed
-	first int           // index of the node to ask first
-	trip  time.Duration // that an answer took lately
+	nodes []*node       // copy-on-write
+	first int           // index of the node to try first
+	rtt   time.Duration // decaying maximum of recent round-trip times
 }
 
 func newRoute(b *Bus, nodes []Node) *route {
@@ -44,7 +47,7 @@ func newRoute(b *Bus, nodes []Node) *route {
 	return r
 }
 
-// set replaces the nodes. Connections to those that stay are kept, those to others are closed.
+// set replaces the route's nodes. It keeps connections to remaining nodes and closes the others.
 func (r *route) set(nodes []Node) {
 	r.mu.Lock()
 	var next, gone []*node
@@ -68,67 +71,70 @@ func (r *route) set(nodes []Node) {
 	}
 }
 
-// outcome is what came of asking a node.
+// outcome is the result of sending a request to one node.
 type outcome struct {
-	at     int // index of the node
-	answer []byte
-	err    error
+	at       int // index in route.nodes
+	response []byte
+	err      error
 }
 
-// request asks the nodes in turn until one answers. One that fails is followed by the next at once. One that is silent may
-// be slow: it is still listened to when the next is asked. The whole is bounded by ctx.
+// request tries the Region's nodes in turn until one responds or ctx is done. A failure moves on to
+// the next node immediately. A slow node is hedged: the request also goes to the next node, and the
+// first response wins.
 func (r *route) request(ctx context.Context, subject string, data []byte) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	nodes, first, patience := r.start()
+	nodes, first, hedgeDelay := r.snapshot()
 	outcomes := make(chan outcome, len(nodes))
 	next := time.NewTimer(0)
 	defer next.Stop()
 	var failures error
-	for asked, failed, begun := 0, 0, time.Now(); failed < len(nodes); {
+	for tried, failed, start := 0, 0, time.Now(); failed < len(nodes); {
 		select {
 		case <-ctx.Done():
 			return nil, fmt.Errorf("%w: %w", replication.ErrNoAnswer, errors.Join(ctx.Err(), failures))
 		case <-next.C:
-			if asked == len(nodes) {
+			if tried == len(nodes) {
 				continue
 			}
-			at := (first + asked) % len(nodes)
-			asked++
+			at := (first + tried) % len(nodes)
+			tried++
 			go func() {
-				answer, err := nodes[at].request(ctx, subject, data)
-				outcomes <- outcome{at, answer, err}
+				response, err := nodes[at].request(ctx, subject, data)
+				outcomes <- outcome{at, response, err}
 			}()
-			next.Reset(patience)
+			next.Reset(hedgeDelay)
 		case o := <-outcomes:
 			if o.err == nil {
-				r.answered(o.at, time.Since(begun))
-				return o.answer, nil
+				r.recordSuccess(o.at, time.Since(start))
+				return o.response, nil
 			}
 			failed++
 			failures = errors.Join(failures, fmt.Errorf("%s: %w", nodes[o.at].Name, o.err))
-			r.passOver(o.at, len(nodes))
+			r.recordFailure(o.at, len(nodes))
 			next.Reset(0)
 		}
 	}
 	return nil, fmt.Errorf("%w: %w", replication.ErrUnreachable, failures)
 }
 
-func (r *route) start() (nodes []*node, first int, patience time.Duration) {
+func (r *route) snapshot() (nodes []*node, first int, hedgeDelay time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.nodes, r.first, min(max(silence, 3*r.trip), slowestTrip)
+	return r.nodes, r.first, min(max(minHedgeDelay, 3*r.rtt), maxRTT)
 }
 
-// answered makes a node the first to ask.
-func (r *route) answered(at int, trip time.Duration) {
+// recordSuccess makes the node that responded the first to try, and updates the round-trip time
+// estimate.
+func (r *route) recordSuccess(at int, rtt time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.first, r.trip = at, max(trip, r.trip/2)
+	r.first, r.rtt = at, max(rtt, r.rtt/2)
 }
 
-// passOver makes another node the first to ask, if it was the one that failed.
-func (r *route) passOver(at, nodes int) {
+// recordFailure makes the next node the first to try, if the current first choice is the node that
+// failed.
+func (r *route) recordFailure(at, nodes int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.first == at {
@@ -136,9 +142,10 @@ func (r *route) passOver(at, nodes int) {
 	}
 }
 
-// heard has nodes dialed again at once that could not be reached: their Region has spoken, so it may be back.
-func (r *route) heard() {
-	nodes, _, _ := r.start()
+// resetBackoff allows immediate redials to the Region's nodes. It is called when a request arrives
+// from that Region, which suggests that it is reachable again.
+func (r *route) resetBackoff() {
+	nodes, _, _ := r.snapshot()
 	for _, n := range nodes {
 		n.mu.Lock()
 		n.retryAt = time.Time{}
@@ -148,28 +155,28 @@ func (r *route) heard() {
 
 func (r *route) close() { r.set(nil) }
 
-// errDialing is why a node is passed over whose connection takes long.
+// errDialing means that a node was skipped because its connection is still being established.
 var errDialing = errors.New("still connecting")
 
-// errGone is why a node is not asked that was removed from its Region.
+// errGone means that the node was removed from its Region.
 var errGone = errors.New("it was removed from its Region")
 
-// node is one node of another Region and the connection to it.
+// node manages the connection to one node of a peer Region.
 type node struct {
 	Node
 	bus    *Bus
-	ctx    context.Context // ends with the node: nothing is dialed any more
+	ctx    context.Context // cancelled by close, which prevents further dials
 	cancel context.CancelFunc
 
-	mu      sync.Mutex
-	raw     net.Conn // newest that was dialed
-	conn    *nats.Conn
-	closed  <-chan struct{} // of conn
-	dialing chan struct{}   // closed when the dial that runs has ended
-	begun   time.Time       // when it began
-	delay   time.Duration   // after a dial that failed
-	retryAt time.Time
-	err     error
+	mu        sync.Mutex
+	raw       net.Conn // the most recently dialed transport connection
+	conn      *nats.Conn
+	closed    <-chan struct{} // closed once conn has shut down
+	dialing   chan struct{}   // closed when the current dial finishes; nil if none
+	dialStart time.Time       // start of the current dial
+	backoff   time.Duration   // current redial backoff
+	retryAt   time.Time
+	err       error
 }
 
 func newNode(b *Bus, of Node) *node {
@@ -178,7 +185,7 @@ func newNode(b *Bus, of Node) *node {
 	return n
 }
 
-// request sends data and waits for the answer.
+// request sends data to the node and waits for the response.
 func (n *node) request(ctx context.Context, subject string, data []byte) ([]byte, error) {
 	conn, err := n.connect(ctx)
 	if err != nil {
@@ -202,7 +209,7 @@ func (n *node) request(ctx context.Context, subject string, data []byte) ([]byte
 	return m.Data, nil
 }
 
-// message is a request, with the trace that it belongs to beside the envelope.
+// message builds a NATS request, with the trace context of ctx in a header.
 func message(ctx context.Context, subject string, data []byte) *nats.Msg {
 	m := &nats.Msg{Subject: subject, Data: data}
 	if parent := trace.Parent(ctx); parent != "" {
@@ -211,8 +218,8 @@ func message(ctx context.Context, subject string, data []byte) *nats.Msg {
 	return m
 }
 
-// connect returns the connection, dialing if there is none. One dial runs at a time, in a goroutine
-// of its own, so that a caller that gives up does not end it for the others.
+// connect returns the node's connection, dialing if necessary. Concurrent callers share one
+// background dial, so that one caller's cancellation does not abort it for the others.
 func (n *node) connect(ctx context.Context) (*nats.Conn, error) {
 	n.mu.Lock()
 	if n.conn != nil && !n.conn.IsClosed() {
@@ -232,16 +239,16 @@ func (n *node) connect(ctx context.Context) (*nats.Conn, error) {
 			defer n.mu.Unlock()
 			return nil, errGone
 		}
-		n.dialing, n.begun = make(chan struct{}), time.Now()
+		n.dialing, n.dialStart = make(chan struct{}), time.Now()
 		go n.dial(n.dialing)
 	}
-	dialing, patience := n.dialing, time.NewTimer(time.Until(n.begun.Add(dialPatience)))
+	dialing, timer := n.dialing, time.NewTimer(time.Until(n.dialStart.Add(dialWait)))
 	n.mu.Unlock()
 
-	defer patience.Stop()
+	defer timer.Stop()
 	select {
 	case <-dialing:
-	case <-patience.C:
+	case <-timer.C:
 		return nil, errDialing
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -254,18 +261,20 @@ func (n *node) connect(ctx context.Context) (*nats.Conn, error) {
 	return n.conn, nil
 }
 
-// dial makes a connection and publishes the outcome by closing done.
+// dial connects to the node, stores the result in n, and then closes done.
 func (n *node) dial(done chan struct{}) {
 	c := n.bus.config
 	closed := make(chan struct{})
 	conn, err := nats.Connect("nats://"+n.Addr,
 		nats.Name(c.Region), nats.Nkey(c.NKey, c.Sign), nats.SetCustomDialer(dialer{n}),
 		nats.SkipHostLookup(), nats.CustomInboxPrefix(inbox(c.Region)), nats.NoReconnect(), nats.NoEcho(),
-		nats.IgnoreDiscoveredServers(), nats.Timeout(slowestTrip),
+		nats.IgnoreDiscoveredServers(), nats.Timeout(maxRTT),
 		nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(maxPings),
 		nats.ClosedHandler(func(*nats.Conn) { close(closed) }), nats.ErrorHandler(n.bus.logError))
 
-	if err == nil && (conn.MaxPayload() < maxPayload || !conn.HeadersSupported()) { // which an old one says before anything is secured
+	// An older server sends these settings before TLS starts, so they could have been tampered
+	// with.
+	if err == nil && (conn.MaxPayload() < maxPayload || !conn.HeadersSupported()) {
 		conn.Close()
 		<-closed
 		err = errors.New("what the server said about itself was changed on the way")
@@ -275,14 +284,14 @@ func (n *node) dial(done chan struct{}) {
 	defer close(done)
 	n.dialing, n.conn = nil, nil
 	if err != nil {
-		n.delay = min(max(2*n.delay, redialFirst), redialAtMost)
-		n.retryAt, n.err = time.Now().Add(n.delay), fmt.Errorf("connect: %w", err)
+		n.backoff = min(max(2*n.backoff, minRedialBackoff), maxRedialBackoff)
+		n.retryAt, n.err = time.Now().Add(n.backoff), fmt.Errorf("connect: %w", err)
 		return
 	}
-	n.conn, n.closed, n.delay, n.err = conn, closed, 0, nil
+	n.conn, n.closed, n.backoff, n.err = conn, closed, 0, nil
 }
 
-// close ends the connection, also one that is being made, and waits until it has.
+// close closes the node's connection, aborts any dial in progress, and waits for both to finish.
 func (n *node) close() {
 	n.cancel()
 	n.mu.Lock()
@@ -303,13 +312,14 @@ func (n *node) close() {
 	}
 }
 
-// dialer gives nats.go the bus's dialer, bounded in time and by the node's life.
+// dialer adapts Config.Dial for nats.go, adding a timeout, TLS, and cancellation when the node is
+// closed.
 type dialer struct{ node *node }
 
-// Dial implements nats.CustomDialer. While nats.go waits for the first word of a server, it cannot be told to give up,
-// even if the machine has lost its power.
+// Dial implements nats.CustomDialer. It saves the raw connection for node.close, because closing it
+// is the only way to interrupt nats.go while it waits for a dead server's INFO line.
 func (d dialer) Dial(network, addr string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(d.node.ctx, slowestTrip)
+	ctx, cancel := context.WithTimeout(d.node.ctx, maxRTT)
 	defer cancel()
 	conn, err := d.node.bus.config.Dial(ctx, network, addr)
 	if err != nil {
@@ -321,10 +331,10 @@ func (d dialer) Dial(network, addr string) (net.Conn, error) {
 	}
 	d.node.mu.Unlock()
 	if settings := d.node.bus.config.TLS; settings != nil {
-		return secure(ctx, conn, settings(addr))
+		return handshakeTLS(ctx, conn, settings(addr))
 	}
 	return conn, nil
 }
 
-// SkipTLSHandshake tells nats.go that Dial has done it.
+// SkipTLSHandshake reports to nats.go that Dial has already performed any TLS handshake.
 func (d dialer) SkipTLSHandshake() bool { return true }

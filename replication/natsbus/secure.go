@@ -10,31 +10,32 @@ import (
 	"net"
 )
 
-// secure begins TLS at once, as a silent port wants it. A port that is not silent yet has sent its line INFO before: TLS must not see that,
-// and nats.go gets it afterwards. So one attempt reaches both kinds.
-func secure(ctx context.Context, raw net.Conn, settings *tls.Config) (net.Conn, error) {
-	below := &greeted{Conn: raw, from: bufio.NewReader(raw)}
+// handshakeTLS starts a client TLS handshake immediately, as a TLS-first NATS server requires.
+// Other servers send a plaintext INFO line first; it is hidden from TLS and replayed to nats.go
+// afterwards, so one attempt works with both kinds.
+func handshakeTLS(ctx context.Context, raw net.Conn, settings *tls.Config) (net.Conn, error) {
+	below := &infoStripper{Conn: raw, from: bufio.NewReader(raw)}
 	conn := tls.Client(below, settings)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		raw.Close()
 		return nil, fmt.Errorf("secure the connection: %w", err)
 	}
-	return secured{conn, io.MultiReader(bytes.NewReader(below.info), conn)}, nil
+	return replayConn{conn, io.MultiReader(bytes.NewReader(below.info), conn)}, nil
 }
 
-// greeted is a connection without the line INFO at its beginning, if it has one.
-type greeted struct {
+// infoStripper is a connection that removes and saves a leading NATS INFO line, if there is one.
+type infoStripper struct {
 	net.Conn
-	from  *bufio.Reader // bounds the line
-	begun bool
-	info  []byte
+	from    *bufio.Reader // its buffer size limits the length of the INFO line
+	started bool
+	info    []byte
 }
 
 // Read implements net.Conn.
-func (c *greeted) Read(p []byte) (int, error) {
-	if !c.begun {
-		c.begun = true
-		if first, _ := c.from.Peek(1); string(first) == "I" { // no record of TLS begins so
+func (c *infoStripper) Read(p []byte) (int, error) {
+	if !c.started {
+		c.started = true
+		if first, _ := c.from.Peek(1); string(first) == "I" { // no TLS record starts with this byte
 			line, err := c.from.ReadSlice('\n')
 			if err != nil {
 				return 0, err
@@ -45,11 +46,11 @@ func (c *greeted) Read(p []byte) (int, error) {
 	return c.from.Read(p)
 }
 
-// secured is a connection as nats.go reads it.
-type secured struct {
+// replayConn is a TLS connection whose reads first return the saved NATS INFO line.
+type replayConn struct {
 	net.Conn
 	from io.Reader
 }
 
 // Read implements net.Conn.
-func (c secured) Read(p []byte) (int, error) { return c.from.Read(p) }
+func (c replayConn) Read(p []byte) (int, error) { return c.from.Read(p) }

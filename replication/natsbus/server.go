@@ -18,55 +18,57 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// Limits of a server.
+// Limits and timeouts of the embedded NATS server.
 const (
 	maxPayload   = 1 << 20
 	pingInterval = 20 * time.Second
-	maxPings     = int(slowestTrip / pingInterval) // that are not answered: the link may be slow
-	readyWithin  = 10 * time.Second
+	maxPings     = int(maxRTT / pingInterval) // unanswered pings before disconnecting; allows for slow links
+	readyTimeout = 10 * time.Second
 	maxClients   = 256
 )
 
-// User is a Region that may log in.
+// User is a Region that may connect to the server.
 type User struct {
 	Region string
-	NKey   string // public user key
+	NKey   string // the Region's public NATS user key
 }
 
-// ServerConfig is what a Server is made of.
+// ServerConfig configures a [Server].
 type ServerConfig struct {
-	Node   string      // name of the node, for logs
-	Region string      // whose node it is
-	Addr   string      // host:port to listen on; port 0 asks the kernel
-	Users  []User      // the Regions of the cluster
-	TLS    *tls.Config // by which other processes come in; nil: in plain
-	Silent bool        // the port says nothing before TLS; programs below feature level 14 wait for its first word
+	Node   string      // node name, for logs
+	Region string      // the node's Region
+	Addr   string      // host:port to listen on; port 0 picks a free port
+	Users  []User      // the Regions that may connect
+	TLS    *tls.Config // TLS for network clients; nil means unencrypted
+	Silent bool        // send nothing before TLS; clients below feature level 14 cannot connect
 	Logger *slog.Logger
-	// Listener is the port, where that is not the operating system's; nil: the server opens Addr. StartServer takes it over.
+	// Listener, if set, is used instead of listening on Addr, for example on an in-memory network.
+	// The Server takes ownership of it.
 	Listener net.Listener
 }
 
-// Server is one node's NATS server.
+// Server is a node's embedded NATS server.
 type Server struct {
-	nats   *server.Server
-	region string
-	local  string // password of the in-process user
-	log    *serverLog
-	port   net.Listener // nil: the server's own
-	config ServerConfig
+	nats     *server.Server
+	region   string
+	password string // password of the in-process user
+	log      *serverLog
+	listener net.Listener // ServerConfig.Listener; nil if NATS listens itself
+	config   ServerConfig
 
-	// One goroutine at a time changes the server's settings or the node's own connection: a change ends a connection that is logging in.
-	turn   chan struct{}
+	// sem serializes configuration reloads with opening the in-process connection, because a reload
+	// closes connections that are still authenticating.
+	sem    chan struct{}
 	own    *nats.Conn
-	closed chan struct{} // when own has ended
+	closed chan struct{} // closed once own has shut down
 	ended  bool
 }
 
 const localUser = "leader"
 
-// StartServer starts a node's server and returns when it listens.
+// StartServer starts an embedded NATS server and returns once it is listening.
 func StartServer(c ServerConfig) (*Server, error) {
-	s := &Server{region: c.Region, local: rand.Text(), log: newServerLog(c.Logger), port: c.Listener, config: c, turn: make(chan struct{}, 1)}
+	s := &Server{region: c.Region, password: rand.Text(), log: newServerLog(c.Logger), listener: c.Listener, config: c, sem: make(chan struct{}, 1)}
 	o, err := s.options(c)
 	if err == nil {
 		s.nats, err = server.NewServer(o)
@@ -76,8 +78,10 @@ func StartServer(c ServerConfig) (*Server, error) {
 	}
 	s.nats.SetLoggerV2(s.log, false, false, false)
 	s.nats.Start()
-	go s.conn() // now, and not when the node leads: a silent server lets it wait for 50 ms (createClientEx of nats-server)
-	if s.port != nil {
+	// Connect now instead of on becoming leader: a TLS-first server delays an in-process connection
+	// by 50 ms (see createClientEx in nats-server).
+	go s.conn()
+	if s.listener != nil {
 		go s.accept()
 		return s, nil
 	}
@@ -88,13 +92,14 @@ func StartServer(c ServerConfig) (*Server, error) {
 	return s, nil
 }
 
-// lock waits for the turn, and returns what ends it. It is no mutex, for that would stop virtual time while a connection waits.
+// lock acquires s.sem and returns the function that releases it. A mutex would not do, because a
+// goroutine blocked on one keeps synctest's virtual clock from advancing.
 func (s *Server) lock() (unlock func()) {
-	s.turn <- struct{}{}
-	return func() { <-s.turn }
+	s.sem <- struct{}{}
+	return func() { <-s.sem }
 }
 
-// conn returns the node's own connection, and makes it if there is none.
+// conn returns the node's in-process connection to its server, connecting if necessary.
 func (s *Server) conn() (*nats.Conn, error) {
 	defer s.lock()()
 	if s.ended {
@@ -102,8 +107,8 @@ func (s *Server) conn() (*nats.Conn, error) {
 	}
 	if s.own == nil || s.own.IsClosed() {
 		closed := make(chan struct{})
-		own, err := nats.Connect("nats://in-process", nats.InProcessServer(s.nats), nats.UserInfo(localUser, s.local), nats.Name("leader"),
-			nats.Timeout(readyWithin), nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { close(closed) }),
+		own, err := nats.Connect("nats://in-process", nats.InProcessServer(s.nats), nats.UserInfo(localUser, s.password), nats.Name("leader"),
+			nats.Timeout(readyTimeout), nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { close(closed) }),
 			nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { s.log.Errorf("%v", err) }))
 		if err != nil {
 			return nil, err
@@ -113,49 +118,52 @@ func (s *Server) conn() (*nats.Conn, error) {
 	return s.own, nil
 }
 
-// accept brings the server the connections of a port that is not its own, until that is closed.
+// accept proxies each connection from ServerConfig.Listener to the NATS server, until the listener
+// is closed.
 func (s *Server) accept() {
 	for {
-		visitor, err := s.port.Accept()
+		client, err := s.listener.Accept()
 		if err != nil {
 			return
 		}
 		conn, err := s.nats.InProcessConn()
 		if err != nil {
-			visitor.Close()
+			client.Close()
 			continue
 		}
-		for _, way := range [][2]net.Conn{{visitor, conn}, {conn, visitor}} {
+		for _, pipe := range [][2]net.Conn{{client, conn}, {conn, client}} {
 			go func() {
-				_, _ = io.Copy(way[1], way[0]) // either side may end it
-				visitor.Close()
+				_, _ = io.Copy(pipe[1], pipe[0]) // an error or EOF in either direction closes both
+				client.Close()
 				conn.Close()
 			}()
 		}
 	}
 }
 
-// SetUsers changes who may log in. Connections of others end. One goroutine calls it at a time.
+// SetUsers replaces the Regions that may connect, and disconnects any others. It must not be called
+// concurrently with itself or RequireTLSFirst.
 func (s *Server) SetUsers(users []User) error {
 	if slices.Equal(users, s.config.Users) {
 		return nil
 	}
 	next := s.config
 	next.Users = users
-	return s.change(next)
+	return s.reload(next)
 }
 
-// Silence has the port say nothing before TLS from now on. One goroutine calls it or SetUsers at a time.
+// RequireTLSFirst stops the server from sending its INFO line before the TLS handshake. It must not
+// be called concurrently with itself or SetUsers.
 func (s *Server) Silence() error {
 	if s.config.Silent {
 		return nil
 	}
 	next := s.config
 	next.Silent = true
-	return s.change(next)
+	return s.reload(next)
 }
 
-func (s *Server) change(next ServerConfig) error {
+func (s *Server) reload(next ServerConfig) error {
 	defer s.lock()()
 	o, err := s.options(next)
 	if err == nil {
@@ -168,14 +176,15 @@ func (s *Server) change(next ServerConfig) error {
 	return nil
 }
 
-// ready waits until the server listens. Where it cannot, it has said so by now.
+// ready waits until the server is listening. If listening failed, Start has already logged a fatal
+// error, which ready returns.
 func (s *Server) ready() error {
 	select {
 	case err := <-s.log.fatal:
 		return err
 	default:
 	}
-	if !s.nats.ReadyForConnections(readyWithin) || s.nats.Addr() == nil {
+	if !s.nats.ReadyForConnections(readyTimeout) || s.nats.Addr() == nil {
 		return errors.New("not ready in time")
 	}
 	return nil
@@ -198,49 +207,50 @@ func (s *Server) options(c ServerConfig) (*server.Options, error) {
 		ServerName: c.Node, Host: host, Port: port, DontListen: c.Listener != nil,
 		NoSigs: true, NoSystemAccount: true,
 		MaxPayload: maxPayload, MaxConn: maxClients, MaxSubs: maxClients * 8,
-		MaxControlLine: 1024, AuthTimeout: slowestTrip.Seconds(),
+		MaxControlLine: 1024, AuthTimeout: maxRTT.Seconds(),
 		PingInterval: pingInterval, MaxPingsOut: maxPings, WriteDeadline: 2 * time.Second,
-		DisableShortFirstPing: true, // a ping before the visitor's hello has come ends its connection
-		TLSConfig:             c.TLS, TLSTimeout: slowestTrip.Seconds(), TLSHandshakeFirst: c.Silent && c.TLS != nil,
+		DisableShortFirstPing: true, // a ping sent before the client's CONNECT arrives breaks the connection
+		TLSConfig:             c.TLS, TLSTimeout: maxRTT.Seconds(), TLSHandshakeFirst: c.Silent && c.TLS != nil,
 	}
 	for _, u := range c.Users {
-		o.Nkeys = append(o.Nkeys, &server.NkeyUser{Nkey: u.NKey, Permissions: visitor(u.Region)})
+		o.Nkeys = append(o.Nkeys, &server.NkeyUser{Nkey: u.NKey, Permissions: peerPermissions(u.Region)})
 	}
 	o.Users = []*server.User{{
-		Username: localUser, Password: s.local, Permissions: leader(c.Region),
+		Username: localUser, Password: s.password, Permissions: leaderPermissions(c.Region),
 		AllowedConnectionTypes: map[string]struct{}{"IN_PROCESS": {}},
 	}}
 	return o, nil
 }
 
-// visitor is what another Region's leader may do here: ask in its own name, hear answers to itself.
-func visitor(region string) *server.Permissions {
+// peerPermissions lets a peer Region publish requests only under its own name and subscribe only to
+// its own inbox.
+func peerPermissions(region string) *server.Permissions {
 	return &server.Permissions{
 		Publish:   &server.SubjectPermission{Allow: []string{"mr.v1.*.*." + region}},
 		Subscribe: &server.SubjectPermission{Allow: []string{inbox(region) + ".>"}},
 	}
 }
 
-// leader is what this Region's own leader may do here: hear questions to its Region and answer.
-func leader(region string) *server.Permissions {
+// leaderPermissions lets the local leader subscribe to its Region's requests and publish responses.
+func leaderPermissions(region string) *server.Permissions {
 	return &server.Permissions{
 		Publish:   &server.SubjectPermission{Allow: []string{"_INBOX.*.>"}},
-		Subscribe: &server.SubjectPermission{Allow: []string{questions(region)}},
+		Subscribe: &server.SubjectPermission{Allow: []string{requestSubjects(region)}},
 	}
 }
 
-// Addr is where the server listens, host:port.
+// Addr returns the host:port on which the server listens.
 func (s *Server) Addr() string {
-	if s.port != nil {
-		return s.port.Addr().String()
+	if s.listener != nil {
+		return s.listener.Addr().String()
 	}
 	return s.nats.Addr().String()
 }
 
-// Close ends every connection and waits for the server's goroutines.
+// Close closes all connections and waits for the server to shut down.
 func (s *Server) Close() {
-	if s.port != nil {
-		s.port.Close()
+	if s.listener != nil {
+		s.listener.Close()
 	}
 	defer s.lock()()
 	if s.ended = true; s.own != nil {
@@ -251,17 +261,18 @@ func (s *Server) Close() {
 	s.nats.WaitForShutdown()
 }
 
-// Subjects: mr.v1.<dst>.<kind>.<src>. Names of Regions and kinds have no dots.
+// subject returns the NATS subject for a request: mr.v1.<dst>.<kind>.<src>. Region names and kinds
+// contain no dots.
 func subject(dst string, kind replication.Kind, src string) string {
 	return "mr.v1." + dst + "." + string(kind) + "." + src
 }
 
-func questions(region string) string { return "mr.v1." + region + ".*.*" }
+func requestSubjects(region string) string { return "mr.v1." + region + ".*.*" }
 
 func inbox(region string) string { return "_INBOX." + region }
 
-// serverLog passes the NATS server's lines on and keeps the first fatal one, which the server
-// expects to end the process.
+// serverLog adapts the NATS server's log to slog. It saves the first fatal error for StartServer to
+// return, instead of exiting the process as NATS expects.
 type serverLog struct {
 	log   *slog.Logger
 	fatal chan error
@@ -274,7 +285,7 @@ func newServerLog(l *slog.Logger) *serverLog {
 	return &serverLog{log: l.With("part", "nats"), fatal: make(chan error, 1)}
 }
 
-// Noticef and the rest implement server.Logger.
+// Noticef implements server.Logger.
 func (l *serverLog) Noticef(format string, v ...any) { l.log.Debug(fmt.Sprintf(format, v...)) }
 
 // Warnf implements server.Logger.

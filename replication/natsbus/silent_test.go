@@ -14,9 +14,10 @@ import (
 	"github.com/meridian-kms/meridian/replication/natsbus"
 )
 
-// TestThePortIsSilentBeforeTLS: a stranger hears nothing once all Regions know that, and other Regions connect before and after.
-func TestThePortIsSilentBeforeTLS(t *testing.T) {
-	web := httptest.NewTLSServer(nil) // for its certificate
+// TestServerSendsNothingBeforeTLS checks that a TLS-first server sends nothing to a plaintext
+// client, and that peers can connect both before and after the switch.
+func TestServerSendsNothingBeforeTLS(t *testing.T) {
+	web := httptest.NewTLSServer(nil) // used only for its certificate
 	defer web.Close()
 	trusted := web.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
 	a, b := newRegion(t, east), newRegion(t, west)
@@ -31,7 +32,7 @@ func TestThePortIsSilentBeforeTLS(t *testing.T) {
 	b.servers = []*natsbus.Server{server}
 	there := natsbus.New(natsbus.Config{Region: west, NKey: b.nkey, Sign: b.key.Sign, Server: server})
 	defer there.Close()
-	bustest.Serve(t, there, answer("here"))
+	bustest.Serve(t, there, respondWith("here"))
 	connects := func(when string) {
 		t.Helper()
 		here := natsbus.New(natsbus.Config{
@@ -41,11 +42,11 @@ func TestThePortIsSilentBeforeTLS(t *testing.T) {
 			},
 		})
 		defer here.Close()
-		if got, err := ask(t, here, west); err != nil || got != "here" {
+		if got, err := request(t, here, west); err != nil || got != "here" {
 			t.Errorf("%s: %q, %v", when, got, err)
 		}
 	}
-	hears := func() (string, error) {
+	readPlaintext := func() (string, error) {
 		conn, err := net.Dial("tcp", server.Addr())
 		if err != nil {
 			t.Fatal(err)
@@ -61,7 +62,7 @@ func TestThePortIsSilentBeforeTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	connects("in silence")
-	if word, err := hears(); !errors.Is(err, os.ErrDeadlineExceeded) {
+	if word, err := readPlaintext(); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("a stranger hears %q, %v", word, err)
 	}
 }

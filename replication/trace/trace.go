@@ -10,43 +10,47 @@ import (
 	oteltrace "go.opentelemetry.io/otel/trace"
 )
 
-// Header carries a trace's context between the processes of a cluster.
+// Header is the HTTP and NATS header that carries the trace context between a cluster's processes.
 const Header = "X-Meridian-Traceparent"
 
-// maxParent bounds the context that a message brings, in bytes; W3C's form has 55.
+// maxParent is the maximum accepted length of a trace context, in bytes. A W3C traceparent value
+// has 55.
 const maxParent = 64
 
-// parentField is the name of the context in W3C's form.
+// parentField is the W3C Trace Context header name.
 const parentField = "traceparent"
 
-// Tracer begins traces. The nil Tracer begins none.
+// Tracer starts traces at entry points. A nil *Tracer is valid and disables tracing.
 type Tracer struct{ tracer oteltrace.Tracer }
 
-// New returns a Tracer that makes its spans with a provider.
+// New returns a Tracer that creates its spans with provider p.
 func New(p oteltrace.TracerProvider) *Tracer { return &Tracer{p.Tracer("meridian")} }
 
-// Span is a part of a trace. The zero Span records nothing.
+// Span is one timed operation in a trace. The zero value is a no-op.
 type Span struct{ span oteltrace.Span }
 
-// Arrive begins a span for a request that arrived with these headers: a part of the trace that they name, else of a new one.
+// StartRequest starts a server span for an incoming HTTP request. It continues the trace in
+// [Header] or, failing that, in the standard traceparent header. Without either it starts a new
+// trace.
 func (t *Tracer) Arrive(ctx context.Context, name string, h http.Header) (context.Context, Span) {
 	if t == nil {
 		return ctx, Span{}
 	}
 	if parent := h.Get(Header); parent != "" {
-		ctx = remote(ctx, parent)
+		ctx = withRemoteParent(ctx, parent)
 	} else {
 		ctx = propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(h))
 	}
 	return t.start(ctx, name, oteltrace.SpanKindServer)
 }
 
-// Continue begins a span of the trace that parent names, as [Parent] returned it; where that is empty, none.
+// Continue starts a child span of parent, a trace context returned by [Parent]. It returns a no-op
+// span if parent is empty or invalid.
 func (t *Tracer) Continue(ctx context.Context, name, parent string) (context.Context, Span) {
 	if t == nil || parent == "" {
 		return ctx, Span{}
 	}
-	ctx = remote(ctx, parent)
+	ctx = withRemoteParent(ctx, parent)
 	if !oteltrace.SpanContextFromContext(ctx).IsValid() {
 		return ctx, Span{}
 	}
@@ -58,17 +62,17 @@ func (t *Tracer) start(ctx context.Context, name string, kind oteltrace.SpanKind
 	return ctx, Span{span}
 }
 
-// Start begins a span below the one in ctx; none where ctx is not being traced.
+// Start starts a child of the span in ctx. It returns a no-op span if ctx is not being traced.
 func Start(ctx context.Context, name string) (context.Context, Span) {
-	above := oteltrace.SpanFromContext(ctx)
-	if !above.IsRecording() {
+	parent := oteltrace.SpanFromContext(ctx)
+	if !parent.IsRecording() {
 		return ctx, Span{}
 	}
-	ctx, span := above.TracerProvider().Tracer("meridian").Start(ctx, name)
+	ctx, span := parent.TracerProvider().Tracer("meridian").Start(ctx, name)
 	return ctx, Span{span}
 }
 
-// Parent names the span in ctx in W3C's form, for Continue; empty: ctx is not being traced.
+// Parent returns the W3C traceparent value of the span in ctx, or "" if ctx is not being traced.
 func Parent(ctx context.Context) string {
 	c := oteltrace.SpanContextFromContext(ctx)
 	if !c.IsValid() || !c.IsSampled() {
@@ -79,7 +83,8 @@ func Parent(ctx context.Context) string {
 	return carrier[parentField]
 }
 
-// Arrived is ctx with the parent that a message brought, for [Incoming]. What is not in W3C's form is left out.
+// WithIncoming returns a context that carries a received message's traceparent value, for
+// [Incoming]. It ignores an empty or oversized value.
 func Arrived(ctx context.Context, parent string) context.Context {
 	if parent == "" || len(parent) > maxParent {
 		return ctx
@@ -87,7 +92,7 @@ func Arrived(ctx context.Context, parent string) context.Context {
 	return context.WithValue(ctx, incoming{}, parent)
 }
 
-// Incoming is the parent that the message being handled brought; empty: none.
+// Incoming returns the traceparent value stored by [WithIncoming], or "" if there is none.
 func Incoming(ctx context.Context) string {
 	parent, _ := ctx.Value(incoming{}).(string)
 	return parent
@@ -95,14 +100,16 @@ func Incoming(ctx context.Context) string {
 
 type incoming struct{}
 
-// Depart puts the trace of ctx into the headers of a request to another process of the cluster.
+// Inject adds the trace context of ctx to the headers of a request to another process in the
+// cluster.
 func Depart(ctx context.Context, h http.Header) {
 	if parent := Parent(ctx); parent != "" {
 		h.Set(Header, parent)
 	}
 }
 
-// Detach is a context that is never done, in the trace of ctx.
+// Detach returns a context that has the span of ctx but not its deadline, cancellation or other
+// values.
 func Detach(ctx context.Context) context.Context {
 	span := oteltrace.SpanFromContext(ctx)
 	if !span.IsRecording() {
@@ -111,7 +118,7 @@ func Detach(ctx context.Context) context.Context {
 	return oteltrace.ContextWithSpan(context.Background(), span)
 }
 
-// ID is the trace of ctx, for a line of a log; empty: ctx is not being traced.
+// ID returns the trace ID of ctx, for logging, or "" if ctx is not being traced.
 func ID(ctx context.Context) string {
 	c := oteltrace.SpanContextFromContext(ctx)
 	if !c.IsValid() || !c.IsSampled() {
@@ -120,39 +127,40 @@ func ID(ctx context.Context) string {
 	return c.TraceID().String()
 }
 
-// remote is ctx in the trace that parent names.
-func remote(ctx context.Context, parent string) context.Context {
+// withRemoteParent returns ctx with the remote span that the traceparent value parent identifies.
+func withRemoteParent(ctx context.Context, parent string) context.Context {
 	if len(parent) > maxParent {
 		return ctx
 	}
 	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{parentField: parent})
 }
 
-// Recording reports whether what is said to the span is kept.
+// Recording reports whether the span records attributes and status.
 func (s Span) Recording() bool { return s.span != nil && s.span.IsRecording() }
 
-// Text says something about the span.
+// SetString sets a string attribute on the span.
 func (s Span) Text(name, value string) {
 	if s.Recording() {
 		s.span.SetAttributes(attribute.String(name, value))
 	}
 }
 
-// Number says a number about the span.
+// SetInt sets an integer attribute on the span.
 func (s Span) Number(name string, value int64) {
 	if s.Recording() {
 		s.span.SetAttributes(attribute.Int64(name, value))
 	}
 }
 
-// Failed says that what the span stands for failed, in words that hold no secret.
-func (s Span) Failed(why string) {
+// SetError marks the span as failed. The description is exported, so it must not contain secrets.
+func (s Span) Failed(description string) {
 	if s.Recording() {
-		s.span.SetStatus(codes.Error, why)
+		s.span.SetStatus(codes.Error, description)
 	}
 }
 
-// End ends the span, as failed if err is one. The text of an error is not kept: callers' words may be in it.
+// End ends the span, and marks it as failed if err is not nil. The error text is not recorded,
+// because it may contain client data.
 func (s Span) End(err error) {
 	if s.span == nil {
 		return

@@ -14,8 +14,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// recorded returns a Tracer and what it has recorded.
-func recorded(t testing.TB) (*trace.Tracer, *tracetest.InMemoryExporter) {
+// newTestTracer returns a Tracer and the in-memory exporter that receives its spans.
+func newTestTracer(t testing.TB) (*trace.Tracer, *tracetest.InMemoryExporter) {
 	t.Helper()
 	spans := tracetest.NewInMemoryExporter()
 	p := sdktrace.NewTracerProvider(sdktrace.WithSyncer(spans))
@@ -23,29 +23,30 @@ func recorded(t testing.TB) (*trace.Tracer, *tracetest.InMemoryExporter) {
 	return trace.New(p), spans
 }
 
-// TestACallThroughThreeProcesses passes a trace on as a front door, a node and a bus do.
-func TestACallThroughThreeProcesses(t *testing.T) {
-	tracer, spans := recorded(t)
+// TestPropagationAcrossProcesses propagates a trace as the gateway, a node and the replication bus
+// do, and checks each span's parent.
+func TestPropagationAcrossProcesses(t *testing.T) {
+	tracer, spans := newTestTracer(t)
 	ctx, door := tracer.Arrive(t.Context(), "door", http.Header{"Traceparent": {"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}})
 	passed := http.Header{"Traceparent": {"signed by the client, and left alone"}}
 	trace.Depart(ctx, passed)
 	arrived, node := tracer.Arrive(context.Background(), "node", passed)
 	inner, decide := trace.Start(arrived, "decide")
 	message := trace.Parent(inner)
-	_, heard := tracer.Continue(context.Background(), "heard", trace.Incoming(trace.Arrived(context.Background(), message)))
-	for _, s := range []trace.Span{heard, decide, node, door} {
+	_, received := tracer.Continue(context.Background(), "heard", trace.Incoming(trace.Arrived(context.Background(), message)))
+	for _, s := range []trace.Span{received, decide, node, door} {
 		s.End(nil)
 	}
-	above := map[string]string{} // by span id
+	names := map[string]string{} // span names by span ID
 	for _, s := range spans.GetSpans() {
-		above[s.SpanContext.SpanID().String()] = s.Name
+		names[s.SpanContext.SpanID().String()] = s.Name
 		if id := s.SpanContext.TraceID().String(); id != "0af7651916cd43dd8448eb211c80319c" {
 			t.Errorf("%s is in trace %s, not in the client's", s.Name, id)
 		}
 	}
 	for _, s := range spans.GetSpans() {
 		want := map[string]string{"door": "", "node": "door", "decide": "node", "heard": "decide"}[s.Name]
-		if got := above[s.Parent.SpanID().String()]; got != want {
+		if got := names[s.Parent.SpanID().String()]; got != want {
 			t.Errorf("%s is below %q, not below %q", s.Name, got, want)
 		}
 	}
@@ -54,8 +55,9 @@ func TestACallThroughThreeProcesses(t *testing.T) {
 	}
 }
 
-// TestWithoutATracerNothingHappens holds what is not traced to no allocation at all.
-func TestWithoutATracerNothingHappens(t *testing.T) {
+// TestNilTracerDoesNotAllocate checks that an untraced request records nothing and allocates
+// nothing.
+func TestNilTracerDoesNotAllocate(t *testing.T) {
 	var none *trace.Tracer
 	h := http.Header{"Traceparent": {"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}}
 	ctx := t.Context()
@@ -78,9 +80,9 @@ func TestWithoutATracerNothingHappens(t *testing.T) {
 	}
 }
 
-// TestDetach keeps the trace and drops the end.
+// TestDetach checks that Detach keeps the trace and drops cancellation.
 func TestDetach(t *testing.T) {
-	tracer, _ := recorded(t)
+	tracer, _ := newTestTracer(t)
 	ended, cancel := context.WithCancel(t.Context())
 	ctx, span := tracer.Arrive(ended, "door", http.Header{})
 	defer span.End(nil)
@@ -93,15 +95,16 @@ func TestDetach(t *testing.T) {
 	}
 }
 
-// FuzzParent brings parents of any form: they are continued, or nothing is.
+// FuzzParent checks that an arbitrary traceparent value either continues the trace that it names or
+// is ignored.
 func FuzzParent(f *testing.F) {
 	f.Add("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")
 	f.Add("00-00000000000000000000000000000000-0000000000000000-01")
 	f.Add("ff-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")
-	f.Add("aa-0aa0000000aa00aa0000aa000a00000a-a0aa0a0000000000-00") // its caller wants no trace
+	f.Add("aa-0aa0000000aa00aa0000aa000a00000a-a0aa0a0000000000-00") // valid, but not sampled
 	f.Add("")
 	f.Add(strings.Repeat("0", 1000))
-	tracer, _ := recorded(f)
+	tracer, _ := newTestTracer(f)
 	f.Fuzz(func(t *testing.T, parent string) {
 		ctx, span := tracer.Continue(t.Context(), "heard", trace.Incoming(trace.Arrived(t.Context(), parent)))
 		defer span.End(nil)
@@ -110,14 +113,14 @@ func FuzzParent(f *testing.F) {
 		}
 		ctx, span = tracer.Arrive(t.Context(), "door", http.Header{trace.Header: {parent}})
 		defer span.End(nil)
-		said := oteltrace.SpanContextFromContext(propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": parent}))
-		if silent := said.IsValid() && !said.IsSampled(); trace.ID(ctx) == "" && !silent {
+		parsed := oteltrace.SpanContextFromContext(propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": parent}))
+		if unsampled := parsed.IsValid() && !parsed.IsSampled(); trace.ID(ctx) == "" && !unsampled {
 			t.Errorf("%q, which does not ask for that, led to a call that is not traced", parent)
 		}
 	})
 }
 
-// BenchmarkUntraced is what a call pays that is not traced.
+// BenchmarkUntraced measures the tracing overhead for an untraced request.
 func BenchmarkUntraced(b *testing.B) {
 	var none *trace.Tracer
 	ctx := b.Context()

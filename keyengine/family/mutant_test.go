@@ -45,19 +45,19 @@ var mutants = []struct {
 		{"receive.go", "listsAll(d.local.Shared.Materials, d.local.Held)", "true"},
 	}},
 	{"NoReturn", simulation, [][3]string{ // a fenced member is deleted instead of rejoining
-		{"returned.go", "m.Fenced || m.Inc.Less(d.local.Inc))", "false)"},
+		{"rejoin.go", "m.Fenced || m.Inc.Less(d.local.Inc))", "false)"},
 	}},
 	{"NoReadmission", simulation, [][3]string{ // the primary never readmits a fenced member
-		{"returned.go", "return s.State != Deleted && ", "return false && "},
+		{"rejoin.go", "return s.State != Deleted && ", "return false && "},
 	}},
 	{"NoSuspension", simulation, [][3]string{ // a restored Region resumes without waiting for responses
-		{"reborn.go", "return l.Suspended && len(l.Awaits) == 0 && (", "return l.Suspended && ("},
+		{"recovery.go", "return l.Suspended && len(l.Awaits) == 0 && (", "return l.Suspended && ("},
 	}},
 	{"SameEpoch", simulation, [][3]string{ // a restored primary resumes without a new generation
-		{"reborn.go", "r.Version = d.nextGeneration(d.local.Shared.Version)", ""},
+		{"recovery.go", "r.Version = d.nextGeneration(d.local.Shared.Version)", ""},
 	}},
 	{"ReuseStatusVersions", simulation, [][3]string{ // a restored member reuses status versions
-		{"reborn.go", "if d.env.Life <= 1 {", "if true {"},
+		{"recovery.go", "if d.env.Life <= 1 {", "if true {"},
 	}},
 	{"RotateUnheld", simulation, [][3]string{ // imported material becomes current before every member has it
 		{"imported.go", "case !d.allHold(id):", "case false:"},
@@ -75,28 +75,28 @@ var mutants = []struct {
 		{"primary.go", "s.Inc != m.Inc || !has(s.Held, id)", "!has(s.Held, id)"},
 	}},
 	{"StaleResponse", "TestResponseFromEarlierLifeIsIgnored", [][3]string{ // a response to an earlier recovery's query is accepted
-		{"reborn.go", "c.Life != d.env.Life || ", ""},
+		{"recovery.go", "c.Life != d.env.Life || ", ""},
 	}},
 	{"MissedRecovery", "TestResponderMustKnowAllRecoveries", [][3]string{ // a response counts although its sender missed another recovery
-		{"reborn.go", "if d.local.Known == d.knownRecoveries() {", "if true {"},
-		{"reborn.go", "lifeOf(d.env.Lives, p) {\n			return false", "lifeOf(d.env.Lives, p) {\n			return true"},
+		{"recovery.go", "if d.local.Known == d.knownRecoveries() {", "if true {"},
+		{"recovery.go", "lifeOf(d.env.Lives, p) {\n			return false", "lifeOf(d.env.Lives, p) {\n			return true"},
 	}},
 	{"EarlyRelease", "TestOrphanWaitsForRecoveringPrimary", [][3]string{ // a restored orphan erases material that the primary also lost
 		{"receive.go", "if d.local.Suspended && !d.local.Shared.External() {", "if false {"},
-		{"reborn.go", "if d.local.Orphan && d.primaryLostData(c) {", "if false {"},
+		{"recovery.go", "if d.local.Orphan && d.primaryLostData(c) {", "if false {"},
 	}},
 	{"AnySender", "TestRecoveryBlocksReplicaToReplicaTransfer", [][3]string{ // key material is accepted from any member and any term
 		{"receive.go", "if r.Version.sameTerm(own.Version) && (", "if true || ("},
 	}},
 	{"OtherTerms", "TestResponseFromOtherTermIsIgnored", [][3]string{ // a response counts although its sender follows another primary
-		{"reborn.go", "if !d.local.Shared.Version.sameTerm(r.Version) {", "if false {"},
-		{"reborn.go", " || Outdated(&d.local, c.From, c.Version)", ""},
+		{"recovery.go", "if !d.local.Shared.Version.sameTerm(r.Version) {", "if false {"},
+		{"recovery.go", " || Outdated(&d.local, c.From, c.Version)", ""},
 	}},
 }
 
 // TestMutants checks that the tests detect each deliberate bug in the mutants table.
 func TestMutants(t *testing.T) {
-	found := regexp.MustCompile(`seed \d+, .*|rare_test.go:.*`)
+	found := regexp.MustCompile(`seed \d+, .*|rules_test.go:.*`)
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
 			mutanttest.Finds(t, m.test, m.edits, found, "MERIDIAN_SIM_SEEDS=5000")

@@ -47,7 +47,7 @@ func TestBatchingReducesEnvelopes(t *testing.T) {
 		before := sent()
 		fx.replicateMany(keys, time.Minute)
 		if n := sent() - before; n < 4*keys {
-			t.Errorf("Regions that know no batches sent %d envelopes for %d keys", n, keys)
+			t.Errorf("Regions without batching sent %d envelopes for %d keys", n, keys)
 		}
 		fx.upgrade()
 		before = sent()
@@ -108,10 +108,10 @@ func TestInvalidBatchPartIsIsolated(t *testing.T) {
 		}
 		refused := replication.CodeRefused
 		if want := []replication.Code{replication.CodeOK, refused, refused, refused, replication.CodeOK}; !slices.Equal(codes, want) {
-			t.Errorf("answers %v, want %v", codes, want)
+			t.Errorf("response codes %v, want %v", codes, want)
 		}
 		if fx.regions[east].family(ref).Shared.Version != l.Shared.Version {
-			t.Error("a forged record was taken in")
+			t.Error("a forged record was applied")
 		}
 	})
 }

@@ -127,15 +127,15 @@ type body[T any] interface {
 func DecodeBody[T any, P body[T]](b []byte) (*T, error) {
 	v := new(T)
 	if err := canonical.Unmarshal(b, v); err != nil {
-		return nil, fmt.Errorf("body: %w", err)
+		return nil, fmt.Errorf("decode message body: %w", err)
 	}
 	if err := P(v).validate(); err != nil {
-		return nil, fmt.Errorf("body: %w", err)
+		return nil, fmt.Errorf("decode message body: %w", err)
 	}
 	return v, nil
 }
 
-var errBounds = errors.New("out of bounds")
+var errBounds = errors.New("a field is missing or out of bounds")
 
 // checkBounds returns errBounds unless all conditions are true.
 func checkBounds(conditions ...bool) error {

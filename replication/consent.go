@@ -21,7 +21,7 @@ func (s *session) requestConsent(ctx context.Context, dst string, p Pre) *kmsapi
 	defer cancel()
 	a, _, err := s.request(requestCtx, dst, KindPre, canonical.Marshal(&body), nil)
 	if err != nil {
-		s.log.Info("no word on consent", "from", dst, "operation", p.Operation, "key", p.KeyID, "err", err)
+		s.log.Info("consent request failed; the peer will check when the key record arrives", "from", dst, "operation", p.Operation, "key", p.KeyID, "err", err)
 		return nil
 	}
 	switch {
@@ -31,7 +31,7 @@ func (s *session) requestConsent(ctx context.Context, dst string, p Pre) *kmsapi
 	// The peer cannot decode the request, perhaps because it is older, and would reject the key
 	// record too.
 	case a.Code == CodeRefused:
-		return kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s cannot decide about %s: %s. Try again when it runs the same version.", dst, p.Operation, a.Reason)
+		return kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s could not process the %s request: %s. Retry when both Regions run the same version.", dst, p.Operation, a.Reason)
 	case a.Code != CodeConsent || a.FaultCode == "":
 		return nil
 	}
@@ -41,7 +41,7 @@ func (s *session) requestConsent(ctx context.Context, dst string, p Pre) *kmsapi
 // serveConsent responds to a peer's consent request.
 func (s *session) serveConsent(ctx context.Context, src string, b *PreBody) *AnswerBody {
 	if b.Pre.From != src {
-		return rejection("asks for another Region")
+		return rejection("consent request names a Region other than its sender")
 	}
 	a := &AnswerBody{Code: CodeConsent}
 	if f := s.config.Region.Precheck(ctx, b.Pre); f != nil {

@@ -20,9 +20,9 @@ func TestDigestHashIsStable(t *testing.T) {
 	inv.put(later.Ref(), later, true)
 	bucket := bucketOf(first.Ref())
 	if sum := hex.EncodeToString(inv.sums()[int(bucket)*sumSize:][:sumSize]); sum != "b7c2a8a443b17760a2f3a7ebb105f615" {
-		t.Errorf("bucket %d has the sum %s", bucket, sum)
+		t.Errorf("bucket %d has unexpected hash %s", bucket, sum)
 	}
 	if listed := inv.list([]byte{bucket}).Entries; !slices.Equal(listed, []Entry{later}) {
-		t.Errorf("it lists %+v", listed)
+		t.Errorf("unexpected bucket entries %+v", listed)
 	}
 }

@@ -88,7 +88,7 @@ func EncodeEnvelope(e *Envelope) []byte { return canonical.Marshal(e) }
 // signature.
 func DecodeEnvelope(b []byte) (*Envelope, error) {
 	if len(b) > MaxEnvelope {
-		return nil, fmt.Errorf("envelope of %d bytes: too large", len(b))
+		return nil, fmt.Errorf("envelope of %d bytes exceeds the size limit", len(b))
 	}
 	var e Envelope
 	if err := canonical.Unmarshal(b, &e); err != nil {
@@ -96,9 +96,9 @@ func DecodeEnvelope(b []byte) (*Envelope, error) {
 	}
 	switch {
 	case e.Version != EnvelopeVersion:
-		return nil, fmt.Errorf("envelope of version %d", e.Version)
+		return nil, fmt.Errorf("unsupported envelope version %d", e.Version)
 	case len(e.Signature) != ed25519.SignatureSize:
-		return nil, errors.New("envelope: signature of a wrong length")
+		return nil, errors.New("envelope: invalid signature length")
 	}
 	if err := e.Sealed.validate(); err != nil {
 		return nil, fmt.Errorf("envelope: %w", err)
@@ -108,7 +108,7 @@ func DecodeEnvelope(b []byte) (*Envelope, error) {
 
 func (s *Sealed) validate() error {
 	if s != nil && (len(s.Boxes) == 0 || len(s.Boxes) > MaxMaterials) {
-		return fmt.Errorf("%d materials", len(s.Boxes))
+		return fmt.Errorf("invalid number of key materials: %d", len(s.Boxes))
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (s *Sealed) validate() error {
 func requestHash(request []byte) [32]byte { return sha256.Sum256(request) }
 
 // errForged marks a message that failed authentication.
-var errForged = errors.New("not a valid message of that Region")
+var errForged = errors.New("message authentication failed")
 
 // verifyEnvelope checks that e has the expected kind, is addressed from src to the local Region in
 // this cluster, and is signed with src's current signing key.
@@ -127,13 +127,13 @@ func (r *Relay) verifyEnvelope(e *Envelope, src string, kind Kind) error {
 	case !known:
 		return fmt.Errorf("%w: unknown Region", errForged)
 	case e.ClusterID != r.config.ClusterID:
-		return fmt.Errorf("%w: of another cluster", errForged)
+		return fmt.Errorf("%w: cluster ID does not match", errForged)
 	case e.Src != src:
-		return fmt.Errorf("%w: of another Region", errForged)
+		return fmt.Errorf("%w: source Region does not match the sender", errForged)
 	case e.Dst != r.config.Place.Region:
-		return fmt.Errorf("%w: for another Region", errForged)
+		return fmt.Errorf("%w: addressed to another Region", errForged)
 	case e.Kind != kind:
-		return fmt.Errorf("%w: of another kind", errForged)
+		return fmt.Errorf("%w: unexpected message kind", errForged)
 	case !verify(r.keysOf(src)[0], domainEnvelope, e.signed(), e.Signature):
 		return fmt.Errorf("%w: bad signature", errForged)
 	}

@@ -204,7 +204,7 @@ func TestBounds(t *testing.T) {
 		{"too many bytes", "envelope", envelope(func(e *replication.Envelope) { e.Body = make([]byte, replication.MaxEnvelope) })},
 	} {
 		if v, err := decodeAs(c.name, c.bytes); err == nil {
-			t.Errorf("%s with %s is taken: %+v", c.name, c.what, v)
+			t.Errorf("%s with %s was accepted: %+v", c.name, c.what, v)
 		}
 	}
 }

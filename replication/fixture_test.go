@@ -332,7 +332,7 @@ func (fx *fixture) within(d time.Duration, what string, cond func() bool) time.D
 	begin := time.Now()
 	for !cond() {
 		if time.Since(begin) > d {
-			fx.t.Fatalf("not within %v: %s\n%s", d, what, fx.describe())
+			fx.t.Fatalf("timed out after %v waiting until: %s\n%s", d, what, fx.describe())
 		}
 		time.Sleep(max(5*time.Millisecond, d/1000)) // virtual time is cheaper than frequent polling
 	}
@@ -393,7 +393,7 @@ func (fx *fixture) sameSecrets(ref keyengine.Ref, members ...string) {
 		want := first.plain(fx.t, ref, m.ID)
 		for _, region := range members[1:] {
 			if !bytes.Equal(want, fx.regions[region].plain(fx.t, ref, m.ID)) {
-				fx.t.Errorf("%s holds another secret under %v", region, m.ID)
+				fx.t.Errorf("%s holds different key material for %v", region, m.ID)
 			}
 		}
 	}

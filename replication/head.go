@@ -43,7 +43,7 @@ func (h *Head) Sign(ring *keyring.Ring) { h.Signature = ring.Sign(domainHead, h.
 // Verify returns an error unless h is signed by the given Ed25519 public key.
 func (h *Head) Verify(public []byte) error {
 	if !keyring.Verify(public, domainHead, h.signed(), h.Signature) {
-		return errors.New("the signature is not that of Region " + h.Region)
+		return errors.New("log head is not signed by Region " + h.Region)
 	}
 	return nil
 }

@@ -59,7 +59,7 @@ func TestLagDelaysReplicaCreation(t *testing.T) {
 		took += fx.within(time.Minute, "the replica is enabled", func() bool { return fx.member(west, ref).State == family.Enabled })
 		fx.checkDuration("its creation", took, 9*time.Second)
 		fx.sameSecrets(ref, east, west)
-		fx.within(time.Second, "all is said", fx.idle)
+		fx.within(time.Second, "replication is idle", fx.idle)
 	})
 }
 
@@ -77,7 +77,7 @@ func TestLagDelaysHandoff(t *testing.T) {
 		})
 		fx.checkDuration("the consent", took, time.Second)
 		took = fx.within(time.Minute, "west is primary", func() bool { return fx.member(west, ref).Shared.Writer == west })
-		fx.checkDuration("the role's way", took, 4*time.Second)
+		fx.checkDuration("the transfer of the primary role", took, 4*time.Second)
 		fx.within(time.Minute, "all agree", func() bool { return fx.converged(ref, east, west, south) && fx.idle() })
 	})
 }
@@ -172,7 +172,7 @@ func TestFrequentChangesAreNotDelayedForever(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		if !before.Less(fx.member(west, ref).Shared.Version) {
-			t.Error("twelve seconds of changes, and none has arrived after ten")
+			t.Error("no change arrived in 12s despite a delay of 10s")
 		}
 	})
 }
@@ -188,10 +188,10 @@ func TestPausedReplication(t *testing.T) {
 		fx.rotate(west, fx.create(west))
 		time.Sleep(5 * time.Minute)
 		if l := fx.member(west, other); l.State != family.None {
-			t.Errorf("the west, whose synchronisation is paused, has heard of a key: %v", l.State)
+			t.Errorf("paused west received a key: %v", l.State)
 		}
 		if l := fx.member(south, other); l.State != family.Enabled {
-			t.Errorf("the south, whose synchronisation goes on, has the replica in state %v", l.State)
+			t.Errorf("south is not paused, but its replica is %v", l.State)
 		}
 		if lag := fx.regions[east].relay.Lag()[1]; !lag.Paused || lag.LinkUp || lag.PendingKeys != 1 {
 			t.Errorf("lag of a paused Region: %+v", lag)

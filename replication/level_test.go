@@ -77,7 +77,7 @@ func TestRecordsUseLowestClusterLevel(t *testing.T) {
 			if h := fx.regions[east].family(ref).Shared.Handoff; named != (h != nil && len(h.Caller) > 0) {
 				t.Errorf("the replica's record names the caller: %t, the hand-off's: %+v", named, h)
 			}
-			fx.within(5*time.Second, "the role has moved", func() bool { return fx.regions[south].family(ref).Shared.Primary == south })
+			fx.within(5*time.Second, "the primary has moved", func() bool { return fx.regions[south].family(ref).Shared.Primary == south })
 			return named
 		}
 		for _, step := range []struct {
@@ -97,7 +97,7 @@ func TestRecordsUseLowestClusterLevel(t *testing.T) {
 		fx.lead(s) // a new leader starts with no in-memory state
 		time.Sleep(time.Second)
 		if !asked() {
-			t.Error("a new leader has forgotten the level of a Region that is away")
+			t.Error("the new leader lost the feature level of an unreachable Region")
 		}
 	})
 }
@@ -114,14 +114,14 @@ func TestConsentFallsBackForOlderRegion(t *testing.T) {
 		no := &kmsapi.Fault{Code: kmsapi.AccessDeniedException, Message: "not this one"}
 		fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = no })
 		if f := relay.Precheck(context.Background(), west, pre); f == nil || *f != *no {
-			t.Errorf("asked by the name alone it says %v", f)
+			t.Errorf("consent from an older Region: got %v, want its denial", f)
 		}
 		for _, region := range []string{east, west} {
 			fx.do(region, keyengine.RaiseLevel{Level: keyengine.Level2})
 		}
 		time.Sleep(10 * time.Second)
 		if f := relay.Precheck(context.Background(), west, pre); f == nil || f.Code != kmsapi.KMSInternalException {
-			t.Errorf("one of the same level says %v", f)
+			t.Errorf("consent at the same level: got %v, want KMSInternalException", f)
 		}
 	})
 }
@@ -137,7 +137,7 @@ func TestUnreadableMessageSuggestsUpgrade(t *testing.T) {
 		beyond := canonical.Marshal(map[int]string{1: "of the next level"})
 		for from, want := range map[string]bool{west: true, south: false} {
 			a := fx.sendSigned(from, east, replication.KindRecord, beyond)
-			if a.Code != replication.CodeRefused || strings.Contains(a.Reason, "Region us-east-1 knows") != want {
+			if a.Code != replication.CodeRefused || strings.Contains(a.Reason, "Region us-east-1 supports only") != want {
 				t.Errorf("from %s: %d %q", from, a.Code, a.Reason)
 			}
 		}

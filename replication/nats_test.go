@@ -61,7 +61,7 @@ func TestOverNATS(t *testing.T) {
 		fx.replicate(east, ref, west, south)
 		fx.within(10*time.Second, "replicas are enabled", func() bool { return fx.converged(ref, east, west, south) })
 		fx.handOff(east, ref, west)
-		fx.within(10*time.Second, "the role has moved", func() bool {
+		fx.within(10*time.Second, "the primary has moved", func() bool {
 			return fx.regions[west].family(ref).Shared.Primary == west && fx.converged(ref, east, west, south)
 		})
 		fx.sameSecrets(ref, west, east, south)

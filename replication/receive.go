@@ -19,7 +19,7 @@ import (
 func (s *session) handle(ctx context.Context, src string, kind Kind, raw []byte) (response []byte) {
 	defer func() {
 		if p := recover(); p != nil { // drop only this request; the peer will retry
-			s.log.Error("a request of another Region could not be answered", "from", src, "kind", kind, panics.Details(p))
+			s.log.Error("panic while handling a replication request", "from", src, "kind", kind, panics.Details(p))
 			response = nil
 		}
 	}()
@@ -39,7 +39,7 @@ func (s *session) handle(ctx context.Context, src string, kind Kind, raw []byte)
 	a.Request = requestHash(raw)
 	response = s.envelope(src, kindResponse, canonical.Marshal(a), sealed)
 	if len(response) > MaxEnvelope {
-		a = rejection("the answer is too large")
+		a = rejection("response exceeds the envelope size limit")
 		a.Request = requestHash(raw)
 		response = s.envelope(src, kindResponse, canonical.Marshal(a), nil)
 	}
@@ -80,7 +80,7 @@ func (s *session) responseFor(src string, kind Kind, raw []byte, a *AnswerBody, 
 		s.poison(src, kind, raw, err)
 		return rejection(err.Error()), nil
 	default:
-		s.log.Info("request not taken in", "from", src, "kind", kind, "err", err)
+		s.log.Info("replication request failed; the peer will retry", "from", src, "kind", kind, "err", err)
 		return &AnswerBody{Code: CodeRetry}, nil
 	}
 }
@@ -89,7 +89,7 @@ var (
 	// errMalformed marks a message body that cannot be decoded or fails validation.
 	errMalformed = errors.New("malformed")
 	// errStaleLife marks a message that was sent before its Region lost part of its log.
-	errStaleLife = errors.New("of an earlier life")
+	errStaleLife = errors.New("stale message")
 )
 
 // isPoison reports whether err means that a message can never be applied, because this package or
@@ -105,7 +105,7 @@ func isPoison(err error) bool {
 // this Region is upgraded.
 func (s *session) withUpgradeHint(src string, err error) error {
 	if _, level := s.links[src].last(); level > keyengine.FeatureLevel {
-		return fmt.Errorf("%w (Region %s is at feature level %d, Region %s knows %d: upgrade it)", err, src, level, s.config.Place.Region, keyengine.FeatureLevel)
+		return fmt.Errorf("%w (Region %s is at feature level %d, but Region %s supports only %d and must be upgraded)", err, src, level, s.config.Place.Region, keyengine.FeatureLevel)
 	}
 	return err
 }
@@ -126,7 +126,7 @@ func (s *session) serve(ctx context.Context, e *Envelope) (*AnswerBody, *Sealed,
 	s.config.Region.View(func(v *keyengine.View) { seen = v.Peer(e.Src) })
 	// Probes are exempt, because the response is how a restored peer learns that its life is stale.
 	if e.SrcLife < seen && e.Kind != KindKey {
-		return nil, nil, fmt.Errorf("%w: life %d, but life %d was seen", errStaleLife, e.SrcLife, seen)
+		return nil, nil, fmt.Errorf("%w: sent in life %d, but the sender reached life %d", errStaleLife, e.SrcLife, seen)
 	}
 	switch e.Kind {
 	case KindDigest, KindPre:
@@ -228,7 +228,7 @@ func (s *session) decodeStatus(ctx context.Context, e *Envelope, m *relay.Messag
 		return err
 	}
 	if b.Status.From != e.Src || b.Partition != s.config.Place.Partition {
-		return fmt.Errorf("%w: status of another Region", errForged)
+		return fmt.Errorf("%w: status belongs to another Region or partition", errForged)
 	}
 	m.Ref = keyengine.Ref{Account: b.Account, KeyID: b.KeyID}
 	status := &family.ReceiveStatus{Status: b.Status}

@@ -21,7 +21,7 @@ func TestRestoredPrimaryRecoversLostState(t *testing.T) {
 	withFixture(t, membus.Options{}, func(fx *fixture) {
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)
-		fx.within(10*time.Second, "the replica is whole", func() bool { return fx.converged(ref, east, west) })
+		fx.within(10*time.Second, "the replica is complete", func() bool { return fx.converged(ref, east, west) })
 		backup := fx.regions[east].backup()
 
 		forgotten := fx.rotate(east, ref)
@@ -34,28 +34,28 @@ func TestRestoredPrimaryRecoversLostState(t *testing.T) {
 
 		fx.network.Cut(east, south, true)
 		fx.restore(east, backup, 2)
-		fx.within(10*time.Second, "the record is adopted, and all are heard but one", func() bool {
+		fx.within(10*time.Second, "the record is adopted and only south has not responded", func() bool {
 			l := fx.regions[east].family(ref)
 			return l.Shared.Version == before && strings.Join(l.Awaits, " ") == south
 		})
 		if l := fx.regions[east].family(ref); !l.Suspended {
-			t.Fatalf("goes on with %s unheard", south)
+			t.Fatalf("resumed before %s responded", south)
 		}
 		_, err := fx.regions[east].decide(keyengine.DisableKey{Request: &kmsapi.DisableKeyRequest{KeyId: &ref.KeyID}}, nil)
 		if err == nil {
 			t.Error("a suspended key was disabled")
 		}
 		fx.network.Cut(east, south, false)
-		fx.within(time.Minute, "the family goes on", func() bool {
+		fx.within(time.Minute, "the key resumes", func() bool {
 			l := fx.regions[east].family(ref)
 			return !l.Suspended && fx.converged(ref, east, west, south) && before.Less(l.Shared.Version)
 		})
 		l := fx.regions[east].family(ref)
 		if l.Shared.Version.Epoch <= before.Epoch || l.Shared.Primary != east {
-			t.Errorf("goes on as %v of %s, want an epoch after %d", l.Shared.Version, l.Shared.Primary, before.Epoch)
+			t.Errorf("resumed at %v with primary %s, want an epoch after %d", l.Shared.Version, l.Shared.Primary, before.Epoch)
 		}
 		if got := fx.regions[east].plain(t, ref, forgotten); !bytes.Equal(got, secret) {
-			t.Error("the forgotten material came back as another")
+			t.Error("recovered key material differs from the original")
 		}
 	})
 }
@@ -66,9 +66,9 @@ func TestRecoveryLeavesNoBacklog(t *testing.T) {
 	withFixture(t, membus.Options{}, func(fx *fixture) {
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)
-		fx.within(10*time.Second, "the replica is whole", func() bool { return fx.converged(ref, east, west) })
+		fx.within(10*time.Second, "the replica is complete", func() bool { return fx.converged(ref, east, west) })
 		fx.restore(east, fx.regions[east].backup(), 2)
-		fx.within(10*time.Second, "the family goes on, and nothing is owed", func() bool {
+		fx.within(10*time.Second, "the key resumes and replication is idle", func() bool {
 			return !fx.regions[east].family(ref).Suspended && fx.converged(ref, east, west) && fx.idle()
 		})
 	})
@@ -80,7 +80,7 @@ func TestRestoredRegionRecoversUnknownKey(t *testing.T) {
 	withFixture(t, membus.Options{}, func(fx *fixture) {
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)
-		fx.within(10*time.Second, "the replica is whole", func() bool { return fx.converged(ref, east, west) })
+		fx.within(10*time.Second, "the replica is complete", func() bool { return fx.converged(ref, east, west) })
 		fx.restore(east, rows.Memory{}, 2)
 		fx.within(3*time.Minute, "the key is back", func() bool {
 			l := fx.regions[east].family(ref)
@@ -98,7 +98,7 @@ func TestRegionDetectsUnannouncedRestore(t *testing.T) {
 	withFixture(t, membus.Options{}, func(fx *fixture) {
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)
-		fx.within(10*time.Second, "the replica is whole", func() bool { return fx.converged(ref, east, west) })
+		fx.within(10*time.Second, "the replica is complete", func() bool { return fx.converged(ref, east, west) })
 		backup := fx.regions[east].backup()
 		fx.restore(east, fx.regions[east].backup(), 2)
 		fx.within(time.Minute, "life 2 is known", func() bool {
@@ -107,7 +107,7 @@ func TestRegionDetectsUnannouncedRestore(t *testing.T) {
 			return seen == 2
 		})
 		fx.restore(east, backup, 1) // life 1 does not start recovery
-		fx.within(time.Minute, "a third life begins and ends well", func() bool {
+		fx.within(time.Minute, "life 3 starts and recovery completes", func() bool {
 			return fx.regions[east].Life() == 3 && !fx.regions[east].family(ref).Suspended && fx.converged(ref, east, west)
 		})
 	})
@@ -125,7 +125,7 @@ func TestHandoffWorksSoonAfterRestore(t *testing.T) {
 					ref := fx.create(east)
 					backup["the key"] = fx.regions[restored].backup()
 					fx.replicate(east, ref, west, south)
-					fx.within(10*time.Second, "the replicas are whole", func() bool { return fx.converged(ref, east, west, south) })
+					fx.within(10*time.Second, "the replicas are complete", func() bool { return fx.converged(ref, east, west, south) })
 					backup["the replicas"] = fx.regions[restored].backup()
 					fx.rotate(east, ref)
 					fx.within(10*time.Second, "the rotation is done", func() bool { return fx.converged(ref, east, west, south) })
@@ -133,11 +133,11 @@ func TestHandoffWorksSoonAfterRestore(t *testing.T) {
 					fx.restore(restored, backup[remembers], 2)
 					for _, to := range []string{west, east} {
 						from := map[string]string{west: east, east: west}[to]
-						fx.within(15*time.Second, from+" may give the role to "+to, func() bool {
+						fx.within(15*time.Second, from+" accepts a handoff to "+to, func() bool {
 							_, err := fx.regions[from].decide(keyengine.UpdatePrimaryRegion{Request: &kmsapi.UpdatePrimaryRegionRequest{KeyId: &ref.KeyID, PrimaryRegion: new(to)}}, nil)
 							return err == nil
 						})
-						fx.within(15*time.Second, "the role is with "+to, func() bool {
+						fx.within(15*time.Second, "the primary is "+to, func() bool {
 							return fx.regions[to].family(ref).Shared.Primary == to && fx.converged(ref, east, west, south)
 						})
 					}
@@ -153,7 +153,7 @@ func TestTwoRegionsRestored(t *testing.T) {
 	withFixture(t, membus.Options{}, func(fx *fixture) {
 		ref := fx.create(east)
 		fx.replicate(east, ref, west, south)
-		fx.within(10*time.Second, "the replicas are whole", func() bool { return fx.converged(ref, east, west, south) })
+		fx.within(10*time.Second, "the replicas are complete", func() bool { return fx.converged(ref, east, west, south) })
 		eastern, western := fx.regions[east].backup(), fx.regions[west].backup()
 		forgotten := fx.rotate(east, ref)
 		fx.within(10*time.Second, "the rotation is done", func() bool { return fx.converged(ref, east, west, south) })
@@ -165,20 +165,20 @@ func TestTwoRegionsRestored(t *testing.T) {
 		cut(true)
 		fx.restore(east, eastern, 2)
 		fx.restore(west, western, 2)
-		fx.within(20*time.Second, "the east has adopted what south has", func() bool {
+		fx.within(20*time.Second, "east has adopted south's record", func() bool {
 			return fx.regions[east].family(ref).Shared.Current == forgotten
 		})
-		fx.within(20*time.Second, "the east has met the west", func() bool {
+		fx.within(20*time.Second, "east knows west's new life", func() bool {
 			var lives []family.Life
 			fx.regions[east].View(func(v *keyengine.View) { lives = v.Lives() })
 			return slices.Contains(lives, family.Life{Region: west, Life: 2})
 		})
 		time.Sleep(time.Minute)
 		if l := fx.regions[east].family(ref); !l.Suspended || !slices.Contains(l.Awaits, south) {
-			t.Errorf("goes on although %s may still take in what %s sent in its earlier life", south, west)
+			t.Errorf("resumed although %s may still accept messages from %s's earlier life", south, west)
 		}
 		cut(false)
-		fx.within(2*time.Minute, "both go on", func() bool {
+		fx.within(2*time.Minute, "both Regions resume", func() bool {
 			for _, region := range []string{east, west} {
 				if fx.regions[region].family(ref).Suspended {
 					return false

@@ -87,12 +87,12 @@ func (r *Relay) Start(term uint64) error {
 func (r *Relay) start(term uint64) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			r.log.Error("the relay cannot start", panics.Details(p))
+			r.log.Error("panic while starting the relay", panics.Details(p))
 			err = errors.New("panic")
 		}
 	}()
 	if r.currentSession() != nil {
-		return errors.New("relay is started already")
+		return errors.New("relay is already started")
 	}
 	s := &session{Relay: r, term: term, generation: r.generation, began: time.Now(), inbox: newInbox(), links: make(map[string]*link), state: state{Relay: r}}
 	s.flushes = make(chan chan struct{})

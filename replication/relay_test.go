@@ -52,7 +52,7 @@ func TestLossyNetwork(t *testing.T) {
 			fx.within(5*time.Minute, "replicas are enabled", func() bool { return fx.converged(ref, east, west, south) })
 			fx.rotate(east, ref)
 			fx.handOff(east, ref, south)
-			fx.within(5*time.Minute, "the role has moved", func() bool {
+			fx.within(5*time.Minute, "the primary has moved", func() bool {
 				return fx.regions[south].family(ref).Shared.Primary == south && fx.converged(ref, east, west, south)
 			})
 			fx.sameSecrets(ref, south, east, west)
@@ -94,10 +94,10 @@ func TestOneWayPartition(t *testing.T) {
 		fx.replicate(east, ref, west)
 		time.Sleep(2 * time.Minute)
 		if fx.converged(ref, east, west) {
-			t.Error("the record passed through the cut")
+			t.Error("the record crossed the partition")
 		}
 		if up := fx.regions[east].relay.Lag()[1].LinkUp; up {
-			t.Error("the link is said to be up")
+			t.Error("the partitioned link is reported as up")
 		}
 		fx.network.Cut(east, west, false)
 		fx.within(10*time.Second, "converged", func() bool { return fx.converged(ref, east, west) })
@@ -133,7 +133,7 @@ func TestHandoffAcrossPartition(t *testing.T) {
 		fx.replicate(east, ref, west, south)
 		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west, south) })
 		fx.handOff(east, ref, west)
-		fx.within(time.Second, "east has given the role up", func() bool { return fx.regions[east].family(ref).Shared.Primary == west })
+		fx.within(time.Second, "east has relinquished the primary role", func() bool { return fx.regions[east].family(ref).Shared.Primary == west })
 		for _, pair := range [][2]string{{east, west}, {west, east}} {
 			fx.network.Cut(pair[0], pair[1], true)
 		}
@@ -156,7 +156,7 @@ func TestThirdRegionForwardsHandoffOffer(t *testing.T) {
 		fx.replicate(east, ref, west, south)
 		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west, south) && fx.idle() })
 		fx.handOff(east, ref, west)
-		fx.within(time.Second, "east has given the role up", func() bool { return fx.regions[east].family(ref).Shared.Primary == west })
+		fx.within(time.Second, "east has relinquished the primary role", func() bool { return fx.regions[east].family(ref).Shared.Primary == west })
 		fx.network.Cut(east, west, true)
 		fx.network.Cut(west, east, true)
 		fx.network.Wipe()
@@ -328,7 +328,7 @@ func TestReplicaDeletionReachesPrimary(t *testing.T) {
 			fx.do(region, keyengine.RunDue{Ref: ref})
 		}
 		due(west)
-		fx.within(time.Second, "the primary waits alone", func() bool { return fx.regions[east].family(ref).State == family.PendingDeletion })
+		fx.within(time.Second, "the primary's waiting period starts", func() bool { return fx.regions[east].family(ref).State == family.PendingDeletion })
 		due(east)
 		if l := fx.regions[east].family(ref); l.State != family.Deleted {
 			t.Errorf("east is %v", l.State)
@@ -349,12 +349,12 @@ func TestConsent(t *testing.T) {
 		no := &kmsapi.Fault{Code: kmsapi.LimitExceededException, Message: "too many keys"}
 		fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = no })
 		if f := relay.Precheck(context.Background(), west, pre); f == nil || *f != *no {
-			t.Errorf("a definite no became %v", f)
+			t.Errorf("consent denial returned %v", f)
 		}
 		fx.network.Cut(east, west, true)
 		begin := time.Now()
 		if f := relay.Precheck(context.Background(), west, pre); f != nil || time.Since(begin) > time.Second {
-			t.Errorf("silence: %v after %v", f, time.Since(begin))
+			t.Errorf("unreachable Region: got %v after %v", f, time.Since(begin))
 		}
 		if f := relay.Precheck(context.Background(), "mars-north-1", pre); f != nil {
 			t.Errorf("no such Region: %v", f)
@@ -370,7 +370,7 @@ func TestPanicInHandlerDropsOnlyThatMessage(t *testing.T) {
 		fx.regions[west].set(func(s *fakeRegion) { s.precheckPanics = true })
 		ref := fx.create(east)
 		if f := fx.regions[east].relay.Precheck(context.Background(), west, preOf(ref)); f != nil {
-			t.Errorf("a defect became a refusal: %v", f)
+			t.Errorf("a panic was reported as a denial: %v", f)
 		}
 		fx.replicate(east, ref, west)
 		time.Sleep(time.Minute)
@@ -393,7 +393,7 @@ func TestSessionRestartsAfterPanic(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		fx.regions[east].set(func(s *fakeRegion) {
 			if s.viewPanics > 0 {
-				t.Errorf("%d defects were not met", s.viewPanics)
+				t.Errorf("%d injected panics were not triggered", s.viewPanics)
 			}
 		})
 		fx.within(31*time.Second, "converged", func() bool { return fx.converged(ref, east, west) })
@@ -442,7 +442,7 @@ func TestRetriesWhilePeerLogIsUnavailable(t *testing.T) {
 		fx.regions[west].set(func(s *fakeRegion) { s.proposeErr = nil })
 		fx.within(4*time.Second, "the next one too", func() bool { return fx.converged(again, east, west) })
 		if n := len(fx.regions[west].relay.Poison()); n > 0 {
-			t.Errorf("%d messages are called poison", n)
+			t.Errorf("%d messages were classified as poison", n)
 		}
 	})
 }

@@ -71,7 +71,7 @@ func (r *Relay) binding(rec *family.Shared, id family.MaterialID) keyring.Bindin
 }
 
 // errNoKey means that the peer has not yet announced a sealing key to this leader.
-var errNoKey = errors.New("no key to seal to is known")
+var errNoKey = errors.New("the peer has not announced a sealing key yet")
 
 // seal unwraps the given key materials and encrypts them to Region dst's sealing key. It skips
 // materials that no longer exist, and returns nil if none remain.
@@ -91,13 +91,13 @@ func (s *session) seal(dst string, rec *family.Shared, version family.Version, i
 	info := canonical.Marshal(hpkeInfo{Src: s.config.Place.Region, Dst: dst, Step: key.step})
 	sealer, enc, err := keyring.SealTo(key.public, info)
 	if err != nil {
-		return nil, fmt.Errorf("seal to %s: %w", dst, err)
+		return nil, fmt.Errorf("encrypt key material for %s: %w", dst, err)
 	}
 	out := &Sealed{Step: key.step, Enc: enc}
 	for _, m := range materials {
 		box, err := s.box(sealer, rec, version, m)
 		if err != nil {
-			return nil, fmt.Errorf("seal material %v: %w", m.id, err)
+			return nil, fmt.Errorf("encrypt key material %v: %w", m.id, err)
 		}
 		out.Boxes = append(out.Boxes, box)
 	}
@@ -121,7 +121,7 @@ func (r *Relay) box(sealer *keyring.Sealer, rec *family.Shared, version family.V
 
 // errCannotOpen means that received key material could not be decrypted, usually because the sender
 // used a sealing key that has since been rotated.
-var errCannotOpen = errors.New("sealed to a key that is not here")
+var errCannotOpen = errors.New("cannot decrypt key material with the local sealing key")
 
 // messageSecrets holds the key material from a received message, rewrapped under the local key
 // ring. The state machine passes it through, unread, to the proposals that need it.
@@ -173,7 +173,7 @@ func (r *Relay) open(ctx context.Context, e *Envelope, rec *family.Shared, versi
 		}
 		clear(plain)
 		if err != nil {
-			return nil, fmt.Errorf("wrap material %v: %w", b.ID, err)
+			return nil, fmt.Errorf("wrap key material %v: %w", b.ID, err)
 		}
 	}
 	return out, nil
@@ -208,7 +208,7 @@ func (s *session) announcement(to string, p relay.Probe) (*KeyBody, error) {
 	}
 	var err error
 	if b.Public, err = s.config.Ring.SealingKey(b.Step); err != nil {
-		return nil, fmt.Errorf("sealing key of step %d: %w", b.Step, err)
+		return nil, fmt.Errorf("derive sealing key for step %d: %w", b.Step, err)
 	}
 	return b, nil
 }
@@ -219,7 +219,7 @@ func (s *session) recordHead(src string, b *KeyBody) {
 		return
 	}
 	if err := b.Head.Verify(s.keysOf(src)[0]); err != nil || b.Head.Region != src {
-		s.log.Warn("another Region says of its history what it did not sign", "from", src, "err", err)
+		s.log.Warn("ignoring a peer's log head with an invalid signature or Region", "from", src, "err", err)
 		return
 	}
 	s.config.Heard(*b.Head)

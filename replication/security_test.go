@@ -68,7 +68,7 @@ func runKeyLifecycle(fx *fixture, tap *wire) (ref keyengine.Ref, passed []sent) 
 	fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west, south) })
 	fx.rotate(east, ref)
 	fx.handOff(east, ref, west)
-	fx.within(2*time.Second, "the role has moved", func() bool {
+	fx.within(2*time.Second, "the primary has moved", func() bool {
 		return fx.regions[west].family(ref).Shared.Primary == west && fx.converged(ref, east, west, south) && fx.idle()
 	})
 	return ref, tap.all()
@@ -243,7 +243,7 @@ func TestForgeries(t *testing.T) {
 			t.Errorf("on another subject: answered %d", a.Code)
 		}
 		if got := fx.regions[west].dump(); got != before || fx.regions[west].logged() != logged {
-			t.Errorf("forgeries left traces: %s\nwas\n%s", got, before)
+			t.Errorf("forged messages changed the state: %s\nwas\n%s", got, before)
 		}
 		stats, poison := fx.regions[west].relay.Stats(), fx.regions[west].relay.Poison()
 		if stats.Poison < uint64(len(bad)+len(good)) || len(poison) != 64 {
@@ -273,7 +273,7 @@ func TestStatusForAnotherRegionIsRejected(t *testing.T) {
 			t.Errorf("answered %+v", a)
 		}
 		if fx.regions[east].dump() != before {
-			t.Error("west has spoken for south")
+			t.Error("west's status for south was applied")
 		}
 	})
 }
@@ -394,14 +394,14 @@ func TestForgedResponses(t *testing.T) {
 			}
 			bus.mu.Lock()
 			if bus.forged == 0 {
-				t.Errorf("%s: no lie was told", name)
+				t.Errorf("%s: no forged response was sent", name)
 			}
 			bus.fake = nil
 			bus.mu.Unlock()
-			fx.within(2*time.Minute, "converged after "+name+", and nothing owed", func() bool { return fx.converged(ref, east, west) && fx.idle() })
+			fx.within(2*time.Minute, "converged after "+name+", and replication is idle", func() bool { return fx.converged(ref, east, west) && fx.idle() })
 		}
 		if fx.regions[east].relay.Stats().Poison == 0 {
-			t.Error("no lie was noticed")
+			t.Error("no forged response was detected")
 		}
 	})
 }
@@ -432,7 +432,7 @@ func TestReseal(t *testing.T) {
 		fx.replicate(east, ref, west)
 		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west) })
 		if fx.regions[west].relay.Stats().Resealed == 0 {
-			t.Error("the old key opened")
+			t.Error("the rotated sealing key still decrypted key material")
 		}
 		fx.sameSecrets(ref, east, west)
 		next, before := fx.create(east), fx.regions[west].relay.Stats().Resealed
@@ -489,7 +489,7 @@ func TestMessageFromEarlierLifeIsRejected(t *testing.T) {
 func TestStartTwiceFails(t *testing.T) {
 	withFixture(t, membus.Options{}, func(fx *fixture) {
 		if err := fx.regions[east].relay.Start(2); err == nil {
-			t.Error("a started relay started")
+			t.Error("second Start succeeded")
 		}
 	})
 }

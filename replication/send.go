@@ -51,7 +51,7 @@ func (s *session) send(m *relay.Message) {
 // outcome converts the result of sending m to an event for the state machine.
 func (s *session) outcome(m *relay.Message, a *relay.Answer, err error) relay.Event {
 	if err != nil {
-		s.log.Debug("not said", "to", m.To, "key", m.Ref.KeyID, "err", err)
+		s.log.Debug("failed to send a replication message", "to", m.To, "key", m.Ref.KeyID, "err", err)
 		return relay.Lost{To: m.To, ID: m.ID}
 	}
 	a.From, a.To, a.ID = m.To, m.From, m.ID
@@ -78,7 +78,7 @@ func (s *session) roundTrip(ctx context.Context, m *relay.Message) (*relay.Answe
 		}
 		s.links[m.To].update(a.Key, e.SrcLife, true)
 	}
-	return nil, errors.New("it cannot open what is sealed to the key it gave")
+	return nil, errors.New("the peer cannot decrypt key material encrypted to its announced sealing key")
 }
 
 // encodeMessage converts m to wire format, with a fresh nonce and its key material encrypted to the
@@ -105,7 +105,7 @@ func (s *session) encodeMessage(m *relay.Message) (kind Kind, _ []byte, sealed *
 		kind, body = KindStatus, status
 		sealed, err = s.seal(m.To, &s.local(m.Ref).Shared, b.Status.Applied, b.Carried)
 	default:
-		err = fmt.Errorf("no form for %T", b)
+		err = fmt.Errorf("unsupported message type %T", b)
 	}
 	return kind, canonical.Marshal(body), sealed, err
 }
@@ -141,7 +141,7 @@ func (s *session) handleResponse(ctx context.Context, kind Kind, a *AnswerBody, 
 	default:
 		out.Code = relay.Refused
 		s.counters.refused.Add(1)
-		s.log.Warn("refused", "by", e.Src, "kind", kind, "reason", a.Reason)
+		s.log.Warn("peer rejected a replication request", "by", e.Src, "kind", kind, "reason", a.Reason)
 	}
 	return out, nil
 }
@@ -166,7 +166,7 @@ func (s *session) unpack(ctx context.Context, e *Envelope, b *RecordBody) (*fami
 // signed it for this request.
 func (s *session) request(ctx context.Context, dst string, kind Kind, body []byte, sealed *Sealed) (a *AnswerBody, e *Envelope, err error) {
 	if s.paused(dst) {
-		return nil, nil, fmt.Errorf("%w: synchronisation with %s is paused", ErrUnreachable, dst)
+		return nil, nil, fmt.Errorf("%w: replication with %s is paused", ErrUnreachable, dst)
 	}
 	ctx, span := trace.Start(ctx, "ask Region")
 	span.Text("meridian.to", dst)
@@ -176,12 +176,12 @@ func (s *session) request(ctx context.Context, dst string, kind Kind, body []byt
 	s.counters.sent.Add(1)
 	raw, err := s.config.Bus.Request(ctx, dst, kind, request)
 	if err != nil {
-		return nil, nil, fmt.Errorf("ask %s: %w", dst, err)
+		return nil, nil, fmt.Errorf("send request to %s: %w", dst, err)
 	}
 	a, e, err = s.verifyResponse(dst, request, raw)
 	if err != nil {
 		s.poison(dst, kindResponse, raw, err)
-		return nil, nil, fmt.Errorf("answer of %s: %w", dst, err)
+		return nil, nil, fmt.Errorf("invalid response from %s: %w", dst, err)
 	}
 	s.counters.answered.Add(1)
 	return a, e, nil
@@ -200,7 +200,7 @@ func (s *session) verifyResponse(dst string, request, raw []byte) (*AnswerBody, 
 		return nil, nil, err
 	}
 	if a.Request != requestHash(request) {
-		return nil, nil, fmt.Errorf("%w: answer to another request", errForged)
+		return nil, nil, fmt.Errorf("%w: response belongs to another request", errForged)
 	}
 	return a, e, nil
 }

@@ -49,7 +49,7 @@ func (s *session) spawn(f func()) {
 	s.tasks.Go(func() {
 		defer func() {
 			if p := recover(); p != nil {
-				s.log.Error("the work between Regions begins anew", panics.Details(p))
+				s.log.Error("panic in the relay; restarting replication", panics.Details(p))
 				go s.restart()
 			}
 		}()
@@ -149,11 +149,11 @@ func (s *session) dispatch(work *relay.Work) {
 // startRecovery starts a new life (recovery epoch) after a peer reported a later one than the local
 // Region's, which proves that this Region was restored from an old state.
 func (s *session) startRecovery(remembered uint64) {
-	s.log.Error("another Region remembers a later life of this one: its history was lost, and a new life begins", "remembered", remembered)
+	s.log.Error("this Region has lost part of its log: a peer knows a later life (recovery epoch) of it; starting recovery", "remembered", remembered)
 	ctx, cancel := context.WithTimeout(s.ctx, proposeTimeout)
 	defer cancel()
 	if err := s.config.Region.Outlived(ctx, remembered); err != nil {
-		s.log.Warn("the new life did not begin and will be tried again", "err", err)
+		s.log.Warn("failed to start recovery; will retry", "err", err)
 	}
 }
 
@@ -161,7 +161,7 @@ func (s *session) startRecovery(remembered uint64) {
 func (s *session) propose(p *relay.Proposal) {
 	err := s.submit(p)
 	if err != nil && s.ctx.Err() == nil {
-		s.log.Info("not taken in", "from", p.By.Region, "key", p.Ref.KeyID, "err", err)
+		s.log.Info("failed to apply a replicated update", "from", p.By.Region, "key", p.Ref.KeyID, "err", err)
 	}
 	s.inbox.put(p.Outcome(err))
 }
@@ -169,7 +169,7 @@ func (s *session) propose(p *relay.Proposal) {
 func (s *session) submit(p *relay.Proposal) (err error) {
 	defer func() {
 		if p := recover(); p != nil { // fail only this proposal; the peer will resend its message
-			s.log.Error("what another Region sent could not be taken in", panics.Details(p))
+			s.log.Error("panic while applying a replicated update", panics.Details(p))
 			err = errors.New("panic")
 		}
 	}()
@@ -202,7 +202,7 @@ func (s *session) denialReason(ctx context.Context, ref keyengine.Ref, r *family
 	case f == nil:
 		return "", nil
 	case f.StatusCode() >= 500: // a server error is not a denial
-		return "", fmt.Errorf("decide about the caller of %s: %w", p.Operation, f)
+		return "", fmt.Errorf("authorize %s: %w", p.Operation, f)
 	default:
 		return truncate(f.Error()), nil
 	}

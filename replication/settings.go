@@ -29,7 +29,7 @@ func (s *Settings) Validate() error {
 		return err
 	}
 	if len(s.Paused) > 1024 || slices.Contains(s.Paused, "") {
-		return errors.New("dials: the paused Regions are not names of Regions")
+		return errors.New("replication settings: the list of paused Regions is too long or has an empty name")
 	}
 	if err := s.Lag.Validate(); err != nil {
 		return fmt.Errorf("lag profile: %w", err)

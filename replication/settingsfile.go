@@ -16,10 +16,10 @@ const maxSettings = 1 << 20
 func ParseSettings(b []byte) (Settings, error) {
 	var s Settings
 	if len(b) > maxSettings {
-		return Settings{}, fmt.Errorf("dials: more than %d bytes are too many", maxSettings)
+		return Settings{}, fmt.Errorf("replication settings: more than %d bytes", maxSettings)
 	}
 	if err := json.Unmarshal(b, &s); err != nil {
-		return Settings{}, fmt.Errorf("dials: %w", err)
+		return Settings{}, fmt.Errorf("replication settings: %w", err)
 	}
 	if err := s.Validate(); err != nil {
 		return Settings{}, err

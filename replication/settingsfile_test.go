@@ -18,13 +18,13 @@ var settingsFiles = map[string]string{
 	`{"format":1}`:               "",
 	`{"format":2}`:               "it has format 2, this program reads up to 1",
 	`{}`:                         "it has no format",
-	`not json`:                   "dials: invalid character",
-	``:                           "dials: unexpected end",
+	`not json`:                   "replication settings: invalid character",
+	``:                           "replication settings: unexpected end",
 	`{"format":1,"version":-1}`:  "cannot unmarshal",
-	`{"format":1,"paused":[""]}`: "are not names of Regions",
+	`{"format":1,"paused":[""]}`: "has an empty name",
 	`{"format":1,"lag":{"classes":{"speed":{}}}}`:                                       `no class "speed"`,
 	`{"format":1,"lag":{"classes":{"status":{"shape":"constant","valuesNanos":[-5]}}}}`: "not between 0s",
-	`{"format":1,"lag":{"links":[{"from":"","to":"b"}]}}`:                               "lacks from or to",
+	`{"format":1,"lag":{"links":[{"from":"","to":"b"}]}}`:                               "needs both from and to",
 }
 
 func TestLoadSettings(t *testing.T) {
@@ -49,7 +49,7 @@ func TestLoadSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := replication.LoadSettings(path); err == nil || !strings.Contains(err.Error(), "more than 1048576 bytes") {
-		t.Errorf("a file without end: %v", err)
+		t.Errorf("oversized file: %v", err)
 	}
 }
 
@@ -62,7 +62,7 @@ func FuzzParseSettings(f *testing.F) {
 		d, err := replication.ParseSettings(b)
 		if err != nil {
 			if !reflect.DeepEqual(d, replication.Settings{}) {
-				t.Fatalf("refused, and %+v all the same", d)
+				t.Fatalf("got %+v together with an error", d)
 			}
 			return
 		}

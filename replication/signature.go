@@ -53,14 +53,14 @@ func (r *Relay) recordBody(in *family.ReceiveRecord) *RecordBody {
 // certificates. Any Region may forward a record, so the sender is not checked.
 func (r *Relay) verifyRecord(b *RecordBody) error {
 	if b.Record.Partition != r.config.Place.Partition {
-		return fmt.Errorf("%w: record of another partition", errForged)
+		return fmt.Errorf("%w: key record belongs to another partition", errForged)
 	}
 	if !r.signedBy(b.Record.Writer, domainRecord, canonical.Marshal(&b.Record), b.Signature) {
-		return fmt.Errorf("%w: record without its writer's signature", errForged)
+		return fmt.Errorf("%w: key record is not signed by its writer", errForged)
 	}
 	for _, c := range b.Certificates {
 		if !r.signedBy(c.From, domainHandoff, handoffBytes(&b.Record, c), c.Signature) {
-			return fmt.Errorf("%w: certificate without its Region's signature", errForged)
+			return fmt.Errorf("%w: handoff certificate is not signed by its issuer", errForged)
 		}
 	}
 	return nil

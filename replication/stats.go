@@ -65,7 +65,7 @@ func (r *Relay) Poison() []Poison {
 func (r *Relay) poison(src string, kind Kind, envelope []byte, reason error) {
 	r.counters.poison.Add(1)
 	p := Poison{At: time.Now(), Src: src, Kind: kind, Reason: reason.Error(), SHA256: sha256.Sum256(envelope)}
-	r.log.Warn("message refused", "from", src, "kind", kind, "reason", p.Reason)
+	r.log.Warn("rejected a forged or malformed replication message", "from", src, "kind", kind, "reason", p.Reason)
 	r.poisons.mu.Lock()
 	defer r.poisons.mu.Unlock()
 	if len(r.poisons.list) == maxPoison {

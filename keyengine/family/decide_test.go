@@ -38,7 +38,7 @@ func orphaned() *Local {
 
 func halted() *Local {
 	l := primaryIn(Enabled)
-	l.Halted = "a broken promise"
+	l.Halted = "invariant violated"
 	return l
 }
 

@@ -29,7 +29,7 @@ func Describe(e Event) string {
 	case Returned:
 		text := fmt.Sprintf("%s to %v of %s", name, e.Record.Version, e.Record.Writer)
 		if !e.Overruled.IsZero() {
-			text += fmt.Sprintf(", which overrules %v", e.Overruled)
+			text += fmt.Sprintf(", superseding %v", e.Overruled)
 		}
 		return text
 	case ReplicaCompleted:
@@ -51,10 +51,10 @@ func Describe(e Event) string {
 	case StatusAdvanced:
 		return fmt.Sprintf("%s %d", name, e.SV)
 	case FamilySuspended:
-		return name + " until heard: " + strings.Join(e.Awaits, " ")
+		return name + " waiting for: " + strings.Join(e.Awaits, " ")
 	case PeerHeard:
 		if e.Lost {
-			return name + " " + e.Region + ": given up for lost"
+			return name + " " + e.Region + ": declared lost"
 		}
 		return name + " " + e.Region
 	case AlarmRaised:

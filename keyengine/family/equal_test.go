@@ -47,7 +47,7 @@ func TestRecordEqualCoversEveryField(t *testing.T) {
 			defer v.SetZero()
 		}
 		if changed.Equal(same) || same.Equal(changed) {
-			t.Errorf("records that differ in %s are taken for equal", path)
+			t.Errorf("Equal ignores a difference in %s", path)
 		}
 	}
 	walk("Shared", reflect.ValueOf(changed))

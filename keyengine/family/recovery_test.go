@@ -108,7 +108,7 @@ func TestTwoRestored(t *testing.T) {
 		t.Errorf("A is suspended: %v, awaits %v", a.Suspended, a.Awaits)
 	}
 	if !has(s.local("C").Held, material("m2")) {
-		t.Fatal("C did not take in what B sent in its earlier life")
+		t.Fatal("C did not accept the message that B sent before its restore")
 	}
 	run("B -> C question" + after)
 	if a := s.local("A"); a.Suspended || !has(a.Held, material("m2")) {
@@ -125,10 +125,10 @@ func TestGenerationsAreUniquePerLife(t *testing.T) {
 			for range 4 {
 				next := generationOf(last, life)
 				if next <= last {
-					t.Fatalf("life %d opens generation %d, not after %d", life, next, last)
+					t.Fatalf("life %d started generation %d, want greater than %d", life, next, last)
 				}
 				if other, ok := taken[next]; ok && other != life {
-					t.Fatalf("lives %d and %d both open generation %d", other, life, next)
+					t.Fatalf("lives %d and %d both started generation %d", other, life, next)
 				}
 				taken[next], last = life, next
 			}

@@ -88,7 +88,7 @@ func TestResponseFromEarlierLifeIsIgnored(t *testing.T) {
 	response := Hear{From: "B", Life: 2, Version: s.local("B").Shared.Version, Held: s.local("B").Held}
 	recoverWith(2, response)
 	if s.local("A").Suspended {
-		t.Fatal("A does not go on although B was heard")
+		t.Fatal("A is still suspended after B's response")
 	}
 	s.run(`A -> B record
 		B -> A status
@@ -102,7 +102,7 @@ func TestResponseFromEarlierLifeIsIgnored(t *testing.T) {
 	s.run("restore A") // restore the same backup again, for life 3
 	recoverWith(3, response)
 	if l := s.local("A"); !l.Suspended && !lists(l.Shared.Materials, material("m2")) {
-		t.Error("A goes on without the material that B encrypts with")
+		t.Error("A resumed without the key material that B encrypts with")
 	}
 }
 
@@ -114,7 +114,7 @@ func TestResponderMustKnowAllRecoveries(t *testing.T) {
 	s := newFixture(t)
 	s.run(script)
 	if !s.local("A").Suspended {
-		t.Error("A goes on")
+		t.Error("A resumed before C knew of B's restore")
 	}
 }
 
@@ -151,7 +151,7 @@ func TestOrphanWaitsForRecoveringPrimary(t *testing.T) {
 		B -> A question
 		B -> C question`)
 	if !has(s.local("B").Held, material("m2")) {
-		t.Error("what was in use is lost")
+		t.Error("the current key material was lost")
 	}
 }
 
@@ -182,7 +182,7 @@ func TestOrphanKeepsLastCopy(t *testing.T) {
 		B -> C question
 		B -> A status`)
 	if !has(s.local("A").Held, material("m1")) {
-		t.Error("the last copy is lost")
+		t.Error("the last copy of the key material was lost")
 	}
 }
 
@@ -251,7 +251,7 @@ func TestRecoveryBlocksReplicaToReplicaTransfer(t *testing.T) {
 		deliver gift
 		A -> B question`)
 	if !has(s.local("A").Held, material("m2")) && has(s.local("C").Held, material("m2")) {
-		t.Error("A goes on without what C holds")
+		t.Error("A resumed without key material that C holds")
 	}
 }
 
@@ -293,7 +293,7 @@ func TestResponseFromOtherTermIsIgnored(t *testing.T) {
 		deliver sealed
 		B -> A question`)
 	if !s.local("B").Suspended || !has(s.local("C").Held, material("m2")) {
-		t.Fatal("B goes on without what C holds")
+		t.Fatal("B should be suspended, and C should hold m2")
 	}
 	s.run("B -> A question\nB -> C record\nB -> C question\nB -> C question")
 	if b := s.local("B"); b.Suspended || !has(b.Held, material("m2")) {
@@ -361,7 +361,7 @@ func TestReplicaCreatedAfterFamilyEnded(t *testing.T) {
 // later promotion, and first delivers a record that ends the family. If B deleted itself at that
 // point, C would be left with a deleted primary.
 func TestRestoredBeforePromotion(t *testing.T) {
-	for name, more := range map[string]string{"it had": "B promote\nB replicate C\nB -> C record\nC finish\n", "it had not": ""} {
+	for name, more := range map[string]string{"promoted": "B promote\nB replicate C\nB -> C record\nC finish\n", "not promoted": ""} {
 		s := newFixture(t)
 		s.run(`A create m1
 			A replicate B
@@ -381,7 +381,7 @@ func TestRestoredBeforePromotion(t *testing.T) {
 			B -> C question`)
 		b := s.local("B")
 		if resumed := IsPrimary("B", b) && has(b.Held, material("m1")); b.Suspended || resumed != (more != "") || !resumed && b.State != Deleted {
-			t.Errorf("%s taken over: B is %v at %v with %v, and awaits %v", name, b.State, b.Shared.Version, b.Held, b.Awaits)
+			t.Errorf("%s: B is %v at %v with %v, and awaits %v", name, b.State, b.Shared.Version, b.Held, b.Awaits)
 		}
 	}
 }

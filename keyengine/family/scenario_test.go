@@ -144,7 +144,7 @@ func (s *fixture) apply(name string, c Command) {
 	l := s.local(name)
 	events, err := Decide(s.env(name), l, c)
 	if err != nil {
-		s.printf("refused: %v", err)
+		s.printf("rejected: %v", err)
 		return
 	}
 	for _, e := range events {
@@ -189,7 +189,7 @@ func (s *fixture) command(words []string) Command {
 		"promote": ForcePromote{}, "tick": Tick{}, "finish": FinishCreate{},
 	}[words[0]]
 	if !ok {
-		s.t.Fatalf("unknown act %q", words)
+		s.t.Fatalf("unknown script command %q", words)
 	}
 	return c
 }
@@ -246,7 +246,7 @@ func (s *fixture) send(from, to, kind string, options []string) {
 			c.Carried = Carries(from, l, Obligation{To: to, What: SendRecord})
 		}
 		if slices.Contains(options, "refuse") {
-			c.Refuse = "the quota is used up"
+			c.Refuse = "quota exceeded"
 		}
 		x.command = c
 	case "status":
@@ -267,10 +267,10 @@ func (s *fixture) send(from, to, kind string, options []string) {
 // record is stale.
 func (s *fixture) deliver(x message) {
 	if x.command == nil {
-		s.t.Fatal("no such letter")
+		s.t.Fatal("no delayed message has that name")
 	}
 	if x.life < s.knownLives[x.to][x.from] {
-		s.printf("is of a life that is over")
+		s.printf("dropped: sent in an earlier life")
 		return
 	}
 	s.learnLife(x.to, x.from, x.life)
@@ -286,7 +286,7 @@ func (s *fixture) deliver(x message) {
 		version = c.Status.Applied
 	}
 	if l := s.local(x.to); MustTell(l, version) {
-		s.printf("and tells the sender of %v", l.Shared.Version)
+		s.printf("responds with newer record %v", l.Shared.Version)
 	}
 }
 
@@ -330,11 +330,11 @@ func (s *fixture) printObligations() {
 	for _, name := range names {
 		for _, o := range Obligations(name, s.regions[name]) {
 			kind := map[What]string{SendRecord: "record", SendStatus: "status", SendQuestion: "question"}[o.What]
-			s.printf("%s owes %s its %s with%s", name, o.To, kind, shortIDs(Carries(name, s.regions[name], o)))
+			s.printf("%s must send %s its %s with%s", name, o.To, kind, shortIDs(Carries(name, s.regions[name], o)))
 			nothing = false
 		}
 	}
 	if nothing {
-		s.printf("nothing is owed")
+		s.printf("nothing to send")
 	}
 }

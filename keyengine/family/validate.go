@@ -25,15 +25,15 @@ func (r *Shared) Validate() error {
 	v := r.Version
 	switch {
 	case v.Epoch == 0 || (v.Gen == 0) != (v.GenBy == ""):
-		return fmt.Errorf("record version %v is impossible", v)
+		return fmt.Errorf("invalid key record version %v", v)
 	case max(v.Gen, v.Epoch, v.Seq, r.Attempt) > MaxCount:
-		return fmt.Errorf("record version %v is beyond all bounds", v)
+		return fmt.Errorf("key record version %v or its handoff attempt exceeds the counter limit", v)
 	case r.Account == "" || r.KeyID == "":
-		return errors.New("record names no key")
+		return errors.New("key record has no account or key ID")
 	case len(r.Members) == 0 || len(r.Members) > MaxMembers:
-		return fmt.Errorf("record has %d members", len(r.Members))
+		return fmt.Errorf("key record has an invalid number of members: %d", len(r.Members))
 	case len(r.Materials) > MaxMaterials:
-		return fmt.Errorf("record has %d materials", len(r.Materials))
+		return fmt.Errorf("key record has too many key materials: %d", len(r.Materials))
 	}
 	if err := r.validateMembers(); err != nil {
 		return err
@@ -46,32 +46,32 @@ func (r *Shared) validateMembers() error {
 		m := &r.Members[i]
 		switch {
 		case m.Region == "" || len(m.Region) > MaxRegion:
-			return errors.New("record has a member without a Region's name")
+			return errors.New("key record has a member with an empty or overlong Region name")
 		case i > 0 && strings.Compare(r.Members[i-1].Region, m.Region) >= 0:
-			return errors.New("record's members are not sorted")
+			return errors.New("key record members are unsorted or duplicated")
 		case m.Inc.Epoch == 0 || r.Version.Less(m.Inc):
-			return fmt.Errorf("record's member %s is newer than the record", m.Region)
+			return fmt.Errorf("key record member %s has an incarnation that is unset or newer than the record", m.Region)
 		case m.Init != nil && (len(m.Init.Caller) > MaxCaller || len(m.Init.By) > MaxReason):
-			return fmt.Errorf("record's member %s was asked for by a caller that is too long", m.Region)
+			return fmt.Errorf("key record member %s has an oversized caller identity", m.Region)
 		case m.Fenced && !m.Gone:
-			return fmt.Errorf("record's member %s is fenced but not gone", m.Region)
+			return fmt.Errorf("key record member %s is marked fenced but not gone", m.Region)
 		}
 	}
 	primary, writer := r.member(r.Primary), r.member(r.Writer)
 	switch {
 	case primary == nil || primary.Gone:
-		return errors.New("record's primary is not a member")
+		return errors.New("key record's primary is not a live member")
 	case writer == nil || writer.Gone:
-		return errors.New("record's writer is not a member")
+		return errors.New("key record's writer is not a live member")
 	case (r.Writer != r.Primary) != (r.Version.Seq == 0 && r.Version.Epoch > 1):
-		return errors.New("record's writer is not its primary")
+		return errors.New("key record's writer must be its primary, except in a handoff offer")
 	}
 	if h := r.Handoff; h != nil {
 		if to := r.member(h.To); to == nil || to.Gone || h.To == r.Primary || h.Attempt != r.Attempt {
-			return errors.New("record's hand-off goes nowhere")
+			return errors.New("key record's handoff has an invalid target or attempt number")
 		}
 		if len(h.Caller) > MaxCaller || len(h.By) > MaxReason {
-			return errors.New("record's hand-off was asked for by a caller that is too long")
+			return errors.New("key record's handoff has an oversized caller identity")
 		}
 	}
 	return nil
@@ -81,17 +81,17 @@ func (r *Shared) validateMaterials() error {
 	for i := range r.Materials {
 		m := &r.Materials[i]
 		if m.ID.IsZero() || m.Number > MaxCount {
-			return errors.New("record has a material without id or number")
+			return errors.New("key record has key material with a missing ID or an invalid number")
 		}
 		if i > 0 && r.Materials[i-1].Number >= m.Number {
-			return errors.New("record's materials are not sorted")
+			return errors.New("key record's materials are not sorted by number")
 		}
 	}
 	if len(slices.Compact(ids(r.Materials))) != len(r.Materials) {
-		return errors.New("record lists a material twice")
+		return errors.New("key record lists the same key material twice")
 	}
 	if !r.Current.IsZero() && !lists(r.Materials, r.Current) || !r.Pending.IsZero() && !lists(r.Materials, r.Pending) {
-		return errors.New("record uses a material that it does not list")
+		return errors.New("key record does not list its current or pending key material")
 	}
 	return nil
 }
@@ -100,19 +100,19 @@ func (r *Shared) validateMaterials() error {
 func (s *Status) Validate() error {
 	switch {
 	case s.From == "" || len(s.From) > MaxRegion:
-		return errors.New("status without a Region's name")
+		return errors.New("status has an empty or overlong Region name")
 	case s.Inc.Epoch == 0 || s.Applied.Epoch == 0:
-		return errors.New("status of no incarnation")
+		return errors.New("status has no incarnation or record version")
 	case s.State < Creating || s.State > Deleted:
-		return fmt.Errorf("status with %v", s.State)
+		return fmt.Errorf("status has invalid key state %v", s.State)
 	case len(s.Held) > MaxHeld || len(s.Reason) > MaxReason:
-		return errors.New("status is too long")
+		return errors.New("status has too many key materials or an overlong reason")
 	case slices.ContainsFunc(s.Held, MaterialID.IsZero):
-		return errors.New("status has a material without id")
+		return errors.New("status lists key material without an ID")
 	}
 	for i := 1; i < len(s.Held); i++ {
 		if s.Held[i-1].Compare(s.Held[i]) >= 0 {
-			return errors.New("status's materials are not sorted")
+			return errors.New("status's key materials are unsorted or duplicated")
 		}
 	}
 	return nil

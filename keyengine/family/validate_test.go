@@ -8,28 +8,28 @@ import (
 
 func TestValidateRecord(t *testing.T) {
 	if r := primaryIn(Enabled).Shared; r.Validate() != nil {
-		t.Fatalf("a good record is refused: %v", r.Validate())
+		t.Fatalf("valid record was rejected: %v", r.Validate())
 	}
 	for name, corrupt := range map[string]func(r *Shared){
 		"no version":                func(r *Shared) { r.Version = Version{} },
 		"generation without Region": func(r *Shared) { r.Version.Gen = 1 },
-		"version at the end":        func(r *Shared) { r.Version.Seq = MaxCount + 1 },
+		"sequence number too large": func(r *Shared) { r.Version.Seq = MaxCount + 1 },
 		"no key id":                 func(r *Shared) { r.KeyID = "" },
 		"no members":                func(r *Shared) { r.Members = nil },
 		"too many members":          func(r *Shared) { r.Members = make([]Member, MaxMembers+1) },
-		"nameless member":           func(r *Shared) { r.Members[0].Region = "" },
+		"member without Region":     func(r *Shared) { r.Members[0].Region = "" },
 		"members unsorted":          func(r *Shared) { r.Members[0].Region = "Z" },
 		"member twice":              func(r *Shared) { r.Members[1].Region = "A" },
 		"member from the future":    func(r *Shared) { r.Members[1].Inc.Seq = 9 },
-		"fenced but there":          func(r *Shared) { r.Members[1].Fenced = true },
+		"fenced but not gone":       func(r *Shared) { r.Members[1].Fenced = true },
 		"primary gone":              func(r *Shared) { r.Members[0].Gone = true },
-		"primary elsewhere":         func(r *Shared) { r.Primary = "C" },
-		"writer elsewhere":          func(r *Shared) { r.Writer = "C" },
+		"primary not a member":      func(r *Shared) { r.Primary = "C" },
+		"writer not a member":       func(r *Shared) { r.Writer = "C" },
 		"writer not primary":        func(r *Shared) { r.Writer = "B" },
-		"hand-off to no member":     func(r *Shared) { r.Handoff = &Handoff{To: "C"} },
-		"hand-off to itself":        func(r *Shared) { r.Handoff = &Handoff{To: "A"} },
-		"hand-off of old":           func(r *Shared) { r.Handoff, r.Attempt = &Handoff{To: "B", Attempt: 1}, 2 },
-		"nameless material":         func(r *Shared) { r.Materials[0].ID = MaterialID{} },
+		"handoff to non-member":     func(r *Shared) { r.Handoff = &Handoff{To: "C"} },
+		"handoff to primary":        func(r *Shared) { r.Handoff = &Handoff{To: "A"} },
+		"stale handoff attempt":     func(r *Shared) { r.Handoff, r.Attempt = &Handoff{To: "B", Attempt: 1}, 2 },
+		"material without ID":       func(r *Shared) { r.Materials[0].ID = MaterialID{} },
 		"material twice":            func(r *Shared) { r.Materials = append(r.Materials, Material{ID: r.Materials[0].ID, Number: 2}) },
 		"materials unsorted":        func(r *Shared) { r.Materials = append(r.Materials, Material{ID: material("m2"), Number: 1}) },
 		"too many materials":        func(r *Shared) { r.Materials = make([]Material, MaxMaterials+1) },
@@ -39,7 +39,7 @@ func TestValidateRecord(t *testing.T) {
 		r := primaryIn(Enabled).Shared
 		corrupt(&r)
 		if r.Validate() == nil {
-			t.Errorf("%s: not refused", name)
+			t.Errorf("%s: Validate returned nil", name)
 		}
 	}
 }
@@ -47,23 +47,23 @@ func TestValidateRecord(t *testing.T) {
 func TestValidateStatus(t *testing.T) {
 	good := StatusOf("A", primaryIn(Enabled))
 	if err := good.Validate(); err != nil {
-		t.Fatalf("a good status is refused: %v", err)
+		t.Fatalf("valid status was rejected: %v", err)
 	}
 	for name, corrupt := range map[string]func(s *Status){
-		"no sender":      func(s *Status) { s.From = "" },
-		"no life":        func(s *Status) { s.Inc = Version{} },
-		"nothing known":  func(s *Status) { s.Applied = Version{} },
-		"no state":       func(s *Status) { s.State = None },
-		"unknown state":  func(s *Status) { s.State = Deleted + 1 },
-		"holds too much": func(s *Status) { s.Held = make([]MaterialID, MaxHeld+1) },
-		"holds twice":    func(s *Status) { s.Held = []MaterialID{material("m1"), material("m1")} },
-		"holds nameless": func(s *Status) { s.Held = []MaterialID{{}} },
-		"talks too much": func(s *Status) { s.Reason = string(make([]byte, MaxReason+1)) },
+		"no sender":               func(s *Status) { s.From = "" },
+		"no incarnation":          func(s *Status) { s.Inc = Version{} },
+		"no record version":       func(s *Status) { s.Applied = Version{} },
+		"no state":                func(s *Status) { s.State = None },
+		"unknown state":           func(s *Status) { s.State = Deleted + 1 },
+		"too many held materials": func(s *Status) { s.Held = make([]MaterialID, MaxHeld+1) },
+		"duplicate material":      func(s *Status) { s.Held = []MaterialID{material("m1"), material("m1")} },
+		"material without ID":     func(s *Status) { s.Held = []MaterialID{{}} },
+		"reason too long":         func(s *Status) { s.Reason = string(make([]byte, MaxReason+1)) },
 	} {
 		s := good
 		corrupt(&s)
 		if s.Validate() == nil {
-			t.Errorf("%s: not refused", name)
+			t.Errorf("%s: Validate returned nil", name)
 		}
 	}
 }
@@ -106,7 +106,7 @@ func FuzzReceive(f *testing.F) {
 		for _, c := range append(commands, FinishCreate{}, Tick{}) {
 			events, err := Decide(Env{Region: region, HandoffTimeout: 1}, l, c)
 			if err != nil {
-				t.Fatalf("%T is refused: %v", c, err)
+				t.Fatalf("%T was rejected: %v", c, err)
 			}
 			for _, e := range events {
 				Evolve(region, l, e)

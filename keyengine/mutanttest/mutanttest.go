@@ -39,7 +39,7 @@ func Finds(t *testing.T, test string, edits [][3]string, found *regexp.Regexp, e
 	out, err := run.CombinedOutput()
 	first := found.Find(out)
 	if err == nil || first == nil {
-		t.Fatalf("%s finds nothing: %v\n%s", name, err, out)
+		t.Fatalf("%s did not detect the mutant: %v\n%s", name, err, out)
 	}
 	t.Logf("%s", first)
 }
@@ -61,7 +61,7 @@ func applyEdits(t *testing.T, edits [][3]string) map[string]string {
 			t.Fatal(err)
 		}
 		if n := strings.Count(string(source), e[1]); n != 1 {
-			t.Fatalf("%s has this text %d times: %s", e[0], n, e[1])
+			t.Fatalf("%s contains the text to replace %d times, want once: %s", e[0], n, e[1])
 		}
 		copies[path] = filepath.Join(t.TempDir(), filepath.Base(e[0]))
 		if err := os.WriteFile(copies[path], []byte(strings.Replace(string(source), e[1], e[2], 1)), 0o600); err != nil {

@@ -43,20 +43,20 @@ func Run(t *testing.T, fixture func(t *testing.T, a, b string) Fixture) {
 		name string
 		run  func(t *testing.T, f Fixture)
 	}{
-		{"AnswersArrive", testRoundTrip},
-		{"AnswersBelongToTheirRequests", testConcurrentRequests},
-		{"LargestEnvelopePasses", testMaxEnvelope},
-		{"LargerEnvelopeIsRefused", testOversizedEnvelope},
-		{"BothWaysAtOnce", testBidirectional},
-		{"NobodyServes", testNoHandler},
+		{"RoundTrip", testRoundTrip},
+		{"ConcurrentRequests", testConcurrentRequests},
+		{"MaxEnvelope", testMaxEnvelope},
+		{"OversizedEnvelope", testOversizedEnvelope},
+		{"Bidirectional", testBidirectional},
+		{"NoHandler", testNoHandler},
 		{"UnknownRegion", testUnknownRegion},
-		{"NoAnswer", testNoResponse},
-		{"CallerGivesUp", testCancellation},
+		{"NoResponse", testNoResponse},
+		{"Cancellation", testCancellation},
 		{"StopWaitsForHandlers", testStopWaitsForHandlers},
 		{"StopEndsServing", testStopEndsServing},
-		{"AnotherServesAfterStop", testServeAfterStop},
-		{"CutAndHealed", testPartitionAndHeal},
-		{"ATraceGoesAlong", testTracePropagation},
+		{"ServeAfterStop", testServeAfterStop},
+		{"PartitionAndHeal", testPartitionAndHeal},
+		{"TracePropagation", testTracePropagation},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { c.run(t, fixture(t, a, b)) })
@@ -92,7 +92,7 @@ func want(t *testing.T, got []byte, err error, text string) {
 		t.Fatal(err)
 	}
 	if string(got) != text {
-		t.Fatalf("answer %.80q, not %.80q", got, text)
+		t.Fatalf("got response %.80q, want %.80q", got, text)
 	}
 }
 
@@ -103,7 +103,7 @@ func wantError(t *testing.T, err error, either ...error) {
 			return
 		}
 	}
-	t.Fatalf("error %v, not one of %v", err, either)
+	t.Fatalf("got error %v, want one of %v", err, either)
 }
 
 // testTracePropagation checks that the handler sees the trace context of a traced request, and none
@@ -155,7 +155,7 @@ func testMaxEnvelope(t *testing.T, f Fixture) {
 func testOversizedEnvelope(t *testing.T, f Fixture) {
 	Serve(t, f.B, echo)
 	if _, err := request(f.A, b, replication.KindRecord, make([]byte, replication.MaxEnvelope+1)); err == nil {
-		t.Fatal("an envelope larger than the limit passed")
+		t.Fatal("an oversized envelope was accepted")
 	}
 }
 
@@ -251,7 +251,7 @@ func testServeAfterStop(t *testing.T, f Fixture) {
 
 func testPartitionAndHeal(t *testing.T, f Fixture) {
 	if f.Cut == nil {
-		t.Skip("this bus cannot be cut")
+		t.Skip("this bus does not support partitions")
 	}
 	Serve(t, f.A, echo)
 	Serve(t, f.B, echo)

@@ -47,12 +47,12 @@ func (s Shape) numValues() int {
 func (d Dist) Validate() error {
 	if d.Shape == "" {
 		if len(d.Values)+len(d.Points) > 0 {
-			return errors.New("a distribution without a shape")
+			return errors.New("distribution has values but no shape")
 		}
 		return nil
 	}
 	if n := d.Shape.numValues(); n >= 0 && len(d.Values) != n {
-		return fmt.Errorf("%s has %d delays, not %d", d.Shape, len(d.Values), n)
+		return fmt.Errorf("%s has %d delays, want %d", d.Shape, len(d.Values), n)
 	}
 	for _, v := range append([]time.Duration{d.Most}, d.Values...) {
 		if v < 0 || v > MaxDelay {
@@ -60,21 +60,21 @@ func (d Dist) Validate() error {
 		}
 	}
 	if !slices.IsSorted(d.Values) {
-		return fmt.Errorf("%s: the delays do not grow", d.Shape)
+		return fmt.Errorf("%s: delays must be in increasing order", d.Shape)
 	}
 	switch d.Shape {
 	case Constant, Uniform:
 	case Exponential, Lognormal:
 		if d.Most == 0 || d.Most < d.Values[0] {
-			return fmt.Errorf("%s needs `most`, a delay that is never exceeded, above its other values", d.Shape)
+			return fmt.Errorf("%s needs `most`, a maximum delay no less than its mean or median", d.Shape)
 		}
 		if d.Values[0] == 0 {
-			return fmt.Errorf("%s: 0s is no middle", d.Shape)
+			return fmt.Errorf("%s: the mean or median must be greater than 0s", d.Shape)
 		}
 	case Percentiles:
 		return d.checkPoints()
 	default:
-		return fmt.Errorf("there is no distribution %.40q", d.Shape)
+		return fmt.Errorf("unknown distribution %.40q", d.Shape)
 	}
 	return nil
 }
@@ -82,11 +82,11 @@ func (d Dist) Validate() error {
 func (d Dist) checkPoints() error {
 	n := len(d.Points)
 	if n < 2 || n > 32 || n != len(d.Values) || d.Points[0] != 0 || d.Points[n-1] != 100 {
-		return errors.New("percentiles needs 2 to 32 points, p0 and p100 among them")
+		return errors.New("percentiles needs 2 to 32 points, including p0 and p100")
 	}
 	for i := 1; i < n; i++ {
 		if !(d.Points[i-1] < d.Points[i]) {
-			return errors.New("percentiles: the points do not grow")
+			return errors.New("percentiles: points must be strictly increasing")
 		}
 	}
 	return nil

@@ -40,7 +40,7 @@ func Preset(name string) (Profile, error) {
 // PresetText returns the YAML source of the built-in lag profile with the given name.
 func PresetText(name string) ([]byte, error) {
 	if !slices.Contains(Presets(), name) {
-		return nil, fmt.Errorf("no lag profile %.40q is built in: there are %s", name, strings.Join(Presets(), ", "))
+		return nil, fmt.Errorf("unknown lag profile %.40q: the built-in profiles are %s", name, strings.Join(Presets(), ", "))
 	}
 	return presets.ReadFile(path.Join("presets", name+".yaml"))
 }
@@ -77,7 +77,7 @@ func (r *reader) seed(into *uint64) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		v, err := strconv.ParseUint(n.Value, 10, 64)
 		if n.Kind != yaml.ScalarNode || err != nil {
-			r.Fail(n, "seed must be a whole number, not negative")
+			r.Fail(n, "seed must be a non-negative integer")
 		}
 		*into = v
 	}
@@ -106,7 +106,7 @@ func (r *reader) rule(n *yaml.Node) (out Rule) {
 		"classes": r.classes(&out.Classes),
 	})
 	if out.From == "" || out.To == "" {
-		r.Fail(n, "a link needs from and to: names of Regions, or %q", Any)
+		r.Fail(n, "a link needs from and to, each a Region name or %q", Any)
 	}
 	return out
 }
@@ -115,7 +115,7 @@ func (r *reader) region(into *string) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		r.Text(into)(n)
 		if len(*into) > maxName {
-			r.Fail(n, "the name of a Region has at most %d letters", maxName)
+			r.Fail(n, "a Region name must be at most %d characters", maxName)
 		}
 	}
 }
@@ -153,10 +153,10 @@ func (r *reader) dist(into *Dist) func(*yaml.Node) {
 		})
 		switch {
 		case len(shapes)-before != 1:
-			r.Fail(n, "a distribution has one shape, not %d", len(shapes)-before)
+			r.Fail(n, "a distribution must have exactly one shape, got %d", len(shapes)-before)
 			*into = Dist{}
 		case into.Shape.numValues() >= 0 && into.Shape.numValues() != len(into.Values):
-			r.Fail(n, "%s has %d delay(s), not %d", into.Shape, into.Shape.numValues(), len(into.Values))
+			r.Fail(n, "%s takes %d delay(s), got %d", into.Shape, into.Shape.numValues(), len(into.Values))
 			*into = Dist{}
 		default:
 			if err := into.Validate(); err != nil {
@@ -171,7 +171,7 @@ func (r *reader) points(into *Dist) func(*yaml.Node) {
 	return r.Pairs("percentiles", 32, func(n *yaml.Node, name, value string) {
 		at, err := strconv.ParseFloat(strings.TrimPrefix(name, "p"), 64)
 		if err != nil || math.IsNaN(at) || !strings.HasPrefix(name, "p") {
-			r.Fail(n, "%.20q is no percentile such as p99", name)
+			r.Fail(n, "%.20q is not a percentile such as p99", name)
 			return
 		}
 		into.Points = append(into.Points, at)

@@ -200,16 +200,16 @@ func covered(a, b map[Class]Dist) bool {
 // distribution.
 func (p *Profile) Validate() error {
 	if len(p.Name) > maxName {
-		return fmt.Errorf("a name of %d bytes, at most %d", len(p.Name), maxName)
+		return fmt.Errorf("profile name is %d bytes long; the limit is %d", len(p.Name), maxName)
 	}
 	if len(p.Links) > MaxLinks {
-		return fmt.Errorf("%d links, at most %d", len(p.Links), MaxLinks)
+		return fmt.Errorf("profile has %d links; the limit is %d", len(p.Links), MaxLinks)
 	}
 	errs := []error{checkClasses(p.Classes), p.Grants.Validate(), p.Aliases.Validate()}
 	for i := range p.Links {
 		r := &p.Links[i]
 		if r.From == "" || r.To == "" {
-			errs = append(errs, errors.New("a link lacks from or to"))
+			errs = append(errs, errors.New("a link needs both from and to"))
 		}
 		errs = append(errs, checkClasses(r.Classes))
 	}
@@ -219,7 +219,7 @@ func (p *Profile) Validate() error {
 func checkClasses(classes map[Class]Dist) error {
 	for c, d := range classes {
 		if !slices.Contains(Classes(), c) {
-			return fmt.Errorf("there is no class %.40q: it is one of %s", c, classNames())
+			return fmt.Errorf("there is no class %.40q: use one of %s", c, classNames())
 		}
 		if err := d.Validate(); err != nil {
 			return fmt.Errorf("%s: %w", c, err)

@@ -55,18 +55,18 @@ func TestParseErrorsIncludeLine(t *testing.T) {
 		{"classes:\n  creation: -3s\n", "line 2: must be a delay such as"},
 		{"classes:\n  creation: 200h\n", "line 2: must be a delay such as"},
 		{"classes:\n  birth: 3s\n", "line 2: classes has no member \"birth\""},
-		{"classes:\n  creation: {uniform: [3s, 1s]}\n", "line 2: uniform: the delays do not grow"},
-		{"classes:\n  creation: {uniform: [3s]}\n", "line 2: uniform has 2 delay(s), not 1"},
-		{"classes:\n  creation: {uniform: [1s, 2s], constant: 3s}\n", "line 2: a distribution has one shape, not 2"},
-		{"classes:\n  creation: {}\n", "line 2: a distribution has one shape, not 0"},
+		{"classes:\n  creation: {uniform: [3s, 1s]}\n", "line 2: uniform: delays must be in increasing order"},
+		{"classes:\n  creation: {uniform: [3s]}\n", "line 2: uniform takes 2 delay(s), got 1"},
+		{"classes:\n  creation: {uniform: [1s, 2s], constant: 3s}\n", "line 2: a distribution must have exactly one shape, got 2"},
+		{"classes:\n  creation: {}\n", "line 2: a distribution must have exactly one shape, got 0"},
 		{"classes:\n  creation: {exponential: 3s}\n", "line 2: exponential needs `most`"},
-		{"classes:\n  creation: {lognormal: [0s, 1s], most: 9s}\n", "line 2: lognormal: 0s is no middle"},
+		{"classes:\n  creation: {lognormal: [0s, 1s], most: 9s}\n", "line 2: lognormal: the mean or median must be greater than 0s"},
 		{"classes:\n  creation: {percentiles: {p50: 1s, p100: 2s}}\n", "line 2: percentiles needs 2 to 32 points"},
-		{"classes:\n  creation: {percentiles: {p0: 1s, p0: 2s, p100: 3s}}\n", "line 2: percentiles: the points do not grow"},
-		{"classes:\n  creation: {percentiles: {p0: 1s, half: 2s, p100: 3s}}\n", "line 2: \"half\" is no percentile"},
+		{"classes:\n  creation: {percentiles: {p0: 1s, p0: 2s, p100: 3s}}\n", "line 2: percentiles: points must be strictly increasing"},
+		{"classes:\n  creation: {percentiles: {p0: 1s, half: 2s, p100: 3s}}\n", "line 2: \"half\" is not a percentile"},
 		{"links:\n- from: us-east-1\n  classes: {creation: 1s}\n", "line 2: a link needs from and to"},
-		{"seed: -1\n", "line 1: seed must be a whole number"},
-		{"name: " + strings.Repeat("n", 65), "a name of 65 bytes"},
+		{"seed: -1\n", "line 1: seed must be a non-negative integer"},
+		{"name: " + strings.Repeat("n", 65), "profile name is 65 bytes long"},
 	} {
 		if _, err := Parse([]byte(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: error %v, want %q", c.text, err, c.want)
@@ -108,10 +108,10 @@ links:
 	}
 	q = q.With(Link{}, true, "", Of(0))
 	if q.Delay(Link{"eu-west-1", "us-east-1"}, Properties, "k", "v") != 0 {
-		t.Error("a change of all links leaves one out")
+		t.Error("a wildcard rule did not apply to every link")
 	}
 	if none := new(Profile); none.With(Link{}, true, Status, Of(time.Hour)).Name != "instant (changed)" {
-		t.Error("no profile, changed, does not say that it was instant")
+		t.Error("a modified zero profile is not named after the instant preset")
 	}
 }
 
@@ -127,7 +127,7 @@ func TestDelaysFollowDistribution(t *testing.T) {
 				key := fmt.Sprint("mrk-", i)
 				d := p.Delay(l, c, key, "1.1")
 				if d != p.Delay(l, c, key, "1.1") {
-					t.Fatalf("%s %s: the same question has two answers", name, c)
+					t.Fatalf("%s %s: Delay is not deterministic", name, c)
 				}
 				if d < 0 || d > p.Dist(l, c).Longest() {
 					t.Fatalf("%s %s: %v is out of bounds", name, c, d)

@@ -153,7 +153,7 @@ func (n *Network) canDeliver(src, dst string, epoch int) bool {
 // Request implements replication.Bus.
 func (b *Bus) Request(ctx context.Context, dst string, kind replication.Kind, envelope []byte) ([]byte, error) {
 	if len(envelope) > replication.MaxEnvelope {
-		return nil, fmt.Errorf("envelope of %d bytes: too large", len(envelope))
+		return nil, fmt.Errorf("envelope of %d bytes exceeds the size limit", len(envelope))
 	}
 	n := b.network
 	f := n.planFaults(b.region, dst, kind, envelope)
@@ -247,7 +247,7 @@ func (b *Bus) Serve(h replication.Handler) (stop func(), err error) {
 	defer n.mu.Unlock()
 	if n.serving[b.region] != nil {
 		cancel()
-		return nil, fmt.Errorf("%s is served already", b.region)
+		return nil, fmt.Errorf("%s already has a handler", b.region)
 	}
 	n.serving[b.region] = s
 	return sync.OnceFunc(func() {

@@ -72,7 +72,7 @@ func TestLosesRepeatsAndReorders(t *testing.T) {
 			const messages = 200
 			ok, timedOut := send(t, network.Join("a"), messages)
 			if ok == 0 || timedOut == 0 || ok+timedOut != messages {
-				t.Fatalf("%d answered, %d silent of %d", ok, timedOut, messages)
+				t.Fatalf("%d responses and %d timeouts for %d requests", ok, timedOut, messages)
 			}
 			time.Sleep(time.Second) // virtual time, for the last duplicates to arrive
 			arrived, answered = got(), ok
@@ -88,7 +88,7 @@ func TestLosesRepeatsAndReorders(t *testing.T) {
 	}
 	if _, other := run(8); other == answered {
 		if _, third := run(9); third == answered {
-			t.Error("three seeds have the same fate")
+			t.Error("three different seeds gave the same result")
 		}
 	}
 }
@@ -126,7 +126,7 @@ func TestCutIsOneWay(t *testing.T) {
 		echo(t, b)
 		network.Cut("a", "b", true)
 		if _, timedOut := send(t, a, 1); timedOut != 1 {
-			t.Error("the cut lets a request through")
+			t.Error("a request crossed the partition")
 		}
 		if _, err := b.Request(context.Background(), "a", replication.KindKey, []byte("x")); err != nil {
 			t.Errorf("the other way: %v", err)

@@ -98,7 +98,7 @@ func (b *Bus) Request(ctx context.Context, dst string, kind replication.Kind, en
 		return nil, fmt.Errorf("%w: %s is not in the cluster", replication.ErrUnreachable, dst)
 	}
 	if len(envelope) > replication.MaxEnvelope {
-		return nil, fmt.Errorf("envelope of %d bytes: too large", len(envelope))
+		return nil, fmt.Errorf("envelope of %d bytes exceeds the size limit", len(envelope))
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -142,7 +142,7 @@ func flush(conn *nats.Conn, within time.Duration) error {
 }
 
 func (b *Bus) logError(_ *nats.Conn, _ *nats.Subscription, err error) {
-	b.log.Warn("nats", "err", err)
+	b.log.Warn("NATS connection error", "err", err)
 }
 
 // serving is the state of one active call to Serve.
@@ -184,7 +184,7 @@ func (s *serving) receive(m *nats.Msg) {
 			return
 		}
 		if err := m.Respond(response); err != nil && !errors.Is(err, nats.ErrConnectionClosed) {
-			s.bus.log.Warn("answer", "to", src, "kind", kind, "err", err)
+			s.bus.log.Warn("failed to send a response", "to", src, "kind", kind, "err", err)
 		}
 	})
 }

@@ -209,14 +209,14 @@ func TestIncomingRequestResetsBackoff(t *testing.T) {
 		bustest.Serve(t, b.buses[0], respondWith("west"))
 		away.Store(true)
 		if got, err := request(t, a.buses[0], west); !errors.Is(err, replication.ErrUnreachable) {
-			t.Fatalf("while it is away: %q, %v", got, err)
+			t.Fatalf("while the peer is unreachable: %q, %v", got, err)
 		}
 		away.Store(false)
 		if got, err := request(t, b.buses[0], east); err != nil || got != "east" {
-			t.Fatalf("its first word: %q, %v", got, err)
+			t.Fatalf("first request from the peer: %q, %v", got, err)
 		}
 		if got, err := request(t, a.buses[0], west); err != nil || got != "west" {
-			t.Errorf("in the same instant: %q, %v", got, err)
+			t.Errorf("immediately after the peer's request: %q, %v", got, err)
 		}
 	})
 }
@@ -231,15 +231,15 @@ func TestSetNodes(t *testing.T) {
 		asking.SetNodes(west, all[:1])
 		bustest.Serve(t, b.buses[2], respondWith("from the third"))
 		if got, err := request(t, asking, west); !errors.Is(err, replication.ErrUnreachable) {
-			t.Errorf("before the third came: %q, %v", got, err)
+			t.Errorf("before adding the third node: %q, %v", got, err)
 		}
 		asking.SetNodes(west, all)
 		if got, err := request(t, asking, west); err != nil || got != "from the third" {
-			t.Errorf("when it came: %q, %v", got, err)
+			t.Errorf("after adding the third node: %q, %v", got, err)
 		}
 		asking.SetNodes(west, all[:2])
 		if got, err := request(t, asking, west); !errors.Is(err, replication.ErrUnreachable) {
-			t.Errorf("when it went: %q, %v", got, err)
+			t.Errorf("after removing the third node: %q, %v", got, err)
 		}
 		asking.SetNodes("ap-southeast-2", all) // an unknown Region is ignored
 		if _, err := request(t, asking, "ap-southeast-2"); !errors.Is(err, replication.ErrUnreachable) {
@@ -371,7 +371,7 @@ func TestFateDropsAndDuplicates(t *testing.T) {
 			t.Error("a dropped message arrived")
 		}
 		if _, ok := nodes.Load("eu-west-1/1"); !ok {
-			t.Error("the fate was not asked by the node's name")
+			t.Error("Fate was not called with the node's name")
 		}
 	})
 }

@@ -159,7 +159,7 @@ func (r *route) close() { r.set(nil) }
 var errDialing = errors.New("still connecting")
 
 // errGone means that the node was removed from its Region.
-var errGone = errors.New("it was removed from its Region")
+var errGone = errors.New("node was removed from its Region")
 
 // node manages the connection to one node of a peer Region.
 type node struct {
@@ -204,7 +204,7 @@ func (n *node) request(ctx context.Context, subject string, data []byte) ([]byte
 		return nil, err
 	}
 	if len(m.Data) > replication.MaxEnvelope {
-		return nil, fmt.Errorf("answer of %d bytes: too large", len(m.Data))
+		return nil, fmt.Errorf("response of %d bytes exceeds the size limit", len(m.Data))
 	}
 	return m.Data, nil
 }
@@ -277,7 +277,7 @@ func (n *node) dial(done chan struct{}) {
 	if err == nil && (conn.MaxPayload() < maxPayload || !conn.HeadersSupported()) {
 		conn.Close()
 		<-closed
-		err = errors.New("what the server said about itself was changed on the way")
+		err = errors.New("NATS server INFO has unexpected settings and may have been tampered with")
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

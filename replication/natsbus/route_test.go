@@ -32,10 +32,10 @@ func TestRemovingUnresponsiveNodeAbortsDial(t *testing.T) {
 		began := time.Now()
 		bus.SetNodes(west, nil)
 		if took := time.Since(began); took > 0 {
-			t.Errorf("its removal took %v", took)
+			t.Errorf("removing the node took %v", took)
 		}
 		if err := <-asked; err == nil {
-			t.Error("it has answered")
+			t.Error("request to a removed node succeeded")
 		}
 	})
 }

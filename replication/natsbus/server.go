@@ -185,7 +185,7 @@ func (s *Server) ready() error {
 	default:
 	}
 	if !s.nats.ReadyForConnections(readyTimeout) || s.nats.Addr() == nil {
-		return errors.New("not ready in time")
+		return errors.New("timed out waiting for the server to start")
 	}
 	return nil
 }

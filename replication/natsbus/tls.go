@@ -18,7 +18,7 @@ func handshakeTLS(ctx context.Context, raw net.Conn, settings *tls.Config) (net.
 	conn := tls.Client(below, settings)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		raw.Close()
-		return nil, fmt.Errorf("secure the connection: %w", err)
+		return nil, fmt.Errorf("TLS handshake: %w", err)
 	}
 	return replayConn{conn, io.MultiReader(bytes.NewReader(below.info), conn)}, nil
 }

@@ -57,12 +57,12 @@ func TestServerSendsNothingBeforeTLS(t *testing.T) {
 		n, err := conn.Read(word)
 		return string(word[:n]), err
 	}
-	connects("as with programs of before")
+	connects("before requiring TLS first")
 	if err := server.Silence(); err != nil {
 		t.Fatal(err)
 	}
-	connects("in silence")
+	connects("after requiring TLS first")
 	if word, err := readPlaintext(); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("a stranger hears %q, %v", word, err)
+		t.Errorf("a plaintext client read %q, %v", word, err)
 	}
 }

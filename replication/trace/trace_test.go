@@ -47,7 +47,7 @@ func TestPropagationAcrossProcesses(t *testing.T) {
 	for _, s := range spans.GetSpans() {
 		want := map[string]string{"door": "", "node": "door", "decide": "node", "heard": "decide"}[s.Name]
 		if got := names[s.Parent.SpanID().String()]; got != want {
-			t.Errorf("%s is below %q, not below %q", s.Name, got, want)
+			t.Errorf("%s has parent %q, want %q", s.Name, got, want)
 		}
 	}
 	if passed.Get("Traceparent") != "signed by the client, and left alone" {
@@ -115,7 +115,7 @@ func FuzzParent(f *testing.F) {
 		defer span.End(nil)
 		parsed := oteltrace.SpanContextFromContext(propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": parent}))
 		if unsampled := parsed.IsValid() && !parsed.IsSampled(); trace.ID(ctx) == "" && !unsampled {
-			t.Errorf("%q, which does not ask for that, led to a call that is not traced", parent)
+			t.Errorf("traceparent %q disabled tracing although it is not a valid unsampled context", parent)
 		}
 	})
 }

@@ -1,7 +1,7 @@
 name: adversarial
 about: >
-  Mostly at once, at times a quarter of an hour, each message by itself: what was said later arrives earlier, a status
-  long after what it answers, and a replica is seen long before it can be used.
+  Most messages arrive quickly, but some take up to 15 minutes. Delays are independent, so updates
+  are reordered, status reports arrive late, and a replica can be visible long before it is usable.
 seed: 1
 classes:
   appearance: {percentiles: {p0: 0s, p60: 200ms, p90: 30s, p100: 5m}}

@@ -1,7 +1,7 @@
 name: aws-like
 about: >
-  Seconds. A replica is Creating, and both Regions of a hand-off are Updating, for a few seconds; other changes of
-  shared properties show a little later than in their own Region, seldom much later.
+  Delays of seconds. A new replica is Creating, and both keys in a primary handoff are Updating, for
+  a few seconds. Other shared properties usually propagate within seconds.
 seed: 1
 classes:
   appearance: {uniform: [50ms, 300ms]}

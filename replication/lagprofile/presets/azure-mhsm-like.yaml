@@ -1,5 +1,5 @@
 name: azure-mhsm-like
-about: What one Region changes is in the others after up to six minutes.
+about: Changes reach other Regions within six minutes.
 seed: 1
 classes:
   appearance: {uniform: [1s, 6m]}

@@ -1,5 +1,5 @@
 name: gcp-like
-about: A key changes everywhere within about a minute; seldom it takes some minutes.
+about: Changes usually reach other Regions within a minute, and occasionally take several.
 seed: 1
 classes:
   appearance: {uniform: [100ms, 1s]}

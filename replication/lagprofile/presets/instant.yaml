@@ -1,2 +1,2 @@
 name: instant
-about: Nothing is held back; what travels takes as long as the way itself.
+about: No delays beyond network latency.

@@ -1,6 +1,7 @@
 name: slow-replicas
 about: >
-  A new replica is Creating for about ten minutes, longer than most tools wait. Everything else takes as long as at AWS.
+  A new replica is Creating for about ten minutes, which is longer than most tools wait. Other
+  delays match aws-like.
 seed: 1
 classes:
   appearance: {uniform: [50ms, 300ms]}

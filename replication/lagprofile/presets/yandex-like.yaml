@@ -1,5 +1,5 @@
 name: yandex-like
-about: Changes are in force for certain only after three hours; most of them long before.
+about: Changes usually propagate within minutes, but can take up to three hours.
 seed: 1
 classes:
   appearance: {uniform: [100ms, 2s]}

@@ -1,0 +1,6 @@
+package relay
+
+// Remedy is the former name of Repair.
+//
+// Deprecated: Use [Repair].
+type Remedy = Repair

@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
+	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/region/keymanager"
 )
 
@@ -29,6 +30,7 @@ func (c cipherKey) callManager(ctx context.Context, f func(context.Context, keym
 	if !ok {
 		return kmsapi.Errorf(kmsapi.KMSInvalidStateException, "%s is unavailable.", c.key.ARN)
 	}
+	httpserver.Waits(ctx)
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()
 	err := c.cr.withManager(c.key.Stored.Store, store, func(m keymanager.Manager) error {
@@ -125,6 +127,7 @@ func (cr *cryptographer) randomFromStore(ctx context.Context, call *kmsapi.Call,
 	if err != nil {
 		return nil, err
 	}
+	httpserver.Waits(ctx)
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()
 	err = cr.withManager(ref, store, func(m keymanager.Manager) (err error) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
 func (cr *cryptographer) generateDataKeyPair(ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateDataKeyPairRequest) (*kmsapi.GenerateDataKeyPairResponse, error) {
@@ -55,6 +56,7 @@ func (cr *cryptographer) dataKeyPair(ctx context.Context, call *kmsapi.Call, op,
 	if dryRun(dry) {
 		return nil, errDryRun
 	}
+	httpserver.Waits(ctx)
 	ctx, cancel := cr.withTimeout(ctx, leaderTimeout+slowKeyGenTimeout)
 	defer cancel()
 	material, err := cr.generate(ctx, call.Caller.Account, spec.Name)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/region/lease"
 )
 
@@ -20,6 +21,7 @@ func (r *Region) readBarrier(ctx context.Context, op *kmsapi.Operation, call *km
 	if leased && r.Store.Applied().Seq >= announced { // fast path
 		return true
 	}
+	httpserver.Waits(ctx)
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	return leased && r.waitAnnounced(ctx, h, announced, op, call, in) || r.CatchUp(ctx) == nil

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
 // nodePicker chooses the node that serves each read at the Flapping consistency level. The sequence
@@ -37,6 +38,7 @@ func (r *Region) serveOnRandomNode(ctx context.Context, seed uint64, call *kmsap
 	if i == len(others) {
 		return nil, nil, false
 	}
+	httpserver.Waits(ctx)
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	return r.forwardTo(ctx, others[i], call)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/region/forward"
+	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
@@ -37,6 +38,7 @@ func (f *follower) catchUp(ctx context.Context) error {
 
 // tryCatchUp makes one traced catchUp attempt, limited to catchUpTimeout.
 func (f *follower) tryCatchUp(ctx context.Context) error {
+	httpserver.Waits(ctx)
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	ctx, span := trace.Start(ctx, "catch up with leader")

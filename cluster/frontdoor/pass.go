@@ -61,6 +61,7 @@ func (d *Door) pass(w http.ResponseWriter, r *http.Request, p *pool, id string, 
 		changed := p.watch()
 		b := p.pick(tried, turn)
 		if b == nil {
+			httpserver.Waits(r.Context())
 			select {
 			case <-changed:
 				tried = nil // a node that failed may be back

@@ -82,6 +82,8 @@ type pooledConn struct {
 // Exchange sends r with the given body and extra headers, and reads the whole response into a. sent
 // is false only if the node cannot have received any of the request. After an error, a may hold a
 // partial response.
+//
+// If Exchange has to dial, or the response takes over 100 ms, it releases the fair-queue slot of ctx.
 func (p *ConnPool) Exchange(ctx context.Context, limit time.Duration, r *http.Request, body []byte, extra http.Header, a *Answer) (sent bool, err error) {
 	deadline := time.Now().Add(limit)
 	if ctxDeadline, ok := ctx.Deadline(); ok && ctxDeadline.Before(deadline) {
@@ -163,6 +165,7 @@ func (p *ConnPool) get(ctx context.Context, deadline time.Time, stream bool) (*p
 // open dials a dedicated connection or, if stream is true, opens a stream on the mux session.
 func (p *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 	if !stream {
+		httpserver.Waits(ctx)
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
 		return p.dial(ctx, false)
@@ -175,6 +178,7 @@ func (p *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 			return conn, nil
 		}
 	}
+	httpserver.Waits(ctx)
 	// Concurrent requests share one dial of the new session.
 	opened := p.opening.DoChan("", func() (any, error) {
 		p.mu.Lock()
@@ -260,6 +264,7 @@ func (c *pooledConn) Read(p []byte) (int, error) {
 		return n, err
 	}
 	_ = c.SetReadDeadline(c.deadline)
+	httpserver.Waits(c.ctx)
 	c.stop = context.AfterFunc(c.ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })
 	return c.Conn.Read(p)
 }

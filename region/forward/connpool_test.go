@@ -7,8 +7,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/network/memnet"
 )
 
 // Canceling the context must interrupt a request to a slow node and close its connection.
@@ -69,5 +74,56 @@ func TestGetRetriesOnStaleConnection(t *testing.T) {
 			t.Errorf("%v %v", a, err)
 		}
 		node.CloseClientConnections()
+	}
+}
+
+// slotSpy is a context that records attempts to release its fair-queue slot.
+type slotSpy struct {
+	context.Context
+	key      any // the context key that httpserver looks up
+	released atomic.Bool
+}
+
+func newSlotSpy(ctx context.Context) *slotSpy {
+	spy := &slotSpy{Context: ctx}
+	httpserver.Waits(spy) // captures the key
+	return spy
+}
+
+func (s *slotSpy) Value(key any) any {
+	if s.key == nil {
+		s.key = key
+	} else if key == s.key {
+		s.released.Store(true)
+	}
+	return s.Context.Value(key)
+}
+
+// TestExchangeReleasesSlot checks that a request gives up its fair-queue slot for a dial or a slow
+// response, and keeps it for a prompt response on a pooled connection.
+func TestExchangeReleasesSlot(t *testing.T) {
+	for _, method := range []string{http.MethodGet, http.MethodPost} { // dedicated and multiplexed
+		synctest.Test(t, func(t *testing.T) {
+			port := listenOn(t, memnet.New().Host(), testHello)
+			var delay atomic.Int64
+			serve(t, port, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(time.Duration(delay.Load())) }))
+			pool := port.PoolTo(port.Addr().String())
+			defer pool.Close()
+			for _, step := range []struct {
+				name  string
+				delay time.Duration
+				want  bool
+			}{{"dial", 0, true}, {"prompt response", 0, false}, {"slow response", time.Second, true}} {
+				delay.Store(int64(step.delay))
+				ctx := newSlotSpy(t.Context())
+				r := httptest.NewRequest(method, "http://node/", nil)
+				if _, err := pool.Exchange(ctx, time.Minute, r, nil, nil, &Answer{Header: http.Header{}}); err != nil {
+					t.Fatal(err)
+				}
+				if got := ctx.released.Load(); got != step.want {
+					t.Errorf("%s, %s: slot released = %v, want %v", method, step.name, got, step.want)
+				}
+			}
+		})
 	}
 }

@@ -66,7 +66,6 @@ func (w *connContext) watch() context.Context {
 		w.cancel()
 		return w.inner
 	}
-	w.conn.slot.release()
 	w.watchDone = make(chan struct{})
 	go func(c *conn, done chan struct{}) {
 		defer close(done)

@@ -39,8 +39,7 @@ var ErrTooLate = errors.New("too many requests from this account are queued")
 //	err := httpserver.AcquireSlot(r)     // in the handler, after reading the body
 //	queue.SetAccount(accessKey, account) // after verifying the signature
 //
-// The slot is released when the handler returns, calls Done on the request's context, or calls
-// [ReleaseSlot].
+// The slot is released when the handler returns or calls [ReleaseSlot].
 type FairQueue struct {
 	limit int
 
@@ -175,7 +174,8 @@ func (sl *slot) release() {
 type slotKey struct{}
 
 // ReleaseSlot releases the fair-queue slot of the request that ctx belongs to, if it holds one. The
-// handler continues without a slot.
+// handler continues without a slot. Call it before waiting for another node, the log or an external
+// service; otherwise a few blocked requests can occupy every slot and stall all accounts.
 func Waits(ctx context.Context) {
 	sl, _ := ctx.Value(slotKey{}).(*slot)
 	sl.release()
@@ -185,12 +185,6 @@ func Waits(ctx context.Context) {
 type slotContext struct {
 	context.Context
 	slot *slot
-}
-
-// Done implements context.Context.
-func (c slotContext) Done() <-chan struct{} {
-	c.slot.release()
-	return c.Context.Done()
 }
 
 // Value implements context.Context.

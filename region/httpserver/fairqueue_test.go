@@ -1,12 +1,14 @@
 package httpserver_test
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"runtime"
 	"strings"
 	"sync"
@@ -230,47 +232,71 @@ func TestOverloadedAccountIsRejected(t *testing.T) {
 	})
 }
 
-// TestBlockedHandlerReleasesSlot blocks a handler until a second request runs, which requires the
-// queue's only slot.
-func TestBlockedHandlerReleasesSlot(t *testing.T) {
-	for name, wait := range map[string]func(ctx context.Context, until chan struct{}){
-		"for the end of the context, too": func(ctx context.Context, until chan struct{}) {
-			select {
-			case <-ctx.Done():
-				t.Error("the context has ended")
-			case <-until:
-			}
-		},
-		"and says so": func(ctx context.Context, until chan struct{}) {
-			httpserver.Waits(ctx)
-			<-until
-		},
+// TestSlotIsReleasedExplicitly blocks a handler and checks when a second account gets
+// the queue's only slot, for each of the server's three kinds of request context.
+func TestSlotIsReleasedExplicitly(t *testing.T) {
+	const blocked = 10 * time.Second
+	wait := func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, blocked)
+		defer cancel()
+		<-ctx.Done()
+	}
+	for name, tt := range map[string]struct {
+		block func(context.Context)
+		want  time.Duration // until the second request runs
+	}{
+		"WithTimeout keeps the slot": {wait, blocked},
+		"explicit release":           {func(ctx context.Context) { httpserver.Waits(ctx); wait(ctx) }, 0},
+		"slow in-process request": {func(ctx context.Context) {
+			inner := httpserver.New(httpserver.Config{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { wait(r.Context()) })})
+			defer inner.Close()
+			_ = inner.Answer(ctx, httptest.NewRequest(http.MethodPost, "http://localhost/", nil), time.Now().Add(time.Hour), &httpserver.Answer{Header: http.Header{}})
+		}, 100 * time.Millisecond},
 	} {
-		for server, head := range map[string]string{"plain": "POST / ", "other": "POST /other "} {
-			t.Run(name+", "+server, func(t *testing.T) {
-				var until chan struct{}
+		for _, path := range []string{"fast path", "fallback", "in process"} {
+			t.Run(name+", "+path, func(t *testing.T) {
 				h := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 					_, _ = io.Copy(io.Discard, r.Body)
-					_ = httpserver.AwaitTurn(r) // the queue is never overloaded here
-					if strings.Contains(r.Header.Get("Authorization"), "first") {
-						wait(r.Context(), until)
-						return
+					if err := httpserver.AwaitTurn(r); err != nil {
+						t.Error(err)
 					}
-					close(until)
+					if sigv4.ScopeAccessKey(r) == "first" {
+						tt.block(r.Context())
+					}
 				})
 				queue := httpserver.NewFairQueue(1)
 				queue.Know("first", "1")
 				inVirtualTime(t, httpserver.Config{Handler: h, Turns: queue}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
-					until = make(chan struct{})
-					first, second := dial(), dial()
-					first.send(strings.Replace(signedWith("first"), "POST / ", head, 1))
-					time.Sleep(time.Microsecond) // let the first handler block
-					second.send(strings.Replace(signedWith("second"), "POST / ", head, 1))
-					for _, c := range []*client{second, first} {
+					send := func(key string) {
+						text := signedWith(key)
+						if path == "in process" {
+							r, err := http.ReadRequest(bufio.NewReader(strings.NewReader(text)))
+							if err == nil {
+								err = s.Answer(t.Context(), r, time.Now().Add(time.Hour), &httpserver.Answer{Header: http.Header{}})
+							}
+							if err != nil {
+								t.Error(err)
+							}
+							return
+						}
+						if path == "fallback" {
+							text = strings.Replace(text, "POST / ", "POST /other ", 1)
+						}
+						c := dial()
+						c.send(text)
 						if got := c.receive(); got != "200 OK" {
-							t.Errorf("got %q, want 200", got)
+							t.Errorf("%s request: got %q, want 200", key, got)
 						}
 					}
+					var first sync.WaitGroup
+					first.Go(func() { send("first") })
+					synctest.Wait()
+					start := time.Now()
+					send("second")
+					if got := time.Since(start); got != tt.want {
+						t.Errorf("second request waited %v, want %v", got, tt.want)
+					}
+					first.Wait()
 					s.Close()
 				})
 			})

@@ -82,7 +82,6 @@ func (*inProcessContext) Deadline() (time.Time, bool) { return time.Time{}, fals
 
 // Done implements context.Context.
 func (c *inProcessContext) Done() <-chan struct{} {
-	c.slot.release()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.inner == nil {
@@ -106,6 +105,7 @@ func (c *inProcessContext) onTimer() {
 	case rest <= 0:
 		c.cancel(context.DeadlineExceeded)
 	default:
+		Waits(c.caller) // the caller is blocked on this request
 		c.stop = context.AfterFunc(c.caller, func() { c.cancel(nil) })
 		c.timer.Reset(rest)
 	}

@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
-# Runs bin/meridian, built again first if a source is newer than it: scripts/cluster.sh up --detach
+# Runs bin/meridian with the given arguments, rebuilding it first if a source file is newer.
+#
+#   scripts/cluster.sh up --detach
 set -eu
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -16,6 +18,6 @@ if stale; then
     echo "building bin/meridian" >&2
     version=$(git -C "$here" describe --tags --always --dirty 2>/dev/null || echo unknown)
     (cd "$here" && CGO_ENABLED=0 GOFLAGS=${GOFLAGS--trimpath} go build -ldflags "-X main.version=$version" -o bin/meridian ./cmd/meridian) || exit 1
-    touch "$program" # go leaves an unchanged program's time as it was
+    touch "$program" # go build keeps the modification time of an unchanged binary
 fi
 exec "$program" "$@"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# unchanged.sh COMMAND… runs a command and fails if it changed a file of the work tree, tracked or new. It
-# compares with the state before, so uncommitted changes do not matter.
+# unchanged.sh COMMAND… runs a command and fails if it modifies or creates a file in the work tree.
+# It compares checksums before and after, so existing uncommitted changes do not matter.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -17,7 +17,7 @@ fi
 before=$(state)
 "$@"
 if ! difference=$(diff <(echo "$before") <(state)); then
-  echo "unchanged.sh: '$*' changed these files, so they were out of date; commit the new state:" >&2
+  echo "unchanged.sh: '$*' changed these out-of-date files; commit the new versions:" >&2
   sed -nE 's/^[<>] [0-9a-f]{64}  /  /p' <<<"$difference" | sort -u >&2
   exit 1
 fi

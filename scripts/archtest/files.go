@@ -14,8 +14,8 @@ import (
 func topLevel() []string {
 	return []string{
 		"cmd", "region", "replication", "keyengine", "eventlog", "cluster", "internal", "docs", "scripts",
-		"go.mod", "go.sum", "Makefile", "README.md", "ARCHITECTURE.md", "CHANGELOG.md", "LICENSE",
-		".ci", ".editorconfig", ".gitattributes", ".gitignore",
+		"go.mod", "go.sum", "Makefile", "README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE",
+		".ci", ".github", ".editorconfig", ".gitattributes", ".gitignore",
 	}
 }
 

@@ -159,7 +159,8 @@ func (p *Profile) With(l Link, both bool, c Class, d Dist) Profile {
 		given[c] = d
 	}
 	out := *p
-	out.Name = cmp.Or(strings.TrimSuffix(p.Name, changedSuffix), "instant") + changedSuffix
+	base := cmp.Or(strings.TrimSuffix(p.Name, changedSuffix), "instant")
+	out.Name = strings.ToValidUTF8(base[:min(len(base), maxName-len(changedSuffix))], "") + changedSuffix
 	switch c {
 	case Grants:
 		out.Grants = d

@@ -110,6 +110,10 @@ links:
 	if q.Delay(Link{"eu-west-1", "us-east-1"}, Properties, "k", "v") != 0 {
 		t.Error("a wildcard rule did not apply to every link")
 	}
+	long := Profile{Name: strings.Repeat("é", maxName/2)}
+	if changed := long.With(Link{}, true, Status, Of(time.Hour)); changed.Validate() != nil {
+		t.Errorf("modifying a profile with the longest name: %v", changed.Validate())
+	}
 	if none := new(Profile); none.With(Link{}, true, Status, Of(time.Hour)).Name != "instant (changed)" {
 		t.Error("a modified zero profile is not named after the instant preset")
 	}

@@ -109,15 +109,17 @@ func (enc *encryption) headerKey() ciphertext.Key {
 // encryptLocal encrypts with key material held by this Region, rather than by a custom key store.
 func (enc *encryption) encryptLocal(plaintext []byte) (blob []byte, err error) {
 	if !enc.key.Symmetric() {
-		return blob, withCurrent(enc.cr, enc.key, primitive.Set.BareEncrypter, func(e primitive.BareEncrypter) error {
+		err = withCurrent(enc.cr, enc.key, primitive.Set.BareEncrypter, func(e primitive.BareEncrypter) error {
 			blob, err = e.Encrypt(enc.cr.Random, enc.algorithm.Name, plaintext)
 			return err
 		})
+		return blob, err
 	}
-	return blob, withCurrent(enc.cr, enc.key, primitive.Set.Encrypter, func(e primitive.Encrypter) error {
+	err = withCurrent(enc.cr, enc.key, primitive.Set.Encrypter, func(e primitive.Encrypter) error {
 		blob, err = e.Seal(enc.cr.Random, enc.headerKey(), enc.context, plaintext)
 		return err
 	})
+	return blob, err
 }
 
 // decryption is an authorized decrypt operation that is ready to run.

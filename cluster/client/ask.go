@@ -16,13 +16,14 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// How long a node may take for an answer.
+// Timeouts for admin requests to a node.
 const (
-	adminTime  = 2 * time.Second
-	replayTime = 2 * time.Minute // about the past: it reads its event log from the first record for that
+	adminTimeout  = 2 * time.Second
+	replayTimeout = 2 * time.Minute // for point-in-time queries, which replay the event log from the start
 )
 
-// Place finds the Region or the node that a name means: us-east-1/leader is the node that leads now.
+// ResolveLeader translates a name such as "us-east-1/leader" to the name of that Region's current
+// leader. Any other Region or node name is validated and returned unchanged.
 func (c *Client) Place(ctx context.Context, name string) (string, error) {
 	if region, ok := strings.CutSuffix(name, "/leader"); ok {
 		if r, ok := c.File.Region(region); ok {
@@ -36,7 +37,8 @@ func (c *Client) Place(ctx context.Context, name string) (string, error) {
 	return name, c.Check(name)
 }
 
-// Resolve returns the nodes that a target names: "us-east-1/2", "us-east-1/leader", "us-east-1" (all).
+// Resolve expands a target to node names. The target is a node ("us-east-1/2"), a Region's leader
+// ("us-east-1/leader") or a whole Region ("us-east-1").
 func (c *Client) Resolve(ctx context.Context, target string) ([]string, error) {
 	target, err := c.Place(ctx, target)
 	if err != nil {
@@ -48,7 +50,8 @@ func (c *Client) Resolve(ctx context.Context, target string) ([]string, error) {
 	return []string{target}, nil
 }
 
-// LeaderOf returns the node that says it leads, in the greatest term; empty: none.
+// LeaderOf returns the node that claims leadership in the highest Raft term. The name is empty if
+// no node claims it.
 func LeaderOf(statuses map[string]control.Status) (name string, term uint64) {
 	for _, s := range statuses {
 		if s.Role == control.Leader && s.Term >= term {
@@ -58,19 +61,20 @@ func LeaderOf(statuses map[string]control.Status) (name string, term uint64) {
 	return name, term
 }
 
-// Statuses asks all running nodes of a Region for their status. Nodes that do not answer are left out.
+// Statuses fetches the status of a Region's nodes concurrently, keyed by node name. Nodes that do
+// not respond are omitted.
 func (c *Client) Statuses(ctx context.Context, r *layout.Region) map[string]control.Status {
-	answers := make([]control.Status, len(r.Nodes))
+	responses := make([]control.Status, len(r.Nodes))
 	var g errgroup.Group
 	for i, n := range r.Nodes {
 		g.Go(func() error {
-			answers[i], _ = c.NodeStatus(ctx, n.Name)
+			responses[i], _ = c.NodeStatus(ctx, n.Name)
 			return nil
 		})
 	}
 	_ = g.Wait()
 	statuses := make(map[string]control.Status)
-	for i, s := range answers {
+	for i, s := range responses {
 		if s.Name == r.Nodes[i].Name {
 			statuses[s.Name] = s
 		}
@@ -78,7 +82,8 @@ func (c *Client) Statuses(ctx context.Context, r *layout.Region) map[string]cont
 	return statuses
 }
 
-// NodeStatus asks a node for its status, unless it is known not to run.
+// NodeStatus fetches one node's status. It fails immediately for a local node whose process is not
+// running.
 func (c *Client) NodeStatus(ctx context.Context, name string) (control.Status, error) {
 	if n, ok := c.File.Node(name); (!ok || !n.Remote) && !process.Node(c.Dir, name).Runs() {
 		return control.Status{}, fmt.Errorf("node %s does not run", name)
@@ -87,7 +92,7 @@ func (c *Client) NodeStatus(ctx context.Context, name string) (control.Status, e
 	if err != nil {
 		return control.Status{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, adminTime)
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	s, err := node.Status(ctx)
 	if err == nil && (s.ClusterID != c.File.ID || s.Name != name) {
@@ -96,7 +101,7 @@ func (c *Client) NodeStatus(ctx context.Context, name string) (control.Status, e
 	return s, err
 }
 
-// Leader connects to the leader of a Region.
+// Leader returns an admin client for the Region's current Raft leader.
 func (c *Client) Leader(ctx context.Context, r *layout.Region) (*control.Client, error) {
 	leader, _ := LeaderOf(c.Statuses(ctx, r))
 	if leader == "" {
@@ -105,13 +110,14 @@ func (c *Client) Leader(ctx context.Context, r *layout.Region) (*control.Client,
 	return control.Connect(c.Network, c.Dir, leader)
 }
 
-// anyNode connects to a node of a Region that answers: the leader, or else the one with the most of the log.
+// anyNode returns an admin client for the Region's leader or, if there is none, for the responding
+// node that has applied the most log records.
 func (c *Client) anyNode(ctx context.Context, r *layout.Region) (*control.Client, error) {
-	said := c.Statuses(ctx, r)
-	name, _ := LeaderOf(said)
+	statuses := c.Statuses(ctx, r)
+	name, _ := LeaderOf(statuses)
 	if name == "" {
 		best := uint64(0)
-		for _, s := range said {
+		for _, s := range statuses {
 			if s.Seq >= best {
 				name, best = s.Name, s.Seq
 			}
@@ -123,13 +129,13 @@ func (c *Client) anyNode(ctx context.Context, r *layout.Region) (*control.Client
 	return control.Connect(c.Network, c.Dir, name)
 }
 
-// askEach asks Regions at the same time, each at the node that find connects to, and names those that did not answer in time. An
-// error means that the question makes no sense.
-func askEach[T any](
+// queryRegions runs query concurrently on one node per Region, chosen by find. Regions that fail or
+// time out are listed in silent. It returns an error only if a node rejects the query as invalid.
+func queryRegions[T any](
 	ctx context.Context, regions []*layout.Region, find func(context.Context, *layout.Region) (*control.Client, error),
-	within time.Duration, ask func(*control.Client, context.Context) (T, error),
-) (answers []T, silent []string, err error) {
-	said, heard := make([]T, len(regions)), make([]bool, len(regions))
+	timeout time.Duration, query func(*control.Client, context.Context) (T, error),
+) (responses []T, silent []string, err error) {
+	results, responded := make([]T, len(regions)), make([]bool, len(regions))
 	g, ctx := errgroup.WithContext(ctx)
 	for i, r := range regions {
 		g.Go(func() error {
@@ -137,11 +143,11 @@ func askEach[T any](
 			if err != nil {
 				return nil
 			}
-			ctx, cancel := context.WithTimeout(ctx, within)
+			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			said[i], err = ask(node, ctx)
-			heard[i] = err == nil
-			if err = refused(err); errors.Is(err, ErrUsage) {
+			results[i], err = query(node, ctx)
+			responded[i] = err == nil
+			if err = asUsageError(err); errors.Is(err, ErrUsage) {
 				return err
 			}
 			return nil
@@ -149,25 +155,26 @@ func askEach[T any](
 	}
 	err = g.Wait()
 	for i, r := range regions {
-		if heard[i] {
-			answers = append(answers, said[i])
+		if responded[i] {
+			responses = append(responses, results[i])
 		} else {
 			silent = append(silent, r.Name)
 		}
 	}
-	return answers, silent, err
+	return responses, silent, err
 }
 
-// refused turns a node's error into an ErrUsage if the node says that the question makes no sense.
-func refused(err error) error {
-	var no *control.Refusal
-	if errors.As(err, &no) && no.Status == http.StatusBadRequest {
-		return fmt.Errorf("%w: %s", ErrUsage, no.Reason)
+// asUsageError converts a node's HTTP 400 response to ErrUsage. Other errors pass through.
+func asUsageError(err error) error {
+	var rejection *control.Refusal
+	if errors.As(err, &rejection) && rejection.Status == http.StatusBadRequest {
+		return fmt.Errorf("%w: %s", ErrUsage, rejection.Reason)
 	}
 	return err
 }
 
-// Call makes a call of the API at a Region's leader, as the root of an account. An error of the API is a *control.Fault.
+// Call sends a KMS request to a Region's leader as the root principal of account. A KMS API error
+// is returned as a wrapped *control.Fault.
 func (c *Client) Call(ctx context.Context, region, account, operation string, in, out any) error {
 	return c.call(ctx, region, control.Call{Account: account, Operation: operation}, in, out)
 }
@@ -189,26 +196,26 @@ func (c *Client) call(ctx context.Context, region string, request control.Call, 
 	if request.Input, err = json.Marshal(in); err != nil {
 		return err
 	}
-	answer, err := leader.Call(ctx, request)
-	if err == nil && answer.Fault != nil {
-		err = answer.Fault
+	resp, err := leader.Call(ctx, request)
+	if err == nil && resp.Fault != nil {
+		err = resp.Fault
 	}
 	if err != nil {
 		return fmt.Errorf("%s in %s: %w", request.Operation, region, err)
 	}
-	if out == nil || len(answer.Output) == 0 {
+	if out == nil || len(resp.Output) == 0 {
 		return nil
 	}
-	return json.Unmarshal(answer.Output, out)
+	return json.Unmarshal(resp.Output, out)
 }
 
-// IsFault says whether err is an error of the API with that code.
+// IsAPIError reports whether err is a KMS API error with the given code.
 func IsFault(err error, code string) bool {
 	var fault *control.Fault
 	return errors.As(err, &fault) && fault.Code == code
 }
 
-// Wait waits; an error: ctx ended first.
+// Wait sleeps for d, or returns ctx's error if ctx is done first.
 func Wait(ctx context.Context, d time.Duration) error {
 	select {
 	case <-ctx.Done():
@@ -218,13 +225,14 @@ func Wait(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Pace is how often to look for something that comes soon or late: after moments at first, then less and less often.
+// Backoff is an exponential backoff for polling loops. The delay doubles from 2 ms to at most 50
+// ms.
 type Pace struct{ next time.Duration }
 
-// NewPace returns a Pace for a new wait.
+// NewBackoff returns a Backoff at its initial delay.
 func NewPace() *Pace { return &Pace{next: 2 * time.Millisecond} }
 
-// Wait waits until the next look; an error: ctx ended first.
+// Wait sleeps for the current delay and doubles it, or returns ctx's error if ctx is done first.
 func (p *Pace) Wait(ctx context.Context) error {
 	now := p.next
 	p.next = min(2*now, 50*time.Millisecond)

@@ -16,37 +16,37 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// auditPoll is how often files that may have grown are read again.
+// auditPoll is the interval at which audit log files are polled for new records in follow mode.
 const auditPoll = 100 * time.Millisecond
 
-// AuditQuery says which records of calls are wanted.
+// AuditQuery selects audit log records.
 type AuditQuery struct {
-	Regions []string // none: all
-	Key     string   // id or ARN; empty: all
-	Failed  bool     // only calls that failed
-	Follow  bool     // go on with those to come
+	Regions []string // empty means all Regions
+	Key     string   // key ID or ARN; empty means all keys
+	Failed  bool     // select only failed requests
+	Follow  bool     // keep streaming new records
 }
 
-// Audit shows the records of calls that the nodes keep, merged by time. With q.Follow it goes on with new ones, in the order in
-// which it finds them, until ctx ends. It reads the files of all nodes, whether they run or not, and of nodes that were removed,
-// replaced or lost.
+// Audit passes the matching audit log records of all nodes to show, merged by time. It reads the
+// log files directly, so it covers stopped, removed, replaced and lost nodes too. With q.Follow it
+// then polls for new records until ctx is done.
 func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Record) error) error {
 	regions, err := c.regions(q.Regions)
 	if err != nil {
 		return err
 	}
 	var readers []*audit.Reader
-	bring := func() (err error) {
+	download := func() (err error) {
 		for _, r := range regions {
 			err = errors.Join(err, c.fetch(ctx, r.Names(), filepath.Base(c.Dir.Node("").Audit())))
 		}
 		return err
 	}
-	if err := bring(); err != nil {
-		c.Note("%v", err) // there may be older records
+	if err := download(); err != nil {
+		c.Note("%v", err) // continue with the records that were downloaded earlier
 	}
 	for _, r := range regions {
-		dirs, err := c.auditFolders(r)
+		dirs, err := c.auditDirs(r)
 		if err != nil {
 			return err
 		}
@@ -56,9 +56,9 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Recor
 			readers = append(readers, reader)
 		}
 	}
-	once := onlyOnce()
+	isNew := newDeduplicator()
 	wanted := func(r *audit.Record) error {
-		if q.Key != "" && !r.About(q.Key) || q.Failed && r.Event.ErrorCode == "" || !once(r) {
+		if q.Key != "" && !r.About(q.Key) || q.Failed && r.Event.ErrorCode == "" || !isNew(r) {
 			return nil
 		}
 		return show(r)
@@ -66,12 +66,13 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Recor
 	if err := mergeRecords(ctx, readers, wanted); err != nil || !q.Follow {
 		return err
 	}
-	return followRecords(ctx, readers, bring, wanted)
+	return followRecords(ctx, readers, download, wanted)
 }
 
-// onlyOnce returns a function that says whether an event is new. Every node of a Region records what the Region does by itself, under
-// the same id; only one node records a call.
-func onlyOnce() func(*audit.Record) bool {
+// newDeduplicator returns a filter that accepts each audit event once. A request is logged by one
+// node only, but every node logs the Region's own actions, such as automatic rotation, under the
+// same event ID.
+func newDeduplicator() func(*audit.Record) bool {
 	seen := map[string]bool{}
 	return func(r *audit.Record) bool {
 		if r.Event.Identity.InvokedBy == "" || r.Event.ID == "" {
@@ -83,7 +84,7 @@ func onlyOnce() func(*audit.Record) bool {
 	}
 }
 
-// mergeRecords shows the oldest of the records that come next, until all files end.
+// mergeRecords does a k-way merge of the audit logs by time and passes each record to show.
 func mergeRecords(ctx context.Context, readers []*audit.Reader, show func(*audit.Record) error) error {
 	type head struct {
 		record *audit.Record
@@ -96,7 +97,7 @@ func mergeRecords(ctx context.Context, readers []*audit.Reader, show func(*audit
 		heads = append(heads, &head{next: next})
 	}
 	advance := func(h *head) error {
-		record, err, _ := h.next() // at the end there is neither
+		record, err, _ := h.next() // record and err are both nil at the end of the log
 		h.record = record
 		return err
 	}
@@ -125,39 +126,40 @@ func byTime(a, b *audit.Record) int {
 	return cmp.Compare(a.Event.Meridian.TimeMillis, b.Event.Meridian.TimeMillis)
 }
 
-// errEnough ends the reading of a file.
-var errEnough = errors.New("enough")
+// errStopIteration aborts Reader.Read when the consumer of an iterator stops early.
+var errStopIteration = errors.New("enough")
 
-// recordsOf yields what a Reader has to read now.
+// recordsOf yields the unread audit records of r, up to the current end of the log.
 func recordsOf(r *audit.Reader) iter.Seq2[*audit.Record, error] {
 	return func(yield func(*audit.Record, error) bool) {
 		err := r.Read(func(record *audit.Record) error {
 			if !yield(record, nil) {
-				return errEnough
+				return errStopIteration
 			}
 			return nil
 		})
-		if err != nil && !errors.Is(err, errEnough) {
+		if err != nil && !errors.Is(err, errStopIteration) {
 			yield(nil, err)
 		}
 	}
 }
 
-// followRecords shows what is added, look by look.
-func followRecords(ctx context.Context, readers []*audit.Reader, bring func() error, show func(*audit.Record) error) error {
+// followRecords polls the audit logs until ctx is done and passes each batch of new records to
+// show, sorted by time.
+func followRecords(ctx context.Context, readers []*audit.Reader, download func() error, show func(*audit.Record) error) error {
 	for Wait(ctx, auditPoll) == nil {
-		_ = bring() // a node that is gone records nothing new
-		var came []*audit.Record
+		_ = download() // an unreachable node has no new records to show
+		var batch []*audit.Record
 		for _, r := range readers {
 			for record, err := range recordsOf(r) {
 				if err != nil {
 					return err
 				}
-				came = append(came, record)
+				batch = append(batch, record)
 			}
 		}
-		slices.SortStableFunc(came, byTime)
-		for _, record := range came {
+		slices.SortStableFunc(batch, byTime)
+		for _, record := range batch {
 			if err := show(record); err != nil {
 				return err
 			}
@@ -166,8 +168,9 @@ func followRecords(ctx context.Context, readers []*audit.Reader, bring func() er
 	return nil
 }
 
-// auditFolders are the folders of a Region that may have records of calls: its nodes', and those of nodes that are gone.
-func (c *Client) auditFolders(r *layout.Region) (dirs []string, err error) {
+// auditDirs returns a Region's audit log directories: first one per current node, then those
+// retained from former nodes.
+func (c *Client) auditDirs(r *layout.Region) (dirs []string, err error) {
 	for _, n := range r.Nodes {
 		dirs = append(dirs, c.Dir.Node(n.Name).Audit())
 	}

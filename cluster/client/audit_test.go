@@ -15,12 +15,13 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// TestAuditMergesWhatNodesKeep has two nodes record calls in turns, and both the same event.
-func TestAuditMergesWhatNodesKeep(t *testing.T) {
+// TestAuditMergesNodeLogs checks that requests logged by two nodes are merged by time, and that an
+// event logged by both appears once.
+func TestAuditMergesNodeLogs(t *testing.T) {
 	file := layout.Cluster{Regions: []layout.Region{{Name: "us-east-1", Nodes: []layout.Node{{Name: "us-east-1/1"}, {Name: "us-east-1/2"}}}}}
 	c := &client.Client{Dir: layout.Dir(t.TempDir()), File: &file}
 	op, _ := kmsapi.Lookup("ListKeys")
-	var ids atomic.Int64 // the writers of both logs count
+	var ids atomic.Int64 // incremented by the writer goroutines of both logs
 	now := int64(1000)
 	var logs []*audit.Log
 	for _, n := range file.Regions[0].Nodes {
@@ -51,7 +52,7 @@ func TestAuditMergesWhatNodesKeep(t *testing.T) {
 	for _, l := range logs {
 		l.Close()
 	}
-	ask := func(q client.AuditQuery) (got []string) {
+	query := func(q client.AuditQuery) (got []string) {
 		t.Helper()
 		if err := c.Audit(t.Context(), q, func(r *audit.Record) error {
 			got = append(got, fmt.Sprintf("%d %s", r.Event.Meridian.TimeMillis, r.Event.Name))
@@ -70,7 +71,7 @@ func TestAuditMergesWhatNodesKeep(t *testing.T) {
 		{client.AuditQuery{Key: key.String(), Regions: []string{"us-east-1"}}, []string{"1003 RotateKey"}},
 		{client.AuditQuery{Failed: true}, []string{"1004 ListKeys"}},
 	} {
-		if got := ask(tc.q); !slices.Equal(got, tc.want) {
+		if got := query(tc.q); !slices.Equal(got, tc.want) {
 			t.Errorf("%+v: %v, want %v", tc.q, got, tc.want)
 		}
 	}
@@ -78,7 +79,7 @@ func TestAuditMergesWhatNodesKeep(t *testing.T) {
 		t.Errorf("a Region that is not there: %v", err)
 	}
 
-	// With Follow, Audit shows old and new records.
+	// With Follow, Audit shows the existing records and then new ones.
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	seen := 0

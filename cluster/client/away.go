@@ -15,10 +15,12 @@ import (
 	"github.com/meridian-kms/meridian/region/scratch"
 )
 
-// Commands that read the files of a node on another machine copy them here first. The copies lie where the files would be if the node
-// ran here, so logs, records of calls and histories are read in one way.
+// Files of a remote node are first downloaded to the paths that they would have if the node ran on
+// this host. The code that reads process logs, audit logs and signed log heads therefore treats
+// local and remote nodes alike.
 
-// fetch copies what has changed in the files that a command reads: those whose names begin with one of names.
+// fetch updates the local copies of the remote nodes' files whose paths start with one of names. It
+// skips local nodes.
 func (c *Client) fetch(ctx context.Context, nodes []string, names ...string) error {
 	var g errgroup.Group
 	for _, name := range nodes {
@@ -39,16 +41,17 @@ func (c *Client) fetch(ctx context.Context, nodes []string, names ...string) err
 	return g.Wait()
 }
 
-// fetchInto copies files below a folder. Those that grow are completed.
+// fetchInto downloads the node's files whose paths start with one of names into dir. For a file
+// that was downloaded before, it transfers only the appended bytes.
 func fetchInto(ctx context.Context, node *control.Client, dir string, names []string) error {
-	asking, cancel := context.WithTimeout(ctx, adminTime)
+	reqCtx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	files, err := node.Files(asking)
+	files, err := node.Files(reqCtx)
 	if err != nil {
 		return err
 	}
 	for _, f := range files {
-		if !filepath.IsLocal(f.Path) || !beginsWith(f.Path, names) {
+		if !filepath.IsLocal(f.Path) || !hasAnyPrefix(f.Path, names) {
 			continue
 		}
 		if err := fetchFile(ctx, node, f, filepath.Join(dir, f.Path)); err != nil {
@@ -58,7 +61,7 @@ func fetchInto(ctx context.Context, node *control.Client, dir string, names []st
 	return nil
 }
 
-func beginsWith(path string, names []string) bool {
+func hasAnyPrefix(path string, names []string) bool {
 	for _, name := range names {
 		if strings.HasPrefix(path, name) {
 			return true
@@ -81,7 +84,7 @@ func fetchFile(ctx context.Context, node *control.Client, f control.File, to str
 		return err
 	}
 	from := info.Size()
-	if from > f.Size { // it began anew
+	if from > f.Size { // the remote file was truncated or rotated
 		if from, err = 0, out.Truncate(0); err != nil {
 			return err
 		}
@@ -89,16 +92,17 @@ func fetchFile(ctx context.Context, node *control.Client, f control.File, to str
 	return node.ReadFile(ctx, f.Path, from, out)
 }
 
-// Copy copies all that an operator gets of a node on another machine into a new folder in the cluster's.
+// Copy downloads a remote node's state, process log, audit log and signed log heads into a new
+// temporary directory inside the cluster directory. Call remove to delete the copy.
 func (c *Client) Copy(ctx context.Context, name string) (remove func() error, err error) {
-	folder, remove, err := c.fetchState(ctx, name)
+	dir, remove, err := c.fetchState(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	node, err := control.Connect(c.Network, c.Dir, name)
 	if err == nil {
 		d := c.Dir.Node(name)
-		err = fetchInto(ctx, node, folder, []string{filepath.Base(d.Log()), filepath.Base(d.Audit()), filepath.Base(d.Heads())})
+		err = fetchInto(ctx, node, dir, []string{filepath.Base(d.Log()), filepath.Base(d.Audit()), filepath.Base(d.Heads())})
 	}
 	if err != nil {
 		return nil, errors.Join(err, remove())
@@ -106,29 +110,30 @@ func (c *Client) Copy(ctx context.Context, name string) (remove func() error, er
 	return remove, nil
 }
 
-// fetchState copies a node's current state to the folder state in a new one.
-func (c *Client) fetchState(ctx context.Context, name string) (folder string, remove func() error, err error) {
+// fetchState downloads a checkpoint of a remote node's state into the "state" subdirectory of a new
+// temporary directory.
+func (c *Client) fetchState(ctx context.Context, name string) (dir string, remove func() error, err error) {
 	node, err := control.Connect(c.Network, c.Dir, name)
 	if err != nil {
 		return "", nil, err
 	}
-	asking, cancel := context.WithTimeout(ctx, checkpointTime)
+	reqCtx, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
-	made, err := node.Checkpoint(asking)
+	checkpoint, err := node.Checkpoint(reqCtx)
 	if err != nil {
 		return "", nil, err
 	}
-	copied := filepath.Base(made.Path)
+	copied := filepath.Base(checkpoint.Path)
 	defer func() { err = errors.Join(err, node.RemoveCheckpoint(context.WithoutCancel(ctx), copied)) }()
-	folder, remove, err = scratch.Folder(filepath.Join(string(c.Dir), layout.RegionOf(name)), ".state-")
+	dir, remove, err = scratch.Folder(filepath.Join(string(c.Dir), layout.RegionOf(name)), ".state-")
 	if err != nil {
 		return "", nil, err
 	}
-	if err = fetchInto(ctx, node, folder, []string{copied + "/"}); err == nil {
-		err = os.Rename(filepath.Join(folder, copied), filepath.Join(folder, "state"))
+	if err = fetchInto(ctx, node, dir, []string{copied + "/"}); err == nil {
+		err = os.Rename(filepath.Join(dir, copied), filepath.Join(dir, "state"))
 	}
 	if err != nil {
 		return "", nil, errors.Join(err, remove())
 	}
-	return folder, remove, nil
+	return dir, remove, nil
 }

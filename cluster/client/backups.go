@@ -10,7 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Backups returns what is known of the newest backup of each Region.
+// Backups returns the backup catalog, which lists the newest backup of each Region.
 func (c *Client) Backups() (layout.BackupsFile, error) {
 	return backup.Catalog{Dir: c.Dir}.Read()
 }
@@ -28,7 +28,7 @@ func (c *Client) newestBackup(ctx context.Context, r view.RegionStatus, recorded
 	return &recorded, nil
 }
 
-// BackupDue says whether the newest backup of a Region is older than that, or there is none.
+// BackupDue reports whether any Region has no backup, or none newer than the given interval.
 func (c *Client) BackupDue(every time.Duration) bool {
 	file, err := c.Backups()
 	for _, region := range c.File.Names() {

@@ -14,24 +14,24 @@ import (
 	"github.com/meridian-kms/meridian/region/network"
 )
 
-// Errors that the command line tells apart.
+// Sentinel errors that the command line maps to distinct exit codes.
 var (
-	// ErrUsage: the request makes no sense for this cluster; nothing was done.
+	// ErrUsage means that the request is invalid for this cluster and had no effect.
 	ErrUsage = errors.New("usage")
-	// ErrUnknown: it did not happen in time, or it is not known whether it did.
+	// ErrUnknown means that the operation timed out or that its outcome is unknown.
 	ErrUnknown = errors.New("not known in time")
 )
 
-// Client asks one cluster.
+// Client queries the nodes and files of one cluster.
 type Client struct {
-	Dir  layout.Dir // absolute
+	Dir  layout.Dir // absolute path of the cluster directory
 	File *layout.Cluster
-	Note func(format string, args ...any) // tells people what happens
-	// Network leads to the nodes; nil: TCP.
+	Note func(format string, args ...any) // prints a progress message or warning for the user
+	// Network is used to connect to nodes. Nil means TCP.
 	Network network.Network
 }
 
-// Open finds the cluster of a folder, running or not.
+// Open returns a Client for the cluster in dir. The cluster need not be running.
 func Open(dir string, note func(string, ...any)) (*Client, error) {
 	c, err := OpenPart(dir, note)
 	if err != nil {
@@ -40,7 +40,8 @@ func Open(dir string, note func(string, ...any)) (*Client, error) {
 	return c, Whole(c.Dir)
 }
 
-// Whole refuses the folder of a machine that joined: it has one node of a cluster, and nothing to command the others with.
+// RequireCoordinator returns ErrUsage if d was created by `meridian join`. Such a directory holds a
+// single node and cannot be used to administer the rest of the cluster.
 func Whole(d layout.Dir) error {
 	if _, err := os.Stat(d.Joined()); err == nil {
 		return fmt.Errorf("%w: %s holds one node of a cluster that is run from another machine: ask there. Here `meridian node --name NODE` starts the node, and `meridian down` ends it", ErrUsage, d)
@@ -48,7 +49,8 @@ func Whole(d layout.Dir) error {
 	return nil
 }
 
-// OpenPart is Open that also takes the folder of a machine that joined, which has one node.
+// OpenAny is like [Open], but also accepts the single-node directory of a host that joined the
+// cluster.
 func OpenPart(dir string, note func(string, ...any)) (*Client, error) {
 	d, err := Folder(dir)
 	if err != nil {
@@ -67,7 +69,8 @@ func OpenPart(dir string, note func(string, ...any)) (*Client, error) {
 	return &Client{Dir: d, File: file, Note: note}, nil
 }
 
-// Folder is the one name of a cluster's folder, whatever links lead to it: processes are recognised by it.
+// CanonicalDir returns the absolute path of dir with symbolic links resolved. A cluster's processes
+// are identified by this path, so it must be unique.
 func Folder(dir string) (layout.Dir, error) {
 	path, err := filepath.Abs(dir)
 	if err != nil {
@@ -79,16 +82,17 @@ func Folder(dir string) (layout.Dir, error) {
 	return layout.Dir(path), nil
 }
 
-// again reads the cluster's file again, because nodes come and go. If the file cannot be read, the Client stays as it was.
-func (c *Client) again() *Client {
-	now := *c
+// reloaded returns a copy of c with cluster.json reread, to pick up membership changes. If the file
+// is unreadable, the copy keeps the old configuration.
+func (c *Client) reloaded() *Client {
+	fresh := *c
 	if file, err := layout.ReadCluster(c.Dir); err == nil {
-		now.File = file
+		fresh.File = file
 	}
-	return &now
+	return &fresh
 }
 
-// Region finds a Region by its name.
+// Region returns the named Region, or ErrUsage if the cluster has none of that name.
 func (c *Client) Region(name string) (*layout.Region, error) {
 	if r, ok := c.File.Region(name); ok {
 		return r, nil
@@ -96,7 +100,7 @@ func (c *Client) Region(name string) (*layout.Region, error) {
 	return nil, fmt.Errorf("%w: the cluster has no Region %.80q; it has %s%s", ErrUsage, name, strings.Join(c.File.Names(), ", "), typo.Hint(name, c.File.Names()))
 }
 
-// regions finds Regions by their names; none: all.
+// regions returns the named Regions, or all Regions if names is empty.
 func (c *Client) regions(names []string) (regions []*layout.Region, err error) {
 	if len(names) == 0 {
 		names = c.File.Names()
@@ -111,14 +115,14 @@ func (c *Client) regions(names []string) (regions []*layout.Region, err error) {
 	return regions, nil
 }
 
-// Check says whether a Region or a node of that name exists.
+// Check returns ErrUsage unless name is a Region or node of the cluster.
 func (c *Client) Check(name string) error {
 	_, region := c.File.Region(name)
 	_, node := c.File.Node(name)
 	if region || node {
 		return nil
 	}
-	if r, ok := c.File.Region(layout.RegionOf(name)); ok { // no node is a good guess for another
+	if r, ok := c.File.Region(layout.RegionOf(name)); ok { // node names differ by one digit, so list them instead of suggesting one
 		nodes := []string{r.Name + "/leader"}
 		for _, n := range r.Nodes {
 			nodes = append(nodes, n.Name)

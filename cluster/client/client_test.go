@@ -28,16 +28,16 @@ func TestLogsAreMergedByTime(t *testing.T) {
 		got = append(got, l.Node[len(l.Node)-1:]+l.Text[max(0, len(l.Text)-1):])
 		return nil
 	})
-	// b's stack stays with b; a line too long for the buffer is cut.
+	// The stack trace line stays after message b, and a line longer than maxLine is split.
 	want := []string{"2a", "1b", "1:", "2c", "2x", "2x", "1d"}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%v, %v; want %v", got, err, want)
 	}
 }
 
-func TestTheLeaderOfTheGreatestTermCounts(t *testing.T) {
+func TestLeaderOfPrefersHighestTerm(t *testing.T) {
 	name, term := LeaderOf(map[string]control.Status{
-		"a": {Name: "a", Role: control.Leader, Term: 3}, // paused for a while
+		"a": {Name: "a", Role: control.Leader, Term: 3}, // a stale leader
 		"b": {Name: "b", Role: control.Leader, Term: 5},
 		"c": {Name: "c", Role: control.Follower, Term: 6, Leader: "d"},
 	})
@@ -49,8 +49,8 @@ func TestTheLeaderOfTheGreatestTermCounts(t *testing.T) {
 	}
 }
 
-// TestLinesOfBothFormsAreMergedByTime reads the time that a line begins with.
-func TestLinesOfBothFormsAreMergedByTime(t *testing.T) {
+// TestParseTimestamp covers the text and JSON log formats.
+func TestParseTimestamp(t *testing.T) {
 	var text, json strings.Builder
 	at := time.Date(2026, 1, 2, 3, 4, 5, 678_000_000, time.UTC)
 	for _, h := range []slog.Handler{slog.NewTextHandler(&text, nil), slog.NewJSONHandler(&json, nil)} {
@@ -59,12 +59,12 @@ func TestLinesOfBothFormsAreMergedByTime(t *testing.T) {
 		}
 	}
 	for _, line := range []string{text.String(), json.String()} {
-		if got := stamp(line); got != "2026-01-02T03:04:05.678000000Z" {
+		if got := parseTimestamp(line); got != "2026-01-02T03:04:05.678000000Z" {
 			t.Errorf("%q is of %q", line, got)
 		}
 	}
 	for _, line := range []string{"", `{"time":"`, `{"time":"yesterday"}`, "panic: no time"} {
-		if got := stamp(line); got != "" {
+		if got := parseTimestamp(line); got != "" {
 			t.Errorf("%q is of %q", line, got)
 		}
 	}

@@ -7,9 +7,10 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// Clock asks the leader of each Region what its clock shows. Regions that do not answer are named in silent.
+// Clock fetches each Region's current time from its leader. Regions that do not respond are listed
+// in silent.
 func (c *Client) Clock(ctx context.Context) (clocks view.Clocks, silent []string) {
 	regions, _ := c.regions(nil)
-	said, silent, _ := askEach(ctx, regions, c.Leader, adminTime, (*control.Client).Clock)
-	return view.ClocksOf(said, c.File.ClockOffsetSeconds), silent
+	responses, silent, _ := queryRegions(ctx, regions, c.Leader, adminTimeout, (*control.Client).Clock)
+	return view.ClocksOf(responses, c.File.ClockOffsetSeconds), silent
 }

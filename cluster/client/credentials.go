@@ -9,10 +9,10 @@ import (
 	"github.com/meridian-kms/meridian/region/sessions"
 )
 
-// DevelopmentKeys says whether callers may use the access key test.
+// DevelopmentKeys reports whether the cluster accepts the development access key "test", and why.
 func (c *Client) DevelopmentKeys() (sessions.Development, error) {
 	identities, err := layout.Load(c.Dir.IdentityFile(), identity.MaxBytes, nil, identity.Parse)
-	if err != nil { // nodes go on with the one before
+	if err != nil { // nodes keep using the last valid identity file
 		if last, failed := layout.Load(layout.LastIdentity(c.Dir.IdentityFile()), identity.MaxBytes, nil, identity.Parse); failed == nil && last != nil {
 			identities, err = last, nil
 		}
@@ -20,7 +20,8 @@ func (c *Client) DevelopmentKeys() (sessions.Development, error) {
 	return sessions.DevelopmentKeys(c.File, identities), err
 }
 
-// NeedDevelopmentKeys returns an error if the access key test does not work. The error names the user of the key.
+// NeedDevelopmentKeys returns an error if the development access key "test" is disabled. The error
+// message names user as the command that needs the key.
 func (c *Client) NeedDevelopmentKeys(user string) error {
 	keys, err := c.DevelopmentKeys()
 	if err == nil && !keys.Work {

@@ -8,8 +8,9 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// TestWhoCallsAsTestIsTold: where the identity file turns the access key test off, what calls with it refuses to begin.
-func TestWhoCallsAsTestIsTold(t *testing.T) {
+// TestNeedDevelopmentKeys checks the error when the identity file is invalid or disables the access
+// key "test".
+func TestNeedDevelopmentKeys(t *testing.T) {
 	dir := layout.Dir(t.TempDir())
 	for text, want := range map[string]string{
 		"":                                     "",

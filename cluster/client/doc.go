@@ -1,11 +1,13 @@
-// Package client asks a cluster: its nodes over their admin ports, and the files in its folder. It changes nothing.
+// Package client queries a cluster through the admin API of its nodes and the files in its data
+// directory. It is not a KMS client; use any AWS SDK for that.
 //
-// Each subject has a file: status, lag, keystate, events, audit and so on. Most questions go to every Region at the same time: to its
-// leader, or to another node if the leader does not answer. The result names the Regions that did not answer.
+// Most queries go to all Regions concurrently. Some need the Region's Raft leader, and others fall
+// back to another node. A Region that does not respond is called silent, and is listed next to the
+// partial result.
 //
 //	c, err := client.Open(".meridian", note)
 //	lags, silent := c.Lag(ctx)
 //
-// A Client holds no connection and may be used by many; what it starts has ended when a call returns. It is not a client of
-// the key service's API: that is any AWS SDK.
+// A Client holds no connections and is safe for concurrent use. It does not change the cluster,
+// except through the KMS requests that [Client.Call] and [Client.SeedCall] send.
 package client

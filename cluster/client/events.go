@@ -13,26 +13,30 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// How long a history that goes on is waited for.
+// Reordering and flow control limits for merging event streams.
 const (
-	// calm is how long an event waits for older ones of other Regions.
-	calm = 200 * time.Millisecond
-	// stuck is after how many of these times a message is shown although its sender's log does not have it yet.
-	stuck = 10
-	// ahead is how many events of a Region may wait.
-	ahead = 256
+	// reorderWindow is how long, in follow mode, an event is held to let older events from other
+	// Regions arrive.
+	reorderWindow = 200 * time.Millisecond
+	// maxStalledTicks is the number of reorder windows after which an event is shown even though
+	// the event that caused it has not arrived.
+	maxStalledTicks = 10
+	// maxBuffered is the maximum number of events buffered per Region.
+	maxBuffered = 256
 )
 
-// Events shows the events of Regions (none named: all) in causal order: see package timeline. With q.Follow it goes on with new
-// ones, until ctx ends. It asks one node of each Region, the leader if there is one. If no node answers, the Region is left out, and
-// the error at the end is an ErrUnknown; with q.Follow, Events waits for the Region.
+// Events passes the events of the given Regions (all, if empty) to show in causal order; see
+// package timeline. It streams from one node per Region, preferably the leader.
+//
+// An unreachable Region is skipped, and Events returns ErrUnknown after showing the rest. With
+// q.Follow, Events instead keeps retrying the Region and streams new events until ctx is done.
 func (c *Client) Events(ctx context.Context, regions []string, q control.EventQuery, show func(*timeline.Entry) error) error {
 	if len(regions) == 0 {
 		regions = c.File.Names()
 	}
-	w := weaver{merger: timeline.New(regions...), arrivals: make(chan arrival), room: map[string]chan struct{}{}, follow: q.Follow, show: show}
+	w := streamMerger{merger: timeline.New(regions...), arrivals: make(chan arrival), slots: map[string]chan struct{}{}, follow: q.Follow, show: show}
 	w.merger.From = q.From
-	q.From = 0 // earlier events are causes of later ones
+	q.From = 0 // read from the start, because earlier events are the causes of later ones
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	g, ctx := errgroup.WithContext(ctx)
@@ -41,39 +45,40 @@ func (c *Client) Events(ctx context.Context, regions []string, q control.EventQu
 		if err != nil {
 			return err
 		}
-		w.room[name] = make(chan struct{}, ahead)
-		g.Go(func() error { return c.tell(ctx, r, q, &w) })
+		w.slots[name] = make(chan struct{}, maxBuffered)
+		g.Go(func() error { return c.streamRegion(ctx, r, q, &w) })
 	}
-	g.Go(func() error { return w.weave(ctx, len(regions)) })
+	g.Go(func() error { return w.run(ctx, len(regions)) })
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	if len(w.silent) > 0 {
-		return fmt.Errorf("%w: not all is shown: %w", ErrUnknown, errors.Join(w.silent...))
+	if len(w.errs) > 0 {
+		return fmt.Errorf("%w: not all is shown: %w", ErrUnknown, errors.Join(w.errs...))
 	}
 	return nil
 }
 
-// tell sends the events of one Region to the weaver. With q.Follow it goes on at another node when one ends.
-func (c *Client) tell(ctx context.Context, r *layout.Region, q control.EventQuery, w *weaver) error {
-	told, said := struct {
+// streamRegion streams one Region's events to w. With q.Follow it reconnects when the stream breaks
+// and skips the events that it has already delivered.
+func (c *Client) streamRegion(ctx context.Context, r *layout.Region, q control.EventQuery, w *streamMerger) error {
+	last, delivered := struct {
 		seq uint64
 		i   int
 	}{}, false
 	for {
 		node, err := c.anyNode(ctx, r)
 		if err == nil {
-			for e, broken := range node.Events(ctx, q) {
-				if err = broken; err != nil {
+			for e, streamErr := range node.Events(ctx, q) {
+				if err = streamErr; err != nil {
 					break
 				}
-				if said && (e.Seq < told.seq || e.Seq == told.seq && e.I <= told.i) {
+				if delivered && (e.Seq < last.seq || e.Seq == last.seq && e.I <= last.i) {
 					continue
 				}
-				if !w.take(ctx, e) {
+				if !w.push(ctx, e) {
 					return nil
 				}
-				told.seq, told.i, said = e.Seq, e.I, true
+				last.seq, last.i, delivered = e.Seq, e.I, true
 			}
 		}
 		switch {
@@ -83,24 +88,24 @@ func (c *Client) tell(ctx context.Context, r *layout.Region, q control.EventQuer
 			w.end(ctx, r.Name, err)
 			return nil
 		}
-		q.From = told.seq
+		q.From = last.seq
 		if Wait(ctx, time.Second) != nil {
 			return nil
 		}
 	}
 }
 
-// weaver merges the events of several Regions into one history.
-type weaver struct {
+// streamMerger merges the event streams of several Regions into one causally ordered stream.
+type streamMerger struct {
 	merger   *timeline.Merger
 	arrivals chan arrival
-	room     map[string]chan struct{} // one token for each event that waits
+	slots    map[string]chan struct{} // per-Region semaphore; each buffered event holds one slot
 	follow   bool
 	show     func(*timeline.Entry) error
-	silent   []error // why a log is missing, or a part of it
+	errs     []error // errors of the Regions whose streams failed
 }
 
-// arrival is an event, or the end of a Region's log.
+// arrival carries either one event or the end of a Region's stream.
 type arrival struct {
 	event  control.Event
 	region string
@@ -108,75 +113,76 @@ type arrival struct {
 	err    error
 }
 
-// take hands an event to the weaver when there is room for it. False: ctx has ended.
-func (w *weaver) take(ctx context.Context, e control.Event) bool {
+// push delivers an event to the merger, blocking while the Region's buffer is full. It returns
+// false if ctx is done first.
+func (m *streamMerger) push(ctx context.Context, e control.Event) bool {
 	select {
-	case w.room[e.Region] <- struct{}{}:
+	case m.slots[e.Region] <- struct{}{}:
 	case <-ctx.Done():
 		return false
 	}
-	return w.send(ctx, arrival{event: e, region: e.Region})
+	return m.send(ctx, arrival{event: e, region: e.Region})
 }
 
-func (w *weaver) end(ctx context.Context, region string, err error) {
-	w.send(ctx, arrival{region: region, ended: true, err: err})
+func (m *streamMerger) end(ctx context.Context, region string, err error) {
+	m.send(ctx, arrival{region: region, ended: true, err: err})
 }
 
-func (w *weaver) send(ctx context.Context, a arrival) bool {
+func (m *streamMerger) send(ctx context.Context, a arrival) bool {
 	select {
-	case w.arrivals <- a:
+	case m.arrivals <- a:
 		return true
 	case <-ctx.Done():
 		return false
 	}
 }
 
-// weave shows events until all logs have ended, or ctx has.
-func (w *weaver) weave(ctx context.Context, open int) error {
-	tick := make(<-chan time.Time) // never
-	if w.follow {
-		ticker := time.NewTicker(calm)
+// run shows events in causal order until all open streams have ended or ctx is done.
+func (m *streamMerger) run(ctx context.Context, open int) error {
+	tick := make(<-chan time.Time) // never fires unless following
+	if m.follow {
+		ticker := time.NewTicker(reorderWindow)
 		defer ticker.Stop()
 		tick = ticker.C
 	}
-	ticks := 0 // since something was shown, or nothing waited
+	ticks := 0 // ticks since an event was last shown or the buffers were empty
 	for open > 0 {
-		patience := timeline.Whole
+		mode := timeline.Whole
 		select {
-		case a := <-w.arrivals:
+		case a := <-m.arrivals:
 			if a.ended {
 				open--
-				w.merger.Close(a.region)
+				m.merger.Close(a.region)
 				if a.err != nil {
-					w.silent = append(w.silent, a.err)
+					m.errs = append(m.errs, a.err)
 				}
 				break
 			}
-			w.merger.Push(a.event)
+			m.merger.Push(a.event)
 		case <-tick:
-			if ticks++; ticks > 1 { // it has waited for a whole tick
-				patience = timeline.Causes
+			if ticks++; ticks > 1 { // the buffered event has waited at least one full reorder window
+				mode = timeline.Causes
 			}
-			if ticks > stuck {
-				patience = timeline.None
+			if ticks > maxStalledTicks {
+				mode = timeline.None
 			}
 		case <-ctx.Done():
 			return nil
 		}
-		shown, err := w.drain(patience)
+		shown, err := m.drain(mode)
 		if err != nil {
 			return err
 		}
-		if shown || !w.waiting() {
+		if shown || !m.waiting() {
 			ticks = 0
 		}
 	}
 	return nil
 }
 
-// waiting tells whether there is an event that was not shown yet.
-func (w *weaver) waiting() bool {
-	for _, r := range w.room {
+// waiting reports whether any event is still buffered.
+func (m *streamMerger) waiting() bool {
+	for _, r := range m.slots {
 		if len(r) > 0 {
 			return true
 		}
@@ -184,17 +190,18 @@ func (w *weaver) waiting() bool {
 	return false
 }
 
-// drain shows all events that can be shown. With timeline.None only the first of them need not wait for its cause.
-func (w *weaver) drain(p timeline.Patience) (shown bool, err error) {
+// drain shows every buffered event that wait mode p allows. With timeline.WaitNone, only the first
+// event is released without its cause; the rest wait for theirs again.
+func (m *streamMerger) drain(p timeline.Patience) (shown bool, err error) {
 	for {
-		e, ok := w.merger.Next(p)
+		e, ok := m.merger.Next(p)
 		if !ok {
 			return shown, nil
 		}
-		<-w.room[e.Region]
+		<-m.slots[e.Region]
 		shown = true
 		if !e.Hidden {
-			if err := w.show(&e); err != nil {
+			if err := m.show(&e); err != nil {
 				return shown, err
 			}
 		}

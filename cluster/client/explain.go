@@ -6,7 +6,7 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// Explain asks a Region whether a principal may do something, and why.
+// Explain queries a Region for an authorization decision and the reasons for it.
 func (c *Client) Explain(ctx context.Context, region string, q control.Question) (control.Reasons, error) {
 	r, err := c.Region(region)
 	if err != nil {
@@ -16,8 +16,8 @@ func (c *Client) Explain(ctx context.Context, region string, q control.Question)
 	if err != nil {
 		return control.Reasons{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, replayTime)
+	ctx, cancel := context.WithTimeout(ctx, replayTimeout)
 	defer cancel()
 	reasons, err := node.Explain(ctx, q)
-	return reasons, refused(err)
+	return reasons, asUsageError(err)
 }

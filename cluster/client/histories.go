@@ -15,22 +15,24 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// histories is what Regions told each other about the ends of their logs, as the nodes of the receivers noted it.
-type histories struct {
-	said   []heard
-	audits map[string][]audit.Head // by the id of the node that kept the record of calls
-	nodes  map[string]int          // of each Region
+// signedHeads holds the signed log heads (position and chain hash) that Regions have exchanged, as
+// stored by the receiving nodes.
+type signedHeads struct {
+	heads  []receivedHead
+	audits map[string][]audit.Head // audit log heads, by the ID of the node that owns the audit log
+	nodes  map[string]int          // number of nodes per Region
 }
 
-type heard struct {
+type receivedHead struct {
 	replication.Head
-	by string // Region
+	receiver string // the Region that received the head
 }
 
-// histories reads these notes, and skips each one that its Region did not sign. So write access to a node's folder is not enough to accuse
-// a Region.
-func (c *Client) histories() histories {
-	h := histories{audits: map[string][]audit.Head{}, nodes: map[string]int{}}
+// loadSignedHeads reads the log heads that each node has received from other Regions. It skips
+// heads with an invalid signature, so write access to a node's directory is not enough to frame a
+// Region.
+func (c *Client) loadSignedHeads() signedHeads {
+	h := signedHeads{audits: map[string][]audit.Head{}, nodes: map[string]int{}}
 	for _, name := range c.File.Nodes() {
 		h.nodes[layout.RegionOf(name)]++
 		path := c.Dir.Node(name).Heads()
@@ -41,47 +43,48 @@ func (c *Client) histories() histories {
 	return h
 }
 
-func (h *histories) read(c *layout.Cluster, path, by string) {
+func (h *signedHeads) read(c *layout.Cluster, path, receiver string) {
 	f, err := os.Open(path)
-	if err != nil { // no Region has told it anything yet
+	if err != nil { // the node has not received any log head yet
 		return
 	}
 	defer f.Close()
 	for lines := bufio.NewScanner(f); lines.Scan(); {
-		var said replication.Head
-		if json.Unmarshal(lines.Bytes(), &said) != nil { // a dying process may leave half a line
+		var head replication.Head
+		if json.Unmarshal(lines.Bytes(), &head) != nil { // a crash can leave a partial line
 			continue
 		}
-		r, ok := c.Region(said.Region)
-		if !ok || !slices.ContainsFunc(r.SigningKeys(), func(key []byte) bool { return said.Verify(key) == nil }) || len(said.Chain) != 32 {
+		r, ok := c.Region(head.Region)
+		if !ok || !slices.ContainsFunc(r.SigningKeys(), func(key []byte) bool { return head.Verify(key) == nil }) || len(head.Chain) != 32 {
 			continue
 		}
-		h.said = append(h.said, heard{said, by})
-		for _, a := range said.Audits {
+		h.heads = append(h.heads, receivedHead{head, receiver})
+		for _, a := range head.Audits {
 			h.audits[a.Node] = append(h.audits[a.Node], audit.Head{Number: a.Number, Hash: hex.EncodeToString(a.Hash)})
 		}
 	}
 }
 
-// of is what a Region told others about its event log.
-func (h *histories) of(region string) (told []keystore.Told) {
-	for _, s := range h.said {
+// of returns the event log heads that region signed and sent to its peers.
+func (h *signedHeads) of(region string) (heads []keystore.Told) {
+	for _, s := range h.heads {
 		if s.Region == region {
-			told = append(told, keystore.Told{Life: s.Life, Seq: s.Seq, Chain: [32]byte(s.Chain)})
+			heads = append(heads, keystore.Told{Life: s.Life, Seq: s.Seq, Chain: [32]byte(s.Chain)})
 		}
 	}
-	return told
+	return heads
 }
 
-// gone checks the records of calls of nodes that were removed, replaced or lost.
-func (c *Client) gone() (found []string) {
+// checkFormerAuditLogs verifies the audit logs retained from removed, replaced or lost nodes, and
+// returns the problems found.
+func (c *Client) checkFormerAuditLogs() (found []string) {
 	for _, r := range c.File.Regions {
-		dirs, err := c.auditFolders(&r)
+		dirs, err := c.auditDirs(&r)
 		if err != nil {
 			found = append(found, err.Error())
 			continue
 		}
-		for _, dir := range dirs[len(r.Nodes):] { // the first ones are checked with their nodes
+		for _, dir := range dirs[len(r.Nodes):] { // skip the current nodes, which verifyNode checks
 			checked, err := audit.Check(dir, nil)
 			if err != nil {
 				checked.Problems = append(checked.Problems, err.Error())
@@ -94,20 +97,22 @@ func (c *Client) gone() (found []string) {
 	return found
 }
 
-// contradictions finds Regions that told others different histories, or told them of records that none of its nodes has.
-func (h *histories) contradictions(nodes []view.NodeVerification) []string {
-	type place struct {
+// contradictions detects forked and truncated event logs. It reports a Region that signed two
+// different chain hashes for one log position, or signed a position that none of its nodes has
+// reached.
+func (h *signedHeads) contradictions(nodes []view.NodeVerification) []string {
+	type position struct {
 		region    string
 		life, seq uint64
 	}
 	found := []string{}
-	first := map[place]heard{}
-	for _, s := range h.said {
-		at := place{s.Region, s.Life, s.Seq}
+	first := map[position]receivedHead{}
+	for _, s := range h.heads {
+		at := position{s.Region, s.Life, s.Seq}
 		if other, known := first[at]; !known {
 			first[at] = s
 		} else if string(other.Chain) != string(s.Chain) {
-			found = append(found, fmt.Sprintf("%s signed one history up to record %d for %s, and another for %s", s.Region, s.Seq, other.by, s.by))
+			found = append(found, fmt.Sprintf("%s signed one history up to record %d for %s, and another for %s", s.Region, s.Seq, other.receiver, s.receiver))
 		}
 	}
 	last, read := map[string]view.NodeVerification{}, map[string]int{}
@@ -117,11 +122,11 @@ func (h *histories) contradictions(nodes []view.NodeVerification) []string {
 			last[r] = n
 		}
 	}
-	cut := map[string]bool{}
-	for _, s := range h.said {
-		if newest := last[s.Region]; read[s.Region] == h.nodes[s.Region] && newest.Life == s.Life && newest.Seq < s.Seq && !cut[s.Region] {
-			cut[s.Region] = true
-			found = append(found, fmt.Sprintf("%s told %s of record %d, and none of its nodes has more than %d", s.Region, s.by, s.Seq, newest.Seq))
+	truncated := map[string]bool{}
+	for _, s := range h.heads {
+		if newest := last[s.Region]; read[s.Region] == h.nodes[s.Region] && newest.Life == s.Life && newest.Seq < s.Seq && !truncated[s.Region] {
+			truncated[s.Region] = true
+			found = append(found, fmt.Sprintf("%s told %s of record %d, and none of its nodes has more than %d", s.Region, s.receiver, s.Seq, newest.Seq))
 		}
 	}
 	return found

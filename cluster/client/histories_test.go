@@ -14,8 +14,8 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// TestAttackTwoHistories: a Region signs one history for one Region and another for the next, or cuts its own off. Lines that another
-// key signed are ignored, so write access to a node's folder is not enough to accuse a Region.
+// TestAttackTwoHistories checks that a forked or truncated event log is detected from the signed
+// log heads, and that heads with a forged signature are ignored.
 func TestAttackTwoHistories(t *testing.T) {
 	c := &Client{Dir: layout.Dir(t.TempDir()), File: &layout.Cluster{ID: "c"}}
 	rings := map[string]*keyring.Ring{}
@@ -30,7 +30,7 @@ func TestAttackTwoHistories(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	says := func(to, signer string, seq uint64, chain byte) {
+	sendHead := func(to, signer string, seq uint64, chain byte) {
 		h := replication.Head{Region: "us-east-1", Life: 1, Seq: seq, Chain: make([]byte, 32)}
 		h.Chain[0] = chain
 		h.Sign(rings[signer])
@@ -50,19 +50,19 @@ func TestAttackTwoHistories(t *testing.T) {
 	nodes := []view.NodeVerification{{Name: "us-east-1/1", Life: 1, Seq: 10}}
 	expect := func(what, want string) {
 		t.Helper()
-		h := c.histories()
-		if said := strings.Join(h.contradictions(nodes), "; "); said != want {
-			t.Errorf("%s: %q, want %q", what, said, want)
+		h := c.loadSignedHeads()
+		if got := strings.Join(h.contradictions(nodes), "; "); got != want {
+			t.Errorf("%s: %q, want %q", what, got, want)
 		}
 	}
-	says("eu-west-1", "us-east-1", 7, 1)
-	says("ap-southeast-2", "us-east-1", 7, 1)
+	sendHead("eu-west-1", "us-east-1", 7, 1)
+	sendHead("ap-southeast-2", "us-east-1", 7, 1)
 	expect("one history", "")
-	says("ap-southeast-2", "eu-west-1", 8, 1)
-	says("eu-west-1", "eu-west-1", 8, 2)
+	sendHead("ap-southeast-2", "eu-west-1", 8, 1)
+	sendHead("eu-west-1", "eu-west-1", 8, 2)
 	expect("forged ones", "")
-	says("eu-west-1", "us-east-1", 9, 1)
-	says("ap-southeast-2", "us-east-1", 9, 2)
+	sendHead("eu-west-1", "us-east-1", 9, 1)
+	sendHead("ap-southeast-2", "us-east-1", 9, 2)
 	expect("two", "us-east-1 signed one history up to record 9 for eu-west-1, and another for ap-southeast-2")
 	left := filepath.Join(c.Dir.KeptAudit("us-east-1"), "2-gone")
 	if err := os.MkdirAll(left, 0o700); err != nil {
@@ -71,10 +71,10 @@ func TestAttackTwoHistories(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(left, "00000001.jsonl"), []byte(`{"meridian":{"number":1}}`+"\n"+`{"meridian":{"number":2,"previous":"00"}}`+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if found := c.gone(); len(found) != 1 || !strings.Contains(found[0], "record 2 follows another line") {
+	if found := c.checkFormerAuditLogs(); len(found) != 1 || !strings.Contains(found[0], "record 2 follows another line") {
 		t.Errorf("of a node that is gone: %q", found)
 	}
-	says("ap-southeast-2", "us-east-1", 12, 1)
+	sendHead("ap-southeast-2", "us-east-1", 12, 1)
 	expect("and cut off", "us-east-1 signed one history up to record 9 for eu-west-1, and another for ap-southeast-2; "+
 		"us-east-1 told ap-southeast-2 of record 12, and none of its nodes has more than 10")
 }

@@ -9,35 +9,37 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// holdingsTime bounds how long a Region may take to say what it holds.
-const holdingsTime = time.Minute
+// holdingsTimeout bounds how long a Region may take to list its keys.
+const holdingsTimeout = time.Minute
 
-// Holdings is what Regions hold.
+// Holdings is the key inventory of the Regions that responded.
 type Holdings struct {
-	States []control.KeyState        // of every multi-Region key in each Region that answered
-	Rests  []control.HoldingsSummary // one of each of those Regions
+	States []control.KeyState        // one per multi-Region key and Region
+	Rests  []control.HoldingsSummary // one summary of the remaining keys per Region
 }
 
-var errShort = errors.New("the answer broke off")
+var errTruncated = errors.New("the answer broke off")
 
-// Holdings asks every Region what it holds, at its leader if it has one. Silent names the Regions that did not answer.
+// Holdings lists the multi-Region keys of every Region, preferably from its leader. Regions that do
+// not respond are listed in silent.
 func (c *Client) Holdings(ctx context.Context) (all Holdings, silent []string) {
-	return c.hold(ctx, (*control.Client).Holdings)
+	return c.collectHoldings(ctx, (*control.Client).Holdings)
 }
 
-// EveryKey is Holdings with the keys that are in one Region alone, and with aliases: now, or at a Region time (ms) of the past.
+// EveryKey is like [Client.Holdings], but includes single-Region keys and aliases. A nonzero
+// atMillis selects the state at that past Region time, in Unix milliseconds.
 func (c *Client) EveryKey(ctx context.Context, atMillis int64) (all Holdings, silent []string) {
-	return c.hold(ctx, func(node *control.Client, ctx context.Context) iter.Seq2[control.Holding, error] {
+	return c.collectHoldings(ctx, func(node *control.Client, ctx context.Context) iter.Seq2[control.Holding, error] {
 		return node.EveryKey(ctx, atMillis)
 	})
 }
 
-func (c *Client) hold(ctx context.Context, ask func(*control.Client, context.Context) iter.Seq2[control.Holding, error]) (all Holdings, silent []string) {
+func (c *Client) collectHoldings(ctx context.Context, query func(*control.Client, context.Context) iter.Seq2[control.Holding, error]) (all Holdings, silent []string) {
 	regions, _ := c.regions(nil)
-	answers, silent, _ := askEach(ctx, regions, c.anyNode, holdingsTime, func(node *control.Client, ctx context.Context) (Holdings, error) {
-		return holdingsOf(ask(node, ctx))
+	responses, silent, _ := queryRegions(ctx, regions, c.anyNode, holdingsTimeout, func(node *control.Client, ctx context.Context) (Holdings, error) {
+		return holdingsOf(query(node, ctx))
 	})
-	for _, h := range answers {
+	for _, h := range responses {
 		all.States = append(all.States, h.States...)
 		all.Rests = append(all.Rests, h.Rests...)
 	}
@@ -56,7 +58,7 @@ func holdingsOf(lines iter.Seq2[control.Holding, error]) (h Holdings, err error)
 		}
 	}
 	if len(h.Rests) != 1 {
-		return Holdings{}, errShort
+		return Holdings{}, errTruncated
 	}
 	return h, nil
 }

@@ -11,54 +11,57 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// inspectionTempo is how often an inspection that goes on reads the Regions' logs.
-const inspectionTempo = time.Second
+// inspectionInterval is how often Inspection.Follow polls the Regions' event logs.
+const inspectionInterval = time.Second
 
-// settleTries bounds how often an inspection reads on until no decision waits for another Region's log.
-const settleTries = 5
+// maxFinishRounds bounds how often Inspection.Finish rereads the logs to resolve checks that need
+// another Region's events.
+const maxFinishRounds = 5
 
-// An Inspection reads the event logs of all Regions, again and again, and judges them. It belongs to one goroutine at a time.
+// An Inspection incrementally reads the event logs of all Regions and checks them against the
+// replication protocol's invariants. It is not safe for concurrent use.
 type Inspection struct {
 	client  *Client
 	auditor *protocol.Auditor
 	lives   map[string]uint64
 }
 
-// NewInspection makes an Inspection that has read nothing.
+// NewInspection returns an Inspection positioned at the start of every event log.
 func (c *Client) NewInspection() *Inspection {
 	return &Inspection{client: c, auditor: protocol.New(), lives: map[string]uint64{}}
 }
 
-// Read reads on in every Region's log, at its leader if there is one, and reports what was found until now. An error says
-// which Regions could not be read; the logs of the others are judged as far as possible.
-func (a *Inspection) Read(ctx context.Context) (protocol.Report, error) {
+// Read checks the new records of every Region's event log, preferably from its leader, and returns
+// all findings so far. The error lists the Regions that could not be read; the other Regions are
+// still checked as far as possible.
+func (in *Inspection) Read(ctx context.Context) (protocol.Report, error) {
 	var err error
-	a.client = a.client.again()
-	for i := range a.client.File.Regions {
-		err = errors.Join(err, a.readRegion(ctx, &a.client.File.Regions[i]))
+	in.client = in.client.reloaded()
+	for i := range in.client.File.Regions {
+		err = errors.Join(err, in.readRegion(ctx, &in.client.File.Regions[i]))
 	}
-	return a.auditor.Report(), err
+	return in.auditor.Report(), err
 }
 
-// Settle ends an inspection: it reads until no decision of one Region waits for the log of another. Decisions that wait for a log
-// that cannot be read are judged without it.
-func (a *Inspection) Settle(ctx context.Context) (protocol.Report, error) {
+// Finish reads the event logs until no check is waiting for another Region's events, and returns
+// the final report. Checks that are still waiting are evaluated without the missing events.
+func (in *Inspection) Settle(ctx context.Context) (protocol.Report, error) {
 	var err error
-	for range settleTries {
+	for range maxFinishRounds {
 		var report protocol.Report
-		if report, err = a.Read(ctx); err != nil || report.Open == 0 {
+		if report, err = in.Read(ctx); err != nil || report.Open == 0 {
 			break
 		}
 	}
-	return a.auditor.Conclude(), err
+	return in.auditor.Conclude(), err
 }
 
-// Follow reads on every second until ctx ends, and shows each report in which something was found or that follows an error.
-func (a *Inspection) Follow(ctx context.Context, show func(protocol.Report, error) error) error {
-	tick := time.NewTicker(inspectionTempo)
+// Follow calls Read every second until ctx is done, and passes every report and error to show.
+func (in *Inspection) Follow(ctx context.Context, show func(protocol.Report, error) error) error {
+	tick := time.NewTicker(inspectionInterval)
 	defer tick.Stop()
 	for {
-		report, err := a.Read(ctx)
+		report, err := in.Read(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -73,9 +76,10 @@ func (a *Inspection) Follow(ctx context.Context, show func(protocol.Report, erro
 	}
 }
 
-// readRegion reads on in a Region's log. If the Region has begun a new life, all logs are read again from their start.
-func (a *Inspection) readRegion(ctx context.Context, r *layout.Region) error {
-	node, err := a.client.anyNode(ctx, r)
+// readRegion reads the new records of one Region's event log. If the Region's life (recovery epoch)
+// has increased, its log may have been cut short, so all logs are reread from the start.
+func (in *Inspection) readRegion(ctx context.Context, r *layout.Region) error {
+	node, err := in.client.anyNode(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -83,29 +87,30 @@ func (a *Inspection) readRegion(ctx context.Context, r *layout.Region) error {
 	if err != nil {
 		return fmt.Errorf("read the log of %s: %w", r.Name, err)
 	}
-	if had, ok := a.lives[r.Name]; ok && s.Life > had {
-		a.auditor.Restart()
-		a.lives[r.Name] = s.Life
-		_, err = a.Read(ctx)
+	if had, ok := in.lives[r.Name]; ok && s.Life > had {
+		in.auditor.Restart()
+		in.lives[r.Name] = s.Life
+		_, err = in.Read(ctx)
 		return err
 	}
-	a.lives[r.Name] = s.Life
-	return a.take(ctx, node, s)
+	in.lives[r.Name] = s.Life
+	return in.feedAuditor(ctx, node, s)
 }
 
-// take gives the auditor what it has not read of a Region. Only a leader's log is the whole one.
-func (a *Inspection) take(ctx context.Context, node *control.Client, s control.Status) error {
-	a.auditor.Begin(s.Region)
-	for record, err := range node.Records(ctx, a.auditor.Next(s.Region)) {
+// feedAuditor streams a node's unread log records to the invariant checker. It marks the Region's
+// log as complete only if the node is the leader, because a follower may lag.
+func (in *Inspection) feedAuditor(ctx context.Context, node *control.Client, s control.Status) error {
+	in.auditor.Begin(s.Region)
+	for record, err := range node.Records(ctx, in.auditor.Next(s.Region)) {
 		if err == nil {
-			err = a.auditor.Take(s.Region, record.Seq, record.Record)
+			err = in.auditor.Take(s.Region, record.Seq, record.Record)
 		}
 		if err != nil {
 			return fmt.Errorf("read the log of %s: %w", s.Region, err)
 		}
 	}
 	if s.Role == control.Leader {
-		a.auditor.End(s.Region)
+		in.auditor.End(s.Region)
 	}
 	return nil
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// KeyLags says how far Regions are behind each other with a key, or with every multi-Region key if it is nil. It has every pair
-// of Regions that exchange messages about the key. Silent names the Regions that did not answer.
+// KeyLags returns the replication lag of one key, or of all multi-Region keys if key is nil, for
+// every pair of Regions that replicate it. Regions that do not respond are listed in silent.
 func (c *Client) KeyLags(ctx context.Context, key *KeyName) (lags view.KeyLags, silent []string, err error) {
 	if lags, silent, err = c.keyLags(ctx, key); err != nil {
 		return nil, silent, err
@@ -40,7 +40,7 @@ func (c *Client) KeyLags(ctx context.Context, key *KeyName) (lags view.KeyLags, 
 	return lags, silent, nil
 }
 
-// eventsAbout are, by key, the events of a Region's log about keys with which others are behind.
+// eventsAbout fetches one Region's events for the keys in lags, grouped by key ID.
 func (c *Client) eventsAbout(ctx context.Context, region int, lags view.KeyLags) (map[string][]control.Event, error) {
 	node, err := c.anyNode(ctx, &c.File.Regions[region])
 	if err != nil {
@@ -65,9 +65,10 @@ func (c *Client) eventsAbout(ctx context.Context, region int, lags view.KeyLags)
 	return events, nil
 }
 
-// keyLags finds the lags from the Regions' states alone.
+// keyLags computes per-key lag from current key states alone. Exact counts and durations need the
+// event logs; KeyLags adds them.
 func (c *Client) keyLags(ctx context.Context, key *KeyName) (lags view.KeyLags, silent []string, err error) {
-	dials, err := c.Dials()
+	settings, err := c.Dials()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -81,12 +82,12 @@ func (c *Client) keyLags(ctx context.Context, key *KeyName) (lags view.KeyLags, 
 	}
 	lags = view.KeyLagsOf(states)
 	for _, l := range lags {
-		l.Paused = dials.Pauses(l.From, l.To)
+		l.Paused = settings.Pauses(l.From, l.To)
 	}
 	return lags, silent, nil
 }
 
-// oneKey returns the states of a multi-Region key in the Regions that know it.
+// oneKey returns a multi-Region key's state in each Region that has the key.
 func (c *Client) oneKey(ctx context.Context, key KeyName) (known []control.KeyState, silent []string, err error) {
 	states, silent, err := c.KeyStates(ctx, nil, key, control.Point{})
 	known = slices.DeleteFunc(states, func(s control.KeyState) bool { return !s.Known })
@@ -100,17 +101,18 @@ func (c *Client) oneKey(ctx context.Context, key KeyName) (known []control.KeySt
 	return known, silent, err
 }
 
-// AwaitKeyConverged waits until no Region is behind another with a key.
+// AwaitKeyConverged waits until the key has no pending replication between any two Regions. It
+// returns ErrUnknown if ctx is done first.
 func (c *Client) AwaitKeyConverged(ctx context.Context, key KeyName) (view.KeyLags, error) {
 	lags, missing, err := await(ctx, func(ctx context.Context) (view.KeyLags, string, error) {
-		lags, silent, err := c.again().keyLags(ctx, &key)
+		lags, silent, err := c.reloaded().keyLags(ctx, &key)
 		return lags, lags.Missing(silent), err
 	})
 	if err != nil || missing == "" {
 		return lags, err
 	}
-	// Ask again, so that the answer says how far behind Regions are, and for how long.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), adminTime)
+	// Query once more with a fresh timeout, so that the result includes exact counts and durations.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), adminTimeout)
 	defer cancel()
 	if counted, _, err := c.KeyLags(ctx, &key); err == nil {
 		lags = counted

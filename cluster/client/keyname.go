@@ -9,15 +9,15 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// noAccount is the account that is used when none is named.
-const noAccount = "000000000000"
+// defaultAccount is the AWS account ID used when none is given.
+const defaultAccount = "000000000000"
 
-// KeyName is a key as a command names it.
+// KeyName is a parsed key argument from the command line.
 type KeyName struct {
-	ID, Account, Region string // the last two are empty unless it was an ARN
+	ID, Account, Region string // Account and Region are set only for an ARN or a resolved alias
 }
 
-// ParseKey reads a key id or a key ARN.
+// ParseKey parses a key ID or a key ARN.
 func ParseKey(text string) (KeyName, error) {
 	if a, err := arn.ParseKey(text); err == nil {
 		return KeyName{ID: a.ID, Account: a.Account, Region: a.Region}, nil
@@ -28,7 +28,7 @@ func ParseKey(text string) (KeyName, error) {
 	return KeyName{ID: text}, nil
 }
 
-// CheckKeyName refuses a text that FindKey cannot take for a key's name.
+// CheckKeyName returns ErrUsage unless text is syntactically valid for [Client.FindKey].
 func CheckKeyName(text string) error {
 	if _, err := arn.Parse(text); err != nil {
 		return fmt.Errorf("%w: %.80q is neither a key id nor an alias (alias/...) nor the ARN of one", ErrUsage, text)
@@ -36,9 +36,11 @@ func CheckKeyName(text string) error {
 	return nil
 }
 
-// FindKey reads a key id, a key ARN, or an alias: its name or ARN. Each Region has aliases of its own. Without an ARN, FindKey asks the
-// given Regions, or all if none is given. If the alias leads to different keys there, that is an error. Regions that do not answer are
-// left out. An alias name without an ARN belongs to the default account, 000000000000.
+// FindKey resolves a key ID, key ARN, alias name or alias ARN to a key.
+//
+// Aliases are per Region, so an alias name is looked up in each of the given Regions (all, if
+// empty), under the default account 000000000000. Regions that do not respond are skipped. It is an
+// error if the alias refers to different keys in different Regions.
 func (c *Client) FindKey(ctx context.Context, text string, regions []string) (KeyName, error) {
 	name, err := arn.Parse(text)
 	if err != nil || !name.Form.IsAlias() {
@@ -47,14 +49,14 @@ func (c *Client) FindKey(ctx context.Context, text string, regions []string) (Ke
 	if name.Form == arn.AliasARN {
 		regions = []string{name.Region}
 	} else {
-		name.Account = noAccount
+		name.Account = defaultAccount
 	}
 	if len(regions) == 0 {
 		regions = c.File.Names()
 	}
 	var found KeyName
 	var where []string
-	var silent error
+	var lookupErr error
 	for _, region := range regions {
 		var out kmsapi.DescribeKeyResponse
 		err := c.Call(ctx, region, name.Account, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: &text}, &out)
@@ -62,7 +64,7 @@ func (c *Client) FindKey(ctx context.Context, text string, regions []string) (Ke
 		case IsFault(err, kmsapi.NotFoundException):
 			continue
 		case err != nil:
-			silent = err
+			lookupErr = err
 			continue
 		}
 		id := *out.KeyMetadata.KeyId
@@ -73,12 +75,12 @@ func (c *Client) FindKey(ctx context.Context, text string, regions []string) (Ke
 		found, where = KeyName{ID: id, Account: name.Account}, append(where, region)
 	}
 	switch {
-	case len(where) == 0 && silent != nil:
-		return KeyName{}, fmt.Errorf("%w: no Region can say which key %s is: %w", ErrUnknown, text, silent)
+	case len(where) == 0 && lookupErr != nil:
+		return KeyName{}, fmt.Errorf("%w: no Region can say which key %s is: %w", ErrUnknown, text, lookupErr)
 	case len(where) == 0:
 		return KeyName{}, fmt.Errorf("there is no alias %s in %s", text, strings.Join(regions, ", "))
-	case silent != nil:
-		c.Note("%s is looked up in %s alone: %v", text, strings.Join(where, ", "), silent)
+	case lookupErr != nil:
+		c.Note("%s is looked up in %s alone: %v", text, strings.Join(where, ", "), lookupErr)
 	}
 	if len(where) == 1 {
 		found.Region = where[0]

@@ -10,8 +10,9 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// ParsePoint reads a point of the past: a seq of an event log, a time (RFC 3339), or a time as `meridian events` prints it. Without a date
-// that is the last such time before now, which is Region time.
+// ParsePoint parses a point in a Region's history: an event log sequence number, an RFC 3339 time,
+// or a time as `meridian events` prints it. A time without a date means its latest occurrence
+// before now, which must be in Region time.
 func ParsePoint(text string, now time.Time) (control.Point, error) {
 	if seq, err := strconv.ParseUint(text, 10, 64); err == nil && seq > 0 {
 		return control.Point{Seq: seq}, nil
@@ -31,7 +32,8 @@ func ParsePoint(text string, now time.Time) (control.Point, error) {
 	return control.Point{}, fmt.Errorf("%w: %.80q is neither a seq such as 42 nor a time such as 2026-01-31T12:00:00Z or 13:08:13", ErrUsage, text)
 }
 
-// RegionTime is the Regions' time as far as this machine can tell: its own or the fixed one, and how far that was moved ahead.
+// RegionTime estimates the Regions' current time without contacting them: the local or configured
+// fixed clock, plus the offset from `meridian clock advance`.
 func (c *Client) RegionTime() time.Time {
 	now := time.Now()
 	if at := c.File.Fixed.Clock; at != nil {
@@ -40,15 +42,15 @@ func (c *Client) RegionTime() time.Time {
 	return now.Add(time.Duration(c.File.ClockOffsetSeconds) * time.Second)
 }
 
-// KeyStates asks Regions (none named: all) what they know about a key, now or at a point of the past. Silent names the Regions that
-// did not answer.
+// KeyStates fetches a key's current or past state from the given Regions (all, if empty). Regions
+// that do not respond are listed in silent.
 func (c *Client) KeyStates(ctx context.Context, regions []string, k KeyName, at control.Point) (states []control.KeyState, silent []string, err error) {
-	asked, err := c.regions(regions)
+	targets, err := c.regions(regions)
 	if err != nil {
 		return nil, nil, err
 	}
 	at.Account = k.Account
-	states, silent, err = askEach(ctx, asked, c.anyNode, replayTime, func(node *control.Client, ctx context.Context) (control.KeyState, error) {
+	states, silent, err = queryRegions(ctx, targets, c.anyNode, replayTimeout, func(node *control.Client, ctx context.Context) (control.KeyState, error) {
 		return node.Key(ctx, k.ID, at)
 	})
 	slices.Sort(silent)

@@ -12,15 +12,17 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// Lag asks the leader of each Region how far the others are behind. Silent names the Regions that did not answer.
+// Lag fetches each Region's outgoing replication lag from its leader. Regions that do not respond
+// are listed in silent.
 func (c *Client) Lag(ctx context.Context) (lags view.Lags, silent []string) {
-	c = c.again() // it may be asked for long
+	c = c.reloaded() // membership can change while a caller polls
 	regions, _ := c.regions(nil)
-	answers, silent, _ := askEach(ctx, regions, c.Leader, adminTime, (*control.Client).Lag)
-	return append(view.Lags{}, slices.Concat(answers...)...), silent
+	responses, silent, _ := queryRegions(ctx, regions, c.Leader, adminTimeout, (*control.Client).Lag)
+	return append(view.Lags{}, slices.Concat(responses...)...), silent
 }
 
-// AwaitConverged waits until every Region is connected to every other one and owes it nothing.
+// AwaitConverged waits until all replication links are up and no Region has pending replication. It
+// returns ErrUnknown if ctx is done first.
 func (c *Client) AwaitConverged(ctx context.Context) (view.Lags, error) {
 	lags, missing, _ := await(ctx, func(ctx context.Context) (view.Lags, string, error) {
 		lags, silent := c.Lag(ctx)
@@ -32,31 +34,32 @@ func (c *Client) AwaitConverged(ctx context.Context) (view.Lags, error) {
 	return lags, nil
 }
 
-// await calls look until nothing is missing twice in a row, because a key may be on its way from one leader to the next between two
-// answers. When the time of ctx is over, it looks once more with time of its own: the answer is never one that was cut short.
-func await[T any](ctx context.Context, look func(context.Context) (T, string, error)) (seen T, missing string, err error) {
-	for calm := 0; calm < 2; {
+// await calls poll until it reports nothing missing twice in a row. One clean result is not enough,
+// because an update can move between Regions while their leaders are being queried. After ctx's
+// deadline, await polls once more with a fresh timeout so that it never returns a partial result.
+func await[T any](ctx context.Context, poll func(context.Context) (T, string, error)) (seen T, missing string, err error) {
+	for clean := 0; clean < 2; {
 		last := ctx.Err() != nil
-		asking, cancel := ctx, context.CancelFunc(func() {})
+		reqCtx, cancel := ctx, context.CancelFunc(func() {})
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			asking, cancel = context.WithTimeout(context.WithoutCancel(ctx), adminTime)
+			reqCtx, cancel = context.WithTimeout(context.WithoutCancel(ctx), adminTimeout)
 		}
-		began := time.Now()
-		seen, missing, err = look(asking)
+		start := time.Now()
+		seen, missing, err = poll(reqCtx)
 		cancel()
 		if ctx.Err() != nil && !last {
 			continue
 		}
-		if calm++; missing != "" {
-			calm = 0
+		if clean++; missing != "" {
+			clean = 0
 		}
 		switch {
 		case err != nil:
 			return seen, missing, err
-		case last && calm < 2:
+		case last && clean < 2:
 			return seen, cmp.Or(missing, "it was only just reached"), nil
-		case calm < 2: // a leader that is far behind takes long to count, and sends nothing meanwhile
-			_ = Wait(ctx, min(max(100*time.Millisecond, 10*time.Since(began)), time.Second))
+		case clean < 2: // back off after a slow poll: a leader cannot replicate while it counts its backlog
+			_ = Wait(ctx, min(max(100*time.Millisecond, 10*time.Since(start)), time.Second))
 		}
 	}
 	return seen, "", nil

@@ -13,22 +13,23 @@ import (
 	"time"
 )
 
-// maxLine bounds a line of a log in bytes; longer ones are cut into lines.
+// maxLine is the maximum length of a log line in bytes. Longer lines are split.
 const maxLine = 64 << 10
 
-// Line is a line of a node's log.
+// Line is one line of a node's process log.
 type Line struct {
 	Node string `json:"node"`
 	Text string `json:"text"`
-	time string // RFC 3339, sorts as time does; empty lines belong to the one before
+	time string // sortable RFC 3339 timestamp; a line without one inherits the previous line's
 }
 
-// Logs yields the lines of nodes' logs, merged by time, at most the last of each node (0: all). With follow it goes
-// on with new lines, in the order in which they are seen, until ctx ends.
+// Logs passes the process logs of the named nodes to show, merged by time. If last is positive, it
+// shows only that many trailing lines per node. With follow it then polls for new lines until ctx
+// is done.
 func (c *Client) Logs(ctx context.Context, names []string, last int, follow bool, show func(Line) error) error {
 	logs := filepath.Base(c.Dir.Node("").Log())
 	if err := c.fetch(ctx, names, logs); err != nil {
-		c.Note("%v", err) // there may be older lines
+		c.Note("%v", err) // continue with the lines that were downloaded earlier
 	}
 	var lines []Line
 	readers := make([]*logReader, 0, len(names))
@@ -52,10 +53,10 @@ func (c *Client) Logs(ctx context.Context, names []string, last int, follow bool
 				return err
 			}
 		}
-		if !follow || Wait(ctx, 100*time.Millisecond) != nil { // files are read again and again
+		if !follow || Wait(ctx, 100*time.Millisecond) != nil { // poll the files for new lines
 			return nil
 		}
-		_ = c.fetch(ctx, names, logs) // a node that does not answer has nothing new
+		_ = c.fetch(ctx, names, logs) // an unreachable node has no new lines to show
 		lines = lines[:0]
 		for _, r := range readers {
 			got, err := r.read()
@@ -67,21 +68,21 @@ func (c *Client) Logs(ctx context.Context, names []string, last int, follow bool
 	}
 }
 
-// logReader reads a log that grows.
+// logReader tails one node's log file.
 type logReader struct {
 	node, path string
 	file       *os.File
 	buf        *bufio.Reader
-	part       string // of a line without its end
-	time       string // of the last line that had one
+	part       string // incomplete last line, kept until its newline arrives
+	time       string // most recent timestamp seen
 }
 
-// read returns the lines that were added since the last call.
+// read returns the complete lines appended since the previous call.
 func (r *logReader) read() (lines []Line, err error) {
 	if r.file == nil {
 		f, err := os.Open(r.path)
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, nil // it never ran
+			return nil, nil // the node has never run
 		}
 		if err != nil {
 			return nil, err
@@ -89,7 +90,7 @@ func (r *logReader) read() (lines []Line, err error) {
 		r.file, r.buf = f, bufio.NewReaderSize(f, maxLine)
 	}
 	if at, err := r.file.Seek(0, io.SeekCurrent); err == nil {
-		if info, err := r.file.Stat(); err == nil && info.Size() < at { // it grew too long, and began anew
+		if info, err := r.file.Stat(); err == nil && info.Size() < at { // the log reached its size limit and was truncated
 			_, _ = r.file.Seek(0, io.SeekStart)
 			r.buf.Reset(r.file)
 			r.part = ""
@@ -106,7 +107,7 @@ func (r *logReader) read() (lines []Line, err error) {
 		}
 		text := strings.TrimSuffix(r.part, "\n")
 		r.part = ""
-		if t := stamp(text); t != "" {
+		if t := parseTimestamp(text); t != "" {
 			r.time = t
 		}
 		lines = append(lines, Line{Node: r.node, Text: text, time: r.time})
@@ -119,10 +120,11 @@ func (r *logReader) close() {
 	}
 }
 
-// stamp returns the time at the start of a line in a form that sorts.
-func stamp(text string) string {
+// parseTimestamp returns a log line's leading timestamp in a fixed-width UTC form that sorts
+// lexically, or "" if the line has none.
+func parseTimestamp(text string) string {
 	word, _, _ := strings.Cut(text, " ")
-	if object, ok := strings.CutPrefix(text, `{"time":"`); ok { // as JSON
+	if object, ok := strings.CutPrefix(text, `{"time":"`); ok { // JSON log format
 		word, _, _ = strings.Cut(object, `"`)
 	}
 	t, err := time.Parse(time.RFC3339Nano, strings.TrimPrefix(word, "time="))

@@ -9,9 +9,10 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// Loss says what would be lost if Regions (none named: each of them) died now, one at a time, and what could be done without each.
-// With a keyID it looks at that key alone.
-// Silent names the Regions that did not answer: what only they hold is not known.
+// Loss reports, for each of the given Regions (all, if empty), which data would be lost if that
+// Region alone were destroyed now and which operations would still work. A nonempty keyID restricts
+// the report to that key. Regions that do not respond are listed in silent; their data is not
+// considered.
 func (c *Client) Loss(ctx context.Context, regions []string, keyID string) (losses view.Losses, silent []string, err error) {
 	if _, err := c.regions(regions); err != nil {
 		return nil, nil, err

@@ -7,8 +7,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 )
 
-// TestWhatIsPrintedCanBeTyped: the diagram of events prints a date once, and then times of the day.
-func TestWhatIsPrintedCanBeTyped(t *testing.T) {
+// TestParsePointAcceptsPrintedTimes checks that times copied from `meridian events`, which omits
+// the date on most lines, can be parsed.
+func TestParsePointAcceptsPrintedTimes(t *testing.T) {
 	now := time.Date(2028, 3, 1, 14, 0, 0, 0, time.UTC)
 	for text, want := range map[string]string{
 		"13:08:13": "2028-03-01T13:08:13Z", "13:08:13.447": "2028-03-01T13:08:13.447Z", "23:59:59": "2028-02-29T23:59:59Z",

@@ -12,14 +12,14 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// Profile writes a profile of a running node to w.
-func (c *Client) Profile(ctx context.Context, node, what string, lasting time.Duration, w io.Writer) error {
-	if !slices.Contains(control.Profiles(), what) {
-		return fmt.Errorf("%w: %q is not one of %s%s", ErrUsage, what, strings.Join(control.Profiles(), ", "), typo.Hint(what, control.Profiles()))
+// Profile collects a runtime profile of the given kind from a running node and writes it to w.
+func (c *Client) Profile(ctx context.Context, node, kind string, duration time.Duration, w io.Writer) error {
+	if !slices.Contains(control.Profiles(), kind) {
+		return fmt.Errorf("%w: %q is not one of %s%s", ErrUsage, kind, strings.Join(control.Profiles(), ", "), typo.Hint(kind, control.Profiles()))
 	}
-	seconds := int(lasting.Seconds())
+	seconds := int(duration.Seconds())
 	if seconds < 1 || seconds > control.MaxProfileSeconds {
-		return fmt.Errorf("%w: --for %v is not between 1s and %ds", ErrUsage, lasting, control.MaxProfileSeconds)
+		return fmt.Errorf("%w: --for %v is not between 1s and %ds", ErrUsage, duration, control.MaxProfileSeconds)
 	}
 	names, err := c.Resolve(ctx, node)
 	if err != nil {
@@ -29,12 +29,12 @@ func (c *Client) Profile(ctx context.Context, node, what string, lasting time.Du
 		return fmt.Errorf("%w: %s is a Region: name one of its nodes, or %s/leader", ErrUsage, node, node)
 	}
 	name := names[0]
-	at, err := control.Connect(c.Network, c.Dir, name)
+	conn, err := control.Connect(c.Network, c.Dir, name)
 	if err != nil {
 		return fmt.Errorf("node %s: %w", name, err)
 	}
 	c.Note("asking %s", name)
-	if err := at.Profile(ctx, what, seconds, w); err != nil {
+	if err := conn.Profile(ctx, kind, seconds, w); err != nil {
 		return fmt.Errorf("node %s: %w", name, err)
 	}
 	return nil

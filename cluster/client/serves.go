@@ -9,8 +9,8 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// Serves says how long a client waits now for Encrypt or Decrypt in a Region, at the node that answers first. An error says why no node
-// serves the client.
+// ProbeRegion checks that a Region can serve Encrypt and Decrypt. It probes all nodes concurrently
+// and returns the latency of the first success, or an error if none succeeds.
 func (c *Client) Serves(ctx context.Context, region string) (time.Duration, error) {
 	r, err := c.Region(region)
 	if err != nil {
@@ -18,27 +18,27 @@ func (c *Client) Serves(ctx context.Context, region string) (time.Duration, erro
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	began := time.Now()
-	said := make(chan error, len(r.Nodes))
+	start := time.Now()
+	results := make(chan error, len(r.Nodes))
 	for _, n := range r.Nodes {
 		go func() {
 			node, err := control.Connect(c.Network, c.Dir, n.Name)
 			if err == nil {
 				err = node.Serves(ctx)
 			}
-			said <- err
+			results <- err
 		}()
 	}
-	var refusals []error
+	var errs []error
 	for range r.Nodes {
-		err := <-said
+		err := <-results
 		if err == nil {
-			return time.Since(began), nil
+			return time.Since(start), nil
 		}
-		refusals = append(refusals, err)
+		errs = append(errs, err)
 	}
 	if ctx.Err() != nil {
-		return 0, fmt.Errorf("no node of %s answers in %s", r.Name, time.Since(began).Round(time.Second/10))
+		return 0, fmt.Errorf("no node of %s answers in %s", r.Name, time.Since(start).Round(time.Second/10))
 	}
-	return 0, errors.Join(refusals...)
+	return 0, errors.Join(errs...)
 }

@@ -13,15 +13,17 @@ import (
 	"github.com/meridian-kms/meridian/region/awsjson"
 )
 
-// DevelopmentKey is the access key with which callers are root of an account, where such keys work: the number of the account, or test.
+// DevelopmentKey returns the development credentials for an account's root principal. The access
+// key ID is the account ID, or "test" for the default account.
 func DevelopmentKey(account string) aws.Credentials {
-	if account == "" || account == noAccount {
+	if account == "" || account == defaultAccount {
 		account = "test"
 	}
 	return aws.Credentials{AccessKeyID: account, SecretAccessKey: "test"}
 }
 
-// Signed is the request of a call of the API, as a client of a Region sends it to an address. Headers alternate names and values.
+// NewSignedRequest builds a SigV4-signed KMS request for region, addressed to addr. The headers are
+// alternating names and values.
 func Signed(ctx context.Context, addr, region, operation string, input []byte, key aws.Credentials, headers ...string) (*http.Request, error) {
 	r, err := awsjson.NewRequest(ctx, addr, operation, input, headers...)
 	if err != nil {

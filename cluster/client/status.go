@@ -21,24 +21,25 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// Status asks every node that runs. A node that does not answer is listed without its own figures.
+// Status collects the status of the whole cluster. A node that does not respond is listed with its
+// process state only.
 func (c *Client) Status(ctx context.Context) (view.Status, error) {
-	c = c.again() // it may be asked for long
+	c = c.reloaded() // membership can change while a caller polls
 	faults, err := c.Faults()
 	if err != nil {
 		return view.Status{}, err
 	}
-	dials, err := c.Dials()
+	settings, err := c.Dials()
 	if err != nil {
 		return view.Status{}, err
 	}
 	keys, err := c.DevelopmentKeys()
-	if err != nil { // a broken identity file is not in force: the nodes say so
+	if err != nil { // not fatal: nodes ignore an invalid identity file and report it in their status
 		keys.Why = err.Error()
 	}
 	s := view.Status{
 		DevelopmentKeys: keys,
-		LagProfile:      dials.Lag.Name, SyncPaused: dials.Paused,
+		LagProfile:      settings.Lag.Name, SyncPaused: settings.Paused,
 		ClusterID: c.File.ID, ClockOffsetSeconds: c.File.ClockOffsetSeconds,
 		Endpoint: "http://" + c.File.Addr(c.File.Port), Faults: append([]fault.Rule{}, faults...),
 		Regions: make([]view.RegionStatus, len(c.File.Regions)), Waiting: view.Lags{}, DiskFull: c.Dir.DiskFull(),
@@ -80,7 +81,8 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 	return s, nil
 }
 
-// lagsOf asks a leader how far others are behind. It returns nil if there is no leader, or if it does not answer.
+// lagsOf fetches the outgoing replication lag from a leader. It returns nil if leader is empty or
+// does not respond.
 func (c *Client) lagsOf(ctx context.Context, leader string) view.Lags {
 	if leader == "" {
 		return nil
@@ -89,27 +91,27 @@ func (c *Client) lagsOf(ctx context.Context, leader string) view.Lags {
 	if err != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, adminTime)
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	lags, _ := node.Lag(ctx)
 	return lags
 }
 
 func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.RegionStatus {
-	said := c.Statuses(ctx, r)
+	statuses := c.Statuses(ctx, r)
 	s := view.RegionStatus{Region: r.Name, Endpoint: "http://" + c.File.Addr(r.Port), Awaited: r.Awaits}
-	s.Leader, s.Term = LeaderOf(said)
+	s.Leader, s.Term = LeaderOf(statuses)
 	for _, n := range r.Nodes {
 		node := c.nodeStatus(n)
 		node.Unregistered = !n.Remote && unregistered(c.Dir.Node(n.Name), n.ID)
-		node.Lost = node.Lost || node.Unregistered || !n.Remote && lost(c.Dir.Node(n.Name))
-		if s, answers := said[n.Name]; answers && n.Remote {
+		node.Lost = node.Lost || node.Unregistered || !n.Remote && nodeFilesMissing(c.Dir.Node(n.Name))
+		if s, responses := statuses[n.Name]; responses && n.Remote {
 			node.State = view.Running
 			if s.Paused {
 				node.State = view.Paused
 			}
 		}
-		if st, ok := said[n.Name]; ok && node.State == view.Running {
+		if st, ok := statuses[n.Name]; ok && node.State == view.Running {
 			node.Role, node.Ready, node.Seq, node.Digest = st.Role, st.Ready, st.Seq, st.Digest
 			node.Identity, node.IdentityError = st.Identity.Digest, st.Identity.Error
 			node.Version, node.KnownLevel = st.Version, st.KnownLevel
@@ -118,7 +120,7 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 			}
 			s.Life, s.FeatureLevel = max(s.Life, st.Life), max(s.FeatureLevel, st.FeatureLevel)
 			if s.Leader != "" && n.Name != s.Leader && st.Role == control.Leader {
-				node.Role = control.Follower // it led in an older term and does not know yet
+				node.Role = control.Follower // a deposed leader that has not seen the newer term yet
 			}
 			if n.ReadReplica && st.Role == control.Nonvoter {
 				node.Role = view.ReadReplica
@@ -129,8 +131,9 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 	return s
 }
 
-// lost says whether a node's folder is gone. Whether the rest of its files can be used shows when it starts.
-func lost(d layout.NodeDir) bool {
+// nodeFilesMissing reports whether a node's directory is gone. Damage to individual files is
+// detected only when the node starts.
+func nodeFilesMissing(d layout.NodeDir) bool {
 	_, err := os.Stat(d.NodeFile())
 	return errors.Is(err, fs.ErrNotExist)
 }
@@ -147,12 +150,12 @@ func unregistered(d layout.NodeDir, id string) bool {
 	return logErr == nil && errors.Is(stateErr, fs.ErrNotExist)
 }
 
-// nodeStatus is what the operating system knows.
+// nodeStatus derives a node's status from its process and exit file, without contacting the node.
 func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 	s := view.NodeStatus{Name: n.Name, ID: n.ID, State: view.Stopped, ReadReplica: n.ReadReplica, Endpoint: "http://" + n.KMS}
 	if n.Remote {
 		s.State = view.Silent
-		s.Host, _, _ = net.SplitHostPort(n.Internal) // a file that was read has addresses
+		s.Host, _, _ = net.SplitHostPort(n.Internal) // the address was validated when cluster.json was read
 		return s
 	}
 	r := process.Node(c.Dir, n.Name)
@@ -172,7 +175,7 @@ func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 	}
 	s.State = view.Failed
 	code, ok := r.ExitCode()
-	if info, err := os.Stat(c.Dir.Node(n.Name).Exit()); err == nil && info.Size() == 0 { // the node had no room to write its code
+	if info, err := os.Stat(c.Dir.Node(n.Name).Exit()); err == nil && info.Size() == 0 { // the disk was too full for the node to write its exit code
 		code, ok = node.ExitFatal, true
 	}
 	if ok {
@@ -182,13 +185,14 @@ func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 		if code == 0 {
 			s.State = view.Stopped
 		}
-		// Only the node itself knows why it could not start: its files, a taken port, or a program that is too old.
+		// Only these exit codes call for replacing the node. Other failures, such as a port in use
+		// or an outdated binary, can be fixed in place.
 		s.Replace = code == node.ExitDiverged || s.Lost
 	}
 	return s
 }
 
-// exitReason names the exit codes of a node that stopped by itself.
+// exitReason maps a node's exit code to the value of NodeStatus.ExitReason.
 func exitReason(code int) string {
 	switch code {
 	case node.ExitFatal:
@@ -203,13 +207,14 @@ func exitReason(code int) string {
 	return ""
 }
 
-// Faults returns the faults in force.
+// Faults returns the injected faults that are currently active.
 func (c *Client) Faults() ([]fault.Rule, error) {
 	t, err := fault.Load(c.Dir.FaultsFile())
 	return t.Live(time.Now()), err
 }
 
-// Dials returns how the synchronisation between Regions is set.
+// ReplicationSettings returns the cross-Region replication settings: the lag profile and the paused
+// Regions.
 func (c *Client) Dials() (replication.Settings, error) {
 	return replication.LoadSettings(c.Dir.DialsFile())
 }

@@ -20,9 +20,9 @@ import (
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
-// TestWhoKnewWhatWhen plays a story with one key, and shows it in three ways: the Regions side by side while they are cut apart, a state of
-// the past, and one history.
-func TestWhoKnewWhatWhen(t *testing.T) {
+// TestKeyHistoryAcrossPartition follows one key through a partition and a change of primary. It
+// checks the per-Region comparison, point-in-time states and the merged event stream.
+func TestKeyHistoryAcrossPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const east, west = "us-east-1", "eu-west-1"
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east, west}, Nodes: 1}})
@@ -68,33 +68,35 @@ func TestWhoKnewWhatWhen(t *testing.T) {
 		us.Promote(name.ID, c.KMS(west))
 		c.Sound()
 
-		for _, then := range cut.States { // the past is still what it was
+		for _, then := range cut.States { // point-in-time queries return the states seen during the partition
 			if now := states(control.Point{Seq: then.Seq}, then.Region).States[0]; now.Shared.Version != then.Shared.Version || now.Own.State != then.Own.State {
 				t.Errorf("%s behind record %d: %+v, it was %+v", then.Region, then.Seq, now.Shared, then.Shared)
 			}
 		}
 
-		// The events of each log are in order, and a message is received after it was sent.
-		type place struct {
+		// Each Region's events must be in log order, and every event must come after its cause.
+		type position struct {
 			region string
 			seq    uint64
 			i      int
 		}
-		var told []place
+		var seen []position
 		var types []string
 		messages := 0
 		kmstest.OK(t, c.Client().Events(ctx, nil, control.EventQuery{Key: name.ID}, func(e *timeline.Entry) error {
-			at := place{e.Region, e.Seq, e.I}
-			if slices.ContainsFunc(told, func(p place) bool { return p.region == at.region && (p.seq > at.seq || p.seq == at.seq && p.i >= at.i) }) {
+			at := position{e.Region, e.Seq, e.I}
+			if slices.ContainsFunc(seen, func(p position) bool {
+				return p.region == at.region && (p.seq > at.seq || p.seq == at.seq && p.i >= at.i)
+			}) {
 				t.Errorf("%v comes late", at)
 			}
 			if e.From != nil {
 				messages++
-				if !slices.Contains(told, place{e.From.Region, e.From.Seq, e.From.I}) {
+				if !slices.Contains(seen, position{e.From.Region, e.From.Seq, e.From.I}) {
 					t.Errorf("%v %s comes before what it came from: %+v", at, e.Text, e.From)
 				}
 			}
-			told, types = append(told, at), append(types, e.Type)
+			seen, types = append(seen, at), append(types, e.Type)
 			return nil
 		}))
 		for _, event := range []string{"ReplicaCreated", "RotationStarted", "RotationActivated", "HandoffBegun", "PrimaryTaken"} {

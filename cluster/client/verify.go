@@ -24,32 +24,34 @@ import (
 	"github.com/meridian-kms/meridian/region/scratch"
 )
 
-// checkpointTime bounds how long a node may take to copy its state, which it does by links to its files. How long the
-// replay of the copy takes has no bound: it is as long as the log.
-const checkpointTime = time.Minute
+// checkpointTimeout bounds how long a node may take to checkpoint its state with hard links.
+// Replaying the checkpoint has no timeout, because it takes time proportional to the log's length.
+const checkpointTimeout = time.Minute
 
-// verifiedSlowly is how long a node's replay must take before a note tells how long it took.
-const verifiedSlowly = time.Second
+// slowVerifyThreshold is the replay duration above which Verify prints a progress note for a node.
+const slowVerifyThreshold = time.Second
 
-// Verify replays the event log of every node and compares what it leads to with what the node holds, and with the
-// other nodes of its Region. A node that runs makes a copy for that; one that does not is opened without changing
-// it. Verify also unwraps all key material with each node's key ring. With ErrUnknown the report covers the nodes that
-// could be read, and marks those whose state is damaged.
+// Verify replays each node's event log and compares the result with the node's stored state and
+// with the other nodes of its Region. It also unwraps all key material with each node's key ring. A
+// running node is verified from a checkpoint, and a stopped node is opened read-only.
+//
+// If some nodes cannot be read, Verify returns ErrUnknown with a report that covers the others and
+// marks the nodes whose state is damaged.
 func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 	heads := filepath.Base(c.Dir.Node("").Heads())
 	if err := c.fetch(ctx, c.File.Nodes(), heads); err != nil {
-		c.Note("%v", err) // it is looked at as far as it can be read
+		c.Note("%v", err) // continue with the log heads that are available locally
 	}
-	told := c.histories() // first: the nodes may go on meanwhile
+	signed := c.loadSignedHeads() // load the heads first, so that none is newer than the state verified below
 	nodes := []view.NodeVerification{}
 	var unread []string
-	for _, name := range c.File.Nodes() { // one after the other: each may take the memory of a whole state
+	for _, name := range c.File.Nodes() { // sequentially, because each replay may hold a node's whole state in memory
 		if ctx.Err() != nil {
 			unread = append(unread, fmt.Sprintf("%s and further nodes: %v", name, ctx.Err()))
 			break
 		}
-		begun := time.Now()
-		n, err := c.verifyNode(ctx, name, told)
+		start := time.Now()
+		n, err := c.verifyNode(ctx, name, signed)
 		if errors.Is(err, keystore.ErrDamaged) {
 			err = fmt.Errorf("%w. %s", err, c.repairAdvice(name))
 			nodes = append(nodes, view.NodeVerification{Name: name, Damaged: true, Problems: []string{err.Error()}})
@@ -58,12 +60,12 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 			unread = append(unread, fmt.Sprintf("%s: %v", name, err))
 			continue
 		}
-		if took := time.Since(begun); took > verifiedSlowly {
+		if took := time.Since(start); took > slowVerifyThreshold {
 			c.Note("%s: %d records replayed in %s", name, n.Seq, took.Round(100*time.Millisecond))
 		}
 		nodes = append(nodes, n)
 	}
-	v := view.VerificationOf(nodes, append(told.contradictions(nodes), c.gone()...))
+	v := view.VerificationOf(nodes, append(signed.contradictions(nodes), c.checkFormerAuditLogs()...))
 	if len(unread) > 0 {
 		v.OK = false
 		return v, fmt.Errorf("%w: %s", ErrUnknown, strings.Join(unread, "; "))
@@ -71,7 +73,7 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 	return v, nil
 }
 
-func (c *Client) verifyNode(ctx context.Context, name string, told histories) (view.NodeVerification, error) {
+func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads) (view.NodeVerification, error) {
 	path := c.Dir.Node(name).State()
 	node, _ := c.File.Node(name)
 	if node.Remote {
@@ -92,7 +94,7 @@ func (c *Client) verifyNode(ctx context.Context, name string, told histories) (v
 		if err != nil {
 			return view.NodeVerification{}, err
 		}
-		release, err := scratch.Hold(copied) // or the node removes it if it starts meanwhile
+		release, err := scratch.Hold(copied) // otherwise a restart of the node would delete the checkpoint
 		if err != nil {
 			return view.NodeVerification{}, err
 		}
@@ -100,19 +102,20 @@ func (c *Client) verifyNode(ctx context.Context, name string, told histories) (v
 		defer os.RemoveAll(copied)
 		path = copied
 	}
-	place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
-	past, err := archive.Open(ctx, c.Dir.Archive(c.File), place.Region)
+	position := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
+	past, err := archive.Open(ctx, c.Dir.Archive(c.File), position.Region)
 	if err != nil {
 		return view.NodeVerification{}, err
 	}
-	r, err := keystore.Verify(nil, path, region.Domain{Place: place}, past.Past(ctx), told.of(place.Region)...)
+	r, err := keystore.Verify(nil, path, region.Domain{Place: position}, past.Past(ctx), signed.of(position.Region)...)
 	if err != nil {
 		return view.NodeVerification{}, err
 	}
-	if !node.Remote && r.Meta.Seq == 0 && !process.Node(c.Dir, name).Lives() { // what it wrote last is in its Raft log alone
+	// The state was never flushed; the data is only in the Raft log.
+	if !node.Remote && r.Meta.Seq == 0 && !process.Node(c.Dir, name).Lives() {
 		return view.NodeVerification{}, fmt.Errorf("it does not run, and was killed before its state was on its disk: `meridian start %s` first", name)
 	}
-	calls, err := audit.Check(c.Dir.Node(name).Audit(), told.audits[node.ID])
+	calls, err := audit.Check(c.Dir.Node(name).Audit(), signed.audits[node.ID])
 	if err != nil {
 		return view.NodeVerification{}, err
 	}
@@ -140,13 +143,14 @@ func (c *Client) repairAdvice(name string) string {
 	return fmt.Sprintf("Next: `meridian replace %s`", name)
 }
 
-// checkpoint makes a node copy its state. It accepts only a path in the node's own folder, because the copy is deleted afterwards.
+// checkpoint has a node create a checkpoint of its state and returns the path. The caller deletes
+// that path, so a path outside the node's directory is rejected.
 func (c *Client) checkpoint(ctx context.Context, name string) (string, error) {
 	node, err := control.Connect(c.Network, c.Dir, name)
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, checkpointTime)
+	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
 	cp, err := node.Checkpoint(ctx)
 	if errors.Is(err, syscall.ECONNREFUSED) {
@@ -155,8 +159,8 @@ func (c *Client) checkpoint(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	made, _ := Folder(filepath.Dir(cp.Path))
-	if home, _ := Folder(string(c.Dir.Node(name))); made != home || !strings.HasPrefix(filepath.Base(cp.Path), "checkpoint-") {
+	parent, _ := Folder(filepath.Dir(cp.Path))
+	if nodeDir, _ := Folder(string(c.Dir.Node(name))); parent != nodeDir || !strings.HasPrefix(filepath.Base(cp.Path), "checkpoint-") {
 		return "", fmt.Errorf("the node made its copy in %s: not in its folder", cp.Path)
 	}
 	return cp.Path, nil

@@ -24,7 +24,7 @@ func TestVerifyFindsUnusableNodes(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east}, Nodes: 3}})
 		ctx, dir := t.Context(), c.Dir.Node(victim)
 		c.KMS(east).Make(false)
-		c.At(victim).Keys() // the victim has applied the key
+		c.At(victim).Keys() // wait until the victim has applied the new key
 		v, err := c.Client().Verify(ctx)
 		if err != nil || !v.OK || v.Nodes[1].Unwrapped != 1 {
 			t.Fatalf("healthy cluster: %v, %+v", err, v)

@@ -57,7 +57,7 @@ func (c *Client) verifyRingOnNode(ctx context.Context, n *view.NodeVerification)
 	ctx, cancel := context.WithTimeout(ctx, ringCheckTimeout)
 	defer cancel()
 	check, err := node.CheckRing(ctx)
-	if refusal, ok := errors.AsType[*control.Refusal](err); ok && refusal.Status == http.StatusNotFound {
+	if rejection, ok := errors.AsType[*control.Refusal](err); ok && rejection.Status == http.StatusNotFound {
 		c.Note("%s: key material was not checked, because the node runs an earlier release; verify again after its upgrade", n.Name)
 		return nil
 	}
@@ -73,7 +73,8 @@ func (c *Client) recordRingCheck(n *view.NodeVerification, check region.RingChec
 	if check.Failed > 0 {
 		n.Problems = append(n.Problems, fmt.Sprintf(
 			"its key ring cannot decrypt %d of %d key materials. If another node of the Region is good, run `meridian replace %s`; otherwise restore a backup with the key ring that was saved with it",
-			check.Failed, check.Total(), n.Name))
+			check.Failed, check.Total(), n.Name,
+		))
 	}
 	// The ring is read after the state and is saved more often, so it may know of later deletions.
 	if check.Destroyed > 0 {

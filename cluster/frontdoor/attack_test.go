@@ -12,10 +12,11 @@ import (
 	"github.com/meridian-kms/meridian/region/forward"
 )
 
-// TestAttackLastByteLate sends a change whose body lacks its last byte. An incomplete request is never a success: no node gets it.
+// TestAttackLastByteLate checks that a write whose body is one byte short is rejected and never
+// reaches a node.
 func TestAttackLastByteLate(t *testing.T) {
 	for _, operation := range []string{"DisableKey", "PutKeyPolicy", "RevokeGrant"} {
-		d := newDoor(t, "")
+		d := newTestDoor(t, "")
 		r := d.signed(t, "us-east-1", operation)
 		conn, err := net.Dial("tcp", strings.TrimPrefix(d.URL, "http://"))
 		if err != nil {
@@ -31,22 +32,22 @@ func TestAttackLastByteLate(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: no answer: %v", operation, err)
 		}
-		said, err := io.ReadAll(resp.Body)
+		output, err := io.ReadAll(resp.Body)
 		if err != nil {
 			t.Error(err)
 		}
 		conn.Close()
-		isFault(t, resp, string(said), 400, "SerializationException", "Nothing was done")
+		wantAPIError(t, resp, string(output), 400, "SerializationException", "Nothing was done")
 		if n := d.nodes["us-east-1/1"].calls.Load() + d.nodes["us-east-1/2"].calls.Load(); n != 0 {
 			t.Errorf("%s: %d nodes got half a request", operation, n)
 		}
 	}
 }
 
-// TestAnotherNodeGetsTheSameCall: if a node breaks off, the next one gets the call with the same request id, so that its Region does not
-// refuse the signature as a replay. A request id that the caller sends is ignored.
-func TestAnotherNodeGetsTheSameCall(t *testing.T) {
-	d := newDoor(t, "")
+// TestRetryKeepsRequestID checks that a retry on another node keeps the request ID, so that the
+// Region does not reject the signature as a replay. A request ID sent by the client is ignored.
+func TestRetryKeepsRequestID(t *testing.T) {
+	d := newTestDoor(t, "")
 	ids := make(chan string, 2)
 	for name, n := range d.nodes {
 		n.do = func(w http.ResponseWriter, r *http.Request) {

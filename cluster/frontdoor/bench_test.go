@@ -12,10 +12,10 @@ import (
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
-// BenchmarkPass passes calls to nodes that have their answer at hand.
-func BenchmarkPass(b *testing.B) {
-	d := newDoor(b, "")
-	answer := []byte(`{"CiphertextBlob":"` + strings.Repeat("AAAA", 50) + `","KeyId":"arn:aws:kms:us-east-1:000000000000:key/1234abcd-12ab-34cd-56ef-1234567890ab"}`)
+// BenchmarkProxy measures the front door's overhead against fake nodes with a canned response.
+func BenchmarkProxy(b *testing.B) {
+	d := newTestDoor(b, "")
+	canned := []byte(`{"CiphertextBlob":"` + strings.Repeat("AAAA", 50) + `","KeyId":"arn:aws:kms:us-east-1:000000000000:key/1234abcd-12ab-34cd-56ef-1234567890ab"}`)
 	for _, n := range d.nodes {
 		n.do = func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/x-amz-json-1.1")
@@ -25,7 +25,7 @@ func BenchmarkPass(b *testing.B) {
 			w.Header().Set("Pragma", "no-cache")
 			w.Header().Set("X-Meridian-Node", "us-east-1/2")
 			w.Header().Set("X-Meridian-Session", "us-east-1.1.12345")
-			_, _ = w.Write(answer)
+			_, _ = w.Write(canned)
 		}
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -1,20 +1,20 @@
-// Package frontdoor is the common address of a cluster: it passes each call to a node of the Region that the call is for.
+// Package frontdoor implements the front door: the cluster's gateway, a reverse proxy that routes
+// each request to a ready node of the Region that the request is for.
 //
-// Where to look:
+//	route.go          selects the Region
+//	pool.go           load balancing and readiness probes
+//	proxy.go          forwarding and safe retries
+//	record.go         records requests as a history for the consistency checkers
+//	recordcontrol.go  starts and stops a recording in a running front door
+//	metrics.go        Prometheus metrics
 //
-//	route.go     which Region a call is for
-//	pick.go      which node of that Region gets it, and which nodes are ready
-//	pass.go      how it gets there, and when another node may get it too
-//	record.go    the recorder: calls as a history that the judges read
-//	order.go     how a command makes a running front door record
-//	metrics.go   what is counted
-//
-// It promises that what callers signed (host, headers, body) reaches the node unchanged. It sends a change that a node may have
-// carried out to another node only if the Region would recognise the repetition. No recording holds a plaintext, a ciphertext or
-// a token. The front door need not know the leader, because any node takes any call. Nodes check the signatures.
+// The signed parts of a request (host, headers and body) reach the node unchanged, and the node
+// verifies the signature. A write that a node may have executed is retried on another node only if
+// the Region can deduplicate it. Recordings never contain plaintexts, ciphertexts or tokens. The
+// front door does not track leaders, because any node accepts any request.
 //
 //	door := frontdoor.New(frontdoor.Config{File: file, Dir: dir, Log: log})
 //	err := door.Run(ctx)
 //
-// Run ends with its context, and has stopped all its goroutines then.
+// Run returns after ctx is done and all of its goroutines have stopped.
 package frontdoor

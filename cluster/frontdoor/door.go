@@ -30,61 +30,62 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// Config says what a front door stands before.
+// Config configures a front door.
 type Config struct {
 	File    *layout.Cluster      // the Regions and their nodes
-	Network network.Network      // nil: TCP
-	Near    *forward.Near        // the nodes of this process; nil: none
-	Dir     layout.Dir           // its cluster.json and record.json are followed; empty: File never changes, and nothing is recorded
-	Also    func(*http.ServeMux) // adds what else each port answers; nil: nothing
-	Version string               // of this program, for the metrics
-	Tracer  *trace.Tracer        // nil: calls are not traced
-	// RequestID names a call that came in; nil: at random.
+	Network network.Network      // nil means TCP
+	Near    *forward.Near        // nodes in this process, which are reached without a socket; may be nil
+	Dir     layout.Dir           // polled for cluster.json and record.json; empty disables reloading and recording
+	Also    func(*http.ServeMux) // registers extra routes on every port; may be nil
+	Version string               // binary version, exported as a metric
+	Tracer  *trace.Tracer        // nil disables tracing
+	// RequestID generates the ID of each incoming request. Nil means random UUIDs.
 	RequestID func() string
-	Console   http.Handler // of everything below /_meridian/console/, and of /_meridian/ for browsers; nil: none
-	Log       *slog.Logger // repeated lines are held back: how many there are is up to callers
+	Console   http.Handler // serves /_meridian/console/, and /_meridian/ to browsers; may be nil
+	Log       *slog.Logger // repeated lines are rate-limited, so that clients cannot flood the log
 }
 
-// Door is one address for all Regions and one address for each, in front of nodes that come and go.
+// Door is the front door, a reverse proxy for a cluster's nodes. It listens on one port for all
+// Regions and on one port per Region, and follows membership changes.
 type Door struct {
-	file     *layout.Cluster
-	network  network.Network
-	dir      layout.Dir
-	also     func(*http.ServeMux)
-	log      *slog.Logger
-	tracer   *trace.Tracer
-	console  http.Handler
-	name     func() string   // the next call
-	trust    *trust.Identity // nil: the cluster has no authority
-	tempo    tempo
-	regions  map[string]*pool
-	counts   *counts
-	recorder *recorder
-	turns    *httpserver.FairQueue
-	mixed    atomic.Bool // each call goes to another node than the one before, so that callers see how the states of the Region's nodes differ
+	file         *layout.Cluster
+	network      network.Network
+	dir          layout.Dir
+	extraRoutes  func(*http.ServeMux)
+	log          *slog.Logger
+	tracer       *trace.Tracer
+	console      http.Handler
+	newRequestID func() string   // generates request IDs
+	trust        *trust.Identity // nil if the cluster has no certificate authority
+	timing       timing
+	regions      map[string]*pool
+	metrics      *proxyMetrics
+	recorder     *recorder
+	queue        *httpserver.FairQueue
+	rotateNodes  atomic.Bool // rotate nodes on every request, so that clients can observe stale reads
 }
 
-// tempo is how long things may take.
-type tempo struct {
-	poll    time.Duration // between two questions whether a node is ready
-	look    time.Duration // between two looks at the cluster's folder
-	answer  time.Duration // until a node must have answered whether it is ready
-	attempt time.Duration // until a node must have answered a call
-	long    time.Duration // the same, for a call that may have an RSA key made
-	search  time.Duration // for how long a call waits for a node that is ready
-	turn    time.Duration // for which one node of a machine gets all calls
+// timing holds the front door's intervals and timeouts.
+type timing struct {
+	probeInterval  time.Duration // maximum interval between readiness probes of a node
+	reloadInterval time.Duration // interval between reloads of cluster.json and record.json
+	probeTimeout   time.Duration // timeout of one readiness probe
+	attemptTimeout time.Duration // timeout of one forwarded request
+	keygenTimeout  time.Duration // timeout of a forwarded request that may generate an RSA key
+	readyWait      time.Duration // how long a request waits for a ready node; also the shutdown grace period
+	sticky         time.Duration // how long one node receives all requests to its host
 }
 
-// New returns a front door that does not listen yet.
+// New returns a front door. Call [Door.Run] to start listening.
 func New(c Config) *Door {
 	d := &Door{
-		file: c.File, network: network.Or(c.Network), dir: c.Dir, also: c.Also, log: slog.New(seldom.Handler(c.Log.Handler())), tracer: c.Tracer, console: c.Console, name: c.RequestID,
-		regions: make(map[string]*pool), recorder: newRecorder(c.File.ID), counts: newCounts(c.Version),
-		turns: httpserver.NewFairQueue(8 * runtime.GOMAXPROCS(0)), // most of a turn is waiting for a node
-		tempo: tempo{poll: 150 * time.Millisecond, look: 250 * time.Millisecond, answer: time.Second, attempt: 6 * time.Second, long: 28 * time.Second, search: 3 * time.Second, turn: 100 * time.Millisecond},
+		file: c.File, network: network.Or(c.Network), dir: c.Dir, extraRoutes: c.Also, log: slog.New(seldom.Handler(c.Log.Handler())), tracer: c.Tracer, console: c.Console, newRequestID: c.RequestID,
+		regions: make(map[string]*pool), recorder: newRecorder(c.File.ID), metrics: newProxyMetrics(c.Version),
+		queue:  httpserver.NewFairQueue(8 * runtime.GOMAXPROCS(0)), // many slots per CPU, because a request mostly waits for a node
+		timing: timing{probeInterval: 150 * time.Millisecond, reloadInterval: 250 * time.Millisecond, probeTimeout: time.Second, attemptTimeout: 6 * time.Second, keygenTimeout: 28 * time.Second, readyWait: 3 * time.Second, sticky: 100 * time.Millisecond},
 	}
-	if d.name == nil {
-		d.name = uuid.NewString
+	if d.newRequestID == nil {
+		d.newRequestID = uuid.NewString
 	}
 	for _, r := range c.File.Regions {
 		d.regions[r.Name] = newPool(r, d.dial, c.Near)
@@ -92,7 +93,7 @@ func New(c Config) *Door {
 	return d
 }
 
-// Run listens on all ports and serves until ctx ends.
+// Run listens on all ports and serves until ctx is done, then shuts down gracefully.
 func (d *Door) Run(ctx context.Context) (err error) {
 	if d.trust, err = trust.Load(d.dir, d.file, trust.Name{Role: trust.Front}); err != nil {
 		return fmt.Errorf("the front door cannot load its certificate: %w", err)
@@ -112,7 +113,7 @@ func (d *Door) Run(ctx context.Context) (err error) {
 		l = d.trust.Callers(l, given)
 		listeners = append(listeners, l)
 		servers = append(servers, httpserver.New(httpserver.Config{
-			Handler: d.Handler(region), Names: d.file.CallerNames(), Turns: d.turns, Log: d.log,
+			Handler: d.Handler(region), Names: d.file.CallerNames(), Turns: d.queue, Log: d.log,
 			Closed: func(c net.Conn) { d.recorder.forget(c.RemoteAddr().String()) },
 		}))
 		return nil
@@ -138,7 +139,7 @@ func (d *Door) Run(ctx context.Context) (err error) {
 		})
 		g.Go(func() error {
 			<-ctx.Done()
-			grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.tempo.search)
+			grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.timing.readyWait)
 			defer cancel()
 			if s.Shutdown(grace) != nil {
 				s.Close()
@@ -150,19 +151,21 @@ func (d *Door) Run(ctx context.Context) (err error) {
 	return g.Wait()
 }
 
-// dial opens a connection to a node's internal port, and checks by its certificate that it is this node. If the cluster has no
-// authority, it uses the node's port for callers.
-func (d *Door) dial(ctx context.Context, n layout.Node, many bool) (net.Conn, error) {
+// dial connects to a node's internal port and authenticates the node by its TLS certificate. If the
+// cluster has no certificate authority, it connects to the node's public KMS port, which does not
+// support multiplexing.
+func (d *Door) dial(ctx context.Context, n layout.Node, multiplexed bool) (net.Conn, error) {
 	switch {
 	case d.trust != nil:
-		return forward.DialFront(ctx, d.trust.Dialer(d.network.DialContext, func(string) string { return n.ID }), d.file.ID, n, many)
-	case many:
+		return forward.DialFront(ctx, d.trust.Dialer(d.network.DialContext, func(string) string { return n.ID }), d.file.ID, n, multiplexed)
+	case multiplexed:
 		return nil, forward.ErrNotShared
 	}
 	return d.network.DialContext(ctx, "tcp", n.KMS)
 }
 
-// Handler serves one port: that of a Region, or with an empty name the front door's own, which serves all Regions.
+// Handler returns the HTTP handler for a Region's port. An empty region selects the shared port,
+// which routes to all Regions.
 func (d *Door) Handler(region string) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /_meridian/health", func(w http.ResponseWriter, _ *http.Request) {
@@ -179,7 +182,7 @@ func (d *Door) Handler(region string) http.Handler {
 	})
 	mux.HandleFunc("GET /_meridian/{$}", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Vary", "Accept")
-		if d.console != nil && strings.Contains(r.Header.Get("Accept"), "text/html") { // programs take anything, or JSON
+		if d.console != nil && strings.Contains(r.Header.Get("Accept"), "text/html") { // only browsers ask for HTML
 			d.console.ServeHTTP(w, r)
 			return
 		}
@@ -188,61 +191,62 @@ func (d *Door) Handler(region string) http.Handler {
 	if d.console != nil {
 		mux.Handle("/_meridian/console/", d.console)
 	}
-	if d.also != nil {
-		d.also(mux)
+	if d.extraRoutes != nil {
+		d.extraRoutes(mux)
 	}
 	if root := d.file.Authority; len(root) > 0 {
 		mux.HandleFunc("GET /_meridian/authority.pem", func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/x-pem-file")
-			_, _ = w.Write(trust.Bundle(root)) // an error means that the caller left
+			_, _ = w.Write(trust.Bundle(root)) // a write fails only if the client has disconnected
 		})
 	}
-	mux.Handle("GET /metrics", metrics.Handler(d.counts.registry))
+	mux.Handle("GET /metrics", metrics.Handler(d.metrics.registry))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		began := time.Now()
+		start := time.Now()
 		ctx, span := d.tracer.Arrive(r.Context(), "front door", r.Header)
 		if span.Recording() {
 			r = r.WithContext(ctx)
 		}
-		to, a := d.call(w, r, region)
+		to, resp := d.serveAPI(w, r, region)
 		span.Text("meridian.region", to)
-		span.Text("meridian.request_id", a.Header.Get(awsjson.RequestIDHeader))
-		span.Number("http.response.status_code", int64(a.Status))
-		if a.Status >= http.StatusInternalServerError {
+		span.Text("meridian.request_id", resp.Header.Get(awsjson.RequestIDHeader))
+		span.Number("http.response.status_code", int64(resp.Status))
+		if resp.Status >= http.StatusInternalServerError {
 			span.Failed("failed")
 		}
 		span.End(nil)
 		if to == "" {
 			to = "none"
 		}
-		d.counts.calls.WithLabelValues(to, strconv.Itoa(a.Status)).Inc()
-		d.counts.duration.WithLabelValues(to).Observe(time.Since(began).Seconds())
-		a.write(w)
+		d.metrics.calls.WithLabelValues(to, strconv.Itoa(resp.Status)).Inc()
+		d.metrics.duration.WithLabelValues(to).Observe(time.Since(start).Seconds())
+		resp.write(w)
 	})
 	return mux
 }
 
-// call answers one call of the API, and says which Region it was for; empty: none was found.
-func (d *Door) call(w http.ResponseWriter, r *http.Request, region string) (string, answer) {
-	id := d.name()
-	body, fault := awsjson.ReadBody(w, r, awsjson.DefaultMaxBody)
-	if fault != nil {
-		return "", refusal(w, id, fault) // as a node would
+// serveAPI routes, forwards and records one API request. It returns the target Region, or "" if the
+// request was rejected before routing, and the response.
+func (d *Door) serveAPI(w http.ResponseWriter, r *http.Request, region string) (string, response) {
+	id := d.newRequestID()
+	body, apiErr := awsjson.ReadBody(w, r, awsjson.DefaultMaxBody)
+	if apiErr != nil {
+		return "", errorResponse(w, id, apiErr) // the same error that a node would return
 	}
-	p, fault := d.route(r, region)
-	if fault != nil {
-		return "", refusal(w, id, fault)
+	p, apiErr := d.route(r, region)
+	if apiErr != nil {
+		return "", errorResponse(w, id, apiErr)
 	}
 	f := d.recorder.begin(r, p.region, body)
-	a := d.pass(w, r, p, id, body)
-	d.recorder.end(f, a)
-	if key := sigv4.ScopeAccessKey(r); a.Status == http.StatusOK {
-		d.turns.Know(key, key)
+	resp := d.proxy(w, r, p, id, body)
+	d.recorder.end(f, resp)
+	if key := sigv4.ScopeAccessKey(r); resp.Status == http.StatusOK {
+		d.queue.Know(key, key)
 	}
-	return p.region, a
+	return p.region, resp
 }
 
-// Overview is what the front door knows of the cluster.
+// Overview is the front door's view of the cluster, served as JSON at /_meridian/.
 type Overview struct {
 	ClusterID string           `json:"clusterId"`
 	Folder    string           `json:"folder,omitempty"`
@@ -251,12 +255,12 @@ type Overview struct {
 	Recording Recording        `json:"recording,omitzero"`
 }
 
-// RegionOverview is what the front door knows of a Region.
+// RegionOverview lists a Region's endpoint and nodes.
 type RegionOverview struct {
 	Region   string   `json:"region"`
 	Endpoint string   `json:"endpoint"`
 	Nodes    []string `json:"nodes"`
-	Ready    []string `json:"ready"` // nodes that take calls
+	Ready    []string `json:"ready"` // nodes that currently pass the readiness probe
 }
 
 func (d *Door) overview() Overview {
@@ -277,5 +281,5 @@ func (d *Door) overview() Overview {
 func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(v) // an error means that the caller left
+	_ = json.NewEncoder(w).Encode(v) // a write fails only if the client has disconnected
 }

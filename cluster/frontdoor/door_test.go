@@ -22,7 +22,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// backendFake is a node behind the front door: what it got last, and what it does.
+// backendFake is a fake node with a request counter, a readiness switch and a replaceable handler.
 type backendFake struct {
 	*httptest.Server
 	ready atomic.Bool
@@ -58,42 +58,42 @@ func newBackend(t testing.TB, name string) *backendFake {
 	return b
 }
 
-// entry is the node in cluster.json.
+// entry returns the fake node's entry for cluster.json.
 func (b *backendFake) entry(name string) layout.Node {
 	addr := strings.TrimPrefix(b.URL, "http://")
 	return layout.Node{Name: name, ID: name, KMS: addr, Internal: addr, NATS: addr}
 }
 
-// door is a front door before backends, two Regions: east has the first two, west the last.
-type door struct {
+// testDoor is a front door with fake nodes: two in us-east-1 and one in eu-west-1.
+type testDoor struct {
 	*httptest.Server
 	front *Door
 	nodes map[string]*backendFake
-	log   *lines
+	log   *logBuffer
 }
 
-// lines are what a front door writes to its log.
-type lines struct {
+// logBuffer captures the front door's log. It is safe for concurrent use.
+type logBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (l *lines) Write(b []byte) (int, error) {
+func (l *logBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(b)
 }
 
-// count says how many lines there are with a text.
-func (l *lines) count(text string) int {
+// count returns the number of occurrences of text in the log.
+func (l *logBuffer) count(text string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return strings.Count(l.text.String(), text)
 }
 
-func newDoor(t testing.TB, region string, without ...string) *door {
+func newTestDoor(t testing.TB, region string, without ...string) *testDoor {
 	t.Helper()
-	d := &door{nodes: map[string]*backendFake{}, log: new(lines)}
+	d := &testDoor{nodes: map[string]*backendFake{}, log: new(logBuffer)}
 	file := &layout.Cluster{Format: layout.Format, ID: "c", Host: "127.0.0.1", Port: 4566}
 	for i, r := range []struct {
 		name  string
@@ -111,7 +111,7 @@ func newDoor(t testing.TB, region string, without ...string) *door {
 		file.Regions = append(file.Regions, region)
 	}
 	d.front = New(Config{File: file, Dir: layout.Dir(t.TempDir()), Log: slog.New(slog.NewTextHandler(d.log, nil))})
-	d.front.tempo = tempo{poll: 5 * time.Millisecond, look: 5 * time.Millisecond, answer: time.Second, attempt: 2 * time.Second, search: 300 * time.Millisecond}
+	d.front.timing = timing{probeInterval: 5 * time.Millisecond, reloadInterval: 5 * time.Millisecond, probeTimeout: time.Second, attemptTimeout: 2 * time.Second, readyWait: 300 * time.Millisecond}
 	ctx, cancel := context.WithCancel(t.Context())
 	polled := make(chan struct{})
 	go func() { d.front.Watch(ctx); close(polled) }()
@@ -123,8 +123,8 @@ func newDoor(t testing.TB, region string, without ...string) *door {
 	return d
 }
 
-// await waits until exactly these nodes of a Region take calls.
-func (d *door) await(t testing.TB, region string, nodes ...int) {
+// await waits until exactly the given nodes of a Region are ready.
+func (d *testDoor) await(t testing.TB, region string, nodes ...int) {
 	t.Helper()
 	deadline := time.Now().Add(5 * time.Second)
 	for range time.Tick(time.Millisecond) {
@@ -143,8 +143,8 @@ func (d *door) await(t testing.TB, region string, nodes ...int) {
 	}
 }
 
-// signed is a request as a client signs it.
-func (d *door) signed(t *testing.T, region, operation string) *http.Request {
+// signed builds a request with a dummy SigV4 signature scoped to region.
+func (d *testDoor) signed(t *testing.T, region, operation string) *http.Request {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, d.URL+"/", strings.NewReader(`{"a":1}`))
 	if err != nil {
@@ -167,8 +167,9 @@ func send(t *testing.T, r *http.Request) (resp *http.Response, body string) {
 	return resp, string(b)
 }
 
-// isFault requires an AWS-shaped error.
-func isFault(t *testing.T, resp *http.Response, body string, status int, code, says string) {
+// wantAPIError checks that the response is an AWS JSON error with the given status, code and
+// message substring.
+func wantAPIError(t *testing.T, resp *http.Response, body string, status int, code, wantMessage string) {
 	t.Helper()
 	var f struct {
 		Type    string `json:"__type"`
@@ -177,8 +178,8 @@ func isFault(t *testing.T, resp *http.Response, body string, status int, code, s
 	if err := json.Unmarshal([]byte(body), &f); err != nil {
 		t.Fatalf("%v: %s", err, body)
 	}
-	if resp.StatusCode != status || f.Type != code || !strings.Contains(f.Message, says) {
-		t.Errorf("answered %d %+v, want %d %s saying %q", resp.StatusCode, f, status, code, says)
+	if resp.StatusCode != status || f.Type != code || !strings.Contains(f.Message, wantMessage) {
+		t.Errorf("answered %d %+v, want %d %s saying %q", resp.StatusCode, f, status, code, wantMessage)
 	}
 	if resp.Header.Get("X-Amzn-Requestid") == "" || resp.Header.Get("Content-Type") != "application/x-amz-json-1.1" {
 		t.Errorf("headers of a fault: %v", resp.Header)
@@ -186,7 +187,7 @@ func isFault(t *testing.T, resp *http.Response, body string, status int, code, s
 }
 
 func TestFrontDoorRoutes(t *testing.T) {
-	d := newDoor(t, "")
+	d := newTestDoor(t, "")
 	for _, tc := range []struct {
 		name, scope, host, want string
 	}{
@@ -208,19 +209,20 @@ func TestFrontDoorRoutes(t *testing.T) {
 			}
 		})
 	}
-	d = newDoor(t, "", "us-east-1")
+	d = newTestDoor(t, "", "us-east-1")
 	global := d.signed(t, "us-east-1", "ListKeys")
 	global.Header.Set("Authorization", strings.Replace(global.Header.Get("Authorization"), "/kms/", "/sts/", 1))
 	if _, body := send(t, global); !strings.HasPrefix(body, "eu-west-1/1:") {
 		t.Errorf("%q: a call signed for the global endpoint of STS is served although there is no such Region", body)
 	}
-	d = newDoor(t, "")
+	d = newTestDoor(t, "")
 	resp, body := send(t, d.signed(t, "mars-1", "ListKeys"))
-	isFault(t, resp, body, 400, "InvalidSignatureException", "us-east-1, eu-west-1")
+	wantAPIError(t, resp, body, 400, "InvalidSignatureException", "us-east-1, eu-west-1")
 }
 
-// A node refuses a wrong signature, with the same error as on any port.
-func TestAMalformedSignatureIsForANodeToRefuse(t *testing.T) {
+// The front door forwards malformed signatures, so that clients get the same error as from a node's
+// own port.
+func TestMalformedSignatureIsForwarded(t *testing.T) {
 	for _, tc := range []struct{ name, header, query, host string }{
 		{"another scheme", "Bearer x", "", ""},
 		{"no parameters", "AWS4-HMAC-SHA256", "", ""},
@@ -230,7 +232,7 @@ func TestAMalformedSignatureIsForANodeToRefuse(t *testing.T) {
 		{"a host of nowhere", "Bearer x", "", "kms.mars-1.localhost"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			d := newDoor(t, "")
+			d := newTestDoor(t, "")
 			d.nodes["us-east-1/1"].ready.Store(false)
 			d.await(t, "us-east-1", 2)
 			r := d.signed(t, "", "ListKeys")
@@ -241,28 +243,28 @@ func TestAMalformedSignatureIsForANodeToRefuse(t *testing.T) {
 			}
 		})
 	}
-	d := newDoor(t, "")
+	d := newTestDoor(t, "")
 	for _, host := range []string{"", "kms.mars-1.localhost"} {
 		r := d.signed(t, "", "ListKeys")
 		r.Header.Del("Authorization")
 		r.Host = host
 		resp, body := send(t, r)
-		isFault(t, resp, body, 400, "MissingAuthenticationTokenException", "Missing Authentication Token")
+		wantAPIError(t, resp, body, 400, "MissingAuthenticationTokenException", "Missing Authentication Token")
 		if !strings.Contains(body, `"Missing Authentication Token"`) {
 			t.Errorf("it says more: %s", body)
 		}
 	}
 }
 
-func TestRegionPortTakesEverything(t *testing.T) {
-	d := newDoor(t, "eu-west-1")
+func TestRegionPortIgnoresCredentialScope(t *testing.T) {
+	d := newTestDoor(t, "eu-west-1")
 	if _, body := send(t, d.signed(t, "us-east-1", "ListKeys")); !strings.HasPrefix(body, "eu-west-1/1:") {
 		t.Errorf("%q: the node judges the signature, not the port", body)
 	}
 }
 
-func TestWhatIsSignedPassesUnchanged(t *testing.T) {
-	d := newDoor(t, "")
+func TestSignedPartsAreForwardedUnchanged(t *testing.T) {
+	d := newTestDoor(t, "")
 	r := d.signed(t, "eu-west-1", "ListKeys")
 	r.Host = "kms.eu-west-1.amazonaws.com"
 	r.URL.RawQuery = "b=2&a=%2F1"
@@ -290,8 +292,8 @@ func TestWhatIsSignedPassesUnchanged(t *testing.T) {
 	}
 }
 
-func TestCallsAreSpreadOverReadyNodes(t *testing.T) {
-	d := newDoor(t, "")
+func TestRoundRobinOverReadyNodes(t *testing.T) {
+	d := newTestDoor(t, "")
 	for range 10 {
 		send(t, d.signed(t, "us-east-1", "ListKeys"))
 	}
@@ -309,12 +311,13 @@ func TestCallsAreSpreadOverReadyNodes(t *testing.T) {
 	}
 }
 
-// TestNodesOfAMachineTakeLongTurns, and machines do not. Where a node was tried, the next one is another.
-func TestNodesOfAMachineTakeLongTurns(t *testing.T) {
+// TestPickIsStickyPerHost checks that pick rotates across hosts but sticks to one node within a
+// host, and never returns a node that was already tried.
+func TestPickIsStickyPerHost(t *testing.T) {
 	for name, c := range map[string]struct {
 		hosts string
 		long  time.Duration
-		want  int // nodes that were called
+		want  int // number of distinct nodes picked
 	}{
 		"one machine":                       {"aaa", 1 << 62, 1},
 		"one machine, a turn for each call": {"aaa", 0, 3},
@@ -346,8 +349,9 @@ func TestNodesOfAMachineTakeLongTurns(t *testing.T) {
 	}
 }
 
-// A node that breaks off after it got a call may have carried it out.
-func TestRepeatingIsSafe(t *testing.T) {
+// A node that drops the connection after receiving a request may have executed it, so only
+// idempotent requests may be retried.
+func TestOnlyIdempotentRequestsAreRetried(t *testing.T) {
 	for _, tc := range []struct {
 		name, operation string
 		invocation      bool
@@ -359,11 +363,11 @@ func TestRepeatingIsSafe(t *testing.T) {
 		{"an unknown operation", "Frobnicate", false, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			d := newDoor(t, "")
+			d := newTestDoor(t, "")
 			broken := d.nodes["us-east-1/1"]
 			broken.do = func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 			answered, faults := 0, 0
-			for range 4 { // half of them meet the broken node first
+			for range 4 { // half of the requests reach the broken node first
 				r := d.signed(t, "us-east-1", tc.operation)
 				if tc.invocation {
 					r.Header.Set("amz-sdk-invocation-id", "i-1")
@@ -374,7 +378,7 @@ func TestRepeatingIsSafe(t *testing.T) {
 					continue
 				}
 				faults++
-				isFault(t, resp, body, 500, "KMSInternalException", "unknown")
+				wantAPIError(t, resp, body, 500, "KMSInternalException", "unknown")
 			}
 			if tc.repeated && faults > 0 || !tc.repeated && faults != 2 {
 				t.Errorf("%d answered, %d failed", answered, faults)
@@ -386,10 +390,10 @@ func TestRepeatingIsSafe(t *testing.T) {
 	}
 }
 
-// TestCallersDoNotFillTheLog: a node fails whatever it is asked, and not each call gets a line.
-func TestCallersDoNotFillTheLog(t *testing.T) {
+// TestFailureLogIsRateLimited checks that a failing node does not cause one log line per request.
+func TestFailureLogIsRateLimited(t *testing.T) {
 	const calls = 100
-	d := newDoor(t, "")
+	d := newTestDoor(t, "")
 	d.nodes["eu-west-1/1"].do = func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 	for range calls {
 		send(t, d.signed(t, "eu-west-1", "CreateKey"))
@@ -399,9 +403,9 @@ func TestCallersDoNotFillTheLog(t *testing.T) {
 	}
 }
 
-func TestARefusedConnectionIsAlwaysRepeated(t *testing.T) {
-	d := newDoor(t, "")
-	d.nodes["us-east-1/1"].Close() // the next poll may not have seen it
+func TestRefusedConnectionIsRetried(t *testing.T) {
+	d := newTestDoor(t, "")
+	d.nodes["us-east-1/1"].Close() // the readiness probe may not have noticed yet
 	for range 4 {
 		if resp, body := send(t, d.signed(t, "us-east-1", "CreateKey")); resp.StatusCode != http.StatusTeapot {
 			t.Errorf("%d %s", resp.StatusCode, body)
@@ -409,15 +413,16 @@ func TestARefusedConnectionIsAlwaysRepeated(t *testing.T) {
 	}
 }
 
-// A node that was just started again may be asked before the front door has seen that it is not ready.
-func TestACallThatANodeIsNotReadyForGoesToAnother(t *testing.T) {
-	d := newDoor(t, "")
+// A node that has just restarted can receive a request before a probe shows that it is not ready.
+func TestUnreadyResponseIsRetried(t *testing.T) {
+	d := newTestDoor(t, "")
 	unready := func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set(region.HeaderUnready, "1")
-		refusal(w, "1", kmsapi.Errorf(kmsapi.KMSInternalException, "not caught up")).write(w)
+		errorResponse(w, "1", kmsapi.Errorf(kmsapi.KMSInternalException, "not caught up")).write(w)
 	}
 	d.nodes["us-east-1/1"].do = unready
-	d.nodes["us-east-1/2"].do = func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) } // as plain as a node's answer
+	// No extra headers, so that none can hide a leftover from the first attempt.
+	d.nodes["us-east-1/2"].do = func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) }
 	for range 4 {
 		if resp, body := send(t, d.signed(t, "us-east-1", "CreateKey")); resp.StatusCode != http.StatusTeapot {
 			t.Errorf("%d %s", resp.StatusCode, body)
@@ -428,20 +433,20 @@ func TestACallThatANodeIsNotReadyForGoesToAnother(t *testing.T) {
 	}
 	d.nodes["eu-west-1/1"].do = unready
 	resp, body := send(t, d.signed(t, "eu-west-1", "CreateKey"))
-	isFault(t, resp, body, 500, "KMSInternalException", "not caught up")
+	wantAPIError(t, resp, body, 500, "KMSInternalException", "not caught up")
 }
 
 func TestNoNode(t *testing.T) {
-	d := newDoor(t, "")
+	d := newTestDoor(t, "")
 	west := d.nodes["eu-west-1/1"]
 	west.ready.Store(false)
 	d.await(t, "eu-west-1")
 	resp, body := send(t, d.signed(t, "eu-west-1", "ListKeys"))
-	isFault(t, resp, body, 500, "KMSInternalException", "eu-west-1")
+	wantAPIError(t, resp, body, 500, "KMSInternalException", "eu-west-1")
 	if resp, _ := send(t, d.get(t, "/_meridian/ready")); resp.StatusCode != 503 {
 		t.Errorf("ready answers %d", resp.StatusCode)
 	}
-	// A call waits for a node that comes in time.
+	// A request waits for a node that becomes ready before the timeout.
 	done := make(chan int)
 	go func() { resp, _ := send(t, d.signed(t, "eu-west-1", "ListKeys")); done <- resp.StatusCode }()
 	west.ready.Store(true)
@@ -450,7 +455,7 @@ func TestNoNode(t *testing.T) {
 	}
 }
 
-func (d *door) get(t *testing.T, path string) *http.Request {
+func (d *testDoor) get(t *testing.T, path string) *http.Request {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, d.URL+path, nil)
 	if err != nil {
@@ -460,11 +465,11 @@ func (d *door) get(t *testing.T, path string) *http.Request {
 }
 
 func TestHostileRequestsAreBounded(t *testing.T) {
-	d := newDoor(t, "")
+	d := newTestDoor(t, "")
 	r := d.signed(t, "us-east-1", "Encrypt")
 	r.Body, r.ContentLength = io.NopCloser(strings.NewReader(strings.Repeat("x", awsjson.DefaultMaxBody+1))), awsjson.DefaultMaxBody+1
 	resp, body := send(t, r)
-	isFault(t, resp, body, 413, "RequestEntityTooLargeException", "The request body must be no longer than 1048576 bytes.")
+	wantAPIError(t, resp, body, 413, "RequestEntityTooLargeException", "The request body must be no longer than 1048576 bytes.")
 	if n := d.nodes["us-east-1/1"].calls.Load() + d.nodes["us-east-1/2"].calls.Load(); n != 0 {
 		t.Errorf("%d nodes got it", n)
 	}
@@ -475,7 +480,7 @@ func TestHostileRequestsAreBounded(t *testing.T) {
 }
 
 func TestOverview(t *testing.T) {
-	d := newDoor(t, "")
+	d := newTestDoor(t, "")
 	resp, body := send(t, d.get(t, "/_meridian/"))
 	var o Overview
 	if err := json.Unmarshal([]byte(body), &o); err != nil || resp.StatusCode != 200 {
@@ -489,7 +494,8 @@ func TestOverview(t *testing.T) {
 	}
 }
 
-// TestConsole: browsers get the console where programs get the overview, and calls never reach it.
+// TestConsole checks that /_meridian/ serves the console to browsers and JSON to other clients, and
+// that API requests never reach the console.
 func TestConsole(t *testing.T) {
 	d := New(Config{
 		File: &layout.Cluster{ID: "c", Regions: []layout.Region{{Name: "us-east-1"}}}, Log: slog.New(slog.DiscardHandler),
@@ -523,9 +529,9 @@ func FuzzHostRegion(f *testing.F) {
 	})
 }
 
-// TestNodesComeAndGo: a node that is added takes calls, one that is removed takes none.
-func TestNodesComeAndGo(t *testing.T) {
-	d := newDoor(t, "us-east-1")
+// TestMembershipReload checks that an added node receives requests and a removed node does not.
+func TestMembershipReload(t *testing.T) {
+	d := newTestDoor(t, "us-east-1")
 	d.nodes["us-east-1/4"] = newBackend(t, "us-east-1/4")
 	file := *d.front.file
 	file.Regions = slices.Clone(file.Regions)
@@ -544,16 +550,17 @@ func TestNodesComeAndGo(t *testing.T) {
 	}
 }
 
-// TestABrokenBodyHasNoAnswer: an empty answer with status 200 would say that the call was carried out.
-func TestABrokenBodyHasNoAnswer(t *testing.T) {
-	d := newDoor(t, "")
+// TestMalformedBodyIsNotOK checks that an unreadable request body never gets status 200, which
+// would imply that the request was executed.
+func TestMalformedBodyIsNotOK(t *testing.T) {
+	d := newTestDoor(t, "")
 	conn, err := net.Dial("tcp", strings.TrimPrefix(d.URL, "http://"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
 	fmt.Fprint(conn, "POST / HTTP/1.1\r\nHost: kms.us-east-1.localhost\r\nX-Amz-Target: TrentService.DisableKey\r\nTransfer-Encoding: chunked\r\n\r\nno length\r\n")
-	if said, _ := io.ReadAll(conn); strings.Contains(string(said), " 200 ") {
-		t.Errorf("answered %q", said)
+	if output, _ := io.ReadAll(conn); strings.Contains(string(output), " 200 ") {
+		t.Errorf("answered %q", output)
 	}
 }

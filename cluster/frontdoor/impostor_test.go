@@ -19,12 +19,12 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// TestAttackNodeImpostor takes the ports of a node that ended, says that it is ready, and answers whatever comes. It must get no call:
-// it could read callers' plaintexts, and give them data keys of its own making.
+// TestAttackNodeImpostor runs a fake server on the ports of a stopped node. The server claims to be
+// ready but must receive no requests, since it could read plaintexts and return forged data keys.
 func TestAttackNodeImpostor(t *testing.T) {
 	c := nodetest.New(t, 2, "us-east-1")
 	c.Ready()
-	url := "http://" + open(t, c)
+	url := "http://" + startDoor(t, c)
 	client := kms.New(kms.Options{Region: "us-east-1", BaseEndpoint: &url, Credentials: credentials.NewStaticCredentialsProvider("test", "test", "")})
 	ready := func(want int) bool {
 		o, err := frontdoor.AskAt(t.Context(), url)
@@ -65,7 +65,8 @@ func TestAttackNodeImpostor(t *testing.T) {
 	var callers sync.WaitGroup
 	for range 10 {
 		callers.Go(func() {
-			// Alone, the other node does not know whether it still leads, so it may refuse. The impostor must never answer.
+			// The remaining node has no quorum, so the request may fail. It only must not reach the
+			// impostor.
 			_, _ = client.Encrypt(t.Context(), &kms.EncryptInput{KeyId: key.KeyMetadata.KeyId, Plaintext: []byte("secret")},
 				func(o *kms.Options) { o.RetryMaxAttempts = 1 })
 		})
@@ -76,19 +77,20 @@ func TestAttackNodeImpostor(t *testing.T) {
 	}
 }
 
-// TestCallersComeByHTTPS calls the front door with and without TLS, at one port.
-func TestCallersComeByHTTPS(t *testing.T) {
+// TestHTTPAndHTTPSOnOnePort checks that the front door accepts both TLS and plaintext on the same
+// port.
+func TestHTTPAndHTTPSOnOnePort(t *testing.T) {
 	c := nodetest.New(t, 1, "us-east-1")
 	c.Ready()
-	addr := open(t, c)
+	addr := startDoor(t, c)
 	var bundle []byte
 	c.Eventually("the front door shows the authority's certificate", func() bool {
-		answer, err := http.Get("http://" + addr + "/_meridian/authority.pem")
+		resp, err := http.Get("http://" + addr + "/_meridian/authority.pem")
 		if err != nil {
 			return false
 		}
-		defer answer.Body.Close()
-		bundle, err = io.ReadAll(answer.Body)
+		defer resp.Body.Close()
+		bundle, err = io.ReadAll(resp.Body)
 		return err == nil
 	})
 	roots := x509.NewCertPool()
@@ -100,13 +102,13 @@ func TestCallersComeByHTTPS(t *testing.T) {
 	_, port, _ := net.SplitHostPort(addr)
 	for _, url := range []string{"https://" + addr, "https://localhost:" + port, "http://" + addr} {
 		client := kms.New(kms.Options{Region: "us-east-1", BaseEndpoint: &url, HTTPClient: web, Credentials: credentials.NewStaticCredentialsProvider("test", "test", "")})
-		made, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{})
+		created, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{})
 		if err != nil {
 			t.Errorf("%s: %v", url, err)
 			continue
 		}
-		big := make([]byte, 4096) // a request and an answer that take several reads
-		sealed, err := client.Encrypt(t.Context(), &kms.EncryptInput{KeyId: made.KeyMetadata.KeyId, Plaintext: big})
+		big := make([]byte, 4096) // large enough that the request and response each take several reads
+		sealed, err := client.Encrypt(t.Context(), &kms.EncryptInput{KeyId: created.KeyMetadata.KeyId, Plaintext: big})
 		if err == nil {
 			_, err = client.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: sealed.CiphertextBlob})
 		}
@@ -114,15 +116,15 @@ func TestCallersComeByHTTPS(t *testing.T) {
 			t.Errorf("%s: %v", url, err)
 		}
 	}
-	stranger := &tls.Config{RootCAs: roots, ServerName: "kms.us-east-1.amazonaws.com"}
-	if conn, err := tls.Dial("tcp", addr, stranger); err == nil {
+	awsConfig := &tls.Config{RootCAs: roots, ServerName: "kms.us-east-1.amazonaws.com"}
+	if conn, err := tls.Dial("tcp", addr, awsConfig); err == nil {
 		conn.Close()
 		t.Error("the front door passes for AWS")
 	}
 }
 
-// open runs a front door before a cluster, and returns its address.
-func open(t *testing.T, c *nodetest.Cluster) string {
+// startDoor runs a front door for the cluster and returns its address.
+func startDoor(t *testing.T, c *nodetest.Cluster) string {
 	t.Helper()
 	file := c.File
 	file.Port, file.Regions[0].Port = freePort(t), freePort(t)
@@ -137,7 +139,7 @@ func open(t *testing.T, c *nodetest.Cluster) string {
 	return file.Addr(file.Port)
 }
 
-// freePort finds a port that is free now.
+// freePort returns a loopback TCP port that is currently unused.
 func freePort(t *testing.T) int {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -6,15 +6,16 @@ import (
 	"github.com/meridian-kms/meridian/region/node/metrics"
 )
 
-// How an attempt of the front door at a node ended.
+// Outcomes of one attempt to forward a request to a node, used as metric label values.
 const (
 	answered = "answered"
-	unsent   = "unsent"  // nothing was sent, or the node did nothing with it: another one was tried
-	unknown  = "unknown" // it was sent, and no answer came
+	unsent   = "unsent"  // the node did not receive or did not process the request, so a retry is safe
+	unknown  = "unknown" // the request was sent, but no response arrived
 )
 
-// counts are the metrics of a front door. The number of series is bounded, because no label comes from a caller.
-type counts struct {
+// proxyMetrics holds the front door's Prometheus metrics. Their cardinality is bounded, because no
+// label value comes from a client.
+type proxyMetrics struct {
 	registry *prometheus.Registry
 	calls    *prometheus.CounterVec
 	duration *prometheus.HistogramVec
@@ -22,8 +23,8 @@ type counts struct {
 	ready    *prometheus.GaugeVec
 }
 
-func newCounts(version string) *counts {
-	c := &counts{registry: prometheus.NewRegistry()}
+func newProxyMetrics(version string) *proxyMetrics {
+	c := &proxyMetrics{registry: prometheus.NewRegistry()}
 	c.calls = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "meridian_front_calls_total", Help: "Calls that the front door answered, by Region (none: it found no Region) and HTTP status.",
 	}, []string{"region", "status"})

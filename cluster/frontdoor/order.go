@@ -20,72 +20,72 @@ import (
 	"github.com/meridian-kms/meridian/region/network"
 )
 
-// DefaultRecordBytes is how long a recording may become by default.
+// DefaultRecordBytes is the default size limit of a recording.
 const DefaultRecordBytes = 256 << 20
 
-// Bounds of an order.
+// Limits for controlling a recording through record.json.
 const (
-	maxOrder  = 64 << 10         // the file, in bytes
-	obeyTime  = 10 * time.Second // until a front door that runs obeys
-	orderLook = 100 * time.Millisecond
+	maxRecordConfigBytes = 64 << 10         // maximum size of record.json
+	controlTimeout       = 10 * time.Second // how long a command waits for the front door to apply a change
+	controlPollInterval  = 100 * time.Millisecond
 )
 
-// orderFormat is the version of record.json.
-const orderFormat = 1
+// recordConfigFormat is the format version of record.json.
+const recordConfigFormat = 1
 
-// order is record.json, which tells a front door what to record. It stays in the cluster's folder, so that the next front
-// door goes on.
-type order struct {
+// recordConfig is the content of record.json, which enables request recording. The file stays in
+// the cluster directory, so recording resumes after the front door restarts.
+type recordConfig struct {
 	Format   int    `json:"format"`
-	File     string `json:"file"` // absolute
+	File     string `json:"file"` // absolute path of the history file
 	MaxBytes int64  `json:"maxBytes"`
 }
 
-// parseOrder reads an order, and refuses one that is not valid.
-func parseOrder(b []byte) (o order, err error) {
-	if err := json.Unmarshal(b, &o); err != nil {
-		return order{}, err
+// parseRecordConfig parses and validates record.json.
+func parseRecordConfig(b []byte) (cfg recordConfig, err error) {
+	if err := json.Unmarshal(b, &cfg); err != nil {
+		return recordConfig{}, err
 	}
-	if err := format.Check("what to record", o.Format, orderFormat); err != nil {
-		return order{}, err
+	if err := format.Check("what to record", cfg.Format, recordConfigFormat); err != nil {
+		return recordConfig{}, err
 	}
-	if !filepath.IsAbs(o.File) || o.MaxBytes <= 0 {
-		return order{}, errors.New("it names no file, or no size")
+	if !filepath.IsAbs(cfg.File) || cfg.MaxBytes <= 0 {
+		return recordConfig{}, errors.New("it names no file, or no size")
 	}
-	return o, nil
+	return cfg, nil
 }
 
-func loadOrder(d layout.Dir) (order, error) {
-	return layout.Load(d.RecordFile(), maxOrder, order{}, parseOrder)
+func loadRecordConfig(d layout.Dir) (recordConfig, error) {
+	return layout.Load(d.RecordFile(), maxRecordConfigBytes, recordConfig{}, parseRecordConfig)
 }
 
-// Ask asks the front door of a cluster what it knows.
+// FetchOverview fetches the [Overview] from a cluster's front door.
 func Ask(ctx context.Context, c *client.Client) (Overview, error) {
-	return ask(ctx, c.Network, "http://"+c.File.Addr(c.File.Port))
+	return fetchOverview(ctx, c.Network, "http://"+c.File.Addr(c.File.Port))
 }
 
-// AskAt asks the front door at a URL.
-func AskAt(ctx context.Context, url string) (Overview, error) { return ask(ctx, nil, url) }
+// FetchOverviewAt fetches the [Overview] from the front door at url.
+func AskAt(ctx context.Context, url string) (Overview, error) { return fetchOverview(ctx, nil, url) }
 
-func ask(ctx context.Context, over network.Network, url string) (o Overview, err error) {
-	ctx, cancel := context.WithTimeout(ctx, obeyTime)
+func fetchOverview(ctx context.Context, nw network.Network, url string) (cfg Overview, err error) {
+	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/_meridian/", nil)
 	if err != nil {
-		return o, err
+		return cfg, err
 	}
-	way := network.HTTP(over)
-	way.DisableKeepAlives = true
-	resp, err := (&http.Client{Transport: way}).Do(req)
+	transport := network.HTTP(nw)
+	transport.DisableKeepAlives = true
+	resp, err := (&http.Client{Transport: transport}).Do(req)
 	if err != nil {
-		return o, fmt.Errorf("the front door does not answer: %w", err)
+		return cfg, fmt.Errorf("the front door does not answer: %w", err)
 	}
 	defer resp.Body.Close()
-	return o, json.NewDecoder(io.LimitReader(resp.Body, forward.MaxAnswer)).Decode(&o)
+	return cfg, json.NewDecoder(io.LimitReader(resp.Body, forward.MaxAnswer)).Decode(&cfg)
 }
 
-// OrderRecording makes the front door record every call into a new file, now or as soon as it runs. The file must not exist,
-// because a history is one recording.
+// RequestRecording writes record.json so that the front door records every request to file, now or
+// when it next starts. The file must not exist, because a history file holds exactly one recording.
 func OrderRecording(c *client.Client, file string, maxBytes int64) error {
 	file, err := filepath.Abs(file)
 	if err != nil {
@@ -102,13 +102,14 @@ func OrderRecording(c *client.Client, file string, maxBytes int64) error {
 		return err
 	}
 	defer unlock()
-	if o, err := loadOrder(c.Dir); err == nil && o.File != "" {
-		return fmt.Errorf("%w: calls are already recorded, into %s: `meridian record stop` ends that", client.ErrUsage, o.File)
+	if cfg, err := loadRecordConfig(c.Dir); err == nil && cfg.File != "" {
+		return fmt.Errorf("%w: calls are already recorded, into %s: `meridian record stop` ends that", client.ErrUsage, cfg.File)
 	}
-	return layout.WriteFile(c.Dir.RecordFile(), order{orderFormat, file, maxBytes}, 0o644)
+	return layout.WriteFile(c.Dir.RecordFile(), recordConfig{recordConfigFormat, file, maxBytes}, 0o644)
 }
 
-// StartRecording is OrderRecording for a front door that runs. It returns when calls are recorded.
+// StartRecording is like [RequestRecording], but requires a running front door and waits until
+// recording has started.
 func StartRecording(ctx context.Context, c *client.Client, file string, maxBytes int64) (Recording, error) {
 	if _, err := Ask(ctx, c); err != nil {
 		return Recording{}, fmt.Errorf("nothing is recorded: %w", err)
@@ -119,37 +120,39 @@ func StartRecording(ctx context.Context, c *client.Client, file string, maxBytes
 	return AwaitRecording(ctx, c)
 }
 
-// AwaitRecording waits until the front door records what it was ordered to, and withdraws the order if it cannot. Without an
-// order the Recording names no file.
+// AwaitRecording waits until the front door has started the requested recording. If the front door
+// reports an error, the request is withdrawn. If no recording was requested, it returns the zero
+// Recording.
 func AwaitRecording(ctx context.Context, c *client.Client) (Recording, error) {
-	o, err := loadOrder(c.Dir)
-	if err != nil || o.File == "" {
+	cfg, err := loadRecordConfig(c.Dir)
+	if err != nil || cfg.File == "" {
 		return Recording{}, err
 	}
-	now, err := await(ctx, c, func(r Recording) bool { return r.Error != "" || strings.HasPrefix(r.File, o.File) })
+	now, err := await(ctx, c, func(r Recording) bool { return r.Error != "" || strings.HasPrefix(r.File, cfg.File) })
 	if err == nil && now.Error != "" {
 		err = errors.Join(fmt.Errorf("the front door cannot record: %s", now.Error), os.Remove(c.Dir.RecordFile()))
 	}
 	return now, err
 }
 
-// CurrentRecording says what is recorded. It is an error if nothing is.
+// CurrentRecording returns the state of the active recording, or an error if there is none.
 func CurrentRecording(ctx context.Context, c *client.Client) (Recording, error) {
-	o, err := loadOrder(c.Dir)
+	cfg, err := loadRecordConfig(c.Dir)
 	if err != nil {
 		return Recording{}, err
 	}
-	if o.File == "" {
+	if cfg.File == "" {
 		return Recording{}, errors.New("nothing is recorded: `meridian record start FILE` begins")
 	}
 	now, err := Ask(ctx, c)
 	if err != nil || now.Recording.File == "" {
-		return Recording{File: o.File, Error: "the front door does not answer"}, nil
+		return Recording{File: cfg.File, Error: "the front door does not answer"}, nil
 	}
 	return now.Recording, nil
 }
 
-// StopRecording ends a recording, and says what was recorded. It returns when the file is complete.
+// StopRecording stops the active recording, waits until its file is complete and returns its final
+// state.
 func StopRecording(ctx context.Context, c *client.Client) (Recording, error) {
 	last, err := CurrentRecording(ctx, c)
 	if err != nil {
@@ -170,18 +173,18 @@ func StopRecording(ctx context.Context, c *client.Client) (Recording, error) {
 	return last, err
 }
 
-// await asks the front door until what it records is as wanted.
+// await polls the front door until its recording state satisfies done, for at most controlTimeout.
 func await(ctx context.Context, c *client.Client, done func(Recording) bool) (Recording, error) {
-	ctx, cancel := context.WithTimeout(ctx, obeyTime)
+	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	for {
-		if o, err := Ask(ctx, c); err == nil && done(o.Recording) {
-			return o.Recording, nil
+		if cfg, err := Ask(ctx, c); err == nil && done(cfg.Recording) {
+			return cfg.Recording, nil
 		}
 		select {
 		case <-ctx.Done():
-			return Recording{}, fmt.Errorf("%w: the front door did not obey in %v", client.ErrUnknown, obeyTime)
-		case <-time.After(orderLook):
+			return Recording{}, fmt.Errorf("%w: the front door did not obey in %v", client.ErrUnknown, controlTimeout)
+		case <-time.After(controlPollInterval):
 		}
 	}
 }

@@ -19,106 +19,111 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// invocationHeader names a call of a client across its attempts: by it a Region recognises a repetition.
+// invocationHeader carries an ID that AWS SDKs keep constant across retries. Regions use it to
+// deduplicate requests.
 const invocationHeader = "Amz-Sdk-Invocation-Id"
 
-// answer is the complete response to a caller. It is sent only when a node's whole answer is there, because half of one could not be
-// taken back. Without a status there is no response: the caller left. The ResponseWriter has its header already.
-type answer forward.Answer
+// response is a fully buffered response. Buffering lets the front door retry on another node if one
+// fails partway through its response. The headers are already set on the ResponseWriter. A zero
+// Status means that the client disconnected.
+type response forward.Answer
 
-// write sends the answer.
-func (a answer) write(w http.ResponseWriter) {
-	if a.Status == 0 {
-		panic(http.ErrAbortHandler) // else the server would answer 200
+// write sends the response to the client, or aborts the connection if Status is zero.
+func (r response) write(w http.ResponseWriter) {
+	if r.Status == 0 {
+		panic(http.ErrAbortHandler) // returning normally would send an empty 200 response
 	}
-	w.WriteHeader(a.Status)
-	_, _ = w.Write(a.Body) // an error means that the caller left
+	w.WriteHeader(r.Status)
+	_, _ = w.Write(r.Body) // a write fails only if the client has disconnected
 }
 
-// refusal is an answer in the front door's own name to the call with that id.
-func refusal(w http.ResponseWriter, id string, fault *kmsapi.Fault) answer {
-	body, _ := json.Marshal(struct { // two texts always have a form in JSON
+// errorResponse builds a KMS error response that originates in the front door, with id as its
+// request ID.
+func errorResponse(w http.ResponseWriter, id string, apiErr *kmsapi.Fault) response {
+	body, _ := json.Marshal(struct { // marshaling two strings cannot fail
 		Type    string `json:"__type"`
 		Message string `json:"message"`
-	}{fault.Code, fault.Message})
+	}{apiErr.Code, apiErr.Message})
 	w.Header().Set("Content-Type", awsjson.ContentType)
 	w.Header().Set(awsjson.RequestIDHeader, id)
-	return answer{Status: fault.StatusCode(), Header: w.Header(), Body: body}
+	return response{Status: apiErr.StatusCode(), Header: w.Header(), Body: body}
 }
 
-// pass sends a call to a node that is ready. Where a node fails, another one gets the call if that is safe; where none
-// is ready, it waits a little for one.
-func (d *Door) pass(w http.ResponseWriter, r *http.Request, p *pool, id string, body []byte) answer {
-	began := time.Now()
-	named := http.Header{forward.RequestIDHeader: {id}} // by it the Region recognises a call that it gets through two nodes
-	turn := d.tempo.turn
-	if d.mixed.Load() || r.Header.Get(awsjson.ConsistencyHeader) != "" {
-		turn = 0
+// proxy forwards a request to a ready node, and fails over to another node when a retry is safe. If
+// no node is ready, it waits briefly for one.
+func (d *Door) proxy(w http.ResponseWriter, r *http.Request, p *pool, id string, body []byte) response {
+	start := time.Now()
+	extraHeader := http.Header{forward.RequestIDHeader: {id}} // lets the Region recognize a retry through another node
+	sticky := d.timing.sticky
+	if d.rotateNodes.Load() || r.Header.Get(awsjson.ConsistencyHeader) != "" {
+		sticky = 0
 	}
 	var tried []*backend
-	var unready answer // of the last node that did nothing with the call
+	var unready response // the last "not ready" response, returned if no other node succeeds
 	for {
 		changed := p.watch()
-		b := p.pick(tried, turn)
+		b := p.pick(tried, sticky)
 		if b == nil {
 			httpserver.Waits(r.Context())
 			select {
 			case <-changed:
-				tried = nil // a node that failed may be back
+				tried = nil // a node that failed earlier may have recovered
 				continue
-			case <-time.After(d.tempo.search - time.Since(began)):
+			case <-time.After(d.timing.readyWait - time.Since(start)):
 				if unready.Status != 0 {
 					maps.Copy(w.Header(), unready.Header)
 					return unready
 				}
-				return refusal(w, id, kmsapi.Errorf(kmsapi.KMSInternalException, "No node of %s takes calls now.", p.region))
+				return errorResponse(w, id, kmsapi.Errorf(kmsapi.KMSInternalException, "No node of %s takes calls now.", p.region))
 			case <-r.Context().Done():
-				return answer{}
+				return response{}
 			}
 		}
 		tried = append(tried, b)
-		a := answer{Header: w.Header(), Body: httpserver.Room(w)}
-		outcome, err := d.attempt(r, b, body, named, &a)
-		d.counts.attempts.WithLabelValues(b.name, outcome).Inc()
+		resp := response{Header: w.Header(), Body: httpserver.Room(w)}
+		outcome, err := d.attempt(r, b, body, extraHeader, &resp)
+		d.metrics.attempts.WithLabelValues(b.name, outcome).Inc()
 		if outcome == answered {
-			return a
+			return resp
 		}
-		if outcome == unsent && a.Status != 0 {
-			unready = answer{Status: a.Status, Header: a.Header.Clone(), Body: bytes.Clone(a.Body)}
+		if outcome == unsent && resp.Status != 0 {
+			unready = response{Status: resp.Status, Header: resp.Header.Clone(), Body: bytes.Clone(resp.Body)}
 		}
-		clear(a.Header)
+		clear(resp.Header)
 		if r.Context().Err() != nil {
-			return answer{}
+			return response{}
 		}
 		d.log.Warn("node failed a call", "node", b.name, "err", err, "outcome", outcome)
 		switch {
 		case outcome == unsent:
-			p.setReady(b, false) // until it is asked again
-		case !repeatable(r):
-			return refusal(w, id, kmsapi.Errorf(kmsapi.KMSInternalException,
+			p.setReady(b, false) // until its next successful readiness probe
+		case !retryable(r):
+			return errorResponse(w, id, kmsapi.Errorf(kmsapi.KMSInternalException,
 				"Node %s did not answer; whether it carried out the request is unknown.", b.name))
 		}
 	}
 }
 
-// repeatable says whether a call may reach two nodes: it changes nothing, or the Region recognises a repetition.
-func repeatable(r *http.Request) bool {
-	if r.Header.Get(invocationHeader) != "" || sigv4.ScopeService(r) == sts.Service { // STS may make two sessions: the client uses only one
+// retryable reports whether a request may safely reach two nodes, because it is read-only or the
+// Region can deduplicate it.
+func retryable(r *http.Request) bool {
+	if r.Header.Get(invocationHeader) != "" || sigv4.ScopeService(r) == sts.Service { // a retried STS request at worst creates an unused session
 		return true
 	}
 	op, ok := kmsapi.Lookup(operation(r))
 	return ok && op.ReadOnly()
 }
 
-// operation is the operation that a call names; empty: none.
+// operation returns the operation name from the X-Amz-Target header, or "".
 func operation(r *http.Request) string {
 	_, name, _ := strings.Cut(r.Header.Get("X-Amz-Target"), ".")
 	return name
 }
 
-// attempt sends a call to one node, and says how that ended. It is unsent only if no byte of the call can have left, or the
-// node says that it did nothing with it; then its answer says why.
-func (d *Door) attempt(r *http.Request, b *backend, body []byte, more http.Header, a *answer) (outcome string, err error) {
+// attempt forwards a request to one node and returns the outcome. The outcome is unsent only if no
+// byte was written, or if the node responded that it is not ready; in that case resp holds the
+// node's error.
+func (d *Door) attempt(r *http.Request, b *backend, body []byte, extraHeader http.Header, resp *response) (outcome string, err error) {
 	ctx, span := trace.Start(r.Context(), "pass to node")
 	span.Text("meridian.node", b.name)
 	defer func() { span.End(err) }()
@@ -126,22 +131,22 @@ func (d *Door) attempt(r *http.Request, b *backend, body []byte, more http.Heade
 		return unsent, errors.New("the target of the request is not a path")
 	}
 	if span.Recording() {
-		trace.Depart(ctx, more)
+		trace.Depart(ctx, extraHeader)
 	}
 	if op, ok := kmsapi.Lookup(operation(r)); !ok || !op.ReadOnly() {
 		httpserver.Waits(ctx)
 	}
-	limit := d.tempo.attempt
+	limit := d.timing.attemptTimeout
 	if region.MayTakeLong(operation(r), body) {
-		limit = d.tempo.long
+		limit = d.timing.keygenTimeout
 	}
-	sent, err := b.conns.Exchange(ctx, limit, r, body, more, (*forward.Answer)(a))
+	sent, err := b.conns.Exchange(ctx, limit, r, body, extraHeader, (*forward.Answer)(resp))
 	switch {
 	case !sent:
 		return unsent, err
 	case err != nil:
 		return unknown, err
-	case a.Header[region.HeaderUnready] != nil:
+	case resp.Header[region.HeaderUnready] != nil:
 		return unsent, errors.New("the node does not hear its Region's leader")
 	}
 	return answered, nil

@@ -14,30 +14,30 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// pool is the nodes of one Region.
+// pool load-balances requests over the nodes of one Region.
 type pool struct {
 	region   string
 	dial     dial
 	near     *forward.Near
-	backends atomic.Pointer[[]*backend] // replaced, never changed
-	turn     atomic.Uint64              // spreads calls
+	backends atomic.Pointer[[]*backend] // copy-on-write
+	counter  atomic.Uint64              // round-robin counter
 
 	mu      sync.Mutex
-	changed chan struct{} // closed when a node becomes ready
+	changed chan struct{} // closed and replaced whenever a node becomes ready
 }
 
-// backend is one node, as the front door sees it.
+// backend holds the connections to one node and its readiness.
 type backend struct {
-	name   string
-	node   layout.Node
-	host   string // its machine
-	conns  *forward.ConnPool
-	ready  atomic.Bool
-	forget context.CancelFunc // ends the questions whether it is ready; nil: none were asked yet
+	name       string
+	node       layout.Node
+	host       string // host part of the node's address
+	conns      *forward.ConnPool
+	ready      atomic.Bool
+	stopProbes context.CancelFunc // stops the readiness probes; nil until they have started
 }
 
-// dial opens a connection to a node; with many, one that carries many calls at once.
-type dial = func(ctx context.Context, n layout.Node, many bool) (net.Conn, error)
+// dial opens a connection to a node. A multiplexed connection carries concurrent requests.
+type dial = func(ctx context.Context, n layout.Node, multiplexed bool) (net.Conn, error)
 
 func newPool(r layout.Region, dial dial, near *forward.Near) *pool {
 	p := &pool{region: r.Name, dial: dial, near: near, changed: make(chan struct{})}
@@ -46,22 +46,23 @@ func newPool(r layout.Region, dial dial, near *forward.Near) *pool {
 	return p
 }
 
-// pick returns a node that is ready and was not tried; nil: none. Machines take turns, call by call. The nodes of one machine
-// share its processors, so one of them gets all calls for a time of long, and then the next one does: that saves waking the others. With
-// 0 each call goes to the next node.
-func (p *pool) pick(tried []*backend, long time.Duration) *backend {
+// pick returns a ready node that is not in tried, or nil. Requests go round-robin across hosts.
+// Nodes on one host share its CPUs, so one of them receives all of the host's requests for each
+// sticky interval, which avoids waking the others. If sticky is 0, pick rotates through the nodes
+// on every request.
+func (p *pool) pick(tried []*backend, sticky time.Duration) *backend {
 	backends := p.nodes()
-	free := func(b *backend) bool { return b.ready.Load() && !slices.Contains(tried, b) }
-	turn := int(p.turn.Add(1) % uint64(len(backends)))
+	eligible := func(b *backend) bool { return b.ready.Load() && !slices.Contains(tried, b) }
+	offset := int(p.counter.Add(1) % uint64(len(backends)))
 	for i := range backends {
-		next := backends[(turn+i)%len(backends)]
-		if !free(next) {
+		next := backends[(offset+i)%len(backends)]
+		if !eligible(next) {
 			continue
 		}
-		if long > 0 {
-			turn := int(time.Now().UnixNano() / int64(long) % int64(len(backends)))
+		if sticky > 0 {
+			offset := int(time.Now().UnixNano() / int64(sticky) % int64(len(backends)))
 			for i := range backends {
-				if b := backends[(turn+i)%len(backends)]; b.host == next.host && free(b) {
+				if b := backends[(offset+i)%len(backends)]; b.host == next.host && eligible(b) {
 					return b
 				}
 			}
@@ -71,29 +72,31 @@ func (p *pool) pick(tried []*backend, long time.Duration) *backend {
 	return nil
 }
 
-// nodes are the nodes of the Region now.
+// nodes returns a snapshot of the Region's backends.
 func (p *pool) nodes() []*backend { return *p.backends.Load() }
 
-// set replaces the nodes and returns those that are gone. One that stays keeps its state.
-func (p *pool) set(nodes []layout.Node) (gone []*backend) {
-	gone = slices.Clone(p.nodes())
+// set replaces the pool's nodes and returns the removed backends. Unchanged nodes keep their
+// connections and readiness.
+func (p *pool) set(nodes []layout.Node) (removed []*backend) {
+	removed = slices.Clone(p.nodes())
 	var next []*backend
 	for _, n := range nodes {
 		host, _, _ := net.SplitHostPort(n.KMS)
-		b := &backend{name: n.Name, node: n, host: host, conns: forward.NewConnPool(func(ctx context.Context, many bool) (net.Conn, error) { return p.dial(ctx, n, many) })}
-		if i := slices.IndexFunc(gone, func(was *backend) bool { return was.node == n }); i >= 0 {
-			b = gone[i]
-			gone = slices.Delete(gone, i, i+1)
+		b := &backend{name: n.Name, node: n, host: host, conns: forward.NewConnPool(func(ctx context.Context, multiplexed bool) (net.Conn, error) { return p.dial(ctx, n, multiplexed) })}
+		if i := slices.IndexFunc(removed, func(was *backend) bool { return was.node == n }); i >= 0 {
+			b = removed[i]
+			removed = slices.Delete(removed, i, i+1)
 		} else {
 			b.conns.Near = func() *httpserver.Server { return p.near.To(n.Name) }
 		}
 		next = append(next, b)
 	}
 	p.backends.Store(&next)
-	return gone
+	return removed
 }
 
-// watch returns a channel that is closed when another node becomes ready. Watch first, then pick.
+// watch returns a channel that is closed when a node next becomes ready. Call it before pick to
+// avoid a lost wakeup.
 func (p *pool) watch() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -109,36 +112,36 @@ func (p *pool) setReady(b *backend, ready bool) {
 	}
 }
 
-// Watch asks all nodes again and again whether they are ready, and follows what the cluster's folder says, until ctx ends.
-// Run does it by itself.
+// Watch probes the readiness of all nodes and reloads cluster.json and record.json until ctx is
+// done. [Door.Run] calls it; call it directly only when serving [Door.Handler] without Run.
 func (d *Door) Watch(ctx context.Context) {
-	var asking sync.WaitGroup
-	defer asking.Wait()
-	defer d.recorder.obey(order{})
-	look := time.NewTicker(d.tempo.look)
-	defer look.Stop()
+	var probes sync.WaitGroup
+	defer probes.Wait()
+	defer d.recorder.apply(recordConfig{})
+	reload := time.NewTicker(d.timing.reloadInterval)
+	defer reload.Stop()
 	for file := d.file; ; {
-		d.mixed.Store(file.Consistency != "")
+		d.rotateNodes.Store(file.Consistency != "")
 		for _, r := range file.Regions {
 			p := d.regions[r.Name]
-			if p == nil { // Regions come while the front door is down
+			if p == nil { // a Region added since startup needs a restart of the front door
 				continue
 			}
 			for _, b := range p.set(r.Nodes) {
 				d.log.Info("node went", "node", b.name)
-				b.forget()
+				b.stopProbes()
 			}
 			for _, b := range p.nodes() {
-				if b.forget == nil {
+				if b.stopProbes == nil {
 					var watched context.Context
-					watched, b.forget = context.WithCancel(ctx)
-					asking.Go(func() { d.watchNode(watched, p, b) })
+					watched, b.stopProbes = context.WithCancel(ctx)
+					probes.Go(func() { d.watchNode(watched, p, b) })
 				}
 			}
 		}
 		if d.dir != "" {
-			if o, err := loadOrder(d.dir); err == nil {
-				d.recorder.obey(o)
+			if o, err := loadRecordConfig(d.dir); err == nil {
+				d.recorder.apply(o)
 			} else {
 				d.log.Warn("what is to be recorded cannot be read", "err", err)
 			}
@@ -146,31 +149,33 @@ func (d *Door) Watch(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-look.C:
+		case <-reload.C:
 		}
 		if d.dir != "" {
-			if now, err := layout.ReadCluster(d.dir); err == nil { // commands that change the file report what is wrong with it
-				file = now
+			// On error, keep the old configuration; the commands that edit the file report errors.
+			if latest, err := layout.ReadCluster(d.dir); err == nil {
+				file = latest
 			}
 		}
 	}
 }
 
-// firstPoll is how soon a node is asked again that has just come or gone.
-const firstPoll = 5 * time.Millisecond
+// minProbeInterval is the readiness probe interval right after a node's state changes. It then
+// backs off exponentially to timing.probeInterval.
+const minProbeInterval = 5 * time.Millisecond
 
-// watchNode asks one node again and again whether it is ready.
+// watchNode probes one node's readiness until ctx is done.
 func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
 	defer b.conns.Close()
-	gauge := d.counts.ready.WithLabelValues(b.name)
-	defer d.counts.ready.DeleteLabelValues(b.name)
-	for wait := firstPoll; ; wait = min(2*wait, d.tempo.poll) {
+	gauge := d.metrics.ready.WithLabelValues(b.name)
+	defer d.metrics.ready.DeleteLabelValues(b.name)
+	for wait := minProbeInterval; ; wait = min(2*wait, d.timing.probeInterval) {
 		ready := d.isReady(ctx, b)
 		if ctx.Err() != nil {
 			return
 		}
 		if ready != b.ready.Load() {
-			wait = firstPoll // what has just changed may change again
+			wait = minProbeInterval // reset the backoff, because the state may soon change again
 			d.log.Info("node changed", "node", b.name, "ready", ready)
 		}
 		p.setReady(b, ready)
@@ -188,7 +193,7 @@ func (d *Door) isReady(ctx context.Context, b *backend) bool {
 	if err != nil {
 		return false
 	}
-	a := &forward.Answer{Header: http.Header{}}
-	_, err = b.conns.Exchange(ctx, d.tempo.answer, r, nil, nil, a)
-	return err == nil && a.Status == http.StatusOK
+	resp := &forward.Answer{Header: http.Header{}}
+	_, err = b.conns.Exchange(ctx, d.timing.probeTimeout, r, nil, nil, resp)
+	return err == nil && resp.Status == http.StatusOK
 }

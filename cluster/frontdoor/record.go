@@ -16,164 +16,172 @@ import (
 	"github.com/meridian-kms/meridian/region/sts"
 )
 
-// Marks that a recording puts into its history.
+// Markers written to the history file when a recording ends.
 const (
 	markFull = "the record is as long as it may become: later calls are missing"
 	markEnd  = "the record ends"
 )
 
-// maxRepeats bounds how many calls of unknown outcome, and how many access keys, a recorder remembers.
-const maxRepeats = 4096
+// maxRemembered bounds the recorder's maps of invocation IDs with unknown outcome and of access
+// keys.
+const maxRemembered = 4096
 
-// maxNames bounds the names that a file is tried under, when a front door goes on with a recording.
-const maxNames = 100
+// maxFileSuffix is the highest numeric suffix tried for a new file when a restarted front door
+// resumes a recording.
+const maxFileSuffix = 100
 
-// A Recording says what a front door records.
+// A Recording is the state of the front door's request recording.
 type Recording struct {
-	File  string `json:"file"` // empty: nothing is recorded
+	File  string `json:"file"` // path of the history file; empty if not recording
 	Calls uint64 `json:"calls"`
 	Bytes int64  `json:"bytes"`
-	Full  bool   `json:"full,omitempty"`  // it is as long as it may become, and ended
-	Error string `json:"error,omitempty"` // why nothing is recorded
+	Full  bool   `json:"full,omitempty"`  // the recording stopped at its size limit
+	Error string `json:"error,omitempty"` // why recording failed
 }
 
-// recorder writes the calls that pass a front door into a history, while an order says so. Calls that are on their way when a
-// recording begins count from its beginning, and those that are on their way when it ends have an unknown outcome: a
-// history explains itself.
+// recorder writes the requests that pass through the front door to a history file while recording
+// is enabled. To keep the history self-contained, a request in flight when recording starts is
+// logged as starting at time zero, and one in flight when recording stops is logged with an unknown
+// outcome.
 type recorder struct {
-	cluster string // its id
+	cluster string // cluster ID
 
-	mu       sync.Mutex
-	flights  map[*pendingCall]struct{} // calls that are on their way, whether they are recorded or not
-	flown    int                       // calls until now
-	clients  map[string]string         // names of connections
-	named    int                       // connections until now
-	accounts map[string]string         // of access keys, as answers said
-	order    order                     // that is obeyed
-	now      Recording
-	rec      *history.Recorder // nil: nothing is recorded
-	file     *os.File
-	// repeats has the start of each call of unknown outcome, by its invocation: the answer to a repetition may be that of the first
-	// attempt. Two generations bound it.
-	repeats, before map[string]time.Time
+	mu           sync.Mutex
+	inflight     map[*pendingCall]struct{} // tracked even while recording is off
+	requestCount int                       // total number of requests seen
+	clients      map[string]string         // client name in the history, by remote address
+	connCount    int                       // total number of connections seen
+	accounts     map[string]string         // account ID by access key, learned from response headers
+	config       recordConfig              // the record.json currently applied
+	status       Recording
+	rec          *history.Recorder // nil while not recording
+	file         *os.File
+	// These maps hold the start time of each request with an unknown outcome, by invocation ID. A
+	// retry is backdated to that time, because it may return the first attempt's result. The maps
+	// are two generations of one bounded cache.
+	firstAttempts, oldFirstAttempts map[string]time.Time
 }
 
-// pendingCall is a call on its way. It does not change: the end of a recording reads it while its node may answer.
+// pendingCall is an in-flight request. It is immutable, because stopping a recording reads it while
+// the request is still being served.
 type pendingCall struct {
 	call       history.Seen
-	came       time.Time
+	arrived    time.Time
 	invocation string
 	accessKey  string
 }
 
 func newRecorder(cluster string) *recorder {
 	return &recorder{
-		cluster: cluster, flights: map[*pendingCall]struct{}{}, clients: map[string]string{}, accounts: map[string]string{},
-		repeats: map[string]time.Time{}, before: map[string]time.Time{},
+		cluster: cluster, inflight: map[*pendingCall]struct{}{}, clients: map[string]string{}, accounts: map[string]string{},
+		firstAttempts: map[string]time.Time{}, oldFirstAttempts: map[string]time.Time{},
 	}
 }
 
-// begin notes a call that comes; nil: a history does not have such calls.
-func (r *recorder) begin(q *http.Request, region string, body []byte) *pendingCall {
-	name := operation(q)
-	if _, ok := kmsapi.Lookup(name); !ok || sigv4.ScopeService(q) == sts.Service {
+// begin registers an in-flight request. It returns nil for STS requests and unknown operations,
+// which are not recorded.
+func (r *recorder) begin(req *http.Request, region string, body []byte) *pendingCall {
+	name := operation(req)
+	if _, ok := kmsapi.Lookup(name); !ok || sigv4.ScopeService(req) == sts.Service {
 		return nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	client := r.clients[q.RemoteAddr]
+	client := r.clients[req.RemoteAddr]
 	if client == "" {
-		r.named++
-		client = fmt.Sprintf("c%d", r.named)
-		r.clients[q.RemoteAddr] = client
+		r.connCount++
+		client = fmt.Sprintf("c%d", r.connCount)
+		r.clients[req.RemoteAddr] = client
 	}
-	r.flown++
-	if q.Header.Get(awsjson.ConsistencyHeader) == "session" {
-		client = fmt.Sprintf("%s/%d", client, r.flown) // several clients may share a connection, so each call counts as a session of its own
+	r.requestCount++
+	if req.Header.Get(awsjson.ConsistencyHeader) == "session" {
+		client = fmt.Sprintf("%s/%d", client, r.requestCount) // clients may share a connection, so treat each request as its own session
 	}
-	f := &pendingCall{
-		came: time.Now(), invocation: q.Header.Get(invocationHeader), accessKey: sigv4.ScopeAccessKey(q),
-		call: history.Seen{Client: client, Region: region, Operation: name, Request: q.Header, Body: body},
+	pending := &pendingCall{
+		arrived: time.Now(), invocation: req.Header.Get(invocationHeader), accessKey: sigv4.ScopeAccessKey(req),
+		call: history.Seen{Client: client, Region: region, Operation: name, Request: req.Header, Body: body},
 	}
-	r.flights[f] = struct{}{}
-	return f
+	r.inflight[pending] = struct{}{}
+	return pending
 }
 
-// end notes how a call ended.
-func (r *recorder) end(f *pendingCall, a answer) {
-	if f == nil {
+// end records a request's response, and stops the recording if it has reached its size limit.
+func (r *recorder) end(pending *pendingCall, resp response) {
+	if pending == nil {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.flights, f)
-	if account := a.Header.Get(awsjson.AccountHeader); account != "" {
-		if len(r.accounts) >= maxRepeats {
+	delete(r.inflight, pending)
+	if account := resp.Header.Get(awsjson.AccountHeader); account != "" {
+		if len(r.accounts) >= maxRemembered {
 			clear(r.accounts)
 		}
-		r.accounts[f.accessKey] = account
+		r.accounts[pending.accessKey] = account
 	}
-	r.write(f, a)
-	if r.rec != nil && r.rec.Written() >= r.order.MaxBytes {
-		r.now.Full = true
+	r.write(pending, resp)
+	if r.rec != nil && r.rec.Written() >= r.config.MaxBytes {
+		r.status.Full = true
 		r.close(markFull)
 	}
 }
 
-// write puts a call into the history, if there is one.
-func (r *recorder) write(f *pendingCall, a answer) {
+// write appends a request and its response to the history, if recording is enabled.
+func (r *recorder) write(pending *pendingCall, resp response) {
 	if r.rec == nil {
 		return
 	}
-	came := f.came
-	for _, generation := range []map[string]time.Time{r.before, r.repeats} {
-		if first, ok := generation[f.invocation]; ok {
-			came = first
+	arrived := pending.arrived
+	for _, generation := range []map[string]time.Time{r.oldFirstAttempts, r.firstAttempts} {
+		if first, ok := generation[pending.invocation]; ok {
+			arrived = first
 		}
 	}
-	call := f.call
-	call.Status, call.Header, call.Answer = a.Status, a.Header, a.Body
-	call.Account = r.accounts[f.accessKey] // a call without an answer has the account that earlier answers named
-	now := r.rec.Now()                     // read before time.Since: the call may seem to start a little early, but never late
-	call.Start = max(now-time.Since(came).Nanoseconds(), 0)
-	if r.rec.Observe(call) == history.Unknown && f.invocation != "" {
-		if len(r.repeats) >= maxRepeats {
-			r.before, r.repeats = r.repeats, map[string]time.Time{}
+	call := pending.call
+	call.Status, call.Header, call.Answer = resp.Status, resp.Header, resp.Body
+	call.Account = r.accounts[pending.accessKey] // use the cached account, because this request may have no response
+	now := r.rec.Now()                           // read before time.Since, so that the start time errs early and never late
+	call.Start = max(now-time.Since(arrived).Nanoseconds(), 0)
+	if r.rec.Observe(call) == history.Unknown && pending.invocation != "" {
+		if len(r.firstAttempts) >= maxRemembered {
+			r.oldFirstAttempts, r.firstAttempts = r.firstAttempts, map[string]time.Time{}
 		}
-		r.repeats[f.invocation] = came
+		r.firstAttempts[pending.invocation] = arrived
 	}
-	r.now.Calls++
-	r.now.Bytes = r.rec.Written()
+	r.status.Calls++
+	r.status.Bytes = r.rec.Written()
 }
 
-// obey follows an order from now on. The zero order ends a recording.
-func (r *recorder) obey(o order) {
+// apply starts, switches or stops the recording to match cfg; the zero value stops it. If cfg is
+// unchanged, apply only flushes the file.
+func (r *recorder) apply(cfg recordConfig) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if o == r.order {
+	if cfg == r.config {
 		if r.rec != nil && r.rec.Flush() != nil {
-			r.now.Error = "the file cannot be written: see the front door's log"
+			r.status.Error = "the file cannot be written: see the front door's log"
 		}
 		return
 	}
 	r.close(markEnd)
-	r.order, r.now = o, Recording{File: o.File}
-	if o.File == "" {
+	r.config, r.status = cfg, Recording{File: cfg.File}
+	if cfg.File == "" {
 		return
 	}
 	if err := r.open(); err != nil {
-		r.now.Error = err.Error()
+		r.status.Error = err.Error()
 	}
 }
 
-// open begins a file. One that is there already was begun by a front door that ended: the next one goes on in another.
+// open creates the history file. If an earlier front door process already created it, open appends
+// a numeric suffix to the name.
 func (r *recorder) open() (err error) {
 	for n := 2; ; n++ {
-		r.file, err = os.OpenFile(r.now.File, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-		if !errors.Is(err, fs.ErrExist) || n > maxNames {
+		r.file, err = os.OpenFile(r.status.File, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		if !errors.Is(err, fs.ErrExist) || n > maxFileSuffix {
 			break
 		}
-		r.now.File = fmt.Sprintf("%s.%d", r.order.File, n)
+		r.status.File = fmt.Sprintf("%s.%d", r.config.File, n)
 	}
 	if err != nil {
 		return err
@@ -182,32 +190,33 @@ func (r *recorder) open() (err error) {
 	return err
 }
 
-// close ends the file. What is on its way has an unknown outcome.
+// close logs the in-flight requests with an unknown outcome, writes mark and closes the history
+// file.
 func (r *recorder) close(mark string) {
 	if r.rec == nil {
 		return
 	}
-	for f := range r.flights {
-		r.write(f, answer{})
+	for pending := range r.inflight {
+		r.write(pending, response{})
 	}
 	r.rec.Mark(mark)
-	r.now.Bytes = r.rec.Written()
+	r.status.Bytes = r.rec.Written()
 	if err := errors.Join(r.rec.Close(), r.file.Close()); err != nil {
-		r.now.Error = err.Error()
+		r.status.Error = err.Error()
 	}
 	r.rec, r.file = nil, nil
 }
 
-// forget forgets a connection that ended.
+// forget drops the client name of a closed connection.
 func (r *recorder) forget(addr string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.clients, addr)
 }
 
-// state is what is recorded now.
+// state returns a snapshot of the recording's state.
 func (r *recorder) state() Recording {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.now
+	return r.status
 }

@@ -14,8 +14,9 @@ import (
 	"github.com/meridian-kms/meridian/region/awsjson"
 )
 
-// asks is a request of a caller.
-func asks(addr, operation, accessKey string, header ...string) *http.Request {
+// newRequest builds a KMS request from remote address addr. The header arguments alternate names
+// and values.
+func newRequest(addr, operation, accessKey string, header ...string) *http.Request {
 	r := &http.Request{RemoteAddr: addr, Header: http.Header{}, URL: &url.URL{Path: "/"}}
 	r.Header.Set("X-Amz-Target", "TrentService."+operation)
 	r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential="+accessKey+"/20260101/us-east-1/kms/aws4_request, SignedHeaders=host, Signature=0")
@@ -28,7 +29,7 @@ func asks(addr, operation, accessKey string, header ...string) *http.Request {
 func record(t *testing.T, r *recorder, maxBytes int64) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "run.jsonl")
-	r.obey(order{orderFormat, file, maxBytes})
+	r.apply(recordConfig{recordConfigFormat, file, maxBytes})
 	if s := r.state(); s.Error != "" || s.File != file {
 		t.Fatalf("%+v", s)
 	}
@@ -48,26 +49,26 @@ func recorded(t *testing.T, file string) *history.History {
 	return h
 }
 
-// TestRecorderExplainsItself: a history has the calls that are on their way at its beginning and at its end. A repeated call begins at its
-// first attempt there, because the answer may be that of the first attempt.
-func TestRecorderExplainsItself(t *testing.T) {
+// TestRecorderInFlightAndRetries checks that the history includes requests in flight when recording
+// starts or stops, and that a retry is backdated to its first attempt.
+func TestRecorderInFlightAndRetries(t *testing.T) {
 	r := newRecorder("cluster")
 	body := []byte(`{"KeyId":"k","Description":"d"}`)
-	before := r.begin(asks("a", "UpdateKeyDescription", "test"), "us-east-1", body)
+	before := r.begin(newRequest("a", "UpdateKeyDescription", "test"), "us-east-1", body)
 	file := record(t, r, 1<<20)
-	r.end(before, answer{200, http.Header{}, nil})
-	first := r.begin(asks("a", "DisableKey", "test", invocationHeader, "i1"), "us-east-1", body)
-	r.end(first, answer{500, http.Header{}, []byte(`{"__type":"KMSInternalException"}`)})
-	between := r.begin(asks("b", "DescribeKey", "test", "X-Meridian-Consistency", "session"), "us-east-1", body)
-	r.end(between, answer{200, http.Header{}, []byte(`{}`)})
-	again := r.begin(asks("b", "DisableKey", "test", invocationHeader, "i1"), "us-east-1", body)
-	r.end(again, answer{200, http.Header{}, nil})
-	if r.begin(asks("a", "NoSuchOperation", "test"), "us-east-1", body) != nil {
+	r.end(before, response{200, http.Header{}, nil})
+	first := r.begin(newRequest("a", "DisableKey", "test", invocationHeader, "i1"), "us-east-1", body)
+	r.end(first, response{500, http.Header{}, []byte(`{"__type":"KMSInternalException"}`)})
+	between := r.begin(newRequest("b", "DescribeKey", "test", "X-Meridian-Consistency", "session"), "us-east-1", body)
+	r.end(between, response{200, http.Header{}, []byte(`{}`)})
+	again := r.begin(newRequest("b", "DisableKey", "test", invocationHeader, "i1"), "us-east-1", body)
+	r.end(again, response{200, http.Header{}, nil})
+	if r.begin(newRequest("a", "NoSuchOperation", "test"), "us-east-1", body) != nil {
 		t.Error("a call of no operation is on its way")
 	}
-	open := r.begin(asks("c", "EnableKey", "AKIAOTHER", invocationHeader, "i2"), "eu-west-1", body)
-	r.obey(order{})
-	r.end(open, answer{200, http.Header{}, nil})
+	open := r.begin(newRequest("c", "EnableKey", "AKIAOTHER", invocationHeader, "i2"), "eu-west-1", body)
+	r.apply(recordConfig{})
+	r.end(open, response{200, http.Header{}, nil})
 	if r.state().File != "" {
 		t.Errorf("still recording: %+v", r.state())
 	}
@@ -92,23 +93,25 @@ func TestRecorderExplainsItself(t *testing.T) {
 	}
 }
 
-// TestAFlightDoesNotChange: a recording that ends reads the flights that are in the air, under its own lock.
-func TestAFlightDoesNotChange(t *testing.T) {
+// TestPendingCallIsImmutable checks that end does not modify a pendingCall, which a stopping
+// recording may also read.
+func TestPendingCallIsImmutable(t *testing.T) {
 	r := newRecorder("cluster")
-	f := r.begin(asks("a", "DescribeKey", "test"), "us-east-1", []byte(`{"KeyId":"k"}`))
+	f := r.begin(newRequest("a", "DescribeKey", "test"), "us-east-1", []byte(`{"KeyId":"k"}`))
 	before := *f
-	r.end(f, answer{200, http.Header{}, []byte(`{}`)})
+	r.end(f, response{200, http.Header{}, []byte(`{}`)})
 	if !reflect.DeepEqual(*f, before) {
 		t.Errorf("its end made %+v of %+v", *f, before)
 	}
 }
 
-// TestRecorderIsBounded: it ends by itself, and says so; the next front door goes on in another file.
+// TestRecorderIsBounded checks that recording stops at the size limit and reports it, and that a
+// restarted front door continues in a new file.
 func TestRecorderIsBounded(t *testing.T) {
 	r := newRecorder("cluster")
 	file := record(t, r, 4096)
 	for range 200 {
-		r.end(r.begin(asks("a", "DescribeKey", "test"), "us-east-1", []byte(`{"KeyId":"k"}`)), answer{200, http.Header{}, []byte(`{}`)})
+		r.end(r.begin(newRequest("a", "DescribeKey", "test"), "us-east-1", []byte(`{"KeyId":"k"}`)), response{200, http.Header{}, []byte(`{}`)})
 	}
 	s := r.state()
 	if !s.Full || s.Calls >= 200 || s.Bytes < 4096 || s.Bytes > 8192 {
@@ -118,39 +121,41 @@ func TestRecorderIsBounded(t *testing.T) {
 		t.Errorf("%d calls, %+v", len(h.Entries), h.Marks)
 	}
 	next := newRecorder("cluster")
-	next.obey(order{orderFormat, file, 4096})
+	next.apply(recordConfig{recordConfigFormat, file, 4096})
 	if s := next.state(); s.File != file+".2" || s.Error != "" {
 		t.Errorf("%+v", s)
 	}
-	next.obey(order{})
-	next.obey(order{orderFormat, filepath.Join(t.TempDir(), "no", "such", "folder"), 4096})
+	next.apply(recordConfig{})
+	next.apply(recordConfig{recordConfigFormat, filepath.Join(t.TempDir(), "no", "such", "folder"), 4096})
 	if s := next.state(); s.Error == "" {
 		t.Errorf("a file that cannot be: %+v", s)
 	}
 }
 
-// TestRecorderKnowsAccounts: what an answer said of a caller is remembered for calls that have none.
-func TestRecorderKnowsAccounts(t *testing.T) {
+// TestRecorderCachesAccounts checks that a request without a response is attributed to the account
+// from an earlier response for the same access key.
+func TestRecorderCachesAccounts(t *testing.T) {
 	r := newRecorder("cluster")
 	file := record(t, r, 1<<20)
 	answered := http.Header{awsjson.AccountHeader: {"111122223333"}}
-	r.end(r.begin(asks("a", "CreateAlias", "AKIAALICE"), "us-east-1", []byte(`{}`)), answer{200, answered, nil})
-	r.end(r.begin(asks("a", "DeleteAlias", "AKIAALICE"), "us-east-1", []byte(`{}`)), answer{0, http.Header{}, nil})
-	r.end(r.begin(asks("a", "CreateAlias", "test"), "us-east-1", []byte(`{}`)), answer{200, http.Header{awsjson.AccountHeader: {"000000000000"}}, nil})
-	r.obey(order{})
+	r.end(r.begin(newRequest("a", "CreateAlias", "AKIAALICE"), "us-east-1", []byte(`{}`)), response{200, answered, nil})
+	r.end(r.begin(newRequest("a", "DeleteAlias", "AKIAALICE"), "us-east-1", []byte(`{}`)), response{0, http.Header{}, nil})
+	r.end(r.begin(newRequest("a", "CreateAlias", "test"), "us-east-1", []byte(`{}`)), response{200, http.Header{awsjson.AccountHeader: {"000000000000"}}, nil})
+	r.apply(recordConfig{})
 	h := recorded(t, file)
 	if h.Entries[0].Account != "111122223333" || h.Entries[1].Account != "111122223333" || h.Entries[2].Account != "" {
 		t.Errorf("%+v", h.Entries)
 	}
 }
 
-// FuzzParseOrder: what is taken names a file and a size.
-func FuzzParseOrder(f *testing.F) {
+// FuzzParseRecordConfig checks that every accepted record.json has an absolute path and a positive
+// size.
+func FuzzParseRecordConfig(f *testing.F) {
 	f.Add([]byte(`{"format":1,"file":"/tmp/run.jsonl","maxBytes":100}`))
 	f.Add([]byte(`{"format":2}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		o, err := parseOrder(b)
-		if (err == nil) != (filepath.IsAbs(o.File) && o.MaxBytes > 0 && o.Format == orderFormat) {
+		o, err := parseRecordConfig(b)
+		if (err == nil) != (filepath.IsAbs(o.File) && o.MaxBytes > 0 && o.Format == recordConfigFormat) {
 			t.Errorf("%+v, %v", o, err)
 		}
 	})

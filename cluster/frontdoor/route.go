@@ -10,8 +10,9 @@ import (
 	"github.com/meridian-kms/meridian/region/sts"
 )
 
-// route finds the Region of a call: that of the port; else the one that the caller signed for; else the one in the
-// host name. A signature that names none is wrong in a way that any node can tell.
+// route selects a request's Region from, in order of precedence, the port, the SigV4 credential
+// scope and the host name. A request with a malformed signature goes to the first Region, whose
+// node returns the proper error.
 func (d *Door) route(r *http.Request, region string) (*pool, *kmsapi.Fault) {
 	if region == "" {
 		region = sigv4.ScopeRegion(r)
@@ -21,7 +22,7 @@ func (d *Door) route(r *http.Request, region string) (*pool, *kmsapi.Fault) {
 			region = host
 		}
 	}
-	if region == "" && !claimsSignature(r) {
+	if region == "" && !hasSignature(r) {
 		return nil, kmsapi.Errorf(kmsapi.MissingAuthenticationTokenException, "Missing Authentication Token")
 	}
 	if region == "" {
@@ -29,7 +30,8 @@ func (d *Door) route(r *http.Request, region string) (*pool, *kmsapi.Fault) {
 	}
 	p, ok := d.regions[region]
 	if !ok && sigv4.ScopeService(r) == sts.Service && region == sts.GlobalRegion {
-		p, ok = d.regions[d.file.Regions[0].Name], true // clients of the one global endpoint sign for a Region of its own
+		// Clients of the global STS endpoint sign for a fixed Region, which the cluster may lack.
+		p, ok = d.regions[d.file.Regions[0].Name], true
 	}
 	if !ok {
 		return nil, kmsapi.Errorf(kmsapi.InvalidSignatureException,
@@ -38,12 +40,12 @@ func (d *Door) route(r *http.Request, region string) (*pool, *kmsapi.Fault) {
 	return p, nil
 }
 
-// claimsSignature says whether there is anything that is meant as a signature.
-func claimsSignature(r *http.Request) bool {
+// hasSignature reports whether the request carries a signature, valid or not.
+func hasSignature(r *http.Request) bool {
 	return strings.Join(r.Header.Values("Authorization"), "") != "" || strings.Contains(r.URL.RawQuery, "X-Amz-Signature=")
 }
 
-// hostRegion is the Region in a host kms.<region>.<anything>.
+// hostRegion extracts the Region from a host name of the form kms.<region>.<domain>, or returns "".
 func hostRegion(host string) string {
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h

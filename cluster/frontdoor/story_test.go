@@ -26,33 +26,34 @@ import (
 	"github.com/meridian-kms/meridian/region/node"
 )
 
-// slowly makes material as a busy machine does.
-type slowly struct{}
+// slowGenerator simulates a loaded host by taking 20 seconds to generate an RSA key.
+type slowGenerator struct{}
 
 // Generate implements region.Generator.
-func (slowly) Generate(ctx context.Context, _, spec string) (primitive.Material, error) {
+func (slowGenerator) Generate(ctx context.Context, _, spec string) (primitive.Material, error) {
 	if strings.HasPrefix(spec, "RSA_") {
 		select {
 		case <-time.After(20 * time.Second):
 		case <-ctx.Done():
 			return primitive.Material{}, ctx.Err()
 		}
-		spec = "ECC_NIST_P256" // nobody signs with it
+		spec = "ECC_NIST_P256" // a cheap substitute; the test never uses the key
 	}
 	return builtin.Set().Generate(spec, rand.Reader)
 }
 
-// TestAKeyThatTakesLongIsMade: a caller gets its RSA key after twenty seconds, at the first attempt and through any node.
-func TestAKeyThatTakesLongIsMade(t *testing.T) {
+// TestSlowKeyGeneration checks that a 20-second RSA key generation succeeds on the first attempt
+// through any node.
+func TestSlowKeyGeneration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{
-			Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 3}, Change: func(c *node.Config) { c.Generator = slowly{} },
+			Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 3}, Change: func(c *node.Config) { c.Generator = slowGenerator{} },
 		})
 		us, once := c.KMS("us-east-1"), func(o *kms.Options) { o.RetryMaxAttempts = 1 }
-		for range 3 { // nodes take turns
-			began := time.Now()
-			made, err := us.CreateKey(t.Context(), &kms.CreateKeyInput{KeySpec: "RSA_4096", KeyUsage: "SIGN_VERIFY"}, once)
-			if took := time.Since(began).Round(time.Second); err != nil || took != 20*time.Second || made.KeyMetadata.KeySpec != "RSA_4096" {
+		for range 3 { // reach each node once
+			start := time.Now()
+			created, err := us.CreateKey(t.Context(), &kms.CreateKeyInput{KeySpec: "RSA_4096", KeyUsage: "SIGN_VERIFY"}, once)
+			if took := time.Since(start).Round(time.Second); err != nil || took != 20*time.Second || created.KeyMetadata.KeySpec != "RSA_4096" {
 				t.Errorf("after %v: %v", took, err)
 			}
 			time.Sleep(150 * time.Millisecond)
@@ -60,8 +61,9 @@ func TestAKeyThatTakesLongIsMade(t *testing.T) {
 	})
 }
 
-// TestRecordedCallsAreJudged records what callers do, lets the judges check it, and plants a read that returns an older value.
-func TestRecordedCallsAreJudged(t *testing.T) {
+// TestRecordedHistoryIsLinearizable records real requests and runs the linearizability checker on
+// them. It then injects a stale read, which the checker must detect.
+func TestRecordedHistoryIsLinearizable(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "run.jsonl")
 	var key string
 	synctest.Test(t, func(t *testing.T) {
@@ -78,7 +80,7 @@ func TestRecordedCallsAreJudged(t *testing.T) {
 		for _, text := range []string{"one", "two", "three"} {
 			_, err := us.UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionInput{KeyId: &key, Description: &text})
 			kmstest.OK(t, err)
-			time.Sleep(time.Second) // calls of the same instant have no order
+			time.Sleep(time.Second) // separate the requests in virtual time, or they would count as concurrent
 			_, err = us.Describe(key)
 			kmstest.OK(t, err)
 			time.Sleep(time.Second)
@@ -87,7 +89,7 @@ func TestRecordedCallsAreJudged(t *testing.T) {
 		if kmstest.OK(t, err); done.File != file || done.Bytes == 0 {
 			t.Errorf("recorded %+v", done)
 		}
-		_, err = us.Describe(key) // which is not recorded
+		_, err = us.Describe(key) // must not be recorded
 		kmstest.OK(t, err)
 		text, err := os.ReadFile(file)
 		kmstest.OK(t, err)

@@ -23,12 +23,13 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// traced is two Regions of two nodes and a front door, which follow calls, and a client of the front door.
+// traced is a test cluster with tracing enabled: two Regions of two nodes, a front door and a KMS
+// client.
 type traced struct {
 	*nodetest.Cluster
 	spans    *tracetest.InMemoryExporter
 	client   *kms.Client
-	follower string // the one node that the front door passes calls to
+	follower string // the only node that the front door forwards to
 }
 
 func newTraced(t *testing.T) *traced {
@@ -38,7 +39,7 @@ func newTraced(t *testing.T) *traced {
 	tracer := trace.New(provider)
 	w.Cluster = nodetest.NewWith(t, func(c *node.Config) { c.Tracer = tracer }, 2, "us-east-1", "eu-west-1")
 	w.Ready()
-	file := w.File // as the front door sees it
+	file := w.File // the front door's copy of the configuration, reduced to one follower
 	east := file.Regions[0]
 	east.Nodes = slices.DeleteFunc(slices.Clone(east.Nodes), func(n layout.Node) bool {
 		return w.Nodes[n.Name].Status().Role == control.Leader
@@ -61,8 +62,9 @@ func newTraced(t *testing.T) *traced {
 	return w
 }
 
-// of returns the spans of the trace in which a span of a name is, and what each is below.
-func (w *traced) of(name string) (spans tracetest.SpanStubs, above map[string]string) {
+// traceOf returns the spans of the first trace that contains a span called name, and their IDs
+// keyed by "child < parent" name pairs.
+func (w *traced) traceOf(name string) (spans tracetest.SpanStubs, edges map[string]string) {
 	all := w.spans.GetSpans()
 	at := slices.IndexFunc(all, func(s tracetest.SpanStub) bool { return s.Name == name })
 	if at < 0 {
@@ -75,40 +77,40 @@ func (w *traced) of(name string) (spans tracetest.SpanStubs, above map[string]st
 			names[s.SpanContext.SpanID().String()] = s.Name
 		}
 	}
-	above = map[string]string{}
+	edges = map[string]string{}
 	for _, s := range spans {
-		above[s.Name+" < "+names[s.Parent.SpanID().String()]] = s.SpanContext.SpanID().String()
+		edges[s.Name+" < "+names[s.Parent.SpanID().String()]] = s.SpanContext.SpanID().String()
 	}
-	return spans, above
+	return spans, edges
 }
 
-// TestOneTraceOfReplicateKey follows a ReplicateKey from the front door through a follower to the leader, into its log, to
-// the other Region's log, and back.
+// TestOneTraceOfReplicateKey checks that one trace covers a ReplicateKey request through the front
+// door, a follower, the leader, both Regions' logs and the status sent back.
 func TestOneTraceOfReplicateKey(t *testing.T) {
 	w := newTraced(t)
-	made, err := w.client.CreateKey(t.Context(), &kms.CreateKeyInput{MultiRegion: aws.Bool(true)})
+	created, err := w.client.CreateKey(t.Context(), &kms.CreateKeyInput{MultiRegion: aws.Bool(true)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.client.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: made.KeyMetadata.KeyId, ReplicaRegion: aws.String("eu-west-1")}); err != nil {
+	if _, err := w.client.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: created.KeyMetadata.KeyId, ReplicaRegion: aws.String("eu-west-1")}); err != nil {
 		t.Fatal(err)
 	}
 	want := []string{
 		"front door < ", "pass to node < front door", "node ReplicateKey < pass to node", "forward to leader < node ReplicateKey",
 		"leader ReplicateKey < forward to leader",
-		"ask Region < leader ReplicateKey",                 // for its consent
-		"decide < leader ReplicateKey",                     // here
+		"ask Region < leader ReplicateKey",                 // consent request to the destination Region
+		"decide < leader ReplicateKey",                     // in the source Region
 		"append to log < decide",                           //
-		"tell Region < append to log",                      // as soon as it is applied
-		"ask Region < tell Region",                         // over the bus
-		"hear Region < ask Region", "decide < hear Region", // there
+		"tell Region < append to log",                      // replication starts once the record is applied
+		"ask Region < tell Region",                         // over NATS
+		"hear Region < ask Region", "decide < hear Region", // in the destination Region
 	}
 	var spans tracetest.SpanStubs
-	var above map[string]string
+	var edges map[string]string
 	missing := func() (missing []string) {
-		spans, above = w.of("node ReplicateKey")
+		spans, edges = w.traceOf("node ReplicateKey")
 		for _, relation := range want {
-			if above[relation] == "" {
+			if edges[relation] == "" {
 				missing = append(missing, relation)
 			}
 		}
@@ -122,16 +124,16 @@ func TestOneTraceOfReplicateKey(t *testing.T) {
 	w.Eventually("the whole way is one trace", func() bool { return len(missing()) == 0 })
 	t.Logf("\n%s", tree(spans))
 
-	// The status that the other Region sends back is part of it, too.
+	// The status that the destination Region sends back belongs to the same trace.
 	w.Eventually("the answer comes back in the same trace", func() bool {
-		spans, _ = w.of("node ReplicateKey")
-		told := map[string]bool{}
+		spans, _ = w.traceOf("node ReplicateKey")
+		destinations := map[string]bool{}
 		for _, s := range spans {
 			if s.Name == "tell Region" {
-				told[attribute(s, "meridian.to")] = true
+				destinations[attribute(s, "meridian.to")] = true
 			}
 		}
-		return told["eu-west-1"] && told["us-east-1"]
+		return destinations["eu-west-1"] && destinations["us-east-1"]
 	})
 	for _, s := range spans {
 		if id := attribute(s, "meridian.request_id"); s.Name == "front door" && len(id) != 36 {
@@ -140,15 +142,16 @@ func TestOneTraceOfReplicateKey(t *testing.T) {
 	}
 }
 
-// TestSpansTellNoSecret looks for what a span must not hold.
-func TestSpansTellNoSecret(t *testing.T) {
+// TestSpansContainNoSecrets checks that spans contain no plaintext, description, encryption context
+// or credentials.
+func TestSpansContainNoSecrets(t *testing.T) {
 	w := newTraced(t)
-	made, err := w.client.CreateKey(t.Context(), &kms.CreateKeyInput{Policy: nil, Description: aws.String("words-of-a-description")})
+	created, err := w.client.CreateKey(t.Context(), &kms.CreateKeyInput{Policy: nil, Description: aws.String("words-of-a-description")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	sealed, err := w.client.Encrypt(t.Context(), &kms.EncryptInput{
-		KeyId: made.KeyMetadata.KeyId, Plaintext: []byte("words-of-a-plaintext"), EncryptionContext: map[string]string{"context-name": "context-value"},
+		KeyId: created.KeyMetadata.KeyId, Plaintext: []byte("words-of-a-plaintext"), EncryptionContext: map[string]string{"context-name": "context-value"},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -158,7 +161,7 @@ func TestSpansTellNoSecret(t *testing.T) {
 	}
 	w.Eventually("all three calls are traced", func() bool {
 		for _, name := range []string{"leader CreateKey", "node Encrypt", "node Decrypt"} {
-			if spans, _ := w.of(name); spans == nil {
+			if spans, _ := w.traceOf(name); spans == nil {
 				return false
 			}
 		}
@@ -183,7 +186,7 @@ func attribute(s tracetest.SpanStub, name string) string {
 	return ""
 }
 
-// tree draws a trace.
+// tree renders a trace as an indented span tree.
 func tree(spans tracetest.SpanStubs) string {
 	slices.SortFunc(spans, func(a, b tracetest.SpanStub) int { return a.StartTime.Compare(b.StartTime) })
 	var b strings.Builder

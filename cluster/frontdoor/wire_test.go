@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// A node closes idle connections when it stops. The front door must not send a change over one of them, because it could not tell
-// whether the node carried it out.
-func TestAClosedConnectionTakesNoCall(t *testing.T) {
-	d := newDoor(t, "eu-west-1")
+// A node closes its idle connections when it stops. The front door must not send a write over a
+// closed connection, because the outcome would be unknown.
+func TestClosedConnectionIsNotReused(t *testing.T) {
+	d := newTestDoor(t, "eu-west-1")
 	node := d.nodes["eu-west-1/1"]
 	for range 20 {
 		if resp, body := send(t, d.signed(t, "eu-west-1", "CreateKey")); resp.StatusCode != http.StatusTeapot {
@@ -19,16 +19,16 @@ func TestAClosedConnectionTakesNoCall(t *testing.T) {
 	}
 }
 
-// A response that a node sends without a request is not taken for the answer to the next call.
-func TestAnAnswerWithoutACallReachesNobody(t *testing.T) {
-	d := newDoor(t, "eu-west-1")
+// An unsolicited response from a node must not be returned as the response to the next request.
+func TestUnsolicitedResponseIsDropped(t *testing.T) {
+	d := newTestDoor(t, "eu-west-1")
 	d.nodes["eu-west-1/1"].do = func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		c, out, _ := w.(http.Hijacker).Hijack()
 		defer c.Close()
 		_, _ = out.WriteString("HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\n" + string(body) + "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nothers")
 		_ = out.Flush()
-		_, _ = io.Copy(io.Discard, c) // until the front door has seen it
+		_, _ = io.Copy(io.Discard, c) // block until the front door closes the connection
 	}
 	for range 10 {
 		if _, body := send(t, d.signed(t, "eu-west-1", "Decrypt")); body != `{"a":1}` {

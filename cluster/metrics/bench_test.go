@@ -19,16 +19,16 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// BenchmarkObserved encrypts 32 bytes at a node, and reports what counting the call and a tracer that is off take of the
-// time in which the node answers it, by the node's own metrics.
+// BenchmarkObserved measures the overhead of metrics and disabled tracing as a share of a node's
+// latency for a 32-byte Encrypt request.
 func BenchmarkObserved(b *testing.B) {
 	c := nodetest.New(b, 1, "us-east-1")
 	c.Ready()
-	made, err := c.Client("us-east-1/1").CreateKey(b.Context(), &kms.CreateKeyInput{})
+	created, err := c.Client("us-east-1/1").CreateKey(b.Context(), &kms.CreateKeyInput{})
 	if err != nil {
 		b.Fatal(err)
 	}
-	body := fmt.Appendf(nil, `{"KeyId":%q,"Plaintext":"MTIzNDU2Nzg5MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTI="}`, aws.ToString(made.KeyMetadata.KeyId))
+	body := fmt.Appendf(nil, `{"KeyId":%q,"Plaintext":"MTIzNDU2Nzg5MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTI="}`, aws.ToString(created.KeyMetadata.KeyId))
 	url := "http://" + c.File.Regions[0].Nodes[0].KMS + "/"
 	signed, err := http.NewRequestWithContext(b.Context(), http.MethodPost, url, http.NoBody)
 	if err != nil {
@@ -43,31 +43,31 @@ func BenchmarkObserved(b *testing.B) {
 	}
 	m := c.Nodes["us-east-1/1"].Metrics()
 	var none *trace.Tracer
-	const repeats = 50 // one is shorter than what a clock tells
+	const repeats = 50 // a single iteration is shorter than the clock's resolution
 	var observing time.Duration
 	observed := 0
 	for b.Loop() {
 		r := signed.Clone(b.Context())
 		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-		answer, err := http.DefaultClient.Do(r)
+		resp, err := http.DefaultClient.Do(r)
 		if err != nil {
 			b.Fatal(err)
 		}
-		_, _ = io.Copy(io.Discard, answer.Body)
-		answer.Body.Close()
-		if answer.StatusCode != http.StatusOK {
-			b.Fatal(answer.Status)
+		_, _ = io.Copy(io.Discard, resp.Body)
+		resp.Body.Close()
+		if resp.StatusCode != http.StatusOK {
+			b.Fatal(resp.Status)
 		}
-		began := time.Now()
+		start := time.Now()
 		for range repeats {
 			untraced(none, signed.Header)
-			m.Called("DescribeKey", "", time.Millisecond, false) // not Encrypt: its times are read below
+			m.Called("DescribeKey", "", time.Millisecond, false) // not Encrypt, whose latency histogram is read below
 		}
-		observing += time.Since(began)
+		observing += time.Since(start)
 		observed += repeats
 	}
-	answering := scrape(b, url+"metrics")["meridian_call_duration_seconds"]
-	for _, series := range answering.Metric {
+	latency := scrape(b, url+"metrics")["meridian_call_duration_seconds"]
+	for _, series := range latency.Metric {
 		h := series.GetHistogram()
 		for _, l := range series.Label {
 			if l.GetValue() != "Encrypt" {
@@ -82,7 +82,7 @@ func BenchmarkObserved(b *testing.B) {
 	}
 }
 
-// untraced is what a call that is not traced does about it.
+// untraced makes the tracing calls of one request, to measure their cost when tracing is disabled.
 func untraced(t *trace.Tracer, h http.Header) {
 	ctx, root := t.Arrive(context.Background(), "node Encrypt", h)
 	_, span := trace.Start(ctx, "decide")

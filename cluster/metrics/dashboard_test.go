@@ -14,8 +14,8 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// board is what is held of a dashboard.
-type board struct {
+// grafanaDashboard holds the fields of the dashboard's JSON that the tests check.
+type grafanaDashboard struct {
 	Title  string
 	Panels []struct {
 		ID          int
@@ -29,13 +29,14 @@ type board struct {
 	}
 }
 
-// TestDashboardNamesMetricsThatExist reads the dashboard.
+// TestDashboardNamesMetricsThatExist checks that the dashboard queries only documented metrics, and
+// that its panels have descriptions and do not overlap.
 func TestDashboardNamesMetricsThatExist(t *testing.T) {
 	text, err := os.ReadFile(reference)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var b board
+	var b grafanaDashboard
 	if err := json.Unmarshal([]byte(metrics.Dashboard()), &b); err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +50,7 @@ func TestDashboardNamesMetricsThatExist(t *testing.T) {
 	}
 	names := regexp.MustCompile(`meridian_[a-z_]+`)
 	used, ids := []string{}, []int{}
-	taken := map[[2]int]string{} // cells of the grid
+	taken := map[[2]int]string{} // panel title by occupied grid cell
 	for _, p := range b.Panels {
 		if p.Title == "" || slices.Contains(ids, p.ID) {
 			t.Errorf("panel %d %q: without a title, or its id is taken", p.ID, p.Title)
@@ -95,7 +96,8 @@ func TestDashboardNamesMetricsThatExist(t *testing.T) {
 	}
 }
 
-// TestScrapeConfig has every process in it once, but for nodes that only their own machine can ask.
+// TestScrapeConfig checks that every process is scraped once, except remote nodes that listen only
+// on loopback.
 func TestScrapeConfig(t *testing.T) {
 	file := &layout.Cluster{Host: "127.0.0.1", Port: 4600, Regions: []layout.Region{
 		{Name: "us-east-1", Nodes: []layout.Node{{KMS: "127.0.0.1:4611"}, {KMS: "127.0.0.1:4612"}}},
@@ -127,7 +129,8 @@ func TestScrapeConfig(t *testing.T) {
 	}
 }
 
-// TestAlertsNameMetricsThatExist reads the alert rules.
+// TestAlertsNameMetricsThatExist checks that each alert rule has a severity and description, and
+// queries only documented metrics.
 func TestAlertsNameMetricsThatExist(t *testing.T) {
 	text, err := os.ReadFile(reference)
 	if err != nil {

@@ -1,6 +1,7 @@
-// Package metrics has what Prometheus and Grafana need to watch a cluster: a configuration that scrapes all its processes,
-// and a dashboard. testdata/metrics.txt lists every metric, those of nodes (region/node/metrics) and of the front door alike.
+// Package metrics provides monitoring configuration for a cluster: a Prometheus scrape
+// configuration, alert rules and a Grafana dashboard.
 //
-// It promises that every metric on the dashboard exists and that the list is what is served: tests hold both. It starts no
-// goroutine.
+// The file testdata/metrics.txt lists every metric of the nodes (see region/node/metrics) and the
+// front door. Tests check that the list matches the served metrics, and that the dashboard and
+// alerts use only listed metrics.
 package metrics

@@ -28,10 +28,10 @@ import (
 
 var update = flag.Bool("update", false, "write the list of metrics anew")
 
-// reference lists the metrics that dashboards and alerts of users rest on.
+// reference is the golden list of metrics, which users' dashboards and alerts depend on.
 const reference = "testdata/metrics.txt"
 
-// TestReference compares the list of metrics with what nodes and a front door serve.
+// TestReference compares the golden list with the metrics that a node and a front door serve.
 func TestReference(t *testing.T) {
 	c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 	c.Ready()
@@ -77,7 +77,7 @@ func TestReference(t *testing.T) {
 	}
 }
 
-// TestConventions holds the names to Prometheus's conventions.
+// TestConventions checks that the metrics follow Prometheus naming conventions.
 func TestConventions(t *testing.T) {
 	text, err := os.ReadFile(reference)
 	if err != nil {
@@ -108,16 +108,17 @@ func TestConventions(t *testing.T) {
 	}
 }
 
-// TestLabelsTellNothing looks for what must not be in any label, after calls that hold it.
-func TestLabelsTellNothing(t *testing.T) {
+// TestLabelsContainNoUserData checks that key IDs, aliases and other request data never appear in
+// metric labels, and that label cardinality is bounded.
+func TestLabelsContainNoUserData(t *testing.T) {
 	c := nodetest.New(t, 1, "us-east-1")
 	c.Ready()
 	client := c.Client("us-east-1/1")
-	made, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{Description: aws.String("words-of-a-description")})
+	created, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{Description: aws.String("words-of-a-description")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	key := aws.ToString(made.KeyMetadata.KeyId)
+	key := aws.ToString(created.KeyMetadata.KeyId)
 	if _, err := client.CreateAlias(t.Context(), &kms.CreateAliasInput{AliasName: aws.String("alias/name-of-an-alias"), TargetKeyId: &key}); err != nil {
 		t.Fatal(err)
 	}
@@ -127,23 +128,23 @@ func TestLabelsTellNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, _ = client.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: sealed.CiphertextBlob}) // without its context: refused
+	_, _ = client.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: sealed.CiphertextBlob}) // fails, because the encryption context is missing
 	_, _ = client.DescribeKey(t.Context(), &kms.DescribeKeyInput{KeyId: aws.String("alias/nothing-of-this-name")})
 	kmsAddr := "http://" + c.File.Regions[0].Nodes[0].KMS
-	for i := range 300 { // unknown operations, each with a name of its own
+	for i := range 300 { // many distinct unknown operations, to test the cardinality bound
 		r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, kmsAddr, strings.NewReader("{}"))
 		r.Header.Set("X-Amz-Target", fmt.Sprintf("TrentService.Unheard%d", i))
-		answer, err := http.DefaultClient.Do(r)
+		resp, err := http.DefaultClient.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer.Body.Close()
+		resp.Body.Close()
 		c.Nodes["us-east-1/1"].Metrics().CalledSTS(fmt.Sprintf("Unheard%d", i), fmt.Sprintf("Code%d", i))
 	}
 	text := get(t, kmsAddr+"/metrics")
-	labels := regexp.MustCompile(`(?m) [-+.\de]+$`).ReplaceAllString(text, "") // a value such as 0.30000000000000004 is no account
+	labels := regexp.MustCompile(`(?m) [-+.\de]+$`).ReplaceAllString(text, "") // strip sample values: 0.30000000000000004 would match the account ID
 	for what, secret := range map[string]string{
-		"a key id": key, "a material id": aws.ToString(made.KeyMetadata.CurrentKeyMaterialId), "an account": "000000000000",
+		"a key id": key, "a material id": aws.ToString(created.KeyMetadata.CurrentKeyMaterialId), "an account": "000000000000",
 		"an alias": "alias", "a description": "words-of", "a context": "context-", "an ARN": "arn:", "an access key": `"test"`, "what a caller made up": "Unheard",
 	} {
 		if strings.Contains(labels, secret) {
@@ -169,14 +170,14 @@ func get(t testing.TB, url string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answer, err := http.DefaultClient.Do(r)
+	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
-	if err != nil || answer.StatusCode != http.StatusOK {
-		t.Fatalf("%s: %s, %v", url, answer.Status, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		t.Fatalf("%s: %s, %v", url, resp.Status, err)
 	}
 	return string(text)
 }
@@ -191,7 +192,7 @@ func scrape(t testing.TB, url string) map[string]*dto.MetricFamily {
 	return families
 }
 
-// table is the metrics of this program as rows.
+// table renders the meridian_* metrics as sorted Markdown table rows.
 func table(served map[string]*dto.MetricFamily) string {
 	var rows []string
 	for name, family := range served {

@@ -13,17 +13,18 @@ import (
 //go:embed dashboard.json
 var dashboard string
 
-// Dashboard returns a dashboard for Grafana, as the file that its import takes.
+// Dashboard returns the Grafana dashboard as importable JSON.
 func Dashboard() string { return dashboard }
 
 //go:embed alerts.yaml
 var alerts string
 
-// Alerts returns alert rules for Prometheus, as its rule_files take them.
+// Alerts returns the Prometheus alert rules as a YAML rule file.
 func Alerts() string { return alerts }
 
-// ScrapeConfig returns a configuration with which Prometheus scrapes every process of a cluster. Nodes keep their
-// addresses when they are replaced: it has to be made anew only when Regions or nodes are added.
+// ScrapeConfig returns a Prometheus configuration that scrapes the front door and every node. A
+// replaced node keeps its address, so the configuration must be regenerated only when Regions or
+// nodes are added.
 func ScrapeConfig(file *layout.Cluster) string {
 	var b strings.Builder
 	b.WriteString("global:\n  scrape_interval: 5s\n\nscrape_configs:\n")

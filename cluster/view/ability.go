@@ -8,42 +8,44 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// What a Region can do with a key.
+// Values of the operation fields of [Ability].
 const (
 	Yes    = "yes"
 	No     = "no"
-	Never  = "-"      // keys of that kind do not do it, or there is nothing to do it with
-	Part   = "part"   // Decrypt: only what was encrypted under the materials that are there
-	Waits  = "waits"  // a rotation begins, and ends when the lost Region has been declared lost (fence)
-	Is     = "is"     // it is primary already
-	Forced = "forced" // by force-promote alone
+	Never  = "-"      // not applicable to this key type, or no Region is left to replicate to
+	Part   = "part"   // Decrypt works only for ciphertexts under the key materials that this Region holds
+	Waits  = "waits"  // a rotation can start, but completes only after the lost Region is fenced
+	Is     = "is"     // the Region is already the primary
+	Forced = "forced" // possible only with force-promote
 )
 
-// Ability is what a Region could do with a key without another one, as both are now.
+// Ability lists the operations that a Region could still perform on a key if another Region were
+// lost now.
 type Ability struct {
-	Key       string `json:"key"` // id
+	Key       string `json:"key"` // key ID
 	Region    string `json:"region"`
 	Role      string `json:"role"`
 	State     string `json:"state"`
-	Encrypt   string `json:"encrypt"` // and GenerateDataKey
+	Encrypt   string `json:"encrypt"` // also covers GenerateDataKey
 	Decrypt   string `json:"decrypt"`
-	Sign      string `json:"sign"` // or GenerateMac, or DeriveSharedSecret
+	Sign      string `json:"sign"` // also covers GenerateMac and DeriveSharedSecret
 	Replicate string `json:"replicate"`
 	Rotate    string `json:"rotate"`
-	Promote   string `json:"promote"`          // to become primary
-	Why       string `json:"why,omitempty"`    // of what it cannot do
-	Behind    string `json:"behind,omitempty"` // where there would be no primary: a Region with a newer record of the key
+	Promote   string `json:"promote"`          // whether the Region can become the primary
+	Why       string `json:"why,omitempty"`    // explains the unavailable operations
+	Behind    string `json:"behind,omitempty"` // if no primary would remain, a Region with a newer key record
 }
 
-// without is what each other Region could do with the key if one were lost.
-func (f *relatives) without(lost string, all []string) (list []Ability) {
+// abilitiesWithout returns the operations that each surviving member of the key could perform if
+// the Region named by lost were destroyed.
+func (f *keyFamily) abilitiesWithout(lost string, all []string) (list []Ability) {
 	newest := f.newest(func(r string) bool { return r != lost })
 	if newest == nil {
 		return nil
 	}
 	primary := f.at(newest.Shared.Primary)
 	if newest.Shared.Primary == lost || !live(primary) {
-		primary = nil // no Region is primary until an operator forces one
+		primary = nil // the key has no primary until an operator runs force-promote
 	}
 	for _, region := range all {
 		s := f.at(region)
@@ -51,8 +53,8 @@ func (f *relatives) without(lost string, all []string) (list []Ability) {
 			continue
 		}
 		a := Ability{Key: f.key, Region: region, Role: s.Own.Role, State: s.Own.State}
-		a.use(s, f.inUse())
-		a.manage(f, s, primary, lost, all)
+		a.setCryptoOps(s, f.inUse())
+		a.setManagementOps(f, s, primary, lost, all)
 		if primary == nil && timeline.Older(s.Shared.Version, newest.Shared.Version) {
 			a.Behind = newest.Region
 			a.Why += "; " + newest.Region + " has newer news: promote that one"
@@ -62,9 +64,9 @@ func (f *relatives) without(lost string, all []string) (list []Ability) {
 	return list
 }
 
-// inUse are the materials under which any member may have encrypted. That includes a member that the others gave up and that does
-// not know it yet.
-func (f *relatives) inUse() (ids []string) {
+// inUse returns the IDs of the key materials that any member may have encrypted with, including a
+// member that was fenced and has not learned of it yet.
+func (f *keyFamily) inUse() (ids []string) {
 	for _, s := range f.states {
 		for _, m := range s.Shared.Materials {
 			if m.ID != s.Shared.Pending && !slices.Contains(ids, m.ID) {
@@ -75,8 +77,8 @@ func (f *relatives) inUse() (ids []string) {
 	return ids
 }
 
-// use fills in what cryptography is possible.
-func (a *Ability) use(s *control.KeyState, inUse []string) {
+// setCryptoOps fills in Encrypt, Decrypt and Sign.
+func (a *Ability) setCryptoOps(s *control.KeyState, inUse []string) {
 	a.Encrypt, a.Decrypt, a.Sign = Never, Never, Never
 	works := No
 	if s.Own.State == "Enabled" || s.Own.State == "Updating" {
@@ -100,11 +102,12 @@ func (a *Ability) use(s *control.KeyState, inUse []string) {
 	}
 }
 
-// manage fills in what can be done to the key. Primary is nil if no Region is primary.
-func (a *Ability) manage(f *relatives, s, primary *control.KeyState, lost string, all []string) {
-	a.Replicate, a.Rotate = No, rotates(s)
-	own := s.Own.Role == "PRIMARY" // as far as it knows: after a promotion by force there may be two
-	if own && resting(s) {
+// setManagementOps fills in Replicate, Rotate and Promote. The primary argument is nil if the key
+// would have no primary.
+func (a *Ability) setManagementOps(f *keyFamily, s, primary *control.KeyState, lost string, all []string) {
+	a.Replicate, a.Rotate = No, defaultRotate(s)
+	isPrimary := s.Own.Role == "PRIMARY" // by the member's own view; after force-promote, two members may claim the role
+	if isPrimary && manageable(s) {
 		a.Replicate = Never
 		if slices.ContainsFunc(all, func(r string) bool { return r != lost && !listed(s.Shared, r) && !live(f.at(r)) }) {
 			a.Replicate = Yes
@@ -116,44 +119,46 @@ func (a *Ability) manage(f *relatives, s, primary *control.KeyState, lost string
 			}
 		}
 	}
-	a.promote(s, primary)
+	a.setPromote(s, primary)
 	switch {
 	case a.Why != "":
-	case own && s != primary:
+	case isPrimary && s != primary:
 		a.Why = "another Region was promoted by force, and this one does not know it yet"
 	case primary == nil:
 		a.Why = "there would be no primary"
-	case own && !resting(s):
+	case isPrimary && !manageable(s):
 		a.Why = "it is " + s.Own.State
 	case s != primary && a.Promote == No:
 		a.Why = fmt.Sprintf("the primary in %s does not know it as Enabled, or is itself %s", primary.Region, primary.Own.State)
 	}
 }
 
-// rotates is whether material of such keys rotates at all: not by this Region, until more is known.
-func rotates(s *control.KeyState) string {
+// defaultRotate returns the initial value of Ability.Rotate: No if the key type supports rotation,
+// and Never otherwise.
+func defaultRotate(s *control.KeyState) string {
 	if s.Shared.Spec == "SYMMETRIC_DEFAULT" && s.Shared.Usage == "ENCRYPT_DECRYPT" && s.Shared.Origin == "AWS_KMS" {
 		return No
 	}
 	return Never
 }
 
-// resting says whether a member accepts calls that manage the key.
-func resting(s *control.KeyState) bool {
+// manageable reports whether a key accepts management requests in this Region: it is enabled, and
+// not halted, recovering or handing off the primary role.
+func manageable(s *control.KeyState) bool {
 	return s.Own.State == "Enabled" && s.Own.Halted == "" && len(s.Own.Awaits) == 0 && s.Shared.Handoff == ""
 }
 
-// promote fills in whether the role of primary can go to the Region.
-func (a *Ability) promote(s, primary *control.KeyState) {
-	settled := (s.Own.State == "Enabled" || s.Own.State == "Disabled" || s.Own.State == "Updating") && s.Own.Complete && s.Own.Halted == "" && len(s.Own.Awaits) == 0
+// setPromote fills in Promote: whether the Region could become the key's primary.
+func (a *Ability) setPromote(s, primary *control.KeyState) {
+	eligible := (s.Own.State == "Enabled" || s.Own.State == "Disabled" || s.Own.State == "Updating") && s.Own.Complete && s.Own.Halted == "" && len(s.Own.Awaits) == 0
 	switch {
 	case s.Own.Role == "PRIMARY":
 		a.Promote = Is
-	case primary == nil && settled && s.Own.Role != "ORPHAN":
+	case primary == nil && eligible && s.Own.Role != "ORPHAN":
 		a.Promote = Forced
-	case primary != nil && primary.Shared.Handoff == s.Region: // asked for already
+	case primary != nil && primary.Shared.Handoff == s.Region: // a handoff to this Region is already in progress
 		a.Promote = Yes
-	case primary == nil, !resting(primary), s.Own.State != "Enabled", !listed(primary.Shared, s.Region):
+	case primary == nil, !manageable(primary), s.Own.State != "Enabled", !listed(primary.Shared, s.Region):
 		a.Promote = No
 	case slices.ContainsFunc(primary.Own.Knows, func(k control.KnownStatus) bool { return k.From == s.Region && k.State == "Enabled" }):
 		a.Promote = Yes

@@ -8,30 +8,32 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Advice is one thing that is wrong with a cluster, and the way on from there. `status`, `doctor`, the console and every command that
-// cannot do what it was asked for give the same.
+// Advice describes one problem with a cluster and the next step to fix it. `status`, `doctor`, the
+// console and failing commands all show the same advice.
 type Advice struct {
-	About string `json:"about"` // a Region, nodes, or what else is concerned
-	Says  string `json:"says"`  // what is lost, and what still works
-	// Next is the command that leads one step on, without the program's name; empty: there is nothing to type here now.
+	About string `json:"about"` // the affected Region, nodes or component
+	Says  string `json:"says"`  // description of the problem and its impact
+	// Next is the command to run next, without the binary's name. It is empty if there is nothing
+	// to run now.
 	Next string `json:"next,omitempty"`
-	Cost string `json:"cost,omitempty"` // what Next costs; empty: nothing
-	// Stops says that a Region can change nothing before this is done.
+	Cost string `json:"cost,omitempty"` // the data that running Next would lose; empty if none
+	// Stops means that the problem blocks all writes in a Region.
 	Stops bool `json:"stops,omitempty"`
-	// Else is the command for when Next does not help, or what Says waits for never comes.
+	// Else is the fallback command, for when Next does not help or the problem does not clear by
+	// itself.
 	Else     string `json:"else,omitempty"`
 	ElseCost string `json:"elseCost,omitempty"`
 }
 
-// What giving up costs.
+// Descriptions of the data lost by each way of recovering a Region.
 const (
 	costNewest = "changes that only the lost nodes had, even if callers were told that they succeeded"
 	costBackup = "what was changed since the backup, unless another Region knows of it"
 	costEmpty  = "all single-Region keys of that Region, and what no other Region has of the others"
 )
 
-// Advice says what to do about everything that is wrong with a cluster, the first step first. It follows from what is known, and from
-// nothing else.
+// Advice returns the cluster's problems and their remedies, in the order in which to apply them. It
+// is a pure function of s.
 func (s *Status) Advice() []Advice {
 	if s.DiskFull { // no other step can succeed before this one
 		return append([]Advice{DiskFull()}, s.clusterAdvice()...)
@@ -46,11 +48,11 @@ func DiskFull() Advice {
 
 func (s *Status) clusterAdvice() (list []Advice) {
 	if s.SupervisorPID == 0 || s.FrontPID == 0 {
-		says := "nobody keeps the front door running, though nodes run"
-		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.any(NodeStatus.lives) }) {
-			says = "does not run"
+		problem := "nobody keeps the front door running, though nodes run"
+		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.any(NodeStatus.alive) }) {
+			problem = "does not run"
 		}
-		return []Advice{{About: "cluster", Says: says, Next: "up --detach"}}
+		return []Advice{{About: "cluster", Says: problem, Next: "up --detach"}}
 	}
 	var sealed []string
 	for _, r := range s.Regions {
@@ -60,21 +62,21 @@ func (s *Status) clusterAdvice() (list []Advice) {
 		}
 		sealed = append(sealed, r.names(func(n NodeStatus) bool { return n.Sealed != "" })...)
 	}
-	list = joined(list, "start ", "resume ")
-	add := func(needed bool, about, says, next string) {
+	list = mergeByVerb(list, "start ", "resume ")
+	add := func(needed bool, about, problem, next string) {
 		if needed {
-			list = append(list, Advice{About: about, Says: says, Next: next})
+			list = append(list, Advice{About: about, Says: problem, Next: next})
 		}
 	}
-	if wrong := s.wrongIdentity(); wrong != "" {
-		list = append(list, Advice{About: "identity file", Says: "it is wrong, and the one before it stays in force: " + wrong + ". Mend it in its place"})
+	if identityErr := s.identityError(); identityErr != "" {
+		list = append(list, Advice{About: "identity file", Says: "it is wrong, and the one before it stays in force: " + identityErr + ". Mend it in its place"})
 	}
 	if s.BackupsLate {
-		says := "the newest is older than it should be. supervisor.log in the cluster's folder says why"
+		problem := "the newest is older than it should be. supervisor.log in the cluster's folder says why"
 		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.Backup != nil }) {
-			says = "there are none yet. If the first do not come within a minute, supervisor.log in the cluster's folder says why"
+			problem = "there are none yet. If the first do not come within a minute, supervisor.log in the cluster's folder says why"
 		}
-		list = append(list, Advice{About: "backups", Says: says, Next: "backup"})
+		list = append(list, Advice{About: "backups", Says: problem, Next: "backup"})
 	}
 	add(len(sealed) > 0, strings.Join(sealed, " "), "cannot open their key rings, and answer nothing", "unseal")
 	var rules []string
@@ -86,20 +88,21 @@ func (s *Status) clusterAdvice() (list []Advice) {
 	return list
 }
 
-// wrongIdentity is what a node found wrong in the identity file; empty: nothing.
-func (s *Status) wrongIdentity() string {
+// identityError returns the first error that a node reports for the identity file, or "".
+func (s *Status) identityError() string {
 	for _, r := range s.Regions {
 		for _, n := range r.Nodes {
 			if n.IdentityError != "" {
-				return n.IdentityError // the others say the same
+				return n.IdentityError // all nodes read the same file
 			}
 		}
 	}
 	return ""
 }
 
-// joined makes one command of those that begin alike and take any number of nodes.
-func joined(list []Advice, verbs ...string) (out []Advice) {
+// mergeByVerb merges the advice entries whose commands start with the same verb, so that "start a"
+// and "start b" become "start a b".
+func mergeByVerb(list []Advice, verbs ...string) (out []Advice) {
 	first := map[string]int{}
 	for _, a := range list {
 		i := slices.IndexFunc(verbs, func(verb string) bool { return strings.HasPrefix(a.Next, verb) })
@@ -122,22 +125,24 @@ func joined(list []Advice, verbs ...string) (out []Advice) {
 	return out
 }
 
-// lives says whether the node's process can do something now.
-func (n NodeStatus) lives() bool { return n.State == Running || n.State == Paused }
+// alive reports whether the node's process exists, running or paused.
+func (n NodeStatus) alive() bool { return n.State == Running || n.State == Paused }
 
-// able says whether the node can take part again with the files that it has.
-func (n NodeStatus) able() bool { return !n.Lost && n.ExitReason != "diverged" && n.State != Silent }
+// usable reports whether the node can take part in its Raft group with its existing files: they are
+// neither lost nor diverged, and its host is reachable.
+func (n NodeStatus) usable() bool { return !n.Lost && n.ExitReason != "diverged" && n.State != Silent }
 
-// down says whether the node can be started as it is.
-func (n NodeStatus) down() bool { return n.able() && !n.lives() }
+// down reports whether the node is not running but can simply be started.
+func (n NodeStatus) down() bool { return n.usable() && !n.alive() }
 
-// broken says whether the node ended by itself, and not because it was killed.
-func (n NodeStatus) broken() bool {
+// crashed reports whether the node exited with an error, as opposed to being killed by a signal.
+func (n NodeStatus) crashed() bool {
 	return n.down() && n.ExitCode != nil && *n.ExitCode > 0 && *n.ExitCode < 128
 }
 
-// reasons say why nodes stopped by themselves, where that asks something of people.
-func (r *RegionStatus) reasons() (text string) {
+// exitHints returns repair hints for the nodes that exited for a reason that the operator must fix.
+// Each hint starts with ": ".
+func (r *RegionStatus) exitHints() (text string) {
 	for _, n := range r.Nodes {
 		if why := map[string]string{
 			"storage":  "its files could not be read or written: make room, or mend the disk",
@@ -152,12 +157,15 @@ func (r *RegionStatus) reasons() (text string) {
 func (n NodeStatus) silent() bool { return n.State == Silent }
 func (n NodeStatus) paused() bool { return n.State == Paused }
 
-func (r *RegionStatus) any(is func(NodeStatus) bool) bool { return slices.ContainsFunc(r.Nodes, is) }
+func (r *RegionStatus) any(match func(NodeStatus) bool) bool {
+	return slices.ContainsFunc(r.Nodes, match)
+}
 
-// names are the nodes of which something is true. The Region stands for all of its nodes.
-func (r *RegionStatus) names(is func(NodeStatus) bool) (names []string) {
+// names returns the names of the nodes that satisfy match. If all nodes of a multi-node Region
+// match, it returns the Region's name instead.
+func (r *RegionStatus) names(match func(NodeStatus) bool) (names []string) {
 	for _, n := range r.Nodes {
-		if is(n) {
+		if match(n) {
 			names = append(names, n.Name)
 		}
 	}
@@ -167,46 +175,46 @@ func (r *RegionStatus) names(is func(NodeStatus) bool) (names []string) {
 	return names
 }
 
-// voters counts the nodes with a vote of which something is true.
-func (r *RegionStatus) voters(is func(NodeStatus) bool) (n int) {
+// voters counts the Raft voters that satisfy match.
+func (r *RegionStatus) voters(match func(NodeStatus) bool) (n int) {
 	for _, node := range r.Nodes {
-		if !node.ReadReplica && is(node) {
+		if !node.ReadReplica && match(node) {
 			n++
 		}
 	}
 	return n
 }
 
-// advice says what to do about a Region.
+// advice returns the problems of one Region and their remedies.
 func (r *RegionStatus) advice() (list []Advice) {
 	majority := r.voters(func(NodeStatus) bool { return true })/2 + 1
-	able, away := r.voters(NodeStatus.able), r.voters(NodeStatus.silent)
+	usable, unreachable := r.voters(NodeStatus.usable), r.voters(NodeStatus.silent)
 	leader := r.Leader
 	if r.voters(func(n NodeStatus) bool { return n.State == Running || n.silent() }) < majority {
-		leader = "" // it has lost its majority, and does not know yet
+		leader = "" // the leader has lost its quorum but has not stepped down yet
 	}
-	if leader == "" && able+away < majority {
-		return []Advice{r.lost()}
+	if leader == "" && usable+unreachable < majority {
+		return []Advice{r.quorumLossAdvice()}
 	}
-	works := r.Region + " goes on with its other nodes"
+	impact := r.Region + " goes on with its other nodes"
 	if leader == "" {
-		works = r.Region + " has no leader: nothing can be changed there, and the other Regions go on"
+		impact = r.Region + " has no leader: nothing can be changed there, and the other Regions go on"
 	}
-	about := func(is func(NodeStatus) bool, what, verb string) {
-		if names := r.names(is); len(names) > 0 {
-			who := strings.Join(names, " ")
-			list = append(list, Advice{About: who, Says: what + "; " + works, Next: verb + " " + who})
+	suggest := func(match func(NodeStatus) bool, problem, verb string) {
+		if names := r.names(match); len(names) > 0 {
+			targets := strings.Join(names, " ")
+			list = append(list, Advice{About: targets, Says: problem + "; " + impact, Next: verb + " " + targets})
 		}
 	}
-	about(NodeStatus.down, "stopped"+r.reasons(), "start")
-	if i := slices.IndexFunc(r.Nodes, NodeStatus.broken); i >= 0 { // it may end again
+	suggest(NodeStatus.down, "stopped"+r.exitHints(), "start")
+	if i := slices.IndexFunc(r.Nodes, NodeStatus.crashed); i >= 0 { // a crashed node may crash again, so offer a fallback
 		if a := &list[0]; leader != "" {
 			a.Else = "replace " + r.Nodes[i].Name
-		} else if r.voters(func(n NodeStatus) bool { return n.able() && !n.broken() }) < majority {
-			a.Else, a.ElseCost = r.goOn()
+		} else if r.voters(func(n NodeStatus) bool { return n.usable() && !n.crashed() }) < majority {
+			a.Else, a.ElseCost = r.recoveryCommand()
 		}
 	}
-	about(NodeStatus.paused, "paused", "resume")
+	suggest(NodeStatus.paused, "paused", "resume")
 	var silent []layout.Awaited
 	for _, n := range r.Nodes {
 		if n.silent() {
@@ -214,10 +222,10 @@ func (r *RegionStatus) advice() (list []Advice) {
 		}
 	}
 	if len(silent) > 0 {
-		a := onMachines(silent, "no answer from", works)
+		a := remoteHostAdvice(silent, "no answer from", impact)
 		if leader == "" {
-			if a.Else = ""; able < majority {
-				a.Else, a.ElseCost = r.goOn()
+			if a.Else = ""; usable < majority {
+				a.Else, a.ElseCost = r.recoveryCommand()
 			}
 		}
 		list = append(list, a)
@@ -229,48 +237,50 @@ func (r *RegionStatus) advice() (list []Advice) {
 		return list
 	}
 	for _, n := range r.Nodes {
-		if !n.silent() && !n.able() && !n.lives() {
-			list = append(list, Advice{About: n.Name, Says: "lost its files, or cannot trust them; " + works, Next: "replace " + n.Name})
-			break // one at a time
+		if !n.silent() && !n.usable() && !n.alive() {
+			list = append(list, Advice{About: n.Name, Says: "lost its files, or cannot trust them; " + impact, Next: "replace " + n.Name})
+			break // replace one node at a time
 		}
 	}
 	if len(r.Awaited) > 0 {
-		list = append(list, onMachines(r.Awaited, "no node has joined yet from", works))
+		list = append(list, remoteHostAdvice(r.Awaited, "no node has joined yet from", impact))
 	}
 	return list
 }
 
-// onMachines is what to do about nodes whose machines are not there. They are given up one at a time.
-func onMachines(nodes []layout.Awaited, what, works string) Advice {
+// remoteHostAdvice returns the advice for nodes whose hosts are unreachable or have not joined. The
+// fallback removes only the first node, because membership changes one node at a time.
+func remoteHostAdvice(nodes []layout.Awaited, problem, impact string) Advice {
 	var names, hosts []string
 	for _, n := range nodes {
 		names, hosts = append(names, n.Name), append(hosts, n.Host)
 	}
 	return Advice{
 		About: strings.Join(names, " "), Else: "remove " + names[0],
-		Says: what + " " + strings.Join(hosts, ", ") + "; " + works + ". Run `join` there again",
+		Says: problem + " " + strings.Join(hosts, ", ") + "; " + impact + ". Run `join` there again",
 	}
 }
 
-// lost is what to do about a Region that lost its majority for ever.
-func (r *RegionStatus) lost() Advice {
+// quorumLossAdvice returns the advice for a Region that has permanently lost its Raft quorum.
+func (r *RegionStatus) quorumLossAdvice() Advice {
 	a := Advice{About: r.Region, Says: "lost the files of most of its nodes, and cannot change anything; the other Regions go on, and replicas there encrypt, decrypt and sign"}
 	if r.any(func(n NodeStatus) bool { return n.Unregistered }) {
 		// recover-region rejects --backup and --empty while a node's files can be read.
 		a.Says, a.Next, a.Cost = "its recovery was interrupted; the other Regions go on", "recover-region "+r.Region+" --accept-data-loss", costNewest
-		if next, cost := r.goOn(); next != a.Next {
+		if next, cost := r.recoveryCommand(); next != a.Next {
 			a.Else, a.ElseCost = next, cost
 		}
 		return a
 	}
-	if a.Next, a.Cost = r.goOn(); a.Cost == costEmpty {
+	if a.Next, a.Cost = r.recoveryCommand(); a.Cost == costEmpty {
 		a.Says += ". If there is a backup, write --backup FILE --keyring FOLDER in place of --empty"
 	}
 	return a
 }
 
-// goOn is the command by which a Region goes on without its majority, from the best that is left.
-func (r *RegionStatus) goOn() (command, cost string) {
+// recoveryCommand returns the recover-region command that loses the least data, and describes the
+// loss. It prefers a surviving node, then a backup, then an empty Region.
+func (r *RegionStatus) recoveryCommand() (command, cost string) {
 	command = "recover-region " + r.Region + " --accept-data-loss"
 	switch {
 	case r.any(func(n NodeStatus) bool { return !n.Lost && !n.silent() }):
@@ -281,29 +291,29 @@ func (r *RegionStatus) goOn() (command, cost string) {
 	return command + " --empty", costEmpty
 }
 
-// Concerns says whether the advice is about a Region, or nodes of it.
+// Concerns reports whether the advice is about the given Region or any of its nodes.
 func (a *Advice) Concerns(region string) bool {
 	return slices.ContainsFunc(strings.Fields(a.About), func(name string) bool { return layout.RegionOf(name) == region })
 }
 
-// Text is an advice in one line.
+// Text formats the advice as one line. The program argument is the binary name to use in commands.
 func (a *Advice) Text(program string) string { return a.About + ": " + a.Answer(program) }
 
-// Answer is Text without what it is about.
+// Detail is like [Advice.Text] without the leading subject (About).
 func (a *Advice) Answer(program string) string {
 	text := a.Says
 	if a.Next != "" {
-		text += ". Next: `" + program + " " + a.Next + "`" + costs(a.Cost)
+		text += ". Next: `" + program + " " + a.Next + "`" + costClause(a.Cost)
 	}
 	if a.Else != "" {
-		text += ". If that does not help, or never happens: `" + program + " " + a.Else + "`" + costs(a.ElseCost)
+		text += ". If that does not help, or never happens: `" + program + " " + a.Else + "`" + costClause(a.ElseCost)
 	}
 	return text
 }
 
-func costs(what string) string {
-	if what == "" {
+func costClause(cost string) string {
+	if cost == "" {
 		return ""
 	}
-	return ", which costs " + what
+	return ", which costs " + cost
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// regionOf is a Region with nodes in these states, by a letter each: r runs, l leads, p is paused, s is stopped, f failed, x lost its files, d diverged,
-// a is away on another machine, and k cannot open its key ring. A capital letter is a read replica's.
+// regionOf builds a RegionStatus with one node per letter: r running, l leader, p paused, s
+// stopped, f failed, x files lost, d diverged, a unreachable remote host, k sealed. An uppercase
+// letter makes the node a read replica.
 func regionOf(name, nodes string) RegionStatus {
 	r := RegionStatus{Region: name}
 	for i, letter := range nodes {
@@ -38,9 +39,9 @@ func regionOf(name, nodes string) RegionStatus {
 	return r
 }
 
-// TestWhatNow is the table of situations, each with the commands that lead on. Behind a bar is what helps if they do not, or if what they
-// wait for never comes.
-func TestWhatNow(t *testing.T) {
+// TestAdvice checks the commands suggested for each failure scenario. In the expected value, the
+// fallback command (Advice.Else) follows a "|".
+func TestAdvice(t *testing.T) {
 	const recovers = "recover-region east --accept-data-loss"
 	backup := &layout.Backup{File: "s3://backups/east", Keyring: "/safe/east", Time: "2026-01-31T12:00:00Z"}
 	for _, tt := range []struct {
@@ -100,8 +101,8 @@ func TestWhatNow(t *testing.T) {
 				t.Errorf("%s: it is about %q", tt.what, a.About)
 			}
 		}
-		if said := strings.Join(got, "; "); said != tt.want {
-			t.Errorf("%s (%s):\n got %s\nwant %s", tt.what, tt.nodes, said, tt.want)
+		if joined := strings.Join(got, "; "); joined != tt.want {
+			t.Errorf("%s (%s):\n got %s\nwant %s", tt.what, tt.nodes, joined, tt.want)
 		}
 	}
 }

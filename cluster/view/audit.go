@@ -8,7 +8,7 @@ import (
 	"github.com/meridian-kms/meridian/region/audit"
 )
 
-// Call is a line of what `audit` prints.
+// AuditLine formats an audit log record as one line of `meridian audit` output.
 func Call(r *audit.Record) string {
 	e := &r.Event
 	key := ""
@@ -18,5 +18,5 @@ func Call(r *audit.Record) string {
 	}
 	who := cmp.Or(e.Identity.ARN, e.Identity.InvokedBy, e.Identity.Account)
 	return escape.Sprintf("%s %-18s %-26s %-38s %s %s\n",
-		stamp(e.Meridian.TimeMillis), e.Meridian.Node, e.Name, orDash(key), orDash(who), orDash(e.ErrorCode))
+		formatMillis(e.Meridian.TimeMillis), e.Meridian.Node, e.Name, orDash(key), orDash(who), orDash(e.ErrorCode))
 }

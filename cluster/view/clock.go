@@ -10,42 +10,42 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// Clocks is what the clocks of a cluster show.
+// Clocks is the result of `meridian clock status`.
 type Clocks struct {
-	OffsetSeconds int64         `json:"offsetSeconds"` // that every Region has or gets when it is back
+	OffsetSeconds int64         `json:"offsetSeconds"` // cluster-wide clock offset; a Region that is down applies it when it returns
 	Regions       []RegionClock `json:"regions"`
 }
 
-// RegionClock is what the clock of a Region shows.
+// RegionClock is one Region's current time and its next scheduled action.
 type RegionClock struct {
 	Region        string   `json:"region"`
 	Time          string   `json:"time"` // RFC 3339
 	OffsetSeconds int64    `json:"offsetSeconds"`
-	Overdue       bool     `json:"overdue"` // work is due and not done yet
+	Overdue       bool     `json:"overdue"` // a scheduled action is due but has not run yet
 	Next          *NextDue `json:"next,omitempty"`
 }
 
-// NextDue is what falls due next in a Region.
+// NextDue is a Region's next scheduled action, such as a key rotation or deletion.
 type NextDue struct {
 	Time string `json:"time"` // RFC 3339
-	Key  string `json:"key"`  // key id
+	Key  string `json:"key"`  // key ID
 	What string `json:"what"`
 }
 
-// ClocksOf shows what Regions answered.
+// ClocksOf builds a Clocks from the responses of the Regions' leaders.
 func ClocksOf(clocks []control.Clock, offsetSeconds int64) Clocks {
 	c := Clocks{OffsetSeconds: offsetSeconds, Regions: []RegionClock{}}
 	for _, k := range clocks {
-		r := RegionClock{Region: k.Region, Time: stamp(k.TimeMillis), OffsetSeconds: k.OffsetMillis / 1000, Overdue: k.Overdue}
+		r := RegionClock{Region: k.Region, Time: formatMillis(k.TimeMillis), OffsetSeconds: k.OffsetMillis / 1000, Overdue: k.Overdue}
 		if k.Next != nil {
-			r.Next = &NextDue{Time: stamp(k.Next.AtMillis), Key: k.Next.Key, What: k.Next.What}
+			r.Next = &NextDue{Time: formatMillis(k.Next.AtMillis), Key: k.Next.Key, What: k.Next.What}
 		}
 		c.Regions = append(c.Regions, r)
 	}
 	return c
 }
 
-// Text is what `clock status` prints.
+// Text renders the output of `meridian clock status`.
 func (c *Clocks) Text() string {
 	if len(c.Regions) == 0 {
 		return ""
@@ -68,10 +68,12 @@ func (c *Clocks) Text() string {
 	})
 }
 
-// stamp writes a time in ms since 1970 as events have it.
-func stamp(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z07:00") }
+// formatMillis formats Unix milliseconds as RFC 3339 in UTC, like event timestamps.
+func formatMillis(ms int64) string {
+	return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z07:00")
+}
 
-// Span writes a number of seconds in days, hours, minutes and seconds: 7d12h.
+// FormatSeconds formats a duration in days, hours, minutes and seconds, such as "7d12h".
 func Span(seconds int64) string {
 	var text strings.Builder
 	for _, unit := range []struct {
@@ -89,25 +91,25 @@ func Span(seconds int64) string {
 	return text.String()
 }
 
-// FellDue is something that happened because its time had come, or as a consequence of that.
+// DueEvent is an event caused, directly or indirectly, by a scheduled time being reached.
 type FellDue struct {
-	Time   string `json:"time"` // RFC 3339, Region time
+	Time   string `json:"time"` // RFC 3339, in Region time
 	Region string `json:"region"`
-	Key    string `json:"key"`   // key id
-	Event  string `json:"event"` // its type
+	Key    string `json:"key"`   // key ID
+	Event  string `json:"event"` // event type name
 	What   string `json:"what"`
 }
 
-// Text is a line of what `clock advance` prints.
+// Text renders one line of `meridian clock advance` output.
 func (f *FellDue) Text() string {
 	return fmt.Sprintf("%s %-15s %-36s %s\n", f.Time, f.Region, f.Key, f.What)
 }
 
-// Due says what an event tells people; false: a caller's request led to it, or it is only how Regions follow
-// each other.
+// DueEventOf describes an event for `meridian clock advance`. It returns false for events that
+// result from a client request, concern no key, or are replication bookkeeping.
 func Due(e control.Event) (FellDue, bool) {
 	f := FellDue{Time: e.Time, Region: e.Region, Key: e.Key, Event: e.Type}
-	if e.RequestID != "" || e.Key == "" || slices.Contains(talk(), e.Type) {
+	if e.RequestID != "" || e.Key == "" || slices.Contains(bookkeepingEvents(), e.Type) {
 		return f, false
 	}
 	var data struct {
@@ -115,12 +117,12 @@ func Due(e control.Event) (FellDue, bool) {
 		Region string `json:"region"`
 		Reason string `json:"reason"`
 	}
-	_ = json.Unmarshal(e.Data, &data) // what is missing is left out
+	_ = json.Unmarshal(e.Data, &data) // best effort: unparsable fields stay zero
 	switch e.Type {
 	case "KeyDeleted":
 		f.What = "deleted"
 	case "DeletionScheduled":
-		f.What = "last replica gone, will be deleted at " + stamp(data.At)
+		f.What = "last replica gone, will be deleted at " + formatMillis(data.At)
 	case "MemberGone":
 		f.What = "replica in " + data.Region + " gone"
 	case "RotationStarted":
@@ -140,8 +142,9 @@ func Due(e control.Event) (FellDue, bool) {
 	return f, true
 }
 
-// talk are the events by which Regions follow each other.
-func talk() []string {
+// bookkeepingEvents returns the event types that are internal to replication and storage, which
+// `meridian clock advance` hides.
+func bookkeepingEvents() []string {
 	return []string{
 		"MaterialsWrapped", "KeyMaterialDestroyed", "LeavesPassed", "StatusReceived", "StatusAdvanced", "RecordAccepted", "ReplicaReported", "MaterialImported", "ReplicaCompleted",
 		"MaterialSalvaged", "KeyCreated", "ReplicaCreated", "Frozen", "Thawed",

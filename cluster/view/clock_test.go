@@ -9,7 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-func TestWhatEventsMean(t *testing.T) {
+func TestDueEventDescriptions(t *testing.T) {
 	const key = "mrk-1234abcd12ab34cd56ef1234567890ab"
 	ref := keyengine.Ref{Account: "111122223333", KeyID: key}
 	event := func(e keyengine.Event) control.Event {
@@ -21,7 +21,7 @@ func TestWhatEventsMean(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		event keyengine.Event
-		what  string // empty: not shown
+		what  string // expected description; empty if the event is hidden
 	}{
 		{keyengine.FamilyEvent{Ref: ref, Event: family.KeyDeleted{}}, "deleted"},
 		{
@@ -34,7 +34,7 @@ func TestWhatEventsMean(t *testing.T) {
 		{keyengine.FamilyEvent{Ref: ref, Event: family.HandoffAborted{}}, "hand-off of the primary role given up"},
 		{keyengine.FamilyEvent{Ref: ref, Event: family.HandoffAborted{Reason: "too late"}}, "hand-off of the primary role given up: too late"},
 		{keyengine.FamilyEvent{Ref: ref, Event: family.PrimaryTaken{}}, "primary role taken"},
-		{keyengine.FamilyEvent{Ref: ref, Event: family.Orphaned{}}, "Orphaned"}, // nothing is kept quiet only because it is rare
+		{keyengine.FamilyEvent{Ref: ref, Event: family.Orphaned{}}, "Orphaned"}, // event types without a description are shown by name
 		{keyengine.FamilyEvent{Ref: ref, Event: family.StatusAdvanced{}}, ""},
 		{keyengine.FamilyEvent{Ref: ref, Event: family.RecordAccepted{}}, ""},
 		{keyengine.MaterialsWrapped{Account: ref.Account, KeyID: key}, ""},
@@ -51,7 +51,7 @@ func TestWhatEventsMean(t *testing.T) {
 			t.Errorf("%s that a caller asked for did not fall due", e.Type)
 		}
 	}
-	for _, name := range talk() {
+	for _, name := range bookkeepingEvents() {
 		if _, shown := Due(control.Event{Type: name, Key: key}); shown {
 			t.Errorf("%s is shown", name)
 		}

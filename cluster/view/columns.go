@@ -7,14 +7,14 @@ import (
 	"unicode/utf8"
 )
 
-// widest is the width of the widest column; longer values are cut.
-const widest = 34
+// maxColumnWidth is the maximum width of a column in runes. Longer values are truncated.
+const maxColumnWidth = 34
 
-// mark stands before a property that differs.
-const mark = "≠ "
+// diffMark prefixes a row whose values differ.
+const diffMark = "≠ "
 
-// columns writes rows in columns as wide as they need; a row without values is a headline.
-func columns(b *strings.Builder, table []Row) {
+// writeColumns renders rows as aligned columns. A row without values is a section heading.
+func writeColumns(b *strings.Builder, table []Row) {
 	first, widths := 0, []int(nil)
 	for _, r := range table {
 		if len(r.Values) == 0 {
@@ -26,7 +26,7 @@ func columns(b *strings.Builder, table []Row) {
 				widths = append(widths, 0)
 			}
 			for line := range strings.SplitSeq(v, "\n") {
-				widths[i] = max(widths[i], min(utf8.RuneCountInString(line), widest))
+				widths[i] = max(widths[i], min(utf8.RuneCountInString(line), maxColumnWidth))
 			}
 		}
 	}
@@ -49,11 +49,11 @@ func (r *Row) write(b *strings.Builder, first int, widths []int) {
 		height = max(height, len(cells[i]))
 	}
 	for n := range height {
-		line := strings.Repeat(" ", first+len([]rune(mark)))
+		line := strings.Repeat(" ", first+len([]rune(diffMark)))
 		if n == 0 {
 			line = "  " + pad(r.Name, first)
 			if r.Differ {
-				line = mark + pad(r.Name, first)
+				line = diffMark + pad(r.Name, first)
 			}
 		}
 		for i := range cells {
@@ -61,15 +61,15 @@ func (r *Row) write(b *strings.Builder, first int, widths []int) {
 			if n < len(cells[i]) {
 				text = cells[i][n]
 			}
-			line += "  " + pad(cut(text), widths[i])
+			line += "  " + pad(truncate(text), widths[i])
 		}
 		fmt.Fprintf(b, "%s\n", strings.TrimRight(line, " "))
 	}
 }
 
-func cut(s string) string {
-	if runes := []rune(s); len(runes) > widest {
-		return string(slices.Concat(runes[:widest-1], []rune("…")))
+func truncate(s string) string {
+	if runes := []rune(s); len(runes) > maxColumnWidth {
+		return string(slices.Concat(runes[:maxColumnWidth-1], []rune("…")))
 	}
 	return s
 }

@@ -10,46 +10,47 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// Kinds of a property.
+// Values of Row.Kind: whether a key property is replicated across Regions or local to each.
 const (
 	Shared      = "shared, must agree"
 	Independent = "independent, may differ"
 )
 
-// Row is one property of several states.
+// Row holds one property's value in each of the compared key states.
 type Row struct {
 	Name   string   `json:"name"`
 	Kind   string   `json:"kind"`
-	Values []string `json:"values"` // one of each state; empty: it has none
+	Values []string `json:"values"` // one per state; empty if the property is unset
 	Differ bool     `json:"differ"`
 }
 
-// Comparison is several states side by side.
+// Comparison shows several states of one key side by side.
 type Comparison struct {
 	KeyID      string             `json:"keyId"`
-	Heads      []string           `json:"heads"` // what each state is of
+	Heads      []string           `json:"heads"` // column heading for each state
 	States     []control.KeyState `json:"states"`
 	Rows       []Row              `json:"rows"`
-	Lacking    []string           `json:"lacking"`    // Regions that do not know the key, though others do, and why
-	Behind     []string           `json:"behind"`     // Regions whose record is older than another's
-	Violations []string           `json:"violations"` // what must never differ, and does
+	Lacking    []string           `json:"lacking"`    // one message per Region that does not have the key, with the reason
+	Behind     []string           `json:"behind"`     // one message per Region whose key record is out of date
+	Violations []string           `json:"violations"` // shared properties that differ at the same record version
 }
 
-// Regions compares what Regions know, each of which is there once.
+// CompareRegions compares a key's state across Regions. It expects one state per Region.
 func Regions(states []control.KeyState) Comparison {
 	c := compare(states, false, func(s *control.KeyState) string { return s.Region })
-	c.judge()
+	c.analyze()
 	return c
 }
 
-// Past compares two points in the past of one Region.
+// ComparePast compares a key's state at two points in one Region's history.
 func Past(before, after control.KeyState) Comparison {
 	return compare([]control.KeyState{before, after}, true, func(s *control.KeyState) string {
 		return fmt.Sprintf("%s seq %d", s.Region, s.Seq)
 	})
 }
 
-// compare makes the rows. With all, a state that does not know the key differs from one that does.
+// compare builds a Comparison with one row per property. States in which the key does not exist
+// count as differences only if all is set.
 func compare(states []control.KeyState, all bool, head func(*control.KeyState) string) Comparison {
 	c := Comparison{States: states, Lacking: []string{}, Behind: []string{}, Violations: []string{}}
 	for i := range states {
@@ -82,16 +83,16 @@ func compare(states []control.KeyState, all bool, head func(*control.KeyState) s
 	return c
 }
 
-// value is what a state that was added has, or else the given one.
-func (r *Row) value(i int, or string) string {
+// value returns the row's i-th value, or fallback if that value has not been appended yet.
+func (r *Row) value(i int, fallback string) string {
 	if i < len(r.Values) {
 		return r.Values[i]
 	}
-	return or
+	return fallback
 }
 
-// judge finds the Regions that lack the key or are behind, and the states that break a promise.
-func (c *Comparison) judge() {
+// analyze fills in Lacking, Behind and Violations.
+func (c *Comparison) analyze() {
 	newest := -1
 	for i := range c.States {
 		if s := &c.States[i]; s.Known && (newest < 0 || timeline.Older(c.States[newest].Shared.Version, s.Shared.Version)) {
@@ -102,35 +103,36 @@ func (c *Comparison) judge() {
 		s := &c.States[i]
 		if !s.Known {
 			if newest >= 0 {
-				c.Lacking = append(c.Lacking, lacks(s.Region, &c.States[newest]))
+				c.Lacking = append(c.Lacking, missingReason(s.Region, &c.States[newest]))
 			}
 			continue
 		}
 		if s.Own.State == "Deleted" && slices.ContainsFunc(c.States, func(other control.KeyState) bool { return live(&other) }) {
 			c.Lacking = append(c.Lacking, s.Region+" lacks the key: it was deleted there")
 		}
-		if top := &c.States[newest]; timeline.Older(s.Shared.Version, top.Shared.Version) {
-			c.Behind = append(c.Behind, fmt.Sprintf("%s is behind %s: %s before %s", s.Region, top.Region, s.Shared.Version, top.Shared.Version))
+		if newestState := &c.States[newest]; timeline.Older(s.Shared.Version, newestState.Shared.Version) {
+			c.Behind = append(c.Behind, fmt.Sprintf("%s is behind %s: %s before %s", s.Region, newestState.Region, s.Shared.Version, newestState.Shared.Version))
 		}
 		for j := range i {
-			c.promise(&c.States[j], s)
+			c.checkAgreement(&c.States[j], s)
 		}
 	}
 }
 
-// lacks says why a Region does not know a key that another knows.
-func lacks(region string, top *control.KeyState) string {
+// missingReason explains why region does not have a key, given the key's newest state elsewhere.
+func missingReason(region string, newestState *control.KeyState) string {
 	switch {
-	case !top.Shared.MultiRegion:
-		return fmt.Sprintf("%s lacks the key: it is a single-Region key of %s", region, top.Region)
-	case listed(top.Shared, region):
+	case !newestState.Shared.MultiRegion:
+		return fmt.Sprintf("%s lacks the key: it is a single-Region key of %s", region, newestState.Region)
+	case listed(newestState.Shared, region):
 		return fmt.Sprintf("%s lacks the key: it will get a replica, and does not know it yet", region)
 	}
 	return fmt.Sprintf("%s lacks the key: it has no replica there", region)
 }
 
-// promise checks that two states of one version agree.
-func (c *Comparison) promise(a, b *control.KeyState) {
+// checkAgreement records a violation for each shared property that differs between two states with
+// the same record version.
+func (c *Comparison) checkAgreement(a, b *control.KeyState) {
 	if !a.Known || a.Shared.Version != b.Shared.Version {
 		return
 	}
@@ -142,7 +144,8 @@ func (c *Comparison) promise(a, b *control.KeyState) {
 	}
 }
 
-// Text is what `describe` and `diff` print. With only, properties that are the same everywhere are left out.
+// Text renders the output of `meridian describe` and `meridian diff`. If only is set, it omits the
+// properties that are equal in all states.
 func (c *Comparison) Text(only bool) string {
 	var b strings.Builder
 	known := 0
@@ -152,9 +155,9 @@ func (c *Comparison) Text(only bool) string {
 		}
 	}
 	fmt.Fprintf(&b, "key %s\n", c.KeyID)
-	table := []Row{{Name: "", Values: c.Heads}, {Name: "as of", Values: c.moments()}}
+	table := []Row{{Name: "", Values: c.Heads}, {Name: "as of", Values: c.positions()}}
 	for _, kind := range []string{Shared, Independent} {
-		if known == 1 && len(c.Lacking) > 0 { // there is nothing to compare
+		if known == 1 && len(c.Lacking) > 0 { // only one Region has the key, so there is nothing to compare
 			if only {
 				continue
 			}
@@ -168,7 +171,7 @@ func (c *Comparison) Text(only bool) string {
 			}
 		}
 	}
-	columns(&b, table)
+	writeColumns(&b, table)
 	for _, text := range slices.Concat(c.Lacking, c.Behind) {
 		fmt.Fprintf(&b, "%s\n", text)
 	}
@@ -202,7 +205,7 @@ func (c *Comparison) count(kind string) string {
 	return " — no difference"
 }
 
-func (c *Comparison) moments() (list []string) {
+func (c *Comparison) positions() (list []string) {
 	for _, s := range c.States {
 		text := fmt.Sprintf("seq %d", s.Seq)
 		if _, at, ok := strings.Cut(s.Time, "T"); ok {
@@ -216,7 +219,7 @@ func (c *Comparison) moments() (list []string) {
 	return list
 }
 
-// Differing is the number of properties of a kind that differ.
+// Differing counts the properties of the given kind whose values differ.
 func (c *Comparison) Differing(kind string) (n int) {
 	for _, r := range c.Rows {
 		if r.Kind == kind && r.Differ {

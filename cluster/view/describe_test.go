@@ -11,7 +11,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// state is a key in two Regions, as one of them knows it.
+// state builds one Region's view of a key that exists in two Regions, and applies change if it is
+// not nil.
 func state(region, version string, change func(*control.KeyState)) control.KeyState {
 	s := control.KeyState{
 		Region: region, Seq: 12, Head: 12, Time: "2026-01-01T12:00:00.250Z", KeyID: "mrk-1234abcd12ab34cd56ef1234567890ab", Known: true,
@@ -75,8 +76,8 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// TestViolation: members of one version that differ in what they share break a promise; those of different versions,
-// and what is each member's own, do not.
+// TestViolation checks that only a difference in shared properties at the same record version is a
+// violation. Differences across versions or in per-Region properties are not.
 func TestViolation(t *testing.T) {
 	own := func(s *control.KeyState) { s.Own.State = "Disabled" }
 	for _, tc := range []struct {
@@ -86,7 +87,7 @@ func TestViolation(t *testing.T) {
 		{state("eu-west-1", "1.3", nil), 0, 0},
 		{state("eu-west-1", "1.3", own), 0, 0},
 		{state("eu-west-1", "1.2", rotated), 1, 0},
-		{state("eu-west-1", "1.3", rotated), 0, 2}, // materials and pending
+		{state("eu-west-1", "1.3", rotated), 0, 2}, // the "materials" and "pending" properties differ
 	} {
 		c := Regions([]control.KeyState{state("us-east-1", "1.3", nil), tc.other})
 		if len(c.Behind) != tc.behind || len(c.Violations) != tc.violations {

@@ -1,14 +1,17 @@
-// Package view decides what people see of a cluster, and writes it.
+// Package view defines the results of the inspection commands and renders them as text.
 //
-// A file is named for the command that prints it: lag.go for `meridian lag`, and so on. Each value that is shown is a type with a
-// method Text, and its JSON is what `-o json` prints and what a program can build on. Package client fills these values.
+// Most files are named after a command: lag.go for `meridian lag`, and so on. A result type has a
+// Text method, and its JSON encoding is the stable `-o json` output. Package client fills in the
+// values; this package does no I/O and starts no goroutines.
 //
-//	lags, silent := c.Lag(ctx) // c asks a cluster
+//	lags, silent := c.Lag(ctx) // c is a *client.Client
 //	fmt.Print(lags.Text())
 //
-// What Regions know about a key can differ in two ways (describe.go). The members of a multi-Region key share what the primary
-// writes, under a version: a member of a lower version is behind, and members of one version that differ break a promise, which
-// is a violation. Everything else belongs to each Region and may differ for ever.
+// A family is one multi-Region key, and its members are the primary and the replicas. The primary
+// writes a versioned key record that is replicated to all members, and each member reports its own
+// status to the primary. A member with an older record version is behind. Two members with the same
+// version but different contents violate an invariant. Properties outside the key record, such as
+// tags and policy, are per Region and may differ indefinitely.
 //
-// The package sends no requests and starts no goroutine.
+// A silent Region is one that did not respond to the query.
 package view

@@ -7,43 +7,46 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Development credentials: root of the account 000000000000. A node refuses them when it listens beyond this machine.
+// Development credentials for the root principal of account 000000000000. By default, nodes reject
+// them when listening on a non-loopback address.
 const (
 	DevAccessKey = "test"
 	DevSecretKey = "test"
 )
 
-// Env returns the environment variables with which AWS clients find a cluster: the URL of its front door, which takes the Region from the
-// signature, and the Region of calls that name none. Bundle is the path of the certificate that clients trust; empty: the usual ones.
-func Env(door, region, bundle string) [][2]string {
+// Env returns the environment variables that point AWS clients at a cluster: the front door's URL,
+// the default Region and the development credentials. A nonempty bundle is the path of a CA
+// certificate for clients to trust.
+func Env(endpoint, region, bundle string) [][2]string {
 	var trust [][2]string
 	if bundle != "" {
-		trust = [][2]string{{"AWS_CA_BUNDLE", bundle}, {"NODE_EXTRA_CA_CERTS", bundle}} // Node.js knows only its own
+		trust = [][2]string{{"AWS_CA_BUNDLE", bundle}, {"NODE_EXTRA_CA_CERTS", bundle}} // Node.js ignores AWS_CA_BUNDLE
 	}
 	return append([][2]string{
-		{"AWS_ENDPOINT_URL_KMS", door},
-		{"AWS_ENDPOINT_URL_STS", door},
+		{"AWS_ENDPOINT_URL_KMS", endpoint},
+		{"AWS_ENDPOINT_URL_STS", endpoint},
 		{"AWS_REGION", region},
-		{"AWS_DEFAULT_REGION", region}, // the name that version 1 of the AWS CLI knows
+		{"AWS_DEFAULT_REGION", region}, // read by version 1 of the AWS CLI
 		{"AWS_ACCESS_KEY_ID", DevAccessKey},
 		{"AWS_SECRET_ACCESS_KEY", DevSecretKey},
 	}, trust...)
 }
 
-// misleading are variables that would lead clients past those of Env: the token of another session, a profile whose
-// credentials some SDKs prefer, and the order to ignore endpoints.
-const misleading = "AWS_SESSION_TOKEN AWS_SECURITY_TOKEN AWS_PROFILE AWS_DEFAULT_PROFILE AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"
+// conflictingVars lists the environment variables that must be unset because they would override or
+// invalidate the endpoints and credentials from Env.
+const conflictingVars = "AWS_SESSION_TOKEN AWS_SECURITY_TOKEN AWS_PROFILE AWS_DEFAULT_PROFILE AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"
 
-// Exports is what Env returned as commands of a shell.
+// Exports renders variables as shell export commands, and unsets the AWS variables that would
+// conflict with them.
 func Exports(vars [][2]string) string {
 	var b strings.Builder
 	for _, v := range vars {
 		fmt.Fprintf(&b, "export %s=%s\n", v[0], Quoted(v[1]))
 	}
-	return b.String() + "unset " + misleading + "\n"
+	return b.String() + "unset " + conflictingVars + "\n"
 }
 
-// Quoted is a word as a shell reads it.
+// Quoted quotes word for a POSIX shell, if it contains special characters.
 func Quoted(word string) string {
 	if strings.ContainsFunc(word, func(r rune) bool {
 		return !strings.ContainsRune("/._-+,:@%", r) && (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z')
@@ -53,8 +56,10 @@ func Quoted(word string) string {
 	return word
 }
 
-// NoExports are the commands of a shell where there is no cluster to find. Without them the shell would go on with the
-// endpoint and the credentials that it has, which may be those of AWS itself. Clients name the endpoint when they fail.
+// FailureExports returns the shell commands that `meridian env` prints when it finds no cluster.
+// They point clients at an invalid host; otherwise the shell would keep its previous endpoint and
+// credentials, which may be real AWS ones. The host name shows up in client errors and explains the
+// failure.
 func NoExports() string {
 	const nowhere = "http://meridian-env-failed.invalid"
 	return Exports([][2]string{
@@ -65,8 +70,8 @@ func NoExports() string {
 	}) + "false\n"
 }
 
-// AWSConfig returns profiles for the AWS configuration file, one for each Region. Profiles carry credentials because
-// some SDKs, given a profile, ignore those of the environment.
+// AWSConfig returns an AWS config file with one profile per Region. The profiles include
+// credentials because some SDKs ignore environment credentials when a profile is selected.
 func AWSConfig(c *layout.Cluster) string {
 	var b strings.Builder
 	for i, r := range c.Regions {

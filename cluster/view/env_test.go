@@ -38,7 +38,7 @@ sts =
 	}
 }
 
-func TestAShellReadsAnyFolder(t *testing.T) {
+func TestExportsQuotesPaths(t *testing.T) {
 	const bundle = "/home/it's me/$HOME/My Projects/authority.pem"
 	commands := Exports([][2]string{{"AWS_CA_BUNDLE", bundle}}) + `printf %s "$AWS_CA_BUNDLE"`
 	if got, err := exec.CommandContext(t.Context(), "sh", "-c", commands).Output(); err != nil || string(got) != bundle {

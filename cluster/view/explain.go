@@ -8,7 +8,7 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// Reasons is what `explain` prints.
+// Reasons renders the output of `meridian explain`.
 func Reasons(r control.Reasons) string {
 	var b strings.Builder
 	switch r.Reason {

@@ -9,16 +9,16 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// relatives are what Regions know of one multi-Region key.
-type relatives struct {
-	key    string // id
+// keyFamily holds the per-Region states of one multi-Region key.
+type keyFamily struct {
+	key    string // key ID
 	states []*control.KeyState
 }
 
-// families puts the states of each key together, in the order of the keys' ids and accounts.
-func families(states []control.KeyState) []relatives {
+// families groups per-Region key states by key, sorted by key ID and then account.
+func families(states []control.KeyState) []keyFamily {
 	type name struct{ key, account string }
-	by := map[name]*relatives{}
+	by := map[name]*keyFamily{}
 	var names []name
 	for i := range states {
 		s := &states[i]
@@ -27,7 +27,7 @@ func families(states []control.KeyState) []relatives {
 		}
 		n := name{s.KeyID, s.Shared.Account}
 		if by[n] == nil {
-			by[n] = &relatives{key: s.KeyID}
+			by[n] = &keyFamily{key: s.KeyID}
 			names = append(names, n)
 		}
 		by[n].states = append(by[n].states, s)
@@ -35,15 +35,16 @@ func families(states []control.KeyState) []relatives {
 	slices.SortFunc(names, func(a, b name) int {
 		return cmp.Or(strings.Compare(a.key, b.key), strings.Compare(a.account, b.account))
 	})
-	list := make([]relatives, 0, len(names))
+	list := make([]keyFamily, 0, len(names))
 	for _, n := range names {
 		list = append(list, *by[n])
 	}
 	return list
 }
 
-// at is what a Region knows; nil: nothing, or it was not asked.
-func (f *relatives) at(region string) *control.KeyState {
+// at returns the key's state in region, or nil if that Region does not have the key or was not
+// queried.
+func (f *keyFamily) at(region string) *control.KeyState {
 	for _, s := range f.states {
 		if s.Region == region {
 			return s
@@ -52,33 +53,33 @@ func (f *relatives) at(region string) *control.KeyState {
 	return nil
 }
 
-// newest is the state with the newest record, of those that a Region has for which it is so; nil: none. Of equals it is
-// the one of the record's primary.
-func (f *relatives) newest(of func(region string) bool) (top *control.KeyState) {
+// newest returns the state with the highest record version among the Regions accepted by include,
+// or nil if there is none. Ties go to the primary.
+func (f *keyFamily) newest(include func(region string) bool) (newestState *control.KeyState) {
 	for _, s := range f.states {
-		if !of(s.Region) {
+		if !include(s.Region) {
 			continue
 		}
-		if top == nil || timeline.Older(top.Shared.Version, s.Shared.Version) ||
-			!timeline.Older(s.Shared.Version, top.Shared.Version) && s.Region == s.Shared.Primary {
-			top = s
+		if newestState == nil || timeline.Older(newestState.Shared.Version, s.Shared.Version) ||
+			!timeline.Older(s.Shared.Version, newestState.Shared.Version) && s.Region == s.Shared.Primary {
+			newestState = s
 		}
 	}
-	return top
+	return newestState
 }
 
-// anyRegion is every Region.
+// anyRegion is a filter for keyFamily.newest that accepts every Region.
 func anyRegion(string) bool { return true }
 
-// live says whether a Region has a member that is not deleted.
+// live reports whether the key exists, and is not deleted, in the Region that s describes.
 func live(s *control.KeyState) bool {
 	return s != nil && s.Known && s.Own.State != "None" && s.Own.State != "Deleted"
 }
 
-// listed says whether a record lists a Region as one that has the key.
+// listed reports whether key record r lists region as a current member.
 func listed(r *control.SharedState, region string) bool {
 	return slices.ContainsFunc(r.Members, func(m control.ListedMember) bool { return m.Region == region && !m.Gone })
 }
 
-// external is the origin of imported key material, which no Region gives to another.
+// external is the origin of imported key material, which is never replicated between Regions.
 const external = "EXTERNAL"

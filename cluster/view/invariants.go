@@ -10,7 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/internal/escape"
 )
 
-// Findings are lines of what `verify --invariants` prints: broken promises.
+// Findings renders invariant violations for `meridian verify --invariants`, one per line.
 func Findings(findings []protocol.Finding) string {
 	var b strings.Builder
 	for _, f := range findings {
@@ -19,7 +19,7 @@ func Findings(findings []protocol.Finding) string {
 	return b.String()
 }
 
-// Inspected is the last line of what `verify --invariants` prints.
+// InspectionSummary renders the last line of `meridian verify --invariants` output.
 func Inspected(r *protocol.Report) string {
 	text := "every invariant holds"
 	if !r.OK {

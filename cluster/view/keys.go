@@ -9,35 +9,36 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// Keys is every key and what each Region has of it, as the console shows it.
+// Keys is the console's table of all keys and their state in each Region.
 type Keys struct {
 	Regions []string `json:"regions"`
-	Silent  []string `json:"silent"` // Regions of which no node answers
-	Rows    []KeyRow `json:"rows"`   // those that differ first, then by alias
+	Silent  []string `json:"silent"` // Regions in which no node responded
+	Rows    []KeyRow `json:"rows"`   // keys with pending replication first, then sorted by alias
 }
 
-// KeyRow is one key.
+// KeyRow describes one key across all Regions.
 type KeyRow struct {
-	Key     string     `json:"key"` // id
+	Key     string     `json:"key"` // key ID
 	Account string     `json:"account"`
 	Spec    string     `json:"spec"`
-	Primary string     `json:"primary"` // Region, as the newest record says
-	Differs bool       `json:"differs"` // a Region is behind
-	Members []*KeyCell `json:"members"` // one for each Region; nil: it has none
+	Primary string     `json:"primary"` // primary Region according to the newest key record
+	Differs bool       `json:"differs"` // at least one Region is out of date
+	Members []*KeyCell `json:"members"` // parallel to Keys.Regions; nil where the key does not exist
 }
 
-// KeyCell is what one Region has of a key.
+// KeyCell describes one key in one Region.
 type KeyCell struct {
 	Role    string   `json:"role"`
 	State   string   `json:"state"`
 	Version string   `json:"version"`
 	Aliases []string `json:"aliases,omitempty"`
-	Behind  bool     `json:"behind,omitempty"` // another Region has a newer record
-	// Promised means that the key will get a replica here and the Region does not know it yet. The other fields are empty then.
+	Behind  bool     `json:"behind,omitempty"` // another Region has a newer key record
+	// Promised means that a replica was requested for this Region but has not arrived yet. If set,
+	// the other fields are empty.
 	Promised bool `json:"promised,omitempty"`
 }
 
-// KeysOf compares what Regions hold. Deleted keys are left out.
+// KeysOf builds the key table from per-Region key states. It omits deleted keys.
 func KeysOf(regions, silent []string, states []control.KeyState) Keys {
 	k := Keys{Regions: regions, Silent: append([]string{}, silent...), Rows: []KeyRow{}}
 	for _, f := range families(states) {
@@ -47,13 +48,13 @@ func KeysOf(regions, silent []string, states []control.KeyState) Keys {
 	}
 	slices.SortStableFunc(k.Rows, func(a, b KeyRow) int {
 		x, y := a.alias(), b.alias()
-		return cmp.Or(second(a.Differs, b.Differs), second(x != "", y != ""), strings.Compare(x, y))
+		return cmp.Or(trueFirst(a.Differs, b.Differs), trueFirst(x != "", y != ""), strings.Compare(x, y))
 	})
 	return k
 }
 
-// second orders true before false.
-func second(a, b bool) int {
+// trueFirst is a comparison function that sorts true before false.
+func trueFirst(a, b bool) int {
 	switch {
 	case a == b:
 		return 0
@@ -63,7 +64,7 @@ func second(a, b bool) int {
 	return 1
 }
 
-// alias is the first name that a Region has for the key; empty: none.
+// alias returns the key's first alias in any Region, or "" if it has none.
 func (r *KeyRow) alias() string {
 	for _, m := range r.Members {
 		if m != nil && len(m.Aliases) > 0 {
@@ -73,25 +74,26 @@ func (r *KeyRow) alias() string {
 	return ""
 }
 
-// row compares what Regions have of the key; false: no Region has it any more.
-func (f *relatives) row(regions, silent []string) (row KeyRow, some bool) {
-	top := f.newest(anyRegion)
-	row = KeyRow{Key: f.key, Account: top.Shared.Account, Spec: top.Shared.Spec, Primary: top.Shared.Primary}
+// row builds the key's row of the key table. It returns false if the key is deleted in every
+// Region.
+func (f *keyFamily) row(regions, silent []string) (row KeyRow, exists bool) {
+	newestState := f.newest(anyRegion)
+	row = KeyRow{Key: f.key, Account: newestState.Shared.Account, Spec: newestState.Shared.Spec, Primary: newestState.Shared.Primary}
 	for _, region := range regions {
 		var cell *KeyCell
 		s := f.at(region)
 		switch {
 		case live(s):
-			some = true
+			exists = true
 			cell = &KeyCell{
 				Role: s.Own.Role, State: s.Own.State, Version: s.Shared.Version, Aliases: s.Own.Aliases,
-				Behind: timeline.Older(s.Shared.Version, top.Shared.Version),
+				Behind: timeline.Older(s.Shared.Version, newestState.Shared.Version),
 			}
-		case s == nil && listed(top.Shared, region) && !slices.Contains(silent, region):
+		case s == nil && listed(newestState.Shared, region) && !slices.Contains(silent, region):
 			cell = &KeyCell{Promised: true}
 		}
 		row.Differs = row.Differs || cell != nil && (cell.Behind || cell.Promised)
 		row.Members = append(row.Members, cell)
 	}
-	return row, some
+	return row, exists
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// TestKeysOf has a replica that its Region does not know of yet, one that is behind, a key in one Region and one that is deleted.
+// TestKeysOf covers a replica that has not arrived yet, an out-of-date replica, a single-Region key
+// and a deleted key.
 func TestKeysOf(t *testing.T) {
 	state := func(region, key, role, state, version, alias string, members ...string) control.KeyState {
 		s := control.KeyState{

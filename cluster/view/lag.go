@@ -13,10 +13,10 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// Lags is how far Regions are behind each other, as `lag` shows it.
+// Lags is the result of `meridian lag`: the replication backlog for each ordered pair of Regions.
 type Lags []relay.Lag
 
-// Text is what `lag` prints.
+// Text renders the output of `meridian lag`.
 func (l Lags) Text() string {
 	if len(l) == 0 {
 		return ""
@@ -41,20 +41,22 @@ func (l Lags) Text() string {
 	})
 }
 
-// MarkCuts marks the links between Regions that are cut apart. A leader takes five seconds to notice that.
+// MarkCuts marks the links that an injected partition has cut. Without it, such a link would appear
+// up for the five seconds that a leader needs to detect the failure.
 func (l Lags) MarkCuts(faults []fault.Rule) {
 	for i := range l {
 		from, to := l[i].From, l[i].To
 		if slices.ContainsFunc(faults, func(f fault.Rule) bool {
-			return f.Kind == fault.Partition && (f.A == from && f.B == to || f.A == to && f.B == from) // a request needs its answer
+			return f.Kind == fault.Partition && (f.A == from && f.B == to || f.A == to && f.B == from) // a one-way partition blocks either requests or responses
 		}) {
 			l[i].Cut, l[i].LinkUp = true, false
 		}
 	}
 }
 
-// waits says of how many keys one Region has news for another, for how long, and what stands between them.
-func waits(l *relay.Lag) string {
+// backlogText describes a link's replication backlog: the number of keys, its age and any known
+// cause.
+func backlogText(l *relay.Lag) string {
 	text := fmt.Sprintf("%s for %v", Count(l.PendingKeys, "key"), (time.Duration(l.OldestMillis) * time.Millisecond).Round(time.Second))
 	switch {
 	case l.Paused:
@@ -67,7 +69,8 @@ func waits(l *relay.Lag) string {
 	return text
 }
 
-// Missing says why the Regions have not converged; empty: they have. Silent are the Regions that did not answer.
+// Missing explains why the Regions have not converged, or returns "" if they have. The silent
+// argument lists the Regions that did not respond.
 func (l Lags) Missing(silent []string) string {
 	var parts []string
 	for _, l := range l {
@@ -93,20 +96,21 @@ func (l Lags) Missing(silent []string) string {
 	return strings.Join(parts, "; ")
 }
 
-// Untold says of how many keys a Region has news that another has not heard.
+// PendingText describes the number of keys that one Region has yet to replicate to another.
 func Untold(from, to string, keys int) string {
 	return fmt.Sprintf("%s has news of %s for %s", from, Count(keys, "key"), to)
 }
 
-// KeyLags is how far Regions are behind each other with keys, as `lag --key` and `lag --keys` show it.
+// KeyLags is the result of `meridian lag --key` and `meridian lag --keys`: replication lag per key
+// and pair of Regions.
 type KeyLags []*KeyLag
 
-// Behind leaves out the lags in which nothing is behind.
+// Behind returns the entries that have pending replication.
 func (l KeyLags) Behind() KeyLags {
 	return append(KeyLags{}, slices.DeleteFunc(slices.Clone(l), func(l *KeyLag) bool { return !l.Behind() })...)
 }
 
-// Summary is what `lag --keys` prints; limit bounds the lines unless it is 0.
+// Summary renders the output of `meridian lag --keys`. A positive limit caps the number of rows.
 func (l KeyLags) Summary(limit int) string {
 	if behind := l.Behind(); len(behind) > 0 {
 		return behind.Text(limit)
@@ -114,9 +118,9 @@ func (l KeyLags) Summary(limit int) string {
 	return "no Region is behind with a key\n"
 }
 
-// Text is what `lag --key` prints; limit bounds the lines unless it is 0.
+// Text renders the output of `meridian lag --key`. A positive limit caps the number of rows.
 func (l KeyLags) Text(limit int) string {
-	list, more := first(l, limit)
+	list, more := limitRows(l, limit)
 	return Table(func(row func(string, ...any)) {
 		row("KEY\tFROM\tTO\tHAS\tOF\tRECORDS\tSTATUSES\tMATERIALS\tBEHIND FOR")
 		for _, l := range list {
@@ -135,7 +139,8 @@ func (l KeyLags) Text(limit int) string {
 	}) + more
 }
 
-// Missing says why a key has not converged in all Regions; empty: it has. Silent are the Regions that did not answer.
+// Missing explains why a key has not converged, or returns "" if it has. The silent argument lists
+// the Regions that did not respond.
 func (l KeyLags) Missing(silent []string) string {
 	var parts []string
 	for _, l := range l.Behind() {
@@ -151,20 +156,20 @@ func (l KeyLags) Missing(silent []string) string {
 	return strings.Join(parts, "; ")
 }
 
-// KeyLag is how far one Region is behind another with one key.
+// KeyLag is the replication lag of one key from Region From to Region To.
 type KeyLag struct {
-	Key       string `json:"key"` // id
+	Key       string `json:"key"` // key ID
 	From      string `json:"from"`
 	To        string `json:"to"`
-	Has       string `json:"has"`       // version of the record at To; empty: it knows no such key
-	Newest    string `json:"newest"`    // at From
-	Records   int    `json:"records"`   // that From has and To lacks
-	Statuses  int    `json:"statuses"`  // that the member at From has written about itself, and the primary at To lacks
-	Materials int    `json:"materials"` // that From holds and To lacks
-	Owed      bool   `json:"owed"`      // From sends something, again and again, until To answers
-	// BehindMillis is for how long: since the first of these records and statuses was written, in From's time.
+	Has       string `json:"has"`       // key record version at To; empty if To does not have the key
+	Newest    string `json:"newest"`    // key record version at From
+	Records   int    `json:"records"`   // number of key record versions that To has not received
+	Statuses  int    `json:"statuses"`  // number of From's status reports that the primary at To has not received
+	Materials int    `json:"materials"` // number of key materials that To has not received
+	Owed      bool   `json:"owed"`      // From has an update that it resends until To acknowledges it
+	// BehindMillis is the age of the oldest update that To has not received, by From's clock.
 	BehindMillis int64 `json:"behindMillis"`
-	// Paused says that the synchronisation between the two stands still.
+	// Paused means that replication between the two Regions is paused.
 	Paused bool `json:"-"`
 
 	knownSV uint64
@@ -174,9 +179,9 @@ type KeyLag struct {
 // Behind reports whether To lacks anything that From has.
 func (l *KeyLag) Behind() bool { return l.Records+l.Statuses+l.Materials > 0 || l.Owed }
 
-// KeyLagsOf says for each key how far Regions are behind each other: the members behind the Region with the newest record, and
-// the primary behind the members that report to it. Only the log of the Region that has the missing records tells how many there are,
-// and since when: see Count.
+// KeyLagsOf computes each key's lag in both directions: key records from the most up-to-date Region
+// to the other members, and status reports from the members to the primary. Exact record counts and
+// ages need the sender's event log; see [KeyLag.Count].
 func KeyLagsOf(states []control.KeyState) KeyLags {
 	lags := KeyLags{}
 	for _, f := range families(states) {
@@ -184,30 +189,30 @@ func KeyLagsOf(states []control.KeyState) KeyLags {
 		if w := f.at(newest.Shared.Writer); w != nil && w.Shared.Version == newest.Shared.Version {
 			newest = w
 		}
-		lags = append(lags, f.behind(newest)...)
+		lags = append(lags, f.recordLags(newest)...)
 		if p := f.at(newest.Shared.Primary); live(p) {
-			lags = append(lags, f.reports(p)...)
+			lags = append(lags, f.statusLags(p)...)
 		}
 	}
 	return lags
 }
 
-// behind is how far Regions are behind the one with the newest record.
-func (f *relatives) behind(from *control.KeyState) (lags []*KeyLag) {
+// recordLags returns each member's lag behind from, the state with the newest key record.
+func (f *keyFamily) recordLags(from *control.KeyState) (lags []*KeyLag) {
 	var to []string
 	for _, m := range from.Shared.Members {
-		if m.Region != from.Region && (!m.Gone || owes(from, m.Region)) {
+		if m.Region != from.Region && (!m.Gone || hasPendingUpdate(from, m.Region)) {
 			to = append(to, m.Region)
 		}
 	}
 	for _, region := range to {
-		l := &KeyLag{Key: f.key, From: from.Region, To: region, Newest: from.Shared.Version, Owed: owes(from, region)}
+		l := &KeyLag{Key: f.key, From: from.Region, To: region, Newest: from.Shared.Version, Owed: hasPendingUpdate(from, region)}
 		other := f.at(region)
 		if other != nil {
 			l.Has = other.Shared.Version
 		}
 		if timeline.Older(l.Has, l.Newest) {
-			l.Records = 1 // at least; Count knows
+			l.Records = 1 // a lower bound, which Count refines from the event log
 		}
 		for _, m := range from.Shared.Materials {
 			if from.Shared.Origin != external && slices.Contains(from.Own.Held, m.ID) && (other == nil || !slices.Contains(other.Own.Held, m.ID)) && listed(from.Shared, region) {
@@ -219,13 +224,14 @@ func (f *relatives) behind(from *control.KeyState) (lags []*KeyLag) {
 	return lags
 }
 
-// reports is how far the primary is behind the statuses of the members.
-func (f *relatives) reports(primary *control.KeyState) (lags []*KeyLag) {
+// statusLags returns, for each replica, how many of its status reports the primary has not
+// received.
+func (f *keyFamily) statusLags(primary *control.KeyState) (lags []*KeyLag) {
 	for _, s := range f.states {
 		if s == primary || !live(s) || s.Shared.Primary != primary.Region || !listed(primary.Shared, s.Region) || s.Own.Halted != "" || len(s.Own.Awaits) > 0 {
 			continue
 		}
-		l := &KeyLag{Key: f.key, From: s.Region, To: primary.Region, Has: primary.Shared.Version, Newest: s.Shared.Version, Owed: owes(s, primary.Region)}
+		l := &KeyLag{Key: f.key, From: s.Region, To: primary.Region, Has: primary.Shared.Version, Newest: s.Shared.Version, Owed: hasPendingUpdate(s, primary.Region)}
 		for _, k := range primary.Own.Knows {
 			if k.From == s.Region && k.Inc == s.Own.Inc {
 				l.knownSV = k.SV
@@ -239,17 +245,17 @@ func (f *relatives) reports(primary *control.KeyState) (lags []*KeyLag) {
 	return lags
 }
 
-func owes(s *control.KeyState, to string) bool {
+func hasPendingUpdate(s *control.KeyState, to string) bool {
 	return slices.ContainsFunc(s.Own.Owes, func(o control.OwedMessage) bool { return o.To == to })
 }
 
-// Count takes From's events about the key, counts the records that To lacks, and finds since when there are any. Now is From's
-// time, ms since 1970 UTC.
+// Count sets Records and BehindMillis from the sending Region's events for the key. The now
+// argument is that Region's time in Unix milliseconds.
 func (l *KeyLag) Count(events []control.Event, now int64) {
 	records := 0
 	for i := range events {
 		e := &events[i]
-		if e.Region != l.From || e.Key != l.Key || !l.unheard(e, &records) {
+		if e.Region != l.From || e.Key != l.Key || !l.unreplicated(e, &records) {
 			continue
 		}
 		if at, err := time.Parse(time.RFC3339, e.Time); err == nil && (l.since == 0 || at.UnixMilli() < l.since) {
@@ -264,20 +270,21 @@ func (l *KeyLag) Count(events []control.Event, now int64) {
 	}
 }
 
-// unheard says whether an event wrote a record or a status that To lacks.
-func (l *KeyLag) unheard(e *control.Event, records *int) bool {
-	var says struct {
+// unreplicated reports whether e wrote a key record or status that Region To has not received. For
+// a key record, it also increments *records.
+func (l *KeyLag) unreplicated(e *control.Event, records *int) bool {
+	var payload struct {
 		Record *struct {
 			Version string `json:"version"`
 		} `json:"record"`
 		SV uint64 `json:"sv"`
 	}
-	if json.Unmarshal(e.Data, &says) != nil {
+	if json.Unmarshal(e.Data, &payload) != nil {
 		return false
 	}
-	if l.Records > 0 && says.Record != nil && timeline.Older(l.Has, says.Record.Version) {
+	if l.Records > 0 && payload.Record != nil && timeline.Older(l.Has, payload.Record.Version) {
 		*records++
 		return true
 	}
-	return l.Statuses > 0 && e.Type == "StatusAdvanced" && says.SV > l.knownSV
+	return l.Statuses > 0 && e.Type == "StatusAdvanced" && payload.SV > l.knownSV
 }

@@ -9,36 +9,37 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// What a Region's death can cost of a multi-Region key.
+// Values of Lost.What: the parts of a multi-Region key that can be lost with a Region.
 const (
-	LostKey      = "key"      // no other Region can use it
-	LostMaterial = "material" // no other Region holds it
-	LostVersions = "versions" // changes to the key's record that no other Region has
-	LostHandoff  = "handoff"  // the role of primary was offered or given to a Region that does not know it yet
+	LostKey      = "key"      // the whole key: no other Region can use it
+	LostMaterial = "material" // key material that no other Region holds
+	LostVersions = "versions" // key record changes that have not been replicated
+	LostHandoff  = "handoff"  // a handoff of the primary role that has not reached the new primary
 )
 
-// Loss is what would be lost if a Region died now, for ever, and what could be done without it.
+// Loss reports which data would be lost if a Region were destroyed now, and which operations would
+// still work.
 type Loss struct {
 	Region  string    `json:"region"`
-	Asked   bool      `json:"asked"`        // false: it did not answer, and what it alone has is not in here
-	Silent  []string  `json:"silent"`       // other Regions that did not answer: what is lost here may be there
-	Single  int       `json:"singleRegion"` // keys in that Region alone, which no other Region ever has
-	Keys    int       `json:"keys"`         // multi-Region keys that it has
+	Asked   bool      `json:"asked"`        // false if the Region did not respond, so its unreplicated data is unknown
+	Silent  []string  `json:"silent"`       // other Regions that did not respond; they may hold data listed in Lost
+	Single  int       `json:"singleRegion"` // number of single-Region keys, which are never replicated
+	Keys    int       `json:"keys"`         // number of multi-Region keys in the Region
 	Lost    []Lost    `json:"lost"`
-	Without []Ability `json:"without"` // of each multi-Region key and each other Region that has it
+	Without []Ability `json:"without"` // one entry per multi-Region key and surviving member
 }
 
-// Lost is one thing that would be lost of a key.
+// Lost describes one part of a key that would be lost with a Region.
 type Lost struct {
-	Key  string `json:"key"` // id
+	Key  string `json:"key"` // key ID
 	What string `json:"what"`
 	Says string `json:"says"`
 }
 
-// Losses is what `loss` shows.
+// Losses is the result of `meridian loss`.
 type Losses []Loss
 
-// Text is what `loss` prints; limit bounds the lines of each table unless it is 0.
+// Text renders the output of `meridian loss`. A positive limit caps the rows of each table.
 func (l Losses) Text(limit int) string {
 	var texts []string
 	for i := range l {
@@ -60,7 +61,7 @@ func (l *Loss) text(limit int) string {
 			unless = ", unless it is in " + strings.Join(l.Silent, " or ") + ", which does not answer"
 		}
 		fmt.Fprintf(&b, "%s: of its %s this would be lost%s\n", l.Region, keys, unless)
-		list, more := first(l.Lost, limit)
+		list, more := limitRows(l.Lost, limit)
 		b.WriteString(Table(func(row func(string, ...any)) {
 			for _, lost := range list {
 				row("  %s\t%s\t%s", lost.Key, lost.What, lost.Says)
@@ -75,7 +76,7 @@ func (l *Loss) text(limit int) string {
 		return b.String()
 	}
 	fmt.Fprintf(&b, "without %s:\n", l.Region)
-	list, more := first(l.Without, limit)
+	list, more := limitRows(l.Without, limit)
 	b.WriteString(Table(func(row func(string, ...any)) {
 		row("  KEY\tIN\tROLE\tSTATE\tENCRYPT\tDECRYPT\tSIGN\tREPLICATE\tROTATE\tPROMOTE\tWHY")
 		for _, w := range list {
@@ -85,12 +86,13 @@ func (l *Loss) text(limit int) string {
 	return b.String()
 }
 
-// LossesOf says what the death of each Region in of would cost. All are the Regions of the cluster, silent those that did not
-// answer; single is the number of single-Region keys of each.
-func LossesOf(of, all, silent []string, states []control.KeyState, single map[string]int) Losses {
+// LossesOf computes a Loss for each Region in targets. The all argument lists the cluster's
+// Regions, silent lists those that did not respond, and single counts the single-Region keys per
+// Region.
+func LossesOf(targets, all, silent []string, states []control.KeyState, single map[string]int) Losses {
 	list := families(states)
 	losses := Losses{}
-	for _, region := range of {
+	for _, region := range targets {
 		l := Loss{
 			Region: region, Asked: !slices.Contains(silent, region), Single: single[region], Lost: []Lost{}, Without: []Ability{},
 			Silent: slices.DeleteFunc(append([]string{}, silent...), func(r string) bool { return r == region }),
@@ -104,61 +106,61 @@ func LossesOf(of, all, silent []string, states []control.KeyState, single map[st
 				lost.Key = f.key
 				l.Lost = append(l.Lost, lost)
 			}
-			l.Without = append(l.Without, f.without(region, all)...)
+			l.Without = append(l.Without, f.abilitiesWithout(region, all)...)
 		}
 		losses = append(losses, l)
 	}
 	return losses
 }
 
-// lost is what a Region's death would cost of a key.
-func (f *relatives) lost(region string) (list []Lost) {
-	mine := f.at(region)
-	if !live(mine) || mine.Own.Role == "ORPHAN" && len(mine.Own.Held) == 0 {
+// lost returns the parts of the key that would be lost if region were destroyed.
+func (f *keyFamily) lost(region string) (list []Lost) {
+	local := f.at(region)
+	if !live(local) || local.Own.Role == "ORPHAN" && len(local.Own.Held) == 0 {
 		return nil
 	}
-	others := slices.DeleteFunc(slices.Clone(f.states), func(s *control.KeyState) bool { return s == mine || !live(s) })
-	if !usable(mine, others) {
+	others := slices.DeleteFunc(slices.Clone(f.states), func(s *control.KeyState) bool { return s == local || !live(s) })
+	if !usableElsewhere(local, others) {
 		return []Lost{{What: LostKey, Says: "no other Region can use the key: what was encrypted or signed with it is nowhere else"}}
 	}
-	list = append(list, lostMaterials(mine, others)...)
-	if newest := f.newest(func(r string) bool { return r != region }); newest != nil && timeline.Older(newest.Shared.Version, mine.Shared.Version) {
+	list = append(list, lostMaterials(local, others)...)
+	if newest := f.newest(func(r string) bool { return r != region }); newest != nil && timeline.Older(newest.Shared.Version, local.Shared.Version) {
 		list = append(list, Lost{What: LostVersions, Says: fmt.Sprintf("record %s is not known elsewhere, where %s is the newest: %s",
-			mine.Shared.Version, newest.Shared.Version, changes(mine, newest))})
+			local.Shared.Version, newest.Shared.Version, changes(local, newest))})
 	}
-	return append(list, f.lostHandoff(mine)...)
+	return append(list, f.lostHandoff(local)...)
 }
 
-// usable says whether what a Region has of a key can be used in another one.
-func usable(mine *control.KeyState, others []*control.KeyState) bool {
-	if mine.Shared.Origin == external {
-		return len(others) > 0 // its owner can import the material again
+// usableElsewhere reports whether the key could still be used in one of the other Regions.
+func usableElsewhere(local *control.KeyState, others []*control.KeyState) bool {
+	if local.Shared.Origin == external {
+		return len(others) > 0 // the key's owner can import the material again
 	}
 	return slices.ContainsFunc(others, func(s *control.KeyState) bool { return s.Own.Complete })
 }
 
-// lostMaterials are the materials that no other Region holds.
-func lostMaterials(mine *control.KeyState, others []*control.KeyState) (list []Lost) {
-	if mine.Shared.Origin == external {
+// lostMaterials returns one entry for each key material that only this Region holds.
+func lostMaterials(local *control.KeyState, others []*control.KeyState) (list []Lost) {
+	if local.Shared.Origin == external {
 		return nil
 	}
-	for _, id := range mine.Own.Held {
+	for _, id := range local.Own.Held {
 		if slices.ContainsFunc(others, func(s *control.KeyState) bool { return slices.Contains(s.Own.Held, id) }) {
 			continue
 		}
-		what := "what was encrypted under it is lost"
+		impact := "what was encrypted under it is lost"
 		switch id {
-		case mine.Shared.Current:
-			what = "it is the current one: " + what
-		case mine.Shared.Pending:
-			what = "it is of a rotation that is not complete: nothing is encrypted under it yet, and the rotation is lost"
+		case local.Shared.Current:
+			impact = "it is the current one: " + impact
+		case local.Shared.Pending:
+			impact = "it is of a rotation that is not complete: nothing is encrypted under it yet, and the rotation is lost"
 		}
-		list = append(list, Lost{What: LostMaterial, Says: fmt.Sprintf("material %s is not held elsewhere; %s", ShortID(id), what)})
+		list = append(list, Lost{What: LostMaterial, Says: fmt.Sprintf("material %s is not held elsewhere; %s", ShortID(id), impact)})
 	}
 	return list
 }
 
-// changes names the shared properties in which two states differ.
+// changes lists the shared properties that differ between two key states, as text.
 func changes(a, b *control.KeyState) string {
 	var names []string
 	for _, p := range properties() {
@@ -172,19 +174,20 @@ func changes(a, b *control.KeyState) string {
 	return "it changed " + strings.Join(names, ", ")
 }
 
-// lostHandoff is the role of primary on its way from a Region.
-func (f *relatives) lostHandoff(mine *control.KeyState) []Lost {
-	to := mine.Shared.Handoff
+// lostHandoff reports a handoff of the primary role that would be lost with this Region, leaving
+// the key without a primary.
+func (f *keyFamily) lostHandoff(local *control.KeyState) []Lost {
+	to := local.Shared.Handoff
 	switch {
-	case mine.Own.Role == "PRIMARY" && to != "":
+	case local.Own.Role == "PRIMARY" && to != "":
 		return []Lost{{What: LostHandoff, Says: fmt.Sprintf("the hand-off to %s is not acknowledged: it would stay a replica, and there would be no primary", to)}}
-	case mine.Shared.Primary == mine.Region || mine.Shared.Writer != mine.Region:
+	case local.Shared.Primary == local.Region || local.Shared.Writer != local.Region:
 		return nil
 	}
-	for _, s := range f.states { // a Region that has the record with the new primary passes it on
-		if s != mine && !timeline.Older(s.Shared.Version, mine.Shared.Version) {
+	for _, s := range f.states { // any Region that has the record naming the new primary will forward it
+		if s != local && !timeline.Older(s.Shared.Version, local.Shared.Version) {
 			return nil
 		}
 	}
-	return []Lost{{What: LostHandoff, Says: fmt.Sprintf("the role of primary was given to %s, which does not know it yet: there would be no primary", mine.Shared.Primary)}}
+	return []Lost{{What: LostHandoff, Says: fmt.Sprintf("the role of primary was given to %s, which does not know it yet: there would be no primary", local.Shared.Primary)}}
 }

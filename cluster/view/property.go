@@ -8,15 +8,16 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// property is a line of a comparison.
+// property defines one row of a key comparison. Exactly one of its accessor functions is set.
 type property struct {
 	name   string
 	shared func(*control.SharedState) string
 	own    func(*control.OwnState) string
-	user   func(*control.OwnState) []string // values that callers chose, shown one per line
+	user   func(*control.OwnState) []string // user-supplied values, shown one per line
 }
 
-// value is the property of a state that is known. Several things are lines of text.
+// value formats the property of s, which must have Known set. Multiple values are separated by
+// newlines.
 func (p property) value(s *control.KeyState) string {
 	if p.shared != nil {
 		return p.shared(s.Shared)
@@ -27,7 +28,7 @@ func (p property) value(s *control.KeyState) string {
 	return p.own(s.Own)
 }
 
-// properties are the lines, in the order in which they are shown.
+// properties returns the rows of a key comparison in display order.
 func properties() []property {
 	type (
 		shared = control.SharedState
@@ -46,36 +47,36 @@ func properties() []property {
 		{name: "spec", shared: func(s *shared) string { return s.Spec }},
 		{name: "usage", shared: func(s *shared) string { return s.Usage }},
 		{name: "origin", shared: func(s *shared) string { return s.Origin }},
-		{name: "ended", shared: func(s *shared) string { return said(s.Ended, "yes") }},
+		{name: "ended", shared: func(s *shared) string { return textIf(s.Ended, "yes") }},
 
 		{name: "role", own: func(s *own) string { return s.Role }},
 		{name: "state", own: func(s *own) string { return s.State }},
 		{name: "deletion", own: deletion},
-		{name: "complete", own: func(s *own) string { return said(s.Complete, "yes") + said(!s.Complete, "no") }},
+		{name: "complete", own: func(s *own) string { return textIf(s.Complete, "yes") + textIf(!s.Complete, "no") }},
 		{name: "incarnation", own: func(s *own) string { return s.Inc }},
-		{name: "status no.", own: func(s *own) string { return said(s.SV > 0, fmt.Sprint(s.SV)) }},
+		{name: "status no.", own: func(s *own) string { return textIf(s.SV > 0, fmt.Sprint(s.SV)) }},
 		{name: "holds", own: func(s *own) string { return lines(s.Held, ShortID) }},
 		{name: "imported", own: func(s *own) string { return lines(s.Imports, imported) }},
-		{name: "owes", own: func(s *own) string { return lines(s.Owes, owed) }},
-		{name: "has heard", own: func(s *own) string { return lines(s.Knows, known) }},
+		{name: "owes", own: func(s *own) string { return lines(s.Owes, formatPending) }},
+		{name: "has heard", own: func(s *own) string { return lines(s.Knows, formatKnownStatus) }},
 		{name: "hand-over", own: func(s *own) string { return s.Handoff }},
 		{name: "halted", own: func(s *own) string { return s.Halted }},
 		{name: "waits to hear", own: func(s *own) string { return strings.Join(s.Awaits, "\n") }},
 		{name: "role went", own: func(s *own) string { return lines(s.Handovers, handover) }},
-		{name: "created", own: func(s *own) string { return moment(s.CreatedAt) }},
+		{name: "created", own: func(s *own) string { return shortTime(s.CreatedAt) }},
 		{name: "description", user: func(s *own) []string { return []string{s.Description} }},
 		{name: "policy", own: policy},
 		{name: "tags", user: func(s *own) []string { return s.Tags }},
 		{name: "aliases", user: func(s *own) []string { return s.Aliases }},
-		{name: "grants", own: func(s *own) string { return said(s.Grants > 0, fmt.Sprint(s.Grants)) }},
+		{name: "grants", own: func(s *own) string { return textIf(s.Grants > 0, fmt.Sprint(s.Grants)) }},
 	}
 }
 
-// ShortID is as much of a material's id as people need to tell it from others.
+// ShortID abbreviates a key material ID to eight characters for display.
 func ShortID(id string) string { return fmt.Sprintf("%.8s", id) }
 
-func said(is bool, text string) string {
-	if is {
+func textIf(cond bool, text string) string {
+	if cond {
 		return text
 	}
 	return ""
@@ -91,13 +92,13 @@ func lines[T any](list []T, show func(T) string) string {
 
 func members(s *control.SharedState) string {
 	return lines(s.Members, func(m control.ListedMember) string {
-		return m.Region + " " + m.Inc + said(m.Gone && !m.Fenced, " gone") + said(m.Fenced, " lost")
+		return m.Region + " " + m.Inc + textIf(m.Gone && !m.Fenced, " gone") + textIf(m.Fenced, " lost")
 	})
 }
 
 func materials(s *control.SharedState) string {
 	return lines(s.Materials, func(m control.Material) string {
-		return fmt.Sprintf("%d: %s", m.Number, ShortID(m.ID)) + said(m.ID == s.Current, " current") + said(m.ID == s.Pending, " pending")
+		return fmt.Sprintf("%d: %s", m.Number, ShortID(m.ID)) + textIf(m.ID == s.Current, " current") + textIf(m.ID == s.Pending, " pending")
 	})
 }
 
@@ -105,13 +106,13 @@ func rotation(s *control.SharedState) string {
 	if s.Rotation == nil {
 		return ""
 	}
-	return fmt.Sprintf("every %d days\n%s", s.Rotation.PeriodDays, moment(s.Rotation.NextAt))
+	return fmt.Sprintf("every %d days\n%s", s.Rotation.PeriodDays, shortTime(s.Rotation.NextAt))
 }
 
 func deletion(s *control.OwnState) string {
 	switch {
 	case s.DeletionAt != "":
-		return moment(s.DeletionAt)
+		return shortTime(s.DeletionAt)
 	case s.WindowDays > 0:
 		return fmt.Sprintf("%d days after\nthe replicas", s.WindowDays)
 	}
@@ -119,18 +120,18 @@ func deletion(s *control.OwnState) string {
 }
 
 func imported(m control.Imported) string {
-	return ShortID(m.ID) + said(m.ValidTo != "", " until "+m.ValidTo)
+	return ShortID(m.ID) + textIf(m.ValidTo != "", " until "+m.ValidTo)
 }
 
-func owed(o control.OwedMessage) string { return o.What + " to " + o.To }
+func formatPending(o control.OwedMessage) string { return o.What + " to " + o.To }
 
-func known(k control.KnownStatus) string {
+func formatKnownStatus(k control.KnownStatus) string {
 	return fmt.Sprintf("%s: %d\n  %s at %s", k.From, k.SV, k.State, k.Applied)
 }
 
 func handover(c control.Certificated) string { return fmt.Sprintf("%d: to %s", c.Epoch, c.To) }
 
-// policy names a text that is too long for a column.
+// policy returns a short hash of the key policy, because the full text does not fit in a column.
 func policy(s *control.OwnState) string {
 	if s.Policy == "" {
 		return ""
@@ -138,7 +139,7 @@ func policy(s *control.OwnState) string {
 	return fmt.Sprintf("sha256 %.4x", sha256.Sum256([]byte(s.Policy)))
 }
 
-// moment is a time without what makes a column wide.
-func moment(at string) string {
+// shortTime drops the fractional seconds and zone from an RFC 3339 time, to keep columns narrow.
+func shortTime(at string) string {
 	return strings.Replace(fmt.Sprintf("%.19s", at), "T", " ", 1)
 }

@@ -14,71 +14,76 @@ import (
 	"github.com/meridian-kms/meridian/region/sessions"
 )
 
-// States of a node's process.
+// Values of NodeStatus.State.
 const (
 	Running = "running"
 	Paused  = "paused"
 	Stopped = "stopped" // stopped by a command, or never started
-	Failed  = "failed"  // it ended by itself
-	Silent  = "silent"  // it is on another machine, and does not answer
+	Failed  = "failed"  // exited unexpectedly
+	Silent  = "silent"  // on a remote host and not responding
 )
 
-// ReadReplica is the role of a node that follows and never votes. Any other without a vote is on its way to one.
+// ReadReplica is the role of a permanent non-voter. Any other non-voter is catching up before it is
+// promoted to a voter.
 const ReadReplica = "read-replica"
 
-// Sealed is the role of a node that cannot open its key ring.
+// Sealed is the role of a node that cannot decrypt its key ring and is waiting for `meridian
+// unseal`.
 const Sealed = "sealed"
 
-// Status is what is known about a cluster.
+// Status is the result of `meridian status`.
 type Status struct {
 	ClusterID          string               `json:"clusterId"`
 	ClockOffsetSeconds int64                `json:"clockOffsetSeconds"`
-	Endpoint           string               `json:"endpoint"` // of the front door
+	Endpoint           string               `json:"endpoint"` // URL of the front door
 	FrontPID           int                  `json:"frontPid,omitempty"`
-	SupervisorPID      int                  `json:"supervisorPid"` // 0: none lives
+	SupervisorPID      int                  `json:"supervisorPid"` // 0 if the supervisor is not running
 	Regions            []RegionStatus       `json:"regions"`
 	Faults             []fault.Rule         `json:"faults"`
-	LagProfile         string               `json:"lagProfile"`            // that is in force; empty: none
-	SyncPaused         []string             `json:"syncPaused,omitempty"`  // Regions that neither send to others nor hear them
-	Waiting            Lags                 `json:"waiting"`               // what Regions have not sent to others yet
-	DevelopmentKeys    sessions.Development `json:"developmentKeys"`       // whether the access key test works
-	BackupsLate        bool                 `json:"backupsLate,omitempty"` // those that are made by themselves
-	DiskFull           bool                 `json:"diskFull,omitempty"`    // the disk that holds the cluster's directory
-	Diagnosis          []Advice             `json:"diagnosis,omitempty"`   // what Advice says
-	Program            string               `json:"-"`                     // how to call this program; empty: meridian
+	LagProfile         string               `json:"lagProfile"`            // name of the active lag profile; empty if none
+	SyncPaused         []string             `json:"syncPaused,omitempty"`  // Regions whose replication is paused in both directions
+	Waiting            Lags                 `json:"waiting"`               // links with pending replication
+	DevelopmentKeys    sessions.Development `json:"developmentKeys"`       // whether the development access key "test" is accepted
+	BackupsLate        bool                 `json:"backupsLate,omitempty"` // scheduled backups are overdue
+	DiskFull           bool                 `json:"diskFull,omitempty"`    // the disk that holds the cluster directory is full
+	Diagnosis          []Advice             `json:"diagnosis,omitempty"`   // the result of Status.Advice
+	// Binary name to use in suggested commands; empty means "meridian".
+	Program string `json:"-"`
 }
 
-// RegionStatus is what is known about a Region.
+// RegionStatus is the status of one Region and its nodes.
 type RegionStatus struct {
 	Region   string `json:"region"`
 	Life     uint64 `json:"life"`
 	Endpoint string `json:"endpoint"`
-	Leader   string `json:"leader"` // empty: none is known
+	Leader   string `json:"leader"` // node name; empty if no leader is known
 	Term     uint64 `json:"term"`
-	// FeatureLevel says which events the Region's log may hold. It rises when all members of the log know more.
+	// FeatureLevel gates the event types that the Region's log may contain. It increases once every
+	// node of the Raft group supports a higher level.
 	FeatureLevel uint32       `json:"featureLevel"`
 	Nodes        []NodeStatus `json:"nodes"`
-	// Awaited are nodes that the Region is to have, and whose machines have not joined yet.
+	// Awaited lists the planned nodes whose hosts have not run `meridian join` yet.
 	Awaited []layout.Awaited `json:"awaited,omitempty"`
-	// Backup is the newest one that was made from here; nil: none is known.
+	// Backup is the newest backup taken from this host, or nil if none is known.
 	Backup *layout.Backup `json:"backup,omitempty"`
-	// Undestroyed is deleted key material that some nodes could still open with old files: usually nodes that were away.
+	// Undestroyed reports incomplete crypto-shredding: deleted key material that some nodes,
+	// usually ones that were offline, could still decrypt from old files.
 	Undestroyed *control.Undestroyed `json:"undestroyed,omitempty"`
 }
 
-// NodeStatus is what is known about a node.
+// NodeStatus is the status of one node.
 type NodeStatus struct {
 	Name  string `json:"name"`
 	ID    string `json:"id"`
 	PID   int    `json:"pid,omitempty"`
-	Host  string `json:"host,omitempty"` // of the node's machine; empty: this one
+	Host  string `json:"host,omitempty"` // the node's host; empty for a local node
 	State string `json:"state"`
 	Role  string `json:"role,omitempty"`
-	// ReadReplica says that the node never has a vote.
+	// ReadReplica means that the node is a permanent non-voter.
 	ReadReplica bool   `json:"readReplica,omitempty"`
 	Ready       bool   `json:"ready"`
-	Version     string `json:"version,omitempty"` // of its program
-	// KnownLevel is the newest feature level that its program knows.
+	Version     string `json:"version,omitempty"` // version of the node's binary
+	// KnownLevel is the highest feature level that the node's binary supports.
 	KnownLevel uint32 `json:"knownLevel,omitempty"`
 	Seq        uint64 `json:"seq"`
 	Digest     string `json:"digest,omitempty"`
@@ -86,20 +91,22 @@ type NodeStatus struct {
 	// Unregistered means that an interrupted recover-region left the node's files. The node cannot
 	// start with them, but the next recover-region continues from them.
 	Unregistered bool `json:"unregistered,omitempty"`
-	// Lost says that the node's files are lost or damaged, so that it cannot start with them.
+	// Lost means that the node cannot start because its files are missing or damaged.
 	Lost     bool   `json:"lost,omitempty"`
-	Sealed   string `json:"sealed,omitempty"` // why the node cannot open its key ring; empty: it can
+	Sealed   string `json:"sealed,omitempty"` // why the node cannot decrypt its key ring; empty if it is not sealed
 	ExitCode *int   `json:"exitCode,omitempty"`
-	// ExitReason says why the node stopped by itself: "storage" or "diverged" if it cannot trust its own data, "outdated" if its
-	// program is too old for its Region, "lost" if its files are lost or damaged.
+	// ExitReason classifies an unexpected exit: "storage" for an I/O failure, "diverged" if the
+	// node's state differs from the leader's, "outdated" if its binary is too old for the Region,
+	// and "lost" if its files are missing or damaged.
 	ExitReason string `json:"exitReason,omitempty"`
-	Replace    bool   `json:"replace,omitempty"` // it would fail again: it has to be made anew
-	// Identity is the digest of the identity file that the node uses; IdentityError says why a newer one is not in force.
+	Replace    bool   `json:"replace,omitempty"` // a restart would fail again, so the node must be replaced
+	// Identity is the digest of the identity file that the node has loaded. IdentityError explains
+	// why a newer file was rejected.
 	Identity      string `json:"identity,omitempty"`
 	IdentityError string `json:"identityError,omitempty"`
 }
 
-// process says where the node runs.
+// process returns the PROCESS column: the PID of a local node, or the host of a remote one.
 func (n *NodeStatus) process() string {
 	if n.Host != "" {
 		return "on " + n.Host
@@ -107,7 +114,7 @@ func (n *NodeStatus) process() string {
 	return orDash(n.PID)
 }
 
-// Text is what `status` prints.
+// Text renders the output of `meridian status`.
 func (s *Status) Text() string {
 	var b strings.Builder
 	door := "down"
@@ -125,16 +132,16 @@ func (s *Status) Text() string {
 			if r.Life > 1 {
 				group = append(group, fmt.Sprintf("life %d", r.Life))
 			}
-			row("%s\t%s\t%s\t\t\t\t%s", r.Region, r.state(), strings.Join(group, ", "), bare(r.Endpoint))
+			row("%s\t%s\t%s\t\t\t\t%s", r.Region, r.state(), strings.Join(group, ", "), hostPort(r.Endpoint))
 			for _, n := range r.Nodes {
 				ready := map[bool]string{true: "yes", false: "no"}[n.Ready]
-				row("  %s\t%s\t%s\t%s\t%s\t%s\t%s", n.Name, n.state(), orDash(n.Role), ready, orDash(n.Seq), n.process(), bare(n.Endpoint))
+				row("  %s\t%s\t%s\t%s\t%s\t%s\t%s", n.Name, n.state(), orDash(n.Role), ready, orDash(n.Seq), n.process(), hostPort(n.Endpoint))
 			}
 		}
 	}))
-	list := func(what string, lines []string) {
+	list := func(label string, lines []string) {
 		for _, line := range lines {
-			escape.Fprintf(&b, "%s: %s\n", what, line)
+			escape.Fprintf(&b, "%s: %s\n", label, line)
 		}
 	}
 	list("feature level", s.levels())
@@ -146,7 +153,7 @@ func (s *Status) Text() string {
 	}
 	list("synchronisation paused", s.SyncPaused)
 	for _, l := range s.Waiting {
-		list("waiting", []string{l.From + " has news for " + l.To + ": " + waits(&l)})
+		list("waiting", []string{l.From + " has news for " + l.To + ": " + backlogText(&l)})
 	}
 	if s.ClockOffsetSeconds > 0 {
 		list("time", []string{"moved " + Span(s.ClockOffsetSeconds) + " ahead"})
@@ -158,7 +165,7 @@ func (s *Status) Text() string {
 	advice := s.Advice()
 	for _, a := range advice {
 		if a.Cost == "" && a.Next != "" {
-			continue // the table shows it
+			continue // the lines above already show the problem
 		}
 		list("wrong", []string{a.About + ": " + a.Says})
 		if a.Cost != "" {
@@ -179,12 +186,12 @@ func (s *Status) Text() string {
 	return b.String()
 }
 
-// bare is the address of an endpoint: the whole of it would make lines wider than a terminal.
-func bare(endpoint string) string { return strings.TrimPrefix(endpoint, "http://") }
+// hostPort strips the scheme from an endpoint URL so that the table fits a terminal.
+func hostPort(endpoint string) string { return strings.TrimPrefix(endpoint, "http://") }
 
 func (s *Status) program() string { return cmp.Or(s.Program, "meridian") }
 
-// Mending are the commands of the advice.
+// RepairCommands returns the Next command of each [Advice], prefixed with the binary's name.
 func (s *Status) Mending() []string { return s.commands(s.Advice()) }
 
 func (s *Status) commands(advice []Advice) (commands []string) {
@@ -196,7 +203,8 @@ func (s *Status) commands(advice []Advice) (commands []string) {
 	return commands
 }
 
-// Nodes names the nodes in one of some states. A Region stands for all of its nodes.
+// Nodes returns the names of the nodes in any of the given states. If all of a Region's nodes
+// match, it returns the Region's name instead.
 func (s *Status) Nodes(states ...string) (names []string) {
 	for _, r := range s.Regions {
 		var some []string
@@ -213,7 +221,7 @@ func (s *Status) Nodes(states ...string) (names []string) {
 	return names
 }
 
-// state says whether a Region can answer.
+// state returns the Region's STATE column: "up", "no leader" or "down".
 func (r *RegionStatus) state() string {
 	switch {
 	case r.Leader != "":
@@ -224,7 +232,7 @@ func (r *RegionStatus) state() string {
 	return "down"
 }
 
-// state is that of a node's process, and why it ended.
+// state returns the node's STATE column, with the exit code and reason if it has exited.
 func (n *NodeStatus) state() string {
 	switch {
 	case n.ExitCode == nil:
@@ -235,7 +243,8 @@ func (n *NodeStatus) state() string {
 	return fmt.Sprintf("%s (%d: %s)", n.State, *n.ExitCode, n.ExitReason)
 }
 
-// levels names each Region in which some nodes' programs know a newer feature level, and others hold it back.
+// levels returns a line for each Region that is partway through an upgrade: some nodes support a
+// higher feature level, and the others block it.
 func (s *Status) levels() (lines []string) {
 	for _, r := range s.Regions {
 		var mixed []string
@@ -258,7 +267,7 @@ func (s *Status) levels() (lines []string) {
 	return lines
 }
 
-// sealed says which nodes wait for a secret.
+// sealed returns a line for each sealed node, with the reason.
 func (s *Status) sealed() (lines []string) {
 	for _, r := range s.Regions {
 		for _, n := range r.Nodes {
@@ -270,7 +279,8 @@ func (s *Status) sealed() (lines []string) {
 	return lines
 }
 
-// undestroyed names the nodes that could still open deleted key material with old files.
+// undestroyed returns a line for each Region in which crypto-shredding is incomplete, naming the
+// nodes that could still decrypt deleted key material.
 func (s *Status) undestroyed() (lines []string) {
 	for _, r := range s.Regions {
 		if u := r.Undestroyed; u != nil {
@@ -280,7 +290,8 @@ func (s *Status) undestroyed() (lines []string) {
 	return lines
 }
 
-// identities names the identity file in use, or each one with its nodes if they differ, and the nodes that could not read the newest.
+// identities returns lines that show the identity file in use, grouped by node if the nodes
+// disagree, and any errors from loading a newer file.
 func (s *Status) identities() (lines []string) {
 	by := map[string][]string{}
 	for _, r := range s.Regions {
@@ -308,7 +319,7 @@ func (s *Status) identities() (lines []string) {
 	return lines
 }
 
-// developmentKeys says whether the access key test works, and for which machines.
+// developmentKeys describes whether the access key "test" is accepted, and from which hosts.
 func (s *Status) developmentKeys() []string {
 	switch keys := s.DevelopmentKeys; {
 	case !keys.Work:
@@ -319,7 +330,7 @@ func (s *Status) developmentKeys() []string {
 	return []string{"on, for this machine alone"}
 }
 
-// Line is a Region in one line, as `up` tells what changes.
+// Line summarizes the Region in one line, for the progress output of `meridian up`.
 func (r *RegionStatus) Line() string {
 	leader, ready := "no leader", 0
 	if r.Leader != "" {

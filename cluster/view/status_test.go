@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// TestStatusOfARecoveredRegion: a Region that began a new life says so, with a leader and without.
-func TestStatusOfARecoveredRegion(t *testing.T) {
+// TestStatusShowsLifeAfterRecovery checks that a recovered Region's life (recovery epoch) is shown,
+// with or without a leader.
+func TestStatusShowsLifeAfterRecovery(t *testing.T) {
 	node := NodeStatus{Name: "us-east-1/1", State: Running}
 	for _, c := range []struct {
 		region RegionStatus

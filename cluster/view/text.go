@@ -14,12 +14,13 @@ func Table(write func(row func(format string, args ...any))) string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	write(func(format string, args ...any) { fmt.Fprintln(w, escape.Sprintf(format, args...)) })
-	_ = w.Flush() // a Builder takes everything
+	_ = w.Flush() // writes to a strings.Builder cannot fail
 	return b.String()
 }
 
-// first returns the first elements of a list, and a line that says how many are left out. 0: no limit.
-func first[T any](list []T, limit int) ([]T, string) {
+// limitRows returns the first limit elements of list, and a footer line that counts the omitted
+// ones. A limit of 0 keeps all elements.
+func limitRows[T any](list []T, limit int) ([]T, string) {
 	more := len(list) - limit
 	if limit <= 0 || more <= 0 {
 		return list, ""
@@ -27,15 +28,15 @@ func first[T any](list []T, limit int) ([]T, string) {
 	return list[:limit], fmt.Sprintf("  and %d more: --limit 0 shows all, and so does -o json\n", more)
 }
 
-// Count writes a number of things in words.
-func Count(n int, thing string) string {
+// Count formats a number with a pluralized noun, such as "1 key" or "2 keys".
+func Count(n int, noun string) string {
 	if n == 1 {
-		return "1 " + thing
+		return "1 " + noun
 	}
-	return fmt.Sprintf("%d %ss", n, thing)
+	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// orDash writes a value, or a dash for none.
+// orDash formats v, or returns "-" for the zero value.
 func orDash[T comparable](v T) string {
 	var none T
 	if v == none {

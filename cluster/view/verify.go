@@ -8,23 +8,24 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Verification is what a replay of every node's log found.
+// Verification is the result of `meridian verify`, which replays every node's event log.
 type Verification struct {
 	OK    bool               `json:"ok"`
 	Nodes []NodeVerification `json:"nodes"`
-	// Histories are what contradicts itself in what the Regions said of their histories (see replication.Head), and what is wrong with
-	// the records of calls of nodes that are gone.
+	// Histories lists the forks and truncations detected from the Regions' signed log heads (see
+	// replication.Head), and the problems in the audit logs of former nodes.
 	Histories []string `json:"histories"`
 }
 
-// NodeVerification is what it found in one node.
+// NodeVerification is the result of verifying one node.
 type NodeVerification struct {
 	Name    string `json:"name"`
 	Seq     uint64 `json:"seq"`
-	Digest  string `json:"digest"` // of the state that its log leads to
-	Stored  string `json:"stored"` // of the state on its disk
+	Digest  string `json:"digest"` // digest of the state rebuilt by replaying the log
+	Stored  string `json:"stored"` // digest of the state stored on disk
 	ChainOK bool   `json:"chainOk"`
-	// Calls is how many calls the node's record has; CallsOK says that none was changed, dropped or moved.
+	// Calls is the number of records in the node's audit log. CallsOK means that none was modified,
+	// removed or reordered.
 	Calls    uint64   `json:"calls"`
 	CallsOK  bool     `json:"callsOk"`
 	Problems []string `json:"problems"`
@@ -36,7 +37,7 @@ type NodeVerification struct {
 	Life    uint64 `json:"-"`
 }
 
-// Text is what `verify` prints.
+// Text renders the output of `meridian verify`.
 func (v *Verification) Text() string {
 	var b strings.Builder
 	for _, h := range v.Histories {
@@ -71,9 +72,10 @@ func (v *Verification) Text() string {
 	})
 }
 
-// VerificationOf compares nodes with each other, and says whether all is as it must be.
+// VerificationOf cross-checks the per-node results and computes the overall verdict. It may append
+// to the nodes' Problems.
 func VerificationOf(nodes []NodeVerification, histories []string) Verification {
-	differ(nodes)
+	markDivergence(nodes)
 	v := Verification{OK: len(histories) == 0, Nodes: nodes, Histories: histories}
 	for _, n := range nodes {
 		v.OK = v.OK && n.ChainOK && len(n.Problems) == 0
@@ -81,19 +83,20 @@ func VerificationOf(nodes []NodeVerification, histories []string) Verification {
 	return v
 }
 
-// differ finds nodes of a Region that hold different states at the same place of the log.
-func differ(nodes []NodeVerification) {
-	type place struct {
+// markDivergence adds a problem to each node whose state differs from that of another node of its
+// Region at the same log position.
+func markDivergence(nodes []NodeVerification) {
+	type position struct {
 		region string
 		seq    uint64
 	}
-	first := make(map[place]*NodeVerification)
+	first := make(map[position]*NodeVerification)
 	for i := range nodes {
 		n := &nodes[i]
 		if n.Damaged {
 			continue
 		}
-		at := place{layout.RegionOf(n.Name), n.Seq}
+		at := position{layout.RegionOf(n.Name), n.Seq}
 		other, ok := first[at]
 		if !ok {
 			first[at] = n

@@ -2,16 +2,16 @@ package view
 
 import "testing"
 
-func TestNodesOfARegionAreCompared(t *testing.T) {
+func TestMarkDivergence(t *testing.T) {
 	nodes := []NodeVerification{
 		{Name: "r-1/1", Seq: 7, Stored: "a", Chain: "x"},
 		{Name: "r-1/2", Seq: 7, Stored: "a", Chain: "x"},
-		{Name: "r-1/3", Seq: 6, Stored: "b", Chain: "y"}, // behind, not different
+		{Name: "r-1/3", Seq: 6, Stored: "b", Chain: "y"}, // lagging, which is not divergence
 		{Name: "r-1/4", Seq: 7, Stored: "b", Chain: "x"},
 		{Name: "r-1/5", Seq: 7, Stored: "a", Chain: "y"},
 		{Name: "r-2/1", Seq: 7, Stored: "c", Chain: "z"},
 	}
-	differ(nodes)
+	markDivergence(nodes)
 	for i, bad := range []bool{false, false, false, true, true, false} {
 		if got := len(nodes[i].Problems) > 0; got != bad {
 			t.Errorf("%s: %v", nodes[i].Name, nodes[i].Problems)

@@ -1,8 +1,10 @@
-// Package plain says in plain English what happens to keys: for people who know AWS KMS, and nothing of Meridian's inside.
+// Package plain describes key events, Regions and errors in plain English for the browser console.
+// Its readers know AWS KMS but not Meridian's internals.
 //
-//	plain.Place("eu-west-1")       // Ireland
-//	plain.Refusal("AccessDeniedException")
-//	new(plain.Teller).Event(&entry) // Virginia promised Ireland a copy of {key}
+//	plain.Place("eu-west-1") // Ireland
+//	plain.ErrorText("AccessDeniedException")
+//	new(plain.Narrator).Event(&entry)
 //
-// {key} stands for the key, which whoever shows the sentence names as people do. The package is pure.
+// Sentences contain the placeholder {key}, which the caller replaces with the key's display name.
+// The package does no I/O.
 package plain

@@ -8,16 +8,18 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 )
 
-// Teller puts events into sentences: one for each thing that happened. It remembers which copies of keys are on their way.
+// Narrator turns events into sentences. It tracks pending replica creations, so that it can link
+// each completion to its request. The zero value is ready to use.
 type Teller struct {
-	promised map[[2]string]timeline.Origin // by key and Region: the promise of a copy
+	pending map[[2]string]timeline.Origin // ReplicaAdded events of pending replicas, by key ID and destination Region
 }
 
-// maxPromised is how many copies may be on their way before the Teller forgets them.
-const maxPromised = 10000
+// maxPendingReplicas bounds the Narrator's memory: beyond this many pending replicas, it forgets
+// them all.
+const maxPendingReplicas = 10000
 
-// about is what the sentences need of an event's content.
-type about struct {
+// payload holds the fields of an event's JSON data that the sentences use.
+type payload struct {
 	Record *struct {
 		Primary string `json:"primary"`
 		Handoff *struct {
@@ -36,52 +38,52 @@ type about struct {
 	} `json:"connection"`
 }
 
-// Event says what an event means to people; empty: nothing new, for it confirms or prepares something. Where the event ended what another
-// Region began, e.From becomes that beginning.
+// Event returns a sentence that describes e, or "" for internal events such as acknowledgments. If
+// e completes a replica, Event also points e.From at the event that requested the replica.
 func (t *Teller) Event(e *timeline.Entry) string {
-	var a about
-	if json.Unmarshal(e.Data, &a) != nil {
+	var data payload
+	if json.Unmarshal(e.Data, &data) != nil {
 		return ""
 	}
-	here, there := Place(e.Region), Place(a.Region)
+	local, peer := Place(e.Region), Place(data.Region)
 	switch e.Type {
 	case "ReplicaAdded":
-		t.promise(e, a.Region)
-		return fmt.Sprintf("%s promised %s a copy of {key}", here, there)
+		t.addPending(e, data.Region)
+		return fmt.Sprintf("%s promised %s a copy of {key}", local, peer)
 	case "ReplicaCompleted":
-		if from, ok := t.promised[[2]string{e.Key, e.Region}]; ok {
+		if from, ok := t.pending[[2]string{e.Key, e.Region}]; ok {
 			e.From = &from
-			delete(t.promised, [2]string{e.Key, e.Region})
+			delete(t.pending, [2]string{e.Key, e.Region})
 		}
-		return fmt.Sprintf("The copy of {key} is in %s", here)
+		return fmt.Sprintf("The copy of {key} is in %s", local)
 	case "HandoffBegun":
-		if a.Record != nil && a.Record.Handoff != nil {
-			return fmt.Sprintf("%s began to hand {key} over to %s", here, Place(a.Record.Handoff.To))
+		if data.Record != nil && data.Record.Handoff != nil {
+			return fmt.Sprintf("%s began to hand {key} over to %s", local, Place(data.Record.Handoff.To))
 		}
 	case "AliasCreated", "AliasUpdated":
-		return fmt.Sprintf("%s has a key by the name of %s", here, strings.TrimPrefix(a.Name, "alias/"))
+		return fmt.Sprintf("%s has a key by the name of %s", local, strings.TrimPrefix(data.Name, "alias/"))
 	case "AliasDeleted":
-		return fmt.Sprintf("%s has no key %s any more", here, strings.TrimPrefix(a.Name, "alias/"))
+		return fmt.Sprintf("%s has no key %s any more", local, strings.TrimPrefix(data.Name, "alias/"))
 	case "DeletionScheduled":
-		return fmt.Sprintf("%s will delete {key} in %d days", here, a.Windows)
+		return fmt.Sprintf("%s will delete {key} in %d days", local, data.Windows)
 	case "AlarmRaised":
-		return fmt.Sprintf("%s raises an alarm about {key}: %s", here, a.Reason)
+		return fmt.Sprintf("%s raises an alarm about {key}: %s", local, data.Reason)
 	case "MemberFenced":
-		return fmt.Sprintf("%s declared the copy of {key} in %s lost", here, there)
+		return fmt.Sprintf("%s declared the copy of {key} in %s lost", local, peer)
 	case "CustomStoreCreated", "CustomStoreUpdated", "CustomStoreDeleted", "StoreConnectionChanged":
-		return strings.TrimSpace(fmt.Sprintf("%s changed the key store %s: %s", here, a.Ref.ID, strings.ToLower(strings.TrimPrefix(e.Type, "CustomStore")+" "+a.Connection.State)))
+		return strings.TrimSpace(fmt.Sprintf("%s changed the key store %s: %s", local, data.Ref.ID, strings.ToLower(strings.TrimPrefix(e.Type, "CustomStore")+" "+data.Connection.State)))
 	}
-	return strings.ReplaceAll(sentences[e.Type], "{here}", here)
+	return strings.ReplaceAll(sentences[e.Type], "{here}", local)
 }
 
-func (t *Teller) promise(e *timeline.Entry, to string) {
-	if t.promised == nil || len(t.promised) > maxPromised {
-		t.promised = map[[2]string]timeline.Origin{}
+func (t *Teller) addPending(e *timeline.Entry, to string) {
+	if t.pending == nil || len(t.pending) > maxPendingReplicas {
+		t.pending = map[[2]string]timeline.Origin{}
 	}
-	t.promised[[2]string{e.Key, to}] = timeline.Origin{Region: e.Region, Message: "the promise", Seq: e.Seq, I: e.I, Time: e.Time}
+	t.pending[[2]string{e.Key, to}] = timeline.Origin{Region: e.Region, Message: "the promise", Seq: e.Seq, I: e.I, Time: e.Time}
 }
 
-// sentences are those of events that need no more than their Region and key.
+// sentences maps event types to templates whose only parameters are the Region and the key.
 var sentences = map[string]string{
 	"FamilyCreated":          "{here} made {key}",
 	"DescriptionUpdated":     "{here} changed the description of {key}",

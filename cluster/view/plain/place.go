@@ -1,6 +1,6 @@
 package plain
 
-// places are the names that people use for AWS's Regions.
+// places maps AWS Region codes to geographic names.
 var places = map[string]string{
 	"us-east-1": "Virginia", "us-east-2": "Ohio", "us-west-1": "California", "us-west-2": "Oregon", "ca-central-1": "Montréal", "ca-west-1": "Calgary",
 	"mx-central-1": "Mexico", "sa-east-1": "São Paulo", "eu-west-1": "Ireland", "eu-west-2": "London", "eu-west-3": "Paris", "eu-central-1": "Frankfurt",
@@ -10,7 +10,8 @@ var places = map[string]string{
 	"ap-northeast-1": "Tokyo", "ap-northeast-2": "Seoul", "ap-northeast-3": "Osaka", "cn-north-1": "Beijing", "cn-northwest-1": "Ningxia",
 }
 
-// Place is what people call a Region. One that has no such name keeps its own.
+// Place returns a Region's geographic name, such as "Ireland" for eu-west-1. An unknown Region code
+// is returned unchanged.
 func Place(region string) string {
 	if name := places[region]; name != "" {
 		return name

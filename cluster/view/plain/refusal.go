@@ -1,7 +1,7 @@
 package plain
 
-// refusals are what a Region means with the code of an error, as it would say it.
-var refusals = map[string]string{
+// errorTexts maps KMS error codes to short explanations, phrased as the Region's reply.
+var errorTexts = map[string]string{
 	"AccessDeniedException":            "You may not, or I do not know the key.",
 	"NotFoundException":                "I do not know that key.",
 	"AlreadyExistsException":           "There is one already.",
@@ -22,10 +22,10 @@ var refusals = map[string]string{
 	"MalformedPolicyDocumentException": "I cannot read that policy.",
 }
 
-// Refusal is what a Region means with the code of an error.
+// ErrorText returns a short explanation of a KMS error code, phrased as the Region's reply.
 func Refusal(code string) string {
-	if says := refusals[code]; says != "" {
-		return says
+	if text := errorTexts[code]; text != "" {
+		return text
 	}
 	return "I refuse that."
 }

@@ -10,39 +10,40 @@ import (
 	"github.com/meridian-kms/meridian/internal/escape"
 )
 
-// Widths of a diagram's parts, in characters.
+// Layout widths of the diagram, in characters.
 const (
-	timeWidth = len("15:04:05.123 ")
-	narrow    = 20 // a column that has no room for text
-	laneWidth = 3  // of a column without text
-	arrowHead = 3  // what an arrow needs behind a text: blank, head, one stroke
+	timeWidth    = len("15:04:05.123 ")
+	minTextWidth = 20 // minimum width of a column that contains text
+	laneWidth    = 3  // width of a column in the compact layout, where it contains no text
+	arrowHead    = 3  // space after the text for an incoming arrow: a blank, the head and one stroke
 )
 
-// Diagram draws entries as they come: time runs down, each Region has a column, and an arrow leads from the Region
-// where a message was written to the event that it caused. Where columns would be too narrow the text stands beside
-// them.
+// Diagram renders entries incrementally as a space-time diagram. Time runs down, each Region has a
+// column, and an arrow leads from the sender of a message to the event that it caused. If the
+// columns would be too narrow, a compact layout puts the text to the right of all columns.
 type Diagram struct {
 	w       io.Writer
 	regions []string
-	column  int  // width
-	beside  bool // text stands behind the last column
+	column  int  // width of each Region's column
+	compact bool // use the compact layout, with text to the right of the last column
 	width   int
 	colour  bool
-	keys    bool // name the key of each event
+	keys    bool // prefix each event with its key ID
 	day     string
 }
 
-// NewDiagram returns a Diagram for a terminal of that width, or for a file. With keys, each event names its key.
+// NewDiagram returns a Diagram that writes lines of the given width to w. If keys is set, each
+// event is prefixed with its key ID.
 func NewDiagram(w io.Writer, regions []string, width int, colour, keys bool) *Diagram {
 	d := &Diagram{w: w, regions: regions, width: max(width, 40), colour: colour, keys: keys}
 	d.column = (d.width - timeWidth) / max(len(regions), 1)
-	if d.column < narrow {
-		d.column, d.beside = laneWidth, true
+	if d.column < minTextWidth {
+		d.column, d.compact = laneWidth, true
 	}
 	return d
 }
 
-// Draw adds an entry. The first one brings the names of the Regions.
+// Draw renders one entry. The first call also writes the header with the Region names.
 func (d *Diagram) Draw(e *Entry) error {
 	var b strings.Builder
 	day, clock := "", escape.Line(e.Time)
@@ -50,7 +51,7 @@ func (d *Diagram) Draw(e *Entry) error {
 		day, clock = at.UTC().Format(time.DateOnly), at.UTC().Format("15:04:05.000")
 	}
 	if d.day == "" {
-		d.head(&b)
+		d.header(&b)
 	}
 	if day = "day " + day; day != d.day {
 		d.day = day
@@ -61,49 +62,50 @@ func (d *Diagram) Draw(e *Entry) error {
 	return err
 }
 
-// head writes the names of the Regions over their columns; beside narrow columns, one below the other.
-func (d *Diagram) head(b *strings.Builder) {
-	if !d.beside {
+// header writes the Region names above their columns. In the compact layout, each name gets its own
+// line.
+func (d *Diagram) header(b *strings.Builder) {
+	if !d.compact {
 		var line strings.Builder
 		line.WriteString(strings.Repeat(" ", timeWidth))
 		for _, name := range d.regions {
-			line.WriteString(pad(cut(name, d.column-1), d.column))
+			line.WriteString(pad(truncate(name, d.column-1), d.column))
 		}
 		fmt.Fprintf(b, "%s\n", strings.TrimRight(line.String(), " "))
 		return
 	}
 	for i := range d.regions {
 		l := d.blank(i)
-		l.put(d.lane(i), d.regions[i], plainInk)
+		l.put(d.lane(i), d.regions[i], plainStyle)
 		l.write(b, false)
 	}
 }
 
-// lane is where the line of a Region's column is.
+// lane returns the x position of a Region's vertical line.
 func (d *Diagram) lane(region int) int { return timeWidth + region*d.column }
 
-// blank is a line with the lanes of the first regions.
+// blank returns a line that is empty except for the given number of vertical lanes.
 func (d *Diagram) blank(lanes int) *line {
 	l := newLine(max(d.width, d.lane(len(d.regions))))
 	for i := range lanes {
-		l.put(d.lane(i), "│", dimInk)
+		l.put(d.lane(i), "│", dimStyle)
 	}
 	return l
 }
 
-// rows writes an event: a line with its dot, and as many more as its text needs.
+// rows renders an event as a line with its marker, plus continuation lines for wrapped text.
 func (d *Diagram) rows(b *strings.Builder, e *Entry, clock string) {
 	at, from := d.index(e.Region), -1
 	if e.From != nil {
 		from = d.index(e.From.Region)
 	}
 	x, room := d.lane(max(at, 0))+2, d.column-3
-	if d.beside {
+	if d.compact {
 		x = d.lane(len(d.regions))
-		room = max(d.width-x, narrow)
+		room = max(d.width-x, minTextWidth)
 	}
 	first := room
-	if from > at && !d.beside {
+	if from > at && !d.compact {
 		first -= arrowHead
 	}
 	texts := wrap(escape.Line(d.text(e)), first, room)
@@ -111,11 +113,11 @@ func (d *Diagram) rows(b *strings.Builder, e *Entry, clock string) {
 		l := d.blank(len(d.regions))
 		end := x
 		if n == 0 {
-			l.put(0, clock, dimInk)
-			l.put(d.lane(max(at, 0)), "●", inkOf(e))
+			l.put(0, clock, dimStyle)
+			l.put(d.lane(max(at, 0)), "●", styleOf(e))
 		}
-		l.put(x, text, inkOf(e))
-		if end += utf8.RuneCountInString(text); d.beside {
+		l.put(x, text, styleOf(e))
+		if end += utf8.RuneCountInString(text); d.compact {
 			end = d.lane(max(at, 0))
 		}
 		if n == 0 && from >= 0 && from != at {
@@ -125,7 +127,8 @@ func (d *Diagram) rows(b *strings.Builder, e *Entry, clock string) {
 	}
 }
 
-// arrow draws a message into a line whose text ends at end.
+// arrow draws a message arrow between two lanes. A leftward arrow stops at position end so that it
+// does not overwrite the event's text.
 func (d *Diagram) arrow(l *line, from, to, end int) {
 	a, z := d.lane(from), d.lane(to)
 	step, tail, head, stop := 1, "├", "▶", z-1
@@ -137,10 +140,10 @@ func (d *Diagram) arrow(l *line, from, to, end int) {
 		if (x-timeWidth)%d.column == 0 {
 			stroke = "┼"
 		}
-		l.put(x, stroke, arrowInk)
+		l.put(x, stroke, arrowStyle)
 	}
-	l.put(a, tail, arrowInk)
-	l.put(stop, head, arrowInk)
+	l.put(a, tail, arrowStyle)
+	l.put(stop, head, arrowStyle)
 }
 
 func (d *Diagram) index(region string) int {
@@ -157,7 +160,7 @@ func (d *Diagram) text(e *Entry) string {
 	if d.keys && e.Key != "" {
 		text = ShortKey(e.Key) + " " + text
 	}
-	if d.beside {
+	if d.compact {
 		text = e.Region + " " + text
 	}
 	if e.From == nil {
@@ -166,14 +169,15 @@ func (d *Diagram) text(e *Entry) string {
 	if d.index(e.From.Region) < 0 {
 		text += " from " + e.From.Region
 	}
-	if took, ok := e.took(); ok {
-		text += " +" + took.String()
+	if latency, ok := e.latency(); ok {
+		text += " +" + latency.String()
 	}
 	return text
 }
 
-// took is how long a message was on its way, by the Regions' clocks; false: they do not tell.
-func (e *Entry) took() (time.Duration, bool) {
+// latency returns the replication delay of the message that caused e, by the two Regions' clocks.
+// It returns false if a timestamp is missing or the delay is negative.
+func (e *Entry) latency() (time.Duration, bool) {
 	sent, err := time.Parse(time.RFC3339, e.From.Time)
 	if err != nil {
 		return 0, false
@@ -182,7 +186,8 @@ func (e *Entry) took() (time.Duration, bool) {
 	return at.Sub(sent), err == nil && !at.Before(sent)
 }
 
-// wrap breaks a text between words into lines of so many characters, and words that are longer anywhere.
+// wrap word-wraps text, with separate widths for the first line and the others. It splits words
+// that are longer than a line.
 func wrap(text string, first, others int) []string {
 	var lines []string
 	line, room := "", max(first, 1)
@@ -207,7 +212,7 @@ func wrap(text string, first, others int) []string {
 	return append(lines, line)
 }
 
-func cut(s string, width int) string {
+func truncate(s string, width int) string {
 	if runes := []rune(s); len(runes) > width {
 		return string(runes[:width-1]) + "…"
 	}

@@ -1,15 +1,17 @@
-// Package timeline merges the event logs of Regions, and the messages between them, into one history in causal order, and draws
-// it: as a space-time diagram in text, as a Mermaid sequence diagram, as a ShiViz log.
+// Package timeline merges the event logs of several Regions into one causally ordered history. It
+// renders the history as a space-time diagram in text, a Mermaid sequence diagram, a ShiViz log or
+// JSON.
 //
-// Messages are in no log, but the events show them. One Region writes each version of a family's record, so a Region that accepts
-// the version got it from that write. A status has its sender's number. So each event that came from another Region names the event
-// there that caused it. The order is that of the Regions' logs and of these messages; where it leaves a choice, the Regions' clocks
-// decide, which may differ.
+// Replication messages are not logged, but can be inferred from events. Each version of a
+// multi-Region key's record is written by exactly one Region, and each status report carries its
+// sender's sequence number. An event that applies a record or status therefore identifies the event
+// that produced it. The merged order respects each Region's log order and these causal links.
+// Concurrent events are ordered by their Regions' clocks, which may be skewed.
 //
 //	m := timeline.New("us-east-1", "eu-west-1")
-//	m.Push(e)                              // events of each Region in the order of its log
-//	for { entry, ok := m.Next(timeline.Whole) … }
+//	m.Push(e) // each Region's events in log order
+//	for { entry, ok := m.Next(timeline.WaitAll) … }
 //
-// The package is pure: it has no clock, and starts no goroutine. A Merger, a Diagram and a writer of an export are for
-// one goroutine each. Events are data of other processes: what cannot be read in them is shown as a local event.
+// The package reads no clock and starts no goroutines. Its types are not safe for concurrent use.
+// Events are untrusted input: an event whose data cannot be parsed is shown as a local event.
 package timeline

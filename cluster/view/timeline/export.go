@@ -9,19 +9,20 @@ import (
 	"github.com/meridian-kms/meridian/internal/escape"
 )
 
-// Formats are the names of the exports, for messages.
+// Formats lists the export formats, for use in help and error messages.
 const Formats = "mermaid, json or shiviz"
 
-// Export writes entries in a format of another program, each as it comes.
+// Export streams entries in a format that another tool can read.
 type Export struct {
 	w       io.Writer
 	write   func(*Export, *Entry) error
 	regions []string
-	begun   bool
+	started bool
 	text    func(*Entry) string
 }
 
-// NewExport returns an Export in one of the Formats; false: the format is unknown. With keys, texts name the key.
+// NewExport returns an Export for one of the [Formats], or false if format is unknown. If keys is
+// set, each event's text is prefixed with its key ID.
 func NewExport(w io.Writer, format string, regions []string, keys bool) (*Export, bool) {
 	x := &Export{w: w, regions: regions, text: func(e *Entry) string { return e.Text }}
 	if keys {
@@ -40,18 +41,18 @@ func NewExport(w io.Writer, format string, regions []string, keys bool) (*Export
 	return x, true
 }
 
-// Add writes an entry.
+// Add writes one entry in the export's format.
 func (x *Export) Add(e *Entry) error { return x.write(x, e) }
 
-// json writes one object a line.
+// json writes an entry as one line of JSON.
 func (x *Export) json(e *Entry) error { return json.NewEncoder(x.w).Encode(e) }
 
-// mermaid writes a sequence diagram, of statements that every version of Mermaid knows: participants with an alias,
-// solid arrows, notes over one participant.
+// mermaid writes an entry as part of a sequence diagram. It uses only syntax that every Mermaid
+// version supports: aliased participants, solid arrows and single-participant notes.
 func (x *Export) mermaid(e *Entry) error {
 	var b strings.Builder
-	if !x.begun {
-		x.begun = true
+	if !x.started {
+		x.started = true
 		b.WriteString("sequenceDiagram\n")
 		for i, name := range x.regions {
 			fmt.Fprintf(&b, "    participant R%d as %s\n", i+1, mermaidText(name))
@@ -78,8 +79,8 @@ func (x *Export) participant(region string) string {
 	return ""
 }
 
-// mermaidText writes what would end a statement as the number of its character, and the word that would end a block in
-// brackets.
+// mermaidText escapes s for Mermaid. Special characters become numeric entities, and the keyword
+// "end" is parenthesized.
 func mermaidText(s string) string {
 	var b strings.Builder
 	for _, r := range escape.Line(s) {
@@ -98,8 +99,8 @@ func mermaidText(s string) string {
 	return strings.Join(words, " ")
 }
 
-// shiviz writes the log that ShiViz reads with its own regular expression, (?<host>\S*) (?<clock>{.*})\n(?<event>.*):
-// host and vector clock, then what happened.
+// shiviz writes an entry as two lines: the host and vector clock, then the event text. This matches
+// ShiViz's default parser, (?<host>\S*) (?<clock>{.*})\n(?<event>.*).
 func (x *Export) shiviz(e *Entry) error {
 	clock, err := json.Marshal(e.Clock)
 	if err != nil {

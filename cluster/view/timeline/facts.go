@@ -10,8 +10,8 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// facts is what the content of an event may say, of all types of events together.
-type facts struct {
+// payload is the union of the JSON fields that this package reads from any event type.
+type payload struct {
 	Record *struct {
 		Version string `json:"version"`
 		Writer  string `json:"writer"`
@@ -41,7 +41,7 @@ type facts struct {
 	Lost      bool     `json:"lost"`
 	Overruled string   `json:"overruled"`
 
-	// Of custom key stores.
+	// Fields of custom key store events.
 	Ref struct {
 		ID string `json:"id"`
 	} `json:"ref"`
@@ -51,131 +51,131 @@ type facts struct {
 	} `json:"connection"`
 }
 
-// accepts are the types of events that take over a record which another Region wrote. Every other event with a record
-// wrote it.
-func accepts(name string) bool {
+// appliesRemoteRecord reports whether an event type applies a key record written by another Region.
+// Every other event that carries a record is the origin of that record.
+func appliesRemoteRecord(name string) bool {
 	return slices.Contains([]string{"RecordAccepted", "ReplicaCreated", "ReplicaRefused", "Orphaned", "Returned"}, name)
 }
 
-func read(e *control.Event) (f facts) {
+func parsePayload(e *control.Event) (f payload) {
 	if json.Unmarshal(e.Data, &f) != nil {
-		return facts{}
+		return payload{}
 	}
 	return f
 }
 
-// message names what was sent: a version of a record, or a status, of one key by one Region.
+// message identifies a replication message: one version of a key record or status, from one Region.
 type message struct {
-	by, key, what string // what: record, status
-	version       version
+	sender, key, kind string // kind is "record" or "status"
+	version           version
 }
 
 func (m message) String() string {
-	if m.what == "status" {
+	if m.kind == "status" {
 		return fmt.Sprintf("status %d", m.version.seq)
 	}
 	return "record " + m.version.text
 }
 
-// sent is the message that others get because of an event.
-func sent(e *control.Event, f *facts) (m message, ok bool) {
+// sent returns the replication message that e causes its Region to send, if any.
+func sent(e *control.Event, f *payload) (m message, ok bool) {
 	switch {
-	case f.Record != nil && !accepts(e.Type):
+	case f.Record != nil && !appliesRemoteRecord(e.Type):
 		return message{e.Region, e.Key, "record", parse(f.Record.Version)}, true
 	case e.Type == "StatusAdvanced":
-		return message{e.Region, e.Key, "status", number(f.SV)}, true
+		return message{e.Region, e.Key, "status", statusVersion(f.SV)}, true
 	}
 	return message{}, false
 }
 
-// received is the message that an event came from.
-func received(e *control.Event, f *facts) (m message, ok bool) {
+// received returns the replication message from another Region that caused e, if any.
+func received(e *control.Event, f *payload) (m message, ok bool) {
 	switch {
-	case f.Record != nil && accepts(e.Type):
+	case f.Record != nil && appliesRemoteRecord(e.Type):
 		m = message{f.Record.Writer, e.Key, "record", parse(f.Record.Version)}
 	case f.Status != nil && e.Type == "StatusReceived":
-		m = message{f.Status.From, e.Key, "status", number(f.Status.SV)}
+		m = message{f.Status.From, e.Key, "status", statusVersion(f.Status.SV)}
 	}
-	return m, m.by != "" && m.by != e.Region
+	return m, m.sender != "" && m.sender != e.Region
 }
 
-// summary says in a few words what an event is about.
-func summary(e *control.Event, f *facts) string {
+// summary returns a one-line description of an event: its type and most important fields.
+func summary(e *control.Event, f *payload) string {
 	words := []string{e.Type}
-	say := func(format string, args ...any) { words = append(words, fmt.Sprintf(format, args...)) }
+	add := func(format string, args ...any) { words = append(words, fmt.Sprintf(format, args...)) }
 	if f.Record != nil {
-		say("%s", f.Record.Version)
-		recordSummary(e, f, say)
+		add("%s", f.Record.Version)
+		recordSummary(e, f, add)
 	}
 	switch e.Type {
 	case "StatusReceived":
 		if f.Status != nil {
-			say("%d: %s at %s", f.Status.SV, f.Status.State, f.Status.Applied)
+			add("%d: %s at %s", f.Status.SV, f.Status.State, f.Status.Applied)
 		}
 	case "StatusAdvanced":
-		say("%d", f.SV)
+		add("%d", f.SV)
 	case "ReplicaCompleted":
-		say("%s", f.State)
+		add("%s", f.State)
 	case "Frozen":
-		say("for attempt %d", f.Attempt)
+		add("for attempt %d", f.Attempt)
 	case "HandoffRefused":
-		say("attempt %d: %s", f.Attempt, f.Reason)
+		add("attempt %d: %s", f.Attempt, f.Reason)
 	case "DeletionScheduled":
-		say("in %d days", f.Windows)
+		add("in %d days", f.Windows)
 	case "ReplicaDeletionAwaited":
-		say("then %d days", f.Windows)
+		add("then %d days", f.Windows)
 	case "MaterialImported", "MaterialErased":
 		for _, id := range f.Materials {
-			say("%.8v", id)
+			add("%.8v", id)
 		}
 	case "FamilySuspended":
-		say("until heard: %s", strings.Join(f.Awaits, " "))
+		add("until heard: %s", strings.Join(f.Awaits, " "))
 	case "PeerHeard", "PeerSeen", "PeerLevelSeen":
-		say("%s", f.Region)
+		add("%s", f.Region)
 	case "AlarmRaised":
-		say("%s", f.Reason)
+		add("%s", f.Reason)
 	case "CustomStoreCreated", "CustomStoreUpdated", "CustomStoreDeleted", "StoreConnectionChanged":
-		say("%s", f.Ref.ID)
+		add("%s", f.Ref.ID)
 		if f.Connection.State != "" {
-			say("%s", strings.TrimSpace(f.Connection.State+" "+f.Connection.Failure))
+			add("%s", strings.TrimSpace(f.Connection.State+" "+f.Connection.Failure))
 		}
 	case "AliasCreated", "AliasUpdated", "AliasDeleted":
-		say("%s", f.Name)
+		add("%s", f.Name)
 	}
 	return escape.Line(strings.Join(words, " "))
 }
 
-func recordSummary(e *control.Event, f *facts, say func(string, ...any)) {
+func recordSummary(e *control.Event, f *payload, add func(string, ...any)) {
 	switch e.Type {
 	case "ReplicaAdded":
-		say("+%s", f.Region)
+		add("+%s", f.Region)
 	case "ReplicaReported":
-		say("%s", f.Region)
+		add("%s", f.Region)
 	case "MemberGone", "MemberFenced":
-		say("-%s", f.Region)
+		add("-%s", f.Region)
 	case "HandoffBegun":
 		if f.Record.Handoff != nil {
-			say("to %s", f.Record.Handoff.To)
+			add("to %s", f.Record.Handoff.To)
 		}
 	case "HandoffAborted", "ReplicaRefused", "Orphaned":
 		if f.Reason != "" {
-			say(": %s", f.Reason)
+			add(": %s", f.Reason)
 		}
 	case "Returned":
-		say("as a replica")
+		add("as a replica")
 		if f.Overruled != "" && f.Overruled != "0.0" {
-			say("and overrules %s", f.Overruled)
+			add("and overrules %s", f.Overruled)
 		}
 	case "PrimaryRelinquished":
-		say("to %s", f.Record.Primary)
+		add("to %s", f.Record.Primary)
 	case "RotationStarted":
-		say("%.8s", f.Record.Pending)
+		add("%.8s", f.Record.Pending)
 	case "RotationActivated":
-		say("%.8s", f.Record.Current)
+		add("%.8s", f.Record.Current)
 	}
 }
 
-// ShortKey is as much of a key id as people need to tell it from others.
+// ShortKey abbreviates a key ID for display, to eight characters after any "mrk-" prefix.
 func ShortKey(id string) string {
 	n := 8
 	if strings.HasPrefix(id, "mrk-") {

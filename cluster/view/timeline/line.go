@@ -5,78 +5,79 @@ import (
 	"strings"
 )
 
-// ink is a colour of a terminal: what ESC [ … m takes.
-type ink string
+// style is an ANSI SGR parameter string, as in ESC [ style m.
+type style string
 
 const (
-	plainInk  ink = ""
-	dimInk    ink = "2"
-	arrowInk  ink = "36" // cyan: what came from elsewhere
-	writeInk  ink = "33" // yellow: what the primary wrote for all
-	ownInk    ink = "32" // green: what concerns this member alone
-	alarmInk  ink = "1;31"
-	resetInks     = "\x1b[0m"
+	plainStyle style = ""
+	dimStyle   style = "2"
+	arrowStyle style = "36" // cyan: events caused by another Region
+	writeStyle style = "33" // yellow: key record writes by the primary
+	localStyle style = "32" // green: events local to one Region
+	alarmStyle style = "1;31"
+	resetStyle       = "\x1b[0m"
 )
 
-// inkOf tells the kinds of events apart.
-func inkOf(e *Entry) ink {
+// styleOf returns the terminal style for an event.
+func styleOf(e *Entry) style {
 	switch e.Type {
 	case "AlarmRaised", "MemberFenced", "PrimaryForced", "Orphaned", "Returned", "FamilySuspended", "HandoffAborted", "HandoffRefused":
-		return alarmInk
+		return alarmStyle
 	case "StatusAdvanced":
-		return dimInk
+		return dimStyle
 	}
-	f := read(&e.Event)
+	f := parsePayload(&e.Event)
 	switch {
 	case e.From != nil:
-		return arrowInk
+		return arrowStyle
 	case f.Record != nil:
-		return writeInk
+		return writeStyle
 	}
-	return ownInk
+	return localStyle
 }
 
-// line is a line of characters with their colours.
+// line is one line of the diagram, with a style for each character.
 type line struct {
-	chars []rune
-	inks  []ink
+	chars  []rune
+	styles []style
 }
 
 func newLine(width int) *line {
-	return &line{chars: slices.Repeat([]rune{' '}, width), inks: make([]ink, width)}
+	return &line{chars: slices.Repeat([]rune{' '}, width), styles: make([]style, width)}
 }
 
-// put writes a text from a place on; the line grows where it must.
-func (l *line) put(x int, text string, i ink) {
+// put writes text starting at position x, extending the line if necessary.
+func (l *line) put(x int, text string, i style) {
 	for _, r := range text {
 		for x >= len(l.chars) {
-			l.chars, l.inks = append(l.chars, ' '), append(l.inks, plainInk)
+			l.chars, l.styles = append(l.chars, ' '), append(l.styles, plainStyle)
 		}
-		l.chars[x], l.inks[x] = r, i
+		l.chars[x], l.styles[x] = r, i
 		x++
 	}
 }
 
-// write ends the line.
+// write appends the line and a newline to b, without trailing spaces. It emits ANSI escapes if
+// colour is set.
 func (l *line) write(b *strings.Builder, colour bool) {
 	n := len(l.chars)
 	for n > 0 && l.chars[n-1] == ' ' {
 		n--
 	}
-	now := plainInk
+	current := plainStyle
 	for x := range n {
-		if i := l.inks[x]; colour && i != now && l.chars[x] != ' ' {
-			if now != plainInk {
-				b.WriteString(resetInks)
+		if i := l.styles[x]; colour && i != current && l.chars[x] != ' ' {
+			if current != plainStyle {
+				b.WriteString(resetStyle)
 			}
-			if now = i; now != plainInk {
-				b.WriteString("\x1b[" + string(now) + "m")
+			if current = i; current != plainStyle {
+				b.WriteString("\x1b[" + string(current) + "m")
 			}
 		}
 		b.WriteRune(l.chars[x])
 	}
-	if now != plainInk {
-		b.WriteString(resetInks)
+	if current != plainStyle {
+		b.WriteString(resetStyle)
 	}
 	b.WriteByte('\n')
 }

@@ -8,101 +8,103 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// maxSent is how many messages of one Region about one key are remembered. If a Region receives an older one, its event is shown
-// without the event that sent it.
+// maxSent is the number of messages remembered per Region, key and message kind. An event caused by
+// an older message is shown without a link to the sending event.
 const maxSent = 64
 
-// Entry is an event in its place in the history.
+// Entry is an event in the merged history, annotated with its cause and vector clock.
 type Entry struct {
 	control.Event
 	Text  string            `json:"text"`
-	From  *Origin           `json:"from,omitempty"` // the message that it came from
-	Clock map[string]uint64 `json:"clock"`          // vector clock: events of each Region that this one may know of
-	// Hidden events are not asked for: see Merger.From.
+	From  *Origin           `json:"from,omitempty"` // the replication message that caused the event; nil for a local event
+	Clock map[string]uint64 `json:"clock"`          // vector clock: the number of causally preceding events per Region
+	// Hidden means that the event precedes Merger.From and should not be displayed.
 	Hidden bool `json:"-"`
 }
 
-// Origin is a message from another Region.
+// Origin identifies a replication message and the event that sent it.
 type Origin struct {
 	Region  string `json:"region"`
-	Message string `json:"message"`       // record 1.2, status 3
-	Seq     uint64 `json:"seq,omitempty"` // of the event that wrote it; 0: it is not known
+	Message string `json:"message"`       // such as "record 1.2" or "status 3"
+	Seq     uint64 `json:"seq,omitempty"` // log position of the sending event; 0 if unknown
 	I       int    `json:"i,omitempty"`
-	Time    string `json:"time,omitempty"` // Region time of the sender
+	Time    string `json:"time,omitempty"` // time of the sending event, by the sender's clock
 }
 
-// Patience is what Next waits for.
+// WaitMode selects the ordering guarantee that [Merger.Next] waits for before it returns an event.
 type Patience int
 
-// The degrees of it.
+// Wait modes, from strictest to weakest.
 const (
-	Whole  Patience = iota // every Region that is not closed has shown its next event
-	Causes                 // no event is shown before the event that sent its message, if the sender's log may still have that
-	None                   // nothing
+	Whole  Patience = iota // wait until every open Region has a buffered event
+	Causes                 // wait only for an event's cause, while the sender's log may still deliver it
+	None                   // return the oldest buffered event immediately
 )
 
-// Merger puts events of Regions in order.
+// Merger merges the event logs of several Regions in causal order.
 type Merger struct {
-	// From hides events with a lower seq: they count as causes, and not in clocks.
+	// From hides events with a lower sequence number. They still serve as causes, but do not
+	// advance the vector clocks.
 	From uint64
 
-	names  []string
-	queues map[string]*queue
-	senton map[stream]*sendings
+	names   []string
+	queues  map[string]*queue
+	streams map[stream]*sentLog
 }
 
-// queue holds the events of one Region that are not in order yet.
+// queue buffers one Region's events until they are merged.
 type queue struct {
 	events []item
 	closed bool
-	clock  map[string]uint64 // of its last event
+	clock  map[string]uint64 // vector clock of the Region's last merged event
 }
 
-// item is an event with what was read of it.
+// item is an event with its parsed payload.
 type item struct {
 	control.Event
-	facts facts
+	payload payload
 }
 
-// stream is where messages are numbered: by one Region, about one key, of one kind.
-type stream struct{ by, key, what string }
+// stream identifies a sequence of versioned messages: one sending Region, key and message kind.
+type stream struct{ sender, key, kind string }
 
-// sendings are the newest messages of a stream, oldest first.
-type sendings struct {
+// sentLog holds the most recent messages of a stream, oldest first.
+type sentLog struct {
 	newest version
-	list   []sending
+	list   []sentMessage
 }
 
-type sending struct {
+type sentMessage struct {
 	version version
 	at      Origin
 	clock   map[string]uint64
 }
 
-// New returns a Merger of the logs of Regions.
+// New returns a Merger for the event logs of the given Regions.
 func New(regions ...string) *Merger {
-	m := &Merger{names: regions, queues: map[string]*queue{}, senton: map[stream]*sendings{}}
+	m := &Merger{names: regions, queues: map[string]*queue{}, streams: map[stream]*sentLog{}}
 	for _, name := range regions {
 		m.queues[name] = &queue{clock: map[string]uint64{}}
 	}
 	return m
 }
 
-// Push adds the next event of a Region's log. Events of a Region that New did not name are ignored.
+// Push appends the next event of a Region's log. Events of Regions that were not passed to [New]
+// are ignored.
 func (m *Merger) Push(e control.Event) {
 	if q := m.queues[e.Region]; q != nil {
-		q.events = append(q.events, item{e, read(&e)})
+		q.events = append(q.events, item{e, parsePayload(&e)})
 	}
 }
 
-// Close says that nothing more comes from a Region.
+// Close marks the end of a Region's log, so that Next stops waiting for its events.
 func (m *Merger) Close(region string) {
 	if q := m.queues[region]; q != nil {
 		q.closed = true
 	}
 }
 
-// Waiting is how many events of a Region are not in order yet.
+// Waiting returns the number of a Region's events that were pushed but not yet returned by Next.
 func (m *Merger) Waiting(region string) int {
 	if q := m.queues[region]; q != nil {
 		return len(q.events)
@@ -110,8 +112,9 @@ func (m *Merger) Waiting(region string) int {
 	return 0
 }
 
-// Next returns the next event of the history. False: there is none, or it has to be waited for. If every Region waits for
-// another's message, the oldest event comes first; real logs never have such a circle.
+// Next returns the next event in causal order. It returns false if no event is buffered or wait
+// mode p requires more input. A causal cycle, which valid logs never contain, is broken by
+// returning the oldest event.
 func (m *Merger) Next(p Patience) (Entry, bool) {
 	name, ok := m.choose(p)
 	if !ok {
@@ -120,10 +123,10 @@ func (m *Merger) Next(p Patience) (Entry, bool) {
 	q := m.queues[name]
 	e := q.events[0]
 	q.events = q.events[1:]
-	return m.place(q, &e), true
+	return m.emit(q, &e), true
 }
 
-// choose returns the Region whose next event comes next.
+// choose returns the Region whose first buffered event should be merged next.
 func (m *Merger) choose(p Patience) (string, bool) {
 	first, blocked, missing := "", "", false
 	for _, name := range m.names {
@@ -133,7 +136,7 @@ func (m *Merger) choose(p Patience) (string, bool) {
 			continue
 		}
 		best := &first
-		if p != None && m.waits(&q.events[0]) {
+		if p != None && m.awaitsCause(&q.events[0]) {
 			best = &blocked
 		}
 		if *best == "" || strings.Compare(q.events[0].Time, m.queues[*best].events[0].Time) < 0 {
@@ -149,53 +152,55 @@ func (m *Merger) choose(p Patience) (string, bool) {
 	return first, first != ""
 }
 
-// waits tells whether the event that sent an event's message may still come from the sender's log.
-func (m *Merger) waits(e *item) bool {
-	msg, ok := received(&e.Event, &e.facts)
+// awaitsCause reports whether e was caused by a message whose sending event has not been merged yet
+// but may still arrive.
+func (m *Merger) awaitsCause(e *item) bool {
+	msg, ok := received(&e.Event, &e.payload)
 	if !ok {
 		return false
 	}
-	q := m.queues[msg.by]
+	q := m.queues[msg.sender]
 	if q == nil || q.closed && len(q.events) == 0 {
 		return false
 	}
-	s := m.senton[stream{msg.by, msg.key, msg.what}]
+	s := m.streams[stream{msg.sender, msg.key, msg.kind}]
 	return s == nil || s.newest.before(msg.version)
 }
 
-// place makes an event an entry, and remembers what it sent.
-func (m *Merger) place(q *queue, e *item) Entry {
-	entry := Entry{Event: e.Event, Text: summary(&e.Event, &e.facts), Hidden: e.Seq < m.From}
-	if msg, ok := received(&e.Event, &e.facts); ok {
-		entry.From = &Origin{Region: msg.by, Message: msg.String()}
+// emit converts an event to an Entry: it links the event to its cause, advances the Region's vector
+// clock and remembers any message that the event sent.
+func (m *Merger) emit(q *queue, e *item) Entry {
+	entry := Entry{Event: e.Event, Text: summary(&e.Event, &e.payload), Hidden: e.Seq < m.From}
+	if msg, ok := received(&e.Event, &e.payload); ok {
+		entry.From = &Origin{Region: msg.sender, Message: msg.String()}
 		if s := m.find(msg); s != nil {
 			at := s.at
 			entry.From = &at
-			join(q.clock, s.clock)
+			mergeClock(q.clock, s.clock)
 		}
 	}
 	if !entry.Hidden {
 		q.clock[e.Region]++
 	}
 	entry.Clock = maps.Clone(q.clock)
-	if msg, ok := sent(&e.Event, &e.facts); ok {
-		m.remember(msg, sending{msg.version, Origin{e.Region, msg.String(), e.Seq, e.I, e.Time}, entry.Clock})
+	if msg, ok := sent(&e.Event, &e.payload); ok {
+		m.remember(msg, sentMessage{msg.version, Origin{e.Region, msg.String(), e.Seq, e.I, e.Time}, entry.Clock})
 	}
 	return entry
 }
 
-func join(clock, other map[string]uint64) {
+func mergeClock(clock, other map[string]uint64) {
 	for name, n := range other {
 		clock[name] = max(clock[name], n)
 	}
 }
 
-func (m *Merger) remember(msg message, s sending) {
-	at := stream{msg.by, msg.key, msg.what}
-	list := m.senton[at]
+func (m *Merger) remember(msg message, s sentMessage) {
+	at := stream{msg.sender, msg.key, msg.kind}
+	list := m.streams[at]
 	if list == nil {
-		list = &sendings{newest: msg.version}
-		m.senton[at] = list
+		list = &sentLog{newest: msg.version}
+		m.streams[at] = list
 	}
 	if list.newest.before(msg.version) {
 		list.newest = msg.version
@@ -205,9 +210,10 @@ func (m *Merger) remember(msg message, s sending) {
 	}
 }
 
-// find returns the newest sending of a message; a Region that forgot its last records may write their versions again.
-func (m *Merger) find(msg message) *sending {
-	s := m.senton[stream{msg.by, msg.key, msg.what}]
+// find returns the most recent event that sent msg, or nil. A version can be sent twice if its
+// Region lost the end of its log and then reused the version.
+func (m *Merger) find(msg message) *sentMessage {
+	s := m.streams[stream{msg.sender, msg.key, msg.kind}]
 	if s == nil {
 		return nil
 	}

@@ -1,61 +1,62 @@
 package timeline
 
-// Overruled finds the changes to a key's shared properties that no longer count: those of a primary that was given up, and
-// returned as a replica.
+// Overruled finds the key record changes that a forced promotion discarded: those that the old
+// primary wrote, but the new primary never received.
 type Overruled struct {
-	last    map[member]version     // of the record that a Region has of a key
-	left    map[generation]version // of the last record before a generation, as its first writer had it
-	written map[member][]Entry     // the changes of a Region
+	last    map[member]version     // latest key record version per Region and key
+	base    map[generation]version // the record version that each forced promotion was based on
+	written map[member][]Entry     // events in which each Region wrote the key record
 }
 
 type member struct{ region, key string }
 
-// generation is the time from one forced promotion to the next, of one key.
+// generation identifies the period between two forced promotions of one key.
 type generation struct {
 	key string
 	gen uint64
 	by  string
 }
 
-// NewOverruled returns an Overruled that has seen nothing.
+// NewOverruled returns an empty Overruled.
 func NewOverruled() *Overruled {
-	return &Overruled{last: map[member]version{}, left: map[generation]version{}, written: map[member][]Entry{}}
+	return &Overruled{last: map[member]version{}, base: map[generation]version{}, written: map[member][]Entry{}}
 }
 
-// Add takes the next event of a history, in a Merger's order. If the event is a member's return, Add returns the changes that its
-// Region made and that no longer count.
+// Add processes the next entry in [Merger] order. If the entry is a former primary rejoining as a
+// replica (a Returned event), Add returns that Region's discarded changes.
 func (o *Overruled) Add(e *Entry) (overruled []Entry) {
-	f := read(&e.Event)
+	f := parsePayload(&e.Event)
 	if f.Record == nil {
 		return nil
 	}
 	at, now := member{e.Region, e.Key}, parse(f.Record.Version)
 	if e.Type == "Returned" {
-		until, known := parse(f.Overruled), o.known(e.Key, now, parse(f.Overruled))
+		until, fork := parse(f.Overruled), o.forkPoint(e.Key, now, parse(f.Overruled))
 		for _, w := range o.written[at] {
-			if v := parse(read(&w.Event).Record.Version); known.before(v) && !until.before(v) {
+			if v := parse(parsePayload(&w.Event).Record.Version); fork.before(v) && !until.before(v) {
 				overruled = append(overruled, w)
 			}
 		}
 	}
 	if before, ok := o.last[at]; ok && now.by == e.Region && (before.gen != now.gen || before.by != now.by) {
-		o.left[generation{e.Key, now.gen, now.by}] = before
+		o.base[generation{e.Key, now.gen, now.by}] = before
 	}
 	o.last[at] = now
-	if accepts(e.Type) {
-		delete(o.written, at) // a Region that accepts a record has no change of its own left that may be overruled
+	if appliesRemoteRecord(e.Type) {
+		delete(o.written, at) // accepting another Region's record supersedes this Region's own writes
 	} else {
 		o.written[at] = append(o.written[at], *e)
 	}
 	return overruled
 }
 
-// known returns the last record before now that has the generation of old: what the others had when they went on without its writer.
-func (o *Overruled) known(key string, now, old version) version {
+// forkPoint follows forced promotions back from version now to the generation of old, and returns
+// the last version of that generation that the surviving Regions had.
+func (o *Overruled) forkPoint(key string, now, old version) version {
 	for now.gen != old.gen || now.by != old.by {
-		before, ok := o.left[generation{key, now.gen, now.by}]
+		before, ok := o.base[generation{key, now.gen, now.by}]
 		if !ok || !before.before(now) {
-			return old // the logs do not show where the histories part
+			return old // the logs do not show the fork point
 		}
 		now = before
 	}

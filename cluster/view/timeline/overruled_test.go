@@ -9,8 +9,8 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// us dies with two changes that no other Region has, and eu is promoted in its place. eu dies, too, with a change of its own, and
-// ap is promoted. Then both come back.
+// Region us fails with two unreplicated changes, and eu is force-promoted. Then eu fails with one
+// unreplicated change, and ap is force-promoted. Finally us and eu rejoin.
 func TestOverruledChanges(t *testing.T) {
 	var events []control.Event
 	for i, line := range strings.Split(strings.TrimSpace(`
@@ -40,7 +40,7 @@ us RecordAccepted      2@ap.3.2 -
 	o, got := NewOverruled(), []string{}
 	for _, e := range events {
 		for _, w := range o.Add(&Entry{Event: e}) {
-			got = append(got, e.Region+": "+w.Type+" "+parse(read(&w.Event).Record.Version).text)
+			got = append(got, e.Region+": "+w.Type+" "+parse(parsePayload(&w.Event).Record.Version).text)
 		}
 	}
 	if want := []string{"us: RotationStarted 1.3", "us: RotationSet 1.4", "eu: RotationSet 1@eu.2.2"}; !slices.Equal(got, want) {

@@ -20,7 +20,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// recorded reads the logs of a story that was played on real nodes: one event a line.
+// recorded loads the test fixture: events captured from a real cluster, one JSON object per line.
 func recorded(t testing.TB) (events []control.Event, regions []string) {
 	t.Helper()
 	f, err := os.Open("testdata/story.jsonl")
@@ -40,7 +40,7 @@ func recorded(t testing.TB) (events []control.Event, regions []string) {
 	return events, regions
 }
 
-// merge puts whole logs in order.
+// merge runs complete logs through a Merger and returns all entries.
 func merge(t testing.TB, events []control.Event, regions []string) (entries []Entry) {
 	t.Helper()
 	m := New(regions...)
@@ -108,8 +108,8 @@ func export(t *testing.T, b *bytes.Buffer, format string, regions []string) *Exp
 	return x
 }
 
-// TestNoColumnIsLeft: a line is as wide as the terminal, at the most.
-func TestNoColumnIsLeft(t *testing.T) {
+// TestDiagramFitsWidth checks that no line of the golden diagrams exceeds the terminal width.
+func TestDiagramFitsWidth(t *testing.T) {
 	for _, width := range []int{80, 120} {
 		file, err := os.Open(fmt.Sprintf("testdata/story.%d.txt", width))
 		if err != nil {
@@ -124,8 +124,8 @@ func TestNoColumnIsLeft(t *testing.T) {
 	}
 }
 
-// TestShiviz: the log is one that ShiViz's own expression takes apart, and its clocks are vector clocks: each host
-// counts its events, and knows of no event that comes later.
+// TestShiviz checks that the export matches ShiViz's default regular expression and has valid
+// vector clocks: each host counts its own events, and no clock refers to a later event.
 func TestShiviz(t *testing.T) {
 	log, err := os.ReadFile("testdata/story.shiviz")
 	if err != nil {
@@ -153,7 +153,7 @@ func TestShiviz(t *testing.T) {
 	}
 }
 
-// TestMermaid: only statements of the documented subset.
+// TestMermaid checks that the export uses only the portable subset of Mermaid syntax.
 func TestMermaid(t *testing.T) {
 	text, err := os.ReadFile("testdata/story.mermaid")
 	if err != nil {
@@ -170,41 +170,42 @@ func TestMermaid(t *testing.T) {
 	}
 }
 
-// world makes logs of a history with random clocks: Regions write records of a few keys, and are told of them later.
-type world struct {
+// fixture holds random event logs with skewed clocks, in which Regions write key records and other
+// Regions apply them later.
+type fixture struct {
 	rand    *rand.Rand
 	regions []string
 	logs    map[string][]control.Event
-	heard   map[string]map[string]int // by Region and key
-	wrote   map[string]int            // versions of a key
+	applied map[string]map[string]int // latest version applied, by Region and key
+	wrote   map[string]int            // number of versions written, by key
 	clock   map[string]int
-	causes  map[place]place
-	sent    map[string][]place // by key: where version i+1 was written
+	causes  map[position]position
+	sent    map[string][]position // by key; element i is the event that wrote version i+1
 }
 
-// place is an event.
-type place struct {
+// position identifies an event by Region and sequence number.
+type position struct {
 	region string
 	seq    uint64
 }
 
-func (w *world) event(region, kind, key, data string) place {
-	w.clock[region] += w.rand.IntN(2000)
-	at := uint64(len(w.logs[region]) + 1)
-	w.logs[region] = append(w.logs[region], control.Event{
+func (f *fixture) event(region, kind, key, data string) position {
+	f.clock[region] += f.rand.IntN(2000)
+	at := uint64(len(f.logs[region]) + 1)
+	f.logs[region] = append(f.logs[region], control.Event{
 		Region: region, Seq: at, Type: kind, Key: key, Data: json.RawMessage(data),
-		Time: fmt.Sprintf("2026-01-01T%02d:%02d:%02d.%03dZ", w.clock[region]/3600000, w.clock[region]/60000%60, w.clock[region]/1000%60, w.clock[region]%1000),
+		Time: fmt.Sprintf("2026-01-01T%02d:%02d:%02d.%03dZ", f.clock[region]/3600000, f.clock[region]/60000%60, f.clock[region]/1000%60, f.clock[region]%1000),
 	})
-	return place{region, at}
+	return position{region, at}
 }
 
-func play(seed uint64) *world {
-	w := &world{
+func newFixture(seed uint64) *fixture {
+	w := &fixture{
 		rand: rand.New(rand.NewPCG(seed, 1)), regions: []string{"a", "b", "c"}, logs: map[string][]control.Event{},
-		heard: map[string]map[string]int{}, wrote: map[string]int{}, clock: map[string]int{}, causes: map[place]place{}, sent: map[string][]place{},
+		applied: map[string]map[string]int{}, wrote: map[string]int{}, clock: map[string]int{}, causes: map[position]position{}, sent: map[string][]position{},
 	}
 	for _, r := range w.regions {
-		w.heard[r], w.clock[r] = map[string]int{}, w.rand.IntN(600_000)
+		w.applied[r], w.clock[r] = map[string]int{}, w.rand.IntN(600_000)
 	}
 	writers := map[string]string{"k1": "a", "k2": "b", "k3": "a"}
 	for range 60 {
@@ -214,9 +215,9 @@ func play(seed uint64) *world {
 		case region == writers[key]:
 			w.wrote[key]++
 			w.sent[key] = append(w.sent[key], w.event(region, "RotationSet", key, fmt.Sprintf(`{"record":{"version":"1.%d","writer":"%s"}}`, w.wrote[key], region)))
-		case w.heard[region][key] < w.wrote[key]: // perhaps not the newest
-			v := w.heard[region][key] + 1 + w.rand.IntN(w.wrote[key]-w.heard[region][key])
-			w.heard[region][key] = v
+		case w.applied[region][key] < w.wrote[key]: // apply a newer version, not necessarily the latest
+			v := w.applied[region][key] + 1 + w.rand.IntN(w.wrote[key]-w.applied[region][key])
+			w.applied[region][key] = v
 			at := w.event(region, "RecordAccepted", key, fmt.Sprintf(`{"record":{"version":"1.%d","writer":"%s"}}`, v, writers[key]))
 			w.causes[at] = w.sent[key][v-1]
 		default:
@@ -226,11 +227,12 @@ func play(seed uint64) *world {
 	return w
 }
 
-// TestOrderIsALinearExtension: whatever the clocks show and in whatever pieces the logs arrive, the events of each log keep their
-// order, and no message is received before it was written. Of two events, the vector clocks tell which may know of the other.
+// TestOrderIsALinearExtension checks, for random clock skew and arrival order, that the merge
+// preserves each log's order, puts causes before their effects and assigns consistent vector
+// clocks.
 func TestOrderIsALinearExtension(t *testing.T) {
 	for seed := range uint64(400) {
-		w := play(seed)
+		w := newFixture(seed)
 		m, left := New(w.regions...), maps.Clone(w.logs)
 		var entries []Entry
 		for len(left) > 0 {
@@ -242,15 +244,15 @@ func TestOrderIsALinearExtension(t *testing.T) {
 				m.Close(r)
 				delete(left, r)
 			}
-			for patience := []Patience{Whole, Causes}[seed%2]; ; {
-				e, ok := m.Next(patience)
+			for mode := []Patience{Whole, Causes}[seed%2]; ; {
+				e, ok := m.Next(mode)
 				if !ok {
 					break
 				}
 				entries = append(entries, e)
 			}
 		}
-		for _, r := range w.regions { // one that never had an event
+		for _, r := range w.regions { // also close Regions that had no events
 			m.Close(r)
 		}
 		for {
@@ -267,21 +269,21 @@ func TestOrderIsALinearExtension(t *testing.T) {
 		if seed%2 == 0 && !reflect.DeepEqual(entries, merge(t, whole, w.regions)) {
 			t.Fatalf("seed %d: the order depends on how the logs arrive", seed)
 		}
-		if problem := w.judge(entries); problem != "" {
+		if problem := w.check(entries); problem != "" {
 			t.Fatalf("seed %d: %s", seed, problem)
 		}
 	}
 }
 
-func (w *world) judge(entries []Entry) string {
-	done, n := map[place]*Entry{}, 0
+func (f *fixture) check(entries []Entry) string {
+	done, n := map[position]*Entry{}, 0
 	for i := range entries {
 		e := &entries[i]
-		at := place{e.Region, e.Seq}
-		if e.Seq > 1 && done[place{e.Region, e.Seq - 1}] == nil {
+		at := position{e.Region, e.Seq}
+		if e.Seq > 1 && done[position{e.Region, e.Seq - 1}] == nil {
 			return fmt.Sprintf("%v comes before its predecessor", at)
 		}
-		if cause, ok := w.causes[at]; ok {
+		if cause, ok := f.causes[at]; ok {
 			origin := done[cause]
 			if origin == nil {
 				return fmt.Sprintf("%v comes before its cause %v", at, cause)
@@ -301,7 +303,7 @@ func (w *world) judge(entries []Entry) string {
 		done[at] = e
 		n++
 	}
-	for _, log := range w.logs {
+	for _, log := range f.logs {
 		n -= len(log)
 	}
 	if n != 0 {
@@ -310,8 +312,9 @@ func (w *world) judge(entries []Entry) string {
 	return ""
 }
 
-// TestALogThatIsNotThere: a message whose sender cannot be asked, or forgot it, holds nothing up for ever.
-func TestALogThatIsNotThere(t *testing.T) {
+// TestMissingSenderLog checks that an event is not blocked forever when the log that contains its
+// cause is unavailable or incomplete.
+func TestMissingSenderLog(t *testing.T) {
 	accept := func(seq uint64, version string) control.Event {
 		return control.Event{
 			Region: "b", Seq: seq, Time: "2026-01-01T00:00:00Z", Type: "RecordAccepted", Key: "k",
@@ -331,14 +334,14 @@ func TestALogThatIsNotThere(t *testing.T) {
 	if e, ok := m.Next(Causes); !ok || e.Seq != 2 {
 		t.Errorf("waits for a log that has ended: %+v %v", e, ok)
 	}
-	m = New("b") // a is not looked at
+	m = New("b") // the sender, Region a, is not part of this merge
 	m.Push(accept(3, "1.9"))
 	if e, ok := m.Next(Whole); !ok || e.From == nil {
 		t.Errorf("waits for a Region that is not looked at: %+v %v", e, ok)
 	}
 }
 
-// TestFrom: what is hidden counts as a cause, and not in clocks.
+// TestFrom checks that events before Merger.From are hidden and do not advance the vector clocks.
 func TestFrom(t *testing.T) {
 	events, regions := recorded(t)
 	m := New(regions...)
@@ -367,7 +370,8 @@ func TestFrom(t *testing.T) {
 	}
 }
 
-// FuzzDraw: whatever an event says, it is one event, and no byte of it reaches a terminal as a command.
+// FuzzDraw checks that arbitrary event contents cannot inject terminal control codes into a diagram
+// or extra lines into an export.
 func FuzzDraw(f *testing.F) {
 	f.Add("RecordAccepted", "mrk-1", `{"record":{"version":"1.2","writer":"a"}}`, "2026-01-01T00:00:00Z")
 	f.Add("AlarmRaised", "\x1b[2J", `{"reason":"\u001b[31m \u202e"}`, "now")
@@ -403,14 +407,15 @@ func FuzzDraw(f *testing.F) {
 	})
 }
 
-// TestStoresAreNamed: an event of a custom key store says which one it is, and how it is connected.
-func TestStoresAreNamed(t *testing.T) {
+// TestCustomStoreSummary checks that the summary of a custom key store event includes the store's
+// ID and connection state.
+func TestCustomStoreSummary(t *testing.T) {
 	for data, want := range map[string]string{
 		`{"ref":{"id":"cks-1"},"connection":{"state":"FAILED","failure":"XKS_PROXY_TIMED_OUT","change":2}}`: "StoreConnectionChanged cks-1 FAILED XKS_PROXY_TIMED_OUT",
 		`{"ref":{"id":"cks-1"},"connection":{"state":"CONNECTED"}}`:                                         "StoreConnectionChanged cks-1 CONNECTED",
 	} {
 		e := control.Event{Type: "StoreConnectionChanged", Data: json.RawMessage(data)}
-		f := read(&e)
+		f := parsePayload(&e)
 		if got := summary(&e, &f); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}

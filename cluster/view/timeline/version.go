@@ -5,17 +5,18 @@ import (
 	"strings"
 )
 
-// version is the place of a record, or of a status, among those of its key.
+// version orders the records, or the status reports, of one key.
 type version struct {
-	text       string // as the Region wrote it
+	text       string // the original string form
 	gen        uint64
 	by         string
 	epoch, seq uint64
 }
 
-func number(n uint64) version { return version{seq: n} }
+func statusVersion(n uint64) version { return version{seq: n} }
 
-// parse reads epoch.seq, behind generation@Region. where a promotion was forced. What it cannot read is before all.
+// parse parses a record version: "epoch.seq", or "generation@region.epoch.seq" after a forced
+// promotion. Unparsable numbers become zero, so they sort first.
 func parse(s string) version {
 	v, rest := version{text: s}, s
 	if gen, after, ok := strings.Cut(s, "@"); ok {
@@ -28,7 +29,7 @@ func parse(s string) version {
 	return v
 }
 
-// before tells whether v is older than w.
+// before reports whether v is older than w.
 func (v version) before(w version) bool {
 	switch {
 	case v.gen != w.gen:
@@ -41,5 +42,5 @@ func (v version) before(w version) bool {
 	return v.seq < w.seq
 }
 
-// Older tells whether version a comes before b; both as a Region writes them.
+// Older reports whether key record version a precedes b. Both are in string form, such as "1.2".
 func Older(a, b string) bool { return parse(a).before(parse(b)) }

@@ -177,7 +177,7 @@ func (c *Client) auditDirs(r *layout.Region) (dirs []string, err error) {
 	kept := c.Dir.KeptAudit(r.Name)
 	entries, err := os.ReadDir(kept)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("records of calls of nodes that are gone: %w", err)
+		return nil, fmt.Errorf("list the audit logs of former nodes: %w", err)
 	}
 	for _, e := range entries {
 		if e.IsDir() {

@@ -76,7 +76,7 @@ func TestAuditMergesNodeLogs(t *testing.T) {
 		}
 	}
 	if err := c.Audit(t.Context(), client.AuditQuery{Regions: []string{"mars-1"}}, nil); !errors.Is(err, client.ErrUsage) {
-		t.Errorf("a Region that is not there: %v", err)
+		t.Errorf("unknown Region: got %v, want ErrUsage", err)
 	}
 
 	// With Follow, Audit shows the existing records and then new ones.
@@ -94,7 +94,7 @@ func TestAuditMergesNodeLogs(t *testing.T) {
 			l.Close()
 		case 5:
 			if r.Event.ID != "late" {
-				t.Errorf("what came is %s", r.Line)
+				t.Errorf("unexpected new record: %s", r.Line)
 			}
 			cancel()
 		}

@@ -19,7 +19,7 @@ var (
 	// ErrUsage means that the request is invalid for this cluster and had no effect.
 	ErrUsage = errors.New("usage")
 	// ErrUnknown means that the operation timed out or that its outcome is unknown.
-	ErrUnknown = errors.New("not known in time")
+	ErrUnknown = errors.New("timed out or outcome unknown")
 )
 
 // Client queries the nodes and files of one cluster.
@@ -44,7 +44,7 @@ func Open(dir string, note func(string, ...any)) (*Client, error) {
 // single node and cannot be used to administer the rest of the cluster.
 func Whole(d layout.Dir) error {
 	if _, err := os.Stat(d.Joined()); err == nil {
-		return fmt.Errorf("%w: %s holds one node of a cluster that is run from another machine: ask there. Here `meridian node --name NODE` starts the node, and `meridian down` ends it", ErrUsage, d)
+		return fmt.Errorf("%w: %s holds a single node of a cluster that is administered from another host: run this command on that host. On this host, `meridian node --name NODE` starts the node and `meridian down` stops it", ErrUsage, d)
 	}
 	return nil
 }
@@ -58,7 +58,7 @@ func OpenPart(dir string, note func(string, ...any)) (*Client, error) {
 	}
 	file, err := layout.ReadCluster(d)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("no cluster in %s: start one with `meridian up`, or name its folder with --data", d)
+		return nil, fmt.Errorf("no cluster in %s: start one with `meridian up`, or specify its directory with --data", d)
 	}
 	if err != nil {
 		return nil, err
@@ -127,7 +127,7 @@ func (c *Client) Check(name string) error {
 		for _, n := range r.Nodes {
 			nodes = append(nodes, n.Name)
 		}
-		return fmt.Errorf("%w: there is no node %.80q; there are %s", ErrUsage, name, strings.Join(nodes, ", "))
+		return fmt.Errorf("%w: there is no node %.80q; valid nodes are %s", ErrUsage, name, strings.Join(nodes, ", "))
 	}
 	return fmt.Errorf("%w: the cluster has no Region or node %.80q; it has %s, with nodes such as %s%s",
 		ErrUsage, name, strings.Join(c.File.Names(), ", "), c.File.Regions[0].Nodes[0].Name, typo.Hint(name, append(c.File.Names(), c.File.Nodes()...)))

@@ -60,12 +60,12 @@ func TestParseTimestamp(t *testing.T) {
 	}
 	for _, line := range []string{text.String(), json.String()} {
 		if got := parseTimestamp(line); got != "2026-01-02T03:04:05.678000000Z" {
-			t.Errorf("%q is of %q", line, got)
+			t.Errorf("parseTimestamp(%q) = %q", line, got)
 		}
 	}
 	for _, line := range []string{"", `{"time":"`, `{"time":"yesterday"}`, "panic: no time"} {
 		if got := parseTimestamp(line); got != "" {
-			t.Errorf("%q is of %q", line, got)
+			t.Errorf("parseTimestamp(%q) = %q", line, got)
 		}
 	}
 }

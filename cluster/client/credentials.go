@@ -25,7 +25,7 @@ func (c *Client) DevelopmentKeys() (sessions.Development, error) {
 func (c *Client) NeedDevelopmentKeys(user string) error {
 	keys, err := c.DevelopmentKeys()
 	if err == nil && !keys.Work {
-		err = fmt.Errorf("%s calls with the access key %s, which does not work: %s", user, view.DevAccessKey, keys.Why)
+		err = fmt.Errorf("%s needs the access key %s, which is disabled: %s", user, view.DevAccessKey, keys.Why)
 	}
 	return err
 }

@@ -53,7 +53,7 @@ func (c *Client) Events(ctx context.Context, regions []string, q control.EventQu
 		return err
 	}
 	if len(w.errs) > 0 {
-		return fmt.Errorf("%w: not all is shown: %w", ErrUnknown, errors.Join(w.errs...))
+		return fmt.Errorf("%w: the event list is incomplete: %w", ErrUnknown, errors.Join(w.errs...))
 	}
 	return nil
 }

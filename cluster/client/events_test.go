@@ -61,29 +61,29 @@ func TestFollow(t *testing.T) {
 		steps func(push func(control.Event), wait func(time.Duration))
 		want  string
 	}{
-		{"a quiet Region does not hold up the others for long", func(push func(control.Event), wait func(time.Duration)) {
+		{"an idle Region delays the others only briefly", func(push func(control.Event), wait func(time.Duration)) {
 			push(write(1))
 			wait(time.Second)
 		}, "a1 400ms"},
-		{"a message that was received waits for its sender's event", func(push func(control.Event), wait func(time.Duration)) {
+		{"an event waits for its cause", func(push func(control.Event), wait func(time.Duration)) {
 			push(accept(1, 1))
 			wait(time.Second)
 			push(write(1))
 			wait(time.Second)
 		}, "a1 1s, b1 1.4s"},
-		{"but not for ever", func(push func(control.Event), wait func(time.Duration)) {
+		{"the wait for a cause times out", func(push func(control.Event), wait func(time.Duration)) {
 			push(accept(1, 1))
 			wait(3 * time.Second)
 			push(accept(2, 2)) // each event gets its own timeout
 			wait(3 * time.Second)
 		}, "b1 2.2s, b2 5.2s"},
-		{"a Region that says much does not wait for one that says nothing", func(push func(control.Event), wait func(time.Duration)) {
+		{"a full buffer drains while another Region is idle", func(push func(control.Event), wait func(time.Duration)) {
 			for seq := range uint64(4) { // more events than the buffer holds
 				push(write(seq + 1))
 			}
 			wait(2 * time.Second)
 		}, "a1 400ms, a2 400ms, a3 800ms, a4 800ms"},
-		{"what is left at the end of the logs is shown", func(push func(control.Event), _ func(time.Duration)) {
+		{"buffered events are flushed when the streams end", func(push func(control.Event), _ func(time.Duration)) {
 			push(accept(1, 1))
 			push(write(1))
 		}, "a1 0s, b1 0s"},

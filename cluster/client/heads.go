@@ -90,7 +90,7 @@ func (c *Client) checkFormerAuditLogs() (found []string) {
 				checked.Problems = append(checked.Problems, err.Error())
 			}
 			for _, p := range checked.Problems {
-				found = append(found, fmt.Sprintf("record of calls in %s: %s", dir, p))
+				found = append(found, fmt.Sprintf("audit log in %s: %s", dir, p))
 			}
 		}
 	}
@@ -112,7 +112,7 @@ func (h *signedHeads) contradictions(nodes []view.NodeVerification) []string {
 		if other, known := first[at]; !known {
 			first[at] = s
 		} else if string(other.Chain) != string(s.Chain) {
-			found = append(found, fmt.Sprintf("%s signed one history up to record %d for %s, and another for %s", s.Region, s.Seq, other.receiver, s.receiver))
+			found = append(found, fmt.Sprintf("%s forked its event log: it signed one hash of record %d for %s and a different one for %s", s.Region, s.Seq, other.receiver, s.receiver))
 		}
 	}
 	last, read := map[string]view.NodeVerification{}, map[string]int{}
@@ -126,7 +126,7 @@ func (h *signedHeads) contradictions(nodes []view.NodeVerification) []string {
 	for _, s := range h.heads {
 		if newest := last[s.Region]; read[s.Region] == h.nodes[s.Region] && newest.Life == s.Life && newest.Seq < s.Seq && !truncated[s.Region] {
 			truncated[s.Region] = true
-			found = append(found, fmt.Sprintf("%s told %s of record %d, and none of its nodes has more than %d", s.Region, s.receiver, s.Seq, newest.Seq))
+			found = append(found, fmt.Sprintf("%s truncated its event log: it sent %s a signed hash of record %d, but its nodes end at record %d", s.Region, s.receiver, s.Seq, newest.Seq))
 		}
 	}
 	return found

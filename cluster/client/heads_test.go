@@ -57,13 +57,13 @@ func TestAttackTwoHistories(t *testing.T) {
 	}
 	sendHead("eu-west-1", "us-east-1", 7, 1)
 	sendHead("ap-southeast-2", "us-east-1", 7, 1)
-	expect("one history", "")
+	expect("consistent heads", "")
 	sendHead("ap-southeast-2", "eu-west-1", 8, 1)
 	sendHead("eu-west-1", "eu-west-1", 8, 2)
-	expect("forged ones", "")
+	expect("forged signatures", "")
 	sendHead("eu-west-1", "us-east-1", 9, 1)
 	sendHead("ap-southeast-2", "us-east-1", 9, 2)
-	expect("two", "us-east-1 signed one history up to record 9 for eu-west-1, and another for ap-southeast-2")
+	expect("two", "us-east-1 forked its event log: it signed one hash of record 9 for eu-west-1 and a different one for ap-southeast-2")
 	left := filepath.Join(c.Dir.KeptAudit("us-east-1"), "2-gone")
 	if err := os.MkdirAll(left, 0o700); err != nil {
 		t.Fatal(err)
@@ -72,9 +72,9 @@ func TestAttackTwoHistories(t *testing.T) {
 		t.Fatal(err)
 	}
 	if found := c.checkFormerAuditLogs(); len(found) != 1 || !strings.Contains(found[0], "record 2 follows another line") {
-		t.Errorf("of a node that is gone: %q", found)
+		t.Errorf("problems in a former node's audit log: %q", found)
 	}
 	sendHead("ap-southeast-2", "us-east-1", 12, 1)
-	expect("and cut off", "us-east-1 signed one history up to record 9 for eu-west-1, and another for ap-southeast-2; "+
-		"us-east-1 told ap-southeast-2 of record 12, and none of its nodes has more than 10")
+	expect("fork and truncation", "us-east-1 forked its event log: it signed one hash of record 9 for eu-west-1 and a different one for ap-southeast-2; "+
+		"us-east-1 truncated its event log: it sent ap-southeast-2 a signed hash of record 12, but its nodes end at record 10")
 }

@@ -18,7 +18,7 @@ type Holdings struct {
 	Rests  []control.HoldingsSummary // one summary of the remaining keys per Region
 }
 
-var errTruncated = errors.New("the answer broke off")
+var errTruncated = errors.New("the node's response was truncated")
 
 // Holdings lists the multi-Region keys of every Region, preferably from its leader. Regions that do
 // not respond are listed in silent.

@@ -94,9 +94,9 @@ func (c *Client) oneKey(ctx context.Context, key KeyName) (known []control.KeySt
 	switch {
 	case err != nil:
 	case len(known) == 0 && len(silent) == 0:
-		err = fmt.Errorf("no Region knows a key %s", key.ID)
+		err = fmt.Errorf("key %s was not found in any Region", key.ID)
 	case len(known) > 0 && !known[0].Shared.MultiRegion:
-		err = fmt.Errorf("%w: key %s is in one Region alone: no other is behind with it", ErrUsage, key.ID)
+		err = fmt.Errorf("%w: key %s is a single-Region key, so it has no replication lag", ErrUsage, key.ID)
 	}
 	return known, silent, err
 }

@@ -23,7 +23,7 @@ func ParseKey(text string) (KeyName, error) {
 		return KeyName{ID: a.ID, Account: a.Account, Region: a.Region}, nil
 	}
 	if !arn.ValidKeyID(text) {
-		return KeyName{}, fmt.Errorf("%w: %.80q is neither a key id nor a key ARN", ErrUsage, text)
+		return KeyName{}, fmt.Errorf("%w: %.80q is neither a key ID nor a key ARN", ErrUsage, text)
 	}
 	return KeyName{ID: text}, nil
 }
@@ -31,7 +31,7 @@ func ParseKey(text string) (KeyName, error) {
 // CheckKeyName returns ErrUsage unless text is syntactically valid for [Client.FindKey].
 func CheckKeyName(text string) error {
 	if _, err := arn.Parse(text); err != nil {
-		return fmt.Errorf("%w: %.80q is neither a key id nor an alias (alias/...) nor the ARN of one", ErrUsage, text)
+		return fmt.Errorf("%w: %.80q is not a key ID, key ARN, alias name (alias/...) or alias ARN", ErrUsage, text)
 	}
 	return nil
 }
@@ -69,18 +69,18 @@ func (c *Client) FindKey(ctx context.Context, text string, regions []string) (Ke
 		}
 		id := *out.KeyMetadata.KeyId
 		if len(where) > 0 && id != found.ID {
-			return KeyName{}, fmt.Errorf("%w: %s is key %s in %s and key %s in %s: name the Region with --region, or the key by its id",
+			return KeyName{}, fmt.Errorf("%w: %s is key %s in %s and key %s in %s: select a Region with --region, or use the key ID",
 				ErrUsage, text, found.ID, strings.Join(where, ", "), id, region)
 		}
 		found, where = KeyName{ID: id, Account: name.Account}, append(where, region)
 	}
 	switch {
 	case len(where) == 0 && lookupErr != nil:
-		return KeyName{}, fmt.Errorf("%w: no Region can say which key %s is: %w", ErrUnknown, text, lookupErr)
+		return KeyName{}, fmt.Errorf("%w: cannot resolve %s in any Region: %w", ErrUnknown, text, lookupErr)
 	case len(where) == 0:
 		return KeyName{}, fmt.Errorf("there is no alias %s in %s", text, strings.Join(regions, ", "))
 	case lookupErr != nil:
-		c.Note("%s is looked up in %s alone: %v", text, strings.Join(where, ", "), lookupErr)
+		c.Note("%s was resolved only in %s, because another Region failed: %v", text, strings.Join(where, ", "), lookupErr)
 	}
 	if len(where) == 1 {
 		found.Region = where[0]

@@ -29,7 +29,7 @@ func ParsePoint(text string, now time.Time) (control.Point, error) {
 			return control.Point{AtMillis: at.UnixMilli()}, nil
 		}
 	}
-	return control.Point{}, fmt.Errorf("%w: %.80q is neither a seq such as 42 nor a time such as 2026-01-31T12:00:00Z or 13:08:13", ErrUsage, text)
+	return control.Point{}, fmt.Errorf("%w: %.80q is neither a log sequence number such as 42 nor a time such as 2026-01-31T12:00:00Z or 13:08:13", ErrUsage, text)
 }
 
 // RegionTime estimates the Regions' current time without contacting them: the local or configured

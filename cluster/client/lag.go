@@ -57,7 +57,7 @@ func await[T any](ctx context.Context, poll func(context.Context) (T, string, er
 		case err != nil:
 			return seen, missing, err
 		case last && clean < 2:
-			return seen, cmp.Or(missing, "it was only just reached"), nil
+			return seen, cmp.Or(missing, "the timeout expired before convergence could be confirmed"), nil
 		case clean < 2: // back off after a slow poll: a leader cannot replicate while it counts its backlog
 			_ = Wait(ctx, min(max(100*time.Millisecond, 10*time.Since(start)), time.Second))
 		}

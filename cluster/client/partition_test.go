@@ -39,7 +39,7 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 		}
 		c.Sound()
 		if quiet := states(control.Point{}, east, west); len(quiet.Behind)+len(quiet.Violations)+quiet.Differing(view.Shared) > 0 {
-			t.Errorf("in quiet: %+v", quiet)
+			t.Errorf("Regions differ after convergence: %+v", quiet)
 		}
 
 		kmstest.OK(t, c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
@@ -47,12 +47,12 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 		kmstest.OK(t, err)
 		cut := states(control.Point{}, east, west)
 		if len(cut.Behind) != 1 || !strings.HasPrefix(cut.Behind[0], west+" is behind "+east) || len(cut.Violations) > 0 || cut.States[0].Own.Owes[0].To != west {
-			t.Errorf("behind a cut: %+v", cut)
+			t.Errorf("comparison during the partition: %+v", cut)
 		}
 		lags, _, err := c.Client().KeyLags(ctx, &name)
 		kmstest.OK(t, err)
 		if behind := lags.Behind(); len(behind) != 1 || behind[0].To != west || behind[0].Records != 1 || behind[0].Has == behind[0].Newest {
-			t.Errorf("behind a cut: %s", lags.Text(0))
+			t.Errorf("key lag during the partition: %s", lags.Text(0))
 		}
 		kmstest.OK(t, c.Heal(ctx, "", ""))
 
@@ -61,8 +61,8 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 		kmstest.OK(t, err)
 		minute, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
-		if _, err := c.Client().AwaitConverged(minute); err == nil || !strings.Contains(err.Error(), "(synchronisation is paused)") {
-			t.Errorf("while %s hears nothing: %v", west, err)
+		if _, err := c.Client().AwaitConverged(minute); err == nil || !strings.Contains(err.Error(), "(replication is paused)") {
+			t.Errorf("AwaitConverged while replication to %s is paused: %v", west, err)
 		}
 		kmstest.OK(t, c.PauseSync(ctx, west, false))
 		us.Promote(name.ID, c.KMS(west))
@@ -70,7 +70,7 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 
 		for _, then := range cut.States { // point-in-time queries return the states seen during the partition
 			if now := states(control.Point{Seq: then.Seq}, then.Region).States[0]; now.Shared.Version != then.Shared.Version || now.Own.State != then.Own.State {
-				t.Errorf("%s behind record %d: %+v, it was %+v", then.Region, then.Seq, now.Shared, then.Shared)
+				t.Errorf("%s at record %d: got %+v, want %+v", then.Region, then.Seq, now.Shared, then.Shared)
 			}
 		}
 
@@ -88,12 +88,12 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 			if slices.ContainsFunc(seen, func(p position) bool {
 				return p.region == at.region && (p.seq > at.seq || p.seq == at.seq && p.i >= at.i)
 			}) {
-				t.Errorf("%v comes late", at)
+				t.Errorf("%v is out of log order", at)
 			}
 			if e.From != nil {
 				messages++
 				if !slices.Contains(seen, position{e.From.Region, e.From.Seq, e.From.I}) {
-					t.Errorf("%v %s comes before what it came from: %+v", at, e.Text, e.From)
+					t.Errorf("%v %s precedes its cause %+v", at, e.Text, e.From)
 				}
 			}
 			seen, types = append(seen, at), append(types, e.Type)
@@ -101,7 +101,7 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 		}))
 		for _, event := range []string{"ReplicaCreated", "RotationStarted", "RotationActivated", "HandoffBegun", "PrimaryTaken"} {
 			if !slices.Contains(types, event) || messages < 8 {
-				t.Errorf("no %s, or few of %d messages, in %q", event, messages, types)
+				t.Errorf("missing event %s or too few messages (%d) in %q", event, messages, types)
 			}
 		}
 	})

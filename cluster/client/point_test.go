@@ -17,7 +17,7 @@ func TestParsePointAcceptsPrintedTimes(t *testing.T) {
 	} {
 		p, err := client.ParsePoint(text, now)
 		if got := time.UnixMilli(p.AtMillis).UTC().Format(time.RFC3339Nano); err != nil || got != want {
-			t.Errorf("%s is %s, %v, want %s", text, got, err, want)
+			t.Errorf("ParsePoint(%s) = %s, %v; want %s", text, got, err, want)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func (c *Client) Serves(ctx context.Context, region string) (time.Duration, erro
 		errs = append(errs, err)
 	}
 	if ctx.Err() != nil {
-		return 0, fmt.Errorf("no node of %s answers in %s", r.Name, time.Since(start).Round(time.Second/10))
+		return 0, fmt.Errorf("no node of %s responded within %s", r.Name, time.Since(start).Round(time.Second/10))
 	}
 	return 0, errors.Join(errs...)
 }

@@ -26,14 +26,14 @@ func (c *Client) Profile(ctx context.Context, node, kind string, duration time.D
 		return err
 	}
 	if len(names) != 1 {
-		return fmt.Errorf("%w: %s is a Region: name one of its nodes, or %s/leader", ErrUsage, node, node)
+		return fmt.Errorf("%w: %s is a Region: specify one of its nodes, or %s/leader", ErrUsage, node, node)
 	}
 	name := names[0]
 	conn, err := control.Connect(c.Network, c.Dir, name)
 	if err != nil {
 		return fmt.Errorf("node %s: %w", name, err)
 	}
-	c.Note("asking %s", name)
+	c.Note("collecting the profile from %s", name)
 	if err := conn.Profile(ctx, kind, seconds, w); err != nil {
 		return fmt.Errorf("node %s: %w", name, err)
 	}

@@ -29,7 +29,7 @@ func (c *Client) Place(ctx context.Context, name string) (string, error) {
 		if r, ok := c.File.Region(region); ok {
 			leader, _ := LeaderOf(c.Statuses(ctx, r))
 			if leader == "" {
-				return "", fmt.Errorf("%s has no leader now", region)
+				return "", fmt.Errorf("%s currently has no leader", region)
 			}
 			return leader, nil
 		}
@@ -86,7 +86,7 @@ func (c *Client) Statuses(ctx context.Context, r *layout.Region) map[string]cont
 // running.
 func (c *Client) NodeStatus(ctx context.Context, name string) (control.Status, error) {
 	if n, ok := c.File.Node(name); (!ok || !n.Remote) && !process.Node(c.Dir, name).Runs() {
-		return control.Status{}, fmt.Errorf("node %s does not run", name)
+		return control.Status{}, fmt.Errorf("node %s is not running", name)
 	}
 	node, err := control.Connect(c.Network, c.Dir, name)
 	if err != nil {
@@ -96,7 +96,7 @@ func (c *Client) NodeStatus(ctx context.Context, name string) (control.Status, e
 	defer cancel()
 	s, err := node.Status(ctx)
 	if err == nil && (s.ClusterID != c.File.ID || s.Name != name) {
-		err = fmt.Errorf("the admin socket of %s is that of %q", name, s.Name)
+		err = fmt.Errorf("the admin socket of %s belongs to a different node (%q)", name, s.Name)
 	}
 	return s, err
 }
@@ -124,7 +124,7 @@ func (c *Client) anyNode(ctx context.Context, r *layout.Region) (*control.Client
 		}
 	}
 	if name == "" {
-		return nil, fmt.Errorf("no node of %s answers: start one with `meridian start %s`", r.Name, r.Nodes[0].Name)
+		return nil, fmt.Errorf("no node of %s is responding: start one with `meridian start %s`", r.Name, r.Nodes[0].Name)
 	}
 	return control.Connect(c.Network, c.Dir, name)
 }

@@ -33,7 +33,7 @@ func (c *Client) fetch(ctx context.Context, nodes []string, names ...string) err
 				err = fetchInto(ctx, node, string(c.Dir.Node(name)), names)
 			}
 			if err != nil {
-				return fmt.Errorf("files of node %s on its machine: %w", name, err)
+				return fmt.Errorf("download files from remote node %s: %w", name, err)
 			}
 			return nil
 		})

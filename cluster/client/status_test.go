@@ -27,7 +27,7 @@ func TestStatusAfterFullDisk(t *testing.T) {
 		}
 		s.DiskFull = true
 		if text := s.Text(); !strings.Contains(text, "make room") {
-			t.Errorf("status does not advise making room:\n%s", text)
+			t.Errorf("status does not advise freeing disk space:\n%s", text)
 		}
 	})
 }

@@ -47,7 +47,7 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 	var unread []string
 	for _, name := range c.File.Nodes() { // sequentially, because each replay may hold a node's whole state in memory
 		if ctx.Err() != nil {
-			unread = append(unread, fmt.Sprintf("%s and further nodes: %v", name, ctx.Err()))
+			unread = append(unread, fmt.Sprintf("%s and the remaining nodes were not verified: %v", name, ctx.Err()))
 			break
 		}
 		start := time.Now()
@@ -88,7 +88,7 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 		path = filepath.Join(copied, "state")
 	} else if p, ok := process.Node(c.Dir, name).Find(); ok {
 		if p.Paused {
-			return view.NodeVerification{}, fmt.Errorf("it is paused: resume or kill it first")
+			return view.NodeVerification{}, fmt.Errorf("the node is paused: resume or kill it first")
 		}
 		copied, err := c.checkpoint(ctx, name)
 		if err != nil {
@@ -113,7 +113,7 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 	}
 	// The state was never flushed; the data is only in the Raft log.
 	if !node.Remote && r.Meta.Seq == 0 && !process.Node(c.Dir, name).Lives() {
-		return view.NodeVerification{}, fmt.Errorf("it does not run, and was killed before its state was on its disk: `meridian start %s` first", name)
+		return view.NodeVerification{}, fmt.Errorf("the node was killed before it flushed its state to disk: run `meridian start %s` first", name)
 	}
 	calls, err := audit.Check(c.Dir.Node(name).Audit(), signed.audits[node.ID])
 	if err != nil {
@@ -124,13 +124,13 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 		ChainOK: r.ChainOK, Calls: calls.Last, CallsOK: len(calls.Problems) == 0, Life: r.Life, Problems: append([]string{}, r.Problems...), Chain: hex.EncodeToString(r.Meta.Chain[:]),
 	}
 	if r.Unread != nil {
-		c.Note("%s: the state was not compared with what its history leads to: %v", name, r.Unread)
+		c.Note("%s: the stored state was not compared with a replay of the event log: %v", name, r.Unread)
 	}
 	for _, p := range calls.Problems {
-		n.Problems = append(n.Problems, "record of calls: "+p)
+		n.Problems = append(n.Problems, "audit log: "+p)
 	}
 	if r.Meta.ClusterID != c.File.ID {
-		n.Problems = append(n.Problems, fmt.Sprintf("it holds the state of cluster %q", r.Meta.ClusterID))
+		n.Problems = append(n.Problems, fmt.Sprintf("the node's state belongs to a different cluster (%q)", r.Meta.ClusterID))
 	}
 	return n, c.verifyRing(ctx, &n, path)
 }
@@ -154,14 +154,14 @@ func (c *Client) checkpoint(ctx context.Context, name string) (string, error) {
 	defer cancel()
 	cp, err := node.Checkpoint(ctx)
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		return "", errors.New("it is still starting: try again when it answers")
+		return "", errors.New("the node is still starting: try again when it is ready")
 	}
 	if err != nil {
 		return "", err
 	}
 	parent, _ := Folder(filepath.Dir(cp.Path))
 	if nodeDir, _ := Folder(string(c.Dir.Node(name))); parent != nodeDir || !strings.HasPrefix(filepath.Base(cp.Path), "checkpoint-") {
-		return "", fmt.Errorf("the node made its copy in %s: not in its folder", cp.Path)
+		return "", fmt.Errorf("the node created its checkpoint in %s, outside its own directory", cp.Path)
 	}
 	return cp.Path, nil
 }

@@ -30,7 +30,7 @@ func TestAttackLastByteLate(t *testing.T) {
 		}
 		resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
 		if err != nil {
-			t.Fatalf("%s: no answer: %v", operation, err)
+			t.Fatalf("%s: no response: %v", operation, err)
 		}
 		output, err := io.ReadAll(resp.Body)
 		if err != nil {
@@ -39,7 +39,7 @@ func TestAttackLastByteLate(t *testing.T) {
 		conn.Close()
 		wantAPIError(t, resp, string(output), 400, "SerializationException", "Nothing was done")
 		if n := d.nodes["us-east-1/1"].calls.Load() + d.nodes["us-east-1/2"].calls.Load(); n != 0 {
-			t.Errorf("%s: %d nodes got half a request", operation, n)
+			t.Errorf("%s: %d nodes received an incomplete request", operation, n)
 		}
 	}
 }
@@ -67,6 +67,6 @@ func TestRetryKeepsRequestID(t *testing.T) {
 		t.Fatalf("%d %s", resp.StatusCode, body)
 	}
 	if first, second := <-ids, <-ids; first != second || len(first) != 36 {
-		t.Errorf("the nodes got it as %q and %q", first, second)
+		t.Errorf("request IDs at the two nodes: %q and %q, want the same UUID", first, second)
 	}
 }

@@ -72,7 +72,7 @@ func TestRecordedHistoryIsLinearizable(t *testing.T) {
 		_, err := frontdoor.StartRecording(ctx, c.Client(), file, frontdoor.DefaultRecordBytes)
 		kmstest.OK(t, err)
 		if _, err := frontdoor.StartRecording(ctx, c.Client(), file+"2", frontdoor.DefaultRecordBytes); err == nil {
-			t.Error("two recordings at a time")
+			t.Error("a second concurrent recording was accepted")
 		}
 		key = us.Make(false)
 		blob := us.Seal(key, "attack at dawn")
@@ -112,6 +112,6 @@ func TestRecordedHistoryIsLinearizable(t *testing.T) {
 	last := slices.IndexFunc(h.Entries, func(e history.Entry) bool { return e.Operation == "DescribeKey" && e.Answer.Description == "three" })
 	h.Entries[last].Answer.Description = "one"
 	if v := clients.Linearizable(h, clients.Options{}); v.Violation == "" {
-		t.Errorf("a reading older than what was written passes: %+v", v)
+		t.Errorf("the checker missed a stale read: %+v", v)
 	}
 }

@@ -147,7 +147,7 @@ func (d *Door) Run(ctx context.Context) (err error) {
 			return nil
 		})
 	}
-	d.log.Info("front door open", "addr", net.JoinHostPort(host, strconv.Itoa(d.file.Port)))
+	d.log.Info("front door listening", "addr", net.JoinHostPort(host, strconv.Itoa(d.file.Port)))
 	return g.Wait()
 }
 

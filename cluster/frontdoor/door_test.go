@@ -138,7 +138,7 @@ func (d *testDoor) await(t testing.TB, region string, nodes ...int) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("nodes %v of %s take calls, want %v", ready, region, nodes)
+			t.Fatalf("nodes %v of %s are ready, want %v", ready, region, nodes)
 		}
 	}
 }
@@ -179,10 +179,10 @@ func wantAPIError(t *testing.T, resp *http.Response, body string, status int, co
 		t.Fatalf("%v: %s", err, body)
 	}
 	if resp.StatusCode != status || f.Type != code || !strings.Contains(f.Message, wantMessage) {
-		t.Errorf("answered %d %+v, want %d %s saying %q", resp.StatusCode, f, status, code, wantMessage)
+		t.Errorf("got %d %+v, want %d %s containing %q", resp.StatusCode, f, status, code, wantMessage)
 	}
 	if resp.Header.Get("X-Amzn-Requestid") == "" || resp.Header.Get("Content-Type") != "application/x-amz-json-1.1" {
-		t.Errorf("headers of a fault: %v", resp.Header)
+		t.Errorf("error response headers: %v", resp.Header)
 	}
 }
 
@@ -192,7 +192,7 @@ func TestFrontDoorRoutes(t *testing.T) {
 		name, scope, host, want string
 	}{
 		{"by the signature", "eu-west-1", "", "eu-west-1/1:"},
-		{"the signature before the host", "eu-west-1", "kms.us-east-1.localhost", "eu-west-1/1:"},
+		{"signature takes precedence over host", "eu-west-1", "kms.us-east-1.localhost", "eu-west-1/1:"},
 		{"by the host", "", "kms.eu-west-1.localhost:4566", "eu-west-1/1:"},
 		{"another Region", "us-east-1", "", "us-east-1/"},
 	} {
@@ -213,7 +213,7 @@ func TestFrontDoorRoutes(t *testing.T) {
 	global := d.signed(t, "us-east-1", "ListKeys")
 	global.Header.Set("Authorization", strings.Replace(global.Header.Get("Authorization"), "/kms/", "/sts/", 1))
 	if _, body := send(t, global); !strings.HasPrefix(body, "eu-west-1/1:") {
-		t.Errorf("%q: a call signed for the global endpoint of STS is served although there is no such Region", body)
+		t.Errorf("%q: a request signed for the global STS endpoint must be served even if the cluster lacks that Region", body)
 	}
 	d = newTestDoor(t, "")
 	resp, body := send(t, d.signed(t, "mars-1", "ListKeys"))
@@ -229,7 +229,7 @@ func TestMalformedSignatureIsForwarded(t *testing.T) {
 		{"no credential", "AWS4-HMAC-SHA256 SignedHeaders=host, Signature=00", "", ""},
 		{"a short credential", "AWS4-HMAC-SHA256 Credential=test/20260101, SignedHeaders=host, Signature=00", "", ""},
 		{"a presigned URL without credential", "", "X-Amz-Signature=00", ""},
-		{"a host of nowhere", "Bearer x", "", "kms.mars-1.localhost"},
+		{"host of an unknown Region", "Bearer x", "", "kms.mars-1.localhost"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			d := newTestDoor(t, "")
@@ -239,7 +239,7 @@ func TestMalformedSignatureIsForwarded(t *testing.T) {
 			r.Header.Set("Authorization", tc.header)
 			r.URL.RawQuery, r.Host = tc.query, tc.host
 			if resp, body := send(t, r); resp.StatusCode != http.StatusTeapot || !strings.HasPrefix(body, "us-east-1/2:") {
-				t.Errorf("%d %q, want the answer of the first Region's node that is ready", resp.StatusCode, body)
+				t.Errorf("%d %q, want the response of the first Region's ready node", resp.StatusCode, body)
 			}
 		})
 	}
@@ -251,7 +251,7 @@ func TestMalformedSignatureIsForwarded(t *testing.T) {
 		resp, body := send(t, r)
 		wantAPIError(t, resp, body, 400, "MissingAuthenticationTokenException", "Missing Authentication Token")
 		if !strings.Contains(body, `"Missing Authentication Token"`) {
-			t.Errorf("it says more: %s", body)
+			t.Errorf("message differs from AWS's: %s", body)
 		}
 	}
 }
@@ -259,7 +259,7 @@ func TestMalformedSignatureIsForwarded(t *testing.T) {
 func TestRegionPortIgnoresCredentialScope(t *testing.T) {
 	d := newTestDoor(t, "eu-west-1")
 	if _, body := send(t, d.signed(t, "us-east-1", "ListKeys")); !strings.HasPrefix(body, "eu-west-1/1:") {
-		t.Errorf("%q: the node judges the signature, not the port", body)
+		t.Errorf("%q: a Region's port must forward requests with any credential scope", body)
 	}
 }
 
@@ -274,7 +274,7 @@ func TestSignedPartsAreForwardedUnchanged(t *testing.T) {
 	r.Header.Set("X-Mine", "1")
 	resp, body := send(t, r)
 	if resp.StatusCode != http.StatusTeapot || body != `eu-west-1/1:{"a":1}` || resp.Header.Get("X-Amzn-Requestid") != "r-eu-west-1/1" {
-		t.Errorf("answer: %d %q %v", resp.StatusCode, body, resp.Header)
+		t.Errorf("response: %d %q %v", resp.StatusCode, body, resp.Header)
 	}
 	if resp.Header.Get("X-Seen-Host") != r.Host || resp.Header.Get("X-Seen-Target") != "/?b=2&a=%2F1" {
 		t.Errorf("the node saw %q %q", resp.Header.Get("X-Seen-Host"), resp.Header.Get("X-Seen-Target"))
@@ -282,12 +282,12 @@ func TestSignedPartsAreForwardedUnchanged(t *testing.T) {
 	seen := strings.Join(resp.Header.Values("X-Seen-Headers"), " ")
 	for _, h := range []string{"Authorization", "X-Amz-Target", "X-Amz-Meta"} {
 		if !strings.Contains(seen, h) {
-			t.Errorf("%s did not pass: %s", h, seen)
+			t.Errorf("header %s was not forwarded: %s", h, seen)
 		}
 	}
 	for _, h := range []string{"X-Forwarded-For", "User-Agent", "X-Mine"} {
 		if strings.Contains(seen, h) {
-			t.Errorf("%s was added or passed: %s", h, seen)
+			t.Errorf("header %s must not reach the node: %s", h, seen)
 		}
 	}
 }
@@ -319,10 +319,10 @@ func TestPickIsStickyPerHost(t *testing.T) {
 		long  time.Duration
 		want  int // number of distinct nodes picked
 	}{
-		"one machine":                       {"aaa", 1 << 62, 1},
-		"one machine, a turn for each call": {"aaa", 0, 3},
-		"two machines":                      {"aab", 1 << 62, 2},
-		"three machines":                    {"abc", 1 << 62, 3},
+		"one host":             {"aaa", 1 << 62, 1},
+		"one host, not sticky": {"aaa", 0, 3},
+		"two hosts":            {"aab", 1 << 62, 2},
+		"three hosts":          {"abc", 1 << 62, 3},
 	} {
 		var nodes []*backend
 		for _, host := range c.hosts {
@@ -357,9 +357,9 @@ func TestOnlyIdempotentRequestsAreRetried(t *testing.T) {
 		invocation      bool
 		repeated        bool
 	}{
-		{"an operation that changes nothing", "Decrypt", false, true},
+		{"a read-only operation", "Decrypt", false, true},
 		{"a change", "CreateKey", false, false},
-		{"a change with an invocation id", "CreateKey", true, true},
+		{"a write with an invocation ID", "CreateKey", true, true},
 		{"an unknown operation", "Frobnicate", false, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -398,7 +398,7 @@ func TestFailureLogIsRateLimited(t *testing.T) {
 	for range calls {
 		send(t, d.signed(t, "eu-west-1", "CreateKey"))
 	}
-	if n := d.log.count("node failed a call"); n == 0 || n > calls/2 {
+	if n := d.log.count("request to node failed"); n == 0 || n > calls/2 {
 		t.Errorf("%d lines about %d calls", n, calls)
 	}
 }
@@ -429,7 +429,7 @@ func TestUnreadyResponseIsRetried(t *testing.T) {
 		}
 	}
 	if d.nodes["us-east-1/1"].calls.Load() == 0 {
-		t.Error("no call met the node that is not ready")
+		t.Error("no request reached the unready node")
 	}
 	d.nodes["eu-west-1/1"].do = unready
 	resp, body := send(t, d.signed(t, "eu-west-1", "CreateKey"))
@@ -444,14 +444,14 @@ func TestNoNode(t *testing.T) {
 	resp, body := send(t, d.signed(t, "eu-west-1", "ListKeys"))
 	wantAPIError(t, resp, body, 500, "KMSInternalException", "eu-west-1")
 	if resp, _ := send(t, d.get(t, "/_meridian/ready")); resp.StatusCode != 503 {
-		t.Errorf("ready answers %d", resp.StatusCode)
+		t.Errorf("/_meridian/ready returned %d, want 503", resp.StatusCode)
 	}
 	// A request waits for a node that becomes ready before the timeout.
 	done := make(chan int)
 	go func() { resp, _ := send(t, d.signed(t, "eu-west-1", "ListKeys")); done <- resp.StatusCode }()
 	west.ready.Store(true)
 	if code := <-done; code != http.StatusTeapot {
-		t.Errorf("answered %d though a node came", code)
+		t.Errorf("got status %d although a node became ready", code)
 	}
 }
 
@@ -471,11 +471,11 @@ func TestHostileRequestsAreBounded(t *testing.T) {
 	resp, body := send(t, r)
 	wantAPIError(t, resp, body, 413, "RequestEntityTooLargeException", "The request body must be no longer than 1048576 bytes.")
 	if n := d.nodes["us-east-1/1"].calls.Load() + d.nodes["us-east-1/2"].calls.Load(); n != 0 {
-		t.Errorf("%d nodes got it", n)
+		t.Errorf("%d nodes received the oversized request", n)
 	}
 	r = d.signed(t, strings.Repeat("a", 10_000), "Encrypt")
 	if _, body := send(t, r); len(body) > 500 {
-		t.Errorf("the answer repeats %d bytes", len(body))
+		t.Errorf("the error response echoes the input: %d bytes", len(body))
 	}
 }
 
@@ -490,7 +490,7 @@ func TestOverview(t *testing.T) {
 		t.Errorf("%+v", o)
 	}
 	if resp, _ := send(t, d.get(t, "/_meridian/health")); resp.StatusCode != 200 {
-		t.Errorf("health answers %d", resp.StatusCode)
+		t.Errorf("/_meridian/health returned %d, want 200", resp.StatusCode)
 	}
 }
 
@@ -561,6 +561,6 @@ func TestMalformedBodyIsNotOK(t *testing.T) {
 	defer conn.Close()
 	fmt.Fprint(conn, "POST / HTTP/1.1\r\nHost: kms.us-east-1.localhost\r\nX-Amz-Target: TrentService.DisableKey\r\nTransfer-Encoding: chunked\r\n\r\nno length\r\n")
 	if output, _ := io.ReadAll(conn); strings.Contains(string(output), " 200 ") {
-		t.Errorf("answered %q", output)
+		t.Errorf("got a 200 response: %q", output)
 	}
 }

@@ -61,7 +61,7 @@ func TestAttackNodeImpostor(t *testing.T) {
 		}
 		go impostor.Serve(l)
 	}
-	c.Eventually("the front door has asked the impostor", func() bool { return visits.Load() >= 2 })
+	c.Eventually("the front door has probed the impostor", func() bool { return visits.Load() >= 2 })
 	var callers sync.WaitGroup
 	for range 10 {
 		callers.Go(func() {
@@ -84,7 +84,7 @@ func TestHTTPAndHTTPSOnOnePort(t *testing.T) {
 	c.Ready()
 	addr := startDoor(t, c)
 	var bundle []byte
-	c.Eventually("the front door shows the authority's certificate", func() bool {
+	c.Eventually("the front door serves the CA certificate", func() bool {
 		resp, err := http.Get("http://" + addr + "/_meridian/authority.pem")
 		if err != nil {
 			return false
@@ -95,7 +95,7 @@ func TestHTTPAndHTTPSOnOnePort(t *testing.T) {
 	})
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(bundle) {
-		t.Fatalf("that is no certificate: %s", bundle)
+		t.Fatalf("not a PEM certificate: %s", bundle)
 	}
 	web := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}}
 	defer web.CloseIdleConnections()
@@ -119,7 +119,7 @@ func TestHTTPAndHTTPSOnOnePort(t *testing.T) {
 	awsConfig := &tls.Config{RootCAs: roots, ServerName: "kms.us-east-1.amazonaws.com"}
 	if conn, err := tls.Dial("tcp", addr, awsConfig); err == nil {
 		conn.Close()
-		t.Error("the front door passes for AWS")
+		t.Error("the front door's certificate is valid for an AWS host name")
 	}
 }
 

@@ -128,7 +128,7 @@ func (d *Door) Watch(ctx context.Context) {
 				continue
 			}
 			for _, b := range p.set(r.Nodes) {
-				d.log.Info("node went", "node", b.name)
+				d.log.Info("node removed", "node", b.name)
 				b.stopProbes()
 			}
 			for _, b := range p.nodes() {
@@ -143,7 +143,7 @@ func (d *Door) Watch(ctx context.Context) {
 			if o, err := loadRecordConfig(d.dir); err == nil {
 				d.recorder.apply(o)
 			} else {
-				d.log.Warn("what is to be recorded cannot be read", "err", err)
+				d.log.Warn("cannot read the recording configuration", "err", err)
 			}
 		}
 		select {
@@ -176,7 +176,7 @@ func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
 		}
 		if ready != b.ready.Load() {
 			wait = minProbeInterval // reset the backoff, because the state may soon change again
-			d.log.Info("node changed", "node", b.name, "ready", ready)
+			d.log.Info("node readiness changed", "node", b.name, "ready", ready)
 		}
 		p.setReady(b, ready)
 		gauge.Set(map[bool]float64{true: 1}[ready])

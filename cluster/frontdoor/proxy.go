@@ -74,7 +74,7 @@ func (d *Door) proxy(w http.ResponseWriter, r *http.Request, p *pool, id string,
 					maps.Copy(w.Header(), unready.Header)
 					return unready
 				}
-				return errorResponse(w, id, kmsapi.Errorf(kmsapi.KMSInternalException, "No node of %s takes calls now.", p.region))
+				return errorResponse(w, id, kmsapi.Errorf(kmsapi.KMSInternalException, "No node in %s is ready to serve requests.", p.region))
 			case <-r.Context().Done():
 				return response{}
 			}
@@ -93,13 +93,13 @@ func (d *Door) proxy(w http.ResponseWriter, r *http.Request, p *pool, id string,
 		if r.Context().Err() != nil {
 			return response{}
 		}
-		d.log.Warn("node failed a call", "node", b.name, "err", err, "outcome", outcome)
+		d.log.Warn("request to node failed", "node", b.name, "err", err, "outcome", outcome)
 		switch {
 		case outcome == unsent:
 			p.setReady(b, false) // until its next successful readiness probe
 		case !retryable(r):
 			return errorResponse(w, id, kmsapi.Errorf(kmsapi.KMSInternalException,
-				"Node %s did not answer; whether it carried out the request is unknown.", b.name))
+				"Node %s did not respond; it is unknown whether the request was executed.", b.name))
 		}
 	}
 }
@@ -128,7 +128,7 @@ func (d *Door) attempt(r *http.Request, b *backend, body []byte, extraHeader htt
 	span.Text("meridian.node", b.name)
 	defer func() { span.End(err) }()
 	if r.URL.Path == "" || r.URL.Path[0] != '/' {
-		return unsent, errors.New("the target of the request is not a path")
+		return unsent, errors.New("the request target is not an absolute path")
 	}
 	if span.Recording() {
 		trace.Depart(ctx, extraHeader)
@@ -147,7 +147,7 @@ func (d *Door) attempt(r *http.Request, b *backend, body []byte, extraHeader htt
 	case err != nil:
 		return unknown, err
 	case resp.Header[region.HeaderUnready] != nil:
-		return unsent, errors.New("the node does not hear its Region's leader")
+		return unsent, errors.New("the node has lost contact with its Region's leader")
 	}
 	return answered, nil
 }

@@ -159,7 +159,7 @@ func (r *recorder) apply(cfg recordConfig) {
 	defer r.mu.Unlock()
 	if cfg == r.config {
 		if r.rec != nil && r.rec.Flush() != nil {
-			r.status.Error = "the file cannot be written: see the front door's log"
+			r.status.Error = "cannot write the history file: see the front door's log"
 		}
 		return
 	}

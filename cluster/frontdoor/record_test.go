@@ -64,7 +64,7 @@ func TestRecorderInFlightAndRetries(t *testing.T) {
 	again := r.begin(newRequest("b", "DisableKey", "test", invocationHeader, "i1"), "us-east-1", body)
 	r.end(again, response{200, http.Header{}, nil})
 	if r.begin(newRequest("a", "NoSuchOperation", "test"), "us-east-1", body) != nil {
-		t.Error("a call of no operation is on its way")
+		t.Error("an unknown operation was tracked as in flight")
 	}
 	open := r.begin(newRequest("c", "EnableKey", "AKIAOTHER", invocationHeader, "i2"), "eu-west-1", body)
 	r.apply(recordConfig{})
@@ -83,10 +83,10 @@ func TestRecorderInFlightAndRetries(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", strings.Join(got, ", "), want)
 	}
 	if e := h.Entries[0]; e.Start != 0 {
-		t.Errorf("what was on its way at the beginning began at %d", e.Start)
+		t.Errorf("a request in flight when recording started has start time %d, want 0", e.Start)
 	}
 	if attempt, repeat := h.Entries[1], h.Entries[3]; repeat.Start > attempt.End {
-		t.Errorf("a repetition begins at %d, when its first attempt had ended at %d", repeat.Start, attempt.End)
+		t.Errorf("the retry starts at %d, after its first attempt ended at %d", repeat.Start, attempt.End)
 	}
 	if len(h.Marks) != 1 || h.Marks[0].Text != markEnd || h.Header.Cluster != "cluster" {
 		t.Errorf("%+v %+v", h.Header, h.Marks)
@@ -101,7 +101,7 @@ func TestPendingCallIsImmutable(t *testing.T) {
 	before := *f
 	r.end(f, response{200, http.Header{}, []byte(`{}`)})
 	if !reflect.DeepEqual(*f, before) {
-		t.Errorf("its end made %+v of %+v", *f, before)
+		t.Errorf("end modified the pendingCall: got %+v, want %+v", *f, before)
 	}
 }
 
@@ -128,7 +128,7 @@ func TestRecorderIsBounded(t *testing.T) {
 	next.apply(recordConfig{})
 	next.apply(recordConfig{recordConfigFormat, filepath.Join(t.TempDir(), "no", "such", "folder"), 4096})
 	if s := next.state(); s.Error == "" {
-		t.Errorf("a file that cannot be: %+v", s)
+		t.Errorf("no error for a file in a missing directory: %+v", s)
 	}
 }
 

@@ -46,11 +46,11 @@ func parseRecordConfig(b []byte) (cfg recordConfig, err error) {
 	if err := json.Unmarshal(b, &cfg); err != nil {
 		return recordConfig{}, err
 	}
-	if err := format.Check("what to record", cfg.Format, recordConfigFormat); err != nil {
+	if err := format.Check("recording configuration", cfg.Format, recordConfigFormat); err != nil {
 		return recordConfig{}, err
 	}
 	if !filepath.IsAbs(cfg.File) || cfg.MaxBytes <= 0 {
-		return recordConfig{}, errors.New("it names no file, or no size")
+		return recordConfig{}, errors.New("the recording configuration needs an absolute file path and a positive maxBytes")
 	}
 	return cfg, nil
 }
@@ -78,7 +78,7 @@ func fetchOverview(ctx context.Context, nw network.Network, url string) (cfg Ove
 	transport.DisableKeepAlives = true
 	resp, err := (&http.Client{Transport: transport}).Do(req)
 	if err != nil {
-		return cfg, fmt.Errorf("the front door does not answer: %w", err)
+		return cfg, fmt.Errorf("the front door is not responding: %w", err)
 	}
 	defer resp.Body.Close()
 	return cfg, json.NewDecoder(io.LimitReader(resp.Body, forward.MaxAnswer)).Decode(&cfg)
@@ -92,10 +92,10 @@ func OrderRecording(c *client.Client, file string, maxBytes int64) error {
 		return err
 	}
 	if maxBytes < 1<<10 {
-		return fmt.Errorf("%w: a history of %d bytes holds nothing: at least 1024", client.ErrUsage, maxBytes)
+		return fmt.Errorf("%w: the recording size limit of %d bytes is too small: use at least 1024", client.ErrUsage, maxBytes)
 	}
 	if _, err := os.Lstat(file); !errors.Is(err, fs.ErrNotExist) {
-		return errors.Join(fmt.Errorf("%w: %s exists already: a recording begins in a new file", client.ErrUsage, file), err)
+		return errors.Join(fmt.Errorf("%w: %s already exists: a recording needs a new file", client.ErrUsage, file), err)
 	}
 	unlock, err := c.Dir.Lock()
 	if err != nil {
@@ -103,7 +103,7 @@ func OrderRecording(c *client.Client, file string, maxBytes int64) error {
 	}
 	defer unlock()
 	if cfg, err := loadRecordConfig(c.Dir); err == nil && cfg.File != "" {
-		return fmt.Errorf("%w: calls are already recorded, into %s: `meridian record stop` ends that", client.ErrUsage, cfg.File)
+		return fmt.Errorf("%w: requests are already being recorded to %s: run `meridian record stop` first", client.ErrUsage, cfg.File)
 	}
 	return layout.WriteFile(c.Dir.RecordFile(), recordConfig{recordConfigFormat, file, maxBytes}, 0o644)
 }
@@ -112,7 +112,7 @@ func OrderRecording(c *client.Client, file string, maxBytes int64) error {
 // recording has started.
 func StartRecording(ctx context.Context, c *client.Client, file string, maxBytes int64) (Recording, error) {
 	if _, err := Ask(ctx, c); err != nil {
-		return Recording{}, fmt.Errorf("nothing is recorded: %w", err)
+		return Recording{}, fmt.Errorf("cannot start recording: %w", err)
 	}
 	if err := OrderRecording(c, file, maxBytes); err != nil {
 		return Recording{}, err
@@ -142,11 +142,11 @@ func CurrentRecording(ctx context.Context, c *client.Client) (Recording, error) 
 		return Recording{}, err
 	}
 	if cfg.File == "" {
-		return Recording{}, errors.New("nothing is recorded: `meridian record start FILE` begins")
+		return Recording{}, errors.New("no recording is active: start one with `meridian record start FILE`")
 	}
 	now, err := Ask(ctx, c)
 	if err != nil || now.Recording.File == "" {
-		return Recording{File: cfg.File, Error: "the front door does not answer"}, nil
+		return Recording{File: cfg.File, Error: "the front door is not responding"}, nil
 	}
 	return now.Recording, nil
 }
@@ -183,7 +183,7 @@ func await(ctx context.Context, c *client.Client, done func(Recording) bool) (Re
 		}
 		select {
 		case <-ctx.Done():
-			return Recording{}, fmt.Errorf("%w: the front door did not obey in %v", client.ErrUnknown, controlTimeout)
+			return Recording{}, fmt.Errorf("%w: the front door did not apply the recording change within %v", client.ErrUnknown, controlTimeout)
 		case <-time.After(controlPollInterval):
 		}
 	}

@@ -121,11 +121,11 @@ func TestOneTraceOfReplicateKey(t *testing.T) {
 			t.Logf("missing %q in\n%s", missing(), tree(spans))
 		}
 	}()
-	w.Eventually("the whole way is one trace", func() bool { return len(missing()) == 0 })
+	w.Eventually("one trace contains all expected spans", func() bool { return len(missing()) == 0 })
 	t.Logf("\n%s", tree(spans))
 
 	// The status that the destination Region sends back belongs to the same trace.
-	w.Eventually("the answer comes back in the same trace", func() bool {
+	w.Eventually("the returned status is in the same trace", func() bool {
 		spans, _ = w.traceOf("node ReplicateKey")
 		destinations := map[string]bool{}
 		for _, s := range spans {

@@ -53,14 +53,14 @@ func TestDashboardNamesMetricsThatExist(t *testing.T) {
 	taken := map[[2]int]string{} // panel title by occupied grid cell
 	for _, p := range b.Panels {
 		if p.Title == "" || slices.Contains(ids, p.ID) {
-			t.Errorf("panel %d %q: without a title, or its id is taken", p.ID, p.Title)
+			t.Errorf("panel %d %q: missing title or duplicate ID", p.ID, p.Title)
 		}
 		ids = append(ids, p.ID)
 		for x := range p.GridPos.W {
 			for y := range p.GridPos.H {
 				cell := [2]int{p.GridPos.X + x, p.GridPos.Y + y}
 				if other := taken[cell]; other != "" || cell[0] >= 24 {
-					t.Fatalf("panel %q lies on %q, or outside", p.Title, other)
+					t.Fatalf("panel %q overlaps %q or lies outside the grid", p.Title, other)
 				}
 				taken[cell] = p.Title
 			}
@@ -69,7 +69,7 @@ func TestDashboardNamesMetricsThatExist(t *testing.T) {
 			continue
 		}
 		if len(p.Targets) == 0 || p.Description == "" {
-			t.Errorf("panel %q shows nothing, or does not say what", p.Title)
+			t.Errorf("panel %q has no query or no description", p.Title)
 		}
 		for _, target := range p.Targets {
 			found := names.FindAllString(target.Expr, -1)
@@ -152,7 +152,7 @@ func TestAlertsNameMetricsThatExist(t *testing.T) {
 		for _, r := range g.Rules {
 			rules++
 			if r.Alert == "" || r.Labels["severity"] == "" || r.Annotations["summary"] == "" || r.Annotations["description"] == "" {
-				t.Errorf("%+v does not say what is wrong", r)
+				t.Errorf("%+v lacks a name, severity, summary or description", r)
 			}
 			for _, name := range regexp.MustCompile(`meridian_[a-z_]+`).FindAllString(r.Expr, -1) {
 				if !strings.Contains(string(text), "| `"+name+"` |") {

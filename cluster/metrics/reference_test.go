@@ -26,7 +26,7 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-var update = flag.Bool("update", false, "write the list of metrics anew")
+var update = flag.Bool("update", false, "regenerate the list of metrics")
 
 // reference is the golden list of metrics, which users' dashboards and alerts depend on.
 const reference = "testdata/metrics.txt"
@@ -41,7 +41,7 @@ func TestReference(t *testing.T) {
 	}
 	c.Nodes["us-east-1/1"].Metrics().CalledSTS("AssumeRole", "")
 	var served map[string]*dto.MetricFamily
-	c.Eventually("a leader shows how far another Region is behind", func() bool {
+	c.Eventually("the leader exports replication metrics", func() bool {
 		served = scrape(t, "http://"+c.File.Regions[0].Nodes[0].KMS+"/metrics")
 		return served["meridian_replication_link_up"] != nil && served["meridian_node_staleness_seconds"] != nil
 	})
@@ -73,7 +73,7 @@ func TestReference(t *testing.T) {
 		return
 	}
 	if string(want) != got {
-		t.Errorf("%s is not what is served; -update writes:\n%s", reference, got)
+		t.Errorf("%s differs from the served metrics; -update would write:\n%s", reference, got)
 	}
 }
 
@@ -96,11 +96,11 @@ func TestConventions(t *testing.T) {
 		}
 		for _, unit := range []string{"millis", "_ms", "minutes", "kilobytes", "mebibytes", "percent"} {
 			if strings.Contains(name, unit) {
-				t.Errorf("%s: base units alone", name)
+				t.Errorf("%s: use base units", name)
 			}
 		}
 		if !strings.HasSuffix(help, ".") {
-			t.Errorf("%s: its help is no sentence: %q", name, help)
+			t.Errorf("%s: help text does not end with a period: %q", name, help)
 		}
 	}
 	if n < 50 {
@@ -145,7 +145,7 @@ func TestLabelsContainNoUserData(t *testing.T) {
 	labels := regexp.MustCompile(`(?m) [-+.\de]+$`).ReplaceAllString(text, "") // strip sample values: 0.30000000000000004 would match the account ID
 	for what, secret := range map[string]string{
 		"a key id": key, "a material id": aws.ToString(created.KeyMetadata.CurrentKeyMaterialId), "an account": "000000000000",
-		"an alias": "alias", "a description": "words-of", "a context": "context-", "an ARN": "arn:", "an access key": `"test"`, "what a caller made up": "Unheard",
+		"an alias": "alias", "a description": "words-of", "a context": "context-", "an ARN": "arn:", "an access key": `"test"`, "a client-supplied operation name": "Unheard",
 	} {
 		if strings.Contains(labels, secret) {
 			t.Errorf("%s is in the metrics", what)
@@ -157,10 +157,10 @@ func TestLabelsContainNoUserData(t *testing.T) {
 		}
 	}
 	if n := strings.Count(text, "meridian_sts_calls_total{"); n > 120 {
-		t.Errorf("%d series of codes: they are not bounded", n)
+		t.Errorf("%d STS series: label cardinality is not bounded", n)
 	}
 	if _, known := kmsapi.Lookup("Encrypt"); !known {
-		t.Error("the model has lost an operation")
+		t.Error("Encrypt is missing from the API model")
 	}
 }
 

@@ -36,7 +36,7 @@ func ScrapeConfig(file *layout.Cluster) string {
 		for _, n := range r.Nodes {
 			host, _, _ := net.SplitHostPort(n.KMS)
 			if n.Remote && net.ParseIP(host).IsLoopback() {
-				fmt.Fprintf(&b, "      # %s is left out: only its own machine, %s, can ask it. `up --listen` opens its port to others.\n", n.Name, n.Host())
+				fmt.Fprintf(&b, "      # %s is omitted because it accepts connections only from its own host, %s. Use `up --listen` to expose its port.\n", n.Name, n.Host())
 				continue
 			}
 			addrs = append(addrs, fmt.Sprintf("%q", n.KMS))

@@ -57,7 +57,7 @@ func (f *keyFamily) abilitiesWithout(lost string, all []string) (list []Ability)
 		a.setManagementOps(f, s, primary, lost, all)
 		if primary == nil && timeline.Older(s.Shared.Version, newest.Shared.Version) {
 			a.Behind = newest.Region
-			a.Why += "; " + newest.Region + " has newer news: promote that one"
+			a.Why += "; " + newest.Region + " has a newer key record: promote that Region instead"
 		}
 		list = append(list, a)
 	}
@@ -84,7 +84,7 @@ func (a *Ability) setCryptoOps(s *control.KeyState, inUse []string) {
 	if s.Own.State == "Enabled" || s.Own.State == "Updating" {
 		works = Yes
 	} else {
-		a.Why = "it is " + s.Own.State
+		a.Why = "the key is " + s.Own.State
 	}
 	if s.Shared.Usage != "ENCRYPT_DECRYPT" {
 		a.Sign = works
@@ -123,13 +123,13 @@ func (a *Ability) setManagementOps(f *keyFamily, s, primary *control.KeyState, l
 	switch {
 	case a.Why != "":
 	case isPrimary && s != primary:
-		a.Why = "another Region was promoted by force, and this one does not know it yet"
+		a.Why = "another Region was force-promoted, and this Region has not learned of it yet"
 	case primary == nil:
-		a.Why = "there would be no primary"
+		a.Why = "the key would have no primary"
 	case isPrimary && !manageable(s):
-		a.Why = "it is " + s.Own.State
+		a.Why = "the key is " + s.Own.State
 	case s != primary && a.Promote == No:
-		a.Why = fmt.Sprintf("the primary in %s does not know it as Enabled, or is itself %s", primary.Region, primary.Own.State)
+		a.Why = fmt.Sprintf("the primary in %s has not seen this replica as Enabled, or cannot hand off (its state is %s)", primary.Region, primary.Own.State)
 	}
 }
 

@@ -27,9 +27,9 @@ type Advice struct {
 
 // Descriptions of the data lost by each way of recovering a Region.
 const (
-	costNewest = "changes that only the lost nodes had, even if callers were told that they succeeded"
-	costBackup = "what was changed since the backup, unless another Region knows of it"
-	costEmpty  = "all single-Region keys of that Region, and what no other Region has of the others"
+	costNewest = "changes stored only on the lost nodes, even if they were acknowledged to clients"
+	costBackup = "changes made since the backup, unless they were replicated to another Region"
+	costEmpty  = "all of the Region's single-Region keys, and any multi-Region key data that no other Region has"
 )
 
 // Advice returns the cluster's problems and their remedies, in the order in which to apply them. It
@@ -43,14 +43,14 @@ func (s *Status) Advice() []Advice {
 
 // DiskFull returns the advice for a cluster whose disk is full.
 func DiskFull() Advice {
-	return Advice{About: "disk", Says: "it is full, so nodes stop with exit code 3 and cannot start: make room first; nothing is lost", Stops: true}
+	return Advice{About: "disk", Says: "the disk is full, so nodes exit with code 3 and cannot start: make room first; no data is lost", Stops: true}
 }
 
 func (s *Status) clusterAdvice() (list []Advice) {
 	if s.SupervisorPID == 0 || s.FrontPID == 0 {
-		problem := "nobody keeps the front door running, though nodes run"
+		problem := "nodes are running, but the supervisor or the front door is not"
 		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.any(NodeStatus.alive) }) {
-			problem = "does not run"
+			problem = "not running"
 		}
 		return []Advice{{About: "cluster", Says: problem, Next: "up --detach"}}
 	}
@@ -69,22 +69,22 @@ func (s *Status) clusterAdvice() (list []Advice) {
 		}
 	}
 	if identityErr := s.identityError(); identityErr != "" {
-		list = append(list, Advice{About: "identity file", Says: "it is wrong, and the one before it stays in force: " + identityErr + ". Mend it in its place"})
+		list = append(list, Advice{About: "identity file", Says: "invalid, so the previous version stays active: " + identityErr + ". Fix the file in place"})
 	}
 	if s.BackupsLate {
-		problem := "the newest is older than it should be. supervisor.log in the cluster's folder says why"
+		problem := "the scheduled backup is overdue. See supervisor.log in the cluster directory for the cause"
 		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.Backup != nil }) {
-			problem = "there are none yet. If the first do not come within a minute, supervisor.log in the cluster's folder says why"
+			problem = "no backup exists yet. If none appears within a minute, see supervisor.log in the cluster directory"
 		}
 		list = append(list, Advice{About: "backups", Says: problem, Next: "backup"})
 	}
-	add(len(sealed) > 0, strings.Join(sealed, " "), "cannot open their key rings, and answer nothing", "unseal")
+	add(len(sealed) > 0, strings.Join(sealed, " "), "sealed: cannot decrypt their key rings or serve requests", "unseal")
 	var rules []string
 	for _, rule := range s.Faults {
 		rules = append(rules, rule.String())
 	}
-	add(len(rules) > 0, "faults", "in force: "+strings.Join(rules, ", "), "heal")
-	add(len(s.SyncPaused) > 0, strings.Join(s.SyncPaused, " "), "neither tells other Regions of its keys nor hears of theirs", "sync resume")
+	add(len(rules) > 0, "faults", "active: "+strings.Join(rules, ", "), "heal")
+	add(len(s.SyncPaused) > 0, strings.Join(s.SyncPaused, " "), "cross-Region replication is paused in both directions", "sync resume")
 	return list
 }
 
@@ -145,8 +145,8 @@ func (n NodeStatus) crashed() bool {
 func (r *RegionStatus) exitHints() (text string) {
 	for _, n := range r.Nodes {
 		if why := map[string]string{
-			"storage":  "its files could not be read or written: make room, or mend the disk",
-			"outdated": "its program is too old: start it with the one that the other nodes run",
+			"storage":  "its files could not be read or written: make room on the disk or repair it",
+			"outdated": "its binary is too old: start it with the version that the other nodes run",
 		}[n.ExitReason]; why != "" && n.down() {
 			text += ": " + why
 		}
@@ -196,9 +196,9 @@ func (r *RegionStatus) advice() (list []Advice) {
 	if leader == "" && usable+unreachable < majority {
 		return []Advice{r.quorumLossAdvice()}
 	}
-	impact := r.Region + " goes on with its other nodes"
+	impact := r.Region + " keeps serving from its other nodes"
 	if leader == "" {
-		impact = r.Region + " has no leader: nothing can be changed there, and the other Regions go on"
+		impact = r.Region + " has no leader and cannot accept writes, but other Regions are unaffected"
 	}
 	suggest := func(match func(NodeStatus) bool, problem, verb string) {
 		if names := r.names(match); len(names) > 0 {
@@ -222,7 +222,7 @@ func (r *RegionStatus) advice() (list []Advice) {
 		}
 	}
 	if len(silent) > 0 {
-		a := remoteHostAdvice(silent, "no answer from", impact)
+		a := remoteHostAdvice(silent, "no response from", impact)
 		if leader == "" {
 			if a.Else = ""; usable < majority {
 				a.Else, a.ElseCost = r.recoveryCommand()
@@ -232,13 +232,13 @@ func (r *RegionStatus) advice() (list []Advice) {
 	}
 	if leader == "" {
 		if len(list) == 0 && !r.any(func(n NodeStatus) bool { return n.Sealed != "" }) {
-			list = append(list, Advice{About: r.Region, Says: "has no leader yet, which takes a moment", Else: "restart " + r.Region})
+			list = append(list, Advice{About: r.Region, Says: "has no leader yet; an election usually takes a few seconds", Else: "restart " + r.Region})
 		}
 		return list
 	}
 	for _, n := range r.Nodes {
 		if !n.silent() && !n.usable() && !n.alive() {
-			list = append(list, Advice{About: n.Name, Says: "lost its files, or cannot trust them; " + impact, Next: "replace " + n.Name})
+			list = append(list, Advice{About: n.Name, Says: "its files are lost or corrupt; " + impact, Next: "replace " + n.Name})
 			break // replace one node at a time
 		}
 	}
@@ -257,23 +257,23 @@ func remoteHostAdvice(nodes []layout.Awaited, problem, impact string) Advice {
 	}
 	return Advice{
 		About: strings.Join(names, " "), Else: "remove " + names[0],
-		Says: problem + " " + strings.Join(hosts, ", ") + "; " + impact + ". Run `join` there again",
+		Says: problem + " " + strings.Join(hosts, ", ") + "; " + impact + ". Run `join` again on each of these hosts",
 	}
 }
 
 // quorumLossAdvice returns the advice for a Region that has permanently lost its Raft quorum.
 func (r *RegionStatus) quorumLossAdvice() Advice {
-	a := Advice{About: r.Region, Says: "lost the files of most of its nodes, and cannot change anything; the other Regions go on, and replicas there encrypt, decrypt and sign"}
+	a := Advice{About: r.Region, Says: "lost the files of too many nodes to form a quorum, and cannot accept writes; other Regions are unaffected, and their replicas can still encrypt, decrypt and sign"}
 	if r.any(func(n NodeStatus) bool { return n.Unregistered }) {
 		// recover-region rejects --backup and --empty while a node's files can be read.
-		a.Says, a.Next, a.Cost = "its recovery was interrupted; the other Regions go on", "recover-region "+r.Region+" --accept-data-loss", costNewest
+		a.Says, a.Next, a.Cost = "its recovery was interrupted; other Regions are unaffected", "recover-region "+r.Region+" --accept-data-loss", costNewest
 		if next, cost := r.recoveryCommand(); next != a.Next {
 			a.Else, a.ElseCost = next, cost
 		}
 		return a
 	}
 	if a.Next, a.Cost = r.recoveryCommand(); a.Cost == costEmpty {
-		a.Says += ". If there is a backup, write --backup FILE --keyring FOLDER in place of --empty"
+		a.Says += ". If you have a backup, use --backup FILE --keyring FOLDER instead of --empty"
 	}
 	return a
 }
@@ -306,7 +306,7 @@ func (a *Advice) Answer(program string) string {
 		text += ". Next: `" + program + " " + a.Next + "`" + costClause(a.Cost)
 	}
 	if a.Else != "" {
-		text += ". If that does not help, or never happens: `" + program + " " + a.Else + "`" + costClause(a.ElseCost)
+		text += ". If the problem persists: `" + program + " " + a.Else + "`" + costClause(a.ElseCost)
 	}
 	return text
 }
@@ -315,5 +315,5 @@ func costClause(cost string) string {
 	if cost == "" {
 		return ""
 	}
-	return ", which costs " + cost
+	return ", which loses " + cost
 }

@@ -49,11 +49,11 @@ func TestAdvice(t *testing.T) {
 		change      func(*Status)
 		want        string
 	}{
-		{"all is well", "lrr", nil, ""},
-		{"a leader will be elected", "rrr", nil, "|restart east"},
+		{"healthy cluster", "lrr", nil, ""},
+		{"election in progress", "rrr", nil, "|restart east"},
 		{"a node was killed", "lrs", nil, "start east/3"},
-		{"a node ended by itself", "lrf", nil, "start east/3|replace east/3"},
-		{"most nodes end by themselves", "rff", nil, "start east/2 east/3|" + recovers},
+		{"a node crashed", "lrf", nil, "start east/3|replace east/3"},
+		{"most nodes crashed", "rff", nil, "start east/2 east/3|" + recovers},
 		{"two nodes were killed", "rss", nil, "start east/2 east/3"},
 		{"the Region was killed", "sss", nil, "start east"},
 		{"a node is paused", "lrp", nil, "resume east/3"},
@@ -64,7 +64,7 @@ func TestAdvice(t *testing.T) {
 		{"two disks of five are lost", "lrrxx", nil, "replace east/4"},
 		{"a disk is lost, and another node was killed", "lrrsx", nil, "start east/4; replace east/5"},
 		{"a disk is lost, and too few others run", "rsx", nil, "start east/2"},
-		{"a state is wrong", "lrd", nil, "replace east/3"},
+		{"a node diverged", "lrd", nil, "replace east/3"},
 		{"the disk of a read replica is lost", "lrrX", nil, "replace east/4"},
 		{"most disks are lost", "rxx", nil, recovers},
 		{"most disks are lost, and the last node is down", "sxx", nil, recovers},
@@ -72,14 +72,14 @@ func TestAdvice(t *testing.T) {
 		{"only a read replica is left", "xxxR", nil, recovers},
 		{"all disks are lost", "xxx", nil, recovers + " --empty"},
 		{"all disks are lost, and there is a backup", "xxx", func(s *Status) { s.Regions[0].Backup = backup }, recovers + " --backup s3://backups/east --keyring /safe/east"},
-		{"a machine is away", "lra", nil, "|remove east/3"},
-		{"two machines of five are away", "lrraa", nil, "|remove east/4"},
-		{"most machines are away", "raa", nil, "|" + recovers},
-		{"all machines are away", "aaa", nil, "|" + recovers + " --empty"},
-		{"a machine is away, and a disk is lost", "rax", nil, "|" + recovers},
-		{"a machine has not come yet", "l", func(s *Status) { s.Regions[0].Awaited = []layout.Awaited{{Name: "east/2", Host: "b"}} }, "|remove east/2"},
-		{"a link is cut", "lrr", func(s *Status) { s.Faults = []fault.Rule{{Kind: fault.Partition, A: "east", B: "west"}} }, "heal"},
-		{"Regions do not speak", "lrr", func(s *Status) { s.SyncPaused = []string{"east"} }, "sync resume"},
+		{"a host is unreachable", "lra", nil, "|remove east/3"},
+		{"two of five hosts are unreachable", "lrraa", nil, "|remove east/4"},
+		{"most hosts are unreachable", "raa", nil, "|" + recovers},
+		{"all hosts are unreachable", "aaa", nil, "|" + recovers + " --empty"},
+		{"a host is unreachable, and a disk is lost", "rax", nil, "|" + recovers},
+		{"a host has not joined yet", "l", func(s *Status) { s.Regions[0].Awaited = []layout.Awaited{{Name: "east/2", Host: "b"}} }, "|remove east/2"},
+		{"Regions are partitioned", "lrr", func(s *Status) { s.Faults = []fault.Rule{{Kind: fault.Partition, A: "east", B: "west"}} }, "heal"},
+		{"replication is paused", "lrr", func(s *Status) { s.SyncPaused = []string{"east"} }, "sync resume"},
 		{"nothing runs", "sss", func(s *Status) { s.SupervisorPID, s.FrontPID = 0, 0 }, "up --detach"},
 		{"nothing runs, and disks are lost", "xxx", func(s *Status) { s.SupervisorPID, s.FrontPID = 0, 0 }, "up --detach"},
 	} {
@@ -95,10 +95,10 @@ func TestAdvice(t *testing.T) {
 			}
 			got = append(got, next)
 			if (a.Cost != "") != strings.Contains(a.Next, "data-loss") || (a.ElseCost != "") != strings.Contains(a.Else, "data-loss") {
-				t.Errorf("%s: it does not say what it costs, or says so for nothing: %+v", tt.what, a)
+				t.Errorf("%s: a cost must be given if and only if the command loses data: %+v", tt.what, a)
 			}
 			if !a.Concerns("east") && !slices.Contains([]string{"faults", "cluster"}, a.About) {
-				t.Errorf("%s: it is about %q", tt.what, a.About)
+				t.Errorf("%s: unexpected subject %q", tt.what, a.About)
 			}
 		}
 		if joined := strings.Join(got, "; "); joined != tt.want {

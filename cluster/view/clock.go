@@ -122,17 +122,17 @@ func Due(e control.Event) (FellDue, bool) {
 	case "KeyDeleted":
 		f.What = "deleted"
 	case "DeletionScheduled":
-		f.What = "last replica gone, will be deleted at " + formatMillis(data.At)
+		f.What = "last replica deleted; the primary will be deleted at " + formatMillis(data.At)
 	case "MemberGone":
 		f.What = "replica in " + data.Region + " gone"
 	case "RotationStarted":
-		f.What = "automatic rotation begun"
+		f.What = "automatic rotation started"
 	case "RotationActivated":
 		f.What = "new key material in use"
 	case "PrimaryTaken":
-		f.What = "primary role taken"
+		f.What = "became the primary"
 	case "HandoffAborted":
-		f.What = "hand-off of the primary role given up"
+		f.What = "handoff of the primary role aborted"
 		if data.Reason != "" {
 			f.What += ": " + data.Reason
 		}

@@ -26,14 +26,14 @@ func TestDueEventDescriptions(t *testing.T) {
 		{keyengine.FamilyEvent{Ref: ref, Event: family.KeyDeleted{}}, "deleted"},
 		{
 			keyengine.FamilyEvent{Ref: ref, Event: family.DeletionScheduled{At: 1767225600000, WindowDays: 7}},
-			"last replica gone, will be deleted at 2026-01-01T00:00:00.000Z",
+			"last replica deleted; the primary will be deleted at 2026-01-01T00:00:00.000Z",
 		},
 		{keyengine.FamilyEvent{Ref: ref, Event: family.MemberGone{Region: "eu-west-1"}}, "replica in eu-west-1 gone"},
-		{keyengine.FamilyEvent{Ref: ref, Event: family.RotationStarted{}}, "automatic rotation begun"},
+		{keyengine.FamilyEvent{Ref: ref, Event: family.RotationStarted{}}, "automatic rotation started"},
 		{keyengine.FamilyEvent{Ref: ref, Event: family.RotationActivated{}}, "new key material in use"},
-		{keyengine.FamilyEvent{Ref: ref, Event: family.HandoffAborted{}}, "hand-off of the primary role given up"},
-		{keyengine.FamilyEvent{Ref: ref, Event: family.HandoffAborted{Reason: "too late"}}, "hand-off of the primary role given up: too late"},
-		{keyengine.FamilyEvent{Ref: ref, Event: family.PrimaryTaken{}}, "primary role taken"},
+		{keyengine.FamilyEvent{Ref: ref, Event: family.HandoffAborted{}}, "handoff of the primary role aborted"},
+		{keyengine.FamilyEvent{Ref: ref, Event: family.HandoffAborted{Reason: "too late"}}, "handoff of the primary role aborted: too late"},
+		{keyengine.FamilyEvent{Ref: ref, Event: family.PrimaryTaken{}}, "became the primary"},
 		{keyengine.FamilyEvent{Ref: ref, Event: family.Orphaned{}}, "Orphaned"}, // event types without a description are shown by name
 		{keyengine.FamilyEvent{Ref: ref, Event: family.StatusAdvanced{}}, ""},
 		{keyengine.FamilyEvent{Ref: ref, Event: family.RecordAccepted{}}, ""},
@@ -48,7 +48,7 @@ func TestDueEventDescriptions(t *testing.T) {
 		}
 		e.RequestID = "r"
 		if _, shown := Due(e); shown {
-			t.Errorf("%s that a caller asked for did not fall due", e.Type)
+			t.Errorf("%s was caused by a request, but is shown as due", e.Type)
 		}
 	}
 	for _, name := range bookkeepingEvents() {

@@ -108,10 +108,10 @@ func (c *Comparison) analyze() {
 			continue
 		}
 		if s.Own.State == "Deleted" && slices.ContainsFunc(c.States, func(other control.KeyState) bool { return live(&other) }) {
-			c.Lacking = append(c.Lacking, s.Region+" lacks the key: it was deleted there")
+			c.Lacking = append(c.Lacking, s.Region+" does not have the key: it was deleted in that Region")
 		}
 		if newestState := &c.States[newest]; timeline.Older(s.Shared.Version, newestState.Shared.Version) {
-			c.Behind = append(c.Behind, fmt.Sprintf("%s is behind %s: %s before %s", s.Region, newestState.Region, s.Shared.Version, newestState.Shared.Version))
+			c.Behind = append(c.Behind, fmt.Sprintf("%s is behind %s: it has version %s, and the newest is %s", s.Region, newestState.Region, s.Shared.Version, newestState.Shared.Version))
 		}
 		for j := range i {
 			c.checkAgreement(&c.States[j], s)
@@ -123,11 +123,11 @@ func (c *Comparison) analyze() {
 func missingReason(region string, newestState *control.KeyState) string {
 	switch {
 	case !newestState.Shared.MultiRegion:
-		return fmt.Sprintf("%s lacks the key: it is a single-Region key of %s", region, newestState.Region)
+		return fmt.Sprintf("%s does not have the key: it is a single-Region key in %s", region, newestState.Region)
 	case listed(newestState.Shared, region):
-		return fmt.Sprintf("%s lacks the key: it will get a replica, and does not know it yet", region)
+		return fmt.Sprintf("%s does not have the key yet: its replica is being created", region)
 	}
-	return fmt.Sprintf("%s lacks the key: it has no replica there", region)
+	return fmt.Sprintf("%s does not have the key: it was not replicated to that Region", region)
 }
 
 // checkAgreement records a violation for each shared property that differs between two states with
@@ -138,7 +138,7 @@ func (c *Comparison) checkAgreement(a, b *control.KeyState) {
 	}
 	for _, p := range properties() {
 		if p.shared != nil && p.value(a) != p.value(b) {
-			c.Violations = append(c.Violations, fmt.Sprintf("%s and %s both have version %s, and differ in %s",
+			c.Violations = append(c.Violations, fmt.Sprintf("%s and %s both have version %s, but differ in %s",
 				a.Region, b.Region, a.Shared.Version, p.name))
 		}
 	}
@@ -212,7 +212,7 @@ func (c *Comparison) positions() (list []string) {
 			text += ", " + strings.TrimSuffix(at, "Z")
 		}
 		if !s.Known {
-			text += "\nknows no such key"
+			text += "\nkey not found"
 		}
 		list = append(list, text)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "regenerate the golden files")
 
 // state builds one Region's view of a key that exists in two Regions, and applies change if it is
 // not nil.

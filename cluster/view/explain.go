@@ -19,9 +19,9 @@ func Reasons(r control.Reasons) string {
 		}
 		return b.String()
 	case region.InvalidPolicy:
-		escape.Fprintf(&b, "the policy would be refused: %s\n", r.Message)
+		escape.Fprintf(&b, "the policy would be rejected: %s\n", r.Message)
 		for _, line := range r.Wrong {
-			escape.Fprintf(&b, "wrong: %s\n", line)
+			escape.Fprintf(&b, "problem: %s\n", line)
 		}
 		return b.String()
 	}
@@ -30,7 +30,7 @@ func Reasons(r control.Reasons) string {
 		word = "allowed"
 	}
 	escape.Fprintf(&b, "%s (%s): %s, %s, on %s in %s at record %d\n", word, r.Reason, r.Principal, r.Action, r.Resource, r.Region, r.Seq)
-	for _, line := range [][2]string{{"by:  ", r.By}, {"via: ", r.Via}, {"told:", r.Message}, {"note:", r.Note}} {
+	for _, line := range [][2]string{{"by:   ", r.By}, {"via:  ", r.Via}, {"error:", r.Message}, {"note: ", r.Note}} {
 		if line[1] != "" {
 			escape.Fprintf(&b, "%s %s\n", line[0], line[1])
 		}
@@ -40,7 +40,7 @@ func Reasons(r control.Reasons) string {
 		if n.Deny {
 			effect = " (Deny)"
 		}
-		escape.Fprintf(&b, "near: %s%s: %s\n", n.Where, effect, strings.Join(n.Failed, "; "))
+		escape.Fprintf(&b, "near:  %s%s: %s\n", n.Where, effect, strings.Join(n.Failed, "; "))
 	}
 	return b.String()
 }

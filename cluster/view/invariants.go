@@ -25,7 +25,7 @@ func Inspected(r *protocol.Report) string {
 	if !r.OK {
 		text = fmt.Sprintf("VIOLATED: %d findings", len(r.Findings)+r.More)
 	}
-	text += fmt.Sprintf(": %d events of %d keys, %d decisions, %d of them judged without the log of another Region; read up to", r.Events, r.Keys, r.Checked, r.Open)
+	text += fmt.Sprintf(": %d events of %d keys, %d decisions, %d of them checked without the other Region's log; read up to", r.Events, r.Keys, r.Checked, r.Open)
 	for _, region := range slices.Sorted(maps.Keys(r.Seqs)) {
 		text += fmt.Sprintf(" %s:%d", region, r.Seqs[region])
 	}

@@ -22,7 +22,7 @@ func (l Lags) Text() string {
 		return ""
 	}
 	return Table(func(row func(string, ...any)) {
-		row("FROM\tTO\tLINK\tKEYS WAITING\tHELD BACK\tOLDEST")
+		row("FROM\tTO\tLINK\tKEYS WAITING\tDELAYED\tOLDEST")
 		for _, l := range l {
 			link, oldest := "down", "-"
 			switch {
@@ -60,11 +60,11 @@ func backlogText(l *relay.Lag) string {
 	text := fmt.Sprintf("%s for %v", Count(l.PendingKeys, "key"), (time.Duration(l.OldestMillis) * time.Millisecond).Round(time.Second))
 	switch {
 	case l.Paused:
-		text += " (synchronisation is paused)"
+		text += " (replication is paused)"
 	case !l.LinkUp:
 		text += " (link down)"
 	case l.DelayedKeys > 0:
-		text += " (held back by the lag profile)"
+		text += " (delayed by the lag profile)"
 	}
 	return text
 }
@@ -79,7 +79,7 @@ func (l Lags) Missing(silent []string) string {
 		}
 		link := "link down"
 		if l.Paused {
-			link = "synchronisation is paused"
+			link = "replication is paused"
 		}
 		switch {
 		case l.LinkUp:
@@ -91,14 +91,14 @@ func (l Lags) Missing(silent []string) string {
 		}
 	}
 	for _, r := range silent {
-		parts = append(parts, r+" has no leader that answers")
+		parts = append(parts, r+" has no reachable leader")
 	}
 	return strings.Join(parts, "; ")
 }
 
 // PendingText describes the number of keys that one Region has yet to replicate to another.
 func Untold(from, to string, keys int) string {
-	return fmt.Sprintf("%s has news of %s for %s", from, Count(keys, "key"), to)
+	return fmt.Sprintf("%s has %s waiting to replicate to %s", from, Count(keys, "key"), to)
 }
 
 // KeyLags is the result of `meridian lag --key` and `meridian lag --keys`: replication lag per key
@@ -115,14 +115,14 @@ func (l KeyLags) Summary(limit int) string {
 	if behind := l.Behind(); len(behind) > 0 {
 		return behind.Text(limit)
 	}
-	return "no Region is behind with a key\n"
+	return "no key has pending replication\n"
 }
 
 // Text renders the output of `meridian lag --key`. A positive limit caps the number of rows.
 func (l KeyLags) Text(limit int) string {
 	list, more := limitRows(l, limit)
 	return Table(func(row func(string, ...any)) {
-		row("KEY\tFROM\tTO\tHAS\tOF\tRECORDS\tSTATUSES\tMATERIALS\tBEHIND FOR")
+		row("KEY\tFROM\tTO\tHAS\tNEWEST\tRECORDS\tSTATUSES\tMATERIALS\tBEHIND FOR")
 		for _, l := range list {
 			behind := "-"
 			switch {
@@ -146,12 +146,12 @@ func (l KeyLags) Missing(silent []string) string {
 	for _, l := range l.Behind() {
 		part := fmt.Sprintf("%s is behind %s", l.To, l.From)
 		if l.Paused {
-			part += " (synchronisation is paused)"
+			part += " (replication is paused)"
 		}
 		parts = append(parts, part)
 	}
 	for _, r := range silent {
-		parts = append(parts, "no node of "+r+" answers")
+		parts = append(parts, "no node of "+r+" is responding")
 	}
 	return strings.Join(parts, "; ")
 }

@@ -31,6 +31,6 @@ func Profile(p *lagprofile.Profile) string {
 			}
 			list(r.From+" "+arrow+" "+r.To, r.Classes)
 		}
-		list("inside a Region", p.Inside())
+		list("within a Region", p.Inside())
 	})
 }

@@ -52,15 +52,15 @@ func (l *Loss) text(limit int) string {
 	var b strings.Builder
 	switch keys := Count(l.Keys, "multi-Region key"); {
 	case !l.Asked:
-		fmt.Fprintf(&b, "%s does not answer: what it alone has is not known\n", l.Region)
+		fmt.Fprintf(&b, "%s is not responding, so its unreplicated data is unknown\n", l.Region)
 	case len(l.Lost) == 0:
-		fmt.Fprintf(&b, "%s: nothing of its %s would be lost\n", l.Region, keys)
+		fmt.Fprintf(&b, "%s: no data of its %s would be lost\n", l.Region, keys)
 	default:
 		unless := ""
 		if len(l.Silent) > 0 {
-			unless = ", unless it is in " + strings.Join(l.Silent, " or ") + ", which does not answer"
+			unless = ", unless it was replicated to " + strings.Join(l.Silent, " or ") + ", which did not respond"
 		}
-		fmt.Fprintf(&b, "%s: of its %s this would be lost%s\n", l.Region, keys, unless)
+		fmt.Fprintf(&b, "%s: the following data of its %s would be lost%s\n", l.Region, keys, unless)
 		list, more := limitRows(l.Lost, limit)
 		b.WriteString(Table(func(row func(string, ...any)) {
 			for _, lost := range list {
@@ -70,7 +70,7 @@ func (l *Loss) text(limit int) string {
 	}
 	if l.Single > 0 {
 		verb := map[bool]string{true: "is", false: "are"}[l.Single == 1]
-		fmt.Fprintf(&b, "%s: %s %s there alone\n", l.Region, Count(l.Single, "single-Region key"), verb)
+		fmt.Fprintf(&b, "%s: %s %s not replicated and would be lost\n", l.Region, Count(l.Single, "single-Region key"), verb)
 	}
 	if len(l.Without) == 0 {
 		return b.String()
@@ -121,11 +121,11 @@ func (f *keyFamily) lost(region string) (list []Lost) {
 	}
 	others := slices.DeleteFunc(slices.Clone(f.states), func(s *control.KeyState) bool { return s == local || !live(s) })
 	if !usableElsewhere(local, others) {
-		return []Lost{{What: LostKey, Says: "no other Region can use the key: what was encrypted or signed with it is nowhere else"}}
+		return []Lost{{What: LostKey, Says: "no other Region has a usable replica: the key could no longer decrypt or sign"}}
 	}
 	list = append(list, lostMaterials(local, others)...)
 	if newest := f.newest(func(r string) bool { return r != region }); newest != nil && timeline.Older(newest.Shared.Version, local.Shared.Version) {
-		list = append(list, Lost{What: LostVersions, Says: fmt.Sprintf("record %s is not known elsewhere, where %s is the newest: %s",
+		list = append(list, Lost{What: LostVersions, Says: fmt.Sprintf("key record version %s has not been replicated (other Regions have up to %s): %s",
 			local.Shared.Version, newest.Shared.Version, changes(local, newest))})
 	}
 	return append(list, f.lostHandoff(local)...)
@@ -148,14 +148,14 @@ func lostMaterials(local *control.KeyState, others []*control.KeyState) (list []
 		if slices.ContainsFunc(others, func(s *control.KeyState) bool { return slices.Contains(s.Own.Held, id) }) {
 			continue
 		}
-		impact := "what was encrypted under it is lost"
+		impact := "data encrypted under it could no longer be decrypted"
 		switch id {
 		case local.Shared.Current:
-			impact = "it is the current one: " + impact
+			impact = "it is the current key material: " + impact
 		case local.Shared.Pending:
-			impact = "it is of a rotation that is not complete: nothing is encrypted under it yet, and the rotation is lost"
+			impact = "it belongs to an unfinished rotation: nothing is encrypted under it yet, so only the rotation is lost"
 		}
-		list = append(list, Lost{What: LostMaterial, Says: fmt.Sprintf("material %s is not held elsewhere; %s", ShortID(id), impact)})
+		list = append(list, Lost{What: LostMaterial, Says: fmt.Sprintf("key material %s exists in no other Region; %s", ShortID(id), impact)})
 	}
 	return list
 }
@@ -180,7 +180,7 @@ func (f *keyFamily) lostHandoff(local *control.KeyState) []Lost {
 	to := local.Shared.Handoff
 	switch {
 	case local.Own.Role == "PRIMARY" && to != "":
-		return []Lost{{What: LostHandoff, Says: fmt.Sprintf("the hand-off to %s is not acknowledged: it would stay a replica, and there would be no primary", to)}}
+		return []Lost{{What: LostHandoff, Says: fmt.Sprintf("the handoff to %s is not acknowledged: that Region would stay a replica, and the key would have no primary", to)}}
 	case local.Shared.Primary == local.Region || local.Shared.Writer != local.Region:
 		return nil
 	}
@@ -189,5 +189,5 @@ func (f *keyFamily) lostHandoff(local *control.KeyState) []Lost {
 			return nil
 		}
 	}
-	return []Lost{{What: LostHandoff, Says: fmt.Sprintf("the role of primary was given to %s, which does not know it yet: there would be no primary", local.Shared.Primary)}}
+	return []Lost{{What: LostHandoff, Says: fmt.Sprintf("the primary role was handed to %s, which has not received the update: the key would have no primary", local.Shared.Primary)}}
 }

@@ -151,9 +151,9 @@ func (s *Status) Text() string {
 	if s.LagProfile != "" {
 		list("lag profile", []string{s.LagProfile})
 	}
-	list("synchronisation paused", s.SyncPaused)
+	list("replication paused", s.SyncPaused)
 	for _, l := range s.Waiting {
-		list("waiting", []string{l.From + " has news for " + l.To + ": " + backlogText(&l)})
+		list("waiting", []string{l.From + " has pending replication to " + l.To + ": " + backlogText(&l)})
 	}
 	if s.ClockOffsetSeconds > 0 {
 		list("time", []string{"moved " + Span(s.ClockOffsetSeconds) + " ahead"})
@@ -167,14 +167,14 @@ func (s *Status) Text() string {
 		if a.Cost == "" && a.Next != "" {
 			continue // the lines above already show the problem
 		}
-		list("wrong", []string{a.About + ": " + a.Says})
+		list("problem", []string{a.About + ": " + a.Says})
 		if a.Cost != "" {
-			list("  going on costs", []string{a.Cost})
+			list("  recovery loses", []string{a.Cost})
 		}
 		if a.Else != "" {
-			list("  if that never happens", []string{s.program() + " " + a.Else})
+			list("  if this persists", []string{s.program() + " " + a.Else})
 			if a.ElseCost != "" {
-				list("  that costs", []string{a.ElseCost})
+				list("  which loses", []string{a.ElseCost})
 			}
 		}
 	}
@@ -252,16 +252,16 @@ func (s *Status) levels() (lines []string) {
 		for _, n := range r.Nodes {
 			switch {
 			case n.KnownLevel > 0:
-				mixed = append(mixed, fmt.Sprintf("%s knows %d", n.Name, n.KnownLevel))
+				mixed = append(mixed, fmt.Sprintf("%s supports %d", n.Name, n.KnownLevel))
 				ahead = ahead || n.KnownLevel > r.FeatureLevel
 				back = back || n.KnownLevel <= r.FeatureLevel
 			default:
 				back = true
-				mixed = append(mixed, n.Name+" does not say")
+				mixed = append(mixed, n.Name+" reports no level")
 			}
 		}
 		if ahead && back {
-			lines = append(lines, fmt.Sprintf("%s has %d, and rises when all its nodes know more: %s", r.Region, r.FeatureLevel, strings.Join(mixed, ", ")))
+			lines = append(lines, fmt.Sprintf("%s is at %d until all of its nodes support a higher level: %s", r.Region, r.FeatureLevel, strings.Join(mixed, ", ")))
 		}
 	}
 	return lines
@@ -284,7 +284,7 @@ func (s *Status) sealed() (lines []string) {
 func (s *Status) undestroyed() (lines []string) {
 	for _, r := range s.Regions {
 		if u := r.Undestroyed; u != nil {
-			lines = append(lines, fmt.Sprintf("%s: the keys to %s are not destroyed on %s yet", r.Region, Count(u.Materials, "deleted key material"), strings.Join(u.Nodes, ", ")))
+			lines = append(lines, fmt.Sprintf("%s: the wrapping keys of %s have not yet been destroyed on %s", r.Region, Count(u.Materials, "deleted key material"), strings.Join(u.Nodes, ", ")))
 		}
 	}
 	return lines
@@ -305,7 +305,7 @@ func (s *Status) identities() (lines []string) {
 		}
 	}
 	for _, digest := range slices.Sorted(maps.Keys(by)) {
-		name := "development access keys alone"
+		name := "development access keys only"
 		if digest != "" {
 			name = "file " + digest[:12]
 		}
@@ -327,7 +327,7 @@ func (s *Status) developmentKeys() []string {
 	case keys.Why != "":
 		return []string{"ON, although " + keys.Why}
 	}
-	return []string{"on, for this machine alone"}
+	return []string{"on, for this host only"}
 }
 
 // Line summarizes the Region in one line, for the progress output of `meridian up`.

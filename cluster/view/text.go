@@ -25,7 +25,7 @@ func limitRows[T any](list []T, limit int) ([]T, string) {
 	if limit <= 0 || more <= 0 {
 		return list, ""
 	}
-	return list[:limit], fmt.Sprintf("  and %d more: --limit 0 shows all, and so does -o json\n", more)
+	return list[:limit], fmt.Sprintf("  and %d more: use --limit 0 or -o json to show all\n", more)
 }
 
 // Count formats a number with a pluralized noun, such as "1 key" or "2 keys".

@@ -28,7 +28,7 @@ func TestConsequences(t *testing.T) {
 		c := NewConsequences(cause)
 		for _, h := range history {
 			if c.Add(h.Entry) != h.follows {
-				t.Errorf("%s: %s/%d follows: %v", cause, h.Region, h.Seq, !h.follows)
+				t.Errorf("cause %s: Add(%s/%d) = %v", cause, h.Region, h.Seq, !h.follows)
 			}
 		}
 	}

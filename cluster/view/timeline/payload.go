@@ -129,7 +129,7 @@ func summary(e *control.Event, f *payload) string {
 			add("%.8v", id)
 		}
 	case "FamilySuspended":
-		add("until heard: %s", strings.Join(f.Awaits, " "))
+		add("waiting for: %s", strings.Join(f.Awaits, " "))
 	case "PeerHeard", "PeerSeen", "PeerLevelSeen":
 		add("%s", f.Region)
 	case "AlarmRaised":

@@ -18,7 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "regenerate the golden files")
 
 // recorded loads the test fixture: events captured from a real cluster, one JSON object per line.
 func recorded(t testing.TB) (events []control.Event, regions []string) {
@@ -58,7 +58,7 @@ func merge(t testing.TB, events []control.Event, regions []string) (entries []En
 		entries = append(entries, e)
 	}
 	if len(entries) != len(events) {
-		t.Fatalf("%d events of %d", len(entries), len(events))
+		t.Fatalf("merged %d events, want %d", len(entries), len(events))
 	}
 	return entries
 }
@@ -103,7 +103,7 @@ func export(t *testing.T, b *bytes.Buffer, format string, regions []string) *Exp
 	t.Helper()
 	x, ok := NewExport(b, format, regions, false)
 	if !ok {
-		t.Fatalf("no export %s", format)
+		t.Fatalf("unknown export format %s", format)
 	}
 	return x
 }
@@ -118,7 +118,7 @@ func TestDiagramFitsWidth(t *testing.T) {
 		defer file.Close()
 		for lines := bufio.NewScanner(file); lines.Scan(); {
 			if n := len([]rune(lines.Text())); n > width {
-				t.Errorf("%d characters of %d: %s", n, width, lines.Text())
+				t.Errorf("line has %d characters, want at most %d: %s", n, width, lines.Text())
 			}
 		}
 	}
@@ -147,7 +147,7 @@ func TestShiviz(t *testing.T) {
 		}
 		for host, n := range clock {
 			if n > count[host] {
-				t.Errorf("%s knows of event %d of %s, which is not there yet", p[0], n, host)
+				t.Errorf("%s refers to future event %d of %s", p[0], n, host)
 			}
 		}
 	}
@@ -289,7 +289,7 @@ func (f *fixture) check(entries []Entry) string {
 				return fmt.Sprintf("%v comes before its cause %v", at, cause)
 			}
 			if e.From == nil || e.From.Region != cause.region || e.From.Seq != cause.seq {
-				return fmt.Sprintf("%v is said to come from %+v, not %v", at, e.From, cause)
+				return fmt.Sprintf("%v has cause %+v, want %v", at, e.From, cause)
 			}
 			for r, k := range origin.Clock {
 				if e.Clock[r] < k {
@@ -332,12 +332,12 @@ func TestMissingSenderLog(t *testing.T) {
 	m.Push(accept(2, "1.8"))
 	m.Close("a")
 	if e, ok := m.Next(Causes); !ok || e.Seq != 2 {
-		t.Errorf("waits for a log that has ended: %+v %v", e, ok)
+		t.Errorf("still waiting for a closed log: %+v %v", e, ok)
 	}
 	m = New("b") // the sender, Region a, is not part of this merge
 	m.Push(accept(3, "1.9"))
 	if e, ok := m.Next(Whole); !ok || e.From == nil {
-		t.Errorf("waits for a Region that is not looked at: %+v %v", e, ok)
+		t.Errorf("still waiting for a Region outside the merge: %+v %v", e, ok)
 	}
 }
 
@@ -382,7 +382,7 @@ func FuzzDraw(f *testing.F) {
 		m.Close("a")
 		e, ok := m.Next(Whole)
 		if !ok {
-			t.Fatal("the event is not there")
+			t.Fatal("Next did not return the event")
 		}
 		for _, width := range []int{0, 45, 120} {
 			var b bytes.Buffer

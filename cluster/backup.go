@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/meridian-kms/meridian/cluster/internal/backup"
+	"github.com/meridian-kms/meridian/cluster/internal/datadir"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -131,7 +132,7 @@ func (s backupSource) Ring() (*keyring.Ring, error) {
 	region.Nodes = slices.SortedStableFunc(slices.Values(region.Nodes), func(a, b layout.Node) int {
 		return cmp.Compare(slices.Index(ranked, b.Name), slices.Index(ranked, a.Name))
 	})
-	return s.c.regionRing(&region, "")
+	return s.c.membership().RegionRing(&region, "")
 }
 
-func (s backupSource) Lock() (*keyring.Lock, error) { return rootLock(s.c.File) }
+func (s backupSource) Lock() (*keyring.Lock, error) { return datadir.RootLock(s.c.File) }

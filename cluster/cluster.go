@@ -62,6 +62,15 @@ func (c *Cluster) update(change func(*layout.Cluster) error) error {
 	return nil
 }
 
+// reload reads cluster.json into File.
+func (c *Cluster) reload() (*layout.Cluster, error) {
+	file, err := layout.ReadCluster(c.Dir)
+	if err == nil {
+		c.File = file
+	}
+	return file, err
+}
+
 func (c *Cluster) node(name string) process.Role { return process.Node(c.Dir, name) }
 
 // running returns the local nodes that run and are not paused, plus all remote nodes, whose state

@@ -9,17 +9,17 @@ import (
 	"io/fs"
 	"maps"
 	mathrand "math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/datadir"
+	"github.com/meridian-kms/meridian/cluster/internal/membership"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine"
@@ -102,7 +102,7 @@ func Prepare(dir string, o Options, p process.Program, note func(string, ...any)
 		if err = c.create(o); err == nil {
 			return c, nil
 		}
-		if errors.Is(err, errExists) { // another process won the race
+		if errors.Is(err, datadir.ErrExists) { // another process won the race
 			c.File, err = layout.ReadCluster(d)
 		}
 	}
@@ -128,11 +128,11 @@ func (c *Cluster) create(o Options) (err error) {
 	if err := o.check(c.File.Names()); err != nil {
 		return err
 	}
-	err = createAtomically(c.Dir, func(staged layout.Dir) error {
+	err = datadir.Create(c.Dir, func(staged layout.Dir) error {
 		if err := c.checkPorts(allPorts(c.File)); err != nil {
 			return err
 		}
-		lock, err := rootLock(c.File)
+		lock, err := datadir.RootLock(c.File)
 		for i := range c.File.Regions {
 			if err == nil {
 				err = writeRegion(staged, c.File, &c.File.Regions[i], lock)
@@ -158,78 +158,6 @@ func (c *Cluster) create(o Options) (err error) {
 	}
 	c.Note("created a cluster in %s: %s, %s each", c.Dir, strings.Join(c.File.Names(), ", "), view.Count(len(c.File.Regions[0].Nodes), "node"))
 	return nil
-}
-
-// stagingPrefix starts the name of createAtomically's temporary directory, which a killed command
-// leaves behind.
-const stagingPrefix = ".meridian-new-"
-
-// errExists means that the directory already holds a cluster, possibly created concurrently.
-var errExists = errors.New("the directory already holds a cluster")
-
-// createAtomically populates the data directory d with everything that fill writes, or with
-// nothing. An existing empty directory is filled in place, because it may be a mount point or a
-// shell's working directory. A concurrent caller blocks and then gets errExists.
-func createAtomically(d layout.Dir, fill func(layout.Dir) error) (err error) {
-	if err := os.MkdirAll(filepath.Dir(string(d)), 0o755); err != nil {
-		return err
-	}
-	err = os.Mkdir(string(d), 0o700)
-	created := err == nil
-	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%w: choose a writable directory with --data", err)
-	}
-	unlock, err := d.Lock()
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	defer func() {
-		if err != nil && created {
-			_ = os.Remove(string(d)) // succeeds only if the directory is empty
-		}
-	}()
-	if exists(d.ClusterFile()) {
-		return errExists
-	}
-	entries, err := os.ReadDir(string(d))
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), asidePrefix) {
-			continue
-		}
-		if !strings.HasPrefix(e.Name(), stagingPrefix) {
-			return fmt.Errorf("%w: %s is not empty and holds no cluster: empty it, or choose another directory with --data; nothing was changed", ErrUsage, d)
-		}
-		if err := eraseDir(filepath.Join(string(d), e.Name())); err != nil {
-			return err
-		}
-	}
-	temp, err := os.MkdirTemp(string(d), stagingPrefix+"*")
-	if err != nil {
-		return err
-	}
-	defer eraseDir(temp)
-	staged := layout.Dir(filepath.Join(temp, "cluster"))
-	if err := os.Mkdir(string(staged), 0o700); err != nil {
-		return err
-	}
-	if err := fill(staged); err != nil {
-		return err
-	}
-	if entries, err = os.ReadDir(string(staged)); err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if path := filepath.Join(string(staged), e.Name()); path != staged.ClusterFile() {
-			if err := os.Rename(path, filepath.Join(string(d), e.Name())); err != nil {
-				return err
-			}
-		}
-	}
-	return os.Rename(staged.ClusterFile(), d.ClusterFile()) // commit point: cluster.json marks the directory as a cluster
 }
 
 // plan returns the validated layout of a new cluster. It writes nothing.
@@ -309,42 +237,10 @@ func freePort(c *layout.Cluster) int {
 func planRegion(c *layout.Cluster, name string, port, nodes int, hosts map[string]string) layout.Region {
 	r := layout.Region{Name: name, Port: port}
 	for n := 1; n <= nodes; n++ {
-		r.Nodes = append(r.Nodes, planNode(c, &r, n, hosts[layout.NodeName(name, n)]))
+		r.Nodes = append(r.Nodes, membership.PlanNode(c, &r, n, hosts[layout.NodeName(name, n)]))
 	}
 	return r
 }
-
-// planNode returns the layout of node number n of a Region. host is the node's machine, or empty
-// for a local node. The Region's first node on a remote machine uses the Region's own port, so that
-// all such machines can be configured alike.
-func planNode(c *layout.Cluster, r *layout.Region, n int, host string) layout.Node {
-	port, remote, callers := r.Port+n, host != "", c.Host
-	if !remote {
-		host = peersHost(c)
-	} else if host != peersHost(c) && !slices.ContainsFunc(r.Nodes, func(other layout.Node) bool { return other.Host() == host }) {
-		port = r.Port
-	}
-	if remote {
-		callers = clientHost(c, host)
-	}
-	at := func(host string, offset int) string { return net.JoinHostPort(host, strconv.Itoa(port+offset)) }
-	return layout.Node{
-		Name: layout.NodeName(r.Name, n), ID: uuid.NewString(), Remote: remote,
-		KMS: at(callers, 0), Internal: at(host, layout.InternalOffset), NATS: at(host, layout.NATSOffset),
-	}
-}
-
-// clientHost returns the address on which a remote node serves KMS requests: loopback, unless the
-// front door is exposed to other machines.
-func clientHost(c *layout.Cluster, host string) string {
-	if c.Listen == "" || c.Listen == "localhost" || net.ParseIP(c.Listen).IsLoopback() {
-		return c.Host
-	}
-	return host
-}
-
-// peersHost returns the address on which local nodes listen for peers.
-func peersHost(c *layout.Cluster) string { return cmp.Or(c.ListenPeers, c.Host) }
 
 // writeRegion generates a Region's key ring, creates its node directories under d, and stores the
 // ring's public keys in r.
@@ -359,7 +255,7 @@ func writeRegion(d layout.Dir, c *layout.Cluster, r *layout.Region, lock *keyrin
 			return err
 		}
 		f := layout.NodeFile{Format: layout.Format, ClusterID: c.ID, Region: r.Name, Name: n.Name, ID: n.ID}
-		if err := writeNode(d.Node(n.Name), ring, lock, f); err != nil {
+		if err := datadir.WriteNode(d.Node(n.Name), ring, lock, f); err != nil {
 			return err
 		}
 	}
@@ -438,14 +334,14 @@ func (c *Cluster) addRegions(names []string, hosts map[string]string) error {
 		return err
 	}
 	temp := filepath.Join(string(c.Dir), ".new-regions")
-	if err := eraseDir(temp); err != nil { // left over from a killed command
+	if err := datadir.Erase(temp); err != nil { // left over from a killed command
 		return err
 	}
 	if err := os.Mkdir(temp, 0o700); err != nil {
 		return err
 	}
-	defer eraseDir(temp)
-	lock, err := rootLock(&next)
+	defer datadir.Erase(temp)
+	lock, err := datadir.RootLock(&next)
 	if err != nil {
 		return err
 	}
@@ -455,8 +351,8 @@ func (c *Cluster) addRegions(names []string, hosts map[string]string) error {
 			return err
 		}
 		place := filepath.Join(string(c.Dir), r.Name)
-		if exists(place) { // left by a command that was killed before updating cluster.json
-			aside := place + lostSuffix + time.Now().UTC().Format(asideStamp)
+		if datadir.Exists(place) { // left by a command that was killed before updating cluster.json
+			aside := place + datadir.LostSuffix + time.Now().UTC().Format(datadir.AsideStamp)
 			if err := os.Rename(place, aside); err != nil {
 				return err
 			}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/datadir"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -50,7 +51,7 @@ func Diagnose(ctx context.Context, dir string, env func(string) string) []Findin
 	}
 	c := &Cluster{Dir: d, File: file, Note: func(string, ...any) {}}
 	findings = append(findings, c.portFindings())
-	if exists(d.ClusterFile()) {
+	if datadir.Exists(d.ClusterFile()) {
 		if text := c.upgradeWarning(ctx); text != "" {
 			findings = append(findings, Finding{Warning, "upgrade", text})
 		}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/datadir"
 	"github.com/meridian-kms/meridian/cluster/process"
 )
 
@@ -74,10 +75,10 @@ func Purge(dir string) error {
 	if err != nil {
 		return err
 	}
-	if !exists(string(d)) {
+	if !datadir.Exists(string(d)) {
 		return nil
 	}
-	if !exists(d.ClusterFile()) {
+	if !datadir.Exists(d.ClusterFile()) {
 		return fmt.Errorf("%s holds no cluster.json: not removed", d)
 	}
 	c := &Cluster{Dir: d}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"syscall"
 	"time"
 
@@ -119,4 +120,17 @@ func (c *Cluster) pushOnce(ctx context.Context, name string, send func(context.C
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	return send(ctx, node)
+}
+
+// dropFaults clears the injected faults that name a node, so that a later node with the same name
+// does not inherit them.
+func (c *Cluster) dropFaults(ctx context.Context, name string) error {
+	names := func(rule fault.Rule) bool { return rule.A == name || rule.B == name }
+	rules, err := c.Client().Faults()
+	if err != nil || !slices.ContainsFunc(rules, names) {
+		return err
+	}
+	return c.changeFaults(ctx, func(t fault.Table) fault.Table {
+		return fault.Table{Format: t.Format, Version: t.Version + 1, Rules: slices.DeleteFunc(t.Live(time.Now()), names)}
+	})
 }

@@ -3,253 +3,127 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net/http"
-	"os"
-	"path/filepath"
-	"slices"
-	"syscall"
 	"time"
 
-	"github.com/google/uuid"
-
-	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/membership"
 	"github.com/meridian-kms/meridian/region/control"
-	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/trust"
 )
 
-const (
-	leaderTimeout = 15 * time.Second // for a Region with a quorum to elect a leader
-	changeTimeout = 30 * time.Second // for one Raft membership change, including an election
-)
+// DefaultInvitation is the default validity period of an invitation token.
+const DefaultInvitation = time.Hour
 
-// Every membership command is built from four steps. Each step first checks the current state, so
-// rerunning an interrupted command resumes it.
+// Addition describes the node that Add or Invite added.
+type Addition = membership.Addition
+
+// Removal describes the node that Remove removed.
+type Removal = membership.Removal
+
+// Replacement is the result of Replace.
+type Replacement = membership.Replacement
+
+// JoinRequest describes a remote machine that wants to run a node.
+type JoinRequest = membership.JoinRequest
+
+// Add adds a node to a running Region and waits until it is a ready voter, or a caught-up non-voter
+// if readReplica is set. place is a node name, or a Region name to use the lowest free node number.
+// The node does not count toward the quorum until it has caught up.
 //
-//	add      provision, admit
-//	replace  provision, admit
-//	remove   evict, unregister
-//	invite   provision, admit; evict and unregister if the node does not become ready
-//	join     provision if the machine has no node or lost it; the supervisor admits
+// Calling Add again resumes an interrupted addition.
+func (c *Cluster) Add(ctx context.Context, place string, readReplica bool) (Addition, error) {
+	return c.membership().Add(ctx, place, readReplica)
+}
+
+// Remove takes a node out of its Raft group and cluster.json, and stops it. A leader transfers
+// leadership first. The node's directory is deleted if deleteDir is set, and otherwise moved aside.
+// Remove changes nothing if the remaining voters would have no reachable quorum.
 //
-// Two invariants fix the order. First, a node ID is never reused with another Raft log, or the node
-// could vote twice in a term: only provision generates IDs, one per new directory. Second, nodes
-// accept connections only from peers in cluster.json, so every voter must be listed there:
-// provision precedes admit, and evict precedes unregister and any change of ID.
-
-// members fetches a Region's Raft configuration from its leader, retrying for up to leaderTimeout
-// to ride out an election.
-func (c *Cluster) members(ctx context.Context, region string) (leader *control.Client, list []control.Member, err error) {
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
-	defer cancel()
-	r, _ := c.File.Region(region)
-	for {
-		if leader, err = c.Client().Leader(ctx, r); err == nil {
-			list, err = leader.Members(ctx)
-		}
-		if err == nil {
-			return leader, list, nil
-		}
-		if client.Wait(ctx, pollInterval) != nil {
-			return nil, nil, fmt.Errorf("%w: %w: membership changes require a running majority of the Region's nodes", ErrUnknown, err)
-		}
-	}
+// Calling Remove again completes an interrupted removal.
+func (c *Cluster) Remove(ctx context.Context, name string, deleteDir bool) (Removal, error) {
+	return c.membership().Remove(ctx, name, deleteDir)
 }
 
-// lockTimeout limits the wait for a Region's membership lock.
-const lockTimeout = 5 * time.Minute
-
-// lockRegion serializes membership changes of a Region across processes. It waits for the Region's
-// lock and then reloads cluster.json, which the previous holder may have changed.
-func (c *Cluster) lockRegion(ctx context.Context, name string) (unlock func(), err error) {
-	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
-	defer cancel()
-	for logged := false; ; {
-		unlock, err := c.tryLockRegion(name)
-		if !errors.Is(err, errLocked) {
-			return unlock, err
-		}
-		if !logged {
-			logged = true
-			c.Note("waiting: %v", err)
-		}
-		if client.Wait(ctx, pollInterval) != nil {
-			return nil, fmt.Errorf("%w: %w", ErrUnknown, err)
-		}
-	}
+// Replace rebuilds a node whose disk is lost or damaged. The new node has the same name and
+// addresses, a new ID and an empty Raft log. Replace moves the old directory aside and returns when
+// the new node has its Raft role and is ready.
+//
+// Replacing a running node requires force. An interruption leaves the Region one voter short, and
+// calling Replace again resumes or restarts the replacement.
+func (c *Cluster) Replace(ctx context.Context, name string, force bool) (Replacement, error) {
+	result, err := c.membership().Replace(ctx, name, force)
+	return result, c.withAdvice(ctx, err, name)
 }
 
-// errLocked means that another command holds the Region's membership lock.
-var errLocked = errors.New("another command is changing this Region's membership")
-
-// tryLockRegion is the non-blocking form of lockRegion. It returns errLocked if the lock is held.
-func (c *Cluster) tryLockRegion(name string) (unlock func(), err error) {
-	dir := filepath.Join(string(c.Dir), name)
-	if err := os.MkdirAll(dir, 0o700); err != nil { // the Region's directory may have been deleted
-		return nil, err
-	}
-	f, err := os.Open(dir)
-	if err != nil {
-		return nil, err
-	}
-	if syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
-		f.Close()
-		return nil, errLocked
-	}
-	file, err := layout.ReadCluster(c.Dir)
-	if err = errors.Join(err, eraseDir(c.stagingDir(name))); err != nil {
-		f.Close()
-		return nil, err
-	}
-	c.File = file
-	return func() { f.Close() }, nil
+// Invite issues a single-use join token, passes it to onToken, and adds a node on the machine that
+// presents it. It returns when the node is ready. place and readReplica are as for Add. The token
+// expires after within, or when ctx is canceled.
+//
+// If the node does not become ready, Invite removes it from the cluster before returning.
+func (c *Cluster) Invite(ctx context.Context, place string, readReplica bool, within time.Duration, onToken func(token string)) (Addition, error) {
+	return c.membership().Invite(ctx, place, readReplica, within, onToken)
 }
 
-// evict removes a node, and any stale member at its address, from the Raft configuration, and then
-// stops the node's process. The leader rejects the removal if the remaining voters would have no
-// reachable quorum.
-func (c *Cluster) evict(ctx context.Context, n layout.Node) error {
-	region := layout.RegionOf(n.Name)
-	changeCtx, cancel := context.WithTimeout(ctx, changeTimeout)
-	defer cancel()
-	for {
-		leader, list, err := c.members(changeCtx, region)
-		if err != nil {
-			return err
-		}
-		i := slices.IndexFunc(list, func(m control.Member) bool { return m.ID == n.ID || m.Addr == n.Internal })
-		if i < 0 {
-			return c.stopEvicted(ctx, n)
-		}
-		var rejection *control.Refusal
-		switch err := leader.RemoveMember(changeCtx, list[i].ID); {
-		case err == nil:
-			c.Note("%s: removed member %s from the Raft group", region, list[i].ID)
-		// Only a conflict is a definite rejection. After other errors the removal may still commit.
-		case errors.As(err, &rejection) && rejection.Status == http.StatusConflict:
-			return fmt.Errorf("node %s was not removed, because %s cannot safely continue without it right now: %w", n.Name, region, err)
-		case client.Wait(changeCtx, pollInterval) != nil:
-			return fmt.Errorf("%w: node %s may still be a member of %s: %w", ErrUnknown, n.Name, region, err)
-		}
-	}
+// Join presents token to a cluster's coordinator host, stores the node that it receives in dir, and
+// returns the node's name. dir must be empty or absent, and stays that way if the token is
+// rejected.
+func Join(ctx context.Context, dir string, token trust.Token, req JoinRequest) (d layout.Dir, name string, err error) {
+	return membership.Join(ctx, dir, token, req)
 }
 
-// provision gives a node a new ID and an empty directory, and registers it in cluster.json. Any
-// previous node with the same name or address is evicted and its directory moved aside. Steps that
-// can fail harmlessly run first.
-func (c *Cluster) provision(ctx context.Context, n layout.Node) (placed layout.Node, aside string, err error) {
-	old := n
-	n.ID = uuid.NewString()
-	if err := c.checkBootstrapped(ctx, n); err != nil {
-		return n, "", err
-	}
-	temp, err := c.stageNodeDir(n)
-	defer eraseDir(temp) // no-op after a successful rename
-	if err != nil {
-		return n, "", err
-	}
-	if err := c.evict(ctx, old); err != nil {
-		return n, "", err
-	}
-	if aside, err = c.retireNodeDir(n.Name, lostSuffix); err != nil {
-		return n, "", err
-	}
-	if err := os.Rename(temp, string(c.Dir.Node(n.Name))); err != nil {
-		return n, aside, err
-	}
-	if err := c.updateRegion(layout.RegionOf(n.Name), func(region *layout.Region) {
-		region.Bootstrapped = true // see checkBootstrapped
-		region.Awaits = slices.DeleteFunc(region.Awaits, func(m layout.Awaited) bool { return m.Name == n.Name })
-		region.Nodes = append(slices.DeleteFunc(region.Nodes, func(old layout.Node) bool { return old.Name == n.Name }), n)
-		slices.SortFunc(region.Nodes, func(x, y layout.Node) int { return layout.NodeNumber(x.Name) - layout.NodeNumber(y.Name) })
-	}); err != nil {
-		return n, aside, err
-	}
-	c.Note("node %s has ID %s", n.Name, n.ID)
-	c.pushLayout(ctx)
-	return n, aside, nil
+// JoinWithRetry is an idempotent Join for machines that join at every startup. It retries until the
+// cluster accepts it, and reuses the node already in dir if that is still in the cluster.
+func JoinPatiently(ctx context.Context, dir string, token trust.Token, req JoinRequest, note func(string, ...any)) (d layout.Dir, name string, err error) {
+	return membership.JoinWithRetry(ctx, dir, token, req, note)
 }
 
-// checkBootstrapped rejects a membership change while another node of the Region may never have
-// started. Each node bootstraps Raft with the members in cluster.json at its first start, and that
-// initial configuration must be the same on all nodes.
-func (c *Cluster) checkBootstrapped(ctx context.Context, except layout.Node) error {
-	region, _ := c.File.Region(layout.RegionOf(except.Name))
-	if region.Bootstrapped {
-		return nil
-	}
-	statuses := c.Client().Statuses(ctx, region)
-	for _, n := range region.Nodes {
-		if n.Name != except.Name && !statuses[n.Name].Ready {
-			return fmt.Errorf("%s has never fully started: start its other nodes first with `meridian up` (%s is not ready)", region.Name, n.Name)
-		}
-	}
-	return nil
+// CheckHost returns an error unless host is a DNS name or a specific IP address, without a port.
+func CheckHost(host string) error { return membership.CheckHost(host) }
+
+// runAdmission admits joining nodes to their Raft groups until ctx is canceled.
+func (c *Cluster) runAdmission(ctx context.Context) {
+	membership.RunAdmission(ctx, func() *membership.Manager { return c.reloaded().membership() })
 }
 
-// stopEvicted stops the process of a node that has left the Raft configuration.
-func (c *Cluster) stopEvicted(ctx context.Context, n layout.Node) error {
-	if c.isRemote(n.Name) {
-		if err := c.Stop(ctx, n.Name); err != nil { // best effort: an evicted node is harmless
+// membership returns a Manager for one membership operation.
+func (c *Cluster) membership() *membership.Manager {
+	return &membership.Manager{Dir: c.Dir, File: c.File, Cluster: managedCluster{c}, Network: c.Program.Network, Logf: c.Note}
+}
+
+// managedCluster implements membership.Cluster without adding to Cluster's exported methods.
+type managedCluster struct{ c *Cluster }
+
+func (m managedCluster) Reload() (*layout.Cluster, error) { return m.c.reload() }
+
+func (m managedCluster) Update(change func(*layout.Cluster) error) (*layout.Cluster, error) {
+	err := m.c.update(change)
+	return m.c.File, err
+}
+
+func (m managedCluster) PushLayout(ctx context.Context) { m.c.pushLayout(ctx) }
+
+func (m managedCluster) CheckPorts(n layout.Node) error { return m.c.checkPorts(nodePorts(n)) }
+
+func (m managedCluster) StartNode(ctx context.Context, name string) error {
+	return m.c.launch(ctx, name)
+}
+
+func (m managedCluster) DropFaults(ctx context.Context, name string) error {
+	return m.c.dropFaults(ctx, name)
+}
+
+func (m managedCluster) StopEvicted(ctx context.Context, name string) error {
+	c := m.c
+	if c.isRemote(name) {
+		if err := c.Stop(ctx, name); err != nil { // best effort: an evicted node is harmless
 			c.Note("stop the removed node manually on its machine: %v", err)
 		}
 		return nil
 	}
-	if c.node(n.Name).Lives() {
-		return c.Stop(ctx, n.Name)
+	if c.node(name).Lives() {
+		return c.Stop(ctx, name)
 	}
-	return c.release(c.node(n.Name))
-}
-
-// unregister deletes or moves aside the directory of an evicted node, removes the node from
-// cluster.json, and clears its injected faults.
-func (c *Cluster) unregister(ctx context.Context, n layout.Node, deleteDir bool) (aside string, err error) {
-	if deleteDir {
-		if err = archiveAuditLog(string(c.Dir.Node(n.Name)), time.Now()); err == nil {
-			err = eraseDir(string(c.Dir.Node(n.Name)))
-		}
-	} else {
-		aside, err = c.retireNodeDir(n.Name, removedSuffix)
-	}
-	if err != nil {
-		return aside, err
-	}
-	if n.Remote {
-		c.Note("delete the directory of %s on its machine: it holds the key ring of %s", n.Name, layout.RegionOf(n.Name))
-	}
-	if err := c.updateRegion(layout.RegionOf(n.Name), func(region *layout.Region) {
-		region.Nodes = slices.DeleteFunc(region.Nodes, func(old layout.Node) bool { return old.Name == n.Name })
-	}); err != nil {
-		return aside, err
-	}
-	c.pushLayout(ctx)
-	return aside, c.dropFaults(ctx, n.Name)
-}
-
-// dropFaults clears the injected faults that name a node, so that a later node with the same name
-// does not inherit them.
-func (c *Cluster) dropFaults(ctx context.Context, name string) error {
-	names := func(rule fault.Rule) bool { return rule.A == name || rule.B == name }
-	rules, err := c.Client().Faults()
-	if err != nil || !slices.ContainsFunc(rules, names) {
-		return err
-	}
-	return c.changeFaults(ctx, func(t fault.Table) fault.Table {
-		return fault.Table{Format: t.Format, Version: t.Version + 1, Rules: slices.DeleteFunc(t.Live(time.Now()), names)}
-	})
-}
-
-// updateRegion applies change to one Region in cluster.json.
-func (c *Cluster) updateRegion(name string, change func(*layout.Region)) error {
-	return c.update(func(file *layout.Cluster) error {
-		region, ok := file.Region(name)
-		if !ok {
-			return fmt.Errorf("%s no longer lists Region %s", c.Dir.ClusterFile(), name)
-		}
-		change(region)
-		return nil
-	})
+	return c.release(c.node(name))
 }
 
 // pushLayout asks all running nodes to reload cluster.json. It is best effort, because nodes also

@@ -18,6 +18,8 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/backup"
+	"github.com/meridian-kms/meridian/cluster/internal/datadir"
+	"github.com/meridian-kms/meridian/cluster/internal/membership"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/control"
@@ -63,7 +65,7 @@ func (c *Cluster) RecoverRegion(ctx context.Context, name string, from Rescue) (
 	if from.Empty && from.Backup != "" {
 		return r.result, fmt.Errorf("%w: --empty and --backup cannot be combined", ErrUsage)
 	}
-	unlock, err := c.lockRegion(ctx, name)
+	unlock, err := c.membership().LockRegion(ctx, name)
 	if err != nil {
 		return r.result, err
 	}
@@ -96,11 +98,11 @@ type recoverer struct {
 }
 
 func (r *recoverer) run(ctx context.Context) (err error) {
-	r.temp = r.stagingDir(r.region.Name)
+	r.temp = datadir.NodeStaging(r.Dir, r.region.Name)
 	if err := os.Mkdir(r.temp, 0o700); err != nil {
 		return err
 	}
-	defer eraseDir(r.temp) // by then the results have been renamed out of it
+	defer datadir.Erase(r.temp) // by then the results have been renamed out of it
 	var alive []string
 	voting, voters := 0, len(r.region.Voters())
 	for _, n := range r.region.Nodes {
@@ -231,7 +233,7 @@ func (r *recoverer) bestSurvivor(ctx context.Context) (best survivor, readable i
 		if err := extract(ctx, &s, n); err != nil {
 			r.result.Unread = append(r.result.Unread, fmt.Sprintf("%s: %v", n.Name, err))
 			r.Note("node %s cannot be read: %v", n.Name, err)
-			if place := r.Dir.Node(n.Name); !n.Remote && exists(place.NodeFile()) { // mark the node unusable, so that later advice ignores it
+			if place := r.Dir.Node(n.Name); !n.Remote && datadir.Exists(place.NodeFile()) { // mark the node unusable, so that later advice ignores it
 				_ = r.node(n.Name).Fail(node.ExitUnusable)
 			}
 			continue
@@ -267,7 +269,7 @@ func (r *recoverer) fetch(ctx context.Context, s *survivor, n layout.Node) (err 
 	s.current = true
 	s.meta, err = backup.InspectState(io.TeeReader(state, out), nil)
 	if err = errors.Join(err, out.Close()); err == nil {
-		s.ring, err = r.nodeRing(n)
+		s.ring, err = r.membership().NodeRing(n)
 	}
 	return err
 }
@@ -285,7 +287,7 @@ func (r *recoverer) extract(_ context.Context, s *survivor, n layout.Node) error
 	if f.Joining {
 		return errors.New("the node had not finished joining")
 	}
-	if s.ring, err = openRing(d); err != nil {
+	if s.ring, err = datadir.OpenRing(d); err != nil {
 		return err
 	}
 	out, err := os.OpenFile(s.file, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
@@ -384,14 +386,14 @@ func (r *recoverer) keepLocalNodes(next *layout.Region) {
 		next.Nodes = append(next.Nodes, n)
 	}
 	if len(next.Nodes) == 0 {
-		addStandIn(r.File, next)
+		membership.AddStandIn(r.File, next)
 	}
 }
 
 // writeSeededNodes creates a Region's node directories under d, each seeded with the snapshot in
 // file.
 func writeSeededNodes(d layout.Dir, c *layout.Cluster, r layout.Region, ring *keyring.Ring, file string, m keystore.Meta) error {
-	lock, err := rootLock(c)
+	lock, err := datadir.RootLock(c)
 	if err != nil {
 		return err
 	}
@@ -401,7 +403,7 @@ func writeSeededNodes(d layout.Dir, c *layout.Cluster, r layout.Region, ring *ke
 			return err
 		}
 		f := layout.NodeFile{Format: layout.Format, ClusterID: c.ID, Region: r.Name, Name: n.Name, ID: n.ID}
-		if err := writeNode(dir, ring, lock, f); err != nil {
+		if err := datadir.WriteNode(dir, ring, lock, f); err != nil {
 			return err
 		}
 		if err := rebirth.Plant(dir, r, n.ID, file, m); err != nil {
@@ -416,7 +418,7 @@ func (r *recoverer) swap(staged, name string) error {
 	if err := r.step("move old node directory aside"); err != nil {
 		return err
 	}
-	aside, err := moveAside(string(r.Dir.Node(name)), lostSuffix, r.stamp)
+	aside, err := datadir.MoveAside(string(r.Dir.Node(name)), datadir.LostSuffix, r.stamp)
 	if err != nil {
 		return err
 	}
@@ -434,7 +436,7 @@ func (r *recoverer) swap(staged, name string) error {
 
 // replaceRegion overwrites one Region's entry in cluster.json.
 func (c *Cluster) replaceRegion(next layout.Region) error {
-	return c.updateRegion(next.Name, func(region *layout.Region) { *region = next })
+	return c.membership().UpdateRegion(next.Name, func(region *layout.Region) { *region = next })
 }
 
 // resume reports the recovery and starts the new nodes if the cluster is running.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/meridian-kms/meridian/cluster/internal/datadir"
+	"github.com/meridian-kms/meridian/cluster/internal/membership"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/trust"
@@ -22,8 +24,8 @@ func TestNodeIDIsDeliveredOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	join := func(attempt string) (joinResponse, error) {
-		return c.handleJoin(t.Context(), JoinRequest{Region: "us-east-1", Host: host, Attempt: attempt})
+	join := func(attempt string) (membership.JoinResponse, error) {
+		return c.membership().HandleJoin(t.Context(), JoinRequest{Region: "us-east-1", Host: host, Attempt: attempt})
 	}
 	node := path.Join(name, "node.json")
 	first, err := join("first")
@@ -52,7 +54,9 @@ func TestRejoinReplacesObsoleteNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	token := trust.NewToken(c.File.Addr(c.File.Port + JoinPort))
-	end, err := c.serveJoins(token, func(req JoinRequest) (joinResponse, error) { return c.reloaded().handleJoin(t.Context(), req) })
+	end, err := c.membership().ServeJoins(token, func(req JoinRequest) (membership.JoinResponse, error) {
+		return c.reloaded().membership().HandleJoin(t.Context(), req)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +91,7 @@ func TestRejoinReplacesObsoleteNode(t *testing.T) {
 		}
 	}
 	kept := func() []string {
-		folders, _ := filepath.Glob(filepath.Join(string(machine), asidePrefix+"*", filepath.FromSlash(name), "keystore")) // the pattern is valid
+		folders, _ := filepath.Glob(filepath.Join(string(machine), ".lost-*", filepath.FromSlash(name), "keystore")) // the pattern is valid
 		return folders
 	}
 	const second, third = "22222222-2222-4222-8222-222222222222", "33333333-3333-4333-8333-333333333333"
@@ -100,7 +104,7 @@ func TestRejoinReplacesObsoleteNode(t *testing.T) {
 	}
 
 	give(third)
-	moved, err := moveJoinedAside(machine)
+	moved, err := datadir.MoveJoinedAside(machine)
 	if err == nil { // simulate a crash partway through the move
 		err = os.Rename(filepath.Join(moved, "us-east-1"), filepath.Join(string(machine), "us-east-1"))
 	}

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -21,6 +20,8 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/backup"
+	"github.com/meridian-kms/meridian/cluster/internal/datadir"
+	"github.com/meridian-kms/meridian/cluster/internal/membership"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/archive"
 	"github.com/meridian-kms/meridian/region/keystore"
@@ -64,12 +65,12 @@ func Restore(ctx context.Context, dir string, o RestoreOptions, p process.Progra
 		return nil, nil, err
 	}
 	r := &restorer{options: o, program: p, note: note, rings: backup.NewRings(ctx, o.Keys)}
-	err = createAtomically(d, func(staged layout.Dir) error {
+	err = datadir.Create(d, func(staged layout.Dir) error {
 		r.staged = staged
 		return r.run(ctx)
 	})
 	switch {
-	case errors.Is(err, errExists):
+	case errors.Is(err, datadir.ErrExists):
 		return nil, nil, fmt.Errorf("%w: %s already holds a cluster: restore to another directory with --data", ErrUsage, d)
 	case err != nil && strings.Contains(err.Error(), syscall.ENOSPC.Error()): // the storage engine does not wrap the errno
 		return nil, r.results, fmt.Errorf("%w: the partial restore was removed; free up space for %s, or choose another directory with --data", err, d)
@@ -217,7 +218,7 @@ func (r *restorer) inheritAccess(o *Options) {
 		}
 	}
 	if c := original.Certificate; o.Certificate == nil && c != nil {
-		if exists(c.File) && exists(c.Key) {
+		if datadir.Exists(c.File) && datadir.Exists(c.Key) {
 			o.Certificate = c
 		} else {
 			r.note("warning: the certificate %s or its key is missing: give `meridian up` one with --tls-certificate", c.File)
@@ -264,7 +265,7 @@ func (r *restorer) suggestHosts(original *layout.Cluster) {
 		}
 	}
 	if len(r.options.Hosts) == 0 && len(flags) > 0 {
-		r.note("all nodes will run on this machine. To keep the original layout, restore with: --listen-peers %s %s", peersHost(original), strings.Join(flags, " "))
+		r.note("all nodes will run on this machine. To keep the original layout, restore with: --listen-peers %s %s", membership.PeersHost(original), strings.Join(flags, " "))
 	}
 }
 
@@ -278,7 +279,7 @@ func awaitRemoteNodes(c *layout.Cluster, r *layout.Region) {
 	}
 	r.Nodes = slices.DeleteFunc(r.Nodes, func(n layout.Node) bool { return n.Remote })
 	if len(r.Nodes) == 0 {
-		addStandIn(c, r)
+		membership.AddStandIn(c, r)
 	}
 }
 
@@ -354,9 +355,4 @@ func (r *restorer) summarize(region layout.Region, done keystore.Rewritten) Rest
 		r.note("%s: %d key materials were deleted after the restore point; data encrypted with them cannot be decrypted", region.Name, len(t.Lost))
 	}
 	return t
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
 }

@@ -31,7 +31,7 @@ func (c *Cluster) rollRegion(ctx context.Context, r layout.Region) error {
 	if voters := len(r.Voters()); voters < 3 {
 		return fmt.Errorf("%w: %s has %d voting node(s), too few to stay available during a restart; use restart without --rolling", ErrUsage, r.Name, voters)
 	}
-	unlock, err := c.lockRegion(ctx, r.Name)
+	unlock, err := c.membership().LockRegion(ctx, r.Name)
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (c *Cluster) awaitAllReady(ctx context.Context, r layout.Region) (leader st
 		if leader != "" && len(missing) == 0 {
 			return leader, nil
 		}
-		if client.Wait(ctx, pollInterval) != nil {
+		if client.Wait(ctx, 100*time.Millisecond) != nil {
 			return "", fmt.Errorf("%w: not all nodes of %s are ready (waiting for %v): the rolling restart was aborted", ErrUnknown, r.Name, missing)
 		}
 	}

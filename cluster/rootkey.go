@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/datadir"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/rootlock"
@@ -36,32 +37,13 @@ func applyRootKey(provider string) func(*layout.Cluster) error {
 	}
 }
 
-// rootLock returns the lock that encrypts new root keys, or nil if root keys are stored in plain
-// files.
-func rootLock(f *layout.Cluster) (*keyring.Lock, error) {
-	if f.RootKey == "" {
-		return nil, nil
-	}
-	return rootlock.New(context.Background(), f.RootKey, rootlock.Given())
-}
-
-// openRing opens a node's key ring, taking any secrets needed to decrypt the root key from the
-// environment.
-func openRing(d layout.NodeDir) (*keyring.Ring, error) {
-	safe, err := rootlock.OpenSafe(context.Background(), d.Ring(), rootlock.Given())
-	if err != nil {
-		return nil, err
-	}
-	return safe.Open()
-}
-
 // changeRootKey re-encrypts the local root keys of a stopped cluster with another provider.
 func (c *Cluster) changeRootKey(provider string) error {
 	before := c.File.RootKey
 	if err := c.changeStopped("--root-key", applyRootKey(provider)); err != nil || c.File.RootKey == before {
 		return err
 	}
-	lock, err := rootLock(c.File)
+	lock, err := datadir.RootLock(c.File)
 	for _, name := range c.File.Here() {
 		if err != nil {
 			break

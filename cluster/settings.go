@@ -7,12 +7,11 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
-	"net"
 	"os"
 	"reflect"
-	"regexp"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/membership"
 	"github.com/meridian-kms/meridian/internal/escape"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -77,17 +76,17 @@ func (a Access) apply(f *layout.Cluster) error {
 		}
 		moveNodes(f, func(n *layout.Node) {
 			if n.Remote {
-				n.KMS = withHost(clientHost(f, n.Host()), n.KMS)
+				n.KMS = withHost(membership.ClientHost(f, n.Host()), n.KMS)
 			}
 		})
 	}
-	if a.ListenPeers != "" && a.ListenPeers != peersHost(f) {
+	if a.ListenPeers != "" && a.ListenPeers != membership.PeersHost(f) {
 		if err := CheckHost(a.ListenPeers); err != nil {
 			return fmt.Errorf("%w: --listen-peers: %w", ErrUsage, err)
 		}
 		if len(f.Here()) < len(f.Nodes()) {
 			return fmt.Errorf("%w: --listen-peers %.100s: remote nodes reach this machine as %s. Point that name at this machine, or rebuild the cluster with `meridian restore --listen-peers %[2]s`",
-				ErrUsage, a.ListenPeers, peersHost(f))
+				ErrUsage, a.ListenPeers, membership.PeersHost(f))
 		}
 		if f.ListenPeers = a.ListenPeers; f.ListenPeers == f.Host {
 			f.ListenPeers = ""
@@ -111,23 +110,12 @@ func (a Access) apply(f *layout.Cluster) error {
 // changes.
 func (c *Cluster) changeAccess(a Access) error {
 	return c.changeStopped("--listen, --listen-peers, --tls-certificate or --public-credentials", func(f *layout.Cluster) error {
-		before := peersHost(f)
-		if err := a.apply(f); err != nil || peersHost(f) == before {
+		before := membership.PeersHost(f)
+		if err := a.apply(f); err != nil || membership.PeersHost(f) == before {
 			return err
 		}
 		return c.checkPorts(allPorts(f))
 	})
-}
-
-// hostName matches DNS names. It also allows underscores, which occur in container names.
-var hostName = regexp.MustCompile(`^[A-Za-z0-9_]([-A-Za-z0-9_]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([-A-Za-z0-9_]*[A-Za-z0-9_])?)*$`)
-
-// CheckHost returns an error unless host is a DNS name or a specific IP address, without a port.
-func CheckHost(host string) error {
-	if ip := net.ParseIP(host); ip != nil && !ip.IsUnspecified() || ip == nil && len(host) <= 253 && hostName.MatchString(host) {
-		return nil
-	}
-	return fmt.Errorf("%.100q is not a valid host: use a DNS name or a specific IP address, such as kms-1.example.com or 10.0.0.1", host)
 }
 
 // MaxGrantDelay is the upper limit for Decisions.GrantDelay.

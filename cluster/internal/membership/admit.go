@@ -1,4 +1,4 @@
-package cluster
+package membership
 
 import (
 	"cmp"
@@ -27,7 +27,7 @@ const (
 )
 
 func stageOf(n layout.Node, members []control.Member, s control.Status) stage {
-	i := slices.IndexFunc(members, func(m control.Member) bool { return m.ID == n.ID })
+	i := slices.IndexFunc(members, func(member control.Member) bool { return member.ID == n.ID })
 	switch {
 	case s.ID != n.ID:
 		return stageUnreachable
@@ -47,16 +47,17 @@ func (s stage) String() string {
 }
 
 const (
-	joinTimeout      = 5 * time.Minute        // for a new node to catch up with the leader
-	pollInterval     = 100 * time.Millisecond // between status polls
-	progressInterval = 5 * time.Second        // between log messages while a node is stuck
+	joinTimeout       = 5 * time.Minute        // for a new node to catch up with the leader
+	pollInterval      = 100 * time.Millisecond // between status polls
+	admissionInterval = 500 * time.Millisecond // between background checks for joining nodes
+	progressInterval  = 5 * time.Second        // between log messages while a node is stuck
 )
 
 // admit starts a provisioned node if it is local, and drives it through the join stages until it is
 // ready.
-func (c *Cluster) admit(ctx context.Context, n layout.Node) error {
+func (m *Manager) admit(ctx context.Context, n layout.Node) error {
 	if !n.Remote {
-		if err := c.launch(ctx, n.Name); err != nil {
+		if err := m.Cluster.StartNode(ctx, n.Name); err != nil {
 			return err
 		}
 	}
@@ -64,7 +65,7 @@ func (c *Cluster) admit(ctx context.Context, n layout.Node) error {
 	defer cancel()
 	at, lastSeen, lastLog := stageUnreachable, time.Now(), time.Now()
 	for {
-		now, err := c.advance(ctx, n)
+		now, err := m.advance(ctx, n)
 		if now > stageUnreachable {
 			at, lastSeen = now, time.Now()
 		}
@@ -74,72 +75,74 @@ func (c *Cluster) admit(ctx context.Context, n layout.Node) error {
 			return nil
 		case errors.As(err, &rejection) && rejection.Status == http.StatusBadRequest:
 			return err
-		case !n.Remote && !c.node(n.Name).Lives():
-			return fmt.Errorf("node %s exited while joining:\n%s", n.Name, c.node(n.Name).LastWords())
-		case time.Since(lastSeen) > startTimeout, client.Wait(ctx, pollInterval) != nil:
-			return fmt.Errorf("%w: node %s %v (%v)", ErrUnknown, n.Name, at, cmp.Or(err, ctx.Err()))
+		case !n.Remote && !m.node(n.Name).Lives():
+			return fmt.Errorf("node %s exited while joining:\n%s", n.Name, m.node(n.Name).LastWords())
+		case time.Since(lastSeen) > unresponsiveTimeout, client.Wait(ctx, pollInterval) != nil:
+			return fmt.Errorf("%w: node %s %v (%v)", client.ErrUnknown, n.Name, at, cmp.Or(err, ctx.Err()))
 		case err != nil && time.Since(lastLog) > progressInterval:
 			lastLog = time.Now()
-			c.Note("waiting: node %s %v (%v)", n.Name, at, err)
+			m.Logf("waiting: node %s %v (%v)", n.Name, at, err)
 		}
 	}
 }
 
 // advance asks the leader to add the node as a non-voter or promote it to voter, whichever is next.
 // It returns the node's stage before that change.
-func (c *Cluster) advance(ctx context.Context, n layout.Node) (stage, error) {
+func (m *Manager) advance(ctx context.Context, n layout.Node) (stage, error) {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	at, leader, err := c.observe(ctx, n)
+	at, leader, err := m.observe(ctx, n)
 	if err != nil || at != stageNonMember && at != stageNonvoter {
 		return at, err
 	}
 	if err := leader.AddMember(ctx, control.Member{ID: n.ID, Addr: n.Internal, Voter: at == stageNonvoter}); err != nil {
 		return at, err
 	}
-	c.Note("node %s %s", n.Name, map[stage]string{stageNonMember: "joined the Raft group and is catching up", stageNonvoter: "is now a voter"}[at])
+	m.Logf("node %s %s", n.Name, map[stage]string{stageNonMember: "joined the Raft group and is catching up", stageNonvoter: "is now a voter"}[at])
 	return at, nil
 }
 
 // observe returns a node's join stage and a client for its Region's leader.
-func (c *Cluster) observe(ctx context.Context, n layout.Node) (at stage, leader *control.Client, err error) {
-	s, err := c.Client().NodeStatus(ctx, n.Name)
+func (m *Manager) observe(ctx context.Context, n layout.Node) (at stage, leader *control.Client, err error) {
+	s, err := m.client().NodeStatus(ctx, n.Name)
 	if err != nil {
 		return stageUnreachable, nil, err
 	}
-	leader, list, err := c.members(ctx, layout.RegionOf(n.Name))
+	leader, list, err := m.members(ctx, layout.RegionOf(n.Name))
 	if err != nil {
 		return stageNonMember, nil, err
 	}
 	if at = stageOf(n, list, s); at > stageUnreachable {
-		err = c.removeDelivered(n)
+		err = m.removeDelivered(n)
 	}
 	return at, leader, err
 }
 
-// runAdmission admits running nodes to their Raft groups until ctx is canceled. It covers remote
+// RunAdmission admits running nodes to their Raft groups until ctx is canceled. It covers remote
 // nodes that joined, and nodes left by an interrupted command. It never starts a node, because an
 // operator may have stopped it on purpose.
-func (c *Cluster) runAdmission(ctx context.Context) {
+//
+// load returns a Manager with the current cluster.json, and is called for each poll.
+func RunAdmission(ctx context.Context, load func() *Manager) {
 	admitted, lastLog := map[string]bool{}, time.Now() // keyed by node ID
-	for client.Wait(ctx, remotePollInterval) == nil {
-		now := c.reloaded()
-		for _, region := range now.File.Names() {
-			if err := now.removeStandIn(ctx, region); err != nil && time.Since(lastLog) > progressInterval {
+	for client.Wait(ctx, admissionInterval) == nil {
+		m := load()
+		for _, region := range m.File.Names() {
+			if err := m.removeStandIn(ctx, region); err != nil && time.Since(lastLog) > progressInterval {
 				lastLog = time.Now()
-				c.Note("%v", err)
+				m.Logf("%v", err)
 			}
 		}
-		for _, name := range now.File.Nodes() {
-			n, _ := now.File.Node(name)
+		for _, name := range m.File.Nodes() {
+			n, _ := m.File.Node(name)
 			if admitted[n.ID] {
 				continue
 			}
-			at, err := now.tryAdvance(ctx, *n)
+			at, err := m.tryAdvance(ctx, *n)
 			admitted[n.ID] = at >= stageMember
 			if err != nil && time.Since(lastLog) > progressInterval {
 				lastLog = time.Now()
-				c.Note("node %s %v (%v)", name, at, err)
+				m.Logf("node %s %v (%v)", name, at, err)
 			}
 		}
 	}
@@ -147,19 +150,19 @@ func (c *Cluster) runAdmission(ctx context.Context) {
 
 // tryAdvance is the non-blocking form of advance. It does nothing if the Region has no leader or
 // another command holds the Region's lock.
-func (c *Cluster) tryAdvance(ctx context.Context, n layout.Node) (stage, error) {
+func (m *Manager) tryAdvance(ctx context.Context, n layout.Node) (stage, error) {
 	pollCtx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	if at, _, err := c.observe(pollCtx, n); err != nil || at != stageNonMember && at != stageNonvoter {
+	if at, _, err := m.observe(pollCtx, n); err != nil || at != stageNonMember && at != stageNonvoter {
 		return at, nil
 	}
-	unlock, err := c.tryLockRegion(layout.RegionOf(n.Name))
+	unlock, err := m.tryLockRegion(layout.RegionOf(n.Name))
 	if err != nil {
 		return stageUnreachable, nil
 	}
 	defer unlock()
-	if listed, ok := c.File.Node(n.Name); !ok || listed.ID != n.ID {
+	if listed, ok := m.File.Node(n.Name); !ok || listed.ID != n.ID {
 		return stageUnreachable, nil
 	}
-	return c.advance(ctx, n)
+	return m.advance(ctx, n)
 }

@@ -1,4 +1,4 @@
-package cluster
+package datadir
 
 import (
 	"os"
@@ -20,14 +20,14 @@ func TestJoinedMachineWithGlobCharactersInPath(t *testing.T) {
 	if err := os.WriteFile(d.Joined(), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := joinedNode(d); got != name || err != nil {
+	if got, err := JoinedNode(d); got != name || err != nil {
 		t.Errorf("joined = %q, %v; want %q, nil", got, err, name)
 	}
-	aside, err := moveJoinedAside(d)
+	aside, err := MoveJoinedAside(d)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !exists(layout.Dir(aside).Node(name).NodeFile()) {
+	if !Exists(layout.Dir(aside).Node(name).NodeFile()) {
 		t.Errorf("setAside did not move the node to %s", aside)
 	}
 }
@@ -42,7 +42,7 @@ func TestDiscardKeepsFilesThatItCannotErase(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := eraseDir(dir); err == nil || !exists(file) {
-		t.Errorf("discard returned %v and kept the file: %t; want an error and true", err, exists(file))
+	if err := Erase(dir); err == nil || !Exists(file) {
+		t.Errorf("discard returned %v and kept the file: %t; want an error and true", err, Exists(file))
 	}
 }

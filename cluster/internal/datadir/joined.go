@@ -1,0 +1,76 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// asidePrefix starts the name of the subdirectory in which a remote machine keeps the files of a
+// node that has left the cluster.
+const asidePrefix = ".lost-"
+
+// MoveJoinedAside moves a remote machine's files into a subdirectory, because d itself may be a
+// mount point. The join marker moves first, which lets FinishMoveAside detect and complete an
+// interrupted move.
+func MoveJoinedAside(d layout.Dir) (aside string, err error) {
+	aside = filepath.Join(string(d), asidePrefix+time.Now().UTC().Format(AsideStamp))
+	if err := os.Mkdir(aside, 0o700); err != nil {
+		return "", err
+	}
+	if err := os.Rename(d.Joined(), filepath.Join(aside, filepath.Base(d.Joined()))); err != nil {
+		return "", err
+	}
+	return aside, FinishMoveAside(d)
+}
+
+// FinishMoveAside completes an interrupted MoveJoinedAside by moving the remaining files to the
+// subdirectory that holds the join marker.
+func FinishMoveAside(d layout.Dir) error {
+	if Exists(d.Joined()) {
+		return nil
+	}
+	entries, err := os.ReadDir(string(d))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	var aside string
+	for _, e := range entries { // sorted by name, so the newest wins
+		dir := filepath.Join(string(d), e.Name())
+		if strings.HasPrefix(e.Name(), asidePrefix) && Exists(layout.Dir(dir).Joined()) {
+			aside = dir
+		}
+	}
+	if aside == "" {
+		return nil
+	}
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), asidePrefix) || strings.HasPrefix(e.Name(), stagingPrefix) {
+			continue
+		}
+		if err := os.Rename(filepath.Join(string(d), e.Name()), filepath.Join(aside, e.Name())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// JoinedNode returns the name of the node in a remote machine's data directory, or "" if the
+// machine has not joined.
+func JoinedNode(d layout.Dir) (string, error) {
+	if !Exists(d.Joined()) {
+		return "", nil
+	}
+	files, _ := fs.Glob(os.DirFS(string(d)), "*/*/node.json") // fails only on a malformed pattern
+	if len(files) != 1 {
+		return "", fmt.Errorf("%s holds %d nodes instead of one: delete it, and the machine will join again", d, len(files))
+	}
+	f, err := layout.ReadNode(d.Node(filepath.Dir(files[0])))
+	return f.Name, err
+}

@@ -1,0 +1,37 @@
+package membership
+
+import (
+	"testing"
+
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+func TestStageOf(t *testing.T) {
+	voter, nonvoting := control.Member{ID: "it", Voter: true}, control.Member{ID: "it"}
+	runs, isReady := control.Status{ID: "it"}, control.Status{ID: "it", Ready: true}
+	for _, tc := range []struct {
+		what    string
+		replica bool
+		member  control.Member // Raft entry of the node under test
+		status  control.Status
+		want    stage
+	}{
+		{what: "no response", member: voter, want: stageUnreachable},
+		{what: "another node has its address", member: voter, status: control.Status{ID: "previous-node", Ready: true}, want: stageUnreachable},
+		{what: "new node", status: runs, want: stageNonMember},
+		{what: "removed but still reports ready", status: isReady, want: stageNonMember},
+		{what: "non-voter catching up", member: nonvoting, status: runs, want: stageNonvoter},
+		{what: "non-voter caught up", member: nonvoting, status: isReady, want: stageNonvoter},
+		{what: "voter not ready yet", member: voter, status: runs, want: stageMember},
+		{what: "ready voter", member: voter, status: isReady, want: stageReady},
+		{what: "a new read replica", replica: true, status: runs, want: stageNonMember},
+		{what: "a read replica catches up", replica: true, member: nonvoting, status: runs, want: stageMember},
+		{what: "a read replica has caught up", replica: true, member: nonvoting, status: isReady, want: stageReady},
+	} {
+		members := []control.Member{{ID: "another", Voter: true}, tc.member}
+		if got := stageOf(layout.Node{ID: "it", ReadReplica: tc.replica}, members, tc.status); got != tc.want {
+			t.Errorf("%s: got stage %q, want %q", tc.what, got, tc.want)
+		}
+	}
+}

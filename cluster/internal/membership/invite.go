@@ -1,0 +1,99 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/trust"
+)
+
+// errTokenUsed means that a single-use invitation token was presented a second time.
+var errTokenUsed = errors.New("this token was already used: each token admits one node; create another with `meridian invite`")
+
+// Invite passes a single-use join token to onToken and adds a node on the machine that presents it
+// in time. It rolls the addition back if the node does not become ready.
+func (m *Manager) Invite(ctx context.Context, place string, readReplica bool, within time.Duration, onToken func(token string)) (Addition, error) {
+	region, err := m.targetRegion(place)
+	if err != nil {
+		return Addition{}, err
+	}
+	if len(m.File.Authority) == 0 {
+		return Addition{}, errors.New("this cluster was created by an earlier release and has no certificate authority: run `meridian down` and `meridian up` to create one")
+	}
+	token := trust.NewToken(net.JoinHostPort(PeersHost(m.File), strconv.Itoa(region.Port+layout.InternalOffset)))
+	type reply struct {
+		JoinResponse
+		err error
+	}
+	var used atomic.Bool
+	requests, replies := make(chan JoinRequest), make(chan reply)
+	end, err := m.ServeJoins(token, func(req JoinRequest) (JoinResponse, error) {
+		if !used.CompareAndSwap(false, true) {
+			return JoinResponse{}, errTokenUsed
+		}
+		requests <- req
+		r := <-replies
+		return r.JoinResponse, r.err
+	})
+	if err != nil {
+		return Addition{}, fmt.Errorf("cannot listen for a machine to join %s; another invitation may be pending: %w", region.Name, err)
+	}
+	defer end(ctx)
+	onToken(token.String())
+	waitCtx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	var req JoinRequest
+	select {
+	case req = <-requests:
+	case <-waitCtx.Done():
+		if used.CompareAndSwap(false, true) {
+			return Addition{}, cmp.Or(ctx.Err(), fmt.Errorf("%w: no machine joined within %v, and the token has expired", client.ErrUnknown, within))
+		}
+		req = <-requests // a request arrived just before the deadline
+	}
+	return m.addInvited(ctx, place, readReplica, req, func(w JoinResponse, err error) { replies <- reply{w, err} })
+}
+
+// addInvited provisions a node for an invited machine, sends its files through respond, and admits
+// it. It rolls the addition back if the node does not become ready.
+func (m *Manager) addInvited(ctx context.Context, place string, readReplica bool, req JoinRequest, respond func(JoinResponse, error)) (result Addition, err error) {
+	m.Logf("received a join request from %s", req.Host)
+	unlock, err := m.LockRegion(ctx, layout.RegionOf(place))
+	if err != nil {
+		respond(JoinResponse{}, err)
+		return result, err
+	}
+	defer unlock()
+	n, err := m.provisionNew(ctx, place, readReplica, req.Host)
+	if err != nil {
+		respond(JoinResponse{}, err)
+		return result, err
+	}
+	result = Addition{Name: n.Name, ID: n.ID, ReadReplica: readReplica}
+	w, err := m.packNode(n, req.Attempt)
+	respond(w, err)
+	if err == nil {
+		err = m.admit(ctx, n)
+	}
+	if err == nil {
+		return result, nil
+	}
+	undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTimeout)
+	defer cancel()
+	undoErr := m.evict(undo, n)
+	if undoErr == nil {
+		_, undoErr = m.unregister(undo, n, true)
+	}
+	if undoErr != nil {
+		return result, fmt.Errorf("%w; node %s is still in the cluster, so run `meridian remove %s`: %w", err, n.Name, n.Name, undoErr)
+	}
+	return result, fmt.Errorf("node %s did not become ready and was removed from the cluster: %w", n.Name, err)
+}

@@ -1,0 +1,151 @@
+package membership
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/datadir"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/network"
+	"github.com/meridian-kms/meridian/region/trust"
+)
+
+// Join presents token to a cluster's coordinator host, stores the node that it receives in dir, and
+// returns the node's name. dir must be empty or absent, and stays that way if the token is
+// rejected.
+func Join(ctx context.Context, dir string, token trust.Token, req JoinRequest) (d layout.Dir, name string, err error) {
+	if d, err = client.Folder(dir); err != nil {
+		return d, "", err
+	}
+	err = datadir.Create(d, func(staged layout.Dir) error {
+		got, err := requestJoin(ctx, token, req)
+		if err != nil {
+			return err
+		}
+		name = got.Node
+		return staged.Take(got.Files)
+	})
+	if errors.Is(err, datadir.ErrExists) {
+		err = fmt.Errorf("%w: %s already holds a cluster or a node: choose another directory with --data", client.ErrUsage, d)
+	}
+	return d, name, err
+}
+
+// retryableError marks a join failure that may succeed on a retry.
+type retryableError struct{ error }
+
+// Unwrap returns the cause.
+func (l retryableError) Unwrap() error { return l.error }
+
+// busyError marks a retryable join failure from a coordinator host that did respond.
+type busyError struct{ error }
+
+// JoinWithRetry is an idempotent Join for machines that join at every startup. It retries until the
+// cluster accepts it, and reuses the node already in dir if that is still in the cluster.
+func JoinWithRetry(ctx context.Context, dir string, token trust.Token, req JoinRequest, note func(string, ...any)) (d layout.Dir, name string, err error) {
+	if d, err = client.Folder(dir); err != nil {
+		return d, "", err
+	}
+	req.Attempt = rand.Text()
+	if err := datadir.FinishMoveAside(d); err != nil {
+		return d, "", err
+	}
+	name, err = datadir.JoinedNode(d)
+	if err == nil && name != "" {
+		name, err = rejoin(ctx, d, name, token, req, note)
+	}
+	if name != "" || err != nil {
+		return d, name, err
+	}
+	for lastMessage := ""; ; {
+		if d, name, err = Join(ctx, dir, token, req); !errors.As(err, new(retryableError)) {
+			return d, name, err
+		}
+		if now := err.Error(); now != lastMessage {
+			lastMessage = now
+			note("waiting: %s", now)
+		}
+		if client.Wait(ctx, time.Second) != nil {
+			return d, "", err
+		}
+	}
+}
+
+// rejoinTimeout limits how long a restarting machine retries while the coordinator host is busy,
+// for example recovering the Region.
+const rejoinTimeout = time.Minute
+
+// rejoin asks the coordinator host whether the node in d is still in the cluster. If the Region was
+// recovered without it, rejoin moves the old files aside and stores a new node. If the coordinator
+// gives no verdict, the machine keeps its node.
+func rejoin(ctx context.Context, d layout.Dir, name string, token trust.Token, req JoinRequest, note func(string, ...any)) (string, error) {
+	f, err := layout.ReadNode(d.Node(name))
+	if err != nil {
+		return name, nil // the node reports the error itself at startup
+	}
+	req.Has = f.ID
+	reqCtx, cancel := context.WithTimeout(ctx, rejoinTimeout)
+	defer cancel()
+	for {
+		got, err := requestJoin(reqCtx, token, req)
+		switch {
+		case err == nil && len(got.Files) > 0:
+			aside, err := datadir.MoveJoinedAside(d)
+			if err != nil {
+				return "", err
+			}
+			note("node %s (%s) is no longer in the cluster. Its files were moved to %s; they contain keys, so delete them when you no longer need them", name, f.ID, aside)
+			return got.Node, datadir.Create(d, func(staged layout.Dir) error { return staged.Take(got.Files) })
+		case !errors.As(err, new(busyError)) || client.Wait(reqCtx, time.Second) != nil:
+			return name, ctx.Err()
+		}
+	}
+}
+
+// requestJoin sends a join request to the coordinator host and returns the node's files.
+func requestJoin(ctx context.Context, token trust.Token, req JoinRequest) (got JoinResponse, err error) {
+	payload, err := json.Marshal(req)
+	if err != nil {
+		return got, err
+	}
+	urlPath := joinPath
+	if req.Has != "" {
+		urlPath = rejoinPath
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+token.Addr+urlPath, bytes.NewReader(payload))
+	if err != nil {
+		return got, err
+	}
+	r.Header.Set("Authorization", token.Bearer())
+	transport := network.HTTP(req.Network)
+	transport.TLSClientConfig, transport.DisableKeepAlives = token.Client(), true
+	resp, err := (&http.Client{Transport: transport}).Do(r)
+	if err != nil {
+		return got, retryableError{fmt.Errorf("cannot reach the cluster: %w. Check that `meridian invite` is still running and that no firewall blocks this machine", err)}
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxJoinResponse+1))
+	switch {
+	case err != nil:
+		return got, retryableError{fmt.Errorf("the cluster's response was cut off; a token from `meridian invite` is now used up, so create another: %w", err)}
+	case resp.StatusCode == http.StatusConflict:
+		return got, retryableError{busyError{fmt.Errorf("the cluster rejected the join request: %s", strings.TrimSpace(string(body[:min(len(body), 1000)])))}}
+	case resp.StatusCode != http.StatusOK:
+		return got, fmt.Errorf("the cluster rejected the join request: %s", strings.TrimSpace(string(body[:min(len(body), 1000)])))
+	case len(body) > maxJoinResponse:
+		return got, fmt.Errorf("the cluster's response exceeds %d bytes", maxJoinResponse)
+	}
+	if err := json.Unmarshal(body, &got); err != nil {
+		return got, fmt.Errorf("malformed response from the cluster: %w", err)
+	}
+	return got, nil
+}

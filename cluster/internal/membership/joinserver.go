@@ -1,0 +1,236 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"github.com/meridian-kms/meridian/cluster/internal/datadir"
+	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/network"
+	"github.com/meridian-kms/meridian/region/trust"
+	"github.com/meridian-kms/meridian/region/xks"
+)
+
+// A remote machine joins by presenting a token to the coordinator host. `meridian invite` accepts
+// its token once, and the supervisor accepts its token repeatedly. The machine receives one node
+// directory, and the coordinator keeps a copy until that node responds.
+
+const (
+	joinPath = "/_meridian/join"
+	// rejoinPath is for a machine that already has a node. The response has no files if that node
+	// is still in the cluster.
+	rejoinPath      = "/_meridian/rejoin"
+	maxJoinResponse = 64 << 20 // bytes; key rings grow with each deleted key
+)
+
+// JoinRequest describes a remote machine that wants to run a node.
+type JoinRequest struct {
+	Region string `json:"region,omitempty"` // Region to join; empty to use the invitation's
+	Host   string `json:"host,omitempty"`   // address for peers; empty to use the source address
+	// Attempt is a random ID of the requesting process. A retry with the same ID may receive the
+	// same node again, because that process cannot have started the node yet.
+	Attempt string `json:"attempt,omitempty"`
+	// Has is the ID of the node whose directory the machine already holds, if any.
+	Has string `json:"has,omitempty"`
+	// Network connects to the coordinator host. Nil means TCP.
+	Network network.Network `json:"-"`
+}
+
+// JoinResponse carries a node's files to a joining machine.
+type JoinResponse struct {
+	Node  string       `json:"node"`  // node name
+	Files layout.Files `json:"files"` // contents of the machine's data directory
+}
+
+// packNode collects the files and certificate that a remote machine needs to run n. It first
+// records the join attempt in node.json, so that no other attempt gets the same node ID.
+func (m *Manager) packNode(n layout.Node, attempt string) (w JoinResponse, err error) {
+	w.Node = n.Name
+	if _, err := keyring.OpenSessions(m.Dir.SessionKey(), m.File.ID, rand.Reader); err != nil { // create the session key if no local node has done so
+		return w, err
+	}
+	if w.Files, err = m.Dir.Shared(); err != nil {
+		return w, err
+	}
+	d := m.Dir.Node(n.Name)
+	f, err := layout.ReadNode(d)
+	if err != nil {
+		return w, err
+	}
+	f.TakenBy = cmp.Or(attempt, rand.Text())
+	if err := layout.WriteNode(d, f); err != nil {
+		return w, err
+	}
+	ring := d.Ring()
+	for _, file := range []string{d.NodeFile(), ring.Root, ring.Keystore} {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return w, err
+		}
+		w.Files[path.Join(n.Name, filepath.Base(file))] = text
+	}
+	self, err := trust.Load(m.Dir, m.File, trust.Name{Role: trust.Operator})
+	if err != nil {
+		return w, err
+	}
+	w.Files[filepath.Base(m.Dir.Joined())], err = self.Grant(trust.Name{Role: trust.Node, Node: n.Name, ID: n.ID}, xks.KMSName(layout.RegionOf(n.Name)))
+	return w, err
+}
+
+// canDeliver reports whether a remote node's staged directory may be sent to this join attempt. It
+// may not if another attempt received it: that copy may have voted and then lost its disk, so
+// reusing the ID could cast a second vote.
+func (m *Manager) canDeliver(n layout.Node, attempt string) bool {
+	f, err := layout.ReadNode(m.Dir.Node(n.Name))
+	return err == nil && f.ID == n.ID && datadir.Exists(m.Dir.Node(n.Name).Keystore()) && (f.TakenBy == "" || f.TakenBy == attempt)
+}
+
+// removeDelivered erases the coordinator's copy of a remote node's directory once the node is
+// running. The supervisor and `meridian invite` may call it concurrently.
+func (m *Manager) removeDelivered(n layout.Node) error {
+	d := m.Dir.Node(n.Name)
+	if !n.Remote || !datadir.Exists(d.Keystore()) {
+		return nil
+	}
+	unlock, err := m.Dir.Lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if !datadir.Exists(d.NodeFile()) {
+		return nil
+	}
+	if err := d.Ring().Erase(); err != nil {
+		return err
+	}
+	err = os.Remove(d.NodeFile())
+	_ = os.Remove(string(d)) // succeeds only if the directory is empty
+	return err
+}
+
+// ServeJoins starts a TLS server that authenticates join requests with token and passes them to
+// handle. The returned function shuts the server down.
+func (m *Manager) ServeJoins(token trust.Token, handle func(JoinRequest) (JoinResponse, error)) (end func(context.Context), err error) {
+	_, port, err := net.SplitHostPort(token.Addr)
+	if err != nil {
+		return nil, err
+	}
+	config, err := token.Server()
+	if err != nil {
+		return nil, err
+	}
+	listener, err := network.Or(m.Network).Listen(layout.Bind(net.JoinHostPort(PeersHost(m.File), port)))
+	if err != nil {
+		return nil, err
+	}
+	known, _, _ := net.SplitHostPort(token.Addr)
+	server := httpserver.New(httpserver.Config{Names: []string{known}, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != joinPath && r.URL.Path != rejoinPath || !token.Shown(r.Header.Get("Authorization")) {
+			http.Error(w, "this token is not valid", http.StatusForbidden)
+			return
+		}
+		var req JoinRequest
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 4096)).Decode(&req); err != nil {
+			http.Error(w, "malformed join request: "+err.Error(), http.StatusBadRequest)
+			return
+		}
+		if req.Host == "" {
+			req.Host, _, _ = net.SplitHostPort(r.RemoteAddr) // RemoteAddr is always host:port
+		}
+		err := CheckHost(req.Host)
+		var resp JoinResponse
+		if err == nil {
+			resp, err = handle(req)
+		}
+		switch {
+		case errors.Is(err, errTokenUsed):
+			http.Error(w, err.Error(), http.StatusGone)
+		case err != nil:
+			http.Error(w, err.Error(), http.StatusConflict)
+		default:
+			w.Header().Set("Content-Type", "application/json")
+			_ = json.NewEncoder(w).Encode(resp) // the machine retries if the response is lost
+		}
+	})})
+	go func() { _ = server.Serve(tls.NewListener(listener, config)) }() // returns on Shutdown
+	return func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), adminTimeout)
+		defer cancel()
+		if server.Shutdown(ctx) != nil {
+			server.Close()
+		}
+	}, nil
+}
+
+// HandleJoin assigns a node to a joining machine: its staged node, a replacement for one that it
+// lost, or a new one. It fails instead of waiting for the Region's lock, so that it never delays a
+// recovery; the machine retries.
+func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (w JoinResponse, err error) {
+	region, ok := m.File.Region(req.Region)
+	if !ok {
+		return w, fmt.Errorf("the cluster has no Region %.80q: choose one with --region", req.Region)
+	}
+	if req.Has != "" {
+		listed := slices.IndexFunc(region.Nodes, func(n layout.Node) bool { return n.ID == req.Has })
+		if datadir.Exists(datadir.NodeStaging(m.Dir, region.Name)) { // a recovery that drops this node may be in progress
+			if unlock, err := m.tryLockRegion(region.Name); err != nil {
+				return w, err
+			} else {
+				unlock()
+			}
+		}
+		if listed >= 0 {
+			return JoinResponse{Node: region.Nodes[listed].Name}, nil
+		}
+	}
+	at := func(r *layout.Region) int {
+		return slices.IndexFunc(r.Nodes, func(n layout.Node) bool { return n.Remote && n.Host() == req.Host })
+	}
+	waits := func(i int) bool { return i >= 0 && m.canDeliver(region.Nodes[i], req.Attempt) }
+	if region.Bootstrapped && !waits(at(region)) {
+		if _, err := m.client().Leader(ctx, region); err != nil {
+			return w, fmt.Errorf("%w and cannot accept nodes: run `meridian status` on the coordinator host for advice", err)
+		}
+	}
+	unlock, err := m.tryLockRegion(region.Name)
+	if err != nil {
+		return w, err
+	}
+	defer unlock()
+	region, _ = m.File.Region(req.Region) // Regions are never removed
+	var n layout.Node
+	if i := at(region); i < 0 {
+		place := region.Name
+		for _, slot := range region.Awaits {
+			if slot.Host == req.Host {
+				place = slot.Name
+			}
+		}
+		n, err = m.provisionNew(ctx, place, false, req.Host)
+	} else if n = region.Nodes[i]; !waits(i) {
+		if _, err := m.client().NodeStatus(ctx, n.Name); err == nil {
+			return w, fmt.Errorf("node %s is still running at %s, so another machine cannot replace it", n.Name, req.Host)
+		}
+		if n, _, err = m.provision(ctx, n); err != nil {
+			err = fmt.Errorf("node %s needs a new ID, because it may already have run and voted at %s: %w", n.Name, req.Host, err)
+		}
+	}
+	if err != nil {
+		return w, err
+	}
+	m.Logf("assigned node %s to %s", n.Name, req.Host)
+	return m.packNode(n, req.Attempt)
+}

@@ -18,7 +18,7 @@ func createAuthority(d layout.Dir, c *layout.Cluster) (err error) {
 // one. It does nothing while any process runs, because that process could not talk to peers that
 // use TLS.
 func (c *Cluster) ensureAuthority() error {
-	if len(c.File.Authority) > 0 {
+	if len(c.snapshot().Authority) > 0 {
 		return nil
 	}
 	return c.update(func(file *layout.Cluster) error {

@@ -99,7 +99,7 @@ func (c *Cluster) backups(region string) (*backup.Manager, error) {
 		return nil, err
 	}
 	return &backup.Manager{
-		Dir: c.Dir, Name: region, Region: backupSource{c, r}, Schedule: c.File.Backups, Logf: c.Note, BeforeStep: c.beforeStep,
+		Dir: c.Dir, Name: region, Region: backupSource{c, r}, Schedule: c.snapshot().Backups, Logf: c.Note, BeforeStep: c.beforeStep,
 	}, nil
 }
 
@@ -135,4 +135,4 @@ func (s backupSource) Ring() (*keyring.Ring, error) {
 	return s.c.membership().RegionRing(&region, "")
 }
 
-func (s backupSource) Lock() (*keyring.Lock, error) { return datadir.RootLock(s.c.File) }
+func (s backupSource) Lock() (*keyring.Lock, error) { return datadir.RootLock(s.c.snapshot()) }

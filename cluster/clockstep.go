@@ -39,7 +39,7 @@ func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(v
 	if len(s.unreachable()) == len(s.regions) {
 		return fmt.Errorf("no Region responds, so the clock was not advanced: %w", s.regions[0].err)
 	}
-	base := c.File.ClockOffsetSeconds * 1000
+	base := c.snapshot().ClockOffsetSeconds * 1000
 	for _, k := range s.clocks() {
 		base = max(base, k.OffsetMillis)
 	}
@@ -121,8 +121,9 @@ type leaderOp func(ctx context.Context, rc *regionClock) error
 
 func (c *Cluster) newClockStepper() *clockStepper {
 	s := &clockStepper{}
-	for i := range c.File.Regions {
-		s.regions = append(s.regions, &regionClock{c: c, region: &c.File.Regions[i]})
+	regions := c.snapshot().Regions
+	for i := range regions {
+		s.regions = append(s.regions, &regionClock{c: c, region: &regions[i]})
 	}
 	return s
 }

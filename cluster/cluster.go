@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"sync"
+
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -13,10 +15,14 @@ var (
 	ErrUnknown = client.ErrUnknown
 )
 
-// Cluster is a handle to the cluster in a data directory, whether running or not. It is not safe
-// for concurrent use, because methods that change cluster.json replace File.
+// Cluster is a handle to the cluster in a data directory, whether running or not. Its methods are
+// safe for concurrent use, provided that Note is too and that the caller does not assign to its
+// fields meanwhile.
 type Cluster struct {
-	Dir     layout.Dir // absolute path of the data directory
+	Dir layout.Dir // absolute path of the data directory
+	// File is the most recently loaded cluster.json. Methods never modify the value that it points
+	// to, but may replace the pointer. Read the field directly only while no other goroutine is
+	// calling a method; otherwise use Client().File, which is a stable snapshot.
 	File    *layout.Cluster
 	Program process.Program
 	Note    func(format string, args ...any) // reports progress to the operator
@@ -24,6 +30,26 @@ type Cluster struct {
 	// beforeStep, if set, is called before each file change of a backup or recovery. Tests return an
 	// error to simulate a crash.
 	beforeStep func(name string) error
+}
+
+// fileMu guards the File pointer of every Cluster. It is not a field, because callers copy Cluster
+// values. It is held only to load or store the pointer.
+var fileMu sync.RWMutex
+
+// snapshot returns the most recently loaded cluster.json, which must not be modified. Successive
+// calls may return different versions.
+func (c *Cluster) snapshot() *layout.Cluster {
+	fileMu.RLock()
+	defer fileMu.RUnlock()
+	return c.File
+}
+
+// setSnapshot replaces File. The caller must hold the directory lock, so that an older version of
+// cluster.json never replaces a newer one.
+func (c *Cluster) setSnapshot(file *layout.Cluster) {
+	fileMu.Lock()
+	defer fileMu.Unlock()
+	c.File = file
 }
 
 // Open returns the existing cluster in the data directory dir. note receives progress messages.
@@ -37,7 +63,7 @@ func Open(dir string, p process.Program, note func(string, ...any)) (*Cluster, e
 
 // Client returns a query client that uses the currently loaded cluster.json.
 func (c *Cluster) Client() *client.Client {
-	return &client.Client{Dir: c.Dir, File: c.File, Note: c.Note, Network: c.Program.Network}
+	return &client.Client{Dir: c.Dir, File: c.snapshot(), Note: c.Note, Network: c.Program.Network}
 }
 
 // update performs a read-modify-write of cluster.json under the directory lock, so that changes by
@@ -58,15 +84,20 @@ func (c *Cluster) update(change func(*layout.Cluster) error) error {
 	if err := layout.WriteCluster(c.Dir, file); err != nil {
 		return err
 	}
-	c.File = file
+	c.setSnapshot(file)
 	return nil
 }
 
 // reload reads cluster.json into File.
 func (c *Cluster) reload() (*layout.Cluster, error) {
+	unlock, err := c.Dir.Lock()
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
 	file, err := layout.ReadCluster(c.Dir)
 	if err == nil {
-		c.File = file
+		c.setSnapshot(file)
 	}
 	return file, err
 }
@@ -76,7 +107,7 @@ func (c *Cluster) node(name string) process.Role { return process.Node(c.Dir, na
 // running returns the local nodes that run and are not paused, plus all remote nodes, whose state
 // is unknown.
 func (c *Cluster) running() (names []string) {
-	for _, r := range c.File.Regions {
+	for _, r := range c.snapshot().Regions {
 		for _, n := range r.Nodes {
 			if n.Remote || c.node(n.Name).Runs() {
 				names = append(names, n.Name)

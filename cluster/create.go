@@ -217,7 +217,7 @@ func (o *Options) checkHosts(c *layout.Cluster) error {
 // existing nodes are not moved.
 func (c *Cluster) warnIgnoredHosts(hosts map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(hosts)) {
-		if n, ok := c.File.Node(name); ok && n.Host() != hosts[name] {
+		if n, ok := c.snapshot().Node(name); ok && n.Host() != hosts[name] {
 			c.Note("--host %s=%s has no effect: the node is on %s", name, hosts[name], n.Host())
 		}
 	}
@@ -265,16 +265,16 @@ func writeRegion(d layout.Dir, c *layout.Cluster, r *layout.Region, lock *keyrin
 // applyOptions applies o to an existing cluster and adds new Regions. It rejects changes to the
 // node count and the removal of Regions.
 func (c *Cluster) applyOptions(o Options) error {
-	if have := len(c.File.Regions[0].Nodes); o.Nodes != 0 && !slices.ContainsFunc(c.File.Regions, func(r layout.Region) bool { return len(r.Nodes) == o.Nodes }) {
+	if have := len(c.snapshot().Regions[0].Nodes); o.Nodes != 0 && !slices.ContainsFunc(c.snapshot().Regions, func(r layout.Region) bool { return len(r.Nodes) == o.Nodes }) {
 		return fmt.Errorf("%w: the cluster in %s has %s per Region, not %d: resize it with `meridian add` or `meridian remove`, or create a new cluster in another directory with --data", ErrUsage, c.Dir, view.Count(have, "node"), o.Nodes)
 	}
 	c.warnIgnoredHosts(o.Hosts)
 	c.NoteUpgrade(context.Background())
 	added := slices.DeleteFunc(slices.Clone(o.Regions), func(name string) bool {
-		_, ok := c.File.Region(name)
+		_, ok := c.snapshot().Region(name)
 		return ok
 	})
-	if err := o.check(append(c.File.Names(), added...)); err != nil {
+	if err := o.check(append(c.snapshot().Names(), added...)); err != nil {
 		return err
 	}
 	for _, change := range []func() error{
@@ -300,7 +300,7 @@ func (c *Cluster) applyOptions(o Options) error {
 	if len(o.Regions) == 0 {
 		return nil
 	}
-	for _, name := range c.File.Names() {
+	for _, name := range c.snapshot().Names() {
 		if !slices.Contains(o.Regions, name) {
 			return fmt.Errorf("%w: the cluster in %s has the Region %s, which --regions leaves out; Regions can be added, not removed", ErrUsage, c.Dir, name)
 		}
@@ -322,8 +322,8 @@ func (c *Cluster) addRegions(names []string, hosts map[string]string) error {
 		return err
 	}
 	defer unlock()
-	next := *c.File
-	next.Regions = slices.Clone(c.File.Regions)
+	next := *c.snapshot()
+	next.Regions = slices.Clone(c.snapshot().Regions)
 	for _, name := range names {
 		next.Regions = append(next.Regions, planRegion(&next, name, freePort(&next), len(next.Regions[0].Voters()), hosts))
 	}
@@ -345,7 +345,7 @@ func (c *Cluster) addRegions(names []string, hosts map[string]string) error {
 	if err != nil {
 		return err
 	}
-	for i := len(c.File.Regions); i < len(next.Regions); i++ {
+	for i := len(c.snapshot().Regions); i < len(next.Regions); i++ {
 		r := &next.Regions[i]
 		if err := writeRegion(layout.Dir(temp), &next, r, lock); err != nil {
 			return err
@@ -365,7 +365,7 @@ func (c *Cluster) addRegions(names []string, hosts map[string]string) error {
 	if err := layout.WriteCluster(c.Dir, &next); err != nil {
 		return err
 	}
-	c.File = &next
+	c.setSnapshot(&next)
 	c.Note("added %s", strings.Join(names, ", "))
 	return nil
 }

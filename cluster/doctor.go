@@ -76,10 +76,10 @@ func programs() (f []Finding) {
 }
 
 func (c *Cluster) portFindings() Finding {
-	if err := c.checkPorts(allPorts(c.File)); err != nil {
+	if err := c.checkPorts(allPorts(c.snapshot())); err != nil {
 		return Finding{Bad, "ports", err.Error()}
 	}
-	return Finding{Good, "ports", fmt.Sprintf("no conflicts with other programs (ports from %d)", c.File.Port)}
+	return Finding{Good, "ports", fmt.Sprintf("no conflicts with other programs (ports from %d)", c.snapshot().Port)}
 }
 
 func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
@@ -89,14 +89,14 @@ func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
 		}
 		return append(f, Finding{Warning, "cluster", "not running: start it with `meridian up --detach`"})
 	}
-	for _, name := range c.File.Here() {
+	for _, name := range c.snapshot().Here() {
 		if p, ok := c.node(name).Find(); ok && !p.Paused {
 			if _, err := c.Client().NodeStatus(ctx, name); err != nil {
 				f = append(f, Finding{Bad, "node " + name, fmt.Sprintf("runs as process %d but does not respond to admin requests: %v", p.PID, err)})
 			}
 		}
 	}
-	if len(c.File.Authority) == 0 {
+	if len(c.snapshot().Authority) == 0 {
 		f = append(f, Finding{Warning, "authority", "this cluster was created by an earlier release, and its processes accept unauthenticated local connections: run `meridian down` and `meridian up` to enable mutual TLS"})
 	}
 	status, err := c.Client().Status(ctx)
@@ -124,7 +124,7 @@ func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
 // environmentFindings reports environment variables that would direct AWS clients away from the
 // cluster. An endpoint in the environment overrides the profiles of `meridian aws-config`.
 func (c *Cluster) environmentFindings(env func(string) string) (f []Finding) {
-	door := c.File.Addr(c.File.Port)
+	door := c.snapshot().Addr(c.snapshot().Port)
 	if v := env("AWS_ENDPOINT_URL"); v != "" {
 		f = append(f, Finding{Warning, "AWS_ENDPOINT_URL", fmt.Sprintf("is %s, which overrides the profiles of `meridian aws-config` for every service: unset it", v)})
 	}
@@ -138,8 +138,8 @@ func (c *Cluster) environmentFindings(env func(string) string) (f []Finding) {
 		f = append(f, Finding{Warning, "AWS_SESSION_TOKEN", "is set: clients will send it with the credentials of `meridian env`, which have no session token; unset it"})
 	}
 	proxy, none := env("HTTP_PROXY")+env("http_proxy"), env("NO_PROXY")+env("no_proxy")
-	if proxy != "" && none != "*" && !strings.Contains(none, c.File.Host) {
-		f = append(f, Finding{Warning, "HTTP_PROXY", "is set: some clients, including the AWS CLI, will use the proxy for " + c.File.Host + "; add that address to NO_PROXY"})
+	if proxy != "" && none != "*" && !strings.Contains(none, c.snapshot().Host) {
+		f = append(f, Finding{Warning, "HTTP_PROXY", "is set: some clients, including the AWS CLI, will use the proxy for " + c.snapshot().Host + "; add that address to NO_PROXY"})
 	}
 	if len(f) == 0 {
 		f = append(f, Finding{Good, "environment", "no variable directs AWS clients away from the cluster"})

@@ -39,7 +39,7 @@ func (c *Cluster) FenceLost(ctx context.Context, lost string, force bool) (f Fen
 			return f, err
 		}
 	}
-	for _, r := range c.File.Regions {
+	for _, r := range c.snapshot().Regions {
 		if r.Name == lost {
 			continue
 		}
@@ -104,7 +104,7 @@ func (c *Cluster) ForcePromote(ctx context.Context, key client.KeyName, region s
 	case !states[0].Known:
 		return result, fmt.Errorf("%s has no key %s", region, key.ID)
 	}
-	if r, ok := c.File.Region(states[0].Shared.Primary); ok && r.Name != region {
+	if r, ok := c.snapshot().Region(states[0].Shared.Primary); ok && r.Name != region {
 		if err := c.requireUnreachable(ctx, r, force); err != nil {
 			return result, fmt.Errorf("%w (UpdatePrimaryRegion moves the primary without data loss)", err)
 		}

@@ -87,7 +87,7 @@ func (c *Cluster) runAdmission(ctx context.Context) {
 
 // membership returns a Manager for one membership operation.
 func (c *Cluster) membership() *membership.Manager {
-	return &membership.Manager{Dir: c.Dir, File: c.File, Cluster: managedCluster{c}, Network: c.Program.Network, Logf: c.Note}
+	return &membership.Manager{Dir: c.Dir, File: c.snapshot(), Cluster: managedCluster{c}, Network: c.Program.Network, Logf: c.Note}
 }
 
 // managedCluster implements membership.Cluster without adding to Cluster's exported methods.
@@ -97,7 +97,7 @@ func (m managedCluster) Reload() (*layout.Cluster, error) { return m.c.reload() 
 
 func (m managedCluster) Update(change func(*layout.Cluster) error) (*layout.Cluster, error) {
 	err := m.c.update(change)
-	return m.c.File, err
+	return m.c.snapshot(), err
 }
 
 func (m managedCluster) PushLayout(ctx context.Context) { m.c.pushLayout(ctx) }

@@ -71,7 +71,7 @@ func (c *Cluster) startOne(ctx context.Context, name string) error {
 	if c.isRemote(name) { // a remote node is started by its own machine
 		return nil
 	}
-	if n, ok := c.File.Node(name); ok && !c.node(name).Lives() {
+	if n, ok := c.snapshot().Node(name); ok && !c.node(name).Lives() {
 		if err := c.checkPorts(nodePorts(*n)); err != nil { // an orphaned process could otherwise pass this node's health check
 			return err
 		}
@@ -81,7 +81,7 @@ func (c *Cluster) startOne(ctx context.Context, name string) error {
 
 // isRemote reports whether a node runs on another machine.
 func (c *Cluster) isRemote(name string) bool {
-	n, ok := c.File.Node(name)
+	n, ok := c.snapshot().Node(name)
 	return ok && n.Remote
 }
 
@@ -214,7 +214,10 @@ func (c *Cluster) awaitNodes(ctx context.Context, names []string) error {
 func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	n, _ := c.File.Node(name)
+	n, ok := c.snapshot().Node(name)
+	if !ok { // possibly removed by a concurrent call
+		return fmt.Errorf("%w: node %s is not in the cluster", ErrUsage, name)
+	}
 	for pace := client.NewPace(); ; {
 		if n.Remote {
 			if s, err := c.Client().NodeStatus(ctx, name); err == nil && s.Ready {
@@ -248,7 +251,7 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 // hasQuorum reports whether a majority of a Region's voters is running and not paused. Remote nodes
 // are assumed to be running.
 func (c *Cluster) hasQuorum(region string) bool {
-	r, ok := c.File.Region(region)
+	r, ok := c.snapshot().Region(region)
 	if !ok {
 		return false
 	}

@@ -48,7 +48,7 @@ func nodePorts(n layout.Node) []port {
 
 // allPortsFree reports whether all of the cluster's ports can be bound right now.
 func (c *Cluster) allPortsFree() bool {
-	return !slices.ContainsFunc(allPorts(c.File), func(p port) bool { return c.tryListen(p) != nil })
+	return !slices.ContainsFunc(allPorts(c.snapshot()), func(p port) bool { return c.tryListen(p) != nil })
 }
 
 // portsGrace is how long to wait for a busy port. The kernel releases a killed process's ports only
@@ -81,7 +81,7 @@ func (c *Cluster) checkPorts(ports []port) error {
 	if n := len(held) - len(names); n > 0 {
 		what += fmt.Sprintf(" and %d more", n)
 	}
-	free := max(c.File.Port, firstUnprivilegedPort) + suggestedPortOffset
+	free := max(c.snapshot().Port, firstUnprivilegedPort) + suggestedPortOffset
 	elsewhere := fmt.Sprintf("`meridian up --port %d`, or `meridian serve --listen %s:%[1]d`", free, DefaultHost)
 	err := c.tryListen(held[0])
 	if err != nil && !errors.Is(err, syscall.EADDRINUSE) {
@@ -95,7 +95,7 @@ func (c *Cluster) checkPorts(ports []port) error {
 	defer cancel()
 	if o, err := frontdoor.Ask(reqCtx, c.Client()); err == nil && o.Folder != "" && o.Folder != string(c.Dir) {
 		return fmt.Errorf("another cluster runs on %s; nothing was changed. Stop it with `meridian down --data %s`, or choose another port: %s",
-			c.File.Addr(c.File.Port), view.Quoted(o.Folder), elsewhere)
+			c.snapshot().Addr(c.snapshot().Port), view.Quoted(o.Folder), elsewhere)
 	}
 	_, first, _ := net.SplitHostPort(held[0].addr)
 	return fmt.Errorf("taken by another program: %s; nothing was changed. See which with `ss -ltnp 'sport = :%s'` (or `lsof -i :%s`), or choose another port: %s",
@@ -105,11 +105,11 @@ func (c *Cluster) checkPorts(ports []port) error {
 // movePorts shifts all ports of a stopped cluster so that the front door listens on to; 0 is a
 // no-op. It rejects a cluster that other machines can join, because they store its addresses.
 func (c *Cluster) movePorts(to int) error {
-	if to == 0 || to == c.File.Port {
+	if to == 0 || to == c.snapshot().Port {
 		return nil
 	}
-	if c.File.ListenPeers != "" || len(c.File.Here()) < len(c.File.Nodes()) {
-		return fmt.Errorf("%w: cannot change the ports of the cluster in %s, because other machines depend on them; keep port %d", ErrUsage, c.Dir, c.File.Port)
+	if c.snapshot().ListenPeers != "" || len(c.snapshot().Here()) < len(c.snapshot().Nodes()) {
+		return fmt.Errorf("%w: cannot change the ports of the cluster in %s, because other machines depend on them; keep port %d", ErrUsage, c.Dir, c.snapshot().Port)
 	}
 	move := func(f *layout.Cluster) error {
 		by := to - f.Port
@@ -129,7 +129,7 @@ func (c *Cluster) movePorts(to int) error {
 		}
 		return c.checkPorts(allPorts(f))
 	}
-	from := c.File.Port
+	from := c.snapshot().Port
 	if err := c.changeStopped("--port", move); err != nil {
 		return err
 	}
@@ -159,7 +159,7 @@ func withHost(host, addr string) string {
 // checkStartPorts checks the ports needed to start the cluster. After the first successful start it
 // checks only the front door's, so that one node's port conflict does not block the other nodes.
 func (c *Cluster) checkStartPorts() error {
-	return c.checkPorts(slices.DeleteFunc(allPorts(c.File), func(p port) bool { return p.owner != "" && c.everBootstrapped() }))
+	return c.checkPorts(slices.DeleteFunc(allPorts(c.snapshot()), func(p port) bool { return p.owner != "" && c.everBootstrapped() }))
 }
 
 // portOwner returns the cluster process that should listen on p.

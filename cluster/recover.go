@@ -189,14 +189,14 @@ func (r *recoverer) chooseSource(ctx context.Context) (best survivor, err error)
 // emptySource returns the state of a Region without keys, with a newly generated key ring.
 func (r *recoverer) emptySource() (s survivor, err error) {
 	s.file = filepath.Join(r.temp, "empty")
-	if s.ring, err = keyring.New(r.File.ID, r.region.Name, rand.Reader); err != nil {
+	if s.ring, err = keyring.New(r.snapshot().ID, r.region.Name, rand.Reader); err != nil {
 		return s, err
 	}
 	out, err := os.OpenFile(s.file, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return s, err
 	}
-	s.meta, err = rebirth.Empty(r.File.ID, r.region.Name, s.file+".scratch", out)
+	s.meta, err = rebirth.Empty(r.snapshot().ID, r.region.Name, s.file+".scratch", out)
 	return s, errors.Join(err, out.Close())
 }
 
@@ -206,9 +206,9 @@ func (r *recoverer) backup(ctx context.Context) (s survivor, err error) {
 		switch {
 		case b.Region != r.region.Name:
 			return fmt.Errorf("%w: %s is a backup of %s, not of %s", ErrUsage, b.File, b.Region, r.region.Name)
-		case !backup.BelongsTo(b, r.File) && !r.from.Force:
+		case !backup.BelongsTo(b, r.snapshot()) && !r.from.Force:
 			return fmt.Errorf("%s is a backup of cluster %s, but this is cluster %s: use --force if this cluster was restored from that one",
-				b.File, b.ClusterID, r.File.ID)
+				b.File, b.ClusterID, r.snapshot().ID)
 		}
 		return nil
 	}
@@ -281,7 +281,7 @@ func (r *recoverer) extract(_ context.Context, s *survivor, n layout.Node) error
 	if err != nil {
 		return err
 	}
-	if f.ClusterID != r.File.ID || f.Name != s.name {
+	if f.ClusterID != r.snapshot().ID || f.Name != s.name {
 		return fmt.Errorf("%s is the directory of node %s of cluster %s", d, f.Name, f.ClusterID)
 	}
 	if f.Joining {
@@ -295,13 +295,13 @@ func (r *recoverer) extract(_ context.Context, s *survivor, n layout.Node) error
 		return err
 	}
 	s.current = f.ID == n.ID
-	s.meta, err = rebirth.Extract(d, r.File.ID, r.region.Name, s.file+".scratch", out)
+	s.meta, err = rebirth.Extract(d, r.snapshot().ID, r.region.Name, s.file+".scratch", out)
 	return errors.Join(err, out.Close())
 }
 
 // replay writes the initial snapshot of the Region's next life to file.
 func (r *recoverer) replay(s survivor, file string, o keystore.Origin) (done backup.Restored, err error) {
-	o.ClusterID, o.Domain = r.File.ID, rebirth.Domain(r.region.Name)
+	o.ClusterID, o.Domain = r.snapshot().ID, rebirth.Domain(r.region.Name)
 	if s.rings != nil {
 		return s.rings.Restore(s.backup, file, o)
 	}
@@ -314,7 +314,7 @@ func (r *recoverer) replay(s survivor, file string, o keystore.Origin) (done bac
 		return done, fmt.Errorf("state of %s: %w", cmp.Or(s.name, "an empty Region"), err)
 	}
 	if !r.from.Empty { // an empty Region's ring has no ancestors
-		done.Lineage, err = backup.Lineage(done.Ring, s.ring, r.File, file)
+		done.Lineage, err = backup.Lineage(done.Ring, s.ring, r.snapshot(), file)
 	}
 	return done, err
 }
@@ -350,7 +350,7 @@ func (r *recoverer) rebuild(best survivor, until keystore.Origin) error {
 		next.Nodes[i].ID = uuid.NewString()
 	}
 	staged := layout.Dir(filepath.Join(r.temp, "nodes"))
-	if err := writeSeededNodes(staged, r.File, next, restored.Ring, file, restored.Meta); err != nil {
+	if err := writeSeededNodes(staged, r.snapshot(), next, restored.Ring, file, restored.Meta); err != nil {
 		return err
 	}
 	r.result.Source, r.result.Life, r.result.Seq = cmp.Or(best.name, best.backup.File), next.Life, restored.Meta.Seq
@@ -386,7 +386,7 @@ func (r *recoverer) keepLocalNodes(next *layout.Region) {
 		next.Nodes = append(next.Nodes, n)
 	}
 	if len(next.Nodes) == 0 {
-		membership.AddStandIn(r.File, next)
+		membership.AddStandIn(r.snapshot(), next)
 	}
 }
 

@@ -68,7 +68,7 @@ func (c *Cluster) runRemoteSync(ctx context.Context) {
 // reloaded returns a new handle with the current cluster.json, for use by one goroutine. If the
 // file cannot be read, the handle keeps c's copy.
 func (c *Cluster) reloaded() *Cluster {
-	own := &Cluster{Dir: c.Dir, File: c.File, Program: c.Program, Note: c.Note}
+	own := &Cluster{Dir: c.Dir, File: c.snapshot(), Program: c.Program, Note: c.Note}
 	if file, err := layout.ReadCluster(c.Dir); err == nil {
 		own.File = file
 	}
@@ -99,7 +99,7 @@ func (c *Cluster) sendShared(ctx context.Context, name string, files layout.File
 // connectSynced connects to a node that is about to reload its configuration. A remote node is
 // first sent the current shared files.
 func (c *Cluster) connectSynced(ctx context.Context, name string) (*control.Client, error) {
-	if n, ok := c.File.Node(name); ok && n.Remote {
+	if n, ok := c.snapshot().Node(name); ok && n.Remote {
 		files, err := c.Dir.Shared()
 		if err == nil {
 			err = c.sendShared(ctx, name, files)

@@ -18,11 +18,11 @@ func (c *Cluster) checkLag(p *lagprofile.Profile) error {
 	if err := p.Validate(); err != nil {
 		return fmt.Errorf("%w: lag profile: %w", ErrUsage, err)
 	}
-	known := append(c.File.Names(), lagprofile.Any)
+	known := append(c.snapshot().Names(), lagprofile.Any)
 	for _, r := range p.Links {
 		for _, name := range []string{r.From, r.To} {
 			if !slices.Contains(known, name) {
-				return fmt.Errorf("%w: the lag profile names the Region %q, which the cluster does not have: %s", ErrUsage, name, strings.Join(c.File.Names(), ", "))
+				return fmt.Errorf("%w: the lag profile names the Region %q, which the cluster does not have: %s", ErrUsage, name, strings.Join(c.snapshot().Names(), ", "))
 			}
 		}
 	}
@@ -32,7 +32,7 @@ func (c *Cluster) checkLag(p *lagprofile.Profile) error {
 // PauseSync pauses or resumes cross-Region replication for one Region, or for all if region is
 // empty. Requests are still served. It returns once every running node has applied the change.
 func (c *Cluster) PauseSync(ctx context.Context, region string, paused bool) error {
-	names := c.File.Names()
+	names := c.snapshot().Names()
 	if region != "" {
 		if _, err := c.Client().Region(region); err != nil {
 			return err

@@ -39,12 +39,12 @@ func applyRootKey(provider string) func(*layout.Cluster) error {
 
 // changeRootKey re-encrypts the local root keys of a stopped cluster with another provider.
 func (c *Cluster) changeRootKey(provider string) error {
-	before := c.File.RootKey
-	if err := c.changeStopped("--root-key", applyRootKey(provider)); err != nil || c.File.RootKey == before {
+	before := c.snapshot().RootKey
+	if err := c.changeStopped("--root-key", applyRootKey(provider)); err != nil || c.snapshot().RootKey == before {
 		return err
 	}
-	lock, err := datadir.RootLock(c.File)
-	for _, name := range c.File.Here() {
+	lock, err := datadir.RootLock(c.snapshot())
+	for _, name := range c.snapshot().Here() {
 		if err != nil {
 			break
 		}

@@ -97,11 +97,11 @@ func (c *Cluster) changeSchedule(s Schedule) error {
 // verifies it with a trial restore, and removes expired backups and rings. A Region whose backup
 // fails keeps its old ones, and does not stop the other Regions.
 func (c *Cluster) BackUpAll(ctx context.Context) (made []BackupInfo, err error) {
-	if c.File.Backups == nil {
+	if c.snapshot().Backups == nil {
 		return nil, fmt.Errorf("%w: no backup schedule is set: run `meridian backup REGION FILE`, or `meridian up --backup-to PLACE` for daily backups of all Regions", ErrUsage)
 	}
 	var errs []error
-	for _, region := range c.File.Names() {
+	for _, region := range c.snapshot().Names() {
 		m, err := c.backups(region)
 		if err != nil {
 			return made, err

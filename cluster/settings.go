@@ -167,8 +167,8 @@ func (d Decisions) apply(f *layout.Cluster) error {
 // changeStopped applies a settings change to cluster.json. If the change has any effect, the
 // cluster must be stopped; flags names the settings in that error.
 func (c *Cluster) changeStopped(flags string, apply func(*layout.Cluster) error) error {
-	next := *c.File
-	if err := apply(&next); err != nil || reflect.DeepEqual(&next, c.File) {
+	next := *c.snapshot()
+	if err := apply(&next); err != nil || reflect.DeepEqual(&next, c.snapshot()) {
 		return err
 	}
 	if c.anyRunning() {

@@ -78,7 +78,7 @@ type supervisor struct {
 // startNodes starts all stopped local nodes and leaves running ones alone. A node that fails to
 // start does not block the others.
 func (s *supervisor) startNodes() {
-	for _, name := range s.c.File.Here() {
+	for _, name := range s.c.snapshot().Here() {
 		cmd, err := s.c.spawn(name)
 		if err != nil {
 			s.c.Note("cannot start node %s: %v", name, err)

@@ -63,7 +63,7 @@ func (c *Cluster) releaseDead() error {
 // startMissing starts the stopped local nodes of a cluster whose supervisor is running.
 func (c *Cluster) startMissing(ctx context.Context) error {
 	var missing []string
-	for _, name := range c.File.Here() {
+	for _, name := range c.snapshot().Here() {
 		if !c.node(name).Lives() {
 			missing = append(missing, name)
 		}
@@ -103,7 +103,7 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 			if err := c.markLevel(ctx); err != nil {
 				return err
 			}
-			return errors.Join(c.incompleteError(ctx, noQuorum), c.syncClocks(ctx, slices.DeleteFunc(c.File.Names(), func(name string) bool { return slices.Contains(noQuorum, name) })...))
+			return errors.Join(c.incompleteError(ctx, noQuorum), c.syncClocks(ctx, slices.DeleteFunc(c.snapshot().Names(), func(name string) bool { return slices.Contains(noQuorum, name) })...))
 		}
 		if now := strings.Join(missing, ", "); now != lastMessage && time.Since(start) > time.Second {
 			lastMessage = now
@@ -157,7 +157,7 @@ func (c *Cluster) awaitLevels(ctx context.Context) {
 // levelUpgradePending reports whether all nodes of some Region support a higher feature level than
 // the active one.
 func (c *Cluster) levelUpgradePending(ctx context.Context) bool {
-	return slices.ContainsFunc(c.File.Regions, func(r layout.Region) bool {
+	return slices.ContainsFunc(c.snapshot().Regions, func(r layout.Region) bool {
 		statuses := c.Client().Statuses(ctx, &r)
 		for _, s := range statuses {
 			if s.KnownLevel <= s.FeatureLevel {
@@ -171,14 +171,14 @@ func (c *Cluster) levelUpgradePending(ctx context.Context) bool {
 // everBootstrapped reports whether any Region has been bootstrapped, that is, whether this is not
 // the first start.
 func (c *Cluster) everBootstrapped() bool {
-	return slices.ContainsFunc(c.File.Regions, func(r layout.Region) bool { return r.Bootstrapped })
+	return slices.ContainsFunc(c.snapshot().Regions, func(r layout.Region) bool { return r.Bootstrapped })
 }
 
 // readiness returns the components that are not ready yet, and the Regions that lack a quorum until
 // an operator intervenes. It adds exited nodes to lost.
 func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing, noQuorum []string, err error) {
 	ready := "/_meridian/ready"
-	for _, r := range c.File.Regions {
+	for _, r := range c.snapshot().Regions {
 		if r.Bootstrapped && len(r.Here()) == 0 { // all nodes are remote, and their machines may be off
 			ready = "/_meridian/health"
 			continue
@@ -207,7 +207,7 @@ func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing,
 		}
 		missing = append(missing, c.unreadyOf(ctx, r, lost)...)
 	}
-	if len(missing) == 0 && !c.probe(ctx, c.File.Addr(c.File.Port), ready) {
+	if len(missing) == 0 && !c.probe(ctx, c.snapshot().Addr(c.snapshot().Port), ready) {
 		missing = append(missing, "the front door"+c.portConflictHint())
 	}
 	return missing, noQuorum, nil
@@ -219,7 +219,7 @@ func (c *Cluster) portConflictHint() string {
 	if !strings.Contains(process.Front(c.Dir).LastWords(), syscall.EADDRINUSE.Error()) {
 		return ""
 	}
-	return ", because another program has taken " + c.File.Addr(c.File.Port)
+	return ", because another program has taken " + c.snapshot().Addr(c.snapshot().Port)
 }
 
 // unreadyOf lists the components of a Region that AwaitReady still waits for. lost holds the exited
@@ -256,7 +256,7 @@ func (c *Cluster) markBootstrapped(lost map[string]bool) error {
 	late := func(r layout.Region) bool {
 		return !r.Bootstrapped && !slices.ContainsFunc(r.Names(), func(name string) bool { return lost[name] })
 	}
-	if !slices.ContainsFunc(c.File.Regions, late) {
+	if !slices.ContainsFunc(c.snapshot().Regions, late) {
 		return nil
 	}
 	return c.update(func(file *layout.Cluster) error {

@@ -15,12 +15,12 @@ import (
 // upgradeWarning describes the irreversible feature level upgrade that this binary will perform,
 // and how to keep a rollback path. It is empty if no upgrade is pending.
 func (c *Cluster) upgradeWarning(ctx context.Context) string {
-	if c.File.Level >= keyengine.FeatureLevel {
+	if c.snapshot().Level >= keyengine.FeatureLevel {
 		return ""
 	}
 	var old []string
 	least := uint32(keyengine.FeatureLevel)
-	for _, r := range c.File.Regions {
+	for _, r := range c.snapshot().Regions {
 		if level := c.levelOf(ctx, &r); level > 0 && level < keyengine.FeatureLevel {
 			old, least = append(old, r.Name), min(least, level)
 		}
@@ -63,7 +63,7 @@ func (c *Cluster) levelOf(ctx context.Context, r *layout.Region) (level uint32) 
 // markLevel records in cluster.json that all Regions have reached this binary's feature level, so
 // that later starts skip the check.
 func (c *Cluster) markLevel(ctx context.Context) error {
-	if c.File.Level >= keyengine.FeatureLevel || slices.ContainsFunc(c.File.Regions, func(r layout.Region) bool { return c.levelOf(ctx, &r) < keyengine.FeatureLevel }) {
+	if c.snapshot().Level >= keyengine.FeatureLevel || slices.ContainsFunc(c.snapshot().Regions, func(r layout.Region) bool { return c.levelOf(ctx, &r) < keyengine.FeatureLevel }) {
 		return nil
 	}
 	return c.update(func(f *layout.Cluster) error {

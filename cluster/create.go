@@ -152,7 +152,7 @@ func (c *Cluster) create(o Options) (err error) {
 			return err
 		}
 		return layout.WriteCluster(staged, c.File)
-	})
+	}, nil)
 	if err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func Restore(ctx context.Context, dir string, o RestoreOptions, p process.Progra
 	err = datadir.Create(d, func(staged layout.Dir) error {
 		r.staged = staged
 		return r.run(ctx)
-	})
+	}, o.beforeStep)
 	switch {
 	case errors.Is(err, datadir.ErrExists):
 		return nil, nil, fmt.Errorf("%w: %s already holds a cluster: restore to another directory with --data", ErrUsage, d)

@@ -22,7 +22,10 @@ var ErrExists = errors.New("the directory already holds a cluster")
 // Create populates the data directory d with everything that fill writes, or with
 // nothing. An existing empty directory is filled in place, because it may be a mount point or a
 // shell's working directory. A concurrent caller blocks and then gets ErrExists.
-func Create(d layout.Dir, fill func(layout.Dir) error) (err error) {
+//
+// Create first rolls back any earlier call that was killed. beforeStep, if not nil, is called before
+// each rename into d, so that tests can simulate a crash.
+func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name string) error) (err error) {
 	if err := os.MkdirAll(filepath.Dir(string(d)), 0o755); err != nil {
 		return err
 	}
@@ -44,44 +47,128 @@ func Create(d layout.Dir, fill func(layout.Dir) error) (err error) {
 	if Exists(d.ClusterFile()) {
 		return ErrExists
 	}
+	if err := rollBackAll(d); err != nil {
+		return err
+	}
 	entries, err := os.ReadDir(string(d))
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), asidePrefix) {
-			continue
-		}
-		if !strings.HasPrefix(e.Name(), stagingPrefix) {
+		if !strings.HasPrefix(e.Name(), asidePrefix) {
 			return fmt.Errorf("%w: %s is not empty and holds no cluster: empty it, or choose another directory with --data; nothing was changed", client.ErrUsage, d)
-		}
-		if err := Erase(filepath.Join(string(d), e.Name())); err != nil {
-			return err
 		}
 	}
 	temp, err := os.MkdirTemp(string(d), stagingPrefix+"*")
 	if err != nil {
 		return err
 	}
-	defer Erase(temp)
-	staged := layout.Dir(filepath.Join(temp, "cluster"))
-	if err := os.Mkdir(string(staged), 0o700); err != nil {
+	s := staging{target: d, dir: temp}
+	defer s.rollBack() // best effort: the next call retries
+	if err := os.Mkdir(string(s.contents()), 0o700); err != nil {
 		return err
 	}
-	if err := fill(staged); err != nil {
+	if err := fill(s.contents()); err != nil {
 		return err
 	}
-	if entries, err = os.ReadDir(string(staged)); err != nil {
+	return s.install(beforeStep)
+}
+
+// RollBack undoes any Create that was killed before it committed, and erases its temporary files.
+// A missing directory is not an error.
+func RollBack(d layout.Dir) error {
+	if !Exists(string(d)) {
+		return nil
+	}
+	unlock, err := d.Lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return rollBackAll(d)
+}
+
+// rollBackAll is RollBack for a caller that holds the directory lock.
+func rollBackAll(d layout.Dir) error {
+	entries, err := os.ReadDir(string(d))
+	if err != nil {
 		return err
 	}
 	for _, e := range entries {
-		if path := filepath.Join(string(staged), e.Name()); path != staged.ClusterFile() {
-			if err := os.Rename(path, filepath.Join(string(d), e.Name())); err != nil {
+		if strings.HasPrefix(e.Name(), stagingPrefix) {
+			if err := (staging{target: d, dir: filepath.Join(string(d), e.Name())}).rollBack(); err != nil {
 				return err
 			}
 		}
 	}
-	return os.Rename(staged.ClusterFile(), d.ClusterFile()) // commit point: cluster.json marks the directory as a cluster
+	return nil
+}
+
+// staging is the temporary directory of one Create call.
+type staging struct {
+	target layout.Dir
+	dir    string
+}
+
+// contents is the directory whose entries install moves to the target.
+func (s staging) contents() layout.Dir { return layout.Dir(filepath.Join(s.dir, "cluster")) }
+
+// undoLog is the file that lists those entries, one name per line, from before the first rename.
+func (s staging) undoLog() string { return filepath.Join(s.dir, "undo.log") }
+
+// install moves the staged entries to the target. Renaming cluster.json comes last and is the commit
+// point.
+func (s staging) install(beforeStep func(name string) error) error {
+	entries, err := os.ReadDir(string(s.contents()))
+	if err != nil {
+		return err
+	}
+	commit := filepath.Base(s.target.ClusterFile())
+	var names []string
+	for _, e := range entries {
+		if e.Name() != commit {
+			names = append(names, e.Name())
+		}
+	}
+	if err := layout.WriteText(s.undoLog(), []byte(strings.Join(names, "\n")), 0o600); err != nil {
+		return err
+	}
+	for _, name := range append(names, commit) {
+		if beforeStep != nil {
+			if err := beforeStep("install " + name); err != nil {
+				return err
+			}
+		}
+		if err := os.Rename(filepath.Join(string(s.contents()), name), filepath.Join(string(s.target), name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rollBack moves the entries of an uncommitted install back and erases the staging directory. After
+// the commit it leaves the target alone, even if the target has since lost its cluster.json.
+func (s staging) rollBack() error {
+	if Exists(s.undoLog()) && Exists(s.contents().ClusterFile()) && !Exists(s.target.ClusterFile()) {
+		names, err := os.ReadFile(s.undoLog())
+		if err != nil {
+			return err
+		}
+		for name := range strings.SplitSeq(string(names), "\n") {
+			staged := filepath.Join(string(s.contents()), name)
+			if Exists(staged) { // not installed, so a target entry with this name is not ours
+				continue
+			}
+			if err := os.Rename(filepath.Join(string(s.target), name), staged); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+		// Otherwise, entries missing after an interrupted Erase would look installed.
+		if err := os.Remove(s.undoLog()); err != nil {
+			return err
+		}
+	}
+	return Erase(s.dir)
 }
 
 // Exists reports whether path names an accessible file or directory.

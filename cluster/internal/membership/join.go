@@ -33,7 +33,7 @@ func Join(ctx context.Context, dir string, token trust.Token, req JoinRequest) (
 		}
 		name = got.Node
 		return staged.Take(got.Files)
-	})
+	}, nil)
 	if errors.Is(err, datadir.ErrExists) {
 		err = fmt.Errorf("%w: %s already holds a cluster or a node: choose another directory with --data", client.ErrUsage, d)
 	}
@@ -56,6 +56,9 @@ func JoinWithRetry(ctx context.Context, dir string, token trust.Token, req JoinR
 		return d, "", err
 	}
 	req.Attempt = rand.Text()
+	if err := datadir.RollBack(d); err != nil { // a partly installed node must not count as joined
+		return d, "", err
+	}
 	if err := datadir.FinishMoveAside(d); err != nil {
 		return d, "", err
 	}
@@ -104,7 +107,7 @@ func rejoin(ctx context.Context, d layout.Dir, name string, token trust.Token, r
 				return "", err
 			}
 			note("node %s (%s) is no longer in the cluster. Its files were moved to %s; they contain keys, so delete them when you no longer need them", name, f.ID, aside)
-			return got.Node, datadir.Create(d, func(staged layout.Dir) error { return staged.Take(got.Files) })
+			return got.Node, datadir.Create(d, func(staged layout.Dir) error { return staged.Take(got.Files) }, nil)
 		case !errors.As(err, new(busyError)) || client.Wait(reqCtx, time.Second) != nil:
 			return name, ctx.Err()
 		}

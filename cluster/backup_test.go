@@ -59,17 +59,17 @@ func TestBackupAndRestore(t *testing.T) {
 		b, err := os.ReadFile(eastFile)
 		must(t, err)
 		for text, bytes := range map[string][]byte{
-			"in the frame at byte ":     slices.Concat(b[:len(b)/2], []byte{b[len(b)/2] ^ 1}, b[len(b)/2+1:]),
-			"use another backup":        b[:len(b)*2/3],
-			"goes on after its trailer": append(slices.Clone(b), "more"...),
-			"is damaged, or no backup":  nil,
+			"in the frame at byte ":             slices.Concat(b[:len(b)/2], []byte{b[len(b)/2] ^ 1}, b[len(b)/2+1:]),
+			"use another backup":                b[:len(b)*2/3],
+			"unexpected data after its trailer": append(slices.Clone(b), "more"...),
+			"is damaged, or no backup":          nil,
 			"the snapshot has format 99, this program reads up to 2: written by a newer version of meridian: restore it with the version": slices.Concat(b[:8], []byte{99}, b[9:]),
 		} {
 			must(t, os.WriteFile(spoilt, bytes, 0o600))
 			refuses(text, cluster.RestoreOptions{Backups: []string{spoilt}, Keys: rings})
 		}
 		refuses("both backups of "+east, cluster.RestoreOptions{Backups: []string{eastFile, eastFile}, Keys: rings})
-		refuses("it ends with record", cluster.RestoreOptions{Backups: []string{eastFile}, Keys: rings, Until: []string{east + "=999999"}})
+		refuses("the event log ends with record", cluster.RestoreOptions{Backups: []string{eastFile}, Keys: rings, Until: []string{east + "=999999"}})
 		refuses("no Region has a log record at or before that time", cluster.RestoreOptions{Backups: []string{eastFile}, Keys: rings, Until: []string{"1999-01-01T00:00:00Z"}})
 		refuses("neither a time", cluster.RestoreOptions{Backups: []string{eastFile}, Keys: rings, Until: []string{"yesterday"}})
 		refuses("a backup does not hold it", cluster.RestoreOptions{Backups: []string{eastFile}})

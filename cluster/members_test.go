@@ -184,7 +184,7 @@ func TestReadReplica(t *testing.T) {
 		leader := c.Leader(east)
 		followers := followers(leader)
 		must(t, c.Kill(ctx, followers[1]))
-		wantError(t, second(c.Remove(ctx, followers[0], false)), nil, "of the 2 voters that it would leave only 1 answer")
+		wantError(t, second(c.Remove(ctx, followers[0], false)), nil, "2 voters would remain, with only 1 reachable")
 		must(t, c.Start(ctx, followers[1]))
 
 		// A replaced read replica stays a read replica.

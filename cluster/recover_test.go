@@ -107,7 +107,7 @@ func TestRecoverFromReadReplica(t *testing.T) {
 		must(t, err)
 		others := followers(c.Leader(east))
 		must(t, c.Kill(ctx, others[0]))
-		wantError(t, second(c.Remove(ctx, others[1], false)), nil, "only 1 answer")
+		wantError(t, second(c.Remove(ctx, others[1], false)), nil, "only 1 reachable")
 		must(t, c.Start(ctx, others[0]))
 		c.Sound()
 	})

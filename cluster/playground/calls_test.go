@@ -11,34 +11,35 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// try makes a call as the page does.
+// try sends a KMS request through the console's "try" endpoint.
 func (v visitor) try(call page.Try) (t page.Tried) {
 	v.Helper()
 	body, err := json.Marshal(call)
 	if err != nil {
 		v.Fatal(err)
 	}
-	v.ask("try", string(body), &t)
+	v.request("try", string(body), &t)
 	return t
 }
 
-// TestTry encrypts in one Region and decrypts in another. A stranger cannot, is told as little as at AWS, and the page knows why.
+// TestTry encrypts in one Region and decrypts in another. It also checks that another account is
+// denied with AWS's uninformative error, while the console can explain the denial.
 func TestTry(t *testing.T) {
 	visit(t, func(v visitor) {
-		s := v.until("the replica is there", func(s *shown) bool {
+		s := v.waitFor("the replica is there", func(s *liveState) bool {
 			m := s.Keys.Value.Rows[0].Members[1]
 			return m != nil && m.State == "Enabled"
 		})
 		key := s.Keys.Value.Rows[0].Key
-		made := v.try(page.Try{Region: "us-east-1", Call: "Encrypt", Input: fmt.Appendf(nil, `{"KeyId":%q,"Plaintext":"aGVsbG8="}`, key)})
-		var sealed struct{ CiphertextBlob json.RawMessage }
-		if err := json.Unmarshal(made.Output, &sealed); err != nil {
-			t.Fatal(err, made.Answer)
+		encrypted := v.try(page.Try{Region: "us-east-1", Call: "Encrypt", Input: fmt.Appendf(nil, `{"KeyId":%q,"Plaintext":"aGVsbG8="}`, key)})
+		var output struct{ CiphertextBlob json.RawMessage }
+		if err := json.Unmarshal(encrypted.Output, &output); err != nil {
+			t.Fatal(err, encrypted.Answer)
 		}
-		decrypt := page.Try{Region: "eu-west-1", Call: "Decrypt", Input: fmt.Appendf(nil, `{"CiphertextBlob":%s}`, sealed.CiphertextBlob)}
-		opened := v.try(decrypt)
-		if !strings.Contains(opened.Answer, `"Plaintext":"aGVsbG8="`) || !strings.Contains(opened.Request, "Authorization: AWS4-HMAC-SHA256 Credential=test/") {
-			t.Errorf("said:\n%s\n\nheard:\n%s", opened.Request, opened.Answer)
+		decrypt := page.Try{Region: "eu-west-1", Call: "Decrypt", Input: fmt.Appendf(nil, `{"CiphertextBlob":%s}`, output.CiphertextBlob)}
+		decrypted := v.try(decrypt)
+		if !strings.Contains(decrypted.Answer, `"Plaintext":"aGVsbG8="`) || !strings.Contains(decrypted.Request, "Authorization: AWS4-HMAC-SHA256 Credential=test/") {
+			t.Errorf("said:\n%s\n\nheard:\n%s", decrypted.Request, decrypted.Answer)
 		}
 
 		decrypt.Key, decrypt.Secret = "111122223333", "guessed"
@@ -46,23 +47,23 @@ func TestTry(t *testing.T) {
 			t.Errorf("with a wrong secret: %s", got.Answer)
 		}
 		decrypt.Secret = "test"
-		refused := v.try(decrypt)
+		denied := v.try(decrypt)
 		var records []json.RawMessage
-		if v.ask("calls?failed=1&key="+key, "", &records); len(records) != 1 {
+		if v.request("calls?failed=1&key="+key, "", &records); len(records) != 1 {
 			t.Fatalf("refused: %s", records)
 		}
 		r, err := audit.Parse(string(records[0]))
-		if err != nil || r.Event.RequestID != refused.RequestID || !strings.Contains(r.Event.ErrorText, "the resource does not exist in this Region") {
+		if err != nil || r.Event.RequestID != denied.RequestID || !strings.Contains(r.Event.ErrorText, "the resource does not exist in this Region") {
 			t.Errorf("%v %s", err, records[0])
 		}
-		question := fmt.Sprintf(`"region":"eu-west-1","principal":%q,"action":"kms:Decrypt","key":%q`, r.Event.Identity.ARN, r.Event.Resources[0].ARN)
+		query := fmt.Sprintf(`"region":"eu-west-1","principal":%q,"action":"kms:Decrypt","key":%q`, r.Event.Identity.ARN, r.Event.Resources[0].ARN)
 		var why control.Reasons
-		if v.ask("why", "{"+question+"}", &why); why.Allowed || len(why.Near) != 1 || !strings.Contains(why.Message, "no resource-based policies allow access") {
+		if v.request("why", "{"+query+"}", &why); why.Allowed || len(why.Near) != 1 || !strings.Contains(why.Message, "no resource-based policies allow access") {
 			t.Errorf("why: %+v", why)
 		}
-		past := strings.Replace(question, "111122223333", "000000000000", 1) + `,"seq":1`
-		if status, answer := v.Answer(v.Context(), "why", []byte("{"+past+"}")); !strings.Contains(string(answer), "does not exist") {
-			t.Errorf("its own account, before there was a replica: %d %s", status, answer)
+		past := strings.Replace(query, "111122223333", "000000000000", 1) + `,"seq":1`
+		if status, response := v.Answer(v.Context(), "why", []byte("{"+past+"}")); !strings.Contains(string(response), "does not exist") {
+			t.Errorf("its own account, before there was a replica: %d %s", status, response)
 		}
 	})
 }

@@ -15,7 +15,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the gallery again")
 
-// Where the gallery comes from. The others' files are what `meridian compare -o json` printed, without the others' words.
+// Inputs and outputs of the comparison gallery. The results for other KMS emulators come from
+// `meridian compare -o json`, with their response texts removed.
 const (
 	gallery  = "page/gallery.json"
 	results  = "../compare/results"
@@ -26,22 +27,24 @@ const (
 )
 
 type (
-	// table is the gallery's file.
+	// table is the schema of gallery.json.
 	table struct {
 		Endpoints []column `json:"endpoints"`
 		Claims    []row    `json:"claims"`
 	}
 	column struct {
 		Name string `json:"name"`
-		Date string `json:"date,omitempty"` // of the run
+		Date string `json:"date,omitempty"` // date of the comparison run
 	}
 	row struct {
 		compare.Claim
-		Verdicts []compare.Verdict `json:"verdicts"` // of each endpoint; empty: it was not asked yet
+		Verdicts []compare.Verdict `json:"verdicts"` // one per endpoint; empty if the claim was not tested there
 	}
 )
 
-// TestGallery holds the gallery, and the table in the manual, against the claims and the results. Claims that are second-hand are no ground to judge others.
+// TestGallery checks that gallery.json and the table in docs/compare.md match the compatibility
+// claims and recorded results. Claims from second-hand sources are excluded as too weak to rate
+// other emulators.
 func TestGallery(t *testing.T) {
 	set, err := compare.Builtin()
 	if err != nil {
@@ -85,17 +88,18 @@ func TestGallery(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hold(t, gallery, strings.ReplaceAll(string(want), `{"id":`, "\n"+`{"id":`)+"\n") // a claim a line
+	checkGolden(t, gallery, strings.ReplaceAll(string(want), `{"id":`, "\n"+`{"id":`)+"\n") // one claim per line
 	before, rest, _ := strings.Cut(content(t, manual), begin)
 	_, after, found := strings.Cut(rest, end)
 	if !found {
 		t.Fatalf("%s has no %s…%s", manual, begin, end)
 	}
-	hold(t, manual, before+begin+page.counted()+end+after)
+	checkGolden(t, manual, before+begin+page.summaryTable()+end+after)
 }
 
-// hold compares a file with what it must be, or writes it.
-func hold(t *testing.T, path, want string) {
+// checkGolden compares a file with the expected content, after writing that content if -rewrite is
+// set.
+func checkGolden(t *testing.T, path, want string) {
 	if *rewrite {
 		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -106,8 +110,9 @@ func hold(t *testing.T, path, want string) {
 	}
 }
 
-// counted is the table of docs/compare.md: how many claims of each subject came to as AWS, and to other words.
-func (g table) counted() string {
+// summaryTable renders the Markdown table for docs/compare.md. For each subject and endpoint it
+// counts the claims that match AWS exactly and those that differ only in wording.
+func (g table) summaryTable() string {
 	var b strings.Builder
 	b.WriteString("| subject | claims |")
 	for _, e := range g.Endpoints {

@@ -8,31 +8,32 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
 )
 
-// Time goes as on a clock while people read, and for a few seconds of what a story does; then ever faster.
+// The simulation runs in real time while the viewer reads, and for the first realTimeTicks ticks of
+// each scenario step. It then accelerates, up to a factor of maxSpeedup.
 const (
-	asOnAClock = 60 // ticks
-	fastest    = 100
+	realTimeTicks = 60
+	maxSpeedup    = 100
 )
 
-// paced is a world whose time people can follow.
-type paced struct {
+// pacedBackend slows the simulation down so that a viewer can follow a scenario.
+type pacedBackend struct {
 	*virtual.World
 	playground *Playground
-	steps      int // that had ended when passed began
-	passed     int // ticks of the present step
+	steps      int // number of completed steps when ticks was last reset
+	ticks      int // ticks spent in the current step
 }
 
 // Pass implements world.World.
-func (w *paced) Pass(ctx context.Context) error {
+func (w *pacedBackend) Pass(ctx context.Context) error {
 	lessons := w.playground.page.Lessons
 	l := lessons.Now()
-	if w.passed++; l.Waits || w.steps != len(l.Steps) {
-		w.steps, w.passed = len(l.Steps), 0
+	if w.ticks++; l.Waits || w.steps != len(l.Steps) {
+		w.steps, w.ticks = len(l.Steps), 0
 	}
-	if !lessons.Hurried() && w.passed%min(1+w.passed/asOnAClock, fastest) == 0 {
-		w.playground.turn.Unlock()
+	if !lessons.Hurried() && w.ticks%min(1+w.ticks/realTimeTicks, maxSpeedup) == 0 {
+		w.playground.mu.Unlock()
 		time.Sleep(tick)
-		w.playground.turn.Lock()
+		w.playground.mu.Lock()
 	}
-	return errors.Join(ctx.Err(), w.playground.pass(ctx, w.World))
+	return errors.Join(ctx.Err(), w.playground.step(ctx, w.World))
 }

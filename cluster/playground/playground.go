@@ -1,12 +1,12 @@
-// Package playground answers the console's page from a world in virtual time, and plays stories in it. It needs no server: package
-// main of cmd/playground runs it in the visitor's browser.
+// Package playground serves the web console's API from a virtual-time simulation and runs scenarios
+// in it. It needs no server: cmd/playground runs it in the browser as WebAssembly.
 //
 //	p, err := playground.New(ctx)
-//	go p.Run(ctx)                       // time passes
-//	status, answer := p.Answer(ctx, "live?status=", nil)
+//	go p.Run(ctx) // advances virtual time
+//	status, body := p.Serve(ctx, "live?status=", nil)
 //
-// The engine, the protocol between Regions and the stories are those of a cluster. What the modelled log of a Region leaves out is
-// in the documentation of package virtual.
+// The key engine, replication protocol and scenarios are the same as in a real cluster. Package
+// virtual documents which parts are simulated.
 package playground
 
 import (
@@ -32,69 +32,71 @@ import (
 )
 
 const (
-	nodes      = 3                     // of each Region
-	tick       = 50 * time.Millisecond // that the world's time goes ahead by at once
-	maxEvents  = 5000                  // that the page gets
-	maxMoments = 3000                  // that it can go back to
-	maxCalls   = 2000                  // of which records are kept
+	nodes           = 3                     // nodes per Region
+	tick            = 50 * time.Millisecond // duration of one simulation step
+	maxEvents       = 5000                  // events kept for the console's history
+	maxSnapshots    = 3000                  // key state snapshots kept for time travel
+	maxAuditRecords = 2000                  // audit records kept after trimming
 )
 
-// Playground is a world that a page shows, changes, and has stories played in.
+// Playground is a simulated cluster that the web console can inspect, modify and run scenarios on.
 type Playground struct {
 	page   *page.Handler
 	offers []lesson.Offer
 
-	turn   sync.Mutex // guards what follows
-	world  *virtual.World
-	merger *timeline.Merger
-	events *page.History
-	past   *page.Snapshots // of held
-	news   bool            // since the last of them
-	calls  []*audit.Record
+	mu           sync.Mutex // guards the fields below
+	world        *virtual.World
+	merger       *timeline.Merger
+	events       *page.History
+	snapshots    *page.Snapshots // history of keySnapshot values
+	dirty        bool            // whether a record was logged since the last snapshot
+	auditRecords []*audit.Record
 }
 
-// New returns a playground whose first world has three Regions and a key in two of them.
+// New returns a Playground with three Regions and a sample key that is being replicated to a second
+// Region.
 func New(ctx context.Context) (*Playground, error) {
 	p := new(Playground)
-	p.page = page.New(ctx, &p.turn, func() (page.Cluster, error) { return present{p.world, p}, nil })
-	if err := p.begin(scenario.DefaultRegions()); err != nil {
+	p.page = page.New(ctx, &p.mu, func() (page.Cluster, error) { return consoleCluster{p.world, p}, nil })
+	if err := p.reset(scenario.DefaultRegions()); err != nil {
 		return nil, err
 	}
 	var err error
 	if p.offers, err = lesson.Offers(p.world); err != nil {
 		return nil, err
 	}
-	return p, p.firstKey(ctx)
+	return p, p.createSampleKey(ctx)
 }
 
-// begin makes another world.
-func (p *Playground) begin(regions []string) (err error) {
+// reset replaces the simulation with an empty one and clears the console's history.
+func (p *Playground) reset(regions []string) (err error) {
 	if p.world != nil {
 		if err := p.world.Close(); err != nil {
 			return err
 		}
 	}
 	p.page.Forget()
-	p.merger, p.events, p.past, p.calls = timeline.New(regions...), page.NewHistory(maxEvents), page.NewPast(maxMoments), nil
-	p.world, err = virtual.New(virtual.Options{Regions: regions, Nodes: nodes, Logged: p.logged, Recorded: p.recorded})
+	p.merger, p.events, p.snapshots, p.auditRecords = timeline.New(regions...), page.NewHistory(maxEvents), page.NewPast(maxSnapshots), nil
+	p.world, err = virtual.New(virtual.Options{Regions: regions, Nodes: nodes, Logged: p.onLogRecord, Recorded: p.onAuditLines})
 	return err
 }
 
-// firstKey gives the first world something to look at.
-func (p *Playground) firstKey(ctx context.Context) error {
-	here, there := p.world.Regions()[0], p.world.Regions()[1]
-	a, err := p.world.Call(ctx, world.Call{Region: here, Operation: "CreateKey", Input: json.RawMessage(`{"MultiRegion":true}`)})
-	var made struct{ KeyMetadata struct{ KeyId string } }
+// createSampleKey creates a multi-Region key with an alias and a replica, so that the console does
+// not start empty.
+func (p *Playground) createSampleKey(ctx context.Context) error {
+	primary, replica := p.world.Regions()[0], p.world.Regions()[1]
+	a, err := p.world.Call(ctx, world.Call{Region: primary, Operation: "CreateKey", Input: json.RawMessage(`{"MultiRegion":true}`)})
+	var created struct{ KeyMetadata struct{ KeyId string } }
 	if err == nil {
-		err = json.Unmarshal(a.Output, &made)
+		err = json.Unmarshal(a.Output, &created)
 	}
 	if err != nil {
 		return err
 	}
 	for _, c := range [][2]string{
-		{"CreateAlias", `{"AliasName":"alias/orders","TargetKeyId":%q}`}, {"ReplicateKey", `{"ReplicaRegion":"` + there + `","KeyId":%q}`},
+		{"CreateAlias", `{"AliasName":"alias/orders","TargetKeyId":%q}`}, {"ReplicateKey", `{"ReplicaRegion":"` + replica + `","KeyId":%q}`},
 	} {
-		a, err := p.world.Call(ctx, world.Call{Region: here, Operation: c[0], Input: fmt.Appendf(nil, c[1], made.KeyMetadata.KeyId)})
+		a, err := p.world.Call(ctx, world.Call{Region: primary, Operation: c[0], Input: fmt.Appendf(nil, c[1], created.KeyMetadata.KeyId)})
 		if err != nil {
 			return err
 		}
@@ -105,51 +107,54 @@ func (p *Playground) firstKey(ctx context.Context) error {
 	return nil
 }
 
-// logged takes the events of a record.
-func (p *Playground) logged(region string, seq uint64, record *eventlog.Record) {
-	p.news = true
+// onLogRecord adds the events of a newly applied log record to the timeline.
+func (p *Playground) onLogRecord(region string, seq uint64, record *eventlog.Record) {
+	p.dirty = true
 	for _, e := range control.EventsOf(region, seq, record) {
 		p.merger.Push(e)
 	}
 }
 
-// recorded keeps the records of a call.
-func (p *Playground) recorded(lines []byte) {
+// onAuditLines stores a request's audit records and adds any rejection to the console's history.
+func (p *Playground) onAuditLines(lines []byte) {
 	for line := range strings.Lines(string(lines)) {
 		if r, err := audit.Parse(strings.TrimSuffix(line, "\n")); err == nil {
-			p.calls = append(p.calls, r)
+			p.auditRecords = append(p.auditRecords, r)
 			p.events.Refused(r)
 		}
 	}
-	if len(p.calls) > 2*maxCalls { // not at each one
-		p.calls = append([]*audit.Record{}, p.calls[maxCalls:]...)
+	if len(p.auditRecords) > 2*maxAuditRecords { // trim in batches to amortize the copy
+		p.auditRecords = append([]*audit.Record{}, p.auditRecords[maxAuditRecords:]...)
 	}
 }
 
-// Run lets time pass until ctx ends, as fast as on a clock. While a story is played, that moves the time.
+// Run advances the simulation in real time until ctx is canceled. While a scenario is running, the
+// scenario advances the simulation instead.
 func (p *Playground) Run(ctx context.Context) {
-	for beat := time.NewTicker(tick); ctx.Err() == nil; <-beat.C {
-		p.turn.Lock()
+	for ticker := time.NewTicker(tick); ctx.Err() == nil; <-ticker.C {
+		p.mu.Lock()
 		if !p.page.Lessons.Now().Playing {
-			_ = p.pass(ctx, p.world) // it ends with ctx alone
+			_ = p.step(ctx, p.world) // fails only if ctx is canceled, which ends the loop
 		}
-		p.turn.Unlock()
+		p.mu.Unlock()
 	}
 }
 
-// pass lets a tick pass, and remembers what the Regions have of the keys: as often as that changes.
-func (p *Playground) pass(ctx context.Context, w *virtual.World) error {
+// step runs one simulation tick. It snapshots all key states after any change, and at least every
+// two seconds.
+func (p *Playground) step(ctx context.Context, w *virtual.World) error {
 	err := w.Pass(ctx)
-	if p.news || w.Now()%(2*time.Second) < tick {
-		states, silent := w.EveryKey()
-		p.past.Add(w.RegionTime(), held{states, silent})
-		p.news = false
+	if p.dirty || w.Now()%(2*time.Second) < tick {
+		states, unreachable := w.EveryKey()
+		p.snapshots.Add(w.RegionTime(), keySnapshot{states, unreachable})
+		p.dirty = false
 	}
 	return err
 }
 
-// Answer answers a question of the page: its path and query below the console's address, and its body.
-func (p *Playground) Answer(ctx context.Context, path string, body []byte) (status int, answer []byte) {
+// Serve handles one console API request and returns the HTTP status and JSON body. The path is
+// relative to the console's URL and includes the query string.
+func (p *Playground) Answer(ctx context.Context, path string, body []byte) (status int, response []byte) {
 	name, query, _ := strings.Cut(path, "?")
 	values, err := url.ParseQuery(query)
 	var v any
@@ -157,7 +162,7 @@ func (p *Playground) Answer(ctx context.Context, path string, body []byte) (stat
 	case err != nil:
 	case name == "live":
 		v = p.page.Next(ctx, values)
-	case name == "play" && len(body) > 0: // a story of the visitor's own: it can break nothing but this world
+	case name == "play" && len(body) > 0: // user-supplied scenario; safe because it affects only this simulation
 		var s *scenario.Scenario
 		if s, err = scenario.Parse(values.Get("name"), string(body)); err == nil {
 			err = p.page.Play(s)
@@ -169,24 +174,25 @@ func (p *Playground) Answer(ctx context.Context, path string, body []byte) (stat
 	if err != nil {
 		status, v = http.StatusConflict, map[string]string{"error": err.Error()}
 	}
-	answer, err = json.Marshal(v)
+	response, err = json.Marshal(v)
 	if err != nil {
 		return http.StatusInternalServerError, []byte(`{"error":"the answer has no form"}`)
 	}
-	return status, answer
+	return status, response
 }
 
-// First returns the first answers to a page, by their questions, as soon as all Regions agree.
+// InitialResponses waits until the sample key has replicated, then returns the responses that the
+// console needs for its first render, keyed by request path.
 func (p *Playground) First(ctx context.Context) (map[string]json.RawMessage, error) {
 	for {
-		_, news := p.Answer(ctx, "live?", nil)
+		_, live := p.Answer(ctx, "live?", nil)
 		var parts map[string]page.Update
-		if err := json.Unmarshal(news, &parts); err != nil {
+		if err := json.Unmarshal(live, &parts); err != nil {
 			return nil, err
 		}
 		if keys := string(parts["keys"].Value); len(parts) == 5 && strings.Contains(keys, `"REPLICA"`) && !strings.Contains(keys, `"differs":true`) {
 			_, lessons := p.Answer(ctx, "lessons", nil)
-			return map[string]json.RawMessage{"live?": news, "lessons": lessons}, nil
+			return map[string]json.RawMessage{"live?": live, "lessons": lessons}, nil
 		}
 		if err := ctx.Err(); err != nil {
 			return nil, err

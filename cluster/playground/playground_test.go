@@ -17,40 +17,41 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
-// visitor is a person who uses the page.
+// visitor simulates a user of the web console.
 type visitor struct {
 	*testing.T
 	*Playground
 }
 
-// ask asks as the page does, and returns the answer.
-func (v visitor) ask(path, body string, out any) {
+// request sends a console API request, requires status 200, and decodes the response into out
+// unless it is nil.
+func (v visitor) request(path, body string, out any) {
 	v.Helper()
-	status, answer := v.Answer(v.Context(), path, []byte(body))
+	status, response := v.Answer(v.Context(), path, []byte(body))
 	if status != http.StatusOK {
-		v.Fatalf("%s %s: %d %s", path, body, status, answer)
+		v.Fatalf("%s %s: %d %s", path, body, status, response)
 	}
 	if out != nil {
-		if err := json.Unmarshal(answer, out); err != nil {
+		if err := json.Unmarshal(response, out); err != nil {
 			v.Fatalf("%s: %v", path, err)
 		}
 	}
 }
 
-// shown are the parts of the page.
-type shown struct {
+// liveState is the decoded response of the console's "live" endpoint.
+type liveState struct {
 	Status struct{ Value view.Status }
 	Keys   struct{ Value view.Keys }
 	Lesson struct{ Value lesson.Lesson }
 	Events struct{ Value page.More }
 }
 
-// until looks at the page until it shows what is wanted.
-func (v visitor) until(what string, is func(*shown) bool) (s shown) {
+// waitFor polls the console until cond is true, and fails the test after 600 attempts.
+func (v visitor) waitFor(what string, cond func(*liveState) bool) (s liveState) {
 	v.Helper()
 	for range 600 {
-		s = shown{}
-		if v.ask("live", "", &s); is(&s) {
+		s = liveState{}
+		if v.request("live", "", &s); cond(&s) {
 			return s
 		}
 		time.Sleep(100 * time.Millisecond)
@@ -59,10 +60,10 @@ func (v visitor) until(what string, is func(*shown) bool) (s shown) {
 	return s
 }
 
-// visit opens a new page for a visitor. All of it takes no time: the clock is the bubble's.
+// visit runs do against a new Playground in a synctest bubble, where sleeping takes no real time.
 func visit(t *testing.T, do func(visitor)) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, leave := context.WithCancel(t.Context())
+		ctx, cancel := context.WithCancel(t.Context())
 		p, err := New(ctx)
 		if err != nil {
 			t.Fatal(err)
@@ -70,81 +71,84 @@ func visit(t *testing.T, do func(visitor)) {
 		done := make(chan struct{})
 		go func() { defer close(done); p.Run(ctx) }()
 		do(visitor{t, p})
-		leave()
+		cancel()
 		<-done
 	})
 }
 
-// TestCutAndHeal cuts a link by hand, and sees a replica wait and arrive.
-func TestCutAndHeal(t *testing.T) {
+// TestPartitionAndHeal checks that the console shows a new replica as pending during a partition,
+// and as enabled after the link heals.
+func TestPartitionAndHeal(t *testing.T) {
 	visit(t, func(v visitor) {
-		cell := func(s *shown, region int) *view.KeyCell { return s.Keys.Value.Rows[0].Members[region] }
-		s := v.until("the first replica is there", func(s *shown) bool { return cell(s, 1) != nil && cell(s, 1).State == "Enabled" })
+		cell := func(s *liveState, region int) *view.KeyCell { return s.Keys.Value.Rows[0].Members[region] }
+		s := v.waitFor("the first replica is there", func(s *liveState) bool { return cell(s, 1) != nil && cell(s, 1).State == "Enabled" })
 		key := s.Keys.Value.Rows[0].Key
-		v.ask("act", `{"do":"partition","at":["us-east-1","ap-southeast-2"]}`, nil)
-		v.ask("act", fmt.Sprintf(`{"do":"call","call":"ReplicateKey","at":["us-east-1"],"input":{"KeyId":%q,"ReplicaRegion":"ap-southeast-2"}}`, key), nil)
-		v.until("the second one waits", func(s *shown) bool {
+		v.request("act", `{"do":"partition","at":["us-east-1","ap-southeast-2"]}`, nil)
+		v.request("act", fmt.Sprintf(`{"do":"call","call":"ReplicateKey","at":["us-east-1"],"input":{"KeyId":%q,"ReplicaRegion":"ap-southeast-2"}}`, key), nil)
+		v.waitFor("the second one waits", func(s *liveState) bool {
 			return cell(s, 2) != nil && cell(s, 2).Promised && len(s.Status.Value.Waiting) == 1 && len(s.Status.Value.Faults) == 1
 		})
-		v.ask("act", `{"do":"heal","at":[]}`, nil)
-		v.until("it has arrived, and all agree", func(s *shown) bool {
+		v.request("act", `{"do":"heal","at":[]}`, nil)
+		v.waitFor("it has arrived, and all agree", func(s *liveState) bool {
 			return cell(s, 2) != nil && cell(s, 2).State == "Enabled" && len(s.Status.Value.Waiting) == 0 && !s.Keys.Value.Rows[0].Differs
 		})
 		var c view.Comparison
-		if v.ask("key?id="+key, "", &c); len(c.States) != 3 || len(c.Behind) > 0 {
+		if v.request("key?id="+key, "", &c); len(c.States) != 3 || len(c.Behind) > 0 {
 			t.Errorf("the key's page: %+v", c)
 		}
 	})
 }
 
-// onward goes on with a lesson until it is at a part, as somebody does who reads each one.
-func (v visitor) onward(to int) {
+// advanceTo steps through a lesson one page at a time, up to the page with the given index.
+func (v visitor) advanceTo(to int) {
 	v.Helper()
 	for part := range to + 1 {
-		v.ask(fmt.Sprint("next?part=", part), "{}", nil)
-		v.until(fmt.Sprint("it is at part ", part), func(s *shown) bool { return s.Lesson.Value.At >= part && s.Lesson.Value.Waits })
+		v.request(fmt.Sprint("next?part=", part), "{}", nil)
+		v.waitFor(fmt.Sprint("it is at part ", part), func(s *liveState) bool { return s.Lesson.Value.At >= part && s.Lesson.Value.Waits })
 	}
 }
 
-// TestLesson watches a story, begins another one before its end, does by hand what that asks for, and goes on from there.
+// TestLesson starts a lesson while another scenario is running, completes its task manually, and
+// checks that the simulation stays usable afterwards.
 func TestLesson(t *testing.T) {
 	visit(t, func(v visitor) {
-		v.ask("play?name=three-hours-behind", "", nil)
-		v.until("it has begun", func(s *shown) bool { return len(s.Lesson.Value.Steps) > 0 })
-		v.ask("play?name=replica-stuck-in-creating", "", nil)
-		v.onward(2)
-		s := v.until("the question is asked", func(s *shown) bool { return s.Lesson.Value.Waits })
+		v.request("play?name=three-hours-behind", "", nil)
+		v.waitFor("it has begun", func(s *liveState) bool { return len(s.Lesson.Value.Steps) > 0 })
+		v.request("play?name=replica-stuck-in-creating", "", nil)
+		v.advanceTo(2)
+		s := v.waitFor("the question is asked", func(s *liveState) bool { return s.Lesson.Value.Waits })
 		if len(s.Status.Value.Faults) != 1 || len(s.Status.Value.Waiting) > 0 {
 			t.Errorf("before the answer, the links are %+v, and %+v waits", s.Status.Value.Faults, s.Status.Value.Waiting)
 		}
-		v.onward(5)
+		v.advanceTo(5)
 		time.Sleep(10 * time.Minute)
-		s = v.until("it waits still", func(s *shown) bool { return s.Lesson.Value.Waits && len(s.Status.Value.Waiting) == 1 })
+		s = v.waitFor("it waits still", func(s *liveState) bool { return s.Lesson.Value.Waits && len(s.Status.Value.Waiting) == 1 })
 		if !s.Lesson.Value.Parts[5].Yours {
 			t.Errorf("it waits at %+v", s.Lesson.Value.Parts[5])
 		}
-		v.ask("act", `{"do":"heal","at":["us-east-1","eu-west-1"]}`, nil)
-		s = v.until("it is at its end", func(s *shown) bool { return !s.Lesson.Value.Playing })
+		v.request("act", `{"do":"heal","at":["us-east-1","eu-west-1"]}`, nil)
+		s = v.waitFor("it is at its end", func(s *liveState) bool { return !s.Lesson.Value.Playing })
 		l := s.Lesson.Value
-		opened := slices.ContainsFunc(l.Steps, func(s scenario.Step) bool { return s.Says != nil && s.Says.Text == "“two lamps”" })
-		if l.Verdict != scenario.Passed || !opened {
-			t.Errorf("it %s: %s; the order was opened: %v", l.Verdict, l.Reason, opened)
+		decrypted := slices.ContainsFunc(l.Steps, func(s scenario.Step) bool { return s.Says != nil && s.Says.Text == "“two lamps”" })
+		if l.Verdict != scenario.Passed || !decrypted {
+			t.Errorf("it %s: %s; the order was opened: %v", l.Verdict, l.Reason, decrypted)
 		}
 		if rows := s.Keys.Value.Rows; len(rows) != 1 || s.Lesson.Value.Names[rows[0].Key] != "orders" {
 			t.Errorf("the world of the story has %d keys, called %v", len(rows), s.Lesson.Value.Names)
 		}
-		v.ask("act", `{"do":"kill","at":["us-east-1/1"]}`, nil)
-		v.until("another node leads", func(s *shown) bool { return s.Status.Value.Regions[0].Leader == "us-east-1/2" })
+		v.request("act", `{"do":"kill","at":["us-east-1/1"]}`, nil)
+		v.waitFor("another node leads", func(s *liveState) bool { return s.Status.Value.Regions[0].Leader == "us-east-1/2" })
 	})
 }
 
-// TestHistory has one line for each thing that happened, and none for what stories look at.
+// TestHistory checks that the console's history has one line per event and omits the scenario
+// runner's probe requests.
 func TestHistory(t *testing.T) {
 	visit(t, func(v visitor) {
-		v.ask("play?name=replica-stuck-in-creating", "", nil)
-		v.onward(6 - 1)
-		v.ask("next?part=6", "{}", nil) // it mends the link by itself
-		s := v.until("it is at its end", func(s *shown) bool { return !s.Lesson.Value.Playing && len(s.Status.Value.Faults) == 0 })
+		v.request("play?name=replica-stuck-in-creating", "", nil)
+		v.advanceTo(6 - 1)
+		v.request("next?part=6", "{}", nil) // skip the task, so that the scenario heals the link itself
+		s := v.waitFor("it is at its end", func(s *liveState) bool { return !s.Lesson.Value.Playing && len(s.Status.Value.Faults) == 0 })
 		var got []string
 		for _, line := range s.Events.Value.List {
 			var n page.News
@@ -166,37 +170,38 @@ func TestHistory(t *testing.T) {
 	})
 }
 
-// TestShowMe has a story do what it asks the visitor to do.
-func TestShowMe(t *testing.T) {
+// TestIdleTimeoutAndSkippedTask checks that an unwatched scenario stops, and that a scenario
+// performs a task that the viewer skips.
+func TestIdleTimeoutAndSkippedTask(t *testing.T) {
 	visit(t, func(v visitor) {
-		v.ask("play?name=single-region-keys-stay-home", "", nil)
+		v.request("play?name=single-region-keys-stay-home", "", nil)
 		time.Sleep(time.Hour)
-		if l := v.until("without a viewer it ended", func(s *shown) bool { return !s.Lesson.Value.Playing }).Lesson.Value; l.Verdict != scenario.Stopped {
+		if l := v.waitFor("without a viewer it ended", func(s *liveState) bool { return !s.Lesson.Value.Playing }).Lesson.Value; l.Verdict != scenario.Stopped {
 			t.Errorf("it %s: %s", l.Verdict, l.Reason)
 		}
-		v.ask("play?name=single-region-keys-stay-home", "", nil)
-		last := len(v.until("it waits again", func(s *shown) bool { return s.Lesson.Value.Waits }).Lesson.Value.Parts) - 1
-		v.onward(last)
-		v.ask("next", "{}", nil)
-		s := v.until("it has disabled the key, and is at its end", func(s *shown) bool {
+		v.request("play?name=single-region-keys-stay-home", "", nil)
+		last := len(v.waitFor("it waits again", func(s *liveState) bool { return s.Lesson.Value.Waits }).Lesson.Value.Parts) - 1
+		v.advanceTo(last)
+		v.request("next", "{}", nil)
+		s := v.waitFor("it has disabled the key, and is at its end", func(s *liveState) bool {
 			return !s.Lesson.Value.Playing && s.Keys.Value.Rows[0].Members[0].State == "Disabled"
 		})
 		if l := s.Lesson.Value; l.Verdict != scenario.Passed {
 			t.Errorf("it %s: %s", l.Verdict, l.Reason)
 		}
-		v.ask("leave", "{}", nil)
-		v.until("no story is there", func(s *shown) bool { return s.Lesson.Value.Name == "" })
+		v.request("leave", "{}", nil)
+		v.waitFor("no story is there", func(s *liveState) bool { return s.Lesson.Value.Name == "" })
 	})
 }
 
-// TestWhatMakesNoSense gets an answer that says so.
-func TestWhatMakesNoSense(t *testing.T) {
+// TestInvalidRequests checks that malformed console requests return a JSON error.
+func TestInvalidRequests(t *testing.T) {
 	visit(t, func(v visitor) {
 		for path, body := range map[string]string{
 			"act": `{"do":"purge","at":[]}`, "play?name=mine": "in nowhere Dance", "key?id=none": "", "elsewhere": "", "live?%": "",
 		} {
-			if status, answer := v.Answer(v.Context(), path, []byte(body)); status == http.StatusOK || !strings.Contains(string(answer), `"error":"`) {
-				t.Errorf("%s %s: %d %s", path, body, status, answer)
+			if status, response := v.Answer(v.Context(), path, []byte(body)); status == http.StatusOK || !strings.Contains(string(response), `"error":"`) {
+				t.Errorf("%s %s: %d %s", path, body, status, response)
 			}
 		}
 	})

@@ -18,49 +18,52 @@ import (
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// present is the world as it is now, for one question.
-type present struct {
+// consoleCluster implements page.Cluster on the current simulation for the duration of one console
+// request.
+type consoleCluster struct {
 	*virtual.World
 	*Playground
 }
 
-var _ page.Cluster = present{}
+var _ page.Cluster = consoleCluster{}
 
-func (p present) Events() (*page.History, error) {
+func (c consoleCluster) Events() (*page.History, error) {
 	for {
-		e, ok := p.merger.Next(timeline.Causes)
+		e, ok := c.merger.Next(timeline.Causes)
 		if !ok {
-			return p.events, nil
+			return c.events, nil
 		}
-		p.events.Event(&e)
+		c.events.Event(&e)
 	}
 }
 
-// held is what Regions know of all keys.
-type held struct {
+// keySnapshot is the state of all keys in all Regions at one time. Silent lists the Regions without
+// a leader.
+type keySnapshot struct {
 	States []control.KeyState
 	Silent []string
 }
 
-// held returns what Regions know now, or knew at a time.
-func (p present) held(atMillis int64) (h held, err error) {
+// keysAt returns the key states at the given Unix time in milliseconds, or the current states if
+// atMillis is 0.
+func (c consoleCluster) keysAt(atMillis int64) (h keySnapshot, err error) {
 	if atMillis > 0 {
-		if then := p.past.At(atMillis + tick.Milliseconds()); then != nil {
-			err = json.Unmarshal(then, &h)
+		if snapshot := c.snapshots.At(atMillis + tick.Milliseconds()); snapshot != nil {
+			err = json.Unmarshal(snapshot, &h)
 		}
 		return h, err
 	}
-	h.States, h.Silent = p.EveryKey()
+	h.States, h.Silent = c.EveryKey()
 	return h, nil
 }
 
-func (p present) Keys(_ context.Context, atMillis int64) (view.Keys, error) {
-	h, err := p.held(atMillis)
-	return view.KeysOf(p.Regions(), h.Silent, h.States), err
+func (c consoleCluster) Keys(_ context.Context, atMillis int64) (view.Keys, error) {
+	h, err := c.keysAt(atMillis)
+	return view.KeysOf(c.Regions(), h.Silent, h.States), err
 }
 
-func (p present) Key(_ context.Context, _, id string, atMillis int64) ([]control.KeyState, []string, error) {
-	h, err := p.held(atMillis)
+func (c consoleCluster) Key(_ context.Context, _, id string, atMillis int64) ([]control.KeyState, []string, error) {
+	h, err := c.keysAt(atMillis)
 	states := slices.DeleteFunc(h.States, func(s control.KeyState) bool { return s.KeyID != id })
 	if err == nil && len(states) == 0 {
 		err = errors.New("no Region that answers has this key")
@@ -68,33 +71,34 @@ func (p present) Key(_ context.Context, _, id string, atMillis int64) ([]control
 	return states, h.Silent, err
 }
 
-func (p present) Said() []string { return nil }
+func (c consoleCluster) Said() []string { return nil }
 
-// Try makes a call: signed, and checked by the node that takes it.
-func (p present) Try(ctx context.Context, t *page.Try) (*page.Tried, error) {
+// Try signs and sends a KMS request entered in the console. The simulated node verifies the
+// signature.
+func (c consoleCluster) Try(ctx context.Context, t *page.Try) (*page.Tried, error) {
 	if t.Key == "" {
 		t.Key, t.Secret = cmp.Or(t.Account, sigv4.DevelopmentAccessKeyID), sigv4.DevelopmentSecret
 	}
-	r, err := p.Signed(ctx, &sigv4.Signer{AccessKeyID: t.Key, Secret: t.Secret, Region: t.Region, Service: "kms"}, t.Call, t.Input, "User-Agent", "meridian-console")
+	r, err := c.Signed(ctx, &sigv4.Signer{AccessKeyID: t.Key, Secret: t.Secret, Region: t.Region, Service: "kms"}, t.Call, t.Input, "User-Agent", "meridian-console")
 	if err != nil {
 		return nil, err
 	}
-	return page.Send(r, p.Send)
+	return page.Send(r, c.Send)
 }
 
-func (p present) Records(_ context.Context, _ bool, show func(*audit.Record) error) error {
-	for _, r := range p.calls {
-		if err := show(r); err != nil {
+func (c consoleCluster) Records(_ context.Context, _ bool, visit func(*audit.Record) error) error {
+	for _, r := range c.auditRecords {
+		if err := visit(r); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (p present) Offers() ([]lesson.Offer, error) { return p.offers, nil }
+func (c consoleCluster) Offers() ([]lesson.Offer, error) { return c.offers, nil }
 
-// Stage begins another world, for a story.
-func (p present) Stage(regions []string) (world.World, error) {
-	err := p.begin(regions)
-	return &paced{World: p.world, playground: p.Playground}, err
+// Stage resets the simulation and returns it as the backend for a new scenario run.
+func (c consoleCluster) Stage(regions []string) (world.World, error) {
+	err := c.reset(regions)
+	return &pacedBackend{World: c.world, playground: c.Playground}, err
 }

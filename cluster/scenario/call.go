@@ -14,26 +14,26 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/typo"
 )
 
-// call is a call of the API with what is expected of the answer.
-type call struct {
-	place, operation   string
-	account, freshness string
-	input              map[string]any
-	expected           []language.Expectation
-	saved              []saving
-	expectsError       bool
+// requestAction sends a KMS API request and checks the response against its expectations.
+type requestAction struct {
+	place, operation     string
+	account, consistency string
+	input                map[string]any
+	expected             []language.Expectation
+	captures             []capture
+	expectsError         bool
 }
 
-// saving keeps a part of an answer in a variable.
-type saving struct{ name, path string }
+// capture saves the response field at a JSON path in a scenario variable.
+type capture struct{ name, path string }
 
-// call reads: REGION OPERATION Field=value... [as ACCOUNT] [with LEVEL]
-func (p *parser) call(words []string) (act, error) {
+// parseRequest parses "REGION OPERATION Field=value... [as ACCOUNT] [with LEVEL]".
+func (p *parser) parseRequest(words []string) (action, error) {
 	if len(words) < 2 {
 		return nil, errors.New("write: in REGION OPERATION Field=value ... [as ACCOUNT] [with LEVEL]")
 	}
-	c := &call{place: words[0], operation: words[1], input: map[string]any{}}
-	if err := p.place(c.place); err != nil {
+	c := &requestAction{place: words[0], operation: words[1], input: map[string]any{}}
+	if err := p.checkPlace(c.place); err != nil {
 		return nil, err
 	}
 	for words = words[2:]; ; words = words[2:] {
@@ -43,19 +43,19 @@ func (p *parser) call(words []string) (act, error) {
 		}
 		switch {
 		case len(words) == 0:
-			return c, p.variables(c.input)
+			return c, p.checkVariables(c.input)
 		case len(words) > 1 && words[0] == "as" && arn.ValidAccount(words[1]):
 			c.account = words[1]
 		case len(words) > 1 && words[0] == "with":
-			c.freshness = words[1]
+			c.consistency = words[1]
 		default:
 			return nil, fmt.Errorf("%q is not one of Field=value, as ACCOUNT (12 digits), with LEVEL", words[0])
 		}
 	}
 }
 
-// ofAnswer reads a line that belongs to the call before it.
-func (p *parser) ofAnswer(verb string, words []string) error {
+// parseResponseClause parses an "expect" or "save" line and attaches it to the preceding request.
+func (p *parser) parseResponseClause(verb string, words []string) error {
 	steps := p.s.steps
 	if len(p.blocks) > 0 {
 		steps = p.blocks[len(p.blocks)-1].steps
@@ -64,14 +64,14 @@ func (p *parser) ofAnswer(verb string, words []string) error {
 		return fmt.Errorf("%s belongs to a call, and no call precedes it", verb)
 	}
 	last := steps[len(steps)-1]
-	var c *call
-	switch a := last.act.(type) {
-	case *call:
+	var c *requestAction
+	switch a := last.action.(type) {
+	case *requestAction:
 		c = a
-	case *again:
-		c = &a.call
-	case *importing:
-		c = &a.call
+	case *retryAction:
+		c = &a.requestAction
+	case *importAction:
+		c = &a.requestAction
 	default:
 		return fmt.Errorf("%s belongs to a call, and %q is not one", verb, last.text)
 	}
@@ -81,14 +81,14 @@ func (p *parser) ofAnswer(verb string, words []string) error {
 			return err
 		}
 		p.vars[name] = true
-		c.saved = append(c.saved, saving{name, path})
+		c.captures = append(c.captures, capture{name, path})
 		return nil
 	}
 	e, err := language.Expect(words)
 	if err != nil {
 		return err
 	}
-	if err := p.variables(e.Value); err != nil {
+	if err := p.checkVariables(e.Value); err != nil {
 		return err
 	}
 	c.expectsError = c.expectsError || e.Code != ""
@@ -96,27 +96,28 @@ func (p *parser) ofAnswer(verb string, words []string) error {
 	return nil
 }
 
-func (*call) needs() []world.Feature { return nil }
+func (*requestAction) needs() []world.Feature { return nil }
 
-func (c *call) do(ctx context.Context, r *runner) error {
+func (c *requestAction) run(ctx context.Context, r *runner) error {
 	input, err := json.Marshal(language.Resolve(c.input, r.vars))
 	if err != nil {
 		return err
 	}
 	region, _, isNode := strings.Cut(c.place, "/")
-	made := world.Call{
-		Region: region, Account: c.account, Operation: c.operation, Input: input, Consistency: c.freshness, Invocation: r.invocation(),
+	req := world.Call{
+		Region: region, Account: c.account, Operation: c.operation, Input: input, Consistency: c.consistency, Invocation: r.newInvocationID(),
 	}
 	if isNode {
-		made.Node = c.place
+		req.Node = c.place
 	}
-	r.last = made
-	return c.answered(ctx, r, made)
+	r.last = req
+	return c.send(ctx, r, req)
 }
 
-// answered makes a call and judges the answer.
-func (c *call) answered(ctx context.Context, r *runner, made world.Call) error {
-	a, err := r.world.Call(ctx, made)
+// send sends the request and checks the response. After a "lose the next answer" step, it replaces
+// the response with an Unavailable error.
+func (c *requestAction) send(ctx context.Context, r *runner, req world.Call) error {
+	a, err := r.backend.Call(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -124,81 +125,81 @@ func (c *call) answered(ctx context.Context, r *runner, made world.Call) error {
 		r.loseNext = false
 		a = world.Answer{Code: world.Unavailable, Text: "the answer was lost"}
 	}
-	return c.judge(r, made, a)
+	return c.checkResponse(r, req, a)
 }
 
-// judge compares an answer with what is expected, and keeps what is to be saved.
-func (c *call) judge(r *runner, made world.Call, a world.Answer) error {
-	r.says = SayingOf(made.Region, made.Operation, a)
+// checkResponse checks the response against all expectations, then saves the captured fields.
+func (c *requestAction) checkResponse(r *runner, req world.Call, a world.Answer) error {
+	r.summary = SayingOf(req.Region, req.Operation, a)
 	if a.Code != "" && !c.expectsError {
-		return &wrong{want: "success", got: fault(a)}
+		return &mismatchError{want: "success", got: formatOutcome(a)}
 	}
 	var out any
 	if len(a.Output) > 0 {
 		if err := json.Unmarshal(a.Output, &out); err != nil {
-			return fmt.Errorf("the answer of %s is no JSON: %w", made.Operation, err)
+			return fmt.Errorf("the answer of %s is no JSON: %w", req.Operation, err)
 		}
 	}
 	for _, e := range c.expected {
-		if err := check(e, r, a, out); err != nil {
+		if err := checkExpectation(e, r, a, out); err != nil {
 			return err
 		}
 	}
-	for _, s := range c.saved {
+	for _, s := range c.captures {
 		v, ok := language.At(out, s.path)
 		if !ok {
-			return &wrong{want: s.path + " in the answer" + typo.Hint(s.path, language.Paths(out, "")), got: language.Show(out, r.vars)}
+			return &mismatchError{want: s.path + " in the answer" + typo.Hint(s.path, language.Paths(out, "")), got: language.Show(out, r.vars)}
 		}
-		r.keep(s, v, made, out)
+		r.save(s, v, req, out)
 	}
 	return nil
 }
 
-// check compares an answer with one expectation.
-func check(e language.Expectation, r *runner, a world.Answer, out any) error {
+// checkExpectation returns a *mismatchError if the response does not meet the expectation.
+func checkExpectation(e language.Expectation, r *runner, a world.Answer, out any) error {
 	if e.Code == "" {
 		if m := e.Check(out, r.vars); m != nil {
-			return &wrong{want: m.Want, got: m.Got}
+			return &mismatchError{want: m.Want, got: m.Got}
 		}
 		return nil
 	}
 	switch {
 	case e.Code == world.Unavailable && unavailable(a):
 	case a.Code != e.Code, !strings.Contains(a.Text, e.Said):
-		return &wrong{want: strings.TrimSpace("error " + e.Code + " " + e.Said), got: fault(a)}
+		return &mismatchError{want: strings.TrimSpace("error " + e.Code + " " + e.Said), got: formatOutcome(a)}
 	}
 	return nil
 }
 
-// unavailable says whether a caller sees the Region as unavailable: no answer, or a server's error.
+// unavailable reports whether the request got no response or a server-side error.
 func unavailable(a world.Answer) bool {
 	return a.Code == world.Unavailable || a.Code == kmsapi.KMSInternalException || a.Code == kmsapi.DependencyTimeoutException
 }
 
-// fault shows an answer for people.
-func fault(a world.Answer) string {
+// formatOutcome formats a response as "success" or "error CODE MESSAGE".
+func formatOutcome(a world.Answer) string {
 	if a.Code == "" {
 		return "success"
 	}
 	return strings.TrimSpace("error " + a.Code + " " + a.Text)
 }
 
-// again repeats the call before it, as a client does that got no answer.
-type again struct{ call }
+// retryAction resends the previous request with the same invocation ID, like an SDK retry.
+type retryAction struct{ requestAction }
 
-func (a *again) do(ctx context.Context, r *runner) error {
+func (a *retryAction) run(ctx context.Context, r *runner) error {
 	if r.last.Operation == "" {
 		return errors.New("there is no call to repeat")
 	}
-	return a.answered(ctx, r, r.last)
+	return a.send(ctx, r, r.last)
 }
 
-// lose drops the answer of the next call: the Region carries the call out, and the client gets no answer.
-type lose struct{}
+// loseResponseAction drops the next response. The Region still executes the request.
+type loseResponseAction struct{}
 
-func (lose) needs() []world.Feature { return nil }
+func (loseResponseAction) needs() []world.Feature { return nil }
 
-func (lose) do(_ context.Context, r *runner) error {
+func (loseResponseAction) run(_ context.Context, r *runner) error {
 	r.loseNext = true
 	return nil
 }

@@ -10,65 +10,68 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
-// sealed is a ciphertext that a scenario keeps, with what it must decrypt to.
-type sealed struct {
+// savedCiphertext is a ciphertext captured by a "save" line, with its expected plaintext and the
+// parameters needed to decrypt it.
+type savedCiphertext struct {
 	account   string
-	key       any // key id, where the ciphertext does not name it
+	key       any // set only if Encrypt specified an algorithm, as asymmetric keys require
 	blob      any
 	plaintext any
 	context   any
 	algorithm any
 }
 
-// keep saves a part of an answer in a variable. For a ciphertext or a key it also remembers what it belongs to.
-func (r *runner) keep(s saving, v any, made world.Call, out any) {
+// save stores a response field in a scenario variable. It also tracks saved ciphertexts and created
+// keys, which the decryption and invariant checks need later.
+func (r *runner) save(s capture, v any, req world.Call, out any) {
 	r.vars[s.name] = v
 	var in map[string]any
-	_ = json.Unmarshal(made.Input, &in) // it was marshalled here
+	_ = json.Unmarshal(req.Input, &in) // cannot fail: the runner marshalled this input
 	switch {
-	case made.Operation == "Encrypt" && s.path == "CiphertextBlob":
-		c := sealed{account: made.Account, blob: v, plaintext: in["Plaintext"], context: in["EncryptionContext"], algorithm: in["EncryptionAlgorithm"]}
+	case req.Operation == "Encrypt" && s.path == "CiphertextBlob":
+		c := savedCiphertext{account: req.Account, blob: v, plaintext: in["Plaintext"], context: in["EncryptionContext"], algorithm: in["EncryptionAlgorithm"]}
 		if c.algorithm != nil {
 			c.key = in["KeyId"]
 		}
 		r.ciphers[s.name] = c
-		r.sealedBy[s.name] = keyOf(out)
-	case made.Operation == "GenerateDataKey" && s.path == "CiphertextBlob":
+		r.cipherKeys[s.name] = responseKeyID(out)
+	case req.Operation == "GenerateDataKey" && s.path == "CiphertextBlob":
 		plaintext, _ := language.At(out, "Plaintext")
-		r.ciphers[s.name] = sealed{account: made.Account, blob: v, plaintext: plaintext, context: in["EncryptionContext"]}
-		r.sealedBy[s.name] = keyOf(out)
-	case made.Operation == "CreateKey" && (s.path == "KeyMetadata.KeyId" || s.path == "KeyMetadata.Arn"):
-		r.keys = append(r.keys, key{s.name, bare(fmt.Sprint(v)), made.Account})
-		if id := bare(fmt.Sprint(v)); r.report.Keys[id] == "" { // its first name counts
+		r.ciphers[s.name] = savedCiphertext{account: req.Account, blob: v, plaintext: plaintext, context: in["EncryptionContext"]}
+		r.cipherKeys[s.name] = responseKeyID(out)
+	case req.Operation == "CreateKey" && (s.path == "KeyMetadata.KeyId" || s.path == "KeyMetadata.Arn"):
+		r.keys = append(r.keys, createdKey{s.name, bareKeyID(fmt.Sprint(v)), req.Account})
+		if id := bareKeyID(fmt.Sprint(v)); r.report.Keys[id] == "" { // a key keeps the first variable name it was saved under
 			r.report.Keys[id] = s.name
 			r.audience.Made(id, s.name[1:])
 		}
 	}
 }
 
-// keyOf is the id of the key that an answer names.
-func keyOf(out any) string {
+// responseKeyID returns the key ID from the KeyId field of a decoded response.
+func responseKeyID(out any) string {
 	v, _ := language.At(out, "KeyId")
-	return bare(fmt.Sprint(v))
+	return bareKeyID(fmt.Sprint(v))
 }
 
-// bare is the id in a key's ARN, or the id itself.
-func bare(id string) string { return id[strings.LastIndexByte(id, '/')+1:] }
+// bareKeyID extracts the key ID from a key ARN. A plain key ID is returned unchanged.
+func bareKeyID(id string) string { return id[strings.LastIndexByte(id, '/')+1:] }
 
-// decrypt decrypts at a place, and returns what was wrong; empty: nothing.
-func (s sealed) decrypt(ctx context.Context, w world.World, place string) (string, error) {
+// decrypt decrypts the ciphertext in the given Region or node. It returns "" if the plaintext
+// matches, and a description of the failure otherwise.
+func (s savedCiphertext) decrypt(ctx context.Context, w world.World, place string) (string, error) {
 	in := map[string]any{"CiphertextBlob": s.blob}
 	for name, v := range map[string]any{"KeyId": s.key, "EncryptionContext": s.context, "EncryptionAlgorithm": s.algorithm} {
 		if v != nil {
 			in[name] = v
 		}
 	}
-	a, err := ask(ctx, w, place, s.account, "Decrypt", "", in)
+	a, err := probe(ctx, w, place, s.account, "Decrypt", "", in)
 	if err != nil {
 		return "", err
 	}
 	if a.Code != "" {
-		return fault(a), nil
+		return formatOutcome(a), nil
 	}
 	var out struct{ Plaintext any }
 	if err := json.Unmarshal(a.Output, &out); err != nil {
@@ -80,14 +83,15 @@ func (s sealed) decrypt(ctx context.Context, w world.World, place string) (strin
 	return "", nil
 }
 
-// ask makes a call at a Region or a node.
-func ask(ctx context.Context, w world.World, place, account, operation, freshness string, in map[string]any) (world.Answer, error) {
+// probe sends one of the runner's own requests to a Region or node. Its User-Agent,
+// [world.ProbeAgent], distinguishes it from the requests written in the scenario.
+func probe(ctx context.Context, w world.World, place, account, operation, consistency string, in map[string]any) (world.Answer, error) {
 	body, err := json.Marshal(in)
 	if err != nil {
 		return world.Answer{}, err
 	}
 	region, _, isNode := strings.Cut(place, "/")
-	c := world.Call{Region: region, Account: account, Operation: operation, Input: body, Consistency: freshness, Agent: world.Looks}
+	c := world.Call{Region: region, Account: account, Operation: operation, Input: body, Consistency: consistency, Agent: world.Looks}
 	if isNode {
 		c.Node = place
 	}

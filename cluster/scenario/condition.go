@@ -16,79 +16,80 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// condition is something that is so or not so.
+// condition is a predicate on the backend's state, used by "check", "wait until" and "hold" steps.
 type condition interface {
-	// holds says whether the condition holds now; if not, got is what is so instead.
+	// holds evaluates the condition once. If ok is false, got describes the observed state.
 	holds(ctx context.Context, r *runner) (ok bool, got string, err error)
 }
 
-// condition reads:
+// parseCondition parses one of the following conditions, or several joined by "and":
 //
-//	PLACE $key is STATE [PRIMARY|REPLICA] | PLACE $key is missing | PLACE $key PATH = VALUE | PLACE $key rotations N
+//	PLACE $key is STATE [PRIMARY|REPLICA] | PLACE $key is missing
+//	PLACE $key PATH = VALUE | PLACE $key rotations N
 //	PLACE $store is STATE [CODE]
 //	$ciphertext decrypts in PLACE | $ciphertext fails in PLACE [CODE]
 //	PLACE answers | PLACE silent | converged | invariants hold
 //	losing REGION costs nothing|WHAT... of $key | REGION is behind REGION in $key
-func (p *parser) condition(words []string) (condition, error) {
+func (p *parser) parseCondition(words []string) (condition, error) {
 	if at := slices.Index(words, "and"); at > 0 {
-		first, err := p.condition(words[:at])
+		first, err := p.parseCondition(words[:at])
 		if err != nil {
 			return nil, err
 		}
-		second, err := p.condition(words[at+1:])
-		return both{first, second}, err
+		second, err := p.parseCondition(words[at+1:])
+		return andCondition{first, second}, err
 	}
 	switch {
 	case len(words) == 0:
 	case slices.Equal(words, []string{"converged"}):
-		return converged{}, nil
+		return convergedCondition{}, nil
 	case slices.Equal(words, []string{"invariants", "hold"}):
-		return invariants{}, nil
+		return invariantsCondition{}, nil
 	case len(words) > 1 && words[0] == "losing":
-		return p.losing(words)
+		return p.parseLoss(words)
 	case len(words) == 6 && words[1] == "is" && words[2] == "behind" && words[4] == "in":
-		return p.behind(words)
+		return p.parseBehind(words)
 	case len(words) >= 4 && words[2] == "in" && (words[1] == "decrypts" || words[1] == "fails"):
-		return p.decrypting(words)
+		return p.parseDecrypt(words)
 	case len(words) == 2 && (words[1] == "answers" || words[1] == "silent"):
-		return answering{words[0], words[1] == "answers"}, p.place(words[0])
+		return availabilityCondition{words[0], words[1] == "answers"}, p.checkPlace(words[0])
 	case len(words) >= 4 && strings.HasPrefix(words[1], "$"):
-		if err := errors.Join(p.place(words[0]), p.variable(words[1])); err != nil {
+		if err := errors.Join(p.checkPlace(words[0]), p.checkVariable(words[1])); err != nil {
 			return nil, err
 		}
-		return ofKey(words[0], words[1], words[2:])
+		return parseKeyCondition(words[0], words[1], words[2:])
 	}
 	return nil, fmt.Errorf("%q is no condition; write: REGION $key is STATE [PRIMARY|REPLICA], REGION $key PATH = VALUE, REGION $key rotations N, "+
 		"$ciphertext decrypts in REGION, $ciphertext fails in REGION [CODE], REGION answers, REGION silent, converged, losing REGION costs nothing|WHAT of $key, REGION is behind REGION in $key, or invariants hold", strings.Join(words, " "))
 }
 
-// both is two conditions at once.
-type both struct{ a, b condition }
+// andCondition holds if both of its operands hold.
+type andCondition struct{ a, b condition }
 
-func (c both) holds(ctx context.Context, r *runner) (bool, string, error) {
+func (c andCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
 	if ok, got, err := c.a.holds(ctx, r); !ok || err != nil {
 		return false, got, err
 	}
 	return c.b.holds(ctx, r)
 }
 
-// missing is the state of a key that a Region does not know.
+// missing is the pseudo key state for which DescribeKey returns NotFoundException.
 const missing = "missing"
 
-// states are the words for what a key is.
-func states() []string {
+// keyStateNames returns the key states that a condition may test for.
+func keyStateNames() []string {
 	return []string{missing, "Creating", "Enabled", "Disabled", "PendingDeletion", "PendingImport", "PendingReplicaDeletion", "Updating", "Unavailable"}
 }
 
-// ofKey reads what is said about a key in a Region.
-func ofKey(place, name string, words []string) (condition, error) {
+// parseKeyCondition parses the rest of a condition that starts with "PLACE $variable".
+func parseKeyCondition(place, name string, words []string) (condition, error) {
 	switch {
-	case words[0] == "is" && len(words) <= 3 && slices.Contains(storeStates(), words[1]):
-		return storeState{place, name, words[1], strings.Join(words[2:], "")}, nil
+	case words[0] == "is" && len(words) <= 3 && slices.Contains(storeStateNames(), words[1]):
+		return storeStateCondition{place, name, words[1], strings.Join(words[2:], "")}, nil
 	case words[0] == "is" && len(words) <= 3:
-		c := state{place: place, key: name, state: words[1]}
-		if !slices.Contains(states(), c.state) {
-			return nil, language.Unknown("state", c.state, states())
+		c := keyStateCondition{place: place, key: name, state: words[1]}
+		if !slices.Contains(keyStateNames(), c.state) {
+			return nil, language.Unknown("state", c.state, keyStateNames())
 		}
 		if len(words) == 3 {
 			if c.role = words[2]; !slices.Contains([]string{"PRIMARY", "REPLICA"}, c.role) {
@@ -98,17 +99,17 @@ func ofKey(place, name string, words []string) (condition, error) {
 		return c, nil
 	case words[0] == "rotations" && len(words) == 2:
 		n, err := strconv.Atoi(words[1])
-		return rotations{place, name, n}, err
+		return rotationsCondition{place, name, n}, err
 	case len(words) == 3 && words[1] == "=":
-		return field{place, name, words[0], language.Literal(words[2])}, nil
+		return metadataCondition{place, name, words[0], language.Literal(words[2])}, nil
 	}
 	return nil, fmt.Errorf("%q says nothing about a key", strings.Join(words, " "))
 }
 
-// state is the state of a key in a Region, and perhaps its role.
-type state struct{ place, key, state, role string }
+// keyStateCondition tests a key's state and, if role is set, whether it is PRIMARY or REPLICA.
+type keyStateCondition struct{ place, key, state, role string }
 
-func (c state) holds(ctx context.Context, r *runner) (bool, string, error) {
+func (c keyStateCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
 	a, out, err := r.describe(ctx, c.place, c.key)
 	if err != nil {
 		return false, "", err
@@ -117,7 +118,7 @@ func (c state) holds(ctx context.Context, r *runner) (bool, string, error) {
 	switch {
 	case a.Code == kmsapi.NotFoundException:
 	case a.Code != "":
-		return false, fault(a), nil
+		return false, formatOutcome(a), nil
 	default:
 		v, _ := language.At(out, "KeyMetadata.KeyState")
 		got = fmt.Sprint(v)
@@ -128,16 +129,16 @@ func (c state) holds(ctx context.Context, r *runner) (bool, string, error) {
 	return got == strings.TrimSpace(c.state+" "+c.role), fmt.Sprintf("%s in %s is %s", c.key, c.place, got), nil
 }
 
-// field is a field of a key's metadata.
-type field struct {
+// metadataCondition tests one KeyMetadata field in the DescribeKey response.
+type metadataCondition struct {
 	place, key, path string
 	value            any
 }
 
-func (c field) holds(ctx context.Context, r *runner) (bool, string, error) {
+func (c metadataCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
 	a, out, err := r.describe(ctx, c.place, c.key)
 	if err != nil || a.Code != "" {
-		return false, fault(a), err
+		return false, formatOutcome(a), err
 	}
 	v, ok := language.At(out, "KeyMetadata."+c.path)
 	got := "absent"
@@ -147,16 +148,16 @@ func (c field) holds(ctx context.Context, r *runner) (bool, string, error) {
 	return ok && language.Equal(v, language.Resolve(c.value, r.vars)), fmt.Sprintf("%s of %s in %s is %s", c.path, c.key, c.place, got), nil
 }
 
-// rotations is how often a key was rotated, as a Region knows it.
-type rotations struct {
+// rotationsCondition tests the number of rotations that ListKeyRotations returns for a key.
+type rotationsCondition struct {
 	place, key string
 	n          int
 }
 
-func (c rotations) holds(ctx context.Context, r *runner) (bool, string, error) {
-	a, err := ask(ctx, r.world, c.place, r.accountOf(c.key), "ListKeyRotations", "", map[string]any{"KeyId": r.vars[c.key]})
+func (c rotationsCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
+	a, err := probe(ctx, r.backend, c.place, r.accountOf(c.key), "ListKeyRotations", "", map[string]any{"KeyId": r.vars[c.key]})
 	if err != nil || a.Code != "" {
-		return false, fault(a), err
+		return false, formatOutcome(a), err
 	}
 	var out struct{ Rotations []any }
 	if err := json.Unmarshal(a.Output, &out); err != nil {
@@ -165,16 +166,16 @@ func (c rotations) holds(ctx context.Context, r *runner) (bool, string, error) {
 	return len(out.Rotations) == c.n, fmt.Sprintf("%s in %s has %d rotations", c.key, c.place, len(out.Rotations)), nil
 }
 
-// decrypting is whether a ciphertext decrypts somewhere.
-type decrypting struct {
+// decryptCondition tests whether a saved ciphertext decrypts in a Region or node.
+type decryptCondition struct {
 	cipher, place string
-	works         bool
-	code          string // of the error; empty: any
+	wantSuccess   bool
+	code          string // expected error code; empty accepts any failure
 }
 
-func (p *parser) decrypting(words []string) (condition, error) {
-	c := decrypting{cipher: words[0], place: words[3], works: words[1] == "decrypts"}
-	if len(words) > 5 || len(words) == 5 && c.works {
+func (p *parser) parseDecrypt(words []string) (condition, error) {
+	c := decryptCondition{cipher: words[0], place: words[3], wantSuccess: words[1] == "decrypts"}
+	if len(words) > 5 || len(words) == 5 && c.wantSuccess {
 		return nil, errors.New("write: $ciphertext decrypts in REGION, or $ciphertext fails in REGION [CODE]")
 	}
 	if len(words) == 5 {
@@ -183,51 +184,52 @@ func (p *parser) decrypting(words []string) (condition, error) {
 			return nil, language.Unknown("error", c.code, language.ErrorCodes())
 		}
 	}
-	return c, errors.Join(p.variable(c.cipher), p.place(c.place))
+	return c, errors.Join(p.checkVariable(c.cipher), p.checkPlace(c.place))
 }
 
-func (c decrypting) holds(ctx context.Context, r *runner) (bool, string, error) {
+func (c decryptCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
 	s, ok := r.ciphers[c.cipher]
 	if !ok {
 		return false, "", fmt.Errorf("%s is not a saved CiphertextBlob", c.cipher)
 	}
-	got, err := s.decrypt(ctx, r.world, c.place)
+	got, err := s.decrypt(ctx, r.backend, c.place)
 	if err != nil {
 		return false, "", err
 	}
 	if got == "" {
-		return c.works, c.cipher + " decrypts in " + c.place, nil
+		return c.wantSuccess, c.cipher + " decrypts in " + c.place, nil
 	}
-	ok = !c.works && (c.code == "" || strings.HasPrefix(got, "error "+c.code))
+	ok = !c.wantSuccess && (c.code == "" || strings.HasPrefix(got, "error "+c.code))
 	return ok, c.cipher + " in " + c.place + ": " + got, nil
 }
 
-// answering is whether a Region, or a node, answers calls.
-type answering struct {
-	place   string
-	answers bool
+// availabilityCondition tests whether a Region or node serves a strongly consistent read.
+type availabilityCondition struct {
+	place         string
+	wantAvailable bool
 }
 
-func (c answering) holds(ctx context.Context, r *runner) (bool, string, error) {
-	a, err := ask(ctx, r.world, c.place, "", "ListKeys", "strong", map[string]any{"Limit": 1})
+func (c availabilityCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
+	a, err := probe(ctx, r.backend, c.place, "", "ListKeys", "strong", map[string]any{"Limit": 1})
 	if err != nil {
 		return false, "", err
 	}
-	return unavailable(a) != c.answers, c.place + ": " + fault(a), nil
+	return unavailable(a) != c.wantAvailable, c.place + ": " + formatOutcome(a), nil
 }
 
-// converged is whether no Region owes another one anything. It looks twice, because a message may be on its way during the first look.
-type converged struct{}
+// convergedCondition holds when no Region has pending replication. It samples twice, because a
+// message may be in flight during the first sample.
+type convergedCondition struct{}
 
-func (converged) holds(ctx context.Context, r *runner) (bool, string, error) {
-	for look := range 2 {
-		if look > 0 {
-			if err := r.world.Pass(ctx); err != nil {
+func (convergedCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
+	for sample := range 2 {
+		if sample > 0 {
+			if err := r.backend.Pass(ctx); err != nil {
 				return false, "", err
 			}
 		}
-		for _, region := range r.world.Regions() {
-			n, err := r.world.Owed(ctx, region)
+		for _, region := range r.backend.Regions() {
+			n, err := r.backend.Owed(ctx, region)
 			if err != nil {
 				return false, region + ": " + err.Error(), nil
 			}
@@ -239,34 +241,35 @@ func (converged) holds(ctx context.Context, r *runner) (bool, string, error) {
 	return true, "", nil
 }
 
-// looking is a step that looks at a condition: once, until it holds, or for a while.
-type looking struct {
+// pollAction evaluates a condition once ("check"), until it holds ("wait"), or throughout a period
+// ("hold").
+type pollAction struct {
 	verb      string
 	condition condition
-	bound     time.Duration
+	limit     time.Duration
 }
 
-func (*looking) needs() []world.Feature { return nil }
+func (*pollAction) needs() []world.Feature { return nil }
 
-func (l *looking) do(ctx context.Context, r *runner) error {
-	if _, test := r.audience.(noAudience); l.verb == "hold" && !test {
-		l = &looking{l.verb, l.condition, min(l.bound, glance)} // people do not wait for a proof
+func (a *pollAction) run(ctx context.Context, r *runner) error {
+	if _, test := r.audience.(noAudience); a.verb == "hold" && !test {
+		a = &pollAction{a.verb, a.condition, min(a.limit, taskPollInterval)} // shorten the hold so that a viewer does not have to wait
 	}
-	for began := r.world.Now(); ; {
-		ok, got, err := l.condition.holds(ctx, r)
+	for began := r.backend.Now(); ; {
+		ok, got, err := a.condition.holds(ctx, r)
 		if err != nil {
 			return err
 		}
-		passed := r.world.Now() - began
+		elapsed := r.backend.Now() - began
 		switch {
-		case !ok && l.verb != "wait":
-			return &wrong{want: "the condition to hold", got: got}
-		case ok && l.verb != "hold", l.verb == "hold" && passed >= l.bound:
+		case !ok && a.verb != "wait":
+			return &mismatchError{want: "the condition to hold", got: got}
+		case ok && a.verb != "hold", a.verb == "hold" && elapsed >= a.limit:
 			return nil
-		case passed >= l.bound:
-			return &wrong{want: "the condition to hold within " + l.bound.String(), got: got, late: true}
+		case elapsed >= a.limit:
+			return &mismatchError{want: "the condition to hold within " + a.limit.String(), got: got, timedOut: true}
 		}
-		if err := r.world.Pass(ctx); err != nil {
+		if err := r.backend.Pass(ctx); err != nil {
 			return err
 		}
 	}

@@ -1,14 +1,18 @@
-// Package scenario plays stories about multi-Region keys, written as text: in virtual time, on nodes in this process, or on a
-// running cluster. Each of these is a world.World.
+// Package scenario parses and runs scenarios: text scripts that exercise multi-Region keys. A
+// scenario runs on any backend ([world.World]): a virtual-time simulation, in-process nodes or a
+// running cluster.
 //
 //	s, err := scenario.Parse("my.txt", text)
-//	report := scenario.Run(ctx, s, someWorld, out)
+//	report := scenario.Run(ctx, s, backend, out)
 //
-// A scenario is a list of steps: calls and their expected answers, faults, and conditions to wait for. docs/scenarios.md describes
-// the language. Library holds the built-in scenarios.
+// A scenario is a list of steps: KMS requests with their expected responses, injected faults, and
+// conditions to wait for. docs/scenarios.md describes the language, and [Library] returns the
+// built-in scenarios. A lesson is a scenario with narration and questions for a viewer. A place is
+// the name of a Region ("us-east-1") or of a node ("us-east-1/2").
 //
-// Parse refuses an unknown word before anything runs, and says which word may be meant. Run skips a scenario, with the reason, if
-// the world cannot play it. A step that does not end as expected ends the scenario, with its line and what happened instead.
+// [Parse] rejects unknown words, with spelling suggestions, before anything runs. [Run] skips a
+// scenario that the backend cannot support. Otherwise it stops at the first failing step and
+// reports the line and the actual result.
 //
-// Run starts no goroutine, but a world may.
+// Run starts no goroutines, although a backend may.
 package scenario

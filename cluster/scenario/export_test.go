@@ -7,13 +7,13 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
-// Steps is the number of a scenario's steps outside of blocks.
+// Steps returns the number of top-level steps in the scenario.
 func (s *Scenario) Steps() int { return len(s.steps) }
 
-// A Stage is where a scenario was stopped.
+// Stage exposes the runner's state after a partial run.
 type Stage struct{ r *runner }
 
-// RunTo plays the first steps of a scenario.
+// RunTo runs only the given number of top-level steps of a scenario.
 func RunTo(ctx context.Context, s *Scenario, w world.World, steps int) (*Stage, Report) {
 	part := *s
 	part.steps = s.steps[:steps]
@@ -21,9 +21,9 @@ func RunTo(ctx context.Context, s *Scenario, w world.World, steps int) (*Stage, 
 	return &Stage{r}, report
 }
 
-// Ciphertexts are the names of those that were saved and are of a key.
+// Ciphertexts returns the variable names of the saved ciphertexts encrypted under a key.
 func (s *Stage) Ciphertexts(keyID string) (names []string) {
-	for name, id := range s.r.sealedBy {
+	for name, id := range s.r.cipherKeys {
 		if _, ok := s.r.ciphers[name]; ok && id == keyID {
 			names = append(names, name)
 		}
@@ -31,7 +31,8 @@ func (s *Stage) Ciphertexts(keyID string) (names []string) {
 	return names
 }
 
-// Decrypt says what is wrong with decrypting a ciphertext in a Region; empty: nothing.
+// Decrypt decrypts a saved ciphertext in a Region. It describes the failure, or returns "" on
+// success.
 func (s *Stage) Decrypt(ctx context.Context, name, region string) (string, error) {
-	return s.r.ciphers[name].decrypt(ctx, s.r.world, region)
+	return s.r.ciphers[name].decrypt(ctx, s.r.backend, region)
 }

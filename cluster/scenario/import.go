@@ -12,33 +12,35 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
-// importing imports key material as a client does: it asks for the wrapping key, wraps, and imports.
-type importing struct {
-	call
+// importAction imports key material like a client: it fetches the wrapping key with
+// GetParametersForImport, wraps the material and calls ImportKeyMaterial.
+type importAction struct {
+	requestAction
 	key, material string
 }
 
-// importing reads: import $key in REGION material NAME [Field=value...]. The name stands for the bytes.
-func (p *parser) importing(words []string) (act, error) {
+// parseImport parses "import $key in REGION material NAME [Field=value...]". The key material is
+// derived from NAME.
+func (p *parser) parseImport(words []string) (action, error) {
 	if len(words) < 5 || words[1] != "in" || words[3] != "material" {
 		return nil, errors.New("write: import $key in REGION material NAME [Field=value...]")
 	}
-	parsed, err := p.call(append([]string{words[2], "ImportKeyMaterial", "KeyId=" + words[0]}, words[5:]...))
+	parsed, err := p.parseRequest(append([]string{words[2], "ImportKeyMaterial", "KeyId=" + words[0]}, words[5:]...))
 	if err != nil {
 		return nil, err
 	}
-	return &importing{call: *parsed.(*call), key: words[0], material: words[4]}, p.variable(words[0])
+	return &importAction{requestAction: *parsed.(*requestAction), key: words[0], material: words[4]}, p.checkVariable(words[0])
 }
 
-func (i *importing) do(ctx context.Context, r *runner) error {
-	a, err := ask(ctx, r.world, i.place, i.account, "GetParametersForImport", "", map[string]any{
+func (i *importAction) run(ctx context.Context, r *runner) error {
+	a, err := probe(ctx, r.backend, i.place, i.account, "GetParametersForImport", "", map[string]any{
 		"KeyId": r.vars[i.key], "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048",
 	})
 	if err != nil {
 		return err
 	}
 	if a.Code != "" {
-		return i.judge(r, world.Call{Operation: "ImportKeyMaterial"}, a)
+		return i.checkResponse(r, world.Call{Operation: "ImportKeyMaterial"}, a)
 	}
 	var parameters struct{ PublicKey, ImportToken []byte }
 	if err := json.Unmarshal(a.Output, &parameters); err != nil {
@@ -57,6 +59,6 @@ func (i *importing) do(ctx context.Context, r *runner) error {
 		return err
 	}
 	region, _, _ := strings.Cut(i.place, "/")
-	r.last = world.Call{Region: region, Account: i.account, Operation: "ImportKeyMaterial", Input: body, Invocation: r.invocation()}
-	return i.answered(ctx, r, r.last)
+	r.last = world.Call{Region: region, Account: i.account, Operation: "ImportKeyMaterial", Input: body, Invocation: r.newInvocationID()}
+	return i.send(ctx, r, r.last)
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// invariants are what must be so at any time, whatever was done: at most one Region acts as a key's primary, and a
-// ciphertext decrypts wherever its key is enabled.
-type invariants struct{}
+// invariantsCondition checks two safety properties: at most one Region acts as a key's primary, and
+// every saved ciphertext decrypts in each Region where its key is enabled.
+type invariantsCondition struct{}
 
-func (invariants) holds(ctx context.Context, r *runner) (bool, string, error) {
+func (invariantsCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
 	for _, k := range r.keys {
 		var primaries []string
-		for _, region := range r.world.Regions() {
+		for _, region := range r.backend.Regions() {
 			a, out, err := r.describe(ctx, region, k.name)
 			if err != nil {
 				return false, "", err
@@ -34,7 +34,7 @@ func (invariants) holds(ctx context.Context, r *runner) (bool, string, error) {
 			if state != "Enabled" {
 				continue
 			}
-			if got, err := r.opensAll(ctx, k, region); got != "" || err != nil {
+			if got, err := r.decryptAll(ctx, k, region); got != "" || err != nil {
 				return false, got, err
 			}
 		}
@@ -45,13 +45,14 @@ func (invariants) holds(ctx context.Context, r *runner) (bool, string, error) {
 	return true, "", nil
 }
 
-// opensAll decrypts in a Region every ciphertext of a key that the scenario keeps, and returns what was wrong.
-func (r *runner) opensAll(ctx context.Context, k key, region string) (string, error) {
+// decryptAll decrypts all saved ciphertexts of key k in a Region. It describes the first failure,
+// or returns "" if there is none.
+func (r *runner) decryptAll(ctx context.Context, k createdKey, region string) (string, error) {
 	for _, name := range slices.Sorted(maps.Keys(r.ciphers)) {
-		if r.sealedBy[name] != k.id {
+		if r.cipherKeys[name] != k.id {
 			continue
 		}
-		got, err := r.ciphers[name].decrypt(ctx, r.world, region)
+		got, err := r.ciphers[name].decrypt(ctx, r.backend, region)
 		if got != "" || err != nil {
 			return fmt.Sprintf("%s does not decrypt in %s, where %s is enabled: %s", name, region, k.name, got), err
 		}

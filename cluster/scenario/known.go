@@ -12,82 +12,83 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// knower is a world that also shows the state of keys in its Regions, beside their answers to callers.
-type knower interface {
-	// KeyStates are what the Regions that answer know about every multi-Region key.
+// keyStateSource is a backend that exposes each Region's internal key state, which the KMS API does
+// not reveal.
+type keyStateSource interface {
+	// KeyStates returns the state of every multi-Region key in each reachable Region.
 	KeyStates(ctx context.Context) ([]control.KeyState, error)
 }
 
-// statesOf are what Regions know of a key.
-func (r *runner) statesOf(ctx context.Context, name string) ([]control.KeyState, error) {
-	k, ok := r.world.(knower)
+// keyStates returns each reachable Region's internal state for the key in the named variable.
+func (r *runner) keyStates(ctx context.Context, name string) ([]control.KeyState, error) {
+	k, ok := r.backend.(keyStateSource)
 	if !ok {
-		return nil, fmt.Errorf("the world %s does not tell what its Regions know", r.world.Name())
+		return nil, fmt.Errorf("the world %s does not tell what its Regions know", r.backend.Name())
 	}
 	states, err := k.KeyStates(ctx)
 	return slices.DeleteFunc(states, func(s control.KeyState) bool { return s.KeyID != r.vars[name] }), err
 }
 
-// losing is what the loss of a Region would cost of a key now.
-type losing struct {
+// lossCondition tests which parts of a key would be lost if a Region were destroyed now.
+type lossCondition struct {
 	region, key string
-	what        []string // none: nothing
+	kinds       []string // expected kinds of loss, sorted; empty if nothing would be lost
 }
 
-// costs are the words for what a Region's death can cost.
-func costs() []string {
+// lossKinds returns the keywords accepted after "losing REGION costs".
+func lossKinds() []string {
 	return []string{"nothing", view.LostKey, view.LostMaterial, view.LostVersions, view.LostHandoff}
 }
 
-// losing reads: losing REGION costs WHAT... of $key.
-func (p *parser) losing(words []string) (condition, error) {
+// parseLoss parses "losing REGION costs WHAT... of $key".
+func (p *parser) parseLoss(words []string) (condition, error) {
 	if len(words) < 6 || words[2] != "costs" || words[len(words)-2] != "of" {
-		return nil, fmt.Errorf("write: losing REGION costs %s of $key", strings.Join(costs(), "|"))
+		return nil, fmt.Errorf("write: losing REGION costs %s of $key", strings.Join(lossKinds(), "|"))
 	}
-	c := losing{region: words[1], key: words[len(words)-1], what: words[3 : len(words)-2]}
-	for _, w := range c.what {
-		if !slices.Contains(costs(), w) {
-			return nil, language.Unknown("loss", w, costs())
+	c := lossCondition{region: words[1], key: words[len(words)-1], kinds: words[3 : len(words)-2]}
+	for _, w := range c.kinds {
+		if !slices.Contains(lossKinds(), w) {
+			return nil, language.Unknown("loss", w, lossKinds())
 		}
 	}
-	if slices.Equal(c.what, []string{"nothing"}) {
-		c.what = nil
+	if slices.Equal(c.kinds, []string{"nothing"}) {
+		c.kinds = nil
 	}
-	c.what = slices.Sorted(slices.Values(c.what))
-	return c, errors.Join(p.region(c.region), p.variable(c.key))
+	c.kinds = slices.Sorted(slices.Values(c.kinds))
+	return c, errors.Join(p.checkRegion(c.region), p.checkVariable(c.key))
 }
 
-func (c losing) holds(ctx context.Context, r *runner) (bool, string, error) {
-	states, err := r.statesOf(ctx, c.key)
+func (c lossCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
+	states, err := r.keyStates(ctx, c.key)
 	if err != nil {
 		return false, "", err
 	}
 	if !slices.ContainsFunc(states, func(s control.KeyState) bool { return s.Region == c.region }) {
 		return false, fmt.Sprintf("%s does not say what it knows of %s", c.region, c.key), nil
 	}
-	var what, says []string
-	for _, l := range view.LossesOf([]string{c.region}, r.world.Regions(), nil, states, nil)[0].Lost {
-		what, says = append(what, l.What), append(says, l.What+": "+l.Says)
+	var kinds, details []string
+	for _, l := range view.LossesOf([]string{c.region}, r.backend.Regions(), nil, states, nil)[0].Lost {
+		kinds, details = append(kinds, l.What), append(details, l.What+": "+l.Says)
 	}
-	what = slices.Compact(slices.Sorted(slices.Values(what)))
+	kinds = slices.Compact(slices.Sorted(slices.Values(kinds)))
 	got := fmt.Sprintf("losing %s costs nothing of %s", c.region, c.key)
-	if len(says) > 0 {
-		got = strings.Join(says, "; ")
+	if len(details) > 0 {
+		got = strings.Join(details, "; ")
 	}
-	return slices.Equal(what, c.what), got, nil
+	return slices.Equal(kinds, c.kinds), got, nil
 }
 
-// behind is whether a Region lacks something of a key that another Region has.
-type behind struct{ to, from, key string }
+// behindCondition holds if Region to has not yet received all of Region from's updates to a key.
+type behindCondition struct{ to, from, key string }
 
-// behind reads: REGION is behind REGION in $key.
-func (p *parser) behind(words []string) (condition, error) {
-	c := behind{words[0], words[3], words[5]}
-	return c, errors.Join(p.region(c.to), p.region(c.from), p.variable(c.key))
+// parseBehind parses "REGION is behind REGION in $key".
+func (p *parser) parseBehind(words []string) (condition, error) {
+	c := behindCondition{words[0], words[3], words[5]}
+	return c, errors.Join(p.checkRegion(c.to), p.checkRegion(c.from), p.checkVariable(c.key))
 }
 
-func (c behind) holds(ctx context.Context, r *runner) (bool, string, error) {
-	states, err := r.statesOf(ctx, c.key)
+func (c behindCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
+	states, err := r.keyStates(ctx, c.key)
 	if err != nil {
 		return false, "", err
 	}

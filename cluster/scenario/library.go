@@ -10,14 +10,14 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/typo"
 )
 
-// files are the scenarios that come with the program.
+// libraryFS holds the built-in scenarios.
 //
 //go:embed library/*.txt
-var files embed.FS
+var libraryFS embed.FS
 
-// Library returns the scenarios that come with the program, by name. Their tests parse each of them.
+// Library parses and returns the built-in scenarios, sorted by file name.
 func Library() ([]*Scenario, error) {
-	entries, err := files.ReadDir("library")
+	entries, err := libraryFS.ReadDir("library")
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +32,7 @@ func Library() ([]*Scenario, error) {
 	return all, nil
 }
 
-// Lessons are the names of the stories to begin with, in this order.
+// Lessons returns the names of the introductory scenarios in recommended order.
 func Lessons() []string {
 	return []string{
 		"replica-stuck-in-creating", "terraform-gives-up-on-a-slow-replica", "what-would-be-lost", "a-region-comes-back-after-another-took-over",
@@ -41,7 +41,8 @@ func Lessons() []string {
 	}
 }
 
-// Find returns a scenario of the library by its name.
+// Find returns the built-in scenario with the given name. If there is none, the error suggests a
+// similar name.
 func Find(name string) (*Scenario, error) {
 	all, err := Library()
 	if err != nil {
@@ -59,7 +60,7 @@ func Find(name string) (*Scenario, error) {
 }
 
 func fromLibrary(file string) (*Scenario, error) {
-	b, err := files.ReadFile(path.Join("library", file))
+	b, err := libraryFS.ReadFile(path.Join("library", file))
 	if err != nil {
 		return nil, err
 	}

@@ -17,17 +17,17 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// TestLossIsWhatIsLost stops every scenario of the library somewhere, asks what the death of a Region would cost and what
-// could be done without it, ends that Region, and tries. With MERIDIAN_SCENARIOS=all it stops behind every step, and
-// each Region dies in turn.
-func TestLossIsWhatIsLost(t *testing.T) {
+// TestLossPredictionsMatchOutcome validates view.LossesOf. It stops each built-in scenario at one
+// step, predicts which data and operations would survive the loss of a Region, kills that Region
+// and checks the predictions. With MERIDIAN_SCENARIOS=all it covers every step and every Region.
+func TestLossPredictionsMatchOutcome(t *testing.T) {
 	all := os.Getenv("MERIDIAN_SCENARIOS") == "all"
 	tried := map[string]int{}
 	for i, s := range library(t) {
-		for _, at := range stops(s.Steps(), i, all) {
+		for _, at := range stopPoints(s.Steps(), i, all) {
 			for j, region := range s.Regions {
 				if all || j == (i+at)%len(s.Regions) {
-					t.Run(fmt.Sprintf("%s/%d/%s", s.Name, at, region), func(t *testing.T) { lose(t, s, at, region, tried) })
+					t.Run(fmt.Sprintf("%s/%d/%s", s.Name, at, region), func(t *testing.T) { checkRegionLoss(t, s, at, region, tried) })
 				}
 			}
 		}
@@ -40,7 +40,7 @@ func TestLossIsWhatIsLost(t *testing.T) {
 	}
 }
 
-func stops(steps, i int, all bool) (at []int) {
+func stopPoints(steps, i int, all bool) (at []int) {
 	if !all {
 		return []int{1 + (steps*(1+i%3)/3+i)%steps}
 	}
@@ -50,37 +50,38 @@ func stops(steps, i int, all bool) (at []int) {
 	return at
 }
 
-// trial is a world in which a Region has died.
-type trial struct {
-	t     *testing.T
-	world *virtual.World
-	stage *scenario.Stage
-	tried map[string]int
-	moved map[string]bool // keys whose role of primary was moved already
+// lossTrial checks loss predictions against a simulation in which one Region has been killed.
+type lossTrial struct {
+	t       *testing.T
+	backend *virtual.World
+	stage   *scenario.Stage
+	tried   map[string]int
+	moved   map[string]bool // IDs of keys whose primary this trial has already moved
 }
 
-func lose(t *testing.T, s *scenario.Scenario, steps int, region string, tried map[string]int) {
+func checkRegionLoss(t *testing.T, s *scenario.Scenario, steps int, region string, tried map[string]int) {
 	w := simulated(t, s, 1).(*virtual.World)
 	stage, report := scenario.RunTo(t.Context(), s, w, steps)
 	if report.Verdict != scenario.Passed {
 		t.Fatalf("%s: %s", report.Verdict, report.Reason)
 	}
-	if err := w.Pass(t.Context()); err != nil { // what was just changed is on its way
+	if err := w.Pass(t.Context()); err != nil { // one tick, so that the last change is in flight
 		t.Fatal(err)
 	}
 	states, err := w.KeyStates(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	agrees(t, w, states)
+	checkLagConsistent(t, w, states)
 	loss := view.LossesOf([]string{region}, w.Regions(), nil, states, nil)[0]
-	x := &trial{t, w, stage, tried, map[string]bool{}}
-	before := x.opens(states, region)
+	x := &lossTrial{t, w, stage, tried, map[string]bool{}}
+	before := x.decryptable(states, region)
 	if err := w.Act(t.Context(), world.Kill, region); err != nil {
 		t.Fatal(err)
 	}
-	x.nothingElseIsLost(loss, before)
-	for _, what := range []func(view.Ability, *control.KeyState){x.use, x.manage, x.promote} { // promote is last: it changes which Region can manage the key
+	x.checkNoUnpredictedLoss(loss, before)
+	// Promote goes last because it changes which Region can manage the key.
+	for _, what := range []func(view.Ability, *control.KeyState){x.checkCrypto, x.checkManagement, x.promote} {
 		for _, a := range loss.Without {
 			for i := range states {
 				if s := &states[i]; s.KeyID == a.Key && s.Region == a.Region {
@@ -91,8 +92,9 @@ func lose(t *testing.T, s *scenario.Scenario, steps int, region string, tried ma
 	}
 }
 
-// agrees: where no Region owes another one anything, none is behind with a key.
-func agrees(t *testing.T, w *virtual.World, states []control.KeyState) {
+// checkLagConsistent checks that no key is reported as lagging when no Region has pending
+// replication.
+func checkLagConsistent(t *testing.T, w *virtual.World, states []control.KeyState) {
 	for _, region := range w.Regions() {
 		if n, err := w.Owed(t.Context(), region); err != nil || n > 0 {
 			return
@@ -105,8 +107,8 @@ func agrees(t *testing.T, w *virtual.World, states []control.KeyState) {
 	}
 }
 
-// opens are the ciphertexts that decrypt in a Region, by key.
-func (x *trial) opens(states []control.KeyState, region string) map[string][]string {
+// decryptable returns, by key ID, the names of the saved ciphertexts that decrypt in a Region.
+func (x *lossTrial) decryptable(states []control.KeyState, region string) map[string][]string {
 	open := map[string][]string{}
 	for i := range states {
 		if s := &states[i]; s.Region == region {
@@ -120,8 +122,9 @@ func (x *trial) opens(states []control.KeyState, region string) map[string][]str
 	return open
 }
 
-// nothingElseIsLost: what decrypted in the Region decrypts in another one that can use the key, unless the loss said no.
-func (x *trial) nothingElseIsLost(loss view.Loss, before map[string][]string) {
+// checkNoUnpredictedLoss checks that each ciphertext that decrypted in the killed Region still
+// decrypts in another Region, unless its loss was predicted.
+func (x *lossTrial) checkNoUnpredictedLoss(loss view.Loss, before map[string][]string) {
 	for key, names := range before {
 		gone := slices.ContainsFunc(loss.Lost, func(l view.Lost) bool {
 			return l.Key == key && (l.What == view.LostKey || l.What == view.LostMaterial)
@@ -141,13 +144,13 @@ func (x *trial) nothingElseIsLost(loss view.Loss, before map[string][]string) {
 	}
 }
 
-// use compares the prediction about a Region's cryptography with its answers.
-func (x *trial) use(a view.Ability, s *control.KeyState) {
+// checkCrypto checks the predictions for Encrypt, Decrypt and Sign in a surviving Region.
+func (x *lossTrial) checkCrypto(a view.Ability, s *control.KeyState) {
 	if s.Shared.Spec == "SYMMETRIC_DEFAULT" {
 		x.expect(a, "encrypt", a.Encrypt, x.call(a.Region, s.Shared.Account, "Encrypt", map[string]any{"KeyId": a.Key, "Plaintext": "aGk="}))
 		for _, name := range x.stage.Ciphertexts(a.Key) {
 			if got, err := x.stage.Decrypt(x.t.Context(), name, a.Region); a.Decrypt != view.Part {
-				x.expect(a, "decrypt", a.Decrypt, errors.Join(err, said(got)))
+				x.expect(a, "decrypt", a.Decrypt, errors.Join(err, errorFromText(got)))
 			}
 		}
 	}
@@ -156,25 +159,25 @@ func (x *trial) use(a view.Ability, s *control.KeyState) {
 	}
 }
 
-func (x *trial) manage(a view.Ability, s *control.KeyState) {
+func (x *lossTrial) checkManagement(a view.Ability, s *control.KeyState) {
 	if a.Rotate != view.Never && s.Shared.Pending == "" {
 		x.expect(a, "rotate", a.Rotate, x.call(a.Region, s.Shared.Account, "RotateKeyOnDemand", map[string]any{"KeyId": a.Key}))
 	}
-	for _, to := range x.world.Regions() {
-		if a.Replicate != view.Never && x.free(s, to) {
+	for _, to := range x.backend.Regions() {
+		if a.Replicate != view.Never && x.canHostReplica(s, to) {
 			x.expect(a, "replicate", a.Replicate, x.call(a.Region, s.Shared.Account, "ReplicateKey", map[string]any{"KeyId": a.Key, "ReplicaRegion": to}))
 			break
 		}
 	}
 }
 
-// free says whether a Region runs and has no member of a key, nor is to have one.
-func (x *trial) free(s *control.KeyState, region string) bool {
+// canHostReplica reports whether a Region has no existing or pending replica of the key.
+func (x *lossTrial) canHostReplica(s *control.KeyState, region string) bool {
 	listed := slices.ContainsFunc(s.Shared.Members, func(m control.ListedMember) bool { return m.Region == region && !m.Gone })
 	return !listed && x.call(region, s.Shared.Account, "DescribeKey", map[string]any{"KeyId": s.KeyID}) != nil
 }
 
-func (x *trial) promote(a view.Ability, s *control.KeyState) {
+func (x *lossTrial) promote(a view.Ability, s *control.KeyState) {
 	if x.moved[a.Key] {
 		return
 	}
@@ -183,59 +186,61 @@ func (x *trial) promote(a view.Ability, s *control.KeyState) {
 	case view.Yes, view.No:
 		if s.Shared.Primary != a.Region && a.Role == "REPLICA" {
 			err := x.call(s.Shared.Primary, s.Shared.Account, "UpdatePrimaryRegion", map[string]any{"KeyId": a.Key, "PrimaryRegion": a.Region})
-			if a.Promote == view.No && err == nil { // behind a cut the call succeeds without an answer, and the role stays where it is
-				err = x.staysReplica(a)
+			if a.Promote == view.No && err == nil { // during a partition the request succeeds although the primary does not move
+				err = x.awaitPromotion(a)
 			}
 			x.expect(a, "promote", a.Promote, err)
 		}
 	case view.Forced:
-		x.expect(a, "promote", a.Promote, x.world.ForcePromote(x.t.Context(), s.Shared.Account, a.Key, a.Region, true)) // where a node without its majority runs, too
+		// Forced, because the old primary's Region may have a running node without quorum.
+		x.expect(a, "promote", a.Promote, x.backend.ForcePromote(x.t.Context(), s.Shared.Account, a.Key, a.Region, true))
 	}
 }
 
-// errStays is why a Region did not become primary.
-var errStays = errors.New("the role of primary did not come")
+// errNotPromoted reports that UpdatePrimaryRegion succeeded but the replica never became primary.
+var errNotPromoted = errors.New("the role of primary did not come")
 
-// staysReplica waits longer than a hand-off may take, and returns nil if the Region has become primary. A member that was Updating may
-// become primary although the prediction is no, because that holds only while it is Updating.
-func (x *trial) staysReplica(a view.Ability) error {
-	for until := x.world.Now() + 40*time.Second; x.world.Now() < until; {
-		if err := x.world.Pass(x.t.Context()); err != nil {
+// awaitPromotion waits out the timeout for moving a primary and returns nil if the replica was
+// promoted. It ignores the promotion of a replica that was Updating, because the prediction "no"
+// applies only until that state ends.
+func (x *lossTrial) awaitPromotion(a view.Ability) error {
+	for until := x.backend.Now() + 40*time.Second; x.backend.Now() < until; {
+		if err := x.backend.Pass(x.t.Context()); err != nil {
 			return err
 		}
 	}
-	states, err := x.world.KeyStates(x.t.Context())
+	states, err := x.backend.KeyStates(x.t.Context())
 	if a.State != "Updating" && slices.ContainsFunc(states, func(s control.KeyState) bool {
 		return s.KeyID == a.Key && s.Region == a.Region && s.Own.Role == "PRIMARY"
 	}) {
 		return nil
 	}
-	return errors.Join(errStays, err)
+	return errors.Join(errNotPromoted, err)
 }
 
-// expect compares what was said with what happened.
-func (x *trial) expect(a view.Ability, what, predicted string, err error) {
+// expect fails the test if an operation's result contradicts its prediction.
+func (x *lossTrial) expect(a view.Ability, what, predicted string, err error) {
 	x.tried[what+" "+predicted]++
 	if works := predicted != view.No; works != (err == nil) {
 		x.t.Errorf("%s in %s (%s, %s): %q was said, and then: %v", what, a.Region, a.Role, a.State, predicted, err)
 	}
 }
 
-func said(text string) error {
+func errorFromText(text string) error {
 	if text == "" {
 		return nil
 	}
 	return errors.New(text)
 }
 
-func (x *trial) call(region, account, operation string, in map[string]any) error {
+func (x *lossTrial) call(region, account, operation string, in map[string]any) error {
 	input, err := json.Marshal(in)
 	if err != nil {
 		return err
 	}
-	answer, err := x.world.Call(context.Background(), world.Call{Region: region, Account: account, Operation: operation, Input: input})
-	if err == nil && answer.Code != "" {
-		err = errors.New(answer.Code + ": " + answer.Text)
+	option, err := x.backend.Call(context.Background(), world.Call{Region: region, Account: account, Operation: operation, Input: input})
+	if err == nil && option.Code != "" {
+		err = errors.New(option.Code + ": " + option.Text)
 	}
 	return err
 }

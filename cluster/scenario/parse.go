@@ -14,10 +14,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
-// ErrSyntax is the kind of every error of Parse.
+// ErrSyntax is wrapped by every error that [Parse] returns.
 var ErrSyntax = errors.New("scenario")
 
-// verbs are the first words of a line.
+// verbs lists the keywords that can start a line, for spelling suggestions.
 var verbs = [...]string{
 	"title", "teaches", "aws", "regions", "nodes", "not",
 	"in", "again", "expect", "save", "import", "lose",
@@ -26,24 +26,25 @@ var verbs = [...]string{
 	"wait", "check", "hold", "repeat", "meanwhile", "you", "end", "say", "guess", "or", "is", "look",
 }
 
-// parser reads a scenario line by line.
+// parser holds the state of a line-by-line parse of one scenario.
 type parser struct {
 	s      *Scenario
-	blocks []*block // open ones
+	blocks []*block // stack of open blocks
 	count  int
 	vars   map[string]bool
 
-	told    *telling // the last one
-	guesses bool     // it is a question
+	lastNarration *narration // most recent "say" or "guess" step
+	inQuestion    bool       // whether that step is a "guess"
 }
 
-// block is a repeat, a meanwhile or a task whose end has not come.
+// block is a "repeat", "meanwhile" or "you" block whose "end" line has not been parsed yet.
 type block struct {
 	open  step
 	steps []step
 }
 
-// Parse reads a scenario. The name is that of its file.
+// Parse parses the text of a scenario file. The file name appears in errors, and its base name
+// without ".txt" becomes the scenario's name.
 func Parse(name, text string) (*Scenario, error) {
 	p := &parser{vars: map[string]bool{}, s: &Scenario{
 		Name: strings.TrimSuffix(path.Base(name), ".txt"), Text: text, Nodes: 1, Regions: DefaultRegions(), Not: map[string]string{},
@@ -57,19 +58,19 @@ func Parse(name, text string) (*Scenario, error) {
 	}
 	p.s.Text = text
 	n := 0
-	var wrong []error
+	var errs []error
 	for line := range strings.Lines(text) {
 		n++
-		if err := p.line(n, strings.TrimSpace(textfile.Spaced(line))); err != nil {
-			wrong = append(wrong, fmt.Errorf("%w %s: line %d: %w", ErrSyntax, name, n, err))
+		if err := p.parseLine(n, strings.TrimSpace(textfile.Spaced(line))); err != nil {
+			errs = append(errs, fmt.Errorf("%w %s: line %d: %w", ErrSyntax, name, n, err))
 		}
-		if len(wrong) == maxWrong {
+		if len(errs) == maxErrors {
 			break
 		}
 	}
 	switch {
-	case len(wrong) > 0:
-		return nil, fmt.Errorf("%w\ndocs/scenarios.md has the language, and `meridian scenario list` names examples", errors.Join(wrong...))
+	case len(errs) > 0:
+		return nil, fmt.Errorf("%w\ndocs/scenarios.md has the language, and `meridian scenario list` names examples", errors.Join(errs...))
 	case len(p.blocks) > 0:
 		return nil, fmt.Errorf("%w %s: line %d: %q has no end", ErrSyntax, name, p.blocks[0].open.line, p.blocks[0].open.text)
 	case len(p.s.steps) == 0:
@@ -77,13 +78,13 @@ func Parse(name, text string) (*Scenario, error) {
 	case p.s.Title == "":
 		return nil, fmt.Errorf("%w %s: there is no title", ErrSyntax, name)
 	}
-	if err := p.unanswered(); err != nil {
+	if err := p.checkQuestions(); err != nil {
 		return nil, fmt.Errorf("%w %s: %w", ErrSyntax, name, err)
 	}
 	return p.s, nil
 }
 
-func (p *parser) line(n int, text string) error {
+func (p *parser) parseLine(n int, text string) error {
 	if len(text) > maxLine {
 		return fmt.Errorf("the line is larger than the limit of %d KiB: shorten it", maxLine>>10)
 	}
@@ -92,10 +93,10 @@ func (p *parser) line(n int, text string) error {
 	}
 	verb, rest, _ := strings.Cut(text, " ")
 	rest = strings.TrimSpace(rest)
-	if head, err := p.header(verb, rest); head {
+	if head, err := p.parseHeader(verb, rest); head {
 		return err
 	}
-	if told, err := p.tell(n, text, verb, rest); told {
+	if handled, err := p.parseNarration(n, text, verb, rest); handled {
 		return err
 	}
 	words, err := language.Split(rest)
@@ -103,15 +104,15 @@ func (p *parser) line(n int, text string) error {
 		return err
 	}
 	if verb == "end" && len(words) == 0 {
-		return p.end()
+		return p.endBlock()
 	}
 	if verb == "expect" || verb == "save" {
-		return p.ofAnswer(verb, words)
+		return p.parseResponseClause(verb, words)
 	}
-	a, err := p.act(verb, words)
+	a, err := p.parseAction(verb, words)
 	if err != nil {
 		if verb == "in" || verb == "again" || verb == "import" {
-			p.add(step{n, text, &call{}}) // the lines that belong to it are no mistakes
+			p.add(step{n, text, &requestAction{}}) // placeholder, so that its "expect" and "save" lines cause no further errors
 		}
 		return err
 	}
@@ -120,7 +121,7 @@ func (p *parser) line(n int, text string) error {
 	}
 	st := step{n, text, a}
 	switch a.(type) {
-	case *repeat, *meanwhile, *task:
+	case *repeatAction, *meanwhileAction, *taskAction:
 		if len(p.blocks) == 4 {
 			return errors.New("blocks are nested too deep")
 		}
@@ -131,7 +132,7 @@ func (p *parser) line(n int, text string) error {
 	return nil
 }
 
-// add appends a step to the block that is open, or to the scenario.
+// add appends a step to the innermost open block, or to the scenario if no block is open.
 func (p *parser) add(st step) {
 	if len(p.blocks) > 0 {
 		b := p.blocks[len(p.blocks)-1]
@@ -141,19 +142,19 @@ func (p *parser) add(st step) {
 	p.s.steps = append(p.s.steps, st)
 }
 
-// end closes the block that is open.
-func (p *parser) end() error {
+// endBlock closes the innermost open block and adds it to its parent as one step.
+func (p *parser) endBlock() error {
 	if len(p.blocks) == 0 {
 		return errors.New("end of nothing")
 	}
 	b := p.blocks[len(p.blocks)-1]
 	p.blocks = p.blocks[:len(p.blocks)-1]
-	switch a := b.open.act.(type) {
-	case *repeat:
+	switch a := b.open.action.(type) {
+	case *repeatAction:
 		a.steps = b.steps
-	case *meanwhile:
+	case *meanwhileAction:
 		a.steps = b.steps
-	case *task:
+	case *taskAction:
 		if a.steps = b.steps; len(a.steps) == 0 {
 			return errors.New("say how it is done, one step a line, before the end")
 		}
@@ -162,8 +163,9 @@ func (p *parser) end() error {
 	return nil
 }
 
-// header reads a line that says something about the scenario.
-func (p *parser) header(verb, rest string) (is bool, err error) {
+// parseHeader parses a metadata line such as "title" or "regions". It returns false if verb is not
+// a header keyword.
+func (p *parser) parseHeader(verb, rest string) (handled bool, err error) {
 	switch verb {
 	case "title":
 		p.s.Title = rest
@@ -182,11 +184,11 @@ func (p *parser) header(verb, rest string) (is bool, err error) {
 			return true, fmt.Errorf("%q is no number of nodes from 1 to 7", rest)
 		}
 	case "not":
-		name, why, ok := strings.Cut(strings.TrimPrefix(rest, "in "), ": ")
+		name, reason, ok := strings.Cut(strings.TrimPrefix(rest, "in "), ": ")
 		if !ok || !slices.Contains([]string{"sim", "inprocess", "cluster"}, name) {
 			return true, errors.New("write: not in sim|inprocess|cluster: REASON")
 		}
-		p.s.Not[name] = why
+		p.s.Not[name] = reason
 	default:
 		return false, nil
 	}
@@ -196,46 +198,46 @@ func (p *parser) header(verb, rest string) (is bool, err error) {
 	return true, err
 }
 
-// act reads a line that does something.
-func (p *parser) act(verb string, words []string) (act, error) {
+// parseAction parses a step, dispatching on its first word.
+func (p *parser) parseAction(verb string, words []string) (action, error) {
 	switch verb {
 	case "in":
-		return p.call(words)
+		return p.parseRequest(words)
 	case "again":
-		return &again{}, exactly(words)
+		return &retryAction{}, expectWords(words)
 	case "import":
-		return p.importing(words)
+		return p.parseImport(words)
 	case "lose":
-		return &lose{}, exactly(words, "the", "next", "answer")
+		return &loseResponseAction{}, expectWords(words, "the", "next", "answer")
 	case "partition", "delay", "drop", "flap":
-		return p.fault(verb, words)
+		return p.parseFault(verb, words)
 	case "heal":
-		return p.heal(words)
+		return p.parseHeal(words)
 	case "wipe":
-		return &wipe{}, exactly(words, "broker")
+		return &wipeAction{}, expectWords(words, "broker")
 	case "kill", "start", "pause", "resume":
 		if len(words) != 1 {
 			return nil, fmt.Errorf("write: %s NODE|REGION|REGION/leader", verb)
 		}
-		return &process{world.Act(verb), words[0]}, p.place(words[0])
+		return &processAction{world.Act(verb), words[0]}, p.checkPlace(words[0])
 	case "clock":
 		if len(words) != 2 || words[0] != "advance" {
 			return nil, errors.New("write: clock advance 30d")
 		}
 		d, err := parseDuration(words[1])
-		return &advance{d}, err
+		return &advanceAction{d}, err
 	case "lag":
-		return p.lag(words)
+		return p.parseLag(words)
 	case "sync":
-		return p.sync(words)
+		return p.parseSync(words)
 	case "fence":
-		return p.fence(words)
+		return p.parseFence(words)
 	case "force-promote":
-		return p.promote(words)
+		return p.parsePromote(words)
 	case "proxy":
-		return p.proxy(words)
+		return p.parseProxy(words)
 	case "wait", "check", "hold":
-		return p.looking(verb, words)
+		return p.parsePoll(verb, words)
 	case "repeat":
 		if len(words) != 1 {
 			return nil, errors.New("write: repeat 5")
@@ -244,25 +246,25 @@ func (p *parser) act(verb string, words []string) (act, error) {
 		if err != nil || n < 1 || n > maxRepeat {
 			return nil, fmt.Errorf("%q is no number from 1 to %d", words[0], maxRepeat)
 		}
-		return &repeat{times: n}, nil
+		return &repeatAction{times: n}, nil
 	case "meanwhile":
-		return p.meanwhile(words)
+		return p.parseMeanwhile(words)
 	case "you":
-		return p.task(words)
+		return p.parseTask(words)
 	}
 	return nil, language.Unknown("word", verb, verbs[:])
 }
 
-// exactly wants these words and no others.
-func exactly(words []string, want ...string) error {
+// expectWords returns an error unless words equals want.
+func expectWords(words []string, want ...string) error {
 	if !slices.Equal(words, want) {
 		return fmt.Errorf("%q is not %q", strings.Join(words, " "), strings.Join(want, " "))
 	}
 	return nil
 }
 
-// place checks the name of a Region or a node.
-func (p *parser) place(name string) error {
+// checkPlace returns an error unless name is a valid REGION, REGION/N or REGION/leader.
+func (p *parser) checkPlace(name string) error {
 	region, node, ok := strings.Cut(name, "/")
 	if !slices.Contains(p.s.Regions, region) {
 		return language.Unknown("Region", region, p.s.Regions)
@@ -273,8 +275,8 @@ func (p *parser) place(name string) error {
 	return nil
 }
 
-// variable checks that a variable has a value when it is used.
-func (p *parser) variable(name string) error {
+// checkVariable returns an error unless an earlier line defines the variable.
+func (p *parser) checkVariable(name string) error {
 	if !strings.HasPrefix(name, "$") || len(name) < 2 {
 		return fmt.Errorf("%q is no variable such as $key", name)
 	}
@@ -289,17 +291,17 @@ func (p *parser) variable(name string) error {
 	return nil
 }
 
-// variables checks those that a value names.
-func (p *parser) variables(v any) error {
+// checkVariables verifies that every variable referenced in v is defined.
+func (p *parser) checkVariables(v any) error {
 	for _, name := range language.Variables(v) {
-		if err := p.variable(name); err != nil {
+		if err := p.checkVariable(name); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (p *parser) fault(verb string, words []string) (act, error) {
+func (p *parser) parseFault(verb string, words []string) (action, error) {
 	f := world.Fault{Kind: world.FaultKind(verb)}
 	if len(words) > 1 && words[1] == "->" {
 		f.OneWay = true
@@ -313,7 +315,7 @@ func (p *parser) fault(verb string, words []string) (act, error) {
 		return nil, fmt.Errorf("write: partition A B, delay A B 2s, drop A B 0.3 or flap A B 5; with A -> B for one direction")
 	}
 	f.From, f.To = words[0], words[1]
-	if err := errors.Join(p.place(f.From), p.place(f.To)); err != nil {
+	if err := errors.Join(p.checkPlace(f.From), p.checkPlace(f.To)); err != nil {
 		return nil, err
 	}
 	var err error
@@ -330,36 +332,37 @@ func (p *parser) fault(verb string, words []string) (act, error) {
 		if bad != nil || n < 1 || n > maxRepeat {
 			return nil, fmt.Errorf("%q is no number from 1 to %d", words[2], maxRepeat)
 		}
-		return &flapping{f, n}, nil
+		return &flapAction{f, n}, nil
 	}
-	return &breaking{f}, err
+	return &faultAction{f}, err
 }
 
-func (p *parser) heal(words []string) (act, error) {
+func (p *parser) parseHeal(words []string) (action, error) {
 	switch len(words) {
 	case 0:
-		return &heal{}, nil
+		return &healAction{}, nil
 	case 2:
-		return &heal{words[0], words[1]}, errors.Join(p.place(words[0]), p.place(words[1]))
+		return &healAction{words[0], words[1]}, errors.Join(p.checkPlace(words[0]), p.checkPlace(words[1]))
 	}
 	return nil, errors.New("write: heal, or heal A B")
 }
 
-// looking reads: wait until CONDITION [within 30s]; check CONDITION; hold 5s CONDITION.
-func (p *parser) looking(verb string, words []string) (act, error) {
-	l := &looking{verb: verb, bound: defaultBound}
+// parsePoll parses "wait until CONDITION [within DURATION]", "check CONDITION" or "hold DURATION
+// CONDITION".
+func (p *parser) parsePoll(verb string, words []string) (action, error) {
+	l := &pollAction{verb: verb, limit: defaultWaitTimeout}
 	var err error
 	switch {
 	case verb == "wait" && len(words) > 1 && words[0] == "until":
 		words = words[1:]
 		if n := len(words); n > 2 && words[n-2] == "within" {
-			if l.bound, err = parseDuration(words[n-1]); err != nil {
+			if l.limit, err = parseDuration(words[n-1]); err != nil {
 				return nil, err
 			}
 			words = words[:n-2]
 		}
 	case verb == "hold" && len(words) > 1:
-		if l.bound, err = parseDuration(words[0]); err != nil {
+		if l.limit, err = parseDuration(words[0]); err != nil {
 			return nil, err
 		}
 		words = words[1:]
@@ -367,27 +370,27 @@ func (p *parser) looking(verb string, words []string) (act, error) {
 	default:
 		return nil, errors.New("write: wait until CONDITION [within 30s], check CONDITION, or hold 5s CONDITION")
 	}
-	l.condition, err = p.condition(words)
+	l.condition, err = p.parseCondition(words)
 	return l, err
 }
 
-// defaultBound is how long a wait may take that names no bound.
-const defaultBound = 30 * time.Second
+// defaultWaitTimeout applies to a "wait until" step that has no "within" clause.
+const defaultWaitTimeout = 30 * time.Second
 
-// meanwhile reads: meanwhile decrypt $a $b in REGION...
-func (p *parser) meanwhile(words []string) (act, error) {
+// parseMeanwhile parses "meanwhile decrypt $ciphertext... in REGION...".
+func (p *parser) parseMeanwhile(words []string) (action, error) {
 	at := slices.Index(words, "in")
 	if len(words) < 4 || words[0] != "decrypt" || at < 2 || at == len(words)-1 {
 		return nil, errors.New("write: meanwhile decrypt $ciphertext in REGION")
 	}
-	m := &meanwhile{ciphertexts: words[1:at], places: words[at+1:]}
+	m := &meanwhileAction{ciphertexts: words[1:at], places: words[at+1:]}
 	for _, v := range m.ciphertexts {
-		if err := p.variable(v); err != nil {
+		if err := p.checkVariable(v); err != nil {
 			return nil, err
 		}
 	}
 	for _, name := range m.places {
-		if err := p.place(name); err != nil {
+		if err := p.checkPlace(name); err != nil {
 			return nil, err
 		}
 	}

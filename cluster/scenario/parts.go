@@ -13,63 +13,65 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view/plain"
 )
 
-// Part is a step of a lesson, as people follow it. In a story without say and guess, each step that does something is one.
+// Part is one page of a lesson: a narration or a task, and the steps that follow it. In a scenario
+// without "say" or "guess" lines, each visible action is its own Part.
 type Part struct {
 	Line     int       `json:"line"`
-	Says     string    `json:"says"`              // what people see now, or are asked
-	Next     string    `json:"next"`              // what they do by coming here: the words for a button
-	Answers  []string  `json:"answers,omitempty"` // to choose from
-	Right    int       `json:"right,omitempty"`   // of the answers, from 1
-	Yours    bool      `json:"yours,omitempty"`   // people do it, or have it done
-	Look     []string  `json:"look,omitempty"`    // what to look at: Regions, or a Region and the name of a key
+	Says     string    `json:"says"`              // narration or question shown to the viewer
+	Next     string    `json:"next"`              // label of the button that advances to this part
+	Answers  []string  `json:"answers,omitempty"` // multiple-choice options
+	Right    int       `json:"right,omitempty"`   // 1-based index of the correct answer
+	Yours    bool      `json:"yours,omitempty"`   // whether this part is a task for the viewer
+	Look     []string  `json:"look,omitempty"`    // Regions to highlight, or a Region and a key name
 	Commands []Command `json:"commands,omitempty"`
 }
 
-// Command is what people would type for a step.
+// Command is the shell command equivalent to a scenario step.
 type Command struct {
 	Line  int    `json:"line"`
 	Typed string `json:"typed"`
 }
 
-// Parts are the steps of a scenario for people. What only proves something is in none of them.
+// Parts groups the scenario's steps into lesson pages. Steps that only check a condition are
+// omitted.
 func (s *Scenario) Parts() []Part {
-	all := flat(s.steps)
-	told := false
+	all := flatten(s.steps)
+	narrated := false
 	for _, st := range all {
-		if _, ok := st.act.(*telling); ok {
-			told = true
+		if _, ok := st.action.(*narration); ok {
+			narrated = true
 		}
 	}
 	var parts []Part
 	for _, st := range all {
-		does := phrase(st.act)
-		t, tells := st.act.(*telling)
-		task, asks := st.act.(*task)
+		label := actionLabel(st.action)
+		t, isNarration := st.action.(*narration)
+		task, isTask := st.action.(*taskAction)
 		switch {
-		case tells:
-			parts = append(parts, Part{Line: st.line, Says: t.text, Answers: t.answers, Right: t.right, Look: named(t.look)})
+		case isNarration:
+			parts = append(parts, Part{Line: st.line, Says: t.text, Answers: t.answers, Right: t.correct, Look: stripSigils(t.focus)})
 			continue
-		case does == "" || len(parts) == 0 && told:
+		case label == "" || len(parts) == 0 && narrated:
 			continue
-		case asks:
-			parts = append(parts, Part{Line: st.line, Says: "Your turn: " + lower(task.text) + ".", Next: does, Yours: true, Look: subject(task.steps[0].act)})
+		case isTask:
+			parts = append(parts, Part{Line: st.line, Says: "Your turn: " + lowerFirst(task.text) + ".", Next: label, Yours: true, Look: focusOf(task.steps[0].action)})
 			for _, inner := range task.steps {
 				parts[len(parts)-1].add(inner)
 			}
 			continue
-		case !told:
-			parts = append(parts, Part{Line: st.line, Says: strings.ToUpper(does[:1]) + does[1:] + "."})
+		case !narrated:
+			parts = append(parts, Part{Line: st.line, Says: strings.ToUpper(label[:1]) + label[1:] + "."})
 		}
 		p := &parts[len(parts)-1]
 		if p.Next == "" {
-			p.Next = does
+			p.Next = label
 		}
-		if about := subject(st.act); about != nil && !looks(all, p.Line) {
-			p.Look = about
+		if focus := focusOf(st.action); focus != nil && !hasExplicitFocus(all, p.Line) {
+			p.Look = focus
 		}
 		p.add(st)
 	}
-	for i := range parts { // a question leads to what answers it
+	for i := range parts { // a part without an action, such as a question, reuses the next part's button label
 		if parts[i].Next == "" && i+1 < len(parts) {
 			parts[i].Next = parts[i+1].Next
 		}
@@ -78,56 +80,57 @@ func (s *Scenario) Parts() []Part {
 }
 
 func (p *Part) add(st step) {
-	if does := phrase(st.act); does != "" {
-		if command := typed(st); command != "" {
+	if label := actionLabel(st.action); label != "" {
+		if command := shellCommand(st); command != "" {
 			p.Commands = append(p.Commands, Command{st.line, command})
 		}
 	}
 }
 
-// looks tells whether the story itself says what to look at in the step that begins at a line.
-func looks(all []step, line int) bool {
+// hasExplicitFocus reports whether the narration at the given line has a "look" clause.
+func hasExplicitFocus(all []step, line int) bool {
 	return slices.ContainsFunc(all, func(st step) bool {
-		t, ok := st.act.(*telling)
-		return ok && st.line == line && len(t.look) > 0
+		t, ok := st.action.(*narration)
+		return ok && st.line == line && len(t.focus) > 0
 	})
 }
 
-// subject is what an act is about: Regions, or a Region and the name of a key.
-func subject(a act) []string {
+// focusOf returns the Regions, or the Region and key name, that the console should highlight for an
+// action.
+func focusOf(a action) []string {
 	region := func(place string) string { r, _, _ := strings.Cut(place, "/"); return r }
 	switch a := a.(type) {
-	case *call:
+	case *requestAction:
 		key, _ := a.input["KeyId"].(string)
 		for _, field := range []string{"ReplicaRegion", "PrimaryRegion"} {
 			if to, ok := a.input[field].(string); ok {
-				return named([]string{to, key})
+				return stripSigils([]string{to, key})
 			}
 		}
 		if a.operation == "EnableKey" || a.operation == "DisableKey" {
-			return named([]string{region(a.place), key})
+			return stripSigils([]string{region(a.place), key})
 		}
 		return []string{region(a.place)}
-	case *again:
+	case *retryAction:
 		return []string{region(a.place)}
-	case *importing:
+	case *importAction:
 		return []string{region(a.place)}
-	case *breaking:
+	case *faultAction:
 		return []string{region(a.fault.From), region(a.fault.To)}
-	case *heal:
+	case *healAction:
 		if a.a != "" {
 			return []string{region(a.a), region(a.b)}
 		}
-	case *process:
+	case *processAction:
 		return []string{region(a.target)}
-	case *promoting:
-		return named([]string{a.region, a.key})
+	case *promoteAction:
+		return stripSigils([]string{a.region, a.key})
 	}
 	return nil
 }
 
-// named has the names of keys in place of their variables.
-func named(places []string) []string {
+// stripSigils removes the leading "$" from variable names.
+func stripSigils(places []string) []string {
 	var names []string
 	for _, p := range places {
 		names = append(names, strings.TrimPrefix(p, "$"))
@@ -135,23 +138,23 @@ func named(places []string) []string {
 	return names
 }
 
-// lower is a sentence as it goes on after a colon. A word such as AWS stays.
-func lower(s string) string {
+// lowerFirst lowercases the first letter of s, unless s starts with an acronym such as "AWS".
+func lowerFirst(s string) string {
 	if len(s) > 1 && strings.ToUpper(s[1:2]) == s[1:2] {
 		return s
 	}
 	return strings.ToLower(s[:1]) + s[1:]
 }
 
-// SayingOf puts a Region's answer to a call into a few words.
+// Summarize describes a Region's response to a KMS request in a few words, for display.
 func SayingOf(region, operation string, a world.Answer) *Saying {
 	if a.Code != "" {
 		return &Saying{region, "No. " + plain.Refusal(a.Code), true}
 	}
-	return &Saying{region, said(operation, a.Output), false}
+	return &Saying{region, summarizeOutput(operation, a.Output), false}
 }
 
-func said(operation string, output []byte) string {
+func summarizeOutput(operation string, output []byte) string {
 	var out any
 	if json.Unmarshal(output, &out) != nil {
 		return "Done."

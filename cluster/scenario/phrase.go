@@ -8,51 +8,51 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view/plain"
 )
 
-// phrase says what a step does, as on a button: "cut the link to Ireland". Empty: it does nothing that people see.
-func phrase(a act) string {
+// actionLabel returns the button label for an action, or "" if the action has no visible effect.
+func actionLabel(a action) string {
 	switch a := a.(type) {
-	case *call:
-		return phraseOfCall(a)
-	case *again:
+	case *requestAction:
+		return requestLabel(a)
+	case *retryAction:
 		return "ask again"
-	case *lose:
+	case *loseResponseAction:
 		return "lose the next answer"
-	case *importing:
-		return "import key material in " + at1(a.call.place)
-	case *breaking:
-		return phraseOfFault(a.fault)
-	case *flapping:
-		return "shake " + linkOf(a.fault.From, a.fault.To)
-	case *heal:
+	case *importAction:
+		return "import key material in " + placeLabel(a.requestAction.place)
+	case *faultAction:
+		return faultLabel(a.fault)
+	case *flapAction:
+		return "shake " + linkLabel(a.fault.From, a.fault.To)
+	case *healAction:
 		if a.a == "" {
 			return "mend all links"
 		}
-		return "mend " + linkOf(a.a, a.b)
-	case *wipe:
+		return "mend " + linkLabel(a.a, a.b)
+	case *wipeAction:
 		return "lose all that is on its way"
-	case *process:
-		return map[world.Act]string{world.Kill: "kill ", world.Start: "start ", world.Pause: "freeze ", world.Resume: "wake "}[a.act] + at1(a.target)
-	case *advance:
-		return "let " + inWords(a.d) + " pass"
-	case *lagging:
+	case *processAction:
+		return map[world.Act]string{world.Kill: "kill ", world.Start: "start ", world.Pause: "freeze ", world.Resume: "wake "}[a.act] + placeLabel(a.target)
+	case *advanceAction:
+		return "let " + humanDuration(a.d) + " pass"
+	case *lagAction:
 		if a.preset.Name == "instant" {
 			return "let news travel at full speed"
 		}
 		return "make news travel slowly"
-	case *syncing:
+	case *syncAction:
 		if a.pause {
-			return "stop the news of " + orAll(a.region)
+			return "stop the news of " + regionOrAllLabel(a.region)
 		}
-		return "let the news of " + orAll(a.region) + " go on"
-	case *fencing:
+		return "let the news of " + regionOrAllLabel(a.region) + " go on"
+	case *fenceAction:
 		return "give up " + plain.Place(a.region) + " for ever"
-	case *promoting:
+	case *promoteAction:
 		return "have " + plain.Place(a.region) + " take over"
-	case *proxying:
+	case *proxyAction:
 		return "change the outside key manager"
-	case *task:
+	case *taskAction:
 		return "your turn"
-	case *telling:
+	case *narration:
 		if len(a.answers) > 0 {
 			return "a question"
 		}
@@ -60,8 +60,8 @@ func phrase(a act) string {
 	return ""
 }
 
-// at1 is a place in words: a Region, or one of its nodes.
-func at1(place string) string {
+// placeLabel returns the display name of a Region or node.
+func placeLabel(place string) string {
 	region, node, ok := strings.Cut(place, "/")
 	switch {
 	case !ok:
@@ -72,46 +72,49 @@ func at1(place string) string {
 	return "node " + node + " of " + plain.Place(region)
 }
 
-func orAll(region string) string {
+func regionOrAllLabel(region string) string {
 	if region == "" {
 		return "all Regions"
 	}
 	return plain.Place(region)
 }
 
-func linkOf(a, b string) string { return "the link between " + at1(a) + " and " + at1(b) }
+func linkLabel(a, b string) string {
+	return "the link between " + placeLabel(a) + " and " + placeLabel(b)
+}
 
-func phraseOfFault(f world.Fault) string {
-	link := linkOf(f.From, f.To)
+func faultLabel(f world.Fault) string {
+	link := linkLabel(f.From, f.To)
 	if f.OneWay {
-		link = "the way from " + at1(f.From) + " to " + at1(f.To)
+		link = "the way from " + placeLabel(f.From) + " to " + placeLabel(f.To)
 	}
 	switch f.Kind {
 	case world.Partition:
 		return "cut " + link
 	case world.Delay:
-		return fmt.Sprintf("slow down %s by %s", link, inWords(f.Latency))
+		return fmt.Sprintf("slow down %s by %s", link, humanDuration(f.Latency))
 	}
 	return "lose messages on " + link
 }
 
-// phrases are those of operations, before the place.
-var phrases = map[string]string{
+// operationLabels maps a KMS operation to its button label. The caller appends the Region's display
+// name.
+var operationLabels = map[string]string{
 	"CreateKey": "make a key in", "Encrypt": "lock something in", "Decrypt": "open it in", "GenerateDataKey": "make a data key in", "DescribeKey": "look at the key in",
 	"ScheduleKeyDeletion": "schedule the deletion in", "CancelKeyDeletion": "cancel the deletion in", "RotateKeyOnDemand": "rotate the key in",
 	"CreateGrant": "grant the use of the key in", "DisableKey": "disable the key in", "EnableKey": "enable the key in", "CreateAlias": "name the key in",
 	"UpdateAlias": "move the name in", "DeleteAlias": "take the name away in", "Sign": "sign in", "Verify": "verify in",
 }
 
-func phraseOfCall(c *call) string {
+func requestLabel(c *requestAction) string {
 	switch to, _ := c.input["ReplicaRegion"].(string); {
 	case c.operation == "ReplicateKey":
 		return "ask for a copy in " + plain.Place(to)
 	case c.operation == "UpdatePrimaryRegion":
 		to, _ = c.input["PrimaryRegion"].(string)
 		return "make " + plain.Place(to) + " the primary"
-	case phrases[c.operation] != "":
-		return phrases[c.operation] + " " + at1(c.place)
+	case operationLabels[c.operation] != "":
+		return operationLabels[c.operation] + " " + placeLabel(c.place)
 	}
-	return "call " + c.operation + " in " + at1(c.place)
+	return "call " + c.operation + " in " + placeLabel(c.place)
 }

@@ -12,32 +12,33 @@ import (
 	"github.com/meridian-kms/meridian/cluster/xksproxy"
 )
 
-// proxying changes the proxy of an external key manager, which runs from then on.
-type proxying struct {
-	host   string
-	change func(*xksproxy.Settings) error
-	access string // name of the variable that gets the proxy's access key; empty: none
+// proxyAction reconfigures an external key store (XKS) proxy, starting it if necessary.
+type proxyAction struct {
+	host          string
+	change        func(*xksproxy.Settings) error
+	credentialVar string // variable that receives the proxy's credential; may be empty
 }
 
-func (*proxying) needs() []world.Feature { return []world.Feature{world.Proxies} }
+func (*proxyAction) needs() []world.Feature { return []world.Feature{world.Proxies} }
 
-func (p *proxying) do(ctx context.Context, r *runner) error {
-	return r.world.Proxy(ctx, p.host, func(s *xksproxy.Settings) error {
-		if p.access != "" {
+func (p *proxyAction) run(ctx context.Context, r *runner) error {
+	return r.backend.Proxy(ctx, p.host, func(s *xksproxy.Settings) error {
+		if p.credentialVar != "" {
 			access := s.Credentials[len(s.Credentials)-1]
-			r.vars[p.access] = map[string]any{"AccessKeyId": access.AccessKeyID, "RawSecretAccessKey": access.Secret}
+			r.vars[p.credentialVar] = map[string]any{"AccessKeyId": access.AccessKeyID, "RawSecretAccessKey": access.Secret}
 		}
 		return p.change(s)
 	})
 }
 
-// proxy reads: proxy HOST accepts $credential | works | fails FAULT | takes 1m | disables KEY | enables KEY.
-func (p *parser) proxy(words []string) (act, error) {
-	wrong := errors.New("write: proxy HOST accepts $credential, proxy HOST works, proxy HOST fails FAULT, proxy HOST takes 1m, or proxy HOST disables|enables KEY")
+// parseProxy parses "proxy HOST" followed by "accepts $credential", "works", "fails FAULT", "takes
+// DURATION", "disables KEY" or "enables KEY".
+func (p *parser) parseProxy(words []string) (action, error) {
+	errUsage := errors.New("write: proxy HOST accepts $credential, proxy HOST works, proxy HOST fails FAULT, proxy HOST takes 1m, or proxy HOST disables|enables KEY")
 	if len(words) < 2 || strings.HasPrefix(words[0], "$") {
-		return nil, wrong
+		return nil, errUsage
 	}
-	a := &proxying{host: words[0]}
+	a := &proxyAction{host: words[0]}
 	verb, rest := words[1], words[2:]
 	if verb == "works" && len(rest) == 0 {
 		a.change = func(s *xksproxy.Settings) error {
@@ -47,14 +48,14 @@ func (p *parser) proxy(words []string) (act, error) {
 		return a, nil
 	}
 	if len(rest) != 1 {
-		return nil, wrong
+		return nil, errUsage
 	}
 	switch verb {
 	case "accepts":
 		if !strings.HasPrefix(rest[0], "$") {
-			return nil, wrong
+			return nil, errUsage
 		}
-		p.vars[rest[0]], a.access = true, rest[0]
+		p.vars[rest[0]], a.credentialVar = true, rest[0]
 		a.change = func(*xksproxy.Settings) error { return nil }
 	case "fails":
 		fault := xksproxy.Fault(rest[0])
@@ -80,23 +81,24 @@ func (p *parser) proxy(words []string) (act, error) {
 			return nil
 		}
 	default:
-		return nil, wrong
+		return nil, errUsage
 	}
 	return a, nil
 }
 
-// storeStates are the words for how a custom key store is.
-func storeStates() []string {
+// storeStateNames returns the connection states of a custom key store.
+func storeStateNames() []string {
 	return []string{"CONNECTED", "CONNECTING", "FAILED", "DISCONNECTED", "DISCONNECTING"}
 }
 
-// storeState is how a custom key store is connected, and with FAILED perhaps why.
-type storeState struct{ place, store, state, code string }
+// storeStateCondition tests a custom key store's ConnectionState and, if code is set, its
+// ConnectionErrorCode.
+type storeStateCondition struct{ place, store, state, code string }
 
-func (c storeState) holds(ctx context.Context, r *runner) (bool, string, error) {
-	a, err := ask(ctx, r.world, c.place, "", "DescribeCustomKeyStores", "", map[string]any{"CustomKeyStoreId": r.vars[c.store]})
+func (c storeStateCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
+	a, err := probe(ctx, r.backend, c.place, "", "DescribeCustomKeyStores", "", map[string]any{"CustomKeyStoreId": r.vars[c.store]})
 	if err != nil || a.Code != "" {
-		return false, fault(a), err
+		return false, formatOutcome(a), err
 	}
 	var out any
 	if err := json.Unmarshal(a.Output, &out); err != nil {

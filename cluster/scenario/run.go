@@ -15,104 +15,107 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// Verdict is how a scenario ended.
+// Verdict is the overall result of a scenario run.
 type Verdict string
 
-// The verdicts.
+// Possible results of a scenario run.
 const (
 	Passed  Verdict = "passed"
-	Failed  Verdict = "failed"  // something was not as expected
-	Late    Verdict = "late"    // something did not come true in time
-	Skipped Verdict = "skipped" // the world cannot play it
-	Broken  Verdict = "broken"  // the world itself failed
-	Stopped Verdict = "stopped" // it was ended before its end
+	Failed  Verdict = "failed"  // an expectation was not met
+	Late    Verdict = "late"    // a wait timed out
+	Skipped Verdict = "skipped" // the backend cannot run this scenario
+	Broken  Verdict = "broken"  // the backend itself failed
+	Stopped Verdict = "stopped" // the run's context was canceled
 )
 
-// Step is what became of one step.
+// Step is the result of one executed scenario step.
 type Step struct {
 	Line   int     `json:"line"`
 	Text   string  `json:"text"`
 	OK     bool    `json:"ok"`
 	Want   string  `json:"want,omitempty"`
 	Got    string  `json:"got,omitempty"`
-	Second float64 `json:"second"` // of the scenario at which it ended
+	Second float64 `json:"second"` // completion time, in seconds since the run started
 	Says   *Saying `json:"says,omitempty"`
 }
 
-// Saying is what a Region said as its answer to a call, in plain English.
+// ResponseSummary is a short, plain-English description of a Region's response to a request.
 type Saying struct {
 	Region  string `json:"region"`
 	Text    string `json:"text"`
 	Refused bool   `json:"refused,omitempty"`
 }
 
-// Report is what became of a scenario.
+// Report is the result of a scenario run.
 type Report struct {
 	Scenario string  `json:"scenario"`
 	World    string  `json:"world"`
 	Verdict  Verdict `json:"verdict"`
-	Reason   string  `json:"reason,omitempty"` // why it was skipped, or how the world failed
+	Reason   string  `json:"reason,omitempty"` // why the run did not pass
 	Steps    []Step  `json:"steps"`
-	Decrypts int     `json:"decrypts"` // made meanwhile
-	// Keys are the keys that the scenario made: its names for them, by their ids.
+	Decrypts int     `json:"decrypts"` // Decrypt requests sent by "meanwhile" blocks
+	// Keys maps the ID of each key that the scenario created to its variable name.
 	Keys    map[string]string `json:"keys"`
 	Seconds float64           `json:"seconds"`
 }
 
-// wrong is an answer or a state that is not as expected.
-type wrong struct {
+// mismatchError reports a response or state that differs from the scenario's expectation.
+type mismatchError struct {
 	want, got string
-	late      bool
+	timedOut  bool
 }
 
-func (w *wrong) Error() string { return "want " + w.want + ", got " + w.got }
+func (e *mismatchError) Error() string { return "want " + e.want + ", got " + e.got }
 
-// key is a key that a scenario made.
-type key struct{ name, id, account string }
+// createdKey identifies a key that the scenario created and saved in a variable.
+type createdKey struct{ name, id, account string }
 
-// runner plays a scenario.
+// runner holds the state of one scenario run.
 type runner struct {
 	scenario *Scenario
-	world    world.World
+	backend  world.World
 	out      io.Writer
 	audience Audience
-	began    time.Duration
+	start    time.Duration
 	report   *Report
 
-	vars     map[string]any
-	ciphers  map[string]sealed
-	sealedBy map[string]string // ids of keys, by the names of ciphertexts
-	keys     []key
-	last     world.Call
-	lag      lagprofile.Profile // that the scenario put in force, if it did
-	lagged   bool
-	loseNext bool
-	says     *Saying // the answer in the present step
-	decrypts int
+	vars       map[string]any
+	ciphers    map[string]savedCiphertext
+	cipherKeys map[string]string // key ID by ciphertext variable name
+	keys       []createdKey
+	last       world.Call
+	lag        lagprofile.Profile // last profile set; valid only if lagSet
+	lagSet     bool
+	loseNext   bool
+	summary    *Saying // summary of the current step's response
+	decrypts   int
 }
 
-// errStop ends a run whose failure is in the report.
+// errStop aborts a run after a step's failure has been recorded in the report.
 var errStop = errors.New("the scenario ended")
 
-// Run plays a scenario in a world, and prints each step to out as it ends.
+// Run executes a scenario on backend w and prints each step's result to out.
 func Run(ctx context.Context, s *Scenario, w world.World, out io.Writer) Report {
 	_, report := run(ctx, s, w, out, noAudience{})
 	return report
 }
 
-// Audience are people who watch a scenario, and take part in it.
+// Audience controls the pace of an interactive run and receives its progress.
 type Audience interface {
-	// Turns says whether the audience has come to the step at a line. It is asked again and again, and the step begins when it has.
+	// Turns reports whether the step at the given line may start. The runner polls it until it
+	// returns true.
 	Turns(line int) bool
-	// Made tells the name of a key that the scenario made.
+	// Made reports the ID and variable name of a key that the scenario created.
 	Made(id, name string)
-	// Ended shows a step that has ended.
+	// Ended reports the result of a completed step.
 	Ended(s Step)
-	// Helped says whether the scenario is to do by itself what it asks the audience to do. It is asked again and again.
+	// Helped reports whether the runner should perform the current task on the viewer's behalf. The
+	// runner polls it while the task is incomplete.
 	Helped() bool
 }
 
-// noAudience is the audience of a test: it reads nothing, and lets the scenario do its own tasks.
+// noAudience is the Audience of a non-interactive run. It never pauses, and it lets the runner
+// perform all tasks.
 type noAudience struct{}
 
 func (noAudience) Turns(int) bool   { return true }
@@ -120,7 +123,7 @@ func (noAudience) Made(_, _ string) {}
 func (noAudience) Ended(Step)       {}
 func (noAudience) Helped() bool     { return true }
 
-// Follow plays a scenario in a world before an audience.
+// RunInteractive executes a scenario on backend w at the pace set by the Audience.
 func Follow(ctx context.Context, s *Scenario, w world.World, a Audience) Report {
 	_, report := run(ctx, s, w, io.Discard, a)
 	return report
@@ -128,32 +131,32 @@ func Follow(ctx context.Context, s *Scenario, w world.World, a Audience) Report 
 
 func run(ctx context.Context, s *Scenario, w world.World, out io.Writer, a Audience) (*runner, Report) {
 	r := &runner{
-		scenario: s, world: w, out: out, audience: a, began: w.Now(),
+		scenario: s, backend: w, out: out, audience: a, start: w.Now(),
 		report: &Report{Scenario: s.Name, World: w.Name(), Verdict: Passed, Steps: []Step{}, Keys: map[string]string{}},
-		vars:   map[string]any{}, ciphers: map[string]sealed{}, sealedBy: map[string]string{},
+		vars:   map[string]any{}, ciphers: map[string]savedCiphertext{}, cipherKeys: map[string]string{},
 	}
 	fmt.Fprintf(out, "%s (%s): %s\n", s.Name, w.Name(), s.Title)
-	if why := Unable(s, w); why != "" {
-		r.report.Verdict, r.report.Reason = Skipped, why
-		fmt.Fprintf(out, "skipped: %s\n", why)
+	if reason := Unable(s, w); reason != "" {
+		r.report.Verdict, r.report.Reason = Skipped, reason
+		fmt.Fprintf(out, "skipped: %s\n", reason)
 		return r, *r.report
 	}
-	if err := r.play(ctx, s.steps); err != nil && !errors.Is(err, errStop) {
+	if err := r.runSteps(ctx, s.steps); err != nil && !errors.Is(err, errStop) {
 		r.report.Verdict, r.report.Reason = Broken, err.Error()
 	}
-	r.report.Decrypts, r.report.Seconds = r.decrypts, (w.Now() - r.began).Seconds()
+	r.report.Decrypts, r.report.Seconds = r.decrypts, (w.Now() - r.start).Seconds()
 	if r.report.Verdict != Passed {
 		fmt.Fprintf(out, "%s %s\n", r.report.Verdict, r.report.Reason)
 		return r, *r.report
 	}
-	fmt.Fprintf(out, "passed: %d steps, %s\n", len(r.report.Steps), seconds(w.Now()-r.began))
+	fmt.Fprintf(out, "passed: %d steps, %s\n", len(r.report.Steps), formatSeconds(w.Now()-r.start))
 	return r, *r.report
 }
 
-// Unable says why a world cannot play a scenario; empty: it can.
+// SkipReason explains why backend w cannot run the scenario, or returns "" if it can.
 func Unable(s *Scenario, w world.World) string {
-	if why, ok := s.Not[w.Name()]; ok {
-		return why
+	if reason, ok := s.Not[w.Name()]; ok {
+		return reason
 	}
 	for _, region := range s.Regions {
 		if len(w.Nodes(region)) == 0 {
@@ -171,24 +174,25 @@ func Unable(s *Scenario, w world.World) string {
 	return ""
 }
 
-// play plays steps one after the other, and stops at the first that is not as expected.
-func (r *runner) play(ctx context.Context, steps []step) error {
+// runSteps executes steps in order and records their results. It returns errStop at the first
+// failure.
+func (r *runner) runSteps(ctx context.Context, steps []step) error {
 	for _, st := range steps {
-		err := r.await(ctx, st.line)
-		r.says = nil
+		err := r.awaitAudience(ctx, st.line)
+		r.summary = nil
 		if err == nil {
-			err = st.act.do(ctx, r)
+			err = st.action.run(ctx, r)
 		}
 		if errors.Is(err, errStop) {
 			return err
 		}
-		result := Step{Line: st.line, Text: st.text, OK: err == nil, Second: (r.world.Now() - r.began).Seconds(), Says: r.says}
-		var w *wrong
+		result := Step{Line: st.line, Text: st.text, OK: err == nil, Second: (r.backend.Now() - r.start).Seconds(), Says: r.summary}
+		var w *mismatchError
 		switch {
 		case errors.As(err, &w):
 			result.Want, result.Got = w.want, w.got
 			r.report.Verdict = Failed
-			if w.late {
+			if w.timedOut {
 				r.report.Verdict = Late
 			}
 			r.report.Reason = fmt.Sprintf("at line %d", st.line)
@@ -208,26 +212,27 @@ func (r *runner) play(ctx context.Context, steps []step) error {
 	return nil
 }
 
-// await lets time pass until the audience comes to a step.
-func (r *runner) await(ctx context.Context, line int) error {
+// awaitAudience keeps the backend running until the viewer advances to the step at the given line.
+func (r *runner) awaitAudience(ctx context.Context, line int) error {
 	for !r.audience.Turns(line) {
-		if err := r.world.Pass(ctx); err != nil {
+		if err := r.backend.Pass(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// print prints a step: when it ended, how, and where it is in the text. What is said to people stands by itself.
+// print writes a step's elapsed time, result and source line to the transcript. Narration steps are
+// printed as plain paragraphs.
 func (r *runner) print(st step, result Step, err error) {
-	if t, ok := st.act.(*telling); ok {
+	if t, ok := st.action.(*narration); ok {
 		fmt.Fprintf(r.out, "\n  %s\n", t.text)
-		for i, answer := range t.answers {
+		for i, option := range t.answers {
 			mark := "  "
-			if i+1 == t.right {
+			if i+1 == t.correct {
 				mark = "→ "
 			}
-			fmt.Fprintf(r.out, "    %s%s\n", mark, answer)
+			fmt.Fprintf(r.out, "    %s%s\n", mark, option)
 		}
 		return
 	}
@@ -235,9 +240,9 @@ func (r *runner) print(st step, result Step, err error) {
 	if !result.OK {
 		mark = "✗"
 	}
-	fmt.Fprintf(r.out, "%9s %s %3d  %s\n", seconds(r.world.Now()-r.began), mark, st.line, st.text)
+	fmt.Fprintf(r.out, "%9s %s %3d  %s\n", formatSeconds(r.backend.Now()-r.start), mark, st.line, st.text)
 	if err == nil {
-		if c := callOf(st.act); c != nil {
+		if c := requestOf(st.action); c != nil {
 			for _, e := range c.expected {
 				fmt.Fprintf(r.out, "%9s ✓      %s\n", "", e)
 			}
@@ -251,35 +256,36 @@ func (r *runner) print(st step, result Step, err error) {
 	fmt.Fprintf(r.out, "%16s%v\n", "", err)
 }
 
-// callOf is the call of a step that is one.
-func callOf(a act) *call {
+// requestOf returns the KMS request that an action sends, or nil if it sends none.
+func requestOf(a action) *requestAction {
 	switch a := a.(type) {
-	case *call:
+	case *requestAction:
 		return a
-	case *again:
-		return &a.call
-	case *importing:
-		return &a.call
+	case *retryAction:
+		return &a.requestAction
+	case *importAction:
+		return &a.requestAction
 	}
 	return nil
 }
 
-// seconds prints a time as a scenario's clock does.
-func seconds(d time.Duration) string { return fmt.Sprintf("%.1fs", d.Seconds()) }
+func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.1fs", d.Seconds()) }
 
-// invocation names a call: a scenario that is played twice in one world makes other calls.
-func (r *runner) invocation() string { return uuid.NewString() }
+// newInvocationID returns a random SDK invocation ID, so that a second run on the same backend is
+// not deduplicated as a retry of the first.
+func (r *runner) newInvocationID() string { return uuid.NewString() }
 
-// describe asks a place about a key.
+// describe calls DescribeKey in a Region or node for the key in the named variable.
 func (r *runner) describe(ctx context.Context, place, name string) (a world.Answer, out any, err error) {
-	a, err = ask(ctx, r.world, place, r.accountOf(name), "DescribeKey", "", map[string]any{"KeyId": r.vars[name]})
+	a, err = probe(ctx, r.backend, place, r.accountOf(name), "DescribeKey", "", map[string]any{"KeyId": r.vars[name]})
 	if err == nil && a.Code == "" {
 		err = json.Unmarshal(a.Output, &out)
 	}
 	return a, out, err
 }
 
-// accountOf is the account that a key was made in.
+// accountOf returns the account that created the key in the named variable, or "" for the default
+// account.
 func (r *runner) accountOf(name string) string {
 	for _, k := range r.keys {
 		if k.name == name {

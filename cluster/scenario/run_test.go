@@ -13,52 +13,53 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
-const made = "title t\nin us-east-1 CreateKey MultiRegion=true Description=a\nsave $k = KeyMetadata.KeyId\n"
+const withKey = "title t\nin us-east-1 CreateKey MultiRegion=true Description=a\nsave $k = KeyMetadata.KeyId\n"
 
-const sealed = made + "in us-east-1 Encrypt KeyId=$k Plaintext=text:x\nsave $c = CiphertextBlob\n"
+const withCiphertext = withKey + "in us-east-1 Encrypt KeyId=$k Plaintext=text:x\nsave $c = CiphertextBlob\n"
 
-// TestWhatIsNotAsExpectedIsSeen: a scenario whose expectation is wrong fails at that line, and says what was there instead.
-func TestWhatIsNotAsExpectedIsSeen(t *testing.T) {
+// TestUnmetExpectationFails checks that a run fails at the line of an unmet expectation and reports
+// the actual result.
+func TestUnmetExpectationFails(t *testing.T) {
 	for _, c := range []struct {
 		text    string
 		verdict scenario.Verdict
 		line    int
 		got     string
 	}{
-		{made + "expect KeyMetadata.Description = b", scenario.Failed, 2, "KeyMetadata.Description = a"},
-		{made + "expect KeyMetadata.Description != a", scenario.Failed, 2, "a"},
-		{made + "expect KeyMetadata.Nothing exists", scenario.Failed, 2, "KeyMetadata"},
-		{made + "expect KeyMetadata.KeyId absent", scenario.Failed, 2, "KeyMetadata"},
-		{made + "expect error NotFoundException", scenario.Failed, 2, "success"},
-		{made + "in us-east-1 DescribeKey KeyId=nothing", scenario.Failed, 4, "error NotFoundException"},
-		{made + "in us-east-1 DescribeKey KeyId=nothing\nexpect error DisabledException", scenario.Failed, 4, "error NotFoundException"},
-		{made + "in us-east-1 DescribeKey KeyId=nothing\nexpect unavailable", scenario.Failed, 4, "error NotFoundException"},
-		{made + "check us-east-1 $k is Disabled", scenario.Failed, 4, "$k in us-east-1 is Enabled"},
-		{made + "check us-east-1 $k is Enabled REPLICA", scenario.Failed, 4, "$k in us-east-1 is Enabled PRIMARY"},
-		{made + "check eu-west-1 $k is Enabled", scenario.Failed, 4, "$k in eu-west-1 is missing"},
-		{made + "check us-east-1 $k Description = b", scenario.Failed, 4, "is a"},
-		{made + "check us-east-1 $k rotations 1", scenario.Failed, 4, "0 rotations"},
-		{made + "check us-east-1 silent", scenario.Failed, 4, "success"},
-		{made + "kill us-east-1\ncheck us-east-1 answers", scenario.Failed, 5, "unavailable"},
-		{made + "check invariants hold and us-east-1 $k is Disabled", scenario.Failed, 4, "Enabled"},
-		{made + "wait until eu-west-1 $k is Enabled within 2s", scenario.Late, 4, "missing"},
-		{made + "hold 2s eu-west-1 $k is Enabled", scenario.Failed, 4, "missing"},
-		{made + "partition us-east-1 eu-west-1\nin us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1\ncheck converged", scenario.Failed, 6, "us-east-1 has news of 1 key"},
-		{sealed + "check $c fails in us-east-1", scenario.Failed, 6, "decrypts"},
-		{sealed + "check $c decrypts in eu-west-1", scenario.Failed, 6, "AccessDeniedException"},
-		{sealed + "check $c fails in eu-west-1 DisabledException", scenario.Failed, 6, "AccessDeniedException"},
-		{sealed + "meanwhile decrypt $c in us-east-1\nin us-east-1 DisableKey KeyId=$k\nend", scenario.Failed, 6, "failed, the first: $c in us-east-1"},
-		{made + "check losing us-east-1 costs nothing of $k", scenario.Failed, 4, "no other Region can use the key"},
-		{made + "check losing eu-west-1 costs nothing of $k", scenario.Failed, 4, "eu-west-1 does not say what it knows of $k"},
-		{made + "check eu-west-1 is behind us-east-1 in $k", scenario.Failed, 4, "us-east-1 has nothing to tell eu-west-1"},
-		{made + "fence eu-west-1", scenario.Failed, 4, "node eu-west-1/1 of eu-west-1 answers"},
-		{made + "kill eu-west-1\nfence eu-west-1 is refused", scenario.Failed, 5, "it was done"},
-		{made + "force-promote $k in us-east-1", scenario.Failed, 4, "the key is the primary"},
-		{made + "you \"Look\" until us-east-1 $k is Enabled\nheal\nend", scenario.Failed, 4, "$k in us-east-1 is Enabled"},
-		{made + "you \"Do it\" until us-east-1 $k is Disabled\nheal\nend", scenario.Late, 4, "$k in us-east-1 is Enabled"},
-		{sealed + "kill us-east-1\nkill us-east-1/leader", scenario.Broken, 7, ""},
+		{withKey + "expect KeyMetadata.Description = b", scenario.Failed, 2, "KeyMetadata.Description = a"},
+		{withKey + "expect KeyMetadata.Description != a", scenario.Failed, 2, "a"},
+		{withKey + "expect KeyMetadata.Nothing exists", scenario.Failed, 2, "KeyMetadata"},
+		{withKey + "expect KeyMetadata.KeyId absent", scenario.Failed, 2, "KeyMetadata"},
+		{withKey + "expect error NotFoundException", scenario.Failed, 2, "success"},
+		{withKey + "in us-east-1 DescribeKey KeyId=nothing", scenario.Failed, 4, "error NotFoundException"},
+		{withKey + "in us-east-1 DescribeKey KeyId=nothing\nexpect error DisabledException", scenario.Failed, 4, "error NotFoundException"},
+		{withKey + "in us-east-1 DescribeKey KeyId=nothing\nexpect unavailable", scenario.Failed, 4, "error NotFoundException"},
+		{withKey + "check us-east-1 $k is Disabled", scenario.Failed, 4, "$k in us-east-1 is Enabled"},
+		{withKey + "check us-east-1 $k is Enabled REPLICA", scenario.Failed, 4, "$k in us-east-1 is Enabled PRIMARY"},
+		{withKey + "check eu-west-1 $k is Enabled", scenario.Failed, 4, "$k in eu-west-1 is missing"},
+		{withKey + "check us-east-1 $k Description = b", scenario.Failed, 4, "is a"},
+		{withKey + "check us-east-1 $k rotations 1", scenario.Failed, 4, "0 rotations"},
+		{withKey + "check us-east-1 silent", scenario.Failed, 4, "success"},
+		{withKey + "kill us-east-1\ncheck us-east-1 answers", scenario.Failed, 5, "unavailable"},
+		{withKey + "check invariants hold and us-east-1 $k is Disabled", scenario.Failed, 4, "Enabled"},
+		{withKey + "wait until eu-west-1 $k is Enabled within 2s", scenario.Late, 4, "missing"},
+		{withKey + "hold 2s eu-west-1 $k is Enabled", scenario.Failed, 4, "missing"},
+		{withKey + "partition us-east-1 eu-west-1\nin us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1\ncheck converged", scenario.Failed, 6, "us-east-1 has news of 1 key"},
+		{withCiphertext + "check $c fails in us-east-1", scenario.Failed, 6, "decrypts"},
+		{withCiphertext + "check $c decrypts in eu-west-1", scenario.Failed, 6, "AccessDeniedException"},
+		{withCiphertext + "check $c fails in eu-west-1 DisabledException", scenario.Failed, 6, "AccessDeniedException"},
+		{withCiphertext + "meanwhile decrypt $c in us-east-1\nin us-east-1 DisableKey KeyId=$k\nend", scenario.Failed, 6, "failed, the first: $c in us-east-1"},
+		{withKey + "check losing us-east-1 costs nothing of $k", scenario.Failed, 4, "no other Region can use the key"},
+		{withKey + "check losing eu-west-1 costs nothing of $k", scenario.Failed, 4, "eu-west-1 does not say what it knows of $k"},
+		{withKey + "check eu-west-1 is behind us-east-1 in $k", scenario.Failed, 4, "us-east-1 has nothing to tell eu-west-1"},
+		{withKey + "fence eu-west-1", scenario.Failed, 4, "node eu-west-1/1 of eu-west-1 answers"},
+		{withKey + "kill eu-west-1\nfence eu-west-1 is refused", scenario.Failed, 5, "it was done"},
+		{withKey + "force-promote $k in us-east-1", scenario.Failed, 4, "the key is the primary"},
+		{withKey + "you \"Look\" until us-east-1 $k is Enabled\nheal\nend", scenario.Failed, 4, "$k in us-east-1 is Enabled"},
+		{withKey + "you \"Do it\" until us-east-1 $k is Disabled\nheal\nend", scenario.Late, 4, "$k in us-east-1 is Enabled"},
+		{withCiphertext + "kill us-east-1\nkill us-east-1/leader", scenario.Broken, 7, ""},
 	} {
-		report, out := played(t, c.text)
+		report, out := runText(t, c.text)
 		if report.Verdict != c.verdict || len(report.Steps) == 0 {
 			t.Errorf("%s\nverdict %s\n%s", c.text, report.Verdict, out)
 			continue
@@ -70,21 +71,22 @@ func TestWhatIsNotAsExpectedIsSeen(t *testing.T) {
 	}
 }
 
-// liar is a world whose answers are changed on their way.
-type liar struct {
+// tamperingBackend modifies the responses of the backend that it wraps.
+type tamperingBackend struct {
 	world.World
 	change func(world.Call, *world.Answer)
 }
 
-func (l liar) Call(ctx context.Context, c world.Call) (world.Answer, error) {
+func (l tamperingBackend) Call(ctx context.Context, c world.Call) (world.Answer, error) {
 	a, err := l.World.Call(ctx, c)
 	l.change(c, &a)
 	return a, err
 }
 
-// TestBrokenInvariantsAreSeen: a second primary, and a ciphertext that an enabled key does not open, do not pass.
-func TestBrokenInvariantsAreSeen(t *testing.T) {
-	text := sealed + "in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1\nwait until eu-west-1 $k is Enabled\ncheck invariants hold"
+// TestInvariantViolationsAreDetected checks that "invariants hold" fails on a second primary, a
+// failed decryption or a wrong plaintext.
+func TestInvariantViolationsAreDetected(t *testing.T) {
+	text := withCiphertext + "in us-east-1 ReplicateKey KeyId=$k ReplicaRegion=eu-west-1\nwait until eu-west-1 $k is Enabled\ncheck invariants hold"
 	s, err := scenario.Parse("test", text)
 	if err != nil {
 		t.Fatal(err)
@@ -111,90 +113,93 @@ func TestBrokenInvariantsAreSeen(t *testing.T) {
 		}},
 	} {
 		var out bytes.Buffer
-		report := scenario.Run(t.Context(), s, liar{simulated(t, s, 1), c.change}, &out)
+		report := scenario.Run(t.Context(), s, tamperingBackend{simulated(t, s, 1), c.change}, &out)
 		if report.Verdict != scenario.Failed || !strings.Contains(out.String(), c.got) {
 			t.Errorf("%s: %s\n%s", c.name, report.Verdict, &out)
 		}
 	}
 }
 
-// lame is a world that can do little.
-type lame struct{ world.World }
+// featurelessBackend supports no optional features.
+type featurelessBackend struct{ world.World }
 
-func (lame) Can(f world.Feature) error { return fmt.Errorf("%w %s", world.ErrUnable, f) }
+func (featurelessBackend) Can(f world.Feature) error { return fmt.Errorf("%w %s", world.ErrUnable, f) }
 
-// TestWhatAWorldCannotPlayIsSkipped: with the reason, and without a step.
-func TestWhatAWorldCannotPlayIsSkipped(t *testing.T) {
-	for text, why := range map[string]string{
-		made + "kill us-east-1":                             "kill and start nodes",
-		made + "repeat 2\npause us-east-1\nend":             "pause nodes",
-		made + "clock advance 1d":                           "move the time ahead",
-		made + "partition us-east-1 eu-west-1":              "faults between Regions",
-		"nodes 2\n" + made + "flap us-east-1/1 us-east-1 2": "faults between the nodes of a Region",
-		made + "lag aws-like":                               "hold back what Regions tell each other",
-		made + "sync pause":                                 "pause synchronisation",
-		made + "fence us-east-1":                            "declare a Region lost for ever",
-		made + "force-promote $k in us-east-1":              "promote without the old primary's consent",
-		made + "wipe broker":                                "wipe the broker",
-		made + "proxy xks.example.com works":                "run a proxy of an external key manager",
-		"not in sim: it is told differently there\n" + made: "it is told differently there",
-		"regions us-east-1 sa-east-1\n" + made:              "there is no Region sa-east-1",
-		"regions us-east-1\nnodes 5\n" + made:               "has too few nodes: 2, and the scenario needs 5; `meridian add us-east-1` makes one more",
+// TestUnsupportedScenarioIsSkipped checks that a skipped scenario reports the reason and runs no
+// steps.
+func TestUnsupportedScenarioIsSkipped(t *testing.T) {
+	for text, reason := range map[string]string{
+		withKey + "kill us-east-1":                             "kill and start nodes",
+		withKey + "repeat 2\npause us-east-1\nend":             "pause nodes",
+		withKey + "clock advance 1d":                           "move the time ahead",
+		withKey + "partition us-east-1 eu-west-1":              "faults between Regions",
+		"nodes 2\n" + withKey + "flap us-east-1/1 us-east-1 2": "faults between the nodes of a Region",
+		withKey + "lag aws-like":                               "hold back what Regions tell each other",
+		withKey + "sync pause":                                 "pause synchronisation",
+		withKey + "fence us-east-1":                            "declare a Region lost for ever",
+		withKey + "force-promote $k in us-east-1":              "promote without the old primary's consent",
+		withKey + "wipe broker":                                "wipe the broker",
+		withKey + "proxy xks.example.com works":                "run a proxy of an external key manager",
+		"not in sim: it is told differently there\n" + withKey: "it is told differently there",
+		"regions us-east-1 sa-east-1\n" + withKey:              "there is no Region sa-east-1",
+		"regions us-east-1\nnodes 5\n" + withKey:               "has too few nodes: 2, and the scenario needs 5; `meridian add us-east-1` makes one more",
 	} {
 		s, err := scenario.Parse("test", text)
 		if err != nil {
 			t.Fatal(err)
 		}
-		three, err := scenario.Parse("three", "nodes 2\n"+made)
+		three, err := scenario.Parse("three", "nodes 2\n"+withKey)
 		if err != nil {
 			t.Fatal(err)
 		}
-		report := scenario.Run(t.Context(), s, lame{simulated(t, three, 1)}, &bytes.Buffer{})
-		if report.Verdict != scenario.Skipped || !strings.Contains(report.Reason, why) || len(report.Steps) > 0 {
+		report := scenario.Run(t.Context(), s, featurelessBackend{simulated(t, three, 1)}, &bytes.Buffer{})
+		if report.Verdict != scenario.Skipped || !strings.Contains(report.Reason, reason) || len(report.Steps) > 0 {
 			t.Errorf("%q: %+v", text, report)
 		}
 	}
 }
 
-// broken is a world that fails.
-type broken struct{ world.World }
+// failingBackend returns a backend error for every request.
+type failingBackend struct{ world.World }
 
-func (broken) Call(context.Context, world.Call) (world.Answer, error) {
+func (failingBackend) Call(context.Context, world.Call) (world.Answer, error) {
 	return world.Answer{}, errors.New("the world ended")
 }
 
-// TestAWorldThatFailsIsNoPass: nor is it a failure of the scenario.
-func TestAWorldThatFailsIsNoPass(t *testing.T) {
-	s, err := scenario.Parse("test", made)
+// TestBackendErrorIsBroken checks that a backend error gives the verdict Broken rather than Passed
+// or Failed.
+func TestBackendErrorIsBroken(t *testing.T) {
+	s, err := scenario.Parse("test", withKey)
 	if err != nil {
 		t.Fatal(err)
 	}
-	report := scenario.Run(t.Context(), s, broken{simulated(t, s, 1)}, &bytes.Buffer{})
+	report := scenario.Run(t.Context(), s, failingBackend{simulated(t, s, 1)}, &bytes.Buffer{})
 	if report.Verdict != scenario.Broken || !strings.Contains(report.Reason, "the world ended") {
 		t.Errorf("%+v", report)
 	}
 }
 
-// stopping is a world in which the scenario is ended at its first call.
-type stopping struct {
+// cancelingBackend cancels the run's context on the first request.
+type cancelingBackend struct {
 	world.World
 	stop func()
 }
 
-func (s stopping) Call(ctx context.Context, _ world.Call) (world.Answer, error) {
+func (s cancelingBackend) Call(ctx context.Context, _ world.Call) (world.Answer, error) {
 	s.stop()
 	return world.Answer{}, ctx.Err()
 }
 
-// TestStoppedIsNotBroken: a scenario that is ended says at which line, and does not blame the world.
-func TestStoppedIsNotBroken(t *testing.T) {
-	s, err := scenario.Parse("test", made)
+// TestCanceledRunIsStopped checks that cancellation gives the verdict Stopped, with a line number,
+// rather than a backend error.
+func TestCanceledRunIsStopped(t *testing.T) {
+	s, err := scenario.Parse("test", withKey)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	var out bytes.Buffer
-	report := scenario.Run(ctx, s, stopping{simulated(t, s, 1), stop}, &out)
+	report := scenario.Run(ctx, s, cancelingBackend{simulated(t, s, 1), stop}, &out)
 	if report.Verdict != scenario.Stopped || !strings.Contains(out.String(), "stopped at line") || strings.Contains(out.String(), "canceled") {
 		t.Errorf("%+v\n%s", report, &out)
 	}

@@ -11,35 +11,36 @@ import (
 // MaxBytes is the size limit of a scenario file.
 const MaxBytes = 64 << 10
 
-// Limits of a scenario's text.
+// Limits enforced by the parser.
 const (
 	maxLine   = 4 << 10
 	maxSteps  = 500
 	maxRepeat = 1000
-	maxWrong  = 10 // lines that are reported at once
+	maxErrors = 10 // syntax errors reported before parsing stops
 )
 
 // Scenario is a parsed scenario.
 type Scenario struct {
-	Name    string            // of the file, without its ending
-	Title   string            // one line
-	Teaches string            // a sentence: what one learns
-	AWS     string            // the page of AWS's documentation that says so, and what it says
-	Regions []string          // empty: three
-	Nodes   int               // nodes of a Region that it needs at least
-	Not     map[string]string // worlds in which it makes no sense, with the reason
+	Name    string            // file name without the extension
+	Title   string            // one-line summary
+	Teaches string            // one sentence on the behavior demonstrated
+	AWS     string            // relevant AWS documentation, as "page: summary"
+	Regions []string          // defaults to DefaultRegions()
+	Nodes   int               // minimum number of nodes per Region
+	Not     map[string]string // skip reasons by backend name
 	Text    string
 	steps   []step
 }
 
-// step is one step of a scenario.
+// step is a parsed action with its source line.
 type step struct {
-	line int
-	text string
-	act  act
+	line   int
+	text   string
+	action action
 }
 
-// Page is where AWS's documentation has the page that a scenario names; empty: it names none.
+// DocURL returns the URL of the AWS documentation page that the scenario cites, or "" if it cites
+// none.
 func (s *Scenario) Page() string {
 	const documentation = "https://docs.aws.amazon.com/kms/latest/"
 	switch page := s.AWS[:max(0, strings.IndexAny(s.AWS, " :"))]; {
@@ -51,20 +52,21 @@ func (s *Scenario) Page() string {
 	return ""
 }
 
-// act is what a step does. Its error is what went wrong, as a *wrong where the answer was not as expected.
-type act interface {
+// action is the executable part of a step. Its run method returns a *mismatchError for an unmet
+// expectation and any other error for a backend failure.
+type action interface {
 	needs() []world.Feature
-	do(ctx context.Context, r *runner) error
+	run(ctx context.Context, r *runner) error
 }
 
-// DefaultRegions are the Regions of a scenario that names none.
+// DefaultRegions returns the Regions used by a scenario that has no "regions" line.
 func DefaultRegions() []string { return []string{"us-east-1", "eu-west-1", "ap-southeast-2"} }
 
-// Needs are the features that a world must have.
+// Needs returns the backend features that the scenario requires, sorted and without duplicates.
 func (s *Scenario) Needs() []world.Feature {
 	var all []world.Feature
 	for _, st := range s.steps {
-		all = append(all, st.act.needs()...)
+		all = append(all, st.action.needs()...)
 	}
 	slices.Sort(all)
 	return slices.Compact(all)

@@ -24,7 +24,6 @@ import (
 
 var update = flag.Bool("update", false, "write the golden transcripts")
 
-// library is the scenarios that come with the program.
 func library(t *testing.T) []*scenario.Scenario {
 	t.Helper()
 	all, err := scenario.Library()
@@ -48,9 +47,9 @@ func simulated(t *testing.T, s *scenario.Scenario, seed uint64) world.World {
 	return w
 }
 
-// TestLibrarySaysWhatItTeaches: there are at least thirty. Each says what one learns and which page of AWS's documentation it is
-// about, and has a task for its audience.
-func TestLibrarySaysWhatItTeaches(t *testing.T) {
+// TestLibraryMetadata checks that there are at least 30 built-in scenarios and that each has a
+// title, a "teaches" sentence, an AWS documentation reference and a task for the viewer.
+func TestLibraryMetadata(t *testing.T) {
 	all := library(t)
 	if len(all) < 30 {
 		t.Errorf("%d scenarios", len(all))
@@ -65,7 +64,8 @@ func TestLibrarySaysWhatItTeaches(t *testing.T) {
 	}
 }
 
-// TestLessons: each has at most eight steps with one short sentence, a question, and something to do by hand.
+// TestLessons checks that each lesson has at most eight pages of at most 15 words each, and exactly
+// one question.
 func TestLessons(t *testing.T) {
 	for _, name := range scenario.Lessons() {
 		s, err := scenario.Find(name)
@@ -93,8 +93,9 @@ func TestLessons(t *testing.T) {
 	}
 }
 
-// TestTwice plays each scenario a second time in the same world, beside the keys of the first time.
-func TestTwice(t *testing.T) {
+// TestRerunOnSameBackend checks that scenarios still pass when keys and aliases from an earlier run
+// exist.
+func TestRerunOnSameBackend(t *testing.T) {
 	for _, s := range library(t) {
 		if s.Nodes > 1 || !slices.Contains(scenario.Lessons(), s.Name) && !strings.Contains(s.Text, "AliasName=") {
 			continue
@@ -103,14 +104,15 @@ func TestTwice(t *testing.T) {
 			w := simulated(t, s, 1)
 			for range 2 {
 				var out bytes.Buffer
-				passes(t, scenario.Run(t.Context(), s, w, &out), &out)
+				checkPassed(t, scenario.Run(t.Context(), s, w, &out), &out)
 			}
 		})
 	}
 }
 
-// TestACutByHandStays: a scenario mends what it broke, and no more.
-func TestACutByHandStays(t *testing.T) {
+// TestCloseKeepsManualFaults checks that closing the live backend heals only the faults that the
+// scenario injected.
+func TestCloseKeepsManualFaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: scenario.DefaultRegions(), Nodes: 1}})
 		w := live.Running(c.Cluster.Cluster, true)
@@ -122,7 +124,7 @@ func TestACutByHandStays(t *testing.T) {
 		if err := w.Heal(t.Context(), "us-east-1", "eu-west-1"); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.AddFault(t.Context(), fault.Rule{Kind: fault.Partition, A: "us-east-1", B: "eu-west-1"}); err != nil { // by hand
+		if err := c.AddFault(t.Context(), fault.Rule{Kind: fault.Partition, A: "us-east-1", B: "eu-west-1"}); err != nil { // injected outside the scenario
 			t.Fatal(err)
 		}
 		if err := w.Close(); err != nil {
@@ -134,8 +136,8 @@ func TestACutByHandStays(t *testing.T) {
 	})
 }
 
-// TestLibraryInTheSimulation plays every scenario of the library in virtual time and compares what it prints. With
-// -update it writes that.
+// TestLibraryInTheSimulation runs every built-in scenario in virtual time and compares its output
+// with a golden transcript. The -update flag regenerates the transcripts.
 func TestLibraryInTheSimulation(t *testing.T) {
 	var table strings.Builder
 	for _, s := range library(t) {
@@ -164,8 +166,9 @@ func TestLibraryInTheSimulation(t *testing.T) {
 	t.Log("in the simulation:\n" + table.String())
 }
 
-// TestSeedsDecideChances: another seed loses other messages, and the scenario passes all the same.
-func TestSeedsDecideChances(t *testing.T) {
+// TestSeedDeterminesMessageLoss checks that a seed reproduces its transcript, that seeds differ
+// from each other, and that the scenario passes with all of them.
+func TestSeedDeterminesMessageLoss(t *testing.T) {
 	s, err := scenario.Find("lossy-links")
 	if err != nil {
 		t.Fatal(err)
@@ -188,7 +191,8 @@ func TestSeedsDecideChances(t *testing.T) {
 	}
 }
 
-// TestOnRealNodes plays every scenario of the library on real nodes, with the commands that people use. Only the time is virtual.
+// TestOnRealNodes runs every built-in scenario on real nodes through the cluster API, using
+// synctest's fake clock.
 func TestOnRealNodes(t *testing.T) {
 	for _, s := range library(t) {
 		t.Run(s.Name, func(t *testing.T) {
@@ -197,14 +201,15 @@ func TestOnRealNodes(t *testing.T) {
 			var out bytes.Buffer
 			synctest.Test(t, func(t *testing.T) {
 				c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: s.Regions, Nodes: max(s.Nodes, 1)}})
-				report = plays(t, s, live.Running(c.Cluster.Cluster, true), &out)
+				report = runAndClose(t, s, live.Running(c.Cluster.Cluster, true), &out)
 			})
-			passes(t, report, &out)
+			checkPassed(t, report, &out)
 		})
 	}
 }
 
-// TestInThisProcess plays a scenario as --world inprocess does, or all with MERIDIAN_SCENARIOS=all.
+// TestInThisProcess runs one scenario on the backend behind --world inprocess, or all scenarios
+// with MERIDIAN_SCENARIOS=all.
 func TestInThisProcess(t *testing.T) {
 	for _, s := range library(t) {
 		if s.Name != "promote-during-a-partition" && os.Getenv("MERIDIAN_SCENARIOS") != "all" {
@@ -216,13 +221,13 @@ func TestInThisProcess(t *testing.T) {
 				t.Fatal(err)
 			}
 			var out bytes.Buffer
-			passes(t, plays(t, s, w, &out), &out)
+			checkPassed(t, runAndClose(t, s, w, &out), &out)
 		})
 	}
 }
 
-// plays plays a scenario in a world, and closes it.
-func plays(t *testing.T, s *scenario.Scenario, w world.World, out io.Writer) scenario.Report {
+// runAndClose runs a scenario and then closes the backend.
+func runAndClose(t *testing.T, s *scenario.Scenario, w world.World, out io.Writer) scenario.Report {
 	report := scenario.Run(t.Context(), s, w, out)
 	if err := w.Close(); err != nil {
 		t.Error(err)
@@ -230,7 +235,7 @@ func plays(t *testing.T, s *scenario.Scenario, w world.World, out io.Writer) sce
 	return report
 }
 
-func passes(t *testing.T, r scenario.Report, out *bytes.Buffer) {
+func checkPassed(t *testing.T, r scenario.Report, out *bytes.Buffer) {
 	switch r.Verdict {
 	case scenario.Passed:
 	case scenario.Skipped:
@@ -240,8 +245,8 @@ func passes(t *testing.T, r scenario.Report, out *bytes.Buffer) {
 	}
 }
 
-// played plays a text in virtual time.
-func played(t *testing.T, text string) (scenario.Report, string) {
+// runText parses a scenario, runs it in the simulation and returns the report and transcript.
+func runText(t *testing.T, text string) (scenario.Report, string) {
 	t.Helper()
 	s, err := scenario.Parse("test", text)
 	if err != nil {

@@ -7,28 +7,29 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 )
 
-// Script is a scenario as commands for bash and a cluster, one on each line. It can be pasted: it waits where the story does. A comment
-// names each refusal that is meant.
+// Script translates the scenario into bash commands for a real cluster, one per line. The script
+// waits for the same conditions where a command can observe them, so it can be pasted whole.
+// Requests that are expected to fail carry a "# fails" comment.
 func (s *Scenario) Script() []string {
-	return append([]string{"meridian up --detach", `eval "$(meridian env)"`}, scripted(flat(s.steps))...)
+	return append([]string{"meridian up --detach", `eval "$(meridian env)"`}, scriptLines(flatten(s.steps))...)
 }
 
-func scripted(steps []step) (lines []string) {
+func scriptLines(steps []step) (lines []string) {
 	for _, st := range steps {
-		switch a := st.act.(type) {
-		case *task:
-			lines = append(append(lines, scripted(a.steps)...), awaiting(a.until)...)
-		case *looking:
+		switch a := st.action.(type) {
+		case *taskAction:
+			lines = append(append(lines, scriptLines(a.steps)...), waitCommands(a.until)...)
+		case *pollAction:
 			if strings.HasPrefix(st.text, "wait") {
-				lines = append(lines, awaiting(a.condition)...)
+				lines = append(lines, waitCommands(a.condition)...)
 			}
-		case *importing:
-			words, _ := language.Split(st.text) // it was read before
+		case *importAction:
+			words, _ := language.Split(st.text) // cannot fail: the line has already been parsed
 			lines = append(lines, importLines(a, words[6:])...)
-		case *call:
-			lines = append(lines, typed(st)+refusal(a))
+		case *requestAction:
+			lines = append(lines, shellCommand(st)+failureComment(a))
 		default:
-			if line := typed(st); line != "" {
+			if line := shellCommand(st); line != "" {
 				lines = append(lines, line)
 			}
 		}
@@ -36,8 +37,8 @@ func scripted(steps []step) (lines []string) {
 	return lines
 }
 
-// refusal is the comment to a call that is to fail.
-func refusal(c *call) string {
+// failureComment returns the shell comment for a request that is expected to fail, or "".
+func failureComment(c *requestAction) string {
 	for _, e := range c.expected {
 		switch e.Code {
 		case "":
@@ -50,37 +51,39 @@ func refusal(c *call) string {
 	return ""
 }
 
-// importLines wrap 32 bytes that follow from the material's name, and import them.
-func importLines(i *importing, fields []string) []string {
+// importLines returns shell commands that derive 32 bytes of key material from its name, wrap them
+// and import them.
+func importLines(i *importAction, fields []string) []string {
 	fields = append([]string{"KeyId=" + i.key}, fields...)
 	if !strings.Contains(strings.Join(fields, " "), "ValidTo=") {
 		fields = append(fields, "ExpirationModel=KEY_MATERIAL_DOES_NOT_EXPIRE")
 	}
 	return []string{
-		"read -r wrapping_key import_token < <(" + asking("get-parameters-for-import", i.place, i.key) +
+		"read -r wrapping_key import_token < <(" + keyCommand("get-parameters-for-import", i.place, i.key) +
 			" --wrapping-algorithm RSAES_OAEP_SHA_256 --wrapping-key-spec RSA_2048 --query '[PublicKey,ImportToken]' --output text)",
-		"wrapped=$(printf %s " + shell(i.material) + ` | openssl dgst -sha256 -binary | openssl pkeyutl -encrypt -pubin -keyform DER -inkey <(base64 -d <<<"$wrapping_key")` +
+		"wrapped=$(printf %s " + shellQuote(i.material) + ` | openssl dgst -sha256 -binary | openssl pkeyutl -encrypt -pubin -keyform DER -inkey <(base64 -d <<<"$wrapping_key")` +
 			" -pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha256 | base64)",
-		typedCall(&i.call, append(fields, "ImportToken=$import_token", "EncryptedKeyMaterial=$wrapped")) + refusal(&i.call),
+		awsCommand(&i.requestAction, append(fields, "ImportToken=$import_token", "EncryptedKeyMaterial=$wrapped")) + failureComment(&i.requestAction),
 	}
 }
 
-// asking is a call of the AWS CLI about a key.
-func asking(command, place, key string) string {
+// keyCommand returns an AWS CLI command line that operates on one key.
+func keyCommand(command, place, key string) string {
 	region, _, _ := strings.Cut(place, "/")
-	return fmt.Sprintf("aws kms %s --region %s --key-id %s", command, region, shell(key))
+	return fmt.Sprintf("aws kms %s --region %s --key-id %s", command, region, shellQuote(key))
 }
 
-// awaiting are the commands that return when a condition holds; none: no command shows it.
-func awaiting(c condition) []string {
-	until := func(command, path, says string) []string {
-		return []string{fmt.Sprintf("until %s --query %s --output text 2>&1 | grep -qw %s; do sleep 1; done", command, shell(path), shell(says))}
+// waitCommands returns shell commands that block until the condition holds, or nil if no command
+// can observe it.
+func waitCommands(c condition) []string {
+	until := func(command, path, want string) []string {
+		return []string{fmt.Sprintf("until %s --query %s --output text 2>&1 | grep -qw %s; do sleep 1; done", command, shellQuote(path), shellQuote(want))}
 	}
 	switch c := c.(type) {
-	case both:
-		return append(awaiting(c.a), awaiting(c.b)...)
-	case state:
-		describe := asking("describe-key", c.place, c.key)
+	case andCondition:
+		return append(waitCommands(c.a), waitCommands(c.b)...)
+	case keyStateCondition:
+		describe := keyCommand("describe-key", c.place, c.key)
 		switch {
 		case c.state == missing:
 			return until(describe, "KeyMetadata.KeyState", "NotFoundException")
@@ -88,10 +91,10 @@ func awaiting(c condition) []string {
 			return until(describe, "KeyMetadata.[KeyState,MultiRegionConfiguration.MultiRegionKeyType]", c.state+"."+c.role)
 		}
 		return until(describe, "KeyMetadata.KeyState", c.state)
-	case rotations:
-		return []string{fmt.Sprintf(`until [ "$(%s --query 'length(Rotations)')" = %d ]; do sleep 1; done`, asking("list-key-rotations", c.place, c.key), c.n)}
-	case converged:
+	case rotationsCondition:
+		return []string{fmt.Sprintf(`until [ "$(%s --query 'length(Rotations)')" = %d ]; do sleep 1; done`, keyCommand("list-key-rotations", c.place, c.key), c.n)}
+	case convergedCondition:
 		return []string{"meridian lag --wait-converged"}
 	}
-	return nil // `meridian kill` and `meridian start` return when they are in force
+	return nil // no wait is needed after `meridian kill` or `meridian start`, which are synchronous
 }

@@ -11,32 +11,33 @@ import (
 )
 
 type (
-	// process does something to the processes of nodes.
-	process struct {
+	// processAction kills, starts, pauses or resumes node processes.
+	processAction struct {
 		act    world.Act
 		target string
 	}
-	// heal ends faults: all, without names.
-	heal struct{ a, b string }
-	// wipe loses what is between the Regions.
-	wipe struct{}
-	// advance moves the time ahead.
-	advance struct{ d time.Duration }
-	// repeat plays its steps several times.
-	repeat struct {
+	// healAction removes the network faults between a and b, or all faults if both are empty.
+	healAction struct{ a, b string }
+	// wipeAction drops all messages in flight between Regions.
+	wipeAction struct{}
+	// advanceAction moves every Region's clock forward by d.
+	advanceAction struct{ d time.Duration }
+	// repeatAction runs its nested steps a fixed number of times.
+	repeatAction struct {
 		times int
 		steps []step
 	}
 )
 
-// breaking puts a fault in force.
-type breaking struct{ fault world.Fault }
+// faultAction injects a network fault.
+type faultAction struct{ fault world.Fault }
 
-func (f *breaking) needs() []world.Feature { return linkFeature(f.fault) }
+func (f *faultAction) needs() []world.Feature { return linkFeature(f.fault) }
 
-func (f *breaking) do(ctx context.Context, r *runner) error { return r.world.Fault(ctx, f.fault) }
+func (f *faultAction) run(ctx context.Context, r *runner) error { return r.backend.Fault(ctx, f.fault) }
 
-// linkFeature is what a fault needs: inside a Region, or between two.
+// linkFeature returns the backend feature that a fault requires, which depends on whether both
+// endpoints are in the same Region.
 func linkFeature(f world.Fault) []world.Feature {
 	a, _, _ := strings.Cut(f.From, "/")
 	b, _, _ := strings.Cut(f.To, "/")
@@ -46,99 +47,102 @@ func linkFeature(f world.Fault) []world.Feature {
 	return []world.Feature{world.Links}
 }
 
-// flapping cuts and heals a link again and again, and checks nothing meanwhile.
-type flapping struct {
+// flapAction repeatedly partitions and heals a network link.
+type flapAction struct {
 	fault world.Fault
 	times int
 }
 
-// flapTime is how long a flapping link is up, and down.
+// flapTime is how long a flapping link stays down, and then up, in each cycle.
 const flapTime = 300 * time.Millisecond
 
-func (f *flapping) needs() []world.Feature { return linkFeature(f.fault) }
+func (f *flapAction) needs() []world.Feature { return linkFeature(f.fault) }
 
-func (f *flapping) do(ctx context.Context, r *runner) error {
+func (f *flapAction) run(ctx context.Context, r *runner) error {
 	for range f.times {
-		if err := r.world.Fault(ctx, f.fault); err != nil {
+		if err := r.backend.Fault(ctx, f.fault); err != nil {
 			return err
 		}
-		if err := r.pass(ctx, flapTime); err != nil {
+		if err := r.sleep(ctx, flapTime); err != nil {
 			return err
 		}
-		if err := r.world.Heal(ctx, f.fault.From, f.fault.To); err != nil {
+		if err := r.backend.Heal(ctx, f.fault.From, f.fault.To); err != nil {
 			return err
 		}
-		if err := r.pass(ctx, flapTime); err != nil {
+		if err := r.sleep(ctx, flapTime); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (*heal) needs() []world.Feature { return []world.Feature{world.Links} }
+func (*healAction) needs() []world.Feature { return []world.Feature{world.Links} }
 
-func (h *heal) do(ctx context.Context, r *runner) error { return r.world.Heal(ctx, h.a, h.b) }
+func (h *healAction) run(ctx context.Context, r *runner) error { return r.backend.Heal(ctx, h.a, h.b) }
 
-func (*wipe) needs() []world.Feature { return []world.Feature{world.Brokers} }
+func (*wipeAction) needs() []world.Feature { return []world.Feature{world.Brokers} }
 
-func (*wipe) do(ctx context.Context, r *runner) error { return r.world.WipeBroker(ctx) }
+func (*wipeAction) run(ctx context.Context, r *runner) error { return r.backend.WipeBroker(ctx) }
 
-func (p *process) needs() []world.Feature {
+func (p *processAction) needs() []world.Feature {
 	if p.act == world.Pause || p.act == world.Resume {
 		return []world.Feature{world.Pauses}
 	}
 	return []world.Feature{world.Processes}
 }
 
-func (p *process) do(ctx context.Context, r *runner) error { return r.world.Act(ctx, p.act, p.target) }
+func (p *processAction) run(ctx context.Context, r *runner) error {
+	return r.backend.Act(ctx, p.act, p.target)
+}
 
-func (*advance) needs() []world.Feature { return []world.Feature{world.Clock} }
+func (*advanceAction) needs() []world.Feature { return []world.Feature{world.Clock} }
 
-func (a *advance) do(ctx context.Context, r *runner) error { return r.world.Advance(ctx, a.d) }
+func (a *advanceAction) run(ctx context.Context, r *runner) error { return r.backend.Advance(ctx, a.d) }
 
-func (a *repeat) needs() []world.Feature { return needsOf(a.steps) }
+func (a *repeatAction) needs() []world.Feature { return needsOf(a.steps) }
 
 func needsOf(steps []step) (all []world.Feature) {
 	for _, st := range steps {
-		all = append(all, st.act.needs()...)
+		all = append(all, st.action.needs()...)
 	}
 	return all
 }
 
-func (a *repeat) do(ctx context.Context, r *runner) error {
+func (a *repeatAction) run(ctx context.Context, r *runner) error {
 	for range a.times {
-		if err := r.play(ctx, a.steps); err != nil {
+		if err := r.runSteps(ctx, a.steps); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// meanwhile decrypts again and again in Regions while its steps are played. Each attempt must work.
-type meanwhile struct {
+// meanwhileAction decrypts saved ciphertexts continuously while its nested steps run. It fails if
+// any decryption fails.
+type meanwhileAction struct {
 	ciphertexts []string
 	places      []string
 	steps       []step
 }
 
-func (m *meanwhile) needs() []world.Feature { return needsOf(m.steps) }
+func (m *meanwhileAction) needs() []world.Feature { return needsOf(m.steps) }
 
-func (m *meanwhile) do(ctx context.Context, r *runner) error {
+func (m *meanwhileAction) run(ctx context.Context, r *runner) error {
 	var mu sync.Mutex
 	var tries, failures int
 	var first string
-	var sealed []sealed
+	var ciphertexts []savedCiphertext
 	for _, name := range m.ciphertexts {
 		s, ok := r.ciphers[name]
 		if !ok {
 			return fmt.Errorf("%s is not a saved CiphertextBlob", name)
 		}
-		sealed = append(sealed, s)
+		ciphertexts = append(ciphertexts, s)
 	}
-	stop := r.world.Meanwhile(ctx, func(ctx context.Context) {
-		for i, s := range sealed {
+	stop := r.backend.Meanwhile(ctx, func(ctx context.Context) {
+		for i, s := range ciphertexts {
 			for _, place := range m.places {
-				got, err := s.decrypt(ctx, r.world, place)
+				got, err := s.decrypt(ctx, r.backend, place)
 				if ctx.Err() != nil {
 					return
 				}
@@ -150,14 +154,14 @@ func (m *meanwhile) do(ctx context.Context, r *runner) error {
 				if got != "" {
 					failures++
 					if first == "" {
-						first = fmt.Sprintf("%s in %s at %s: %s", m.ciphertexts[i], place, seconds(r.world.Now()-r.began), got)
+						first = fmt.Sprintf("%s in %s at %s: %s", m.ciphertexts[i], place, formatSeconds(r.backend.Now()-r.start), got)
 					}
 				}
 				mu.Unlock()
 			}
 		}
 	})
-	err := r.play(ctx, m.steps)
+	err := r.runSteps(ctx, m.steps)
 	stop()
 	mu.Lock()
 	defer mu.Unlock()
@@ -166,17 +170,17 @@ func (m *meanwhile) do(ctx context.Context, r *runner) error {
 	case err != nil:
 		return err
 	case failures > 0:
-		return &wrong{want: "every decryption to work", got: fmt.Sprintf("%d of %d failed, the first: %s", failures, tries, first)}
+		return &mismatchError{want: "every decryption to work", got: fmt.Sprintf("%d of %d failed, the first: %s", failures, tries, first)}
 	case tries == 0:
-		return &wrong{want: "decryptions meanwhile", got: "none was made"}
+		return &mismatchError{want: "decryptions meanwhile", got: "none was made"}
 	}
 	return nil
 }
 
-// pass lets time pass.
-func (r *runner) pass(ctx context.Context, d time.Duration) error {
-	for until := r.world.Now() + d; r.world.Now() < until; {
-		if err := r.world.Pass(ctx); err != nil {
+// sleep lets the backend run for at least d of its own, possibly virtual, time.
+func (r *runner) sleep(ctx context.Context, d time.Duration) error {
+	for until := r.backend.Now() + d; r.backend.Now() < until; {
+		if err := r.backend.Pass(ctx); err != nil {
 			return err
 		}
 	}

@@ -11,21 +11,22 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
-// telling begins a step of a lesson: with a sentence, or with a question and answers to choose from. What follows it is played when the
-// audience comes to it.
-type telling struct {
+// narration starts a lesson page with a sentence or a multiple-choice question. The steps after it
+// run once the viewer advances to that page.
+type narration struct {
 	text    string
 	answers []string
-	right   int      // of the answers, from 1; 0: none yet
-	look    []string // what to look at: Regions, or a Region and the variable of a key
+	correct int      // 1-based index of the correct answer; 0 if unset
+	focus   []string // Regions to highlight, or a Region and a key variable
 }
 
-func (*telling) needs() []world.Feature { return nil }
+func (*narration) needs() []world.Feature { return nil }
 
-func (*telling) do(context.Context, *runner) error { return nil }
+func (*narration) run(context.Context, *runner) error { return nil }
 
-// tell reads the lines that speak to people: say SENTENCE; guess QUESTION, or ANSWER, is ANSWER; look PLACE [PLACE|$key].
-func (p *parser) tell(n int, line, verb, rest string) (told bool, err error) {
+// parseNarration parses the lesson lines "say SENTENCE", "guess QUESTION", "or ANSWER", "is ANSWER"
+// and "look PLACE [PLACE|$key]". It returns false for any other verb.
+func (p *parser) parseNarration(n int, line, verb, rest string) (handled bool, err error) {
 	if !slices.Contains([]string{"say", "guess", "or", "is", "look"}, verb) {
 		return false, nil
 	}
@@ -33,71 +34,73 @@ func (p *parser) tell(n int, line, verb, rest string) (told bool, err error) {
 		return true, fmt.Errorf("%s needs words", verb)
 	}
 	if verb == "say" || verb == "guess" {
-		p.told = &telling{text: rest}
-		p.guesses = verb == "guess"
+		p.lastNarration = &narration{text: rest}
+		p.inQuestion = verb == "guess"
 		p.count++
-		p.add(step{n, line, p.told})
+		p.add(step{n, line, p.lastNarration})
 		return true, nil
 	}
-	if p.told == nil {
+	if p.lastNarration == nil {
 		return true, fmt.Errorf("%s belongs to a say or a guess, and none precedes it", verb)
 	}
 	if verb == "look" {
-		return true, p.look(strings.Fields(rest))
+		return true, p.parseLook(strings.Fields(rest))
 	}
-	if !p.guesses {
+	if !p.inQuestion {
 		return true, fmt.Errorf("%s is an answer, and belongs to a guess", verb)
 	}
-	p.told.answers = append(p.told.answers, rest)
+	p.lastNarration.answers = append(p.lastNarration.answers, rest)
 	if verb == "is" {
-		if p.told.right > 0 {
+		if p.lastNarration.correct > 0 {
 			return true, errors.New("a question has one right answer: the others begin with or")
 		}
-		p.told.right = len(p.told.answers)
+		p.lastNarration.correct = len(p.lastNarration.answers)
 	}
 	return true, nil
 }
 
-func (p *parser) look(words []string) error {
+func (p *parser) parseLook(words []string) error {
 	if len(words) > 2 {
 		return errors.New("write: look PLACE, look PLACE PLACE, or look PLACE $key")
 	}
-	err := p.place(words[0])
+	err := p.checkPlace(words[0])
 	if len(words) == 2 && strings.HasPrefix(words[1], "$") {
-		err = errors.Join(err, p.variable(words[1]))
+		err = errors.Join(err, p.checkVariable(words[1]))
 	} else if len(words) == 2 {
-		err = errors.Join(err, p.place(words[1]))
+		err = errors.Join(err, p.checkPlace(words[1]))
 	}
-	p.told.look = words
+	p.lastNarration.focus = words
 	return err
 }
 
-// unanswered is the first question that has no right answer.
-func (p *parser) unanswered() error {
-	for _, st := range flat(p.s.steps) {
-		if t, ok := st.act.(*telling); ok && strings.HasPrefix(st.text, "guess") && (t.right == 0 || len(t.answers) < 2) {
+// checkQuestions returns an error for the first "guess" step that has no correct answer or fewer
+// than two options.
+func (p *parser) checkQuestions() error {
+	for _, st := range flatten(p.s.steps) {
+		if t, ok := st.action.(*narration); ok && strings.HasPrefix(st.text, "guess") && (t.correct == 0 || len(t.answers) < 2) {
 			return fmt.Errorf("line %d: a guess needs two answers at least, one a line: `or ANSWER`, and `is ANSWER` for the right one", st.line)
 		}
 	}
 	return nil
 }
 
-// flat are steps with those inside of blocks, in the order of the text. How a task is done is left out.
-func flat(steps []step) (all []step) {
+// flatten returns steps in source order, including those nested in "repeat" and "meanwhile" blocks.
+// It omits the solution steps of tasks.
+func flatten(steps []step) (all []step) {
 	for _, st := range steps {
 		all = append(all, st)
-		switch a := st.act.(type) {
-		case *repeat:
-			all = append(all, flat(a.steps)...)
-		case *meanwhile:
-			all = append(all, flat(a.steps)...)
+		switch a := st.action.(type) {
+		case *repeatAction:
+			all = append(all, flatten(a.steps)...)
+		case *meanwhileAction:
+			all = append(all, flatten(a.steps)...)
 		}
 	}
 	return all
 }
 
-// inWords is a time as people say it.
-func inWords(d time.Duration) string {
+// humanDuration formats d in the largest unit that divides it evenly, such as "3 hours".
+func humanDuration(d time.Duration) string {
 	for _, u := range []struct {
 		name string
 		long time.Duration

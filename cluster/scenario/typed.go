@@ -14,72 +14,73 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// typed returns the commands that do on a running cluster what a step does; empty: there are none. A variable of the scenario is one
-// of the shell.
-func typed(st step) string {
+// shellCommand returns the shell command that performs a step on a running cluster, or "" if there
+// is none. Scenario variables become shell variables.
+func shellCommand(st step) string {
 	words, err := language.Split(st.text)
 	if err != nil {
 		return ""
 	}
-	switch a := st.act.(type) {
-	case *call:
-		return typedCall(a, words[3:])
-	case *breaking:
-		return "meridian " + typedFault(a.fault)
-	case *advance:
+	switch a := st.action.(type) {
+	case *requestAction:
+		return awsCommand(a, words[3:])
+	case *faultAction:
+		return "meridian " + faultCommand(a.fault)
+	case *advanceAction:
 		return "meridian clock advance " + words[2]
-	case *lagging:
-		return typedLag(a, words[1])
-	case *syncing, *heal, *process:
+	case *lagAction:
+		return lagCommand(a, words[1])
+	case *syncAction, *healAction, *processAction:
 		return "meridian " + st.text
-	case *fencing:
-		return strings.TrimSpace("meridian fence " + a.region + " --lost" + byForce(a.manner))
-	case *promoting:
-		return fmt.Sprintf("meridian force-promote %s --region %s --accept-data-loss%s", shell(a.key), a.region, byForce(a.manner))
-	case *proxying:
-		return typedProxy(a.host, words[2:])
+	case *fenceAction:
+		return strings.TrimSpace("meridian fence " + a.region + " --lost" + forceFlag(a.operatorOptions))
+	case *promoteAction:
+		return fmt.Sprintf("meridian force-promote %s --region %s --accept-data-loss%s", shellQuote(a.key), a.region, forceFlag(a.operatorOptions))
+	case *proxyAction:
+		return proxyCommand(a.host, words[2:])
 	}
 	return ""
 }
 
-func byForce(m manner) string {
+func forceFlag(m operatorOptions) string {
 	if m.force {
 		return " --force"
 	}
 	return ""
 }
 
-// typedCall is a call of the API as the AWS CLI makes it. The fields are as they stand in the text.
-func typedCall(c *call, fields []string) string {
+// awsCommand returns the AWS CLI command for a request. The fields are the unparsed Field=value
+// words from the scenario.
+func awsCommand(c *requestAction, fields []string) string {
 	var b strings.Builder
 	if c.account != "" {
 		fmt.Fprintf(&b, "AWS_ACCESS_KEY_ID=%s ", c.account)
 	}
 	region, _, _ := strings.Cut(c.place, "/")
-	fmt.Fprintf(&b, "aws kms %s --region %s", dashed(c.operation), region)
-	blobs := blobsOf(c.operation)
+	fmt.Fprintf(&b, "aws kms %s --region %s", kebabCase(c.operation), region)
+	blobs := blobFields(c.operation)
 	for _, word := range fields {
 		name, value, ok := strings.Cut(word, "=")
 		switch {
 		case ok && strings.HasPrefix(value, "$") && slices.Contains(blobs, name):
-			fmt.Fprintf(&b, " --%s %s", dashed(name), decoded(value))
-		case !ok: // as ACCOUNT, with LEVEL
+			fmt.Fprintf(&b, " --%s %s", kebabCase(name), blobArgument(value))
+		case !ok: // skip the words of "as ACCOUNT" and "with LEVEL"
 		case value == "true":
-			fmt.Fprintf(&b, " --%s", dashed(name))
+			fmt.Fprintf(&b, " --%s", kebabCase(name))
 		case value == "false":
-			fmt.Fprintf(&b, " --no-%s", dashed(name))
+			fmt.Fprintf(&b, " --no-%s", kebabCase(name))
 		case strings.HasPrefix(value, language.Text):
-			fmt.Fprintf(&b, " --%s fileb://<(printf %%s %s)", dashed(name), shell(language.Unquote(value[len(language.Text):])))
+			fmt.Fprintf(&b, " --%s fileb://<(printf %%s %s)", kebabCase(name), shellQuote(language.Unquote(value[len(language.Text):])))
 		default:
-			fmt.Fprintf(&b, " --%s %s", dashed(name), shell(language.Unquote(value)))
+			fmt.Fprintf(&b, " --%s %s", kebabCase(name), shellQuote(language.Unquote(value)))
 		}
 	}
-	if len(c.saved) == 0 {
+	if len(c.captures) == 0 {
 		return b.String()
 	}
 	var names, paths []string
-	for _, s := range c.saved {
-		names, paths = append(names, s.name[1:]), append(paths, query(s.path))
+	for _, s := range c.captures {
+		names, paths = append(names, s.name[1:]), append(paths, jmesPath(s.path))
 	}
 	if len(names) == 1 {
 		return fmt.Sprintf("%s=$(%s --query %s --output text)", names[0], &b, paths[0])
@@ -87,11 +88,12 @@ func typedCall(c *call, fields []string) string {
 	return fmt.Sprintf("read -r %s < <(%s --query '[%s]' --output text)", strings.Join(names, " "), &b, strings.Join(paths, ","))
 }
 
-// decoded is a variable with base64 in it, as what both versions of the AWS CLI read alike.
-func decoded(variable string) string { return `fileb://<(base64 -d <<<"` + variable + `")` }
+// blobArgument returns a fileb:// argument that decodes a base64 shell variable. AWS CLI v1 and v2
+// interpret inline blobs differently but treat fileb:// alike.
+func blobArgument(variable string) string { return `fileb://<(base64 -d <<<"` + variable + `")` }
 
-// blobsOf are the fields of a request that are bytes.
-func blobsOf(operation string) (names []string) {
+// blobFields returns the names of the operation's []byte request fields.
+func blobFields(operation string) (names []string) {
 	op, _ := kmsapi.Lookup(operation)
 	for f := range reflect.TypeOf(op.New()).Elem().Fields() {
 		if f.Type == reflect.TypeFor[[]byte]() {
@@ -101,18 +103,19 @@ func blobsOf(operation string) (names []string) {
 	return names
 }
 
-// dashed is a name of the API as the AWS CLI writes it: KeyId is key-id.
-func dashed(name string) string {
+// kebabCase converts an API name to its AWS CLI spelling, such as KeyId to key-id.
+func kebabCase(name string) string {
 	return strings.ToLower(regexp.MustCompile(`([a-z])([A-Z])`).ReplaceAllString(name, "$1-$2"))
 }
 
-// query is a path as the AWS CLI writes it: Tags.0.TagKey is Tags[0].TagKey.
-func query(path string) string {
+// jmesPath converts a scenario path to AWS CLI --query syntax, such as Tags.0.TagKey to
+// Tags[0].TagKey.
+func jmesPath(path string) string {
 	return regexp.MustCompile(`\.([0-9]+)`).ReplaceAllString(path, "[$1]")
 }
 
-// shell is a word as a shell reads it, with the variables of the scenario in it.
-func shell(word string) string {
+// shellQuote quotes a word for bash if necessary, leaving $variables expandable.
+func shellQuote(word string) string {
 	switch {
 	case regexp.MustCompile(`^[\w@%+=:,./-]+$`).MatchString(word):
 		return word
@@ -122,10 +125,10 @@ func shell(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-func typedFault(f world.Fault) string {
+func faultCommand(f world.Fault) string {
 	line := fmt.Sprintf("%s %s %s", f.Kind, f.From, f.To)
 	if f.Latency > 0 {
-		line += " --latency " + short(f.Latency)
+		line += " --latency " + shortDuration(f.Latency)
 	}
 	if f.P > 0 {
 		line += " --p " + strconv.FormatFloat(f.P, 'g', -1, 64)
@@ -136,12 +139,12 @@ func typedFault(f world.Fault) string {
 	return line
 }
 
-// short is a time without its zeros: 10m, not 10m0s.
-func short(d time.Duration) string {
+// shortDuration formats d without trailing zero units: "10m" rather than "10m0s".
+func shortDuration(d time.Duration) string {
 	return regexp.MustCompile(`([hm])(0[ms])+$`).ReplaceAllString(d.String(), "$1")
 }
 
-func typedLag(l *lagging, preset string) string {
+func lagCommand(l *lagAction, preset string) string {
 	if !l.change {
 		return "meridian lag set " + preset
 	}
@@ -155,10 +158,10 @@ func typedLag(l *lagging, preset string) string {
 	if l.class != "" {
 		line += " --class " + string(l.class)
 	}
-	return line + " --latency " + short(l.delay.Longest())
+	return line + " --latency " + shortDuration(l.delay.Longest())
 }
 
-func typedProxy(host string, words []string) string {
+func proxyCommand(host string, words []string) string {
 	line := "meridian xks-proxy set --host " + host
 	switch words[0] {
 	case "accepts":

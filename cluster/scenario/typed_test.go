@@ -8,8 +8,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario"
 )
 
-// TestTyped compares steps with the commands that people would type for them.
-func TestTyped(t *testing.T) {
+// TestShellCommands checks the translation of scenario steps into AWS CLI and meridian commands.
+func TestShellCommands(t *testing.T) {
 	const head = "title t\nin us-east-1 CreateKey MultiRegion=true Description=\"it's mine\"\nsave $k = KeyMetadata.KeyId\nsave $m = KeyMetadata.CurrentKeyMaterialId\n"
 	s, err := scenario.Parse("test", head+`in us-east-1/1 Encrypt KeyId=$k Plaintext=text:hello as 111122223333
 save $c = CiphertextBlob

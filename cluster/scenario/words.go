@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// parseDuration reads 90s, 5m, 2h, 30d.
+// parseDuration parses a positive Go duration or a number of days, such as "90s" or "30d".
 func parseDuration(s string) (time.Duration, error) {
 	days, ok := strings.CutSuffix(s, "d")
 	unit := s
@@ -17,11 +17,11 @@ func parseDuration(s string) (time.Duration, error) {
 	if ok {
 		d *= 24
 	}
-	if err != nil || d <= 0 || d > maxSpan {
+	if err != nil || d <= 0 || d > maxDuration {
 		return 0, fmt.Errorf("%q is no time such as 500ms, 90s, 2h or 30d", s)
 	}
 	return d, nil
 }
 
-// maxSpan is the longest time that a scenario may name.
-const maxSpan = 20 * 365 * 24 * time.Hour
+// maxDuration is the longest duration allowed in a scenario.
+const maxDuration = 20 * 365 * 24 * time.Hour

@@ -8,7 +8,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Fields reads the words Field=value of a call into its input, up to the first word that is something else. It returns the rest.
+// Fields parses the leading Field=value words of a request into input and returns the remaining
+// words. An unknown operation or field is an error.
 func Fields(operation string, input map[string]any, words []string) (rest []string, err error) {
 	op, ok := kmsapi.Lookup(operation)
 	if !ok {
@@ -27,13 +28,12 @@ func Fields(operation string, input map[string]any, words []string) (rest []stri
 		input[name] = Literal(value)
 		field, _ := t.FieldByName(name)
 		if _, isText := input[name].(string); !isText && field.Type.Kind() == reflect.Pointer && field.Type.Elem().Kind() == reflect.String {
-			input[name] = value // such as a policy, or a description that is a number
+			input[name] = value // keep the raw text for a string field, such as a JSON policy or a numeric description
 		}
 	}
 	return nil, nil
 }
 
-// operations are the names of the API's operations.
 func operations() (names []string) {
 	for op := range kmsapi.Operations() {
 		names = append(names, op.Name)
@@ -41,11 +41,11 @@ func operations() (names []string) {
 	return names
 }
 
-// ErrorCodes are the codes of the API's errors.
+// ErrorCodes returns all KMS API error codes, sorted.
 func ErrorCodes() []string {
 	codes := []string{
 		kmsapi.ValidationException, kmsapi.ThrottlingException, kmsapi.AccessDeniedException, kmsapi.KMSInternalException,
-		"NotAuthorizedException", // undeclared: for aliases that are AWS's own
+		"NotAuthorizedException", // not in the API model; returned for AWS managed aliases
 	}
 	for op := range kmsapi.Operations() {
 		codes = append(codes, op.Errors...)
@@ -54,7 +54,7 @@ func ErrorCodes() []string {
 	return slices.Compact(codes)
 }
 
-// fieldsOf are the fields of a request.
+// fieldsOf returns the exported field names of a request struct.
 func fieldsOf(t reflect.Type) (names []string) {
 	for f := range t.Fields() {
 		if f.IsExported() {

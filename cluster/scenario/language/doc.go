@@ -1,3 +1,4 @@
-// Package language reads what stories and claims about KMS have in common: lines of words, calls of the API with their values, and what
-// is expected of the answers. docs/scenarios.md describes it. The package only reads and compares; it calls nobody.
+// Package language implements the syntax shared by scenarios and by the AWS compatibility claims of
+// package compare: tokenizing, request fields, variables and expectations about responses. It only
+// parses and compares, and sends no requests. docs/scenarios.md describes the syntax.
 package language

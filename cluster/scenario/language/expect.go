@@ -7,22 +7,24 @@ import (
 	"slices"
 )
 
-// Expectation is one line about an answer: about its error if it has a Code, otherwise about a part of its output.
+// Expectation is a parsed "expect" line. It applies to the response's error if Code is set, and to
+// the output field at Path otherwise.
 type Expectation struct {
-	Code  string // of the error
-	Said  string // in the error's text
+	Code  string // expected error code
+	Said  string // expected substring of the error message
 	Path  string
-	Op    string // =, !=, exists, absent
+	Op    string // "=", "!=", "exists" or "absent"
 	Value any
 }
 
-// Mismatch says what was wanted, and what came instead.
+// Mismatch holds the expected and actual results of a failed Expectation, formatted for display.
 type Mismatch struct{ Want, Got string }
 
-// Unavailable is the Code of an Expectation that no answer comes, or a server's error.
+// Unavailable is the pseudo error code that matches a missing response or a server-side error.
 const Unavailable = "unavailable"
 
-// Expect reads: unavailable; error CODE [saying TEXT]; PATH = VALUE; PATH != VALUE; PATH exists; PATH absent.
+// Expect parses the words after "expect": "unavailable", "error CODE [saying TEXT]", "PATH =
+// VALUE", "PATH != VALUE", "PATH exists" or "PATH absent".
 func Expect(words []string) (e Expectation, err error) {
 	switch {
 	case len(words) == 1 && words[0] == Unavailable:
@@ -44,7 +46,7 @@ func Expect(words []string) (e Expectation, err error) {
 	return e, err
 }
 
-// String is an expectation as it is written.
+// String formats the expectation in scenario syntax.
 func (e Expectation) String() string {
 	switch {
 	case e.Code == Unavailable:
@@ -56,11 +58,11 @@ func (e Expectation) String() string {
 	case e.Op == "exists" || e.Op == "absent":
 		return e.Path + " " + e.Op
 	}
-	b, _ := json.Marshal(e.Value) // it was read from JSON
+	b, _ := json.Marshal(e.Value) // cannot fail: Literal returns only JSON types
 	return e.Path + " " + e.Op + " " + Unquote(string(b))
 }
 
-// Check compares an output with what is expected of it; nil: it is so.
+// Check compares a decoded response body with the expectation and returns nil if they match.
 func (e Expectation) Check(out any, vars map[string]any) *Mismatch {
 	v, ok := At(out, e.Path)
 	want := Resolve(e.Value, vars)

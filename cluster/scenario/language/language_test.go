@@ -7,7 +7,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 )
 
-func TestVariablesStandInsideTexts(t *testing.T) {
+func TestVariableInterpolation(t *testing.T) {
 	vars := map[string]any{"$key": "1234", "$key.arn": "arn:key/1234", "$k": "5", "$n": 7.0}
 	for text, want := range map[string]any{
 		"$n":                       7.0,
@@ -28,7 +28,7 @@ func TestVariablesStandInsideTexts(t *testing.T) {
 	}
 }
 
-func TestAnEllipsisStandsForAnything(t *testing.T) {
+func TestEllipsisWildcard(t *testing.T) {
 	for _, c := range []struct {
 		text, want string
 		like       bool
@@ -52,14 +52,14 @@ func TestAnEllipsisStandsForAnything(t *testing.T) {
 	}
 }
 
-func TestHowMany(t *testing.T) {
-	answer := map[string]any{"Tags": []any{1.0, 2.0}, "Mac": "AAAA", "Name": "?"}
+func TestPathLength(t *testing.T) {
+	response := map[string]any{"Tags": []any{1.0, 2.0}, "Mac": "AAAA", "Name": "?"}
 	for path, want := range map[string]any{"Tags.#": 2.0, "Mac.#": 3.0} {
-		if got, _ := language.At(answer, path); got != want {
+		if got, _ := language.At(response, path); got != want {
 			t.Errorf("%s is %v", path, got)
 		}
 	}
-	if got, ok := language.At(answer, "Name.#"); ok {
+	if got, ok := language.At(response, "Name.#"); ok {
 		t.Errorf("a text that is no blob has %v bytes", got)
 	}
 }

@@ -8,7 +8,8 @@ import (
 	"fmt"
 )
 
-// WrapMaterial makes 32 bytes of a name and wraps them for ImportKeyMaterial, with the public key of GetParametersForImport.
+// WrapMaterial derives 32 bytes of test key material from name and encrypts them for
+// ImportKeyMaterial with RSA-OAEP, using the DER public key from GetParametersForImport.
 func WrapMaterial(public []byte, name string) ([]byte, error) {
 	parsed, err := x509.ParsePKIXPublicKey(public)
 	if err != nil {

@@ -13,10 +13,12 @@ import (
 	"strings"
 )
 
-// Text marks a value whose bytes are meant, as in Plaintext=text:hello.
+// Text is the prefix of a literal that is base64-encoded for a blob field, as in
+// Plaintext=text:hello.
 const Text = "text:"
 
-// Literal reads a value as it is written: JSON, text:BYTES, or bare words, which are a string.
+// Literal parses a value. A "text:" literal becomes a base64 string, valid JSON is decoded, and any
+// other word is returned as a string.
 func Literal(word string) any {
 	if b, ok := strings.CutPrefix(word, Text); ok {
 		return base64.StdEncoding.EncodeToString([]byte(Unquote(b)))
@@ -28,7 +30,7 @@ func Literal(word string) any {
 	return word
 }
 
-// Unquote is a word without its quotes, where it has some.
+// Unquote unquotes s if it is a valid quoted string and returns it unchanged otherwise.
 func Unquote(s string) string {
 	if u, err := strconv.Unquote(s); err == nil {
 		return u
@@ -36,16 +38,17 @@ func Unquote(s string) string {
 	return s
 }
 
-// variable is the name of a variable, with the part of it that is meant: $key.arn.
-var variable = regexp.MustCompile(`\$[a-zA-Z][a-zA-Z0-9]*(\.(?:arn|id)\b)?`)
+// variablePattern matches a variable reference with an optional .arn or .id suffix, such as
+// $key.arn.
+var variablePattern = regexp.MustCompile(`\$[a-zA-Z][a-zA-Z0-9]*(\.(?:arn|id)\b)?`)
 
-// IsVariable reports whether a word is the name of a variable, without a part.
+// IsVariable reports whether word is a variable name, such as $key, without a .arn or .id suffix.
 func IsVariable(word string) bool {
-	m := variable.FindStringSubmatch(word)
+	m := variablePattern.FindStringSubmatch(word)
 	return m != nil && m[0] == word && m[1] == ""
 }
 
-// Saving reads what follows save: $name = Path.In.Answer.
+// ParseSave parses the words after "save", which have the form "$name = PATH".
 func Saving(words []string) (name, path string, err error) {
 	if len(words) != 3 || words[1] != "=" || !IsVariable(words[0]) {
 		return "", "", errors.New("write: save $name = Path.In.Answer")
@@ -53,14 +56,15 @@ func Saving(words []string) (name, path string, err error) {
 	return words[0], words[2], nil
 }
 
-// Resolve puts the values of variables in their places: a value of its own, or a part of a text.
+// Resolve returns a copy of v with variables substituted. A string that is exactly one variable
+// takes that variable's value, of any type; other strings have variables interpolated.
 func Resolve(v any, vars map[string]any) any {
 	switch v := v.(type) {
 	case string:
 		if value, ok := vars[v]; ok {
 			return value
 		}
-		return variable.ReplaceAllStringFunc(v, func(name string) string {
+		return variablePattern.ReplaceAllStringFunc(v, func(name string) string {
 			if text, ok := vars[name].(string); ok {
 				return text
 			}
@@ -86,11 +90,11 @@ func Resolve(v any, vars map[string]any) any {
 	return v
 }
 
-// Variables are the names of the variables in a value.
+// Variables returns the names of all variables referenced in v.
 func Variables(v any) (names []string) {
 	switch v := v.(type) {
 	case string:
-		for _, name := range variable.FindAllString(v, -1) {
+		for _, name := range variablePattern.FindAllString(v, -1) {
 			name, _, _ = strings.Cut(name, ".")
 			names = append(names, name)
 		}
@@ -106,8 +110,8 @@ func Variables(v any) (names []string) {
 	return names
 }
 
-// At follows a path such as KeyMetadata.MultiRegionConfiguration.ReplicaKeys.0.Region. A # is how many there are: members of a list, or
-// bytes of a blob.
+// At returns the value at a dotted path in decoded JSON, such as Tags.0.TagKey. The path element
+// "#" yields the length of a list, or the size in bytes of a base64 blob.
 func At(v any, path string) (any, bool) {
 	for part := range strings.SplitSeq(path, ".") {
 		switch x := v.(type) {
@@ -139,16 +143,18 @@ func At(v any, path string) (any, bool) {
 	return v, true
 }
 
-// Paths are all paths into a value that lead through no list.
-func Paths(v any, before string) (all []string) {
+// Paths returns the dotted path of every object field in v, with prefix prepended. It does not
+// descend into lists.
+func Paths(v any, prefix string) (all []string) {
 	fields, _ := v.(map[string]any)
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		all = append(append(all, before+name), Paths(fields[name], before+name+".")...)
+		all = append(append(all, prefix+name), Paths(fields[name], prefix+name+".")...)
 	}
 	return all
 }
 
-// Equal compares a value with the wanted one, as JSON has them. An … in a wanted text stands for any characters.
+// Equal reports whether two decoded JSON values are deeply equal. In the strings of want, "…" is
+// a wildcard.
 func Equal(v, want any) bool {
 	switch want := want.(type) {
 	case string:
@@ -158,13 +164,14 @@ func Equal(v, want any) bool {
 		list, ok := v.([]any)
 		return ok && slices.EqualFunc(list, want, Equal)
 	case map[string]any:
-		members, ok := v.(map[string]any)
-		return ok && maps.EqualFunc(members, want, Equal)
+		fields, ok := v.(map[string]any)
+		return ok && maps.EqualFunc(fields, want, Equal)
 	}
 	return reflect.DeepEqual(v, want)
 }
 
-// Like compares a text with a wanted one, in which an … stands for any characters.
+// MatchWildcard reports whether text matches want, in which "…" matches any sequence of
+// characters.
 func Like(text, want string) bool {
 	parts := strings.Split(want, "…")
 	last := len(parts) - 1
@@ -180,7 +187,8 @@ func Like(text, want string) bool {
 	return strings.HasSuffix(text, parts[last])
 }
 
-// Show prints a value for people, with the names of variables in place of what they hold.
+// Show formats v for display. It replaces variable values with their names and truncates the result
+// to 200 bytes.
 func Show(v any, vars map[string]any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -196,11 +204,12 @@ func Show(v any, vars map[string]any) string {
 	return s
 }
 
-// Named puts the names of variables in the place of what they hold, the longest first.
+// Abbreviate replaces occurrences of variable values in s with the variable names, longest value
+// first.
 func Named(s string, vars map[string]any) string {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(vars)), func(name string) bool {
 		text, ok := vars[name].(string)
-		return !ok || len(text) < 8 // which may stand there by chance
+		return !ok || len(text) < 8 // a short value could match by coincidence
 	})
 	slices.SortStableFunc(names, func(a, b string) int { return len(vars[b].(string)) - len(vars[a].(string)) })
 	for _, name := range names {

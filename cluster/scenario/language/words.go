@@ -7,7 +7,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/typo"
 )
 
-// Split parts a line into words. Quotes and brackets hold a word together.
+// Split splits a line at spaces and tabs, except inside double quotes, brackets or braces.
 func Split(line string) ([]string, error) {
 	var words []string
 	var word strings.Builder
@@ -43,10 +43,11 @@ func Split(line string) ([]string, error) {
 	return words, nil
 }
 
-// Unknown says that a word is not known, and which one may be meant.
-func Unknown(what, word string, known []string) error {
+// Unknown returns an error for an unrecognized word. The error suggests the closest known word, or
+// lists all known words if none is close.
+func Unknown(kind, word string, known []string) error {
 	if near := typo.Nearest(word, known); near != "" {
-		return fmt.Errorf("unknown %s %q; did you mean %q?", what, word, near)
+		return fmt.Errorf("unknown %s %q; did you mean %q?", kind, word, near)
 	}
-	return fmt.Errorf("unknown %s %q; known are %s", what, word, strings.Join(known, ", "))
+	return fmt.Errorf("unknown %s %q; known are %s", kind, word, strings.Join(known, ", "))
 }

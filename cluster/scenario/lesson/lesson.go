@@ -1,12 +1,13 @@
-// Package lesson plays the stories of the library step by step for viewers, who take part.
+// Package lesson runs scenarios interactively for the web console, one page at a time.
 //
-//	p := lesson.NewPlayer(turn)
-//	err := p.Play(ctx, story, func() (world.World, error) { return live.Running(c, false), nil })
-//	now, err := p.Show(ctx)             // for each request of a viewer
-//	p.Next(3)                           // on to a part: the viewers set the pace
+//	p := lesson.NewPlayer(backendMu)
+//	err := p.Play(ctx, s, func() (world.World, error) { return live.Running(c, false), nil })
+//	state, err := p.Show(ctx) // on each poll by a viewer
+//	p.Next(3)                 // when a viewer advances to a page
 //
-// A player plays one story at a time, in a goroutine that ends with the story, with the next one, or with ctx. It closes the world
-// of a story that has ended. A story without viewers ends after a while, too, because its faults would stay.
+// A Player runs one scenario at a time in its own goroutine, which exits when the scenario ends,
+// another one starts or ctx is canceled. The Player then closes the scenario's backend. A scenario
+// that nobody watches times out, so that its injected faults do not remain active.
 package lesson
 
 import (
@@ -20,20 +21,21 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
-// lonely is how long a story waits without a viewer.
-const lonely = 15 * time.Minute
+// idleTimeout stops a paused scenario when no viewer has polled it for this long.
+const idleTimeout = 15 * time.Minute
 
-// Offer is a story to choose.
+// Offer is an entry in the console's scenario menu.
 type Offer struct {
 	Name   string `json:"name"`
 	Title  string `json:"title"`
-	Lesson bool   `json:"lesson,omitempty"` // one to begin with: these come first
-	Steps  int    `json:"steps"`            // that it has
-	First  string `json:"first"`            // of them: what it says
-	Unable string `json:"unable,omitempty"` // why it cannot be played here
+	Lesson bool   `json:"lesson,omitempty"` // whether this is an introductory lesson
+	Steps  int    `json:"steps"`            // number of pages
+	First  string `json:"first"`            // narration of the first page
+	Unable string `json:"unable,omitempty"` // why this backend cannot run the scenario, if it cannot
 }
 
-// Offers are the stories of the library, as a world can play them: the lessons, and then the others.
+// Offers lists the built-in scenarios, introductory lessons first, and marks those that backend w
+// cannot run.
 func Offers(w world.World) (all []Offer, err error) {
 	library, err := scenario.Library()
 	lessons := scenario.Lessons()
@@ -45,127 +47,130 @@ func Offers(w world.World) (all []Offer, err error) {
 	return all, err
 }
 
-// Lesson is a story that is played, or was.
+// Lesson is the state of the current or most recent interactive scenario run.
 type Lesson struct {
-	Name    string            `json:"name"` // empty: none was played
+	Name    string            `json:"name"` // empty if no scenario is loaded
 	Title   string            `json:"title"`
 	Teaches string            `json:"teaches"`
-	AWS     string            `json:"aws"`  // what AWS's documentation says of it
-	Page    string            `json:"page"` // where; empty: AWS leaves it out
+	AWS     string            `json:"aws"`  // summary of the relevant AWS documentation
+	Page    string            `json:"page"` // URL of the AWS documentation page, if any
 	Parts   []scenario.Part   `json:"parts"`
-	Script  []string          `json:"script,omitempty"` // the same on a real cluster
-	At      int               `json:"at"`               // the part that people have come to
-	Steps   []scenario.Step   `json:"steps"`            // that have ended
-	Names   map[string]string `json:"names"`            // of keys, by their ids; also those of the stories before
+	Script  []string          `json:"script,omitempty"` // equivalent shell commands
+	At      int               `json:"at"`               // index of the current page in Parts
+	Steps   []scenario.Step   `json:"steps"`            // results of completed steps
+	Names   map[string]string `json:"names"`            // key names by key ID, including earlier runs' keys
 	Playing bool              `json:"playing"`
-	Waits   bool              `json:"waits"`   // for the viewers: to go on, or to do a task
-	Verdict scenario.Verdict  `json:"verdict"` // empty: it has not ended
+	Waits   bool              `json:"waits"`   // paused until a viewer advances or completes a task
+	Verdict scenario.Verdict  `json:"verdict"` // empty until the run ends
 	Reason  string            `json:"reason"`
 }
 
-// about is a story before its first step.
-func about(s *scenario.Scenario) Lesson {
+// newLesson returns the state of a run before its first step.
+func newLesson(s *scenario.Scenario) Lesson {
 	return Lesson{
 		Name: s.Name, Title: s.Title, Teaches: s.Teaches, AWS: s.AWS, Page: s.Page(), Parts: s.Parts(), Script: s.Script(), Steps: []scenario.Step{}, Playing: true,
 	}
 }
 
-// Player plays stories.
+// Player runs one scenario at a time at the pace of its viewers. It is safe for concurrent use.
 type Player struct {
-	turn   sync.Locker
-	begins sync.Mutex // a story begins when the one before has ended
+	backendMu sync.Locker
+	startMu   sync.Mutex // serializes Play and Leave
 
-	mu     sync.Mutex
-	now    Lesson
-	seen   time.Time // when a viewer last looked
-	stop   context.CancelFunc
-	over   chan struct{} // closed at the end
-	wanted int           // the part that the viewers want to come to
+	mu        sync.Mutex
+	state     Lesson
+	lastPoll  time.Time // time of the last poll by a viewer
+	stop      context.CancelFunc
+	done      chan struct{} // closed when the scenario's goroutine exits
+	requested int           // index of the furthest page that a viewer has requested
 }
 
-// NewPlayer returns a player. Turn must be locked by everything that uses the worlds of its stories. A story unlocks it while people
-// read.
-func NewPlayer(turn sync.Locker) *Player {
-	return &Player{turn: turn, now: Lesson{Parts: []scenario.Part{}, Steps: []scenario.Step{}, Names: map[string]string{}}}
+// NewPlayer returns an idle Player. Every user of a scenario's backend must hold backendMu. The
+// Player holds it for the whole run, so the backend must release it while waiting in Pass.
+func NewPlayer(backendMu sync.Locker) *Player {
+	return &Player{backendMu: backendMu, state: Lesson{Parts: []scenario.Part{}, Steps: []scenario.Step{}, Names: map[string]string{}}}
 }
 
-// Now is how the story stands.
+// State returns a snapshot of the current run.
 func (p *Player) Now() Lesson {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.now
+	return p.state
 }
 
-// Show is Now for a viewer. It keeps the story going.
+// Show returns the current [Lesson] to a viewer and resets the idle timeout.
 func (p *Player) Show(context.Context) (any, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.seen = time.Now()
-	return p.now, nil
+	p.lastPoll = time.Now()
+	return p.state, nil
 }
 
-// Next goes on to a part, also for viewers who are faster than the story. A task that is not done until then the story does by itself.
+// Next lets the scenario advance to the page with the given index, which may be several pages
+// ahead. The scenario performs any skipped tasks itself.
 func (p *Player) Next(part int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.wanted = max(p.wanted, min(part, len(p.now.Parts)))
+	p.requested = max(p.requested, min(part, len(p.state.Parts)))
 }
 
-// Hurried says whether viewers want to be further than the story is.
+// ViewerAhead reports whether a viewer has requested a page that the scenario has not reached yet.
 func (p *Player) Hurried() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.wanted > p.now.At
+	return p.requested > p.state.At
 }
 
-// Play begins a story in the world that open opens, and goes on with it until ctx ends. What was played before ends.
+// Play stops the current scenario, opens a backend with open, and runs s on it in the background
+// until it ends or ctx is canceled.
 func (p *Player) Play(ctx context.Context, s *scenario.Scenario, open func() (world.World, error)) error {
-	p.begins.Lock()
-	defer p.begins.Unlock()
-	p.end()
+	p.startMu.Lock()
+	defer p.startMu.Unlock()
+	p.stopAndWait()
 	w, err := open()
 	if err != nil {
 		return err
 	}
-	if why := scenario.Unable(s, w); why != "" {
-		return errors.Join(errors.New("this story cannot be played here: "+why), w.Close())
+	if reason := scenario.Unable(s, w); reason != "" {
+		return errors.Join(errors.New("this story cannot be played here: "+reason), w.Close())
 	}
 	ctx, p.stop = context.WithCancel(ctx)
-	p.over = make(chan struct{})
-	p.change(func(l *Lesson) {
+	p.done = make(chan struct{})
+	p.update(func(l *Lesson) {
 		names := l.Names
-		*l, p.seen, p.wanted = about(s), time.Now(), 0
+		*l, p.lastPoll, p.requested = newLesson(s), time.Now(), 0
 		l.Names = names
 	})
-	go p.teach(ctx, s, w)
+	go p.run(ctx, s, w)
 	return nil
 }
 
-// Leave ends the story. The names of its keys stay.
+// Leave stops the current scenario and clears its state, except for the names of its keys.
 func (p *Player) Leave() {
-	p.begins.Lock()
-	defer p.begins.Unlock()
-	p.end()
-	p.change(func(l *Lesson) { *l = Lesson{Parts: []scenario.Part{}, Steps: []scenario.Step{}, Names: l.Names} })
+	p.startMu.Lock()
+	defer p.startMu.Unlock()
+	p.stopAndWait()
+	p.update(func(l *Lesson) { *l = Lesson{Parts: []scenario.Part{}, Steps: []scenario.Step{}, Names: l.Names} })
 }
 
-// end ends what is played, and waits until that has mended what it broke.
-func (p *Player) end() {
+// stopAndWait cancels the current scenario and waits until its backend has removed the injected
+// faults.
+func (p *Player) stopAndWait() {
 	if p.stop != nil {
 		p.stop()
-		<-p.over
+		<-p.done
 	}
 }
 
-func (p *Player) teach(ctx context.Context, s *scenario.Scenario, w world.World) {
-	defer close(p.over)
-	p.turn.Lock()
-	defer p.turn.Unlock()
+func (p *Player) run(ctx context.Context, s *scenario.Scenario, w world.World) {
+	defer close(p.done)
+	p.backendMu.Lock()
+	defer p.backendMu.Unlock()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	r := scenario.Follow(ctx, s, w, &class{p, ctx, stop})
+	r := scenario.Follow(ctx, s, w, &audience{p, ctx, stop})
 	err := w.Close()
-	p.change(func(l *Lesson) {
+	p.update(func(l *Lesson) {
 		l.Playing, l.Waits, l.Verdict, l.Reason = false, false, r.Verdict, r.Reason
 		if err != nil {
 			l.Reason += "; what it broke is not mended: " + err.Error()
@@ -173,68 +178,70 @@ func (p *Player) teach(ctx context.Context, s *scenario.Scenario, w world.World)
 	})
 }
 
-func (p *Player) change(how func(*Lesson)) {
+func (p *Player) update(f func(*Lesson)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	how(&p.now)
+	f(&p.state)
 }
 
-// class is the audience of a story: the viewers of its Player.
-type class struct {
+// audience adapts a Player to scenario.Audience for one run.
+type audience struct {
 	*Player
 	ctx  context.Context
 	stop context.CancelFunc
 }
 
-var _ scenario.Audience = (*class)(nil)
+var _ scenario.Audience = (*audience)(nil)
 
-// Turns implements scenario.Audience: a part begins when a viewer wants it.
-func (c *class) Turns(line int) (begins bool) {
-	c.change(func(l *Lesson) {
+// Turns implements scenario.Audience. The first step of a page may start once a viewer has
+// requested that page.
+func (a *audience) Turns(line int) (ready bool) {
+	a.update(func(l *Lesson) {
 		part := slices.IndexFunc(l.Parts, func(p scenario.Part) bool { return p.Line == line })
-		if begins = part <= c.wanted; begins && part >= 0 {
+		if ready = part <= a.requested; ready && part >= 0 {
 			l.At = part
 		}
-		c.waits(l, !begins)
+		a.setWaiting(l, !ready)
 	})
-	return begins
+	return ready
 }
 
-// waits notes whether the story waits for its viewers. It ends if none has looked for a while.
-func (c *class) waits(l *Lesson, waits bool) {
-	if l.Waits = waits; waits && time.Since(c.seen) > lonely {
-		c.stop()
+// setWaiting records whether the scenario is waiting for a viewer, and cancels a waiting scenario
+// after idleTimeout without a poll.
+func (a *audience) setWaiting(l *Lesson, waiting bool) {
+	if l.Waits = waiting; waiting && time.Since(a.lastPoll) > idleTimeout {
+		a.stop()
 	}
 }
 
-// Made implements scenario.Audience. The newest key has the name.
-func (c *class) Made(id, name string) {
-	c.change(func(l *Lesson) {
-		names := map[string]string{id: name} // viewers may be reading the old ones
-		for other, called := range l.Names {
-			if called != name && other != id {
-				names[other] = called
+// Made implements scenario.Audience. If a key name is reused, it moves to the newest key.
+func (a *audience) Made(id, name string) {
+	a.update(func(l *Lesson) {
+		names := map[string]string{id: name} // copy on write: viewers may still be reading the old map
+		for other, otherName := range l.Names {
+			if otherName != name && other != id {
+				names[other] = otherName
 			}
 		}
 		l.Names = names
 	})
 }
 
-// Ended implements scenario.Audience. Who has done a task goes on.
-func (c *class) Ended(step scenario.Step) {
-	c.change(func(l *Lesson) {
+// Ended implements scenario.Audience. Completing a task advances to the next page automatically.
+func (a *audience) Ended(step scenario.Step) {
+	a.update(func(l *Lesson) {
 		l.Steps = append(l.Steps, step)
 		if p := l.Parts[l.At]; p.Yours && p.Line == step.Line {
-			c.wanted = max(c.wanted, l.At+1)
+			a.requested = max(a.requested, l.At+1)
 		}
 	})
 }
 
 // Helped implements scenario.Audience.
-func (c *class) Helped() (helped bool) {
-	c.change(func(l *Lesson) {
-		helped = c.wanted > l.At
-		c.waits(l, !helped)
+func (a *audience) Helped() (helped bool) {
+	a.update(func(l *Lesson) {
+		helped = a.requested > l.At
+		a.setWaiting(l, !helped)
 	})
 	return helped
 }

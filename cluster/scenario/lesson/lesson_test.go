@@ -12,8 +12,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
-// TestReadersMayBeFasterThanTheStory: a reader who goes on before a step has been played misses none, and does not wait for ever.
-func TestReadersMayBeFasterThanTheStory(t *testing.T) {
+// TestViewerAheadOfScenario checks that a lesson runs to completion when the viewer requests pages
+// before the earlier ones have finished.
+func TestViewerAheadOfScenario(t *testing.T) {
 	for _, name := range scenario.Lessons() {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -21,8 +22,8 @@ func TestReadersMayBeFasterThanTheStory(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				var turn sync.Mutex
-				p := lesson.NewPlayer(&turn)
+				var backendMu sync.Mutex
+				p := lesson.NewPlayer(&backendMu)
 				err = p.Play(t.Context(), s, func() (world.World, error) {
 					return virtual.New(virtual.Options{Regions: s.Regions, Nodes: s.Nodes})
 				})

@@ -9,10 +9,11 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
-// maxAnswer bounds what is read of an answer.
-const maxAnswer = 4 << 20
+// maxResponseBytes limits how much of a response body is read.
+const maxResponseBytes = 4 << 20
 
-// Call implements world.World: over HTTP, signed, through the front door or at a node's own port.
+// Call implements world.World. It sends a SigV4-signed HTTP request to the cluster's gateway, or
+// directly to c.Node if that is set.
 func (w *World) Call(ctx context.Context, c world.Call) (world.Answer, error) {
 	addr := w.file.Addr(w.file.Port)
 	if c.Node != "" {
@@ -35,7 +36,7 @@ func (w *World) Call(ctx context.Context, c world.Call) (world.Answer, error) {
 		return world.Answer{Code: world.Unavailable, Text: err.Error()}, nil
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
 		return world.Answer{Code: world.Unavailable, Text: err.Error()}, ctx.Err()
 	}

@@ -1,13 +1,16 @@
-// Package live is the world of real nodes: the nodes of a running cluster, or nodes inside this process.
+// Package live is the scenario backend for real nodes, either in a running cluster or inside the
+// current process.
 //
-//	w := live.Running(c)                              // c is an open cluster
+//	w := live.Running(c, false) // c is an open cluster
 //	w, err := live.InProcess(ctx, live.Options{Nodes: 1})
 //	defer w.Close()
 //
-// Scenarios call both over HTTP with signed requests, as any client does, and break both through the same fault layer. In a
-// running cluster, a kill is SIGKILL and a pause is SIGSTOP. A node inside this process is closed in an orderly way instead, and
-// cannot pause. The broker stores nothing, so to wipe it means to lose all messages for a moment.
+// Both variants send signed HTTP requests like any client, and share the cluster's fault injection
+// layer. In a running cluster, "kill" sends SIGKILL and "pause" sends SIGSTOP. An in-process node
+// shuts down gracefully instead and cannot be paused. The broker stores no messages, so wiping it
+// is modeled as a brief loss of all cross-Region traffic.
 //
-// Close ends all faults and starts the nodes that the world killed. It leaves time where it is. InProcess starts the goroutines
-// of its nodes and its front door; Close stops them.
+// Close removes the faults that the scenario injected, restores the replication settings and
+// restarts killed nodes. It does not turn the clock back. It also stops the nodes and the gateway
+// that InProcess started.
 package live

@@ -12,19 +12,19 @@ import (
 	"github.com/meridian-kms/meridian/region/node"
 )
 
-// Options are what a cluster inside this process is made of.
+// Options configures an in-process cluster.
 type Options struct {
-	Regions []string // nil: the usual ones
-	Nodes   int      // of each Region; 0: one
-	// Console makes the console at the front door; nil: none.
+	Regions []string // nil selects the default Regions
+	Nodes   int      // nodes per Region; 0 means 1
+	// Console, if not nil, creates the handler that serves the web console on the gateway port.
 	Console func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler
 }
 
-// InProcess starts a cluster in this process, in memory, that Close removes.
+// InProcess starts a temporary cluster inside the current process. Close stops and deletes it.
 func InProcess(ctx context.Context, o Options) (*World, error) {
-	prepare := func(folder string) (*cluster.Cluster, error) {
-		wanted := cluster.Options{Regions: o.Regions, Nodes: max(o.Nodes, 1), AnyPort: true}
-		return cluster.Prepare(folder, wanted, process.Program{}, func(string, ...any) {})
+	prepare := func(dir string) (*cluster.Cluster, error) {
+		opts := cluster.Options{Regions: o.Regions, Nodes: max(o.Nodes, 1), AnyPort: true}
+		return cluster.Prepare(dir, opts, process.Program{}, func(string, ...any) {})
 	}
 	silent := slog.New(slog.DiscardHandler)
 	c, err := inprocess.Start(ctx, prepare, inprocess.Options{
@@ -38,6 +38,6 @@ func InProcess(ctx context.Context, o Options) (*World, error) {
 		return nil, err
 	}
 	w := Running(c.Cluster, true)
-	w.name, w.end = "inprocess", c.Close
+	w.name, w.cleanup = "inprocess", c.Close
 	return w, nil
 }

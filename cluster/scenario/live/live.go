@@ -23,40 +23,40 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// How time goes.
+// Polling interval, simulated broker outage, and timeouts.
 const (
-	look      = 25 * time.Millisecond // between two looks at something that is waited for
-	storm     = 300 * time.Millisecond
-	callTime  = 15 * time.Second
-	closeTime = time.Minute
+	pollInterval   = 25 * time.Millisecond
+	brokerOutage   = 300 * time.Millisecond
+	requestTimeout = 15 * time.Second
+	closeTimeout   = time.Minute
 )
 
-// World is a world of real nodes. It implements world.World.
+// World implements world.World on a cluster of real nodes.
 type World struct {
-	c       *cluster.Cluster
-	name    string
-	fencing bool            // Regions may be declared lost for ever
-	end     func() error    // what Close does last
-	file    *layout.Cluster // as it was at first: calls read it while acts change the cluster
-	client  *http.Client
-	began   time.Time
-	touched []string              // nodes that were killed or paused
-	broken  [][2]string           // between which places it put faults in force
-	dialled *replication.Settings // as they were before the world turned them; nil: it did not
-	proxies xksproxy.Fleet
+	c             *cluster.Cluster
+	name          string
+	fencing       bool            // whether scenarios may permanently fence Regions
+	cleanup       func() error    // final cleanup step of Close
+	file          *layout.Cluster // initial layout; safe to read while the cluster is being changed
+	client        *http.Client
+	start         time.Time
+	stoppedNodes  []string              // killed or paused nodes, which Close restarts
+	faultyLinks   [][2]string           // endpoints of injected faults, which Close heals
+	savedSettings *replication.Settings // settings for Close to restore; nil if unchanged
+	proxies       xksproxy.Fleet
 }
 
 var _ world.World = (*World)(nil)
 
-// Running returns the world of a cluster that runs. Fencing allows to declare its Regions lost for ever, which concerns
-// every key there is.
+// Running returns a backend for a running cluster. If fencing is true, scenarios may declare
+// Regions permanently lost, which affects every key in the cluster.
 func Running(c *cluster.Cluster, fencing bool) *World {
-	way := network.HTTP(c.Program.Network)
-	way.MaxIdleConnsPerHost = 8
+	transport := network.HTTP(c.Program.Network)
+	transport.MaxIdleConnsPerHost = 8
 	return &World{
-		c: c, name: "cluster", fencing: fencing, end: func() error { return nil }, file: c.File,
-		client: &http.Client{Timeout: callTime, Transport: way},
-		began:  time.Now(), proxies: xksproxy.Fleet{Dir: c.Dir, Network: c.Program.Network},
+		c: c, name: "cluster", fencing: fencing, cleanup: func() error { return nil }, file: c.File,
+		client: &http.Client{Timeout: requestTimeout, Transport: transport},
+		start:  time.Now(), proxies: xksproxy.Fleet{Dir: c.Dir, Network: c.Program.Network},
 	}
 }
 
@@ -66,12 +66,12 @@ func (w *World) Name() string { return w.name }
 // Regions implements world.World.
 func (w *World) Regions() []string { return w.file.Names() }
 
-// Address is where clients and browsers reach the world.
+// Address returns the base URL of the cluster's gateway.
 func (w *World) Address() string { return "http://" + w.file.Addr(w.file.Port) }
 
-// Events shows what happened in the Regions' logs, to the newest event.
-func (w *World) Events(ctx context.Context, show func(*timeline.Entry) error) error {
-	return w.c.Client().Events(ctx, nil, control.EventQuery{}, show)
+// Events calls visit for each event currently in the Regions' logs.
+func (w *World) Events(ctx context.Context, visit func(*timeline.Entry) error) error {
+	return w.c.Client().Events(ctx, nil, control.EventQuery{}, visit)
 }
 
 // Nodes implements world.World.
@@ -99,34 +99,34 @@ func (w *World) Can(f world.Feature) error {
 
 // Fault implements world.World.
 func (w *World) Fault(ctx context.Context, f world.Fault) error {
-	w.broken = append(w.broken, [2]string{f.From, f.To})
+	w.faultyLinks = append(w.faultyLinks, [2]string{f.From, f.To})
 	return w.c.AddFault(ctx, fault.Rule{Kind: fault.Kind(f.Kind), A: f.From, B: f.To, OneWay: f.OneWay, Latency: f.Latency, P: f.P})
 }
 
 // Heal implements world.World.
 func (w *World) Heal(ctx context.Context, a, b string) error {
-	w.broken = slices.DeleteFunc(w.broken, func(ends [2]string) bool {
+	w.faultyLinks = slices.DeleteFunc(w.faultyLinks, func(ends [2]string) bool {
 		return a == "" || ends == [2]string{a, b} || ends == [2]string{b, a}
 	})
 	return w.c.Heal(ctx, a, b)
 }
 
-// WipeBroker implements world.World: for a moment every message is lost.
+// WipeBroker implements world.World by briefly dropping all cross-Region messages.
 func (w *World) WipeBroker(ctx context.Context) error {
 	regions := w.Regions()
-	var lost []fault.Rule
+	var rules []fault.Rule
 	for i, a := range regions {
 		for _, b := range regions[i+1:] {
-			lost = append(lost, fault.Rule{Kind: fault.Drop, A: a, B: b, P: 1})
+			rules = append(rules, fault.Rule{Kind: fault.Drop, A: a, B: b, P: 1})
 		}
 	}
-	for _, r := range lost {
+	for _, r := range rules {
 		if err := w.c.AddFault(ctx, r); err != nil {
 			return err
 		}
 	}
-	err := client.Wait(ctx, storm)
-	for _, r := range lost {
+	err := client.Wait(ctx, brokerOutage)
+	for _, r := range rules {
 		err = errors.Join(err, w.c.Heal(ctx, r.A, r.B))
 	}
 	return err
@@ -144,12 +144,12 @@ func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error
 	}
 	switch act {
 	case world.Kill:
-		w.touched = append(w.touched, nodes...)
+		w.stoppedNodes = append(w.stoppedNodes, nodes...)
 		return w.c.Kill(ctx, nodes...)
 	case world.Start:
 		return w.c.Start(ctx, nodes...)
 	case world.Pause:
-		w.touched = append(w.touched, nodes...)
+		w.stoppedNodes = append(w.stoppedNodes, nodes...)
 		return w.c.Pause(ctx, nodes...)
 	case world.Resume:
 		return w.c.Resume(ctx, nodes...)
@@ -160,7 +160,7 @@ func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error
 // Advance implements world.World.
 func (w *World) Advance(ctx context.Context, d time.Duration) error {
 	err := w.c.AdvanceClock(ctx, d, func(view.FellDue) error { return nil })
-	if errors.Is(err, cluster.ErrAway) { // stories move time while a Region is dead
+	if errors.Is(err, cluster.ErrAway) { // scenarios may advance the clock while a Region is down
 		return nil
 	}
 	return err
@@ -172,28 +172,28 @@ func (w *World) Proxy(_ context.Context, host string, change func(*xksproxy.Sett
 }
 
 // Owed implements world.World.
-func (w *World) Owed(ctx context.Context, region string) (owed int, err error) {
-	lags, silent := w.c.Client().Lag(ctx)
-	if slices.Contains(silent, region) {
+func (w *World) Owed(ctx context.Context, region string) (pending int, err error) {
+	lags, unreachable := w.c.Client().Lag(ctx)
+	if slices.Contains(unreachable, region) {
 		return 0, fmt.Errorf("%s has no leader that answers", region)
 	}
 	for _, l := range lags {
 		if l.From != region {
 			continue
 		}
-		owed += l.PendingKeys
+		pending += l.PendingKeys
 		if !l.LinkUp {
-			owed++
+			pending++
 		}
 	}
-	return owed, nil
+	return pending, nil
 }
 
 // Pass implements world.World.
-func (w *World) Pass(ctx context.Context) error { return client.Wait(ctx, look) }
+func (w *World) Pass(ctx context.Context) error { return client.Wait(ctx, pollInterval) }
 
 // Now implements world.World.
-func (w *World) Now() time.Duration { return time.Since(w.began) }
+func (w *World) Now() time.Duration { return time.Since(w.start) }
 
 // Meanwhile implements world.World.
 func (w *World) Meanwhile(ctx context.Context, f func(context.Context)) (stop func()) {
@@ -202,7 +202,7 @@ func (w *World) Meanwhile(ctx context.Context, f func(context.Context)) (stop fu
 	wg.Go(func() {
 		for ctx.Err() == nil {
 			f(ctx)
-			_ = client.Wait(ctx, look) // its error is the loop's end
+			_ = client.Wait(ctx, pollInterval) // fails only if ctx is canceled, which ends the loop
 		}
 	})
 	return func() {
@@ -213,19 +213,19 @@ func (w *World) Meanwhile(ctx context.Context, f func(context.Context)) (stop fu
 
 // Close implements world.World.
 func (w *World) Close() error {
-	ctx, cancel := context.WithTimeout(context.Background(), closeTime)
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	err := w.proxies.Close()
-	for _, ends := range w.broken { // what people broke meanwhile stays
+	for _, ends := range w.faultyLinks { // faults that users injected on other links remain
 		err = errors.Join(err, w.c.Heal(ctx, ends[0], ends[1]))
 	}
-	if was := w.dialled; was != nil {
-		err = errors.Join(err, w.c.TurnDials(ctx, func(d *replication.Settings) { d.Lag, d.Paused = was.Lag, was.Paused }))
+	if saved := w.savedSettings; saved != nil {
+		err = errors.Join(err, w.c.TurnDials(ctx, func(d *replication.Settings) { d.Lag, d.Paused = saved.Lag, saved.Paused }))
 	}
-	slices.Sort(w.touched)
-	if nodes := slices.Compact(w.touched); len(nodes) > 0 {
+	slices.Sort(w.stoppedNodes)
+	if nodes := slices.Compact(w.stoppedNodes); len(nodes) > 0 {
 		err = errors.Join(err, w.c.Start(ctx, nodes...))
 	}
 	w.client.CloseIdleConnections()
-	return errors.Join(err, w.end())
+	return errors.Join(err, w.cleanup())
 }

@@ -14,7 +14,7 @@ import (
 
 // SetLag implements world.World.
 func (w *World) SetLag(ctx context.Context, p lagprofile.Profile) error {
-	if err := w.remember(); err != nil {
+	if err := w.saveSettings(); err != nil {
 		return err
 	}
 	return w.c.TurnDials(ctx, func(d *replication.Settings) { d.Lag = p })
@@ -22,20 +22,21 @@ func (w *World) SetLag(ctx context.Context, p lagprofile.Profile) error {
 
 // PauseSync implements world.World.
 func (w *World) PauseSync(ctx context.Context, region string, paused bool) error {
-	if err := w.remember(); err != nil {
+	if err := w.saveSettings(); err != nil {
 		return err
 	}
 	return w.c.PauseSync(ctx, region, paused)
 }
 
-// remember notes how the synchronisation was set before the world changed it.
-func (w *World) remember() error {
-	if w.dialled != nil {
+// saveSettings records the replication settings before their first change, so that Close can
+// restore them.
+func (w *World) saveSettings() error {
+	if w.savedSettings != nil {
 		return nil
 	}
-	was, err := w.c.Client().Dials()
+	saved, err := w.c.Client().Dials()
 	if err == nil {
-		w.dialled = &was
+		w.savedSettings = &saved
 	}
 	return err
 }
@@ -43,17 +44,18 @@ func (w *World) remember() error {
 // FenceLost implements world.World.
 func (w *World) FenceLost(ctx context.Context, region string, force bool) error {
 	_, err := w.c.FenceLost(ctx, region, force)
-	return refused(err)
+	return asRejection(err)
 }
 
 // ForcePromote implements world.World.
 func (w *World) ForcePromote(ctx context.Context, account, key, region string, force bool) error {
 	_, err := w.c.ForcePromote(ctx, client.KeyName{ID: key, Account: account}, region, force)
-	return refused(err)
+	return asRejection(err)
 }
 
-// refused is a no to an operator, as the world's.
-func refused(err error) error {
+// asRejection converts the cluster's rejection of an operator command to a *world.RejectedError.
+// Other errors are returned unchanged.
+func asRejection(err error) error {
 	var fault *control.Fault
 	if errors.As(err, &fault) || errors.Is(err, cluster.ErrNotLost) {
 		return &world.Refusal{Reason: err.Error()}
@@ -61,7 +63,7 @@ func refused(err error) error {
 	return err
 }
 
-// KeyStates are what the Regions that answer know about every multi-Region key.
+// KeyStates returns the state of every multi-Region key in each reachable Region.
 func (w *World) KeyStates(ctx context.Context) ([]control.KeyState, error) {
 	held, _ := w.c.Client().Holdings(ctx)
 	return held.States, nil

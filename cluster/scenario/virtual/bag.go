@@ -9,36 +9,37 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// packet is a message, or the answer to one, on its way to another Region.
+// packet is a replication message or response in flight between two Regions.
 type packet struct {
-	src, dst *site
-	at       time.Duration // when it arrives
-	number   uint64        // order of what arrives at the same time
+	src, dst *simRegion
+	at       time.Duration // virtual arrival time
+	seq      uint64        // sequence number; orders packets that arrive together
 	event    relay.Event
-	entries  []relay.Entry // with a comparison: what src says of the families that the two share
+	entries  []relay.Entry // the sender's key summaries, for anti-entropy only
 }
 
-// put lets a packet start on its way.
-func (w *World) put(p packet) {
-	if f, ok := w.between(world.Drop, p.src.name, p.dst.name); ok && w.random.Float64() < f.P {
+// enqueue schedules a packet for delivery, unless an injected Drop fault discards it.
+func (w *World) enqueue(p packet) {
+	if f, ok := w.findFault(world.Drop, p.src.name, p.dst.name); ok && w.random.Float64() < f.P {
 		return
 	}
 	w.sent++
-	p.number, p.at = w.sent, w.time()+w.latency(p.src.name, p.dst.name)
+	p.seq, p.at = w.sent, w.time()+w.latency(p.src.name, p.dst.name)
 	w.inFlight = append(w.inFlight, p)
 }
 
-// latency is how long a packet takes.
+// latency returns the one-way delay between two Regions, including any injected Delay fault.
 func (w *World) latency(src, dst string) time.Duration {
 	d := w.options.Latency
-	if f, ok := w.between(world.Delay, src, dst); ok {
+	if f, ok := w.findFault(world.Delay, src, dst); ok {
 		d += f.Latency
 	}
 	return d
 }
 
-// deliver gives the Regions the messages that have arrived by now, in order. A message over a link that is cut is lost. If the
-// Region has no leader, the sender of the message learns that it was lost.
+// deliver passes all due packets to their destination Regions in arrival order. Packets on a
+// partitioned or paused link are dropped silently. If the destination has no running leader, the
+// sender of a message receives relay.Lost.
 func (w *World) deliver(ctx context.Context) {
 	var arrived []packet
 	w.inFlight = slices.DeleteFunc(w.inFlight, func(p packet) bool {
@@ -52,16 +53,16 @@ func (w *World) deliver(ctx context.Context) {
 		if a.at != b.at {
 			return int(a.at - b.at)
 		}
-		return int(a.number - b.number)
+		return int(a.seq - b.seq)
 	})
 	for _, p := range arrived {
-		if w.cut(p.src.name, p.dst.name) || w.dial.Pauses(p.src.name, p.dst.name) {
+		if w.partitioned(p.src.name, p.dst.name) || w.settings.Pauses(p.src.name, p.dst.name) {
 			continue
 		}
-		if l := p.dst.leader(); l != nil && !l.away() {
+		if l := p.dst.leader(); l != nil && !l.inactive() {
 			p.dst.receive(ctx, p)
 		} else if m, ok := p.event.(*relay.Message); ok {
-			p.src.carry(ctx, relay.Lost{To: m.To, ID: m.ID})
+			p.src.driveRelay(ctx, relay.Lost{To: m.To, ID: m.ID})
 		}
 	}
 }

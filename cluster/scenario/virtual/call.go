@@ -16,17 +16,18 @@ import (
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// Call implements world.World: the call is signed, and a node does with it all that its port does.
+// Call implements world.World. It signs the request and passes it to a node's production API
+// handler.
 func (w *World) Call(ctx context.Context, c world.Call) (world.Answer, error) {
-	s := w.site(c.Region)
+	s := w.region(c.Region)
 	if s == nil {
 		return world.Answer{}, fmt.Errorf("there is no Region %q", c.Region)
 	}
-	n := s.entry(c.Node)
+	n := s.pickNode(c.Node)
 	if n == nil {
 		return world.Answer{Code: world.Unavailable, Text: "no node of " + c.Region + " takes calls now"}, nil
 	}
-	r, err := w.Signed(ctx, s.root(c.Account), c.Operation, c.Input, "Amz-Sdk-Invocation-Id", c.Invocation, awsjson.ConsistencyHeader, c.Consistency, "User-Agent", c.Agent)
+	r, err := w.Signed(ctx, s.rootSigner(c.Account), c.Operation, c.Input, "Amz-Sdk-Invocation-Id", c.Invocation, awsjson.ConsistencyHeader, c.Consistency, "User-Agent", c.Agent)
 	if err != nil {
 		return world.Answer{}, err
 	}
@@ -34,8 +35,8 @@ func (w *World) Call(ctx context.Context, c world.Call) (world.Answer, error) {
 	return world.AnswerOf(a.Status, a.Body), nil
 }
 
-// root signs for the root of an account.
-func (s *site) root(account string) *sigv4.Signer {
+// rootSigner returns the cached SigV4 signer for an account's root user.
+func (s *simRegion) rootSigner(account string) *sigv4.Signer {
 	if account == "" {
 		account = sigv4.DevelopmentAccount
 	}
@@ -45,24 +46,26 @@ func (s *site) root(account string) *sigv4.Signer {
 	return s.roots[account]
 }
 
-// Signed is the request of a call as a client in this world sends it. Headers alternate names and values.
-func (w *World) Signed(ctx context.Context, by *sigv4.Signer, operation string, input []byte, headers ...string) (*http.Request, error) {
+// Signed builds a KMS request and signs it with the simulation's current time. The headers are
+// alternating names and values.
+func (w *World) Signed(ctx context.Context, signer *sigv4.Signer, operation string, input []byte, headers ...string) (*http.Request, error) {
 	r, err := awsjson.NewRequest(ctx, "localhost:4566", operation, input, headers...)
 	if err != nil {
 		return nil, err
 	}
-	by.Sign(r, input, w.wall())
+	signer.Sign(r, input, w.wall())
 	return r, nil
 }
 
-// Send answers a request as a cluster's address does: the Region is the one that it was signed for.
+// Send serves an HTTP request like the cluster's gateway, routing it to the Region in its SigV4
+// credential scope.
 func (w *World) Send(r *http.Request) (*http.Response, error) {
 	region := sigv4.ScopeRegion(r)
-	s := w.site(region)
+	s := w.region(region)
 	if s == nil {
 		return nil, fmt.Errorf("there is no Region %q", region)
 	}
-	n := s.entry("")
+	n := s.pickNode("")
 	if n == nil {
 		return nil, fmt.Errorf("no node of %s takes calls now", region)
 	}
@@ -76,12 +79,13 @@ func (w *World) Send(r *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-// entry is the node that takes a call: the one that is named, or any that runs and hears its leader.
-func (s *site) entry(name string) (found *node) {
+// pickNode returns the running node that should serve a request, or nil. If name is empty, it
+// prefers a node that can reach a quorum.
+func (s *simRegion) pickNode(name string) (found *node) {
 	for _, n := range s.nodes {
 		switch {
-		case name != "" && n.name != name, n.away():
-		case name != "" || !n.cut:
+		case name != "" && n.name != name, n.inactive():
+		case name != "" || !n.isolated:
 			return n
 		case found == nil:
 			found = n
@@ -90,26 +94,27 @@ func (s *site) entry(name string) (found *node) {
 	return found
 }
 
-// peers is how a node reaches the others of its Region.
+// peers implements region.Peers with direct calls to the other simulated nodes of a Region.
 type peers struct{ *node }
 
-var errAway = errors.New("the node does not answer")
+var errUnreachable = errors.New("the node does not answer")
 
-// at finds a node by its address in the modelled log: n1, n2 and so on.
-func (p peers) at(addr string) (*node, error) {
+// lookup returns the node with a memlog address (n1, n2, ...), or errUnreachable if the caller
+// cannot reach it.
+func (p peers) lookup(addr string) (*node, error) {
 	var i int
 	if _, err := fmt.Sscanf(addr, "n%d", &i); err != nil {
 		return nil, err
 	}
-	if n := p.site.nodes[i-1]; p.reaches(n) {
+	if n := p.region.nodes[i-1]; p.reaches(n) {
 		return n, nil
 	}
-	return nil, errAway
+	return nil, errUnreachable
 }
 
 // Forward implements region.Peers.
 func (p peers) Forward(ctx context.Context, addr string, c forward.Call) (*forward.Answer, error) {
-	n, err := p.at(addr)
+	n, err := p.lookup(addr)
 	if err != nil {
 		return nil, err
 	}
@@ -121,27 +126,27 @@ func (p peers) Forward(ctx context.Context, addr string, c forward.Call) (*forwa
 
 // Position implements region.Peers.
 func (p peers) Position(ctx context.Context, addr string) (forward.Position, error) {
-	n, err := p.at(addr)
+	n, err := p.lookup(addr)
 	if err != nil {
 		return forward.Position{}, err
 	}
-	return n.still.Position(ctx)
+	return n.core.Position(ctx)
 }
 
 // Clock implements region.Peers.
 func (p peers) Clock(_ context.Context, addr string) (int64, error) {
-	n, err := p.at(addr)
+	n, err := p.lookup(addr)
 	if err != nil {
 		return 0, err
 	}
-	return n.still.WallClock(), nil
+	return n.core.WallClock(), nil
 }
 
 // ReportUses implements region.Peers.
 func (p peers) ReportUses(ctx context.Context, addr string, uses []keyengine.Use) error {
-	n, err := p.at(addr)
+	n, err := p.lookup(addr)
 	if err != nil {
 		return err
 	}
-	return n.still.RecordUses(ctx, uses)
+	return n.core.RecordUses(ctx, uses)
 }

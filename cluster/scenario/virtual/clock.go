@@ -5,12 +5,13 @@ import (
 	"time"
 )
 
-// settling is how many ticks a date on the way has, for messages to arrive.
-const settling = 40
+// drainTicks is how many ticks Advance runs at each deadline so that in-flight messages can arrive.
+const drainTicks = 40
 
-// Advance implements world.World: it goes from one due date of any Region to the next.
+// Advance implements world.World. It jumps to the earliest deadline in any Region, runs the work
+// that is due, lets replication proceed, and repeats.
 func (w *World) Advance(ctx context.Context, d time.Duration) error {
-	w.settle(ctx)
+	w.drain(ctx)
 	target := w.offset + d.Milliseconds()
 	for w.offset < target {
 		next := target
@@ -19,7 +20,7 @@ func (w *World) Advance(ctx context.Context, d time.Duration) error {
 			if l == nil {
 				continue
 			}
-			if c := l.still.ReadClock(); c.Next != nil {
+			if c := l.core.ReadClock(); c.Next != nil {
 				if at := c.Offset + max(c.Next.At-c.Now, 1); at > w.offset {
 					next = min(next, at)
 				}
@@ -29,21 +30,21 @@ func (w *World) Advance(ctx context.Context, d time.Duration) error {
 		for _, s := range w.regions {
 			l := s.leader()
 			if l == nil {
-				continue // its next leader learns the time
+				continue // syncClock updates the Region's next leader
 			}
-			if err := l.still.AdvanceClock(ctx, w.offset); err != nil {
+			if err := l.core.AdvanceClock(ctx, w.offset); err != nil {
 				return err
 			}
-			l.still.Due(ctx)
+			l.core.Due(ctx)
 		}
-		w.settle(ctx)
+		w.drain(ctx)
 	}
 	return ctx.Err()
 }
 
-// settle lets messages arrive.
-func (w *World) settle(ctx context.Context) {
-	for range settling {
+// drain runs the simulation for drainTicks ticks to deliver in-flight messages.
+func (w *World) drain(ctx context.Context) {
+	for range drainTicks {
 		w.tick(ctx)
 	}
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// How the synchronisation is set. The relay holds back what a lag profile wants held back; where synchronisation is
-// paused it sends nothing, and what arrives is lost.
+// This file implements the replication settings. The relay applies the lag profile's delays. While
+// replication is paused, the relay sends nothing and the simulated network drops arriving packets.
 
 // SetLag implements world.World.
 func (w *World) SetLag(_ context.Context, p lagprofile.Profile) error {
-	return w.turn(func(d *replication.Settings) { d.Lag = p })
+	return w.updateSettings(func(d *replication.Settings) { d.Lag = p })
 }
 
 // PauseSync implements world.World.
@@ -23,7 +23,7 @@ func (w *World) PauseSync(_ context.Context, region string, paused bool) error {
 	if region == "" {
 		regions = w.Regions()
 	}
-	return w.turn(func(d *replication.Settings) {
+	return w.updateSettings(func(d *replication.Settings) {
 		d.Paused = slices.DeleteFunc(slices.Clone(d.Paused), func(r string) bool { return slices.Contains(regions, r) })
 		if paused {
 			d.Paused = slices.Sorted(slices.Values(append(d.Paused, regions...)))
@@ -31,23 +31,24 @@ func (w *World) PauseSync(_ context.Context, region string, paused bool) error {
 	})
 }
 
-func (w *World) turn(change func(*replication.Settings)) error {
-	d := w.dial.Now()
+func (w *World) updateSettings(change func(*replication.Settings)) error {
+	d := w.settings.Now()
 	d.Format, d.Version = replication.SettingsFormat, d.Version+1
 	change(&d)
 	for _, s := range w.regions {
-		s.turned = true
+		s.settingsChanged = true
 	}
-	return w.dial.Set(d)
+	return w.settings.Set(d)
 }
 
-// note remembers when families changed.
-func (n *node) note(at int64, refs []keyengine.Ref) {
-	profile := n.site.world.dial.Now().Lag
+// recordChanges records when multi-Region keys changed, because the lag profile's delays count from
+// that time.
+func (n *node) recordChanges(at int64, refs []keyengine.Ref) {
+	profile := n.region.world.settings.Now().Lag
 	if profile.Instant() {
 		return
 	}
-	n.of.View(func(v *keyengine.View) {
+	n.repl.View(func(v *keyengine.View) {
 		for _, ref := range refs {
 			if l, ok := v.Family(ref); ok && l.Shared.Multi {
 				n.dates.Note(&profile, ref, l, at)

@@ -1,18 +1,22 @@
-// Package virtual is a world of Regions in virtual time, in one goroutine: the same scenario and the same seed give
-// the same history.
-//
-// A Region is what a node runs (package region with its proposer, the engine, the codec), with its state in memory, on a
-// modelled log that loses leaders and keeps nodes behind on command. Between Regions goes what a node's relay says, too: package
-// replication/relay decides it, and here a bag of messages carries it in place of the broker, each with its delay, lost
-// where a link is cut when it arrives. There are no envelopes and sealing between Regions: key material is unwrapped where it
-// leaves and wrapped anew where it arrives.
-//
-// A call is signed, and goes through what a node's port does with it (package awsjson), but over no wire. It is recorded and explained
-// as at a node.
-//
-// Time goes on in Pass, a tick at a time, and in Advance. A call takes none, unless it waits for a leader.
+// Package virtual is the deterministic simulation backend for scenarios. It runs all Regions in one
+// goroutine in virtual time, so the same scenario and seed produce the same history.
 //
 //	w, err := virtual.New(virtual.Options{Seed: 1, Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 3})
 //
-// It uses no disk and no socket, starts no goroutine but for proxies of external key managers, and compiles for a browser.
+// Each node runs the production code of package region (proposer, key engine and codec) with an
+// in-memory store. Raft is replaced by package memlog, a model of a replicated log in which leaders
+// can be deposed and nodes can lag. Cross-Region replication uses the production protocol of
+// package relay, over a simulated network instead of the broker. The network delays each message
+// and drops it if the link is partitioned on arrival. Messages are not encrypted: the sender
+// unwraps key material and the receiver wraps it again.
+//
+// Requests are signed and pass through the production API handler (package awsjson), without a
+// socket. Audit records and access explanations work as on a real node.
+//
+// Time advances by one tick in Pass, and by larger steps in Advance. Requests take no virtual time.
+//
+// A family is one multi-Region key: its primary and its replicas.
+//
+// The package uses no disk or sockets and compiles to WebAssembly. It starts goroutines only for
+// external key store proxies.
 package virtual

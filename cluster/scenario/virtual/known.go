@@ -7,7 +7,7 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// KeyStates are what the Regions that have a leader know about every multi-Region key.
+// KeyStates returns the state of every multi-Region key in each Region that has a leader.
 func (w *World) KeyStates(context.Context) ([]control.KeyState, error) {
 	all, _ := w.EveryKey()
 	return slices.DeleteFunc(all, func(s control.KeyState) bool { return !s.Shared.MultiRegion }), nil

@@ -13,19 +13,19 @@ import (
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
-// FenceLost implements world.World: each Region that has a leader declares it.
+// FenceLost implements world.World. Every other Region that has a leader records the fence.
 func (w *World) FenceLost(ctx context.Context, region string, force bool) error {
-	lost := w.site(region)
+	lost := w.region(region)
 	if lost == nil {
 		return fmt.Errorf("there is no Region %q", region)
 	}
-	if err := lost.mustBeSilent(force); err != nil {
+	if err := lost.checkDown(force); err != nil {
 		return err
 	}
 	for _, s := range w.regions {
 		if l := s.leader(); s != lost && l != nil {
-			if _, err := l.still.FenceLost(ctx, region); err != nil {
-				return refused(err)
+			if _, err := l.core.FenceLost(ctx, region); err != nil {
+				return asRejection(err)
 			}
 		}
 	}
@@ -34,35 +34,37 @@ func (w *World) FenceLost(ctx context.Context, region string, force bool) error 
 
 // ForcePromote implements world.World.
 func (w *World) ForcePromote(ctx context.Context, account, key, region string, force bool) error {
-	s := w.site(region)
+	s := w.region(region)
 	if s == nil || s.leader() == nil {
 		return fmt.Errorf("%q is no Region with a leader", region)
 	}
 	ref := keyengine.Ref{Account: account, KeyID: key}
-	if old := w.site(s.leader().family(ref).Shared.Primary); old != nil && old != s {
-		if err := old.mustBeSilent(force); err != nil {
+	if old := w.region(s.leader().family(ref).Shared.Primary); old != nil && old != s {
+		if err := old.checkDown(force); err != nil {
 			return err
 		}
 	}
-	_, err := s.leader().still.ForcePromote(ctx, ref)
-	return refused(err)
+	_, err := s.leader().core.ForcePromote(ctx, ref)
+	return asRejection(err)
 }
 
-// mustBeSilent refuses an act against a Region of which a node runs.
-func (s *site) mustBeSilent(force bool) error {
+// checkDown returns a *world.RejectedError if any of the Region's nodes is running, unless force is
+// set.
+func (s *simRegion) checkDown(force bool) error {
 	for _, n := range s.nodes {
-		if !force && !n.away() {
+		if !force && !n.inactive() {
 			return &world.Refusal{Reason: fmt.Sprintf("node %s of %s answers: that Region is not lost", n.name, s.name)}
 		}
 	}
 	return nil
 }
 
-// refused is a Region's no to an operator, as the world's.
-func refused(err error) error {
-	var fault *kmsapi.Fault
-	if errors.As(err, &fault) {
-		return &world.Refusal{Reason: fault.Error()}
+// asRejection converts a KMS API error from an operator command to a *world.RejectedError. Other
+// errors are returned unchanged.
+func asRejection(err error) error {
+	var apiErr *kmsapi.Fault
+	if errors.As(err, &apiErr) {
+		return &world.Refusal{Reason: apiErr.Error()}
 	}
 	return err
 }
@@ -72,7 +74,7 @@ func (w *World) Proxy(_ context.Context, host string, change func(*xksproxy.Sett
 	return w.proxies.Change(host, change)
 }
 
-// keyManager is the way to the proxy of a custom key store.
+// keyManager returns an XKS client that connects a custom key store to the in-memory proxies.
 func (w *World) keyManager(store keymanager.Settings) keymanager.Manager {
 	return xks.New(store, w.proxies.Options())
 }

@@ -18,47 +18,47 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// site is a Region: nodes on a modelled log.
-type site struct {
-	world    *World
-	name     string
-	place    keyengine.Place
-	ring     *keyring.Ring
-	group    *memlog.Group
-	verifier *sigv4.Verifier
-	roots    map[string]*sigv4.Signer // by their accounts
-	told     uint64                   // seq of the last record that Options.Logged was shown
-	nodes    []*node
-	carrier
+// simRegion is a simulated Region: a group of nodes that share an in-memory replicated log.
+type simRegion struct {
+	world     *World
+	name      string
+	place     keyengine.Place
+	ring      *keyring.Ring
+	group     *memlog.Group
+	verifier  *sigv4.Verifier
+	roots     map[string]*sigv4.Signer // root user signers by account ID
+	loggedSeq uint64                   // sequence number of the last record passed to Options.Logged
+	nodes     []*node
+	relayDriver
 }
 
-// node is one node of a Region.
+// node is a simulated node of a Region.
 type node struct {
-	site  *site
-	place int
-	name  string
-	store *store
-	still region.Manual
-	api   *awsjson.Handler   // its port
-	of    replication.Region // as a relay sees it
-	dates replication.Calendar
-	down  bool // its process does not run
-	stuck bool // its process stands still
-	cut   bool // the log has it cut off
+	region   *simRegion
+	index    int
+	name     string
+	store    *store
+	core     region.Manual
+	api      *awsjson.Handler   // KMS API handler
+	repl     replication.Region // the node's interface for cross-Region replication
+	dates    replication.Calendar
+	down     bool // the process has been killed
+	paused   bool // the process is suspended
+	isolated bool // disconnected from the replicated log
 }
 
-func newSite(w *World, name string, ring *keyring.Ring) *site {
-	s := &site{world: w, name: name, ring: ring, roots: map[string]*sigv4.Signer{}, place: keyengine.Place{Partition: arn.PartitionOf(name), Region: name}}
+func newSimRegion(w *World, name string, ring *keyring.Ring) *simRegion {
+	s := &simRegion{world: w, name: name, ring: ring, roots: map[string]*sigv4.Signer{}, place: keyengine.Place{Partition: arn.PartitionOf(name), Region: name}}
 	s.verifier = &sigv4.Verifier{Credentials: sigv4.Development(s.place.Partition), Now: w.wall, Regions: func(region string) bool { return region == name }}
 	var machines []eventlog.StateMachine
 	for i := range w.options.Nodes {
-		n := &node{site: s, place: i, name: fmt.Sprintf("%s/%d", name, i+1)}
+		n := &node{region: s, index: i, name: fmt.Sprintf("%s/%d", name, i+1)}
 		n.store = &store{domain: region.Domain{Place: s.place}, changed: func(keys [][]byte, seq uint64, record *eventlog.Record) {
-			if n.still.Region != nil {
-				n.still.Changed(keys, nil, record.At, false)
+			if n.core.Region != nil {
+				n.core.Changed(keys, nil, record.At, false)
 			}
-			if logged := w.options.Logged; logged != nil && seq > s.told {
-				s.told = seq
+			if logged := w.options.Logged; logged != nil && seq > s.loggedSeq {
+				s.loggedSeq = seq
 				logged(name, seq, record)
 			}
 		}}
@@ -72,114 +72,117 @@ func newSite(w *World, name string, ring *keyring.Ring) *site {
 	return s
 }
 
-// boot gives a node a new process, with nothing left in memory.
+// boot simulates a process start. It discards the node's volatile state and keeps its store.
 func (n *node) boot() {
-	s := n.site
+	s := n.region
 	var others []string
 	for _, other := range s.nodes {
 		if other != n {
-			others = append(others, fmt.Sprintf("n%d", other.place+1))
+			others = append(others, fmt.Sprintf("n%d", other.index+1))
 		}
 	}
-	record := n.recorder()
-	n.still = region.NewStill(region.Config{
+	record := n.auditRecorder()
+	n.core = region.NewStill(region.Config{
 		Place: s.place, Regions: s.world.Regions(), Node: n.name, Nodes: len(s.nodes), OtherNodes: others,
-		Store: n.store, Log: s.group.Node(n.place), Ring: s.ring, Peers: peers{n},
+		Store: n.store, Log: s.group.Node(n.index), Ring: s.ring, Peers: peers{n},
 		Primitives: builtin.Set(), Generator: s.world.options.Generator, Random: s.world.ids, Wall: s.world.wall, Logger: slog.New(slog.DiscardHandler),
-		Record: record, KeyManagers: s.world.keyManager, Replication: &s.world.dial, Able: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
+		Record: record, KeyManagers: s.world.keyManager, Replication: &s.world.settings, Able: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
 		NewRelay: func(of replication.Region) region.Relay {
-			n.of = of
-			return listener{n}
+			n.repl = of
+			return relayNotifier{n}
 		},
 	}, n.awaitLeader)
 	n.api = awsjson.New(awsjson.Config{
-		Dispatch: n.still.Dispatch, RequestID: s.world.requestID, Node: n.name, Verifier: s.verifier,
+		Dispatch: n.core.Dispatch, RequestID: s.world.requestID, Node: n.name, Verifier: s.verifier,
 		Observe: func(o awsjson.Outcome) {
-			if c, ok := o.Undecided(n.still.Now); ok && record != nil {
+			if c, ok := o.Undecided(n.core.Now); ok && record != nil {
 				record(c)
 			}
 		},
 	})
 }
 
-// awaitLeader lets time pass for a call that waits for a leader.
+// awaitLeader runs an election if the Region has no leader, and reports whether this node can reach
+// the leader.
 func (n *node) awaitLeader() bool {
-	n.site.elect()
-	return n.site.leader() != nil && n.reaches(n.site.leader())
+	n.region.elect()
+	return n.region.leader() != nil && n.reaches(n.region.leader())
 }
 
-// reaches says whether a node's message gets to another one, and the answer back.
+// reaches reports whether two nodes can exchange messages in both directions.
 func (n *node) reaches(other *node) bool {
-	return n == other || !n.away() && !other.away() && !n.site.world.cut(n.name, other.name) && !n.site.world.cut(other.name, n.name)
+	return n == other || !n.inactive() && !other.inactive() && !n.region.world.partitioned(n.name, other.name) && !n.region.world.partitioned(other.name, n.name)
 }
 
-// away says whether a node's process does nothing.
-func (n *node) away() bool { return n.down || n.stuck }
+// inactive reports whether the node has been killed or paused.
+func (n *node) inactive() bool { return n.down || n.paused }
 
-// leader is the node that leads, nil: none.
-func (s *site) leader() *node {
+// leader returns the Region's leader, or nil if it has none.
+func (s *simRegion) leader() *node {
 	if i := s.group.Leader(); i >= 0 {
 		return s.nodes[i]
 	}
 	return nil
 }
 
-// elect makes the first node leader that reaches a majority, if there is no leader.
-func (s *site) elect() {
+// elect makes the first node that can reach a quorum the leader, unless the Region already has one.
+func (s *simRegion) elect() {
 	if s.leader() != nil {
 		return
 	}
 	for _, n := range s.nodes {
-		if n.cut {
+		if n.isolated {
 			continue
 		}
-		s.group.Elect(n.place)
+		s.group.Elect(n.index)
 		s.relay = nil
-		s.follow()
+		s.syncClock()
 		return
 	}
 }
 
-// follow moves a new leader's time ahead, if the Region had no leader when the time moved.
-func (s *site) follow() {
+// syncClock applies the simulation's clock offset to a new leader, in case the clock advanced while
+// the Region had none.
+func (s *simRegion) syncClock() {
 	if l := s.leader(); l != nil && s.world.offset > 0 {
-		_ = l.still.AdvanceClock(context.Background(), s.world.offset) // the same offset again is no error; if the leader is lost, its successor learns the time
+		_ = l.core.AdvanceClock(context.Background(), s.world.offset) // idempotent; if this leader fails, the next one retries
 	}
 }
 
-// obey cuts off the nodes that do not reach a majority, and heals the others.
-func (s *site) obey() {
+// applyFaults disconnects nodes that cannot reach a quorum from the replicated log, reconnects the
+// others, and elects a leader if necessary.
+func (s *simRegion) applyFaults() {
 	for _, n := range s.nodes {
-		heard := 0
+		reachable := 0
 		for _, other := range s.nodes {
 			if n.reaches(other) {
-				heard++
+				reachable++
 			}
 		}
-		switch cut := n.away() || heard*2 <= len(s.nodes); {
-		case cut && !n.cut:
-			n.cut = true
-			s.group.Cut(n.place)
-		case !cut && n.cut:
-			n.cut = false
-			s.group.Heal(n.place)
+		switch isolated := n.inactive() || reachable*2 <= len(s.nodes); {
+		case isolated && !n.isolated:
+			n.isolated = true
+			s.group.Cut(n.index)
+		case !isolated && n.isolated:
+			n.isolated = false
+			s.group.Heal(n.index)
 		}
 	}
 	s.elect()
 }
 
-// due does the work that has fallen due.
-func (s *site) due(ctx context.Context) {
+// runDue runs the leader's scheduled work, such as key rotations and deletions.
+func (s *simRegion) runDue(ctx context.Context) {
 	if l := s.leader(); l != nil {
-		l.still.Due(ctx)
+		l.core.Due(ctx)
 	}
 }
 
-// report brings the uses of keys to the leader.
-func (s *site) report(ctx context.Context) {
+// flushUsage sends each running node's key usage records to the leader.
+func (s *simRegion) flushUsage(ctx context.Context) {
 	for _, n := range s.nodes {
-		if !n.away() {
-			n.still.Report(ctx)
+		if !n.inactive() {
+			n.core.Report(ctx)
 		}
 	}
 }
@@ -188,7 +191,7 @@ func (s *site) report(ctx context.Context) {
 func (w *World) Act(_ context.Context, act world.Act, targets ...string) error {
 	var nodes []*node
 	for _, target := range targets {
-		found, err := w.nodesOf(target)
+		found, err := w.resolveTarget(target)
 		if err != nil {
 			return err
 		}
@@ -197,24 +200,24 @@ func (w *World) Act(_ context.Context, act world.Act, targets ...string) error {
 	for _, n := range nodes {
 		switch act {
 		case world.Kill:
-			n.down, n.stuck = true, false
+			n.down, n.paused = true, false
 		case world.Pause:
-			n.stuck = !n.down
+			n.paused = !n.down
 		case world.Resume:
-			n.stuck = false
+			n.paused = false
 		case world.Start:
 			if n.down {
 				n.boot()
 			}
-			n.down, n.stuck = false, false
+			n.down, n.paused = false, false
 		}
 	}
-	w.obey()
+	w.applyFaults()
 	return nil
 }
 
-// nodesOf are the nodes that a target of an act means.
-func (w *World) nodesOf(target string) ([]*node, error) {
+// resolveTarget returns the nodes selected by a Region name, a node name or REGION/leader.
+func (w *World) resolveTarget(target string) ([]*node, error) {
 	for _, s := range w.regions {
 		if target != s.name+"/leader" {
 			continue
@@ -224,7 +227,7 @@ func (w *World) nodesOf(target string) ([]*node, error) {
 		}
 		return nil, fmt.Errorf("%s has no leader now", s.name)
 	}
-	if nodes := w.covered(target); len(nodes) > 0 {
+	if nodes := w.nodesIn(target); len(nodes) > 0 {
 		return nodes, nil
 	}
 	return nil, fmt.Errorf("there is no Region or node %q", target)

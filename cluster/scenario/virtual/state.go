@@ -14,10 +14,11 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// family is what a node's state has of a family; empty: nothing.
+// family returns the node's state for a key family (a primary and its replicas), or an empty state
+// if the key is unknown.
 func (n *node) family(ref keyengine.Ref) *family.Local {
 	l := new(family.Local)
-	n.of.View(func(v *keyengine.View) {
+	n.repl.View(func(v *keyengine.View) {
 		if found, ok := v.Family(ref); ok {
 			l = found
 		}
@@ -25,52 +26,52 @@ func (n *node) family(ref keyengine.Ref) *family.Local {
 	return l
 }
 
-// applied is a Region's state as the relay of its leader reads it.
-type applied struct {
-	*site
+// relayState implements relay.State on the applied state of a Region's leader.
+type relayState struct {
+	*simRegion
 	*node
 }
 
-var _ relay.State = applied{}
+var _ relay.State = relayState{}
 
 // Family implements relay.State.
-func (a applied) Family(ref keyengine.Ref) *family.Local { return a.family(ref) }
+func (a relayState) Family(ref keyengine.Ref) *family.Local { return a.family(ref) }
 
 // Obligations implements relay.State.
-func (a applied) Obligations(to string) iter.Seq[keyengine.Ref] {
+func (a relayState) Obligations(to string) iter.Seq[keyengine.Ref] {
 	var refs []keyengine.Ref
-	a.of.View(func(v *keyengine.View) { refs = slices.Collect(v.Obligations(to)) })
+	a.repl.View(func(v *keyengine.View) { refs = slices.Collect(v.Obligations(to)) })
 	return slices.Values(refs)
 }
 
 // Life implements relay.State.
-func (a applied) Life(of string) (life uint64) {
-	if of == a.site.name {
-		return a.of.Life()
+func (a relayState) Life(of string) (life uint64) {
+	if of == a.simRegion.name {
+		return a.repl.Life()
 	}
-	a.of.View(func(v *keyengine.View) { life = v.Peer(of) })
+	a.repl.View(func(v *keyengine.View) { life = v.Peer(of) })
 	return life
 }
 
 // Lives implements relay.State.
-func (a applied) Lives() (lives []family.Life) {
-	a.of.View(func(v *keyengine.View) { lives = v.Lives() })
+func (a relayState) Lives() (lives []family.Life) {
+	a.repl.View(func(v *keyengine.View) { lives = v.Lives() })
 	return lives
 }
 
 // Levels implements relay.State.
-func (a applied) Levels(of string) (own, other uint32) {
-	a.of.View(func(v *keyengine.View) { own, other = v.Level(), v.PeerLevel(of) })
+func (a relayState) Levels(of string) (own, other uint32) {
+	a.repl.View(func(v *keyengine.View) { own, other = v.Level(), v.PeerLevel(of) })
 	return own, other
 }
 
 // Refusal implements relay.State.
-func (a applied) Refusal(r *family.Shared) (reason string, later bool) {
-	p, asks := replication.Asks(a.site.name, a.family(keyengine.Ref{Account: r.Account, KeyID: r.KeyID}), r)
-	if !asks {
+func (a relayState) Refusal(r *family.Shared) (reason string, retryable bool) {
+	p, needsCheck := replication.Asks(a.simRegion.name, a.family(keyengine.Ref{Account: r.Account, KeyID: r.KeyID}), r)
+	if !needsCheck {
 		return "", false
 	}
-	f := a.of.Precheck(context.Background(), p)
+	f := a.repl.Precheck(context.Background(), p)
 	if f == nil {
 		return "", false
 	}
@@ -78,83 +79,86 @@ func (a applied) Refusal(r *family.Shared) (reason string, later bool) {
 }
 
 // Now implements relay.State.
-func (a applied) Now() int64 { return a.of.Now() }
+func (a relayState) Now() int64 { return a.repl.Now() }
 
 // Dues implements relay.State.
-func (a applied) Dues(ref keyengine.Ref, to string, c relay.Confirmed) relay.Dues {
-	profile := a.world.dial.Now().Lag
+func (a relayState) Dues(ref keyengine.Ref, to string, c relay.Confirmed) relay.Dues {
+	profile := a.world.settings.Now().Lag
 	if profile.Instant() {
 		return relay.Dues{}
 	}
-	return a.dates.Dues(&profile, a.site.name, ref, a.family(ref), to, c, a.of.Now())
+	return a.dates.Dues(&profile, a.simRegion.name, ref, a.family(ref), to, c, a.repl.Now())
 }
 
 // Paused implements relay.State.
-func (a applied) Paused(to string) bool { return a.world.dial.Pauses(a.site.name, to) }
+func (a relayState) Paused(to string) bool { return a.world.settings.Pauses(a.simRegion.name, to) }
 
-// consentWithin is how long a caller waits for another Region's answer.
-const consentWithin = time.Second
+// precheckTimeout is the longest round-trip time at which a precheck in another Region still gets a
+// response.
+const precheckTimeout = time.Second
 
-// listener tells the relay what happens in its Region. Each node has one, and only the leader's counts.
-type listener struct{ *node }
+// relayNotifier implements region.Relay by queuing a node's notifications for the Region's
+// relayDriver. Every node has one, but only the leader's matters.
+type relayNotifier struct{ *node }
 
-var _ region.Relay = listener{}
+var _ region.Relay = relayNotifier{}
 
 // Start implements region.Relay.
-func (listener) Start(uint64) error { return nil }
+func (relayNotifier) Start(uint64) error { return nil }
 
 // Stop implements region.Relay.
-func (listener) Stop() {}
+func (relayNotifier) Stop() {}
 
 // Changed implements region.Relay.
-func (r listener) Changed(at int64, refs ...keyengine.Ref) {
-	r.note(at, refs)
-	r.site.news = append(r.site.news, refs...)
+func (r relayNotifier) Changed(at int64, refs ...keyengine.Ref) {
+	r.recordChanges(at, refs)
+	r.region.changed = append(r.region.changed, refs...)
 }
 
 // TimeMoved implements region.Relay.
-func (r listener) TimeMoved() { r.site.turned = true }
+func (r relayNotifier) TimeMoved() { r.region.settingsChanged = true }
 
 // LevelRaised implements region.Relay.
-func (r listener) LevelRaised() { r.site.turned = true }
+func (r relayNotifier) LevelRaised() { r.region.settingsChanged = true }
 
-// Precheck implements region.Relay. If the other Region does not answer, the call goes on.
-func (r listener) Precheck(ctx context.Context, dst string, pre replication.Pre) *kmsapi.Fault {
-	w, here := r.site.world, r.site.name
-	other := w.site(dst)
-	if other == nil || w.cut(here, dst) || w.dial.Pauses(here, dst) || w.latency(here, dst)+w.latency(dst, here) > consentWithin {
+// Precheck implements region.Relay. It fails open: if Region dst is unreachable or too slow, the
+// request proceeds.
+func (r relayNotifier) Precheck(ctx context.Context, dst string, pre replication.Pre) *kmsapi.Fault {
+	w, src := r.region.world, r.region.name
+	other := w.region(dst)
+	if other == nil || w.partitioned(src, dst) || w.settings.Pauses(src, dst) || w.latency(src, dst)+w.latency(dst, src) > precheckTimeout {
 		return nil
 	}
 	l := other.leader()
-	if l == nil || l.away() {
+	if l == nil || l.inactive() {
 		return nil
 	}
-	pre.From = here
-	if f := l.of.Precheck(ctx, pre); f != nil && f.StatusCode() < 500 {
+	pre.From = src
+	if f := l.repl.Precheck(ctx, pre); f != nil && f.StatusCode() < 500 {
 		return f
 	}
 	return nil
 }
 
 // Lag implements region.Relay.
-func (r listener) Lag() []relay.Lag {
-	if r.site.relay == nil {
+func (r relayNotifier) Lag() []relay.Lag {
+	if r.region.relay == nil {
 		return nil
 	}
-	return r.site.relay.Lag()
+	return r.region.relay.Lag()
 }
 
 // Owed implements world.World.
-func (w *World) Owed(_ context.Context, region string) (owed int, err error) {
-	s := w.site(region)
+func (w *World) Owed(_ context.Context, region string) (pending int, err error) {
+	s := w.region(region)
 	if s == nil || s.leader() == nil {
-		return 0, errAway
+		return 0, errUnreachable
 	}
-	for _, lag := range (listener{s.leader()}).Lag() {
-		owed += lag.PendingKeys
+	for _, lag := range (relayNotifier{s.leader()}).Lag() {
+		pending += lag.PendingKeys
 		if !lag.LinkUp {
-			owed++
+			pending++
 		}
 	}
-	return owed, nil
+	return pending, nil
 }

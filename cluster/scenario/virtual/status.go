@@ -11,11 +11,11 @@ import (
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
-// Status is what `meridian status` would say of this world.
+// Status returns the simulation's state in the format of `meridian status`.
 func (w *World) Status(context.Context) (view.Status, error) {
 	s := view.Status{ClusterID: clusterID, ClockOffsetSeconds: w.offset / 1000, SupervisorPID: 1, FrontPID: 1, Faults: []fault.Rule{}, Waiting: view.Lags{}}
-	dials := w.dial.Now()
-	s.LagProfile, s.SyncPaused = dials.Lag.Name, dials.Paused
+	settings := w.settings.Now()
+	s.LagProfile, s.SyncPaused = settings.Lag.Name, settings.Paused
 	for _, f := range w.faults {
 		s.Faults = append(s.Faults, fault.Rule{Kind: fault.Kind(f.Kind), A: f.From, B: f.To, OneWay: f.OneWay, Latency: f.Latency, P: f.P})
 	}
@@ -24,18 +24,18 @@ func (w *World) Status(context.Context) (view.Status, error) {
 		leader := r.leader()
 		if leader != nil {
 			region.Leader = leader.name
-			for _, l := range (listener{leader}).Lag() {
+			for _, l := range (relayNotifier{leader}).Lag() {
 				if l.PendingKeys > 0 {
 					s.Waiting = append(s.Waiting, l)
 				}
 			}
 		}
 		for _, n := range r.nodes {
-			node := view.NodeStatus{Name: n.name, PID: 10*(i+1) + n.place + 1, State: view.Running, Ready: leader != nil && n.reaches(leader), Seq: n.store.Seq()}
+			node := view.NodeStatus{Name: n.name, PID: 10*(i+1) + n.index + 1, State: view.Running, Ready: leader != nil && n.reaches(leader), Seq: n.store.Seq()}
 			switch {
 			case n.down:
 				node.State, node.PID = view.Stopped, 0
-			case n.stuck:
+			case n.paused:
 				node.State = view.Paused
 			}
 			region.Nodes = append(region.Nodes, node)
@@ -45,23 +45,25 @@ func (w *World) Status(context.Context) (view.Status, error) {
 	return s, nil
 }
 
-// Serves says whether clients of a Region are answered. In virtual time they wait for nothing.
+// Serves returns an error if the Region has no leader to serve requests. The returned latency is
+// always zero, because simulated requests take no time.
 func (w *World) Serves(_ context.Context, region string) (time.Duration, error) {
-	if s := w.site(region); s == nil || s.leader() == nil {
+	if s := w.region(region); s == nil || s.leader() == nil {
 		return 0, errors.New("no node leads " + region)
 	}
 	return 0, nil
 }
 
-// EveryKey is what the Regions that have a leader know about every key, with its aliases. Silent are the Regions without a leader.
-func (w *World) EveryKey() (all []control.KeyState, silent []string) {
+// AllKeyStates returns the state of every key, including its aliases, in each Region that has a
+// running leader. It also returns the names of the other Regions.
+func (w *World) EveryKey() (all []control.KeyState, unreachable []string) {
 	for _, s := range w.regions {
 		l := s.leader()
-		if l == nil || l.away() {
-			silent = append(silent, s.name)
+		if l == nil || l.inactive() {
+			unreachable = append(unreachable, s.name)
 			continue
 		}
-		l.of.View(func(v *keyengine.View) {
+		l.repl.View(func(v *keyengine.View) {
 			for ref := range v.Families() {
 				if i, ok := v.Inspect(ref); ok {
 					state := control.KeyState{Region: s.name, KeyID: ref.KeyID}
@@ -71,5 +73,5 @@ func (w *World) EveryKey() (all []control.KeyState, silent []string) {
 			}
 		})
 	}
-	return all, silent
+	return all, unreachable
 }

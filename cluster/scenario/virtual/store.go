@@ -14,19 +14,22 @@ import (
 	"github.com/meridian-kms/meridian/region"
 )
 
-// store is a node's state in memory: what package keystore does, without a disk, chains and digests. One goroutine uses it.
+// store is an in-memory replacement for package keystore, without persistence, hash chains or state
+// digests. It is not safe for concurrent use.
 type store struct {
 	rows.Memory
-	domain  region.Domain
-	applied eventlog.Position
-	born    int64
-	at      int64
-	changed func(keys [][]byte, seq uint64, record *eventlog.Record)
-	ends    func(seq uint64, record *eventlog.Record) bool // whether a state of the past does not have a record; nil: it is the present
+	domain    region.Domain
+	applied   eventlog.Position
+	createdAt int64
+	at        int64
+	changed   func(keys [][]byte, seq uint64, record *eventlog.Record)
+	// pastCutoff reports whether a record is too recent for a historical replay. It is nil for a
+	// live store.
+	pastCutoff func(seq uint64, record *eventlog.Record) bool
 }
 
-// errEnd says that a record is later than the state.
-var errEnd = errors.New("a later record")
+// errPastCutoff stops a historical replay at the first record after the requested point.
+var errPastCutoff = errors.New("a later record")
 
 var (
 	_ region.Store          = (*store)(nil)
@@ -40,7 +43,7 @@ func (s *store) Apply(entries []eventlog.Entry) []eventlog.Result {
 		if e.Index > s.applied.Index {
 			err := s.apply(e)
 			if err != nil && !errors.Is(err, eventlog.ErrStale) {
-				panic(fmt.Sprintf("apply entry %d of term %d: %v", e.Index, e.Term, err)) // as a node would end
+				panic(fmt.Sprintf("apply entry %d of term %d: %v", e.Index, e.Term, err)) // a real node also crashes if an entry cannot be applied
 			}
 			results[i].Err = err
 		}
@@ -65,46 +68,47 @@ func (s *store) apply(e eventlog.Entry) error {
 	if record.Term != e.Term {
 		return eventlog.ErrStale
 	}
-	if s.ends != nil && s.ends(s.applied.Seq+1, record) {
-		return errEnd
+	if s.pastCutoff != nil && s.pastCutoff(s.applied.Seq+1, record) {
+		return errPastCutoff
 	}
 	for _, m := range secrets {
 		s.Put(keyengine.SecretKey(m.ID), canonical.Marshal(keyengine.SecretRow{Leaf: m.Leaf, Wrapped: m.Wrapped}))
 	}
-	w := &noting{Memory: &s.Memory}
+	w := &trackingWriter{Memory: &s.Memory}
 	if err := s.domain.Evolve(w, s.applied.Seq+1, record); err != nil {
 		return err
 	}
 	if s.applied.Seq++; s.applied.Seq == 1 {
-		s.born = record.At
+		s.createdAt = record.At
 	}
 	s.at = record.At
 	s.changed(w.keys, s.applied.Seq, record)
 	return nil
 }
 
-// noting is the rows with a note of those that change.
-type noting struct {
+// trackingWriter records the keys of all rows that are written or deleted through it.
+type trackingWriter struct {
 	*rows.Memory
 	keys [][]byte
 }
 
 // Put implements rows.Writer.
-func (n *noting) Put(key, value []byte) {
-	n.keys = append(n.keys, bytes.Clone(key))
-	n.Memory.Put(key, value)
+func (w *trackingWriter) Put(key, value []byte) {
+	w.keys = append(w.keys, bytes.Clone(key))
+	w.Memory.Put(key, value)
 }
 
 // Delete implements rows.Writer.
-func (n *noting) Delete(key []byte) {
-	n.keys = append(n.keys, bytes.Clone(key))
-	n.Memory.Delete(key)
+func (w *trackingWriter) Delete(key []byte) {
+	w.keys = append(w.keys, bytes.Clone(key))
+	w.Memory.Delete(key)
 }
 
 // Applied implements region.Store.
 func (s *store) Applied() eventlog.Position { return s.applied }
 
-// WaitApplied implements region.Store. Nothing is applied while its only goroutine waits.
+// WaitApplied implements region.Store. It fails instead of blocking, because no other goroutine
+// could apply the record.
 func (s *store) WaitApplied(_ context.Context, seq uint64) error {
 	if s.applied.Seq < seq {
 		return fmt.Errorf("record %d is not applied: this node has %d", seq, s.applied.Seq)
@@ -118,17 +122,19 @@ func (s *store) View(f func(rows.Reader)) { f(&s.Memory) }
 // Seq implements region.Store.
 func (s *store) Seq() uint64 { return s.applied.Seq }
 
-// StateHash implements region.Store: there are no digests, and none is compared.
+// StateHash implements region.Store. It returns the zero hash, because the simulation does not
+// compare node states.
 func (s *store) StateHash() eventlog.StateHash { return eventlog.StateHash{} }
 
 // Time implements region.Store.
 func (s *store) Time() int64 { return s.at }
 
-// Life implements region.Store: no history is begun anew here.
+// Life implements region.Store. The life (recovery epoch) is always 1, because a simulated Region
+// never loses its log.
 func (s *store) Life() uint64 { return 1 }
 
 // Born implements region.Store.
-func (s *store) Born() int64 { return s.born }
+func (s *store) Born() int64 { return s.createdAt }
 
 var errNoSnapshots = errors.New("a state in memory has no snapshots")
 

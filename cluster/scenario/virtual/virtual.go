@@ -21,7 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// How time goes.
+// The simulation's time step, the intervals of its periodic work, and its fixed cluster ID.
 const (
 	tick        = 50 * time.Millisecond
 	dueEvery    = 500 * time.Millisecond
@@ -29,48 +29,51 @@ const (
 	clusterID   = "00000000-0000-4000-8000-000000000000"
 )
 
-// epoch is when a world begins.
+// epoch returns the wall-clock time at which every simulation starts.
 func epoch() time.Time { return time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC) }
 
-// Options are what a world is made of.
+// Options configures a simulation.
 type Options struct {
-	Seed    uint64 // of the messages' fates
+	Seed    uint64 // seeds message loss, retry jitter and key IDs
 	Regions []string
-	Nodes   int           // of each Region; 0: one
-	Latency time.Duration // of a message between Regions, one way; 0: 40 ms
-	// Logged is shown each record of a Region when the first of its nodes applies it; nil: no records are shown.
+	Nodes   int           // nodes per Region; 0 means 1
+	Latency time.Duration // one-way delay between Regions; 0 means 40 ms
+	// Logged, if not nil, is called once per log record, when the first node of its Region applies
+	// it.
 	Logged func(region string, seq uint64, record *eventlog.Record)
-	// Remember has the World keep all events, for Events.
+	// Remember buffers all events for [World.Events]. It overrides Logged.
 	Remember bool
-	// Recorded is shown the record of each call, as nodes write it; nil: none is written.
+	// Recorded, if not nil, receives each request's audit log lines in the format that real nodes
+	// write.
 	Recorded func(line []byte)
-	// Generator makes key material; nil: each node does, when it is asked.
+	// Generator supplies key material. If it is nil, each node generates material on demand.
 	Generator region.Generator
 }
 
-// World is a world in virtual time. It implements world.World.
+// World implements world.World as a deterministic simulation in virtual time.
 type World struct {
-	options  Options
-	regions  []*site
-	now      atomic.Int64  // ns since epoch
-	began    time.Duration // when New returned
-	offset   int64         // ms that Region time is ahead by, of Regions that could be told
-	random   *mathrand.Rand
-	ids      *mathrand.ChaCha8 // what nodes draw: a lag profile's delays are a function of the keys' ids
-	faults   []world.Fault
-	inFlight []packet
-	sent     uint64 // messages so far
-	calls    uint64 // calls so far
-	dial     replication.LiveSettings
-	looks    []*func(context.Context)
-	looking  bool
-	proxies  *xksproxy.Memory
-	events   *timeline.Merger // nil: they are not kept
+	options    Options
+	regions    []*simRegion
+	now        atomic.Int64  // virtual time in nanoseconds since epoch()
+	start      time.Duration // virtual time at which New returned
+	offset     int64         // total clock advance in milliseconds
+	random     *mathrand.Rand
+	ids        *mathrand.ChaCha8 // seeded source of key IDs, on which lag profile delays depend
+	faults     []world.Fault
+	inFlight   []packet
+	sent       uint64 // number of packets sent
+	requests   uint64 // number of request IDs issued
+	settings   replication.LiveSettings
+	callbacks  []*func(context.Context)
+	inCallback bool
+	proxies    *xksproxy.Memory
+	events     *timeline.Merger // nil unless Options.Remember is set
 }
 
 var _ world.World = (*World)(nil)
 
-// New makes a world in which every Region has a leader and is connected to the others.
+// New creates a simulation and runs it until every Region has a leader and is connected to its
+// peers.
 func New(o Options) (*World, error) {
 	if o.Nodes == 0 {
 		o.Nodes = 1
@@ -94,25 +97,26 @@ func New(o Options) (*World, error) {
 		if err != nil {
 			return nil, fmt.Errorf("make Region %s: %w", name, err)
 		}
-		s := newSite(w, name, ring)
+		s := newSimRegion(w, name, ring)
 		w.regions = append(w.regions, s)
 		s.elect()
 	}
 	for range 10 + 4*o.Latency/tick {
 		w.tick(context.Background())
 	}
-	w.began = w.Now()
+	w.start = w.Now()
 	return w, nil
 }
 
-// Events shows what happened since the last call, if the World remembers it.
-func (w *World) Events(_ context.Context, show func(*timeline.Entry) error) error {
+// Events calls visit for each event logged since the previous call. It does nothing unless
+// Options.Remember is set.
+func (w *World) Events(_ context.Context, visit func(*timeline.Entry) error) error {
 	for w.events != nil {
 		e, ok := w.events.Next(timeline.None)
 		if !ok {
 			break
 		}
-		if err := show(&e); err != nil {
+		if err := visit(&e); err != nil {
 			return err
 		}
 	}
@@ -127,7 +131,7 @@ func (w *World) Regions() []string { return slices.Clone(w.options.Regions) }
 
 // Nodes implements world.World.
 func (w *World) Nodes(region string) (names []string) {
-	if s := w.site(region); s != nil {
+	if s := w.region(region); s != nil {
 		for _, n := range s.nodes {
 			names = append(names, n.name)
 		}
@@ -138,78 +142,82 @@ func (w *World) Nodes(region string) (names []string) {
 // Can implements world.World.
 func (*World) Can(world.Feature) error { return nil }
 
-// Close implements world.World: nothing works for this one but its caller, and proxies.
+// Close implements world.World. It stops the external key store proxies, the simulation's only
+// background work.
 func (w *World) Close() error { return w.proxies.Close() }
 
 // Now implements world.World.
-func (w *World) Now() time.Duration { return w.time() - w.began }
+func (w *World) Now() time.Duration { return w.time() - w.start }
 
-// time is how long the world has existed.
+// time returns the virtual time since the simulation was created.
 func (w *World) time() time.Duration { return time.Duration(w.now.Load()) }
 
-// wall is the clock of every node.
+// wall returns the virtual wall-clock time, which all nodes share.
 func (w *World) wall() time.Time { return epoch().Add(w.time()) }
 
-// RegionTime is the time of the Regions that learned of every Advance, in ms.
+// RegionTime returns the clock used for key dates, in Unix milliseconds: the wall-clock time plus
+// all calls to Advance.
 func (w *World) RegionTime() int64 { return w.wall().UnixMilli() + w.offset }
 
-// Pass implements world.World: one tick.
+// Pass implements world.World by running one simulation tick.
 func (w *World) Pass(ctx context.Context) error {
 	w.tick(ctx)
 	return ctx.Err()
 }
 
-// tick lets a tick pass: what arrives is taken in, what is due is done, what is owed is sent.
+// tick advances virtual time by one step. It runs elections and periodic work, delivers due
+// packets, drives each Region's replication, and calls the Meanwhile callbacks.
 func (w *World) tick(ctx context.Context) {
-	was := w.time()
-	now := was + tick
+	prev := w.time()
+	now := prev + tick
 	w.now.Store(int64(now))
 	for _, s := range w.regions {
 		s.elect()
-		if now/dueEvery != was/dueEvery {
-			s.due(ctx)
+		if now/dueEvery != prev/dueEvery {
+			s.runDue(ctx)
 		}
-		if now/reportEvery != was/reportEvery {
-			s.report(ctx)
+		if now/reportEvery != prev/reportEvery {
+			s.flushUsage(ctx)
 		}
 	}
 	w.deliver(ctx)
 	for _, s := range w.regions {
-		s.carry(ctx)
+		s.driveRelay(ctx)
 	}
-	w.look(ctx)
+	w.runCallbacks(ctx)
 }
 
-// look calls the functions of Meanwhile.
-func (w *World) look(ctx context.Context) {
-	if w.looking { // one of them waits, and so lets time pass
+// runCallbacks calls each function registered with Meanwhile once.
+func (w *World) runCallbacks(ctx context.Context) {
+	if w.inCallback { // prevent recursion when a callback itself calls Pass
 		return
 	}
-	w.looking = true
-	defer func() { w.looking = false }()
-	for _, f := range slices.Clone(w.looks) {
+	w.inCallback = true
+	defer func() { w.inCallback = false }()
+	for _, f := range slices.Clone(w.callbacks) {
 		(*f)(ctx)
 	}
 }
 
-// Meanwhile implements world.World: f is called now, in each tick, and at the end.
+// Meanwhile implements world.World. It calls f synchronously: immediately, on every tick, and once
+// more in stop.
 func (w *World) Meanwhile(ctx context.Context, f func(context.Context)) (stop func()) {
 	p := &f
-	w.looks = append(w.looks, p)
-	w.look(ctx)
+	w.callbacks = append(w.callbacks, p)
+	w.runCallbacks(ctx)
 	return func() {
-		w.look(ctx)
-		w.looks = slices.DeleteFunc(w.looks, func(other *func(context.Context)) bool { return other == p })
+		w.runCallbacks(ctx)
+		w.callbacks = slices.DeleteFunc(w.callbacks, func(other *func(context.Context)) bool { return other == p })
 	}
 }
 
-// requestID names the next call.
+// requestID returns the next deterministic request ID.
 func (w *World) requestID() string {
-	w.calls++
-	return fmt.Sprintf("request-%d", w.calls)
+	w.requests++
+	return fmt.Sprintf("request-%d", w.requests)
 }
 
-func (w *World) site(region string) *site {
+func (w *World) region(region string) *simRegion {
 	for _, s := range w.regions {
 		if s.name == region {
 			return s
@@ -221,12 +229,12 @@ func (w *World) site(region string) *site {
 // Fault implements world.World.
 func (w *World) Fault(_ context.Context, f world.Fault) error {
 	for _, place := range []string{f.From, f.To} {
-		if len(w.covered(place)) == 0 {
+		if len(w.nodesIn(place)) == 0 {
 			return fmt.Errorf("there is no Region or node %q", place)
 		}
 	}
 	w.faults = append(w.faults, f)
-	w.obey()
+	w.applyFaults()
 	return nil
 }
 
@@ -235,7 +243,7 @@ func (w *World) Heal(_ context.Context, a, b string) error {
 	w.faults = slices.DeleteFunc(w.faults, func(f world.Fault) bool {
 		return a == "" && b == "" || f.From == a && f.To == b || f.From == b && f.To == a
 	})
-	w.obey()
+	w.applyFaults()
 	return nil
 }
 
@@ -245,15 +253,16 @@ func (w *World) WipeBroker(context.Context) error {
 	return nil
 }
 
-// obey makes the logs of all Regions follow the faults between their nodes.
-func (w *World) obey() {
+// applyFaults updates every Region's replicated log after a change to network faults or node
+// processes.
+func (w *World) applyFaults() {
 	for _, s := range w.regions {
-		s.obey()
+		s.applyFaults()
 	}
 }
 
-// covered are the nodes of a place.
-func (w *World) covered(place string) (nodes []*node) {
+// nodesIn returns all nodes of the named Region, or the single named node.
+func (w *World) nodesIn(place string) (nodes []*node) {
 	for _, s := range w.regions {
 		for _, n := range s.nodes {
 			if place == s.name || place == n.name {
@@ -264,8 +273,8 @@ func (w *World) covered(place string) (nodes []*node) {
 	return nodes
 }
 
-// between returns the first fault of a kind that acts on what goes from one place to another.
-func (w *World) between(kind world.FaultKind, src, dst string) (world.Fault, bool) {
+// findFault returns the first active fault of the given kind that affects traffic from src to dst.
+func (w *World) findFault(kind world.FaultKind, src, dst string) (world.Fault, bool) {
 	for _, f := range w.faults {
 		if f.Kind == kind && (covers(f.From, src) && covers(f.To, dst) || !f.OneWay && covers(f.From, dst) && covers(f.To, src)) {
 			return f, true
@@ -274,11 +283,11 @@ func (w *World) between(kind world.FaultKind, src, dst string) (world.Fault, boo
 	return world.Fault{}, false
 }
 
-// cut says whether nothing passes from one place to another.
-func (w *World) cut(src, dst string) bool {
-	_, cut := w.between(world.Partition, src, dst)
+// partitioned reports whether a partition blocks traffic from src to dst.
+func (w *World) partitioned(src, dst string) bool {
+	_, cut := w.findFault(world.Partition, src, dst)
 	return cut
 }
 
-// covers says whether a place is another or holds it.
+// covers reports whether place names the given node or the Region that contains it.
 func covers(place, node string) bool { return place == node || strings.HasPrefix(node, place+"/") }

@@ -1,9 +1,10 @@
-// Package world says what a scenario may ask of a world with multi-Region keys, be it a cluster of processes, nodes inside this
-// process, or a simulation in virtual time.
+// Package world defines the interface between scenarios and the backends that run them: a cluster
+// of processes, in-process nodes, or a virtual-time simulation. The --world flag selects one.
 //
-// The same call means the same in every World. A World that cannot do something says so in Can.
+// Each method has the same meaning on every backend. A backend reports unsupported features through
+// Can.
 //
-// One goroutine uses a World, except for what Meanwhile runs.
+// A World is not safe for concurrent use, except by the function passed to Meanwhile.
 package world
 
 import (
@@ -18,61 +19,63 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// Call is a call of the API.
+// Call is a KMS API request.
 type Call struct {
 	Region    string
-	Node      string // name of a node; empty: any of the Region
-	Account   string // 12 digits; empty: 000000000000
+	Node      string // node name; empty selects any node in the Region
+	Account   string // 12-digit account ID; empty means 000000000000
 	Operation string
 	Input     json.RawMessage
-	// Consistency is how fresh the answer must be; empty: as the cluster has it.
+	// Consistency is the read consistency level. Empty selects the cluster's default.
 	Consistency string
-	// Invocation is the same for a call and its repetition by the same client; empty: none.
+	// Invocation is the optional SDK invocation ID, which a request shares with its retries.
 	Invocation string
-	// Agent is the User-Agent of the caller; empty: none.
+	// Agent is the optional User-Agent header.
 	Agent string
 }
 
-// Looks is the Agent of calls that only look at how things are. They are part of no story.
+// ProbeAgent is the User-Agent of requests that the scenario runner sends to inspect state, as
+// opposed to requests written in the scenario.
 const Looks = "meridian-looks"
 
-// Answer is what a Region answered.
+// Response is the result of a KMS API request.
 type Answer struct {
-	Output json.RawMessage // nil: the operation has no output, or failed
-	Code   string          // of the error; empty: it worked
-	Text   string          // of the error
+	Output json.RawMessage // JSON body; nil if the request failed or has no output
+	Code   string          // error code; empty on success
+	Text   string          // error message
 }
 
-// AnswerOf is the answer that came over HTTP.
+// ParseResponse converts an HTTP status and body to a Response. A failure without a KMS error body
+// gets the code Unavailable.
 func AnswerOf(status int, body []byte) Answer {
 	if status == http.StatusOK {
 		return Answer{Output: body}
 	}
-	var fault struct {
+	var apiErr struct {
 		Type    string `json:"__type"`
 		Message string `json:"message"`
 	}
-	if json.Unmarshal(body, &fault) != nil || fault.Type == "" {
+	if json.Unmarshal(body, &apiErr) != nil || apiErr.Type == "" {
 		return Answer{Code: Unavailable, Text: http.StatusText(status)}
 	}
-	return Answer{Code: fault.Type, Text: fault.Message}
+	return Answer{Code: apiErr.Type, Text: apiErr.Message}
 }
 
-// Unavailable is the Code if the Region did not answer in time, or answered with a server's error: the outcome of the call may be
-// unknown.
+// Unavailable is the error code for a request that timed out or failed with a server-side error.
+// The request may still have taken effect.
 const Unavailable = language.Unavailable
 
-// FaultKind is what a Fault does to the messages between two places.
+// FaultKind is a type of injected network fault.
 type FaultKind string
 
-// The kinds of a fault.
+// Supported network faults.
 const (
-	Partition FaultKind = "partition" // nothing passes
-	Delay     FaultKind = "delay"     // messages take Latency longer
-	Drop      FaultKind = "drop"      // a message is lost with probability P
+	Partition FaultKind = "partition" // blocks all messages
+	Delay     FaultKind = "delay"     // adds Fault.Latency to each message
+	Drop      FaultKind = "drop"      // drops each message with probability Fault.P
 )
 
-// Fault is a fault between two places: Regions, or nodes.
+// Fault is an injected network fault between two endpoints, each a Region or a node.
 type Fault struct {
 	Kind    FaultKind
 	From    string
@@ -82,21 +85,21 @@ type Fault struct {
 	P       float64
 }
 
-// Act is what can be done to the processes of nodes.
+// Act is an operation on node processes.
 type Act string
 
-// The acts.
+// Supported operations on node processes.
 const (
-	Kill   Act = "kill"   // at once, as by a power cut
-	Start  Act = "start"  // those that do not run
-	Pause  Act = "pause"  // the process stands still, its connections stay
-	Resume Act = "resume" // it goes on
+	Kill   Act = "kill"   // terminates the process without a graceful shutdown
+	Start  Act = "start"  // starts the process if it is not running
+	Pause  Act = "pause"  // suspends the process, leaving its connections open
+	Resume Act = "resume" // continues a paused process
 )
 
-// Feature is something that not every world can do.
+// Feature is an optional backend capability. Its value is a description for error messages.
 type Feature string
 
-// The features.
+// Optional backend capabilities.
 const (
 	Processes Feature = "kill and start nodes"
 	Pauses    Feature = "pause nodes"
@@ -111,64 +114,72 @@ const (
 	Proxies   Feature = "run a proxy of an external key manager"
 )
 
-// World is a world. Its errors mean that the world itself failed; what the API answers is an Answer.
+// World is a backend that scenarios run on. A returned error means that the backend itself failed;
+// KMS API errors are reported in the [Response].
 type World interface {
-	// Name is what the world is called on the command line.
+	// Name returns the backend's name as used by the --world flag.
 	Name() string
-	// Regions are the names of the Regions, in order; Nodes those of a Region's nodes.
+	// Regions returns the Region names in configuration order. Nodes returns the names of one
+	// Region's nodes.
 	Regions() []string
 	Nodes(region string) []string
-	// Can says why the world cannot do something; nil: it can.
+	// Can returns nil if the backend supports f, and otherwise an error that explains why not.
 	Can(f Feature) error
 
-	// Call makes a call of the API.
+	// Call sends a KMS API request and waits for the response.
 	Call(ctx context.Context, c Call) (Answer, error)
 
-	// Fault puts a fault in force; Heal ends those between two places, or all with empty names. Both return when
-	// every node obeys.
+	// Fault injects a network fault. Heal removes the faults between a and b, or all faults if both
+	// are empty. Both return once every node has applied the change.
 	Fault(ctx context.Context, f Fault) error
 	Heal(ctx context.Context, a, b string) error
-	// WipeBroker loses whatever is between the Regions now.
+	// WipeBroker drops all messages in flight between Regions.
 	WipeBroker(ctx context.Context) error
 
-	// Act does something to the nodes of targets: a node, REGION/leader, or a Region.
+	// Act kills, starts, pauses or resumes nodes. Each target is a node name, REGION/leader, or a
+	// whole Region.
 	Act(ctx context.Context, act Act, targets ...string) error
-	// Advance moves the time of all Regions ahead, from due date to due date.
+	// Advance moves every Region's clock forward by d, stopping at each scheduled deadline to run
+	// the work that is due.
 	Advance(ctx context.Context, d time.Duration) error
 
-	// SetLag puts a lag profile in force. PauseSync stops the synchronisation of a Region with all others, or lets it go
-	// on; an empty name is all Regions. They return when every node obeys.
+	// SetLag activates a profile of replication delays. PauseSync pauses or resumes replication to
+	// and from a Region, or all Regions if region is empty. Both return once every node has applied
+	// the change.
 	SetLag(ctx context.Context, p lagprofile.Profile) error
 	PauseSync(ctx context.Context, region string, paused bool) error
 
-	// FenceLost has the other Regions declare that a Region will never return, and ForcePromote makes a Region's member
-	// of a key primary without the old one's consent. Without force they refuse, with a *Refusal, while the Region that
-	// they are against has a node that runs.
+	// FenceLost makes the other Regions treat a Region as permanently lost. ForcePromote makes the
+	// key's replica in region the primary without the old primary's consent. Unless force is set,
+	// both return a *RejectedError if the supposedly lost Region still has a running node.
 	FenceLost(ctx context.Context, region string, force bool) error
 	ForcePromote(ctx context.Context, account, key, region string, force bool) error
 
-	// Proxy changes the proxy of an external key manager that has this host. It starts the proxy if it does not run.
+	// Proxy applies change to the settings of the external key store (XKS) proxy for host, starting
+	// the proxy if necessary.
 	Proxy(ctx context.Context, host string, change func(*xksproxy.Settings) error) error
 
-	// Owed returns how many keys a Region still has to tell other Regions about; an error: it has no leader that answers.
+	// Owed returns the number of keys that a Region still has to replicate to its peers, plus one
+	// for each link that is down. It fails if the Region has no reachable leader.
 	Owed(ctx context.Context, region string) (int, error)
 
-	// Pass lets a little time pass, and Now says how much has passed since some moment. To wait for something, look, call Pass, and
-	// look again.
+	// Pass lets the backend run for one polling interval; callers use it instead of sleeping. Now
+	// returns the backend's elapsed time, which may be virtual.
 	Pass(ctx context.Context) error
 	Now() time.Duration
-	// Meanwhile calls f again and again while the world goes on, until stop is called.
+	// Meanwhile calls f repeatedly in the background until stop is called.
 	Meanwhile(ctx context.Context, f func(context.Context)) (stop func())
 
-	// Close ends what the world has begun.
+	// Close releases the backend's resources and removes the faults that it injected.
 	Close() error
 }
 
-// Refusal is the error of an operator's act that the world, or the Region that was asked, refused.
+// RejectedError reports that the backend or a Region rejected an operator command, such as fencing
+// or a forced promotion.
 type Refusal struct{ Reason string }
 
 // Error implements error.
 func (r *Refusal) Error() string { return r.Reason }
 
-// ErrUnable means that a world cannot do something.
+// ErrUnsupported is wrapped by the errors that World.Can returns.
 var ErrUnable = errors.New("this world cannot")

@@ -66,7 +66,7 @@ func (c consoleCluster) Key(_ context.Context, _, id string, atMillis int64) ([]
 	h, err := c.keysAt(atMillis)
 	states := slices.DeleteFunc(h.States, func(s control.KeyState) bool { return s.KeyID != id })
 	if err == nil && len(states) == 0 {
-		err = errors.New("no Region that answers has this key")
+		err = errors.New("key not found in any reachable Region")
 	}
 	return states, h.Silent, err
 }

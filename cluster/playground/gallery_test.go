@@ -13,7 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/compare"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the gallery again")
+var rewrite = flag.Bool("rewrite", false, "regenerate gallery.json and the table in docs/compare.md")
 
 // Inputs and outputs of the comparison gallery. The results for other KMS emulators come from
 // `meridian compare -o json`, with their response texts removed.
@@ -106,7 +106,7 @@ func checkGolden(t *testing.T, path, want string) {
 		}
 	}
 	if content(t, path) != want {
-		t.Errorf("%s is not what the claims and results say; write it again with\n\tgo test ./cluster/playground -run Gallery -args -rewrite", path)
+		t.Errorf("%s does not match the claims and results; regenerate it with\n\tgo test ./cluster/playground -run Gallery -args -rewrite", path)
 	}
 }
 

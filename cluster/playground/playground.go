@@ -176,7 +176,7 @@ func (p *Playground) Answer(ctx context.Context, path string, body []byte) (stat
 	}
 	response, err = json.Marshal(v)
 	if err != nil {
-		return http.StatusInternalServerError, []byte(`{"error":"the answer has no form"}`)
+		return http.StatusInternalServerError, []byte(`{"error":"failed to encode the response as JSON"}`)
 	}
 	return status, response
 }

@@ -56,7 +56,7 @@ func (v visitor) waitFor(what string, cond func(*liveState) bool) (s liveState) 
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	v.Fatalf("a minute later it is not so that %s: keys %+v, at part %d, %s %s", what, s.Keys.Value.Rows, s.Lesson.Value.At, s.Lesson.Value.Verdict, s.Lesson.Value.Reason)
+	v.Fatalf("timed out waiting until %s: keys %+v, at part %d, %s %s", what, s.Keys.Value.Rows, s.Lesson.Value.At, s.Lesson.Value.Verdict, s.Lesson.Value.Reason)
 	return s
 }
 
@@ -81,20 +81,20 @@ func visit(t *testing.T, do func(visitor)) {
 func TestPartitionAndHeal(t *testing.T) {
 	visit(t, func(v visitor) {
 		cell := func(s *liveState, region int) *view.KeyCell { return s.Keys.Value.Rows[0].Members[region] }
-		s := v.waitFor("the first replica is there", func(s *liveState) bool { return cell(s, 1) != nil && cell(s, 1).State == "Enabled" })
+		s := v.waitFor("the first replica is enabled", func(s *liveState) bool { return cell(s, 1) != nil && cell(s, 1).State == "Enabled" })
 		key := s.Keys.Value.Rows[0].Key
 		v.request("act", `{"do":"partition","at":["us-east-1","ap-southeast-2"]}`, nil)
 		v.request("act", fmt.Sprintf(`{"do":"call","call":"ReplicateKey","at":["us-east-1"],"input":{"KeyId":%q,"ReplicaRegion":"ap-southeast-2"}}`, key), nil)
-		v.waitFor("the second one waits", func(s *liveState) bool {
+		v.waitFor("the second replica is pending", func(s *liveState) bool {
 			return cell(s, 2) != nil && cell(s, 2).Promised && len(s.Status.Value.Waiting) == 1 && len(s.Status.Value.Faults) == 1
 		})
 		v.request("act", `{"do":"heal","at":[]}`, nil)
-		v.waitFor("it has arrived, and all agree", func(s *liveState) bool {
+		v.waitFor("the second replica is enabled and all Regions have converged", func(s *liveState) bool {
 			return cell(s, 2) != nil && cell(s, 2).State == "Enabled" && len(s.Status.Value.Waiting) == 0 && !s.Keys.Value.Rows[0].Differs
 		})
 		var c view.Comparison
 		if v.request("key?id="+key, "", &c); len(c.States) != 3 || len(c.Behind) > 0 {
-			t.Errorf("the key's page: %+v", c)
+			t.Errorf("key details: %+v", c)
 		}
 	})
 }
@@ -104,7 +104,7 @@ func (v visitor) advanceTo(to int) {
 	v.Helper()
 	for part := range to + 1 {
 		v.request(fmt.Sprint("next?part=", part), "{}", nil)
-		v.waitFor(fmt.Sprint("it is at part ", part), func(s *liveState) bool { return s.Lesson.Value.At >= part && s.Lesson.Value.Waits })
+		v.waitFor(fmt.Sprint("the lesson reaches part ", part), func(s *liveState) bool { return s.Lesson.Value.At >= part && s.Lesson.Value.Waits })
 	}
 }
 
@@ -113,31 +113,31 @@ func (v visitor) advanceTo(to int) {
 func TestLesson(t *testing.T) {
 	visit(t, func(v visitor) {
 		v.request("play?name=three-hours-behind", "", nil)
-		v.waitFor("it has begun", func(s *liveState) bool { return len(s.Lesson.Value.Steps) > 0 })
+		v.waitFor("the scenario has started", func(s *liveState) bool { return len(s.Lesson.Value.Steps) > 0 })
 		v.request("play?name=replica-stuck-in-creating", "", nil)
 		v.advanceTo(2)
-		s := v.waitFor("the question is asked", func(s *liveState) bool { return s.Lesson.Value.Waits })
+		s := v.waitFor("the question is shown", func(s *liveState) bool { return s.Lesson.Value.Waits })
 		if len(s.Status.Value.Faults) != 1 || len(s.Status.Value.Waiting) > 0 {
-			t.Errorf("before the answer, the links are %+v, and %+v waits", s.Status.Value.Faults, s.Status.Value.Waiting)
+			t.Errorf("before the question is answered: faults %+v, pending replication %+v; want one fault and nothing pending", s.Status.Value.Faults, s.Status.Value.Waiting)
 		}
 		v.advanceTo(5)
 		time.Sleep(10 * time.Minute)
-		s = v.waitFor("it waits still", func(s *liveState) bool { return s.Lesson.Value.Waits && len(s.Status.Value.Waiting) == 1 })
+		s = v.waitFor("the lesson is still waiting", func(s *liveState) bool { return s.Lesson.Value.Waits && len(s.Status.Value.Waiting) == 1 })
 		if !s.Lesson.Value.Parts[5].Yours {
-			t.Errorf("it waits at %+v", s.Lesson.Value.Parts[5])
+			t.Errorf("the lesson waits at %+v, want a task", s.Lesson.Value.Parts[5])
 		}
 		v.request("act", `{"do":"heal","at":["us-east-1","eu-west-1"]}`, nil)
-		s = v.waitFor("it is at its end", func(s *liveState) bool { return !s.Lesson.Value.Playing })
+		s = v.waitFor("the scenario has ended", func(s *liveState) bool { return !s.Lesson.Value.Playing })
 		l := s.Lesson.Value
 		decrypted := slices.ContainsFunc(l.Steps, func(s scenario.Step) bool { return s.Says != nil && s.Says.Text == "“two lamps”" })
 		if l.Verdict != scenario.Passed || !decrypted {
-			t.Errorf("it %s: %s; the order was opened: %v", l.Verdict, l.Reason, decrypted)
+			t.Errorf("verdict %s: %s; plaintext recovered: %v", l.Verdict, l.Reason, decrypted)
 		}
 		if rows := s.Keys.Value.Rows; len(rows) != 1 || s.Lesson.Value.Names[rows[0].Key] != "orders" {
-			t.Errorf("the world of the story has %d keys, called %v", len(rows), s.Lesson.Value.Names)
+			t.Errorf("got %d keys with names %v, want one key named orders", len(rows), s.Lesson.Value.Names)
 		}
 		v.request("act", `{"do":"kill","at":["us-east-1/1"]}`, nil)
-		v.waitFor("another node leads", func(s *liveState) bool { return s.Status.Value.Regions[0].Leader == "us-east-1/2" })
+		v.waitFor("another node is the leader", func(s *liveState) bool { return s.Status.Value.Regions[0].Leader == "us-east-1/2" })
 	})
 }
 
@@ -148,7 +148,7 @@ func TestHistory(t *testing.T) {
 		v.request("play?name=replica-stuck-in-creating", "", nil)
 		v.advanceTo(6 - 1)
 		v.request("next?part=6", "{}", nil) // skip the task, so that the scenario heals the link itself
-		s := v.waitFor("it is at its end", func(s *liveState) bool { return !s.Lesson.Value.Playing && len(s.Status.Value.Faults) == 0 })
+		s := v.waitFor("the scenario has ended", func(s *liveState) bool { return !s.Lesson.Value.Playing && len(s.Status.Value.Faults) == 0 })
 		var got []string
 		for _, line := range s.Events.Value.List {
 			var n page.News
@@ -176,21 +176,21 @@ func TestIdleTimeoutAndSkippedTask(t *testing.T) {
 	visit(t, func(v visitor) {
 		v.request("play?name=single-region-keys-stay-home", "", nil)
 		time.Sleep(time.Hour)
-		if l := v.waitFor("without a viewer it ended", func(s *liveState) bool { return !s.Lesson.Value.Playing }).Lesson.Value; l.Verdict != scenario.Stopped {
-			t.Errorf("it %s: %s", l.Verdict, l.Reason)
+		if l := v.waitFor("the unwatched scenario has stopped", func(s *liveState) bool { return !s.Lesson.Value.Playing }).Lesson.Value; l.Verdict != scenario.Stopped {
+			t.Errorf("verdict %s: %s", l.Verdict, l.Reason)
 		}
 		v.request("play?name=single-region-keys-stay-home", "", nil)
-		last := len(v.waitFor("it waits again", func(s *liveState) bool { return s.Lesson.Value.Waits }).Lesson.Value.Parts) - 1
+		last := len(v.waitFor("the restarted scenario is waiting", func(s *liveState) bool { return s.Lesson.Value.Waits }).Lesson.Value.Parts) - 1
 		v.advanceTo(last)
 		v.request("next", "{}", nil)
-		s := v.waitFor("it has disabled the key, and is at its end", func(s *liveState) bool {
+		s := v.waitFor("the scenario has disabled the key and ended", func(s *liveState) bool {
 			return !s.Lesson.Value.Playing && s.Keys.Value.Rows[0].Members[0].State == "Disabled"
 		})
 		if l := s.Lesson.Value; l.Verdict != scenario.Passed {
-			t.Errorf("it %s: %s", l.Verdict, l.Reason)
+			t.Errorf("verdict %s: %s", l.Verdict, l.Reason)
 		}
 		v.request("leave", "{}", nil)
-		v.waitFor("no story is there", func(s *liveState) bool { return s.Lesson.Value.Name == "" })
+		v.waitFor("no scenario is loaded", func(s *liveState) bool { return s.Lesson.Value.Name == "" })
 	})
 }
 

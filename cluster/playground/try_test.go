@@ -26,7 +26,7 @@ func (v visitor) try(call page.Try) (t page.Tried) {
 // denied with AWS's uninformative error, while the console can explain the denial.
 func TestTry(t *testing.T) {
 	visit(t, func(v visitor) {
-		s := v.waitFor("the replica is there", func(s *liveState) bool {
+		s := v.waitFor("the replica is enabled", func(s *liveState) bool {
 			m := s.Keys.Value.Rows[0].Members[1]
 			return m != nil && m.State == "Enabled"
 		})
@@ -39,7 +39,7 @@ func TestTry(t *testing.T) {
 		decrypt := page.Try{Region: "eu-west-1", Call: "Decrypt", Input: fmt.Appendf(nil, `{"CiphertextBlob":%s}`, output.CiphertextBlob)}
 		decrypted := v.try(decrypt)
 		if !strings.Contains(decrypted.Answer, `"Plaintext":"aGVsbG8="`) || !strings.Contains(decrypted.Request, "Authorization: AWS4-HMAC-SHA256 Credential=test/") {
-			t.Errorf("said:\n%s\n\nheard:\n%s", decrypted.Request, decrypted.Answer)
+			t.Errorf("request:\n%s\n\nresponse:\n%s", decrypted.Request, decrypted.Answer)
 		}
 
 		decrypt.Key, decrypt.Secret = "111122223333", "guessed"
@@ -50,7 +50,7 @@ func TestTry(t *testing.T) {
 		denied := v.try(decrypt)
 		var records []json.RawMessage
 		if v.request("calls?failed=1&key="+key, "", &records); len(records) != 1 {
-			t.Fatalf("refused: %s", records)
+			t.Fatalf("failed requests = %s, want exactly one", records)
 		}
 		r, err := audit.Parse(string(records[0]))
 		if err != nil || r.Event.RequestID != denied.RequestID || !strings.Contains(r.Event.ErrorText, "the resource does not exist in this Region") {
@@ -63,7 +63,7 @@ func TestTry(t *testing.T) {
 		}
 		past := strings.Replace(query, "111122223333", "000000000000", 1) + `,"seq":1`
 		if status, response := v.Answer(v.Context(), "why", []byte("{"+past+"}")); !strings.Contains(string(response), "does not exist") {
-			t.Errorf("its own account, before there was a replica: %d %s", status, response)
+			t.Errorf("explanation before the replica existed: %d %s", status, response)
 		}
 	})
 }

@@ -170,9 +170,9 @@ func (m *meanwhileAction) run(ctx context.Context, r *runner) error {
 	case err != nil:
 		return err
 	case failures > 0:
-		return &mismatchError{want: "every decryption to work", got: fmt.Sprintf("%d of %d failed, the first: %s", failures, tries, first)}
+		return &mismatchError{want: "every decryption to succeed", got: fmt.Sprintf("%d of %d decryptions failed; first failure: %s", failures, tries, first)}
 	case tries == 0:
-		return &mismatchError{want: "decryptions meanwhile", got: "none was made"}
+		return &mismatchError{want: "at least one decryption during the meanwhile block", got: "no decryptions"}
 	}
 	return nil
 }

@@ -78,7 +78,7 @@ func (s savedCiphertext) decrypt(ctx context.Context, w world.World, place strin
 		return "", err
 	}
 	if !language.Equal(out.Plaintext, s.plaintext) {
-		return "it decrypts to something else", nil
+		return "Decrypt returned the wrong plaintext", nil
 	}
 	return "", nil
 }

@@ -59,7 +59,7 @@ func (p *parser) parseCondition(words []string) (condition, error) {
 		}
 		return parseKeyCondition(words[0], words[1], words[2:])
 	}
-	return nil, fmt.Errorf("%q is no condition; write: REGION $key is STATE [PRIMARY|REPLICA], REGION $key PATH = VALUE, REGION $key rotations N, "+
+	return nil, fmt.Errorf("invalid condition %q; use one of: REGION $key is STATE [PRIMARY|REPLICA], REGION $key PATH = VALUE, REGION $key rotations N, "+
 		"$ciphertext decrypts in REGION, $ciphertext fails in REGION [CODE], REGION answers, REGION silent, converged, losing REGION costs nothing|WHAT of $key, REGION is behind REGION in $key, or invariants hold", strings.Join(words, " "))
 }
 
@@ -103,7 +103,7 @@ func parseKeyCondition(place, name string, words []string) (condition, error) {
 	case len(words) == 3 && words[1] == "=":
 		return metadataCondition{place, name, words[0], language.Literal(words[2])}, nil
 	}
-	return nil, fmt.Errorf("%q says nothing about a key", strings.Join(words, " "))
+	return nil, fmt.Errorf("invalid key condition %q: expected `is STATE`, `rotations N` or `PATH = VALUE`", strings.Join(words, " "))
 }
 
 // keyStateCondition tests a key's state and, if role is set, whether it is PRIMARY or REPLICA.
@@ -176,7 +176,7 @@ type decryptCondition struct {
 func (p *parser) parseDecrypt(words []string) (condition, error) {
 	c := decryptCondition{cipher: words[0], place: words[3], wantSuccess: words[1] == "decrypts"}
 	if len(words) > 5 || len(words) == 5 && c.wantSuccess {
-		return nil, errors.New("write: $ciphertext decrypts in REGION, or $ciphertext fails in REGION [CODE]")
+		return nil, errors.New("usage: $ciphertext decrypts in REGION, or $ciphertext fails in REGION [CODE]")
 	}
 	if len(words) == 5 {
 		c.code = words[4]

@@ -23,7 +23,7 @@ type importAction struct {
 // derived from NAME.
 func (p *parser) parseImport(words []string) (action, error) {
 	if len(words) < 5 || words[1] != "in" || words[3] != "material" {
-		return nil, errors.New("write: import $key in REGION material NAME [Field=value...]")
+		return nil, errors.New("usage: import $key in REGION material NAME [Field=value...]")
 	}
 	parsed, err := p.parseRequest(append([]string{words[2], "ImportKeyMaterial", "KeyId=" + words[0]}, words[5:]...))
 	if err != nil {

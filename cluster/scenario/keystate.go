@@ -23,7 +23,7 @@ type keyStateSource interface {
 func (r *runner) keyStates(ctx context.Context, name string) ([]control.KeyState, error) {
 	k, ok := r.backend.(keyStateSource)
 	if !ok {
-		return nil, fmt.Errorf("the world %s does not tell what its Regions know", r.backend.Name())
+		return nil, fmt.Errorf("the %s backend does not expose per-Region key state", r.backend.Name())
 	}
 	states, err := k.KeyStates(ctx)
 	return slices.DeleteFunc(states, func(s control.KeyState) bool { return s.KeyID != r.vars[name] }), err
@@ -43,7 +43,7 @@ func lossKinds() []string {
 // parseLoss parses "losing REGION costs WHAT... of $key".
 func (p *parser) parseLoss(words []string) (condition, error) {
 	if len(words) < 6 || words[2] != "costs" || words[len(words)-2] != "of" {
-		return nil, fmt.Errorf("write: losing REGION costs %s of $key", strings.Join(lossKinds(), "|"))
+		return nil, fmt.Errorf("usage: losing REGION costs %s of $key", strings.Join(lossKinds(), "|"))
 	}
 	c := lossCondition{region: words[1], key: words[len(words)-1], kinds: words[3 : len(words)-2]}
 	for _, w := range c.kinds {
@@ -64,14 +64,14 @@ func (c lossCondition) holds(ctx context.Context, r *runner) (bool, string, erro
 		return false, "", err
 	}
 	if !slices.ContainsFunc(states, func(s control.KeyState) bool { return s.Region == c.region }) {
-		return false, fmt.Sprintf("%s does not say what it knows of %s", c.region, c.key), nil
+		return false, fmt.Sprintf("%s reported no state for key %s", c.region, c.key), nil
 	}
 	var kinds, details []string
 	for _, l := range view.LossesOf([]string{c.region}, r.backend.Regions(), nil, states, nil)[0].Lost {
 		kinds, details = append(kinds, l.What), append(details, l.What+": "+l.Says)
 	}
 	kinds = slices.Compact(slices.Sorted(slices.Values(kinds)))
-	got := fmt.Sprintf("losing %s costs nothing of %s", c.region, c.key)
+	got := fmt.Sprintf("the loss of %s would not affect key %s", c.region, c.key)
 	if len(details) > 0 {
 		got = strings.Join(details, "; ")
 	}
@@ -94,8 +94,8 @@ func (c behindCondition) holds(ctx context.Context, r *runner) (bool, string, er
 	}
 	for _, l := range view.KeyLagsOf(states) {
 		if l.From == c.from && l.To == c.to {
-			return l.Behind(), fmt.Sprintf("%s has record %q of %s, %s has %q", c.to, l.Has, c.key, c.from, l.Newest), nil
+			return l.Behind(), fmt.Sprintf("%s has key record version %q of %s, while %s has %q", c.to, l.Has, c.key, c.from, l.Newest), nil
 		}
 	}
-	return false, fmt.Sprintf("%s has nothing to tell %s about %s", c.from, c.to, c.key), nil
+	return false, fmt.Sprintf("%s does not replicate to %s for key %s", c.from, c.to, c.key), nil
 }

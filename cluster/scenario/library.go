@@ -56,7 +56,7 @@ func Find(name string) (*Scenario, error) {
 		names = append(names, s.Name)
 	}
 	slices.Sort(names)
-	return nil, fmt.Errorf("there is no scenario %q: `meridian scenario list` names %d%s", name, len(names), typo.Hint(name, names))
+	return nil, fmt.Errorf("unknown scenario %q: run `meridian scenario list` to see all %d%s", name, len(names), typo.Hint(name, names))
 }
 
 func fromLibrary(file string) (*Scenario, error) {

@@ -32,7 +32,7 @@ func TestLossPredictionsMatchOutcome(t *testing.T) {
 			}
 		}
 	}
-	t.Log("predictions that were tried, by what and how:", tried)
+	t.Log("predictions tested, by operation and outcome:", tried)
 	for _, some := range []string{"encrypt yes", "encrypt no", "decrypt yes", "promote forced", "promote no", "promote yes", "replicate yes", "replicate no", "rotate waits", "rotate no"} {
 		if tried[some] == 0 {
 			t.Errorf("%q was never predicted", some)
@@ -102,7 +102,7 @@ func checkLagConsistent(t *testing.T, w *virtual.World, states []control.KeyStat
 	}
 	for _, l := range view.KeyLagsOf(states) {
 		if l.Behind() {
-			t.Errorf("nothing is owed, and %s is behind %s: %+v", l.To, l.From, *l)
+			t.Errorf("no replication is pending, but %s is behind %s: %+v", l.To, l.From, *l)
 		}
 	}
 }
@@ -138,7 +138,7 @@ func (x *lossTrial) checkNoUnpredictedLoss(loss view.Loss, before map[string][]s
 				got, err := x.stage.Decrypt(x.t.Context(), name, a.Region)
 				return a.Key == key && err == nil && got == ""
 			}) {
-				x.t.Errorf("%s decrypted in %s and does in no other Region, which the loss does not say: %+v", name, loss.Region, loss.Lost)
+				x.t.Errorf("%s decrypted only in the killed Region %s, but its loss was not predicted: %+v", name, loss.Region, loss.Lost)
 			}
 		}
 	}
@@ -198,7 +198,7 @@ func (x *lossTrial) promote(a view.Ability, s *control.KeyState) {
 }
 
 // errNotPromoted reports that UpdatePrimaryRegion succeeded but the replica never became primary.
-var errNotPromoted = errors.New("the role of primary did not come")
+var errNotPromoted = errors.New("the replica was not promoted to primary")
 
 // awaitPromotion waits out the timeout for moving a primary and returns nil if the replica was
 // promoted. It ignores the promotion of a replica that was Updating, because the prediction "no"
@@ -222,7 +222,7 @@ func (x *lossTrial) awaitPromotion(a view.Ability) error {
 func (x *lossTrial) expect(a view.Ability, what, predicted string, err error) {
 	x.tried[what+" "+predicted]++
 	if works := predicted != view.No; works != (err == nil) {
-		x.t.Errorf("%s in %s (%s, %s): %q was said, and then: %v", what, a.Region, a.Role, a.State, predicted, err)
+		x.t.Errorf("%s in %s (%s, %s): predicted %q, got error %v", what, a.Region, a.Role, a.State, predicted, err)
 	}
 }
 

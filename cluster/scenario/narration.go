@@ -31,7 +31,7 @@ func (p *parser) parseNarration(n int, line, verb, rest string) (handled bool, e
 		return false, nil
 	}
 	if rest == "" {
-		return true, fmt.Errorf("%s needs words", verb)
+		return true, fmt.Errorf("%s must be followed by text", verb)
 	}
 	if verb == "say" || verb == "guess" {
 		p.lastNarration = &narration{text: rest}
@@ -41,18 +41,18 @@ func (p *parser) parseNarration(n int, line, verb, rest string) (handled bool, e
 		return true, nil
 	}
 	if p.lastNarration == nil {
-		return true, fmt.Errorf("%s belongs to a say or a guess, and none precedes it", verb)
+		return true, fmt.Errorf("%s must follow a `say` or `guess` line", verb)
 	}
 	if verb == "look" {
 		return true, p.parseLook(strings.Fields(rest))
 	}
 	if !p.inQuestion {
-		return true, fmt.Errorf("%s is an answer, and belongs to a guess", verb)
+		return true, fmt.Errorf("`%s` adds an answer, so it must follow a `guess` line", verb)
 	}
 	p.lastNarration.answers = append(p.lastNarration.answers, rest)
 	if verb == "is" {
 		if p.lastNarration.correct > 0 {
-			return true, errors.New("a question has one right answer: the others begin with or")
+			return true, errors.New("a guess can have only one `is` answer: start the wrong answers with `or`")
 		}
 		p.lastNarration.correct = len(p.lastNarration.answers)
 	}
@@ -61,7 +61,7 @@ func (p *parser) parseNarration(n int, line, verb, rest string) (handled bool, e
 
 func (p *parser) parseLook(words []string) error {
 	if len(words) > 2 {
-		return errors.New("write: look PLACE, look PLACE PLACE, or look PLACE $key")
+		return errors.New("usage: look PLACE, look PLACE PLACE, or look PLACE $key")
 	}
 	err := p.checkPlace(words[0])
 	if len(words) == 2 && strings.HasPrefix(words[1], "$") {
@@ -78,7 +78,7 @@ func (p *parser) parseLook(words []string) error {
 func (p *parser) checkQuestions() error {
 	for _, st := range flatten(p.s.steps) {
 		if t, ok := st.action.(*narration); ok && strings.HasPrefix(st.text, "guess") && (t.correct == 0 || len(t.answers) < 2) {
-			return fmt.Errorf("line %d: a guess needs two answers at least, one a line: `or ANSWER`, and `is ANSWER` for the right one", st.line)
+			return fmt.Errorf("line %d: a guess needs one correct answer (`is ANSWER`) and at least one wrong answer (`or ANSWER`), each on its own line", st.line)
 		}
 	}
 	return nil

@@ -37,14 +37,14 @@ func (l *lagAction) run(ctx context.Context, r *runner) error {
 // has set none.
 func (r *runner) currentLag() *lagprofile.Profile {
 	if !r.lagSet {
-		return &lagprofile.Profile{Name: "of the scenario", Seed: 1}
+		return &lagprofile.Profile{Name: "scenario", Seed: 1}
 	}
 	return &r.lag
 }
 
 // parseLag parses "lag PROFILE" or "lag CLASS|all DURATION [A B | A -> B]".
 func (p *parser) parseLag(words []string) (action, error) {
-	errUsage := errors.New("write: lag aws-like, lag material 30s, lag all 5s A B, or lag status 5s A -> B")
+	errUsage := errors.New("usage: lag aws-like, lag material 30s, lag all 5s A B, or lag status 5s A -> B")
 	if len(words) == 1 {
 		preset, err := lagprofile.Preset(words[0])
 		if err != nil {
@@ -71,10 +71,10 @@ func (p *parser) parseLag(words []string) (action, error) {
 		return nil, err
 	}
 	if len(words) > 2 && slices.Contains(inside, l.class) {
-		return nil, fmt.Errorf("%s are late inside a Region, and have no link", l.class)
+		return nil, fmt.Errorf("lag class %s applies within a Region, not to a link: remove the Region names", l.class)
 	}
 	if d > lagprofile.MaxDelay {
-		return nil, fmt.Errorf("%v is longer than %v, for which a message can be held back", d, lagprofile.MaxDelay)
+		return nil, fmt.Errorf("lag of %v exceeds the maximum of %v", d, lagprofile.MaxDelay)
 	}
 	l.delay = lagprofile.Of(d)
 	switch len(words) {
@@ -106,7 +106,7 @@ func (s *syncAction) run(ctx context.Context, r *runner) error {
 // parseSync parses "sync pause|resume [REGION]".
 func (p *parser) parseSync(words []string) (action, error) {
 	if len(words) < 1 || len(words) > 2 || words[0] != "pause" && words[0] != "resume" {
-		return nil, errors.New("write: sync pause [REGION], or sync resume [REGION]")
+		return nil, errors.New("usage: sync pause [REGION], or sync resume [REGION]")
 	}
 	s := &syncAction{pause: words[0] == "pause"}
 	if len(words) == 1 {
@@ -154,7 +154,7 @@ func (o *operatorOptions) parse(words []string) error {
 		o.wantRejected = true
 		return nil
 	}
-	return fmt.Errorf("%q is neither %q nor %q", words, "by force", "is refused")
+	return fmt.Errorf("unexpected words %q: expected %q or %q", words, "by force", "is refused")
 }
 
 // checkResult checks that the operator command succeeded or was rejected, whichever the step
@@ -163,9 +163,9 @@ func (o *operatorOptions) checkResult(err error) error {
 	var rejection *world.Refusal
 	switch rejected := errors.As(err, &rejection); {
 	case rejected && !o.wantRejected:
-		return &mismatchError{want: "it to be done", got: "a refusal: " + rejection.Reason}
+		return &mismatchError{want: "the command to succeed", got: "rejection: " + rejection.Reason}
 	case err == nil && o.wantRejected:
-		return &mismatchError{want: "a refusal", got: "it was done"}
+		return &mismatchError{want: "the command to be rejected", got: "the command succeeded"}
 	case rejected:
 		return nil
 	}
@@ -183,7 +183,7 @@ func (*promoteAction) needs() []world.Feature { return []world.Feature{world.Pro
 func (f *promoteAction) run(ctx context.Context, r *runner) error {
 	id, ok := r.vars[f.key].(string)
 	if !ok {
-		return fmt.Errorf("%s is not the id of a key", f.key)
+		return fmt.Errorf("variable %s does not hold a key ID", f.key)
 	}
 	account := r.accountOf(f.key)
 	if account == "" {
@@ -195,7 +195,7 @@ func (f *promoteAction) run(ctx context.Context, r *runner) error {
 // parseFence parses "fence REGION [by force | is refused]".
 func (p *parser) parseFence(words []string) (action, error) {
 	if len(words) < 1 {
-		return nil, errors.New("write: fence REGION [by force | is refused]")
+		return nil, errors.New("usage: fence REGION [by force | is refused]")
 	}
 	f := &fenceAction{region: words[0]}
 	return f, errors.Join(p.checkRegion(f.region), f.parse(words[1:]))
@@ -204,7 +204,7 @@ func (p *parser) parseFence(words []string) (action, error) {
 // parsePromote parses "force-promote $key in REGION [by force | is refused]".
 func (p *parser) parsePromote(words []string) (action, error) {
 	if len(words) < 3 || words[1] != "in" {
-		return nil, errors.New("write: force-promote $key in REGION [by force | is refused]")
+		return nil, errors.New("usage: force-promote $key in REGION [by force | is refused]")
 	}
 	f := &promoteAction{key: words[0], region: words[2]}
 	return f, errors.Join(p.checkVariable(f.key), p.checkRegion(f.region), f.parse(words[3:]))

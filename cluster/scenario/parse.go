@@ -70,13 +70,13 @@ func Parse(name, text string) (*Scenario, error) {
 	}
 	switch {
 	case len(errs) > 0:
-		return nil, fmt.Errorf("%w\ndocs/scenarios.md has the language, and `meridian scenario list` names examples", errors.Join(errs...))
+		return nil, fmt.Errorf("%w\nsee docs/scenarios.md for the syntax, or run `meridian scenario list` for examples", errors.Join(errs...))
 	case len(p.blocks) > 0:
-		return nil, fmt.Errorf("%w %s: line %d: %q has no end", ErrSyntax, name, p.blocks[0].open.line, p.blocks[0].open.text)
+		return nil, fmt.Errorf("%w %s: line %d: block %q is missing its `end` line", ErrSyntax, name, p.blocks[0].open.line, p.blocks[0].open.text)
 	case len(p.s.steps) == 0:
-		return nil, fmt.Errorf("%w %s: there is no step", ErrSyntax, name)
+		return nil, fmt.Errorf("%w %s: the file contains no steps", ErrSyntax, name)
 	case p.s.Title == "":
-		return nil, fmt.Errorf("%w %s: there is no title", ErrSyntax, name)
+		return nil, fmt.Errorf("%w %s: missing `title` line", ErrSyntax, name)
 	}
 	if err := p.checkQuestions(); err != nil {
 		return nil, fmt.Errorf("%w %s: %w", ErrSyntax, name, err)
@@ -117,13 +117,13 @@ func (p *parser) parseLine(n int, text string) error {
 		return err
 	}
 	if p.count++; p.count > maxSteps {
-		return fmt.Errorf("more than %d steps", maxSteps)
+		return fmt.Errorf("the scenario has more than %d steps: split it into several files", maxSteps)
 	}
 	st := step{n, text, a}
 	switch a.(type) {
 	case *repeatAction, *meanwhileAction, *taskAction:
 		if len(p.blocks) == 4 {
-			return errors.New("blocks are nested too deep")
+			return errors.New("blocks are nested more than 4 levels deep")
 		}
 		p.blocks = append(p.blocks, &block{open: st})
 		return nil
@@ -145,7 +145,7 @@ func (p *parser) add(st step) {
 // endBlock closes the innermost open block and adds it to its parent as one step.
 func (p *parser) endBlock() error {
 	if len(p.blocks) == 0 {
-		return errors.New("end of nothing")
+		return errors.New("`end` without an open repeat, meanwhile or you block")
 	}
 	b := p.blocks[len(p.blocks)-1]
 	p.blocks = p.blocks[:len(p.blocks)-1]
@@ -156,7 +156,7 @@ func (p *parser) endBlock() error {
 		a.steps = b.steps
 	case *taskAction:
 		if a.steps = b.steps; len(a.steps) == 0 {
-			return errors.New("say how it is done, one step a line, before the end")
+			return errors.New("empty `you` block: list the steps that solve the task before `end`")
 		}
 	}
 	p.add(b.open)
@@ -176,24 +176,24 @@ func (p *parser) parseHeader(verb, rest string) (handled bool, err error) {
 	case "regions":
 		p.s.Regions = strings.Fields(rest)
 		if len(p.s.Regions) == 0 || len(p.s.Regions) > 8 {
-			return true, fmt.Errorf("a scenario has one to eight Regions")
+			return true, fmt.Errorf("`regions` must list 1 to 8 Regions")
 		}
 	case "nodes":
 		p.s.Nodes, err = strconv.Atoi(rest)
 		if err != nil || p.s.Nodes < 1 || p.s.Nodes > 7 {
-			return true, fmt.Errorf("%q is no number of nodes from 1 to 7", rest)
+			return true, fmt.Errorf("invalid node count %q: must be 1 to 7", rest)
 		}
 	case "not":
 		name, reason, ok := strings.Cut(strings.TrimPrefix(rest, "in "), ": ")
 		if !ok || !slices.Contains([]string{"sim", "inprocess", "cluster"}, name) {
-			return true, errors.New("write: not in sim|inprocess|cluster: REASON")
+			return true, errors.New("usage: not in sim|inprocess|cluster: REASON")
 		}
 		p.s.Not[name] = reason
 	default:
 		return false, nil
 	}
 	if p.count > 0 && err == nil {
-		err = fmt.Errorf("%s comes before the first step", verb)
+		err = fmt.Errorf("%s must appear before the first step", verb)
 	}
 	return true, err
 }
@@ -217,12 +217,12 @@ func (p *parser) parseAction(verb string, words []string) (action, error) {
 		return &wipeAction{}, expectWords(words, "broker")
 	case "kill", "start", "pause", "resume":
 		if len(words) != 1 {
-			return nil, fmt.Errorf("write: %s NODE|REGION|REGION/leader", verb)
+			return nil, fmt.Errorf("usage: %s NODE|REGION|REGION/leader", verb)
 		}
 		return &processAction{world.Act(verb), words[0]}, p.checkPlace(words[0])
 	case "clock":
 		if len(words) != 2 || words[0] != "advance" {
-			return nil, errors.New("write: clock advance 30d")
+			return nil, errors.New("usage: clock advance 30d")
 		}
 		d, err := parseDuration(words[1])
 		return &advanceAction{d}, err
@@ -240,11 +240,11 @@ func (p *parser) parseAction(verb string, words []string) (action, error) {
 		return p.parsePoll(verb, words)
 	case "repeat":
 		if len(words) != 1 {
-			return nil, errors.New("write: repeat 5")
+			return nil, errors.New("usage: repeat COUNT")
 		}
 		n, err := strconv.Atoi(words[0])
 		if err != nil || n < 1 || n > maxRepeat {
-			return nil, fmt.Errorf("%q is no number from 1 to %d", words[0], maxRepeat)
+			return nil, fmt.Errorf("invalid count %q: must be 1 to %d", words[0], maxRepeat)
 		}
 		return &repeatAction{times: n}, nil
 	case "meanwhile":
@@ -258,7 +258,7 @@ func (p *parser) parseAction(verb string, words []string) (action, error) {
 // expectWords returns an error unless words equals want.
 func expectWords(words []string, want ...string) error {
 	if !slices.Equal(words, want) {
-		return fmt.Errorf("%q is not %q", strings.Join(words, " "), strings.Join(want, " "))
+		return fmt.Errorf("unexpected words %q: expected %q", strings.Join(words, " "), strings.Join(want, " "))
 	}
 	return nil
 }
@@ -270,7 +270,7 @@ func (p *parser) checkPlace(name string) error {
 		return language.Unknown("Region", region, p.s.Regions)
 	}
 	if i, err := strconv.Atoi(node); ok && node != "leader" && (err != nil || i < 1 || i > p.s.Nodes) {
-		return fmt.Errorf("%s has nodes 1 to %d and a leader, no %q (write `nodes N` for more)", region, p.s.Nodes, node)
+		return fmt.Errorf("%s has %d node(s), so node %q is invalid: use a node number or `leader`, or raise `nodes N`", region, p.s.Nodes, node)
 	}
 	return nil
 }
@@ -278,7 +278,7 @@ func (p *parser) checkPlace(name string) error {
 // checkVariable returns an error unless an earlier line defines the variable.
 func (p *parser) checkVariable(name string) error {
 	if !strings.HasPrefix(name, "$") || len(name) < 2 {
-		return fmt.Errorf("%q is no variable such as $key", name)
+		return fmt.Errorf("invalid variable %q: expected a name such as $key", name)
 	}
 	if !p.vars[name] {
 		known := make([]string, 0, len(p.vars))
@@ -312,7 +312,7 @@ func (p *parser) parseFault(verb string, words []string) (action, error) {
 		want = 2
 	}
 	if len(words) != want {
-		return nil, fmt.Errorf("write: partition A B, delay A B 2s, drop A B 0.3 or flap A B 5; with A -> B for one direction")
+		return nil, fmt.Errorf("usage: partition A B, delay A B 2s, drop A B 0.3 or flap A B 5; use A -> B for one direction")
 	}
 	f.From, f.To = words[0], words[1]
 	if err := errors.Join(p.checkPlace(f.From), p.checkPlace(f.To)); err != nil {
@@ -324,13 +324,13 @@ func (p *parser) parseFault(verb string, words []string) (action, error) {
 		f.Latency, err = parseDuration(words[2])
 	case "drop":
 		if f.P, err = strconv.ParseFloat(words[2], 64); err != nil || !(f.P > 0 && f.P <= 1) {
-			err = fmt.Errorf("%q is no probability above 0 and at most 1", words[2])
+			err = fmt.Errorf("invalid probability %q: must be greater than 0 and at most 1", words[2])
 		}
 	case "flap":
 		f.Kind = world.Partition
 		n, bad := strconv.Atoi(words[2])
 		if bad != nil || n < 1 || n > maxRepeat {
-			return nil, fmt.Errorf("%q is no number from 1 to %d", words[2], maxRepeat)
+			return nil, fmt.Errorf("invalid count %q: must be 1 to %d", words[2], maxRepeat)
 		}
 		return &flapAction{f, n}, nil
 	}
@@ -344,7 +344,7 @@ func (p *parser) parseHeal(words []string) (action, error) {
 	case 2:
 		return &healAction{words[0], words[1]}, errors.Join(p.checkPlace(words[0]), p.checkPlace(words[1]))
 	}
-	return nil, errors.New("write: heal, or heal A B")
+	return nil, errors.New("usage: heal, or heal A B")
 }
 
 // parsePoll parses "wait until CONDITION [within DURATION]", "check CONDITION" or "hold DURATION
@@ -368,7 +368,7 @@ func (p *parser) parsePoll(verb string, words []string) (action, error) {
 		words = words[1:]
 	case verb == "check" && len(words) > 0:
 	default:
-		return nil, errors.New("write: wait until CONDITION [within 30s], check CONDITION, or hold 5s CONDITION")
+		return nil, errors.New("usage: wait until CONDITION [within 30s], check CONDITION, or hold 5s CONDITION")
 	}
 	l.condition, err = p.parseCondition(words)
 	return l, err
@@ -381,7 +381,7 @@ const defaultWaitTimeout = 30 * time.Second
 func (p *parser) parseMeanwhile(words []string) (action, error) {
 	at := slices.Index(words, "in")
 	if len(words) < 4 || words[0] != "decrypt" || at < 2 || at == len(words)-1 {
-		return nil, errors.New("write: meanwhile decrypt $ciphertext in REGION")
+		return nil, errors.New("usage: meanwhile decrypt $ciphertext in REGION")
 	}
 	m := &meanwhileAction{ciphertexts: words[1:at], places: words[at+1:]}
 	for _, v := range m.ciphertexts {

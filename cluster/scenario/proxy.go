@@ -34,7 +34,7 @@ func (p *proxyAction) run(ctx context.Context, r *runner) error {
 // parseProxy parses "proxy HOST" followed by "accepts $credential", "works", "fails FAULT", "takes
 // DURATION", "disables KEY" or "enables KEY".
 func (p *parser) parseProxy(words []string) (action, error) {
-	errUsage := errors.New("write: proxy HOST accepts $credential, proxy HOST works, proxy HOST fails FAULT, proxy HOST takes 1m, or proxy HOST disables|enables KEY")
+	errUsage := errors.New("usage: proxy HOST accepts $credential, proxy HOST works, proxy HOST fails FAULT, proxy HOST takes 1m, or proxy HOST disables|enables KEY")
 	if len(words) < 2 || strings.HasPrefix(words[0], "$") {
 		return nil, errUsage
 	}

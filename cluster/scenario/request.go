@@ -30,7 +30,7 @@ type capture struct{ name, path string }
 // parseRequest parses "REGION OPERATION Field=value... [as ACCOUNT] [with LEVEL]".
 func (p *parser) parseRequest(words []string) (action, error) {
 	if len(words) < 2 {
-		return nil, errors.New("write: in REGION OPERATION Field=value ... [as ACCOUNT] [with LEVEL]")
+		return nil, errors.New("usage: in REGION OPERATION Field=value ... [as ACCOUNT] [with LEVEL]")
 	}
 	c := &requestAction{place: words[0], operation: words[1], input: map[string]any{}}
 	if err := p.checkPlace(c.place); err != nil {
@@ -49,7 +49,7 @@ func (p *parser) parseRequest(words []string) (action, error) {
 		case len(words) > 1 && words[0] == "with":
 			c.consistency = words[1]
 		default:
-			return nil, fmt.Errorf("%q is not one of Field=value, as ACCOUNT (12 digits), with LEVEL", words[0])
+			return nil, fmt.Errorf("unexpected word %q: expected Field=value, as ACCOUNT (12 digits) or with LEVEL", words[0])
 		}
 	}
 }
@@ -61,7 +61,7 @@ func (p *parser) parseResponseClause(verb string, words []string) error {
 		steps = p.blocks[len(p.blocks)-1].steps
 	}
 	if len(steps) == 0 {
-		return fmt.Errorf("%s belongs to a call, and no call precedes it", verb)
+		return fmt.Errorf("%s must follow a request such as `in REGION OPERATION`", verb)
 	}
 	last := steps[len(steps)-1]
 	var c *requestAction
@@ -73,7 +73,7 @@ func (p *parser) parseResponseClause(verb string, words []string) error {
 	case *importAction:
 		c = &a.requestAction
 	default:
-		return fmt.Errorf("%s belongs to a call, and %q is not one", verb, last.text)
+		return fmt.Errorf("%s must follow a request, but the previous step is %q", verb, last.text)
 	}
 	if verb == "save" {
 		name, path, err := language.Saving(words)
@@ -123,7 +123,7 @@ func (c *requestAction) send(ctx context.Context, r *runner, req world.Call) err
 	}
 	if r.loseNext {
 		r.loseNext = false
-		a = world.Answer{Code: world.Unavailable, Text: "the answer was lost"}
+		a = world.Answer{Code: world.Unavailable, Text: "the response was dropped by `lose the next answer`"}
 	}
 	return c.checkResponse(r, req, a)
 }
@@ -137,7 +137,7 @@ func (c *requestAction) checkResponse(r *runner, req world.Call, a world.Answer)
 	var out any
 	if len(a.Output) > 0 {
 		if err := json.Unmarshal(a.Output, &out); err != nil {
-			return fmt.Errorf("the answer of %s is no JSON: %w", req.Operation, err)
+			return fmt.Errorf("decode the %s response as JSON: %w", req.Operation, err)
 		}
 	}
 	for _, e := range c.expected {
@@ -148,7 +148,7 @@ func (c *requestAction) checkResponse(r *runner, req world.Call, a world.Answer)
 	for _, s := range c.captures {
 		v, ok := language.At(out, s.path)
 		if !ok {
-			return &mismatchError{want: s.path + " in the answer" + typo.Hint(s.path, language.Paths(out, "")), got: language.Show(out, r.vars)}
+			return &mismatchError{want: s.path + " in the response" + typo.Hint(s.path, language.Paths(out, "")), got: language.Show(out, r.vars)}
 		}
 		r.save(s, v, req, out)
 	}
@@ -189,7 +189,7 @@ type retryAction struct{ requestAction }
 
 func (a *retryAction) run(ctx context.Context, r *runner) error {
 	if r.last.Operation == "" {
-		return errors.New("there is no call to repeat")
+		return errors.New("`again` has no earlier request to retry")
 	}
 	return a.send(ctx, r, r.last)
 }

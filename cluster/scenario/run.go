@@ -92,7 +92,7 @@ type runner struct {
 }
 
 // errStop aborts a run after a step's failure has been recorded in the report.
-var errStop = errors.New("the scenario ended")
+var errStop = errors.New("scenario aborted after a failed step")
 
 // Run executes a scenario on backend w and prints each step's result to out.
 func Run(ctx context.Context, s *Scenario, w world.World, out io.Writer) Report {
@@ -160,10 +160,10 @@ func Unable(s *Scenario, w world.World) string {
 	}
 	for _, region := range s.Regions {
 		if len(w.Nodes(region)) == 0 {
-			return "there is no Region " + region
+			return "the cluster has no Region " + region
 		}
 		if n := len(w.Nodes(region)); n < s.Nodes {
-			return fmt.Sprintf("%s has too few nodes: %d, and the scenario needs %d; `meridian add %s` makes one more", region, n, s.Nodes, region)
+			return fmt.Sprintf("%s has %d node(s), but the scenario needs %d: run `meridian add %s` to add one", region, n, s.Nodes, region)
 		}
 	}
 	for _, f := range s.Needs() {
@@ -197,7 +197,7 @@ func (r *runner) runSteps(ctx context.Context, steps []step) error {
 			}
 			r.report.Reason = fmt.Sprintf("at line %d", st.line)
 		case err != nil && ctx.Err() != nil:
-			err = errors.New("it was stopped here")
+			err = errors.New("interrupted during this step")
 			r.report.Verdict, r.report.Reason = Stopped, fmt.Sprintf("at line %d", st.line)
 		case err != nil:
 			r.report.Verdict, r.report.Reason = Broken, fmt.Sprintf("at line %d: %v", st.line, err)

@@ -48,12 +48,12 @@ func TestUnmetExpectationFails(t *testing.T) {
 		{withCiphertext + "check $c fails in us-east-1", scenario.Failed, 6, "decrypts"},
 		{withCiphertext + "check $c decrypts in eu-west-1", scenario.Failed, 6, "AccessDeniedException"},
 		{withCiphertext + "check $c fails in eu-west-1 DisabledException", scenario.Failed, 6, "AccessDeniedException"},
-		{withCiphertext + "meanwhile decrypt $c in us-east-1\nin us-east-1 DisableKey KeyId=$k\nend", scenario.Failed, 6, "failed, the first: $c in us-east-1"},
+		{withCiphertext + "meanwhile decrypt $c in us-east-1\nin us-east-1 DisableKey KeyId=$k\nend", scenario.Failed, 6, "failed; first failure: $c in us-east-1"},
 		{withKey + "check losing us-east-1 costs nothing of $k", scenario.Failed, 4, "no other Region can use the key"},
-		{withKey + "check losing eu-west-1 costs nothing of $k", scenario.Failed, 4, "eu-west-1 does not say what it knows of $k"},
-		{withKey + "check eu-west-1 is behind us-east-1 in $k", scenario.Failed, 4, "us-east-1 has nothing to tell eu-west-1"},
-		{withKey + "fence eu-west-1", scenario.Failed, 4, "node eu-west-1/1 of eu-west-1 answers"},
-		{withKey + "kill eu-west-1\nfence eu-west-1 is refused", scenario.Failed, 5, "it was done"},
+		{withKey + "check losing eu-west-1 costs nothing of $k", scenario.Failed, 4, "eu-west-1 reported no state for key $k"},
+		{withKey + "check eu-west-1 is behind us-east-1 in $k", scenario.Failed, 4, "us-east-1 does not replicate to eu-west-1"},
+		{withKey + "fence eu-west-1", scenario.Failed, 4, "node eu-west-1/1 of eu-west-1 is running"},
+		{withKey + "kill eu-west-1\nfence eu-west-1 is refused", scenario.Failed, 5, "the command succeeded"},
 		{withKey + "force-promote $k in us-east-1", scenario.Failed, 4, "the key is the primary"},
 		{withKey + "you \"Look\" until us-east-1 $k is Enabled\nheal\nend", scenario.Failed, 4, "$k in us-east-1 is Enabled"},
 		{withKey + "you \"Do it\" until us-east-1 $k is Disabled\nheal\nend", scenario.Late, 4, "$k in us-east-1 is Enabled"},
@@ -106,7 +106,7 @@ func TestInvariantViolationsAreDetected(t *testing.T) {
 				*a = world.Answer{Code: "InvalidCiphertextException"}
 			}
 		}},
-		{"decrypts to something else", "something else", func(c world.Call, a *world.Answer) {
+		{"wrong plaintext", "wrong plaintext", func(c world.Call, a *world.Answer) {
 			if c.Operation == "Decrypt" {
 				a.Output = json.RawMessage(`{"Plaintext":"AAAA"}`)
 			}
@@ -140,9 +140,9 @@ func TestUnsupportedScenarioIsSkipped(t *testing.T) {
 		withKey + "force-promote $k in us-east-1":              "promote without the old primary's consent",
 		withKey + "wipe broker":                                "wipe the broker",
 		withKey + "proxy xks.example.com works":                "run a proxy of an external key manager",
-		"not in sim: it is told differently there\n" + withKey: "it is told differently there",
-		"regions us-east-1 sa-east-1\n" + withKey:              "there is no Region sa-east-1",
-		"regions us-east-1\nnodes 5\n" + withKey:               "has too few nodes: 2, and the scenario needs 5; `meridian add us-east-1` makes one more",
+		"not in sim: needs real processes\n" + withKey:         "needs real processes",
+		"regions us-east-1 sa-east-1\n" + withKey:              "the cluster has no Region sa-east-1",
+		"regions us-east-1\nnodes 5\n" + withKey:               "has 2 node(s), but the scenario needs 5: run `meridian add us-east-1` to add one",
 	} {
 		s, err := scenario.Parse("test", text)
 		if err != nil {
@@ -163,7 +163,7 @@ func TestUnsupportedScenarioIsSkipped(t *testing.T) {
 type failingBackend struct{ world.World }
 
 func (failingBackend) Call(context.Context, world.Call) (world.Answer, error) {
-	return world.Answer{}, errors.New("the world ended")
+	return world.Answer{}, errors.New("injected backend failure")
 }
 
 // TestBackendErrorIsBroken checks that a backend error gives the verdict Broken rather than Passed
@@ -174,7 +174,7 @@ func TestBackendErrorIsBroken(t *testing.T) {
 		t.Fatal(err)
 	}
 	report := scenario.Run(t.Context(), s, failingBackend{simulated(t, s, 1)}, &bytes.Buffer{})
-	if report.Verdict != scenario.Broken || !strings.Contains(report.Reason, "the world ended") {
+	if report.Verdict != scenario.Broken || !strings.Contains(report.Reason, "injected backend failure") {
 		t.Errorf("%+v", report)
 	}
 }

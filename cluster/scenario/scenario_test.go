@@ -52,14 +52,14 @@ func simulated(t *testing.T, s *scenario.Scenario, seed uint64) world.World {
 func TestLibraryMetadata(t *testing.T) {
 	all := library(t)
 	if len(all) < 30 {
-		t.Errorf("%d scenarios", len(all))
+		t.Errorf("got %d scenarios, want at least 30", len(all))
 	}
 	for _, s := range all {
 		if s.Title == "" || !strings.HasSuffix(s.Teaches, ".") || !strings.Contains(s.AWS, ": ") {
 			t.Errorf("%s: title %q, teaches %q, aws %q", s.Name, s.Title, s.Teaches, s.AWS)
 		}
 		if !slices.ContainsFunc(s.Parts(), func(p scenario.Part) bool { return p.Yours }) {
-			t.Errorf("%s has no task for its audience", s.Name)
+			t.Errorf("%s has no task for the viewer", s.Name)
 		}
 	}
 }
@@ -74,21 +74,21 @@ func TestLessons(t *testing.T) {
 		}
 		parts, asks := s.Parts(), 0
 		if len(parts) > 8 {
-			t.Errorf("%s has %d steps", name, len(parts))
+			t.Errorf("%s has %d pages, want at most 8", name, len(parts))
 		}
 		for i, p := range parts {
 			if n := len(strings.Fields(p.Says)); n > 15 || p.Next == "" {
-				t.Errorf("%s: %q has %d words, and %q leads to it", name, p.Says, n, p.Next)
+				t.Errorf("%s: page %q has %d words and button label %q, want at most 15 words and a label", name, p.Says, n, p.Next)
 			}
 			if len(p.Answers) > 0 {
 				asks++
 			}
 			if !p.Yours && len(p.Answers) == 0 && (len(p.Look) == 0 || i > 0 && len(p.Commands) == 0) {
-				t.Errorf("%s: nothing is done or lit at %q", name, p.Says)
+				t.Errorf("%s: page %q has no command or nothing to highlight", name, p.Says)
 			}
 		}
 		if asks != 1 {
-			t.Errorf("%s has %d questions", name, asks)
+			t.Errorf("%s has %d questions, want 1", name, asks)
 		}
 	}
 }
@@ -131,7 +131,7 @@ func TestCloseKeepsManualFaults(t *testing.T) {
 			t.Fatal(err)
 		}
 		if left, err := c.Client().Faults(); err != nil || len(left) != 1 || left[0].B != "eu-west-1" {
-			t.Errorf("in force: %v, %v", left, err)
+			t.Errorf("active faults = %v (error %v), want only the manual partition", left, err)
 		}
 	})
 }
@@ -182,12 +182,12 @@ func TestSeedDeterminesMessageLoss(t *testing.T) {
 			}
 		}
 		if first.String() != again.String() {
-			t.Errorf("seed %d does not repeat itself:\n%s\n%s", seed, &first, &again)
+			t.Errorf("seed %d produced two different transcripts:\n%s\n%s", seed, &first, &again)
 		}
 		transcripts[first.String()] = true
 	}
 	if len(transcripts) < 2 {
-		t.Error("ten seeds have the same fate")
+		t.Error("all ten seeds produced the same transcript")
 	}
 }
 

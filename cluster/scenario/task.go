@@ -23,7 +23,7 @@ const taskPollInterval = 500 * time.Millisecond
 // parseTask parses `you "TEXT" until CONDITION`.
 func (p *parser) parseTask(words []string) (action, error) {
 	if len(words) < 3 || words[1] != "until" {
-		return nil, errors.New(`write: you "Heal the link" until CONDITION`)
+		return nil, errors.New(`usage: you "Heal the link" until CONDITION`)
 	}
 	c, err := p.parseCondition(words[2:])
 	return &taskAction{text: language.Unquote(words[0]), until: c}, err
@@ -34,7 +34,7 @@ func (t *taskAction) needs() []world.Feature { return needsOf(t.steps) }
 func (t *taskAction) run(ctx context.Context, r *runner) error {
 	ok, got, err := t.until.holds(ctx, r)
 	if _, test := r.audience.(noAudience); test && ok {
-		return &mismatchError{want: "something left to do", got: got}
+		return &mismatchError{want: "the task's condition to be false before its steps run", got: got}
 	}
 	for ; !ok && err == nil && !r.audience.Helped(); ok, _, err = t.until.holds(ctx, r) {
 		if err := r.sleep(ctx, taskPollInterval); err != nil {

@@ -19,12 +19,12 @@ func TestVariableInterpolation(t *testing.T) {
 		`{"Resource":"$key.arn/x"`: `{"Resource":"arn:key/1234/x"`,
 	} {
 		if got := language.Resolve(text, vars); got != want {
-			t.Errorf("%s became %v, want %v", text, got, want)
+			t.Errorf("Resolve(%s) = %v, want %v", text, got, want)
 		}
 	}
 	named := language.Variables(map[string]any{"a": []any{"$key.arn/$k"}})
 	if !slices.Equal(named, []string{"$key", "$k"}) {
-		t.Errorf("variables %v", named)
+		t.Errorf("Variables = %v, want [$key $k]", named)
 	}
 }
 
@@ -43,12 +43,12 @@ func TestEllipsisWildcard(t *testing.T) {
 		{"", "…", true},
 	} {
 		if got := language.Like(c.text, c.want); got != c.like {
-			t.Errorf("%q like %q: %v", c.text, c.want, got)
+			t.Errorf("wildcard match of %q against %q = %v", c.text, c.want, got)
 		}
 	}
 	got := map[string]any{"Tags": []any{map[string]any{"TagKey": "team"}}}
 	if !language.Equal(got, map[string]any{"Tags": []any{map[string]any{"TagKey": "t…"}}}) {
-		t.Error("an … inside a list")
+		t.Error("Equal did not apply the … wildcard inside a list")
 	}
 }
 
@@ -56,10 +56,10 @@ func TestPathLength(t *testing.T) {
 	response := map[string]any{"Tags": []any{1.0, 2.0}, "Mac": "AAAA", "Name": "?"}
 	for path, want := range map[string]any{"Tags.#": 2.0, "Mac.#": 3.0} {
 		if got, _ := language.At(response, path); got != want {
-			t.Errorf("%s is %v", path, got)
+			t.Errorf("At(%s) = %v", path, got)
 		}
 	}
 	if got, ok := language.At(response, "Name.#"); ok {
-		t.Errorf("a text that is no blob has %v bytes", got)
+		t.Errorf("At returned length %v for a string that is not base64", got)
 	}
 }

@@ -17,7 +17,7 @@ func WrapMaterial(public []byte, name string) ([]byte, error) {
 	}
 	key, ok := parsed.(*rsa.PublicKey)
 	if !ok {
-		return nil, fmt.Errorf("the wrapping key is a %T", parsed)
+		return nil, fmt.Errorf("the wrapping key has type %T, want an RSA public key", parsed)
 	}
 	material := sha256.Sum256([]byte("material " + name))
 	return rsa.EncryptOAEP(sha256.New(), rand.Reader, key, material[:], nil)

@@ -35,7 +35,7 @@ func Split(line string) ([]string, error) {
 		word.WriteRune(r)
 	}
 	if quoted || depth != 0 {
-		return nil, fmt.Errorf("a quote or a bracket is not closed")
+		return nil, fmt.Errorf("unbalanced quote or bracket")
 	}
 	if word.Len() > 0 {
 		words = append(words, word.String())
@@ -49,5 +49,5 @@ func Unknown(kind, word string, known []string) error {
 	if near := typo.Nearest(word, known); near != "" {
 		return fmt.Errorf("unknown %s %q; did you mean %q?", kind, word, near)
 	}
-	return fmt.Errorf("unknown %s %q; known are %s", kind, word, strings.Join(known, ", "))
+	return fmt.Errorf("unknown %s %q; valid values: %s", kind, word, strings.Join(known, ", "))
 }

@@ -51,7 +51,7 @@ func IsVariable(word string) bool {
 // ParseSave parses the words after "save", which have the form "$name = PATH".
 func Saving(words []string) (name, path string, err error) {
 	if len(words) != 3 || words[1] != "=" || !IsVariable(words[0]) {
-		return "", "", errors.New("write: save $name = Path.In.Answer")
+		return "", "", errors.New("usage: save $name = Path.In.Response")
 	}
 	return words[0], words[2], nil
 }

@@ -132,7 +132,7 @@ func (p *Player) Play(ctx context.Context, s *scenario.Scenario, open func() (wo
 		return err
 	}
 	if reason := scenario.Unable(s, w); reason != "" {
-		return errors.Join(errors.New("this story cannot be played here: "+reason), w.Close())
+		return errors.Join(errors.New("this scenario cannot run on this cluster: "+reason), w.Close())
 	}
 	ctx, p.stop = context.WithCancel(ctx)
 	p.done = make(chan struct{})
@@ -173,7 +173,7 @@ func (p *Player) run(ctx context.Context, s *scenario.Scenario, w world.World) {
 	p.update(func(l *Lesson) {
 		l.Playing, l.Waits, l.Verdict, l.Reason = false, false, r.Verdict, r.Reason
 		if err != nil {
-			l.Reason += "; what it broke is not mended: " + err.Error()
+			l.Reason += "; failed to remove the scenario's injected faults: " + err.Error()
 		}
 	})
 }

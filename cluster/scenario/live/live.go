@@ -89,10 +89,10 @@ func (w *World) Nodes(region string) (names []string) {
 // Can implements world.World.
 func (w *World) Can(f world.Feature) error {
 	if f == world.Fencing && !w.fencing {
-		return fmt.Errorf("%w %s: this would concern every key of the cluster, for ever; --fencing allows it", world.ErrUnable, f)
+		return fmt.Errorf("%w %s: fencing permanently affects every key in the cluster; pass --fencing to allow it", world.ErrUnable, f)
 	}
 	if p, _ := process.Supervisor(w.c.Dir).Find(); p.Shared && f == world.Pauses {
-		return fmt.Errorf("%w %s: all run in one process; `meridian up` gives each its own", world.ErrUnable, f)
+		return fmt.Errorf("%w %s: all nodes share one process; use `meridian up` to run each node in its own process", world.ErrUnable, f)
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error
 	case world.Resume:
 		return w.c.Resume(ctx, nodes...)
 	}
-	return fmt.Errorf("there is no way to %s a node", act)
+	return fmt.Errorf("unsupported node operation %s", act)
 }
 
 // Advance implements world.World.
@@ -175,7 +175,7 @@ func (w *World) Proxy(_ context.Context, host string, change func(*xksproxy.Sett
 func (w *World) Owed(ctx context.Context, region string) (pending int, err error) {
 	lags, unreachable := w.c.Client().Lag(ctx)
 	if slices.Contains(unreachable, region) {
-		return 0, fmt.Errorf("%s has no leader that answers", region)
+		return 0, fmt.Errorf("Region %s has no reachable leader", region)
 	}
 	for _, l := range lags {
 		if l.From != region {

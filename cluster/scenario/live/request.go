@@ -19,7 +19,7 @@ func (w *World) Call(ctx context.Context, c world.Call) (world.Answer, error) {
 	if c.Node != "" {
 		n, ok := w.file.Node(c.Node)
 		if !ok {
-			return world.Answer{}, fmt.Errorf("there is no node %q", c.Node)
+			return world.Answer{}, fmt.Errorf("unknown node %q", c.Node)
 		}
 		addr = n.KMS
 	}

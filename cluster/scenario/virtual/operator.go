@@ -17,7 +17,7 @@ import (
 func (w *World) FenceLost(ctx context.Context, region string, force bool) error {
 	lost := w.region(region)
 	if lost == nil {
-		return fmt.Errorf("there is no Region %q", region)
+		return fmt.Errorf("unknown Region %q", region)
 	}
 	if err := lost.checkDown(force); err != nil {
 		return err
@@ -36,7 +36,7 @@ func (w *World) FenceLost(ctx context.Context, region string, force bool) error 
 func (w *World) ForcePromote(ctx context.Context, account, key, region string, force bool) error {
 	s := w.region(region)
 	if s == nil || s.leader() == nil {
-		return fmt.Errorf("%q is no Region with a leader", region)
+		return fmt.Errorf("Region %q does not exist or has no leader", region)
 	}
 	ref := keyengine.Ref{Account: account, KeyID: key}
 	if old := w.region(s.leader().family(ref).Shared.Primary); old != nil && old != s {
@@ -53,7 +53,7 @@ func (w *World) ForcePromote(ctx context.Context, account, key, region string, f
 func (s *simRegion) checkDown(force bool) error {
 	for _, n := range s.nodes {
 		if !force && !n.inactive() {
-			return &world.Refusal{Reason: fmt.Sprintf("node %s of %s answers: that Region is not lost", n.name, s.name)}
+			return &world.Refusal{Reason: fmt.Sprintf("node %s of %s is running, so the Region is not lost", n.name, s.name)}
 		}
 	}
 	return nil

@@ -225,10 +225,10 @@ func (w *World) resolveTarget(target string) ([]*node, error) {
 		if l := s.leader(); l != nil {
 			return []*node{l}, nil
 		}
-		return nil, fmt.Errorf("%s has no leader now", s.name)
+		return nil, fmt.Errorf("Region %s has no leader", s.name)
 	}
 	if nodes := w.nodesIn(target); len(nodes) > 0 {
 		return nodes, nil
 	}
-	return nil, fmt.Errorf("there is no Region or node %q", target)
+	return nil, fmt.Errorf("unknown Region or node %q", target)
 }

@@ -21,11 +21,11 @@ import (
 func (w *World) Call(ctx context.Context, c world.Call) (world.Answer, error) {
 	s := w.region(c.Region)
 	if s == nil {
-		return world.Answer{}, fmt.Errorf("there is no Region %q", c.Region)
+		return world.Answer{}, fmt.Errorf("unknown Region %q", c.Region)
 	}
 	n := s.pickNode(c.Node)
 	if n == nil {
-		return world.Answer{Code: world.Unavailable, Text: "no node of " + c.Region + " takes calls now"}, nil
+		return world.Answer{Code: world.Unavailable, Text: "no node of " + c.Region + " is available"}, nil
 	}
 	r, err := w.Signed(ctx, s.rootSigner(c.Account), c.Operation, c.Input, "Amz-Sdk-Invocation-Id", c.Invocation, awsjson.ConsistencyHeader, c.Consistency, "User-Agent", c.Agent)
 	if err != nil {
@@ -63,11 +63,11 @@ func (w *World) Send(r *http.Request) (*http.Response, error) {
 	region := sigv4.ScopeRegion(r)
 	s := w.region(region)
 	if s == nil {
-		return nil, fmt.Errorf("there is no Region %q", region)
+		return nil, fmt.Errorf("unknown Region %q", region)
 	}
 	n := s.pickNode("")
 	if n == nil {
-		return nil, fmt.Errorf("no node of %s takes calls now", region)
+		return nil, fmt.Errorf("no node of %s is available", region)
 	}
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -97,7 +97,7 @@ func (s *simRegion) pickNode(name string) (found *node) {
 // peers implements region.Peers with direct calls to the other simulated nodes of a Region.
 type peers struct{ *node }
 
-var errUnreachable = errors.New("the node does not answer")
+var errUnreachable = errors.New("node is unreachable")
 
 // lookup returns the node with a memlog address (n1, n2, ...), or errUnreachable if the caller
 // cannot reach it.

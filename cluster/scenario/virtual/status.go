@@ -49,7 +49,7 @@ func (w *World) Status(context.Context) (view.Status, error) {
 // always zero, because simulated requests take no time.
 func (w *World) Serves(_ context.Context, region string) (time.Duration, error) {
 	if s := w.region(region); s == nil || s.leader() == nil {
-		return 0, errors.New("no node leads " + region)
+		return 0, errors.New("no leader in Region " + region)
 	}
 	return 0, nil
 }

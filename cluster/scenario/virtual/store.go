@@ -29,7 +29,7 @@ type store struct {
 }
 
 // errPastCutoff stops a historical replay at the first record after the requested point.
-var errPastCutoff = errors.New("a later record")
+var errPastCutoff = errors.New("log record is after the requested point")
 
 var (
 	_ region.Store          = (*store)(nil)
@@ -111,7 +111,7 @@ func (s *store) Applied() eventlog.Position { return s.applied }
 // could apply the record.
 func (s *store) WaitApplied(_ context.Context, seq uint64) error {
 	if s.applied.Seq < seq {
-		return fmt.Errorf("record %d is not applied: this node has %d", seq, s.applied.Seq)
+		return fmt.Errorf("log record %d is not applied: this node has applied up to %d", seq, s.applied.Seq)
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (s *store) Life() uint64 { return 1 }
 // Born implements region.Store.
 func (s *store) Born() int64 { return s.createdAt }
 
-var errNoSnapshots = errors.New("a state in memory has no snapshots")
+var errNoSnapshots = errors.New("the in-memory store does not support snapshots")
 
 // Snapshot implements eventlog.StateMachine.
 func (s *store) Snapshot() (eventlog.Snapshot, error) { return nil, errNoSnapshots }

@@ -95,7 +95,7 @@ func New(o Options) (*World, error) {
 	for _, name := range o.Regions {
 		ring, err := keyring.New(clusterID, name, rand.Reader)
 		if err != nil {
-			return nil, fmt.Errorf("make Region %s: %w", name, err)
+			return nil, fmt.Errorf("create Region %s: %w", name, err)
 		}
 		s := newSimRegion(w, name, ring)
 		w.regions = append(w.regions, s)
@@ -230,7 +230,7 @@ func (w *World) region(region string) *simRegion {
 func (w *World) Fault(_ context.Context, f world.Fault) error {
 	for _, place := range []string{f.From, f.To} {
 		if len(w.nodesIn(place)) == 0 {
-			return fmt.Errorf("there is no Region or node %q", place)
+			return fmt.Errorf("unknown Region or node %q", place)
 		}
 	}
 	w.faults = append(w.faults, f)

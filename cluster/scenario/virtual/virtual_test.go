@@ -95,7 +95,7 @@ func (w fixture) must(err error) {
 func (w fixture) checkState(place, consistency, key, want string) {
 	w.t.Helper()
 	if got := w.state(place, consistency, key); got != want {
-		w.t.Errorf("at %v %s says %s, want %s", w.Now(), place, got, want)
+		w.t.Errorf("at %v, DescribeKey in %s returned %s, want %s", w.Now(), place, got, want)
 	}
 }
 
@@ -157,7 +157,7 @@ func TestPartitionedNodeServesStaleReads(t *testing.T) {
 	w.checkState(east+"/1", "eventual", key, "Enabled")
 	w.checkState(east+"/3", "eventual", key, "Disabled")
 	if got := w.state(east+"/1", "strong", key); got != "KMSInternalException" {
-		t.Errorf("a node without a leader says %s", got)
+		t.Errorf("strong read on an isolated node returned %s, want KMSInternalException", got)
 	}
 	w.must(w.Heal(t.Context(), "", ""))
 	w.checkState(east+"/1", "eventual", key, "Disabled")
@@ -173,14 +173,14 @@ func TestRegionNeedsQuorum(t *testing.T) {
 	w.checkState(east, "", key, "Enabled")
 	w.must(w.Act(ctx, world.Kill, east+"/leader"))
 	if got := w.state(east, "strong", key); got != "KMSInternalException" {
-		t.Errorf("a Region without a majority says %s", got)
+		t.Errorf("strong read without a quorum returned %s, want KMSInternalException", got)
 	}
 	w.must(w.Act(ctx, world.Pause, east))
 	w.checkState(east, "", key, world.Unavailable)
 	w.must(w.Act(ctx, world.Start, east))
 	w.checkState(east, "strong", key, "Enabled")
 	if err := w.Act(ctx, world.Kill, "us-west-9"); err == nil {
-		t.Error("a Region that is not there was killed")
+		t.Error("killing an unknown Region succeeded, want an error")
 	}
 }
 
@@ -214,6 +214,6 @@ func TestMeanwhileRunsOnEveryTick(t *testing.T) {
 	stop()
 	w.must(w.Pass(t.Context()))
 	if calls != 4 {
-		t.Errorf("%d calls", calls)
+		t.Errorf("callback ran %d times, want 4", calls)
 	}
 }

@@ -182,4 +182,4 @@ type Refusal struct{ Reason string }
 func (r *Refusal) Error() string { return r.Reason }
 
 // ErrUnsupported is wrapped by the errors that World.Can returns.
-var ErrUnable = errors.New("this world cannot")
+var ErrUnable = errors.New("this backend cannot")

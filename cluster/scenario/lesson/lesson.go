@@ -231,7 +231,7 @@ func (a *audience) Made(id, name string) {
 func (a *audience) Ended(step scenario.Step) {
 	a.update(func(l *Lesson) {
 		l.Steps = append(l.Steps, step)
-		if p := l.Parts[l.At]; p.Yours && p.Line == step.Line {
+		if l.At < len(l.Parts) && l.Parts[l.At].Yours && l.Parts[l.At].Line == step.Line {
 			a.requested = max(a.requested, l.At+1)
 		}
 	})

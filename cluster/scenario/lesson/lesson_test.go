@@ -43,3 +43,24 @@ func TestViewerAheadOfScenario(t *testing.T) {
 		})
 	}
 }
+
+// TestScenarioWithoutPages runs a scenario that only checks a condition and so has nothing to show.
+func TestScenarioWithoutPages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, err := scenario.Parse("test", "title t\ncheck us-east-1 answers")
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := lesson.NewPlayer(new(sync.Mutex))
+		err = p.Play(t.Context(), s, func() (world.World, error) {
+			return virtual.New(virtual.Options{Regions: s.Regions})
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if got := p.Now(); got.Verdict != scenario.Passed {
+			t.Errorf("verdict %q (%s), want passed", got.Verdict, got.Reason)
+		}
+	})
+}

@@ -14,7 +14,7 @@ func parseDuration(s string) (time.Duration, error) {
 		unit = days + "h"
 	}
 	d, err := time.ParseDuration(unit)
-	if ok {
+	if ok && d > 0 && d <= maxDuration { // larger values could overflow
 		d *= 24
 	}
 	if err != nil || d <= 0 || d > maxDuration {

@@ -106,3 +106,27 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+// TestDurationOverflow uses a number of days whose nanosecond count wraps around to 25 minutes.
+func TestDurationOverflow(t *testing.T) {
+	if _, err := scenario.Parse("test", withKey+"clock advance 213504d"); !errors.Is(err, scenario.ErrSyntax) {
+		t.Errorf("Parse returned %v, want a syntax error", err)
+	}
+}
+
+func TestTaskNarration(t *testing.T) {
+	for text, want := range map[string]string{
+		"Heal it":   "Your turn: heal it.",
+		"AWS first": "Your turn: AWS first.",
+		"Überprüfe": "Your turn: überprüfe.",
+		"":          "Your turn: .",
+	} {
+		s, err := scenario.Parse("test", "title t\nyou \""+text+"\" until converged\nheal\nend")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := s.Parts()[0].Says; got != want {
+			t.Errorf("task %q is narrated as %q, want %q", text, got, want)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
@@ -140,10 +141,12 @@ func stripSigils(places []string) []string {
 
 // lowerFirst lowercases the first letter of s, unless s starts with an acronym such as "AWS".
 func lowerFirst(s string) string {
-	if len(s) > 1 && strings.ToUpper(s[1:2]) == s[1:2] {
+	r := []rune(s)
+	if len(r) == 0 || len(r) > 1 && !unicode.IsLower(r[1]) {
 		return s
 	}
-	return strings.ToLower(s[:1]) + s[1:]
+	r[0] = unicode.ToLower(r[0])
+	return string(r)
 }
 
 // Summarize describes a Region's response to a KMS request in a few words, for display.

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -167,7 +168,7 @@ func (c *Comparison) Text(only bool) string {
 		}
 		for _, r := range c.Rows {
 			if r.Kind == kind && (r.Differ || !only) {
-				table = append(table, c.escaped(r))
+				table = append(table, c.forText(r))
 			}
 		}
 	}
@@ -181,12 +182,15 @@ func (c *Comparison) Text(only bool) string {
 	return b.String()
 }
 
-// escaped returns r with user text escaped. It reads the states again because r.Values does not
-// distinguish a newline inside a value from one between two values.
-func (c *Comparison) escaped(r Row) Row {
+// forText returns r with its display label and with user text escaped. It reads the states again
+// because r.Values does not distinguish a newline inside a value from one between two values.
+func (c *Comparison) forText(r Row) Row {
 	for _, p := range properties() {
-		if p.name != r.Name || p.user == nil {
+		if p.name != r.Name {
 			continue
+		}
+		if r.Name = cmp.Or(p.label, p.name); p.user == nil {
+			break
 		}
 		r.Values = make([]string, len(c.States))
 		for i := range c.States {

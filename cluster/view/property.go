@@ -10,7 +10,8 @@ import (
 
 // property defines one row of a key comparison. Exactly one of its accessor functions is set.
 type property struct {
-	name   string
+	name   string // in JSON output, where it is frozen
+	label  string // in text output; empty if the same as name
 	shared func(*control.SharedState) string
 	own    func(*control.OwnState) string
 	user   func(*control.OwnState) []string // user-supplied values, shown one per line
@@ -38,7 +39,7 @@ func properties() []property {
 		{name: "version", shared: func(s *shared) string { return s.Version }},
 		{name: "written by", shared: func(s *shared) string { return s.Writer }},
 		{name: "primary", shared: func(s *shared) string { return s.Primary }},
-		{name: "handing over to", shared: func(s *shared) string { return s.Handoff }},
+		{name: "handing over to", label: "handoff target", shared: func(s *shared) string { return s.Handoff }},
 		{name: "members", shared: members},
 		{name: "materials", shared: materials},
 		{name: "current", shared: func(s *shared) string { return ShortID(s.Current) }},
@@ -54,15 +55,15 @@ func properties() []property {
 		{name: "deletion", own: deletion},
 		{name: "complete", own: func(s *own) string { return textIf(s.Complete, "yes") + textIf(!s.Complete, "no") }},
 		{name: "incarnation", own: func(s *own) string { return s.Inc }},
-		{name: "status no.", own: func(s *own) string { return textIf(s.SV > 0, fmt.Sprint(s.SV)) }},
-		{name: "holds", own: func(s *own) string { return lines(s.Held, ShortID) }},
+		{name: "status no.", label: "status version", own: func(s *own) string { return textIf(s.SV > 0, fmt.Sprint(s.SV)) }},
+		{name: "holds", label: "materials held", own: func(s *own) string { return lines(s.Held, ShortID) }},
 		{name: "imported", own: func(s *own) string { return lines(s.Imports, imported) }},
-		{name: "owes", own: func(s *own) string { return lines(s.Owes, formatPending) }},
-		{name: "has heard", own: func(s *own) string { return lines(s.Knows, formatKnownStatus) }},
-		{name: "hand-over", own: func(s *own) string { return s.Handoff }},
+		{name: "owes", label: "unacknowledged", own: func(s *own) string { return lines(s.Owes, formatPending) }},
+		{name: "has heard", label: "peer status", own: func(s *own) string { return lines(s.Knows, formatKnownStatus) }},
+		{name: "hand-over", label: "handoff", own: func(s *own) string { return s.Handoff }},
 		{name: "halted", own: func(s *own) string { return s.Halted }},
-		{name: "waits to hear", own: func(s *own) string { return strings.Join(s.Awaits, "\n") }},
-		{name: "role went", own: func(s *own) string { return lines(s.Handovers, handover) }},
+		{name: "waits to hear", label: "waiting for", own: func(s *own) string { return strings.Join(s.Awaits, "\n") }},
+		{name: "role went", label: "past handoffs", own: func(s *own) string { return lines(s.Handovers, handover) }},
 		{name: "created", own: func(s *own) string { return shortTime(s.CreatedAt) }},
 		{name: "description", user: func(s *own) []string { return []string{s.Description} }},
 		{name: "policy", own: policy},

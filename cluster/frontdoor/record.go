@@ -158,8 +158,11 @@ func (r *recorder) apply(cfg recordConfig) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if cfg == r.config {
-		if r.rec != nil && r.rec.Flush() != nil {
-			r.status.Error = "cannot write the history file: see the front door's log"
+		if r.rec == nil {
+			return
+		}
+		if err := r.rec.Flush(); err != nil {
+			r.status.Error = fmt.Sprintf("cannot write the history file: %v", err)
 		}
 		return
 	}

@@ -21,8 +21,9 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Main runs this process as a part of a cluster if its command line says so, and ends it; otherwise it returns. A
-// test binary calls it first in TestMain: the cluster starts the binary again for each process.
+// Main runs the current process as a fake node, front door or supervisor and exits, if the command
+// line names one of those roles. Otherwise it returns. Call it first in TestMain, because the
+// cluster re-executes the test binary for each of its processes.
 func Main() {
 	if len(os.Args) < 2 {
 		return
@@ -35,7 +36,7 @@ func Main() {
 	}
 	flags := flag.NewFlagSet(role, flag.ExitOnError)
 	data, name := flags.String("data", "", ""), flags.String("name", "", "")
-	_ = flags.Parse(os.Args[2:]) // it exits on an error
+	_ = flags.Parse(os.Args[2:]) // flag.ExitOnError handles errors
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	if err := run(ctx, role, *data, *name); err != nil {
@@ -64,39 +65,42 @@ func run(ctx context.Context, role, data, name string) error {
 	return frontdoor.New(frontdoor.Config{File: c.File, Dir: c.Dir, Log: log}).Run(ctx)
 }
 
-// Blocks of ports for test clusters. A cluster's KMS ports lie in one thousand, its internal and NATS ports in the two after it. Between
-// the two groups is the usual cluster. From 10000 on are those that take any port, which know nothing of the locks here.
-var groups = [...]int{1100, 7000}
+// portRanges holds the first port of each range used by test clusters. A range has 1,000 KMS ports,
+// followed by 1,000 internal and 1,000 NATS ports. The ranges avoid the default cluster's ports,
+// which lie between them, and ports from 10000 up, which other tests bind without taking FreePort's
+// locks.
+var portRanges = [...]int{1100, 7000}
 
 const (
 	blockPorts = 100
-	blocks     = 10 // of a group
+	blocks     = 10 // port blocks per range
 )
 
-// FreePort finds a port for a front door with all ports above it free that a cluster of that size needs. The block is the test's until it
-// ends: no other test gets it, in this process or in another.
+// FreePort reserves a block of free ports for a cluster of the given size and returns the front
+// door's port. A file lock keeps other tests, in any process, out of the block until the test ends.
 func FreePort(t testing.TB, regions, nodes int) (port int) {
 	t.Helper()
 	kmstest.Eventually(t, "a block of ports is free", func() error {
-		for _, n := range rand.Perm(len(groups) * blocks) {
-			port = groups[n/blocks] + n%blocks*blockPorts
+		for _, n := range rand.Perm(len(portRanges) * blocks) {
+			port = portRanges[n/blocks] + n%blocks*blockPorts
 			lock, err := os.OpenFile(filepath.Join(os.TempDir(), fmt.Sprintf("meridian-test-ports-%d", port)), os.O_CREATE|os.O_RDONLY, 0o644)
 			if err != nil {
 				continue
 			}
-			// The lock comes first: free opens the ports for a moment, so it could take them from a node that starts again.
-			if syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil && free(port, regions, nodes) {
+			// Take the lock first: portsFree briefly binds the ports, which could break another
+			// test's node while it restarts.
+			if syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil && portsFree(port, regions, nodes) {
 				t.Cleanup(func() { lock.Close() })
 				return nil
 			}
 			lock.Close()
 		}
-		return fmt.Errorf("other tests or programs have ports in each block from %v on", groups)
+		return fmt.Errorf("other tests or programs have ports in each block from %v on", portRanges)
 	})
 	return port
 }
 
-func free(port, regions, nodes int) bool {
+func portsFree(port, regions, nodes int) bool {
 	ports := []int{port}
 	for i := 1; i <= regions; i++ {
 		ports = append(ports, layout.RegionPort(port, i))

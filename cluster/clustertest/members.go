@@ -12,11 +12,12 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// membersFile is the membership of a played Region: its leader writes it, in the Region's folder.
+// membersFile stores a fake Region's Raft membership. The leader writes it in the Region's
+// directory.
 const membersFile = "members.json"
 
-// members returns the membership of a played Region. Until the leader changes it, that is every node in cluster.json that is not
-// joining.
+// members returns a fake Region's Raft membership. Until the leader changes it, every node in
+// cluster.json that is not still joining is a voter.
 func members(d layout.Dir, file *layout.Cluster, region string) (list []control.Member) {
 	b, err := os.ReadFile(filepath.Join(string(d), region, membersFile))
 	if err == nil && json.Unmarshal(b, &list) == nil {
@@ -32,8 +33,8 @@ func members(d layout.Dir, file *layout.Cluster, region string) (list []control.
 	return list
 }
 
-// membership is the part of the admin protocol that changes it. As a real leader does, it takes a member without a
-// vote first, gives one that answers its vote, and keeps a quorum.
+// membership fakes the admin API's membership endpoints. Like a real leader, it adds a node as a
+// nonvoter first, promotes it only if it responds, and rejects removals that would lose quorum.
 type membership struct {
 	*node
 	mu sync.Mutex
@@ -44,7 +45,7 @@ func (m *membership) handle(mux *http.ServeMux) {
 	mux.HandleFunc("POST /v1/members", func(w http.ResponseWriter, r *http.Request) {
 		var next control.Member
 		if err := json.NewDecoder(r.Body).Decode(&next); err != nil {
-			refuse(w, http.StatusBadRequest, err.Error())
+			writeError(w, http.StatusBadRequest, err.Error())
 			return
 		}
 		m.change(w, func(list []control.Member) ([]control.Member, string) {
@@ -56,7 +57,7 @@ func (m *membership) handle(mux *http.ServeMux) {
 				return nil, "no member yet"
 			case i < 0:
 				return append(list, next), ""
-			case !answers(m.addrOf(next)):
+			case !responds(m.addrOf(next)):
 				return nil, "it has not caught up"
 			}
 			list[i].Voter = true
@@ -68,7 +69,7 @@ func (m *membership) handle(mux *http.ServeMux) {
 			list = slices.DeleteFunc(list, func(old control.Member) bool { return old.ID == r.PathValue("id") })
 			alive := 0
 			for _, left := range list {
-				if answers(m.addrOf(left)) {
+				if responds(m.addrOf(left)) {
 					alive++
 				}
 			}
@@ -84,7 +85,7 @@ func (m *membership) members() []control.Member {
 	return members(m.root(), m.file, layout.RegionOf(m.self.Name))
 }
 
-// region is the node's Region as cluster.json has it now.
+// region returns the node's Region from the current cluster.json.
 func (n *node) region() *layout.Region {
 	file, err := layout.ReadCluster(n.root())
 	if err != nil {
@@ -94,25 +95,26 @@ func (n *node) region() *layout.Region {
 	return r
 }
 
-// change makes a change on the leader, or answers why not.
+// change applies a membership change if this node is the leader, and writes an error response
+// otherwise or if the change is rejected.
 func (m *membership) change(w http.ResponseWriter, change func([]control.Member) ([]control.Member, string)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.status().Role != control.Leader {
-		refuse(w, http.StatusServiceUnavailable, "not the leader")
+		writeError(w, http.StatusServiceUnavailable, "not the leader")
 		return
 	}
-	list, no := change(m.members())
-	if no != "" {
-		refuse(w, http.StatusConflict, no)
+	list, reason := change(m.members())
+	if reason != "" {
+		writeError(w, http.StatusConflict, reason)
 		return
 	}
 	if err := layout.WriteFile(filepath.Join(string(m.root()), layout.RegionOf(m.self.Name), membersFile), list, 0o644); err != nil {
-		refuse(w, http.StatusInternalServerError, err.Error())
+		writeError(w, http.StatusInternalServerError, err.Error())
 	}
 }
 
-// addrOf is the KMS address of the node that a member is.
+// addrOf returns the KMS address of a Raft member, or "" if the member is unknown.
 func (m *membership) addrOf(member control.Member) string {
 	for _, n := range m.region().Nodes {
 		if n.Internal == member.Addr {
@@ -122,36 +124,38 @@ func (m *membership) addrOf(member control.Member) string {
 	return ""
 }
 
-// root is the folder of the cluster.
+// root returns the cluster's data directory.
 func (n *node) root() layout.Dir { return layout.Dir(filepath.Join(string(n.dir), "..", "..")) }
 
-// belongs says whether the node is a member that is to be ready: with a vote, or as a read replica.
-func (n *node) belongs() bool {
-	return n.votes(n.self) || n.self.ReadReplica && slices.ContainsFunc(members(n.root(), n.file, layout.RegionOf(n.self.Name)), func(m control.Member) bool {
+// isActiveMember reports whether the node is in the Raft membership as a voter or a read replica,
+// which it must be to become ready.
+func (n *node) isActiveMember() bool {
+	return n.isVoter(n.self) || n.self.ReadReplica && slices.ContainsFunc(members(n.root(), n.file, layout.RegionOf(n.self.Name)), func(m control.Member) bool {
 		return m.ID == n.self.ID
 	})
 }
 
-// votes says whether a node has a vote. For other nodes only the address counts, because this node may know an older id of theirs.
-func (n *node) votes(other *layout.Node) bool {
+// isVoter reports whether other is a Raft voter. Peers are matched by address only, because this
+// node may have a stale ID for them.
+func (n *node) isVoter(other *layout.Node) bool {
 	return slices.ContainsFunc(members(n.root(), n.file, layout.RegionOf(n.self.Name)), func(m control.Member) bool {
 		return m.Voter && m.Addr == other.Internal && (other.Name != n.self.Name || m.ID == other.ID)
 	})
 }
 
-// settle writes down that the node is a member, once it is.
-func (n *node) settle() {
+// finishJoin clears the Joining flag in the node's file once the node is in the Raft membership.
+func (n *node) finishJoin() {
 	f, err := layout.ReadNode(n.dir)
 	if err != nil || !f.Joining {
 		return
 	}
 	member := func(m control.Member) bool { return m.ID == n.self.ID }
 	if f.Joining = !slices.ContainsFunc(members(n.root(), n.file, layout.RegionOf(n.self.Name)), member); !f.Joining {
-		_ = layout.WriteNode(n.dir, f) // the next call tries again
+		_ = layout.WriteNode(n.dir, f) // retried on the next readiness check
 	}
 }
 
-func refuse(w http.ResponseWriter, status int, reason string) {
+func writeError(w http.ResponseWriter, status int, reason string) {
 	w.WriteHeader(status)
 	reply(w, map[string]string{"error": reason})
 }

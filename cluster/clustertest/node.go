@@ -1,12 +1,13 @@
-// Package clustertest plays the node processes of a cluster, for tests of the code that starts, stops and asks them.
+// Package clustertest provides fake node processes for testing code that starts, stops and queries
+// a cluster.
 //
-// A played node has a real folder, real ports and a real admin port, but no state. The running voter with the lowest number
-// leads. Nodes are ready at once, and a partition makes a link owe one key. Two files in a node's folder make it misbehave:
-// crash (it exits at once with code 7) and deaf (it never becomes ready). A file in the Region's folder holds the membership.
+// A fake node has a real directory, real ports and an admin API, but stores no keys. The running
+// voter with the lowest number is the leader. Nodes are ready immediately, and a partitioned link
+// reports one key pending replication. Marker files in a node's directory inject failures: see
+// [Crash] and [Deaf]. Raft membership is kept in a file in the Region's directory.
 //
-// A test's TestMain passes the command lines of processes to Main. FreePort finds free ports for a cluster.
-//
-// Node starts goroutines for its ports and stops them before it returns.
+// Call [Main] from TestMain, and reserve ports with [FreePort]. [Node] stops all its goroutines
+// before it returns.
 package clustertest
 
 import (
@@ -33,27 +34,28 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// Names of files in a node's folder that make it misbehave.
+// Marker files in a fake node's directory. With Crash the node exits at startup with CrashCode;
+// with Deaf it never becomes ready.
 const (
 	Crash = "crash"
 	Deaf  = "deaf"
 )
 
-// CrashCode is the exit code of a node with a file Crash.
+// CrashCode is the exit code of a fake node whose directory contains the Crash file.
 const CrashCode = 7
 
-// node is one played node.
+// node is a fake cluster node.
 type node struct {
-	file   *layout.Cluster
-	self   *layout.Node
-	dir    layout.NodeDir
-	faults *fault.Layer
-	dial   replication.LiveSettings
-	trust  *trust.Identity
-	stop   context.CancelFunc
+	file     *layout.Cluster
+	self     *layout.Node
+	dir      layout.NodeDir
+	faults   *fault.Layer
+	settings replication.LiveSettings
+	trust    *trust.Identity
+	stop     context.CancelFunc
 }
 
-// Node plays a node until ctx ends or it is told to shut down.
+// Node runs a fake node until ctx is canceled or the admin API requests a shutdown.
 func Node(ctx context.Context, d layout.Dir, name string, log *slog.Logger) error {
 	file, err := layout.ReadCluster(d)
 	if err != nil {
@@ -71,7 +73,7 @@ func Node(ctx context.Context, d layout.Dir, name string, log *slog.Logger) erro
 	if own.ID != n.self.ID {
 		return fmt.Errorf("the folder belongs to node %s, not %s", own.ID, n.self.ID)
 	}
-	if n.has(Crash) {
+	if n.hasMarker(Crash) {
 		log.Error("as it was told, this node ends")
 		os.Exit(CrashCode)
 	}
@@ -86,9 +88,9 @@ func Node(ctx context.Context, d layout.Dir, name string, log *slog.Logger) erro
 	if err != nil {
 		return err
 	}
-	dials, err := replication.LoadSettings(d.DialsFile())
+	settings, err := replication.LoadSettings(d.DialsFile())
 	if err == nil {
-		err = n.dial.Set(dials)
+		err = n.settings.Set(settings)
 	}
 	if err != nil {
 		return err
@@ -99,7 +101,7 @@ func Node(ctx context.Context, d layout.Dir, name string, log *slog.Logger) erro
 	return n.serve(ctx, log)
 }
 
-func (n *node) has(name string) bool {
+func (n *node) hasMarker(name string) bool {
 	_, err := os.Stat(filepath.Join(string(n.dir), name))
 	return err == nil
 }
@@ -130,7 +132,7 @@ func (n *node) serve(ctx context.Context, log *slog.Logger) error {
 	defer port.Close()
 	serve(port.Admin(), n.admin())
 	serve(port.Front(), n.kms())
-	kms, err := net.Listen("tcp", n.self.KMS) // last, as in a real node: once this port answers, commands work
+	kms, err := net.Listen("tcp", n.self.KMS) // bound last, as in a real node, so an open KMS port implies a working admin API
 	if err == nil {
 		serve(kms, n.kms())
 	} else {
@@ -139,7 +141,8 @@ func (n *node) serve(ctx context.Context, log *slog.Logger) error {
 	return errors.Join(err, g.Wait())
 }
 
-// kms answers on the KMS port: with the node's name, and the request that came.
+// kms returns the handler for the KMS port. It serves health checks and echoes other requests
+// together with the node's name.
 func (n *node) kms() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /_meridian/health", func(http.ResponseWriter, *http.Request) {})
@@ -155,7 +158,7 @@ func (n *node) kms() http.Handler {
 	return mux
 }
 
-// admin serves the admin protocol.
+// admin returns the handler for the fake admin API.
 func (n *node) admin() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { reply(w, n.status()) })
@@ -170,14 +173,14 @@ func (n *node) admin() http.Handler {
 	})
 	mux.HandleFunc("PUT /v1/dials", func(w http.ResponseWriter, r *http.Request) {
 		var d replication.Settings
-		if err := json.NewDecoder(r.Body).Decode(&d); err != nil || n.dial.Set(d) != nil {
+		if err := json.NewDecoder(r.Body).Decode(&d); err != nil || n.settings.Set(d) != nil {
 			w.WriteHeader(http.StatusBadRequest)
 			return
 		}
-		reply(w, n.dial.Now())
+		reply(w, n.settings.Now())
 	})
 	mux.HandleFunc("GET /v1/events", n.events)
-	mux.HandleFunc("POST /v1/layout", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }) // it reads it each time
+	mux.HandleFunc("POST /v1/layout", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }) // no-op: the fake rereads cluster.json on each use
 	(&membership{node: n}).handle(mux)
 	mux.HandleFunc("POST /v1/shutdown", func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusAccepted)
@@ -187,11 +190,11 @@ func (n *node) admin() http.Handler {
 }
 
 func (n *node) ready() bool {
-	n.settle()
-	return !n.has(Deaf) && n.belongs()
+	n.finishJoin()
+	return !n.hasMarker(Deaf) && n.isActiveMember()
 }
 
-// status finds the leader: the first node of the Region that has a vote and answers.
+// status returns the node's status. The leader is the Region's first voter that responds.
 func (n *node) status() control.Status {
 	s := control.Status{
 		ClusterID: n.file.ID, Region: layout.RegionOf(n.self.Name), Name: n.self.Name, ID: n.self.ID, PID: os.Getpid(),
@@ -202,22 +205,23 @@ func (n *node) status() control.Status {
 		s.Role = control.Nonvoter
 	}
 	for i, other := range n.region().Nodes {
-		if !n.votes(&other) {
+		if !n.isVoter(&other) {
 			continue
 		}
 		if other.Name == n.self.Name {
 			s.Role, s.Term = control.Leader, uint64(i+1)
 			break
 		}
-		if answers(other.KMS) {
+		if responds(other.KMS) {
 			break
 		}
 	}
 	return s
 }
 
-// answers says whether a node lives; a paused one accepts connections but does not answer.
-func answers(addr string) bool {
+// responds reports whether the node at addr passes a health check. A paused node accepts the
+// connection but times out.
+func responds(addr string) bool {
 	client := http.Client{Timeout: 300 * time.Millisecond, Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Get("http://" + addr + "/_meridian/health")
 	if err != nil {
@@ -227,7 +231,7 @@ func answers(addr string) bool {
 	return true
 }
 
-// lag owes a key to each Region that a partition cuts off.
+// lag reports replication lag: one pending key for each Region that is partitioned from this one.
 func (n *node) lag() []relay.Lag {
 	lags := []relay.Lag{}
 	table, _ := fault.Load(n.root().FaultsFile())
@@ -246,7 +250,7 @@ func (n *node) lag() []relay.Lag {
 	return lags
 }
 
-// events are two, an hour apart; those of the second node's log would be the same.
+// events serves two fixed KeyCreated events an hour apart, the same on every node of the Region.
 func (n *node) events(w http.ResponseWriter, r *http.Request) {
 	out := json.NewEncoder(w)
 	for i, at := range []string{"2026-01-01T00:00:00.000Z", "2026-01-01T01:00:00.000Z"} {
@@ -258,5 +262,5 @@ func (n *node) events(w http.ResponseWriter, r *http.Request) {
 }
 
 func reply(w http.ResponseWriter, v any) {
-	_ = json.NewEncoder(w).Encode(v) // an error means that the client is gone
+	_ = json.NewEncoder(w).Encode(v) // fails only if the client disconnected
 }

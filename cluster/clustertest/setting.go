@@ -6,12 +6,13 @@ import (
 	"testing"
 )
 
-// Setting reads a number from the environment: how long or how often a test does what it does.
-func Setting(t testing.TB, name string, usual int) int {
+// Setting returns the positive integer in the named environment variable, or fallback if it is
+// unset. Tests use it for iteration counts and sizes.
+func Setting(t testing.TB, name string, fallback int) int {
 	t.Helper()
 	text := os.Getenv(name)
 	if text == "" {
-		return usual
+		return fallback
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n <= 0 {

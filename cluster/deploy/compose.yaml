@@ -1,4 +1,5 @@
-# Two Regions of three machines each, and the home, from which they are commanded. docs/machines.md has the two files that it needs.
+# Two Regions of three nodes each, plus the coordinator host (`home`), where you run CLI commands.
+# See docs/machines.md for the two files that this setup needs.
 name: meridian
 
 x-machine: &machine

@@ -1,8 +1,9 @@
-# Restores the cluster of the folder kubernetes into a new volume for its home. docs/region-loss.md says when. Name your backups and image.
+# Restores the cluster defined in kubernetes/ from backups into a new coordinator volume.
+# Set your backup location and image first. See docs/region-loss.md for when to use it.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: data-home-0 # the name under which the home's StatefulSet finds it
+  name: data-home-0 # the claim name that the coordinator's StatefulSet expects
 spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } }
 ---
 apiVersion: batch/v1

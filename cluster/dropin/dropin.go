@@ -1,12 +1,12 @@
-// Package dropin has what people's scripts expect of the emulators that they come from: addresses to ask for health, folders of
-// scripts to run, and environment variables.
+// Package dropin lets Meridian replace LocalStack or local-kms in existing setups. It implements
+// their health endpoints, init script directories and environment variables.
 //
-//	s := dropin.NewStages(dropin.Folder, log)
-//	door.Also = dropin.Routes(s, version, reset)    // answers below /_localstack
+//	s := dropin.NewStages(dropin.InitDir, log)
+//	door.Also = dropin.Routes(s, version, reset) // serves /_localstack/...
 //	s.Run(ctx, dropin.Ready, env)
 //	settings := dropin.FromEnvironment(os.Getenv)
 //
-// The names and forms are those of LocalStack's and local-kms's documentation.
+// Names and formats follow the documentation of LocalStack and local-kms.
 package dropin
 
 import (
@@ -18,7 +18,8 @@ import (
 	"strings"
 )
 
-// Routes adds the addresses of LocalStack that tell of health and of scripts, and its name for the address reset.
+// Routes returns a function that registers LocalStack's health, init status and state reset
+// endpoints. State reset requests are forwarded to the path reset.
 func Routes(s *Stages, version, reset string) func(*http.ServeMux) {
 	health := struct {
 		Services map[string]string `json:"services"`
@@ -36,23 +37,24 @@ func Routes(s *Stages, version, reset string) func(*http.ServeMux) {
 	}
 }
 
-// Settings are what environment variables ask for; empty: nothing.
+// Settings holds the configuration read from other emulators' environment variables. An empty field
+// means that the variable is not set.
 type Settings struct {
-	Listen   string // host:port
-	Data     string // folder
+	Listen   string // listen address, host:port
+	Data     string // data directory
 	LogLevel string
 	SeedFile string
-	Region   string // that clients use
+	Region   string // default Region of clients
 	Ignored  []string
 }
 
-// Where images of others keep data and seeds.
+// Default paths in the container images of LocalStack (data) and local-kms (seed file).
 const (
-	dataFolder = "/var/lib/localstack"
-	seedFile   = "/init/seed.yaml"
+	dataDir  = "/var/lib/localstack"
+	seedFile = "/init/seed.yaml"
 )
 
-// FromEnvironment reads the variables that LocalStack's and local-kms's users set.
+// FromEnvironment reads LocalStack's and local-kms's environment variables through env.
 func FromEnvironment(env func(string) string) (s Settings) {
 	first := func(names ...string) string {
 		for _, name := range names {
@@ -71,9 +73,9 @@ func FromEnvironment(env func(string) string) (s Settings) {
 		s.Listen = "0.0.0.0:" + port
 	}
 	if data := env("KMS_DATA_PATH"); data != "" {
-		s.Data = filepath.Join(data, "meridian") // beside what others left there
+		s.Data = filepath.Join(data, "meridian") // a subdirectory, to avoid the other emulator's files
 	} else if isTrue(env("PERSISTENCE")) {
-		s.Data = filepath.Join(dataFolder, "meridian")
+		s.Data = filepath.Join(dataDir, "meridian")
 	}
 	switch level := strings.ToLower(env("LS_LOG")); {
 	case level == "trace" || level == "" && isTrue(env("DEBUG")):

@@ -12,14 +12,14 @@ import (
 	"testing"
 )
 
-// TestStages: scripts run in the order of their names, one that fails stops no other, and the answer tells of each.
+// Init scripts must run in name order, continue after a failure, and appear in the status endpoint.
 func TestStages(t *testing.T) {
-	folder := t.TempDir()
-	said := filepath.Join(folder, "said")
-	ready := filepath.Join(folder, "ready.d")
+	dir := t.TempDir()
+	outFile := filepath.Join(dir, "said")
+	ready := filepath.Join(dir, "ready.d")
 	for name, text := range map[string]string{
-		"2-second.sh":  "#!/bin/sh\necho second $AWS_ENDPOINT_URL >>" + said,
-		"1-fails.sh":   "#!/bin/sh\necho first >>" + said + "; exit 3",
+		"2-second.sh":  "#!/bin/sh\necho second $AWS_ENDPOINT_URL >>" + outFile,
+		"1-fails.sh":   "#!/bin/sh\necho first >>" + outFile + "; exit 3",
 		"3-strange.sh": "#!/no/such/shell\n",
 	} {
 		if err := os.MkdirAll(ready, 0o755); err != nil {
@@ -29,10 +29,10 @@ func TestStages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s := NewStages(folder, slog.New(slog.DiscardHandler))
+	s := NewStages(dir, slog.New(slog.DiscardHandler))
 	s.Run(t.Context(), Boot, nil)
 	s.Run(t.Context(), Ready, [][2]string{{"AWS_ENDPOINT_URL", "here"}})
-	if text, _ := os.ReadFile(said); string(text) != "first\nsecond here\n" {
+	if text, _ := os.ReadFile(outFile); string(text) != "first\nsecond here\n" {
 		t.Errorf("the scripts said %q", text)
 	}
 	mux := http.NewServeMux()
@@ -43,20 +43,20 @@ func TestStages(t *testing.T) {
 			{"stage":"READY","name":"2-second.sh","state":"SUCCESSFUL"},{"stage":"READY","name":"3-strange.sh","state":"ERROR"}]}`,
 		"/_localstack/init/shutdown": `{"completed":false,"scripts":[]}`,
 	} {
-		answer := httptest.NewRecorder()
-		mux.ServeHTTP(answer, httptest.NewRequest(http.MethodGet, path, nil))
-		if path == "/_localstack/health" && !strings.Contains(answer.Body.String(), `"kms": "running"`) {
-			t.Errorf("grep does not find the service in %s", answer.Body)
+		resp := httptest.NewRecorder()
+		mux.ServeHTTP(resp, httptest.NewRequest(http.MethodGet, path, nil))
+		if path == "/_localstack/health" && !strings.Contains(resp.Body.String(), `"kms": "running"`) {
+			t.Errorf("grep does not find the service in %s", resp.Body)
 		}
 		var got, wanted any
-		if err := json.Unmarshal(answer.Body.Bytes(), &got); err != nil {
+		if err := json.Unmarshal(resp.Body.Bytes(), &got); err != nil {
 			t.Errorf("%s: %v", path, err)
 		}
 		if err := json.Unmarshal([]byte(want), &wanted); err != nil {
 			t.Fatal(err)
 		}
 		if !reflect.DeepEqual(got, wanted) {
-			t.Errorf("%s answers %s, want %s", path, answer.Body, want)
+			t.Errorf("%s answers %s, want %s", path, resp.Body, want)
 		}
 	}
 }

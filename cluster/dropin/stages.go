@@ -17,13 +17,13 @@ import (
 	"sync"
 )
 
-// Folder is where the scripts are looked for, in a folder for each stage.
+// InitDir is LocalStack's init script directory, with one subdirectory per stage, such as ready.d.
 const Folder = "/etc/localstack/init"
 
-// Stage is a moment in the life of a cluster.
+// Stage is a point in the server's lifecycle at which init scripts run.
 type Stage string
 
-// Stages, in their order. Boot and Start come before the Regions answer.
+// Lifecycle stages, in order. Boot and Start run before the Regions serve requests.
 const (
 	Boot     Stage = "BOOT"
 	Start    Stage = "START"
@@ -33,55 +33,55 @@ const (
 
 func stages() []Stage { return []Stage{Boot, Start, Ready, Shutdown} }
 
-// State is how far a script is.
+// State is the execution status of an init script.
 type State string
 
-// States of a script.
+// Execution states of an init script.
 const (
-	Unknown    State = "UNKNOWN" // it was not started yet
+	Unknown    State = "UNKNOWN" // not started yet
 	Running    State = "RUNNING"
 	Successful State = "SUCCESSFUL"
 	Failed     State = "ERROR"
 )
 
-// Script is one script and how far it is.
+// Script is an init script and its execution status.
 type Script struct {
 	Stage Stage  `json:"stage"`
 	Name  string `json:"name"`
 	State State  `json:"state"`
 }
 
-// Stages runs the scripts of users, and says how far they are.
+// Stages runs users' init scripts and reports their status over HTTP.
 type Stages struct {
-	folder string
-	log    *slog.Logger
+	dir string
+	log *slog.Logger
 
 	mu        sync.Mutex
 	completed map[Stage]bool
 	scripts   []Script
 }
 
-// NewStages finds the scripts below a folder. A folder that is not there has none.
-func NewStages(folder string, log *slog.Logger) *Stages {
-	s := &Stages{folder: folder, log: log, completed: map[Stage]bool{}, scripts: []Script{}}
+// NewStages discovers the init scripts under dir. A missing directory has no scripts.
+func NewStages(dir string, log *slog.Logger) *Stages {
+	s := &Stages{dir: dir, log: log, completed: map[Stage]bool{}, scripts: []Script{}}
 	for _, stage := range stages() {
 		s.completed[stage] = false
 		_ = fs.WalkDir(os.DirFS(s.path(stage)), ".", func(name string, entry fs.DirEntry, err error) error {
 			if err == nil && !entry.IsDir() {
 				s.scripts = append(s.scripts, Script{stage, name, Unknown})
 			}
-			return nil // what cannot be read has no scripts
+			return nil // skip unreadable directories
 		})
 	}
 	return s
 }
 
 func (s *Stages) path(stage Stage) string {
-	return filepath.Join(s.folder, strings.ToLower(string(stage))+".d")
+	return filepath.Join(s.dir, strings.ToLower(string(stage))+".d")
 }
 
-// Run runs the scripts of a stage in the order of their names, each with env added to this process's environment. One that fails
-// is reported, and the next one runs.
+// Run runs a stage's init scripts in name order, with env added to the process environment. A
+// failing script is logged and does not stop the others.
 func (s *Stages) Run(ctx context.Context, stage Stage, env [][2]string) {
 	s.mu.Lock()
 	todo := slices.Clone(s.scripts)
@@ -90,26 +90,26 @@ func (s *Stages) Run(ctx context.Context, stage Stage, env [][2]string) {
 		if script.Stage != stage || ctx.Err() != nil {
 			continue
 		}
-		s.note(i, Running)
+		s.setState(i, Running)
 		if err := s.run(ctx, filepath.Join(s.path(stage), filepath.FromSlash(script.Name)), env); err != nil {
 			s.log.Error("script failed", "stage", stage, "script", script.Name, "err", err)
-			s.note(i, Failed)
+			s.setState(i, Failed)
 			continue
 		}
-		s.note(i, Successful)
+		s.setState(i, Successful)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.completed[stage] = true
 }
 
-func (s *Stages) note(i int, state State) {
+func (s *Stages) setState(i int, state State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.scripts[i].State = state
 }
 
-// run runs one script. What it says goes to the log.
+// run runs one init script and logs each line of its output.
 func (s *Stages) run(ctx context.Context, path string, env [][2]string) error {
 	cmd := exec.CommandContext(ctx, path)
 	cmd.Env = os.Environ()
@@ -122,7 +122,7 @@ func (s *Stages) run(ctx context.Context, path string, env [][2]string) error {
 	}
 	cmd.Stderr = cmd.Stdout
 	if err := cmd.Start(); err != nil {
-		if _, there := os.Stat(path); there == nil && errors.Is(err, fs.ErrNotExist) {
+		if _, statErr := os.Stat(path); statErr == nil && errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("%w: the program in its first line is not here", err)
 		}
 		return err
@@ -133,18 +133,19 @@ func (s *Stages) run(ctx context.Context, path string, env [][2]string) error {
 	return cmd.Wait()
 }
 
-// report is the answer about all stages, or about one.
+// report is the JSON response of the init status endpoints.
 type report struct {
 	Completed any      `json:"completed"`
 	Scripts   []Script `json:"scripts"`
 }
 
-// ServeHTTP answers how far the stages are: all of them at .../init, one at .../init/ready.
+// ServeHTTP reports init script status for all stages (/_localstack/init) or for one
+// (/_localstack/init/{stage}).
 func (s *Stages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	stage := Stage(strings.ToUpper(r.PathValue("stage")))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	answer := report{s.completed, s.scripts}
+	resp := report{s.completed, s.scripts}
 	if stage != "" {
 		completed, known := s.completed[stage]
 		if !known {
@@ -152,15 +153,16 @@ func (s *Stages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		others := func(x Script) bool { return x.Stage != stage }
-		answer = report{completed, slices.DeleteFunc(slices.Clone(s.scripts), others)}
+		resp = report{completed, slices.DeleteFunc(slices.Clone(s.scripts), others)}
 	}
-	writeJSON(w, answer)
+	writeJSON(w, resp)
 }
 
-// writeJSON writes a space after each colon: people's health checks look for "kms": "running" with grep.
+// writeJSON writes v with a space after each colon, because existing health checks grep for the
+// exact text "kms": "running".
 func writeJSON(w http.ResponseWriter, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	out := json.NewEncoder(w)
 	out.SetIndent("", " ")
-	_ = out.Encode(v) // an error means that the caller left
+	_ = out.Encode(v) // fails only if the client disconnected
 }

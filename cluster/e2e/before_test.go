@@ -20,65 +20,67 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// before returns the path of an earlier version's program, which MERIDIAN_BEFORE names; "": there is none.
-func before() string { return os.Getenv("MERIDIAN_BEFORE") }
+// previousBinary returns the path of an earlier release's binary from MERIDIAN_BEFORE, or "".
+func previousBinary() string { return os.Getenv("MERIDIAN_BEFORE") }
 
-// TestUpgrade upgrades a cluster under load from an earlier version, one Region after the other. No call may fail, and keys go both
-// ways between a Region of the one version and a Region of the other. The identity file names access keys and leaves open whether the
-// key test works: whoever could use it before can use it afterwards.
+// TestUpgrade does a rolling upgrade from an earlier release under load, one Region at a time. No
+// request may fail, and keys must replicate in both directions between old and new Regions. If the
+// access key "test" worked before the upgrade with an identity file that does not mention it, it
+// must still work afterwards.
 func TestUpgrade(t *testing.T) {
-	if before() == "" {
+	if previousBinary() == "" {
 		t.Skip("MERIDIAN_BEFORE names no program of an earlier version")
 	}
-	c := place(t, 2, nodes)
-	c.by = before()
+	c := newCluster(t, 2, nodes)
+	c.binary = previousBinary()
 	file := filepath.Join(t.TempDir(), "identity.yaml")
 	ok(t, os.WriteFile(file, fmt.Appendf(nil, "accounts: [{id: \"000000000000\", root: {accessKeys: [{id: %s, secret: %s}]}}]\n", namedKey, namedSecret), 0o600))
 	c.up([]string{east, west}, nodes, "--identity", file)
 	if _, err := c.client(east).ListKeys(t.Context(), &kms.ListKeysInput{}); err != nil {
 		t.Logf("the key test did not work before: %v", err)
-		c.named = true
+		c.useNamedKey = true
 	}
 	next := *c
-	next.by = program
+	next.binary = program
 	u := &upgrade{c, &next}
-	load, all := u.load(), kmstest.Write(c.usual(east).As(namedKey, namedSecret), 1)
+	load, all := u.load(), kmstest.Write(c.defaultClient(east).As(namedKey, namedSecret), 1)
 	for _, region := range []string{east, west} {
 		u.next.do(t, "restart", region, "--rolling")
-		u.bothWays(east, west)
-		u.bothWays(west, east)
+		u.checkReplication(east, west)
+		u.checkReplication(west, east)
 	}
 	load()
 	all.Check()
 	u.next.verify(t)
 	u.next.do(t, "down")
 	u.next.do(t, "up", "--detach")
-	u.usual(east).Make(false)
+	u.defaultClient(east).Make(false)
 }
 
-// TestReplicasKeepUp makes MERIDIAN_REPLICAS multi-Region keys with a replica each, as fast as it can. It prints how long after the
-// last call the last replica was usable, and what a key cost; first for the earlier version, if there is one.
+// TestReplicasKeepUp creates and replicates MERIDIAN_REPLICAS multi-Region keys at full speed. It
+// logs the replication lag after the last request and the cost per key, for the earlier release (if
+// MERIDIAN_BEFORE is set) and the current binary.
 func TestReplicasKeepUp(t *testing.T) {
 	keys := int(setting(t, "MERIDIAN_REPLICAS", 0))
 	if keys == 0 {
 		t.Skip("MERIDIAN_REPLICAS does not say how many")
 	}
-	for _, by := range []string{before(), program} {
-		if by != "" {
-			t.Run(filepath.Base(by), func(t *testing.T) { startPair(t, by).keepUp(t, keys) }) // one cluster ends before the next is measured
+	for _, binary := range []string{previousBinary(), program} {
+		if binary != "" {
+			t.Run(filepath.Base(binary), func(t *testing.T) { startPair(t, binary).measureReplicaLag(t, keys) }) // a subtest, so each cluster stops before the next is measured
 		}
 	}
 }
 
-func (c *cluster) keepUp(t *testing.T, keys int) {
+func (c *cluster) measureReplicaLag(t *testing.T, keys int) {
 	const callers = 16
-	cpu, messages := c.spent(t)
+	cpu, messages := c.usage(t)
 	began := time.Now()
-	made := make(chan string, keys)
+	created := make(chan string, keys)
 	var calls sync.WaitGroup
 	for n := range callers {
 		calls.Go(func() {
-			client := c.patient(east)
+			client := c.retryingClient(east)
 			for i := n; i < keys; i += callers {
 				key, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{MultiRegion: aws.Bool(true)})
 				if err == nil {
@@ -88,33 +90,33 @@ func (c *cluster) keepUp(t *testing.T, keys int) {
 					t.Errorf("make key %d: %v", i, err)
 					return
 				}
-				made <- *key.KeyMetadata.KeyId
+				created <- *key.KeyMetadata.KeyId
 			}
 		})
 	}
-	var asked time.Time // set before made is closed
+	var requested time.Time // written before the channel is closed
 	go func() {
 		calls.Wait()
-		asked = time.Now()
-		close(made)
+		requested = time.Now()
+		close(created)
 	}()
 	usable := 0
-	for client := c.patient(west); ; usable++ {
-		key, more := <-made
+	for client := c.retryingClient(west); ; usable++ {
+		key, more := <-created
 		if !more {
 			break
 		}
 		client.Await(key, types.KeyStateEnabled)
 	}
-	behind := time.Since(asked)
-	cpuAfter, messagesAfter := c.spent(t)
+	behind := time.Since(requested)
+	cpuAfter, messagesAfter := c.usage(t)
 	t.Logf("%s: %d keys in %v; the last replica was usable %v after the last call; a key cost %.1f messages between Regions and %.2f ms of processor time",
-		c.by, usable, asked.Sub(began).Round(time.Millisecond), behind.Round(time.Millisecond),
+		c.binary, usable, requested.Sub(began).Round(time.Millisecond), behind.Round(time.Millisecond),
 		(messagesAfter-messages)/float64(usable), 1000*(cpuAfter-cpu)/float64(usable))
 }
 
-// spent is what all nodes have used: seconds of processor time, and messages to other Regions.
-func (c *cluster) spent(t *testing.T) (cpu, messages float64) {
+// usage returns the CPU seconds used and cross-Region messages sent, summed over all nodes.
+func (c *cluster) usage(t *testing.T) (cpu, messages float64) {
 	t.Helper()
 	for _, region := range []string{east, west} {
 		for n := 1; n <= nodes; n++ {

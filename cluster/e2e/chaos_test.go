@@ -8,15 +8,16 @@ import (
 	"testing"
 )
 
-// TestChaos breaks the cluster for five seconds while clients use it, by the command that people use. All judges are content, also when the
-// history is judged again. Package chaos has the long runs, in virtual time, where no process can stand still.
+// TestChaos runs `meridian chaos` for five seconds against real processes. All checkers must pass,
+// both during the run and on the recorded history. Package chaos has the long runs, but those use
+// virtual time and cannot pause a process.
 func TestChaos(t *testing.T) {
-	amongDrills(t)
+	requireDrills(t)
 	t.Parallel()
 	c := start(t, regions(), nodes)
-	folder := t.TempDir()
-	page, calls := filepath.Join(folder, "chaos.html"), filepath.Join(folder, "chaos.jsonl")
-	c.survives(t, `
+	workDir := t.TempDir()
+	page, calls := filepath.Join(workDir, "chaos.html"), filepath.Join(workDir, "chaos.jsonl")
+	c.runChaos(t, `
 		0.2s  pause us-east-1/leader for 2s
 		0.5s  cut eu-west-1 ap-southeast-2 for 2s
 		1s    kill eu-west-1/leader for 500ms
@@ -31,9 +32,9 @@ func TestChaos(t *testing.T) {
 	c.do(t, "check", calls)
 }
 
-// survives breaks the cluster for twenty seconds, or as flags say, by a schedule, while clients use it. Every fault must come to be, and every
-// judge be content.
-func (c *cluster) survives(t *testing.T, schedule string, flags ...string) {
+// runChaos injects the scheduled faults under client load, for 20 seconds unless flags override
+// that. Every fault must be injected and every checker must pass.
+func (c *cluster) runChaos(t *testing.T, schedule string, flags ...string) {
 	t.Helper()
 	faults := filepath.Join(t.TempDir(), "faults.txt")
 	ok(t, os.WriteFile(faults, []byte(schedule), 0o600))

@@ -32,36 +32,37 @@ const (
 
 func regions() []string { return []string{east, west, south} }
 
-// cluster is a cluster of processes that one test has.
+// cluster is a multi-process cluster owned by one test.
 type cluster struct {
-	t    *testing.T
-	data string // its data folder
-	port int    // of its front door
-	slow bool   // commands have a lot to do
-	by   string // program that runs commands, and so the nodes that they start; empty: the usual one
-	env  []string
-	// named: callers use the access key of the identity file in place of test.
-	named bool
+	t      *testing.T
+	data   string // data directory
+	port   int    // front door (gateway) port
+	slow   bool   // triples the command timeout, for large data sets
+	binary string // meridian binary for commands and the nodes they start; empty for the default
+	env    []string
+	// useNamedKey makes clients sign with namedKey instead of the access key "test".
+	useNamedKey bool
 }
 
-// place finds a folder and ports for a cluster of a test. What is made there ends with the test.
-func place(t *testing.T, regions, nodes int) *cluster {
+// newCluster reserves a data directory and ports without starting a cluster. Cleanup stops the
+// cluster and deletes its data.
+func newCluster(t *testing.T, regions, nodes int) *cluster {
 	t.Helper()
 	port := clustertest.FreePort(t, regions, nodes)
 	c := &cluster{t: t, data: filepath.Join(t.TempDir(), "cluster"), port: port}
 	t.Cleanup(func() {
 		if t.Failed() {
-			c.explain(t)
+			c.logDiagnostics(t)
 		}
 		ok(t, c.purge())
 	})
 	return c
 }
 
-// start starts a cluster, with what else `up` is told.
+// start starts a cluster, passing flags to `meridian up`.
 func start(t *testing.T, regions []string, nodes int, flags ...string) *cluster {
 	t.Helper()
-	c := place(t, len(regions), nodes)
+	c := newCluster(t, len(regions), nodes)
 	c.up(regions, nodes, flags...)
 	return c
 }
@@ -71,32 +72,33 @@ func (c *cluster) up(regions []string, nodes int, flags ...string) {
 	c.do(c.t, append([]string{"up", "--detach", "--port", strconv.Itoa(c.port), "--regions", strings.Join(regions, ","), "--nodes", strconv.Itoa(nodes)}, flags...)...)
 }
 
-// purge stops everything and removes the data.
+// purge stops the cluster and deletes its data directory.
 func (c *cluster) purge() error {
 	_, err := c.run("down", "--purge")
 	return err
 }
 
-// hang is how long no command takes, on the busiest machine.
-const hang = 5 * time.Minute
+// commandTimeout is long enough that only a hung command reaches it, even on a busy machine.
+const commandTimeout = 5 * time.Minute
 
-// run runs a command of the program on this cluster and returns what it wrote to stdout.
+// run runs a meridian command against this cluster and returns its stdout.
 func (c *cluster) run(args ...string) (string, error) {
-	patience := hang
+	timeout := commandTimeout
 	if c.slow {
-		patience *= 3
+		timeout *= 3
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, cmp.Or(c.by, program), args...)
+	cmd := exec.CommandContext(ctx, cmp.Or(c.binary, program), args...)
 	if cmd.Env = append(cleanEnv(), c.env...); c.data == "" {
-		cmd.Dir = os.TempDir() // where no cluster is
+		cmd.Dir = os.TempDir() // avoid finding a .meridian directory by accident
 	} else {
 		cmd.Args = append(cmd.Args, "--data", c.data)
 	}
 	var out, progress bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &progress
-	// A process that the command leaves behind must not hold its outputs: $(meridian up --detach) would hang.
+	// Fail if a background child keeps stdout or stderr open, since $(meridian up --detach) would
+	// then hang in a shell.
 	cmd.WaitDelay = 10 * time.Second
 	if err := cmd.Run(); err != nil {
 		return out.String(), fmt.Errorf("meridian %s: %w\n%s%s", strings.Join(args, " "), err, out.String(), progress.String())
@@ -104,14 +106,15 @@ func (c *cluster) run(args ...string) (string, error) {
 	return out.String(), nil
 }
 
-// cleanEnv is the environment without what would change where AWS clients go.
+// cleanEnv returns the environment without AWS_* and MERIDIAN_* variables, which could redirect
+// clients.
 func cleanEnv() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "AWS_") || strings.HasPrefix(v, "MERIDIAN_")
 	})
 }
 
-// do is run where failure fails the test.
+// do runs a meridian command and returns its stdout, failing the test on error.
 func (c *cluster) do(t *testing.T, args ...string) string {
 	t.Helper()
 	out, err := c.run(args...)
@@ -121,8 +124,8 @@ func (c *cluster) do(t *testing.T, args ...string) string {
 	return out
 }
 
-// explain logs what helps to understand a failure.
-func (c *cluster) explain(t *testing.T) {
+// logDiagnostics logs the cluster status, active faults and the tail of each node's log.
+func (c *cluster) logDiagnostics(t *testing.T) {
 	status, _ := c.run("status")
 	t.Logf("status:\n%s", status)
 	faults, _ := c.run("faults")
@@ -146,7 +149,7 @@ func (c *cluster) status(t *testing.T) (s view.Status) {
 	return s
 }
 
-// region is what the status says of one Region.
+// region returns one Region's entry from `meridian status`.
 func (c *cluster) region(t *testing.T, name string) view.RegionStatus {
 	t.Helper()
 	all := c.status(t).Regions
@@ -159,7 +162,7 @@ func (c *cluster) nodeOf(t *testing.T, name string) view.NodeStatus {
 	return all[slices.IndexFunc(all, func(n view.NodeStatus) bool { return n.Name == name })]
 }
 
-// leader returns the name of a Region's leader, once it has one.
+// leader waits until a Region has a leader and returns the leader's name.
 func (c *cluster) leader(t *testing.T, region string) (name string) {
 	t.Helper()
 	kmstest.Eventually(t, region+" has a leader", func() error {
@@ -171,15 +174,16 @@ func (c *cluster) leader(t *testing.T, region string) (name string) {
 	return name
 }
 
-// verify has the Regions agree, every node's log replayed and compared with its state, and what the Regions did judged.
+// verify waits for replication to converge, checks each node's state against a replay of its log,
+// and checks the cross-Region invariants.
 func (c *cluster) verify(t *testing.T) {
 	t.Helper()
-	c.do(t, "lag", "--wait-converged", "--timeout", hang.String())
+	c.do(t, "lag", "--wait-converged", "--timeout", commandTimeout.String())
 	c.do(t, "verify")
 	c.do(t, "verify", "--invariants")
 }
 
-// filesWith names the files of the cluster that hold a text.
+// filesWith returns the files in the data directory that contain text.
 func (c *cluster) filesWith(t *testing.T, text []byte) (found []string) {
 	t.Helper()
 	ok(t, filepath.WalkDir(c.data, func(path string, e fs.DirEntry, err error) error {
@@ -202,7 +206,7 @@ func parse(t *testing.T, text string, into any) {
 	}
 }
 
-// door is the address of the front door; endpoint that of a Region; node that of one node, all host:port.
+// door returns the host:port of the front door, the gateway that routes requests to Regions.
 func (c *cluster) door() string { return address(c.port) }
 
 func (c *cluster) endpoint(region string) string {

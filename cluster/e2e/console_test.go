@@ -13,32 +13,33 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
-// TestConsole cuts a link, asks for a replica beyond it, and heals, as the console's page does.
+// TestConsole uses the web console's API to partition two Regions, replicate a key across the
+// partition and heal it.
 func TestConsole(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
-	act := func(format string, args ...any) (said struct {
+	act := func(format string, args ...any) (output struct {
 		Output struct{ KeyMetadata struct{ KeyId string } }
 	},
 	) {
 		t.Helper()
-		s.ask(t, http.MethodPost, "act", fmt.Sprintf(format, args...), &said)
-		return said
+		s.consoleRequest(t, http.MethodPost, "act", fmt.Sprintf(format, args...), &output)
+		return output
 	}
-	// The page shows what the replica is now.
+	// replica polls the console until it shows the replica in the wanted state.
 	replica := func(want string) {
 		t.Helper()
 		kmstest.Eventually(t, "the replica is "+want, func() error {
-			var news struct{ Keys struct{ Value view.Keys } }
-			s.ask(t, http.MethodGet, "live", "", &news)
-			for _, row := range news.Keys.Value.Rows {
-				for i, region := range news.Keys.Value.Regions {
+			var update struct{ Keys struct{ Value view.Keys } }
+			s.consoleRequest(t, http.MethodGet, "live", "", &update)
+			for _, row := range update.Keys.Value.Rows {
+				for i, region := range update.Keys.Value.Regions {
 					if m := row.Members[i]; region == west && m != nil && (m.Promised && want == "promised" || m.State == want) {
 						return nil
 					}
 				}
 			}
-			return fmt.Errorf("the keys are %+v", news.Keys.Value)
+			return fmt.Errorf("the keys are %+v", update.Keys.Value)
 		})
 	}
 	key := act(`{"do":"call","call":"CreateKey","at":[%q],"account":"000000000000","input":{"MultiRegion":true}}`, east).Output.KeyMetadata.KeyId
@@ -49,24 +50,24 @@ func TestConsole(t *testing.T) {
 	replica("Enabled")
 
 	var page view.Comparison
-	s.ask(t, http.MethodGet, "key?id="+key, "", &page)
+	s.consoleRequest(t, http.MethodGet, "key?id="+key, "", &page)
 	if len(page.States) != len(regions()) || len(page.Behind)+len(page.Violations) > 0 {
 		t.Errorf("the key's page: %+v", page)
 	}
 	kmstest.Eventually(t, "the events have a cause", func() error {
-		var news struct {
+		var update struct {
 			Events struct{ Value json.RawMessage }
 		}
-		s.ask(t, http.MethodGet, "live", "", &news)
-		if text := string(news.Events.Value); !strings.Contains(text, `"record":"ReplicaCreated `) || !strings.Contains(text, `"from":{"region":"`+east) {
+		s.consoleRequest(t, http.MethodGet, "live", "", &update)
+		if text := string(update.Events.Value); !strings.Contains(text, `"record":"ReplicaCreated `) || !strings.Contains(text, `"from":{"region":"`+east) {
 			return fmt.Errorf("they are %s", text)
 		}
 		return nil
 	})
 }
 
-// ask asks the console of a cluster.
-func (s *served) ask(t *testing.T, method, path, body string, out any) {
+// consoleRequest sends a request to the web console's API and decodes the JSON response into out.
+func (s *server) consoleRequest(t *testing.T, method, path, body string, out any) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+s.door()+console.Path+path, strings.NewReader(body))
 	ok(t, err)

@@ -13,9 +13,9 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// TestDiskFails lets the calls of a leader's process to its disk fail, or be left out while they report
-// success. On an error the node ends with its own exit code and the Region goes on; with a sound disk it comes back
-// with everything, and where the disk is not trusted any more, a new member does in its place.
+// TestDiskFails uses strace to make the leader's disk syscalls fail, or report success without
+// running. On an error the node must exit with the storage exit code while the Region stays
+// available. No key may be lost after the node is restarted or replaced.
 func TestDiskFails(t *testing.T) {
 	if _, err := exec.LookPath("strace"); err != nil {
 		t.Skip("strace is not installed")
@@ -27,11 +27,11 @@ func TestDiskFails(t *testing.T) {
 		{"a full disk", "pwrite64", ":error=ENOSPC", "replace"},
 		{"lying syncs", "fsync,fdatasync", ":retval=0", "start"},
 	} {
-		sound := t.Run(f.what, func(t *testing.T) {
+		passed := t.Run(f.what, func(t *testing.T) {
 			victim := c.leader(t, east)
-			was, before := c.nodeOf(t, victim), c.patient(east).Make(false)
-			detach := injected(t, was.PID, f.calls, f.inject)
-			during := c.patient(east).Make(false) // if need be from the next leader
+			was, before := c.nodeOf(t, victim), c.retryingClient(east).Make(false)
+			detach := injectSyscallFault(t, was.PID, f.calls, f.inject)
+			during := c.retryingClient(east).Make(false) // may be served by the next leader
 			if strings.Contains(f.inject, "error") {
 				kmstest.Eventually(t, victim+" ends with code 3", func() error {
 					if n := c.nodeOf(t, victim); n.ExitCode == nil || *n.ExitCode != 3 || n.ExitReason != "storage" {
@@ -54,25 +54,26 @@ func TestDiskFails(t *testing.T) {
 				}
 			}
 		})
-		if !sound {
-			break // a node may be missing: what came next would say nothing of its own
+		if !passed {
+			break // a node may be down, so later cases would fail for the wrong reason
 		}
 	}
 	c.verify(t)
 }
 
-// injected attaches strace to a process and returns once it holds all its threads.
-func injected(t *testing.T, pid int, calls, inject string) (detach func()) {
+// injectSyscallFault attaches strace to a process with a fault injection rule, and returns once all
+// threads are attached.
+func injectSyscallFault(t *testing.T, pid int, calls, inject string) (detach func()) {
 	t.Helper()
 	cmd := exec.Command("strace", "-f", "-o", os.DevNull, "-e", "trace="+calls, "-e", "inject="+calls+inject, "-p", strconv.Itoa(pid))
-	says, err := cmd.StderrPipe()
+	message, err := cmd.StderrPipe()
 	ok(t, err)
 	ok(t, cmd.Start())
 	detach = func() {
-		_ = cmd.Process.Signal(os.Interrupt) // it may have ended with the process that it watched
+		_ = cmd.Process.Signal(os.Interrupt) // strace may already have exited with its target
 		_ = cmd.Wait()
 	}
-	line, err := bufio.NewReader(says).ReadString('\n')
+	line, err := bufio.NewReader(message).ReadString('\n')
 	if err != nil || !strings.Contains(line, "attached") {
 		detach()
 		t.Skipf("strace cannot attach here: %s", strings.TrimSpace(line))

@@ -1,9 +1,9 @@
-// Package e2e tests Meridian as its users meet it: the program, its processes, AWS's SDK and the AWS CLI.
+// Package e2e tests Meridian end to end, with the real binary, real processes, the AWS SDK and the
+// AWS CLI.
 //
-// The tests build the program, start one cluster of three Regions with three nodes each, on free ports of the loopback
-// interface, and share it. A test that breaks something mends it before it ends. If that fails, the next test gets a new
-// cluster. Tests wait for something to happen, never for time to pass.
+// TestMain builds the binary once. Each test starts its own cluster on free loopback ports and
+// removes it afterwards. Tests poll for conditions instead of sleeping.
 //
-// Tests use only the command line and the endpoints. One exception, secrets_test.go, searches the cluster's files for key
-// material.
+// Most tests use only the command line and the HTTP endpoints. Some also inspect or damage a
+// cluster's files, or scan its memory for leaked secrets.
 package e2e

@@ -12,8 +12,9 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// exitOf is the exit code of a command that ran.
-func exitOf(t *testing.T, err error) int {
+// exitCode returns the exit code in a command's error, or 0 for nil. Any other error fails the
+// test.
+func exitCode(t *testing.T, err error) int {
 	t.Helper()
 	var ended *exec.ExitError
 	if err != nil && !errors.As(err, &ended) {
@@ -25,12 +26,12 @@ func exitOf(t *testing.T, err error) int {
 	return ended.ExitCode()
 }
 
-// TestExitCodesAnswer: who may use a key, before and after its policy denied it, and what would be lost with a Region. The words name the
-// statement, and the past stays to be asked about.
-func TestExitCodesAnswer(t *testing.T) {
+// TestExplainAndLossExitCodes checks the output and exit codes of `meridian explain`, before and
+// after a policy denies access and with --as-of, and of `meridian loss`.
+func TestExplainAndLossExitCodes(t *testing.T) {
 	t.Parallel()
 	c := serve(t)
-	client := c.patient(east)
+	client := c.retryingClient(east)
 	key := client.Make(false)
 	m, err := client.Describe(key)
 	ok(t, err)
@@ -51,7 +52,7 @@ func TestExitCodesAnswer(t *testing.T) {
 	_, err = client.PutKeyPolicy(t.Context(), &kms.PutKeyPolicyInput{KeyId: &key, Policy: &policy})
 	ok(t, err)
 	after, err := c.run(ask()...)
-	if code := exitOf(t, err); code != 1 {
+	if code := exitCode(t, err); code != 1 {
 		t.Errorf("exit code %d of a denial: %v", code, err)
 	}
 	for _, words := range []string{"denied (", "NoEncrypt", "told: User: " + root + " is not authorized to perform: kms:Encrypt"} {
@@ -67,7 +68,7 @@ func TestExitCodesAnswer(t *testing.T) {
 	}
 
 	alone := client.Make(true)
-	if out, err := c.run("loss", east); exitOf(t, err) != 1 || !strings.Contains(out, alone) {
+	if out, err := c.run("loss", east); exitCode(t, err) != 1 || !strings.Contains(out, alone) {
 		t.Errorf("a key that is in one Region alone would be lost with it: %q, %v", out, err)
 	}
 
@@ -80,7 +81,7 @@ func TestExitCodesAnswer(t *testing.T) {
 		ask("--grant-token", "none"),
 		ask("--region", "mars-1"),
 	} {
-		if out, err := c.run(wrong...); exitOf(t, err) != 2 || out != "" {
+		if out, err := c.run(wrong...); exitCode(t, err) != 2 || out != "" {
 			t.Errorf("%q: %q, %v", wrong, out, err)
 		}
 	}

@@ -18,26 +18,27 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// TestFailover kills the leader with SIGKILL under load: another one leads, every acknowledged write is there once, and no call fails that is
-// repeated. It prints how long that took; MERIDIAN_FAILOVERS is how often, once if unset.
+// TestFailover kills the leader with SIGKILL under load. A new leader must be elected, every
+// acknowledged write must exist exactly once, and no retried request may fail. It logs the failover
+// times. MERIDIAN_FAILOVERS sets the number of rounds (default 1).
 func TestFailover(t *testing.T) {
 	t.Parallel()
 	c := start(t, []string{east}, nodes)
-	load := kmstest.Write(c.patient(east), 2)
+	load := kmstest.Write(c.retryingClient(east), 2)
 	var elected, written []time.Duration
 	for range setting(t, "MERIDIAN_FAILOVERS", 1) {
 		load.More(30)
-		old := c.whole(t)
+		old := c.awaitHealthyLeader(t)
 		at := time.Now()
 		ok(t, syscall.Kill(old.PID, syscall.SIGKILL))
 		leads := make(chan time.Duration, 1)
-		go func() { leads <- c.successor(t.Context(), old).Sub(at) }()
+		go func() { leads <- c.awaitNewLeader(t.Context(), old).Sub(at) }()
 		for {
 			_, err := c.client(east).CreateKey(t.Context(), &kms.CreateKeyInput{})
 			if err == nil {
 				break
 			}
-			if time.Since(at) > hang {
+			if time.Since(at) > commandTimeout {
 				t.Fatal(err)
 			}
 		}
@@ -56,8 +57,8 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// whole returns the leader of us-east-1, all of whose nodes are ready.
-func (c *cluster) whole(t *testing.T) (leader control.Status) {
+// awaitHealthyLeader waits until all nodes of us-east-1 are ready and returns the leader's status.
+func (c *cluster) awaitHealthyLeader(t *testing.T) (leader control.Status) {
 	t.Helper()
 	kmstest.Eventually(t, "every node is ready, and one leads", func() error {
 		leader = control.Status{}
@@ -78,8 +79,8 @@ func (c *cluster) whole(t *testing.T) (leader control.Status) {
 	return leader
 }
 
-// successor returns when another node leads in a later term.
-func (c *cluster) successor(ctx context.Context, old control.Status) time.Time {
+// awaitNewLeader polls until a node is leader in a later term than old, and returns the time.
+func (c *cluster) awaitNewLeader(ctx context.Context, old control.Status) time.Time {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for ; ctx.Err() == nil; <-tick.C {
@@ -92,13 +93,13 @@ func (c *cluster) successor(ctx context.Context, old control.Status) time.Time {
 	return time.Time{}
 }
 
-// info asks a node of us-east-1 for its status.
+// info fetches the status of node n in us-east-1.
 func (c *cluster) info(ctx context.Context, n int) (s control.Status, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.node(east, n)+"/_meridian/info", nil)
 	if err != nil {
 		return s, err
 	}
-	resp, err := callers.Do(req)
+	resp, err := httpClient.Do(req)
 	if err != nil {
 		return s, err
 	}

@@ -10,15 +10,16 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// TestAttackFilesOfANode changes one letter in a node's record of calls. The cluster goes on, and `verify` names the record.
-func TestAttackFilesOfANode(t *testing.T) {
+// TestAttackAuditLogTampering changes one byte in a node's audit log. `meridian verify` must
+// report the record, and the cluster must still start.
+func TestAttackAuditLogTampering(t *testing.T) {
 	t.Parallel()
 	c := start(t, []string{east, west}, 1)
 	for range 3 {
-		c.patient(east).Make(false)
+		c.retryingClient(east).Make(false)
 	}
 	c.do(t, "verify")
-	c.do(t, "down") // what waits is written
+	c.do(t, "down") // flushes buffered audit records
 	name := layout.NodeName(east, 1)
 	path := filepath.Join(layout.Dir(c.data).Node(name).Audit(), "00000001.jsonl")
 	text, err := os.ReadFile(path)
@@ -29,9 +30,9 @@ func TestAttackFilesOfANode(t *testing.T) {
 	}
 	copy(text[i:], `"eventName":"CreateLey"`)
 	ok(t, os.WriteFile(path, text, 0o600))
-	said, err := c.run("verify")
-	if err == nil || !strings.Contains(said, "record of calls: record") {
-		t.Errorf("verify: %v\n%s", err, said)
+	output, err := c.run("verify")
+	if err == nil || !strings.Contains(output, "record of calls: record") {
+		t.Errorf("verify: %v\n%s", err, output)
 	}
 	c.do(t, "up", "--detach")
 }

@@ -25,9 +25,10 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// TestNineMachines has three Regions on nine machines with addresses and names of their own, and a tenth from which they are run. A firewall
-// cuts a Region off, a machine is lost for ever and another takes its place, all get a newer program while they are used, faults of all
-// kinds come over them, and at last a Region loses most of its machines. They begin with the program MERIDIAN_BEFORE, if it is given.
+// TestNineMachines runs three Regions on nine simulated hosts (network namespaces) plus a
+// coordinator host. It firewalls a Region, replaces a lost host, does a rolling upgrade under load,
+// injects faults, and recovers a Region from quorum loss. The hosts start with the binary
+// MERIDIAN_BEFORE if that is set.
 func TestNineMachines(t *testing.T) {
 	if os.Getenv("MERIDIAN_HOSTS") == "" {
 		t.Skip("`make hosts` runs it: it takes ten networks")
@@ -40,24 +41,24 @@ func TestNineMachines(t *testing.T) {
 	next := filepath.Join(t.TempDir(), "next")
 	ok(t, build(next, "-ldflags", "-X main.version=next"))
 	n := newNetwork(t, cmp.Or(os.Getenv("MERIDIAN_BEFORE"), program))
-	home := n.add(t, "home")
-	c := &cluster{t: t, data: filepath.Join(t.TempDir(), "home"), by: home.program}
-	token := strings.TrimSpace(c.do(t, "token", home.address))
+	coordinator := n.add(t, "home")
+	c := &cluster{t: t, data: filepath.Join(t.TempDir(), "home"), binary: coordinator.program}
+	token := strings.TrimSpace(c.do(t, "token", coordinator.address))
 	c.env = []string{"MERIDIAN_JOIN_TOKEN=" + token}
-	up := []string{"up", "--detach", "--listen", "0.0.0.0", "--public-credentials", "--listen-peers", home.address, "--regions", strings.Join(regions(), ",")}
-	hosts, folders := map[string]host{}, t.TempDir()
+	up := []string{"up", "--detach", "--listen", "0.0.0.0", "--public-credentials", "--listen-peers", coordinator.address, "--regions", strings.Join(regions(), ",")}
+	hosts, dataRoot := map[string]host{}, t.TempDir()
 	for _, region := range regions() {
 		for i := 1; i <= 3; i++ {
 			name := layout.NodeName(region, i)
 			h := n.add(t, fmt.Sprintf("%s-%d", region, i))
 			hosts[name], up = h, append(up, "--host", name+"="+h.address)
-			h.keep(t, c.env, "join", "--region", region, "--address", h.address, "--data", filepath.Join(folders, name))
+			h.startService(t, c.env, "join", "--region", region, "--address", h.address, "--data", filepath.Join(dataRoot, name))
 		}
 	}
 	t.Cleanup(func() { c.do(t, "down") })
 	c.do(t, up...)
 
-	door := relay(t, home.name, "127.0.0.1:4566")
+	door := forwardPort(t, coordinator.name, "127.0.0.1:4566")
 	clientOf := func(region string) kmstest.User { return c.clientAt(region, door, 15) }
 	key := clientOf(east).Make(true)
 	replicate := func(to string) {
@@ -67,10 +68,10 @@ func TestNineMachines(t *testing.T) {
 	replicate(west)
 	clientOf(west).Await(key, types.KeyStateEnabled)
 	blob := clientOf(east).Seal(key, "far away")
-	direct := relay(t, hosts[west+"/2"].name, hosts[west+"/2"].ip+":4586") // not by the front door
+	direct := forwardPort(t, hosts[west+"/2"].name, hosts[west+"/2"].ip+":4586") // bypasses the front door
 	c.clientAt(west, direct, 15).Opens(blob, "far away")
 
-	wall := func(rule string) { // between the machines of one Region and those of the others
+	firewall := func(rule string) { // adds or deletes iptables rules that isolate ap-southeast-2
 		for name, h := range hosts {
 			for other, o := range hosts {
 				if layout.RegionOf(name) == south && layout.RegionOf(other) != south {
@@ -80,24 +81,24 @@ func TestNineMachines(t *testing.T) {
 			}
 		}
 	}
-	wall("-A")
+	firewall("-A")
 	replicate(south)
 	if got, err := clientOf(south).Describe(key); err == nil && got.KeyState != types.KeyStateCreating {
 		t.Errorf("through a firewall the replica became %s", got.KeyState)
 	}
-	wall("-D")
+	firewall("-D")
 	clientOf(south).Await(key, types.KeyStateEnabled)
 
 	lost := layout.NodeName(east, 3)
 	hosts[lost].lose(t)
-	ok(t, os.RemoveAll(filepath.Join(folders, lost)))
+	ok(t, os.RemoveAll(filepath.Join(dataRoot, lost)))
 	clientOf(east).Make(false)
-	hosts[lost].keep(t, c.env, "join", "--region", east, "--address", hosts[lost].address, "--data", filepath.Join(folders, lost))
+	hosts[lost].startService(t, c.env, "join", "--region", east, "--address", hosts[lost].address, "--data", filepath.Join(dataRoot, lost))
 	c.allReady(t, "")
 
 	var load []*kmstest.Writers
 	for _, region := range regions() {
-		load = append(load, kmstest.Write(kmstest.At(t, callers, region, door), 2))
+		load = append(load, kmstest.Write(kmstest.At(t, httpClient, region, door), 2))
 	}
 	ok(t, os.Rename(next, n.program))
 	c.do(t, "restart", "--rolling")
@@ -106,7 +107,7 @@ func TestNineMachines(t *testing.T) {
 	}
 	c.allReady(t, "next")
 
-	c.survives(t, `
+	c.runChaos(t, `
 		2s   pause us-east-1/leader for 3s
 		2s   cut eu-west-1 ap-southeast-2 for 4s
 		8s   kill eu-west-1/majority for 1s
@@ -119,11 +120,11 @@ func TestNineMachines(t *testing.T) {
 	for _, i := range []int{1, 2} {
 		hosts[layout.NodeName(south, i)].lose(t)
 	}
-	c.do(t, "recover-region", south, "--accept-data-loss") // from the third machine
+	c.do(t, "recover-region", south, "--accept-data-loss") // recovers from the one surviving node
 	clientOf(south).Opens(blob, "far away")
 }
 
-// allReady waits until every node is ready, with a version of the program, or with any.
+// allReady waits until every node is a ready voter and, unless version is empty, runs that version.
 func (c *cluster) allReady(t *testing.T, version string) {
 	t.Helper()
 	kmstest.Eventually(t, "all nodes are ready", func() error {
@@ -147,33 +148,33 @@ func (c *cluster) allReady(t *testing.T, version string) {
 	})
 }
 
-// network is a switch with machines.
+// network is a Linux bridge that connects simulated hosts.
 type network struct {
-	hub     string
-	program string // what every machine runs: another file in its place is another version
-	names   string // file with the names of all
-	size    int
+	hub       string
+	program   string // binary that all hosts run; replace the file to upgrade them
+	hostsFile string // shared /etc/hosts file
+	size      int
 }
 
 func newNetwork(t *testing.T, program string) *network {
 	t.Helper()
-	n := &network{program: filepath.Join(t.TempDir(), "meridian"), names: filepath.Join(t.TempDir(), "hosts")}
+	n := &network{program: filepath.Join(t.TempDir(), "meridian"), hostsFile: filepath.Join(t.TempDir(), "hosts")}
 	ok(t, os.Symlink(program, n.program))
-	ok(t, os.WriteFile(n.names, []byte("127.0.0.1 localhost\n"), 0o644))
+	ok(t, os.WriteFile(n.hostsFile, []byte("127.0.0.1 localhost\n"), 0o644))
 	n.hub = newMachine(t, "hub").name
 	command(t, "ip", "-n", n.hub, "link", "add", "switch", "type", "bridge")
 	command(t, "ip", "-n", n.hub, "link", "set", "switch", "up")
 	return n
 }
 
-// host is a machine with an address, and a name that leads to it.
+// host is a network namespace with an IP address and a host name.
 type host struct {
 	machine
 	ip, address string
 	service     *service
 }
 
-// add puts a machine into the network.
+// add creates a host and connects it to the bridge.
 func (n *network) add(t *testing.T, name string) host {
 	t.Helper()
 	n.size++
@@ -183,12 +184,12 @@ func (n *network) add(t *testing.T, name string) host {
 	command(t, "ip", "-n", n.hub, "link", "set", wire, "master", "switch", "up")
 	command(t, "ip", "-n", h.name, "addr", "add", h.ip+"/24", "dev", "wire")
 	command(t, "ip", "-n", h.name, "link", "set", "wire", "up")
-	f, err := os.OpenFile(n.names, os.O_APPEND|os.O_WRONLY, 0)
+	f, err := os.OpenFile(n.hostsFile, os.O_APPEND|os.O_WRONLY, 0)
 	ok(t, err)
 	_, err = fmt.Fprintln(f, h.ip, h.address)
 	ok(t, errors.Join(err, f.Close()))
-	// Its own /etc/hosts, in a mount that ends with the process.
-	script := fmt.Sprintf("#!/bin/sh\nexec ip netns exec %s sh -c 'mount --bind %s /etc/hosts && exec \"$0\" \"$@\"' %s \"$@\"\n", h.name, n.names, n.program)
+	// Bind-mount the shared hosts file over /etc/hosts in the process's private mount namespace.
+	script := fmt.Sprintf("#!/bin/sh\nexec ip netns exec %s sh -c 'mount --bind %s /etc/hosts && exec \"$0\" \"$@\"' %s \"$@\"\n", h.name, n.hostsFile, n.program)
 	ok(t, os.WriteFile(h.program, []byte(script), 0o700))
 	return h
 }
@@ -198,7 +199,7 @@ func (h host) run(t *testing.T, args ...string) {
 	command(t, "ip", append([]string{"netns", "exec", h.name}, args...)...)
 }
 
-// service is a process that is started again when it ends, as a service manager does.
+// service is a process that is restarted whenever it exits, as systemd would do.
 type service struct {
 	mu    sync.Mutex
 	cmd   *exec.Cmd
@@ -206,11 +207,11 @@ type service struct {
 	ended chan struct{}
 }
 
-func (h host) keep(t *testing.T, env []string, args ...string) {
+func (h host) startService(t *testing.T, env []string, args ...string) {
 	t.Helper()
 	k := h.service
 	k.lost, k.ended = false, make(chan struct{})
-	var said bytes.Buffer
+	var output bytes.Buffer
 	go func() {
 		defer close(k.ended)
 		for {
@@ -220,7 +221,7 @@ func (h host) keep(t *testing.T, env []string, args ...string) {
 				return
 			}
 			k.cmd = exec.Command(h.program, args...)
-			k.cmd.Env, k.cmd.Stderr = append(cleanEnv(), env...), &said
+			k.cmd.Env, k.cmd.Stderr = append(cleanEnv(), env...), &output
 			err := k.cmd.Start()
 			k.mu.Unlock()
 			if err != nil {
@@ -231,21 +232,21 @@ func (h host) keep(t *testing.T, env []string, args ...string) {
 		}
 	}()
 	t.Cleanup(func() {
-		h.end(syscall.SIGTERM)
+		h.stopService(syscall.SIGTERM)
 		if t.Failed() {
-			text := said.String()
+			text := output.String()
 			t.Logf("%s said:\n%s", h.address, text[max(0, len(text)-2000):])
 		}
 	})
 }
 
-// lose ends what runs on the machine, for ever.
+// lose simulates losing the host: it kills the host's service and does not restart it.
 func (h host) lose(t *testing.T) {
 	t.Helper()
-	h.end(syscall.SIGKILL)
+	h.stopService(syscall.SIGKILL)
 }
 
-func (h host) end(s syscall.Signal) {
+func (h host) stopService(s syscall.Signal) {
 	h.service.mu.Lock()
 	h.service.lost = true
 	_ = h.service.cmd.Process.Signal(s)
@@ -253,8 +254,9 @@ func (h host) end(s syscall.Signal) {
 	<-h.service.ended
 }
 
-// relay leads connections to an address of this machine into a network, and returns that address.
-func relay(t *testing.T, network, to string) string {
+// forwardPort proxies TCP connections from a local port to an address inside a network namespace,
+// and returns the local address.
+func forwardPort(t *testing.T, network, to string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	ok(t, err)
@@ -280,18 +282,19 @@ func relay(t *testing.T, network, to string) string {
 	return l.Addr().String()
 }
 
-// dialIn dials from within a network. The thread that goes there does not come back: it ends with its goroutine.
+// dialIn dials from inside a network namespace. It leaves the OS thread locked, so that the runtime
+// discards the thread instead of reusing it in the wrong namespace.
 func dialIn(network, to string) (conn net.Conn, err error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		runtime.LockOSThread()
-		var there *os.File
-		if there, err = os.Open("/run/netns/" + network); err != nil {
+		var remote *os.File
+		if remote, err = os.Open("/run/netns/" + network); err != nil {
 			return
 		}
-		defer there.Close()
-		if err = unix.Setns(int(there.Fd()), unix.CLONE_NEWNET); err == nil {
+		defer remote.Close()
+		if err = unix.Setns(int(remote.Fd()), unix.CLONE_NEWNET); err == nil {
 			conn, err = net.Dial("tcp", to)
 		}
 	}()

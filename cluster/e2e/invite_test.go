@@ -21,59 +21,61 @@ import (
 	"github.com/meridian-kms/meridian/region/trust"
 )
 
-// TestANodeOnAnotherMachine has a folder of its own join a cluster that runs in another one: the node there votes, answers, hears who may
-// call, can be paused, comes back after a stop, and is shut out once it is removed.
-func TestANodeOnAnotherMachine(t *testing.T) {
+// TestRemoteNode joins a node with a separate data directory to a cluster. The node must vote,
+// serve requests, receive identity reloads, pause, resume and restart. After its removal, peers
+// must reject its certificate.
+func TestRemoteNode(t *testing.T) {
 	t.Parallel()
-	home := alone(t)
+	coordinator := startSingleNode(t)
 	name := layout.NodeName(east, 2)
-	there := home.invite(t, &cluster{data: filepath.Join(t.TempDir(), "there")}, name)
+	remote := coordinator.invite(t, &cluster{data: filepath.Join(t.TempDir(), "there")}, name)
 
-	key := home.client(east).Make(false) // which takes both votes
-	blob := home.client(east).Seal(key, "over there")
-	home.clientAt(east, home.node(east, 2), 5).Opens(blob, "over there")
-	home.do(t, "pause", name)
-	if got := home.do(t, "status"); !strings.Contains(got, "paused") {
+	key := coordinator.client(east).Make(false) // a write needs both nodes for quorum
+	blob := coordinator.client(east).Seal(key, "over there")
+	coordinator.clientAt(east, coordinator.node(east, 2), 5).Opens(blob, "over there")
+	coordinator.do(t, "pause", name)
+	if got := coordinator.do(t, "status"); !strings.Contains(got, "paused") {
 		t.Errorf("a node that was paused from here is shown as\n%s", got)
 	}
-	home.do(t, "resume", name)
-	home.awaitReady(t, name)
-	if got := home.do(t, "audit"); !strings.Contains(got, name) {
+	coordinator.do(t, "resume", name)
+	coordinator.awaitReady(t, name)
+	if got := coordinator.do(t, "audit"); !strings.Contains(got, name) {
 		t.Errorf("what it answered is not in the record of calls:\n%s", got)
 	}
-	if got := home.do(t, "verify"); !strings.Contains(got, name) {
+	if got := coordinator.do(t, "verify"); !strings.Contains(got, name) {
 		t.Errorf("its log was not looked at:\n%s", got)
 	}
-	if got := home.do(t, "logs", name); !strings.Contains(got, "node started") {
+	if got := coordinator.do(t, "logs", name); !strings.Contains(got, "node started") {
 		t.Errorf("its log is %q", got)
 	}
 
 	callers := filepath.Join(t.TempDir(), "identity.yaml")
 	ok(t, os.WriteFile(callers, []byte("accounts:\n  - id: \"111122223333\"\n"), 0o600))
-	var said []struct{ Node, Digest, Error string }
-	parse(t, home.do(t, "identity", "reload", callers, "-o", "json"), &said)
-	if len(said) != 2 || said[0].Digest == "" || said[0] != (struct{ Node, Digest, Error string }{said[0].Node, said[1].Digest, ""}) {
-		t.Errorf("the nodes have different identity files: %+v", said)
+	var output []struct{ Node, Digest, Error string }
+	parse(t, coordinator.do(t, "identity", "reload", callers, "-o", "json"), &output)
+	if len(output) != 2 || output[0].Digest == "" || output[0] != (struct{ Node, Digest, Error string }{output[0].Node, output[1].Digest, ""}) {
+		t.Errorf("the nodes have different identity files: %+v", output)
 	}
 
-	there.end(t)
-	there = home.enter(t, there.cluster, "node", "--name", name)
-	home.awaitReady(t, name)
-	if err := knock(there.data, name); !errors.Is(err, os.ErrDeadlineExceeded) {
+	remote.stop(t)
+	remote = coordinator.startRemote(t, remote.cluster, "node", "--name", name)
+	coordinator.awaitReady(t, name)
+	if err := probeTLS(remote.data, name); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("a member is not let in: %v", err)
 	}
-	home.do(t, "remove", name)
-	there.ended(t)
+	coordinator.do(t, "remove", name)
+	remote.awaitExit(t)
 	kmstest.Eventually(t, "a node that was removed is shut out", func() error {
-		if err := knock(there.data, name); err == nil || !strings.Contains(err.Error(), "bad certificate") {
+		if err := probeTLS(remote.data, name); err == nil || !strings.Contains(err.Error(), "bad certificate") {
 			return fmt.Errorf("it is let in: %w", err)
 		}
 		return nil
 	})
-	home.client(east).Make(false)
+	coordinator.client(east).Make(false)
 }
 
-// TestTwoMachines does it over a network: each of the two has an address of its own, and reaches nothing of the other's loopback.
+// TestTwoMachines joins a node across two network namespaces, so that neither side can reach the
+// other's loopback interface.
 func TestTwoMachines(t *testing.T) {
 	t.Parallel()
 	first, second := newMachine(t, "a"), newMachine(t, "b")
@@ -82,27 +84,27 @@ func TestTwoMachines(t *testing.T) {
 		command(t, "ip", "-n", m.name, "addr", "add", addr, "dev", "veth0")
 		command(t, "ip", "-n", m.name, "link", "set", "veth0", "up")
 	}
-	home := aloneOn(t, first.program, "--listen-peers", "10.77.0.1")
+	coordinator := startSingleNodeWith(t, first.program, "--listen-peers", "10.77.0.1")
 	name := layout.NodeName(east, 2)
-	there := home.invite(t, &cluster{data: filepath.Join(t.TempDir(), "there"), by: second.program}, name)
+	remote := coordinator.invite(t, &cluster{data: filepath.Join(t.TempDir(), "there"), binary: second.program}, name)
 	keys := filepath.Join(t.TempDir(), "keys.yaml")
 	id := "1234abcd-12ab-34cd-56ef-1234567890ab"
 	ok(t, os.WriteFile(keys, []byte("keys:\n  - keyId: "+id+"\n    region: "+east+"\n"), 0o600))
-	home.do(t, "up", "--detach", "--seed-file", keys) // which takes both votes
-	if got := home.do(t, "status"); !strings.Contains(got, "on 10.77.0.2") {
+	coordinator.do(t, "up", "--detach", "--seed-file", keys) // seeding a key needs both nodes for quorum
+	if got := coordinator.do(t, "status"); !strings.Contains(got, "on 10.77.0.2") {
 		t.Errorf("the status does not say where the node is:\n%s", got)
 	}
-	home.do(t, "remove", name)
-	there.ended(t)
+	coordinator.do(t, "remove", name)
+	remote.awaitExit(t)
 }
 
-// machine is a network of its own, and a program that runs meridian in it.
+// machine is a network namespace and a wrapper script that runs meridian inside it.
 type machine struct{ name, program string }
 
 func newMachine(t *testing.T, name string) machine {
 	t.Helper()
 	m := machine{name: fmt.Sprintf("meridian-%d-%s", os.Getpid(), name), program: filepath.Join(t.TempDir(), "meridian")}
-	if out, err := exec.Command("ip", "netns", "add", m.name).CombinedOutput(); err != nil { // root in a container may not
+	if out, err := exec.Command("ip", "netns", "add", m.name).CombinedOutput(); err != nil { // even root may lack permission in a container
 		t.Skipf("no network can be made here: %v: %s", err, out)
 	}
 	t.Cleanup(func() { command(t, "ip", "netns", "del", m.name) })
@@ -118,29 +120,30 @@ func command(t *testing.T, name string, args ...string) {
 	}
 }
 
-// alone starts a cluster of one node, for this test.
-func alone(t *testing.T) *cluster { return aloneOn(t, "") }
+// startSingleNode starts a one-node cluster.
+func startSingleNode(t *testing.T) *cluster { return startSingleNodeWith(t, "") }
 
-// aloneOn is alone with a program of its own.
-func aloneOn(t *testing.T, program string, flags ...string) *cluster {
+// startSingleNodeWith starts a one-node cluster with the given binary and `meridian up` flags.
+func startSingleNodeWith(t *testing.T, program string, flags ...string) *cluster {
 	t.Helper()
-	c := place(t, 1, 2) // another node will come
-	c.by = program
+	c := newCluster(t, 1, 2) // reserve ports for a second node
+	c.binary = program
 	c.up([]string{east}, 1, flags...)
 	return c
 }
 
-// away is a node on another machine.
-type away struct {
+// remoteNode is a node process that joined from a separate data directory.
+type remoteNode struct {
 	*cluster
-	cmd  *exec.Cmd
-	said *bytes.Buffer
+	cmd    *exec.Cmd
+	stderr *bytes.Buffer
 }
 
-// invite has a machine join with a new node, which must get that name.
-func (c *cluster) invite(t *testing.T, there *cluster, name string) away {
+// invite runs `meridian invite` and `meridian join` to add a remote node, which must be assigned
+// the given name.
+func (c *cluster) invite(t *testing.T, remote *cluster, name string) remoteNode {
 	t.Helper()
-	invite := exec.Command(cmp.Or(c.by, program), "invite", east, "--data", c.data)
+	invite := exec.Command(cmp.Or(c.binary, program), "invite", east, "--data", c.data)
 	invite.Env = cleanEnv()
 	var progress bytes.Buffer
 	invite.Stderr = &progress
@@ -154,21 +157,21 @@ func (c *cluster) invite(t *testing.T, there *cluster, name string) away {
 		_ = invite.Wait()
 		t.Fatalf("no token in %q\n%s", lines.Text(), progress.String())
 	}
-	a := c.enter(t, there, "join", token)
+	a := c.startRemote(t, remote, "join", token)
 	lines.Scan()
 	added, _, _ := strings.Cut(lines.Text(), " ")
 	if err := invite.Wait(); err != nil || added != name {
-		a.end(t)
-		t.Fatalf("added %q: %v\n%s\non the other machine:\n%s", added, err, progress.String(), a.said)
+		a.stop(t)
+		t.Fatalf("added %q: %v\n%s\non the other machine:\n%s", added, err, progress.String(), a.stderr)
 	}
 	return a
 }
 
-// enter starts a command of the program on another machine, which runs until it is ended.
-func (c *cluster) enter(t *testing.T, there *cluster, args ...string) away {
+// startRemote starts a long-running meridian command in the remote data directory.
+func (c *cluster) startRemote(t *testing.T, remote *cluster, args ...string) remoteNode {
 	t.Helper()
-	a := away{there, exec.Command(cmp.Or(there.by, program), append(args, "--data", there.data)...), new(bytes.Buffer)}
-	a.cmd.Env, a.cmd.Stderr = cleanEnv(), a.said
+	a := remoteNode{remote, exec.Command(cmp.Or(remote.binary, program), append(args, "--data", remote.data)...), new(bytes.Buffer)}
+	a.cmd.Env, a.cmd.Stderr = cleanEnv(), a.stderr
 	ok(t, a.cmd.Start())
 	t.Cleanup(func() {
 		if a.cmd.ProcessState == nil {
@@ -179,20 +182,20 @@ func (c *cluster) enter(t *testing.T, there *cluster, args ...string) away {
 	return a
 }
 
-// end ends the node in order.
-func (a away) end(t *testing.T) {
+// stop shuts the node down with SIGTERM and waits for it to exit.
+func (a remoteNode) stop(t *testing.T) {
 	t.Helper()
 	_ = a.cmd.Process.Signal(syscall.SIGTERM)
-	a.ended(t)
+	a.awaitExit(t)
 }
 
-// ended waits until the node has ended, in order.
-func (a away) ended(t *testing.T) {
+// awaitExit waits for the node to exit and requires exit code 0.
+func (a remoteNode) awaitExit(t *testing.T) {
 	t.Helper()
-	late := time.AfterFunc(hang, func() { _ = a.cmd.Process.Kill() })
+	late := time.AfterFunc(commandTimeout, func() { _ = a.cmd.Process.Kill() })
 	defer late.Stop()
 	if err := a.cmd.Wait(); err != nil {
-		t.Errorf("the node on the other machine: %v\n%s", err, a.said)
+		t.Errorf("the node on the other machine: %v\n%s", err, a.stderr)
 	}
 }
 
@@ -206,14 +209,15 @@ func (c *cluster) awaitReady(t *testing.T, name string) {
 	})
 }
 
-// knock shows the certificate of a node on another machine to a node at home. One that is let in waits there, until it gives up.
-func knock(there, name string) error {
-	file, err := layout.ReadCluster(layout.Dir(there))
+// probeTLS connects to the cluster's first node with a remote node's certificate. If the
+// certificate is accepted, the read times out with os.ErrDeadlineExceeded.
+func probeTLS(remote, name string) error {
+	file, err := layout.ReadCluster(layout.Dir(remote))
 	if err != nil {
 		return err
 	}
 	own, _ := file.Node(name)
-	self, err := trust.Load(layout.Dir(there), file, trust.Name{Role: trust.Node, Node: name, ID: own.ID})
+	self, err := trust.Load(layout.Dir(remote), file, trust.Name{Role: trust.Node, Node: name, ID: own.ID})
 	if err != nil {
 		return err
 	}

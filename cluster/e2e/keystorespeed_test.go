@@ -22,10 +22,11 @@ import (
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
-// TestKeyStoreSpeed measures Encrypt with an external key beside what its proxy can do, and with an ordinary key while the proxy hangs.
-// MERIDIAN_STORE_TURN is how long a measurement lasts; without it the test is left out.
+// TestKeyStoreSpeed compares Encrypt throughput on an external (XKS) key with calling the proxy
+// directly, and measures an ordinary key while the proxy hangs. MERIDIAN_STORE_TURN sets the
+// duration of each measurement; the test is skipped if it is unset.
 func TestKeyStoreSpeed(t *testing.T) {
-	turn, err := time.ParseDuration(os.Getenv("MERIDIAN_STORE_TURN"))
+	duration, err := time.ParseDuration(os.Getenv("MERIDIAN_STORE_TURN"))
 	if err != nil {
 		t.Skip("MERIDIAN_STORE_TURN is not set: make stores")
 	}
@@ -33,7 +34,7 @@ func TestKeyStoreSpeed(t *testing.T) {
 	const host = "xks.example.com"
 	c := start(t, []string{east}, nodes)
 	c.startProxy(t, host)
-	us := c.patient(east)
+	us := c.retryingClient(east)
 	store := us.ExternalStore(layout.Dir(c.data).XKSProxy(host))
 	us.Connect(store)
 	us.Connected(store)
@@ -60,7 +61,7 @@ func TestKeyStoreSpeed(t *testing.T) {
 		t.Helper()
 		var calls, failed, slowest atomic.Int64
 		var all sync.WaitGroup
-		end := time.Now().Add(turn)
+		end := time.Now().Add(duration)
 		for range callers {
 			all.Go(func() {
 				client := c.client(east)
@@ -76,7 +77,7 @@ func TestKeyStoreSpeed(t *testing.T) {
 			})
 		}
 		all.Wait()
-		t.Logf("%-45s %7.0f a second, %d of %d failed, the slowest took %v", what, float64(calls.Load())/turn.Seconds(), failed.Load(), calls.Load(), time.Duration(slowest.Load()).Round(time.Millisecond))
+		t.Logf("%-45s %7.0f a second, %d of %d failed, the slowest took %v", what, float64(calls.Load())/duration.Seconds(), failed.Load(), calls.Load(), time.Duration(slowest.Load()).Round(time.Millisecond))
 	}
 	for range 3 {
 		measure("the proxy, called directly", proxy)
@@ -93,7 +94,7 @@ func TestKeyStoreSpeed(t *testing.T) {
 						return
 					default:
 					}
-					_ = encrypt(external)(t.Context(), client) // which fails after 250 ms
+					_ = encrypt(external)(t.Context(), client) // fails on the 250 ms XKS proxy timeout
 				}
 			})
 		}
@@ -107,12 +108,12 @@ func TestKeyStoreSpeed(t *testing.T) {
 	}
 }
 
-// startProxy runs `meridian xks-proxy` beside the cluster until the test ends.
+// startProxy runs `meridian xks-proxy` for the cluster until the test ends.
 func (c *cluster) startProxy(t *testing.T, host string) {
 	t.Helper()
 	cmd := exec.Command(program, "xks-proxy", "--quiet", "--host", host, "--data", c.data)
 	cmd.Env = cleanEnv()
-	said, err := cmd.StderrPipe()
+	output, err := cmd.StderrPipe()
 	ok(t, err)
 	ok(t, cmd.Start())
 	t.Cleanup(func() {
@@ -121,7 +122,7 @@ func (c *cluster) startProxy(t *testing.T, host string) {
 			t.Errorf("the proxy ended: %v", err)
 		}
 	})
-	for lines := bufio.NewScanner(said); lines.Scan(); {
+	for lines := bufio.NewScanner(output); lines.Scan(); {
 		if lines.Text() == "Ready." {
 			return
 		}

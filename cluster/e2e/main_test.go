@@ -13,15 +13,15 @@ import (
 
 var setting = clustertest.Setting
 
-// program is the path of the meridian that TestMain built.
+// program is the path of the meridian binary that TestMain built.
 var program string
 
-// atATime is how many tests run at a time, unless -parallel says so. Each has a cluster, which takes half a gigabyte of memory, and
-// waits half of its time: for elections, time-outs and faults that last.
-const atATime = "2"
+// defaultParallel is the default for -parallel. Each test's cluster uses about 500 MB of memory and
+// spends half its time waiting for elections, timeouts and injected faults.
+const defaultParallel = "2"
 
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", atATime); err != nil {
+	if err := flag.Set("test.parallel", defaultParallel); err != nil {
 		panic(err)
 	}
 	flag.Parse()
@@ -32,14 +32,14 @@ func TestMain(m *testing.M) {
 	os.Exit(run(m))
 }
 
-// amongDrills leaves a test that takes many seconds of real time to `make drills`.
-func amongDrills(t *testing.T) {
+// requireDrills skips a slow test unless it is run by `make drills`.
+func requireDrills(t *testing.T) {
 	if os.Getenv("MERIDIAN_DRILLS") == "" {
 		t.Skip("make drills runs this test")
 	}
 }
 
-// build compiles meridian, perhaps with build tags. The tables for debuggers would only make the linker take longer.
+// build compiles meridian with extra build flags. It omits debug information to link faster.
 func build(to string, flags ...string) error {
 	cmd := exec.Command("go", append(append([]string{"build", "-ldflags=-s -w"}, flags...), "-o", to, "github.com/meridian-kms/meridian/cmd/meridian")...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
@@ -50,13 +50,13 @@ func build(to string, flags ...string) error {
 }
 
 func run(m *testing.M) int {
-	folder, err := os.MkdirTemp("", "meridian-e2e-")
+	workDir, err := os.MkdirTemp("", "meridian-e2e-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "make a folder for the program:", err)
 		return 1
 	}
-	defer os.RemoveAll(folder)
-	program = filepath.Join(folder, "meridian")
+	defer os.RemoveAll(workDir)
+	program = filepath.Join(workDir, "meridian")
 	if err := build(program); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1

@@ -17,8 +17,9 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// memoryWith counts the places in the memory of a process that hold a secret.
-func memoryWith(t *testing.T, pid int, canary leak.Canary) (places []string) {
+// scanMemory returns the address and surrounding bytes of each canary secret in a process's
+// writable memory.
+func scanMemory(t *testing.T, pid int, canary leak.Canary) (places []string) {
 	t.Helper()
 	maps, err := os.Open(fmt.Sprintf("/proc/%d/maps", pid))
 	ok(t, err)
@@ -39,7 +40,7 @@ func memoryWith(t *testing.T, pid int, canary leak.Canary) (places []string) {
 		}
 		for at := first; at < last; at += 1 << 20 {
 			chunk := make([]byte, min(1<<20+64, last-at))
-			n, _ := memory.ReadAt(chunk, int64(at)) // what was never used cannot be read
+			n, _ := memory.ReadAt(chunk, int64(at)) // ignore errors: untouched pages may be unreadable
 			for _, i := range canary.Find(chunk[:n]) {
 				places = append(places, fmt.Sprintf("%x %q", at+uint64(i), chunk[max(0, i-60):min(n, i+60)]))
 			}
@@ -48,8 +49,8 @@ func memoryWith(t *testing.T, pid int, canary leak.Canary) (places []string) {
 	return places
 }
 
-// TestAttackMemoryAfterDeletion reads a node's memory, as root can, after a key was deleted: what it encrypted is not there, but for
-// the newest messages of open connections.
+// TestAttackMemoryAfterDeletion reads a node's memory as root after a key is deleted. Plaintexts
+// encrypted under the key must be gone, except in the buffers of open connections.
 func TestAttackMemoryAfterDeletion(t *testing.T) {
 	t.Parallel()
 	c := start(t, []string{east}, 1)
@@ -57,7 +58,7 @@ func TestAttackMemoryAfterDeletion(t *testing.T) {
 	key := us.Make(false)
 	canary := leak.New()
 	pid := c.nodeOf(t, layout.NodeName(east, 1)).PID
-	const buffered = 4 // by the buffers of open connections, which hold their newest messages; 20 messages each way are ten times as many
+	const buffered = 4 // copies allowed in connection buffers; the 20 round trips below leave ten times as many
 	kmstest.Eventually(t, "secrets are seen in the node", func() error {
 		for range 20 {
 			out, err := us.Encrypt(t.Context(), &kms.EncryptInput{KeyId: &key, Plaintext: canary.Secret()})
@@ -65,7 +66,7 @@ func TestAttackMemoryAfterDeletion(t *testing.T) {
 			_, err = us.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: out.CiphertextBlob})
 			ok(t, err)
 		}
-		if len(memoryWith(t, pid, canary)) <= buffered {
+		if len(scanMemory(t, pid, canary)) <= buffered {
 			return errors.New("it collects its garbage before the test can look")
 		}
 		return nil
@@ -73,7 +74,7 @@ func TestAttackMemoryAfterDeletion(t *testing.T) {
 	_, err := us.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &key, PendingWindowInDays: new(int32(7))})
 	ok(t, err)
 	c.do(t, "clock", "advance", "8d")
-	var others sync.WaitGroup // at a time: a connection keeps its newest request until the next one, and the front door has some
+	var others sync.WaitGroup // concurrent requests overwrite the buffers of all pooled connections
 	for range 16 {
 		others.Go(func() {
 			if _, err := us.CreateKey(t.Context(), &kms.CreateKeyInput{Description: new(strings.Repeat("another request ", 100))}); err != nil {
@@ -84,7 +85,7 @@ func TestAttackMemoryAfterDeletion(t *testing.T) {
 	others.Wait()
 	var places []string
 	kmstest.Eventually(t, "the node forgets", func() error {
-		if places = memoryWith(t, pid, canary); len(places) > buffered {
+		if places = scanMemory(t, pid, canary); len(places) > buffered {
 			return fmt.Errorf("%d places hold a secret, such as %s", len(places), places[0])
 		}
 		return nil

@@ -28,38 +28,39 @@ import (
 	"github.com/meridian-kms/meridian/region/regiontest"
 )
 
-// TestManyKeys measures a Region of MERIDIAN_KEYS keys, half of which are multi-Region keys: how soon it decrypts after kill -9 of all
-// its nodes, pages at the beginning, in the middle and at the end of lists, memory and disk. Then MERIDIAN_REPLICAS of the keys get a
-// replica in a Region that has none, while both encrypt. MERIDIAN_KEYS_IN names a folder to keep the cluster in, for the next time.
-// No time is asserted.
+// TestManyKeys benchmarks a Region with MERIDIAN_KEYS keys, half of them multi-Region: recovery
+// time after kill -9 of all nodes, list pagination latency, memory and disk use. It then replicates
+// MERIDIAN_REPLICAS keys to a second Region under Encrypt load. MERIDIAN_KEYS_IN names a directory
+// that keeps the cluster between runs. The test logs timings but does not assert on them.
 func TestManyKeys(t *testing.T) {
 	keys := int(setting(t, "MERIDIAN_KEYS", 0))
 	if keys == 0 {
 		t.Skip("MERIDIAN_KEYS does not say how many")
 	}
-	c := crowded(t, cmp.Or(os.Getenv("MERIDIAN_KEYS_IN"), filepath.Join(t.TempDir(), "cluster")), keys)
+	c := largeCluster(t, cmp.Or(os.Getenv("MERIDIAN_KEYS_IN"), filepath.Join(t.TempDir(), "cluster")), keys)
 	defer c.do(t, "down")
 	c.do(t, "up", "--detach")
-	t.Run("start", c.returns)
-	t.Run("rest", c.takes)
-	t.Run("lists", func(t *testing.T) { c.pages(t, min(3, keys/60_000)) })
-	t.Run("replicas", func(t *testing.T) { c.fill(t, int(setting(t, "MERIDIAN_REPLICAS", 1000))) })
-	t.Run("rest", c.takes)
+	t.Run("start", c.measureRecovery)
+	t.Run("rest", c.measureIdle)
+	t.Run("lists", func(t *testing.T) { c.measureLists(t, min(3, keys/60_000)) })
+	t.Run("replicas", func(t *testing.T) { c.measureReplication(t, int(setting(t, "MERIDIAN_REPLICAS", 1000))) })
+	t.Run("rest", c.measureIdle)
 }
 
-// crowded returns a cluster of two Regions, the first of which has so many keys. If there is none in the folder data, it makes one:
-// all nodes have the state that records of that many keys lead to, and a log that goes on behind it.
-func crowded(t *testing.T, data string, keys int) *cluster {
+// largeCluster opens the two-Region cluster in data, or creates it with the given number of keys in
+// the first Region. For speed, it builds the state store directly and bootstraps each node's Raft
+// log from a snapshot.
+func largeCluster(t *testing.T, data string, keys int) *cluster {
 	t.Helper()
 	if f, err := layout.ReadCluster(layout.Dir(data)); err == nil {
 		return &cluster{t: t, data: data, port: f.Port, slow: true}
 	}
 	port := clustertest.FreePort(t, 2, nodes)
-	made, err := folders.Prepare(data, folders.Options{Regions: []string{east, west}, Nodes: nodes, Port: port}, process.Program{}, t.Logf)
+	created, err := folders.Prepare(data, folders.Options{Regions: []string{east, west}, Nodes: nodes, Port: port}, process.Program{}, t.Logf)
 	ok(t, err)
 	began := time.Now()
-	region := &made.File.Regions[0]
-	dir := func(n layout.Node) layout.NodeDir { return made.Dir.Node(n.Name) }
+	region := &created.File.Regions[0]
+	dir := func(n layout.Node) layout.NodeDir { return created.Dir.Node(n.Name) }
 	ring, err := dir(region.Nodes[0]).Ring().Open()
 	ok(t, err)
 	c := regiontest.New(t, regiontest.Config{
@@ -80,23 +81,24 @@ func crowded(t *testing.T, data string, keys int) *cluster {
 		ok(t, raftlog.CreateFrom(dir(n).Raft(), n.ID, founding))
 	}
 	region.Bootstrapped = true
-	ok(t, layout.WriteCluster(made.Dir, made.File))
+	ok(t, layout.WriteCluster(created.Dir, created.File))
 	t.Logf("%d keys made in %v", c.Keys, time.Since(began).Round(time.Second))
 	return &cluster{t: t, data: data, port: port, slow: true}
 }
 
-// in is a client of an account.
-func (c *cluster) in(region string, account int) kmstest.User {
-	return c.patient(region).As(regiontest.Account(account), "test")
+// accountClient returns a retrying client for the numbered test account.
+func (c *cluster) accountClient(region string, account int) kmstest.User {
+	return c.retryingClient(region).As(regiontest.Account(account), "test")
 }
 
-// returns measures how soon a Region decrypts, makes a key and has a replica elsewhere, after all its nodes were killed.
-func (c *cluster) returns(t *testing.T) {
-	client := c.in(east, 0)
+// measureRecovery kills all nodes of a Region and measures the time from restart to the first
+// Decrypt, the first CreateKey and the first usable replica.
+func (c *cluster) measureRecovery(t *testing.T) {
+	client := c.accountClient(east, 0)
 	list, err := client.ListKeys(t.Context(), &kms.ListKeysInput{Limit: aws.Int32(1)})
 	ok(t, err)
 	blob := client.Seal(*list.Keys[0].KeyId, "before")
-	impatient, abroad := c.client(east), c.client(west)
+	noRetry, remoteClient := c.client(east), c.client(west)
 	var took []string
 	for range 5 {
 		c.do(t, "kill", east)
@@ -109,26 +111,26 @@ func (c *cluster) returns(t *testing.T) {
 			}
 		})
 		calls.Go(func() {
-			decrypted = since(t, began, func() error {
-				_, err := impatient.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: blob})
+			decrypted = timeToSuccess(t, began, func() error {
+				_, err := noRetry.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: blob})
 				return err
 			})
 		})
 		calls.Go(func() {
 			var key *string
-			created = since(t, began, func() error {
-				out, err := impatient.CreateKey(t.Context(), &kms.CreateKeyInput{MultiRegion: aws.Bool(true)})
+			created = timeToSuccess(t, began, func() error {
+				out, err := noRetry.CreateKey(t.Context(), &kms.CreateKeyInput{MultiRegion: aws.Bool(true)})
 				if err == nil {
 					key = out.KeyMetadata.KeyId
 				}
 				return err
 			})
-			since(t, began, func() error {
-				_, err := impatient.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: key, ReplicaRegion: aws.String(west)})
+			timeToSuccess(t, began, func() error {
+				_, err := noRetry.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: key, ReplicaRegion: aws.String(west)})
 				return err
 			})
-			replicated = since(t, began, func() error {
-				_, err := abroad.Encrypt(t.Context(), &kms.EncryptInput{KeyId: key, Plaintext: []byte("abroad")})
+			replicated = timeToSuccess(t, began, func() error {
+				_, err := remoteClient.Encrypt(t.Context(), &kms.EncryptInput{KeyId: key, Plaintext: []byte("abroad")})
 				return err
 			})
 		})
@@ -138,15 +140,15 @@ func (c *cluster) returns(t *testing.T) {
 	t.Logf("from the command `start` after kill -9 of all nodes to the first Decrypt, the first new key, and a replica of it that encrypts: %s", strings.Join(took, "; "))
 }
 
-// since returns how long after a moment a call first succeeds.
-func since(t *testing.T, began time.Time, call func() error) time.Duration {
+// timeToSuccess retries call until it succeeds and returns the time elapsed since start.
+func timeToSuccess(t *testing.T, start time.Time, call func() error) time.Duration {
 	kmstest.Eventually(t, "it answers", call)
-	return time.Since(began).Round(10 * time.Millisecond)
+	return time.Since(start).Round(10 * time.Millisecond)
 }
 
-// pages measures lists and descriptions in an account.
-func (c *cluster) pages(t *testing.T, account int) {
-	client := c.in(east, account)
+// measureLists logs the latency of List and Describe operations in an account.
+func (c *cluster) measureLists(t *testing.T, account int) {
+	client := c.accountClient(east, account)
 	var marker *string
 	var at []string
 	var key string
@@ -184,7 +186,7 @@ func (c *cluster) pages(t *testing.T, account int) {
 		}))
 }
 
-// median is that of 21 calls.
+// median returns the median latency of 21 calls.
 func median(t *testing.T, call func() error) time.Duration {
 	t.Helper()
 	var took []time.Duration
@@ -197,11 +199,11 @@ func median(t *testing.T, call func() error) time.Duration {
 	return took[10].Round(10 * time.Microsecond)
 }
 
-// takes tells the memory and the disk of each node, and the processor time of all over a quiet minute.
-func (c *cluster) takes(t *testing.T) {
-	before, _ := c.spent(t)
+// measureIdle logs each node's memory and disk use, and total CPU time over an idle minute.
+func (c *cluster) measureIdle(t *testing.T) {
+	before, _ := c.usage(t)
 	<-time.After(time.Minute)
-	after, _ := c.spent(t)
+	after, _ := c.usage(t)
 	var nodes []string
 	for _, region := range []string{east, west} {
 		for n := 1; n <= 3; n++ {
@@ -212,7 +214,7 @@ func (c *cluster) takes(t *testing.T) {
 	t.Logf("memory and state: %s; all nodes together took %.1f s of processor time in a quiet minute", strings.Join(nodes, ", "), after-before)
 }
 
-// memoryOf is what a node has in memory; of a page that several processes have, its part.
+// memoryOf returns a node's proportional set size (PSS) in bytes.
 func memoryOf(t *testing.T, dir layout.NodeDir) (bytes int64) {
 	text, err := os.ReadFile(dir.PID())
 	ok(t, err)
@@ -231,21 +233,22 @@ func sizeOf(t *testing.T, dir string) (bytes int64) {
 		if info, gone := e.Info(); err == nil && gone == nil && info.Mode().IsRegular() {
 			bytes += info.Size()
 		}
-		return nil // files come and go
+		return nil // files may be deleted during the walk
 	}))
 	return bytes
 }
 
-// fill gives keys a replica in a Region that has none, while both Regions encrypt.
-func (c *cluster) fill(t *testing.T, replicas int) {
+// measureReplication replicates keys to the second Region while both Regions serve Encrypt load,
+// and logs the time and cost.
+func (c *cluster) measureReplication(t *testing.T, replicas int) {
 	const callers = 64
-	quiet := c.encrypting(t)
+	quiet := c.startEncryptLoad(t)
 	<-time.After(10 * time.Second)
 	before := quiet()
-	busy := c.encrypting(t)
-	cpu, messages := c.spent(t)
+	busy := c.startEncryptLoad(t)
+	cpu, messages := c.usage(t)
 	began := time.Now()
-	keys := make(chan mine, callers)
+	keys := make(chan ownedKey, callers)
 	var calls sync.WaitGroup
 	for range callers {
 		calls.Go(func() {
@@ -256,32 +259,32 @@ func (c *cluster) fill(t *testing.T, replicas int) {
 			}
 		})
 	}
-	c.multiRegion(t, replicas, func(i int, k mine) {
+	c.forEachUnreplicated(t, replicas, func(i int, k ownedKey) {
 		if keys <- k; i > 0 && i%10_000 == 0 {
 			t.Logf("%d after %v", i, time.Since(began).Round(time.Second))
 		}
 	})
 	close(keys)
 	calls.Wait()
-	asked := time.Since(began)
+	requested := time.Since(began)
 	c.do(t, "lag", "--wait-converged", "--timeout", "10m")
 	took := time.Since(began)
-	cpuAfter, messagesAfter := c.spent(t)
+	cpuAfter, messagesAfter := c.usage(t)
 	t.Logf("%d replicas in a new Region: asked for in %v, all there after %v; each cost %.2f ms of processor time and %.1f messages, with what encrypts; Encrypt before: %s; meanwhile: %s",
-		replicas, asked.Round(time.Second), took.Round(time.Second), 1000*(cpuAfter-cpu)/float64(replicas), (messagesAfter-messages)/float64(replicas), before, busy())
+		replicas, requested.Round(time.Second), took.Round(time.Second), 1000*(cpuAfter-cpu)/float64(replicas), (messagesAfter-messages)/float64(replicas), before, busy())
 }
 
-// mine is a key, and its policy.
-type mine struct {
+// ownedKey is a key ID and a client for the account that owns the key.
+type ownedKey struct {
 	client kmstest.User
 	id     string
 }
 
-// multiRegion calls f with so many multi-Region keys that have no replica.
-func (c *cluster) multiRegion(t *testing.T, n int, f func(int, mine)) {
+// forEachUnreplicated calls f for n multi-Region keys that have no replica.
+func (c *cluster) forEachUnreplicated(t *testing.T, n int, f func(int, ownedKey)) {
 	for i, account := 0, 0; ; account++ {
-		replicas, client := map[string]bool{}, c.in(east, account)
-		for id := range keysOf(t, c.in(west, account)) {
+		replicas, client := map[string]bool{}, c.accountClient(east, account)
+		for id := range keysOf(t, c.accountClient(west, account)) {
 			replicas[id] = true
 		}
 		some := false
@@ -290,7 +293,7 @@ func (c *cluster) multiRegion(t *testing.T, n int, f func(int, mine)) {
 				return
 			}
 			if some = true; strings.HasPrefix(id, "mrk-") && !replicas[id] {
-				f(i, mine{client, id})
+				f(i, ownedKey{client, id})
 				i++
 			}
 		}
@@ -301,7 +304,7 @@ func (c *cluster) multiRegion(t *testing.T, n int, f func(int, mine)) {
 	}
 }
 
-// keysOf yields the ids of an account's keys.
+// keysOf yields the IDs of an account's keys.
 func keysOf(t *testing.T, client kmstest.User) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		pages := kms.NewListKeysPaginator(client, &kms.ListKeysInput{Limit: aws.Int32(1000)})
@@ -317,14 +320,14 @@ func keysOf(t *testing.T, client kmstest.User) iter.Seq[string] {
 	}
 }
 
-// encrypting has callers encrypt 50 times a second in each Region until the function that it returns is called, which tells how long
-// that took.
-func (c *cluster) encrypting(t *testing.T) (end func() string) {
+// startEncryptLoad sends 50 Encrypt requests per second to each Region. The returned function stops
+// the load and summarizes its latency.
+func (c *cluster) startEncryptLoad(t *testing.T) (end func() string) {
 	stop := make(chan struct{})
 	var callers sync.WaitGroup
 	took := make([][]time.Duration, 4)
 	for i := range took {
-		client := c.in([]string{east, west}[i%2], 999_999)
+		client := c.accountClient([]string{east, west}[i%2], 999_999)
 		key := client.Make(false)
 		callers.Go(func() {
 			pace := time.NewTicker(40 * time.Millisecond)

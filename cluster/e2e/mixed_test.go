@@ -15,25 +15,26 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// The feature levels that the two programs know, and what the next one adds to a description that is changed once its
-// level is in force: see keyengine.NextMark.
+// The feature levels of the current binary and of one built with the nextlevel tag. Once the higher
+// level is active, UpdateKeyDescription appends nextMark (see keyengine.NextMark).
 const (
 	oldLevel  uint32 = keyengine.FeatureLevel
 	nextLevel        = oldLevel + 1
 	nextMark         = " (as of the next level)"
 )
 
-// upgrade is a cluster of two Regions on its way from one program to the next.
+// upgrade is a two-Region cluster that is being upgraded from one binary to another.
 type upgrade struct {
 	*cluster
-	next *cluster // the same, by the next program
+	next *cluster // the same cluster, controlled with the newer binary
 }
 
-// TestMixedVersions upgrades a cluster under load to a program that knows one version of one event more. While one node
-// of a Region runs the old program, the new version is not written and going back works; when none does, it is, and the
-// old program refuses to start. Keys go both ways between a Region of the new level and one of the old.
+// TestMixedVersions upgrades a cluster under load to a binary with one more event version. While
+// any node of a Region runs the old binary, the new version must not be written and rollback must
+// work. After that, the old binary must fail to start. Keys must replicate both ways between
+// Regions at different feature levels.
 func TestMixedVersions(t *testing.T) {
-	amongDrills(t)
+	requireDrills(t)
 	t.Parallel()
 	next := filepath.Join(t.TempDir(), "meridian-next")
 	ok(t, build(next, "-tags", "nextlevel"))
@@ -43,70 +44,73 @@ func TestMixedVersions(t *testing.T) {
 	u.next.do(t, "restart", layout.NodeName(east, 1))
 	u.next.do(t, "restart", layout.NodeName(east, 2))
 	if old := layout.NodeName(east, 3); u.region(t, east).Leader == old {
-		u.do(t, "restart", old) // hands over to one of the next program
+		u.do(t, "restart", old) // transfers leadership to an upgraded node
 	}
-	u.levels(east, oldLevel, nextLevel, nextLevel, oldLevel)
-	u.describes(east, "")
-	u.do(t, "restart", layout.NodeName(east, 1)) // back
-	u.levels(east, oldLevel, oldLevel, nextLevel, oldLevel)
-	u.describes(east, "")
+	u.awaitLevels(east, oldLevel, nextLevel, nextLevel, oldLevel)
+	u.checkDescriptionMark(east, "")
+	u.do(t, "restart", layout.NodeName(east, 1)) // roll back to the old binary
+	u.awaitLevels(east, oldLevel, oldLevel, nextLevel, oldLevel)
+	u.checkDescriptionMark(east, "")
 
 	u.next.do(t, "restart", east, "--rolling")
-	u.levels(east, nextLevel, nextLevel, nextLevel, nextLevel)
-	u.describes(east, nextMark)
-	u.refusesOld(layout.NodeName(east, 3))
+	u.awaitLevels(east, nextLevel, nextLevel, nextLevel, nextLevel)
+	u.checkDescriptionMark(east, nextMark)
+	u.checkOldBinaryRejected(layout.NodeName(east, 3))
 
-	u.levels(west, oldLevel, oldLevel, oldLevel, oldLevel)
-	u.bothWays(east, west)
-	u.bothWays(west, east)
-	u.describes(west, "")
+	u.awaitLevels(west, oldLevel, oldLevel, oldLevel, oldLevel)
+	u.checkReplication(east, west)
+	u.checkReplication(west, east)
+	u.checkDescriptionMark(west, "")
 
 	load()
 	u.next.verify(t)
 }
 
-// newUpgrade starts a cluster of two Regions by one program that is to be upgraded to another.
+// newUpgrade starts a two-Region cluster with binary from, ready to be upgraded to binary to.
 func newUpgrade(t *testing.T, from, to string) *upgrade {
 	c := startPair(t, from)
 	next := *c
-	next.by = to
+	next.binary = to
 	return &upgrade{cluster: c, next: &next}
 }
 
-// startPair starts a cluster of two Regions by a program.
-func startPair(t *testing.T, by string) *cluster {
-	c := place(t, 2, nodes)
-	c.by = by
+// startPair starts a two-Region cluster with the given binary.
+func startPair(t *testing.T, binary string) *cluster {
+	c := newCluster(t, 2, nodes)
+	c.binary = binary
 	c.up([]string{east, west}, nodes)
 	return c
 }
 
-// load has both Regions used as applications use them, until the function that it returns is called. No call may fail.
+// load starts a write workload in both Regions. The returned function stops it and checks that no
+// write was lost.
 func (u *upgrade) load() (end func()) {
-	here, there := kmstest.Write(u.usual(east), 1), kmstest.Write(u.usual(west), 1)
-	return func() { here.Check(); there.Check() }
+	local, remote := kmstest.Write(u.defaultClient(east), 1), kmstest.Write(u.defaultClient(west), 1)
+	return func() { local.Check(); remote.Check() }
 }
 
-// levels waits until a Region has a feature level, and its nodes know those that follow.
-func (u *upgrade) levels(region string, level uint32, known ...uint32) {
+// awaitLevels waits until a Region's active feature level is level and its nodes, in order, support
+// the levels in known.
+func (u *upgrade) awaitLevels(region string, level uint32, known ...uint32) {
 	u.t.Helper()
 	kmstest.Eventually(u.t, fmt.Sprintf("%s has level %d", region, level), func() error {
 		r := u.region(u.t, region)
-		var says []uint32
+		var message []uint32
 		for _, n := range r.Nodes {
-			says = append(says, n.KnownLevel)
+			message = append(message, n.KnownLevel)
 		}
-		if r.FeatureLevel != level || !slices.Equal(says, known) {
-			return fmt.Errorf("it has %d, its nodes know %v", r.FeatureLevel, says)
+		if r.FeatureLevel != level || !slices.Equal(message, known) {
+			return fmt.Errorf("it has %d, its nodes know %v", r.FeatureLevel, message)
 		}
 		return nil
 	})
 }
 
-// describes changes a description, at every node's door, and requires what the level makes of it.
-func (u *upgrade) describes(region, mark string) {
+// checkDescriptionMark updates a key description three times and checks that the active feature
+// level appends mark.
+func (u *upgrade) checkDescriptionMark(region, mark string) {
 	u.t.Helper()
-	client := u.usual(region)
+	client := u.defaultClient(region)
 	key := client.Make(false)
 	for range 3 {
 		text := kmstest.Unique("text")
@@ -120,40 +124,41 @@ func (u *upgrade) describes(region, mark string) {
 	}
 }
 
-// refusesOld starts a node with the old program, which says why it cannot, and then with the right one.
-func (u *upgrade) refusesOld(node string) {
+// checkOldBinaryRejected checks that a node fails to start with the old binary and explains why,
+// then starts it with the new one.
+func (u *upgrade) checkOldBinaryRejected(node string) {
 	u.t.Helper()
 	u.do(u.t, "stop", node)
 	_, err := u.run("start", node)
-	var says string
+	var message string
 	if err != nil {
-		says = err.Error()
+		message = err.Error()
 	}
-	if !strings.Contains(says, fmt.Sprintf("feature level %d, this program knows %d", nextLevel, oldLevel)) || !strings.Contains(says, "with the program that the other nodes of "+layout.RegionOf(node)+" run") {
+	if !strings.Contains(message, fmt.Sprintf("feature level %d, this program knows %d", nextLevel, oldLevel)) || !strings.Contains(message, "with the program that the other nodes of "+layout.RegionOf(node)+" run") {
 		u.t.Errorf("%s with the old program: %v", node, err)
 	}
 	u.next.do(u.t, "start", node)
 }
 
-// bothWays makes a multi-Region key in one Region, gives the other a replica and then the primary role, and rotates it
-// there.
-func (u *upgrade) bothWays(from, to string) {
+// checkReplication creates a multi-Region key in Region from and replicates it to Region to. It
+// then moves the primary, rotates the key and checks that the new material replicates back.
+func (u *upgrade) checkReplication(from, to string) {
 	u.t.Helper()
-	here, there := u.patient(from), u.patient(to)
-	key := here.Make(true)
-	here.Replicate(key, there)
-	there.Opens(here.Seal(key, "over there"), "over there")
-	here.Promote(key, there)
-	before, err := there.Describe(key)
+	local, remote := u.retryingClient(from), u.retryingClient(to)
+	key := local.Make(true)
+	local.Replicate(key, remote)
+	remote.Opens(local.Seal(key, "over there"), "over there")
+	local.Promote(key, remote)
+	before, err := remote.Describe(key)
 	ok(u.t, err)
-	_, err = there.RotateKeyOnDemand(u.t.Context(), &kms.RotateKeyOnDemandInput{KeyId: &key})
+	_, err = remote.RotateKeyOnDemand(u.t.Context(), &kms.RotateKeyOnDemandInput{KeyId: &key})
 	ok(u.t, err)
 	kmstest.Eventually(u.t, from+" has the new material", func() error {
-		m, err := here.Describe(key)
+		m, err := local.Describe(key)
 		if err == nil && *m.CurrentKeyMaterialId == *before.CurrentKeyMaterialId {
 			err = errors.New("it has the old one")
 		}
 		return err
 	})
-	there.Opens(here.Seal(key, "and back"), "and back")
+	remote.Opens(local.Seal(key, "and back"), "and back")
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
-// TestRealPowerLoss takes the power from a Region of one node: its files are on a file system of their own in an
-// image, whose copy, made while the node stands still, holds what a disk would have held at that instant, and no more.
-// Started from the copy, after the journal's replay, it has every key that was acknowledged.
+// TestRealPowerLoss simulates power loss on a one-node Region. The node's files are on a
+// loop-mounted ext4 image. A copy of the image, taken while the node is paused, contains only data
+// that reached the disk. After a restart from the copy, every acknowledged key must exist.
 func TestRealPowerLoss(t *testing.T) {
 	dir := t.TempDir()
 	d := &disk{image: filepath.Join(dir, "disk.img"), at: filepath.Join(dir, "mnt")}
@@ -23,7 +23,7 @@ func TestRealPowerLoss(t *testing.T) {
 		t.Skipf("no file system of its own can be mounted here: %v", err)
 	}
 	t.Cleanup(func() { _ = d.unmount() })
-	c := place(t, 1, 1)
+	c := newCluster(t, 1, 1)
 	c.data = filepath.Join(d.at, "cluster")
 	losses := setting(t, "MERIDIAN_POWER_LOSSES", 1)
 	acknowledged := map[string]bool{}
@@ -31,11 +31,11 @@ func TestRealPowerLoss(t *testing.T) {
 		c.up([]string{east}, 1)
 		client := c.clientAt(east, c.node(east, 1), 1)
 		for key := range acknowledged {
-			if _, err := c.patient(east).Describe(key); err != nil {
+			if _, err := c.retryingClient(east).Describe(key); err != nil {
 				t.Fatalf("loss %d: key %s was acknowledged: %v", i, key, err)
 			}
 		}
-		w := &loads{}
+		w := &keyWriters{}
 		for range 4 {
 			w.running.Go(func() { w.run(t, client) })
 		}
@@ -48,18 +48,18 @@ func TestRealPowerLoss(t *testing.T) {
 		c.do(t, "pause", east+"/1")
 		ok(t, copyFile(d.image, d.image+".cut"))
 		c.do(t, "kill", east+"/1")
-		w.running.Wait() // their calls end with the process
+		w.running.Wait() // the writers stop when the killed node fails their requests
 		for _, key := range w.keys() {
 			acknowledged[key] = true
 		}
 		c.do(t, "down")
-		kmstest.Eventually(t, "every process has let go of its files", d.unmount) // one that was killed may not be gone
+		kmstest.Eventually(t, "every process has let go of its files", d.unmount) // a killed process may take a moment to exit
 		ok(t, os.Rename(d.image+".cut", d.image))
 		ok(t, d.mount())
 	}
 	c.up([]string{east}, 1)
 	for key := range acknowledged {
-		if _, err := c.patient(east).Describe(key); err != nil {
+		if _, err := c.retryingClient(east).Describe(key); err != nil {
 			t.Errorf("key %s was acknowledged: %v", key, err)
 		}
 	}
@@ -68,7 +68,7 @@ func TestRealPowerLoss(t *testing.T) {
 	t.Logf("%d power losses, %d keys acknowledged, all there", losses, len(acknowledged))
 }
 
-// disk is an ext4 file system in an image file.
+// disk is an ext4 file system in a loop-mounted image file.
 type disk struct{ image, at string }
 
 func (d *disk) make() error {
@@ -104,7 +104,7 @@ func (d *disk) unmount() error {
 	return nil
 }
 
-// copyFile copies an image without filling its holes.
+// copyFile copies a disk image, keeping it sparse.
 func copyFile(from, to string) error {
 	if out, err := exec.Command("cp", "--sparse=always", from, to).CombinedOutput(); err != nil {
 		return fmt.Errorf("cp: %w: %s", err, out)
@@ -112,27 +112,27 @@ func copyFile(from, to string) error {
 	return nil
 }
 
-// loads make keys until a call fails, and remember those that were acknowledged.
-type loads struct {
+// keyWriters creates keys until a request fails and records the IDs of acknowledged keys.
+type keyWriters struct {
 	running sync.WaitGroup
 	mu      sync.Mutex
-	made    []string
+	created []string
 }
 
-func (l *loads) run(t *testing.T, client kmstest.User) {
+func (l *keyWriters) run(t *testing.T, client kmstest.User) {
 	for {
 		out, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{})
 		if err != nil {
 			return
 		}
 		l.mu.Lock()
-		l.made = append(l.made, *out.KeyMetadata.KeyId)
+		l.created = append(l.created, *out.KeyMetadata.KeyId)
 		l.mu.Unlock()
 	}
 }
 
-func (l *loads) keys() []string {
+func (l *keyWriters) keys() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return append([]string(nil), l.made...)
+	return append([]string(nil), l.created...)
 }

@@ -15,30 +15,30 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 )
 
-// call is a request as a client of one's own would make it. What is empty is as it should be.
-type call struct {
-	address    string // host:port
-	target     string // TrentService.CreateKey
+// rawRequest is a KMS request built without the SDK. Zero signing fields get valid defaults.
+type rawRequest struct {
+	address    string // server host:port
+	target     string // X-Amz-Target header, such as TrentService.CreateKey
 	body       string
-	region     string // of the signature's scope; us-east-1
-	service    string // of the signature's scope; kms
+	region     string // SigV4 Region; default us-east-1
+	service    string // SigV4 service; default kms
 	secret     string
-	at         time.Time // of signing
+	at         time.Time // signing time; default now
 	invocation string
 	unsigned   bool
-	change     func(*http.Request) // after signing
+	change     func(*http.Request) // modifies the request after signing
 }
 
-// answer is what came back.
-type answer struct {
+// rawResponse is a decoded KMS response.
+type rawResponse struct {
 	status    int
-	code      string // the fault's
+	code      string // API error code
 	message   string
 	requestID string
 	body      map[string]any
 }
 
-func (c call) send(t *testing.T) answer {
+func (c rawRequest) send(t *testing.T) rawResponse {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+c.address+"/", strings.NewReader(c.body))
 	ok(t, err)
@@ -59,7 +59,7 @@ func (c call) send(t *testing.T) answer {
 	return read(t, resp)
 }
 
-func (c call) sign(t *testing.T, req *http.Request) {
+func (c rawRequest) sign(t *testing.T, req *http.Request) {
 	t.Helper()
 	or := func(s, otherwise string) string {
 		if s == "" {
@@ -76,11 +76,11 @@ func (c call) sign(t *testing.T, req *http.Request) {
 	ok(t, v4.NewSigner().SignHTTP(t.Context(), who, req, hex.EncodeToString(hash[:]), or(c.service, "kms"), or(c.region, east), at))
 }
 
-func read(t *testing.T, resp *http.Response) answer {
+func read(t *testing.T, resp *http.Response) rawResponse {
 	t.Helper()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	ok(t, err)
-	a := answer{status: resp.StatusCode, requestID: resp.Header.Get("x-amzn-RequestId")}
+	a := rawResponse{status: resp.StatusCode, requestID: resp.Header.Get("x-amzn-RequestId")}
 	if len(bytes.TrimSpace(text)) == 0 {
 		return a
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestREADME types the commands of the page's first two chapters, word for word, as a newcomer would.
+// TestREADME runs the commands in the README's first two sections verbatim and checks their output.
 func TestREADME(t *testing.T) {
 	aws, err := exec.LookPath("aws")
 	if err != nil {
@@ -28,27 +28,28 @@ func TestREADME(t *testing.T) {
 		commands.WriteString(block)
 	}
 	t.Parallel()
-	c, folder := start(t, regions(), nodes), t.TempDir()
-	// The cluster runs already, so `up` has nothing to do.
+	c, workDir := start(t, regions(), nodes), t.TempDir()
+	// The cluster is already running, so the wrapper script turns `meridian up` into a no-op.
 	meridian := "#!/bin/sh\n[ \"$1\" = up ] || exec " + program + " --data " + c.data + ` "$@"` + "\n"
-	ok(t, os.WriteFile(filepath.Join(folder, "meridian"), []byte(meridian), 0o700))
-	// A person types more slowly than a replica is made.
+	ok(t, os.WriteFile(filepath.Join(workDir, "meridian"), []byte(meridian), 0o700))
+	// A script outruns replication where a person typing would not, so the aws wrapper waits for
+	// convergence before decrypting.
 	typed := "#!/bin/sh\ncase $2 in decrypt) meridian lag --wait-converged >&2 ;; esac\nexec " + aws + ` "$@"` + "\n"
-	ok(t, os.WriteFile(filepath.Join(folder, "aws"), []byte(typed), 0o700))
-	ctx, cancel := context.WithTimeout(t.Context(), hang)
+	ok(t, os.WriteFile(filepath.Join(workDir, "aws"), []byte(typed), 0o700))
+	ctx, cancel := context.WithTimeout(t.Context(), commandTimeout)
 	defer cancel()
 	shell := exec.CommandContext(ctx, "bash", "-exuo", "pipefail", "-c", commands.String())
-	shell.Dir = folder
-	shell.Env = append(cleanEnv(), "PATH="+folder+":"+os.Getenv("PATH"), "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null", "AWS_PAGER=")
+	shell.Dir = workDir
+	shell.Env = append(cleanEnv(), "PATH="+workDir+":"+os.Getenv("PATH"), "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null", "AWS_PAGER=")
 	out, err := shell.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s%v", out, err)
 	}
 	rest := string(out)
-	for _, answer := range []string{"hello\n", "in force: partition", "\"Creating\"\n", "\u2260", "healed", "\"Enabled\"\n", "ReplicaCreated"} {
-		_, after, found := strings.Cut(rest, answer)
+	for _, want := range []string{"hello\n", "in force: partition", "\"Creating\"\n", "\u2260", "healed", "\"Enabled\"\n", "ReplicaCreated"} {
+		_, after, found := strings.Cut(rest, want)
 		if !found {
-			t.Fatalf("no %q, or not in its place:\n%s", answer, out)
+			t.Fatalf("no %q, or not in its place:\n%s", want, out)
 		}
 		rest = after
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/leak"
 )
 
-// TestRestart takes a whole cluster down and up again: everything is there, and every log replays to it. While it is down, no file holds a
-// secret.
+// TestRestart stops and restarts a whole cluster. All data must survive, each log must replay to
+// the stored state, and no file may contain a plaintext secret.
 func TestRestart(t *testing.T) {
 	t.Parallel()
 	c := start(t, regions(), nodes)
@@ -25,7 +25,7 @@ func TestRestart(t *testing.T) {
 	ok(t, err)
 	secret, err := us.GenerateDataKey(t.Context(), &kms.GenerateDataKeyInput{KeyId: &key, KeySpec: types.DataKeySpecAes256})
 	ok(t, err)
-	canary := c.sow(t)
+	canary := c.seedCanary(t)
 	c.verify(t)
 	c.do(t, "down")
 	for _, r := range regions() {
@@ -39,7 +39,7 @@ func TestRestart(t *testing.T) {
 	if found := c.filesWith(t, secret.Plaintext); len(found) > 0 {
 		t.Errorf("a data key is in %q", found)
 	}
-	for range 2 { // the second time nothing is to be done
+	for range 2 { // the second `meridian up` must be a no-op
 		c.up(regions(), nodes)
 	}
 	m, err := eu.Describe(alias)
@@ -48,12 +48,12 @@ func TestRestart(t *testing.T) {
 		t.Errorf("after the restart %s leads to %+v", alias, m)
 	}
 	eu.Opens(blob, "over night")
-	us.Make(false) // and the log goes on
+	us.Make(false) // writes must still work after the restart
 	c.verify(t)
 }
 
-// sow gives a cluster secrets, which no file may hold.
-func (c *cluster) sow(t *testing.T) leak.Canary {
+// seedCanary gives the cluster canary secrets, which must never appear in its files.
+func (c *cluster) seedCanary(t *testing.T) leak.Canary {
 	t.Helper()
 	to, err := client.Open(c.data, t.Logf)
 	ok(t, err)

@@ -27,10 +27,10 @@ func TestRestoreTwice(t *testing.T) {
 			}
 			return nil
 		})
-		var made []struct{ File string }
-		parse(t, c.do(t, "backup", "-o", "json"), &made)
+		var created []struct{ File string }
+		parse(t, c.do(t, "backup", "-o", "json"), &created)
 		lastBackup = time.Now()
-		for _, b := range made {
+		for _, b := range created {
 			files = append(files, b.File)
 		}
 		if len(files) != 2 {
@@ -42,31 +42,31 @@ func TestRestoreTwice(t *testing.T) {
 		t.Helper()
 		ok(t, c.purge())
 		c.do(t, append([]string{"restore", "--keyring", rings}, from...)...)
-		c.do(t, "up", "--detach") // without flags: the restored cluster has the ports and the schedule
+		c.do(t, "up", "--detach") // no flags needed: the backup restores the ports and the backup schedule
 	}
 
-	key := c.patient(east).Make(true)
-	ciphertext := c.patient(east).Seal(key, "first")
-	c.patient(east).Replicate(key, c.patient(west))
-	c.patient(east).Promote(key, c.patient(west))
+	key := c.retryingClient(east).Make(true)
+	ciphertext := c.retryingClient(east).Seal(key, "first")
+	c.retryingClient(east).Replicate(key, c.retryingClient(west))
+	c.retryingClient(east).Promote(key, c.retryingClient(west))
 	c.verify(t)
 	first := backUp()
 
 	later := map[string][]byte{} // ciphertexts of keys that the first backup lacks, by plaintext
 	for _, plaintext := range []string{"before the first restore", "before the second restore"} {
-		later[plaintext] = c.patient(east).Seal(c.patient(east).Make(false), plaintext)
+		later[plaintext] = c.retryingClient(east).Seal(c.retryingClient(east).Make(false), plaintext)
 		backUp()
 		destroyAndRestore(backups)
-		c.patient(west).Opens(ciphertext, "first")
+		c.retryingClient(west).Opens(ciphertext, "first")
 		for plaintext, ciphertext := range later {
-			c.patient(east).Opens(ciphertext, plaintext)
+			c.retryingClient(east).Opens(ciphertext, plaintext)
 		}
 	}
 	backUp()
 
 	destroyAndRestore(first...)
-	c.patient(east).Opens(ciphertext, "first")
-	c.patient(west).Opens(ciphertext, "first")
-	c.patient(west).Promote(key, c.patient(east))
+	c.retryingClient(east).Opens(ciphertext, "first")
+	c.retryingClient(west).Opens(ciphertext, "first")
+	c.retryingClient(west).Promote(key, c.retryingClient(east))
 	c.verify(t)
 }

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// TestScenarios plays a scenario of the library on real processes: the one that needs them, or the one that MERIDIAN_SCENARIOS names, or all.
+// TestScenarios runs library scenarios against real processes. MERIDIAN_SCENARIOS names one
+// scenario or "all". The default is the scenario that pauses a process, which cannot be simulated.
 func TestScenarios(t *testing.T) {
 	t.Parallel()
 	c := start(t, regions(), nodes)

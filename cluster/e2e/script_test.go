@@ -14,14 +14,14 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario"
 )
 
-// TestLessonsTyped pastes the commands with which the lessons end into a shell, one lesson after the other on the same cluster. What fails
-// must be what their comments say.
+// TestLessonsTyped runs each lesson's closing shell script, in order, on one cluster. Exactly the
+// commands marked "# fails:" must fail, with the error code given there.
 func TestLessonsTyped(t *testing.T) {
 	if _, err := exec.LookPath("aws"); err != nil || os.Getenv("MERIDIAN_LESSONS") == "" {
 		t.Skip("`make lessons` runs it, with the AWS CLI")
 	}
-	c, folder := start(t, regions(), nodes), t.TempDir()
-	ok(t, os.WriteFile(filepath.Join(folder, "meridian"), []byte("#!/bin/sh\n[ \"$1\" = up ] || exec "+program+" --data "+c.data+` "$@"`+"\n"), 0o700))
+	c, workDir := start(t, regions(), nodes), t.TempDir()
+	ok(t, os.WriteFile(filepath.Join(workDir, "meridian"), []byte("#!/bin/sh\n[ \"$1\" = up ] || exec "+program+" --data "+c.data+` "$@"`+"\n"), 0o700))
 	codes := func(pattern, text string) (found []string) {
 		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
 			found = append(found, m[1])
@@ -32,14 +32,14 @@ func TestLessonsTyped(t *testing.T) {
 		s, err := scenario.Find(name)
 		ok(t, err)
 		script := strings.Join(s.Script(), "\n")
-		ctx, cancel := context.WithTimeout(t.Context(), hang)
-		run := exec.CommandContext(ctx, "bash", "-c", "PATH="+folder+":$PATH\ntrap 'echo \"failed: $LINENO\" >&2' ERR\n"+script)
-		var said bytes.Buffer
-		run.Env, run.Stderr = append(cleanEnv(), "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null", "AWS_PAGER=", "AWS_MAX_ATTEMPTS=2"), &said
-		_ = run.Run() // its last command may be one that is to fail
-		meant := codes(`# fails: (\w+)`, strings.ReplaceAll(script, "no node answers", "KMSInternalException"))
-		if got := codes(`An error occurred \((\w+)\)`, said.String()); ctx.Err() != nil || !slices.Equal(got, meant) || strings.Count(said.String(), "failed: ") != len(meant) {
-			t.Errorf("%s: %q are to fail, and it says (%v):\n%s\nIt is:\n%s", name, meant, ctx.Err(), &said, script)
+		ctx, cancel := context.WithTimeout(t.Context(), commandTimeout)
+		run := exec.CommandContext(ctx, "bash", "-c", "PATH="+workDir+":$PATH\ntrap 'echo \"failed: $LINENO\" >&2' ERR\n"+script)
+		var output bytes.Buffer
+		run.Env, run.Stderr = append(cleanEnv(), "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null", "AWS_PAGER=", "AWS_MAX_ATTEMPTS=2"), &output
+		_ = run.Run() // the script's last command may be an expected failure
+		wantCodes := codes(`# fails: (\w+)`, strings.ReplaceAll(script, "no node answers", "KMSInternalException"))
+		if got := codes(`An error occurred \((\w+)\)`, output.String()); ctx.Err() != nil || !slices.Equal(got, wantCodes) || strings.Count(output.String(), "failed: ") != len(wantCodes) {
+			t.Errorf("%s: %q are to fail, and it says (%v):\n%s\nIt is:\n%s", name, wantCodes, ctx.Err(), &output, script)
 		}
 		cancel()
 	}

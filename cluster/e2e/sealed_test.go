@@ -11,14 +11,14 @@ import (
 	"github.com/meridian-kms/meridian/region/rootlock"
 )
 
-// TestSealedNodes has a passphrase keep the root keys. Nodes that are started without it are sealed and say so, the Region
-// goes on, and the passphrase opens them.
+// TestSealedNodes protects the root keys with a passphrase. A node started without it must report
+// that it is sealed, the Region must stay available, and `meridian unseal` must unseal the node.
 func TestSealedNodes(t *testing.T) {
-	amongDrills(t)
+	requireDrills(t)
 	t.Parallel()
-	knows := []string{rootlock.PassphraseVariable + "=correct horse battery staple"}
-	c := place(t, 1, nodes)
-	c.env = knows
+	passphraseEnv := []string{rootlock.PassphraseVariable + "=correct horse battery staple"}
+	c := newCluster(t, 1, nodes)
+	c.env = passphraseEnv
 	c.up([]string{east}, nodes, "--root-key", "passphrase")
 	us := c.client(east)
 	key := us.Make(false)
@@ -30,12 +30,12 @@ func TestSealedNodes(t *testing.T) {
 	if out, err := c.run("start", one); err == nil || !strings.Contains(err.Error(), "is sealed") {
 		t.Errorf("start without the passphrase: %v\n%s", err, out)
 	}
-	if says := c.do(t, "status"); !strings.Contains(says, "sealed") || !strings.Contains(says, one+": ") || !strings.Contains(says, "unseal") {
-		t.Errorf("status does not say that the node is sealed:\n%s", says)
+	if message := c.do(t, "status"); !strings.Contains(message, "sealed") || !strings.Contains(message, one+": ") || !strings.Contains(message, "unseal") {
+		t.Errorf("status does not say that the node is sealed:\n%s", message)
 	}
 	opens := func() {
 		t.Helper()
-		out, err := c.patient(east).Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: blob})
+		out, err := c.retryingClient(east).Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: blob})
 		if err != nil || string(out.Plaintext) != "kept by a passphrase" {
 			t.Errorf("decrypted %v", err)
 		}
@@ -45,17 +45,17 @@ func TestSealedNodes(t *testing.T) {
 	if _, err := c.run("unseal"); err == nil || !strings.Contains(err.Error(), "another one") {
 		t.Errorf("unseal with another passphrase: %v", err)
 	}
-	c.env = knows
+	c.env = passphraseEnv
 	c.do(t, "unseal", one)
-	c.do(t, "start", one) // waits until it is ready
-	if says := c.do(t, "status"); strings.Contains(says, "sealed") {
-		t.Errorf("status still says that the node is sealed:\n%s", says)
+	c.do(t, "start", one) // waits until the node is ready
+	if message := c.do(t, "status"); strings.Contains(message, "sealed") {
+		t.Errorf("status still says that the node is sealed:\n%s", message)
 	}
 	c.do(t, "backup", east, filepath.Join(t.TempDir(), "backup"), "--keyring", filepath.Join(t.TempDir(), "safe"))
-	c.do(t, "replace", "--force", one) // opens the ring of another node, and locks the new one
+	c.do(t, "replace", "--force", one) // unlocks another node's key ring and protects the new node's copy
 
 	c.do(t, "down")
-	c.do(t, "up", "--detach", "--root-key", "file") // from now on without
+	c.do(t, "up", "--detach", "--root-key", "file") // switch to root keys without a passphrase
 	c.env = nil
 	c.do(t, "restart", one)
 	opens()

@@ -42,11 +42,12 @@ const seedFile = `keys:
   - {keyId: ` + seededPending + `, origin: EXTERNAL}
 `
 
-// seeded starts a small cluster of its own with a seed file and roots of attestation.
-func seeded(t *testing.T, roots []byte) (c *cluster, up []string) {
+// startSeeded starts a small cluster with a seed file and attestation root certificates. It also
+// returns the `meridian up` flags that it used.
+func startSeeded(t *testing.T, roots []byte) (c *cluster, up []string) {
 	t.Helper()
-	folder := t.TempDir()
-	keys, pem := filepath.Join(folder, "keys.yaml"), filepath.Join(folder, "roots.pem")
+	workDir := t.TempDir()
+	keys, pem := filepath.Join(workDir, "keys.yaml"), filepath.Join(workDir, "roots.pem")
 	ok(t, os.WriteFile(keys, []byte(seedFile), 0o600))
 	ok(t, os.WriteFile(pem, roots, 0o600))
 	up = []string{"--seed-file", keys, "--attestation-roots", pem}
@@ -56,20 +57,20 @@ func seeded(t *testing.T, roots []byte) (c *cluster, up []string) {
 func TestSeedFileAndRecipient(t *testing.T) {
 	t.Parallel()
 	ca, enclave := attestationtest.NewAuthority(time.Now()), attestationtest.NewEnclave()
-	c, up := seeded(t, ca.Root())
+	c, up := startSeeded(t, ca.Root())
 	ctx := t.Context()
-	here, there := c.patient(east), c.patient(west)
+	local, remote := c.retryingClient(east), c.retryingClient(west)
 
-	sealed, err := here.Encrypt(ctx, &kms.EncryptInput{KeyId: aws.String("alias/orders"), Plaintext: []byte("an order")})
+	sealed, err := local.Encrypt(ctx, &kms.EncryptInput{KeyId: aws.String("alias/orders"), Plaintext: []byte("an order")})
 	ok(t, err)
-	opened, err := there.Decrypt(ctx, &kms.DecryptInput{KeyId: aws.String("alias/orders"), CiphertextBlob: sealed.CiphertextBlob})
+	opened, err := remote.Decrypt(ctx, &kms.DecryptInput{KeyId: aws.String("alias/orders"), CiphertextBlob: sealed.CiphertextBlob})
 	ok(t, err)
 	if !strings.HasSuffix(*sealed.KeyId, seededOrders) || string(opened.Plaintext) != "an order" {
 		t.Errorf("encrypted with %s, decrypted %q", *sealed.KeyId, opened.Plaintext)
 	}
-	rotation, err := here.GetKeyRotationStatus(ctx, &kms.GetKeyRotationStatusInput{KeyId: aws.String(seededOrders)})
+	rotation, err := local.GetKeyRotationStatus(ctx, &kms.GetKeyRotationStatusInput{KeyId: aws.String(seededOrders)})
 	ok(t, err)
-	tags, err := here.ListResourceTags(ctx, &kms.ListResourceTagsInput{KeyId: aws.String(seededOrders)})
+	tags, err := local.ListResourceTags(ctx, &kms.ListResourceTagsInput{KeyId: aws.String(seededOrders)})
 	ok(t, err)
 	if !rotation.KeyRotationEnabled || *rotation.RotationPeriodInDays != 90 || len(tags.Tags) != 1 || *tags.Tags[0].TagValue != "orders" {
 		t.Errorf("rotation %+v, tags %+v", rotation, tags.Tags)
@@ -77,7 +78,7 @@ func TestSeedFileAndRecipient(t *testing.T) {
 
 	material, err := hex.DecodeString(seededMaterial)
 	ok(t, err)
-	mac, err := here.GenerateMac(ctx, &kms.GenerateMacInput{KeyId: aws.String(seededMAC), Message: []byte("m"), MacAlgorithm: types.MacAlgorithmSpecHmacSha256})
+	mac, err := local.GenerateMac(ctx, &kms.GenerateMacInput{KeyId: aws.String(seededMAC), Message: []byte("m"), MacAlgorithm: types.MacAlgorithmSpecHmacSha256})
 	ok(t, err)
 	want := hmac.New(sha256.New, material)
 	want.Write([]byte("m"))
@@ -85,14 +86,14 @@ func TestSeedFileAndRecipient(t *testing.T) {
 		t.Error("the HMAC key has other material than the file")
 	}
 	for id, state := range map[string]types.KeyState{seededImported: types.KeyStateEnabled, seededPending: types.KeyStatePendingImport} {
-		d, err := here.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: aws.String(id)})
+		d, err := local.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: aws.String(id)})
 		ok(t, err)
 		if d.KeyMetadata.KeyState != state || d.KeyMetadata.Origin != types.OriginTypeExternal {
 			t.Errorf("%s is %s, of origin %s", id, d.KeyMetadata.KeyState, d.KeyMetadata.Origin)
 		}
 	}
 
-	random, err := here.GenerateRandom(ctx, &kms.GenerateRandomInput{NumberOfBytes: aws.Int32(32), Recipient: &types.RecipientInfo{
+	random, err := local.GenerateRandom(ctx, &kms.GenerateRandomInput{NumberOfBytes: aws.Int32(32), Recipient: &types.RecipientInfo{
 		KeyEncryptionAlgorithm: types.KeyEncryptionMechanismRsaesOaepSha256, AttestationDocument: ca.Document(enclave, time.Now()),
 	}})
 	ok(t, err)
@@ -100,22 +101,22 @@ func TestSeedFileAndRecipient(t *testing.T) {
 		t.Errorf("the enclave reads %d bytes, %v; in plain are %d", len(secret), err, len(random.Plaintext))
 	}
 
-	// The same file again changes nothing, even where keys were changed since; what is missing is made.
-	_, err = here.UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionInput{KeyId: aws.String(seededOrders), Description: aws.String("changed since")})
+	// Reapplying the seed file must recreate missing objects and leave modified keys unchanged.
+	_, err = local.UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionInput{KeyId: aws.String(seededOrders), Description: aws.String("changed since")})
 	ok(t, err)
-	_, err = there.DeleteAlias(ctx, &kms.DeleteAliasInput{AliasName: aws.String("alias/orders")})
+	_, err = remote.DeleteAlias(ctx, &kms.DeleteAliasInput{AliasName: aws.String("alias/orders")})
 	ok(t, err)
-	_, err = here.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: aws.String(seededMAC), PendingWindowInDays: aws.Int32(7)})
+	_, err = local.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: aws.String(seededMAC), PendingWindowInDays: aws.Int32(7)})
 	ok(t, err)
 	c.up([]string{east, west}, 1, up...)
-	d, err := here.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: aws.String(seededOrders)})
+	d, err := local.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: aws.String(seededOrders)})
 	ok(t, err)
 	if *d.KeyMetadata.Description != "changed since" {
 		t.Errorf("the second run changed the description to %q", *d.KeyMetadata.Description)
 	}
-	_, err = there.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: aws.String("alias/orders")})
+	_, err = remote.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: aws.String("alias/orders")})
 	ok(t, err)
-	d, err = here.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: aws.String(seededMAC)})
+	d, err = local.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: aws.String(seededMAC)})
 	ok(t, err)
 	if d.KeyMetadata.KeyState != types.KeyStatePendingDeletion {
 		t.Errorf("the second run made a key %s that was to be deleted", d.KeyMetadata.KeyState)
@@ -138,23 +139,23 @@ func TestSeedFileAndRecipient(t *testing.T) {
 	}
 }
 
-// A file that is wrong is refused before anything is made.
-func TestFilesOfUpThatAreRefused(t *testing.T) {
+// `meridian up` must reject an invalid seed or roots file before it creates a data directory.
+func TestUpRejectsInvalidFiles(t *testing.T) {
 	t.Parallel()
-	folder := t.TempDir()
-	c := &cluster{data: filepath.Join(folder, "cluster")}
+	workDir := t.TempDir()
+	c := &cluster{data: filepath.Join(workDir, "cluster")}
 	file := func(text string) string {
-		path := filepath.Join(folder, "file")
+		path := filepath.Join(workDir, "file")
 		ok(t, os.WriteFile(path, []byte(text), 0o600))
 		return path
 	}
-	for what, test := range map[string]struct{ option, text, says string }{
+	for what, test := range map[string]struct{ option, text, wantMessage string }{
 		"keys":            {"--seed-file", "keys:\n  - keyId: orders\n", `line 2: keyId "orders" is not the id of a key`},
 		"a key elsewhere": {"--seed-file", "keys:\n  - keyId: " + seededOrders + "\n    region: us-west-2\n", `line 2: the cluster has no Region "us-west-2"`},
 		"roots":           {"--attestation-roots", "root", "something else than a PEM CERTIFICATE"},
 	} {
-		if _, err := c.run("up", "--detach", test.option, file(test.text)); err == nil || !strings.Contains(err.Error(), test.says) {
-			t.Errorf("%s: %v, want %q", what, err, test.says)
+		if _, err := c.run("up", "--detach", test.option, file(test.text)); err == nil || !strings.Contains(err.Error(), test.wantMessage) {
+			t.Errorf("%s: %v, want %q", what, err, test.wantMessage)
 		}
 		if _, err := os.Stat(c.data); err == nil {
 			t.Errorf("%s: a cluster was made", what)

@@ -29,36 +29,36 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// served is a cluster that runs in one process.
-type served struct {
+// server is a single-process cluster started by `meridian serve`.
+type server struct {
 	cluster
 	process *exec.Cmd
 }
 
-// serve starts `meridian serve`, which has three Regions, and returns when it says that it is ready.
-func serve(t *testing.T, args ...string) *served {
+// serve starts `meridian serve` with three Regions and waits for its "Ready." line.
+func serve(t *testing.T, args ...string) *server {
 	t.Helper()
 	port := clustertest.FreePort(t, len(regions()), 1)
 	return serveAt(t, port, args...)
 }
 
-func serveAt(t *testing.T, port int, args ...string) *served {
+func serveAt(t *testing.T, port int, args ...string) *server {
 	t.Helper()
-	s := &served{cluster{t: t, port: port}, exec.Command(program, append([]string{"serve", "--listen", address(port)}, args...)...)}
+	s := &server{cluster{t: t, port: port}, exec.Command(program, append([]string{"serve", "--listen", address(port)}, args...)...)}
 	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	ok(t, err)
 	defer out.Close()
 	s.process.Stdout = out
-	s.env = []string{"AWS_ENDPOINT_URL_KMS=http://" + s.door()} // as `env` sets it: commands need no more
+	s.env = []string{"AWS_ENDPOINT_URL_KMS=http://" + s.door()} // as set by `meridian env`; commands locate the cluster through it
 	s.process.Env = cleanEnv()
-	said, err := s.process.StderrPipe()
+	output, err := s.process.StderrPipe()
 	ok(t, err)
 	ok(t, s.process.Start())
-	t.Cleanup(func() { _ = s.process.Process.Kill() }) // it may have ended
+	t.Cleanup(func() { _ = s.process.Process.Kill() }) // the process may already have exited
 	var all strings.Builder
-	for lines := bufio.NewScanner(said); lines.Scan(); {
+	for lines := bufio.NewScanner(output); lines.Scan(); {
 		if lines.Text() == "Ready." {
-			go func() { _, _ = bufio.NewReader(said).WriteTo(&all) }() // until it ends
+			go func() { _, _ = bufio.NewReader(output).WriteTo(&all) }() // drain stderr until the process exits
 			return s
 		}
 		if strings.Contains(lines.Text(), "level=INFO") && !slices.Contains(args, "--data") {
@@ -70,25 +70,27 @@ func serveAt(t *testing.T, port int, args ...string) *served {
 	return nil
 }
 
-// printed is what it has written to its standard output.
-func (s *served) printed() string {
+// stdout returns the server's standard output so far.
+func (s *server) stdout() string {
 	text, err := os.ReadFile(s.process.Stdout.(*os.File).Name())
 	ok(s.t, err)
 	return string(text)
 }
 
-// reset empties the cluster, and fails the test if that is not answered with a status.
-func (s *served) reset(t *testing.T, parameters string, status int) {
+// reset posts to the reset endpoint and fails the test unless the response has the given HTTP
+// status.
+func (s *server) reset(t *testing.T, parameters string, status int) {
 	t.Helper()
-	answer, err := http.Post("http://"+s.door()+"/_meridian/reset"+parameters, "", nil)
+	resp, err := http.Post("http://"+s.door()+"/_meridian/reset"+parameters, "", nil)
 	ok(t, err)
-	answer.Body.Close()
-	if answer.StatusCode != status {
-		t.Fatalf("reset%s answers %s, want %d", parameters, answer.Status, status)
+	resp.Body.Close()
+	if resp.StatusCode != status {
+		t.Fatalf("reset%s answers %s, want %d", parameters, resp.Status, status)
 	}
 }
 
-// TestServe: one process serves every Region, and the Regions are as far from each other as those of a cluster of processes.
+// TestServe checks that a single-process cluster supports replication, partitions, Region loss and
+// reset, and that it removes its temporary directory on exit.
 func TestServe(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
@@ -97,7 +99,8 @@ func TestServe(t *testing.T) {
 	blob := s.client(east).Seal(key, "hello")
 	s.clientAt(west, s.door(), 1).Opens(blob, "hello")
 
-	// Commands find it where clients are led to. Links break as they do between processes.
+	// CLI commands find the server through AWS_ENDPOINT_URL_KMS. Partitions work as they do between
+	// separate processes.
 	s.do(t, "partition", east, south)
 	_, err := s.client(east).ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: aws.String(south)})
 	ok(t, err)
@@ -111,7 +114,8 @@ func TestServe(t *testing.T) {
 	s.do(t, "heal")
 	s.client(south).Await(key, types.KeyStateEnabled)
 
-	// A Region can be lost, although its node has no process of its own. The others go on, and it comes back with what it had.
+	// A Region can be killed even though it shares the process. The other Regions keep serving, and
+	// the killed one restarts with its data.
 	s.do(t, "kill", east)
 	if n := s.nodeOf(t, layout.NodeName(east, 1)); n.State != view.Stopped {
 		t.Errorf("a node that was killed is %s", n.State)
@@ -123,7 +127,7 @@ func TestServe(t *testing.T) {
 	s.do(t, "start", east)
 	s.client(east).Opens(blob, "hello")
 
-	// Between two tests everything is forgotten.
+	// The reset endpoint deletes all keys.
 	s.reset(t, "", http.StatusNoContent)
 	if keys := s.client(east).Keys(); len(keys) > 0 {
 		t.Errorf("after a reset there are keys: %v", keys)
@@ -140,18 +144,18 @@ func TestServe(t *testing.T) {
 	}
 }
 
-// TestServeTheSameAgain: with fixed ids and a fixed clock, the same calls get the same answers after a reset, whatever happened in other
-// accounts meanwhile.
-func TestServeTheSameAgain(t *testing.T) {
+// With fixed IDs and a fixed clock, the same requests must get the same responses after a reset,
+// regardless of activity in other accounts.
+func TestServeIsDeterministic(t *testing.T) {
 	t.Parallel()
 	s := serve(t, "--fixed-clock", "2026-01-31", "--fixed-ids", "orders")
 	as := func(account string) func(*kms.Options) {
 		return func(o *kms.Options) { o.Credentials = credentials.NewStaticCredentialsProvider(account, "test", "") }
 	}
 	record := func() string {
-		made, err := s.client(east).CreateKey(t.Context(), &kms.CreateKeyInput{}, as("111122223333"))
+		created, err := s.client(east).CreateKey(t.Context(), &kms.CreateKeyInput{}, as("111122223333"))
 		ok(t, err)
-		key := made.KeyMetadata
+		key := created.KeyMetadata
 		grant, err := s.client(east).CreateGrant(t.Context(), &kms.CreateGrantInput{
 			KeyId: key.KeyId, GranteePrincipal: aws.String("arn:aws:iam::111122223333:root"), Operations: []types.GrantOperation{types.GrantOperationEncrypt},
 		}, as("111122223333"))
@@ -179,8 +183,8 @@ func TestServeTheSameAgain(t *testing.T) {
 	}
 }
 
-// TestServeFolder: what is in a folder outlives the process, and nodes with processes of their own go on with it.
-func TestServeFolder(t *testing.T) {
+// Data written by `meridian serve --data` must survive a kill and must open with `meridian up`.
+func TestServePersistsData(t *testing.T) {
 	t.Parallel()
 	port := clustertest.FreePort(t, len(regions()), 1)
 	data := filepath.Join(t.TempDir(), "cluster")
@@ -188,7 +192,7 @@ func TestServeFolder(t *testing.T) {
 	key := s.client(east).Make(true)
 	blob := s.client(east).Seal(key, "hello")
 	ok(t, s.process.Process.Kill())
-	_ = s.process.Wait() // killed, it says
+	_ = s.process.Wait() // returns an error because the process was killed
 
 	s = serveAt(t, port, "--data", data)
 	s.client(east).Opens(blob, "hello")
@@ -203,9 +207,9 @@ func TestServeFolder(t *testing.T) {
 	s.client(east).Opens(blob, "hello")
 }
 
-// TestServeWithAWSCLI: the AWS CLI needs nothing but what serve prints.
+// The AWS CLI must work against `meridian serve` with only the variables from `meridian env`.
 func TestServeWithAWSCLI(t *testing.T) {
-	amongDrills(t)
+	requireDrills(t)
 	t.Parallel()
 	if _, err := exec.LookPath("aws"); err != nil {
 		t.Skip("the AWS CLI is not installed")
@@ -223,14 +227,15 @@ aws kms decrypt --region eu-west-1 --ciphertext-blob "fileb://$SEALED" --query P
 	}
 }
 
-// TestDropIn: a user of another emulator keeps the access key, and the tags that choose a key's id and material.
+// With --drop-in, any access key must work, as must LocalStack's tags for choosing a key's ID and
+// material.
 func TestDropIn(t *testing.T) {
 	t.Parallel()
 	s := serve(t, "--drop-in")
-	if advice := "meridian env --endpoint http://" + s.door(); !strings.Contains(s.printed(), advice) {
-		t.Errorf("a container must advise %s, for its folder is not on the host:\n%s", advice, s.printed())
+	if advice := "meridian env --endpoint http://" + s.door(); !strings.Contains(s.stdout(), advice) {
+		t.Errorf("a container must advise %s, for its folder is not on the host:\n%s", advice, s.stdout())
 	}
-	stranger := func(o *kms.Options) {
+	unknownKey := func(o *kms.Options) {
 		o.Credentials = credentials.NewStaticCredentialsProvider("AKIAIOSFODNN7EXAMPLE", "whatever", "a token")
 	}
 	material, message := bytes.Repeat([]byte{7}, 32), []byte("hello")
@@ -242,23 +247,23 @@ func TestDropIn(t *testing.T) {
 			{TagKey: aws.String("team"), TagValue: aws.String("billing")},
 		},
 	}
-	made, err := s.client(east).CreateKey(t.Context(), chosen, stranger)
+	created, err := s.client(east).CreateKey(t.Context(), chosen, unknownKey)
 	ok(t, err)
-	if id := *made.KeyMetadata.KeyId; id != seededMAC {
+	if id := *created.KeyMetadata.KeyId; id != seededMAC {
 		t.Errorf("the key's id is %s, want %s", id, seededMAC)
 	}
-	_, err = s.client(east).CreateKey(t.Context(), chosen, stranger)
+	_, err = s.client(east).CreateKey(t.Context(), chosen, unknownKey)
 	kmstest.Refused(t, err, "AlreadyExistsException")
 	mac, err := s.client(east).GenerateMac(t.Context(), &kms.GenerateMacInput{
-		KeyId: made.KeyMetadata.KeyId, MacAlgorithm: types.MacAlgorithmSpecHmacSha256, Message: message,
-	}, stranger)
+		KeyId: created.KeyMetadata.KeyId, MacAlgorithm: types.MacAlgorithmSpecHmacSha256, Message: message,
+	}, unknownKey)
 	ok(t, err)
 	want := hmac.New(sha256.New, material)
 	want.Write(message)
 	if !hmac.Equal(mac.Mac, want.Sum(nil)) {
 		t.Error("the key has other material")
 	}
-	tags, err := s.client(east).ListResourceTags(t.Context(), &kms.ListResourceTagsInput{KeyId: made.KeyMetadata.KeyId})
+	tags, err := s.client(east).ListResourceTags(t.Context(), &kms.ListResourceTagsInput{KeyId: created.KeyMetadata.KeyId})
 	ok(t, err)
 	if len(tags.Tags) != 1 || *tags.Tags[0].TagKey != "team" {
 		t.Errorf("the key has the tags %+v, want team alone", tags.Tags)
@@ -276,23 +281,25 @@ func TestDropIn(t *testing.T) {
 	}
 }
 
-// TestServeIsStrict: without --drop-in, strangers stay out and tags are tags.
+// Without --drop-in, unknown access keys must be rejected and LocalStack's special tags must have
+// no effect.
 func TestServeIsStrict(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
 	_, err := s.client(east).As("AKIAIOSFODNN7EXAMPLE", "whatever").ListKeys(t.Context(), &kms.ListKeysInput{})
 	kmstest.Refused(t, err, "UnrecognizedClientException")
-	made, err := s.client(east).CreateKey(t.Context(), &kms.CreateKeyInput{
+	created, err := s.client(east).CreateKey(t.Context(), &kms.CreateKeyInput{
 		Tags: []types.Tag{{TagKey: aws.String("_custom_id_"), TagValue: aws.String(seededMAC)}},
 	})
 	ok(t, err)
-	if *made.KeyMetadata.KeyId == seededMAC {
+	if *created.KeyMetadata.KeyId == seededMAC {
 		t.Error("a tag chose the key's id")
 	}
 }
 
-// TestAttackPublicSecretOfAnotherMachine: where other machines can call, everybody's secret opens nothing unless it is asked for.
-func TestAttackPublicSecretOfAnotherMachine(t *testing.T) {
+// `meridian serve` must not accept the well-known test credentials on a non-loopback address
+// without --public-credentials.
+func TestAttackPublicTestCredentials(t *testing.T) {
 	t.Parallel()
 	out, err := exec.CommandContext(t.Context(), program, "serve", "--listen", "0.0.0.0:0").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "--public-credentials") {

@@ -11,11 +11,12 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
-// TestShare shares a key with another account, which finds and uses it until the share ends.
+// TestShare shares a key with another account, which can list and use it until the share is
+// revoked.
 func TestShare(t *testing.T) {
 	t.Parallel()
 	c := serve(t)
-	owner := c.patient(east)
+	owner := c.retryingClient(east)
 	key := owner.Make(false)
 	m, err := owner.Describe(key)
 	ok(t, err)

@@ -20,14 +20,14 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// TestTerraform applies testdata/terraform/main.tf with the real program and provider, without one of the provider's
-// skip_* arguments and with a role assumed in one Region. After each apply a plan must find nothing left to change: that
-// is where a key service that keeps a value in another form than it was given shows. MERIDIAN_TERRAFORM_PLUGINS names a
-// folder laid out as a file system mirror, with hashicorp/aws in it; `make terraform` runs this test alone.
+// TestTerraform applies testdata/terraform/main.tf with the real Terraform and AWS provider, using
+// no skip_* arguments and an assumed role in one Region. The plan after each apply must be empty,
+// which detects values that the service stores in a different form. MERIDIAN_TERRAFORM_PLUGINS
+// names a filesystem mirror containing hashicorp/aws. Run it with `make terraform`.
 func TestTerraform(t *testing.T) {
 	plugins := terraformPlugins(t)
 	for _, lag := range []string{"instant", "aws-like"} {
-		t.Run(lag, func(t *testing.T) { terraformLife(t, plugins, lag) })
+		t.Run(lag, func(t *testing.T) { terraformLifecycle(t, plugins, lag) })
 	}
 }
 
@@ -40,11 +40,12 @@ func terraformPlugins(t *testing.T) string {
 	return plugins
 }
 
-// TestTerraformKeyStores makes, changes and destroys a custom key store of each kind by testdata/terraform/keystores.tf.
+// TestTerraformKeyStores creates, updates and destroys each kind of custom key store with
+// testdata/terraform/keystores.tf.
 func TestTerraformKeyStores(t *testing.T) {
 	plugins := terraformPlugins(t)
 	const host, password = "terraform.example.com", "a password of kmsuser"
-	c := identified(t, "testdata/terraform/identity.yaml", "instant")
+	c := startWithIdentity(t, "testdata/terraform/identity.yaml", "instant")
 	c.startProxy(t, host)
 	settings, err := xksproxy.Read(layout.Dir(c.data).XKSProxy(host))
 	ok(t, err)
@@ -56,18 +57,18 @@ func TestTerraformKeyStores(t *testing.T) {
 		"cluster": {"id": hsms.ID, "anchor": hsms.TrustAnchor, "password": password},
 	})
 	ok(t, err)
-	ok(t, os.WriteFile(filepath.Join(tf.folder, "terraform.tfvars.json"), variables, 0o600))
+	ok(t, os.WriteFile(filepath.Join(tf.dir, "terraform.tfvars.json"), variables, 0o600))
 	tf.do(t, "init")
 	tf.do(t, "apply", "-auto-approve")
-	tf.unchanged(t)
-	made := tf.outputs(t)
+	tf.requireEmptyPlan(t)
+	created := tf.outputs(t)
 	tf.do(t, "apply", "-auto-approve", "-var", "changed=true")
-	tf.unchanged(t, "-var", "changed=true")
-	if now := tf.outputs(t); !maps.Equal(made, now) {
-		t.Errorf("a change made other stores: %v, then %v", made, now)
+	tf.requireEmptyPlan(t, "-var", "changed=true")
+	if now := tf.outputs(t); !maps.Equal(created, now) {
+		t.Errorf("a change made other stores: %v, then %v", created, now)
 	}
 	tf.do(t, "destroy", "-auto-approve")
-	alice := c.usual(east).As("AKIAALICEEXAMPLE0001", "alices-secret-for-tests")
+	alice := c.defaultClient(east).As("AKIAALICEEXAMPLE0001", "alices-secret-for-tests")
 	left, err := alice.DescribeCustomKeyStores(t.Context(), &kms.DescribeCustomKeyStoresInput{})
 	ok(t, err)
 	if len(left.CustomKeyStores) != 0 {
@@ -75,8 +76,8 @@ func TestTerraformKeyStores(t *testing.T) {
 	}
 }
 
-func terraformLife(t *testing.T, plugins, lag string) {
-	c := identified(t, "testdata/terraform/identity.yaml", lag)
+func terraformLifecycle(t *testing.T, plugins, lag string) {
+	c := startWithIdentity(t, "testdata/terraform/identity.yaml", lag)
 	tf := newTerraform(t, c, plugins, "main.tf")
 	tf.do(t, "init")
 
@@ -88,18 +89,18 @@ func terraformLife(t *testing.T, plugins, lag string) {
 	if out["hello"] != "hello" || out["target"] != out["primary"] {
 		t.Errorf("after the first apply: %v", out)
 	}
-	tf.unchanged(t)
+	tf.requireEmptyPlan(t)
 
 	tf.do(t, "apply", "-auto-approve", "-var", "changed=true")
 	if out := tf.outputs(t); out["target"] != out["imported"] {
 		t.Errorf("the alias was moved to %s, and leads to %s", out["imported"], out["target"])
 	}
-	tf.unchanged(t, "-var", "changed=true")
+	tf.requireEmptyPlan(t, "-var", "changed=true")
 
 	tf.do(t, "state", "rm", "aws_kms_alias.billing", "aws_kms_grant.app")
 	tf.do(t, "import", "-var", "changed=true", "aws_kms_alias.billing", "alias/billing")
 	tf.do(t, "destroy", "-auto-approve", "-var", "changed=true")
-	alice := c.usual(east).As("AKIAALICEEXAMPLE0001", "alices-secret-for-tests")
+	alice := c.defaultClient(east).As("AKIAALICEEXAMPLE0001", "alices-secret-for-tests")
 	m, err := alice.Describe(out["primary"])
 	ok(t, err)
 	if m.KeyState != types.KeyStatePendingDeletion && m.KeyState != types.KeyStatePendingReplicaDeletion {
@@ -107,25 +108,26 @@ func terraformLife(t *testing.T, plugins, lag string) {
 	}
 }
 
-// identified starts a cluster of two Regions with an identity file and a lag profile.
-func identified(t *testing.T, identity, lag string) *cluster {
+// startWithIdentity starts a two-Region cluster with an identity file and a lag profile (configured
+// replication delays).
+func startWithIdentity(t *testing.T, identity, lag string) *cluster {
 	t.Helper()
 	return start(t, []string{east, west}, nodes, "--identity", identity, "--lag", lag)
 }
 
-// terraform is one working folder of Terraform.
+// terraform is a Terraform working directory and the environment to run it in.
 type terraform struct {
-	folder string
-	env    []string
+	dir string
+	env []string
 }
 
 func newTerraform(t *testing.T, c *cluster, plugins, file string) *terraform {
 	t.Helper()
-	tf := &terraform{folder: t.TempDir()}
+	tf := &terraform{dir: t.TempDir()}
 	main, err := os.ReadFile(filepath.Join("testdata/terraform", file))
 	ok(t, err)
-	ok(t, os.WriteFile(filepath.Join(tf.folder, "main.tf"), main, 0o600))
-	config := filepath.Join(tf.folder, "config.tfrc")
+	ok(t, os.WriteFile(filepath.Join(tf.dir, "main.tf"), main, 0o600))
+	config := filepath.Join(tf.dir, "config.tfrc")
 	ok(t, os.WriteFile(config, []byte("provider_installation {\n  filesystem_mirror {\n    path = "+strconv.Quote(plugins)+"\n  }\n}\n"), 0o600))
 	tf.env = append(cleanEnv(), "TF_CLI_CONFIG_FILE="+config, "TF_VAR_endpoint=http://"+c.door(), "TF_INPUT=0", "NO_COLOR=1", "TF_CLI_ARGS=-no-color", "CHECKPOINT_DISABLE=1",
 		"AWS_EC2_METADATA_DISABLED=true", "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null")
@@ -136,7 +138,7 @@ func (tf *terraform) run(t *testing.T, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "terraform", args...)
-	cmd.Dir, cmd.Env = tf.folder, tf.env
+	cmd.Dir, cmd.Env = tf.dir, tf.env
 	return cmd.CombinedOutput()
 }
 
@@ -149,8 +151,8 @@ func (tf *terraform) do(t *testing.T, args ...string) {
 	t.Logf("terraform %v: %s", args, time.Since(began).Round(time.Second))
 }
 
-// unchanged holds that a plan has nothing to do.
-func (tf *terraform) unchanged(t *testing.T, args ...string) {
+// requireEmptyPlan fails the test if `terraform plan` reports any change.
+func (tf *terraform) requireEmptyPlan(t *testing.T, args ...string) {
 	t.Helper()
 	out, err := tf.run(t, append([]string{"plan", "-detailed-exitcode", "-no-color"}, args...)...)
 	var ended *exec.ExitError

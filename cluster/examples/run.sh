@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Runs the examples as their users do: each from an empty folder, with the packages in bin/packages. One whose tools are not installed is
-# left out, and it says so.
+# Runs the examples as a user would: from a clean directory, with the packages in bin/packages.
+# An example whose tools are not installed is reported as skipped.
 set -euo pipefail
 cd "$(dirname "$0")"
 packages=$PWD/../../bin/packages
 
 go test -count=1 ./gotest
-(cd ../testcontainers && go test -count=1 ./...) # without an image it compiles, and that is all
+(cd ../testcontainers && go test -count=1 ./...) # only compiles unless MERIDIAN_IMAGE is set
 
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -1,13 +1,15 @@
-// Package inprocess runs a cluster in this process: its nodes, and the front door before them.
+// Package inprocess runs a whole cluster in the current process: its nodes and the front door, the
+// gateway that routes requests to Regions.
 //
 //	c, err := inprocess.Start(ctx, prepare, inprocess.Options{Run: run, Log: log})
 //	defer c.Close()
-//	err = c.Wait(ctx)  // until ctx ends, or a part ends by itself
+//	err = c.Wait(ctx) // until ctx is canceled or a component fails
 //
-// The parts are those that package cluster starts as processes, and they use the same files and ports. So all commands work on this
-// cluster, too, with two differences: a node that is killed ends in order, and no single node can be paused.
+// These components use the same files and ports as the processes that package cluster starts, so
+// all CLI commands work on such a cluster. There are two differences: killing a node shuts it down
+// gracefully, and a single node cannot be paused.
 //
-// Start returns when every Region answers. It starts goroutines; Close ends them and returns when all files are closed.
+// Start returns when every Region is ready. Close stops all goroutines and closes all files.
 package inprocess
 
 import (
@@ -34,87 +36,91 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// Options are what the parts are started with.
+// Options configures an in-process cluster.
 type Options struct {
-	Folder string // of the cluster; empty: in memory, and gone when it ends
-	// Run runs the node with that name until ctx ends.
+	Folder string // data directory; empty means a temporary one, removed on Close
+	// Run runs the named node until ctx is canceled.
 	Run func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error
-	// Kill ends a node at once, before the context of its Run does; nil: nodes that are killed end in order.
+	// Kill stops a node abruptly, before the context passed to Run is canceled. If Kill is nil,
+	// killed nodes shut down gracefully.
 	Kill func(name string) error
-	// Ended gives up the role of a node that ended by itself; nil: the cluster ends with it.
+	// Ended is called when a node stops on its own, and must release the node's pid file. If Ended
+	// is nil, such a stop fails the whole cluster.
 	Ended func(name string, err error) error
-	Door  frontdoor.Config // File, Dir, Log and Console are filled in
-	// Console makes the console at the front door; nil: none.
+	Door  frontdoor.Config // Start sets its File, Dir, Log and Console fields
+	// Console returns the web console handler for the front door. Nil disables the console.
 	Console func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler
-	// Fill puts into a new cluster, and into one that was emptied, what is to be there; nil: nothing.
+	// Fill, if not nil, seeds the cluster with initial data after Start and after each Reset.
 	Fill func(ctx context.Context, c *cluster.Cluster) error
 	Log  func(*layout.Cluster) *slog.Logger
 }
 
-// Cluster is a cluster that runs in this process.
+// Cluster is a cluster that runs in the current process.
 type Cluster struct {
 	*cluster.Cluster
-	options Options
-	log     *slog.Logger
-	forget  func() error    // removes what was in memory
-	whole   context.Context // ends with the error of the first part that ended by itself
-	fail    context.CancelCauseFunc
-	dials   replication.Settings // that it starts with
-	fixed   layout.Fixed         // likewise
-	resets  sync.Mutex           // one at a time
+	options    Options
+	log        *slog.Logger
+	removeTemp func() error    // removes the temporary data directory, if any
+	runCtx     context.Context // canceled with the error of the first component to fail
+	fail       context.CancelCauseFunc
+	settings   replication.Settings // replication settings at startup, restored by Reset
+	fixed      layout.Fixed         // fixed clock and ID seed at startup
+	resetMu    sync.Mutex           // serializes Reset
 
-	requests atomic.Pointer[func(string, []byte)] // draws the ids of requests; nil: they are random
+	requestIDs atomic.Pointer[func(string, []byte)] // seeded request ID generator; nil for random IDs
 
-	mu    sync.Mutex
-	parts map[string]*part // the nodes by their names, and the front door
+	mu         sync.Mutex
+	components map[string]*component // running nodes and the front door, by name
 }
 
-// part is something that runs.
-type part struct {
-	role process.Role
-	ctx  context.Context
-	end  context.CancelFunc
-	done chan struct{} // closed when it has ended
-	free chan struct{} // closed when it is forgotten
+// component is a node or the front door, running in its own goroutine.
+type component struct {
+	role    process.Role
+	ctx     context.Context
+	cancel  context.CancelFunc
+	done    chan struct{} // closed when the goroutine has returned
+	removed chan struct{} // closed when the component is removed from Cluster.components
 }
 
 const frontDoor = "the front door"
 
-// attempts is how often a cluster in memory is made: another program may take a port between the look at it and its use.
-const attempts = 5
+// maxStartAttempts limits how often Start tries to create a temporary cluster. Another process may
+// bind a port between the check that it is free and its use.
+const maxStartAttempts = 5
 
-// Start starts the cluster that prepare makes or opens in a folder, and returns when every Region answers.
-func Start(ctx context.Context, prepare func(folder string) (*cluster.Cluster, error), o Options) (*Cluster, error) {
+// Start starts the cluster that prepare creates or opens in a data directory, and returns when
+// every Region is ready.
+func Start(ctx context.Context, prepare func(dataDir string) (*cluster.Cluster, error), o Options) (*Cluster, error) {
 	for attempt := 1; ; attempt++ {
 		c, err := startOnce(ctx, prepare, o)
-		if err == nil || o.Folder != "" || attempt == attempts || !errors.Is(err, syscall.EADDRINUSE) {
+		if err == nil || o.Folder != "" || attempt == maxStartAttempts || !errors.Is(err, syscall.EADDRINUSE) {
 			return c, err
 		}
 	}
 }
 
 func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, error), o Options) (*Cluster, error) {
-	c := &Cluster{options: o, forget: func() error { return nil }, parts: make(map[string]*part)}
-	folder := o.Folder
-	if folder == "" {
-		m, err := inMemory()
+	c := &Cluster{options: o, removeTemp: func() error { return nil }, components: make(map[string]*component)}
+	dataDir := o.Folder
+	if dataDir == "" {
+		m, err := newTempDir()
 		if err != nil {
 			return nil, err
 		}
-		folder, c.forget = m.cluster(), m.remove
+		dataDir, c.removeTemp = m.cluster(), m.remove
 	}
 	var err error
-	if c.Cluster, err = prepare(folder); err != nil {
-		return nil, errors.Join(err, c.forget())
+	if c.Cluster, err = prepare(dataDir); err != nil {
+		return nil, errors.Join(err, c.removeTemp())
 	}
-	if c.dials, err = c.Client().Dials(); err != nil {
-		return nil, errors.Join(err, c.forget())
+	if c.settings, err = c.Client().Dials(); err != nil {
+		return nil, errors.Join(err, c.removeTemp())
 	}
 	c.Program.Keeper = c
 	c.fixed = c.File.Fixed
-	c.fix(c.fixed)
+	c.seedRequestIDs(c.fixed)
 	c.log = o.Log(c.File)
-	c.whole, c.fail = context.WithCancelCause(context.WithoutCancel(ctx))
+	c.runCtx, c.fail = context.WithCancelCause(context.WithoutCancel(ctx))
 	if err := c.start(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
@@ -136,7 +142,7 @@ func (c *Cluster) start(ctx context.Context) error {
 			c.options.Door.Also(mux)
 		}
 	}
-	err := c.begin(frontDoor, process.Front(c.Dir), func(ctx context.Context) error {
+	err := c.startComponent(frontDoor, process.Front(c.Dir), func(ctx context.Context) error {
 		if c.options.Console != nil {
 			door.Console = c.options.Console(ctx, c.Dir, c.Program)
 		}
@@ -148,47 +154,47 @@ func (c *Cluster) start(ctx context.Context) error {
 	return c.fill(ctx)
 }
 
-// fill waits until every Region answers, and puts into them what is to be there.
+// fill waits until every Region is ready and then seeds initial data with Options.Fill.
 func (c *Cluster) fill(ctx context.Context) error {
-	if err := c.during(ctx, c.AwaitReady); err != nil || c.options.Fill == nil {
+	if err := c.unlessFailed(ctx, c.AwaitReady); err != nil || c.options.Fill == nil {
 		return err
 	}
 	return c.options.Fill(ctx, c.Cluster)
 }
 
-// fix makes the ids of requests follow from fixed.
-func (c *Cluster) fix(fixed layout.Fixed) {
-	c.requests.Store(nil)
+// seedRequestIDs makes request IDs deterministic if fixed has an ID seed, and random otherwise.
+func (c *Cluster) seedRequestIDs(fixed layout.Fixed) {
+	c.requestIDs.Store(nil)
 	if fixed.IDs != "" {
-		c.requests.Store(new(region.SeededIDs(fixed.IDs)))
+		c.requestIDs.Store(new(region.SeededIDs(fixed.IDs)))
 	}
 }
 
-// requestID makes the id of the next request.
+// requestID generates the next request ID.
 func (c *Cluster) requestID() string {
-	draw := c.requests.Load()
-	if draw == nil {
+	generate := c.requestIDs.Load()
+	if generate == nil {
 		return uuid.NewString()
 	}
 	var b [16]byte
-	(*draw)("", b[:])
-	id, _ := uuid.NewRandomFromReader(bytes.NewReader(b[:])) // there are enough bytes
+	(*generate)("", b[:])
+	id, _ := uuid.NewRandomFromReader(bytes.NewReader(b[:])) // cannot fail: a UUID needs exactly 16 bytes
 	return id.String()
 }
 
-// Reset empties the cluster and returns when it is as after its start. Only fixed may differ, and the nodes that were added or removed.
-// Calls that come meanwhile wait.
+// Reset deletes all data and returns when the cluster is back in its initial state, with fixed as
+// its new fixed clock and ID seed. Added and removed nodes stay as they are. Concurrent calls wait.
 func (c *Cluster) Reset(ctx context.Context, fixed layout.Fixed) error {
-	c.resets.Lock()
-	defer c.resets.Unlock()
-	if err := c.endNodes(); err != nil {
+	c.resetMu.Lock()
+	defer c.resetMu.Unlock()
+	if err := c.stopNodes(); err != nil {
 		return err
 	}
 	if err := c.Empty(fixed); err != nil {
 		return err
 	}
-	c.fix(fixed)
-	err := c.TurnDials(ctx, func(d *replication.Settings) { d.Lag, d.Paused = c.dials.Lag, c.dials.Paused })
+	c.seedRequestIDs(fixed)
+	err := c.TurnDials(ctx, func(d *replication.Settings) { d.Lag, d.Paused = c.settings.Lag, c.settings.Paused })
 	if err != nil {
 		return err
 	}
@@ -198,18 +204,19 @@ func (c *Cluster) Reset(ctx context.Context, fixed layout.Fixed) error {
 	return c.fill(ctx)
 }
 
-// ResetPath is the address at the front door that empties the cluster. Its parameters say what is fixed until the next reset, where that
-// is to differ from what was fixed at the start.
+// ResetPath is the front door's HTTP route that deletes all data. Its query parameters override the
+// startup values of the fixed clock and ID seed until the next reset.
 const ResetPath = "/_meridian/reset"
 
-// Parameters of ResetPath, and flags of the command that starts the cluster.
+// Query parameters of ResetPath, which are also flags of `meridian serve`.
 const (
 	FixedClock = "fixed-clock"
 	FixedIDs   = "fixed-ids"
 )
 
-// asked reads the parameters of a reset.
-func (c *Cluster) asked(q url.Values) (layout.Fixed, error) {
+// parseResetQuery parses a reset request's parameters. Missing ones default to their startup
+// values.
+func (c *Cluster) parseResetQuery(q url.Values) (layout.Fixed, error) {
 	for name := range q {
 		if name != FixedClock && name != FixedIDs {
 			return layout.Fixed{}, fmt.Errorf("a reset has the parameters %s and %s, and no %.40q", FixedClock, FixedIDs, name)
@@ -230,12 +237,12 @@ func (c *Cluster) serveReset(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Nothing was reset: this cluster is kept in "+c.options.Folder+". Only a cluster in memory can be reset.", http.StatusConflict)
 		return
 	}
-	fixed, err := c.asked(r.URL.Query())
+	fixed, err := c.parseResetQuery(r.URL.Query())
 	if err != nil {
 		http.Error(w, "Nothing was reset: "+err.Error(), http.StatusBadRequest)
 		return
 	}
-	// Half a reset would leave no cluster, so it does not end with its caller.
+	// An interrupted reset would leave the cluster unusable, so ignore client disconnects.
 	if err := c.Reset(context.WithoutCancel(r.Context()), fixed); err != nil {
 		c.fail(fmt.Errorf("reset: %w", err))
 		http.Error(w, "The reset failed, and the cluster ends: "+err.Error(), http.StatusInternalServerError)
@@ -244,51 +251,51 @@ func (c *Cluster) serveReset(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// startNodes starts nodes that do not run, and returns when each answers.
+// startNodes starts the named nodes and waits until each one responds.
 func (c *Cluster) startNodes(ctx context.Context, names []string) error {
-	return c.during(ctx, func(ctx context.Context) error { return c.Start(ctx, names...) })
+	return c.unlessFailed(ctx, func(ctx context.Context) error { return c.Start(ctx, names...) })
 }
 
-// StartNode implements process.Keeper.
+// StartNode implements [process.Keeper].
 func (c *Cluster) StartNode(_ context.Context, name string) error {
-	return c.begin(name, process.Node(c.Dir, name), func(ctx context.Context) error {
+	return c.startComponent(name, process.Node(c.Dir, name), func(ctx context.Context) error {
 		return c.options.Run(ctx, c.Dir, name, c.log)
 	})
 }
 
-// EndNode implements process.Keeper.
+// EndNode implements [process.Keeper].
 func (c *Cluster) EndNode(_ context.Context, name string, kill bool) error {
 	if kill && c.options.Kill != nil && c.running(name) != nil {
 		if err := c.options.Kill(name); err != nil {
 			return err
 		}
 	}
-	return c.end(name)
+	return c.stop(name)
 }
 
-// running returns a part, also one that is on its way to its end; nil: it does not run.
-func (c *Cluster) running(name string) *part {
+// running returns the named component, even if it is shutting down, or nil if it is stopped.
+func (c *Cluster) running(name string) *component {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.parts[name]
+	return c.components[name]
 }
 
-// begin starts a part, if it does not run.
-func (c *Cluster) begin(name string, role process.Role, run func(context.Context) error) error {
+// startComponent runs a node or the front door in a new goroutine, unless it is already running.
+func (c *Cluster) startComponent(name string, role process.Role, run func(context.Context) error) error {
 	if p := c.running(name); p != nil && p.ctx.Err() != nil {
-		<-p.free
+		<-p.removed
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.parts[name] != nil {
+	if c.components[name] != nil {
 		return nil
 	}
 	if err := role.Share(); err != nil {
 		return err
 	}
-	ctx, end := context.WithCancel(context.WithoutCancel(c.whole))
-	p := &part{role: role, ctx: ctx, end: end, done: make(chan struct{}), free: make(chan struct{})}
-	c.parts[name] = p
+	ctx, cancel := context.WithCancel(context.WithoutCancel(c.runCtx))
+	p := &component{role: role, ctx: ctx, cancel: cancel, done: make(chan struct{}), removed: make(chan struct{})}
+	c.components[name] = p
 	go func() {
 		defer close(p.done)
 		err := run(ctx)
@@ -299,7 +306,7 @@ func (c *Cluster) begin(name string, role process.Role, run func(context.Context
 			err = errors.New("it was told to end")
 		}
 		if c.options.Ended != nil && name != frontDoor {
-			err = c.forgetPart(name, p, func() error { return c.options.Ended(name, err) })
+			err = c.removeComponent(name, p, func() error { return c.options.Ended(name, err) })
 		}
 		if err != nil {
 			c.fail(fmt.Errorf("%s: %w", name, err))
@@ -308,65 +315,68 @@ func (c *Cluster) begin(name string, role process.Role, run func(context.Context
 	return nil
 }
 
-// during does something that waits for parts, until one of them ends by itself.
-func (c *Cluster) during(ctx context.Context, wait func(context.Context) error) error {
+// unlessFailed calls wait with a context that is canceled if any component fails, and returns that
+// failure in preference to wait's error.
+func (c *Cluster) unlessFailed(ctx context.Context, wait func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(c.whole, cancel)()
+	defer context.AfterFunc(c.runCtx, cancel)()
 	err := wait(ctx)
-	if c.whole.Err() != nil {
-		return context.Cause(c.whole)
+	if c.runCtx.Err() != nil {
+		return context.Cause(c.runCtx)
 	}
 	return err
 }
 
-// Wait returns when ctx ends, or with an error when a part ended by itself.
+// Wait blocks until ctx is canceled or a node or the front door fails, and returns the failure. It
+// first releases memory that only startup needed.
 func (c *Cluster) Wait(ctx context.Context) error {
-	giveBack()
-	return c.during(ctx, func(ctx context.Context) error {
+	releaseStartupMemory()
+	return c.unlessFailed(ctx, func(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	})
 }
 
-// end ends parts in order, all at the same time.
-func (c *Cluster) end(names ...string) error {
-	ending := map[string]*part{}
+// stop gracefully shuts down the named components in parallel and waits for them.
+func (c *Cluster) stop(names ...string) error {
+	stopping := map[string]*component{}
 	for _, name := range names {
 		if p := c.running(name); p != nil {
-			p.end()
-			ending[name] = p
+			p.cancel()
+			stopping[name] = p
 		}
 	}
 	var err error
-	for name, p := range ending {
+	for name, p := range stopping {
 		<-p.done
-		err = errors.Join(err, c.forgetPart(name, p, p.role.Release))
+		err = errors.Join(err, c.removeComponent(name, p, p.role.Release))
 	}
 	return err
 }
 
-// forgetPart forgets a part that has ended, and gives up its role with release. Others may have waited for its end, too.
-func (c *Cluster) forgetPart(name string, p *part, release func() error) error {
+// removeComponent unregisters a stopped component and calls release. If several goroutines waited
+// for the same component, only the first call has an effect.
+func (c *Cluster) removeComponent(name string, p *component, release func() error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.parts[name] != p {
+	if c.components[name] != p {
 		return nil
 	}
-	delete(c.parts, name)
-	close(p.free)
+	delete(c.components, name)
+	close(p.removed)
 	return release()
 }
 
-// endNodes ends all nodes, also those that were added since the start.
-func (c *Cluster) endNodes() error {
+// stopNodes stops all nodes, including those added after startup.
+func (c *Cluster) stopNodes() error {
 	c.mu.Lock()
-	nodes := slices.DeleteFunc(slices.Collect(maps.Keys(c.parts)), func(name string) bool { return name == frontDoor })
+	nodes := slices.DeleteFunc(slices.Collect(maps.Keys(c.components)), func(name string) bool { return name == frontDoor })
 	c.mu.Unlock()
-	return c.end(nodes...)
+	return c.stop(nodes...)
 }
 
-// Close ends everything in order.
+// Close gracefully shuts down the cluster and removes its data directory if that is temporary.
 func (c *Cluster) Close() error {
-	return errors.Join(c.endNodes(), c.end(frontDoor), process.Supervisor(c.Dir).Release(), c.forget())
+	return errors.Join(c.stopNodes(), c.stop(frontDoor), process.Supervisor(c.Dir).Release(), c.removeTemp())
 }

@@ -13,27 +13,28 @@ import (
 	"github.com/meridian-kms/meridian/region/scratch"
 )
 
-// memory is a folder for this process alone, with its files in memory if there is room.
-type memory struct {
+// tempDir is a temporary data directory private to this process, on tmpfs if there is room.
+type tempDir struct {
 	path    string
-	release func() error // of its lock, which this process has for as long as it lives: a folder without one was left behind
+	release func() error // releases the directory lock; an unlocked directory counts as abandoned
 }
 
-// sharedMemory is where Linux keeps files in memory. Containers often have 64 MiB of it, which a busy cluster fills: then the files
-// are among the temporary ones.
+// sharedMemory is Linux's standard tmpfs mount. Containers often limit it to 64 MiB, too little for
+// a busy cluster, in which case os.TempDir is preferred.
 const sharedMemory = "/dev/shm"
 
-// enough is the room that a cluster of several Regions may need, in bytes.
-const enough = 512 << 20
+// minFreeBytes is the free space that a cluster of several Regions may need.
+const minFreeBytes = 512 << 20
 
-// prefix begins the name of every such folder.
+// prefix starts the name of every temporary data directory.
 const prefix = "meridian-serve-"
 
-// inside is all that such a folder holds.
-const inside = "cluster"
+// clusterSubdir is the only entry in a temporary data directory.
+const clusterSubdir = "cluster"
 
-// inMemory makes such a folder, and removes those that killed processes left.
-func inMemory() (*memory, error) {
+// newTempDir creates and locks a temporary data directory, after removing any that killed processes
+// abandoned.
+func newTempDir() (*tempDir, error) {
 	path, err := "", error(nil)
 	for _, root := range roots() {
 		sweep(root)
@@ -44,48 +45,50 @@ func inMemory() (*memory, error) {
 	if err != nil {
 		return nil, fmt.Errorf("no place for what is not to stay: %w; mount a tmpfs on %s, or name a folder with --data", err, os.TempDir())
 	}
-	m := &memory{path: path}
+	m := &tempDir{path: path}
 	if m.release, err = scratch.Hold(path); err != nil {
 		return nil, err
 	}
 	return m, nil
 }
 
-// roots are the folders to try, one after the other.
+// roots returns the candidate parents of the temporary directory, in order of preference.
 func roots() []string {
 	var fs syscall.Statfs_t
-	if err := syscall.Statfs(sharedMemory, &fs); err == nil && fs.Bavail*uint64(fs.Bsize) >= enough {
+	if err := syscall.Statfs(sharedMemory, &fs); err == nil && fs.Bavail*uint64(fs.Bsize) >= minFreeBytes {
 		return []string{sharedMemory, os.TempDir()}
 	}
 	return []string{os.TempDir(), sharedMemory}
 }
 
-// cluster is where the cluster's folder belongs.
-func (m *memory) cluster() string { return filepath.Join(m.path, inside) }
+// cluster returns the path of the cluster's data directory.
+func (m *tempDir) cluster() string { return filepath.Join(m.path, clusterSubdir) }
 
-func (m *memory) remove() error {
+func (m *tempDir) remove() error {
 	return errors.Join(os.RemoveAll(m.path), m.release())
 }
 
-// young is how long a folder may be there without a lock: it is being made.
-const young = 10 * time.Second
+// lockGracePeriod is how long a new temporary directory may stay unlocked before sweep considers it
+// abandoned.
+const lockGracePeriod = 10 * time.Second
 
+// sweep removes the temporary data directories under root that no live process has locked.
 func sweep(root string) {
-	left, _ := os.ReadDir(root) // best effort
-	for _, entry := range left {
+	candidates, _ := os.ReadDir(root) // cleanup is best effort
+	for _, entry := range candidates {
 		if !strings.HasPrefix(entry.Name(), prefix) {
 			continue
 		}
 		path := filepath.Join(root, entry.Name())
-		if f, err := os.Stat(path); err != nil || time.Since(f.ModTime()) < young {
+		if f, err := os.Stat(path); err != nil || time.Since(f.ModTime()) < lockGracePeriod {
 			continue
 		}
 		entries, err := os.ReadDir(path)
-		if err != nil || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != inside }) {
-			continue // a folder of another program that has such a name
+		if err != nil || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != clusterSubdir }) {
+			continue // another program's directory with a matching name
 		}
 		if release, err := scratch.Hold(path); err == nil {
-			_ = os.RemoveAll(path) // it may be another user's
+			_ = os.RemoveAll(path) // may fail if another user owns the directory
 			_ = release()
 		}
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/meridian-kms/meridian/region/scratch"
 )
 
-// TestSweep removes the folders that killed processes left. A folder stays if it is in use, was made a moment ago, or belongs to another
-// program.
+// sweep must remove abandoned temporary directories and keep those that are locked, newly created
+// or owned by another program.
 func TestSweep(t *testing.T) {
 	root := t.TempDir()
 	old := time.Now().Add(-time.Hour)
 	for name, holds := range map[string]string{
-		prefix + "left": inside, prefix + "used": inside, prefix + "new": inside, prefix + "clone": ".git", "meridian-clone": ".git", "meridian-chaos-1": inside,
+		prefix + "left": clusterSubdir, prefix + "used": clusterSubdir, prefix + "new": clusterSubdir, prefix + "clone": ".git", "meridian-clone": ".git", "meridian-chaos-1": clusterSubdir,
 	} {
 		path := filepath.Join(root, name)
 		if err := os.MkdirAll(filepath.Join(path, holds), 0o700); err != nil {

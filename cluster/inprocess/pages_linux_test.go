@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestUnchanged: memory that the process wrote to must not be given back, because no file has it.
-func TestUnchanged(t *testing.T) {
+// Mappings with modified pages must not be dropped, since the executable cannot restore them.
+func TestCleanMappings(t *testing.T) {
 	const smaps = `00400000-01bf9000 r-xp 00000000 fe:00 1168   /bin/meridian
 Rss:               23204 kB
 Anonymous:             0 kB
@@ -23,8 +23,8 @@ Anonymous:             0 kB
 Anonymous:             0 kB
 `
 	want := [][2]uintptr{{0x400000, 0x1bf9000}, {0x7ffff0000000, 0x7ffff0001000}}
-	if got := unchanged(strings.NewReader(smaps), "/bin/meridian"); !slices.Equal(got, want) {
+	if got := cleanMappings(strings.NewReader(smaps), "/bin/meridian"); !slices.Equal(got, want) {
 		t.Errorf("%x, want %x", got, want)
 	}
-	giveBack() // and this goes on
+	releaseStartupMemory() // must not crash the test process
 }

@@ -4,5 +4,5 @@ package inprocess
 
 import "runtime/debug"
 
-// giveBack returns the memory that only the start needed.
-func giveBack() { debug.FreeOSMemory() }
+// releaseStartupMemory returns the heap garbage from startup to the operating system.
+func releaseStartupMemory() { debug.FreeOSMemory() }

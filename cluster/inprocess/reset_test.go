@@ -16,8 +16,9 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// TestResetForgets keys, those that were deleted, too, moved time, faults, and what nodes know that were added. Then all is as it was.
-func TestResetForgets(t *testing.T) {
+// Reset must clear keys (including deleted ones), clock advances and injected faults, also on nodes
+// added after startup.
+func TestResetClearsState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const east, west = "us-east-1", "eu-west-1"
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{east, west}, Nodes: 1}})

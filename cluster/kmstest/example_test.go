@@ -16,12 +16,12 @@ import (
 )
 
 func Example() {
-	t := inTest() // your test has its own t
+	t := inTest() // in a real test, use its *testing.T
 	defer t.end()
 
 	kms := kmstest.Start(t)
 	home, away := kms.In("us-east-1"), kms.In("eu-west-1")
-	key := home.Make(true) // a multi-Region key
+	key := home.Make(true) // true creates a multi-Region key
 	home.Replicate(key, away)
 	away.Opens(home.Seal(key, "a book"), "a book")
 	fmt.Println("eu-west-1 decrypts what us-east-1 encrypted")
@@ -32,12 +32,12 @@ func ExampleKMS_Config() {
 	t := inTest()
 	defer t.end()
 
-	client := kms.NewFromConfig(kmstest.Start(t).Config("us-east-1")) // which the code under test is given
-	made, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{Description: aws.String("orders")})
+	client := kms.NewFromConfig(kmstest.Start(t).Config("us-east-1")) // pass this client to the code under test
+	created, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{Description: aws.String("orders")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	fmt.Println(*made.KeyMetadata.Description, made.KeyMetadata.KeyState)
+	fmt.Println(*created.KeyMetadata.Description, created.KeyMetadata.KeyState)
 	// Output: orders Enabled
 }
 
@@ -89,25 +89,25 @@ func ExampleKMS_Cut() {
 	// afterwards: Enabled
 }
 
-// example is the t of an example, which has none of its own.
-type example struct {
+// exampleTB is a minimal testing.TB for Example functions, which have no *testing.T.
+type exampleTB struct {
 	testing.TB
-	ends []func()
+	cleanups []func()
 }
 
-func inTest() *example { return &example{} }
+func inTest() *exampleTB { return &exampleTB{} }
 
-func (e *example) end() {
-	for i := len(e.ends) - 1; i >= 0; i-- {
-		e.ends[i]()
+func (e *exampleTB) end() {
+	for i := len(e.cleanups) - 1; i >= 0; i-- {
+		e.cleanups[i]()
 	}
 }
 
-func (e *example) Cleanup(f func())        { e.ends = append(e.ends, f) }
-func (*example) Context() context.Context  { return context.Background() }
-func (*example) Fatal(args ...any)         { panic(fmt.Sprint(args...)) }
-func (*example) Fatalf(f string, a ...any) { panic(fmt.Sprintf(f, a...)) }
-func (*example) Errorf(f string, a ...any) { panic(fmt.Sprintf(f, a...)) }
-func (*example) Helper()                   {}
-func (*example) Name() string              { return "Example" }
-func (*example) Output() io.Writer         { return os.Stderr }
+func (e *exampleTB) Cleanup(f func())        { e.cleanups = append(e.cleanups, f) }
+func (*exampleTB) Context() context.Context  { return context.Background() }
+func (*exampleTB) Fatal(args ...any)         { panic(fmt.Sprint(args...)) }
+func (*exampleTB) Fatalf(f string, a ...any) { panic(fmt.Sprintf(f, a...)) }
+func (*exampleTB) Errorf(f string, a ...any) { panic(fmt.Sprintf(f, a...)) }
+func (*exampleTB) Helper()                   {}
+func (*exampleTB) Name() string              { return "Example" }
+func (*exampleTB) Output() io.Writer         { return os.Stderr }

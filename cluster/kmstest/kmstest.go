@@ -1,4 +1,4 @@
-// Package kmstest runs KMS in a Go test, and uses it as applications do.
+// Package kmstest runs a multi-Region KMS inside a Go test and provides client helpers for it.
 //
 //	func TestAnotherRegionReadsTheOrder(t *testing.T) {
 //		kms := kmstest.Start(t)
@@ -8,11 +8,13 @@
 //		away.Opens(home.Seal(key, "a book"), "a book")
 //	}
 //
-// The code under test gets [KMS.Config], or [KMS.URL] where it has a setting for the endpoint. The methods of [User] are for the test itself.
+// Give the code under test [KMS.Config], or [KMS.URL] if it has an endpoint setting. The methods of
+// [User] are helpers for the test itself.
 //
-// What fails where it must succeed ends the test. Waits have no time limits of their own: the one bound is for tests that hang.
+// Helpers that do not return an error fail the test instead. Helpers that poll share one
+// five-minute timeout, which is meant only to catch a hung test.
 //
-// The package is for users, so what compiles with it today goes on to compile, and to mean the same.
+// This is a public package: its API and behavior stay backward compatible.
 package kmstest
 
 import (
@@ -44,18 +46,19 @@ import (
 	"github.com/meridian-kms/meridian/region/node"
 )
 
-// KMS is a key service of several Regions, for one test. Subtests may share it, each with [User.As] and an account of its own.
+// KMS is a multi-Region key service for one test. Subtests can share it by using separate accounts
+// through [User.As].
 type KMS struct {
-	URL string // the endpoint of every Region: http://127.0.0.1 and a port
+	URL string // endpoint for all Regions: http://127.0.0.1:PORT
 
 	t    testing.TB
-	addr string // of the front door
+	addr string // host:port of the front door (the gateway to all Regions)
 
 	mu      sync.Mutex // guards cluster, whose File is replaced by Advance and Reset
 	cluster *inprocess.Cluster
 }
 
-// Option is what [Start] may be told.
+// Option configures [Start].
 type Option func(*options)
 
 type options struct {
@@ -63,18 +66,20 @@ type options struct {
 	seedFile string
 }
 
-// Regions names the Regions, the first of which is the seed file's default. Without it they are us-east-1, eu-west-1 and ap-southeast-2.
+// Regions sets the Regions to run. The first is the seed file's default Region. The default is
+// us-east-1, eu-west-1 and ap-southeast-2.
 func Regions(names ...string) Option { return func(o *options) { o.regions = names } }
 
-// SeedFile makes the keys that a YAML file lists, with their ids: the file of `meridian serve --seed-file`.
+// SeedFile creates the keys listed in a YAML file, with the given key IDs. The format is that of
+// `meridian serve --seed-file`.
 func SeedFile(path string) Option { return func(o *options) { o.seedFile = path } }
 
-// Start starts every Region in this process, and returns when all answer. They keep everything in memory, listen on a free port of
-// 127.0.0.1, and end with the test.
-func Start(t testing.TB, with ...Option) *KMS {
+// Start runs all Regions in the current process and returns when they are ready. The service uses
+// temporary storage, listens on a free port of 127.0.0.1 and stops when the test ends.
+func Start(t testing.TB, opts ...Option) *KMS {
 	t.Helper()
 	var o options
-	for _, set := range with {
+	for _, set := range opts {
 		set(&o)
 	}
 	keys, err := o.seeds()
@@ -82,19 +87,19 @@ func Start(t testing.TB, with ...Option) *KMS {
 	k := &KMS{t: t}
 	output := &testOutput{w: t.Output()}
 	t.Cleanup(output.detach)
-	inside, near, quiet := memnet.New(), new(forward.Near), func(string, ...any) {}
-	prepare := func(folder string) (*cluster.Cluster, error) {
+	mem, near, quiet := memnet.New(), new(forward.Near), func(string, ...any) {}
+	prepare := func(dataDir string) (*cluster.Cluster, error) {
 		port, err := freePort()
 		if err != nil {
 			return nil, err
 		}
-		way := doorway{inside.Host(), fmt.Sprintf("%s:%d", cluster.DefaultHost, port)}
-		k.addr, k.URL = way.addr, "http://"+way.addr
-		return cluster.Prepare(folder, cluster.Options{Regions: o.regions, Nodes: 1, Port: port, Fleeting: true, Check: keys.Place}, process.Program{Network: way}, quiet)
+		hybrid := hybridNetwork{mem.Host(), fmt.Sprintf("%s:%d", cluster.DefaultHost, port)}
+		k.addr, k.URL = hybrid.addr, "http://"+hybrid.addr
+		return cluster.Prepare(dataDir, cluster.Options{Regions: o.regions, Nodes: 1, Port: port, Fleeting: true, Check: keys.Place}, process.Program{Network: hybrid}, quiet)
 	}
 	k.cluster, err = inprocess.Start(context.Background(), prepare, inprocess.Options{
 		Run: func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
-			return run(ctx, dir, name, node.Machine{Network: inside.Host(), Near: near}, log)
+			return runNode(ctx, dir, name, node.Machine{Network: mem.Host(), Near: near}, log)
 		},
 		Door: frontdoor.Config{Near: near},
 		Log: func(*layout.Cluster) *slog.Logger {
@@ -129,7 +134,7 @@ func (o *testOutput) detach() {
 	o.w = io.Discard
 }
 
-// seeds reads the seed file; without one there are no keys to make.
+// seeds parses the seed file. It returns an empty seed.File if none was configured.
 func (o *options) seeds() (*seed.File, error) {
 	if o.seedFile == "" {
 		return new(seed.File), nil
@@ -145,8 +150,8 @@ func (o *options) seeds() (*seed.File, error) {
 	return f, nil
 }
 
-// run is the life of a node.
-func run(ctx context.Context, dir layout.Dir, name string, on node.Machine, log *slog.Logger) error {
+// runNode runs a node until ctx is canceled or the node reports a fatal error.
+func runNode(ctx context.Context, dir layout.Dir, name string, on node.Machine, log *slog.Logger) error {
 	c, err := node.Load(dir, name, on, log)
 	if err != nil {
 		return err
@@ -155,7 +160,7 @@ func run(ctx context.Context, dir layout.Dir, name string, on node.Machine, log 
 	c.Fatal = func(err error) {
 		select {
 		case failed <- err:
-		default: // it has failed already
+		default: // keep only the first error
 		}
 	}
 	n, err := node.Start(c)
@@ -172,14 +177,15 @@ func run(ctx context.Context, dir layout.Dir, name string, on node.Machine, log 
 	}
 }
 
-// doorway is the one port through which callers reach a network in memory.
-type doorway struct {
+// hybridNetwork is an in-memory network in which one address, the front door's, uses real TCP so
+// that ordinary clients can connect.
+type hybridNetwork struct {
 	*memnet.Host
 	addr string
 }
 
 // Listen implements network.Network.
-func (d doorway) Listen(addr string) (net.Listener, error) {
+func (d hybridNetwork) Listen(addr string) (net.Listener, error) {
 	if addr == d.addr {
 		return net.Listen("tcp", addr)
 	}
@@ -187,17 +193,19 @@ func (d doorway) Listen(addr string) (net.Listener, error) {
 }
 
 // DialContext implements network.Network.
-func (d doorway) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+func (d hybridNetwork) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	if addr == d.addr {
 		return new(net.Dialer).DialContext(ctx, network, addr)
 	}
 	return d.Host.DialContext(ctx, network, addr)
 }
 
-// highestPort leaves room above it for the ports of the nodes, which are never opened but have to be numbers of ports.
+// highestPort caps the front door's port. Node ports are derived by adding offsets to it, and must
+// be valid port numbers even though they are never opened.
 const highestPort = 60000
 
-// freePort asks the system for a port. Another program may take it before the front door does: then inprocess.Start tries again.
+// freePort returns an unused TCP port. If another process binds it before the front door does,
+// inprocess.Start retries.
 func freePort() (int, error) {
 	for {
 		l, err := net.Listen("tcp", cluster.DefaultHost+":0")
@@ -213,19 +221,21 @@ func freePort() (int, error) {
 	}
 }
 
-// Config returns what AWS's SDK makes clients of a Region from: clients of KMS and of STS, as root of the account 000000000000.
+// Config returns an AWS SDK configuration for KMS and STS clients in a Region. The credentials are
+// those of the root user of account 000000000000.
 func (k *KMS) Config(region string) aws.Config {
 	return aws.Config{
 		Region: region, BaseEndpoint: &k.URL, Credentials: credentials.NewStaticCredentialsProvider(view.DevAccessKey, view.DevSecretKey, ""),
 	}
 }
 
-// In returns a user of a Region.
+// In returns a test client for a Region.
 func (k *KMS) In(region string) User {
 	return At(k.t, nil, region, k.addr)
 }
 
-// Reset forgets all keys, faults and moved time. Then all is as after Start, with the keys of the seed file.
+// Reset deletes all keys, heals partitions, undoes clock advances and reapplies the seed file,
+// leaving the service as it was after Start.
 func (k *KMS) Reset() {
 	k.t.Helper()
 	k.mu.Lock()
@@ -233,8 +243,8 @@ func (k *KMS) Reset() {
 	OK(k.t, k.cluster.Reset(k.t.Context(), layout.Fixed{}))
 }
 
-// Advance moves the time of every Region ahead, in whole seconds. What falls due meanwhile happens in its order: deletions, rotations,
-// expiries. Time never goes back, but for Reset.
+// Advance moves every Region's clock forward by d, a whole number of seconds. Key deletions,
+// rotations and expirations that fall due happen in order. Only Reset moves the clock back.
 func (k *KMS) Advance(d time.Duration) {
 	k.t.Helper()
 	d, err := cluster.ParseSpan(d.String())
@@ -244,7 +254,7 @@ func (k *KMS) Advance(d time.Duration) {
 	OK(k.t, k.cluster.AdvanceClock(k.t.Context(), d, func(view.FellDue) error { return nil }))
 }
 
-// Cut cuts two Regions off from each other, until Heal. Callers still reach both.
+// Cut partitions two Regions from each other until Heal is called. Clients can still reach both.
 func (k *KMS) Cut(a, b string) {
 	k.t.Helper()
 	k.mu.Lock()
@@ -252,7 +262,7 @@ func (k *KMS) Cut(a, b string) {
 	OK(k.t, k.cluster.AddFault(k.t.Context(), fault.Rule{Kind: fault.Partition, A: a, B: b}))
 }
 
-// Heal ends what Cut began.
+// Heal removes all partitions created by Cut.
 func (k *KMS) Heal() {
 	k.t.Helper()
 	k.mu.Lock()
@@ -260,13 +270,13 @@ func (k *KMS) Heal() {
 	OK(k.t, k.cluster.Heal(k.t.Context(), "", ""))
 }
 
-// Converge waits until every Region knows what the others have to tell it: new replicas are usable then, and a new primary is known
-// everywhere. It waits for ever while Regions that have something to say are cut off.
+// Converge waits until all pending cross-Region replication has finished, so that new replicas are
+// usable and every Region knows the current primary. It blocks while a partition delays an update.
 func (k *KMS) Converge() {
 	k.t.Helper()
 	k.mu.Lock()
 	c := k.cluster.Client()
-	k.mu.Unlock() // another subtest may have to call Heal
+	k.mu.Unlock() // do not hold the lock while waiting: another subtest may need to call Heal
 	_, err := c.AwaitConverged(k.t.Context())
 	OK(k.t, err)
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
-// TestStartTwice: two tests at the same time have nothing in common, and nothing is left of them.
+// Two services that run at the same time must share no keys and must close their ports when the
+// test ends.
 func TestStartTwice(t *testing.T) {
 	var addresses []string
 	t.Run("both", func(t *testing.T) {
@@ -33,7 +34,7 @@ func TestStartTwice(t *testing.T) {
 	}
 }
 
-// TestReset: afterwards there are the keys of the seed file, and no others.
+// After Reset, only the seed file's keys must exist.
 func TestReset(t *testing.T) {
 	service := kmstest.Start(t, kmstest.Regions("us-west-2", "eu-central-1"), kmstest.SeedFile("testdata/keys.yaml"))
 	user := service.In("us-west-2")
@@ -69,7 +70,7 @@ func TestConcurrentAdvance(t *testing.T) {
 	}
 }
 
-// BenchmarkStart: what a test pays for a service of its own.
+// BenchmarkStart measures the cost of starting a separate service for each test.
 func BenchmarkStart(b *testing.B) {
 	for b.Loop() {
 		b.StopTimer()
@@ -82,7 +83,7 @@ func BenchmarkStart(b *testing.B) {
 	}
 }
 
-// BenchmarkAccount: what a test pays for keys that no other one sees, in a service that it shares.
+// BenchmarkAccount measures the cost of isolating a test with a new account in a shared service.
 func BenchmarkAccount(b *testing.B) {
 	user := kmstest.Start(b).In("us-east-1")
 	for b.Loop() {

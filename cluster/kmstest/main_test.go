@@ -6,5 +6,5 @@ import (
 	"go.uber.org/goleak"
 )
 
-// TestMain finds what a test leaves running.
+// TestMain fails the run if a test leaks goroutines.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

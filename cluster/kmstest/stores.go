@@ -10,10 +10,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 )
 
-// ExternalStore makes an external key store with the input that its proxy left in a folder, see package xksproxy.
-func (u User) ExternalStore(folder string) (id string) {
+// ExternalStore creates an external key store from the store.json file that an XKS proxy wrote to a
+// directory (see package xksproxy), and returns the store's ID.
+func (u User) ExternalStore(dir string) (id string) {
 	u.T.Helper()
-	text, err := os.ReadFile(filepath.Join(folder, "store.json"))
+	text, err := os.ReadFile(filepath.Join(dir, "store.json"))
 	OK(u.T, err)
 	in := new(kms.CreateCustomKeyStoreInput)
 	OK(u.T, json.Unmarshal(text, in))
@@ -22,14 +23,14 @@ func (u User) ExternalStore(folder string) (id string) {
 	return *out.CustomKeyStoreId
 }
 
-// Connect begins to connect a key store, which its Region does in its own time.
+// Connect starts connecting a custom key store. Use [User.Connected] to wait for the result.
 func (u User) Connect(store string) {
 	u.T.Helper()
 	_, err := u.ConnectCustomKeyStore(u.T.Context(), &kms.ConnectCustomKeyStoreInput{CustomKeyStoreId: &store})
 	OK(u.T, err)
 }
 
-// Connected waits until a key store is connected.
+// Connected waits until a custom key store is in the CONNECTED state.
 func (u User) Connected(store string) {
 	u.T.Helper()
 	Eventually(u.T, "the store is connected", func() error {
@@ -41,7 +42,7 @@ func (u User) Connected(store string) {
 	})
 }
 
-// MakeExternal makes a KMS key for an external one, and returns its id.
+// MakeExternal creates a KMS key backed by a key in an external key store and returns its ID.
 func (u User) MakeExternal(store, external string) string {
 	u.T.Helper()
 	out, err := u.CreateKey(u.T.Context(), &kms.CreateKeyInput{Origin: types.OriginTypeExternalKeyStore, CustomKeyStoreId: &store, XksKeyId: &external})

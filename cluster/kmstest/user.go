@@ -17,13 +17,14 @@ import (
 	"github.com/google/uuid"
 )
 
-// User is a client of one Region in a test.
+// User is an AWS SDK KMS client for one Region, extended with test helpers.
 type User struct {
 	*kms.Client
 	T testing.TB
 }
 
-// At returns a client of an address, host:port, over h; nil: as the SDK does. It repeats calls as the SDK does by default.
+// At returns a client for the endpoint at address (host:port), with the SDK's default retry policy.
+// If h is nil, it uses the SDK's default HTTP client.
 func At(t testing.TB, h kms.HTTPClient, region, address string) User {
 	o := kms.Options{Region: region, BaseEndpoint: aws.String("http://" + address), Credentials: credentials.NewStaticCredentialsProvider("test", "test", "")}
 	if h != nil {
@@ -32,33 +33,34 @@ func At(t testing.TB, h kms.HTTPClient, region, address string) User {
 	return User{kms.New(o), t}
 }
 
-// Trying returns the same client with at most so many attempts for a call, under one invocation id and without long pauses.
+// Trying returns a copy of the client that makes at most the given number of attempts per request,
+// with backoff capped at one second. Retries share one SDK invocation ID.
 func (u User) Trying(attempts int) User {
 	return u.With(func(o *kms.Options) {
 		o.Retryer = retry.NewStandard(func(o *retry.StandardOptions) {
 			o.MaxAttempts = attempts
 			o.MaxBackoff = time.Second
-			o.RateLimiter = ratelimit.None // the SDK's bucket of retries would run dry before a Region has a new leader
+			o.RateLimiter = ratelimit.None // the SDK's retry token bucket would run out during a leader election
 		})
 	})
 }
 
-// Patient is Trying for longer than a Region needs for its next leader.
+// Patient returns a copy of the client that retries long enough to outlast a leader election.
 func (u User) Patient() User { return u.Trying(60) }
 
-// As returns the same client with another access key.
+// As returns a copy of the client that signs with a different access key.
 func (u User) As(id, secret string) User {
 	return u.With(func(o *kms.Options) { o.Credentials = credentials.NewStaticCredentialsProvider(id, secret, "") })
 }
 
-// With returns a user like this one with other options.
+// With returns a copy of the client with its SDK options modified by change.
 func (u User) With(change func(*kms.Options)) User {
 	o := u.Options()
 	change(&o)
 	return User{kms.New(o), u.T}
 }
 
-// Make makes a key, and returns its id.
+// Make creates a symmetric key and returns its ID.
 func (u User) Make(multiRegion bool) string {
 	u.T.Helper()
 	out, err := u.CreateKey(u.T.Context(), &kms.CreateKeyInput{MultiRegion: &multiRegion, Description: aws.String(Unique(u.T.Name()))})
@@ -66,10 +68,10 @@ func (u User) Make(multiRegion bool) string {
 	return *out.KeyMetadata.KeyId
 }
 
-// Unique makes a description that no other key has.
-func Unique(what string) string { return what + " " + uuid.NewString() }
+// Unique appends a random UUID to a prefix, for use as a unique key description.
+func Unique(prefix string) string { return prefix + " " + uuid.NewString() }
 
-// Describe is DescribeKey of a key, or of an alias.
+// Describe calls DescribeKey for a key ID, ARN or alias.
 func (u User) Describe(key string) (*types.KeyMetadata, error) {
 	out, err := u.DescribeKey(u.T.Context(), &kms.DescribeKeyInput{KeyId: &key})
 	if err != nil {
@@ -78,7 +80,7 @@ func (u User) Describe(key string) (*types.KeyMetadata, error) {
 	return out.KeyMetadata, nil
 }
 
-// Await waits until a key is in a state.
+// Await waits until a key is in the wanted state and returns its metadata.
 func (u User) Await(key string, want types.KeyState) (m *types.KeyMetadata) {
 	u.T.Helper()
 	Eventually(u.T, fmt.Sprintf("%s in %s is %s", key, u.Options().Region, want), func() (err error) {
@@ -90,7 +92,8 @@ func (u User) Await(key string, want types.KeyState) (m *types.KeyMetadata) {
 	return m
 }
 
-// Replicate makes a replica in another Region, and waits until it can be used there.
+// Replicate replicates a multi-Region key to the Region of client to, and waits until the replica
+// is enabled.
 func (u User) Replicate(key string, to User) {
 	u.T.Helper()
 	out, err := u.ReplicateKey(u.T.Context(), &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: aws.String(to.Options().Region)})
@@ -101,11 +104,12 @@ func (u User) Replicate(key string, to User) {
 	to.Await(key, types.KeyStateEnabled)
 }
 
-// Promote gives the role of primary to another Region, which both have to know.
+// Promote makes the replica in the Region of client to the primary key, and waits until both
+// Regions report the new primary.
 func (u User) Promote(key string, to User) {
 	u.T.Helper()
 	region := to.Options().Region
-	Eventually(u.T, u.Options().Region+" gives its role away", func() error { // a replica may not be known as Enabled yet
+	Eventually(u.T, u.Options().Region+" gives its role away", func() error { // retry until the primary learns that the replica is enabled
 		_, err := u.UpdatePrimaryRegion(u.T.Context(), &kms.UpdatePrimaryRegionInput{KeyId: &key, PrimaryRegion: &region})
 		return err
 	})
@@ -123,7 +127,7 @@ func (u User) Promote(key string, to User) {
 	})
 }
 
-// Seal encrypts a text.
+// Seal encrypts text under a key and returns the ciphertext.
 func (u User) Seal(key, text string) []byte {
 	u.T.Helper()
 	out, err := u.Encrypt(u.T.Context(), &kms.EncryptInput{KeyId: &key, Plaintext: []byte(text)})
@@ -131,7 +135,7 @@ func (u User) Seal(key, text string) []byte {
 	return out.CiphertextBlob
 }
 
-// Opens requires that a ciphertext decrypts to a text.
+// Opens fails the test unless the ciphertext blob decrypts to text.
 func (u User) Opens(blob []byte, text string) {
 	u.T.Helper()
 	out, err := u.Decrypt(u.T.Context(), &kms.DecryptInput{CiphertextBlob: blob})
@@ -143,7 +147,7 @@ func (u User) Opens(blob []byte, text string) {
 	}
 }
 
-// Keys returns the descriptions of all keys, by their ids.
+// Keys returns the description of every key in the account and Region, by key ID.
 func (u User) Keys() map[string]string {
 	u.T.Helper()
 	all := map[string]string{}
@@ -159,15 +163,15 @@ func (u User) Keys() map[string]string {
 	return all
 }
 
-// Code returns the code of a fault that KMS answered with; empty if it was none.
+// Code returns the AWS API error code in err, or "" if err is not an API error.
 func Code(err error) string {
-	if fault, ok := errors.AsType[smithy.APIError](err); ok {
-		return fault.ErrorCode()
+	if apiErr, ok := errors.AsType[smithy.APIError](err); ok {
+		return apiErr.ErrorCode()
 	}
 	return ""
 }
 
-// Refused requires a fault with one of these codes.
+// Refused fails the test unless err is an API error with one of the given codes.
 func Refused(t testing.TB, err error, codes ...string) {
 	t.Helper()
 	if got := Code(err); !slices.Contains(codes, got) {
@@ -175,7 +179,7 @@ func Refused(t testing.TB, err error, codes ...string) {
 	}
 }
 
-// OK ends a test that met an error.
+// OK stops the test with t.Fatal if err is not nil.
 func OK(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
@@ -183,20 +187,21 @@ func OK(t testing.TB, err error) {
 	}
 }
 
-// hang is how long nothing takes, on the busiest machine.
-const hang = 5 * time.Minute
+// waitTimeout bounds Eventually. It is long enough that only a hung test reaches it.
+const waitTimeout = 5 * time.Minute
 
-// Eventually waits until a condition holds. If it never does, the test ends with the last objection.
-func Eventually(t testing.TB, what string, holds func() error) {
+// Eventually polls a condition until it returns nil. After five minutes it fails the test with the
+// condition's last error.
+func Eventually(t testing.TB, what string, condition func() error) {
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	for began := time.Now(); ; <-tick.C {
-		err := holds()
+	for start := time.Now(); ; <-tick.C {
+		err := condition()
 		if err == nil {
 			return
 		}
-		if time.Since(began) > hang {
+		if time.Since(start) > waitTimeout {
 			t.Fatalf("waited in vain until %s: %v", what, err)
 		}
 	}

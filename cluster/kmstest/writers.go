@@ -8,40 +8,43 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 )
 
-// Writers make keys and use them, until Check ends them, or the test.
+// Writers is a background workload that creates and uses keys until Check is called or the test
+// ends.
 type Writers struct {
 	user User
 	stop func()
-	all  sync.WaitGroup
+	wg   sync.WaitGroup
 
-	mu   sync.Mutex
-	made map[string]string // descriptions of the keys that were acknowledged, by their ids
+	mu      sync.Mutex
+	created map[string]string // description of each acknowledged key, by key ID
 }
 
-// pace is how long a writer rests between two keys: in virtual time no time would pass otherwise.
-const pace = 100 * time.Millisecond
+// writeInterval is a writer's pause between keys. Without it, synctest's virtual clock would never
+// advance.
+const writeInterval = 100 * time.Millisecond
 
-// Write has n writers make keys as a user. None of their calls may fail for good.
+// Write starts n goroutines that create keys with client u. A request that still fails after the
+// client's retries fails the test.
 func Write(u User, n int) *Writers {
 	end := make(chan struct{})
-	w := &Writers{user: u, stop: sync.OnceFunc(func() { close(end) }), made: map[string]string{}}
-	u.T.Cleanup(func() { w.stop(); w.all.Wait() })
+	w := &Writers{user: u, stop: sync.OnceFunc(func() { close(end) }), created: map[string]string{}}
+	u.T.Cleanup(func() { w.stop(); w.wg.Wait() })
 	for range n {
-		w.all.Go(func() {
+		w.wg.Go(func() {
 			for {
 				select {
 				case <-end:
 					return
-				case <-time.After(pace):
+				case <-time.After(writeInterval):
 				}
-				about := Unique("written")
-				id, err := u.write(about)
+				description := Unique("written")
+				id, err := u.write(description)
 				if err != nil {
 					u.T.Errorf("a call fails in spite of all repeats: %v", err)
 					return
 				}
 				w.mu.Lock()
-				w.made[id] = about
+				w.created[id] = description
 				w.mu.Unlock()
 			}
 		})
@@ -49,20 +52,20 @@ func Write(u User, n int) *Writers {
 	return w
 }
 
-// write makes a key, and uses it at once.
-func (u User) write(about string) (id string, err error) {
-	made, err := u.CreateKey(u.T.Context(), &kms.CreateKeyInput{Description: &about})
+// write creates a key and immediately checks an encrypt and decrypt round trip with it.
+func (u User) write(description string) (id string, err error) {
+	created, err := u.CreateKey(u.T.Context(), &kms.CreateKeyInput{Description: &description})
 	if err != nil {
 		return "", err
 	}
-	id = *made.KeyMetadata.KeyId
-	sealed, err := u.Encrypt(u.T.Context(), &kms.EncryptInput{KeyId: &id, Plaintext: []byte(about)})
+	id = *created.KeyMetadata.KeyId
+	sealed, err := u.Encrypt(u.T.Context(), &kms.EncryptInput{KeyId: &id, Plaintext: []byte(description)})
 	if err != nil {
 		return "", err
 	}
 	opened, err := u.Decrypt(u.T.Context(), &kms.DecryptInput{CiphertextBlob: sealed.CiphertextBlob})
-	if err == nil && string(opened.Plaintext) != about {
-		err = fmt.Errorf("%q became %q", about, opened.Plaintext)
+	if err == nil && string(opened.Plaintext) != description {
+		err = fmt.Errorf("%q became %q", description, opened.Plaintext)
 	}
 	return id, err
 }
@@ -70,10 +73,10 @@ func (u User) write(about string) (id string, err error) {
 func (w *Writers) count() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.made)
+	return len(w.created)
 }
 
-// More waits until n more keys were acknowledged.
+// More waits until the writers have created n more keys.
 func (w *Writers) More(n int) {
 	w.user.T.Helper()
 	from := w.count()
@@ -85,21 +88,22 @@ func (w *Writers) More(n int) {
 	})
 }
 
-// Check ends the writers. Every key that was acknowledged must be there, and no other one of the same description.
+// Check stops the writers and verifies that each acknowledged key exists exactly once, so that no
+// write was lost or duplicated by a retry.
 func (w *Writers) Check() {
 	u := w.user
 	u.T.Helper()
 	w.stop()
-	w.all.Wait()
-	there := u.Keys()
+	w.wg.Wait()
+	existing := u.Keys()
 	ids := map[string][]string{}
-	for id, about := range there {
-		ids[about] = append(ids[about], id)
+	for id, description := range existing {
+		ids[description] = append(ids[description], id)
 	}
-	for id, about := range w.made {
-		if got := ids[about]; len(got) != 1 || got[0] != id {
+	for id, description := range w.created {
+		if got := ids[description]; len(got) != 1 || got[0] != id {
 			u.T.Errorf("key %s was acknowledged, and there are %q", id, got)
 		}
 	}
-	u.T.Logf("%d keys acknowledged, looked for among %d", len(w.made), len(there))
+	u.T.Logf("%d keys acknowledged, looked for among %d", len(w.created), len(existing))
 }

@@ -13,18 +13,18 @@ import (
 	"github.com/meridian-kms/meridian/region/network"
 )
 
-// Audit waits until ctx ends, and judges whether a secret that was sown got out: into a file, or into a page that the processes serve
-// without a signature.
-func (c Canary) Audit(ctx context.Context, of *cluster.Cluster) clients.Verdict {
+// Audit waits until ctx is done and then checks that no canary secret leaked into the cluster's
+// files or into an HTTP endpoint that requires no authentication.
+func (c Canary) Audit(ctx context.Context, target *cluster.Cluster) clients.Verdict {
 	v := clients.Verdict{Judge: "secrets", Unit: "files"}
 	<-ctx.Done()
 	after := context.WithoutCancel(ctx)
-	for _, r := range of.File.Regions {
+	for _, r := range target.File.Regions {
 		for _, n := range r.Nodes {
 			if !n.Remote {
 				continue
 			}
-			remove, err := of.Client().Copy(after, n.Name)
+			remove, err := target.Client().Copy(after, n.Name)
 			if err != nil {
 				v.Undecided = fmt.Sprintf("the files of node %s on its machine: %v", n.Name, err)
 				continue
@@ -32,28 +32,29 @@ func (c Canary) Audit(ctx context.Context, of *cluster.Cluster) clients.Verdict 
 			defer remove()
 		}
 	}
-	files, found, err := c.Search(string(of.Dir))
+	files, found, err := c.Search(string(target.Dir))
 	if v.Checked = files; err != nil {
 		v.Undecided = err.Error()
 	}
-	found = append(found, c.told(after, of)...)
+	found = append(found, c.scanEndpoints(after, target)...)
 	if len(found) > 0 {
 		v.Violation = "a secret is in " + strings.Join(found, ", ")
 	}
 	return v
 }
 
-// told returns the pages that need no signature and hold a secret. An address that does not answer leaks nothing.
-func (c Canary) told(ctx context.Context, of *cluster.Cluster) (found []string) {
-	addresses := []string{of.File.Addr(of.File.Port)}
-	for _, r := range of.File.Regions {
+// scanEndpoints returns the URLs of unauthenticated endpoints whose responses contain a canary
+// secret. Unreachable endpoints are skipped.
+func (c Canary) scanEndpoints(ctx context.Context, target *cluster.Cluster) (found []string) {
+	addresses := []string{target.File.Addr(target.File.Port)}
+	for _, r := range target.File.Regions {
 		for _, n := range r.Nodes {
 			addresses = append(addresses, n.KMS)
 		}
 	}
-	way := network.HTTP(of.Program.Network)
-	defer way.CloseIdleConnections()
-	asker := http.Client{Timeout: 5 * time.Second, Transport: way}
+	transport := network.HTTP(target.Program.Network)
+	defer transport.CloseIdleConnections()
+	httpClient := http.Client{Timeout: 5 * time.Second, Transport: transport}
 	for _, address := range addresses {
 		for _, path := range []string{"/metrics", "/_meridian/info", "/_meridian/"} {
 			page := fmt.Sprintf("http://%s%s", address, path)
@@ -61,7 +62,7 @@ func (c Canary) told(ctx context.Context, of *cluster.Cluster) (found []string) 
 			if err != nil {
 				continue
 			}
-			a, err := asker.Do(q)
+			a, err := httpClient.Do(q)
 			if err != nil {
 				continue
 			}

@@ -1,12 +1,14 @@
-// Package leak finds secrets that a cluster leaked.
+// Package leak detects secrets that a cluster has leaked, using canary values.
 //
-// A Canary is a prefix that only the secrets of a test have: key material, imported and replicated, and plaintexts. Sow gives a running cluster such secrets, Search looks for them later in all of its files: state, logs of every kind, keys,
-// audit and what NATS wrote. Seen does the same with a text. Neither is misled by hexadecimal or base64.
+// A [Canary] is a random prefix shared by a test's key material and plaintexts. [Canary.Seed] puts
+// such secrets into a running cluster. [Canary.Search] later scans all of the cluster's files for
+// them, including state, logs, key rings, the audit log and NATS data. [Canary.Seen] scans a byte
+// slice. Both also detect hexadecimal and base64 encodings.
 //
 //	canary := leak.New()
-//	err := canary.Sow(ctx, client)
+//	err := canary.Seed(ctx, client)
 //	…
-//	files, found, err := canary.Search(folder)
+//	files, found, err := canary.Search(dir)
 //
 // No goroutine outlives a call.
 package leak
@@ -34,20 +36,21 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 )
 
-// Canary is the beginning of secrets, 16 letters and digits.
-type Canary struct{ beginning []byte }
+// Canary is a random 16-character prefix that marks test secrets so that leaks can be found.
+type Canary struct{ prefix []byte }
 
-// New makes a Canary.
+// New returns a random Canary.
 func New() Canary { return Canary{[]byte(rand.Text()[:16])} }
 
-// Secret returns a secret: 32 bytes that begin with the Canary.
+// Secret returns a new 32-byte secret that starts with the canary prefix.
 func (c Canary) Secret() []byte {
-	s := append(make([]byte, 0, 32), c.beginning...)
+	s := append(make([]byte, 0, 32), c.prefix...)
 	return append(s, rand.Text()[:16]...)
 }
 
-// Sow makes a multi-Region key that has material of the Canary in each Region, and one with imported material, and encrypts,
-// decrypts and signs with them.
+// Seed creates two keys whose material is a canary secret: a multi-Region key replicated to every
+// Region, and a key with imported material. It then encrypts and decrypts a canary plaintext with
+// each.
 func (c Canary) Sow(ctx context.Context, to *client.Client) error {
 	regions := to.File.Names()
 	shared, imported := arn.NewKeyID(uuid.New(), true), arn.NewKeyID(uuid.New(), false)
@@ -82,52 +85,54 @@ func (c Canary) Sow(ctx context.Context, to *client.Client) error {
 	return nil
 }
 
-// forms are how the Canary may be written. Of base64 there are three, by the place at which it begins.
-func (c Canary) forms() [][]byte {
-	written := []byte(hex.EncodeToString(c.beginning))
-	forms := [][]byte{c.beginning, written, bytes.ToUpper(written)}
+// encodings returns the byte patterns to search for: the raw canary, its lower- and upper-case hex,
+// and its base64 at each of the three possible alignments.
+func (c Canary) encodings() [][]byte {
+	written := []byte(hex.EncodeToString(c.prefix))
+	patterns := [][]byte{c.prefix, written, bytes.ToUpper(written)}
 	for before := range 3 {
-		text := base64.RawStdEncoding.EncodeToString(append(make([]byte, before), c.beginning...))
-		first, last := (before*8+5)/6, (before+len(c.beginning))*8/6 // of the characters that follow from the Canary alone
-		forms = append(forms, []byte(text[first:last]))
+		text := base64.RawStdEncoding.EncodeToString(append(make([]byte, before), c.prefix...))
+		first, last := (before*8+5)/6, (before+len(c.prefix))*8/6 // base64 characters determined by the canary alone
+		patterns = append(patterns, []byte(text[first:last]))
 	}
-	return forms
+	return patterns
 }
 
-// Seen reports whether a text holds a secret of the Canary.
-func (c Canary) Seen(text []byte) bool { return seen(text, c.forms()) }
+// Seen reports whether text contains the canary in any encoding.
+func (c Canary) Seen(text []byte) bool { return containsAny(text, c.encodings()) }
 
-// Find returns where a text holds the Canary, in any form.
-func (c Canary) Find(text []byte) (places []int) {
-	for _, form := range c.forms() {
+// Find returns the offsets in text at which the canary appears in any encoding.
+func (c Canary) Find(text []byte) (offsets []int) {
+	for _, pattern := range c.encodings() {
 		for from := 0; ; {
-			at := bytes.Index(text[from:], form)
+			at := bytes.Index(text[from:], pattern)
 			if at < 0 {
 				break
 			}
-			places, from = append(places, from+at), from+at+1
+			offsets, from = append(offsets, from+at), from+at+1
 		}
 	}
-	return places
+	return offsets
 }
 
-func seen(text []byte, forms [][]byte) bool {
-	for _, form := range forms {
-		if bytes.Contains(text, form) {
+func containsAny(text []byte, patterns [][]byte) bool {
+	for _, pattern := range patterns {
+		if bytes.Contains(text, pattern) {
 			return true
 		}
 	}
 	return false
 }
 
-// Search reads all files below a folder, and names those that hold a secret of the Canary. It skips files that are deleted meanwhile.
-func (c Canary) Search(folder string) (files int, found []string, err error) {
-	forms := c.forms()
-	err = filepath.WalkDir(folder, func(path string, e fs.DirEntry, err error) error {
+// Search scans all files under dir. It returns the number of files scanned and the paths of those
+// that contain the canary. Files deleted during the scan are skipped.
+func (c Canary) Search(dir string) (files int, found []string, err error) {
+	patterns := c.encodings()
+	err = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.Type().IsRegular() {
 			files++
 			var leaks bool
-			if leaks, err = inFile(path, forms); leaks {
+			if leaks, err = inFile(path, patterns); leaks {
 				found = append(found, path)
 			}
 		}
@@ -139,18 +144,19 @@ func (c Canary) Search(folder string) (files int, found []string, err error) {
 	return files, found, err
 }
 
-// inFile looks through a file chunk by chunk.
-func inFile(path string, forms [][]byte) (bool, error) {
+// inFile reports whether a file contains any of the patterns. It reads overlapping chunks, so that
+// a match across a chunk boundary is found.
+func inFile(path string, patterns [][]byte) (bool, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return false, err
 	}
 	defer f.Close()
-	const longest = 64 // no form has more bytes
+	const longest = 64 // upper bound on the length of a pattern
 	buf := make([]byte, 1<<20)
 	for overlap := 0; ; {
 		n, err := io.ReadFull(f, buf[overlap:])
-		if seen(buf[:overlap+n], forms) {
+		if containsAny(buf[:overlap+n], patterns) {
 			return true, nil
 		}
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {

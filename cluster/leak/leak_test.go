@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// TestPlantedLeaks plants a secret in files, in all ways in which programs write bytes down, at every place of a long one.
-func TestPlantedLeaks(t *testing.T) {
+// Search must find a secret in each encoding, and before, across and after a chunk boundary.
+func TestSearchFindsInjectedLeaks(t *testing.T) {
 	canary := New()
 	secret := canary.Secret()
 	quoted, err := json.Marshal(map[string][]byte{"Plaintext": secret})
@@ -22,28 +22,28 @@ func TestPlantedLeaks(t *testing.T) {
 	long := func(at int) []byte {
 		return slices.Concat(make([]byte, at), secret, make([]byte, 100))
 	}
-	planted := map[string][]byte{
+	injected := map[string][]byte{
 		"as it is": secret, "hexadecimal": []byte(hex.EncodeToString(secret)), "HEXADECIMAL": bytes.ToUpper([]byte(hex.EncodeToString(secret))),
 		"JSON": quoted, "base64, one byte later": []byte(base64.URLEncoding.EncodeToString(append([]byte{'x'}, secret...))),
 		"base64, two bytes later": []byte(base64.StdEncoding.EncodeToString(append([]byte("xy"), secret...))),
 		"before a border":         long(1<<20 - 40), "on a border": long(1<<20 - 8), "behind a border": long(1 << 20),
 	}
-	folder := t.TempDir()
+	dir := t.TempDir()
 	var want []string
-	for name, text := range planted {
-		path := filepath.Join(folder, name)
+	for name, text := range injected {
+		path := filepath.Join(dir, name)
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		want = append(want, path)
 	}
 	other := New()
-	if err := os.WriteFile(filepath.Join(folder, "harmless"), slices.Concat(other.Secret(), canary.beginning[:15]), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "harmless"), slices.Concat(other.Secret(), canary.prefix[:15]), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	files, found, err := canary.Search(folder)
+	files, found, err := canary.Search(dir)
 	slices.Sort(want)
-	if err != nil || files != len(planted)+1 || !slices.Equal(found, want) {
+	if err != nil || files != len(injected)+1 || !slices.Equal(found, want) {
 		t.Errorf("of %d files %q hold the secret: %v\nwant %q", files, found, err, want)
 	}
 }

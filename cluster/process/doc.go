@@ -1,13 +1,14 @@
-// Package process says which processes of a cluster live, and starts, signals and ends them.
+// Package process finds, starts, signals and stops the operating system processes of a cluster.
 //
-// A cluster has a process in each of these roles: a supervisor, the front door, and every node. Each role has a pid file in the
-// cluster's folder. A process counts as the one in that file only if its start time, and the role and folder on its command line, are
-// right. So a signal never reaches another program that got the same pid.
+// A cluster has one process per role: the supervisor, the front door (the gateway that routes
+// requests to Regions), and each node. Each role has a pid file in the data directory. A process
+// matches a pid file only if its start time, and the role and data directory on its command line,
+// also match, which guards against PID reuse.
 //
 //	node := process.Node(dir, "us-east-1/1")
 //	if p, ok := node.Find(); ok {
 //		err := node.Signal(p, syscall.SIGSTOP)
 //	}
 //
-// The package knows no cluster.json and starts no goroutine.
+// The package does not parse cluster.json. Only [Role.WatchDir] and [Role.Hold] start goroutines.
 package process

@@ -9,8 +9,8 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Left must find the nodes of its own data directory, and no others, even if the directory's name
-// contains glob metacharacters.
+// ChildRoles must find the nodes of its own data directory, and no others, even if the directory's
+// name contains glob metacharacters.
 func TestLeftTreatsDirectoryLiterally(t *testing.T) {
 	root := t.TempDir()
 	nodes := map[string]string{

@@ -7,13 +7,16 @@ import (
 	"strings"
 )
 
-// Look asks the kernel about a process. A zombie has ended, once all its threads have: the last one closes its files and ports.
+// Inspect reads a process's details from /proc and reports whether the process is alive. A zombie
+// counts as alive until all its threads have exited, because the last thread closes its files and
+// ports.
 func Look(pid int) (Sighting, bool) {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return Sighting{}, false
 	}
-	// The second field, the name, may hold anything; those after it are counted from its end.
+	// The second field of /proc/PID/stat, the command name, may contain spaces and parentheses, so
+	// count fields from its closing parenthesis.
 	i := bytes.LastIndexByte(stat, ')')
 	if i < 0 {
 		return Sighting{}, false

@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// Look asks ps about a process. It cannot tell arguments with spaces apart, nor the working directory.
+// Inspect reads a process's details with ps and reports whether the process is alive. It splits
+// arguments that contain spaces and cannot report the working directory.
 func Look(pid int) (Sighting, bool) {
 	out, err := exec.Command("ps", "-o", "state=", "-o", "lstart=", "-o", "args=", "-p", strconv.Itoa(pid)).Output()
 	fields := strings.Fields(string(out))
-	const args = 6 // behind the state and five words of a date
+	const args = 6 // arguments follow the state and a five-word start date
 	if err != nil || len(fields) <= args || strings.HasPrefix(fields[0], "Z") {
 		return Sighting{}, false
 	}

@@ -22,32 +22,34 @@ import (
 	"github.com/meridian-kms/meridian/region/network"
 )
 
-// DefaultFolder is the folder of a command that names none.
+// DefaultDataDir is the data directory used when --data is not given.
 const DefaultFolder = ".meridian"
 
-// killTime is how long a process may be there after SIGKILL: the kernel may be busy.
-const killTime = 10 * time.Second
+// killTimeout is how long to wait for a process to exit after SIGKILL.
+const killTimeout = 10 * time.Second
 
-// Program is how the processes of a cluster are started: this program, with a command for each role.
+// Program describes how to start a cluster's processes: one executable, with a subcommand per role.
 type Program struct {
-	Path string   // of the executable
-	Name string   // what the process calls itself
-	Env  []string // nil: this process's
-	// Keeper starts and ends the nodes of a cluster that runs in one process; nil: each node has a process of its own.
+	Path string   // path of the executable
+	Name string   // argv[0] of the new process
+	Env  []string // environment; nil inherits this process's
+	// Keeper runs the nodes of a single-process cluster. If it is nil, each node is a separate
+	// process.
 	Keeper Keeper
-	// Network leads to the processes; nil: TCP.
+	// Network is used to connect to the cluster's processes. Nil means TCP.
 	Network network.Network
 }
 
-// Keeper starts and ends single nodes within the process that they share.
+// Keeper is a node runner: it starts and stops individual nodes that share one process.
 type Keeper interface {
-	// StartNode starts a node that does not run. It need not answer yet.
+	// StartNode starts a stopped node. It may return before the node serves requests.
 	StartNode(ctx context.Context, name string) error
-	// EndNode ends a node, in order if that is possible and it is not to be killed. It returns when the node is gone and its role is free.
+	// EndNode stops a node, gracefully unless kill is set. It returns once the node has stopped and
+	// its pid file is removed.
 	EndNode(ctx context.Context, name string, kill bool) error
 }
 
-// ThisProgram is the program that runs.
+// ThisProgram returns the Program for the running executable.
 func ThisProgram() (Program, error) {
 	path, err := os.Executable()
 	if err != nil {
@@ -56,32 +58,32 @@ func ThisProgram() (Program, error) {
 	return Program{Path: path, Name: os.Args[0]}, nil
 }
 
-// Role is what a process does for a cluster.
+// Role identifies one process of a cluster (supervisor, front door or node) and its files.
 type Role struct {
 	pid  string   // path of the pid file
-	log  string   // path of its output
-	exit string   // path of the file that says how it ended; empty: none
-	args []string // command, without the folder
+	log  string   // path of the log file
+	exit string   // path of the exit status file; empty if the role has none
+	args []string // subcommand and flags, without --data
 	dir  layout.Dir
 }
 
-// Node is the role of one node.
+// Node returns the role of the named node.
 func Node(d layout.Dir, name string) Role {
 	n := d.Node(name)
 	return Role{pid: n.PID(), log: n.Log(), exit: n.Exit(), args: []string{"node", "--name", name}, dir: d}
 }
 
-// Front is the role of the front door.
+// Front returns the role of the front door, the gateway that routes requests to Regions.
 func Front(d layout.Dir) Role {
 	return Role{pid: d.FrontPID(), log: d.FrontLog(), args: []string{"front"}, dir: d}
 }
 
-// Supervisor is the role of the process that starts the others.
+// Supervisor returns the role of the process that starts the front door and the nodes.
 func Supervisor(d layout.Dir) Role {
 	return Role{pid: d.SupervisorFile(), log: d.SupervisorLog(), args: []string{"supervise"}, dir: d}
 }
 
-// Living counts the processes of a cluster that live, the supervisor and the front door among them.
+// CountAlive counts a cluster's live processes, including the supervisor and the front door.
 func Living(d layout.Dir) (n int) {
 	for _, r := range append(Left(d), Supervisor(d)) {
 		if r.Lives() {
@@ -91,7 +93,8 @@ func Living(d layout.Dir) (n int) {
 	return n
 }
 
-// Left lists the front door and the nodes that have a pid file, whatever cluster.json says.
+// ChildRoles returns the front door and every node that has a pid file, including nodes that
+// cluster.json no longer lists.
 func Left(d layout.Dir) []Role {
 	roles := []Role{Front(d)}
 	files, _ := fs.Glob(os.DirFS(string(d)), "*/*/pid") // fails only on a malformed pattern
@@ -101,16 +104,16 @@ func Left(d layout.Dir) []Role {
 	return roles
 }
 
-// pidFile says which process has a role. Start tells it from a later process with the same pid.
+// pidFile is the JSON content of a pid file. Start, the process's start time, detects PID reuse.
 type pidFile struct {
 	Format int    `json:"format"`
 	PID    int    `json:"pid"`
 	Start  string `json:"start"`
-	Shared string `json:"shared,omitempty"` // the cluster's folder, where one process has all roles
+	Shared string `json:"shared,omitempty"` // data directory, set only for a single-process cluster
 }
 
-// Known refuses a cluster if a newer program started its supervisor or front door. This program cannot read their pid files, so it would
-// take them for dead and start others beside them.
+// CheckFormat returns an error if a newer release started the cluster's supervisor or front door.
+// This binary cannot parse their pid files, so it would consider them dead and start duplicates.
 func Known(d layout.Dir) error {
 	for _, r := range []Role{Supervisor(d), Front(d)} {
 		if err := layout.KnownFormat(r.pid); err != nil {
@@ -123,8 +126,8 @@ func Known(d layout.Dir) error {
 // Process is a live process of a cluster.
 type Process struct {
 	PID    int
-	Paused bool // by SIGSTOP
-	Shared bool // it has all roles of its cluster
+	Paused bool // stopped by SIGSTOP
+	Shared bool // this one process runs the whole cluster
 	start  string
 }
 
@@ -136,10 +139,11 @@ func (r Role) read() (f pidFile) {
 	return f
 }
 
-// Holder returns the pid in the pid file, whether or not that process lives; 0: none.
+// Holder returns the PID in the role's pid file, alive or not, or 0 if there is no pid file.
 func (r Role) Holder() int { return r.read().PID }
 
-// NoteEnd writes down how a node's process ended, unless another one has its place by now.
+// RecordExit writes a node's exit code to its exit status file, unless the pid file already names a
+// different process.
 func (r Role) NoteEnd(pid, code int) error {
 	unlock, err := r.dir.Lock()
 	if err != nil {
@@ -153,16 +157,17 @@ func (r Role) NoteEnd(pid, code int) error {
 	return layout.WriteFile(r.exit, f, 0o644)
 }
 
-// Fail gives up the role of a node that ended by itself while its process goes on. Then the node looks like one whose own process ended.
+// Fail records that a node of a single-process cluster stopped with an exit code. Afterwards the
+// node appears to status commands as if its own process had exited.
 func (r Role) Fail(code int) error {
-	ended := pidFile{Format: layout.Format, PID: os.Getpid()} // without a start time it matches no process
+	ended := pidFile{Format: layout.Format, PID: os.Getpid()} // no start time, so it matches no live process
 	if err := layout.WriteFile(r.pid, ended, 0o644); err != nil {
 		return err
 	}
 	return r.NoteEnd(ended.PID, code)
 }
 
-// ExitCode returns how the last process ended, if its parent saw that.
+// ExitCode returns the exit code of the role's last process, if its parent recorded one.
 func (r Role) ExitCode() (code int, ok bool) {
 	var f layout.ExitFile
 	b, err := os.ReadFile(r.exit)
@@ -172,29 +177,31 @@ func (r Role) ExitCode() (code int, ok bool) {
 	return f.Code, true
 }
 
-// goneEvery is how often a process looks whether its cluster is still there.
-const goneEvery = 500 * time.Millisecond
+// watchInterval is how often a process checks that its data directory still exists.
+const watchInterval = 500 * time.Millisecond
 
-// removed is that the folder of a process is gone.
-type removed struct{ error }
+// removedError is the cancellation cause when a process's data directory has been deleted.
+type removedError struct{ error }
 
-// Removed says whether a context of WhileThere ended because the folder was removed; nil: it did not.
+// Removed returns an error if ctx, from [Role.WatchDir], was canceled because the data directory
+// was deleted. Otherwise it returns nil.
 func Removed(ctx context.Context) error {
-	if gone, ok := errors.AsType[removed](context.Cause(ctx)); ok {
+	if gone, ok := errors.AsType[removedError](context.Cause(ctx)); ok {
 		return gone
 	}
 	return nil
 }
 
-// WhileThere returns a context that ends with ctx, and when the folder is removed in which the process of the role works: the cluster's, or that
-// of its node. The pid file is gone with the folder, so no command could find the process to end it. Meanwhile the role's log is kept short.
+// WatchDir returns a child of ctx that is canceled when the cluster's directory, or this node's, is
+// deleted. The process must then exit on its own: its pid file is gone, so no command could find
+// it. The watcher also rotates the role's log.
 func (r Role) WhileThere(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	name, isNode := argument(r.args, "--name")
+	name, isNode := flagValue(r.args, "--name")
 	own, err := layout.ReadNode(r.dir.Node(name))
 	isNode = isNode && err == nil
 	go func() {
-		tick := time.NewTicker(goneEvery)
+		tick := time.NewTicker(watchInterval)
 		defer tick.Stop()
 		for {
 			select {
@@ -202,22 +209,23 @@ func (r Role) WhileThere(ctx context.Context) (context.Context, context.CancelFu
 				return
 			case <-tick.C:
 				if _, err := os.Stat(r.dir.ClusterFile()); errors.Is(err, fs.ErrNotExist) {
-					cancel(removed{fmt.Errorf("%s was removed while the cluster ran", r.dir)})
+					cancel(removedError{fmt.Errorf("%s was removed while the cluster ran", r.dir)})
 				} else if now, err := layout.ReadNode(r.dir.Node(name)); isNode && (errors.Is(err, fs.ErrNotExist) || err == nil && now.ID != own.ID) {
-					cancel(removed{fmt.Errorf("%s was removed while the node ran", r.dir.Node(name))})
+					cancel(removedError{fmt.Errorf("%s was removed while the node ran", r.dir.Node(name))})
 				}
-				_ = r.trimLog() // the next look tries again
+				_ = r.trimLog() // retried on the next tick
 			}
 		}
 	}()
 	return ctx, func() { cancel(nil) }
 }
 
-// trimLog moves the lines of a log that has grown long to the file beside it. Who writes to the log goes on at its beginning, for they all append.
+// trimLog rotates a log larger than maxLogBytes by copying it to a ".old" file and truncating it.
+// Writers use O_APPEND, so they continue at the start of the file.
 func (r Role) trimLog() error {
 	info, err := os.Stat(r.log)
 	if err != nil || info.Size() <= maxLogBytes {
-		return nil // there may be none
+		return nil // the log may not exist
 	}
 	in, err := os.Open(r.log)
 	if err != nil {
@@ -229,81 +237,83 @@ func (r Role) trimLog() error {
 		_, err = io.Copy(old, in)
 		err = errors.Join(err, old.Close())
 	}
-	return errors.Join(err, os.Truncate(r.log, 0)) // also on a full disk, which needs it most
+	return errors.Join(err, os.Truncate(r.log, 0)) // truncate even if the copy failed on a full disk
 }
 
-// Find returns the process that has the role, if it lives and is ours.
+// Find returns the live process that matches the role's pid file, if there is one.
 func (r Role) Find() (Process, bool) { return r.find(r.read()) }
 
-// Ended says whether a process had the role and is gone without having given it up. Find and Holder cannot tell that
-// together: the process may be started between the two.
+// Ended reports whether the role's process exited and left its pid file behind. It reads the file
+// once; calling Find and then Holder would race with a process start.
 func (r Role) Ended() bool {
 	f := r.read()
-	_, lives := r.find(f)
-	return f.PID != 0 && !lives
+	_, alive := r.find(f)
+	return f.PID != 0 && !alive
 }
 
 func (r Role) find(f pidFile) (Process, bool) {
-	if f.PID < 1 { // 1 is the first process of a container
+	if f.PID < 1 { // PID 1 is valid in a container
 		return Process{}, false
 	}
-	p, ok := look(f.PID)
+	p, ok := inspectCached(f.PID)
 	shared := f.Shared != ""
-	if !ok || p.Start != f.Start || shared && !sameFile(f.Shared, string(r.dir)) || !shared && !r.fits(p) {
+	if !ok || p.Start != f.Start || shared && !sameFile(f.Shared, string(r.dir)) || !shared && !r.matches(p) {
 		return Process{}, false
 	}
 	return Process{PID: f.PID, start: f.Start, Paused: p.Paused, Shared: shared}, true
 }
 
-// look is Look, which asks about this process once: where it runs all nodes, commands ask for each of them many times a second.
-func look(pid int) (Sighting, bool) {
+// inspectCached is Inspect with the result cached for the current process, which a single-process
+// cluster looks up many times per second for each node.
+func inspectCached(pid int) (Sighting, bool) {
 	if pid == os.Getpid() {
-		if self := seenSelf.Load(); self != nil {
+		if self := selfInfo.Load(); self != nil {
 			return *self, true
 		}
 	}
 	p, ok := Look(pid)
 	if ok && pid == os.Getpid() {
-		seenSelf.Store(&p)
+		selfInfo.Store(&p)
 	}
 	return p, ok
 }
 
-var seenSelf atomic.Pointer[Sighting]
+var selfInfo atomic.Pointer[Sighting]
 
-// Lives says whether a process has the role.
+// Alive reports whether the role has a live process.
 func (r Role) Lives() bool {
 	_, ok := r.Find()
 	return ok
 }
 
-// Runs says whether a process has the role and is not paused.
+// Running reports whether the role has a live process that is not paused.
 func (r Role) Runs() bool {
 	p, ok := r.Find()
 	return ok && !p.Paused
 }
 
-// fits says whether a process works in this role on this folder. One without a command line was just started: its pid and
-// its start are all that can be compared, and the caller has done that.
-func (r Role) fits(p Sighting) bool {
+// matches reports whether a process's command line names this role and data directory. A process
+// that was just started has no command line yet and matches; the caller has already compared its
+// PID and start time.
+func (r Role) matches(p Sighting) bool {
 	if len(p.Args) == 0 {
 		return true
 	}
-	folder, ok := argument(p.Args, "--data")
+	dataDir, ok := flagValue(p.Args, "--data")
 	if !ok {
-		folder = DefaultFolder
+		dataDir = DefaultFolder
 	}
-	if !filepath.IsAbs(folder) && p.Dir != "" { // the system does not show the working directory of a node's process
-		folder = filepath.Join(p.Dir, folder)
+	if !filepath.IsAbs(dataDir) && p.Dir != "" { // the kernel hides a node's working directory
+		dataDir = filepath.Join(p.Dir, dataDir)
 	}
-	if filepath.IsAbs(folder) && !sameFile(folder, string(r.dir)) {
+	if filepath.IsAbs(dataDir) && !sameFile(dataDir, string(r.dir)) {
 		return false
 	}
-	if name, ok := argument(r.args, "--name"); ok {
-		got, _ := argument(p.Args, "--name")
+	if name, ok := flagValue(r.args, "--name"); ok {
+		got, _ := flagValue(p.Args, "--name")
 		return got == name && slices.Contains(p.Args, "node")
 	}
-	if r.args[0] == "supervise" { // `up` in the foreground supervises too
+	if r.args[0] == "supervise" { // a foreground `meridian up` is also a supervisor
 		return slices.Contains(p.Args, "supervise") || slices.Contains(p.Args, "up")
 	}
 	return slices.Contains(p.Args, r.args[0])
@@ -318,8 +328,8 @@ func sameFile(a, b string) bool {
 	return err == nil && os.SameFile(ia, ib)
 }
 
-// argument returns the value of a flag on a command line.
-func argument(args []string, flag string) (string, bool) {
+// flagValue returns the value of a flag in args, given as "--flag value" or "--flag=value".
+func flagValue(args []string, flag string) (string, bool) {
 	for i, a := range args {
 		if v, ok := strings.CutPrefix(a, flag+"="); ok {
 			return v, true
@@ -331,36 +341,37 @@ func argument(args []string, flag string) (string, bool) {
 	return "", false
 }
 
-// Sighting is what the operating system says about a process.
+// Info holds the details that the operating system reports about a process.
 type Sighting struct {
-	Start  string   // when it started, in the system's own form
-	Args   []string // none: it was started a moment ago, and its program is being loaded
-	Dir    string   // its working directory, where the system tells
+	Start  string   // start time, in an OS-specific format
+	Args   []string // command line; empty while exec is still loading the binary
+	Dir    string   // working directory; empty if unavailable
 	Paused bool
 }
 
-// Claim gives the role to the process that calls it. It fails if another one has it.
+// Claim writes the role's pid file for the calling process. It fails if another live process holds
+// the role.
 func (r Role) Claim() error { return r.claim("") }
 
-// Share is Claim for a process that takes all roles of its cluster.
+// Share is like Claim, for a process that runs every role of its cluster.
 func (r Role) Share() error { return r.claim(string(r.dir)) }
 
 func (r Role) claim(shared string) error {
 	if p, ok := r.Find(); ok && p.PID != os.Getpid() {
 		return fmt.Errorf("%s is at work already, as process %d", strings.Join(r.args, " "), p.PID)
 	}
-	return r.give(os.Getpid(), shared)
+	return r.writePIDFile(os.Getpid(), shared)
 }
 
-// give writes the pid file of the role for a process. A process that just started may not show its final command line yet, so only its
-// start time is read. A process that has ended already gets a pid file, too. Without a start time the file matches no process, so the
-// role counts as ended.
-func (r Role) give(pid int, shared string) error {
+// writePIDFile records pid as the role's process. It stores only the start time, since a new
+// process may not show its final command line yet. If the process has already exited, the start
+// time is empty and the role counts as ended.
+func (r Role) writePIDFile(pid int, shared string) error {
 	p, _ := Look(pid)
 	return layout.WriteFile(r.pid, pidFile{Format: layout.Format, PID: pid, Start: p.Start, Shared: shared}, 0o644)
 }
 
-// Release removes the pid file. No process of this role should run then.
+// Release removes the role's pid file. The role's process should have stopped first.
 func (r Role) Release() error {
 	if err := os.Remove(r.pid); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -368,29 +379,30 @@ func (r Role) Release() error {
 	return nil
 }
 
-// startMark begins the line of a log that a start writes.
-const startMark = "--- start "
+// startMarker prefixes the log line that separates one run of a process from the next.
+const startMarker = "--- start "
 
-// Start starts a process in the role, its output appended to its log. It gets a session of its own, not only a
-// process group: otherwise the end of its parent would hang up a paused one.
+// Start starts the role's process and appends its output to the role's log. The process gets its
+// own session (setsid): in a mere process group, a paused process would get SIGHUP when its parent
+// exits.
 func (r Role) Start(p Program) (*exec.Cmd, error) {
 	log, err := os.OpenFile(r.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
 	if err != nil {
 		return nil, err
 	}
 	defer log.Close()
-	// What follows belongs to this start: its reasons are not mixed with those of an earlier one.
-	fmt.Fprintf(log, "%s%s\n", startMark, time.Now().UTC().Format(time.RFC3339))
+	// Mark the start of this run, so that LogTail omits errors from earlier runs.
+	fmt.Fprintf(log, "%s%s\n", startMarker, time.Now().UTC().Format(time.RFC3339))
 	args := append(slices.Clone(r.args), "--data", string(r.dir))
 	cmd := &exec.Cmd{
-		Path: p.Path, Args: append([]string{p.Name}, args...), Env: withClearedMemory(p.Env),
+		Path: p.Path, Args: append([]string{p.Name}, args...), Env: withClobberFree(p.Env),
 		Stdout: log, Stderr: log,
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", strings.Join(r.args, " "), err)
 	}
-	if err := r.give(cmd.Process.Pid, ""); err != nil {
+	if err := r.writePIDFile(cmd.Process.Pid, ""); err != nil {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 		return nil, err
@@ -398,11 +410,12 @@ func (r Role) Start(p Program) (*exec.Cmd, error) {
 	return cmd, nil
 }
 
-// maxLogBytes is how long a log may grow, in bytes: as much of what was before it stays, too.
+// maxLogBytes is the size at which a log is rotated. One previous log is kept.
 const maxLogBytes = 32 << 20
 
-// KeepLog makes a node on a machine that joined write its log into its folder, too, where the cluster's commands look for it. Elsewhere
-// Start does that.
+// TeeLog returns a writer that copies out to the node's log file if this host joined a cluster
+// remotely, so that `meridian logs` can find the output. On other hosts it returns out, because
+// Start already redirects output to that file.
 func (r Role) KeepLog(out io.Writer) (_ io.Writer, end func(), err error) {
 	if _, err := os.Stat(r.dir.Joined()); err != nil {
 		return out, func() {}, nil
@@ -414,22 +427,24 @@ func (r Role) KeepLog(out io.Writer) (_ io.Writer, end func(), err error) {
 	return io.MultiWriter(out, f), func() { f.Close() }, nil
 }
 
-// Become makes this process the one that has the role, with a command line that says so. It returns only if that fails.
+// Exec replaces the current process with the role's command (execve), so that its command line
+// matches the role. It returns only on failure.
 func (r Role) Become(p Program) error {
 	args := append(append([]string{p.Name}, r.args...), "--data", string(r.dir))
-	return fmt.Errorf("start %s: %w", strings.Join(r.args, " "), syscall.Exec(p.Path, args, withClearedMemory(p.Env)))
+	return fmt.Errorf("start %s: %w", strings.Join(r.args, " "), syscall.Exec(p.Path, args, withClobberFree(p.Env)))
 }
 
-// Holder is the command of the process that pauses a node.
+// Holder is the subcommand of the helper process that pauses a node with SIGSTOP.
 const Holder = "holder"
 
-// Hold starts the process that pauses this one, a node, and keeps its port open meanwhile.
+// Hold starts a helper process that pauses the calling node. The helper inherits the listening
+// socket port and keeps it open while the node is paused.
 func (r Role) Hold(port *os.File) error {
 	p, err := ThisProgram()
 	if err != nil {
 		return err
 	}
-	name, _ := argument(r.args, "--name")
+	name, _ := flagValue(r.args, "--name")
 	cmd := &exec.Cmd{
 		Path: p.Path, Args: []string{p.Name, Holder, "--name", name, "--pid", strconv.Itoa(os.Getpid()), "--data", string(r.dir)},
 		Stderr: os.Stderr, ExtraFiles: []*os.File{port},
@@ -438,13 +453,13 @@ func (r Role) Hold(port *os.File) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	go func() { _ = cmd.Wait() }() // the process reports its errors by itself
+	go func() { _ = cmd.Wait() }() // the helper reports its own errors on stderr
 	return nil
 }
 
-// HeldPort is that port, in the process that Hold started.
+// HeldPort returns the listener inherited by the helper process that [Role.Hold] started.
 func HeldPort() (net.Listener, error) {
-	port := os.NewFile(3, "port") // the first after stdin, stdout and stderr
+	port := os.NewFile(3, "port") // first descriptor after stdin, stdout and stderr
 	defer port.Close()
 	l, err := net.FileListener(port)
 	if err != nil {
@@ -453,22 +468,22 @@ func HeldPort() (net.Listener, error) {
 	return l, nil
 }
 
-// withClearedMemory returns an environment (nil: this process's) in which Go overwrites the memory that it frees, so that plaintexts and
-// keys do not stay there.
-func withClearedMemory(env []string) []string {
+// withClobberFree adds GODEBUG=clobberfree=1 to env (nil means this process's environment). The Go
+// runtime then overwrites freed memory, so plaintexts and keys do not linger in the heap.
+func withClobberFree(env []string) []string {
 	if env == nil {
 		env = os.Environ()
 	}
 	settings := "clobberfree=1"
 	for _, v := range env {
-		if had, ok := strings.CutPrefix(v, "GODEBUG="); ok {
-			settings = had + "," + settings
+		if existing, ok := strings.CutPrefix(v, "GODEBUG="); ok {
+			settings = existing + "," + settings
 		}
 	}
 	return append(slices.Clone(env), "GODEBUG="+settings)
 }
 
-// LastWords returns the last lines that the newest process of the role wrote to its log, indented for an error message.
+// LogTail returns the last log lines of the role's most recent run, indented for an error message.
 func (r Role) LastWords() string {
 	const lines = 5
 	b, err := os.ReadFile(r.log)
@@ -476,29 +491,29 @@ func (r Role) LastWords() string {
 		return "  (" + err.Error() + ")"
 	}
 	text := "\n" + string(b)
-	if i := strings.LastIndex(text, "\n"+startMark); i >= 0 {
+	if i := strings.LastIndex(text, "\n"+startMarker); i >= 0 {
 		text = text[i+1:]
 	}
 	_, text, _ = strings.Cut(strings.TrimSuffix(text, "\n"), "\n")
-	said := strings.Split(text, "\n")
-	return "  " + strings.Join(said[max(0, len(said)-lines):], "\n  ")
+	logLines := strings.Split(text, "\n")
+	return "  " + strings.Join(logLines[max(0, len(logLines)-lines):], "\n  ")
 }
 
-// has says whether a process that was found still has the role.
-func (r Role) has(p Process) bool {
+// heldBy reports whether p, an earlier result of Find, still holds the role.
+func (r Role) heldBy(p Process) bool {
 	now, ok := r.Find()
 	return ok && now.PID == p.PID && now.start == p.start
 }
 
-// Signal sends a signal to a process that is still the one that was found.
+// Signal sends s to p. It returns [os.ErrProcessDone] if p no longer holds the role.
 func (r Role) Signal(p Process, s syscall.Signal) error {
-	if !r.has(p) {
+	if !r.heldBy(p) {
 		return os.ErrProcessDone
 	}
 	return syscall.Kill(p.PID, s)
 }
 
-// Await waits until a process is gone, at most for so long.
+// Await waits up to d for p to exit and reports whether it did.
 func (r Role) Await(p Process, d time.Duration) bool {
 	return Poll(d, func() bool {
 		now, ok := Look(p.PID)
@@ -506,10 +521,10 @@ func (r Role) Await(p Process, d time.Duration) bool {
 	})
 }
 
-// Terminate asks a process to end (SIGTERM), and says whether it did in time.
+// Terminate sends SIGTERM to p, resuming it if paused, and reports whether it exited in time.
 func (r Role) Terminate(p Process, within time.Duration) bool {
 	if r.Signal(p, syscall.SIGTERM) != nil {
-		return !r.has(p)
+		return !r.heldBy(p)
 	}
 	if p.Paused {
 		_ = r.Signal(p, syscall.SIGCONT)
@@ -517,13 +532,13 @@ func (r Role) Terminate(p Process, within time.Duration) bool {
 	return r.Await(p, within)
 }
 
-// Kill ends a process at once (SIGKILL), and says whether it is gone.
+// Kill sends SIGKILL to p and reports whether it exited.
 func (r Role) Kill(p Process) bool {
 	_ = r.Signal(p, syscall.SIGKILL)
-	return r.Await(p, killTime)
+	return r.Await(p, killTimeout)
 }
 
-// Poll asks until the answer is yes, at most for so long.
+// Poll calls done every 20 ms until it returns true or d elapses, and returns the last result.
 func Poll(d time.Duration, done func() bool) bool {
 	for deadline := time.Now().Add(d); !done(); {
 		if time.Now().After(deadline) {

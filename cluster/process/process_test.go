@@ -15,7 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-func TestWhoFitsARole(t *testing.T) {
+func TestRoleMatchesCommandLine(t *testing.T) {
 	dir, other := t.TempDir(), t.TempDir()
 	link := filepath.Join(other, "link")
 	if err := os.Symlink(dir, link); err != nil {
@@ -47,25 +47,25 @@ func TestWhoFitsARole(t *testing.T) {
 		{"supervisor before", Supervisor(layout.Dir(dir)), []string{"meridian", "up", "--data", dir}, "/", true},
 		{"the folder by default", Supervisor(layout.Dir(filepath.Join(other, DefaultFolder))), []string{"meridian", "up"}, other, true},
 	} {
-		if got := tc.role.fits(Sighting{Args: tc.args, Dir: tc.cwd}); got != tc.fits {
+		if got := tc.role.matches(Sighting{Args: tc.args, Dir: tc.cwd}); got != tc.fits {
 			t.Errorf("%s: %v", tc.name, got)
 		}
 	}
 }
 
-// A process may end before its pid file is written: it counts as one that was started and ended.
-func TestAProcessThatEndedAtOnce(t *testing.T) {
+// A process that exits before its pid file is written must count as started and ended.
+func TestExitBeforePIDFile(t *testing.T) {
 	short := exec.Command("true")
 	if err := short.Start(); err != nil {
 		t.Fatal(err)
 	}
 	pid := short.Process.Pid
-	if !Poll(10*time.Second, func() bool { _, lives := Look(pid); return !lives }) {
+	if !Poll(10*time.Second, func() bool { _, alive := Look(pid); return !alive }) {
 		t.Fatal("it does not end")
 	}
 	d := layout.Dir(t.TempDir())
 	r := Node(d, "us-east-1/1")
-	if err := errors.Join(os.MkdirAll(string(d.Node("us-east-1/1")), 0o755), r.give(pid, "")); err != nil {
+	if err := errors.Join(os.MkdirAll(string(d.Node("us-east-1/1")), 0o755), r.writePIDFile(pid, "")); err != nil {
 		t.Fatal(err)
 	}
 	if !r.Ended() {
@@ -80,15 +80,15 @@ func TestAProcessThatEndedAtOnce(t *testing.T) {
 	}
 }
 
-// One process may have every role of a cluster, and none of a copy of its folder.
-func TestOneProcessHasEveryRole(t *testing.T) {
+// A single-process cluster holds the roles of its own data directory, but not those of a copy.
+func TestSharedRoleIgnoresCopiedDir(t *testing.T) {
 	d, copied := layout.Dir(t.TempDir()), layout.Dir(t.TempDir())
 	r := Supervisor(d)
 	if err := r.Share(); err != nil {
 		t.Fatal(err)
 	}
-	if p, lives := r.Find(); !lives || !p.Shared || p.PID != os.Getpid() {
-		t.Errorf("it lives: %v, as %+v", lives, p)
+	if p, alive := r.Find(); !alive || !p.Shared || p.PID != os.Getpid() {
+		t.Errorf("it lives: %v, as %+v", alive, p)
 	}
 	text, err := os.ReadFile(d.SupervisorFile())
 	if err == nil {
@@ -102,15 +102,15 @@ func TestOneProcessHasEveryRole(t *testing.T) {
 	}
 }
 
-// TestAFolderIsRemoved under the process that works in it. No command finds that any more, so it ends by itself, and says why. A node also ends
-// when another one has its place.
-func TestAFolderIsRemoved(t *testing.T) {
+// WatchDir must cancel its context, with a cause, when the process's data directory is deleted or
+// when the node is replaced by one with a different ID.
+func TestWatchDirDetectsRemoval(t *testing.T) {
 	const name = "us-east-1/1"
 	for _, tt := range []struct {
-		what   string
-		role   func(layout.Dir) Role
-		remove func(layout.Dir) error
-		says   string // empty: it goes on
+		what      string
+		role      func(layout.Dir) Role
+		remove    func(layout.Dir) error
+		wantCause string // expected cause; empty if the context stays active
 	}{
 		{"a node's", func(d layout.Dir) Role { return Node(d, name) }, func(d layout.Dir) error { return os.RemoveAll(string(d.Node(name))) }, "us-east-1/1 was removed while the node ran"},
 		{"a node's, and a new one is there", func(d layout.Dir) Role { return Node(d, name) }, func(d layout.Dir) error {
@@ -130,23 +130,23 @@ func TestAFolderIsRemoved(t *testing.T) {
 			}
 			ctx, cancel := tt.role(d).WhileThere(t.Context())
 			defer cancel()
-			time.Sleep(time.Hour + goneEvery/2) // not at the moment of a look
+			time.Sleep(time.Hour + watchInterval/2) // wake up between two checks of the watcher
 			if ctx.Err() != nil {
 				t.Errorf("%s: it ended though all was there: %v", tt.what, context.Cause(ctx))
 			}
 			if err := tt.remove(d); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(2 * goneEvery)
-			if got := fmt.Sprint(Removed(ctx)); (ctx.Err() != nil) != (tt.says != "") || !strings.Contains(got, tt.says) {
+			time.Sleep(2 * watchInterval)
+			if got := fmt.Sprint(Removed(ctx)); (ctx.Err() != nil) != (tt.wantCause != "") || !strings.Contains(got, tt.wantCause) {
 				t.Errorf("%s: %v, it says %s", tt.what, ctx.Err(), got)
 			}
 		})
 	}
 }
 
-// TestALongLog: a log that grew too long begins anew, under the hands of who writes it. What was in it is beside it.
-func TestALongLog(t *testing.T) {
+// An oversized log is moved to a ".old" file while a writer keeps it open.
+func TestLogRotation(t *testing.T) {
 	r := Front(layout.Dir(t.TempDir()))
 	f, err := os.OpenFile(r.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {

@@ -16,17 +16,18 @@ import (
 	signer "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 )
 
-// A question is a call, and what a released version answered. Later ones must answer the same, and may say more.
-type question struct {
+// An exchange is a KMS request and an earlier release's response. Later versions must return the
+// same response, but may add fields.
+type exchange struct {
 	Region    string         `json:"region"`
 	Operation string         `json:"operation"`
 	Input     map[string]any `json:"input"`
 	Output    map[string]any `json:"output,omitempty"`
-	Error     string         `json:"error,omitempty"` // its code
+	Error     string         `json:"error,omitempty"` // API error code
 }
 
-// ask makes the call at an endpoint, and returns the same question with the answer of now.
-func (q question) ask(client *http.Client, endpoint string) (question, error) {
+// send sends the exchange's request to endpoint and returns a copy with the new response.
+func (q exchange) send(client *http.Client, endpoint string) (exchange, error) {
 	q.Output, q.Error = nil, ""
 	body, err := json.Marshal(q.Input)
 	if err != nil {
@@ -43,12 +44,12 @@ func (q question) ask(client *http.Client, endpoint string) (question, error) {
 	if err != nil {
 		return q, err
 	}
-	answer, err := client.Do(r)
+	resp, err := client.Do(r)
 	if err != nil {
 		return q, err
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return q, err
 	}
@@ -57,52 +58,54 @@ func (q question) ask(client *http.Client, endpoint string) (question, error) {
 			return q, fmt.Errorf("%s: %w", text, err)
 		}
 	}
-	if answer.StatusCode != http.StatusOK {
+	if resp.StatusCode != http.StatusOK {
 		code, _ := q.Output["__type"].(string)
 		q.Error, q.Output = code[strings.LastIndexByte(code, '#')+1:], nil
 	}
 	return q, nil
 }
 
-// lacks says what of an earlier answer is missing or another in a later one.
-func lacks(was, is any, path string) (found []string) {
-	switch was := was.(type) {
+// regressions lists the values of an earlier JSON response that are missing or different in a later
+// one. Added fields are allowed.
+func regressions(old, current any, path string) (found []string) {
+	switch old := old.(type) {
 	case map[string]any:
-		now, ok := is.(map[string]any)
+		now, ok := current.(map[string]any)
 		if !ok {
-			return []string{fmt.Sprintf("%s: %v became %v", path, was, is)}
+			return []string{fmt.Sprintf("%s: %v became %v", path, old, current)}
 		}
-		for name, value := range was {
-			found = append(found, lacks(value, now[name], path+"."+name)...)
+		for name, value := range old {
+			found = append(found, regressions(value, now[name], path+"."+name)...)
 		}
 	case []any:
-		now, ok := is.([]any)
-		if !ok || len(now) != len(was) {
-			return []string{fmt.Sprintf("%s: %v became %v", path, was, is)}
+		now, ok := current.([]any)
+		if !ok || len(now) != len(old) {
+			return []string{fmt.Sprintf("%s: %v became %v", path, old, current)}
 		}
-		for _, one := range was { // the order may be another one
-			if !slices.ContainsFunc(now, func(other any) bool { return len(lacks(one, other, path)) == 0 }) {
+		for _, one := range old { // list order may differ between releases
+			if !slices.ContainsFunc(now, func(other any) bool { return len(regressions(one, other, path)) == 0 }) {
 				found = append(found, fmt.Sprintf("%s: %v is not in %v", path, one, now))
 			}
 		}
 	case string:
-		now, _ := is.(string)
-		var one, other map[string]any // a policy: its form may differ
-		if json.Unmarshal([]byte(was), &one) == nil && json.Unmarshal([]byte(now), &other) == nil {
-			return lacks(one, other, path)
+		now, _ := current.(string)
+		var one, other map[string]any // compare embedded JSON, such as a policy, structurally
+		if json.Unmarshal([]byte(old), &one) == nil && json.Unmarshal([]byte(now), &other) == nil {
+			return regressions(one, other, path)
 		}
-		if was != now && !strings.HasSuffix(now, ":key/"+was) { // the ARN of the same key says more
-			return []string{fmt.Sprintf("%s: %v became %v", path, was, is)}
+		if old != now && !strings.HasSuffix(now, ":key/"+old) { // a key ID may be replaced by the same key's ARN
+			return []string{fmt.Sprintf("%s: %v became %v", path, old, current)}
 		}
 	default:
-		if was != is {
-			return []string{fmt.Sprintf("%s: %v became %v", path, was, is)}
+		if old != current {
+			return []string{fmt.Sprintf("%s: %v became %v", path, old, current)}
 		}
 	}
 	return found
 }
 
-// changed are refusals of a released version in whose place there is another answer, and why. Whoever changes one on purpose adds it.
-var changed = map[string]string{
+// changedErrors lists errors of earlier releases that were deliberately changed. It maps "Operation
+// ErrorCode" to the reason.
+var changedErrors = map[string]string{
 	"ListKeyRotations UnsupportedOperationException": "an empty list for keys that do not rotate, as at AWS",
 }

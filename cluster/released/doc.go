@@ -1,14 +1,15 @@
-// Package released keeps what each released version stored, and the answers that it gave, and has this version open it. What people have
-// stored opens in every later version.
+// Package released tests that data stored by each earlier release opens in the current version and
+// produces the same API responses. It contains only tests.
 //
-// testdata has a folder for each version:
+// testdata has one directory per release:
 //
-//	cluster.tar.gz   the folder of a cluster with one thing of each kind that can be stored
+//	cluster.tar.gz   a data directory with one of each kind of stored object
 //	us.backup        a backup of its first Region
-//	answers.jsonl    calls, and what that version answered
-//	events.jsonl     what `meridian events -o json` said
-//	*.yaml, *.txt    files that people write, as its manual had them
+//	answers.jsonl    requests and that release's responses
+//	events.jsonl     the output of `meridian events -o json`
+//	run.jsonl        a request history from `meridian record`
+//	*.yaml, *.txt    configuration files, as documented for that release
 //
-// At a release, put the files that people write there into a new folder, and `make released BEFORE=PROGRAM NAME=VERSION` adds the rest.
-// The package holds tests alone.
+// To add a release, put the configuration files in a new directory and run `make released
+// BEFORE=PROGRAM NAME=VERSION` to generate the rest.
 package released

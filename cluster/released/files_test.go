@@ -29,8 +29,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// readers read each kind of file that people write.
-var readers = map[string]func(text []byte) (any, error){
+// parsers maps each kind of user-written file to its parser.
+var parsers = map[string]func(text []byte) (any, error){
 	"identity.yaml": func(text []byte) (any, error) {
 		d, err := identity.Parse(text)
 		return d.AccessKeys("aws"), err
@@ -42,11 +42,11 @@ var readers = map[string]func(text []byte) (any, error){
 	"story.txt":     func(text []byte) (any, error) { return scenario.Parse("story.txt", string(text)) },
 }
 
-// TestWhatWasWrittenIsRead reads the files that each released version had people write. Its stories end as they did.
-func TestWhatWasWrittenIsRead(t *testing.T) {
-	each(t, func(t *testing.T, kept string) {
-		for name, read := range readers {
-			text, err := os.ReadFile(filepath.Join(kept, name))
+// Each release's configuration files must still parse, and its scenario must still pass.
+func TestReleasedConfigFilesParse(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, releaseDir string) {
+		for name, read := range parsers {
+			text, err := os.ReadFile(filepath.Join(releaseDir, name))
 			kmstest.OK(t, err)
 			found, err := read(text)
 			if err != nil {
@@ -64,8 +64,8 @@ func TestWhatWasWrittenIsRead(t *testing.T) {
 	})
 }
 
-// forms are those in which people save a file, or a program of theirs does.
-var forms = map[string]func(text string) string{
+// fileVariants are transformations that editors and copy-paste commonly apply to a text file.
+var fileVariants = map[string]func(text string) string{
 	"with a byte order mark":        func(text string) string { return "\ufeff" + text },
 	"with the line ends of Windows": func(text string) string { return strings.ReplaceAll(text, "\n", "\r\n") },
 	"in UTF-16": func(text string) string {
@@ -83,18 +83,19 @@ var forms = map[string]func(text string) string{
 	"with spaces at the ends of lines": func(text string) string { return strings.ReplaceAll(text, "\n", "  \n") },
 }
 
-// TestFilesAsPeopleSaveThem: each kind of file says the same in every form.
-func TestFilesAsPeopleSaveThem(t *testing.T) {
-	each(t, func(t *testing.T, kept string) {
-		for name, read := range readers {
-			text, err := os.ReadFile(filepath.Join(kept, name))
+// Each kind of configuration file must parse to the same value under every transformation in
+// fileVariants.
+func TestConfigFileVariantsParse(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, releaseDir string) {
+		for name, read := range parsers {
+			text, err := os.ReadFile(filepath.Join(releaseDir, name))
 			kmstest.OK(t, err)
-			text = append([]byte("\n"), text...) // has its place in a code fence, which moves no line
+			text = append([]byte("\n"), text...) // blank first line for the code fence, so line numbers stay the same
 			want, err := read(text)
 			kmstest.OK(t, err)
-			for how, form := range forms {
+			for how, form := range fileVariants {
 				got, err := read([]byte(form(string(text))))
-				if err != nil || !reflect.DeepEqual(meant(got), meant(want)) {
+				if err != nil || !reflect.DeepEqual(normalize(got), normalize(want)) {
 					t.Errorf("%s %s: %v", name, how, err)
 				}
 			}
@@ -102,18 +103,18 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 	})
 }
 
-// meant is what a file says, without how it is written.
-func meant(found any) any {
+// normalize drops source formatting from a parsed file so that results can be compared.
+func normalize(found any) any {
 	if s, ok := found.(*scenario.Scenario); ok {
 		return s.Parts()
 	}
 	return found
 }
 
-// TestWhatWasRecordedIsJudged judges a recording of each released version.
-func TestWhatWasRecordedIsJudged(t *testing.T) {
-	each(t, func(t *testing.T, kept string) {
-		text, err := os.ReadFile(filepath.Join(kept, "run.jsonl"))
+// Each release's recorded request history must still parse and pass the consistency checkers.
+func TestReleasedHistoriesPassCheckers(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, releaseDir string) {
+		text, err := os.ReadFile(filepath.Join(releaseDir, "run.jsonl"))
 		kmstest.OK(t, err)
 		h, err := history.Read(bytes.NewReader(text))
 		kmstest.OK(t, err)
@@ -128,26 +129,27 @@ func TestWhatWasRecordedIsJudged(t *testing.T) {
 	})
 }
 
-// TestAnUpgradeIsAnnounced: before this program raises the feature level of a cluster, people hear that there will be no way back.
-func TestAnUpgradeIsAnnounced(t *testing.T) {
-	each(t, func(t *testing.T, kept string) {
+// Diagnose must warn that an upgrade is irreversible before this binary raises an older cluster's
+// feature level.
+func TestUpgradeWarning(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, releaseDir string) {
 		dir := t.TempDir()
-		unpack(t, filepath.Join(kept, "cluster.tar.gz"), dir)
-		says := ""
+		unpack(t, filepath.Join(releaseDir, "cluster.tar.gz"), dir)
+		warning := ""
 		for _, f := range cluster.Diagnose(t.Context(), dir, os.Getenv) {
 			if f.About == "upgrade" {
-				says = f.Says
+				warning = f.Says
 			}
 		}
-		level := map[string]uint32{"51b89ae": 2, "bc90720": 12, "ece314d1": 15}[filepath.Base(kept)]
+		level := map[string]uint32{"51b89ae": 2, "bc90720": 12, "ece314d1": 15}[filepath.Base(releaseDir)]
 		if level == keyengine.FeatureLevel {
-			if says != "" {
-				t.Errorf("got upgrade warning %q for a cluster at the current feature level", says)
+			if warning != "" {
+				t.Errorf("got upgrade warning %q for a cluster at the current feature level", warning)
 			}
 			return
 		}
-		if !strings.Contains(says, fmt.Sprintf("from %d to %d", level, keyengine.FeatureLevel)) || !strings.Contains(says, "copy "+dir) {
-			t.Errorf("it says %q", says)
+		if !strings.Contains(warning, fmt.Sprintf("from %d to %d", level, keyengine.FeatureLevel)) || !strings.Contains(warning, "copy "+dir) {
+			t.Errorf("it says %q", warning)
 		}
 	})
 }

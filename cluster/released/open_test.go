@@ -24,74 +24,76 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// each runs a test for each released version, with its folder.
-func each(t *testing.T, test func(t *testing.T, kept string)) {
-	folders, err := filepath.Glob("testdata/*")
+// forEachRelease runs test as a subtest for each release's testdata directory.
+func forEachRelease(t *testing.T, test func(t *testing.T, releaseDir string)) {
+	dirs, err := filepath.Glob("testdata/*")
 	kmstest.OK(t, err)
-	if len(folders) < 2 {
-		t.Fatalf("released versions: %q", folders)
+	if len(dirs) < 2 {
+		t.Fatalf("released versions: %q", dirs)
 	}
-	for _, kept := range folders {
-		t.Run(filepath.Base(kept), func(t *testing.T) { test(t, kept) })
+	for _, releaseDir := range dirs {
+		t.Run(filepath.Base(releaseDir), func(t *testing.T) { test(t, releaseDir) })
 	}
 }
 
-// TestWhatWasStoredOpens has this program run the cluster of each released version. It answers as that one did, and has the same history.
-func TestWhatWasStoredOpens(t *testing.T) {
-	each(t, func(t *testing.T, kept string) {
+// Each release's data directory must open in the current version with the same responses and
+// events.
+func TestReleasedDataOpens(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, releaseDir string) {
 		dir := nodetest.Folder(t)
-		unpack(t, filepath.Join(kept, "cluster.tar.gz"), dir)
-		opens(t, kept, dir)
+		unpack(t, filepath.Join(releaseDir, "cluster.tar.gz"), dir)
+		checkCluster(t, releaseDir, dir)
 	})
 }
 
-// TestWhatWasBackedUpOpens makes a new cluster of a released version's backup.
-func TestWhatWasBackedUpOpens(t *testing.T) {
-	each(t, func(t *testing.T, kept string) {
+// Each release's backup must restore in the current version with the same responses and events.
+func TestReleasedBackupRestores(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, releaseDir string) {
 		keys, dir := t.TempDir(), filepath.Join(nodetest.Folder(t), "restored")
-		unpack(t, filepath.Join(kept, "cluster.tar.gz"), keys)
-		o := cluster.RestoreOptions{Backups: []string{filepath.Join(kept, "us.backup")}, Keys: []string{keys}, Nodes: 1}
-		elsewhere := process.Program{Network: memnet.New().Host()} // on this machine its old ports may be taken
+		unpack(t, filepath.Join(releaseDir, "cluster.tar.gz"), keys)
+		o := cluster.RestoreOptions{Backups: []string{filepath.Join(releaseDir, "us.backup")}, Keys: []string{keys}, Nodes: 1}
+		elsewhere := process.Program{Network: memnet.New().Host()} // in-memory network: the backup's ports may be in use on this host
 		_, _, err := cluster.Restore(t.Context(), dir, o, elsewhere, t.Logf)
 		kmstest.OK(t, err)
-		opens(t, kept, dir)
+		checkCluster(t, releaseDir, dir)
 	})
 }
 
-// opens compares what a cluster in a folder answers with what a released version did.
-func opens(t *testing.T, kept, dir string) {
-	answers := read[question](t, filepath.Join(kept, "answers.jsonl"))
-	events := read[timeline.Entry](t, filepath.Join(kept, "events.jsonl"))
+// checkCluster starts the cluster in dir and compares its responses and events with those recorded
+// in releaseDir.
+func checkCluster(t *testing.T, releaseDir, dir string) {
+	recorded := read[exchange](t, filepath.Join(releaseDir, "answers.jsonl"))
+	events := read[timeline.Entry](t, filepath.Join(releaseDir, "events.jsonl"))
 	file, err := layout.ReadCluster(layout.Dir(dir))
 	kmstest.OK(t, err)
 	now := time.Now()
 	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(now)) // time in a bubble begins before anything was stored
+		time.Sleep(time.Until(now)) // synctest's clock starts in 2000, before the data was written
 		c := bubbletest.New(t, bubbletest.Options{Folder: dir, Options: cluster.Options{Port: file.Port}})
-		asked := 0
-		for _, was := range answers {
-			if _, there := c.File.Region(was.Region); !there { // it was not backed up
+		sent := 0
+		for _, old := range recorded {
+			if _, exists := c.File.Region(old.Region); !exists { // skip Regions that are not in the backup
 				continue
 			}
-			now, err := was.ask(c.HTTP, "http://"+c.File.Addr(c.File.Port))
+			now, err := old.send(c.HTTP, "http://"+c.File.Addr(c.File.Port))
 			kmstest.OK(t, err)
-			asked++
-			if now.Error != was.Error && changed[was.Operation+" "+was.Error] == "" {
-				t.Errorf("%s %v in %s: %q, and was %q", was.Operation, was.Input, was.Region, now.Error, was.Error)
+			sent++
+			if now.Error != old.Error && changedErrors[old.Operation+" "+old.Error] == "" {
+				t.Errorf("%s %v in %s: %q, and was %q", old.Operation, old.Input, old.Region, now.Error, old.Error)
 			}
-			for _, difference := range lacks(was.Output, now.Output, was.Operation) {
-				t.Errorf("%v in %s: %s", was.Input, was.Region, difference)
+			for _, difference := range regressions(old.Output, now.Output, old.Operation) {
+				t.Errorf("%v in %s: %s", old.Input, old.Region, difference)
 			}
 		}
-		if asked < 50 {
-			t.Errorf("%d questions", asked)
+		if sent < 50 {
+			t.Errorf("%d questions", sent)
 		}
 		compareEvents(t, c, events)
 		c.Sound()
 	})
 }
 
-// compareEvents compares the events that a version told with those of now.
+// compareEvents checks that the cluster still reports every event recorded for a release.
 func compareEvents(t *testing.T, c *bubbletest.Cluster, events []timeline.Entry) {
 	t.Helper()
 	type place struct {
@@ -104,17 +106,17 @@ func compareEvents(t *testing.T, c *bubbletest.Cluster, events []timeline.Entry)
 		now[place{e.Region, e.Seq, e.I}] = content(t, e)
 		return nil
 	}))
-	for _, was := range events {
-		if _, there := c.File.Region(was.Region); !there {
+	for _, old := range events {
+		if _, exists := c.File.Region(old.Region); !exists {
 			continue
 		}
-		for _, difference := range lacks(content(t, &was), now[place{was.Region, was.Seq, was.I}], was.Type) {
-			t.Errorf("event %d of %s: %s", was.Seq, was.Region, difference)
+		for _, difference := range regressions(content(t, &old), now[place{old.Region, old.Seq, old.I}], old.Type) {
+			t.Errorf("event %d of %s: %s", old.Seq, old.Region, difference)
 		}
 	}
 }
 
-// content is what an event says.
+// content returns an event's type, time and data for comparison.
 func content(t *testing.T, e *timeline.Entry) any {
 	t.Helper()
 	var data any
@@ -122,7 +124,7 @@ func content(t *testing.T, e *timeline.Entry) any {
 	return map[string]any{"type": e.Type, "time": e.Time, "data": data}
 }
 
-// read reads a file with a value in each line.
+// read decodes a JSON Lines file.
 func read[T any](t *testing.T, path string) (values []T) {
 	t.Helper()
 	f, err := os.Open(path)
@@ -136,7 +138,7 @@ func read[T any](t *testing.T, path string) (values []T) {
 	return values
 }
 
-// unpack writes the files of an archive into a folder.
+// unpack extracts a .tar.gz archive into dir.
 func unpack(t *testing.T, archive, dir string) {
 	t.Helper()
 	f, err := os.Open(archive)

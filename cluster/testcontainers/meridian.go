@@ -1,10 +1,12 @@
-// Package meridian runs Meridian, a key service with AWS KMS's API in several Regions, in a container for as long as a test lasts.
+// Package meridian is a Testcontainers module that runs Meridian, a multi-Region key service with
+// the AWS KMS API, for the duration of a test.
 //
 //	kms, err := meridian.Run(ctx, "meridian:latest", meridian.WithFixedClock(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)))
 //	testcontainers.CleanupContainer(t, kms)
-//	url, err := kms.URL(ctx) // for BaseEndpoint, or AWS_ENDPOINT_URL_KMS
+//	url, err := kms.URL(ctx) // for BaseEndpoint or AWS_ENDPOINT_URL_KMS
 //
-// Any access key may call. One of twelve digits is the root of that account, so each test can have an account of its own.
+// Any access key is accepted. A twelve-digit access key ID acts as the root user of that account,
+// so each test can use its own account.
 package meridian
 
 import (
@@ -19,22 +21,23 @@ import (
 	"github.com/testcontainers/testcontainers-go/wait"
 )
 
-// port is where every Region answers.
+// port is the container port that serves all Regions.
 const port = "4566/tcp"
 
-// Container is Meridian in a container.
+// Container is a running Meridian container.
 type Container struct {
 	*testcontainers.DockerContainer
 }
 
-// Run starts a container of img, which `make image` makes, and returns when every Region answers. After an error the Container may not be
-// nil: testcontainers.CleanupContainer ends it in any case.
+// Run starts a container from img, an image built by `make image`, and returns when every Region is
+// ready. The Container may be non-nil even on error, so always pass it to
+// testcontainers.CleanupContainer.
 func Run(ctx context.Context, img string, opts ...testcontainers.ContainerCustomizer) (*Container, error) {
-	usual := []testcontainers.ContainerCustomizer{
+	defaults := []testcontainers.ContainerCustomizer{
 		testcontainers.WithExposedPorts(port),
 		testcontainers.WithWaitStrategy(wait.ForHTTP("/_meridian/ready").WithPort(port)),
 	}
-	c, err := testcontainers.Run(ctx, img, append(usual, opts...)...)
+	c, err := testcontainers.Run(ctx, img, append(defaults, opts...)...)
 	if err != nil {
 		err = fmt.Errorf("run meridian: %w", err)
 	}
@@ -44,7 +47,7 @@ func Run(ctx context.Context, img string, opts ...testcontainers.ContainerCustom
 	return &Container{c}, err
 }
 
-// WithRegions names the Regions, in place of us-east-1, eu-west-1 and ap-southeast-2.
+// WithRegions sets the Regions to run. The default is us-east-1, eu-west-1 and ap-southeast-2.
 func WithRegions(names ...string) testcontainers.CustomizeRequestOption {
 	return func(req *testcontainers.GenericContainerRequest) error {
 		for _, name := range names {
@@ -54,27 +57,29 @@ func WithRegions(names ...string) testcontainers.CustomizeRequestOption {
 	}
 }
 
-// WithSeedFile makes the keys of a YAML file, with the ids that it gives.
+// WithSeedFile creates the keys listed in a YAML file, with the given key IDs.
 func WithSeedFile(path string) testcontainers.CustomizeRequestOption {
 	return testcontainers.WithFiles(testcontainers.ContainerFile{HostFilePath: path, ContainerFilePath: "/init/seed.yaml", FileMode: 0o644})
 }
 
-// WithFixedClock has the Regions' time begin at t and stand still until AdvanceClock moves it.
+// WithFixedClock freezes the Regions' clock at t. Only AdvanceClock moves it.
 func WithFixedClock(t time.Time) testcontainers.CustomizeRequestOption {
 	return testcontainers.WithCmdArgs("--fixed-clock", t.UTC().Format(time.RFC3339))
 }
 
-// WithFixedIDs has the ids of keys and grants follow from seed and from the calls before: they are the same in each run.
+// WithFixedIDs derives key and grant IDs from seed and the preceding requests, so that they are the
+// same in every run.
 func WithFixedIDs(seed string) testcontainers.CustomizeRequestOption {
 	return testcontainers.WithCmdArgs("--fixed-ids", seed)
 }
 
-// URL is where every Region answers, told apart by the signature.
+// URL returns the endpoint for all Regions. Requests are routed by the Region in their SigV4
+// signature.
 func (c *Container) URL(ctx context.Context) (string, error) {
 	return c.PortEndpoint(ctx, port, "http")
 }
 
-// Reset empties every Region, for the next test. Then all is as after the start. It takes about a tenth of a second.
+// Reset deletes all data in every Region and restores the initial state. It takes about 100 ms.
 func (c *Container) Reset(ctx context.Context) error {
 	url, err := c.URL(ctx)
 	if err != nil {
@@ -84,28 +89,28 @@ func (c *Container) Reset(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	answer, err := http.DefaultClient.Do(r)
+	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusNoContent {
-		said, _ := io.ReadAll(io.LimitReader(answer.Body, 1<<10)) // what came of it
-		return fmt.Errorf("reset meridian: %s: %s", answer.Status, said)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusNoContent {
+		detail, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // best effort: the body only adds detail to the error
+		return fmt.Errorf("reset meridian: %s: %s", resp.Status, detail)
 	}
 	return nil
 }
 
-// AdvanceClock moves every Region's time ahead by whole seconds, and returns when all deletions, expiries and rotations are done that
-// fell due.
+// AdvanceClock moves every Region's clock forward by a whole number of seconds. It returns once the
+// key deletions, expirations and rotations that fell due have completed.
 func (c *Container) AdvanceClock(ctx context.Context, by time.Duration) error {
 	code, output, err := c.Exec(ctx, []string{"/bin/meridian", "clock", "advance", by.String()}, exec.Multiplexed())
 	if err != nil {
 		return fmt.Errorf("advance meridian's clock: %w", err)
 	}
 	if code != 0 {
-		said, _ := io.ReadAll(io.LimitReader(output, 4<<10)) // what came of it
-		return fmt.Errorf("advance meridian's clock by %s: exit code %d: %s", by, code, said)
+		detail, _ := io.ReadAll(io.LimitReader(output, 4<<10)) // best effort: the output only adds detail to the error
+		return fmt.Errorf("advance meridian's clock by %s: exit code %d: %s", by, code, detail)
 	}
 	return nil
 }

@@ -15,14 +15,15 @@ import (
 	"meridian/cluster/testcontainers"
 )
 
-// TestDeletedKeys is what a test of an application looks like: a month passes in no time, and each run sees the same ids and dates.
+// TestDeletedKeys shows typical use in an application's test: it skips a 30-day deletion window and
+// gets the same IDs and dates in every run.
 func TestDeletedKeys(t *testing.T) {
 	image := os.Getenv("MERIDIAN_IMAGE")
 	if image == "" {
 		t.Skip("MERIDIAN_IMAGE does not say which image: `make image` and `docker load` make meridian:latest")
 	}
-	began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	server, err := meridian.Run(t.Context(), image, meridian.WithFixedClock(began), meridian.WithFixedIDs("deleted keys"))
+	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	server, err := meridian.Run(t.Context(), image, meridian.WithFixedClock(start), meridian.WithFixedIDs("deleted keys"))
 	testcontainers.CleanupContainer(t, server)
 	if err != nil {
 		t.Fatal(err)
@@ -37,13 +38,13 @@ func TestDeletedKeys(t *testing.T) {
 
 	var first string
 	for range 2 {
-		made, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{})
+		created, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		key := made.KeyMetadata
-		if !key.CreationDate.Equal(began) {
-			t.Errorf("the key was made at %v, want %v", key.CreationDate, began)
+		key := created.KeyMetadata
+		if !key.CreationDate.Equal(start) {
+			t.Errorf("the key was made at %v, want %v", key.CreationDate, start)
 		}
 		if first == "" {
 			first = *key.Arn

@@ -1,10 +1,11 @@
-# The home: the cluster's folder, and the front door of all Regions. While it is away, Regions go on and answer at their own Services.
+# The coordinator (`home`) holds the cluster's data directory and runs the front door, the gateway to all Regions.
+# While it is down, each Region keeps serving requests through its own Service.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: home
 spec:
-  replicas: 1 # never more
+  replicas: 1 # must be exactly one
   serviceName: kms
   selector: { matchLabels: { app: home } }
   template:
@@ -14,7 +15,7 @@ spec:
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Without OnRootMismatch each mount would open the key ring's files to the group, and the node would refuse them.
+      # Without OnRootMismatch, each mount would make the key ring group-accessible and the node would reject it.
       securityContext: { runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: { type: RuntimeDefault } }
       containers:
         - name: home
@@ -40,9 +41,9 @@ spec:
             - --host=ap-southeast-2/3=node-ap-southeast-2-2.node-ap-southeast-2
           env:
             - { name: MERIDIAN_JOIN_TOKEN, valueFrom: { secretKeyRef: { name: meridian, key: token } } }
-          envFrom: [{ secretRef: { name: backups, optional: true } }] # settings of AWS clients, for `meridian backup`
+          envFrom: [{ secretRef: { name: backups, optional: true } }] # AWS credentials and settings for `meridian backup`
           ports: [{ name: kms, containerPort: 4566 }, { name: join, containerPort: 5566 }]
-          # No readiness: it answers for the other Regions when one is away.
+          # No readiness probe: the front door must keep serving the other Regions when one is down.
           startupProbe: { httpGet: { path: /_meridian/health, port: kms }, periodSeconds: 5, failureThreshold: 120 }
           livenessProbe: { httpGet: { path: /_meridian/health, port: kms }, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6 }
           resources: { requests: { cpu: 100m, memory: 128Mi }, limits: { memory: 1Gi } }
@@ -63,6 +64,6 @@ metadata:
   name: kms
 spec:
   selector: { app: home }
-  clusterIP: None # the name leads to all ports of the home: after a loss, a node there stands in until its Region's pods have joined
-  publishNotReadyAddresses: true # nodes join before it is ready
+  clusterIP: None # headless, to expose all ports: after a restore, a temporary node runs here until its Region's pods join
+  publishNotReadyAddresses: true # nodes join before the coordinator is ready
   ports: [{ name: kms, port: 4566, targetPort: kms }, { name: join, port: 5566, targetPort: join }]

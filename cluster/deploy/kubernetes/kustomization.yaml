@@ -1,4 +1,4 @@
-# Three Regions of three nodes each, and the home, from which they are commanded: kubectl apply -k .
+# Three Regions of three nodes each, plus the coordinator (`home`). Deploy with: kubectl apply -k .
 namespace: meridian
 resources: [home.yaml, us-east-1, eu-west-1, ap-southeast-2]
-images: [{ name: meridian, newName: meridian, newTag: latest }] # your registry, and a version
+images: [{ name: meridian, newName: meridian, newTag: latest }] # set your registry and version

@@ -1,4 +1,4 @@
-// Package gotest shows a Go test that runs KMS in its own process.
+// Package gotest is an example of a Go test that runs KMS in-process with package kmstest.
 package gotest
 
 import (
@@ -11,7 +11,7 @@ import (
 
 func TestAnotherRegionReadsTheOrder(t *testing.T) {
 	meridian := kmstest.Start(t)
-	home, away := meridian.In("us-east-1"), meridian.In("eu-west-1") // clients of AWS's SDK, and a little more
+	home, away := meridian.In("us-east-1"), meridian.In("eu-west-1") // AWS SDK clients with test helpers
 	key := home.Make(true)
 	home.Replicate(key, away)
 	sealed, err := home.Encrypt(t.Context(), &kms.EncryptInput{KeyId: &key, Plaintext: []byte("a book")})

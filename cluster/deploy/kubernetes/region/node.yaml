@@ -1,4 +1,4 @@
-# One Region: a StatefulSet whose pods are its nodes. A folder beside this one makes a Region of it.
+# Base for one Region: a StatefulSet with one pod per node. Each sibling directory is an overlay for a specific Region.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -6,19 +6,19 @@ metadata:
 spec:
   replicas: 3
   serviceName: node
-  podManagementPolicy: Parallel # a Region begins when a majority of its nodes is there
-  # RollingUpdate would end a pod while one with a lower number is down, and with it the majority. docs/machines.md has the loop that looks
-  # at all of them.
+  podManagementPolicy: Parallel # start all pods together: a Region needs a quorum to become ready
+  # RollingUpdate could stop a pod while a lower-numbered one is down, losing quorum.
+  # docs/machines.md has an upgrade loop that checks every pod first.
   updateStrategy: { type: OnDelete }
   minReadySeconds: 5
   template:
     spec:
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
-      enableServiceLinks: false # their variables would look like settings
-      # Without OnRootMismatch each mount would open the key ring's files to the group, and the node would refuse them.
+      enableServiceLinks: false # injected variables could be mistaken for Meridian settings
+      # Without OnRootMismatch, each mount would make the key ring group-accessible and the node would reject it.
       securityContext: { runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: { type: RuntimeDefault } }
-      topologySpreadConstraints: # one lost host must not take the majority
+      topologySpreadConstraints: # losing one host must not lose quorum
         - { maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: { matchLabels: { region: this } } }
       containers:
         - name: node
@@ -30,10 +30,10 @@ spec:
             - { name: REGION, valueFrom: { fieldRef: { fieldPath: "metadata.labels['region']" } } }
             - { name: MERIDIAN_JOIN_TOKEN, valueFrom: { secretKeyRef: { name: meridian, key: token } } }
           ports: [{ name: kms, containerPort: 4576 }] # 4576 for the first Region, 4586 for the second, and so on
-          startupProbe: { httpGet: { path: /_meridian/health, port: kms }, periodSeconds: 5, failureThreshold: 120 } # it waits for the home
+          startupProbe: { httpGet: { path: /_meridian/health, port: kms }, periodSeconds: 5, failureThreshold: 120 } # allows time to wait for the coordinator
           livenessProbe: { httpGet: { path: /_meridian/health, port: kms }, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6 }
           readinessProbe: { httpGet: { path: /_meridian/ready, port: kms }, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 2 }
-          lifecycle: { preStop: { sleep: { seconds: 3 } } } # callers forget the pod before it hands over its leadership and ends
+          lifecycle: { preStop: { sleep: { seconds: 3 } } } # let the Service stop routing here before the node transfers leadership and exits
           resources: { requests: { cpu: 100m, memory: 128Mi }, limits: { memory: 1Gi } }
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
           volumeMounts: [{ name: data, mountPath: /data }]
@@ -41,7 +41,7 @@ spec:
     - metadata: { name: data }
       spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 10Gi } } }
 ---
-# Names for the pods, by which nodes find each other, also before they are ready.
+# Headless Service that gives pods stable DNS names, so nodes can reach each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -50,7 +50,7 @@ spec:
   clusterIP: None
   publishNotReadyAddresses: true
 ---
-# For callers of this Region alone: any node that is ready. It works without the home.
+# Client endpoint for this Region. It routes to any ready node and does not depend on the coordinator.
 apiVersion: v1
 kind: Service
 metadata:
@@ -58,7 +58,7 @@ metadata:
 spec:
   ports: [{ name: kms, port: 4566, targetPort: kms }]
 ---
-# Draining hosts leaves the Region its majority.
+# Preserves the Region's quorum while hosts are drained.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -95,7 +95,7 @@ func FreePort(t testing.TB, regions, nodes int) (port int) {
 			}
 			lock.Close()
 		}
-		return fmt.Errorf("other tests or programs have ports in each block from %v on", portRanges)
+		return fmt.Errorf("no free port block in the ranges starting at %v", portRanges)
 	})
 	return port
 }

@@ -71,7 +71,7 @@ func Node(ctx context.Context, d layout.Dir, name string, log *slog.Logger) erro
 		return err
 	}
 	if own.ID != n.self.ID {
-		return fmt.Errorf("the folder belongs to node %s, not %s", own.ID, n.self.ID)
+		return fmt.Errorf("directory belongs to node %s, not %s", own.ID, n.self.ID)
 	}
 	if n.hasMarker(Crash) {
 		log.Error("as it was told, this node ends")

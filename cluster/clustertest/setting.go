@@ -16,7 +16,7 @@ func Setting(t testing.TB, name string, fallback int) int {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n <= 0 {
-		t.Fatalf("%s=%s is no number above 0", name, text)
+		t.Fatalf("%s=%s: want a positive integer", name, text)
 	}
 	return n
 }

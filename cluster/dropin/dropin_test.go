@@ -33,7 +33,7 @@ func TestStages(t *testing.T) {
 	s.Run(t.Context(), Boot, nil)
 	s.Run(t.Context(), Ready, [][2]string{{"AWS_ENDPOINT_URL", "here"}})
 	if text, _ := os.ReadFile(outFile); string(text) != "first\nsecond here\n" {
-		t.Errorf("the scripts said %q", text)
+		t.Errorf("script output = %q", text)
 	}
 	mux := http.NewServeMux()
 	Routes(s, "1", "/reset")(mux)
@@ -46,7 +46,7 @@ func TestStages(t *testing.T) {
 		resp := httptest.NewRecorder()
 		mux.ServeHTTP(resp, httptest.NewRequest(http.MethodGet, path, nil))
 		if path == "/_localstack/health" && !strings.Contains(resp.Body.String(), `"kms": "running"`) {
-			t.Errorf("grep does not find the service in %s", resp.Body)
+			t.Errorf("health response lacks the text that users grep for: %s", resp.Body)
 		}
 		var got, wanted any
 		if err := json.Unmarshal(resp.Body.Bytes(), &got); err != nil {
@@ -56,7 +56,7 @@ func TestStages(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !reflect.DeepEqual(got, wanted) {
-			t.Errorf("%s answers %s, want %s", path, resp.Body, want)
+			t.Errorf("GET %s = %s, want %s", path, resp.Body, want)
 		}
 	}
 }
@@ -78,7 +78,7 @@ func TestFromEnvironment(t *testing.T) {
 		},
 	} {
 		if got := FromEnvironment(func(name string) string { return tc.env[name] }); !reflect.DeepEqual(got, tc.want) {
-			t.Errorf("%v asks for %+v, want %+v", tc.env, got, tc.want)
+			t.Errorf("FromEnvironment(%v) = %+v, want %+v", tc.env, got, tc.want)
 		}
 	}
 }

@@ -123,7 +123,7 @@ func (s *Stages) run(ctx context.Context, path string, env [][2]string) error {
 	cmd.Stderr = cmd.Stdout
 	if err := cmd.Start(); err != nil {
 		if _, statErr := os.Stat(path); statErr == nil && errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%w: the program in its first line is not here", err)
+			return fmt.Errorf("%w: the interpreter named in the script's #! line is not installed", err)
 		}
 		return err
 	}

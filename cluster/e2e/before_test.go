@@ -29,7 +29,7 @@ func previousBinary() string { return os.Getenv("MERIDIAN_BEFORE") }
 // must still work afterwards.
 func TestUpgrade(t *testing.T) {
 	if previousBinary() == "" {
-		t.Skip("MERIDIAN_BEFORE names no program of an earlier version")
+		t.Skip("set MERIDIAN_BEFORE to an earlier release's binary to run this test")
 	}
 	c := newCluster(t, 2, nodes)
 	c.binary = previousBinary()
@@ -63,7 +63,7 @@ func TestUpgrade(t *testing.T) {
 func TestReplicasKeepUp(t *testing.T) {
 	keys := int(setting(t, "MERIDIAN_REPLICAS", 0))
 	if keys == 0 {
-		t.Skip("MERIDIAN_REPLICAS does not say how many")
+		t.Skip("set MERIDIAN_REPLICAS to a key count to run this test")
 	}
 	for _, binary := range []string{previousBinary(), program} {
 		if binary != "" {
@@ -128,7 +128,7 @@ func (c *cluster) usage(t *testing.T) (cpu, messages float64) {
 			for name, sum := range map[string]*float64{"process_cpu_seconds_total": &cpu, "meridian_replication_requests_sent_total": &messages} {
 				found := regexp.MustCompile(`(?m)^` + name + `(?:\{.*\})? (\S+)$`).FindSubmatch(text)
 				if found == nil {
-					t.Fatalf("%s tells nothing of %s", layout.NodeName(region, n), name)
+					t.Fatalf("%s does not export metric %s", layout.NodeName(region, n), name)
 				}
 				v, err := strconv.ParseFloat(string(found[1]), 64)
 				ok(t, err)

@@ -64,7 +64,7 @@ func (c *cluster) runChaos(t *testing.T, schedule string, flags ...string) {
 	}
 	for _, v := range report.Verdicts {
 		if v.Violation != "" || v.Undecided != "" || v.Checked == 0 {
-			t.Errorf("judge %s looked at %d calls: %s%s", v.Judge, v.Checked, v.Violation, v.Undecided)
+			t.Errorf("checker %s examined %d requests: %s%s", v.Judge, v.Checked, v.Violation, v.Undecided)
 		}
 	}
 }

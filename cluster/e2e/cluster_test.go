@@ -167,7 +167,7 @@ func (c *cluster) leader(t *testing.T, region string) (name string) {
 	t.Helper()
 	kmstest.Eventually(t, region+" has a leader", func() error {
 		if name = c.region(t, region).Leader; name == "" {
-			return errors.New("it has none")
+			return errors.New("no leader")
 		}
 		return nil
 	})
@@ -202,7 +202,7 @@ func (c *cluster) filesWith(t *testing.T, text []byte) (found []string) {
 func parse(t *testing.T, text string, into any) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(text), into); err != nil {
-		t.Fatalf("not the JSON that was promised: %v\n%s", err, text)
+		t.Fatalf("invalid JSON output: %v\n%s", err, text)
 	}
 }
 

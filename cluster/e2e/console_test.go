@@ -60,7 +60,7 @@ func TestConsole(t *testing.T) {
 		}
 		s.consoleRequest(t, http.MethodGet, "live", "", &update)
 		if text := string(update.Events.Value); !strings.Contains(text, `"record":"ReplicaCreated `) || !strings.Contains(text, `"from":{"region":"`+east) {
-			return fmt.Errorf("they are %s", text)
+			return fmt.Errorf("events: %s", text)
 		}
 		return nil
 	})

@@ -33,9 +33,9 @@ func TestDiskFails(t *testing.T) {
 			detach := injectSyscallFault(t, was.PID, f.calls, f.inject)
 			during := c.retryingClient(east).Make(false) // may be served by the next leader
 			if strings.Contains(f.inject, "error") {
-				kmstest.Eventually(t, victim+" ends with code 3", func() error {
+				kmstest.Eventually(t, victim+" exits with code 3", func() error {
 					if n := c.nodeOf(t, victim); n.ExitCode == nil || *n.ExitCode != 3 || n.ExitReason != "storage" {
-						return fmt.Errorf("it is %s", n.State)
+						return fmt.Errorf("node state is %s", n.State)
 					}
 					return nil
 				})
@@ -46,7 +46,7 @@ func TestDiskFails(t *testing.T) {
 			}
 			c.do(t, f.cure, victim)
 			if is := c.nodeOf(t, victim); (is.ID != was.ID) != (f.cure == "replace") {
-				t.Errorf("after %s %s is %s, it was %s", f.cure, victim, is.ID, was.ID)
+				t.Errorf("after %s, %s has ID %s; previous ID %s", f.cure, victim, is.ID, was.ID)
 			}
 			for _, key := range []string{before, during} {
 				if _, err := c.clientAt(east, c.node(east, layout.NodeNumber(victim)), 1).Patient().Describe(key); err != nil {

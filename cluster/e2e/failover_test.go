@@ -48,7 +48,7 @@ func TestFailover(t *testing.T) {
 	}
 	load.Check()
 	c.verify(t)
-	for what, took := range map[string][]time.Duration{"until another node leads": elected, "until a write is answered 200": written} {
+	for what, took := range map[string][]time.Duration{"until another node leads": elected, "until a write succeeds": written} {
 		slices.Sort(took)
 		median, worst := took[len(took)/2], took[len(took)-1]
 		t.Logf("%d leaders killed, %s: median %s, worst %s; of the election time-out of %s that is %.1f and %.1f", len(took), what,

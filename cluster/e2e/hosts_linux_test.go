@@ -31,7 +31,7 @@ import (
 // MERIDIAN_BEFORE if that is set.
 func TestNineMachines(t *testing.T) {
 	if os.Getenv("MERIDIAN_HOSTS") == "" {
-		t.Skip("`make hosts` runs it: it takes ten networks")
+		t.Skip("needs ten network namespaces; run `make hosts`")
 	}
 	for _, tool := range []string{"ip", "iptables"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -235,7 +235,7 @@ func (h host) startService(t *testing.T, env []string, args ...string) {
 		h.stopService(syscall.SIGTERM)
 		if t.Failed() {
 			text := output.String()
-			t.Logf("%s said:\n%s", h.address, text[max(0, len(text)-2000):])
+			t.Logf("stderr of %s:\n%s", h.address, text[max(0, len(text)-2000):])
 		}
 	})
 }

@@ -68,7 +68,7 @@ func TestBadInput(t *testing.T) {
 					t.Errorf("at %s: %d %s %q, want %d %s %q", x.call.address, a.status, a.code, a.message, x.status, x.code, x.wantMessage)
 				}
 				if a.code == "" || a.requestID == "" {
-					t.Errorf("at %s: an answer without a code or a request id: %+v", x.call.address, a)
+					t.Errorf("at %s: response lacks an error code or request ID: %+v", x.call.address, a)
 				}
 			}
 		})

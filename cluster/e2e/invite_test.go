@@ -40,10 +40,10 @@ func TestRemoteNode(t *testing.T) {
 	coordinator.do(t, "resume", name)
 	coordinator.awaitReady(t, name)
 	if got := coordinator.do(t, "audit"); !strings.Contains(got, name) {
-		t.Errorf("what it answered is not in the record of calls:\n%s", got)
+		t.Errorf("audit log has no requests from the remote node:\n%s", got)
 	}
 	if got := coordinator.do(t, "verify"); !strings.Contains(got, name) {
-		t.Errorf("its log was not looked at:\n%s", got)
+		t.Errorf("verify did not check the remote node:\n%s", got)
 	}
 	if got := coordinator.do(t, "logs", name); !strings.Contains(got, "node started") {
 		t.Errorf("its log is %q", got)
@@ -61,13 +61,13 @@ func TestRemoteNode(t *testing.T) {
 	remote = coordinator.startRemote(t, remote.cluster, "node", "--name", name)
 	coordinator.awaitReady(t, name)
 	if err := probeTLS(remote.data, name); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("a member is not let in: %v", err)
+		t.Errorf("a member's certificate was rejected: %v", err)
 	}
 	coordinator.do(t, "remove", name)
 	remote.awaitExit(t)
-	kmstest.Eventually(t, "a node that was removed is shut out", func() error {
+	kmstest.Eventually(t, "the removed node's certificate is rejected", func() error {
 		if err := probeTLS(remote.data, name); err == nil || !strings.Contains(err.Error(), "bad certificate") {
-			return fmt.Errorf("it is let in: %w", err)
+			return fmt.Errorf("certificate not rejected: %w", err)
 		}
 		return nil
 	})
@@ -105,7 +105,7 @@ func newMachine(t *testing.T, name string) machine {
 	t.Helper()
 	m := machine{name: fmt.Sprintf("meridian-%d-%s", os.Getpid(), name), program: filepath.Join(t.TempDir(), "meridian")}
 	if out, err := exec.Command("ip", "netns", "add", m.name).CombinedOutput(); err != nil { // even root may lack permission in a container
-		t.Skipf("no network can be made here: %v: %s", err, out)
+		t.Skipf("cannot create a network namespace: %v: %s", err, out)
 	}
 	t.Cleanup(func() { command(t, "ip", "netns", "del", m.name) })
 	command(t, "ip", "-n", m.name, "link", "set", "lo", "up")
@@ -203,7 +203,7 @@ func (c *cluster) awaitReady(t *testing.T, name string) {
 	t.Helper()
 	kmstest.Eventually(t, name+" is ready", func() error {
 		if n := c.nodeOf(t, name); !n.Ready {
-			return fmt.Errorf("it is %s", n.State)
+			return fmt.Errorf("node state is %s", n.State)
 		}
 		return nil
 	})

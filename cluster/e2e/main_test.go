@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 // requireDrills skips a slow test unless it is run by `make drills`.
 func requireDrills(t *testing.T) {
 	if os.Getenv("MERIDIAN_DRILLS") == "" {
-		t.Skip("make drills runs this test")
+		t.Skip("slow test; run `make drills`")
 	}
 }
 
@@ -52,7 +52,7 @@ func build(to string, flags ...string) error {
 func run(m *testing.M) int {
 	workDir, err := os.MkdirTemp("", "meridian-e2e-")
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "make a folder for the program:", err)
+		fmt.Fprintln(os.Stderr, "create a directory for the binary:", err)
 		return 1
 	}
 	defer os.RemoveAll(workDir)

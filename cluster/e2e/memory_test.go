@@ -67,7 +67,7 @@ func TestAttackMemoryAfterDeletion(t *testing.T) {
 			ok(t, err)
 		}
 		if len(scanMemory(t, pid, canary)) <= buffered {
-			return errors.New("it collects its garbage before the test can look")
+			return errors.New("the secrets were garbage collected before the scan")
 		}
 		return nil
 	})
@@ -84,7 +84,7 @@ func TestAttackMemoryAfterDeletion(t *testing.T) {
 	}
 	others.Wait()
 	var places []string
-	kmstest.Eventually(t, "the node forgets", func() error {
+	kmstest.Eventually(t, "the secrets are gone from memory", func() error {
 		if places = scanMemory(t, pid, canary); len(places) > buffered {
 			return fmt.Errorf("%d places hold a secret, such as %s", len(places), places[0])
 		}

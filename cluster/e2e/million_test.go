@@ -35,7 +35,7 @@ import (
 func TestManyKeys(t *testing.T) {
 	keys := int(setting(t, "MERIDIAN_KEYS", 0))
 	if keys == 0 {
-		t.Skip("MERIDIAN_KEYS does not say how many")
+		t.Skip("set MERIDIAN_KEYS to a key count to run this test")
 	}
 	c := largeCluster(t, cmp.Or(os.Getenv("MERIDIAN_KEYS_IN"), filepath.Join(t.TempDir(), "cluster")), keys)
 	defer c.do(t, "down")
@@ -142,7 +142,7 @@ func (c *cluster) measureRecovery(t *testing.T) {
 
 // timeToSuccess retries call until it succeeds and returns the time elapsed since start.
 func timeToSuccess(t *testing.T, start time.Time, call func() error) time.Duration {
-	kmstest.Eventually(t, "it answers", call)
+	kmstest.Eventually(t, "the request succeeds", call)
 	return time.Since(start).Round(10 * time.Millisecond)
 }
 

@@ -100,7 +100,7 @@ func (u *upgrade) awaitLevels(region string, level uint32, known ...uint32) {
 			message = append(message, n.KnownLevel)
 		}
 		if r.FeatureLevel != level || !slices.Equal(message, known) {
-			return fmt.Errorf("it has %d, its nodes know %v", r.FeatureLevel, message)
+			return fmt.Errorf("active level is %d, nodes support %v", r.FeatureLevel, message)
 		}
 		return nil
 	})
@@ -156,7 +156,7 @@ func (u *upgrade) checkReplication(from, to string) {
 	kmstest.Eventually(u.t, from+" has the new material", func() error {
 		m, err := local.Describe(key)
 		if err == nil && *m.CurrentKeyMaterialId == *before.CurrentKeyMaterialId {
-			err = errors.New("it has the old one")
+			err = errors.New("key material is unchanged")
 		}
 		return err
 	})

@@ -20,7 +20,7 @@ func TestRealPowerLoss(t *testing.T) {
 	dir := t.TempDir()
 	d := &disk{image: filepath.Join(dir, "disk.img"), at: filepath.Join(dir, "mnt")}
 	if err := d.make(); err != nil {
-		t.Skipf("no file system of its own can be mounted here: %v", err)
+		t.Skipf("cannot mount a loop device: %v", err)
 	}
 	t.Cleanup(func() { _ = d.unmount() })
 	c := newCluster(t, 1, 1)
@@ -53,7 +53,7 @@ func TestRealPowerLoss(t *testing.T) {
 			acknowledged[key] = true
 		}
 		c.do(t, "down")
-		kmstest.Eventually(t, "every process has let go of its files", d.unmount) // a killed process may take a moment to exit
+		kmstest.Eventually(t, "the file system is unmounted", d.unmount) // a killed process may take a moment to exit
 		ok(t, os.Rename(d.image+".cut", d.image))
 		ok(t, d.mount())
 	}

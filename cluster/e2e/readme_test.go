@@ -49,7 +49,7 @@ func TestREADME(t *testing.T) {
 	for _, want := range []string{"hello\n", "in force: partition", "\"Creating\"\n", "\u2260", "healed", "\"Enabled\"\n", "ReplicaCreated"} {
 		_, after, found := strings.Cut(rest, want)
 		if !found {
-			t.Fatalf("no %q, or not in its place:\n%s", want, out)
+			t.Fatalf("%q is missing or out of order:\n%s", want, out)
 		}
 		rest = after
 	}

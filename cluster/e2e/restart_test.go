@@ -30,7 +30,7 @@ func TestRestart(t *testing.T) {
 	c.do(t, "down")
 	for _, r := range regions() {
 		if _, err := c.client(r).Describe(key); err == nil {
-			t.Errorf("%s answers after down", r)
+			t.Errorf("%s still responds after meridian down", r)
 		}
 	}
 	if files, found, err := canary.Search(c.data); err != nil || len(found) > 0 || files < 50 {

@@ -18,7 +18,7 @@ import (
 // commands marked "# fails:" must fail, with the error code given there.
 func TestLessonsTyped(t *testing.T) {
 	if _, err := exec.LookPath("aws"); err != nil || os.Getenv("MERIDIAN_LESSONS") == "" {
-		t.Skip("`make lessons` runs it, with the AWS CLI")
+		t.Skip("needs the AWS CLI; run `make lessons`")
 	}
 	c, workDir := start(t, regions(), nodes), t.TempDir()
 	ok(t, os.WriteFile(filepath.Join(workDir, "meridian"), []byte("#!/bin/sh\n[ \"$1\" = up ] || exec "+program+" --data "+c.data+` "$@"`+"\n"), 0o700))
@@ -39,7 +39,7 @@ func TestLessonsTyped(t *testing.T) {
 		_ = run.Run() // the script's last command may be an expected failure
 		wantCodes := codes(`# fails: (\w+)`, strings.ReplaceAll(script, "no node answers", "KMSInternalException"))
 		if got := codes(`An error occurred \((\w+)\)`, output.String()); ctx.Err() != nil || !slices.Equal(got, wantCodes) || strings.Count(output.String(), "failed: ") != len(wantCodes) {
-			t.Errorf("%s: %q are to fail, and it says (%v):\n%s\nIt is:\n%s", name, wantCodes, ctx.Err(), &output, script)
+			t.Errorf("%s: want failures %q (context error: %v); stderr:\n%s\nscript:\n%s", name, wantCodes, ctx.Err(), &output, script)
 		}
 		cancel()
 	}

@@ -119,7 +119,7 @@ func TestSeedFileAndRecipient(t *testing.T) {
 	d, err = local.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: aws.String(seededMAC)})
 	ok(t, err)
 	if d.KeyMetadata.KeyState != types.KeyStatePendingDeletion {
-		t.Errorf("the second run made a key %s that was to be deleted", d.KeyMetadata.KeyState)
+		t.Errorf("reseeding changed a key pending deletion to %s", d.KeyMetadata.KeyState)
 	}
 
 	taken := filepath.Join(t.TempDir(), "taken.yaml")

@@ -62,11 +62,11 @@ func serveAt(t *testing.T, port int, args ...string) *server {
 			return s
 		}
 		if strings.Contains(lines.Text(), "level=INFO") && !slices.Contains(args, "--data") {
-			t.Errorf("serve talks of itself: %s", lines.Text())
+			t.Errorf("serve logged at INFO level by default: %s", lines.Text())
 		}
 		fmt.Fprintln(&all, lines.Text())
 	}
-	t.Fatalf("serve ended, and said:\n%s", &all)
+	t.Fatalf("serve exited before it was ready:\n%s", &all)
 	return nil
 }
 
@@ -85,7 +85,7 @@ func (s *server) reset(t *testing.T, parameters string, status int) {
 	ok(t, err)
 	resp.Body.Close()
 	if resp.StatusCode != status {
-		t.Fatalf("reset%s answers %s, want %d", parameters, resp.Status, status)
+		t.Fatalf("reset%s returned %s, want %d", parameters, resp.Status, status)
 	}
 }
 
@@ -137,10 +137,10 @@ func TestServe(t *testing.T) {
 	ok(t, err)
 	ok(t, s.process.Process.Signal(syscall.SIGTERM))
 	if err := s.process.Wait(); err != nil {
-		t.Errorf("told to end, it ends with %v", err)
+		t.Errorf("exit status after SIGTERM: %v", err)
 	}
 	if _, err := os.Stat(door.Folder); door.Folder == "" || !os.IsNotExist(err) {
-		t.Errorf("the folder %q of a cluster in memory: %v, want it gone", door.Folder, err)
+		t.Errorf("temporary directory %q was not removed: %v", door.Folder, err)
 	}
 }
 
@@ -164,7 +164,7 @@ func TestServeIsDeterministic(t *testing.T) {
 	}
 	first := record()
 	if !strings.HasPrefix(first, "2026-01-31 00:00:00 ") {
-		t.Errorf("the clock does not stand where it should: %s", first)
+		t.Errorf("creation date does not match the fixed clock: %s", first)
 	}
 	s.do(t, "clock", "advance", "1h")
 	if moved := record(); !strings.HasPrefix(moved, "2026-01-31 01:00:00 ") {
@@ -199,7 +199,7 @@ func TestServePersistsData(t *testing.T) {
 	s.data = data
 	s.do(t, "down")
 	if err := s.process.Wait(); err != nil {
-		t.Errorf("down ends it with %v", err)
+		t.Errorf("exit status after meridian down: %v", err)
 	}
 
 	s.do(t, "up", "--detach")
@@ -277,7 +277,7 @@ func TestDropIn(t *testing.T) {
 	ok(t, err)
 	resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		t.Errorf("health answers %s", resp.Status)
+		t.Errorf("health endpoint returned %s", resp.Status)
 	}
 }
 
@@ -303,6 +303,6 @@ func TestAttackPublicTestCredentials(t *testing.T) {
 	t.Parallel()
 	out, err := exec.CommandContext(t.Context(), program, "serve", "--listen", "0.0.0.0:0").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "--public-credentials") {
-		t.Errorf("serve ends with %v and says %s", err, out)
+		t.Errorf("serve exited with %v and output %s", err, out)
 	}
 }

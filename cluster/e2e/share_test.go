@@ -48,7 +48,7 @@ func TestShare(t *testing.T) {
 		t.Errorf("the other account finds %s, want %s", got, want)
 	}
 	if out := c.do(t, "share", key, "--end"); out != "" {
-		t.Errorf("after the end there is still shared: %s", out)
+		t.Errorf("shares remain after --end: %s", out)
 	}
 	kmstest.Refused(t, encrypt(), "AccessDeniedException")
 	if got := found(); got != "[]" {

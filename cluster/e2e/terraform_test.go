@@ -35,7 +35,7 @@ func terraformPlugins(t *testing.T) string {
 	t.Helper()
 	plugins := os.Getenv("MERIDIAN_TERRAFORM_PLUGINS")
 	if plugins == "" {
-		t.Skip("MERIDIAN_TERRAFORM_PLUGINS does not name a folder with the provider hashicorp/aws")
+		t.Skip("set MERIDIAN_TERRAFORM_PLUGINS to a provider mirror containing hashicorp/aws")
 	}
 	return plugins
 }

@@ -219,7 +219,7 @@ const (
 func (c *Cluster) parseResetQuery(q url.Values) (layout.Fixed, error) {
 	for name := range q {
 		if name != FixedClock && name != FixedIDs {
-			return layout.Fixed{}, fmt.Errorf("a reset has the parameters %s and %s, and no %.40q", FixedClock, FixedIDs, name)
+			return layout.Fixed{}, fmt.Errorf("reset accepts only the parameters %s and %s, got %.40q", FixedClock, FixedIDs, name)
 		}
 	}
 	f, err := cluster.ParseFixed(q.Get(FixedClock), q.Get(FixedIDs))
@@ -234,7 +234,7 @@ func (c *Cluster) parseResetQuery(q url.Values) (layout.Fixed, error) {
 
 func (c *Cluster) serveReset(w http.ResponseWriter, r *http.Request) {
 	if c.options.Folder != "" {
-		http.Error(w, "Nothing was reset: this cluster is kept in "+c.options.Folder+". Only a cluster in memory can be reset.", http.StatusConflict)
+		http.Error(w, "Nothing was reset: this cluster stores its data in "+c.options.Folder+". Only a cluster started without --data can be reset.", http.StatusConflict)
 		return
 	}
 	fixed, err := c.parseResetQuery(r.URL.Query())
@@ -245,7 +245,7 @@ func (c *Cluster) serveReset(w http.ResponseWriter, r *http.Request) {
 	// An interrupted reset would leave the cluster unusable, so ignore client disconnects.
 	if err := c.Reset(context.WithoutCancel(r.Context()), fixed); err != nil {
 		c.fail(fmt.Errorf("reset: %w", err))
-		http.Error(w, "The reset failed, and the cluster ends: "+err.Error(), http.StatusInternalServerError)
+		http.Error(w, "The reset failed and the cluster is shutting down: "+err.Error(), http.StatusInternalServerError)
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
@@ -303,7 +303,7 @@ func (c *Cluster) startComponent(name string, role process.Role, run func(contex
 			return
 		}
 		if err == nil {
-			err = errors.New("it was told to end")
+			err = errors.New("stopped by a shutdown request")
 		}
 		if c.options.Ended != nil && name != frontDoor {
 			err = c.removeComponent(name, p, func() error { return c.options.Ended(name, err) })

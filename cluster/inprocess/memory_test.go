@@ -43,6 +43,6 @@ func TestSweep(t *testing.T) {
 		names = append(names, e.Name())
 	}
 	if want := []string{"meridian-chaos-1", "meridian-clone", prefix + "clone", prefix + "new", prefix + "used"}; !slices.Equal(names, want) {
-		t.Errorf("there are %q, want %q", names, want)
+		t.Errorf("directories after sweep = %q, want %q", names, want)
 	}
 }

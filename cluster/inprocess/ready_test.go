@@ -15,7 +15,7 @@ func TestStartupWaitIsShort(t *testing.T) {
 		start := time.Now()
 		bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Nodes: 1, Fleeting: true}})
 		if waited := time.Since(start); waited > 100*time.Millisecond {
-			t.Errorf("a new cluster waited for %v until it was ready", waited)
+			t.Errorf("startup waited %v, want at most 100ms", waited)
 		}
 	})
 }

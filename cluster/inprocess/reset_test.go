@@ -35,11 +35,11 @@ func TestResetClearsState(t *testing.T) {
 
 			kmstest.OK(t, c.Reset(ctx, layout.Fixed{}))
 			if keys := us.Keys(); len(keys) > 0 {
-				t.Errorf("after a reset there are keys: %v", keys)
+				t.Errorf("keys remain after reset: %v", keys)
 			}
 			made, err := us.Describe(us.Make(false))
 			if kmstest.OK(t, err); time.Since(*made.CreationDate).Abs() > time.Minute {
-				t.Errorf("after a reset it is %v", made.CreationDate)
+				t.Errorf("clock was not reset: new key has creation date %v", made.CreationDate)
 			}
 		}
 		c.Sound()

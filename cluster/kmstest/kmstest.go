@@ -172,7 +172,7 @@ func runNode(ctx context.Context, dir layout.Dir, name string, on node.Machine, 
 	case <-ctx.Done():
 		return nil
 	case err := <-failed:
-		log.Error("the node stops", "node", name, "err", err)
+		log.Error("node stopped on a fatal error", "node", name, "err", err)
 		return err
 	}
 }

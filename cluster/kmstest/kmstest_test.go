@@ -29,7 +29,7 @@ func TestStartTwice(t *testing.T) {
 	for _, a := range addresses {
 		if conn, err := net.Dial("tcp", a); err == nil {
 			conn.Close()
-			t.Errorf("after its test, %s still answers", a)
+			t.Errorf("%s still accepts connections after its test ended", a)
 		}
 	}
 }
@@ -45,7 +45,7 @@ func TestReset(t *testing.T) {
 	service.Reset()
 	user.Seal(seeded, "a book")
 	if keys := user.Keys(); len(keys) != 1 {
-		t.Errorf("after a reset there are %v", keys)
+		t.Errorf("keys after Reset = %v, want only the seeded key", keys)
 	}
 }
 

@@ -85,7 +85,7 @@ func (u User) Await(key string, want types.KeyState) (m *types.KeyMetadata) {
 	u.T.Helper()
 	Eventually(u.T, fmt.Sprintf("%s in %s is %s", key, u.Options().Region, want), func() (err error) {
 		if m, err = u.Describe(key); err == nil && m.KeyState != want {
-			err = fmt.Errorf("it is %s", m.KeyState)
+			err = fmt.Errorf("key state is %s", m.KeyState)
 		}
 		return err
 	})
@@ -99,7 +99,7 @@ func (u User) Replicate(key string, to User) {
 	out, err := u.ReplicateKey(u.T.Context(), &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: aws.String(to.Options().Region)})
 	OK(u.T, err)
 	if s := out.ReplicaKeyMetadata.KeyState; s != types.KeyStateCreating {
-		u.T.Errorf("ReplicateKey answers %s, want Creating", s)
+		u.T.Errorf("ReplicateKey returned key state %s, want Creating", s)
 	}
 	to.Await(key, types.KeyStateEnabled)
 }
@@ -109,7 +109,7 @@ func (u User) Replicate(key string, to User) {
 func (u User) Promote(key string, to User) {
 	u.T.Helper()
 	region := to.Options().Region
-	Eventually(u.T, u.Options().Region+" gives its role away", func() error { // retry until the primary learns that the replica is enabled
+	Eventually(u.T, u.Options().Region+" accepts UpdatePrimaryRegion", func() error { // retry until the primary learns that the replica is enabled
 		_, err := u.UpdatePrimaryRegion(u.T.Context(), &kms.UpdatePrimaryRegionInput{KeyId: &key, PrimaryRegion: &region})
 		return err
 	})
@@ -120,7 +120,7 @@ func (u User) Promote(key string, to User) {
 				return err
 			}
 			if m.KeyState != types.KeyStateEnabled || *m.MultiRegionConfiguration.PrimaryKey.Region != region {
-				return fmt.Errorf("%s says that it is in %s, in the state %s", member.Options().Region, *m.MultiRegionConfiguration.PrimaryKey.Region, m.KeyState)
+				return fmt.Errorf("%s reports primary Region %s and key state %s", member.Options().Region, *m.MultiRegionConfiguration.PrimaryKey.Region, m.KeyState)
 			}
 		}
 		return nil
@@ -143,7 +143,7 @@ func (u User) Opens(blob []byte, text string) {
 		u.T.Fatalf("decrypt in %s: %v", u.Options().Region, err)
 	}
 	if string(out.Plaintext) != text {
-		u.T.Errorf("%s decrypts %q, want %q", u.Options().Region, out.Plaintext, text)
+		u.T.Errorf("Decrypt in %s returned %q, want %q", u.Options().Region, out.Plaintext, text)
 	}
 }
 
@@ -175,7 +175,7 @@ func Code(err error) string {
 func Refused(t testing.TB, err error, codes ...string) {
 	t.Helper()
 	if got := Code(err); !slices.Contains(codes, got) {
-		t.Errorf("answered %q (%v), want %q", got, err, codes)
+		t.Errorf("got error code %q (%v), want one of %q", got, err, codes)
 	}
 }
 
@@ -202,7 +202,7 @@ func Eventually(t testing.TB, what string, condition func() error) {
 			return
 		}
 		if time.Since(start) > waitTimeout {
-			t.Fatalf("waited in vain until %s: %v", what, err)
+			t.Fatalf("timed out waiting until %s: %v", what, err)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func Write(u User, n int) *Writers {
 				description := Unique("written")
 				id, err := u.write(description)
 				if err != nil {
-					u.T.Errorf("a call fails in spite of all repeats: %v", err)
+					u.T.Errorf("request failed after all retries: %v", err)
 					return
 				}
 				w.mu.Lock()
@@ -65,7 +65,7 @@ func (u User) write(description string) (id string, err error) {
 	}
 	opened, err := u.Decrypt(u.T.Context(), &kms.DecryptInput{CiphertextBlob: sealed.CiphertextBlob})
 	if err == nil && string(opened.Plaintext) != description {
-		err = fmt.Errorf("%q became %q", description, opened.Plaintext)
+		err = fmt.Errorf("encrypted %q but decrypted %q", description, opened.Plaintext)
 	}
 	return id, err
 }
@@ -80,9 +80,9 @@ func (w *Writers) count() int {
 func (w *Writers) More(n int) {
 	w.user.T.Helper()
 	from := w.count()
-	Eventually(w.user.T, "writes go on", func() error {
+	Eventually(w.user.T, "the writers create more keys", func() error {
 		if more := w.count() - from; more < n {
-			return fmt.Errorf("%d more keys of %d", more, n)
+			return fmt.Errorf("created %d of %d keys", more, n)
 		}
 		return nil
 	})
@@ -102,8 +102,8 @@ func (w *Writers) Check() {
 	}
 	for id, description := range w.created {
 		if got := ids[description]; len(got) != 1 || got[0] != id {
-			u.T.Errorf("key %s was acknowledged, and there are %q", id, got)
+			u.T.Errorf("acknowledged key %s must exist exactly once; keys with its description: %q", id, got)
 		}
 	}
-	u.T.Logf("%d keys acknowledged, looked for among %d", len(w.created), len(existing))
+	u.T.Logf("checked %d acknowledged keys against %d stored keys", len(w.created), len(existing))
 }

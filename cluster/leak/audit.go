@@ -26,7 +26,7 @@ func (c Canary) Audit(ctx context.Context, target *cluster.Cluster) clients.Verd
 			}
 			remove, err := target.Client().Copy(after, n.Name)
 			if err != nil {
-				v.Undecided = fmt.Sprintf("the files of node %s on its machine: %v", n.Name, err)
+				v.Undecided = fmt.Sprintf("cannot copy the files of remote node %s: %v", n.Name, err)
 				continue
 			}
 			defer remove()
@@ -38,7 +38,7 @@ func (c Canary) Audit(ctx context.Context, target *cluster.Cluster) clients.Verd
 	}
 	found = append(found, c.scanEndpoints(after, target)...)
 	if len(found) > 0 {
-		v.Violation = "a secret is in " + strings.Join(found, ", ")
+		v.Violation = "secret leaked in " + strings.Join(found, ", ")
 	}
 	return v
 }

@@ -70,7 +70,7 @@ func (c Canary) Sow(ctx context.Context, to *client.Client) error {
 		_, err = keys.Plant(ctx, to)
 	}
 	if err != nil {
-		return fmt.Errorf("sow secrets: %w", err)
+		return fmt.Errorf("seed canary secrets: %w", err)
 	}
 	for _, key := range []string{shared, imported} {
 		var sealed kmsapi.EncryptResponse
@@ -79,7 +79,7 @@ func (c Canary) Sow(ctx context.Context, to *client.Client) error {
 			err = to.Call(ctx, regions[0], seed.DefaultAccount, "Decrypt", &kmsapi.DecryptRequest{CiphertextBlob: sealed.CiphertextBlob}, nil)
 		}
 		if err != nil {
-			return fmt.Errorf("sow secrets: %w", err)
+			return fmt.Errorf("seed canary secrets: %w", err)
 		}
 	}
 	return nil

@@ -23,10 +23,10 @@ func TestSearchFindsInjectedLeaks(t *testing.T) {
 		return slices.Concat(make([]byte, at), secret, make([]byte, 100))
 	}
 	injected := map[string][]byte{
-		"as it is": secret, "hexadecimal": []byte(hex.EncodeToString(secret)), "HEXADECIMAL": bytes.ToUpper([]byte(hex.EncodeToString(secret))),
+		"raw": secret, "hexadecimal": []byte(hex.EncodeToString(secret)), "HEXADECIMAL": bytes.ToUpper([]byte(hex.EncodeToString(secret))),
 		"JSON": quoted, "base64, one byte later": []byte(base64.URLEncoding.EncodeToString(append([]byte{'x'}, secret...))),
 		"base64, two bytes later": []byte(base64.StdEncoding.EncodeToString(append([]byte("xy"), secret...))),
-		"before a border":         long(1<<20 - 40), "on a border": long(1<<20 - 8), "behind a border": long(1 << 20),
+		"before a chunk boundary": long(1<<20 - 40), "across a chunk boundary": long(1<<20 - 8), "after a chunk boundary": long(1 << 20),
 	}
 	dir := t.TempDir()
 	var want []string
@@ -44,6 +44,6 @@ func TestSearchFindsInjectedLeaks(t *testing.T) {
 	files, found, err := canary.Search(dir)
 	slices.Sort(want)
 	if err != nil || files != len(injected)+1 || !slices.Equal(found, want) {
-		t.Errorf("of %d files %q hold the secret: %v\nwant %q", files, found, err, want)
+		t.Errorf("Search = %d files, %q, %v\nwant %q", files, found, err, want)
 	}
 }

@@ -53,7 +53,7 @@ type Keeper interface {
 func ThisProgram() (Program, error) {
 	path, err := os.Executable()
 	if err != nil {
-		return Program{}, fmt.Errorf("find this program: %w", err)
+		return Program{}, fmt.Errorf("locate the running executable: %w", err)
 	}
 	return Program{Path: path, Name: os.Args[0]}, nil
 }
@@ -358,7 +358,7 @@ func (r Role) Share() error { return r.claim(string(r.dir)) }
 
 func (r Role) claim(shared string) error {
 	if p, ok := r.Find(); ok && p.PID != os.Getpid() {
-		return fmt.Errorf("%s is at work already, as process %d", strings.Join(r.args, " "), p.PID)
+		return fmt.Errorf("%s is already running as process %d", strings.Join(r.args, " "), p.PID)
 	}
 	return r.writePIDFile(os.Getpid(), shared)
 }
@@ -463,7 +463,7 @@ func HeldPort() (net.Listener, error) {
 	defer port.Close()
 	l, err := net.FileListener(port)
 	if err != nil {
-		return nil, fmt.Errorf("only a node starts this: %w", err)
+		return nil, fmt.Errorf("no inherited listener (this command is only for use by a node): %w", err)
 	}
 	return l, nil
 }

@@ -34,18 +34,18 @@ func TestRoleMatchesCommandLine(t *testing.T) {
 	}{
 		{"as it is started", node, []string{"meridian", "node", "--name", "us-east-1/1", "--data", dir}, "/", true},
 		{"with equal signs", node, []string{"meridian", "node", "--name=us-east-1/1", "--data=" + dir}, "/", true},
-		{"over a link", node, []string{"meridian", "node", "--name", "us-east-1/1", "--data", link}, "/", true},
-		{"from its folder", node, []string{"meridian", "node", "--name", "us-east-1/1", "--data", "."}, dir, true},
-		{"another folder", node, []string{"meridian", "node", "--name", "us-east-1/1", "--data", other}, "/", false},
+		{"through a symlink", node, []string{"meridian", "node", "--name", "us-east-1/1", "--data", link}, "/", true},
+		{"relative data directory", node, []string{"meridian", "node", "--name", "us-east-1/1", "--data", "."}, dir, true},
+		{"different data directory", node, []string{"meridian", "node", "--name", "us-east-1/1", "--data", other}, "/", false},
 		{"another node", node, []string{"meridian", "node", "--name", "us-east-1/2", "--data", dir}, "/", false},
 		{"another role", node, []string{"meridian", "front", "--data", dir}, "/", false},
 		{"another program", node, []string{"sleep", "60"}, "/", false},
-		{"the folder at the end of the line", node, []string{"meridian", "node", "--data"}, "/", false},
+		{"--data without a value", node, []string{"meridian", "node", "--data"}, "/", false},
 		{"just started", node, nil, "/", true},
 		{"front door", Front(layout.Dir(dir)), []string{"meridian", "front", "--data", dir}, "/", true},
-		{"supervisor behind", Supervisor(layout.Dir(dir)), []string{"meridian", "supervise", "--data", dir}, "/", true},
-		{"supervisor before", Supervisor(layout.Dir(dir)), []string{"meridian", "up", "--data", dir}, "/", true},
-		{"the folder by default", Supervisor(layout.Dir(filepath.Join(other, DefaultFolder))), []string{"meridian", "up"}, other, true},
+		{"background supervisor", Supervisor(layout.Dir(dir)), []string{"meridian", "supervise", "--data", dir}, "/", true},
+		{"foreground supervisor", Supervisor(layout.Dir(dir)), []string{"meridian", "up", "--data", dir}, "/", true},
+		{"default data directory", Supervisor(layout.Dir(filepath.Join(other, DefaultFolder))), []string{"meridian", "up"}, other, true},
 	} {
 		if got := tc.role.matches(Sighting{Args: tc.args, Dir: tc.cwd}); got != tc.fits {
 			t.Errorf("%s: %v", tc.name, got)
@@ -61,7 +61,7 @@ func TestExitBeforePIDFile(t *testing.T) {
 	}
 	pid := short.Process.Pid
 	if !Poll(10*time.Second, func() bool { _, alive := Look(pid); return !alive }) {
-		t.Fatal("it does not end")
+		t.Fatal("process did not exit")
 	}
 	d := layout.Dir(t.TempDir())
 	r := Node(d, "us-east-1/1")
@@ -69,14 +69,14 @@ func TestExitBeforePIDFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !r.Ended() {
-		t.Errorf("it lives: %v, it had the role: %v", r.Lives(), r.Holder() != 0)
+		t.Errorf("Ended() = false, want true (alive: %v, has pid file: %v)", r.Lives(), r.Holder() != 0)
 	}
 	_ = short.Wait()
 	if err := r.Share(); err != nil || r.Ended() {
-		t.Errorf("another process that lives took the role, and counts as ended: %v", err)
+		t.Errorf("role counts as ended after a live process claimed it: %v", err)
 	}
 	if err := r.Release(); err != nil || r.Ended() {
-		t.Errorf("the role is free, and counts as ended: %v", err)
+		t.Errorf("role counts as ended after Release: %v", err)
 	}
 }
 
@@ -88,7 +88,7 @@ func TestSharedRoleIgnoresCopiedDir(t *testing.T) {
 		t.Fatal(err)
 	}
 	if p, alive := r.Find(); !alive || !p.Shared || p.PID != os.Getpid() {
-		t.Errorf("it lives: %v, as %+v", alive, p)
+		t.Errorf("Find: alive = %v, process = %+v; want this process, shared", alive, p)
 	}
 	text, err := os.ReadFile(d.SupervisorFile())
 	if err == nil {
@@ -98,7 +98,7 @@ func TestSharedRoleIgnoresCopiedDir(t *testing.T) {
 		t.Fatal(err)
 	}
 	if Supervisor(copied).Lives() {
-		t.Error("a copied folder has a process")
+		t.Error("a copy of the data directory has a live supervisor")
 	}
 }
 
@@ -113,12 +113,12 @@ func TestWatchDirDetectsRemoval(t *testing.T) {
 		wantCause string // expected cause; empty if the context stays active
 	}{
 		{"a node's", func(d layout.Dir) Role { return Node(d, name) }, func(d layout.Dir) error { return os.RemoveAll(string(d.Node(name))) }, "us-east-1/1 was removed while the node ran"},
-		{"a node's, and a new one is there", func(d layout.Dir) Role { return Node(d, name) }, func(d layout.Dir) error {
+		{"node replaced", func(d layout.Dir) Role { return Node(d, name) }, func(d layout.Dir) error {
 			return layout.WriteNode(d.Node(name), layout.NodeFile{Format: layout.Format, ID: "another"})
 		}, "us-east-1/1 was removed while the node ran"},
-		{"the cluster's, under a node", func(d layout.Dir) Role { return Node(d, name) }, func(d layout.Dir) error { return os.RemoveAll(string(d)) }, "was removed while the cluster ran"},
-		{"the cluster's, under the supervisor", Supervisor, func(d layout.Dir) error { return os.RemoveAll(string(d)) }, "was removed while the cluster ran"},
-		{"a node's, under the front door", Front, func(d layout.Dir) error { return os.RemoveAll(string(d.Node(name))) }, ""},
+		{"cluster directory, watched by a node", func(d layout.Dir) Role { return Node(d, name) }, func(d layout.Dir) error { return os.RemoveAll(string(d)) }, "was removed while the cluster ran"},
+		{"cluster directory, watched by the supervisor", Supervisor, func(d layout.Dir) error { return os.RemoveAll(string(d)) }, "was removed while the cluster ran"},
+		{"node directory, watched by the front door", Front, func(d layout.Dir) error { return os.RemoveAll(string(d.Node(name))) }, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := layout.Dir(t.TempDir())
@@ -132,14 +132,14 @@ func TestWatchDirDetectsRemoval(t *testing.T) {
 			defer cancel()
 			time.Sleep(time.Hour + watchInterval/2) // wake up between two checks of the watcher
 			if ctx.Err() != nil {
-				t.Errorf("%s: it ended though all was there: %v", tt.what, context.Cause(ctx))
+				t.Errorf("%s: context canceled before the directory was removed: %v", tt.what, context.Cause(ctx))
 			}
 			if err := tt.remove(d); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(2 * watchInterval)
 			if got := fmt.Sprint(Removed(ctx)); (ctx.Err() != nil) != (tt.wantCause != "") || !strings.Contains(got, tt.wantCause) {
-				t.Errorf("%s: %v, it says %s", tt.what, ctx.Err(), got)
+				t.Errorf("%s: ctx.Err() = %v, Removed() = %s", tt.what, ctx.Err(), got)
 			}
 		})
 	}
@@ -159,13 +159,13 @@ func TestLogRotation(t *testing.T) {
 		}
 		_, err := os.Stat(r.log + ".old")
 		if trimmed := err == nil; trimmed != (size > maxLogBytes) {
-			t.Errorf("a log of %d bytes was cut: %v", size, trimmed)
+			t.Errorf("log of %d bytes: rotated = %v", size, trimmed)
 		}
 	}
 	if _, err := f.WriteString("on"); err != nil {
 		t.Fatal(err)
 	}
 	if text, err := os.ReadFile(r.log); err != nil || string(text) != "on" {
-		t.Errorf("the log goes on with %.10q, %v", text, err)
+		t.Errorf("log after rotation = %.10q, %v", text, err)
 	}
 }

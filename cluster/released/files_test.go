@@ -119,7 +119,7 @@ func TestReleasedHistoriesPassCheckers(t *testing.T) {
 		h, err := history.Read(bytes.NewReader(text))
 		kmstest.OK(t, err)
 		if len(h.Entries) < 20 {
-			t.Errorf("%d calls", len(h.Entries))
+			t.Errorf("history has %d requests, want at least 20", len(h.Entries))
 		}
 		for _, v := range clients.All(h, clients.Options{}) {
 			if v.Violation != "" || v.Undecided != "" {
@@ -149,7 +149,7 @@ func TestUpgradeWarning(t *testing.T) {
 			return
 		}
 		if !strings.Contains(warning, fmt.Sprintf("from %d to %d", level, keyengine.FeatureLevel)) || !strings.Contains(warning, "copy "+dir) {
-			t.Errorf("it says %q", warning)
+			t.Errorf("unexpected upgrade warning %q", warning)
 		}
 	})
 }

@@ -35,7 +35,7 @@ type recorder struct {
 func TestKeep(t *testing.T) {
 	program, version := os.Getenv("MERIDIAN_BEFORE"), os.Getenv("MERIDIAN_RELEASE")
 	if program == "" || version == "" {
-		t.Skip("MERIDIAN_BEFORE and MERIDIAN_RELEASE name no released program")
+		t.Skip("set MERIDIAN_BEFORE and MERIDIAN_RELEASE, or run `make released`")
 	}
 	to, err := filepath.Abs(filepath.Join("testdata", version))
 	kmstest.OK(t, err)

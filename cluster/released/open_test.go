@@ -29,7 +29,7 @@ func forEachRelease(t *testing.T, test func(t *testing.T, releaseDir string)) {
 	dirs, err := filepath.Glob("testdata/*")
 	kmstest.OK(t, err)
 	if len(dirs) < 2 {
-		t.Fatalf("released versions: %q", dirs)
+		t.Fatalf("found releases %q, want at least 2", dirs)
 	}
 	for _, releaseDir := range dirs {
 		t.Run(filepath.Base(releaseDir), func(t *testing.T) { test(t, releaseDir) })
@@ -79,14 +79,14 @@ func checkCluster(t *testing.T, releaseDir, dir string) {
 			kmstest.OK(t, err)
 			sent++
 			if now.Error != old.Error && changedErrors[old.Operation+" "+old.Error] == "" {
-				t.Errorf("%s %v in %s: %q, and was %q", old.Operation, old.Input, old.Region, now.Error, old.Error)
+				t.Errorf("%s %v in %s: error code %q, but the release returned %q", old.Operation, old.Input, old.Region, now.Error, old.Error)
 			}
 			for _, difference := range regressions(old.Output, now.Output, old.Operation) {
 				t.Errorf("%v in %s: %s", old.Input, old.Region, difference)
 			}
 		}
 		if sent < 50 {
-			t.Errorf("%d questions", sent)
+			t.Errorf("replayed %d requests, want at least 50", sent)
 		}
 		compareEvents(t, c, events)
 		c.Sound()

@@ -20,7 +20,7 @@ import (
 func TestDeletedKeys(t *testing.T) {
 	image := os.Getenv("MERIDIAN_IMAGE")
 	if image == "" {
-		t.Skip("MERIDIAN_IMAGE does not say which image: `make image` and `docker load` make meridian:latest")
+		t.Skip("set MERIDIAN_IMAGE to run this test; `make image` and `docker load` create meridian:latest")
 	}
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	server, err := meridian.Run(t.Context(), image, meridian.WithFixedClock(start), meridian.WithFixedIDs("deleted keys"))

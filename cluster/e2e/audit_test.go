@@ -13,6 +13,7 @@ import (
 // TestAttackAuditLogTampering changes one byte in a node's audit log. `meridian verify` must
 // report the record, and the cluster must still start.
 func TestAttackAuditLogTampering(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := start(t, []string{east, west}, 1)
 	for range 3 {

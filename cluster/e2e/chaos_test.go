@@ -12,6 +12,7 @@ import (
 // both during the run and on the recorded history. Package chaos has the long runs, but those use
 // virtual time and cannot pause a process.
 func TestChaos(t *testing.T) {
+	skipIfShort(t)
 	requireDrills(t)
 	t.Parallel()
 	c := start(t, regions(), nodes)

@@ -16,6 +16,7 @@ import (
 // TestConsole uses the web console's API to partition two Regions, replicate a key across the
 // partition and heal it.
 func TestConsole(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	s := serve(t)
 	act := func(format string, args ...any) (output struct {

@@ -17,6 +17,7 @@ import (
 // running. On an error the node must exit with the storage exit code while the Region stays
 // available. No key may be lost after the node is restarted or replaced.
 func TestDiskFails(t *testing.T) {
+	skipIfShort(t)
 	if _, err := exec.LookPath("strace"); err != nil {
 		t.Skip("strace is not installed")
 	}
@@ -27,7 +28,9 @@ func TestDiskFails(t *testing.T) {
 		{"a full disk", "pwrite64", ":error=ENOSPC", "replace"},
 		{"lying syncs", "fsync,fdatasync", ":retval=0", "start"},
 	} {
+		var skipped bool
 		passed := t.Run(f.what, func(t *testing.T) {
+			defer func() { skipped = t.Skipped() }()
 			victim := c.leader(t, east)
 			was, before := c.nodeOf(t, victim), c.retryingClient(east).Make(false)
 			detach := injectSyscallFault(t, was.PID, f.calls, f.inject)
@@ -54,6 +57,9 @@ func TestDiskFails(t *testing.T) {
 				}
 			}
 		})
+		if skipped {
+			t.Skip("strace cannot attach to the node")
+		}
 		if !passed {
 			break // a node may be down, so later cases would fail for the wrong reason
 		}

@@ -16,6 +16,7 @@ var retryable = regexp.MustCompile(`^aws kms (describe-key|decrypt|update-primar
 // TestDrill runs the Region failover and recovery commands in docs/region-loss.md and compares
 // their output with the page. "..." in the page is a wildcard.
 func TestDrill(t *testing.T) {
+	skipIfShort(t)
 	requireDrills(t)
 	if _, err := exec.LookPath("aws"); err != nil {
 		t.Skip("the AWS CLI is not installed")

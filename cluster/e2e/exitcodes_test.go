@@ -29,6 +29,7 @@ func exitCode(t *testing.T, err error) int {
 // TestExplainAndLossExitCodes checks the output and exit codes of `meridian explain`, before and
 // after a policy denies access and with --as-of, and of `meridian loss`.
 func TestExplainAndLossExitCodes(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := serve(t)
 	client := c.retryingClient(east)

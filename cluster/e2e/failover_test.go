@@ -22,6 +22,7 @@ import (
 // acknowledged write must exist exactly once, and no retried request may fail. It logs the failover
 // times. MERIDIAN_FAILOVERS sets the number of rounds (default 1).
 func TestFailover(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := start(t, []string{east}, nodes)
 	load := kmstest.Write(c.retryingClient(east), 2)

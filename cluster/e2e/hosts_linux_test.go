@@ -30,6 +30,7 @@ import (
 // injects faults, and recovers a Region from quorum loss. The hosts start with the binary
 // MERIDIAN_BEFORE if that is set.
 func TestNineMachines(t *testing.T) {
+	skipIfShort(t)
 	if os.Getenv("MERIDIAN_HOSTS") == "" {
 		t.Skip("needs ten network namespaces; run `make hosts`")
 	}

@@ -11,6 +11,7 @@ import (
 
 // TestBadInput sends malformed requests. Each must get a clear error, and no process may crash.
 func TestBadInput(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := start(t, []string{east, west}, nodes)
 	pids := c.pids(t)

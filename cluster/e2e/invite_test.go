@@ -25,6 +25,7 @@ import (
 // serve requests, receive identity reloads, pause, resume and restart. After its removal, peers
 // must reject its certificate.
 func TestRemoteNode(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	coordinator := startSingleNode(t)
 	name := layout.NodeName(east, 2)
@@ -77,6 +78,7 @@ func TestRemoteNode(t *testing.T) {
 // TestTwoMachines joins a node across two network namespaces, so that neither side can reach the
 // other's loopback interface.
 func TestTwoMachines(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	first, second := newMachine(t, "a"), newMachine(t, "b")
 	command(t, "ip", "link", "add", "veth0", "netns", first.name, "type", "veth", "peer", "name", "veth0", "netns", second.name)

@@ -26,6 +26,7 @@ import (
 // directly, and measures an ordinary key while the proxy hangs. MERIDIAN_STORE_TURN sets the
 // duration of each measurement; the test is skipped if it is unset.
 func TestKeyStoreSpeed(t *testing.T) {
+	skipIfShort(t)
 	duration, err := time.ParseDuration(os.Getenv("MERIDIAN_STORE_TURN"))
 	if err != nil {
 		t.Skip("MERIDIAN_STORE_TURN is not set: make stores")

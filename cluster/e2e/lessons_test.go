@@ -17,6 +17,7 @@ import (
 // TestLessonsTyped runs each lesson's closing shell script, in order, on one cluster. Exactly the
 // commands marked "# fails:" must fail, with the error code given there.
 func TestLessonsTyped(t *testing.T) {
+	skipIfShort(t)
 	if _, err := exec.LookPath("aws"); err != nil || os.Getenv("MERIDIAN_LESSONS") == "" {
 		t.Skip("needs the AWS CLI; run `make lessons`")
 	}

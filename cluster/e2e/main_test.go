@@ -26,10 +26,17 @@ func TestMain(m *testing.M) {
 	}
 	flag.Parse()
 	if testing.Short() {
-		fmt.Println("end-to-end tests are left out with -short")
-		return
+		os.Exit(m.Run()) // every test calls skipIfShort, so the binary is not needed
 	}
 	os.Exit(run(m))
+}
+
+// skipIfShort must be called first in every test, because TestMain builds no binary under -short.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("end-to-end tests do not run with -short")
+	}
 }
 
 // requireDrills skips a slow test unless it is run by `make drills`.

@@ -52,6 +52,7 @@ func scanMemory(t *testing.T, pid int, canary leak.Canary) (places []string) {
 // TestAttackMemoryAfterDeletion reads a node's memory as root after a key is deleted. Plaintexts
 // encrypted under the key must be gone, except in the buffers of open connections.
 func TestAttackMemoryAfterDeletion(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := start(t, []string{east}, 1)
 	us := c.client(east)

@@ -34,6 +34,7 @@ type upgrade struct {
 // work. After that, the old binary must fail to start. Keys must replicate both ways between
 // Regions at different feature levels.
 func TestMixedVersions(t *testing.T) {
+	skipIfShort(t)
 	requireDrills(t)
 	t.Parallel()
 	next := filepath.Join(t.TempDir(), "meridian-next")

@@ -17,6 +17,7 @@ import (
 // loop-mounted ext4 image. A copy of the image, taken while the node is paused, contains only data
 // that reached the disk. After a restart from the copy, every acknowledged key must exist.
 func TestRealPowerLoss(t *testing.T) {
+	skipIfShort(t)
 	dir := t.TempDir()
 	d := &disk{image: filepath.Join(dir, "disk.img"), at: filepath.Join(dir, "mnt")}
 	if err := d.make(); err != nil {

@@ -11,6 +11,7 @@ import (
 
 // TestREADME runs the commands in the README's first two sections verbatim and checks their output.
 func TestREADME(t *testing.T) {
+	skipIfShort(t)
 	aws, err := exec.LookPath("aws")
 	if err != nil {
 		t.Skip("the AWS CLI is not installed")

@@ -14,6 +14,7 @@ import (
 // TestRestart stops and restarts a whole cluster. All data must survive, each log must replay to
 // the stored state, and no file may contain a plaintext secret.
 func TestRestart(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := start(t, regions(), nodes)
 	us, eu := c.client(east), c.client(west)

@@ -13,6 +13,7 @@ import (
 // cluster twice. Each restored cluster backs up to the same directories as the original, which must
 // leave the first backup usable.
 func TestRestoreTwice(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	store := t.TempDir()
 	backups, rings := filepath.Join(store, "backups"), filepath.Join(store, "rings")

@@ -33,6 +33,7 @@ import (
 // MERIDIAN_REPLICAS keys to a second Region under Encrypt load. MERIDIAN_KEYS_IN names a directory
 // that keeps the cluster between runs. The test logs timings but does not assert on them.
 func TestManyKeys(t *testing.T) {
+	skipIfShort(t)
 	keys := int(setting(t, "MERIDIAN_KEYS", 0))
 	if keys == 0 {
 		t.Skip("set MERIDIAN_KEYS to a key count to run this test")

@@ -11,6 +11,7 @@ import (
 // TestScenarios runs library scenarios against real processes. MERIDIAN_SCENARIOS names one
 // scenario or "all". The default is the scenario that pauses a process, which cannot be simulated.
 func TestScenarios(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := start(t, regions(), nodes)
 	names := []string{cmp.Or(os.Getenv("MERIDIAN_SCENARIOS"), "the-primary-stands-still")}

@@ -14,6 +14,7 @@ import (
 // TestSealedNodes protects the root keys with a passphrase. A node started without it must report
 // that it is sealed, the Region must stay available, and `meridian unseal` must unseal the node.
 func TestSealedNodes(t *testing.T) {
+	skipIfShort(t)
 	requireDrills(t)
 	t.Parallel()
 	passphraseEnv := []string{rootlock.PassphraseVariable + "=correct horse battery staple"}

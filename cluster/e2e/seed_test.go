@@ -55,6 +55,7 @@ func startSeeded(t *testing.T, roots []byte) (c *cluster, up []string) {
 }
 
 func TestSeedFileAndRecipient(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	ca, enclave := attestationtest.NewAuthority(time.Now()), attestationtest.NewEnclave()
 	c, up := startSeeded(t, ca.Root())
@@ -141,6 +142,7 @@ func TestSeedFileAndRecipient(t *testing.T) {
 
 // `meridian up` must reject an invalid seed or roots file before it creates a data directory.
 func TestUpRejectsInvalidFiles(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	workDir := t.TempDir()
 	c := &cluster{data: filepath.Join(workDir, "cluster")}

@@ -92,6 +92,7 @@ func (s *server) reset(t *testing.T, parameters string, status int) {
 // TestServe checks that a single-process cluster supports replication, partitions, Region loss and
 // reset, and that it removes its temporary directory on exit.
 func TestServe(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	s := serve(t)
 	key := s.client(east).Make(true)
@@ -147,6 +148,7 @@ func TestServe(t *testing.T) {
 // With fixed IDs and a fixed clock, the same requests must get the same responses after a reset,
 // regardless of activity in other accounts.
 func TestServeIsDeterministic(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	s := serve(t, "--fixed-clock", "2026-01-31", "--fixed-ids", "orders")
 	as := func(account string) func(*kms.Options) {
@@ -185,6 +187,7 @@ func TestServeIsDeterministic(t *testing.T) {
 
 // Data written by `meridian serve --data` must survive a kill and must open with `meridian up`.
 func TestServePersistsData(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	port := clustertest.FreePort(t, len(regions()), 1)
 	data := filepath.Join(t.TempDir(), "cluster")
@@ -209,6 +212,7 @@ func TestServePersistsData(t *testing.T) {
 
 // The AWS CLI must work against `meridian serve` with only the variables from `meridian env`.
 func TestServeWithAWSCLI(t *testing.T) {
+	skipIfShort(t)
 	requireDrills(t)
 	t.Parallel()
 	if _, err := exec.LookPath("aws"); err != nil {
@@ -230,6 +234,7 @@ aws kms decrypt --region eu-west-1 --ciphertext-blob "fileb://$SEALED" --query P
 // With --drop-in, any access key must work, as must LocalStack's tags for choosing a key's ID and
 // material.
 func TestDropIn(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	s := serve(t, "--drop-in")
 	if advice := "meridian env --endpoint http://" + s.door(); !strings.Contains(s.stdout(), advice) {
@@ -284,6 +289,7 @@ func TestDropIn(t *testing.T) {
 // Without --drop-in, unknown access keys must be rejected and LocalStack's special tags must have
 // no effect.
 func TestServeIsStrict(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	s := serve(t)
 	_, err := s.client(east).As("AKIAIOSFODNN7EXAMPLE", "whatever").ListKeys(t.Context(), &kms.ListKeysInput{})
@@ -300,6 +306,7 @@ func TestServeIsStrict(t *testing.T) {
 // `meridian serve` must not accept the well-known test credentials on a non-loopback address
 // without --public-credentials.
 func TestAttackPublicTestCredentials(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	out, err := exec.CommandContext(t.Context(), program, "serve", "--listen", "0.0.0.0:0").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "--public-credentials") {

@@ -14,6 +14,7 @@ import (
 // TestShare shares a key with another account, which can list and use it until the share is
 // revoked.
 func TestShare(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := serve(t)
 	owner := c.retryingClient(east)

@@ -25,6 +25,7 @@ import (
 // which detects values that the service stores in a different form. MERIDIAN_TERRAFORM_PLUGINS
 // names a filesystem mirror containing hashicorp/aws. Run it with `make terraform`.
 func TestTerraform(t *testing.T) {
+	skipIfShort(t)
 	plugins := terraformPlugins(t)
 	for _, lag := range []string{"instant", "aws-like"} {
 		t.Run(lag, func(t *testing.T) { terraformLifecycle(t, plugins, lag) })
@@ -43,6 +44,7 @@ func terraformPlugins(t *testing.T) string {
 // TestTerraformKeyStores creates, updates and destroys each kind of custom key store with
 // testdata/terraform/keystores.tf.
 func TestTerraformKeyStores(t *testing.T) {
+	skipIfShort(t)
 	plugins := terraformPlugins(t)
 	const host, password = "terraform.example.com", "a password of kmsuser"
 	c := startWithIdentity(t, "testdata/terraform/identity.yaml", "instant")

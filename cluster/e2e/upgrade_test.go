@@ -28,6 +28,7 @@ func previousBinary() string { return os.Getenv("MERIDIAN_BEFORE") }
 // access key "test" worked before the upgrade with an identity file that does not mention it, it
 // must still work afterwards.
 func TestUpgrade(t *testing.T) {
+	skipIfShort(t)
 	if previousBinary() == "" {
 		t.Skip("set MERIDIAN_BEFORE to an earlier release's binary to run this test")
 	}
@@ -61,6 +62,7 @@ func TestUpgrade(t *testing.T) {
 // logs the replication lag after the last request and the cost per key, for the earlier release (if
 // MERIDIAN_BEFORE is set) and the current binary.
 func TestReplicasKeepUp(t *testing.T) {
+	skipIfShort(t)
 	keys := int(setting(t, "MERIDIAN_REPLICAS", 0))
 	if keys == 0 {
 		t.Skip("set MERIDIAN_REPLICAS to a key count to run this test")

@@ -1,4 +1,4 @@
-# Who applies testdata/terraform/main.tf: alice herself in us-east-1, the role builder in eu-west-1.
+# Principals that apply main.tf: the user alice in us-east-1 and the assumed role builder in eu-west-1.
 developmentKeys: false
 accounts:
   - id: "111122223333"

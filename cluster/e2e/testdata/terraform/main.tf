@@ -1,4 +1,4 @@
-# Every resource that the provider has for KMS but custom key stores, in two Regions, with no skip_* argument of the provider.
+# Every KMS resource of the AWS provider except custom key stores, in two Regions, without any skip_* provider arguments.
 terraform {
   required_providers {
     aws = { source = "hashicorp/aws" }

@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// Options say how long and how hard servers are driven. Zero values mean the usual.
+// Options sets the duration and concurrency of a benchmark. Zero values select the defaults.
 type Options struct {
-	Connections int           // at a time; each sends its next call when it has the answer
-	Rounds      int           // each server has its turn in each
-	Turn        time.Duration // of one server
-	WarmUp      time.Duration // before each turn, not measured
-	Keys        int           // that cryptography uses
+	Connections int           // concurrent connections, each with one request in flight
+	Rounds      int           // number of times that each server is measured
+	Turn        time.Duration // measurement time per server per round
+	WarmUp      time.Duration // unmeasured load before each measurement
+	Keys        int           // number of keys to spread requests over
 }
 
-func (o *Options) fill() {
-	set := func(n *int, usual int) {
+func (o *Options) setDefaults() {
+	set := func(n *int, fallback int) {
 		if *n == 0 {
-			*n = usual
+			*n = fallback
 		}
 	}
 	set(&o.Connections, 64)
@@ -33,21 +33,21 @@ func (o *Options) fill() {
 	}
 }
 
-// A Server is what is measured.
+// A Server is a KMS endpoint to benchmark.
 type Server struct {
 	Name      string
 	Addr      string // host:port
-	Region    string // that calls are signed for
-	Processes []int  // that count for processor time and memory; none: these are not known
-	AccessKey string // of the callers; "": test
-	Beside    Beside // what else the server has to do during its turns; nil: nothing
+	Region    string // Region used to sign requests
+	Processes []int  // PIDs whose CPU time and memory are measured; may be empty
+	AccessKey string // access key ID for signing; default "test"
+	Beside    Beside // optional background load during measurement
 }
 
-// A Turn is what was measured of one server in one round.
+// A Turn holds the measurements of one server in one benchmark round.
 type Turn struct {
 	Calls     int           `json:"calls"`
-	CPU       time.Duration `json:"cpu"`       // of the server for a call
-	ClientCPU time.Duration `json:"clientCpu"` // of this process for a call
+	CPU       time.Duration `json:"cpu"`       // server CPU time per request
+	ClientCPU time.Duration `json:"clientCpu"` // client CPU time per request
 	PerSecond float64       `json:"perSecond"`
 	P50       time.Duration `json:"p50"`
 	P99       time.Duration `json:"p99"`
@@ -55,51 +55,55 @@ type Turn struct {
 	Curve     []Point       `json:"curve"`
 }
 
-// A Point says that a share of the calls took no longer than a time.
+// A Point is a latency quantile: the fraction Share of requests completed within Took.
 type Point struct {
 	Share float64       `json:"share"`
 	Took  time.Duration `json:"took"`
 }
 
-// A Result is what was measured of one kind of call.
+// A Result holds the measurements of one workload on all servers.
 type Result struct {
-	Operation string  `json:"operation"` // the name of the kind
+	Operation string  `json:"operation"` // workload name (Kind.Name)
 	Scores    []Score `json:"scores"`
-	// Noisy: the first server itself was so uneven that the others' speeds and times say nothing.
+	// Noisy is true if the first server's throughput varied so much between rounds that throughput
+	// and latency comparisons are unreliable.
 	Noisy bool `json:"noisy"`
 }
 
-// Score is what all turns of a server say.
+// A Score aggregates one server's measurements over all rounds.
 type Score struct {
 	Server string `json:"server"`
 	Turns  []Turn `json:"turns"`
-	// Memory is the server's after its turns, each shared page counted once over all processes that have it; 0: unknown.
+	// Memory is the total proportional set size (PSS) of the server's processes after the last
+	// round, in bytes, or 0 if unknown.
 	Memory int64 `json:"memory"`
-	// CPU, Speed and Tail are ratios to the first server's, round by round: processor time of a call, calls per second, and p99.
+	// CPU, Speed and Tail summarize the per-round ratios to the first server of CPU time per
+	// request, throughput and p99 latency.
 	CPU   Spread `json:"cpu"`
 	Speed Spread `json:"speed"`
 	Tail  Spread `json:"tail"`
 }
 
-// A Spread is the median of some numbers, and where they lie.
+// A Spread is the median, minimum and maximum of a set of values.
 type Spread struct {
 	Median float64 `json:"median"`
 	Least  float64 `json:"least"`
 	Most   float64 `json:"most"`
 }
 
-// SpreadOf returns the spread of at least one number.
+// SpreadOf returns the median, minimum and maximum of all, which must not be empty.
 func SpreadOf(all []float64) Spread {
 	s := slices.Sorted(slices.Values(all))
 	return Spread{Median: (s[(len(s)-1)/2] + s[len(s)/2]) / 2, Least: s[0], Most: s[len(s)-1]}
 }
 
-// steady is how slow the slowest turn of the first server may be, as a share of the fastest.
-const steady = 0.75
+// noiseThreshold is the lowest ratio of the first server's worst to best throughput for which a
+// result is not flagged as noisy.
+const noiseThreshold = 0.75
 
-// Run measures one kind of call. Score i is of server i.
+// Run benchmarks one workload on each server. Result.Scores has the same order as servers.
 func Run(ctx context.Context, o Options, kind Kind, servers []Server) (Result, error) {
-	o.fill()
+	o.setDefaults()
 	none := Result{}
 	loads := make([]load, len(servers))
 	scores := make([]Score, len(servers))
@@ -113,7 +117,7 @@ func Run(ctx context.Context, o Options, kind Kind, servers []Server) (Result, e
 	}
 	for round := range o.Rounds {
 		for i := range servers {
-			turn, err := loads[(i+round)%len(servers)].drive(ctx, &o)
+			turn, err := loads[(i+round)%len(servers)].measure(ctx, &o)
 			if err != nil {
 				return none, fmt.Errorf("%s at %s: %w", kind.Name, servers[(i+round)%len(servers)].Name, err)
 			}
@@ -122,11 +126,12 @@ func Run(ctx context.Context, o Options, kind Kind, servers []Server) (Result, e
 			s.Memory = memory(servers[(i+round)%len(servers)].Processes)
 		}
 	}
-	return compared(kind.Name, scores), nil
+	return compareScores(kind.Name, scores), nil
 }
 
-// compared has the turns of all servers compared with the first one's.
-func compared(kind string, scores []Score) Result {
+// compareScores computes each server's per-round ratios to the first server and flags noisy
+// results.
+func compareScores(kind string, scores []Score) Result {
 	for i := range scores {
 		var cpu, speed, tail []float64
 		for round, turn := range scores[i].Turns {
@@ -138,5 +143,5 @@ func compared(kind string, scores []Score) Result {
 		scores[i].CPU, scores[i].Speed, scores[i].Tail = SpreadOf(cpu), SpreadOf(speed), SpreadOf(tail)
 	}
 	first := SpreadOf(each(scores[0].Turns, func(t Turn) float64 { return t.PerSecond }))
-	return Result{Operation: kind, Scores: scores, Noisy: first.Least < steady*first.Most}
+	return Result{Operation: kind, Scores: scores, Noisy: first.Least < noiseThreshold*first.Most}
 }

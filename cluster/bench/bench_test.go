@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// TestFloorIsMeasured has the floor answer every kind of call, and shows what came of it.
-func TestFloorIsMeasured(t *testing.T) {
+// TestBaselineWorkloads runs every workload against the baseline server and renders the HTML page.
+func TestBaselineWorkloads(t *testing.T) {
 	f, err := NewFloor(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func TestFloorIsMeasured(t *testing.T) {
 	for _, kind := range Kinds() {
 		o := Options{Connections: 2, Rounds: 1, Turn: 25 * time.Millisecond, WarmUp: time.Millisecond, Keys: 2}
 		r, err := Run(t.Context(), o, kind, []Server{s, s})
-		for errors.Is(err, errNoAnswer) && o.Turn < 10*time.Second { // a busy machine needs longer turns
+		for errors.Is(err, errNoResponse) && o.Turn < 10*time.Second { // a loaded machine needs longer measurements
 			o.Turn *= 2
 			r, err = Run(t.Context(), o, kind, []Server{s, s})
 		}
@@ -63,11 +63,11 @@ func TestFloorIsMeasured(t *testing.T) {
 	}
 }
 
-// TestAnswers reads answers as servers write them, one after the other.
-func TestAnswers(t *testing.T) {
+// TestReadResponse reads a mix of chunked and fixed-length responses from one connection.
+func TestReadResponse(t *testing.T) {
 	short, long := `{"Keys":[]}`, `{"Keys":["`+strings.Repeat("x", 100_000)+`"]}`
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.WriteString(w, map[string]string{"/short": short, "/long": long}[r.URL.Path]) // the long one comes in chunks
+		_, _ = io.WriteString(w, map[string]string{"/short": short, "/long": long}[r.URL.Path]) // the long response uses chunked encoding
 	}))
 	defer server.Close()
 	c, err := net.Dial("tcp", server.Listener.Addr().String())
@@ -75,13 +75,13 @@ func TestAnswers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	answers := bufio.NewReader(c)
+	responses := bufio.NewReader(c)
 	for _, path := range []string{"/long", "/short", "/long", "/long", "/short"} {
 		if _, err := fmt.Fprintf(c, "GET %s HTTP/1.1\r\nHost: x\r\n\r\n", path); err != nil {
 			t.Fatal(err)
 		}
-		if err := answer(answers); err != nil || answers.Buffered() > 0 {
-			t.Fatalf("%s: %v, and %d bytes are left", path, err, answers.Buffered())
+		if err := readResponse(responses); err != nil || responses.Buffered() > 0 {
+			t.Fatalf("%s: %v, and %d bytes are left", path, err, responses.Buffered())
 		}
 	}
 	if _, port, _ := net.SplitHostPort(server.Listener.Addr().String()); runtime.GOOS == "linux" && !slices.Equal(ProcessesAt(port), []int{os.Getpid()}) {
@@ -89,19 +89,20 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// TestNoisyTurnsGiveNoVerdict compares turns in which the first server is even, and some in which it is not.
-func TestNoisyTurnsGiveNoVerdict(t *testing.T) {
+// TestNoiseDetection checks that a result is flagged as noisy only if the first server's throughput
+// varies widely.
+func TestNoiseDetection(t *testing.T) {
 	turns := func(speeds ...float64) (s Score) {
 		for _, speed := range speeds {
 			s.Turns = append(s.Turns, Turn{Calls: 1, CPU: time.Millisecond, PerSecond: speed, P99: time.Second})
 		}
 		return s
 	}
-	quiet := compared("Encrypt", []Score{turns(1000, 900, 1000), turns(500, 90, 250)})
+	quiet := compareScores("Encrypt", []Score{turns(1000, 900, 1000), turns(500, 90, 250)})
 	if quiet.Noisy || strings.Contains(quiet.Table(), "noisy") || quiet.Scores[1].Speed != (Spread{Median: 0.25, Least: 0.1, Most: 0.5}) {
 		t.Errorf("got %+v", quiet)
 	}
-	noisy := compared("Encrypt", []Score{turns(1000, 700, 1000), turns(500, 90, 250)})
+	noisy := compareScores("Encrypt", []Score{turns(1000, 700, 1000), turns(500, 90, 250)})
 	if !noisy.Noisy || !strings.Contains(noisy.Table(), "noisy, no verdict:  itself had 700 to 1000 calls/s") {
 		t.Errorf("got %+v", noisy)
 	}

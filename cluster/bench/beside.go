@@ -9,61 +9,65 @@ import (
 	"sync/atomic"
 )
 
-// Beside is what a server has to do beside the calls that are measured, for another account. It ends with ctx. Its own calls may be refused.
+// Beside generates background load on a server from another account until ctx is done. The server
+// may reject these requests.
 type Beside func(ctx context.Context, s Server)
 
-// otherAccount is the access key of the other calls, so they never share an account with the calls that are measured.
+// otherAccount is the access key for background load, which keeps that load out of the measured
+// account.
 const otherAccount = "777788889999"
 
-// Troubles are the loads that another account can put on a server, by name. A measured call may then take at most twice as long.
+// BackgroundLoads returns the noisy-neighbor workloads by name. The target is that none more than
+// doubles the latency of the measured requests.
 func Troubles() map[string]Beside {
 	return map[string]Beside{
 		"flood": flood,
-		"policies": many(16, func(ctx context.Context, s Server) error {
+		"policies": concurrently(16, func(ctx context.Context, s Server) error {
 			id, err := createKey(ctx, s, "{}")
 			if err != nil {
 				return err
 			}
 			return call(ctx, s, "PutKeyPolicy", bigPolicy(id), &struct{}{})
 		}),
-		"rsa": many(16, func(ctx context.Context, s Server) error {
+		"rsa": concurrently(16, func(ctx context.Context, s Server) error {
 			_, err := createKey(ctx, s, `{"KeySpec":"RSA_4096","KeyUsage":"SIGN_VERIFY"}`)
 			return err
 		}),
-		"writes": many(64, func(ctx context.Context, s Server) error { // and snapshots after some thousands of them
+		"writes": concurrently(64, func(ctx context.Context, s Server) error { // also triggers Raft snapshots
 			_, err := createKey(ctx, s, "{}")
 			return err
 		}),
 	}
 }
 
-// flood calls with four times as many clients as are usually measured.
+// flood sends GenerateRandom requests on 256 connections, four times the default for measured load.
 func flood(ctx context.Context, s Server) {
 	l := load{server: s, operation: "GenerateRandom", bodies: [][]byte{[]byte(`{"NumberOfBytes":32}`)}}
 	var calls requests
 	if l.sign(ctx, &calls) != nil {
-		return // the turn is over
+		return // the measurement has ended
 	}
 	var all sync.WaitGroup
 	all.Go(func() { l.keepSigned(ctx, &calls) })
 	for range 256 {
 		all.Go(func() {
-			for ctx.Err() == nil { // a refusal ends only the connection
-				_, _ = repeat(ctx, s.Addr, 0, &calls, new(atomic.Bool))
+			for ctx.Err() == nil { // reconnect after each error response
+				_, _ = sendLoop(ctx, s.Addr, 0, &calls, new(atomic.Bool))
 			}
 		})
 	}
 	all.Wait()
 }
 
-// many calls again and again, with so many clients.
-func many(clients int, once func(context.Context, Server) error) Beside {
+// concurrently returns a background load that calls once in a loop from the given number of
+// goroutines.
+func concurrently(clients int, once func(context.Context, Server) error) Beside {
 	return func(ctx context.Context, s Server) {
 		var all sync.WaitGroup
 		for range clients {
 			all.Go(func() {
 				for ctx.Err() == nil {
-					_ = once(ctx, s) // the server may refuse calls of an account that sends too many
+					_ = once(ctx, s) // throttling errors are expected
 				}
 			})
 		}
@@ -71,7 +75,7 @@ func many(clients int, once func(context.Context, Server) error) Beside {
 	}
 }
 
-// bigPolicy is a request with a policy that is nearly as long as may be.
+// bigPolicy returns a PutKeyPolicy request body whose policy is close to the size limit.
 func bigPolicy(id string) []byte {
 	statements := []string{`{"Effect":"Allow","Principal":{"AWS":"*"},"Action":"kms:*","Resource":"*"}`}
 	for i := range 200 {

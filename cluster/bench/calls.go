@@ -18,57 +18,60 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 )
 
-// A Kind is a kind of call that is measured.
+// A Kind is a benchmark workload: one KMS operation and the setup that it needs.
 type Kind struct {
-	Name      string // the operation's, unless several kinds are of the same
+	Name      string // the operation name, with a suffix for variants
 	Operation string
-	// prepare makes what the calls need, and returns their bodies.
+	// prepare creates the keys and other resources that the workload needs, and returns its request
+	// bodies.
 	prepare func(ctx context.Context, s Server, keys int) ([][]byte, error)
 }
 
-// Kinds are all kinds of calls that can be measured.
+// Kinds returns all benchmark workloads.
 func Kinds() []Kind {
 	return []Kind{
-		onKeys("Encrypt", symmetricKey, encrypted),
+		onKeys("Encrypt", symmetricKey, encryptFields),
 		onCiphertexts("Decrypt", ""),
 		onCiphertexts("ReEncrypt", `,"DestinationKeyId":%q`),
 		onKeys("GenerateDataKey", symmetricKey, `,"KeySpec":"AES_256"`),
 		onKeys("DescribeKey", symmetricKey, ""),
 		onKeys("GetPublicKey", ellipticKey, ""),
-		{"ListKeys", "ListKeys", page(createKey)},
-		{"ListAliases", "ListAliases", page(createAlias)},
+		{"ListKeys", "ListKeys", listPage(createKey)},
+		{"ListAliases", "ListAliases", listPage(createAlias)},
 		{"CreateKey", "CreateKey", func(context.Context, Server, int) ([][]byte, error) { return [][]byte{[]byte(symmetricKey)}, nil }},
-		{"UpdateAlias", "UpdateAlias", moves},
-		onKeys("Sign", rsaKey, signed("RSASSA_PSS_SHA_256")),
-		onKeys("Sign-P256", ellipticKey, signed(ecdsaSHA256)),
+		{"UpdateAlias", "UpdateAlias", aliasUpdates},
+		onKeys("Sign", rsaKey, signFields("RSASSA_PSS_SHA_256")),
+		onKeys("Sign-P256", ellipticKey, signFields(ecdsaSHA256)),
 	}
 }
 
-// Bodies of CreateKey.
+// CreateKey request bodies.
 const (
 	symmetricKey = `{}`
 	ellipticKey  = `{"KeySpec":"ECC_NIST_P256","KeyUsage":"SIGN_VERIFY"}`
 	rsaKey       = `{"KeySpec":"RSA_2048","KeyUsage":"SIGN_VERIFY"}`
 )
 
-// encrypted is what Encrypt says beside the key: 32 bytes, and an encryption context.
-var encrypted = `,"Plaintext":"` + base64.StdEncoding.EncodeToString(make([]byte, 32)) + `",` + encryptionContext
+// encryptFields holds the JSON fields of an Encrypt request other than KeyId: a 32-byte plaintext
+// and an encryption context.
+var encryptFields = `,"Plaintext":"` + base64.StdEncoding.EncodeToString(make([]byte, 32)) + `",` + encryptionContext
 
 const encryptionContext = `"EncryptionContext":{"app":"orders","tenant":"17"}`
 
 const ecdsaSHA256 = "ECDSA_SHA_256"
 
-// signed is what Sign says beside the key: a digest.
-func signed(algorithm string) string {
+// signFields returns the JSON fields of a Sign request other than KeyId.
+func signFields(algorithm string) string {
 	return `,"Message":"` + base64.StdEncoding.EncodeToString(make([]byte, 32)) + `","MessageType":"DIGEST","SigningAlgorithm":"` + algorithm + `"`
 }
 
-// onKeys is a call on one of many keys in turn, which are made for it. Rest is what the call says beside the key.
+// onKeys returns a workload that cycles through keys created with the request body create. Each
+// request consists of a KeyId followed by the JSON fields in rest.
 func onKeys(name, create, rest string) Kind {
 	operation, _, _ := strings.Cut(name, "-")
 	return Kind{name, operation, func(ctx context.Context, s Server, keys int) (bodies [][]byte, err error) {
 		if create == rsaKey {
-			keys = (keys + 63) / 64 // they take long to make
+			keys = (keys + 63) / 64 // RSA key generation is slow
 		}
 		for range keys {
 			id, err := createKey(ctx, s, create)
@@ -81,7 +84,8 @@ func onKeys(name, create, rest string) Kind {
 	}}
 }
 
-// onCiphertexts is a call that decrypts. Rest is what it says beside the ciphertext, with a place for the key if it names one.
+// onCiphertexts returns a Decrypt or ReEncrypt workload. If rest is not empty, it holds extra JSON
+// fields with a format verb for the key ID.
 func onCiphertexts(operation, rest string) Kind {
 	return Kind{operation, operation, func(ctx context.Context, s Server, keys int) (bodies [][]byte, err error) {
 		name := encryptionContext
@@ -94,7 +98,7 @@ func onCiphertexts(operation, rest string) Kind {
 				return nil, err
 			}
 			var sealed struct{ CiphertextBlob string }
-			if err := call(ctx, s, "Encrypt", fmt.Appendf(nil, `{"KeyId":%q%s}`, id, encrypted), &sealed); err != nil {
+			if err := call(ctx, s, "Encrypt", fmt.Appendf(nil, `{"KeyId":%q%s}`, id, encryptFields), &sealed); err != nil {
 				return nil, err
 			}
 			body := fmt.Appendf(nil, `{"CiphertextBlob":%q,%s`, sealed.CiphertextBlob, name)
@@ -107,8 +111,9 @@ func onCiphertexts(operation, rest string) Kind {
 	}}
 }
 
-// page lists a hundred items, if there are to be as many keys.
-func page(item func(ctx context.Context, s Server, create string) (string, error)) func(context.Context, Server, int) ([][]byte, error) {
+// listPage returns the setup for a list workload, which creates up to 100 items and requests them
+// in one page.
+func listPage(item func(ctx context.Context, s Server, create string) (string, error)) func(context.Context, Server, int) ([][]byte, error) {
 	return func(ctx context.Context, s Server, keys int) ([][]byte, error) {
 		const most = 100
 		for range min(keys, most) {
@@ -120,8 +125,9 @@ func page(item func(ctx context.Context, s Server, create string) (string, error
 	}
 }
 
-// moves gives each alias to the key of the next one, and back.
-func moves(ctx context.Context, s Server, keys int) (bodies [][]byte, err error) {
+// aliasUpdates creates aliases and returns UpdateAlias bodies that point each at the next alias's
+// key and then back.
+func aliasUpdates(ctx context.Context, s Server, keys int) (bodies [][]byte, err error) {
 	aliases := make([]string, keys/2)
 	for i := range aliases {
 		if aliases[i], err = createAlias(ctx, s, symmetricKey); err != nil {
@@ -139,7 +145,7 @@ func moves(ctx context.Context, s Server, keys int) (bodies [][]byte, err error)
 
 const aliasPrefix = "alias/"
 
-// createAlias makes a key with an alias, and returns the alias, which has the key's id in it.
+// createAlias creates a key and returns a new alias for it, named "alias/" plus the key ID.
 func createAlias(ctx context.Context, s Server, create string) (string, error) {
 	id, err := createKey(ctx, s, create)
 	if err != nil {
@@ -155,10 +161,10 @@ func createKey(ctx context.Context, s Server, body string) (id string, err error
 	return made.KeyMetadata.KeyId, err
 }
 
-// target is how the header X-Amz-Target begins.
+// target is the prefix of the X-Amz-Target header for KMS operations.
 const target = "TrentService."
 
-// request signs a call with the development access key.
+// request builds a KMS request, signed with SigV4 using development credentials.
 func request(ctx context.Context, s Server, operation string, body []byte) (*http.Request, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+s.Addr+"/", bytes.NewReader(body))
 	if err != nil {
@@ -173,29 +179,29 @@ func request(ctx context.Context, s Server, operation string, body []byte) (*htt
 	return r, err
 }
 
-// callers keeps as many connections as there are callers.
-var callers = http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 256}}
+// httpClient keeps enough idle connections for all background load goroutines to reuse.
+var httpClient = http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 256}}
 
-// call makes one call and reads its answer into out, unless that is nil.
+// call sends one KMS request and, if out is non-nil, decodes the JSON response into it.
 func call(ctx context.Context, s Server, operation string, body []byte, out any) error {
 	r, err := request(ctx, s, operation, body)
 	if err != nil {
 		return err
 	}
-	resp, err := callers.Do(r)
+	resp, err := httpClient.Do(r)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
+	respBody, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	if err != nil {
 		return err
 	}
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s: %s", operation, resp.Status, answer)
+		return fmt.Errorf("%s: %s: %s", operation, resp.Status, respBody)
 	}
 	if out == nil {
 		return nil
 	}
-	return json.Unmarshal(answer, out)
+	return json.Unmarshal(respBody, out)
 }

@@ -9,18 +9,19 @@ import (
 	"time"
 )
 
-// tick is the unit of /proc/PID/stat, which Linux holds to on all its machines.
+// tick is the unit of CPU time in /proc/PID/stat (USER_HZ is 100 on Linux).
 const tick = 10 * time.Millisecond
 
-// ProcessesAt returns the processes of this machine that answer at a port, as far as this user may see them.
+// ProcessesAt returns the PIDs of local processes listening on a TCP port, limited to those that
+// the current user may inspect.
 func ProcessesAt(port string) (processes []int) {
 	number, err := strconv.ParseUint(port, 10, 16)
 	if err != nil {
 		return nil
 	}
-	sockets := map[string]bool{} // as the links in /proc/PID/fd name them
+	sockets := map[string]bool{} // keyed by symlink target in /proc/PID/fd
 	for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
-		text, _ := os.ReadFile(table) // a machine may lack one of them
+		text, _ := os.ReadFile(table) // IPv4 or IPv6 may be disabled
 		for line := range strings.Lines(string(text)) {
 			const address, state, inode, listens = 1, 3, 9, "0A"
 			f := strings.Fields(line)
@@ -29,7 +30,7 @@ func ProcessesAt(port string) (processes []int) {
 			}
 		}
 	}
-	files, _ := filepath.Glob("/proc/[0-9]*/fd/*") // the pattern is good
+	files, _ := filepath.Glob("/proc/[0-9]*/fd/*") // Glob fails only on a malformed pattern
 	for _, file := range files {
 		if link, err := os.Readlink(file); err == nil && sockets[link] {
 			pid, _ := strconv.Atoi(strings.Split(file, "/")[2])
@@ -39,8 +40,8 @@ func ProcessesAt(port string) (processes []int) {
 	return processes
 }
 
-// memory is what processes have in memory: of a page that several have, each counts its part. It is 0 where that may not be read: a
-// node's memory is shown to root alone.
+// memory returns the total proportional set size (PSS) of the processes, in bytes. It returns 0 if
+// any is unreadable; only root can read a node's memory statistics.
 func memory(processes []int) (sum int64) {
 	for _, pid := range processes {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
@@ -57,19 +58,19 @@ func memory(processes []int) (sum int64) {
 	return sum
 }
 
-// spent is the processor time that processes have taken.
-func spent(processes []int) (sum time.Duration) {
+// cpuTime returns the total user and system CPU time of the processes.
+func cpuTime(processes []int) (sum time.Duration) {
 	for _, pid := range processes {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		if err != nil {
 			continue
 		}
-		_, after, _ := strings.Cut(string(text), ") ") // the name may hold anything
+		_, after, _ := strings.Cut(string(text), ") ") // skip the command name, which may contain spaces
 		fields := strings.Fields(after)
 		if len(fields) < 13 {
 			continue
 		}
-		for _, f := range fields[11:13] { // user and system
+		for _, f := range fields[11:13] { // utime and stime
 			n, _ := strconv.ParseInt(f, 10, 64)
 			sum += time.Duration(n) * tick
 		}

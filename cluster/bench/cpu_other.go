@@ -4,11 +4,11 @@ package bench
 
 import "time"
 
-// spent is not known here.
-func spent([]int) time.Duration { return 0 }
+// cpuTime returns 0, because CPU time is measured only on Linux.
+func cpuTime([]int) time.Duration { return 0 }
 
-// memory is not known here.
+// memory returns 0, because memory use is measured only on Linux.
 func memory([]int) int64 { return 0 }
 
-// ProcessesAt finds none here.
+// ProcessesAt returns nil, because finding processes by port is supported only on Linux.
 func ProcessesAt(string) []int { return nil }

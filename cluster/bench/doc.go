@@ -1,16 +1,16 @@
-// Package bench compares servers of the key service's API by what a call costs them: clusters of this program, of an older one,
-// anything else that answers signed requests, or a Floor, which does only what cannot be left out.
+// Package bench compares the per-request cost of KMS API servers. A server can be a Meridian
+// cluster of any version, another endpoint that accepts signed requests, or a [Baseline], which
+// does only the unavoidable work.
 //
-//	result, err := bench.Run(ctx, bench.Options{…}, bench.Encrypt(), servers)
+//	result, err := bench.Run(ctx, bench.Options{…}, bench.Kinds()[0], servers)
 //
-// All servers get the same calls from the same client, by turns: in each round, one after the other. What is compared is the
-// ratio within a round, and of the rounds the median, because the speed of a machine with other work changes from second to
-// second. The processor time of a call changes least, so judge by that; calls per second and latencies are shown beside it. Where the
-// first server itself is uneven, they say nothing, and the result says so.
+// One client sends the same workload to each server in turn, for several rounds. Because a shared
+// machine's speed varies from second to second, the result is the median of the per-round ratios to
+// the first server. CPU time per request is the most stable metric. Throughput and latency are also
+// reported, and are flagged as noisy if the first server's throughput varies too much.
 //
-// Beside gives a Server other work during its turns. That shows how other accounts slow down its callers.
+// Server.Beside adds background load from another account, to measure noisy-neighbor effects.
 //
-// Requests are signed before a round begins. An answer that is no success ends the run: a refusal is cheap.
-//
-// Run has stopped its goroutines when it returns.
+// Requests are signed in advance. Any error response aborts the run, because rejections are cheap
+// and would skew the results. Run stops its goroutines before returning.
 package bench

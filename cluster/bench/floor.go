@@ -27,8 +27,9 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// A Floor answers the benchmark's calls and does only what cannot be left out: HTTP; for changes also an entry in a log that
-// three nodes share; for Sign also a signature. It checks no signature and has no keys.
+// A Baseline is a minimal server that gives a lower bound on the cost of a request. It handles
+// HTTP, commits an entry to a three-node Raft log for each write, and computes a signature for
+// Sign. It does no authentication and stores no KMS keys.
 type Floor struct {
 	nodes  []*raft.Raft
 	stores []io.Closer
@@ -36,14 +37,14 @@ type Floor struct {
 	ecdsa  *ecdsa.PrivateKey
 }
 
-// The sizes of what a Floor works on.
+// Parameters of the baseline server's Raft group.
 const (
-	entryBytes = 512 // about what a new key takes in the event log
-	floorNodes = 3
-	ready      = 10 * time.Second
+	entryBytes      = 512 // roughly the size of a CreateKey log record
+	baselineNodes   = 3
+	baselineTimeout = 10 * time.Second
 )
 
-// NewFloor starts the nodes of a Floor, with their logs in a folder.
+// NewBaseline starts a baseline server's Raft nodes, with their logs in dir.
 func NewFloor(dir string) (f *Floor, err error) {
 	f = new(Floor)
 	defer func() {
@@ -59,8 +60,8 @@ func NewFloor(dir string) (f *Floor, err error) {
 	}
 	var members raft.Configuration
 	var transports []*raft.NetworkTransport
-	for i := range floorNodes {
-		t, err := raft.NewTCPTransport("127.0.0.1:0", nil, floorNodes, ready, io.Discard)
+	for i := range baselineNodes {
+		t, err := raft.NewTCPTransport("127.0.0.1:0", nil, baselineNodes, baselineTimeout, io.Discard)
 		if err != nil {
 			return f, err
 		}
@@ -81,7 +82,7 @@ func NewFloor(dir string) (f *Floor, err error) {
 		if err := raft.BootstrapCluster(c, log, log, snapshots, t, members); err != nil {
 			return f, err
 		}
-		node, err := raft.NewRaft(c, forgets{}, log, log, snapshots, t)
+		node, err := raft.NewRaft(c, noopFSM{}, log, log, snapshots, t)
 		if err != nil {
 			return f, err
 		}
@@ -91,19 +92,20 @@ func NewFloor(dir string) (f *Floor, err error) {
 	return f, err
 }
 
-// leader waits for a node that leads. A turn of RSA signatures can keep the nodes from the processors for so long that they elect anew.
+// leader waits for a Raft leader. An RSA signing benchmark can starve the nodes of CPU for long
+// enough to trigger an election.
 func (f *Floor) leader() (*raft.Raft, error) {
-	for began := time.Now(); time.Since(began) < ready; time.Sleep(ready / 1000) {
+	for began := time.Now(); time.Since(began) < baselineTimeout; time.Sleep(baselineTimeout / 1000) {
 		for _, n := range f.nodes {
 			if n.State() == raft.Leader {
 				return n, nil
 			}
 		}
 	}
-	return nil, fmt.Errorf("no node leads after %v", ready)
+	return nil, fmt.Errorf("no node leads after %v", baselineTimeout)
 }
 
-// Close ends all that NewFloor started.
+// Close shuts down the Raft nodes and closes their transports and logs.
 func (f *Floor) Close() (err error) {
 	for _, n := range f.nodes {
 		err = errors.Join(err, n.Shutdown().Error())
@@ -122,7 +124,7 @@ func (f *Floor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		case target + "CreateKey", target + "CreateAlias", target + "UpdateAlias":
 			var n *raft.Raft
 			if n, err = f.leader(); err == nil {
-				err = n.Apply(make([]byte, entryBytes), ready).Error()
+				err = n.Apply(make([]byte, entryBytes), baselineTimeout).Error()
 			}
 			body = []byte(`{"KeyMetadata":{"KeyId":"floor"}}`)
 		case target + "Sign":
@@ -138,19 +140,20 @@ func (f *Floor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	_, _ = w.Write(body) // the client may be gone
+	_, _ = w.Write(body) // the client may have disconnected
 }
 
-// forgets is a state machine without a state.
-type forgets struct{}
+// noopFSM is a Raft state machine that discards every entry.
+type noopFSM struct{}
 
-func (forgets) Apply(*raft.Log) any                 { return nil }
-func (forgets) Snapshot() (raft.FSMSnapshot, error) { return forgets{}, nil }
-func (forgets) Restore(r io.ReadCloser) error       { return r.Close() }
-func (forgets) Persist(s raft.SnapshotSink) error   { return s.Close() }
-func (forgets) Release()                            {}
+func (noopFSM) Apply(*raft.Log) any                 { return nil }
+func (noopFSM) Snapshot() (raft.FSMSnapshot, error) { return noopFSM{}, nil }
+func (noopFSM) Restore(r io.ReadCloser) error       { return r.Close() }
+func (noopFSM) Persist(s raft.SnapshotSink) error   { return s.Close() }
+func (noopFSM) Release()                            {}
 
-// ServeFloor prints the address at which a new Floor answers, and serves it until stdin ends, which means that its parent process has ended.
+// ServeBaseline starts a baseline server, prints its address to stdout and serves until stdin is
+// closed, so that it exits with its parent process.
 func ServeFloor(stdin io.Reader, stdout io.Writer) error {
 	dir, err := os.MkdirTemp("", "meridian-floor-")
 	if err != nil {
@@ -166,7 +169,7 @@ func ServeFloor(stdin io.Reader, stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
-	server := http.Server{Handler: f, ReadHeaderTimeout: ready}
+	server := http.Server{Handler: f, ReadHeaderTimeout: baselineTimeout}
 	go func() {
 		_, _ = io.Copy(io.Discard, stdin)
 		_ = server.Close()
@@ -180,7 +183,8 @@ func ServeFloor(stdin io.Reader, stdout io.Writer) error {
 	return nil
 }
 
-// StartFloor starts a program that calls ServeFloor. end ends it.
+// StartBaseline starts a child process that is expected to call ServeBaseline. The returned
+// function stops the process.
 func StartFloor(ctx context.Context, program string, args ...string) (s Server, end func() error, err error) {
 	cmd := exec.CommandContext(ctx, program, args...)
 	stdin, err := cmd.StdinPipe()

@@ -18,21 +18,23 @@ import (
 	"time"
 )
 
-// load is the calls that one server gets.
+// A load holds the prepared request bodies for one server.
 type load struct {
 	server    Server
 	operation string
 	bodies    [][]byte
 }
 
-// requests are calls as they go over the wire, signed lately: a server refuses old signatures of changes.
+// requests holds serialized, signed HTTP requests. They are re-signed periodically, because servers
+// reject writes with old signatures.
 type requests struct{ atomic.Pointer[[][]byte] }
 
-// errNoAnswer: the turn was too short for the server, or for the machine as busy as it is.
-var errNoAnswer = errors.New("no call was answered")
+// errNoResponse means that no request completed during a measurement, which was too short for the
+// server or the machine's load.
+var errNoResponse = errors.New("no call was answered")
 
-// signedFor is how long a signature is used.
-const signedFor = time.Second
+// resignInterval is how often the prepared requests are signed again.
+const resignInterval = time.Second
 
 func (l *load) sign(ctx context.Context, into *requests) error {
 	var signed [][]byte
@@ -51,15 +53,15 @@ func (l *load) sign(ctx context.Context, into *requests) error {
 	return nil
 }
 
-// keepSigned signs again and again until ctx ends.
+// keepSigned re-signs the requests every resignInterval until ctx is done.
 func (l *load) keepSigned(ctx context.Context, calls *requests) {
-	for wait(ctx, signedFor); ctx.Err() == nil; wait(ctx, signedFor) {
-		_ = l.sign(ctx, calls) // an error means that the turn is over
+	for wait(ctx, resignInterval); ctx.Err() == nil; wait(ctx, resignInterval) {
+		_ = l.sign(ctx, calls) // fails only when the measurement has ended
 	}
 }
 
-// drive measures one turn.
-func (l *load) drive(ctx context.Context, o *Options) (t Turn, err error) {
+// measure warms up the server and then measures it for one round.
+func (l *load) measure(ctx context.Context, o *Options) (t Turn, err error) {
 	var calls requests
 	if err := l.sign(ctx, &calls); err != nil {
 		return t, err
@@ -73,7 +75,7 @@ func (l *load) drive(ctx context.Context, o *Options) (t Turn, err error) {
 	all.Go(func() { l.keepSigned(ctx, &calls) })
 	for i := range o.Connections {
 		all.Go(func() {
-			took[i], failed[i] = repeat(ctx, l.server.Addr, i*len(l.bodies)/o.Connections, &calls, &measuring)
+			took[i], failed[i] = sendLoop(ctx, l.server.Addr, i*len(l.bodies)/o.Connections, &calls, &measuring)
 			if failed[i] != nil {
 				cancel()
 			}
@@ -86,36 +88,36 @@ func (l *load) drive(ctx context.Context, o *Options) (t Turn, err error) {
 	}
 	wait(ctx, o.WarmUp)
 	measuring.Store(true)
-	began, server, client := time.Now(), spent(l.server.Processes), spent([]int{os.Getpid()})
+	began, server, client := time.Now(), cpuTime(l.server.Processes), cpuTime([]int{os.Getpid()})
 	wait(ctx, o.Turn)
 	lasted := time.Since(began)
-	server, client = spent(l.server.Processes)-server, spent([]int{os.Getpid()})-client
+	server, client = cpuTime(l.server.Processes)-server, cpuTime([]int{os.Getpid()})-client
 	measuring.Store(false)
 	cancel()
 	all.Wait()
 	if i := slices.IndexFunc(failed, func(err error) bool { return err != nil }); i >= 0 {
-		return t, failed[i] // the others' are alike
+		return t, failed[i] // the other connections' errors are similar
 	}
 	each := slices.Concat(took...)
 	if len(each) == 0 {
-		return t, errNoAnswer
+		return t, errNoResponse
 	}
 	slices.Sort(each)
 	n := time.Duration(len(each))
 	return Turn{
 		Calls: len(each), CPU: server / n, ClientCPU: client / n, PerSecond: float64(len(each)) / lasted.Seconds(),
-		P50: at(each, 0.5), P99: at(each, 0.99), Slowest: at(each, 1), Curve: curve(each),
+		P50: quantile(each, 0.5), P99: quantile(each, 0.99), Slowest: quantile(each, 1), Curve: curve(each),
 	}, nil
 }
 
-// at returns how long the slowest of a share of calls took, which are in order.
-func at(took []time.Duration, share float64) time.Duration {
+// quantile returns the latency at the given quantile (0 to 1) of the sorted slice took.
+func quantile(took []time.Duration, share float64) time.Duration {
 	return took[min(int(share*float64(len(took))), len(took)-1)]
 }
 
 func curve(took []time.Duration) (points []Point) {
 	for _, share := range []float64{0, 0.1, 0.25, 0.5, 0.75, 0.9, 0.95, 0.98, 0.99, 0.995, 0.998, 0.999} {
-		points = append(points, Point{share, at(took, share)})
+		points = append(points, Point{share, quantile(took, share)})
 	}
 	return points
 }
@@ -129,8 +131,9 @@ func wait(ctx context.Context, d time.Duration) {
 	}
 }
 
-// repeat sends one request after the other until ctx ends, from the first one on, and returns how long those that were measured took.
-func repeat(ctx context.Context, addr string, first int, calls *requests, measuring *atomic.Bool) (took []time.Duration, err error) {
+// sendLoop cycles through the requests on one connection, starting at index first, until ctx is
+// done. It returns the latencies of those that completed while measuring was true.
+func sendLoop(ctx context.Context, addr string, first int, calls *requests, measuring *atomic.Bool) (took []time.Duration, err error) {
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
 		return nil, err
@@ -143,7 +146,7 @@ func repeat(ctx context.Context, addr string, first int, calls *requests, measur
 		if _, err := c.Write(signed[next%len(signed)]); err != nil {
 			return nil, err
 		}
-		if err := answer(r); err != nil {
+		if err := readResponse(r); err != nil {
 			return nil, err
 		}
 		if measuring.Load() {
@@ -153,8 +156,8 @@ func repeat(ctx context.Context, addr string, first int, calls *requests, measur
 	return took, nil
 }
 
-// answer reads an answer, which must be a success.
-func answer(r *bufio.Reader) error {
+// readResponse reads and discards one HTTP response, and returns an error unless its status is 200.
+func readResponse(r *bufio.Reader) error {
 	length, chunked, status := -1, false, ""
 	for {
 		line, err := r.ReadSlice('\n')
@@ -184,7 +187,7 @@ func answer(r *bufio.Reader) error {
 		if _, err := io.Copy(io.Discard, httputil.NewChunkedReader(r)); err != nil {
 			return err
 		}
-		length = len("\r\n") // ends the answer
+		length = len("\r\n") // final CRLF of the chunked body
 	case length < 0:
 		return errors.New("an answer has no length")
 	}

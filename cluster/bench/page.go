@@ -15,15 +15,15 @@ import (
 //go:embed page.html
 var pageText string
 
-// Measures of a picture, in its own units.
+// Chart dimensions, in SVG user units.
 const (
 	pictureWidth, pictureHeight = 900, 320
 	left, right, top, bottom    = 60, 20, 10, 30
 )
 
-// A picture shows how long the calls of each server took: a share of calls, drawn so that each step to the right is a tenth of the
-// calls that were left, by a time, drawn by its logarithm.
-type picture struct {
+// A chart plots each server's latency distribution. Both axes are logarithmic: equal steps on the x
+// axis lead to p90, p99 and p99.9, and the y axis shows latency.
+type chart struct {
 	ID            int
 	Table         string
 	Lines         []line
@@ -41,21 +41,21 @@ type mark struct {
 	Text string
 }
 
-// WritePage writes results as one page that needs nothing else: no script, no font, no other file.
+// WritePage writes the results as a self-contained HTML page with no scripts or external resources.
 func WritePage(w io.Writer, results []Result) error {
 	t, err := template.New("page").Parse(pageText)
 	if err != nil {
 		return err
 	}
-	var pictures []picture
+	var charts []chart
 	for i := range results {
-		pictures = append(pictures, results[i].picture(i))
+		charts = append(charts, results[i].chart(i))
 	}
-	return t.Execute(escape.Writer(w), pictures)
+	return t.Execute(escape.Writer(w), charts)
 }
 
-func (r *Result) picture(id int) picture {
-	p := picture{
+func (r *Result) chart(id int) chart {
+	p := chart{
 		ID: id, Table: r.Table(), Operation: r.Operation, Width: pictureWidth, Height: pictureHeight,
 		Left: left, Right: pictureWidth - right, Top: top, Bottom: pictureHeight - bottom,
 	}
@@ -68,7 +68,7 @@ func (r *Result) picture(id int) picture {
 	for i := range r.Scores {
 		s := &r.Scores[i]
 		for n, point := range s.Turns[0].Curve {
-			point.Took = max(s.typical(func(t Turn) time.Duration { return t.Curve[n].Took }), time.Microsecond)
+			point.Took = max(s.median(func(t Turn) time.Duration { return t.Curve[n].Took }), time.Microsecond)
 			curves[i] = append(curves[i], point)
 			least, most = min(least, float64(point.Took)), max(most, float64(point.Took))
 		}

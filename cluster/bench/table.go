@@ -7,7 +7,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
-// Table shows what was measured of one kind of call.
+// Table formats the result as a text table with one row per server.
 func (r *Result) Table() string {
 	text := view.Table(func(row func(string, ...any)) {
 		row("%s\tCPU A CALL\tRATIO\t\tCALLS/S\tRATIO\t\tP50\tP99\tRATIO\t\tSLOWEST\tCLIENT'S CPU\tMEMORY", r.Operation)
@@ -20,16 +20,17 @@ func (r *Result) Table() string {
 			if s.Memory > 0 {
 				memory = fmt.Sprintf("%d MiB", s.Memory>>20)
 			}
-			row("%s\t%v\t%s\t\t%.0f\t%s\t\t%v\t%v\t%s\t\t%v\t%v\t%s", s.Server, s.typical(func(t Turn) time.Duration { return t.CPU }), cpu, s.PerSecond(), speed,
-				s.typical(func(t Turn) time.Duration { return t.P50 }), s.typical(func(t Turn) time.Duration { return t.P99 }), tail,
-				s.typical(func(t Turn) time.Duration { return t.Slowest }), s.typical(func(t Turn) time.Duration { return t.ClientCPU }), memory)
+			row("%s\t%v\t%s\t\t%.0f\t%s\t\t%v\t%v\t%s\t\t%v\t%v\t%s", s.Server, s.median(func(t Turn) time.Duration { return t.CPU }), cpu, s.PerSecond(), speed,
+				s.median(func(t Turn) time.Duration { return t.P50 }), s.median(func(t Turn) time.Duration { return t.P99 }), tail,
+				s.median(func(t Turn) time.Duration { return t.Slowest }), s.median(func(t Turn) time.Duration { return t.ClientCPU }), memory)
 		}
 	})
-	return text + r.verdict()
+	return text + r.noiseWarning()
 }
 
-// verdict says whether speeds and times mean anything.
-func (r *Result) verdict() string {
+// noiseWarning returns a warning if the result is too noisy to compare throughput and latency, and
+// otherwise "".
+func (r *Result) noiseWarning() string {
 	if !r.Noisy {
 		return ""
 	}
@@ -38,12 +39,12 @@ func (r *Result) verdict() string {
 		r.Scores[0].Server, first.Least, first.Most)
 }
 
-// PerSecond is the median of the turns' calls per second.
+// PerSecond returns the server's median throughput across rounds, in requests per second.
 func (s *Score) PerSecond() float64 {
 	return SpreadOf(each(s.Turns, func(t Turn) float64 { return t.PerSecond })).Median
 }
 
-// String shows the median, and where the numbers lie.
+// String formats the spread as "median (min-max)".
 func (s Spread) String() string { return fmt.Sprintf("%.2f (%.2f-%.2f)", s.Median, s.Least, s.Most) }
 
 func each(turns []Turn, of func(Turn) float64) (all []float64) {
@@ -53,8 +54,9 @@ func each(turns []Turn, of func(Turn) float64) (all []float64) {
 	return all
 }
 
-// typical is the median of some time, to three digits or so.
-func (s *Score) typical(of func(Turn) time.Duration) time.Duration {
+// median returns the median of a duration across rounds, rounded to whole microseconds and at most
+// four significant digits.
+func (s *Score) median(of func(Turn) time.Duration) time.Duration {
 	d := time.Duration(SpreadOf(each(s.Turns, func(t Turn) float64 { return float64(of(t)) })).Median)
 	unit := time.Microsecond
 	for d/unit >= 10_000 {

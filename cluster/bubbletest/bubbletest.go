@@ -1,13 +1,14 @@
-// Package bubbletest runs whole clusters in testing/synctest bubbles: real nodes behind the front door, and the commands that people use.
+// Package bubbletest runs whole clusters in the virtual time of a testing/synctest bubble, with
+// real nodes, the gateway and the management commands of package cluster.
 //
 //	synctest.Test(t, func(t *testing.T) {
 //		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Nodes: 3}})
 //		err := c.Kill(t.Context(), "us-east-1/1")
-//		time.Sleep(time.Hour) // which costs moments
+//		time.Sleep(time.Hour) // virtual time
 //		err = c.Start(t.Context(), "us-east-1/1")
 //	})
 //
-// Package nodetest says how time goes there, and what a test must not do.
+// See package nodetest for how virtual time advances and the restrictions that it places on tests.
 package bubbletest
 
 import (
@@ -32,31 +33,34 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// Options say what a cluster is made of.
+// Options configures a test cluster.
 type Options struct {
 	cluster.Options
-	Folder    string             // of a cluster that is there; empty: a new one
-	Crashable bool               // the states of nodes are in memory, and can lose their power
-	Change    func(*node.Config) // changes the configuration of each node before it starts; nil: as it is
-	// Rough makes nodes that are killed die in the middle of their work; nil: they die at once.
+	Folder    string             // existing cluster directory; empty creates a new one
+	Crashable bool               // use in-memory disks that can simulate power loss
+	Change    func(*node.Config) // optional hook to edit each node's config before it starts
+	// Rough, if non-nil, makes killed nodes crash in the middle of a write instead of immediately.
 	Rough *Rough
-	// Failed is called when a node stopped by itself, before it starts again; nil: the test fails.
+	// Failed is called when a node hits a fatal error, before the node restarts. If nil, a fatal
+	// error fails the test.
 	Failed func(name string, err error)
 }
 
-// Cluster is a cluster in a bubble. Its commands are those of package cluster.
+// Cluster is an in-process cluster running in a synctest bubble. It embeds the management commands
+// of package cluster.
 type Cluster struct {
 	*inprocess.Cluster
-	Machines *nodetest.Machines // of the nodes
-	HTTP     *http.Client       // of callers
+	Machines *nodetest.Machines // the nodes' simulated machines
+	HTTP     *http.Client       // client on the simulated network
 
 	t       testing.TB
 	options Options
 	keys    rsatest.Generator
-	ends    sync.WaitGroup // of nodes that were killed
+	closing sync.WaitGroup // tracks the shutdown of killed nodes
 }
 
-// New makes a cluster and returns when every Region answers. It ends with the test.
+// New starts a cluster and waits until every Region serves requests. The cluster is closed when the
+// test ends.
 func New(t testing.TB, o Options) *Cluster {
 	t.Helper()
 	dir := o.Folder
@@ -72,11 +76,11 @@ func New(t testing.TB, o Options) *Cluster {
 		o.Port = cluster.DefaultPort
 	}
 	prepare := func(folder string) (*cluster.Cluster, error) {
-		return cluster.Prepare(folder, o.Options, process.Program{Network: callers}, c.note)
+		return cluster.Prepare(folder, o.Options, process.Program{Network: callers}, c.logf)
 	}
 	var err error
 	c.Cluster, err = inprocess.Start(context.Background(), prepare, inprocess.Options{
-		Folder: dir, Run: c.run, Kill: c.kill, Ended: c.ended, Log: func(*layout.Cluster) *slog.Logger { return nodetest.Log(t) },
+		Folder: dir, Run: c.run, Kill: c.kill, Ended: c.recordStartFailure, Log: func(*layout.Cluster) *slog.Logger { return nodetest.Log(t) },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -85,28 +89,28 @@ func New(t testing.TB, o Options) *Cluster {
 		if err := c.Close(); err != nil {
 			t.Error(err)
 		}
-		c.ends.Wait()
+		c.closing.Wait()
 	})
 	return c
 }
 
-func (c *Cluster) note(format string, args ...any) {
+func (c *Cluster) logf(format string, args ...any) {
 	if testing.Verbose() {
 		c.t.Logf(format, args...)
 	}
 }
 
-// run is the life of a node. One that cannot go on, or dies as the test wants, starts again a little later.
+// run supervises a node until ctx is done, restarting it after a fatal error or injected crash.
 func (c *Cluster) run(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
 	for {
-		again, err := c.live(ctx, c.Machines, dir, name, log, func(*node.Config) {})
+		again, err := c.runOnce(ctx, c.Machines, dir, name, log, func(*node.Config) {})
 		if err != nil || !again {
 			return err
 		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(restart):
+		case <-time.After(restartDelay):
 		}
 	}
 }
@@ -118,11 +122,12 @@ func (c *Cluster) kill(name string) error {
 	return c.Machines.Kill(name)
 }
 
-// restart is how long a node stays down after it died by itself.
-const restart = 100 * time.Millisecond
+// restartDelay is how long a crashed node stays down before it is restarted.
+const restartDelay = 100 * time.Millisecond
 
-// live runs a node from its start to its end. Again means that no command ended it, so it is to start again.
-func (c *Cluster) live(ctx context.Context, machines *nodetest.Machines, dir layout.Dir, name string, log *slog.Logger, change func(*node.Config)) (again bool, err error) {
+// runOnce starts a node and waits for it to stop. It returns true if the node crashed and should be
+// restarted.
+func (c *Cluster) runOnce(ctx context.Context, machines *nodetest.Machines, dir layout.Dir, name string, log *slog.Logger, change func(*node.Config)) (again bool, err error) {
 	on, err := machines.Start(name)
 	if err != nil {
 		return false, err
@@ -144,7 +149,7 @@ func (c *Cluster) live(ctx context.Context, machines *nodetest.Machines, dir lay
 		c.options.Change(&config)
 	}
 	if c.options.Rough != nil {
-		go c.options.Rough.dieAgain(machines, on, name)
+		go c.options.Rough.crashOnRestart(machines, on, name)
 	}
 	n, err := node.Start(config)
 	if err != nil && !on.Ended() {
@@ -152,7 +157,7 @@ func (c *Cluster) live(ctx context.Context, machines *nodetest.Machines, dir lay
 	}
 	end := func() {
 		if n != nil {
-			c.ends.Go(n.Close)
+			c.closing.Go(n.Close)
 		}
 	}
 	select {
@@ -168,7 +173,7 @@ func (c *Cluster) live(ctx context.Context, machines *nodetest.Machines, dir lay
 		err = machines.Kill(name)
 		end()
 		return true, err
-	case <-on.Gone: // by a command, which ends ctx in the same moment, or by Rough
+	case <-on.Gone: // crash injection, or a kill command that also cancels ctx
 		end()
 		return true, nil
 	}
@@ -182,8 +187,9 @@ func (c *Cluster) failed(name string, err error) {
 	c.options.Failed(name, err)
 }
 
-// ended writes what the process of a node that cannot start would leave: a pid file, an exit code, and the error in its log.
-func (c *Cluster) ended(name string, err error) error {
+// recordStartFailure writes the files that a real node process leaves when it fails to start: a pid
+// file, an exit code and a log containing the error.
+func (c *Cluster) recordStartFailure(name string, err error) error {
 	code := 1
 	if errors.As(err, new(node.Unusable)) {
 		code = node.ExitUnusable
@@ -194,8 +200,8 @@ func (c *Cluster) ended(name string, err error) error {
 	return os.WriteFile(c.Dir.Node(name).Log(), []byte(err.Error()), 0o600)
 }
 
-// CutPower ends nodes as a power loss does, all at once. When they start again, kept percent of what they had not synced is there. The
-// cluster must be crashable.
+// CutPower simulates a simultaneous power loss on the named nodes. About kept percent of their
+// unsynced writes survive. It requires Options.Crashable.
 func (c *Cluster) CutPower(ctx context.Context, kept int, r *rand.Rand, names ...string) error {
 	for _, name := range names {
 		if err := c.Machines.CutPower(name, kept, r); err != nil {
@@ -210,14 +216,14 @@ func (c *Cluster) CutPower(ctx context.Context, kept int, r *rand.Rand, names ..
 	return nil
 }
 
-// KMS returns a user of a Region, through the front door.
+// KMS returns a KMS client for a Region that connects through the gateway.
 func (c *Cluster) KMS(region string) kmstest.User {
 	return kmstest.At(c.t, c.HTTP, region, c.File.Addr(c.File.Port))
 }
 
-// At returns a user of one node, without retries.
+// At returns a KMS client that connects directly to the named node and does not retry.
 func (c *Cluster) At(name string) kmstest.User {
-	file, err := layout.ReadCluster(c.Dir) // which commands change
+	file, err := layout.ReadCluster(c.Dir) // reread, since membership commands rewrite the file
 	kmstest.OK(c.t, err)
 	n, ok := file.Node(name)
 	if !ok {
@@ -226,7 +232,7 @@ func (c *Cluster) At(name string) kmstest.User {
 	return kmstest.At(c.t, c.HTTP, layout.RegionOf(name), n.KMS).Trying(1)
 }
 
-// Leader waits until a Region has a leader, and returns its name.
+// Leader waits until the Region has a Raft leader and returns the leader's node name.
 func (c *Cluster) Leader(region string) (name string) {
 	c.t.Helper()
 	kmstest.Eventually(c.t, region+" has a leader", func() (err error) {
@@ -236,7 +242,8 @@ func (c *Cluster) Leader(region string) (name string) {
 	return name
 }
 
-// Sound waits until the Regions agree. Then every node's log must lead to its state, and no invariant may have been broken.
+// Verify waits for the Regions to converge. It then fails the test if replaying a node's event log
+// does not reproduce its state, or if a protocol invariant was violated.
 func (c *Cluster) Sound() {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Minute)

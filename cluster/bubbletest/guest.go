@@ -15,70 +15,71 @@ import (
 	"github.com/meridian-kms/meridian/region/trust"
 )
 
-// Guest is a machine beside the home, with a node of each Region. A service manager runs `join` there again whenever it ends.
+// Guest simulates a remote machine that joins the cluster with one node per Region. Like a service
+// manager, it reruns `join` whenever a node exits.
 type Guest struct {
 	Addr string
 
-	home     *Cluster
-	token    trust.Token
-	disk     string
-	services []*service
+	coordinator *Cluster
+	token       trust.Token
+	disk        string
+	services    []*service
 }
 
-// service runs the node that a machine has of one Region.
+// A service supervises a remote machine's node for one Region.
 type service struct {
 	region   string
-	folder   string
+	dir      string
 	machines *nodetest.Machines
-	end      context.CancelFunc // nil: the machine is off
-	ended    sync.WaitGroup
+	cancel   context.CancelFunc // nil while the machine is powered off
+	wg       sync.WaitGroup
 
 	mu   sync.Mutex
-	node string // that runs; empty: none
+	node string // name of the running node; empty if none
 }
 
-func (s *service) runs(node string) {
+func (s *service) setNode(node string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.node = node
 }
 
-// Guest starts a machine, which joins with a token of the cluster.
+// Guest starts a simulated remote machine at addr, which joins the cluster with the given token.
 func (c *Cluster) Guest(addr string, token trust.Token) *Guest {
-	g := &Guest{Addr: addr, home: c, token: token, disk: nodetest.Folder(c.t)}
+	g := &Guest{Addr: addr, coordinator: c, token: token, disk: nodetest.Folder(c.t)}
 	g.Wipe()
 	c.t.Cleanup(g.Off)
 	g.On()
 	return g
 }
 
-// On starts a machine, if it is off.
+// On powers the machine on. It does nothing if the machine is already running.
 func (g *Guest) On() {
 	for _, s := range g.services {
-		if s.end != nil {
+		if s.cancel != nil {
 			continue
 		}
 		ctx, end := context.WithCancel(context.Background())
-		s.end = end
-		s.ended.Go(func() { g.serve(ctx, s) })
+		s.cancel = end
+		s.wg.Go(func() { g.serve(ctx, s) })
 	}
 }
 
 func (g *Guest) serve(ctx context.Context, s *service) {
 	for ctx.Err() == nil {
-		req := cluster.JoinRequest{Region: s.region, Host: g.Addr, Network: g.home.Machines.Net.HostAt(g.Addr)}
-		d, name, err := cluster.JoinPatiently(ctx, s.folder, g.token, req, g.home.note)
+		req := cluster.JoinRequest{Region: s.region, Host: g.Addr, Network: g.coordinator.Machines.Net.HostAt(g.Addr)}
+		d, name, err := cluster.JoinPatiently(ctx, s.dir, g.token, req, g.coordinator.logf)
 		if err == nil {
-			living, stop := context.WithCancel(ctx)
-			_, err = g.home.live(living, s.machines, d, name, nodetest.Log(g.home.t), func(config *node.Config) {
+			nodeCtx, stop := context.WithCancel(ctx)
+			_, err = g.coordinator.runOnce(nodeCtx, s.machines, d, name, nodetest.Log(g.coordinator.t), func(config *node.Config) {
 				config.Stop = stop
-				s.runs(name)
+				s.setNode(name)
 			})
 			stop()
-			s.runs("")
+			s.setNode("")
 		}
 		if err != nil {
-			g.home.note("%s: %s: %v", g.Addr, s.region, err)
+			g.coordinator.logf("%s: %s: %v", g.Addr, s.region, err)
 		}
 		select {
 		case <-ctx.Done():
@@ -87,7 +88,7 @@ func (g *Guest) serve(ctx context.Context, s *service) {
 	}
 }
 
-// Off takes a machine's power away, if it is on. What it had written stays.
+// Off cuts the machine's power, if it is on. All data written so far survives.
 func (g *Guest) Off() {
 	for _, s := range g.services {
 		s.mu.Lock()
@@ -95,25 +96,25 @@ func (g *Guest) Off() {
 		s.mu.Unlock()
 		if name != "" {
 			if err := s.machines.CutPower(name, 100, rand.New(rand.NewPCG(0, 0))); err != nil {
-				g.home.t.Error(err)
+				g.coordinator.t.Error(err)
 			}
 		}
-		if s.end != nil {
-			s.end()
-			s.ended.Wait()
-			s.end = nil
+		if s.cancel != nil {
+			s.cancel()
+			s.wg.Wait()
+			s.cancel = nil
 		}
 	}
 }
 
-// Wipe has a machine that is off lose its disk.
+// Wipe erases the machine's disk. The machine must be powered off.
 func (g *Guest) Wipe() {
 	g.services = nil
-	for _, region := range g.home.File.Names() {
-		folder := filepath.Join(g.disk, region)
-		if err := os.RemoveAll(folder); err != nil {
-			g.home.t.Error(err)
+	for _, region := range g.coordinator.File.Names() {
+		dir := filepath.Join(g.disk, region)
+		if err := os.RemoveAll(dir); err != nil {
+			g.coordinator.t.Error(err)
 		}
-		g.services = append(g.services, &service{region: region, folder: folder, machines: g.home.Machines.Beside(layout.Dir(folder), g.Addr)})
+		g.services = append(g.services, &service{region: region, dir: dir, machines: g.coordinator.Machines.Beside(layout.Dir(dir), g.Addr)})
 	}
 }

@@ -8,63 +8,65 @@ import (
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
-// Rough draws how nodes die: in the middle of a write, by SIGKILL or without power, and often once more while they come back. The nodes must
-// be crashable.
+// Rough injects randomized crashes. Killed nodes die in the middle of a write, by SIGKILL or power
+// loss, and often crash again while restarting. It requires Options.Crashable.
 type Rough struct {
 	mu    sync.Mutex
 	rand  *rand.Rand
-	Kills int // until now
+	Kills int // number of crashes injected so far
 }
 
-// NewRough returns a Rough that draws from a seed.
+// NewRough returns a crash injector with the given random seed.
 func NewRough(seed uint64) *Rough { return &Rough{rand: rand.New(rand.NewPCG(seed, 0))} }
 
-// moments are beginnings of what OnWrite of node.Machine names.
-var moments = []string{
+// crashPoints lists the writes at which a node can be crashed, as prefixes of the names passed to
+// node.Machine.OnWrite.
+var crashPoints = []string{
 	"write entries", "write CurrentTerm", "write LastVote", "delete entries", "apply", "make snapshot", "write snapshot", "restore", "restored",
 	"save keystore", "save root.key",
 }
 
-// patience is how long a death waits for its moment, which may never come.
-const patience = 2 * time.Second
+// crashPointTimeout limits the wait for a node to reach the chosen crash point, which it may never
+// do.
+const crashPointTimeout = 2 * time.Second
 
-func (r *Rough) draw(n int) int {
+func (r *Rough) intN(n int) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.rand.IntN(n)
 }
 
-// kill ends a node at a moment that it draws.
+// kill crashes a node at a random crash point, or after crashPointTimeout.
 func (r *Rough) kill(m *nodetest.Machines, name string) error {
-	moment := m.Trap(name, moments[r.draw(len(moments))])
+	reached := m.Trap(name, crashPoints[r.intN(len(crashPoints))])
 	select {
-	case <-moment:
-	case <-time.After(patience):
+	case <-reached:
+	case <-time.After(crashPointTimeout):
 	}
-	return r.end(m, name)
+	return r.crash(m, name)
 }
 
-func (r *Rough) end(m *nodetest.Machines, name string) error {
+func (r *Rough) crash(m *nodetest.Machines, name string) error {
 	m.Disarm(name)
 	r.mu.Lock()
 	r.Kills++
 	r.mu.Unlock()
-	if r.draw(2) == 0 {
+	if r.intN(2) == 0 {
 		return m.Kill(name)
 	}
-	return m.CutPower(name, r.draw(101), rand.New(rand.NewPCG(uint64(r.draw(1<<30)), 0)))
+	return m.CutPower(name, r.intN(101), rand.New(rand.NewPCG(uint64(r.intN(1<<30)), 0)))
 }
 
-// dieAgain ends every third node soon after its start.
-func (r *Rough) dieAgain(m *nodetest.Machines, on *nodetest.Machine, name string) {
-	if r.draw(3) > 0 {
+// crashOnRestart crashes a node soon after it starts, with probability 1/3.
+func (r *Rough) crashOnRestart(m *nodetest.Machines, on *nodetest.Machine, name string) {
+	if r.intN(3) > 0 {
 		return
 	}
-	moment := m.Trap(name, moments[r.draw(len(moments))])
+	reached := m.Trap(name, crashPoints[r.intN(len(crashPoints))])
 	select {
-	case <-moment:
-		_ = r.end(m, name) // where that fails the node goes on: it is being replaced
-	case <-time.After(patience):
+	case <-reached:
+		_ = r.crash(m, name) // fails if the node is being replaced, which is harmless
+	case <-time.After(crashPointTimeout):
 		m.Disarm(name)
 	case <-on.Gone:
 	}

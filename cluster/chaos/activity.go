@@ -7,23 +7,24 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// columns is into how many pieces of time a picture is divided.
+// columns is the number of time buckets in the report's timeline chart.
 const columns = 500
 
-// activity is what one client's calls came to, piece by piece.
+// activity counts one client's requests by outcome in each time bucket.
 type activity struct {
 	client               string
 	ok, refused, unknown [columns]int
-	most                 int // calls in one piece
+	most                 int // largest request count in any bucket
 }
 
-// writes says whether an operation changes something.
-func writes(op string) bool {
+// isWrite reports whether a KMS operation modifies state.
+func isWrite(op string) bool {
 	o, ok := kmsapi.Lookup(op)
 	return ok && o.Mutating()
 }
 
-// activities divides the time between begin and end, and counts each call in the piece in which it ended.
+// activities returns per-client request counts, sorted by client name. It divides the interval from
+// begin to end into buckets and counts each request by its completion time.
 func activities(h *history.History, begin, end int64) []activity {
 	found := map[string]*activity{}
 	var order []string

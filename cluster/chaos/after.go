@@ -17,10 +17,10 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// mend ends whatever is in force and waits until the Regions agree. Where that does not come to be, the settled judge says
-// so, and the others judge what there is.
-func (r *run) mend(ctx context.Context) {
-	limit, cancel := context.WithTimeout(ctx, mendTime)
+// heal removes all faults, restarts stopped nodes and waits for the Regions to converge. A failure
+// is recorded in r.settled rather than returned, so that the other checkers still run.
+func (r *run) heal(ctx context.Context) {
+	limit, cancel := context.WithTimeout(ctx, healTimeout)
 	defer cancel()
 	r.settled = clients.Verdict{Judge: "settled", Unit: "links"}
 	c, err := cluster.Open(string(r.c.Dir), r.c.Program, func(string, ...any) {})
@@ -32,9 +32,9 @@ func (r *run) mend(ctx context.Context) {
 	}
 	switch {
 	case err == nil:
-		r.settle(ctx, c)
+		r.awaitConvergence(ctx, c)
 	case errors.Is(err, cluster.ErrUnknown):
-		r.settled.Undecided = fmt.Sprintf("not every node was ready %s after everything was healed: %v", mendTime, err)
+		r.settled.Undecided = fmt.Sprintf("not every node was ready %s after everything was healed: %v", healTimeout, err)
 	default:
 		r.settled.Violation = fmt.Sprintf("the cluster could not be mended: %v", err)
 	}
@@ -45,66 +45,70 @@ func startAll(ctx context.Context, c *cluster.Cluster) (err error) {
 		names, failed := c.Client().Resolve(ctx, region)
 		err = errors.Join(err, failed, c.Start(ctx, names...))
 	}
-	if err == nil || errors.Is(err, cluster.ErrUnknown) { // a node may only be slow to start
+	if err == nil || errors.Is(err, cluster.ErrUnknown) { // a start that timed out may still succeed
 		err = c.AwaitReady(ctx)
 	}
 	return err
 }
 
-// settle waits until the Regions agree, which has to come to be by itself.
-func (r *run) settle(ctx context.Context, c *cluster.Cluster) {
+// awaitConvergence waits for cross-Region replication to catch up unaided, and records a violation
+// in r.settled on timeout.
+func (r *run) awaitConvergence(ctx context.Context, c *cluster.Cluster) {
 	r.Note("healed; waiting until the Regions agree")
-	limit, cancel := context.WithTimeout(ctx, settleTime)
+	limit, cancel := context.WithTimeout(ctx, convergeTimeout)
 	defer cancel()
 	begun := time.Now()
 	lags, err := c.Client().AwaitConverged(limit)
 	r.settled.Checked = len(lags)
 	if err != nil {
-		r.settled.Violation = fmt.Sprintf("%s after the last fault was healed: %v", settleTime, err)
+		r.settled.Violation = fmt.Sprintf("%s after the last fault was healed: %v", convergeTimeout, err)
 	} else {
 		r.settled.Notes = []string{fmt.Sprintf("the Regions agreed %s after everything was healed", time.Since(begun).Round(time.Millisecond))}
 	}
 }
 
-// sweep asks every Region for every multi-Region key, when nothing is written any more.
-func (r *run) sweep(ctx context.Context) {
-	limit, cancel := context.WithTimeout(ctx, sweepTime)
+// finalReads reads every key in every Region after writes have stopped, so that the history shows
+// the final state to the checkers.
+func (r *run) finalReads(ctx context.Context) {
+	limit, cancel := context.WithTimeout(ctx, finalReadTimeout)
 	defer cancel()
-	c := r.door.newClient("sweeper", "strong", 0, r.ring)
+	c := r.factory.newClient("sweeper", "strong", 0, r.keys)
 	if r.Plant {
-		r.plant()
+		r.injectLostWrite()
 	}
 	r.rec.Mark(history.Quiet)
 	for _, region := range r.c.File.Names() {
-		for _, slots := range r.ring.shared {
+		for _, slots := range r.keys.shared {
 			for _, s := range slots {
-				_, _ = c.in[region].DescribeKey(limit, &kms.DescribeKeyInput{KeyId: &s.key}) // its answer is in the history
+				_, _ = c.byRegion[region].DescribeKey(limit, &kms.DescribeKeyInput{KeyId: &s.key}) // the recorder captures the response
 				for _, blob := range s.blobs {
-					_, _ = c.in[region].Decrypt(limit, &kms.DecryptInput{CiphertextBlob: blob})
+					_, _ = c.byRegion[region].Decrypt(limit, &kms.DecryptInput{CiphertextBlob: blob})
 				}
 			}
 		}
-		for _, slots := range r.ring.regions[region] {
+		for _, slots := range r.keys.regions[region] {
 			for _, s := range slots {
-				_, _ = c.in[region].DescribeKey(limit, &kms.DescribeKeyInput{KeyId: &s.key})
+				_, _ = c.byRegion[region].DescribeKey(limit, &kms.DescribeKeyInput{KeyId: &s.key})
 			}
 		}
-		_, _ = c.in[region].GenerateDataKey(limit, &kms.GenerateDataKeyInput{KeyId: aws.String(r.ring.shared[Mobile][0].key), KeySpec: types.DataKeySpecAes256})
+		_, _ = c.byRegion[region].GenerateDataKey(limit, &kms.GenerateDataKeyInput{KeyId: aws.String(r.keys.shared[Mobile][0].key), KeySpec: types.DataKeySpecAes256})
 	}
 }
 
-// plant notes a write as if it had been acknowledged.
-func (r *run) plant() {
+// injectLostWrite adds an acknowledged write that never happened to the history, to test the
+// checkers.
+func (r *run) injectLostWrite() {
 	now := r.rec.Now()
 	region := r.c.File.Names()[0]
 	r.rec.Add(history.Entry{
 		Client: "planted", Region: region, Level: "strong", Operation: "UpdateKeyDescription", Start: now, End: now, Outcome: history.OK,
-		Ask: history.Ask{Key: r.ring.regions[region][Local][0].key, Description: "a write that is lost"},
+		Ask: history.Ask{Key: r.keys.regions[region][Local][0].key, Description: "a write that is lost"},
 	})
 }
 
-// logs replays every node's event log, one after the other, for as long as that takes.
-func (r *run) logs(ctx context.Context) clients.Verdict {
+// verifyLogs replays each node's event log and compares the result with the node's state. It has no
+// timeout.
+func (r *run) verifyLogs(ctx context.Context) clients.Verdict {
 	v := clients.Verdict{Judge: "logs", Unit: "records"}
 	c, err := cluster.Open(string(r.c.Dir), r.c.Program, r.Note)
 	if err != nil {

@@ -20,58 +20,59 @@ import (
 	"github.com/meridian-kms/meridian/region/network"
 )
 
-// callTime bounds a call with all its attempts.
-const callTime = 15 * time.Second
+// callTimeout limits one request, including SDK retries.
+const callTimeout = 15 * time.Second
 
-// door makes SDK clients of a cluster, with the SDK's own retries, and records their calls.
-type door struct {
+// clientFactory creates AWS SDK clients that use the SDK's default retries and record their
+// requests in the history.
+type clientFactory struct {
 	file *layout.Cluster
 	rec  *history.Recorder
 	http *http.Client
 }
 
-func newDoor(file *layout.Cluster, over network.Network, rec *history.Recorder) *door {
-	way := network.HTTP(over)
-	way.MaxIdleConnsPerHost, way.IdleConnTimeout = 32, 10*time.Second
-	return &door{file: file, rec: rec, http: &http.Client{Transport: way}}
+func newClientFactory(file *layout.Cluster, over network.Network, rec *history.Recorder) *clientFactory {
+	transport := network.HTTP(over)
+	transport.MaxIdleConnsPerHost, transport.IdleConnTimeout = 32, 10*time.Second
+	return &clientFactory{file: file, rec: rec, http: &http.Client{Transport: transport}}
 }
 
-// address is where the client of that number calls a Region. Every other client calls a node's own port: the front door would spare it the
-// nodes that are cut off.
-func (d *door) address(region string, number int) string {
-	r, _ := d.file.Region(region)
+// address returns the endpoint that the numbered client uses for a Region. Odd-numbered clients
+// connect directly to a node, because the gateway would route around partitioned nodes.
+func (f *clientFactory) address(region string, number int) string {
+	r, _ := f.file.Region(region)
 	here := r.Here()
 	if number%2 == 0 || len(here) == 0 {
-		return d.file.Addr(d.file.Port)
+		return f.file.Addr(f.file.Port)
 	}
-	n, _ := d.file.Node(here[number/2%len(here)])
+	n, _ := f.file.Node(here[number/2%len(here)])
 	return n.KMS
 }
 
-func (d *door) client(c history.Client, number int) *kms.Client {
+func (f *clientFactory) client(c history.Client, number int) *kms.Client {
 	return kms.New(kms.Options{
-		Region: c.Region, BaseEndpoint: aws.String("http://" + d.address(c.Region, number)),
+		Region: c.Region, BaseEndpoint: aws.String("http://" + f.address(c.Region, number)),
 		Credentials: credentials.NewStaticCredentialsProvider("test", "test", ""),
-		HTTPClient:  d.http,
-		APIOptions:  []func(*middleware.Stack) error{d.rec.Middleware(c)},
+		HTTPClient:  f.http,
+		APIOptions:  []func(*middleware.Stack) error{f.rec.Middleware(c)},
 	})
 }
 
-// client carries out a script.
+// client sends the requests that a Script generates.
 type client struct {
-	in   map[string]*kms.Client // by Region
-	ring *ring
+	byRegion map[string]*kms.Client // by Region name
+	keys     *keyPool
 }
 
-func (d *door) newClient(name, level string, number int, r *ring) *client {
-	c := &client{in: map[string]*kms.Client{}, ring: r}
-	for _, region := range d.file.Names() {
-		c.in[region] = d.client(history.Client{Name: name, Region: region, Level: level}, number)
+func (f *clientFactory) newClient(name, level string, number int, r *keyPool) *client {
+	c := &client{byRegion: map[string]*kms.Client{}, keys: r}
+	for _, region := range f.file.Names() {
+		c.byRegion[region] = f.client(history.Client{Name: name, Region: region, Level: level}, number)
 	}
 	return c
 }
 
-// work makes the calls of a script until ctx ends. The call that is under way then is finished.
+// work executes script steps until ctx is done. It lets the request in flight complete.
 func (c *client) work(ctx context.Context, script *Script) {
 	for ctx.Err() == nil {
 		s := script.Next()
@@ -80,48 +81,49 @@ func (c *client) work(ctx context.Context, script *Script) {
 	}
 }
 
-// step makes one call. What it answers is in the history; here only what later steps need of it is kept.
+// step sends one request, or replaces the slot's key if the key is due for renewal. The recorder
+// captures the response.
 func (c *client) step(ctx context.Context, s Step) {
-	at := c.ring.at(s)
+	at := c.keys.at(s)
 	key, primary, renew := at.use()
 	if renew {
-		at.occupy(c.make(ctx, s.Class, s.Region, s.Text))
+		at.setKey(c.createKey(ctx, s.Class, s.Region, s.Text))
 		return
 	}
 	if key == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	err := c.call(ctx, s, at, key, primary)
-	if codeOf(err) == "NotFoundException" && s.Class == Doomed {
-		at.gone(key)
+	if errorCode(err) == "NotFoundException" && s.Class == Doomed {
+		at.markDeleted(key)
 	}
 }
 
-// call is the call of a step.
+// call sends the KMS request that a step describes.
 func (c *client) call(ctx context.Context, s Step, at *slot, key, primary string) error {
-	k := c.in[s.Region]
+	k := c.byRegion[s.Region]
 	switch s.Operation {
 	case "DescribeKey":
 		return c.describe(ctx, s, at, key)
 	case "Encrypt", "Decrypt", "GenerateDataKey":
-		return crypt(ctx, k, s, at, key)
+		return cryptoOp(ctx, k, s, at, key)
 	case "CreateAlias", "UpdateAlias", "DeleteAlias", "ListAliases":
 		return alias(ctx, k, s, key)
 	case "CreateGrant", "RevokeGrant", "ListGrants":
 		return grants(ctx, k, s, at, key)
 	case "UpdatePrimaryRegion", "ReplicateKey":
-		return c.move(ctx, s, key, primary)
+		return c.changeTopology(ctx, s, key, primary)
 	case "RotateKeyOnDemand":
 		if s.Class == Mobile {
-			k = c.in[primary]
+			k = c.byRegion[primary]
 		}
 		_, err := k.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &key})
 		return err
 	case "ScheduleKeyDeletion":
 		if s.Class == Churn && s.Region == primary {
-			return nil // only replicas come and go
+			return nil // delete only replicas, never the primary
 		}
 		_, err := k.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &key, PendingWindowInDays: aws.Int32(7)})
 		return err
@@ -134,15 +136,16 @@ func (c *client) describe(ctx context.Context, s Step, at *slot, key string) err
 	if s.Alias != "" {
 		name = s.Alias
 	}
-	out, err := c.in[s.Region].DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &name})
+	out, err := c.byRegion[s.Region].DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &name})
 	if err == nil {
-		at.heard(out.KeyMetadata)
+		at.observePrimary(out.KeyMetadata)
 	}
 	return err
 }
 
-// crypt is cryptography.
-func crypt(ctx context.Context, k *kms.Client, s Step, at *slot, key string) error {
+// cryptoOp sends an Encrypt, GenerateDataKey or Decrypt request and saves any new ciphertext in the
+// slot.
+func cryptoOp(ctx context.Context, k *kms.Client, s Step, at *slot, key string) error {
 	var blob []byte
 	switch s.Operation {
 	case "Encrypt":
@@ -165,7 +168,7 @@ func crypt(ctx context.Context, k *kms.Client, s Step, at *slot, key string) err
 		_, err := k.Decrypt(ctx, in)
 		return err
 	}
-	at.keep(key, blob)
+	at.addCiphertext(key, blob)
 	return nil
 }
 
@@ -191,7 +194,7 @@ func grants(ctx context.Context, k *kms.Client, s Step, at *slot, key string) er
 			Operations: []types.GrantOperation{types.GrantOperationDecrypt},
 		})
 		if err == nil {
-			at.granted(grant{key, *out.GrantId})
+			at.addGrant(grant{key, *out.GrantId})
 		}
 		return err
 	case "RevokeGrant":
@@ -206,8 +209,8 @@ func grants(ctx context.Context, k *kms.Client, s Step, at *slot, key string) er
 	return err
 }
 
-// move is about a multi-Region key's members: asked where its primary was when it was last heard of.
-func (c *client) move(ctx context.Context, s Step, key, primary string) (err error) {
+// changeTopology sends ReplicateKey or UpdatePrimaryRegion to the key's last known primary Region.
+func (c *client) changeTopology(ctx context.Context, s Step, key, primary string) (err error) {
 	to := s.Other
 	if to == primary {
 		to = s.Region
@@ -215,7 +218,7 @@ func (c *client) move(ctx context.Context, s Step, key, primary string) (err err
 	if to == "" || to == primary {
 		return nil
 	}
-	k := c.in[primary]
+	k := c.byRegion[primary]
 	if s.Operation == "ReplicateKey" {
 		_, err = k.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: &to})
 		return err
@@ -238,26 +241,26 @@ func manage(ctx context.Context, k *kms.Client, s Step, key string) (err error) 
 	return err
 }
 
-// make makes a key of a class, with replicas everywhere if it is Mobile; an empty id: it was not made, as far as
-// is known.
-func (c *client) make(ctx context.Context, class Class, region, text string) (key, primary string) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+// createKey creates a key of the given class and, for Mobile keys, replicates it to every Region.
+// It returns an empty ID if CreateKey failed or its outcome is unknown.
+func (c *client) createKey(ctx context.Context, class Class, region, text string) (key, primary string) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	out, err := c.in[region].CreateKey(ctx, &kms.CreateKeyInput{Description: &text, MultiRegion: aws.Bool(class == Mobile || class == Churn)})
+	out, err := c.byRegion[region].CreateKey(ctx, &kms.CreateKeyInput{Description: &text, MultiRegion: aws.Bool(class == Mobile || class == Churn)})
 	if err != nil {
 		return "", ""
 	}
 	key = *out.KeyMetadata.KeyId
-	for _, to := range slices.Sorted(maps.Keys(c.in)) {
+	for _, to := range slices.Sorted(maps.Keys(c.byRegion)) {
 		if class == Mobile && to != region {
-			_, _ = c.in[region].ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: &to})
+			_, _ = c.byRegion[region].ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: &to})
 		}
 	}
 	return key, region
 }
 
-// codeOf is the code of a fault that a service answered with; empty if it was none.
-func codeOf(err error) string {
+// errorCode returns the code of an AWS API error, or "" for any other error.
+func errorCode(err error) string {
 	var fault smithy.APIError
 	if errors.As(err, &fault) {
 		return fault.ErrorCode()
@@ -265,7 +268,7 @@ func codeOf(err error) string {
 	return ""
 }
 
-// sleep waits, or until ctx ends.
+// sleep waits until d has elapsed or ctx is done.
 func sleep(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -1,20 +1,22 @@
-// Package chaos breaks a running cluster while clients use it, and then checks what the clients saw.
+// Package chaos injects faults into a running cluster under client load and checks the recorded
+// history for consistency violations, in the style of Jepsen.
 //
-//	c, end, err := chaos.Own(ctx, chaos.Place{…})  // or a cluster that exists: cluster.Open
-//	defer end()
+//	c, stop, err := chaos.StartCluster(ctx, chaos.ClusterOptions{…}) // or cluster.Open
+//	defer stop()
 //	report, err := chaos.Run(ctx, c, chaos.Options{Seed: 7, For: time.Minute})
 //	err = report.WriteHTML(file)
 //
-// A Schedule lists the faults and their times. Draw makes one from a seed, ParseSchedule reads one from text. The seed also
-// decides which calls each client makes. How many calls fit into the time, and what they answer, depends on the cluster.
+// A [Schedule] lists faults and their start times. [GenerateSchedule] derives one from a seed, and
+// [ParseSchedule] reads one from text. The seed also fixes each client's sequence of requests, but
+// their number and results depend on the cluster.
 //
-// A run creates keys, puts them under load and faults, ends all faults, and waits until the Regions agree. Then the judges of
-// package clients look at the recorded calls, and three judges of this package look at the cluster: decryption never stopped
-// where a Region had a majority, the Regions agreed in time, and every node's log leads to its state. Meanwhile, Invariants reads
-// the Regions' logs.
+// A run creates keys, applies the load and faults, heals every fault and waits for the Regions to
+// converge. The checkers in package clients then examine the history. This package adds checks that
+// Decrypt stayed available in every Region with a Raft quorum, that the Regions converged in time,
+// and that replaying each node's event log reproduces its state. [Invariants] follows the event
+// logs throughout.
 //
-// When a run ends, no fault is in force and every node runs, even if the run was interrupted. The report says when each fault
-// was really in force. It holds no key material. The new keys stay in the cluster, and so does the time that was moved ahead.
-//
-// Run starts goroutines for clients, faults and samples, and waits for them.
+// A run always heals its faults and restarts stopped nodes, even when interrupted, but it does not
+// delete its keys or undo clock jumps. The report records when each fault was active and contains
+// no key material. Run waits for all the goroutines that it starts.
 package chaos

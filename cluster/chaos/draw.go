@@ -8,59 +8,61 @@ import (
 	"time"
 )
 
-// Shape is the cluster that a schedule is drawn for.
+// Shape describes the cluster topology for which a fault schedule is generated.
 type Shape struct {
 	Regions []string
-	Nodes   int // of each Region
-	// Machines says that nodes run on machines of their own: these make a lost node anew by themselves, and one that was removed would
-	// come back on another.
+	Nodes   int // nodes per Region
+	// Machines is true if nodes run on separate machines. Such machines re-create a lost node
+	// automatically, and a removed node would return on a different machine, so schedules omit
+	// membership faults.
 	Machines bool
-	// Shared says that all nodes run in one process, in which none can stand still alone.
+	// Shared is true if all nodes run in one process, where a single node cannot be paused.
 	Shared bool `json:",omitempty"`
 }
 
-// Streams of chance that a seed gives: one for each lane of faults, and one for each client.
+// Each fault lane and each client has its own random stream, derived from the seed.
 const (
 	streamNodes = iota
 	streamLinks
 	streamClients
 )
 
-func chance(seed uint64, stream int) *rand.Rand { return rand.New(rand.NewPCG(seed, uint64(stream))) }
+func newRand(seed uint64, stream int) *rand.Rand { return rand.New(rand.NewPCG(seed, uint64(stream))) }
 
-// calm is how long faults keep away from the beginning and the end of a load.
-const calm = 1500 * time.Millisecond
+// quietMargin is the fault-free period at the start and end of the load.
+const quietMargin = 1500 * time.Millisecond
 
-// Draw draws the faults of a load that lasts so long. There are two lanes: in one, faults on nodes follow each other,
-// so that at most one Region loses nodes at a time; in the other, faults on the links between Regions. Each lane deals its
-// kinds like cards: none comes again before every other has come.
+// GenerateSchedule returns a random fault schedule for a load of the given length. It merges two
+// lanes of consecutive faults: node faults, so that at most one Region loses nodes at a time, and
+// faults on links between Regions. Each lane uses all its generators, in shuffled order, before
+// repeating any.
 func Draw(seed uint64, s Shape, length time.Duration) Schedule {
-	nodes := lane{r: chance(seed, streamNodes), shape: s, deck: nodeFaults(s)}
-	links := lane{r: chance(seed, streamLinks), shape: s, deck: linkFaults(s)}
-	all := append(nodes.deal(length), links.deal(length)...)
+	nodes := lane{r: newRand(seed, streamNodes), shape: s, generators: nodeFaults(s)}
+	links := lane{r: newRand(seed, streamLinks), shape: s, generators: linkFaults(s)}
+	all := append(nodes.generate(length), links.generate(length)...)
 	slices.SortStableFunc(all, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
 	return all
 }
 
-// A card makes a fault of chance.
-type card func(l *lane) Fault
+// A faultGenerator returns a fault with random parameters.
+type faultGenerator func(l *lane) Fault
 
-// lane draws faults that follow each other.
+// A lane generates a sequence of faults that do not overlap.
 type lane struct {
-	r     *rand.Rand
-	shape Shape
-	deck  []card
+	r          *rand.Rand
+	shape      Shape
+	generators []faultGenerator
 }
 
-// deal fills a time with faults.
-func (l *lane) deal(length time.Duration) (s Schedule) {
-	at := calm + l.between(0, 1000)
-	for len(l.deck) > 0 {
-		for _, i := range l.r.Perm(len(l.deck)) {
-			f := l.deck[i](l)
+// generate returns consecutive faults, separated by random gaps, that fit within length.
+func (l *lane) generate(length time.Duration) (s Schedule) {
+	at := quietMargin + l.between(0, 1000)
+	for len(l.generators) > 0 {
+		for _, i := range l.r.Perm(len(l.generators)) {
+			f := l.generators[i](l)
 			f.At = at
-			needs := cmp.Or(f.For, ownTime(f.Kind))
-			if at+needs > length-calm {
+			needs := cmp.Or(f.For, expectedDuration(f.Kind))
+			if at+needs > length-quietMargin {
 				return s
 			}
 			s = append(s, f)
@@ -70,8 +72,9 @@ func (l *lane) deal(length time.Duration) (s Schedule) {
 	return s
 }
 
-// ownTime is about how long a fault takes that ends by itself.
-func ownTime(k Kind) time.Duration {
+// expectedDuration estimates the duration of a fault that has no For value, such as a rolling
+// restart.
+func expectedDuration(k Kind) time.Duration {
 	switch k {
 	case Roll, Replace:
 		return 8 * time.Second
@@ -79,7 +82,7 @@ func ownTime(k Kind) time.Duration {
 	return time.Second
 }
 
-// between is a time in ms, drawn, to a hundredth of a second.
+// between returns a random duration from least to most milliseconds, in steps of 10 ms.
 func (l *lane) between(least, most int) time.Duration {
 	return time.Duration(least+10*l.r.IntN((most-least)/10+1)) * time.Millisecond
 }
@@ -91,7 +94,7 @@ func (l *lane) pair() []string {
 	return []string{l.shape.Regions[p[0]], l.shape.Regions[p[1]]}
 }
 
-// node is the leader of a Region half of the time, else any node.
+// node picks a random Region and returns its leader half of the time, and otherwise a random node.
 func (l *lane) node() string {
 	if l.r.IntN(2) == 0 {
 		return l.region() + "/leader"
@@ -99,41 +102,41 @@ func (l *lane) node() string {
 	return l.region() + "/" + strconv.Itoa(1+l.r.IntN(l.shape.Nodes))
 }
 
-// lasting is a card of a kind that lasts between so many ms.
-func lasting(k Kind, least, most int, places func(*lane) []string) card {
+// lasting returns a generator of faults of kind k that last from least to most milliseconds.
+func lasting(k Kind, least, most int, places func(*lane) []string) faultGenerator {
 	return func(l *lane) Fault {
 		return Fault{Kind: k, Places: places(l), For: l.between(least, most)}
 	}
 }
 
-// nodeFaults are the cards of the first lane.
-func nodeFaults(s Shape) []card {
+// nodeFaults returns the generators of faults that affect nodes within one Region.
+func nodeFaults(s Shape) []faultGenerator {
 	one := func(l *lane) []string { return []string{l.node()} }
 	whole := func(l *lane) []string { return []string{l.region()} }
 	pause := Pause
 	if s.Shared {
 		pause = Kill
 	}
-	deck := []card{
+	generators := []faultGenerator{
 		lasting(Kill, 500, 5000, one),
 		lasting(pause, 500, 6000, one),
 		lasting(Kill, 500, 5000, whole),
 		func(l *lane) Fault { return Fault{Kind: Clock, By: time.Duration(1+l.r.IntN(72)) * time.Hour} },
 	}
 	if s.Nodes < 3 {
-		return deck
+		return generators
 	}
 	leader := func(l *lane) []string { return []string{l.region() + "/leader"} }
 	toRegion := func(l *lane) []string { r := l.region(); return []string{r + "/leader", r} }
 	fromRegion := func(l *lane) []string { r := l.region(); return []string{r, r + "/leader"} }
-	deck = append(
-		deck,
+	generators = append(
+		generators,
 		lasting(Isolate, 1000, 8000, leader),
 		lasting(Isolate, 1000, 8000, one),
 		lasting(OneWay, 1000, 6000, toRegion),
 		lasting(OneWay, 1000, 6000, fromRegion),
 		lasting(Flap, 2000, 6000, toRegion),
-		lasting(Cut, 1000, 6000, func(l *lane) []string { // a bridge: the third node hears both
+		lasting(Cut, 1000, 6000, func(l *lane) []string { // partial partition: the third node still reaches both
 			r, p := l.region(), l.r.Perm(l.shape.Nodes)
 			return []string{r + "/" + strconv.Itoa(1+p[0]), r + "/" + strconv.Itoa(1+p[1])}
 		}),
@@ -146,36 +149,36 @@ func nodeFaults(s Shape) []card {
 		func(l *lane) Fault { return Fault{Kind: Roll, Places: []string{l.region()}} },
 	)
 	if s.Machines {
-		return deck
+		return generators
 	}
 	return append(
-		deck,
+		generators,
 		func(l *lane) Fault { return Fault{Kind: Replace, Places: []string{l.node()}} },
 		lasting(Add, 1000, 5000, whole),
 		lasting(Remove, 1000, 5000, one),
 	)
 }
 
-// linkFaults are the cards of the second lane.
-func linkFaults(s Shape) []card {
+// linkFaults returns the generators of faults that affect links between Regions.
+func linkFaults(s Shape) []faultGenerator {
 	if len(s.Regions) < 2 {
 		return nil
 	}
 	pair := func(l *lane) []string { return l.pair() }
-	chancy := func(k Kind) card {
+	probabilistic := func(k Kind) faultGenerator {
 		return func(l *lane) Fault {
 			return Fault{Kind: k, Places: l.pair(), P: float64(1+l.r.IntN(9)) / 10, For: l.between(1000, 6000)}
 		}
 	}
-	return []card{
-		lasting(Cut, 1000, 8000, pair), // with three Regions a bridge: the third hears both
+	return []faultGenerator{
+		lasting(Cut, 1000, 8000, pair), // partial partition if there is a third Region
 		lasting(OneWay, 1000, 8000, pair),
 		lasting(Flap, 2000, 8000, pair),
-		lasting(Isolate, 1000, 8000, func(l *lane) []string { return []string{l.region()} }), // halves
+		lasting(Isolate, 1000, 8000, func(l *lane) []string { return []string{l.region()} }), // isolate a whole Region
 		lasting(Swizzle, 3000, 8000, func(*lane) []string { return nil }),
 		lasting(WipeBroker, 200, 1000, func(*lane) []string { return nil }),
-		chancy(Drop),
-		chancy(Duplicate),
+		probabilistic(Drop),
+		probabilistic(Duplicate),
 		func(l *lane) Fault {
 			return Fault{Kind: Delay, Places: l.pair(), By: l.between(50, 2000), For: l.between(1000, 6000)}
 		},

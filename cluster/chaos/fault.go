@@ -11,11 +11,11 @@ import (
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
-// Kind is what a Fault does.
+// Kind identifies a type of injected fault.
 type Kind string
 
-// The kinds of a fault. A place is a Region, a node (us-east-1/2), the node that leads (us-east-1/leader), or the leader
-// and as many others as make a majority (us-east-1/majority).
+// Fault kinds. A fault's target is a Region, a node (us-east-1/2), the Raft leader
+// (us-east-1/leader), or the leader plus enough followers to form a majority (us-east-1/majority).
 const (
 	Kill       Kind = "kill"
 	Pause      Kind = "pause"
@@ -35,8 +35,8 @@ const (
 	Remove     Kind = "remove"
 )
 
-// meanings say what each kind of fault does. A place is a node, a leader, a majority or a Region.
-var meanings = map[Kind]string{
+// kindDescriptions explains each fault kind in the HTML report.
+var kindDescriptions = map[Kind]string{
 	Kill:       "a node or Region is killed, and started again when the fault ends",
 	Pause:      "a node or Region stands still until the fault ends",
 	Cut:        "nothing passes between two places",
@@ -55,16 +55,16 @@ var meanings = map[Kind]string{
 	Remove:     "a node is removed, and another added under its name when the fault ends",
 }
 
-// A shape is what a kind of fault is made of.
-type shape struct {
+// A faultSyntax describes the arguments that a fault kind takes in a schedule.
+type faultSyntax struct {
 	places int
-	amount string // the word before its amount; empty: it has none
-	lasts  bool   // until its For is over; the others end by themselves
+	amount string // keyword before the numeric argument; empty if there is none
+	lasts  bool   // whether the fault requires a For duration
 }
 
-// shapes are those of all kinds.
-func shapes() map[Kind]shape {
-	return map[Kind]shape{
+// faultSyntaxes returns the argument syntax of every fault kind.
+func faultSyntaxes() map[Kind]faultSyntax {
+	return map[Kind]faultSyntax{
 		Kill: {1, "", true}, Pause: {1, "", true},
 		Cut: {2, "", true}, OneWay: {2, "", true}, Flap: {2, "", true}, Isolate: {1, "", true}, Swizzle: {0, "", true},
 		Delay: {2, "by", true}, Drop: {2, "p", true}, Duplicate: {2, "p", true}, WipeBroker: {0, "", true},
@@ -73,32 +73,31 @@ func shapes() map[Kind]shape {
 	}
 }
 
-// shapeOf returns the shape of a kind.
-func shapeOf(k Kind) (shape, bool) {
-	s, ok := shapes()[k]
+func syntaxOf(k Kind) (faultSyntax, bool) {
+	s, ok := faultSyntaxes()[k]
 	return s, ok
 }
 
-// Limits of a fault.
+// Upper bounds on a fault's start time or duration, and on a clock jump.
 const (
 	maxAt   = 7 * 24 * time.Hour
 	maxJump = 366 * 24 * time.Hour
 )
 
-// A Fault is one fault of a schedule.
+// A Fault is one scheduled failure to inject, such as killing a node or partitioning two Regions.
 type Fault struct {
-	At     time.Duration `json:"atNanos"`            // since the load began
-	For    time.Duration `json:"forNanos,omitempty"` // how long it is in force; 0: it ends by itself
+	At     time.Duration `json:"atNanos"`            // offset from the start of the load
+	For    time.Duration `json:"forNanos,omitempty"` // duration; 0 for one-shot faults
 	Kind   Kind          `json:"kind"`
 	Places []string      `json:"places,omitempty"`
-	By     time.Duration `json:"byNanos,omitempty"` // of a delay, or how far a clock jumps
+	By     time.Duration `json:"byNanos,omitempty"` // added latency, or size of a clock jump
 	P      float64       `json:"p,omitempty"`
 }
 
-// String is the fault as a schedule's text has it, without its time.
+// String formats the fault in schedule file syntax, without its start time.
 func (f Fault) String() string {
 	words := append([]string{string(f.Kind)}, f.Places...)
-	switch s, _ := shapeOf(f.Kind); s.amount {
+	switch s, _ := syntaxOf(f.Kind); s.amount {
 	case "by", "ahead":
 		words = append(words, s.amount, f.By.String())
 	case "p":
@@ -110,13 +109,13 @@ func (f Fault) String() string {
 	return strings.Join(words, " ")
 }
 
-// Validate says what is wrong with a fault.
+// Validate returns an error if the fault's kind, targets or parameters are invalid.
 func (f Fault) Validate() error {
-	s, ok := shapeOf(f.Kind)
+	s, ok := syntaxOf(f.Kind)
 	switch {
 	case !ok:
 		var kinds []string
-		for k := range shapes() {
+		for k := range faultSyntaxes() {
 			kinds = append(kinds, string(k))
 		}
 		slices.Sort(kinds)
@@ -139,7 +138,8 @@ func (f Fault) Validate() error {
 	return f.checkPlaces()
 }
 
-// checkPlaces looks at the form of the places only: whether they exist, the cluster knows.
+// checkPlaces validates the syntax of the fault's targets. It does not check that they exist in the
+// cluster.
 func (f Fault) checkPlaces() error {
 	for _, p := range f.Places {
 		region, node, deep := strings.Cut(p, "/")
@@ -157,7 +157,8 @@ func (f Fault) checkPlaces() error {
 	return nil
 }
 
-// regions are the Regions whose nodes a fault touches one by one; empty: it acts between Regions, or on all.
+// regions returns the Regions in which the fault affects individual nodes. The result is empty for
+// faults on inter-Region links and for cluster-wide faults.
 func (f Fault) regions() (names []string) {
 	switch f.Kind {
 	case Kill, Pause, Roll, Replace, Add, Remove:
@@ -172,8 +173,9 @@ func (f Fault) regions() (names []string) {
 	return names
 }
 
-// silences names the Region that has no majority while the fault is in force, and so cannot answer; empty: none.
-func (f Fault) silences(nodes int) string {
+// quorumLostIn returns the Region that loses its Raft quorum while the fault is active, or "" if
+// none does.
+func (f Fault) quorumLostIn(nodes int) string {
 	if f.Kind != Kill && f.Kind != Pause {
 		return ""
 	}

@@ -25,34 +25,35 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
-// TestChangesCountAtOnce changes whether another account may use a key, and has it use the key at once: at the front door and at each node's
-// own port, while nodes are killed, cut off and replaced. No node answers from the state before the change. At the level eventual nodes do,
-// and the test finds them.
+// TestChangesCountAtOnce checks that revoking or restoring another account's access to a key takes
+// effect immediately, at the gateway and on every node, while faults are injected. As a control, it
+// also requires stale responses at the eventual consistency level.
 //
-// MERIDIAN_FRESH_CHANGES is how often each change is made, and undone.
+// MERIDIAN_FRESH_CHANGES sets how many times each change is made and reverted.
 func TestChangesCountAtOnce(t *testing.T) {
 	most := clustertest.Setting(t, "MERIDIAN_FRESH_CHANGES", 10)
-	pause := max(200*time.Millisecond, 10*time.Second/time.Duration(most)) // a few changes spread over all faults of a run
-	var all total
+	pause := max(200*time.Millisecond, 10*time.Second/time.Duration(most)) // spreads the changes across the whole run
+	var all totals
 	var mu sync.Mutex
 	made, stale := map[string]int{}, map[string]int{}
-	seeds(t, func(int) bool {
+	runSeeds(t, func(int) bool {
 		mu.Lock()
 		defer mu.Unlock()
-		return slices.ContainsFunc(locks, func(l lock) bool { return made[l.change] < most || stale[l.change] == 0 })
+		return slices.ContainsFunc(accessChanges, func(l accessChange) bool { return made[l.change] < most || stale[l.change] == 0 })
 	}, func(t *testing.T, seed uint64) {
 		x := oneRegion(t, seed)
-		x.run.Clients = 4 // the locks make most of the load
-		// A jump of the clock would end what a Region remembers of calls, and so let them happen twice.
+		x.run.Clients = 4 // the access changes generate most of the load
+		// Omit clock jumps: they expire the request deduplication cache, so a retried request could
+		// execute twice.
 		x.run.Schedule = slices.DeleteFunc(chaos.Draw(seed, chaos.Shape{Regions: x.cluster.Regions, Nodes: x.cluster.Nodes, Shared: true}, x.run.For),
 			func(f chaos.Fault) bool { return f.Kind == chaos.Clock })
-		x.beside = func(ctx context.Context, c *bubbletest.Cluster) clients.Verdict {
+		x.extraChecker = func(ctx context.Context, c *bubbletest.Cluster) clients.Verdict {
 			v := clients.Verdict{Judge: "changes", Unit: "uses"}
-			var turning sync.WaitGroup
-			for _, l := range locks {
-				turning.Go(func() {
-					d := newDoor(t, c)
-					changes, err := d.turn(ctx, l, pause)
+			var wg sync.WaitGroup
+			for _, l := range accessChanges {
+				wg.Go(func() {
+					d := newAccessProbe(t, c)
+					changes, err := d.toggle(ctx, l, pause)
 					mu.Lock()
 					defer mu.Unlock()
 					made[l.change] += changes
@@ -63,46 +64,47 @@ func TestChangesCountAtOnce(t *testing.T) {
 					}
 				})
 			}
-			turning.Wait()
+			wg.Wait()
 			return v
 		}
-		x.survives(t, &all)
+		x.mustPass(t, &all)
 	})
 	t.Logf("%v; changes: %v; uses at the level eventual that an older state answered: %v", &all, made, stale)
 }
 
-// A lock is a change after which the guest cannot use a key, and the one that undoes it.
-type lock struct {
-	change      string
-	key         kms.CreateKeyInput
-	shut        bool // the key, once made, has to be opened first
-	close, open func(*door) error
+// An accessChange is a pair of operations that revoke and restore another account's access to a
+// key.
+type accessChange struct {
+	change       string
+	key          kms.CreateKeyInput
+	startsClosed bool // a new key is unusable until open is called
+	close, open  func(*accessProbe) error
 }
 
-// guest is an account that may do with a key what the key's policy or a grant says.
-const guest = "222222222222"
+// otherAccount is an AWS account whose access depends on the key's policy or grants.
+const otherAccount = "222222222222"
 
 func policy(actions string) *string {
 	return new(fmt.Sprintf(`{"Version": "2012-10-17", "Statement": [
 		{"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::000000000000:root"}, "Action": "kms:*", "Resource": "*"},
-		{"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::%s:root"}, "Action": %q, "Resource": "*"}]}`, guest, actions))
+		{"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::%s:root"}, "Action": %q, "Resource": "*"}]}`, otherAccount, actions))
 }
 
-// forGuests is a key that the guest can use.
-var forGuests = kms.CreateKeyInput{Policy: policy("kms:Encrypt")}
+// sharedKeyInput creates a key whose policy lets otherAccount encrypt.
+var sharedKeyInput = kms.CreateKeyInput{Policy: policy("kms:Encrypt")}
 
-var locks = []lock{
+var accessChanges = []accessChange{
 	{
-		change: "DisableKey", key: forGuests,
-		close: func(d *door) error { return second(d.DisableKey(d.ctx, &kms.DisableKeyInput{KeyId: &d.key})) },
-		open:  func(d *door) error { return second(d.EnableKey(d.ctx, &kms.EnableKeyInput{KeyId: &d.key})) },
+		change: "DisableKey", key: sharedKeyInput,
+		close: func(d *accessProbe) error { return second(d.DisableKey(d.ctx, &kms.DisableKeyInput{KeyId: &d.key})) },
+		open:  func(d *accessProbe) error { return second(d.EnableKey(d.ctx, &kms.EnableKeyInput{KeyId: &d.key})) },
 	},
 	{
-		change: "ScheduleKeyDeletion", key: forGuests,
-		close: func(d *door) error {
+		change: "ScheduleKeyDeletion", key: sharedKeyInput,
+		close: func(d *accessProbe) error {
 			return second(d.ScheduleKeyDeletion(d.ctx, &kms.ScheduleKeyDeletionInput{KeyId: &d.key}))
 		},
-		open: func(d *door) error {
+		open: func(d *accessProbe) error {
 			if err := second(d.CancelKeyDeletion(d.ctx, &kms.CancelKeyDeletionInput{KeyId: &d.key})); err != nil {
 				return err
 			}
@@ -110,29 +112,29 @@ var locks = []lock{
 		},
 	},
 	{
-		change: "UpdateAlias", key: forGuests,
-		close: func(d *door) error {
+		change: "UpdateAlias", key: sharedKeyInput,
+		close: func(d *accessProbe) error {
 			other, err := d.CreateKey(d.ctx, &kms.CreateKeyInput{})
 			if err != nil {
 				return err
 			}
 			return d.point(other.KeyMetadata.KeyId)
 		},
-		open: func(d *door) error { return d.point(&d.key) },
+		open: func(d *accessProbe) error { return d.point(&d.key) },
 	},
 	{
-		change: "PutKeyPolicy", key: forGuests,
-		close: func(d *door) error { return d.put(policy("kms:DescribeKey")) },
-		open:  func(d *door) error { return d.put(forGuests.Policy) },
+		change: "PutKeyPolicy", key: sharedKeyInput,
+		close: func(d *accessProbe) error { return d.put(policy("kms:DescribeKey")) },
+		open:  func(d *accessProbe) error { return d.put(sharedKeyInput.Policy) },
 	},
 	{
-		change: "RevokeGrant", shut: true,
-		close: func(d *door) error {
+		change: "RevokeGrant", startsClosed: true,
+		close: func(d *accessProbe) error {
 			return second(d.RevokeGrant(d.ctx, &kms.RevokeGrantInput{KeyId: &d.key, GrantId: d.grant}))
 		},
-		open: func(d *door) error {
+		open: func(d *accessProbe) error {
 			out, err := d.CreateGrant(d.ctx, &kms.CreateGrantInput{
-				KeyId: &d.key, GranteePrincipal: new("arn:aws:iam::" + guest + ":root"), Operations: []types.GrantOperation{types.GrantOperationEncrypt},
+				KeyId: &d.key, GranteePrincipal: new("arn:aws:iam::" + otherAccount + ":root"), Operations: []types.GrantOperation{types.GrantOperationEncrypt},
 			})
 			if err == nil {
 				d.grant = out.GrantId
@@ -141,41 +143,41 @@ var locks = []lock{
 		},
 	},
 	{
-		change: "DeleteImportedKeyMaterial", key: kms.CreateKeyInput{Policy: forGuests.Policy, Origin: types.OriginTypeExternal}, shut: true,
-		close: func(d *door) error {
+		change: "DeleteImportedKeyMaterial", key: kms.CreateKeyInput{Policy: sharedKeyInput.Policy, Origin: types.OriginTypeExternal}, startsClosed: true,
+		close: func(d *accessProbe) error {
 			return second(d.DeleteImportedKeyMaterial(d.ctx, &kms.DeleteImportedKeyMaterialInput{KeyId: &d.key}))
 		},
-		open: (*door).importMaterial,
+		open: (*accessProbe).importMaterial,
 	},
 }
 
 func second[T any](_ T, err error) error { return err }
 
-// door is a key behind a lock, and what became of its uses.
-type door struct {
-	*kms.Client // of the owner
+// An accessProbe toggles access to one key and counts fresh and stale responses.
+type accessProbe struct {
+	*kms.Client // the key owner's client
 	ctx         context.Context
 	key, alias  string
 	grant       *string
 	material    *kms.ImportKeyMaterialInput
-	guests      []kmstest.User // at the front door and at each node, at the usual level and then at the level eventual
+	users       []kmstest.User // one per endpoint at the default level, then at the eventual level
 
 	mu           sync.Mutex
-	fresh, stale int // stale: at the level eventual
+	fresh, stale int // stale counts only eventual-consistency reads
 	wrong        error
 }
 
-func newDoor(t *testing.T, c *bubbletest.Cluster) *door {
+func newAccessProbe(t *testing.T, c *bubbletest.Cluster) *accessProbe {
 	region := c.File.Regions[0]
-	d := &door{Client: c.KMS(region.Name).Patient().Client}
+	d := &accessProbe{Client: c.KMS(region.Name).Patient().Client}
 	at := []kmstest.User{c.KMS(region.Name).Trying(1)}
 	for _, n := range region.Nodes {
 		at = append(at, c.At(n.Name))
 	}
 	for _, level := range []string{"default", "eventual"} {
 		for _, user := range at {
-			d.guests = append(d.guests, user.With(func(o *kms.Options) {
-				o.Credentials = credentials.NewStaticCredentialsProvider(guest, "test", "")
+			d.users = append(d.users, user.With(func(o *kms.Options) {
+				o.Credentials = credentials.NewStaticCredentialsProvider(otherAccount, "test", "")
 				o.APIOptions = append(o.APIOptions, smithyhttp.SetHeaderValue("X-Meridian-Consistency", level))
 			}))
 		}
@@ -183,8 +185,9 @@ func newDoor(t *testing.T, c *bubbletest.Cluster) *door {
 	return d
 }
 
-// turn closes and opens a lock until ctx ends, and has every node say at the same time what it knows then.
-func (d *door) turn(ctx context.Context, l lock, pause time.Duration) (times int, err error) {
+// toggle revokes and restores access to a new key until ctx is done, probing all endpoints
+// concurrently after each change.
+func (d *accessProbe) toggle(ctx context.Context, l accessChange, pause time.Duration) (times int, err error) {
 	d.ctx = context.WithoutCancel(ctx)
 	made, err := d.CreateKey(d.ctx, &l.key)
 	if err != nil {
@@ -192,7 +195,7 @@ func (d *door) turn(ctx context.Context, l lock, pause time.Duration) (times int
 	}
 	d.key, d.alias = *made.KeyMetadata.KeyId, "alias/"+l.change
 	err = second(d.CreateAlias(d.ctx, &kms.CreateAliasInput{AliasName: &d.alias, TargetKeyId: &d.key}))
-	if err == nil && l.shut {
+	if err == nil && l.startsClosed {
 		err = l.open(d)
 	}
 	name := strings.Replace(*made.KeyMetadata.Arn, "key/"+d.key, d.alias, 1)
@@ -210,21 +213,21 @@ func (d *door) turn(ctx context.Context, l lock, pause time.Duration) (times int
 	return times, err
 }
 
-func (d *door) use(name string, open bool) {
+func (d *accessProbe) use(name string, open bool) {
 	var all sync.WaitGroup
-	for i, user := range d.guests {
+	for i, user := range d.users {
 		all.Go(func() {
 			_, err := user.Encrypt(d.ctx, &kms.EncryptInput{KeyId: &name, Plaintext: []byte("x")})
 			if code := kmstest.Code(err); err != nil && (code == "" || code == "KMSInternalException") {
-				return // that is no answer
+				return // the node is unavailable, which is allowed
 			}
 			right := (err == nil) == open
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			switch {
-			case i < len(d.guests)/2 && right:
+			case i < len(d.users)/2 && right:
 				d.fresh++
-			case i < len(d.guests)/2:
+			case i < len(d.users)/2:
 				d.wrong = fmt.Errorf("%s answers as if the change were yet to come: %v", *user.Options().BaseEndpoint, err)
 			case !right:
 				d.stale++
@@ -234,16 +237,16 @@ func (d *door) use(name string, open bool) {
 	all.Wait()
 }
 
-func (d *door) point(to *string) error {
+func (d *accessProbe) point(to *string) error {
 	return second(d.UpdateAlias(d.ctx, &kms.UpdateAliasInput{AliasName: &d.alias, TargetKeyId: to}))
 }
 
-func (d *door) put(policy *string) error {
+func (d *accessProbe) put(policy *string) error {
 	return second(d.PutKeyPolicy(d.ctx, &kms.PutKeyPolicyInput{KeyId: &d.key, Policy: policy}))
 }
 
-func (d *door) importMaterial() error {
-	if d.material == nil { // the same serves every time: to make an RSA key takes long
+func (d *accessProbe) importMaterial() error {
+	if d.material == nil { // reuse the import parameters: RSA key generation is slow
 		p, err := d.GetParametersForImport(d.ctx, &kms.GetParametersForImportInput{
 			KeyId: &d.key, WrappingAlgorithm: types.AlgorithmSpecRsaesOaepSha256, WrappingKeySpec: types.WrappingKeySpecRsa2048,
 		})

@@ -16,17 +16,17 @@ import (
 //go:embed report.html
 var pageText string
 
-// page is what the template shows beside the report.
+// page is the data passed to the HTML report template.
 type page struct {
 	*Report
 	Timeline picture
 	Lags     []picture
 	Rows     []faultRow
 	Doubtful []history.Entry
-	Meanings map[Kind]string // of the faults that came
+	Meanings map[Kind]string // descriptions of the fault kinds that occurred
 }
 
-// questions are what the judges ask.
+// questions maps each checker's name to its description in the HTML report.
 var questions = map[string]string{
 	"linearizable": "Do the writes and strong reads of each key, alias and grant fit into one order?",
 	"sessions":     "Does a client read what it wrote or read before?",
@@ -40,7 +40,7 @@ var questions = map[string]string{
 	"secrets":      "Is key material or a plaintext in any file, or on a page that needs no signature?",
 }
 
-// A faultRow is a fault in the table of faults.
+// A faultRow is one row of the HTML report's fault table.
 type faultRow struct {
 	Number     int
 	From, Till string
@@ -50,7 +50,7 @@ type faultRow struct {
 	Late       string
 }
 
-// WriteHTML writes the report as one page that needs nothing else: no script, no font, no other file.
+// WriteHTML writes the report as a self-contained HTML page with no scripts or external resources.
 func (r *Report) WriteHTML(w io.Writer) error {
 	t, err := template.New("report").Funcs(template.FuncMap{
 		"question": func(judge string) string { return questions[judge] },
@@ -62,20 +62,20 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	p := page{Report: r, Timeline: r.timeline(), Lags: r.lagPictures(), Doubtful: r.unknown, Meanings: map[Kind]string{}}
+	p := page{Report: r, Timeline: r.timeline(), Lags: r.lagCharts(), Doubtful: r.unknown, Meanings: map[Kind]string{}}
 	for i, a := range r.Faults {
 		kind, _, _ := strings.Cut(a.Text, " ")
-		p.Meanings[Kind(kind)] = meanings[Kind(kind)]
+		p.Meanings[Kind(kind)] = kindDescriptions[Kind(kind)]
 		p.Rows = append(p.Rows, faultRow{i + 1, r.Clock(a.Begin), r.Clock(a.End), a.Text, a.Nodes, a.Error, a.Late})
 	}
 	return t.Execute(escape.Writer(w), p)
 }
 
-// counts is a table of them.
+// counts is a captioned table of request counts in the HTML report.
 type counts struct {
 	Caption string
 	Counts  []Count
 }
 
-// Clock says a time of the history in seconds since the load began.
+// Clock formats a history timestamp as seconds since the start of the load.
 func (r *Report) Clock(at int64) string { return fmt.Sprintf("%.2f s", float64(at-r.LoadBegin)/1e9) }

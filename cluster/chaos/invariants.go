@@ -10,20 +10,23 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/protocol"
 )
 
-// inspectTime bounds the last reading of the logs, of which most was read during the run.
-const inspectTime = 10 * time.Minute
+// inspectTimeout limits the final pass over the event logs. Most log records have already been read
+// during the run.
+const inspectTimeout = 10 * time.Minute
 
-// Invariants is the Auditor of every run: it reads the Regions' event logs while they are written, and once more when all
-// is quiet, and holds them to the invariants of the cross-Region protocol.
+// Invariants is an Auditor that checks the Regions' event logs against the invariants of the
+// cross-Region replication protocol. It follows the logs until ctx is done and then makes a final
+// pass. Every run includes it.
 func Invariants(ctx context.Context, c *cluster.Cluster) clients.Verdict {
 	v := clients.Verdict{Judge: "invariants", Unit: "decisions"}
 	inspection := c.Client().NewInspection()
-	// A log that cannot be read while its Region is away is read afterwards.
+	// Ignore read errors while following: the final pass catches up on a Region that was
+	// unreachable.
 	if err := inspection.Follow(ctx, func(protocol.Report, error) error { return nil }); err != nil {
 		v.Undecided = err.Error()
 		return v
 	}
-	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), inspectTime)
+	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), inspectTimeout)
 	defer cancel()
 	report, err := inspection.Settle(limit)
 	if err != nil {

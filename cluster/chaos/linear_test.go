@@ -12,21 +12,22 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
-// TestLinearizable has clients call one Region, whose nodes are killed, cut off, replaced, added and removed. The judges find all answers
-// right. They would find wrong ones: weaker reads that are taken for strong ones fit into no order, and neither does a write that is lost.
+// TestLinearizable checks that one Region stays linearizable under node, network and membership
+// faults. As controls, the checker must reject both a history whose weak reads are relabeled as
+// strong and one with a fake lost write.
 //
-// MERIDIAN_LINEAR_CALLS is how many calls are to be judged.
+// MERIDIAN_LINEAR_CALLS sets the minimum number of requests to check.
 func TestLinearizable(t *testing.T) {
 	most := clustertest.Setting(t, "MERIDIAN_LINEAR_CALLS", 1000)
-	var all total
+	var all totals
 	stale := 0
-	seeds(t, func(int) bool {
+	runSeeds(t, func(int) bool {
 		all.mu.Lock()
 		defer all.mu.Unlock()
-		return all.judged < most || stale == 0
+		return all.checked < most || stale == 0
 	}, func(t *testing.T, seed uint64) {
 		x := oneRegion(t, seed)
-		x.survives(t, &all)
+		x.mustPass(t, &all)
 		file, err := os.Open(x.run.History)
 		kmstest.OK(t, err)
 		defer file.Close()

@@ -11,14 +11,16 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
 
-// loopPause is between two calls of a decrypt loop, where the clients do not make longer ones.
+// loopPause is the minimum delay between requests of a decrypt loop.
 const loopPause = 100 * time.Millisecond
 
-// recovery is how long after the end of a fault that took its majority a Region may still be without an answer.
-const recovery = 5 * time.Second
+// recoveryGrace is how long a Region may remain unavailable after the end of a fault that cost it
+// its Raft quorum.
+const recoveryGrace = 5 * time.Second
 
-// A Loop is a client in one Region that decrypts, all the while, what keys made that were in every Region before the first
-// fault. It has the SDK's own retries, as an application has.
+// A Loop is an availability probe that continuously calls Decrypt in one Region. It uses keys that
+// were fully replicated before the first fault, and the SDK's default retries, as an application
+// would.
 type Loop struct {
 	Region   string        `json:"region"`
 	Calls    int           `json:"calls"`
@@ -26,23 +28,24 @@ type Loop struct {
 	Failures []LoopFailure `json:"failures"`
 }
 
-// A LoopFailure is a call that failed in spite of all retries.
+// A LoopFailure is a Decrypt request that failed after all SDK retries.
 type LoopFailure struct {
-	Start   int64  `json:"start"` // nanoseconds of the history
+	Start   int64  `json:"start"` // nanoseconds since recording began
 	End     int64  `json:"end"`
 	Says    string `json:"says"`
-	Excused bool   `json:"excused"` // its Region had no majority
+	Excused bool   `json:"excused"` // the Region had no Raft quorum at the time
 }
 
-// maxFailures bounds what a loop remembers; further ones are counted as calls that failed without a trace.
+// maxFailures caps the failures that a decrypt loop records. Later failures count only toward
+// Loop.Calls.
 const maxFailures = 10_000
 
-func (l *Loop) run(ctx context.Context, d *door, pace time.Duration, blobs [][]byte) {
+func (l *Loop) run(ctx context.Context, d *clientFactory, pace time.Duration, blobs [][]byte) {
 	caller := history.Client{Name: "loop " + l.Region, Region: l.Region}
 	k := d.client(caller, 0)
 	for n := 0; ctx.Err() == nil; n++ {
 		begun := d.rec.Now()
-		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTime)
+		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 		_, err := k.Decrypt(call, &kms.DecryptInput{CiphertextBlob: blobs[n%len(blobs)]})
 		cancel()
 		took := d.rec.Now() - begun
@@ -51,21 +54,22 @@ func (l *Loop) run(ctx context.Context, d *door, pace time.Duration, blobs [][]b
 			l.Slowest = max(l.Slowest, time.Duration(took))
 		} else if len(l.Failures) < maxFailures {
 			l.Failures = append(l.Failures, LoopFailure{Start: begun, End: begun + took, Says: err.Error()})
-			k = d.client(caller, 0) // the SDK's bucket of retries is a matter between it and the last outage
+			k = d.client(caller, 0) // a new client refills the SDK's retry token bucket
 		}
 		sleep(ctx, max(loopPause, pace))
 	}
 }
 
-// judgeLoops excuses what failed where a Region had no majority; every other failure is a violation.
-func judgeLoops(loops []*Loop, faults []Applied, nodes int) clients.Verdict {
+// checkLoops reports a violation for any Decrypt failure, unless the Region had lost its Raft
+// quorum at the time.
+func checkLoops(loops []*Loop, faults []Applied, nodes int) clients.Verdict {
 	v := clients.Verdict{Judge: "decrypt loop"}
 	for _, l := range loops {
 		v.Checked += l.Calls
 		excused := 0
 		for i := range l.Failures {
 			f := &l.Failures[i]
-			f.Excused = excuse(*f, l.Region, faults, nodes)
+			f.Excused = isExcused(*f, l.Region, faults, nodes)
 			if f.Excused {
 				excused++
 			} else if v.Violation == "" {
@@ -79,9 +83,9 @@ func judgeLoops(loops []*Loop, faults []Applied, nodes int) clients.Verdict {
 	return v
 }
 
-func excuse(f LoopFailure, region string, faults []Applied, nodes int) bool {
+func isExcused(f LoopFailure, region string, faults []Applied, nodes int) bool {
 	for _, a := range faults {
-		if a.Fault.silences(nodes) == region && f.End >= a.Begin && f.Start <= a.End+int64(recovery) {
+		if a.Fault.quorumLostIn(nodes) == region && f.End >= a.Begin && f.Start <= a.End+int64(recoveryGrace) {
 			return true
 		}
 	}

@@ -7,7 +7,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/mutanttest"
 )
 
-// TestMutants holds that tests which find nothing would find something.
+// TestMutants injects known bugs into the source and checks that the fault injection tests detect
+// each one.
 func TestMutants(t *testing.T) {
 	found := regexp.MustCompile(`.*(VIOLATED|does not lead|by itself|was granted|still).*`)
 	for _, planted := range []struct {

@@ -18,25 +18,25 @@ import (
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
-// Bounds of what a fault takes beside its own time.
+// Timing of fault injection.
 const (
-	leaderTime = 5 * time.Second // to find the leader
-	actTime    = 3 * time.Minute // to begin or to end, with the tries of what was not known in time
-	flapEvery  = 400 * time.Millisecond
+	leaderTimeout = 5 * time.Second // limit for finding a Region's Raft leader
+	actionTimeout = 3 * time.Minute // limit for injecting or reverting a fault, including retries
+	flapInterval  = 400 * time.Millisecond
 )
 
-// Applied is a fault as it was really in force.
+// Applied records when and where a scheduled fault was actually injected.
 type Applied struct {
 	Fault Fault    `json:"fault"`
 	Text  string   `json:"text"`
-	Nodes []string `json:"nodes,omitempty"` // that its places meant
-	Begin int64    `json:"begin"`           // nanoseconds of the history
+	Nodes []string `json:"nodes,omitempty"` // nodes or Regions that the targets resolved to
+	Begin int64    `json:"begin"`           // nanoseconds since recording began
 	End   int64    `json:"end"`
-	Error string   `json:"error,omitempty"` // it did not come to be, or could not be ended
-	Late  string   `json:"late,omitempty"`  // it took longer than it was to: what was not known in time at first
+	Error string   `json:"error,omitempty"` // set if injecting or reverting the fault failed
+	Late  string   `json:"late,omitempty"`  // first timeout error, if the fault overran its schedule
 }
 
-// nemesis puts faults in force.
+// A nemesis injects the faults of a schedule into a cluster. The name comes from Jepsen.
 type nemesis struct {
 	dir     string
 	program process.Program
@@ -45,26 +45,26 @@ type nemesis struct {
 
 	mu      sync.Mutex
 	applied []Applied
-	turns   map[string]chan struct{} // of Regions: full while nodes of one are stopped and started
+	locks   map[string]chan struct{} // per-Region mutex for node faults
 }
 
 func newNemesis(c *cluster.Cluster, rec *history.Recorder, note func(string, ...any)) *nemesis {
-	n := &nemesis{dir: string(c.Dir), program: c.Program, rec: rec, note: note, turns: map[string]chan struct{}{}}
+	n := &nemesis{dir: string(c.Dir), program: c.Program, rec: rec, note: note, locks: map[string]chan struct{}{}}
 	for _, r := range c.File.Names() {
-		n.turns[r] = make(chan struct{}, 1)
+		n.locks[r] = make(chan struct{}, 1)
 	}
 	return n
 }
 
-// play puts the faults of a schedule in force at their times. It returns when all of them have ended; when ctx ends,
-// they end at once and no further one begins.
+// play injects each scheduled fault at its start time and returns once all have been reverted.
+// Canceling ctx reverts active faults immediately and skips the rest.
 func (n *nemesis) play(ctx context.Context, s Schedule) []Applied {
 	var wg sync.WaitGroup
 	for _, f := range s {
 		wg.Go(func() {
 			sleep(ctx, f.At)
 			if ctx.Err() == nil {
-				n.turn(ctx, f)
+				n.applyExclusive(ctx, f)
 			}
 		})
 	}
@@ -73,12 +73,12 @@ func (n *nemesis) play(ctx context.Context, s Schedule) []Applied {
 	return n.applied
 }
 
-// turn waits until no other fault is at work on the nodes of the same Regions.
-func (n *nemesis) turn(ctx context.Context, f Fault) {
+// applyExclusive applies f once no other fault is affecting nodes in the same Regions.
+func (n *nemesis) applyExclusive(ctx context.Context, f Fault) {
 	for _, r := range f.regions() {
-		if turn := n.turns[r]; turn != nil {
-			turn <- struct{}{}
-			defer func() { <-turn }()
+		if lock := n.locks[r]; lock != nil {
+			lock <- struct{}{}
+			defer func() { <-lock }()
 		}
 	}
 	if ctx.Err() == nil {
@@ -86,17 +86,17 @@ func (n *nemesis) turn(ctx context.Context, f Fault) {
 	}
 }
 
-// apply puts one fault in force and ends it.
+// apply injects one fault, reverts it and appends the result to n.applied.
 func (n *nemesis) apply(ctx context.Context, f Fault) {
 	a := Applied{Fault: f, Text: f.String(), Begin: n.rec.Now()}
-	h := &hand{ctx: ctx, end: context.WithoutCancel(ctx), rec: n.rec, a: &a}
+	inj := &injector{ctx: ctx, cleanupCtx: context.WithoutCancel(ctx), rec: n.rec, a: &a}
 	var err error
-	if h.c, err = cluster.Open(n.dir, n.program, func(string, ...any) {}); err == nil {
-		err = h.do(f)
+	if inj.c, err = cluster.Open(n.dir, n.program, func(string, ...any) {}); err == nil {
+		err = inj.do(f)
 	}
 	a.End = n.rec.Now()
 	switch {
-	case errors.Is(err, cluster.ErrUnknown): // on a busy machine, or where other faults are in force meanwhile
+	case errors.Is(err, cluster.ErrUnknown): // a timeout, due to load or overlapping faults
 		a.Late = cmp.Or(a.Late, err.Error())
 	case err != nil:
 		a.Error = err.Error()
@@ -108,100 +108,101 @@ func (n *nemesis) apply(ctx context.Context, f Fault) {
 	n.mu.Unlock()
 }
 
-// hand carries out one fault.
-type hand struct {
-	c   *cluster.Cluster
-	ctx context.Context // of the run: it ends a fault early
-	end context.Context // in which the fault is ended all the same
-	rec *history.Recorder
-	a   *Applied
+// An injector injects and reverts one fault.
+type injector struct {
+	c          *cluster.Cluster
+	ctx        context.Context // the run's context; canceling it shortens the fault
+	cleanupCtx context.Context // never canceled, so that the fault is always reverted
+	rec        *history.Recorder
+	a          *Applied
 }
 
-// do does a fault from its beginning to its end.
-func (h *hand) do(f Fault) error {
-	places, err := h.places(f)
-	h.a.Begin = h.rec.Now()
-	h.rec.Mark("begun: " + h.a.Text + naming(places, f.Places))
+// do injects the fault, waits for its duration and reverts it.
+func (inj *injector) do(f Fault) error {
+	places, err := inj.places(f)
+	inj.a.Begin = inj.rec.Now()
+	inj.rec.Mark("begun: " + inj.a.Text + resolvedSuffix(places, f.Places))
 	if err != nil {
 		return err
 	}
 	switch f.Kind {
 	case Kill:
-		return h.during(f.For, h.nodes((*cluster.Cluster).Kill, places), h.again(h.nodes((*cluster.Cluster).Start, places)))
+		return inj.during(f.For, inj.nodes((*cluster.Cluster).Kill, places), inj.retrying(inj.nodes((*cluster.Cluster).Start, places)))
 	case Pause:
-		return h.during(f.For, h.nodes((*cluster.Cluster).Pause, places), h.nodes((*cluster.Cluster).Resume, places))
+		return inj.during(f.For, inj.nodes((*cluster.Cluster).Pause, places), inj.nodes((*cluster.Cluster).Resume, places))
 	case Flap:
-		return h.flap(f, places)
+		return inj.flap(f, places)
 	case Swizzle:
-		return h.swizzle(f)
+		return inj.swizzle(f)
 	case Clock:
-		err := h.bounded(func(ctx context.Context) error {
-			return h.c.AdvanceClock(ctx, f.By, func(view.FellDue) error { return nil })
+		err := inj.bounded(func(ctx context.Context) error {
+			return inj.c.AdvanceClock(ctx, f.By, func(view.FellDue) error { return nil })
 		})
-		if errors.Is(err, cluster.ErrUnknown) { // a Region that is away is moved when it is back
+		if errors.Is(err, cluster.ErrUnknown) { // an unreachable Region's clock advances on recovery
 			return nil
 		}
 		return err
 	case Roll:
-		return h.bounded(func(ctx context.Context) error { return h.c.RollingRestart(ctx, places...) })
+		return inj.bounded(func(ctx context.Context) error { return inj.c.RollingRestart(ctx, places...) })
 	case Replace:
-		return h.bounded(h.again(func(ctx context.Context) error {
-			_, err := h.c.Replace(ctx, places[0], true)
+		return inj.bounded(inj.retrying(func(ctx context.Context) error {
+			_, err := inj.c.Replace(ctx, places[0], true)
 			return err
 		}))
 	}
 	if f.Kind == Add || f.Kind == Remove {
-		return h.resize(f, places[0])
+		return inj.resize(f, places[0])
 	}
-	rules := h.rules(f, places)
-	return h.during(f.For, h.rulesOn(rules), h.rulesOff(rules))
+	rules := inj.rules(f, places)
+	return inj.during(f.For, inj.rulesOn(rules), inj.rulesOff(rules))
 }
 
-// resize gives a Region a node more or fewer for a while: in the end it has as many as before, under the same names.
-func (h *hand) resize(f Fault, place string) error {
+// resize temporarily adds or removes a node, and then restores the Region's original node count and
+// names.
+func (inj *injector) resize(f Fault, place string) error {
 	name := place
-	if n, ok := h.c.File.Node(place); ok && n.Remote {
+	if n, ok := inj.c.File.Node(place); ok && n.Remote {
 		return fmt.Errorf("%s runs on another machine, and would come back on this one", place)
 	}
-	add := h.again(func(ctx context.Context) error {
-		did, err := h.c.Add(ctx, name, false)
+	add := inj.retrying(func(ctx context.Context) error {
+		did, err := inj.c.Add(ctx, name, false)
 		name = cmp.Or(did.Name, name)
 		return err
 	})
-	remove := h.again(func(ctx context.Context) error {
-		if name == regionOf(name) { // it never came to be
+	remove := inj.retrying(func(ctx context.Context) error {
+		if name == regionOf(name) { // the node was never added
 			return nil
 		}
-		_, err := h.c.Remove(ctx, name, true)
+		_, err := inj.c.Remove(ctx, name, true)
 		return err
 	})
 	if f.Kind == Add {
-		return h.during(f.For, add, remove)
+		return inj.during(f.For, add, remove)
 	}
-	return h.during(f.For, remove, add)
+	return inj.during(f.For, remove, add)
 }
 
-// places finds the nodes and Regions that a fault's places mean now. The end of the run does not break that off: the report would say that
-// there was no leader.
-func (h *hand) places(f Fault) (found []string, err error) {
+// places resolves a fault's targets, such as "us-east-1/leader", to node and Region names. It
+// ignores cancellation of the run, which the report would otherwise show as a missing leader.
+func (inj *injector) places(f Fault) (found []string, err error) {
 	for _, p := range f.Places {
 		var names []string
 		region, node, deep := strings.Cut(p, "/")
 		switch {
 		case node == "leader" || node == "majority":
-			leader, err := h.leader(region)
+			leader, err := inj.leader(region)
 			if err != nil {
 				return nil, err
 			}
 			names = []string{leader}
 			if node == "majority" {
-				names = h.majority(region, leader)
+				names = inj.majority(region, leader)
 			}
 		case !deep && (f.Kind == Kill || f.Kind == Pause):
-			names, err = h.c.Client().Resolve(h.end, p)
+			names, err = inj.c.Client().Resolve(inj.cleanupCtx, p)
 		default:
 			var place string
-			place, err = h.c.Client().Place(h.end, p)
+			place, err = inj.c.Client().Place(inj.cleanupCtx, p)
 			names = []string{place}
 		}
 		if err != nil {
@@ -209,24 +210,25 @@ func (h *hand) places(f Fault) (found []string, err error) {
 		}
 		found = append(found, names...)
 	}
-	h.a.Nodes = found
+	inj.a.Nodes = found
 	return found, nil
 }
 
-// leader waits a little for a leader: an earlier fault may have just ended.
-func (h *hand) leader(region string) (name string, err error) {
-	ctx, cancel := context.WithTimeout(h.end, leaderTime)
+// leader returns the Region's Raft leader. It polls for up to leaderTimeout, because an earlier
+// fault may have triggered an election.
+func (inj *injector) leader(region string) (name string, err error) {
+	ctx, cancel := context.WithTimeout(inj.cleanupCtx, leaderTimeout)
 	defer cancel()
 	for {
-		if name, err = h.c.Client().Place(ctx, region+"/leader"); err == nil || ctx.Err() != nil {
+		if name, err = inj.c.Client().Place(ctx, region+"/leader"); err == nil || ctx.Err() != nil {
 			return name, err
 		}
 		sleep(ctx, 50*time.Millisecond)
 	}
 }
 
-func (h *hand) majority(region, leader string) []string {
-	r, _ := h.c.File.Region(region)
+func (inj *injector) majority(region, leader string) []string {
+	r, _ := inj.c.File.Region(region)
 	names := []string{leader}
 	for _, n := range r.Nodes {
 		if n.Name != leader && len(names) <= len(r.Nodes)/2 {
@@ -236,52 +238,54 @@ func (h *hand) majority(region, leader string) []string {
 	return names
 }
 
-// step begins or ends a fault.
-type step func(context.Context) error
+// An action injects or reverts a fault.
+type action func(context.Context) error
 
-func (h *hand) nodes(do func(*cluster.Cluster, context.Context, ...string) error, names []string) step {
-	return func(ctx context.Context) error { return do(h.c, ctx, names...) }
+func (inj *injector) nodes(do func(*cluster.Cluster, context.Context, ...string) error, names []string) action {
+	return func(ctx context.Context) error { return do(inj.c, ctx, names...) }
 }
 
-// bounded does a step, which is not broken off with the run: half a step would be worse.
-func (h *hand) bounded(do step) error {
-	ctx, cancel := context.WithTimeout(h.end, actTime)
+// bounded runs an action with a timeout. Canceling the run does not interrupt the action, which
+// could leave a fault half applied.
+func (inj *injector) bounded(do action) error {
+	ctx, cancel := context.WithTimeout(inj.cleanupCtx, actionTimeout)
 	defer cancel()
 	return do(ctx)
 }
 
-// again does a step that may be repeated until it is known to be done: a node that is still on its way when the next
-// fault comes would make that one worse than it says.
-func (h *hand) again(do step) step {
+// retrying wraps an idempotent action so that it repeats while its outcome is unknown. Otherwise a
+// node could still be starting when the next fault begins, making that fault more severe than
+// scheduled.
+func (inj *injector) retrying(do action) action {
 	return func(ctx context.Context) error {
 		for {
 			err := do(ctx)
 			if !errors.Is(err, cluster.ErrUnknown) || ctx.Err() != nil {
 				return err
 			}
-			h.a.Late = cmp.Or(h.a.Late, err.Error())
+			inj.a.Late = cmp.Or(inj.a.Late, err.Error())
 			sleep(ctx, 100*time.Millisecond)
 		}
 	}
 }
 
-// during begins a fault, waits, and ends it, also if it began only in part.
-func (h *hand) during(d time.Duration, begin, end step) error {
-	err := h.bounded(begin)
-	sleep(h.ctx, d)
-	return errors.Join(err, h.bounded(end))
+// during injects a fault, waits for d and reverts the fault, even if injection partly failed.
+func (inj *injector) during(d time.Duration, begin, end action) error {
+	err := inj.bounded(begin)
+	sleep(inj.ctx, d)
+	return errors.Join(err, inj.bounded(end))
 }
 
-// rules are the rules of a fault on links.
-func (h *hand) rules(f Fault, places []string) (rules []fault.Rule) {
+// rules translates a network fault into the cluster's fault injection rules.
+func (inj *injector) rules(f Fault, places []string) (rules []fault.Rule) {
 	pairs := [][2]string{}
 	switch f.Kind {
 	case Isolate:
-		for _, other := range h.others(places[0]) {
+		for _, other := range inj.others(places[0]) {
 			pairs = append(pairs, [2]string{places[0], other})
 		}
 	case WipeBroker:
-		pairs = h.links()
+		pairs = inj.links()
 	default:
 		pairs = append(pairs, [2]string{places[0], places[1]})
 	}
@@ -302,10 +306,10 @@ func (h *hand) rules(f Fault, places []string) (rules []fault.Rule) {
 	return rules
 }
 
-// others are the places that a Region or node can be cut from: the other Regions, and for a node its own one, where
-// it has no fault to itself.
-func (h *hand) others(place string) (names []string) {
-	for _, r := range h.c.File.Names() {
+// others returns the Regions from which to partition place in order to isolate it. For a node, the
+// result includes the node's own Region.
+func (inj *injector) others(place string) (names []string) {
+	for _, r := range inj.c.File.Names() {
 		if r != place {
 			names = append(names, r)
 		}
@@ -313,9 +317,9 @@ func (h *hand) others(place string) (names []string) {
 	return names
 }
 
-// links are all pairs of Regions.
-func (h *hand) links() (pairs [][2]string) {
-	names := h.c.File.Names()
+// links returns every unordered pair of Regions.
+func (inj *injector) links() (pairs [][2]string) {
+	names := inj.c.File.Names()
 	for i, a := range names {
 		for _, b := range names[i+1:] {
 			pairs = append(pairs, [2]string{a, b})
@@ -324,57 +328,59 @@ func (h *hand) links() (pairs [][2]string) {
 	return pairs
 }
 
-func (h *hand) rulesOn(rules []fault.Rule) step {
+func (inj *injector) rulesOn(rules []fault.Rule) action {
 	return func(ctx context.Context) (err error) {
 		for _, r := range rules {
-			err = errors.Join(err, h.c.AddFault(ctx, r))
+			err = errors.Join(err, inj.c.AddFault(ctx, r))
 		}
 		return err
 	}
 }
 
-func (h *hand) rulesOff(rules []fault.Rule) step {
+func (inj *injector) rulesOff(rules []fault.Rule) action {
 	return func(ctx context.Context) (err error) {
 		for _, r := range rules {
-			err = errors.Join(err, h.c.Heal(ctx, r.A, r.B))
+			err = errors.Join(err, inj.c.Heal(ctx, r.A, r.B))
 		}
 		return err
 	}
 }
 
-// flap cuts and heals over and over.
-func (h *hand) flap(f Fault, places []string) (err error) {
-	rules := h.rules(f, places)
-	for until := time.Now().Add(f.For); err == nil && h.ctx.Err() == nil && time.Now().Before(until); {
-		err = h.during(flapEvery, h.rulesOn(rules), h.rulesOff(rules))
-		sleep(h.ctx, flapEvery)
+// flap repeatedly partitions and heals a link for the duration of the fault.
+func (inj *injector) flap(f Fault, places []string) (err error) {
+	rules := inj.rules(f, places)
+	for until := time.Now().Add(f.For); err == nil && inj.ctx.Err() == nil && time.Now().Before(until); {
+		err = inj.during(flapInterval, inj.rulesOn(rules), inj.rulesOff(rules))
+		sleep(inj.ctx, flapInterval)
 	}
 	return err
 }
 
-// swizzle cuts one link after the other and heals them in another order, both of which the fault's text decides.
-func (h *hand) swizzle(f Fault) (err error) {
-	links := h.links()
+// swizzle partitions the inter-Region links one at a time and then heals them in a different order.
+// Both orders are seeded from the fault's start time and text.
+func (inj *injector) swizzle(f Fault) (err error) {
+	links := inj.links()
 	sum := fnv.New64a()
 	fmt.Fprint(sum, f.At, f)
-	r := chance(sum.Sum64(), streamLinks)
+	r := newRand(sum.Sum64(), streamLinks)
 	pause := f.For / time.Duration(2*len(links)+1)
 	for _, i := range r.Perm(len(links)) {
 		l := links[i]
-		err = errors.Join(err, h.bounded(h.rulesOn([]fault.Rule{{Kind: fault.Partition, A: l[0], B: l[1]}})))
-		sleep(h.ctx, pause)
+		err = errors.Join(err, inj.bounded(inj.rulesOn([]fault.Rule{{Kind: fault.Partition, A: l[0], B: l[1]}})))
+		sleep(inj.ctx, pause)
 	}
-	sleep(h.ctx, pause)
+	sleep(inj.ctx, pause)
 	for _, i := range r.Perm(len(links)) {
 		l := links[i]
-		err = errors.Join(err, h.bounded(h.rulesOff([]fault.Rule{{A: l[0], B: l[1]}})))
-		sleep(h.ctx, pause)
+		err = errors.Join(err, inj.bounded(inj.rulesOff([]fault.Rule{{A: l[0], B: l[1]}})))
+		sleep(inj.ctx, pause)
 	}
 	return err
 }
 
-// naming says which nodes places meant, where the places do not say it themselves.
-func naming(found, places []string) string {
+// resolvedSuffix formats resolved node names in parentheses, or returns "" if they equal the
+// fault's targets.
+func resolvedSuffix(found, places []string) string {
 	if slices.Equal(found, places) || len(found) == 0 {
 		return ""
 	}

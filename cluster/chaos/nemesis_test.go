@@ -25,8 +25,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// played starts a cluster of played nodes.
-func played(t *testing.T) *cluster.Cluster {
+// startFakeCluster starts a two-Region cluster of fake node processes.
+func startFakeCluster(t *testing.T) *cluster.Cluster {
 	t.Helper()
 	p, err := process.ThisProgram()
 	if err != nil {
@@ -54,10 +54,10 @@ func played(t *testing.T) *cluster.Cluster {
 	return c
 }
 
-// TestFaultsEnd plays faults of many kinds, and breaks off a run in the middle of others: each is in the report with
-// the nodes that it met, and nothing is left in force.
-func TestFaultsEnd(t *testing.T) {
-	c := played(t)
+// TestFaultsAreReverted checks that faults are reported with their resolved targets and that none
+// stays active, whether the schedule completes or is canceled.
+func TestFaultsAreReverted(t *testing.T) {
+	c := startFakeCluster(t)
 	for _, run := range []struct {
 		name, faults string
 		breakOff     bool
@@ -81,7 +81,7 @@ func TestFaultsEnd(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := c.AwaitReady(t.Context()); err != nil { // a fault that names a leader needs one
+			if err := c.AwaitReady(t.Context()); err != nil { // faults that target a leader need one to be elected
 				t.Fatal(err)
 			}
 			var calls bytes.Buffer
@@ -92,7 +92,7 @@ func TestFaultsEnd(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			if run.breakOff {
-				go func() { // when the cut is in force, however far the others are
+				go func() { // cancel as soon as the partition is active
 					for rules := 0; rules == 0; {
 						found, err := c.Client().Faults()
 						if err != nil {
@@ -151,17 +151,15 @@ func TestFaultsEnd(t *testing.T) {
 	})
 }
 
-// TestSilence finds the longest time between a Region's first and last sample without a leader.
-func TestSilence(t *testing.T) {
+func TestLongestLeaderless(t *testing.T) {
 	us, eu := []string{"us"}, []string{"eu"}
-	got := silence([]Sample{{At: 0, Silent: us}, {At: 1e9}, {At: 2e9, Silent: us}, {At: 4e9, Silent: append(us, eu...)}, {At: 5e9, Silent: eu}})
+	got := longestLeaderless([]Sample{{At: 0, Silent: us}, {At: 1e9}, {At: 2e9, Silent: us}, {At: 4e9, Silent: append(us, eu...)}, {At: 5e9, Silent: eu}})
 	if got["us"] != 3*time.Second || got["eu"] != time.Second {
 		t.Errorf("%v", got)
 	}
 }
 
-// TestSleepEndsWithItsContext waits no longer than it is asked to.
-func TestSleepEndsWithItsContext(t *testing.T) {
+func TestSleepHonorsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -13,41 +13,43 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// Defaults and bounds of a run.
+// Defaults, limits and phase timeouts of a chaos run.
 const (
-	DefaultFor     = 3 * time.Minute
-	DefaultClients = 6
-	DefaultPace    = 60 * time.Millisecond
-	MaxClients     = 64
-	prepareTime    = 90 * time.Second
-	mendTime       = 2 * time.Minute
-	settleTime     = 2 * time.Minute
-	sweepTime      = time.Minute
+	DefaultFor       = 3 * time.Minute
+	DefaultClients   = 6
+	DefaultPace      = 60 * time.Millisecond
+	MaxClients       = 64
+	prepareTimeout   = 90 * time.Second
+	healTimeout      = 2 * time.Minute
+	convergeTimeout  = 2 * time.Minute
+	finalReadTimeout = time.Minute
 )
 
-// Options of a run; zero values: the defaults.
+// Options configures a chaos run. Zero values select the defaults.
 type Options struct {
 	Seed    uint64
-	For     time.Duration // of the load under faults
+	For     time.Duration // duration of the load and fault phase
 	Clients int
-	Pace    time.Duration // average pause of a client between its calls
-	// Schedule is what faults come when; nil: drawn of the seed.
+	Pace    time.Duration // mean delay between a client's requests
+	// Schedule lists the faults to inject. If nil, a schedule is generated from Seed.
 	Schedule Schedule
-	// Lag is put in force when the first keys are everywhere, and taken back before the Regions have to agree; nil: what is
-	// in force stays.
+	// Lag sets artificial replication delays. It is applied after the initial keys have replicated
+	// and reverted before the convergence check. If nil, the cluster's setting is unchanged.
 	Lag *lagprofile.Profile
-	// History is the file to record in, which stays; empty: a temporary one.
+	// History is the path of the file that records all requests. If empty, a temporary file is used
+	// and then deleted.
 	History string
-	// Plant adds to the history an acknowledged write that never happened: the judges must find it.
+	// Plant adds a fake lost write to the history, to test that the checkers detect it.
 	Plant   bool
-	Version string // of this program, for the report
+	Version string // Meridian version shown in the report
 	Search  time.Duration
-	// Auditors, beside Invariants and the search for secrets, watch the cluster from before the first fault until everything is quiet.
+	// Auditors are extra checkers that monitor the cluster from before the first fault until after
+	// it has healed. [Invariants] and the scan for leaked secrets always run.
 	Auditors []Auditor
-	Note     func(format string, args ...any) // reports progress; nil: silent
+	Note     func(format string, args ...any) // progress logger; may be nil
 }
 
-// An Auditor watches a cluster until ctx ends, and then says what it found.
+// An Auditor is a checker that monitors a cluster until ctx is done and then returns its verdict.
 type Auditor func(ctx context.Context, c *cluster.Cluster) clients.Verdict
 
 func (o Options) withDefaults(c *cluster.Cluster) Options {
@@ -62,7 +64,8 @@ func (o Options) withDefaults(c *cluster.Cluster) Options {
 	return o
 }
 
-// ShapeOf is the shape of a cluster: as many nodes as each Region has that vote and are numbered without a gap.
+// ShapeOf returns a cluster's topology. Shape.Nodes is the largest n for which every Region has
+// voting nodes numbered 1 to n.
 func ShapeOf(c *cluster.Cluster) Shape {
 	all, _ := process.Supervisor(c.Dir).Find()
 	s := Shape{Regions: c.File.Names(), Nodes: layout.MaxNodes, Shared: all.Shared}
@@ -77,8 +80,9 @@ func ShapeOf(c *cluster.Cluster) Shape {
 	return s
 }
 
-// fits says why a run cannot be.
-func fits(o Options, c *cluster.Cluster) error {
+// validateOptions checks that the options are in range and that the schedule's targets exist in the
+// cluster.
+func validateOptions(o Options, c *cluster.Cluster) error {
 	switch {
 	case o.Clients < 1 || o.Clients > MaxClients:
 		return fmt.Errorf("%d clients are not between 1 and %d", o.Clients, MaxClients)

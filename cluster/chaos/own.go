@@ -13,42 +13,43 @@ import (
 )
 
 const (
-	upTime   = 2 * time.Minute
-	downTime = time.Minute
+	startTimeout = 2 * time.Minute
+	stopTimeout  = time.Minute
 )
 
-// Place is where a cluster for one run is made, and what it is like.
+// ClusterOptions configures the temporary cluster that [StartCluster] creates.
 type Place struct {
-	Regions []string // nil: the usual ones
-	Nodes   int      // of each Region; 0: the usual number
-	Port    int      // of the front door; 0: any that is free
+	Regions []string // nil selects the default Regions
+	Nodes   int      // nodes per Region; 0 selects the default
+	Port    int      // gateway port; 0 picks a free port
 	Program process.Program
 	Note    func(format string, args ...any)
 }
 
-// Own starts a cluster of processes in a folder of its own. end takes it down and removes the folder.
+// StartCluster starts a multi-process cluster in a temporary directory. The returned function stops
+// the cluster and deletes the directory.
 func Own(ctx context.Context, p Place) (c *cluster.Cluster, end func() error, err error) {
-	folder, err := os.MkdirTemp("", "meridian-chaos-")
+	tmpDir, err := os.MkdirTemp("", "meridian-chaos-")
 	if err != nil {
 		return nil, nil, err
 	}
-	dir := filepath.Join(folder, "cluster")
+	dir := filepath.Join(tmpDir, "cluster")
 	silent := func(string, ...any) {}
 	c, err = cluster.Prepare(dir, cluster.Options{Regions: p.Regions, Nodes: p.Nodes, Port: p.Port, AnyPort: p.Port == 0}, p.Program, silent)
 	if err != nil {
-		return nil, nil, errors.Join(err, os.RemoveAll(folder))
+		return nil, nil, errors.Join(err, os.RemoveAll(tmpDir))
 	}
 	end = func() error {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), downTime)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 		defer cancel()
 		_, err := cluster.Down(ctx, dir, silent)
 		if err != nil {
 			return fmt.Errorf("take the cluster in %s down: %w", dir, err)
 		}
-		return os.RemoveAll(folder)
+		return os.RemoveAll(tmpDir)
 	}
 	p.Note("starting a cluster in %s", dir)
-	limit, cancel := context.WithTimeout(ctx, upTime)
+	limit, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err = c.Detach(limit); err == nil {
 		err = c.AwaitReady(limit)

@@ -11,21 +11,21 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// Measures of a picture, in its own units.
+// Chart dimensions, in SVG user units.
 const (
-	gutter  = 150 // for names
-	plot    = 2 * columns
-	margin  = 10
-	right   = 40 // room for the last mark of time
-	rowStep = 22
-	bar     = 18
-	strip   = 20 // of a row of faults
-	chart   = 140
+	gutter      = 150 // width of the row labels
+	plot        = 2 * columns
+	margin      = 10
+	right       = 40 // padding for the last axis label
+	rowStep     = 22
+	bar         = 18
+	strip       = 20 // height of a row of fault labels
+	chartHeight = 140
 
-	numbered = 200 // faults, at most, that are all numbered
+	maxNumbered = 200 // above this many faults, short ones are not numbered
 )
 
-// A picture is what an SVG of the page shows.
+// A chart is the template data for one SVG chart in the HTML report.
 type picture struct {
 	ID, Title, Desc string
 	Width, Height   int
@@ -34,11 +34,11 @@ type picture struct {
 	Rows            []row
 	Lines           []line
 	Ticks           []tick
-	Top, Bottom     int // of what the bands shade
+	Top, Bottom     int // vertical extent of the shaded fault bands
 	Legend          []line
 }
 
-// A band shades the time of a fault; a chip names it in a row above.
+// A band shades the part of a chart's time axis during which a fault was active.
 type band struct {
 	X, W  float64
 	Class string
@@ -48,22 +48,22 @@ type band struct {
 type chip struct {
 	X, W   float64
 	Y      int
-	Number string // "" where there is no room for it
+	Number string // empty if the number does not fit
 	Class  string
 	Says   string
 }
 
-// TextX and TextY are where a chip's number stands.
+// TextX returns the x coordinate of the fault number inside the chip.
 func (c chip) TextX() float64 { return c.X + 2 }
 func (c chip) TextY() int     { return c.Y + 13 }
 
-// TextY is where a row's name stands.
+// TextY returns the y coordinate of the row's label.
 func (r row) TextY() int { return r.Y + 14 }
 
-// High is how high the bands are.
+// High returns the height of the chart's shaded fault bands.
 func (p picture) High() int { return p.Bottom - p.Top }
 
-// A row is a client's, or a Region's: paths of vertical strokes.
+// A row is the timeline row of one client or Region, drawn as SVG paths of vertical strokes.
 type row struct {
 	Y                    int
 	Name                 string
@@ -82,14 +82,14 @@ type tick struct {
 	Text string
 }
 
-// x is where a time of the history lies.
+// x converts a history timestamp to a chart x coordinate.
 func (r *Report) x(at int64) float64 {
 	span := max(r.End-r.LoadBegin, 1)
 	part := float64(at-r.LoadBegin) / float64(span)
 	return gutter + plot*min(max(part, 0), 1)
 }
 
-// lane tells faults on nodes from faults on links.
+// lane returns the fault's CSS class in charts: "clock", "nodes" or "links".
 func (a Applied) lane() string {
 	switch {
 	case a.Fault.Kind == Clock:
@@ -102,18 +102,18 @@ func (a Applied) lane() string {
 
 func (r *Report) bands() (bands []band) {
 	for i, a := range r.Faults {
-		bands = append(bands, band{r.x(a.Begin), max(r.x(a.End)-r.x(a.Begin), 1), a.lane(), r.says(i)})
+		bands = append(bands, band{r.x(a.Begin), max(r.x(a.End)-r.x(a.Begin), 1), a.lane(), r.tooltip(i)})
 	}
 	return bands
 }
 
-func (r *Report) says(i int) string {
+func (r *Report) tooltip(i int) string {
 	a := r.Faults[i]
-	return fmt.Sprintf("%d: %s%s, %s to %s", i+1, a.Text, naming(a.Nodes, a.Fault.Places), r.Clock(a.Begin), r.Clock(a.End))
+	return fmt.Sprintf("%d: %s%s, %s to %s", i+1, a.Text, resolvedSuffix(a.Nodes, a.Fault.Places), r.Clock(a.Begin), r.Clock(a.End))
 }
 
-// chips puts each fault into the first row of its lane in which nothing else is shown. Of many faults only those that
-// last show their number; what the pointer rests on tells of the others.
+// chips lays out the fault labels above the timeline, placing each in the first free row of its
+// category. With many faults, short ones omit their number and rely on the tooltip.
 func (r *Report) chips() (chips []chip, rows int) {
 	var ends []float64
 	lanes := []string{}
@@ -121,7 +121,7 @@ func (r *Report) chips() (chips []chip, rows int) {
 		number := strconv.Itoa(i + 1)
 		x, w, room := r.x(a.Begin), r.x(a.End)-r.x(a.Begin), float64(4+7*len(number))
 		switch {
-		case len(r.Faults) <= numbered:
+		case len(r.Faults) <= maxNumbered:
 			w = max(w, room)
 		case w < room:
 			w, number = max(w, 3), ""
@@ -139,12 +139,13 @@ func (r *Report) chips() (chips []chip, rows int) {
 			ends, lanes, n = append(ends, 0), append(lanes, a.lane()), len(ends)
 		}
 		ends[n] = x + w
-		chips = append(chips, chip{x, w, margin + n*strip, number, a.lane(), r.says(i)})
+		chips = append(chips, chip{x, w, margin + n*strip, number, a.lane(), r.tooltip(i)})
 	}
 	return chips, len(ends)
 }
 
-// timeline shows each client's calls, and the Regions' times without a leader, under the faults.
+// timeline builds the chart of each client's requests and each Region's leaderless periods, with
+// faults shaded.
 func (r *Report) timeline() picture {
 	p := picture{
 		ID: "timeline", Title: "Calls of each client over time, with the faults shaded",
@@ -160,7 +161,7 @@ func (r *Report) timeline() picture {
 		y += rowStep
 	}
 	for _, region := range r.Shape.Regions {
-		p.Rows = append(p.Rows, r.leadlessRow(region, y))
+		p.Rows = append(p.Rows, r.leaderlessRow(region, y))
 		y += rowStep
 	}
 	p.Bottom = y
@@ -169,8 +170,8 @@ func (r *Report) timeline() picture {
 	return p
 }
 
-// clientRow draws a piece of time as a stroke: what succeeded, above it what was refused, and what is unknown as a
-// stroke of the whole height.
+// clientRow draws each time bucket as a stacked bar of successful and rejected requests. A bucket
+// with any unknown outcome is drawn as a full-height bar instead.
 func clientRow(a activity, y int) row {
 	var ok, refused, unknown strings.Builder
 	for i := range columns {
@@ -192,8 +193,8 @@ func clientRow(a activity, y int) row {
 	return row{y, a.client, ok.String(), refused.String(), unknown.String()}
 }
 
-// leadlessRow marks the samples at which a Region had no leader.
-func (r *Report) leadlessRow(region string, y int) row {
+// leaderlessRow draws the periods in which sampling found no Raft leader in the Region.
+func (r *Report) leaderlessRow(region string, y int) row {
 	var out strings.Builder
 	for i, s := range r.Samples {
 		if !slices.Contains(s.Silent, region) || s.At < r.LoadBegin {
@@ -210,7 +211,7 @@ func (r *Report) leadlessRow(region string, y int) row {
 	return row{Y: y, Name: "no leader: " + region, Unknown: out.String()}
 }
 
-// ticks are marks of time.
+// ticks returns the labels of the time axis, spaced so that there are about 15 at most.
 func (r *Report) ticks(y int) (ticks []tick) {
 	span := time.Duration(r.End - r.LoadBegin)
 	every := time.Second
@@ -225,8 +226,9 @@ func (r *Report) ticks(y int) (ticks []tick) {
 	return ticks
 }
 
-// lagPictures plot what each Region owes the others.
-func (r *Report) lagPictures() []picture {
+// lagCharts builds the charts of cross-Region replication lag: pending keys and age of the oldest
+// update.
+func (r *Report) lagCharts() []picture {
 	return []picture{
 		r.plotLag("lag-keys", "Keys of which one Region has news for another", "keys", func(l relay.Lag) float64 { return float64(l.PendingKeys) }),
 		r.plotLag("lag-age", "Age of the oldest news that one Region has for another", "s", func(l relay.Lag) float64 { return float64(l.OldestMillis) / 1000 }),
@@ -249,15 +251,15 @@ func (r *Report) plotLag(id, title, unit string, value func(relay.Lag) float64) 
 			if series[name] == nil {
 				series[name] = &strings.Builder{}
 			}
-			fmt.Fprintf(series[name], "%.1f,%.1f ", r.x(s.At), margin+chart*(1-value(l)/max(most, 1)))
+			fmt.Fprintf(series[name], "%.1f,%.1f ", r.x(s.At), margin+chartHeight*(1-value(l)/max(most, 1)))
 		}
 	}
 	p := picture{
 		ID: id, Title: title, Desc: fmt.Sprintf("The most was %.4g %s.", most, unit),
-		Width: gutter + plot + margin, Height: margin + chart + 30, Top: margin, Bottom: margin + chart,
-		Bands: r.bands(), Ticks: r.ticks(margin + chart + 16),
+		Width: gutter + plot + margin, Height: margin + chartHeight + 30, Top: margin, Bottom: margin + chartHeight,
+		Bands: r.bands(), Ticks: r.ticks(margin + chartHeight + 16),
 	}
-	p.Rows = []row{{Y: margin - 6, Name: fmt.Sprintf("%.4g %s", max(most, 1), unit)}, {Y: margin + chart - bar, Name: "0"}}
+	p.Rows = []row{{Y: margin - 6, Name: fmt.Sprintf("%.4g %s", max(most, 1), unit)}, {Y: margin + chartHeight - bar, Name: "0"}}
 	for i, name := range slices.Sorted(maps.Keys(series)) {
 		p.Lines = append(p.Lines, line{name, fmt.Sprintf("s%d", i%6), series[name].String()})
 	}

@@ -9,16 +9,17 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 )
 
-// prepare makes a key in every slot, and waits until those for the decrypt loops are everywhere. It sows the secrets, too: under
-// faults that might never succeed.
+// prepare creates the initial keys and waits until the decrypt loops' keys are usable in every
+// Region. It also stores the canary secrets for leak detection, which might never succeed once
+// faults begin.
 func (r *run) prepare(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, prepareTime)
+	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
 	defer cancel()
-	c, regions := r.door.newClient("maker", "", 0, r.ring), r.c.File.Names()
+	c, regions := r.factory.newClient("maker", "", 0, r.keys), r.c.File.Names()
 	n := 0
 	fill := func(s *slot, class Class, region string) error {
 		n++
-		s.occupy(c.make(ctx, class, region, "made first "+strconv.Itoa(n)))
+		s.setKey(c.createKey(ctx, class, region, "made first "+strconv.Itoa(n)))
 		if s.key == "" {
 			return fmt.Errorf("no %s key could be made in %s", class, region)
 		}
@@ -26,7 +27,7 @@ func (r *run) prepare(ctx context.Context) error {
 	}
 	for _, region := range regions {
 		for _, class := range []Class{Local, Doomed} {
-			for _, s := range r.ring.regions[region][class] {
+			for _, s := range r.keys.regions[region][class] {
 				if err := fill(s, class, region); err != nil {
 					return err
 				}
@@ -34,18 +35,18 @@ func (r *run) prepare(ctx context.Context) error {
 		}
 	}
 	for _, class := range []Class{Mobile, Churn} {
-		for i, s := range r.ring.shared[class] {
+		for i, s := range r.keys.shared[class] {
 			if err := fill(s, class, regions[i%len(regions)]); err != nil {
 				return err
 			}
 		}
 	}
-	for _, s := range r.ring.shared[Mobile][:steadyKeys] {
-		if err := r.steady(ctx, c, s); err != nil {
+	for _, s := range r.keys.shared[Mobile][:permanentKeys] {
+		if err := r.encryptEverywhere(ctx, c, s); err != nil {
 			return err
 		}
 	}
-	for { // a node that has just started may not lead for long
+	for { // retry, since leadership may change just after startup
 		if err := r.canary.Sow(ctx, r.c.Client()); err == nil || ctx.Err() != nil {
 			return err
 		}
@@ -53,11 +54,12 @@ func (r *run) prepare(ctx context.Context) error {
 	}
 }
 
-// steady makes ciphertexts of a key and waits until every Region decrypts them.
-func (r *run) steady(ctx context.Context, c *client, s *slot) error {
+// encryptEverywhere retries Encrypt with the slot's key in each Region until it succeeds, and saves
+// the ciphertexts for the decrypt loops.
+func (r *run) encryptEverywhere(ctx context.Context, c *client, s *slot) error {
 	for _, region := range r.c.File.Names() {
 		for {
-			out, err := c.in[region].Encrypt(ctx, &kms.EncryptInput{KeyId: &s.key, Plaintext: []byte("from " + region)})
+			out, err := c.byRegion[region].Encrypt(ctx, &kms.EncryptInput{KeyId: &s.key, Plaintext: []byte("from " + region)})
 			if err == nil {
 				r.blobs = append(r.blobs, out.CiphertextBlob)
 				break

@@ -15,12 +15,12 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
-// Count is how calls ended.
+// Count tallies requests by outcome for one client or operation.
 type Count struct {
 	Name    string        `json:"name"`
 	OK      int           `json:"ok"`
-	Refused int           `json:"refused"` // answered with a fault: the caller knows that nothing was done
-	Unknown int           `json:"unknown"` // the caller does not know whether it was done
+	Refused int           `json:"refused"` // rejected with an API error, so had no effect
+	Unknown int           `json:"unknown"` // may or may not have taken effect
 	Slowest time.Duration `json:"slowestNanos"`
 }
 
@@ -36,10 +36,11 @@ func (c *Count) add(e *history.Entry) {
 	c.Slowest = max(c.Slowest, time.Duration(e.End-e.Start))
 }
 
-// A Report is all that is to be said of a run.
+// A Report holds the results of a chaos run: its settings, request statistics, injected faults and
+// checker verdicts.
 type Report struct {
 	Version  string    `json:"version"`
-	Built    string    `json:"built"` // by which Go, for which system
+	Built    string    `json:"built"` // Go version, OS and architecture
 	Cluster  string    `json:"clusterId"`
 	Began    time.Time `json:"began"`
 	Seed     uint64    `json:"seed"`
@@ -48,11 +49,11 @@ type Report struct {
 	For      string    `json:"for"`
 	Shape    Shape     `json:"shape"`
 	Planted  bool      `json:"planted,omitempty"`
-	Lag      string    `json:"lag,omitempty"`          // name of the lag profile
-	Stopped  string    `json:"stoppedAfter,omitempty"` // the load ended early, after so long
+	Lag      string    `json:"lag,omitempty"`          // name of the replication lag profile
+	Stopped  string    `json:"stoppedAfter,omitempty"` // elapsed time, if the load was interrupted
 	Schedule string    `json:"schedule"`
 
-	LoadBegin int64                    `json:"loadBegin"` // nanoseconds of the history
+	LoadBegin int64                    `json:"loadBegin"` // nanoseconds since recording began
 	LoadEnd   int64                    `json:"loadEnd"`
 	End       int64                    `json:"end"`
 	Calls     int                      `json:"calls"`
@@ -60,8 +61,8 @@ type Report struct {
 	ByClient  []Count                  `json:"byClient"`
 	ByOp      []Count                  `json:"byOperation"`
 	Faults    []Applied                `json:"faults"`
-	Worked    int                      `json:"faultsInForce"` // those that did not fail
-	Kinds     int                      `json:"kindsOfFaults"` // of those
+	Worked    int                      `json:"faultsInForce"` // number of faults injected successfully
+	Kinds     int                      `json:"kindsOfFaults"` // distinct kinds among the successful faults
 	Samples   []Sample                 `json:"samples"`
 	Leadless  map[string]time.Duration `json:"longestWithoutLeaderNanos"`
 	Loops     []*Loop                  `json:"loops"`
@@ -87,10 +88,10 @@ func newReport(c *cluster.Cluster, o Options) *Report {
 	return r
 }
 
-// judge asks the judges of histories, and counts.
-func (r *Report) judge(h *history.History, o clients.Options) {
+// check runs the history checkers and fills in the report's statistics.
+func (r *Report) check(h *history.History, o clients.Options) {
 	r.Verdicts = append(clients.All(h, o), r.Verdicts...)
-	r.Leadless = silence(r.Samples)
+	r.Leadless = longestLeaderless(r.Samples)
 	kinds := map[Kind]bool{}
 	for _, a := range r.Faults {
 		if a.Error == "" {
@@ -102,7 +103,7 @@ func (r *Report) judge(h *history.History, o clients.Options) {
 	r.count(h)
 }
 
-// maxUnknown bounds the list of calls with an unknown outcome.
+// maxUnknown caps the number of requests with an unknown outcome that the report lists.
 const maxUnknown = 100
 
 func (r *Report) count(h *history.History) {
@@ -119,18 +120,18 @@ func (r *Report) count(h *history.History) {
 		r.End = max(r.End, e.End)
 		at(clients, strings.TrimSpace(e.Client+" "+e.Level)).add(e)
 		at(ops, e.Operation).add(e)
-		if e.Outcome == history.OK && writes(e.Operation) {
+		if e.Outcome == history.OK && isWrite(e.Operation) {
 			r.Writes++
 		}
 		if e.Outcome == history.Unknown && len(r.unknown) < maxUnknown {
 			r.unknown = append(r.unknown, *e)
 		}
 	}
-	r.ByClient, r.ByOp = listed(clients), listed(ops)
+	r.ByClient, r.ByOp = sortedCounts(clients), sortedCounts(ops)
 	r.activity = activities(h, r.LoadBegin, r.End)
 }
 
-func listed(m map[string]*Count) (list []Count) {
+func sortedCounts(m map[string]*Count) (list []Count) {
 	for _, c := range m {
 		list = append(list, *c)
 	}
@@ -138,17 +139,17 @@ func listed(m map[string]*Count) (list []Count) {
 	return list
 }
 
-// Violated reports whether a judge found something wrong.
+// Violated reports whether any checker found a violation.
 func (r *Report) Violated() bool {
 	return slices.ContainsFunc(r.Verdicts, func(v clients.Verdict) bool { return v.Violation != "" })
 }
 
-// Undecided reports whether a judge left something open.
+// Undecided reports whether any checker was inconclusive.
 func (r *Report) Undecided() bool {
 	return slices.ContainsFunc(r.Verdicts, func(v clients.Verdict) bool { return v.Undecided != "" })
 }
 
-// Word is the report in a word.
+// Word returns the overall result: "ok", "undecided" or "VIOLATED".
 func (r *Report) Word() string {
 	switch {
 	case r.Violated():
@@ -159,8 +160,8 @@ func (r *Report) Word() string {
 	return "ok"
 }
 
-// lasted is how long the load lasted.
-func (r *Report) lasted() string {
+// durationText formats the duration of the load, noting any interruption.
+func (r *Report) durationText() string {
 	if r.Stopped != "" {
 		return r.Stopped + " of " + r.For + ", when it was stopped"
 	}
@@ -176,7 +177,7 @@ func (r *Report) late() (n int) {
 	return n
 }
 
-// String is the report for people, without its pictures.
+// String returns a plain-text summary of the report.
 func (r *Report) String() string {
 	var b strings.Builder
 	refused, unknown := 0, 0
@@ -184,7 +185,7 @@ func (r *Report) String() string {
 		refused, unknown = refused+c.Refused, unknown+c.Unknown
 	}
 	fmt.Fprintf(&b, "%d calls: %d writes acknowledged, %d refused, %d of unknown outcome\n", r.Calls, r.Writes, refused, unknown)
-	fmt.Fprintf(&b, "%d faults of %d kinds in %s; seed %d\n", r.Worked, r.Kinds, r.lasted(), r.Seed)
+	fmt.Fprintf(&b, "%d faults of %d kinds in %s; seed %d\n", r.Worked, r.Kinds, r.durationText(), r.Seed)
 	if failed := len(r.Faults) - r.Worked; failed > 0 {
 		fmt.Fprintf(&b, "%s failed: the page says why\n", view.Count(failed, "more fault"))
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// written is a history of a client that writes and reads a key, and a report of a run in which it came about.
-func written() (*history.History, *Report) {
+// sampleRun returns a consistent history of one client and a matching, unchecked report.
+func sampleRun() (*history.History, *Report) {
 	h := &history.History{}
 	call := func(op string, at int64, ask history.Ask, answer history.Answer) {
 		h.Entries = append(h.Entries, history.Entry{
@@ -26,7 +26,7 @@ func written() (*history.History, *Report) {
 	call("DescribeKey", 2, history.Ask{Key: "k1"}, key)
 	call("DescribeKey", 20, history.Ask{Key: "k1"}, key)
 	r := &Report{
-		Seed: 7, Version: "v <1>", Shape: three(), For: "20s", LoadBegin: 0, Schedule: "1s cut us-east-1 eu-west-1 for 2s\n",
+		Seed: 7, Version: "v <1>", Shape: threeRegions(), For: "20s", LoadBegin: 0, Schedule: "1s cut us-east-1 eu-west-1 for 2s\n",
 		Faults: []Applied{
 			{Fault: Fault{Kind: Cut, Places: []string{"us-east-1", "eu-west-1"}, For: 2e9}, Text: "cut us-east-1 eu-west-1 for 2s", Begin: 1e9, End: 3e9},
 			{Fault: Fault{Kind: Kill, Places: []string{"us-east-1/leader"}, For: 2e9}, Text: "kill us-east-1/leader for 2s", Nodes: []string{"us-east-1/2"}, Begin: 2e9, End: 5e9},
@@ -40,8 +40,9 @@ func written() (*history.History, *Report) {
 	return h, r
 }
 
-// pageOf is the page of a report. It must be well formed, and need nothing else.
-func pageOf(t *testing.T, r *Report) string {
+// renderHTML renders the report and fails the test unless the HTML is well formed and
+// self-contained.
+func renderHTML(t *testing.T, r *Report) string {
 	t.Helper()
 	var b strings.Builder
 	if err := r.WriteHTML(&b); err != nil {
@@ -64,27 +65,27 @@ func pageOf(t *testing.T, r *Report) string {
 	return b.String()
 }
 
-// TestFaultsThatFailedAreNotCounted: a kind of fault that never came to be shows nothing about the cluster.
-func TestFaultsThatFailedAreNotCounted(t *testing.T) {
-	h, r := written()
+// A fault that could not be injected tested nothing, so the report's totals must exclude it.
+func TestFailedFaultsAreNotCounted(t *testing.T) {
+	h, r := sampleRun()
 	for _, kind := range []Kind{Kill, Pause, Pause} {
 		r.Faults = append(r.Faults, Applied{Fault: Fault{Kind: kind}, Error: "no such node"})
 	}
-	r.judge(h, clients.Options{})
+	r.check(h, clients.Options{})
 	if !strings.Contains(r.String(), "\n2 faults of 2 kinds in 20s; seed 7\n3 more faults failed") {
 		t.Errorf("two of the five faults worked:\n%s", r)
 	}
 }
 
-// TestReport is the page of a run in which all went well.
+// TestReport checks the statistics and HTML of a run without violations.
 func TestReport(t *testing.T) {
-	h, r := written()
-	r.judge(h, clients.Options{})
+	h, r := sampleRun()
+	r.check(h, clients.Options{})
 	if r.Word() != "ok" || r.Calls != 3 || r.Writes != 1 || r.Leadless["us-east-1"] != time.Second {
 		t.Errorf("%+v", r)
 	}
 	r.Lag = "adversarial"
-	page := pageOf(t, r)
+	page := renderHTML(t, r)
 	for _, want := range []string{
 		"<title>Chaos, seed 7: ok</title>", "v &lt;1&gt;", "cut us-east-1 eu-west-1 for 2s", "us-east-1 → eu-west-1",
 		`<rect class="band links"`, `<rect class="band nodes"`, "prefers-color-scheme: dark", `role="img"`, "no leader: us-east-1",
@@ -96,9 +97,9 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// TestNumbersOfManyFaultsDoNotOverlap: each chip is as wide as its number, or shows none.
-func TestNumbersOfManyFaultsDoNotOverlap(t *testing.T) {
-	for _, faults := range []int{numbered, 1500} {
+// Each fault label in the timeline must be wide enough for its number, or omit the number.
+func TestFaultLabelsDoNotOverlap(t *testing.T) {
+	for _, faults := range []int{maxNumbered, 1500} {
 		r := &Report{LoadBegin: 0, End: 3600e9}
 		for i := range int64(faults) {
 			begin := i * (3600e9 / int64(faults))
@@ -114,26 +115,27 @@ func TestNumbersOfManyFaultsDoNotOverlap(t *testing.T) {
 				t.Errorf("%d faults: number %s stands in %.1f units", faults, c.Number, c.W)
 			}
 		}
-		if shown == 0 || (shown == faults) != (faults <= numbered) {
+		if shown == 0 || (shown == faults) != (faults <= maxNumbered) {
 			t.Errorf("%d of %d faults show their number", shown, faults)
 		}
 	}
 }
 
-// TestLostWriteTurnsTheReportRed adds to a good history an acknowledged write that no later read shows.
-func TestLostWriteTurnsTheReportRed(t *testing.T) {
-	h, r := written()
+// TestReportShowsLostWrite adds an acknowledged write that no later read observes, and expects a
+// violation in the HTML report.
+func TestReportShowsLostWrite(t *testing.T) {
+	h, r := sampleRun()
 	lost := history.Entry{
 		Client: "c2", Region: "us-east-1", Operation: "UpdateKeyDescription", Start: 5e9, End: 6e9, Outcome: history.OK,
 		Ask: history.Ask{Key: "k1", Description: "two"},
 	}
 	last := len(h.Entries) - 1
 	h.Entries = append(h.Entries[:last:last], lost, h.Entries[last])
-	r.judge(h, clients.Options{})
+	r.check(h, clients.Options{})
 	if !r.Violated() {
 		t.Fatalf("no judge found it:\n%s", r)
 	}
-	page := pageOf(t, r)
+	page := renderHTML(t, r)
 	for _, want := range []string{": VIOLATED</title>", `class="banner VIOLATED"`, `<td class="VIOLATED">`} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)
@@ -141,8 +143,8 @@ func TestLostWriteTurnsTheReportRed(t *testing.T) {
 	}
 }
 
-// TestJudgeLoops excuses a failed Decrypt only where and while its Region had no majority.
-func TestJudgeLoops(t *testing.T) {
+// TestCheckLoops checks that a Decrypt failure is excused only while its Region has no Raft quorum.
+func TestCheckLoops(t *testing.T) {
 	fault := func(kind Kind, place string) Applied {
 		return Applied{Fault: Fault{Kind: kind, Places: []string{place}}, Begin: 10e9, End: 20e9}
 	}
@@ -165,7 +167,7 @@ func TestJudgeLoops(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := &Loop{Region: "us-east-1", Calls: 9, Failures: []LoopFailure{{Start: c.at, End: c.at + 1e8, Says: "no"}}}
-			v := judgeLoops([]*Loop{l}, []Applied{c.fault}, c.nodes)
+			v := checkLoops([]*Loop{l}, []Applied{c.fault}, c.nodes)
 			if l.Failures[0].Excused != c.excused || c.excused != (v.Violation == "") {
 				t.Errorf("excused %t, violation %q", l.Failures[0].Excused, v.Violation)
 			}

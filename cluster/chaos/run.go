@@ -16,25 +16,28 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// run is a run that is under way.
+// run holds the state of a chaos run in progress.
 type run struct {
 	Options
 	c       *cluster.Cluster
 	rec     *history.Recorder
-	door    *door
-	ring    *ring
+	factory *clientFactory
+	keys    *keyPool
 	canary  leak.Canary
 	report  *Report
-	blobs   [][]byte // of keys that were everywhere before the first fault
+	blobs   [][]byte // ciphertexts for the decrypt loops
 	settled clients.Verdict
 }
 
-// Run breaks a running cluster and judges it. A violation is no error: it is in the report. With an error there is no
-// report, but what the run put in force is ended all the same. When ctx ends during the load, the load ends, and what was
-// seen until then is healed and judged as ever, which takes a while.
+// Run injects faults into a running cluster under load and checks the results. Violations appear in
+// the report, not in the error. On error there is no report, but injected faults are still
+// reverted.
+//
+// Canceling ctx stops the load early. Run then heals the cluster and checks the partial history
+// before returning, which can take minutes.
 func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, err error) {
 	o = o.withDefaults(c)
-	if err := fits(o, c); err != nil {
+	if err := validateOptions(o, c); err != nil {
 		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
 	file, keep, err := historyFile(o.History)
@@ -51,7 +54,7 @@ func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, er
 	if err != nil {
 		return nil, err
 	}
-	r := &run{Options: o, c: c, rec: rec, door: newDoor(c.File, c.Program.Network, rec), ring: newRing(c.File.Names()), canary: leak.New(), report: newReport(c, o)}
+	r := &run{Options: o, c: c, rec: rec, factory: newClientFactory(c.File, c.Program.Network, rec), keys: newKeyPool(c.File.Names()), canary: leak.New(), report: newReport(c, o)}
 	r.Auditors = append([]Auditor{Invariants, r.canary.Audit}, r.Auditors...)
 	if err := r.perform(ctx); err != nil {
 		return nil, errors.Join(err, rec.Close())
@@ -67,7 +70,7 @@ func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, er
 		return nil, err
 	}
 	r.Note("judging %d calls", len(h.Entries))
-	r.report.judge(h, clients.Options{Search: o.Search})
+	r.report.check(h, clients.Options{Search: o.Search})
 	return r.report, nil
 }
 
@@ -80,17 +83,18 @@ func historyFile(name string) (f *os.File, keep bool, err error) {
 	return f, false, err
 }
 
-// perform is the run up to its judgement.
+// perform runs every phase before history checking: key creation, load and faults, healing, final
+// reads and log verification.
 func (r *run) perform(ctx context.Context) error {
 	if err := r.prepare(ctx); err != nil {
 		return fmt.Errorf("make the keys to begin with: %w", err)
 	}
 	if r.Lag != nil {
-		dials, err := r.c.Client().Dials()
+		settings, err := r.c.Client().Dials()
 		if err != nil {
 			return err
 		}
-		before := dials.Lag
+		before := settings.Lag
 		if err := r.c.TurnDials(ctx, func(d *replication.Settings) { d.Lag = *r.Lag }); err != nil {
 			return err
 		}
@@ -101,10 +105,10 @@ func (r *run) perform(ctx context.Context) error {
 	audited := r.audit(quiet)
 	watching, stopWatching := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopWatching()
-	var beside sync.WaitGroup
-	beside.Go(func() { r.report.Samples = watch(watching, r.c, r.rec) })
+	var background sync.WaitGroup
+	background.Go(func() { r.report.Samples = sampleLag(watching, r.c, r.rec) })
 	for _, l := range r.report.Loops {
-		beside.Go(func() { l.run(watching, r.door, r.Pace, r.blobs) })
+		background.Go(func() { l.run(watching, r.factory, r.Pace, r.blobs) })
 	}
 	r.load(ctx)
 	after := context.WithoutCancel(ctx)
@@ -113,17 +117,18 @@ func (r *run) perform(ctx context.Context) error {
 		r.Note("stopped after %s of %s: healing, and judging what was seen; to end at once leaves the cluster to `meridian down --data %s`",
 			r.report.Stopped, r.For, r.c.Dir)
 	}
-	r.mend(after)
+	r.heal(after)
 	stopWatching()
-	beside.Wait()
-	r.sweep(after)
+	background.Wait()
+	r.finalReads(after)
 	stopAuditors()
-	r.report.Verdicts = append(r.report.Verdicts, judgeLoops(r.report.Loops, r.report.Faults, r.report.Shape.Nodes), r.settled, r.logs(after))
+	r.report.Verdicts = append(r.report.Verdicts, checkLoops(r.report.Loops, r.report.Faults, r.report.Shape.Nodes), r.settled, r.verifyLogs(after))
 	r.report.Verdicts = append(r.report.Verdicts, <-audited...)
 	return nil
 }
 
-// audit starts the auditors.
+// audit starts the auditors and returns a channel that delivers their verdicts once all have
+// finished.
 func (r *run) audit(ctx context.Context) <-chan []clients.Verdict {
 	found := make([]clients.Verdict, len(r.Auditors))
 	var wg sync.WaitGroup
@@ -138,7 +143,7 @@ func (r *run) audit(ctx context.Context) <-chan []clients.Verdict {
 	return done
 }
 
-// load lets the clients work while faults come and go.
+// load runs the clients and the fault schedule concurrently for r.For.
 func (r *run) load(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, r.For)
 	defer cancel()
@@ -146,7 +151,7 @@ func (r *run) load(ctx context.Context) {
 	r.report.LoadBegin = r.rec.Now()
 	var wg sync.WaitGroup
 	for i := range r.Clients {
-		c := r.door.newClient("c"+strconv.Itoa(i+1), levels()[i%len(levels())], i, r.ring)
+		c := r.factory.newClient("c"+strconv.Itoa(i+1), levels()[i%len(levels())], i, r.keys)
 		wg.Go(func() { c.work(ctx, NewScript(r.Seed, i, r.report.Shape, r.Pace)) })
 	}
 	r.report.Faults = newNemesis(r.c, r.rec, r.Note).play(ctx, r.Schedule)

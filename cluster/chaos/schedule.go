@@ -11,17 +11,17 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
-// Limits of a schedule's text.
+// Size limits of a schedule file.
 const (
 	maxFaults = 100_000
 	maxText   = 16 << 20
 	maxLine   = 64 << 10
 )
 
-// A Schedule is the faults of a run, in the order of their beginnings. Faults may overlap.
+// A Schedule lists the faults of a chaos run, sorted by start time. Faults may overlap.
 type Schedule []Fault
 
-// String is the schedule as text: a line for each fault, which ParseSchedule reads.
+// String formats the schedule with one fault per line, in the syntax that ParseSchedule accepts.
 func (s Schedule) String() string {
 	var b strings.Builder
 	for _, f := range s {
@@ -30,7 +30,7 @@ func (s Schedule) String() string {
 	return b.String()
 }
 
-// Kinds counts the different kinds of faults.
+// Kinds returns the number of distinct fault kinds in the schedule.
 func (s Schedule) Kinds() int {
 	kinds := map[Kind]bool{}
 	for _, f := range s {
@@ -39,8 +39,8 @@ func (s Schedule) Kinds() int {
 	return len(kinds)
 }
 
-// ParseSchedule reads a schedule: one fault a line, such as `2s cut us-east-1 eu-west-1 for 5s`. What follows a # is
-// a comment.
+// ParseSchedule parses a fault schedule with one fault per line, such as `2s cut us-east-1
+// eu-west-1 for 5s`. A # starts a comment.
 func ParseSchedule(text string) (Schedule, error) {
 	if err := textfile.CheckSize(int64(len(text)), maxText); err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func duration(word string) (time.Duration, error) {
 	return d, err
 }
 
-// parseFault reads the words of a line.
+// parseFault parses the whitespace-separated fields of one schedule line.
 func parseFault(words []string) (f Fault, err error) {
 	if len(words) < 2 {
 		return f, fmt.Errorf("%q: a line is a time, a fault, and what it is done to", strings.Join(words, " "))
@@ -99,7 +99,7 @@ func parseFault(words []string) (f Fault, err error) {
 		f.Places = append(f.Places, words[0])
 		words = words[1:]
 	}
-	shape, known := shapeOf(f.Kind)
+	shape, known := syntaxOf(f.Kind)
 	if !known {
 		return f, f.Validate()
 	}

@@ -13,16 +13,17 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files")
 
-func three() Shape {
+func threeRegions() Shape {
 	return Shape{Regions: []string{"us-east-1", "eu-west-1", "ap-southeast-2"}, Nodes: 3}
 }
 
-// TestSeedGivesFaultsAndCalls holds the faults and the first calls of a seed in a file: they are the same tomorrow.
-func TestSeedGivesFaultsAndCalls(t *testing.T) {
+// TestSeedIsDeterministic compares the faults and first requests generated from seed 7 with a
+// golden file.
+func TestSeedIsDeterministic(t *testing.T) {
 	var b strings.Builder
-	b.WriteString("# seed 7, a minute\n" + Draw(7, three(), time.Minute).String())
+	b.WriteString("# seed 7, a minute\n" + Draw(7, threeRegions(), time.Minute).String())
 	for client := range 2 {
-		script := NewScript(7, client, three(), DefaultPace)
+		script := NewScript(7, client, threeRegions(), DefaultPace)
 		for range 12 {
 			s := script.Next()
 			b.WriteString(strings.Join([]string{"#", s.Text + ":", s.Operation, string(s.Class), s.Region, s.Other, s.Alias, s.Pause.Round(time.Microsecond).String()}, " ") + "\n")
@@ -41,16 +42,16 @@ func TestSeedGivesFaultsAndCalls(t *testing.T) {
 	if b.String() != string(want) {
 		t.Errorf("seed 7 gives something else than %s; -update writes it anew:\n%s", file, b.String())
 	}
-	if reflect.DeepEqual(Draw(7, three(), time.Minute), Draw(8, three(), time.Minute)) {
+	if reflect.DeepEqual(Draw(7, threeRegions(), time.Minute), Draw(8, threeRegions(), time.Minute)) {
 		t.Error("seeds 7 and 8 give the same faults")
 	}
 }
 
-// TestDrawnSchedules are what a run accepts: valid, within the time, of many kinds, and never two faults at a time on
-// nodes.
-func TestDrawnSchedules(t *testing.T) {
+// TestGeneratedSchedules checks that generated schedules are valid, varied and within the time
+// limit, and that node faults never overlap.
+func TestGeneratedSchedules(t *testing.T) {
 	for seed := range uint64(300) {
-		shape, length := three(), 25*time.Second+time.Duration(seed)*time.Second
+		shape, length := threeRegions(), 25*time.Second+time.Duration(seed)*time.Second
 		if seed%3 == 1 {
 			shape.Nodes = 1
 		}
@@ -58,12 +59,12 @@ func TestDrawnSchedules(t *testing.T) {
 		if shape.Nodes == 3 && s.Kinds() < 5 {
 			t.Errorf("seed %d: only %d kinds of faults in %s:\n%s", seed, s.Kinds(), length, s)
 		}
-		var busy time.Duration // until when nodes are
+		var busy time.Duration // end time of the previous node fault
 		for _, f := range s {
 			if err := f.Validate(); err != nil {
 				t.Errorf("seed %d: %s: %v", seed, f, err)
 			}
-			if f.At+f.For > length-calm {
+			if f.At+f.For > length-quietMargin {
 				t.Errorf("seed %d: %s at %s goes on too long for a load of %s", seed, f, f.At, length)
 			}
 			if f.Kind == Clock || len(f.regions()) > 0 {
@@ -80,11 +81,12 @@ func TestDrawnSchedules(t *testing.T) {
 	}
 }
 
-// TestScriptsDoEverything finds each operation of the mix in the steps of a client, and no text twice.
-func TestScriptsDoEverything(t *testing.T) {
+// TestScriptsCoverAllOperations checks that the generated requests include every workload operation
+// and that their texts are unique.
+func TestScriptsCoverAllOperations(t *testing.T) {
 	texts, ops := map[string]bool{}, map[string]int{}
 	for client := range 3 {
-		script := NewScript(1, client, three(), 0)
+		script := NewScript(1, client, threeRegions(), 0)
 		for range 1000 {
 			s := script.Next()
 			if texts[s.Text] {
@@ -92,10 +94,10 @@ func TestScriptsDoEverything(t *testing.T) {
 			}
 			texts[s.Text] = true
 			ops[string(s.Class)+s.Operation]++
-			if home := three().Regions[client/2]; client%2 == 0 && s.Region != home {
+			if home := threeRegions().Regions[client/2]; client%2 == 0 && s.Region != home {
 				t.Fatalf("client %d of %s calls %s", client+1, home, s.Region)
 			}
-			if s.Region == s.Other || !slices.Contains(three().Regions, s.Other) {
+			if s.Region == s.Other || !slices.Contains(threeRegions().Regions, s.Other) {
 				t.Fatalf("%+v", s)
 			}
 		}
@@ -107,8 +109,7 @@ func TestScriptsDoEverything(t *testing.T) {
 	}
 }
 
-// TestParseScheduleRefuses names the line and what is wrong with it.
-func TestParseScheduleRefuses(t *testing.T) {
+func TestParseScheduleErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"1s":                                      "a line is a time",
 		"soon kill us-east-1/1 for 1s":            `"soon" is no time such as 2s`,
@@ -137,9 +138,10 @@ func TestParseScheduleRefuses(t *testing.T) {
 	}
 }
 
-// FuzzParseSchedule never breaks, and what it accepts it prints and reads the same.
+// FuzzParseSchedule checks that parsing never panics and that accepted schedules round-trip through
+// String.
 func FuzzParseSchedule(f *testing.F) {
-	f.Add(Draw(7, three(), time.Minute).String())
+	f.Add(Draw(7, threeRegions(), time.Minute).String())
 	f.Add("1s drop a b p 0.25 for 3s # a comment\n0s swizzle for 1ms\n")
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := ParseSchedule(text)

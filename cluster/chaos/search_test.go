@@ -30,18 +30,19 @@ import (
 	"github.com/meridian-kms/meridian/region/node"
 )
 
-// TestSearch breaks whole clusters in virtual time, with all faults at once, and asks every judge. A seed draws the cluster, its load and
-// what happens to it, but not how goroutines take turns: a run that failed may succeed when it is repeated, and what it found is to become
-// a test that sets a trap.
+// TestSearch runs randomized chaos trials on whole clusters in virtual time. A seed fixes the
+// topology, load and faults but not goroutine scheduling, so a failure may not reproduce; turn each
+// one into a deterministic test with nodetest's Trap.
 //
-// MERIDIAN_SEARCH_FOR is how long to go on with further seeds, MERIDIAN_SEARCH_SEED the first one.
+// MERIDIAN_SEARCH_FOR sets how long to keep trying seeds, and MERIDIAN_SEARCH_SEED sets the first
+// seed.
 func TestSearch(t *testing.T) {
 	const few = 3
 	began := time.Now()
 	length, _ := time.ParseDuration(os.Getenv("MERIDIAN_SEARCH_FOR"))
-	var all total
-	seeds(t, func(played int) bool { return length == 0 && played < few || time.Since(began) < length }, func(t *testing.T, seed uint64) {
-		draw(seed).survives(t, &all)
+	var all totals
+	runSeeds(t, func(played int) bool { return length == 0 && played < few || time.Since(began) < length }, func(t *testing.T, seed uint64) {
+		randomTrial(seed).mustPass(t, &all)
 	})
 	t.Log(&all)
 	if all.calls == 0 || all.faults == 0 || all.kills == 0 {
@@ -49,9 +50,10 @@ func TestSearch(t *testing.T) {
 	}
 }
 
-// seeds plays one seed after the other on each processor, for as long as there is to be another and none fails.
-func seeds(t *testing.T, another func(played int) bool, play func(*testing.T, uint64)) {
-	const small = 46 // the first seeds of small clusters and short loads
+// runSeeds runs consecutive seeds as subtests on GOMAXPROCS goroutines until another returns false
+// or a seed fails.
+func runSeeds(t *testing.T, another func(played int) bool, play func(*testing.T, uint64)) {
+	const small = 46 // the seeds from here generate small clusters and short loads
 	first := clustertest.Setting(t, "MERIDIAN_SEARCH_SEED", small)
 	var begun atomic.Int64
 	var all sync.WaitGroup
@@ -68,34 +70,34 @@ func seeds(t *testing.T, another func(played int) bool, play func(*testing.T, ui
 	all.Wait()
 }
 
-// total is what some trials were about.
-type total struct {
-	mu                           sync.Mutex
-	virtual                      time.Duration
-	calls, judged, faults, kills int // judged: for their order
+// totals accumulates statistics across chaos trials.
+type totals struct {
+	mu                            sync.Mutex
+	virtual                       time.Duration
+	calls, checked, faults, kills int // checked counts requests checked for linearizability
 }
 
-func (a *total) String() string {
-	return fmt.Sprintf("%v of virtual time: %d calls, %d of them fit into one order, %d faults, %d kills", a.virtual.Round(time.Second), a.calls, a.judged, a.faults, a.kills)
+func (a *totals) String() string {
+	return fmt.Sprintf("%v of virtual time: %d calls, %d of them fit into one order, %d faults, %d kills", a.virtual.Round(time.Second), a.calls, a.checked, a.faults, a.kills)
 }
 
-// trial is a cluster, and what it has to bear.
+// A trial is a cluster configuration and the chaos run to perform on it.
 type trial struct {
 	cluster bubbletest.Options
 	run     chaos.Options
-	disks   *rand.Rand // draws how slow the disks are; nil: they take no time
-	// beside is one more judge; nil: none.
-	beside func(context.Context, *bubbletest.Cluster) clients.Verdict
+	disks   *rand.Rand // source of random disk latency; nil for none
+	// extraChecker, if non-nil, runs as an additional auditor during the trial.
+	extraChecker func(context.Context, *bubbletest.Cluster) clients.Verdict
 }
 
-// draw draws a trial.
-func draw(seed uint64) trial {
+// randomTrial derives a cluster topology and workload from seed.
+func randomTrial(seed uint64) trial {
 	r := rand.New(rand.NewPCG(seed, 1))
 	x := trial{cluster: bubbletest.Options{
 		Options:   cluster.Options{Regions: []string{"us-east-1", "eu-west-1", "ap-southeast-2"}[:1+r.IntN(3)], Nodes: 3},
 		Crashable: true, Rough: bubbletest.NewRough(seed),
 	}}
-	if r.IntN(4) > 0 { // snapshots are made and sent all the time
+	if r.IntN(4) > 0 { // force frequent Raft snapshots
 		x.cluster.Change = func(c *node.Config) {
 			c.Snapshots = raftlog.Snapshots{Threshold: 20, Trailing: 10, Interval: time.Second}
 		}
@@ -109,7 +111,7 @@ func draw(seed uint64) trial {
 	return x
 }
 
-// oneRegion is a Region that many clients call.
+// oneRegion returns a trial with a single three-node Region and many clients.
 func oneRegion(t *testing.T, seed uint64) trial {
 	return trial{
 		cluster: bubbletest.Options{
@@ -119,15 +121,16 @@ func oneRegion(t *testing.T, seed uint64) trial {
 	}
 }
 
-// play breaks the cluster in a bubble. In the end each node's event log must lead to its state.
+// play runs the trial in a synctest bubble and then checks that replaying each node's event log
+// reproduces its state.
 func (x trial) play(t *testing.T) (report *chaos.Report) {
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.New(t, x.cluster)
 		if x.disks != nil {
-			x.run.Auditors = append(x.run.Auditors, (&disks{c, x.disks, x.run.For}).audit)
+			x.run.Auditors = append(x.run.Auditors, (&slowDisks{c, x.disks, x.run.For}).audit)
 		}
-		if x.beside != nil {
-			x.run.Auditors = append(x.run.Auditors, func(ctx context.Context, _ *cluster.Cluster) clients.Verdict { return x.beside(ctx, c) })
+		if x.extraChecker != nil {
+			x.run.Auditors = append(x.run.Auditors, func(ctx context.Context, _ *cluster.Cluster) clients.Verdict { return x.extraChecker(ctx, c) })
 		}
 		var err error
 		report, err = chaos.Run(t.Context(), c.Cluster.Cluster, x.run)
@@ -143,13 +146,14 @@ func (x trial) play(t *testing.T) (report *chaos.Report) {
 	return report
 }
 
-// survives plays, and fails the test if a judge finds a violation.
-func (x trial) survives(t *testing.T, all *total) {
+// mustPass runs the trial, adds its statistics to all, and fails the test if a checker does not
+// pass.
+func (x trial) mustPass(t *testing.T, all *totals) {
 	t.Helper()
 	report := x.play(t)
 	for _, a := range report.Faults {
 		if a.Error != "" {
-			t.Logf("%s: %s", a.Text, a.Error) // with a slow disk beside, a command may say: not now
+			t.Logf("%s: %s", a.Text, a.Error) // slow disks can make fault injection fail
 		}
 	}
 	all.mu.Lock()
@@ -160,12 +164,12 @@ func (x trial) survives(t *testing.T, all *total) {
 	all.kills += x.cluster.Rough.Kills
 	for _, v := range report.Verdicts {
 		switch {
-		case v.Judge == "logs": // it looks for files, and states are in memory
+		case v.Judge == "logs": // needs on-disk state; play verifies the in-memory state
 			continue
-		case v.Judge == "decrypt loop" && x.disks != nil: // a disk that hangs takes a node away, and nothing excuses that
+		case v.Judge == "decrypt loop" && x.disks != nil: // the loop checker does not excuse hung disks
 			continue
 		case v.Judge == "linearizable":
-			all.judged += v.Checked
+			all.checked += v.Checked
 		}
 		if !v.OK() {
 			t.Errorf("%s", v)
@@ -173,21 +177,21 @@ func (x trial) survives(t *testing.T, all *total) {
 	}
 }
 
-// disks makes the disks of nodes slow, and has them hang, while there are other faults.
-type disks struct {
+// slowDisks injects random disk latency and stalls, concurrently with the scheduled faults.
+type slowDisks struct {
 	machines *bubbletest.Cluster
 	rand     *rand.Rand
 	length   time.Duration
 }
 
-func (d *disks) audit(ctx context.Context, c *cluster.Cluster) clients.Verdict {
+func (d *slowDisks) audit(ctx context.Context, c *cluster.Cluster) clients.Verdict {
 	v := clients.Verdict{Judge: "disks", Unit: "changes"}
 	names := c.File.Nodes()
 	ctx, cancel := context.WithTimeout(ctx, d.length)
 	defer cancel()
 	for ctx.Err() == nil {
 		name := names[d.rand.IntN(len(names))]
-		most := []time.Duration{0, 0, time.Millisecond, 20 * time.Millisecond, 200 * time.Millisecond, 10 * time.Second}[d.rand.IntN(6)] // not so long that a node gives up on its disk
+		most := []time.Duration{0, 0, time.Millisecond, 20 * time.Millisecond, 200 * time.Millisecond, 10 * time.Second}[d.rand.IntN(6)] // below the node's disk stall timeout
 		var takes func(string) time.Duration
 		if most > 0 {
 			takes = func(string) time.Duration { return rand.N(most) }

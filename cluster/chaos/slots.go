@@ -6,61 +6,63 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 )
 
-// Bounds of what a run remembers of a key, and of how much one key is used: the search for an order of a key's calls
-// takes the longer the more there are.
+// Per-key limits on saved ciphertexts, saved grants and uses. A key is replaced after maxKeyUses
+// requests, because the cost of linearizability checking grows with the length of its history.
 const (
-	maxBlobs  = 16
-	maxGrants = 16
-	wornOut   = 150
+	maxBlobs   = 16
+	maxGrants  = 16
+	maxKeyUses = 150
 )
 
-// slot is a place for a key that clients share.
+// A slot holds a KMS key that all clients share. The key is replaced periodically.
 type slot struct {
-	mu      sync.Mutex
-	key     string
-	primary string // Region, as last heard
-	uses    int
-	renewed bool // a client makes the next key
-	steady  bool // is never made anew
-	blobs   [][]byte
-	grants  []grant
+	mu        sync.Mutex
+	key       string
+	primary   string // last known primary Region
+	uses      int
+	renewing  bool // a client is creating the replacement key
+	permanent bool // the key is never replaced
+	blobs     [][]byte
+	grants    []grant
 }
 
 type grant struct{ key, id string }
 
-// use counts a use, and says whether the caller is to make the next key.
+// use counts one use of the slot's key. If renew is true, the caller must create a replacement key
+// and call setKey.
 func (s *slot) use() (key, primary string, renew bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.uses++
-	if s.key == "" || s.uses >= wornOut && !s.steady {
-		renew = !s.renewed
-		s.renewed = s.renewed || renew
+	if s.key == "" || s.uses >= maxKeyUses && !s.permanent {
+		renew = !s.renewing
+		s.renewing = s.renewing || renew
 	}
 	return s.key, s.primary, renew
 }
 
-// occupy puts a new key in the slot; an empty one leaves the old one, to be renewed later.
-func (s *slot) occupy(key, primary string) {
+// setKey completes a key renewal. An empty key means that creation failed; the old key stays until
+// a later attempt.
+func (s *slot) setKey(key, primary string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.renewed = false
+	s.renewing = false
 	if key != "" {
 		s.key, s.primary, s.uses, s.blobs = key, primary, 0, nil
 	}
 }
 
-// gone notes that a key does not exist any more.
-func (s *slot) gone(key string) {
+// markDeleted schedules the slot for renewal if it still holds the deleted key.
+func (s *slot) markDeleted(key string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.key == key {
-		s.uses = wornOut
+		s.uses = maxKeyUses
 	}
 }
 
-// heard notes the primary Region.
-func (s *slot) heard(m *types.KeyMetadata) {
+// observePrimary updates the slot's primary Region from a DescribeKey response.
+func (s *slot) observePrimary(m *types.KeyMetadata) {
 	if m.MultiRegionConfiguration == nil || m.MultiRegionConfiguration.PrimaryKey == nil {
 		return
 	}
@@ -71,8 +73,9 @@ func (s *slot) heard(m *types.KeyMetadata) {
 	}
 }
 
-// keep remembers a ciphertext, in the place of the oldest.
-func (s *slot) keep(key string, blob []byte) {
+// addCiphertext saves a ciphertext for later Decrypt requests, evicting the oldest if the slot is
+// full.
+func (s *slot) addCiphertext(key string, blob []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.key != key {
@@ -84,7 +87,7 @@ func (s *slot) keep(key string, blob []byte) {
 	s.blobs = append(s.blobs, blob)
 }
 
-// blob picks a ciphertext; nil: none.
+// blob returns the saved ciphertext selected by pick, or nil if there are none.
 func (s *slot) blob(pick int) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,7 +97,7 @@ func (s *slot) blob(pick int) []byte {
 	return s.blobs[pick%len(s.blobs)]
 }
 
-func (s *slot) granted(g grant) {
+func (s *slot) addGrant(g grant) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.grants) == maxGrants {
@@ -112,14 +115,14 @@ func (s *slot) grant(pick int) (grant, bool) {
 	return s.grants[pick%len(s.grants)], true
 }
 
-// ring is all slots.
-type ring struct {
+// keyPool holds the slots of all keys that the workload uses.
+type keyPool struct {
 	regions map[string]map[Class][]*slot
 	shared  map[Class][]*slot
 }
 
-func newRing(regions []string) *ring {
-	r := &ring{regions: map[string]map[Class][]*slot{}, shared: map[Class][]*slot{}}
+func newKeyPool(regions []string) *keyPool {
+	r := &keyPool{regions: map[string]map[Class][]*slot{}, shared: map[Class][]*slot{}}
 	some := func(c Class) (s []*slot) {
 		for range slotsOf(c) {
 			s = append(s, &slot{})
@@ -130,19 +133,20 @@ func newRing(regions []string) *ring {
 		r.regions[name] = map[Class][]*slot{Local: some(Local), Doomed: some(Doomed)}
 	}
 	r.shared[Mobile], r.shared[Churn] = some(Mobile), some(Churn)
-	for i := range steadyKeys {
-		r.shared[Mobile][i].steady = true
+	for i := range permanentKeys {
+		r.shared[Mobile][i].permanent = true
 	}
 	return r
 }
 
-// steadyKeys is how many mobile keys are never made anew: the decrypt loop uses them from the beginning to the end.
-const steadyKeys = 3
+// permanentKeys is the number of multi-Region keys that are never replaced, because the decrypt
+// loops use them for the whole run.
+const permanentKeys = 3
 
-// at is the slot of a step.
-func (r *ring) at(s Step) *slot {
+// at returns the key slot that a step targets.
+func (p *keyPool) at(s Step) *slot {
 	if s.Class == Local || s.Class == Doomed {
-		return r.regions[s.Region][s.Class][s.Slot]
+		return p.regions[s.Region][s.Class][s.Slot]
 	}
-	return r.shared[s.Class][s.Slot]
+	return p.shared[s.Class][s.Slot]
 }

@@ -7,40 +7,42 @@ import (
 	"time"
 )
 
-// Class is a sort of keys, by what is done to them.
+// Class groups the workload's keys by the operations performed on them.
 type Class string
 
-// The classes of keys.
+// Key classes in the workload.
 const (
-	Local  Class = "local"  // single-Region keys: enabled, disabled, rotated, with aliases and grants
-	Doomed Class = "doomed" // single-Region keys that are deleted and made anew, without aliases and grants
-	Mobile Class = "mobile" // multi-Region keys with a replica in every Region, whose primary moves
-	Churn  Class = "churn"  // multi-Region keys whose replicas come and go
+	Local  Class = "local"  // single-Region keys with state changes, rotation, aliases and grants
+	Doomed Class = "doomed" // single-Region keys that are deleted and replaced
+	Mobile Class = "mobile" // keys replicated to every Region, whose primary moves
+	Churn  Class = "churn"  // multi-Region keys whose replicas are created and deleted
 )
 
-// How many keys of a class there are: in each Region for Local and Doomed, in all for the others.
+// Number of keys in each class: per Region for Local and Doomed, and cluster-wide for Mobile and
+// Churn.
 const (
 	localKeys  = 4
 	doomedKeys = 2
 	mobileKeys = 5
 	churnKeys  = 3
-	aliases    = 5 // of each Region
+	aliases    = 5 // per Region
 )
 
-// A Step is one call of a client. It names keys by their places: which key is there, the run knows.
+// A Step describes one client request. It identifies its key by class and slot index, which the run
+// resolves to a key ID.
 type Step struct {
 	Operation string        `json:"op"`
 	Class     Class         `json:"class"`
 	Slot      int           `json:"slot"`
 	Region    string        `json:"region"`
-	Other     string        `json:"other,omitempty"` // Region that a key is to be replicated or moved to
+	Other     string        `json:"other,omitempty"` // destination Region for a replica or primary
 	Alias     string        `json:"alias,omitempty"`
-	Text      string        `json:"text"` // that no other step has
-	Pick      int           `json:"pick"` // chooses among ciphertexts, or grants
+	Text      string        `json:"text"` // unique value for descriptions and plaintexts
+	Pick      int           `json:"pick"` // selects a saved ciphertext or grant
 	Pause     time.Duration `json:"pauseNanos"`
 }
 
-// weighted is an operation of a class, and how often it comes.
+// weighted is an operation on a key class with its relative frequency in the workload.
 type weighted struct {
 	weight int
 	class  Class
@@ -48,7 +50,7 @@ type weighted struct {
 	alias  bool
 }
 
-// mix is what clients do.
+// mix returns the workload's operations and their weights.
 func mix() []weighted {
 	return []weighted{
 		{20, Local, "DescribeKey", false},
@@ -84,7 +86,7 @@ func mix() []weighted {
 	}
 }
 
-// A Script draws the steps of one client.
+// A Script generates one client's deterministic, pseudo-random sequence of requests.
 type Script struct {
 	r      *rand.Rand
 	client int
@@ -95,19 +97,21 @@ type Script struct {
 	n      int
 }
 
-// NewScript returns the script of a client, numbered from 0, which pauses between its calls for the pace on average.
-// Every other client stays at home in one Region, which so has its load also while another one keeps callers waiting.
+// NewScript returns the request generator for a client, numbered from 0. The mean delay between
+// requests is pace. Even-numbered clients use only one Region, so that a healthy Region stays under
+// load while other clients block on an unavailable one.
 func NewScript(seed uint64, client int, s Shape, pace time.Duration) *Script {
-	c := &Script{r: chance(seed, streamClients+client), client: client, shape: s, mix: mix(), pace: pace}
+	c := &Script{r: newRand(seed, streamClients+client), client: client, shape: s, mix: mix(), pace: pace}
 	for _, w := range c.mix {
 		c.total += w.weight
 	}
 	return c
 }
 
-// Next draws the next step. It does not depend on what became of the ones before.
+// Next returns the client's next request. The sequence does not depend on the results of earlier
+// requests.
 func (c *Script) Next() Step {
-	w := c.draw()
+	w := c.pickOperation()
 	regions := c.r.Perm(len(c.shape.Regions))
 	if c.client%2 == 0 {
 		home := slices.Index(regions, c.client/2%len(regions))
@@ -129,7 +133,7 @@ func (c *Script) Next() Step {
 	return s
 }
 
-func (c *Script) draw() weighted {
+func (c *Script) pickOperation() weighted {
 	n := c.r.IntN(c.total)
 	for _, w := range c.mix {
 		if n -= w.weight; n < 0 {
@@ -139,7 +143,8 @@ func (c *Script) draw() weighted {
 	return c.mix[0]
 }
 
-// slotsOf is how many keys of a class a Region has, or all Regions together.
+// slotsOf returns the number of keys in a class: per Region for single-Region keys, and otherwise
+// cluster-wide.
 func slotsOf(c Class) int {
 	switch c {
 	case Local:
@@ -152,8 +157,9 @@ func slotsOf(c Class) int {
 	return churnKeys
 }
 
-// levels are those of the clients, in turn. Most ask for none, as applications do. Their number is odd, so that clients of each level call the
-// front door, and others a node's own port.
+// levels returns the consistency levels that are assigned to clients round-robin; "" is the
+// default, which most applications use. The length is odd so that each level is used both through
+// the gateway (even clients) and directly on a node (odd clients).
 func levels() []string {
 	return []string{"strong", "", "eventual", "", "session", "bounded=2000", ""}
 }

@@ -9,22 +9,23 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// sampleEvery is between two looks at how far the Regions are behind each other.
-const sampleEvery = 500 * time.Millisecond
+// sampleInterval is the initial delay between samples of cross-Region replication lag.
+const sampleInterval = 500 * time.Millisecond
 
-// maxSamples bounds what is kept: past it, every other sample is thrown away and looks are half as often.
+// maxSamples caps the stored lag samples. At the cap, every second sample is discarded and the
+// sampling interval doubles.
 const maxSamples = 4000
 
-// A Sample is one look at the cluster.
+// A Sample records replication lag and leader availability at one point in time.
 type Sample struct {
-	At     int64       `json:"at"` // nanoseconds of the history
+	At     int64       `json:"at"` // nanoseconds since recording began
 	Lags   []relay.Lag `json:"lags"`
-	Silent []string    `json:"silent,omitempty"` // Regions without a leader that answers
+	Silent []string    `json:"silent,omitempty"` // Regions with no responsive Raft leader
 }
 
-// watch samples until ctx ends.
-func watch(ctx context.Context, c *cluster.Cluster, rec *history.Recorder) (samples []Sample) {
-	every := sampleEvery
+// sampleLag periodically samples replication lag and leader availability until ctx is done.
+func sampleLag(ctx context.Context, c *cluster.Cluster, rec *history.Recorder) (samples []Sample) {
+	every := sampleInterval
 	for ctx.Err() == nil {
 		s := Sample{At: rec.Now()}
 		s.Lags, s.Silent = c.Client().Lag(ctx)
@@ -44,8 +45,8 @@ func watch(ctx context.Context, c *cluster.Cluster, rec *history.Recorder) (samp
 	return samples
 }
 
-// silence is the longest time for which each Region had no leader, as far as samples tell.
-func silence(samples []Sample) map[string]time.Duration {
+// longestLeaderless returns each Region's longest sampled period without a Raft leader.
+func longestLeaderless(samples []Sample) map[string]time.Duration {
 	longest, since := map[string]time.Duration{}, map[string]int64{}
 	for _, s := range samples {
 		now := map[string]bool{}

@@ -6,116 +6,119 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/protocol"
 )
 
-// climate is what may go wrong in a world, and how its network is.
-type climate struct {
-	drop    float64 // chances of a message
-	repeat  float64
-	bare    float64 // to come without its secrets: the sealing key is unknown
-	unknown float64 // chance that the leader is lost during a command, or that the command's outcome is never learned
-	mortal  bool    // Regions are restored from backups in this history; not together with operators' mistakes
-	drills  bool    // Regions are lost, operators promote others in their place, and then they return
-	ghosts  bool    // deposed leaders run on
-	stray   bool    // some messages arrive very late, and Regions refuse
-	lag     int64   // ticks between the times at which a lag profile lets messages leave; 0: always
+// A faultProfile holds the fault probabilities and network parameters of one simulation run.
+type faultProfile struct {
+	drop          float64 // probability of losing a message
+	duplicate     float64
+	stripMaterial float64 // probability that a message's key material cannot be decrypted
+	unknown       float64 // probability of leader failure or an unknown outcome per command
+	restores      bool    // restore Regions from backups; never with Options.Hostile
+	failovers     bool    // force failover from failed Regions, which later return
+	staleLeaders  bool    // deposed Raft leaders keep running
+	stragglers    bool    // delay some messages heavily and reject some replicas
+	lag           int64   // ticks between sends allowed by the lag profile; 0 for no lag
 
-	latency time.Duration // the least that a message takes, and half the most
-	gap     time.Duration // between two messages of a link: it carries no more; 0: any number
+	latency time.Duration // minimum message latency; the maximum is twice this
+	gap     time.Duration // minimum spacing of messages on a link; 0 for unlimited
 
-	fair   bool // nothing is lost, and the world must settle soon
-	rounds int  // of changes, after each of which it must
+	reliable bool // no random message loss, and convergence must be fast
+	rounds   int  // batches of changes, each followed by a convergence check
 }
 
-// drawClimate draws a world. Half of them have all faults at once. In the others only single incidents lose anything, so that a retry
-// cannot hide what the relay forgot.
-func (w *world) drawClimate() (c climate) {
-	c.mortal = w.rng.IntN(4) == 0 && !w.options.Hostile
-	c.drills = w.rng.IntN(3) == 0 && !w.options.Hostile
+// randomProfile picks the fault profile for a seed. Half of the profiles combine all faults. The
+// rest lose messages only in isolated incidents, so that retries cannot mask an update that the
+// relay failed to send.
+func (w *simulation) randomProfile() (c faultProfile) {
+	c.restores = w.rng.IntN(4) == 0 && !w.options.Hostile
+	c.failovers = w.rng.IntN(3) == 0 && !w.options.Hostile
 	c.latency = 20 * time.Millisecond
 	switch x := w.rng.IntN(8); {
 	case x < 4:
-		c.drop, c.repeat, c.bare = w.rng.Float64()*0.5, w.rng.Float64()*0.4, w.rng.Float64()*0.4
-		c.unknown, c.stray, c.ghosts = w.rng.Float64()*0.05, true, w.rng.IntN(2) == 0
+		c.drop, c.duplicate, c.stripMaterial = w.rng.Float64()*0.5, w.rng.Float64()*0.4, w.rng.Float64()*0.4
+		c.unknown, c.stragglers, c.staleLeaders = w.rng.Float64()*0.05, true, w.rng.IntN(2) == 0
 		c.latency = 150 * time.Millisecond
 		if w.rng.IntN(8) == 0 {
 			c.lag = 1 + w.rng.Int64N(4)
 		}
 	case x < 7:
-		c.fair, c.rounds = true, 5
+		c.reliable, c.rounds = true, 5
 	default:
-		c.fair, c.rounds = true, 2
+		c.reliable, c.rounds = true, 2
 		c.latency, c.gap = 4*time.Second, 100*time.Millisecond
 	}
 	return c
 }
 
-// Limits that a fair world must keep.
+// Convergence and message limits for runs on a reliable network.
 const (
-	trips          = 24               // within which it does where nothing goes wrong: the times that a message takes
-	longestTrouble = 25 * time.Second // of an incident, after the changes that are made meanwhile
-	afterTrouble   = 10 * time.Second // within which it does after an incident
-	afterRefusals  = 35 * time.Second // within which it does after a Region took nothing in, for then the others back off
-	spare          = 6                // messages that may be said beyond one for each event
+	maxHops         = 24               // fault-free convergence limit, in message latencies
+	maxIncident     = 25 * time.Second // maximum time from the last change to healing
+	recoveryTimeout = 10 * time.Second // convergence limit after a fault is healed
+	backoffTimeout  = 35 * time.Second // longer limit after a busy Region, whose peers back off
+	extraMessages   = 6                // messages allowed beyond one per event
 )
 
-// playFair makes changes in a world in which only single incidents lose anything. After every few changes it checks that the world settles
-// soon, and with few messages.
-func (w *world) playFair() {
-	w.pass(4 * w.latency) // links come up
+// runReliable simulates a network that loses messages only in isolated incidents. After each batch
+// of changes, it checks that the Regions converge quickly and with few messages.
+func (w *simulation) runReliable() {
+	w.runFor(4 * w.latency) // let the relays establish their links
 	var recovered time.Duration
 	for range w.rounds {
-		told, events := w.told, w.events
+		sent, events := w.sent, w.events
 		w.tick()
-		var trouble time.Duration
+		var grace time.Duration
 		if w.gap == 0 && w.rng.IntN(4) == 0 {
-			trouble = w.incident()
+			grace = w.incident()
 		}
 		for range 1 + w.rng.IntN(4) {
 			w.change()
-			w.pass(time.Duration(w.rng.Int64N(int64(4 * w.latency))))
+			w.runFor(time.Duration(w.rng.Int64N(int64(4 * w.latency))))
 		}
-		if trouble > 0 {
-			w.pass(time.Duration(w.rng.Int64N(int64(longestTrouble))))
+		if grace > 0 {
+			w.runFor(time.Duration(w.rng.Int64N(int64(maxIncident))))
 			w.heal()
-			recovered = w.clock + trouble
+			recovered = w.clock + grace
 		}
-		patience, most := trips*w.latency, spare
+		timeout, most := maxHops*w.latency, extraMessages
 		if recovered > w.clock {
-			patience, most = max(patience, recovered-w.clock), 5*spare
+			timeout, most = max(timeout, recovered-w.clock), 5*extraMessages
 		}
-		if w.options.Hostile || w.drills { // a member promoted by force may not know all others until Regions compare
-			patience += time.Minute
+		if w.options.Hostile || w.failovers { // a force-promoted replica may need an anti-entropy round
+			timeout += time.Minute
 		}
-		if !w.settles(patience) {
+		if !w.awaitConvergence(timeout) {
 			return
 		}
-		if n, events := w.told-told, w.events-events; n > events+most {
+		if n, events := w.sent-sent, w.events-events; n > events+most {
 			w.fail(protocol.FewMessages, "%d messages for %d events", n, events)
 			return
 		}
 	}
 }
 
-// settles waits until the world is at rest and no relay has a message left to send.
-func (w *world) settles(patience time.Duration) bool {
-	for end := w.clock + patience; w.failure == nil; w.pass(w.latency) {
-		if w.unsettled() == 0 && w.owing() == "" {
+// awaitConvergence advances time until all Regions have converged and no relay has pending updates.
+// On timeout it fails the run and returns false.
+func (w *simulation) awaitConvergence(timeout time.Duration) bool {
+	for end := w.clock + timeout; w.failure == nil; w.runFor(w.latency) {
+		if w.livenessViolations() == 0 && w.pendingLink() == "" {
 			return true
 		}
 		if w.clock <= end {
 			continue
 		}
-		for k := range w.judges {
-			for _, f := range w.judges[k].Unsettled() {
-				w.fail(protocol.SettlesSoon, "after %v, key %d: %s: %s %s", patience, k, f.Invariant, f.Region, f.Text)
+		for k := range w.checkers {
+			for _, f := range w.checkers[k].Unsettled() {
+				w.fail(protocol.SettlesSoon, "after %v, key %d: %s: %s %s", timeout, k, f.Invariant, f.Region, f.Text)
 			}
 		}
-		w.fail(protocol.SettlesSoon, "after %v %s", patience, w.owing())
+		w.fail(protocol.SettlesSoon, "after %v %s", timeout, w.pendingLink())
 	}
 	return false
 }
 
-// owing names a relay that still has something to send, or waits for an answer.
-func (w *world) owing() string {
+// pendingLink describes a link with unsent or unacknowledged updates, or returns "" if there is
+// none.
+func (w *simulation) pendingLink() string {
 	for r := range w.regions {
 		for _, lag := range w.regions[r].leaders[0].relay.Lag() {
 			if lag.PendingKeys > 0 {
@@ -126,9 +129,9 @@ func (w *world) owing() string {
 	return ""
 }
 
-// incident is something that goes wrong in a fair world, until the next changes were made. It returns
-// how long after the end of it the world may take to settle; 0: nothing goes wrong.
-func (w *world) incident() time.Duration {
+// incident injects one isolated fault, which lasts until the next heal. It returns the time allowed
+// for convergence after healing, or 0 if it injected nothing.
+func (w *simulation) incident() time.Duration {
 	r := w.rng.IntN(regionCount)
 	q := (r + 1 + w.rng.IntN(regionCount-1)) % regionCount
 	switch x := w.rng.IntN(7); {
@@ -139,21 +142,21 @@ func (w *world) incident() time.Duration {
 	case x == 2:
 		w.busy = w.regions[r].leaders[0]
 		w.count("fault: a Region cannot decide")
-		return afterRefusals
+		return backoffTimeout
 	case x < 5:
 		w.cut[r][q] = true
-	case x == 5 && w.drills:
-		w.replace(r)
-	case w.mortal:
+	case x == 5 && w.failovers:
+		w.failOver(r)
+	case w.restores:
 		w.restoreOrBackUp(r)
 	default:
 		return 0
 	}
-	return afterTrouble
+	return recoveryTimeout
 }
 
-// change makes a caller's change.
-func (w *world) change() {
+// change issues random client commands until one produces events, giving up after 20 attempts.
+func (w *simulation) change() {
 	for range 20 {
 		events := w.events
 		if w.command(w.rng.IntN(regionCount)); w.events > events {

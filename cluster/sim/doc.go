@@ -1,21 +1,23 @@
-// Package sim searches for histories that break the cross-Region protocol.
+// Package sim is a deterministic simulation test of the cross-Region replication protocol.
 //
-// A seed decides everything: what callers and operators ask, which messages are lost, repeated, delayed and reordered, which
-// links are cut in which direction, which Regions are down, which leaders are deposed and run on, when a broker loses all it
-// has, and when a message comes without its secrets. Half of the worlds have all faults at once; then all is healed, and the world
-// must settle. In the others only single incidents lose anything: they must settle within moments, and with few messages.
-// cluster/judge/protocol judges every decision.
+// A seed determines everything: client and operator commands, message loss, duplication, delay and
+// reordering, one-way partitions, Region outages, deposed leaders that keep running, message broker
+// data loss, and messages that arrive without key material. Half of the seeds combine all faults,
+// heal them and require convergence. The others inject only isolated faults and require fast
+// convergence with few messages. Package cluster/judge/protocol checks every decision.
 //
-// A Region is one atomic log here, which is what its Raft group provides. The protocol is the one that a node runs, unchanged:
-// keyengine/family decides, and replication/relay says what is sent, repeated, compared and proposed. This package plays the
-// network, the log and time.
-//
-// It does not simulate the inside of a Region, or forged messages. Only its tests have aliases, policies, tags and grants: there the
-// engines of all Regions decide the messages of its histories.
+// Each Region is modeled as one atomic log, which is the abstraction that its Raft group provides.
+// The protocol code is the production code: keyengine/family decides state changes and
+// replication/relay drives replication. This package simulates the network, the log and time. It
+// does not simulate a Region's internals or forged messages. Aliases, policies, tags and grants
+// appear only in its tests, which replay histories through the key engine.
 //
 //	report := sim.Run(ctx, sim.Options{Seeds: 10000})
 //	for _, f := range report.Failures { sim.Trace(f.Seed, opts, os.Stdout) }
 //
-// Run starts Options.Workers goroutines and waits for them. A seed is one goroutine's work and
-// repeats exactly.
+// Run starts Options.Workers goroutines and waits for them. Each seed runs on one goroutine and is
+// exactly reproducible.
+//
+// A family is one multi-Region key, and its members are its primary and replicas. A Region's life
+// is its recovery epoch, which increases when the Region is restored from a backup.
 package sim

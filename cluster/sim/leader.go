@@ -9,27 +9,29 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// leader is a node that leads a Region, or did and does not know that it was deposed. Its relay reads the state as the node has it.
+// A leader is a Region's Raft leader, or a deposed leader that has not yet noticed. It implements
+// relay.State from its own, possibly stale, view of the Region.
 type leader struct {
-	w     *world
-	r     int
-	relay *relay.Relay
-	wake  time.Duration
-	spins int             // since time went on
-	news  []keyengine.Ref // changed and not told yet
-	keys  *[keyCount]member
-	seen  *[regionCount]uint64
-	life  uint64
+	w           *simulation
+	r           int
+	relay       *relay.Relay
+	wake        time.Duration
+	spins       int             // consecutive wakeups without time advancing
+	changedKeys []keyengine.Ref // changed keys not yet reported to the relay
+	keys        *[keyCount]member
+	seen        *[regionCount]uint64
+	life        uint64
 }
 
 var keyRefs = [keyCount]keyengine.Ref{{Account: "111122223333", KeyID: "0"}, {Account: "111122223333", KeyID: "1"}}
 
 func keyOf(ref keyengine.Ref) int { return int(ref.KeyID[0] - '0') }
 
-// elect gives a Region a new leader, which knows only the state. The old one may run on for a while, with the state that it had.
-func (w *world) elect(r int) {
+// elect gives Region r a new leader with a fresh relay. The old leader may keep running on a stale
+// copy of the state.
+func (w *simulation) elect(r int) {
 	g := &w.regions[r]
-	if old := g.leaders[0]; old != nil && w.ghosts && w.rng.IntN(2) == 0 {
+	if old := g.leaders[0]; old != nil && w.staleLeaders && w.rng.IntN(2) == 0 {
 		keys, seen := g.keys, g.seen
 		old.keys, old.seen = &keys, &seen
 		g.leaders[1] = old
@@ -41,15 +43,15 @@ func (w *world) elect(r int) {
 	}
 	l := &leader{w: w, r: r, keys: &g.keys, seen: &g.seen, life: g.life}
 	l.relay = relay.New(regionNames[r], regionNames[:], l, w.rng.Uint64())
-	l.news = relay.Unfinished(l.families)
+	l.changedKeys = relay.Unfinished(l.families)
 	g.leaders[0], l.wake = l, w.clock
 }
 
-// changed tells the leader of a Region a moment later that a key changed.
-func (w *world) changed(r, k int) {
+// changed notifies Region r's leader, after a short delay, that key k changed.
+func (w *simulation) changed(r, k int) {
 	if l := w.regions[r].leaders[0]; l != nil {
-		l.news = append(l.news, keyRefs[k])
-		l.wake = min(l.wake, w.clock+w.logging())
+		l.changedKeys = append(l.changedKeys, keyRefs[k])
+		l.wake = min(l.wake, w.clock+w.logDelay())
 	}
 }
 
@@ -93,12 +95,13 @@ func (l *leader) Lives() (lives []family.Life) {
 // Levels implements relay.State.
 func (l *leader) Levels(string) (own, other uint32) { return 1, 1 }
 
-// Refusal implements relay.State: now and then a Region has no room, or cannot say.
+// Refusal implements relay.State. It occasionally rejects a new replica as over quota, or defers
+// the decision.
 func (l *leader) Refusal(r *family.Shared) (reason string, later bool) {
 	if l == l.w.busy {
 		return "", true
 	}
-	if !l.w.stray || l.keys[keyOf(keyengine.Ref{KeyID: r.KeyID})].local.Live() {
+	if !l.w.stragglers || l.keys[keyOf(keyengine.Ref{KeyID: r.KeyID})].local.Live() {
 		return "", false
 	}
 	switch l.w.rng.IntN(64) {
@@ -116,7 +119,8 @@ func (l *leader) Now() int64 { return l.w.now }
 // Paused implements relay.State.
 func (l *leader) Paused(to string) bool { return l.w.paused[l.r][indexOf(to)] }
 
-// Dues implements relay.State. A lag profile lets messages about a family leave only at certain times: materials later than the record.
+// Dues implements relay.State. It simulates replication lag by allowing sends only at fixed
+// intervals, with a longer interval for key material than for key records.
 func (l *leader) Dues(ref keyengine.Ref, _ string, _ relay.Confirmed) (d relay.Dues) {
 	if l.w.lag == 0 {
 		return d
@@ -128,7 +132,7 @@ func (l *leader) Dues(ref keyengine.Ref, _ string, _ relay.Confirmed) (d relay.D
 	return relay.Dues{Record: next(l.w.lag), Materials: next(2 * l.w.lag), Status: next(l.w.lag)}
 }
 
-// families yields the state of each key as this leader has it.
+// families yields this leader's view of each key's state.
 func (l *leader) families(yield func(keyengine.Ref, *family.Local) bool) {
 	for k := range l.keys {
 		if !yield(keyRefs[k], &l.keys[k].local) {
@@ -137,12 +141,12 @@ func (l *leader) families(yield func(keyengine.Ref, *family.Local) bool) {
 	}
 }
 
-// describe returns this leader's entries for a comparison with another Region.
+// describe returns this leader's key summaries for an anti-entropy round with peer.
 func (l *leader) describe(peer string) []relay.Entry {
 	return relay.DescribeAll(regionNames[l.r], peer, l.families)
 }
 
-// compared is what the other Region should hear, after it has described its families.
+// compared returns the keys to resend to peer, given the peer's anti-entropy summaries.
 func (l *leader) compared(peer string, theirs []relay.Entry) relay.Mismatch {
 	all := func(keyengine.Ref) bool { return true }
 	return relay.Mismatch{From: peer, Families: relay.Compared(regionNames[l.r], peer, l.families, theirs, all)}

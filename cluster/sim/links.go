@@ -2,19 +2,20 @@ package sim
 
 import "slices"
 
-// travels reports whether a packet is in the hands of the broker.
-func travels(p packet) bool { return p.by == nil }
+// inBroker reports whether p is a cross-Region packet held by the message broker, rather than an
+// event within a Region.
+func inBroker(p packet) bool { return p.by == nil }
 
-// Faults of links and of the broker that take more than one step.
+// This file simulates link and message broker faults that span several steps.
 
-// linkChange cuts a direction of a link, or mends it.
+// A linkChange partitions or heals one direction of a link between Regions.
 type linkChange struct {
 	from, to int
 	cut      bool
 }
 
-// moveLinks makes the next change that is to come.
-func (w *world) moveLinks() {
+// stepLinks applies the next queued link partition or heal, with probability 1/3.
+func (w *simulation) stepLinks() {
 	if len(w.links) == 0 || w.rng.IntN(3) > 0 {
 		return
 	}
@@ -24,11 +25,12 @@ func (w *world) moveLinks() {
 	w.tracef("link %s to %s cut: %v", regionNames[c.from], regionNames[c.to], c.cut)
 }
 
-// disturb does one of the rarer things.
-func (w *world) disturb() {
+// injectRareFault wipes, snapshots or rolls back the message broker, or starts a sequence of link
+// faults.
+func (w *simulation) injectRareFault() {
 	switch w.rng.IntN(5) {
 	case 0:
-		w.net.lose(travels)
+		w.net.removeIf(inBroker)
 		w.count("fault: broker wiped")
 		w.tracef("the broker loses everything")
 	case 1:
@@ -36,14 +38,15 @@ func (w *world) disturb() {
 	case 2:
 		w.flap(w.rng.IntN(regionCount), w.rng.IntN(regionCount))
 	case 3:
-		w.copied = slices.DeleteFunc(append(w.copied[:0], w.net...), func(p packet) bool { return !travels(p) })
+		w.brokerSnapshot = slices.DeleteFunc(append(w.brokerSnapshot[:0], w.net...), func(p packet) bool { return !inBroker(p) })
 	default:
 		w.rollBack()
 	}
 }
 
-// swizzle cuts all links of a Region, one direction after the other, and mends them in another order.
-func (w *world) swizzle(r int) {
+// swizzle queues partitions of each direction of Region r's links in random order, followed by
+// heals in a different order.
+func (w *simulation) swizzle(r int) {
 	w.count("fault: swizzled links")
 	var ways []linkChange
 	for q := range regionCount {
@@ -60,24 +63,24 @@ func (w *world) swizzle(r int) {
 	}
 }
 
-// flap cuts and mends one direction again and again.
-func (w *world) flap(from, to int) {
+// flap queues alternating partitions and heals for one direction of a link.
+func (w *simulation) flap(from, to int) {
 	w.count("fault: flapping link")
 	for i := range 8 {
 		w.links = append(w.links, linkChange{from, to, i%2 == 0})
 	}
 }
 
-// rollBack gives the broker an older copy of its state: what was delivered is delivered again, what came
-// since is lost.
-func (w *world) rollBack() {
-	if len(w.copied) == 0 {
+// rollBack restores the message broker from an older snapshot, which redelivers old messages and
+// loses newer ones.
+func (w *simulation) rollBack() {
+	if len(w.brokerSnapshot) == 0 {
 		return
 	}
-	w.net.lose(travels)
-	for _, p := range w.copied {
-		w.net.put(p)
+	w.net.removeIf(inBroker)
+	for _, p := range w.brokerSnapshot {
+		w.net.push(p)
 	}
 	w.count("fault: broker rolled back")
-	w.tracef("the broker goes back to an older copy: %d messages", len(w.copied))
+	w.tracef("the broker goes back to an older copy: %d messages", len(w.brokerSnapshot))
 }

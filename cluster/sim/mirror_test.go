@@ -19,13 +19,14 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// mirrorSeeds is how many histories the engine follows.
+// mirrorSeeds is the number of simulated histories replayed through the key engine.
 const mirrorSeeds = 150
 
-// TestEngineFollows lets the engine of a Region decide every message of a simulated history, on rows as a node has them. Meanwhile
-// callers change what belongs to one Region alone: aliases, policies, tags, grants, descriptions. The engine must decide the same as
-// the protocol, leave these things of a living member unchanged, and give all members the same record.
-func TestEngineFollows(t *testing.T) {
+// TestEngineMatchesProtocol replays every simulated replication message through the real key
+// engine, while clients change Region-local settings such as aliases, policies, tags and grants.
+// The engine must produce the same events as package family, leave the local settings untouched,
+// and end with the same key record in all Regions.
+func TestEngineMatchesProtocol(t *testing.T) {
 	seen := map[string]int{}
 	for seed := range uint64(mirrorSeeds) {
 		m := newMirror(t, seed, seen)
@@ -48,21 +49,22 @@ func TestEngineFollows(t *testing.T) {
 
 const mirrorAccount = "111122223333"
 
-// realNames are what the engine takes for names. Their order is that of the simulation's.
+// realNames maps the simulation's short names to names that the key engine accepts, preserving sort
+// order.
 var realNames = map[string]string{
 	"A": "ap-southeast-2", "B": "eu-west-1", "C": "sa-east-1", "D": "us-east-1", "meridian": "aws",
 	"0": "mrk-00000000000000000000000000000000", "1": "mrk-00000000000000000000000000000001",
 }
 
-// mirror is the engines of all Regions of a history. It stops where a Region is backed up: the engine does that
-// with its whole rows.
+// A mirror replays a simulated history through one key engine per Region. It stops at the first
+// backup, because the real engine backs up its entire store.
 type mirror struct {
-	t    *testing.T
-	rng  *rand.Rand
-	seen map[string]int
-	rows map[string]*rows.Memory
-	over bool
-	n    int
+	t       *testing.T
+	rng     *rand.Rand
+	seen    map[string]int
+	rows    map[string]*rows.Memory
+	stopped bool
+	n       int
 }
 
 func newMirror(t *testing.T, seed uint64, seen map[string]int) *mirror {
@@ -75,14 +77,14 @@ func newMirror(t *testing.T, seed uint64, seen map[string]int) *mirror {
 }
 
 // BackedUp implements Watcher.
-func (m *mirror) BackedUp(string) { m.over = true }
+func (m *mirror) BackedUp(string) { m.stopped = true }
 
 // Restored implements Watcher.
-func (m *mirror) Restored(string, uint64) { m.over = true }
+func (m *mirror) Restored(string, uint64) { m.stopped = true }
 
 // Decided implements Watcher.
 func (m *mirror) Decided(region string, at int64, keyID string, c family.Command, events []family.Event) {
-	if m.over {
+	if m.stopped {
 		return
 	}
 	region, ref := realNames[region], keyengine.Ref{Account: mirrorAccount, KeyID: realNames[keyID]}
@@ -96,26 +98,28 @@ func (m *mirror) Decided(region string, at int64, keyID string, c family.Command
 	} else {
 		m.decide(region, ref, at, command, want)
 	}
-	m.callSomebody(at)
+	m.randomLocalChange(at)
 }
 
-// bringer is a Region as the sender of a message, in its newest life.
-func bringer(name string) keyengine.Sender {
+// sender returns a message sender for the named Region, with the maximum recovery epoch so that it
+// is never stale.
+func sender(name string) keyengine.Sender {
 	return keyengine.Sender{Region: name, Life: math.MaxUint64}
 }
 
-// message is the engine's command for what arrived from another Region.
+// message converts a cross-Region replication command to its key engine equivalent. It returns
+// false for other commands.
 func (m *mirror) message(ref keyengine.Ref, c family.Command) (keyengine.Command, bool) {
 	switch c := c.(type) {
 	case family.ReceiveRecord:
 		c = realOf(c)
-		return keyengine.ReceiveRecord{Record: c.Record, Certificates: c.Certificates, Carried: wrapped(c.Carried), Refuse: c.Refuse, By: bringer(c.From)}, true
+		return keyengine.ReceiveRecord{Record: c.Record, Certificates: c.Certificates, Carried: wrapped(c.Carried), Refuse: c.Refuse, By: sender(c.From)}, true
 	case family.ReceiveStatus:
 		c = realOf(c)
 		return keyengine.ReceiveStatus{Ref: ref, Status: c.Status, Carried: wrapped(c.Carried)}, true
 	case family.FinishCreate:
 		c = realOf(c)
-		return keyengine.FinishCreate{Ref: ref, Of: c.Of, Materials: wrapped(c.Materials), By: bringer(c.From)}, true
+		return keyengine.FinishCreate{Ref: ref, Of: c.Of, Materials: wrapped(c.Materials), By: sender(c.From)}, true
 	}
 	return nil, false
 }
@@ -138,7 +142,7 @@ func (m *mirror) member(region string, ref keyengine.Ref) *family.Local {
 	return new(family.Local)
 }
 
-// evolve applies what callers, operators and time did.
+// evolve applies events caused by clients, operators or timers directly to the engine's state.
 func (m *mirror) evolve(region string, ref keyengine.Ref, at int64, events []family.Event) {
 	for _, e := range events {
 		m.apply(region, keyengine.FamilyEvent{Ref: ref, Event: e})
@@ -161,10 +165,11 @@ func (m *mirror) facts(at int64) keyengine.Facts {
 	}
 }
 
-// decide has the engine decide a message, and compares.
+// decide runs a replication command through the key engine and compares the resulting events with
+// want.
 func (m *mirror) decide(region string, ref keyengine.Ref, at int64, c keyengine.Command, want []family.Event) {
 	m.seen[c.Operation()]++
-	before, unchanged := m.member(region, ref), m.own(region)
+	before, unchanged := m.member(region, ref), m.localRows(region)
 	d, err := keyengine.Decide(m.view(region), m.facts(at), c)
 	if err != nil {
 		m.t.Errorf("%s in %s: %v", c.Operation(), region, err)
@@ -184,7 +189,7 @@ func (m *mirror) decide(region string, ref keyengine.Ref, at int64, c keyengine.
 	switch {
 	case before.Live() && after.Live() && before.Inc == after.Inc:
 		m.seen["own compared"]++
-		if now := m.own(region); !maps.Equal(now, unchanged) {
+		if now := m.localRows(region); !maps.Equal(now, unchanged) {
 			m.t.Errorf("%s in %s changes what is the Region's own: %v, was %v", c.Operation(), region, now, unchanged)
 		}
 	case after.Live():
@@ -205,8 +210,9 @@ func described(events []family.Event) (out []string) {
 	return out
 }
 
-// own returns what belongs to one Region alone: keys, aliases, grants, counters, but not what it did with materials.
-func (m *mirror) own(region string) map[string]string {
+// localRows returns the stored rows that are never replicated, such as key metadata, aliases,
+// grants and counters. It excludes key material bookkeeping.
+func (m *mirror) localRows(region string) map[string]string {
 	out := map[string]string{}
 	for k, v := range m.rows[region].Scan(nil, nil) {
 		if name := string(k); !slices.ContainsFunc([]string{"f/", "m/", "o/", "t/", "c/leaf", "c/erased/"}, func(p string) bool { return strings.HasPrefix(name, p) }) {
@@ -216,8 +222,9 @@ func (m *mirror) own(region string) map[string]string {
 	return out
 }
 
-// callSomebody makes a caller's change now and then: of something that belongs to one Region alone.
-func (m *mirror) callSomebody(at int64) {
+// randomLocalChange occasionally changes a setting that is not replicated, such as an alias, tag or
+// grant.
+func (m *mirror) randomLocalChange(at int64) {
 	region := realNames[regionNames[m.rng.IntN(regionCount)]]
 	ref := keyengine.Ref{Account: mirrorAccount, KeyID: realNames[string(rune('0'+m.rng.IntN(keyCount)))]}
 	if !m.member(region, ref).Live() || m.rng.IntN(3) > 0 {
@@ -242,7 +249,7 @@ func (m *mirror) callSomebody(at int64) {
 	c := calls[m.rng.IntN(len(calls))]
 	d, err := keyengine.Decide(m.view(region), m.facts(at), c)
 	if err != nil {
-		return // the key's state, or the alias, does not allow it
+		return // rejected because of the key or alias state
 	}
 	m.seen[c.Operation()]++
 	for _, e := range d.Events {
@@ -250,9 +257,9 @@ func (m *mirror) callSomebody(at int64) {
 	}
 }
 
-// converged checks after the healing that all living members have the same shared record.
+// converged checks that every live copy of each key has the same replicated key record.
 func (m *mirror) converged() {
-	if m.over {
+	if m.stopped {
 		return
 	}
 	for _, key := range []string{"0", "1"} {
@@ -273,7 +280,7 @@ func (m *mirror) converged() {
 	}
 }
 
-// realOf returns a copy of x with the engine's names for the simulation's.
+// realOf returns a deep copy of x with its strings translated through realNames.
 func realOf[T any](x T) T {
 	out := realValue(reflect.ValueOf(&x).Elem())
 	return out.Interface().(T)

@@ -9,14 +9,15 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// stepOfFaults does one thing: a command, a delivery, time, or a fault.
-func (w *world) stepOfFaults() {
-	w.moveLinks()
-	if w.mortal && w.rng.IntN(60) == 0 {
+// randomStep performs one random action: a client command, a message delivery, a clock tick or a
+// fault.
+func (w *simulation) randomStep() {
+	w.stepLinks()
+	if w.restores && w.rng.IntN(60) == 0 {
 		w.restoreOrBackUp(w.rng.IntN(regionCount))
 	}
-	if w.drills && w.rng.IntN(80) == 0 {
-		w.replace(w.rng.IntN(regionCount))
+	if w.failovers && w.rng.IntN(80) == 0 {
+		w.failOver(w.rng.IntN(regionCount))
 	}
 	switch x := w.rng.IntN(100); {
 	case x < 22:
@@ -30,20 +31,20 @@ func (w *world) stepOfFaults() {
 	case x < 94:
 		w.outage(w.rng.IntN(regionCount))
 	case x < 95 && w.options.Hostile && w.rng.IntN(8) == 0:
-		w.misjudge(w.rng.IntN(keyCount))
+		w.splitBrain(w.rng.IntN(keyCount))
 	case x < 97:
 		a, b := w.rng.IntN(regionCount), w.rng.IntN(regionCount)
 		w.cut[a][b] = !w.cut[a][b]
 		w.count("fault: one-way cut")
 		w.tracef("link %s to %s cut: %v", regionNames[a], regionNames[b], w.cut[a][b])
 	case x < 98:
-		w.disturb()
+		w.injectRareFault()
 	default:
 		w.heal()
 	}
 }
 
-func (w *world) outage(r int) {
+func (w *simulation) outage(r int) {
 	w.regions[r].up = !w.regions[r].up
 	if !w.regions[r].up {
 		w.count("fault: Region outage")
@@ -54,8 +55,9 @@ func (w *world) outage(r int) {
 	w.tracef("%s up: %v", regionNames[r], w.regions[r].up)
 }
 
-// replace plays the drill: a Region is lost, and operators promote others in its place. It returns with a later fault, or from a backup.
-func (w *world) replace(r int) {
+// failOver takes Region r down and has operators fence it or force-promote a replica in another
+// Region. A later step brings r back or restores it from a backup.
+func (w *simulation) failOver(r int) {
 	if w.regions[r].up {
 		w.outage(r)
 	}
@@ -68,16 +70,16 @@ func (w *world) replace(r int) {
 			case !w.regions[other].up || !l.Live() || l.Suspended:
 				continue
 			case w.isPrimary(other, k):
-				w.ask(other, k, "FenceLost", family.FenceLost{Region: regionNames[r]})
+				w.submit(other, k, "FenceLost", family.FenceLost{Region: regionNames[r]})
 			case l.Shared.Primary == regionNames[r]:
-				w.ask(other, k, "ForcePromote", family.ForcePromote{})
+				w.submit(other, k, "ForcePromote", family.ForcePromote{})
 			}
 			break
 		}
 	}
 }
 
-func (w *world) heal() {
+func (w *simulation) heal() {
 	w.busy = nil
 	for r := range w.regions {
 		g := &w.regions[r]
@@ -89,12 +91,12 @@ func (w *world) heal() {
 	w.cut, w.links = [regionCount][regionCount]bool{}, w.links[:0]
 	if w.paused != w.cut {
 		w.paused = w.cut
-		w.turned()
+		w.notifySettingsChanged()
 	}
 	w.tracef("all Regions and links are up")
 }
 
-func (w *world) create(r, k int) {
+func (w *simulation) create(r, k int) {
 	origin := "AWS_KMS"
 	if k > 0 && w.rng.IntN(3) == 0 {
 		origin = family.OriginExternal
@@ -114,8 +116,9 @@ func (w *world) create(r, k int) {
 	}
 }
 
-// command plays a caller or an operator. Most commands go to the primary, because other members refuse them.
-func (w *world) command(r int) {
+// command issues a random client or operator command. It usually targets the key's primary Region,
+// because replicas reject most commands.
+func (w *simulation) command(r int) {
 	k := w.rng.IntN(keyCount)
 	if w.rng.IntN(3) > 0 {
 		for q := range w.regions {
@@ -131,47 +134,48 @@ func (w *world) command(r int) {
 	}
 	switch x := w.rng.IntN(26); {
 	case x < 4:
-		w.ask(r, k, "Replicate", family.Replicate{To: to, Init: family.Init{Description: "a replica"}})
+		w.submit(r, k, "Replicate", family.Replicate{To: to, Init: family.Init{Description: "a replica"}})
 	case x < 8:
-		w.ask(r, k, "UpdatePrimary", family.UpdatePrimary{To: to})
+		w.submit(r, k, "UpdatePrimary", family.UpdatePrimary{To: to})
 	case x < 11:
-		w.ask(r, k, "Rotate", family.Rotate{Material: w.newMaterial(k), Type: family.OnDemand})
+		w.submit(r, k, "Rotate", family.Rotate{Material: w.newMaterial(k), Type: family.OnDemand})
 	case x < 12:
 		w.setRotation(r, k)
 	case x < 14:
 		if w.rng.IntN(3) > 0 {
-			w.ask(r, k, "Enable", family.Enable{})
+			w.submit(r, k, "Enable", family.Enable{})
 		} else {
-			w.ask(r, k, "Disable", family.Disable{})
+			w.submit(r, k, "Disable", family.Disable{})
 		}
 	case x < 15:
-		w.ask(r, k, "ScheduleDeletion", family.ScheduleDeletion{WindowDays: windowDays})
+		w.submit(r, k, "ScheduleDeletion", family.ScheduleDeletion{WindowDays: windowDays})
 	case x < 16:
-		w.ask(r, k, "CancelDeletion", family.CancelDeletion{})
+		w.submit(r, k, "CancelDeletion", family.CancelDeletion{})
 	case x < 17:
 		if w.options.Hostile && w.rng.IntN(4) == 0 {
-			w.ask(r, k, "FenceLost", family.FenceLost{Region: to})
+			w.submit(r, k, "FenceLost", family.FenceLost{Region: to})
 		}
 	case x < 18:
 		if w.options.Hostile && w.rng.IntN(6) == 0 {
-			w.ask(r, k, "ForcePromote", family.ForcePromote{})
+			w.submit(r, k, "ForcePromote", family.ForcePromote{})
 		}
 	}
 }
 
-// setRotation asks for shorter periods than the API allows, so that some of them end in time.
-func (w *world) setRotation(r, k int) {
+// setRotation configures automatic rotation with a shorter period than the API allows, so that
+// rotations occur within a run.
+func (w *simulation) setRotation(r, k int) {
 	var n family.Rotation
 	if w.rng.IntN(3) > 0 {
 		days := 1 + w.rng.IntN(40)
 		n = family.Rotation{Enabled: true, PeriodDays: uint16(days), NextAt: w.now + int64(days)*86_400_000}
 	}
-	w.ask(r, k, "SetRotation", family.SetRotation{Rotation: n})
+	w.submit(r, k, "SetRotation", family.SetRotation{Rotation: n})
 }
 
-// misjudge plays the worst mistake that operators can make: two Regions are cut off from each other, and each is told that the other is
-// lost.
-func (w *world) misjudge(k int) {
+// splitBrain simulates the worst operator error: two Regions are partitioned, and each is told that
+// the other has been lost.
+func (w *simulation) splitBrain(k int) {
 	other := w.rng.IntN(regionCount)
 	for r := range w.regions {
 		if r == other || !w.regions[r].up || !w.regions[other].up || !w.isPrimary(r, k) {
@@ -180,14 +184,15 @@ func (w *world) misjudge(k int) {
 		w.cut[r][other], w.cut[other][r] = true, true
 		w.count("fault: misjudgement")
 		w.tracef("%s and %s take each other for lost", regionNames[r], regionNames[other])
-		w.ask(r, k, "FenceLost", family.FenceLost{Region: regionNames[other]})
-		w.ask(other, k, "ForcePromote", family.ForcePromote{})
+		w.submit(r, k, "FenceLost", family.FenceLost{Region: regionNames[other]})
+		w.submit(other, k, "ForcePromote", family.ForcePromote{})
 		return
 	}
 }
 
-// ask gives a caller's command and counts the answer.
-func (w *world) ask(r, k int, name string, c family.Command) bool {
+// submit applies a client command to key k in Region r, records the outcome in the coverage
+// counters, and reports whether the command succeeded.
+func (w *simulation) submit(r, k int, name string, c family.Command) bool {
 	if w.trace != nil {
 		w.tracef("%s key %d: %s %+v", regionNames[r], k, name, c)
 	}
@@ -196,7 +201,7 @@ func (w *world) ask(r, k int, name string, c family.Command) bool {
 	err := w.apply(r, k, c)
 	if errors.Is(err, errLost) {
 		if w.rng.IntN(2) == 0 || w.local(r, k).Shared.Version != version || w.local(r, k).State != state {
-			return w.local(r, k).Shared.Version != version // the caller gives up, or the Region remembers the call: a repeat changes nothing
+			return w.local(r, k).Shared.Version != version // the client gives up, or its retry is deduplicated
 		}
 		w.count("retried after a lost leader")
 		if err = w.apply(r, k, c); errors.Is(err, errLost) {
@@ -217,8 +222,8 @@ func (w *world) ask(r, k int, name string, c family.Command) bool {
 	return true
 }
 
-// tick lets time pass in all Regions that are up.
-func (w *world) tick() {
+// tick advances the key lifecycle clock by tickMillis and runs due work in every Region that is up.
+func (w *simulation) tick() {
 	w.now += tickMillis
 	w.ticks++
 	for r := range w.regions {
@@ -230,12 +235,13 @@ func (w *world) tick() {
 		}
 	}
 	if w.lag > 0 {
-		w.turned()
+		w.notifySettingsChanged()
 	}
 }
 
-// turned tells all relays that Region time jumped, or that a setting of the synchronisation changed.
-func (w *world) turned() {
+// notifySettingsChanged tells every leader's relay that the Region clock jumped or a replication
+// setting changed.
+func (w *simulation) notifySettingsChanged() {
 	for r := range w.regions {
 		if l := w.regions[r].leaders[0]; l != nil {
 			w.advance(l, relay.SettingsChanged{})
@@ -243,7 +249,7 @@ func (w *world) turned() {
 	}
 }
 
-func (w *world) tickKey(r, k int) {
+func (w *simulation) tickKey(r, k int) {
 	l := w.local(r, k)
 	if l.Shared.Version.IsZero() {
 		return
@@ -252,6 +258,6 @@ func (w *world) tickKey(r, k int) {
 		_ = w.apply(r, k, family.Tick{})
 	}
 	if n := l.Shared.Rotation; n.Enabled && n.NextAt > 0 && w.now >= n.NextAt && w.isPrimary(r, k) && l.State == family.Enabled {
-		w.ask(r, k, "Rotate (automatic)", family.Rotate{Material: w.newMaterial(k), Type: family.Automatic})
+		w.submit(r, k, "Rotate (automatic)", family.Rotate{Material: w.newMaterial(k), Type: family.Automatic})
 	}
 }

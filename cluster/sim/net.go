@@ -8,53 +8,55 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// packet is something that happens later: a message or an answer that arrives, a proposal that the log decides, or the
-// outcome of one.
+// A packet is a scheduled simulation event: delivery of a message or response, commit of a log
+// proposal, or notification of a proposal's outcome.
 type packet struct {
 	at       time.Duration
-	number   uint64 // orders what happens at the same time
+	number   uint64 // breaks ties between equal times
 	from, to int8
-	by       *leader // the leader that waits for it; nil: the leader at that time
+	by       *leader // recipient within a Region; nil for cross-Region packets
 	event    relay.Event
-	compares bool            // it brings entries, perhaps none
-	entries  []relay.Entry   // what its sender says of its families
-	proposal *relay.Proposal // for the log of to
+	compares bool            // anti-entropy packet, even if entries is empty
+	entries  []relay.Entry   // the sender's anti-entropy key summaries
+	proposal *relay.Proposal // command to commit in the destination Region's log
 }
 
-// post makes something happen after a time.
-func (w *world) post(p packet, after time.Duration) {
+// post schedules delivery of p after the given delay.
+func (w *simulation) post(p packet, after time.Duration) {
 	w.posted++
 	p.at, p.number = w.clock+after, w.posted
-	w.net.put(p)
+	w.net.push(p)
 }
 
-// send lets a message or an answer travel, as the network is.
-func (w *world) send(from int, p packet, to string) {
+// send transmits a message or response over the simulated network, which may drop, delay or
+// duplicate it.
+func (w *simulation) send(from int, p packet, to string) {
 	p.from, p.to = int8(from), int8(indexOf(to))
 	if w.drop > 0 && w.rng.Float64() < w.drop {
 		w.count("fault: dropped")
 		w.traceLost(&p, "is dropped")
 		return
 	}
-	w.post(p, w.queued(p.from, p.to)+w.travel())
-	if w.repeat > 0 && w.rng.Float64() < w.repeat {
+	w.post(p, w.queueDelay(p.from, p.to)+w.messageDelay())
+	if w.duplicate > 0 && w.rng.Float64() < w.duplicate {
 		w.count("fault: repeated")
-		w.post(p, w.travel())
+		w.post(p, w.messageDelay())
 	}
 }
 
-// travel is how long a message is on its way: mostly moments, but in a stray climate now and then so long that much has changed when it
-// arrives.
-func (w *world) travel() time.Duration {
+// messageDelay returns a random message latency. With the stragglers fault enabled, one message in
+// eight takes 15 to 30 seconds and arrives stale.
+func (w *simulation) messageDelay() time.Duration {
 	d := w.latency
-	if w.stray && !w.settling && w.rng.IntN(8) == 0 {
+	if w.stragglers && !w.converging && w.rng.IntN(8) == 0 {
 		d = 15 * time.Second
 	}
 	return d + time.Duration(w.rng.Int64N(int64(d)))
 }
 
-// queued is how long a message waits for those before it on a link that carries few at a time.
-func (w *world) queued(from, to int8) time.Duration {
+// queueDelay reserves the next send slot on a bandwidth-limited link and returns the wait until
+// that slot.
+func (w *simulation) queueDelay(from, to int8) time.Duration {
 	if w.gap == 0 {
 		return 0
 	}
@@ -63,8 +65,8 @@ func (w *world) queued(from, to int8) time.Duration {
 	return *free - w.clock
 }
 
-// pass lets time pass for the relays.
-func (w *world) pass(d time.Duration) {
+// runFor advances the relays' clock by d, processing every event that falls due.
+func (w *simulation) runFor(d time.Duration) {
 	end := w.clock + d
 	for w.failure == nil && w.next(end) {
 		w.step++
@@ -72,8 +74,9 @@ func (w *world) pass(d time.Duration) {
 	w.clock = end
 }
 
-// next lets the next thing happen, if it does before the end.
-func (w *world) next(end time.Duration) bool {
+// next processes the earliest packet or relay timer that is due before end, and reports whether
+// there was one.
+func (w *simulation) next(end time.Duration) bool {
 	first, waking := end, (*leader)(nil)
 	arrives := len(w.net) > 0 && w.net[0].at < end
 	if arrives {
@@ -94,15 +97,15 @@ func (w *world) next(end time.Duration) bool {
 	if !arrives {
 		return false
 	}
-	p := w.net.take()
-	w.arrive(&p)
+	p := w.net.pop()
+	w.deliver(&p)
 	return true
 }
 
-// arrive is the end of a packet's way.
-func (w *world) arrive(p *packet) {
+// deliver hands a packet to the destination Region's leader, unless a partition or outage drops it.
+func (w *simulation) deliver(p *packet) {
 	g := &w.regions[p.to]
-	if p.by != nil { // it stays inside the Region
+	if p.by != nil { // events within a Region bypass network faults
 		if l := p.by; g.leaders[0] == l || g.leaders[1] == l {
 			if p.proposal != nil {
 				w.propose(int(p.to), l, p.proposal)
@@ -113,7 +116,7 @@ func (w *world) arrive(p *packet) {
 		return
 	}
 	l := g.leaders[0]
-	if g.leaders[1] != nil && w.rng.IntN(2) == 0 { // the network does not know which of the two was deposed
+	if g.leaders[1] != nil && w.rng.IntN(2) == 0 { // messages may still reach a deposed leader
 		l = g.leaders[1]
 	}
 	if l == nil || w.cut[p.from][p.to] || w.paused[p.from][p.to] {
@@ -124,8 +127,8 @@ func (w *world) arrive(p *packet) {
 	if m, ok := p.event.(*relay.Message); ok && m.Body == (relay.Compare{}) {
 		own := l.describe(from)
 		w.advance(l, relay.PeerSeen{From: from, Life: m.Life}, l.compared(from, p.entries))
-		answer := &relay.Answer{From: regionNames[p.to], To: from, Life: l.life, ID: m.ID}
-		w.send(int(p.to), packet{event: answer, compares: true, entries: own}, from)
+		response := &relay.Answer{From: regionNames[p.to], To: from, Life: l.life, ID: m.ID}
+		w.send(int(p.to), packet{event: response, compares: true, entries: own}, from)
 		return
 	}
 	if p.compares {
@@ -135,54 +138,56 @@ func (w *world) arrive(p *packet) {
 	w.advance(l, p.event)
 }
 
-// advance lets a relay take a step, and carries out its work.
-func (w *world) advance(l *leader, events ...relay.Event) {
-	if len(l.news) > 0 {
-		events = append(events, relay.Changed(l.news))
+// advance passes events to a leader's relay and schedules the resulting messages, responses and log
+// proposals.
+func (w *simulation) advance(l *leader, events ...relay.Event) {
+	if len(l.changedKeys) > 0 {
+		events = append(events, relay.Changed(l.changedKeys))
 	}
 	work := l.relay.Step(w.clock, events...)
-	l.news = l.news[:0]
+	l.changedKeys = l.changedKeys[:0]
 	if l.wake = work.Wake; l.wake > w.clock {
 		l.spins = 0
 	} else if l.spins++; l.spins > 100 {
 		w.fail(protocol.FewMessages, "%s asks to be woken again and again", regionNames[l.r])
 	}
 	for _, m := range work.Messages {
-		w.tell(l, m)
+		w.sendMessage(l, m)
 	}
 	for _, a := range work.Answers {
 		if a.Record != nil {
-			a.Record = w.unsealed(a.Record)
+			a.Record = w.maybeStripMaterial(a.Record)
 		}
 		if a.Code == relay.Refused {
 			w.count("message of an earlier life")
 		}
-		w.traceAnswer(a)
+		w.traceResponse(a)
 		w.send(l.r, packet{event: a}, a.To)
 	}
 	for _, p := range work.Proposals {
-		w.post(packet{to: int8(l.r), by: l, proposal: p}, w.logging())
+		w.post(packet{to: int8(l.r), by: l, proposal: p}, w.logDelay())
 	}
 }
 
-// tell sends a message of a relay.
-func (w *world) tell(l *leader, m *relay.Message) {
+// sendMessage sends a relay's message, possibly stripping its key material, and checks the limits
+// on message count and send time.
+func (w *simulation) sendMessage(l *leader, m *relay.Message) {
 	var p packet
 	switch body := m.Body.(type) {
 	case relay.Compare:
 		p.compares, p.entries = true, l.describe(m.To)
 	case *family.ReceiveRecord:
-		m.Body = w.unsealed(body)
+		m.Body = w.maybeStripMaterial(body)
 	case *family.ReceiveStatus:
-		if len(body.Carried) > 0 && w.bare > 0 && w.rng.IntN(2) == 0 { // often: few carry any
+		if len(body.Carried) > 0 && w.stripMaterial > 0 && w.rng.IntN(2) == 0 { // high probability, because few status messages carry key material
 			w.count("fault: status without secrets")
 			m.Body = &family.ReceiveStatus{Status: body.Status}
 		}
 	}
 	if m.Ref.KeyID != "" {
-		w.told++
-		if most := 2*(w.events+int(w.clock/time.Second)) + 40; w.told > most {
-			w.fail(protocol.FewMessages, "%d messages in %v for %d events", w.told, w.clock, w.events)
+		w.sent++
+		if most := 2*(w.events+int(w.clock/time.Second)) + 40; w.sent > most {
+			w.fail(protocol.FewMessages, "%d messages in %v for %d events", w.sent, w.clock, w.events)
 		}
 	}
 	if w.lag > 0 {
@@ -193,8 +198,8 @@ func (w *world) tell(l *leader, m *relay.Message) {
 	w.send(l.r, p, m.To)
 }
 
-// mustBeDue fails the run if a message leaves before the lag profile allows it.
-func (w *world) mustBeDue(l *leader, m *relay.Message) {
+// mustBeDue fails the run if a message is sent before its configured replication lag has elapsed.
+func (w *simulation) mustBeDue(l *leader, m *relay.Message) {
 	var at int64
 	switch body := m.Body.(type) {
 	case *family.ReceiveRecord:
@@ -210,9 +215,10 @@ func (w *world) mustBeDue(l *leader, m *relay.Message) {
 	}
 }
 
-// unsealed returns a record, now and then without its secrets: the receiver cannot open them.
-func (w *world) unsealed(c *family.ReceiveRecord) *family.ReceiveRecord {
-	if len(c.Carried) == 0 || w.bare == 0 || w.rng.Float64() >= w.bare {
+// maybeStripMaterial returns c, or occasionally a copy without key material to simulate a receiver
+// that cannot decrypt it.
+func (w *simulation) maybeStripMaterial(c *family.ReceiveRecord) *family.ReceiveRecord {
+	if len(c.Carried) == 0 || w.stripMaterial == 0 || w.rng.Float64() >= w.stripMaterial {
 		return c
 	}
 	w.count("fault: record without secrets")
@@ -221,13 +227,15 @@ func (w *world) unsealed(c *family.ReceiveRecord) *family.ReceiveRecord {
 	return &bare
 }
 
-// logging is how long it takes until the log has a proposal, or until a relay hears of its outcome.
-func (w *world) logging() time.Duration {
+// logDelay returns a random latency for committing a proposal or for notifying the relay of a
+// commit.
+func (w *simulation) logDelay() time.Duration {
 	return time.Duration(w.rng.Int64N(int64(8 * time.Millisecond)))
 }
 
-// propose gives a relay's proposal to the log. The proposals of a deposed leader never get there.
-func (w *world) propose(r int, l *leader, p *relay.Proposal) {
+// propose commits a relay's proposal to Region r's log and schedules the outcome notification. A
+// deposed leader's proposals are never committed.
+func (w *simulation) propose(r int, l *leader, p *relay.Proposal) {
 	out := relay.Proposed{ID: p.ID, Outcome: relay.Applied}
 	g := &w.regions[r]
 	switch {
@@ -245,16 +253,16 @@ func (w *world) propose(r int, l *leader, p *relay.Proposal) {
 			*seen = max(*seen, p.By.Life)
 		}
 		if w.apply(r, keyOf(p.Ref), p.Command) != nil {
-			return // the leader is lost
+			return // the leader failed, so no relay awaits the outcome
 		}
 	}
-	if w.unknown > 0 && !w.settling && w.rng.Float64() < w.unknown {
+	if w.unknown > 0 && !w.converging && w.rng.Float64() < w.unknown {
 		out.Outcome = relay.Unknown
 	}
-	w.post(packet{to: int8(r), by: l, event: out}, w.logging())
+	w.post(packet{to: int8(r), by: l, event: out}, w.logDelay())
 }
 
-func (w *world) traceMessage(m *relay.Message) {
+func (w *simulation) traceMessage(m *relay.Message) {
 	if w.trace == nil {
 		return
 	}
@@ -268,13 +276,13 @@ func (w *world) traceMessage(m *relay.Message) {
 	}
 }
 
-func (w *world) traceLost(p *packet, how string) {
+func (w *simulation) traceLost(p *packet, how string) {
 	if m, ok := p.event.(*relay.Message); ok && w.trace != nil && m.Ref.KeyID != "" {
 		w.tracef("%s key %s -> %s: a message %s", m.From, m.Ref.KeyID, m.To, how)
 	}
 }
 
-func (w *world) traceAnswer(a *relay.Answer) {
+func (w *simulation) traceResponse(a *relay.Answer) {
 	if w.trace == nil || a.Version.IsZero() && a.Code == relay.OK {
 		return
 	}

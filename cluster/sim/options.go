@@ -10,27 +10,27 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/protocol"
 )
 
-// Options say what to run. The zero value runs one seed.
+// Options configures a simulation. The zero value runs one seed.
 type Options struct {
-	Base    uint64        // the first seed
-	Seeds   uint64        // how many; 0: one, or no end if For is set
-	For     time.Duration // stop starting seeds after this time; 0: no limit
-	Hostile bool          // operators fence Regions that live, and promote against a living primary
-	Steps   int           // of the phase of faults; 0: 400
-	Workers int           // 0: one per processor
-	// MaxFailures stops the run after so many; 0: 10.
+	Base    uint64        // first seed
+	Seeds   uint64        // number of seeds; 0 means one, or unlimited if For is set
+	For     time.Duration // stop starting new seeds after this long; 0 means no limit
+	Hostile bool          // simulate operator errors: fencing live Regions, forcing promotion
+	Steps   int           // steps in the fault phase; default 400
+	Workers int           // number of goroutines; default GOMAXPROCS
+	// MaxFailures is the number of failing seeds after which Run stops. The default is 10.
 	MaxFailures int
-	Key         string  // Trace shows only this one, "0" or "1"; empty: both
-	Watch       Watcher // learns of each decision; nil: none. Needs Workers: 1
+	Key         string  // restricts Trace output to key "0" or "1"; empty shows both
+	Watch       Watcher // optional observer of every decision; requires Workers == 1
 
-	noAntiEntropy bool // a planted defect: what was lost is never sent again
+	noAntiEntropy bool // test-only bug: lost messages are never resent
 }
 
-// Bounds of the simulated world.
+// Size of the simulation, and the number of clock ticks allowed for convergence.
 const (
-	regionCount = 4
-	keyCount    = 2
-	settleTicks = 100
+	regionCount   = 4
+	keyCount      = 2
+	convergeTicks = 100
 )
 
 func (o Options) steps() int {
@@ -40,17 +40,17 @@ func (o Options) steps() int {
 	return 400
 }
 
-// Failure is a broken invariant.
+// A Failure describes an invariant violation and the seed that reproduces it.
 type Failure struct {
 	Seed      uint64
 	Hostile   bool
-	StepLimit int // Options.Steps of the run, 0 for the default
-	Step      int // when it was found
+	StepLimit int // the run's Options.Steps; 0 for the default
+	Step      int // step at which the violation was detected
 	Invariant protocol.Invariant
 	Detail    string
 }
 
-// Error says what broke and how to see it again.
+// Error describes the violation and gives the command that reproduces it.
 func (f *Failure) Error() string {
 	repeat := fmt.Sprintf("meridian sim --seed %d", f.Seed)
 	if f.Hostile {
@@ -62,7 +62,7 @@ func (f *Failure) Error() string {
 	return fmt.Sprintf("seed %d, step %d: %s: %s\nrepeat: %s", f.Seed, f.Step, f.Invariant, f.Detail, repeat)
 }
 
-// Coverage counts what happened, by name: events, commands done and refused, faults.
+// Coverage counts simulated events, command outcomes and faults by name.
 type Coverage map[string]uint64
 
 func (c Coverage) add(other Coverage) {
@@ -71,7 +71,7 @@ func (c Coverage) add(other Coverage) {
 	}
 }
 
-// String lists the counters, sorted.
+// String lists the coverage counters, one per line, sorted by name.
 func (c Coverage) String() string {
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(c)) {
@@ -80,7 +80,7 @@ func (c Coverage) String() string {
 	return b.String()
 }
 
-// Report is the outcome of a run.
+// A Report summarizes a simulation run over many seeds.
 type Report struct {
 	Seeds    uint64
 	Steps    uint64
@@ -89,7 +89,7 @@ type Report struct {
 	Coverage Coverage
 }
 
-// String sums the run up in one line.
+// String returns a one-line summary of the report.
 func (r Report) String() string {
 	return fmt.Sprintf("%d seeds, %d steps, %d failures in %v: %.0f seeds/s",
 		r.Seeds, r.Steps, len(r.Failures), r.Elapsed.Round(time.Millisecond), float64(r.Seeds)/r.Elapsed.Seconds())

@@ -6,18 +6,21 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/protocol"
 )
 
-// TestOnceBroken plays seeds that broke a promise once. The stories of keyengine/family show why. They keep their meaning when the
-// simulation draws differently, which these seeds may not.
-func TestOnceBroken(t *testing.T) {
+// TestRegressionSeeds reruns seeds that once violated an invariant. A change to the random
+// generator can make these seeds meaningless, so keyengine/family has explicit tests for the same
+// bugs.
+func TestRegressionSeeds(t *testing.T) {
 	for _, pinned := range []struct {
 		seed    uint64
 		hostile bool
 		broke   protocol.Invariant
 	}{
-		// Secrets of an earlier life were taken in by a Region that had answered the new one.
+		// A Region accepted key material from a peer's old recovery epoch after responding to its
+		// new one.
 		{seed: 10075099, broke: protocol.DecryptAnywhere},
 		{seed: 10332974, broke: protocol.DecryptAnywhere},
-		// All materials were lost with a history and deleted elsewhere; the primary waited for ever.
+		// A restore lost all key materials and clients deleted the other copies, so the primary
+		// waited forever.
 		{seed: 10106644, broke: protocol.TokenNotLost},
 		{seed: 10120402, broke: protocol.TokenNotLost},
 		{seed: 10144147, broke: protocol.TokenNotLost},
@@ -25,43 +28,51 @@ func TestOnceBroken(t *testing.T) {
 		{seed: 10363883, broke: protocol.TokenNotLost},
 		{seed: 10403600, broke: protocol.TokenNotLost},
 		{seed: 10479364, broke: protocol.TokenNotLost},
-		// Two Regions were restored at once.
+		// Two Regions were restored from backups at the same time.
 		{seed: 10144540, broke: protocol.CryptoContinuity},
-		// Two lives of a Region began in one epoch, and no other Region knew of the first.
+		// A Region was restored twice within one primary epoch, and no peer knew of the first
+		// restore.
 		{seed: 10585520, broke: protocol.SingleWriter},
-		// A reborn orphan erased what a reborn primary had forgotten.
+		// A restored, orphaned replica erased key material that the restored primary had lost.
 		{seed: 11865601, broke: protocol.NoSilentMaterialLoss},
-		// A primary promoted by force held a material that no other member knew.
+		// A force-promoted primary held key material that no other Region knew about.
 		{seed: 30087156, hostile: true, broke: protocol.SharedPropertiesConverge},
-		// Two Regions began a life of their own in one epoch.
+		// Two restored Regions each resumed as primary in the same epoch.
 		{seed: 100332126, broke: protocol.AtMostOnePrimaryPerEpoch},
-		// A Region took in another's secrets after the primary had heard it.
+		// A Region accepted a peer's key material after it had already reported to the recovering
+		// primary.
 		{seed: 101986714, broke: protocol.DecryptAnywhere},
-		// Callers deleted the last copy of what a restored Region had forgotten.
+		// Clients deleted the last copy of key material that a restored Region had lost.
 		{seed: 101744525, broke: protocol.NoSilentMaterialLoss},
-		// Two members were promoted by force, and the second had not heard of the first.
+		// Two replicas were force-promoted, the second without knowing of the first.
 		{seed: 300308346, hostile: true, broke: protocol.DecryptAnywhere},
-		// A member that was given up lacked a material, and was sent the record without it again and again.
+		// A fenced replica lacked key material and was endlessly resent the key record without that
+		// material.
 		{seed: 58225, hostile: true, broke: protocol.FewMessages},
-		// A Region was restored that had given up all others, so it could ask none for what it forgot.
+		// A restored Region had fenced all its peers, so it had none to recover its lost state
+		// from.
 		{seed: 800760917, broke: protocol.SharedPropertiesConverge},
 		{seed: 800940014, broke: protocol.NothingStuck},
-		// A replica was made when its family was over.
+		// A replica was created after the multi-Region key had been deleted everywhere else.
 		{seed: 801043845, broke: protocol.DecryptAnywhere},
-		// A Region that was given up returned when the others had deleted the key, and what was rotated meanwhile with it.
+		// A fenced Region returned after the others had rotated the key and then deleted it.
 		{seed: 188334688, broke: protocol.DecryptAnywhere},
 		{seed: 910441139, broke: protocol.DecryptAnywhere},
-		// A restored Region left a tombstone of a key that it had forgotten, although it was the key's primary.
+		// A restored Region wrote a tombstone for a key missing from its backup, although it was
+		// the key's primary.
 		{seed: 3000080573, broke: protocol.TokenNotLost},
-		// The primary had forgotten all materials, and the only member that had one waited for it.
+		// The primary had lost all key materials, and the only replica that held one was waiting
+		// for the primary.
 		{seed: 4000042925, broke: protocol.NothingStuck},
 		{seed: 4000052923, broke: protocol.NothingStuck},
 		{seed: 4000295645, broke: protocol.NothingStuck},
 		{seed: 4000568405, broke: protocol.NothingStuck},
-		// The judge counted a replica that only a deposed primary had begun to make, when callers had deleted all others.
+		// After clients deleted all other replicas, the checker counted an incomplete one started
+		// by a deposed primary.
 		{seed: 5000453286, broke: protocol.NoSilentMaterialLoss},
 		{seed: 5001051999, broke: protocol.NoSilentMaterialLoss},
-		// A restored member ended with its family, although it had taken over since its backup.
+		// A restored replica was deleted along with the rest of the key, although it had become
+		// primary after its backup.
 		{seed: 5001555445, broke: protocol.TokenNotLost},
 	} {
 		for _, f := range Run(t.Context(), Options{Base: pinned.seed, Seeds: 1, Hostile: pinned.hostile, Workers: 1}).Failures {

@@ -2,12 +2,13 @@ package sim
 
 import "slices"
 
-// queue is a heap of packets, the next one first. It moves them by itself: container/heap would allocate for each.
+// queue is a min-heap of packets ordered by delivery time. It avoids container/heap, which would
+// allocate for every packet.
 type queue []packet
 
 func (p *packet) before(q *packet) bool { return p.at < q.at || p.at == q.at && p.number < q.number }
 
-func (q *queue) put(p packet) {
+func (q *queue) push(p packet) {
 	h := append(*q, packet{})
 	i := len(h) - 1
 	for ; i > 0 && p.before(&h[(i-1)/2]); i = (i - 1) / 2 {
@@ -17,8 +18,8 @@ func (q *queue) put(p packet) {
 	*q = h
 }
 
-// take removes the next packet and returns it.
-func (q *queue) take() packet {
+// pop removes and returns the earliest packet.
+func (q *queue) pop() packet {
 	h, last := *q, len(*q)-1
 	next, moved := h[0], h[last]
 	h[last] = packet{}
@@ -41,11 +42,11 @@ func (q *queue) take() packet {
 	return next
 }
 
-// lose removes the packets that are so.
-func (q *queue) lose(so func(packet) bool) {
-	rest := slices.DeleteFunc(*q, so)
+// removeIf deletes the packets that satisfy match and rebuilds the heap.
+func (q *queue) removeIf(match func(packet) bool) {
+	rest := slices.DeleteFunc(*q, match)
 	*q = rest[:0]
 	for _, p := range rest {
-		q.put(p)
+		q.push(p)
 	}
 }

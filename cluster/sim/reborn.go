@@ -2,14 +2,14 @@ package sim
 
 import "github.com/meridian-kms/meridian/keyengine/family"
 
-// backup is a Region's state as it was kept.
+// A backup is a snapshot of a simulated Region's state.
 type backup struct {
 	seen [regionCount]uint64
 	keys [keyCount]family.Local
 }
 
-// restoreOrBackUp keeps the state of a Region, or brings a kept one back.
-func (w *world) restoreOrBackUp(r int) {
+// restoreOrBackUp randomly either backs up Region r or restores it from its latest backup.
+func (w *simulation) restoreOrBackUp(r int) {
 	if w.regions[r].backup == nil || w.rng.IntN(3) == 0 {
 		w.backUp(r)
 		return
@@ -17,7 +17,7 @@ func (w *world) restoreOrBackUp(r int) {
 	w.restore(r)
 }
 
-func (w *world) backUp(r int) {
+func (w *simulation) backUp(r int) {
 	g := &w.regions[r]
 	g.backup = &backup{seen: g.seen}
 	for k := range g.keys {
@@ -27,8 +27,9 @@ func (w *world) backUp(r int) {
 	w.tracef("%s is backed up", regionNames[r])
 }
 
-// restore makes a Region forget what it did since its backup, and begins a new life of it.
-func (w *world) restore(r int) {
+// restore rolls Region r back to its backup, increments its life (recovery epoch) and suspends its
+// multi-Region keys.
+func (w *simulation) restore(r int) {
 	g := &w.regions[r]
 	w.count("fault: Region restored")
 	g.up, g.seen = true, g.backup.seen
@@ -38,7 +39,7 @@ func (w *world) restore(r int) {
 	for k := range g.keys {
 		m := &g.keys[k]
 		*m = member{local: g.backup.keys[k]}
-		w.judges[k].Reborn(regionNames[r], &m.local, regionNames[:], true)
+		w.checkers[k].Reborn(regionNames[r], &m.local, regionNames[:], true)
 		if m.local.Shared.Multi {
 			e := family.FamilySuspended{Awaits: family.Awaited(regionNames[r], regionNames[:], &m.local.Shared)}
 			w.coverage["FamilySuspended"]++

@@ -10,23 +10,25 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// decide asks the protocol. In sampled seeds it looks whether the question changed the state.
-func (w *world) decide(r int, l *family.Local, c family.Command) ([]family.Event, error) {
+// decide calls family.Decide. For sampled seeds, it also checks that Decide does not modify its
+// input state.
+func (w *simulation) decide(r int, l *family.Local, c family.Command) ([]family.Event, error) {
 	if !w.sampled() {
-		return family.Decide(w.here(r), l, c)
+		return family.Decide(w.env(r), l, c)
 	}
 	before := canonical.Marshal(*l)
-	events, err := family.Decide(w.here(r), l, c)
+	events, err := family.Decide(w.env(r), l, c)
 	if !bytes.Equal(before, canonical.Marshal(*l)) {
 		w.fail(protocol.DecideIsPure, "%T in %s changed the state", c, regionNames[r])
 	}
 	return events, err
 }
 
-// judge tells a key's judge of a decision. In sampled seeds it does so in the events' stored form, and looks whether that
-// leads to the same state.
-func (w *world) judge(r, k int, c family.Command, events []family.Event) {
-	j, name := &w.judges[k], regionNames[r]
+// check passes a command's events to key k's invariant checker. For sampled seeds, it first
+// round-trips the events through their stored encoding and verifies that replaying them yields the
+// same state.
+func (w *simulation) check(r, k int, c family.Command, events []family.Event) {
+	j, name := &w.checkers[k], regionNames[r]
 	if w.sampled() {
 		events = slices.Clone(events)
 		for i, e := range events {
@@ -38,7 +40,7 @@ func (w *world) judge(r, k int, c family.Command, events []family.Event) {
 			events[i] = fresh.Elem().Interface().(family.Event)
 		}
 	}
-	w.found(k, j.Decided(name, reflect.TypeOf(c).Name(), events))
+	w.failOnFindings(k, j.Decided(name, reflect.TypeOf(c).Name(), events))
 	if w.sampled() && !bytes.Equal(canonical.Marshal(j.State(name)), canonical.Marshal(w.local(r, k))) {
 		w.fail(protocol.EvolveIsReplay, "key %d: %s differs from its events", k, name)
 	}

@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// Run runs seeds until there are enough of them, of time or of failures, or until ctx ends.
+// Run simulates consecutive seeds until it reaches the seed count, time limit or failure limit in
+// o, or ctx is done.
 func Run(ctx context.Context, o Options) Report {
 	if o.Seeds == 0 && o.For == 0 {
 		o.Seeds = 1
@@ -24,7 +25,7 @@ func Run(ctx context.Context, o Options) Report {
 		o.MaxFailures = 10
 	}
 	start := time.Now()
-	defer debug.SetGCPercent(debug.SetGCPercent(1600)) // a world is small and makes much garbage
+	defer debug.SetGCPercent(debug.SetGCPercent(1600)) // small live heap, high allocation rate
 	var (
 		next, failed atomic.Uint64
 		wait         sync.WaitGroup
@@ -40,7 +41,7 @@ func Run(ctx context.Context, o Options) Report {
 	}
 	for range o.Workers {
 		wait.Go(func() {
-			w := newWorld(o)
+			w := newSimulation(o)
 			var seeds uint64
 			var failures []*Failure
 			for seed, ok := more(); ok; seed, ok = more() {
@@ -64,9 +65,10 @@ func Run(ctx context.Context, o Options) Report {
 	return report
 }
 
-// Trace runs one seed and writes its history to out. It returns what broke, or nil.
+// Trace runs one seed and writes a step-by-step trace to out. It returns the invariant violation,
+// if any.
 func Trace(seed uint64, o Options, out io.Writer) *Failure {
-	w := newWorld(o)
+	w := newSimulation(o)
 	w.trace = out
 	return w.run(seed)
 }

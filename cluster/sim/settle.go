@@ -2,44 +2,46 @@ package sim
 
 import "time"
 
-// storm plays a history of faults, and then lets the world settle.
-func (w *world) storm() {
+// runUnreliable injects random faults for the configured number of steps and then checks for
+// convergence.
+func (w *simulation) runUnreliable() {
 	for w.step < w.options.steps() && w.failure == nil {
 		w.step++
-		w.stepOfFaults()
+		w.randomStep()
 	}
 	if w.failure == nil {
-		w.settle()
+		w.converge()
 	}
 }
 
-// settle heals everything but a tenth of the messages and waits until the world is at rest. It looks first when a deletion
-// that was pending can have ended.
-func (w *world) settle() {
+// converge heals all faults except 10% message loss, duplication and key material stripping, and
+// fails the run unless the Regions converge within convergeTicks. The first check comes after ten
+// ticks, to give pending work time to complete.
+func (w *simulation) converge() {
 	w.heal()
-	w.settling = true
-	w.drop, w.repeat, w.bare, w.lag = 0.1, 0.1, 0.1, 0
-	w.turned()
-	for t := range settleTicks {
+	w.converging = true
+	w.drop, w.duplicate, w.stripMaterial, w.lag = 0.1, 0.1, 0.1, 0
+	w.notifySettingsChanged()
+	for t := range convergeTicks {
 		w.tick()
-		w.pass(time.Duration(10+t) * 150 * time.Millisecond) // longer and longer: keys may rotate each day
-		if w.failure != nil || t >= 10 && t%5 == 0 && w.unsettled() == 0 {
+		w.runFor(time.Duration(10+t) * 150 * time.Millisecond) // ever longer, since keys may rotate daily
+		if w.failure != nil || t >= 10 && t%5 == 0 && w.livenessViolations() == 0 {
 			return
 		}
 	}
-	w.mustBeSettled()
+	w.mustBeConverged()
 }
 
-// unsettled counts what promises of liveness do not hold yet.
-func (w *world) unsettled() (n int) {
-	for k := range w.judges {
-		n += len(w.judges[k].Unsettled())
+// livenessViolations counts the liveness properties that do not hold yet, across all keys.
+func (w *simulation) livenessViolations() (n int) {
+	for k := range w.checkers {
+		n += len(w.checkers[k].Unsettled())
 	}
 	return n
 }
 
-func (w *world) mustBeSettled() {
-	for k := range w.judges {
-		w.found(k, w.judges[k].Unsettled())
+func (w *simulation) mustBeConverged() {
+	for k := range w.checkers {
+		w.failOnFindings(k, w.checkers[k].Unsettled())
 	}
 }

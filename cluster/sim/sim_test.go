@@ -9,8 +9,9 @@ import (
 	"testing"
 )
 
-// needed lists what must have happened before a run says anything. A halt by alarm is not in the list: it must never happen.
-var needed = []string{
+// requiredCoverage lists the coverage counters that must be nonzero for TestSeeds to be meaningful.
+// It omits AlarmRaised, which must never occur.
+var requiredCoverage = []string{
 	"FamilyCreated", "ReplicaAdded", "ReplicaReported", "MemberGone", "HandoffBegun", "HandoffAborted",
 	"PrimaryRelinquished", "PrimaryTaken", "RotationStarted", "RotationActivated", "RotationSet",
 	"StatusReceived", "RecordAccepted", "ReplicaCreated", "ReplicaRefused", "ReplicaCompleted",
@@ -31,8 +32,8 @@ var needed = []string{
 	"refused: FenceLost", "refused: ForcePromote",
 }
 
-// TestSeeds plays worlds, half of them with operators' mistakes, until all that is needed has happened. A busy machine changes nothing.
-// MERIDIAN_SIM_SEEDS is the least number of worlds of each half, 600 if unset.
+// TestSeeds runs seeds, with and without operator errors, until every required coverage counter is
+// nonzero. MERIDIAN_SIM_SEEDS sets the minimum number of seeds in each mode (default 600).
 func TestSeeds(t *testing.T) {
 	seeds := uint64(600)
 	if s := os.Getenv("MERIDIAN_SIM_SEEDS"); s != "" {
@@ -51,7 +52,7 @@ func TestSeeds(t *testing.T) {
 				t.Error(f)
 			}
 		}
-		never := slices.DeleteFunc(slices.Clone(needed), func(name string) bool { return seen[name] > 0 })
+		never := slices.DeleteFunc(slices.Clone(requiredCoverage), func(name string) bool { return seen[name] > 0 })
 		if t.Failed() || len(never) == 0 {
 			return
 		}
@@ -61,13 +62,14 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// TestSeedRepeats: a seed always gives the same history, alone and among others in one world.
+// TestSeedRepeats checks that a seed produces the same trace in a fresh simulation and in a reused
+// one.
 func TestSeedRepeats(t *testing.T) {
 	o := Options{Hostile: true}
 	for seed := range uint64(5) {
 		var first, second bytes.Buffer
 		Trace(seed, o, &first)
-		w := newWorld(o)
+		w := newSimulation(o)
 		w.run(seed + 100)
 		w.trace = &second
 		w.run(seed)
@@ -77,8 +79,9 @@ func TestSeedRepeats(t *testing.T) {
 	}
 }
 
-// TestATraceOfOneKey shows what was lost on the way, and who holds what in the end.
-func TestATraceOfOneKey(t *testing.T) {
+// TestTraceFiltersByKey checks that a trace restricted to one key omits the other, and shows
+// dropped messages and the final state.
+func TestTraceFiltersByKey(t *testing.T) {
 	var out strings.Builder
 	for seed := range uint64(20) {
 		Trace(seed, Options{Key: "1"}, &out)
@@ -90,8 +93,8 @@ func TestATraceOfOneKey(t *testing.T) {
 	}
 }
 
-// TestFailureRepeats: a seed that breaks a promise breaks it in its trace, too, and the failure says how to see it. Nothing is sent again
-// here, so most seeds break one.
+// TestFailureRepeats checks that Trace reproduces each failure and that the error gives the command
+// to rerun it. Retransmission is disabled so that most seeds fail.
 func TestFailureRepeats(t *testing.T) {
 	o := Options{Base: 1, Seeds: 20, MaxFailures: 20, noAntiEntropy: true}
 	report := Run(t.Context(), o)
@@ -110,7 +113,7 @@ func TestFailureRepeats(t *testing.T) {
 	}
 }
 
-// TestRunStops: a run keeps its bounds.
+// TestRunStops checks that Run honors Options.Seeds and Options.MaxFailures.
 func TestRunStops(t *testing.T) {
 	if r := Run(t.Context(), Options{Seeds: 7, Workers: 3}); r.Seeds != 7 {
 		t.Errorf("asked for 7 seeds, ran %d", r.Seeds)
@@ -121,7 +124,7 @@ func TestRunStops(t *testing.T) {
 }
 
 func BenchmarkSeed(b *testing.B) {
-	w := newWorld(Options{})
+	w := newSimulation(Options{})
 	for seed := uint64(1); b.Loop(); seed++ {
 		if f := w.run(seed); f != nil {
 			b.Fatal(f)

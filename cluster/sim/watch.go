@@ -2,13 +2,15 @@ package sim
 
 import "github.com/meridian-kms/meridian/keyengine/family"
 
-// Watcher learns what the Regions of a seed's history do, in the order in which they do it.
+// A Watcher observes the actions of all simulated Regions in execution order.
 type Watcher interface {
-	// Decided: a command had events in a Region, at a time in ms since 1970 UTC.
+	// Decided is called when a command produces events in a Region. The time is in Unix
+	// milliseconds.
 	Decided(region string, at int64, keyID string, c family.Command, events []family.Event)
-	// BackedUp: the Region's state was kept; the last one kept is what comes back.
+	// BackedUp is called when a Region is backed up. A later restore uses the most recent backup.
 	BackedUp(region string)
-	// Restored: the Region forgot all that it did since then and began a life.
+	// Restored is called when a Region is rolled back to its latest backup and starts a new life
+	// (recovery epoch).
 	Restored(region string, life uint64)
 }
 

@@ -12,7 +12,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// Region time goes in steps of six hours, so that a waiting period of seven days is 28 of them.
+// The key lifecycle clock advances in six-hour ticks, so a seven-day deletion window takes 28
+// ticks.
 const (
 	tickMillis     = 6 * 60 * 60 * 1000
 	handoffTimeout = 8 * tickMillis
@@ -22,8 +23,8 @@ const (
 
 var regionNames = [regionCount]string{"A", "B", "C", "D"}
 
-// world is one simulated history. It is used for one seed after another.
-type world struct {
+// A simulation holds the state of one simulated run. It is reset and reused for each seed.
+type simulation struct {
 	options Options
 	trace   io.Writer
 	pcg     *rand.PCG
@@ -35,76 +36,76 @@ type world struct {
 	regions [regionCount]region
 	cut     [regionCount][regionCount]bool
 	net     queue
-	clock   time.Duration // of the relays; Region time is another
+	clock   time.Duration // the relays' monotonic clock, independent of now
 	posted  uint64
-	climate
-	paused   [regionCount][regionCount]bool
-	busy     *leader                                 // decides nothing that it is asked
-	free     [regionCount][regionCount]time.Duration // when a link carries the next message
-	told     int                                     // messages about families
-	events   int                                     // decided
-	settling bool
-	made     uint32       // materials made
-	links    []linkChange // to come, one after the other
-	copied   []packet     // of the broker's state, long ago
-	judges   [keyCount]protocol.Judge
-	failure  *Failure
-	coverage Coverage
-	steps    uint64
+	faultProfile
+	paused         [regionCount][regionCount]bool
+	busy           *leader                                 // leader that defers all new replicas; may be nil
+	free           [regionCount][regionCount]time.Duration // earliest next send time on each link
+	sent           int                                     // number of key replication messages sent
+	events         int                                     // number of events committed
+	converging     bool
+	materials      uint32       // number of key materials generated
+	links          []linkChange // queued link partitions and heals
+	brokerSnapshot []packet     // snapshot of the broker's messages, for rollBack
+	checkers       [keyCount]protocol.Judge
+	failure        *Failure
+	coverage       Coverage
+	steps          uint64
 }
 
 type region struct {
 	up      bool
 	life    uint64
-	seen    [regionCount]uint64 // the greatest life of each other Region
+	seen    [regionCount]uint64 // highest recovery epoch seen for each peer
 	keys    [keyCount]member
 	backup  *backup
-	lives   [regionCount]family.Life // what lives returns
-	leaders [2]*leader               // the leader, and one that was deposed and does not know it
+	lives   [regionCount]family.Life // buffer reused by simulation.lives
+	leaders [2]*leader               // the current leader, and a deposed one that is still running
 }
 
-// member is a Region's key.
+// A member is one Region's copy of a key.
 type member struct {
 	local   family.Local
-	changed int64 // Region time
+	changed int64 // time of the last change, in Unix milliseconds
 }
 
-func newWorld(o Options) *world {
+func newSimulation(o Options) *simulation {
 	if o.Watch == nil {
 		o.Watch = noWatcher{}
 	}
 	pcg := rand.NewPCG(0, 0)
-	return &world{options: o, pcg: pcg, rng: rand.New(pcg), coverage: Coverage{}}
+	return &simulation{options: o, pcg: pcg, rng: rand.New(pcg), coverage: Coverage{}}
 }
 
-func (w *world) reset(seed uint64) {
-	w.seed, w.now, w.ticks, w.step, w.made, w.failure, w.settling = seed, epochMillis, 0, 0, 0, nil, false
+func (w *simulation) reset(seed uint64) {
+	w.seed, w.now, w.ticks, w.step, w.materials, w.failure, w.converging = seed, epochMillis, 0, 0, 0, nil, false
 	w.pcg.Seed(seed, 42)
 	w.regions = [regionCount]region{}
 	for i := range w.regions {
 		w.regions[i].up, w.regions[i].life = true, 1
 	}
-	w.links, w.copied = w.links[:0], w.copied[:0]
+	w.links, w.brokerSnapshot = w.links[:0], w.brokerSnapshot[:0]
 	w.cut = [regionCount][regionCount]bool{}
-	w.net, w.clock, w.posted, w.told, w.events = w.net[:0], 0, 0, 0, 0
+	w.net, w.clock, w.posted, w.sent, w.events = w.net[:0], 0, 0, 0, 0
 	w.paused, w.busy, w.free = w.cut, nil, [regionCount][regionCount]time.Duration{}
-	w.climate = w.drawClimate()
-	w.judges = [keyCount]protocol.Judge{}
+	w.faultProfile = w.randomProfile()
+	w.checkers = [keyCount]protocol.Judge{}
 	for r := range w.regions {
 		w.elect(r)
 	}
 }
 
-// run plays one seed: faults, then healing.
-func (w *world) run(seed uint64) *Failure {
+// run simulates one seed and returns the first invariant violation, or nil.
+func (w *simulation) run(seed uint64) *Failure {
 	w.reset(seed)
 	for k := range keyCount {
 		w.create(w.rng.IntN(regionCount), k)
 	}
-	if w.fair {
-		w.playFair()
+	if w.reliable {
+		w.runReliable()
 	} else {
-		w.storm()
+		w.runUnreliable()
 	}
 	if w.trace != nil {
 		w.traceEnd()
@@ -113,12 +114,12 @@ func (w *world) run(seed uint64) *Failure {
 	return w.failure
 }
 
-// sampled reports whether this seed is checked the slow way too.
-func (w *world) sampled() bool { return w.seed%64 == 0 || w.trace != nil }
+// sampled reports whether this seed also gets the expensive purity and replay checks.
+func (w *simulation) sampled() bool { return w.seed%64 == 0 || w.trace != nil }
 
-func (w *world) count(name string) { w.coverage[name]++ }
+func (w *simulation) count(name string) { w.coverage[name]++ }
 
-func (w *world) fail(i protocol.Invariant, format string, args ...any) {
+func (w *simulation) fail(i protocol.Invariant, format string, args ...any) {
 	if w.failure != nil {
 		return
 	}
@@ -129,14 +130,14 @@ func (w *world) fail(i protocol.Invariant, format string, args ...any) {
 	w.tracef("broken: %s: %s", i, w.failure.Detail)
 }
 
-// found fails the run if a key's judge found something.
-func (w *world) found(k int, findings []protocol.Finding) {
+// failOnFindings fails the run if the invariant checker reported any violation for key k.
+func (w *simulation) failOnFindings(k int, findings []protocol.Finding) {
 	for _, f := range findings {
 		w.fail(f.Invariant, "key %d: %s %s", k, f.Region, f.Text)
 	}
 }
 
-func (w *world) tracef(format string, args ...any) {
+func (w *simulation) tracef(format string, args ...any) {
 	if w.trace == nil {
 		return
 	}
@@ -146,11 +147,11 @@ func (w *world) tracef(format string, args ...any) {
 	}
 }
 
-// aboutKey finds the key that a line of a trace is about.
+// aboutKey extracts the key number from a trace line.
 var aboutKey = regexp.MustCompile(`^\w key (\d)`)
 
-// traceEnd says what each Region has of each key.
-func (w *world) traceEnd() {
+// traceEnd writes each Region's final state of each key to the trace.
+func (w *simulation) traceEnd() {
 	for k := range keyCount {
 		for r, name := range regionNames {
 			if l := w.local(r, k); !l.Shared.Version.IsZero() {
@@ -160,13 +161,14 @@ func (w *world) traceEnd() {
 	}
 }
 
-func (w *world) here(r int) family.Env {
+func (w *simulation) env(r int) family.Env {
 	return family.Env{Region: regionNames[r], Now: w.now, HandoffTimeout: handoffTimeout, Life: w.regions[r].life, Peers: regionNames[:], Lives: w.lives(r)}
 }
 
-// lives are those of all Regions, as far as Region r has met them. They are good until it is asked again.
-func (w *world) lives(r int) []family.Life {
-	if !w.mortal {
+// lives returns every Region's life (recovery epoch) as known to Region r. The next call for r
+// overwrites the result.
+func (w *simulation) lives(r int) []family.Life {
+	if !w.restores {
 		return nil
 	}
 	g := &w.regions[r]
@@ -177,17 +179,18 @@ func (w *world) lives(r int) []family.Life {
 	return g.lives[:]
 }
 
-func (w *world) local(r, k int) *family.Local { return &w.regions[r].keys[k].local }
+func (w *simulation) local(r, k int) *family.Local { return &w.regions[r].keys[k].local }
 
-func (w *world) isPrimary(r, k int) bool { return family.IsPrimary(regionNames[r], w.local(r, k)) }
+func (w *simulation) isPrimary(r, k int) bool { return family.IsPrimary(regionNames[r], w.local(r, k)) }
 
-func (w *world) newMaterial(k int) family.MaterialID {
-	w.made++
-	return family.MaterialID{byte(w.made >> 8), byte(w.made), 0, byte(k)}
+func (w *simulation) newMaterial(k int) family.MaterialID {
+	w.materials++
+	return family.MaterialID{byte(w.materials >> 8), byte(w.materials), 0, byte(k)}
 }
 
-// apply decides and evolves one command in one Region, judges it, and sends what follows.
-func (w *world) apply(r, k int, c family.Command) error {
+// apply executes a command on key k in Region r, checks the invariants and notifies the relay. It
+// returns errLost if it simulates a leader failure, before or after the commit.
+func (w *simulation) apply(r, k int, c family.Command) error {
 	l := w.local(r, k)
 	events, err := w.decide(r, l, c)
 	if len(events) == 0 {
@@ -217,7 +220,7 @@ func (w *world) apply(r, k int, c family.Command) error {
 	}
 	w.regions[r].keys[k].changed = w.now
 	w.options.Watch.Decided(regionNames[r], w.now, string(rune('0'+k)), c, events)
-	w.judge(r, k, c, events)
+	w.check(r, k, c, events)
 	if lost {
 		w.count("fault: leader lost, applied")
 		w.tracef("%s key %d  applied, but its leader is lost", regionNames[r], k)
@@ -228,10 +231,10 @@ func (w *world) apply(r, k int, c family.Command) error {
 	return nil
 }
 
-// errLost means that the outcome is unknown: the leader is lost, and what it decided may have happened.
+// errLost means that the leader failed during a command, which may or may not have committed.
 var errLost = errors.New("the leader is lost")
 
-func (w *world) leaderLost() bool { return !w.settling && w.rng.Float64() < w.unknown }
+func (w *simulation) leaderLost() bool { return !w.converging && w.rng.Float64() < w.unknown }
 
-// indexOf returns a Region's number.
+// indexOf returns the index of a Region in regionNames.
 func indexOf(name string) int { return int(name[0] - 'A') }

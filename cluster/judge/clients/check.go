@@ -9,28 +9,28 @@ import (
 	"github.com/meridian-kms/meridian/internal/escape"
 )
 
-// Options of a judgement.
+// Options configures the history checkers.
 type Options struct {
-	// Search is how long the search for an order may take for one object; zero: 30 s. An object whose search
-	// takes longer is undecided.
+	// Search limits the linearizability check of each key, alias or grant. A timeout makes the
+	// verdict undecided. The default is 30 seconds.
 	Search time.Duration
 }
 
-// A Verdict is one judge's result for a history.
+// A Verdict is the result of one checker, whose name is in the Judge field.
 type Verdict struct {
 	Judge     string          `json:"judge"`
-	Checked   int             `json:"checked"`             // how many calls were judged, or what else Unit names
-	Unit      string          `json:"unit,omitempty"`      // what Checked counts; empty: calls
-	Violation string          `json:"violation,omitempty"` // what is wrong, in a sentence; empty: nothing
-	Undecided string          `json:"undecided,omitempty"` // what the judge could not find out
-	Notes     []string        `json:"notes,omitempty"`     // figures
-	Example   []history.Entry `json:"example,omitempty"`   // calls that cannot all be right
+	Checked   int             `json:"checked"`             // number of items checked
+	Unit      string          `json:"unit,omitempty"`      // unit of Checked; empty means "calls"
+	Violation string          `json:"violation,omitempty"` // description of the violation; empty if none
+	Undecided string          `json:"undecided,omitempty"` // why the check was inconclusive, if it was
+	Notes     []string        `json:"notes,omitempty"`     // statistics and other details
+	Example   []history.Entry `json:"example,omitempty"`   // requests that form a counterexample
 }
 
-// OK reports whether the judge found nothing wrong and left nothing open.
+// OK reports whether the check was conclusive and found no violation.
 func (v Verdict) OK() bool { return v.Violation == "" && v.Undecided == "" }
 
-// Word is the verdict in a word. A judge that saw no calls is "unjudged".
+// Word returns "ok", "VIOLATED", "undecided", or "unjudged" if the checker had nothing to check.
 func (v Verdict) Word() string {
 	switch {
 	case v.Violation != "":
@@ -43,7 +43,7 @@ func (v Verdict) Word() string {
 	return "ok"
 }
 
-// String is the verdict for people, over several lines.
+// String formats the verdict as multi-line text, including its notes and counterexample.
 func (v Verdict) String() string {
 	var b strings.Builder
 	escape.Fprintf(&b, "%-13s %-9s %7d %s", v.Judge, v.Word(), v.Checked, cmp.Or(v.Unit, "calls"))
@@ -61,7 +61,7 @@ func (v Verdict) String() string {
 	return b.String()
 }
 
-// All runs every judge.
+// All runs every checker in this package on the history.
 func All(h *history.History, o Options) []Verdict {
 	return []Verdict{Linearizable(h, o), Sessions(h), Fresh(h), Decrypts(h), Converged(h)}
 }

@@ -11,10 +11,11 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// TestAnOrderlyServicePasses judges histories of a service that does everything in one order.
-func TestAnOrderlyServicePasses(t *testing.T) {
+// TestSequentialServicePasses checks that no checker reports a violation for a linearizable
+// reference service.
+func TestSequentialServicePasses(t *testing.T) {
 	for seed := range uint64(20) {
-		h := newBook(seed).fill(1500)
+		h := newFakeService(seed).fill(1500)
 		for _, v := range All(h, Options{}) {
 			if !v.OK() {
 				t.Fatalf("seed %d:\n%s", seed, v)
@@ -26,11 +27,11 @@ func TestAnOrderlyServicePasses(t *testing.T) {
 	}
 }
 
-// TestPlantedLies adds to an orderly history of many calls a few in which a broken cluster lies, and expects the judge
-// to find them, and to show no more than them.
-func TestPlantedLies(t *testing.T) {
-	const us = "eu-west-1" // a Region in which no other call lists anything
-	key := func(ask history.Ask) history.Ask { ask.Key = "new"; return ask }
+// TestInjectedAnomalies adds a few requests to a long, valid history. The linearizability checker
+// must flag only the invalid cases, with a counterexample no larger than the addition.
+func TestInjectedAnomalies(t *testing.T) {
+	const us = "eu-west-1" // a Region that the generated history does not use
+	key := func(request history.Ask) history.Ask { request.Key = "new"; return request }
 	make1 := call("x", us, "", "CreateKey", 1, 2, history.Ask{Description: "one"}, history.Answer{Key: "new", State: enabled, Material: "m1"})
 	describe := func(start int64, a history.Answer) history.Entry {
 		a.Key = "new"
@@ -56,7 +57,7 @@ func TestPlantedLies(t *testing.T) {
 		return e
 	}
 	one, two := history.Answer{State: enabled, Description: "one", Material: "m1"}, history.Answer{State: enabled, Description: "two", Material: "m1"}
-	for _, lie := range []struct {
+	for _, tc := range []struct {
 		name  string
 		calls []history.Entry
 		found bool
@@ -84,43 +85,44 @@ func TestPlantedLies(t *testing.T) {
 			replica("ScheduleKeyDeletion", 3, ""), replica("CancelKeyDeletion", 5, ""), replica("DescribeKey", 7, kmsapi.NotFoundException),
 		}, true},
 	} {
-		t.Run(lie.name, func(t *testing.T) {
-			h := newBook(7).fill(500)
-			for _, e := range lie.calls { // in the middle of it
+		t.Run(tc.name, func(t *testing.T) {
+			h := newFakeService(7).fill(500)
+			for _, e := range tc.calls { // shift them to the middle of the history
 				e.Start, e.End = e.Start*100+20_000, e.End*100+20_000
 				h.Entries = append(h.Entries, e)
 			}
 			slices.SortStableFunc(h.Entries, func(x, y history.Entry) int { return cmp.Compare(x.End, y.End) })
 			v := Linearizable(h, Options{})
-			if lie.found != (v.Violation != "") {
+			if tc.found != (v.Violation != "") {
 				t.Fatalf("violation %q", v.Violation)
 			}
-			if len(v.Example) > len(lie.calls) {
+			if len(v.Example) > len(tc.calls) {
 				t.Errorf("an example of %d calls:\n%s", len(v.Example), v)
 			}
 		})
 	}
 }
 
-// story is a history of a few calls, a line each: client, Region, level, operation, start, end.
-func story(entries ...history.Entry) *history.History {
+// historyOf returns a history that contains the given requests.
+func historyOf(entries ...history.Entry) *history.History {
 	return &history.History{Header: history.Header{Format: 1}, Entries: entries}
 }
 
-func call(client, region, level, op string, start, end int64, ask history.Ask, answer history.Answer) history.Entry {
+func call(client, region, level, op string, start, end int64, request history.Ask, response history.Answer) history.Entry {
 	return history.Entry{
-		Client: client, Region: region, Level: level, Operation: op, Start: start, End: end, Outcome: history.OK, Ask: ask, Answer: answer,
+		Client: client, Region: region, Level: level, Operation: op, Start: start, End: end, Outcome: history.OK, Ask: request, Answer: response,
 	}
 }
 
-// place is a call with the session token that it sent, and the one that it was given.
-func place(e history.Entry, sent, given string) history.Entry {
+// withTokens sets the session tokens that a request sent and received.
+func withTokens(e history.Entry, sent, given string) history.Entry {
 	e.After, e.Session = sent, given
 	return e
 }
 
-// TestSmallStories holds each judge against a history that is right and one that is not.
-func TestSmallStories(t *testing.T) {
+// TestCheckers runs the session, staleness, decryption and convergence checkers on small valid and
+// invalid histories.
+func TestCheckers(t *testing.T) {
 	const us, eu = "us-east-1", "eu-west-1"
 	make1 := call("a", us, "", "CreateKey", 1, 2, history.Ask{Description: "one"}, history.Answer{Key: "k", State: enabled})
 	write2 := call("a", us, "", "UpdateKeyDescription", 3, 4, history.Ask{Key: "k", Description: "two"}, history.Answer{})
@@ -147,34 +149,34 @@ func TestSmallStories(t *testing.T) {
 		name  string
 		judge func(*history.History) Verdict
 		h     *history.History
-		want  string // part of the violation; empty: none
+		want  string // substring of the expected violation; empty for none
 	}{
-		{"a client reads its own write", Sessions, story(make1, write2, read("a", "session", 5, "two")), ""},
-		{"a client misses its own write", Sessions, story(make1, write2, read("a", "session", 5, "one")), "newer description"},
-		{"another client may miss it in a session", Sessions, story(make1, write2, read("b", "session", 5, "one")), ""},
-		{"a client goes back in time", Sessions, story(make1, write2, read("b", "session", 5, "two"), read("b", "session", 7, "one")), "newer description"},
-		{"another client may not miss it with its token", Sessions, story(make1, place(write2, "", "us-east-1.1.2"), place(read("b", "session", 5, "one"), "us-east-1.1.2", "")), "session token"},
-		{"nor at a later place", Sessions, story(make1, place(write2, "", "us-east-1.1.2"), place(read("b", "eventual", 5, "one"), "us-east-1.1.7", "")), "session token"},
-		{"it may with an older token", Sessions, story(make1, place(write2, "", "us-east-1.1.2"), place(read("b", "session", 5, "one"), "us-east-1.1.1", "")), ""},
-		{"and with a token of another life", Sessions, story(make1, place(write2, "", "us-east-1.1.2"), place(read("b", "session", 5, "one"), "us-east-1.2.9", "")), ""},
-		{"and while the write is under way", Sessions, story(make1, place(write2, "", "us-east-1.1.2"), place(read("b", "session", 3, "one"), "us-east-1.1.9", "")), ""},
-		{"eventual promises no session", Sessions, story(make1, write2, read("a", "eventual", 5, "one")), ""},
-		{"default misses an acknowledged write", Fresh, story(make1, write2, read("b", "", 5, "one")), "at least 1ns old"},
-		{"a write under way may be missed", Fresh, story(make1, write2, read("b", "", 3, "one")), ""},
-		{"bounded is within its bound", Fresh, story(make1, write2, read("b", "bounded=1", 1_000_004, "one")), ""},
-		{"bounded is beyond its bound", Fresh, story(make1, write2, read("b", "bounded=1", 1_000_005, "one")), "bounded=1"},
-		{"eventual tells what was", Fresh, story(make1, write2, read("b", "eventual", 9_000_000_000, "one")), ""},
-		{"eventual tells what never was", Fresh, story(make1, write2, read("b", "eventual", 5, "three")), "no call had written"},
-		{"eventual tells what is to come", Fresh, story(make1, read("b", "eventual", 1, "two"), write2), "no call had written"},
-		{"of an older key anything may be told", Fresh, story(write2, read("b", "eventual", 5, "three")), ""},
-		{"eventual is measured", Fresh, story(make1, write2, read("b", "eventual", 5_000_000, "one")), ""},
-		{"decrypts elsewhere", Decrypts, story(encrypt, decrypt), ""},
-		{"decrypts to something else", Decrypts, story(encrypt, other), "something else"},
-		{"is not recognised", Decrypts, story(encrypt, unrecognised), "not recognised"},
-		{"Regions agree", Converged, quiet(story(member(us, us, 11), member(eu, us, 12))), ""},
-		{"Regions disagreed before", Converged, quiet(story(member(us, us, 5), member(eu, eu, 11))), ""},
-		{"Regions disagree", Converged, quiet(story(member(us, us, 11), member(eu, eu, 12))), "different things"},
-		{"a move that never ends", Converged, quiet(story(updating)), "still Updating"},
+		{"a client reads its own write", Sessions, historyOf(make1, write2, read("a", "session", 5, "two")), ""},
+		{"a client misses its own write", Sessions, historyOf(make1, write2, read("a", "session", 5, "one")), "newer description"},
+		{"another client may miss it in a session", Sessions, historyOf(make1, write2, read("b", "session", 5, "one")), ""},
+		{"a client goes back in time", Sessions, historyOf(make1, write2, read("b", "session", 5, "two"), read("b", "session", 7, "one")), "newer description"},
+		{"another client may not miss it with its token", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "session", 5, "one"), "us-east-1.1.2", "")), "session token"},
+		{"nor at a later place", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "eventual", 5, "one"), "us-east-1.1.7", "")), "session token"},
+		{"it may with an older token", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "session", 5, "one"), "us-east-1.1.1", "")), ""},
+		{"and with a token of another life", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "session", 5, "one"), "us-east-1.2.9", "")), ""},
+		{"and while the write is under way", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "session", 3, "one"), "us-east-1.1.9", "")), ""},
+		{"eventual promises no session", Sessions, historyOf(make1, write2, read("a", "eventual", 5, "one")), ""},
+		{"default misses an acknowledged write", Fresh, historyOf(make1, write2, read("b", "", 5, "one")), "at least 1ns old"},
+		{"a write under way may be missed", Fresh, historyOf(make1, write2, read("b", "", 3, "one")), ""},
+		{"bounded is within its bound", Fresh, historyOf(make1, write2, read("b", "bounded=1", 1_000_004, "one")), ""},
+		{"bounded is beyond its bound", Fresh, historyOf(make1, write2, read("b", "bounded=1", 1_000_005, "one")), "bounded=1"},
+		{"eventual tells what was", Fresh, historyOf(make1, write2, read("b", "eventual", 9_000_000_000, "one")), ""},
+		{"eventual tells what never was", Fresh, historyOf(make1, write2, read("b", "eventual", 5, "three")), "no call had written"},
+		{"eventual tells what is to come", Fresh, historyOf(make1, read("b", "eventual", 1, "two"), write2), "no call had written"},
+		{"of an older key anything may be told", Fresh, historyOf(write2, read("b", "eventual", 5, "three")), ""},
+		{"eventual is measured", Fresh, historyOf(make1, write2, read("b", "eventual", 5_000_000, "one")), ""},
+		{"decrypts elsewhere", Decrypts, historyOf(encrypt, decrypt), ""},
+		{"decrypts to something else", Decrypts, historyOf(encrypt, other), "something else"},
+		{"is not recognised", Decrypts, historyOf(encrypt, unrecognised), "not recognised"},
+		{"Regions agree", Converged, quiet(historyOf(member(us, us, 11), member(eu, us, 12))), ""},
+		{"Regions disagreed before", Converged, quiet(historyOf(member(us, us, 5), member(eu, eu, 11))), ""},
+		{"Regions disagree", Converged, quiet(historyOf(member(us, us, 11), member(eu, eu, 12))), "different things"},
+		{"a move that never ends", Converged, quiet(historyOf(updating)), "still Updating"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			v := c.judge(c.h)
@@ -183,27 +185,27 @@ func TestSmallStories(t *testing.T) {
 			}
 		})
 	}
-	if v := Fresh(story(make1, write2, read("b", "eventual", 5_000_004, "one"))); !strings.Contains(strings.Join(v.Notes, " "), "oldest 5ms") {
+	if v := Fresh(historyOf(make1, write2, read("b", "eventual", 5_000_004, "one"))); !strings.Contains(strings.Join(v.Notes, " "), "oldest 5ms") {
 		t.Errorf("staleness not told: %q", v.Notes)
 	}
 }
 
-// TestPicture draws the object that is wrong.
-func TestPicture(t *testing.T) {
-	h := newBook(3).fill(300)
+// TestVisualize checks that a history renders as HTML and that an empty history is an error.
+func TestVisualize(t *testing.T) {
+	h := newFakeService(3).fill(300)
 	var page bytes.Buffer
 	shown, err := Picture(&page, h, Options{})
 	if err != nil || shown == "" || !strings.Contains(page.String(), "<html") {
 		t.Fatalf("shown %q, %d bytes, %v", shown, page.Len(), err)
 	}
-	if _, err := Picture(&page, story(), Options{}); err == nil {
+	if _, err := Picture(&page, historyOf(), Options{}); err == nil {
 		t.Error("a picture of nothing")
 	}
 }
 
-// BenchmarkLinearizable judges a history of a hundred thousand calls.
+// BenchmarkLinearizable checks a history of 20,000 requests.
 func BenchmarkLinearizable(b *testing.B) {
-	h := newBook(1).fill(20_000)
+	h := newFakeService(1).fill(20_000)
 	for b.Loop() {
 		if v := Linearizable(h, Options{}); !v.OK() {
 			b.Fatal(v)

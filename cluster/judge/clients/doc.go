@@ -1,16 +1,19 @@
-// Package clients judges recorded calls: were the answers that clients got possible?
+// Package clients checks a recorded history of KMS requests for consistency violations visible to
+// clients.
 //
 //	h, err := history.Read(file)
 //	for _, v := range clients.All(h, clients.Options{}) {
 //		fmt.Println(v)
 //	}
 //
-// Linearizable asks whether the writes of each key, alias and grant in a Region, and the reads at the levels default and strong,
-// fit into one order that explains every answer (with porcupine). Sessions asks whether a client ever read something older than it had read or written
-// before. Fresh asks whether answers were as recent as their level promises. Decrypts asks whether ciphertexts decrypt to what
-// was encrypted, in every Region. Converged asks whether the Regions agree after the mark "quiet".
+// [Linearizable] uses Porcupine to check the writes and strongly consistent reads of each key,
+// alias and grant in a Region. [Sessions] checks read-your-writes and monotonic reads. [Fresh]
+// checks each consistency level's staleness bound. [Decrypts] checks that ciphertexts decrypt to
+// their plaintexts in every Region. [Converged] checks that the Regions agree after the "quiet"
+// mark.
 //
-// A verdict shows the smallest part of the history that still contradicts itself. The judges do not guess: a call with an
-// unknown outcome may have happened or not, and a key that is older than the recording may be in any state. Package protocol
-// judges changes that Regions make by themselves. The package is pure, except that a search may have a time limit.
+// A failing verdict includes a small counterexample. The checkers are conservative: a request with
+// an unknown outcome may or may not have taken effect, and a key created before the recording may
+// be in any state. Package protocol checks the changes that Regions make on their own. This package
+// is deterministic except for the linearizability checker's timeouts.
 package clients

@@ -17,8 +17,8 @@ import (
 
 const defaultSearch = 30 * time.Second
 
-// Linearizable judges whether each object's calls fit into one order. Its example is of the first object, by name,
-// that has none.
+// Linearizable checks that the history of each key, alias and grant is linearizable. The
+// counterexample comes from the first failing object in sort order.
 func Linearizable(h *history.History, o Options) Verdict {
 	parts, counted := objects(h)
 	v := Verdict{Judge: "linearizable", Checked: counted}
@@ -50,7 +50,8 @@ func sorted(parts map[object][]step) []object {
 	})
 }
 
-// model is what porcupine searches with: one object, a state and what each call makes of it.
+// model returns the sequential specification of one key, alias or grant for the Porcupine
+// linearizability checker.
 func model() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return state{} },
@@ -68,8 +69,9 @@ func model() porcupine.Model {
 	}
 }
 
-// operations is an object's history as porcupine has it. What is unknown may happen at any time after its
-// start, or never, which is the same as last.
+// operations converts an object's history to Porcupine operations. A request with an unknown
+// outcome gets an infinite end time, so it may take effect at any point after its start, or in
+// effect never.
 func operations(steps []step) []porcupine.Operation {
 	clients, ops := map[string]int{}, make([]porcupine.Operation, 0, len(steps))
 	for _, s := range steps {
@@ -87,13 +89,14 @@ func operations(steps []step) []porcupine.Operation {
 	return ops
 }
 
-// search looks for an order.
+// search runs the linearizability checker on one object's history, with a timeout.
 func search(steps []step, o Options) porcupine.CheckResult {
 	return porcupine.CheckOperationsTimeout(model(), operations(steps), cmp.Or(o.Search, defaultSearch))
 }
 
-// Picture writes porcupine's page of one object's calls as HTML: the one of a verdict's example, or else the
-// one with the most calls. It reports which.
+// Visualize writes Porcupine's HTML visualization of one key, alias or grant and returns that
+// object's name. It picks the first object that is not linearizable, or else the one with the most
+// requests.
 func Picture(w io.Writer, h *history.History, o Options) (string, error) {
 	parts, _ := objects(h)
 	var shown object

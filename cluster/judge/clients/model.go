@@ -8,36 +8,37 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// presence is whether something is there.
+// presence records whether a key, alias or grant exists in the model.
 type presence uint8
 
 const (
-	untold presence = iota // the history has not said yet
+	undetermined presence = iota // not yet determined by the history
 	absent
 	present
 )
 
-// state is an object between two calls. The zero state knows nothing.
+// state is the model state of one key, alias or grant. In the zero value, everything is unknown.
 type state struct {
 	is presence
 
-	// of an alias
-	target string // key id; empty: unknown
+	// Alias state.
+	target string // target key ID; empty if unknown
 
-	// of a key
-	key      string // its state; empty: unknown
-	text     string // description
-	textTold bool
-	material string // the current one; empty: unknown
-	before   string // one that a rotation put aside: it is never current again
-	multi    bool   // of several Regions: its state and material change by themselves
-	doomed   bool   // of several Regions, and its deletion was asked for: it may go, and come anew as a replica
-	rotates  bool   // automatically: its material changes by itself
+	// Key state.
+	key       string // KMS KeyState; empty if unknown
+	text      string // key description
+	textKnown bool
+	material  string // current key material ID; empty if unknown
+	retired   string // material retired by rotation, which cannot become current again
+	multi     bool   // multi-Region key, whose state and material change asynchronously
+	deleting  bool   // multi-Region key pending deletion, which may vanish and be re-created
+	rotates   bool   // automatic rotation is on, so the material may change at any time
 }
 
-// next is what a call makes of a state, or false if it cannot have answered so in that state.
+// next is the model's transition function. It returns the state after a request, and false if the
+// recorded response is impossible in state s.
 func next(s state, st step) (state, bool) {
-	if s.is == untold && st.fresh {
+	if s.is == undetermined && st.fresh {
 		s.is = absent
 	}
 	switch st.object.Kind {
@@ -49,15 +50,16 @@ func next(s state, st step) (state, bool) {
 	return nextKey(s, st)
 }
 
-// be binds what was untold; it is false where the opposite is known.
-func (s *state) be(is presence) bool {
-	if s.is == untold {
+// expect reports whether the object's existence can equal is. If existence was undetermined, expect
+// sets it.
+func (s *state) expect(is presence) bool {
+	if s.is == undetermined {
 		s.is = is
 	}
 	return s.is == is
 }
 
-// nextAlias is the register of an alias.
+// nextAlias is the transition function for an alias, modeled as a register that holds a key ID.
 func nextAlias(s state, st step) (state, bool) {
 	e := st.entry
 	done, maybe := e.Outcome == history.OK, e.Outcome == history.Unknown
@@ -70,21 +72,21 @@ func nextAlias(s state, st step) (state, bool) {
 			}
 			return s, true
 		case done:
-			ok := s.be(absent)
+			ok := s.expect(absent)
 			s.is, s.target = present, e.Ask.Target
 			return s, ok
 		case e.Code == kmsapi.AlreadyExistsException:
-			return s, s.be(present)
+			return s, s.expect(present)
 		}
 	case "UpdateAlias":
-		if done && !s.be(present) {
+		if done && !s.expect(present) {
 			return s, false
 		}
 		if done || maybe && s.is != absent {
 			s.is, s.target = present, e.Ask.Target
 		}
 	case "DeleteAlias":
-		if done && !s.be(present) || e.Code == kmsapi.NotFoundException && !s.be(absent) {
+		if done && !s.expect(present) || e.Code == kmsapi.NotFoundException && !s.expect(absent) {
 			return s, false
 		}
 		if done || maybe {
@@ -95,35 +97,37 @@ func nextAlias(s state, st step) (state, bool) {
 			return s.pointsTo(e.Answer.Key)
 		}
 		if e.Code == kmsapi.NotFoundException {
-			return s, s.be(absent)
+			return s, s.expect(absent)
 		}
 	case "ListAliases":
-		if target, there := e.Answer.Aliases[strings.TrimPrefix(st.object.ID, e.Account+":")]; there {
+		if target, found := e.Answer.Aliases[strings.TrimPrefix(st.object.ID, e.Account+":")]; found {
 			return s.pointsTo(target)
 		}
-		return s, s.be(absent)
+		return s, s.expect(absent)
 	}
 	return s, true
 }
 
-// pointsTo is a reading of an alias.
+// pointsTo applies a read that observed the alias pointing to key, and reports whether that is
+// consistent with s.
 func (s state) pointsTo(key string) (state, bool) {
-	if !s.be(present) || s.target != "" && s.target != key {
+	if !s.expect(present) || s.target != "" && s.target != key {
 		return s, false
 	}
 	s.target = key
 	return s, true
 }
 
-// nextGrant is the life of a grant: made once, ended once.
+// nextGrant is the transition function for a grant, which is created once and revoked or retired
+// once.
 func nextGrant(s state, st step) (state, bool) {
 	e := st.entry
 	done := e.Outcome == history.OK
 	switch e.Operation {
 	case "CreateGrant":
-		s.is = present // with a name, making it again answers with the same grant
+		s.is = present // CreateGrant is idempotent for named grants
 	case "RevokeGrant", "RetireGrant":
-		if done && !s.be(present) || e.Code == kmsapi.NotFoundException && !s.be(absent) {
+		if done && !s.expect(present) || e.Code == kmsapi.NotFoundException && !s.expect(absent) {
 			return s, false
 		}
 		if done || e.Outcome == history.Unknown {
@@ -131,9 +135,9 @@ func nextGrant(s state, st step) (state, bool) {
 		}
 	case "ListGrants":
 		if slices.Contains(e.Answer.Grants, st.object.ID) {
-			return s, s.be(present)
+			return s, s.expect(present)
 		}
-		return s, s.be(absent)
+		return s, s.expect(absent)
 	}
 	return s, true
 }

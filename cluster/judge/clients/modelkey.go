@@ -8,20 +8,19 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// The states of a key that calls alone lead to.
+// Key states that change only through client requests.
 const (
 	enabled         = string(kmsapi.KeyStateEnabled)
 	disabled        = string(kmsapi.KeyStateDisabled)
 	pendingDeletion = string(kmsapi.KeyStatePendingDeletion)
 )
 
-// A rule is what an operation demands of a single-Region key's state, and makes of it.
+// A rule gives an operation's precondition and effect on the state of a single-Region key.
 type rule struct {
-	in []string // states in which it succeeds
-	to string   // the state after it; empty: as before
+	in []string // key states in which the operation succeeds
+	to string   // resulting key state; empty if unchanged
 }
 
-// ruleOf returns an operation's rule.
 func ruleOf(op string) rule {
 	live := []string{enabled, disabled}
 	switch op {
@@ -36,10 +35,11 @@ func ruleOf(op string) rule {
 	case "UpdateKeyDescription":
 		return rule{live, ""}
 	}
-	return rule{[]string{enabled}, ""} // rotation and cryptography
+	return rule{[]string{enabled}, ""} // rotation and cryptographic operations
 }
 
-// nextKey is a key of one Region as AWS's table of key states describes it.
+// nextKey is the transition function for a key in one Region. It follows the key state table in the
+// AWS KMS documentation.
 func nextKey(s state, st step) (state, bool) {
 	e := st.entry
 	s.multi = s.multi || strings.HasPrefix(st.object.ID, "mrk-")
@@ -47,47 +47,49 @@ func nextKey(s state, st step) (state, bool) {
 	case e.Operation == "CreateKey":
 		ok := s.is == absent
 		a := e.Answer
-		return state{is: present, key: a.State, text: e.Ask.Description, textTold: true, material: a.Material, multi: a.MultiRegion}, ok
+		return state{is: present, key: a.State, text: e.Ask.Description, textKnown: true, material: a.Material, multi: a.MultiRegion}, ok
 	case e.Outcome == history.Fault:
-		return refusedKey(s, e)
-	case e.Outcome == history.OK && !s.be(present):
+		return nextKeyOnError(s, e)
+	case e.Outcome == history.OK && !s.expect(present):
 		return s, false
 	case e.Operation == "DescribeKey":
-		return described(s, e)
+		return observeMetadata(s, e)
 	}
 	r := ruleOf(e.Operation)
 	fits := s.multi || s.key == "" || !tracked(s.key) || slices.Contains(r.in, s.key)
 	if e.Outcome == history.Unknown {
 		if !fits || s.is == absent {
-			return s, true // the service would have refused it, so it changed nothing
+			return s, true // the request would have been rejected, so it had no effect
 		}
 	} else if !fits {
 		return s, false
 	}
-	return changed(s, e, r)
+	return applyEffect(s, e, r)
 }
 
-// tracked reports whether calls alone lead out of a state.
+// tracked reports whether the model tracks transitions out of the given key state. Other states can
+// change without a client request.
 func tracked(key string) bool { return key == enabled || key == disabled || key == pendingDeletion }
 
-// refusedKey is a call that changed nothing; the reason it gave must be true.
-func refusedKey(s state, e *history.Entry) (state, bool) {
+// nextKeyOnError handles a rejected request, checking that its error code is consistent with the
+// key's state.
+func nextKeyOnError(s state, e *history.Entry) (state, bool) {
 	switch e.Code {
 	case kmsapi.NotFoundException:
 		if s.multi {
-			return lostMember(s)
+			return multiRegionNotFound(s)
 		}
 		if s.is == present && (s.key == pendingDeletion || s.key == "") {
-			return state{is: absent}, true // its time had come
+			return state{is: absent}, true // the deletion waiting period has ended
 		}
-		return s, e.Ask.Alias != "" || s.be(absent)
+		return s, e.Ask.Alias != "" || s.expect(absent)
 	case kmsapi.DisabledException:
-		if !s.be(present) {
+		if !s.expect(present) {
 			return s, false
 		}
-		return s.known(disabled)
+		return s.observeState(disabled)
 	case kmsapi.KMSInvalidStateException:
-		if !s.be(present) {
+		if !s.expect(present) {
 			return s, false
 		}
 		r := ruleOf(e.Operation)
@@ -96,17 +98,18 @@ func refusedKey(s state, e *history.Entry) (state, bool) {
 	return s, true
 }
 
-// lostMember is a multi-Region key that is not there: it was not made yet, or it was deleted. It may appear at any time,
-// because the primary's Region makes replicas.
-func lostMember(s state) (state, bool) {
+// multiRegionNotFound handles NotFoundException for a multi-Region key, which is valid before the
+// replica is created or after its deletion was scheduled. The replica may appear at any later time,
+// because the primary Region creates it.
+func multiRegionNotFound(s state) (state, bool) {
 	if s.is == present {
-		return state{multi: true}, s.doomed
+		return state{multi: true}, s.deleting
 	}
 	return s, true
 }
 
-// known is a reading of a key's state.
-func (s state) known(key string) (state, bool) {
+// observeState applies a read of the key's KeyState and reports whether that is consistent with s.
+func (s state) observeState(key string) (state, bool) {
 	if s.multi || s.key == key {
 		return s, true
 	}
@@ -117,25 +120,27 @@ func (s state) known(key string) (state, bool) {
 	return s, true
 }
 
-// described is a reading of all that a key says of itself.
-func described(s state, e *history.Entry) (state, bool) {
+// observeMetadata applies a DescribeKey response, checking its description, key state and current
+// key material.
+func observeMetadata(s state, e *history.Entry) (state, bool) {
 	a := e.Answer
 	if a.MultiRegion {
 		s.multi = true
 	}
-	if s.textTold && s.text != a.Description && !s.doomed {
+	if s.textKnown && s.text != a.Description && !s.deleting {
 		return s, false
 	}
-	s.text, s.textTold = a.Description, true
-	s, ok := s.known(a.State)
+	s.text, s.textKnown = a.Description, true
+	s, ok := s.observeState(a.State)
 	if !ok {
 		return s, false
 	}
-	return s.uses(a.Material)
+	return s.observeMaterial(a.Material)
 }
 
-// uses is a reading of a key's current material.
-func (s state) uses(material string) (state, bool) {
+// observeMaterial applies a read of the key's current material ID and reports whether that is
+// consistent with s.
+func (s state) observeMaterial(material string) (state, bool) {
 	switch {
 	case s.multi || s.rotates || material == "":
 		return s, true
@@ -143,11 +148,11 @@ func (s state) uses(material string) (state, bool) {
 		return s, s.material == material
 	}
 	s.material = material
-	return s, material != s.before
+	return s, material != s.retired
 }
 
-// changed is the state after a call that was, or may have been, carried out.
-func changed(s state, e *history.Entry, r rule) (state, bool) {
+// applyEffect returns the key's state after a request that succeeded or may have succeeded.
+func applyEffect(s state, e *history.Entry, r rule) (state, bool) {
 	if r.to != "" {
 		s.key = r.to
 	} else if s.key == "" && !s.multi && len(r.in) == 1 && e.Outcome == history.OK {
@@ -155,20 +160,20 @@ func changed(s state, e *history.Entry, r rule) (state, bool) {
 	}
 	switch e.Operation {
 	case "ScheduleKeyDeletion":
-		s.doomed = s.multi
+		s.deleting = s.multi
 	case "CancelKeyDeletion":
-		s.doomed = s.doomed && e.Outcome == history.Unknown
+		s.deleting = s.deleting && e.Outcome == history.Unknown
 	case "UpdateKeyDescription":
-		s.text, s.textTold = e.Ask.Description, true
+		s.text, s.textKnown = e.Ask.Description, true
 	case "EnableKeyRotation":
 		s.rotates = true
 	case "RotateKeyOnDemand":
 		if s.material != "" {
-			s.before = s.material
+			s.retired = s.material
 		}
 		s.material = ""
 	case "GenerateDataKey", "GenerateDataKeyWithoutPlaintext":
-		return s.uses(e.Answer.Material)
+		return s.observeMaterial(e.Answer.Material)
 	}
 	return s, true
 }

@@ -7,46 +7,49 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// An object is a thing whose calls must fit into one order: a key, an alias or a grant of a Region.
+// An object is a key, alias or grant in one Region. Linearizability is checked separately for each
+// object.
 type object struct {
 	Region string
-	Kind   string // key, alias, grant
+	Kind   string // "key", "alias" or "grant"
 	ID     string
 }
 
-// A step is what a call did to one object. Fresh: the history saw the object made, so that it began absent.
+// A step is one request in an object's history. If fresh is true, the history includes the object's
+// creation, so the object is initially absent.
 type step struct {
 	object object
 	fresh  bool
 	entry  *history.Entry
 }
 
-// objects takes a history apart. Writes count at every level, reads only at those that are never out of date.
+// objects partitions a history by key, alias and grant, and returns the number of requests
+// included. It keeps all writes, but only strongly consistent reads.
 func objects(h *history.History) (map[object][]step, int) {
-	made := map[object]bool{}
+	created := map[object]bool{}
 	parts, counted := map[object][]step{}, 0
 	for i := range h.Entries {
 		e := &h.Entries[i]
 		about := touched(e)
 		for _, o := range about {
-			made[o] = made[o] || makes(e, o)
+			created[o] = created[o] || creates(e, o)
 			parts[o] = append(parts[o], step{object: o, entry: e})
 		}
 		if len(about) > 0 {
 			counted++
 		}
 	}
-	listed(h, parts)
+	addListReads(h, parts)
 	for o, steps := range parts {
 		for i := range steps {
-			steps[i].fresh = made[o]
+			steps[i].fresh = created[o]
 		}
 	}
 	return parts, counted
 }
 
-// makes reports whether a call is the one that made an object.
-func makes(e *history.Entry, o object) bool {
+// creates reports whether request e created object o.
+func creates(e *history.Entry, o object) bool {
 	if e.Outcome != history.OK {
 		return false
 	}
@@ -56,28 +59,30 @@ func makes(e *history.Entry, o object) bool {
 	case "grant":
 		return e.Operation == "CreateGrant"
 	}
-	return false // an alias may have been there before and be made again
+	return false // an alias name may have been in use before the recording
 }
 
-// counts reports whether a call bears on the order: any write that may have happened, any answer that must be up to date.
-func counts(e *history.Entry) bool {
+// isRelevant reports whether a request matters for linearizability: any write except a dry run, or
+// a strongly consistent read with a known outcome.
+func isRelevant(e *history.Entry) bool {
 	if e.Ask.DryRun {
 		return false
 	}
 	if op, ok := kmsapi.Lookup(e.Operation); ok && op.Mutating() {
 		return true
 	}
-	return current(e) && e.Outcome != history.Unknown
+	return isStrong(e) && e.Outcome != history.Unknown
 }
 
-// current reports whether an answer must show everything that its Region had told any client before the call began.
-func current(e *history.Entry) bool {
+// isStrong reports whether the request's consistency level guarantees linearizable reads.
+func isStrong(e *history.Entry) bool {
 	return e.Level == "" || e.Level == "default" || e.Level == "strong"
 }
 
-// touched lists the objects that a call is about, lists left out.
+// touched returns the keys, aliases and grants that a request reads or writes. List operations are
+// handled by addListReads.
 func touched(e *history.Entry) []object {
-	if !counts(e) {
+	if !isRelevant(e) {
 		return nil
 	}
 	switch e.Operation {
@@ -105,7 +110,8 @@ func touched(e *history.Entry) []object {
 	return about
 }
 
-// aliasID names an alias. Each account has its own.
+// aliasID qualifies an alias name with the caller's account, because each account has its own alias
+// namespace.
 func aliasID(e *history.Entry, alias string) string {
 	if e.Account == "" {
 		return alias
@@ -113,7 +119,8 @@ func aliasID(e *history.Entry, alias string) string {
 	return e.Account + ":" + alias
 }
 
-// accountOfAlias is the account in the name of an alias; empty: that of zeros.
+// accountOfAlias returns the account prefix of an ID built by aliasID, or "" for the default
+// account.
 func accountOfAlias(id string) string {
 	account, _, found := strings.Cut(id, ":alias/")
 	if !found {
@@ -129,12 +136,13 @@ func name(region, kind, id string) []object {
 	return []object{{region, kind, id}}
 }
 
-// listed adds what whole lists say of each object: it is there or not.
-func listed(h *history.History, parts map[object][]step) {
-	lists := map[[2]string][]*history.Entry{} // of a Region and kind
+// addListReads adds each complete ListAliases and ListGrants response to the histories of the
+// objects that it covers, as a read of their existence.
+func addListReads(h *history.History, parts map[object][]step) {
+	lists := map[[2]string][]*history.Entry{} // by Region and object kind
 	for i := range h.Entries {
 		e := &h.Entries[i]
-		if !current(e) || e.Outcome != history.OK || e.Answer.More || e.Ask.Page {
+		if !isStrong(e) || e.Outcome != history.OK || e.Answer.More || e.Ask.Page {
 			continue
 		}
 		switch {
@@ -154,12 +162,12 @@ func listed(h *history.History, parts map[object][]step) {
 	}
 }
 
-// sameKey reports whether a grant's calls are about this key.
+// sameKey reports whether the grant with the given history was created on key.
 func sameKey(steps []step, key string) bool {
 	for _, s := range steps {
 		if s.entry.Operation == "CreateGrant" {
 			return s.entry.Ask.Key == key
 		}
 	}
-	return false // made before the history, or never: its key is not known
+	return false // no CreateGrant was recorded, so the grant's key is unknown
 }

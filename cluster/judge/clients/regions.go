@@ -8,18 +8,19 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Decrypts judges two things. If a Decrypt succeeds, in whichever Region, it returns what was encrypted. If it fails, the
-// reason is not that the ciphertext is invalid.
+// Decrypts checks Decrypt requests, in any Region, for ciphertexts produced in the history. A
+// successful request must return the original plaintext, and none may fail with
+// InvalidCiphertextException.
 func Decrypts(h *history.History) Verdict {
 	v := Verdict{Judge: "decrypts"}
-	made := map[string]*history.Entry{} // by the ciphertext's hash
+	created := map[string]*history.Entry{} // by ciphertext hash
 	plain := map[string]string{}
 	for i := range h.Entries {
 		e := &h.Entries[i]
 		if e.Outcome != history.OK || e.Answer.Blob == "" {
 			continue
 		}
-		made[e.Answer.Blob] = e
+		created[e.Answer.Blob] = e
 		switch e.Operation {
 		case "Encrypt":
 			plain[e.Answer.Blob] = e.Ask.Plain
@@ -29,7 +30,7 @@ func Decrypts(h *history.History) Verdict {
 	}
 	for i := range h.Entries {
 		e := &h.Entries[i]
-		origin := made[e.Ask.Blob]
+		origin := created[e.Ask.Blob]
 		if e.Operation != "Decrypt" || origin == nil || e.Ask.DryRun {
 			continue
 		}
@@ -48,15 +49,17 @@ func Decrypts(h *history.History) Verdict {
 	return v
 }
 
-// shared is what all members of a multi-Region key must say alike.
+// shared holds the properties that must be equal in the primary and all replicas of a multi-Region
+// key.
 type shared struct {
 	Primary  string
 	Replicas []string
 	Material string
 }
 
-// Converged judges the answers after the mark quiet: what members share is the same in all Regions, and nothing is
-// still under way. Without the mark it has nothing to judge.
+// Converged checks the DescribeKey responses after the history's "quiet" mark. All Regions must
+// agree on each multi-Region key's shared properties, and no key may still be Creating or Updating.
+// Without the mark, nothing is checked.
 func Converged(h *history.History) Verdict {
 	v := Verdict{Judge: "converged"}
 	from := int64(-1)
@@ -69,17 +72,17 @@ func Converged(h *history.History) Verdict {
 		v.Notes = []string{"the history has no mark " + history.Quiet}
 		return v
 	}
-	said := map[string]*history.Entry{}
+	first := map[string]*history.Entry{}
 	for i := range h.Entries {
 		e := &h.Entries[i]
 		if e.Start < from || e.Operation != "DescribeKey" || e.Outcome != history.OK || !e.Answer.MultiRegion {
 			continue
 		}
 		v.Checked++
-		other := said[e.Answer.Key]
+		other := first[e.Answer.Key]
 		if other == nil {
 			other = e
-			said[e.Answer.Key] = e
+			first[e.Answer.Key] = e
 		}
 		if v.Violation != "" {
 			continue

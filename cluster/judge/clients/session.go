@@ -11,18 +11,19 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
 
-// A register is the description of a key in a Region. Each write gives it a value of its own. Two writes are in
-// order if one ended before the other began. Session tokens do not order writes, because a token may be newer than its write.
+// A register models a key's description in one Region as a read/write register, in which a unique
+// value identifies each write. Writes are ordered only by real time, because a session token may be
+// newer than the write that returned it.
 type register struct {
-	writes map[string]*history.Entry // by value
-	twice  map[string]bool           // written more than once: a read does not show which write it saw
-	order  []*history.Entry          // acknowledged, in the order of their ends
-	whole  bool                      // the history has the CreateKey, so it has all writes
+	writes    map[string]*history.Entry // by description written
+	ambiguous map[string]bool           // values written more than once, which identify no single write
+	order     []*history.Entry          // acknowledged writes, by completion time
+	complete  bool                      // the history includes CreateKey, and therefore every write
 }
 
 type keyAt struct{ Region, Key string }
 
-// registers collects the writes of all descriptions.
+// registers collects the writes to each key's description, by Region and key.
 func registers(h *history.History) map[keyAt]*register {
 	all := map[keyAt]*register{}
 	for i := range h.Entries {
@@ -33,12 +34,12 @@ func registers(h *history.History) map[keyAt]*register {
 		}
 		r := all[at]
 		if r == nil {
-			r = &register{writes: map[string]*history.Entry{}, twice: map[string]bool{}}
+			r = &register{writes: map[string]*history.Entry{}, ambiguous: map[string]bool{}}
 			all[at] = r
 		}
-		r.whole = r.whole || e.Operation == "CreateKey"
+		r.complete = r.complete || e.Operation == "CreateKey"
 		_, had := r.writes[e.Ask.Description]
-		r.twice[e.Ask.Description] = r.twice[e.Ask.Description] || had
+		r.ambiguous[e.Ask.Description] = r.ambiguous[e.Ask.Description] || had
 		r.writes[e.Ask.Description] = e
 		if e.Outcome == history.OK {
 			r.order = append(r.order, e)
@@ -47,7 +48,7 @@ func registers(h *history.History) map[keyAt]*register {
 	return all
 }
 
-// written tells which description a call writes.
+// written returns the key whose description a request writes, and false if the request writes none.
 func written(e *history.Entry) (keyAt, bool) {
 	at := keyAt{e.Region, e.Ask.Key}
 	switch e.Operation {
@@ -60,39 +61,42 @@ func written(e *history.Entry) (keyAt, bool) {
 	return at, at.Key != "" && !e.Ask.DryRun
 }
 
-// read finds the acknowledged write that a read saw, if there is exactly one with that value.
+// read returns the write that read e observed, and false unless that write is unique and
+// acknowledged.
 func (r *register) read(e *history.Entry) (*history.Entry, bool) {
 	if r == nil {
 		return nil, false
 	}
-	w, there := r.writes[e.Answer.Description]
-	return w, there && !r.twice[e.Answer.Description] && w.Outcome == history.OK
+	w, found := r.writes[e.Answer.Description]
+	return w, found && !r.ambiguous[e.Answer.Description] && w.Outcome == history.OK
 }
 
-// invented reports whether a read returned a value that no call had begun to write when the read ended.
-func (r *register) invented(e *history.Entry) bool {
-	if r == nil || !r.whole {
+// isPhantom reports whether read e returned a value that no request had started to write by the
+// time e completed.
+func (r *register) isPhantom(e *history.Entry) bool {
+	if r == nil || !r.complete {
 		return false
 	}
-	w, there := r.writes[e.Answer.Description]
-	return !there || !r.twice[e.Answer.Description] && w.Start > e.End
+	w, found := r.writes[e.Answer.Description]
+	return !found || !r.ambiguous[e.Answer.Description] && w.Start > e.End
 }
 
-// missed finds the first acknowledged write that began after told, the write that a read saw, and ended before at.
-func (r *register) missed(told *history.Entry, at int64) (*history.Entry, bool) {
+// missed returns the first acknowledged write that started after the observed write ended and that
+// completed before time at.
+func (r *register) missed(observed *history.Entry, at int64) (*history.Entry, bool) {
 	for _, w := range r.order {
 		if w.End >= at {
 			break
 		}
-		if w.Start > told.End {
+		if w.Start > observed.End {
 			return w, true
 		}
 	}
 	return nil, false
 }
 
-// readings calls do with each read of a description, in the order of their ends.
-func readings(h *history.History, do func(e *history.Entry, at keyAt)) {
+// forEachRead calls do for each successful DescribeKey request, in order of completion.
+func forEachRead(h *history.History, do func(e *history.Entry, at keyAt)) {
 	for i := range h.Entries {
 		if e := &h.Entries[i]; e.Operation == "DescribeKey" && e.Outcome == history.OK {
 			do(e, keyAt{e.Region, e.Answer.Key})
@@ -100,24 +104,25 @@ func readings(h *history.History, do func(e *history.Entry, at keyAt)) {
 	}
 }
 
-// passed finds the first acknowledged write that began after told, the write that read e saw, and that the session token
-// sent with e includes.
-func (r *register) passed(told, e *history.Entry) (*history.Entry, bool) {
+// missedByToken returns the first acknowledged write that follows the observed write and is covered
+// by the session token sent with read e.
+func (r *register) missedByToken(observed, e *history.Entry) (*history.Entry, bool) {
 	line, place, ok := history.Place(e.After)
 	for _, w := range r.order {
 		if !ok || w.End >= e.Start {
 			break
 		}
 		in, seq, known := history.Place(w.Session)
-		if w.Start > told.End && known && in == line && seq <= place {
+		if w.Start > observed.End && known && in == line && seq <= place {
 			return w, true
 		}
 	}
 	return nil, false
 }
 
-// Sessions judges whether each client reads at least what it wrote or read before, and whether each call reads at least what
-// the session token sent with it includes. Calls at the levels eventual and bounded without a token promise neither and are left out.
+// Sessions checks read-your-writes and monotonic reads for each client, and that each read reflects
+// the session token sent with it. Reads at the eventual and bounded consistency levels are exempt
+// unless they send a token.
 func Sessions(h *history.History) Verdict {
 	v := byClient(h)
 	tokens := byToken(h)
@@ -129,11 +134,12 @@ func Sessions(h *history.History) Verdict {
 	return v
 }
 
-// byToken judges each read by the session token sent with it, from whichever client the token came.
+// byToken checks that each read reflects every write covered by its session token, even a token
+// obtained from another client.
 func byToken(h *history.History) (v Verdict) {
 	regs, without := registers(h), 0
-	readings(h, func(e *history.Entry, at keyAt) {
-		told, ok := regs[at].read(e)
+	forEachRead(h, func(e *history.Entry, at keyAt) {
+		observed, ok := regs[at].read(e)
 		switch {
 		case !ok:
 			return
@@ -144,9 +150,9 @@ func byToken(h *history.History) (v Verdict) {
 			return
 		}
 		v.Checked++
-		if newer, ok := regs[at].passed(told, e); ok && v.Violation == "" {
+		if newer, ok := regs[at].missedByToken(observed, e); ok && v.Violation == "" {
 			v.Violation = fmt.Sprintf("client %s read a description older than the session token that it sent", e.Client)
-			v.Example = []history.Entry{*told, *newer, *e}
+			v.Example = []history.Entry{*observed, *newer, *e}
 		}
 	})
 	if v.Checked > 0 {
@@ -158,7 +164,7 @@ func byToken(h *history.History) (v Verdict) {
 	return v
 }
 
-// byClient judges each read by what the same client wrote or read before.
+// byClient checks that no client reads a value older than one that it previously wrote or read.
 func byClient(h *history.History) Verdict {
 	v := Verdict{Judge: "sessions"}
 	regs := registers(h)
@@ -177,11 +183,11 @@ func byClient(h *history.History) Verdict {
 		w := e
 		if !wrote {
 			at = keyAt{e.Region, e.Answer.Key}
-			told, ok := regs[at].read(e)
+			observed, ok := regs[at].read(e)
 			if e.Operation != "DescribeKey" || !ok {
 				continue
 			}
-			w = told
+			w = observed
 			v.Checked++
 		}
 		had, before := known[sight{e.Client, at}]
@@ -200,35 +206,36 @@ func sameCall(a, b history.Entry) bool {
 	return a.Client == b.Client && a.Start == b.Start && a.End == b.End
 }
 
-// Fresh judges how old answers are. At the levels default and strong they must be up to date, and at bounded=<ms> no older than
-// that. At every level, eventual included, an answer must be a value that some call wrote. Its notes have the age of the oldest
-// answer at each level: how long before the read a newer value was acknowledged.
+// Fresh checks read staleness. Reads at the default and strong consistency levels must be current,
+// and reads at bounded=<ms> must be within that bound. At every level, a read must return a value
+// that was written. The verdict's notes give the maximum staleness per level, measured from the
+// acknowledgment of the first missed write.
 func Fresh(h *history.History) Verdict {
 	v := Verdict{Judge: "fresh"}
 	regs := registers(h)
 	oldest := map[string]time.Duration{}
 	count := map[string]int{}
-	readings(h, func(e *history.Entry, at keyAt) {
+	forEachRead(h, func(e *history.Entry, at keyAt) {
 		r := regs[at]
-		if r.invented(e) && v.Violation == "" {
+		if r.isPhantom(e) && v.Violation == "" {
 			v.Violation = fmt.Sprintf("an answer at level %q has a value that no call had written", level(e.Level))
 			v.Example = []history.Entry{*e}
 		}
-		told, ok := r.read(e)
+		observed, ok := r.read(e)
 		if !ok {
 			return
 		}
 		v.Checked++
 		count[e.Level]++
-		newer, ok := r.missed(told, e.Start)
+		newer, ok := r.missed(observed, e.Start)
 		if !ok {
 			return
 		}
 		age := time.Duration(e.Start - newer.End)
 		oldest[e.Level] = max(oldest[e.Level], age)
-		if bound, ok := boundOf(e.Level); ok && age > bound && v.Violation == "" {
+		if bound, ok := stalenessBound(e.Level); ok && age > bound && v.Violation == "" {
 			v.Violation = fmt.Sprintf("an answer at level %q was at least %v old", level(e.Level), age)
-			v.Example = []history.Entry{*told, *newer, *e}
+			v.Example = []history.Entry{*observed, *newer, *e}
 		}
 	})
 	for _, l := range slices.Sorted(maps.Keys(count)) {
@@ -244,8 +251,9 @@ func level(l string) string {
 	return l
 }
 
-// boundOf is the greatest age that a level allows; ok is false if it has no limit.
-func boundOf(l string) (time.Duration, bool) {
+// stalenessBound returns the maximum staleness that a consistency level allows, and false if the
+// level is unbounded.
+func stalenessBound(l string) (time.Duration, bool) {
 	switch l {
 	case "", "default", "strong":
 		return 0, true

@@ -10,43 +10,46 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
 
-// shrinkTime bounds how long a smaller example is looked for.
-const shrinkTime = 10 * time.Second
+// shrinkTimeout limits the time spent minimizing a counterexample.
+const shrinkTimeout = 10 * time.Second
 
-// shrink returns a smaller part of an object's history that has no order either. It leaves out only what cannot make a
-// right history wrong: the end; the beginning, up to a moment when no call was under way, with nothing known of the
-// state then; calls that changed nothing. A write in the middle stays: without it, the reads of its value would look wrong.
+// shrink minimizes a non-linearizable history. It makes only removals that cannot introduce a false
+// violation: a suffix, a prefix that ends when no request is in flight, and requests that changed
+// nothing. Writes in the middle are kept, because reads of their values would otherwise look
+// invalid.
 func shrink(steps []step, o Options) []step {
 	steps = slices.Clone(steps)
 	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.entry.Start, b.entry.Start) })
-	deadline := time.Now().Add(shrinkTime)
+	deadline := time.Now().Add(shrinkTimeout)
 	bad := func(part []step) bool {
 		return time.Now().Before(deadline) && search(part, o) == porcupine.Illegal
 	}
-	steps = shortest(steps, bad)
-	steps = latest(steps, bad)
-	return without(steps, bad)
+	steps = trimSuffix(steps, bad)
+	steps = trimPrefix(steps, bad)
+	return dropReads(steps, bad)
 }
 
-// shortest cuts the end off: the first n calls, where n is the least that is still wrong.
-func shortest(steps []step, bad func([]step) bool) []step {
+// trimSuffix uses binary search to find the shortest prefix of the history that still fails the
+// check.
+func trimSuffix(steps []step, bad func([]step) bool) []step {
 	lo, hi := 1, len(steps)
 	for lo < hi {
 		mid := (lo + hi) / 2
-		if bad(until(steps, mid)) {
+		if bad(prefix(steps, mid)) {
 			hi = mid
 		} else {
 			lo = mid + 1
 		}
 	}
-	if cut := until(steps, hi); bad(cut) {
+	if cut := prefix(steps, hi); bad(cut) {
 		return cut
 	}
 	return steps
 }
 
-// until is the history as it was when the call after the first n began: what had not ended is unknown.
-func until(steps []step, n int) []step {
+// prefix returns the history as of the start of request n. Writes still in flight get an unknown
+// outcome, and reads in flight are dropped.
+func prefix(steps []step, n int) []step {
 	if n >= len(steps) {
 		return steps
 	}
@@ -54,7 +57,7 @@ func until(steps []step, n int) []step {
 	var part []step
 	for _, s := range steps[:n] {
 		if s.entry.End > now {
-			if !writes(s) {
+			if !mayWrite(s) {
 				continue
 			}
 			e := *s.entry
@@ -66,9 +69,9 @@ func until(steps []step, n int) []step {
 	return part
 }
 
-// latest cuts the beginning off at the last moment at which nothing was under way and what follows is still wrong.
-// A write whose outcome is unknown is under way for ever and stays.
-func latest(steps []step, bad func([]step) bool) []step {
+// trimPrefix drops the longest prefix that ends with no request in flight and leaves a history that
+// still fails. Requests with an unknown outcome never complete, so they are kept.
+func trimPrefix(steps []step, bad func([]step) bool) []step {
 	best := steps
 	var pending []step
 	var end int64
@@ -91,13 +94,14 @@ func latest(steps []step, bad func([]step) bool) []step {
 	return best
 }
 
-// without leaves out what changed nothing, wherever the rest is still wrong.
-func without(steps []step, bad func([]step) bool) []step {
+// dropReads removes requests that changed nothing, in chunks of decreasing size (delta debugging),
+// as long as the history still fails.
+func dropReads(steps []step, bad func([]step) bool) []step {
 	for size := max(1, len(steps)/2); size > 0; size /= 2 {
 		for i := 0; i < len(steps); {
 			part := slices.Clone(steps[:i])
 			for j, s := range steps[i:] {
-				if j >= size || writes(s) {
+				if j >= size || mayWrite(s) {
 					part = append(part, s)
 				}
 			}
@@ -111,8 +115,8 @@ func without(steps []step, bad func([]step) bool) []step {
 	return steps
 }
 
-// writes reports whether a call may have changed its object.
-func writes(s step) bool {
+// mayWrite reports whether a request may have modified its key, alias or grant.
+func mayWrite(s step) bool {
 	if s.entry.Outcome == history.Fault {
 		return false
 	}

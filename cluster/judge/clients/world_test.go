@@ -11,126 +11,126 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// book is a service of one Region that does everything in one order, and a history of clients that use it.
-type book struct {
+// fakeService is a sequential, single-Region KMS model that generates linearizable histories.
+type fakeService struct {
 	rng   *rand.Rand
-	now   int64 // each call takes effect a little later than the one before
-	keys  map[string]*page
+	now   int64 // linearization point of the latest request
+	keys  map[string]*fakeKey
 	alias map[string]string
-	grant map[string]string // to its key
+	grant map[string]string // grant ID to key ID
 	h     history.History
 }
 
-type page struct{ state, text, material string }
+type fakeKey struct{ state, text, material string }
 
-func newBook(seed uint64) *book {
-	return &book{
-		rng: rand.New(rand.NewPCG(seed, 1)), keys: map[string]*page{}, alias: map[string]string{}, grant: map[string]string{},
+func newFakeService(seed uint64) *fakeService {
+	return &fakeService{
+		rng: rand.New(rand.NewPCG(seed, 1)), keys: map[string]*fakeKey{}, alias: map[string]string{}, grant: map[string]string{},
 		h: history.History{Header: history.Header{Format: history.Format}},
 	}
 }
 
-// fill writes a history of n calls. Clients never learn the outcome of a few of them.
-func (b *book) fill(n int) *history.History {
+// fill generates a history of n random requests, a few of which have an unknown outcome.
+func (s *fakeService) fill(n int) *history.History {
 	for i := range 5 {
-		b.call(&history.Entry{Operation: "CreateKey", Ask: history.Ask{Description: fmt.Sprint("first ", i)}})
+		s.call(&history.Entry{Operation: "CreateKey", Ask: history.Ask{Description: fmt.Sprint("first ", i)}})
 	}
 	ops := []string{
 		"DescribeKey", "DescribeKey", "EnableKey", "EnableKey", "DisableKey", "ScheduleKeyDeletion", "CancelKeyDeletion", "UpdateKeyDescription",
 		"UpdateKeyDescription", "RotateKeyOnDemand", "GenerateDataKey", "Encrypt", "CreateAlias", "UpdateAlias", "DeleteAlias",
 		"ListAliases", "CreateGrant", "RevokeGrant", "ListGrants",
 	}
-	for i := len(b.h.Entries); i < n; i++ {
-		key := fmt.Sprint("key-", b.rng.IntN(5))
-		e := &history.Entry{Operation: ops[b.rng.IntN(len(ops))], Ask: history.Ask{Key: key, Description: fmt.Sprint("text ", i)}}
+	for i := len(s.h.Entries); i < n; i++ {
+		key := fmt.Sprint("key-", s.rng.IntN(5))
+		e := &history.Entry{Operation: ops[s.rng.IntN(len(ops))], Ask: history.Ask{Key: key, Description: fmt.Sprint("text ", i)}}
 		switch e.Operation {
 		case "CreateAlias", "UpdateAlias", "DeleteAlias":
-			e.Ask = history.Ask{Alias: fmt.Sprint("alias/", b.rng.IntN(3)), Target: key}
+			e.Ask = history.Ask{Alias: fmt.Sprint("alias/", s.rng.IntN(3)), Target: key}
 		case "RevokeGrant":
-			e.Ask.Grant = fmt.Sprint("grant-", b.rng.IntN(max(1, i/20)))
+			e.Ask.Grant = fmt.Sprint("grant-", s.rng.IntN(max(1, i/20)))
 		case "ListAliases":
 			e.Ask = history.Ask{}
 		}
 		if op, _ := kmsapi.Lookup(e.Operation); op.ReadOnly() {
 			e.Level = "strong"
 		}
-		b.call(e)
+		s.call(e)
 	}
-	slices.SortStableFunc(b.h.Entries, func(x, y history.Entry) int { return cmp.Compare(x.End, y.End) })
-	return &b.h
+	slices.SortStableFunc(s.h.Entries, func(x, y history.Entry) int { return cmp.Compare(x.End, y.End) })
+	return &s.h
 }
 
-// call carries a call out and notes it: the effect falls somewhere between its start and its end, and calls of
-// different clients overlap.
-func (b *book) call(e *history.Entry) {
-	b.now += 100
-	n := len(b.h.Entries)
+// call executes and records a request, with random start and end times around its linearization
+// point so that requests overlap.
+func (s *fakeService) call(e *history.Entry) {
+	s.now += 100
+	n := len(s.h.Entries)
 	e.Client, e.Region = fmt.Sprint("c", n%6), "us-east-1"
-	e.Start, e.End = max(0, b.now-int64(b.rng.IntN(250))), b.now+int64(b.rng.IntN(250))
+	e.Start, e.End = max(0, s.now-int64(s.rng.IntN(250))), s.now+int64(s.rng.IntN(250))
 	e.Outcome = history.OK
-	lost := b.rng.IntN(40) == 0 && e.Level == "" && e.Operation != "CreateKey" && e.Operation != "CreateGrant"
-	if lost && b.rng.IntN(2) == 0 {
-		e.Outcome = history.Unknown // and it never happened
-		b.h.Entries = append(b.h.Entries, *e)
+	lost := s.rng.IntN(40) == 0 && e.Level == "" && e.Operation != "CreateKey" && e.Operation != "CreateGrant"
+	if lost && s.rng.IntN(2) == 0 {
+		e.Outcome = history.Unknown // the request was lost before it took effect
+		s.h.Entries = append(s.h.Entries, *e)
 		return
 	}
-	if code := b.do(n, e); code != "" {
+	if code := s.do(n, e); code != "" {
 		e.Outcome, e.Code = history.Fault, code
 	}
 	if lost {
 		e.Outcome, e.Code, e.Answer = history.Unknown, "", history.Answer{}
 	}
-	b.h.Entries = append(b.h.Entries, *e)
+	s.h.Entries = append(s.h.Entries, *e)
 }
 
-// do is the service itself.
-func (b *book) do(n int, e *history.Entry) string {
+// do applies a request to the model and returns its error code, or "" on success.
+func (s *fakeService) do(n int, e *history.Entry) string {
 	switch e.Operation {
 	case "CreateKey":
-		id := fmt.Sprint("key-", len(b.keys))
-		b.keys[id] = &page{state: enabled, text: e.Ask.Description, material: fmt.Sprint("m", n)}
-		e.Answer = history.Answer{Key: id, State: enabled, Description: e.Ask.Description, Material: b.keys[id].material}
+		id := fmt.Sprint("key-", len(s.keys))
+		s.keys[id] = &fakeKey{state: enabled, text: e.Ask.Description, material: fmt.Sprint("m", n)}
+		e.Answer = history.Answer{Key: id, State: enabled, Description: e.Ask.Description, Material: s.keys[id].material}
 	case "CreateGrant":
-		e.Answer.Grant = fmt.Sprint("grant-", len(b.grant))
-		b.grant[e.Answer.Grant] = e.Ask.Key
+		e.Answer.Grant = fmt.Sprint("grant-", len(s.grant))
+		s.grant[e.Answer.Grant] = e.Ask.Key
 	case "RevokeGrant":
-		if b.grant[e.Ask.Grant] == "" {
+		if s.grant[e.Ask.Grant] == "" {
 			return kmsapi.NotFoundException
 		}
-		b.grant[e.Ask.Grant] = ""
+		s.grant[e.Ask.Grant] = ""
 	case "ListGrants":
-		for id, key := range b.grant {
+		for id, key := range s.grant {
 			if key == e.Ask.Key {
 				e.Answer.Grants = append(e.Answer.Grants, id)
 			}
 		}
 	case "CreateAlias", "UpdateAlias", "DeleteAlias", "ListAliases":
-		return b.doAlias(e)
+		return s.doAlias(e)
 	default:
-		return b.doKey(n, e, b.keys[e.Ask.Key])
+		return s.doKey(n, e, s.keys[e.Ask.Key])
 	}
 	return ""
 }
 
-func (b *book) doAlias(e *history.Entry) string {
-	_, there := b.alias[e.Ask.Alias]
+func (s *fakeService) doAlias(e *history.Entry) string {
+	_, found := s.alias[e.Ask.Alias]
 	switch {
 	case e.Operation == "ListAliases":
 		e.Answer.Aliases = map[string]string{}
-		maps.Copy(e.Answer.Aliases, b.alias)
-	case e.Operation == "CreateAlias" && there:
+		maps.Copy(e.Answer.Aliases, s.alias)
+	case e.Operation == "CreateAlias" && found:
 		return kmsapi.AlreadyExistsException
-	case e.Operation != "CreateAlias" && !there:
+	case e.Operation != "CreateAlias" && !found:
 		return kmsapi.NotFoundException
 	case e.Operation == "DeleteAlias":
-		delete(b.alias, e.Ask.Alias)
+		delete(s.alias, e.Ask.Alias)
 	default:
-		b.alias[e.Ask.Alias] = e.Ask.Target
+		s.alias[e.Ask.Alias] = e.Ask.Target
 	}
 	return ""
 }
 
-func (b *book) doKey(n int, e *history.Entry, p *page) string {
+func (s *fakeService) doKey(n int, e *history.Entry, p *fakeKey) string {
 	pending := p.state == pendingDeletion
 	e.Answer.Key = e.Ask.Key
 	switch e.Operation {

@@ -1,4 +1,5 @@
-// Package history records what clients saw: every call with its start, its end and its answer, in the order of the ends.
+// Package history records KMS requests, with their start times, end times and responses, for
+// consistency checking by package clients.
 //
 //	rec, err := history.NewRecorder(file, history.Header{Seed: 7})
 //	client := kms.New(kms.Options{ …, APIOptions: []func(*middleware.Stack) error{
@@ -8,9 +9,9 @@
 //	err = rec.Close()
 //	h, err := history.Read(file)
 //
-// A Recorder writes one JSON object a line, as middleware of AWS's SDK or for a server that sees both sides of a call. Instead of
-// plaintexts, ciphertexts and grant tokens it writes keyed hashes, and throws the key away: one can only see which of them are
-// equal. Package clients judges a history.
+// A [Recorder] writes JSON Lines in order of completion, either as AWS SDK middleware or from a
+// proxy. It replaces plaintexts and ciphertexts with HMACs under a random key that is never stored,
+// so a history reveals only which values are equal. It does not record grant tokens.
 //
-// Several goroutines may use a Recorder. It starts none.
+// A Recorder is safe for concurrent use and starts no goroutines.
 package history

@@ -10,10 +10,11 @@ import (
 	"strings"
 )
 
-// fields are the members of a request or an answer, by AWS's names. A blob is base64 text, as on the wire.
+// fields is a decoded JSON request or response body, keyed by AWS field name. Binary values remain
+// base64 strings.
 type fields map[string]any
 
-// parse reads a body; what is no object has no fields.
+// parse decodes a JSON body. It returns no fields if the body is not a JSON object.
 func parse(body []byte) fields {
 	var f fields
 	if json.Unmarshal(body, &f) != nil {
@@ -22,7 +23,8 @@ func parse(body []byte) fields {
 	return f
 }
 
-// fieldsOf returns the members of an input or output of the SDK, which names its fields as the wire does.
+// fieldsOf converts an AWS SDK input or output struct to fields. The SDK's Go field names match the
+// wire names.
 func fieldsOf(v any) fields {
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -38,7 +40,7 @@ func (f fields) object(name string) fields {
 	return o
 }
 
-// each calls do with each object of a list.
+// each calls do for each JSON object in the named array field.
 func (f fields) each(name string, do func(fields)) {
 	list, _ := f[name].([]any)
 	for _, item := range list {
@@ -48,7 +50,8 @@ func (f fields) each(name string, do func(fields)) {
 	}
 }
 
-// digest names secret text without giving it away.
+// A digest is an HMAC key for fingerprinting secrets, so that a history can compare them without
+// revealing them.
 type digest []byte
 
 func (d digest) of(text string) string {
@@ -60,8 +63,9 @@ func (d digest) of(text string) string {
 	return hex.EncodeToString(mac.Sum(nil)[:10])
 }
 
-// name takes a key's id or an alias's name out of what a caller may write: id, ARN, alias name, alias ARN.
-func name(text string) (key, alias string) {
+// parseKeyRef extracts a key ID or alias name from a KeyId parameter, which may be a key ID, key
+// ARN, alias name or alias ARN.
+func parseKeyRef(text string) (key, alias string) {
 	if strings.HasPrefix(text, "alias/") {
 		return "", text
 	}
@@ -72,8 +76,8 @@ func name(text string) (key, alias string) {
 	return strings.TrimPrefix(resource, "key/"), ""
 }
 
-// ask takes from a request what judges need.
-func (d digest) ask(op string, f fields) Ask {
+// request extracts the request fields that the consistency checkers need.
+func (d digest) request(op string, f fields) Ask {
 	a := Ask{
 		Description: f.text("Description"),
 		Blob:        d.of(f.text("CiphertextBlob")),
@@ -83,10 +87,10 @@ func (d digest) ask(op string, f fields) Ask {
 		Grant:       f.text("GrantId"),
 		Page:        f.text("Marker") != "",
 	}
-	a.Key, a.Alias = name(f.text("KeyId"))
+	a.Key, a.Alias = parseKeyRef(f.text("KeyId"))
 	if n := f.text("AliasName"); n != "" {
 		a.Alias = n
-		a.Target, _ = name(f.text("TargetKeyId"))
+		a.Target, _ = parseKeyRef(f.text("TargetKeyId"))
 	}
 	a.ToRegion = f.text("ReplicaRegion")
 	if op == "UpdatePrimaryRegion" {
@@ -95,8 +99,8 @@ func (d digest) ask(op string, f fields) Ask {
 	return a
 }
 
-// answer takes from an answer what judges need.
-func (d digest) answer(f fields) Answer {
+// response extracts the response fields that the consistency checkers need.
+func (d digest) response(f fields) Answer {
 	a := Answer{
 		Material: f.text("KeyMaterialId"),
 		Grant:    f.text("GrantId"),
@@ -105,10 +109,10 @@ func (d digest) answer(f fields) Answer {
 		More:     f.flag("Truncated"),
 		State:    f.text("KeyState"),
 	}
-	a.Key, _ = name(f.text("KeyId"))
-	for _, member := range []string{"KeyMetadata", "ReplicaKeyMetadata"} {
-		if m := f.object(member); m != nil {
-			a.metadata(m)
+	a.Key, _ = parseKeyRef(f.text("KeyId"))
+	for _, field := range []string{"KeyMetadata", "ReplicaKeyMetadata"} {
+		if m := f.object(field); m != nil {
+			a.setMetadata(m)
 		}
 	}
 	f.each("Grants", func(g fields) { a.Grants = append(a.Grants, g.text("GrantId")) })
@@ -124,8 +128,8 @@ func (d digest) answer(f fields) Answer {
 	return a
 }
 
-// metadata takes a key's description by the service.
-func (a *Answer) metadata(m fields) {
+// setMetadata copies the relevant fields of a KMS KeyMetadata object into a.
+func (a *Answer) setMetadata(m fields) {
 	a.Key, a.State, a.Description = m.text("KeyId"), m.text("KeyState"), m.text("Description")
 	a.Material, a.MultiRegion = m.text("CurrentKeyMaterialId"), m.flag("MultiRegion")
 	regions := m.object("MultiRegionConfiguration")

@@ -10,107 +10,108 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
-// Format is the version of the form of a history. A newer one is refused.
+// Format is the version of the history file format. Read rejects other versions.
 const Format = 1
 
-// Limits of a history that is read.
+// Size limits that Read enforces on a history file.
 const (
 	maxLine    = 1 << 20 // bytes
 	maxEntries = 10_000_000
 )
 
-// A History is what was recorded.
+// A History is a parsed recording of KMS requests and marks.
 type History struct {
 	Header  Header
-	Entries []Entry // in the order of their ends
+	Entries []Entry // in order of completion
 	Marks   []Mark
 }
 
-// Header is the first line of a history.
+// Header is the first line of a history file.
 type Header struct {
 	Format  int    `json:"history"`
-	Cluster string `json:"cluster,omitempty"` // its id
-	Seed    uint64 `json:"seed,omitempty"`    // of the workload that was recorded, if it had one
+	Cluster string `json:"cluster,omitempty"` // cluster ID
+	Seed    uint64 `json:"seed,omitempty"`    // random seed of the recorded workload, if any
 	About   string `json:"about,omitempty"`
 }
 
-// Outcome is what a client knows after a call.
+// Outcome is the result of a request from the client's point of view.
 type Outcome string
 
-// Outcomes. Unknown: the call may have been carried out or not, or still be on its way.
+// Request outcomes. Fault means that the request was rejected with an API error. Unknown means that
+// it may have taken effect, or may still do so.
 const (
 	OK      Outcome = "ok"
 	Fault   Outcome = "fault"
 	Unknown Outcome = "unknown"
 )
 
-// An Entry is one call, all its attempts together.
+// An Entry records one KMS request, including all its retries.
 type Entry struct {
-	Client    string  `json:"client"`            // one client's entries do not overlap
-	Region    string  `json:"region"`            // that it asked
-	Node      string  `json:"node,omitempty"`    // that answered
-	Account   string  `json:"account,omitempty"` // of the caller; empty: the account of zeros, or not known
-	Level     string  `json:"level,omitempty"`   // of consistency that it asked for; empty: none
-	Session   string  `json:"session,omitempty"` // the answer's session token
-	After     string  `json:"after,omitempty"`   // the session token that was sent: the place that the answer must not be before
+	Client    string  `json:"client"`            // client name; one client's requests never overlap
+	Region    string  `json:"region"`            // Region that the request was sent to
+	Node      string  `json:"node,omitempty"`    // node that served the request
+	Account   string  `json:"account,omitempty"` // caller's account; empty if default or unknown
+	Level     string  `json:"level,omitempty"`   // requested consistency level; empty for the default
+	Session   string  `json:"session,omitempty"` // session token in the response
+	After     string  `json:"after,omitempty"`   // session token sent with the request
 	Operation string  `json:"op"`
-	Start     int64   `json:"start"` // nanoseconds since the recorder began, monotonic
+	Start     int64   `json:"start"` // monotonic nanoseconds since recording began
 	End       int64   `json:"end"`
 	Outcome   Outcome `json:"outcome"`
-	Code      string  `json:"code,omitempty"` // of the fault
+	Code      string  `json:"code,omitempty"` // API error code
 	Ask       Ask     `json:"ask,omitzero"`
 	Answer    Answer  `json:"answer,omitzero"`
 }
 
-// Ask is what a call asked, as far as a judge needs it.
+// Request holds the request parameters that the consistency checkers need.
 type Ask struct {
-	Key         string `json:"key,omitempty"`   // key id
-	Alias       string `json:"alias,omitempty"` // name, where the key was named by it or the call is about it
+	Key         string `json:"key,omitempty"`   // key ID
+	Alias       string `json:"alias,omitempty"` // alias that names the key or is being modified
 	Target      string `json:"target,omitempty"`
 	Description string `json:"description,omitempty"`
 	ToRegion    string `json:"toRegion,omitempty"`
 	Grant       string `json:"grant,omitempty"`
-	Blob        string `json:"blob,omitempty"`  // hash
-	Plain       string `json:"plain,omitempty"` // hash
+	Blob        string `json:"blob,omitempty"`  // HMAC of the ciphertext
+	Plain       string `json:"plain,omitempty"` // HMAC of the plaintext
 	MultiRegion bool   `json:"multiRegion,omitempty"`
 	DryRun      bool   `json:"dryRun,omitempty"`
-	Page        bool   `json:"page,omitempty"` // not the first page of a list
+	Page        bool   `json:"page,omitempty"` // the request has a pagination marker
 }
 
-// Answer is what a call returned, as far as a judge needs it.
+// Response holds the response fields that the consistency checkers need.
 type Answer struct {
-	Key         string            `json:"key,omitempty"` // key id
+	Key         string            `json:"key,omitempty"` // key ID
 	State       string            `json:"state,omitempty"`
 	Description string            `json:"description,omitempty"`
-	Material    string            `json:"material,omitempty"` // key material id
+	Material    string            `json:"material,omitempty"` // key material ID
 	MultiRegion bool              `json:"multiRegion,omitempty"`
-	Primary     string            `json:"primary,omitempty"`  // Region
-	Replicas    []string          `json:"replicas,omitempty"` // Regions, sorted
+	Primary     string            `json:"primary,omitempty"`  // primary Region
+	Replicas    []string          `json:"replicas,omitempty"` // replica Regions, sorted
 	Grant       string            `json:"grant,omitempty"`
 	Grants      []string          `json:"grants,omitempty"`
-	Aliases     map[string]string `json:"aliases,omitempty"` // name to key id
-	Blob        string            `json:"blob,omitempty"`    // hash
-	Plain       string            `json:"plain,omitempty"`   // hash
-	More        bool              `json:"more,omitempty"`    // a list that goes on
+	Aliases     map[string]string `json:"aliases,omitempty"` // alias name to key ID
+	Blob        string            `json:"blob,omitempty"`    // HMAC of the ciphertext
+	Plain       string            `json:"plain,omitempty"`   // HMAC of the plaintext
+	More        bool              `json:"more,omitempty"`    // the list response is truncated
 }
 
-// A Mark is something that happened beside the calls: a fault, a heal, the beginning of quiet.
+// A Mark is a timestamped annotation in a history, such as the start or end of an injected fault.
 type Mark struct {
 	Text string `json:"mark"`
-	At   int64  `json:"at"` // nanoseconds since the recorder began
+	At   int64  `json:"at"` // nanoseconds since recording began
 }
 
-// Quiet is the text of the mark after which nothing is written and no fault is in force: from there all
-// Regions must come to agree.
+// Quiet is the text of the mark that signals that writes have stopped and all faults are healed.
+// Reads after this mark are checked for convergence.
 const Quiet = "quiet"
 
-// line is any line after the header.
+// line decodes a history line after the header, which holds either an Entry or a Mark.
 type line struct {
 	*Entry
 	*Mark
 }
 
-// Read reads a history. Its error names the line.
+// Read parses a history file. Parse errors include the line number.
 func Read(r io.Reader) (*History, error) {
 	h, n := &History{}, 0
 	for text, err := range textfile.Lines(r, maxLine) {
@@ -128,10 +129,10 @@ func Read(r io.Reader) (*History, error) {
 	return h, nil
 }
 
-// add parses a line that is not blank. The first one is the header.
+// add parses one non-blank line of a history file. The first such line is the header.
 func (h *History) add(text []byte) error {
 	if h.Header.Format == 0 {
-		return h.begin(text)
+		return h.parseHeader(text)
 	}
 	if len(h.Entries)+len(h.Marks) >= maxEntries {
 		return fmt.Errorf("more than the limit of %d calls and marks: record a shorter run", maxEntries)
@@ -149,15 +150,15 @@ func (h *History) add(text []byte) error {
 	case l.Entry == nil:
 		return errors.New("is neither a call nor a mark")
 	}
-	if err := l.Entry.check(); err != nil {
+	if err := l.Entry.validate(); err != nil {
 		return err
 	}
 	h.Entries = append(h.Entries, *l.Entry)
 	return nil
 }
 
-// begin takes the first line.
-func (h *History) begin(text []byte) error {
+// parseHeader parses the first line of a history file and checks its format version.
+func (h *History) parseHeader(text []byte) error {
 	if err := json.Unmarshal(text, &h.Header); err != nil {
 		return fmt.Errorf("not the first line of a history: %w", err)
 	}
@@ -170,8 +171,9 @@ func (h *History) begin(text []byte) error {
 	return nil
 }
 
-// check refuses an entry that no recorder writes.
-func (e *Entry) check() error {
+// validate returns an error if the entry lacks a required field or has invalid times or an invalid
+// outcome.
+func (e *Entry) validate() error {
 	switch {
 	case e.Operation == "":
 		return errors.New("a call without op")
@@ -187,19 +189,19 @@ func (e *Entry) check() error {
 	return nil
 }
 
-// String is the entry for people, in one line.
+// String formats the entry as one human-readable line.
 func (e Entry) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-8s %-14s %9.3f–%9.3f ms  %s", e.Client, e.Region, float64(e.Start)/1e6, float64(e.End)/1e6, e.Operation)
 	if e.Level != "" {
 		fmt.Fprintf(&b, " [%s]", e.Level)
 	}
-	ask, _ := json.Marshal(e.Ask) // a struct of strings and bools
-	fmt.Fprintf(&b, " %s → ", ask)
+	request, _ := json.Marshal(e.Ask) // cannot fail: only strings and bools
+	fmt.Fprintf(&b, " %s → ", request)
 	switch e.Outcome {
 	case OK:
-		answer, _ := json.Marshal(e.Answer)
-		b.Write(answer)
+		response, _ := json.Marshal(e.Answer)
+		b.Write(response)
 	case Fault:
 		b.WriteString(e.Code)
 	default:

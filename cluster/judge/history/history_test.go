@@ -14,8 +14,8 @@ import (
 	"github.com/aws/smithy-go/middleware"
 )
 
-// service is a client of a server that answers each request with do.
-func service(t *testing.T, r *Recorder, c Client, do http.HandlerFunc) *kms.Client {
+// newTestClient returns a recording SDK client connected to a test server with the handler do.
+func newTestClient(t *testing.T, r *Recorder, c Client, do http.HandlerFunc) *kms.Client {
 	server := httptest.NewServer(do)
 	t.Cleanup(server.Close)
 	return kms.New(kms.Options{
@@ -25,7 +25,8 @@ func service(t *testing.T, r *Recorder, c Client, do http.HandlerFunc) *kms.Clie
 	})
 }
 
-// TestRecordedCalls records what an SDK's client is told, and finds neither plaintext nor ciphertext in the history.
+// TestRecordedCalls checks that the SDK middleware records responses and errors without leaking
+// plaintexts or ciphertexts.
 func TestRecordedCalls(t *testing.T) {
 	var file bytes.Buffer
 	r, err := NewRecorder(&file, Header{Seed: 7})
@@ -33,7 +34,7 @@ func TestRecordedCalls(t *testing.T) {
 		t.Fatal(err)
 	}
 	var sessions, levels []string
-	client := service(t, r, Client{Name: "c1", Region: "us-east-1", Level: "session"}, func(w http.ResponseWriter, q *http.Request) {
+	client := newTestClient(t, r, Client{Name: "c1", Region: "us-east-1", Level: "session"}, func(w http.ResponseWriter, q *http.Request) {
 		sessions, levels = append(sessions, q.Header.Get("X-Meridian-Session")), append(levels, q.Header.Get("X-Meridian-Consistency"))
 		w.Header().Set("X-Meridian-Node", "us-east-1/2")
 		w.Header().Set("X-Meridian-Session", "us-east-1.1.41")
@@ -95,8 +96,9 @@ func TestRecordedCalls(t *testing.T) {
 	}
 }
 
-// TestNoTokenIsNoted: only a client of the level session sends tokens back, and a call that sent none promises nothing by one.
-func TestNoTokenIsNoted(t *testing.T) {
+// Only clients at the session consistency level send session tokens, so entries at other levels
+// must not record one.
+func TestTokenOnlyAtSessionLevel(t *testing.T) {
 	for _, level := range []string{"", "eventual", "bounded=2000", "strong"} {
 		var file bytes.Buffer
 		r, err := NewRecorder(&file, Header{})
@@ -104,7 +106,7 @@ func TestNoTokenIsNoted(t *testing.T) {
 			t.Fatal(err)
 		}
 		var sent []string
-		client := service(t, r, Client{Name: "c", Region: "us-east-1", Level: level}, func(w http.ResponseWriter, q *http.Request) {
+		client := newTestClient(t, r, Client{Name: "c", Region: "us-east-1", Level: level}, func(w http.ResponseWriter, q *http.Request) {
 			sent = append(sent, q.Header.Get("X-Meridian-Session"))
 			w.Header().Set("X-Meridian-Session", "us-east-1.1.41")
 			_, _ = w.Write([]byte(`{"KeyMetadata":{"KeyId":"k"}}`))
@@ -129,8 +131,8 @@ func TestNoTokenIsNoted(t *testing.T) {
 	}
 }
 
-// sentIn is the session token that is noted of a call that sent one.
-func sentIn(t *testing.T, token string) string {
+// recordedToken returns the session token that Observe records for a request that sent token.
+func recordedToken(t *testing.T, token string) string {
 	t.Helper()
 	var file bytes.Buffer
 	r, err := NewRecorder(&file, Header{})
@@ -148,17 +150,18 @@ func sentIn(t *testing.T, token string) string {
 	return h.Entries[0].After
 }
 
-// TestObservedCalls records what a server between client and service sees, as the client's own record would be.
+// TestObservedCalls checks the session tokens and outcomes that Observe records for proxied
+// requests.
 func TestObservedCalls(t *testing.T) {
 	var file bytes.Buffer
 	r, err := NewRecorder(&file, Header{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	ask := Seen{Client: "c", Region: "us-east-1", Operation: "UpdateKeyDescription", Request: http.Header{}, Body: []byte(`{"KeyId":"k","Description":"d"}`)}
+	request := Seen{Client: "c", Region: "us-east-1", Operation: "UpdateKeyDescription", Request: http.Header{}, Body: []byte(`{"KeyId":"k","Description":"d"}`)}
 	token := map[string]string{"": "", "us-east-1.1.42": "us-east-1.1.42", "nonsense": "", strings.Repeat("a", 5000) + ".1": ""}
 	for sent, want := range token {
-		if got := sentIn(t, sent); got != want {
+		if got := recordedToken(t, sent); got != want {
 			t.Errorf("the token %.20q is noted as %.20q", sent, got)
 		}
 	}
@@ -169,12 +172,12 @@ func TestObservedCalls(t *testing.T) {
 	}{
 		{200, `{}`, OK},
 		{400, `{"__type":"NotFoundException"}`, Fault},
-		{400, `{"__type":"ThrottlingException"}`, Unknown}, // an earlier attempt may have gone through
+		{400, `{"__type":"ThrottlingException"}`, Unknown}, // an earlier attempt may have succeeded
 		{500, `{"__type":"KMSInternalException"}`, Unknown},
 		{0, ``, Unknown},
 	} {
-		ask.Status, ask.Answer, ask.Header = c.status, []byte(c.answer), http.Header{}
-		r.Observe(ask)
+		request.Status, request.Answer, request.Header = c.status, []byte(c.answer), http.Header{}
+		r.Observe(request)
 		if err := r.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -188,8 +191,7 @@ func TestObservedCalls(t *testing.T) {
 	}
 }
 
-// TestReadRefuses names the line that is wrong.
-func TestReadRefuses(t *testing.T) {
+func TestReadErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                  "empty",
 		"hello":                             "line 1",
@@ -205,7 +207,7 @@ func TestReadRefuses(t *testing.T) {
 	}
 }
 
-// FuzzRead never breaks, and what it reads a recorder writes the same.
+// FuzzRead checks that Read never panics and that accepted entries can be recorded and read again.
 func FuzzRead(f *testing.F) {
 	f.Add([]byte("{\"history\":1}\n{\"client\":\"a\",\"region\":\"r\",\"op\":\"DescribeKey\",\"start\":1,\"end\":2,\"outcome\":\"ok\"}\n{\"mark\":\"quiet\",\"at\":3}"))
 	f.Fuzz(func(t *testing.T, text []byte) {

@@ -14,15 +14,17 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
 
-// Client names the caller. Each goroutine has a client of its own, so the calls of one client never overlap.
+// Client identifies a recorded caller. Use one per goroutine, because the checkers assume that a
+// client's requests never overlap.
 type Client struct {
 	Name   string
 	Region string
-	Level  string // of consistency, sent with each call if not empty
+	Level  string // consistency level sent with each request, if not empty
 }
 
-// Middleware returns an option for kms.Options.APIOptions that records each call of a client, its retries included.
-// At the level session it also sends back the newest session token that the client has been given.
+// Middleware returns an option for kms.Options.APIOptions that records each request, with its
+// retries, as one entry. At the session consistency level, it also sends the newest session token
+// that the client has received.
 func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 	var newest session
 	sends := c.Level == "session"
@@ -44,50 +46,50 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 				op := awsmiddleware.GetOperationName(ctx)
 				e := Entry{
 					Client: c.Name, Region: c.Region, Level: c.Level, Operation: op,
-					Start: r.Now(), Ask: r.digest.ask(op, fieldsOf(in.Parameters)),
+					Start: r.Now(), Ask: r.digest.request(op, fieldsOf(in.Parameters)),
 				}
 				if sends {
 					e.After = newest.newest()
 				}
 				out, meta, err = next.HandleInitialize(ctx, in)
 				e.End = r.Now()
-				r.conclude(&e, out.Result, meta, err)
-				newest.see(e.Session)
+				r.setOutcome(&e, out.Result, meta, err)
+				newest.observe(e.Session)
 				r.write(e)
 				return out, meta, err
 			}), middleware.After)
 	}
 }
 
-// conclude notes how a call of the SDK ended.
-func (r *Recorder) conclude(e *Entry, result any, meta middleware.Metadata, err error) {
+// setOutcome fills in the entry's outcome and response from the result of an SDK call.
+func (r *Recorder) setOutcome(e *Entry, result any, meta middleware.Metadata, err error) {
 	if raw, ok := awsmiddleware.GetRawResponse(meta).(*smithyhttp.Response); ok && raw != nil {
-		e.answeredWith(raw.Header)
+		e.setResponseHeaders(raw.Header)
 	}
 	if err == nil {
-		e.Outcome, e.Answer = OK, r.digest.answer(fieldsOf(result))
+		e.Outcome, e.Answer = OK, r.digest.response(fieldsOf(result))
 		return
 	}
 	status := 0
 	var response *smithyhttp.ResponseError
 	if errors.As(err, &response) && response.Response != nil {
 		status = response.HTTPStatusCode()
-		e.answeredWith(response.Response.Header)
+		e.setResponseHeaders(response.Response.Header)
 	}
-	var fault smithy.APIError
-	if status == 0 || !errors.As(err, &fault) {
+	var apiErr smithy.APIError
+	if status == 0 || !errors.As(err, &apiErr) {
 		e.Outcome = Unknown
 		return
 	}
-	e.Outcome, e.Code = outcome(e.Operation, status, fault.ErrorCode())
+	e.Outcome, e.Code = outcome(e.Operation, status, apiErr.ErrorCode())
 }
 
-// answeredWith notes the node and the session token that an answer's headers name.
-func (e *Entry) answeredWith(h http.Header) {
+// setResponseHeaders copies the serving node and session token from the response headers.
+func (e *Entry) setResponseHeaders(h http.Header) {
 	e.Node, e.Session = h.Get("X-Meridian-Node"), h.Get("X-Meridian-Session")
 }
 
-// session sends the token of the newest answer with the next call.
+// session is SDK middleware that attaches the newest received session token to each request.
 type session struct {
 	mu    sync.Mutex
 	token string
@@ -95,7 +97,7 @@ type session struct {
 
 func (*session) ID() string { return "MeridianSession" }
 
-func (s *session) see(token string) {
+func (s *session) observe(token string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, seq, ok := Place(token); ok {
@@ -121,11 +123,12 @@ func (s *session) HandleBuild(ctx context.Context, in middleware.BuildInput, nex
 	return next.HandleBuild(ctx, in)
 }
 
-// maxToken is the greatest length of a session token.
+// maxToken is the maximum length of a session token, in bytes.
 const maxToken = 200
 
-// sent is the session token of a request; empty: it has none, or not a valid one.
-func sent(h http.Header) string {
+// requestToken returns the session token in the request headers, or "" if it is missing or
+// malformed.
+func requestToken(h http.Header) string {
 	token := h.Get("X-Meridian-Session")
 	if _, _, ok := Place(token); !ok || len(token) > maxToken {
 		return ""
@@ -133,8 +136,9 @@ func sent(h http.Header) string {
 	return token
 }
 
-// Place takes a session token apart: the history it is a place in, and the place.
-func Place(token string) (line string, seq uint64, ok bool) {
+// ParseSessionToken splits a session token into a prefix that identifies a Region's log and a
+// sequence number in that log.
+func Place(token string) (logID string, seq uint64, ok bool) {
 	dot := strings.LastIndexByte(token, '.')
 	if dot < 0 {
 		return "", 0, false

@@ -15,22 +15,24 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// MaxBytes is how long a history may become. After that, a recorder stops and Close says so.
+// MaxBytes is the maximum size of a history file. At the limit, a Recorder stops writing and Close
+// returns an error.
 const MaxBytes = 4 << 30
 
-// A Recorder writes a history.
+// A Recorder writes a history of KMS requests as JSON Lines. It is safe for concurrent use.
 type Recorder struct {
 	began  time.Time
 	digest digest
-	last   atomic.Int64 // Now
+	last   atomic.Int64 // latest value returned by Now
 
 	mu      sync.Mutex
 	w       *bufio.Writer
 	written int64
-	err     error // the first; nothing is written after it
+	err     error // first write error, after which nothing is written
 }
 
-// NewRecorder begins a history. Close ends it; w stays open.
+// NewRecorder starts a history on w with the given header. Call Close to flush the history; Close
+// does not close w.
 func NewRecorder(w io.Writer, h Header) (*Recorder, error) {
 	key := make([]byte, 32)
 	if _, err := rand.Read(key); err != nil {
@@ -42,8 +44,8 @@ func NewRecorder(w io.Writer, h Header) (*Recorder, error) {
 	return r, r.err
 }
 
-// Now is the time of the history: nanoseconds since it began. It is never the same twice, so that a call that follows another also does so in
-// the history, even where time stands still meanwhile, as in a test's bubble.
+// Now returns the nanoseconds since recording began. Results are strictly increasing, so
+// consecutive requests stay ordered even if the clock does not advance, as under testing/synctest.
 func (r *Recorder) Now() int64 {
 	for {
 		last := r.last.Load()
@@ -53,13 +55,14 @@ func (r *Recorder) Now() int64 {
 	}
 }
 
-// Mark notes something beside the calls.
+// Mark records a timestamped annotation, such as the start of an injected fault.
 func (r *Recorder) Mark(text string) { r.write(Mark{Text: text, At: r.Now()}) }
 
-// Add notes a call.
+// Add appends a request entry to the history.
 func (r *Recorder) Add(e Entry) { r.write(e) }
 
-// write appends a line. An error stays for Close: a client's call must not fail because its record did.
+// write appends v as one JSON line. Errors are deferred to Close, so that a recording failure does
+// not fail the client's request.
 func (r *Recorder) write(v any) {
 	text, err := json.Marshal(v)
 	r.mu.Lock()
@@ -77,39 +80,40 @@ func (r *Recorder) write(v any) {
 	r.err = err
 }
 
-// Close writes out what is buffered and returns the first error of all writes.
+// Close flushes buffered entries and returns the first write error, if any.
 func (r *Recorder) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return errors.Join(r.err, r.w.Flush())
 }
 
-// A Seen is a call as a server between client and service sees it.
+// An Exchange is an HTTP request and its response, as seen by a proxy between the client and the
+// service.
 type Seen struct {
 	Client    string
-	Account   string // of the caller; empty: not known
+	Account   string // caller's account; empty if unknown
 	Region    string
 	Operation string
-	Start     int64 // Now when it came
+	Start     int64 // Recorder.Now when the request arrived
 	Request   http.Header
 	Body      []byte
-	Status    int // of the answer; 0: there was none
+	Status    int // HTTP status; 0 if there was no response
 	Header    http.Header
 	Answer    []byte
 }
 
-// Observe notes a call that passed through a server, and says what its caller knows of it.
+// Observe records a proxied request and returns its outcome from the client's point of view.
 func (r *Recorder) Observe(s Seen) Outcome {
 	e := Entry{
-		Client: s.Client, Account: ofOthers(s.Account), Region: s.Region, Operation: s.Operation, Start: s.Start, End: r.Now(),
+		Client: s.Client, Account: omitDefaultAccount(s.Account), Region: s.Region, Operation: s.Operation, Start: s.Start, End: r.Now(),
 		Level: s.Request.Get("X-Meridian-Consistency"),
-		Ask:   r.digest.ask(s.Operation, parse(s.Body)),
+		Ask:   r.digest.request(s.Operation, parse(s.Body)),
 	}
-	e.After = sent(s.Request)
-	e.answeredWith(s.Header)
+	e.After = requestToken(s.Request)
+	e.setResponseHeaders(s.Header)
 	switch {
 	case s.Status == http.StatusOK:
-		e.Outcome, e.Answer = OK, r.digest.answer(parse(s.Answer))
+		e.Outcome, e.Answer = OK, r.digest.response(parse(s.Answer))
 	case s.Status == 0:
 		e.Outcome = Unknown
 	default:
@@ -119,36 +123,36 @@ func (r *Recorder) Observe(s Seen) Outcome {
 	return e.Outcome
 }
 
-// ofOthers returns a caller's account, or "" for the default account.
-func ofOthers(account string) string {
-	if account == noAccount {
+// omitDefaultAccount returns account, or "" if it is the default account.
+func omitDefaultAccount(account string) string {
+	if account == defaultAccount {
 		return ""
 	}
 	return account
 }
 
-// noAccount is the default account, of callers whose access key names none.
-const noAccount = "000000000000"
+// defaultAccount is the AWS account of callers whose access key does not specify one.
+const defaultAccount = "000000000000"
 
-// Written is how many bytes the history has.
+// Written returns the size of the history so far in bytes, including buffered data.
 func (r *Recorder) Written() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.written
 }
 
-// Flush writes out what is buffered.
+// Flush writes buffered entries to the underlying writer.
 func (r *Recorder) Flush() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return errors.Join(r.err, r.w.Flush())
 }
 
-// outcome is what a caller knows after a fault. A call that got a 5xx may have been carried out. So may a throttled one,
-// because an earlier attempt may have succeeded.
+// outcome classifies an error response. A write that got a 5xx status may have taken effect, and so
+// may a throttled one, because an earlier attempt may have succeeded. Both are Unknown.
 func outcome(op string, status int, code string) (Outcome, string) {
-	doubtful := status >= http.StatusInternalServerError || code == kmsapi.ThrottlingException
-	if o, ok := kmsapi.Lookup(op); ok && o.Mutating() && doubtful || code == "" {
+	ambiguous := status >= http.StatusInternalServerError || code == kmsapi.ThrottlingException
+	if o, ok := kmsapi.Lookup(op); ok && o.Mutating() && ambiguous || code == "" {
 		return Unknown, code
 	}
 	return Fault, code

@@ -9,46 +9,47 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
-// maxFindings bounds what is kept: after the first ones there is little to learn.
+// maxFindings caps the stored invariant violations. Later ones are only counted.
 const maxFindings = 100
 
-// Auditor judges the logs of all Regions. New makes one.
+// An Auditor checks the event logs of all Regions against the protocol invariants. Create one with
+// [New].
 type Auditor struct {
 	regions  map[string]*region
-	families map[keyengine.Ref]*kin
-	waiting  map[*kin]bool // families of which a decision waits
-	serial   uint64        // of the newest command
+	families map[keyengine.Ref]*keyAudit
+	waiting  map[*keyAudit]bool // keys with decisions that await another Region's log
+	serial   uint64             // number of commands read, across all Regions
 	findings []Finding
 	more     int
 	events   uint64
 	checked  uint64
 }
 
-// New makes an Auditor that has read nothing.
+// New returns an Auditor that has not read any log records.
 func New() *Auditor {
-	return &Auditor{regions: map[string]*region{}, families: map[keyengine.Ref]*kin{}, waiting: map[*kin]bool{}}
+	return &Auditor{regions: map[string]*region{}, families: map[keyengine.Ref]*keyAudit{}, waiting: map[*keyAudit]bool{}}
 }
 
-// Report is what an Auditor has seen and found.
+// A Report summarizes an Auditor's progress and the invariant violations that it found.
 type Report struct {
-	OK       bool              `json:"ok"` // nothing was found
+	OK       bool              `json:"ok"` // no violations were found
 	Seqs     map[string]uint64 `json:"seqs"`
 	Events   uint64            `json:"events"`
 	Keys     int               `json:"keys"`
-	Checked  uint64            `json:"checked"`        // decisions that were judged
-	Open     int               `json:"open"`           // decisions that wait for another Region's log
-	Findings []Finding         `json:"findings"`       // the first of them
-	More     int               `json:"more,omitempty"` // findings that were not kept
+	Checked  uint64            `json:"checked"`        // number of commands checked, counted per key
+	Open     int               `json:"open"`           // number of commands awaiting another Region's log
+	Findings []Finding         `json:"findings"`       // the first 100 violations
+	More     int               `json:"more,omitempty"` // number of violations omitted from Findings
 }
 
-// region is one Region's log as far as it was read.
+// region tracks the Auditor's progress through one Region's event log.
 type region struct {
-	name   string
-	seq    uint64
-	at     int64
-	forgot bool   // its history was cut short once
-	began  uint64 // the newest command when its reading began
-	known  uint64 // commands up to this one were read before its reading began
+	name      string
+	seq       uint64
+	at        int64
+	truncated bool   // the Region has lost part of its log, as in a restore
+	began     uint64 // Auditor.serial at the latest Begin
+	known     uint64 // Auditor.serial at the start of the last complete read
 }
 
 func (a *Auditor) region(name string) *region {
@@ -60,13 +61,15 @@ func (a *Auditor) region(name string) *region {
 	return r
 }
 
-// Next is the seq from which a Region's log is to be read.
+// Next returns the sequence number of the next log record to read from the named Region.
 func (a *Auditor) Next(name string) uint64 { return a.region(name).seq + 1 }
 
-// Begin says that the reading of a Region's log begins now.
+// Begin marks the start of a pass over the named Region's log. Call End when the pass reaches the
+// end of the log.
 func (a *Auditor) Begin(name string) { a.region(name).began = a.serial }
 
-// End says that a Region's log was read to the end that it had after Begin, and judges what waited for that.
+// End records that the Region's log has been read at least to where it ended at Begin, and checks
+// the decisions that were waiting for that log.
 func (a *Auditor) End(name string) {
 	r := a.region(name)
 	r.known = r.began
@@ -75,15 +78,17 @@ func (a *Auditor) End(name string) {
 	}
 }
 
-// Restart forgets all but the findings. Call it when a Region began a new life, because a part of what it did is in no log any
-// more. Read all logs from the start after it.
+// Restart discards all state except the findings. Call it when a Region starts a new life (recovery
+// epoch), since log records already read may no longer exist, and then reread every log from the
+// start.
 func (a *Auditor) Restart() {
 	findings := a.findings
 	*a = *New()
 	a.findings = findings
 }
 
-// Take judges the next record of a Region. An error means that the record cannot be read, and changes nothing.
+// AddRecord decodes and checks the next record of the named Region's event log. If decoding fails,
+// it returns an error and leaves the Auditor unchanged.
 func (a *Auditor) Take(name string, seq uint64, stored []byte) error {
 	record, err := codec.DecodeRecord(stored)
 	if err != nil {
@@ -96,53 +101,55 @@ func (a *Auditor) Take(name string, seq uint64, stored []byte) error {
 		}
 	}
 	r := a.region(name)
-	a.inOrder(r, seq, record)
+	a.checkOrder(r, seq, record)
 	for _, c := range record.Commands {
 		n := min(c.Events, len(events))
 		a.command(r, c.Operation, events[:n])
 		events = events[n:]
 	}
-	a.command(r, "", events) // events that belong to no command; there should be none
+	a.command(r, "", events) // events not attributed to a command; normally none
 	return nil
 }
 
-// inOrder judges a record's number and time.
-func (a *Auditor) inOrder(r *region, seq uint64, record *eventlog.Record) {
+// checkOrder checks that a log record follows its predecessor without a sequence gap or a decrease
+// in time.
+func (a *Auditor) checkOrder(r *region, seq uint64, record *eventlog.Record) {
 	if seq != r.seq+1 {
-		a.find(Finding{SeqDense, r.name, seq, "", fmt.Sprintf("seq %d follows %d", seq, r.seq)})
+		a.addFinding(Finding{SeqDense, r.name, seq, "", fmt.Sprintf("seq %d follows %d", seq, r.seq)})
 	}
 	if record.At < r.at {
-		a.find(Finding{TimeMonotone, r.name, seq, "", fmt.Sprintf("Region time goes from %d back to %d", r.at, record.At)})
+		a.addFinding(Finding{TimeMonotone, r.name, seq, "", fmt.Sprintf("Region time goes from %d back to %d", r.at, record.At)})
 	}
 	r.seq, r.at = seq, max(r.at, record.At)
 }
 
-// command takes what one command did in a Region, family by family.
+// command groups one command's events by key, queues them, and checks those that are not waiting
+// for another Region's log.
 func (a *Auditor) command(r *region, operation string, events []keyengine.Event) {
 	a.serial++
 	a.events += uint64(len(events))
 	d := decision{serial: a.serial, seq: r.seq, operation: operation}
-	var touched []*kin
+	var touched []*keyAudit
 	for _, e := range events {
 		switch e := e.(type) {
 		case keyengine.FamilyEvent:
-			k := a.kin(e.Ref)
+			k := a.auditFor(e.Ref)
 			if !slices.Contains(touched, k) {
 				touched = append(touched, k)
 			}
 			into := k.decided(r.name, d)
 			into.events = append(into.events, e.Event)
 		case keyengine.LifeBegun:
-			r.forgot = true
+			r.truncated = true
 			for _, k := range a.families {
 				touched = append(touched, k)
 				into := k.decided(r.name, d)
-				into.reborn, into.peers, into.alone = true, e.Peers, e.Alone
+				into.restored, into.peers, into.alone = true, e.Peers, e.Alone
 			}
 		case keyengine.PolicyPut, keyengine.TagsChanged, keyengine.DescriptionUpdated, keyengine.GrantCreated,
 			keyengine.AliasCreated, keyengine.AliasUpdated, keyengine.AliasDeleted:
 			if isMessage(operation) {
-				a.find(Finding{IndependentStaysLocal, r.name, r.seq, codec.KeyOf(e), fmt.Sprintf("%T by %s", e, operation)})
+				a.addFinding(Finding{IndependentStaysLocal, r.name, r.seq, codec.KeyOf(e), fmt.Sprintf("%T by %s", e, operation)})
 			}
 		}
 	}
@@ -151,9 +158,9 @@ func (a *Auditor) command(r *region, operation string, events []keyengine.Event)
 	}
 }
 
-func (a *Auditor) find(f Finding) {
+func (a *Auditor) addFinding(f Finding) {
 	switch {
-	case slices.Contains(a.findings, f): // read again: see Restart
+	case slices.Contains(a.findings, f): // duplicate from rereading the logs after Restart
 	case len(a.findings) == maxFindings:
 		a.more++
 	default:
@@ -161,7 +168,7 @@ func (a *Auditor) find(f Finding) {
 	}
 }
 
-// Report says what was seen and found until now.
+// Report returns the Auditor's progress and the violations found so far.
 func (a *Auditor) Report() Report {
 	report := Report{
 		OK: len(a.findings) == 0, Seqs: map[string]uint64{}, Events: a.events, Keys: len(a.families),

@@ -1,23 +1,34 @@
-// Package protocol judges whether Regions keep the promises of the protocol between them, keyengine/family. The promises
-// are the constants of type Invariant, and stated nowhere else.
+// Package protocol checks the invariants of the cross-Region replication protocol that
+// keyengine/family implements. The [Invariant] constants are the authoritative list.
 //
-// A Judge learns what each Region decides about one family, as it happens: the simulation tells it. An Auditor feeds Judges from
-// the event logs of real Regions:
+// A [Checker] checks one multi-Region key, given each Region's decisions in causal order. The
+// simulation drives Checkers directly. An [Auditor] drives them from the event logs of real
+// Regions:
 //
 //	a := protocol.New()
-//	a.Begin("us-east-1") // before its log is read, from where the last reading ended
-//	err := a.Take("us-east-1", seq, record)
-//	a.End("us-east-1")   // it was read to its end
+//	a.Begin("us-east-1") // before reading new log records
+//	err := a.AddRecord("us-east-1", seq, record)
+//	a.End("us-east-1")   // on reaching the end of the log
 //	report := a.Report()
 //
-// Logs share no clock. The Auditor puts them in causal order: it judges what a Region decided because of another's message after
-// what the other did to send it. Such an order is a history that can have happened, and the promises hold in all of those. A
-// decision waits while the other Region's log may still show the cause; Report counts such decisions as open.
+// The logs share no clock, so the Auditor merges them in causal order: a decision triggered by a
+// message is checked after the decision that sent the message. Any such order is a possible
+// execution, and the invariants hold in all executions. A decision is deferred while the sender's
+// log may still reveal its cause, and Report counts it as open.
 //
-// Two cases have fewer promises. One is an operator's mistake: both sides of a split fenced each other. The other is that a part of
-// what a Region did is in no log, because the Region was restored or its log cannot be read: then the package does not judge what
-// all members have at one instant.
+// Some checks are relaxed in two cases. One is split brain, where operators fenced each side of a
+// partition from the other. The other is an incomplete log, after a restore or while a Region is
+// unreadable, which rules out checks on the simultaneous state of all Regions.
 //
-// Package clients judges the answers to callers, and `meridian verify` whether a node's state is what its log leads to. This
-// package is pure. A Judge or an Auditor belongs to one goroutine at a time.
+// Package clients checks client-visible responses, and `meridian verify` checks each node's state
+// against its log. This package does no I/O, and its types are not safe for concurrent use.
+//
+// # Terms
+//
+// A family is one multi-Region key, and its members are its primary and replicas. The primary
+// writes a versioned key record, and the other members report a numbered status to it. An
+// incarnation distinguishes a re-created replica from a deleted one. An orphan is a deleted member
+// that still holds key material that the family may need. A decision is the list of events that one
+// command produced. A Region's life is its recovery epoch, which increases when it loses part of
+// its log.
 package protocol

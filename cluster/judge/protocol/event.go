@@ -7,79 +7,81 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// event judges one event and applies it.
-func (j *Judge) event(m *member, fromMessage bool, e family.Event) {
+// event applies one event to a Region's copy of the key and checks the per-event invariants.
+func (c *Judge) event(m *member, fromMessage bool, e family.Event) {
 	l, was := &m.local, m.local
-	j.heed(&was, e)
+	c.noteOperatorAction(&was, e)
 	if record, ok := family.WrittenRecord(e); ok {
-		j.wrote(m, e, &record)
+		c.checkWrite(m, e, &record)
 	} else if record := accepted(e); record != nil {
-		if by := j.unsaid(e); by != "" {
-			j.fail(RecordHasWriter, m, "accepts %v, which %s never wrote", record.Version, by)
+		if by := c.unseenSender(e); by != "" {
+			c.fail(RecordHasWriter, m, "accepts %v, which %s never wrote", record.Version, by)
 		}
-		j.see(m, record)
+		c.addRecord(m, record)
 	}
 	family.Evolve(m.region, l, e)
-	if was.Updating && refusedWhileUpdating(m, e) {
-		j.fail(UpdatingIsFrozen, m, "%s while updating", family.EventName(e))
+	if was.Updating && forbiddenWhileUpdating(m, e) {
+		c.fail(UpdatingIsFrozen, m, "%s while updating", family.EventName(e))
 	}
-	if fromMessage && was.Live() && l.State != was.State && !comesByMessage(&was, e) {
-		j.fail(IndependentStaysLocal, m, "goes from %v to %v because of a message, by %s", was.State, l.State, family.EventName(e))
+	if fromMessage && was.Live() && l.State != was.State && !replicationMayCause(&was, e) {
+		c.fail(IndependentStaysLocal, m, "goes from %v to %v because of a message, by %s", was.State, l.State, family.EventName(e))
 	}
 	switch e := e.(type) {
 	case family.ReplicaCreated:
 		if !was.Inc.Less(e.Inc) {
-			j.fail(NoResurrection, m, "lives again as %v", e.Inc)
+			c.fail(NoResurrection, m, "lives again as %v", e.Inc)
 		}
 	case family.Returned:
-		m.back = true
+		m.rejoining = true
 		if !was.Live() || e.Inc.Less(was.Inc) {
-			j.fail(NoResurrection, m, "returns as %v, and was %v, %v", e.Inc, was.State, was.Inc)
+			c.fail(NoResurrection, m, "returns as %v, and was %v, %v", e.Inc, was.State, was.Inc)
 		}
 	case family.KeyDeleted:
-		j.lastOne(m)
+		c.checkPrimaryDeletion(m)
 	case family.MemberGone:
-		j.gone(m, e.Region)
+		c.checkGone(m, e.Region)
 	case family.RotationActivated:
-		j.distributed(m)
+		c.checkActivation(m)
 	case family.StatusReceived:
-		j.believed(m, &e.Status)
+		c.checkReceivedStatus(m, &e.Status)
 	case family.PrimaryResumed:
-		j.strike()
+		c.pruneUsed()
 	case family.AlarmRaised:
-		j.fail(NoBrokenPromise, m, "halts: %s", e.Reason)
+		c.fail(NoBrokenPromise, m, "halts: %s", e.Reason)
 	}
 }
 
-// heed notes what an operator declared, rightly or not. It comes before the checks, because its exceptions hold for the same event.
-func (j *Judge) heed(was *family.Local, e family.Event) {
+// noteOperatorAction records fencing and forced promotion. It runs before the invariant checks,
+// because the exemptions that these actions grant apply to the same event.
+func (c *Judge) noteOperatorAction(was *family.Local, e family.Event) {
 	switch e := e.(type) {
 	case family.MemberFenced:
-		j.member(e.Region).fenced = true
+		c.member(e.Region).fenced = true
 	case family.PrimaryForced:
-		j.parted = j.parted || was.Shared.Version.Gen < j.best.Version.Gen
-		j.forced, j.member(was.Shared.Primary).fenced = true, true
+		c.diverged = c.diverged || was.Shared.Version.Gen < c.newest.Version.Gen
+		c.forced, c.member(was.Shared.Primary).fenced = true, true
 	}
 }
 
-// wrote judges a record that a member writes, before it is in force there.
-func (j *Judge) wrote(m *member, e family.Event, r *family.Shared) {
+// checkWrite checks a new version of the replicated key record, before the writing Region m applies
+// it.
+func (c *Judge) checkWrite(m *member, e family.Event, r *family.Shared) {
 	if err := r.Validate(); err != nil {
-		j.fail(RecordIsValid, m, "writes %v: %v", r.Version, err)
+		c.fail(RecordIsValid, m, "writes %v: %v", r.Version, err)
 	}
 	if r.Writer != m.region {
-		j.fail(SingleWriter, m, "writes %v in the name of %s", r.Version, r.Writer)
+		c.fail(SingleWriter, m, "writes %v in the name of %s", r.Version, r.Writer)
 	}
 	if !mayWrite(m, e) {
-		j.fail(AtMostOnePrimary, m, "writes %v by %s while %s is primary", r.Version, family.EventName(e), m.local.Shared.Primary)
+		c.fail(AtMostOnePrimary, m, "writes %v by %s while %s is primary", r.Version, family.EventName(e), m.local.Shared.Primary)
 	}
-	if j.see(m, r) && !m.unread {
-		j.fail(SingleWriter, m, "writes %v, which is written already", r.Version)
+	if c.addRecord(m, r) && !m.logGap {
+		c.fail(SingleWriter, m, "writes %v, which is written already", r.Version)
 	}
 }
 
-// mayWrite reports whether a member has the right to write: it is primary, takes over the role that it was offered, or was
-// promoted by an operator.
+// mayWrite reports whether m may write the replicated key record: m is creating the key, is the
+// primary, is accepting a primary handoff, or is being force-promoted.
 func mayWrite(m *member, e family.Event) bool {
 	l := &m.local
 	primary := l.Shared.Primary == m.region && l.Live()
@@ -96,73 +98,78 @@ func mayWrite(m *member, e family.Event) bool {
 	return primary && !l.Suspended && (l.Shared.Version.Seq > 0 || l.Shared.Writer == m.region)
 }
 
-// refusedWhileUpdating lists what may not happen to a key that is part of a hand-off. Imported material may come and go.
-func refusedWhileUpdating(m *member, e family.Event) bool {
+// forbiddenWhileUpdating reports whether an event is illegal while the key's primary Region is
+// changing. Importing and deleting key material remain legal.
+func forbiddenWhileUpdating(m *member, e family.Event) bool {
 	switch e.(type) {
 	case family.KeyEnabled, family.KeyDisabled, family.DeletionScheduled, family.ReplicaDeletionAwaited,
 		family.DeletionCancelled, family.ReplicaAdded, family.RotationStarted, family.KeyDeleted:
 		return true
-	case family.RotationActivated: // of imported material, by a caller
+	case family.RotationActivated: // client-initiated only for imported key material
 		return m.local.Shared.External()
 	}
 	return false
 }
 
-// comesByMessage lists how a message may change the state of a living member.
-func comesByMessage(was *family.Local, e family.Event) bool {
+// replicationMayCause reports whether a replication message may legally change a live key's state
+// through event e.
+func replicationMayCause(was *family.Local, e family.Event) bool {
 	switch e := e.(type) {
-	case family.ReplicaCreated, family.ReplicaRefused: // a restored Region learns of the end, and perhaps of a new life
+	case family.ReplicaCreated, family.ReplicaRefused: // a restored Region learns of deletion or re-creation
 		return was.Suspended
-	case family.Orphaned: // the same, or a replica that was never whole, and whose family is over
+	case family.Orphaned: // after a restore, or an incomplete replica of a deleted key
 		return was.Suspended || e.Record.Ended && !was.Complete
 	case family.ReplicaCompleted:
 		return was.State == family.Creating
-	case family.DeletionScheduled: // the last replica is gone
+	case family.DeletionScheduled: // the last replica was deleted
 		return was.State == family.PendingReplicaDeletion
-	case family.ReplicaDeletionAwaited: // a reborn primary learns that it has replicas
+	case family.ReplicaDeletionAwaited: // a restored primary discovers replicas
 		return was.State == family.PendingDeletion
-	case family.ImportAwaited: // a material is in use that was never imported here
+	case family.ImportAwaited: // the key uses material not imported in this Region
 		return true
 	}
 	return false
 }
 
-// lastOne judges the end of a primary: all others are gone, as it knows and in truth.
-func (j *Judge) lastOne(m *member) {
+// checkPrimaryDeletion checks that a primary key is deleted only after all its replicas, according
+// to both its key record and the replicas' actual states.
+func (c *Judge) checkPrimaryDeletion(m *member) {
 	r := &m.local.Shared
 	if r.Primary != m.region {
 		return
 	}
 	for _, o := range r.Members {
 		if o.Region != m.region && !o.Gone {
-			j.fail(NoLostReplica, m, "the primary is deleted while its record lists %s", o.Region)
+			c.fail(NoLostReplica, m, "the primary is deleted while its record lists %s", o.Region)
 		}
 	}
-	for _, o := range j.members {
-		if o != m && o.local.Live() && !o.local.Suspended && !o.fenced && !j.forced && !j.blind() {
-			j.fail(NoLostReplica, m, "the primary is deleted while %s is %v", o.region, o.local.State)
+	for _, o := range c.members {
+		if o != m && o.local.Live() && !o.local.Suspended && !o.fenced && !c.forced && !c.hasLogGaps() {
+			c.fail(NoLostReplica, m, "the primary is deleted while %s is %v", o.region, o.local.State)
 		}
 	}
 }
 
-// gone judges that a member has ended if its primary lists it as gone. The member's Region may have forgotten it since.
-func (j *Judge) gone(m *member, region string) {
-	o := j.member(region)
+// checkGone checks that a replica that the primary marks as gone really was deleted. It consults
+// past statuses, because the replica's Region may since have been restored.
+func (c *Judge) checkGone(m *member, region string) {
+	o := c.member(region)
 	for _, listed := range m.local.Shared.Members {
-		if listed.Region == region && !o.fenced && !o.unread && !slices.ContainsFunc(o.said, func(s family.Status) bool {
+		if listed.Region == region && !o.fenced && !o.logGap && !slices.ContainsFunc(o.statuses, func(s family.Status) bool {
 			return s.State == family.Deleted && !s.Inc.Less(listed.Inc)
 		}) {
-			j.fail(GoneIsDead, m, "%s of %v is taken for gone, and never ended", region, listed.Inc)
+			c.fail(GoneIsDead, m, "%s of %v is taken for gone, and never ended", region, listed.Inc)
 		}
 	}
 }
 
-// distributed judges the first use of a material: every member that is not gone has reported it, and still has it. Callers may
-// have deleted imported material since.
-func (j *Judge) distributed(m *member) {
+// checkActivation checks that key material becomes current only after every remaining replica has
+// reported it and still holds it. Imported material need not still be held, because clients may
+// delete it.
+func (c *Judge) checkActivation(m *member) {
 	r := &m.local.Shared
 	if !m.holds(r.Current) {
-		j.fail(MaterialBeforeUse, m, "activates %s, which it lacks itself", short(r.Current))
+		c.fail(MaterialBeforeUse, m, "activates %s, which it lacks itself", short(r.Current))
 	}
 	for i := range r.Members {
 		listed := &r.Members[i]
@@ -172,25 +179,26 @@ func (j *Judge) distributed(m *member) {
 		if !slices.ContainsFunc(m.local.View, func(s family.Status) bool {
 			return s.From == listed.Region && s.Inc == listed.Inc && slices.Contains(s.Held, r.Current)
 		}) {
-			j.fail(MaterialBeforeUse, m, "activates %s, which %s did not report", short(r.Current), listed.Region)
+			c.fail(MaterialBeforeUse, m, "activates %s, which %s did not report", short(r.Current), listed.Region)
 		}
-		o := j.member(listed.Region)
-		if o.local.Live() && o.local.Inc == listed.Inc && !o.local.Suspended && !m.local.Shared.External() && !j.blind() && !o.holds(r.Current) {
-			j.fail(MaterialBeforeUse, m, "activates %s, which %s lacks", short(r.Current), listed.Region)
+		o := c.member(listed.Region)
+		if o.local.Live() && o.local.Inc == listed.Inc && !o.local.Suspended && !m.local.Shared.External() && !c.hasLogGaps() && !o.holds(r.Current) {
+			c.fail(MaterialBeforeUse, m, "activates %s, which %s lacks", short(r.Current), listed.Region)
 		}
 	}
 }
 
-// believed judges a status that a primary took in.
-func (j *Judge) believed(m *member, s *family.Status) {
-	o := j.member(s.From)
-	if said := o.status(s.Inc, s.SV); said == nil && !o.unread || said != nil && !same(said, s) {
-		j.fail(StatusIsTrue, m, "believes status %d of %s, which it never had: %v", s.SV, s.From, s)
+// checkReceivedStatus checks that a replica status received by the primary matches one that the
+// replica actually had.
+func (c *Judge) checkReceivedStatus(m *member, s *family.Status) {
+	o := c.member(s.From)
+	if actual := o.status(s.Inc, s.SV); actual == nil && !o.logGap || actual != nil && !sameStatus(actual, s) {
+		c.fail(StatusIsTrue, m, "believes status %d of %s, which it never had: %v", s.SV, s.From, s)
 	}
 }
 
-// same compares what two statuses say.
-func same(a, b *family.Status) bool {
+// sameStatus reports whether two statuses are equal, treating nil and empty Held slices alike.
+func sameStatus(a, b *family.Status) bool {
 	x, y := *a, *b
 	x.Held, y.Held = nil, nil
 	return slices.Equal(a.Held, b.Held) && reflect.DeepEqual(x, y)

@@ -1,93 +1,118 @@
 package protocol
 
-// Invariant names a promise of the protocol between Regions.
+// Invariant names a safety or liveness property of the cross-Region replication protocol.
 type Invariant string
 
-// Safety: holds at any time.
+// Safety properties, which must hold at all times.
 const (
-	// SingleWriter: a version is written once, by the Region that it names, and is the same wherever it is.
+	// SingleWriter requires that each version of a key record is written once, by the Region named
+	// as its writer, and is identical in all Regions.
 	SingleWriter Invariant = "SingleWriter"
-	// AtMostOnePrimaryPerEpoch: all records of one generation and epoch name one primary.
+	// AtMostOnePrimaryPerEpoch requires that all key records with the same generation and epoch
+	// name the same primary Region.
 	AtMostOnePrimaryPerEpoch Invariant = "AtMostOnePrimaryPerEpoch"
-	// AtMostOnePrimary: only the primary writes; at any instant at most one Region may, unless one was promoted by force.
+	// AtMostOnePrimary requires that only the primary Region writes the key record, and that a key
+	// never has two primaries at once except after a forced promotion.
 	AtMostOnePrimary Invariant = "AtMostOnePrimary"
-	// VersionMonotone: version, incarnation and status number never decrease in a Region.
+	// VersionMonotone requires that a key's record version, incarnation and status number never
+	// decrease within a Region.
 	VersionMonotone Invariant = "VersionMonotone"
-	// MaterialBeforeUse: a material becomes current only when every member that is not gone has reported it, and has it.
+	// MaterialBeforeUse requires that key material becomes current only after every remaining
+	// replica holds it and has reported it.
 	MaterialBeforeUse Invariant = "MaterialBeforeUse"
-	// DecryptAnywhere: every complete member holds every material that ever was current.
+	// DecryptAnywhere requires that the primary and every fully created replica hold all key
+	// material that has ever been current.
 	DecryptAnywhere Invariant = "DecryptAnywhere"
-	// NoLostReplica: a primary is deleted only when no other member lives, but fenced ones.
+	// NoLostReplica requires that a primary key is deleted only when no unfenced replica remains.
 	NoLostReplica Invariant = "NoLostReplica"
-	// GoneIsDead: a member that its primary takes for gone, and no operator fenced, has ended.
+	// GoneIsDead requires that a replica that the primary marks as gone was really deleted, unless
+	// an operator fenced it.
 	GoneIsDead Invariant = "GoneIsDead"
-	// NoResurrection: a member's life that ended never begins again.
+	// NoResurrection requires that a deleted replica never reappears with the same incarnation.
 	NoResurrection Invariant = "NoResurrection"
-	// UpdatingIsFrozen: while Updating, nothing happens that the state table refuses then.
+	// UpdatingIsFrozen requires that a key in the Updating state undergoes no change that the KMS
+	// key state table forbids.
 	UpdatingIsFrozen Invariant = "UpdatingIsFrozen"
-	// EnabledIsComplete: an enabled member had all materials of its record once; imported ones it has now.
+	// EnabledIsComplete requires that an enabled key has received all its key material and, if the
+	// material is imported, still holds it.
 	EnabledIsComplete Invariant = "EnabledIsComplete"
-	// CryptoContinuity: an enabled member, Updating or not, can always encrypt.
+	// CryptoContinuity requires that an enabled key always has key material to encrypt with, even
+	// while Updating.
 	CryptoContinuity Invariant = "CryptoContinuity"
-	// NoSilentMaterialLoss: a material that ever was current is held by a live member or an orphan, until the whole family is
-	// deleted.
+	// NoSilentMaterialLoss requires that some Region holds each key material that has ever been
+	// current, until the key is deleted in all Regions.
 	NoSilentMaterialLoss Invariant = "NoSilentMaterialLoss"
-	// IndependentStaysLocal: no message enables, disables or schedules a living member, or changes what is its Region's own.
+	// IndependentStaysLocal requires that replication never changes a live key's Region-specific
+	// properties, such as its enabled state, deletion schedule, policy or tags.
 	IndependentStaysLocal Invariant = "IndependentStaysLocal"
-	// StatusIsNumbered: a member's status changes only together with its number.
+	// StatusIsNumbered requires that every change to a replica's status also changes its status
+	// number.
 	StatusIsNumbered Invariant = "StatusIsNumbered"
-	// StatusIsTrue: a status that a primary believes is one that the member had under that number.
+	// StatusIsTrue requires that a replica status accepted by the primary matches the replica's
+	// actual status with that number.
 	StatusIsTrue Invariant = "StatusIsTrue"
-	// RecordHasWriter: a record that a Region accepts is one that its writer wrote.
+	// RecordHasWriter requires that every key record that a Region accepts was really written by
+	// the Region named as its writer.
 	RecordHasWriter Invariant = "RecordHasWriter"
-	// RecordIsValid: every written record passes the check of its receivers.
+	// RecordIsValid requires that every key record written passes the validation that receiving
+	// Regions perform.
 	RecordIsValid Invariant = "RecordIsValid"
-	// NoBrokenPromise: no member halts with an alarm.
+	// NoBrokenPromise requires that no key halts with an alarm, which signals an internal protocol
+	// error.
 	NoBrokenPromise Invariant = "NoBrokenPromise"
-	// SameBytesOnly: a member holds no imported material but what its family lists.
+	// SameBytesOnly requires that a Region holds only imported key material that the replicated key
+	// record lists.
 	SameBytesOnly Invariant = "SameBytesOnly"
 )
 
-// Liveness: holds when all messages got through and nothing happens any more. See Judge.Unsettled.
+// Liveness properties, which must hold once activity stops and all messages are delivered. See
+// [Checker.LivenessViolations].
 const (
-	// NothingStuck: no member is suspended, Updating or Creating.
+	// NothingStuck requires that no primary or replica key remains suspended, Updating or Creating.
 	NothingStuck Invariant = "NothingStuck"
-	// TokenNotLost: a family with live members has one primary.
+	// TokenNotLost requires that a key that still exists in any Region eventually has exactly one
+	// primary.
 	TokenNotLost Invariant = "TokenNotLost"
-	// MembersKnown: the primary knows which members are gone.
+	// MembersKnown requires that the primary eventually learns of every deleted replica.
 	MembersKnown Invariant = "MembersKnown"
-	// SharedPropertiesConverge: every member has the primary's record, and its materials.
+	// SharedPropertiesConverge requires that every replica eventually has the primary's key record
+	// and key material.
 	SharedPropertiesConverge Invariant = "SharedPropertiesConverge"
-	// RotationCompletes: no rotation is pending.
+	// RotationCompletes requires that every pending key rotation eventually finishes.
 	RotationCompletes Invariant = "RotationCompletes"
-	// OrphansSalvaged: no orphan of a living family holds materials.
+	// OrphansSalvaged requires that a deleted replica of a live key eventually hands over and
+	// erases any key material that it retained.
 	OrphansSalvaged Invariant = "OrphansSalvaged"
 )
 
-// Invariants that only the simulation or only an Auditor can check.
+// Invariants that are checked by the simulation or by an Auditor, rather than by a Checker.
 const (
-	// DecideIsPure: Decide leaves its argument as it was. The simulation looks, in sampled seeds.
+	// DecideIsPure requires that family.Decide does not modify its input state. The simulation
+	// checks this for a sample of seeds.
 	DecideIsPure Invariant = "DecideIsPure"
-	// EvolveIsReplay: replaying a Region's events from nothing, through their stored form, gives its state. The simulation
-	// looks, in sampled seeds.
+	// EvolveIsReplay requires that replaying a Region's events from their stored encoding
+	// reproduces its state. The simulation checks this for a sample of seeds.
 	EvolveIsReplay Invariant = "EvolveIsReplay"
-	// SettlesSoon: where messages are not lost, the promises of liveness hold soon after the last change. The simulation looks.
+	// SettlesSoon requires that Regions converge soon after the last change on a reliable network.
+	// Only the simulation checks this.
 	SettlesSoon Invariant = "SettlesSoon"
-	// FewMessages: where messages are not lost, Regions say hardly more than what changed. The simulation looks.
+	// FewMessages requires that Regions send little more than one message per change on a reliable
+	// network. Only the simulation checks this.
 	FewMessages Invariant = "FewMessages"
-	// NothingEarly: what a lag profile holds back does not leave before its time. The simulation looks.
+	// NothingEarly requires that no message is sent before its configured replication lag has
+	// elapsed. Only the simulation checks this.
 	NothingEarly Invariant = "NothingEarly"
-	// SeqDense: the records of a Region's log are numbered from 1 without a gap.
+	// SeqDense requires that a Region's log records are numbered consecutively from 1.
 	SeqDense Invariant = "SeqDense"
-	// TimeMonotone: the Region time of a log never goes back.
+	// TimeMonotone requires that the timestamps in a Region's log never decrease.
 	TimeMonotone Invariant = "TimeMonotone"
 )
 
-// Finding is a broken invariant.
+// A Finding describes one invariant violation.
 type Finding struct {
 	Invariant Invariant `json:"invariant"`
-	Region    string    `json:"region"`        // that did it; empty: no single one
-	Seq       uint64    `json:"seq"`           // of the record in the Region's log that shows it
-	Key       string    `json:"key,omitempty"` // account/key id
+	Region    string    `json:"region"`        // Region at fault; empty if no single Region is
+	Seq       uint64    `json:"seq"`           // sequence number of the offending log record
+	Key       string    `json:"key,omitempty"` // "account/key ID"
 	Text      string    `json:"text"`
 }

@@ -7,49 +7,49 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// The logs share no clock, so they are put in causal order: what a Region decided because of another's message is judged after
-// what the other did to send it. Such an order is a history that can have happened, and every such history must keep the
-// invariants.
+// This file merges the Regions' logs in causal order, since they share no clock: a decision
+// triggered by a message is checked after the decision that sent it. Any such order is a possible
+// execution, so it must satisfy the invariants.
 
-// kin is one family, as the logs show it.
-type kin struct {
-	ref    keyengine.Ref
-	judge  Judge
-	queues []*queue
+// keyAudit holds one key's checker and its per-Region queues of unchecked decisions.
+type keyAudit struct {
+	ref     keyengine.Ref
+	checker Judge
+	queues  []*queue
 }
 
-// queue is what a Region decided and was not judged yet, in the order of its log.
+// queue holds one Region's unchecked decisions for a key, in log order.
 type queue struct {
 	region    string
 	decisions []decision
 }
 
-// decision is what one command did to a member.
+// A decision holds the events that one command produced for one key in one Region.
 type decision struct {
-	serial    uint64 // of the command
+	serial    uint64 // order in which the Auditor read the command
 	seq       uint64
 	operation string
 	events    []family.Event
-	reborn    bool // a new life of the Region began instead
+	restored  bool // the Region started a new recovery epoch
 	peers     []string
 	alone     bool
 }
 
-func (a *Auditor) kin(ref keyengine.Ref) *kin {
+func (a *Auditor) auditFor(ref keyengine.Ref) *keyAudit {
 	k := a.families[ref]
 	if k == nil {
-		k = &kin{ref: ref}
+		k = &keyAudit{ref: ref}
 		a.families[ref] = k
 		for _, r := range a.regions {
-			if r.forgot {
-				k.judge.member(r.name).unread = true
+			if r.truncated {
+				k.checker.member(r.name).logGap = true
 			}
 		}
 	}
 	return k
 }
 
-func (k *kin) queue(region string) *queue {
+func (k *keyAudit) queue(region string) *queue {
 	for _, q := range k.queues {
 		if q.region == region {
 			return q
@@ -60,8 +60,9 @@ func (k *kin) queue(region string) *queue {
 	return q
 }
 
-// decided returns the place for what command d did to a member.
-func (k *kin) decided(region string, d decision) *decision {
+// decided returns the Region's queued decision for the same command as d, appending d if there is
+// none.
+func (k *keyAudit) decided(region string, d decision) *decision {
 	q := k.queue(region)
 	if n := len(q.decisions); n == 0 || q.decisions[n-1].serial != d.serial {
 		q.decisions = append(q.decisions, d)
@@ -69,15 +70,15 @@ func (k *kin) decided(region string, d decision) *decision {
 	return &q.decisions[len(q.decisions)-1]
 }
 
-// advance judges all decisions of a family that wait for nothing.
-func (a *Auditor) advance(k *kin) {
+// advance checks all of a key's queued decisions whose causes in other Regions have been checked.
+func (a *Auditor) advance(k *keyAudit) {
 	delete(a.waiting, k)
 	for again := true; again; {
 		again = false
 		for _, q := range k.queues {
 			n := 0
 			for n < len(q.decisions) && a.waitsFor(k, &q.decisions[n]) == "" {
-				a.judge(k, q.region, &q.decisions[n])
+				a.check(k, q.region, &q.decisions[n])
 				n++
 			}
 			q.decisions = slices.Delete(q.decisions, 0, n)
@@ -89,44 +90,46 @@ func (a *Auditor) advance(k *kin) {
 	}
 }
 
-// waitsFor returns the Region that sent what a decision took in, if its log may still show that: either the log was not read to an
-// end later than the decision, or a decision in the Region's queue has it.
-func (a *Auditor) waitsFor(k *kin, d *decision) string {
+// waitsFor returns the Region whose log must be processed before decision d, or "" if d is ready. A
+// decision waits if the sender's log has not been read to the end since d was read, or if the cause
+// of d is still in the sender's queue.
+func (a *Auditor) waitsFor(k *keyAudit, d *decision) string {
 	for _, e := range d.events {
-		by := k.judge.unsaid(e)
-		if r := a.regions[by]; by != "" && (r == nil || r.known < d.serial || k.queue(by).says(e)) {
+		by := k.checker.unseenSender(e)
+		if r := a.regions[by]; by != "" && (r == nil || r.known < d.serial || k.queue(by).hasCause(e)) {
 			return by
 		}
 	}
 	return ""
 }
 
-// says reports whether a queue has the decision behind what an event took in, or the new life that forgot it.
-func (q *queue) says(heard family.Event) bool {
-	says := func(e family.Event) bool {
-		if s, ok := heard.(family.StatusReceived); ok {
+// hasCause reports whether the queue holds the decision that produced the received record or
+// status, or a restore that may have erased that decision.
+func (q *queue) hasCause(received family.Event) bool {
+	causes := func(e family.Event) bool {
+		if s, ok := received.(family.StatusReceived); ok {
 			is, ok := e.(family.StatusAdvanced)
 			return ok && is.SV == s.Status.SV
 		}
 		r, ok := family.WrittenRecord(e)
-		return ok && r.Version == accepted(heard).Version
+		return ok && r.Version == accepted(received).Version
 	}
-	return slices.ContainsFunc(q.decisions, func(d decision) bool { return d.reborn || slices.ContainsFunc(d.events, says) })
+	return slices.ContainsFunc(q.decisions, func(d decision) bool { return d.restored || slices.ContainsFunc(d.events, causes) })
 }
 
-func (a *Auditor) judge(k *kin, region string, d *decision) {
+func (a *Auditor) check(k *keyAudit, region string, d *decision) {
 	a.checked++
-	if d.reborn {
-		k.judge.Reborn(region, nil, d.peers, d.alone)
+	if d.restored {
+		k.checker.Reborn(region, nil, d.peers, d.alone)
 	}
-	for _, f := range k.judge.Decided(region, d.operation, d.events) {
+	for _, f := range k.checker.Decided(region, d.operation, d.events) {
 		f.Seq, f.Key = d.seq, k.ref.String()
-		a.find(f)
+		a.addFinding(f)
 	}
 }
 
-// Conclude also judges decisions that wait for logs that cannot be read, as if those Regions had lost the missing part. Open says
-// how many such decisions there are.
+// Conclude returns a final report. It first checks the decisions still waiting for unreadable logs,
+// treating those logs as truncated. Report.Open is the number of such decisions.
 func (a *Auditor) Conclude() Report {
 	open := a.Report().Open
 	for len(a.waiting) > 0 {
@@ -136,7 +139,7 @@ func (a *Auditor) Conclude() Report {
 					continue
 				}
 				if by := a.waitsFor(k, &q.decisions[0]); by != "" {
-					k.judge.member(by).unread = true
+					k.checker.member(by).logGap = true
 				}
 			}
 			a.advance(k)

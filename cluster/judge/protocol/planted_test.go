@@ -12,59 +12,59 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// stage has one key in the Regions A and B, and in C for the tests that need it. The protocol decides the events of do; plant adds
-// events that it never decided.
-type stage struct {
+// A fixture holds one key in Regions A, B and optionally C. Its do method runs real protocol
+// commands, and inject adds forged events.
+type fixture struct {
 	t *testing.T
 	*logs
-	locals map[string]*family.Local
-	judge  protocol.Judge // sees everything when it happens
+	locals  map[string]*family.Local
+	checker protocol.Judge // receives each decision immediately
 }
 
 const day = 24 * 60 * 60 * 1000
 
-func newStage(t *testing.T) *stage {
+func newFixture(t *testing.T) *fixture {
 	g := newLogs("A", "B", "C")
 	g.now = 1_700_000_000_000
-	return &stage{t: t, logs: g, locals: map[string]*family.Local{"A": {}, "B": {}, "C": {}}}
+	return &fixture{t: t, logs: g, locals: map[string]*family.Local{"A": {}, "B": {}, "C": {}}}
 }
 
-// do has a Region decide.
-func (s *stage) do(region string, c family.Command) {
+// do runs a protocol command in a Region and logs the resulting events.
+func (s *fixture) do(region string, c family.Command) {
 	s.t.Helper()
 	l := s.locals[region]
 	events, err := family.Decide(family.Env{Region: region, Now: s.now, HandoffTimeout: day}, l, c)
 	if err != nil {
 		s.t.Fatalf("%s, %T: %v", region, c, err)
 	}
-	s.plant(region, reflect.TypeOf(c).Name(), events...)
+	s.inject(region, reflect.TypeOf(c).Name(), events...)
 }
 
-// plant puts events into a log, and into force.
-func (s *stage) plant(region, operation string, events ...family.Event) {
+// inject applies events to a Region's state and appends them to its log, bypassing family.Decide.
+func (s *fixture) inject(region, operation string, events ...family.Event) {
 	var all []keyengine.Event
 	for _, e := range events {
 		all = append(all, keyengine.FamilyEvent{Ref: ref, Event: e})
 		family.Evolve(region, s.locals[region], e)
 	}
 	if len(all) > 0 {
-		s.judge.Decided(region, operation, events)
+		s.checker.Decided(region, operation, events)
 		s.add(region, s.now, operation, all...)
 	}
 }
 
 var ref = keyengine.Ref{Account: account, KeyID: "mrk-00000000000000000000000000000000"}
 
-// talk has A and B tell each other all there is to tell.
-func (s *stage) talk() {
+// sync exchanges replication messages between A and B until they converge.
+func (s *fixture) sync() {
 	for range 6 {
-		s.tell("A", "B")
-		s.tell("B", "A")
+		s.send("A", "B")
+		s.send("B", "A")
 	}
 }
 
-// tell has a Region tell another what it has.
-func (s *stage) tell(from, to string) {
+// send delivers one Region's key record and status to another Region.
+func (s *fixture) send(from, to string) {
 	l := s.locals[from]
 	if l.Shared.Writer == from {
 		s.do(to, family.ReceiveRecord{Record: l.Shared, Carried: l.Held})
@@ -77,21 +77,21 @@ func (s *stage) tell(from, to string) {
 
 func material(n byte) family.MaterialID { return family.MaterialID{n} }
 
-// begin makes a key with a replica.
-func (s *stage) begin() {
+// createReplicated creates a key in Region A with an enabled replica in Region B.
+func (s *fixture) createReplicated() {
 	s.do("A", family.Create{
 		Record:   family.Shared{Partition: "aws", Account: account, KeyID: ref.KeyID, Multi: true, Spec: "SYMMETRIC_DEFAULT", Usage: "ENCRYPT_DECRYPT", Origin: "AWS_KMS"},
 		Material: material(1),
 	})
 	s.do("A", family.Replicate{To: "B"})
-	s.talk()
+	s.sync()
 	if s.locals["B"].State != family.Enabled {
 		s.t.Fatalf("the replica is %v", s.locals["B"].State)
 	}
 }
 
-// next is a write of the primary in A.
-func (s *stage) next(change func(*family.Shared)) family.Shared {
+// next returns the next version of Region A's key record, modified by change if that is non-nil.
+func (s *fixture) next(change func(*family.Shared)) family.Shared {
 	r := s.locals["A"].Shared
 	r.Version.Seq++
 	r.Writer = "A"
@@ -102,21 +102,22 @@ func (s *stage) next(change func(*family.Shared)) family.Shared {
 	return r
 }
 
-// TestStory is a life of a key in which nothing is wrong: creation, rotation, hand-off there and back, the end.
-func TestStory(t *testing.T) {
-	s := newStage(t)
-	s.begin()
+// TestValidLifecycle expects no violations across key creation, rotation, a primary handoff and
+// deletion.
+func TestValidLifecycle(t *testing.T) {
+	s := newFixture(t)
+	s.createReplicated()
 	s.do("A", family.Rotate{Material: material(2), Type: family.OnDemand})
-	s.talk()
+	s.sync()
 	s.do("A", family.UpdatePrimary{To: "B"})
-	s.talk()
+	s.sync()
 	if p := s.locals["A"].Shared.Primary; p != "B" || s.locals["B"].Shared.Current != material(2) {
 		t.Fatalf("the primary is %s", p)
 	}
 	s.do("A", family.ScheduleDeletion{WindowDays: 7})
 	s.now += 8 * day
 	s.do("A", family.Tick{})
-	s.talk()
+	s.sync()
 	s.do("B", family.ScheduleDeletion{WindowDays: 7})
 	s.now += 8 * day
 	s.do("B", family.Tick{})
@@ -125,18 +126,19 @@ func TestStory(t *testing.T) {
 	}
 }
 
-// TestReturnAfterTheEnd: B is given up, the key rotates, and callers delete it in A and C. C does not know yet that this ends the
-// family. B returns without the newest material. No Region has that any more, so none waits for it.
-func TestReturnAfterTheEnd(t *testing.T) {
-	s := newStage(t)
-	s.begin()
+// In TestReturnAfterDeletion, Region B is fenced, the key is rotated, and clients delete it in A
+// and C. B then returns without the newest key material. No Region holds that material any more, so
+// none may wait for it.
+func TestReturnAfterDeletion(t *testing.T) {
+	s := newFixture(t)
+	s.createReplicated()
 	s.do("A", family.FenceLost{Region: "B"})
 	s.do("A", family.Replicate{To: "C"})
-	s.tell("A", "C")
-	s.tell("C", "A")
+	s.send("A", "C")
+	s.send("C", "A")
 	s.do("A", family.Rotate{Material: material(2), Type: family.OnDemand})
-	s.tell("A", "C")
-	s.tell("C", "A")
+	s.send("A", "C")
+	s.send("C", "A")
 	s.do("A", family.FenceLost{Region: "C"})
 	for _, region := range []string{"A", "C"} {
 		s.do(region, family.ScheduleDeletion{WindowDays: 7})
@@ -144,12 +146,12 @@ func TestReturnAfterTheEnd(t *testing.T) {
 	s.now += 8 * day
 	s.do("A", family.Tick{})
 	s.do("C", family.Tick{})
-	s.talk()
+	s.sync()
 	b := s.locals["B"]
 	if !family.IsPrimary("B", b) || b.State != family.Enabled || b.Shared.Current != material(1) || !s.locals["A"].Shared.Lists("B", b.Inc) {
 		t.Errorf("B is %v and encrypts with %v", b.State, b.Shared.Current)
 	}
-	if found := s.judge.Unsettled(); len(found) > 0 {
+	if found := s.checker.Unsettled(); len(found) > 0 {
 		t.Errorf("%+v", found)
 	}
 	if r := s.audit(t); !r.OK {
@@ -157,9 +159,9 @@ func TestReturnAfterTheEnd(t *testing.T) {
 	}
 }
 
-// TestAKeyOfHSMs: a key whose material never leaves its cluster of HSMs lacks nothing.
-func TestAKeyOfHSMs(t *testing.T) {
-	s := newStage(t)
+// A CloudHSM key holds no local key material, which must not be reported as a violation.
+func TestCloudHSMKey(t *testing.T) {
+	s := newFixture(t)
 	s.do("A", family.Create{Record: family.Shared{
 		Partition: "aws", Account: account, KeyID: ref.KeyID, Spec: "SYMMETRIC_DEFAULT", Usage: "ENCRYPT_DECRYPT", Origin: keyengine.StoreHSM,
 	}})
@@ -168,137 +170,138 @@ func TestAKeyOfHSMs(t *testing.T) {
 	}
 }
 
-// TestPlanted plants one violation of each invariant and wants it found, by its name.
-func TestPlanted(t *testing.T) {
+// TestInjectedViolations injects violations of the safety invariants and checks that the Auditor
+// names each one.
+func TestInjectedViolations(t *testing.T) {
 	for _, c := range []struct {
-		name  string
-		want  protocol.Invariant
-		plant func(s *stage)
+		name   string
+		want   protocol.Invariant
+		inject func(s *fixture)
 	}{
-		{"another record of the same version", protocol.SingleWriter, func(s *stage) {
+		{"another record of the same version", protocol.SingleWriter, func(s *fixture) {
 			r := s.locals["A"].Shared
 			r.Rotation.Enabled = true
-			s.locals["B"].Shared.Version.Seq-- // B did not have it yet
-			s.plant("B", "ReceiveRecord", family.RecordAccepted{Record: r})
+			s.locals["B"].Shared.Version.Seq-- // pretend that B has not received this version
+			s.inject("B", "ReceiveRecord", family.RecordAccepted{Record: r})
 		}},
-		{"a version written twice", protocol.SingleWriter, func(s *stage) {
+		{"a version written twice", protocol.SingleWriter, func(s *fixture) {
 			r := s.next(nil)
-			s.plant("A", "EnableKeyRotation", family.RotationSet{Record: r})
-			s.plant("A", "EnableKeyRotation", family.RotationSet{Record: r})
+			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: r})
+			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: r})
 		}},
-		{"a write in another Region's name", protocol.SingleWriter, func(s *stage) {
-			s.plant("A", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Shared) { r.Writer = "B" })})
+		{"a write in another Region's name", protocol.SingleWriter, func(s *fixture) {
+			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Shared) { r.Writer = "B" })})
 		}},
-		{"a write by a replica", protocol.AtMostOnePrimary, func(s *stage) {
-			s.plant("B", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Shared) { r.Writer = "B" })})
+		{"a write by a replica", protocol.AtMostOnePrimary, func(s *fixture) {
+			s.inject("B", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Shared) { r.Writer = "B" })})
 		}},
-		{"two primaries in an epoch", protocol.AtMostOnePrimaryPerEpoch, func(s *stage) {
-			s.plant("A", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Shared) { r.Primary = "B" })})
+		{"two primaries in an epoch", protocol.AtMostOnePrimaryPerEpoch, func(s *fixture) {
+			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Shared) { r.Primary = "B" })})
 		}},
-		{"a record that its writer never wrote", protocol.RecordHasWriter, func(s *stage) {
-			s.plant("B", "ReceiveRecord", family.RecordAccepted{Record: s.next(nil)})
+		{"a record that its writer never wrote", protocol.RecordHasWriter, func(s *fixture) {
+			s.inject("B", "ReceiveRecord", family.RecordAccepted{Record: s.next(nil)})
 		}},
-		{"an older record", protocol.VersionMonotone, func(s *stage) {
+		{"an older record", protocol.VersionMonotone, func(s *fixture) {
 			r := s.locals["B"].Shared
 			s.do("A", family.SetRotation{Rotation: family.Rotation{Enabled: true, PeriodDays: 90}})
-			s.talk()
-			s.plant("B", "ReceiveRecord", family.RecordAccepted{Record: r})
+			s.sync()
+			s.inject("B", "ReceiveRecord", family.RecordAccepted{Record: r})
 		}},
-		{"a smaller status number", protocol.VersionMonotone, func(s *stage) {
-			s.plant("B", "ReceiveRecord", family.StatusAdvanced{SV: s.locals["B"].SV - 1})
+		{"a smaller status number", protocol.VersionMonotone, func(s *fixture) {
+			s.inject("B", "ReceiveRecord", family.StatusAdvanced{SV: s.locals["B"].SV - 1})
 		}},
-		{"an impossible record", protocol.RecordIsValid, func(s *stage) {
-			s.plant("A", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Shared) { r.Members = nil })})
+		{"an impossible record", protocol.RecordIsValid, func(s *fixture) {
+			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Shared) { r.Members = nil })})
 		}},
-		{"a material that the replica did not report", protocol.MaterialBeforeUse, func(s *stage) {
+		{"a material that the replica did not report", protocol.MaterialBeforeUse, func(s *fixture) {
 			s.do("A", family.Rotate{Material: material(2), Type: family.OnDemand})
-			s.plant("A", "ReceiveStatus", family.RotationActivated{Record: s.next(activate)})
+			s.inject("A", "ReceiveStatus", family.RotationActivated{Record: s.next(activate)})
 		}},
-		{"a material that the replica reported and never held", protocol.MaterialBeforeUse, func(s *stage) {
+		{"a material that the replica reported and never held", protocol.MaterialBeforeUse, func(s *fixture) {
 			s.do("A", family.Rotate{Material: material(2), Type: family.OnDemand})
-			said := family.StatusOf("B", s.locals["B"])
-			said.SV, said.Held = said.SV+1, []family.MaterialID{material(1), material(2)}
-			s.do("A", family.ReceiveStatus{Status: said})
+			status := family.StatusOf("B", s.locals["B"])
+			status.SV, status.Held = status.SV+1, []family.MaterialID{material(1), material(2)}
+			s.do("A", family.ReceiveStatus{Status: status})
 		}},
-		{"a status that the member never had", protocol.StatusIsTrue, func(s *stage) {
-			said := family.StatusOf("B", s.locals["B"])
-			said.SV, said.State = said.SV+1, family.Disabled
-			s.do("A", family.ReceiveStatus{Status: said})
+		{"a status that the member never had", protocol.StatusIsTrue, func(s *fixture) {
+			status := family.StatusOf("B", s.locals["B"])
+			status.SV, status.State = status.SV+1, family.Disabled
+			s.do("A", family.ReceiveStatus{Status: status})
 		}},
-		{"two contents under one number", protocol.StatusIsNumbered, func(s *stage) {
-			s.plant("B", "DisableKey", family.KeyDisabled{})
+		{"two contents under one number", protocol.StatusIsNumbered, func(s *fixture) {
+			s.inject("B", "DisableKey", family.KeyDisabled{})
 		}},
-		{"a member taken for gone that lives", protocol.GoneIsDead, func(s *stage) {
-			s.plant("A", "ReceiveStatus", family.MemberGone{Region: "B", Record: s.next(func(r *family.Shared) { r.Members[1].Gone = true })})
+		{"a member taken for gone that lives", protocol.GoneIsDead, func(s *fixture) {
+			s.inject("A", "ReceiveStatus", family.MemberGone{Region: "B", Record: s.next(func(r *family.Shared) { r.Members[1].Gone = true })})
 		}},
-		{"a primary deleted before its replica", protocol.NoLostReplica, func(s *stage) {
-			s.plant("A", "RunDue", family.KeyDeleted{})
+		{"a primary deleted before its replica", protocol.NoLostReplica, func(s *fixture) {
+			s.inject("A", "RunDue", family.KeyDeleted{})
 		}},
-		{"a tombstone that rises", protocol.NoResurrection, func(s *stage) {
+		{"a tombstone that rises", protocol.NoResurrection, func(s *fixture) {
 			inc := s.locals["B"].Inc
-			s.plant("B", "RunDue", family.KeyDeleted{})
-			s.plant("B", "ReceiveRecord", family.ReplicaCreated{Record: s.locals["A"].Shared, Inc: inc})
+			s.inject("B", "RunDue", family.KeyDeleted{})
+			s.inject("B", "ReceiveRecord", family.ReplicaCreated{Record: s.locals["A"].Shared, Inc: inc})
 		}},
-		{"an event while updating", protocol.UpdatingIsFrozen, func(s *stage) {
+		{"an event while updating", protocol.UpdatingIsFrozen, func(s *fixture) {
 			s.do("A", family.UpdatePrimary{To: "B"})
-			s.plant("A", "ReplicateKey", family.ReplicaAdded{Region: "C", Record: s.next(nil)})
+			s.inject("A", "ReplicateKey", family.ReplicaAdded{Region: "C", Record: s.next(nil)})
 		}},
-		{"a state while updating", protocol.UpdatingIsFrozen, func(s *stage) {
+		{"a state while updating", protocol.UpdatingIsFrozen, func(s *fixture) {
 			s.do("A", family.UpdatePrimary{To: "B"})
-			s.plant("A", "RunDue", family.ImportAwaited{})
+			s.inject("A", "RunDue", family.ImportAwaited{})
 		}},
-		{"enabled before its materials", protocol.EnabledIsComplete, func(s *stage) {
+		{"enabled before its materials", protocol.EnabledIsComplete, func(s *fixture) {
 			s.do("B", family.ScheduleDeletion{WindowDays: 7})
 			s.now += 8 * day
 			s.do("B", family.Tick{})
 			s.do("A", family.ReceiveStatus{Status: family.StatusOf("B", s.locals["B"])})
 			s.do("A", family.Replicate{To: "B"})
 			s.do("B", family.ReceiveRecord{Record: s.locals["A"].Shared})
-			s.plant("B", "EnableKey", family.KeyEnabled{})
+			s.inject("B", "EnableKey", family.KeyEnabled{})
 		}},
-		{"enabled without the current material", protocol.CryptoContinuity, func(s *stage) {
-			s.plant("B", "DeleteImportedKeyMaterial", family.MaterialErased{Materials: []family.MaterialID{material(1)}})
+		{"enabled without the current material", protocol.CryptoContinuity, func(s *fixture) {
+			s.inject("B", "DeleteImportedKeyMaterial", family.MaterialErased{Materials: []family.MaterialID{material(1)}})
 		}},
-		{"a member without a material that was used", protocol.DecryptAnywhere, func(s *stage) {
+		{"a member without a material that was used", protocol.DecryptAnywhere, func(s *fixture) {
 			s.do("A", family.Rotate{Material: material(2), Type: family.OnDemand})
-			s.talk()
-			s.plant("B", "DeleteImportedKeyMaterial", family.MaterialErased{Materials: []family.MaterialID{material(1)}})
+			s.sync()
+			s.inject("B", "DeleteImportedKeyMaterial", family.MaterialErased{Materials: []family.MaterialID{material(1)}})
 		}},
-		{"the last copy erased", protocol.NoSilentMaterialLoss, func(s *stage) {
+		{"the last copy erased", protocol.NoSilentMaterialLoss, func(s *fixture) {
 			for _, region := range s.peers {
-				s.plant(region, "DeleteImportedKeyMaterial", family.MaterialErased{Materials: []family.MaterialID{material(1)}})
+				s.inject(region, "DeleteImportedKeyMaterial", family.MaterialErased{Materials: []family.MaterialID{material(1)}})
 			}
 		}},
-		{"a message that disables", protocol.IndependentStaysLocal, func(s *stage) {
-			s.plant("B", "ReceiveRecord", family.KeyDisabled{}, family.StatusAdvanced{SV: s.locals["B"].SV + 1})
+		{"a message that disables", protocol.IndependentStaysLocal, func(s *fixture) {
+			s.inject("B", "ReceiveRecord", family.KeyDisabled{}, family.StatusAdvanced{SV: s.locals["B"].SV + 1})
 		}},
-		{"a message that changes tags", protocol.IndependentStaysLocal, func(s *stage) {
+		{"a message that changes tags", protocol.IndependentStaysLocal, func(s *fixture) {
 			s.add("B", s.now, "ReceiveRecord", keyengine.TagsChanged{Account: account, KeyID: ref.KeyID})
 		}},
-		{"an alarm", protocol.NoBrokenPromise, func(s *stage) {
-			s.plant("B", "ReceiveRecord", family.AlarmRaised{Reason: "test"})
+		{"an alarm", protocol.NoBrokenPromise, func(s *fixture) {
+			s.inject("B", "ReceiveRecord", family.AlarmRaised{Reason: "test"})
 		}},
-		{"time that goes back", protocol.TimeMonotone, func(s *stage) {
+		{"time that goes back", protocol.TimeMonotone, func(s *fixture) {
 			s.now -= day
 			s.do("A", family.Disable{})
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := newStage(t)
-			s.begin()
+			s := newFixture(t)
+			s.createReplicated()
 			if r := s.audit(t); !r.OK {
 				t.Fatalf("before: %+v", r.Findings)
 			}
-			c.plant(s)
-			s.wants(c.want)
+			c.inject(s)
+			s.expectViolation(c.want)
 		})
 	}
 }
 
 func activate(r *family.Shared) { r.Current, r.Pending = r.Pending, family.MaterialID{} }
 
-// wants an invariant among the findings.
-func (s *stage) wants(want protocol.Invariant) {
+// expectViolation fails the test unless auditing the logs reports the given invariant.
+func (s *fixture) expectViolation(want protocol.Invariant) {
 	s.t.Helper()
 	r := s.audit(s.t)
 	if r.OK || !slices.ContainsFunc(r.Findings, func(f protocol.Finding) bool { return f.Invariant == want }) {
@@ -306,10 +309,11 @@ func (s *stage) wants(want protocol.Invariant) {
 	}
 }
 
-// TestHole finds a record that is missing, and refuses one that cannot be read.
-func TestHole(t *testing.T) {
-	s := newStage(t)
-	s.begin()
+// TestLogGap checks that a missing log record is a violation and that an undecodable one is an
+// error.
+func TestLogGap(t *testing.T) {
+	s := newFixture(t)
+	s.createReplicated()
 	a := protocol.New()
 	if err := a.Take("A", 1, s.regions["A"][0]); err != nil {
 		t.Fatal(err)
@@ -325,12 +329,13 @@ func TestHole(t *testing.T) {
 	}
 }
 
-// TestClaimsWait judges what one log says of another only when that was read to a later end.
-func TestClaimsWait(t *testing.T) {
-	s := newStage(t)
-	s.begin()
+// TestAuditorWaitsForSenderLog checks that a received key record is not checked until the sender's
+// log has been reread.
+func TestAuditorWaitsForSenderLog(t *testing.T) {
+	s := newFixture(t)
+	s.createReplicated()
 	sv := s.locals["B"].SV + 1
-	s.plant("B", "ReceiveRecord", family.RecordAccepted{Record: s.next(nil)}, family.StatusAdvanced{SV: sv}) // which A never wrote
+	s.inject("B", "ReceiveRecord", family.RecordAccepted{Record: s.next(nil)}, family.StatusAdvanced{SV: sv}) // a record that A never wrote
 	a := protocol.New()
 	read := func(region string) {
 		a.Begin(region)
@@ -352,7 +357,7 @@ func TestClaimsWait(t *testing.T) {
 	}
 }
 
-// TestManyFindings keeps the first ones and counts the others.
+// TestManyFindings checks that the Auditor stores the first 100 violations and counts the rest.
 func TestManyFindings(t *testing.T) {
 	a := protocol.New()
 	for seq := range uint64(300) {

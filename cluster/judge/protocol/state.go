@@ -7,48 +7,49 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// state judges what a decision made of a member.
-func (j *Judge) state(m *member, before *family.Local, fromMessage bool) {
+// state checks the invariants on a Region's key state after a command, given the state before it.
+func (c *Judge) state(m *member, before *family.Local, fromMessage bool) {
 	l := &m.local
 	if l.Shared.Version.Less(before.Shared.Version) || l.Inc.Less(before.Inc) || l.SV < before.SV {
-		j.fail(VersionMonotone, m, "goes from %v, %v, %d to %v, %v, %d",
+		c.fail(VersionMonotone, m, "goes from %v, %v, %d to %v, %v, %d",
 			before.Shared.Version, before.Inc, before.SV, l.Shared.Version, l.Inc, l.SV)
 	}
-	j.onePrimary(m)
+	c.onePrimary(m)
 	enabled := l.State == family.Enabled
 	if enabled && !l.Complete {
-		j.fail(EnabledIsComplete, m, "is enabled and lacks what it was made with")
+		c.fail(EnabledIsComplete, m, "is enabled and lacks what it was made with")
 	}
 	if l.Updating && !enabled {
-		j.fail(UpdatingIsFrozen, m, "is updating and %v", l.State)
+		c.fail(UpdatingIsFrozen, m, "is updating and %v", l.State)
 	}
-	if enabled && !l.Suspended && !m.holds(l.Encrypts()) && !j.split() && l.Shared.Origin != keyengine.StoreHSM { // a key store's HSMs encrypt by themselves
-		j.fail(CryptoContinuity, m, "is enabled and has nothing to encrypt with, not even %s", short(l.Encrypts()))
+	if enabled && !l.Suspended && !m.holds(l.Encrypts()) && !c.split() && l.Shared.Origin != keyengine.StoreHSM { // CloudHSM keys hold no local key material
+		c.fail(CryptoContinuity, m, "is enabled and has nothing to encrypt with, not even %s", short(l.Encrypts()))
 	}
 	if m.local.Shared.External() {
-		j.imported(m)
+		c.checkImported(m)
 	} else {
-		j.kept(m, before, fromMessage)
+		c.checkErasure(m, before, fromMessage)
 	}
 	m.lost = slices.DeleteFunc(m.lost, m.holds)
-	m.back = m.back && (!l.Shared.Lists(m.region, l.Inc) || len(family.Lacks(l)) > 0)
-	j.numbered(m)
+	m.rejoining = m.rejoining && (!l.Shared.Lists(m.region, l.Inc) || len(family.Lacks(l)) > 0)
+	c.recordStatus(m)
 }
 
-// onePrimary judges that at most one Region is primary.
-func (j *Judge) onePrimary(m *member) {
-	if j.forced || j.blind() || !family.IsPrimary(m.region, &m.local) {
+// onePrimary checks that no other Region is primary at the same time as m.
+func (c *Judge) onePrimary(m *member) {
+	if c.forced || c.hasLogGaps() || !family.IsPrimary(m.region, &m.local) {
 		return
 	}
-	for _, o := range j.members {
+	for _, o := range c.members {
 		if o != m && family.IsPrimary(o.region, &o.local) {
-			j.fail(AtMostOnePrimary, m, "is primary, and so is %s", o.region)
+			c.fail(AtMostOnePrimary, m, "is primary, and so is %s", o.region)
 		}
 	}
 }
 
-// imported judges a member whose material callers bring.
-func (j *Judge) imported(m *member) {
+// checkImported checks that a key with imported material holds only listed materials, and holds all
+// non-pending ones while enabled.
+func (c *Judge) checkImported(m *member) {
 	l := &m.local
 	if !l.Live() {
 		return
@@ -58,70 +59,74 @@ func (j *Judge) imported(m *member) {
 	}
 	for _, id := range l.Held {
 		if !listed(id) {
-			j.fail(SameBytesOnly, m, "holds %s, which its record does not list", short(id))
+			c.fail(SameBytesOnly, m, "holds %s, which its record does not list", short(id))
 		}
 	}
 	for i := range l.Shared.Materials {
 		if id := l.Shared.Materials[i].ID; l.State == family.Enabled && id != l.Shared.Pending && !m.holds(id) {
-			j.fail(EnabledIsComplete, m, "is enabled without %s", short(id))
+			c.fail(EnabledIsComplete, m, "is enabled without %s", short(id))
 		}
 	}
 }
 
-// decrypts judges that a member, as the newest record lists it, can decrypt all there is.
-func (j *Judge) decrypts(m *member) {
+// decrypts checks that a Region listed in the newest key record holds all key material that has
+// ever been current.
+func (c *Judge) decrypts(m *member) {
 	l := &m.local
-	if !l.Live() || !l.Complete || l.Suspended || m.back || m.local.Shared.External() || j.split() || j.unheard() || j.blind() {
+	if !l.Live() || !l.Complete || l.Suspended || m.rejoining || m.local.Shared.External() || c.split() || c.restoredWithFencedPeer() || c.hasLogGaps() {
 		return
 	}
-	for _, id := range j.used {
-		if !m.holds(id) && slices.ContainsFunc(j.best.Members, func(o family.Member) bool { return o.Region == m.region && o.Inc == l.Inc && !o.Gone }) {
-			j.fail(DecryptAnywhere, m, "lacks %s, which was used", short(id))
+	for _, id := range c.used {
+		if !m.holds(id) && slices.ContainsFunc(c.newest.Members, func(o family.Member) bool { return o.Region == m.region && o.Inc == l.Inc && !o.Gone }) {
+			c.fail(DecryptAnywhere, m, "lacks %s, which was used", short(id))
 		}
 	}
 }
 
-// kept judges materials that a member erased: another member must have them, unless callers deleted the key. Two losses are
-// allowed. If both sides of a split act, one side's key ends, with the materials that only it used. And if a Region forgot a
-// material with its history, callers may delete the other copies before the Region gets it back. Once no member has a material,
-// it is not judged again, not even in a Region that was given up and returns.
-func (j *Judge) kept(m *member, before *family.Local, fromMessage bool) {
-	if len(m.local.Held) >= len(before.Held) || j.blind() {
+// checkErasure checks that a Region did not erase the last copy of key material while the key still
+// exists. Two losses are allowed: in a split brain, clients may delete the materials that only one
+// side used, and after a restore, clients may delete the remaining copies before the restored
+// Region recovers them. Material that no Region holds is not checked again, even when a fenced
+// Region returns.
+func (c *Judge) checkErasure(m *member, before *family.Local, fromMessage bool) {
+	if len(m.local.Held) >= len(before.Held) || c.hasLogGaps() {
 		return
 	}
-	if !m.local.Shared.Ended && j.someLive(fromMessage) && (fromMessage || !j.split()) {
+	if !m.local.Shared.Ended && c.someLive(fromMessage) && (fromMessage || !c.split()) {
 		for _, id := range before.Held {
-			if slices.Contains(j.used, id) && !j.someHold(id) && (fromMessage || !j.wasLost(id)) {
-				j.fail(NoSilentMaterialLoss, m, "erased %s, the last copy", short(id))
+			if slices.Contains(c.used, id) && !c.someHold(id) && (fromMessage || !c.wasLost(id)) {
+				c.fail(NoSilentMaterialLoss, m, "erased %s, the last copy", short(id))
 			}
 		}
 	}
-	j.strike()
+	c.pruneUsed()
 }
 
-// wasLost reports whether a Region held a material and forgot it with its history.
-func (j *Judge) wasLost(id family.MaterialID) bool {
-	return slices.ContainsFunc(j.members, func(m *member) bool { return slices.Contains(m.lost, id) })
+// wasLost reports whether some Region lost the key material in a restore and has not recovered it.
+func (c *Judge) wasLost(id family.MaterialID) bool {
+	return slices.ContainsFunc(c.members, func(m *member) bool { return slices.Contains(m.lost, id) })
 }
 
-// someLive reports whether any member lives. If callers deleted the others, a fenced one does not count: it may have been cut
-// off before it had any material, and it ends when it hears of the deletion. So does one that a fenced primary began to make.
-func (j *Judge) someLive(evenFenced bool) bool {
-	return slices.ContainsFunc(j.members, func(m *member) bool {
-		counts := !m.fenced && (m.local.Complete || !j.forced || j.best.Lists(m.region, m.local.Inc))
+// someLive reports whether the key still exists in any Region. Unless evenFenced is set, it ignores
+// fenced replicas and incomplete replicas started by a fenced primary: these may never have
+// received key material, and they are deleted once they learn of the key's deletion.
+func (c *Judge) someLive(evenFenced bool) bool {
+	return slices.ContainsFunc(c.members, func(m *member) bool {
+		counts := !m.fenced && (m.local.Complete || !c.forced || c.newest.Lists(m.region, m.local.Inc))
 		return m.local.Live() && (evenFenced || counts)
 	})
 }
 
-// numbered judges and notes what a member says about itself from now on.
-func (j *Judge) numbered(m *member) {
+// recordStatus saves the replica's current status and checks that it did not change without a new
+// status number.
+func (c *Judge) recordStatus(m *member) {
 	if family.SendsStatusTo(m.region, &m.local) == "" {
 		return
 	}
 	is := family.StatusOf(m.region, &m.local)
-	if said := m.status(is.Inc, is.SV); said == nil {
-		m.said = append(m.said, is)
-	} else if !same(said, &is) {
-		j.fail(StatusIsNumbered, m, "changes status %d", is.SV)
+	if previous := m.status(is.Inc, is.SV); previous == nil {
+		m.statuses = append(m.statuses, is)
+	} else if !sameStatus(previous, &is) {
+		c.fail(StatusIsNumbered, m, "changes status %d", is.SV)
 	}
 }

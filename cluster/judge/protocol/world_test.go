@@ -18,10 +18,10 @@ import (
 
 const account = "000000000000"
 
-// histories is how many simulated ones are read.
+// histories is the number of simulated histories to audit.
 const histories = 300
 
-// logs are the event logs of Regions, as stored. It watches a simulated history.
+// logs builds each Region's encoded event log from a simulation. It implements sim.Watcher.
 type logs struct {
 	regions map[string][][]byte
 	kept    map[string]int
@@ -66,7 +66,7 @@ func (g *logs) Restored(region string, life uint64) {
 	g.add(region, g.now, keyengine.BeginLife{}.Operation(), keyengine.LifeBegun{Life: life, Peers: g.peers})
 }
 
-// reader reads the logs into an Auditor, again and again.
+// A reader feeds event logs to an Auditor incrementally.
 type reader struct {
 	*protocol.Auditor
 	t     *testing.T
@@ -78,7 +78,7 @@ func (g *logs) reader(t *testing.T) *reader {
 	return &reader{protocol.New(), t, g, maps.Clone(g.lives)}
 }
 
-// read reads on in the logs of Regions.
+// read feeds the Regions' new log records to the Auditor, starting over if a Region was restored.
 func (r *reader) read(regions ...string) {
 	r.t.Helper()
 	if !maps.Equal(r.lives, r.logs.lives) {
@@ -96,7 +96,8 @@ func (r *reader) read(regions ...string) {
 	}
 }
 
-// audit reads all logs from the start, twice, so that each was read to an end that is later than what the others say of it.
+// audit checks all logs with a new Auditor. It makes two passes so that no decision is left waiting
+// for another Region's log.
 func (g *logs) audit(t *testing.T) protocol.Report {
 	t.Helper()
 	r := g.reader(t)
@@ -105,9 +106,9 @@ func (g *logs) audit(t *testing.T) protocol.Report {
 	return r.Report()
 }
 
-// TestSimulatedHistories reads the logs of the simulated protocol, with operators who make mistakes and Regions that are restored.
-// The simulation's own judge finds nothing, so an Auditor must find nothing either: one that reads the logs afterwards, one that
-// reads them all the while, and one that cannot read one of them. Only the last may leave decisions open.
+// TestSimulatedHistories checks that an Auditor reports no false positives on simulated histories
+// with operator errors and restores. It reads the logs in three ways: afterwards, incrementally,
+// and with one log missing. Only the last may leave decisions unchecked.
 func TestSimulatedHistories(t *testing.T) {
 	for seed := range uint64(histories) {
 		g := newLogs("A", "B", "C", "D")

@@ -49,7 +49,7 @@ func TestBaselineWorkloads(t *testing.T) {
 		t.Fatal(err)
 	}
 	if text := page.String(); strings.Count(text, `<polyline class="s1" points="6`) != len(all) || strings.Contains(text, "<floor>") {
-		t.Errorf("the page lacks curves, or takes a name for HTML:\n%s", text)
+		t.Errorf("the page lacks curves or does not escape server names:\n%s", text)
 	}
 	leader, err := f.leader()
 	if err == nil {
@@ -59,7 +59,7 @@ func TestBaselineWorkloads(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := createKey(t.Context(), s, symmetricKey); err != nil {
-		t.Errorf("while the floor's nodes elect a leader: %v", err)
+		t.Errorf("CreateKey during a leader election: %v", err)
 	}
 }
 
@@ -85,7 +85,7 @@ func TestReadResponse(t *testing.T) {
 		}
 	}
 	if _, port, _ := net.SplitHostPort(server.Listener.Addr().String()); runtime.GOOS == "linux" && !slices.Equal(ProcessesAt(port), []int{os.Getpid()}) {
-		t.Errorf("at port %s answer the processes %v; this one is %d", port, ProcessesAt(port), os.Getpid())
+		t.Errorf("ProcessesAt(%s) = %v, want [%d]", port, ProcessesAt(port), os.Getpid())
 	}
 }
 
@@ -103,7 +103,7 @@ func TestNoiseDetection(t *testing.T) {
 		t.Errorf("got %+v", quiet)
 	}
 	noisy := compareScores("Encrypt", []Score{turns(1000, 700, 1000), turns(500, 90, 250)})
-	if !noisy.Noisy || !strings.Contains(noisy.Table(), "noisy, no verdict:  itself had 700 to 1000 calls/s") {
+	if !noisy.Noisy || !strings.Contains(noisy.Table(), "noisy, no verdict:  varied from 700 to 1000 calls/s") {
 		t.Errorf("got %+v", noisy)
 	}
 }

@@ -102,7 +102,7 @@ func (f *Floor) leader() (*raft.Raft, error) {
 			}
 		}
 	}
-	return nil, fmt.Errorf("no node leads after %v", baselineTimeout)
+	return nil, fmt.Errorf("no Raft leader elected after %v", baselineTimeout)
 }
 
 // Close shuts down the Raft nodes and closes their transports and logs.
@@ -162,7 +162,7 @@ func ServeFloor(stdin io.Reader, stdout io.Writer) error {
 	defer os.RemoveAll(dir)
 	f, err := NewFloor(dir)
 	if err != nil {
-		return fmt.Errorf("start the floor: %w", err)
+		return fmt.Errorf("start the baseline server: %w", err)
 	}
 	defer f.Close()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -202,7 +202,7 @@ func StartFloor(ctx context.Context, program string, args ...string) (s Server, 
 	end = func() error { return errors.Join(stdin.Close(), cmd.Wait()) }
 	addr, err := bufio.NewReader(stdout).ReadString('\n')
 	if err != nil {
-		return s, nil, fmt.Errorf("the floor did not start: %w", errors.Join(err, end()))
+		return s, nil, fmt.Errorf("the baseline server did not start: %w", errors.Join(err, end()))
 	}
 	return Server{Name: "floor", Addr: strings.TrimSpace(addr), Region: "us-east-1", Processes: []int{cmd.Process.Pid}}, end, nil
 }

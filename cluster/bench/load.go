@@ -31,7 +31,7 @@ type requests struct{ atomic.Pointer[[][]byte] }
 
 // errNoResponse means that no request completed during a measurement, which was too short for the
 // server or the machine's load.
-var errNoResponse = errors.New("no call was answered")
+var errNoResponse = errors.New("no request completed during the measurement: use a longer --turn")
 
 // resignInterval is how often the prepared requests are signed again.
 const resignInterval = time.Second
@@ -162,7 +162,7 @@ func readResponse(r *bufio.Reader) error {
 	for {
 		line, err := r.ReadSlice('\n')
 		if err != nil {
-			return fmt.Errorf("read an answer: %w", err)
+			return fmt.Errorf("read response: %w", err)
 		}
 		if len(line) <= 2 {
 			break
@@ -180,7 +180,7 @@ func readResponse(r *bufio.Reader) error {
 	if !strings.HasPrefix(status, "HTTP/1.1 200 ") {
 		body := make([]byte, max(min(length, 1000), 0))
 		_, _ = io.ReadFull(r, body)
-		return fmt.Errorf("answered %s %s", strings.TrimSpace(status), body)
+		return fmt.Errorf("the server returned %s %s", strings.TrimSpace(status), body)
 	}
 	switch {
 	case chunked:
@@ -189,7 +189,7 @@ func readResponse(r *bufio.Reader) error {
 		}
 		length = len("\r\n") // final CRLF of the chunked body
 	case length < 0:
-		return errors.New("an answer has no length")
+		return errors.New("the response has no Content-Length and is not chunked")
 	}
 	_, err := r.Discard(length)
 	return err

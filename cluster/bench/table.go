@@ -10,7 +10,7 @@ import (
 // Table formats the result as a text table with one row per server.
 func (r *Result) Table() string {
 	text := view.Table(func(row func(string, ...any)) {
-		row("%s\tCPU A CALL\tRATIO\t\tCALLS/S\tRATIO\t\tP50\tP99\tRATIO\t\tSLOWEST\tCLIENT'S CPU\tMEMORY", r.Operation)
+		row("%s\tCPU/CALL\tRATIO\t\tCALLS/S\tRATIO\t\tP50\tP99\tRATIO\t\tSLOWEST\tCLIENT CPU\tMEMORY", r.Operation)
 		for i, s := range r.Scores {
 			cpu, speed, tail := "", "", ""
 			if i > 0 {
@@ -35,7 +35,7 @@ func (r *Result) noiseWarning() string {
 		return ""
 	}
 	first := SpreadOf(each(r.Scores[0].Turns, func(t Turn) float64 { return t.PerSecond }))
-	return fmt.Sprintf("noisy, no verdict: %s itself had %.0f to %.0f calls/s. Only processor time says something; repeat it when the machine is quiet.\n",
+	return fmt.Sprintf("noisy, no verdict: %s varied from %.0f to %.0f calls/s. Only CPU time is reliable; rerun on an idle machine.\n",
 		r.Scores[0].Server, first.Least, first.Most)
 }
 

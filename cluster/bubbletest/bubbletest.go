@@ -181,7 +181,7 @@ func (c *Cluster) runOnce(ctx context.Context, machines *nodetest.Machines, dir 
 
 func (c *Cluster) failed(name string, err error) {
 	if c.options.Failed == nil {
-		c.t.Errorf("node %s stopped by itself: %v", name, err)
+		c.t.Errorf("node %s hit a fatal error: %v", name, err)
 		return
 	}
 	c.options.Failed(name, err)
@@ -227,7 +227,7 @@ func (c *Cluster) At(name string) kmstest.User {
 	kmstest.OK(c.t, err)
 	n, ok := file.Node(name)
 	if !ok {
-		c.t.Fatalf("there is no node %s", name)
+		c.t.Fatalf("unknown node %s", name)
 	}
 	return kmstest.At(c.t, c.HTTP, layout.RegionOf(name), n.KMS).Trying(1)
 }

@@ -34,9 +34,9 @@ func (r *run) heal(ctx context.Context) {
 	case err == nil:
 		r.awaitConvergence(ctx, c)
 	case errors.Is(err, cluster.ErrUnknown):
-		r.settled.Undecided = fmt.Sprintf("not every node was ready %s after everything was healed: %v", healTimeout, err)
+		r.settled.Undecided = fmt.Sprintf("some nodes were still not ready %s after all faults were healed: %v", healTimeout, err)
 	default:
-		r.settled.Violation = fmt.Sprintf("the cluster could not be mended: %v", err)
+		r.settled.Violation = fmt.Sprintf("could not heal the cluster: %v", err)
 	}
 }
 
@@ -54,16 +54,16 @@ func startAll(ctx context.Context, c *cluster.Cluster) (err error) {
 // awaitConvergence waits for cross-Region replication to catch up unaided, and records a violation
 // in r.settled on timeout.
 func (r *run) awaitConvergence(ctx context.Context, c *cluster.Cluster) {
-	r.Note("healed; waiting until the Regions agree")
+	r.Note("faults healed; waiting for the Regions to converge")
 	limit, cancel := context.WithTimeout(ctx, convergeTimeout)
 	defer cancel()
 	begun := time.Now()
 	lags, err := c.Client().AwaitConverged(limit)
 	r.settled.Checked = len(lags)
 	if err != nil {
-		r.settled.Violation = fmt.Sprintf("%s after the last fault was healed: %v", convergeTimeout, err)
+		r.settled.Violation = fmt.Sprintf("not converged %s after the last fault was healed: %v", convergeTimeout, err)
 	} else {
-		r.settled.Notes = []string{fmt.Sprintf("the Regions agreed %s after everything was healed", time.Since(begun).Round(time.Millisecond))}
+		r.settled.Notes = []string{fmt.Sprintf("the Regions converged %s after all faults were healed", time.Since(begun).Round(time.Millisecond))}
 	}
 }
 
@@ -123,12 +123,12 @@ func (r *run) verifyLogs(ctx context.Context) clients.Verdict {
 			v.Violation = cmp.Or(v.Violation, n.Name+": "+p)
 		}
 		if !n.ChainOK {
-			v.Violation = cmp.Or(v.Violation, n.Name+": the chain of its log is broken")
+			v.Violation = cmp.Or(v.Violation, n.Name+": the event log's hash chain is broken")
 		}
 	}
 	if err != nil {
 		v.Undecided = err.Error()
 	}
-	v.Notes = []string{fmt.Sprintf("the event logs of %d nodes lead to what the nodes hold", len(found.Nodes))}
+	v.Notes = []string{fmt.Sprintf("replayed the event logs of %d nodes and compared them with the nodes' states", len(found.Nodes))}
 	return v
 }

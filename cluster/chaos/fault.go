@@ -37,22 +37,22 @@ const (
 
 // kindDescriptions explains each fault kind in the HTML report.
 var kindDescriptions = map[Kind]string{
-	Kill:       "a node or Region is killed, and started again when the fault ends",
-	Pause:      "a node or Region stands still until the fault ends",
-	Cut:        "nothing passes between two places",
-	OneWay:     "nothing passes from one place to another",
-	Flap:       "two places are cut and healed over and over",
-	Isolate:    "a place is cut from everything else",
-	Swizzle:    "all Regions are cut from each other one link at a time, and healed in another order",
-	Delay:      "messages between two places are late",
-	Drop:       "messages between two places are lost with a probability",
-	Duplicate:  "messages between two places arrive twice with a probability",
-	WipeBroker: "every message between Regions is lost",
-	Clock:      "the time of all Regions jumps ahead",
-	Roll:       "a Region is restarted node by node",
-	Replace:    "a node loses its disk: a new member takes its place",
-	Add:        "a Region gets one more node, which is removed when the fault ends",
-	Remove:     "a node is removed, and another added under its name when the fault ends",
+	Kill:       "kills a node or Region, and restarts it when the fault ends",
+	Pause:      "pauses a node or Region until the fault ends",
+	Cut:        "partitions two nodes or Regions",
+	OneWay:     "blocks traffic in one direction between two nodes or Regions",
+	Flap:       "repeatedly partitions and heals two nodes or Regions",
+	Isolate:    "partitions a node or Region from all others",
+	Swizzle:    "partitions the links between Regions one at a time, then heals them in a different order",
+	Delay:      "delays messages between two nodes or Regions",
+	Drop:       "drops messages between two nodes or Regions with a given probability",
+	Duplicate:  "duplicates messages between two nodes or Regions with a given probability",
+	WipeBroker: "drops every message between Regions",
+	Clock:      "advances the clocks of all Regions",
+	Roll:       "restarts a Region's nodes one at a time",
+	Replace:    "replaces a node with a new one that has an empty disk",
+	Add:        "adds a node to a Region, and removes it when the fault ends",
+	Remove:     "removes a node, and adds a new one with the same name when the fault ends",
 }
 
 // A faultSyntax describes the arguments that a fault kind takes in a schedule.
@@ -119,21 +119,21 @@ func (f Fault) Validate() error {
 			kinds = append(kinds, string(k))
 		}
 		slices.Sort(kinds)
-		return fmt.Errorf("there is no fault %q%s; there are %s", f.Kind, typo.Hint(string(f.Kind), kinds), strings.Join(kinds, ", "))
+		return fmt.Errorf("unknown fault %q%s; valid faults are %s", f.Kind, typo.Hint(string(f.Kind), kinds), strings.Join(kinds, ", "))
 	case len(f.Places) != s.places:
-		return fmt.Errorf("%s takes %d place(s), not %d", f.Kind, s.places, len(f.Places))
+		return fmt.Errorf("%s takes %d target(s), not %d", f.Kind, s.places, len(f.Places))
 	case f.At < 0 || f.At > maxAt:
-		return fmt.Errorf("%s is not a time between 0 and %s", f.At, maxAt)
+		return fmt.Errorf("start time %s must be between 0 and %s", f.At, maxAt)
 	case s.lasts && (f.For <= 0 || f.For > maxAt):
-		return fmt.Errorf("%s needs a time to last, such as `for 5s`", f.Kind)
+		return fmt.Errorf("%s requires a duration, such as `for 5s`", f.Kind)
 	case !s.lasts && f.For != 0:
-		return fmt.Errorf("%s ends by itself: leave out `for`", f.Kind)
+		return fmt.Errorf("%s takes no duration: remove `for`", f.Kind)
 	case s.amount == "by" && (f.By <= 0 || f.By > fault.MaxLatency):
-		return fmt.Errorf("a delay of %s is not above 0 and at most %s", f.By, fault.MaxLatency)
+		return fmt.Errorf("delay %s must be greater than 0 and at most %s", f.By, fault.MaxLatency)
 	case s.amount == "ahead" && (f.By < time.Second || f.By > maxJump):
-		return fmt.Errorf("a jump of %s is not between 1s and %s", f.By, maxJump)
+		return fmt.Errorf("clock jump %s must be between 1s and %s", f.By, maxJump)
 	case s.amount == "p" && !(f.P > 0 && f.P <= 1):
-		return fmt.Errorf("probability %v is not above 0 and at most 1", f.P)
+		return fmt.Errorf("probability %v must be greater than 0 and at most 1", f.P)
 	}
 	return f.checkPlaces()
 }
@@ -144,15 +144,15 @@ func (f Fault) checkPlaces() error {
 	for _, p := range f.Places {
 		region, node, deep := strings.Cut(p, "/")
 		if region == "" || len(p) > 100 || deep && node == "" || strings.ContainsAny(node, "/ \t") {
-			return fmt.Errorf("%q is no place: name a Region, a node such as us-east-1/2, us-east-1/leader, or us-east-1/majority", p)
+			return fmt.Errorf("invalid target %q: use a Region, a node such as us-east-1/2, us-east-1/leader, or us-east-1/majority", p)
 		}
 		onlyOne := f.Kind != Kill && f.Kind != Pause
 		if onlyOne && node == "majority" || (f.Kind == Replace || f.Kind == Remove) && !deep || (f.Kind == Roll || f.Kind == Add) && deep {
-			return fmt.Errorf("%s cannot be done to %s", f.Kind, p)
+			return fmt.Errorf("fault %s cannot target %s", f.Kind, p)
 		}
 	}
 	if len(f.Places) == 2 && f.Places[0] == f.Places[1] {
-		return fmt.Errorf("%s twice: a place has no fault to itself", f.Places[0])
+		return fmt.Errorf("target %s is given twice: name two different nodes or Regions", f.Places[0])
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ func TestChangesCountAtOnce(t *testing.T) {
 		}
 		x.mustPass(t, &all)
 	})
-	t.Logf("%v; changes: %v; uses at the level eventual that an older state answered: %v", &all, made, stale)
+	t.Logf("%v; changes: %v; stale responses at the eventual level: %v", &all, made, stale)
 }
 
 // An accessChange is a pair of operations that revoke and restore another account's access to a
@@ -228,7 +228,7 @@ func (d *accessProbe) use(name string, open bool) {
 			case i < len(d.users)/2 && right:
 				d.fresh++
 			case i < len(d.users)/2:
-				d.wrong = fmt.Errorf("%s answers as if the change were yet to come: %v", *user.Options().BaseEndpoint, err)
+				d.wrong = fmt.Errorf("%s served a stale response after the change: %v", *user.Options().BaseEndpoint, err)
 			case !right:
 				d.stale++
 			}

@@ -28,16 +28,16 @@ type page struct {
 
 // questions maps each checker's name to its description in the HTML report.
 var questions = map[string]string{
-	"linearizable": "Do the writes and strong reads of each key, alias and grant fit into one order?",
-	"sessions":     "Does a client read what it wrote or read before?",
-	"fresh":        "Is no answer older than its level of consistency allows?",
-	"decrypts":     "Does every ciphertext decrypt, everywhere?",
-	"converged":    "Do the Regions agree about each key when all is quiet?",
-	"decrypt loop": "Did decryption ever fail in a Region with a majority?",
-	"settled":      "Do the Regions agree within two minutes after the last fault?",
-	"logs":         "Does each node's event log lead to what it holds, and do a Region's nodes hold the same?",
-	"invariants":   "Do the logs keep the invariants of the protocol?",
-	"secrets":      "Is key material or a plaintext in any file, or on a page that needs no signature?",
+	"linearizable": "Are the writes and strong reads of each key, alias and grant linearizable?",
+	"sessions":     "Does each client get read-your-writes and monotonic reads?",
+	"fresh":        "Is every read within the staleness bound of its consistency level?",
+	"decrypts":     "Does every ciphertext decrypt correctly in every Region?",
+	"converged":    "Do the Regions agree on each key after writes and faults have stopped?",
+	"decrypt loop": "Did Decrypt always succeed in every Region that had a quorum?",
+	"settled":      "Do the Regions converge within two minutes of the last fault?",
+	"logs":         "Does replaying each node's event log reproduce its state, and do a Region's nodes agree?",
+	"invariants":   "Do the event logs satisfy the replication protocol's invariants?",
+	"secrets":      "Are all files and unauthenticated endpoints free of key material and plaintexts?",
 }
 
 // A faultRow is one row of the HTML report's fault table.

@@ -46,6 +46,6 @@ func TestLinearizable(t *testing.T) {
 	x := oneRegion(t, 1)
 	x.run.For, x.run.Plant = time.Second, true
 	if v := x.play(t).Verdicts[0]; v.Violation == "" || !strings.Contains(v.String(), "a write that is lost") {
-		t.Errorf("no judge found the lost write: %v", v)
+		t.Errorf("the checker missed the lost write: %v", v)
 	}
 }

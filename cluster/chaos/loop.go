@@ -73,11 +73,11 @@ func checkLoops(loops []*Loop, faults []Applied, nodes int) clients.Verdict {
 			if f.Excused {
 				excused++
 			} else if v.Violation == "" {
-				v.Violation = fmt.Sprintf("Decrypt failed in %s, which had its majority, from %.3f s to %.3f s: %s",
+				v.Violation = fmt.Sprintf("Decrypt failed in %s although the Region had a quorum, from %.3f s to %.3f s: %s",
 					l.Region, float64(f.Start)/1e9, float64(f.End)/1e9, f.Says)
 			}
 		}
-		v.Notes = append(v.Notes, fmt.Sprintf("%s: %d calls, %d failed, %d of them while the Region had no majority; the slowest that succeeded took %s",
+		v.Notes = append(v.Notes, fmt.Sprintf("%s: %d calls, %d failed, %d of them while the Region had no quorum; the slowest success took %s",
 			l.Region, l.Calls, len(l.Failures), excused, l.Slowest.Round(time.Millisecond)))
 	}
 	return v

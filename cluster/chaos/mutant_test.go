@@ -10,11 +10,11 @@ import (
 // TestMutants injects known bugs into the source and checks that the fault injection tests detect
 // each one.
 func TestMutants(t *testing.T) {
-	found := regexp.MustCompile(`.*(VIOLATED|does not lead|by itself|was granted|still).*`)
+	found := regexp.MustCompile(`.*(VIOLATED|does not lead|does not reproduce|fatal error|by itself|was granted|still).*`)
 	for _, planted := range []struct {
 		defect, test, file, text, instead string
 	}{{
-		"a state is not on the disk when the log before it goes", "TestSearch",
+		"state not flushed before log truncation", "TestSearch",
 		"../../region/keystore/snapshot.go", "	if err := s.view.gen.db.Flush(); err != nil {\n		return nil, ", "	if err := error(nil); err != nil {\n		return nil, ",
 	}, {
 		"a node forgets its vote", "../../eventlog/raftlog/TestVoteSurvivesPowerLoss",

@@ -162,7 +162,7 @@ func (inj *injector) do(f Fault) error {
 func (inj *injector) resize(f Fault, place string) error {
 	name := place
 	if n, ok := inj.c.File.Node(place); ok && n.Remote {
-		return fmt.Errorf("%s runs on another machine, and would come back on this one", place)
+		return fmt.Errorf("cannot remove and re-add %s: it runs on another machine and would be re-created on this one", place)
 	}
 	add := inj.retrying(func(ctx context.Context) error {
 		did, err := inj.c.Add(ctx, name, false)

@@ -62,7 +62,7 @@ func TestFaultsAreReverted(t *testing.T) {
 		name, faults string
 		breakOff     bool
 	}{
-		{"to the end", `
+		{"completed", `
 0s    kill us-east-1/leader for 50ms
 0s    pause eu-west-1/majority for 50ms
 0s    cut us-east-1 eu-west-1 for 50ms
@@ -74,7 +74,7 @@ func TestFaultsAreReverted(t *testing.T) {
 30ms  add us-east-1 for 50ms
 40ms  remove eu-west-1/leader for 50ms
 `, false},
-		{"broken off", "0s kill us-east-1 for 1h\n0s pause eu-west-1/leader for 1h\n0s cut us-east-1 eu-west-1 for 1h\n1h wipe-broker for 1s\n", true},
+		{"canceled", "0s kill us-east-1 for 1h\n0s pause eu-west-1/leader for 1h\n0s cut us-east-1 eu-west-1 for 1h\n1h wipe-broker for 1s\n", true},
 	} {
 		t.Run(run.name, func(t *testing.T) {
 			s, err := ParseSchedule(run.faults)
@@ -122,7 +122,7 @@ func TestFaultsAreReverted(t *testing.T) {
 			}
 			now, err := c.Client().Status(t.Context())
 			if err != nil || len(now.Faults) > 0 {
-				t.Errorf("left in force: %v %v", now.Faults, err)
+				t.Errorf("faults still active: %v %v", now.Faults, err)
 			}
 			for _, r := range now.Regions {
 				if len(r.Nodes) != 3 {
@@ -136,7 +136,7 @@ func TestFaultsAreReverted(t *testing.T) {
 			}
 		})
 	}
-	t.Run("the run ends while a fault looks for the leader", func(t *testing.T) {
+	t.Run("canceled while resolving the leader", func(t *testing.T) {
 		s, err := ParseSchedule("0s pause eu-west-1/leader for 1h\n")
 		rec, failed := history.NewRecorder(io.Discard, history.Header{})
 		if err := errors.Join(err, failed, c.AwaitReady(t.Context())); err != nil {

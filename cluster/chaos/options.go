@@ -85,11 +85,11 @@ func ShapeOf(c *cluster.Cluster) Shape {
 func validateOptions(o Options, c *cluster.Cluster) error {
 	switch {
 	case o.Clients < 1 || o.Clients > MaxClients:
-		return fmt.Errorf("%d clients are not between 1 and %d", o.Clients, MaxClients)
+		return fmt.Errorf("invalid client count %d: must be between 1 and %d", o.Clients, MaxClients)
 	case o.For < time.Second || o.For > maxAt:
-		return fmt.Errorf("a load of %s is not between 1s and %s", o.For, maxAt)
+		return fmt.Errorf("invalid load duration %s: must be between 1s and %s", o.For, maxAt)
 	case o.Pace < 0:
-		return fmt.Errorf("a pace of %s is below 0", o.Pace)
+		return fmt.Errorf("invalid pace %s: must not be negative", o.Pace)
 	}
 	for _, f := range o.Schedule {
 		if err := f.Validate(); err != nil {
@@ -101,7 +101,7 @@ func validateOptions(o Options, c *cluster.Cluster) error {
 			}
 		}
 		if f.At >= o.For {
-			return fmt.Errorf("%s begins at %s, when the load of %s is over: use --for", f, f.At, o.For)
+			return fmt.Errorf("fault %s starts at %s, after the %s load has ended: increase --for", f, f.At, o.For)
 		}
 	}
 	return nil

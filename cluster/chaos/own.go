@@ -44,7 +44,7 @@ func Own(ctx context.Context, p Place) (c *cluster.Cluster, end func() error, er
 		defer cancel()
 		_, err := cluster.Down(ctx, dir, silent)
 		if err != nil {
-			return fmt.Errorf("take the cluster in %s down: %w", dir, err)
+			return fmt.Errorf("stop the cluster in %s: %w", dir, err)
 		}
 		return os.RemoveAll(tmpDir)
 	}

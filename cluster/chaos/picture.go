@@ -149,7 +149,7 @@ func (r *Report) chips() (chips []chip, rows int) {
 func (r *Report) timeline() picture {
 	p := picture{
 		ID: "timeline", Title: "Calls of each client over time, with the faults shaded",
-		Desc: fmt.Sprintf("%d clients' calls and %d faults; the tables below hold the same figures.", len(r.activity), len(r.Faults)),
+		Desc: fmt.Sprintf("Requests of %d clients and %d faults; the tables below show the same data.", len(r.activity), len(r.Faults)),
 	}
 	p.Bands = r.bands()
 	var rows int
@@ -230,8 +230,8 @@ func (r *Report) ticks(y int) (ticks []tick) {
 // update.
 func (r *Report) lagCharts() []picture {
 	return []picture{
-		r.plotLag("lag-keys", "Keys of which one Region has news for another", "keys", func(l relay.Lag) float64 { return float64(l.PendingKeys) }),
-		r.plotLag("lag-age", "Age of the oldest news that one Region has for another", "s", func(l relay.Lag) float64 { return float64(l.OldestMillis) / 1000 }),
+		r.plotLag("lag-keys", "Keys with pending replication, per link", "keys", func(l relay.Lag) float64 { return float64(l.PendingKeys) }),
+		r.plotLag("lag-age", "Age of the oldest pending update, per link", "s", func(l relay.Lag) float64 { return float64(l.OldestMillis) / 1000 }),
 	}
 }
 
@@ -255,7 +255,7 @@ func (r *Report) plotLag(id, title, unit string, value func(relay.Lag) float64) 
 		}
 	}
 	p := picture{
-		ID: id, Title: title, Desc: fmt.Sprintf("The most was %.4g %s.", most, unit),
+		ID: id, Title: title, Desc: fmt.Sprintf("Maximum: %.4g %s.", most, unit),
 		Width: gutter + plot + margin, Height: margin + chartHeight + 30, Top: margin, Bottom: margin + chartHeight,
 		Bands: r.bands(), Ticks: r.ticks(margin + chartHeight + 16),
 	}

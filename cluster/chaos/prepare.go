@@ -21,7 +21,7 @@ func (r *run) prepare(ctx context.Context) error {
 		n++
 		s.setKey(c.createKey(ctx, class, region, "made first "+strconv.Itoa(n)))
 		if s.key == "" {
-			return fmt.Errorf("no %s key could be made in %s", class, region)
+			return fmt.Errorf("could not create a %s key in %s", class, region)
 		}
 		return nil
 	}
@@ -65,7 +65,7 @@ func (r *run) encryptEverywhere(ctx context.Context, c *client, s *slot) error {
 				break
 			}
 			if ctx.Err() != nil {
-				return fmt.Errorf("key %s is not in %s: %w", s.key, region, err)
+				return fmt.Errorf("key %s did not become usable in %s: %w", s.key, region, err)
 			}
 			sleep(ctx, 50*time.Millisecond)
 		}

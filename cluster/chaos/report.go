@@ -184,16 +184,16 @@ func (r *Report) String() string {
 	for _, c := range r.ByClient {
 		refused, unknown = refused+c.Refused, unknown+c.Unknown
 	}
-	fmt.Fprintf(&b, "%d calls: %d writes acknowledged, %d refused, %d of unknown outcome\n", r.Calls, r.Writes, refused, unknown)
+	fmt.Fprintf(&b, "%d calls: %d writes acknowledged, %d rejected, %d with unknown outcome\n", r.Calls, r.Writes, refused, unknown)
 	fmt.Fprintf(&b, "%d faults of %d kinds in %s; seed %d\n", r.Worked, r.Kinds, r.durationText(), r.Seed)
 	if failed := len(r.Faults) - r.Worked; failed > 0 {
-		fmt.Fprintf(&b, "%s failed: the page says why\n", view.Count(failed, "more fault"))
+		fmt.Fprintf(&b, "%s failed: see the HTML report\n", view.Count(failed, "more fault"))
 	}
 	if late := r.late(); late > 0 {
-		fmt.Fprintf(&b, "%s took longer than planned: the page says which\n", view.Count(late, "fault"))
+		fmt.Fprintf(&b, "%s took longer than planned: see the HTML report\n", view.Count(late, "fault"))
 	}
 	for _, region := range slices.Sorted(maps.Keys(r.Leadless)) {
-		fmt.Fprintf(&b, "%s: at most %s without a leader that answered\n", region, r.Leadless[region].Round(100*time.Millisecond))
+		fmt.Fprintf(&b, "%s: at most %s without a responsive leader\n", region, r.Leadless[region].Round(100*time.Millisecond))
 	}
 	for _, v := range r.Verdicts {
 		fmt.Fprintln(&b, v)

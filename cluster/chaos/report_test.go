@@ -59,7 +59,7 @@ func renderHTML(t *testing.T, r *Report) string {
 	}
 	for _, outside := range []string{"<script", "src=", "http:", "https:", "url(", "@import"} {
 		if strings.Contains(b.String(), outside) {
-			t.Errorf("the page has %q: it needs something else", outside)
+			t.Errorf("the page is not self-contained: it contains %q", outside)
 		}
 	}
 	return b.String()
@@ -89,7 +89,7 @@ func TestReport(t *testing.T) {
 	for _, want := range []string{
 		"<title>Chaos, seed 7: ok</title>", "v &lt;1&gt;", "cut us-east-1 eu-west-1 for 2s", "us-east-1 → eu-west-1",
 		`<rect class="band links"`, `<rect class="band nodes"`, "prefers-color-scheme: dark", `role="img"`, "no leader: us-east-1",
-		"It asks: Does a client read what it wrote or read before?", "<dt>cut</dt><dd>nothing passes between two places</dd>", "--lag adversarial</pre>",
+		"Does each client get read-your-writes and monotonic reads?", "<dt>cut</dt><dd>partitions two nodes or Regions</dd>", "--lag adversarial</pre>",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)
@@ -112,7 +112,7 @@ func TestFaultLabelsDoNotOverlap(t *testing.T) {
 				shown++
 			}
 			if c.W < float64(7*len(c.Number)) {
-				t.Errorf("%d faults: number %s stands in %.1f units", faults, c.Number, c.W)
+				t.Errorf("%d faults: label %s does not fit in %.1f units", faults, c.Number, c.W)
 			}
 		}
 		if shown == 0 || (shown == faults) != (faults <= maxNumbered) {
@@ -133,7 +133,7 @@ func TestReportShowsLostWrite(t *testing.T) {
 	h.Entries = append(h.Entries[:last:last], lost, h.Entries[last])
 	r.check(h, clients.Options{})
 	if !r.Violated() {
-		t.Fatalf("no judge found it:\n%s", r)
+		t.Fatalf("no checker found the lost write:\n%s", r)
 	}
 	page := renderHTML(t, r)
 	for _, want := range []string{": VIOLATED</title>", `class="banner VIOLATED"`, `<td class="VIOLATED">`} {
@@ -156,10 +156,10 @@ func TestCheckLoops(t *testing.T) {
 		excused bool
 	}{
 		{"a whole Region is killed", 3, fault(Kill, "us-east-1"), 15e9, true},
-		{"a majority stands still", 3, fault(Pause, "us-east-1/majority"), 15e9, true},
-		{"it has just come back", 3, fault(Kill, "us-east-1"), 24e9, true},
-		{"it came back long ago", 3, fault(Kill, "us-east-1"), 26e9, false},
-		{"it is yet to be killed", 3, fault(Kill, "us-east-1"), 5e9, false},
+		{"a majority is paused", 3, fault(Pause, "us-east-1/majority"), 15e9, true},
+		{"within the recovery grace period", 3, fault(Kill, "us-east-1"), 24e9, true},
+		{"after the recovery grace period", 3, fault(Kill, "us-east-1"), 26e9, false},
+		{"before the fault", 3, fault(Kill, "us-east-1"), 5e9, false},
 		{"another Region is killed", 3, fault(Kill, "eu-west-1"), 15e9, false},
 		{"only the leader is killed", 3, fault(Kill, "us-east-1/leader"), 15e9, false},
 		{"the only node is killed", 1, fault(Kill, "us-east-1/1"), 15e9, true},

@@ -69,7 +69,7 @@ func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, er
 	if err != nil {
 		return nil, err
 	}
-	r.Note("judging %d calls", len(h.Entries))
+	r.Note("checking %d calls", len(h.Entries))
 	r.report.check(h, clients.Options{Search: o.Search})
 	return r.report, nil
 }
@@ -87,7 +87,7 @@ func historyFile(name string) (f *os.File, keep bool, err error) {
 // reads and log verification.
 func (r *run) perform(ctx context.Context) error {
 	if err := r.prepare(ctx); err != nil {
-		return fmt.Errorf("make the keys to begin with: %w", err)
+		return fmt.Errorf("create the initial keys: %w", err)
 	}
 	if r.Lag != nil {
 		settings, err := r.c.Client().Dials()
@@ -114,7 +114,7 @@ func (r *run) perform(ctx context.Context) error {
 	after := context.WithoutCancel(ctx)
 	if ctx.Err() != nil {
 		r.report.Stopped = time.Duration(r.report.LoadEnd - r.report.LoadBegin).Round(time.Second).String()
-		r.Note("stopped after %s of %s: healing, and judging what was seen; to end at once leaves the cluster to `meridian down --data %s`",
+		r.Note("stopped after %s of %s: healing faults and checking the history; if you exit now, stop the cluster with `meridian down --data %s`",
 			r.report.Stopped, r.For, r.c.Dir)
 	}
 	r.heal(after)

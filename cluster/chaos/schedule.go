@@ -66,7 +66,7 @@ func ParseSchedule(text string) (Schedule, error) {
 			err = f.Validate()
 		}
 		if err == nil && len(s) == maxFaults {
-			err = fmt.Errorf("more than %d faults", maxFaults)
+			err = fmt.Errorf("the schedule exceeds the limit of %d faults", maxFaults)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", n, err)
@@ -80,7 +80,7 @@ func ParseSchedule(text string) (Schedule, error) {
 func duration(word string) (time.Duration, error) {
 	d, err := time.ParseDuration(word)
 	if err != nil {
-		err = fmt.Errorf("%.40q is no time such as 2s or 1m30s", word)
+		err = fmt.Errorf("invalid duration %.40q: use a value such as 2s or 1m30s", word)
 	}
 	return d, err
 }
@@ -88,7 +88,7 @@ func duration(word string) (time.Duration, error) {
 // parseFault parses the whitespace-separated fields of one schedule line.
 func parseFault(words []string) (f Fault, err error) {
 	if len(words) < 2 {
-		return f, fmt.Errorf("%q: a line is a time, a fault, and what it is done to", strings.Join(words, " "))
+		return f, fmt.Errorf("invalid line %q: expected a start time, a fault and its targets", strings.Join(words, " "))
 	}
 	if f.At, err = duration(words[0]); err != nil {
 		return f, err
@@ -106,11 +106,11 @@ func parseFault(words []string) (f Fault, err error) {
 	for ; len(words) > 0; words = words[2:] {
 		switch {
 		case len(words) == 1:
-			return f, fmt.Errorf("nothing follows %q", words[0])
+			return f, fmt.Errorf("missing value after %q", words[0])
 		case words[0] == "for":
 			f.For, err = duration(words[1])
 		case words[0] != shape.amount:
-			return f, fmt.Errorf("%s takes no %q", f.Kind, words[0])
+			return f, fmt.Errorf("%s does not accept %q", f.Kind, words[0])
 		case words[0] == "p":
 			f.P, err = strconv.ParseFloat(words[1], 64)
 		default:

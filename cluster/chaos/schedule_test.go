@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-var update = flag.Bool("update", false, "write the golden files")
+var update = flag.Bool("update", false, "update the golden files")
 
 func threeRegions() Shape {
 	return Shape{Regions: []string{"us-east-1", "eu-west-1", "ap-southeast-2"}, Nodes: 3}
@@ -40,7 +40,7 @@ func TestSeedIsDeterministic(t *testing.T) {
 		t.Fatal(err)
 	}
 	if b.String() != string(want) {
-		t.Errorf("seed 7 gives something else than %s; -update writes it anew:\n%s", file, b.String())
+		t.Errorf("output for seed 7 differs from %s (regenerate with -update):\n%s", file, b.String())
 	}
 	if reflect.DeepEqual(Draw(7, threeRegions(), time.Minute), Draw(8, threeRegions(), time.Minute)) {
 		t.Error("seeds 7 and 8 give the same faults")
@@ -69,14 +69,14 @@ func TestGeneratedSchedules(t *testing.T) {
 			}
 			if f.Kind == Clock || len(f.regions()) > 0 {
 				if f.At < busy {
-					t.Errorf("seed %d: %s begins at %s, before the one before has ended", seed, f, f.At)
+					t.Errorf("seed %d: %s starts at %s, overlapping the previous node fault", seed, f, f.At)
 				}
 				busy = f.At + f.For
 			}
 		}
 		again, err := ParseSchedule(s.String())
 		if err != nil || !reflect.DeepEqual(s, again) {
-			t.Errorf("seed %d: read again it is another schedule (%v):\n%s%s", seed, err, s, again)
+			t.Errorf("seed %d: the schedule does not round-trip (%v):\n%s%s", seed, err, s, again)
 		}
 	}
 }
@@ -111,25 +111,25 @@ func TestScriptsCoverAllOperations(t *testing.T) {
 
 func TestParseScheduleErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"1s":                                      "a line is a time",
-		"soon kill us-east-1/1 for 1s":            `"soon" is no time such as 2s`,
-		"1s explode us-east-1":                    `no fault "explode"`,
+		"1s":                                      "expected a start time",
+		"soon kill us-east-1/1 for 1s":            `invalid duration "soon"`,
+		"1s explode us-east-1":                    `unknown fault "explode"`,
 		"1s kil us-east-1/1 for 1s":               "did you mean kill?",
-		"1s kill us-east-1/1":                     "needs a time to last",
-		"1s kill for 1s":                          "takes 1 place(s), not 0",
-		"1s cut us-east-1 for 1s":                 "takes 2 place(s), not 1",
+		"1s kill us-east-1/1":                     "requires a duration",
+		"1s kill for 1s":                          "takes 1 target(s), not 0",
+		"1s cut us-east-1 for 1s":                 "takes 2 target(s), not 1",
 		"1s cut us-east-1 us-east-1 for 1s":       "twice",
-		"1s cut a b/c/d for 1s":                   "is no place",
-		"1s isolate us-east-1/majority for 1s":    "cannot be done",
-		"1s replace us-east-1":                    "cannot be done",
-		"1s roll us-east-1 for 3s":                "ends by itself",
-		"1s delay a b for 3s":                     "a delay of 0s",
+		"1s cut a b/c/d for 1s":                   "invalid target",
+		"1s isolate us-east-1/majority for 1s":    "cannot target",
+		"1s replace us-east-1":                    "cannot target",
+		"1s roll us-east-1 for 3s":                "takes no duration",
+		"1s delay a b for 3s":                     "delay 0s must be",
 		"1s drop a b p 2 for 3s":                  "probability 2",
 		"1s drop a b p NaN for 3s":                "probability NaN",
-		"1s drop a b by 2s for 3s":                `takes no "by"`,
-		"1s clock ahead 9000h":                    "a jump of",
-		"1s cut a b for":                          `nothing follows "for"`,
-		"-1s cut a b for 1s":                      "is not a time",
+		"1s drop a b by 2s for 3s":                `does not accept "by"`,
+		"1s clock ahead 9000h":                    "clock jump",
+		"1s cut a b for":                          `missing value after "for"`,
+		"-1s cut a b for 1s":                      "start time -1s must be",
 		"# fine\n\n1s cut a b for 1s\n2s cut a\n": "line 4",
 	} {
 		if _, err := ParseSchedule(text); err == nil || !strings.Contains(err.Error(), want) {

@@ -46,7 +46,7 @@ func TestSearch(t *testing.T) {
 	})
 	t.Log(&all)
 	if all.calls == 0 || all.faults == 0 || all.kills == 0 {
-		t.Error("the search shows nothing")
+		t.Error("the search ran no calls, faults or kills")
 	}
 }
 
@@ -61,7 +61,7 @@ func runSeeds(t *testing.T, another func(played int) bool, play func(*testing.T,
 		all.Go(func() {
 			for n := int(begun.Add(1)) - 1; another(n) && !t.Failed(); n = int(begun.Add(1)) - 1 {
 				t.Run(strconv.Itoa(first+n), func(t *testing.T) {
-					t.Logf("to play this seed again: MERIDIAN_SEARCH_SEED=%d go test -run '^%s$' ./cluster/chaos", first+n, strings.Split(t.Name(), "/")[0])
+					t.Logf("to rerun this seed: MERIDIAN_SEARCH_SEED=%d go test -run '^%s$' ./cluster/chaos", first+n, strings.Split(t.Name(), "/")[0])
 					play(t, uint64(first+n))
 				})
 			}
@@ -78,7 +78,7 @@ type totals struct {
 }
 
 func (a *totals) String() string {
-	return fmt.Sprintf("%v of virtual time: %d calls, %d of them fit into one order, %d faults, %d kills", a.virtual.Round(time.Second), a.calls, a.checked, a.faults, a.kills)
+	return fmt.Sprintf("%v of virtual time: %d calls, %d checked for linearizability, %d faults, %d kills", a.virtual.Round(time.Second), a.calls, a.checked, a.faults, a.kills)
 }
 
 // A trial is a cluster configuration and the chaos run to perform on it.
@@ -139,7 +139,7 @@ func (x trial) play(t *testing.T) (report *chaos.Report) {
 			disk, dir := c.Machines.State(name)
 			place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
 			if leads, err := keystore.Verify(disk, dir, region.Domain{Place: place}, nil); err != nil || !leads.OK() {
-				t.Errorf("the event log of %s does not lead to its state: %v, %q", name, err, leads.Problems)
+				t.Errorf("replaying the event log of %s does not reproduce its state: %v, %q", name, err, leads.Problems)
 			}
 		}
 	})
@@ -203,7 +203,7 @@ func (d *slowDisks) audit(ctx context.Context, c *cluster.Cluster) clients.Verdi
 	for _, name := range names {
 		d.machines.Machines.SetDisk(name, nil)
 	}
-	v.Notes = []string{fmt.Sprintf("the disks of %d nodes were as slow as they liked", len(names))}
+	v.Notes = []string{fmt.Sprintf("injected random disk latency on %d nodes", len(names))}
 	return v
 }
 

@@ -90,7 +90,7 @@ func (w *simulation) runReliable() {
 			return
 		}
 		if n, events := w.sent-sent, w.events-events; n > events+most {
-			w.fail(protocol.FewMessages, "%d messages for %d events", n, events)
+			w.fail(protocol.FewMessages, "too many messages: %d for %d events", n, events)
 			return
 		}
 	}
@@ -111,7 +111,7 @@ func (w *simulation) awaitConvergence(timeout time.Duration) bool {
 				w.fail(protocol.SettlesSoon, "after %v, key %d: %s: %s %s", timeout, k, f.Invariant, f.Region, f.Text)
 			}
 		}
-		w.fail(protocol.SettlesSoon, "after %v %s", timeout, w.pendingLink())
+		w.fail(protocol.SettlesSoon, "not converged after %v: %s", timeout, w.pendingLink())
 	}
 	return false
 }
@@ -122,7 +122,7 @@ func (w *simulation) pendingLink() string {
 	for r := range w.regions {
 		for _, lag := range w.regions[r].leaders[0].relay.Lag() {
 			if lag.PendingKeys > 0 {
-				return lag.From + " has something to say to " + lag.To
+				return lag.From + " has pending updates for " + lag.To
 			}
 		}
 	}

@@ -32,7 +32,7 @@ func (w *simulation) injectRareFault() {
 	case 0:
 		w.net.removeIf(inBroker)
 		w.count("fault: broker wiped")
-		w.tracef("the broker loses everything")
+		w.tracef("the broker loses all messages")
 	case 1:
 		w.swizzle(w.rng.IntN(regionCount))
 	case 2:
@@ -82,5 +82,5 @@ func (w *simulation) rollBack() {
 		w.net.push(p)
 	}
 	w.count("fault: broker rolled back")
-	w.tracef("the broker goes back to an older copy: %d messages", len(w.brokerSnapshot))
+	w.tracef("the broker rolls back to a snapshot of %d messages", len(w.brokerSnapshot))
 }

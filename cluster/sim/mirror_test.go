@@ -37,11 +37,11 @@ func TestEngineMatchesProtocol(t *testing.T) {
 		}
 	}
 	for _, needed := range []string{
-		"ReceiveRecord", "ReceiveStatus", "FinishCreate", "born", "own compared", "records compared",
+		"ReceiveRecord", "ReceiveStatus", "FinishCreate", "replica created", "local rows compared", "records compared",
 		"CreateAlias", "UpdateAlias", "DeleteAlias", "PutKeyPolicy", "TagResource", "CreateGrant", "UpdateKeyDescription",
 	} {
 		if seen[needed] == 0 {
-			t.Errorf("never: %s", needed)
+			t.Errorf("not covered: %s", needed)
 		}
 	}
 	t.Log(seen)
@@ -183,17 +183,17 @@ func (m *mirror) decide(region string, ref keyengine.Ref, at int64, c keyengine.
 		m.apply(region, e)
 	}
 	if !same(got, want) {
-		m.t.Errorf("%s in %s: the engine decides\n%v\nthe protocol\n%v", c.Operation(), region, described(got), described(want))
+		m.t.Errorf("%s in %s: engine events\n%v\nprotocol events\n%v", c.Operation(), region, described(got), described(want))
 	}
 	after := m.member(region, ref)
 	switch {
 	case before.Live() && after.Live() && before.Inc == after.Inc:
-		m.seen["own compared"]++
+		m.seen["local rows compared"]++
 		if now := m.localRows(region); !maps.Equal(now, unchanged) {
-			m.t.Errorf("%s in %s changes what is the Region's own: %v, was %v", c.Operation(), region, now, unchanged)
+			m.t.Errorf("%s in %s changed Region-local rows: got %v, want %v", c.Operation(), region, now, unchanged)
 		}
 	case after.Live():
-		m.seen["born"]++
+		m.seen["replica created"]++
 	}
 }
 
@@ -274,7 +274,7 @@ func (m *mirror) converged() {
 				first = record
 			}
 			if !bytes.Equal(first, record) {
-				m.t.Errorf("key %s: %s has another record", key, region)
+				m.t.Errorf("key %s: %s has a different key record", key, region)
 			}
 		}
 	}

@@ -112,7 +112,7 @@ func (w *simulation) create(r, k int) {
 		c.Material = w.newMaterial(k)
 	}
 	for errors.Is(w.apply(r, k, c), errLost) && w.local(r, k).Shared.Version.IsZero() {
-		w.tracef("the caller asks again")
+		w.tracef("the client retries")
 	}
 }
 
@@ -183,7 +183,7 @@ func (w *simulation) splitBrain(k int) {
 		}
 		w.cut[r][other], w.cut[other][r] = true, true
 		w.count("fault: misjudgement")
-		w.tracef("%s and %s take each other for lost", regionNames[r], regionNames[other])
+		w.tracef("operators declare %s and %s lost to each other", regionNames[r], regionNames[other])
 		w.submit(r, k, "FenceLost", family.FenceLost{Region: regionNames[other]})
 		w.submit(other, k, "ForcePromote", family.ForcePromote{})
 		return
@@ -210,11 +210,11 @@ func (w *simulation) submit(r, k int, name string, c family.Command) bool {
 	}
 	if err != nil {
 		if _, ok := errors.AsType[*family.Refusal](err); !ok {
-			w.fail(protocol.NoBrokenPromise, "%s fails with %v, which is no refusal", name, err)
+			w.fail(protocol.NoBrokenPromise, "%s failed with an unexpected error type: %v", name, err)
 		}
 		w.count("refused: " + name)
 		if w.trace != nil {
-			w.tracef("%s key %d: refused: %v", regionNames[r], k, err)
+			w.tracef("%s key %d: rejected: %v", regionNames[r], k, err)
 		}
 		return false
 	}

@@ -120,7 +120,7 @@ func (w *simulation) deliver(p *packet) {
 		l = g.leaders[1]
 	}
 	if l == nil || w.cut[p.from][p.to] || w.paused[p.from][p.to] {
-		w.traceLost(p, "does not get through")
+		w.traceLost(p, "is undeliverable")
 		return
 	}
 	from := regionNames[p.from]
@@ -149,7 +149,7 @@ func (w *simulation) advance(l *leader, events ...relay.Event) {
 	if l.wake = work.Wake; l.wake > w.clock {
 		l.spins = 0
 	} else if l.spins++; l.spins > 100 {
-		w.fail(protocol.FewMessages, "%s asks to be woken again and again", regionNames[l.r])
+		w.fail(protocol.FewMessages, "the relay of %s is busy-looping: it keeps requesting immediate wakeups", regionNames[l.r])
 	}
 	for _, m := range work.Messages {
 		w.sendMessage(l, m)
@@ -187,7 +187,7 @@ func (w *simulation) sendMessage(l *leader, m *relay.Message) {
 	if m.Ref.KeyID != "" {
 		w.sent++
 		if most := 2*(w.events+int(w.clock/time.Second)) + 40; w.sent > most {
-			w.fail(protocol.FewMessages, "%d messages in %v for %d events", w.sent, w.clock, w.events)
+			w.fail(protocol.FewMessages, "too many messages: %d in %v for %d events", w.sent, w.clock, w.events)
 		}
 	}
 	if w.lag > 0 {
@@ -211,7 +211,7 @@ func (w *simulation) mustBeDue(l *leader, m *relay.Message) {
 		at = l.Dues(m.Ref, m.To, relay.Confirmed{}).Status
 	}
 	if at > w.now {
-		w.fail(protocol.NothingEarly, "key %s: %s tells %s %d ms too early", m.Ref.KeyID, m.From, m.To, at-w.now)
+		w.fail(protocol.NothingEarly, "key %s: %s sent to %s %d ms before the replication lag elapsed", m.Ref.KeyID, m.From, m.To, at-w.now)
 	}
 }
 
@@ -268,11 +268,11 @@ func (w *simulation) traceMessage(m *relay.Message) {
 	}
 	switch body := m.Body.(type) {
 	case *family.ReceiveRecord:
-		w.tracef("%s key %s -> %s: record %v, %d secrets", m.From, m.Ref.KeyID, m.To, body.Record.Version, len(body.Carried))
+		w.tracef("%s key %s -> %s: record %v, %d materials", m.From, m.Ref.KeyID, m.To, body.Record.Version, len(body.Carried))
 	case *family.ReceiveStatus:
-		w.tracef("%s key %s -> %s: status %s, %d secrets", m.From, m.Ref.KeyID, m.To, body.Status, len(body.Carried))
+		w.tracef("%s key %s -> %s: status %s, %d materials", m.From, m.Ref.KeyID, m.To, body.Status, len(body.Carried))
 	case relay.Question:
-		w.tracef("%s key %s -> %s: what do you have? It is at %v", m.From, m.Ref.KeyID, m.To, body.Applied)
+		w.tracef("%s key %s -> %s: recovery query, sender at %v", m.From, m.Ref.KeyID, m.To, body.Applied)
 	}
 }
 
@@ -286,5 +286,5 @@ func (w *simulation) traceResponse(a *relay.Answer) {
 	if w.trace == nil || a.Version.IsZero() && a.Code == relay.OK {
 		return
 	}
-	w.tracef("%s -> %s: answer %d, at %v, with a record: %v", a.From, a.To, a.Code, a.Version, a.Record != nil)
+	w.tracef("%s -> %s: response code %d, version %v, includes record: %v", a.From, a.To, a.Code, a.Version, a.Record != nil)
 }

@@ -76,7 +76,7 @@ func TestRegressionSeeds(t *testing.T) {
 		{seed: 5001555445, broke: protocol.TokenNotLost},
 	} {
 		for _, f := range Run(t.Context(), Options{Base: pinned.seed, Seeds: 1, Hostile: pinned.hostile, Workers: 1}).Failures {
-			t.Errorf("broke %s once: %v", pinned.broke, f)
+			t.Errorf("regression of %s: %v", pinned.broke, f)
 		}
 	}
 }

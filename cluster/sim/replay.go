@@ -19,7 +19,7 @@ func (w *simulation) decide(r int, l *family.Local, c family.Command) ([]family.
 	before := canonical.Marshal(*l)
 	events, err := family.Decide(w.env(r), l, c)
 	if !bytes.Equal(before, canonical.Marshal(*l)) {
-		w.fail(protocol.DecideIsPure, "%T in %s changed the state", c, regionNames[r])
+		w.fail(protocol.DecideIsPure, "deciding %T in %s modified the input state", c, regionNames[r])
 	}
 	return events, err
 }
@@ -34,7 +34,7 @@ func (w *simulation) check(r, k int, c family.Command, events []family.Event) {
 		for i, e := range events {
 			fresh := reflect.New(reflect.TypeOf(e))
 			if err := canonical.Unmarshal(canonical.Marshal(e), fresh.Interface()); err != nil {
-				w.fail(protocol.EvolveIsReplay, "%s of %s cannot be read again: %v", family.EventName(e), name, err)
+				w.fail(protocol.EvolveIsReplay, "cannot decode event %s of %s: %v", family.EventName(e), name, err)
 				return
 			}
 			events[i] = fresh.Elem().Interface().(family.Event)
@@ -42,6 +42,6 @@ func (w *simulation) check(r, k int, c family.Command, events []family.Event) {
 	}
 	w.failOnFindings(k, j.Decided(name, reflect.TypeOf(c).Name(), events))
 	if w.sampled() && !bytes.Equal(canonical.Marshal(j.State(name)), canonical.Marshal(w.local(r, k))) {
-		w.fail(protocol.EvolveIsReplay, "key %d: %s differs from its events", k, name)
+		w.fail(protocol.EvolveIsReplay, "key %d: the state of %s differs from a replay of its events", k, name)
 	}
 }

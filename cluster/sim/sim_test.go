@@ -99,7 +99,7 @@ func TestFailureRepeats(t *testing.T) {
 	o := Options{Base: 1, Seeds: 20, MaxFailures: 20, noAntiEntropy: true}
 	report := Run(t.Context(), o)
 	if len(report.Failures) == 0 {
-		t.Fatal("a world in which nothing is sent again breaks no promise")
+		t.Fatal("no invariant was violated with retransmission disabled")
 	}
 	for _, f := range report.Failures {
 		var out bytes.Buffer
@@ -108,7 +108,7 @@ func TestFailureRepeats(t *testing.T) {
 			t.Errorf("run: %v\ntrace: %v", f, traced)
 		}
 		if !strings.Contains(f.Error(), "meridian sim --seed "+strconv.FormatUint(f.Seed, 10)) || !strings.Contains(out.String(), "broken: ") {
-			t.Errorf("the failure does not say how to see it again: %v", f)
+			t.Errorf("the failure lacks the command to reproduce it: %v", f)
 		}
 	}
 }

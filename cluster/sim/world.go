@@ -199,7 +199,7 @@ func (w *simulation) apply(r, k int, c family.Command) error {
 	lost := w.leaderLost()
 	if lost && w.rng.IntN(2) == 0 {
 		w.count("fault: leader lost, not applied")
-		w.tracef("%s key %d  %T is lost with its leader", regionNames[r], k, c)
+		w.tracef("%s key %d  %T not applied: the leader failed", regionNames[r], k, c)
 		w.elect(r)
 		return errLost
 	}
@@ -223,7 +223,7 @@ func (w *simulation) apply(r, k int, c family.Command) error {
 	w.check(r, k, c, events)
 	if lost {
 		w.count("fault: leader lost, applied")
-		w.tracef("%s key %d  applied, but its leader is lost", regionNames[r], k)
+		w.tracef("%s key %d  applied, but the leader failed", regionNames[r], k)
 		w.elect(r)
 		return errLost
 	}
@@ -232,7 +232,7 @@ func (w *simulation) apply(r, k int, c family.Command) error {
 }
 
 // errLost means that the leader failed during a command, which may or may not have committed.
-var errLost = errors.New("the leader is lost")
+var errLost = errors.New("leader failed; the command's outcome is unknown")
 
 func (w *simulation) leaderLost() bool { return !w.converging && w.rng.Float64() < w.unknown }
 

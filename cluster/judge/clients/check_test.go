@@ -21,7 +21,7 @@ func TestSequentialServicePasses(t *testing.T) {
 				t.Fatalf("seed %d:\n%s", seed, v)
 			}
 			if v.Judge == "linearizable" && v.Checked < 1300 {
-				t.Fatalf("seed %d: only %d calls judged", seed, v.Checked)
+				t.Fatalf("seed %d: only %d calls checked", seed, v.Checked)
 			}
 		}
 	}
@@ -62,22 +62,22 @@ func TestInjectedAnomalies(t *testing.T) {
 		calls []history.Entry
 		found bool
 	}{
-		{"a read of what had been written over", []history.Entry{make1, do("UpdateKeyDescription", 3), describe(5, one)}, true},
-		{"a read of what may have been written over", []history.Entry{make1, lost, describe(5, one), describe(7, two)}, false},
-		{"a lost write that appears and goes", []history.Entry{make1, lost, describe(5, two), describe(7, one)}, true},
+		{"stale read", []history.Entry{make1, do("UpdateKeyDescription", 3), describe(5, one)}, true},
+		{"read concurrent with a write of unknown outcome", []history.Entry{make1, lost, describe(5, one), describe(7, two)}, false},
+		{"write of unknown outcome appears and disappears", []history.Entry{make1, lost, describe(5, two), describe(7, one)}, true},
 		{"an acknowledged write that is lost", []history.Entry{make1, do("DisableKey", 3), describe(5, one)}, true},
 		{"encryption under a disabled key", []history.Entry{make1, do("DisableKey", 3), dataKey(5, "m1")}, true},
-		{"a data key under material that was put aside", []history.Entry{make1, do("RotateKeyOnDemand", 3), dataKey(5, "m1")}, true},
+		{"data key under retired material", []history.Entry{make1, do("RotateKeyOnDemand", 3), dataKey(5, "m1")}, true},
 		{"a rotation that is undone", []history.Entry{make1, do("RotateKeyOnDemand", 3), dataKey(5, "m2"), dataKey(7, "m1")}, true},
-		{"an alias made twice", []history.Entry{alias("CreateAlias", 3), alias("CreateAlias", 5)}, true},
-		{"an alias made, deleted and made", []history.Entry{alias("CreateAlias", 3), alias("DeleteAlias", 5), alias("CreateAlias", 7)}, false},
+		{"alias created twice", []history.Entry{alias("CreateAlias", 3), alias("CreateAlias", 5)}, true},
+		{"alias created, deleted and re-created", []history.Entry{alias("CreateAlias", 3), alias("DeleteAlias", 5), alias("CreateAlias", 7)}, false},
 		{"a revoked grant that is listed", []history.Entry{
 			call("x", us, "", "CreateGrant", 3, 4, key(history.Ask{}), grant),
 			call("x", us, "", "RevokeGrant", 5, 6, key(history.Ask{Grant: "g"}), history.Answer{}),
 			call("y", us, "strong", "ListGrants", 7, 8, key(history.Ask{}), history.Answer{Grants: []string{"g"}}),
 		}, true},
-		{"a replica that is not there, then is", []history.Entry{replica("ScheduleKeyDeletion", 3, kmsapi.NotFoundException), replica("DescribeKey", 5, "")}, false},
-		{"a replica that is deleted and made anew", []history.Entry{
+		{"replica appears later", []history.Entry{replica("ScheduleKeyDeletion", 3, kmsapi.NotFoundException), replica("DescribeKey", 5, "")}, false},
+		{"replica deleted and re-created", []history.Entry{
 			replica("DescribeKey", 3, ""), replica("ScheduleKeyDeletion", 5, ""), replica("DescribeKey", 7, kmsapi.NotFoundException), replica("DescribeKey", 9, ""),
 		}, false},
 		{"a replica that is gone without a deletion", []history.Entry{replica("DescribeKey", 3, ""), replica("DescribeKey", 5, kmsapi.NotFoundException)}, true},
@@ -155,28 +155,28 @@ func TestCheckers(t *testing.T) {
 		{"a client misses its own write", Sessions, historyOf(make1, write2, read("a", "session", 5, "one")), "newer description"},
 		{"another client may miss it in a session", Sessions, historyOf(make1, write2, read("b", "session", 5, "one")), ""},
 		{"a client goes back in time", Sessions, historyOf(make1, write2, read("b", "session", 5, "two"), read("b", "session", 7, "one")), "newer description"},
-		{"another client may not miss it with its token", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "session", 5, "one"), "us-east-1.1.2", "")), "session token"},
-		{"nor at a later place", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "eventual", 5, "one"), "us-east-1.1.7", "")), "session token"},
-		{"it may with an older token", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "session", 5, "one"), "us-east-1.1.1", "")), ""},
-		{"and with a token of another life", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "session", 5, "one"), "us-east-1.2.9", "")), ""},
-		{"and while the write is under way", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "session", 3, "one"), "us-east-1.1.9", "")), ""},
+		{"read misses a write covered by its token", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "session", 5, "one"), "us-east-1.1.2", "")), "session token"},
+		{"read misses a write before its token", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "eventual", 5, "one"), "us-east-1.1.7", "")), "session token"},
+		{"token older than the write", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "session", 5, "one"), "us-east-1.1.1", "")), ""},
+		{"token from another recovery epoch", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "session", 5, "one"), "us-east-1.2.9", "")), ""},
+		{"token with the write in flight", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "session", 3, "one"), "us-east-1.1.9", "")), ""},
 		{"eventual promises no session", Sessions, historyOf(make1, write2, read("a", "eventual", 5, "one")), ""},
-		{"default misses an acknowledged write", Fresh, historyOf(make1, write2, read("b", "", 5, "one")), "at least 1ns old"},
-		{"a write under way may be missed", Fresh, historyOf(make1, write2, read("b", "", 3, "one")), ""},
+		{"default misses an acknowledged write", Fresh, historyOf(make1, write2, read("b", "", 5, "one")), "stale by at least 1ns"},
+		{"a write in flight may be missed", Fresh, historyOf(make1, write2, read("b", "", 3, "one")), ""},
 		{"bounded is within its bound", Fresh, historyOf(make1, write2, read("b", "bounded=1", 1_000_004, "one")), ""},
 		{"bounded is beyond its bound", Fresh, historyOf(make1, write2, read("b", "bounded=1", 1_000_005, "one")), "bounded=1"},
-		{"eventual tells what was", Fresh, historyOf(make1, write2, read("b", "eventual", 9_000_000_000, "one")), ""},
-		{"eventual tells what never was", Fresh, historyOf(make1, write2, read("b", "eventual", 5, "three")), "no call had written"},
-		{"eventual tells what is to come", Fresh, historyOf(make1, read("b", "eventual", 1, "two"), write2), "no call had written"},
-		{"of an older key anything may be told", Fresh, historyOf(write2, read("b", "eventual", 5, "three")), ""},
+		{"eventual returns an old value", Fresh, historyOf(make1, write2, read("b", "eventual", 9_000_000_000, "one")), ""},
+		{"eventual returns an unwritten value", Fresh, historyOf(make1, write2, read("b", "eventual", 5, "three")), "no call had written"},
+		{"eventual returns a future value", Fresh, historyOf(make1, read("b", "eventual", 1, "two"), write2), "no call had written"},
+		{"key predates the recording", Fresh, historyOf(write2, read("b", "eventual", 5, "three")), ""},
 		{"eventual is measured", Fresh, historyOf(make1, write2, read("b", "eventual", 5_000_000, "one")), ""},
 		{"decrypts elsewhere", Decrypts, historyOf(encrypt, decrypt), ""},
-		{"decrypts to something else", Decrypts, historyOf(encrypt, other), "something else"},
-		{"is not recognised", Decrypts, historyOf(encrypt, unrecognised), "not recognised"},
+		{"decrypts to something else", Decrypts, historyOf(encrypt, other), "wrong plaintext"},
+		{"is not recognised", Decrypts, historyOf(encrypt, unrecognised), "rejected a valid ciphertext"},
 		{"Regions agree", Converged, quiet(historyOf(member(us, us, 11), member(eu, us, 12))), ""},
 		{"Regions disagreed before", Converged, quiet(historyOf(member(us, us, 5), member(eu, eu, 11))), ""},
-		{"Regions disagree", Converged, quiet(historyOf(member(us, us, 11), member(eu, eu, 12))), "different things"},
-		{"a move that never ends", Converged, quiet(historyOf(updating)), "still Updating"},
+		{"Regions disagree", Converged, quiet(historyOf(member(us, us, 11), member(eu, eu, 12))), "disagree about"},
+		{"primary handoff never completes", Converged, quiet(historyOf(updating)), "still Updating"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			v := c.judge(c.h)
@@ -185,8 +185,8 @@ func TestCheckers(t *testing.T) {
 			}
 		})
 	}
-	if v := Fresh(historyOf(make1, write2, read("b", "eventual", 5_000_004, "one"))); !strings.Contains(strings.Join(v.Notes, " "), "oldest 5ms") {
-		t.Errorf("staleness not told: %q", v.Notes)
+	if v := Fresh(historyOf(make1, write2, read("b", "eventual", 5_000_004, "one"))); !strings.Contains(strings.Join(v.Notes, " "), "maximum staleness 5ms") {
+		t.Errorf("staleness not reported: %q", v.Notes)
 	}
 }
 
@@ -199,7 +199,7 @@ func TestVisualize(t *testing.T) {
 		t.Fatalf("shown %q, %d bytes, %v", shown, page.Len(), err)
 	}
 	if _, err := Picture(&page, historyOf(), Options{}); err == nil {
-		t.Error("a picture of nothing")
+		t.Error("got no error for an empty history")
 	}
 }
 

@@ -33,10 +33,10 @@ func Linearizable(h *history.History, o Options) Verdict {
 	}
 	v.Notes = []string{fmt.Sprintf("%d keys, aliases and grants", len(parts))}
 	if len(open) > 0 {
-		v.Undecided = fmt.Sprintf("the search for an order took too long for %d objects, such as %s", len(open), open[0])
+		v.Undecided = fmt.Sprintf("the linearizability check timed out for %d objects, such as %s", len(open), open[0])
 	}
 	if len(bad) > 0 {
-		v.Violation = fmt.Sprintf("no order of these calls explains all answers about %s (%d objects in all)", bad[0], len(bad))
+		v.Violation = fmt.Sprintf("these calls on %s are not linearizable (%d objects failed in total)", bad[0], len(bad))
 		v.Example = entriesOf(shrink(parts[bad[0]], o))
 	}
 	return v
@@ -110,7 +110,7 @@ func Picture(w io.Writer, h *history.History, o Options) (string, error) {
 		}
 	}
 	if len(parts) == 0 {
-		return "", fmt.Errorf("the history has no write and no read of the levels default and strong, so there is nothing to draw")
+		return "", fmt.Errorf("nothing to visualize: the history has no writes and no reads at the default or strong consistency level")
 	}
 	m := model()
 	_, info := porcupine.CheckOperationsVerbose(m, operations(parts[shown]), cmp.Or(o.Search, defaultSearch))

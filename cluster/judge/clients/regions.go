@@ -39,10 +39,10 @@ func Decrypts(h *history.History) Verdict {
 		switch {
 		case v.Violation != "":
 		case e.Outcome == history.OK && known && e.Answer.Plain != want:
-			v.Violation = "a ciphertext decrypted to something else than was encrypted"
+			v.Violation = "a ciphertext decrypted to the wrong plaintext"
 			v.Example = []history.Entry{*origin, *e}
 		case e.Code == kmsapi.InvalidCiphertextException:
-			v.Violation = "a ciphertext that a key made was not recognised"
+			v.Violation = "Decrypt rejected a valid ciphertext as invalid"
 			v.Example = []history.Entry{*origin, *e}
 		}
 	}
@@ -92,7 +92,7 @@ func Converged(h *history.History) Verdict {
 			v.Violation = fmt.Sprintf("key %s is still %s in %s", e.Answer.Key, e.Answer.State, e.Region)
 			v.Example = []history.Entry{*e}
 		case !reflect.DeepEqual(sharedOf(e), sharedOf(other)):
-			v.Violation = fmt.Sprintf("%s and %s say different things of key %s", other.Region, e.Region, e.Answer.Key)
+			v.Violation = fmt.Sprintf("%s and %s disagree about key %s", other.Region, e.Region, e.Answer.Key)
 			v.Example = []history.Entry{*other, *e}
 		}
 	}

@@ -156,10 +156,10 @@ func byToken(h *history.History) (v Verdict) {
 		}
 	})
 	if v.Checked > 0 {
-		v.Notes = append(v.Notes, fmt.Sprintf("%d reads were judged by the session token that they sent", v.Checked))
+		v.Notes = append(v.Notes, fmt.Sprintf("%d reads were checked against their session token", v.Checked))
 	}
 	if without > 0 {
-		v.Notes = append(v.Notes, fmt.Sprintf("%d reads at the level session sent no token, and were judged only by what their client knew", without))
+		v.Notes = append(v.Notes, fmt.Sprintf("%d session-level reads sent no token and were checked only against their client's earlier calls", without))
 	}
 	return v
 }
@@ -192,7 +192,7 @@ func byClient(h *history.History) Verdict {
 		}
 		had, before := known[sight{e.Client, at}]
 		if before && w.End < had.write.Start && v.Violation == "" {
-			v.Violation = fmt.Sprintf("client %s knew a newer description than it then read", e.Client)
+			v.Violation = fmt.Sprintf("client %s read a stale description after writing or reading a newer description", e.Client)
 			v.Example = slices.CompactFunc([]history.Entry{*w, *had.write, *had.how, *e}, sameCall)
 		}
 		if !before || w.Start > had.write.Start {
@@ -218,7 +218,7 @@ func Fresh(h *history.History) Verdict {
 	forEachRead(h, func(e *history.Entry, at keyAt) {
 		r := regs[at]
 		if r.isPhantom(e) && v.Violation == "" {
-			v.Violation = fmt.Sprintf("an answer at level %q has a value that no call had written", level(e.Level))
+			v.Violation = fmt.Sprintf("a read at consistency level %q returned a value that no call had written", level(e.Level))
 			v.Example = []history.Entry{*e}
 		}
 		observed, ok := r.read(e)
@@ -234,12 +234,12 @@ func Fresh(h *history.History) Verdict {
 		age := time.Duration(e.Start - newer.End)
 		oldest[e.Level] = max(oldest[e.Level], age)
 		if bound, ok := stalenessBound(e.Level); ok && age > bound && v.Violation == "" {
-			v.Violation = fmt.Sprintf("an answer at level %q was at least %v old", level(e.Level), age)
+			v.Violation = fmt.Sprintf("a read at consistency level %q was stale by at least %v", level(e.Level), age)
 			v.Example = []history.Entry{*observed, *newer, *e}
 		}
 	})
 	for _, l := range slices.Sorted(maps.Keys(count)) {
-		v.Notes = append(v.Notes, fmt.Sprintf("%s: %d answers, the oldest %v old", level(l), count[l], oldest[l]))
+		v.Notes = append(v.Notes, fmt.Sprintf("%s: %d reads, maximum staleness %v", level(l), count[l], oldest[l]))
 	}
 	return v
 }

@@ -124,7 +124,7 @@ func Read(r io.Reader) (*History, error) {
 		}
 	}
 	if h.Header.Format == 0 {
-		return nil, errors.New("the history is empty: not even a first line that says its form")
+		return nil, errors.New("the history is empty: expected a header line")
 	}
 	return h, nil
 }
@@ -143,12 +143,12 @@ func (h *History) add(text []byte) error {
 	}
 	switch {
 	case l.Mark != nil && l.Entry != nil:
-		return errors.New("is a call and a mark at once")
+		return errors.New("the line mixes call and mark fields")
 	case l.Mark != nil:
 		h.Marks = append(h.Marks, *l.Mark)
 		return nil
 	case l.Entry == nil:
-		return errors.New("is neither a call nor a mark")
+		return errors.New("the line is neither a call nor a mark")
 	}
 	if err := l.Entry.validate(); err != nil {
 		return err
@@ -160,13 +160,13 @@ func (h *History) add(text []byte) error {
 // parseHeader parses the first line of a history file and checks its format version.
 func (h *History) parseHeader(text []byte) error {
 	if err := json.Unmarshal(text, &h.Header); err != nil {
-		return fmt.Errorf("not the first line of a history: %w", err)
+		return fmt.Errorf("invalid history header: %w", err)
 	}
 	switch {
 	case h.Header.Format == 0:
-		return errors.New(`not the first line of a history, which is {"history":1}`)
+		return errors.New(`invalid history header: the first line must be like {"history":1}`)
 	case h.Header.Format != Format:
-		return fmt.Errorf("the history has form %d; this version of meridian reads form %d", h.Header.Format, Format)
+		return fmt.Errorf("the history has format %d; this version of meridian reads format %d", h.Header.Format, Format)
 	}
 	return nil
 }
@@ -176,15 +176,15 @@ func (h *History) parseHeader(text []byte) error {
 func (e *Entry) validate() error {
 	switch {
 	case e.Operation == "":
-		return errors.New("a call without op")
+		return errors.New(`the call has no "op" field`)
 	case e.Client == "" || e.Region == "":
-		return errors.New("a call without client or region")
+		return errors.New(`the call has no "client" or "region" field`)
 	case e.Start < 0 || e.End < e.Start:
-		return fmt.Errorf("a call from %d to %d", e.Start, e.End)
+		return fmt.Errorf("invalid call interval from %d to %d: start must be between 0 and end", e.Start, e.End)
 	case e.Outcome != OK && e.Outcome != Fault && e.Outcome != Unknown:
 		return fmt.Errorf("outcome %q is not one of ok, fault, unknown", e.Outcome)
 	case e.Outcome == Fault && e.Code == "":
-		return errors.New("a fault without code")
+		return errors.New(`a call with outcome "fault" requires a "code" field`)
 	}
 	return nil
 }

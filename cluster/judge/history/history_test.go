@@ -60,7 +60,7 @@ func TestRecordedCalls(t *testing.T) {
 	_, enabled := client.EnableKey(ctx, &kms.EnableKeyInput{KeyId: aws.String("k1")})
 	_, disabled := client.DisableKey(ctx, &kms.DisableKeyInput{KeyId: aws.String("k1")})
 	if enabled == nil || disabled == nil {
-		t.Fatal("faults were not told to the caller")
+		t.Fatal("API errors were not returned to the caller")
 	}
 	r.Mark(Quiet)
 	if err := r.Close(); err != nil {
@@ -125,7 +125,7 @@ func TestTokenOnlyAtSessionLevel(t *testing.T) {
 		}
 		for i, e := range h.Entries {
 			if e.After != "" || sent[i] != "" {
-				t.Errorf("level %q: call %d is noted to have sent %q, and sent %q", level, i, e.After, sent[i])
+				t.Errorf("level %q: call %d recorded token %q and sent %q, want none", level, i, e.After, sent[i])
 			}
 		}
 	}
@@ -162,7 +162,7 @@ func TestObservedCalls(t *testing.T) {
 	token := map[string]string{"": "", "us-east-1.1.42": "us-east-1.1.42", "nonsense": "", strings.Repeat("a", 5000) + ".1": ""}
 	for sent, want := range token {
 		if got := recordedToken(t, sent); got != want {
-			t.Errorf("the token %.20q is noted as %.20q", sent, got)
+			t.Errorf("token %.20q was recorded as %.20q", sent, got)
 		}
 	}
 	for _, c := range []struct {
@@ -195,10 +195,10 @@ func TestReadErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                  "empty",
 		"hello":                             "line 1",
-		`{"history":2}`:                     "form 2",
-		"{\"history\":1}\n{}":               "line 2 of the history: is neither a call nor a mark",
-		"{\"history\":1}\n\n{\"op\":\"x\"}": "line 3 of the history: a call without client",
-		"{\"history\":1}\n{\"mark\":\"m\",\"op\":\"x\"}":                                                             "at once",
+		`{"history":2}`:                     "format 2",
+		"{\"history\":1}\n{}":               "line 2 of the history: the line is neither a call nor a mark",
+		"{\"history\":1}\n\n{\"op\":\"x\"}": `line 3 of the history: the call has no "client"`,
+		"{\"history\":1}\n{\"mark\":\"m\",\"op\":\"x\"}":                                                             "mixes call and mark",
 		"{\"history\":1}\n{\"op\":\"x\",\"client\":\"c\",\"region\":\"r\",\"start\":2,\"end\":1,\"outcome\":\"ok\"}": "from 2 to 1",
 	} {
 		if _, err := Read(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {

@@ -36,7 +36,7 @@ type Recorder struct {
 func NewRecorder(w io.Writer, h Header) (*Recorder, error) {
 	key := make([]byte, 32)
 	if _, err := rand.Read(key); err != nil {
-		return nil, fmt.Errorf("begin a history: %w", err)
+		return nil, fmt.Errorf("generate the history's hash key: %w", err)
 	}
 	r := &Recorder{began: time.Now(), digest: key, w: bufio.NewWriterSize(w, 64<<10)}
 	h.Format = Format
@@ -71,7 +71,7 @@ func (r *Recorder) write(v any) {
 	case r.err != nil:
 		return
 	case err == nil && r.written+int64(len(text)) > MaxBytes:
-		err = fmt.Errorf("the history is longer than %d bytes: what came later is missing", int64(MaxBytes))
+		err = fmt.Errorf("the history reached its limit of %d bytes: later calls were not recorded", int64(MaxBytes))
 	}
 	if err == nil {
 		r.written += int64(len(text)) + 1

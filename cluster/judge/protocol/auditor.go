@@ -115,7 +115,7 @@ func (a *Auditor) Take(name string, seq uint64, stored []byte) error {
 // in time.
 func (a *Auditor) checkOrder(r *region, seq uint64, record *eventlog.Record) {
 	if seq != r.seq+1 {
-		a.addFinding(Finding{SeqDense, r.name, seq, "", fmt.Sprintf("seq %d follows %d", seq, r.seq)})
+		a.addFinding(Finding{SeqDense, r.name, seq, "", fmt.Sprintf("gap in the log: seq %d follows %d", seq, r.seq)})
 	}
 	if record.At < r.at {
 		a.addFinding(Finding{TimeMonotone, r.name, seq, "", fmt.Sprintf("Region time goes from %d back to %d", r.at, record.At)})

@@ -15,26 +15,26 @@ func (c *Judge) event(m *member, fromMessage bool, e family.Event) {
 		c.checkWrite(m, e, &record)
 	} else if record := accepted(e); record != nil {
 		if by := c.unseenSender(e); by != "" {
-			c.fail(RecordHasWriter, m, "accepts %v, which %s never wrote", record.Version, by)
+			c.fail(RecordHasWriter, m, "accepted key record %v, which %s never wrote", record.Version, by)
 		}
 		c.addRecord(m, record)
 	}
 	family.Evolve(m.region, l, e)
 	if was.Updating && forbiddenWhileUpdating(m, e) {
-		c.fail(UpdatingIsFrozen, m, "%s while updating", family.EventName(e))
+		c.fail(UpdatingIsFrozen, m, "event %s occurred while the key was Updating", family.EventName(e))
 	}
 	if fromMessage && was.Live() && l.State != was.State && !replicationMayCause(&was, e) {
-		c.fail(IndependentStaysLocal, m, "goes from %v to %v because of a message, by %s", was.State, l.State, family.EventName(e))
+		c.fail(IndependentStaysLocal, m, "a replication message changed the key state from %v to %v (event %s)", was.State, l.State, family.EventName(e))
 	}
 	switch e := e.(type) {
 	case family.ReplicaCreated:
 		if !was.Inc.Less(e.Inc) {
-			c.fail(NoResurrection, m, "lives again as %v", e.Inc)
+			c.fail(NoResurrection, m, "re-created a deleted replica with stale incarnation %v", e.Inc)
 		}
 	case family.Returned:
 		m.rejoining = true
 		if !was.Live() || e.Inc.Less(was.Inc) {
-			c.fail(NoResurrection, m, "returns as %v, and was %v, %v", e.Inc, was.State, was.Inc)
+			c.fail(NoResurrection, m, "rejoined with incarnation %v from state %v and incarnation %v", e.Inc, was.State, was.Inc)
 		}
 	case family.KeyDeleted:
 		c.checkPrimaryDeletion(m)
@@ -47,7 +47,7 @@ func (c *Judge) event(m *member, fromMessage bool, e family.Event) {
 	case family.PrimaryResumed:
 		c.pruneUsed()
 	case family.AlarmRaised:
-		c.fail(NoBrokenPromise, m, "halts: %s", e.Reason)
+		c.fail(NoBrokenPromise, m, "halted the key with an alarm: %s", e.Reason)
 	}
 }
 
@@ -67,16 +67,16 @@ func (c *Judge) noteOperatorAction(was *family.Local, e family.Event) {
 // it.
 func (c *Judge) checkWrite(m *member, e family.Event, r *family.Shared) {
 	if err := r.Validate(); err != nil {
-		c.fail(RecordIsValid, m, "writes %v: %v", r.Version, err)
+		c.fail(RecordIsValid, m, "wrote invalid key record %v: %v", r.Version, err)
 	}
 	if r.Writer != m.region {
-		c.fail(SingleWriter, m, "writes %v in the name of %s", r.Version, r.Writer)
+		c.fail(SingleWriter, m, "wrote key record %v naming %s as the writer", r.Version, r.Writer)
 	}
 	if !mayWrite(m, e) {
-		c.fail(AtMostOnePrimary, m, "writes %v by %s while %s is primary", r.Version, family.EventName(e), m.local.Shared.Primary)
+		c.fail(AtMostOnePrimary, m, "wrote key record %v (event %s) while %s was primary", r.Version, family.EventName(e), m.local.Shared.Primary)
 	}
 	if c.addRecord(m, r) && !m.logGap {
-		c.fail(SingleWriter, m, "writes %v, which is written already", r.Version)
+		c.fail(SingleWriter, m, "wrote key record version %v twice", r.Version)
 	}
 }
 
@@ -140,12 +140,12 @@ func (c *Judge) checkPrimaryDeletion(m *member) {
 	}
 	for _, o := range r.Members {
 		if o.Region != m.region && !o.Gone {
-			c.fail(NoLostReplica, m, "the primary is deleted while its record lists %s", o.Region)
+			c.fail(NoLostReplica, m, "deleted the primary key while its record still lists a replica in %s", o.Region)
 		}
 	}
 	for _, o := range c.members {
 		if o != m && o.local.Live() && !o.local.Suspended && !o.fenced && !c.forced && !c.hasLogGaps() {
-			c.fail(NoLostReplica, m, "the primary is deleted while %s is %v", o.region, o.local.State)
+			c.fail(NoLostReplica, m, "deleted the primary key while the replica in %s is %v", o.region, o.local.State)
 		}
 	}
 }
@@ -158,7 +158,7 @@ func (c *Judge) checkGone(m *member, region string) {
 		if listed.Region == region && !o.fenced && !o.logGap && !slices.ContainsFunc(o.statuses, func(s family.Status) bool {
 			return s.State == family.Deleted && !s.Inc.Less(listed.Inc)
 		}) {
-			c.fail(GoneIsDead, m, "%s of %v is taken for gone, and never ended", region, listed.Inc)
+			c.fail(GoneIsDead, m, "marked the replica in %s (incarnation %v) as gone, but it was never deleted", region, listed.Inc)
 		}
 	}
 }
@@ -169,7 +169,7 @@ func (c *Judge) checkGone(m *member, region string) {
 func (c *Judge) checkActivation(m *member) {
 	r := &m.local.Shared
 	if !m.holds(r.Current) {
-		c.fail(MaterialBeforeUse, m, "activates %s, which it lacks itself", short(r.Current))
+		c.fail(MaterialBeforeUse, m, "activated key material %s without holding it", short(r.Current))
 	}
 	for i := range r.Members {
 		listed := &r.Members[i]
@@ -179,11 +179,11 @@ func (c *Judge) checkActivation(m *member) {
 		if !slices.ContainsFunc(m.local.View, func(s family.Status) bool {
 			return s.From == listed.Region && s.Inc == listed.Inc && slices.Contains(s.Held, r.Current)
 		}) {
-			c.fail(MaterialBeforeUse, m, "activates %s, which %s did not report", short(r.Current), listed.Region)
+			c.fail(MaterialBeforeUse, m, "activated key material %s before %s reported it", short(r.Current), listed.Region)
 		}
 		o := c.member(listed.Region)
 		if o.local.Live() && o.local.Inc == listed.Inc && !o.local.Suspended && !m.local.Shared.External() && !c.hasLogGaps() && !o.holds(r.Current) {
-			c.fail(MaterialBeforeUse, m, "activates %s, which %s lacks", short(r.Current), listed.Region)
+			c.fail(MaterialBeforeUse, m, "activated key material %s, which %s does not hold", short(r.Current), listed.Region)
 		}
 	}
 }
@@ -193,7 +193,7 @@ func (c *Judge) checkActivation(m *member) {
 func (c *Judge) checkReceivedStatus(m *member, s *family.Status) {
 	o := c.member(s.From)
 	if actual := o.status(s.Inc, s.SV); actual == nil && !o.logGap || actual != nil && !sameStatus(actual, s) {
-		c.fail(StatusIsTrue, m, "believes status %d of %s, which it never had: %v", s.SV, s.From, s)
+		c.fail(StatusIsTrue, m, "accepted status %d from %s, which that replica never had: %v", s.SV, s.From, s)
 	}
 }
 

@@ -165,13 +165,13 @@ func (c *Judge) addRecord(m *member, r *family.Shared) bool {
 	i, known := c.find(r.Version)
 	if known {
 		if !c.records[i].Equal(r) {
-			c.fail(SingleWriter, m, "there are two records %v, written by %s and %s", r.Version, c.records[i].Writer, r.Writer)
+			c.fail(SingleWriter, m, "two different key records have version %v, written by %s and %s", r.Version, c.records[i].Writer, r.Writer)
 		}
 		return true
 	}
 	for _, o := range c.records[max(i-1, 0):min(i+1, len(c.records))] {
 		if term(o) == term(r) && o.Primary != r.Primary {
-			c.fail(AtMostOnePrimaryPerEpoch, m, "%v names %s, %v names %s", o.Version, o.Primary, r.Version, r.Primary)
+			c.fail(AtMostOnePrimaryPerEpoch, m, "key record %v names primary %s, but %v in the same epoch names %s", o.Version, o.Primary, r.Version, r.Primary)
 		}
 	}
 	c.records = slices.Insert(c.records, i, r)

@@ -231,13 +231,13 @@ func TestInjectedViolations(t *testing.T) {
 		{"two contents under one number", protocol.StatusIsNumbered, func(s *fixture) {
 			s.inject("B", "DisableKey", family.KeyDisabled{})
 		}},
-		{"a member taken for gone that lives", protocol.GoneIsDead, func(s *fixture) {
+		{"a live member marked as gone", protocol.GoneIsDead, func(s *fixture) {
 			s.inject("A", "ReceiveStatus", family.MemberGone{Region: "B", Record: s.next(func(r *family.Shared) { r.Members[1].Gone = true })})
 		}},
 		{"a primary deleted before its replica", protocol.NoLostReplica, func(s *fixture) {
 			s.inject("A", "RunDue", family.KeyDeleted{})
 		}},
-		{"a tombstone that rises", protocol.NoResurrection, func(s *fixture) {
+		{"a deleted replica reappears", protocol.NoResurrection, func(s *fixture) {
 			inc := s.locals["B"].Inc
 			s.inject("B", "RunDue", family.KeyDeleted{})
 			s.inject("B", "ReceiveRecord", family.ReplicaCreated{Record: s.locals["A"].Shared, Inc: inc})
@@ -325,7 +325,7 @@ func TestLogGap(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	if err := a.Take("A", 4, []byte("no record")); err == nil || a.Report().Seqs["A"] != 3 {
-		t.Errorf("took it: %v", err)
+		t.Errorf("accepted an undecodable record: %v", err)
 	}
 }
 
@@ -349,7 +349,7 @@ func TestAuditorWaitsForSenderLog(t *testing.T) {
 	read("A")
 	read("B")
 	if r := a.Report(); !r.OK || r.Open == 0 {
-		t.Fatalf("judged by an end of A's log that is older than what B says: %+v", r)
+		t.Fatalf("checked B's decision before rereading A's log: %+v", r)
 	}
 	read("A")
 	if r := a.Report(); r.OK || r.Open != 0 {

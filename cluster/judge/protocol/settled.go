@@ -21,23 +21,23 @@ func (c *Judge) Unsettled() []Finding {
 		return nil
 	}
 	if len(primaries) != 1 {
-		return []Finding{{Invariant: TokenNotLost, Text: fmt.Sprintf("members live, and %d are primary", len(primaries))}}
+		return []Finding{{Invariant: TokenNotLost, Text: fmt.Sprintf("the key exists but has %d primaries instead of one", len(primaries))}}
 	}
 	p := &primaries[0].local
 	for _, o := range p.Shared.Members {
 		if state := c.member(o.Region).local.State; !o.Gone && (state == family.None || state == family.Deleted) {
-			c.fail(MembersKnown, primaries[0], "lists %s as %v, which is %v", o.Region, o.Inc, state)
+			c.fail(MembersKnown, primaries[0], "still lists the replica in %s (incarnation %v), whose state is %v", o.Region, o.Inc, state)
 		}
 	}
 	for _, m := range c.members {
 		if m.local.Live() {
 			c.checkConverged(m, p)
 		} else if m.local.Orphan {
-			c.fail(OrphansSalvaged, m, "is deleted, and holds what it alone knew")
+			c.fail(OrphansSalvaged, m, "the deleted replica still holds unsalvaged key material")
 		}
 	}
 	if !p.Shared.Pending.IsZero() && !p.Shared.External() {
-		c.fail(RotationCompletes, primaries[0], "waits for %s", short(p.Shared.Pending))
+		c.fail(RotationCompletes, primaries[0], "rotation to key material %s is still pending", short(p.Shared.Pending))
 	}
 	return c.findings
 }
@@ -47,16 +47,16 @@ func (c *Judge) checkConverged(m *member, p *family.Local) {
 	l := &m.local
 	switch {
 	case l.Suspended:
-		c.fail(NothingStuck, m, "is suspended, and awaits %v", l.Awaits)
+		c.fail(NothingStuck, m, "the key is still suspended, waiting for Regions %v", l.Awaits)
 	case l.Shared.Version != p.Shared.Version || len(l.Held) != len(p.Shared.Materials) && !m.local.Shared.External():
-		c.fail(SharedPropertiesConverge, m, "has %v and %d materials, the primary %v and %d",
+		c.fail(SharedPropertiesConverge, m, "has key record %v and %d materials, but the primary has %v and %d",
 			l.Shared.Version, len(l.Held), p.Shared.Version, len(p.Shared.Materials))
 	case l.Updating || (!l.Complete || l.State == family.Creating) && !c.allMaterialLost(p):
-		c.fail(NothingStuck, m, "is %v, updating %v, complete %v", l.State, l.Updating, l.Complete)
+		c.fail(NothingStuck, m, "the key is stuck: state %v, updating %v, complete %v", l.State, l.Updating, l.Complete)
 	}
 	for _, id := range c.used {
 		if !m.local.Shared.External() && !m.holds(id) {
-			c.fail(DecryptAnywhere, m, "lacks %s after healing", short(id))
+			c.fail(DecryptAnywhere, m, "still lacks key material %s after healing", short(id))
 		}
 	}
 }

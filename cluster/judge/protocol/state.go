@@ -11,19 +11,19 @@ import (
 func (c *Judge) state(m *member, before *family.Local, fromMessage bool) {
 	l := &m.local
 	if l.Shared.Version.Less(before.Shared.Version) || l.Inc.Less(before.Inc) || l.SV < before.SV {
-		c.fail(VersionMonotone, m, "goes from %v, %v, %d to %v, %v, %d",
+		c.fail(VersionMonotone, m, "record version, incarnation or status number decreased from %v, %v, %d to %v, %v, %d",
 			before.Shared.Version, before.Inc, before.SV, l.Shared.Version, l.Inc, l.SV)
 	}
 	c.onePrimary(m)
 	enabled := l.State == family.Enabled
 	if enabled && !l.Complete {
-		c.fail(EnabledIsComplete, m, "is enabled and lacks what it was made with")
+		c.fail(EnabledIsComplete, m, "the key is enabled but has not received all its initial key material")
 	}
 	if l.Updating && !enabled {
-		c.fail(UpdatingIsFrozen, m, "is updating and %v", l.State)
+		c.fail(UpdatingIsFrozen, m, "the key is Updating while in state %v", l.State)
 	}
 	if enabled && !l.Suspended && !m.holds(l.Encrypts()) && !c.split() && l.Shared.Origin != keyengine.StoreHSM { // CloudHSM keys hold no local key material
-		c.fail(CryptoContinuity, m, "is enabled and has nothing to encrypt with, not even %s", short(l.Encrypts()))
+		c.fail(CryptoContinuity, m, "the key is enabled but lacks its encryption key material %s", short(l.Encrypts()))
 	}
 	if m.local.Shared.External() {
 		c.checkImported(m)
@@ -42,7 +42,7 @@ func (c *Judge) onePrimary(m *member) {
 	}
 	for _, o := range c.members {
 		if o != m && family.IsPrimary(o.region, &o.local) {
-			c.fail(AtMostOnePrimary, m, "is primary, and so is %s", o.region)
+			c.fail(AtMostOnePrimary, m, "is primary at the same time as %s", o.region)
 		}
 	}
 }
@@ -59,12 +59,12 @@ func (c *Judge) checkImported(m *member) {
 	}
 	for _, id := range l.Held {
 		if !listed(id) {
-			c.fail(SameBytesOnly, m, "holds %s, which its record does not list", short(id))
+			c.fail(SameBytesOnly, m, "holds imported key material %s, which the key record does not list", short(id))
 		}
 	}
 	for i := range l.Shared.Materials {
 		if id := l.Shared.Materials[i].ID; l.State == family.Enabled && id != l.Shared.Pending && !m.holds(id) {
-			c.fail(EnabledIsComplete, m, "is enabled without %s", short(id))
+			c.fail(EnabledIsComplete, m, "the key is enabled without imported key material %s", short(id))
 		}
 	}
 }
@@ -78,7 +78,7 @@ func (c *Judge) decrypts(m *member) {
 	}
 	for _, id := range c.used {
 		if !m.holds(id) && slices.ContainsFunc(c.newest.Members, func(o family.Member) bool { return o.Region == m.region && o.Inc == l.Inc && !o.Gone }) {
-			c.fail(DecryptAnywhere, m, "lacks %s, which was used", short(id))
+			c.fail(DecryptAnywhere, m, "lacks key material %s, which may protect ciphertexts", short(id))
 		}
 	}
 }
@@ -95,7 +95,7 @@ func (c *Judge) checkErasure(m *member, before *family.Local, fromMessage bool) 
 	if !m.local.Shared.Ended && c.someLive(fromMessage) && (fromMessage || !c.split()) {
 		for _, id := range before.Held {
 			if slices.Contains(c.used, id) && !c.someHold(id) && (fromMessage || !c.wasLost(id)) {
-				c.fail(NoSilentMaterialLoss, m, "erased %s, the last copy", short(id))
+				c.fail(NoSilentMaterialLoss, m, "erased the last copy of key material %s", short(id))
 			}
 		}
 	}
@@ -127,6 +127,6 @@ func (c *Judge) recordStatus(m *member) {
 	if previous := m.status(is.Inc, is.SV); previous == nil {
 		m.statuses = append(m.statuses, is)
 	} else if !sameStatus(previous, &is) {
-		c.fail(StatusIsNumbered, m, "changes status %d", is.SV)
+		c.fail(StatusIsNumbered, m, "changed its status without incrementing status number %d", is.SV)
 	}
 }

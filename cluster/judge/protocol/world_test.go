@@ -126,11 +126,11 @@ func TestSimulatedHistories(t *testing.T) {
 		follower.read(g.peers...)
 		lacking := g.reader(t)
 		lacking.read(g.peers[1:]...)
-		for read, r := range map[string]protocol.Report{"afterwards": g.audit(t), "all the while": follower.Report(), "but one": lacking.Conclude()} {
+		for read, r := range map[string]protocol.Report{"afterwards": g.audit(t), "incrementally": follower.Report(), "with one log missing": lacking.Conclude()} {
 			for _, f := range r.Findings {
 				t.Errorf("seed %d, hostile %v, read %s: %+v", seed, o.Hostile, read, f)
 			}
-			if read != "but one" && (r.Open > 0 || r.Checked == 0 || r.Keys != 2) {
+			if read != "with one log missing" && (r.Open > 0 || r.Checked == 0 || r.Keys != 2) {
 				t.Errorf("seed %d, read %s: %+v", seed, read, r)
 			}
 		}

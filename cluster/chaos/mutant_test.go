@@ -10,7 +10,7 @@ import (
 // TestMutants injects known bugs into the source and checks that the fault injection tests detect
 // each one.
 func TestMutants(t *testing.T) {
-	found := regexp.MustCompile(`.*(VIOLATED|does not lead|does not reproduce|fatal error|by itself|was granted|still).*`)
+	found := regexp.MustCompile(`.*(VIOLATED|does not reproduce|hit a fatal error|by itself|was granted|still).*`)
 	for _, planted := range []struct {
 		defect, test, file, text, instead string
 	}{{

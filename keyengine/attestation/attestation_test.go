@@ -19,7 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/attestation/attestationtest"
 )
 
-// now is when the documents of these tests are judged.
+// now is the fixed time at which these tests verify documents.
 var now = time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 
 func roots(t testing.TB, ca *attestationtest.Authority) *attestation.Roots {
@@ -30,8 +30,8 @@ func roots(t testing.TB, ca *attestationtest.Authority) *attestation.Roots {
 	return r
 }
 
-// judge does all that is done with a document before something is encrypted to it.
-func judge(document []byte, r *attestation.Roots, at time.Time) (*rsa.PublicKey, error) {
+// verifyRecipient parses and verifies a document and returns its public key.
+func verifyRecipient(document []byte, r *attestation.Roots, at time.Time) (*rsa.PublicKey, error) {
 	d, err := attestation.Parse(document)
 	if err != nil {
 		return nil, err
@@ -42,48 +42,48 @@ func judge(document []byte, r *attestation.Roots, at time.Time) (*rsa.PublicKey,
 	return d.Recipient()
 }
 
-func TestAValidDocument(t *testing.T) {
+func TestValidDocument(t *testing.T) {
 	ca, enclave := attestationtest.NewAuthority(now), attestationtest.NewEnclave()
 	document := ca.Document(enclave, now.Add(-time.Minute), func(p attestationtest.Payload) {
 		p["nonce"], p["user_data"] = []byte("once"), []byte("data")
 	})
-	for what, b := range map[string][]byte{"bare": document, "tagged": append([]byte{0xd2}, document...)} {
+	for name, b := range map[string][]byte{"bare": document, "tagged": append([]byte{0xd2}, document...)} {
 		d, err := attestation.Parse(b)
 		if err != nil {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("%s: %v", name, err)
 		}
 		if err := d.Verify(roots(t, ca), now); err != nil {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
 		if !d.Timestamp.Equal(now.Add(-time.Minute)) || string(d.Nonce) != "once" || string(d.UserData) != "data" ||
 			len(d.PCRs) != 3 || len(d.PCRs[2]) != 48 || !strings.HasPrefix(d.ModuleID, "i-0123") {
-			t.Errorf("%s: %+v", what, d)
+			t.Errorf("%s: %+v", name, d)
 		}
 		if to, err := d.Recipient(); err != nil || !to.Equal(enclave.RSA()) {
-			t.Errorf("%s: recipient %v", what, err)
+			t.Errorf("%s: recipient %v", name, err)
 		}
 	}
 }
 
-func TestADocumentOfNitroTPM(t *testing.T) {
+func TestNitroTPMDocument(t *testing.T) {
 	ca, enclave := attestationtest.NewAuthority(now), attestationtest.NewEnclave()
 	document := ca.Document(enclave, now, func(p attestationtest.Payload) {
 		p["nitrotpm_pcrs"] = p["pcrs"]
 		delete(p, "pcrs")
 	})
-	if _, err := judge(document, roots(t, ca), now); err != nil {
+	if _, err := verifyRecipient(document, roots(t, ca), now); err != nil {
 		t.Error(err)
 	}
 }
 
-// Each document is signed, and wrong in one way.
-func TestDocumentsThatAreWrong(t *testing.T) {
+// Each document is correctly signed but has one invalid field.
+func TestInvalidDocuments(t *testing.T) {
 	ca, enclave := attestationtest.NewAuthority(now), attestationtest.NewEnclave()
 	small, err := rsa.GenerateKey(rand.Reader, 1024)
 	if err != nil {
 		t.Fatal(err)
 	}
-	elsewhere, err := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
+	ecKey, err := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,9 +95,9 @@ func TestDocumentsThatAreWrong(t *testing.T) {
 		return der
 	}
 	other := attestationtest.NewAuthority(now)
-	for what, test := range map[string]struct {
+	for name, test := range map[string]struct {
 		member string
-		value  any // nil: null
+		value  any // nil encodes as CBOR null
 		want   error
 	}{
 		"no module":             {"module_id", "", attestation.ErrForm},
@@ -131,34 +131,34 @@ func TestDocumentsThatAreWrong(t *testing.T) {
 		"no public key":         {"public_key", nil, attestation.ErrNoKey},
 		"public key is none":    {"public_key", []byte("x"), attestation.ErrNoKey},
 		"small public key":      {"public_key", spki(&small.PublicKey), attestation.ErrNoKey},
-		"public key of ECDSA":   {"public_key", spki(&elsewhere.PublicKey), attestation.ErrNoKey},
+		"public key of ECDSA":   {"public_key", spki(&ecKey.PublicKey), attestation.ErrNoKey},
 	} {
 		document := ca.Document(enclave, now, func(p attestationtest.Payload) { p[test.member] = test.value })
-		if _, err := judge(document, roots(t, ca), now); !errors.Is(err, test.want) {
-			t.Errorf("%s: %v, want %v", what, err, test.want)
+		if _, err := verifyRecipient(document, roots(t, ca), now); !errors.Is(err, test.want) {
+			t.Errorf("%s: %v, want %v", name, err, test.want)
 		}
 	}
 }
 
-func TestChainsThatAreWrong(t *testing.T) {
+func TestInvalidChains(t *testing.T) {
 	enclave := attestationtest.NewEnclave()
-	for what, change := range map[string]attestationtest.Certificates{
+	for name, change := range map[string]attestationtest.Certificates{
 		"expired signer":           func(_, _, leaf *x509.Certificate) { leaf.NotAfter = now.Add(-time.Second) },
 		"signer of tomorrow":       func(_, _, leaf *x509.Certificate) { leaf.NotBefore = now.Add(time.Second) },
-		"expired intermediate":     func(_, between, _ *x509.Certificate) { between.NotAfter = now.Add(-time.Second) },
+		"expired intermediate":     func(_, intermediate, _ *x509.Certificate) { intermediate.NotAfter = now.Add(-time.Second) },
 		"expired root":             func(root, _, _ *x509.Certificate) { root.NotAfter = now.Add(-time.Second) },
-		"intermediate that is not": func(_, between, _ *x509.Certificate) { between.IsCA = false },
+		"intermediate that is not": func(_, intermediate, _ *x509.Certificate) { intermediate.IsCA = false },
 		"path too long":            func(root, _, _ *x509.Certificate) { root.MaxPathLenZero = true },
 		"signer for other use":     func(_, _, leaf *x509.Certificate) { leaf.KeyUsage = x509.KeyUsageKeyEncipherment },
 	} {
 		ca := attestationtest.NewAuthority(now, change)
-		if _, err := judge(ca.Document(enclave, now), roots(t, ca), now); !errors.Is(err, attestation.ErrUntrusted) {
-			t.Errorf("%s: %v", what, err)
+		if _, err := verifyRecipient(ca.Document(enclave, now), roots(t, ca), now); !errors.Is(err, attestation.ErrUntrusted) {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 	ca, other := attestationtest.NewAuthority(now), attestationtest.NewAuthority(now)
 	document := ca.Document(enclave, now)
-	for what, test := range map[string]struct {
+	for name, test := range map[string]struct {
 		roots *attestation.Roots
 		at    time.Time
 	}{
@@ -167,43 +167,43 @@ func TestChainsThatAreWrong(t *testing.T) {
 		"too late":     {roots(t, ca), now.Add(attestationtest.Validity)},
 		"too early":    {roots(t, ca), now.Add(-attestationtest.Validity)},
 	} {
-		if _, err := judge(document, test.roots, test.at); !errors.Is(err, attestation.ErrUntrusted) {
-			t.Errorf("%s: %v", what, err)
+		if _, err := verifyRecipient(document, test.roots, test.at); !errors.Is(err, attestation.ErrUntrusted) {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 	curve := attestationtest.NewAuthorityOn(now, elliptic.P256())
-	if _, err := judge(curve.Document(enclave, now), roots(t, curve), now); !errors.Is(err, attestation.ErrUntrusted) {
+	if _, err := verifyRecipient(curve.Document(enclave, now), roots(t, curve), now); !errors.Is(err, attestation.ErrUntrusted) {
 		t.Errorf("signer on P-256: %v", err)
 	}
 }
 
-// Whatever byte of a document is changed, it is not believed.
-func TestAnyChangeBreaksADocument(t *testing.T) {
+// A document with a modified byte must fail verification.
+func TestTamperedDocumentIsRejected(t *testing.T) {
 	ca, enclave := attestationtest.NewAuthority(now), attestationtest.NewEnclave()
 	document, r := ca.Document(enclave, now), roots(t, ca)
 	for i := 0; i < len(document); i += 7 {
 		wrong := bytes.Clone(document)
 		wrong[i] ^= 0x10
-		if _, err := judge(wrong, r, now); err == nil {
+		if _, err := verifyRecipient(wrong, r, now); err == nil {
 			t.Errorf("believed with byte %d of %d changed", i, len(document))
 		}
 	}
 	wrong := bytes.Clone(document)
 	wrong[len(wrong)-1] ^= 1
-	if _, err := judge(wrong, r, now); !errors.Is(err, attestation.ErrSignature) {
+	if _, err := verifyRecipient(wrong, r, now); !errors.Is(err, attestation.ErrSignature) {
 		t.Errorf("signature changed: %v", err)
 	}
 }
 
-func TestWhatIsNoDocument(t *testing.T) {
-	for what, b := range map[string][]byte{
+func TestParseRejectsMalformedInput(t *testing.T) {
+	for name, b := range map[string][]byte{
 		"nothing": nil, "a number": {1}, "text": []byte("hello"), "an empty array": {0x80},
 		"no signature":       {0x84, 0x44, 0xa1, 0x01, 0x38, 0x22, 0xa0, 0x41, 0xa0, 0x40},
 		"another algorithm":  {0x84, 0x43, 0xa1, 0x01, 0x26, 0xa0, 0x41, 0xa0, 0x40},
 		"more than is taken": make([]byte, attestation.MaxDocument+1),
 	} {
 		if _, err := attestation.Parse(b); !errors.Is(err, attestation.ErrForm) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
@@ -213,13 +213,13 @@ func TestParseRoots(t *testing.T) {
 	if r, err := attestation.ParseRoots(append(a.Root(), b.Root()...)); err != nil || r.Len() != 2 {
 		t.Errorf("two roots: %d, %v", r.Len(), err)
 	}
-	for what, text := range map[string][]byte{
+	for name, text := range map[string][]byte{
 		"nothing": nil, "no PEM": []byte("root"), "rest": append(a.Root(), 'x'), "no authority": a.Leaf(),
 		"a private key": attestationtest.NewEnclave().PrivateKey(),
 		"no DER":        []byte("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"),
 	} {
 		if r, err := attestation.ParseRoots(text); err == nil {
-			t.Errorf("%s: %d roots", what, r.Len())
+			t.Errorf("%s: %d roots", name, r.Len())
 		}
 	}
 }
@@ -247,7 +247,7 @@ func TestSeal(t *testing.T) {
 	}
 }
 
-// OpenSSL reads the messages, too.
+// OpenSSL must be able to decrypt the output of Seal.
 func TestOpenSSLReadsSealed(t *testing.T) {
 	openssl, err := exec.LookPath("openssl")
 	if err != nil {
@@ -265,15 +265,16 @@ func TestOpenSSLReadsSealed(t *testing.T) {
 			t.Fatal(err)
 		}
 		cmd := exec.CommandContext(t.Context(), openssl, "cms", "-decrypt", "-binary", "-inform", "DER", "-inkey", key)
-		var said strings.Builder
-		cmd.Stdin, cmd.Stderr = bytes.NewReader(sealed), &said
+		var stderr strings.Builder
+		cmd.Stdin, cmd.Stderr = bytes.NewReader(sealed), &stderr
 		if got, err := cmd.Output(); err != nil || !bytes.Equal(got, plaintext) {
-			t.Errorf("%d bytes: %x, %v\n%s", n, got, err, said.String())
+			t.Errorf("%d bytes: %x, %v\n%s", n, got, err, stderr.String())
 		}
 	}
 }
 
-// FuzzParse looks for bytes that end Parse or Verify otherwise than with an answer, or that are believed.
+// FuzzParse checks that no input makes Parse or Verify panic, or verifies against an unrelated
+// root.
 func FuzzParse(f *testing.F) {
 	ca, enclave := attestationtest.NewAuthority(now), attestationtest.NewEnclave()
 	trusted := roots(f, attestationtest.NewAuthority(now))

@@ -1,19 +1,18 @@
-// Package attestation judges the attestation documents of Nitro enclaves and NitroTPM, and encrypts what
-// only the attested party may read.
+// Package attestation verifies Nitro Enclaves and NitroTPM attestation documents and encrypts data
+// to the attested party.
 //
-// A document is a COSE_Sign1 (RFC 9052) with ES384 over a CBOR map: what runs there (PCRs), since when, and
-// a public key. Parse takes bytes from anywhere and checks their form. Document.Verify checks the chain of
-// certificates up to a root that is trusted, their validity at a time that the caller brings, and the
-// signature. After that, Document.Recipient is a public key whose private half the attested party holds,
-// and Seal encrypts to it: a CMS EnvelopedData (RFC 5652) with RSAES-OAEP-SHA256 and AES-256-CBC.
+// A document is a COSE_Sign1 structure (RFC 9052), signed with ES384. Its CBOR payload holds the
+// measurements of the running software (PCRs), a timestamp and a public key. [Parse] checks the
+// format of untrusted bytes. [Document.Verify] checks the certificate chain against trusted roots
+// at a given time, then the signature. [Seal] encrypts to the verified document's public key,
+// producing a CMS EnvelopedData (RFC 5652) with RSAES-OAEP-SHA256 and AES-256-CBC.
 //
 //	d, err := attestation.Parse(document)
 //	err = d.Verify(roots, now)
 //	to, err := d.Recipient()
 //	sealed, err := attestation.Seal(random, to, plaintext)
 //
-// It promises that a document which passes Verify was signed as it is by the key of its certificate. It
-// does not judge PCRs, does not remember documents (one may be presented again while its certificates are
-// valid, but only the attested party reads the answer), does not look at revocation lists, and trusts no
-// root of its own. It starts no goroutines, and its functions are safe for concurrent use.
+// The package has no built-in roots and does not evaluate PCRs or check revocation lists. It does
+// not detect replays: a document can be reused while its certificates are valid, but only the
+// attested party can decrypt the response. All functions are safe for concurrent use.
 package attestation

@@ -8,9 +8,9 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// Bounds of a document. All but MaxDocument and maxBundle are those of the format.
+// Size limits of an attestation document. The format defines all but MaxDocument and maxBundle.
 const (
-	// MaxDocument bounds a document in bytes.
+	// MaxDocument is the maximum size of an attestation document in bytes.
 	MaxDocument = 262144
 
 	maxBundle      = 32
@@ -20,24 +20,24 @@ const (
 	maxUserData    = 1024
 )
 
-// ErrForm says that bytes are no attestation document.
+// ErrMalformed reports that the input is not a well-formed attestation document.
 var ErrForm = errors.New("not an attestation document")
 
-// Document is an attestation document of the right form; Verify tells whether to believe it.
+// Document is a parsed attestation document. Its fields are untrusted until Verify succeeds.
 type Document struct {
 	ModuleID  string
 	Timestamp time.Time
-	PCRs      map[uint64][]byte // by index
-	PublicKey []byte            // SPKI DER; nil: none
+	PCRs      map[uint64][]byte // platform configuration registers, by index
+	PublicKey []byte            // DER SubjectPublicKeyInfo; nil if absent
 	UserData  []byte
 	Nonce     []byte
 
 	certificate           []byte
-	bundle                [][]byte // root first
+	bundle                [][]byte // CA certificates, root first
 	toBeSigned, signature []byte
 }
 
-// sign1 is a COSE_Sign1.
+// sign1 is the COSE_Sign1 envelope of RFC 9052.
 type sign1 struct {
 	_           struct{} `cbor:",toarray"`
 	Protected   []byte
@@ -46,7 +46,8 @@ type sign1 struct {
 	Signature   []byte
 }
 
-// payload is what is signed. Absent optional members are null in the documents of real hypervisors.
+// payload is the signed content of a document. Real hypervisors encode absent optional fields as
+// null.
 type payload struct {
 	ModuleID     string            `cbor:"module_id"`
 	Digest       string            `cbor:"digest"`
@@ -63,14 +64,14 @@ type payload struct {
 // signatureBytes is the length of an ES384 signature.
 const signatureBytes = 96
 
-// tagSign1 is the head of CBOR tag 18, which a COSE_Sign1 may have.
+// tagSign1 is the encoding of CBOR tag 18, which may precede a COSE_Sign1.
 const tagSign1 = 0xd2
 
-// es384 is the one protected header: {1: -35}.
+// es384 is the only accepted COSE protected header: {1: -35}, meaning algorithm ES384.
 const es384 = "\xa1\x01\x38\x22"
 
-// decoder takes CBOR of any encoding, unlike package canonical: hypervisors do not promise the
-// deterministic one. What is signed is the bytes, so nothing hangs on it.
+// decoder returns a CBOR decoder that also accepts non-canonical encodings, which hypervisors may
+// produce. This is safe because the signature covers the raw bytes.
 func decoder() (cbor.DecMode, error) {
 	return cbor.DecOptions{
 		DupMapKey:         cbor.DupMapKeyEnforcedAPF,
@@ -84,7 +85,7 @@ func decoder() (cbor.DecMode, error) {
 	}.DecMode()
 }
 
-// Parse reads a document and checks its form. Its errors are ErrForm with the reason.
+// Parse decodes an attestation document and checks its format. Errors wrap ErrMalformed.
 func Parse(document []byte) (*Document, error) {
 	d, err := parse(document)
 	if err != nil {
@@ -137,10 +138,11 @@ func parse(document []byte) (*Document, error) {
 	}, nil
 }
 
-// maxTimestamp is a time that every format of times can show: the year 9999.
+// maxTimestamp is the end of the year 9999 in Unix milliseconds, the last time that RFC 3339 can
+// represent.
 const maxTimestamp = 253402300799999
 
-// check holds a payload to the rules of the format.
+// check validates the payload's required fields and size limits.
 func (p *payload) check() error {
 	switch {
 	case p.ModuleID == "":

@@ -13,7 +13,7 @@ import (
 	"io"
 )
 
-// Identifiers of what a message is made of.
+// oidEnvelopedData and the functions below return the object identifiers used in a CMS message.
 func oidEnvelopedData() asn1.ObjectIdentifier {
 	return asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 7, 3}
 }
@@ -30,11 +30,11 @@ func oidAES256CBC() asn1.ObjectIdentifier {
 	return asn1.ObjectIdentifier{2, 16, 840, 1, 101, 3, 4, 1, 42}
 }
 
-// version is that of EnvelopedData and of KeyTransRecipientInfo where the recipient is named by the
-// identifier of its key.
+// version is the CMS version of both EnvelopedData and KeyTransRecipientInfo when the recipient is
+// identified by subject key identifier.
 const version = 2
 
-// keyTransRecipientInfo is RFC 5652, section 6.2.1.
+// keyTransRecipientInfo is defined in RFC 5652, section 6.2.1.
 type keyTransRecipientInfo struct {
 	Version      int
 	KeyID        []byte `asn1:"tag:0"`
@@ -42,17 +42,17 @@ type keyTransRecipientInfo struct {
 	EncryptedKey []byte
 }
 
-// oaepParameters is RSAES-OAEP-params of RFC 8017, without the label that is empty.
+// oaepParameters is RSAES-OAEP-params (RFC 8017), omitting the default empty label.
 type oaepParameters struct {
 	Hash pkix.AlgorithmIdentifier `asn1:"explicit,tag:0"`
 	MGF  pkix.AlgorithmIdentifier `asn1:"explicit,tag:1"`
 }
 
-// Seal encrypts plaintext so that only the holder of the private half of to can read it. Its error is
-// ErrNoKey where to is no key that can be encrypted to.
+// Seal encrypts plaintext to an RSA public key as a CMS EnvelopedData. It returns ErrNoKey if the
+// key cannot be used for encryption.
 //
-// The outer parts of the message have indefinite lengths. DER would be as right, but the messages that
-// clients know have this form, and AWS's SDK for enclaves reads no other.
+// The outer elements use BER indefinite lengths. DER would also be valid CMS, but AWS returns this
+// form and the Nitro Enclaves SDK parses no other.
 func Seal(random io.Reader, to *rsa.PublicKey, plaintext []byte) ([]byte, error) {
 	secret := make([]byte, 32+aes.BlockSize)
 	defer clear(secret)
@@ -69,17 +69,17 @@ func Seal(random io.Reader, to *rsa.PublicKey, plaintext []byte) ([]byte, error)
 		return nil, err
 	}
 	var b builder
-	segments := b.open(asn1.ClassContextSpecific, 0, b.put(content))
-	encrypted := b.open(asn1.ClassUniversal, asn1.TagSequence, b.put(oidData()), b.put(algorithm(&b, oidAES256CBC(), iv)), segments)
-	enveloped := b.open(asn1.ClassUniversal, asn1.TagSequence, b.put(version), recipients, encrypted)
-	message := b.open(asn1.ClassUniversal, asn1.TagSequence, b.put(oidEnvelopedData()), b.open(asn1.ClassContextSpecific, 0, enveloped))
+	segments := b.indefinite(asn1.ClassContextSpecific, 0, b.der(content))
+	encrypted := b.indefinite(asn1.ClassUniversal, asn1.TagSequence, b.der(oidData()), b.der(algorithm(&b, oidAES256CBC(), iv)), segments)
+	enveloped := b.indefinite(asn1.ClassUniversal, asn1.TagSequence, b.der(version), recipients, encrypted)
+	message := b.indefinite(asn1.ClassUniversal, asn1.TagSequence, b.der(oidEnvelopedData()), b.indefinite(asn1.ClassContextSpecific, 0, enveloped))
 	if b.err != nil {
 		return nil, fmt.Errorf("encode the message: %w", b.err)
 	}
 	return message, nil
 }
 
-// encryptCBC encrypts with AES-256-CBC and the padding of PKCS #7.
+// encryptCBC encrypts with AES-256-CBC and PKCS #7 padding.
 func encryptCBC(key, iv, plaintext []byte) ([]byte, error) {
 	block, err := aes.NewCipher(key)
 	if err != nil {
@@ -92,7 +92,8 @@ func encryptCBC(key, iv, plaintext []byte) ([]byte, error) {
 	return out, nil
 }
 
-// recipientInfos is the SET with the one recipient.
+// recipientInfos encrypts the content key to the recipient and returns the encoded RecipientInfos
+// SET.
 func recipientInfos(random io.Reader, to *rsa.PublicKey, key []byte) ([]byte, error) {
 	sealed, err := rsa.EncryptOAEP(sha256.New(), random, to, key, nil)
 	if err != nil {
@@ -111,20 +112,19 @@ func recipientInfos(random io.Reader, to *rsa.PublicKey, key []byte) ([]byte, er
 			Hash: hash, MGF: algorithm(&b, oidMGF1(), hash),
 		}),
 	}
-	set := b.put(asn1.RawValue{Class: asn1.ClassUniversal, Tag: asn1.TagSet, IsCompound: true, Bytes: b.put(info)})
+	set := b.der(asn1.RawValue{Class: asn1.ClassUniversal, Tag: asn1.TagSet, IsCompound: true, Bytes: b.der(info)})
 	return set, b.err
 }
 
-// algorithm is an algorithm with parameters.
 func algorithm(b *builder, id asn1.ObjectIdentifier, parameters any) pkix.AlgorithmIdentifier {
-	return pkix.AlgorithmIdentifier{Algorithm: id, Parameters: asn1.RawValue{FullBytes: b.put(parameters)}}
+	return pkix.AlgorithmIdentifier{Algorithm: id, Parameters: asn1.RawValue{FullBytes: b.der(parameters)}}
 }
 
-// builder encodes values and keeps the first error.
+// builder encodes ASN.1 values and records the first error.
 type builder struct{ err error }
 
-// put returns the DER of a value.
-func (b *builder) put(v any) []byte {
+// der returns the DER encoding of v.
+func (b *builder) der(v any) []byte {
 	der, err := asn1.Marshal(v)
 	if b.err == nil {
 		b.err = err
@@ -132,8 +132,8 @@ func (b *builder) put(v any) []byte {
 	return der
 }
 
-// open returns parts as one constructed element of indefinite length.
-func (b *builder) open(class, tag int, parts ...[]byte) []byte {
+// indefinite wraps parts in a constructed BER element of indefinite length.
+func (b *builder) indefinite(class, tag int, parts ...[]byte) []byte {
 	const constructed, indefinite = 0x20, 0x80
 	out := []byte{byte(class<<6 | constructed | tag), indefinite}
 	for _, p := range parts {

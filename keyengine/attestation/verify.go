@@ -16,26 +16,27 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
-// skew is how far a document may be ahead of the clock that judges it.
-const skew = 5 * time.Minute
+// maxClockSkew is how far a document's timestamp may be ahead of the verifier's clock.
+const maxClockSkew = 5 * time.Minute
 
-// Bits of a recipient's RSA key.
+// Accepted sizes of a recipient's RSA key, in bits.
 const (
 	minRSA = 2048
 	maxRSA = 4096
 )
 
-// Errors of Verify and Recipient.
+// Errors returned by Verify and Recipient.
 var (
-	// ErrUntrusted says that the document leads to no root that is trusted, or not at this time.
+	// ErrUntrusted reports that the document does not chain to a trusted root or is not valid at
+	// the given time.
 	ErrUntrusted = errors.New("the attestation document is not trusted")
-	// ErrSignature says that the document is not what its certificate's key signed.
+	// ErrSignature reports that the document's signature does not verify against its certificate.
 	ErrSignature = errors.New("the signature of the attestation document is wrong")
-	// ErrNoKey says that the document has no public key that can be encrypted to.
+	// ErrNoKey reports that the document has no public key usable for encryption.
 	ErrNoKey = errors.New("the attestation document has no usable public key")
 )
 
-// Roots are the certificates that a trusted document leads to.
+// Roots is a set of trusted root certificates.
 type Roots struct {
 	pool  *x509.CertPool
 	count int
@@ -44,8 +45,8 @@ type Roots struct {
 // MaxRootsBytes is the size limit of a file of root certificates.
 const MaxRootsBytes = 1 << 20
 
-// ParseRoots reads certificates of authorities in PEM. There has to be one. Text above a certificate is a
-// comment; text below the last is an error, because it may be one that was cut off.
+// ParseRoots parses one or more PEM-encoded CA certificates. Text before a certificate is ignored.
+// Text after the last one is an error, because it may be a truncated certificate.
 func ParseRoots(file []byte) (*Roots, error) {
 	text, err := textfile.Decode(file)
 	if err != nil {
@@ -74,7 +75,7 @@ func ParseRoots(file []byte) (*Roots, error) {
 	return r, nil
 }
 
-// Len is how many roots there are; of nil none.
+// Len returns the number of roots, or 0 if r is nil.
 func (r *Roots) Len() int {
 	if r == nil {
 		return 0
@@ -82,8 +83,8 @@ func (r *Roots) Len() int {
 	return r.count
 }
 
-// Verify says whether the document was signed under one of the roots and is valid at the time now. Its
-// errors are ErrUntrusted and ErrSignature with the reason.
+// Verify checks that the document is signed by a certificate that chains to one of the roots and is
+// valid at time now. Errors wrap ErrUntrusted or ErrSignature.
 func (d *Document) Verify(roots *Roots, now time.Time) error {
 	if roots.Len() == 0 {
 		return fmt.Errorf("%w: no root is", ErrUntrusted)
@@ -92,16 +93,16 @@ func (d *Document) Verify(roots *Roots, now time.Time) error {
 	if err != nil {
 		return fmt.Errorf("%w: certificate: %w", ErrUntrusted, err)
 	}
-	between := x509.NewCertPool()
+	intermediate := x509.NewCertPool()
 	for i, der := range d.bundle {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
 			return fmt.Errorf("%w: cabundle, certificate %d: %w", ErrUntrusted, i, err)
 		}
-		between.AddCert(c)
+		intermediate.AddCert(c)
 	}
 	if _, err := signer.Verify(x509.VerifyOptions{
-		Roots: roots.pool, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+		Roots: roots.pool, Intermediates: intermediate, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	}); err != nil {
 		return fmt.Errorf("%w: %w", ErrUntrusted, err)
 	}
@@ -110,13 +111,13 @@ func (d *Document) Verify(roots *Roots, now time.Time) error {
 		return fmt.Errorf("%w: its certificate is not for signatures", ErrUntrusted)
 	case d.Timestamp.Before(signer.NotBefore) || d.Timestamp.After(signer.NotAfter):
 		return fmt.Errorf("%w: it was made while its certificate was not valid", ErrUntrusted)
-	case d.Timestamp.After(now.Add(skew)):
+	case d.Timestamp.After(now.Add(maxClockSkew)):
 		return fmt.Errorf("%w: it was made in the future", ErrUntrusted)
 	}
 	return d.checkSignature(signer)
 }
 
-// checkSignature checks the ES384 signature: two numbers of 48 bytes.
+// checkSignature verifies the ES384 signature, which is r and s as 48 bytes each.
 func (d *Document) checkSignature(signer *x509.Certificate) error {
 	key, ok := signer.PublicKey.(*ecdsa.PublicKey)
 	if !ok || key.Curve != elliptic.P384() {
@@ -131,7 +132,8 @@ func (d *Document) checkSignature(signer *x509.Certificate) error {
 	return nil
 }
 
-// Recipient is the document's public key. Its error is ErrNoKey with the reason. Verify comes first.
+// Recipient returns the document's RSA public key, or an error wrapping ErrNoKey. Call Verify
+// first.
 func (d *Document) Recipient() (*rsa.PublicKey, error) {
 	if d.PublicKey == nil {
 		return nil, fmt.Errorf("%w: it was made without one", ErrNoKey)

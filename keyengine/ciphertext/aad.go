@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// AAD returns the data authenticated with a message: the header, then the encryption context sorted
-// by the bytes of its keys, each key and value preceded by its length in four bytes. A context
-// without pairs is the same as none, and no two contexts have the same form.
+// AAD returns the additional authenticated data of a message: the blob header, then the encryption
+// context sorted bytewise by key, with a 4-byte length before each key and value. The encoding is
+// unambiguous, and nil and empty contexts encode identically.
 func AAD(head []byte, context map[string]string) []byte {
 	size, keys := len(head), make([]string, 0, 16)
 	for k, v := range context {

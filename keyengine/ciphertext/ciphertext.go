@@ -1,21 +1,20 @@
-// Package ciphertext is the binary form of the CiphertextBlob of a symmetric key, and of the data
-// that is authenticated with it.
+// Package ciphertext defines the binary format of a symmetric key's CiphertextBlob and of its
+// additional authenticated data.
 //
-//	magic    "MK", version 1          3 bytes
+//	magic      "MK", version 1        3 bytes
 //	algorithm                         1
-//	account  as a number              6, big-endian
-//	key id   length, then bytes       1 + length
-//	material id                      32
-//	salt     of the message key      16
+//	account    big-endian integer     6
+//	key ID     length, then bytes     1 + length
+//	material ID                      32
+//	salt       for key derivation    16
 //	IV                               12
-//	ciphertext                        any
+//	ciphertext                        variable
 //	tag                              16
 //
-// No Region is in it: related multi-Region keys open each other's ciphertexts.
+// The blob contains no Region, so related multi-Region keys can decrypt each other's ciphertexts.
 //
-// It promises that what Parse takes is laid out exactly so, and that Append gives the same bytes
-// again. It knows nothing of cryptography: a blob that parses may still be forged. Encryption is in
-// the packages below keyengine/primitive. The package is pure and starts no goroutines.
+// A blob that [Parse] accepts re-encodes to the same bytes, but may still be forged: the
+// cryptography is in the packages under keyengine/primitive.
 package ciphertext
 
 import (
@@ -35,62 +34,64 @@ const (
 	IVBytes         = 12
 	TagBytes        = 16
 
-	// MaxBytes is the longest blob, the service model's bound.
+	// MaxBytes is the maximum size of a CiphertextBlob in the KMS service model.
 	MaxBytes = 6144
 )
 
 const (
-	magic        = "MK\x01" // the last byte is the version of the layout
-	accountBytes = 6
-	usualHead    = 96 // bytes of a header, or more
+	magic          = "MK\x01" // the last byte is the format version
+	accountBytes   = 6
+	headerCapacity = 96 // upper bound on the header size in bytes, for preallocation
 )
 
-// Algorithm says how the message key and the ciphertext are made.
+// Algorithm identifies how a blob was encrypted.
 type Algorithm uint8
 
-// The algorithms. A number is never reused.
+// Algorithm values appear in ciphertexts and must never be reused.
 const (
-	// AES256GCM derives the key of each message from material and salt, and encrypts with AES-256-GCM.
+	// AES256GCM encrypts with AES-256-GCM under a per-message key derived from the key material and
+	// the salt.
 	AES256GCM Algorithm = 1
-	// Stored says that the key manager of a custom key store made Sealed. If the Region encrypted before it did, as AES256GCM, salt
-	// and IV are from there; otherwise they are zero.
+	// Stored means that a custom key store's key manager produced Blob.Sealed. If the Region first
+	// encrypted the data with AES256GCM (double encryption), the salt and IV belong to that inner
+	// layer. Otherwise they are zero.
 	Stored Algorithm = 2
 )
 
-// ErrMalformed is the one error of Parse. Callers of the service see InvalidCiphertextException
-// for it, as for every other reason why a blob cannot be opened.
+// ErrMalformed is the only error that Parse returns. Clients see it as InvalidCiphertextException,
+// like every other decryption failure.
 var ErrMalformed = errors.New("malformed ciphertext")
 
-// Key names what a blob is encrypted under.
+// Key identifies the KMS key and key material that encrypted a blob.
 type Key struct {
 	Account  string
 	KeyID    string
 	Material [MaterialIDBytes]byte
 }
 
-// Header is what stands before the IV.
+// Header is the part of a blob that precedes the IV.
 type Header struct {
 	Algorithm Algorithm
 	Key       Key
 	Salt      [SaltBytes]byte
 }
 
-// Blob is a parsed blob.
+// Blob is a parsed CiphertextBlob.
 type Blob struct {
 	Header
-	Head   []byte        // the bytes of the header as received
-	IV     [IVBytes]byte // of the message
-	Sealed []byte        // ciphertext and tag
+	Head   []byte        // raw header bytes, as received
+	IV     [IVBytes]byte // AES-GCM nonce
+	Sealed []byte        // ciphertext followed by the authentication tag
 }
 
-// Append appends the header's bytes to dst. It panics if account or key id are not well formed:
-// they come from a stored key, never from a caller.
+// Append appends the encoded header to dst. It panics if the account or key ID is malformed,
+// because both come from a stored key and never from a client.
 func (h Header) Append(dst []byte) []byte {
 	account, err := strconv.ParseUint(h.Key.Account, 10, 8*accountBytes)
 	if err != nil || !arn.ValidAccount(h.Key.Account) || !arn.ValidKeyID(h.Key.KeyID) {
 		panic(fmt.Sprintf("ciphertext: header for key %q of account %q", h.Key.KeyID, h.Key.Account))
 	}
-	dst = append(slices.Grow(dst, usualHead), magic...)
+	dst = append(slices.Grow(dst, headerCapacity), magic...)
 	dst = append(dst, byte(h.Algorithm))
 	dst = append(dst, binary.BigEndian.AppendUint64(nil, account)[8-accountBytes:]...)
 	dst = append(dst, byte(len(h.Key.KeyID)))
@@ -99,17 +100,17 @@ func (h Header) Append(dst []byte) []byte {
 	return append(dst, h.Salt[:]...)
 }
 
-// Append appends the blob's bytes to dst, from Header, IV and Sealed.
+// Append appends the encoded blob to dst. It uses Header, IV and Sealed, and ignores Head.
 func (b *Blob) Append(dst []byte) []byte {
-	dst = b.Header.Append(slices.Grow(dst, usualHead+IVBytes+len(b.Sealed)))
+	dst = b.Header.Append(slices.Grow(dst, headerCapacity+IVBytes+len(b.Sealed)))
 	dst = append(dst, b.IV[:]...)
 	return append(dst, b.Sealed...)
 }
 
-// Size is the room for a blob of a plaintext of so many bytes.
-func Size(plaintext int) int { return usualHead + IVBytes + plaintext + TagBytes }
+// Size returns the buffer capacity needed for the blob of a plaintext of the given length.
+func Size(plaintext int) int { return headerCapacity + IVBytes + plaintext + TagBytes }
 
-// Parse takes a blob apart. The Blob refers to b.
+// Parse decodes a CiphertextBlob. The result aliases b.
 func Parse(b []byte) (*Blob, error) {
 	if len(b) > MaxBytes {
 		return nil, ErrMalformed
@@ -119,10 +120,10 @@ func Parse(b []byte) (*Blob, error) {
 	if string(r.take(len(magic))) != magic {
 		return nil, ErrMalformed
 	}
-	blob.Algorithm = Algorithm(r.one())
+	blob.Algorithm = Algorithm(r.readByte())
 	account := binary.BigEndian.Uint64(slices.Concat([]byte{0, 0}, r.fixed(accountBytes)))
 	blob.Key.Account = fmt.Sprintf("%012d", account)
-	blob.Key.KeyID = string(r.take(int(r.one())))
+	blob.Key.KeyID = string(r.take(int(r.readByte())))
 	copy(blob.Key.Material[:], r.take(MaterialIDBytes))
 	copy(blob.Salt[:], r.take(SaltBytes))
 	blob.Head = b[:len(b)-len(r.rest)]
@@ -136,7 +137,7 @@ func Parse(b []byte) (*Blob, error) {
 	return blob, nil
 }
 
-// reader takes bytes from the front of rest and remembers whether there were too few.
+// reader consumes bytes from rest and records whether the input was too short.
 type reader struct {
 	rest  []byte
 	short bool
@@ -152,7 +153,7 @@ func (r *reader) take(n int) []byte {
 	return b
 }
 
-// fixed is take that always returns n bytes: zeros if there were too few.
+// fixed is like take, but returns n zero bytes if the input is too short.
 func (r *reader) fixed(n int) []byte {
 	if b := r.take(n); b != nil {
 		return b
@@ -160,4 +161,4 @@ func (r *reader) fixed(n int) []byte {
 	return make([]byte, n)
 }
 
-func (r *reader) one() byte { return r.fixed(1)[0] }
+func (r *reader) readByte() byte { return r.fixed(1)[0] }

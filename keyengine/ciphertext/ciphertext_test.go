@@ -20,7 +20,7 @@ func sequence(b []byte, from byte) {
 	}
 }
 
-// sample is a blob whose parts can be told apart.
+// sample returns a blob with a distinct byte pattern in each field.
 func sample() *ciphertext.Blob {
 	b := &ciphertext.Blob{Sealed: make([]byte, 5+ciphertext.TagBytes)}
 	b.Algorithm = ciphertext.AES256GCM
@@ -32,7 +32,7 @@ func sample() *ciphertext.Blob {
 	return b
 }
 
-// TestGolden fixes the bytes of version 1: blobs live with callers for ever.
+// TestGolden pins format version 1, because clients store ciphertexts indefinitely.
 func TestGolden(t *testing.T) {
 	const golden = "testdata/blob-v1.hex"
 	got := sample().Append(nil)
@@ -72,11 +72,11 @@ func lines(b []byte) string {
 	return s.String()
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsMalformedBlobs(t *testing.T) {
 	good := sample().Append(nil)
-	least := len(good) - 5 // without ciphertext, but with a tag
+	minLen := len(good) - 5 // empty ciphertext plus the tag
 	for n := range good {
-		if _, err := ciphertext.Parse(good[:n]); (err == nil) != (n >= least) {
+		if _, err := ciphertext.Parse(good[:n]); (err == nil) != (n >= minLen) {
 			t.Errorf("the first %d of %d bytes: %v", n, len(good), err)
 		}
 	}

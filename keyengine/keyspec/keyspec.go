@@ -1,19 +1,18 @@
-// Package keyspec is the table of what each key spec is and allows.
-//
-// It promises to be complete for the service model: a spec that is not in the table does not exist.
-// It says nothing about how an algorithm works: that is for the packages below keyengine/primitive.
+// Package keyspec lists every key spec of the KMS service model with its usages, algorithms and
+// input limits. The algorithms are implemented under keyengine/primitive.
 //
 //	spec, ok := keyspec.Lookup("RSA_2048")
 //	usage, ok := spec.Usage("SIGN_VERIFY")
 //	alg, ok := usage.Algorithm("RSASSA_PSS_SHA_256")
 //
-// Names are those of the service model, as plain strings. The slices of a Spec are shared and must
-// not be changed. The package is pure and starts no goroutines.
+// Names are the service model's, as plain strings. The slices in a Spec are shared and must not be
+// modified.
 package keyspec
 
 import "slices"
 
-// Class groups the specs that may stand in for each other behind an alias.
+// Class is the type of a key: symmetric, asymmetric or HMAC. An alias can only move between keys of
+// the same class.
 type Class uint8
 
 // The classes of key specs.
@@ -27,31 +26,31 @@ var classNames = [...]string{"", "symmetric", "asymmetric", "HMAC"}
 
 func (c Class) String() string { return classNames[c] }
 
-// Spec is one key spec.
+// Spec describes a KMS key spec, such as RSA_2048.
 type Spec struct {
 	Name        string
 	Class       Class
 	Usages      []Usage
-	Importable  bool   // may have the origin EXTERNAL
-	CustomStore bool   // may live in a custom key store
-	Rotates     bool   // material can be rotated, automatically (origin AWS_KMS) and on demand
-	Partition   string // the only partition that has it; empty: all
-	Lacking     string // the only partition that lacks it; empty: none
-	KeyBytes    int    // length of raw material; 0: material is a PKCS #8 private key
+	Importable  bool   // keys may have origin EXTERNAL
+	CustomStore bool   // keys may be in a custom key store
+	Rotates     bool   // supports on-demand and (for origin AWS_KMS) automatic rotation
+	Partition   string // if set, the only AWS partition that offers the spec
+	Lacking     string // if set, an AWS partition that does not offer the spec
+	KeyBytes    int    // raw key length; 0 if the material is a PKCS #8 private key
 }
 
-// Usage is one key usage of a spec.
+// Usage is a key usage, such as SIGN_VERIFY, and the algorithms that a spec supports for it.
 type Usage struct {
 	Name       string
 	Algorithms []Algorithm
 }
 
-// Algorithm is one algorithm of a usage, with the bounds of its input.
+// Algorithm is a KMS algorithm name and its input size limits.
 type Algorithm struct {
 	Name        string
-	MaxBytes    int // plaintext or raw message; 0: takes none
-	DigestBytes int // the exact length of a digest given instead of a message; 0: takes none
-	MuBytes     int // the exact length of an external mu; 0: takes none
+	MaxBytes    int // maximum plaintext or raw message size; 0 if unsupported
+	DigestBytes int // exact size of a DIGEST message; 0 if unsupported
+	MuBytes     int // exact size of an EXTERNAL_MU message (ML-DSA); 0 if unsupported
 }
 
 // Names of key usages.
@@ -63,12 +62,12 @@ const (
 	Encapsulation  = "ENCAPSULATE_DECAPSULATE"
 )
 
-// Names of key specs that code speaks of.
+// Names of the key specs that other packages refer to.
 const (
 	SymmetricDefault = "SYMMETRIC_DEFAULT"
 )
 
-// Lookup returns the spec of that name.
+// Lookup returns the key spec with the given name.
 func Lookup(name string) (Spec, bool) {
 	for _, s := range All() {
 		if s.Name == name {
@@ -78,12 +77,12 @@ func Lookup(name string) (Spec, bool) {
 	return Spec{}, false
 }
 
-// In reports whether the partition has the spec.
+// In reports whether the spec is available in an AWS partition.
 func (s Spec) In(partition string) bool {
 	return (s.Partition == "" || s.Partition == partition) && s.Lacking != partition
 }
 
-// Usage returns the usage of that name.
+// Usage returns the named key usage, if the spec supports it.
 func (s Spec) Usage(name string) (Usage, bool) {
 	i := slices.IndexFunc(s.Usages, func(u Usage) bool { return u.Name == name })
 	if i < 0 {
@@ -92,8 +91,9 @@ func (s Spec) Usage(name string) (Usage, bool) {
 	return s.Usages[i], true
 }
 
-// DefaultUsage returns the usage of a key made without one, or "" where the caller has to choose:
-// only the symmetric spec has a default, even where another spec has one usage alone.
+// DefaultUsage returns the key usage that applies when CreateKey omits KeyUsage, or "" if KeyUsage
+// is required. Only the symmetric spec has a default, even though some other specs have a single
+// usage.
 func (s Spec) DefaultUsage() string {
 	if s.Class == Symmetric {
 		return EncryptDecrypt
@@ -101,7 +101,7 @@ func (s Spec) DefaultUsage() string {
 	return ""
 }
 
-// Algorithm returns the algorithm of that name.
+// Algorithm returns the named algorithm, if the usage supports it.
 func (u Usage) Algorithm(name string) (Algorithm, bool) {
 	i := slices.IndexFunc(u.Algorithms, func(a Algorithm) bool { return a.Name == name })
 	if i < 0 {

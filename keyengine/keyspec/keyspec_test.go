@@ -12,7 +12,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "rewrite testdata")
 
-// TestTable holds the table against a text that a reader can compare with AWS's documentation.
+// TestTable compares the spec table with a golden file that is easy to check against AWS's
+// documentation.
 func TestTable(t *testing.T) {
 	const golden = "testdata/table.txt"
 	var b strings.Builder

@@ -2,10 +2,10 @@ package keyspec
 
 import "strconv"
 
-// message is the longest raw message and the longest symmetric plaintext.
-const message = 4096
+// maxMessage is the size limit, in bytes, of a raw message or a symmetric plaintext.
+const maxMessage = 4096
 
-// table is never changed.
+// table holds all key specs and is read-only.
 var table = build()
 
 // All returns every spec, in the order of the service model.
@@ -20,7 +20,7 @@ func build() []Spec {
 		ecc("ECC_SECG_P256K1", "ECDSA_SHA_256", 32, false),
 		{
 			Name: SymmetricDefault, Class: Symmetric,
-			Usages:     []Usage{{EncryptDecrypt, []Algorithm{{Name: SymmetricDefault, MaxBytes: message}}}},
+			Usages:     []Usage{{EncryptDecrypt, []Algorithm{{Name: SymmetricDefault, MaxBytes: maxMessage}}}},
 			Importable: true, CustomStore: true, Rotates: true, KeyBytes: 32,
 		},
 		hmac(224), hmac(256), hmac(384), hmac(512),
@@ -35,40 +35,41 @@ func rsa(bits int) Spec {
 	return asymmetric("RSA_"+strconv.Itoa(bits),
 		Usage{EncryptDecrypt, []Algorithm{oaep("1", bits, 20), oaep("256", bits, 32)}},
 		Usage{SignVerify, []Algorithm{
-			sign("RSASSA_PKCS1_V1_5_SHA_256", 32), sign("RSASSA_PKCS1_V1_5_SHA_384", 48), sign("RSASSA_PKCS1_V1_5_SHA_512", 64), // first: some clients take the first
+			// PKCS #1 v1.5 comes first because some clients pick the first listed algorithm.
+			sign("RSASSA_PKCS1_V1_5_SHA_256", 32), sign("RSASSA_PKCS1_V1_5_SHA_384", 48), sign("RSASSA_PKCS1_V1_5_SHA_512", 64),
 			sign("RSASSA_PSS_SHA_256", 32), sign("RSASSA_PSS_SHA_384", 48), sign("RSASSA_PSS_SHA_512", 64),
 		}})
 }
 
-// oaep takes what the padding leaves of the modulus: RFC 8017, section 7.1.1.
+// oaep returns an RSA-OAEP algorithm with the plaintext limit of RFC 8017, section 7.1.1.
 func oaep(hash string, bits, hashBytes int) Algorithm {
 	return Algorithm{Name: "RSAES_OAEP_SHA_" + hash, MaxBytes: bits/8 - 2*hashBytes - 2}
 }
 
-func ecc(name, algorithm string, digest int, agrees bool) Spec {
+func ecc(name, algorithm string, digest int, ecdh bool) Spec {
 	s := asymmetric(name, Usage{SignVerify, []Algorithm{sign(algorithm, digest)}})
-	if agrees {
+	if ecdh {
 		s.Usages = append(s.Usages, agreement())
 	}
 	return s
 }
 
-// ed25519 has one algorithm for messages and one for digests, none for both.
+// ed25519 returns the Ed25519 spec, which has separate algorithms for raw messages and for digests.
 func ed25519() Spec {
 	return asymmetric("ECC_NIST_EDWARDS25519", Usage{SignVerify, []Algorithm{
-		{Name: "ED25519_SHA_512", MaxBytes: message},
+		{Name: "ED25519_SHA_512", MaxBytes: maxMessage},
 		{Name: "ED25519_PH_SHA_512", DigestBytes: 64},
 	}})
 }
 
-// mldsa has keys that cannot be imported.
+// mldsa returns an ML-DSA spec. Its key material cannot be imported.
 func mldsa(set int) Spec {
-	s := asymmetric("ML_DSA_"+strconv.Itoa(set), Usage{SignVerify, []Algorithm{{Name: "ML_DSA_SHAKE_256", MaxBytes: message, MuBytes: 64}}})
+	s := asymmetric("ML_DSA_"+strconv.Itoa(set), Usage{SignVerify, []Algorithm{{Name: "ML_DSA_SHAKE_256", MaxBytes: maxMessage, MuBytes: 64}}})
 	s.Importable = false
 	return s
 }
 
-// mlkem has keys that cannot be imported, and China does not have them.
+// mlkem returns an ML-KEM spec, which is neither importable nor available in the China Regions.
 func mlkem(set int) Spec {
 	s := asymmetric("ML_KEM_"+strconv.Itoa(set), Usage{Encapsulation, []Algorithm{{Name: "ML_KEM"}}})
 	s.Importable, s.Lacking = false, "aws-cn"
@@ -79,12 +80,12 @@ func hmac(bits int) Spec {
 	n := strconv.Itoa(bits)
 	return Spec{
 		Name: "HMAC_" + n, Class: HMAC,
-		Usages:     []Usage{{MAC, []Algorithm{{Name: "HMAC_SHA_" + n, MaxBytes: message}}}},
+		Usages:     []Usage{{MAC, []Algorithm{{Name: "HMAC_SHA_" + n, MaxBytes: maxMessage}}}},
 		Importable: true, KeyBytes: bits / 8,
 	}
 }
 
-// sm2 exists in China alone.
+// sm2 returns the SM2 spec, which is available only in the China Regions.
 func sm2() Spec {
 	s := asymmetric("SM2",
 		Usage{EncryptDecrypt, []Algorithm{{Name: "SM2PKE", MaxBytes: 1024}}},
@@ -99,7 +100,7 @@ func asymmetric(name string, usages ...Usage) Spec {
 }
 
 func sign(name string, digest int) Algorithm {
-	return Algorithm{Name: name, MaxBytes: message, DigestBytes: digest}
+	return Algorithm{Name: name, MaxBytes: maxMessage, DigestBytes: digest}
 }
 
 func agreement() Usage { return Usage{KeyAgreement, []Algorithm{{Name: "ECDH"}}} }

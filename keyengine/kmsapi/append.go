@@ -10,10 +10,11 @@ import (
 	"strconv"
 )
 
-// Append appends a request or an answer as JSON, as encoding/json writes it without escapes for HTML, at a fifth of the cost. It says no to
-// anything else.
-func Append(b []byte, of any) (_ []byte, ok bool) {
-	v := reflect.ValueOf(of)
+// Append appends the JSON encoding of a request or response to b. The output matches encoding/json
+// with HTML escaping off, at about a fifth of the cost. Append reports false unless the value is a
+// pointer to a structure of the service model.
+func Append(b []byte, value any) (_ []byte, ok bool) {
+	v := reflect.ValueOf(value)
 	if v.Kind() != reflect.Pointer || v.IsNil() {
 		return b, false
 	}
@@ -40,7 +41,8 @@ func appendStructure(b []byte, v reflect.Value) []byte {
 	return append(b, '}')
 }
 
-// appendValue appends a member or an element. The model has no other kinds.
+// appendValue appends the JSON encoding of a field or list element. It panics on a kind that the
+// service model does not use.
 func appendValue(b []byte, v reflect.Value) []byte {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -48,7 +50,7 @@ func appendValue(b []byte, v reflect.Value) []byte {
 	case reflect.Struct:
 		return appendStructure(b, v)
 	case reflect.String:
-		return appendText(b, v.String())
+		return appendString(b, v.String())
 	case reflect.Bool:
 		return strconv.AppendBool(b, v.Bool())
 	case reflect.Int32:
@@ -62,7 +64,7 @@ func appendValue(b []byte, v reflect.Value) []byte {
 			if i > 0 {
 				b = append(b, ',')
 			}
-			b = appendText(append(appendText(b, name), ':'), texts[name])
+			b = appendString(append(appendString(b, name), ':'), texts[name])
 		}
 		return append(b, '}')
 	case reflect.Slice:
@@ -76,7 +78,7 @@ func appendValue(b []byte, v reflect.Value) []byte {
 				b = append(b, ',')
 			}
 			b = appendValue(b, v.Index(i))
-			if i == 0 { // the others are about as long
+			if i == 0 { // preallocate, assuming that the other elements are similar in size
 				b = slices.Grow(b, (len(b)-begin+8)*v.Len())
 			}
 		}
@@ -85,15 +87,15 @@ func appendValue(b []byte, v reflect.Value) []byte {
 	panic("kmsapi: the model has no " + v.Type().String())
 }
 
-// appendText appends a string. Most are plain and need no escapes.
-func appendText(b []byte, s string) []byte {
+// appendString appends s as a JSON string, with a fast path for ASCII that needs no escaping.
+func appendString(b []byte, s string) []byte {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
 			var quoted bytes.Buffer
 			e := json.NewEncoder(&quoted)
 			e.SetEscapeHTML(false)
 			if err := e.Encode(s); err != nil {
-				panic(err) // a string always has a form
+				panic(err) // encoding a string cannot fail
 			}
 			return append(b, bytes.TrimSuffix(quoted.Bytes(), []byte("\n"))...)
 		}

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestAppendIsJSON fills every request and answer at random, and compares what Append writes with what encoding/json does.
+// TestAppendIsJSON compares Append with encoding/json on randomly filled requests and responses.
 func TestAppendIsJSON(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	texts := []string{"", "alias/a b", `"\` + "\n\x00\x7f", "<&>", "ключ\u2028", "half a \xff", "arn:aws:kms:us-east-1:000000000000:key/1"}

@@ -6,20 +6,20 @@ import (
 	"strconv"
 )
 
-// decode decodes a request body. An empty one stands for no members, as some clients send it.
+// decode decodes a JSON request body. An empty body, which some clients send, is treated as {}.
 func decode(body []byte, into Input) error {
 	if len(body) == 0 {
 		return nil
 	}
 	r := reader{data: body}
 	r.structure(reflect.ValueOf(into).Elem())
-	if r.end(); r.fault != nil {
-		return r.fault
+	if r.end(); r.err != nil {
+		return r.err
 	}
 	return nil
 }
 
-// structure reads the members of a structure that the model knows, and skips all others.
+// structure decodes a JSON object into a struct, skipping unknown fields.
 func (r *reader) structure(into reflect.Value) {
 	known := structures[into.Type()]
 	if !r.object(func(r *reader, name []byte) {
@@ -33,7 +33,7 @@ func (r *reader) structure(into reflect.Value) {
 	}
 }
 
-// member reads the value of a member. null is the same as absence.
+// member decodes one struct field, treating null as absent.
 func (r *reader) member(into reflect.Value) {
 	if r.null() {
 		into.SetZero()
@@ -46,8 +46,8 @@ func (r *reader) member(into reflect.Value) {
 	r.value(into)
 }
 
-// value reads a value that is there. Elements of lists and values of maps have no way to be absent, so null is
-// refused there.
+// value decodes a non-null JSON value. List elements and map values cannot be absent, so null is an
+// error here.
 func (r *reader) value(into reflect.Value) {
 	switch into.Kind() {
 	case reflect.Struct:
@@ -65,7 +65,7 @@ func (r *reader) value(into reflect.Value) {
 	case reflect.Bool:
 		into.SetBool(r.boolean())
 	case reflect.Map:
-		into.Set(reflect.ValueOf(r.texts()))
+		into.Set(reflect.ValueOf(r.stringMap()))
 	case reflect.Slice:
 		if into.Type().Elem().Kind() == reflect.Uint8 {
 			into.SetBytes(r.blob())
@@ -91,7 +91,7 @@ func (r *reader) integer() int64 {
 	}
 	n, err := strconv.ParseInt(number, 10, 32)
 	if err != nil {
-		r.fail("%s is not an integer of 32 bits", bounded(number))
+		r.fail("%s is not an integer of 32 bits", truncate(number))
 	}
 	return n
 }
@@ -104,7 +104,7 @@ func (r *reader) timestamp() Timestamp {
 	}
 	t, ok := parseTimestamp(number)
 	if !ok {
-		r.fail("%s is not a timestamp in seconds", bounded(number))
+		r.fail("%s is not a timestamp in seconds", truncate(number))
 	}
 	return t
 }
@@ -119,7 +119,7 @@ func (r *reader) boolean() bool {
 	return false
 }
 
-// blob never returns nil for a blob that is there, even if it is empty.
+// blob decodes a base64 string. An empty string yields an empty, non-nil slice.
 func (r *reader) blob() []byte {
 	s, ok := r.text()
 	if !ok {
@@ -127,7 +127,8 @@ func (r *reader) blob() []byte {
 		return nil
 	}
 	blob := make([]byte, base64.StdEncoding.DecodedLen(len(s)))
-	// The decoder skips line breaks, which is harmless, and refuses all other strangers.
+	// The base64 decoder ignores line breaks, which is harmless, and rejects other invalid
+	// characters.
 	n, err := base64.StdEncoding.Decode(blob, s)
 	if err != nil {
 		r.fail("a blob is not base64")
@@ -135,7 +136,7 @@ func (r *reader) blob() []byte {
 	return blob[:n]
 }
 
-func (r *reader) texts() map[string]string {
+func (r *reader) stringMap() map[string]string {
 	values := map[string]string{}
 	if !r.object(func(r *reader, name []byte) { values[string(name)] = r.scalar() }) {
 		r.wrongType("a map")
@@ -143,7 +144,7 @@ func (r *reader) texts() map[string]string {
 	return values
 }
 
-// scalar reads a value of a map of strings. The service takes numbers and booleans for their text.
+// scalar decodes a value of a string map. Like AWS, it converts numbers and booleans to their text.
 func (r *reader) scalar() string {
 	switch r.peek() {
 	case 't', 'f':

@@ -1,24 +1,23 @@
-// Package kmsapi is the wire vocabulary of the key service: its operations, shapes, limits and
-// errors, as the service model declares them.
+// Package kmsapi defines the KMS API: the operations, structures, constraints and errors of AWS's
+// service model.
 //
-// Files ending in _gen.go come from model.json by scripts/kmsgen; the rest is written by hand. The tags of
-// a structure say what the model demands of its members: by them requests are decoded from hostile JSON
-// (UnmarshalJSON) and checked ([Validate]), both with a [Fault] in AWS's words, and members that many
-// operations have are read by name ([Member]). Members are pointers, so
-// that absent and zero differ; nil lists, maps and blobs are absent, empty ones are not, and the
-// JSON form keeps that difference.
+// scripts/kmsgen generates the _gen.go files from model.json. Struct tags carry the model's
+// constraints. UnmarshalJSON decodes untrusted request bodies and [Validate] checks them; both
+// return an [Error]. [Member] reads a field that many operations share. As in the service model,
+// "member" here means a field of a structure.
 //
-// The package knows no HTTP, no clock and no state. What an operation means is the key engine's
-// subject; what a status line looks like is region/awsjson's.
+// Scalar fields are pointers, to distinguish absent from zero. Likewise nil lists, maps and blobs
+// are absent and empty ones are present, and the JSON encoding preserves the difference.
 //
-// To read the request of an operation:
+// To decode a request:
 //
 //	op, ok := kmsapi.Lookup("CreateKey")
 //	in := op.New()
 //	err := in.UnmarshalJSON(body)
 //	err = kmsapi.Validate(in)
 //
-// It starts no goroutines; everything in it may be used by many.
+// The package is stateless and safe for concurrent use. The operations are implemented in
+// keyengine, and the HTTP protocol in region/awsjson.
 package kmsapi
 
 //go:generate go run github.com/meridian-kms/meridian/scripts/kmsgen

@@ -2,17 +2,18 @@ package kmsapi
 
 import "fmt"
 
-// A Fault is an error that a caller of the API sees.
+// Error is a KMS API error that is returned to the client.
 type Fault struct {
-	// Code is the type that clients tell errors apart by, such as NotFoundException.
+	// Code is the error type, such as NotFoundException.
 	Code string
-	// Message is for people. It never holds a secret.
+	// Message is the human-readable description. It must never contain secrets.
 	Message string
-	// Status is the HTTP status; zero derives it from the code.
+	// Status is the HTTP status code. If zero, it is derived from Code.
 	Status int
 }
 
-// Errorf makes a Fault. Like fmt.Errorf, but nothing is wrapped: a fault is the end of the road.
+// Errorf returns an API error with the given code and a formatted message. Unlike fmt.Errorf, it
+// does not wrap errors.
 func Errorf(code, format string, args ...any) *Fault {
 	return &Fault{Code: code, Message: fmt.Sprintf(format, args...)}
 }
@@ -25,7 +26,7 @@ func (f *Fault) Error() string {
 	return f.Code + ": " + f.Message
 }
 
-// Codes of the errors that every operation may return; the model does not list them.
+// Common error codes that any operation may return. The service model does not list them.
 const (
 	AccessDeniedException               = "AccessDeniedException"
 	ExpiredTokenException               = "ExpiredTokenException"
@@ -40,8 +41,8 @@ const (
 	ValidationException                 = "ValidationException"
 )
 
-// StatusCode is the HTTP status of the answer: 400 for what the caller did, 5xx, which SDKs retry,
-// for what the service failed to do.
+// StatusCode returns the HTTP status of the error: by default 400 for client errors, and 5xx, which
+// SDKs retry, for server errors.
 func (f *Fault) StatusCode() int {
 	switch {
 	case f.Status != 0:
@@ -54,5 +55,5 @@ func (f *Fault) StatusCode() int {
 	return 400
 }
 
-// Retryable reports whether the model marks the code as the service's own failure.
+// Retryable reports whether the service model marks the error code as a server error.
 func (f *Fault) Retryable() bool { return serviceFault(f.Code) }

@@ -7,15 +7,15 @@ import (
 	"testing"
 )
 
-// anything reads a whole value, whatever it is, and says whether the reader takes it for JSON.
-func anything(data []byte) *reader {
+// parseAny parses data as one JSON value and returns the reader, which holds any error.
+func parseAny(data []byte) *reader {
 	r := &reader{data: data}
 	r.skip()
 	r.end()
 	return r
 }
 
-// The reader accepts no more than JSON, and refuses JSON only for the reasons it documents.
+// The reader must accept only valid JSON, and reject valid JSON only for its documented reasons.
 func FuzzReader(f *testing.F) {
 	for _, seed := range []string{
 		`{}`, ` [1, -0.5e+3 ,true,false,null,"a\u00e9\ud83d\ude00\n"] `, `{"a":{"b":[[]]},"a":1}`, `01`, `-`, `1.`, `1e`, `"\ud800"`, `"\x"`, "\"\x01\"", `tru`,
@@ -24,13 +24,14 @@ func FuzzReader(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		r := anything(data)
+		r := parseAny(data)
 		switch valid := json.Valid(data); {
-		case r.fault == nil && !valid:
+		case r.err == nil && !valid:
 			t.Errorf("%q was read as JSON", data)
-		case r.fault != nil && valid:
-			// Go replaces what is no text, such as lone surrogates; the reader refuses it.
-			if s := r.fault.Message; s != "the body is not UTF-8" && s != "the body is nested too deeply" && !hasEscape(data) {
+		case r.err != nil && valid:
+			// encoding/json replaces invalid Unicode, such as lone surrogates, but the reader
+			// rejects it.
+			if s := r.err.Message; s != "the body is not UTF-8" && s != "the body is nested too deeply" && !hasEscape(data) {
 				t.Errorf("%q was refused: %s", data, s)
 			}
 		}
@@ -46,8 +47,8 @@ func hasEscape(data []byte) bool {
 	return false
 }
 
-// Any body is decoded and checked without harm; one that is accepted means the same when it is
-// written and read again.
+// Decoding and validation must not panic on any body, and a decoded request must survive a JSON
+// round trip.
 func FuzzRequest(f *testing.F) {
 	f.Add("CreateKey", []byte(`{"KeySpec":"RSA_2048","Tags":[{"TagKey":"a","TagValue":""}],"MultiRegion":true,"Policy":"{}"}`))
 	f.Add("Encrypt", []byte(`{"KeyId":"alias/a","Plaintext":"AAEC","EncryptionContext":{"a":"b"},"GrantTokens":["t"],"DryRun":false}`))
@@ -61,15 +62,15 @@ func FuzzRequest(f *testing.F) {
 		}
 		in := op.New()
 		if err := in.UnmarshalJSON(body); err != nil {
-			var fault *Fault
-			if !errors.As(err, &fault) || fault.Code != SerializationException || fault.Message == "" {
+			var apiErr *Fault
+			if !errors.As(err, &apiErr) || apiErr.Code != SerializationException || apiErr.Message == "" {
 				t.Fatalf("decoding failed with %v", err)
 			}
 			return
 		}
 		if err := Validate(in); err != nil {
-			var fault *Fault
-			if !errors.As(err, &fault) || fault.Code != ValidationException || len(fault.Message) > 32<<10 {
+			var apiErr *Fault
+			if !errors.As(err, &apiErr) || apiErr.Code != ValidationException || len(apiErr.Message) > 32<<10 {
 				t.Fatalf("validation failed with %v", err)
 			}
 		}

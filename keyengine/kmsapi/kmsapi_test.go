@@ -10,7 +10,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 )
 
-// Each block is an operation and a body; the answer is the request as understood, or the fault.
+// Each test case is an operation and a request body. The expected output is the re-encoded request
+// or the API error.
 func TestRequests(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -64,7 +65,7 @@ func TestOperations(t *testing.T) {
 	}
 }
 
-func TestFault(t *testing.T) {
+func TestError(t *testing.T) {
 	for _, tt := range []struct {
 		fault     *Fault
 		status    int
@@ -127,19 +128,20 @@ func TestTimestamp(t *testing.T) {
 	}
 }
 
-// Answers are stored in the canonical form to be repeated, so they must survive it.
-func TestAnswersHaveACanonicalForm(t *testing.T) {
-	answer := &CreateKeyResponse{KeyMetadata: &KeyMetadata{
+// Responses are stored as canonical CBOR for idempotent retries, so they must survive a round trip
+// through it.
+func TestResponseCanonicalRoundTrip(t *testing.T) {
+	response := &CreateKeyResponse{KeyMetadata: &KeyMetadata{
 		KeyId: new("k"), CreationDate: new(Timestamp(1607472987918)), Enabled: new(false), KeySpec: new(KeySpecRsa2048),
 		SigningAlgorithms:        []SigningAlgorithmSpec{SigningAlgorithmSpecSm2dsa},
 		MultiRegionConfiguration: &MultiRegionConfiguration{ReplicaKeys: []MultiRegionKey{}},
 	}}
-	want, err := json.Marshal(answer)
+	want, err := json.Marshal(response)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var back CreateKeyResponse
-	if err := canonical.Unmarshal(canonical.Marshal(answer), &back); err != nil {
+	if err := canonical.Unmarshal(canonical.Marshal(response), &back); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := json.Marshal(back); err != nil || string(got) != string(want) {
@@ -170,12 +172,12 @@ func TestMember(t *testing.T) {
 	}
 }
 
-// A grant token is found in the input of every operation that has room for one.
+// Member must find GrantTokens in every request type that has the field.
 func TestMemberOfEveryOperation(t *testing.T) {
 	n := 0
 	for op := range Operations() {
 		if op.New().UnmarshalJSON([]byte(`{"GrantTokens":7}`)) == nil {
-			continue // no such member
+			continue // the request has no GrantTokens field
 		}
 		n++
 		in := op.New()
@@ -191,7 +193,7 @@ func TestMemberOfEveryOperation(t *testing.T) {
 	}
 }
 
-// TestPlainBytesMatch: what is let through without its pattern would have matched it.
+// Every string that the allPlain fast path accepts must also match the regular expression.
 func TestPlainBytesMatch(t *testing.T) {
 	rules := withPlainBytes(constraints)
 	for shape, c := range rules {

@@ -6,29 +6,30 @@ import (
 	"unicode/utf8"
 )
 
-// maxDepth bounds the nesting of a body. The deepest shape of the model needs four.
+// maxDepth limits JSON nesting in a request body. The deepest shape in the service model needs four
+// levels.
 const maxDepth = 64
 
-// reader reads JSON (RFC 8259) from outside. It is stricter than encoding/json where leniency would
-// let two different requests mean the same or one request mean two things: member names match
-// exactly, text is valid UTF-8 without lone surrogates, and a list is no blob. Of a repeated member
-// the last one counts.
+// reader parses untrusted JSON (RFC 8259). It is stricter than encoding/json where leniency would
+// make a request ambiguous: field names are case-sensitive, strings must be valid UTF-8 without
+// lone surrogates, and an array is not accepted as a blob. If a field is repeated, the last value
+// wins.
 //
-// The first failure sticks: after it every method does nothing and answers false.
+// The first error is sticky: after it, every method does nothing and returns false.
 type reader struct {
 	data  []byte
 	pos   int
 	depth int
-	fault *Fault
+	err   *Fault
 }
 
 func (r *reader) fail(format string, args ...any) {
-	if r.fault == nil {
-		r.fault = Errorf(SerializationException, format, args...)
+	if r.err == nil {
+		r.err = Errorf(SerializationException, format, args...)
 	}
 }
 
-// wrongType fails because the value at hand is not what was expected.
+// wrongType records an error that names the expected JSON type and the type of the next value.
 func (r *reader) wrongType(expected string) {
 	found := "nothing"
 	switch c := r.peek(); {
@@ -53,9 +54,9 @@ func (r *reader) wrongType(expected string) {
 
 func (r *reader) malformed() { r.fail("the body is not JSON: unexpected input at byte %d", r.pos) }
 
-// peek skips white space and returns the next byte, 0 at the end or after a failure.
+// peek skips whitespace and returns the next byte, or 0 at the end of the input or after an error.
 func (r *reader) peek() byte {
-	if r.fault != nil {
+	if r.err != nil {
 		return 0
 	}
 	for r.pos < len(r.data) {
@@ -69,25 +70,25 @@ func (r *reader) peek() byte {
 	return 0
 }
 
-// accept consumes c if it is next.
+// accept consumes c if it is the next non-whitespace byte.
 func (r *reader) accept(c byte) bool {
-	if r.peek() != c || r.fault != nil || r.pos >= len(r.data) {
+	if r.peek() != c || r.err != nil || r.pos >= len(r.data) {
 		return false
 	}
 	r.pos++
 	return true
 }
 
-// end fails if anything but white space is left.
+// end records an error if any input other than whitespace remains.
 func (r *reader) end() {
-	if r.peek(); r.fault == nil && r.pos != len(r.data) {
+	if r.peek(); r.err == nil && r.pos != len(r.data) {
 		r.malformed()
 	}
 }
 
-// literal consumes word if it is next.
+// literal consumes word if the remaining input starts with it.
 func (r *reader) literal(word string) bool {
-	if r.peek(); r.fault != nil || len(r.data)-r.pos < len(word) || string(r.data[r.pos:r.pos+len(word)]) != word {
+	if r.peek(); r.err != nil || len(r.data)-r.pos < len(word) || string(r.data[r.pos:r.pos+len(word)]) != word {
 		return false
 	}
 	r.pos += len(word)
@@ -96,8 +97,8 @@ func (r *reader) literal(word string) bool {
 
 func (r *reader) null() bool { return r.literal("null") }
 
-// object consumes an object; member must consume the value of each member. It answers false and
-// consumes nothing if no object is next.
+// object consumes a JSON object, calling member to consume each field's value. If the next value is
+// not an object, it consumes nothing and returns false.
 func (r *reader) object(member func(r *reader, name []byte)) bool {
 	return r.nest('{', '}', func() {
 		name, ok := r.text()
@@ -109,7 +110,7 @@ func (r *reader) object(member func(r *reader, name []byte)) bool {
 	})
 }
 
-// array consumes an array; element must consume each element.
+// array consumes a JSON array, calling element to consume each element.
 func (r *reader) array(element func()) bool { return r.nest('[', ']', element) }
 
 func (r *reader) nest(open, closing byte, part func()) bool {
@@ -124,7 +125,7 @@ func (r *reader) nest(open, closing byte, part func()) bool {
 	if r.accept(closing) {
 		return true
 	}
-	for r.fault == nil {
+	for r.err == nil {
 		if part(); r.accept(',') {
 			continue
 		}
@@ -133,10 +134,10 @@ func (r *reader) nest(open, closing byte, part func()) bool {
 		}
 		break
 	}
-	return r.fault == nil
+	return r.err == nil
 }
 
-// skip consumes any value.
+// skip consumes and discards one JSON value.
 func (r *reader) skip() {
 	switch c := r.peek(); c {
 	case '{':
@@ -156,7 +157,7 @@ func (r *reader) skip() {
 	}
 }
 
-// number consumes a number and returns its text.
+// number consumes a JSON number and returns its text.
 func (r *reader) number() (string, bool) {
 	c := r.peek()
 	if c != '-' && (c < '0' || c > '9') {
@@ -187,7 +188,7 @@ func (r *reader) number() (string, bool) {
 	return string(r.data[start:r.pos]), true
 }
 
-// digits consumes one digit at least; an integer part has no needless zero in front.
+// digits consumes one or more digits. If integer is set, it rejects leading zeros.
 func (r *reader) digits(integer bool) bool {
 	start := r.pos
 	for r.pos < len(r.data) && '0' <= r.data[r.pos] && r.data[r.pos] <= '9' {
@@ -200,7 +201,7 @@ func (r *reader) digits(integer bool) bool {
 	return true
 }
 
-// text consumes a string. What it returns may be a part of the body.
+// text consumes a JSON string and returns its unescaped bytes, which may alias the input.
 func (r *reader) text() ([]byte, bool) {
 	if !r.accept('"') {
 		return nil, false
@@ -228,7 +229,7 @@ func (r *reader) text() ([]byte, bool) {
 	return nil, false
 }
 
-// escapedText goes on with a string at its first escape.
+// escapedText is the slow path of text. It continues from the string's first backslash.
 func (r *reader) escapedText(start int) ([]byte, bool) {
 	s := append(make([]byte, 0, 2*(r.pos-start)+16), r.data[start:r.pos]...)
 	for r.pos < len(r.data) {
@@ -259,7 +260,7 @@ func (r *reader) escapedText(start int) ([]byte, bool) {
 	return nil, false
 }
 
-// escape consumes an escape sequence and appends what it stands for.
+// escape consumes an escape sequence and appends the decoded character to s.
 func (r *reader) escape(s []byte) ([]byte, bool) {
 	if r.pos+1 >= len(r.data) {
 		return nil, false
@@ -303,7 +304,7 @@ func (r *reader) unicodeEscape(s []byte) ([]byte, bool) {
 	return utf8.AppendRune(s, char), true
 }
 
-// hex4 consumes \uXXXX.
+// hex4 consumes a \uXXXX escape and returns its UTF-16 code unit.
 func (r *reader) hex4() (rune, bool) {
 	if len(r.data)-r.pos < 6 || r.data[r.pos] != '\\' || r.data[r.pos+1] != 'u' {
 		return 0, false

@@ -7,8 +7,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// The service takes scalars of an encryption context for their text; other kinds are refused.
-func TestScalarsInAMapAreText(t *testing.T) {
+// Numbers and booleans in an encryption context are converted to strings. Other non-string values
+// are rejected.
+func TestMapScalarsDecodeAsStrings(t *testing.T) {
 	var in kmsapi.EncryptRequest
 	if err := in.UnmarshalJSON([]byte(`{"EncryptionContext":{"a":5,"b":true,"c":-1.5e3,"d":"x","e":false}}`)); err != nil {
 		t.Fatal(err)

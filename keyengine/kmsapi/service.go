@@ -16,77 +16,83 @@ type Principal struct {
 	AccessKeyID string `cbor:"3,keyasint"`
 }
 
-// An Identity is what authentication found out about a caller beyond its Principal: the policies that hold for it and
-// what conditions ask about it. It is package identity's Caller, which knows policies and so cannot be named here.
+// An Identity is an authenticated caller together with its IAM policies and condition keys. The
+// concrete type is identity.Caller, which this package cannot import.
 type Identity interface{ Principal() Principal }
 
-// A Call is what comes with a request beside its input.
+// A Call holds the metadata of one API request: everything but the decoded input.
 type Call struct {
-	// RequestID names the request in the answer, the log and the event.
+	// RequestID identifies the request in the response, in logs and in events.
 	RequestID string
-	// Caller signed the request.
+	// Caller is the principal that signed the request.
 	Caller Principal
-	// Identity is the caller with its policies; nil for calls that came by another way than a signature.
+	// Identity is the caller with its IAM policies, or nil if the request was not authenticated by
+	// signature.
 	Identity Identity
-	// Signature is the request's signature in hexadecimal, made at SignedAt. It is empty for a request without one, and
-	// for one whose signature may be used again and again.
+	// Signature is the hex-encoded SigV4 signature, created at SignedAt. It is empty if the request
+	// is unsigned or its signature may be reused.
 	Signature string
 	SignedAt  time.Time
-	// InvocationID is the same for all attempts of one call of a client; empty if it sent none.
+	// InvocationID is the ID that an SDK sends with every retry of one request, or empty if there
+	// is none.
 	InvocationID string
 	// BodyHash is the SHA-256 of the body as received.
 	BodyHash [32]byte
-	// Consistency is the level the caller asked for; empty means the default.
+	// Consistency is the requested read consistency level, or empty for the default.
 	Consistency string
-	// Session is the session token the caller sent back; empty if none.
+	// Session is the session consistency token from an earlier response, or empty if the client
+	// sent none.
 	Session string
 	// Region is the Region that the request was signed for.
 	Region string
-	// SourceIP is the address that the request came from, as the node saw it that it entered by; empty where it is not known.
+	// SourceIP is the client's address as seen by the first node that received the request, or
+	// empty if unknown.
 	SourceIP string
-	// UserAgent, SourceARN and SourceAccount are the headers User-Agent, X-Amz-Source-Arn and X-Amz-Source-Account; empty: there is none.
+	// UserAgent, SourceARN and SourceAccount hold the User-Agent, X-Amz-Source-Arn and
+	// X-Amz-Source-Account headers, if present.
 	UserAgent, SourceARN, SourceAccount string
-	// Forwarded is set on a request that came over another node.
+	// Forwarded is set if another node forwarded the request.
 	Forwarded bool
-	// Seeding is set on an operator's request that comes from a seed file.
+	// Seeding is set on operator requests that come from a seed file.
 	Seeding bool
-	// Raw is the request as received, for sending it on: the signature covers just that.
+	// Raw is the request as received. It is forwarded unchanged so that its signature stays valid.
 	Raw Raw
-	// Meant is the ARN of the key that the request's alias named when the call came, if the call deletes the alias: the
-	// audit record names that key. Empty if it was not looked up.
+	// Meant is set for requests that delete an alias. It is the ARN of the alias's target key when
+	// the request arrived, kept for the audit log, or empty if it was not looked up.
 	Meant string
-	// Recorded says that the call is in the record of calls.
+	// Recorded is set once the request has been written to the audit log.
 	Recorded bool
-	// Asker is what the service keeps of the call while it answers it.
+	// Asker holds the server's authorization state for the request while it is being served.
 	Asker any
-	// Judgements are the decisions about the call, if they are to be reported.
+	// Judgements collects the request's authorization decisions, if they are to be reported.
 	Judgements any
-	// Reply are headers that the service adds to the answer. Set adds them.
+	// Reply holds extra response headers. Use Set to add one.
 	Reply []Header
 }
 
-// A Header is one of an answer.
+// A Header is an HTTP response header.
 type Header struct{ Name, Value string }
 
-// Raw is a request as received: what its signature covers. The method is always POST and the path /.
+// Raw holds the parts of an HTTP request that its signature covers. The method is always POST and
+// the path is always "/".
 type Raw struct {
-	// Host is the authority the client addressed; it is signed and not among the headers.
+	// Host is the HTTP Host header, which is signed but not stored in Header.
 	Host string
-	// Query is the part of the URL after the question mark; AWS's clients send none.
+	// Query is the raw URL query string. AWS's clients leave it empty.
 	Query string
-	// Header are the headers by canonical name. They are the next request's once this one is answered: what may run later, such as a
-	// decision that its caller has left, must not read them.
+	// Header holds the request headers by canonical name. The map is reused once the response is
+	// sent, so work that can outlive the request must not read it.
 	Header map[string][]string
-	// Body is the whole body. It must not be changed.
+	// Body is the complete request body. It must not be modified.
 	Body []byte
 }
 
-// Set adds a header to the answer, in place of an earlier one with its name.
+// Set sets a response header, replacing any earlier value.
 func (c *Call) Set(name, value string) {
 	c.Reply = append(slices.DeleteFunc(c.Reply, func(h Header) bool { return h.Name == name }), Header{name, value})
 }
 
-// Replied returns the value of a header that Set added; empty: none.
+// ResponseHeader returns the value of a header added by Set, or "" if there is none.
 func (c *Call) Replied(name string) string {
 	for _, h := range c.Reply {
 		if h.Name == name {
@@ -96,37 +102,38 @@ func (c *Call) Replied(name string) string {
 	return ""
 }
 
-// An Input is a request structure.
+// An Input is the request structure of an operation, such as *EncryptRequest.
 type Input interface {
-	// UnmarshalJSON decodes a body; its error is a *Fault with SerializationException.
+	// UnmarshalJSON decodes a request body. It fails with a SerializationException.
 	UnmarshalJSON(body []byte) error
 }
 
-// Kind says what an operation does to state.
+// Kind classifies an operation as a metadata read, a cryptographic operation or a mutation.
 type Kind int
 
 // Kinds of operations.
 const (
-	// Metadata operations describe, get and list, and change nothing.
+	// Metadata operations (Describe, Get and List) are read-only.
 	Metadata Kind = iota
-	// DataPlane operations use keys and change nothing.
+	// DataPlane operations are the cryptographic operations, which are read-only.
 	DataPlane
-	// Mutation operations change state and go through the log.
+	// Mutation operations change state through the Raft log.
 	Mutation
 )
 
-// An Operation is one operation of the service.
+// An Operation describes one KMS API operation.
 type Operation struct {
 	Name string
 	Kind Kind
-	// Page is the output member that holds a page's items; empty if the operation has no pages.
+	// Page names the response field that holds a page's items. It is empty if the operation is not
+	// paginated.
 	Page string
-	// New makes an empty input.
+	// New returns an empty request structure.
 	New func() Input
-	// Errors are the codes the model declares, in its order. It must not be changed.
+	// Errors lists the operation's error codes in service model order. It must not be modified.
 	Errors []string
 
-	request, answer reflect.Type // answer is nil where there is none
+	request, response reflect.Type // response is nil if the operation has no output
 }
 
 // ReadOnly reports whether the operation changes nothing.
@@ -135,12 +142,13 @@ func (o *Operation) ReadOnly() bool { return o.Kind != Mutation }
 // Mutating reports whether the operation changes state.
 func (o *Operation) Mutating() bool { return o.Kind == Mutation }
 
-// ReadOutput reads an output of the operation; nil: it has none, or text is not one.
+// ReadOutput decodes a JSON response of the operation. It returns nil if the operation has no
+// output or text cannot be decoded.
 func (o *Operation) ReadOutput(text []byte) any {
-	if o.answer == nil {
+	if o.response == nil {
 		return nil
 	}
-	out := reflect.New(o.answer).Interface()
+	out := reflect.New(o.response).Interface()
 	if json.Unmarshal(text, out) != nil {
 		return nil
 	}
@@ -164,7 +172,7 @@ func Lookup(name string) (*Operation, bool) {
 	return &operations[i], true
 }
 
-// Operations yields all operations by name. They must not be changed.
+// Operations yields all operations, sorted by name. They must not be modified.
 func Operations() iter.Seq[*Operation] {
 	return func(yield func(*Operation) bool) {
 		for i := range operations {
@@ -175,14 +183,15 @@ func Operations() iter.Seq[*Operation] {
 	}
 }
 
-// operation describes one: O is struct{} where there is no output.
+// operation builds an Operation with input type I and output type O. O is struct{} if the operation
+// has no output.
 func operation[I, O any, P interface {
 	*I
 	Input
 }](name string, kind Kind, page string, errors ...string) Operation {
 	o := Operation{Name: name, Kind: kind, Page: page, Errors: errors, request: reflect.TypeFor[I](), New: func() Input { return P(new(I)) }}
-	if answer := reflect.TypeFor[O](); answer != reflect.TypeFor[struct{}]() {
-		o.answer = answer
+	if response := reflect.TypeFor[O](); response != reflect.TypeFor[struct{}]() {
+		o.response = response
 	}
 	return o
 }

@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// member is a member of a structure, as the model describes it.
+// member describes one field of a structure in the service model.
 type member struct {
-	name     string // in JSON, and of the field
-	path     string // in messages: lowerCamelCase
+	name     string // JSON key and Go field name
+	path     string // lowerCamelCase name for validation errors
 	field    int
 	required bool
-	rule     constraint // of its value
-	each     constraint // of each element, where it is a list
+	rule     constraint // constraint on the field's value
+	each     constraint // constraint on each element, for list fields
 }
 
-// structures are the structures of all requests and answers, and those inside them, by type; never changed.
+// structures maps every request, response and nested structure type to its fields. It is read-only.
 var structures = readStructures()
 
 func readStructures() map[reflect.Type][]member {
@@ -37,21 +37,21 @@ func readStructures() map[reflect.Type][]member {
 				required: f.Tag.Get("required") != "", rule: rule, each: rules[rule.each],
 			})
 		}
-		all[t] = members // before the types of its members, which may lead back here
+		all[t] = members // register before recursing, in case the types form a cycle
 		for f := range t.Fields() {
 			add(f.Type)
 		}
 	}
 	for i := range operations {
 		add(operations[i].request)
-		if operations[i].answer != nil {
-			add(operations[i].answer)
+		if operations[i].response != nil {
+			add(operations[i].response)
 		}
 	}
 	return all
 }
 
-// find returns the member with a name; nil: none.
+// find returns the member with the given name, or nil.
 func find(members []member, name string) *member {
 	for i := range members {
 		if members[i].name == name {
@@ -61,11 +61,11 @@ func find(members []member, name string) *member {
 	return nil
 }
 
-// Member returns a member of a request or an answer by its name in the model, such as GrantTokens: its zero value where
-// the structure has no member of that name and type. So what many operations have in common is asked for once, and holds
-// for operations to come.
-func Member[T any](of any, name string) (value T) {
-	if v := field(of, name); v.IsValid() {
+// Member returns the named field of a request or response, such as GrantTokens, or the zero value
+// if there is no field of that name and type. It lets callers handle a field that many operations
+// share, including future ones, in one place.
+func Member[T any](structure any, name string) (value T) {
+	if v := field(structure, name); v.IsValid() {
 		if p, ok := v.Addr().Interface().(*T); ok {
 			return *p
 		}
@@ -73,10 +73,10 @@ func Member[T any](of any, name string) (value T) {
 	return value
 }
 
-// Text returns the text of a member that is a string, a number, a boolean or a timestamp, empty where it is absent. It
-// says no if the structure has no such member at all.
-func Text(of any, name string) (text string, ok bool) {
-	v := field(of, name)
+// Text formats the named string, number, boolean or timestamp field of a request or response. It
+// returns "" if the field is unset, and false if the structure has no such scalar field.
+func Text(structure any, name string) (text string, ok bool) {
+	v := field(structure, name)
 	if !v.IsValid() || v.Kind() != reflect.Pointer || v.Type().Elem().Kind() == reflect.Struct {
 		return "", false
 	}
@@ -86,9 +86,10 @@ func Text(of any, name string) (text string, ok bool) {
 	return fmt.Sprint(v.Elem()), true
 }
 
-// field is the member of a structure that of points to; invalid: none.
-func field(of any, name string) reflect.Value {
-	if s := reflect.ValueOf(of); s.Kind() == reflect.Pointer && !s.IsNil() {
+// field returns the named field of the structure that ptr points to, or the zero Value if there is
+// none.
+func field(ptr any, name string) reflect.Value {
+	if s := reflect.ValueOf(ptr); s.Kind() == reflect.Pointer && !s.IsNil() {
 		if m := find(structures[s.Type().Elem()], name); m != nil {
 			return s.Elem().Field(m.field)
 		}

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// Timestamp is a moment in milliseconds since 1970 UTC, which is also how Region time is counted.
-// In JSON it is a number of seconds with up to three decimals.
+// Timestamp is a time in Unix milliseconds. In JSON it is a number of seconds with up to three
+// decimals.
 type Timestamp int64
 
-// maxSeconds bounds a received timestamp: the last second of the year 9999.
+// maxSeconds is the largest accepted timestamp: the last second of the year 9999.
 const maxSeconds = 253402300799
 
-// String returns t to the second, as policies write dates.
+// String formats t as RFC 3339 with second precision, the date format of policy conditions.
 func (t Timestamp) String() string { return time.UnixMilli(int64(t)).UTC().Format(time.RFC3339) }
 
 // MarshalJSON implements json.Marshaler.
@@ -42,8 +42,8 @@ func (t *Timestamp) UnmarshalJSON(b []byte) error {
 	if !r.null() {
 		*t = r.timestamp()
 	}
-	if r.end(); r.fault != nil {
-		return r.fault
+	if r.end(); r.err != nil {
+		return r.err
 	}
 	return nil
 }

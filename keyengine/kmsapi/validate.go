@@ -11,43 +11,45 @@ import (
 	"unicode/utf8"
 )
 
-// The checks below word their findings as AWS does:
+// Validation errors use AWS's wording:
 //
 //	1 validation error detected: Value '' at 'keyId' failed to satisfy constraint: Member must …
 //
-// Findings come in the model's order of members. A path is the members' names in lowerCamelCase; a
-// structure in a list is <list>.<number from 1>.member, as in tags.1.member.tagKey. A list of plain
-// values is one finding with the list as its value and the element's constraints in brackets. The
-// value of a blob or a sensitive shape is left out ("Value at …"). Lengths of text are counted in
-// Unicode code points.
+// Violations are listed in the service model's field order. A path joins lowerCamelCase field
+// names, and a structure in a list is <list>.<1-based index>.member, as in tags.1.member.tagKey. A
+// list of scalars yields a single violation that shows the whole list, with the element constraints
+// in brackets. Blobs and sensitive values are omitted ("Value at …"). String lengths are counted
+// in Unicode code points.
 
 const (
-	// maxFindings is how many findings a message spells out; its count tells them all.
+	// maxFindings limits the violations listed in an error message. The count in the message
+	// includes all of them.
 	maxFindings = 10
-	// maxShown bounds, in bytes, a caller's value in a message.
+	// maxShown limits how many bytes of a client's value an error message quotes.
 	maxShown = 600
 )
 
-// constraint is what the model demands of a shape's values.
+// constraint holds the service model's validation rules for one shape.
 type constraint struct {
-	min, max int // of the length, the size or the value; no max: 0
+	min, max int // bounds on the length or value; max is 0 if unbounded
 	source   string
-	pattern  *regexp.Regexp // of source, for the whole value
-	plain    *[256]bool     // bytes of which a value may have any number, so that pattern need not be asked; nil: it must be
-	enum     []string       // in the order in which messages name them
-	listed   []string       // what messages name in place of enum
-	also     []string       // what passes beside enum
+	pattern  *regexp.Regexp // compiled from source, anchored at both ends
+	plain    *[256]bool     // bytes that always match pattern, for a fast path; may be nil
+	enum     []string       // valid values, in the order that error messages list them
+	listed   []string       // if set, error messages list these values instead of enum
+	also     []string       // values accepted in addition to enum
 	secret   bool
-	each     string // of a list: the shape of its elements
+	each     string // for a list, the name of the element shape
 }
 
-// violations collects findings.
+// violations collects the constraint violations of one request.
 type violations struct {
 	count    int
 	findings []string
 }
 
-// Validate checks a request against the constraints of the model; its error is a *Fault with ValidationException.
+// Validate checks a request against the service model's constraints. It fails with a
+// ValidationException.
 func Validate(in Input) error {
 	var v violations
 	if v.structure(reflect.ValueOf(in).Elem(), ""); v.count == 0 {
@@ -60,7 +62,7 @@ func Validate(in Input) error {
 	return Errorf(ValidationException, "%d validation error%s detected: %s", v.count, plural, strings.Join(v.findings, "; "))
 }
 
-// structure checks the members of a structure; at is what their paths begin with.
+// structure validates each field of s. at is the prefix of the field paths in error messages.
 func (v *violations) structure(s reflect.Value, at string) {
 	members := structures[s.Type()]
 	for i := range members {
@@ -73,18 +75,18 @@ func (v *violations) structure(s reflect.Value, at string) {
 	}
 }
 
-// value checks a value that is there.
+// value validates a field that is present.
 func (v *violations) value(f reflect.Value, at string, m *member) {
 	switch f.Kind() {
 	case reflect.Struct:
 		v.structure(f, at+".")
 	case reflect.String:
-		for _, demand := range m.rule.broken(f.String()) {
-			v.add(at, m.rule.show(f.String()), demand)
+		for _, message := range m.rule.violatedBy(f.String()) {
+			v.add(at, m.rule.show(f.String()), message)
 		}
 	case reflect.Int32:
-		for _, demand := range m.rule.outside(int(f.Int()), "value") {
-			v.add(at, m.rule.show(strconv.FormatInt(f.Int(), 10)), demand)
+		for _, message := range m.rule.checkBounds(int(f.Int()), "value") {
+			v.add(at, m.rule.show(strconv.FormatInt(f.Int(), 10)), message)
 		}
 	case reflect.Slice:
 		switch f.Type().Elem().Kind() {
@@ -93,52 +95,54 @@ func (v *violations) value(f reflect.Value, at string, m *member) {
 				v.structure(f.Index(i), at+"."+strconv.Itoa(i+1)+".member.")
 			}
 		case reflect.Uint8:
-			for _, demand := range m.rule.outside(f.Len(), "length") {
-				v.add(at, "", demand)
+			for _, message := range m.rule.checkBounds(f.Len(), "length") {
+				v.add(at, "", message)
 			}
 		case reflect.String:
-			v.texts(f, at, m)
+			v.stringList(f, at, m)
 		}
 	}
 }
 
-// texts checks the number of a list's elements, and all of them at once.
-func (v *violations) texts(list reflect.Value, at string, m *member) {
-	for _, demand := range m.rule.outside(list.Len(), "length") {
-		v.add(at, m.rule.showAll(list), demand)
+// stringList validates the length and elements of a string list. Invalid elements produce one
+// violation in total.
+func (v *violations) stringList(list reflect.Value, at string, m *member) {
+	for _, message := range m.rule.checkBounds(list.Len(), "length") {
+		v.add(at, m.rule.showAll(list), message)
 	}
 	for i := range list.Len() {
-		if m.each.broken(list.Index(i).String()) != nil {
-			v.add(at, m.each.showAll(list), "Member must satisfy constraint: ["+strings.Join(m.each.demands(), ", ")+"]")
+		if m.each.violatedBy(list.Index(i).String()) != nil {
+			v.add(at, m.each.showAll(list), "Member must satisfy constraint: ["+strings.Join(m.each.describe(), ", ")+"]")
 			return
 		}
 	}
 }
 
-// add notes a finding; shown is the value with quotes, or empty.
-func (v *violations) add(at, shown, demand string) {
+// add records a violation. shown is the quoted value, or empty to omit the value.
+func (v *violations) add(at, shown, message string) {
 	if v.count++; v.count > maxFindings {
 		return
 	}
 	if shown != "" {
 		shown += " "
 	}
-	v.findings = append(v.findings, fmt.Sprintf("Value %sat '%s' failed to satisfy constraint: %s", shown, at, demand))
+	v.findings = append(v.findings, fmt.Sprintf("Value %sat '%s' failed to satisfy constraint: %s", shown, at, message))
 }
 
-// broken lists the demands that s does not meet, nil if it meets all.
-func (c *constraint) broken(s string) []string {
-	demands := c.outside(utf8.RuneCountInString(s), "length")
+// violatedBy returns a message for each rule that s violates.
+func (c *constraint) violatedBy(s string) []string {
+	messages := c.checkBounds(utf8.RuneCountInString(s), "length")
 	if c.pattern != nil && !c.allPlain(s) && !c.pattern.MatchString(s) {
-		demands = append(demands, c.patternDemand())
+		messages = append(messages, c.patternMessage())
 	}
 	if c.enum != nil && !slices.Contains(c.enum, s) && !slices.Contains(c.also, s) {
-		demands = append(demands, c.enumDemand())
+		messages = append(messages, c.enumMessage())
 	}
-	return demands
+	return messages
 }
 
-// withPlainBytes enters the plain bytes of the patterns that repeat one class of characters, such as those of key ids and policies.
+// withPlainBytes returns a copy of rules with a byte lookup table for each pattern that repeats a
+// single character class, such as the patterns for key IDs and policies.
 func withPlainBytes(rules map[string]constraint) map[string]constraint {
 	oneClass := regexp.MustCompile(`^\^?(\[[^\]]+\]|\\p\{ASCII\})[+*]\$?$`)
 	rules = maps.Clone(rules)
@@ -155,7 +159,8 @@ func withPlainBytes(rules map[string]constraint) map[string]constraint {
 	return rules
 }
 
-// allPlain says whether s matches without a doubt. A regular expression takes much longer for each byte.
+// allPlain reports whether the byte lookup table alone proves that s matches the pattern, which is
+// much faster than running the regular expression.
 func (c *constraint) allPlain(s string) bool {
 	if c.plain == nil {
 		return false
@@ -168,45 +173,45 @@ func (c *constraint) allPlain(s string) bool {
 	return s != ""
 }
 
-// outside lists the bounds that n breaks; what is "length" or "value".
-func (c *constraint) outside(n int, what string) []string {
+// checkBounds returns a message if n is out of range. quantity is "length" or "value".
+func (c *constraint) checkBounds(n int, quantity string) []string {
 	switch {
 	case c.max > 0 && n > c.max:
-		return []string{c.maxDemand(what)}
+		return []string{c.maxMessage(quantity)}
 	case n < c.min:
-		return []string{c.minDemand(what)}
+		return []string{c.minMessage(quantity)}
 	}
 	return nil
 }
 
-// demands lists everything demanded of a text.
-func (c *constraint) demands() []string {
+// describe returns a message for every rule of a string constraint.
+func (c *constraint) describe() []string {
 	var all []string
 	if c.max > 0 {
-		all = append(all, c.maxDemand("length"), c.minDemand("length"))
+		all = append(all, c.maxMessage("length"), c.minMessage("length"))
 	}
 	if c.pattern != nil {
-		all = append(all, c.patternDemand())
+		all = append(all, c.patternMessage())
 	}
 	if c.enum != nil {
-		all = append(all, c.enumDemand())
+		all = append(all, c.enumMessage())
 	}
 	return all
 }
 
-func (c *constraint) maxDemand(what string) string {
-	return fmt.Sprintf("Member must have %s less than or equal to %d", what, c.max)
+func (c *constraint) maxMessage(quantity string) string {
+	return fmt.Sprintf("Member must have %s less than or equal to %d", quantity, c.max)
 }
 
-func (c *constraint) minDemand(what string) string {
-	return fmt.Sprintf("Member must have %s greater than or equal to %d", what, c.min)
+func (c *constraint) minMessage(quantity string) string {
+	return fmt.Sprintf("Member must have %s greater than or equal to %d", quantity, c.min)
 }
 
-func (c *constraint) patternDemand() string {
+func (c *constraint) patternMessage() string {
 	return "Member must satisfy regular expression pattern: " + c.source
 }
 
-func (c *constraint) enumDemand() string {
+func (c *constraint) enumMessage() string {
 	values := c.enum
 	if c.listed != nil {
 		values = c.listed
@@ -214,12 +219,12 @@ func (c *constraint) enumDemand() string {
 	return "Member must satisfy enum value set: [" + strings.Join(values, ", ") + "]"
 }
 
-// show renders a value for a message, as nothing if it is secret.
+// show quotes a value for an error message, or returns "" if the value is sensitive.
 func (c *constraint) show(s string) string {
 	if c.secret {
 		return ""
 	}
-	return "'" + bounded(s) + "'"
+	return "'" + truncate(s) + "'"
 }
 
 func (c *constraint) showAll(list reflect.Value) string {
@@ -228,15 +233,15 @@ func (c *constraint) showAll(list reflect.Value) string {
 		if i > 0 {
 			all.WriteString(", ")
 		}
-		if all.WriteString(bounded(list.Index(i).String())); all.Len() > maxShown {
+		if all.WriteString(truncate(list.Index(i).String())); all.Len() > maxShown {
 			break
 		}
 	}
-	return c.show("[" + bounded(all.String()) + "]")
+	return c.show("[" + truncate(all.String()) + "]")
 }
 
-// bounded cuts s, between characters, to what a message shows.
-func bounded(s string) string {
+// truncate shortens s to maxShown bytes, at a rune boundary, and marks the cut with "...".
+func truncate(s string) string {
 	if len(s) <= maxShown {
 		return s
 	}

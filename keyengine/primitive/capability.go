@@ -2,94 +2,98 @@ package primitive
 
 import "io"
 
-// Message types: what a signer is given.
+// Values of the MessageType parameter of Sign and Verify.
 const (
-	Raw        = "RAW"         // the message
-	Digest     = "DIGEST"      // its digest, by the algorithm's hash
-	ExternalMu = "EXTERNAL_MU" // its representative mu: FIPS 204, algorithm 7, step 6
+	Raw        = "RAW"         // the message itself
+	Digest     = "DIGEST"      // the message's digest under the algorithm's hash function
+	ExternalMu = "EXTERNAL_MU" // the ML-DSA message representative (FIPS 204, algorithm 7, step 6)
 )
 
-// PublicKeys is the capability of a Provider whose material has a public half.
+// PublicKeys is implemented by providers of asymmetric keys.
 type PublicKeys interface {
-	// PublicKey returns the public half as a DER-encoded SubjectPublicKeyInfo (RFC 5280).
+	// PublicKey returns the public key as a DER-encoded SubjectPublicKeyInfo (RFC 5280).
 	PublicKey(m Material) (spki []byte, err error)
 }
 
-// Signs is the capability of a Provider whose material signs.
+// Signs is implemented by providers whose keys can sign.
 type Signs interface {
-	// Signer prepares m for use. It returns ErrMaterial if m is no material of the spec.
+	// Signer returns a Signer for m, or ErrMaterial if m is not valid for the key spec.
 	Signer(m Material) (Signer, error)
 }
 
-// Signer signs and verifies under one material. It is safe for concurrent use, and stops working,
-// with ErrDestroyed, when its material is destroyed.
+// Signer signs and verifies with one key. It is safe for concurrent use and returns ErrDestroyed
+// once the key material is destroyed.
 type Signer interface {
-	// Sign signs a message of one of the message types. It returns ErrInput, ErrAlgorithm or
-	// ErrDestroyed, or what rand returned.
+	// Sign signs a message of type Raw, Digest or ExternalMu. It fails with ErrInput, ErrAlgorithm,
+	// ErrDestroyed or an error from rand.
 	Sign(rand io.Reader, algorithm, messageType string, message []byte) ([]byte, error)
-	// Verify returns nil, ErrSignature, ErrInput, ErrAlgorithm or ErrDestroyed.
+	// Verify checks a signature. It fails with ErrSignature, ErrInput, ErrAlgorithm or
+	// ErrDestroyed.
 	Verify(algorithm, messageType string, message, signature []byte) error
 }
 
-// MACs is the capability of a Provider whose material authenticates messages.
+// MACs is implemented by providers whose keys compute message authentication codes.
 type MACs interface {
-	// MAC prepares m for use. It returns ErrMaterial if m is no material of the spec.
+	// MAC returns a MAC for m, or ErrMaterial if m is not valid for the key spec.
 	MAC(m Material) (MAC, error)
 }
 
-// MAC computes and verifies message authentication codes under one material. It is safe for
-// concurrent use, and stops working, with ErrDestroyed, when its material is destroyed.
+// MAC computes and verifies message authentication codes with one key. It is safe for concurrent
+// use and returns ErrDestroyed once the key material is destroyed.
 type MAC interface {
-	// Generate returns the whole code of message, ErrAlgorithm or ErrDestroyed.
+	// Generate returns the untruncated MAC of message. It fails with ErrAlgorithm or ErrDestroyed.
 	Generate(algorithm string, message []byte) ([]byte, error)
-	// Verify returns nil, ErrMAC, ErrAlgorithm or ErrDestroyed.
+	// Verify checks a MAC. It fails with ErrMAC, ErrAlgorithm or ErrDestroyed.
 	Verify(algorithm string, message, mac []byte) error
 }
 
-// Agrees is the capability of a Provider whose material agrees on secrets with another party.
+// Agrees is implemented by providers whose keys support key agreement (ECDH).
 type Agrees interface {
-	// Agreement prepares m for use. It returns ErrMaterial if m is no material of the spec.
+	// Agreement returns an Agreement for m, or ErrMaterial if m is not valid for the key spec.
 	Agreement(m Material) (Agreement, error)
 }
 
-// Agreement derives shared secrets from one material. It is safe for concurrent use, and stops
-// working, with ErrDestroyed, when its material is destroyed.
+// Agreement performs ECDH with one private key. It is safe for concurrent use and returns
+// ErrDestroyed once the key material is destroyed.
 type Agreement interface {
-	// Derive returns the raw secret shared with the owner of a public key: the x-coordinate, in as
-	// many bytes as the field has. It returns ErrPeer or ErrDestroyed.
+	// Derive returns the raw ECDH shared secret for a peer's public key: the x-coordinate, padded
+	// to the field size. It fails with ErrPeer or ErrDestroyed.
 	Derive(peerSPKI []byte) ([]byte, error)
 }
 
-// Encapsulates is the capability of a Provider whose material opens shared secrets that anybody with the public half can make.
+// Encapsulates is implemented by providers whose keys support a key encapsulation mechanism (KEM).
 type Encapsulates interface {
-	// KEM prepares m for use. It returns ErrMaterial if m is no material of the spec.
+	// KEM returns a KEM for m, or ErrMaterial if m is not valid for the key spec.
 	KEM(m Material) (KEM, error)
 }
 
-// KEM makes and opens shared secrets under one material. It is safe for concurrent use, and stops
-// working, with ErrDestroyed, when its material is destroyed.
+// KEM encapsulates and decapsulates shared secrets with one key. It is safe for concurrent use and
+// returns ErrDestroyed once the key material is destroyed.
 type KEM interface {
-	// Encapsulate returns a new secret and the ciphertext that holds it, ErrDestroyed, or what rand returned.
+	// Encapsulate returns a new shared secret and its ciphertext. It fails with ErrDestroyed or an
+	// error from rand.
 	Encapsulate(rand io.Reader) (secret, ciphertext []byte, err error)
-	// Decapsulate returns the secret of a ciphertext. A ciphertext that was not made for this material has a secret
-	// too, always the same, which only this material gives: only a wrong length is ErrOpen. The other error is
-	// ErrDestroyed.
+	// Decapsulate returns the shared secret of a ciphertext. It uses implicit rejection: an invalid
+	// ciphertext yields a deterministic pseudorandom secret, and only a wrong length causes
+	// ErrOpen. It may also fail with ErrDestroyed.
 	Decapsulate(ciphertext []byte) (secret []byte, err error)
 }
 
-// EncryptsBare is the capability of a Provider whose material encrypts to the bare output of an
-// algorithm, which does not name its key: anyone with the public half can make it.
+// EncryptsBare is implemented by providers of public-key encryption. A "bare" ciphertext is the
+// algorithm's raw output, with no header that identifies the key, so anyone with the public key can
+// produce one.
 type EncryptsBare interface {
-	// BareEncrypter prepares m for use. It returns ErrMaterial if m is no material of the spec.
+	// BareEncrypter returns a BareEncrypter for m, or ErrMaterial if m is not valid for the key
+	// spec.
 	BareEncrypter(m Material) (BareEncrypter, error)
 }
 
-// BareEncrypter encrypts and decrypts under one material. It is safe for concurrent use, and stops
-// working, with ErrDestroyed, when its material is destroyed.
+// BareEncrypter performs public-key encryption and decryption with one key pair. It is safe for
+// concurrent use and returns ErrDestroyed once the key material is destroyed.
 type BareEncrypter interface {
-	// Encrypt returns ErrInput for a plaintext that is too long, ErrAlgorithm, ErrDestroyed, or what
-	// rand returned.
+	// Encrypt encrypts plaintext with the public key. It fails with ErrInput if the plaintext is
+	// too long, or with ErrAlgorithm, ErrDestroyed or an error from rand.
 	Encrypt(rand io.Reader, algorithm string, plaintext []byte) ([]byte, error)
-	// Decrypt returns ErrOpen, ErrAlgorithm or ErrDestroyed.
+	// Decrypt decrypts with the private key. It fails with ErrOpen, ErrAlgorithm or ErrDestroyed.
 	Decrypt(algorithm string, ciphertext []byte) ([]byte, error)
 }

@@ -2,11 +2,11 @@ package primitive
 
 import (
 	"crypto"
-	_ "crypto/sha256" // linked for crypto.Hash
+	_ "crypto/sha256" // register the hashes with crypto.Hash
 	_ "crypto/sha512"
 )
 
-// Hash returns the hash of SHA-2 that algorithm names end in: «SHA_256», «SHA_384», «SHA_512».
+// Hash returns the SHA-2 function for an algorithm name suffix: "SHA_256", "SHA_384" or "SHA_512".
 func Hash(name string) (crypto.Hash, bool) {
 	switch name {
 	case "SHA_256":
@@ -19,8 +19,8 @@ func Hash(name string) (crypto.Hash, bool) {
 	return 0, false
 }
 
-// DigestOf returns the digest of a message of type Raw, and one of type Digest as it is. It returns
-// ErrInput for another type, and for a digest that does not have the hash's length.
+// DigestOf hashes a Raw message and returns a Digest message unchanged. It returns ErrInput for any
+// other message type or a digest of the wrong length.
 func DigestOf(hash crypto.Hash, messageType string, message []byte) ([]byte, error) {
 	switch {
 	case messageType == Raw:

@@ -7,12 +7,13 @@ import (
 	"io"
 )
 
-// EC is an elliptic curve that the standard library does not know, and the encodings of its keys:
-// PKCS #8 of RFC 5915 and SubjectPublicKeyInfo of RFC 5480, with the curve as a named one.
+// EC encodes and decodes the keys of a named elliptic curve that crypto/x509 does not support.
+// Private keys use PKCS #8 (RFC 5915) and public keys use SubjectPublicKeyInfo (RFC 5480).
 type EC struct {
 	Curve asn1.ObjectIdentifier
-	Bytes int // of a scalar
-	// Public returns the uncompressed point of a scalar, or an error if the curve has no such scalar.
+	Bytes int // size of a private scalar
+	// Public returns the uncompressed public point for a private scalar, or an error if the scalar
+	// is out of range.
 	Public func(scalar []byte) ([]byte, error)
 }
 
@@ -20,7 +21,7 @@ type pkcs8 struct {
 	Version   int
 	Algorithm pkix.AlgorithmIdentifier
 	Key       []byte
-	// Attributes may follow.
+	// Optional PKCS #8 attributes may follow and are ignored.
 }
 
 type ecPrivateKey struct {
@@ -35,12 +36,12 @@ type publicKeyInfo struct {
 	Key       asn1.BitString
 }
 
-// Parse returns the scalar in PKCS #8 DER, or ErrMaterial. A public half that is there must be the
-// scalar's.
+// Parse returns the private scalar of a PKCS #8 DER key, or ErrMaterial. If the key embeds a public
+// key, it must match the scalar.
 func (c EC) Parse(raw []byte) ([]byte, error) {
 	var outer pkcs8
 	var inner ecPrivateKey
-	if !OneDER(raw) || decode(raw, &outer) != nil || outer.Version < 0 || outer.Version > 1 || !c.is(outer.Algorithm) ||
+	if !OneDER(raw) || decode(raw, &outer) != nil || outer.Version < 0 || outer.Version > 1 || !c.matchesCurve(outer.Algorithm) ||
 		decode(outer.Key, &inner) != nil || inner.Version != 1 || len(inner.Scalar) != c.Bytes {
 		return nil, ErrMaterial
 	}
@@ -54,7 +55,7 @@ func (c EC) Parse(raw []byte) ([]byte, error) {
 	return inner.Scalar, nil
 }
 
-// Generate makes new material from rand.
+// Generate generates a private key from rand.
 func (c EC) Generate(rand io.Reader) (m Material, err error) {
 	err = Scalar(rand, 8*c.Bytes, func(scalar []byte) (err error) {
 		m, err = c.material(scalar)
@@ -63,7 +64,7 @@ func (c EC) Generate(rand io.Reader) (m Material, err error) {
 	return m, err
 }
 
-// Import makes material of PKCS #8 DER, or returns ErrMaterial.
+// Import converts a PKCS #8 DER key to canonical key material, or returns ErrMaterial.
 func (c EC) Import(raw []byte) (Material, error) {
 	scalar, err := c.Parse(raw)
 	if err != nil {
@@ -73,7 +74,7 @@ func (c EC) Import(raw []byte) (Material, error) {
 	return c.material(scalar)
 }
 
-// PublicKey returns the public half of material, as SPKI DER.
+// PublicKey returns the public key of m as a DER SubjectPublicKeyInfo.
 func (c EC) PublicKey(m Material) ([]byte, error) {
 	return PublicHalf(m, c.publicOf, c.spki)
 }
@@ -87,7 +88,7 @@ func (c EC) publicOf(raw []byte) ([]byte, error) {
 	return c.Public(scalar)
 }
 
-// material returns PKCS #8 DER of a scalar with the public half, as openssl writes it.
+// material encodes a private scalar and its public key as PKCS #8 DER, as OpenSSL does.
 func (c EC) material(scalar []byte) (Material, error) {
 	point, err := c.Public(scalar)
 	if err != nil || len(scalar) != c.Bytes {
@@ -105,36 +106,37 @@ func (c EC) material(scalar []byte) (Material, error) {
 	return own(der), nil
 }
 
-// spki returns the encoding of a point.
+// spki encodes a public point as a DER SubjectPublicKeyInfo.
 func (c EC) spki(point []byte) ([]byte, error) {
 	return asn1.Marshal(publicKeyInfo{Algorithm: c.algorithm(), Key: bits(point)})
 }
 
-// ParseSPKI returns the point in SPKI DER, which may be no point of the curve, or ErrPeer.
+// ParseSPKI returns the public point in a DER SubjectPublicKeyInfo, or ErrPeer. It does not check
+// that the point is on the curve.
 func (c EC) ParseSPKI(der []byte) ([]byte, error) {
 	var info publicKeyInfo
-	if len(der) > maxPKCS8 || decode(der, &info) != nil || !c.is(info.Algorithm) || info.Key.BitLength%8 != 0 {
+	if len(der) > maxPKCS8 || decode(der, &info) != nil || !c.matchesCurve(info.Algorithm) || info.Key.BitLength%8 != 0 {
 		return nil, ErrPeer
 	}
 	return info.Key.Bytes, nil
 }
 
-// idEcPublicKey is an elliptic curve's key for any use.
+// idEcPublicKey returns the OID id-ecPublicKey (RFC 5480).
 func idEcPublicKey() asn1.ObjectIdentifier { return asn1.ObjectIdentifier{1, 2, 840, 10045, 2, 1} }
 
 func (c EC) algorithm() pkix.AlgorithmIdentifier {
-	curve, _ := asn1.Marshal(c.Curve) // which cannot fail for a constant
+	curve, _ := asn1.Marshal(c.Curve) // cannot fail for a constant OID
 	return pkix.AlgorithmIdentifier{Algorithm: idEcPublicKey(), Parameters: asn1.RawValue{FullBytes: curve}}
 }
 
-func (c EC) is(a pkix.AlgorithmIdentifier) bool {
+func (c EC) matchesCurve(a pkix.AlgorithmIdentifier) bool {
 	var curve asn1.ObjectIdentifier
 	return a.Algorithm.Equal(idEcPublicKey()) && decode(a.Parameters.FullBytes, &curve) == nil && curve.Equal(c.Curve)
 }
 
 func bits(b []byte) asn1.BitString { return asn1.BitString{Bytes: b, BitLength: 8 * len(b)} }
 
-// decode reads one DER value and nothing after it.
+// decode unmarshals one DER value and rejects trailing data.
 func decode(der []byte, to any) error {
 	rest, err := asn1.Unmarshal(der, to)
 	if err == nil && len(rest) != 0 {

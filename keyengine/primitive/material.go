@@ -10,30 +10,30 @@ import (
 	"sync"
 )
 
-// ErrDestroyed says that a Material was destroyed, or never held anything.
+// ErrDestroyed reports the use of a destroyed or zero Material.
 var ErrDestroyed = errors.New("key material is destroyed")
 
-// redacted is what every printer gets.
+// redacted replaces key material in all formatted output.
 const redacted = "redacted"
 
-// Material owns secret bytes. Copies of a Material share them, so that Destroy destroys them all.
-// The zero Material is a destroyed one.
+// Material holds secret key bytes. Copies share the bytes, so Destroy affects every copy. The zero
+// Material behaves as destroyed.
 //
-// The bytes are behind a function, which no printer and no use of reflection looks through: fmt
-// ignores the methods of unexported fields, so a slice inside some other type would be printed.
-// It also makes == on Materials, which would not be constant-time, a compile error.
+// The bytes are captured in a closure to hide them from fmt and reflection: fmt ignores the methods
+// of unexported fields, so it would print a slice nested in another type. The closure also turns
+// ==, which would not be constant-time, into a compile error.
 type Material struct{ reveal func() *secret }
 
 type secret struct {
-	bytes []byte // changed only when the last use ends
+	bytes []byte // zeroed after Destroy, once uses drops to 0
 
 	mu        sync.Mutex
-	uses      int // that run
+	uses      int // number of Use calls in progress
 	destroyed bool
 }
 
-// enter begins a use; false: the secret is destroyed.
-func (s *secret) enter() bool {
+// acquire increments the use count. It returns false if the secret is destroyed.
+func (s *secret) acquire() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.destroyed {
@@ -42,20 +42,21 @@ func (s *secret) enter() bool {
 	return !s.destroyed
 }
 
-func (s *secret) leave() {
+func (s *secret) release() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.uses--
-	s.sweep()
+	s.zeroIfUnused()
 }
 
-func (s *secret) sweep() {
+func (s *secret) zeroIfUnused() {
 	if s.destroyed && s.uses == 0 {
 		clear(s.bytes)
 	}
 }
 
-// NewMaterial returns the owner of a copy of b. The caller clears b when it needs it no more.
+// NewMaterial returns a Material that holds a copy of b. The caller remains responsible for zeroing
+// b.
 func NewMaterial(b []byte) Material { return own(bytes.Clone(b)) }
 
 // ReadMaterial returns n bytes read from rand.
@@ -67,27 +68,28 @@ func ReadMaterial(rand io.Reader, n int) (Material, error) {
 	return own(b), nil
 }
 
-// own takes b over.
+// own returns a Material that takes ownership of b without copying it.
 func own(b []byte) Material {
 	s := &secret{bytes: b}
 	return Material{reveal: func() *secret { return s }}
 }
 
-// Use calls f with the bytes, which f must neither keep nor change. They stay as they are until f
-// returns, even if Destroy is called meanwhile: nothing is ever encrypted under a cleared key.
+// Use calls f with the key bytes, which f must not retain or modify. A concurrent Destroy does not
+// zero them until f returns, so nothing is ever encrypted under a zeroed key.
 func (m Material) Use(f func(secret []byte) error) error {
 	if m.reveal == nil {
 		return ErrDestroyed
 	}
 	s := m.reveal()
-	if !s.enter() {
+	if !s.acquire() {
 		return ErrDestroyed
 	}
-	defer s.leave()
+	defer s.release()
 	return f(s.bytes)
 }
 
-// Bytes returns a copy of the bytes, which the caller owns and clears; nil if destroyed.
+// Bytes returns a copy of the key bytes, or nil if m is destroyed. The caller must zero the copy
+// after use.
 func (m Material) Bytes() []byte {
 	var b []byte
 	_ = m.Use(func(secret []byte) error { b = bytes.Clone(secret); return nil })
@@ -101,8 +103,8 @@ func (m Material) Len() int {
 	return n
 }
 
-// Destroy refuses every new use of the bytes, and clears them when the last running use ends. It does not wait for
-// that: a private key may be at work for long.
+// Destroy makes further uses of m fail and zeroes the key bytes once the uses in progress finish.
+// It does not wait for them, because a private-key operation can be slow.
 func (m Material) Destroy() {
 	if m.reveal == nil {
 		return
@@ -111,10 +113,10 @@ func (m Material) Destroy() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.destroyed = true
-	s.sweep()
+	s.zeroIfUnused()
 }
 
-// Equal compares in a time that depends on the lengths alone. A destroyed Material equals nothing.
+// Equal compares two keys in constant time. A destroyed Material is not equal to any Material.
 func (m Material) Equal(other Material) bool {
 	mine, theirs := m.Bytes(), other.Bytes()
 	defer clear(mine)
@@ -142,11 +144,12 @@ func (m Material) MarshalJSON() ([]byte, error) { return []byte(`"` + redacted +
 
 var errEncode = errors.New("key material has no encoded form")
 
-// MarshalBinary refuses: binary forms are stored and sent, not read by people.
+// MarshalBinary always fails, so that a redacted placeholder is never stored or sent in place of a
+// key.
 func (m Material) MarshalBinary() ([]byte, error) { return nil, errEncode }
 
-// MarshalCBOR refuses.
+// MarshalCBOR always fails: key material must not be serialized implicitly.
 func (m Material) MarshalCBOR() ([]byte, error) { return nil, errEncode }
 
-// GobEncode refuses.
+// GobEncode always fails: key material must not be serialized implicitly.
 func (m Material) GobEncode() ([]byte, error) { return nil, errEncode }

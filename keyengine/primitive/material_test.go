@@ -21,19 +21,19 @@ import (
 
 const marker = "MARKER-OF-SECRET-BYTES"
 
-// shows reports whether s holds the marker, in any form in which Go prints bytes.
-func shows(s string) bool {
+// leaksMarker reports whether s contains the secret marker in any format that Go uses for bytes.
+func leaksMarker(s string) bool {
 	b := []byte(marker)
 	for _, form := range []string{"%s", "%x", "%X", "%v", "%#v", "%q"} {
 		if strings.Contains(s, strings.Trim(fmt.Sprintf(form, b), `[]"`)) {
 			return true
 		}
 	}
-	return strings.Contains(s, "4d, 0x41") || strings.Contains(s, "TUFSS0VSLU9G") // %#v in a struct; base64
+	return strings.Contains(s, "4d, 0x41") || strings.Contains(s, "TUFSS0VSLU9G") // the marker as %#v inside a struct, and as base64
 }
 
-// TestNothingPrintsMaterial prints Materials in every way and place; unexported fields are the
-// places where fmt ignores methods.
+// TestNothingPrintsMaterial checks that no fmt verb, logger or encoder leaks key material, even
+// from unexported fields, whose methods fmt ignores.
 func TestNothingPrintsMaterial(t *testing.T) {
 	m := primitive.NewMaterial([]byte(marker))
 	type holder struct {
@@ -44,14 +44,14 @@ func TestNothingPrintsMaterial(t *testing.T) {
 	values := []any{m, &m, []primitive.Material{m}, map[string]primitive.Material{"m": m}, holder{m, m, []primitive.Material{m}}, &holder{m, m, nil}}
 	for _, v := range values {
 		for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%X", "%d", "%p", "%t"} {
-			if s := fmt.Sprintf(verb, v); shows(s) {
+			if s := fmt.Sprintf(verb, v); leaksMarker(s) {
 				t.Errorf("%s of %T: %s", verb, v, s)
 			}
 		}
 		var log bytes.Buffer
 		slog.New(slog.NewTextHandler(&log, nil)).Info("x", "v", v)
 		slog.New(slog.NewJSONHandler(&log, nil)).Info("x", "v", v)
-		if shows(log.String()) {
+		if leaksMarker(log.String()) {
 			t.Errorf("log of %T: %s", v, log.String())
 		}
 		j, _ := json.Marshal(v)
@@ -59,7 +59,7 @@ func TestNothingPrintsMaterial(t *testing.T) {
 		c, _ := cbor.Marshal(v)
 		var g bytes.Buffer
 		_ = gob.NewEncoder(&g).Encode(v)
-		if s := string(j) + string(x) + string(c) + g.String(); shows(s) {
+		if s := string(j) + string(x) + string(c) + g.String(); leaksMarker(s) {
 			t.Errorf("%T encodes as %q", v, s)
 		}
 	}
@@ -71,12 +71,12 @@ func TestNothingPrintsMaterial(t *testing.T) {
 	if j, err := json.Marshal(map[string]any{"m": m}); err != nil || string(j) != `{"m":"redacted"}` {
 		t.Errorf("%s, %v", j, err)
 	}
-	if !shows(fmt.Sprint([]byte(marker))) || !shows(fmt.Sprintf("%#v", []byte(marker))) {
+	if !leaksMarker(fmt.Sprint([]byte(marker))) || !leaksMarker(fmt.Sprintf("%#v", []byte(marker))) {
 		t.Error("this test would not see a secret")
 	}
 }
 
-func TestBinaryFormsAreRefused(t *testing.T) {
+func TestBinaryEncodingFails(t *testing.T) {
 	m := primitive.NewMaterial([]byte(marker))
 	if _, err := cbor.Marshal(m); err == nil {
 		t.Error("CBOR")
@@ -111,7 +111,7 @@ func TestDestroy(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.Destroy()
-	m.Destroy() // twice is no error
+	m.Destroy() // Destroy is idempotent
 	if !bytes.Equal(seen, make([]byte, len(marker))) {
 		t.Error("the bytes are not cleared")
 	}
@@ -126,13 +126,13 @@ func TestDestroy(t *testing.T) {
 	primitive.Material{}.Destroy()
 }
 
-// TestDestroyDuringAUse: the use keeps its bytes to the end, no new use gets them, and Destroy does not wait.
-func TestDestroyDuringAUse(t *testing.T) {
+// Destroy must not block or zero the key during a Use in progress, but must reject new uses.
+func TestDestroyDuringUse(t *testing.T) {
 	m := primitive.NewMaterial([]byte(marker))
 	var seen []byte
 	err := m.Use(func(b []byte) error {
 		seen = b
-		return m.Use(func([]byte) error { // two at once
+		return m.Use(func([]byte) error { // two overlapping uses
 			m.Destroy()
 			if string(b) != marker {
 				t.Error("the bytes went while they were in use")

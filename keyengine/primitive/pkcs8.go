@@ -5,18 +5,18 @@ import (
 	"encoding/asn1"
 )
 
-// maxPKCS8 bounds PKCS #8 DER: an RSA key of 4096 bits takes less than 2400 bytes.
+// maxPKCS8 is the size limit of a PKCS #8 key in bytes. An RSA-4096 key needs less than 2,400.
 const maxPKCS8 = 4096
 
-// OneDER reports whether raw is one DER value, of a length that some private key has. The standard
-// library's parsers of private keys overlook what follows the key.
+// IsSingleDER reports whether raw is exactly one DER value within the size limit for private keys.
+// The standard library's private key parsers ignore trailing data.
 func OneDER(raw []byte) bool {
 	var value asn1.RawValue
 	rest, err := asn1.Unmarshal(raw, &value)
 	return err == nil && len(rest) == 0 && len(raw) <= maxPKCS8
 }
 
-// ParsePKCS8 reads a private key of type K that the standard library knows, or returns ErrMaterial.
+// ParsePKCS8 parses a PKCS #8 private key of the standard library type K, or returns ErrMaterial.
 func ParsePKCS8[K any](raw []byte) (K, error) {
 	var none K
 	if !OneDER(raw) {
@@ -33,7 +33,7 @@ func ParsePKCS8[K any](raw []byte) (K, error) {
 	return key, nil
 }
 
-// MarshalPKCS8 returns material of a private key that the standard library knows.
+// MarshalPKCS8 encodes a standard library private key as PKCS #8 key material.
 func MarshalPKCS8(key any) (Material, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {

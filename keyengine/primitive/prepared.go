@@ -1,17 +1,16 @@
 package primitive
 
-// Prepared is a private key that was parsed out of a Material once, for many uses. It lives as long
-// as the Material: parsing an RSA key takes longer than many an operation with it, but a key that
-// outlived its destroyed Material would be a second, hidden copy.
+// Prepared caches a private key parsed from a Material, because parsing an RSA key costs more than
+// many operations with it. The cached key becomes unusable when the Material is destroyed.
 //
-// Like a Material, it shows nothing to a printer. The zero Prepared is a destroyed one.
+// Like Material, it hides the key from fmt and reflection. The zero Prepared behaves as destroyed.
 type Prepared[K any] struct {
 	material Material
 	reveal   func() K
 }
 
-// Prepare parses m, which must stay what it is. It returns ErrMaterial if parse fails, which must
-// not keep the bytes that it is given.
+// Prepare parses m and caches the result. It returns ErrMaterial if parsing fails or m is
+// destroyed. parse must not retain its argument.
 func Prepare[K any](m Material, parse func(raw []byte) (K, error)) (Prepared[K], error) {
 	var key K
 	err := m.Use(func(raw []byte) (err error) {
@@ -24,7 +23,8 @@ func Prepare[K any](m Material, parse func(raw []byte) (K, error)) (Prepared[K],
 	return Prepared[K]{material: m, reveal: func() K { return key }}, nil
 }
 
-// Use calls f with the key, or returns ErrDestroyed. A Destroy meanwhile takes effect when f returns.
+// Use calls f with the parsed key, or returns ErrDestroyed. A concurrent Destroy does not interrupt
+// f.
 func (p Prepared[K]) Use(f func(key K) error) error {
 	if p.reveal == nil {
 		return ErrDestroyed
@@ -32,16 +32,16 @@ func (p Prepared[K]) Use(f func(key K) error) error {
 	return p.material.Use(func([]byte) error { return f(p.reveal()) })
 }
 
-// With returns what f makes of the key, or ErrDestroyed.
-func With[K, V any](p Prepared[K], f func(key K) (V, error)) (made V, err error) {
+// With is like [Prepared.Use] for a function that also returns a value.
+func With[K, V any](p Prepared[K], f func(key K) (V, error)) (result V, err error) {
 	err = p.Use(func(key K) (err error) {
-		made, err = f(key)
+		result, err = f(key)
 		return err
 	})
-	return made, err
+	return result, err
 }
 
-// PublicHalf parses m, which holds a private key, and returns the encoding of its public half.
+// EncodePublicKey parses the private key in m and returns its public key as encoded by encode.
 func PublicHalf[K any](m Material, parse func(raw []byte) (K, error), encode func(key K) ([]byte, error)) ([]byte, error) {
 	key, err := Prepare(m, parse)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-func TestPreparedLivesAsLongAsItsMaterial(t *testing.T) {
+func TestPreparedFailsAfterDestroy(t *testing.T) {
 	m := primitive.NewMaterial([]byte(marker))
 	p, err := primitive.Prepare(m, func(raw []byte) (string, error) { return string(raw), nil })
 	if err != nil {
@@ -34,7 +34,7 @@ func TestPreparedLivesAsLongAsItsMaterial(t *testing.T) {
 	}
 }
 
-func TestPreparedRefusesWhatDoesNotParse(t *testing.T) {
+func TestPrepareRejectsInvalidMaterial(t *testing.T) {
 	parse := func(raw []byte) (string, error) { return "", errors.New("no") }
 	for _, m := range []primitive.Material{{}, primitive.NewMaterial([]byte("x"))} {
 		if _, err := primitive.Prepare(m, parse); err != primitive.ErrMaterial {
@@ -50,7 +50,7 @@ func TestNothingPrintsPrepared(t *testing.T) {
 	}
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x"} {
 		for _, v := range []any{p, &p, struct{ hidden primitive.Prepared[string] }{p}} {
-			if s := fmt.Sprintf(verb, v); shows(s) {
+			if s := fmt.Sprintf(verb, v); leaksMarker(s) {
 				t.Errorf("%s: %s", verb, s)
 			}
 		}

@@ -1,16 +1,15 @@
-// Package primitive says what key material can do: it holds the type of secret bytes and the small
-// interfaces of the key families, one package each below this one.
+// Package primitive defines [Material], which holds secret key bytes, and the interfaces for
+// cryptographic operations. Each subpackage implements a [Provider] for one group of algorithms,
+// and package builtin collects them all.
 //
 //	set := primitive.NewSet(aesgcm.Provider{})
 //	material, err := set.Generate(keyspec.SymmetricDefault, rand)
 //	encrypter, err := set.Encrypter(keyspec.SymmetricDefault, material)
 //	blob, err := encrypter.Seal(rand, key, context, plaintext)
 //
-// Package builtin has the whole set.
-//
-// It promises that a Material prints as «redacted» wherever it is printed, and that an error of
-// opening or verifying says nothing about why. It does not store material (see keyring), decide who may use it,
-// or know key states. It starts no goroutines; everything here is safe for concurrent use.
+// A Material always prints as "redacted", and decryption and verification errors do not reveal
+// their cause. Storage (package keyring), authorization and key states are handled elsewhere.
+// Everything in this package is safe for concurrent use.
 package primitive
 
 import (
@@ -20,51 +19,52 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/ciphertext"
 )
 
-// Errors of providers.
+// Errors returned by providers.
 var (
-	// ErrOpen is the one answer to a ciphertext that cannot be opened, whatever the reason.
+	// ErrOpen reports a decryption failure. It deliberately does not reveal the cause.
 	ErrOpen = errors.New("ciphertext cannot be opened")
-	// ErrMaterial refuses bytes that are no material of the spec.
+	// ErrMaterial reports key material that is not valid for the key spec.
 	ErrMaterial = errors.New("not key material of this spec")
-	// ErrInput refuses an input that the algorithm does not take: a digest of another length, a
-	// message type that it does not have, a plaintext that does not fit.
+	// ErrInput reports input that the algorithm does not accept: a digest of the wrong length, an
+	// unsupported message type or an oversized plaintext.
 	ErrInput = errors.New("input does not fit the algorithm")
-	// ErrAlgorithm says that the spec has no algorithm of that name.
+	// ErrAlgorithm reports an algorithm that the key spec does not support.
 	ErrAlgorithm = errors.New("key spec does not have this algorithm")
-	// ErrSignature says that a signature is not one of this message under this key.
+	// ErrSignature reports a signature that is not valid for the message and key.
 	ErrSignature = errors.New("signature does not verify")
-	// ErrMAC says that a MAC is not the one of this message under this key.
+	// ErrMAC reports a MAC that is not valid for the message and key.
 	ErrMAC = errors.New("mac does not verify")
-	// ErrPeer refuses another party's public key: not SPKI DER, or not a point of the same curve.
+	// ErrPeer reports an ECDH peer key that is not a DER SubjectPublicKeyInfo or not a point on the
+	// key's curve.
 	ErrPeer = errors.New("public key does not fit the key")
-	// ErrSpec says that there is no provider for a key spec, or that its keys cannot do this.
+	// ErrSpec reports that a key spec has no provider or does not support the operation.
 	ErrSpec = errors.New("key spec does not provide this")
 )
 
-// Provider makes the material of one key spec. What else it can do, it says by implementing one of
-// the capabilities below.
+// Provider generates and imports the key material of one key spec. It supports cryptographic
+// operations by also implementing capability interfaces such as [Encrypts] and [Signs].
 type Provider interface {
-	// Spec is the name of the key spec.
+	// Spec returns the name of the key spec.
 	Spec() string
-	// Generate makes new material from rand.
+	// Generate generates key material from rand.
 	Generate(rand io.Reader) (Material, error)
-	// Import makes material of a copy of raw, or returns ErrMaterial.
+	// Import validates raw and copies it into a Material, or returns ErrMaterial.
 	Import(raw []byte) (Material, error)
 }
 
-// Encrypts is the capability of a Provider whose material encrypts to a CiphertextBlob that names
-// its key.
+// Encrypts is implemented by providers of symmetric encryption, whose CiphertextBlob identifies the
+// key.
 type Encrypts interface {
-	// Encrypter prepares m for use. It returns ErrMaterial if m is no material of the spec.
+	// Encrypter returns an Encrypter for m, or ErrMaterial if m is not valid for the key spec.
 	Encrypter(m Material) (Encrypter, error)
 }
 
-// Encrypter encrypts and decrypts under one material. It is safe for concurrent use, and stops
-// working, with ErrDestroyed, when its material is destroyed.
+// Encrypter encrypts and decrypts with one symmetric key. It is safe for concurrent use and returns
+// ErrDestroyed once the key material is destroyed.
 type Encrypter interface {
-	// Seal encrypts plaintext. The blob names key, and both key and context are authenticated: it
-	// opens under the same context alone.
+	// Seal encrypts plaintext into a CiphertextBlob that identifies key. The key identity and the
+	// encryption context are authenticated, so Open needs the same context.
 	Seal(rand io.Reader, key ciphertext.Key, context map[string]string, plaintext []byte) ([]byte, error)
-	// Open decrypts blob. The error is ErrOpen or ErrDestroyed.
+	// Open decrypts blob. It fails with ErrOpen or ErrDestroyed.
 	Open(blob *ciphertext.Blob, context map[string]string) ([]byte, error)
 }

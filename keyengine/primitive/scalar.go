@@ -8,12 +8,12 @@ import (
 
 var errRandomness = errors.New("randomness gives no scalar")
 
-// Scalar reads numbers of that many bits from rand, big-endian, until use takes one: FIPS 186-5,
-// section A.2.2, which tests candidates as it draws them. Half of them or more fit on any curve,
-// so a source of which 128 do not fit is not random.
+// Scalar generates a private scalar by rejection sampling (FIPS 186-5, section A.2.2): it reads
+// big-endian candidates of the given bit length from rand until use accepts one. At least half of
+// all candidates are valid on any curve, so 128 rejections mean that rand is broken.
 //
-// The elliptic curves of the standard library have generators, but those use no randomness except
-// their own.
+// The standard library's key generators are unsuitable because they ignore the caller's random
+// source.
 func Scalar(rand io.Reader, bits int, use func(scalar []byte) error) error {
 	b := make([]byte, (bits+7)/8)
 	defer clear(b)

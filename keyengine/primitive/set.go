@@ -5,10 +5,10 @@ import (
 	"io"
 )
 
-// Set is the providers that a Region works with. The zero Set is empty.
+// Set is a registry of providers by key spec. The zero Set is empty.
 type Set struct{ providers map[string]Provider }
 
-// NewSet returns the set of the given providers. Two for one spec are a programmer's error.
+// NewSet returns a Set of the given providers. It panics if two have the same key spec.
 func NewSet(providers ...Provider) Set {
 	s := Set{providers: map[string]Provider{}}
 	for _, p := range providers {
@@ -26,89 +26,89 @@ func (s Set) Lookup(spec string) (Provider, bool) {
 	return p, ok
 }
 
-// Generate makes new material of a key spec.
+// Generate generates key material for a key spec.
 func (s Set) Generate(spec string, rand io.Reader) (Material, error) {
-	p, err := capable[Provider](s, spec, "generate")
+	p, err := providerAs[Provider](s, spec, "generate")
 	if err != nil {
 		return Material{}, err
 	}
 	return p.Generate(rand)
 }
 
-// Import makes material of a key spec of a copy of raw.
+// Import validates raw for a key spec and copies it into a Material.
 func (s Set) Import(spec string, raw []byte) (Material, error) {
-	p, err := capable[Provider](s, spec, "import")
+	p, err := providerAs[Provider](s, spec, "import")
 	if err != nil {
 		return Material{}, err
 	}
 	return p.Import(raw)
 }
 
-// Encrypter prepares material of a key spec for encryption.
+// Encrypter returns an Encrypter for key material of the given spec.
 func (s Set) Encrypter(spec string, m Material) (Encrypter, error) {
-	p, err := capable[Encrypts](s, spec, "encrypt with")
+	p, err := providerAs[Encrypts](s, spec, "encrypt with")
 	if err != nil {
 		return nil, err
 	}
 	return p.Encrypter(m)
 }
 
-// PublicKey returns the public half of material of a key spec, as SPKI DER.
+// PublicKey returns the DER SubjectPublicKeyInfo for key material of the given spec.
 func (s Set) PublicKey(spec string, m Material) ([]byte, error) {
-	p, err := capable[PublicKeys](s, spec, "public key of")
+	p, err := providerAs[PublicKeys](s, spec, "public key of")
 	if err != nil {
 		return nil, err
 	}
 	return p.PublicKey(m)
 }
 
-// Signer prepares material of a key spec for signing.
+// Signer returns a Signer for key material of the given spec.
 func (s Set) Signer(spec string, m Material) (Signer, error) {
-	p, err := capable[Signs](s, spec, "sign with")
+	p, err := providerAs[Signs](s, spec, "sign with")
 	if err != nil {
 		return nil, err
 	}
 	return p.Signer(m)
 }
 
-// MAC prepares material of a key spec for message authentication.
+// MAC returns a MAC for key material of the given spec.
 func (s Set) MAC(spec string, m Material) (MAC, error) {
-	p, err := capable[MACs](s, spec, "authenticate with")
+	p, err := providerAs[MACs](s, spec, "authenticate with")
 	if err != nil {
 		return nil, err
 	}
 	return p.MAC(m)
 }
 
-// Agreement prepares material of a key spec for agreement on shared secrets.
+// Agreement returns an ECDH Agreement for key material of the given spec.
 func (s Set) Agreement(spec string, m Material) (Agreement, error) {
-	p, err := capable[Agrees](s, spec, "agree with")
+	p, err := providerAs[Agrees](s, spec, "agree with")
 	if err != nil {
 		return nil, err
 	}
 	return p.Agreement(m)
 }
 
-// KEM prepares material of a key spec for encapsulation.
+// KEM returns a KEM for key material of the given spec.
 func (s Set) KEM(spec string, m Material) (KEM, error) {
-	p, err := capable[Encapsulates](s, spec, "encapsulate with")
+	p, err := providerAs[Encapsulates](s, spec, "encapsulate with")
 	if err != nil {
 		return nil, err
 	}
 	return p.KEM(m)
 }
 
-// BareEncrypter prepares material of a key spec for encryption to an algorithm's bare output.
+// BareEncrypter returns a public-key encrypter for key material of the given spec.
 func (s Set) BareEncrypter(spec string, m Material) (BareEncrypter, error) {
-	p, err := capable[EncryptsBare](s, spec, "encrypt with")
+	p, err := providerAs[EncryptsBare](s, spec, "encrypt with")
 	if err != nil {
 		return nil, err
 	}
 	return p.BareEncrypter(m)
 }
 
-// capable returns the provider of a key spec if it has the capability C, or ErrSpec.
-func capable[C any](s Set, spec, purpose string) (C, error) {
+// providerAs returns the key spec's provider as interface C, or ErrSpec if it does not implement C.
+func providerAs[C any](s Set, spec, purpose string) (C, error) {
 	c, ok := s.providers[spec].(C)
 	if !ok {
 		return c, fmt.Errorf("%s %s: %w", purpose, spec, ErrSpec)

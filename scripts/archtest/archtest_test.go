@@ -12,10 +12,10 @@ import (
 	"testing/fstest"
 )
 
-// rule is one promise about the source.
+// rule is a named check that returns its violations.
 type rule struct {
-	name   string
-	broken func(*Tree) []string
+	name  string
+	check func(*Tree) []string
 }
 
 func rules() []rule {
@@ -37,7 +37,7 @@ func rules() []rule {
 	}
 }
 
-// TestProject holds every rule over the project.
+// TestProject runs every rule on the repository.
 func TestProject(t *testing.T) {
 	tree := project(t)
 	if len(tree.Packages) < 10 {
@@ -45,14 +45,14 @@ func TestProject(t *testing.T) {
 	}
 	for _, r := range rules() {
 		t.Run(r.name, func(t *testing.T) {
-			for _, b := range r.broken(tree) {
+			for _, b := range r.check(tree) {
 				t.Error(b)
 			}
 		})
 	}
 }
 
-// project loads the tree: the files that git knows, and new ones that it does not ignore.
+// project loads the repository's tracked files and the untracked files that Git does not ignore.
 func project(t *testing.T) *Tree {
 	t.Helper()
 	root, err := filepath.Abs("../..")
@@ -76,13 +76,14 @@ func project(t *testing.T) *Tree {
 	return tree
 }
 
-// TestRulesBite shows each rule something wrong and something right.
-func TestRulesBite(t *testing.T) {
-	bitten := map[string]bool{}
+// TestRulesDetectViolations runs the rules on good and bad examples. Every rule must flag at least
+// one.
+func TestRulesDetectViolations(t *testing.T) {
+	triggered := map[string]bool{}
 	const pkg = "// Package p is an example.\npackage p\n"
 	for _, c := range []struct {
 		rule, file, text string
-		finds            string // part of what the rule says; empty: nothing
+		finds            string // expected substring of the violation; empty if the example is valid
 	}{
 		{"ImportsGoDown", "keyengine/a.go", pkg + `import _ "github.com/meridian-kms/meridian/eventlog"`, "keyengine imports eventlog"},
 		{"ImportsGoDown", "region/node/a.go", pkg + `import _ "github.com/meridian-kms/meridian/cluster/view"`, "imports go down"},
@@ -155,15 +156,15 @@ func TestRulesBite(t *testing.T) {
 			if r.name != c.rule {
 				continue
 			}
-			got := strings.Join(r.broken(tree), "\n")
-			bitten[r.name] = bitten[r.name] || got != ""
+			got := strings.Join(r.check(tree), "\n")
+			triggered[r.name] = triggered[r.name] || got != ""
 			if (got == "") != (c.finds == "") || !strings.Contains(got, c.finds) {
 				t.Errorf("%s on %s %q\n says %q\n want %q", c.rule, c.file, c.text, got, c.finds)
 			}
 		}
 	}
 	for _, r := range rules() {
-		if !bitten[r.name] {
+		if !triggered[r.name] {
 			t.Errorf("%s: no example shows that it finds anything", r.name)
 		}
 	}

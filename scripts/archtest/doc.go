@@ -1,8 +1,7 @@
-// Package archtest holds the rules of the code: which folder may import which, what the key engine must not do, and that packages and
-// exported names are documented.
+// Package archtest enforces the project's architecture and style rules, such as import layering, a
+// deterministic key engine and documented exported names.
 //
-// The rules read source files, so they see files behind build tags too. Each rule is a function from a Tree to the places that break
-// it. The test applies all rules to the project, and each rule to a small wrong example, so that every rule is known to find something.
-//
-// The rules know no types. What only a type checker can see is left to review.
+// Each rule is a function that takes a [Tree] and returns its violations. Rules parse source files
+// without type checking, so they also cover files behind build tags. The tests run every rule on
+// the project, and on small bad examples to prove that each rule can fail.
 package archtest

@@ -12,9 +12,10 @@ import (
 	"unicode"
 )
 
-// PackagesAreDocumented is the rule that a package says what it is, in a comment that starts with its name.
+// PackagesAreDocumented requires a package comment that starts with "Package <name>". Commands may
+// use any wording, and test-only packages are exempt.
 func PackagesAreDocumented(t *Tree) []string {
-	var broken []string
+	var violations []string
 	for _, p := range t.Packages {
 		documented, onlyTests := false, true
 		for _, s := range p.Sources {
@@ -27,67 +28,67 @@ func PackagesAreDocumented(t *Tree) []string {
 			documented = documented || s.Syntax.Doc != nil && strings.HasPrefix(s.Syntax.Doc.Text(), start)
 		}
 		if !documented && !onlyTests {
-			broken = append(broken, fmt.Sprintf("%s: no package comment: say what it is, what it promises, what it does not do, how to use it", p.Folder))
+			violations = append(violations, fmt.Sprintf("%s: no package comment: say what it is, what it promises, what it does not do, how to use it", p.Folder))
 		}
 	}
-	return broken
+	return violations
 }
 
-// ExportedNamesAreDocumented is the rule that an exported name has a sentence. A comment on a block of
-// declarations, or above a run of one-line functions without an empty line in between, counts for all of it.
-// Methods that the standard library gives a meaning need none.
+// ExportedNamesAreDocumented requires a doc comment on every exported name. One comment covers a
+// whole declaration block, or a run of functions with no blank line between them. Well-known
+// methods such as String are exempt.
 func ExportedNamesAreDocumented(t *Tree) []string {
-	var broken []string
+	var violations []string
 	for _, p := range t.Packages {
 		for _, s := range p.Sources {
 			if s.Test || s.Generated || s.Syntax.Name.Name == "main" {
 				continue
 			}
-			var before *ast.FuncDecl // the documented function that ends on the line above
+			var prev *ast.FuncDecl // the previous declaration, if it is a documented function
 			for _, d := range s.Syntax.Decls {
 				f, ok := d.(*ast.FuncDecl)
 				if !ok {
-					before = nil
-					broken = append(broken, undocumented(s, d.(*ast.GenDecl))...)
+					prev = nil
+					violations = append(violations, undocumented(s, d.(*ast.GenDecl))...)
 					continue
 				}
-				run := before != nil && s.line(before.End())+1 == s.line(f.Pos())
-				if f.Doc == nil && !run && exported(f) {
-					broken = append(broken, fmt.Sprintf("%s: exported %s has no comment", s.At(f), f.Name.Name))
+				run := prev != nil && s.line(prev.End())+1 == s.line(f.Pos())
+				if f.Doc == nil && !run && needsDoc(f) {
+					violations = append(violations, fmt.Sprintf("%s: exported %s has no comment", s.At(f), f.Name.Name))
 				}
-				if before = f; f.Doc == nil && !run {
-					before = nil
+				if prev = f; f.Doc == nil && !run {
+					prev = nil
 				}
 			}
 		}
 	}
-	return broken
+	return violations
 }
 
-func undocumented(s *Source, d *ast.GenDecl) (broken []string) {
+func undocumented(s *Source, d *ast.GenDecl) (violations []string) {
 	if d.Tok == token.IMPORT || d.Doc != nil {
 		return nil
 	}
 	for _, spec := range d.Specs {
 		var names []*ast.Ident
-		var doc, beside *ast.CommentGroup
+		var doc, trailing *ast.CommentGroup
 		switch spec := spec.(type) {
 		case *ast.TypeSpec:
-			names, doc, beside = []*ast.Ident{spec.Name}, spec.Doc, spec.Comment
+			names, doc, trailing = []*ast.Ident{spec.Name}, spec.Doc, spec.Comment
 		case *ast.ValueSpec:
-			names, doc, beside = spec.Names, spec.Doc, spec.Comment
+			names, doc, trailing = spec.Names, spec.Doc, spec.Comment
 		}
 		for _, name := range names {
-			if name.IsExported() && doc == nil && beside == nil {
-				broken = append(broken, fmt.Sprintf("%s: exported %s has no comment", s.At(name), name.Name))
+			if name.IsExported() && doc == nil && trailing == nil {
+				violations = append(violations, fmt.Sprintf("%s: exported %s has no comment", s.At(name), name.Name))
 			}
 		}
 	}
-	return broken
+	return violations
 }
 
-// exported says whether a function needs a comment: it and its receiver are exported.
-func exported(f *ast.FuncDecl) bool {
+// needsDoc reports whether f and its receiver are exported and f is not a well-known method.
+func needsDoc(f *ast.FuncDecl) bool {
 	if !f.Name.IsExported() || slices.Contains(wellKnown(), f.Name.Name) && f.Recv != nil {
 		return false
 	}
@@ -119,38 +120,38 @@ func wellKnown() []string {
 	}
 }
 
-// maxLines is where the length of a file is no longer a question but an answer.
+// maxLines is the maximum length of a Go file, unless it is generated.
 const maxLines = 600
 
-// FilesAreShort is the rule that a file has one subject.
+// FilesAreShort limits Go files to maxLines lines, to keep each file on one subject.
 func FilesAreShort(t *Tree) []string {
-	var broken []string
+	var violations []string
 	for _, p := range t.Packages {
 		for _, s := range p.Sources {
 			if !s.Generated && s.Lines > maxLines {
-				broken = append(broken, fmt.Sprintf("%s: %d lines, at most %d: one subject a file", s.Path, s.Lines, maxLines))
+				violations = append(violations, fmt.Sprintf("%s: %d lines, at most %d: one subject a file", s.Path, s.Lines, maxLines))
 			}
 		}
 	}
-	return broken
+	return violations
 }
 
-// link matches what a Markdown link leads to, and heading a heading's text.
+// link captures the target of a Markdown link, and heading captures the text of a heading.
 var (
 	link    = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	heading = regexp.MustCompile(`(?m)^#+ (.+)$`)
 )
 
-// LinksLeadSomewhere is the rule that a document's links to files and headings of the project find them.
+// LinksResolve requires every relative Markdown link to point to an existing file and heading.
 func LinksLeadSomewhere(t *Tree) []string {
-	var broken []string
+	var violations []string
 	for _, name := range t.Files {
 		if path.Ext(name) != ".md" {
 			continue
 		}
 		text, err := fs.ReadFile(t.fsys, name)
 		if err != nil {
-			broken = append(broken, err.Error())
+			violations = append(violations, err.Error())
 			continue
 		}
 		for _, found := range link.FindAllStringSubmatch(string(text), -1) {
@@ -163,15 +164,15 @@ func LinksLeadSomewhere(t *Tree) []string {
 				target = path.Join(path.Dir(name), file)
 			}
 			if _, err := fs.Stat(t.fsys, target); err != nil || anchor != "" && !slices.Contains(t.anchors(target), anchor) {
-				broken = append(broken, fmt.Sprintf("%s: the link to %s leads nowhere", name, found[1]))
+				violations = append(violations, fmt.Sprintf("%s: the link to %s leads nowhere", name, found[1]))
 			}
 		}
 	}
-	return broken
+	return violations
 }
 
-// anchors are the names under which a document's headings can be linked to: in lower case, with hyphens for spaces and
-// without punctuation.
+// anchors returns the link anchors of a Markdown file's headings: lower case, with hyphens for
+// spaces and no punctuation.
 func (t *Tree) anchors(file string) []string {
 	text, err := fs.ReadFile(t.fsys, file)
 	if err != nil {

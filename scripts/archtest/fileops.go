@@ -11,17 +11,17 @@ import (
 // A path that is only known at run time may contain metacharacters, and then silently matches the
 // wrong files or none. Test files are exempt, because they choose their own paths.
 func GlobPatternsAreLiteral(t *Tree) []string {
-	var broken []string
+	var violations []string
 	for _, importPath := range []string{"path/filepath", "io/fs"} {
 		for s, call := range t.callsTo(importPath, "Glob") {
 			if _, ok := call.Args[len(call.Args)-1].(*ast.BasicLit); !ok {
-				broken = append(broken, fmt.Sprintf(
+				violations = append(violations, fmt.Sprintf(
 					"%s: glob pattern is not a literal; use fs.Glob(os.DirFS(dir), \"literal\") or os.ReadDir", s.At(call),
 				))
 			}
 		}
 	}
-	return broken
+	return violations
 }
 
 // FileStepsStopAtFirstError keeps dependent file operations out of errors.Join, whose arguments
@@ -34,7 +34,7 @@ func FileStepsStopAtFirstError(t *Tree) []string {
 	creates := []string{"Rename", "Link", "Symlink", "Mkdir", "MkdirAll", "Mkfifo", "WriteFile", "WriteText"}
 	destroys := []string{"Remove", "RemoveAll", "Truncate", "Erase"}
 	harmless := []string{"Close", "Errorf", "New"}
-	var broken []string
+	var violations []string
 	for s, join := range t.callsTo("errors", "Join") {
 		afterStep := false
 		for _, arg := range join.Args {
@@ -47,14 +47,14 @@ func FileStepsStopAtFirstError(t *Tree) []string {
 				name = sel.Sel.Name
 			}
 			if slices.Contains(creates, name) || afterStep && slices.Contains(destroys, name) {
-				broken = append(broken, fmt.Sprintf(
+				violations = append(violations, fmt.Sprintf(
 					"%s: %s inside errors.Join, which runs every step; check each error before the next step", s.At(call), name,
 				))
 			}
 			afterStep = afterStep || !slices.Contains(harmless, name)
 		}
 	}
-	return broken
+	return violations
 }
 
 // callsTo yields the calls, outside test files, of one function of an imported package. It skips

@@ -9,44 +9,47 @@ import (
 // Module is the path of the module that the rules check.
 const Module = "github.com/meridian-kms/meridian"
 
-// Floors are the folders of the product, the top one first. A package imports its own folder and those below it.
+// Layers returns the top-level source directories, highest layer first. A package may import only
+// its own layer and lower ones.
 func Floors() []string {
 	return []string{
-		"cmd",         // flags and printing
-		"cluster",     // many nodes: processes, the common address, views, judges, stories, chaos
-		"region",      // one Region: its nodes, their store, their API, their admin side
-		"replication", // what Regions tell each other
-		"eventlog",    // a Region's ordered log
-		"keyengine",   // what a key is and does: values in, values out
+		"cmd",         // command-line flags and output
+		"cluster",     // multi-node tooling: processes, gateway, checkers, scenarios, chaos
+		"region",      // one Region's nodes, storage, KMS API and admin API
+		"replication", // cross-Region replication
+		"eventlog",    // a Region's Raft log
+		"keyengine",   // deterministic key semantics
 		"internal",    // utilities that import no other layer
 	}
 }
 
-// ImportsGoDown is the rule of the floors. Tests are free: they may put real parts together.
+// ImportsGoDown forbids imports from a higher layer. Test files are exempt, so that they can
+// combine real components.
 func ImportsGoDown(t *Tree) []string {
-	var broken []string
+	var violations []string
 	for _, p := range t.Packages {
-		here := slices.Index(Floors(), room(p.Folder, 1))
+		fromLayer := slices.Index(Floors(), dirPrefix(p.Folder, 1))
 		for path, at := range p.Imports() {
-			folder, ours := strings.CutPrefix(path, Module+"/")
-			there := slices.Index(Floors(), room(folder, 1))
-			if ours && here >= 0 && there < here {
-				broken = append(broken, fmt.Sprintf("%s: %s imports %s: imports go down %s, or stay in their folder",
-					at, p.Folder, folder, strings.Join(Floors(), " → ")))
+			dir, ours := strings.CutPrefix(path, Module+"/")
+			toLayer := slices.Index(Floors(), dirPrefix(dir, 1))
+			if ours && fromLayer >= 0 && toLayer < fromLayer {
+				violations = append(violations, fmt.Sprintf("%s: %s imports %s: imports go down %s, or stay in their folder",
+					at, p.Folder, dir, strings.Join(Floors(), " → ")))
 			}
 		}
 	}
-	return broken
+	return violations
 }
 
-// RoomsHaveNoCircle is the rule that the rooms of a floor, which are its folders of the second level, build on each other
-// in one direction. The packages directly in a floor's folder are a room of their own.
+// ComponentsAreAcyclic forbids import cycles between components. A component is a second-level
+// directory, such as region/node, with everything below it. A layer's root package is a component
+// of its own.
 func RoomsHaveNoCircle(t *Tree) []string {
-	uses := map[string]map[string]string{} // room to room, and where
+	uses := map[string]map[string]string{} // importer → imported component → position of an import
 	for _, p := range t.Packages {
 		for path, at := range p.Imports() {
-			folder, ours := strings.CutPrefix(path, Module+"/")
-			from, to := room(p.Folder, 2), room(folder, 2)
+			dir, ours := strings.CutPrefix(path, Module+"/")
+			from, to := dirPrefix(p.Folder, 2), dirPrefix(dir, 2)
 			if !ours || from == to {
 				continue
 			}
@@ -56,19 +59,19 @@ func RoomsHaveNoCircle(t *Tree) []string {
 			uses[from][to] = at
 		}
 	}
-	var broken []string
-	for from, rooms := range uses {
-		for to, at := range rooms {
+	var violations []string
+	for from, imported := range uses {
+		for to, at := range imported {
 			if reaches(uses, to, from, map[string]bool{}) {
-				broken = append(broken, fmt.Sprintf("%s: %s uses %s, which uses it in turn", at, from, to))
+				violations = append(violations, fmt.Sprintf("%s: %s uses %s, which uses it in turn", at, from, to))
 			}
 		}
 	}
-	slices.Sort(broken)
-	return broken
+	slices.Sort(violations)
+	return violations
 }
 
-// reaches reports whether one room uses another, directly or through others.
+// reaches reports whether component from imports component to, directly or transitively.
 func reaches(uses map[string]map[string]string, from, to string, seen map[string]bool) bool {
 	if from == to {
 		return true
@@ -85,13 +88,13 @@ func reaches(uses map[string]map[string]string, from, to string, seen map[string
 	return false
 }
 
-// room returns the first levels of a folder.
-// A package under internal/LAYER or LAYER/internal counts as part of that layer.
-func room(folder string, levels int) string {
-	if rest, ok := strings.CutPrefix(folder, "internal/"); ok && slices.Contains(Floors(), strings.Split(rest, "/")[0]) {
-		folder = rest
+// dirPrefix returns the first levels elements of a directory path: 1 gives the layer and 2 the
+// component. A package under internal/LAYER or LAYER/internal counts as part of that layer.
+func dirPrefix(dir string, levels int) string {
+	if rest, ok := strings.CutPrefix(dir, "internal/"); ok && slices.Contains(Floors(), strings.Split(rest, "/")[0]) {
+		dir = rest
 	}
-	folder = strings.Replace(folder, "/internal/", "/", 1)
-	parts := strings.SplitN(folder, "/", levels+1)
+	dir = strings.Replace(dir, "/internal/", "/", 1)
+	parts := strings.SplitN(dir, "/", levels+1)
 	return strings.Join(parts[:min(levels, len(parts))], "/")
 }

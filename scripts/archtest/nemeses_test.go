@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestNemeses checks the table of what breaks, and what holds, in docs/reliability.md: each row has a promise and
-// something that shows it, and each test and target that it names exists.
-func TestNemeses(t *testing.T) {
+// TestReliabilityTable checks the fault table in docs/reliability.md: each row must state a
+// guarantee and cite evidence, and every cited test and make target must exist.
+func TestReliabilityTable(t *testing.T) {
 	text, err := os.ReadFile("../../docs/reliability.md")
 	if err != nil {
 		t.Fatal(err)
@@ -34,29 +34,30 @@ func TestNemeses(t *testing.T) {
 			t.Errorf("not three cells, the second with a promise: %s", row)
 			continue
 		}
-		shows := regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(cells[3], -1)
-		if len(shows) == 0 {
+		citations := regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(cells[3], -1)
+		if len(citations) == 0 {
 			t.Errorf("nothing shows it: %s", row)
 		}
-		for _, show := range shows {
-			if what, there := exists(t, show[1], string(targets)); !there {
-				t.Errorf("%s: there is no %s", show[1], what)
+		for _, citation := range citations {
+			if kind, found := exists(t, citation[1], string(targets)); !found {
+				t.Errorf("%s: there is no %s", citation[1], kind)
 			}
 		}
 	}
 }
 
-// exists says whether there is a test "folder: TestName" or a target "make name". Else it must be a command.
-func exists(t *testing.T, name, targets string) (what string, there bool) {
+// exists reports whether a cited test ("dir: TestName") or make target ("make name") exists. Any
+// other citation must be a meridian command.
+func exists(t *testing.T, name, targets string) (kind string, found bool) {
 	t.Helper()
 	if target, ok := strings.CutPrefix(name, "make "); ok {
 		return "target", strings.Contains(targets, "\n"+target+": ")
 	}
-	folder, test, ok := strings.Cut(name, ": ")
+	dir, test, ok := strings.Cut(name, ": ")
 	if !ok {
 		return "command", strings.HasPrefix(name, "meridian ")
 	}
-	files, err := filepath.Glob(filepath.Join("../..", folder, "*_test.go"))
+	files, err := filepath.Glob(filepath.Join("../..", dir, "*_test.go"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// impure says which packages the engine does without, and why. A path covers all below it.
-func impure() map[string]string {
+// bannedImports maps each import path that the key engine must not use, including its subpackages,
+// to the reason.
+func bannedImports() map[string]string {
 	return map[string]string{
 		"os":            "the engine knows no files, no environment and no process",
 		"net":           "the engine knows no network",
@@ -30,8 +31,9 @@ func impure() map[string]string {
 	}
 }
 
-// timeIsPure lists what the engine may use of the package time: times and durations as values.
-func timeIsPure() []string {
+// allowedTimeNames lists the names in package time that the key engine may use. None of them reads
+// the clock.
+func allowedTimeNames() []string {
 	return []string{
 		"Time", "Duration", "Month", "UTC", "Unix", "UnixMilli", "Date", "Parse", "ParseDuration",
 		"Nanosecond", "Microsecond", "Millisecond", "Second", "Minute", "Hour",
@@ -39,20 +41,21 @@ func timeIsPure() []string {
 	}
 }
 
-// isEngine reports whether a package is part of the engine: all of keyengine but the two rooms that hold key material.
-func isEngine(folder string) bool {
-	room := room(folder, 2)
-	return strings.HasPrefix(folder+"/", "keyengine/") && room != "keyengine/keyring" && room != "keyengine/primitive"
+// isEngine reports whether a directory belongs to the deterministic key engine: all of keyengine
+// except keyring and primitive, which handle key material.
+func isEngine(dir string) bool {
+	component := dirPrefix(dir, 2)
+	return strings.HasPrefix(dir+"/", "keyengine/") && component != "keyengine/keyring" && component != "keyengine/primitive"
 }
 
-// EngineIsPure is the rule that the same input gives the same output, on every node, for ever. Test files and test suites
-// are free.
+// EngineIsPure keeps the key engine deterministic by forbidding I/O, clocks, randomness and
+// concurrency. Test files and test helper packages are exempt.
 func EngineIsPure(t *Tree) []string {
-	banned, fine := impure(), timeIsPure()
+	banned, allowed := bannedImports(), allowedTimeNames()
 	prefixes := slices.Sorted(maps.Keys(banned))
-	var broken []string
+	var violations []string
 	for _, p := range t.Packages {
-		if !isEngine(p.Folder) || p.suite() {
+		if !isEngine(p.Folder) || p.isTestHelper() {
 			continue
 		}
 		for _, s := range p.Sources {
@@ -61,66 +64,66 @@ func EngineIsPure(t *Tree) []string {
 			}
 			for path, at := range s.imports() {
 				for _, prefix := range prefixes {
-					if path == "net/netip" { // addresses as values
+					if path == "net/netip" { // value types only, no I/O
 						continue
 					}
 					if path == prefix || strings.HasPrefix(path, prefix+"/") {
-						broken = append(broken, fmt.Sprintf("%s: the engine imports %s: %s", at, path, banned[prefix]))
+						violations = append(violations, fmt.Sprintf("%s: the engine imports %s: %s", at, path, banned[prefix]))
 					}
 				}
 			}
 			for name, n := range s.calls("time") {
-				if !slices.Contains(fine, name) {
-					broken = append(broken, fmt.Sprintf("%s: the engine uses time.%s: time is a fact that the caller brings", s.At(n), name))
+				if !slices.Contains(allowed, name) {
+					violations = append(violations, fmt.Sprintf("%s: the engine uses time.%s: time is a fact that the caller brings", s.At(n), name))
 				}
 			}
-			broken = append(broken, concurrency(s)...)
+			violations = append(violations, concurrency(s)...)
 		}
 	}
-	return broken
+	return violations
 }
 
-// concurrency finds what makes an outcome depend on the scheduler.
-func concurrency(s *Source) (broken []string) {
+// concurrency reports the go statements, select statements and channel types in a file.
+func concurrency(s *Source) (violations []string) {
 	ast.Inspect(s.Syntax, func(n ast.Node) bool {
-		what := ""
+		kind := ""
 		switch n.(type) {
 		case *ast.GoStmt:
-			what = "a goroutine"
+			kind = "a goroutine"
 		case *ast.SelectStmt:
-			what = "a select"
+			kind = "a select"
 		case *ast.ChanType:
-			what = "a channel"
+			kind = "a channel"
 		}
-		if what != "" {
-			broken = append(broken, fmt.Sprintf("%s: the engine has %s: the engine works on one goroutine", s.At(n), what))
+		if kind != "" {
+			violations = append(violations, fmt.Sprintf("%s: the engine has %s: the engine works on one goroutine", s.At(n), kind))
 		}
 		return true
 	})
-	return broken
+	return violations
 }
 
-// NoInit is the rule against work that happens because a package was imported.
+// NoInit forbids init functions, so that importing a package has no side effects.
 func NoInit(t *Tree) []string {
-	var broken []string
+	var violations []string
 	for _, p := range t.Packages {
 		for _, s := range p.Sources {
 			for _, d := range s.Syntax.Decls {
 				if f, ok := d.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name == "init" {
-					broken = append(broken, fmt.Sprintf("%s: func init: let the caller construct what it needs", s.At(f)))
+					violations = append(violations, fmt.Sprintf("%s: func init: let the caller construct what it needs", s.At(f)))
 				}
 			}
 		}
 	}
-	return broken
+	return violations
 }
 
-// TestsDoNotSleep is the rule that tests wait for an event, not for a time. In a testing/synctest bubble a sleep is exact and
-// takes no real time, so it is allowed there.
+// TestsDoNotSleep forbids time.Sleep in tests, which should wait for events instead. Packages that
+// use testing/synctest are exempt, because they sleep in virtual time.
 func TestsDoNotSleep(t *Tree) []string {
-	var broken []string
+	var violations []string
 	for _, p := range t.Packages {
-		if slices.ContainsFunc(p.Sources, (*Source).inBubbles) {
+		if slices.ContainsFunc(p.Sources, (*Source).usesSynctest) {
 			continue
 		}
 		for _, s := range p.Sources {
@@ -129,16 +132,16 @@ func TestsDoNotSleep(t *Tree) []string {
 			}
 			for name, n := range s.calls("time") {
 				if name == "Sleep" {
-					broken = append(broken, fmt.Sprintf("%s: time.Sleep in a test: wait for what must happen, or use testing/synctest", s.At(n)))
+					violations = append(violations, fmt.Sprintf("%s: time.Sleep in a test: wait for what must happen, or use testing/synctest", s.At(n)))
 				}
 			}
 		}
 	}
-	return broken
+	return violations
 }
 
-// inBubbles says whether a test file runs tests in a testing/synctest bubble.
-func (s *Source) inBubbles() bool {
+// usesSynctest reports whether s is a test file that imports testing/synctest.
+func (s *Source) usesSynctest() bool {
 	for path := range s.imports() {
 		if s.Test && path == "testing/synctest" {
 			return true

@@ -14,16 +14,16 @@ import (
 	"strings"
 )
 
-// Tree is the source of a module.
+// Tree is the parsed source tree of a module.
 type Tree struct {
-	Files    []string // every file, by its path below the root, sorted
+	Files    []string // sorted paths of all files, relative to the root
 	Packages []*Package
 	fsys     fs.FS
 }
 
-// Package is the source in one folder.
+// Package holds the Go files of one directory.
 type Package struct {
-	Folder  string // below the root, with slashes
+	Folder  string // slash-separated directory, relative to the root
 	Sources []*Source
 }
 
@@ -37,11 +37,11 @@ type Source struct {
 	set       *token.FileSet
 }
 
-// Load parses the Go files among files, which are paths in fsys. It leaves out testdata and modules of their own.
+// Load parses the Go files among files, which are paths in fsys. It skips testdata directories.
 func Load(fsys fs.FS, files []string) (*Tree, error) {
 	files = slices.Sorted(slices.Values(files))
 	t := &Tree{Files: files, fsys: fsys}
-	byFolder := map[string]*Package{}
+	byDir := map[string]*Package{}
 	for _, name := range files {
 		if path.Ext(name) != ".go" || strings.Contains("/"+name, "/testdata/") {
 			continue
@@ -50,12 +50,12 @@ func Load(fsys fs.FS, files []string) (*Tree, error) {
 		if err != nil {
 			return nil, err
 		}
-		folder := path.Dir(name)
-		if byFolder[folder] == nil {
-			byFolder[folder] = &Package{Folder: folder}
-			t.Packages = append(t.Packages, byFolder[folder])
+		dir := path.Dir(name)
+		if byDir[dir] == nil {
+			byDir[dir] = &Package{Folder: dir}
+			t.Packages = append(t.Packages, byDir[dir])
 		}
-		byFolder[folder].Sources = append(byFolder[folder].Sources, source)
+		byDir[dir].Sources = append(byDir[dir].Sources, source)
 	}
 	return t, nil
 }
@@ -80,7 +80,7 @@ func parse(fsys fs.FS, name string) (*Source, error) {
 	}, nil
 }
 
-// At says where in the tree a node of the syntax is.
+// At returns the position of a syntax node as "file:line".
 func (s *Source) At(n ast.Node) string {
 	p := s.set.Position(n.Pos())
 	return fmt.Sprintf("%s:%d", p.Filename, p.Line)
@@ -88,7 +88,7 @@ func (s *Source) At(n ast.Node) string {
 
 func (s *Source) line(p token.Pos) int { return s.set.Position(p).Line }
 
-// imports yields the import paths of the file and where they are.
+// imports yields each import path of the file with its position.
 func (s *Source) imports() iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
 		for _, spec := range s.Syntax.Imports {
@@ -100,10 +100,11 @@ func (s *Source) imports() iter.Seq2[string, string] {
 	}
 }
 
-// suite says whether the package helps tests of other packages, and is in no program.
-func (p *Package) suite() bool { return strings.HasSuffix(p.Folder, "test") }
+// isTestHelper reports whether the package only supports tests, judging by a name that ends in
+// "test".
+func (p *Package) isTestHelper() bool { return strings.HasSuffix(p.Folder, "test") }
 
-// Imports yields the import paths of the package without its tests, and where they are.
+// Imports yields each import path of the package's non-test files with its position.
 func (p *Package) Imports() iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
 		for _, s := range p.Sources {
@@ -119,7 +120,8 @@ func (p *Package) Imports() iter.Seq2[string, string] {
 	}
 }
 
-// calls yields the calls of functions of an imported package in a file: time.Now is ("time", "Now").
+// calls yields the name and node of each reference to an imported package. For importPath "time",
+// time.Now yields "Now".
 func (s *Source) calls(importPath string) iter.Seq2[string, ast.Node] {
 	local := ""
 	for _, spec := range s.Syntax.Imports {

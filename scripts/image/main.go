@@ -1,12 +1,13 @@
-// Command image writes a container image of the program for several processors, with no engine to build it: a tar archive that
-// `docker load`, `podman load` and tools for registries read.
+// Command image builds a multi-architecture container image without a container engine. The output
+// is a tar archive for `docker load`, `podman load` and registry tools.
 //
 //	go run ./scripts/image -o meridian.tar -tag meridian:latest amd64=bin/amd64/meridian arm64=bin/arm64/meridian
 //
-// Each program's directory must also contain the output of scripts/notices.
+// Each binary's directory must also contain the output of scripts/notices.
 //
-// The same programs give the same bytes. The archive is an OCI layout with an index of all processors, and has beside it the list that
-// older engines want: the first processor has the tag, each other one the tag with its name behind.
+// The archive is reproducible. It is an OCI image layout with an index of all architectures, plus a
+// manifest.json for older engines, in which the first architecture gets the plain tag and the
+// others get TAG-ARCH.
 package main
 
 import (
@@ -24,10 +25,10 @@ import (
 	"time"
 )
 
-// user is the user id that runs the program: any but root's.
+// user is the non-root UID and GID that the container runs as.
 const user = 65532
 
-// Media types. Those of images are Docker's: OCI's have no health check.
+// Images use Docker's media types, because the OCI image format has no health check.
 const (
 	typeIndex    = "application/vnd.oci.image.index.v1+json"
 	typeList     = "application/vnd.docker.distribution.manifest.list.v2+json"
@@ -46,7 +47,7 @@ func main() {
 	}
 }
 
-// descriptor names a blob.
+// descriptor is an OCI content descriptor, which references a blob by digest.
 type descriptor struct {
 	MediaType   string            `json:"mediaType"`
 	Digest      string            `json:"digest"`
@@ -68,14 +69,14 @@ type manifest struct {
 	Manifests     []descriptor `json:"manifests,omitempty"`
 }
 
-// loadable is an entry of manifest.json, which older engines read.
-type loadable struct {
+// legacyManifest is an entry of manifest.json, which older container engines read.
+type legacyManifest struct {
 	Config   string
 	RepoTags []string
 	Layers   []string
 }
 
-// config is the image's configuration.
+// config is the image configuration blob.
 type config struct {
 	Architecture string         `json:"architecture"`
 	OS           string         `json:"os"`
@@ -88,8 +89,8 @@ type rootFS struct {
 	DiffIDs []string `json:"diff_ids"`
 }
 
-// run is how a container of the image runs.
-func run() map[string]any {
+// runtimeConfig returns the container's default user, entrypoint, environment and health check.
+func runtimeConfig() map[string]any {
 	return map[string]any{
 		"User":         fmt.Sprintf("%d:%d", user, user),
 		"ExposedPorts": map[string]any{"4566/tcp": struct{}{}},
@@ -97,21 +98,21 @@ func run() map[string]any {
 		"Entrypoint":   []string{"/bin/meridian", "serve", "--drop-in", "--listen", "0.0.0.0:4566", "--public-credentials"},
 		"WorkingDir":   "/",
 		"StopSignal":   "SIGTERM",
-		"Healthcheck": map[string]any{ // in nanoseconds
+		"Healthcheck": map[string]any{ // durations are encoded as nanoseconds
 			"Test": []string{"CMD", "/bin/meridian", "status"}, "Interval": 10 * time.Second, "Timeout": 5 * time.Second, "Retries": 3,
 		},
 		"Labels": map[string]string{"org.opencontainers.image.title": "meridian", "org.opencontainers.image.licenses": "Apache-2.0"},
 	}
 }
 
-// archive is the image as it is written: blobs and the files that name them.
+// archive writes an image's blobs and index files to a tar stream.
 type archive struct {
-	tar  *tar.Writer
-	have map[string]bool
+	tar     *tar.Writer
+	written map[string]bool
 }
 
-func write(path, tag string, programs []string) error {
-	if len(programs) == 0 {
+func write(path, tag string, binaries []string) error {
+	if len(binaries) == 0 {
 		return fmt.Errorf("no programs: name them as amd64=PATH")
 	}
 	f, err := os.Create(path)
@@ -121,21 +122,21 @@ func write(path, tag string, programs []string) error {
 	defer f.Close()
 	a := &archive{tar.NewWriter(f), map[string]bool{}}
 	var images []descriptor
-	var list []loadable
-	for i, arg := range programs {
-		arch, program, ok := strings.Cut(arg, "=")
+	var list []legacyManifest
+	for i, arg := range binaries {
+		arch, binary, ok := strings.Cut(arg, "=")
 		if !ok {
 			return fmt.Errorf("%q is not of the form amd64=PATH", arg)
 		}
-		image, old, err := a.image(arch, program)
+		image, legacy, err := a.image(arch, binary)
 		if err != nil {
 			return err
 		}
-		old.RepoTags = []string{tag}
+		legacy.RepoTags = []string{tag}
 		if i > 0 {
-			old.RepoTags[0] += "-" + arch
+			legacy.RepoTags[0] += "-" + arch
 		}
-		images, list = append(images, image), append(list, old)
+		images, list = append(images, image), append(list, legacy)
 	}
 	all, err := a.json(typeList, manifest{SchemaVersion: 2, MediaType: typeList, Manifests: images})
 	if err != nil {
@@ -165,34 +166,34 @@ func write(path, tag string, programs []string) error {
 	return f.Close()
 }
 
-// image writes the blobs of one processor's image.
-func (a *archive) image(arch, program string) (d descriptor, old loadable, err error) {
-	files, err := rootFiles(program)
+// image writes the layer, configuration and manifest for one architecture.
+func (a *archive) image(arch, binary string) (d descriptor, legacy legacyManifest, err error) {
+	files, err := rootFiles(binary)
 	if err != nil {
-		return d, old, err
+		return d, legacy, err
 	}
 	var packed bytes.Buffer
 	z, err := gzip.NewWriterLevel(&packed, gzip.BestCompression)
 	if err != nil {
-		return d, old, err
+		return d, legacy, err
 	}
 	if _, err := z.Write(files); err != nil {
-		return d, old, err
+		return d, legacy, err
 	}
 	if err := z.Close(); err != nil {
-		return d, old, err
+		return d, legacy, err
 	}
 	layer, err := a.blob(typeLayer, packed.Bytes())
 	if err != nil {
-		return d, old, err
+		return d, legacy, err
 	}
-	c, err := a.json(typeConfig, config{arch, "linux", run(), rootFS{"layers", []string{digest(files)}}})
+	c, err := a.json(typeConfig, config{arch, "linux", runtimeConfig(), rootFS{"layers", []string{digest(files)}}})
 	if err != nil {
-		return d, old, err
+		return d, legacy, err
 	}
 	d, err = a.json(typeManifest, manifest{SchemaVersion: 2, MediaType: typeManifest, Config: &c, Layers: []descriptor{layer}})
 	d.Platform = &platform{arch, "linux"}
-	return d, loadable{Config: blobPath(c.Digest), Layers: []string{blobPath(layer.Digest)}}, err
+	return d, legacyManifest{Config: blobPath(c.Digest), Layers: []string{blobPath(layer.Digest)}}, err
 }
 
 func digest(b []byte) string {
@@ -210,13 +211,13 @@ func (a *archive) json(mediaType string, v any) (descriptor, error) {
 	return a.blob(mediaType, text)
 }
 
-// blob writes what its digest names, once.
+// blob writes b under its digest, unless it is already in the archive, and returns its descriptor.
 func (a *archive) blob(mediaType string, b []byte) (descriptor, error) {
 	d := descriptor{MediaType: mediaType, Digest: digest(b), Size: len(b)}
-	if a.have[d.Digest] {
+	if a.written[d.Digest] {
 		return d, nil
 	}
-	a.have[d.Digest] = true
+	a.written[d.Digest] = true
 	return d, a.file(blobPath(d.Digest), b)
 }
 
@@ -229,7 +230,8 @@ func (a *archive) file(name string, b []byte) error {
 	return err
 }
 
-// qualified is a name in the form under which Kubernetes asks containerd for an image. containerd takes the name in the archive as it is.
+// qualified returns the fully qualified image name that Kubernetes requests from containerd, which
+// does not normalize the name in an imported archive.
 func qualified(tag string) string {
 	first, _, several := strings.Cut(tag, "/")
 	switch {

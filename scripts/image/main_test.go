@@ -23,7 +23,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 )
 
-// TestArchive: the same programs give the same bytes, and every blob that is named is there with that digest.
+// TestArchive checks that the archive is reproducible and that every referenced blob is present
+// with the right digest.
 func TestArchive(t *testing.T) {
 	dir := t.TempDir()
 	writePlaceholders(t, dir, "LICENSE", "THIRD_PARTY_NOTICES")
@@ -65,7 +66,7 @@ func TestArchive(t *testing.T) {
 			t.Errorf("%s has the digest %s", name, digest(text))
 		}
 	}
-	var list []loadable
+	var list []legacyManifest
 	if err := json.Unmarshal(files["manifest.json"], &list); err != nil || len(list) != 2 {
 		t.Fatalf("manifest.json: %v\n%s", err, files["manifest.json"])
 	}
@@ -99,12 +100,13 @@ func TestArchive(t *testing.T) {
 	}
 }
 
-// client is the variable that has this test binary call KMS at an address from inside a container.
-const client = "MERIDIAN_IMAGE_CLIENT"
+// clientEnv names the environment variable that makes this test binary act as a KMS client of the
+// given address, for use inside a container.
+const clientEnv = "MERIDIAN_IMAGE_CLIENT"
 
 func TestMain(m *testing.M) {
-	if address := os.Getenv(client); address != "" {
-		if err := call(address); err != nil {
+	if address := os.Getenv(clientEnv); address != "" {
+		if err := createAndDescribeKey(address); err != nil {
 			fmt.Println(err)
 			os.Exit(1)
 		}
@@ -113,19 +115,20 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// call makes a key and lists it, as a client that knows nothing but the address.
-func call(address string) error {
+// createAndDescribeKey calls CreateKey and DescribeKey at address with an ordinary AWS SDK client.
+func createAndDescribeKey(address string) error {
 	c := kms.New(kms.Options{
 		Region: "us-east-1", BaseEndpoint: &address, Credentials: credentials.NewStaticCredentialsProvider("test", "test", ""),
 	})
-	made, err := c.CreateKey(context.Background(), &kms.CreateKeyInput{Description: aws.String("from a container")})
+	created, err := c.CreateKey(context.Background(), &kms.CreateKeyInput{Description: aws.String("from a container")})
 	if err == nil {
-		_, err = c.DescribeKey(context.Background(), &kms.DescribeKeyInput{KeyId: made.KeyMetadata.KeyId})
+		_, err = c.DescribeKey(context.Background(), &kms.DescribeKeyInput{KeyId: created.KeyMetadata.KeyId})
 	}
 	return err
 }
 
-// TestContainer runs the image: as another user than root, on a file system that it cannot write to, with a volume that outlives it.
+// TestContainer runs the image with podman as a non-root user, with a read-only file system and a
+// persistent volume.
 func TestContainer(t *testing.T) {
 	if _, err := exec.LookPath("podman"); err != nil || os.Getuid() != 0 || os.Getenv("MERIDIAN_CONTAINER") == "" {
 		t.Skip("`make container` runs it, as root and with podman")
@@ -134,8 +137,8 @@ func TestContainer(t *testing.T) {
 		t.Skip("the image has no C library, and this test is its own client there: run it with CGO_ENABLED=0")
 	}
 	dir := t.TempDir()
-	program, image := filepath.Join(dir, "meridian"), filepath.Join(dir, "image.tar")
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", program, "github.com/meridian-kms/meridian/cmd/meridian")
+	binary, image := filepath.Join(dir, "meridian"), filepath.Join(dir, "image.tar")
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "github.com/meridian-kms/meridian/cmd/meridian")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -143,18 +146,19 @@ func TestContainer(t *testing.T) {
 	writePlaceholders(t, dir, "LICENSE", "THIRD_PARTY_NOTICES")
 	const tag = "localhost/meridian:test"
 	arch := strings.TrimSpace(output(t, "go", "env", "GOARCH"))
-	if err := write(image, tag, []string{arch + "=" + program}); err != nil {
+	if err := write(image, tag, []string{arch + "=" + binary}); err != nil {
 		t.Fatal(err)
 	}
 	output(t, "podman", "load", "-i", image)
 	const name, volume = "meridian-test", "meridian-test-data"
 	remove := func() {
-		_ = exec.Command("podman", "rm", "-f", name).Run() // it may not be there
+		_ = exec.Command("podman", "rm", "-f", name).Run() // fails if the container does not exist
 		_ = exec.Command("podman", "volume", "rm", "-f", volume).Run()
 	}
 	remove()
 	t.Cleanup(remove)
-	run := []string{"run", "--ulimit", "nofile=1024:1024", "--ulimit", "nproc=1024:1024"} // more may not be allowed in a container
+	// Higher limits may be denied when podman itself runs in a container.
+	run := []string{"run", "--ulimit", "nofile=1024:1024", "--ulimit", "nproc=1024:1024"}
 	if _, err := exec.LookPath("runc"); err == nil {
 		run = append([]string{"run", "--runtime", "runc"}, run[1:]...)
 	}
@@ -162,8 +166,8 @@ func TestContainer(t *testing.T) {
 		"-p", "127.0.0.1::4566", tag)...)
 	ready := func() string {
 		t.Helper()
-		look := time.NewTicker(50 * time.Millisecond)
-		defer look.Stop()
+		ticker := time.NewTicker(50 * time.Millisecond)
+		defer ticker.Stop()
 		for range 600 {
 			if port, err := exec.CommandContext(t.Context(), "podman", "port", name, "4566/tcp").Output(); err == nil {
 				address := "http://" + strings.TrimSpace(string(port))
@@ -172,13 +176,13 @@ func TestContainer(t *testing.T) {
 					return address
 				}
 			}
-			<-look.C
+			<-ticker.C
 		}
 		t.Fatalf("it does not become ready:\n%s", output(t, "podman", "logs", name))
 		return ""
 	}
 	outside := ready()
-	if err := call(outside); err != nil {
+	if err := createAndDescribeKey(outside); err != nil {
 		t.Errorf("from the host: %v", err)
 	}
 	inside := "http://" + strings.TrimSpace(output(t, "podman", "inspect", "-f", "{{.NetworkSettings.IPAddress}}", name)) + ":4566"
@@ -186,7 +190,7 @@ func TestContainer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	output(t, "podman", append(run, "--rm", "-v", self+":/client:ro", "-e", client+"="+inside, "--entrypoint", "/client", tag)...)
+	output(t, "podman", append(run, "--rm", "-v", self+":/client:ro", "-e", clientEnv+"="+inside, "--entrypoint", "/client", tag)...)
 	output(t, "podman", "healthcheck", "run", name)
 	if user := strings.TrimSpace(output(t, "podman", "inspect", "-f", "{{.Config.User}}", name)); user != "65532:65532" {
 		t.Errorf("it runs as %s", user)
@@ -212,15 +216,15 @@ func TestContainer(t *testing.T) {
 	}
 }
 
-// output runs a program that must succeed.
-func output(t *testing.T, program string, args ...string) string {
+// output runs a command and returns its standard output. It fails the test if the command fails.
+func output(t *testing.T, binary string, args ...string) string {
 	t.Helper()
-	var said bytes.Buffer
-	cmd := exec.CommandContext(t.Context(), program, args...)
-	cmd.Stderr = &said
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), binary, args...)
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%s %s: %v\n%s%s", program, strings.Join(args, " "), err, out, &said)
+		t.Fatalf("%s %s: %v\n%s%s", binary, strings.Join(args, " "), err, out, &stderr)
 	}
 	return string(out)
 }

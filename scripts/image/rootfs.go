@@ -31,12 +31,12 @@ func rootCertificates() []byte {
 
 // rootFiles returns the image's file system as a tar archive. It takes the licence files from the
 // program's directory, where scripts/notices writes them.
-func rootFiles(program string) ([]byte, error) {
+func rootFiles(binary string) ([]byte, error) {
 	contents := map[string][]byte{"etc/ssl/certs/ca-certificates.crt": rootCertificates()}
 	for name, source := range map[string]string{
-		"bin/meridian":                 program,
-		"licenses/LICENSE":             filepath.Join(filepath.Dir(program), "LICENSE"),
-		"licenses/THIRD_PARTY_NOTICES": filepath.Join(filepath.Dir(program), "THIRD_PARTY_NOTICES"),
+		"bin/meridian":                 binary,
+		"licenses/LICENSE":             filepath.Join(filepath.Dir(binary), "LICENSE"),
+		"licenses/THIRD_PARTY_NOTICES": filepath.Join(filepath.Dir(binary), "THIRD_PARTY_NOTICES"),
 	} {
 		var err error
 		if contents[name], err = os.ReadFile(source); err != nil {

@@ -8,14 +8,15 @@ import (
 	"slices"
 )
 
-// generator holds the model and what is derived from it once.
+// generator holds the service model and the indexes derived from it.
 type generator struct {
 	*model
 	digest string
 	inputs map[string]string // input shape -> operation
 	output map[string]string // output shape -> operation
-	// received are the shapes that a caller sends, in model order: these alone are validated.
-	received []string
+	// requestShapes lists the shapes reachable from operation inputs, in model order. Only these
+	// are validated.
+	requestShapes []string
 }
 
 // generate returns the generated files by name.
@@ -36,7 +37,7 @@ func generate(input []byte) (map[string][]byte, error) {
 			g.output[op.Output.Shape] = name
 		}
 	})
-	g.received = g.reachable(g.inputs)
+	g.requestShapes = g.reachable(g.inputs)
 	files := map[string][]byte{}
 	for name, write := range map[string]func(*bytes.Buffer) error{
 		"types_gen.go":       g.types,
@@ -59,7 +60,7 @@ func generate(input []byte) (map[string][]byte, error) {
 	return files, nil
 }
 
-// reachable lists the shapes that roots lead to, roots included, in model order.
+// reachable returns the shapes reachable from roots, including the roots, in model order.
 func (g *generator) reachable(roots map[string]string) []string {
 	seen := map[string]bool{}
 	var visit func(r *ref)

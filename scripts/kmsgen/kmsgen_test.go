@@ -63,7 +63,8 @@ func TestGenerateIsDeterministic(t *testing.T) {
 	}
 }
 
-// The copy of the model is a fixed point of the import, so an import shows only what changed.
+// Re-importing model.json must not change it, so that the diff of a real import shows only AWS's
+// changes.
 func TestImportKeepsTheModel(t *testing.T) {
 	path := filepath.Join(target, modelFile)
 	again, err := importModel(path, "")
@@ -75,7 +76,7 @@ func TestImportKeepsTheModel(t *testing.T) {
 	}
 }
 
-func TestModelIsRefused(t *testing.T) {
+func TestInvalidModelIsRejected(t *testing.T) {
 	const metadata = `"metadata":{"protocol":"json","jsonVersion":"1.1","signatureVersion":"v4","targetPrefix":"T"}`
 	const errors = `"E":{"type":"structure","exception":true,"fault":true}`
 	for _, tt := range []struct{ name, model, want string }{

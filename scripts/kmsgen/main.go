@@ -1,13 +1,13 @@
-// Command kmsgen generates package kmsapi from the service model.
+// Command kmsgen generates the _gen.go files of package kmsapi.
 //
-// Its only input is model.json in the package's folder, a copy of AWS's published model of KMS
-// without the documentation. The same model always gives the same bytes, and every file names the
-// SHA-256 of the model it came from. Run it with go generate in keyengine/kmsapi:
+// Its only input is model.json, a copy of AWS's published KMS service model without the
+// documentation. The output is deterministic, and each file records the model's SHA-256. Run it
+// with go generate in keyengine/kmsapi:
 //
 //	kmsgen                                      generate from ./model.json
-//	kmsgen -import MODEL -paginators FILE       first renew ./model.json from AWS's files
+//	kmsgen -import MODEL -paginators FILE       first update ./model.json from AWS's files
 //
-// It starts no goroutines and touches no file outside -dir.
+// It writes only to the directory given by -dir.
 package main
 
 import (
@@ -19,7 +19,7 @@ import (
 	"slices"
 )
 
-// modelFile is the copy of the service model beside the generated files.
+// modelFile is the name of the service model file in the kmsapi directory.
 const modelFile = "model.json"
 
 func main() {

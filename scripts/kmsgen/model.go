@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// model is the part of a service-2 model that the generator understands.
+// model is the subset of a botocore service-2.json model that the generator uses.
 type model struct {
 	Metadata   metadata           `json:"metadata"`
 	Operations ordered[operation] `json:"operations"`
@@ -50,7 +50,7 @@ type shape struct {
 	Fault     bool         `json:"fault,omitempty"`
 }
 
-// constrained reports whether a value of the shape by itself can be wrong.
+// constrained reports whether the shape itself has bounds, a pattern or an enum.
 func (s shape) constrained() bool {
 	return s.Min != nil || s.Max != nil || s.Pattern != "" || len(s.Enum) > 0
 }
@@ -63,8 +63,8 @@ type pages struct {
 	Result string `json:"result_key"`
 }
 
-// ordered is a JSON object that keeps the order of its members, which is the order of fields in
-// the generated structs.
+// ordered is a JSON object that preserves key order, which determines the field order of the
+// generated structs.
 type ordered[T any] struct {
 	names []string
 	by    map[string]T
@@ -112,7 +112,7 @@ func (o ordered[T]) MarshalJSON() ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// IsZero makes omitzero leave out an object that the source did not have.
+// IsZero lets omitzero omit an object that was absent from the source model.
 func (o ordered[T]) IsZero() bool { return o.by == nil }
 
 func (o ordered[T]) each(visit func(name string, value T)) {
@@ -121,7 +121,8 @@ func (o ordered[T]) each(visit func(name string, value T)) {
 	}
 }
 
-// parseModel reads a model and refuses what the generator would get wrong silently.
+// parseModel parses a service model and rejects features for which the generator would silently
+// emit wrong code.
 func parseModel(b []byte) (*model, error) {
 	m := new(model)
 	if err := json.Unmarshal(b, m); err != nil {
@@ -174,7 +175,8 @@ func parseModel(b []byte) (*model, error) {
 	return m, nil
 }
 
-// importModel makes the project's copy: what the generator reads, one operation or shape a line.
+// importModel reduces AWS's model files to the content of model.json: only the fields that the
+// generator uses, with one operation or shape per line.
 func importModel(source, paginators string) ([]byte, error) {
 	b, err := os.ReadFile(source)
 	if err != nil {
@@ -222,7 +224,7 @@ func writeModel(m *model) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// lines writes one member a line.
+// lines writes each key and value of the object on its own line.
 func (o ordered[T]) lines(out *bytes.Buffer) error {
 	for i, name := range o.names {
 		value, err := compact(o.by[name])
@@ -238,7 +240,7 @@ func (o ordered[T]) lines(out *bytes.Buffer) error {
 	return nil
 }
 
-// compact is json.Marshal that leaves <, > and & of patterns readable.
+// compact is like json.Marshal without HTML escaping, which keeps <, > and & readable in patterns.
 func compact(v any) ([]byte, error) {
 	var out bytes.Buffer
 	enc := json.NewEncoder(&out)

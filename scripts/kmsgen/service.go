@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// verbs gives each operation its kind by the first word of its name. The model does not say which
-// operations change state, so add each new verb here by hand.
+// verbs maps the leading verb of an operation name to its kmsapi.Kind. The service model does not
+// mark mutations, so new verbs must be added here.
 var verbs = map[string]string{
 	"Describe": "Metadata", "Get": "Metadata", "List": "Metadata",
 	"Decapsulate": "DataPlane", "Decrypt": "DataPlane", "Derive": "DataPlane", "Encapsulate": "DataPlane", "Encrypt": "DataPlane",
@@ -20,7 +20,7 @@ var verbs = map[string]string{
 	"Update": "Mutation",
 }
 
-// kindOf finds the longest verb that name starts with.
+// kindOf returns the kmsapi.Kind of the longest verb that is a prefix of the operation name.
 func kindOf(name string) (string, error) {
 	kind, length := "", 0
 	for verb, k := range verbs {
@@ -34,7 +34,7 @@ func kindOf(name string) (string, error) {
 	return kind, nil
 }
 
-// service writes the table of operations, sorted by name because Lookup searches by halves.
+// service generates the operation table, sorted by name for the binary search in kmsapi.Lookup.
 func (g *generator) service(out *bytes.Buffer) error {
 	fmt.Fprintf(out, "// TargetPrefix stands before the operation in the X-Amz-Target header, with a dot between.\n")
 	fmt.Fprintf(out, "const TargetPrefix = %q\n\n", g.Metadata.TargetPrefix)

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// types writes the enumerations and structures.
+// types generates the enum and struct types.
 func (g *generator) types(out *bytes.Buffer) error {
 	fmt.Fprintf(out, "// Enumerations of the service model.\ntype (\n")
 	g.Shapes.each(func(name string, s shape) {
@@ -20,7 +20,7 @@ func (g *generator) types(out *bytes.Buffer) error {
 	var failure error
 	g.Shapes.each(func(name string, s shape) {
 		switch {
-		case slices.Contains(spelled, name):
+		case slices.Contains(enumsWithConstants, name):
 			writeValues(out, name, s)
 		case s.Type == "structure" && !s.Exception:
 			if err := g.writeStruct(out, name, s); err != nil && failure == nil {
@@ -34,8 +34,9 @@ func (g *generator) types(out *bytes.Buffer) error {
 	return failure
 }
 
-// spelled are the enumerations that get constants: the project uses their values by name.
-var spelled = []string{
+// enumsWithConstants lists the enums whose values are generated as Go constants, because the
+// project refers to them by name.
+var enumsWithConstants = []string{
 	"DataKeyPairSpec", "DataKeySpec", "EncryptionAlgorithmSpec", "ImportState", "KeyLastUsageTrackingOperation", "KeySpec", "KeyState",
 	"MultiRegionKeyType", "SigningAlgorithmSpec",
 }
@@ -48,8 +49,8 @@ func writeValues(out *bytes.Buffer, name string, s shape) {
 	fmt.Fprintf(out, ")\n\n")
 }
 
-// constantName follows aws-sdk-go-v2, whose names people know: RSA_2048 is Rsa2048, and a value
-// that is CamelCase already stays as it is.
+// constantName converts an enum value to a Go name as aws-sdk-go-v2 does: RSA_2048 becomes Rsa2048,
+// and CamelCase values are unchanged.
 func constantName(value string) string {
 	if !strings.ContainsAny(value, "_-") && value != strings.ToUpper(value) {
 		return value
@@ -81,7 +82,7 @@ func (g *generator) writeStruct(out *bytes.Buffer, name string, s shape) error {
 			failure = fmt.Errorf("%s.%s: %w", name, member, err)
 		}
 		tags := `json:",omitzero"`
-		if slices.Contains(g.received, name) && g.constrained(r.Shape) {
+		if slices.Contains(g.requestShapes, name) && g.constrained(r.Shape) {
 			tags += fmt.Sprintf(` shape:%q`, r.Shape)
 		}
 		if slices.Contains(s.Required, member) {
@@ -96,8 +97,8 @@ func (g *generator) writeStruct(out *bytes.Buffer, name string, s shape) error {
 	return failure
 }
 
-// unpublished are the members of an output, with their types, that AWS answers although the service model does not have them. SDKs drop
-// them; clients that read the JSON see them.
+// unpublished returns the declarations of response fields that AWS sends but the service model
+// lacks. SDKs drop them, but clients that read the raw JSON see them.
 func unpublished(output string) []string {
 	switch output {
 	case "ReEncryptResponse":
@@ -112,8 +113,8 @@ func unpublished(output string) []string {
 	return nil
 }
 
-// goType is the Go type of a value of the shape; a member is a pointer where absence and the zero
-// value would look the same.
+// goType returns the Go type of a shape. If member is set, scalars and structs become pointers, to
+// distinguish an absent field from a zero one.
 func (g *generator) goType(name string, member bool) (string, error) {
 	s := g.Shapes.by[name]
 	pointer := ""

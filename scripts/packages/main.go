@@ -1,9 +1,9 @@
-// Command packages packs the program for users of other languages: a wheel with a pytest fixture, and an npm package with a start function.
-// Both are installed from their files.
+// Command packages bundles the meridian binary as a Python wheel with a pytest fixture, and as an
+// npm package with a start function. Both are installed from local files.
 //
 //	go run ./scripts/packages -version v1.2.0 -system linux-amd64 -program bin/meridian -o bin/packages
 //
-// Their sources are in cluster/packages. The program's directory must also contain the output of
+// Their sources are in cluster/packages. The binary's directory must also contain the output of
 // scripts/notices. The packages are reproducible.
 package main
 
@@ -36,7 +36,8 @@ func main() {
 	}
 }
 
-// systems are the names that pip and npm have for a system. A program without libraries runs with every C library.
+// systems maps GOOS-GOARCH to pip's and npm's platform names. The binary is statically linked, so
+// one wheel serves both glibc and musl.
 var systems = map[string]struct{ wheel, os, cpu string }{
 	"linux-amd64":  {"manylinux2014_x86_64.musllinux_1_1_x86_64", "linux", "x64"},
 	"linux-arm64":  {"manylinux2014_aarch64.musllinux_1_1_aarch64", "linux", "arm64"},
@@ -44,14 +45,14 @@ var systems = map[string]struct{ wheel, os, cpu string }{
 	"darwin-arm64": {"macosx_12_0_arm64", "darwin", "arm64"},
 }
 
-// file is one in a package.
+// file is an entry in a package archive.
 type file struct {
 	name string
 	mode int64
 	text []byte
 }
 
-func write(out, parts, program, version, system string) error {
+func write(out, sourceDir, program, version, system string) error {
 	names, ok := systems[system]
 	if !ok {
 		return fmt.Errorf("there are no packages for %s", system)
@@ -60,11 +61,11 @@ func write(out, parts, program, version, system string) error {
 	if err != nil {
 		return err
 	}
-	module, err := os.ReadFile(filepath.Join(parts, "python", "meridian_kms.py"))
+	module, err := os.ReadFile(filepath.Join(sourceDir, "python", "meridian_kms.py"))
 	if err != nil {
 		return err
 	}
-	index, err := os.ReadFile(filepath.Join(parts, "node", "index.js"))
+	index, err := os.ReadFile(filepath.Join(sourceDir, "node", "index.js"))
 	if err != nil {
 		return err
 	}
@@ -76,13 +77,13 @@ func write(out, parts, program, version, system string) error {
 		}
 		licences = append(licences, file{name, 0o644, text})
 	}
-	version = number(version)
+	version = packageVersion(version)
 	tag := "py3-none-" + names.wheel
 	wheel, err := packWheel("meridian_kms-"+version, version, tag, module, binary, licences)
 	if err != nil {
 		return err
 	}
-	about, err := json.MarshalIndent(map[string]any{
+	packageJSON, err := json.MarshalIndent(map[string]any{
 		"name": "meridian-kms", "version": version, "description": "KMS of several Regions, for tests", "license": "Apache-2.0",
 		"type": "module", "exports": "./index.js", "bin": map[string]string{"meridian": "meridian"},
 		"os": []string{names.os}, "cpu": []string{names.cpu}, "engines": map[string]string{"node": ">=20"},
@@ -90,7 +91,7 @@ func write(out, parts, program, version, system string) error {
 	if err != nil {
 		return err
 	}
-	npm, err := packNPM(append([]file{{"package.json", 0o644, about}, {"index.js", 0o644, index}, {"meridian", 0o755, binary}}, licences...))
+	npm, err := packNPM(append([]file{{"package.json", 0o644, packageJSON}, {"index.js", 0o644, index}, {"meridian", 0o755, binary}}, licences...))
 	if err != nil {
 		return err
 	}
@@ -103,18 +104,19 @@ func write(out, parts, program, version, system string) error {
 	return os.WriteFile(filepath.Join(out, "meridian-kms-"+version+"-"+system+".tgz"), npm, 0o644)
 }
 
-// release is a version that pip and npm both understand.
+// release matches a release version such as v1.2.3, whose number is valid for both pip and npm.
 var release = regexp.MustCompile(`^v?([0-9]+\.[0-9]+\.[0-9]+)$`)
 
-// number makes such a version of any; one between releases keeps its name behind a plus.
-func number(version string) string {
+// packageVersion converts the output of git describe to a version that pip and npm accept. Untagged
+// builds become 0.0.0+DESCRIPTION.
+func packageVersion(version string) string {
 	if found := release.FindStringSubmatch(version); found != nil {
 		return found[1]
 	}
 	return "0.0.0+" + strings.Trim(regexp.MustCompile(`[^a-z0-9]+`).ReplaceAllString(strings.ToLower(version), "."), ".")
 }
 
-// packWheel makes a wheel: PEP 427 says what is in it.
+// packWheel builds a Python wheel as specified by PEP 427.
 func packWheel(name, version, tag string, module, program []byte, licences []file) ([]byte, error) {
 	info := name + ".dist-info/"
 	var tags strings.Builder
@@ -154,7 +156,7 @@ func packWheel(name, version, tag string, module, program []byte, licences []fil
 	return packed.Bytes(), err
 }
 
-// packNPM makes what `npm pack` does: everything lies in the folder package.
+// packNPM builds a tarball like `npm pack`, with all files under package/.
 func packNPM(files []file) ([]byte, error) {
 	var packed bytes.Buffer
 	z := gzip.NewWriter(&packed)

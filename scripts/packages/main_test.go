@@ -56,8 +56,9 @@ func TestPytestFixtureIsolatesAccounts(t *testing.T) {
 	}
 }
 
-// TestSameFilesSameBytes also checks that pip will be able to run the program: a wheel keeps no other note of that than its mode.
-func TestSameFilesSameBytes(t *testing.T) {
+// TestPackagesAreReproducible also checks that the binary in the wheel has the executable bit,
+// which pip relies on.
+func TestPackagesAreReproducible(t *testing.T) {
 	program := fakeProgram(t)
 	packed := map[string][]byte{}
 	for range 2 {
@@ -92,12 +93,11 @@ func TestSameFilesSameBytes(t *testing.T) {
 	}
 }
 
-// TestNumber: pip and npm take each of these versions.
-func TestNumber(t *testing.T) {
+func TestPackageVersion(t *testing.T) {
 	for version, want := range map[string]string{
 		"v1.2.3": "1.2.3", "35bdf0a1-dirty": "0.0.0+35bdf0a1.dirty", "v1.2.3-4-g35bdf0a1": "0.0.0+v1.2.3.4.g35bdf0a1", "unknown": "0.0.0+unknown",
 	} {
-		if got := number(version); got != want {
+		if got := packageVersion(version); got != want {
 			t.Errorf("%s becomes %s, want %s", version, got, want)
 		}
 	}

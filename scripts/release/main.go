@@ -1,10 +1,11 @@
-// Command release packs programs for people to download: an archive for each system, with the program's licence, its shell completions and
-// a list of what it is made of (SBOM), and the checksums of all.
+// Command release builds the downloadable release archives and their checksums. Each platform's
+// archive holds the binary, licences, shell completions and a software bill of materials (SBOM).
 //
 //	go run ./scripts/release -version v1.2.0 -o bin/release linux-amd64 darwin-arm64
 //
-// The directory has a subdirectory for each system, with the binary and the output of scripts/notices,
-// and common/ with the files that go into every archive. The archives are reproducible.
+// The -o directory must have a subdirectory for each platform, with the binary and the output of
+// scripts/notices, and common/ with the files that go into every archive. The archives are
+// reproducible.
 package main
 
 import (
@@ -26,44 +27,44 @@ import (
 )
 
 func main() {
-	folder := flag.String("o", "bin/release", "folder of the programs, and of the archives")
+	dir := flag.String("o", "bin/release", "folder of the programs, and of the archives")
 	version := flag.String("version", "unknown", "version in the archives' names")
 	flag.Parse()
-	if err := release(*folder, *version, flag.Args()); err != nil {
+	if err := release(*dir, *version, flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
 		os.Exit(1)
 	}
 }
 
-// release writes the archive of each system, and the checksums.
-func release(folder, version string, systems []string) error {
+// release writes one archive per platform and a SHA256SUMS file to dir.
+func release(dir, version string, systems []string) error {
 	var sums bytes.Buffer
 	for _, system := range systems {
 		name := "meridian-" + version + "-" + system
-		packed, err := pack(folder, system, name, version)
+		packed, err := pack(dir, system, name, version)
 		if err != nil {
 			return fmt.Errorf("%s: %w", system, err)
 		}
-		if err := os.WriteFile(filepath.Join(folder, name+".tar.gz"), packed, 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, name+".tar.gz"), packed, 0o644); err != nil {
 			return err
 		}
 		fmt.Fprintf(&sums, "%x  %s.tar.gz\n", sha256.Sum256(packed), name)
 	}
-	return os.WriteFile(filepath.Join(folder, "SHA256SUMS"), sums.Bytes(), 0o644)
+	return os.WriteFile(filepath.Join(dir, "SHA256SUMS"), sums.Bytes(), 0o644)
 }
 
-// pack makes the archive of one system. Everything in it is in a folder called name.
-func pack(folder, system, name, version string) ([]byte, error) {
-	program := filepath.Join(folder, system, "meridian")
-	text, err := os.ReadFile(program)
+// pack returns the tar.gz archive for one platform, with all files under the directory name.
+func pack(dir, system, name, version string) ([]byte, error) {
+	binary := filepath.Join(dir, system, "meridian")
+	text, err := os.ReadFile(binary)
 	if err != nil {
 		return nil, err
 	}
-	built, err := buildinfo.ReadFile(program)
+	built, err := buildinfo.ReadFile(binary)
 	if err != nil {
 		return nil, err
 	}
-	parts, err := json.MarshalIndent(listParts(built, version), "", "  ")
+	sbom, err := json.MarshalIndent(newBOM(built, version), "", "  ")
 	if err != nil {
 		return nil, err
 	}
@@ -84,11 +85,11 @@ func pack(folder, system, name, version string) ([]byte, error) {
 	if err := add("meridian", 0o755, text); err != nil {
 		return nil, err
 	}
-	if err := add("meridian.cdx.json", 0o644, append(parts, '\n')); err != nil {
+	if err := add("meridian.cdx.json", 0o644, append(sbom, '\n')); err != nil {
 		return nil, err
 	}
 	for _, file := range []string{"LICENSE", "THIRD_PARTY_NOTICES"} {
-		text, err := os.ReadFile(filepath.Join(folder, system, file))
+		text, err := os.ReadFile(filepath.Join(dir, system, file))
 		if err != nil {
 			return nil, err
 		}
@@ -96,8 +97,8 @@ func pack(folder, system, name, version string) ([]byte, error) {
 			return nil, err
 		}
 	}
-	common := os.DirFS(filepath.Join(folder, "common"))
-	err = fs.WalkDir(common, ".", func(file string, d fs.DirEntry, err error) error { // in the order of the names
+	common := os.DirFS(filepath.Join(dir, "common"))
+	err = fs.WalkDir(common, ".", func(file string, d fs.DirEntry, err error) error { // lexical order keeps the archive reproducible
 		if err != nil || d.IsDir() {
 			return err
 		}
@@ -119,7 +120,7 @@ func pack(folder, system, name, version string) ([]byte, error) {
 	return packed.Bytes(), nil
 }
 
-// bom is what a program is made of, as CycloneDX 1.6 writes it.
+// bom is a CycloneDX 1.6 software bill of materials.
 type bom struct {
 	Format     string      `json:"bomFormat"`
 	Spec       string      `json:"specVersion"`
@@ -140,8 +141,8 @@ type component struct {
 	Ref     string `json:"bom-ref"`
 }
 
-// listParts reads the modules that Go wrote into the program, the standard library among them.
-func listParts(built *debug.BuildInfo, version string) bom {
+// newBOM lists the modules in a binary's build info, plus the standard library.
+func newBOM(built *debug.BuildInfo, version string) bom {
 	b := bom{Format: "CycloneDX", Spec: "1.6", Version: 1, Metadata: metadata{component{Type: "application", Name: "meridian", Version: version, Ref: "meridian"}}}
 	library := func(name, version string) {
 		purl := "pkg:golang/" + name + "@" + version

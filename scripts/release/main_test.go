@@ -16,39 +16,40 @@ import (
 	"testing"
 )
 
-// TestRelease packs this test twice, as if it were the program.
+// TestRelease packages the test binary twice, in place of meridian, and checks that the archives
+// are identical and complete.
 func TestRelease(t *testing.T) {
-	program, err := os.Executable()
+	binary, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile(program)
+	text, err := os.ReadFile(binary)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var archives [][]byte
 	for range 2 {
-		folder := t.TempDir()
+		dir := t.TempDir()
 		for path, text := range map[string][]byte{
 			"linux-amd64/meridian":             text,
 			"linux-amd64/LICENSE":              []byte("a licence"),
 			"linux-amd64/THIRD_PARTY_NOTICES":  []byte("notices"),
 			"common/completions/meridian.bash": []byte("a script"),
 		} {
-			path = filepath.Join(folder, path)
+			path = filepath.Join(dir, path)
 			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, text, 0o600)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := release(folder, "v1", []string{"linux-amd64"}); err != nil {
+		if err := release(dir, "v1", []string{"linux-amd64"}); err != nil {
 			t.Fatal(err)
 		}
-		packed, err := os.ReadFile(filepath.Join(folder, "meridian-v1-linux-amd64.tar.gz"))
+		packed, err := os.ReadFile(filepath.Join(dir, "meridian-v1-linux-amd64.tar.gz"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		archives = append(archives, packed)
-		sums, err := os.ReadFile(filepath.Join(folder, "SHA256SUMS"))
+		sums, err := os.ReadFile(filepath.Join(dir, "SHA256SUMS"))
 		if want := fmt.Sprintf("%x  meridian-v1-linux-amd64.tar.gz\n", sha256.Sum256(packed)); err != nil || string(sums) != want {
 			t.Errorf("checksums: %v\n%s, want\n%s", err, sums, want)
 		}
@@ -73,12 +74,12 @@ func TestRelease(t *testing.T) {
 		if !strings.HasSuffix(h.Name, ".cdx.json") {
 			continue
 		}
-		var parts bom
-		if err := json.NewDecoder(r).Decode(&parts); err != nil {
+		var sbom bom
+		if err := json.NewDecoder(r).Decode(&sbom); err != nil {
 			t.Fatal(err)
 		}
-		if len(parts.Components) == 0 || parts.Components[0].Name != "std" || !strings.HasPrefix(parts.Components[0].Version, "go1.") {
-			t.Errorf("the program is made of %+v", parts.Components)
+		if len(sbom.Components) == 0 || sbom.Components[0].Name != "std" || !strings.HasPrefix(sbom.Components[0].Version, "go1.") {
+			t.Errorf("the program is made of %+v", sbom.Components)
 		}
 	}
 	if want := []string{"meridian", "meridian.cdx.json", "LICENSE", "THIRD_PARTY_NOTICES", "completions/meridian.bash"}; !slices.Equal(names, want) {

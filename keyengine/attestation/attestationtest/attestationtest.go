@@ -1,10 +1,9 @@
-// Package attestationtest makes attestation documents and reads what was encrypted to their keys, for
+// Package attestationtest creates attestation documents and decrypts the responses to them, for
 // tests.
 //
-// An Authority is a root, an intermediate and a signing certificate, like those of a hypervisor. It makes
-// valid documents, and documents that are wrong in the one way that a test asks for. An Enclave is a party
-// that is attested: it has an RSA key. The package promises nothing to programs: it panics on what cannot
-// happen in a test. It starts no goroutines.
+// An [Authority] imitates a hypervisor's certificate chain and issues valid or deliberately invalid
+// documents. An [Enclave] is the attested party and holds an RSA key. Functions panic on unexpected
+// errors.
 //
 //	ca, enclave := attestationtest.NewAuthority(now), attestationtest.NewEnclave()
 //	document := ca.Document(enclave, now)
@@ -25,24 +24,26 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// Validity is how long the certificates of an Authority are valid, from an hour before its making on.
+// Validity is the lifetime of an Authority's certificates, which starts an hour before the
+// Authority is created.
 const Validity = 4 * time.Hour
 
-// Authority issues documents.
+// Authority issues attestation documents under a root, an intermediate and a leaf certificate.
 type Authority struct {
-	root, between, leaf *x509.Certificate
-	key                 *ecdsa.PrivateKey // of the leaf
+	root, intermediate, leaf *x509.Certificate
+	key                      *ecdsa.PrivateKey // private key of the leaf certificate
 }
 
-// Certificates change what an Authority's certificates say before they are signed; nil: nothing.
-type Certificates func(root, between, leaf *x509.Certificate)
+// Certificates is a hook that edits an Authority's certificate templates before they are signed.
+type Certificates func(root, intermediate, leaf *x509.Certificate)
 
 // NewAuthority returns an authority whose certificates are valid at the time now.
 func NewAuthority(now time.Time, change ...Certificates) *Authority {
 	return newAuthority(now, elliptic.P384(), change)
 }
 
-// NewAuthorityOn is NewAuthority with a signing key on another curve than the format's.
+// NewAuthorityOn is like NewAuthority, but creates the signing key on the given curve instead of
+// P-384.
 func NewAuthorityOn(now time.Time, curve elliptic.Curve) *Authority {
 	return newAuthority(now, curve, nil)
 }
@@ -59,15 +60,15 @@ func newAuthority(now time.Time, curve elliptic.Curve, change []Certificates) *A
 		}
 		return c
 	}
-	root, between, leaf := template(1, "test.nitro-enclaves", true), template(2, "zone.test.nitro-enclaves", true), template(3, "i-0123.test.nitro-enclaves", false)
+	root, intermediate, leaf := template(1, "test.nitro-enclaves", true), template(2, "zone.test.nitro-enclaves", true), template(3, "i-0123.test.nitro-enclaves", false)
 	for _, f := range change {
-		f(root, between, leaf)
+		f(root, intermediate, leaf)
 	}
 	keys := []*ecdsa.PrivateKey{newKey(elliptic.P384()), newKey(elliptic.P384()), newKey(curve)}
 	a := &Authority{key: keys[2]}
 	a.root = issue(root, root, keys[0], keys[0])
-	a.between = issue(between, a.root, keys[1], keys[0])
-	a.leaf = issue(leaf, a.between, keys[2], keys[1])
+	a.intermediate = issue(intermediate, a.root, keys[1], keys[0])
+	a.leaf = issue(leaf, a.intermediate, keys[2], keys[1])
 	return a
 }
 
@@ -75,8 +76,8 @@ func newKey(curve elliptic.Curve) *ecdsa.PrivateKey {
 	return must(ecdsa.GenerateKey(curve, rand.Reader))
 }
 
-func issue(c, by *x509.Certificate, key, byKey *ecdsa.PrivateKey) *x509.Certificate {
-	der := must(x509.CreateCertificate(rand.Reader, c, by, &key.PublicKey, byKey))
+func issue(c, issuer *x509.Certificate, key, issuerKey *ecdsa.PrivateKey) *x509.Certificate {
+	der := must(x509.CreateCertificate(rand.Reader, c, issuer, &key.PublicKey, issuerKey))
 	return must(x509.ParseCertificate(der))
 }
 
@@ -87,31 +88,31 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// Root is the root's certificate in PEM.
+// Root returns the PEM-encoded root certificate.
 func (a *Authority) Root() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.root.Raw})
 }
 
-// Leaf is the signing certificate in PEM, which is no authority's.
+// Leaf returns the PEM-encoded signing certificate, which is not a CA.
 func (a *Authority) Leaf() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.leaf.Raw})
 }
 
-// Payload is what a document says, member by member.
+// Payload holds the fields of an attestation document by CBOR key.
 type Payload map[string]any
 
-// Payload returns what a valid document for an enclave says at a time.
+// Payload returns a valid document payload for the enclave with the given timestamp.
 func (a *Authority) Payload(e *Enclave, at time.Time) Payload {
 	return Payload{
 		"module_id": "i-0123456789abcdef0-enc0123456789abcdef", "digest": "SHA384", "timestamp": uint64(at.UnixMilli()),
 		"pcrs":        map[uint64][]byte{0: make([]byte, 48), 1: make([]byte, 48), 2: make([]byte, 48)},
-		"certificate": a.leaf.Raw, "cabundle": [][]byte{a.root.Raw, a.between.Raw},
+		"certificate": a.leaf.Raw, "cabundle": [][]byte{a.root.Raw, a.intermediate.Raw},
 		"public_key": e.PublicKey(), "user_data": nil, "nonce": nil,
 	}
 }
 
-// Document returns a document for an enclave, made at a time. Changes make it wrong, or special; what they
-// make is signed all the same.
+// Document returns a signed attestation document for the enclave with the given timestamp. The
+// change functions edit the payload before signing.
 func (a *Authority) Document(e *Enclave, at time.Time, change ...func(Payload)) []byte {
 	p := a.Payload(e, at)
 	for _, f := range change {
@@ -120,9 +121,9 @@ func (a *Authority) Document(e *Enclave, at time.Time, change ...func(Payload)) 
 	return a.Sign(must(cbor.Marshal(map[string]any(p))))
 }
 
-// Sign signs any payload.
+// Sign wraps arbitrary payload bytes in a signed COSE_Sign1.
 func (a *Authority) Sign(payload []byte) []byte {
-	protected := []byte{0xa1, 0x01, 0x38, 0x22} // {1: -35}
+	protected := []byte{0xa1, 0x01, 0x38, 0x22} // {1: -35}: algorithm ES384
 	signed := must(cbor.Marshal([]any{"Signature1", protected, []byte{}, payload}))
 	digest := sha512.Sum384(signed)
 	r, s, err := ecdsa.Sign(rand.Reader, a.key, digest[:])

@@ -13,24 +13,24 @@ import (
 	"fmt"
 )
 
-// Enclave is a party that is attested.
+// Enclave is a fake attested party that holds an RSA key.
 type Enclave struct{ key *rsa.PrivateKey }
 
 // NewEnclave returns an enclave with a new RSA key of 2048 bits.
 func NewEnclave() *Enclave { return &Enclave{must(rsa.GenerateKey(rand.Reader, 2048))} }
 
-// PublicKey is the enclave's public key, SPKI DER.
+// PublicKey returns the enclave's public key as a DER SubjectPublicKeyInfo.
 func (e *Enclave) PublicKey() []byte { return must(x509.MarshalPKIXPublicKey(&e.key.PublicKey)) }
 
-// RSA is the enclave's public key.
+// RSA returns the enclave's RSA public key.
 func (e *Enclave) RSA() *rsa.PublicKey { return &e.key.PublicKey }
 
-// PrivateKey is the enclave's private key, PKCS #8 PEM, for other programs that read messages.
+// PrivateKey returns the enclave's private key as PKCS #8 PEM, for use with tools such as OpenSSL.
 func (e *Enclave) PrivateKey() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(e.key))})
 }
 
-// Open reads a message that was encrypted to the enclave.
+// Open decrypts a CMS message that was encrypted to the enclave.
 func (e *Enclave) Open(message []byte) ([]byte, error) {
 	m, err := parseMessage(message)
 	if err != nil {
@@ -55,13 +55,13 @@ func (e *Enclave) Open(message []byte) ([]byte, error) {
 	return m.content[:len(m.content)-pad], nil
 }
 
-// message is what a reader takes from an EnvelopedData.
+// message holds the encrypted content key, IV and ciphertext of a CMS EnvelopedData.
 type message struct{ key, iv, content []byte }
 
-// parseMessage reads a message as AWS's clients do: the outer elements by their heads, the inner ones as
-// DER.
+// parseMessage parses a CMS message as AWS's clients do: the outer elements must have indefinite
+// lengths, and the inner ones must be DER.
 func parseMessage(b []byte) (m message, err error) {
-	heads := func(want ...byte) {
+	expectHeaders := func(want ...byte) {
 		for _, w := range want {
 			if err == nil && (len(b) < 2 || b[0] != w || b[1] != 0x80) {
 				err = fmt.Errorf("want the head of an element %#x of indefinite length, %d bytes before the end", w, len(b))
@@ -71,7 +71,7 @@ func parseMessage(b []byte) (m message, err error) {
 			}
 		}
 	}
-	take := func(v any) {
+	read := func(v any) {
 		if err == nil {
 			b, err = asn1.Unmarshal(b, v)
 		}
@@ -88,18 +88,18 @@ func parseMessage(b []byte) (m message, err error) {
 		ID asn1.ObjectIdentifier
 		IV []byte
 	}
-	heads(0x30)
-	take(&kind)
-	heads(0xa0, 0x30)
-	take(&version)
+	expectHeaders(0x30)
+	read(&kind)
+	expectHeaders(0xa0, 0x30)
+	read(&version)
 	if err == nil {
 		b, err = asn1.UnmarshalWithParams(b, &recipients, "set")
 	}
-	heads(0x30)
-	take(&contentKind)
-	take(&algorithm)
-	heads(0xa0)
-	take(&m.content)
+	expectHeaders(0x30)
+	read(&contentKind)
+	read(&algorithm)
+	expectHeaders(0xa0)
+	read(&m.content)
 	if err == nil && string(b) != string(make([]byte, 10)) {
 		err = fmt.Errorf("want the ends of five elements, not %x", b)
 	}

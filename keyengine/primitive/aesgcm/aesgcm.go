@@ -1,9 +1,9 @@
-// Package aesgcm provides SYMMETRIC_DEFAULT: 256-bit material, AES-256-GCM under a key derived for
-// each message.
+// Package aesgcm implements the SYMMETRIC_DEFAULT key spec: AES-256-GCM under a per-message key
+// derived from 256-bit key material.
 //
-// It promises authenticated encryption of plaintext, encryption context and the name of the key,
-// one error for whatever cannot be opened, and no limit on the number of messages that a material
-// can reach. It starts no goroutines; Provider and the encrypters are safe for concurrent use.
+// The encryption context and the key's identity are authenticated with the plaintext. Per-message
+// keys remove GCM's limit on the number of messages per key. All decryption failures return the
+// same error. All types are safe for concurrent use.
 package aesgcm
 
 import (
@@ -55,18 +55,18 @@ type encrypter struct{ material primitive.Material }
 
 // Seal implements primitive.Encrypter.
 func (e encrypter) Seal(rand io.Reader, key ciphertext.Key, context map[string]string, plaintext []byte) ([]byte, error) {
-	var drawn [ciphertext.SaltBytes + ciphertext.IVBytes]byte
-	if _, err := io.ReadFull(rand, drawn[:]); err != nil {
+	var random [ciphertext.SaltBytes + ciphertext.IVBytes]byte
+	if _, err := io.ReadFull(rand, random[:]); err != nil {
 		return nil, fmt.Errorf("read randomness: %w", err)
 	}
 	b := ciphertext.Blob{Header: ciphertext.Header{Algorithm: ciphertext.AES256GCM, Key: key}}
-	iv := drawn[copy(b.Salt[:], drawn[:]):]
+	iv := random[copy(b.Salt[:], random[:]):]
 	copy(b.IV[:], iv)
-	gcm, err := e.message(b.Salt)
+	gcm, err := e.messageCipher(b.Salt)
 	if err != nil {
 		return nil, err
 	}
-	blob := b.Append(make([]byte, 0, ciphertext.Size(len(plaintext)))) // up to what is sealed
+	blob := b.Append(make([]byte, 0, ciphertext.Size(len(plaintext)))) // header and IV; gcm.Seal appends the rest
 	return gcm.Seal(blob, iv, plaintext, ciphertext.AAD(blob[:len(blob)-len(iv)], context)), nil
 }
 
@@ -75,7 +75,7 @@ func (e encrypter) Open(b *ciphertext.Blob, context map[string]string) ([]byte, 
 	if b.Algorithm != ciphertext.AES256GCM {
 		return nil, primitive.ErrOpen
 	}
-	gcm, err := e.message(b.Salt)
+	gcm, err := e.messageCipher(b.Salt)
 	if err != nil {
 		return nil, err
 	}
@@ -86,8 +86,8 @@ func (e encrypter) Open(b *ciphertext.Blob, context map[string]string) ([]byte, 
 	return plaintext, nil
 }
 
-// message returns the cipher of the message with that salt.
-func (e encrypter) message(salt [ciphertext.SaltBytes]byte) (gcm cipher.AEAD, err error) {
+// messageCipher returns AES-GCM under the per-message key derived from salt.
+func (e encrypter) messageCipher(salt [ciphertext.SaltBytes]byte) (gcm cipher.AEAD, err error) {
 	err = e.material.Use(func(material []byte) error {
 		key := messageKey(material, salt)
 		defer clear(key)

@@ -14,8 +14,8 @@ import (
 
 func TestConformance(t *testing.T) { primitivetest.Run(t, aesgcm.Provider{}) }
 
-// golden was computed with another implementation (Python's hmac and cryptography) from the layout
-// in package ciphertext and NIST SP 800-108. It may never change: blobs live with callers.
+// golden is a ciphertext computed independently, with Python's hmac and cryptography, from the blob
+// format and NIST SP 800-108. It must never change, because clients store ciphertexts.
 const golden = "4d4b01010019df6690e52431323334616263642d313261622d333463642d353665662d313233343536373839306162" +
 	"404142434445464748494a4b4c4d4e4f505152535455565758595a5b5c5d5e5f" + // material id
 	"6465666768696a6b6c6d6e6f70717273" + "7475767778797a7b7c7d7e7f" + // salt, IV
@@ -89,7 +89,7 @@ func BenchmarkEncrypter(b *testing.B) {
 
 func Example() {
 	set := primitive.NewSet(aesgcm.Provider{})
-	rand := primitivetest.Rand(1) // crypto/rand.Reader outside of tests
+	rand := primitivetest.Rand(1) // use crypto/rand.Reader in production
 	material, _ := set.Generate("SYMMETRIC_DEFAULT", rand)
 	enc, _ := set.Encrypter("SYMMETRIC_DEFAULT", material)
 

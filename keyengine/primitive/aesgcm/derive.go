@@ -8,11 +8,12 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/ciphertext"
 )
 
-// label keeps message keys apart from anything else that is ever derived from material.
+// label is the KDF label that domain-separates message keys from other keys derived from the same
+// material.
 const label = "meridian/message/1"
 
-// messageKey derives the key of one message. With a key of its own for each message, the bound on
-// random IVs under one AES-GCM key (NIST SP 800-38D, section 8.3) does not bound the material.
+// messageKey derives a per-message AES key, so that the limit on random IVs per AES-GCM key (NIST
+// SP 800-38D, section 8.3) does not apply to the key material.
 func messageKey(material []byte, salt [ciphertext.SaltBytes]byte) []byte {
 	fixed := append([]byte(label), 0)
 	fixed = append(fixed, salt[:]...)
@@ -20,8 +21,8 @@ func messageKey(material []byte, salt [ciphertext.SaltBytes]byte) []byte {
 	return counterKDF(material, fixed)[:keyBytes]
 }
 
-// counterKDF is one block of NIST SP 800-108r1, section 4.1: counter mode, HMAC-SHA-256, a counter
-// of 32 bits before the fixed input.
+// counterKDF computes one block of the counter-mode KDF of NIST SP 800-108r1, section 4.1, with
+// HMAC-SHA-256 and a 32-bit counter before the fixed input.
 func counterKDF(key, fixed []byte) []byte {
 	h := hmac.New(sha256.New, key)
 	h.Write([]byte{0, 0, 0, 1})

@@ -8,8 +8,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/ciphertext"
 )
 
-// TestCounterKDFVector is from NIST's CAVP file KDFCTR_gen.rsp: [PRF=HMAC_SHA256],
-// [CTRLOCATION=BEFORE_FIXED], [RLEN=32_BITS], COUNT=0, L=128. Its output is a prefix of ours.
+// TestCounterKDFVector uses NIST's CAVP file KDFCTR_gen.rsp: [PRF=HMAC_SHA256],
+// [CTRLOCATION=BEFORE_FIXED], [RLEN=32_BITS], COUNT=0, L=128. The expected value is the first 128
+// bits of the KDF block.
 func TestCounterKDFVector(t *testing.T) {
 	got := counterKDF(
 		unhex("dd1d91b7d90b2bd3138533ce92b272fbf8a369316aefe242e659cc0ae238afe0"),

@@ -1,7 +1,4 @@
-// Package builtin is the list of all providers of key material that there are.
-//
-// It promises one provider for each key spec, and no other. It knows
-// no algorithm. It starts no goroutines.
+// Package builtin collects the cryptographic providers, exactly one for each key spec.
 //
 //	set := builtin.Set()
 //	signer, err := set.Signer("ECC_NIST_P256", material)

@@ -7,7 +7,6 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 )
 
-// TestEverySpecHasAProvider holds the table of key specs against the providers there are.
 func TestEverySpecHasAProvider(t *testing.T) {
 	set := builtin.Set()
 	for _, s := range keyspec.All() {

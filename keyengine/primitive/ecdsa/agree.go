@@ -8,7 +8,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// maxSPKI bounds a peer's public key: one on P-521 takes 158 bytes.
+// maxSPKI is the size limit of a peer's public key in bytes. A P-521 key needs 158.
 const maxSPKI = 512
 
 // Agreement implements primitive.Agrees.
@@ -38,14 +38,14 @@ func (a agreement) Derive(peerSPKI []byte) ([]byte, error) {
 			return nil, primitive.ErrPeer
 		}
 		secret, err := key.ECDH(peer)
-		if err != nil { // another curve
+		if err != nil { // the peer's key is on a different curve
 			return nil, primitive.ErrPeer
 		}
 		return secret, nil
 	})
 }
 
-// parsePeer reads a point, which the standard library checks to be on its curve.
+// parsePeer parses an ECDH peer's public key. crypto/x509 checks that the point is on its curve.
 func parsePeer(spki []byte) (*ecdh.PublicKey, error) {
 	if len(spki) > maxSPKI {
 		return nil, primitive.ErrPeer

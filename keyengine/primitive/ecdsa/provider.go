@@ -1,11 +1,9 @@
-// Package ecdsa provides the key specs of NIST's curves, ECC_NIST_P256, ECC_NIST_P384 and
-// ECC_NIST_P521: ECDSA signatures (FIPS 186-5) and Diffie-Hellman agreement (NIST SP 800-56A).
+// Package ecdsa implements the key specs ECC_NIST_P256, ECC_NIST_P384 and ECC_NIST_P521: ECDSA
+// (FIPS 186-5) and ECDH (NIST SP 800-56A).
 //
-// It promises signatures as a DER sequence of r and s, and shared secrets that are the raw
-// x-coordinate; the cofactor of these curves is 1. It does not reject the second of the two values
-// of s that verify. Signing mixes in randomness of the process, not that which it is given: the
-// standard library takes no other. It starts no goroutines; Provider, signers and agreements are
-// safe for concurrent use.
+// Signatures are a DER sequence of r and s, and verification accepts both low and high s. Shared
+// secrets are the raw x-coordinate; these curves have cofactor 1. Signing uses the process's random
+// source, because the standard library ignores the caller's. All types are safe for concurrent use.
 package ecdsa
 
 import (
@@ -27,10 +25,10 @@ var (
 
 // Provider implements primitive.Provider, PublicKeys, Signs and Agrees.
 type Provider struct {
-	Bits int // 256, 384 or 521: the curve
+	Bits int // curve size: 256, 384 or 521
 }
 
-// Providers returns one for each key spec of this package.
+// Providers returns a provider for each NIST curve.
 func Providers() []primitive.Provider {
 	return []primitive.Provider{Provider{256}, Provider{384}, Provider{521}}
 }
@@ -51,8 +49,8 @@ func (p Provider) Generate(rand io.Reader) (m primitive.Material, err error) {
 	return m, err
 }
 
-// Import implements primitive.Provider. It takes PKCS #8 DER with or without the public half, which
-// is computed anew.
+// Import implements primitive.Provider. It accepts PKCS #8 DER with or without the public key,
+// which it recomputes.
 func (p Provider) Import(raw []byte) (primitive.Material, error) {
 	key, err := p.parse(raw)
 	if err != nil {

@@ -22,8 +22,9 @@ func FuzzImport(f *testing.F) { primitivetest.FuzzImport(f, provider.Provider{Bi
 
 func FuzzPeer(f *testing.F) { primitivetest.FuzzPeer(f, provider.Provider{Bits: 256}) }
 
-// TestImportWithoutPublicHalf gives the key in the short form that some software writes.
-func TestImportWithoutPublicHalf(t *testing.T) {
+// TestImportWithoutPublicKey imports PKCS #8 that omits the optional public key, as some software
+// writes it.
+func TestImportWithoutPublicKey(t *testing.T) {
 	p := provider.Provider{Bits: 256}
 	m := generate(t, p)
 	type algorithm struct{ Algorithm, Curve asn1.ObjectIdentifier }
@@ -49,7 +50,7 @@ func TestImportWithoutPublicHalf(t *testing.T) {
 	}
 }
 
-func TestOtherCurvesAreRefused(t *testing.T) {
+func TestOtherCurvesAreRejected(t *testing.T) {
 	for _, p := range provider.Providers() {
 		for _, q := range provider.Providers() {
 			if p == q {
@@ -74,7 +75,7 @@ func TestOtherCurvesAreRefused(t *testing.T) {
 	}
 }
 
-// TestBothValuesOfS: other verifiers accept both, so we do.
+// Verification must accept both s and n-s, as other ECDSA verifiers do.
 func TestBothValuesOfS(t *testing.T) {
 	p := provider.Provider{Bits: 256}
 	signer, err := p.Signer(generate(t, p))

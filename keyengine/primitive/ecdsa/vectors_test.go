@@ -12,8 +12,8 @@ import (
 	provider "github.com/meridian-kms/meridian/keyengine/primitive/ecdsa"
 )
 
-// TestSignatureVectors is from RFC 6979, sections A.2.5 to A.2.7: the message «sample», with the
-// hash that is paired with the curve.
+// TestSignatureVectors uses RFC 6979, sections A.2.5 to A.2.7: the message "sample" with each
+// curve's matching hash.
 func TestSignatureVectors(t *testing.T) {
 	for bits, v := range map[int]struct{ algorithm, x, r, s string }{
 		256: {
@@ -43,7 +43,7 @@ func TestSignatureVectors(t *testing.T) {
 	}
 }
 
-// TestAgreementVectors is from NIST's CAVS 14.1, ECC CDH Primitive (SP 800-56A), COUNT = 0.
+// TestAgreementVectors uses NIST CAVS 14.1, ECC CDH Primitive (SP 800-56A), COUNT = 0.
 func TestAgreementVectors(t *testing.T) {
 	for bits, v := range map[int]struct{ private, peerX, peerY, secret string }{
 		256: {

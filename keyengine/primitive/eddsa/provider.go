@@ -1,9 +1,8 @@
-// Package eddsa provides the key spec ECC_NIST_EDWARDS25519: Ed25519 of messages and Ed25519ph of
-// digests (FIPS 186-5, RFC 8032).
+// Package eddsa implements the key spec ECC_NIST_EDWARDS25519: Ed25519 for raw messages and
+// Ed25519ph for digests (FIPS 186-5, RFC 8032).
 //
-// It promises deterministic signatures of 64 bytes. Ed25519ph hashes what it is given, though that
-// is a digest already: so does KMS, and a verifier elsewhere must do the same. It starts no goroutines; Provider and
-// its signers are safe for concurrent use.
+// Signatures are deterministic and 64 bytes long. As in AWS KMS, Ed25519ph hashes the supplied
+// digest again, so an external verifier must do the same. All types are safe for concurrent use.
 package eddsa
 
 import (
@@ -26,7 +25,7 @@ var (
 // Provider implements primitive.Provider, PublicKeys and Signs.
 type Provider struct{}
 
-// Providers returns the one for the key spec of this package.
+// Providers returns the Ed25519 provider.
 func Providers() []primitive.Provider { return []primitive.Provider{Provider{}} }
 
 // Spec implements primitive.Provider.
@@ -94,7 +93,8 @@ func (s signer) Verify(algorithm, messageType string, message, signature []byte)
 	})
 }
 
-// prepare returns what the standard library signs: for Ed25519ph, the prehash.
+// prepare returns the input and options for crypto/ed25519. For Ed25519ph, the input is the SHA-512
+// prehash of the message.
 func prepare(algorithm, messageType string, message []byte) ([]byte, *ed25519.Options, error) {
 	switch algorithm {
 	case "ED25519_SHA_512":

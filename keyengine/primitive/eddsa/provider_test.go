@@ -17,7 +17,7 @@ func TestConformance(t *testing.T) { primitivetest.Run(t, eddsa.Provider{}) }
 
 func FuzzImport(f *testing.F) { primitivetest.FuzzImport(f, eddsa.Provider{}) }
 
-// TestPrehash shows the two hashes of Ed25519ph to another verifier.
+// TestPrehash verifies with crypto/ed25519 that Ed25519ph hashes the supplied digest a second time.
 func TestPrehash(t *testing.T) {
 	p := eddsa.Provider{}
 	m, err := p.Generate(primitivetest.Rand(1))

@@ -9,8 +9,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/eddsa"
 )
 
-// TestSignatureVectors is from RFC 8032, section 7.1, tests 1 and 3. Its vector for Ed25519ph
-// is of a message that is no digest.
+// TestSignatureVectors uses RFC 8032, section 7.1, tests 1 and 3. The RFC's Ed25519ph vector is
+// unusable because its message is not a 64-byte digest.
 func TestSignatureVectors(t *testing.T) {
 	for _, v := range []struct{ seed, public, message, signature string }{
 		{
@@ -36,7 +36,7 @@ func TestSignatureVectors(t *testing.T) {
 		if err != nil || hex.EncodeToString(got) != v.signature {
 			t.Errorf("%q: %x, %v", v.message, got, err)
 		}
-		const head = "302a300506032b6570032100" // RFC 8410, section 4
+		const head = "302a300506032b6570032100" // SubjectPublicKeyInfo prefix from RFC 8410, section 4
 		if spki, err := (eddsa.Provider{}).PublicKey(m); err != nil || hex.EncodeToString(spki) != head+v.public {
 			t.Errorf("%q: %x, %v", v.message, spki, err)
 		}

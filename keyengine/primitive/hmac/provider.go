@@ -1,9 +1,7 @@
-// Package hmac provides the key specs HMAC_224 to HMAC_512: the message authentication code of
-// RFC 2104 with SHA-2, under material as long as the hash's output.
+// Package hmac implements the key specs HMAC_224 to HMAC_512: HMAC (RFC 2104) with SHA-2.
 //
-// It promises whole codes, never truncated ones, and a verification whose time says nothing about
-// the code. It does not hash a message before the code does. It starts no goroutines; Provider and
-// its MACs are safe for concurrent use.
+// Generated keys are as long as the hash output. Messages are not prehashed, MACs are never
+// truncated, and verification is constant-time. All types are safe for concurrent use.
 package hmac
 
 import (
@@ -24,10 +22,10 @@ var (
 
 // Provider implements primitive.Provider and primitive.MACs.
 type Provider struct {
-	Bits int // 224, 256, 384 or 512
+	Bits int // hash output size: 224, 256, 384 or 512
 }
 
-// Providers returns one for each key spec of this package.
+// Providers returns a provider for each HMAC key spec.
 func Providers() []primitive.Provider {
 	return []primitive.Provider{Provider{224}, Provider{256}, Provider{384}, Provider{512}}
 }
@@ -42,7 +40,7 @@ func (p Provider) Generate(rand io.Reader) (primitive.Material, error) {
 
 // Import implements primitive.Provider.
 func (p Provider) Import(raw []byte) (primitive.Material, error) {
-	if !p.fits(len(raw)) {
+	if !p.validKeySize(len(raw)) {
 		return primitive.Material{}, primitive.ErrMaterial
 	}
 	return primitive.NewMaterial(raw), nil
@@ -50,14 +48,15 @@ func (p Provider) Import(raw []byte) (primitive.Material, error) {
 
 // MAC implements primitive.MACs.
 func (p Provider) MAC(m primitive.Material) (primitive.MAC, error) {
-	if !p.fits(m.Len()) {
+	if !p.validKeySize(m.Len()) {
 		return nil, primitive.ErrMaterial
 	}
 	return mac{algorithm: "HMAC_SHA_" + strconv.Itoa(p.Bits), hash: p.hash(), material: m}, nil
 }
 
-// fits reports whether a key may have so many bytes. Imported keys may be longer than those that are made here.
-func (p Provider) fits(bytes int) bool { return p.Bits/8 <= bytes && bytes <= 128 }
+// validKeySize reports whether a key length is allowed. Imported keys may be longer than generated
+// ones.
+func (p Provider) validKeySize(bytes int) bool { return p.Bits/8 <= bytes && bytes <= 128 }
 
 func (p Provider) hash() func() hash.Hash {
 	switch p.Bits {

@@ -10,9 +10,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/hmac"
 )
 
-// TestVectors is from NIST's examples «HMAC_SHA224.pdf» to «HMAC_SHA512.pdf» of the Cryptographic
-// Standards and Guidelines: the ones whose key has the length of the hash's output, which is the
-// only length that a key spec has. RFC 4231 has none of these.
+// TestVectors uses NIST's examples HMAC_SHA224.pdf to HMAC_SHA512.pdf (Cryptographic Standards and
+// Guidelines), choosing the cases whose key is as long as the hash output, like generated keys. RFC
+// 4231 has no such cases.
 func TestVectors(t *testing.T) {
 	const message = "Sample message for keylen<blocklen"
 	for bits, want := range map[int]string{
@@ -37,7 +37,7 @@ func TestVectors(t *testing.T) {
 	}
 }
 
-// TestOpenSSL compares codes with another implementation.
+// TestOpenSSL verifies MACs computed by OpenSSL.
 func TestOpenSSL(t *testing.T) {
 	openssl, err := exec.LookPath("openssl")
 	if err != nil {

@@ -1,13 +1,11 @@
-// Package keywrap is AES key wrap with padding (RFC 5649), which callers use to bring keys that are too
-// long for RSA: a key of any length is encrypted under another, and checked when it is opened.
-//
-// It promises that Unwrap gives back exactly what Wrap was given, or ErrOpen. It does not judge what is
-// wrapped, and it hides only the bytes, not their number.
+// Package keywrap implements AES Key Wrap with Padding (RFC 5649). Clients use it to import key
+// material that is too long to encrypt directly with RSA.
 //
 //	wrapped, err := keywrap.Wrap(kek, key)
 //	key, err := keywrap.Unwrap(kek, wrapped)
 //
-// It starts no goroutines and is safe for concurrent use.
+// Wrapping protects a key's confidentiality and integrity, but does not hide its length. The
+// functions are safe for concurrent use.
 package keywrap
 
 import (
@@ -22,11 +20,11 @@ import (
 )
 
 const (
-	block = 8 // the half of an AES block, which the algorithm works on
-	steps = 6 // how often each is passed
-	// constant begins the integrity check value: RFC 5649, section 3.
-	constant = 0xA65959A6
-	// maxKey bounds what is wrapped, far below what the algorithm could take.
+	block = 8 // semiblock size: half an AES block
+	steps = 6 // number of passes over the semiblocks
+	// ivPrefix is the first half of the alternative initial value (RFC 5649, section 3).
+	ivPrefix = 0xA65959A6
+	// maxKey is the size limit of a wrapped key in bytes, far below the algorithm's own limit.
 	maxKey = 1 << 16
 )
 
@@ -42,19 +40,20 @@ func Wrap(kek, key []byte) ([]byte, error) {
 		return nil, fmt.Errorf("wrap key: %w", err)
 	}
 	out := make([]byte, block+(len(key)+block-1)/block*block)
-	binary.BigEndian.PutUint32(out, constant)
+	binary.BigEndian.PutUint32(out, ivPrefix)
 	binary.BigEndian.PutUint32(out[4:], uint32(len(key)))
 	copy(out[block:], key)
 	if len(out) == aes.BlockSize {
 		c.Encrypt(out, out)
 	} else {
-		mix(c, out)
+		wrapBlocks(c, out)
 	}
 	return out, nil
 }
 
-// mix is the wrapping process of RFC 3394, section 2.2.1, with the initial value in place.
-func mix(c cipher.Block, b []byte) {
+// wrapBlocks runs the wrapping process of RFC 3394, section 2.2.1, in place. b starts with the
+// initial value.
+func wrapBlocks(c cipher.Block, b []byte) {
 	n := len(b)/block - 1
 	var x [aes.BlockSize]byte
 	copy(x[:], b[:block])
@@ -68,11 +67,11 @@ func mix(c cipher.Block, b []byte) {
 	copy(b, x[:block])
 }
 
-// Unwrap decrypts what Wrap made. The one error that depends on wrapped is primitive.ErrOpen.
+// Unwrap decrypts and authenticates the output of Wrap. Every failure returns primitive.ErrOpen.
 func Unwrap(kek, wrapped []byte) ([]byte, error) {
 	c, err := aes.NewCipher(kek)
 	if err != nil {
-		return nil, primitive.ErrOpen // callers choose the key too
+		return nil, primitive.ErrOpen // the client supplies kek too, so a bad length is bad input
 	}
 	if len(wrapped) < 2*block || len(wrapped)%block != 0 || len(wrapped) > block+maxKey {
 		return nil, primitive.ErrOpen
@@ -81,20 +80,20 @@ func Unwrap(kek, wrapped []byte) ([]byte, error) {
 	if len(b) == aes.BlockSize {
 		c.Decrypt(b, b)
 	} else {
-		unmix(c, b)
+		unwrapBlocks(c, b)
 	}
 	size := int(binary.BigEndian.Uint32(b[4:]))
-	whole := len(b) - block
-	if binary.BigEndian.Uint32(b) != constant || size <= whole-block || size > whole ||
-		subtle.ConstantTimeCompare(b[block+size:], make([]byte, whole-size)) == 0 {
+	paddedSize := len(b) - block
+	if binary.BigEndian.Uint32(b) != ivPrefix || size <= paddedSize-block || size > paddedSize ||
+		subtle.ConstantTimeCompare(b[block+size:], make([]byte, paddedSize-size)) == 0 {
 		clear(b)
 		return nil, primitive.ErrOpen
 	}
 	return b[block:][:size:size], nil
 }
 
-// unmix is the unwrapping process of RFC 3394, section 2.2.2.
-func unmix(c cipher.Block, b []byte) {
+// unwrapBlocks runs the unwrapping process of RFC 3394, section 2.2.2, in place.
+func unwrapBlocks(c cipher.Block, b []byte) {
 	n := len(b)/block - 1
 	var x [aes.BlockSize]byte
 	copy(x[:], b[:block])

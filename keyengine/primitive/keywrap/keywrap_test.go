@@ -19,7 +19,7 @@ func unhex(t testing.TB, s string) []byte {
 	return b
 }
 
-// TestVectors are those of RFC 5649, section 6.
+// TestVectors uses the examples in RFC 5649, section 6.
 func TestVectors(t *testing.T) {
 	kek := unhex(t, "5840df6e29b02af1ab493b705bf16ea1ae8338f4dcc176a8")
 	for _, v := range []struct{ key, wrapped string }{
@@ -37,7 +37,7 @@ func TestVectors(t *testing.T) {
 	}
 }
 
-// TestEveryLength: what is wrapped comes back, and no bit of it may change.
+// TestEveryLength checks round trips and tamper detection for keys of 1 to 70 bytes.
 func TestEveryLength(t *testing.T) {
 	kek := bytes.Repeat([]byte{7}, 32)
 	for n := 1; n <= 70; n++ {

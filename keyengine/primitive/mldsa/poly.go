@@ -8,10 +8,11 @@ import (
 
 const (
 	q = 8380417 // the modulus: 2^23 - 2^13 + 1
-	n = 256     // coefficients of a polynomial
+	n = 256     // number of coefficients in a polynomial
 )
 
-// poly is a polynomial of the ring, or its transform; the coefficients are from 0 to q-1.
+// poly is an ML-DSA ring element or its number-theoretic transform (NTT). Coefficients are in [0,
+// q).
 type poly [n]int32
 
 func mod(x int64) int32 {
@@ -36,7 +37,7 @@ func (p poly) minus() poly {
 	return p
 }
 
-// times multiplies transforms: algorithm 45.
+// times multiplies two polynomials in the NTT domain (FIPS 204, algorithm 45).
 func (p poly) times(o poly) poly {
 	for i := range p {
 		p[i] = mod(int64(p[i]) * int64(o[i]))
@@ -44,7 +45,7 @@ func (p poly) times(o poly) poly {
 	return p
 }
 
-// zeta returns the power of the root of unity that step m of a transform uses: appendix B.
+// zeta returns the twiddle factor for step m of the NTT (FIPS 204, appendix B).
 func zeta(m int) int64 {
 	power, result := int64(1753), int64(1)
 	for e := bits.Reverse8(uint8(m)); e > 0; e >>= 1 {
@@ -56,7 +57,7 @@ func zeta(m int) int64 {
 	return result
 }
 
-// ntt transforms: algorithm 41.
+// ntt applies the number-theoretic transform in place (FIPS 204, algorithm 41).
 func (p *poly) ntt() {
 	m := 0
 	for half := n / 2; half > 0; half /= 2 {
@@ -71,7 +72,7 @@ func (p *poly) ntt() {
 	}
 }
 
-// inverse undoes a transform: algorithm 42.
+// inverse applies the inverse NTT in place (FIPS 204, algorithm 42).
 func (p *poly) inverse() {
 	m := n
 	for half := 1; half < n; half *= 2 {
@@ -90,7 +91,8 @@ func (p *poly) inverse() {
 	}
 }
 
-// unpack reads n numbers of that many bits, least significant first: algorithm 18.
+// unpack decodes n coefficients of width bits each, least significant bit first (FIPS 204,
+// algorithm 18).
 func unpack(b []byte, width int) (p poly) {
 	var window uint64
 	have := 0
@@ -106,7 +108,7 @@ func unpack(b []byte, width int) (p poly) {
 	return p
 }
 
-// pack is the inverse of unpack: algorithm 16.
+// pack is the inverse of unpack (FIPS 204, algorithm 16).
 func (p poly) pack(width int) []byte {
 	out := make([]byte, 0, width*n/8)
 	var window uint64
@@ -121,7 +123,8 @@ func (p poly) pack(width int) []byte {
 	return out
 }
 
-// rejNTT samples an entry of the matrix, a transform: algorithms 32 and 30.
+// rejNTT generates one entry of the public matrix A, in the NTT domain, by rejection sampling (FIPS
+// 204, algorithms 30 and 32).
 func rejNTT(seed []byte, column, row int) (p poly) {
 	h := sha3.NewSHAKE128()
 	_, _ = h.Write(seed)
@@ -137,8 +140,8 @@ func rejNTT(seed []byte, column, row int) (p poly) {
 	return p
 }
 
-// sampleInBall makes the challenge's polynomial, of which tau coefficients are 1 or -1:
-// algorithm 29.
+// sampleInBall derives the challenge polynomial, which has tau coefficients of 1 or -1 (FIPS 204,
+// algorithm 29).
 func sampleInBall(challenge []byte, tau int) (p poly) {
 	h := sha3.NewSHAKE256()
 	_, _ = h.Write(challenge)

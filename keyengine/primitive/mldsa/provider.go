@@ -1,11 +1,11 @@
-// Package mldsa provides the key specs ML_DSA_44, ML_DSA_65 and ML_DSA_87: signatures of FIPS 204,
-// which no quantum computer is known to forge.
+// Package mldsa implements the key specs ML_DSA_44, ML_DSA_65 and ML_DSA_87: the post-quantum
+// signatures of FIPS 204.
 //
-// It promises pure ML-DSA with an empty context string, of a message or of its representative mu,
-// which a caller who has the public key computes of a message of any length: the signatures are the
-// same. Material is PKCS #8 with the seed alone (RFC 9881). Signing is hedged with randomness of the
-// process, not that which it is given. It starts no goroutines; Provider and its signers are safe
-// for concurrent use.
+// It uses pure ML-DSA with an empty context string. The input is either a message or its
+// representative mu, which a client can compute from the public key and a message of any length;
+// the signatures are interchangeable. Key material is seed-only PKCS #8 (RFC 9881). Signing is
+// hedged with the process's random source and ignores the caller's. All types are safe for
+// concurrent use.
 package mldsa
 
 import (
@@ -27,10 +27,10 @@ var (
 
 // Provider implements primitive.Provider, PublicKeys and Signs.
 type Provider struct {
-	Set int // of parameters: 44, 65 or 87
+	Set int // parameter set: 44, 65 or 87
 }
 
-// Providers returns one for each key spec of this package.
+// Providers returns a provider for each ML-DSA parameter set.
 func Providers() []primitive.Provider {
 	return []primitive.Provider{Provider{44}, Provider{65}, Provider{87}}
 }
@@ -52,8 +52,8 @@ func (p Provider) Generate(rand io.Reader) (primitive.Material, error) {
 	return material(key)
 }
 
-// Import implements primitive.Provider. It takes PKCS #8 DER with the seed alone: an expanded key
-// says less than the seed, and both could contradict each other.
+// Import implements primitive.Provider. It accepts only seed-only PKCS #8 DER: the seed cannot be
+// recovered from an expanded key, and a key with both forms could be inconsistent.
 func (p Provider) Import(raw []byte) (primitive.Material, error) {
 	key, err := p.parse(raw)
 	if err != nil {

@@ -25,8 +25,8 @@ func TestConformance(t *testing.T) {
 
 func FuzzImport(f *testing.F) { primitivetest.FuzzImport(f, mldsa.Provider{Set: 44}) }
 
-// mu computes the representative of a message as a caller does, from the public key: FIPS 204,
-// algorithm 7, step 6, and algorithm 2, step 10.
+// mu computes the ML-DSA message representative from the public key, as a client would (FIPS 204,
+// algorithm 7, step 6, and algorithm 2, step 10).
 func mu(t *testing.T, spki, message []byte) []byte {
 	t.Helper()
 	parsed, err := x509.ParsePKIXPublicKey(spki)
@@ -37,7 +37,7 @@ func mu(t *testing.T, spki, message []byte) []byte {
 	return sha3.SumSHAKE256(append(append(tr, 0, 0), message...), 64)
 }
 
-// TestMessageOrMu: a signature of a message is one of its mu, too, and the other way round.
+// A signature over a message must verify against the message's external mu, and vice versa.
 func TestMessageOrMu(t *testing.T) {
 	for _, p := range mldsa.Providers() {
 		for seed := range byte(8) {
@@ -71,7 +71,7 @@ func TestMessageOrMu(t *testing.T) {
 	}
 }
 
-func TestOtherSetsAreRefused(t *testing.T) {
+func TestOtherParameterSetsAreRejected(t *testing.T) {
 	for _, p := range mldsa.Providers() {
 		m, err := p.Generate(primitivetest.Rand(1))
 		if err != nil {
@@ -85,8 +85,9 @@ func TestOtherSetsAreRefused(t *testing.T) {
 	}
 }
 
-// TestExpandedKeysAreRefused gives the other two forms of RFC 9881, section 6.
-func TestExpandedKeysAreRefused(t *testing.T) {
+// TestExpandedKeysAreRejected tries the expandedKey and both private key formats of RFC 9881,
+// section 6.
+func TestExpandedKeysAreRejected(t *testing.T) {
 	type algorithm struct{ Algorithm asn1.ObjectIdentifier }
 	expanded, err := asn1.Marshal(make([]byte, 2560))
 	if err != nil {
@@ -111,7 +112,7 @@ func TestExpandedKeysAreRefused(t *testing.T) {
 	}
 }
 
-// FuzzVerify compares the two verifiers: the library's of messages, and ours of mus.
+// FuzzVerify checks that this package's external-mu verifier agrees with crypto/mldsa.
 func FuzzVerify(f *testing.F) {
 	p := mldsa.Provider{Set: 44}
 	m, err := p.Generate(primitivetest.Rand(1))

@@ -21,8 +21,8 @@ func (p Provider) Signer(m primitive.Material) (primitive.Signer, error) {
 }
 
 type signer struct {
-	key   primitive.Prepared[*mldsa.PrivateKey]
-	ofMus verifier
+	key        primitive.Prepared[*mldsa.PrivateKey]
+	muVerifier verifier
 }
 
 // Sign implements primitive.Signer.
@@ -46,7 +46,7 @@ func (s signer) Verify(name, messageType string, message, signature []byte) erro
 	return s.key.Use(func(key *mldsa.PrivateKey) error {
 		valid := false
 		if messageType == primitive.ExternalMu {
-			valid = s.ofMus.verify(key.PublicKey().Bytes(), message, signature)
+			valid = s.muVerifier.verify(key.PublicKey().Bytes(), message, signature)
 		} else {
 			valid = mldsa.Verify(key.PublicKey(), message, signature, nil) == nil
 		}

@@ -14,9 +14,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/mldsa"
 )
 
-// TestAccumulated is from C2SP's CCTV, «ML-DSA accumulated test vectors», which are checked against
-// several implementations: the hash of the public keys of 100 seeds, and of their deterministic
-// signatures of the empty message, which both of our verifiers have to take.
+// TestAccumulated uses the ML-DSA accumulated test vectors of C2SP's CCTV: a hash over 100 public
+// keys and their deterministic signatures of the empty message. Each signature must verify both as
+// a raw message and as an external mu.
 func TestAccumulated(t *testing.T) {
 	for _, c := range []struct {
 		set        int
@@ -67,7 +67,7 @@ func TestAccumulated(t *testing.T) {
 	}
 }
 
-// TestPrivateKeyVector is the start and the seed of the key in RFC 9881, appendix C.1.
+// TestPrivateKeyVector checks the PKCS #8 encoding against the example in RFC 9881, appendix C.1.
 func TestPrivateKeyVector(t *testing.T) {
 	seed := make([]byte, 32)
 	for i := range seed {

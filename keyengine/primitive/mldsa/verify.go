@@ -6,21 +6,22 @@ import (
 	"math/bits"
 )
 
-// The library signs a mu but verifies messages alone, so that verifying a mu is done here, after
-// FIPS 204: algorithm 8 from step 3, without step 6, which computes mu. The numbers of algorithms
-// and sections below are its own. Nothing here is secret, and nothing takes constant time.
+// crypto/mldsa can sign an external mu but cannot verify one, so this file implements that
+// verification: FIPS 204, algorithm 8, without the step that computes mu. It handles only public
+// data and is not constant-time.
 
 const muBytes = 64
 
-// verifier is a set of parameters: section 4, table 1.
+// verifier verifies signatures over an external mu. Its fields are an ML-DSA parameter set (FIPS
+// 204, section 4, table 1).
 type verifier struct {
-	k, l   int // rows and columns of the matrix
+	k, l   int // dimensions of the matrix A
 	eta    int
-	tau    int // coefficients of the challenge that are not zero
-	lambda int // strength against collisions, in bits
+	tau    int // number of nonzero coefficients in the challenge
+	lambda int // collision strength in bits
 	gamma1 int32
 	gamma2 int32
-	omega  int // hints at most
+	omega  int // maximum number of hint bits set
 }
 
 func (p Provider) verifier() verifier {
@@ -36,10 +37,10 @@ func (p Provider) verifier() verifier {
 const (
 	seedBytes = 32
 	t1Bits    = 10
-	dropped   = 13 // bits of t that the public key leaves out
+	dropped   = 13 // d in FIPS 204: low bits of t omitted from the public key
 )
 
-// verify reports whether signature is one of mu under the public key: algorithm 8.
+// verify reports whether signature is valid for mu under the public key (FIPS 204, algorithm 8).
 func (v verifier) verify(public, mu, signature []byte) bool {
 	challenge, z, hints, ok := v.decode(signature)
 	if !ok || len(public) != seedBytes+v.k*t1Bits*n/8 {
@@ -65,12 +66,13 @@ func (v verifier) verify(public, mu, signature []byte) bool {
 		w.inverse()
 		_, _ = h.Write(v.highBits(w, hints[i]))
 	}
-	again := make([]byte, len(challenge))
-	_, _ = h.Read(again)
-	return bytes.Equal(challenge, again)
+	recomputed := make([]byte, len(challenge))
+	_, _ = h.Read(recomputed)
+	return bytes.Equal(challenge, recomputed)
 }
 
-// decode reads a signature and checks the bounds of z: algorithm 27, and step 13 of algorithm 8.
+// decode parses a signature and checks the norm bound on z (FIPS 204, algorithm 27 and step 13 of
+// algorithm 8).
 func (v verifier) decode(signature []byte) (challenge []byte, z []poly, hints [][n]bool, ok bool) {
 	zBits := 1 + bits.Len32(uint32(v.gamma1-1))
 	cBytes, zBytes := v.lambda/4, zBits*n/8
@@ -94,7 +96,8 @@ func (v verifier) decode(signature []byte) (challenge []byte, z []poly, hints []
 	return challenge, z, hints, ok
 }
 
-// hints reads which coefficients have one; there is only one way to write them: algorithm 21.
+// hints decodes a signature's hint vector and rejects non-canonical encodings (FIPS 204, algorithm
+// 21).
 func (v verifier) hints(y []byte) ([][n]bool, bool) {
 	h := make([][n]bool, v.k)
 	index := 0
@@ -118,7 +121,8 @@ func (v verifier) hints(y []byte) ([][n]bool, bool) {
 	return h, true
 }
 
-// highBits returns the packed high bits of w, corrected by the hints: algorithms 40, 36 and 28.
+// highBits returns the packed high bits of w, corrected by the hints (FIPS 204, algorithms 40, 36
+// and 28).
 func (v verifier) highBits(w poly, hints [n]bool) []byte {
 	m := (q - 1) / (2 * v.gamma2)
 	for i, r := range w {

@@ -2,5 +2,6 @@ package mlkem
 
 import "github.com/cloudflare/circl/kem"
 
-// Scheme is the library's part of a provider: it takes expanded keys, as NIST's vectors have them.
+// Scheme exposes the underlying CIRCL scheme, which accepts the expanded keys in NIST's test
+// vectors.
 func (p Provider) Scheme() kem.Scheme { return p.scheme() }

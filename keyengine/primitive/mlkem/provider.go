@@ -1,9 +1,9 @@
-// Package mlkem provides the key specs ML_KEM_512, ML_KEM_768 and ML_KEM_1024: shared secrets by FIPS 203, which no quantum
-// computer is known to find out.
+// Package mlkem implements the key specs ML_KEM_512, ML_KEM_768 and ML_KEM_1024: the post-quantum
+// key encapsulation of FIPS 203.
 //
-// Material is PKCS #8 with the seed alone (RFC 9935), and public keys are SubjectPublicKeyInfo. The standard library knows two
-// of the three sets, so all three are circl's; tests hold it against the standard library. The package starts no goroutines;
-// Provider and its KEMs are safe for concurrent use.
+// Key material is seed-only PKCS #8 (RFC 9935), and public keys are SubjectPublicKeyInfo. The
+// standard library lacks ML-KEM-512, so all three parameter sets use Cloudflare's CIRCL; tests
+// compare the other two with the standard library. All types are safe for concurrent use.
 package mlkem
 
 import (
@@ -30,10 +30,10 @@ var (
 
 // Provider implements primitive.Provider, PublicKeys and Encapsulates.
 type Provider struct {
-	Set int // of parameters: 512, 768 or 1024
+	Set int // parameter set: 512, 768 or 1024
 }
 
-// Providers returns one for each key spec of this package.
+// Providers returns a provider for each ML-KEM parameter set.
 func Providers() []primitive.Provider {
 	return []primitive.Provider{Provider{512}, Provider{768}, Provider{1024}}
 }
@@ -51,24 +51,24 @@ func (p Provider) scheme() kem.Scheme {
 	return mlkem1024.Scheme()
 }
 
-// algorithm is the name of the set in keys: id-alg-ml-kem-512 and its neighbours.
+// algorithm returns the parameter set's algorithm identifier, such as id-alg-ml-kem-512.
 func (p Provider) algorithm() pkix.AlgorithmIdentifier {
 	last := map[int]int{512: 1, 768: 2, 1024: 3}[p.Set]
 	return pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{2, 16, 840, 1, 101, 3, 4, 4, last}}
 }
 
-// seedBytes is the length of a seed: d and z of FIPS 203, algorithm 16.
+// seedBytes is the length of the private seed, d followed by z (FIPS 203, algorithm 16).
 const seedBytes = 64
 
-// before is what stands before the seed in PKCS #8: there is but one way to write it.
-func (p Provider) before() []byte {
+// pkcs8Prefix returns the fixed DER bytes that precede the seed in a PKCS #8 key.
+func (p Provider) pkcs8Prefix() []byte {
 	der, err := asn1.Marshal(struct {
 		Version   int
 		Algorithm pkix.AlgorithmIdentifier
 		Key       []byte
 	}{0, p.algorithm(), append([]byte{0x80, seedBytes}, make([]byte, seedBytes)...)})
 	if err != nil {
-		panic(err) // it is the same each time
+		panic(err) // cannot fail for constant input
 	}
 	return der[:len(der)-seedBytes]
 }
@@ -84,13 +84,13 @@ func (p Provider) Generate(rand io.Reader) (primitive.Material, error) {
 }
 
 func (p Provider) material(seed []byte) primitive.Material {
-	der := append(p.before(), seed...)
+	der := append(p.pkcs8Prefix(), seed...)
 	defer clear(der)
 	return primitive.NewMaterial(der)
 }
 
-// Import implements primitive.Provider. It takes the form that Generate makes: an expanded key cannot be turned back into
-// its seed.
+// Import implements primitive.Provider. It accepts only seed-only PKCS #8, because the seed cannot
+// be recovered from an expanded key.
 func (p Provider) Import(raw []byte) (primitive.Material, error) {
 	seed, err := p.seed(raw)
 	if err != nil {
@@ -99,33 +99,32 @@ func (p Provider) Import(raw []byte) (primitive.Material, error) {
 	return p.material(seed), nil
 }
 
-// seed finds the seed in PKCS #8 DER, or returns ErrMaterial.
+// seed extracts the seed from a PKCS #8 DER key, or returns ErrMaterial.
 func (p Provider) seed(raw []byte) ([]byte, error) {
-	seed, ok := bytes.CutPrefix(raw, p.before())
+	seed, ok := bytes.CutPrefix(raw, p.pkcs8Prefix())
 	if !ok || len(seed) != seedBytes {
 		return nil, primitive.ErrMaterial
 	}
 	return seed, nil
 }
 
-// pair is a key with its public half.
-type pair struct {
+type keyPair struct {
 	public  kem.PublicKey
 	private kem.PrivateKey
 }
 
-func (p Provider) parse(raw []byte) (pair, error) {
+func (p Provider) parse(raw []byte) (keyPair, error) {
 	seed, err := p.seed(raw)
 	if err != nil {
-		return pair{}, err
+		return keyPair{}, err
 	}
 	public, private := p.scheme().DeriveKeyPair(seed)
-	return pair{public, private}, nil
+	return keyPair{public, private}, nil
 }
 
 // PublicKey implements primitive.PublicKeys.
 func (p Provider) PublicKey(m primitive.Material) ([]byte, error) {
-	return primitive.PublicHalf(m, p.parse, func(key pair) ([]byte, error) {
+	return primitive.PublicHalf(m, p.parse, func(key keyPair) ([]byte, error) {
 		public, err := key.public.MarshalBinary()
 		if err != nil {
 			return nil, err
@@ -147,7 +146,7 @@ func (p Provider) KEM(m primitive.Material) (primitive.KEM, error) {
 }
 
 type prepared struct {
-	key    primitive.Prepared[pair]
+	key    primitive.Prepared[keyPair]
 	scheme kem.Scheme
 }
 
@@ -158,7 +157,7 @@ func (k prepared) Encapsulate(rand io.Reader) (secret, ciphertext []byte, err er
 	if _, err := io.ReadFull(rand, seed); err != nil {
 		return nil, nil, fmt.Errorf("read randomness: %w", err)
 	}
-	err = k.key.Use(func(key pair) (err error) {
+	err = k.key.Use(func(key keyPair) (err error) {
 		ciphertext, secret, err = k.scheme.EncapsulateDeterministically(key.public, seed)
 		return err
 	})
@@ -170,5 +169,5 @@ func (k prepared) Decapsulate(ciphertext []byte) ([]byte, error) {
 	if len(ciphertext) != k.scheme.CiphertextSize() {
 		return nil, primitive.ErrOpen
 	}
-	return primitive.With(k.key, func(key pair) ([]byte, error) { return k.scheme.Decapsulate(key.private, ciphertext) })
+	return primitive.With(k.key, func(key keyPair) ([]byte, error) { return k.scheme.Decapsulate(key.private, ciphertext) })
 }

@@ -19,7 +19,7 @@ func TestConformance(t *testing.T) {
 
 func FuzzImport(f *testing.F) { primitivetest.FuzzImport(f, provider.Provider{Set: 512}) }
 
-func TestOtherSetsAreRefused(t *testing.T) {
+func TestOtherParameterSetsAreRejected(t *testing.T) {
 	for _, p := range provider.Providers() {
 		m := must(t, p.Generate, primitivetest.Rand(1))
 		for _, q := range provider.Providers() {
@@ -39,16 +39,16 @@ func must[In, Out any](t *testing.T, f func(In) (Out, error), in In) Out {
 	return out
 }
 
-// opener is a private key of the standard library.
-type opener interface {
+// decapsulator is a crypto/mlkem private key of any parameter set.
+type decapsulator interface {
 	Decapsulate(ciphertext []byte) ([]byte, error)
 }
 
-// TestAgainstTheStandardLibrary has a second implementation make the same keys, secrets and ciphertexts, and open them. It
-// knows no ML_KEM_512, for which there are NIST's vectors.
+// TestAgainstTheStandardLibrary checks that crypto/mlkem produces the same keys, secrets and
+// ciphertexts. It lacks ML-KEM-512, which the NIST vectors cover.
 func TestAgainstTheStandardLibrary(t *testing.T) {
-	library := map[int]func(seed, random []byte) (public, secret, ciphertext []byte, private opener){
-		768: func(seed, random []byte) ([]byte, []byte, []byte, opener) {
+	library := map[int]func(seed, random []byte) (public, secret, ciphertext []byte, private decapsulator){
+		768: func(seed, random []byte) ([]byte, []byte, []byte, decapsulator) {
 			key := must(t, mlkem.NewDecapsulationKey768, seed)
 			secret, ciphertext, err := mlkemtest.Encapsulate768(key.EncapsulationKey(), random)
 			if err != nil {
@@ -56,7 +56,7 @@ func TestAgainstTheStandardLibrary(t *testing.T) {
 			}
 			return key.EncapsulationKey().Bytes(), secret, ciphertext, key
 		},
-		1024: func(seed, random []byte) ([]byte, []byte, []byte, opener) {
+		1024: func(seed, random []byte) ([]byte, []byte, []byte, decapsulator) {
 			key := must(t, mlkem.NewDecapsulationKey1024, seed)
 			secret, ciphertext, err := mlkemtest.Encapsulate1024(key.EncapsulationKey(), random)
 			if err != nil {
@@ -80,7 +80,7 @@ func TestAgainstTheStandardLibrary(t *testing.T) {
 			if err != nil || !bytes.Equal(ours, secret) || !bytes.Equal(sealed, ciphertext) {
 				t.Fatalf("%s, key %d: another secret or ciphertext: %v", p.Spec(), round, err)
 			}
-			ciphertext[int(round)] ^= 1 // which both reject in the same way
+			ciphertext[int(round)] ^= 1 // implicit rejection must give the same secret in both libraries
 			for _, c := range [][]byte{sealed, ciphertext} {
 				if !bytes.Equal(must(t, kem.Decapsulate, c), must(t, private.Decapsulate, c)) {
 					t.Fatalf("%s, key %d: another secret from a ciphertext", p.Spec(), round)

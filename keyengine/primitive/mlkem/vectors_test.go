@@ -16,28 +16,28 @@ import (
 	provider "github.com/meridian-kms/meridian/keyengine/primitive/mlkem"
 )
 
-// hexed is bytes in hexadecimal.
-type hexed []byte
+// hexBytes is a byte slice that is hex-encoded in JSON.
+type hexBytes []byte
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (h *hexed) UnmarshalText(text []byte) (err error) {
+func (h *hexBytes) UnmarshalText(text []byte) (err error) {
 	*h, err = hex.DecodeString(string(text))
 	return err
 }
 
-// vectors are groups of NIST's tests, with what is given and what must come out.
+// vectors is a NIST ACVP file of test inputs or expected results.
 type vectors struct {
 	TestGroups []struct {
 		ParameterSet, TestType string
-		Dk                     hexed
+		Dk                     hexBytes
 		Tests                  []struct {
 			TcID                  int
-			D, Z, M, Ek, Dk, C, K hexed
+			D, Z, M, Ek, Dk, C, K hexBytes
 		}
 	}
 }
 
-// readVectors reads a file of NIST's ACVP server, which the module of the library has beside its code.
+// readVectors reads a NIST ACVP file from the CIRCL module's test data.
 func readVectors(t *testing.T, name string) (v vectors) {
 	t.Helper()
 	dir, err := exec.CommandContext(t.Context(), "go", "list", "-m", "-f", "{{.Dir}}", "github.com/cloudflare/circl").Output()
@@ -59,8 +59,8 @@ func readVectors(t *testing.T, name string) (v vectors) {
 	return v
 }
 
-// set is the provider of a set of parameters by its name in FIPS 203.
-func set(t *testing.T, name string) provider.Provider {
+// providerFor returns the provider for a FIPS 203 parameter set name, such as ML-KEM-512.
+func providerFor(t *testing.T, name string) provider.Provider {
 	t.Helper()
 	for _, p := range provider.Providers() {
 		if p.Spec() == strings.ReplaceAll(name, "-", "_") {
@@ -71,12 +71,12 @@ func set(t *testing.T, name string) provider.Provider {
 	return provider.Provider{}
 }
 
-// TestKeysOfNIST makes the keys of NIST's seeds.
-func TestKeysOfNIST(t *testing.T) {
+// TestNISTKeyGeneration checks the public keys generated from the NIST ACVP seeds.
+func TestNISTKeyGeneration(t *testing.T) {
 	given, want := readVectors(t, "ML-KEM-keyGen-FIPS203/prompt"), readVectors(t, "ML-KEM-keyGen-FIPS203/expectedResults")
 	tested := map[string]int{}
 	for g, group := range given.TestGroups {
-		p := set(t, group.ParameterSet)
+		p := providerFor(t, group.ParameterSet)
 		for i, c := range group.Tests {
 			m := must(t, p.Generate, io.Reader(bytes.NewReader(append(c.D, c.Z...))))
 			if expected := want.TestGroups[g].Tests[i]; expected.TcID != c.TcID || !bytes.HasSuffix(must(t, p.PublicKey, m), expected.Ek) {
@@ -90,12 +90,13 @@ func TestKeysOfNIST(t *testing.T) {
 	}
 }
 
-// TestSecretsOfNIST makes secrets of NIST's randomness and opens NIST's ciphertexts, the changed ones too.
-func TestSecretsOfNIST(t *testing.T) {
+// TestNISTEncapsulation checks the NIST ACVP encapsulation and decapsulation vectors, including
+// modified ciphertexts.
+func TestNISTEncapsulation(t *testing.T) {
 	given, want := readVectors(t, "ML-KEM-encapDecap-FIPS203/prompt"), readVectors(t, "ML-KEM-encapDecap-FIPS203/expectedResults")
 	tested := map[string]int{}
 	for g, group := range given.TestGroups {
-		scheme := set(t, group.ParameterSet).Scheme()
+		scheme := providerFor(t, group.ParameterSet).Scheme()
 		for i, c := range group.Tests {
 			expected := want.TestGroups[g].Tests[i]
 			var secret []byte
@@ -123,8 +124,8 @@ func TestSecretsOfNIST(t *testing.T) {
 	}
 }
 
-// TestPrivateKeyVector is the seed and the example of ML-KEM-512 in RFC 9935, appendix C: its private key, and the beginning and
-// the end of its public key.
+// TestPrivateKeyVector checks the key encodings against the ML-KEM-512 example in RFC 9935,
+// appendix C.
 func TestPrivateKeyVector(t *testing.T) {
 	seed := make([]byte, 64)
 	for i := range seed {

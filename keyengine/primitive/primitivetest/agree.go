@@ -8,7 +8,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-func agrees(t *testing.T, p primitive.Provider, a primitive.Agrees) {
+func testAgreement(t *testing.T, p primitive.Provider, a primitive.Agrees) {
 	k, ok := p.(primitive.PublicKeys)
 	if !ok {
 		t.Fatal("agreement without public keys")
@@ -42,7 +42,7 @@ func agrees(t *testing.T, p primitive.Provider, a primitive.Agrees) {
 	})
 
 	t.Run("not material", func(t *testing.T) {
-		for _, m := range notMaterial() {
+		for _, m := range invalidMaterials() {
 			if _, err := a.Agreement(m); !errors.Is(err, primitive.ErrMaterial) {
 				t.Errorf("an agreement of %d bytes: %v", m.Len(), err)
 			}
@@ -57,7 +57,7 @@ func agrees(t *testing.T, p primitive.Provider, a primitive.Agrees) {
 	})
 }
 
-// FuzzPeer feeds an agreement with public keys from outside: it derives a secret or says ErrPeer.
+// FuzzPeer checks that ECDH with an arbitrary peer key returns either a secret or ErrPeer.
 func FuzzPeer(f *testing.F, p interface {
 	primitive.Provider
 	primitive.PublicKeys

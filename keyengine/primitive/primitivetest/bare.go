@@ -10,10 +10,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-func encryptsBare(t *testing.T, p primitive.Provider, e primitive.EncryptsBare) {
+func testBareEncryption(t *testing.T, p primitive.Provider, e primitive.EncryptsBare) {
 	enc, other := must(e.BareEncrypter(material(p, 1))), must(e.BareEncrypter(material(p, 2)))
 	for _, a := range algorithms(t, p, keyspec.EncryptDecrypt) {
-		t.Run(a.Name, func(t *testing.T) { encryptsOne(t, enc, other, a) })
+		t.Run(a.Name, func(t *testing.T) { testBareAlgorithm(t, enc, other, a) })
 	}
 
 	t.Run("other algorithm", func(t *testing.T) {
@@ -28,7 +28,7 @@ func encryptsBare(t *testing.T, p primitive.Provider, e primitive.EncryptsBare) 
 	})
 
 	t.Run("not material", func(t *testing.T) {
-		for _, m := range notMaterial() {
+		for _, m := range invalidMaterials() {
 			if _, err := e.BareEncrypter(m); !errors.Is(err, primitive.ErrMaterial) {
 				t.Errorf("an encrypter of %d bytes: %v", m.Len(), err)
 			}
@@ -50,7 +50,7 @@ func encryptsBare(t *testing.T, p primitive.Provider, e primitive.EncryptsBare) 
 	})
 }
 
-func encryptsOne(t *testing.T, enc, other primitive.BareEncrypter, a keyspec.Algorithm) {
+func testBareAlgorithm(t *testing.T, enc, other primitive.BareEncrypter, a keyspec.Algorithm) {
 	for _, n := range []int{1, 16, a.MaxBytes} {
 		plaintext := bytes.Repeat([]byte{'p'}, n)
 		ciphertext := must(enc.Encrypt(Rand(3), a.Name, plaintext))

@@ -9,7 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-func encapsulates(t *testing.T, p primitive.Provider, e primitive.Encapsulates) {
+func testKEM(t *testing.T, p primitive.Provider, e primitive.Encapsulates) {
 	kem, other := must(e.KEM(material(p, 1))), must(e.KEM(material(p, 2)))
 	secret, ciphertext, err := kem.Encapsulate(Rand(3))
 	if err != nil || len(secret) != 32 {
@@ -30,10 +30,10 @@ func encapsulates(t *testing.T, p primitive.Provider, e primitive.Encapsulates) 
 
 	t.Run("implicit rejection", func(t *testing.T) {
 		seen := map[string]bool{string(secret): true}
-		reject := func(what string, kem primitive.KEM, ciphertext []byte) {
+		reject := func(name string, kem primitive.KEM, ciphertext []byte) {
 			got := must(kem.Decapsulate(ciphertext))
 			if len(got) != 32 || seen[string(got)] || !bytes.Equal(got, must(kem.Decapsulate(ciphertext))) {
-				t.Errorf("%s: %d bytes, or a secret that is known, or another one each time", what, len(got))
+				t.Errorf("%s: %d bytes, or a secret that is known, or another one each time", name, len(got))
 			}
 			seen[string(got)] = true
 		}
@@ -55,7 +55,7 @@ func encapsulates(t *testing.T, p primitive.Provider, e primitive.Encapsulates) 
 	})
 
 	t.Run("not material", func(t *testing.T) {
-		for _, m := range notMaterial() {
+		for _, m := range invalidMaterials() {
 			if _, err := e.KEM(m); !errors.Is(err, primitive.ErrMaterial) {
 				t.Errorf("a KEM of %d bytes: %v", m.Len(), err)
 			}

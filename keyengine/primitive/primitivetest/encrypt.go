@@ -16,7 +16,7 @@ var (
 	context = map[string]string{"purpose": "test"}
 )
 
-func encrypts(t *testing.T, p primitive.Provider, e primitive.Encrypts) {
+func testEncryption(t *testing.T, p primitive.Provider, e primitive.Encrypts) {
 	m := material(p, 1)
 	enc := must(e.Encrypter(m))
 	seal := func(context map[string]string, plaintext []byte) []byte {
@@ -114,12 +114,12 @@ func encrypts(t *testing.T, p primitive.Provider, e primitive.Encrypts) {
 		}
 	})
 
-	t.Run("destroyed while in use", func(t *testing.T) { destroyed(t, p, e) })
+	t.Run("destroyed while in use", func(t *testing.T) { testConcurrentDestroy(t, p, e) })
 }
 
-// destroyed checks that an encrypter whose material is destroyed fails and that, until then, it
-// works: a blob made under a half-cleared key would be one that anybody can read.
-func destroyed(t *testing.T, p primitive.Provider, e primitive.Encrypts) {
+// testConcurrentDestroy destroys key material during concurrent encryption. Each Seal must either
+// fail or use the intact key, because anyone could decrypt a blob encrypted under a zeroed key.
+func testConcurrentDestroy(t *testing.T, p primitive.Provider, e primitive.Encrypts) {
 	victim, keep := material(p, 5), material(p, 5)
 	enc, witness := must(e.Encrypter(victim)), must(e.Encrypter(keep))
 	var wg sync.WaitGroup

@@ -9,7 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-func macs(t *testing.T, p primitive.Provider, m primitive.MACs) {
+func testMAC(t *testing.T, p primitive.Provider, m primitive.MACs) {
 	mac, other := must(m.MAC(material(p, 1))), must(m.MAC(material(p, 2)))
 	spec, _ := keyspec.Lookup(p.Spec())
 	for _, a := range algorithms(t, p, keyspec.MAC) {
@@ -32,7 +32,7 @@ func macs(t *testing.T, p primitive.Provider, m primitive.MACs) {
 				if err := mac.Verify(a.Name, append(message, 0), code); err != primitive.ErrMAC {
 					t.Errorf("of another message: %v", err)
 				}
-				badCodes(t, mac, a.Name, message, code)
+				testInvalidMACs(t, mac, a.Name, message, code)
 			}
 		})
 	}
@@ -49,7 +49,7 @@ func macs(t *testing.T, p primitive.Provider, m primitive.MACs) {
 	})
 
 	t.Run("not material", func(t *testing.T) {
-		for _, n := range notMaterial() {
+		for _, n := range invalidMaterials() {
 			if _, err := m.MAC(n); !errors.Is(err, primitive.ErrMaterial) {
 				t.Errorf("a MAC of %d bytes: %v", n.Len(), err)
 			}
@@ -71,7 +71,7 @@ func macs(t *testing.T, p primitive.Provider, m primitive.MACs) {
 	})
 }
 
-func badCodes(t *testing.T, mac primitive.MAC, algorithm string, message, code []byte) {
+func testInvalidMACs(t *testing.T, mac primitive.MAC, algorithm string, message, code []byte) {
 	t.Helper()
 	for i := range code {
 		changed := bytes.Clone(code)

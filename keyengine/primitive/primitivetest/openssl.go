@@ -9,22 +9,22 @@ import (
 	"testing"
 )
 
-// OpenSSL runs another implementation, in a folder that holds files, and returns what it prints. It
-// skips the test where there is none.
+// OpenSSL runs openssl in a temporary directory that contains files, and returns its standard
+// output. It skips the test if openssl is not installed.
 func OpenSSL(t *testing.T, files map[string][]byte, args ...string) []byte {
 	t.Helper()
-	program, err := exec.LookPath("openssl")
+	binary, err := exec.LookPath("openssl")
 	if err != nil {
 		t.Skip("openssl is not installed: nothing to compare with")
 	}
-	folder := t.TempDir()
+	dir := t.TempDir()
 	for name, content := range files {
-		if err := os.WriteFile(filepath.Join(folder, name), content, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.Command(program, args...)
-	cmd.Dir = folder
+	cmd := exec.Command(binary, args...)
+	cmd.Dir = dir
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -34,7 +34,8 @@ func OpenSSL(t *testing.T, files map[string][]byte, args ...string) []byte {
 	return out
 }
 
-// OpenSSLVerifies lets it verify a signature of message under a public key. The options say how.
+// OpenSSLVerifies fails the test unless openssl pkeyutl, with the given options, accepts the
+// signature.
 func OpenSSLVerifies(t *testing.T, spki, message, signature []byte, options ...string) {
 	t.Helper()
 	args := append([]string{"pkeyutl", "-verify", "-pubin", "-inkey", "key", "-keyform", "DER", "-sigfile", "signature", "-in", "message"}, options...)
@@ -44,14 +45,16 @@ func OpenSSLVerifies(t *testing.T, spki, message, signature []byte, options ...s
 	}
 }
 
-// OpenSSLSigns lets it sign message under a private key. The options say how.
+// OpenSSLSigns signs message with the DER private key m, using openssl pkeyutl with the given
+// options.
 func OpenSSLSigns(t *testing.T, m []byte, message []byte, options ...string) []byte {
 	t.Helper()
 	args := append([]string{"pkeyutl", "-sign", "-inkey", "key", "-keyform", "DER", "-in", "message"}, options...)
 	return OpenSSL(t, map[string][]byte{"key": m, "message": message}, args...)
 }
 
-// OpenSSLDerives lets it agree on a secret.
+// OpenSSLDerives returns the ECDH shared secret that openssl derives from the private key m and a
+// peer's public key.
 func OpenSSLDerives(t *testing.T, m, peerSPKI []byte) []byte {
 	t.Helper()
 	return OpenSSL(t, map[string][]byte{"key": m, "peer": peerSPKI},

@@ -1,11 +1,9 @@
-// Package primitivetest is the conformance suite of key material providers: every provider's test
-// calls Run, which checks each capability that the provider has, with every algorithm that the
-// table of key specs gives it.
+// Package primitivetest is the conformance suite for cryptographic providers. [Run] tests each
+// capability that a provider implements, with every algorithm that package keyspec lists for it.
 //
-// It promises to fail for a provider that accepts what was changed, that says why it does not, that
-// takes inputs which the table excludes, that works with other or destroyed material, or that shows
-// material. It does not check an algorithm's output: published vectors in the provider's own test
-// do. It starts no goroutines of its own that outlive a test.
+// The suite checks that a provider rejects tampered input without revealing why, enforces the input
+// limits, and fails with the wrong or destroyed key material. It does not check outputs against
+// published vectors; each provider's own tests do that.
 package primitivetest
 
 import (
@@ -20,39 +18,40 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// Rand returns reproducible bytes, so that a failure repeats. It is for tests alone.
+// Rand returns a deterministic random source for reproducible tests.
 func Rand(seed byte) io.Reader { return rand.NewChaCha8([32]byte{seed}) }
 
-// Run checks a provider.
+// Run runs the conformance suite against p.
 func Run(t *testing.T, p primitive.Provider) {
-	t.Run("generate", func(t *testing.T) { generate(t, p) })
-	t.Run("import", func(t *testing.T) { imports(t, p) })
+	t.Run("generate", func(t *testing.T) { testGenerate(t, p) })
+	t.Run("import", func(t *testing.T) { testImport(t, p) })
 	if e, ok := p.(primitive.Encrypts); ok {
-		t.Run("encrypt", func(t *testing.T) { encrypts(t, p, e) })
+		t.Run("encrypt", func(t *testing.T) { testEncryption(t, p, e) })
 	}
 	if e, ok := p.(primitive.EncryptsBare); ok {
-		t.Run("encrypt bare", func(t *testing.T) { encryptsBare(t, p, e) })
+		t.Run("encrypt bare", func(t *testing.T) { testBareEncryption(t, p, e) })
 	}
 	if s, ok := p.(primitive.Signs); ok {
-		t.Run("sign", func(t *testing.T) { signs(t, p, s) })
+		t.Run("sign", func(t *testing.T) { testSigning(t, p, s) })
 	}
 	if m, ok := p.(primitive.MACs); ok {
-		t.Run("mac", func(t *testing.T) { macs(t, p, m) })
+		t.Run("mac", func(t *testing.T) { testMAC(t, p, m) })
 	}
 	if a, ok := p.(primitive.Agrees); ok {
-		t.Run("agree", func(t *testing.T) { agrees(t, p, a) })
+		t.Run("agree", func(t *testing.T) { testAgreement(t, p, a) })
 	}
 	if e, ok := p.(primitive.Encapsulates); ok {
-		t.Run("encapsulate", func(t *testing.T) { encapsulates(t, p, e) })
+		t.Run("encapsulate", func(t *testing.T) { testKEM(t, p, e) })
 	}
 	if k, ok := p.(primitive.PublicKeys); ok {
-		t.Run("public key", func(t *testing.T) { publicKeys(t, p, k) })
+		t.Run("public key", func(t *testing.T) { testPublicKey(t, p, k) })
 	}
-	t.Run("capabilities", func(t *testing.T) { capabilities(t, p) })
+	t.Run("capabilities", func(t *testing.T) { testCapabilities(t, p) })
 }
 
-// capabilities holds what the provider can do against the usages of its spec.
-func capabilities(t *testing.T, p primitive.Provider) {
+// testCapabilities checks that the interfaces a provider implements match the key usages of its
+// spec.
+func testCapabilities(t *testing.T, p primitive.Provider) {
 	spec, ok := keyspec.Lookup(p.Spec())
 	if !ok {
 		t.Fatalf("there is no spec %q", p.Spec())
@@ -80,7 +79,7 @@ func capabilities(t *testing.T, p primitive.Provider) {
 	}
 }
 
-// algorithms returns those of a usage of the provider's spec.
+// algorithms returns the algorithms that the provider's key spec supports for a key usage.
 func algorithms(t *testing.T, p primitive.Provider, usage string) []keyspec.Algorithm {
 	t.Helper()
 	spec, _ := keyspec.Lookup(p.Spec())
@@ -91,11 +90,11 @@ func algorithms(t *testing.T, p primitive.Provider, usage string) []keyspec.Algo
 	return u.Algorithms
 }
 
-// OwnSource is what a provider of this suite may implement, to say that it does not use the
-// randomness that it is given but a source of its own that testing/cryptotest can set.
+// OwnSource marks a provider whose Generate ignores the caller's random source and uses the global
+// one, which testing/cryptotest can seed.
 type OwnSource interface{ OwnSource() }
 
-func generate(t *testing.T, p primitive.Provider) {
+func testGenerate(t *testing.T, p primitive.Provider) {
 	make := func(seed byte) primitive.Material {
 		cryptotest.SetGlobalRandom(t, uint64(seed))
 		return must(p.Generate(Rand(seed)))
@@ -113,20 +112,21 @@ func generate(t *testing.T, p primitive.Provider) {
 	if _, err := p.Generate(strings.NewReader("short")); err == nil {
 		t.Error("material without enough randomness")
 	}
-	_, _ = p.Generate(stuck{}) // whatever comes of it, it comes to an end
+	_, _ = p.Generate(stuckReader{}) // must terminate; the result does not matter
 }
 
-// stuck is randomness that is always the same byte, and no scalar of any curve.
-type stuck struct{}
+// stuckReader is a broken random source that returns only 0xff, which is not a valid scalar on any
+// curve.
+type stuckReader struct{}
 
-func (stuck) Read(b []byte) (int, error) {
+func (stuckReader) Read(b []byte) (int, error) {
 	for i := range b {
 		b[i] = 0xff
 	}
 	return len(b), nil
 }
 
-func imports(t *testing.T, p primitive.Provider) {
+func testImport(t *testing.T, p primitive.Provider) {
 	m := material(p, 1)
 	raw := m.Bytes()
 	in, err := p.Import(raw)
@@ -139,7 +139,7 @@ func imports(t *testing.T, p primitive.Provider) {
 	}
 	whole, longer := m.Bytes(), 1
 	if _, ok := p.(primitive.MACs); ok {
-		longer = 129 - len(whole) // callers may bring longer keys than are made here
+		longer = 129 - len(whole) // imported HMAC keys may have up to 128 bytes
 	}
 	for _, raw := range [][]byte{nil, {1}, make([]byte, 1<<14), whole[:len(whole)-1], append(whole, make([]byte, longer)...)} {
 		if _, err := p.Import(raw); !errors.Is(err, primitive.ErrMaterial) {
@@ -148,8 +148,7 @@ func imports(t *testing.T, p primitive.Provider) {
 	}
 }
 
-// FuzzImport feeds Import with bytes from outside: what it accepts is material that says the same
-// when it is imported again, and does what its spec can do.
+// FuzzImport checks that any key that Import accepts is usable and is unchanged by a second import.
 func FuzzImport(f *testing.F, p primitive.Provider) {
 	f.Add(material(p, 1).Bytes())
 	f.Add([]byte(nil))
@@ -165,12 +164,12 @@ func FuzzImport(f *testing.F, p primitive.Provider) {
 		if err != nil || !again.Equal(m) {
 			t.Fatalf("not canonical: %v", err)
 		}
-		usable(t, p, m)
+		requireUsable(t, p, m)
 	})
 }
 
-// usable fails if one of the provider's capabilities does not take m.
-func usable(t *testing.T, p primitive.Provider, m primitive.Material) {
+// requireUsable fails the test if any of the provider's capabilities rejects m.
+func requireUsable(t *testing.T, p primitive.Provider, m primitive.Material) {
 	t.Helper()
 	var errs []error
 	check := func(_ any, err error) { errs = append(errs, err) }
@@ -200,12 +199,12 @@ func usable(t *testing.T, p primitive.Provider, m primitive.Material) {
 	}
 }
 
-// notMaterial is what no capability takes.
-func notMaterial() []primitive.Material {
+// invalidMaterials returns key materials that every provider must reject.
+func invalidMaterials() []primitive.Material {
 	return []primitive.Material{{}, primitive.NewMaterial([]byte("short"))}
 }
 
-// material returns the provider's material of a seed.
+// material generates key material from the given seed.
 func material(p primitive.Provider, seed byte) primitive.Material {
 	return must(p.Generate(Rand(seed)))
 }

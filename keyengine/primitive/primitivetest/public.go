@@ -9,7 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-func publicKeys(t *testing.T, p primitive.Provider, k primitive.PublicKeys) {
+func testPublicKey(t *testing.T, p primitive.Provider, k primitive.PublicKeys) {
 	m := material(p, 1)
 	spki := must(k.PublicKey(m))
 	if !bytes.Equal(spki, must(k.PublicKey(m))) {
@@ -25,7 +25,7 @@ func publicKeys(t *testing.T, p primitive.Provider, k primitive.PublicKeys) {
 	if rest, err := asn1.Unmarshal(spki, &info); err != nil || len(rest) != 0 {
 		t.Errorf("not a SubjectPublicKeyInfo: %v", err)
 	}
-	for _, m := range notMaterial() {
+	for _, m := range invalidMaterials() {
 		if _, err := k.PublicKey(m); !errors.Is(err, primitive.ErrMaterial) {
 			t.Errorf("the public key of %d bytes: %v", m.Len(), err)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// messageTypes returns a message of each type that the algorithm takes.
+// messageTypes returns a sample message for each message type that the algorithm accepts.
 func messageTypes(a keyspec.Algorithm) map[string][]byte {
 	types := map[string][]byte{}
 	if a.MaxBytes != 0 {
@@ -27,15 +27,15 @@ func messageTypes(a keyspec.Algorithm) map[string][]byte {
 	return types
 }
 
-func signs(t *testing.T, p primitive.Provider, s primitive.Signs) {
+func testSigning(t *testing.T, p primitive.Provider, s primitive.Signs) {
 	signer, other := must(s.Signer(material(p, 1))), must(s.Signer(material(p, 2)))
 	for _, a := range algorithms(t, p, keyspec.SignVerify) {
 		t.Run(a.Name, func(t *testing.T) {
 			for kind, message := range messageTypes(a) {
-				t.Run(kind, func(t *testing.T) { signsOne(t, signer, other, a.Name, kind, message) })
+				t.Run(kind, func(t *testing.T) { testSignature(t, signer, other, a.Name, kind, message) })
 			}
-			t.Run("inputs", func(t *testing.T) { signerInputs(t, signer, a) })
-			t.Run("digest or message", func(t *testing.T) { digestOrMessage(t, signer, a) })
+			t.Run("inputs", func(t *testing.T) { testSignerInputs(t, signer, a) })
+			t.Run("digest or message", func(t *testing.T) { testDigestOrMessage(t, signer, a) })
 		})
 	}
 
@@ -51,7 +51,7 @@ func signs(t *testing.T, p primitive.Provider, s primitive.Signs) {
 	})
 
 	t.Run("not material", func(t *testing.T) {
-		for _, m := range notMaterial() {
+		for _, m := range invalidMaterials() {
 			if _, err := s.Signer(m); !errors.Is(err, primitive.ErrMaterial) {
 				t.Errorf("a signer of %d bytes: %v", m.Len(), err)
 			}
@@ -73,7 +73,7 @@ func signs(t *testing.T, p primitive.Provider, s primitive.Signs) {
 	})
 }
 
-func signsOne(t *testing.T, signer, other primitive.Signer, algorithm, kind string, message []byte) {
+func testSignature(t *testing.T, signer, other primitive.Signer, algorithm, kind string, message []byte) {
 	signature := must(signer.Sign(Rand(3), algorithm, kind, message))
 	verify := func(s primitive.Signer, message, signature []byte) error {
 		return s.Verify(algorithm, kind, message, signature)
@@ -107,7 +107,7 @@ func signsOne(t *testing.T, signer, other primitive.Signer, algorithm, kind stri
 			t.Errorf("a signature of %d bytes: %v", len(bad), err)
 		}
 	}
-	// Either the algorithm needs no randomness, or has a source of its own, or says so.
+	// With an exhausted random source, Sign must either fail or return a valid signature.
 	if signature, err := signer.Sign(strings.NewReader("short"), algorithm, kind, message); err == nil {
 		if err := verify(signer, message, signature); err != nil {
 			t.Errorf("signed with little randomness: %v", err)
@@ -115,10 +115,10 @@ func signsOne(t *testing.T, signer, other primitive.Signer, algorithm, kind stri
 	}
 }
 
-// signerInputs gives every message type that the algorithm does not have, and the wrong lengths of
-// those that it has.
-func signerInputs(t *testing.T, signer primitive.Signer, a keyspec.Algorithm) {
-	refused := func(kind string, message []byte) {
+// testSignerInputs checks that a signer rejects unsupported message types and wrong digest lengths,
+// and accepts raw messages up to the limit.
+func testSignerInputs(t *testing.T, signer primitive.Signer, a keyspec.Algorithm) {
+	wantRejected := func(kind string, message []byte) {
 		t.Helper()
 		if got, err := signer.Sign(Rand(1), a.Name, kind, message); err != primitive.ErrInput || got != nil {
 			t.Errorf("signing %s of %d bytes: %v", kind, len(message), err)
@@ -132,11 +132,11 @@ func signerInputs(t *testing.T, signer primitive.Signer, a keyspec.Algorithm) {
 		message, has := types[kind]
 		switch {
 		case !has:
-			refused(kind, make([]byte, 32))
-			refused(kind, make([]byte, 64))
+			wantRejected(kind, make([]byte, 32))
+			wantRejected(kind, make([]byte, 64))
 		case kind != primitive.Raw:
 			for _, n := range []int{0, len(message) - 1, len(message) + 1} {
-				refused(kind, make([]byte, n))
+				wantRejected(kind, make([]byte, n))
 			}
 		default:
 			for _, n := range []int{0, 1, a.MaxBytes} {
@@ -150,8 +150,9 @@ func signerInputs(t *testing.T, signer primitive.Signer, a keyspec.Algorithm) {
 	}
 }
 
-// digestOrMessage checks that a message and its digest are the same to the algorithm.
-func digestOrMessage(t *testing.T, signer primitive.Signer, a keyspec.Algorithm) {
+// testDigestOrMessage checks that signatures over a message and over its digest are
+// interchangeable.
+func testDigestOrMessage(t *testing.T, signer primitive.Signer, a keyspec.Algorithm) {
 	var digest []byte
 	message := []byte("message")
 	switch {
@@ -167,7 +168,7 @@ func digestOrMessage(t *testing.T, signer primitive.Signer, a keyspec.Algorithm)
 		d := sha512.Sum512(message)
 		digest = d[:]
 	default:
-		return // its digest is not of the message alone: the provider's own test knows
+		return // SM2 digests also cover the public key; package sm2 tests them
 	}
 	of := must(signer.Sign(Rand(1), a.Name, primitive.Raw, message))
 	if err := signer.Verify(a.Name, primitive.Digest, digest, of); err != nil {

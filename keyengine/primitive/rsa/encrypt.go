@@ -57,8 +57,8 @@ func (e encrypter) Decrypt(algorithm string, ciphertext []byte) ([]byte, error) 
 	})
 }
 
-// oaep returns the hash of an algorithm. That of SHA-1 is no weaker for it: OAEP does not need
-// collisions to be hard to find.
+// oaep returns the hash function of an OAEP algorithm. SHA-1 is safe here because OAEP does not
+// rely on collision resistance.
 func oaep(algorithm string) (func() hash.Hash, bool) {
 	switch algorithm {
 	case "RSAES_OAEP_SHA_1":

@@ -9,8 +9,8 @@ import (
 
 const minExponent = 1<<16 + 1
 
-// parse reads PKCS #8 DER. The standard library checks that the numbers fit together, not that the
-// primes are prime.
+// parse parses a PKCS #8 DER key and checks its size, factor count and exponent. It does not test
+// the factors for primality.
 func (p Provider) parse(raw []byte) (*rsa.PrivateKey, error) {
 	key, err := primitive.ParsePKCS8[*rsa.PrivateKey](raw)
 	if err != nil || key.N.BitLen() != p.Bits || len(key.Primes) != 2 || key.E < minExponent {
@@ -19,16 +19,15 @@ func (p Provider) parse(raw []byte) (*rsa.PrivateKey, error) {
 	return key, nil
 }
 
-// prime reports whether both primes are: a key of other numbers would be one whose private half
-// is easy to find, and whose owner does not know. The test is Baillie-PSW, which no composite is
-// known to pass, and one round of Miller-Rabin with a base that depends on the number.
-func prime(key *rsa.PrivateKey) bool {
+// hasPrimeFactors reports whether the key's two factors are distinct primes, using Baillie-PSW and
+// one Miller-Rabin round. A composite factor would silently make the key easy to break.
+func hasPrimeFactors(key *rsa.PrivateKey) bool {
 	p, q := key.Primes[0], key.Primes[1]
 	return p.Cmp(q) != 0 && p.ProbablyPrime(1) && q.ProbablyPrime(1)
 }
 
-// material returns the one encoding that the key has here: the larger prime first, and the least
-// private exponent there is.
+// material returns the key's canonical PKCS #8 encoding, with the larger prime first and the
+// smallest valid private exponent.
 func material(key *rsa.PrivateKey) (primitive.Material, error) {
 	p, q := key.Primes[0], key.Primes[1]
 	if p.Cmp(q) < 0 {
@@ -42,7 +41,8 @@ func material(key *rsa.PrivateKey) (primitive.Material, error) {
 	return primitive.MarshalPKCS8(canonical)
 }
 
-// exponent returns the inverse of e modulo the least common multiple of p-1 and q-1, or nil.
+// exponent returns the private exponent, the inverse of e modulo lcm(p-1, q-1), or nil if there is
+// none.
 func exponent(p, q *big.Int, e int) *big.Int {
 	one := big.NewInt(1)
 	a, b := new(big.Int).Sub(p, one), new(big.Int).Sub(q, one)

@@ -9,7 +9,7 @@ import (
 )
 
 func TestOpenSSLVerifies(t *testing.T) {
-	p := keep(2048)
+	p := newCached(2048)
 	m := generate(t, p)
 	spki, err := p.PublicKey(m)
 	if err != nil {
@@ -44,7 +44,7 @@ func TestOpenSSLVerifies(t *testing.T) {
 }
 
 func TestOpenSSLEncrypts(t *testing.T) {
-	p := keep(2048)
+	p := newCached(2048)
 	m := generate(t, p)
 	spki, err := p.PublicKey(m)
 	if err != nil {

@@ -12,142 +12,145 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// Errors of a Pool.
+// Errors returned by Pool.Generate.
 var (
-	// ErrClosed says that the pool was closed.
+	// ErrClosed reports that the pool is closed.
 	ErrClosed = errors.New("pool of keys is closed")
-	// ErrBusy says that too many are waiting for a key already.
+	// ErrBusy reports that the queue of requests waiting for a key is full.
 	ErrBusy = errors.New("pool of keys is busy")
 )
 
-// Pool makes keys that take long to make, and has some of each spec ready that was ever asked for. From NewPool to Close
-// one goroutine makes keys for calls that wait, one at a time, and another makes those to have ready. So no call waits
-// for a key that nobody has asked for yet.
+// Pool generates slow keys, such as RSA, in the background and keeps spares for each key spec that
+// has been requested. One goroutine serves waiting requests and another refills the spares, so a
+// request does not queue behind a refill for another spec.
 //
-// Owners take turns: one that asks for many keys delays another by one key at most.
+// Requests are served round-robin by owner: an owner with many requests delays another by at most
+// one key.
 type Pool struct {
 	config Config
 	done   sync.WaitGroup
 
-	mu      sync.Mutex
-	changed sync.Cond // there may be something to do
-	closed  bool
-	making  map[string]int  // keys of a spec that are being made
-	asked   map[string]bool // specs of which some are to be ready
-	ready   map[string][]primitive.Material
-	waiting []*wait // in the order in which they are served
-	turn    int     // of the call that was begun last
+	mu         sync.Mutex
+	changed    sync.Cond // wakes the workers when the pool's state changes
+	closed     bool
+	generating map[string]int  // number of keys being generated, by spec
+	requested  map[string]bool // specs for which to keep spare keys
+	ready      map[string][]primitive.Material
+	waiting    []*waiter // queued requests, in service order
+	round      int       // round-robin round of the most recently started request
 }
 
-// Config is what a Pool works with.
+// Config configures a Pool.
 type Config struct {
-	Providers []primitive.Provider // whose keys the pool makes; Providers() where it is nil
-	Rand      io.Reader            // for those that use it
-	Ready     int                  // keys of a spec to have ready once one was asked for
-	Waiting   int                  // calls that may wait at a time; of more, the last in turn gets ErrBusy
+	Providers []primitive.Provider // defaults to Providers()
+	Rand      io.Reader            // random source passed to the providers
+	Ready     int                  // number of spare keys to keep for each requested spec
+	Waiting   int                  // queue limit; on overflow, the last request in the queue gets ErrBusy
 }
 
-type wait struct {
+type waiter struct {
 	owner, spec string
-	turn        int
-	made        chan made // holds one
+	round       int
+	result      chan keyResult // buffered, so that delivery never blocks
 }
 
-type made struct {
+type keyResult struct {
 	material primitive.Material
 	err      error
 }
 
-// NewPool starts a pool, which the caller closes.
+// NewPool starts a pool's two worker goroutines. The caller must call Close.
 func NewPool(c Config) *Pool {
 	if c.Providers == nil {
 		c.Providers = Providers()
 	}
-	p := &Pool{config: c, making: map[string]int{}, asked: map[string]bool{}, ready: map[string][]primitive.Material{}}
+	p := &Pool{config: c, generating: map[string]int{}, requested: map[string]bool{}, ready: map[string][]primitive.Material{}}
 	p.changed.L = &p.mu
-	p.done.Go(func() { p.work(p.wanted) })
-	p.done.Go(func() { p.work(p.lacking) })
+	p.done.Go(func() { p.work(p.nextWaiting) })
+	p.done.Go(func() { p.work(p.nextRefill) })
 	return p
 }
 
-// Has reports whether the pool makes keys of a spec.
+// Has reports whether the pool generates keys of the given spec.
 func (p *Pool) Has(spec string) bool { return p.provider(spec) != nil }
 
-// Generate returns a new key, which is the caller's alone. It waits for one if none is ready, and
-// returns ErrBusy, ErrClosed, the context's error, or what the provider returned.
+// Generate returns a new key that the caller owns, blocking if no spare key is available. It fails
+// with ErrBusy, ErrClosed, the context's error or the provider's error.
 func (p *Pool) Generate(ctx context.Context, owner, spec string) (primitive.Material, error) {
 	if !p.Has(spec) {
 		return primitive.Material{}, fmt.Errorf("generate %s: %w", spec, primitive.ErrSpec)
 	}
-	w, m, err := p.take(owner, spec)
+	w, m, err := p.takeOrEnqueue(owner, spec)
 	if w == nil {
 		return m, err
 	}
 	select {
-	case made := <-w.made:
-		return made.material, made.err
+	case result := <-w.result:
+		return result.material, result.err
 	case <-ctx.Done():
-		p.leave(w)
+		p.cancel(w)
 		return primitive.Material{}, ctx.Err()
 	}
 }
 
-// take returns a key that is ready, or the place of the call in the queue.
-func (p *Pool) take(owner, spec string) (*wait, primitive.Material, error) {
+// takeOrEnqueue returns a spare key if there is one. Otherwise it queues the request and returns
+// its waiter.
+func (p *Pool) takeOrEnqueue(owner, spec string) (*waiter, primitive.Material, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return nil, primitive.Material{}, ErrClosed
 	}
-	p.asked[spec] = true
+	p.requested[spec] = true
 	defer p.changed.Broadcast()
 	if ready := p.ready[spec]; len(ready) > 0 {
 		p.ready[spec] = ready[1:]
 		return nil, ready[0], nil
 	}
-	w := &wait{owner: owner, spec: spec, turn: p.turn, made: make(chan made, 1)}
+	w := &waiter{owner: owner, spec: spec, round: p.round, result: make(chan keyResult, 1)}
 	for _, other := range p.waiting {
 		if other.owner == owner {
-			w.turn = max(w.turn, other.turn+1)
+			w.round = max(w.round, other.round+1)
 		}
 	}
-	at := slices.IndexFunc(p.waiting, func(other *wait) bool { return other.turn > w.turn })
+	at := slices.IndexFunc(p.waiting, func(other *waiter) bool { return other.round > w.round })
 	if at < 0 {
 		at = len(p.waiting)
 	}
 	p.waiting = slices.Insert(p.waiting, at, w)
 	if len(p.waiting) > p.config.Waiting {
 		last := len(p.waiting) - 1
-		p.waiting[last].made <- made{err: ErrBusy}
+		p.waiting[last].result <- keyResult{err: ErrBusy}
 		p.waiting = slices.Delete(p.waiting, last, last+1)
 	}
 	return w, primitive.Material{}, nil
 }
 
-// leave gives up a place in the queue. A key that came at the last moment goes to the others.
-func (p *Pool) leave(w *wait) {
+// cancel removes a waiter from the queue. A key that was already delivered to the waiter returns to
+// the pool.
+func (p *Pool) cancel(w *waiter) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.waiting = slices.DeleteFunc(p.waiting, func(other *wait) bool { return other == w })
+	p.waiting = slices.DeleteFunc(p.waiting, func(other *waiter) bool { return other == w })
 	p.changed.Broadcast()
 	select {
-	case made := <-w.made:
-		if made.err == nil {
-			p.deliver(w.spec, made)
+	case result := <-w.result:
+		if result.err == nil {
+			p.deliver(w.spec, result)
 		}
 	default:
 	}
 }
 
-// Close ends the worker, which cannot leave a key that it has begun, and destroys the keys that are
-// ready. Calls that wait get ErrClosed.
+// Close fails waiting requests with ErrClosed, destroys the spare keys and waits for the workers.
+// Key generation in progress cannot be interrupted.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	if !p.closed {
 		p.closed = true
 		p.changed.Broadcast()
 		for _, w := range p.waiting {
-			w.made <- made{err: ErrClosed}
+			w.result <- keyResult{err: ErrClosed}
 		}
 		p.waiting = nil
 		for _, ready := range p.ready {
@@ -161,7 +164,8 @@ func (p *Pool) Close() {
 	p.done.Wait()
 }
 
-// work makes the keys that next tells, which is called with the lock held.
+// work generates keys for the specs that next returns until the pool is closed. It calls next with
+// p.mu held.
 func (p *Pool) work(next func() (spec string, ok bool)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -171,54 +175,56 @@ func (p *Pool) work(next func() (spec string, ok bool)) {
 			p.changed.Wait()
 			continue
 		}
-		p.making[spec]++
+		p.generating[spec]++
 		p.mu.Unlock()
 		m, err := p.provider(spec).Generate(p.config.Rand)
 		p.mu.Lock()
-		p.making[spec]--
-		p.deliver(spec, made{m, err})
+		p.generating[spec]--
+		p.deliver(spec, keyResult{m, err})
 		p.changed.Broadcast()
 	}
 }
 
-// wanted is the spec of the first call for which no key is being made.
-func (p *Pool) wanted() (string, bool) {
-	making := maps.Clone(p.making)
+// nextWaiting returns the spec of the first queued request that no key generation in progress will
+// satisfy.
+func (p *Pool) nextWaiting() (string, bool) {
+	generating := maps.Clone(p.generating)
 	for _, w := range p.waiting {
-		if making[w.spec] == 0 {
-			p.turn = w.turn
+		if generating[w.spec] == 0 {
+			p.round = w.round
 			return w.spec, true
 		}
-		making[w.spec]--
+		generating[w.spec]--
 	}
 	return "", false
 }
 
-// lacking is a spec of which too few keys are ready. While a call waits, there is none.
-func (p *Pool) lacking() (string, bool) {
+// nextRefill returns a spec that has too few spare keys. It returns false while any request is
+// waiting.
+func (p *Pool) nextRefill() (string, bool) {
 	if len(p.waiting) > 0 {
 		return "", false
 	}
 	for _, provider := range p.config.Providers {
 		spec := provider.Spec()
-		if p.asked[spec] && len(p.ready[spec])+p.making[spec] < p.config.Ready {
+		if p.requested[spec] && len(p.ready[spec])+p.generating[spec] < p.config.Ready {
 			return spec, true
 		}
 	}
 	return "", false
 }
 
-// deliver gives a key, or the error, to the first call that waits for one of its spec. A key that no call waits for
-// becomes a ready one, or is destroyed if there is no room. So a call that is repeated finds the key that was being made
-// for it. The lock is held.
-func (p *Pool) deliver(spec string, result made) {
-	i := slices.IndexFunc(p.waiting, func(w *wait) bool { return w.spec == spec })
+// deliver passes a generated key or error to the first waiter for its spec. An unclaimed key
+// becomes a spare, so that a retry of a canceled request finds it, or is destroyed if there are
+// enough spares. p.mu must be held.
+func (p *Pool) deliver(spec string, result keyResult) {
+	i := slices.IndexFunc(p.waiting, func(w *waiter) bool { return w.spec == spec })
 	switch {
 	case i >= 0:
-		p.waiting[i].made <- result
+		p.waiting[i].result <- result
 		p.waiting = slices.Delete(p.waiting, i, i+1)
 	case result.err != nil:
-		p.asked[spec] = false // not again until the next call
+		p.requested[spec] = false // stop refilling until the next request
 	case p.closed || len(p.ready[spec]) >= p.config.Ready:
 		result.material.Destroy()
 	default:

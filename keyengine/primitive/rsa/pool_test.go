@@ -11,93 +11,95 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/rsa"
 )
 
-// slow is a provider whose keys are made when the test says so.
-type slow struct {
+// fakeProvider is a provider whose Generate blocks until the test supplies a key or an error.
+type fakeProvider struct {
 	spec  string
 	keys  chan primitive.Material
 	fails chan error
 }
 
-func newSlow(spec string) slow {
-	return slow{spec, make(chan primitive.Material), make(chan error)}
+func newFakeProvider(spec string) fakeProvider {
+	return fakeProvider{spec, make(chan primitive.Material), make(chan error)}
 }
 
-func (s slow) Spec() string { return s.spec }
-func (s slow) Generate(io.Reader) (primitive.Material, error) {
+func (f fakeProvider) Spec() string { return f.spec }
+func (f fakeProvider) Generate(io.Reader) (primitive.Material, error) {
 	select {
-	case m := <-s.keys:
+	case m := <-f.keys:
 		return m, nil
-	case err := <-s.fails:
+	case err := <-f.fails:
 		return primitive.Material{}, err
 	}
 }
-func (s slow) Import([]byte) (primitive.Material, error) { panic("not asked for") }
+func (f fakeProvider) Import([]byte) (primitive.Material, error) { panic("not asked for") }
 
-// begun reports whether a key of this spec is being made.
-func (s slow) begun() bool {
+// failPending fails a Generate call in progress and reports whether there was one.
+func (f fakeProvider) failPending() bool {
 	synctest.Wait()
 	select {
-	case s.fails <- errors.New("looked at"):
+	case f.fails <- errors.New("looked at"):
 		return true
 	default:
 		return false
 	}
 }
 
-func (s slow) make(name string) primitive.Material {
+func (f fakeProvider) finish(name string) primitive.Material {
 	m := primitive.NewMaterial([]byte(name))
-	s.keys <- m
+	f.keys <- m
 	return m
 }
 
-// got is what a call of Generate returned.
-type got struct {
+// outcome is the result of one Pool.Generate call.
+type outcome struct {
 	material primitive.Material
 	err      error
 }
 
-func ask(ctx context.Context, p *rsa.Pool, spec string) chan got { return askFor(ctx, p, "", spec) }
+func request(ctx context.Context, p *rsa.Pool, spec string) chan outcome {
+	return requestAs(ctx, p, "", spec)
+}
 
-func askFor(ctx context.Context, p *rsa.Pool, owner, spec string) chan got {
-	c := make(chan got, 1)
+func requestAs(ctx context.Context, p *rsa.Pool, owner, spec string) chan outcome {
+	c := make(chan outcome, 1)
 	go func() {
 		m, err := p.Generate(ctx, owner, spec)
-		c <- got{m, err}
+		c <- outcome{m, err}
 	}()
 	synctest.Wait()
 	return c
 }
 
-func (g got) is(t *testing.T, name string) {
+func (o outcome) expect(t *testing.T, name string) {
 	t.Helper()
-	if g.err != nil || string(g.material.Bytes()) != name {
-		t.Errorf("got %q, %v, want %q", g.material.Bytes(), g.err, name)
+	if o.err != nil || string(o.material.Bytes()) != name {
+		t.Errorf("got %q, %v, want %q", o.material.Bytes(), o.err, name)
 	}
 }
 
-func TestPoolServesInOrderAndKeepsSomeReady(t *testing.T) {
+func TestPoolServesInOrderAndKeepsSpares(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, b := newSlow("A"), newSlow("B")
+		a, b := newFakeProvider("A"), newFakeProvider("B")
 		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{a, b}, Ready: 2, Waiting: 3})
-		if a.begun() || b.begun() {
+		if a.failPending() || b.failPending() {
 			t.Error("keys that no call asked for")
 		}
-		first, second, third := ask(t.Context(), p, "A"), ask(t.Context(), p, "B"), ask(t.Context(), p, "A")
+		first, second, third := request(t.Context(), p, "A"), request(t.Context(), p, "B"), request(t.Context(), p, "A")
 		if _, err := p.Generate(t.Context(), "", "A"); err != rsa.ErrBusy {
 			t.Errorf("the fourth: %v", err)
 		}
-		a.make("a1")
-		(<-first).is(t, "a1")
-		b.make("b1")
-		(<-second).is(t, "b1")
-		a.make("a2")
-		(<-third).is(t, "a2")
-		spares := []primitive.Material{a.make("a3"), a.make("a4"), b.make("b2"), b.make("b3")}
-		if a.begun() || b.begun() {
+		a.finish("a1")
+		(<-first).expect(t, "a1")
+		b.finish("b1")
+		(<-second).expect(t, "b1")
+		a.finish("a2")
+		(<-third).expect(t, "a2")
+		spares := []primitive.Material{a.finish("a3"), a.finish("a4"), b.finish("b2"), b.finish("b3")}
+		if a.failPending() || b.failPending() {
 			t.Error("more keys than are to be ready")
 		}
-		(<-ask(t.Context(), p, "A")).is(t, "a3") // at once
-		last := a.make("a5")
+		(<-request(t.Context(), p, "A")).expect(t, "a3") // served from the spares without blocking
+		last := a.finish("a5")
 		p.Close()
 		for _, m := range append(spares[1:], last) {
 			if m.Bytes() != nil {
@@ -110,41 +112,41 @@ func TestPoolServesInOrderAndKeepsSomeReady(t *testing.T) {
 		if _, err := p.Generate(t.Context(), "", "A"); err != rsa.ErrClosed {
 			t.Error(err)
 		}
-		p.Close() // twice is no error
+		p.Close() // Close is idempotent
 	})
 }
 
-// TestAttackManyRSAKeys: another account's call comes after the key that is being made, not after all that one account
-// asked for, and has room though that one left none.
+// An account that fills the queue must neither lock out another account nor delay it by more than
+// one key.
 func TestAttackManyRSAKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		long, short := newSlow("RSA_4096"), newSlow("RSA_2048")
+		long, short := newFakeProvider("RSA_4096"), newFakeProvider("RSA_2048")
 		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{long, short}, Waiting: 16})
-		var greedy []chan got
+		var greedy []chan outcome
 		for range 17 {
-			greedy = append(greedy, askFor(t.Context(), p, "greedy", "RSA_4096"))
+			greedy = append(greedy, requestAs(t.Context(), p, "greedy", "RSA_4096"))
 		}
-		other, again := askFor(t.Context(), p, "other", "RSA_2048"), askFor(t.Context(), p, "other", "RSA_2048")
-		for _, i := range []int{16, 15, 14} { // the last of those that one account has waiting make room
+		other, again := requestAs(t.Context(), p, "other", "RSA_2048"), requestAs(t.Context(), p, "other", "RSA_2048")
+		for _, i := range []int{16, 15, 14} { // the greedy account's newest requests are dropped
 			if got := <-greedy[i]; got.err != rsa.ErrBusy {
 				t.Errorf("call %d: %v", i, got.err)
 			}
 		}
-		long.make("first")
-		(<-greedy[0]).is(t, "first")
-		short.make("other's")
-		(<-other).is(t, "other's")
-		long.make("second")
-		(<-greedy[1]).is(t, "second")
-		short.make("other's second")
-		(<-again).is(t, "other's second")
+		long.finish("first")
+		(<-greedy[0]).expect(t, "first")
+		short.finish("other's")
+		(<-other).expect(t, "other's")
+		long.finish("second")
+		(<-greedy[1]).expect(t, "second")
+		short.finish("other's second")
+		(<-again).expect(t, "other's second")
 		go p.Close()
 		for _, call := range greedy[2:14] {
 			if got := <-call; got.err != rsa.ErrClosed {
 				t.Error(got.err)
 			}
 		}
-		if synctest.Wait(); !long.begun() { // what was begun is ended
+		if synctest.Wait(); !long.failPending() { // unblock the generation in progress, so that Close returns
 			t.Error("no key is being made")
 		}
 	})
@@ -152,56 +154,56 @@ func TestAttackManyRSAKeys(t *testing.T) {
 
 func TestPoolFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newSlow("A")
+		a := newFakeProvider("A")
 		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{a}, Ready: 1, Waiting: 1})
-		call := ask(t.Context(), p, "A")
+		call := request(t.Context(), p, "A")
 		want := errors.New("no randomness")
 		a.fails <- want
 		if got := <-call; got.err != want {
 			t.Error(got.err)
 		}
-		if !a.begun() { // which fails it
+		if !a.failPending() { // also fails the refill
 			t.Error("no try to have one ready")
 		}
-		if a.begun() {
+		if a.failPending() {
 			t.Error("tried again without a call")
 		}
-		call = ask(t.Context(), p, "A")
-		a.make("a1")
-		(<-call).is(t, "a1")
-		a.make("a2")
+		call = request(t.Context(), p, "A")
+		a.finish("a1")
+		(<-call).expect(t, "a1")
+		a.finish("a2")
 		p.Close()
 	})
 }
 
-func TestPoolCallThatLeaves(t *testing.T) {
+func TestPoolCanceledRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newSlow("A")
+		a := newFakeProvider("A")
 		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{a}, Ready: 1, Waiting: 2})
 		ctx, cancel := context.WithCancel(t.Context())
-		leaves, stays := ask(ctx, p, "A"), ask(t.Context(), p, "A")
+		leaves, stays := request(ctx, p, "A"), request(t.Context(), p, "A")
 		cancel()
 		if got := <-leaves; got.err != context.Canceled {
 			t.Error(got.err)
 		}
-		a.make("a1")
-		(<-stays).is(t, "a1")
-		a.make("a2")
+		a.finish("a1")
+		(<-stays).expect(t, "a1")
+		a.finish("a2")
 		p.Close()
 	})
 }
 
 func TestPoolClosesWhileCallsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newSlow("A")
+		a := newFakeProvider("A")
 		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{a}, Ready: 1, Waiting: 1})
-		call := ask(t.Context(), p, "A")
+		call := request(t.Context(), p, "A")
 		closed := make(chan struct{})
 		go func() { p.Close(); close(closed) }()
 		if got := <-call; got.err != rsa.ErrClosed {
 			t.Error(got.err)
 		}
-		late := a.make("a1") // what was begun is ended
+		late := a.finish("a1") // Close waits for the generation in progress
 		<-closed
 		if late.Bytes() != nil {
 			t.Error("a key that no call got is not destroyed")
@@ -227,27 +229,27 @@ func TestPoolOfRealKeys(t *testing.T) {
 	}
 }
 
-// TestPoolServesCallsBeforeItsStock: no call waits for a key that is made to be ready, and one that is repeated finds the
-// key that was being made for it.
-func TestPoolServesCallsBeforeItsStock(t *testing.T) {
+// A request must not wait for a refill of another spec, and a retry must get the key generated for
+// the canceled attempt.
+func TestPoolServesRequestsBeforeRefills(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		long, short := newSlow("RSA_4096"), newSlow("RSA_2048")
+		long, short := newFakeProvider("RSA_4096"), newFakeProvider("RSA_2048")
 		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{long, short}, Ready: 1, Waiting: 2})
-		first := ask(t.Context(), p, "RSA_4096")
-		long.make("first")
-		(<-first).is(t, "first")
-		synctest.Wait() // now the pool makes another long one, to have it ready
+		first := request(t.Context(), p, "RSA_4096")
+		long.finish("first")
+		(<-first).expect(t, "first")
+		synctest.Wait() // the pool is now refilling RSA_4096
 		ctx, cancel := context.WithCancel(t.Context())
-		impatient := ask(ctx, p, "RSA_2048")
+		canceled := request(ctx, p, "RSA_2048")
 		cancel()
-		if got := <-impatient; got.err != context.Canceled {
+		if got := <-canceled; got.err != context.Canceled {
 			t.Error(got.err)
 		}
-		short.make("the impatient call's")
+		short.finish("the impatient call's")
 		synctest.Wait()
-		(<-ask(t.Context(), p, "RSA_2048")).is(t, "the impatient call's")
-		long.make("ready")
-		short.make("ready, too")
+		(<-request(t.Context(), p, "RSA_2048")).expect(t, "the impatient call's")
+		long.finish("ready")
+		short.finish("ready, too")
 		p.Close()
 	})
 }

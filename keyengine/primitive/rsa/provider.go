@@ -1,14 +1,12 @@
-// Package rsa provides the key specs RSA_2048, RSA_3072 and RSA_4096: OAEP encryption, PSS and
-// PKCS #1 v1.5 signatures (RFC 8017).
+// Package rsa implements the key specs RSA_2048, RSA_3072 and RSA_4096: OAEP encryption, and PSS
+// and PKCS #1 v1.5 signatures (RFC 8017).
 //
-// It promises two-prime keys in one canonical PKCS #8 form, so that the same key is the same
-// material wherever it came from, and one error for whatever cannot be decrypted. The label of OAEP
-// is empty, the mask generation uses the same hash, and the salt of PSS is as long as the hash.
+// Keys have two primes and a canonical PKCS #8 encoding, so equal keys have equal key material
+// regardless of origin. OAEP uses an empty label, MGF1 uses the algorithm's hash, and the PSS salt
+// is as long as the hash. All decryption failures return the same error.
 //
-// Generate takes seconds at worst and uses the process's secure source of randomness, not the one
-// that it is given: the standard library's generator takes no other. A Pool has keys ready. The
-// package starts no goroutines but the Pool's one; Provider, signers and encrypters are safe for
-// concurrent use.
+// Generate can take seconds, so a [Pool] generates keys in advance. It uses the process's random
+// source, because the standard library ignores the caller's. All types are safe for concurrent use.
 package rsa
 
 import (
@@ -30,10 +28,10 @@ var (
 
 // Provider implements primitive.Provider, PublicKeys, Signs and EncryptsBare.
 type Provider struct {
-	Bits int // 2048, 3072 or 4096
+	Bits int // modulus size: 2048, 3072 or 4096
 }
 
-// Providers returns one for each key spec of this package.
+// Providers returns a provider for each RSA key size.
 func Providers() []primitive.Provider {
 	return []primitive.Provider{Provider{2048}, Provider{3072}, Provider{4096}}
 }
@@ -50,14 +48,14 @@ func (p Provider) Generate(rand io.Reader) (primitive.Material, error) {
 	return material(key)
 }
 
-// OwnSource says that Generate has a source of randomness of its own.
+// OwnSource tells the conformance suite that Generate ignores the caller's random source.
 func (p Provider) OwnSource() {}
 
 // Import implements primitive.Provider. It takes PKCS #8 DER with two primes and a public exponent
 // of at least 65537 (FIPS 186-5, section A.1.1).
 func (p Provider) Import(raw []byte) (primitive.Material, error) {
 	key, err := p.parse(raw)
-	if err != nil || !prime(key) {
+	if err != nil || !hasPrimeFactors(key) {
 		return primitive.Material{}, primitive.ErrMaterial
 	}
 	return material(key)

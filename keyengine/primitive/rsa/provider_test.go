@@ -14,8 +14,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
 )
 
-// cached is a provider that makes no keys but has some that openssl made, as making them takes long:
-// those of package rsatest.
+// cached is a provider that returns the pregenerated keys of package rsatest, because RSA key
+// generation is slow.
 type cached struct{ provider.Provider }
 
 func (k cached) Generate(rand io.Reader) (primitive.Material, error) {
@@ -35,16 +35,17 @@ func (k cached) Generate(rand io.Reader) (primitive.Material, error) {
 	return k.Import(raw)
 }
 
-func keep(bits int) cached { return cached{provider.Provider{Bits: bits}} }
+func newCached(bits int) cached { return cached{provider.Provider{Bits: bits}} }
 
 func TestConformance(t *testing.T) {
 	primitivetest.Run(t, provider.Provider{Bits: 2048})
 }
 
-// TestLongerKeys does once what the suite does often with a short key, as it takes so much longer.
+// TestLongerKeys runs each algorithm once with 3072- and 4096-bit keys, which are too slow for the
+// full conformance suite.
 func TestLongerKeys(t *testing.T) {
 	for _, bits := range []int{3072, 4096} {
-		p := keep(bits)
+		p := newCached(bits)
 		spec, ok := keyspec.Lookup(p.Spec())
 		if !ok {
 			t.Fatalf("there is no %s", p.Spec())
@@ -84,12 +85,12 @@ func TestLongerKeys(t *testing.T) {
 	}
 }
 
-func FuzzImport(f *testing.F) { primitivetest.FuzzImport(f, keep(2048)) }
+func FuzzImport(f *testing.F) { primitivetest.FuzzImport(f, newCached(2048)) }
 
-// TestImportIsCanonical gives the same key in other words: with the primes the other way round, and
-// with the larger private exponent that older software makes.
+// TestImportIsCanonical imports equivalent encodings of one key: with the primes swapped, and with
+// the larger private exponent that older software computes.
 func TestImportIsCanonical(t *testing.T) {
-	p := keep(2048)
+	p := newCached(2048)
 	m := generate(t, p)
 	key := parse(t, m)
 	one := big.NewInt(1)
@@ -109,8 +110,8 @@ func TestImportIsCanonical(t *testing.T) {
 	}
 }
 
-func TestImportRefuses(t *testing.T) {
-	p := keep(2048)
+func TestImportRejectsInvalidKeys(t *testing.T) {
+	p := newCached(2048)
 	small, err := rsa.GenerateKey(nil, 1024)
 	if err != nil {
 		t.Fatal(err)
@@ -131,7 +132,7 @@ func TestImportRefuses(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := keep(3072).Import(generate(t, p).Bytes()); err != primitive.ErrMaterial {
+	if _, err := newCached(3072).Import(generate(t, p).Bytes()); err != primitive.ErrMaterial {
 		t.Errorf("a 2048-bit key as 3072-bit: %v", err)
 	}
 	if _, err := (provider.Provider{Bits: 3072}).Signer(generate(t, p)); err != primitive.ErrMaterial {
@@ -168,8 +169,9 @@ func marshal(t *testing.T, key *rsa.PrivateKey) []byte {
 	return der
 }
 
-// of returns the key of p, q and e, or nil if there is none of 2048 bits.
-func of(p, q *big.Int, e int) *rsa.PrivateKey {
+// keyFromPrimes builds an RSA key from p, q and e. It returns nil if they do not form a 2048-bit
+// key.
+func keyFromPrimes(p, q *big.Int, e int) *rsa.PrivateKey {
 	one := big.NewInt(1)
 	a, b := new(big.Int).Sub(p, one), new(big.Int).Sub(q, one)
 	d := new(big.Int).ModInverse(big.NewInt(int64(e)), new(big.Int).Mul(a, b))
@@ -180,30 +182,31 @@ func of(p, q *big.Int, e int) *rsa.PrivateKey {
 	return &rsa.PrivateKey{PublicKey: rsa.PublicKey{N: n, E: e}, D: d, Primes: []*big.Int{p, q}}
 }
 
-// exponentThree returns a key of those kept primes that three does not divide the predecessor of.
+// exponentThree returns a key with e = 3, built from pregenerated primes p for which p-1 is not
+// divisible by 3.
 func exponentThree(t *testing.T) *rsa.PrivateKey {
 	t.Helper()
 	var fit []*big.Int
 	for seed := range byte(2) {
-		for _, p := range parse(t, generated(t, keep(2048), seed)).Primes {
+		for _, p := range parse(t, generated(t, newCached(2048), seed)).Primes {
 			if new(big.Int).Mod(p, big.NewInt(3)).Int64() == 2 {
 				fit = append(fit, p)
 			}
 		}
 	}
-	if key := of(fit[0], fit[1], 3); key != nil {
+	if key := keyFromPrimes(fit[0], fit[1], 3); key != nil {
 		return key
 	}
 	t.Fatal("these primes make no key")
 	return nil
 }
 
-// composite returns a key whose second prime is composite, which the standard library accepts.
+// composite returns a key whose second factor is not prime, which the standard library accepts.
 func composite(t *testing.T) *rsa.PrivateKey {
 	t.Helper()
-	p := parse(t, generate(t, keep(2048))).Primes[0]
+	p := parse(t, generate(t, newCached(2048))).Primes[0]
 	for q := new(big.Int).Sub(p, new(big.Int).Lsh(big.NewInt(1), 1000)); ; q.Sub(q, big.NewInt(2)) {
-		key := of(p, new(big.Int).Set(q), 65537)
+		key := keyFromPrimes(p, new(big.Int).Set(q), 65537)
 		if q.ProbablyPrime(0) || key == nil {
 			continue
 		}

@@ -64,7 +64,7 @@ func (a algorithm) options() *rsa.PSSOptions {
 	return &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash, Hash: a.hash}
 }
 
-// prepare returns the algorithm of that name and the digest to sign.
+// prepare parses a signing algorithm name and returns the algorithm and the digest to sign.
 func prepare(name, messageType string, message []byte) (algorithm, []byte, error) {
 	rest, pss := strings.CutPrefix(name, "RSASSA_PSS_")
 	rest, pkcs1 := strings.CutPrefix(rest, "RSASSA_PKCS1_V1_5_")

@@ -9,8 +9,8 @@ import (
 	provider "github.com/meridian-kms/meridian/keyengine/primitive/rsa"
 )
 
-// The key and the ciphertexts of C2SP's Wycheproof, rsa_oaep_2048_sha256_mgf1sha256_test.json,
-// tests 3 and 7.
+// These primes and the ciphertexts below are from C2SP's Wycheproof,
+// rsa_oaep_2048_sha256_mgf1sha256_test.json, tests 3 and 7.
 const (
 	prime1 = "dc431050f782e894fb5248247d98cb7d58b8d1e24f3b55d041c56e4de086b0d5bb028bda42eeb5d234d5681e5809d415e6a289ad4cfbf78f978f6c35814f50ee" +
 		"bff1c5b80a69f788e81e6bab5ddaa78369d659d143ec6f17e79813a575cfad9c569156b90113e2e9110ad9e7b48a1c9348a6e653321191290ea36cfb3a5b18f1"
@@ -19,7 +19,7 @@ const (
 )
 
 func TestDecryptionVectors(t *testing.T) {
-	key := of(number(t, prime1), number(t, prime2), 65537)
+	key := keyFromPrimes(number(t, prime1), number(t, prime2), 65537)
 	key.Precompute()
 	p := provider.Provider{Bits: 2048}
 	m, err := p.Import(marshal(t, key))

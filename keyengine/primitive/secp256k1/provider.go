@@ -1,9 +1,9 @@
-// Package secp256k1 provides the key spec ECC_SECG_P256K1: ECDSA with SHA-256 on the curve of SEC 2
-// that ledgers use.
+// Package secp256k1 implements the key spec ECC_SECG_P256K1: ECDSA with SHA-256 on the SEC 2 curve
+// that cryptocurrencies use.
 //
-// It promises signatures as a DER sequence of r and s. Half of them have the greater of the two values of s, as AWS's do:
-// ledgers refuse those, so their clients have to convert them. It verifies both. It does not agree on secrets. It
-// starts no goroutines; Provider and its signers are safe for concurrent use.
+// Signatures are a DER sequence of r and s. As in AWS KMS, half of them have a high s, which
+// blockchain clients must normalize. Verification accepts both forms. ECDH is not supported. All
+// types are safe for concurrent use.
 package secp256k1
 
 import (
@@ -27,7 +27,7 @@ var (
 // Provider implements primitive.Provider, PublicKeys and Signs.
 type Provider struct{}
 
-// Providers returns the one for the key spec of this package.
+// Providers returns the secp256k1 provider.
 func Providers() []primitive.Provider { return []primitive.Provider{Provider{}} }
 
 const (
@@ -60,7 +60,8 @@ type signer struct {
 	key primitive.Prepared[*secp256k1.PrivateKey]
 }
 
-// Sign implements primitive.Signer. r follows from key and message (RFC 6979), chance decides which s goes with it.
+// Sign implements primitive.Signer. The nonce is deterministic (RFC 6979), and a random bit selects
+// low or high s.
 func (s signer) Sign(rand io.Reader, name, messageType string, message []byte) ([]byte, error) {
 	digest, err := digest(name, messageType, message)
 	if err != nil {
@@ -71,17 +72,17 @@ func (s signer) Sign(rand io.Reader, name, messageType string, message []byte) (
 		return nil, err
 	}
 	return primitive.With(s.key, func(key *secp256k1.PrivateKey) ([]byte, error) {
-		signature := ecdsa.Sign(key, digest) // with the lesser s
+		signature := ecdsa.Sign(key, digest) // always returns low s
 		r, s := signature.R(), signature.S()
 		if coin[0]&1 == 1 {
 			s.Negate()
 		}
-		return sequence(r.Bytes(), s.Bytes())
+		return encodeSignature(r.Bytes(), s.Bytes())
 	})
 }
 
-// sequence is the DER of a signature. That of the library would have the lesser s.
-func sequence(r, s [bits / 8]byte) ([]byte, error) {
+// encodeSignature encodes r and s as DER. The library's encoder would normalize s to its low form.
+func encodeSignature(r, s [bits / 8]byte) ([]byte, error) {
 	return asn1.Marshal([]*big.Int{new(big.Int).SetBytes(r[:]), new(big.Int).SetBytes(s[:])})
 }
 
@@ -127,7 +128,8 @@ func parse(raw []byte) (*secp256k1.PrivateKey, error) {
 	return private(scalar)
 }
 
-// private refuses zero and what is not below the order, which the library would reduce.
+// private converts a scalar to a private key. It rejects zero and values at or above the curve
+// order, which the library would silently reduce.
 func private(scalar []byte) (*secp256k1.PrivateKey, error) {
 	var s secp256k1.ModNScalar
 	if len(scalar) != bits/8 || s.SetByteSlice(scalar) || s.IsZero() {

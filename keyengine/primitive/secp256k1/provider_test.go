@@ -20,18 +20,18 @@ func TestConformance(t *testing.T) { primitivetest.Run(t, secp256k1.Provider{}) 
 
 func FuzzImport(f *testing.F) { primitivetest.FuzzImport(f, secp256k1.Provider{}) }
 
-// order is n of SEC 2, section 2.4.1.
+// order is the secp256k1 group order n (SEC 2, section 2.4.1).
 const order = "fffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364141"
 
-// TestScalarsOutOfRange puts scalars in the place of that of a key that openssl made.
+// TestScalarsOutOfRange replaces the scalar in a valid PKCS #8 key with invalid values.
 func TestScalarsOutOfRange(t *testing.T) {
 	p := secp256k1.Provider{}
 	m := generate(t)
 	raw := m.Bytes()
-	const at = 33 // of the scalar: PKCS #8 has no other place for it
+	const at = 33 // offset of the scalar in the PKCS #8 encoding
 	for name, scalar := range map[string]string{
 		"zero": hex.EncodeToString(make([]byte, 32)), "the order": order, "more": hex.EncodeToString(bytes.Repeat([]byte{0xff}, 32)),
-		"another's": hex.EncodeToString(append(make([]byte, 31), 1)), // which is not that of the public half
+		"another's": hex.EncodeToString(append(make([]byte, 31), 1)), // in range, but does not match the embedded public key
 	} {
 		changed := bytes.Clone(raw)
 		copy(changed[at:], unhex(t, scalar))
@@ -46,7 +46,7 @@ func TestScalarsOutOfRange(t *testing.T) {
 	}
 }
 
-func TestOtherCurvesAreRefused(t *testing.T) {
+func TestOtherCurvesAreRejected(t *testing.T) {
 	m, err := ecdsa.Provider{Bits: 256}.Generate(primitivetest.Rand(1))
 	if err != nil {
 		t.Fatal(err)
@@ -59,15 +59,15 @@ func TestOtherCurvesAreRefused(t *testing.T) {
 	}
 }
 
-// TestBothValuesOfS: chance decides which value of s a signature has. Both verify.
+// The random source selects low or high s, and both forms must verify.
 func TestBothValuesOfS(t *testing.T) {
 	signer, err := secp256k1.Provider{}.Signer(generate(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	n := new(big.Int).SetBytes(unhex(t, order))
-	for chance, greater := range map[string]bool{"\x00": false, "\x01": true} {
-		signature, err := signer.Sign(strings.NewReader(chance), algorithm, primitive.Raw, nil)
+	for random, greater := range map[string]bool{"\x00": false, "\x01": true} {
+		signature, err := signer.Sign(strings.NewReader(random), algorithm, primitive.Raw, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

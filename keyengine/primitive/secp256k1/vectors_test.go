@@ -12,8 +12,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/secp256k1"
 )
 
-// TestSignatureVectors is from the set for RFC 6979 on this curve that the libraries of ledgers
-// share, such as the test «ecdsa_signature» of trezor-crypto; RFC 6979 itself has none of it.
+// TestSignatureVectors uses the RFC 6979 vectors shared by cryptocurrency libraries, such as
+// trezor-crypto's ecdsa_signature test. The RFC itself has none for secp256k1.
 func TestSignatureVectors(t *testing.T) {
 	for _, v := range []struct{ scalar, message, r, s string }{
 		{
@@ -33,7 +33,7 @@ func TestSignatureVectors(t *testing.T) {
 			"6b39cd0eb1bc8603e159ef5c20a5c8ad685a45b06ce9bebed3f153d10d93bed5",
 		},
 	} {
-		m, err := secp256k1.Provider{}.Import(short(t, unhex(t, v.scalar)))
+		m, err := secp256k1.Provider{}.Import(minimalPKCS8(t, unhex(t, v.scalar)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -49,9 +49,10 @@ func TestSignatureVectors(t *testing.T) {
 	}
 }
 
-// TestPublicKeyVector is the base point: SEC 2, section 2.4.1.
+// TestPublicKeyVector checks that the public key of scalar 1 is the base point (SEC 2, section
+// 2.4.1).
 func TestPublicKeyVector(t *testing.T) {
-	m, err := secp256k1.Provider{}.Import(short(t, append(make([]byte, 31), 1)))
+	m, err := secp256k1.Provider{}.Import(minimalPKCS8(t, append(make([]byte, 31), 1)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,8 +64,8 @@ func TestPublicKeyVector(t *testing.T) {
 	}
 }
 
-// short returns PKCS #8 DER without the public half.
-func short(t *testing.T, scalar []byte) []byte {
+// minimalPKCS8 encodes a scalar as PKCS #8 DER without the optional public key.
+func minimalPKCS8(t *testing.T, scalar []byte) []byte {
 	type algorithm struct{ Algorithm, Curve asn1.ObjectIdentifier }
 	inner := encode(t, struct {
 		Version int

@@ -11,12 +11,12 @@ import (
 const (
 	maxPlaintext  = 1024
 	maxCiphertext = 2 * maxPlaintext // DER adds less than 200 bytes
-	sequence      = 0x30             // what DER begins with: the library would take other forms
+	sequence      = 0x30             // DER SEQUENCE tag; the library would also accept non-DER ciphertexts
 )
 
 // BareEncrypter implements primitive.EncryptsBare.
 func (Provider) BareEncrypter(m primitive.Material) (primitive.BareEncrypter, error) {
-	key, err := primitive.Prepare(m, whole)
+	key, err := primitive.Prepare(m, parseSM2)
 	if err != nil {
 		return nil, err
 	}

@@ -1,11 +1,10 @@
-// Package sm2 provides the key spec SM2, of the Regions in China: signatures, encryption and
-// agreement on the curve of GB/T 32918.
+// Package sm2 implements the key spec SM2 of the China Regions: signatures, encryption and ECDH on
+// the curve of GB/T 32918.
 //
-// It promises signatures as a DER sequence of r and s, over the message and the default
-// distinguishing identifier; ciphertexts as the DER sequence of GM/T 0009, with one error for
-// whatever cannot be decrypted; shared secrets that are the raw x-coordinate. It does not do the
-// key exchange of GB/T 32918.3. It starts no goroutines; Provider and what it prepares are safe for
-// concurrent use.
+// Signatures are a DER sequence of r and s, and use the default distinguishing identifier.
+// Ciphertexts use the DER format of GM/T 0009, and all decryption failures return the same error.
+// Shared secrets are the raw x-coordinate; the key exchange protocol of GB/T 32918.3 is not
+// implemented. All types are safe for concurrent use.
 package sm2
 
 import (
@@ -31,7 +30,7 @@ var (
 // Provider implements primitive.Provider, PublicKeys, Signs, Agrees and EncryptsBare.
 type Provider struct{}
 
-// Providers returns the one for the key spec of this package.
+// Providers returns the SM2 provider.
 func Providers() []primitive.Provider { return []primitive.Provider{Provider{}} }
 
 const bits = 256
@@ -86,16 +85,16 @@ func curve() primitive.EC {
 		if err != nil {
 			return nil, err
 		}
-		if hex.EncodeToString(scalar) == last {
+		if hex.EncodeToString(scalar) == orderMinusOne {
 			return nil, primitive.ErrMaterial
 		}
 		return key.PublicKey().Bytes(), nil
 	}}
 }
 
-// last is the scalar one below the order. The library takes it, but it cannot sign: GB/T 32918.2
-// divides by one more than the scalar.
-const last = "fffffffeffffffffffffffffffffffff7203df6b21c6052b53bbf40939d54122"
+// orderMinusOne is the scalar n-1. The library accepts it as a private key d, but SM2 signing
+// divides by 1+d (GB/T 32918.2), which would be zero.
+const orderMinusOne = "fffffffeffffffffffffffffffffffff7203df6b21c6052b53bbf40939d54122"
 
 func parse(raw []byte) (*ecdh.PrivateKey, error) {
 	scalar, err := curve().Parse(raw)
@@ -106,8 +105,9 @@ func parse(raw []byte) (*ecdh.PrivateKey, error) {
 	return ecdh.P256().NewPrivateKey(scalar)
 }
 
-// whole returns the key as the other half of the library knows it.
-func whole(raw []byte) (*sm2.PrivateKey, error) {
+// parseSM2 parses PKCS #8 into the library's key type for signing and encryption, which differs
+// from its ECDH key type.
+func parseSM2(raw []byte) (*sm2.PrivateKey, error) {
 	key, err := parse(raw)
 	if err != nil {
 		return nil, err

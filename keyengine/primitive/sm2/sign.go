@@ -10,12 +10,12 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// identifier is the distinguishing identifier of signers that have none of their own.
+// identifier is SM2's default distinguishing identifier (signer ID).
 const identifier = "1234567812345678"
 
 // Signer implements primitive.Signs.
 func (Provider) Signer(m primitive.Material) (primitive.Signer, error) {
-	key, err := primitive.Prepare(m, whole)
+	key, err := primitive.Prepare(m, parseSM2)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,8 @@ func check(algorithm, messageType string, message []byte) error {
 	return primitive.ErrInput
 }
 
-// digest is of the signer as well as of the message: GB/T 32918.2, section 5.5.
+// digest returns the SM3 digest to sign. For a raw message it also covers Z_A, a hash of the
+// signer's ID and public key (GB/T 32918.2, section 5.5).
 func digest(key *ecdsa.PublicKey, messageType string, message []byte) ([]byte, error) {
 	if messageType == primitive.Digest {
 		return message, nil

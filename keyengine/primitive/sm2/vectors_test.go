@@ -11,7 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/sm2"
 )
 
-// The key of GB/T 32918.5-2017, appendices A.2 and C.2.
+// The example key pair from GB/T 32918.5-2017, appendices A.2 and C.2.
 const (
 	private = "3945208f7b2144b13f36e38ac6d39f95889393692860b51a42fb81ef4df7c5b8"
 	publicX = "09f9df311e5421a150dd7d161e4bc5c672179fad1833fc076bb08ff356f35020"
@@ -31,7 +31,7 @@ func TestSignatureVector(t *testing.T) {
 	if err := signer.Verify("SM2DSA", primitive.Raw, []byte("message digest"), signature); err != nil {
 		t.Error(err)
 	}
-	digest := unhex(t, "f0b43e94ba45accaace692ed534382eb17e6ab5a19ce7b31f4486fdfc0d28640") // step A2: e
+	digest := unhex(t, "f0b43e94ba45accaace692ed534382eb17e6ab5a19ce7b31f4486fdfc0d28640") // the digest e from step A2 of the example
 	if err := signer.Verify("SM2DSA", primitive.Digest, digest, signature); err != nil {
 		t.Errorf("the digest: %v", err)
 	}
@@ -57,7 +57,8 @@ func TestEncryptionVector(t *testing.T) {
 	}
 }
 
-// TestPublicKeyAndAgreement: to agree with the owner of the scalar 1 is to multiply the base point.
+// ECDH with the base point (the public key of scalar 1) must yield the x-coordinate of the key's
+// own public point.
 func TestPublicKeyAndAgreement(t *testing.T) {
 	p := sm2.Provider{}
 	m := material(t, private)
@@ -78,31 +79,31 @@ func TestPublicKeyAndAgreement(t *testing.T) {
 	}
 }
 
-// TestScalarsOutOfRange: the greatest scalar is two below the order, as signing divides by one more.
+// The largest valid SM2 private key d is n-2, because signing divides by 1+d.
 func TestScalarsOutOfRange(t *testing.T) {
 	const order = "fffffffeffffffffffffffffffffffff7203df6b21c6052b53bbf40939d54123"
 	for below, want := range map[int64]error{0: primitive.ErrMaterial, 1: primitive.ErrMaterial, 2: nil, -1: primitive.ErrMaterial} {
 		scalar := new(big.Int).Sub(number(t, order), big.NewInt(below))
-		if _, err := (sm2.Provider{}).Import(short(t, scalar.Bytes())); err != want {
+		if _, err := (sm2.Provider{}).Import(minimalPKCS8(t, scalar.Bytes())); err != want {
 			t.Errorf("%d below the order: %v", below, err)
 		}
 	}
-	if _, err := (sm2.Provider{}).Import(short(t, make([]byte, 32))); err != primitive.ErrMaterial {
+	if _, err := (sm2.Provider{}).Import(minimalPKCS8(t, make([]byte, 32))); err != primitive.ErrMaterial {
 		t.Errorf("zero: %v", err)
 	}
 }
 
 func material(t *testing.T, scalar string) primitive.Material {
 	t.Helper()
-	m, err := sm2.Provider{}.Import(short(t, unhex(t, scalar)))
+	m, err := sm2.Provider{}.Import(minimalPKCS8(t, unhex(t, scalar)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return m
 }
 
-// short returns PKCS #8 DER without the public half.
-func short(t *testing.T, scalar []byte) []byte {
+// minimalPKCS8 encodes a scalar as PKCS #8 DER without the optional public key.
+func minimalPKCS8(t *testing.T, scalar []byte) []byte {
 	t.Helper()
 	type algorithm struct{ Algorithm, Curve asn1.ObjectIdentifier }
 	inner := encode(t, struct {

@@ -1,4 +1,5 @@
-// Package rsatest has two RSA keys of each size, which openssl made. Making one takes up to seconds, and few tests need a new one.
+// Package rsatest provides two pregenerated RSA keys of each size, created with OpenSSL, because
+// generating one can take seconds.
 package rsatest
 
 import (
@@ -21,14 +22,15 @@ func Key(spec string, which int) ([]byte, error) {
 	return keys.ReadFile(fmt.Sprintf("keys/%s.%d.der", strings.TrimPrefix(spec, "RSA_"), which))
 }
 
-// Generator makes material of every spec. For RSA the two keys of a size take turns.
-type Generator struct{ made atomic.Int64 }
+// Generator generates key material for any key spec. For RSA it alternates between the two
+// pregenerated keys.
+type Generator struct{ count atomic.Int64 }
 
 // Generate implements region.Generator.
 func (g *Generator) Generate(_ context.Context, _, spec string) (primitive.Material, error) {
 	if !strings.HasPrefix(spec, "RSA_") {
 		return builtin.Set().Generate(spec, rand.Reader)
 	}
-	der, err := Key(spec, int(g.made.Add(1)%2))
+	der, err := Key(spec, int(g.count.Add(1)%2))
 	return primitive.NewMaterial(der), err
 }

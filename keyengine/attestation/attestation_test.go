@@ -100,38 +100,38 @@ func TestInvalidDocuments(t *testing.T) {
 		value  any // nil encodes as CBOR null
 		want   error
 	}{
-		"no module":             {"module_id", "", attestation.ErrForm},
-		"module as bytes":       {"module_id", []byte("i-0"), attestation.ErrForm},
-		"another digest":        {"digest", "SHA256", attestation.ErrForm},
-		"no digest":             {"digest", nil, attestation.ErrForm},
-		"timestamp 0":           {"timestamp", 0, attestation.ErrForm},
-		"timestamp negative":    {"timestamp", -1, attestation.ErrForm},
-		"timestamp out of time": {"timestamp", uint64(1) << 63, attestation.ErrForm},
-		"timestamp in future":   {"timestamp", now.Add(6 * time.Minute).UnixMilli(), attestation.ErrUntrusted},
-		"older than its signer": {"timestamp", now.Add(-2 * time.Hour).UnixMilli(), attestation.ErrUntrusted},
-		"no PCRs":               {"pcrs", map[uint64][]byte{}, attestation.ErrForm},
-		"PCR 32":                {"pcrs", map[uint64][]byte{32: make([]byte, 48)}, attestation.ErrForm},
-		"PCR below 0":           {"pcrs", map[int64][]byte{-1: make([]byte, 48)}, attestation.ErrForm},
-		"PCR by name":           {"pcrs", map[string][]byte{"0": make([]byte, 48)}, attestation.ErrForm},
-		"short PCR":             {"pcrs", map[uint64][]byte{0: make([]byte, 47)}, attestation.ErrForm},
-		"PCRs of both kinds":    {"nitrotpm_pcrs", map[uint64][]byte{0: make([]byte, 48)}, attestation.ErrForm},
-		"no certificate":        {"certificate", nil, attestation.ErrForm},
-		"certificate too long":  {"certificate", make([]byte, 1025), attestation.ErrForm},
-		"certificate is none":   {"certificate", []byte("x"), attestation.ErrUntrusted},
-		"certificate of others": {"certificate", other.Payload(enclave, now)["certificate"], attestation.ErrUntrusted},
-		"no bundle":             {"cabundle", [][]byte{}, attestation.ErrForm},
-		"bundle too long":       {"cabundle", make([][]byte, 33), attestation.ErrForm},
-		"bundle of others":      {"cabundle", other.Payload(enclave, now)["cabundle"], attestation.ErrUntrusted},
-		"bundle of no certs":    {"cabundle", [][]byte{[]byte("x")}, attestation.ErrUntrusted},
-		"long user data":        {"user_data", make([]byte, 1025), attestation.ErrForm},
-		"long nonce":            {"nonce", make([]byte, 1025), attestation.ErrForm},
-		"unknown member":        {"pcr", 1, attestation.ErrForm},
-		"member in other case":  {"Module_ID", "i-0", attestation.ErrForm},
-		"empty public key":      {"public_key", []byte{}, attestation.ErrForm},
-		"no public key":         {"public_key", nil, attestation.ErrNoKey},
-		"public key is none":    {"public_key", []byte("x"), attestation.ErrNoKey},
-		"small public key":      {"public_key", spki(&small.PublicKey), attestation.ErrNoKey},
-		"public key of ECDSA":   {"public_key", spki(&ecKey.PublicKey), attestation.ErrNoKey},
+		"no module":                   {"module_id", "", attestation.ErrForm},
+		"module as bytes":             {"module_id", []byte("i-0"), attestation.ErrForm},
+		"another digest":              {"digest", "SHA256", attestation.ErrForm},
+		"no digest":                   {"digest", nil, attestation.ErrForm},
+		"timestamp 0":                 {"timestamp", 0, attestation.ErrForm},
+		"timestamp negative":          {"timestamp", -1, attestation.ErrForm},
+		"timestamp out of range":      {"timestamp", uint64(1) << 63, attestation.ErrForm},
+		"timestamp in future":         {"timestamp", now.Add(6 * time.Minute).UnixMilli(), attestation.ErrUntrusted},
+		"older than its signer":       {"timestamp", now.Add(-2 * time.Hour).UnixMilli(), attestation.ErrUntrusted},
+		"no PCRs":                     {"pcrs", map[uint64][]byte{}, attestation.ErrForm},
+		"PCR 32":                      {"pcrs", map[uint64][]byte{32: make([]byte, 48)}, attestation.ErrForm},
+		"PCR below 0":                 {"pcrs", map[int64][]byte{-1: make([]byte, 48)}, attestation.ErrForm},
+		"PCR by name":                 {"pcrs", map[string][]byte{"0": make([]byte, 48)}, attestation.ErrForm},
+		"short PCR":                   {"pcrs", map[uint64][]byte{0: make([]byte, 47)}, attestation.ErrForm},
+		"PCRs of both kinds":          {"nitrotpm_pcrs", map[uint64][]byte{0: make([]byte, 48)}, attestation.ErrForm},
+		"no certificate":              {"certificate", nil, attestation.ErrForm},
+		"certificate too long":        {"certificate", make([]byte, 1025), attestation.ErrForm},
+		"malformed certificate":       {"certificate", []byte("x"), attestation.ErrUntrusted},
+		"certificate from another CA": {"certificate", other.Payload(enclave, now)["certificate"], attestation.ErrUntrusted},
+		"no bundle":                   {"cabundle", [][]byte{}, attestation.ErrForm},
+		"bundle too long":             {"cabundle", make([][]byte, 33), attestation.ErrForm},
+		"bundle from another CA":      {"cabundle", other.Payload(enclave, now)["cabundle"], attestation.ErrUntrusted},
+		"malformed bundle":            {"cabundle", [][]byte{[]byte("x")}, attestation.ErrUntrusted},
+		"long user data":              {"user_data", make([]byte, 1025), attestation.ErrForm},
+		"long nonce":                  {"nonce", make([]byte, 1025), attestation.ErrForm},
+		"unknown field":               {"pcr", 1, attestation.ErrForm},
+		"field in wrong case":         {"Module_ID", "i-0", attestation.ErrForm},
+		"empty public key":            {"public_key", []byte{}, attestation.ErrForm},
+		"no public key":               {"public_key", nil, attestation.ErrNoKey},
+		"malformed public key":        {"public_key", []byte("x"), attestation.ErrNoKey},
+		"small public key":            {"public_key", spki(&small.PublicKey), attestation.ErrNoKey},
+		"public key of ECDSA":         {"public_key", spki(&ecKey.PublicKey), attestation.ErrNoKey},
 	} {
 		document := ca.Document(enclave, now, func(p attestationtest.Payload) { p[test.member] = test.value })
 		if _, err := verifyRecipient(document, roots(t, ca), now); !errors.Is(err, test.want) {
@@ -143,13 +143,13 @@ func TestInvalidDocuments(t *testing.T) {
 func TestInvalidChains(t *testing.T) {
 	enclave := attestationtest.NewEnclave()
 	for name, change := range map[string]attestationtest.Certificates{
-		"expired signer":           func(_, _, leaf *x509.Certificate) { leaf.NotAfter = now.Add(-time.Second) },
-		"signer of tomorrow":       func(_, _, leaf *x509.Certificate) { leaf.NotBefore = now.Add(time.Second) },
-		"expired intermediate":     func(_, intermediate, _ *x509.Certificate) { intermediate.NotAfter = now.Add(-time.Second) },
-		"expired root":             func(root, _, _ *x509.Certificate) { root.NotAfter = now.Add(-time.Second) },
-		"intermediate that is not": func(_, intermediate, _ *x509.Certificate) { intermediate.IsCA = false },
-		"path too long":            func(root, _, _ *x509.Certificate) { root.MaxPathLenZero = true },
-		"signer for other use":     func(_, _, leaf *x509.Certificate) { leaf.KeyUsage = x509.KeyUsageKeyEncipherment },
+		"expired signer":              func(_, _, leaf *x509.Certificate) { leaf.NotAfter = now.Add(-time.Second) },
+		"signer not yet valid":        func(_, _, leaf *x509.Certificate) { leaf.NotBefore = now.Add(time.Second) },
+		"expired intermediate":        func(_, intermediate, _ *x509.Certificate) { intermediate.NotAfter = now.Add(-time.Second) },
+		"expired root":                func(root, _, _ *x509.Certificate) { root.NotAfter = now.Add(-time.Second) },
+		"intermediate is not a CA":    func(_, intermediate, _ *x509.Certificate) { intermediate.IsCA = false },
+		"path too long":               func(root, _, _ *x509.Certificate) { root.MaxPathLenZero = true },
+		"signer with wrong key usage": func(_, _, leaf *x509.Certificate) { leaf.KeyUsage = x509.KeyUsageKeyEncipherment },
 	} {
 		ca := attestationtest.NewAuthority(now, change)
 		if _, err := verifyRecipient(ca.Document(enclave, now), roots(t, ca), now); !errors.Is(err, attestation.ErrUntrusted) {
@@ -185,7 +185,7 @@ func TestTamperedDocumentIsRejected(t *testing.T) {
 		wrong := bytes.Clone(document)
 		wrong[i] ^= 0x10
 		if _, err := verifyRecipient(wrong, r, now); err == nil {
-			t.Errorf("believed with byte %d of %d changed", i, len(document))
+			t.Errorf("document verified with byte %d of %d modified", i, len(document))
 		}
 	}
 	wrong := bytes.Clone(document)
@@ -198,9 +198,9 @@ func TestTamperedDocumentIsRejected(t *testing.T) {
 func TestParseRejectsMalformedInput(t *testing.T) {
 	for name, b := range map[string][]byte{
 		"nothing": nil, "a number": {1}, "text": []byte("hello"), "an empty array": {0x80},
-		"no signature":       {0x84, 0x44, 0xa1, 0x01, 0x38, 0x22, 0xa0, 0x41, 0xa0, 0x40},
-		"another algorithm":  {0x84, 0x43, 0xa1, 0x01, 0x26, 0xa0, 0x41, 0xa0, 0x40},
-		"more than is taken": make([]byte, attestation.MaxDocument+1),
+		"no signature":      {0x84, 0x44, 0xa1, 0x01, 0x38, 0x22, 0xa0, 0x41, 0xa0, 0x40},
+		"another algorithm": {0x84, 0x43, 0xa1, 0x01, 0x26, 0xa0, 0x41, 0xa0, 0x40},
+		"too large":         make([]byte, attestation.MaxDocument+1),
 	} {
 		if _, err := attestation.Parse(b); !errors.Is(err, attestation.ErrForm) {
 			t.Errorf("%s: %v", name, err)
@@ -214,7 +214,7 @@ func TestParseRoots(t *testing.T) {
 		t.Errorf("two roots: %d, %v", r.Len(), err)
 	}
 	for name, text := range map[string][]byte{
-		"nothing": nil, "no PEM": []byte("root"), "rest": append(a.Root(), 'x'), "no authority": a.Leaf(),
+		"nothing": nil, "no PEM": []byte("root"), "rest": append(a.Root(), 'x'), "not a CA": a.Leaf(),
 		"a private key": attestationtest.NewEnclave().PrivateKey(),
 		"no DER":        []byte("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"),
 	} {
@@ -236,7 +236,7 @@ func TestSeal(t *testing.T) {
 			t.Errorf("%d bytes: %x, %v", n, got, err)
 		}
 		if _, err := other.Open(sealed); err == nil {
-			t.Errorf("%d bytes: another enclave reads them", n)
+			t.Errorf("%d bytes: decrypted by the wrong enclave", n)
 		}
 		if again, _ := attestation.Seal(rand.Reader, enclave.RSA(), plaintext); bytes.Equal(again, sealed) {
 			t.Errorf("%d bytes: the same message twice", n)
@@ -251,7 +251,7 @@ func TestSeal(t *testing.T) {
 func TestOpenSSLReadsSealed(t *testing.T) {
 	openssl, err := exec.LookPath("openssl")
 	if err != nil {
-		t.Skip("openssl is not installed: nothing else reads the messages here")
+		t.Skip("openssl is not installed")
 	}
 	enclave, dir := attestationtest.NewEnclave(), t.TempDir()
 	key := filepath.Join(dir, "key.pem")
@@ -293,7 +293,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if err := d.Verify(trusted, now); err == nil {
-			t.Error("believed without a root")
+			t.Error("document verified against an unrelated root")
 		}
 		_, _ = d.Recipient()
 	})

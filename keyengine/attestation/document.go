@@ -96,7 +96,7 @@ func Parse(document []byte) (*Document, error) {
 
 func parse(document []byte) (*Document, error) {
 	if len(document) > MaxDocument {
-		return nil, fmt.Errorf("%d bytes, at most %d", len(document), MaxDocument)
+		return nil, fmt.Errorf("size is %d bytes, limit is %d", len(document), MaxDocument)
 	}
 	decode, err := decoder()
 	if err != nil {
@@ -111,11 +111,11 @@ func parse(document []byte) (*Document, error) {
 	}
 	switch {
 	case string(s.Protected) != es384:
-		return nil, errors.New("the protected header is not that of ES384 alone")
+		return nil, errors.New("protected header must contain only the ES384 algorithm")
 	case len(s.Unprotected) > 0:
 		return nil, errors.New("the unprotected header is not empty")
 	case len(s.Signature) != signatureBytes:
-		return nil, fmt.Errorf("a signature of %d bytes, want %d", len(s.Signature), signatureBytes)
+		return nil, fmt.Errorf("signature is %d bytes, want %d", len(s.Signature), signatureBytes)
 	}
 	var p payload
 	if err := decode.Unmarshal(s.Payload, &p); err != nil {
@@ -152,22 +152,22 @@ func (p *payload) check() error {
 	case p.Timestamp == 0 || p.Timestamp > maxTimestamp:
 		return errors.New("timestamp is missing or out of range")
 	case len(p.PCRs) == 0 || len(p.PCRs) > maxPCRs || p.NitroTPMPCRs != nil:
-		return fmt.Errorf("one map of 1 to %d PCRs is needed", maxPCRs)
+		return fmt.Errorf("want exactly one of pcrs and nitrotpm_pcrs, with 1 to %d entries", maxPCRs)
 	case len(p.CABundle) == 0:
 		return errors.New("cabundle is missing")
 	case p.PublicKey != nil && len(p.PublicKey) == 0, len(p.PublicKey) > maxPublicKey:
-		return fmt.Errorf("public_key of %d bytes", len(p.PublicKey))
+		return fmt.Errorf("public_key has invalid length %d", len(p.PublicKey))
 	case len(p.UserData) > maxUserData, len(p.Nonce) > maxUserData:
 		return fmt.Errorf("user_data or nonce is longer than %d bytes", maxUserData)
 	}
 	for i, pcr := range p.PCRs {
 		if n := len(pcr); i >= maxPCRs || n != 32 && n != 48 && n != 64 {
-			return fmt.Errorf("PCR %d of %d bytes", i, n)
+			return fmt.Errorf("PCR %d (%d bytes) has an invalid index or length", i, n)
 		}
 	}
 	for _, c := range append([][]byte{p.Certificate}, p.CABundle...) {
 		if len(c) == 0 || len(c) > maxCertificate {
-			return fmt.Errorf("a certificate of %d bytes, want 1 to %d", len(c), maxCertificate)
+			return fmt.Errorf("certificate is %d bytes, want 1 to %d", len(c), maxCertificate)
 		}
 	}
 	return nil

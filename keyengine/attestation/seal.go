@@ -57,7 +57,7 @@ func Seal(random io.Reader, to *rsa.PublicKey, plaintext []byte) ([]byte, error)
 	secret := make([]byte, 32+aes.BlockSize)
 	defer clear(secret)
 	if _, err := io.ReadFull(random, secret); err != nil {
-		return nil, fmt.Errorf("draw a content key: %w", err)
+		return nil, fmt.Errorf("generate content key: %w", err)
 	}
 	key, iv := secret[:32], bytes.Clone(secret[32:])
 	content, err := encryptCBC(key, iv, plaintext)
@@ -74,7 +74,7 @@ func Seal(random io.Reader, to *rsa.PublicKey, plaintext []byte) ([]byte, error)
 	enveloped := b.indefinite(asn1.ClassUniversal, asn1.TagSequence, b.der(version), recipients, encrypted)
 	message := b.indefinite(asn1.ClassUniversal, asn1.TagSequence, b.der(oidEnvelopedData()), b.indefinite(asn1.ClassContextSpecific, 0, enveloped))
 	if b.err != nil {
-		return nil, fmt.Errorf("encode the message: %w", b.err)
+		return nil, fmt.Errorf("encode CMS message: %w", b.err)
 	}
 	return message, nil
 }

@@ -31,7 +31,7 @@ var (
 	// the given time.
 	ErrUntrusted = errors.New("the attestation document is not trusted")
 	// ErrSignature reports that the document's signature does not verify against its certificate.
-	ErrSignature = errors.New("the signature of the attestation document is wrong")
+	ErrSignature = errors.New("the attestation document has an invalid signature")
 	// ErrNoKey reports that the document has no public key usable for encryption.
 	ErrNoKey = errors.New("the attestation document has no usable public key")
 )
@@ -50,20 +50,20 @@ const MaxRootsBytes = 1 << 20
 func ParseRoots(file []byte) (*Roots, error) {
 	text, err := textfile.Decode(file)
 	if err != nil {
-		return nil, fmt.Errorf("it is not in PEM: %w", err)
+		return nil, fmt.Errorf("not a PEM file: %w", err)
 	}
 	r := &Roots{pool: x509.NewCertPool()}
 	for rest := bytes.TrimSpace([]byte(text)); len(rest) > 0; rest = bytes.TrimSpace(rest) {
 		block, after := pem.Decode(rest)
 		if block == nil || block.Type != "CERTIFICATE" {
-			return nil, fmt.Errorf("after %d certificates there is something else than a PEM CERTIFICATE", r.count)
+			return nil, fmt.Errorf("unexpected data after %d certificates: want only PEM CERTIFICATE blocks", r.count)
 		}
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
 			return nil, fmt.Errorf("certificate %d: %w", r.count+1, err)
 		}
 		if !c.IsCA {
-			return nil, fmt.Errorf("certificate %d (%s) is not an authority's", r.count+1, c.Subject)
+			return nil, fmt.Errorf("certificate %d (%s) is not a CA certificate", r.count+1, c.Subject)
 		}
 		r.pool.AddCert(c)
 		r.count++
@@ -87,7 +87,7 @@ func (r *Roots) Len() int {
 // valid at time now. Errors wrap ErrUntrusted or ErrSignature.
 func (d *Document) Verify(roots *Roots, now time.Time) error {
 	if roots.Len() == 0 {
-		return fmt.Errorf("%w: no root is", ErrUntrusted)
+		return fmt.Errorf("%w: no trusted root certificates are configured", ErrUntrusted)
 	}
 	signer, err := x509.ParseCertificate(d.certificate)
 	if err != nil {
@@ -108,11 +108,11 @@ func (d *Document) Verify(roots *Roots, now time.Time) error {
 	}
 	switch {
 	case signer.KeyUsage != 0 && signer.KeyUsage&x509.KeyUsageDigitalSignature == 0:
-		return fmt.Errorf("%w: its certificate is not for signatures", ErrUntrusted)
+		return fmt.Errorf("%w: its certificate lacks the digitalSignature key usage", ErrUntrusted)
 	case d.Timestamp.Before(signer.NotBefore) || d.Timestamp.After(signer.NotAfter):
-		return fmt.Errorf("%w: it was made while its certificate was not valid", ErrUntrusted)
+		return fmt.Errorf("%w: its timestamp is outside its certificate's validity period", ErrUntrusted)
 	case d.Timestamp.After(now.Add(maxClockSkew)):
-		return fmt.Errorf("%w: it was made in the future", ErrUntrusted)
+		return fmt.Errorf("%w: its timestamp is in the future", ErrUntrusted)
 	}
 	return d.checkSignature(signer)
 }
@@ -121,7 +121,7 @@ func (d *Document) Verify(roots *Roots, now time.Time) error {
 func (d *Document) checkSignature(signer *x509.Certificate) error {
 	key, ok := signer.PublicKey.(*ecdsa.PublicKey)
 	if !ok || key.Curve != elliptic.P384() {
-		return fmt.Errorf("%w: its certificate is not for a key on P-384", ErrUntrusted)
+		return fmt.Errorf("%w: its certificate does not have a P-384 key", ErrUntrusted)
 	}
 	half := len(d.signature) / 2
 	r, s := new(big.Int).SetBytes(d.signature[:half]), new(big.Int).SetBytes(d.signature[half:])
@@ -136,7 +136,7 @@ func (d *Document) checkSignature(signer *x509.Certificate) error {
 // first.
 func (d *Document) Recipient() (*rsa.PublicKey, error) {
 	if d.PublicKey == nil {
-		return nil, fmt.Errorf("%w: it was made without one", ErrNoKey)
+		return nil, fmt.Errorf("%w: public_key is absent", ErrNoKey)
 	}
 	parsed, err := x509.ParsePKIXPublicKey(d.PublicKey)
 	if err != nil {
@@ -144,10 +144,10 @@ func (d *Document) Recipient() (*rsa.PublicKey, error) {
 	}
 	key, ok := parsed.(*rsa.PublicKey)
 	if !ok {
-		return nil, fmt.Errorf("%w: it is not for RSA", ErrNoKey)
+		return nil, fmt.Errorf("%w: public_key is not an RSA key", ErrNoKey)
 	}
 	if n := key.N.BitLen(); n < minRSA || n > maxRSA {
-		return nil, fmt.Errorf("%w: an RSA key of %d bits, want %d to %d", ErrNoKey, n, minRSA, maxRSA)
+		return nil, fmt.Errorf("%w: RSA key has %d bits, want %d to %d", ErrNoKey, n, minRSA, maxRSA)
 	}
 	return key, nil
 }

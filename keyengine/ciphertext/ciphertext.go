@@ -89,7 +89,7 @@ type Blob struct {
 func (h Header) Append(dst []byte) []byte {
 	account, err := strconv.ParseUint(h.Key.Account, 10, 8*accountBytes)
 	if err != nil || !arn.ValidAccount(h.Key.Account) || !arn.ValidKeyID(h.Key.KeyID) {
-		panic(fmt.Sprintf("ciphertext: header for key %q of account %q", h.Key.KeyID, h.Key.Account))
+		panic(fmt.Sprintf("ciphertext: invalid key ID %q or account %q in header", h.Key.KeyID, h.Key.Account))
 	}
 	dst = append(slices.Grow(dst, headerCapacity), magic...)
 	dst = append(dst, byte(h.Algorithm))

@@ -89,7 +89,7 @@ func TestParseRejectsMalformedBlobs(t *testing.T) {
 		"other magic":       change(0, 'm'),
 		"other version":     change(2, 2),
 		"other algorithm":   change(3, 3),
-		"account too great": change(4, 0xff),
+		"account too large": change(4, 0xff),
 		"key id too long":   change(10, 255),
 		"key id too short":  change(10, 35),
 		"no key id":         change(11, 'x'),
@@ -130,12 +130,12 @@ func TestAAD(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 	if string(ciphertext.AAD([]byte("head"), nil)) != aad() {
-		t.Error("an empty context differs from none")
+		t.Error("empty and nil contexts encode differently")
 	}
 	seen := map[string]int{}
 	for i, s := range []string{aad(), aad("a", "b"), aad("ab", ""), aad("", "ab"), aad("a", ""), aad("b", "a"), aad("a", "b", "c", "d"), aad("a", "bcd"), aad("A", "b")} {
 		if j, ok := seen[s]; ok {
-			t.Errorf("contexts %d and %d have the same form", i, j)
+			t.Errorf("contexts %d and %d have the same encoding", i, j)
 		}
 		seen[s] = i
 	}
@@ -150,7 +150,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if !bytes.Equal(blob.Append(nil), b) {
-			t.Fatalf("%x is laid out again as %x", b, blob.Append(nil))
+			t.Fatalf("%x re-encodes as %x", b, blob.Append(nil))
 		}
 	})
 }

@@ -82,7 +82,7 @@ func TestLookup(t *testing.T) {
 	}
 	for _, name := range []string{"", "symmetric_default", "RSA_1024"} {
 		if _, ok := keyspec.Lookup(name); ok {
-			t.Errorf("there is no %q", name)
+			t.Errorf("Lookup(%q) succeeded, want no such spec", name)
 		}
 	}
 }
@@ -90,14 +90,14 @@ func TestLookup(t *testing.T) {
 func TestUsageAndAlgorithm(t *testing.T) {
 	s, _ := keyspec.Lookup("ECC_NIST_P256")
 	if _, ok := s.Usage(keyspec.EncryptDecrypt); ok {
-		t.Error("an elliptic curve key does not encrypt")
+		t.Error("ECC_NIST_P256 must not support ENCRYPT_DECRYPT")
 	}
 	u, ok := s.Usage(keyspec.KeyAgreement)
 	if a, found := u.Algorithm("ECDH"); !ok || !found || a.Name != "ECDH" {
 		t.Errorf("no ECDH in %+v", u)
 	}
 	if _, found := u.Algorithm("ECDSA_SHA_256"); found {
-		t.Error("key agreement does not sign")
+		t.Error("KEY_AGREEMENT must not list a signing algorithm")
 	}
 	if got := fmt.Sprint(u.Names()); got != "[ECDH]" {
 		t.Errorf("names: %s", got)

@@ -84,7 +84,7 @@ func appendValue(b []byte, v reflect.Value) []byte {
 		}
 		return append(b, ']')
 	}
-	panic("kmsapi: the model has no " + v.Type().String())
+	panic("kmsapi: cannot encode unsupported type " + v.Type().String())
 }
 
 // appendString appends s as a JSON string, with a fast path for ASCII that needs no escaping.

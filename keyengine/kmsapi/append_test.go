@@ -40,7 +40,7 @@ func TestAppendIsJSON(t *testing.T) {
 		case reflect.Uint8:
 			v.SetUint(r.Uint64N(256))
 		default:
-			t.Fatalf("the model has a %s", v.Type())
+			t.Fatalf("unsupported type %s in the service model", v.Type())
 		}
 	}
 	for shape := range structures {

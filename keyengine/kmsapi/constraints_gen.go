@@ -5,7 +5,7 @@ package kmsapi
 
 import "regexp"
 
-// constraints are those of the shapes that a caller sends; never changed.
+// constraints holds the validation rules of request shapes, by shape name. It is read-only.
 var constraints = map[string]constraint{
 	"AccountIdType":                         {min: 12, max: 12, source: "[0-9]{12}", pattern: regexp.MustCompile("\\A(?:[0-9]{12})\\z")},
 	"AlgorithmSpec":                         {enum: []string{"RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256", "SM2PKE", "RSAES_PKCS1_V1_5", "RSA_AES_KEY_WRAP_SHA_1", "RSA_AES_KEY_WRAP_SHA_256"}},

@@ -56,4 +56,4 @@ func (f *Fault) StatusCode() int {
 }
 
 // Retryable reports whether the service model marks the error code as a server error.
-func (f *Fault) Retryable() bool { return serviceFault(f.Code) }
+func (f *Fault) Retryable() bool { return isServerError(f.Code) }

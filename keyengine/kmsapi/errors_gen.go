@@ -55,8 +55,8 @@ const (
 	XksProxyVpcEndpointServiceNotFoundException             = "XksProxyVpcEndpointServiceNotFoundException"
 )
 
-// serviceFault reports whether the model marks code as the service's own failure, not the caller's.
-func serviceFault(code string) bool {
+// isServerError reports whether the service model marks code as a server error.
+func isServerError(code string) bool {
 	switch code {
 	case DependencyTimeoutException, KMSInternalException, KeyUnavailableException:
 		return true

@@ -32,7 +32,7 @@ func FuzzReader(f *testing.F) {
 			// encoding/json replaces invalid Unicode, such as lone surrogates, but the reader
 			// rejects it.
 			if s := r.err.Message; s != "the body is not UTF-8" && s != "the body is nested too deeply" && !hasEscape(data) {
-				t.Errorf("%q was refused: %s", data, s)
+				t.Errorf("valid JSON %q was rejected: %s", data, s)
 			}
 		}
 	})

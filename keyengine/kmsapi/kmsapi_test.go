@@ -49,7 +49,7 @@ func TestOperations(t *testing.T) {
 			t.Errorf("%s is not found by its name", op.Name)
 		}
 		if op.ReadOnly() == op.Mutating() {
-			t.Errorf("%s both changes state and does not", op.Name)
+			t.Errorf("%s: ReadOnly and Mutating return the same value", op.Name)
 		}
 	}
 	if len(names) != 56 || !slices.IsSorted(names) || paged != 8 {
@@ -158,7 +158,7 @@ func TestMember(t *testing.T) {
 		t.Errorf("GrantTokens are %q", tokens)
 	}
 	if id := Member[*string](&EncryptResponse{KeyId: new("k")}, "KeyId"); id == nil || *id != "k" {
-		t.Errorf("KeyId of an answer is %v", id)
+		t.Errorf("KeyId of a response is %v", id)
 	}
 	for _, of := range []any{nil, (*EncryptRequest)(nil), json.RawMessage(`{}`), new(int), &ListKeysRequest{}, &EncryptRequest{}} {
 		if id := Member[*string](of, "KeyId"); id != nil {
@@ -203,11 +203,11 @@ func TestPlainBytesMatch(t *testing.T) {
 		}
 		for _, s := range texts {
 			if c.allPlain(s) && !c.pattern.MatchString(s) {
-				t.Errorf("%s takes %q", shape, s)
+				t.Errorf("%s: fast path accepts %q, but the pattern does not", shape, s)
 			}
 		}
 	}
 	if id := rules["KeyIdType"]; !id.allPlain("alias/orders") {
-		t.Error("every call asks the pattern of key ids")
+		t.Error("key IDs do not use the fast path")
 	}
 }

@@ -20,7 +20,7 @@ func TestMapScalarsDecodeAsStrings(t *testing.T) {
 	}
 	for _, value := range []string{"null", "{}", "[]", "tru", "-", "nope"} {
 		if err := new(kmsapi.EncryptRequest).UnmarshalJSON([]byte(`{"EncryptionContext":{"a":` + value + `}}`)); err == nil {
-			t.Errorf("%s was taken", value)
+			t.Errorf("%s was accepted", value)
 		}
 	}
 }

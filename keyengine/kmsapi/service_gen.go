@@ -3,10 +3,10 @@
 
 package kmsapi
 
-// TargetPrefix stands before the operation in the X-Amz-Target header, with a dot between.
+// TargetPrefix is the service name in the X-Amz-Target header, whose value is PREFIX.OPERATION.
 const TargetPrefix = "TrentService"
 
-// operations is sorted by name and never changed.
+// operations lists all operations, sorted by name. It is read-only.
 var operations = [...]Operation{
 	operation[CancelKeyDeletionRequest, CancelKeyDeletionResponse]("CancelKeyDeletion", Mutation, "", NotFoundException, InvalidArnException, DependencyTimeoutException, KMSInternalException, KMSInvalidStateException),
 	operation[ConnectCustomKeyStoreRequest, ConnectCustomKeyStoreResponse]("ConnectCustomKeyStore", Mutation, "", CloudHsmClusterNotActiveException, CustomKeyStoreInvalidStateException, CustomKeyStoreNotFoundException, KMSInternalException, CloudHsmClusterInvalidConfigurationException),

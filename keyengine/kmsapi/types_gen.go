@@ -110,7 +110,7 @@ type CreateGrantRequest struct {
 type CreateGrantResponse struct {
 	GrantToken *string     `json:",omitzero"`
 	GrantId    *string     `json:",omitzero"`
-	KeyOrigin  *OriginType `json:",omitzero"` // AWS answers it, though the service model lacks it
+	KeyOrigin  *OriginType `json:",omitzero"` // returned by AWS but missing from the service model
 }
 
 // CreateKeyRequest is the input of CreateKey.
@@ -203,7 +203,7 @@ type DecryptResponse struct {
 	EncryptionAlgorithm    *EncryptionAlgorithmSpec `json:",omitzero"`
 	CiphertextForRecipient []byte                   `json:",omitzero"`
 	KeyMaterialId          *string                  `json:",omitzero"`
-	KeyOrigin              *OriginType              `json:",omitzero"` // AWS answers it, though the service model lacks it
+	KeyOrigin              *OriginType              `json:",omitzero"` // returned by AWS but missing from the service model
 }
 
 // DeleteAliasRequest is the input of DeleteAlias.
@@ -365,7 +365,7 @@ type GenerateDataKeyPairResponse struct {
 	KeyPairSpec              *DataKeyPairSpec `json:",omitzero"`
 	CiphertextForRecipient   []byte           `json:",omitzero"`
 	KeyMaterialId            *string          `json:",omitzero"`
-	KeyOrigin                *OriginType      `json:",omitzero"` // AWS answers it, though the service model lacks it
+	KeyOrigin                *OriginType      `json:",omitzero"` // returned by AWS but missing from the service model
 }
 
 // GenerateDataKeyPairWithoutPlaintextRequest is the input of GenerateDataKeyPairWithoutPlaintext.
@@ -384,7 +384,7 @@ type GenerateDataKeyPairWithoutPlaintextResponse struct {
 	KeyId                    *string          `json:",omitzero"`
 	KeyPairSpec              *DataKeyPairSpec `json:",omitzero"`
 	KeyMaterialId            *string          `json:",omitzero"`
-	KeyOrigin                *OriginType      `json:",omitzero"` // AWS answers it, though the service model lacks it
+	KeyOrigin                *OriginType      `json:",omitzero"` // returned by AWS but missing from the service model
 }
 
 // GenerateDataKeyRequest is the input of GenerateDataKey.
@@ -405,7 +405,7 @@ type GenerateDataKeyResponse struct {
 	KeyId                  *string     `json:",omitzero"`
 	CiphertextForRecipient []byte      `json:",omitzero"`
 	KeyMaterialId          *string     `json:",omitzero"`
-	KeyOrigin              *OriginType `json:",omitzero"` // AWS answers it, though the service model lacks it
+	KeyOrigin              *OriginType `json:",omitzero"` // returned by AWS but missing from the service model
 }
 
 // GenerateDataKeyWithoutPlaintextRequest is the input of GenerateDataKeyWithoutPlaintext.
@@ -423,7 +423,7 @@ type GenerateDataKeyWithoutPlaintextResponse struct {
 	CiphertextBlob []byte      `json:",omitzero"`
 	KeyId          *string     `json:",omitzero"`
 	KeyMaterialId  *string     `json:",omitzero"`
-	KeyOrigin      *OriginType `json:",omitzero"` // AWS answers it, though the service model lacks it
+	KeyOrigin      *OriginType `json:",omitzero"` // returned by AWS but missing from the service model
 }
 
 // GenerateMacRequest is the input of GenerateMac.
@@ -440,7 +440,7 @@ type GenerateMacResponse struct {
 	Mac          []byte            `json:",omitzero"`
 	MacAlgorithm *MacAlgorithmSpec `json:",omitzero"`
 	KeyId        *string           `json:",omitzero"`
-	KeyOrigin    *OriginType       `json:",omitzero"` // AWS answers it, though the service model lacks it
+	KeyOrigin    *OriginType       `json:",omitzero"` // returned by AWS but missing from the service model
 }
 
 // GenerateRandomRequest is the input of GenerateRandom.
@@ -527,7 +527,7 @@ type GetPublicKeyResponse struct {
 	SigningAlgorithms       []SigningAlgorithmSpec       `json:",omitzero"`
 	KeyAgreementAlgorithms  []KeyAgreementAlgorithmSpec  `json:",omitzero"`
 	EncapsulationAlgorithms []EncapsulationAlgorithmSpec `json:",omitzero"`
-	KeyOrigin               *OriginType                  `json:",omitzero"` // AWS answers it, though the service model lacks it
+	KeyOrigin               *OriginType                  `json:",omitzero"` // returned by AWS but missing from the service model
 }
 
 // GrantConstraints is a structure of the service model.
@@ -704,7 +704,7 @@ type ListGrantsResponse struct {
 	Grants     []GrantListEntry `json:",omitzero"`
 	NextMarker *string          `json:",omitzero"`
 	Truncated  *bool            `json:",omitzero"`
-	GrantCount *int32           `json:",omitzero"` // AWS answers it, though the service model lacks it
+	GrantCount *int32           `json:",omitzero"` // returned by AWS but missing from the service model
 }
 
 // ListKeyPoliciesRequest is the input of ListKeyPolicies.
@@ -822,8 +822,8 @@ type ReEncryptResponse struct {
 	DestinationEncryptionAlgorithm *EncryptionAlgorithmSpec `json:",omitzero"`
 	SourceKeyMaterialId            *string                  `json:",omitzero"`
 	DestinationKeyMaterialId       *string                  `json:",omitzero"`
-	SourceKeyOrigin                *OriginType              `json:",omitzero"` // AWS answers it, though the service model lacks it
-	DestinationKeyOrigin           *OriginType              `json:",omitzero"` // AWS answers it, though the service model lacks it
+	SourceKeyOrigin                *OriginType              `json:",omitzero"` // returned by AWS but missing from the service model
+	DestinationKeyOrigin           *OriginType              `json:",omitzero"` // returned by AWS but missing from the service model
 }
 
 // RecipientInfo is a structure of the service model.
@@ -916,7 +916,7 @@ type SignResponse struct {
 	KeyId            *string               `json:",omitzero"`
 	Signature        []byte                `json:",omitzero"`
 	SigningAlgorithm *SigningAlgorithmSpec `json:",omitzero"`
-	KeyOrigin        *OriginType           `json:",omitzero"` // AWS answers it, though the service model lacks it
+	KeyOrigin        *OriginType           `json:",omitzero"` // returned by AWS but missing from the service model
 }
 
 // Values of SigningAlgorithmSpec.
@@ -1004,7 +1004,7 @@ type VerifyMacResponse struct {
 	KeyId        *string           `json:",omitzero"`
 	MacValid     *bool             `json:",omitzero"`
 	MacAlgorithm *MacAlgorithmSpec `json:",omitzero"`
-	KeyOrigin    *OriginType       `json:",omitzero"` // AWS answers it, though the service model lacks it
+	KeyOrigin    *OriginType       `json:",omitzero"` // returned by AWS but missing from the service model
 }
 
 // VerifyRequest is the input of Verify.
@@ -1023,7 +1023,7 @@ type VerifyResponse struct {
 	KeyId            *string               `json:",omitzero"`
 	SignatureValid   *bool                 `json:",omitzero"`
 	SigningAlgorithm *SigningAlgorithmSpec `json:",omitzero"`
-	KeyOrigin        *OriginType           `json:",omitzero"` // AWS answers it, though the service model lacks it
+	KeyOrigin        *OriginType           `json:",omitzero"` // returned by AWS but missing from the service model
 }
 
 // XksKeyConfigurationType is a structure of the service model.

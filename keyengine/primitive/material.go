@@ -142,7 +142,7 @@ func (m Material) MarshalText() ([]byte, error) { return []byte(redacted), nil }
 // MarshalJSON implements json.Marshaler.
 func (m Material) MarshalJSON() ([]byte, error) { return []byte(`"` + redacted + `"`), nil }
 
-var errEncode = errors.New("key material has no encoded form")
+var errEncode = errors.New("key material cannot be serialized")
 
 // MarshalBinary always fails, so that a redacted placeholder is never stored or sent in place of a
 // key.

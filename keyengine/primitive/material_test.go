@@ -72,7 +72,7 @@ func TestNothingPrintsMaterial(t *testing.T) {
 		t.Errorf("%s, %v", j, err)
 	}
 	if !leaksMarker(fmt.Sprint([]byte(marker))) || !leaksMarker(fmt.Sprintf("%#v", []byte(marker))) {
-		t.Error("this test would not see a secret")
+		t.Error("leaksMarker fails to detect an unredacted secret")
 	}
 }
 
@@ -135,7 +135,7 @@ func TestDestroyDuringUse(t *testing.T) {
 		return m.Use(func([]byte) error { // two overlapping uses
 			m.Destroy()
 			if string(b) != marker {
-				t.Error("the bytes went while they were in use")
+				t.Error("key was zeroed while in use")
 			}
 			if err := m.Use(func([]byte) error { return nil }); !errors.Is(err, primitive.ErrDestroyed) {
 				t.Errorf("a use after Destroy: %v", err)
@@ -184,7 +184,7 @@ func TestSet(t *testing.T) {
 	}
 	defer func() {
 		if recover() == nil {
-			t.Error("two providers of one spec")
+			t.Error("NewSet accepted duplicate providers")
 		}
 	}()
 	primitive.NewSet(aesgcm.Provider{}, aesgcm.Provider{})

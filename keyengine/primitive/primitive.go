@@ -22,23 +22,23 @@ import (
 // Errors returned by providers.
 var (
 	// ErrOpen reports a decryption failure. It deliberately does not reveal the cause.
-	ErrOpen = errors.New("ciphertext cannot be opened")
+	ErrOpen = errors.New("ciphertext cannot be decrypted")
 	// ErrMaterial reports key material that is not valid for the key spec.
-	ErrMaterial = errors.New("not key material of this spec")
+	ErrMaterial = errors.New("invalid key material for this key spec")
 	// ErrInput reports input that the algorithm does not accept: a digest of the wrong length, an
 	// unsupported message type or an oversized plaintext.
-	ErrInput = errors.New("input does not fit the algorithm")
+	ErrInput = errors.New("invalid input for this algorithm")
 	// ErrAlgorithm reports an algorithm that the key spec does not support.
-	ErrAlgorithm = errors.New("key spec does not have this algorithm")
+	ErrAlgorithm = errors.New("key spec does not support this algorithm")
 	// ErrSignature reports a signature that is not valid for the message and key.
 	ErrSignature = errors.New("signature does not verify")
 	// ErrMAC reports a MAC that is not valid for the message and key.
 	ErrMAC = errors.New("mac does not verify")
 	// ErrPeer reports an ECDH peer key that is not a DER SubjectPublicKeyInfo or not a point on the
 	// key's curve.
-	ErrPeer = errors.New("public key does not fit the key")
+	ErrPeer = errors.New("peer public key is malformed or on a different curve")
 	// ErrSpec reports that a key spec has no provider or does not support the operation.
-	ErrSpec = errors.New("key spec does not provide this")
+	ErrSpec = errors.New("key spec does not support this operation")
 )
 
 // Provider generates and imports the key material of one key spec. It supports cryptographic

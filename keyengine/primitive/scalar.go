@@ -6,7 +6,7 @@ import (
 	"io"
 )
 
-var errRandomness = errors.New("randomness gives no scalar")
+var errRandomness = errors.New("random source produced no valid private scalar")
 
 // Scalar generates a private scalar by rejection sampling (FIPS 186-5, section A.2.2): it reads
 // big-endian candidates of the given bit length from rand until use accepts one. At least half of

@@ -13,7 +13,7 @@ func NewSet(providers ...Provider) Set {
 	s := Set{providers: map[string]Provider{}}
 	for _, p := range providers {
 		if _, twice := s.providers[p.Spec()]; twice {
-			panic("primitive: two providers of " + p.Spec())
+			panic("primitive: duplicate provider for " + p.Spec())
 		}
 		s.providers[p.Spec()] = p
 	}

@@ -28,7 +28,7 @@ func PackagesAreDocumented(t *Tree) []string {
 			documented = documented || s.Syntax.Doc != nil && strings.HasPrefix(s.Syntax.Doc.Text(), start)
 		}
 		if !documented && !onlyTests {
-			violations = append(violations, fmt.Sprintf("%s: no package comment: say what it is, what it promises, what it does not do, how to use it", p.Folder))
+			violations = append(violations, fmt.Sprintf("%s: no package comment: describe the package's purpose, guarantees and usage", p.Folder))
 		}
 	}
 	return violations
@@ -129,7 +129,7 @@ func FilesAreShort(t *Tree) []string {
 	for _, p := range t.Packages {
 		for _, s := range p.Sources {
 			if !s.Generated && s.Lines > maxLines {
-				violations = append(violations, fmt.Sprintf("%s: %d lines, at most %d: one subject a file", s.Path, s.Lines, maxLines))
+				violations = append(violations, fmt.Sprintf("%s: %d lines, limit is %d: split the file by subject", s.Path, s.Lines, maxLines))
 			}
 		}
 	}
@@ -164,7 +164,7 @@ func LinksLeadSomewhere(t *Tree) []string {
 				target = path.Join(path.Dir(name), file)
 			}
 			if _, err := fs.Stat(t.fsys, target); err != nil || anchor != "" && !slices.Contains(t.anchors(target), anchor) {
-				violations = append(violations, fmt.Sprintf("%s: the link to %s leads nowhere", name, found[1]))
+				violations = append(violations, fmt.Sprintf("%s: link target %s not found", name, found[1]))
 			}
 		}
 	}

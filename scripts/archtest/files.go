@@ -24,7 +24,7 @@ func TopLevelIsFixed(t *Tree) []string {
 	var violations []string
 	for _, name := range t.Files {
 		if top, _, _ := strings.Cut(name, "/"); !slices.Contains(topLevel(), top) {
-			violations = append(violations, fmt.Sprintf("%s: %q is not a folder or file of the top level", name, top))
+			violations = append(violations, fmt.Sprintf("%s: %q is not allowed in the repository root: move it or add it to topLevel", name, top))
 		}
 	}
 	return violations
@@ -50,7 +50,7 @@ func NoMachineWords(t *Tree) []string {
 		}
 		for i, line := range bytes.Split(text, []byte("\n")) {
 			if word := nonPortable.Find(line); word != nil {
-				violations = append(violations, fmt.Sprintf("%s:%d: %q: a path of one machine, or a registry's address", name, i+1, bytes.TrimSpace(word)))
+				violations = append(violations, fmt.Sprintf("%s:%d: %q is a machine-specific path or a package registry host", name, i+1, bytes.TrimSpace(word)))
 			}
 		}
 	}

@@ -33,7 +33,7 @@ func ImportsGoDown(t *Tree) []string {
 			dir, ours := strings.CutPrefix(path, Module+"/")
 			toLayer := slices.Index(Floors(), dirPrefix(dir, 1))
 			if ours && fromLayer >= 0 && toLayer < fromLayer {
-				violations = append(violations, fmt.Sprintf("%s: %s imports %s: imports go down %s, or stay in their folder",
+				violations = append(violations, fmt.Sprintf("%s: %s imports %s: a package may import only its own or a lower layer (%s)",
 					at, p.Folder, dir, strings.Join(Floors(), " → ")))
 			}
 		}
@@ -63,7 +63,7 @@ func RoomsHaveNoCircle(t *Tree) []string {
 	for from, imported := range uses {
 		for to, at := range imported {
 			if reaches(uses, to, from, map[string]bool{}) {
-				violations = append(violations, fmt.Sprintf("%s: %s uses %s, which uses it in turn", at, from, to))
+				violations = append(violations, fmt.Sprintf("%s: import cycle between components %s and %s", at, from, to))
 			}
 		}
 	}

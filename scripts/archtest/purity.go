@@ -12,22 +12,22 @@ import (
 // to the reason.
 func bannedImports() map[string]string {
 	return map[string]string{
-		"os":            "the engine knows no files, no environment and no process",
-		"net":           "the engine knows no network",
-		"syscall":       "the engine knows no operating system",
-		"log":           "the engine has nothing to log: its events say what happened",
-		"math/rand":     "randomness is a fact that the caller brings",
-		"crypto/rand":   "randomness is a fact that the caller brings",
-		"sync":          "the engine works on one goroutine",
-		"runtime":       "the engine does not depend on where it runs",
-		"unsafe":        "the engine depends on values, not on memory",
-		"hash/maphash":  "its seed differs from process to process",
-		"io/ioutil":     "the engine knows no files",
-		"path/filepath": "the engine knows no files",
-		"testing":       "only tests need it",
+		"os":            "it must not access files, the environment or the process",
+		"net":           "it must not access the network",
+		"syscall":       "it must not make system calls",
+		"log":           "it must emit events instead of logging",
+		"math/rand":     "the caller must supply randomness",
+		"crypto/rand":   "the caller must supply randomness",
+		"sync":          "it must be single-threaded",
+		"runtime":       "it must not depend on the Go runtime's state",
+		"unsafe":        "it must not depend on memory layout",
+		"hash/maphash":  "maphash seeds differ between processes",
+		"io/ioutil":     "it must not access files",
+		"path/filepath": "it must not access files",
+		"testing":       "only tests may import testing",
 
-		Module + "/keyengine/keyring":   "the engine knows the names of key material, never its bytes",
-		Module + "/keyengine/primitive": "the engine decides about cryptography, and does none",
+		Module + "/keyengine/keyring":   "it must handle only the IDs of key material, never its bytes",
+		Module + "/keyengine/primitive": "it must leave cryptography to its caller",
 	}
 }
 
@@ -74,7 +74,7 @@ func EngineIsPure(t *Tree) []string {
 			}
 			for name, n := range s.calls("time") {
 				if !slices.Contains(allowed, name) {
-					violations = append(violations, fmt.Sprintf("%s: the engine uses time.%s: time is a fact that the caller brings", s.At(n), name))
+					violations = append(violations, fmt.Sprintf("%s: the engine uses time.%s: the caller must supply the time", s.At(n), name))
 				}
 			}
 			violations = append(violations, concurrency(s)...)
@@ -96,7 +96,7 @@ func concurrency(s *Source) (violations []string) {
 			kind = "a channel"
 		}
 		if kind != "" {
-			violations = append(violations, fmt.Sprintf("%s: the engine has %s: the engine works on one goroutine", s.At(n), kind))
+			violations = append(violations, fmt.Sprintf("%s: the engine has %s: it must be single-threaded", s.At(n), kind))
 		}
 		return true
 	})
@@ -110,7 +110,7 @@ func NoInit(t *Tree) []string {
 		for _, s := range p.Sources {
 			for _, d := range s.Syntax.Decls {
 				if f, ok := d.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name == "init" {
-					violations = append(violations, fmt.Sprintf("%s: func init: let the caller construct what it needs", s.At(f)))
+					violations = append(violations, fmt.Sprintf("%s: func init is not allowed: use an explicit constructor", s.At(f)))
 				}
 			}
 		}
@@ -132,7 +132,7 @@ func TestsDoNotSleep(t *Tree) []string {
 			}
 			for name, n := range s.calls("time") {
 				if name == "Sleep" {
-					violations = append(violations, fmt.Sprintf("%s: time.Sleep in a test: wait for what must happen, or use testing/synctest", s.At(n)))
+					violations = append(violations, fmt.Sprintf("%s: time.Sleep in a test: wait for an event, or use testing/synctest", s.At(n)))
 				}
 			}
 		}

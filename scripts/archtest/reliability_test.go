@@ -31,16 +31,16 @@ func TestReliabilityTable(t *testing.T) {
 	for _, row := range rows {
 		cells := strings.Split(row, "|")
 		if len(cells) != 5 || strings.TrimSpace(cells[2]) == "" {
-			t.Errorf("not three cells, the second with a promise: %s", row)
+			t.Errorf("want three cells, with a guarantee in the second: %s", row)
 			continue
 		}
 		citations := regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(cells[3], -1)
 		if len(citations) == 0 {
-			t.Errorf("nothing shows it: %s", row)
+			t.Errorf("row cites no test, make target or command: %s", row)
 		}
 		for _, citation := range citations {
 			if kind, found := exists(t, citation[1], string(targets)); !found {
-				t.Errorf("%s: there is no %s", citation[1], kind)
+				t.Errorf("%s: no such %s", citation[1], kind)
 			}
 		}
 	}

@@ -38,8 +38,8 @@ const (
 )
 
 func main() {
-	out := flag.String("o", "meridian.tar", "archive to write")
-	tag := flag.String("tag", "meridian:latest", "name of the image")
+	out := flag.String("o", "meridian.tar", "path of the output archive")
+	tag := flag.String("tag", "meridian:latest", "image name and tag")
 	flag.Parse()
 	if err := write(*out, *tag, flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
@@ -113,7 +113,7 @@ type archive struct {
 
 func write(path, tag string, binaries []string) error {
 	if len(binaries) == 0 {
-		return fmt.Errorf("no programs: name them as amd64=PATH")
+		return fmt.Errorf("no binaries given: pass each as ARCH=PATH, such as amd64=bin/meridian")
 	}
 	f, err := os.Create(path)
 	if err != nil {
@@ -126,7 +126,7 @@ func write(path, tag string, binaries []string) error {
 	for i, arg := range binaries {
 		arch, binary, ok := strings.Cut(arg, "=")
 		if !ok {
-			return fmt.Errorf("%q is not of the form amd64=PATH", arg)
+			return fmt.Errorf("invalid argument %q: want ARCH=PATH, such as amd64=bin/meridian", arg)
 		}
 		image, legacy, err := a.image(arch, binary)
 		if err != nil {

@@ -46,7 +46,7 @@ func TestArchive(t *testing.T) {
 		written = append(written, b)
 	}
 	if !bytes.Equal(written[0], written[1]) {
-		t.Error("the same programs give other bytes")
+		t.Error("the archive is not reproducible")
 	}
 	files := map[string][]byte{}
 	for r := tar.NewReader(bytes.NewReader(written[0])); ; {
@@ -72,7 +72,7 @@ func TestArchive(t *testing.T) {
 	}
 	for _, image := range list {
 		if files[image.Config] == nil || files[image.Layers[0]] == nil {
-			t.Errorf("%v names files that are not there", image)
+			t.Errorf("%v references missing files", image)
 		}
 	}
 	var named int
@@ -96,7 +96,7 @@ func TestArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 	if check(both); named != 3 {
-		t.Errorf("%d manifests are named, want one list of two", named)
+		t.Errorf("%d manifests are referenced, want one list and two images", named)
 	}
 }
 
@@ -131,10 +131,10 @@ func createAndDescribeKey(address string) error {
 // persistent volume.
 func TestContainer(t *testing.T) {
 	if _, err := exec.LookPath("podman"); err != nil || os.Getuid() != 0 || os.Getenv("MERIDIAN_CONTAINER") == "" {
-		t.Skip("`make container` runs it, as root and with podman")
+		t.Skip("needs root and podman: run `make container`")
 	}
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) {
-		t.Skip("the image has no C library, and this test is its own client there: run it with CGO_ENABLED=0")
+		t.Skip("the test binary must run in an image without libc: set CGO_ENABLED=0")
 	}
 	dir := t.TempDir()
 	binary, image := filepath.Join(dir, "meridian"), filepath.Join(dir, "image.tar")
@@ -178,7 +178,7 @@ func TestContainer(t *testing.T) {
 			}
 			<-ticker.C
 		}
-		t.Fatalf("it does not become ready:\n%s", output(t, "podman", "logs", name))
+		t.Fatalf("container did not become ready:\n%s", output(t, "podman", "logs", name))
 		return ""
 	}
 	outside := ready()
@@ -193,7 +193,7 @@ func TestContainer(t *testing.T) {
 	output(t, "podman", append(run, "--rm", "-v", self+":/client:ro", "-e", clientEnv+"="+inside, "--entrypoint", "/client", tag)...)
 	output(t, "podman", "healthcheck", "run", name)
 	if user := strings.TrimSpace(output(t, "podman", "inspect", "-f", "{{.Config.User}}", name)); user != "65532:65532" {
-		t.Errorf("it runs as %s", user)
+		t.Errorf("container runs as user %s", user)
 	}
 
 	output(t, "podman", "kill", name)
@@ -208,11 +208,11 @@ func TestContainer(t *testing.T) {
 	}
 	logs, err := exec.CommandContext(t.Context(), "podman", "logs", name).CombinedOutput()
 	if err != nil || strings.Count(string(logs), "\nReady.\n") != 2 {
-		t.Errorf("it does not say for each start that it is ready: %v\n%s", err, logs)
+		t.Errorf("want one Ready. line per start: %v\n%s", err, logs)
 	}
 	output(t, "podman", "stop", "-t", "20", name)
 	if code := strings.TrimSpace(output(t, "podman", "inspect", "-f", "{{.State.ExitCode}}", name)); code != "0" {
-		t.Errorf("told to end, it ends with code %s", code)
+		t.Errorf("exit code after podman stop is %s, want 0", code)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 // constraints generates the table of validation rules for request shapes, one shape per line.
 func (g *generator) constraints(out *bytes.Buffer) error {
 	fmt.Fprintf(out, "import \"regexp\"\n\n")
-	fmt.Fprintf(out, "// constraints are those of the shapes that a caller sends; never changed.\n")
+	fmt.Fprintf(out, "// constraints holds the validation rules of request shapes, by shape name. It is read-only.\n")
 	fmt.Fprintf(out, "var constraints = map[string]constraint{\n")
 	for _, name := range g.requestShapes {
 		s := g.Shapes.by[name]

@@ -20,10 +20,10 @@ func (g *generator) errors(out *bytes.Buffer) error {
 	})
 	fmt.Fprintf(out, ")\n\n")
 	if len(serverErrors) == 0 {
-		return fmt.Errorf("the model marks no error as the service's fault")
+		return fmt.Errorf("the service model marks no error as a server error")
 	}
-	fmt.Fprintf(out, "// serviceFault reports whether the model marks code as the service's own failure, not the caller's.\n")
-	fmt.Fprintf(out, "func serviceFault(code string) bool {\nswitch code {\ncase ")
+	fmt.Fprintf(out, "// isServerError reports whether the service model marks code as a server error.\n")
+	fmt.Fprintf(out, "func isServerError(code string) bool {\nswitch code {\ncase ")
 	for i, name := range serverErrors {
 		if i > 0 {
 			fmt.Fprintf(out, ", ")

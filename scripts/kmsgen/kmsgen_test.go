@@ -41,7 +41,7 @@ func TestGeneratedFilesAreCurrent(t *testing.T) {
 		if got, err := os.ReadFile(filepath.Join(target, name)); err != nil {
 			t.Error(err)
 		} else if !bytes.Equal(got, want) {
-			t.Errorf("%s differs from what the generator makes of the model; run go generate in %s", name, target)
+			t.Errorf("%s is out of date; run go generate in %s", name, target)
 		}
 	}
 }
@@ -91,9 +91,9 @@ func TestInvalidModelIsRejected(t *testing.T) {
 		},
 		{
 			"unknown verb", `{` + metadata + `,"operations":{"FrobKey":{"input":{"shape":"A"}}},"shapes":{` + errors + `,"A":{"type":"structure","members":{}}}}`,
-			"FrobKey: does its verb change state?",
+			"FrobKey has an unknown verb",
 		},
-		{"unknown pagination", `{` + metadata + `,"pagination":{"ListX":{"limit_key":"Max"}}}`, "unknown way"},
+		{"unknown pagination", `{` + metadata + `,"pagination":{"ListX":{"limit_key":"Max"}}}`, "unsupported pagination"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			_, err := generate([]byte(tt.model))

@@ -23,9 +23,9 @@ import (
 const modelFile = "model.json"
 
 func main() {
-	dir := flag.String("dir", ".", "folder of package kmsapi")
-	source := flag.String("import", "", "renew model.json from this service-2 model first")
-	paginators := flag.String("paginators", "", "the paginators that belong to -import")
+	dir := flag.String("dir", ".", "directory of package kmsapi")
+	source := flag.String("import", "", "update model.json from this service-2.json file before generating")
+	paginators := flag.String("paginators", "", "paginators file for the model given by -import")
 	flag.Parse()
 	if err := run(*dir, *source, *paginators); err != nil {
 		fmt.Fprintln(os.Stderr, "kmsgen:", err)

@@ -137,7 +137,7 @@ func parseModel(b []byte) (*model, error) {
 			return nil
 		}
 		if _, ok := m.Shapes.by[r.Shape]; !ok {
-			return fmt.Errorf("%s names the unknown shape %s", owner, r.Shape)
+			return fmt.Errorf("%s references unknown shape %s", owner, r.Shape)
 		}
 		return nil
 	}
@@ -169,7 +169,7 @@ func parseModel(b []byte) (*model, error) {
 	uniform := pages{Limit: "Limit", Input: "Marker", Output: "NextMarker", More: "Truncated"}
 	for name, p := range m.Pagination.by {
 		if p.Result, uniform.Result = "", ""; p != uniform {
-			return nil, fmt.Errorf("operation %s is paginated in an unknown way", name)
+			return nil, fmt.Errorf("operation %s uses an unsupported pagination scheme", name)
 		}
 	}
 	return m, nil

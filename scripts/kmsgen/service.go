@@ -29,16 +29,16 @@ func kindOf(name string) (string, error) {
 		}
 	}
 	if kind == "" {
-		return "", fmt.Errorf("operation %s: does its verb change state?", name)
+		return "", fmt.Errorf("operation %s has an unknown verb: add it to the verbs table", name)
 	}
 	return kind, nil
 }
 
 // service generates the operation table, sorted by name for the binary search in kmsapi.Lookup.
 func (g *generator) service(out *bytes.Buffer) error {
-	fmt.Fprintf(out, "// TargetPrefix stands before the operation in the X-Amz-Target header, with a dot between.\n")
+	fmt.Fprintf(out, "// TargetPrefix is the service name in the X-Amz-Target header, whose value is PREFIX.OPERATION.\n")
 	fmt.Fprintf(out, "const TargetPrefix = %q\n\n", g.Metadata.TargetPrefix)
-	fmt.Fprintf(out, "// operations is sorted by name and never changed.\nvar operations = [...]Operation{\n")
+	fmt.Fprintf(out, "// operations lists all operations, sorted by name. It is read-only.\nvar operations = [...]Operation{\n")
 	for _, name := range slices.Sorted(slices.Values(g.Operations.names)) {
 		op := g.Operations.by[name]
 		kind, err := kindOf(name)

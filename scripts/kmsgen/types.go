@@ -91,7 +91,7 @@ func (g *generator) writeStruct(out *bytes.Buffer, name string, s shape) error {
 		fmt.Fprintf(out, "%s %s `%s`\n", member, typ, tags)
 	})
 	for _, member := range unpublished(name) {
-		fmt.Fprintf(out, "%s `json:\",omitzero\"` // AWS answers it, though the service model lacks it\n", member)
+		fmt.Fprintf(out, "%s `json:\",omitzero\"` // returned by AWS but missing from the service model\n", member)
 	}
 	fmt.Fprintf(out, "}\n\n")
 	return failure

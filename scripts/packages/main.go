@@ -25,10 +25,10 @@ import (
 )
 
 func main() {
-	out := flag.String("o", "bin/packages", "folder for the packages")
-	version := flag.String("version", "unknown", "version of the program, as git describes it")
-	system := flag.String("system", "linux-amd64", "what the program is for")
-	program := flag.String("program", "bin/meridian", "the program")
+	out := flag.String("o", "bin/packages", "output directory")
+	version := flag.String("version", "unknown", "version of the binary, as printed by git describe")
+	system := flag.String("system", "linux-amd64", "target platform of the binary, as GOOS-GOARCH")
+	program := flag.String("program", "bin/meridian", "path of the meridian binary")
 	flag.Parse()
 	if err := write(*out, "cluster/packages", *program, *version, *system); err != nil {
 		fmt.Fprintln(os.Stderr, "packages:", err)
@@ -55,7 +55,7 @@ type file struct {
 func write(out, sourceDir, program, version, system string) error {
 	names, ok := systems[system]
 	if !ok {
-		return fmt.Errorf("there are no packages for %s", system)
+		return fmt.Errorf("unsupported platform %s: want linux or darwin with amd64 or arm64", system)
 	}
 	binary, err := os.ReadFile(program)
 	if err != nil {

@@ -72,7 +72,7 @@ func TestPackagesAreReproducible(t *testing.T) {
 				t.Fatal(err)
 			}
 			if before, ok := packed[name]; ok && !bytes.Equal(before, text) {
-				t.Errorf("%s differs from one time to the next", name)
+				t.Errorf("%s is not reproducible", name)
 			}
 			packed[name] = text
 			if !strings.HasSuffix(name, ".whl") {
@@ -87,7 +87,7 @@ func TestPackagesAreReproducible(t *testing.T) {
 				i++
 			}
 			if i == len(z.File) || z.File[i].Mode()&0o111 == 0 {
-				t.Errorf("%s has no program that can run", name)
+				t.Errorf("%s contains no executable meridian binary", name)
 			}
 		}
 	}

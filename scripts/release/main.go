@@ -27,8 +27,8 @@ import (
 )
 
 func main() {
-	dir := flag.String("o", "bin/release", "folder of the programs, and of the archives")
-	version := flag.String("version", "unknown", "version in the archives' names")
+	dir := flag.String("o", "bin/release", "directory that holds the binaries and receives the archives")
+	version := flag.String("version", "unknown", "version to put in the archive names")
 	flag.Parse()
 	if err := release(*dir, *version, flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)

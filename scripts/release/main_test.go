@@ -55,7 +55,7 @@ func TestRelease(t *testing.T) {
 		}
 	}
 	if !bytes.Equal(archives[0], archives[1]) {
-		t.Error("the same files give other bytes")
+		t.Error("the archive is not reproducible")
 	}
 	z, err := gzip.NewReader(bytes.NewReader(archives[0]))
 	if err != nil {
@@ -79,7 +79,7 @@ func TestRelease(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(sbom.Components) == 0 || sbom.Components[0].Name != "std" || !strings.HasPrefix(sbom.Components[0].Version, "go1.") {
-			t.Errorf("the program is made of %+v", sbom.Components)
+			t.Errorf("unexpected SBOM components: %+v", sbom.Components)
 		}
 	}
 	if want := []string{"meridian", "meridian.cdx.json", "LICENSE", "THIRD_PARTY_NOTICES", "completions/meridian.bash"}; !slices.Equal(names, want) {

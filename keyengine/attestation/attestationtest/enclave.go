@@ -45,12 +45,12 @@ func (e *Enclave) Open(message []byte) ([]byte, error) {
 		return nil, err
 	}
 	if len(m.content) == 0 || len(m.content)%aes.BlockSize != 0 || len(m.iv) != aes.BlockSize {
-		return nil, errors.New("the content is no whole number of blocks")
+		return nil, errors.New("ciphertext or IV length does not match the AES block size")
 	}
 	cipher.NewCBCDecrypter(block, m.iv).CryptBlocks(m.content, m.content)
 	pad := int(m.content[len(m.content)-1])
 	if pad < 1 || pad > aes.BlockSize {
-		return nil, fmt.Errorf("padding of %d bytes", pad)
+		return nil, fmt.Errorf("invalid padding length %d", pad)
 	}
 	return m.content[:len(m.content)-pad], nil
 }
@@ -64,7 +64,7 @@ func parseMessage(b []byte) (m message, err error) {
 	expectHeaders := func(want ...byte) {
 		for _, w := range want {
 			if err == nil && (len(b) < 2 || b[0] != w || b[1] != 0x80) {
-				err = fmt.Errorf("want the head of an element %#x of indefinite length, %d bytes before the end", w, len(b))
+				err = fmt.Errorf("want tag %#x with indefinite length at %d bytes from the end", w, len(b))
 			}
 			if err == nil {
 				b = b[2:]
@@ -101,16 +101,16 @@ func parseMessage(b []byte) (m message, err error) {
 	expectHeaders(0xa0)
 	read(&m.content)
 	if err == nil && string(b) != string(make([]byte, 10)) {
-		err = fmt.Errorf("want the ends of five elements, not %x", b)
+		err = fmt.Errorf("got trailer %x, want five end-of-contents markers", b)
 	}
 	if err != nil {
 		return m, err
 	}
 	if len(recipients) != 1 || version != 2 || recipients[0].Version != 2 {
-		return m, fmt.Errorf("%d recipients, versions %d", len(recipients), version)
+		return m, fmt.Errorf("got %d recipients and version %d, want 1 recipient and version 2", len(recipients), version)
 	}
 	if kind.String() != "1.2.840.113549.1.7.3" || contentKind.String() != "1.2.840.113549.1.7.1" || algorithm.ID.String() != "2.16.840.1.101.3.4.1.42" {
-		return m, fmt.Errorf("kinds %v and %v, algorithm %v", kind, contentKind, algorithm.ID)
+		return m, fmt.Errorf("unexpected content types %v and %v or algorithm %v", kind, contentKind, algorithm.ID)
 	}
 	m.key, m.iv = recipients[0].EncryptedKey, algorithm.IV
 	return m, nil

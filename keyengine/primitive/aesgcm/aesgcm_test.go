@@ -104,6 +104,6 @@ func Example() {
 	fmt.Println(material)
 	// Output:
 	// hello <nil>
-	// ciphertext cannot be opened
+	// ciphertext cannot be decrypted
 	// redacted
 }

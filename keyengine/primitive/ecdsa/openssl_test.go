@@ -37,7 +37,7 @@ func TestOpenSSL(t *testing.T) {
 			}
 			secret, err := agreement.Derive(peer)
 			if err != nil || !bytes.Equal(secret, primitivetest.OpenSSLDerives(t, other.Bytes(), spki)) {
-				t.Errorf("openssl agrees on another secret: %v", err)
+				t.Errorf("shared secret differs from OpenSSL's: %v", err)
 			}
 		})
 	}
@@ -54,7 +54,7 @@ func TestImportFromOpenSSL(t *testing.T) {
 	}
 	theirs := primitivetest.OpenSSL(t, map[string][]byte{"key": key}, "pkey", "-in", "key", "-pubout", "-outform", "DER")
 	if !bytes.Equal(public(t, p, m), theirs) {
-		t.Error("another public key")
+		t.Error("public key differs from OpenSSL's")
 	}
 }
 

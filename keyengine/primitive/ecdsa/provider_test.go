@@ -58,7 +58,7 @@ func TestOtherCurvesAreRejected(t *testing.T) {
 			}
 			m := generate(t, q)
 			if _, err := p.Import(m.Bytes()); err != primitive.ErrMaterial {
-				t.Errorf("%s takes a key of %s: %v", p.Spec(), q.Spec(), err)
+				t.Errorf("%s accepted a %s key: %v", p.Spec(), q.Spec(), err)
 			}
 			spki, err := q.(provider.Provider).PublicKey(m)
 			if err != nil {
@@ -69,7 +69,7 @@ func TestOtherCurvesAreRejected(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := a.Derive(spki); err != primitive.ErrPeer {
-				t.Errorf("%s agrees with %s: %v", p.Spec(), q.Spec(), err)
+				t.Errorf("%s accepted a %s peer key: %v", p.Spec(), q.Spec(), err)
 			}
 		}
 	}

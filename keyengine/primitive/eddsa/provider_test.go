@@ -50,7 +50,7 @@ func TestPrehash(t *testing.T) {
 		t.Error("hashed only once")
 	}
 	if signer.Verify("ED25519_SHA_512", primitive.Raw, once[:], signature) != primitive.ErrSignature {
-		t.Error("one algorithm's signature is one of the other")
+		t.Error("an Ed25519ph signature verified as Ed25519")
 	}
 }
 
@@ -64,7 +64,7 @@ func TestOpenSSL(t *testing.T) {
 	spki, err := p.PublicKey(m)
 	theirs := primitivetest.OpenSSL(t, map[string][]byte{"key": key}, "pkey", "-in", "key", "-inform", "DER", "-pubout", "-outform", "DER")
 	if err != nil || !bytes.Equal(spki, theirs) {
-		t.Fatalf("another public key: %v", err)
+		t.Fatalf("public key differs from OpenSSL's: %v", err)
 	}
 	signer, err := p.Signer(m)
 	if err != nil {

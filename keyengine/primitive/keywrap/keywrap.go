@@ -28,7 +28,7 @@ const (
 	maxKey = 1 << 16
 )
 
-var errLength = errors.New("key has no length that can be wrapped")
+var errLength = errors.New("key to wrap must be 1 to 65536 bytes long")
 
 // Wrap encrypts key under kek, an AES key.
 func Wrap(kek, key []byte) ([]byte, error) {

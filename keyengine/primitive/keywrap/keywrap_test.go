@@ -59,7 +59,7 @@ func TestEveryLength(t *testing.T) {
 	}
 	for _, key := range [][]byte{nil, make([]byte, 1<<16+1)} {
 		if _, err := keywrap.Wrap(kek, key); err == nil {
-			t.Errorf("%d bytes are wrapped", len(key))
+			t.Errorf("Wrap accepted a %d-byte key", len(key))
 		}
 	}
 	if _, err := keywrap.Unwrap(kek[:5], make([]byte, 16)); !errors.Is(err, primitive.ErrOpen) {

@@ -73,17 +73,17 @@ func TestAgainstTheStandardLibrary(t *testing.T) {
 			random := bytes.Repeat([]byte{round}, 32)
 			public, secret, ciphertext, private := other(raw[len(raw)-64:], random)
 			if spki := must(t, p.PublicKey, m); !bytes.HasSuffix(spki, public) {
-				t.Fatalf("%s, key %d: another public key", p.Spec(), round)
+				t.Fatalf("%s, key %d: public key mismatch", p.Spec(), round)
 			}
 			kem := must(t, p.KEM, m)
 			ours, sealed, err := kem.Encapsulate(bytes.NewReader(random))
 			if err != nil || !bytes.Equal(ours, secret) || !bytes.Equal(sealed, ciphertext) {
-				t.Fatalf("%s, key %d: another secret or ciphertext: %v", p.Spec(), round, err)
+				t.Fatalf("%s, key %d: secret or ciphertext mismatch: %v", p.Spec(), round, err)
 			}
 			ciphertext[int(round)] ^= 1 // implicit rejection must give the same secret in both libraries
 			for _, c := range [][]byte{sealed, ciphertext} {
 				if !bytes.Equal(must(t, kem.Decapsulate, c), must(t, private.Decapsulate, c)) {
-					t.Fatalf("%s, key %d: another secret from a ciphertext", p.Spec(), round)
+					t.Fatalf("%s, key %d: decapsulated secret mismatch", p.Spec(), round)
 				}
 			}
 		}

@@ -42,7 +42,7 @@ func readVectors(t *testing.T, name string) (v vectors) {
 	t.Helper()
 	dir, err := exec.CommandContext(t.Context(), "go", "list", "-m", "-f", "{{.Dir}}", "github.com/cloudflare/circl").Output()
 	if err != nil {
-		t.Fatalf("where is the library's module? %v", err)
+		t.Fatalf("locate the CIRCL module: %v", err)
 	}
 	f, err := os.Open(filepath.Join(strings.TrimSpace(string(dir)), "kem/mlkem/testdata", name+".json.gz"))
 	if err != nil {
@@ -80,7 +80,7 @@ func TestNISTKeyGeneration(t *testing.T) {
 		for i, c := range group.Tests {
 			m := must(t, p.Generate, io.Reader(bytes.NewReader(append(c.D, c.Z...))))
 			if expected := want.TestGroups[g].Tests[i]; expected.TcID != c.TcID || !bytes.HasSuffix(must(t, p.PublicKey, m), expected.Ek) {
-				t.Errorf("%s, case %d: another public key", p.Spec(), c.TcID)
+				t.Errorf("%s, case %d: public key mismatch", p.Spec(), c.TcID)
 			}
 			tested[p.Spec()]++
 		}
@@ -103,7 +103,7 @@ func TestNISTEncapsulation(t *testing.T) {
 			if group.TestType == "AFT" {
 				ciphertext, made, err := scheme.EncapsulateDeterministically(must(t, scheme.UnmarshalBinaryPublicKey, []byte(c.Ek)), c.M)
 				if err != nil || !bytes.Equal(ciphertext, expected.C) {
-					t.Errorf("%s, case %d: another ciphertext: %v", group.ParameterSet, c.TcID, err)
+					t.Errorf("%s, case %d: ciphertext mismatch: %v", group.ParameterSet, c.TcID, err)
 				}
 				secret = made
 			} else {
@@ -114,7 +114,7 @@ func TestNISTEncapsulation(t *testing.T) {
 				secret = opened
 			}
 			if expected.TcID != c.TcID || !bytes.Equal(secret, expected.K) {
-				t.Errorf("%s, case %d: another secret", group.ParameterSet, c.TcID)
+				t.Errorf("%s, case %d: secret mismatch", group.ParameterSet, c.TcID)
 			}
 			tested[group.ParameterSet+group.TestType]++
 		}

@@ -11,7 +11,7 @@ import (
 func testAgreement(t *testing.T, p primitive.Provider, a primitive.Agrees) {
 	k, ok := p.(primitive.PublicKeys)
 	if !ok {
-		t.Fatal("agreement without public keys")
+		t.Fatal("provider implements Agrees but not PublicKeys")
 	}
 	mine, theirs := material(p, 1), material(p, 2)
 	me, they := must(a.Agreement(mine)), must(a.Agreement(theirs))
@@ -23,7 +23,7 @@ func testAgreement(t *testing.T, p primitive.Provider, a primitive.Agrees) {
 			t.Errorf("secrets of %d and %d bytes differ", len(one), len(two))
 		}
 		if bytes.Equal(one, must(me.Derive(myKey))) {
-			t.Error("another peer gives the same secret")
+			t.Error("different peers yield the same shared secret")
 		}
 	})
 
@@ -41,10 +41,10 @@ func testAgreement(t *testing.T, p primitive.Provider, a primitive.Agrees) {
 		}
 	})
 
-	t.Run("not material", func(t *testing.T) {
+	t.Run("invalid material", func(t *testing.T) {
 		for _, m := range invalidMaterials() {
 			if _, err := a.Agreement(m); !errors.Is(err, primitive.ErrMaterial) {
-				t.Errorf("an agreement of %d bytes: %v", m.Len(), err)
+				t.Errorf("Agreement with %d bytes of material: got %v, want ErrMaterial", m.Len(), err)
 			}
 		}
 	})

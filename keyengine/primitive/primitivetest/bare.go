@@ -16,7 +16,7 @@ func testBareEncryption(t *testing.T, p primitive.Provider, e primitive.Encrypts
 		t.Run(a.Name, func(t *testing.T) { testBareAlgorithm(t, enc, other, a) })
 	}
 
-	t.Run("other algorithm", func(t *testing.T) {
+	t.Run("unsupported algorithm", func(t *testing.T) {
 		for _, name := range []string{"", keyspec.SymmetricDefault, "RSAES_OAEP_SHA_512", "RSASSA_PSS_SHA_256"} {
 			if got, err := enc.Encrypt(Rand(1), name, []byte("p")); err != primitive.ErrAlgorithm || got != nil {
 				t.Errorf("encrypted by %q: %v", name, err)
@@ -27,10 +27,10 @@ func testBareEncryption(t *testing.T, p primitive.Provider, e primitive.Encrypts
 		}
 	})
 
-	t.Run("not material", func(t *testing.T) {
+	t.Run("invalid material", func(t *testing.T) {
 		for _, m := range invalidMaterials() {
 			if _, err := e.BareEncrypter(m); !errors.Is(err, primitive.ErrMaterial) {
-				t.Errorf("an encrypter of %d bytes: %v", m.Len(), err)
+				t.Errorf("encrypter with %d bytes of material: got %v, want ErrMaterial", m.Len(), err)
 			}
 		}
 	})
@@ -90,7 +90,7 @@ func testBareAlgorithm(t *testing.T, enc, other primitive.BareEncrypter, a keysp
 		make([]byte, len(ciphertext)), bytes.Repeat([]byte{0xff}, len(ciphertext)), make([]byte, 1<<14),
 	} {
 		if got, err := enc.Decrypt(a.Name, bad); err != primitive.ErrOpen || got != nil {
-			t.Errorf("a ciphertext of %d bytes: %v", len(bad), err)
+			t.Errorf("invalid %d-byte ciphertext: got %v, want ErrOpen", len(bad), err)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func testKEM(t *testing.T, p primitive.Provider, e primitive.Encapsulates) {
 			t.Errorf("%x became %x", secret, got)
 		}
 		if again, _, err := kem.Encapsulate(Rand(4)); err != nil || bytes.Equal(again, secret) {
-			t.Errorf("the second secret is the first, or none: %v", err)
+			t.Errorf("second Encapsulate failed or repeated the secret: %v", err)
 		}
 		if _, _, err := kem.Encapsulate(strings.NewReader("short")); err == nil {
 			t.Error("encapsulated without enough randomness")
@@ -33,7 +33,7 @@ func testKEM(t *testing.T, p primitive.Provider, e primitive.Encapsulates) {
 		reject := func(name string, kem primitive.KEM, ciphertext []byte) {
 			got := must(kem.Decapsulate(ciphertext))
 			if len(got) != 32 || seen[string(got)] || !bytes.Equal(got, must(kem.Decapsulate(ciphertext))) {
-				t.Errorf("%s: %d bytes, or a secret that is known, or another one each time", name, len(got))
+				t.Errorf("%s: got %d bytes, want a distinct, deterministic 32-byte secret", name, len(got))
 			}
 			seen[string(got)] = true
 		}
@@ -49,15 +49,15 @@ func testKEM(t *testing.T, p primitive.Provider, e primitive.Encapsulates) {
 	t.Run("wrong length", func(t *testing.T) {
 		for _, bad := range [][]byte{nil, {0}, ciphertext[1:], append(bytes.Clone(ciphertext), 0), make([]byte, 1<<14)} {
 			if got, err := kem.Decapsulate(bad); err != primitive.ErrOpen || got != nil {
-				t.Errorf("a ciphertext of %d bytes: %v", len(bad), err)
+				t.Errorf("invalid %d-byte ciphertext: got %v, want ErrOpen", len(bad), err)
 			}
 		}
 	})
 
-	t.Run("not material", func(t *testing.T) {
+	t.Run("invalid material", func(t *testing.T) {
 		for _, m := range invalidMaterials() {
 			if _, err := e.KEM(m); !errors.Is(err, primitive.ErrMaterial) {
-				t.Errorf("a KEM of %d bytes: %v", m.Len(), err)
+				t.Errorf("KEM with %d bytes of material: got %v, want ErrMaterial", m.Len(), err)
 			}
 		}
 	})

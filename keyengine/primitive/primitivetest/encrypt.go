@@ -45,14 +45,14 @@ func testEncryption(t *testing.T, p primitive.Provider, e primitive.Encrypts) {
 		}
 	})
 
-	t.Run("names its key", func(t *testing.T) {
+	t.Run("identifies its key", func(t *testing.T) {
 		b := must(ciphertext.Parse(seal(context, []byte("p"))))
 		if b.Key != key {
 			t.Errorf("the blob names %+v", b.Key)
 		}
 	})
 
-	t.Run("never the same twice", func(t *testing.T) {
+	t.Run("randomized", func(t *testing.T) {
 		rand := Rand(4)
 		a, b := must(enc.Seal(rand, key, context, []byte("p"))), must(enc.Seal(rand, key, context, []byte("p")))
 		if bytes.Equal(a, b) {
@@ -66,7 +66,7 @@ func testEncryption(t *testing.T, p primitive.Provider, e primitive.Encrypts) {
 		}
 	})
 
-	t.Run("any change is found", func(t *testing.T) {
+	t.Run("detects tampering", func(t *testing.T) {
 		blob := seal(context, []byte("plaintext"))
 		for i := range blob {
 			for _, mask := range []byte{1, 0x80} {
@@ -100,10 +100,10 @@ func testEncryption(t *testing.T, p primitive.Provider, e primitive.Encrypts) {
 		}
 	})
 
-	t.Run("not material", func(t *testing.T) {
+	t.Run("invalid material", func(t *testing.T) {
 		for _, m := range []primitive.Material{{}, primitive.NewMaterial([]byte("short"))} {
 			if _, err := e.Encrypter(m); !errors.Is(err, primitive.ErrMaterial) {
-				t.Errorf("an encrypter of %d bytes: %v", m.Len(), err)
+				t.Errorf("encrypter with %d bytes of material: got %v, want ErrMaterial", m.Len(), err)
 			}
 		}
 	})

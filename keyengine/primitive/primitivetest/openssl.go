@@ -41,7 +41,7 @@ func OpenSSLVerifies(t *testing.T, spki, message, signature []byte, options ...s
 	args := append([]string{"pkeyutl", "-verify", "-pubin", "-inkey", "key", "-keyform", "DER", "-sigfile", "signature", "-in", "message"}, options...)
 	out := OpenSSL(t, map[string][]byte{"key": spki, "message": message, "signature": signature}, args...)
 	if !bytes.Contains(out, []byte("Signature Verified Successfully")) {
-		t.Errorf("openssl says %s", out)
+		t.Errorf("openssl did not verify the signature: %s", out)
 	}
 }
 

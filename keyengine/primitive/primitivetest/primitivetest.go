@@ -54,10 +54,10 @@ func Run(t *testing.T, p primitive.Provider) {
 func testCapabilities(t *testing.T, p primitive.Provider) {
 	spec, ok := keyspec.Lookup(p.Spec())
 	if !ok {
-		t.Fatalf("there is no spec %q", p.Spec())
+		t.Fatalf("unknown key spec %q", p.Spec())
 	}
 	if n := material(p, 1).Len(); spec.KeyBytes != 0 && n != spec.KeyBytes {
-		t.Errorf("material of %d bytes, the table says %d", n, spec.KeyBytes)
+		t.Errorf("key material is %d bytes, want %d", n, spec.KeyBytes)
 	}
 	_, encrypts := p.(primitive.Encrypts)
 	_, bare := p.(primitive.EncryptsBare)
@@ -71,7 +71,7 @@ func testCapabilities(t *testing.T, p primitive.Provider) {
 		keyspec.Encapsulation: encapsulates,
 	} {
 		if _, should := spec.Usage(usage); should != can {
-			t.Errorf("%s: the table says %t, the provider %t", usage, should, can)
+			t.Errorf("%s: supported by key spec = %t, by provider = %t", usage, should, can)
 		}
 	}
 	if asymmetric := spec.Class == keyspec.Asymmetric; public != asymmetric || encrypts && asymmetric || bare && !asymmetric {
@@ -101,16 +101,16 @@ func testGenerate(t *testing.T, p primitive.Provider) {
 	}
 	a, b, again := make(1), make(2), make(1)
 	if !a.Equal(again) {
-		t.Error("the same randomness gives other material")
+		t.Error("the same seed generated different key material")
 	}
 	if a.Equal(b) {
-		t.Error("other randomness gives the same material")
+		t.Error("different seeds generated the same key material")
 	}
 	if _, own := p.(OwnSource); own {
 		return
 	}
 	if _, err := p.Generate(strings.NewReader("short")); err == nil {
-		t.Error("material without enough randomness")
+		t.Error("Generate succeeded with an exhausted random source")
 	}
 	_, _ = p.Generate(stuckReader{}) // must terminate; the result does not matter
 }
@@ -131,7 +131,7 @@ func testImport(t *testing.T, p primitive.Provider) {
 	raw := m.Bytes()
 	in, err := p.Import(raw)
 	if err != nil || !in.Equal(m) {
-		t.Fatalf("importing what was generated: %v", err)
+		t.Fatalf("import a generated key: %v", err)
 	}
 	clear(raw)
 	if !in.Equal(m) {
@@ -156,7 +156,7 @@ func FuzzImport(f *testing.F, p primitive.Provider) {
 		m, err := p.Import(raw)
 		if err != nil {
 			if !errors.Is(err, primitive.ErrMaterial) {
-				t.Fatalf("another error: %v", err)
+				t.Fatalf("got %v, want ErrMaterial", err)
 			}
 			return
 		}

@@ -13,7 +13,7 @@ func testPublicKey(t *testing.T, p primitive.Provider, k primitive.PublicKeys) {
 	m := material(p, 1)
 	spki := must(k.PublicKey(m))
 	if !bytes.Equal(spki, must(k.PublicKey(m))) {
-		t.Error("another public key the second time")
+		t.Error("PublicKey is not deterministic")
 	}
 	if bytes.Equal(spki, must(k.PublicKey(material(p, 2)))) {
 		t.Error("other material has the same public key")
@@ -27,7 +27,7 @@ func testPublicKey(t *testing.T, p primitive.Provider, k primitive.PublicKeys) {
 	}
 	for _, m := range invalidMaterials() {
 		if _, err := k.PublicKey(m); !errors.Is(err, primitive.ErrMaterial) {
-			t.Errorf("the public key of %d bytes: %v", m.Len(), err)
+			t.Errorf("PublicKey with %d bytes of material: got %v, want ErrMaterial", m.Len(), err)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func testSigning(t *testing.T, p primitive.Provider, s primitive.Signs) {
 		})
 	}
 
-	t.Run("other algorithm", func(t *testing.T) {
+	t.Run("unsupported algorithm", func(t *testing.T) {
 		for _, name := range []string{"", "ECDSA_SHA_1", "RSASSA_PSS_SHA_1", "RSAES_OAEP_SHA_256", "ECDH"} {
 			if got, err := signer.Sign(Rand(1), name, primitive.Raw, []byte("m")); err != primitive.ErrAlgorithm || got != nil {
 				t.Errorf("signed by %q: %v", name, err)
@@ -50,10 +50,10 @@ func testSigning(t *testing.T, p primitive.Provider, s primitive.Signs) {
 		}
 	})
 
-	t.Run("not material", func(t *testing.T) {
+	t.Run("invalid material", func(t *testing.T) {
 		for _, m := range invalidMaterials() {
 			if _, err := s.Signer(m); !errors.Is(err, primitive.ErrMaterial) {
-				t.Errorf("a signer of %d bytes: %v", m.Len(), err)
+				t.Errorf("Signer with %d bytes of material: got %v, want ErrMaterial", m.Len(), err)
 			}
 		}
 	})
@@ -79,15 +79,15 @@ func testSignature(t *testing.T, signer, other primitive.Signer, algorithm, kind
 		return s.Verify(algorithm, kind, message, signature)
 	}
 	if err := verify(signer, message, signature); err != nil {
-		t.Fatalf("own signature: %v", err)
+		t.Fatalf("valid signature rejected: %v", err)
 	}
 	if err := verify(other, message, signature); err != primitive.ErrSignature {
-		t.Errorf("under another key: %v", err)
+		t.Errorf("verify with the wrong key: %v", err)
 	}
 	changed := bytes.Clone(message)
 	changed[0] ^= 1
 	if err := verify(signer, changed, signature); err != primitive.ErrSignature {
-		t.Errorf("of another message: %v", err)
+		t.Errorf("verify with the wrong message: %v", err)
 	}
 	step := max(1, len(signature)/64)
 	for i := 0; i < len(signature); i += step {
@@ -104,7 +104,7 @@ func testSignature(t *testing.T, signer, other primitive.Signer, algorithm, kind
 		make([]byte, len(signature)), bytes.Repeat([]byte{0xff}, len(signature)), make([]byte, 1<<14),
 	} {
 		if err := verify(signer, message, bad); err != primitive.ErrSignature {
-			t.Errorf("a signature of %d bytes: %v", len(bad), err)
+			t.Errorf("invalid %d-byte signature: got %v, want ErrSignature", len(bad), err)
 		}
 	}
 	// With an exhausted random source, Sign must either fail or return a valid signature.

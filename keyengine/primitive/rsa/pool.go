@@ -15,9 +15,9 @@ import (
 // Errors returned by Pool.Generate.
 var (
 	// ErrClosed reports that the pool is closed.
-	ErrClosed = errors.New("pool of keys is closed")
+	ErrClosed = errors.New("key generation pool is closed")
 	// ErrBusy reports that the queue of requests waiting for a key is full.
-	ErrBusy = errors.New("pool of keys is busy")
+	ErrBusy = errors.New("key generation queue is full")
 )
 
 // Pool generates slow keys, such as RSA, in the background and keeps spares for each key spec that

@@ -31,13 +31,14 @@ func (f fakeProvider) Generate(io.Reader) (primitive.Material, error) {
 		return primitive.Material{}, err
 	}
 }
-func (f fakeProvider) Import([]byte) (primitive.Material, error) { panic("not asked for") }
+
+func (f fakeProvider) Import([]byte) (primitive.Material, error) { panic("unexpected call to Import") }
 
 // failPending fails a Generate call in progress and reports whether there was one.
 func (f fakeProvider) failPending() bool {
 	synctest.Wait()
 	select {
-	case f.fails <- errors.New("looked at"):
+	case f.fails <- errors.New("injected failure"):
 		return true
 	default:
 		return false
@@ -82,11 +83,11 @@ func TestPoolServesInOrderAndKeepsSpares(t *testing.T) {
 		a, b := newFakeProvider("A"), newFakeProvider("B")
 		p := rsa.NewPool(rsa.Config{Providers: []primitive.Provider{a, b}, Ready: 2, Waiting: 3})
 		if a.failPending() || b.failPending() {
-			t.Error("keys that no call asked for")
+			t.Error("pool generates keys before any request")
 		}
 		first, second, third := request(t.Context(), p, "A"), request(t.Context(), p, "B"), request(t.Context(), p, "A")
 		if _, err := p.Generate(t.Context(), "", "A"); err != rsa.ErrBusy {
-			t.Errorf("the fourth: %v", err)
+			t.Errorf("fourth request: got %v, want ErrBusy", err)
 		}
 		a.finish("a1")
 		(<-first).expect(t, "a1")
@@ -96,7 +97,7 @@ func TestPoolServesInOrderAndKeepsSpares(t *testing.T) {
 		(<-third).expect(t, "a2")
 		spares := []primitive.Material{a.finish("a3"), a.finish("a4"), b.finish("b2"), b.finish("b3")}
 		if a.failPending() || b.failPending() {
-			t.Error("more keys than are to be ready")
+			t.Error("pool generates more spares than Config.Ready")
 		}
 		(<-request(t.Context(), p, "A")).expect(t, "a3") // served from the spares without blocking
 		last := a.finish("a5")
@@ -107,7 +108,7 @@ func TestPoolServesInOrderAndKeepsSpares(t *testing.T) {
 			}
 		}
 		if spares[0].Bytes() == nil {
-			t.Error("a key that was given away is destroyed")
+			t.Error("Close destroyed a key that a caller owns")
 		}
 		if _, err := p.Generate(t.Context(), "", "A"); err != rsa.ErrClosed {
 			t.Error(err)
@@ -147,7 +148,7 @@ func TestAttackManyRSAKeys(t *testing.T) {
 			}
 		}
 		if synctest.Wait(); !long.failPending() { // unblock the generation in progress, so that Close returns
-			t.Error("no key is being made")
+			t.Error("no key generation in progress")
 		}
 	})
 }
@@ -163,10 +164,10 @@ func TestPoolFailure(t *testing.T) {
 			t.Error(got.err)
 		}
 		if !a.failPending() { // also fails the refill
-			t.Error("no try to have one ready")
+			t.Error("pool did not try to refill")
 		}
 		if a.failPending() {
-			t.Error("tried again without a call")
+			t.Error("pool retried a failed refill without a new request")
 		}
 		call = request(t.Context(), p, "A")
 		a.finish("a1")
@@ -206,7 +207,7 @@ func TestPoolClosesWhileCallsWait(t *testing.T) {
 		late := a.finish("a1") // Close waits for the generation in progress
 		<-closed
 		if late.Bytes() != nil {
-			t.Error("a key that no call got is not destroyed")
+			t.Error("unclaimed key was not destroyed")
 		}
 	})
 }
@@ -225,7 +226,7 @@ func TestPoolOfRealKeys(t *testing.T) {
 		t.Error(err)
 	}
 	if p.Has("HMAC_256") || !p.Has("RSA_4096") {
-		t.Error("another set of specs")
+		t.Error("pool has the wrong key specs")
 	}
 }
 
@@ -245,9 +246,9 @@ func TestPoolServesRequestsBeforeRefills(t *testing.T) {
 		if got := <-canceled; got.err != context.Canceled {
 			t.Error(got.err)
 		}
-		short.finish("the impatient call's")
+		short.finish("key of the canceled request")
 		synctest.Wait()
-		(<-request(t.Context(), p, "RSA_2048")).expect(t, "the impatient call's")
+		(<-request(t.Context(), p, "RSA_2048")).expect(t, "key of the canceled request")
 		long.finish("ready")
 		short.finish("ready, too")
 		p.Close()

@@ -211,7 +211,7 @@ func composite(t *testing.T) *rsa.PrivateKey {
 			continue
 		}
 		if _, err := x509.ParsePKCS8PrivateKey(marshal(t, key)); err != nil {
-			t.Fatalf("this test would not see whether primes are tested: %v", err)
+			t.Fatalf("crypto/x509 rejects composite factors, so this test cannot check Import: %v", err)
 		}
 		return key
 	}

@@ -76,7 +76,7 @@ func TestBothValuesOfS(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := new(big.Int).Lsh(rs.S, 1).Cmp(n) > 0; got != greater {
-			t.Errorf("s is the greater value: %t, want %t", got, greater)
+			t.Errorf("high s = %t, want %t", got, greater)
 		}
 		if err := signer.Verify(algorithm, primitive.Raw, nil, signature); err != nil {
 			t.Error(err)
@@ -94,7 +94,7 @@ func TestOpenSSL(t *testing.T) {
 	}
 	spki, err := p.PublicKey(m)
 	if err != nil || !bytes.Equal(spki, primitivetest.OpenSSL(t, map[string][]byte{"key": key}, "pkey", "-in", "key", "-pubout", "-outform", "DER")) {
-		t.Fatalf("another public key: %v", err)
+		t.Fatalf("public key differs from OpenSSL's: %v", err)
 	}
 	signer, err := p.Signer(m)
 	if err != nil {

@@ -42,7 +42,7 @@ func TestOpenSSL(t *testing.T) {
 	}
 	spki, err := p.PublicKey(m)
 	if err != nil || !bytes.Equal(spki, primitivetest.OpenSSL(t, map[string][]byte{"key": key}, "pkey", "-in", "key", "-pubout", "-outform", "DER")) {
-		t.Fatalf("another public key: %v", err)
+		t.Fatalf("public key differs from OpenSSL's: %v", err)
 	}
 
 	t.Run("sign", func(t *testing.T) {
@@ -73,11 +73,11 @@ func TestOpenSSL(t *testing.T) {
 		}
 		got := primitivetest.OpenSSL(t, map[string][]byte{"key": key, "in": ours}, "pkeyutl", "-decrypt", "-inkey", "key", "-in", "in")
 		if string(got) != "plaintext" {
-			t.Errorf("by openssl: %q", got)
+			t.Errorf("OpenSSL decrypted %q", got)
 		}
 		theirs := primitivetest.OpenSSL(t, map[string][]byte{"key": key, "in": []byte("plaintext")}, "pkeyutl", "-encrypt", "-inkey", "key", "-in", "in")
 		if got, err := enc.Decrypt("SM2PKE", theirs); err != nil || string(got) != "plaintext" {
-			t.Errorf("of openssl: %q, %v", got, err)
+			t.Errorf("decrypt OpenSSL's ciphertext: %q, %v", got, err)
 		}
 	})
 }

@@ -1,13 +1,14 @@
-// Package arn names keys and aliases: parsing, formatting and telling the forms apart.
+// Package arn parses and formats KMS key IDs, alias names, and the ARNs of keys, aliases and IAM
+// principals.
 //
-// It promises that a name that parses is well formed in every part and that formatting it gives the
-// same string again. It does not know which keys exist, nor which forms an operation accepts.
+// Parse validates every field, and formatting its result reproduces the input. The package does not
+// check whether a key exists or which forms an operation accepts.
 //
 //	id, err := arn.Parse(keyID)
-//	if err != nil { … neither a key id, key ARN, alias name nor alias ARN … }
+//	if err != nil { … not a key ID, key ARN, alias name or alias ARN … }
 //	switch id.Form { case arn.KeyID: … }
 //
-// The package is pure and starts no goroutines.
+// The package does no I/O and starts no goroutines.
 package arn
 
 import (
@@ -15,24 +16,24 @@ import (
 	"strings"
 )
 
-// MaxBytes is the longest name that Parse looks at: the bound of the KeyId parameter.
+// MaxBytes is the maximum input length for Parse, equal to the limit of KMS's KeyId parameter.
 const MaxBytes = 2048
 
 const (
-	service     = "kms"  // the third element of every ARN here
-	keyResource = "key/" // how a key's last element begins; an alias's is its name
+	service     = "kms"  // service field of key and alias ARNs
+	keyResource = "key/" // prefix of the resource field in a key ARN
 )
 
-// Errors of Parse. They say which exception a caller deserves, not more.
+// Errors returned by Parse. Callers use them to choose the KMS exception.
 var (
-	ErrName = errors.New("neither a key id nor an alias name") // not an ARN at all
-	ErrARN  = errors.New("malformed arn")                      // begins like an ARN
+	ErrName = errors.New("neither a key id nor an alias name") // the input is too long or does not start with "arn:"
+	ErrARN  = errors.New("malformed arn")                      // the input starts with "arn:" but is invalid
 )
 
-// Form says which of the four ways of naming a key a string uses.
+// Form is one of the four ways to identify a key in a KeyId parameter.
 type Form uint8
 
-// The forms of a name.
+// Forms of a key identifier.
 const (
 	Malformed Form = iota
 	KeyID          // 1234abcd-… or mrk-…
@@ -50,14 +51,14 @@ func (f Form) String() string {
 	return formNames[Malformed]
 }
 
-// IsAlias reports whether the form names an alias.
+// IsAlias reports whether f is an alias name or alias ARN.
 func (f Form) IsAlias() bool { return f == AliasName || f == AliasARN }
 
-// IsARN reports whether the form carries partition, Region and account.
+// IsARN reports whether f is a key ARN or alias ARN.
 func (f Form) IsARN() bool { return f == KeyARN || f == AliasARN }
 
-// Name is a parsed name. Partition, Region and Account are empty unless the form is an ARN; ID is
-// the bare key id or, for an alias, its name with the prefix alias/.
+// Name is a parsed key identifier. Partition, Region and Account are set only for ARNs. ID is the
+// key ID or the alias name, including its "alias/" prefix.
 type Name struct {
 	Form      Form
 	Partition string
@@ -66,13 +67,13 @@ type Name struct {
 	ID        string
 }
 
-// Key returns the name as a key ARN; it means something only for KeyARN.
+// Key converts n to a key ARN. The result is valid only if n.Form is KeyARN.
 func (n Name) Key() Key { return Key{n.Partition, n.Region, n.Account, n.ID} }
 
-// Alias returns the name as an alias ARN; it means something only for AliasARN.
+// Alias converts n to an alias ARN. The result is valid only if n.Form is AliasARN.
 func (n Name) Alias() Alias { return Alias{n.Partition, n.Region, n.Account, n.ID} }
 
-// String formats the name in its form.
+// String formats the identifier as it was passed to Parse.
 func (n Name) String() string {
 	switch n.Form {
 	case KeyARN:
@@ -83,20 +84,19 @@ func (n Name) String() string {
 	return n.ID
 }
 
-// Key is the ARN of a key, taken apart.
+// Key is a parsed key ARN.
 type Key struct{ Partition, Region, Account, ID string }
 
 // String formats the ARN.
 func (k Key) String() string { return format(k.Partition, k.Region, k.Account, keyResource, k.ID) }
 
-// Alias is the ARN of an alias, taken apart. Name begins with alias/.
+// Alias is a parsed alias ARN. Name includes the "alias/" prefix.
 type Alias struct{ Partition, Region, Account, Name string }
 
 // String formats the ARN.
 func (a Alias) String() string { return format(a.Partition, a.Region, a.Account, "", a.Name) }
 
-// Parse tells what a caller's KeyId names. The error is ErrName or ErrARN, and the Name then has
-// the form Malformed.
+// Parse parses a KeyId parameter. On failure it returns a Malformed Name and ErrName or ErrARN.
 func Parse(s string) (Name, error) {
 	switch {
 	case len(s) > MaxBytes:
@@ -111,7 +111,7 @@ func Parse(s string) (Name, error) {
 	return Name{}, ErrName
 }
 
-// ParseKey parses a key ARN and nothing else.
+// ParseKey parses a key ARN. It returns ErrARN for any other input.
 func ParseKey(s string) (Key, error) {
 	n, err := Parse(s)
 	if err != nil || n.Form != KeyARN {
@@ -120,8 +120,8 @@ func ParseKey(s string) (Key, error) {
 	return n.Key(), nil
 }
 
-// parseARN parses arn:partition:kms:region:account:resource. The resource of an alias may contain
-// colons, so the string is cut into six parts at most.
+// parseARN parses arn:partition:kms:region:account:resource. It splits only at the first five
+// colons, because alias names may contain colons.
 func parseARN(s string) (Name, error) {
 	var part [5]string
 	whole := true

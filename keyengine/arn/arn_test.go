@@ -47,7 +47,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsInvalidNames(t *testing.T) {
 	long := "alias/" + strings.Repeat("x", arn.MaxAliasBytes)
 	for in, want := range map[string]error{
 		"":                                    arn.ErrName,
@@ -56,7 +56,7 @@ func TestParseRefuses(t *testing.T) {
 		single + "0":                          arn.ErrName,
 		single[:35]:                           arn.ErrName,
 		strings.Replace(single, "-", "0", 1):  arn.ErrName,
-		multi + "0":                           arn.ErrName, // a 33rd digit
+		multi + "0":                           arn.ErrName, // one digit too many
 		"mrk-" + single:                       arn.ErrName,
 		"alias/":                              arn.ErrName,
 		"alias/a b":                           arn.ErrName,
@@ -72,7 +72,7 @@ func TestParseRefuses(t *testing.T) {
 		"arn:aws:kms:us-east-1:11112222333:key/" + single:           arn.ErrARN,
 		"arn:aws:kms::111122223333:key/" + single:                   arn.ErrARN,
 		"arn:aws:iam:us-east-1:111122223333:key/" + single:          arn.ErrARN,
-		"arn:aws-cn:kms:us-east-1:111122223333:key/" + single:       arn.ErrARN, // a partition the Region is not in
+		"arn:aws-cn:kms:us-east-1:111122223333:key/" + single:       arn.ErrARN, // the partition does not match the Region
 		"arn:aws:kms:cn-north-1:111122223333:key/" + single:         arn.ErrARN,
 		"arn:aws:kms:us-east-1:111122223333:key/" + single + "\x00": arn.ErrARN,
 		"arn:aws:kms:us-east-1:111122223333:" + long:                arn.ErrARN,
@@ -84,7 +84,7 @@ func TestParseRefuses(t *testing.T) {
 	}
 }
 
-func TestParseKeyTakesKeyARNsOnly(t *testing.T) {
+func TestParseKeyAcceptsOnlyKeyARNs(t *testing.T) {
 	in := "arn:aws:kms:eu-west-1:111122223333:key/" + multi
 	key, err := arn.ParseKey(in)
 	if err != nil || key != (arn.Key{Partition: "aws", Region: "eu-west-1", Account: "111122223333", ID: multi}) || key.String() != in {

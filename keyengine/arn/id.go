@@ -9,16 +9,16 @@ const (
 	multiPrefix = "mrk-"
 	aliasPrefix = "alias/"
 
-	// AWSAliasPrefix begins the aliases that no caller may make.
+	// AWSAliasPrefix is the alias prefix reserved for AWS managed keys.
 	AWSAliasPrefix = "alias/aws/"
-	// MaxAliasBytes is the longest alias name, prefix included.
+	// MaxAliasBytes is the maximum length of an alias name, including the "alias/" prefix.
 	MaxAliasBytes = 256
 )
 
-// NewKeyID formats a key id: mrk- and 32 hexadecimal digits for a multi-Region key, the usual text
-// form of a UUID otherwise. Uniqueness is the caller's: u comes from a source of randomness.
+// NewKeyID formats 16 random bytes as a key ID: "mrk-" and 32 hexadecimal digits for a multi-Region
+// key, and UUID notation otherwise.
 func NewKeyID(u [16]byte, multi bool) string {
-	id := make([]byte, 0, 36) // of both forms
+	id := make([]byte, 0, 36) // both key ID formats are 36 bytes long
 	if multi {
 		return string(hex.AppendEncode(append(id, multiPrefix...), u[:]))
 	}
@@ -29,10 +29,10 @@ func NewKeyID(u [16]byte, multi bool) string {
 	return string(id)
 }
 
-// IsMultiRegion reports whether a key id is one of a multi-Region key.
+// IsMultiRegion reports whether a key ID has the multi-Region prefix "mrk-".
 func IsMultiRegion(id string) bool { return strings.HasPrefix(id, multiPrefix) }
 
-// ValidKeyID reports whether id has the form of a key id, single- or multi-Region.
+// ValidKeyID reports whether id is a well-formed single-Region or multi-Region key ID.
 func ValidKeyID(id string) bool {
 	if h, ok := strings.CutPrefix(id, multiPrefix); ok {
 		return len(h) == 32 && all(h, isHex)
@@ -55,8 +55,8 @@ func ValidKeyID(id string) bool {
 	return true
 }
 
-// ValidAliasName reports whether s is alias/ and a name: letters, digits, colon, slash, underscore,
-// hyphen. Names reserved for AWS are valid here; other code decides who may make them.
+// ValidAliasName reports whether s is "alias/" followed by letters, digits, colons, slashes,
+// underscores or hyphens. It accepts aliases that are reserved for AWS.
 func ValidAliasName(s string) bool {
 	name, ok := strings.CutPrefix(s, aliasPrefix)
 	return ok && len(s) <= MaxAliasBytes && all(name, isAlias)

@@ -2,11 +2,11 @@ package arn
 
 import "strings"
 
-// MaxRegionBytes is the longest name of a Region.
+// MaxRegionBytes is the maximum length of a Region name.
 const MaxRegionBytes = 32
 
-// PartitionOf returns the partition that a Region belongs to. The Region's name decides: related
-// keys never cross a partition, so the two may never disagree.
+// PartitionOf derives the AWS partition, such as aws-cn, from a Region name. Multi-Region keys
+// never span partitions.
 func PartitionOf(region string) string {
 	prefix, rest, _ := strings.Cut(region, "-")
 	second, _, _ := strings.Cut(rest, "-")
@@ -23,7 +23,7 @@ func PartitionOf(region string) string {
 	return "aws"
 }
 
-// ValidPartition reports whether p is a partition that some Region can have.
+// ValidPartition reports whether p is a known AWS partition.
 func ValidPartition(p string) bool {
 	switch p {
 	case "aws", "aws-cn", "aws-us-gov", "aws-eusc", "aws-iso", "aws-iso-b", "aws-iso-e", "aws-iso-f":
@@ -32,8 +32,8 @@ func ValidPartition(p string) bool {
 	return false
 }
 
-// ValidRegion reports whether s has the form of a Region's name: two or three words of lower-case
-// letters, then a number, joined by hyphens.
+// ValidRegion reports whether s is a well-formed Region name: two or three lowercase words and a
+// number, separated by hyphens.
 func ValidRegion(s string) bool {
 	if len(s) > MaxRegionBytes {
 		return false
@@ -48,13 +48,13 @@ func ValidRegion(s string) bool {
 	return (words == 2 || words == 3) && all(word, isDigit) && ValidPartition(PartitionOf(s))
 }
 
-// ValidAccount reports whether s is an account id: twelve digits.
+// ValidAccount reports whether s is a 12-digit AWS account ID.
 func ValidAccount(s string) bool { return len(s) == 12 && all(s, isDigit) }
 
 func isLower(c byte) bool { return 'a' <= c && c <= 'z' }
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
-// isHex asks a table: the digits of a key id are random, so a processor would guess every other branch wrong.
+// isHex uses a lookup table, because range checks on random key IDs cause branch mispredictions.
 func isHex(c byte) bool { return hexDigits[c] }
 
 var hexDigits = func() (is [256]bool) {
@@ -64,7 +64,7 @@ var hexDigits = func() (is [256]bool) {
 	return is
 }()
 
-// all reports whether s is not empty and each byte of it is ok.
+// all reports whether s is non-empty and every byte satisfies ok.
 func all(s string, ok func(byte) bool) bool {
 	for i := range len(s) {
 		if !ok(s[i]) {

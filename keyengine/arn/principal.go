@@ -5,19 +5,18 @@ import (
 	"strings"
 )
 
-// MaxPrincipalBytes is the longest ARN of a principal.
+// MaxPrincipalBytes is the maximum length of a principal ARN.
 const MaxPrincipalBytes = 256
 
-// ErrPrincipal says that a string is not the ARN of a principal.
+// ErrPrincipal means that a string is not a valid principal ARN.
 var ErrPrincipal = errors.New("not the arn of a principal")
 
-// Principal is the ARN of a caller, taken apart. Resource is "root", or the kind and the name: user/…, role/…,
-// federated-user/…, assumed-role/<role>/<session>.
+// Principal is a parsed IAM or STS principal ARN. Resource is "root", user/…, role/…,
+// federated-user/… or assumed-role/<role>/<session>.
 type Principal struct{ Partition, Account, Resource string }
 
-// ParsePrincipal parses the ARN of an account's root, a user, a role, a federated user or a session
-// of a role. Groups, organizations and services are no principals in this sense. The error is
-// ErrPrincipal.
+// ParsePrincipal parses the ARN of a root user, user, role, federated user or role session. It
+// returns ErrPrincipal for anything else, including groups, organizations and services.
 func ParsePrincipal(s string) (Principal, error) {
 	part := strings.SplitN(s, ":", 6)
 	if len(s) > MaxPrincipalBytes || len(part) != 6 || part[0] != "arn" || part[3] != "" {
@@ -30,7 +29,7 @@ func ParsePrincipal(s string) (Principal, error) {
 	return p, nil
 }
 
-// validResource reports whether the service of identities that the ARN names has such principals.
+// validResource reports whether resource is a valid principal for the service ("iam" or "sts").
 func validResource(service, resource string) bool {
 	kind, name, _ := strings.Cut(resource, "/")
 	switch service + " " + kind {

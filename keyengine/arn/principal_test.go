@@ -21,7 +21,7 @@ func TestParsePrincipal(t *testing.T) {
 	}
 }
 
-func TestParsePrincipalRefuses(t *testing.T) {
+func TestParsePrincipalRejectsInvalidARNs(t *testing.T) {
 	for _, s := range []string{
 		"", "*", "111122223333", "alice", "rds.amazonaws.com", "AROAEXAMPLE",
 		"arn:aws:iam::111122223333",

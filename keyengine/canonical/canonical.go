@@ -1,18 +1,17 @@
-// Package canonical is the one byte form of every value Meridian stores, chains, signs or sends.
+// Package canonical encodes the values that Meridian stores, hashes, signs or sends as
+// deterministic CBOR (RFC 8949, section 4.2).
 //
-// It is deterministic CBOR (RFC 8949, section 4.2): equal values have equal bytes, so a hash or a
-// signature over the bytes is one over the value. It promises that Unmarshal takes a value in that
-// form alone. Whatever else CBOR allows is an error: duplicate or unsorted map keys, unknown struct
-// fields, numbers longer than need be, arrays of another length than the Go type's, fields that
-// would have been left out, indefinite lengths, tags, trailing bytes, invalid UTF-8. Depth and
-// number of items are bounded, so that hostile input costs a small multiple of its own length; that
-// length is for the caller to bound.
+// Equal values have equal encodings, so a hash or signature of the bytes identifies the value.
+// Unmarshal accepts only the canonical encoding. It rejects duplicate or unsorted map keys, unknown
+// struct fields, non-minimal integers, arrays of the wrong length, empty omitempty fields,
+// indefinite lengths, tags, trailing bytes and invalid UTF-8. Nesting and item counts are limited,
+// so decoding costs a small multiple of the input size. Callers must limit that size.
 //
 //	b := canonical.Marshal(record)
 //	var record Record
 //	err := canonical.Unmarshal(b, &record)
 //
-// Structs carry `cbor:"N,keyasint"` tags; a field number is never reused. The package starts no
+// Structs use `cbor:"N,keyasint"` tags, and field numbers are never reused. The package starts no
 // goroutines and is safe for concurrent use.
 package canonical
 
@@ -24,16 +23,16 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// Bounds of a decoded value.
+// Decoding limits: nesting depth, and items per array or map.
 const (
 	MaxNesting = 16
 	MaxItems   = 1 << 17
 )
 
-// ErrForm says that bytes decode to a value, but are not the bytes that the value has.
+// ErrNonCanonical means that the input is valid CBOR but not the canonical encoding of its value.
 var ErrForm = errors.New("not the deterministic form of the value")
 
-// Raw is an encoded value that is decoded later.
+// Raw is an encoded CBOR value whose decoding is deferred.
 type Raw = cbor.RawMessage
 
 var (
@@ -59,7 +58,7 @@ var (
 	}.DecMode())
 )
 
-// must is for the two option sets above, which are constants.
+// must panics on err. It is used only for the constant CBOR options.
 func must[T any](mode T, err error) T {
 	if err != nil {
 		panic(err)
@@ -67,8 +66,8 @@ func must[T any](mode T, err error) T {
 	return mode
 }
 
-// Marshal encodes v. It panics if v is of a type that has no CBOR form, which is a programmer's
-// error and never depends on input.
+// Marshal returns the canonical encoding of v. It panics if v's type cannot be encoded, which is a
+// programming error.
 func Marshal(v any) []byte {
 	b, err := encoder.Marshal(v)
 	if err != nil {
@@ -77,23 +76,25 @@ func Marshal(v any) []byte {
 	return b
 }
 
-// Unmarshal decodes b into v, strictly. v points to a zero value; after an error it holds anything.
+// Unmarshal decodes b into v and rejects non-canonical input. v must point to a zero value, and its
+// content is unspecified after an error.
 //
-// The decoder alone is not strict enough: it cuts a byte string that is too long for a Go array,
-// takes null for zero and map keys in any order. Encoding the value again finds all of that.
+// The CBOR decoder alone is too lenient: it truncates byte strings to fit Go arrays, accepts null
+// as zero and ignores map key order. Unmarshal detects these cases by re-encoding v and comparing.
 func Unmarshal(b []byte, v any) error {
 	if err := UnmarshalOwn(b, v); err != nil {
 		return err
 	}
-	rest := remainder(b)
+	rest := expectWriter(b)
 	if err := encoder.NewEncoder(&rest).Encode(v); err != nil || len(rest) > 0 {
 		return fmt.Errorf("decode %T: %w", v, ErrForm)
 	}
 	return nil
 }
 
-// UnmarshalOwn is Unmarshal for what this program's Marshal wrote, and nobody else can have changed: such as the rows of a state, whose
-// store has checksums. It takes other forms, too, and half the time.
+// UnmarshalTrusted is like Unmarshal but skips the canonical encoding check, which halves its cost.
+// Use it only for Marshal's own output from a trusted source, such as the checksummed local
+// database.
 func UnmarshalOwn(b []byte, v any) error {
 	if err := decoder.Unmarshal(b, v); err != nil {
 		return fmt.Errorf("decode %T: %w", v, err)
@@ -101,14 +102,15 @@ func UnmarshalOwn(b []byte, v any) error {
 	return nil
 }
 
-// remainder is what is yet to be written of bytes that are known. It takes nothing else.
-type remainder []byte
+// expectWriter is an io.Writer that fails unless the written data matches the expected bytes. It
+// holds the bytes not yet matched.
+type expectWriter []byte
 
 // Write implements io.Writer.
-func (r *remainder) Write(b []byte) (int, error) {
-	if !bytes.HasPrefix(*r, b) {
+func (w *expectWriter) Write(b []byte) (int, error) {
+	if !bytes.HasPrefix(*w, b) {
 		return 0, ErrForm
 	}
-	*r = (*r)[len(b):]
+	*w = (*w)[len(b):]
 	return len(b), nil
 }

@@ -43,10 +43,10 @@ func unhex(s string) []byte {
 	return b
 }
 
-// TestForm fixes the bytes: every stored hash depends on them.
-func TestForm(t *testing.T) {
+// TestEncoding pins the exact encoding, on which every stored hash depends.
+func TestEncoding(t *testing.T) {
 	for want, v := range map[string]any{
-		"44 01020304":                     id{1, 2, 3, 4}, // an array of bytes is a byte string
+		"44 01020304":                     id{1, 2, 3, 4}, // a byte array encodes as a CBOR byte string
 		"5820" + strings.Repeat("00", 32): family.MaterialID{},
 		"43 010203":                       []byte{1, 2, 3},
 		"40":                              []byte(nil),
@@ -55,7 +55,7 @@ func TestForm(t *testing.T) {
 		"f6":                              (*value)(nil),
 		"a1 01 44 00000000":               value{},
 		"a2 01 44 00000000 19012c f5":     value{Late: true},
-		"a3 01 01 18ff 02 20 03":          map[any]any{255: 2, -1: 3, 1: 1}, // keys in the order of their bytes
+		"a3 01 01 18ff 02 20 03":          map[any]any{255: 2, -1: 3, 1: 1}, // map keys are sorted by their encoded bytes
 		"a2 61 61 01 62 6161 02":          map[string]int{"aa": 2, "a": 1},
 		"82 61 6b 07":                     pair{Key: "k", Value: 7},
 		"1b ffffffffffffffff":             uint64(math.MaxUint64),
@@ -69,7 +69,7 @@ func TestForm(t *testing.T) {
 	}
 }
 
-func TestMarshalPanicsOnWhatHasNoForm(t *testing.T) {
+func TestMarshalPanicsOnUnsupportedType(t *testing.T) {
 	defer func() {
 		if recover() == nil {
 			t.Error("no panic")
@@ -91,7 +91,7 @@ func TestUnmarshal(t *testing.T) {
 }
 
 func TestUnmarshalIsStrict(t *testing.T) {
-	for what, in := range map[string]string{
+	for name, in := range map[string]string{
 		"nothing":                     "",
 		"cut off":                     "a1 01 44 010203",
 		"trailing byte":               "a1 01 44 01020304 00",
@@ -136,21 +136,21 @@ func TestUnmarshalIsStrict(t *testing.T) {
 	} {
 		var got value
 		if err := canonical.Unmarshal(unhex(in), &got); err == nil {
-			t.Errorf("%s: %+v", what, got)
+			t.Errorf("%s: %+v", name, got)
 		}
 	}
 }
 
-func TestOtherFormsAreNamed(t *testing.T) {
+func TestNonCanonicalError(t *testing.T) {
 	var v value
 	if err := canonical.Unmarshal(unhex("a1 01 45 0102030405"), &v); !errors.Is(err, canonical.ErrForm) {
 		t.Errorf("%v", err)
 	}
 }
 
-// TestBombs: what is small and becomes large is refused before it becomes large.
-func TestBombs(t *testing.T) {
-	for what, b := range map[string][]byte{
+// TestDecodingLimits checks that excessive nesting and oversized arrays are rejected.
+func TestDecodingLimits(t *testing.T) {
+	for name, b := range map[string][]byte{
 		"deep lists":  append(bytes.Repeat([]byte{0x81}, canonical.MaxNesting+1), 0),
 		"far deeper":  bytes.Repeat([]byte{0x81}, 1<<20),
 		"deep maps":   append(bytes.Repeat([]byte{0xa1, 0x01}, canonical.MaxNesting+1), 0),
@@ -158,7 +158,7 @@ func TestBombs(t *testing.T) {
 	} {
 		var v any
 		if err := canonical.Unmarshal(b, &v); err == nil {
-			t.Errorf("%s: accepted", what)
+			t.Errorf("%s: accepted", name)
 		}
 	}
 	var v any
@@ -167,7 +167,7 @@ func TestBombs(t *testing.T) {
 	}
 }
 
-// drawValue draws a value; depth bounds the chain of Next.
+// drawValue generates a random value whose Next chain has at most depth links.
 func drawValue(t *rapid.T, depth int) value {
 	v := value{
 		ID:    id(rapid.SliceOfN(rapid.Byte(), 4, 4).Draw(t, "id")),
@@ -189,12 +189,13 @@ func drawValue(t *rapid.T, depth int) value {
 	return v
 }
 
-// TestEqualValuesHaveEqualBytes and other values other bytes.
+// TestEqualValuesHaveEqualBytes checks that two values have the same encoding if and only if they
+// are equal.
 func TestEqualValuesHaveEqualBytes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := drawValue(t, 3), drawValue(t, 3)
 		x := canonical.Marshal(a)
-		for range 3 { // the order of Go's maps differs each time
+		for range 3 { // repeat, because map iteration order is random
 			if !bytes.Equal(canonical.Marshal(a), x) {
 				t.Fatal("two forms of one value")
 			}

@@ -1,11 +1,10 @@
-// Package format refuses what a newer version of the program wrote: a file, a record, a message between Regions.
+// Package format checks the format version of files, log records and cross-Region messages.
 //
 //	if err := format.Check("the snapshot", found, Format); err != nil {
 //		return err
 //	}
 //
-// It promises that every such refusal is an ErrNewer and names both versions. How a version is read is the reader's
-// business. The package is pure.
+// Data from a newer release produces an error that wraps [ErrNewer] and names both versions.
 package format
 
 import (
@@ -13,17 +12,18 @@ import (
 	"fmt"
 )
 
-// ErrNewer is in every error about something that a newer version wrote. Nothing is wrong with that: this program is too
-// old for it, and must not guess.
+// ErrNewer is wrapped by every error about data that a newer release wrote. The data is not
+// corrupt, but this binary is too old to interpret it.
 var ErrNewer = errors.New("written by a newer version of meridian")
 
-// Check refuses what has no format, or a newer one than this program knows.
-func Check[V int | uint8 | uint16 | uint32 | uint64](what string, found, known V) error {
+// Check returns an error unless format version found is between 1 and known. label describes the
+// data in the error.
+func Check[V int | uint8 | uint16 | uint32 | uint64](label string, found, known V) error {
 	switch {
 	case found > known:
-		return fmt.Errorf("%s has format %d, this program reads up to %d: %w", what, found, known, ErrNewer)
+		return fmt.Errorf("%s has format %d, this program reads up to %d: %w", label, found, known, ErrNewer)
 	case found < 1:
-		return fmt.Errorf("%s is damaged: it has no format", what)
+		return fmt.Errorf("%s is damaged: it has no format", label)
 	}
 	return nil
 }

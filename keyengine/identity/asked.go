@@ -8,32 +8,33 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// Standing says what a Directory knows about somebody of whom a question is.
+// PrincipalStatus describes whether the identity file defines a principal.
 type Standing uint8
 
-// The standings.
+// Results of [Directory.LookupPrincipal].
 const (
-	Listed   Standing = iota // all that holds for the caller is known
-	Unlisted                 // its account is not in the file: nobody knows its IAM policies
-	Gone                     // its account is in the file without it: it was deleted, or never made
+	Listed   Standing = iota // all of the principal's policies are known
+	Unlisted                 // the account is not in the file, so the IAM policies are unknown
+	Gone                     // the account is in the file, but the principal was deleted or never existed
 )
 
-// uniqueIDForm is that of the ids of users and roles.
-var uniqueIDForm = regexp.MustCompile(`^A(IDA|ROA)[A-Z0-9]{12,124}$`)
+// uniqueIDPattern matches the unique IDs of IAM users (AIDA…) and roles (AROA…).
+var uniqueIDPattern = regexp.MustCompile(`^A(IDA|ROA)[A-Z0-9]{12,124}$`)
 
-// Asked returns the caller of whom a question is: as Principal does, and also who is in no file. Everybody may be asked
-// about, since key policies name whom they like. Only what can be nobody's name gives false. The caller of a unique id that
-// is Gone is nil.
+// LookupPrincipal resolves an ARN, unique ID or service name to a caller. Unlike
+// [Directory.Principal], it also accepts principals that are not in the identity file, because key
+// policies can name any principal. It returns false only if name is malformed or in another
+// partition. For an unknown unique ID, it returns a nil caller and Gone.
 func (d *Directory) Asked(partition, name string) (*Caller, Standing, bool) {
 	if c, ok := d.service(name); ok {
 		return c, Listed, true
 	}
-	if uniqueIDForm.MatchString(name) {
+	if uniqueIDPattern.MatchString(name) {
 		return d.byID(partition, name)
 	}
 	p, err := arn.ParsePrincipal(name)
 	switch {
-	case err != nil && serviceName(name):
+	case err != nil && isServiceName(name):
 		return (&service{name: name}).caller(), Listed, true
 	case err != nil || p.Partition != partition:
 		return nil, 0, false
@@ -63,7 +64,7 @@ func (d *Directory) Asked(partition, name string) (*Caller, Standing, bool) {
 	return c, Gone, true
 }
 
-// byID finds a user or role by its unique id.
+// byID finds an IAM user or role by its unique ID.
 func (d *Directory) byID(partition, id string) (*Caller, Standing, bool) {
 	if d != nil {
 		for _, a := range d.accounts {
@@ -82,8 +83,9 @@ func (d *Directory) byID(partition, id string) (*Caller, Standing, bool) {
 	return nil, Gone, true
 }
 
-// serviceName reports whether a name has the form of an AWS service's, such as sns.amazonaws.com.
-func serviceName(name string) bool {
+// isServiceName reports whether name looks like an AWS service principal, such as
+// sns.amazonaws.com.
+func isServiceName(name string) bool {
 	host, ok := strings.CutSuffix(strings.TrimSuffix(name, ".cn"), ".amazonaws.com")
 	return ok && host != "" && strings.Trim(host, "abcdefghijklmnopqrstuvwxyz0123456789-.") == ""
 }

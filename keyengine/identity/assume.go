@@ -9,7 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// Codes of the faults of the Security Token Service.
+// Error codes of the Security Token Service (STS).
 const (
 	AccessDenied            = "AccessDenied"
 	MalformedPolicyDocument = "MalformedPolicyDocument"
@@ -17,11 +17,11 @@ const (
 	ValidationError         = "ValidationError"
 )
 
-// AssumeRole is the request of that name.
+// AssumeRole holds the parameters of an STS AssumeRole request.
 type AssumeRole struct {
 	RoleARN     string
 	SessionName string
-	Seconds     int32 // 0: an hour
+	Seconds     int32 // session duration; 0 means one hour
 	Policy      string
 	PolicyARNs  []string
 	Tags        []Tag
@@ -33,18 +33,19 @@ type AssumeRole struct {
 // Tag is a session tag.
 type Tag struct{ Key, Value string }
 
-// Moment is where and when a request is decided.
+// RequestContext holds the Region, time and condition keys for authorizing a request.
 type Moment struct {
 	Partition, Region string
-	Now               int64               // ms since 1970 UTC
-	Context           map[string][]string // condition keys of the transport, such as aws:SourceIp
+	Now               int64               // Unix milliseconds
+	Context           map[string][]string // transport condition keys, such as aws:SourceIp
 }
 
-// AssumeRole decides whether a caller may become a role, and returns the session without its access key and times.
+// AssumeRole validates and authorizes an STS AssumeRole request. The returned session does not have
+// an access key or timestamps yet.
 func (d *Directory) AssumeRole(m Moment, c *Caller, in AssumeRole) (*Session, *kmsapi.Fault) {
-	session, fault := in.check()
-	if fault != nil {
-		return nil, fault
+	session, apiErr := in.check()
+	if apiErr != nil {
+		return nil, apiErr
 	}
 	if c.Who.Kind == policy.Root {
 		return nil, kmsapi.Errorf(AccessDenied, "Roles may not be assumed by root accounts.")
@@ -55,19 +56,20 @@ func (d *Directory) AssumeRole(m Moment, c *Caller, in AssumeRole) (*Session, *k
 		return nil, denied(c, "sts:AssumeRole", in.RoleARN, "there is no such role")
 	}
 	session.Account, session.Role, session.RoleID = a.id, r.name, r.id
-	if fault := session.inherit(c, a, r, in.Seconds); fault != nil {
-		return nil, fault
+	if apiErr := session.inherit(c, a, r, in.Seconds); apiErr != nil {
+		return nil, apiErr
 	}
-	if fault := a.checkSessionPolicies(in.PolicyARNs); fault != nil {
-		return nil, fault
+	if apiErr := a.checkSessionPolicies(in.PolicyARNs); apiErr != nil {
+		return nil, apiErr
 	}
-	if fault := in.authorize(m, c, a, r); fault != nil {
-		return nil, fault
+	if apiErr := in.authorize(m, c, a, r); apiErr != nil {
+		return nil, apiErr
 	}
 	return session, nil
 }
 
-// authorize asks the caller's policies and the role's trust policy, as for any resource that has a policy.
+// authorize evaluates the caller's policies together with the role's trust policy, which acts as
+// the resource-based policy.
 func (in *AssumeRole) authorize(m Moment, c *Caller, a *account, r *role) *kmsapi.Fault {
 	actions := []string{"sts:AssumeRole"}
 	if len(in.Tags) > 0 {
@@ -97,7 +99,8 @@ func (in *AssumeRole) authorize(m Moment, c *Caller, a *account, r *role) *kmsap
 	return nil
 }
 
-// inherit takes over what goes on from a session to the next: chain, tags, source identity.
+// inherit checks the session duration and applies the role chaining rules: it copies the role
+// chain, transitive tags and source identity from the calling session.
 func (s *Session) inherit(c *Caller, a *account, r *role, seconds int32) *kmsapi.Fault {
 	switch {
 	case seconds > r.maxSeconds:
@@ -135,24 +138,24 @@ func (s *Session) inherit(c *Caller, a *account, r *role, seconds int32) *kmsapi
 	return nil
 }
 
-// checkSessionPolicies finds the managed policies that a session shall be limited by.
+// checkSessionPolicies checks that each managed session policy exists in the account.
 func (a *account) checkSessionPolicies(arns []string) *kmsapi.Fault {
 	for _, name := range arns {
 		p := a.policy(name)
-		if p == nil || !strings.HasPrefix(name, "arn:") || tail(p.Name) != tail(name) {
+		if p == nil || !strings.HasPrefix(name, "arn:") || trimPartition(p.Name) != trimPartition(name) {
 			return kmsapi.Errorf(MalformedPolicyDocument, "Policy %.256s does not exist or is not attachable.", name)
 		}
 	}
 	return nil
 }
 
-// tail is an ARN without its partition.
-func tail(name string) string {
+// trimPartition removes the "arn:partition:" prefix from an ARN.
+func trimPartition(name string) string {
 	parts := strings.SplitN(name, ":", 3)
 	return parts[len(parts)-1]
 }
 
-// context are the condition keys that a request brings.
+// context returns the IAM condition keys that the request's parameters set.
 func (in *AssumeRole) context() policy.Values {
 	c := policy.Values{}
 	c.Set("sts:RoleSessionName", in.SessionName)
@@ -176,7 +179,7 @@ func (in *AssumeRole) context() policy.Values {
 	return c
 }
 
-// parseRole takes the account and the name out of a role's ARN.
+// parseRole extracts the account ID and role name from a role ARN.
 func parseRole(text string) (account, name string, ok bool) {
 	p, err := arn.ParsePrincipal(text)
 	if err != nil || !strings.HasPrefix(p.Resource, "role/") {
@@ -185,19 +188,19 @@ func parseRole(text string) (account, name string, ok bool) {
 	return p.Account, p.Resource[strings.LastIndexByte(p.Resource, '/')+1:], true
 }
 
-// denied is AWS's refusal, with a reason.
-func denied(c *Caller, action, resource, why string) *kmsapi.Fault {
+// denied returns an AccessDenied error in AWS's format, followed by the reason if there is one.
+func denied(c *Caller, action, resource, reason string) *kmsapi.Fault {
 	text := "User: " + c.Who.ARN + " is not authorized to perform: " + action + " on resource: " + shorten(resource)
-	if why != "" {
-		text += " because " + why
+	if reason != "" {
+		text += " because " + reason
 	}
 	return kmsapi.Errorf(AccessDenied, "%s", text)
 }
 
 func shorten(s string) string {
-	const most = 256
-	if len(s) > most {
-		return s[:most] + "..."
+	const limit = 256
+	if len(s) > limit {
+		return s[:limit] + "..."
 	}
 	return s
 }

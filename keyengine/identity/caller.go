@@ -8,58 +8,60 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// A Caller is an authenticated caller with all policies that hold for it. All calls of an access key share it, so it
-// must not be changed.
+// A Caller is an authenticated principal with the policies that apply to it. It is shared by all
+// requests that use the same access key and must not be modified.
 type Caller struct {
-	// Who is the caller as policies speak of it: kind, ARN, account, tags, …
+	// Who holds the principal's attributes for policy evaluation, such as its ARN, account and
+	// tags.
 	Who         policy.Principal
 	AccessKeyID string
-	// Policies are those of the caller: identity policies with those of its groups, boundary, session policies,
-	// service control policies. The key's own policy is added when a call on a key is decided.
+	// Policies holds the caller's identity policies (including its groups'), permissions boundary,
+	// session policies and service control policies. The key policy is added per request.
 	Policies policy.Policies
 
-	SessionName    string // sts:RoleSessionName of a role's session
-	SourceIdentity string // aws:SourceIdentity
-	Temporary      bool   // the caller came with a session token
+	SessionName    string // sts:RoleSessionName, for role sessions
+	SourceIdentity string // value of the aws:SourceIdentity condition key
+	Temporary      bool   // the request used a session token
 
-	chain       []string          // roles of the sessions that led here, this one's included
-	transitive  []string          // keys of the session tags that go on to the next role
-	sessionTags map[string]string // without those of the role
+	chain       []string          // roles assumed so far by role chaining, including the current one
+	transitive  []string          // keys of the session tags that propagate through role chaining
+	sessionTags map[string]string // excludes the role's own tags
 
-	sessionPolicy   string   // given with AssumeRole, JSON; empty: none
-	sessionPolicies []string // managed session policies, by name
+	sessionPolicy   string   // inline session policy as JSON, or empty
+	sessionPolicies []string // names of managed session policies
 }
 
-// Principal is the caller as the log of events and errors name it.
+// Principal returns the caller's identity as recorded in the event log and in errors.
 func (c *Caller) Principal() kmsapi.Principal {
 	return kmsapi.Principal{Account: c.Who.Account, ARN: c.Who.ARN, AccessKeyID: c.AccessKeyID}
 }
 
-// Of returns the caller of a call; nil if it came by another way than a verified signature.
+// Of returns the authenticated caller of a request, or nil if the request was not authenticated by
+// signature.
 func Of(call *kmsapi.Call) *Caller {
 	c, _ := call.Identity.(*Caller)
 	return c
 }
 
-// IsRoot says whether the caller is the root of an account.
+// IsRoot reports whether the caller is an account's root user.
 func (c *Caller) IsRoot() bool { return c.Who.Kind == policy.Root }
 
-// IsService says whether the caller is an AWS service in its own name.
+// IsService reports whether the caller is an AWS service principal.
 func (c *Caller) IsService() bool { return c.Who.Kind == policy.Service }
 
-// A Secret is the secret of an access key. It prints as «redacted».
+// A Secret is a secret access key. It prints as "redacted".
 type Secret string
 
 const redacted = "redacted"
 
-// Reveal returns the secret.
+// Reveal returns the secret in plaintext.
 func (s Secret) Reveal() string { return string(s) }
 
 // String implements fmt.Stringer.
 func (Secret) String() string { return redacted }
 
-// Format implements fmt.Formatter, for every verb.
+// Format implements fmt.Formatter and redacts the secret for every verb.
 func (Secret) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, redacted) }
 
-// MarshalText implements encoding.TextMarshaler, which JSON and log lines use.
+// MarshalText implements encoding.TextMarshaler and redacts the secret in JSON and logs.
 func (Secret) MarshalText() ([]byte, error) { return []byte(redacted), nil }

@@ -9,16 +9,16 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// check holds what is in the file against each other.
+// check validates cross-references after the whole identity file has been read.
 func (r *reader) check() {
 	d := r.d
 	r.checkOrganization()
 	for _, id := range slices.Sorted(maps.Keys(d.accounts)) {
 		a := d.accounts[id]
 		if a.unit != "" && d.units[a.unit] == nil {
-			r.FailAt(a.line, "there is no unit %.128q%s", a.unit, among(d.units))
+			r.FailAt(a.line, "there is no unit %.128q%s", a.unit, knownNames(d.units))
 		}
-		r.checkControls(a.line, a.controls)
+		r.checkSCPs(a.line, a.scps)
 		for _, g := range a.groups {
 			r.checkPolicies(a, g.line, g.managed)
 		}
@@ -27,7 +27,7 @@ func (r *reader) check() {
 			r.checkBoundary(a, u.line, u.boundary)
 			for _, name := range u.groups {
 				if a.groups[strings.ToLower(name)] == nil {
-					r.FailAt(u.line, "account %s has no group %.128q%s", a.id, name, among(a.groups))
+					r.FailAt(u.line, "account %s has no group %.128q%s", a.id, name, knownNames(a.groups))
 				}
 			}
 		}
@@ -38,7 +38,7 @@ func (r *reader) check() {
 	}
 	for _, s := range d.services {
 		if s.account != "" && d.accounts[s.account] == nil {
-			r.FailAt(s.line, "there is no account %.20q%s", s.account, among(d.accounts))
+			r.FailAt(s.line, "there is no account %.20q%s", s.account, knownNames(d.accounts))
 		}
 	}
 	r.checkCycles()
@@ -47,15 +47,15 @@ func (r *reader) check() {
 func (r *reader) checkOrganization() {
 	d := r.d
 	if d.management != "" && d.accounts[d.management] == nil {
-		r.FailAt(1, "there is no account %.20q, which managementAccount names%s", d.management, among(d.accounts))
+		r.FailAt(1, "there is no account %.20q, which managementAccount names%s", d.management, knownNames(d.accounts))
 	}
-	r.checkControls(1, d.rootControls)
+	r.checkSCPs(1, d.rootSCPs)
 	for _, u := range d.units {
-		r.checkControls(u.line, u.policies)
+		r.checkSCPs(u.line, u.policies)
 		depth := 1
-		for above := u; above.parent != ""; above = d.units[above.parent] {
-			if d.units[above.parent] == nil {
-				r.FailAt(above.line, "there is no unit %.128q%s", above.parent, among(d.units))
+		for ancestor := u; ancestor.parent != ""; ancestor = d.units[ancestor.parent] {
+			if d.units[ancestor.parent] == nil {
+				r.FailAt(ancestor.line, "there is no unit %.128q%s", ancestor.parent, knownNames(d.units))
 				break
 			}
 			if depth++; depth > maxDepth {
@@ -66,18 +66,18 @@ func (r *reader) checkOrganization() {
 	}
 }
 
-func (r *reader) checkControls(line int, names []string) {
+func (r *reader) checkSCPs(line int, names []string) {
 	for _, n := range names {
-		if r.d.controls[n] == nil {
-			r.FailAt(line, "there is no service control policy %.128q%s", n, among(r.d.controls))
+		if r.d.scps[n] == nil {
+			r.FailAt(line, "there is no service control policy %.128q%s", n, knownNames(r.d.scps))
 		}
 	}
 }
 
 func (r *reader) checkPolicies(a *account, line int, names []string) {
 	for _, n := range names {
-		if n != administrator && a.policy(n) == nil { // looking up the built-in policy parses it
-			r.FailAt(line, "account %s has no policy %.128q%s", a.id, n, among(a.managed))
+		if n != administrator && a.policy(n) == nil { // skip the built-in policy, which each lookup would parse
+			r.FailAt(line, "account %s has no policy %.128q%s", a.id, n, knownNames(a.managed))
 		}
 	}
 }
@@ -88,18 +88,19 @@ func (r *reader) checkBoundary(a *account, line int, name string) {
 	}
 }
 
-// among lists what there is instead, if it is not too much.
-func among[T any](have map[string]T) string {
+// knownNames returns an error message suffix that lists the valid names, or "" if there are none or
+// too many.
+func knownNames[T any](have map[string]T) string {
 	if len(have) == 0 || len(have) > 12 {
 		return ""
 	}
 	return "; there is " + strings.Join(slices.Sorted(maps.Keys(have)), ", ")
 }
 
-// checkCycles refuses roles that trust each other in a circle: a caller could assume them in turn for ever, and each
-// step renews the session.
+// checkCycles rejects cycles of role trust, which would let a caller renew its session forever by
+// assuming the roles in turn.
 func (r *reader) checkCycles() {
-	trusts := map[string][]string{} // role → the roles that it names as trusted
+	trusts := map[string][]string{} // maps each role to the roles in its trust policy
 	lines := map[string]int{}
 	for _, a := range r.d.accounts {
 		for _, x := range a.roles {
@@ -124,7 +125,7 @@ type cycleSearch struct {
 	onPath  map[string]int // index in path
 }
 
-// from returns a cycle that is reachable from a role and was not returned before, or nil.
+// from returns a trust cycle that is reachable from role and not yet reported, or nil.
 func (s *cycleSearch) from(role string) []string {
 	if i, ok := s.onPath[role]; ok {
 		return append(slices.Clone(s.path[i:]), role)
@@ -146,10 +147,10 @@ func (s *cycleSearch) from(role string) []string {
 	return nil
 }
 
-// roleKey names a role in chains and circles: ARNs differ by partition and path.
+// roleKey returns a canonical role identifier. Unlike an ARN, it omits the partition and path.
 func roleKey(account, name string) string { return account + "/" + strings.ToLower(name) }
 
-// trustedRoles are the roles that a trust policy names, or sessions of which.
+// trustedRoles returns the roles that a trust policy allows, by role ARN or session ARN.
 func trustedRoles(doc *policy.Document) []string {
 	var roles []string
 	if doc == nil {

@@ -9,35 +9,36 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// A Directory is what an identity file says. Parse makes one; nil is that of a cluster without a file.
+// A Directory is a parsed identity file. A nil Directory represents a cluster that has no identity
+// file.
 type Directory struct {
-	development  *bool // what it says of the access keys of development; nil: nothing
+	development  *bool // the file's developmentKeys setting, or nil if absent
 	digest       string
-	organization string // its id, o-…
-	management   string // account that service control policies do not hold
-	units        map[string]*unit
+	organization string // AWS Organizations ID (o-…)
+	management   string // management account ID, exempt from service control policies
+	units        map[string]*orgUnit
 	accounts     map[string]*account
 	services     []*service
-	controls     map[string]*policy.Attached // service control policies by name
-	rootControls []string
+	scps         map[string]*policy.Attached // service control policies by name
+	rootSCPs     []string
 	shares       []Share
-	shared       map[string]*shared  // by the ARN of the key
-	sharedWith   map[string][]string // ARNs of the keys of others that an account may use, sorted, by its id
+	shared       map[string]*sharedKey // shared keys by key ARN
+	sharedWith   map[string][]string   // maps an account ID to the sorted ARNs of keys shared with that account
 }
 
-// unit is an organisational unit.
-type unit struct {
+// orgUnit is an organizational unit (OU) in AWS Organizations.
+type orgUnit struct {
 	name, parent string
 	policies     []string
 	line         int
 }
 
-// account is an account with its groups, users and roles. Names are compared in lower case: two users may not differ in
-// case alone.
+// account is an AWS account. Its maps are keyed by lowercase name, because IAM names are
+// case-insensitive.
 type account struct {
 	id, unit string
-	controls []string
-	outside  bool // of the organisation
+	scps     []string
+	outside  bool // the account is not in the organization
 	line     int
 	rootKeys []accessKey
 	managed  map[string]*policy.Attached
@@ -78,7 +79,7 @@ type service struct {
 	keys          []accessKey
 }
 
-// policies are those of a user, group or role: managed ones by name, and its own.
+// policies holds the managed policy names and inline policies of a user, group or role.
 type policies struct {
 	managed []string
 	inline  []policy.Attached
@@ -91,7 +92,7 @@ type accessKey struct {
 	line   int
 }
 
-// Digest names the file's content: hexadecimal, empty without a file.
+// Digest returns the identity file's SHA-256 hash in hexadecimal, or "" if there is no file.
 func (d *Directory) Digest() string {
 	if d == nil {
 		return ""
@@ -99,17 +100,18 @@ func (d *Directory) Digest() string {
 	return d.digest
 }
 
-// Development says whether the access keys of development may be used where they can be. A file that names access keys and does not say
-// turns them off, unless they are to stay: so it was in the first release, and a cluster keeps the rule that it was made with.
-func (d *Directory) Development(stay bool) bool {
+// Development reports whether the identity file permits the built-in development access keys. An
+// explicit developmentKeys setting wins. Otherwise, defining any access key disables them, unless
+// keepEnabled is set for a cluster that was created under the first release's rule.
+func (d *Directory) Development(keepEnabled bool) bool {
 	if d != nil && d.development != nil {
 		return *d.development
 	}
 	_, _, _, keys := d.Counts()
-	return stay || keys == 0
+	return keepEnabled || keys == 0
 }
 
-// Counts says how much is in the directory, for people.
+// Counts returns the number of accounts, users, roles and access keys, for display.
 func (d *Directory) Counts() (accounts, users, roles, keys int) {
 	if d == nil {
 		return
@@ -128,13 +130,13 @@ func (d *Directory) Counts() (accounts, users, roles, keys int) {
 	return len(d.accounts), users, roles, keys
 }
 
-// Known is an access key that is active, and whose it is.
+// Credential is the secret and the owner of an active access key.
 type Known struct {
 	Secret Secret
 	Caller *Caller
 }
 
-// AccessKeys returns all active access keys by their ids, with their callers as a Region of the partition names them.
+// AccessKeys returns the active access keys by ID. The callers' ARNs use the given partition.
 func (d *Directory) AccessKeys(partition string) map[string]Known {
 	known := map[string]Known{}
 	if d == nil {
@@ -165,18 +167,18 @@ func (s *service) caller() *Caller {
 	return &Caller{Who: policy.Principal{Kind: policy.Service, Account: s.account, ARN: s.name, UserID: s.name, Service: s.name}}
 }
 
-// RootCaller returns the root of an account, which need not be in the directory.
+// RootCaller returns an account's root user. The account need not be in the directory.
 func (d *Directory) RootCaller(partition, id string) *Caller {
 	c := &Caller{Who: policy.Principal{Kind: policy.Root, Account: id, ARN: iamARN(partition, id, "root"), UserID: id}}
 	if d != nil && d.accounts[id] != nil {
-		d.hold(c, d.accounts[id])
+		d.applyOrganization(c, d.accounts[id])
 	}
 	return c
 }
 
-// hold enters what the organisation says about the callers of an account.
-func (d *Directory) hold(c *Caller, a *account) {
-	c.Policies.Service = d.levels(a)
+// applyOrganization sets the caller's service control policies, organization ID and OU path.
+func (d *Directory) applyOrganization(c *Caller, a *account) {
+	c.Policies.Service = d.scpLevels(a)
 	if d.organization != "" && !a.outside {
 		c.Who.OrgID, c.Who.OrgPaths = d.organization, []string{d.orgPath(a)}
 	}
@@ -190,18 +192,18 @@ func (d *Directory) userCaller(partition string, a *account, u *user) *Caller {
 	for _, name := range u.groups {
 		c.Policies.Identity = append(c.Policies.Identity, a.documents(a.groups[strings.ToLower(name)].policies)...)
 	}
-	d.hold(c, a)
+	d.applyOrganization(c, a)
 	return c
 }
 
-// roleCaller is a session of a role, without what only the session knows.
+// roleCaller returns the caller for a role session, without session tags or session policies.
 func (d *Directory) roleCaller(partition string, a *account, r *role, session string) *Caller {
 	c := &Caller{SessionName: session, Temporary: true, Who: policy.Principal{
 		Kind: policy.RoleSession, Account: a.id, ARN: stsARN(partition, a.id, r.name, session), Role: r.arn(partition, a),
 		UserID: r.id + ":" + session, Tags: r.tags, ServiceLinked: strings.HasPrefix(r.path, "/aws-service-role/"),
 	}}
 	c.Policies.Boundary, c.Policies.Identity = a.policy(r.boundary), a.documents(r.policies)
-	d.hold(c, a)
+	d.applyOrganization(c, a)
 	return c
 }
 
@@ -209,7 +211,7 @@ func (r *role) arn(partition string, a *account) string {
 	return iamARN(partition, a.id, "role"+r.path+r.name)
 }
 
-// documents are policies in the order of the file, managed ones first.
+// documents returns the managed policies and then the inline policies, each in file order.
 func (a *account) documents(p policies) []policy.Attached {
 	out := make([]policy.Attached, 0, len(p.managed)+len(p.inline))
 	for _, name := range p.managed {
@@ -218,7 +220,7 @@ func (a *account) documents(p policies) []policy.Attached {
 	return append(out, p.inline...)
 }
 
-// policy finds a managed policy by its name or ARN: the account's own, or one that every account has.
+// policy finds a customer managed or built-in policy by name or ARN. It returns nil if none exists.
 func (a *account) policy(name string) *policy.Attached {
 	if name == "" {
 		return nil
@@ -230,43 +232,44 @@ func (a *account) policy(name string) *policy.Attached {
 		return p
 	}
 	if name == administrator {
-		return &policy.Attached{Name: "arn:aws:iam::aws:policy/" + administrator, Document: constant(allowAll)}
+		return &policy.Attached{Name: "arn:aws:iam::aws:policy/" + administrator, Document: mustParse(allowAll)}
 	}
 	return nil
 }
 
-// Policies that need no file.
+// Built-in policies.
 const (
-	administrator = "AdministratorAccess" // a managed policy of every account
-	fullAccess    = "FullAWSAccess"       // a service control policy of every organisation
+	administrator = "AdministratorAccess" // managed policy available in every account
+	fullAccess    = "FullAWSAccess"       // default service control policy
 	allowAll      = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}`
 	denyAll       = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"*","Resource":"*"}]}`
 )
 
-// constant parses a policy of this package.
-func constant(text string) *policy.Document {
+// mustParse parses a built-in policy and panics if it is invalid.
+func mustParse(text string) *policy.Document {
 	doc, err := policy.ParseIdentity(text)
 	if err != nil {
-		panic(err) // it is written above
+		panic(err)
 	}
 	return doc
 }
 
-// levels are the service control policies that hold in an account: none in the one that manages the organisation.
-func (d *Directory) levels(a *account) [][]policy.Attached {
-	if len(d.controls) == 1 || a.outside || a.id == d.management { // FullAWSAccess alone changes nothing
+// scpLevels returns the service control policies that apply to an account, from the organization
+// root down. The management account is exempt.
+func (d *Directory) scpLevels(a *account) [][]policy.Attached {
+	if len(d.scps) == 1 || a.outside || a.id == d.management { // FullAWSAccess alone restricts nothing
 		return nil
 	}
-	levels := [][]policy.Attached{d.named(a.controls)}
+	levels := [][]policy.Attached{d.scpsByName(a.scps)}
 	for u := d.units[a.unit]; u != nil; u = d.units[u.parent] {
-		levels = append(levels, d.named(u.policies))
+		levels = append(levels, d.scpsByName(u.policies))
 	}
-	levels = append(levels, d.named(d.rootControls))
+	levels = append(levels, d.scpsByName(d.rootSCPs))
 	slices.Reverse(levels)
 	return levels
 }
 
-// orgPath is aws:PrincipalOrgPaths of an account.
+// orgPath returns the account's value for the aws:PrincipalOrgPaths condition key.
 func (d *Directory) orgPath(a *account) string {
 	path := ""
 	for u := d.units[a.unit]; u != nil; u = d.units[u.parent] {
@@ -275,13 +278,13 @@ func (d *Directory) orgPath(a *account) string {
 	return d.organization + "/r-root/" + path
 }
 
-func (d *Directory) named(names []string) []policy.Attached {
+func (d *Directory) scpsByName(names []string) []policy.Attached {
 	if names == nil {
-		return []policy.Attached{*d.controls[fullAccess]}
+		return []policy.Attached{*d.scps[fullAccess]}
 	}
 	out := make([]policy.Attached, 0, len(names))
 	for _, n := range names {
-		out = append(out, *d.controls[n])
+		out = append(out, *d.scps[n])
 	}
 	return out
 }
@@ -294,7 +297,7 @@ func stsARN(partition, account, role, session string) string {
 	return "arn:" + partition + ":sts::" + account + ":assumed-role/" + role + "/" + session
 }
 
-// uniqueID is the id of a user or role that the file gives none: always the same for the same name.
+// uniqueID derives a deterministic ID for a user or role that has none in the identity file.
 func uniqueID(prefix, account, name string) string {
 	sum := sha256.Sum256([]byte(prefix + "/" + account + "/" + name))
 	return prefix + base32.StdEncoding.EncodeToString(sum[:])[:17]

@@ -1,15 +1,16 @@
-// Package identity says who may call: the accounts, users, groups, roles, services, access keys and policies of an identity file.
+// Package identity parses the identity file, which stands in for AWS IAM: it defines accounts,
+// users, groups, roles, services, access keys and policies. The package also implements STS
+// AssumeRole.
 //
 //	d, err := identity.Parse(text)
-//	for id, known := range d.AccessKeys("aws") { … known.Secret, known.Caller … }
-//	session, fault := d.AssumeRole(caller, request, now, allow)
+//	for id, cred := range d.AccessKeys("aws") { … cred.Secret, cred.Caller … }
+//	session, apiErr := d.AssumeRole(requestContext, caller, request)
 //
-// In a [Directory] every name leads somewhere, every policy is well formed, no access key has two owners, and no chain of roles trusts
-// itself. Parse names each mistake with its line, and never shows a secret. A [Caller] is a value that holds a caller
-// and all policies that apply to it. A [Session] is the content of a session token; the code that seals the token
-// prevents forgery.
+// In a [Directory], all references resolve, all policies are valid, access key IDs are unique and
+// role trust has no cycles. Parse reports errors with line numbers and never includes a secret. A
+// [Caller] is an authenticated principal with the policies that apply to it. A [Session] is the
+// plaintext of a session token; the code that encrypts the token prevents forgery.
 //
-// Other packages verify signatures, keep files, seal tokens and evaluate policies. Callers pass the time.
-//
-// The package is pure and starts no goroutine. A Directory does not change after Parse, so many may use it.
+// The package does no I/O, reads no clock and starts no goroutines. A Directory is immutable and
+// safe for concurrent use.
 package identity

@@ -6,15 +6,15 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 
-// Knows reports whether a principal that a policy names by ARN can be there, as Identify does.
+// MayExist reports whether the principal with the given ARN may exist. See [Directory.Identify].
 func (d *Directory) Knows(partition, name string) bool {
 	_, ok := d.Identify(partition, name)
 	return ok
 }
 
-// Identify returns the unique id of the user or role with an ARN, and whether somebody with that ARN can be there. Of
-// accounts that are in the file everybody is known; those that are not are taken on trust, and so is everything without a
-// file: then the id is empty, as that of a session is.
+// Identify returns the unique ID of the user or role with the given ARN, and whether that principal
+// may exist. Principals of accounts outside the identity file are assumed to exist, as are all
+// principals if there is no file. Their ID is empty, as is the ID of a role session.
 func (d *Directory) Identify(partition, name string) (id string, ok bool) {
 	if d == nil {
 		return "", true
@@ -46,12 +46,12 @@ func (d *Directory) Identify(partition, name string) (id string, ok bool) {
 		r := a.roles[strings.ToLower(role)]
 		return "", r != nil && r.name == role
 	}
-	return "", true // the account's root, or a federated user
+	return "", true // root user or federated user
 }
 
-// Principal returns the caller of an ARN: an account's root, a user, a role or a session of one, or the
-// name of a service. What a session alone knows, its tags and policies, is not known here. Without a
-// file there are only root users.
+// Principal returns the caller for a service name or for the ARN of a root user, user, role or role
+// session. The result has no session tags or session policies. Without an identity file, only root
+// users resolve.
 func (d *Directory) Principal(partition, name string) (*Caller, bool) {
 	p, err := arn.ParsePrincipal(name)
 	switch {
@@ -82,7 +82,7 @@ func (d *Directory) Principal(partition, name string) (*Caller, bool) {
 	return nil, false
 }
 
-// service returns the caller that a service is.
+// service returns the caller for a service principal defined in the identity file.
 func (d *Directory) service(name string) (*Caller, bool) {
 	if d == nil {
 		return nil, false

@@ -12,7 +12,7 @@ import (
 
 const allow = `{Version: "2012-10-17", Statement: [{Effect: Allow, Action: "*", Resource: "*"}]}`
 
-// trust is a trust policy for principals.
+// trust returns a role trust policy, in YAML, that allows the given principals.
 func trust(principals ...string) string {
 	return `{Version: "2012-10-17", Statement: [{Effect: Allow, Principal: {AWS: ["` + strings.Join(principals, `", "`) + `"]}, Action: ["sts:AssumeRole", "sts:TagSession"]}]}`
 }
@@ -38,7 +38,7 @@ func names(list []policy.Attached) string {
 	return strings.Join(all, ", ")
 }
 
-func TestCallersOfTheExample(t *testing.T) {
+func TestExampleCallers(t *testing.T) {
 	d := example(t)
 	keys := d.AccessKeys("aws-cn")
 	if len(keys) != 5 {
@@ -90,11 +90,11 @@ func TestSecretsDoNotPrint(t *testing.T) {
 	}
 }
 
-// fileOf is a file of one account with these members.
-func fileOf(members string) string { return "accounts:\n- id: \"111122223333\"\n" + members }
+// fileOf returns an identity file with one account that has the given YAML fields.
+func fileOf(fields string) string { return "accounts:\n- id: \"111122223333\"\n" + fields }
 
-func TestWhatIsWrongIsToldWithItsLine(t *testing.T) {
-	user := func(member string) string { return fileOf("  users:\n  - name: u\n    " + member + "\n") }
+func TestParseErrorsIncludeLine(t *testing.T) {
+	user := func(field string) string { return fileOf("  users:\n  - name: u\n    " + field + "\n") }
 	for _, tt := range []struct{ name, text, want string }{
 		{"nothing", "", "line 1: the file is empty"},
 		{"no YAML", "accounts: [", "line 1: the bracket that begins in accounts"},
@@ -144,7 +144,7 @@ func TestWhatIsWrongIsToldWithItsLine(t *testing.T) {
 	}
 }
 
-func TestASecretIsNotTold(t *testing.T) {
+func TestParseErrorsOmitSecrets(t *testing.T) {
 	for _, secret := range []string{"short", "with a space in it", `"x\ny1234567"`, "[a-secret-in-a-list]", "{a-secret: x}"} {
 		_, err := Parse([]byte(fileOf("  users:\n  - name: u\n    accessKeys: [{id: AKIA000000000000, secret: " + secret + "}]\n")))
 		if err == nil || strings.Contains(err.Error(), strings.Trim(secret, `"`)) || strings.Contains(err.Error(), "a-secret") {
@@ -153,11 +153,11 @@ func TestASecretIsNotTold(t *testing.T) {
 	}
 }
 
-func TestAFileIsBounded(t *testing.T) {
+func TestFileSizeLimits(t *testing.T) {
 	if _, err := Parse(make([]byte, MaxBytes+1)); err == nil {
 		t.Error("accepted")
 	}
-	var bomb strings.Builder // each policy is short, the file is, and what it stands for is not
+	var bomb strings.Builder // a small file whose YAML aliases expand beyond the total policy size limit
 	doc := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":["arn:aws:kms:::` + strings.Repeat("a", 4000) + `"]}]}`
 	bomb.WriteString("accounts:\n- id: \"111122223333\"\n  policies:\n  - {name: p0, document: &d '" + doc + "'}\n")
 	for i := range 4900 {
@@ -179,7 +179,7 @@ func TestAssumeRole(t *testing.T) {
 		name   string
 		caller *Caller
 		change func(*AssumeRole)
-		want   string // of the fault; empty: it may
+		want   string // substring of the API error; empty if the request is allowed
 	}{
 		{"trusted by the account, allowed by a policy", alice, nil, ""},
 		{"an hour and more", alice, func(in *AssumeRole) { in.Seconds = 7200 }, ""},
@@ -214,20 +214,20 @@ func TestAssumeRole(t *testing.T) {
 			if tt.change != nil {
 				tt.change(&in)
 			}
-			s, fault := d.AssumeRole(Moment{Partition: "aws", Region: "us-east-1", Now: 1}, tt.caller, in)
+			s, apiErr := d.AssumeRole(Moment{Partition: "aws", Region: "us-east-1", Now: 1}, tt.caller, in)
 			switch {
-			case fault == nil && tt.want != "":
+			case apiErr == nil && tt.want != "":
 				t.Fatalf("allowed, want %s", tt.want)
-			case fault != nil && (tt.want == "" || !strings.Contains(fault.Error(), tt.want)):
-				t.Fatalf("got  %v\nwant %s", fault, tt.want)
-			case fault != nil && s != nil:
+			case apiErr != nil && (tt.want == "" || !strings.Contains(apiErr.Error(), tt.want)):
+				t.Fatalf("got  %v\nwant %s", apiErr, tt.want)
+			case apiErr != nil && s != nil:
 				t.Fatal("refused with a session")
 			}
 		})
 	}
 }
 
-// caller encodes a session, decodes it and returns its caller.
+// caller round-trips a session through its encoding and resolves it to a Caller.
 func caller(t *testing.T, d *Directory, s *Session) *Caller {
 	t.Helper()
 	s.AccessKeyID = "ASIA0000000000000001"
@@ -242,14 +242,14 @@ func caller(t *testing.T, d *Directory, s *Session) *Caller {
 	return c
 }
 
-func TestRolesOneAfterTheOther(t *testing.T) {
+func TestRoleChaining(t *testing.T) {
 	d := example(t)
 	m := Moment{Partition: "aws", Region: "us-east-1", Now: 1}
 	alice := d.AccessKeys("aws")["AKIAALICE00000000001"].Caller
 	assume := func(c *Caller, in AssumeRole) (*Session, error) {
-		s, fault := d.AssumeRole(m, c, in)
-		if fault != nil {
-			return nil, fault
+		s, apiErr := d.AssumeRole(m, c, in)
+		if apiErr != nil {
+			return nil, apiErr
 		}
 		return s, nil
 	}
@@ -286,7 +286,7 @@ func TestRolesOneAfterTheOther(t *testing.T) {
 	}
 }
 
-func TestASessionEndsWithWhatItStandsFor(t *testing.T) {
+func TestSessionRevocation(t *testing.T) {
 	d := example(t)
 	s := &Session{Account: "111122223333", Role: "auditor", RoleID: "AROAGONE000000000000", Name: "s1"}
 	if _, err := d.Caller("aws", s, nil); err == nil {
@@ -297,9 +297,9 @@ func TestASessionEndsWithWhatItStandsFor(t *testing.T) {
 		t.Error("a session outlives the access key that it was made with")
 	}
 	in := AssumeRole{RoleARN: auditor, SessionName: "s1", PolicyARNs: []string{"arn:aws:iam::111122223333:policy/limits/at-most"}}
-	s, fault := d.AssumeRole(Moment{Partition: "aws"}, d.AccessKeys("aws")["AKIAALICE00000000001"].Caller, in)
-	if fault != nil {
-		t.Fatal(fault)
+	s, apiErr := d.AssumeRole(Moment{Partition: "aws"}, d.AccessKeys("aws")["AKIAALICE00000000001"].Caller, in)
+	if apiErr != nil {
+		t.Fatal(apiErr)
 	}
 	delete(d.accounts["111122223333"].managed, "at-most")
 	c := caller(t, d, s)

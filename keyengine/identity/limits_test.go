@@ -17,10 +17,10 @@ func TestNestedAliasesAreRejectedBeforeExpansion(t *testing.T) {
 
 func TestManyNamesAreNotSortedForAHint(t *testing.T) {
 	names := map[string]bool{}
-	for i := range maxOfAKind {
+	for i := range maxPerAccount {
 		names[fmt.Sprint(i)] = true
 	}
-	if allocs := testing.AllocsPerRun(1, func() { among(names) }); allocs > 0 {
+	if allocs := testing.AllocsPerRun(1, func() { knownNames(names) }); allocs > 0 {
 		t.Errorf("%v allocations for each unknown name", allocs)
 	}
 }

@@ -11,42 +11,42 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
-// Bounds of a file.
+// Limits of an identity file.
 const (
 	MaxBytes           = 4 << 20
 	maxAccounts        = 1000
-	maxOfAKind         = 5000 // users, groups, roles or policies of an account
-	maxPolicies        = 20   // of one user, group, role or level
-	maxKeys            = 2    // access keys of one user, as in AWS
-	maxGroups          = 10   // of one user
+	maxPerAccount      = 5000 // users, groups, roles or policies per account
+	maxPolicies        = 20   // per user, group, role or organization level
+	maxKeys            = 2    // access keys per user, as in AWS
+	maxGroups          = 10   // per user
 	maxTags            = 50
-	maxSessionPolicies = 10 // managed ones
+	maxSessionPolicies = 10 // managed policies per session
 	maxUnits           = 1000
-	maxDepth           = 5 // of organisational units
+	maxDepth           = 5 // nesting of organizational units
 	maxDocuments       = 16 << 20
 )
 
-// reader reads a file.
+// reader holds the state for parsing one identity file.
 type reader struct {
 	strictyaml.Reader
-	d     *Directory
-	keys  map[string]int // line of each access key
-	last  int            // characters of the document read last
-	bytes int            // of all documents: an alias may stand for a long one many times
+	d                *Directory
+	keys             map[string]int // line number by access key ID
+	lastPolicyLength int            // non-whitespace characters in the most recently read policy
+	bytes            int            // total size of all policies, counting each use of a YAML alias
 }
 
-// Parse reads an identity file. The error names every line that is wrong.
+// Parse parses and validates an identity file. The error lists problems by line number.
 func Parse(text []byte) (*Directory, error) {
 	sum := sha256.Sum256(text)
 	r := &reader{keys: map[string]int{}, d: &Directory{
-		digest: hex.EncodeToString(sum[:]), units: map[string]*unit{}, accounts: map[string]*account{},
-		controls: map[string]*policy.Attached{fullAccess: {Name: fullAccess, Document: constant(allowAll)}},
+		digest: hex.EncodeToString(sum[:]), units: map[string]*orgUnit{}, accounts: map[string]*account{},
+		scps: map[string]*policy.Attached{fullAccess: {Name: fullAccess, Document: mustParse(allowAll)}},
 	}}
 	root, err := r.Open(text, MaxBytes)
 	if err != nil {
 		return nil, err
 	}
-	var shares []*yaml.Node // they speak of accounts, which may stand behind them
+	var shares []*yaml.Node // parsed last, because shares may refer to accounts defined later
 	r.Fields(root, "the file", strictyaml.Members{
 		"developmentKeys": func(n *yaml.Node) { r.d.development = new(bool); r.Bool(r.d.development)(n) },
 		"organization":    r.organization,
@@ -54,7 +54,7 @@ func Parse(text []byte) (*Directory, error) {
 		"services":        func(n *yaml.Node) { r.List(n, "services", maxAccounts, r.service) },
 		"shares":          func(n *yaml.Node) { r.List(n, "shares", maxShares, func(n *yaml.Node) { shares = append(shares, n) }) },
 	})
-	r.share(shares)
+	r.readShares(shares)
 	r.check()
 	if err := r.Err(); err != nil {
 		return nil, err
@@ -62,28 +62,28 @@ func Parse(text []byte) (*Directory, error) {
 	return r.d, nil
 }
 
-// organization reads the organization above the accounts: its units and service control policies.
+// organization parses the organization section: its units and service control policies.
 func (r *reader) organization(n *yaml.Node) {
 	controls := func(n *yaml.Node) {
-		r.List(n, "policies", maxOfAKind, func(n *yaml.Node) {
+		r.List(n, "policies", maxPerAccount, func(n *yaml.Node) {
 			doc, name := r.named(n, "", controlPolicy)
-			if _, twice := r.d.controls[name]; twice {
+			if _, duplicate := r.d.scps[name]; duplicate {
 				r.Fail(n, "the service control policy %.128q is there twice", name)
 			}
-			r.d.controls[name] = doc
+			r.d.scps[name] = doc
 		})
 	}
 	r.Fields(n, "organization", strictyaml.Members{
 		"id":                r.Text(&r.d.organization),
 		"managementAccount": r.Text(&r.d.management),
 		"policies":          controls,
-		"rootPolicies":      r.names("rootPolicies", maxPolicies, &r.d.rootControls),
+		"rootPolicies":      r.names("rootPolicies", maxPolicies, &r.d.rootSCPs),
 		"units":             func(n *yaml.Node) { r.List(n, "units", maxUnits, r.unit) },
 	})
 }
 
 func (r *reader) unit(n *yaml.Node) {
-	u := &unit{line: n.Line}
+	u := &orgUnit{line: n.Line}
 	r.Fields(n, "a unit", strictyaml.Members{
 		"name": r.Text(&u.name), "parent": r.Text(&u.parent), "policies": r.names("policies", maxPolicies, &u.policies),
 	})
@@ -93,21 +93,21 @@ func (r *reader) unit(n *yaml.Node) {
 	r.d.units[u.name] = u
 }
 
-// account reads an account and all in it.
+// account parses an account with its policies, groups, users and roles.
 func (r *reader) account(n *yaml.Node) {
 	a := &account{
 		line: n.Line, managed: map[string]*policy.Attached{}, groups: map[string]*group{}, users: map[string]*user{}, roles: map[string]*role{},
 	}
 	inside := true
 	var rest []func()
-	later := func(what string, read func(*account, *yaml.Node)) func(*yaml.Node) {
-		return func(n *yaml.Node) { // when the account's id is known
-			rest = append(rest, func() { r.List(n, what, maxOfAKind, func(n *yaml.Node) { read(a, n) }) })
+	later := func(label string, read func(*account, *yaml.Node)) func(*yaml.Node) {
+		return func(n *yaml.Node) { // defer parsing until the account ID is known
+			rest = append(rest, func() { r.List(n, label, maxPerAccount, func(n *yaml.Node) { read(a, n) }) })
 		}
 	}
 	r.Fields(n, "an account", strictyaml.Members{
 		"id": r.Text(&a.id), "name": func(*yaml.Node) {}, "unit": r.Text(&a.unit), "inOrganization": r.Bool(&inside),
-		"controlPolicies": r.names("controlPolicies", maxPolicies, &a.controls),
+		"controlPolicies": r.names("controlPolicies", maxPolicies, &a.scps),
 		"root":            func(n *yaml.Node) { r.Fields(n, "root", strictyaml.Members{"accessKeys": r.accessKeys(&a.rootKeys)}) },
 		"policies":        later("policies", r.managedPolicy),
 		"groups":          later("groups", r.group),
@@ -143,7 +143,7 @@ func (r *reader) group(a *account, n *yaml.Node) {
 	if r.name(n, "a group", g.name, 128) && a.groups[strings.ToLower(g.name)] != nil {
 		r.Fail(n, "group %s is in line %d, too", g.name, a.groups[strings.ToLower(g.name)].line)
 	}
-	own(g.inline, "group "+g.name)
+	appendOwner(g.inline, "group "+g.name)
 	a.groups[strings.ToLower(g.name)] = g
 }
 
@@ -160,7 +160,7 @@ func (r *reader) user(a *account, n *yaml.Node) {
 	}
 	r.path(n, u.path)
 	r.id(n, &u.id, "AIDA", a, u.name)
-	own(u.inline, "user "+u.name)
+	appendOwner(u.inline, "user "+u.name)
 	a.users[strings.ToLower(u.name)] = u
 }
 
@@ -183,7 +183,7 @@ func (r *reader) role(a *account, n *yaml.Node) {
 	}
 	r.path(n, x.path)
 	r.id(n, &x.id, "AROA", a, x.name)
-	own(x.inline, "role "+x.name)
+	appendOwner(x.inline, "role "+x.name)
 	a.roles[strings.ToLower(x.name)] = x
 }
 

@@ -11,50 +11,52 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// MaxRemoteCallerBytes bounds an encoded RemoteCaller. What a session brings fits into its token, and that is bounded.
+// MaxRemoteCallerBytes is the maximum size of an encoded RemoteCaller. It is large enough for any
+// session that fits in a session token.
 const MaxRemoteCallerBytes = 16 << 10
 
-// remoteCallerVersion is the version of a RemoteCaller's form. It is the first byte, so that a form of later days is known as
-// one, and not taken for a caller with less than it has.
+// remoteCallerVersion is the first byte of an encoded RemoteCaller. It makes an older reader reject
+// a newer format instead of ignoring fields that restrict the caller.
 const remoteCallerVersion = 1
 
-// Bounds of what a RemoteCaller says about the way a call came.
+// Size limits, in bytes, of the request metadata in a RemoteCaller.
 const (
-	maxTravelAddress = 64
-	maxTravelAgent   = 1024
-	maxTravelID      = 128
+	maxSourceIPBytes  = 64
+	maxUserAgentBytes = 1024
+	maxRequestIDBytes = 128
 )
 
-// Errors of reading a RemoteCaller and of finding its caller.
+// Errors from decoding and resolving a RemoteCaller.
 var (
-	// ErrRemoteCaller means that the bytes encode no caller.
+	// ErrRemoteCaller means that an encoded RemoteCaller is malformed.
 	ErrRemoteCaller = errors.New("not a caller of another Region")
-	// ErrStranger means that this Region does not know the caller that a RemoteCaller names.
+	// ErrUnknownCaller means that this Region's identity file does not define the remote caller.
 	ErrStranger = errors.New("not known here")
 )
 
-// A RemoteCaller is a caller as another Region needs to know it, to decide about the very same one: its name, what its
-// session alone knows, and how the call came. The other Region has the identity file and looks up the rest. It holds no
-// secret: neither a secret access key nor a session token.
+// A RemoteCaller describes a caller to another Region, so that the peer can authorize the same
+// principal. It carries the ARN, session attributes and request metadata; the peer looks up the
+// rest in its identity file. It contains no secret access key or session token.
 type RemoteCaller struct {
 	ARN         string   `cbor:"1,keyasint"`
-	UserID      string   `cbor:"2,keyasint,omitempty"` // a role or user that was made anew has another
+	UserID      string   `cbor:"2,keyasint,omitempty"` // unique ID, which changes if the user or role is re-created
 	AccessKeyID string   `cbor:"3,keyasint,omitempty"`
 	Temporary   bool     `cbor:"4,keyasint,omitempty"`
-	TokenIssued int64    `cbor:"5,keyasint,omitempty"` // ms since 1970 UTC
+	TokenIssued int64    `cbor:"5,keyasint,omitempty"` // Unix milliseconds
 	MFA         *bool    `cbor:"6,keyasint,omitempty"`
-	Tags        []string `cbor:"7,keyasint,omitempty"` // of the session: key, value, key, value, …
-	Policy      string   `cbor:"8,keyasint,omitempty"` // of the session, JSON
+	Tags        []string `cbor:"7,keyasint,omitempty"` // session tags as alternating keys and values
+	Policy      string   `cbor:"8,keyasint,omitempty"` // inline session policy as JSON
 	PolicyNames []string `cbor:"9,keyasint,omitempty"` // managed session policies
 	SourceID    string   `cbor:"10,keyasint,omitempty"`
 	RequestID   string   `cbor:"11,keyasint,omitempty"`
 	SourceIP    string   `cbor:"12,keyasint,omitempty"`
 	UserAgent   string   `cbor:"13,keyasint,omitempty"`
-	Role        string   `cbor:"14,keyasint,omitempty"` // ARN, of a role's session
-	Account     string   `cbor:"15,keyasint,omitempty"` // of a service, whose name says none
+	Role        string   `cbor:"14,keyasint,omitempty"` // role ARN, for role sessions
+	Account     string   `cbor:"15,keyasint,omitempty"` // needed for service principals, whose names contain no account ID
 }
 
-// RemoteCaller returns c as another Region needs to know it. The caller completes how the call came.
+// RemoteCaller describes c for another Region. RequestID, SourceIP and UserAgent are left for the
+// calling code to fill in.
 func (c *Caller) RemoteCaller() RemoteCaller {
 	return RemoteCaller{
 		ARN: c.Who.ARN, UserID: c.Who.UserID, AccessKeyID: c.AccessKeyID, Temporary: c.Temporary, TokenIssued: c.Who.TokenIssued,
@@ -62,20 +64,21 @@ func (c *Caller) RemoteCaller() RemoteCaller {
 	}
 }
 
-// Encode returns the bytes that travel. What a caller may choose freely is cut to a bound; nothing that decides is.
-func (t RemoteCaller) Encode() ([]byte, error) {
-	t.RequestID, t.SourceIP = t.RequestID[:min(len(t.RequestID), maxTravelID)], t.SourceIP[:min(len(t.SourceIP), maxTravelAddress)]
-	if len(t.UserAgent) > maxTravelAgent {
-		t.UserAgent = "" // half of it could match a condition that all of it does not
+// Encode returns the wire format. It truncates an oversized request ID or source IP and drops an
+// oversized user agent, but never shortens session tags or policies.
+func (rc RemoteCaller) Encode() ([]byte, error) {
+	rc.RequestID, rc.SourceIP = rc.RequestID[:min(len(rc.RequestID), maxRequestIDBytes)], rc.SourceIP[:min(len(rc.SourceIP), maxSourceIPBytes)]
+	if len(rc.UserAgent) > maxUserAgentBytes {
+		rc.UserAgent = "" // a truncated value could match a policy condition that the full value does not
 	}
-	b := append([]byte{remoteCallerVersion}, canonical.Marshal(t)...)
+	b := append([]byte{remoteCallerVersion}, canonical.Marshal(rc)...)
 	if len(b) > MaxRemoteCallerBytes {
 		return nil, fmt.Errorf("the caller's session is of %d bytes, at most %d go to another Region", len(b), MaxRemoteCallerBytes)
 	}
 	return b, nil
 }
 
-// DecodeRemoteCaller reads what another Region says about a caller.
+// DecodeRemoteCaller decodes and validates the output of [RemoteCaller.Encode].
 func DecodeRemoteCaller(b []byte) (*RemoteCaller, error) {
 	if len(b) == 0 || len(b) > MaxRemoteCallerBytes || b[0] == 0 {
 		return nil, ErrRemoteCaller
@@ -83,26 +86,27 @@ func DecodeRemoteCaller(b []byte) (*RemoteCaller, error) {
 	if err := format.Check("the caller's session", b[0], remoteCallerVersion); err != nil {
 		return nil, err
 	}
-	t := new(RemoteCaller)
-	if err := canonical.Unmarshal(b[1:], t); err != nil {
+	rc := new(RemoteCaller)
+	if err := canonical.Unmarshal(b[1:], rc); err != nil {
 		return nil, ErrRemoteCaller
 	}
-	if t.ARN == "" || len(t.Tags)%2 != 0 || len(t.Tags) > 2*maxTags || len(t.PolicyNames) > maxSessionPolicies {
+	if rc.ARN == "" || len(rc.Tags)%2 != 0 || len(rc.Tags) > 2*maxTags || len(rc.PolicyNames) > maxSessionPolicies {
 		return nil, ErrRemoteCaller
 	}
-	return t, nil
+	return rc, nil
 }
 
-// RemoteCaller returns the caller that another Region says is asking, with all policies that hold for it by this
-// Region's file. The session is not asked whether it has expired: the call was made while it was good.
-func (d *Directory) RemoteCaller(partition string, t *RemoteCaller) (*Caller, error) {
-	known, ok := d.Principal(partition, t.ARN)
-	if !ok || known.Who.ARN != t.ARN || known.Who.UserID != t.UserID || known.Who.Account != t.Account {
+// RemoteCaller resolves a caller from another Region and attaches its policies from the local
+// identity file. It does not check session expiry, because the session was valid when the original
+// request was made.
+func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, error) {
+	known, ok := d.Principal(partition, rc.ARN)
+	if !ok || known.Who.ARN != rc.ARN || known.Who.UserID != rc.UserID || known.Who.Account != rc.Account {
 		return nil, ErrStranger
 	}
 	c := *known
-	c.AccessKeyID, c.Temporary, c.SourceIdentity = t.AccessKeyID, t.Temporary, t.SourceID
-	c.Who.TokenIssued, c.Who.MFA = t.TokenIssued, t.MFA
+	c.AccessKeyID, c.Temporary, c.SourceIdentity = rc.AccessKeyID, rc.Temporary, rc.SourceID
+	c.Who.TokenIssued, c.Who.MFA = rc.TokenIssued, rc.MFA
 	if c.Who.Kind != policy.RoleSession {
 		return &c, nil
 	}
@@ -110,22 +114,22 @@ func (d *Directory) RemoteCaller(partition string, t *RemoteCaller) (*Caller, er
 	if !ok {
 		return nil, ErrStranger
 	}
-	if err := c.enterSession(a, t.Tags, t.Policy, t.PolicyNames); err != nil {
+	if err := c.applySession(a, rc.Tags, rc.Policy, rc.PolicyNames); err != nil {
 		return nil, ErrRemoteCaller
 	}
 	return &c, nil
 }
 
-// Named returns the caller as the RemoteCaller itself describes it, for audit records. It has no policies, so no call may
-// be decided by it.
-func (t *RemoteCaller) Named() *Caller {
-	c := &Caller{AccessKeyID: t.AccessKeyID, SourceIdentity: t.SourceID, Temporary: t.Temporary}
-	c.Who = policy.Principal{Kind: policy.Root, Account: t.Account, ARN: t.ARN, UserID: t.UserID, Role: t.Role, TokenIssued: t.TokenIssued, MFA: t.MFA}
-	p, err := arn.ParsePrincipal(t.ARN)
+// AuditCaller builds a Caller for audit records without consulting the identity file. The result
+// has no policies and must not be used for authorization.
+func (rc *RemoteCaller) Named() *Caller {
+	c := &Caller{AccessKeyID: rc.AccessKeyID, SourceIdentity: rc.SourceID, Temporary: rc.Temporary}
+	c.Who = policy.Principal{Kind: policy.Root, Account: rc.Account, ARN: rc.ARN, UserID: rc.UserID, Role: rc.Role, TokenIssued: rc.TokenIssued, MFA: rc.MFA}
+	p, err := arn.ParsePrincipal(rc.ARN)
 	kind, rest, _ := strings.Cut(p.Resource, "/")
 	switch {
 	case err != nil:
-		c.Who.Kind, c.Who.Service = policy.Service, t.ARN
+		c.Who.Kind, c.Who.Service = policy.Service, rc.ARN
 	case kind == "user":
 		c.Who.Kind, c.Who.UserName = policy.User, rest[strings.LastIndexByte(rest, '/')+1:]
 	case kind == "assumed-role":
@@ -134,7 +138,7 @@ func (t *RemoteCaller) Named() *Caller {
 	return c
 }
 
-// roleOf finds the account and the role of a role's session.
+// roleOf returns the account and role of a role session.
 func (d *Directory) roleOf(c *Caller) (*account, *role, bool) {
 	id, name, ok := parseRole(c.Who.Role)
 	if !ok {

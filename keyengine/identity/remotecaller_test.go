@@ -10,15 +10,15 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// TestARemoteCallerIsTheSameCaller sends callers of every kind to another Region and holds what comes out there to what
-// was sent: who they are, their tags, and every policy that holds for them.
-func TestARemoteCallerIsTheSameCaller(t *testing.T) {
+// TestRemoteCallerRoundTrip checks that each kind of caller has the same identity, tags and
+// policies after being sent to another Region.
+func TestRemoteCallerRoundTrip(t *testing.T) {
 	d := example(t)
 	alice := d.AccessKeys("aws")["AKIAALICE00000000001"].Caller
 	assume := func(in AssumeRole) *Caller {
-		s, fault := d.AssumeRole(Moment{Partition: "aws"}, alice, in)
-		if fault != nil {
-			t.Fatal(fault)
+		s, apiErr := d.AssumeRole(Moment{Partition: "aws"}, alice, in)
+		if apiErr != nil {
+			t.Fatal(apiErr)
 		}
 		s.IssuedAt, s.AccessKeyID = 1_700_000_000, "ASIATRAVELLER0000001"
 		return caller(t, d, s)
@@ -37,9 +37,9 @@ func TestARemoteCallerIsTheSameCaller(t *testing.T) {
 			SourceID: "alice",
 		}),
 	} {
-		there := d
+		peer := d
 		if name == "a root of no file" {
-			there = nil
+			peer = nil
 		}
 		b, err := c.RemoteCaller().Encode()
 		if err != nil {
@@ -49,7 +49,7 @@ func TestARemoteCallerIsTheSameCaller(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		got, err := there.RemoteCaller("aws", read)
+		got, err := peer.RemoteCaller("aws", read)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -66,9 +66,9 @@ func TestARemoteCallerIsTheSameCaller(t *testing.T) {
 	}
 }
 
-// TestARemoteCallerIsWhoItSays: a caller whose name means another principal by now is refused, and so is a form of a later
-// version.
-func TestARemoteCallerIsWhoItSays(t *testing.T) {
+// TestRemoteCallerValidation checks that unknown or re-created principals, malformed encodings and
+// newer format versions are rejected.
+func TestRemoteCallerValidation(t *testing.T) {
 	d := example(t)
 	session := "arn:aws:sts::111122223333:assumed-role/auditor/s1"
 	known, ok := d.Principal("aws", session)
@@ -90,8 +90,8 @@ func TestARemoteCallerIsWhoItSays(t *testing.T) {
 	if _, err := d.RemoteCaller("aws", &broken); !errors.Is(err, ErrRemoteCaller) {
 		t.Errorf("an invalid session policy: %v", err)
 	}
-	gone := RemoteCaller{ARN: session, Account: "111122223333", UserID: known.Who.UserID, PolicyNames: []string{"arn:aws:iam::111122223333:policy/gone"}}
-	c, err := d.RemoteCaller("aws", &gone)
+	removed := RemoteCaller{ARN: session, Account: "111122223333", UserID: known.Who.UserID, PolicyNames: []string{"arn:aws:iam::111122223333:policy/gone"}}
+	c, err := d.RemoteCaller("aws", &removed)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,22 +118,23 @@ func TestARemoteCallerIsWhoItSays(t *testing.T) {
 	}
 }
 
-// TestTheLargestRemoteCallerTravels: whatever fits into a session token fits into the question to another Region.
-func TestTheLargestRemoteCallerTravels(t *testing.T) {
+// TestLargestRemoteCallerEncodes checks that any session that fits in a session token also fits in
+// a cross-Region request.
+func TestLargestRemoteCallerEncodes(t *testing.T) {
 	s := Session{Account: "111122223333", Role: "auditor", Name: "s1", Policy: strings.Repeat("p", 2048), SourceID: strings.Repeat("s", 64)}
 	for len(s.Encode()) < MaxSessionBytes-400 {
 		s.Tags = append(s.Tags, strings.Repeat("k", 128), strings.Repeat("v", 256))
 	}
 	tr := RemoteCaller{
 		ARN: strings.Repeat("a", 700), UserID: strings.Repeat("u", 200), Tags: s.Tags, Policy: s.Policy, SourceID: s.SourceID,
-		RequestID: strings.Repeat("r", 4096), SourceIP: strings.Repeat("1", 4096), UserAgent: strings.Repeat("x", maxTravelAgent+1),
+		RequestID: strings.Repeat("r", 4096), SourceIP: strings.Repeat("1", 4096), UserAgent: strings.Repeat("x", maxUserAgentBytes+1),
 	}
 	b, err := tr.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
 	back, err := DecodeRemoteCaller(b)
-	if err != nil || len(back.RequestID) != maxTravelID || back.UserAgent != "" || back.Policy != s.Policy {
+	if err != nil || len(back.RequestID) != maxRequestIDBytes || back.UserAgent != "" || back.Policy != s.Policy {
 		t.Errorf("%v: %+v", err, back)
 	}
 	tr.Policy = strings.Repeat("p", MaxRemoteCallerBytes)

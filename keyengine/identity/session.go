@@ -11,51 +11,52 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// sessionKeyPrefix is how access key ids of sessions begin.
+// sessionKeyPrefix starts the access key ID of all temporary credentials.
 const sessionKeyPrefix = "ASIA"
 
-// MaxSessionBytes is the longest encoded session: its token travels in a header of every request.
+// MaxSessionBytes is the maximum size of an encoded session, whose token is sent in an HTTP header
+// with every request.
 const MaxSessionBytes = 12 << 10
 
-// sessionVersion is the version of a session's form.
+// sessionVersion is the version of the session encoding.
 const sessionVersion = 1
 
-// ErrSession means that a session cannot be used: it has another form, or its access key or role is gone.
+// ErrSession means that a session is malformed or that its access key or role no longer exists.
 var ErrSession = errors.New("not a session that may be used")
 
-// A Session is what a session token says. What it names is looked up when the session is used: a role that is gone
-// or was made anew, or an access key that is no more, ends it.
+// A Session is the plaintext of an STS session token. Its references are resolved on each use, so
+// deleting or re-creating the role, or deleting the issuing access key, revokes the session.
 type Session struct {
 	Version     uint64   `cbor:"1,keyasint"`
 	AccessKeyID string   `cbor:"2,keyasint"`
 	Secret      Secret   `cbor:"3,keyasint"`
-	IssuedAt    int64    `cbor:"4,keyasint"` // seconds since 1970 UTC
+	IssuedAt    int64    `cbor:"4,keyasint"` // Unix seconds
 	Expires     int64    `cbor:"5,keyasint"`
 	Account     string   `cbor:"6,keyasint"`
-	Issuer      string   `cbor:"7,keyasint"` // access key that GetSessionToken was called with; empty: a role's session
+	Issuer      string   `cbor:"7,keyasint"` // access key ID that called GetSessionToken; empty for role sessions
 	Role        string   `cbor:"8,keyasint"`
 	RoleID      string   `cbor:"9,keyasint"`
 	Name        string   `cbor:"10,keyasint"`
-	Policy      string   `cbor:"11,keyasint"` // session policy, JSON; empty: none
+	Policy      string   `cbor:"11,keyasint"` // inline session policy as JSON, or empty
 	PolicyNames []string `cbor:"12,keyasint"` // managed session policies
-	Tags        []string `cbor:"13,keyasint"` // key, value, key, value, …
-	Transitive  []string `cbor:"14,keyasint"` // keys of tags that go on
+	Tags        []string `cbor:"13,keyasint"` // session tags as alternating keys and values
+	Transitive  []string `cbor:"14,keyasint"` // keys of the tags that propagate through role chaining
 	SourceID    string   `cbor:"15,keyasint"`
-	Chain       []string `cbor:"16,keyasint"` // roles passed, this one last
+	Chain       []string `cbor:"16,keyasint"` // roles assumed so far, ending with this session's role
 }
 
-// Encode returns the bytes that are sealed into a token.
+// Encode sets s.Version and returns the plaintext of the session token, including the secret.
 func (s *Session) Encode() []byte {
 	s.Version = sessionVersion
-	return canonical.Marshal(sealedSession(*s))
+	return canonical.Marshal(wireSession(*s))
 }
 
-// DecodeSession reads the bytes of a token that was opened.
+// DecodeSession decodes a decrypted session token.
 func DecodeSession(b []byte) (*Session, error) {
 	if len(b) > MaxSessionBytes {
 		return nil, ErrSession
 	}
-	var s sealedSession
+	var s wireSession
 	if err := canonical.Unmarshal(b, &s); err != nil {
 		return nil, ErrSession
 	}
@@ -66,13 +67,14 @@ func DecodeSession(b []byte) (*Session, error) {
 	return &out, nil
 }
 
-// sealedSession is a Session whose secret has a plain form, for the bytes that are sealed.
-type sealedSession Session
+// wireSession is a Session without methods, used for CBOR encoding.
+type wireSession Session
 
-// Caller returns the caller that acts in a session. Own finds the caller of an access key that may be used.
-func (d *Directory) Caller(partition string, s *Session, own func(accessKeyID string) *Caller) (*Caller, error) {
+// Caller resolves a session to its caller. The lookupKey function returns the owner of an active
+// access key, or nil.
+func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKeyID string) *Caller) (*Caller, error) {
 	if s.Issuer != "" {
-		issuer := own(s.Issuer)
+		issuer := lookupKey(s.Issuer)
 		if issuer == nil || issuer.Who.Account != s.Account {
 			return nil, fmt.Errorf("access key %s is gone: %w", s.Issuer, ErrSession)
 		}
@@ -87,20 +89,20 @@ func (d *Directory) Caller(partition string, s *Session, own func(accessKeyID st
 	c := d.roleCaller(partition, a, r, s.Name)
 	c.AccessKeyID, c.SourceIdentity, c.chain, c.transitive = s.AccessKeyID, s.SourceID, s.Chain, s.Transitive
 	c.Who.TokenIssued, c.Who.MFA = 1000*s.IssuedAt, new(false)
-	if err := c.enterSession(a, s.Tags, s.Policy, s.PolicyNames); err != nil {
+	if err := c.applySession(a, s.Tags, s.Policy, s.PolicyNames); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-// enterSession adds to a role's caller what its session brings: tags, and policies that limit it.
-func (c *Caller) enterSession(a *account, tags []string, text string, names []string) error {
+// applySession adds session tags and session policies to a role's caller.
+func (c *Caller) applySession(a *account, tags []string, text string, names []string) error {
 	c.sessionPolicy, c.sessionPolicies = text, names
 	c.sessionTags = map[string]string{}
 	for i := 0; i+1 < len(tags); i += 2 {
 		c.sessionTags[tags[i]] = tags[i+1]
 	}
-	c.Who.Tags = overlay(c.Who.Tags, c.sessionTags)
+	c.Who.Tags = mergeTags(c.Who.Tags, c.sessionTags)
 	if text != "" {
 		doc, err := sessionPolicy.read(text)
 		if err != nil {
@@ -110,21 +112,21 @@ func (c *Caller) enterSession(a *account, tags []string, text string, names []st
 	}
 	for _, name := range names {
 		p := a.policy(name)
-		if p == nil { // a policy that is gone allows nothing, it does not set free
-			p = &policy.Attached{Name: name, Document: constant(denyAll)}
+		if p == nil { // fail closed: a deleted session policy denies everything
+			p = &policy.Attached{Name: name, Document: mustParse(denyAll)}
 		}
 		c.Policies.Session = append(c.Policies.Session, *p)
 	}
 	return nil
 }
 
-// overlay puts tags over others. Keys that differ in case alone are the same.
-func overlay(under, over map[string]string) map[string]string {
-	out := maps.Clone(under)
+// mergeTags returns base with overrides applied. Tag keys are case-insensitive.
+func mergeTags(base, overrides map[string]string) map[string]string {
+	out := maps.Clone(base)
 	if out == nil {
 		out = map[string]string{}
 	}
-	for key, value := range over {
+	for key, value := range overrides {
 		maps.DeleteFunc(out, func(k, _ string) bool { return strings.EqualFold(k, key) })
 		out[key] = value
 	}
@@ -139,7 +141,7 @@ func (d *Directory) role(id, name string) (*account, *role) {
 	return a, a.roles[strings.ToLower(name)]
 }
 
-// sortedTags are tags as a session holds them.
+// sortedTags flattens tags into alternating keys and values, sorted by key.
 func sortedTags(tags map[string]string) []string {
 	out := make([]string, 0, 2*len(tags))
 	for _, key := range slices.Sorted(maps.Keys(tags)) {

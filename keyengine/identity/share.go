@@ -13,29 +13,30 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
-// Bounds of what is shared.
+// Limits of resource shares.
 const (
 	maxShares     = 5000
-	maxShareItems = 500 // keys, principals or actions of one share
+	maxShareItems = 500 // keys, principals or actions per share
 )
 
-// A Share is what AWS RAM calls a resource share: keys that their account lets others use.
+// A Share is an AWS RAM resource share, which lets other principals use an account's keys.
 type Share struct {
-	Keys       []string `json:"keys" yaml:"keys"`             // ARNs
-	Principals []string `json:"principals" yaml:"principals"` // accounts, or ARNs of users and roles
-	// Actions are those of a customer managed permission. Empty: what AWS's default permission allows.
+	Keys       []string `json:"keys" yaml:"keys"`             // key ARNs
+	Principals []string `json:"principals" yaml:"principals"` // account IDs, user ARNs or role ARNs
+	// Actions lists the actions of a customer managed permission. If empty, AWS RAM's default
+	// permission applies.
 	Actions []string `json:"actions,omitempty" yaml:"actions,omitempty"`
 }
 
-// shared is a key that is in a share.
-type shared struct {
-	line       int // of a share that has it
+// sharedKey holds the generated AWS_RAM policy of a key that is in at least one resource share.
+type sharedKey struct {
+	line       int // line of the first share that lists the key
 	statements []statement
-	text       string // of the policy AWS_RAM
+	text       string // the AWS_RAM policy as JSON
 	document   *policy.Document
 }
 
-// statement is one of the policy that AWS RAM writes.
+// statement is a statement in the generated AWS_RAM key policy.
 type statement struct {
 	Sid       string `json:",omitempty"`
 	Effect    string
@@ -45,7 +46,8 @@ type statement struct {
 	Condition map[string]map[string]string `json:",omitempty"`
 }
 
-// SharedPolicy returns the key policy AWS_RAM of a key by its ARN, as text and parsed; nil if the key is not shared.
+// SharedPolicy returns the text and parsed form of the AWS_RAM policy for a key ARN. It returns ""
+// and nil if the key is not shared.
 func (d *Directory) SharedPolicy(key string) (text string, document *policy.Document) {
 	if d == nil || d.shared[key] == nil {
 		return "", nil
@@ -53,8 +55,8 @@ func (d *Directory) SharedPolicy(key string) (text string, document *policy.Docu
 	return d.shared[key].text, d.shared[key].document
 }
 
-// SharedWith returns the ARNs of the keys that other accounts share with an account or a principal in it, in order.
-// They must not be changed.
+// SharedWith returns the sorted ARNs of the keys that other accounts share with the account or its
+// principals. The caller must not modify the slice.
 func (d *Directory) SharedWith(account string) []string {
 	if d == nil {
 		return nil
@@ -62,7 +64,7 @@ func (d *Directory) SharedWith(account string) []string {
 	return d.sharedWith[account]
 }
 
-// Shares are those of the file, in its order.
+// Shares returns the resource shares in file order.
 func (d *Directory) Shares() []Share {
 	if d == nil || d.shares == nil {
 		return []Share{}
@@ -70,11 +72,11 @@ func (d *Directory) Shares() []Share {
 	return d.shares
 }
 
-// share reads the shares, and writes the policies that follow from them.
-func (r *reader) share(list []*yaml.Node) {
-	r.d.shared, r.d.sharedWith = map[string]*shared{}, map[string][]string{}
+// readShares parses the resource shares and generates each shared key's AWS_RAM policy.
+func (r *reader) readShares(list []*yaml.Node) {
+	r.d.shared, r.d.sharedWith = map[string]*sharedKey{}, map[string][]string{}
 	for _, n := range list {
-		if s, ok := r.oneShare(n); ok {
+		if s, ok := r.readShare(n); ok {
 			r.d.shares = append(r.d.shares, s)
 			r.shareKeys(n, s)
 		} else if r.bytes > maxDocuments {
@@ -86,20 +88,20 @@ func (r *reader) share(list []*yaml.Node) {
 		r.d.sharedWith[account] = slices.Compact(keys)
 	}
 	for key, s := range r.d.shared {
-		if err := s.write(); err != nil {
+		if err := s.buildPolicy(); err != nil {
 			r.FailAt(s.line, "%s cannot be shared so: %v", key, err)
 		}
 	}
 }
 
-// oneShare reads a share; ok says whether it is in order.
-func (r *reader) oneShare(n *yaml.Node) (s Share, ok bool) {
+// readShare parses one resource share and reports whether it is valid.
+func (r *reader) readShare(n *yaml.Node) (s Share, ok bool) {
 	r.Fields(n, "a share", strictyaml.Members{
 		"keys":       r.names("keys", maxShareItems, &s.Keys),
 		"principals": r.names("principals", maxShareItems, &s.Principals),
 		"actions":    r.names("actions", maxShareItems, &s.Actions),
 	})
-	for _, text := range slices.Concat(s.Principals, s.Actions) { // each of which comes into the policy of each key
+	for _, text := range slices.Concat(s.Principals, s.Actions) { // each entry is copied into every key's policy
 		r.bytes += len(s.Keys) * (len(text) + len("arn:aws-us-gov:iam:::root"))
 	}
 	switch {
@@ -138,7 +140,7 @@ func (r *reader) oneShare(n *yaml.Node) (s Share, ok bool) {
 	return s, ok
 }
 
-// shareKeys adds what a share allows to its keys.
+// shareKeys adds a share's permissions to the policy of each of its keys.
 func (r *reader) shareKeys(n *yaml.Node, share Share) {
 	for _, key := range share.Keys {
 		name, _ := arn.Parse(key)
@@ -158,16 +160,16 @@ func (r *reader) shareKeys(n *yaml.Node, share Share) {
 		}
 		s := r.d.shared[key]
 		if s == nil {
-			s = &shared{line: n.Line}
+			s = &sharedKey{line: n.Line}
 			r.d.shared[key] = s
 		}
 		s.allow(key, to, share.Actions)
 	}
 }
 
-// allow adds what a share allows. Without actions it is AWS's default permission for keys. That one allows CreateGrant
-// only through an AWS service that stores something for the caller.
-func (s *shared) allow(key string, to, actions []string) {
+// allow appends the policy statements for one share. With no actions it uses AWS RAM's default
+// permission, which allows CreateGrant only through an AWS service (kms:GrantIsForAWSResource).
+func (s *sharedKey) allow(key string, to, actions []string) {
 	add := func(sid string, actions []string, condition map[string]map[string]string) {
 		s.statements = append(s.statements, statement{
 			Sid: sid, Effect: "Allow", Principal: map[string][]string{"AWS": to}, Action: actions, Resource: key, Condition: condition,
@@ -182,8 +184,8 @@ func (s *shared) allow(key string, to, actions []string) {
 	add(sid, []string{"kms:CreateGrant"}, map[string]map[string]string{"Bool": {"kms:GrantIsForAWSResource": "true"}})
 }
 
-// write makes the policy of the statements.
-func (s *shared) write() error {
+// buildPolicy encodes and parses the accumulated statements as the key's AWS_RAM policy.
+func (s *sharedKey) buildPolicy() error {
 	text, err := json.Marshal(struct {
 		Version   string
 		Statement []statement
@@ -194,7 +196,7 @@ func (s *shared) write() error {
 	if len(text) > policy.MaxBytes {
 		return fmt.Errorf("the policy that its shares make has %d bytes, at most %d", len(text), policy.MaxBytes)
 	}
-	s.text = policy.Layout(string(text), nil) // so that explanations count its lines as callers see them
+	s.text = policy.Layout(string(text), nil) // format first, so that line numbers in explanations match GetKeyPolicy
 	s.document, err = policy.ParseShared(s.text)
 	return err
 }

@@ -11,8 +11,9 @@ const (
 	key2 = "arn:aws:kms:us-east-1:111122223333:key/00000000-0000-4000-8000-000000000002"
 )
 
-// TestSharesOfTheExample: what a share allows stands in the policy of its keys, and its principals find the keys.
-func TestSharesOfTheExample(t *testing.T) {
+// TestExampleShares checks the generated AWS_RAM policy and the list of keys shared with each
+// account.
+func TestExampleShares(t *testing.T) {
 	d := example(t)
 	text, document := d.SharedPolicy(key1)
 	for _, part := range []string{`"Sid" : "AWSRAMPermissionKMSKeySymmetricEncryption"`, `"AWS" : "arn:aws:iam::444455556666:root"`, `"kms:GrantIsForAWSResource" : "true"`, `"Resource" : "` + key1 + `"`} {
@@ -31,7 +32,7 @@ func TestSharesOfTheExample(t *testing.T) {
 	}
 }
 
-func TestSharesThatAreWrong(t *testing.T) {
+func TestInvalidShares(t *testing.T) {
 	for text, want := range map[string]string{
 		`{keys: [` + key1 + `]}`:                                                              "line 2: a share needs keys, and principals to share them with",
 		`{principals: ["444455556666"]}`:                                                      "line 2: a share needs keys",
@@ -63,7 +64,7 @@ func TestSharesThatAreWrong(t *testing.T) {
 	}
 }
 
-// TestChangeShares edits a file: what else is in it stays.
+// TestChangeShares checks that editing shares preserves the rest of the identity file.
 func TestChangeShares(t *testing.T) {
 	both := []string{key1, key2}
 	shares := []Share{{Keys: both, Principals: []string{"444455556666", "999988887777"}}, {Keys: []string{key2}, Principals: []string{"444455556666"}, Actions: []string{"kms:Sign"}}}

@@ -11,14 +11,15 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
-// WithShares returns an identity file with other shares, and everything else as it was, comments too. The file may be empty.
+// WithShares replaces the shares section of an identity file, preserving the other sections and
+// comments. The input may be empty.
 func WithShares(text []byte, shares []Share) ([]byte, error) {
 	var file yaml.Node
-	said, err := strictyaml.Decode(text)
+	decoded, err := strictyaml.Decode(text)
 	if err != nil {
 		return nil, err
 	}
-	if err := yaml.Unmarshal([]byte(said), &file); err != nil {
+	if err := yaml.Unmarshal([]byte(decoded), &file); err != nil {
 		return nil, err
 	}
 	if len(file.Content) == 0 {
@@ -50,10 +51,11 @@ func WithShares(text []byte, shares []Share) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// Unshared returns what is left of shares when keys are no longer shared with principals; none: with anybody.
+// RemoveFromShares returns the shares that remain after the keys are unshared from the principals.
+// If principals is empty, the keys are unshared from everyone.
 func Unshared(shares []Share, keys, principals []string) (left []Share) {
-	without := func(list, gone []string) []string {
-		return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return slices.Contains(gone, s) })
+	without := func(list, removed []string) []string {
+		return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return slices.Contains(removed, s) })
 	}
 	keep := func(s Share) {
 		if len(s.Keys) > 0 && len(s.Principals) > 0 {

@@ -6,7 +6,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// check says what is wrong with a request, in AWS's words, and begins the session.
+// check validates the request parameters, using AWS's error messages, and returns a partially
+// filled session.
 func (in *AssumeRole) check() (*Session, *kmsapi.Fault) {
 	s := &Session{Name: in.SessionName, Policy: in.Policy, PolicyNames: in.PolicyARNs, Transitive: in.Transitive, SourceID: in.SourceID}
 	switch {
@@ -26,8 +27,8 @@ func (in *AssumeRole) check() (*Session, *kmsapi.Fault) {
 		return nil, kmsapi.Errorf(ValidationError, "1 validation error detected: Value at 'tags' failed to satisfy constraint: Member must have length less than or equal to %d", maxTags)
 	}
 	if in.Policy != "" {
-		if visible(in.Policy) > sessionPolicy.most {
-			return nil, kmsapi.Errorf(PackedPolicyTooLarge, "The session policy is longer than %d characters.", sessionPolicy.most)
+		if policyLength(in.Policy) > sessionPolicy.maxChars {
+			return nil, kmsapi.Errorf(PackedPolicyTooLarge, "The session policy is longer than %d characters.", sessionPolicy.maxChars)
 		}
 		if _, err := sessionPolicy.read(in.Policy); err != nil {
 			return nil, kmsapi.Errorf(MalformedPolicyDocument, "The session policy is refused: %v", err)
@@ -49,6 +50,6 @@ func (in *AssumeRole) check() (*Session, *kmsapi.Fault) {
 	return s, nil
 }
 
-func invalid(value, member, constraint string) *kmsapi.Fault {
-	return kmsapi.Errorf(ValidationError, "1 validation error detected: Value '%s' at '%s' failed to satisfy constraint: %s", shorten(value), member, constraint)
+func invalid(value, field, constraint string) *kmsapi.Fault {
+	return kmsapi.Errorf(ValidationError, "1 validation error detected: Value '%s' at '%s' failed to satisfy constraint: %s", shorten(value), field, constraint)
 }

@@ -11,27 +11,27 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
-// hour is one in seconds.
+// hour is one hour in seconds.
 const hour = 3600
 
-// use says what a policy document is for, and how long it may be without white space.
-type use struct {
-	name string
-	most int
+// policyKind is a type of IAM policy with its size limit in non-whitespace characters.
+type policyKind struct {
+	name     string
+	maxChars int
 }
 
 var (
-	managedPolicy = use{"identity policy", 6144}
-	userPolicy    = use{"identity policy", 2048}
-	groupPolicy   = use{"identity policy", 5120}
-	rolePolicy    = use{"identity policy", 10240}
-	trustPolicy   = use{"trust policy", 4096}
-	controlPolicy = use{"service control policy", 10240}
-	sessionPolicy = use{"session policy", 2048}
+	managedPolicy = policyKind{"identity policy", 6144}
+	userPolicy    = policyKind{"identity policy", 2048}
+	groupPolicy   = policyKind{"identity policy", 5120}
+	rolePolicy    = policyKind{"identity policy", 10240}
+	trustPolicy   = policyKind{"trust policy", 4096}
+	controlPolicy = policyKind{"service control policy", 10240}
+	sessionPolicy = policyKind{"session policy", 2048}
 )
 
-// document returns a reader of a policy document.
-func (r *reader) document(into *policy.Attached, for_ use) func(*yaml.Node) {
+// document returns a callback that parses a policy document of the given kind.
+func (r *reader) document(into *policy.Attached, kind policyKind) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		var text string
 		r.JSON("the policy", &text)(n)
@@ -39,33 +39,33 @@ func (r *reader) document(into *policy.Attached, for_ use) func(*yaml.Node) {
 			r.Fail(n, "the policies of the file are longer than %d bytes", maxDocuments)
 			return
 		}
-		doc, err := for_.read(text)
+		doc, err := kind.read(text)
 		if err != nil {
-			// A policy that was written as YAML has no lines of its own.
-			r.Fail(n, "%s: %s", for_.name, strings.TrimPrefix(err.Error(), "line 1: "))
-			doc = new(policy.Document) // it is there
+			// A policy written in YAML becomes one line of JSON, so drop the JSON line number.
+			r.Fail(n, "%s: %s", kind.name, strings.TrimPrefix(err.Error(), "line 1: "))
+			doc = new(policy.Document) // avoid a second error about a missing document
 		}
 		into.Document = doc
-		r.last = visible(text)
+		r.lastPolicyLength = policyLength(text)
 	}
 }
 
-// read parses a policy for what it is for.
-func (u use) read(text string) (*policy.Document, error) {
-	if n := visible(text); n > u.most {
-		return nil, fmt.Errorf("%d characters without white space, at most %d", n, u.most)
+// read checks a policy's size limit and parses it with the grammar for its kind.
+func (k policyKind) read(text string) (*policy.Document, error) {
+	if n := policyLength(text); n > k.maxChars {
+		return nil, fmt.Errorf("%d characters without white space, at most %d", n, k.maxChars)
 	}
-	if u == trustPolicy {
+	if k == trustPolicy {
 		return policy.ParseTrust(text)
 	}
 	return policy.ParseIdentity(text)
 }
 
-// named reads a policy with a name.
-func (r *reader) named(n *yaml.Node, prefix string, for_ use) (doc *policy.Attached, name string) {
+// named parses a policy entry that has a name, an optional path and a document.
+func (r *reader) named(n *yaml.Node, prefix string, kind policyKind) (doc *policy.Attached, name string) {
 	doc = new(policy.Attached)
 	path := "/"
-	r.Fields(n, "a policy", strictyaml.Members{"name": r.Text(&name), "path": r.Text(&path), "document": r.document(doc, for_)})
+	r.Fields(n, "a policy", strictyaml.Members{"name": r.Text(&name), "path": r.Text(&path), "document": r.document(doc, kind)})
 	r.name(n, "a policy", name, 128)
 	r.path(n, path)
 	if doc.Document == nil {
@@ -78,32 +78,33 @@ func (r *reader) named(n *yaml.Node, prefix string, for_ use) (doc *policy.Attac
 	return doc, name
 }
 
-// inline returns a reader of the policies of one user, group or role.
-func (r *reader) inline(into *[]policy.Attached, for_ use) func(*yaml.Node) {
+// inline returns a callback that parses the inline policies of a user, group or role.
+func (r *reader) inline(into *[]policy.Attached, kind policyKind) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		total := 0
 		r.List(n, "inlinePolicies", maxPolicies, func(n *yaml.Node) {
-			doc, _ := r.named(n, "inline policy ", for_)
+			doc, _ := r.named(n, "inline policy ", kind)
 			*into = append(*into, *doc)
-			if total += r.last; total > for_.most {
-				r.Fail(n, "inlinePolicies together are longer than %d characters", for_.most)
+			if total += r.lastPolicyLength; total > kind.maxChars {
+				r.Fail(n, "inlinePolicies together are longer than %d characters", kind.maxChars)
 			}
 		})
 	}
 }
 
-// own completes the names of inline policies.
-func own(docs []policy.Attached, whose string) {
+// appendOwner appends the owning user, group or role to the display name of each inline policy.
+func appendOwner(docs []policy.Attached, owner string) {
 	for i := range docs {
-		docs[i].Name += " of " + whose
+		docs[i].Name += " of " + owner
 	}
 }
 
-// names returns a reader of a list of names. A list that is there and empty is not nil.
-func (r *reader) names(what string, most int, into *[]string) func(*yaml.Node) {
+// names returns a callback that parses a list of names. An explicit empty list yields a non-nil
+// slice.
+func (r *reader) names(label string, limit int, into *[]string) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		*into = []string{}
-		r.List(n, what, most, func(n *yaml.Node) {
+		r.List(n, label, limit, func(n *yaml.Node) {
 			var s string
 			r.Text(&s)(n)
 			*into = append(*into, s)
@@ -122,7 +123,8 @@ func (r *reader) tags(into *map[string]string) func(*yaml.Node) {
 	})
 }
 
-// checkTag says what is wrong with a tag of a user, role or session. Keys must differ in more than case.
+// checkTag validates a user, role or session tag and records its key in seen. Tag keys must be
+// unique ignoring case.
 func checkTag(key, value string, seen map[string]bool) error {
 	switch low := strings.ToLower(key); {
 	case key == "" || len(key) > 128:
@@ -139,7 +141,7 @@ func checkTag(key, value string, seen map[string]bool) error {
 	}
 }
 
-// accessKeys returns a reader of access keys. What is wrong with a secret is told without it.
+// accessKeys returns a callback that parses access keys. Its errors never include the secret.
 func (r *reader) accessKeys(into *[]accessKey) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		r.List(n, "accessKeys", maxKeys, func(n *yaml.Node) {
@@ -165,16 +167,16 @@ func (r *reader) accessKeys(into *[]accessKey) func(*yaml.Node) {
 
 const alphanumeric = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 
-// nameCharacters are those of names of users, roles and sessions.
+// nameCharacters are the characters allowed in user, role and session names.
 const nameCharacters = alphanumeric + "_+=,.@-"
 
-func validName(s string, most int) bool {
-	return s != "" && len(s) <= most && strings.Trim(s, nameCharacters) == ""
+func validName(s string, limit int) bool {
+	return s != "" && len(s) <= limit && strings.Trim(s, nameCharacters) == ""
 }
 
-func (r *reader) name(n *yaml.Node, what, name string, most int) bool {
-	if !validName(name, most) {
-		r.Fail(n, "%s needs a name of 1 to %d letters, digits and _+=,.@-, not %.64q", what, most, name)
+func (r *reader) name(n *yaml.Node, label, name string, limit int) bool {
+	if !validName(name, limit) {
+		r.Fail(n, "%s needs a name of 1 to %d letters, digits and _+=,.@-, not %.64q", label, limit, name)
 		return false
 	}
 	return true
@@ -186,7 +188,7 @@ func (r *reader) path(n *yaml.Node, path string) {
 	}
 }
 
-// id checks a given unique id, or makes one.
+// id validates a user's or role's unique ID, or derives one if it is empty.
 func (r *reader) id(n *yaml.Node, id *string, prefix string, a *account, name string) {
 	switch {
 	case *id == "":
@@ -196,8 +198,8 @@ func (r *reader) id(n *yaml.Node, id *string, prefix string, a *account, name st
 	}
 }
 
-// visible counts what is not white space: that is how AWS measures policies.
-func visible(text string) int {
+// policyLength counts non-whitespace characters, which is how AWS measures policy size.
+func policyLength(text string) int {
 	n := 0
 	for _, c := range text {
 		if !unicode.IsSpace(c) {

@@ -8,17 +8,18 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// Keep destroys the keys of all leaves before next, except those given. A Region uses leaves in order, so what its state
-// does not hold under a leaf before next, it never will. Keys of leaves from next on stay as they are.
+// DestroyExcept destroys the key-encryption key (KEK) of every leaf below next that is not in
+// leaves. A Region allocates leaves in increasing order, so an unused leaf below next will never be
+// used. Leaves from next on are unaffected.
 //
-// In a ring of the time before leaves had keys of their own, Keep gives each leaf before FirstLeaf that is kept its present
-// key, and destroys the master key from which all of those could be derived. Until then Destroy changes nothing.
+// If the ring still has its master key, DestroyExcept first moves the KEKs of the retained leaves
+// below FirstLeaf into the key tree and destroys the master key. Until then, Destroy has no effect.
 func (r *Ring) Keep(leaves []uint64, next uint64) error {
-	r.leaves.Lock()
-	defer r.leaves.Unlock()
+	r.treeMu.Lock()
+	defer r.treeMu.Unlock()
 	leaves = slices.Sorted(slices.Values(leaves))
 	if r.master.Len() > 0 {
-		if err := r.leaveMaster(leaves); err != nil {
+		if err := r.migrateFromMaster(leaves); err != nil {
 			return fmt.Errorf("key ring of %s: %w", r.region, err)
 		}
 	}
@@ -38,70 +39,74 @@ func (r *Ring) Keep(leaves []uint64, next uint64) error {
 	return nil
 }
 
-// leaveMaster puts the keys of the leaves before FirstLeaf into the tree, and destroys the master key.
-func (r *Ring) leaveMaster(leaves []uint64) error {
-	r.tree = r.tree.replace(everyLeaf, span{0, FirstLeaf - 1}, nothing)
+// migrateFromMaster stores the KEKs of the given legacy leaves (below FirstLeaf) in the key tree
+// and destroys the master key. The leaves must be sorted.
+func (r *Ring) migrateFromMaster(leaves []uint64) error {
+	r.tree = r.tree.replace(allLeaves, span{0, FirstLeaf - 1}, emptyTree)
 	for _, leaf := range leaves {
 		if leaf >= FirstLeaf {
 			break
 		}
-		key, err := derivedKey(r.master, earlierKey(leaf))
+		key, err := derivedKey(r.master, legacyKEKInfo(leaf))
 		if err != nil {
 			return err
 		}
 		seed := [keyBytes]byte(key)
 		clear(key)
-		r.tree = r.tree.replace(everyLeaf, span{leaf, leaf}, func() *tree { return &tree{seed: &seed} })
+		r.tree = r.tree.replace(allLeaves, span{leaf, leaf}, func() *tree { return &tree{seed: &seed} })
 	}
 	r.master.Destroy()
 	r.changes.Add(1)
 	return nil
 }
 
-// Destroy destroys the keys of the leaves from first to last, for ever: whatever was wrapped under them opens nowhere, once the
-// ring of every node has forgotten them and is saved.
+// Destroy permanently destroys the KEKs of leaves first through last (crypto-shredding). Key
+// material wrapped under them is unrecoverable once every node has done this and saved its ring.
+// Destroy has no effect while the ring has its master key.
 func (r *Ring) Destroy(first, last uint64) {
-	r.leaves.Lock()
-	defer r.leaves.Unlock()
+	r.treeMu.Lock()
+	defer r.treeMu.Unlock()
 	if r.master.Len() == 0 {
 		r.destroy(span{first, last})
 	}
 }
 
-func (r *Ring) destroy(gone span) {
-	if r.tree.has(everyLeaf, gone) {
-		r.tree = r.tree.replace(everyLeaf, gone, nothing)
+func (r *Ring) destroy(target span) {
+	if r.tree.has(allLeaves, target) {
+		r.tree = r.tree.replace(allLeaves, target, emptyTree)
 		r.changes.Add(1)
 	}
 }
 
-// Holds reports whether the key of a leaf is there.
+// HasLeaf reports whether the ring still has the key-encryption key of a leaf.
 func (r *Ring) Holds(leaf uint64) bool {
-	r.leaves.RLock()
-	defer r.leaves.RUnlock()
-	return leaf < FirstLeaf && r.master.Len() > 0 || r.tree.has(everyLeaf, span{leaf, leaf})
+	r.treeMu.RLock()
+	defer r.treeMu.RUnlock()
+	return leaf < FirstLeaf && r.master.Len() > 0 || r.tree.has(allLeaves, span{leaf, leaf})
 }
 
-// Changes counts the changes of the ring since it was made or opened. Comparing counts shows whether it must be saved.
+// Changes returns the number of modifications since the ring was created or loaded. Callers compare
+// counts to decide whether to save the ring.
 func (r *Ring) Changes() uint64 { return r.changes.Load() }
 
-// Reborn returns the ring of a history that goes on from an earlier state, in which next was the first unused leaf, under the
-// id of a cluster. Leaves from there on get new keys: this ring may have destroyed them, or wrapped under them what
-// the new history has never seen.
+// Fork returns a copy of the ring, under the given cluster ID, for a Region that resumes from an
+// earlier state such as a backup. next is the first unused leaf in that state. Leaves from next on
+// get fresh keys, because this ring may have destroyed them or used them for material that the
+// restored state does not contain.
 func (r *Ring) Reborn(clusterID string, next uint64, rand io.Reader) (*Ring, error) {
 	c := r.contents()
 	defer c.clear()
 	c.ClusterID = clusterID
-	again, err := c.ring()
-	if err != nil || again.master.Len() > 0 {
-		return again, err
+	forked, err := c.ring()
+	if err != nil || forked.master.Len() > 0 {
+		return forked, err
 	}
-	again.tree = again.tree.replace(everyLeaf, span{max(next, FirstLeaf), everyLeaf.last}, randomSeeds(rand, &err))
-	return again, err
+	forked.tree = forked.tree.replace(allLeaves, span{max(next, FirstLeaf), allLeaves.last}, randomSeeds(rand, &err))
+	return forked, err
 }
 
-// plantTree makes the tree of a ring that still has its master key.
-func plantTree(master primitive.Material) (*tree, error) {
+// treeFromMaster derives the initial key tree from the master key.
+func treeFromMaster(master primitive.Material) (*tree, error) {
 	key, err := derivedKey(master, "meridian/tree/1")
 	if err != nil {
 		return nil, err

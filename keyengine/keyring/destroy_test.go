@@ -15,7 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/primitivetest"
 )
 
-// wrapped is a material of each leaf.
+// wrapped maps each leaf to key material wrapped under it.
 type wrapped map[uint64][]byte
 
 func (w wrapped) add(t testing.TB, r *keyring.Ring, leaf uint64) {
@@ -27,8 +27,9 @@ func (w wrapped) add(t testing.TB, r *keyring.Ring, leaf uint64) {
 	w[leaf] = b
 }
 
-// opens returns the leaves whose materials a ring opens, in order. What it does not open must be destroyed.
-func (w wrapped) opens(t testing.TB, r *keyring.Ring) (leaves []uint64) {
+// decryptable returns the sorted leaves whose material r can unwrap. It fails the test unless the
+// other leaves return ErrDestroyed.
+func (w wrapped) decryptable(t testing.TB, r *keyring.Ring) (leaves []uint64) {
 	t.Helper()
 	for leaf, b := range w {
 		_, err := r.Unwrap(leaf, binding, b)
@@ -46,8 +47,8 @@ func (w wrapped) opens(t testing.TB, r *keyring.Ring) (leaves []uint64) {
 	return leaves
 }
 
-// again is the ring as it comes back from a disk.
-func again(t testing.TB, root *keyring.Root, r *keyring.Ring) *keyring.Ring {
+// reload round-trips a ring through the keystore encoding, as a restart would.
+func reload(t testing.TB, root *keyring.Root, r *keyring.Ring) *keyring.Ring {
 	t.Helper()
 	b, err := r.Encode(root, rand.Reader)
 	if err != nil {
@@ -60,8 +61,8 @@ func again(t testing.TB, root *keyring.Root, r *keyring.Ring) *keyring.Ring {
 	return loaded
 }
 
-// TestDestroy: of any leaves, those that are destroyed open nothing any more, also after a restart, and all others what
-// they opened before.
+// TestDestroy checks that destroying a leaf makes only that leaf's material undecryptable, even
+// after a reload.
 func TestDestroy(t *testing.T) {
 	root := newRoot(t, 1)
 	rapid.Check(t, func(rt *rapid.T) {
@@ -74,21 +75,21 @@ func TestDestroy(t *testing.T) {
 		for range rapid.IntRange(1, 12).Draw(rt, "leaves") {
 			all.add(t, ring, leaf.Draw(rt, "leaf"))
 		}
-		left := all.opens(t, ring)
+		left := all.decryptable(t, ring)
 		for len(left) > 0 {
 			i := rapid.IntRange(0, len(left)-1).Draw(rt, "destroyed")
 			ring.Destroy(left[i], left[i])
 			left = slices.Delete(left, i, i+1)
-			if got := all.opens(t, again(t, root, ring)); !slices.Equal(got, left) {
+			if got := all.decryptable(t, reload(t, root, ring)); !slices.Equal(got, left) {
 				t.Fatalf("opens %v, want %v", got, left)
 			}
 		}
 	})
 }
 
-// TestKeep compares a ring with a state: what is not in it, before the first leaf that was never used, is destroyed.
-// Nothing changes the second time, so the ring need not be saved again.
-func TestKeep(t *testing.T) {
+// TestDestroyExcept checks that only unlisted leaves below next are destroyed, and that repeating
+// the call does not mark the ring as changed.
+func TestDestroyExcept(t *testing.T) {
 	ring := newRing(t, "us-east-1", 1)
 	first := keyring.FirstLeaf
 	all := wrapped{}
@@ -99,7 +100,7 @@ func TestKeep(t *testing.T) {
 		if err := ring.Keep([]uint64{5 * first, first + 1}, 5*first+1); err != nil {
 			t.Fatal(err)
 		}
-		if got, want := all.opens(t, ring), []uint64{first + 1, 5 * first, 5*first + 1, 6 * first}; !slices.Equal(got, want) {
+		if got, want := all.decryptable(t, ring), []uint64{first + 1, 5 * first, 5*first + 1, 6 * first}; !slices.Equal(got, want) {
 			t.Errorf("opens %v, want %v", got, want)
 		}
 	}
@@ -110,34 +111,34 @@ func TestKeep(t *testing.T) {
 	}
 }
 
-// TestKeepMovesFromTheMasterKey: a ring of an earlier version has one key from which those of all leaves follow. It goes on like
-// that until its Region's nodes all know better. Then what lives stays, and the rest is destroyed like any other.
-func TestKeepMovesFromTheMasterKey(t *testing.T) {
+// TestMasterKeyMigration checks that Destroy has no effect while the ring has a master key. After
+// migration, retained legacy leaves still decrypt and can be destroyed individually.
+func TestMasterKeyMigration(t *testing.T) {
 	root := newRoot(t, 1)
-	ring := again(t, root, newRing(t, "us-east-1", 1))
+	ring := reload(t, root, newRing(t, "us-east-1", 1))
 	all := wrapped{}
 	for _, leaf := range []uint64{0, 1, 7, keyring.FirstLeaf} {
 		all.add(t, ring, leaf)
 	}
 	ring.Destroy(1, 1)
-	if got := all.opens(t, ring); len(got) != 4 {
+	if got := all.decryptable(t, ring); len(got) != 4 {
 		t.Fatalf("before it is time, the ring opens %v alone", got)
 	}
 	before := ring.Changes()
 	if err := ring.Keep([]uint64{7, 0}, 8); err != nil || ring.Changes() == before {
 		t.Fatalf("nothing changed: %v", err)
 	}
-	if got, want := all.opens(t, again(t, root, ring)), []uint64{0, 7, keyring.FirstLeaf}; !slices.Equal(got, want) {
+	if got, want := all.decryptable(t, reload(t, root, ring)), []uint64{0, 7, keyring.FirstLeaf}; !slices.Equal(got, want) {
 		t.Errorf("opens %v, want %v", got, want)
 	}
 	ring.Destroy(7, 7)
-	if got, want := all.opens(t, again(t, root, ring)), []uint64{0, keyring.FirstLeaf}; !slices.Equal(got, want) {
+	if got, want := all.decryptable(t, reload(t, root, ring)), []uint64{0, keyring.FirstLeaf}; !slices.Equal(got, want) {
 		t.Errorf("opens %v, want %v", got, want)
 	}
 }
 
-// TestReborn goes on from an earlier state with a ring that has moved on since.
-func TestReborn(t *testing.T) {
+// TestFork resumes from an earlier state with a ring that has since used and destroyed more leaves.
+func TestFork(t *testing.T) {
 	ring := newRing(t, "us-east-1", 1)
 	if err := ring.Keep(nil, 0); err != nil {
 		t.Fatal(err)
@@ -149,7 +150,7 @@ func TestReborn(t *testing.T) {
 	}
 	ring.Destroy(first, first)
 	ring.Destroy(first+2, first+2)
-	next, err := ring.Reborn("another", first+2, rand.Reader) // the state had two materials then
+	next, err := ring.Reborn("another", first+2, rand.Reader) // the restored state has two key materials
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +169,7 @@ func TestReborn(t *testing.T) {
 	if _, err := next.Unwrap(first+3, binding, all[first+3]); !errors.Is(err, keyring.ErrUnwrap) {
 		t.Errorf("a material of a history that this ring does not know: %v", err)
 	}
-	for leaf := first + 2; leaf < first+4; leaf++ { // the old history has used them, and destroyed one
+	for leaf := first + 2; leaf < first+4; leaf++ { // the original ring used both leaves and destroyed one
 		all.add(t, next, leaf)
 	}
 	if _, err := ring.Reborn("", first, rand.Reader); err == nil {
@@ -179,7 +180,8 @@ func TestReborn(t *testing.T) {
 	}
 }
 
-// TestRewrap takes a material from its way to its place. The ring alone that wrapped it for the way opens it.
+// TestRewrap moves key material from the Transit leaf to a permanent leaf. Only the Ring that
+// wrapped the material under Transit can do so.
 func TestRewrap(t *testing.T) {
 	ring, other := newRing(t, "us-east-1", 1), newRing(t, "us-east-1", 1)
 	m := primitive.NewMaterial([]byte("material"))
@@ -198,7 +200,7 @@ func TestRewrap(t *testing.T) {
 	}
 }
 
-// BenchmarkAfterDeletions has a ring from which 100,000 of 200,000 materials were deleted, in no order.
+// BenchmarkAfterDeletions uses a ring in which a random half of 200,000 leaves are destroyed.
 func BenchmarkAfterDeletions(b *testing.B) {
 	ring := newRing(b, "us-east-1", 1)
 	if err := ring.Keep(nil, 0); err != nil {

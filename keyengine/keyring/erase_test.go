@@ -9,7 +9,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/primitivetest"
 )
 
-// TestAdvanceErases looks at the memory of a seed, and at what a keystore would hold.
+// TestAdvanceErases checks that an expired ratchet seed is removed from both memory and the
+// keystore.
 func TestAdvanceErases(t *testing.T) {
 	ring, err := New("cluster", "us-east-1", primitivetest.Rand(1))
 	if err != nil {
@@ -52,7 +53,7 @@ func TestContentsAreChecked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for what, change := range map[string]func(*contents){
+	for name, change := range map[string]func(*contents){
 		"seed after the step":        func(c *contents) { c.Oldest = 1 },
 		"seed that should be erased": func(c *contents) { c.Step = 3 },
 		"short key":                  func(c *contents) { c.Master = c.Master[1:] },
@@ -63,7 +64,7 @@ func TestContentsAreChecked(t *testing.T) {
 		c := ring.contents()
 		change(c)
 		if r, err := decodeContents(canonical.Marshal(c)); err == nil || r != nil {
-			t.Errorf("%s: accepted", what)
+			t.Errorf("%s: accepted", name)
 		}
 	}
 	if _, err := decodeContents(canonical.Marshal(ring.contents())); err != nil {
@@ -71,7 +72,7 @@ func TestContentsAreChecked(t *testing.T) {
 	}
 }
 
-// FuzzContents decodes what is inside a keystore: anyone with the root can put anything there.
+// FuzzContents fuzzes the decrypted keystore contents, which anyone with the root key can forge.
 func FuzzContents(f *testing.F) {
 	ring, err := New("cluster", "us-east-1", primitivetest.Rand(1))
 	if err != nil {

@@ -11,15 +11,17 @@ import (
 	"syscall"
 )
 
-// Bounds of the files. A ring has 41 bytes for each material at the most, and far fewer where most of them live.
+// File size limits. A keystore needs at most about 41 bytes per key material, and far less if few
+// have been deleted.
 const (
 	maxRootBytes     = 1 << 16
 	maxKeystoreBytes = 1 << 30
 )
 
-// readSecretFile reads a file that only its owner may read. A concurrent Save zeroes the root key
-// that it replaces, so the read starts over if the file lost its name meanwhile.
-func readSecretFile(path string, most int64) ([]byte, error) {
+// readSecretFile reads a regular file of at most limit bytes, and rejects one with group or other
+// permissions. A concurrent Save zeroes the root key file that it replaces, so the read is retried
+// if the file was replaced meanwhile.
+func readSecretFile(path string, limit int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -32,23 +34,23 @@ func readSecretFile(path string, most int64) ([]byte, error) {
 	if mode := info.Mode(); !mode.IsRegular() || mode.Perm()&0o077 != 0 {
 		return nil, fmt.Errorf("%s has mode %v, which lets others in; it must be a file of mode 0600", path, mode)
 	}
-	b, err := io.ReadAll(io.LimitReader(f, most+1))
+	b, err := io.ReadAll(io.LimitReader(f, limit+1))
 	if err != nil {
 		return nil, err
 	}
-	if int64(len(b)) > most {
+	if int64(len(b)) > limit {
 		return nil, fmt.Errorf("%s is too long", path)
 	}
 	if now, err := os.Stat(path); err == nil && !os.SameFile(info, now) {
 		clear(b)
-		return readSecretFile(path, most)
+		return readSecretFile(path, limit)
 	}
 	return b, nil
 }
 
-// replaceFile puts a file of mode 0600 with this data at path. After a crash there is the old file
-// or the new one.
-func replaceFile(path string, data []byte, onWrite func(doing string)) error {
+// replaceFile atomically replaces path with a file of mode 0600. A crash leaves either the old or
+// the new content.
+func replaceFile(path string, data []byte, onWrite func(op string)) error {
 	return placeFile(path, data, func(from, to string) error {
 		if onWrite != nil {
 			onWrite("save " + filepath.Base(path))
@@ -57,16 +59,16 @@ func replaceFile(path string, data []byte, onWrite func(doing string)) error {
 	})
 }
 
-// createFile does the same where there is no file yet, and fails where there is one.
+// createFile atomically creates a file of mode 0600. It fails if path already exists.
 func createFile(path string, data []byte) error {
 	return placeFile(path, data, os.Link)
 }
 
-// placeFile writes a temporary file beside path, has it on the disk, gives it its name with place,
-// and has that on the disk too.
+// placeFile writes and fsyncs a temporary file, calls place to rename or link it to path, and
+// fsyncs the directory.
 func placeFile(path string, data []byte, place func(from, to string) error) (err error) {
 	dir := filepath.Dir(path)
-	f, err := os.CreateTemp(dir, partPrefix(path)+"*") // of mode 0600
+	f, err := os.CreateTemp(dir, tempPrefix(path)+"*") // CreateTemp uses mode 0600
 	if err != nil {
 		return err
 	}
@@ -83,19 +85,19 @@ func placeFile(path string, data []byte, place func(from, to string) error) (err
 	return syncDir(dir)
 }
 
-// partPrefix starts the name of every temporary file of path.
-func partPrefix(path string) string { return filepath.Base(path) + ".tmp-" }
+// tempPrefix returns the name prefix of the temporary files used to write path.
+func tempPrefix(path string) string { return filepath.Base(path) + ".tmp-" }
 
-// eraseParts erases the temporary files of path that a killed process left. Each holds a secret, so
-// one failure does not spare the others.
-func eraseParts(path string) error {
+// eraseTempFiles erases the temporary files that interrupted writes of path left behind. They
+// contain secrets, so it continues after an error.
+func eraseTempFiles(path string) error {
 	dir := filepath.Dir(path)
 	left, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	for _, entry := range left {
-		if strings.HasPrefix(entry.Name(), partPrefix(path)) {
+		if strings.HasPrefix(entry.Name(), tempPrefix(path)) {
 			err = errors.Join(err, eraseFile(filepath.Join(dir, entry.Name())))
 		}
 	}
@@ -110,8 +112,8 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// overwrite clears the bytes of a file that has lost its name. It leaves a file that still has another name: that is a
-// copy, made on purpose. No program reaches what the medium itself keeps of the bytes.
+// overwrite zeroes an unlinked file. It skips a file that still has a hard link, which is assumed
+// to be a deliberate copy. The storage device may still retain the old data.
 func overwrite(f *os.File) error {
 	info, err := f.Stat()
 	if err != nil || links(info) > 0 {
@@ -130,7 +132,7 @@ func links(info fs.FileInfo) uint64 {
 	return 0
 }
 
-// eraseFile removes a file and overwrites it. One that is not there is no error.
+// eraseFile unlinks a file and zeroes its content. A missing file is not an error.
 func eraseFile(path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {

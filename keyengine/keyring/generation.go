@@ -9,8 +9,8 @@ import (
 // Generation identifies the ring's key tree. It stays the same while leaves are destroyed, and
 // changes with the cluster ID and whenever [Ring.Reborn] generates new keys. It is not secret.
 func (r *Ring) Generation() string {
-	r.leaves.RLock()
-	defer r.leaves.RUnlock()
+	r.treeMu.RLock()
+	defer r.treeMu.RUnlock()
 	key, _ := r.tree.key(Transit - 1) // a leaf that is never used or destroyed
 	defer clear(key[:])
 	h := sha256.New()
@@ -30,15 +30,15 @@ func (r *Ring) DestroyedDigest() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// DestroyMissing destroys every leaf before end that other has destroyed. The caller must know
-// that the two rings have the same history up to that leaf.
+// DestroyMissing destroys every leaf key below end that other has destroyed. The caller must ensure
+// that both rings share the same history up to that leaf.
 //
-// A ring that still has its master key gives it up, unless end is before FirstLeaf: then the ring
-// cannot tell which of the later leaves are in use, and nothing is destroyed.
+// If the ring still has its master key, the master key is destroyed too. The exception is end <
+// FirstLeaf: the ring then cannot tell which later leaves are in use, and destroys nothing.
 func (r *Ring) DestroyMissing(other *Ring, end uint64) error {
 	missing := other.destroyedSpans()
-	r.leaves.Lock()
-	defer r.leaves.Unlock()
+	r.treeMu.Lock()
+	defer r.treeMu.Unlock()
 	if r.master.Len() > 0 {
 		if len(missing) == 0 || end < FirstLeaf {
 			return nil
@@ -51,7 +51,7 @@ func (r *Ring) DestroyMissing(other *Ring, end uint64) error {
 			}
 			next = s.last + 1
 		}
-		if err := r.leaveMaster(held); err != nil {
+		if err := r.migrateFromMaster(held); err != nil {
 			return err
 		}
 	}
@@ -65,8 +65,8 @@ func (r *Ring) DestroyMissing(other *Ring, end uint64) error {
 
 // destroyedSpans returns the ranges of destroyed leaves in ascending order.
 func (r *Ring) destroyedSpans() (spans []span) {
-	r.leaves.RLock()
-	defer r.leaves.RUnlock()
+	r.treeMu.RLock()
+	defer r.treeMu.RUnlock()
 	var walk func(t *tree, in span)
 	walk = func(t *tree, in span) {
 		switch {
@@ -74,10 +74,10 @@ func (r *Ring) destroyedSpans() (spans []span) {
 			spans = append(spans, in)
 		case t.seed == nil:
 			for i, s := range in.halves() {
-				walk(t.halves[i], s)
+				walk(t.children[i], s)
 			}
 		}
 	}
-	walk(r.tree, everyLeaf)
+	walk(r.tree, allLeaves)
 	return spans
 }

@@ -43,7 +43,7 @@ func TestDestroyMissing(t *testing.T) {
 			check(live.Keep([]uint64{2, first + 1}, 2*first))
 
 			check(old.DestroyMissing(live, tc.end))
-			if got := materials.opens(t, old); !slices.Equal(got, tc.want) {
+			if got := materials.decryptable(t, old); !slices.Equal(got, tc.want) {
 				t.Errorf("the old ring decrypts leaves %v, want %v", got, tc.want)
 			}
 			if old.Generation() != generation {

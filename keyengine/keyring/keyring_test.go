@@ -85,23 +85,23 @@ func TestWrapRoundTrip(t *testing.T) {
 	})
 }
 
-func TestUnwrapRefuses(t *testing.T) {
+func TestUnwrapRejectsMismatch(t *testing.T) {
 	ring := newRing(t, "us-east-1", 1)
 	m := primitive.NewMaterial([]byte("0123456789abcdef0123456789abcdef"))
 	wrapped, err := ring.Wrap(primitivetest.Rand(1), 7, binding, m)
 	if err != nil {
 		t.Fatal(err)
 	}
-	refused := func(what string, r *keyring.Ring, leaf uint64, b keyring.Binding, wrapped []byte) {
+	checkRejected := func(name string, r *keyring.Ring, leaf uint64, b keyring.Binding, wrapped []byte) {
 		t.Helper()
 		if got, err := r.Unwrap(leaf, b, wrapped); !errors.Is(err, keyring.ErrUnwrap) || got.Len() != 0 {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
 	}
-	refused("other leaf", ring, 8, binding, wrapped)
-	refused("other ring", newRing(t, "us-east-1", 2), 7, binding, wrapped)
-	refused("other Region with the same keys", newRing(t, "us-east-2", 1), 7, binding, wrapped)
-	for what, change := range map[string]func(*keyring.Binding){
+	checkRejected("other leaf", ring, 8, binding, wrapped)
+	checkRejected("other ring", newRing(t, "us-east-1", 2), 7, binding, wrapped)
+	checkRejected("other Region with the same keys", newRing(t, "us-east-2", 1), 7, binding, wrapped)
+	for name, change := range map[string]func(*keyring.Binding){
 		"other partition": func(b *keyring.Binding) { b.Partition = "aws-cn" },
 		"other account":   func(b *keyring.Binding) { b.Account = "111122223334" },
 		"other key":       func(b *keyring.Binding) { b.KeyID = "mrk-0" },
@@ -111,13 +111,13 @@ func TestUnwrapRefuses(t *testing.T) {
 	} {
 		b := binding
 		change(&b)
-		refused(what, ring, 7, b, wrapped)
+		checkRejected(name, ring, 7, b, wrapped)
 	}
 	for i := range wrapped {
 		changed := bytes.Clone(wrapped)
 		changed[i] ^= 1
-		refused(fmt.Sprintf("byte %d changed", i), ring, 7, binding, changed)
-		refused(fmt.Sprintf("cut to %d", i), ring, 7, binding, wrapped[:i])
+		checkRejected(fmt.Sprintf("byte %d changed", i), ring, 7, binding, changed)
+		checkRejected(fmt.Sprintf("cut to %d", i), ring, 7, binding, wrapped[:i])
 	}
 	if got, err := ring.Unwrap(7, binding, wrapped); err != nil || !got.Equal(m) {
 		t.Errorf("the good one: %v", err)
@@ -203,27 +203,27 @@ func TestTokens(t *testing.T) {
 	if got, err := ring.OpenToken("grant", token); err != nil || string(got) != "content" {
 		t.Errorf("%q, %v", got, err)
 	}
-	refused := func(what string, r *keyring.Ring, purpose string, token []byte) {
+	checkRejected := func(name string, r *keyring.Ring, purpose string, token []byte) {
 		t.Helper()
 		if got, err := r.OpenToken(purpose, token); !errors.Is(err, keyring.ErrToken) || got != nil {
-			t.Errorf("%s: %q, %v", what, got, err)
+			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}
-	refused("other purpose", ring, "import", token)
-	refused("other Region", newRing(t, "eu-west-1", 2), "grant", token)
+	checkRejected("other purpose", ring, "import", token)
+	checkRejected("other Region", newRing(t, "eu-west-1", 2), "grant", token)
 	for i := range token {
 		changed := bytes.Clone(token)
 		changed[i] ^= 1
-		refused(fmt.Sprintf("byte %d changed", i), ring, "grant", changed)
-		refused(fmt.Sprintf("cut to %d", i), ring, "grant", token[:i])
+		checkRejected(fmt.Sprintf("byte %d changed", i), ring, "grant", changed)
+		checkRejected(fmt.Sprintf("cut to %d", i), ring, "grant", token[:i])
 	}
 	if _, err := ring.SealToken(strings.NewReader(""), "grant", nil); err == nil {
 		t.Error("sealed without randomness")
 	}
 }
 
-// TestMaterialID fixes the ids: they are in every blob that callers keep. The values were computed
-// with Python's hashlib.
+// TestMaterialID pins the material IDs, which are embedded in every ciphertext that clients store.
+// The expected values were computed with Python's hashlib.
 func TestMaterialID(t *testing.T) {
 	random := bytes.Repeat([]byte{7}, 32)
 	for origin, want := range map[string]string{
@@ -237,14 +237,14 @@ func TestMaterialID(t *testing.T) {
 	if keyring.MaterialID(family.OriginExternal, "a", []byte("bc")) == keyring.MaterialID(family.OriginExternal, "ab", []byte("c")) {
 		t.Error("key id and material run into each other")
 	}
-	for what, f := range map[string]func(){
+	for name, f := range map[string]func(){
 		"too little randomness": func() { keyring.MaterialID(family.OriginAWS, "a", random[1:]) },
 		"other origin":          func() { keyring.MaterialID("AWS_CLOUDHSM", "a", random) },
 	} {
 		func() {
 			defer func() {
 				if recover() == nil {
-					t.Errorf("%s: no panic", what)
+					t.Errorf("%s: no panic", name)
 				}
 			}()
 			f()
@@ -252,15 +252,15 @@ func TestMaterialID(t *testing.T) {
 	}
 }
 
-// TestNothingPrintsSecrets finds the ring's secrets by their own randomness: every secret of a ring
-// made from a known stream is 32 bytes of that stream.
+// TestNothingPrintsSecrets builds a ring from a known random stream, so that every secret is known,
+// and searches fmt, slog and JSON output for the secrets.
 func TestNothingPrintsSecrets(t *testing.T) {
 	stream := make([]byte, 5*32)
 	if _, err := primitivetest.Rand(1).Read(stream); err != nil {
 		t.Fatal(err)
 	}
 	ring := newRing(t, "us-east-1", 1)
-	if _, err := ring.SealingKey(0); err != nil { // so that a private key is in its cache
+	if _, err := ring.SealingKey(0); err != nil { // populate the private key cache
 		t.Fatal(err)
 	}
 	root, err := keyring.CreateRoot(t.TempDir()+"/root.key", bytes.NewReader(stream))

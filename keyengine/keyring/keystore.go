@@ -16,19 +16,21 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// ErrKeystore refuses bytes that are no keystore, were changed, or are sealed under another root.
+// ErrKeystore means that a keystore is malformed, was modified, or is encrypted under a different
+// root key.
 var ErrKeystore = errors.New("keystore is damaged or sealed under another root key")
 
-// A keystore is magic, version, salt, then the sealed contents. The key is derived from the root and
-// the salt, so each file written has a key of its own; all before the contents is authenticated.
+// A keystore file consists of magic, version, salt and AES-GCM ciphertext, with the header as
+// associated data. The file key is derived from the root key and the salt, so every write uses a
+// new key.
 const (
 	keystoreMagic   = "MERIDIANKEYS"
-	keystoreVersion = 2 // 1: with a master key; still written for a ring that has one
+	keystoreVersion = 2 // version 1 is still written for rings that have a master key
 	saltBytes       = 32
 	headerBytes     = len(keystoreMagic) + 2 + saltBytes
 )
 
-// contents is what a keystore holds.
+// contents is the plaintext of a keystore.
 type contents struct {
 	ClusterID string `cbor:"1,keyasint"`
 	Region    string `cbor:"2,keyasint"`
@@ -36,13 +38,13 @@ type contents struct {
 	NKey      []byte `cbor:"4,keyasint"`
 	Master    []byte `cbor:"5,keyasint,omitempty"`
 	Token     []byte `cbor:"6,keyasint"`
-	Step      uint64 `cbor:"7,keyasint"` // the current sealing step
-	Oldest    uint64 `cbor:"8,keyasint"` // the step of Seed
+	Step      uint64 `cbor:"7,keyasint"` // current step of the sealing key ratchet
+	Oldest    uint64 `cbor:"8,keyasint"` // ratchet step that Seed belongs to
 	Seed      []byte `cbor:"9,keyasint"`
-	Tree      []byte `cbor:"10,keyasint,omitempty"` // in place of Master
+	Tree      []byte `cbor:"10,keyasint,omitempty"` // encoded key tree; mutually exclusive with Master
 }
 
-// secrets lists the fields that are keys.
+// secrets returns the fields that must each hold a 32-byte key.
 func (c *contents) secrets() [][]byte {
 	list := [][]byte{c.Signing, c.NKey, c.Token, c.Seed}
 	if len(c.Tree) == 0 {
@@ -57,7 +59,7 @@ func (c *contents) clear() {
 	}
 }
 
-// Encode returns the bytes of a keystore.
+// Encode serializes the ring as a keystore encrypted under root.
 func (r *Ring) Encode(root *Root, rand io.Reader) ([]byte, error) {
 	c := r.contents()
 	defer c.clear()
@@ -80,7 +82,7 @@ func (r *Ring) Encode(root *Root, rand io.Reader) ([]byte, error) {
 	return aead.Seal(bytes.Clone(header), nonce, plaintext, header), nil
 }
 
-// Decode reads the bytes of a keystore.
+// Decode decrypts and parses a keystore.
 func Decode(b []byte, root *Root) (*Ring, error) {
 	plaintext, err := openKeystore(b, root)
 	if err != nil {
@@ -90,7 +92,7 @@ func Decode(b []byte, root *Root) (*Ring, error) {
 	return decodeContents(plaintext)
 }
 
-// openKeystore returns the contents of a keystore, which the caller clears.
+// openKeystore decrypts a keystore. The caller must zero the returned plaintext.
 func openKeystore(b []byte, root *Root) ([]byte, error) {
 	if !bytes.HasPrefix(b, []byte(keystoreMagic)) || len(b) < headerBytes {
 		return nil, ErrKeystore
@@ -110,7 +112,8 @@ func openKeystore(b []byte, root *Root) ([]byte, error) {
 	return plaintext, nil
 }
 
-// fileCipher returns the cipher and nonce of the one file that has this salt.
+// fileCipher derives the cipher and nonce for one keystore file from the root key and the file's
+// salt.
 func (root *Root) fileCipher(salt []byte) (aead cipher.AEAD, nonce []byte, err error) {
 	const nonceBytes = 12
 	err = root.Use(func(secret []byte) error {
@@ -132,15 +135,15 @@ func (root *Root) fileCipher(salt []byte) (aead cipher.AEAD, nonce []byte, err e
 func (r *Ring) contents() *contents {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.leaves.RLock()
-	defer r.leaves.RUnlock()
+	r.treeMu.RLock()
+	defer r.treeMu.RUnlock()
 	c := &contents{
 		ClusterID: r.clusterID, Region: r.region,
 		Signing: r.signing.Bytes(), NKey: r.nkey.Bytes(), Master: r.master.Bytes(), Token: r.token.Bytes(),
 		Step: r.chain.current, Oldest: r.chain.oldest, Seed: r.chain.seed.Bytes(),
 	}
 	if len(c.Master) == 0 {
-		c.Tree = r.tree.seeds(nil, everyLeaf, 0)
+		c.Tree = r.tree.seeds(nil, allLeaves, 0)
 	}
 	return c
 }
@@ -149,19 +152,19 @@ func decodeContents(b []byte) (*Ring, error) {
 	var c contents
 	defer c.clear()
 	if err := canonical.Unmarshal(b, &c); err != nil {
-		return nil, ErrKeystore // not the error itself, which may quote the contents
+		return nil, ErrKeystore // the decoder's error could quote secret keys
 	}
 	return c.ring()
 }
 
-// ring makes the ring that c describes.
+// ring validates the keystore contents and builds a Ring from them.
 func (c *contents) ring() (*Ring, error) {
 	for _, secret := range c.secrets() {
 		if len(secret) != keyBytes {
 			return nil, ErrKeystore
 		}
 	}
-	if c.Oldest > c.Step || c.Step-c.Oldest > earlierSteps {
+	if c.Oldest > c.Step || c.Step-c.Oldest > retainedSteps {
 		return nil, ErrKeystore
 	}
 	r := &Ring{
@@ -180,7 +183,7 @@ func (c *contents) ring() (*Ring, error) {
 	return assemble(r)
 }
 
-// checkNames refuses a ring for nothing.
+// checkNames validates a ring's cluster ID and Region name.
 func checkNames(clusterID, region string) error {
 	if clusterID == "" || len(clusterID) > 64 {
 		return errors.New("key ring without a cluster id")

@@ -29,8 +29,8 @@ func newRoot(t testing.TB, seed byte) *keyring.Root {
 	return root
 }
 
-// same reports how two rings differ, by what they do.
-func same(t *testing.T, a, b *keyring.Ring) {
+// checkSameRing fails the test if two rings differ in identity or in any key.
+func checkSameRing(t *testing.T, a, b *keyring.Ring) {
 	t.Helper()
 	if a.ClusterID() != b.ClusterID() || a.Region() != b.Region() || a.SealingStep() != b.SealingStep() {
 		t.Errorf("%s, %v, step %d and %s, %v, step %d", a.ClusterID(), a, a.SealingStep(), b.ClusterID(), b, b.SealingStep())
@@ -62,7 +62,7 @@ func same(t *testing.T, a, b *keyring.Ring) {
 	}
 }
 
-func TestEachNodeHasARootOfItsOwn(t *testing.T) {
+func TestKeystoreRequiresItsRootKey(t *testing.T) {
 	ring := newRing(t, "us-east-1", 1)
 	for seed := range byte(3) {
 		root := newRoot(t, seed)
@@ -74,38 +74,38 @@ func TestEachNodeHasARootOfItsOwn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		same(t, ring, loaded)
+		checkSameRing(t, ring, loaded)
 		if _, err := keyring.Decode(b, newRoot(t, seed+10)); !errors.Is(err, keyring.ErrKeystore) {
 			t.Errorf("another root opens it: %v", err)
 		}
 	}
 }
 
-func TestEveryChangedByteIsFound(t *testing.T) {
+func TestKeystoreDetectsTampering(t *testing.T) {
 	root := newRoot(t, 1)
 	good, err := newRing(t, "us-east-1", 1).Encode(root, primitivetest.Rand(1))
 	if err != nil {
 		t.Fatal(err)
 	}
-	refused := func(what string, b []byte) {
+	checkRejected := func(name string, b []byte) {
 		t.Helper()
 		if _, err := keyring.Decode(b, root); !errors.Is(err, keyring.ErrKeystore) && !errors.Is(err, format.ErrNewer) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 	for i := range good {
 		for _, mask := range []byte{1, 0x80} {
 			changed := bytes.Clone(good)
 			changed[i] ^= mask
-			refused(fmt.Sprintf("byte %d changed by %#x", i, mask), changed)
+			checkRejected(fmt.Sprintf("byte %d changed by %#x", i, mask), changed)
 		}
-		refused(fmt.Sprintf("cut to %d", i), good[:i])
+		checkRejected(fmt.Sprintf("cut to %d", i), good[:i])
 	}
-	refused("longer", append(bytes.Clone(good), 0))
-	refused("older", bytes.Replace(good, []byte("MERIDIANKEYS\x00\x01"), []byte("MERIDIANKEYS\x00\x00"), 1))
+	checkRejected("longer", append(bytes.Clone(good), 0))
+	checkRejected("older", bytes.Replace(good, []byte("MERIDIANKEYS\x00\x01"), []byte("MERIDIANKEYS\x00\x00"), 1))
 }
 
-func TestNewerFormatIsNamed(t *testing.T) {
+func TestNewerFormatError(t *testing.T) {
 	root := newRoot(t, 1)
 	b, err := newRing(t, "us-east-1", 1).Encode(root, primitivetest.Rand(1))
 	if err != nil {
@@ -132,7 +132,7 @@ func TestTwoFilesShareNoKey(t *testing.T) {
 	}
 }
 
-func TestARootIsNeverReplaced(t *testing.T) {
+func TestCreateRootNeverOverwrites(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "root.key")
 	first, err := keyring.CreateRoot(path, rand.Reader)
 	if err != nil {
@@ -150,7 +150,7 @@ func TestARootIsNeverReplaced(t *testing.T) {
 func TestBadRootKeys(t *testing.T) {
 	good := "meridian-root-key 1\n" + strings.Repeat("ab", 32) + "\n"
 	path := filepath.Join(t.TempDir(), "root.key")
-	for what, text := range map[string]string{
+	for name, text := range map[string]string{
 		"empty": "", "newer": strings.Replace(good, " 1", " 2", 1), "cut": good[:len(good)-3] + "\n", "without its end": good[:len(good)-1],
 		"not hexadecimal": strings.Replace(good, "ab", "xy", 1), "longer": good + "\n", "far longer": strings.Repeat(good, 1000),
 	} {
@@ -158,7 +158,7 @@ func TestBadRootKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := keyring.LoadRoot(path); err == nil || strings.Contains(err.Error(), "abab") {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 	if err := os.WriteFile(path, []byte(good), 0o600); err != nil {
@@ -169,7 +169,7 @@ func TestBadRootKeys(t *testing.T) {
 	}
 }
 
-// TestGoldenKeystore fixes format version 1: a keystore of the first build opens for ever.
+// TestGoldenKeystore pins keystore format version 1, which must always remain readable.
 func TestGoldenKeystore(t *testing.T) {
 	const golden = "testdata/keystore-v1"
 	again, err := newRing(t, "us-east-1", 1).Encode(newRoot(t, 1), primitivetest.Rand(1))
@@ -189,7 +189,7 @@ func TestGoldenKeystore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	same(t, newRing(t, "us-east-1", 1), loaded)
+	checkSameRing(t, newRing(t, "us-east-1", 1), loaded)
 	if !bytes.Equal(b, again) {
 		t.Error("the format changed without its version")
 	}

@@ -11,16 +11,17 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// ErrLocked means that a root key is locked, and that its lock was not given, or another one was.
+// ErrLocked means that a root key file is encrypted and the Lock is missing or wrong.
 var ErrLocked = errors.New("the root key is locked, and its lock was not opened")
 
-// Lock protects root keys by a key that is in no file of the node.
+// Lock encrypts root key files with a key that is not stored on the node.
 type Lock struct {
-	note string // what it takes to have the key again, in a line
+	note string // one line that describes how to obtain the key
 	key  primitive.Material
 }
 
-// NewLock makes a lock of a key of 32 bytes, which the caller clears. The note is written beside each root key under the lock.
+// NewLock returns a Lock that uses a copy of the 32-byte key; the caller should zero the original.
+// The note describes how to obtain the key and is stored unencrypted in each root key file.
 func NewLock(note string, key []byte) (*Lock, error) {
 	if len(key) != keyBytes || note == "" || strings.ContainsRune(note, '\n') {
 		return nil, errors.New("a lock needs a key of 32 bytes and a note of one line")
@@ -28,14 +29,15 @@ func NewLock(note string, key []byte) (*Lock, error) {
 	return &Lock{note: note, key: primitive.NewMaterial(key)}, nil
 }
 
-// String shows nothing of the key.
+// String returns the lock's note and never includes the key.
 func (l *Lock) String() string { return "lock(" + l.note + ")" }
 
-// lockedHeader is the first line of a locked root key's file. The second is the note of the lock, the third the key, sealed.
+// lockedHeader is the first line of an encrypted root key file. The second line is the lock's note,
+// and the third is the encrypted key in hexadecimal.
 const lockedHeader = "meridian-root-key 2\n"
 
-// text is what the file of a root key under the lock says.
-func (l *Lock) text(root *Root) (text []byte, err error) {
+// encode returns the content of a root key file encrypted under the lock.
+func (l *Lock) encode(root *Root) (text []byte, err error) {
 	var sealed []byte
 	err = root.Use(func(secret []byte) error {
 		aead, err := derivedCipher(l.key, "meridian/lock/1")
@@ -48,7 +50,8 @@ func (l *Lock) text(root *Root) (text []byte, err error) {
 	return fmt.Appendf(nil, "%s%s\n%x\n", lockedHeader, l.note, sealed), err
 }
 
-// parse reads what follows the first line of a locked root key's file.
+// parse decrypts a root key file, given the text after its header line. A nil Lock returns
+// ErrLocked.
 func (l *Lock) parse(text []byte) (*Root, error) {
 	if l == nil {
 		return nil, ErrLocked
@@ -71,14 +74,14 @@ func (l *Lock) parse(text []byte) (*Root, error) {
 	return &Root{primitive.NewMaterial(secret), l}, nil
 }
 
-// Note returns the note of the lock that a node's root key is under; empty: none.
+// Note returns the lock note in the root key file, or "" if the file is not encrypted.
 func (s Safe) Note() (string, error) {
 	text, err := readSecretFile(s.Root, maxRootBytes)
 	defer clear(text)
 	return Note(text), err
 }
 
-// Note is Safe.Note for what the file of a root key says.
+// Note is like [Store.Note] but takes the content of a root key file.
 func Note(root []byte) string {
 	rest, locked := bytes.CutPrefix(root, []byte(lockedHeader))
 	if !locked {
@@ -88,7 +91,7 @@ func Note(root []byte) string {
 	return string(note)
 }
 
-// Relock puts the root key under another lock; nil: under none.
+// Relock re-encrypts the root key file under a new lock. A nil lock stores the key unencrypted.
 func (s Safe) Relock(lock *Lock) error {
 	root, err := loadRoot(s.Root, s.Lock)
 	if err != nil {

@@ -7,9 +7,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// MaterialID names a material. For family.OriginAWS b is 32 random bytes, so that the id says nothing
-// of the material; for family.OriginExternal it is the material itself, so that the same import has the
-// same id in every Region. Any other origin has no material of its own, and is a broken promise.
+// MaterialID computes the ID of a key material. For family.OriginAWS, b is 32 random bytes, so the
+// ID reveals nothing about the material. For family.OriginExternal, b is the material itself, so
+// the same import gets the same ID in every Region. MaterialID panics for any other origin.
 func MaterialID(origin string, keyID string, b []byte) family.MaterialID {
 	var prefix string
 	switch origin {

@@ -1,27 +1,34 @@
-// Package keyring is a Region's key hierarchy.
+// Package keyring implements a Region's key hierarchy, with envelope encryption and
+// crypto-shredding of key material.
 //
-//	root      of one node: the file root.key
-//	ring      of a Region: the file keystore, sealed under the root
-//	KEK       one for each material, by the material's leaf; a ring can destroy a single one
-//	material  wrapped under its KEK: the only form in which it is ever stored
+//	root key      one per node, in the file root.key
+//	ring          one per Region, in the file keystore, encrypted under the root key
+//	KEK           one key-encryption key per key material; each can be destroyed individually
+//	key material  only ever stored wrapped under its KEK
+//
+// The KEKs are the leaves of a key derivation tree, and a leaf is identified by its uint64 index.
 //
 //	ring, err := keyring.New(clusterID, "us-east-1", rand.Reader)
-//	safe := keyring.Safe{Root: rootPath, Keystore: keystorePath}
-//	err = safe.Create(ring, rand.Reader)
+//	store := keyring.Store{Root: rootPath, Keystore: keystorePath}
+//	err = store.Create(ring, rand.Reader)
 //	…
-//	ring, err = safe.Open()
+//	ring, err = store.Open()
 //	ring.Destroy(leaf, leaf)
-//	err = safe.Save(ring, rand.Reader)
+//	err = store.Save(ring, rand.Reader)
 //
-// All nodes of a Region have the same ring, as far as they have applied the same log: the state says which leaves are in use.
+// Nodes of a Region that have applied the same log have the same ring, because the replicated state
+// determines which leaves are in use.
 //
-// The ring also signs this Region's messages, logs in to other Regions' brokers, opens the secrets that they send, and seals tokens.
+// The ring also signs the Region's messages, authenticates to other Regions' NATS brokers, encrypts
+// tokens, and decrypts key material that peers send with HPKE. The HPKE key pairs (sealing keys)
+// come from a one-way ratchet whose positions are called steps. Keys more than two steps old are
+// erased, for forward secrecy.
 //
-// A changed keystore is refused, and so is one of another root or of a newer version. Material opens only for the key, Region and leaf for
-// which it was wrapped. Sealing keys that are more than two steps old are deleted. Nothing here prints a secret. Anyone
-// with both root.key and keystore has the ring.
+// A keystore is rejected if it was modified, belongs to another root key or has a newer format.
+// Wrapped material is bound to its key, Region and leaf. No type in this package prints secrets.
+// Anyone who has both the keystore and an unencrypted root.key can recover the ring; see [Lock].
 //
-// Many goroutines may use a Ring, one a Sealer or an Opener. The package starts none.
+// A Ring is safe for concurrent use; a Sealer or Opener is not. The package starts no goroutines.
 package keyring
 
 import (
@@ -38,42 +45,42 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// keyBytes is the length of every symmetric key and seed here.
+// keyBytes is the length of every symmetric key and seed in this package.
 const keyBytes = 32
 
-// Ring is the keys of one Region.
+// Ring holds a Region's secret keys.
 type Ring struct {
 	clusterID string
 	region    string
 
-	signing primitive.Material // seed of the Ed25519 key
-	nkey    primitive.Material // seed of the user nkey
-	token   primitive.Material // from which token keys are derived
+	signing primitive.Material // seed of the Ed25519 signing key
+	nkey    primitive.Material // seed of the NATS user nkey
+	token   primitive.Material // token encryption keys are derived from this key
 	public  Public
 
-	// sign and signNonce hold the keys made of the two seeds; functions, because nothing prints them.
+	// sign and signNonce capture the private keys in closures, so that fmt cannot print them.
 	sign      func(message []byte) []byte
 	signNonce func(nonce []byte) ([]byte, error)
 
 	mu    sync.Mutex
-	chain chain // of sealing seeds
+	chain chain // ratchet of HPKE sealing keys; guarded by mu
 
 	changes atomic.Uint64
 
-	leaves sync.RWMutex
-	master primitive.Material // from which the KEKs of leaves before FirstLeaf are derived; destroyed: they are in tree
-	tree   *tree              // the KEKs
+	treeMu sync.RWMutex
+	master primitive.Material // derives the KEKs below FirstLeaf; empty once they have moved to tree
+	tree   *tree              // derivation tree of key-encryption keys
 
-	transit func() (cipher.AEAD, error) // of the leaf Transit
+	transit func() (cipher.AEAD, error) // returns the in-memory cipher for the Transit leaf
 }
 
-// Public is what other Regions learn of a ring.
+// Public holds the public keys that a Region shares with its peers.
 type Public struct {
 	Signing []byte // Ed25519 public key
 	NKey    string // NATS public user nkey
 }
 
-// New makes the ring of a Region, of randomness from rand alone.
+// New generates a Region's key ring, using rand as the only source of randomness.
 func New(clusterID, region string, rand io.Reader) (*Ring, error) {
 	var seeds [5]primitive.Material
 	for i := range seeds {
@@ -90,7 +97,7 @@ func New(clusterID, region string, rand io.Reader) (*Ring, error) {
 	})
 }
 
-// assemble makes the keys that the ring's seeds stand for.
+// assemble validates a ring and derives its key pairs and key tree from the seeds.
 func assemble(r *Ring) (*Ring, error) {
 	if err := checkNames(r.clusterID, r.region); err != nil {
 		return nil, err
@@ -117,16 +124,16 @@ func assemble(r *Ring) (*Ring, error) {
 		return nil, fmt.Errorf("nkey: %w", err)
 	}
 	if r.tree == nil {
-		r.tree, err = plantTree(r.master)
+		r.tree, err = treeFromMaster(r.master)
 	}
 	r.transit = sync.OnceValues(newTransit)
 	return r, err
 }
 
-// ClusterID returns the id of the cluster that the ring was made for.
+// ClusterID returns the ID of the cluster that the ring belongs to.
 func (r *Ring) ClusterID() string { return r.clusterID }
 
-// Region returns the Region that the ring was made for.
+// Region returns the Region that the ring belongs to.
 func (r *Ring) Region() string { return r.region }
 
 // Public returns the ring's public keys.
@@ -134,10 +141,10 @@ func (r *Ring) Public() Public {
 	return Public{Signing: append([]byte(nil), r.public.Signing...), NKey: r.public.NKey}
 }
 
-// String names the ring without showing any of it.
+// String identifies the ring by Region without revealing any keys.
 func (r *Ring) String() string { return "keyring(" + r.region + ")" }
 
-// Format implements fmt.Formatter, so that no verb prints fields.
+// Format implements fmt.Formatter so that no verb can print the ring's keys.
 func (r *Ring) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, r.String()) }
 
 // LogValue implements slog.LogValuer.

@@ -12,24 +12,24 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// ErrRoot refuses a file that is no root key of a format that this build reads.
+// ErrRoot means that a file is not a valid root key file.
 var ErrRoot = errors.New("not a root key")
 
-// rootHeader is the first line of a root key's file, rootForm its form; the number is the version of the format.
+// The first line of a root key file contains the format version.
 const (
-	rootForm    = "meridian-root-key %d\n"
-	rootHeader  = "meridian-root-key 1\n"
-	rootVersion = 2 // 2: under a Lock
+	rootHeaderFormat = "meridian-root-key %d\n"
+	rootHeader       = "meridian-root-key 1\n"
+	rootVersion      = 2 // version 2 is encrypted under a Lock
 )
 
-// Root is the key of one node under which its keystore is sealed. It prints as «redacted».
+// Root is the per-node key that encrypts the keystore. It is redacted when printed.
 type Root struct {
 	primitive.Material
-	lock *Lock // that its file is under; nil: none
+	lock *Lock // encrypts the root key file; nil if the file is unencrypted
 }
 
-// CreateRoot makes a root key and writes it to a new file of mode 0600. It never replaces a file:
-// losing a root loses the keystore under it.
+// CreateRoot generates a root key and writes it to a new file of mode 0600. It never overwrites a
+// file, because losing a root key makes its keystore unreadable.
 func CreateRoot(path string, rand io.Reader) (*Root, error) {
 	root, text, err := newRoot(nil, rand)
 	defer clear(text)
@@ -42,23 +42,23 @@ func CreateRoot(path string, rand io.Reader) (*Root, error) {
 	return root, nil
 }
 
-// newRoot makes a root key, and what its file says.
+// newRoot generates a root key and returns it with its file content.
 func newRoot(lock *Lock, rand io.Reader) (root *Root, text []byte, err error) {
 	m, err := primitive.ReadMaterial(rand, keyBytes)
 	if err != nil {
 		return nil, nil, err
 	}
 	root = &Root{m, lock}
-	text, err = root.text()
+	text, err = root.encode()
 	return root, text, err
 }
 
-// text is what the file of the root says.
-func (root *Root) text() ([]byte, error) {
+// encode returns the content of the root key file.
+func (root *Root) encode() ([]byte, error) {
 	if root.lock != nil {
-		return root.lock.text(root)
+		return root.lock.encode(root)
 	}
-	text := make([]byte, 0, len(rootHeader)+2*keyBytes+1) // in one piece: nothing of it is left behind
+	text := make([]byte, 0, len(rootHeader)+2*keyBytes+1) // preallocate, so that append leaves no stray copies of the key
 	text = append(text, rootHeader...)
 	_ = root.Use(func(secret []byte) error {
 		text = hex.AppendEncode(text, secret)
@@ -67,7 +67,7 @@ func (root *Root) text() ([]byte, error) {
 	return append(text, '\n'), nil
 }
 
-// next returns the root that follows on this one.
+// next derives the next root key with a one-way function (HKDF).
 func (root *Root) next() (*Root, error) {
 	key, err := derivedKey(root.Material, "meridian/root/1")
 	if err != nil {
@@ -77,27 +77,28 @@ func (root *Root) next() (*Root, error) {
 	return &Root{primitive.NewMaterial(key), root.lock}, nil
 }
 
-// copy returns the same root, to be destroyed by itself.
+// copy returns a copy of the root key that can be destroyed independently.
 func (root *Root) copy() *Root { return &Root{primitive.NewMaterial(root.Bytes()), root.lock} }
 
-// replace puts the root in the place of the one in a file, and overwrites that.
+// replace atomically writes the root key to path, after verifying that the encoding round-trips,
+// and zeroes the old file.
 func (root *Root) replace(path string, onWrite func(string)) error {
 	old, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = old.Close() }()
-	text, err := root.text()
+	text, err := root.encode()
 	defer clear(text)
 	if err != nil {
 		return err
 	}
-	proof, err := parseRoot(text, root.lock)
+	decoded, err := parseRoot(text, root.lock)
 	if err != nil {
 		return fmt.Errorf("the new root key would not open, and the old one stays: %w", err)
 	}
-	defer proof.Destroy()
-	if !proof.Equal(root.Material) {
+	defer decoded.Destroy()
+	if !decoded.Equal(root.Material) {
 		return errors.New("the new root key would be another one, and the old one stays")
 	}
 	if err := replaceFile(path, text, onWrite); err != nil {
@@ -106,7 +107,7 @@ func (root *Root) replace(path string, onWrite func(string)) error {
 	return overwrite(old)
 }
 
-// LoadRoot reads a root key. It refuses a file that others than its owner may read.
+// LoadRoot reads an unencrypted root key file. It rejects a file with group or other permissions.
 func LoadRoot(path string) (*Root, error) { return loadRoot(path, nil) }
 
 func loadRoot(path string, lock *Lock) (*Root, error) {
@@ -140,13 +141,13 @@ func parseRoot(text []byte, lock *Lock) (*Root, error) {
 	secret := make([]byte, keyBytes)
 	defer clear(secret)
 	if _, err := hex.Decode(secret, digits); err != nil {
-		return nil, ErrRoot // not the error itself, which quotes the file
+		return nil, ErrRoot // the hex error would quote part of the key
 	}
 	return &Root{Material: primitive.NewMaterial(secret)}, nil
 }
 
-// rootFormat reads the version of a root key of any version.
+// rootFormat parses the format version from a root key file's header.
 func rootFormat(text []byte) (version int, ok bool) {
-	_, err := fmt.Fscanf(bytes.NewReader(text), rootForm, &version)
+	_, err := fmt.Fscanf(bytes.NewReader(text), rootHeaderFormat, &version)
 	return version, err == nil
 }

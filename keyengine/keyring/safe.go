@@ -6,19 +6,20 @@ import (
 	"io"
 )
 
-// Safe is where a node keeps its key ring: a file of its own, and the root key under which that is sealed.
+// Store persists a node's key ring in two files: the keystore and the root key that encrypts it.
 //
-// Each Save seals the ring under a new root, which follows from the one before and does not lead back to it. So what a file
-// system keeps of earlier files opens with no key that is still there.
+// Each Save ratchets the root key forward with a one-way function. Old keystore data that the file
+// system retains therefore cannot be decrypted with the current root key.
 type Safe struct {
-	Root     string // path of root.key
-	Keystore string // path of keystore
-	Lock     *Lock  // that the root key is under, or is to be under; nil: none
-	// OnWrite, if set, is told what is saved, when that is on the disk and has not got its name yet.
-	OnWrite func(doing string)
+	Root     string // path of the root key file
+	Keystore string // path of the keystore file
+	Lock     *Lock  // encrypts the root key file; nil means unencrypted
+	// OnWrite, if set, is called with a description of each write, after the temporary file is
+	// synced and before it is renamed.
+	OnWrite func(op string)
 }
 
-// Create puts a ring where none is yet.
+// Create writes the ring under a new root key. It fails if either file already exists.
 func (s Safe) Create(r *Ring, rand io.Reader) error {
 	root, keystore, err := r.Files(s.Lock, rand)
 	defer clear(root)
@@ -27,7 +28,7 @@ func (s Safe) Create(r *Ring, rand io.Reader) error {
 	}
 	if err == nil {
 		if err = createFile(s.Keystore, keystore); err != nil {
-			err = errors.Join(err, eraseFile(s.Root)) // it seals nothing, and would block another attempt
+			err = errors.Join(err, eraseFile(s.Root)) // a leftover root key would make a retry fail
 		}
 	}
 	if err != nil {
@@ -36,7 +37,8 @@ func (s Safe) Create(r *Ring, rand io.Reader) error {
 	return nil
 }
 
-// Files returns what the two files of a new Safe with the ring in it say. The root key is under lock; nil: under none.
+// Files returns the contents of a new root key file and keystore for the ring. If lock is not nil,
+// it encrypts the root key.
 func (r *Ring) Files(lock *Lock, rand io.Reader) (root, keystore []byte, err error) {
 	key, root, err := newRoot(lock, rand)
 	if err != nil {
@@ -47,7 +49,7 @@ func (r *Ring) Files(lock *Lock, rand io.Reader) (root, keystore []byte, err err
 	return root, keystore, err
 }
 
-// ReadFiles returns the ring of which Files returned the files.
+// ReadFiles decodes a ring from the output of [Ring.Files].
 func ReadFiles(root, keystore []byte, lock *Lock) (*Ring, error) {
 	key, err := parseRoot(root, lock)
 	if err != nil {
@@ -57,7 +59,7 @@ func ReadFiles(root, keystore []byte, lock *Lock) (*Ring, error) {
 	return Decode(keystore, key)
 }
 
-// Open reads the ring. It refuses files that others than their owner may read.
+// Open loads the ring. It rejects files with group or other permissions.
 func (s Safe) Open() (*Ring, error) {
 	for {
 		root, err := loadRoot(s.Root, s.Lock)
@@ -70,14 +72,15 @@ func (s Safe) Open() (*Ring, error) {
 			root.Destroy()
 			return r, nil
 		}
-		again, failed := loadRoot(s.Root, s.Lock)
-		if failed != nil || again.Equal(root.Material) { // or else it was saved meanwhile
-			return nil, fmt.Errorf("open key ring %s: %w", s.Keystore, errors.Join(err, failed))
+		reloaded, otherErr := loadRoot(s.Root, s.Lock)
+		if otherErr != nil || reloaded.Equal(root.Material) { // retry only if a concurrent Save changed the root key
+			return nil, fmt.Errorf("open key ring %s: %w", s.Keystore, errors.Join(err, otherErr))
 		}
 	}
 }
 
-// open returns the ring, and the root that it is sealed under: this one, or the next where a Save did not come to its end.
+// open returns the ring and the root key that decrypted it. That is root, or its successor if a
+// Save was interrupted between writing the keystore and the root key.
 func (s Safe) open(root *Root) (*Ring, *Root, error) {
 	b, err := readSecretFile(s.Keystore, maxKeystoreBytes)
 	if err != nil {
@@ -87,9 +90,9 @@ func (s Safe) open(root *Root) (*Ring, *Root, error) {
 	if err == nil {
 		return r, root.copy(), nil
 	}
-	after, failed := root.next()
-	if failed != nil {
-		return nil, nil, failed
+	after, otherErr := root.next()
+	if otherErr != nil {
+		return nil, nil, otherErr
 	}
 	if r, err := Decode(b, after); err == nil {
 		return r, after, nil
@@ -97,7 +100,8 @@ func (s Safe) open(root *Root) (*Ring, *Root, error) {
 	return nil, nil, err
 }
 
-// Save puts the ring in the place of the one that is there. After a crash there is the old one or the new one, whole.
+// Save replaces the stored ring and ratchets the root key. After a crash, Open returns either the
+// old or the new ring.
 func (s Safe) Save(r *Ring, rand io.Reader) error {
 	if err := s.save(r, rand); err != nil {
 		return fmt.Errorf("save key ring: %w", err)
@@ -116,7 +120,7 @@ func (s Safe) save(r *Ring, rand io.Reader) error {
 		return err
 	}
 	defer used.Destroy()
-	if !used.Equal(root.Material) { // a Save was killed between its files: one more would leave a keystore two roots ahead
+	if !used.Equal(root.Material) { // finish an interrupted Save, or the keystore could get two root keys ahead
 		if err := used.replace(s.Root, s.OnWrite); err != nil {
 			return err
 		}
@@ -130,8 +134,8 @@ func (s Safe) save(r *Ring, rand io.Reader) error {
 	if err != nil {
 		return err
 	}
-	proof, err := openKeystore(b, after)
-	clear(proof)
+	decoded, err := openKeystore(b, after)
+	clear(decoded)
 	if err != nil {
 		return fmt.Errorf("the new one would not open, and the old one stays: %w", err)
 	}
@@ -141,17 +145,18 @@ func (s Safe) save(r *Ring, rand io.Reader) error {
 	return after.replace(s.Root, s.OnWrite)
 }
 
-// Erase makes the ring of a node unreadable that is out of use, as far as the file system lets go of what it held.
-// It continues after an error, because erasing either file is enough.
+// Erase deletes and zeroes a decommissioned node's key ring files, as far as the file system
+// allows. It continues after an error, because erasing either file is enough.
 func (s Safe) Erase() error {
 	return errors.Join(eraseFile(s.Root), eraseFile(s.Keystore), s.Sweep())
 }
 
-// Sweep erases what a process left that was killed while it saved the ring. A root key is among it from which all later ones follow: it
-// would open keys that are deleted from now on. Only the node itself may call Sweep, before it saves: the others cannot tell such a file
-// from one that is being written.
+// Sweep erases the temporary files of an interrupted Save. They can contain a root key from which
+// all later root keys derive, which would defeat crypto-shredding. Only the owning node may call
+// Sweep, and only before it saves, because another process cannot distinguish leftovers from a
+// write in progress.
 func (s Safe) Sweep() error {
-	if err := errors.Join(eraseParts(s.Root), eraseParts(s.Keystore)); err != nil {
+	if err := errors.Join(eraseTempFiles(s.Root), eraseTempFiles(s.Keystore)); err != nil {
 		return fmt.Errorf("erase what an unfinished save of the key ring left; delete it by hand: %w", err)
 	}
 	return nil

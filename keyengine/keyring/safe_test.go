@@ -14,7 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 )
 
-func newSafe(t *testing.T, ring *keyring.Ring) keyring.Safe {
+func newStore(t *testing.T, ring *keyring.Ring) keyring.Safe {
 	t.Helper()
 	dir := t.TempDir()
 	s := keyring.Safe{Root: filepath.Join(dir, "root.key"), Keystore: filepath.Join(dir, "keystore")}
@@ -24,7 +24,7 @@ func newSafe(t *testing.T, ring *keyring.Ring) keyring.Safe {
 	return s
 }
 
-// files are the two files of a safe as they are now.
+// files is a snapshot of a Store's root key file and keystore.
 type files struct{ root, keystore []byte }
 
 func read(t *testing.T, s keyring.Safe) (f files) {
@@ -45,9 +45,9 @@ func (f files) write(t *testing.T, s keyring.Safe) {
 	}
 }
 
-func TestSafe(t *testing.T) {
+func TestStore(t *testing.T) {
 	ring := newRing(t, "us-east-1", 1)
-	s := newSafe(t, ring)
+	s := newStore(t, ring)
 	for _, step := range []uint64{0, 5} {
 		if err := ring.AdvanceTo(step); err != nil {
 			t.Fatal(err)
@@ -59,7 +59,7 @@ func TestSafe(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		same(t, ring, opened)
+		checkSameRing(t, ring, opened)
 	}
 	for _, path := range []string{s.Root, s.Keystore} {
 		info, err := os.Stat(path)
@@ -82,10 +82,11 @@ func TestSafe(t *testing.T) {
 	}
 }
 
-// TestEarlierKeystoresAreDead: a file system may keep what a file held before. The root that is there opens none of it.
-func TestEarlierKeystoresAreDead(t *testing.T) {
+// TestOldKeystoresAreUnreadable checks that the current root key cannot decrypt earlier keystores,
+// which the file system may have retained.
+func TestOldKeystoresAreUnreadable(t *testing.T) {
 	ring := newRing(t, "us-east-1", 1)
-	s := newSafe(t, ring)
+	s := newStore(t, ring)
 	earlier := []files{read(t, s)}
 	for range 3 {
 		if err := s.Save(ring, rand.Reader); err != nil {
@@ -103,11 +104,11 @@ func TestEarlierKeystoresAreDead(t *testing.T) {
 	}
 }
 
-// TestSafeAfterCrash dies between the two files of a Save, again and again: the ring is there each time, and no later root opens
-// what such a Save left.
-func TestSafeAfterCrash(t *testing.T) {
+// TestStoreAfterCrash repeatedly simulates a crash between the two writes of Save. The ring must
+// load each time, and later root keys must not decrypt the keystore from the crash.
+func TestStoreAfterCrash(t *testing.T) {
 	ring := newRing(t, "us-east-1", 1)
-	s := newSafe(t, ring)
+	s := newStore(t, ring)
 	for step := range uint64(4) {
 		before := read(t, s)
 		if err := errors.Join(ring.AdvanceTo(step), s.Save(ring, rand.Reader)); err != nil {
@@ -119,7 +120,7 @@ func TestSafeAfterCrash(t *testing.T) {
 		if err != nil {
 			t.Fatalf("after a crash in save %d: %v", step, err)
 		}
-		same(t, ring, opened)
+		checkSameRing(t, ring, opened)
 		if err := s.Save(ring, rand.Reader); err != nil {
 			t.Fatal(err)
 		}
@@ -132,10 +133,10 @@ func TestSafeAfterCrash(t *testing.T) {
 	}
 }
 
-// TestKilledInEachSave: a process is killed at any write of a Save, and so is the next one. The ring is there all the same.
+// TestKilledInEachSave checks that the ring survives consecutive crashes at every write of Save.
 func TestKilledInEachSave(t *testing.T) {
 	ring := newRing(t, "us-east-1", 1)
-	s := newSafe(t, ring)
+	s := newStore(t, ring)
 	left := []files{read(t, s)}
 	for kills := range 4 {
 		var next []files
@@ -150,10 +151,11 @@ func TestKilledInEachSave(t *testing.T) {
 	}
 }
 
-// TestOldRootsAreOverwritten looks at the file that a Save replaced, by a name that it kept open.
+// TestOldRootsAreOverwritten reads a replaced root key file through an open descriptor and checks
+// that it was zeroed.
 func TestOldRootsAreOverwritten(t *testing.T) {
 	ring := newRing(t, "us-east-1", 1)
-	s := newSafe(t, ring)
+	s := newStore(t, ring)
 	for _, end := range []func() error{func() error { return s.Save(ring, rand.Reader) }, s.Erase} {
 		old, err := os.Open(s.Root)
 		if err != nil {
@@ -171,15 +173,15 @@ func TestOldRootsAreOverwritten(t *testing.T) {
 	}
 }
 
-// TestKilledWhileItSaves: what a process leaves that is killed before a new file has its name would open keys that are deleted later. The
-// node's next start overwrites it, and so does the end of the ring.
-func TestKilledWhileItSaves(t *testing.T) {
+// TestInterruptedSaveIsErased checks that Sweep and Erase zero the temporary file of an interrupted
+// Save, which could otherwise expose keys that are destroyed later.
+func TestInterruptedSaveIsErased(t *testing.T) {
 	for _, at := range []string{"save keystore", "save root.key"} {
 		for end, want := range map[string]int{"the next start": 2, "the end of the ring": 0} {
 			ring := newRing(t, "us-east-1", 1)
-			s, dir := newSafe(t, ring), t.TempDir()
-			s.OnWrite = func(doing string) {
-				if doing == at {
+			s, dir := newStore(t, ring), t.TempDir()
+			s.OnWrite = func(op string) {
+				if op == at {
 					if err := os.CopyFS(dir, os.DirFS(filepath.Dir(s.Root))); err != nil {
 						t.Error(err)
 					}
@@ -199,10 +201,10 @@ func TestKilledWhileItSaves(t *testing.T) {
 			}
 			defer part.Close()
 			if want > 0 {
-				err = errors.Join(os.Chmod(killed.Root, 0o600), os.Chmod(killed.Keystore, 0o600), killed.Sweep()) // a copy has other modes
-				opened, failed := killed.Open()
-				if err = errors.Join(err, failed); err == nil {
-					same(t, ring, opened)
+				err = errors.Join(os.Chmod(killed.Root, 0o600), os.Chmod(killed.Keystore, 0o600), killed.Sweep()) // os.CopyFS does not preserve file modes
+				opened, otherErr := killed.Open()
+				if err = errors.Join(err, otherErr); err == nil {
+					checkSameRing(t, ring, opened)
 				}
 			} else {
 				err = killed.Erase()
@@ -220,8 +222,8 @@ func TestKilledWhileItSaves(t *testing.T) {
 	}
 }
 
-func TestFilesThatLetOthersInAreRefused(t *testing.T) {
-	s := newSafe(t, newRing(t, "us-east-1", 1))
+func TestOpenRejectsLoosePermissions(t *testing.T) {
+	s := newStore(t, newRing(t, "us-east-1", 1))
 	for _, path := range []string{s.Root, s.Keystore} {
 		for _, mode := range []fs.FileMode{0o640, 0o604} {
 			if err := os.Chmod(path, mode); err != nil {

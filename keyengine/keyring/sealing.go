@@ -10,30 +10,30 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// Errors of sealing between Regions.
+// Errors of HPKE encryption between Regions.
 var (
-	// ErrErased says that the sealing key of a step is gone.
+	// ErrErased means that the sealing key for a ratchet step has been erased.
 	ErrErased = errors.New("sealing key is erased")
-	// ErrFuture says that a step is too far ahead of this ring's own.
+	// ErrFuture means that a ratchet step is too far ahead of the ring's current step.
 	ErrFuture = errors.New("sealing key is not of this time")
-	// ErrSealingKey refuses bytes that are no public sealing key.
+	// ErrSealingKey means that a public sealing key is malformed.
 	ErrSealingKey = errors.New("not a sealing key")
-	// ErrOpen says that what was sealed does not open.
+	// ErrOpen means that an HPKE message failed to decrypt.
 	ErrOpen = errors.New("sealed message does not open")
 )
 
 const (
-	earlierSteps = 2       // so many steps before the current one can still be opened
-	ahead        = 2       // and so many after it: a peer may know of a step before this node does
-	maxJump      = 1 << 16 // more steps than a Region ever makes at one a day
+	retainedSteps = 2       // number of past ratchet steps whose keys are retained
+	maxStepsAhead = 2       // future steps accepted, since a peer may learn of a step before this node
+	maxJump       = 1 << 16 // largest single advance; unreachable at one step per day
 )
 
-// chain is the sealing seeds of a ring. A seed leads to the next one and to none before, so that
-// erasing it makes all that was sealed to its step unreadable for ever.
+// chain is a one-way ratchet of seeds for HPKE sealing keys. Each seed derives the next but not the
+// previous one, so erasing a seed makes messages for its step undecryptable (forward secrecy).
 type chain struct {
 	current uint64
-	oldest  uint64             // the step of seed
-	seed    primitive.Material // all later seeds follow from it
+	oldest  uint64             // ratchet step that seed belongs to
+	seed    primitive.Material // oldest retained seed, which derives all later ones
 	keys    map[uint64]hpke.PrivateKey
 }
 
@@ -41,8 +41,8 @@ func kem() hpke.KEM   { return hpke.MLKEM768X25519() }
 func kdf() hpke.KDF   { return hpke.HKDFSHA256() }
 func aead() hpke.AEAD { return hpke.AES256GCM() }
 
-// next returns the seed after seed.
-func next(seed primitive.Material) (after primitive.Material, err error) {
+// nextSeed derives the seed of the next ratchet step.
+func nextSeed(seed primitive.Material) (after primitive.Material, err error) {
 	err = seed.Use(func(b []byte) error {
 		n, err := hkdf.Key(sha256.New, b, nil, "meridian/sealing/1", keyBytes)
 		if err != nil {
@@ -55,12 +55,12 @@ func next(seed primitive.Material) (after primitive.Material, err error) {
 	return after, err
 }
 
-// key returns the key pair of a step.
+// key returns the HPKE key pair for a ratchet step, deriving and caching it on first use.
 func (c *chain) key(step uint64) (hpke.PrivateKey, error) {
 	switch {
 	case step < c.oldest:
 		return nil, ErrErased
-	case step > c.current+ahead:
+	case step > c.current+maxStepsAhead:
 		return nil, ErrFuture
 	}
 	if k, ok := c.keys[step]; ok {
@@ -69,7 +69,7 @@ func (c *chain) key(step uint64) (hpke.PrivateKey, error) {
 	seed := primitive.NewMaterial(c.seed.Bytes())
 	defer func() { seed.Destroy() }()
 	for at := c.oldest; at < step; at++ {
-		after, err := next(seed)
+		after, err := nextSeed(seed)
 		if err != nil {
 			return nil, err
 		}
@@ -91,7 +91,7 @@ func (c *chain) key(step uint64) (hpke.PrivateKey, error) {
 	return k, nil
 }
 
-// advance makes step the current one and erases what is too old for it.
+// advance moves the ratchet to step and erases the seeds more than retainedSteps behind it.
 func (c *chain) advance(step uint64) error {
 	if step <= c.current {
 		return nil
@@ -99,8 +99,8 @@ func (c *chain) advance(step uint64) error {
 	if step-c.current > maxJump {
 		return ErrFuture
 	}
-	for c.oldest+earlierSteps < step {
-		after, err := next(c.seed)
+	for c.oldest+retainedSteps < step {
+		after, err := nextSeed(c.seed)
 		if err != nil {
 			return err
 		}
@@ -113,15 +113,15 @@ func (c *chain) advance(step uint64) error {
 	return nil
 }
 
-// SealingStep returns the current step; a new ring is at step 0.
+// SealingStep returns the current step of the sealing key ratchet. A new ring is at step 0.
 func (r *Ring) SealingStep() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.chain.current
 }
 
-// SealingKey returns the public key of a step, to which other Regions seal. All nodes of a Region
-// have the same.
+// SealingKey returns the HPKE public key for a ratchet step, which peers use to encrypt to this
+// Region. All nodes of a Region derive the same key.
 func (r *Ring) SealingKey(step uint64) ([]byte, error) {
 	k, err := r.sealingKey(step)
 	if err != nil {
@@ -140,8 +140,9 @@ func (r *Ring) sealingKey(step uint64) (hpke.PrivateKey, error) {
 	return k, nil
 }
 
-// AdvanceTo makes step the current one and erases the seeds of more than two steps before; a step
-// that is not ahead changes nothing. The keystore still has them until Save.
+// AdvanceTo moves the sealing key ratchet forward to step and erases seeds that are more than two
+// steps old. It ignores a step that is not ahead. The erased seeds remain in the keystore until the
+// next Save.
 func (r *Ring) AdvanceTo(step uint64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -155,13 +156,15 @@ func (r *Ring) AdvanceTo(step uint64) error {
 	return nil
 }
 
-// Sealer seals messages to one Region, in an order that the Opener has to follow.
+// Sealer is an HPKE sender that encrypts a sequence of messages to one Region. They must be
+// decrypted in the same order.
 type Sealer struct{ sender *hpke.Sender }
 
-// Opener opens what a Sealer sealed, in the same order.
+// Opener is an HPKE recipient that decrypts a Sealer's messages in order.
 type Opener struct{ recipient *hpke.Recipient }
 
-// SealTo begins to seal to a Region's public sealing key. The receiver needs enc and the same info.
+// SealTo creates an HPKE sender for a Region's public sealing key. The recipient needs the
+// encapsulated key enc and the same info.
 func SealTo(public, info []byte) (s *Sealer, enc []byte, err error) {
 	key, err := kem().NewPublicKey(public)
 	if err != nil {
@@ -174,7 +177,7 @@ func SealTo(public, info []byte) (s *Sealer, enc []byte, err error) {
 	return &Sealer{sender}, enc, nil
 }
 
-// Seal seals one message and authenticates aad with it.
+// Seal encrypts the next message and authenticates the associated data aad.
 func (s *Sealer) Seal(aad, plaintext []byte) ([]byte, error) {
 	sealed, err := s.sender.Seal(aad, plaintext)
 	if err != nil {
@@ -183,8 +186,8 @@ func (s *Sealer) Seal(aad, plaintext []byte) ([]byte, error) {
 	return sealed, nil
 }
 
-// OpenFrom begins to open what was sealed to the public key of a step. A wrong enc or info may show
-// only when the first message does not open.
+// OpenFrom creates an HPKE recipient for the sealing key of a ratchet step. A wrong enc or info may
+// go undetected until Open fails.
 func (r *Ring) OpenFrom(step uint64, enc, info []byte) (*Opener, error) {
 	k, err := r.sealingKey(step)
 	if err != nil {
@@ -197,7 +200,8 @@ func (r *Ring) OpenFrom(step uint64, enc, info []byte) (*Opener, error) {
 	return &Opener{recipient}, nil
 }
 
-// Open opens one message. One that does not open is not counted: the next may still be good.
+// Open decrypts the next message. A failure does not advance the sequence number, so the Opener
+// remains usable.
 func (o *Opener) Open(aad, sealed []byte) ([]byte, error) {
 	plaintext, err := o.recipient.Open(aad, sealed)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 func ExampleSealTo() {
-	// The receiving Region announces its public key of step 0.
+	// The receiving Region publishes its public key for ratchet step 0.
 	ring := exampleRing()
 	public, _ := ring.SealingKey(0)
 
@@ -25,7 +25,7 @@ func ExampleSealTo() {
 	plaintext, err := opener.Open([]byte("key 1"), sealed)
 	fmt.Println(string(plaintext), err)
 
-	// Three steps later it cannot be opened any more.
+	// Three ratchet steps later, the private key has been erased.
 	_ = ring.AdvanceTo(3)
 	_, err = ring.OpenFrom(0, enc, []byte("us-east-1 eu-west-1"))
 	fmt.Println(err)
@@ -53,14 +53,14 @@ func TestSealing(t *testing.T) {
 		}
 		sealed = append(sealed, s)
 	}
-	opens := func(what string, r *keyring.Ring, step uint64, enc, info, aad, sealed []byte) {
+	opens := func(name string, r *keyring.Ring, step uint64, enc, info, aad, sealed []byte) {
 		t.Helper()
 		o, err := r.OpenFrom(step, enc, info)
 		if err == nil {
 			_, err = o.Open(aad, sealed)
 		}
 		if !errors.Is(err, keyring.ErrOpen) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 	opens("other ring", other, 0, enc, info, aad, sealed[0])
@@ -95,7 +95,7 @@ func TestSealing(t *testing.T) {
 	}
 }
 
-func TestStepsHaveTheirTime(t *testing.T) {
+func TestSealingStepWindow(t *testing.T) {
 	ring := newRing(t, "eu-west-1", 1)
 	if err := ring.AdvanceTo(10); err != nil {
 		t.Fatal(err)
@@ -115,8 +115,8 @@ func TestStepsHaveTheirTime(t *testing.T) {
 	}
 }
 
-// TestNodesAgree: the nodes of a Region advance by different ways, restarts between them, and have
-// the same keys wherever both have one.
+// TestNodesAgree checks that two nodes derive the same sealing keys when one advances in several
+// increments, with restarts, and the other in a single jump.
 func TestNodesAgree(t *testing.T) {
 	root := newRoot(t, 1)
 	rapid.Check(t, func(rt *rapid.T) {

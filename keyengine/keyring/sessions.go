@@ -7,19 +7,19 @@ import (
 	"io/fs"
 )
 
-// Sessions seals what every node of every Region of a cluster must be able to open: session tokens. A token holds the
-// secret that its bearer signs with, so a signature is not enough: a reader of the token must not learn the secret. The
-// ring of one Region is not enough either, as the session is good in every Region.
+// Sessions encrypts STS session tokens with a cluster-wide key. Tokens are encrypted rather than
+// signed because they contain the secret access key. The key is not part of a Region's ring because
+// sessions are valid in every Region.
 //
-// Its key lies in a file of its own beside cluster.json. If the file is lost, a new one is made, which ends all
-// sessions.
+// The key has its own file next to cluster.json. If the file is lost, a new key is generated, which
+// invalidates all sessions.
 type Sessions struct {
 	root      *Root
 	clusterID string
 }
 
-// OpenSessions reads the key of a cluster's sessions, or makes it. Of several processes that make it at a time, one
-// does and all get that one's.
+// OpenSessions loads the cluster's session key, creating it if necessary. If several processes race
+// to create it, all of them use the winner's key.
 func OpenSessions(path, clusterID string, rand io.Reader) (*Sessions, error) {
 	root, err := LoadRoot(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -33,7 +33,7 @@ func OpenSessions(path, clusterID string, rand io.Reader) (*Sessions, error) {
 	return &Sessions{root: root, clusterID: clusterID}, nil
 }
 
-// Seal encrypts what a session token says.
+// Seal encrypts a session into a token.
 func (s *Sessions) Seal(rand io.Reader, plaintext []byte) ([]byte, error) {
 	aead, err := derivedCipher(s.root.Material, "meridian/session/1/"+s.clusterID)
 	if err != nil {
@@ -46,7 +46,7 @@ func (s *Sessions) Seal(rand io.Reader, plaintext []byte) ([]byte, error) {
 	return token, nil
 }
 
-// Open decrypts a session token. The error is ErrToken.
+// Open decrypts a session token. It returns ErrToken if the token is invalid.
 func (s *Sessions) Open(token []byte) ([]byte, error) {
 	aead, err := derivedCipher(s.root.Material, "meridian/session/1/"+s.clusterID)
 	if err != nil {

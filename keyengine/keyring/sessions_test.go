@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// Nodes that start at a time make one key of sessions between them: what one seals, every other one opens.
-func TestSessionsOfProcessesThatStartAtATime(t *testing.T) {
+// Nodes that start concurrently must agree on one session key and decrypt each other's tokens.
+func TestConcurrentOpenSessions(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "session.key")
 	all := make([]*Sessions, 16)
 	var g sync.WaitGroup
@@ -32,8 +32,8 @@ func TestSessionsOfProcessesThatStartAtATime(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, s := range all {
-		if said, err := s.Open(sealed); err != nil || string(said) != "said" {
-			t.Fatalf("%q, %v", said, err)
+		if plaintext, err := s.Open(sealed); err != nil || string(plaintext) != "said" {
+			t.Fatalf("%q, %v", plaintext, err)
 		}
 	}
 	for i := range sealed {

@@ -6,11 +6,11 @@ import (
 	"io"
 )
 
-// ErrToken says that a token is not one that this Region made for this purpose.
+// ErrToken means that a token was modified, or was issued under another key or for another purpose.
 var ErrToken = errors.New("not a token of this region")
 
-// SealToken encrypts what a caller will keep and bring back, such as a grant token. A token of one purpose does not
-// open for another.
+// SealToken encrypts an opaque token, such as a grant token, that a client will present later. Each
+// purpose uses a separate derived key.
 func (r *Ring) SealToken(rand io.Reader, purpose string, plaintext []byte) ([]byte, error) {
 	aead, err := derivedCipher(r.token, "meridian/token/1/"+purpose)
 	if err != nil {
@@ -23,7 +23,7 @@ func (r *Ring) SealToken(rand io.Reader, purpose string, plaintext []byte) ([]by
 	return token, nil
 }
 
-// OpenToken decrypts a token that a caller brought. The error is ErrToken.
+// OpenToken decrypts a token from SealToken. It returns ErrToken if the token is invalid.
 func (r *Ring) OpenToken(purpose string, token []byte) ([]byte, error) {
 	aead, err := derivedCipher(r.token, "meridian/token/1/"+purpose)
 	if err != nil {

@@ -6,31 +6,34 @@ import (
 	"io"
 )
 
-// tree gives each of 2^64 leaves a key, and can forget single ones for ever. Of a node's seed follow those of its two
-// halves, so one seed stands for all leaves below it. To destroy a leaf, the seeds from which its key follows are erased,
-// and those of the other halves beside the path take their place (Goldreich, Goldwasser and Micali's function, punctured).
+// tree is a puncturable pseudorandom function (the Goldreich-Goldwasser-Micali construction) that
+// derives a key for each of 2^64 leaves. A node's seed derives the seeds of its two children, so
+// one seed covers a whole subtree. Destroying a leaf erases the seeds on its path and stores the
+// siblings' seeds instead.
 //
-// A seed takes 41 bytes in a keystore. There are never more than leaves that live between destroyed ones, and 64: of 200,000 leaves
-// of which any 100,000 are destroyed, 72,000 seeds stay, or 2.9 MB. Neighbours that go together cost nothing.
+// Each stored seed takes 41 bytes, and there are at most 64 more seeds than live leaves between
+// destroyed ones. Destroying a random half of 200,000 leaves results in 72,000 seeds, or 2.9 MB.
+// Contiguous destroyed leaves take no space.
 //
-// A node has a seed or halves. A nil tree has no leaf left.
+// A node has either a seed or children. A nil tree means that all of its leaves are destroyed.
 type tree struct {
-	seed   *[keyBytes]byte
-	halves [2]*tree
+	seed     *[keyBytes]byte
+	children [2]*tree
 }
 
-// span is the leaves below a node, the last one included.
+// span is an inclusive range of leaf indexes in the key tree.
 type span struct{ first, last uint64 }
 
-var everyLeaf = span{0, 1<<64 - 1}
+var allLeaves = span{0, 1<<64 - 1}
 
 func (s span) halves() [2]span {
 	middle := s.first + (s.last-s.first)/2
 	return [2]span{{s.first, middle}, {middle + 1, s.last}}
 }
 
-// half is the seed of the lower (0) or upper (1) half below a seed. The hash is of one length always, and takes one block.
-func half(seed *[keyBytes]byte, which byte) (out [keyBytes]byte) {
+// childSeed derives the seed of the left (0) or right (1) child. The input has a fixed length and
+// fits in one SHA-256 block.
+func childSeed(seed *[keyBytes]byte, which byte) (out [keyBytes]byte) {
 	const label = "meridian/tree/1"
 	var block [keyBytes + len(label) + 1]byte
 	copy(block[:], seed[:])
@@ -41,11 +44,11 @@ func half(seed *[keyBytes]byte, which byte) (out [keyBytes]byte) {
 	return out
 }
 
-// key returns the key of a leaf; false: it is destroyed.
+// key derives the key of a leaf. It returns false if the leaf has been destroyed.
 func (t *tree) key(leaf uint64) (key [keyBytes]byte, ok bool) {
 	depth := 0
 	for t != nil && t.seed == nil {
-		t = t.halves[leaf>>(63-depth)&1]
+		t = t.children[leaf>>(63-depth)&1]
 		depth++
 	}
 	if t == nil {
@@ -53,51 +56,52 @@ func (t *tree) key(leaf uint64) (key [keyBytes]byte, ok bool) {
 	}
 	key = *t.seed
 	for ; depth < 64; depth++ {
-		key = half(&key, byte(leaf>>(63-depth)&1))
+		key = childSeed(&key, byte(leaf>>(63-depth)&1))
 	}
 	return key, true
 }
 
-// replace puts what with returns in the place of every subtree that lies in gone, and returns what is left of t.
-func (t *tree) replace(in, gone span, with func() *tree) *tree {
+// replace erases every subtree within target, substitutes the result of with, and returns the new
+// root. in is the range of leaves that t covers.
+func (t *tree) replace(in, target span, with func() *tree) *tree {
 	switch {
-	case gone.last < in.first || in.last < gone.first:
+	case target.last < in.first || in.last < target.first:
 		return t
-	case gone.first <= in.first && in.last <= gone.last:
+	case target.first <= in.first && in.last <= target.last:
 		t.erase()
 		return with()
 	case t == nil:
 		t = new(tree)
 	case t.seed != nil:
-		for i := range t.halves {
-			seed := half(t.seed, byte(i))
-			t.halves[i] = &tree{seed: &seed}
+		for i := range t.children {
+			seed := childSeed(t.seed, byte(i))
+			t.children[i] = &tree{seed: &seed}
 		}
 		clear(t.seed[:])
 		t.seed = nil
 	}
 	for i, s := range in.halves() {
-		t.halves[i] = t.halves[i].replace(s, gone, with)
+		t.children[i] = t.children[i].replace(s, target, with)
 	}
-	if t.halves == [2]*tree{} {
+	if t.children == [2]*tree{} {
 		return nil
 	}
 	return t
 }
 
-// has reports whether any leaf of a span has a key.
-func (t *tree) has(in, some span) bool {
-	if t == nil || some.last < in.first || in.last < some.first {
+// has reports whether any leaf in target still has a key. in is the range of leaves that t covers.
+func (t *tree) has(in, target span) bool {
+	if t == nil || target.last < in.first || in.last < target.first {
 		return false
 	}
 	halves := in.halves()
-	return t.seed != nil || t.halves[0].has(halves[0], some) || t.halves[1].has(halves[1], some)
+	return t.seed != nil || t.children[0].has(halves[0], target) || t.children[1].has(halves[1], target)
 }
 
-// nothing takes the place of what is destroyed.
-func nothing() *tree { return nil }
+// emptyTree is the callback that makes tree.replace destroy leaves.
+func emptyTree() *tree { return nil }
 
-// erase clears all seeds.
+// erase zeroes every seed in the subtree.
 func (t *tree) erase() {
 	if t == nil {
 		return
@@ -105,14 +109,14 @@ func (t *tree) erase() {
 	if t.seed != nil {
 		clear(t.seed[:])
 	}
-	t.halves[0].erase()
-	t.halves[1].erase()
+	t.children[0].erase()
+	t.children[1].erase()
 }
 
-// A seed is stored as the first leaf below it, the number of halvings above it, and the seed itself.
+// seedBytes is the size of an encoded tree node: its first leaf, its depth and its seed.
 const seedBytes = 8 + 1 + keyBytes
 
-// seeds appends all seeds to b, in the order of their leaves.
+// seeds appends the encoding of every seed in the tree to b, in leaf order.
 func (t *tree) seeds(b []byte, in span, depth byte) []byte {
 	if t == nil {
 		return b
@@ -121,33 +125,34 @@ func (t *tree) seeds(b []byte, in span, depth byte) []byte {
 		return append(append(binary.BigEndian.AppendUint64(b, in.first), depth), t.seed[:]...)
 	}
 	for i, s := range in.halves() {
-		b = t.halves[i].seeds(b, s, depth+1)
+		b = t.children[i].seeds(b, s, depth+1)
 	}
 	return b
 }
 
-// parseTree reads what seeds wrote; false: nothing wrote this.
+// parseTree decodes the output of tree.seeds. It returns false if b is malformed.
 func parseTree(b []byte) (*tree, bool) {
 	var t *tree
-	next, full := uint64(0), false // the first leaf that no seed stands for yet; full: there is none
+	next, full := uint64(0), false // next is the first leaf not yet covered; full means that next overflowed
 	for ; len(b) >= seedBytes; b = b[seedBytes:] {
 		first, depth := binary.BigEndian.Uint64(b), b[8]
 		if depth > 64 || full || first < next {
 			return nil, false
 		}
-		below := everyLeaf.last >> depth // none where depth is 64
+		below := allLeaves.last >> depth // number of leaves in the subtree, minus one
 		if first&below != 0 {
 			return nil, false
 		}
 		seed := [keyBytes]byte(b[9:seedBytes])
-		t = t.replace(everyLeaf, span{first, first + below}, func() *tree { return &tree{seed: &seed} })
+		t = t.replace(allLeaves, span{first, first + below}, func() *tree { return &tree{seed: &seed} })
 		next = first + below + 1
 		full = next == 0
 	}
 	return t, len(b) == 0 && t != nil
 }
 
-// randomSeeds returns new trees of randomness alone. Err is of the first read that failed.
+// randomSeeds returns a function that creates subtrees with random seeds. It stores the first read
+// error in *err.
 func randomSeeds(rand io.Reader, err *error) func() *tree {
 	return func() *tree {
 		var seed [keyBytes]byte

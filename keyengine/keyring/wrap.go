@@ -15,14 +15,15 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// ErrUnwrap says that a wrapped material does not open: it was changed, or wrapped for another key,
-// leaf or Region.
+// ErrUnwrap means that wrapped key material failed to decrypt: it was modified, or was wrapped for
+// another key, leaf or Region.
 var ErrUnwrap = errors.New("wrapped key material does not open")
 
-// wrapVersion is the first byte of a wrapped material.
+// wrapVersion is the format version, stored in the first byte of wrapped key material.
 const wrapVersion = 1
 
-// Binding is what a wrapped material belongs to. The Region is the ring's own.
+// Binding identifies the owner of wrapped key material. It is authenticated as associated data,
+// together with the ring's Region.
 type Binding struct {
 	Partition string
 	Account   string
@@ -31,19 +32,22 @@ type Binding struct {
 	Spec      string
 }
 
-// Leaves. Each stored material has one of its own.
+// Special leaf indexes in the key tree. Each stored key material is wrapped under its own leaf's
+// KEK.
 const (
-	// FirstLeaf is the first leaf whose key can be destroyed by itself. Materials under earlier ones are of a time when all keys
-	// followed from one that the ring kept: see Keep.
+	// FirstLeaf is the first leaf whose KEK is derived from the key tree. Lower leaves hold legacy
+	// material whose KEKs were derived from a single master key; see [Ring.DestroyExcept].
 	FirstLeaf uint64 = 1 << 32
-	// Transit is for a material that was made or opened and waits for its leaf. Its key is in the memory of this Ring alone.
+	// Transit is a pseudo-leaf for new or received key material that has no leaf yet. Its KEK
+	// exists only in this Ring's memory.
 	Transit uint64 = 1<<64 - 1
 )
 
-// ErrDestroyed says that the key of a leaf is gone, and with it whatever was wrapped under it.
+// ErrDestroyed means that a leaf's KEK was destroyed, so key material wrapped under it is
+// unrecoverable.
 var ErrDestroyed = errors.New("key-encryption key is destroyed")
 
-// Wrap encrypts m under the KEK of a leaf: version, nonce, ciphertext, tag.
+// Wrap encrypts key material under a leaf's KEK. The output is version, nonce, ciphertext and tag.
 func (r *Ring) Wrap(rand io.Reader, leaf uint64, b Binding, m primitive.Material) ([]byte, error) {
 	kek, err := r.kek(leaf)
 	if err != nil {
@@ -60,7 +64,7 @@ func (r *Ring) Wrap(rand io.Reader, leaf uint64, b Binding, m primitive.Material
 	return out, nil
 }
 
-// Rewrap takes what was wrapped under one leaf to another.
+// Rewrap re-encrypts wrapped key material from one leaf's KEK to another's.
 func (r *Ring) Rewrap(rand io.Reader, from, to uint64, b Binding, wrapped []byte) ([]byte, error) {
 	m, err := r.Unwrap(from, b, wrapped)
 	if err != nil {
@@ -70,7 +74,8 @@ func (r *Ring) Rewrap(rand io.Reader, from, to uint64, b Binding, wrapped []byte
 	return r.Wrap(rand, to, b, m)
 }
 
-// Unwrap decrypts what Wrap returned for the same leaf and binding. The error is ErrUnwrap or ErrDestroyed.
+// Unwrap decrypts the output of Wrap for the same leaf and binding. The error matches ErrUnwrap or
+// ErrDestroyed.
 func (r *Ring) Unwrap(leaf uint64, b Binding, wrapped []byte) (primitive.Material, error) {
 	kek, err := r.kek(leaf)
 	if err != nil {
@@ -87,15 +92,15 @@ func (r *Ring) Unwrap(leaf uint64, b Binding, wrapped []byte) (primitive.Materia
 	return primitive.NewMaterial(secret), nil
 }
 
-// kek returns the cipher of one leaf.
+// kek returns the AES-GCM cipher for a leaf's key-encryption key.
 func (r *Ring) kek(leaf uint64) (cipher.AEAD, error) {
 	if leaf == Transit {
 		return r.transit()
 	}
-	r.leaves.RLock()
-	defer r.leaves.RUnlock()
+	r.treeMu.RLock()
+	defer r.treeMu.RUnlock()
 	if leaf < FirstLeaf && r.master.Len() > 0 {
-		return derivedCipher(r.master, earlierKey(leaf))
+		return derivedCipher(r.master, legacyKEKInfo(leaf))
 	}
 	key, ok := r.tree.key(leaf)
 	defer clear(key[:])
@@ -105,22 +110,23 @@ func (r *Ring) kek(leaf uint64) (cipher.AEAD, error) {
 	return gcm(key[:])
 }
 
-// earlierKey is the purpose for which the KEK of a leaf before FirstLeaf is derived from the master key.
-func earlierKey(leaf uint64) string {
+// legacyKEKInfo returns the HKDF info that derives the KEK of a leaf below FirstLeaf from the
+// master key.
+func legacyKEKInfo(leaf uint64) string {
 	return string(binary.BigEndian.AppendUint64([]byte("meridian/kek/1"), leaf))
 }
 
-// newTransit makes the cipher of the leaf Transit.
+// newTransit returns a cipher with a random, ephemeral key for the Transit leaf.
 func newTransit() (cipher.AEAD, error) {
 	key := make([]byte, keyBytes)
 	defer clear(key)
-	_, _ = rand.Read(key) // it never fails
+	_, _ = rand.Read(key) // crypto/rand.Read never returns an error
 	return gcm(key)
 }
 
-// wrapAAD is what a wrapped material is bound to: every part after its length.
+// wrapAAD returns the associated data for wrapping key material. Each field is length-prefixed.
 func (r *Ring) wrapAAD(b Binding) []byte {
-	aad := make([]byte, 0, 192) // mostly enough
+	aad := make([]byte, 0, 192) // usually avoids reallocation
 	for _, part := range []string{"mat/v1", b.Partition, r.region, b.Account, b.KeyID, string(b.ID[:]), b.Spec} {
 		aad = binary.BigEndian.AppendUint32(aad, uint32(len(part)))
 		aad = append(aad, part...)
@@ -128,7 +134,7 @@ func (r *Ring) wrapAAD(b Binding) []byte {
 	return aad
 }
 
-// derivedCipher returns AES-256-GCM under a key derived from m for one purpose.
+// derivedCipher returns an AES-256-GCM cipher whose key is derived from m and info with HKDF.
 func derivedCipher(m primitive.Material, info string) (aead cipher.AEAD, err error) {
 	key, err := derivedKey(m, info)
 	if err != nil {
@@ -154,7 +160,7 @@ func gcm(key []byte) (cipher.AEAD, error) {
 	return cipher.NewGCM(block)
 }
 
-// sealRandom appends a random nonce and the sealed plaintext to dst.
+// sealRandom encrypts plaintext under a random nonce and appends the nonce and ciphertext to dst.
 func sealRandom(rand io.Reader, aead cipher.AEAD, dst, aad, plaintext []byte) ([]byte, error) {
 	nonce := make([]byte, aead.NonceSize())
 	if _, err := io.ReadFull(rand, nonce); err != nil {
@@ -163,7 +169,7 @@ func sealRandom(rand io.Reader, aead cipher.AEAD, dst, aad, plaintext []byte) ([
 	return aead.Seal(append(dst, nonce...), nonce, plaintext, aad), nil
 }
 
-// openRandom opens what sealRandom appended.
+// openRandom decrypts the output of sealRandom.
 func openRandom(aead cipher.AEAD, aad, sealed []byte) ([]byte, bool) {
 	n := aead.NonceSize()
 	if len(sealed) < n {

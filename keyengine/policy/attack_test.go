@@ -11,8 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// like evaluates a key policy that allows a call whose user agent is like one of patterns.
-func like(t testing.TB, value string, patterns ...string) policy.Decision {
+// evaluateLike evaluates a key policy with a StringLike condition on the user agent.
+func evaluateLike(t testing.TB, value string, patterns ...string) policy.Decision {
 	t.Helper()
 	key := must(t)(policy.Parse(fmt.Sprintf(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*",
 		"Condition":{"StringLike":{"aws:UserAgent":["%s"]}}}]}`, strings.Join(patterns, `","`))))
@@ -23,9 +23,9 @@ func like(t testing.TB, value string, patterns ...string) policy.Decision {
 	}, &policy.Policies{Resource: key})
 }
 
-// TestAttackLongWildcards compares patterns that are made to go back again and again with a long value. What is linear takes no time
-// worth a mention, and what is not is given up and denied.
-func TestAttackLongWildcards(t *testing.T) {
+// TestPathologicalWildcards uses patterns that would make a backtracking matcher slow. Each must
+// either finish within the work budget or be denied with TooManySteps.
+func TestPathologicalWildcards(t *testing.T) {
 	value := strings.Repeat("a", 55<<10)
 	backtracking := strings.Repeat("*"+strings.Repeat("a", 100), 30) + "b*"
 	for name, tt := range map[string]struct {
@@ -39,14 +39,14 @@ func TestAttackLongWildcards(t *testing.T) {
 		"and what people write":  {[]string{"*aaa*", "Boto3/*"}, policy.ByRoot},
 	} {
 		began := time.Now()
-		if d := like(t, value, tt.patterns...); d.Reason != tt.reason {
+		if d := evaluateLike(t, value, tt.patterns...); d.Reason != tt.reason {
 			t.Errorf("%s: %v, want %v", name, d.Reason, tt.reason)
 		}
 		t.Logf("%s: %v", name, time.Since(began))
 	}
 }
 
-// TestWildcards compares the matching with what * and ? mean, on all small patterns and values.
+// TestWildcards compares wildcard matching with a naive recursive matcher on random short inputs.
 func TestWildcards(t *testing.T) {
 	var means func(pattern, value []rune) bool
 	means = func(pattern, value []rune) bool {
@@ -63,7 +63,7 @@ func TestWildcards(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		pattern := rapid.StringOfN(rapid.SampledFrom([]rune("*?abé")), 1, 9, -1).Draw(r, "pattern")
 		value := rapid.StringOfN(rapid.SampledFrom([]rune("abé")), 1, 9, -1).Draw(r, "value")
-		if got, want := like(t, value, pattern).Allowed, means([]rune(pattern), []rune(value)); got != want {
+		if got, want := evaluateLike(t, value, pattern).Allowed, means([]rune(pattern), []rune(value)); got != want {
 			r.Errorf("%q like %q: %v", value, pattern, got)
 		}
 	})

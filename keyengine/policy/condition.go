@@ -6,27 +6,30 @@ import (
 	"strings"
 )
 
-// test is one compiled condition: an operator, a key and the values to compare with.
-type test struct {
+// compiledCondition is one policy condition: an operator, a condition key and the values to
+// compare.
+type compiledCondition struct {
 	operator
-	set      set
+	set      setOperator
 	ifExists bool
-	key      string // lower case
+	key      string // lowercase condition key
 	operands []operand
 }
 
-// set is the prefix of an operator: how it treats a key with several values.
-type set uint8
+// setOperator is the ForAllValues or ForAnyValue prefix of a condition operator, which determines
+// how a multivalued key is matched.
+type setOperator uint8
 
 const (
-	noSet set = iota
+	noSet setOperator = iota
 	forAll
 	forAny
 )
 
-// compileTest reads a condition.
-func compileTest(c *Condition, variables bool) (test, error) {
-	t := test{key: strings.ToLower(c.Key)}
+// compileCondition validates and compiles a condition. If variables is set, its values may contain
+// policy variables.
+func compileCondition(c *Condition, variables bool) (compiledCondition, error) {
+	t := compiledCondition{key: strings.ToLower(c.Key)}
 	name := c.Operator
 	if rest, ok := strings.CutPrefix(name, "ForAllValues:"); ok {
 		t.set, name = forAll, rest
@@ -36,27 +39,28 @@ func compileTest(c *Condition, variables bool) (test, error) {
 	name, t.ifExists = strings.CutSuffix(name, "IfExists")
 	var known bool
 	if t.operator, known = operators[name]; !known || t.compare == absence && (t.ifExists || t.set != noSet) {
-		return test{}, said(fmt.Sprintf("Invalid Condition type : %.64s", c.Operator))
+		return compiledCondition{}, awsMessage(fmt.Sprintf("Invalid Condition type : %.64s", c.Operator))
 	}
 	if len(c.Values) == 0 {
-		return test{}, errors.New("a condition has no value")
+		return compiledCondition{}, errors.New("a condition has no value")
 	}
 	for _, s := range c.Values {
 		o, err := t.operand(s, variables)
 		if err != nil {
-			return test{}, fmt.Errorf("%s of %s: %w", c.Operator, c.Key, err)
+			return compiledCondition{}, fmt.Errorf("%s of %s: %w", c.Operator, c.Key, err)
 		}
 		t.operands = append(t.operands, o)
 	}
 	return t, nil
 }
 
-// holds reports whether the condition is met. A key that is not there meets a negated operator and
-// no other. AWS does not say what an operator without a prefix makes of several values: here it goes
-// against the caller, an Allow wants all of them to match and a Deny one.
-func (t *test) holds(e *evaluation, deny bool) bool {
-	var one [1]string
-	values := e.lookup(t.key, &one)
+// holds reports whether the request satisfies the condition. Without IfExists or a set operator, a
+// missing key satisfies only negated operators. AWS does not document multivalued keys without a
+// set operator, so this code fails closed: an Allow requires all values to match, and a Deny
+// requires one.
+func (t *compiledCondition) holds(e *evaluation, deny bool) bool {
+	var buf [1]string
+	values := e.lookup(t.key, &buf)
 	if t.compare == absence {
 		return t.isAbsent(len(values) == 0)
 	}
@@ -78,9 +82,9 @@ func (t *test) holds(e *evaluation, deny bool) bool {
 	return !any
 }
 
-// matches reports whether one value of the call is among those of the policy or, with a negated
-// operator, is not one of them.
-func (t *test) matches(e *evaluation, value string) bool {
+// matches reports whether a request value matches any of the condition's values. A negated operator
+// inverts the result.
+func (t *compiledCondition) matches(e *evaluation, value string) bool {
 	for i := range t.operands {
 		if t.operator.holds(e, &t.operands[i], value) {
 			return !t.negated
@@ -89,7 +93,7 @@ func (t *test) matches(e *evaluation, value string) bool {
 	return t.negated
 }
 
-func (t *test) isAbsent(absent bool) bool {
+func (t *compiledCondition) isAbsent(absent bool) bool {
 	for i := range t.operands {
 		if (t.operands[i].text == "true") == absent {
 			return true

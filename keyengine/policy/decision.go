@@ -5,43 +5,44 @@ import (
 	"strings"
 )
 
-// Decision is the answer to a Request.
+// Decision is the result of authorizing a Request.
 type Decision struct {
 	Allowed bool
 	Reason  Reason
-	// By is what decided: the statement that allows or denies, or the grant. Zero where nothing did
-	// because no statement allows.
+	// By locates the statement or grant that allowed or denied the request. For an implicit deny it
+	// names no statement.
 	By Where
-	// Via is the statement of the key policy that lets IAM policies decide; zero unless By is one of those.
+	// Via locates the key policy statement that delegates to IAM policies, or is zero if the
+	// decision did not depend on delegation.
 	Via Where
-	// Near are the statements and grants that nearly matched. Explain alone finds them.
+	// Near lists the statements and grants that almost matched. Only Explain sets it.
 	Near []Near
 }
 
-// Reason is why a call is allowed or denied.
+// Reason is why a request was allowed or denied.
 type Reason uint8
 
-// The reasons. Those up to ByGrant allow.
+// Reasons up to and including ByGrant allow the request; the others deny it.
 const (
 	ByResource Reason = iota + 1 // the key policy allows the caller directly
-	ByIdentity                   // IAM policies allow it, and the key policy lets them, or there is no key
-	ByRoot                       // the caller is the root user of the account, which the key policy names
-	ByGrant                      // a grant allows it
+	ByIdentity                   // an IAM policy allows it, and the key policy (if any) delegates to IAM
+	ByRoot                       // the caller is the root user of an allowed account
+	ByGrant                      // a grant allows the request
 
-	ExplicitDeny   // a statement denies it: By
-	NoService      // a level of the service control policies does not allow it
-	NoBoundary     // the permissions boundary does not allow it
-	NoSession      // the session policies do not allow it
-	NoIdentity     // the key policy would let IAM policies allow it, and they do not
-	NoResource     // neither the key policy nor a grant allows it
-	NoCrossAccount // the operation is not for other accounts, whatever their policies say
-	TooManySteps   // to compare the call with the policies takes too long
+	ExplicitDeny   // the Deny statement at Decision.By matches
+	NoService      // the service control policies at some level have no matching Allow
+	NoBoundary     // the permissions boundary has no matching Allow
+	NoSession      // the session policies have no matching Allow
+	NoIdentity     // an IAM policy must allow the request, and none does
+	NoResource     // neither the key policy nor a grant allows the request
+	NoCrossAccount // the operation does not support cross-account use
+	TooManySteps   // evaluation exceeded its work budget
 )
 
-// Layer is which kind of policy a statement belongs to.
+// Layer is the type of policy that contains a statement.
 type Layer uint8
 
-// The layers.
+// Policy types that take part in a decision.
 const (
 	LayerResource Layer = iota + 1
 	LayerIdentity
@@ -51,32 +52,32 @@ const (
 	LayerGrant
 )
 
-// Where is the place of a statement or of a grant.
+// Where identifies a policy statement or a grant.
 type Where struct {
 	Layer     Layer
-	Level     int    // of service control policies, from 1 on
-	Policy    string // name of the policy
-	Statement int    // from 1 on
+	Level     int    // 1-based organization level, for service control policies
+	Policy    string // policy name
+	Statement int    // 1-based index in the policy
 	Sid       string
-	Line      int    // of the document
-	Grant     string // id of the grant
+	Line      int    // line number in the policy text
+	Grant     string // grant ID
 }
 
-// Near is a statement or a grant that would have counted but for what Failed says.
+// NearMiss is a statement or grant that almost matched a request.
 type Near struct {
 	Where
 	Deny   bool
-	Failed []string // one line for each part that did not match
+	Failed []string // one message per element or condition that did not match
 }
 
 var layerNames = [...]string{
 	"policy", LayerResource: "resource-based policy", LayerIdentity: "identity-based policy", LayerBoundary: "permissions boundary", LayerSession: "session policy", LayerService: "service control policy", LayerGrant: "grant",
 }
 
-// Name returns how AWS's messages call the layer.
+// Name returns the policy type as spelled in AWS's error messages.
 func (l Layer) Name() string { return layerNames[l] }
 
-// String tells the place in words.
+// String describes the location for display.
 func (w Where) String() string {
 	if w.Layer == LayerGrant {
 		return "grant " + w.Grant
@@ -100,7 +101,7 @@ func (w Where) String() string {
 	return s
 }
 
-// Message is what AWS tells a caller that is denied.
+// Message returns AWS's access denied message for a denied request.
 func (d *Decision) Message(r *Request) string {
 	because := ""
 	switch d.Reason {
@@ -127,7 +128,7 @@ func (d *Decision) Message(r *Request) string {
 	if r.Resource.Sealed {
 		on = "the resource associated with this ciphertext"
 	}
-	if d.hides(r) {
+	if d.hidesExistence(r) {
 		if !r.Resource.Sealed {
 			on = "this resource"
 		}
@@ -136,12 +137,12 @@ func (d *Decision) Message(r *Request) string {
 	return fmt.Sprintf("User: %s is not authorized to perform: %s on %s%s", r.Principal.ARN, r.Action, on, because)
 }
 
-// hides reports whether the message must not tell a missing key from one whose side denies: to callers of other accounts, and
-// where a ciphertext alone names the key.
-func (d *Decision) hides(r *Request) bool {
-	abroad := r.Principal.Account != r.Resource.Account && r.Principal.Kind != Service && strings.HasPrefix(r.Action, "kms:")
-	bySide := d.Reason == NoResource || d.Reason == NoCrossAccount || d.Reason == ExplicitDeny && d.By.Layer == LayerResource
-	return bySide && (abroad || r.Resource.Sealed)
+// hidesExistence reports whether the error must not reveal that the key exists. This applies when
+// the key's side denies a cross-account caller, or when only a ciphertext identifies the key.
+func (d *Decision) hidesExistence(r *Request) bool {
+	crossAccount := r.Principal.Account != r.Resource.Account && r.Principal.Kind != Service && strings.HasPrefix(r.Action, "kms:")
+	deniedByResource := d.Reason == NoResource || d.Reason == NoCrossAccount || d.Reason == ExplicitDeny && d.By.Layer == LayerResource
+	return deniedByResource && (crossAccount || r.Resource.Sealed)
 }
 
 func (d *Decision) missing(l Layer, r *Request) string {
@@ -164,5 +165,5 @@ var reasonNames = [...]string{
 	TooManySteps:   "too-many-steps",
 }
 
-// String names the reason.
+// String returns the reason's short name, such as "explicit-deny".
 func (r Reason) String() string { return reasonNames[r] }

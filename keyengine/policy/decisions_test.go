@@ -16,25 +16,26 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// The files of testdata/decisions are tables of calls and what becomes of them. Lines mean:
+// The files in testdata/decisions list requests and their expected decisions, in this syntax:
 //
-//	because WORDS               where the cases that follow come from, or why they are so; a must
-//	key, iam or trust NAME      a policy; its statements follow, indented:
-//	  allow WHO ACTIONS [on RESOURCES] [if OPERATOR KEY VALUES [and …]]      (no WHO in those of iam)
+//	because WORDS               source or rationale for the following cases; required
+//	key, iam or trust NAME      defines a policy, with indented statements:
+//	  allow WHO ACTIONS [on RESOURCES] [if OPERATOR KEY VALUES [and …]]      (iam omits WHO)
 //	grant NAME WHO OPERATIONS [equals K=V|…] [subset K=V|…]
-//	given SETTINGS              of the cases that follow, up to the next given
+//	given SETTINGS              defaults for the cases up to the next "given"
 //	  WHO OPERATION SETTINGS -> OUTCOME [BY]
-//	matrix OPERATION SETTINGS   then a line of key policies, and lines of WHO and an outcome for each
+//	matrix OPERATION SETTINGS   a header row of key policies, then a row of outcomes per WHO
 //
-// Lists are joined by | (statements of WHO, ACTIONS and RESOURCES: by a comma), not: negates a list. WHO is
-// A/root, A/user/x, A/role/x, A/session/role/name, A/federated/x, svc:name, idp:name or *; A and B are accounts.
-// SETTINGS are key= iam= boundary= session= scp= (levels joined by /) grant= region= of= (account of the
-// resource) resource= now= mfa= alias= and ec:name= tag:name= ptag:name= and any condition key.
+// Lists are separated by "|", or by commas in a statement's WHO, ACTIONS and RESOURCES. The prefix
+// "not:" negates a list. WHO is A/root, A/user/x, A/role/x, A/session/role/name, A/federated/x,
+// svc:name, idp:name or *, where A and B are accounts. SETTINGS are key=, iam=, boundary=,
+// session=, scp= (levels separated by "/"), grant=, region=, of= (the resource's account),
+// resource=, mfa=, org=, alias=, ec:name=, tag:name=, ptag:name= and any condition key.
 
 const accountA, accountB = "111122223333", "444455556666"
 
-// tables reads the files: definitions stay within one.
-type tables struct {
+// tableRunner runs one file of decision tables. Policy and grant definitions are local to the file.
+type tableRunner struct {
 	t        *testing.T
 	policies map[string]*policy.Document
 	grants   map[string]*keyengine.Grant
@@ -51,7 +52,7 @@ func TestDecisions(t *testing.T) {
 	total := 0
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
-			d := &tables{t: t, policies: map[string]*policy.Document{}, grants: map[string]*keyengine.Grant{}}
+			d := &tableRunner{t: t, policies: map[string]*policy.Document{}, grants: map[string]*keyengine.Grant{}}
 			d.read(file)
 			total += d.cases
 		})
@@ -62,15 +63,15 @@ func TestDecisions(t *testing.T) {
 	t.Logf("%d cases", total)
 }
 
-func (d *tables) read(file string) {
+func (d *tableRunner) read(file string) {
 	f, err := os.Open(file)
 	if err != nil {
 		d.t.Fatal(err)
 	}
 	defer f.Close()
-	var name, kind string      // of the policy that is being read
-	var statements []any       // of it
-	var columns, head []string // of the matrix that is being read; head is its operation and settings
+	var name, kind string      // name and type of the policy being parsed
+	var statements []any       // statements of the policy being parsed
+	var columns, head []string // current matrix: its key policies, and its operation and settings
 	finish := func() {
 		if name != "" {
 			d.define(kind, name, statements)
@@ -126,8 +127,8 @@ func (d *tables) read(file string) {
 	finish()
 }
 
-// define parses a policy: the tables go through the same door as anybody.
-func (d *tables) define(kind, name string, statements []any) {
+// define encodes a test policy as JSON and parses it with the public API.
+func (d *tableRunner) define(kind, name string, statements []any) {
 	text, err := json.Marshal(map[string]any{"Version": "2012-10-17", "Statement": statements})
 	if err != nil {
 		d.t.Fatal(err)
@@ -141,7 +142,7 @@ func (d *tables) define(kind, name string, statements []any) {
 	}
 }
 
-// escaped writes what a key policy may contain only in this way.
+// escaped replaces characters above U+00FF with JSON escapes, as key policies require.
 func escaped(text string) string {
 	var b strings.Builder
 	for _, r := range text {
@@ -200,7 +201,7 @@ func readStatement(kind string, words []string) map[string]any {
 	return s
 }
 
-// named turns the short name of a principal into its type and name in a policy.
+// named expands a principal's shorthand into its type and name in a policy.
 func named(short string) (kind, name string) {
 	switch {
 	case short == "*", strings.HasPrefix(short, "arn:"):
@@ -210,7 +211,7 @@ func named(short string) (kind, name string) {
 	case strings.HasPrefix(short, "idp:"):
 		return "Federated", short[4:]
 	}
-	if account(short) == short { // A by itself
+	if account(short) == short { // a bare account letter, such as "A"
 		return "AWS", accounts(short)
 	}
 	return "AWS", caller(short).ARN
@@ -225,7 +226,7 @@ func accounts(letter string) string {
 	return accountA
 }
 
-// caller makes the principal of a short name.
+// caller builds a Principal from shorthand such as "A/user/alice".
 func caller(short string) *policy.Principal {
 	if name, ok := strings.CutPrefix(short, "svc:"); ok {
 		return &policy.Principal{Kind: policy.Service, ARN: name, Service: name}
@@ -243,7 +244,7 @@ func caller(short string) *policy.Principal {
 	case "user":
 		p.Kind, p.ARN, p.UserName = policy.User, iam+strings.Join(part[1:], "/"), part[len(part)-1]
 		p.UserID = "AIDA" + p.UserName
-	case "role": // only named by policies and grants
+	case "role": // roles appear in policies and grants but never make requests
 		p.ARN = iam + strings.Join(part[1:], "/")
 	case "session":
 		p.Kind, p.ARN, p.Role = policy.RoleSession, sts+"assumed-role/"+part[2]+"/"+part[3], iam+"role/"+part[2]
@@ -275,7 +276,7 @@ func readGrant(words []string) *keyengine.Grant {
 	return g
 }
 
-// byGrantee is what a key's index of grants is in a Region.
+// byGrantee is an in-memory implementation of policy.Grants.
 type byGrantee map[string]map[string]policy.Grant
 
 func (b byGrantee) To(grantee string) iter.Seq2[string, policy.Grant] {
@@ -288,7 +289,7 @@ func (b byGrantee) To(grantee string) iter.Seq2[string, policy.Grant] {
 	}
 }
 
-// Fitting leaves out what is not about the operation, as an index may.
+// Fitting skips grants that cannot allow the operation, as a real index may.
 func (b byGrantee) Fitting(grantee, op string, context map[string]string) iter.Seq2[string, policy.Grant] {
 	return func(yield func(string, policy.Grant) bool) {
 		for id, g := range b.To(grantee) {
@@ -308,8 +309,8 @@ func (b byGrantee) add(id, grantee string, g policy.Grant) {
 	b[grantee][id] = g
 }
 
-// decide judges one case and compares.
-func (d *tables) decide(at, who, op string, settings []string, want, by string) {
+// decide evaluates one test case and compares the decision with want.
+func (d *tableRunner) decide(at, who, op string, settings []string, want, by string) {
 	d.t.Helper()
 	d.cases++
 	if d.because == "" {
@@ -334,7 +335,7 @@ func (d *tables) decide(at, who, op string, settings []string, want, by string) 
 	}
 }
 
-func (d *tables) call(at, who, op string, settings []string) (*policy.Request, *policy.Policies) {
+func (d *tableRunner) call(at, who, op string, settings []string) (*policy.Request, *policy.Policies) {
 	values, grants := policy.Values{}, byGrantee{}
 	r := &policy.Request{Principal: caller(who), Action: op, Region: "us-east-1", Now: 1_750_000_000_000, Context: values}
 	r.Resource.Account = accountA
@@ -367,7 +368,7 @@ func (d *tables) call(at, who, op string, settings []string) (*policy.Request, *
 				grants.add(id, g.Grantee, g)
 			}
 		default:
-			set(r, values, name, value)
+			setOperator(r, values, name, value)
 		}
 	}
 	if r.Resource.ARN == "" {
@@ -376,8 +377,8 @@ func (d *tables) call(at, who, op string, settings []string) (*policy.Request, *
 	return r, p
 }
 
-// set makes a setting that is not a policy.
-func set(r *policy.Request, values policy.Values, name, value string) {
+// set applies a test setting, such as a tag or condition key, to the request.
+func setOperator(r *policy.Request, values policy.Values, name, value string) {
 	put := func(m *map[string]string, key string) {
 		if *m == nil {
 			*m = map[string]string{}
@@ -409,7 +410,7 @@ func set(r *policy.Request, values policy.Values, name, value string) {
 	}
 }
 
-func (d *tables) document(at, name string) *policy.Document {
+func (d *tableRunner) document(at, name string) *policy.Document {
 	if name == "none" {
 		return nil
 	}
@@ -420,7 +421,7 @@ func (d *tables) document(at, name string) *policy.Document {
 	return doc
 }
 
-func (d *tables) attached(at, names string) []policy.Attached {
+func (d *tableRunner) attached(at, names string) []policy.Attached {
 	var list []policy.Attached
 	for name := range strings.SplitSeq(names, "|") {
 		if doc := d.document(at, name); doc != nil {

@@ -10,12 +10,12 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// grammar is what distinguishes the kinds of policies.
+// grammar holds the syntax rules that differ between policy types.
 type grammar struct {
-	versioned  bool // Version is required
-	principals bool // statements name principals; otherwise they must not
-	resources  bool // statements name resources; otherwise the policy belongs to one
-	trust      bool // a trust policy: actions of sts alone, no Resource at all
+	versioned  bool // Version is required, as in key policies
+	principals bool // Principal is required if set and forbidden otherwise
+	resources  bool // statements name resources; otherwise the policy is attached to its resource
+	trust      bool // role trust policy: only sts actions and no Resource element
 }
 
 func (g grammar) document(v any) (*Document, error) {
@@ -28,9 +28,9 @@ func (g grammar) document(v any) (*Document, error) {
 		var err error
 		switch m.name {
 		case "Version":
-			doc.Version, err = text(m)
+			doc.Version, err = stringValue(m)
 		case "Id":
-			doc.ID, err = text(m)
+			doc.ID, err = stringValue(m)
 		case "Statement":
 			doc.Statements, err = g.statements(m)
 		default:
@@ -49,30 +49,31 @@ func (g grammar) document(v any) (*Document, error) {
 	case len(doc.Statements) == 0:
 		return nil, errors.New("the policy has no statement")
 	}
-	return doc, g.sids(doc)
+	return doc, g.checkSids(doc)
 }
 
-var sidForm = regexp.MustCompile(`^[0-9A-Za-z]*$`)
+var sidPattern = regexp.MustCompile(`^[0-9A-Za-z]*$`)
 
-// sids holds IAM's rules about statement ids. Key policies have none.
-func (g grammar) sids(doc *Document) error {
+// checkSids checks that an IAM policy's statement IDs are alphanumeric and unique. Key policies are
+// exempt.
+func (g grammar) checkSids(doc *Document) error {
 	if g.versioned {
 		return nil
 	}
 	seen := map[string]struct{}{}
 	for i, s := range doc.Statements {
-		if !sidForm.MatchString(s.Sid) {
-			return s.located(i, said("Statement IDs (SID) must be alpha-numeric"))
+		if !sidPattern.MatchString(s.Sid) {
+			return s.located(i, awsMessage("Statement IDs (SID) must be alpha-numeric"))
 		}
-		if _, twice := seen[s.Sid]; twice && s.Sid != "" {
-			return s.located(i, said("Statement IDs (SID) in a single policy must be unique"))
+		if _, duplicate := seen[s.Sid]; duplicate && s.Sid != "" {
+			return s.located(i, awsMessage("Statement IDs (SID) in a single policy must be unique"))
 		}
 		seen[s.Sid] = struct{}{}
 	}
 	return nil
 }
 
-// statements takes a list of statements, or one by itself.
+// statements parses the Statement element, which is a list or a single statement.
 func (g grammar) statements(m member) ([]Statement, error) {
 	list, ok := m.value.([]any)
 	if !ok {
@@ -103,9 +104,9 @@ func (g grammar) statement(v any) (Statement, error) {
 		var err error
 		switch m.name {
 		case "Sid":
-			s.Sid, err = text(m)
+			s.Sid, err = stringValue(m)
 		case "Effect":
-			effect, err = text(m)
+			effect, err = stringValue(m)
 		case "Principal":
 			s.Principals, err = g.principalsOf(m)
 		case "NotPrincipal":
@@ -115,9 +116,9 @@ func (g grammar) statement(v any) (Statement, error) {
 		case "NotAction":
 			s.NotActions, err = readActions(m)
 		case "Resource":
-			s.Resources, err = texts(m)
+			s.Resources, err = stringValues(m)
 		case "NotResource":
-			s.NotResources, err = texts(m)
+			s.NotResources, err = stringValues(m)
 		case "Condition":
 			s.Conditions, err = readConditions(m)
 		default:
@@ -131,25 +132,25 @@ func (g grammar) statement(v any) (Statement, error) {
 	s.Deny = effect == "Deny"
 	err := s.check(effect, g)
 	if !g.resources {
-		s.Resources = nil // said and checked; it is the one that the policy belongs to
+		s.Resources = nil // a resource-based policy always applies to its own resource
 	}
 	return s, err
 }
 
-// check holds the rules that concern more than one element.
+// check validates the rules that involve several elements of a statement.
 func (s *Statement) check(effect string, g grammar) error {
 	switch {
 	case effect != "Allow" && effect != "Deny":
 		return errors.New("the element Effect is neither Allow nor Deny")
 	case !g.principals && (s.Principals != nil || s.NotPrincipals != nil):
-		return said("Policy document should not specify a principal")
+		return awsMessage("Policy document should not specify a principal")
 	case g.versioned && s.Principals == nil && s.NotPrincipals == nil:
 		const words = "Policy contains a statement with no principal."
-		return &refusal{said(words), kmsapi.Errorf(kmsapi.MalformedPolicyDocumentException, words)}
+		return &detailedError{awsMessage(words), kmsapi.Errorf(kmsapi.MalformedPolicyDocumentException, words)}
 	case g.principals && (s.Principals == nil) == (s.NotPrincipals == nil):
 		return errors.New("exactly one of Principal and NotPrincipal is required")
 	case s.Actions == nil && s.NotActions == nil:
-		return said("Policy statement must contain actions")
+		return awsMessage("Policy statement must contain actions")
 	case s.Actions != nil && s.NotActions != nil:
 		return errors.New("exactly one of Action and NotAction is required")
 	}
@@ -159,11 +160,11 @@ func (s *Statement) check(effect string, g grammar) error {
 func (s *Statement) checkResources(g grammar) error {
 	switch {
 	case g.trust && (s.Resources != nil || s.NotResources != nil):
-		return said("Has prohibited field Resource")
+		return awsMessage("Has prohibited field Resource")
 	case g.trust:
 		return s.checkTrust()
 	case g.resources && s.Resources == nil && s.NotResources == nil:
-		return said("Policy statement must contain resources")
+		return awsMessage("Policy statement must contain resources")
 	case g.resources && s.Resources != nil && s.NotResources != nil:
 		return errors.New("exactly one of Resource and NotResource is required")
 	case g.resources:
@@ -185,14 +186,15 @@ func (s *Statement) checkTrust() error {
 	for _, list := range [][]string{s.Actions, s.NotActions} {
 		for _, a := range list {
 			if a != "*" && !strings.HasPrefix(strings.ToLower(a), "sts:") {
-				return said("AssumeRole policy may only specify STS AssumeRole actions")
+				return awsMessage("AssumeRole policy may only specify STS AssumeRole actions")
 			}
 		}
 	}
 	return nil
 }
 
-// principalsOf takes "*" or an object of principal types.
+// principalsOf parses a Principal or NotPrincipal element: "*" or an object keyed by principal
+// type.
 func (g grammar) principalsOf(m member) ([]Whom, error) {
 	if m.value == "*" {
 		return []Whom{{"AWS", "*"}}, nil
@@ -208,14 +210,14 @@ func (g grammar) principalsOf(m member) ([]Whom, error) {
 		default:
 			return nil, fmt.Errorf("unknown type of principal %.64q", typed.name)
 		}
-		names, err := texts(typed)
+		names, err := stringValues(typed)
 		if err != nil {
 			return nil, err
 		}
 		for _, name := range names {
 			w := Whom{typed.name, name}
 			if !w.valid() {
-				return nil, g.invalid(w)
+				return nil, g.invalidPrincipal(w)
 			}
 			principals = append(principals, w)
 		}
@@ -223,52 +225,55 @@ func (g grammar) principalsOf(m member) ([]Whom, error) {
 	return principals, nil
 }
 
-// invalid is the error of a principal that can be nobody, in the words of KMS or of IAM.
-func (g grammar) invalid(w Whom) error {
-	said := said(fmt.Sprintf("Invalid principal in policy: %q:%.256q", w.Type, w.Name))
+// invalidPrincipal returns the error for a malformed principal, in the wording of KMS for key
+// policies and of IAM otherwise.
+func (g grammar) invalidPrincipal(w Whom) error {
+	detail := awsMessage(fmt.Sprintf("Invalid principal in policy: %q:%.256q", w.Type, w.Name))
 	switch {
 	case !g.versioned:
-		return said
+		return detail
 	case w.Type == "AWS" && strings.HasPrefix(w.Name, "arn:") && !iamARN.MatchString(w.Name):
-		return &refusal{said, kmsapi.Errorf(kmsapi.InvalidArnException, "An ARN in the specified key policy is invalid.")}
+		return &detailedError{detail, kmsapi.Errorf(kmsapi.InvalidArnException, "An ARN in the specified key policy is invalid.")}
 	}
-	return &refusal{said, InvalidPrincipals()}
+	return &detailedError{detail, InvalidPrincipals()}
 }
 
-// InvalidPrincipals is the answer to a key policy that names somebody who is not there. It does not say whom.
+// InvalidPrincipals returns the API error for a key policy that names a nonexistent principal. As
+// in AWS, the error does not identify the principal.
 func InvalidPrincipals() *kmsapi.Fault {
 	return kmsapi.Errorf(kmsapi.MalformedPolicyDocumentException, "Policy contains a statement with one or more invalid principals.")
 }
 
-// refusal is a defect that AWS tells with fewer words than there are to say.
-type refusal struct {
+// detailedError pairs a detailed policy error with the less specific API error that AWS returns.
+type detailedError struct {
 	error
-	fault *kmsapi.Fault
+	apiErr *kmsapi.Fault
 }
 
-func (r *refusal) Unwrap() error { return r.fault }
+func (e *detailedError) Unwrap() error { return e.apiErr }
 
 var (
 	principalARN = regexp.MustCompile(`^arn:(aws[a-z-]*):(?:iam::(\d{12}):(?:root|(?:user|role|federated-user)/[\w+=,.@:/-]+)|sts::(\d{12}):(?:assumed-role|federated-user)/[\w+=,.@:/-]+)$`)
 	iamARN       = regexp.MustCompile(`^arn:[a-z-]+:(iam|sts):[^:]*:[^:]*:.`)
 	actionName   = regexp.MustCompile(`^(\*|[A-Za-z0-9-]+:[A-Za-z0-9*?]+)$`)
-	// Tags and encryption contexts have names of any characters; identity providers prefix theirs by a host.
+	// A condition key can end in a tag or encryption context name with arbitrary characters, and
+	// identity providers use a host name as the prefix.
 	conditionKey = regexp.MustCompile(`(?s)^[A-Za-z0-9_./-]+:[^\s/:]+(?:[/:].+)?$`)
 )
 
-// valid reports whether w has the form of somebody.
-func (w Whom) valid() bool {
-	switch w.Type {
+// valid reports whether the principal's name is well formed for its type.
+func (ref Whom) valid() bool {
+	switch ref.Type {
 	case "AWS":
-		return validPrincipal(w.Name)
+		return validPrincipal(ref.Name)
 	case "Service":
-		return w.Name != "" && !strings.ContainsAny(w.Name, "*?")
+		return ref.Name != "" && !strings.ContainsAny(ref.Name, "*?")
 	}
-	return w.Name != ""
+	return ref.Name != ""
 }
 
-// validPrincipal takes what names an AWS principal: *, an account, or the ARN of an account's root,
-// user, role or session.
+// validPrincipal reports whether name is "*", an account ID, or the ARN of a root user, user, role
+// or session.
 func validPrincipal(name string) bool {
 	if name == "*" || arn.ValidAccount(name) {
 		return true
@@ -278,7 +283,7 @@ func validPrincipal(name string) bool {
 }
 
 func readActions(m member) ([]string, error) {
-	actions, err := texts(m)
+	actions, err := stringValues(m)
 	if err != nil {
 		return nil, err
 	}
@@ -305,7 +310,7 @@ func readConditions(m member) ([]Condition, error) {
 			if !conditionKey.MatchString(key.name) {
 				return nil, fmt.Errorf("invalid condition key %.64q", key.name)
 			}
-			values, err := texts(key)
+			values, err := stringValues(key)
 			if err != nil {
 				return nil, err
 			}
@@ -318,8 +323,8 @@ func readConditions(m member) ([]Condition, error) {
 	return conditions, nil
 }
 
-// text takes a string.
-func text(m member) (string, error) {
+// stringValue returns an element's value, which must be a JSON string.
+func stringValue(m member) (string, error) {
 	s, ok := m.value.(string)
 	if !ok {
 		return "", fmt.Errorf("the element %s is not a string", m.name)
@@ -327,9 +332,9 @@ func text(m member) (string, error) {
 	return s, nil
 }
 
-// texts takes a scalar or a list of them that is not empty. Numbers and booleans, which condition
-// values may be, count as written.
-func texts(m member) ([]string, error) {
+// stringValues returns an element's value, which must be a scalar or a non-empty list of scalars.
+// Numbers and booleans, which are valid in conditions, keep their JSON spelling.
+func stringValues(m member) ([]string, error) {
 	list, ok := m.value.([]any)
 	if !ok {
 		list = []any{m.value}

@@ -2,31 +2,33 @@ package policy
 
 import "strings"
 
-// Evaluate decides a call as AWS does: what is denied anywhere is denied; otherwise every policy that
-// only restricts has to allow it, and the key policy, IAM policies that it lets decide, or a grant.
+// Evaluate authorizes a request using AWS's policy evaluation logic. An explicit Deny always wins.
+// Otherwise the key policy, a grant, or an IAM policy that the key policy delegates to must allow
+// the request, within the limits of service control policies, the permissions boundary and session
+// policies.
 func Evaluate(r *Request, p *Policies) Decision {
 	return newEvaluation(r, p).decide()
 }
 
-// evaluation is a decision in the making.
+// evaluation holds the state for authorizing one request.
 type evaluation struct {
 	*Request
-	policies   *Policies
-	lower      [longestAction]byte // the action in lower case, if it is not longer
-	arn        *[arnParts]string   // nil: not asked for yet
-	isARN      bool
-	ofResource bool // the document being read is the resource's policy
-	steps      int  // that were taken: see maxSteps
+	policies         *Policies
+	lowerAction      [maxActionLen]byte // lowercase action, if it fits; avoids an allocation
+	arn              *[arnParts]string  // parts of the resource ARN; nil until first use
+	isARN            bool
+	inResourcePolicy bool // a resource-based policy is being evaluated
+	steps            int  // work done so far, limited by maxSteps
 }
 
-// longestAction is longer than any action of kms.
-const longestAction = 48
+// maxActionLen is at least the length of every KMS action name.
+const maxActionLen = 48
 
 func newEvaluation(r *Request, p *Policies) *evaluation {
 	e := &evaluation{Request: r, policies: p}
-	if len(r.Action) <= longestAction {
+	if len(r.Action) <= maxActionLen {
 		for i := range len(r.Action) {
-			e.lower[i] = lowerASCII(r.Action[i])
+			e.lowerAction[i] = lowerASCII(r.Action[i])
 		}
 	}
 	return e
@@ -39,8 +41,9 @@ func lowerASCII(c byte) byte {
 	return c
 }
 
-// cut returns the ARN of the resource in parts; false: the resource has no ARN. A key policy does not ask for it.
-func (e *evaluation) cut() (*[arnParts]string, bool) {
+// resourceARN returns the parts of the resource's ARN, or false if it has none. The ARN is split
+// lazily because key policies do not need it.
+func (e *evaluation) resourceARN() (*[arnParts]string, bool) {
 	if e.arn == nil {
 		e.arn = new([arnParts]string)
 		*e.arn, e.isARN = cutARN(e.Resource.ARN)
@@ -48,43 +51,43 @@ func (e *evaluation) cut() (*[arnParts]string, bool) {
 	return e.arn, e.isARN
 }
 
-// findings are what one layer says.
-type findings struct {
-	allow Where // zero: nothing allows
-	deny  Where // zero: nothing denies
+// layerResult holds the matching Allow and Deny statements of one policy type.
+type layerResult struct {
+	allow Where // zero if no Allow matches
+	deny  Where // zero if no Deny matches
 }
 
-func (f *findings) allows() bool { return f.allow.Statement > 0 }
-func (f *findings) denies() bool { return f.deny.Statement > 0 }
+func (f *layerResult) allows() bool { return f.allow.Statement > 0 }
+func (f *layerResult) denies() bool { return f.deny.Statement > 0 }
 
-// own is what the policy of the resource says.
-type own struct {
-	findings
-	hold hold  // of the strongest statement that allows
-	via  Where // the statement that delegates to the account
+// resourceResult is the result of evaluating a resource-based policy.
+type resourceResult struct {
+	layerResult
+	match principalMatch // strongest principal match among the Allow statements
+	via   Where          // statement that delegates to the account's IAM policies
 }
 
 func (e *evaluation) decide() Decision {
-	v, d := e.weigh()
+	v, d := e.evaluateLayers()
 	if d.Reason != 0 {
 		return d
 	}
 	return v.decide()
 }
 
-// weigh reads all layers before any allows, since a Deny may stand in each. The decision has a reason
-// if the call is denied whatever else allows it.
-func (e *evaluation) weigh() (verdict, Decision) {
+// evaluateLayers evaluates every policy type, since any of them can contain a Deny. If the returned
+// Decision has a nonzero Reason, the request is denied regardless of any Allow.
+func (e *evaluation) evaluateLayers() (verdict, Decision) {
 	service, missing := e.serviceControl()
 	if service.denies() {
 		return verdict{}, denied(service.deny)
 	}
 	v := verdict{e: e, resource: e.resource(), identity: e.attached(LayerIdentity, e.policies.Identity)}
-	boundary, session := e.restriction(), e.attached(LayerSession, e.policies.Session)
+	boundary, session := e.boundary(), e.attached(LayerSession, e.policies.Session)
 	if e.steps > maxSteps {
 		return verdict{}, Decision{Reason: TooManySteps}
 	}
-	for _, f := range [...]*findings{&v.resource.findings, &v.identity, &boundary, &session} {
+	for _, f := range [...]*layerResult{&v.resource.layerResult, &v.identity, &boundary, &session} {
 		if f.denies() {
 			return verdict{}, denied(f.deny)
 		}
@@ -103,10 +106,11 @@ func (e *evaluation) weigh() (verdict, Decision) {
 
 func denied(by Where) Decision { return Decision{Reason: ExplicitDeny, By: by} }
 
-// serviceControl reads the service control policies: missing is the first level that does not allow.
-func (e *evaluation) serviceControl() (all findings, missing int) {
+// serviceControl evaluates the service control policies. missing is the first organization level
+// (1-based) without a matching Allow, or 0.
+func (e *evaluation) serviceControl() (all layerResult, missing int) {
 	if e.Principal.Kind == Service || e.Principal.ServiceLinked || e.Principal.Kind == WebIdentity {
-		return findings{}, 0
+		return layerResult{}, 0
 	}
 	for i, level := range e.policies.Service {
 		f := e.attached(LayerService, level)
@@ -118,28 +122,29 @@ func (e *evaluation) serviceControl() (all findings, missing int) {
 			missing = i + 1
 		}
 	}
-	return findings{}, missing
+	return layerResult{}, missing
 }
 
-func (e *evaluation) restriction() findings {
+func (e *evaluation) boundary() layerResult {
 	if e.policies.Boundary == nil {
-		return findings{}
+		return layerResult{}
 	}
-	var f findings
-	e.read(LayerBoundary, *e.policies.Boundary, &f)
+	var f layerResult
+	e.evaluatePolicy(LayerBoundary, *e.policies.Boundary, &f)
 	return f
 }
 
-func (e *evaluation) attached(l Layer, list []Attached) findings {
-	var f findings
+func (e *evaluation) attached(l Layer, list []Attached) layerResult {
+	var f layerResult
 	for _, a := range list {
-		e.read(l, a, &f)
+		e.evaluatePolicy(l, a, &f)
 	}
 	return f
 }
 
-// read adds what a policy without principals says. Once something allows, only denials matter.
-func (e *evaluation) read(l Layer, a Attached, f *findings) {
+// evaluatePolicy evaluates a policy that has no Principal elements and updates f. After the first
+// matching Allow, it checks only Deny statements.
+func (e *evaluation) evaluatePolicy(l Layer, a Attached, f *layerResult) {
 	if a.Document == nil {
 		return
 	}
@@ -159,55 +164,55 @@ func (e *evaluation) read(l Layer, a Attached, f *findings) {
 	}
 }
 
-// resource reads the policies of the resource.
-func (e *evaluation) resource() (o own) {
-	e.ofResource = true
+// resource evaluates the resource-based policy and, for a shared key, the AWS_RAM policy.
+func (e *evaluation) resource() (o resourceResult) {
+	e.inResourcePolicy = true
 	if e.policies.Resource != nil {
-		o = e.ofDocument(e.policies.Resource, "")
+		o = e.evaluateResourcePolicy(e.policies.Resource, "")
 	}
 	if e.policies.Shared != nil && !o.denies() {
-		o = o.merged(e.ofDocument(e.policies.Shared, SharedName))
+		o = o.merged(e.evaluateResourcePolicy(e.policies.Shared, SharedName))
 	}
-	e.ofResource = false
+	e.inResourcePolicy = false
 	return o
 }
 
-func (e *evaluation) ofDocument(doc *Document, name string) (o own) {
+func (e *evaluation) evaluateResourcePolicy(doc *Document, name string) (o resourceResult) {
 	for i := range doc.rules {
 		r := &doc.rules[i]
-		h := r.holds(e.Principal) // first: most statements of a long policy are about others
-		if h == missed || !r.deny && h != delegated && h <= o.hold || !r.covers(e) || !r.conditionsHold(e) {
+		h := r.matchPrincipal(e.Principal) // checked first: most statements in a long policy name other principals
+		if h == matchNone || !r.deny && h != matchDelegated && h <= o.match || !r.covers(e) || !r.conditionsHold(e) {
 			continue
 		}
 		switch {
 		case r.deny:
 			o.deny = doc.where(LayerResource, name, i)
 			return o
-		case h == delegated:
+		case h == matchDelegated:
 			if o.via.Statement == 0 {
 				o.via = doc.where(LayerResource, name, i)
 			}
 		default:
-			o.allow, o.hold = doc.where(LayerResource, name, i), h
+			o.allow, o.match = doc.where(LayerResource, name, i), h
 		}
 	}
 	return o
 }
 
-// holds tells how a rule's principals hold the caller.
-func (r *rule) holds(p *Principal) hold {
+// matchPrincipal returns how the rule's Principal or NotPrincipal element matches the caller.
+func (r *rule) matchPrincipal(p *Principal) principalMatch {
 	switch {
-	case !r.allBut:
-		return strongest(r.principals, p)
+	case !r.notPrincipals:
+		return strongestMatch(r.principals, p)
 	case r.deny && !exempts(r.principals, p):
-		return direct
-	case !r.deny && strongest(r.principals, p) == missed:
-		return (&who{form: whoAll}).holds(p)
+		return matchDirect
+	case !r.deny && strongestMatch(r.principals, p) == matchNone:
+		return (&principalPattern{form: formAll}).match(p)
 	}
-	return missed
+	return matchNone
 }
 
-// covers reports whether a rule is about the call's action and resource.
+// covers reports whether the rule matches the request's action and resource.
 func (r *rule) covers(e *evaluation) bool {
 	return r.coversAction(e) && r.coversResource(e)
 }
@@ -223,9 +228,9 @@ func (r *rule) coversAction(e *evaluation) bool {
 
 func (r *rule) coversResource(e *evaluation) bool {
 	if len(r.resources) == 0 {
-		return true // the resource that the policy belongs to
+		return true // a resource-based policy always applies to its own resource
 	}
-	arn, isARN := e.cut()
+	arn, isARN := e.resourceARN()
 	for i := range r.resources {
 		if r.resources[i].matches(e, arn, isARN) {
 			return !r.notResources
@@ -235,35 +240,35 @@ func (r *rule) coversResource(e *evaluation) bool {
 }
 
 func (r *rule) conditionsHold(e *evaluation) bool {
-	for i := range r.tests {
-		if !r.tests[i].holds(e, r.deny) {
+	for i := range r.conditions {
+		if !r.conditions[i].holds(e, r.deny) {
 			return false
 		}
 	}
 	return true
 }
 
-// verdict weighs what the layers allow, when none denies.
+// verdict combines the Allow results of all policy types once no Deny has matched.
 type verdict struct {
 	e        *evaluation
-	resource own
-	identity findings
-	capped   Reason // NoBoundary or NoSession if one of those does not allow
+	resource resourceResult
+	identity layerResult
+	capped   Reason // NoBoundary or NoSession if that policy type has no matching Allow; otherwise 0
 }
 
 func (v *verdict) decide() Decision {
 	p := v.e.Principal
 	switch {
 	case v.e.policies.Alone:
-		return v.alone()
+		return v.identityOnly()
 	case p.Kind == Service || p.Kind == WebIdentity || p.Account == v.e.Resource.Account:
-		return v.within()
+		return v.sameAccount()
 	}
-	return v.across()
+	return v.crossAccount()
 }
 
-// alone decides calls that are about no resource with a policy.
-func (v *verdict) alone() Decision {
+// identityOnly authorizes a request that has no resource-based policy, such as ListKeys.
+func (v *verdict) identityOnly() Decision {
 	switch {
 	case v.e.Principal.Kind == Root:
 		return Decision{Allowed: true, Reason: ByRoot}
@@ -275,10 +280,11 @@ func (v *verdict) alone() Decision {
 	return Decision{Allowed: true, Reason: ByIdentity, By: v.identity.allow}
 }
 
-// within decides calls of the account to which the resource belongs.
-func (v *verdict) within() Decision {
+// sameAccount authorizes a request from the resource's own account, an AWS service or a web
+// identity.
+func (v *verdict) sameAccount() Decision {
 	r := &v.resource
-	if r.hold == direct || r.hold == limited && v.capped == 0 {
+	if r.match == matchDirect || r.match == matchLimited && v.capped == 0 {
 		return v.allowedByResource()
 	}
 	if r.via.Statement > 0 && v.identity.allows() && v.capped == 0 {
@@ -288,7 +294,7 @@ func (v *verdict) within() Decision {
 	switch {
 	case d.Allowed:
 		return d
-	case v.capped != 0 && (capped || r.hold == limited || r.via.Statement > 0 && v.identity.allows()):
+	case v.capped != 0 && (capped || r.match == matchLimited || r.via.Statement > 0 && v.identity.allows()):
 		return Decision{Reason: v.capped}
 	case r.via.Statement > 0:
 		return Decision{Reason: NoIdentity, Via: r.via}
@@ -304,8 +310,8 @@ func (v *verdict) allowedByResource() Decision {
 	return Decision{Allowed: true, Reason: reason, By: v.resource.allow}
 }
 
-// across decides calls of another account: both sides have to allow them.
-func (v *verdict) across() Decision {
+// crossAccount authorizes a request from another account, which both accounts must allow.
+func (v *verdict) crossAccount() Decision {
 	if !AcrossAccounts(v.e.Action) {
 		return Decision{Reason: NoCrossAccount}
 	}
@@ -315,7 +321,7 @@ func (v *verdict) across() Decision {
 	}
 	r := &v.resource
 	given := r.allow
-	if r.hold == missed {
+	if r.match == matchNone {
 		given = r.via
 	}
 	switch {
@@ -333,19 +339,19 @@ func (v *verdict) across() Decision {
 	return Decision{Allowed: true, Reason: ByIdentity, By: v.identity.allow, Via: given}
 }
 
-// grant looks for a grant that allows the call. capped says that there is one, but for the boundary
-// or the session policy.
+// grant looks for a grant that allows the request. capped reports that a grant matched but was
+// blocked by the permissions boundary or session policies.
 func (v *verdict) grant() (d Decision, capped bool) {
 	op, ok := strings.CutPrefix(v.e.Action, "kms:")
 	if !ok || v.e.policies.Grants == nil {
 		return Decision{}, false
 	}
 	for _, g := range v.e.Principal.grantees() {
-		id, found := v.e.granted(g.name, op)
+		id, found := v.e.findGrant(g.name, op)
 		switch {
-		case !found || g.hold == delegated && !v.identity.allows():
+		case !found || g.match == matchDelegated && !v.identity.allows():
 			continue
-		case g.hold != direct && v.capped != 0:
+		case g.match != matchDirect && v.capped != 0:
 			capped = true
 			continue
 		}
@@ -354,8 +360,9 @@ func (v *verdict) grant() (d Decision, capped bool) {
 	return Decision{}, capped
 }
 
-// granted finds a grant. It is not the verdict's, which would have to outlive its function for the sake of the loop.
-func (e *evaluation) granted(grantee, op string) (id string, found bool) {
+// findGrant returns the ID of a grant that allows the operation. It is not a method of verdict,
+// because the range-over-func loop would make the verdict escape to the heap.
+func (e *evaluation) findGrant(grantee, op string) (id string, found bool) {
 	for id, g := range e.policies.Grants.Fitting(grantee, op, e.EncryptionContext) {
 		if g.Allows(op, e.EncryptionContext) {
 			return id, true
@@ -364,32 +371,33 @@ func (e *evaluation) granted(grantee, op string) (id string, found bool) {
 	return "", false
 }
 
-// grantee is a name under which grants for the caller may stand.
+// grantee is a grantee principal name that matches the caller.
 type grantee struct {
-	name string
-	hold hold
+	name  string
+	match principalMatch
 }
 
-// grantees are the names under which a grant reaches the caller. A grant to an account is like a key
-// policy that names it: its root user may, others need an IAM policy too.
+// grantees returns the grantee names that match the caller. A grant to an account works like a key
+// policy that names the account: it allows the root user, and other principals also need an IAM
+// policy.
 func (p *Principal) grantees() []grantee {
 	root := "arn:" + partitionOf(p.ARN) + ":iam::" + p.Account + ":root"
 	switch p.Kind {
 	case Root:
-		return []grantee{{root, direct}}
+		return []grantee{{root, matchDirect}}
 	case User:
-		return []grantee{{p.ARN, direct}, {root, delegated}}
+		return []grantee{{p.ARN, matchDirect}, {root, matchDelegated}}
 	case RoleSession:
-		return []grantee{{p.ARN, direct}, {p.Role, limited}, {root, delegated}}
+		return []grantee{{p.ARN, matchDirect}, {p.Role, matchLimited}, {root, matchDelegated}}
 	case FederatedUser:
-		return []grantee{{p.ARN, direct}, {p.User, limited}, {root, delegated}}
+		return []grantee{{p.ARN, matchDirect}, {p.User, matchLimited}, {root, matchDelegated}}
 	case Service:
-		return []grantee{{p.Service, direct}}
+		return []grantee{{p.Service, matchDirect}}
 	}
 	return nil
 }
 
-// AcrossAccounts reports whether principals of other accounts can use the action at all.
+// SupportsCrossAccount reports whether principals in other accounts can use the action.
 func AcrossAccounts(action string) bool {
 	op, ok := strings.CutPrefix(action, "kms:")
 	if !ok {

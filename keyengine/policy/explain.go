@@ -5,20 +5,20 @@ import (
 	"strings"
 )
 
-// MaxNear bounds how many near misses an explanation tells.
+// MaxNear is the maximum number of near misses that Explain returns.
 const MaxNear = 32
 
-// Explain decides as Evaluate does and also tells which statements and grants nearly matched: those of
-// which one part alone failed.
+// Explain returns the same decision as Evaluate, plus the near misses: statements that failed on
+// exactly one element, and the caller's grants that do not cover the request.
 func Explain(r *Request, p *Policies) Decision {
 	d := Evaluate(r, p)
 	x := &explanation{e: newEvaluation(r, p)}
 	for i, level := range p.Service {
 		x.read(LayerService, i+1, level)
 	}
-	x.e.ofResource = true
+	x.e.inResourcePolicy = true
 	x.read(LayerResource, 0, []Attached{{Document: p.Resource}, {Name: SharedName, Document: p.Shared}})
-	x.e.ofResource = false
+	x.e.inResourcePolicy = false
 	x.read(LayerIdentity, 0, p.Identity)
 	if p.Boundary != nil {
 		x.read(LayerBoundary, 0, []Attached{*p.Boundary})
@@ -29,7 +29,7 @@ func Explain(r *Request, p *Policies) Decision {
 	return d
 }
 
-// explanation gathers near misses.
+// explanation collects the statements and grants that almost matched a request.
 type explanation struct {
 	e    *evaluation
 	near []Near
@@ -58,7 +58,8 @@ func (x *explanation) read(l Layer, level int, list []Attached) {
 	}
 }
 
-// failures tells which parts of a statement do not match. All its conditions are one part.
+// failures counts and describes the statement's elements that do not match the request. All
+// conditions together count as one element.
 func (r *rule) failures(e *evaluation, s *Statement) (parts int, failed []string) {
 	if !r.coversAction(e) {
 		parts++
@@ -68,15 +69,15 @@ func (r *rule) failures(e *evaluation, s *Statement) (parts int, failed []string
 		parts++
 		failed = append(failed, fmt.Sprintf("the resource %s is not among %s", e.Resource.ARN, listed(s.Resources, s.NotResources)))
 	}
-	if len(r.principals) > 0 && r.holds(e.Principal) == missed {
+	if len(r.principals) > 0 && r.matchPrincipal(e.Principal) == matchNone {
 		parts++
-		failed = append(failed, fmt.Sprintf("the principal %s is not among %s", e.Principal.ARN, listed(nameAll(s.Principals), nameAll(s.NotPrincipals)))+r.earlier(e.Principal))
+		failed = append(failed, fmt.Sprintf("the principal %s is not among %s", e.Principal.ARN, listed(nameAll(s.Principals), nameAll(s.NotPrincipals)))+r.recreatedHint(e.Principal))
 	}
 	met := true
-	for i := range r.tests {
-		if !r.tests[i].holds(e, r.deny) {
+	for i := range r.conditions {
+		if !r.conditions[i].holds(e, r.deny) {
 			met = false
-			failed = append(failed, r.tests[i].failure(e, &s.Conditions[i]))
+			failed = append(failed, r.conditions[i].failure(e, &s.Conditions[i]))
 		}
 	}
 	if !met {
@@ -85,27 +86,28 @@ func (r *rule) failures(e *evaluation, s *Statement) (parts int, failed []string
 	return parts, failed
 }
 
-// earlier says that a statement means somebody who had the caller's name before.
-func (r *rule) earlier(p *Principal) string {
+// recreatedHint returns a message suffix if the statement refers to a deleted principal that had
+// the caller's ARN, and "" otherwise.
+func (r *rule) recreatedHint(p *Principal) string {
 	for _, w := range r.principals {
-		if w.form == whoARN && !p.Is(w.id) && (w.name == p.ARN || w.name == p.Role) {
+		if w.form == formARN && !p.Is(w.id) && (w.name == p.ARN || w.name == p.Role) {
 			return fmt.Sprintf(": %s was %s when the policy was put, and is another one now", w.name, w.id)
 		}
 	}
 	return ""
 }
 
-// failure tells why a condition is not met.
-func (t *test) failure(e *evaluation, c *Condition) string {
-	var one [1]string
+// failure describes an unsatisfied condition and the request's actual value.
+func (t *compiledCondition) failure(e *evaluation, c *Condition) string {
+	var buf [1]string
 	is := "absent"
-	if values := e.lookup(t.key, &one); len(values) > 0 {
+	if values := e.lookup(t.key, &buf); len(values) > 0 {
 		is = quoted(values)
 	}
 	return fmt.Sprintf("condition %s %s %s: it is %s", c.Operator, c.Key, quoted(c.Values), is)
 }
 
-// grants tells grants to the caller that do not cover the call.
+// grants adds a near miss for each of the caller's grants that does not cover the request.
 func (x *explanation) grants() {
 	op, ok := strings.CutPrefix(x.e.Action, "kms:")
 	if !ok || x.e.policies.Grants == nil {
@@ -141,13 +143,13 @@ func nameAll(list []Whom) []string {
 	return names
 }
 
-// quoted lists values, the first few of many and of each no more than an ARN is long.
+// quoted formats up to eight values as a quoted list, truncating each to 256 characters.
 func quoted(values []string) string {
-	const most = 8
+	const limit = 8
 	var b strings.Builder
 	for i, v := range values {
-		if i == most {
-			fmt.Fprintf(&b, " and %d more", len(values)-most)
+		if i == limit {
+			fmt.Fprintf(&b, " and %d more", len(values)-limit)
 			break
 		}
 		if i > 0 {

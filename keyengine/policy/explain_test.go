@@ -8,9 +8,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// An explanation names each statement that failed in one part, with its place and the part.
+// TestExplain checks that each near miss is reported with its location and mismatched element.
 func TestExplain(t *testing.T) {
-	d := &tables{t: t}
+	d := &tableRunner{t: t}
 	key := must(t)(policy.Parse(`{ "Version": "2012-10-17", "Statement": [
   { "Sid": "via S3", "Effect": "Allow", "Principal": { "AWS": "arn:aws:iam::111122223333:user/alice" }, "Action": "kms:Decrypt", "Resource": "*",
     "Condition": { "StringEquals": { "kms:ViaService": "s3.us-east-1.amazonaws.com", "kms:EncryptionContext:dept": [ "it", "hr" ] } } },
@@ -38,7 +38,7 @@ grant g1: the encryption context does not meet the grant's constraints`
 	}
 }
 
-// The words are AWS's: IAM User Guide, "Troubleshoot access denied error messages".
+// The expected messages come from the IAM User Guide, "Troubleshoot access denied error messages".
 func TestMessages(t *testing.T) {
 	r := &policy.Request{Principal: caller("A/user/alice"), Action: "kms:Decrypt", Resource: policy.Resource{ARN: "arn:aws:kms:us-east-1:111122223333:key/x", Account: "111122223333"}}
 	for want, d := range map[string]policy.Decision{
@@ -60,7 +60,8 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-// Evaluate answers for some condition keys itself, and asks the Context for all others.
+// TestKeys checks which condition keys Evaluate derives from the Request and which it looks up in
+// the Context.
 func TestKeys(t *testing.T) {
 	for asks, names := range map[bool]string{
 		false: `

@@ -7,42 +7,43 @@ import (
 	"unicode/utf8"
 )
 
-// In a compiled pattern these bytes stand for the wildcards, so that an escaped * is a plain one. No
-// text of a policy may contain them.
+// These bytes represent wildcards in a compiled pattern, which leaves * and ? free to be literals.
+// Policy values must not contain them.
 const (
-	anyRun = '\x00' // *
-	anyOne = '\x01' // ?
+	anyRun = '\x00' // the * wildcard
+	anyOne = '\x01' // the ? wildcard
 )
 
-// maxPatternBytes bounds a value of a policy.
+// maxPatternBytes is the maximum length of one value in a policy.
 const maxPatternBytes = 4096
 
-// maxSteps bounds the characters that a decision looks at for patterns, variables and names. Policies that people write take
-// thousands of steps; this many take a few milliseconds. A decision that would take more denies.
+// maxSteps is the work budget of one evaluation, roughly in characters compared. Typical policies
+// use thousands of steps, and the full budget takes a few milliseconds. A request that exceeds the
+// budget is denied.
 const maxSteps = 2 << 20
 
-// spend counts steps; false: there were too many, and nothing is compared any more.
+// spend charges steps to the work budget. It returns false once the budget is exhausted.
 func (e *evaluation) spend(steps int) bool {
 	e.steps += steps
 	return e.steps <= maxSteps
 }
 
-// pattern is a value of a policy in the form in which it is compared.
+// pattern is a compiled policy value that may contain wildcards and policy variables.
 type pattern struct {
-	text  string // with wildcards as anyRun and anyOne; without variables
+	text  string // used if there are no variables; wildcards are encoded as anyRun and anyOne
 	wild  bool
-	parts []part // instead of text where there are variables
+	parts []part // used instead of text if the value has policy variables
 }
 
-// part is a stretch of a pattern: text, or a variable.
+// part is one segment of a pattern: either text or a policy variable.
 type part struct {
 	text     string
-	variable string // name of a condition key, lower case
+	variable string // lowercase condition key
 	fallback *string
 }
 
-// compile reads a value. The wildcards * and ?, and the variables ${…}, count only where they are
-// said to.
+// compile compiles a policy value. The flags enable the * and ? wildcards and ${…} policy
+// variables, which are otherwise literal text.
 func compile(s string, wildcards, variables bool) (pattern, error) {
 	switch {
 	case len(s) > maxPatternBytes:
@@ -88,7 +89,7 @@ func compile(s string, wildcards, variables bool) (pattern, error) {
 	return p, nil
 }
 
-// readVariable reads what stands between ${ and }: the name of a key and maybe , 'a default'.
+// readVariable parses the inside of a policy variable: ${key} or ${key, 'default'}.
 func readVariable(inner string) (part, error) {
 	name, rest, has := strings.Cut(inner, ",")
 	name = strings.TrimSpace(name)
@@ -106,8 +107,9 @@ func readVariable(inner string) (part, error) {
 	return v, nil
 }
 
-// expand returns the pattern's text for this call; false if a variable has no single value here. The
-// value of a variable never acts as a wildcard.
+// expand substitutes the request's values for the pattern's policy variables. It returns false if a
+// variable is multivalued, or is missing and has no default. Substituted text is never treated as a
+// wildcard.
 func (p *pattern) expand(e *evaluation) (string, bool) {
 	if p.parts == nil {
 		return p.text, true
@@ -118,8 +120,8 @@ func (p *pattern) expand(e *evaluation) (string, bool) {
 			b.WriteString(q.text)
 			continue
 		}
-		var one [1]string
-		values := e.lookup(q.variable, &one)
+		var buf [1]string
+		values := e.lookup(q.variable, &buf)
 		switch {
 		case len(values) == 1 && !strings.ContainsAny(values[0], "\x00\x01"):
 			b.WriteString(values[0])
@@ -132,7 +134,7 @@ func (p *pattern) expand(e *evaluation) (string, bool) {
 	return b.String(), e.spend(b.Len())
 }
 
-// matches reports whether a value is what the pattern describes.
+// matches reports whether value matches the pattern after variable substitution.
 func (p *pattern) matches(e *evaluation, value string) bool {
 	text, ok := p.expand(e)
 	if !ok {
@@ -144,27 +146,29 @@ func (p *pattern) matches(e *evaluation, value string) bool {
 	return e.glob(text, value)
 }
 
-// glob matches a value against a text with wildcards. What stands between two * is sought once, from the left: the first place
-// leaves most for what follows. So the time is that of reading both once, unless there is a ? in it, which is tried at each place.
+// glob matches value against a wildcard pattern without backtracking: each segment between two *
+// wildcards takes its leftmost match, which leaves the most input for later segments. It runs in
+// linear time unless a segment contains ?, which is tried at every offset.
 func (e *evaluation) glob(text, value string) bool {
 	const run = string(rune(anyRun))
 	piece, rest, more := strings.Cut(text, run)
-	n, fits := begins(value, piece)
-	if !e.spend(len(text)+len(value)) || !fits || !more {
-		return fits && n == len(value) && e.steps <= maxSteps
+	n, matched := matchPrefix(value, piece)
+	if !e.spend(len(text)+len(value)) || !matched || !more {
+		return matched && n == len(value) && e.steps <= maxSteps
 	}
 	for value = value[n:]; ; value = value[n:] {
 		if piece, rest, more = strings.Cut(rest, run); !more {
-			return ends(value, piece)
+			return matchSuffix(value, piece)
 		}
-		if n = e.past(value, piece); n < 0 {
+		if n = e.matchEnd(value, piece); n < 0 {
 			return false
 		}
 	}
 }
 
-// begins returns how many bytes at the beginning of a value a text without * describes.
-func begins(value, text string) (n int, fits bool) {
+// matchPrefix matches a pattern without * against the start of value and returns the number of
+// bytes consumed.
+func matchPrefix(value, text string) (n int, matched bool) {
 	for i := range len(text) {
 		switch {
 		case n == len(value):
@@ -181,8 +185,8 @@ func begins(value, text string) (n int, fits bool) {
 	return n, true
 }
 
-// ends says whether a text without * describes the end of a value.
-func ends(value, text string) bool {
+// matchSuffix reports whether a pattern without * matches the end of value.
+func matchSuffix(value, text string) bool {
 	for i := len(text) - 1; i >= 0; i-- {
 		switch {
 		case value == "":
@@ -199,8 +203,9 @@ func ends(value, text string) bool {
 	return true
 }
 
-// past returns where the first place in a value ends that a text without * describes; -1: there is none.
-func (e *evaluation) past(value, text string) int {
+// matchEnd returns the offset just past the first match in value of a pattern without *. It returns
+// -1 if there is no match or the work budget runs out.
+func (e *evaluation) matchEnd(value, text string) int {
 	if strings.IndexByte(text, anyOne) < 0 {
 		i := strings.Index(value, text)
 		if i < 0 {
@@ -209,11 +214,11 @@ func (e *evaluation) past(value, text string) int {
 		return i + len(text)
 	}
 	for i := range value {
-		n, fits := begins(value[i:], text)
+		n, matched := matchPrefix(value[i:], text)
 		if !e.spend(n) {
 			return -1
 		}
-		if fits {
+		if matched {
 			return i + n
 		}
 	}

@@ -9,38 +9,37 @@ import (
 	"unicode/utf8"
 )
 
-// maxDepth is deeper than any policy goes: document, statement, condition, operator, list.
+// maxDepth limits JSON nesting. Valid policies are shallower.
 const maxDepth = 8
 
-// object is a JSON object whose members keep their order, so that what is said about a document
-// does not depend on the order of a map.
+// object is a JSON object that preserves member order, so that errors and formatting are
+// deterministic.
 type object []member
 
 type member struct {
 	name  string
 	value any // object, []any, string, json.Number, bool or nil
-	line  int // where the name stands, from 1 on
+	line  int // 1-based line number of the name
 }
 
-// reader decodes one text and knows at which line it is.
+// reader is a JSON decoder that tracks line numbers.
 type reader struct {
 	*json.Decoder
 	text string
-	seen int64 // up to where lines were counted
+	seen int64 // byte offset up to which newlines have been counted
 	line int
 }
 
-// at returns the line that has been reached.
-func (d *reader) at() int {
+// currentLine returns the line number at the decoder's position.
+func (d *reader) currentLine() int {
 	now := d.InputOffset()
 	d.line += strings.Count(d.text[d.seen:now], "\n")
 	d.seen = now
 	return d.line
 }
 
-// parseJSON reads one JSON value. Unlike json.Unmarshal it takes names as they are written, upper
-// and lower case, and refuses an object that says the same name twice: of two readers of such a
-// policy, one would see another policy.
+// parseJSON parses one JSON value. Unlike json.Unmarshal, it treats names as case-sensitive and
+// rejects duplicate names, which different parsers would interpret as different policies.
 func parseJSON(text string) (any, error) {
 	d := &reader{Decoder: json.NewDecoder(strings.NewReader(text)), text: text, line: 1}
 	d.UseNumber()
@@ -50,11 +49,11 @@ func parseJSON(text string) (any, error) {
 			err = io.ErrUnexpectedEOF
 		}
 		if syntax := new(json.SyntaxError); errors.As(err, &syntax) {
-			if advice := adviceAt(text, min(int(d.InputOffset()), len(text))); advice != "" {
+			if advice := syntaxHint(text, min(int(d.InputOffset()), len(text))); advice != "" {
 				err = errors.New(advice)
 			}
 		}
-		return nil, fmt.Errorf("line %d: %w", d.at(), err)
+		return nil, fmt.Errorf("line %d: %w", d.currentLine(), err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return nil, errors.New("more than one value")
@@ -62,8 +61,9 @@ func parseJSON(text string) (any, error) {
 	return v, nil
 }
 
-// adviceAt says what to write where a text goes on that people often take for JSON; empty: it is nothing of that kind.
-func adviceAt(text string, at int) string {
+// syntaxHint suggests a fix for a common JSON mistake at the given offset, such as a trailing comma
+// or curly quotes. It returns "" if it recognizes none.
+func syntaxHint(text string, at int) string {
 	const space = " \t\r\n"
 	rest := strings.TrimLeft(text[at:], space)
 	next := strings.TrimLeft(strings.TrimPrefix(rest, ","), space)
@@ -111,19 +111,19 @@ func readObject(d *reader, depth int) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		name := t.(string) // the decoder lets nothing else through
-		if _, twice := seen[name]; twice {
+		name := t.(string) // json.Decoder guarantees that object keys are strings
+		if _, duplicate := seen[name]; duplicate {
 			return nil, fmt.Errorf("%.64q occurs twice", name)
 		}
 		seen[name] = struct{}{}
-		line := d.at()
+		line := d.currentLine()
 		v, err := readValue(d, depth)
 		if err != nil {
 			return nil, err
 		}
 		o = append(o, member{name, v, line})
 	}
-	_, err := d.Token() // the closing brace
+	_, err := d.Token() // consume the closing brace
 	return o, err
 }
 
@@ -136,6 +136,6 @@ func readList(d *reader, depth int) (any, error) {
 		}
 		list = append(list, v)
 	}
-	_, err := d.Token() // the closing bracket
+	_, err := d.Token() // consume the closing bracket
 	return list, err
 }

@@ -8,27 +8,27 @@ import (
 	"unicode/utf16"
 )
 
-// Layout returns the text of a policy as GetKeyPolicy shows it: the members that were put, in their order, with line breaks and
-// indentation of AWS's own. A list of one principal becomes a string, and principals that are gone their unique ids. What is
-// no JSON stays as it is.
-func Layout(text string, gone map[string]string) string {
+// Layout formats a policy as GetKeyPolicy returns it, with AWS's indentation and the original
+// member order. A list of one principal becomes a string, and the ARNs in deleted are replaced by
+// their unique IDs. Invalid JSON is returned unchanged.
+func Layout(text string, deleted map[string]string) string {
 	root, err := parseJSON(text)
 	if err != nil {
 		return text
 	}
-	l := layout{gone: gone}
-	l.lay(root, "\n")
-	return l.String()
+	f := formatter{deleted: deleted}
+	f.writeValue(root, "\n")
+	return f.String()
 }
 
-// layout is a text in the making.
-type layout struct {
+// formatter builds the output of Layout.
+type formatter struct {
 	strings.Builder
-	gone map[string]string // unique ids of principals by their ARNs
+	deleted map[string]string // unique IDs of deleted principals, by ARN
 }
 
-// lay writes a value whose lines begin with margin. Lists share the lines of what they hold.
-func (out *layout) lay(v any, margin string) {
+// writeValue writes a JSON value, starting each new line with margin. Lists add no line breaks.
+func (out *formatter) writeValue(v any, margin string) {
 	switch v := v.(type) {
 	case object:
 		before, inside := "{", margin+"  "
@@ -37,9 +37,9 @@ func (out *layout) lay(v any, margin string) {
 				out.principals(m.value)
 			}
 			out.WriteString(before + inside)
-			out.lay(m.name, "")
+			out.writeValue(m.name, "")
 			out.WriteString(" : ")
-			out.lay(m.value, inside)
+			out.writeValue(m.value, inside)
 			before = ","
 		}
 		if len(v) == 0 {
@@ -51,7 +51,7 @@ func (out *layout) lay(v any, margin string) {
 		before := "[ "
 		for _, item := range v {
 			out.WriteString(before)
-			out.lay(item, margin)
+			out.writeValue(item, margin)
 			before = ", "
 		}
 		if len(v) == 0 {
@@ -62,7 +62,7 @@ func (out *layout) lay(v any, margin string) {
 		var plain strings.Builder
 		e := json.NewEncoder(&plain)
 		e.SetEscapeHTML(false)
-		_ = e.Encode(v) // a string, a number, a boolean or nothing: it always encodes
+		_ = e.Encode(v) // encoding a JSON scalar cannot fail
 		for _, r := range strings.TrimSuffix(plain.String(), "\n") {
 			if r <= unicode.MaxLatin1 {
 				out.WriteRune(r)
@@ -77,8 +77,9 @@ func (out *layout) lay(v any, margin string) {
 	}
 }
 
-// principals gives those of a statement their ids, and takes one that stands alone out of its list.
-func (out *layout) principals(v any) {
+// principals rewrites a Principal element in place: deleted principals become unique IDs, and
+// single-element lists become strings.
+func (out *formatter) principals(v any) {
 	typed, _ := v.(object)
 	for i, m := range typed {
 		list, ok := m.value.([]any)
@@ -86,8 +87,8 @@ func (out *layout) principals(v any) {
 			list = []any{m.value}
 		}
 		for j := range list {
-			if name, _ := list[j].(string); out.gone[name] != "" {
-				list[j] = out.gone[name]
+			if name, _ := list[j].(string); out.deleted[name] != "" {
+				list[j] = out.deleted[name]
 			}
 		}
 		if typed[i].value = any(list); len(list) == 1 {

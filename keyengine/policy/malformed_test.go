@@ -14,7 +14,8 @@ func iamDocument(statements ...string) string {
 	return `{"Version":"2012-10-17",` + "\n" + `"Statement":[` + strings.Join(statements, ",\n") + "]}"
 }
 
-// What IAM would refuse is refused with its words, and the place.
+// TestMalformedIAMPolicies checks that invalid policies are rejected with IAM's wording and a
+// location.
 func TestMalformedIAMPolicies(t *testing.T) {
 	element := func(name, value string) string {
 		return iamDocument(goodIAM, `{"Effect":"Allow","Action":"kms:Decrypt","Resource":"*","`+name+`":`+value+`}`)
@@ -91,8 +92,8 @@ func TestMalformedTrustPolicies(t *testing.T) {
 	}
 }
 
-// Policy variables came in 2012: before, their text stands for itself.
-func TestVariablesAreOfTheirVersion(t *testing.T) {
+// Policy variables require policy version 2012-10-17. In older versions, ${…} is literal text.
+func TestVariablesRequireVersion2012(t *testing.T) {
 	text := `{"Statement":{"Effect":"Allow","Action":"kms:Decrypt","Resource":"*","Condition":{"StringEquals":{"kms:RequestAlias":"alias/${aws:username}"}}}}`
 	for version, allowed := range map[string][]string{
 		`{`:                        {"alias/${aws:username}"},
@@ -110,7 +111,7 @@ func TestVariablesAreOfTheirVersion(t *testing.T) {
 	}
 }
 
-// Where a policy is missing nothing is allowed.
+// A missing or empty policy must result in an implicit deny.
 func TestNoPolicyAllowsNothing(t *testing.T) {
 	all := policy.Attached{Document: must(t)(policy.ParseIdentity(iamDocument(goodIAM)))}
 	key := must(t)(policy.Parse(policy.Default("aws", accountA)))
@@ -134,7 +135,7 @@ func TestNoPolicyAllowsNothing(t *testing.T) {
 	}
 }
 
-// FuzzEvaluate reads a text as each kind of policy and decides by it.
+// FuzzEvaluate parses its input as each policy type and evaluates a request against the results.
 func FuzzEvaluate(f *testing.F) {
 	f.Add(policy.Default("aws", accountA), "kms:Decrypt", "alice", "x")
 	f.Add(iamDocument(goodIAM), "kms:Decrypt", "alice", "x")

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// comparison is how an operator compares a value of a policy with one of a call.
+// comparison is the type of comparison that a condition operator performs.
 type comparison uint8
 
 const (
@@ -23,10 +23,10 @@ const (
 	binary
 	address
 	likeARN
-	absence // Null
+	absence // the Null operator
 )
 
-// order is which outcomes of comparing two numbers or dates hold.
+// order is a bit set of the comparison results that satisfy a numeric or date operator.
 type order uint8
 
 const (
@@ -35,14 +35,14 @@ const (
 	greater
 )
 
-// operator is one condition operator without its prefix and without IfExists.
+// operator is a condition operator without its set prefix or IfExists suffix.
 type operator struct {
 	compare comparison
 	negated bool
-	order   order // of numbers and dates
+	order   order // for numeric and date operators
 }
 
-// operators are the condition operators by their names, whose case counts; never changed.
+// operators maps case-sensitive condition operator names to their definitions. It is read-only.
 var operators = map[string]operator{
 	"StringEquals":              {compare: sameText},
 	"StringNotEquals":           {compare: sameText, negated: true},
@@ -73,19 +73,19 @@ var operators = map[string]operator{
 	"Null":                      {compare: absence},
 }
 
-// operand is a value of a policy, compiled for its operator.
+// operand is a condition value, parsed according to its operator.
 type operand struct {
-	pattern pattern  // text, boolean, an ARN that is a variable or *
-	arn     resource // an ARN
+	pattern pattern  // for strings, booleans and ARN values that are not full ARNs
+	arn     resource // used if isARN is set
 	isARN   bool
 	number  float64
-	date    int64 // ms since 1970
+	date    int64 // Unix milliseconds
 	network netip.Prefix
-	text    string // binary; true or false of Null
+	text    string // decoded bytes for BinaryEquals; "true" or "false" for Null
 }
 
-// operand compiles a value. What the operator could never compare is an error: a Deny that is never
-// true is no Deny.
+// operand parses a condition value. A value that the operator could never match is an error,
+// because it would silently disable a Deny.
 func (op operator) operand(s string, variables bool) (o operand, err error) {
 	bad := func() (operand, error) { return operand{}, fmt.Errorf("invalid value %.64q", s) }
 	ok := true
@@ -123,7 +123,7 @@ func (op operator) operand(s string, variables bool) (o operand, err error) {
 	return o, err
 }
 
-// holds reports whether a value of the call is what the operand says, before negation.
+// holds compares a request value with a condition value, ignoring the operator's negation.
 func (op operator) holds(e *evaluation, o *operand, value string) bool {
 	switch op.compare {
 	case sameText, likeText:
@@ -133,7 +133,7 @@ func (op operator) holds(e *evaluation, o *operand, value string) bool {
 		return ok && strings.EqualFold(text, value)
 	case likeARN:
 		if !o.isARN {
-			return o.likeName(e, value)
+			return o.matchNonARN(e, value)
 		}
 		part, ok := cutARN(value)
 		return ok && o.arn.matches(e, &part, true)
@@ -153,8 +153,9 @@ func (op operator) holds(e *evaluation, o *operand, value string) bool {
 	return false
 }
 
-// likeName compares an ARN with a variable or with *. Any other name that is no whole ARN is like none.
-func (o *operand) likeName(e *evaluation, value string) bool {
+// matchNonARN handles an ARN operator whose value is not a full ARN. Only * or a value with policy
+// variables can match.
+func (o *operand) matchNonARN(e *evaluation, value string) bool {
 	if o.pattern.parts != nil {
 		return o.pattern.matches(e, value)
 	}
@@ -172,14 +173,14 @@ func (op operator) inOrder(a, b float64) bool {
 }
 
 func parseNumber(s string) (float64, bool) {
-	if len(s) > 64 || strings.ContainsAny(s, "xXpP_") { // decimal alone
+	if len(s) > 64 || strings.ContainsAny(s, "xXpP_") { // reject hexadecimal notation and underscores, which ParseFloat can accept
 		return 0, false
 	}
 	n, err := strconv.ParseFloat(s, 64)
 	return n, err == nil && !math.IsInf(n, 0) && !math.IsNaN(n)
 }
 
-// parseDate reads one of the W3C forms of ISO 8601, or seconds since 1970.
+// parseDate parses a W3C ISO 8601 date or Unix seconds, and returns Unix milliseconds.
 func parseDate(s string) (int64, bool) {
 	for _, layout := range [...]string{time.RFC3339, "2006-01-02T15:04Z07:00", time.DateOnly, "2006-01", "2006"} {
 		if t, err := time.Parse(layout, s); err == nil {
@@ -198,14 +199,14 @@ func parseBinary(s string) (string, bool) {
 	return string(b), err == nil
 }
 
-// parseNetwork reads an address or a network in CIDR form.
+// parseNetwork parses an IP address or CIDR block.
 func parseNetwork(s string) (netip.Prefix, bool) {
 	if a, err := netip.ParseAddr(s); err == nil && a.Zone() == "" {
 		a = a.Unmap()
 		return netip.PrefixFrom(a, a.BitLen()), true
 	}
 	p, err := netip.ParsePrefix(s)
-	if err == nil && p.Addr().Is4In6() && p.Bits() >= 96 { // the addresses of calls are compared as those of IPv4
+	if err == nil && p.Addr().Is4In6() && p.Bits() >= 96 { // unmap IPv4-mapped prefixes, as is done for request addresses
 		p = netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-96)
 	}
 	return p, err == nil

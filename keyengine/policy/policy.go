@@ -1,20 +1,19 @@
-// Package policy reads policy documents and decides calls by them as AWS does: key policies, IAM policies, permissions boundaries,
-// session policies, service control policies, trust policies and grants.
+// Package policy parses IAM policy documents and implements AWS's policy evaluation logic for key
+// policies, identity policies, permissions boundaries, session policies, service control policies,
+// trust policies and grants.
 //
-//	key, err := policy.Parse(text)		// err is a *kmsapi.Fault
-//	mine, err := policy.ParseIdentity(text)	// err says line, statement and element
+//	key, err := policy.Parse(text)           // err is a KMS API error
+//	mine, err := policy.ParseIdentity(text)  // err names the line, statement and element
 //	d := policy.Evaluate(&policy.Request{Principal: p, Action: "kms:Decrypt", Resource: r},
 //		&policy.Policies{Resource: key, Identity: []policy.Attached{{"mine", mine}}, Grants: grants})
 //	if !d.Allowed { … d.Message(request) … }
 //
-// Parse refuses what it does not understand, so an unknown element never allows anything. An explicit denial always wins, and the order
-// of statements and policies does not matter. The caller of this package provides the principal, the keys and the
-// grants.
+// The parsers reject unknown elements, so a misspelling cannot grant access. An explicit Deny
+// always wins, and the order of statements and policies does not matter. [Explain] also reports the
+// statements that almost matched. [Layout] formats a policy as GetKeyPolicy does.
 //
-// Explain gives the same decision and the statements that nearly matched.
-//
-// Layout gives a policy's text the form in which GetKeyPolicy shows it. The package is pure and starts no goroutine. A Document never
-// changes, so many may use it.
+// The package does no I/O and starts no goroutines. A Document is immutable and safe for concurrent
+// use.
 package policy
 
 import (
@@ -27,41 +26,42 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// MaxBytes is the longest key policy.
+// MaxBytes is the maximum size of a key policy.
 const MaxBytes = 32768
 
-// Bounds of other documents: MaxIAMChars does not count white space. It is the largest of AWS's
-// quotas, that of all inline policies of a role; MaxIAMBytes bounds what is read at all.
+// Size limits of IAM policies. MaxIAMChars excludes whitespace and equals AWS's largest policy
+// quota, for a role's inline policies. MaxIAMBytes limits the raw input.
 const (
 	MaxIAMChars = 10240
 	MaxIAMBytes = 131072
 )
 
-// Document is a parsed policy. Only the functions of this package make one that allows or denies.
+// Document is a parsed policy. A Document that was not returned by this package has no compiled
+// rules, so it neither allows nor denies anything.
 type Document struct {
 	Version    string
 	ID         string
 	Statements []Statement
-	rules      []rule // one for each statement
+	rules      []rule // compiled form of each statement
 }
 
-// Statement is one statement. Of the pairs Principals and NotPrincipals, Actions and NotActions,
-// Resources and NotResources, at most one is not empty: which ones depends on the kind of policy. The
-// resource of a key policy is always its key, that of a trust policy its role.
+// Statement is one policy statement. At most one field is set in each of the pairs
+// Principals/NotPrincipals, Actions/NotActions and Resources/NotResources. A key policy implicitly
+// applies to its key, and a trust policy to its role.
 type Statement struct {
 	Sid           string
-	Deny          bool // Effect: Deny; Allow otherwise
+	Deny          bool // true if Effect is Deny, false if Allow
 	Principals    []Whom
 	NotPrincipals []Whom
 	Actions       []string
 	NotActions    []string
-	Resources     []string // of policies other than those of a key or a role
+	Resources     []string // empty in key policies and trust policies
 	NotResources  []string
 	Conditions    []Condition
-	Line          int // where it stands in the text
+	Line          int // line number in the policy text
 }
 
-// ARNs yields the principals that are named by ARN, with their statements.
+// ARNs yields each principal ARN in the policy, with the statement that contains it.
 func (d *Document) ARNs() iter.Seq2[*Statement, string] {
 	return func(yield func(*Statement, string) bool) {
 		for i := range d.Statements {
@@ -75,26 +75,27 @@ func (d *Document) ARNs() iter.Seq2[*Statement, string] {
 	}
 }
 
-// For returns the document as it holds those users and roles alone whose unique ids id returns for their ARNs. Where id
-// returns none, the ARN counts alone.
+// BindIDs returns a copy of the document in which each principal ARN matches only the user or role
+// with the unique ID id(arn). As in AWS, a re-created principal then loses its access. If id
+// returns "", the ARN alone is matched.
 func (d *Document) For(id func(arn string) string) *Document {
-	held := *d
-	held.rules = slices.Clone(d.rules)
-	for i := range held.rules {
-		r := &held.rules[i]
+	bound := *d
+	bound.rules = slices.Clone(d.rules)
+	for i := range bound.rules {
+		r := &bound.rules[i]
 		r.principals = slices.Clone(r.principals)
 		for j := range r.principals {
-			if w := &r.principals[j]; w.form == whoARN {
+			if w := &r.principals[j]; w.form == formARN {
 				w.id = id(w.name)
 			}
 		}
 	}
-	return &held
+	return &bound
 }
 
-// Whom is one principal that a statement names. The principal "*" is {AWS, *}.
+// PrincipalRef is one entry in a Principal or NotPrincipal element. "*" is represented as {AWS, *}.
 type Whom struct {
-	Type string // AWS, Service, Federated, CanonicalUser
+	Type string // AWS, Service, Federated or CanonicalUser
 	Name string
 }
 
@@ -105,8 +106,7 @@ type Condition struct {
 	Values   []string
 }
 
-// Default returns the policy of a key that was made without one: the account may delegate access by
-// IAM policies.
+// Default returns AWS's default key policy, which delegates access to the account's IAM policies.
 func Default(partition, account string) string {
 	return `{
   "Version" : "2012-10-17",
@@ -123,50 +123,51 @@ func Default(partition, account string) string {
 }`
 }
 
-// Parse reads a key policy. The error is a *kmsapi.Fault: LimitExceededException for a policy that is
-// too long, MalformedPolicyDocumentException for every other defect.
+// Parse parses a key policy. Errors are KMS API errors: LimitExceededException for an oversized
+// policy, InvalidArnException for a malformed principal ARN, and MalformedPolicyDocumentException
+// otherwise.
 func Parse(text string) (*Document, error) {
 	if len(text) > MaxBytes {
 		return nil, kmsapi.Errorf(kmsapi.LimitExceededException, "The policy exceeds the limit of %d bytes.", MaxBytes)
 	}
 	for _, r := range text {
-		if !allowed(r) {
-			return nil, malformed("The policy contains the character %q, which is not allowed%s.", r, after("; ", adviceAt(string(r), 0)))
+		if !allowedRune(r) {
+			return nil, malformed("The policy contains the character %q, which is not allowed%s.", r, withPrefix("; ", syntaxHint(string(r), 0)))
 		}
 	}
-	doc, err := read(text, ofKeys)
+	doc, err := read(text, keyPolicyGrammar)
 	if err != nil {
-		var fault *kmsapi.Fault
-		if errors.As(err, &fault) {
-			return nil, fault
+		var apiErr *kmsapi.Fault
+		if errors.As(err, &apiErr) {
+			return nil, apiErr
 		}
 		return nil, malformed("%v.", strings.TrimSuffix(err.Error(), "."))
 	}
 	return doc, nil
 }
 
-// ofKeys is the grammar of key policies.
-var ofKeys = grammar{versioned: true, principals: true}
+var keyPolicyGrammar = grammar{versioned: true, principals: true}
 
-// Defect says what is wrong with a key policy, and where, in more words than AWS and so than Parse; nil: nothing is.
+// Diagnose validates a key policy like Parse, but returns a detailed error with a location instead
+// of AWS's message. It returns nil for a valid policy.
 func Defect(text string) error {
 	if _, err := Parse(text); err == nil {
 		return nil
 	}
-	if _, err := read(text, ofKeys); err != nil {
+	if _, err := read(text, keyPolicyGrammar); err != nil {
 		return err
 	}
-	_, err := Parse(text) // of its length or its characters
+	_, err := Parse(text) // the policy is too long or has a forbidden character
 	return err
 }
 
-// ParseIdentity reads a policy that has no principals: one of a user, a group or a role, a permissions
-// boundary, a session policy or a service control policy. The error says where the defect is.
+// ParseIdentity parses a policy without principals: an identity policy, permissions boundary,
+// session policy or service control policy. Errors include the location.
 func ParseIdentity(text string) (*Document, error) {
 	return readIAM(text, grammar{resources: true})
 }
 
-// ParseTrust reads the trust policy of a role. The error says where the defect is.
+// ParseTrust parses a role's trust policy. Errors include the location.
 func ParseTrust(text string) (*Document, error) {
 	return readIAM(text, grammar{principals: true, trust: true})
 }
@@ -189,11 +190,11 @@ func readIAM(text string, g grammar) (*Document, error) {
 	return read(text, g)
 }
 
-// read parses, checks and compiles a document.
+// read parses, validates and compiles a policy document.
 func read(text string, g grammar) (*Document, error) {
 	root, err := parseJSON(text)
 	if err != nil {
-		return nil, said(fmt.Sprintf("The policy is not valid JSON: %v", err))
+		return nil, awsMessage(fmt.Sprintf("The policy is not valid JSON: %v", err))
 	}
 	doc, err := g.document(root)
 	if err != nil {
@@ -209,24 +210,24 @@ func read(text string, g grammar) (*Document, error) {
 	return doc, nil
 }
 
-// after puts a text behind another one, unless it is empty.
-func after(before, text string) string {
+// withPrefix returns prefix+text, or "" if text is empty.
+func withPrefix(prefix, text string) string {
 	if text == "" {
 		return ""
 	}
-	return before + text
+	return prefix + text
 }
 
-// allowed reports whether a key policy may contain the character: what XML 1.0 allows below U+0100.
-// Text that is not UTF-8 reads as U+FFFD, which is above.
-func allowed(r rune) bool {
+// allowedRune reports whether a key policy may contain r: the XML 1.0 characters below U+0100.
+// Invalid UTF-8 decodes as U+FFFD and is therefore rejected.
+func allowedRune(r rune) bool {
 	return r == '\t' || r == '\n' || r == '\r' || ' ' <= r && r <= 0xff
 }
 
-// said is a defect in AWS's own words, which keep their capitals.
-type said string
+// awsMessage is an error in AWS's wording, so it may be capitalized.
+type awsMessage string
 
-func (s said) Error() string { return string(s) }
+func (m awsMessage) Error() string { return string(m) }
 
 func malformed(format string, args ...any) error {
 	return kmsapi.Errorf(kmsapi.MalformedPolicyDocumentException, format, args...)

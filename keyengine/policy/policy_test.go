@@ -11,7 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// statement is a good statement into which a test may put elements, or over which it may write some.
+// statement returns a valid key policy statement with changes applied. A nil value deletes the
+// element.
 func statement(changes map[string]any) map[string]any {
 	s := map[string]any{"Effect": "Allow", "Principal": map[string]any{"AWS": "arn:aws:iam::111122223333:root"}, "Action": "kms:*", "Resource": "*"}
 	for k, v := range changes {
@@ -93,7 +94,7 @@ func TestOneStatementWithoutAList(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsInvalidPolicies(t *testing.T) {
 	good := document(statement(nil))
 	for name, text := range map[string]string{
 		"nothing":                 "",
@@ -210,7 +211,7 @@ func BenchmarkParse(b *testing.B) {
 	}
 }
 
-// A malformed ARN and the ARN of something that is no principal get different errors.
+// A malformed ARN and a well-formed ARN that is not a principal produce different error codes.
 func TestMalformedARNOfAPrincipal(t *testing.T) {
 	for name, want := range map[string]string{
 		"arn:":                          kmsapi.InvalidArnException,

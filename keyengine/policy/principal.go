@@ -2,108 +2,109 @@ package policy
 
 import "strings"
 
-// Kind is what sort of principal calls.
+// Kind is the type of a principal.
 type Kind uint8
 
-// The kinds of principals.
+// Principal types.
 const (
 	Root          Kind = iota + 1 // the root user of an account
-	User                          // an IAM user, with its own keys or those of GetSessionToken
-	RoleSession                   // a session of a role
-	FederatedUser                 // a session of GetFederationToken
-	Service                       // an AWS service, in its own name
-	WebIdentity                   // a user whom an identity provider vouches for: in trust policies alone
+	User                          // an IAM user, with long-term or GetSessionToken credentials
+	RoleSession                   // an assumed-role session
+	FederatedUser                 // a GetFederationToken session
+	Service                       // an AWS service principal
+	WebIdentity                   // a user of an external identity provider; only in trust policies
 )
 
 // Principal is an authenticated caller. Fields that do not apply are empty.
 type Principal struct {
 	Kind    Kind
-	ARN     string // as GetCallerIdentity tells it
+	ARN     string // as returned by GetCallerIdentity
 	Account string
-	Role    string // ARN of the role, with its path, of a RoleSession
-	User    string // ARN of the user who asked for the session of a FederatedUser
-	Service string // name of a Service, such as logs.us-east-1.amazonaws.com
-	// Provider is the ARN or the name of the identity provider that vouches for a WebIdentity.
+	Role    string // for a RoleSession, the role's ARN including its path
+	User    string // for a FederatedUser, the ARN of the IAM user that created the session
+	Service string // for a Service, its name, such as logs.us-east-1.amazonaws.com
+	// Provider is the ARN or name of a WebIdentity's identity provider.
 	Provider string
-	// ServiceLinked is set for sessions of service-linked roles: service control policies do not
-	// restrict those.
+	// ServiceLinked marks a session of a service-linked role, which is exempt from service control
+	// policies.
 	ServiceLinked bool
 
-	UserName string            // aws:username, of a User
-	UserID   string            // aws:userid
-	Tags     map[string]string // aws:PrincipalTag
-	OrgID    string            // aws:PrincipalOrgID
-	OrgPaths []string          // aws:PrincipalOrgPaths
-	// MFA says whether temporary credentials were made with a second factor; nil for credentials that
-	// cannot tell.
+	UserName string            // aws:username condition key; only for a User
+	UserID   string            // aws:userid condition key
+	Tags     map[string]string // aws:PrincipalTag condition keys
+	OrgID    string            // aws:PrincipalOrgID condition key
+	OrgPaths []string          // aws:PrincipalOrgPaths condition key
+	// MFA reports whether temporary credentials were issued with multi-factor authentication. It is
+	// nil for credentials without that information.
 	MFA         *bool
-	MFAAge      int64 // seconds since then, if MFA is true
-	TokenIssued int64 // when temporary credentials were made, ms since 1970; 0 for lasting ones
+	MFAAge      int64 // seconds since MFA authentication, if MFA is true
+	TokenIssued int64 // issue time of temporary credentials in Unix milliseconds; 0 for long-term keys
 }
 
-// Is reports whether the caller is the user with a unique id, or a session of the role that has it. An empty id is anybody's,
-// and whoever has none, as in a question about an account that nobody here knows, goes by the name alone.
+// MatchesID reports whether p is the user with the given unique ID, or a session of the role with
+// that ID. It also returns true if either ID is empty, as for an account outside the identity file,
+// so that only the ARN decides.
 func (p *Principal) Is(id string) bool {
 	own, _, _ := strings.Cut(p.UserID, ":")
-	return id == "" || own == "" || id == own || p.Kind == FederatedUser // whose id does not tell its user's
+	return id == "" || own == "" || id == own || p.Kind == FederatedUser // a federated user's ID does not contain the issuing user's ID
 }
 
-// hold is how a statement's principals hold the caller. More is stronger.
-type hold uint8
+// principalMatch is how a statement's principal matches the caller. Larger values are stronger.
+type principalMatch uint8
 
 const (
-	missed    hold = iota
-	delegated      // by its account: what its IAM policies say counts
-	limited        // by its role, or as one of all: boundary and session policy must allow as well
-	direct         // by its own name
+	matchNone      principalMatch = iota
+	matchDelegated                // matches the account, so an IAM policy must also allow the request
+	matchLimited                  // matches a session's role, issuer or "*", so boundary and session policies apply
+	matchDirect                   // matches the caller itself
 )
 
-// who is one compiled principal of a statement.
-type who struct {
-	form      whoForm
-	name      string // ARN, account id, service, provider
-	partition string // of an account that was given as an ARN
-	id        string // unique id of the user or role with the ARN; empty: whoever has the ARN
+// principalPattern is one compiled entry of a Principal or NotPrincipal element.
+type principalPattern struct {
+	form      principalForm
+	name      string // ARN, account ID, service name or identity provider
+	partition string // set if the account was written as a root ARN
+	id        string // unique ID that the ARN is bound to; empty matches any
 }
 
-type whoForm uint8
+type principalForm uint8
 
 const (
-	whoNobody whoForm = iota // can never call a key service
-	whoAll
-	whoAccount
-	whoARN
-	whoService
-	whoProvider
+	formNone principalForm = iota // a principal type that cannot call KMS, such as CanonicalUser
+	formAll
+	formAccount
+	formARN
+	formService
+	formProvider
 )
 
-// compileWho reads a principal that is known to be well formed.
-func compileWho(p Whom) who {
+// compilePrincipal compiles a principal that has already been validated.
+func compilePrincipal(p Whom) principalPattern {
 	switch {
 	case p.Name == "*" && (p.Type == "AWS" || p.Type == "Federated"):
-		return who{form: whoAll}
+		return principalPattern{form: formAll}
 	case p.Type == "Service":
-		return who{form: whoService, name: p.Name}
+		return principalPattern{form: formService, name: p.Name}
 	case p.Type == "Federated":
-		return who{form: whoProvider, name: p.Name}
+		return principalPattern{form: formProvider, name: p.Name}
 	case p.Type != "AWS":
-		return who{}
+		return principalPattern{}
 	}
 	if part := strings.SplitN(p.Name, ":", arnParts); len(part) == arnParts && part[arnParts-1] == "root" {
-		return who{form: whoAccount, name: part[4], partition: part[1]}
+		return principalPattern{form: formAccount, name: part[4], partition: part[1]}
 	}
 	if strings.HasPrefix(p.Name, "arn:") {
-		return who{form: whoARN, name: p.Name}
+		return principalPattern{form: formARN, name: p.Name}
 	}
-	return who{form: whoAccount, name: p.Name}
+	return principalPattern{form: formAccount, name: p.Name}
 }
 
-// isAccount reports whether w is the account of p.
-func (w *who) isAccount(p *Principal) bool {
-	if w.form != whoAccount || p.Account == "" || w.name != p.Account {
+// isAccount reports whether the pattern names p's account.
+func (pp *principalPattern) isAccount(p *Principal) bool {
+	if pp.form != formAccount || p.Account == "" || pp.name != p.Account {
 		return false
 	}
-	return w.partition == "" || partitionOf(p.ARN) == w.partition
+	return pp.partition == "" || partitionOf(p.ARN) == pp.partition
 }
 
 func partitionOf(arn string) string {
@@ -114,63 +115,63 @@ func partitionOf(arn string) string {
 	return partition
 }
 
-// holds tells how w holds the caller.
-func (w *who) holds(p *Principal) hold {
-	switch w.form {
-	case whoAll:
+// match returns how strongly the pattern matches the caller.
+func (pp *principalPattern) match(p *Principal) principalMatch {
+	switch pp.form {
+	case formAll:
 		if p.Kind == RoleSession || p.Kind == FederatedUser {
-			return limited
+			return matchLimited
 		}
-		return direct
-	case whoAccount:
+		return matchDirect
+	case formAccount:
 		switch {
-		case !w.isAccount(p):
-			return missed
+		case !pp.isAccount(p):
+			return matchNone
 		case p.Kind == Root:
-			return direct
+			return matchDirect
 		}
-		return delegated
-	case whoARN:
+		return matchDelegated
+	case formARN:
 		switch {
-		case !p.Is(w.id):
-		case p.ARN == w.name:
-			return direct
-		case p.Role == w.name && p.Kind == RoleSession, p.User == w.name && p.Kind == FederatedUser:
-			return limited
+		case !p.Is(pp.id):
+		case p.ARN == pp.name:
+			return matchDirect
+		case p.Role == pp.name && p.Kind == RoleSession, p.User == pp.name && p.Kind == FederatedUser:
+			return matchLimited
 		}
-	case whoService:
-		if p.Kind == Service && p.Service == w.name {
-			return direct
+	case formService:
+		if p.Kind == Service && p.Service == pp.name {
+			return matchDirect
 		}
-	case whoProvider:
-		if p.Kind == WebIdentity && p.Provider == w.name {
-			return direct
+	case formProvider:
+		if p.Kind == WebIdentity && p.Provider == pp.name {
+			return matchDirect
 		}
 	}
-	return missed
+	return matchNone
 }
 
-// strongest tells how a list of principals holds the caller at best.
-func strongest(list []who, p *Principal) hold {
-	best := missed
+// strongestMatch returns the strongest match between the caller and any pattern in list.
+func strongestMatch(list []principalPattern, p *Principal) principalMatch {
+	best := matchNone
 	for i := range list {
-		best = max(best, list[i].holds(p))
+		best = max(best, list[i].match(p))
 	}
 	return best
 }
 
-// exempts reports whether a Deny for all but these spares the caller. All that the caller is has to be
-// listed: its account, its role or user, and its session.
-func exempts(list []who, p *Principal) bool {
+// exempts reports whether the caller is exempt from a Deny with NotPrincipal. As in AWS, the list
+// must name all of the caller's identities: account, role or user, and session.
+func exempts(list []principalPattern, p *Principal) bool {
 	var account, role, self bool
 	for i := range list {
 		w := &list[i]
-		if w.form == whoAll {
+		if w.form == formAll {
 			return true
 		}
 		account = account || w.isAccount(p)
-		role = role || w.form == whoARN && (w.name == p.Role || w.name == p.User) && p.Is(w.id)
-		self = self || w.form != whoAccount && w.holds(p) == direct
+		role = role || w.form == formARN && (w.name == p.Role || w.name == p.User) && p.Is(w.id)
+		self = self || w.form != formAccount && w.match(p) == matchDirect
 	}
 	switch p.Kind {
 	case Root:

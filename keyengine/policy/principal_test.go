@@ -6,9 +6,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// TestWhomADocumentHolds: once a document is for some unique ids, others with the same names are held by nothing, and spared by no
-// exception.
-func TestWhomADocumentHolds(t *testing.T) {
+// TestBindIDs checks that a re-created role with the same ARN but a new unique ID matches neither
+// Principal nor NotPrincipal.
+func TestBindIDs(t *testing.T) {
 	const account, role = "arn:aws:iam::111122223333:root", "arn:aws:iam::111122223333:role/app"
 	session := func(id string) *policy.Principal {
 		return &policy.Principal{Kind: policy.RoleSession, Account: "111122223333", ARN: "arn:aws:sts::111122223333:assumed-role/app/s", Role: role, UserID: id}
@@ -31,13 +31,13 @@ func TestWhomADocumentHolds(t *testing.T) {
 			t.Fatal(err)
 		}
 		q := &policy.Request{Principal: session(tt.caller), Action: "kms:Decrypt", Resource: policy.Resource{ARN: "arn:aws:kms:us-east-1:111122223333:key/k", Account: "111122223333"}}
-		held := doc.For(func(arn string) string {
+		bound := doc.For(func(arn string) string {
 			if arn == role {
 				return "AROAFIRST"
 			}
 			return ""
 		})
-		if d := policy.Evaluate(q, &policy.Policies{Resource: held}); d.Allowed != tt.allowed {
+		if d := policy.Evaluate(q, &policy.Policies{Resource: bound}); d.Allowed != tt.allowed {
 			t.Errorf("%q by %s: allowed %t", tt.caller, tt.text, d.Allowed)
 		}
 		if d := policy.Evaluate(q, &policy.Policies{Resource: doc}); !d.Allowed {

@@ -11,8 +11,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// world is a drawn call with all its policies, as statements that can still be added to and moved.
-type world struct {
+// fixture is a randomly generated request with its policies, kept unparsed so that tests can add
+// and reorder statements.
+type fixture struct {
 	who, op                                   string
 	settings                                  []string
 	key, identity, boundary, session, control []any
@@ -21,7 +22,7 @@ type world struct {
 }
 
 var (
-	someone    = []string{"A/root", "A/user/alice", "A/session/app/one", "A/federated/bob", "B/user/eve", "B/root", "svc:s3.amazonaws.com"}
+	callers    = []string{"A/root", "A/user/alice", "A/session/app/one", "A/federated/bob", "B/user/eve", "B/root", "svc:s3.amazonaws.com"}
 	principals = []string{"*", "A/root", "A", "A/user/alice", "A/role/app", "A/session/app/one", "B/root", "B/user/eve", "A/federated/bob", "svc:s3.amazonaws.com", "not:A/user/alice", "not:A/root,A/user/alice"}
 	actions    = []string{"kms:*", "kms:Decrypt", "kms:Encrypt", "kms:De*", "not:kms:Decrypt", "*"}
 	resources  = []string{"*", "arn:aws:kms:us-east-1:111122223333:key/*", "arn:aws:kms:eu-west-1:*:key/*", "not:arn:aws:kms:us-east-1:*:key/*"}
@@ -51,8 +52,8 @@ func drawStatement(t *rapid.T, kind, effect string) any {
 	return readStatement(kind, append(words, rapid.SampledFrom(conditions).Draw(t, "condition")...))
 }
 
-func drawWorld(t *rapid.T) *world {
-	w := &world{who: rapid.SampledFrom(someone).Draw(t, "who"), op: rapid.SampledFrom([]string{"kms:Decrypt", "kms:Encrypt", "kms:PutKeyPolicy"}).Draw(t, "op")}
+func drawFixture(t *rapid.T) *fixture {
+	w := &fixture{who: rapid.SampledFrom(callers).Draw(t, "who"), op: rapid.SampledFrom([]string{"kms:Decrypt", "kms:Encrypt", "kms:PutKeyPolicy"}).Draw(t, "op")}
 	w.settings = rapid.SliceOfN(rapid.SampledFrom([]string{"kms:ViaService=a", "kms:ViaService=b", "ec:x=alice", "ec:y=1"}), 0, 3).Draw(t, "settings")
 	list := func(kind, name string, least int) []any {
 		var out []any
@@ -77,13 +78,13 @@ func drawWorld(t *rapid.T) *world {
 	return w
 }
 
-// layers are the lists of statements that a property may change.
-func (w *world) layers() []*[]any {
-	return []*[]any{&w.key, &w.identity, &w.boundary, &w.session, &w.control}
+// layers returns pointers to the statement list of each policy type.
+func (f *fixture) layers() []*[]any {
+	return []*[]any{&f.key, &f.identity, &f.boundary, &f.session, &f.control}
 }
 
-// decide parses the policies from text, as anybody's are, and evaluates.
-func (w *world) decide(t *rapid.T) policy.Decision {
+// decide parses the fixture's policies from JSON and evaluates its request.
+func (f *fixture) decide(t *rapid.T) policy.Decision {
 	parse := func(list []any, by func(string) (*policy.Document, error)) *policy.Document {
 		text, err := json.Marshal(map[string]any{"Version": "2012-10-17", "Statement": list})
 		if err != nil {
@@ -95,44 +96,44 @@ func (w *world) decide(t *rapid.T) policy.Decision {
 		}
 		return doc
 	}
-	d := &tables{}
-	r, p := d.call("", w.who, w.op, w.settings)
-	p.Resource = parse(w.key, policy.Parse)
-	if len(w.identity) > 0 {
-		p.Identity = []policy.Attached{{Name: "identity", Document: parse(w.identity, policy.ParseIdentity)}}
+	d := &tableRunner{}
+	r, p := d.call("", f.who, f.op, f.settings)
+	p.Resource = parse(f.key, policy.Parse)
+	if len(f.identity) > 0 {
+		p.Identity = []policy.Attached{{Name: "identity", Document: parse(f.identity, policy.ParseIdentity)}}
 	}
-	if w.hasBoundary {
-		p.Boundary = &policy.Attached{Document: parse(w.boundary, policy.ParseIdentity)}
+	if f.hasBoundary {
+		p.Boundary = &policy.Attached{Document: parse(f.boundary, policy.ParseIdentity)}
 	}
-	if w.hasSession {
-		p.Session = []policy.Attached{{Document: parse(w.session, policy.ParseIdentity)}}
+	if f.hasSession {
+		p.Session = []policy.Attached{{Document: parse(f.session, policy.ParseIdentity)}}
 	}
-	if w.hasControl {
-		p.Service = [][]policy.Attached{{{Document: parse(w.control, policy.ParseIdentity)}}}
+	if f.hasControl {
+		p.Service = [][]policy.Attached{{{Document: parse(f.control, policy.ParseIdentity)}}}
 	}
-	if w.grant != nil {
+	if f.grant != nil {
 		grants := byGrantee{}
-		grants.add("g", w.grant.Grantee, w.grant)
+		grants.add("g", f.grant.Grantee, f.grant)
 		p.Grants = grants
 	}
 	return policy.Evaluate(r, p)
 }
 
-// add puts a statement into a layer that is there, and says which.
-func (w *world) add(t *rapid.T, effect string) {
-	i := rapid.SampledFrom(w.present()).Draw(t, "layer")
+// add inserts a random statement with the given effect into one of the fixture's policies.
+func (f *fixture) add(t *rapid.T, effect string) {
+	i := rapid.SampledFrom(f.present()).Draw(t, "layer")
 	kind := "iam"
 	if i == 0 {
 		kind = "key"
 	}
-	l := w.layers()[i]
+	l := f.layers()[i]
 	at := rapid.IntRange(0, len(*l)).Draw(t, "at")
 	*l = slices.Insert(slices.Clone(*l), at, drawStatement(t, kind, effect))
 }
 
-func (w *world) present() []int {
+func (f *fixture) present() []int {
 	there := []int{0, 1}
-	for i, has := range []bool{w.hasBoundary, w.hasSession, w.hasControl} {
+	for i, has := range []bool{f.hasBoundary, f.hasSession, f.hasControl} {
 		if has {
 			there = append(there, i+2)
 		}
@@ -140,9 +141,9 @@ func (w *world) present() []int {
 	return there
 }
 
-func TestAnAllowNeverTakesAway(t *testing.T) {
+func TestAddingAllowNeverRevokesAccess(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := drawWorld(t)
+		w := drawFixture(t)
 		before := w.decide(t)
 		w.add(t, "allow")
 		if after := w.decide(t); before.Allowed && !after.Allowed {
@@ -151,9 +152,9 @@ func TestAnAllowNeverTakesAway(t *testing.T) {
 	})
 }
 
-func TestADenyNeverGives(t *testing.T) {
+func TestAddingDenyNeverGrantsAccess(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := drawWorld(t)
+		w := drawFixture(t)
 		before := w.decide(t)
 		w.add(t, "deny")
 		if after := w.decide(t); !before.Allowed && after.Allowed {
@@ -164,7 +165,7 @@ func TestADenyNeverGives(t *testing.T) {
 
 func TestOrderIsIrrelevant(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := drawWorld(t)
+		w := drawFixture(t)
 		before := w.decide(t)
 		for _, l := range w.layers() {
 			*l = rapid.Permutation(*l).Draw(t, "order")
@@ -175,10 +176,10 @@ func TestOrderIsIrrelevant(t *testing.T) {
 	})
 }
 
-// A principal that only a Deny names may do nothing.
+// A key policy that has only a Deny statement allows nothing.
 func TestDeniesAloneAllowNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := drawWorld(t)
+		w := drawFixture(t)
 		w.grant, w.identity = nil, nil
 		w.key = []any{drawStatement(t, "key", "deny")}
 		if d := w.decide(t); d.Allowed {

@@ -8,115 +8,115 @@ import (
 	"time"
 )
 
-// Request is the call to be judged, in one Region.
+// Request is an API request to be authorized in one Region.
 type Request struct {
 	Principal *Principal
-	Action    string // kms:Decrypt
+	Action    string // for example kms:Decrypt
 	Resource  Resource
-	Region    string // of the call: aws:RequestedRegion
-	Now       int64  // ms since 1970: aws:CurrentTime, aws:EpochTime
-	// EncryptionContext is that of the call; for CreateGrant, of its constraints. Grants are compared
-	// with it, and so are the keys kms:EncryptionContext:… and kms:EncryptionContextKeys.
+	Region    string // aws:RequestedRegion condition key
+	Now       int64  // Unix milliseconds, for aws:CurrentTime and aws:EpochTime
+	// EncryptionContext is the request's encryption context or, for CreateGrant, the new grant's
+	// constraints. It is matched against grants and supplies the kms:EncryptionContext:… and
+	// kms:EncryptionContextKeys condition keys.
 	EncryptionContext map[string]string
-	// Context answers for all other condition keys. Nil: none of them is there.
+	// Context supplies all other condition keys. If nil, they are absent.
 	Context Context
 }
 
-// Resource is what the call is about.
+// Resource is the target of a request.
 type Resource struct {
-	ARN     string            // of the key, alias or role; * for calls that are about none
-	Account string            // to which it belongs
-	Aliases []string          // kms:ResourceAliases, each with the prefix alias/; nil: the Context is asked
-	Tags    map[string]string // aws:ResourceTag
-	Sealed  bool              // the caller did not name the key: its ciphertext does
+	ARN     string            // key, alias or role ARN; "*" if the request has no resource
+	Account string            // ID of the owning account
+	Aliases []string          // kms:ResourceAliases, with the alias/ prefix; if nil, Context supplies them
+	Tags    map[string]string // aws:ResourceTag condition keys
+	Sealed  bool              // the key was identified by the ciphertext, not by a request parameter
 }
 
-// Context tells the values of condition keys, which are asked for in lower case, when a policy speaks
-// of them. No value and an empty list mean that the key is not there. Keys about the caller, the
-// resource, the time and the encryption context are not asked for: they come from the Request, but for
-// kms:ResourceAliases where the Request has none.
+// Context supplies condition key values on demand. Lookup receives a lowercase key and returns an
+// empty result if the key is absent. Keys about the principal, resource, time and encryption
+// context come from the Request instead, except kms:ResourceAliases when Resource.Aliases is nil.
 type Context interface {
 	Lookup(key string) []string
 }
 
-// Values is a Context made beforehand. Its keys are in lower case.
+// Values is a Context backed by a map with lowercase keys.
 type Values map[string][]string
 
 // Lookup implements Context.
 func (v Values) Lookup(key string) []string { return v[key] }
 
-// Set gives a key its values, whatever the case in which it is written.
+// Set stores the values of a condition key, which is case-insensitive.
 func (v Values) Set(key string, values ...string) { v[strings.ToLower(key)] = values }
 
-// Policies is what counts for a call. Documents are parsed once and kept by the caller. Where a policy
-// cannot be parsed the call has to be refused: leaving it out may leave out a Deny.
+// Policies holds the parsed policies that apply to a request. If a policy fails to parse, the
+// caller must reject the request, because omitting the policy could omit a Deny.
 type Policies struct {
-	// Resource is the policy of the resource: the key policy, or the trust policy of a role. Nil allows
-	// nothing.
+	// Resource is the key policy, or a role's trust policy. Nil allows nothing.
 	Resource *Document
-	// Shared is the second policy of a key that is shared through AWS RAM. Nil: it is not.
+	// Shared is the additional policy of a key that is shared through AWS RAM, or nil.
 	Shared *Document
-	// Alone is set for calls that are about nothing with a policy of its own, such as ListKeys: then
-	// identity policies decide alone.
+	// Alone means that identity policies alone decide, because the request (such as ListKeys) has
+	// no resource-based policy.
 	Alone bool
-	// Grants are those of the key. Nil: none.
+	// Grants holds the key's grants, or is nil if it has none.
 	Grants Grants
-	// Identity are the policies of the caller: of the user and its groups, or of the role.
+	// Identity holds the identity policies of the user and its groups, or of the role.
 	Identity []Attached
-	Boundary *Attached // permissions boundary; nil: none
-	// Session are the policies that were given when the session was made; empty: none.
+	Boundary *Attached // permissions boundary, or nil
+	// Session holds the session policies, if any were passed when the session was created.
 	Session []Attached
-	// Service are the service control policies of each level, from the root of the organization to
-	// the caller's account. Empty where they do not apply: no organization, or its management account.
+	// Service holds the service control policies of each level, from the organization root down to
+	// the caller's account. It is empty for the management account and outside an organization.
 	Service [][]Attached
 }
 
-// Attached is a policy and the name under which an explanation speaks of it.
+// Attached is a policy with the name that identifies it in decisions and explanations.
 type Attached struct {
 	Name string
 	*Document
 }
 
-// Grants finds the grants of the key by their grantee.
+// Grants looks up a KMS key's grants by grantee principal.
 type Grants interface {
-	// To yields the grants whose grantee is exactly this ARN, or this name of a service, by their ids.
+	// To yields the ID and content of each grant whose grantee is exactly this ARN or service name.
 	To(grantee string) iter.Seq2[string, Grant]
-	// Fitting yields the same in the same order, but may leave out grants that do not allow an operation with an
-	// encryption context: an implementation with many grants has an index for this.
+	// Fitting is like To and uses the same order, but may skip grants that do not allow the
+	// operation and encryption context. This lets implementations use an index.
 	Fitting(grantee, operation string, context map[string]string) iter.Seq2[string, Grant]
 }
 
-// Grant is what a grant says. Operations are named without kms:.
+// Grant is a KMS grant. Operation names have no "kms:" prefix.
 type Grant interface {
 	// Allows reports whether the grant covers an operation with this encryption context.
 	Allows(operation string, context map[string]string) bool
-	// WhyNot says what it lacks to allow that; empty if it does allow it. Explain alone asks.
+	// WhyNot explains why the grant does not allow the operation, or returns "" if it does. Only
+	// Explain calls it.
 	WhyNot(operation string, context map[string]string) string
 }
 
-// lookup returns the values of a condition key, lower case. A single one may stand in one, which
-// saves an allocation.
-func (e *evaluation) lookup(key string, one *[1]string) []string {
+// lookup returns the values of a lowercase condition key. A single value may be stored in buf to
+// avoid an allocation.
+func (e *evaluation) lookup(key string, buf *[1]string) []string {
 	single := func(s string) []string {
 		if s == "" {
 			return nil
 		}
-		one[0] = s
-		return one[:]
+		buf[0] = s
+		return buf[:]
 	}
 	p, r := e.Principal, &e.Request.Resource
 	if tag, ok := strings.CutPrefix(key, "aws:principaltag/"); ok {
-		return e.folded(p.Tags, tag)
+		return e.lookupFold(p.Tags, tag)
 	}
 	if tag, ok := strings.CutPrefix(key, "aws:resourcetag/"); ok {
-		return e.folded(r.Tags, tag)
+		return e.lookupFold(r.Tags, tag)
 	}
 	if name, ok := strings.CutPrefix(key, "kms:encryptioncontext:"); ok {
-		return e.folded(e.EncryptionContext, name)
+		return e.lookupFold(e.EncryptionContext, name)
 	}
 	switch key {
 	case "aws:principalarn":
-		return single(p.source())
+		return single(p.principalARN())
 	case "aws:principalaccount", "kms:calleraccount":
 		return single(p.Account)
 	case "aws:principaltype":
@@ -159,7 +159,7 @@ func (e *evaluation) lookup(key string, one *[1]string) []string {
 	case "aws:resourceaccount":
 		return single(r.Account)
 	case "kms:resourcealiases":
-		if e.ofResource { // documented for IAM policies alone
+		if e.inResourcePolicy { // AWS documents this key only for IAM policies
 			return nil
 		}
 		if r.Aliases != nil {
@@ -174,10 +174,10 @@ func (e *evaluation) lookup(key string, one *[1]string) []string {
 	return e.Context.Lookup(key)
 }
 
-// folded returns the values under a name, whatever its case. There may be several, and then an order
-// that does not depend on that of the map.
-func (e *evaluation) folded(m map[string]string, name string) []string {
-	const steps = 16 // about, to compare a name
+// lookupFold returns the values of all entries in m whose key equals name ignoring case, sorted for
+// determinism.
+func (e *evaluation) lookupFold(m map[string]string, name string) []string {
+	const steps = 16 // approximate cost of one name comparison
 	if !e.spend(steps * len(m)) {
 		return nil
 	}
@@ -191,8 +191,9 @@ func (e *evaluation) folded(m map[string]string, name string) []string {
 	return found
 }
 
-// SameName reports whether a name is the one, in lower case, of which a condition key speaks, whatever its case. Of the
-// few letters on which the two ways to compare differ, such as İ, either will do: otherwise a Deny would never be true.
+// SameName reports whether name matches the lowercase name in a condition key, ignoring case. Case
+// folding and lowercasing disagree on a few letters, such as İ. Either counts as a match, so that
+// such letters cannot disable a Deny.
 func SameName(name, lower string) bool {
 	return strings.EqualFold(name, lower) || strings.ToLower(name) == lower
 }
@@ -208,15 +209,16 @@ func names(m map[string]string) []string {
 
 func timestamp(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05Z") }
 
-// source is aws:PrincipalArn: of a session of a role, the role.
-func (p *Principal) source() string {
+// principalARN returns the aws:PrincipalArn condition key, which for a role session is the role's
+// ARN.
+func (p *Principal) principalARN() string {
 	if p.Kind == RoleSession && p.Role != "" {
 		return p.Role
 	}
 	return p.ARN
 }
 
-// typeName is aws:PrincipalType.
+// typeName returns the value of the aws:PrincipalType condition key.
 func (k Kind) typeName() string {
 	switch k {
 	case Root:

@@ -5,22 +5,22 @@ import (
 	"strings"
 )
 
-// arnParts is an ARN cut at its first five colons.
+// arnParts is the number of colon-separated fields in an ARN. The last field may contain colons.
 const arnParts = 6
 
-// resource is a compiled element of Resource or NotResource.
+// resource is one compiled entry of a Resource or NotResource element.
 type resource struct {
-	all  bool // *
+	all  bool // the entry is "*"
 	part [arnParts]pattern
 }
 
-// compileResource reads * or an ARN with wildcards. Parts that an ARN lacks count as *.
+// compileResource compiles "*" or an ARN pattern. Missing trailing ARN fields match anything.
 func compileResource(s string, variables bool) (resource, error) {
 	if strings.Trim(s, "*") == "" && s != "" {
 		return resource{all: true}, nil
 	}
 	if !strings.HasPrefix(s, "arn:") {
-		return resource{}, said(fmt.Sprintf("Resource %.128s must be in ARN format or \"*\".", s))
+		return resource{}, awsMessage(fmt.Sprintf("Resource %.128s must be in ARN format or \"*\".", s))
 	}
 	parts := splitARN(s, variables)
 	var r resource
@@ -37,7 +37,7 @@ func compileResource(s string, variables bool) (resource, error) {
 	return r, nil
 }
 
-// splitARN cuts an ARN into its parts, at colons that are not those of a policy variable.
+// splitARN splits an ARN pattern at colons, ignoring those inside policy variables.
 func splitARN(s string, variables bool) []string {
 	var parts []string
 	start := 0
@@ -55,7 +55,8 @@ func splitARN(s string, variables bool) []string {
 	return append(parts, s[start:])
 }
 
-// cutARN splits the ARN of a call's resource; false for any other resource, such as the * of ListKeys.
+// cutARN splits an ARN into its six fields. It returns false for a non-ARN, such as the "*"
+// resource of ListKeys.
 func cutARN(s string) (part [arnParts]string, ok bool) {
 	if !strings.HasPrefix(s, "arn:") {
 		return part, false
@@ -70,7 +71,8 @@ func cutARN(s string) (part [arnParts]string, ok bool) {
 	return part, true
 }
 
-// matches reports whether the ARN of a call is what r describes.
+// matches reports whether the resource pattern matches an ARN, field by field. A non-ARN matches
+// only "*".
 func (r *resource) matches(e *evaluation, arn *[arnParts]string, isARN bool) bool {
 	if r.all || !isARN {
 		return r.all

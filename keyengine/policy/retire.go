@@ -1,20 +1,21 @@
 package policy
 
-// Retirement is what RetireGrant's authorization needs of the grant that is to be retired.
+// Retirement holds the fields of a grant that are needed to authorize RetireGrant.
 type Retirement struct {
-	Grant     string // id
-	Grantee   string // ARN
-	Retiring  string // ARN; empty: none
-	Issuer    string // ARN of the root of the account in which the grant was made
+	Grant     string // grant ID
+	Grantee   string // ARN of the grantee principal
+	Retiring  string // ARN of the retiring principal, or empty
+	Issuer    string // root ARN of the account that created the grant
 	ByGrantee bool   // the grant's operations include RetireGrant
 }
 
-// EvaluateRetire decides a call of RetireGrant. The grant itself says who may: its retiring principal,
-// its grantee if it holds RetireGrant, and the account that made it; where one of those is an account, so may
-// principals whose IAM policies allow kms:RetireGrant. The key policy can deny but not allow.
+// EvaluateRetire authorizes a RetireGrant request. A grant can be retired by its retiring
+// principal, by the issuing account, and by its grantee if it includes RetireGrant. If one of these
+// is an account, its principals need an IAM policy that allows kms:RetireGrant. The key policy can
+// deny the request but cannot allow it.
 func EvaluateRetire(r *Request, p *Policies, g *Retirement) Decision {
 	e := newEvaluation(r, p)
-	v, d := e.weigh()
+	v, d := e.evaluateLayers()
 	if d.Reason != 0 {
 		return d
 	}
@@ -27,12 +28,12 @@ func EvaluateRetire(r *Request, p *Policies, g *Retirement) Decision {
 		if name == "" {
 			continue
 		}
-		h := v.holds(name)
-		account = account || h == delegated
+		h := v.matchGrantPrincipal(name)
+		account = account || h == matchDelegated
 		switch {
-		case h == missed || h == delegated && !v.identity.allows():
+		case h == matchNone || h == matchDelegated && !v.identity.allows():
 			continue
-		case h != direct && v.capped != 0:
+		case h != matchDirect && v.capped != 0:
 			capped = true
 			continue
 		}
@@ -47,15 +48,16 @@ func EvaluateRetire(r *Request, p *Policies, g *Retirement) Decision {
 	return Decision{Reason: NoResource}
 }
 
-// holds tells how the name of a grant's principal holds the caller. A service is named by itself.
-func (v *verdict) holds(name string) hold {
+// matchGrantPrincipal returns how a principal named in a grant matches the caller. Services match
+// by exact name.
+func (v *verdict) matchGrantPrincipal(name string) principalMatch {
 	p := v.e.Principal
 	if p.Kind == Service {
 		if name == p.Service {
-			return direct
+			return matchDirect
 		}
-		return missed
+		return matchNone
 	}
-	w := compileWho(Whom{Type: "AWS", Name: name})
-	return w.holds(p)
+	w := compilePrincipal(Whom{Type: "AWS", Name: name})
+	return w.match(p)
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// Who may retire a grant: KMS Developer Guide, "Retiring and revoking grants".
+// The expected results come from the KMS Developer Guide, "Retiring and revoking grants".
 func TestRetire(t *testing.T) {
 	iam := must(t)(policy.ParseIdentity(`{"Statement":{"Effect":"Allow","Action":"kms:RetireGrant","Resource":"*"}}`))
 	denies := must(t)(policy.ParseIdentity(`{"Statement":{"Effect":"Deny","Action":"kms:RetireGrant","Resource":"*"}}`))

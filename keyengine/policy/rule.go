@@ -5,24 +5,24 @@ import (
 	"strings"
 )
 
-// rule is a statement, compiled for evaluation.
+// rule is a policy statement compiled for evaluation.
 type rule struct {
-	deny         bool
-	principals   []who
-	allBut       bool // NotPrincipal
-	actions      []actionPattern
-	notActions   bool
-	resources    []resource // empty where the policy belongs to one
-	notResources bool
-	tests        []test
+	deny          bool
+	principals    []principalPattern
+	notPrincipals bool // the statement uses NotPrincipal
+	actions       []actionPattern
+	notActions    bool
+	resources     []resource // empty in key policies and trust policies
+	notResources  bool
+	conditions    []compiledCondition
 }
 
-// compile makes the rule of a statement that is well formed. Only a policy of 2012 has variables.
+// compile compiles a validated statement. Policy variables exist only in policy version 2012-10-17.
 func (s *Statement) compile(variables bool) (rule, error) {
-	r := rule{deny: s.Deny, allBut: s.NotPrincipals != nil, notActions: s.NotActions != nil, notResources: s.NotResources != nil}
+	r := rule{deny: s.Deny, notPrincipals: s.NotPrincipals != nil, notActions: s.NotActions != nil, notResources: s.NotResources != nil}
 	for _, list := range [][]Whom{s.Principals, s.NotPrincipals} {
 		for _, p := range list {
-			r.principals = append(r.principals, compileWho(p))
+			r.principals = append(r.principals, compilePrincipal(p))
 		}
 	}
 	for _, list := range [][]string{s.Actions, s.NotActions} {
@@ -44,40 +44,40 @@ func (s *Statement) compile(variables bool) (rule, error) {
 		}
 	}
 	for i := range s.Conditions {
-		t, err := compileTest(&s.Conditions[i], variables)
+		t, err := compileCondition(&s.Conditions[i], variables)
 		if err != nil {
 			return rule{}, fmt.Errorf("element Condition: %w", err)
 		}
-		r.tests = append(r.tests, t)
+		r.conditions = append(r.conditions, t)
 	}
 	return r, nil
 }
 
-// located says of which statement an error speaks.
+// located prefixes err with the statement's line number and position.
 func (s *Statement) located(i int, err error) error {
 	return fmt.Errorf("line %d: statement %d: %w", s.Line, i+1, err)
 }
 
-// where is the place of a statement of the document.
+// where returns the location of the document's i'th statement.
 func (d *Document) where(l Layer, name string, i int) Where {
 	s := &d.Statements[i]
 	return Where{Layer: l, Policy: name, Statement: i + 1, Sid: s.Sid, Line: s.Line}
 }
 
-// actionPattern is a compiled element of Action or NotAction: case does not count.
+// actionPattern is one compiled entry of an Action or NotAction element. Matching ignores case.
 type actionPattern struct {
 	form actionForm
-	text string // in lower case; of a glob, with wildcards as anyRun and anyOne
+	text string // lowercase; in a glob, wildcards are encoded as anyRun and anyOne
 }
 
-// actionForm is how an action is compared: most are named, or by how they begin.
+// actionForm selects a matching strategy, with fast paths for exact names and prefixes.
 type actionForm uint8
 
 const (
 	allActions actionForm = iota
 	oneAction
-	actionsThatBegin
-	globOfActions
+	actionPrefix
+	actionGlob
 )
 
 func compileAction(a string) (actionPattern, error) {
@@ -93,28 +93,28 @@ func compileAction(a string) (actionPattern, error) {
 	case !p.wild:
 		return actionPattern{oneAction, p.text}, nil
 	case wildcard && !strings.ContainsAny(begin, "\x00\x01"):
-		return actionPattern{actionsThatBegin, begin}, nil
+		return actionPattern{actionPrefix, begin}, nil
 	}
-	return actionPattern{globOfActions, p.text}, nil
+	return actionPattern{actionGlob, p.text}, nil
 }
 
-// matches reports whether the action of a call is what the pattern describes.
+// matches reports whether the pattern matches the request's action.
 func (p *actionPattern) matches(e *evaluation) bool {
 	switch n := len(e.Action); {
 	case p.form == allActions:
 		return true
-	case p.form == globOfActions:
+	case p.form == actionGlob:
 	case len(p.text) > n, p.form == oneAction && len(p.text) != n:
 		return false
-	case n <= longestAction:
-		return string(e.lower[:len(p.text)]) == p.text
+	case n <= maxActionLen:
+		return string(e.lowerAction[:len(p.text)]) == p.text
 	}
-	action := string(e.lower[:min(len(e.Action), longestAction)])
-	if len(e.Action) > longestAction {
+	action := string(e.lowerAction[:min(len(e.Action), maxActionLen)])
+	if len(e.Action) > maxActionLen {
 		action = strings.ToLower(e.Action)
 	}
-	if p.form == globOfActions {
+	if p.form == actionGlob {
 		return e.glob(p.text, action)
 	}
-	return strings.HasPrefix(action, p.text) // that of one action is as long, as was seen above
+	return strings.HasPrefix(action, p.text) // for an exact pattern, the lengths were compared above
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// TestPoliciesAsPeopleSaveThem: JSON is strict, so the refusal of a policy says what to write.
-func TestPoliciesAsPeopleSaveThem(t *testing.T) {
+// TestJSONSyntaxHints checks that errors for common JSON mistakes suggest a fix.
+func TestJSONSyntaxHints(t *testing.T) {
 	for text, want := range map[string]string{
 		"\ufeff{\"Version\": \"2012-10-17\"}":                        "save the file as UTF-8 without BOM",
 		"{\"Version\": \"2012-10-17\",\n\"Statement\": [],\n}":       "line 3: leave out the comma before }",

@@ -1,18 +1,19 @@
 package policy
 
-// SharedName is the name of the key policy that AWS RAM writes for a key that is shared, beside the one named default.
+// SharedName is the name of the additional key policy that AWS RAM attaches to a shared key.
 const SharedName = "AWS_RAM"
 
-// ParseShared reads a key policy that AWS RAM writes. It names the key where others have *, and it never denies. The error says
-// where the defect is.
+// ParseShared parses a key policy generated for an AWS RAM share. Such a policy has the key's ARN
+// as its Resource and no Deny statements. Errors include the location.
 func ParseShared(text string) (*Document, error) {
 	return read(text, grammar{versioned: true, principals: true, resources: true})
 }
 
-// merged is what the two policies of a key say together: an Allow in either is enough.
-func (o own) merged(shared own) own {
-	if shared.hold > o.hold {
-		o.allow, o.hold = shared.allow, shared.hold
+// merged combines the results of a key's default and AWS_RAM policies. An Allow in either is
+// sufficient.
+func (o resourceResult) merged(shared resourceResult) resourceResult {
+	if shared.match > o.match {
+		o.allow, o.match = shared.allow, shared.match
 	}
 	if o.via.Statement == 0 {
 		o.via = shared.via

@@ -12,13 +12,14 @@ var (
 	_ Writer = (*Overlay)(nil)
 )
 
-// Memory is a Writer in memory. The zero value is empty and ready. It is not safe for concurrent use.
+// Memory is an in-memory Writer. The zero value is an empty store. It is not safe for concurrent
+// use.
 type Memory struct {
-	runs   [][][]byte // the keys in their order, in runs of which none is empty: one more moves few others
+	chunks [][][]byte // sorted keys, split into non-empty chunks to keep insertion cheap
 	values map[string][]byte
 }
 
-const longestRun = 512
+const maxChunkLen = 512
 
 // Len returns the number of rows.
 func (m *Memory) Len() int { return len(m.values) }
@@ -39,15 +40,15 @@ func (m *Memory) Put(key, value []byte) {
 
 func (m *Memory) insert(key []byte) {
 	if len(m.values) == 0 {
-		m.values, m.runs = map[string][]byte{}, [][][]byte{{key}}
+		m.values, m.chunks = map[string][]byte{}, [][][]byte{{key}}
 		return
 	}
 	r, i, _ := m.find(key)
-	run := slices.Insert(m.runs[r], i, key)
-	m.runs[r] = run
-	if half := longestRun / 2; len(run) == longestRun {
-		m.runs[r] = run[:half:half]
-		m.runs = slices.Insert(m.runs, r+1, run[half:])
+	chunk := slices.Insert(m.chunks[r], i, key)
+	m.chunks[r] = chunk
+	if half := maxChunkLen / 2; len(chunk) == maxChunkLen {
+		m.chunks[r] = chunk[:half:half]
+		m.chunks = slices.Insert(m.chunks, r+1, chunk[half:])
 	}
 }
 
@@ -57,13 +58,13 @@ func (m *Memory) Delete(key []byte) {
 		return
 	}
 	r, i, _ := m.find(key)
-	if m.runs[r] = slices.Delete(m.runs[r], i, i+1); len(m.runs[r]) == 0 {
-		m.runs = slices.Delete(m.runs, r, r+1)
+	if m.chunks[r] = slices.Delete(m.chunks[r], i, i+1); len(m.chunks[r]) == 0 {
+		m.chunks = slices.Delete(m.chunks, r, r+1)
 	}
 	delete(m.values, string(key))
 }
 
-// Scan implements Reader. It sees changes ahead of it.
+// Scan implements Reader. The scan observes writes to keys that it has not reached yet.
 func (m *Memory) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func([]byte, []byte) bool) {
 		for c := start(prefix, after); ; {
@@ -76,33 +77,33 @@ func (m *Memory) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// next returns the first row with the prefix from c on.
+// next returns the first row at or after the cursor, if its key has the prefix.
 func (m *Memory) next(c cursor, prefix []byte) (key, value []byte, ok bool) {
 	r, i, found := m.find(c.key)
 	if found && c.past {
 		i++
 	}
-	if r < len(m.runs) && i == len(m.runs[r]) {
+	if r < len(m.chunks) && i == len(m.chunks[r]) {
 		r, i = r+1, 0
 	}
-	if r == len(m.runs) || !bytes.HasPrefix(m.runs[r][i], prefix) {
+	if r == len(m.chunks) || !bytes.HasPrefix(m.chunks[r][i], prefix) {
 		return nil, nil, false
 	}
-	key = m.runs[r][i]
+	key = m.chunks[r][i]
 	return key, m.values[string(key)], true
 }
 
-// find returns the run where key is or belongs, and its place there.
-func (m *Memory) find(key []byte) (run, i int, found bool) {
-	if len(m.runs) == 0 {
+// find returns the chunk and index at which key is stored or would be inserted.
+func (m *Memory) find(key []byte) (chunk, i int, found bool) {
+	if len(m.chunks) == 0 {
 		return 0, 0, false
 	}
-	run = max(sort.Search(len(m.runs), func(r int) bool { return bytes.Compare(m.runs[r][0], key) > 0 }), 1) - 1
-	i, found = slices.BinarySearchFunc(m.runs[run], key, bytes.Compare)
-	return run, i, found
+	chunk = max(sort.Search(len(m.chunks), func(r int) bool { return bytes.Compare(m.chunks[r][0], key) > 0 }), 1) - 1
+	i, found = slices.BinarySearchFunc(m.chunks[chunk], key, bytes.Compare)
+	return chunk, i, found
 }
 
-// cursor is where a scan goes on: at a key, or past it.
+// cursor is a scan position, either at a key or just after it.
 type cursor struct {
 	key  []byte
 	past bool
@@ -110,7 +111,7 @@ type cursor struct {
 
 func past(key []byte) cursor { return cursor{key, true} }
 
-// start is where a scan begins.
+// start returns the initial cursor for a scan.
 func start(prefix, after []byte) cursor {
 	if after == nil || bytes.Compare(after, prefix) < 0 {
 		return cursor{key: prefix}
@@ -118,14 +119,15 @@ func start(prefix, after []byte) cursor {
 	return past(after)
 }
 
-// Overlay is a Writer that shows a Reader with changes of its own on top and leaves the Reader alone.
+// Overlay is a Writer that buffers changes in memory on top of a Reader, without modifying the
+// Reader.
 type Overlay struct {
 	base    Reader
-	changed Memory              // what was put
-	deleted map[string]struct{} // what was deleted, if it is not in changed
+	changed Memory              // rows written to the overlay
+	deleted map[string]struct{} // tombstones; disjoint from changed
 }
 
-// NewOverlay returns an Overlay on base without changes.
+// NewOverlay returns an empty Overlay on top of base.
 func NewOverlay(base Reader) *Overlay {
 	return &Overlay{base: base, deleted: map[string]struct{}{}}
 }
@@ -135,7 +137,7 @@ func (o *Overlay) Get(key []byte) ([]byte, bool) {
 	if v, ok := o.changed.Get(key); ok {
 		return v, true
 	}
-	if _, gone := o.deleted[string(key)]; gone {
+	if _, isDeleted := o.deleted[string(key)]; isDeleted {
 		return nil, false
 	}
 	return o.base.Get(key)
@@ -153,7 +155,7 @@ func (o *Overlay) Delete(key []byte) {
 	o.deleted[string(key)] = struct{}{}
 }
 
-// Holds reports whether a row was put or deleted here, or in an overlay below.
+// Modified reports whether key was written or deleted in this overlay or in one beneath it.
 func (o *Overlay) Holds(key []byte) bool {
 	for {
 		_, put := o.changed.Get(key)
@@ -166,11 +168,12 @@ func (o *Overlay) Holds(key []byte) bool {
 	}
 }
 
-// Touched yields the keys of the rows that were put or deleted here, in no order. They must not be changed.
+// Touched yields the keys written or deleted in this overlay, in unspecified order. The caller must
+// not modify them.
 func (o *Overlay) Touched() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		for _, run := range o.changed.runs {
-			for _, key := range run {
+		for _, chunk := range o.changed.chunks {
+			for _, key := range chunk {
 				if !yield(key) {
 					return
 				}
@@ -184,7 +187,8 @@ func (o *Overlay) Touched() iter.Seq[[]byte] {
 	}
 }
 
-// Take makes the changes of an Overlay over o those of o. The other one must not be used any more.
+// Merge applies the changes of an Overlay that is stacked on o to o itself. The merged Overlay must
+// not be used afterward.
 func (o *Overlay) Take(over *Overlay) {
 	for key := range over.deleted {
 		o.Delete([]byte(key))
@@ -194,8 +198,9 @@ func (o *Overlay) Take(over *Overlay) {
 	}
 }
 
-// Changed yields the keys with a prefix that were put, here or in an Overlay below, each as often as it was and in no
-// order; some of them may have been deleted since. They must not be changed and are valid only until the next step.
+// Changed yields the keys with the prefix that were written in this overlay or in one beneath it.
+// The order is unspecified, and keys may repeat or have been deleted since. Each key is read-only
+// and valid only until the next iteration.
 func (o *Overlay) Changed(prefix []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for r := Reader(o); ; {
@@ -213,11 +218,12 @@ func (o *Overlay) Changed(prefix []byte) iter.Seq[[]byte] {
 	}
 }
 
-// Scan implements Reader: a merge of both, the changes winning. It sees changes ahead of it.
+// Scan implements Reader by merging the overlay's changes with the base. The scan observes writes
+// to keys that it has not reached yet.
 func (o *Overlay) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func([]byte, []byte) bool) {
 		c := start(prefix, after)
-		var behind []byte // a copy: the base's key is valid only until its next step
+		var lastKey []byte // copied, because the base's key is valid only until the next iteration
 		for key, value := range o.base.Scan(prefix, after) {
 			for {
 				k, v, ok := o.changed.next(c, prefix)
@@ -231,14 +237,14 @@ func (o *Overlay) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
 			}
 			if v, ok := o.changed.Get(key); ok {
 				value = v
-			} else if _, gone := o.deleted[string(key)]; gone {
+			} else if _, isDeleted := o.deleted[string(key)]; isDeleted {
 				continue
 			}
 			if !yield(key, value) {
 				return
 			}
-			behind = append(behind[:0], key...)
-			c = past(behind)
+			lastKey = append(lastKey[:0], key...)
+			c = past(lastKey)
 		}
 		for {
 			k, v, ok := o.changed.next(c, prefix)

@@ -1,21 +1,22 @@
 package rows
 
-// Once is a Reader that asks another one once for each row that is there. The commands of a record read the same few rows
-// again and again, and a database takes long for each. The other Reader must not change while a Once is in use.
+// Cache is a Reader that memoizes successful Gets, because the commands in one log record
+// repeatedly read the same few rows from the database. The underlying Reader must not change while
+// the Cache is in use.
 type Once struct {
 	Reader
 	found map[string][]byte
 }
 
-// NewOnce returns a Once over r.
+// NewCache returns an empty Cache over r.
 func NewOnce(r Reader) *Once { return &Once{r, map[string][]byte{}} }
 
 // Get implements Reader.
-func (o *Once) Get(key []byte) ([]byte, bool) {
-	value, ok := o.found[string(key)]
+func (c *Once) Get(key []byte) ([]byte, bool) {
+	value, ok := c.found[string(key)]
 	if !ok {
-		if value, ok = o.Reader.Get(key); ok {
-			o.found[string(key)] = value
+		if value, ok = c.Reader.Get(key); ok {
+			c.found[string(key)] = value
 		}
 	}
 	return value, ok

@@ -1,37 +1,42 @@
-// Package rows is the store that the key engine works on: ordered rows of bytes.
+// Package rows defines the ordered key-value store that the key engine uses. A row is one key-value
+// pair.
 //
 //	var m rows.Memory
-//	trial := rows.NewOverlay(&m)	// changes to trial leave m as it is
+//	trial := rows.NewOverlay(&m) // writes to trial do not modify m
 //	for key, value := range trial.Scan([]byte("k/"), nil) { … }
 //
-// The engine reads rows through a Reader and changes them through a Writer. In a node that is a Pebble batch, in the simulation and in
-// tests a Memory. An Overlay holds the changes of commands that are not in the log yet.
+// The engine reads through a [Reader] and writes through a [Writer]. A node implements them with a
+// Pebble batch, and simulations and tests use [Memory]. An [Overlay] buffers the changes of
+// commands that are not in the log yet.
 //
-// No method returns an error. If a disk fails, the implementation must stop the process: "not found" would be a wrong answer.
+// No method returns an error. On a disk failure an implementation must stop the process, because
+// reporting "not found" would be incorrect.
 //
-// Every implementation passes the tests of package rowstest. Those in this package start no goroutine, and only one may use them at a
-// time.
+// Every implementation must pass the conformance tests in package rowstest. The types in this
+// package start no goroutines and are not safe for concurrent use.
 package rows
 
 import "iter"
 
-// A Reader reads rows.
+// A Reader provides read access to an ordered key-value store.
 type Reader interface {
-	// Get returns the value of key. The caller must not change it.
+	// Get returns the value of key. The caller must not modify the value.
 	Get(key []byte) (value []byte, ok bool)
-	// Scan yields the rows whose key has the prefix and is greater than after (nil: all), in key
-	// order. Keys and values must not be changed and are valid only until the next step.
+	// Scan yields, in key order, the rows whose key has the prefix and is greater than after. A nil
+	// after means no lower bound. Keys and values are read-only and valid only until the next
+	// iteration.
 	//
-	// The row just yielded may be put or deleted. Whether a scan sees other changes that are made
-	// while it runs is not said: collect the keys first.
+	// The loop body may overwrite or delete the current row. Whether the scan observes other writes
+	// is unspecified, so collect the keys first.
 	Scan(prefix, after []byte) iter.Seq2[[]byte, []byte]
 }
 
-// A Writer also changes rows. Its own reads see its changes.
+// A Writer provides read and write access to an ordered key-value store. Its reads observe its own
+// writes.
 type Writer interface {
 	Reader
-	// Put sets the value of key. The Writer keeps both slices.
+	// Put sets the value of key. The Writer takes ownership of both slices.
 	Put(key, value []byte)
-	// Delete removes key; an absent key is no error.
+	// Delete removes key, if it exists.
 	Delete(key []byte)
 }

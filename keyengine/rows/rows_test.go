@@ -23,26 +23,26 @@ func TestOverlay(t *testing.T) {
 	rowstest.Run(t, func() rows.Writer { return rows.NewOverlay(&rows.Memory{}) })
 }
 
-// asked counts how often each row is read.
-type asked struct {
+// countingReader counts the Get calls for each key.
+type countingReader struct {
 	rows.Memory
 	times map[string]int
 }
 
-func (a *asked) Get(key []byte) ([]byte, bool) {
-	a.times[string(key)]++
-	return a.Memory.Get(key)
+func (r *countingReader) Get(key []byte) ([]byte, bool) {
+	r.times[string(key)]++
+	return r.Memory.Get(key)
 }
 
-func TestOnceAsksOnce(t *testing.T) {
-	base := &asked{times: map[string]int{}}
+func TestCacheReadsEachRowOnce(t *testing.T) {
+	base := &countingReader{times: map[string]int{}}
 	base.Put([]byte("full"), []byte("value"))
 	base.Put([]byte("empty"), nil)
 	once := rows.NewOnce(base)
 	for range 2 {
 		for _, key := range []string{"full", "empty", "absent"} {
-			want, there := base.Memory.Get([]byte(key))
-			if got, ok := once.Get([]byte(key)); ok != there || !bytes.Equal(got, want) {
+			want, exists := base.Memory.Get([]byte(key))
+			if got, ok := once.Get([]byte(key)); ok != exists || !bytes.Equal(got, want) {
 				t.Errorf("%s: %q, %v", key, got, ok)
 			}
 		}
@@ -52,8 +52,9 @@ func TestOnceAsksOnce(t *testing.T) {
 	}
 }
 
-// TestOverlayOfWhatIsDeleted runs the suite over a base whose rows are all hidden by deletions.
-func TestOverlayOfWhatIsDeleted(t *testing.T) {
+// TestOverlayWithDeletedBase runs the conformance suite on an overlay that has deleted every row of
+// its base.
+func TestOverlayWithDeletedBase(t *testing.T) {
 	rowstest.Run(t, func() rows.Writer {
 		base := &rows.Memory{}
 		for _, k := range []string{"a", "ab", "b", "b/1", "b/2", "c", "\xff"} {
@@ -67,9 +68,9 @@ func TestOverlayOfWhatIsDeleted(t *testing.T) {
 	})
 }
 
-// TestOverlayIsItsBaseWithTheChanges: an overlay shows what the base would show had it been changed
-// itself, and the base stays as it was.
-func TestOverlayIsItsBaseWithTheChanges(t *testing.T) {
+// TestOverlayMatchesDirectWrites checks that an overlay reads the same as a store that received the
+// writes directly, and that its base is unmodified.
+func TestOverlayMatchesDirectWrites(t *testing.T) {
 	key := rapid.StringMatching(`[a-d]{1,2}`)
 	change := func(t *rapid.T, writers ...rows.Writer) {
 		for range rapid.IntRange(0, 12).Draw(t, "changes") {
@@ -101,12 +102,12 @@ func TestOverlayIsItsBaseWithTheChanges(t *testing.T) {
 		}
 		k := []byte(key.Draw(t, "get"))
 		got, ok := o.Get(k)
-		want, there := changed.Get(k)
-		if ok != there || !bytes.Equal(got, want) {
-			t.Fatalf("%q: %q, %t; want %q, %t", k, got, ok, want, there)
+		want, exists := changed.Get(k)
+		if ok != exists || !bytes.Equal(got, want) {
+			t.Fatalf("%q: %q, %t; want %q, %t", k, got, ok, want, exists)
 		}
-		if below, there := base.Get(k); !o.Holds(k) && (ok != there || !bytes.Equal(got, below)) {
-			t.Fatalf("%q is not held and not the base's: %q, %t; there %q, %t", k, got, ok, below, there)
+		if below, exists := base.Get(k); !o.Holds(k) && (ok != exists || !bytes.Equal(got, below)) {
+			t.Fatalf("%q is not held and not the base's: %q, %t; there %q, %t", k, got, ok, below, exists)
 		}
 		lower.Take(o)
 		if got, want := rowstest.All(lower, nil, nil), rowstest.All(changed, nil, nil); !slices.Equal(got, want) {
@@ -118,8 +119,9 @@ func TestOverlayIsItsBaseWithTheChanges(t *testing.T) {
 	})
 }
 
-// TestScansSeeWhatIsAhead: Memory and Overlay say more than a Reader has to.
-func TestScansSeeWhatIsAhead(t *testing.T) {
+// TestScanObservesWritesAhead checks that Memory and Overlay scans see writes ahead of the cursor,
+// which Reader does not require.
+func TestScanObservesWritesAhead(t *testing.T) {
 	base := &rows.Memory{}
 	for _, k := range []string{"b", "d", "f"} {
 		base.Put([]byte(k), nil)
@@ -135,7 +137,7 @@ func TestScansSeeWhatIsAhead(t *testing.T) {
 		for k := range w.Scan(nil, nil) {
 			seen = append(seen, string(k))
 			if string(k) == "b" {
-				w.Put([]byte("a"), nil) // behind: not seen
+				w.Put([]byte("a"), nil) // behind the cursor, so the scan skips it
 				w.Put([]byte("c"), nil)
 				w.Delete([]byte("d"))
 				w.Put([]byte("g"), nil)
@@ -147,7 +149,7 @@ func TestScansSeeWhatIsAhead(t *testing.T) {
 	}
 }
 
-// TestChanged: what was put over a base is told from every overlay, and nothing of the base.
+// TestChanged checks that Changed yields keys from every stacked overlay but none from the base.
 func TestChanged(t *testing.T) {
 	base := &rows.Memory{}
 	base.Put([]byte("a/base"), nil)
@@ -157,16 +159,17 @@ func TestChanged(t *testing.T) {
 	upper := rows.NewOverlay(lower)
 	upper.Put([]byte("a/upper"), nil)
 	upper.Delete([]byte("a/base"))
-	var told []string
+	var keys []string
 	for k := range upper.Changed([]byte("a/")) {
-		told = append(told, string(k))
+		keys = append(keys, string(k))
 	}
-	if slices.Sort(told); fmt.Sprint(told) != "[a/lower a/upper]" {
-		t.Errorf("changed: %v", told)
+	if slices.Sort(keys); fmt.Sprint(keys) != "[a/lower a/upper]" {
+		t.Errorf("changed: %v", keys)
 	}
 }
 
-// TestManyRows: rows that come and go in any order are found in theirs, however many there are.
+// TestManyRows checks that scans stay sorted after enough random writes and deletes to split
+// chunks.
 func TestManyRows(t *testing.T) {
 	var m rows.Memory
 	r, want := rand.New(rand.NewPCG(1, 2)), map[string]bool{}

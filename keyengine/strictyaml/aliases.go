@@ -20,7 +20,7 @@ const (
 // expansion measures a document as if its aliases were expanded, visiting each node only once.
 type expansion struct {
 	budget, added int64
-	sizes         map[*yaml.Node]int64 // of the anchored nodes that were visited completely
+	sizes         map[*yaml.Node]int64 // expanded size of each fully visited node that has an anchor
 }
 
 // checkAliases rejects a document whose aliases are circular or exceed the budget.

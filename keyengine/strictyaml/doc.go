@@ -1,13 +1,15 @@
-// Package strictyaml reads YAML files that people write by hand.
+// Package strictyaml parses hand-written YAML files with strict validation and line-numbered
+// errors.
 //
 //	r := new(strictyaml.Reader)
 //	root, err := r.Open(text, 1<<20)
 //	r.Fields(root, "the file", strictyaml.Members{"name": r.Text(&name)})
 //	err = r.Err()
 //
-// A file is accepted as a whole or refused as a whole, with every mistake and its line: an unknown member (and the one that may be
-// meant), a repeated member, a list that is too long, a value of the wrong kind. Files may come from anywhere, so their size and
-// the expansion of their aliases are checked first. Mistakes show names and never values, because a value may be a secret.
+// A Reader collects errors instead of stopping at the first one: unknown fields (with a spelling
+// suggestion), duplicate fields, oversized lists and values of the wrong type. Input is untrusted,
+// so file size and alias expansion are limited. Errors include field names but never values, which
+// may be secrets.
 //
-// The package does not know what members mean, and starts no goroutine.
+// The package starts no goroutines.
 package strictyaml

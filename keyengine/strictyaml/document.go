@@ -17,15 +17,15 @@ const (
 	maxJSONDepth = 64
 )
 
-// JSON returns a reader of a JSON document, such as a policy, written either as JSON text in a
-// scalar or as YAML.
-func (r *Reader) JSON(what string, into *string) func(*yaml.Node) {
+// JSON returns a callback that parses a JSON object, such as a policy, written either as JSON text
+// in a scalar or as YAML.
+func (r *Reader) JSON(label string, into *string) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		text, ok := r.documents[n]
 		if !ok {
 			var err error
 			if text, err = toJSON(n); err != nil {
-				r.Fail(n, "%s cannot be read as JSON: %v", what, err)
+				r.Fail(n, "%s cannot be read as JSON: %v", label, err)
 				return
 			}
 			if n.Anchor != "" {
@@ -36,7 +36,7 @@ func (r *Reader) JSON(what string, into *string) func(*yaml.Node) {
 			}
 		}
 		if *into = text; !strings.HasPrefix(strings.TrimSpace(text), "{") {
-			r.Fail(n, "%s stands here itself, as JSON or YAML that begins with {; the name of a file is not read", what)
+			r.Fail(n, "%s stands here itself, as JSON or YAML that begins with {; the name of a file is not read", label)
 		}
 	}
 }
@@ -78,7 +78,7 @@ type converter struct {
 	bytes int // a lower bound of the JSON text's length so far
 }
 
-// count charges a node against the limits.
+// count charges a node against the size and depth limits of the JSON output.
 func (c *converter) count(n *yaml.Node, depth int) error {
 	if c.bytes += 1 + len(n.Value); c.bytes > maxJSONBytes {
 		return fmt.Errorf("it is larger than the limit of %d KiB: shorten it", maxJSONBytes>>10)
@@ -105,7 +105,7 @@ func (c *converter) value(n *yaml.Node, depth int) (v any, err error) {
 			}
 		}
 		return list, nil
-	case n.Tag == "!!str", n.Tag == "!!timestamp": // YAML takes a policy's Version for a date
+	case n.Tag == "!!str", n.Tag == "!!timestamp": // YAML parses a policy Version such as 2012-10-17 as a date
 		return n.Value, nil
 	}
 	err = n.Decode(&v)

@@ -12,10 +12,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/typo"
 )
 
-// Members says what reads each member of a mapping.
+// Members maps each allowed field name of a YAML mapping to the callback that parses its value.
 type Members map[string]func(*yaml.Node)
 
-// Resolve follows an alias.
+// Resolve returns the target of a YAML alias, or n itself if n is not an alias.
 func Resolve(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		return n.Alias
@@ -23,14 +23,15 @@ func Resolve(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// Null says whether a node is a member without a value.
+// Null reports whether n is YAML null, such as a field without a value.
 func Null(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!null" }
 
-// Fields reads a mapping that has no other members than these.
-func (r *Reader) Fields(n *yaml.Node, what string, known Members) {
+// Fields parses a YAML mapping, calling the callback in known for each non-null field. It records
+// an error for unknown and duplicate fields. label describes the mapping in errors.
+func (r *Reader) Fields(n *yaml.Node, label string, known Members) {
 	n = Resolve(n)
 	if n.Kind != yaml.MappingNode {
-		r.Fail(n, "%s must have members, each as NAME: VALUE with a space behind the colon", what)
+		r.Fail(n, "%s must have members, each as NAME: VALUE with a space behind the colon", label)
 		return
 	}
 	seen := map[string]bool{}
@@ -39,7 +40,7 @@ func (r *Reader) Fields(n *yaml.Node, what string, known Members) {
 		read, ok := known[name.Value]
 		switch {
 		case !ok:
-			r.Fail(name, "%s has no member %.40q%s; it has %s", what, name.Value, meant(name.Value, known), strings.Join(slices.Sorted(maps.Keys(known)), ", "))
+			r.Fail(name, "%s has no member %.40q%s; it has %s", label, name.Value, suggestion(name.Value, known), strings.Join(slices.Sorted(maps.Keys(known)), ", "))
 		case seen[name.Value]:
 			r.Fail(name, "%s is there twice", name.Value)
 		case !Null(value):
@@ -49,23 +50,24 @@ func (r *Reader) Fields(n *yaml.Node, what string, known Members) {
 	}
 }
 
-// meant suggests the member that an unknown name may be a misspelling of.
-func meant(name string, known Members) string {
+// suggestion returns a "did you mean" hint for an unknown field name, or "".
+func suggestion(name string, known Members) string {
 	if near := typo.Nearest(name, slices.Sorted(maps.Keys(known))); near != "" {
 		return " (did you mean " + near + "?)"
 	}
 	return ""
 }
 
-// List reads the items of a list.
-func (r *Reader) List(n *yaml.Node, what string, most int, read func(*yaml.Node)) {
+// List calls read for each item of a YAML sequence that has at most limit items. Null counts as an
+// empty list.
+func (r *Reader) List(n *yaml.Node, label string, limit int, read func(*yaml.Node)) {
 	n = Resolve(n)
 	switch {
 	case Null(n):
 	case n.Kind != yaml.SequenceNode:
-		r.Fail(n, "%s must be a list", what)
-	case len(n.Content) > most:
-		r.Fail(n, "%s has %d items, at most %d", what, len(n.Content), most)
+		r.Fail(n, "%s must be a list", label)
+	case len(n.Content) > limit:
+		r.Fail(n, "%s has %d items, at most %d", label, len(n.Content), limit)
 	default:
 		for _, item := range n.Content {
 			if r.stopped() {
@@ -76,7 +78,8 @@ func (r *Reader) List(n *yaml.Node, what string, most int, read func(*yaml.Node)
 	}
 }
 
-// Text returns a reader of one value, whatever type YAML takes it for: an account's number is a text, too.
+// Text returns a callback that stores any scalar as a string, so that unquoted account IDs keep
+// their digits.
 func (r *Reader) Text(into *string) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		if n.Kind != yaml.ScalarNode {
@@ -87,7 +90,8 @@ func (r *Reader) Text(into *string) func(*yaml.Node) {
 	}
 }
 
-// Secret returns a reader of a text that must be exact. Word processors turn quotation marks into letters that YAML takes for a part of it.
+// Secret is like Text but rejects a value that starts with a typographic quotation mark. Word
+// processors insert those, and YAML would treat them as part of the secret.
 func (r *Reader) Secret(into *string) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		if first, _ := utf8.DecodeRuneInString(n.Value); n.Style == 0 && strings.ContainsRune("“”„‘’‚«»", first) {
@@ -98,7 +102,8 @@ func (r *Reader) Secret(into *string) func(*yaml.Node) {
 	}
 }
 
-// Optional returns a reader of a text that may be absent.
+// Optional returns a callback that stores a pointer to a string value. *into is unchanged if the
+// field is absent.
 func Optional[T ~string](r *Reader, into **T) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		var s string
@@ -107,7 +112,7 @@ func Optional[T ~string](r *Reader, into **T) func(*yaml.Node) {
 	}
 }
 
-// Number returns a reader of a number.
+// Number returns a callback that parses a decimal 32-bit integer.
 func (r *Reader) Number(into *int32) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		v, err := strconv.ParseInt(n.Value, 10, 32)
@@ -119,7 +124,7 @@ func (r *Reader) Number(into *int32) func(*yaml.Node) {
 	}
 }
 
-// Bool returns a reader of true or false.
+// Bool returns a callback that parses true or false.
 func (r *Reader) Bool(into *bool) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		if n.Kind != yaml.ScalarNode || n.Tag != "!!bool" {
@@ -130,11 +135,12 @@ func (r *Reader) Bool(into *bool) func(*yaml.Node) {
 	}
 }
 
-// Pairs returns a reader of a mapping of at most so many names and values.
-func (r *Reader) Pairs(what string, most int, take func(n *yaml.Node, name, value string)) func(*yaml.Node) {
+// Pairs returns a callback that parses a string-to-string mapping of at most limit entries and
+// calls take for each.
+func (r *Reader) Pairs(label string, limit int, take func(n *yaml.Node, name, value string)) func(*yaml.Node) {
 	return func(n *yaml.Node) {
-		if n.Kind != yaml.MappingNode || len(n.Content) > 2*most {
-			r.Fail(n, "%s must be a mapping of at most %d %s", what, most, what)
+		if n.Kind != yaml.MappingNode || len(n.Content) > 2*limit {
+			r.Fail(n, "%s must be a mapping of at most %d %s", label, limit, label)
 			return
 		}
 		for i := 0; i+1 < len(n.Content) && !r.stopped(); i += 2 {

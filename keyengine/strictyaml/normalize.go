@@ -41,10 +41,10 @@ func Decode(b []byte) (string, error) {
 type normalizer struct {
 	parent int  // column of the latest block mapping key or sequence dash
 	flow   int  // number of open brackets
-	quote  rune // of the open quoted scalar, or 0
+	quote  rune // quote character of the open quoted scalar, or 0
 	plain  bool // an unquoted scalar is open
 	block  bool // a block scalar is open
-	indent int  // of the block scalar's content; 0 until known
+	indent int  // indentation of the block scalar's content; 0 until known
 	pasted bool // the file is indented with no-break spaces
 }
 
@@ -66,7 +66,7 @@ func toSpaces(runes []rune) {
 	}
 }
 
-// line repairs the next line in place and returns it.
+// line normalizes the whitespace and escapes of the next line in place and returns it.
 func (z *normalizer) line(line []rune) []rune {
 	spaces := skip(line, 0, func(r rune) bool { return r == ' ' })
 	width := skip(line, 0, func(r rune) bool { return r == ' ' || textfile.IsNoBreak(r) })
@@ -96,7 +96,7 @@ func (z *normalizer) line(line []rune) []rune {
 	return z.tokens(line, indent)
 }
 
-// tokens repairs a line from index i on.
+// tokens normalizes the whitespace and escapes of a line, starting at index i.
 func (z *normalizer) tokens(line []rune, i int) []rune {
 	var pairs []int // indexes of surrogate pair escapes
 	start := -1     // index of the first token after the line's dashes
@@ -186,7 +186,7 @@ func surrogatePair(text []rune) (rune, bool) {
 	if m == nil {
 		return 0, false
 	}
-	high, _ := strconv.ParseUint(m[1], 16, 16) // both are hexadecimal
+	high, _ := strconv.ParseUint(m[1], 16, 16) // cannot fail: pairEscape matches only hexadecimal digits
 	low, _ := strconv.ParseUint(m[2], 16, 16)
 	return utf16.DecodeRune(rune(high), rune(low)), true
 }

@@ -14,31 +14,31 @@ import (
 )
 
 const (
-	maxFaults = 20 // problems that one error lists
+	maxReported = 20 // maximum number of problems listed in one error
 	// maxCollected is the number of problems at which a Reader stops. Describing a problem costs far
 	// more than reading a valid node.
 	maxCollected = 1000
 )
 
-// Reader collects the problems of a file. The zero Reader is ready to use.
+// Reader parses a YAML file and collects validation errors. The zero value is ready to use.
 type Reader struct {
-	faults    []fault
+	problems  []problem
 	documents map[*yaml.Node]string // JSON text of anchored nodes, shared by their aliases
 }
 
 // stopped reports whether the Reader has found so many problems that it skips the rest of the file.
-func (r *Reader) stopped() bool { return len(r.faults) >= maxCollected }
+func (r *Reader) stopped() bool { return len(r.problems) >= maxCollected }
 
-// fault is what is wrong in a line.
-type fault struct {
+// problem is a validation error at a line of the file.
+type problem struct {
 	line int
 	text string
 }
 
-// Open parses a file of one document and returns its root. It rejects a file that is larger than
-// most bytes or exceeds the alias budget, so callers can follow aliases without counting.
-func (r *Reader) Open(file []byte, most int) (*yaml.Node, error) {
-	if err := textfile.CheckSize(int64(len(file)), int64(most)); err != nil {
+// Open parses a single-document YAML file and returns its root. It rejects a file that is larger
+// than limit bytes or exceeds the alias budget, so callers can follow aliases without counting.
+func (r *Reader) Open(file []byte, limit int) (*yaml.Node, error) {
+	if err := textfile.CheckSize(int64(len(file)), int64(limit)); err != nil {
 		return nil, err
 	}
 	text, err := Decode(file)
@@ -67,23 +67,23 @@ func (r *Reader) Open(file []byte, most int) (*yaml.Node, error) {
 	return root.Content[0], nil
 }
 
-// Fail notes what is wrong with a node.
+// Fail records a validation error at a node's line.
 func (r *Reader) Fail(n *yaml.Node, format string, args ...any) { r.FailAt(n.Line, format, args...) }
 
-// FailAt notes what is wrong in a line.
+// FailAt records a validation error at the given line.
 func (r *Reader) FailAt(line int, format string, args ...any) {
 	if !r.stopped() {
-		r.faults = append(r.faults, fault{line, fmt.Sprintf(format, args...)})
+		r.problems = append(r.problems, problem{line, fmt.Sprintf(format, args...)})
 	}
 }
 
-// Err is all that is wrong, in the order of the lines; nil: nothing.
+// Err returns the recorded errors in line order, or nil if there are none.
 func (r *Reader) Err() error {
-	slices.SortStableFunc(r.faults, func(a, b fault) int { return cmp.Compare(a.line, b.line) })
+	slices.SortStableFunc(r.problems, func(a, b problem) int { return cmp.Compare(a.line, b.line) })
 	var errs []error
-	for i, f := range r.faults {
-		if i == maxFaults {
-			more := fmt.Errorf("and %d more", len(r.faults)-i)
+	for i, f := range r.problems {
+		if i == maxReported {
+			more := fmt.Errorf("and %d more", len(r.problems)-i)
 			if r.stopped() {
 				more = fmt.Errorf("%w; checking stopped at the limit of %d problems", more, maxCollected)
 			}

@@ -9,7 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
-// read reads a file with the members name, note and list.
+// read parses a YAML file with the fields name, note and list.
 func read(text string) (name, note string, list []string, err error) {
 	r := new(strictyaml.Reader)
 	root, err := r.Open([]byte(text), 1<<20)
@@ -22,8 +22,9 @@ func read(text string) (name, note string, list []string, err error) {
 	return name, note, list, r.Err()
 }
 
-// TestAsPeopleSaveThem: what looks like the same file is read as the same.
-func TestAsPeopleSaveThem(t *testing.T) {
+// TestEquivalentEncodings checks that files that differ only in whitespace, escapes or line endings
+// parse identically.
+func TestEquivalentEncodings(t *testing.T) {
 	for how, text := range map[string]string{
 		"plain":                    "name: a b\nnote: \"🚀\"   # c\nlist:\n  - x\n  - y\n",
 		"no-break spaces":          "name:\u00a0a b\nnote:\u00a0\u00a0\"🚀\"\u00a0  # c\nlist:\n\u00a0\u00a0-\u00a0x\n\u00a0 - y\u00a0\n",
@@ -43,8 +44,8 @@ func TestAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
-// TestWhatIsNoYAML: an error names the line, what is there, and what to write.
-func TestWhatIsNoYAML(t *testing.T) {
+// TestSyntaxErrors checks that each YAML syntax error names the line, the cause and the fix.
+func TestSyntaxErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"list:\n  - x\n\t- y\n":         "line 3: a tab indents it: write spaces, as many as in the lines beside it",
 		"name:a\nnote: b\n":             "line 1: write a space behind the colon of name",

@@ -6,10 +6,11 @@ import (
 	"strings"
 )
 
-// causes are what people write that is no YAML, and what to write instead. The first group is a name that may be shown.
-var causes = []struct {
-	looks *regexp.Regexp
-	write string
+// syntaxHints pairs common YAML mistakes with advice. Each pattern's first group captures the field
+// name, which is safe to show in an error.
+var syntaxHints = []struct {
+	pattern *regexp.Regexp
+	advice  string
 }{
 	{regexp.MustCompile(`^ *\t()`), "a tab indents it%.0s: write spaces, as many as in the lines beside it"},
 	{regexp.MustCompile(`^[ -]*"?(\w+)"?:[^ \t/]`), "write a space behind the colon of %s"},
@@ -20,32 +21,33 @@ var causes = []struct {
 	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +(?:\[[^\]]*|{[^}]*)$`), "the bracket that begins in %s has no end there, or a comma is missing"},
 }
 
-var place = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)`)
+var parserError = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)`)
 
-// explain says where a text is no YAML, and what to write. The parser's own words name a line close by, and speak of its insides.
+// explain rewrites a YAML syntax error with the likely line and a fix. The parser's own errors are
+// often off by one line and describe its internals.
 func explain(text string, err error) error {
-	found := place.FindStringSubmatch(err.Error())
+	found := parserError.FindStringSubmatch(err.Error())
 	if found == nil {
 		return err
 	}
 	line := 1
 	if found[1] != "" {
-		line, _ = strconv.Atoi(found[1]) // digits
+		line, _ = strconv.Atoi(found[1]) // the pattern matches only digits
 	}
 	r, lines := new(Reader), strings.Split(text, "\n")
 	near := []int{line, line + 1, line - 1}
-	if strings.Contains(found[2], "end of stream") { // something began anywhere before
+	if strings.Contains(found[2], "end of stream") { // an unclosed quote or bracket could be on any line
 		for n := range lines {
 			near = append(near, n+1)
 		}
 	}
 	for _, n := range near {
-		for _, c := range causes {
+		for _, c := range syntaxHints {
 			if n < 1 || n > len(lines) {
 				continue
 			}
-			if name := c.looks.FindStringSubmatch(lines[n-1]); name != nil {
-				r.FailAt(n, c.write, name[1])
+			if name := c.pattern.FindStringSubmatch(lines[n-1]); name != nil {
+				r.FailAt(n, c.advice, name[1])
 				return r.Err()
 			}
 		}

@@ -14,8 +14,8 @@ import (
 )
 
 // Lines is the streaming form of [Decode], for files too large to hold in memory. It yields each
-// line without its line ending. It stops after an error, which is about the line that would have
-// come next; a line of more than maxLine bytes is one.
+// line without its line ending. It stops after the first error, which refers to the next unread
+// line. A line longer than maxLine bytes is an error.
 func Lines(r io.Reader, maxLine int) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		in := bufio.NewReader(r)
@@ -25,7 +25,7 @@ func Lines(r io.Reader, maxLine int) iter.Seq2[string, error] {
 			return
 		}
 		s := bufio.NewScanner(in)
-		if order := orderOf(head); order != nil {
+		if order := utf16Order(head); order != nil {
 			s = bufio.NewScanner(&utf16Reader{in: in, order: order})
 		}
 		s.Buffer(nil, maxLine+len("\r\n"))
@@ -106,7 +106,7 @@ func (u *utf16Reader) Read(p []byte) (int, error) {
 			}
 		}
 		u.pending = utf8.AppendRune(u.pending, r)
-		_, _ = u.in.Discard(size) // buffered by Peek
+		_, _ = u.in.Discard(size) // cannot fail: Peek has buffered these bytes
 	}
 	n := copy(p, u.pending)
 	u.pending = u.pending[:copy(u.pending, u.pending[n:])]

@@ -19,10 +19,11 @@ import (
 	"unicode/utf8"
 )
 
-// Decode returns the text of a file in UTF-8, with the line ends of Unix. Its error names the line that is no text.
+// Decode converts a file to UTF-8 with LF line endings, removing any byte order mark and Markdown
+// code fence. If the file is not valid text, the error names the line.
 func Decode(b []byte) (string, error) {
 	text := string(bytes.TrimPrefix(b, []byte("\ufeff")))
-	if order := orderOf(b); order != nil {
+	if order := utf16Order(b); order != nil {
 		units := make([]uint16, len(b)/2)
 		for i := range units {
 			units[i] = order.Uint16(b[2*i:])
@@ -57,9 +58,10 @@ func checkLine(line string) error {
 
 const fence = "```"
 
-// orderOf returns the byte order of a text in UTF-16; nil: it is in another encoding. A text of this project's formats begins with a
-// letter of ASCII, so its first zero tells the order where no mark does.
-func orderOf(b []byte) binary.ByteOrder {
+// utf16Order returns the byte order of UTF-16 text, or nil for any other encoding. All of
+// Meridian's file formats start with an ASCII character, so without a byte order mark the position
+// of the first zero byte gives the order.
+func utf16Order(b []byte) binary.ByteOrder {
 	switch {
 	case len(b) < 2 || len(b)%2 != 0:
 		return nil
@@ -71,7 +73,7 @@ func orderOf(b []byte) binary.ByteOrder {
 	return nil
 }
 
-// withoutFence empties the lines of the code fence that a text stands in, as in Markdown.
+// withoutFence blanks the lines of a surrounding Markdown code fence, preserving line numbers.
 func withoutFence(text string) string {
 	if !strings.HasPrefix(strings.TrimLeft(text, " \n"), fence) {
 		return text
@@ -85,10 +87,11 @@ func withoutFence(text string) string {
 	return text
 }
 
-// IsNoBreak says whether a letter is a space that holds words together. Word processors and web pages put it where people type a space.
+// IsNoBreak reports whether r is a no-break space, which often appears in text pasted from word
+// processors and web pages.
 func IsNoBreak(r rune) bool { return r == '\u00a0' || r == '\u202f' || r == '\u2007' }
 
-// Spaced makes plain spaces of the tabs and no-break spaces in a line, but for those in quotation marks.
+// NormalizeSpaces replaces tabs and no-break spaces with plain spaces, except inside double quotes.
 func Spaced(line string) string {
 	quoted := false
 	return strings.Map(func(r rune) rune {

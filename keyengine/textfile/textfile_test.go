@@ -6,10 +6,10 @@ import (
 	"unicode/utf8"
 )
 
-// TestDecode reads one text in every form in which people save it.
+// TestDecode decodes the same text from each supported encoding and line ending.
 func TestDecode(t *testing.T) {
 	const text = "name: zoë\nkeys: 🚀\n"
-	utf16 := func(low, high int) string { // of a text without letters beyond 255, but for its emoji
+	utf16 := func(low, high int) string { // encodes text as UTF-16; low and high are the byte positions
 		var b strings.Builder
 		for _, unit := range []uint16{'n', 'a', 'm', 'e', ':', ' ', 'z', 'o', 0xeb, '\r', '\n', 'k', 'e', 'y', 's', ':', ' ', 0xd83d, 0xde80, '\r', '\n'} {
 			pair := [2]byte{}

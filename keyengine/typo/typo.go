@@ -1,4 +1,4 @@
-// Package typo guesses which known word a misspelt one stands for.
+// Package typo suggests spelling corrections for "did you mean" hints.
 package typo
 
 import (
@@ -6,13 +6,14 @@ import (
 	"strings"
 )
 
-// maxWord is the longest word in which a typo is looked for.
+// maxWord is the maximum length, in bytes, of words that are compared by edit distance.
 const maxWord = 64
 
-// enough is how many letters of a longer word say which one is meant.
-const enough = 3
+// minPrefix is the minimum length at which input counts as an abbreviation of a known word.
+const minPrefix = 3
 
-// Hint is the question that ends an error about a word that is not known: "; did you mean X?". Empty: no known word is near.
+// Hint returns "; did you mean X?" to append to an error about an unknown word, or "" if no known
+// word is similar.
 func Hint(word string, known []string) string {
 	if near := Nearest(word, known); near != "" {
 		return "; did you mean " + near + "?"
@@ -20,9 +21,10 @@ func Hint(word string, known []string) string {
 	return ""
 }
 
-// Nearest is the first known word that goes on from what was typed, or else the one that differs least, if it is near at all.
+// Nearest returns the first known word that starts with word or, failing that, the known word with
+// the smallest edit distance. It returns "" if none is close enough.
 func Nearest(word string, known []string) (best string) {
-	if i := slices.IndexFunc(known, func(k string) bool { return strings.HasPrefix(k, word) }); len(word) >= enough && i >= 0 {
+	if i := slices.IndexFunc(known, func(k string) bool { return strings.HasPrefix(k, word) }); len(word) >= minPrefix && i >= 0 {
 		return known[i]
 	}
 	least := max(2, min(len(word), maxWord)/3) + 1
@@ -34,26 +36,27 @@ func Nearest(word string, known []string) (best string) {
 	return best
 }
 
-// distance is how many letters are wrong, missing, too many, or have changed places with their neighbour, in words of a sane length.
+// distance returns the Damerau-Levenshtein distance (optimal string alignment) between a and b, or
+// maxWord if either is longer than maxWord.
 func distance(a, b string) int {
 	if len(a) > maxWord || len(b) > maxWord {
 		return maxWord
 	}
-	before, above, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
+	prev2, prev, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
 	}
 	for i := range len(a) {
-		before, above, row = above, row, before
+		prev2, prev, row = prev, row, prev2
 		row[0] = i + 1
 		for j := range len(b) {
-			wrong := 1
+			cost := 1
 			if a[i] == b[j] {
-				wrong = 0
+				cost = 0
 			}
-			row[j+1] = min(above[j+1]+1, row[j]+1, above[j]+wrong)
+			row[j+1] = min(prev[j+1]+1, row[j]+1, prev[j]+cost)
 			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
-				row[j+1] = min(row[j+1], before[j-1]+1)
+				row[j+1] = min(row[j+1], prev2[j-1]+1)
 			}
 		}
 	}

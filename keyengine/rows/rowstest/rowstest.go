@@ -1,7 +1,6 @@
-// Package rowstest is the conformance suite of row stores: the test of every rows.Writer calls Run.
+// Package rowstest is the conformance test suite for implementations of rows.Writer.
 //
-// It promises that a store which passes shows the same rows in the same order as an ordered map
-// would. It does not test durability. It starts no goroutines.
+// The suite checks that a store behaves like an ordered map. It does not test durability.
 package rowstest
 
 import (
@@ -15,10 +14,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// Row is a row of a test.
+// Row is a key-value pair.
 type Row struct{ Key, Value string }
 
-// All collects a scan.
+// All returns the rows that r.Scan(prefix, after) yields.
 func All(r rows.Reader, prefix, after []byte) []Row {
 	var got []Row
 	for k, v := range r.Scan(prefix, after) {
@@ -27,7 +26,7 @@ func All(r rows.Reader, prefix, after []byte) []Row {
 	return got
 }
 
-// Run checks a Writer. Each call of fresh returns one that is empty.
+// Run runs the conformance suite. Each call to fresh must return an empty Writer.
 func Run(t *testing.T, fresh func() rows.Writer) {
 	for name, test := range map[string]func(*testing.T, rows.Writer){
 		"empty":                  empty,
@@ -35,12 +34,12 @@ func Run(t *testing.T, fresh func() rows.Writer) {
 		"prefix and after":       prefixAndAfter,
 		"bytes, not text":        byteOrder,
 		"break":                  breaks,
-		"change what is at hand": changeAtHand,
+		"change what is at hand": modifyCurrentRow,
 		"scan in a scan":         nested,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, fresh()) })
 	}
-	t.Run("as a map", func(t *testing.T) { asMap(t, fresh) })
+	t.Run("as a map", func(t *testing.T) { compareWithMap(t, fresh) })
 }
 
 func fill(w rows.Writer, keys ...string) {
@@ -67,7 +66,7 @@ func empty(t *testing.T, w rows.Writer) {
 	if v, ok := w.Get([]byte("a")); ok || v != nil {
 		t.Errorf("a value from nowhere: %q", v)
 	}
-	w.Delete([]byte("a")) // no error
+	w.Delete([]byte("a")) // deleting a missing key is a no-op
 	expect(t, w, "", nil)
 }
 
@@ -102,8 +101,8 @@ func prefixAndAfter(t *testing.T, w rows.Writer) {
 	expect(t, w, "b/", nil, "b/1", "b/11", "b/2", "b/3")
 	expect(t, w, "b/1", nil, "b/1", "b/11")
 	expect(t, w, "b/", []byte("b/1"), "b/11", "b/2", "b/3")
-	expect(t, w, "b/1", []byte("b/1"), "b/11")               // after is the prefix itself
-	expect(t, w, "b/", []byte("b/10"), "b/11", "b/2", "b/3") // after a row that is not there
+	expect(t, w, "b/1", []byte("b/1"), "b/11")               // the lower bound equals the prefix
+	expect(t, w, "b/", []byte("b/10"), "b/11", "b/2", "b/3") // the lower bound is not an existing key
 	expect(t, w, "b/", []byte("a"), "b/1", "b/11", "b/2", "b/3")
 	expect(t, w, "b/", []byte{}, "b/1", "b/11", "b/2", "b/3")
 	expect(t, w, "b/", []byte("b/3"))
@@ -114,7 +113,7 @@ func prefixAndAfter(t *testing.T, w rows.Writer) {
 func byteOrder(t *testing.T, w rows.Writer) {
 	fill(w, "\xff\xff", "\xff", "\x00", "é", "z", "\xff\x00")
 	expect(t, w, "", nil, "\x00", "z", "é", "\xff", "\xff\x00", "\xff\xff")
-	expect(t, w, "\xff", nil, "\xff", "\xff\x00", "\xff\xff") // a prefix without an upper bound
+	expect(t, w, "\xff", nil, "\xff", "\xff\x00", "\xff\xff") // an all-0xff prefix has no upper bound
 	expect(t, w, "\xff\xff", nil, "\xff\xff")
 }
 
@@ -130,8 +129,8 @@ func breaks(t *testing.T, w rows.Writer) {
 	expect(t, w, "", nil, "a", "b", "c")
 }
 
-// changeAtHand deletes or replaces the row that a scan just yielded.
-func changeAtHand(t *testing.T, w rows.Writer) {
+// modifyCurrentRow deletes or overwrites each row while a scan is positioned on it.
+func modifyCurrentRow(t *testing.T, w rows.Writer) {
 	fill(w, "a", "b", "c", "d", "e")
 	var seen []string
 	for k := range w.Scan(nil, nil) {
@@ -163,8 +162,9 @@ func nested(t *testing.T, w rows.Writer) {
 	}
 }
 
-// asMap does the same at random to the store and to a map, with few keys, so that they meet often.
-func asMap(t *testing.T, fresh func() rows.Writer) {
+// compareWithMap applies random operations to both the store and a map. The key space is small, so
+// that operations often hit the same key.
+func compareWithMap(t *testing.T, fresh func() rows.Writer) {
 	key := rapid.StringMatching(`[ab\x{ff}]{1,3}`)
 	rapid.Check(t, func(t *rapid.T) {
 		w, model := fresh(), map[string]string{}
@@ -182,8 +182,8 @@ func asMap(t *testing.T, fresh func() rows.Writer) {
 			"get": func(t *rapid.T) {
 				k := key.Draw(t, "key")
 				v, ok := w.Get([]byte(k))
-				if want, there := model[k]; ok != there || string(v) != want {
-					t.Fatalf("%q: %q, %t; want %q, %t", k, v, ok, want, there)
+				if want, exists := model[k]; ok != exists || string(v) != want {
+					t.Fatalf("%q: %q, %t; want %q, %t", k, v, ok, want, exists)
 				}
 			},
 			"scan": func(t *rapid.T) {

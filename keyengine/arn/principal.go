@@ -9,7 +9,7 @@ import (
 const MaxPrincipalBytes = 256
 
 // ErrPrincipal means that a string is not a valid principal ARN.
-var ErrPrincipal = errors.New("not the arn of a principal")
+var ErrPrincipal = errors.New("not a valid principal ARN")
 
 // Principal is a parsed IAM or STS principal ARN. Resource is "root", user/…, role/…,
 // federated-user/… or assumed-role/<role>/<session>.

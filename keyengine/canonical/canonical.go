@@ -30,7 +30,7 @@ const (
 )
 
 // ErrNonCanonical means that the input is valid CBOR but not the canonical encoding of its value.
-var ErrForm = errors.New("not the deterministic form of the value")
+var ErrForm = errors.New("not the canonical CBOR encoding of the value")
 
 // Raw is an encoded CBOR value whose decoding is deferred.
 type Raw = cbor.RawMessage

@@ -197,7 +197,7 @@ func TestEqualValuesHaveEqualBytes(t *testing.T) {
 		x := canonical.Marshal(a)
 		for range 3 { // repeat, because map iteration order is random
 			if !bytes.Equal(canonical.Marshal(a), x) {
-				t.Fatal("two forms of one value")
+				t.Fatal("one value has two encodings")
 			}
 		}
 		var back value
@@ -205,7 +205,7 @@ func TestEqualValuesHaveEqualBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(canonical.Marshal(back), x) {
-			t.Fatal("a value changed on its way")
+			t.Fatal("value changed in a round trip")
 		}
 		if len(a.Names) == 0 {
 			a.Names = nil
@@ -226,7 +226,7 @@ func FuzzUnmarshal(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, v := range []any{new(value), new(any), new(family.Shared), new(family.Local)} {
 			if canonical.Unmarshal(b, v) == nil && !bytes.Equal(canonical.Marshal(v), b) {
-				t.Fatalf("%T takes a form that it does not have", v)
+				t.Fatalf("%T accepted a non-canonical encoding", v)
 			}
 		}
 	})

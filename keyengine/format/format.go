@@ -23,7 +23,7 @@ func Check[V int | uint8 | uint16 | uint32 | uint64](label string, found, known 
 	case found > known:
 		return fmt.Errorf("%s has format %d, this program reads up to %d: %w", label, found, known, ErrNewer)
 	case found < 1:
-		return fmt.Errorf("%s is damaged: it has no format", label)
+		return fmt.Errorf("%s is damaged: it has no format version", label)
 	}
 	return nil
 }

@@ -110,7 +110,7 @@ func (s *Session) inherit(c *Caller, a *account, r *role, seconds int32) *kmsapi
 	}
 	key := roleKey(a.id, r.name)
 	if slices.Contains(c.chain, key) {
-		return denied(c, "sts:AssumeRole", r.name, "the session came from this role already, and roles are not assumed in a circle: "+strings.Join(append(slices.Clone(c.chain), key), " then "))
+		return denied(c, "sts:AssumeRole", r.name, "role chaining cannot return to a role that is already in the chain: "+strings.Join(append(slices.Clone(c.chain), key), " then "))
 	}
 	s.Chain = append(slices.Clone(c.chain), key)
 	tags := map[string]string{}

@@ -16,7 +16,7 @@ func (r *reader) check() {
 	for _, id := range slices.Sorted(maps.Keys(d.accounts)) {
 		a := d.accounts[id]
 		if a.unit != "" && d.units[a.unit] == nil {
-			r.FailAt(a.line, "there is no unit %.128q%s", a.unit, knownNames(d.units))
+			r.FailAt(a.line, "unknown organizational unit %.128q%s", a.unit, knownNames(d.units))
 		}
 		r.checkSCPs(a.line, a.scps)
 		for _, g := range a.groups {
@@ -38,7 +38,7 @@ func (r *reader) check() {
 	}
 	for _, s := range d.services {
 		if s.account != "" && d.accounts[s.account] == nil {
-			r.FailAt(s.line, "there is no account %.20q%s", s.account, knownNames(d.accounts))
+			r.FailAt(s.line, "unknown account %.20q%s", s.account, knownNames(d.accounts))
 		}
 	}
 	r.checkCycles()
@@ -47,7 +47,7 @@ func (r *reader) check() {
 func (r *reader) checkOrganization() {
 	d := r.d
 	if d.management != "" && d.accounts[d.management] == nil {
-		r.FailAt(1, "there is no account %.20q, which managementAccount names%s", d.management, knownNames(d.accounts))
+		r.FailAt(1, "managementAccount refers to unknown account %.20q%s", d.management, knownNames(d.accounts))
 	}
 	r.checkSCPs(1, d.rootSCPs)
 	for _, u := range d.units {
@@ -55,11 +55,11 @@ func (r *reader) checkOrganization() {
 		depth := 1
 		for ancestor := u; ancestor.parent != ""; ancestor = d.units[ancestor.parent] {
 			if d.units[ancestor.parent] == nil {
-				r.FailAt(ancestor.line, "there is no unit %.128q%s", ancestor.parent, knownNames(d.units))
+				r.FailAt(ancestor.line, "unknown organizational unit %.128q%s", ancestor.parent, knownNames(d.units))
 				break
 			}
 			if depth++; depth > maxDepth {
-				r.FailAt(u.line, "unit %s is deeper than %d units, or within itself", u.name, maxDepth)
+				r.FailAt(u.line, "organizational unit %s is nested more than %d levels deep or is its own ancestor", u.name, maxDepth)
 				break
 			}
 		}
@@ -69,7 +69,7 @@ func (r *reader) checkOrganization() {
 func (r *reader) checkSCPs(line int, names []string) {
 	for _, n := range names {
 		if r.d.scps[n] == nil {
-			r.FailAt(line, "there is no service control policy %.128q%s", n, knownNames(r.d.scps))
+			r.FailAt(line, "unknown service control policy %.128q%s", n, knownNames(r.d.scps))
 		}
 	}
 }
@@ -94,7 +94,7 @@ func knownNames[T any](have map[string]T) string {
 	if len(have) == 0 || len(have) > 12 {
 		return ""
 	}
-	return "; there is " + strings.Join(slices.Sorted(maps.Keys(have)), ", ")
+	return "; valid names: " + strings.Join(slices.Sorted(maps.Keys(have)), ", ")
 }
 
 // checkCycles rejects cycles of role trust, which would let a caller renew its session forever by
@@ -112,7 +112,7 @@ func (r *reader) checkCycles() {
 	search := cycleSearch{trusts: trusts, visited: map[string]bool{}, onPath: map[string]int{}}
 	for _, start := range slices.Sorted(maps.Keys(trusts)) {
 		if cycle := search.from(start); cycle != nil {
-			r.FailAt(lines[cycle[0]], "roles trust each other in a circle: %s; let one of them trust no role of the circle", strings.Join(cycle, " trusts "))
+			r.FailAt(lines[cycle[0]], "role trust policies form a cycle: %s; remove one of these trust relationships", strings.Join(cycle, " trusts "))
 		}
 	}
 }

@@ -97,13 +97,13 @@ func TestParseErrorsIncludeLine(t *testing.T) {
 	user := func(field string) string { return fileOf("  users:\n  - name: u\n    " + field + "\n") }
 	for _, tt := range []struct{ name, text, want string }{
 		{"nothing", "", "line 1: the file is empty"},
-		{"no YAML", "accounts: [", "line 1: the bracket that begins in accounts"},
+		{"invalid YAML", "accounts: [", "line 1: unclosed bracket in the value of accounts"},
 		{"two documents", "accounts: []\n---\naccounts: []\n", "the file holds more than one document"},
-		{"a misspelt member", "acounts: []\n", `line 1: the file has no member "acounts" (did you mean accounts?)`},
-		{"a misspelt member of a user", user("polices: []"), `line 5: a user has no member "polices" (did you mean policies?)`},
-		{"an invalid account id", "accounts:\n- id: 1111\n", `line 2: the account's id "1111" is not 12 digits`},
-		{"an account twice", "accounts:\n- id: \"111122223333\"\n- id: \"111122223333\"\n", "line 3: account 111122223333 is in line 2, too"},
-		{"a user twice", fileOf("  users:\n  - name: u\n  - name: U\n"), "line 5: user U is in line 4, too"},
+		{"misspelled field", "acounts: []\n", `line 1: the file has no field "acounts" (did you mean accounts?)`},
+		{"misspelled field of a user", user("polices: []"), `line 5: a user has no field "polices" (did you mean policies?)`},
+		{"an invalid account id", "accounts:\n- id: 1111\n", `line 2: account ID "1111" must be 12 digits`},
+		{"an account twice", "accounts:\n- id: \"111122223333\"\n- id: \"111122223333\"\n", "line 3: account 111122223333 is already defined on line 2"},
+		{"a user twice", fileOf("  users:\n  - name: u\n  - name: U\n"), "line 5: user U is already defined on line 4"},
 		{"an invalid name", fileOf("  users:\n  - name: \"u v\"\n"), `line 4: a user needs a name of 1 to 64 letters`},
 		{"an unknown policy", user("policies: [use-keys]"), `line 4: account 111122223333 has no policy "use-keys"`},
 		{"an unknown group", user("groups: [g]"), `line 4: account 111122223333 has no group "g"`},
@@ -114,23 +114,23 @@ func TestParseErrorsIncludeLine(t *testing.T) {
 		{"a role without trust", fileOf("  roles:\n  - name: r\n"), "line 4: role r needs a trustPolicy"},
 		{"a trust policy with a resource", fileOf("  roles:\n  - name: r\n    trustPolicy: " + allow + "\n"), "line 5: trust policy: statement 1"},
 		{"too long a session", fileOf("  roles:\n  - name: r\n    maxSessionSeconds: 50000\n    trustPolicy: " + trust("111122223333") + "\n"), "line 4: maxSessionSeconds 50000 is not between 3600 and 43200"},
-		{"a short access key", user("accessKeys: [{id: AKIA, secret: longenough}]"), `line 5: the access key's id "AKIA" is not of 16 to 128`},
-		{"the access key of a session", user("accessKeys: [{id: ASIA000000000000, secret: longenough}]"), "begins with ASIA, as those of sessions do"},
-		{"an access key twice", user("accessKeys: [{id: AKIA000000000000, secret: longenough}, {id: AKIA000000000000, secret: longenough}]"), "line 5: access key AKIA000000000000 is in line 5, too"},
-		{"three access keys", user("accessKeys: [{}, {}, {}]"), "line 5: accessKeys has 3 items, at most 2"},
-		{"a tag twice", user("tags: {a: x, A: y}"), `line 5: the tag key "A" is there twice`},
+		{"a short access key", user("accessKeys: [{id: AKIA, secret: longenough}]"), `line 5: access key ID "AKIA" must be 16 to 128`},
+		{"the access key of a session", user("accessKeys: [{id: ASIA000000000000, secret: longenough}]"), "begins with ASIA, which is reserved for temporary credentials"},
+		{"an access key twice", user("accessKeys: [{id: AKIA000000000000, secret: longenough}, {id: AKIA000000000000, secret: longenough}]"), "line 5: access key AKIA000000000000 is already defined on line 5"},
+		{"three access keys", user("accessKeys: [{}, {}, {}]"), "line 5: accessKeys has 3 items, over the limit of 2"},
+		{"a tag twice", user("tags: {a: x, A: y}"), `line 5: duplicate tag key "A"`},
 		{"a reserved tag", user("tags: {\"aws:x\": y}"), "begins with aws:, which is reserved"},
-		{"an unknown unit", "accounts:\n- id: \"111122223333\"\n  unit: x\n", `line 2: there is no unit "x"`},
-		{"a unit within itself", "organization:\n  units:\n  - {name: a, parent: b}\n  - {name: b, parent: a}\n", "is deeper than 5 units, or within itself"},
-		{"an unknown control policy", "organization: {rootPolicies: [x]}\n", `line 1: there is no service control policy "x"; there is FullAWSAccess`},
-		{"an invalid service", "services: [{name: logs}]\n", `line 1: "logs" is not the name of a service`},
+		{"an unknown unit", "accounts:\n- id: \"111122223333\"\n  unit: x\n", `line 2: unknown organizational unit "x"`},
+		{"a unit within itself", "organization:\n  units:\n  - {name: a, parent: b}\n  - {name: b, parent: a}\n", "is nested more than 5 levels deep or is its own ancestor"},
+		{"an unknown control policy", "organization: {rootPolicies: [x]}\n", `line 1: unknown service control policy "x"; valid names: FullAWSAccess`},
+		{"an invalid service", "services: [{name: logs}]\n", `line 1: "logs" is not a service principal name`},
 		{"an odd boolean", "developmentKeys: perhaps\n", "line 1: must be true or false"},
 		{
-			"roles in a circle", fileOf("  roles:\n  - name: a\n    trustPolicy: " + trust("arn:aws:iam::111122223333:role/b") + "\n  - name: b\n    path: /x/\n    trustPolicy: " +
+			"role trust cycle", fileOf("  roles:\n  - name: a\n    trustPolicy: " + trust("arn:aws:iam::111122223333:role/b") + "\n  - name: b\n    path: /x/\n    trustPolicy: " +
 				trust("arn:aws:sts::111122223333:assumed-role/c/s") + "\n  - name: c\n    trustPolicy: " + trust("111122223333", "arn:aws:iam::111122223333:role/a") + "\n"),
-			"line 4: roles trust each other in a circle: 111122223333/a trusts 111122223333/b trusts 111122223333/c trusts 111122223333/a; let one of them",
+			"line 4: role trust policies form a cycle: 111122223333/a trusts 111122223333/b trusts 111122223333/c trusts 111122223333/a; remove one",
 		},
-		{"a role that trusts itself", fileOf("  roles:\n  - name: a\n    trustPolicy: " + trust("arn:aws:iam::111122223333:role/a") + "\n"), "circle: 111122223333/a trusts 111122223333/a;"},
+		{"a role that trusts itself", fileOf("  roles:\n  - name: a\n    trustPolicy: " + trust("arn:aws:iam::111122223333:role/a") + "\n"), "cycle: 111122223333/a trusts 111122223333/a;"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			d, err := Parse([]byte(tt.text))
@@ -163,7 +163,7 @@ func TestFileSizeLimits(t *testing.T) {
 	for i := range 4900 {
 		fmt.Fprintf(&bomb, "  - {name: p%d, document: *d}\n", i+1)
 	}
-	if _, err := Parse([]byte(bomb.String())); err == nil || !strings.Contains(err.Error(), "the policies of the file are longer") {
+	if _, err := Parse([]byte(bomb.String())); err == nil || !strings.Contains(err.Error(), "policies exceed the total limit") {
 		t.Errorf("%v", err)
 	}
 }
@@ -198,7 +198,7 @@ func TestAssumeRole(t *testing.T) {
 		{"no session name", alice, func(in *AssumeRole) { in.SessionName = "" }, "ValidationError"},
 		{"a session name with a slash", alice, func(in *AssumeRole) { in.SessionName = "a/b" }, "ValidationError"},
 		{"tags without permission", alice, func(in *AssumeRole) { in.Tags = []Tag{{"k", "v"}} }, "not authorized to perform: sts:TagSession"},
-		{"a tag twice", alice, func(in *AssumeRole) { in.Tags = []Tag{{"k", "v"}, {"K", "v"}} }, "is there twice"},
+		{"a tag twice", alice, func(in *AssumeRole) { in.Tags = []Tag{{"k", "v"}, {"K", "v"}} }, "duplicate tag key"},
 		{"an unknown transitive tag", alice, func(in *AssumeRole) { in.Transitive = []string{"k"} }, "transitive tag key must be included"},
 		{"a source identity without permission", alice, func(in *AssumeRole) { in.SourceID = "alice" }, "not authorized to perform: sts:SetSourceIdentity"},
 		{"a session policy", alice, func(in *AssumeRole) {
@@ -221,7 +221,7 @@ func TestAssumeRole(t *testing.T) {
 			case apiErr != nil && (tt.want == "" || !strings.Contains(apiErr.Error(), tt.want)):
 				t.Fatalf("got  %v\nwant %s", apiErr, tt.want)
 			case apiErr != nil && s != nil:
-				t.Fatal("refused with a session")
+				t.Fatal("got both an error and a session")
 			}
 		})
 	}
@@ -277,10 +277,10 @@ func TestRoleChaining(t *testing.T) {
 	}
 	two := caller(t, d, s)
 	if two.Who.Tags["Team"] != "audit" || two.Who.Tags["once"] != "" || two.SourceIdentity != "alice" {
-		t.Errorf("what goes on: %+v", two)
+		t.Errorf("wrong inherited tags or source identity: %+v", two)
 	}
 	for _, back := range []string{tagger, auditor} {
-		if _, err := assume(two, AssumeRole{RoleARN: back, SessionName: "three"}); err == nil || !strings.Contains(err.Error(), "in a circle") {
+		if _, err := assume(two, AssumeRole{RoleARN: back, SessionName: "three"}); err == nil || !strings.Contains(err.Error(), "already in the chain") {
 			t.Errorf("back to %s: %v", back, err)
 		}
 	}
@@ -290,7 +290,7 @@ func TestSessionRevocation(t *testing.T) {
 	d := example(t)
 	s := &Session{Account: "111122223333", Role: "auditor", RoleID: "AROAGONE000000000000", Name: "s1"}
 	if _, err := d.Caller("aws", s, nil); err == nil {
-		t.Error("a role that was made anew keeps the sessions of the old one")
+		t.Error("a session survived the re-creation of its role")
 	}
 	s = &Session{Account: "111122223333", Issuer: "AKIAGONE000000000001"}
 	if _, err := d.Caller("aws", s, func(string) *Caller { return nil }); err == nil {
@@ -305,7 +305,7 @@ func TestSessionRevocation(t *testing.T) {
 	c := caller(t, d, s)
 	q := policy.Request{Principal: &c.Who, Action: "kms:ListKeys", Resource: policy.Resource{ARN: "*", Account: "111122223333"}}
 	if policy.Evaluate(&q, &c.Policies).Allowed {
-		t.Error("a session policy that is gone limits no more")
+		t.Error("a deleted session policy no longer restricts the session")
 	}
 }
 
@@ -345,7 +345,7 @@ func FuzzDecodeSession(f *testing.F) {
 			return
 		}
 		if !slices.Equal(s.Encode(), b) {
-			t.Error("a session has two forms")
+			t.Error("session has two encodings")
 		}
 		if c, err := d.Caller("aws", s, func(string) *Caller { return nil }); err == nil && c.Who.Account != s.Account {
 			t.Errorf("a session of %s is one of %s", s.Account, c.Who.Account)

@@ -68,7 +68,7 @@ func (r *reader) organization(n *yaml.Node) {
 		r.List(n, "policies", maxPerAccount, func(n *yaml.Node) {
 			doc, name := r.named(n, "", controlPolicy)
 			if _, duplicate := r.d.scps[name]; duplicate {
-				r.Fail(n, "the service control policy %.128q is there twice", name)
+				r.Fail(n, "duplicate service control policy %.128q", name)
 			}
 			r.d.scps[name] = doc
 		})
@@ -88,7 +88,7 @@ func (r *reader) unit(n *yaml.Node) {
 		"name": r.Text(&u.name), "parent": r.Text(&u.parent), "policies": r.names("policies", maxPolicies, &u.policies),
 	})
 	if r.name(n, "a unit", u.name, 128) && r.d.units[u.name] != nil {
-		r.Fail(n, "unit %s is in line %d, too", u.name, r.d.units[u.name].line)
+		r.Fail(n, "organizational unit %s is already defined on line %d", u.name, r.d.units[u.name].line)
 	}
 	r.d.units[u.name] = u
 }
@@ -116,9 +116,9 @@ func (r *reader) account(n *yaml.Node) {
 	})
 	a.outside = !inside
 	if len(a.id) != 12 || strings.Trim(a.id, "0123456789") != "" {
-		r.Fail(n, "the account's id %.20q is not 12 digits", a.id)
+		r.Fail(n, "account ID %.20q must be 12 digits", a.id)
 	} else if first := r.d.accounts[a.id]; first != nil {
-		r.Fail(n, "account %s is in line %d, too", a.id, first.line)
+		r.Fail(n, "account %s is already defined on line %d", a.id, first.line)
 	}
 	for _, read := range rest {
 		read()
@@ -129,7 +129,7 @@ func (r *reader) account(n *yaml.Node) {
 func (r *reader) managedPolicy(a *account, n *yaml.Node) {
 	doc, name := r.named(n, "arn:aws:iam::"+a.id+":policy/", managedPolicy)
 	if a.managed[strings.ToLower(name)] != nil {
-		r.Fail(n, "policy %s is there twice in account %s", name, a.id)
+		r.Fail(n, "duplicate policy %s in account %s", name, a.id)
 	}
 	a.managed[strings.ToLower(name)] = doc
 }
@@ -141,7 +141,7 @@ func (r *reader) group(a *account, n *yaml.Node) {
 		"inlinePolicies": r.inline(&g.inline, groupPolicy),
 	})
 	if r.name(n, "a group", g.name, 128) && a.groups[strings.ToLower(g.name)] != nil {
-		r.Fail(n, "group %s is in line %d, too", g.name, a.groups[strings.ToLower(g.name)].line)
+		r.Fail(n, "group %s is already defined on line %d", g.name, a.groups[strings.ToLower(g.name)].line)
 	}
 	appendOwner(g.inline, "group "+g.name)
 	a.groups[strings.ToLower(g.name)] = g
@@ -156,7 +156,7 @@ func (r *reader) user(a *account, n *yaml.Node) {
 		"permissionsBoundary": r.Text(&u.boundary), "accessKeys": r.accessKeys(&u.keys),
 	})
 	if r.name(n, "a user", u.name, 64) && a.users[strings.ToLower(u.name)] != nil {
-		r.Fail(n, "user %s is in line %d, too", u.name, a.users[strings.ToLower(u.name)].line)
+		r.Fail(n, "user %s is already defined on line %d", u.name, a.users[strings.ToLower(u.name)].line)
 	}
 	r.path(n, u.path)
 	r.id(n, &u.id, "AIDA", a, u.name)
@@ -173,10 +173,10 @@ func (r *reader) role(a *account, n *yaml.Node) {
 		"permissionsBoundary": r.Text(&x.boundary),
 	})
 	if r.name(n, "a role", x.name, 64) && a.roles[strings.ToLower(x.name)] != nil {
-		r.Fail(n, "role %s is in line %d, too", x.name, a.roles[strings.ToLower(x.name)].line)
+		r.Fail(n, "role %s is already defined on line %d", x.name, a.roles[strings.ToLower(x.name)].line)
 	}
 	if x.trust.Document == nil {
-		r.Fail(n, "role %.64s needs a trustPolicy: it says who may assume it", x.name)
+		r.Fail(n, "role %.64s needs a trustPolicy that specifies who can assume it", x.name)
 	}
 	if x.maxSeconds < hour || x.maxSeconds > 12*hour {
 		r.Fail(n, "maxSessionSeconds %d is not between %d and %d", x.maxSeconds, hour, 12*hour)
@@ -191,7 +191,7 @@ func (r *reader) service(n *yaml.Node) {
 	s := &service{line: n.Line}
 	r.Fields(n, "a service", strictyaml.Members{"name": r.Text(&s.name), "account": r.Text(&s.account), "accessKeys": r.accessKeys(&s.keys)})
 	if !strings.HasSuffix(s.name, ".amazonaws.com") && !strings.HasSuffix(s.name, ".amazonaws.com.cn") {
-		r.Fail(n, "%.128q is not the name of a service, such as logs.amazonaws.com", s.name)
+		r.Fail(n, "%.128q is not a service principal name such as logs.amazonaws.com", s.name)
 	}
 	r.d.services = append(r.d.services, s)
 }

@@ -29,9 +29,9 @@ const (
 // Errors from decoding and resolving a RemoteCaller.
 var (
 	// ErrRemoteCaller means that an encoded RemoteCaller is malformed.
-	ErrRemoteCaller = errors.New("not a caller of another Region")
+	ErrRemoteCaller = errors.New("malformed caller identity from another Region")
 	// ErrUnknownCaller means that this Region's identity file does not define the remote caller.
-	ErrStranger = errors.New("not known here")
+	ErrStranger = errors.New("caller is not defined in this Region's identity file")
 )
 
 // A RemoteCaller describes a caller to another Region, so that the peer can authorize the same
@@ -73,7 +73,7 @@ func (rc RemoteCaller) Encode() ([]byte, error) {
 	}
 	b := append([]byte{remoteCallerVersion}, canonical.Marshal(rc)...)
 	if len(b) > MaxRemoteCallerBytes {
-		return nil, fmt.Errorf("the caller's session is of %d bytes, at most %d go to another Region", len(b), MaxRemoteCallerBytes)
+		return nil, fmt.Errorf("the caller's session is %d bytes, over the limit of %d for cross-Region requests", len(b), MaxRemoteCallerBytes)
 	}
 	return b, nil
 }

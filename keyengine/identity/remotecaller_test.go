@@ -27,9 +27,9 @@ func TestRemoteCallerRoundTrip(t *testing.T) {
 	temporary.Temporary, temporary.Who.TokenIssued, temporary.Who.MFA = true, 1_700_000_000_000, new(false)
 	for name, c := range map[string]*Caller{
 		"a user": alice, "a user with a session token": &temporary, "a root": d.RootCaller("aws", "111122223333"),
-		"a service":         d.AccessKeys("aws")["AKIALOGS000000000001"].Caller,
-		"a root of no file": (*Directory)(nil).RootCaller("aws", "111122223333"),
-		"a role":            assume(AssumeRole{RoleARN: auditor, SessionName: "s1"}),
+		"a service":                          d.AccessKeys("aws")["AKIALOGS000000000001"].Caller,
+		"root user without an identity file": (*Directory)(nil).RootCaller("aws", "111122223333"),
+		"a role":                             assume(AssumeRole{RoleARN: auditor, SessionName: "s1"}),
 		"a role with all that a session has": assume(AssumeRole{
 			RoleARN: strings.Replace(auditor, "auditor", "tagger", 1), SessionName: "s1", PolicyARNs: []string{"arn:aws:iam::111122223333:policy/use-keys"},
 			Policy:   `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"kms:CreateKey","Resource":"*"}]}`,
@@ -38,7 +38,7 @@ func TestRemoteCallerRoundTrip(t *testing.T) {
 		}),
 	} {
 		peer := d
-		if name == "a root of no file" {
+		if name == "root user without an identity file" {
 			peer = nil
 		}
 		b, err := c.RemoteCaller().Encode()
@@ -61,7 +61,7 @@ func TestRemoteCallerRoundTrip(t *testing.T) {
 			t.Errorf("%s: named %+v", name, named)
 		}
 		if !reflect.DeepEqual(got.Policies, c.Policies) {
-			t.Errorf("%s: other policies hold there", name)
+			t.Errorf("%s: policies differ in the peer Region", name)
 		}
 	}
 }
@@ -76,8 +76,8 @@ func TestRemoteCallerValidation(t *testing.T) {
 		t.Fatal("the example has no auditor")
 	}
 	for name, remoteCaller := range map[string]RemoteCaller{
-		"a role made anew":         {ARN: session, UserID: "AROAGONE000000000000:s1"},
-		"a user that is gone":      {ARN: "arn:aws:iam::111122223333:user/nobody", UserID: "AIDA"},
+		"re-created role":          {ARN: session, UserID: "AROAGONE000000000000:s1"},
+		"deleted user":             {ARN: "arn:aws:iam::111122223333:user/nobody", UserID: "AIDA"},
 		"another partition":        {ARN: strings.Replace(session, "arn:aws:", "arn:aws-cn:", 1), UserID: known.Who.UserID},
 		"no ARN, and no service's": {ARN: "x"},
 		"a role and no session":    {ARN: auditor, UserID: known.Who.UserID},
@@ -97,7 +97,7 @@ func TestRemoteCallerValidation(t *testing.T) {
 	}
 	q := policy.Request{Principal: &c.Who, Action: "kms:ListKeys", Resource: policy.Resource{ARN: "*", Account: "111122223333"}}
 	if policy.Evaluate(&q, &c.Policies).Allowed {
-		t.Error("a managed session policy that is gone in the other Region sets free")
+		t.Error("a session policy missing in the peer Region no longer restricts the session")
 	}
 	b, err := known.RemoteCaller().Encode()
 	if err != nil {
@@ -139,7 +139,7 @@ func TestLargestRemoteCallerEncodes(t *testing.T) {
 	}
 	tr.Policy = strings.Repeat("p", MaxRemoteCallerBytes)
 	if _, err := tr.Encode(); err == nil {
-		t.Error("a caller without bound travels")
+		t.Error("Encode accepted an oversized caller")
 	}
 }
 

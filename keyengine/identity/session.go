@@ -22,7 +22,7 @@ const MaxSessionBytes = 12 << 10
 const sessionVersion = 1
 
 // ErrSession means that a session is malformed or that its access key or role no longer exists.
-var ErrSession = errors.New("not a session that may be used")
+var ErrSession = errors.New("session is invalid or revoked")
 
 // A Session is the plaintext of an STS session token. Its references are resolved on each use, so
 // deleting or re-creating the role, or deleting the issuing access key, revokes the session.
@@ -76,7 +76,7 @@ func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKe
 	if s.Issuer != "" {
 		issuer := lookupKey(s.Issuer)
 		if issuer == nil || issuer.Who.Account != s.Account {
-			return nil, fmt.Errorf("access key %s is gone: %w", s.Issuer, ErrSession)
+			return nil, fmt.Errorf("access key %s is deleted or inactive: %w", s.Issuer, ErrSession)
 		}
 		c := *issuer
 		c.AccessKeyID, c.Temporary, c.Who.TokenIssued, c.Who.MFA = s.AccessKeyID, true, 1000*s.IssuedAt, new(false)
@@ -84,7 +84,7 @@ func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKe
 	}
 	a, r := d.role(s.Account, s.Role)
 	if r == nil || r.id != s.RoleID {
-		return nil, fmt.Errorf("role %s is gone: %w", s.Role, ErrSession)
+		return nil, fmt.Errorf("role %s was deleted or re-created: %w", s.Role, ErrSession)
 	}
 	c := d.roleCaller(partition, a, r, s.Name)
 	c.AccessKeyID, c.SourceIdentity, c.chain, c.transitive = s.AccessKeyID, s.SourceID, s.Chain, s.Transitive
@@ -106,7 +106,7 @@ func (c *Caller) applySession(a *account, tags []string, text string, names []st
 	if text != "" {
 		doc, err := sessionPolicy.read(text)
 		if err != nil {
-			return fmt.Errorf("its policy: %w", ErrSession)
+			return fmt.Errorf("invalid session policy: %w", ErrSession)
 		}
 		c.Policies.Session = append(c.Policies.Session, policy.Attached{Name: "given with AssumeRole", Document: doc})
 	}

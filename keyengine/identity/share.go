@@ -89,7 +89,7 @@ func (r *reader) readShares(list []*yaml.Node) {
 	}
 	for key, s := range r.d.shared {
 		if err := s.buildPolicy(); err != nil {
-			r.FailAt(s.line, "%s cannot be shared so: %v", key, err)
+			r.FailAt(s.line, "cannot share %s: %v", key, err)
 		}
 	}
 }
@@ -106,16 +106,16 @@ func (r *reader) readShare(n *yaml.Node) (s Share, ok bool) {
 	}
 	switch {
 	case len(s.Keys) == 0 || len(s.Principals) == 0:
-		r.Fail(n, "a share needs keys, and principals to share them with")
+		r.Fail(n, "a share needs at least one key and one principal")
 		return s, false
 	case r.bytes > maxDocuments:
-		r.Fail(n, "the policies of the file are longer than %d bytes", maxDocuments)
+		r.Fail(n, "the file's policies exceed the total limit of %d bytes", maxDocuments)
 		return s, false
 	}
 	ok = true
 	for _, action := range s.Actions {
 		if !strings.HasPrefix(action, "kms:") || !policy.AcrossAccounts(action) || action == "kms:CreateGrant" {
-			r.Fail(n, "%.64q is no action that a share can allow, such as kms:Sign", action)
+			r.Fail(n, "a share cannot allow %.64q: use a cross-account action such as kms:Sign", action)
 			ok = false
 		}
 	}
@@ -127,7 +127,7 @@ func (r *reader) readShare(n *yaml.Node) (s Share, ok bool) {
 			r.Fail(n, "%.128q is neither an account nor the ARN of a user or role", name)
 			ok = false
 		case !r.d.Knows(p.Partition, name):
-			r.Fail(n, "there is no %.128q", name)
+			r.Fail(n, "unknown principal %.128q", name)
 			ok = false
 		}
 	}
@@ -194,7 +194,7 @@ func (s *sharedKey) buildPolicy() error {
 		return err
 	}
 	if len(text) > policy.MaxBytes {
-		return fmt.Errorf("the policy that its shares make has %d bytes, at most %d", len(text), policy.MaxBytes)
+		return fmt.Errorf("the generated AWS_RAM policy is %d bytes, over the limit of %d", len(text), policy.MaxBytes)
 	}
 	s.text = policy.Layout(string(text), nil) // format first, so that line numbers in explanations match GetKeyPolicy
 	s.document, err = policy.ParseShared(s.text)

@@ -34,14 +34,14 @@ func TestExampleShares(t *testing.T) {
 
 func TestInvalidShares(t *testing.T) {
 	for text, want := range map[string]string{
-		`{keys: [` + key1 + `]}`:                                                              "line 2: a share needs keys, and principals to share them with",
-		`{principals: ["444455556666"]}`:                                                      "line 2: a share needs keys",
+		`{keys: [` + key1 + `]}`:                                                              "line 2: a share needs at least one key and one principal",
+		`{principals: ["444455556666"]}`:                                                      "line 2: a share needs at least one key",
 		`{keys: [alias/a], principals: ["444455556666"]}`:                                     `"alias/a" is not the ARN of a key`,
 		`{keys: [` + key1 + `], principals: [bob]}`:                                           `"bob" is neither an account`,
-		`{keys: [` + key1 + `], principals: ["arn:aws:iam::444455556666:user/bob"]}`:          `there is no "arn:aws:iam::444455556666:user/bob"`,
-		`{keys: [` + key1 + `], principals: ["444455556666"], actions: ["kms:PutKeyPolicy"]}`: `"kms:PutKeyPolicy" is no action that a share can allow`,
-		`{keys: [` + key1 + `], principals: ["444455556666"], actions: ["kms:CreateGrant"]}`:  `"kms:CreateGrant" is no action`,
-		`{keys: [` + key1 + `], principals: ["444455556666"], actions: ["s3:GetObject"]}`:     `"s3:GetObject" is no action`,
+		`{keys: [` + key1 + `], principals: ["arn:aws:iam::444455556666:user/bob"]}`:          `unknown principal "arn:aws:iam::444455556666:user/bob"`,
+		`{keys: [` + key1 + `], principals: ["444455556666"], actions: ["kms:PutKeyPolicy"]}`: `a share cannot allow "kms:PutKeyPolicy"`,
+		`{keys: [` + key1 + `], principals: ["444455556666"], actions: ["kms:CreateGrant"]}`:  `cannot allow "kms:CreateGrant"`,
+		`{keys: [` + key1 + `], principals: ["444455556666"], actions: ["s3:GetObject"]}`:     `cannot allow "s3:GetObject"`,
 		`{key: ` + key1 + `}`: "did you mean keys?",
 		`{keys: [` + key1 + `], principals: [` + strings.Repeat(`"444455556666", `, 299) + `"444455556666"]}`: "",
 	} {
@@ -55,12 +55,12 @@ func TestInvalidShares(t *testing.T) {
 	for range 3 {
 		many.WriteString("- {keys: [" + key1 + "], principals: [" + strings.Repeat(`"444455556666", `, 499) + "\"444455556666\"]}\n")
 	}
-	if _, err := Parse([]byte(many.String())); err == nil || !strings.Contains(err.Error(), "at most 32768") {
+	if _, err := Parse([]byte(many.String())); err == nil || !strings.Contains(err.Error(), "over the limit of 32768") {
 		t.Errorf("a policy that is too long: %v", err)
 	}
 	bomb := "shares:\n- &a {keys: &k [" + strings.Repeat(key1+", ", 499) + key1 + "], principals: &p [" + strings.Repeat(`"444455556666", `, 499) + "\"444455556666\"]}\n" + strings.Repeat("- *a\n", 400)
-	if _, err := Parse([]byte(bomb)); err == nil || !strings.Contains(err.Error(), "longer than") {
-		t.Errorf("a file that makes much of little: %.200v", err)
+	if _, err := Parse([]byte(bomb)); err == nil || !strings.Contains(err.Error(), "policies exceed the total limit") {
+		t.Errorf("expanded shares over the size limit: %.200v", err)
 	}
 }
 
@@ -95,9 +95,9 @@ func TestChangeShares(t *testing.T) {
 		}
 	}
 	if _, err := WithShares(text, []Share{{Keys: []string{"alias/a"}, Principals: []string{"444455556666"}}}); err == nil {
-		t.Error("a wrong share was taken")
+		t.Error("WithShares accepted an invalid share")
 	}
 	if _, err := WithShares([]byte("- 1"), nil); err == nil {
-		t.Error("a list is no identity file")
+		t.Error("WithShares accepted a YAML list")
 	}
 }

@@ -46,7 +46,7 @@ func WithShares(text []byte, shares []Share) ([]byte, error) {
 		return nil, err
 	}
 	if _, err := Parse(out.Bytes()); err != nil {
-		return nil, fmt.Errorf("the identity file would be wrong with these shares: %w", err)
+		return nil, fmt.Errorf("these shares would make the identity file invalid: %w", err)
 	}
 	return out.Bytes(), nil
 }

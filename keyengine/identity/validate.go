@@ -31,7 +31,7 @@ func (in *AssumeRole) check() (*Session, *kmsapi.Fault) {
 			return nil, kmsapi.Errorf(PackedPolicyTooLarge, "The session policy is longer than %d characters.", sessionPolicy.maxChars)
 		}
 		if _, err := sessionPolicy.read(in.Policy); err != nil {
-			return nil, kmsapi.Errorf(MalformedPolicyDocument, "The session policy is refused: %v", err)
+			return nil, kmsapi.Errorf(MalformedPolicyDocument, "The session policy is invalid: %v", err)
 		}
 	}
 	tags, folded := map[string]string{}, map[string]bool{}

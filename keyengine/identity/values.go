@@ -36,7 +36,7 @@ func (r *reader) document(into *policy.Attached, kind policyKind) func(*yaml.Nod
 		var text string
 		r.JSON("the policy", &text)(n)
 		if r.bytes += len(text); r.bytes > maxDocuments {
-			r.Fail(n, "the policies of the file are longer than %d bytes", maxDocuments)
+			r.Fail(n, "the file's policies exceed the total limit of %d bytes", maxDocuments)
 			return
 		}
 		doc, err := kind.read(text)
@@ -53,7 +53,7 @@ func (r *reader) document(into *policy.Attached, kind policyKind) func(*yaml.Nod
 // read checks a policy's size limit and parses it with the grammar for its kind.
 func (k policyKind) read(text string) (*policy.Document, error) {
 	if n := policyLength(text); n > k.maxChars {
-		return nil, fmt.Errorf("%d characters without white space, at most %d", n, k.maxChars)
+		return nil, fmt.Errorf("%d non-whitespace characters, over the limit of %d", n, k.maxChars)
 	}
 	if k == trustPolicy {
 		return policy.ParseTrust(text)
@@ -86,7 +86,7 @@ func (r *reader) inline(into *[]policy.Attached, kind policyKind) func(*yaml.Nod
 			doc, _ := r.named(n, "inline policy ", kind)
 			*into = append(*into, *doc)
 			if total += r.lastPolicyLength; total > kind.maxChars {
-				r.Fail(n, "inlinePolicies together are longer than %d characters", kind.maxChars)
+				r.Fail(n, "inlinePolicies exceed the combined limit of %d characters", kind.maxChars)
 			}
 		})
 	}
@@ -128,13 +128,13 @@ func (r *reader) tags(into *map[string]string) func(*yaml.Node) {
 func checkTag(key, value string, seen map[string]bool) error {
 	switch low := strings.ToLower(key); {
 	case key == "" || len(key) > 128:
-		return fmt.Errorf("the tag key %.40q is not of 1 to 128 characters", key)
+		return fmt.Errorf("tag key %.40q must be 1 to 128 characters", key)
 	case len(value) > 256:
 		return fmt.Errorf("the value of tag %.128q is longer than 256 characters", key)
 	case strings.HasPrefix(low, "aws:"):
 		return fmt.Errorf("the tag key %.128q begins with aws:, which is reserved", key)
 	case seen[low]:
-		return fmt.Errorf("the tag key %.128q is there twice", key)
+		return fmt.Errorf("duplicate tag key %.128q (keys are case-insensitive)", key)
 	default:
 		seen[low] = true
 		return nil
@@ -151,13 +151,13 @@ func (r *reader) accessKeys(into *[]accessKey) func(*yaml.Node) {
 			k.secret = Secret(secret)
 			switch {
 			case len(k.id) < 16 || len(k.id) > 128 || strings.Trim(k.id, alphanumeric+"_") != "":
-				r.Fail(n, "the access key's id %.128q is not of 16 to 128 letters and digits", k.id)
+				r.Fail(n, "access key ID %.128q must be 16 to 128 letters and digits", k.id)
 			case strings.HasPrefix(k.id, sessionKeyPrefix):
-				r.Fail(n, "the access key's id %.128q begins with %s, as those of sessions do", k.id, sessionKeyPrefix)
+				r.Fail(n, "access key ID %.128q begins with %s, which is reserved for temporary credentials", k.id, sessionKeyPrefix)
 			case len(secret) < 8 || len(secret) > 128 || strings.ContainsFunc(secret, func(c rune) bool { return c <= ' ' || c > '~' }):
-				r.Fail(n, "the secret of access key %s is not of 8 to 128 characters without spaces", k.id)
+				r.Fail(n, "the secret of access key %s must be 8 to 128 ASCII characters without spaces", k.id)
 			case r.keys[k.id] != 0:
-				r.Fail(n, "access key %s is in line %d, too", k.id, r.keys[k.id])
+				r.Fail(n, "access key %s is already defined on line %d", k.id, r.keys[k.id])
 			}
 			r.keys[k.id] = n.Line
 			*into = append(*into, k)
@@ -184,7 +184,7 @@ func (r *reader) name(n *yaml.Node, label, name string, limit int) bool {
 
 func (r *reader) path(n *yaml.Node, path string) {
 	if len(path) > 512 || !strings.HasPrefix(path, "/") || !strings.HasSuffix(path, "/") || strings.Contains(path, "//") || strings.Trim(path, nameCharacters+"/") != "" {
-		r.Fail(n, "the path %.64q does not begin and end with a slash", path)
+		r.Fail(n, "path %.64q must begin and end with a slash, and contain only letters, digits and _+=,.@- between slashes", path)
 	}
 }
 
@@ -194,7 +194,7 @@ func (r *reader) id(n *yaml.Node, id *string, prefix string, a *account, name st
 	case *id == "":
 		*id = uniqueID(prefix, a.id, name)
 	case len(*id) < 16 || len(*id) > 128 || !strings.HasPrefix(*id, prefix) || strings.Trim(*id, alphanumeric) != "":
-		r.Fail(n, "the id %.40q does not begin with %s and have 16 to 128 letters and digits", *id, prefix)
+		r.Fail(n, "ID %.40q must begin with %s and be 16 to 128 letters and digits", *id, prefix)
 	}
 }
 

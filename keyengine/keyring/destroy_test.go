@@ -81,7 +81,7 @@ func TestDestroy(t *testing.T) {
 			ring.Destroy(left[i], left[i])
 			left = slices.Delete(left, i, i+1)
 			if got := all.decryptable(t, reload(t, root, ring)); !slices.Equal(got, left) {
-				t.Fatalf("opens %v, want %v", got, left)
+				t.Fatalf("decrypts leaves %v, want %v", got, left)
 			}
 		}
 	})
@@ -101,7 +101,7 @@ func TestDestroyExcept(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, want := all.decryptable(t, ring), []uint64{first + 1, 5 * first, 5*first + 1, 6 * first}; !slices.Equal(got, want) {
-			t.Errorf("opens %v, want %v", got, want)
+			t.Errorf("decrypts leaves %v, want %v", got, want)
 		}
 	}
 	changes := ring.Changes()
@@ -122,18 +122,18 @@ func TestMasterKeyMigration(t *testing.T) {
 	}
 	ring.Destroy(1, 1)
 	if got := all.decryptable(t, ring); len(got) != 4 {
-		t.Fatalf("before it is time, the ring opens %v alone", got)
+		t.Fatalf("before migration, the ring decrypts only %v", got)
 	}
 	before := ring.Changes()
 	if err := ring.Keep([]uint64{7, 0}, 8); err != nil || ring.Changes() == before {
 		t.Fatalf("nothing changed: %v", err)
 	}
 	if got, want := all.decryptable(t, reload(t, root, ring)), []uint64{0, 7, keyring.FirstLeaf}; !slices.Equal(got, want) {
-		t.Errorf("opens %v, want %v", got, want)
+		t.Errorf("decrypts leaves %v, want %v", got, want)
 	}
 	ring.Destroy(7, 7)
 	if got, want := all.decryptable(t, reload(t, root, ring)), []uint64{0, keyring.FirstLeaf}; !slices.Equal(got, want) {
-		t.Errorf("opens %v, want %v", got, want)
+		t.Errorf("decrypts leaves %v, want %v", got, want)
 	}
 }
 
@@ -161,7 +161,7 @@ func TestFork(t *testing.T) {
 		t.Error("the public keys differ")
 	}
 	if got, err := next.Unwrap(first+1, binding, all[first+1]); err != nil || got.Len() == 0 {
-		t.Errorf("a material from before the rebirth: %v", err)
+		t.Errorf("material from before the fork: %v", err)
 	}
 	if _, err := next.Unwrap(first, binding, all[first]); !errors.Is(err, keyring.ErrDestroyed) {
 		t.Errorf("a material that was destroyed: %v", err)
@@ -173,7 +173,7 @@ func TestFork(t *testing.T) {
 		all.add(t, next, leaf)
 	}
 	if _, err := ring.Reborn("", first, rand.Reader); err == nil {
-		t.Error("a ring for no cluster")
+		t.Error("accepted an empty cluster ID")
 	}
 	if _, err := ring.Reborn("another", first, strings.NewReader("short")); err == nil {
 		t.Error("new keys without randomness")
@@ -190,13 +190,13 @@ func TestRewrap(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := other.Rewrap(rand.Reader, keyring.Transit, 7, binding, b); !errors.Is(err, keyring.ErrUnwrap) {
-		t.Errorf("another node opens what is on its way here: %v", err)
+		t.Errorf("another node decrypted material in transit: %v", err)
 	}
 	if b, err = ring.Rewrap(rand.Reader, keyring.Transit, 7, binding, b); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := other.Unwrap(7, binding, b); err != nil || !got.Equal(m) {
-		t.Errorf("in its place: %v", err)
+		t.Errorf("unwrap at the permanent leaf: %v", err)
 	}
 }
 

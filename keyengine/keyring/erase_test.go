@@ -86,7 +86,7 @@ func FuzzContents(f *testing.F) {
 			t.Fatal(err)
 		}
 		if err == nil && !bytes.Equal(canonical.Marshal(r.contents()), b) {
-			t.Fatal("a ring of other bytes than were read")
+			t.Fatal("re-encoding differs from the input")
 		}
 	})
 }

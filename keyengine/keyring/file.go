@@ -32,14 +32,14 @@ func readSecretFile(path string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if mode := info.Mode(); !mode.IsRegular() || mode.Perm()&0o077 != 0 {
-		return nil, fmt.Errorf("%s has mode %v, which lets others in; it must be a file of mode 0600", path, mode)
+		return nil, fmt.Errorf("%s has mode %v; it must be a regular file of mode 0600", path, mode)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, limit+1))
 	if err != nil {
 		return nil, err
 	}
 	if int64(len(b)) > limit {
-		return nil, fmt.Errorf("%s is too long", path)
+		return nil, fmt.Errorf("%s exceeds the size limit for a key file", path)
 	}
 	if now, err := os.Stat(path); err == nil && !os.SameFile(info, now) {
 		clear(b)

@@ -50,7 +50,7 @@ func TestDestroyMissing(t *testing.T) {
 				t.Error("destroying leaves changed the generation")
 			}
 			if !tc.master && live.Generation() == generation {
-				t.Error("Reborn kept the generation")
+				t.Error("Fork kept the generation")
 			}
 		})
 	}

@@ -18,7 +18,7 @@ import (
 
 // ErrKeystore means that a keystore is malformed, was modified, or is encrypted under a different
 // root key.
-var ErrKeystore = errors.New("keystore is damaged or sealed under another root key")
+var ErrKeystore = errors.New("keystore is damaged or encrypted under a different root key")
 
 // A keystore file consists of magic, version, salt and AES-GCM ciphertext, with the header as
 // associated data. The file key is derived from the root key and the salt, so every write uses a
@@ -98,7 +98,7 @@ func openKeystore(b []byte, root *Root) ([]byte, error) {
 		return nil, ErrKeystore
 	}
 	if v := binary.BigEndian.Uint16(b[len(keystoreMagic):]); v > keystoreVersion {
-		return nil, format.Check("it", v, keystoreVersion)
+		return nil, format.Check("the keystore", v, keystoreVersion)
 	}
 	header := b[:headerBytes]
 	aead, nonce, err := root.fileCipher(header[headerBytes-saltBytes:])
@@ -186,10 +186,10 @@ func (c *contents) ring() (*Ring, error) {
 // checkNames validates a ring's cluster ID and Region name.
 func checkNames(clusterID, region string) error {
 	if clusterID == "" || len(clusterID) > 64 {
-		return errors.New("key ring without a cluster id")
+		return errors.New("key ring needs a cluster ID of 1 to 64 bytes")
 	}
 	if !arn.ValidRegion(region) {
-		return errors.New("key ring without a region")
+		return errors.New("key ring needs a valid Region name")
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrLocked means that a root key file is encrypted and the Lock is missing or wrong.
-var ErrLocked = errors.New("the root key is locked, and its lock was not opened")
+var ErrLocked = errors.New("the root key is encrypted, and the key that unlocks it is missing or wrong")
 
 // Lock encrypts root key files with a key that is not stored on the node.
 type Lock struct {
@@ -24,7 +24,7 @@ type Lock struct {
 // The note describes how to obtain the key and is stored unencrypted in each root key file.
 func NewLock(note string, key []byte) (*Lock, error) {
 	if len(key) != keyBytes || note == "" || strings.ContainsRune(note, '\n') {
-		return nil, errors.New("a lock needs a key of 32 bytes and a note of one line")
+		return nil, errors.New("a root key lock needs a 32-byte key and a one-line note")
 	}
 	return &Lock{note: note, key: primitive.NewMaterial(key)}, nil
 }

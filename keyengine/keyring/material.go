@@ -16,12 +16,12 @@ func MaterialID(origin string, keyID string, b []byte) family.MaterialID {
 	case family.OriginAWS:
 		prefix = "meridian/material/random/1"
 		if len(b) != 32 {
-			panic("keyring: a material id is made of 32 random bytes")
+			panic("keyring: a material ID requires 32 random bytes")
 		}
 	case family.OriginExternal:
 		prefix = "meridian/material/imported/1"
 	default:
-		panic("keyring: material of origin " + origin)
+		panic("keyring: no material ID for origin " + origin)
 	}
 	h := sha256.New()
 	h.Write([]byte(prefix))

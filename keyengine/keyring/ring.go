@@ -86,7 +86,7 @@ func New(clusterID, region string, rand io.Reader) (*Ring, error) {
 	for i := range seeds {
 		m, err := primitive.ReadMaterial(rand, keyBytes)
 		if err != nil {
-			return nil, fmt.Errorf("make key ring of %s: %w", region, err)
+			return nil, fmt.Errorf("create key ring for %s: %w", region, err)
 		}
 		seeds[i] = m
 	}

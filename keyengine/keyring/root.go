@@ -13,7 +13,7 @@ import (
 )
 
 // ErrRoot means that a file is not a valid root key file.
-var ErrRoot = errors.New("not a root key")
+var ErrRoot = errors.New("not a valid root key file")
 
 // The first line of a root key file contains the format version.
 const (
@@ -37,7 +37,7 @@ func CreateRoot(path string, rand io.Reader) (*Root, error) {
 		err = createFile(path, text)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("make root key: %w", err)
+		return nil, fmt.Errorf("create root key: %w", err)
 	}
 	return root, nil
 }
@@ -95,11 +95,11 @@ func (root *Root) replace(path string, onWrite func(string)) error {
 	}
 	decoded, err := parseRoot(text, root.lock)
 	if err != nil {
-		return fmt.Errorf("the new root key would not open, and the old one stays: %w", err)
+		return fmt.Errorf("the new root key file failed verification, so the old one was kept: %w", err)
 	}
 	defer decoded.Destroy()
 	if !decoded.Equal(root.Material) {
-		return errors.New("the new root key would be another one, and the old one stays")
+		return errors.New("the new root key file decodes to a different key, so the old one was kept")
 	}
 	if err := replaceFile(path, text, onWrite); err != nil {
 		return err
@@ -130,7 +130,7 @@ func parseRoot(text []byte, lock *Lock) (*Root, error) {
 	digits, ok := bytes.CutPrefix(text, []byte(rootHeader))
 	if !ok {
 		if v, ok := rootFormat(text); ok && v > rootVersion {
-			return nil, format.Check("it", v, rootVersion)
+			return nil, format.Check("the root key file", v, rootVersion)
 		}
 		return nil, ErrRoot
 	}

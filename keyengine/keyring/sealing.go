@@ -15,11 +15,11 @@ var (
 	// ErrErased means that the sealing key for a ratchet step has been erased.
 	ErrErased = errors.New("sealing key is erased")
 	// ErrFuture means that a ratchet step is too far ahead of the ring's current step.
-	ErrFuture = errors.New("sealing key is not of this time")
+	ErrFuture = errors.New("sealing key step is too far in the future")
 	// ErrSealingKey means that a public sealing key is malformed.
-	ErrSealingKey = errors.New("not a sealing key")
+	ErrSealingKey = errors.New("invalid public sealing key")
 	// ErrOpen means that an HPKE message failed to decrypt.
-	ErrOpen = errors.New("sealed message does not open")
+	ErrOpen = errors.New("cannot decrypt HPKE message")
 )
 
 const (
@@ -172,7 +172,7 @@ func SealTo(public, info []byte) (s *Sealer, enc []byte, err error) {
 	}
 	enc, sender, err := hpke.NewSender(key, kdf(), aead(), info)
 	if err != nil {
-		return nil, nil, fmt.Errorf("begin to seal: %w", err)
+		return nil, nil, fmt.Errorf("create HPKE sender: %w", err)
 	}
 	return &Sealer{sender}, enc, nil
 }

@@ -111,7 +111,7 @@ func TestSealingStepWindow(t *testing.T) {
 		t.Errorf("a step back: %v, step %d", err, ring.SealingStep())
 	}
 	if err := ring.AdvanceTo(^uint64(0)); !errors.Is(err, keyring.ErrFuture) || ring.SealingStep() != 10 {
-		t.Errorf("a step to the end of time: %v, step %d", err, ring.SealingStep())
+		t.Errorf("advance to the maximum step: %v, step %d", err, ring.SealingStep())
 	}
 }
 

@@ -28,7 +28,7 @@ func OpenSessions(path, clusterID string, rand io.Reader) (*Sessions, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the key of sessions: %w", err)
+		return nil, fmt.Errorf("load session token key: %w", err)
 	}
 	return &Sessions{root: root, clusterID: clusterID}, nil
 }

@@ -32,7 +32,7 @@ func (s Safe) Create(r *Ring, rand io.Reader) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("make key ring: %w", err)
+		return fmt.Errorf("create key ring: %w", err)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (s Safe) save(r *Ring, rand io.Reader) error {
 	decoded, err := openKeystore(b, after)
 	clear(decoded)
 	if err != nil {
-		return fmt.Errorf("the new one would not open, and the old one stays: %w", err)
+		return fmt.Errorf("the new keystore failed verification, so the old one was kept: %w", err)
 	}
 	if err := replaceFile(s.Keystore, b, s.OnWrite); err != nil {
 		return err
@@ -157,7 +157,7 @@ func (s Safe) Erase() error {
 // write in progress.
 func (s Safe) Sweep() error {
 	if err := errors.Join(eraseTempFiles(s.Root), eraseTempFiles(s.Keystore)); err != nil {
-		return fmt.Errorf("erase what an unfinished save of the key ring left; delete it by hand: %w", err)
+		return fmt.Errorf("cannot erase temporary files of an interrupted key ring save; delete them manually: %w", err)
 	}
 	return nil
 }

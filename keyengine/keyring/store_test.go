@@ -78,7 +78,7 @@ func TestStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	if entries, err = os.ReadDir(filepath.Dir(s.Root)); err != nil || len(entries) != 0 {
-		t.Errorf("after the end: %v, %v", entries, err)
+		t.Errorf("after Erase: %v, %v", entries, err)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestOldRootsAreOverwritten(t *testing.T) {
 // Save, which could otherwise expose keys that are destroyed later.
 func TestInterruptedSaveIsErased(t *testing.T) {
 	for _, at := range []string{"save keystore", "save root.key"} {
-		for end, want := range map[string]int{"the next start": 2, "the end of the ring": 0} {
+		for end, want := range map[string]int{"Sweep": 2, "Erase": 0} {
 			ring := newRing(t, "us-east-1", 1)
 			s, dir := newStore(t, ring), t.TempDir()
 			s.OnWrite = func(op string) {
@@ -238,7 +238,7 @@ func TestOpenRejectsLoosePermissions(t *testing.T) {
 		}
 	}
 	if _, err := (keyring.Safe{Root: s.Root, Keystore: filepath.Dir(s.Root)}).Open(); err == nil {
-		t.Error("a folder is no keystore")
+		t.Error("Open accepted a directory as the keystore")
 	}
 	if err := os.Remove(s.Keystore); err != nil {
 		t.Fatal(err)

@@ -7,7 +7,7 @@ import (
 )
 
 // ErrToken means that a token was modified, or was issued under another key or for another purpose.
-var ErrToken = errors.New("not a token of this region")
+var ErrToken = errors.New("token is invalid or was not issued by this Region")
 
 // SealToken encrypts an opaque token, such as a grant token, that a client will present later. Each
 // purpose uses a separate derived key.

@@ -17,7 +17,7 @@ import (
 
 // ErrUnwrap means that wrapped key material failed to decrypt: it was modified, or was wrapped for
 // another key, leaf or Region.
-var ErrUnwrap = errors.New("wrapped key material does not open")
+var ErrUnwrap = errors.New("cannot decrypt wrapped key material")
 
 // wrapVersion is the format version, stored in the first byte of wrapped key material.
 const wrapVersion = 1

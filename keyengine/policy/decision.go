@@ -122,7 +122,7 @@ func (d *Decision) Message(r *Request) string {
 	case NoResource, NoCrossAccount:
 		because = d.missing(LayerResource, r)
 	case TooManySteps:
-		because = " because the policies have too many patterns to compare with a call of this size"
+		because = " because evaluating the policies' patterns against this request exceeded the work limit"
 	}
 	on := "resource: " + r.Resource.ARN
 	if r.Resource.Sealed {

@@ -96,7 +96,7 @@ func (g grammar) statements(m member) ([]Statement, error) {
 func (g grammar) statement(v any) (Statement, error) {
 	o, ok := v.(object)
 	if !ok || len(o) == 0 {
-		return Statement{}, errors.New("not an object with elements")
+		return Statement{}, errors.New("must be a non-empty JSON object")
 	}
 	s := Statement{Line: o[0].line}
 	var effect string
@@ -172,7 +172,7 @@ func (s *Statement) checkResources(g grammar) error {
 	case s.Resources == nil:
 		return errors.New("the element Resource is required")
 	case s.NotResources != nil:
-		return errors.New("the element NotResource is not for key policies")
+		return errors.New("the element NotResource is not allowed in key policies")
 	}
 	for _, r := range s.Resources {
 		if r != "*" {
@@ -304,7 +304,7 @@ func readConditions(m member) ([]Condition, error) {
 	for _, op := range operators {
 		keys, ok := op.value.(object)
 		if !ok {
-			return nil, fmt.Errorf("the condition operator %.64q has no object of condition keys", op.name)
+			return nil, fmt.Errorf("the condition operator %.64q must be followed by an object of condition keys", op.name)
 		}
 		for _, key := range keys {
 			if !conditionKey.MatchString(key.name) {

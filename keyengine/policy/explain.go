@@ -91,7 +91,7 @@ func (r *rule) failures(e *evaluation, s *Statement) (parts int, failed []string
 func (r *rule) recreatedHint(p *Principal) string {
 	for _, w := range r.principals {
 		if w.form == formARN && !p.Is(w.id) && (w.name == p.ARN || w.name == p.Role) {
-			return fmt.Sprintf(": %s was %s when the policy was put, and is another one now", w.name, w.id)
+			return fmt.Sprintf(": %s had unique ID %s when the policy was set, and has since been re-created", w.name, w.id)
 		}
 	}
 	return ""

@@ -91,7 +91,7 @@ func TestKeys(t *testing.T) {
 			doc := must(t)(policy.ParseIdentity(iamDocument(`{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"Null":{"` + name + `":"false"}}}`)))
 			policy.Evaluate(r, &policy.Policies{Alone: true, Identity: []policy.Attached{{Document: doc}}})
 			if asked != asks {
-				t.Errorf("%s: the context was asked: %t", name, asked)
+				t.Errorf("%s: looked up in the Context: %t", name, asked)
 			}
 		}
 	}

@@ -36,7 +36,7 @@ func TestPathologicalWildcards(t *testing.T) {
 		"many wildcards":         {[]string{backtracking, backtracking, backtracking, backtracking}, policy.NoResource},
 		"single characters":      {[]string{"*" + strings.Repeat("a", 3900) + "?b*"}, policy.TooManySteps},
 		"too many patterns":      {strings.Split(strings.TrimSuffix(strings.Repeat("*b,", 5000), ","), ","), policy.TooManySteps},
-		"and what people write":  {[]string{"*aaa*", "Boto3/*"}, policy.ByRoot},
+		"typical patterns":       {[]string{"*aaa*", "Boto3/*"}, policy.ByRoot},
 	} {
 		began := time.Now()
 		if d := evaluateLike(t, value, tt.patterns...); d.Reason != tt.reason {

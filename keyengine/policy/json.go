@@ -56,7 +56,7 @@ func parseJSON(text string) (any, error) {
 		return nil, fmt.Errorf("line %d: %w", d.currentLine(), err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("more than one value")
+		return nil, errors.New("unexpected data after the JSON value")
 	}
 	return v, nil
 }
@@ -70,17 +70,17 @@ func syntaxHint(text string, at int) string {
 	comma := next != rest || strings.HasSuffix(strings.TrimRight(text[:at], space), ",")
 	switch r, _ := utf8.DecodeRuneInString(next); {
 	case comma && (r == '}' || r == ']'):
-		return fmt.Sprintf("leave out the comma before %c", r)
+		return fmt.Sprintf("remove the comma before %c", r)
 	case strings.ContainsRune("'“”„‘’", r):
-		return fmt.Sprintf(`write " in place of %c`, r)
+		return fmt.Sprintf(`use " instead of %c`, r)
 	case r == '\u00a0':
-		return "write a space in place of the no-break space"
+		return "replace the no-break space with a space"
 	case r == '\ufeff':
-		return "leave out the byte order mark: save the file as UTF-8 without BOM"
+		return "remove the byte order mark: save the file as UTF-8 without BOM"
 	case r == '/' || r == '#':
-		return "leave out the comment, because JSON has none"
+		return "remove the comment: JSON does not allow comments"
 	case r == '`':
-		return "leave out the code fence"
+		return "remove the Markdown code fence"
 	}
 	return ""
 }

@@ -11,13 +11,13 @@ import (
 func TestJSONSyntaxHints(t *testing.T) {
 	for text, want := range map[string]string{
 		"\ufeff{\"Version\": \"2012-10-17\"}":                        "save the file as UTF-8 without BOM",
-		"{\"Version\": \"2012-10-17\",\n\"Statement\": [],\n}":       "line 3: leave out the comma before }",
-		"{\"Version\": \"2012-10-17\",\n\"Statement\": [1, ]}":       "line 2: leave out the comma before ]",
-		"{“Version”: 1}":                                             `write " in place of “`,
-		"{'Version': 1}":                                             `line 1: write " in place of '`,
-		"{\n\u00a0\"Version\": \"2012-10-17\"}":                      "line 2: write a space in place of the no-break space",
-		"```json\n{}\n```":                                           "line 1: leave out the code fence",
-		"{\"Version\": \"2012-10-17\", // the only one\n}":           "line 1: leave out the comment",
+		"{\"Version\": \"2012-10-17\",\n\"Statement\": [],\n}":       "line 3: remove the comma before }",
+		"{\"Version\": \"2012-10-17\",\n\"Statement\": [1, ]}":       "line 2: remove the comma before ]",
+		"{“Version”: 1}":                                             `use " instead of “`,
+		"{'Version': 1}":                                             `line 1: use " instead of '`,
+		"{\n\u00a0\"Version\": \"2012-10-17\"}":                      "line 2: replace the no-break space with a space",
+		"```json\n{}\n```":                                           "line 1: remove the Markdown code fence",
+		"{\"Version\": \"2012-10-17\", // the only one\n}":           "line 1: remove the comment",
 		"{\"Version\": \"2012-10-17\"\n \"Statement\": []}":          "line 2: invalid character '\"' after object key:value pair",
 		"{\"Version\": \"2012-10-17\", \"Id\": \"billing \\ud83d\"}": "",
 	} {

@@ -32,9 +32,9 @@ func TestMalformedIAMPolicies(t *testing.T) {
 		{"too long", iamDocument(`{"Effect":"Allow","Action":"kms:Decrypt","Resource":"` + strings.Repeat("x", policy.MaxIAMChars) + `"}`), "exceeds the limit of 10240 characters"},
 		{"a name twice", iamDocument(`{"Effect":"Allow","Effect":"Deny","Action":"kms:*","Resource":"*"}`), `"Effect" occurs twice`},
 		{"an operator twice", element("Condition", `{"Bool":{"a:b":"true"},"Bool":{"a:c":"true"}}`), `line 3: "Bool" occurs twice`},
-		{"a version to come", `{"Version":"2030-01-01","Statement":[` + goodIAM + "]}", "Version"},
+		{"future version", `{"Version":"2030-01-01","Statement":[` + goodIAM + "]}", "Version"},
 		{"no statement", iamDocument(), "no statement"},
-		{"an empty statement", iamDocument("{}"), "statement 1: not an object with elements"},
+		{"an empty statement", iamDocument("{}"), "statement 1: must be a non-empty JSON object"},
 		{"a principal", element("Principal", `"*"`), "line 3: statement 2: Policy document should not specify a principal"},
 		{"no action", iamDocument(`{"Effect":"Allow","Resource":"*"}`), "line 2: statement 1: Policy statement must contain actions"},
 		{"both actions", element("NotAction", `"kms:*"`), "exactly one of Action and NotAction"},
@@ -62,8 +62,8 @@ func TestMalformedIAMPolicies(t *testing.T) {
 		{"a variable without an end", condition("StringEquals", `"${aws:username"`), "is not closed"},
 		{"a variable of nothing", condition("StringEquals", `"${}"`), "invalid policy variable"},
 		{"a default without quotes", condition("StringEquals", `"${aws:username, x}"`), "not in single quotes"},
-		{"a wildcard in disguise", condition("StringLike", `"a\u0000b"`), "control character"},
-		{"a value without end", condition("StringLike", `"`+strings.Repeat("*", 5000)+`"`), "at most 4096"},
+		{"escaped wildcard byte", condition("StringLike", `"a\u0000b"`), "control character"},
+		{"oversized value", condition("StringLike", `"`+strings.Repeat("*", 5000)+`"`), "at most 4096"},
 	} {
 		doc, err := policy.ParseIdentity(c.text)
 		if err == nil || doc != nil || !strings.Contains(err.Error(), c.want) {
@@ -157,7 +157,7 @@ func FuzzEvaluate(f *testing.F) {
 		trust, _ := policy.ParseTrust(text)
 		if err != nil && code(err) != kmsapi.LimitExceededException && iam == nil && trust == nil {
 			if d := policy.Evaluate(r, &policy.Policies{Resource: key, Identity: []policy.Attached{{Document: iam}}}); d.Allowed {
-				t.Fatalf("allowed by what is malformed: %+v", d)
+				t.Fatalf("a malformed policy allowed the request: %+v", d)
 			}
 		}
 		for _, resource := range []*policy.Document{key, trust} {
@@ -170,7 +170,7 @@ func FuzzEvaluate(f *testing.F) {
 				t.Fatalf("%d near misses", len(d.Near))
 			}
 			if d.Allowed && action != "" && !strings.Contains(strings.ToLower(text), "allow") {
-				t.Fatalf("allowed without the word: %+v", d)
+				t.Fatalf("allowed without an Allow statement: %+v", d)
 			}
 		}
 	})

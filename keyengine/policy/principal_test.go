@@ -41,7 +41,7 @@ func TestBindIDs(t *testing.T) {
 			t.Errorf("%q by %s: allowed %t", tt.caller, tt.text, d.Allowed)
 		}
 		if d := policy.Evaluate(q, &policy.Policies{Resource: doc}); !d.Allowed {
-			t.Errorf("%q by %s, whoever has the name: %s", tt.caller, tt.text, d.Reason)
+			t.Errorf("%q by %s, without bound IDs: %s", tt.caller, tt.text, d.Reason)
 		}
 	}
 }

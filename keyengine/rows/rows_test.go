@@ -48,7 +48,7 @@ func TestCacheReadsEachRowOnce(t *testing.T) {
 		}
 	}
 	if base.times["full"] != 1 || base.times["empty"] != 1 {
-		t.Errorf("rows were read so often: %v", base.times)
+		t.Errorf("Get calls by key: %v", base.times)
 	}
 }
 
@@ -107,11 +107,11 @@ func TestOverlayMatchesDirectWrites(t *testing.T) {
 			t.Fatalf("%q: %q, %t; want %q, %t", k, got, ok, want, exists)
 		}
 		if below, exists := base.Get(k); !o.Holds(k) && (ok != exists || !bytes.Equal(got, below)) {
-			t.Fatalf("%q is not held and not the base's: %q, %t; there %q, %t", k, got, ok, below, exists)
+			t.Fatalf("unmodified key %q: got %q, %t; base has %q, %t", k, got, ok, below, exists)
 		}
 		lower.Take(o)
 		if got, want := rowstest.All(lower, nil, nil), rowstest.All(changed, nil, nil); !slices.Equal(got, want) {
-			t.Fatalf("with the changes taken over %q, want %q", got, want)
+			t.Fatalf("after Merge: %q, want %q", got, want)
 		}
 		if got := rowstest.All(base, nil, nil); !slices.Equal(got, before) {
 			t.Fatalf("the base is now %q, was %q", got, before)

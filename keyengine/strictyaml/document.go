@@ -36,7 +36,7 @@ func (r *Reader) JSON(label string, into *string) func(*yaml.Node) {
 			}
 		}
 		if *into = text; !strings.HasPrefix(strings.TrimSpace(text), "{") {
-			r.Fail(n, "%s stands here itself, as JSON or YAML that begins with {; the name of a file is not read", label)
+			r.Fail(n, "%s must be written inline as a JSON or YAML object; file names are not supported", label)
 		}
 	}
 }

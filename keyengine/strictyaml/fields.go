@@ -31,7 +31,7 @@ func Null(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!n
 func (r *Reader) Fields(n *yaml.Node, label string, known Members) {
 	n = Resolve(n)
 	if n.Kind != yaml.MappingNode {
-		r.Fail(n, "%s must have members, each as NAME: VALUE with a space behind the colon", label)
+		r.Fail(n, "%s must be a mapping of NAME: VALUE pairs, with a space after each colon", label)
 		return
 	}
 	seen := map[string]bool{}
@@ -40,9 +40,9 @@ func (r *Reader) Fields(n *yaml.Node, label string, known Members) {
 		read, ok := known[name.Value]
 		switch {
 		case !ok:
-			r.Fail(name, "%s has no member %.40q%s; it has %s", label, name.Value, suggestion(name.Value, known), strings.Join(slices.Sorted(maps.Keys(known)), ", "))
+			r.Fail(name, "%s has no field %.40q%s; valid fields: %s", label, name.Value, suggestion(name.Value, known), strings.Join(slices.Sorted(maps.Keys(known)), ", "))
 		case seen[name.Value]:
-			r.Fail(name, "%s is there twice", name.Value)
+			r.Fail(name, "duplicate field %s", name.Value)
 		case !Null(value):
 			read(value)
 		}
@@ -67,7 +67,7 @@ func (r *Reader) List(n *yaml.Node, label string, limit int, read func(*yaml.Nod
 	case n.Kind != yaml.SequenceNode:
 		r.Fail(n, "%s must be a list", label)
 	case len(n.Content) > limit:
-		r.Fail(n, "%s has %d items, at most %d", label, len(n.Content), limit)
+		r.Fail(n, "%s has %d items, over the limit of %d", label, len(n.Content), limit)
 	default:
 		for _, item := range n.Content {
 			if r.stopped() {
@@ -83,7 +83,7 @@ func (r *Reader) List(n *yaml.Node, label string, limit int, read func(*yaml.Nod
 func (r *Reader) Text(into *string) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		if n.Kind != yaml.ScalarNode {
-			r.Fail(n, "must be one value")
+			r.Fail(n, "must be a single value, not a list or mapping")
 			return
 		}
 		*into = n.Value
@@ -95,7 +95,7 @@ func (r *Reader) Text(into *string) func(*yaml.Node) {
 func (r *Reader) Secret(into *string) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		if first, _ := utf8.DecodeRuneInString(n.Value); n.Style == 0 && strings.ContainsRune("“”„‘’‚«»", first) {
-			r.Fail(n, `%c is a letter to YAML, and no quotation mark: write "`, first)
+			r.Fail(n, `YAML does not treat %c as a quotation mark: use "`, first)
 			return
 		}
 		r.Text(into)(n)

@@ -12,13 +12,13 @@ var syntaxHints = []struct {
 	pattern *regexp.Regexp
 	advice  string
 }{
-	{regexp.MustCompile(`^ *\t()`), "a tab indents it%.0s: write spaces, as many as in the lines beside it"},
-	{regexp.MustCompile(`^[ -]*"?(\w+)"?:[^ \t/]`), "write a space behind the colon of %s"},
-	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +[@%` + "`" + `]`), "put the value of %s in quotation marks, because of its first letter"},
-	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +[^"'\[{|>#][^#]*: `), "put the value of %s in quotation marks, because it holds a colon"},
-	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +(?:"[^"]*|'[^']*)$`), "a quotation mark at the end of %s is missing"},
-	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +'[^']*'[^ ,#]`), "write the apostrophe in %s twice, or use double quotation marks"},
-	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +(?:\[[^\]]*|{[^}]*)$`), "the bracket that begins in %s has no end there, or a comma is missing"},
+	{regexp.MustCompile(`^ *\t()`), "indented with a tab%.0s: use spaces, as in the surrounding lines"},
+	{regexp.MustCompile(`^[ -]*"?(\w+)"?:[^ \t/]`), "add a space after the colon that follows %s"},
+	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +[@%` + "`" + `]`), "quote the value of %s, because it starts with a reserved character"},
+	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +[^"'\[{|>#][^#]*: `), "quote the value of %s, because it contains a colon"},
+	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +(?:"[^"]*|'[^']*)$`), "missing closing quotation mark in the value of %s"},
+	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +'[^']*'[^ ,#]`), "double the apostrophe in the value of %s, or use double quotation marks"},
+	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +(?:\[[^\]]*|{[^}]*)$`), "unclosed bracket in the value of %s, or a missing comma"},
 }
 
 var parserError = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)`)
@@ -52,6 +52,6 @@ func explain(text string, err error) error {
 			}
 		}
 	}
-	r.FailAt(line, "here or in the next line the text is no YAML (%s): write NAME: VALUE, and indent what belongs together by the same number of spaces", found[2])
+	r.FailAt(line, "invalid YAML on this or the next line (%s): use NAME: VALUE, and indent sibling entries equally", found[2])
 	return r.Err()
 }

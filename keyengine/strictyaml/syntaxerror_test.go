@@ -40,24 +40,24 @@ func TestEquivalentEncodings(t *testing.T) {
 		}
 	}
 	if name, note, _, err := read("name: \"a:\u00a0b\"\nnote: 10\u00a0km \\\\ud83d\\ude80\n"); err != nil || name != "a:\u00a0b" || note != "10\u00a0km \\\\ud83d\\ude80" {
-		t.Errorf("what is meant changed: %q %q %v", name, note, err)
+		t.Errorf("scalar content changed: %q %q %v", name, note, err)
 	}
 }
 
 // TestSyntaxErrors checks that each YAML syntax error names the line, the cause and the fix.
 func TestSyntaxErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"list:\n  - x\n\t- y\n":         "line 3: a tab indents it: write spaces, as many as in the lines beside it",
-		"name:a\nnote: b\n":             "line 1: write a space behind the colon of name",
-		"name:a":                        "line 1: the file must have members, each as NAME: VALUE with a space behind the colon",
-		"name: b\nnote: @c\n":           "line 2: put the value of note in quotation marks, because of its first letter",
-		"name: b: c\n":                  "line 1: put the value of name in quotation marks, because it holds a colon",
-		"name: \"b\nnote: d\n":          "line 1: a quotation mark at the end of name is missing",
-		"name: 'it's'\n":                "line 1: write the apostrophe in name twice, or use double quotation marks",
-		"name: a\nlist: [x, y\nnote: b": "line 2: the bracket that begins in list has no end there, or a comma is missing",
-		"note: “a”\n":                   "line 1: “ is a letter to YAML, and no quotation mark: write \"",
-		"name: a\n   note: b\n":         "line 2: here or in the next line the text is no YAML (mapping values are not allowed in this context): write NAME: VALUE, and indent what belongs together by the same number of spaces",
-		"name: a\nnote: zo\xeb":         "line 2: a letter is not in UTF-8: save the file with the encoding UTF-8",
+		"list:\n  - x\n\t- y\n":         "line 3: indented with a tab: use spaces, as in the surrounding lines",
+		"name:a\nnote: b\n":             "line 1: add a space after the colon that follows name",
+		"name:a":                        "line 1: the file must be a mapping of NAME: VALUE pairs, with a space after each colon",
+		"name: b\nnote: @c\n":           "line 2: quote the value of note, because it starts with a reserved character",
+		"name: b: c\n":                  "line 1: quote the value of name, because it contains a colon",
+		"name: \"b\nnote: d\n":          "line 1: missing closing quotation mark in the value of name",
+		"name: 'it's'\n":                "line 1: double the apostrophe in the value of name, or use double quotation marks",
+		"name: a\nlist: [x, y\nnote: b": "line 2: unclosed bracket in the value of list, or a missing comma",
+		"note: “a”\n":                   "line 1: YAML does not treat “ as a quotation mark: use \"",
+		"name: a\n   note: b\n":         "line 2: invalid YAML on this or the next line (mapping values are not allowed in this context): use NAME: VALUE, and indent sibling entries equally",
+		"name: a\nnote: zo\xeb":         "line 2: invalid UTF-8: save the file with UTF-8 encoding",
 	} {
 		if _, _, _, err := read(text); err == nil || err.Error() != want {
 			t.Errorf("%q: %v\nwant %s", text, err, want)

@@ -42,8 +42,8 @@ func Decode(b []byte) (string, error) {
 }
 
 var (
-	errNotUTF8  = errors.New("a letter is not in UTF-8: save the file with the encoding UTF-8")
-	errZeroByte = errors.New("a zero byte: this is no text file; save it with the encoding UTF-8")
+	errNotUTF8  = errors.New("invalid UTF-8: save the file with UTF-8 encoding")
+	errZeroByte = errors.New("unexpected NUL byte: the file must be text in UTF-8 encoding")
 )
 
 func checkLine(line string) error {

@@ -24,9 +24,9 @@ func TestDecode(t *testing.T) {
 		"on Windows":                        "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n"),
 		"on an old Mac":                     strings.ReplaceAll(text, "\n", "\r"),
 		"by PowerShell":                     "\xff\xfe" + utf16(0, 1),
-		"in UTF-16, the other way round":    "\xfe\xff" + utf16(1, 0),
+		"in big-endian UTF-16":              "\xfe\xff" + utf16(1, 0),
 		"in UTF-16 without byte order mark": utf16(0, 1),
-		"the same, the other way round":     utf16(1, 0),
+		"in big-endian UTF-16 without byte order mark": utf16(1, 0),
 	} {
 		if got, err := Decode([]byte(saved)); err != nil || got != text {
 			t.Errorf("%s: %q, %v", how, got, err)
@@ -37,8 +37,8 @@ func TestDecode(t *testing.T) {
 		"\n```\n" + text + "```":      "\n\n" + text,
 		"```yaml\n" + text:            "\n" + text,
 		"a: |\n  ```\n  b\n  ```\n":   "a: |\n  ```\n  b\n  ```\n",
-		"name: zo\xeb\n":              "line 1: a letter is not in UTF-8: save the file with the encoding UTF-8",
-		"a: b\nPK\x03\x04\x00\x00: c": "line 2: a zero byte: this is no text file; save it with the encoding UTF-8",
+		"name: zo\xeb\n":              "line 1: invalid UTF-8: save the file with UTF-8 encoding",
+		"a: b\nPK\x03\x04\x00\x00: c": "line 2: unexpected NUL byte: the file must be text in UTF-8 encoding",
 	} {
 		got, err := Decode([]byte(saved))
 		if err != nil {

@@ -34,12 +34,12 @@ func Run(t *testing.T, fresh func() rows.Writer) {
 		"prefix and after":       prefixAndAfter,
 		"bytes, not text":        byteOrder,
 		"break":                  breaks,
-		"change what is at hand": modifyCurrentRow,
+		"modify the current row": modifyCurrentRow,
 		"scan in a scan":         nested,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, fresh()) })
 	}
-	t.Run("as a map", func(t *testing.T) { compareWithMap(t, fresh) })
+	t.Run("compare with a map", func(t *testing.T) { compareWithMap(t, fresh) })
 }
 
 func fill(w rows.Writer, keys ...string) {
@@ -64,7 +64,7 @@ func expect(t *testing.T, r rows.Reader, prefix string, after []byte, keys ...st
 
 func empty(t *testing.T, w rows.Writer) {
 	if v, ok := w.Get([]byte("a")); ok || v != nil {
-		t.Errorf("a value from nowhere: %q", v)
+		t.Errorf("empty store returned %q", v)
 	}
 	w.Delete([]byte("a")) // deleting a missing key is a no-op
 	expect(t, w, "", nil)
@@ -82,12 +82,12 @@ func putGetDelete(t *testing.T, w rows.Writer) {
 	}
 	for _, k := range []string{"", "a\x00", "A"} {
 		if _, ok := w.Get([]byte(k)); ok {
-			t.Errorf("%q is there", k)
+			t.Errorf("unexpected key %q", k)
 		}
 	}
 	w.Delete([]byte("a"))
 	if _, ok := w.Get([]byte("a")); ok {
-		t.Error("a deleted row is there")
+		t.Error("Get found a deleted row")
 	}
 	w.Put([]byte("a"), []byte("3"))
 	if v, ok := w.Get([]byte("a")); !ok || string(v) != "3" {

@@ -1,18 +1,20 @@
-// Package xksproxy is a proxy of an external key manager, with the key manager in it: for tests of KMS keys whose material is elsewhere,
-// and for drills in which the proxy fails.
+// Package xksproxy implements an XKS (external key store) proxy with a built-in key manager and
+// fault injection, for tests and failure drills.
 //
-// It follows AWS's XKS proxy API 1.0.3, see package xks for the messages. Everything that it needs is in a folder:
+// It follows AWS's XKS proxy API 1.0.3; package xks defines the messages. Its state is in one
+// directory:
 //
-//	settings.json    path, credentials, keys, and what is wrong with the proxy now: see Settings
-//	authority.pem    the authority of its certificate, a new one each time
-//	store.json       input of CreateCustomKeyStore that fits
+//	settings.json    URI path, credentials, keys and the injected fault; see Settings
+//	authority.pem    CA certificate, regenerated on every start
+//	store.json       matching input for CreateCustomKeyStore
 //
-// [Change] changes the settings, and a proxy that runs uses them from the next request on. People may also edit the file.
+// A running proxy picks up settings on the next request, whether they were changed with [Change] or
+// edited by hand.
 //
-//	p, err := xksproxy.Open(folder, "xks.example.com", logger)
+//	p, err := xksproxy.Open(dir, "xks.example.com", logger)
 //	err = p.Route(address).Save(routes, p.Host)
 //	err = p.Serve(ctx, listener)
 //
-// The settings hold keys in clear, so use this proxy only for tests. It writes plaintexts nowhere. Serve starts goroutines, and returns
-// when they have ended.
+// Keys are stored unencrypted, so use this proxy only for tests. It never stores or logs
+// plaintexts.
 package xksproxy

@@ -11,11 +11,12 @@ import (
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
-// Fault is what is wrong with a proxy on demand. Besides the faults below, each error of the protocol is one, such as
-// ThrottlingException: the proxy then answers it to every request that may get it.
+// Fault is a failure injected into a proxy. Besides the constants below, any XKS error name, such
+// as ThrottlingException, is a Fault: the proxy returns that error for every operation that allows
+// it.
 type Fault string
 
-// The faults of a proxy.
+// The faults that can be injected into a proxy. [FaultTable] describes them.
 const (
 	Down        Fault = "down"
 	Unavailable Fault = "unavailable"
@@ -30,10 +31,10 @@ const (
 	Misnamed    Fault = "misnamed"
 )
 
-// faults say what each fault does. Which errors are faults is up to the protocol.
+// faults holds the help text for each fault other than the XKS error names.
 var faults = []struct {
 	fault Fault
-	what  string
+	help  string
 }{
 	{Down, "closes every connection"},
 	{Unavailable, "says that its key managers are unavailable"},
@@ -48,17 +49,17 @@ var faults = []struct {
 	{Misnamed, "has a certificate for another host"},
 }
 
-// FaultTable lists all faults for people, one a line.
+// FaultTable returns help text that lists the faults, one per line.
 func FaultTable() string {
 	var text strings.Builder
 	for _, f := range faults {
-		fmt.Fprintf(&text, "  %-12s %s\n", f.fault, f.what)
+		fmt.Fprintf(&text, "  %-12s %s\n", f.fault, f.help)
 	}
 	text.WriteString("  or an error of the protocol, which it answers: " + string(xks.ThrottlingException) + ", " + string(xks.InternalException) + ", ...")
 	return text.String()
 }
 
-// Check says what is wrong with the name of a fault.
+// Check returns an error if f is neither empty nor a known fault.
 func (f Fault) Check() error {
 	for _, known := range faults {
 		if f == known.fault {
@@ -71,13 +72,14 @@ func (f Fault) Check() error {
 	return nil
 }
 
-// ofConnections reports whether the fault is one of connections, so that those made before it must end.
-func (f Fault) ofConnections() bool {
+// affectsConnections reports whether the fault applies at connection setup, so that existing
+// connections must be closed.
+func (f Fault) affectsConnections() bool {
 	return slices.Contains([]Fault{Down, Expired, Foreign, Misnamed}, f)
 }
 
-// refuses is the error that the fault answers to an operation; nil: none.
-func (f Fault) refuses(operation string) error {
+// errorFor returns the XKS error that the fault injects for an operation, or nil.
+func (f Fault) errorFor(operation string) error {
 	name := xks.ErrorName(f)
 	switch name {
 	case xks.ValidationException, xks.AccessDeniedException, xks.KeyNotFoundException:
@@ -96,11 +98,12 @@ func (f Fault) refuses(operation string) error {
 	if name.Status() == 0 {
 		return nil
 	}
-	return refuse(name, "the proxy was told to answer this")
+	return errorf(name, "the proxy was told to answer this")
 }
 
-// answer writes an answer as the fault has it. It reports whether it did.
-func (f Fault) answer(ctx context.Context, w http.ResponseWriter, body []byte, wait func(context.Context, time.Duration) error) bool {
+// respond writes a malformed or slow response if the fault requires one, and reports whether it
+// did.
+func (f Fault) respond(ctx context.Context, w http.ResponseWriter, body []byte, wait func(context.Context, time.Duration) error) bool {
 	switch f {
 	case Garbage:
 		w.Header().Set("Content-Type", "text/html")

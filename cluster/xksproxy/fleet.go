@@ -9,14 +9,14 @@ import (
 	"github.com/meridian-kms/meridian/region/network"
 )
 
-// Fleet runs proxies in this process, each at a free port of loopback. One goroutine uses it.
+// Fleet runs XKS proxies in this process on free loopback ports. It is not safe for concurrent use.
 type Fleet struct {
-	Dir     layout.Dir      // of the cluster that shall find them
-	Network network.Network // of that cluster; nil: TCP
+	Dir     layout.Dir      // cluster directory that stores the proxies and their routes
+	Network network.Network // the cluster's network; nil means TCP
 	running map[string]func() error
 }
 
-// Change changes the proxy of a host, and starts it first if it does not run.
+// Change updates the settings of the proxy for host, starting the proxy if needed.
 func (f *Fleet) Change(host string, change func(*Settings) error) error {
 	if f.running[host] == nil {
 		stop, err := f.start(host)
@@ -49,7 +49,7 @@ func (f *Fleet) start(host string) (stop func() error, err error) {
 	return func() error { cancel(); return <-done }, nil
 }
 
-// Close ends the proxies. Their keys stay.
+// Close stops the proxies. Their keys remain on disk.
 func (f *Fleet) Close() (err error) {
 	for _, stop := range f.running {
 		err = errors.Join(err, stop())

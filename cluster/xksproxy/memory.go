@@ -15,36 +15,36 @@ import (
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
-// Memory runs proxies that have no files and no ports, for a world in virtual time. An answer takes only as long as the proxy is told to
-// wait, however busy the machine is. If that is longer than KMS's patience, KMS gives up. One goroutine uses it.
+// Memory runs XKS proxies without files or ports, for simulations in virtual time. Requests time
+// out based only on the configured delay, never on machine load. It is not safe for concurrent use.
 type Memory struct {
 	roots   *x509.CertPool
 	running map[string]*instance
 
-	mu     sync.Mutex
-	waited time.Duration              // by proxies, since KMS began to wait
-	ends   map[int]context.CancelFunc // of what KMS waits for
-	last   int                        // key in ends
+	mu      sync.Mutex
+	waited  time.Duration              // virtual time consumed by the requests in flight
+	cancels map[int]context.CancelFunc // cancel functions of the requests in flight
+	last    int                        // last key assigned in cancels
 }
 
-// instance is a proxy with its settings.
+// instance is a running in-memory proxy and its settings.
 type instance struct {
 	settings atomic.Pointer[Settings]
 	wire     *Wire
 	stop     func() error
 }
 
-// NewMemory returns a Memory without any proxy.
+// NewMemory returns a Memory with no proxies.
 func NewMemory() *Memory {
-	return &Memory{roots: x509.NewCertPool(), running: map[string]*instance{}, ends: map[int]context.CancelFunc{}}
+	return &Memory{roots: x509.NewCertPool(), running: map[string]*instance{}, cancels: map[int]context.CancelFunc{}}
 }
 
-// Options are those of the clients that shall find the proxies.
+// Options returns the client options needed to reach the in-memory proxies.
 func (m *Memory) Options() xks.Options {
 	return xks.Options{Roots: m.roots, Dial: m.dial, Within: m.within}
 }
 
-// Change changes the proxy of a host, and starts it first if it does not run.
+// Change updates the settings of the proxy for host, starting the proxy if needed.
 func (m *Memory) Change(host string, change func(*Settings) error) error {
 	k := m.running[host]
 	if k == nil {
@@ -54,7 +54,7 @@ func (m *Memory) Change(host string, change func(*Settings) error) error {
 		}
 		m.running[host] = k
 	}
-	text, err := json.Marshal(k.settings.Load()) // requests under way use the old ones
+	text, err := json.Marshal(k.settings.Load()) // deep copy, since requests in flight still use the old settings
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (m *Memory) start(host string) (*instance, error) {
 	return k, nil
 }
 
-// Close ends the proxies.
+// Close stops the proxies.
 func (m *Memory) Close() (err error) {
 	for _, k := range m.running {
 		err = errors.Join(err, k.stop())
@@ -103,34 +103,35 @@ func (m *Memory) dial(ctx context.Context, network, address string) (net.Conn, e
 	return k.wire.Dial(ctx, network, address)
 }
 
-// within returns the context of KMS's call to a proxy. The caller's time-out follows a real clock, so it does not count: only wait ends
-// the context.
+// within returns the context for a request to a proxy. It ignores the caller's real-time deadline;
+// only wait can time the request out.
 func (m *Memory) within(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.ends) == 0 {
+	if len(m.cancels) == 0 {
 		m.waited = 0
 	}
 	m.last++
 	id := m.last
-	m.ends[id] = cancel
+	m.cancels[id] = cancel
 	return ctx, func() {
 		cancel()
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		delete(m.ends, id)
+		delete(m.cancels, id)
 	}
 }
 
-// wait lets virtual time pass for the calls that KMS waits for, and ends them when KMS's patience is over.
+// wait advances virtual time by d and cancels the requests in flight once the XKS timeout is
+// reached.
 func (m *Memory) wait(ctx context.Context, d time.Duration) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.waited += d; m.waited < xks.Patience {
 		return ctx.Err()
 	}
-	for _, end := range m.ends {
+	for _, end := range m.cancels {
 		end()
 	}
 	return context.DeadlineExceeded

@@ -10,54 +10,55 @@ import (
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
-// refusal is an error response.
-type refusal xks.ErrorResponse
+// apiError is an XKS error response that implements error.
+type apiError xks.ErrorResponse
 
-func (r *refusal) Error() string { return string(r.Name) + ": " + r.Message }
+func (r *apiError) Error() string { return string(r.Name) + ": " + r.Message }
 
-func refuse(name xks.ErrorName, format string, args ...any) error {
+func errorf(name xks.ErrorName, format string, args ...any) error {
 	message := fmt.Sprintf(format, args...)
-	return &refusal{name, message[:min(len(message), 511)]}
+	return &apiError{name, message[:min(len(message), 511)]}
 }
 
-// decode reads a request and its metadata. It refuses the request if the proxy's fault says so.
+// decode parses a request and returns it with its metadata and any error injected by the active
+// fault.
 func decode[T any](s *Settings, operation string, body []byte, metadata func(*T) *xks.Metadata) (*T, xks.Metadata, error) {
 	request := new(T)
 	if err := xks.Decode(body, request); err != nil {
-		return nil, *metadata(request), refuse(xks.ValidationException, "%+q", err.Error())
+		return nil, *metadata(request), errorf(xks.ValidationException, "%+q", err.Error())
 	}
-	return request, *metadata(request), s.Fault.refuses(operation)
+	return request, *metadata(request), s.Fault.errorFor(operation)
 }
 
 func aboutMetadata(r *xks.AboutRequest) *xks.Metadata     { return &r.Metadata }
 func encryptMetadata(r *xks.EncryptRequest) *xks.Metadata { return &r.Metadata }
 func decryptMetadata(r *xks.DecryptRequest) *xks.Metadata { return &r.RequestMetadata }
 
-// operate carries out an operation.
-func (s *Settings) operate(operation, key string, body []byte) (response any, about xks.Metadata, err error) {
+// operate dispatches a request to the handler of an XKS operation.
+func (s *Settings) operate(operation, key string, body []byte) (response any, meta xks.Metadata, err error) {
 	switch operation {
 	case health:
-		_, about, err = decode(s, operation, body, aboutMetadata)
-		return s.health(), about, err
+		_, meta, err = decode(s, operation, body, aboutMetadata)
+		return s.health(), meta, err
 	case metadata:
-		_, about, err = decode(s, operation, body, aboutMetadata)
+		_, meta, err = decode(s, operation, body, aboutMetadata)
 		if err == nil {
 			response, err = s.describe(key)
 		}
 	case encrypt:
 		var request *xks.EncryptRequest
-		request, about, err = decode(s, operation, body, encryptMetadata)
+		request, meta, err = decode(s, operation, body, encryptMetadata)
 		if err == nil {
 			response, err = s.encrypt(key, request)
 		}
 	case decrypt:
 		var request *xks.DecryptRequest
-		request, about, err = decode(s, operation, body, decryptMetadata)
+		request, meta, err = decode(s, operation, body, decryptMetadata)
 		if err == nil {
 			response, err = s.decrypt(key, request)
 		}
 	}
-	return response, about, err
+	return response, meta, err
 }
 
 func (s *Settings) health() *xks.HealthResponse {
@@ -75,27 +76,27 @@ func (s *Settings) describe(id string) (*xks.KeyResponse, error) {
 	k := s.Key(id)
 	switch {
 	case k == nil:
-		return nil, refuse(xks.KeyNotFoundException, "there is no key %q", id)
+		return nil, errorf(xks.KeyNotFoundException, "there is no key %q", id)
 	case k.Disabled:
 		return &xks.KeyResponse{Spec: xks.AES256, Usage: k.Usage, Status: xks.Disabled}, nil
 	}
 	return &xks.KeyResponse{Spec: xks.AES256, Usage: k.Usage, Status: xks.Enabled}, nil
 }
 
-// usable finds a key that may be used so.
+// usable returns the key with the given ID if it is enabled and allows the algorithm and usages.
 func (s *Settings) usable(id, algorithm string, usages ...string) (*Key, error) {
 	k := s.Key(id)
 	switch {
 	case algorithm != xks.AESGCM:
-		return nil, refuse(xks.ValidationException, "encryptionAlgorithm must be %s", xks.AESGCM)
+		return nil, errorf(xks.ValidationException, "encryptionAlgorithm must be %s", xks.AESGCM)
 	case k == nil:
-		return nil, refuse(xks.KeyNotFoundException, "there is no key %q", id)
+		return nil, errorf(xks.KeyNotFoundException, "there is no key %q", id)
 	case k.Disabled:
-		return nil, refuse(xks.InvalidStateException, "the key %q is disabled", id)
+		return nil, errorf(xks.InvalidStateException, "the key %q is disabled", id)
 	}
 	for _, usage := range usages {
 		if !slices.Contains(k.Usage, usage) {
-			return nil, refuse(xks.InvalidKeyUsageException, "the key %q is not for %s", id, usage)
+			return nil, errorf(xks.InvalidKeyUsageException, "the key %q is not for %s", id, usage)
 		}
 	}
 	if s.Fault == OtherKey {
@@ -114,9 +115,9 @@ func (s *Settings) encrypt(id string, r *xks.EncryptRequest) (*xks.EncryptRespon
 	switch r.Integrity {
 	case "":
 	case xks.SHA256:
-		usages = append(usages, xks.UsageDecrypt) // the value promises that decrypting works, so it is tried
+		usages = append(usages, xks.UsageDecrypt) // an integrity value guarantees decryptability, which is tested below
 	default:
-		return nil, refuse(xks.ValidationException, "ciphertextDataIntegrityValueAlgorithm must be %s", xks.SHA256)
+		return nil, errorf(xks.ValidationException, "ciphertextDataIntegrityValueAlgorithm must be %s", xks.SHA256)
 	}
 	k, err := s.usable(id, r.Algorithm, usages...)
 	if err != nil {
@@ -125,9 +126,9 @@ func (s *Settings) encrypt(id string, r *xks.EncryptRequest) (*xks.EncryptRespon
 	sealed := k.seal(r.Plaintext, r.AAD)
 	response := &xks.EncryptResponse{Sealed: *sealed}
 	if r.Integrity != "" {
-		response.Integrity = sealed.Digest(r.AAD) // before decrypting: what flips after that is noticed
+		response.Integrity = sealed.Digest(r.AAD) // compute before the trial decryption, so that later corruption is detected
 		if plaintext, ok := k.open(sealed, r.AAD); !ok || !bytes.Equal(plaintext, r.Plaintext) {
-			return nil, refuse(xks.InternalException, "what was encrypted does not decrypt")
+			return nil, errorf(xks.InternalException, "what was encrypted does not decrypt")
 		}
 	}
 	if s.Fault == Corrupt {
@@ -143,7 +144,7 @@ func (s *Settings) decrypt(id string, r *xks.DecryptRequest) (*xks.DecryptRespon
 	}
 	plaintext, ok := k.open(&r.Sealed, r.AAD)
 	if !ok {
-		return nil, refuse(xks.InvalidCiphertextException, "ciphertext, additional authenticated data and key do not belong together")
+		return nil, errorf(xks.InvalidCiphertextException, "ciphertext, additional authenticated data and key do not belong together")
 	}
 	if s.Fault == Corrupt && len(plaintext) > 0 {
 		plaintext[0] ^= 1
@@ -151,7 +152,8 @@ func (s *Settings) decrypt(id string, r *xks.DecryptRequest) (*xks.DecryptRespon
 	return &xks.DecryptResponse{Plaintext: plaintext}, nil
 }
 
-// seal encrypts with the newest material. The metadata of a ciphertext is the number of its material.
+// seal encrypts with the newest key material and stores its 1-based version as the ciphertext
+// metadata.
 func (k *Key) seal(plaintext, aad []byte) *xks.Sealed {
 	number := len(k.Materials)
 	aead := cipherOf(k.Materials[number-1])

@@ -21,7 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
-// The operations of the protocol, as their paths name them.
+// XKS operation names, as they appear in URI paths.
 const (
 	health   = "health"
 	metadata = "metadata"
@@ -29,21 +29,21 @@ const (
 	decrypt  = "decrypt"
 )
 
-// Proxy answers the calls of KMS. Open makes one.
+// Proxy is an XKS proxy server. Create one with [Open].
 type Proxy struct {
-	Host string // in the endpoint of stores that use it
+	Host string // host name in the key store's XksProxyUriEndpoint
 
-	folder       string
+	dir          string
 	log          *slog.Logger
 	verifier     sigv4.Verifier
 	certificates certificates
 	settings     func() *Settings
-	wait         func(context.Context, time.Duration) error // lets time pass
+	wait         func(context.Context, time.Duration) error // sleeps in real or virtual time
 }
 
-// newProxy returns a proxy with these settings, and without files.
+// newProxy returns a proxy that uses the given settings and no files.
 func newProxy(host string, settings func() *Settings, log *slog.Logger) (*Proxy, error) {
-	p := &Proxy{Host: host, log: log, settings: settings, wait: onAClock}
+	p := &Proxy{Host: host, log: log, settings: settings, wait: sleep}
 	p.verifier = sigv4.Verifier{
 		Service: xks.Service, Now: time.Now, Regions: func(string) bool { return true }, Credentials: p.credential,
 	}
@@ -52,8 +52,8 @@ func newProxy(host string, settings func() *Settings, log *slog.Logger) (*Proxy,
 	return p, err
 }
 
-// onAClock waits, unless ctx ends before.
-func onAClock(ctx context.Context, d time.Duration) error {
+// sleep waits for d or until ctx is done.
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil
@@ -62,18 +62,19 @@ func onAClock(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Open opens the proxy of a folder, or makes one with a new access key and the keys key-1 to key-3.
-func Open(folder, host string, log *slog.Logger) (*Proxy, error) {
-	if err := os.MkdirAll(folder, 0o700); err != nil {
+// Open loads the proxy in dir. If none exists, it creates one with a new access key and the keys
+// key-1 to key-3.
+func Open(dir, host string, log *slog.Logger) (*Proxy, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	if _, err := Read(folder); errors.Is(err, fs.ErrNotExist) {
-		if err := layout.WriteFile(settingsFile(folder), newSettings(), 0o600); err != nil {
+	if _, err := Read(dir); errors.Is(err, fs.ErrNotExist) {
+		if err := layout.WriteFile(settingsFile(dir), newSettings(), 0o600); err != nil {
 			return nil, err
 		}
 	}
-	settings := layout.Follow(settingsFile(folder), func() (*Settings, error) {
-		s, err := Read(folder)
+	settings := layout.Follow(settingsFile(dir), func() (*Settings, error) {
+		s, err := Read(dir)
 		if err != nil {
 			log.Warn("the settings are not in force", "err", err)
 		}
@@ -84,30 +85,31 @@ func Open(folder, host string, log *slog.Logger) (*Proxy, error) {
 		return nil, err
 	}
 	p, err := newProxy(host, func() *Settings {
-		s, _ := settings.Now() // those of the file, or the last valid ones
+		s, _ := settings.Now() // on error, Now returns the last valid settings
 		return s
 	}, log)
 	if err != nil {
 		return nil, err
 	}
-	p.folder = folder
+	p.dir = dir
 	if err := layout.WriteText(p.authorityFile(), p.certificates.authority.PEM(), 0o644); err != nil {
 		return nil, err
 	}
 	return p, layout.WriteFile(p.StoreInput(), s.storeInput(host), 0o600)
 }
 
-func (p *Proxy) authorityFile() string { return filepath.Join(p.folder, "authority.pem") }
+func (p *Proxy) authorityFile() string { return filepath.Join(p.dir, "authority.pem") }
 
-// StoreInput is the path of a file for `aws kms create-custom-key-store --cli-input-json`.
-func (p *Proxy) StoreInput() string { return filepath.Join(p.folder, "store.json") }
+// StoreInput returns the path of an input file for `aws kms create-custom-key-store
+// --cli-input-json`.
+func (p *Proxy) StoreInput() string { return filepath.Join(p.dir, "store.json") }
 
-// Route is the way to the proxy if it listens at an address.
+// Route returns the route by which clients reach the proxy when it listens on address.
 func (p *Proxy) Route(address string) xks.Route {
 	return xks.Route{Address: address, Authority: p.authorityFile()}
 }
 
-// Settings are those in force.
+// Settings returns the proxy's current settings.
 func (p *Proxy) Settings() *Settings { return p.settings() }
 
 func (p *Proxy) credential(id, token string, _ time.Time) (sigv4.Credential, error) {
@@ -119,25 +121,26 @@ func (p *Proxy) credential(id, token string, _ time.Time) (sigv4.Credential, err
 	return sigv4.Credential{}, sigv4.ErrUnknown
 }
 
-// acceptedUnder is the key of the regime under which a connection was accepted, in the contexts of its requests.
-type acceptedUnder struct{}
+// connStateKey is the context key for the connFingerprint at the time a connection was accepted.
+type connStateKey struct{}
 
-// regime is the part of the settings that concerns connections. When it changes, older connections end.
-func (s *Settings) regime() string {
+// connFingerprint summarizes the settings that affect connection setup. When it changes, older
+// connections are closed on their next request.
+func (s *Settings) connFingerprint() string {
 	client := s.ClientAuthority + " " + s.ClientName
-	if s.Fault.ofConnections() {
+	if s.Fault.affectsConnections() {
 		return client + " " + string(s.Fault)
 	}
 	return client
 }
 
-// Serve answers on a listener until ctx ends, and closes it.
+// Serve serves requests on l until ctx is done, then closes l.
 func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 	server := &http.Server{
 		Handler: p, MaxHeaderBytes: 16 << 10, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute,
 		ErrorLog: slog.NewLogLogger(p.log.Handler(), slog.LevelWarn),
 		ConnContext: func(ctx context.Context, _ net.Conn) context.Context {
-			return context.WithValue(ctx, acceptedUnder{}, p.Settings().regime())
+			return context.WithValue(ctx, connStateKey{}, p.Settings().connFingerprint())
 		},
 	}
 	stop := context.AfterFunc(ctx, func() { server.Close() })
@@ -152,26 +155,26 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	s := p.Settings()
-	if r.Context().Value(acceptedUnder{}) != s.regime() {
-		panic(http.ErrAbortHandler) // which closes the connection
+	if r.Context().Value(connStateKey{}) != s.connFingerprint() {
+		panic(http.ErrAbortHandler) // makes net/http close the connection
 	}
 	operation, key, err := s.route(r)
 	var response any
-	var about xks.Metadata
+	var meta xks.Metadata
 	if err == nil {
 		if r.Method != http.MethodPost {
 			w.Header().Set("Allow", http.MethodPost)
 			w.WriteHeader(http.StatusMethodNotAllowed)
 			return
 		}
-		response, about, err = p.answer(s, operation, key, r)
+		response, meta, err = p.handle(s, operation, key, r)
 	}
-	said := p.write(r.Context(), w, s, response, err)
-	p.log.Info(cmp.Or(operation, r.URL.Path), "key", key, "answer", said, "took", time.Since(start), "kmsOperation", about.Operation,
-		"kmsRequestId", about.Request, "awsPrincipalArn", about.Principal, "kmsKeyArn", about.Key)
+	outcome := p.write(r.Context(), w, s, response, err)
+	p.log.Info(cmp.Or(operation, r.URL.Path), "key", key, "answer", outcome, "took", time.Since(start), "kmsOperation", meta.Operation,
+		"kmsRequestId", meta.Request, "awsPrincipalArn", meta.Principal, "kmsKeyArn", meta.Key)
 }
 
-// route finds out what a path asks for.
+// route extracts the operation and key ID from the request path.
 func (s *Settings) route(r *http.Request) (operation, key string, err error) {
 	rest, ok := strings.CutPrefix(r.URL.Path, s.Path+"/")
 	if ok && rest == health {
@@ -183,42 +186,43 @@ func (s *Settings) route(r *http.Request) (operation, key string, err error) {
 			return parts[2], parts[1], nil
 		}
 	}
-	return "", "", refuse(xks.InvalidURIPathException, "there is nothing at %.200q", r.URL.Path)
+	return "", "", errorf(xks.InvalidURIPathException, "there is nothing at %.200q", r.URL.Path)
 }
 
-// answer reads a request, checks its signature, and carries it out.
-func (p *Proxy) answer(s *Settings, operation, key string, r *http.Request) (any, xks.Metadata, error) {
+// handle reads a request, verifies its SigV4 signature and executes it.
+func (p *Proxy) handle(s *Settings, operation, key string, r *http.Request) (any, xks.Metadata, error) {
 	body, err := io.ReadAll(io.LimitReader(r.Body, xks.MaxBody+1))
 	switch {
 	case err != nil:
-		return nil, xks.Metadata{}, refuse(xks.ValidationException, "the request was cut off")
+		return nil, xks.Metadata{}, errorf(xks.ValidationException, "the request was cut off")
 	case len(body) > xks.MaxBody:
-		return nil, xks.Metadata{}, refuse(xks.UnsupportedOperationException, "the request is longer than %d bytes", xks.MaxBody)
+		return nil, xks.Metadata{}, errorf(xks.UnsupportedOperationException, "the request is longer than %d bytes", xks.MaxBody)
 	}
 	if _, fault := p.verifier.Verify(r, body); fault != nil {
-		return nil, xks.Metadata{}, refuse(xks.AuthenticationFailedException, "%+q", fault.Error())
+		return nil, xks.Metadata{}, errorf(xks.AuthenticationFailedException, "%+q", fault.Error())
 	}
 	return s.operate(operation, key, body)
 }
 
-// write writes an answer and returns its name.
+// write sends the response, applying any injected delay or fault, and returns the outcome for
+// logging.
 func (p *Proxy) write(ctx context.Context, w http.ResponseWriter, s *Settings, response any, err error) string {
-	status, said := http.StatusOK, "success"
-	if refused := (*refusal)(nil); errors.As(err, &refused) {
-		status, said, response = refused.Name.Status(), string(refused.Name), (*xks.ErrorResponse)(refused)
+	status, outcome := http.StatusOK, "success"
+	if apiErr := (*apiError)(nil); errors.As(err, &apiErr) {
+		status, outcome, response = apiErr.Name.Status(), string(apiErr.Name), (*xks.ErrorResponse)(apiErr)
 	}
 	body, err := json.Marshal(response)
 	if err != nil {
-		panic(err) // only this package's structs get here
+		panic(err) // the response types always marshal
 	}
 	if s.DelayMillis > 0 && p.wait(ctx, time.Duration(s.DelayMillis)*time.Millisecond) != nil {
 		return "nothing: KMS did not wait"
 	}
-	if s.Fault.answer(ctx, w, body, p.wait) {
+	if s.Fault.respond(ctx, w, body, p.wait) {
 		return string(s.Fault)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_, _ = w.Write(body)
-	return said
+	return outcome
 }

@@ -21,10 +21,10 @@ import (
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
-// caller is KMS as AWS's specification describes it, and can be wrong in each way that a proxy must notice.
+// caller is a raw XKS client that can send invalid requests.
 type caller struct {
 	t      *testing.T
-	folder string
+	dir    string
 	base   string // https://127.0.0.1:port
 	path   string
 	signer *sigv4.Signer
@@ -33,13 +33,13 @@ type caller struct {
 
 func start(t *testing.T) *caller {
 	t.Helper()
-	folder := t.TempDir()
+	dir := t.TempDir()
 	var log bytes.Buffer
-	p, err := xksproxy.Open(folder, "xks.example.com", slog.New(slog.NewTextHandler(&log, nil)))
+	p, err := xksproxy.Open(dir, "xks.example.com", slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := xksproxy.Change(folder, func(s *xksproxy.Settings) error {
+	if err := xksproxy.Change(dir, func(s *xksproxy.Settings) error {
 		s.Path = "/example/uri/path/prefix/kms/xks/v1"
 		for id, usage := range map[string][]string{"encrypt-only": {xks.UsageEncrypt}, "decrypt-only": {xks.UsageDecrypt}, "impotent": {"SIGN"}, "disabled": nil} {
 			k := xksproxy.NewKey(id)
@@ -76,7 +76,7 @@ func start(t *testing.T) *caller {
 	})
 	access := p.Settings().Credentials[0]
 	return &caller{
-		t: t, folder: folder, base: "https://" + l.Addr().String(), path: p.Settings().Path,
+		t: t, dir: dir, base: "https://" + l.Addr().String(), path: p.Settings().Path,
 		signer: &sigv4.Signer{AccessKeyID: access.AccessKeyID, Secret: access.Secret, Region: "us-east-1", Service: xks.Service},
 		http:   &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}, // TestCurl verifies the certificate
 	}
@@ -92,7 +92,7 @@ const (
 	cdiv      = `,"ciphertextDataIntegrityValueAlgorithm":"SHA_256"`
 )
 
-// post sends a signed request and returns the status and the answer.
+// post sends a signed request and returns the HTTP status and decoded response.
 func (c *caller) post(path, body string, change ...func(*http.Request)) (int, map[string]any) {
 	c.t.Helper()
 	r, err := http.NewRequest(http.MethodPost, c.base+path, strings.NewReader(body))
@@ -103,42 +103,43 @@ func (c *caller) post(path, body string, change ...func(*http.Request)) (int, ma
 	for _, f := range change {
 		f(r)
 	}
-	answer, err := c.http.Do(r)
+	resp, err := c.http.Do(r)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	var members map[string]any
-	if err := json.Unmarshal(text, &members); err != nil && answer.StatusCode != http.StatusMethodNotAllowed {
+	if err := json.Unmarshal(text, &members); err != nil && resp.StatusCode != http.StatusMethodNotAllowed {
 		c.t.Fatalf("%s answered %q", path, text)
 	}
-	return answer.StatusCode, members
+	return resp.StatusCode, members
 }
 
-// want checks an answer: the name of an error, or a member that a success has.
-func (c *caller) want(what string, status int, answer map[string]any, want string) {
+// want checks a response against an expected error name or, for a success, an expected field name.
+func (c *caller) want(what string, status int, resp map[string]any, want string) {
 	c.t.Helper()
 	name := xks.ErrorName(want)
 	if name.Status() == 0 {
-		if _, ok := answer[want]; !ok || status != http.StatusOK {
-			c.t.Errorf("%s: got %d %v, want %s", what, status, answer, want)
+		if _, ok := resp[want]; !ok || status != http.StatusOK {
+			c.t.Errorf("%s: got %d %v, want %s", what, status, resp, want)
 		}
 		return
 	}
-	if answer["errorName"] != want || status != name.Status() {
-		c.t.Errorf("%s: got %d %v, want %d %s", what, status, answer, name.Status(), want)
+	if resp["errorName"] != want || status != name.Status() {
+		c.t.Errorf("%s: got %d %v, want %d %s", what, status, resp, name.Status(), want)
 	}
 }
 
-// TestSpecification goes through what AWS's specification demands of a proxy, and through the cases of AWS's test client for proxies.
+// TestSpecification covers the requirements of AWS's XKS specification and the cases of AWS's proxy
+// test client.
 func TestSpecification(t *testing.T) {
 	c := start(t)
 	key := func(id, operation string) string { return c.path + "/keys/" + id + "/" + operation }
-	for _, tt := range []struct{ what, path, body, want string }{
+	for _, tt := range []struct{ help, path, body, want string }{
 		{"health", c.path + "/health", `{` + about + `}`, "ekmFleetDetails"},
 		{"health without metadata", c.path + "/health", `{}`, "ValidationException"},
 		{"health with empty metadata", c.path + "/health", `{"requestMetadata":{}}`, "ValidationException"},
@@ -167,11 +168,11 @@ func TestSpecification(t *testing.T) {
 		{"impotent does not encrypt", key("impotent", "encrypt"), `{` + about + algorithm + message + aad + `}`, "InvalidKeyUsageException"},
 		{"disabled does not encrypt", key("disabled", "encrypt"), `{` + about + algorithm + message + `}`, "InvalidStateException"},
 	} {
-		status, answer := c.post(tt.path, tt.body)
-		c.want(tt.what, status, answer, tt.want)
+		status, resp := c.post(tt.path, tt.body)
+		c.want(tt.help, status, resp, tt.want)
 	}
 
-	// Signatures.
+	// Invalid signatures must be rejected.
 	for what, change := range map[string]func(*http.Request){
 		"another access key": func(r *http.Request) {
 			r.Header.Set("Authorization", strings.Replace(r.Header.Get("Authorization"), "Credential=", "Credential=Invalid", 1))
@@ -186,8 +187,8 @@ func TestSpecification(t *testing.T) {
 			s.Sign(r, []byte(`{`+about+`}`), time.Now())
 		},
 	} {
-		status, answer := c.post(c.path+"/health", `{`+about+`}`, change)
-		c.want(what, status, answer, "AuthenticationFailedException")
+		status, resp := c.post(c.path+"/health", `{`+about+`}`, change)
+		c.want(what, status, resp, "AuthenticationFailedException")
 	}
 	for _, path := range []string{c.path + "/health", key("key-1", "metadata"), key("key-1", "encrypt"), key("key-1", "decrypt")} {
 		if status, _ := c.post(path, "", func(r *http.Request) { r.Method = http.MethodGet }); status != http.StatusMethodNotAllowed {
@@ -195,7 +196,7 @@ func TestSpecification(t *testing.T) {
 		}
 	}
 
-	// What was encrypted decrypts, with the same data alone.
+	// Decryption must succeed only with the same key and AAD.
 	decrypt := func(with, key2, then, want string) {
 		t.Helper()
 		_, sealed := c.post(key("key-1", "encrypt"), `{`+about+algorithm+message+with+`}`)
@@ -203,10 +204,10 @@ func TestSpecification(t *testing.T) {
 		for _, name := range []string{"ciphertext", "initializationVector", "authenticationTag", "ciphertextMetadata"} {
 			fmt.Fprintf(&parts, `,%q:%q`, name, sealed[name])
 		}
-		status, answer := c.post(key(key2, "decrypt"), `{`+about+algorithm+parts.String()+then+`}`)
-		c.want(fmt.Sprintf("encrypt with %q, decrypt with %q and %s", with, then, key2), status, answer, want)
-		if want == "plaintext" && answer["plaintext"] != plaintext {
-			t.Errorf("decrypted to %v", answer["plaintext"])
+		status, resp := c.post(key(key2, "decrypt"), `{`+about+algorithm+parts.String()+then+`}`)
+		c.want(fmt.Sprintf("encrypt with %q, decrypt with %q and %s", with, then, key2), status, resp, want)
+		if want == "plaintext" && resp["plaintext"] != plaintext {
+			t.Errorf("decrypted to %v", resp["plaintext"])
 		}
 	}
 	decrypt("", "key-1", "", "plaintext")
@@ -219,7 +220,7 @@ func TestSpecification(t *testing.T) {
 	decrypt(aad, "disabled", aad, "InvalidStateException")
 }
 
-// TestCurl calls with an independent client, which trusts the authority's file and nothing else.
+// TestCurl calls the proxy with curl, an independent client that trusts only authority.pem.
 func TestCurl(t *testing.T) {
 	curl, err := exec.LookPath("curl")
 	if err != nil {
@@ -236,7 +237,7 @@ func TestCurl(t *testing.T) {
 		}
 		return string(out)
 	}
-	authority := filepath.Join(c.folder, "authority.pem")
+	authority := filepath.Join(c.dir, "authority.pem")
 	if got := call("--cacert", authority); !strings.Contains(got, `"healthStatus":"ACTIVE"`) {
 		t.Errorf("curl got %s", got)
 	}
@@ -248,10 +249,9 @@ func TestCurl(t *testing.T) {
 	}
 }
 
-// TestSettingsThatAreWrong: a command refuses them.
-func TestSettingsThatAreWrong(t *testing.T) {
-	folder := t.TempDir()
-	if _, err := xksproxy.Open(folder, "xks.example.com", slog.New(slog.DiscardHandler)); err != nil {
+func TestInvalidSettingsAreRejected(t *testing.T) {
+	dir := t.TempDir()
+	if _, err := xksproxy.Open(dir, "xks.example.com", slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
 	for want, change := range map[string]func(*xksproxy.Settings){
@@ -261,7 +261,7 @@ func TestSettingsThatAreWrong(t *testing.T) {
 		"key-1 does not have 1 to ": func(s *xksproxy.Settings) { s.Keys[0].Materials[0] = nil },
 		"negative":                  func(s *xksproxy.Settings) { s.DelayMillis = -1 },
 	} {
-		err := xksproxy.Change(folder, func(s *xksproxy.Settings) error { change(s); return nil })
+		err := xksproxy.Change(dir, func(s *xksproxy.Settings) error { change(s); return nil })
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}

@@ -13,17 +13,17 @@ import (
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
-// Settings are all settings of a proxy.
+// Settings is a proxy's configuration and keys, stored in settings.json.
 type Settings struct {
 	Format      int          `json:"format"`      // layout.Format
-	Path        string       `json:"path"`        // before /health and /keys; ends in /kms/xks/v1
-	Credentials []Credential `json:"credentials"` // each of them is valid: add the new one before KMS changes to it
-	// ClientAuthority is the path of a certificate, in PEM. If there is one, clients must have a certificate from that authority, with
-	// the name ClientName.
+	Path        string       `json:"path"`        // URI prefix of /health and /keys; must end in /kms/xks/v1
+	Credentials []Credential `json:"credentials"` // all are accepted, which allows rotation without downtime
+	// ClientAuthority is the path of a PEM CA certificate. If set, clients must present a
+	// certificate from that CA with the common name ClientName.
 	ClientAuthority string `json:"clientAuthority,omitempty"`
 	ClientName      string `json:"clientName,omitempty"`
-	DelayMillis     int    `json:"delayMillis,omitempty"` // before each answer
-	Fault           Fault  `json:"fault,omitempty"`       // what is wrong with the proxy
+	DelayMillis     int    `json:"delayMillis,omitempty"` // delay before each response
+	Fault           Fault  `json:"fault,omitempty"`       // injected failure, if any
 	Keys            []*Key `json:"keys"`
 }
 
@@ -36,20 +36,20 @@ type Credential struct {
 // Key is an external key.
 type Key struct {
 	ID string `json:"id"`
-	// Materials are 32 bytes each. The last one encrypts, all decrypt.
+	// Materials holds the 32-byte key versions. The last one encrypts, and any can decrypt.
 	Materials [][]byte `json:"materials"`
 	Usage     []string `json:"usage"` // ENCRYPT, DECRYPT
 	Disabled  bool     `json:"disabled,omitempty"`
 }
 
-// NewKey makes a key that encrypts and decrypts.
+// NewKey generates a key that allows encryption and decryption.
 func NewKey(id string) *Key {
 	k := &Key{ID: id, Usage: []string{xks.UsageEncrypt, xks.UsageDecrypt}}
 	k.Rotate()
 	return k
 }
 
-// Rotate adds new material.
+// Rotate adds a new version of key material.
 func (k *Key) Rotate() { k.Materials = append(k.Materials, random(keyBytes)) }
 
 const keyBytes = 32
@@ -60,7 +60,7 @@ func random(n int) []byte {
 	return b
 }
 
-// Key finds a key; nil: none.
+// Key returns the key with the given ID, or nil.
 func (s *Settings) Key(id string) *Key {
 	if i := slices.IndexFunc(s.Keys, func(k *Key) bool { return k.ID == id }); i >= 0 {
 		return s.Keys[i]
@@ -68,7 +68,7 @@ func (s *Settings) Key(id string) *Key {
 	return nil
 }
 
-// newSettings are the settings of a new proxy.
+// newSettings returns default settings with a random credential and three keys.
 func newSettings() *Settings {
 	return &Settings{
 		Format:      layout.Format,
@@ -78,7 +78,7 @@ func newSettings() *Settings {
 	}
 }
 
-// check says what is wrong with the settings, which people may edit.
+// check validates the settings, which may have been edited by hand.
 func (s *Settings) check() error {
 	if !strings.HasPrefix(s.Path, "/") || !strings.HasSuffix(s.Path, "/kms/xks/v1") {
 		return fmt.Errorf("path is %q, want one that ends in /kms/xks/v1", s.Path)
@@ -99,28 +99,29 @@ func (s *Settings) check() error {
 	return s.Fault.Check()
 }
 
-func settingsFile(folder string) string { return filepath.Join(folder, "settings.json") }
+func settingsFile(dir string) string { return filepath.Join(dir, "settings.json") }
 
-// Read reads the settings of the proxy in a folder. Without any the error is fs.ErrNotExist, wrapped.
-func Read(folder string) (*Settings, error) {
+// Read loads the proxy settings in dir. If they are missing, the error wraps fs.ErrNotExist.
+func Read(dir string) (*Settings, error) {
 	s := new(Settings)
-	if err := layout.ReadFile(settingsFile(folder), s); err != nil {
+	if err := layout.ReadFile(settingsFile(dir), s); err != nil {
 		return nil, err
 	}
 	if err := s.check(); err != nil {
-		return nil, fmt.Errorf("%s: %w", settingsFile(folder), err)
+		return nil, fmt.Errorf("%s: %w", settingsFile(dir), err)
 	}
 	return s, nil
 }
 
-// Change changes the settings. When it returns, a proxy that runs uses the new ones.
-func Change(folder string, change func(*Settings) error) error {
-	unlock, err := layout.Dir(folder).Lock()
+// Change updates the settings in dir under a file lock. A running proxy uses them from its next
+// request.
+func Change(dir string, change func(*Settings) error) error {
+	unlock, err := layout.Dir(dir).Lock()
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	s, err := Read(folder)
+	s, err := Read(dir)
 	if err != nil {
 		return err
 	}
@@ -130,10 +131,10 @@ func Change(folder string, change func(*Settings) error) error {
 	if err := s.check(); err != nil {
 		return err
 	}
-	return layout.WriteFile(settingsFile(folder), s, 0o600)
+	return layout.WriteFile(settingsFile(dir), s, 0o600)
 }
 
-// storeInput is the input of CreateCustomKeyStore that leads to this proxy.
+// storeInput returns the CreateCustomKeyStore input for this proxy.
 func (s *Settings) storeInput(host string) map[string]any {
 	input := map[string]any{
 		"CustomKeyStoreName": host, "CustomKeyStoreType": "EXTERNAL_KEY_STORE", "XksProxyConnectivity": "PUBLIC_ENDPOINT",

@@ -13,24 +13,24 @@ import (
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
-// certificates are those that a proxy shows: the right one, and those of its faults.
+// certificates caches a proxy's valid TLS certificate and the invalid ones used by faults.
 type certificates struct {
 	host      string
 	authority *xks.Authority
 
-	mu   sync.Mutex
-	made map[Fault]*tls.Certificate
+	mu    sync.Mutex
+	cache map[Fault]*tls.Certificate
 }
 
-// get returns the certificate of a proxy with a fault.
+// get returns the TLS certificate to present under fault f.
 func (c *certificates) get(f Fault) (*tls.Certificate, error) {
 	if f != Expired && f != Foreign && f != Misnamed {
 		f = ""
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if made, ok := c.made[f]; ok {
-		return made, nil
+	if cert, ok := c.cache[f]; ok {
+		return cert, nil
 	}
 	now, authority := time.Now(), c.authority
 	t := &x509.Certificate{
@@ -50,17 +50,17 @@ func (c *certificates) get(f Fault) (*tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	made, err := authority.Issue(t)
+	cert, err := authority.Issue(t)
 	if err == nil {
-		if c.made == nil {
-			c.made = map[Fault]*tls.Certificate{}
+		if c.cache == nil {
+			c.cache = map[Fault]*tls.Certificate{}
 		}
-		c.made[f] = made
+		c.cache[f] = cert
 	}
-	return made, err
+	return cert, err
 }
 
-// listener closes every new connection while the proxy is down.
+// listener closes every new connection while the Down fault is active.
 type listener struct {
 	net.Listener
 	p *Proxy
@@ -77,7 +77,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// listen puts TLS on a listener. Each connection uses the settings at its beginning.
+// listen wraps l with TLS, configured per connection from the current settings.
 func (p *Proxy) listen(l net.Listener) net.Listener {
 	return tls.NewListener(&listener{l, p}, &tls.Config{
 		MinVersion: tls.VersionTLS12,
@@ -93,7 +93,7 @@ func (p *Proxy) listen(l net.Listener) net.Listener {
 	})
 }
 
-// requireClient accepts only the client that the settings name, if they name one.
+// requireClient enables mutual TLS in c if the settings specify a client CA.
 func (s *Settings) requireClient(c *tls.Config) error {
 	if s.ClientAuthority == "" {
 		return nil

@@ -9,17 +9,18 @@ import (
 	"sync"
 )
 
-// Wire is a network of one listener in memory, so that time can be virtual. It is that listener. NewWire makes one.
+// Wire is an in-memory net.Listener with a matching dialer, for use in virtual time. Create one
+// with [NewWire].
 type Wire struct {
 	accepts chan net.Conn
 	closed  chan struct{}
 	once    sync.Once
 }
 
-// NewWire makes a Wire.
+// NewWire returns a new in-memory listener.
 func NewWire() *Wire { return &Wire{accepts: make(chan net.Conn), closed: make(chan struct{})} }
 
-// Dial connects with the listener, whatever the address.
+// Dial connects to the listener, ignoring the address.
 func (w *Wire) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	a, b := net.Pipe()
 	ours, theirs := newBuffered(a), newBuffered(b)
@@ -49,7 +50,7 @@ func (w *Wire) Close() error { w.once.Do(func() { close(w.closed) }); return nil
 // Addr implements net.Listener.
 func (w *Wire) Addr() net.Addr { return &net.TCPAddr{} }
 
-// buffered is an end of a pipe that takes writes before the other end reads, as a socket does.
+// buffered adds a write buffer to one end of a net.Pipe, so that it behaves like a socket.
 type buffered struct {
 	net.Conn
 	out    chan []byte
@@ -72,7 +73,7 @@ func (b *buffered) Write(p []byte) (int, error) {
 	}
 }
 
-// send passes on what was written, and what was written before the end.
+// send copies buffered writes to the pipe and flushes the remainder after Close.
 func (b *buffered) send() {
 	defer b.Conn.Close()
 	defer b.Close()

@@ -14,23 +14,23 @@ import (
 	"path/filepath"
 )
 
-// chain is the end of a log. Each record has a number and names the line before it by its SHA-256: so the records
-// behind it show that a record was changed, dropped or moved.
+// chain is the tip of the audit log's hash chain. Each record carries a sequence number and the
+// SHA-256 of the previous line, so later records reveal an edited, dropped or reordered one.
 type chain struct {
-	number uint64   // of the last record
-	last   [32]byte // SHA-256 of the last line, without its end
+	number uint64   // sequence number of the last record
+	last   [32]byte // SHA-256 of the last line, without its newline
 }
 
-// next is the chain after one more line, which is a record or what a dying process left of one.
+// next returns the hash chain extended by line, which may be a record torn by a crash.
 func (c chain) next(line []byte) chain {
-	if n, _ := place(line); n > 0 {
+	if n, _ := parseLink(line); n > 0 {
 		c.number = n
 	}
 	c.last = sha256.Sum256(line)
 	return c
 }
 
-// previous is how the next record names the last line; empty: it is the first.
+// previous returns the hex-encoded hash of the last line, or "" if the log is empty.
 func (c *chain) previous() string {
 	if c.last == [32]byte{} {
 		return ""
@@ -38,8 +38,9 @@ func (c *chain) previous() string {
 	return hex.EncodeToString(c.last[:])
 }
 
-// place is where a record says that it stands; 0: it is no record, or one written before records were chained.
-func place(line []byte) (number uint64, previous string) {
+// parseLink returns a record's sequence number and the hash of its predecessor. The number is 0 if
+// line is not a record or predates hash chaining.
+func parseLink(line []byte) (number uint64, previous string) {
 	var r struct {
 		Meridian struct {
 			Number   uint64 `json:"number"`
@@ -52,25 +53,27 @@ func place(line []byte) (number uint64, previous string) {
 	return r.Meridian.Number, r.Meridian.Previous
 }
 
-// A Head is the end of a log at some time, as others were told of it.
+// A Head identifies the last record of an audit log at some time. Other nodes store heads so that a
+// rewritten log can be detected.
 type Head struct {
 	Number uint64 `json:"number"`
-	Hash   string `json:"hash"` // SHA-256 of the record's line, hexadecimal
+	Hash   string `json:"hash"` // hex-encoded SHA-256 of the record's line
 }
 
-// Checked is what Check found.
+// CheckResult is the result of verifying an audit log with [Check].
 type Checked struct {
-	First, Last uint64 // numbers of the records that are there; 0: none
+	First, Last uint64 // range of sequence numbers found; 0 if the log is empty
 	Problems    []string
 }
 
-// maxProblems bounds what is said about one log.
+// maxProblems limits the number of problems that Check reports for one log.
 const maxProblems = 20
 
-// Check reads the records in a folder and says which were changed, dropped or moved. told are earlier heads of the log
-// that others know: writing the whole log anew cannot take these back.
-func Check(dir string, told []Head) (c Checked, err error) {
-	there, err := numbers(dir)
+// Check verifies the hash chain of the audit log in dir and reports edited, dropped or reordered
+// records. It also compares the log with heads, which other nodes stored earlier, to detect
+// truncation or a complete rewrite.
+func Check(dir string, heads []Head) (c Checked, err error) {
+	existing, err := fileNumbers(dir)
 	if err != nil {
 		return c, err
 	}
@@ -80,44 +83,44 @@ func Check(dir string, told []Head) (c Checked, err error) {
 		}
 	}
 	known := map[uint64]string{}
-	for _, h := range told {
+	for _, h := range heads {
 		if other, twice := known[h.Number]; twice && other != h.Hash {
 			problem("others were told of two records %d", h.Number)
 		}
 		known[h.Number] = h.Hash
 	}
 	var end chain
-	whole := false // the line before is there, too
-	for i, n := range there {
-		if i > 0 && n != there[i-1]+1 {
+	havePrev := false // whether the previous line is available for comparison
+	for i, n := range existing {
+		if i > 0 && n != existing[i-1]+1 {
 			problem("the file %s is missing", fileName(n-1))
-			whole = false
+			havePrev = false
 		}
 		err := eachLine(filepath.Join(dir, fileName(n)), func(line []byte) {
-			number, previous := place(line)
+			number, previous := parseLink(line)
 			switch {
 			case number == 0 && end.number > 0 && json.Valid(line):
 				problem("a record after record %d has no number", end.number)
-			case number == 0: // what a dying process left, or a record written before records were chained: the next one names it
+			case number == 0: // a torn or pre-chaining record; the next record's hash covers it
 			case end.number > 0 && number != end.number+1:
 				problem("record %d follows record %d", number, end.number)
-			case whole && previous != end.previous():
+			case havePrev && previous != end.previous():
 				problem("record %d follows another line than the one before it: that was changed, or one was dropped", number)
 			}
 			if c.First == 0 {
 				c.First = number
 			}
-			end, whole = end.next(line), true
+			end, havePrev = end.next(line), true
 			if hash, ok := known[number]; ok && number > 0 && hash != hex.EncodeToString(end.last[:]) {
 				problem("record %d is not the one that others were told of", number)
 			}
 		})
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the oldest may go meanwhile
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // rotation may delete the oldest file concurrently
 			return c, err
 		}
 	}
 	c.Last = end.number
-	for _, h := range told {
+	for _, h := range heads {
 		if h.Number > c.Last {
 			problem("record %d is gone, which others were told of: the log was cut off", h.Number)
 			break
@@ -126,7 +129,8 @@ func Check(dir string, told []Head) (c Checked, err error) {
 	return c, nil
 }
 
-// eachLine yields the lines of a file without their ends; the last one only if it has ended.
+// eachLine calls each for every line of a file, without its newline. It skips an unterminated last
+// line.
 func eachLine(path string, each func(line []byte)) error {
 	f, err := os.Open(path)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// linesOf are the lines of a folder's only file.
+// linesOf returns the lines of the first audit file in dir.
 func linesOf(t *testing.T, dir string) [][]byte {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, fileName(1)))
@@ -21,7 +21,7 @@ func linesOf(t *testing.T, dir string) [][]byte {
 	return bytes.SplitAfter(bytes.TrimSuffix(text, []byte("\n")), []byte("\n"))
 }
 
-// record writes some records to a folder.
+// record writes one audit event per name to the log in dir.
 func record(t *testing.T, dir string, names ...string) {
 	t.Helper()
 	l, err := Open(Config{Dir: dir, Region: "us-east-1", Node: "us-east-1/1", NewID: func() string { return "id" }})
@@ -34,13 +34,13 @@ func record(t *testing.T, dir string, names ...string) {
 	l.Close()
 }
 
-// TestAttackTheRecordIsEdited changes, drops and moves records, cuts the log off, and writes it anew. Each is found; a process that
-// died in the middle of a line is no attack.
-func TestAttackTheRecordIsEdited(t *testing.T) {
+// TestCheckDetectsTampering edits, drops and reorders records, and truncates and rewrites the log.
+// Check must report each case but accept a line torn by a crash.
+func TestCheckDetectsTampering(t *testing.T) {
 	for _, tt := range []struct {
-		name string
-		edit func(lines [][]byte) [][]byte
-		says string
+		name    string
+		edit    func(lines [][]byte) [][]byte
+		wantErr string
 	}{
 		{"nothing", func(lines [][]byte) [][]byte { return lines }, ""},
 		{"changed", func(lines [][]byte) [][]byte {
@@ -55,24 +55,24 @@ func TestAttackTheRecordIsEdited(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := t.TempDir()
 			record(t, dir, "One", "Two", "Three")
-			record(t, dir, "Four", "Five") // another process goes on
+			record(t, dir, "Four", "Five") // reopen the log, as after a restart
 			lines := linesOf(t, dir)
 			sum := sha256.Sum256(lines[4])
-			told := []Head{{Number: 5, Hash: hex.EncodeToString(sum[:])}}
+			heads := []Head{{Number: 5, Hash: hex.EncodeToString(sum[:])}}
 			text := bytes.Join(tt.edit(lines), nil)
 			if err := os.WriteFile(filepath.Join(dir, fileName(1)), append(bytes.TrimSuffix(text, []byte("\n")), '\n'), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if tt.says == "" {
+			if tt.wantErr == "" {
 				record(t, dir, "Six")
 			}
-			c, err := Check(dir, told)
+			c, err := Check(dir, heads)
 			if err != nil {
 				t.Fatal(err)
 			}
-			said := strings.Join(c.Problems, "; ")
-			if tt.says == "" && (said != "" || c.First != 1 || c.Last != 6) || !strings.Contains(said, tt.says) {
-				t.Errorf("%d to %d: %q, want %q", c.First, c.Last, said, tt.says)
+			output := strings.Join(c.Problems, "; ")
+			if tt.wantErr == "" && (output != "" || c.First != 1 || c.Last != 6) || !strings.Contains(output, tt.wantErr) {
+				t.Errorf("%d to %d: %q, want %q", c.First, c.Last, output, tt.wantErr)
 			}
 		})
 	}
@@ -88,8 +88,9 @@ func TestAttackTheRecordIsEdited(t *testing.T) {
 	})
 }
 
-// TestOnlyWhatIsOnTheDiskIsTold: a head is told after a Sync, also when the log has gone on to further files.
-func TestOnlyWhatIsOnTheDiskIsTold(t *testing.T) {
+// TestHeadCoversOnlySyncedRecords checks that Head advances only on Sync, including across
+// rotations.
+func TestHeadCoversOnlySyncedRecords(t *testing.T) {
 	l := open(t, func(c *Config) { c.MaxFile, c.MaxFiles = 4000, 1000 })
 	if err := l.Sync(); err != nil || l.Head() != (Head{}) {
 		t.Errorf("of an empty log: %+v, %v", l.Head(), err)

@@ -1,18 +1,21 @@
-// Package audit records the calls that a node answered, in the form of CloudTrail, one JSON object a line.
+// Package audit writes a node's audit log: one CloudTrail-format JSON record per line for each
+// request that the node served.
 //
 //	l, err := audit.Open(audit.Config{Dir: dir, Region: "eu-west-1", Node: "eu-west-1/2", NewID: uuid.NewString})
 //	l.Note(audit.Call{…})
 //	defer l.Close()
 //
-// A call never waits for its record: Note puts it into a bounded queue, and one goroutine writes. Only listed members of requests and
-// answers are recorded, and never a blob. A value that is left out is removed from error messages too. Files have numbers, a
-// greatest size and a greatest number; the oldest are removed. A reader finds whole lines.
+// Logging never blocks a request: Note adds it to a bounded queue that one goroutine drains. Only
+// allowlisted request and response fields are recorded, never blobs, and withheld values are also
+// redacted from error messages. Records form a SHA-256 hash chain. Files are numbered and rotated
+// by size, and the oldest are deleted.
 //
-// Records can be lost. What does not fit into the queue or cannot be written is counted, and the count is recorded as soon as possible
-// (AuditRecordsLost). A process that dies loses its queue, which is what it answered in the last moments. A power
-// loss takes what came after the last Sync.
+// Records can be lost. Those that overflow the queue or fail to be written are counted, and the
+// count is logged as an AuditRecordsLost record. A crash loses the queue, and a power loss also
+// loses everything written since the last Sync.
 //
-// The node decides which calls it notes, so that one node records each call.
+// The caller must ensure that only one node logs each request.
 //
-// Reader reads records, even while they are written. Many goroutines may use a Log, one a Reader.
+// A Log is safe for concurrent use. A Reader is not, but may read files while they are being
+// written.
 package audit

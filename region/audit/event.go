@@ -6,42 +6,42 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// service is how the service calls itself where it goes on in another Region with what a caller began.
+// service is the service principal recorded when KMS continues a request in another Region.
 const service = "kms.amazonaws.com"
 
-// An Event is what a Region did by itself, as its log of events tells: no call asked for it, or the call came to
-// another Region.
+// An Event is an action that a Region took without a local API request, such as an automatic
+// rotation or the continuation of a request sent to another Region.
 type Event struct {
-	// ID is the same on every node that records the event, so that readers can tell that it is one.
+	// ID is the same on every node that records the event, so that readers can deduplicate it.
 	ID   string
 	Name string // such as RotateKey
-	At   int64  // Region time, ms since 1970
-	// Key is what the event is about. Its account receives the record.
+	At   int64  // Region time in Unix milliseconds
+	// Key is the affected KMS key. Its account receives the audit record.
 	Key arn.Key
-	// API is set on what AWS calls an API call although it makes it itself.
+	// API is set for actions that CloudTrail logs as AwsApiCall although KMS initiates them.
 	API bool
-	// Caller is the caller of the other Region, with its request; nil: there was no call, or the caller is not known.
+	// Caller identifies the originating request in another Region. It is nil if absent or unknown.
 	Caller *identity.RemoteCaller
-	// Input is the request that this Region made of the call, and Output what came of it; nil: none.
+	// Input and Output are the request and response to record. Either may be nil.
 	Input  kmsapi.Input
 	Output any
-	// RotationType of a RotateKey; else empty.
+	// RotationType is set only for RotateKey events.
 	RotationType string
-	// Fault is why it was not done; nil: it was.
+	// Fault is the API error if the action failed, or nil.
 	Fault *kmsapi.Fault
 }
 
-// NoteEvent has an event recorded, as Note does with calls.
-func (l *Log) NoteEvent(e Event) { l.note(&noted{event: &e, size: 1024}) }
+// NoteEvent queues an audit record for e. Like [Log.Note], it never blocks.
+func (l *Log) NoteEvent(e Event) { l.enqueue(&queueItem{event: &e, size: 1024}) }
 
-// appendEvent appends the record of an event.
+// appendEvent appends the audit record for event to b.
 func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 	e := &entry{
 		identity: ownIdentity(event.Key.Account), at: event.At, name: event.Name, source: internal, agent: internal,
-		id: event.ID, about: []resource{{event.Key.Account, keyType, event.Key.String()}}, kind: serviceEvent,
+		id: event.ID, affected: []resource{{event.Key.Account, keyType, event.Key.String()}}, kind: serviceEvent,
 	}
 	if event.Caller != nil {
-		r.goesOn(e, event)
+		r.setRemoteCaller(e, event)
 	}
 	if event.Input != nil {
 		e.parameters = r.structure(nil, event.Input)
@@ -69,12 +69,12 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 	return e.append(b, r, event.Key.Account)
 }
 
-// goesOn enters the caller of the other Region: this Region went on with the call in the caller's name. The entry has
-// the request id of the other Region's. As in AWS's entries, that of UpdatePrimaryRegion has no resources.
-func (r *recorder) goesOn(e *entry, event *Event) {
+// setRemoteCaller attributes e to the caller and request ID of the originating Region. As in
+// CloudTrail, an UpdatePrimaryRegion record lists no resources.
+func (r *recorder) setRemoteCaller(e *entry, event *Event) {
 	e.identity = identityOf(nil, event.Caller.Named(), service)
 	e.requestID, e.source, e.agent = event.Caller.RequestID, service, service
 	if event.Name == "UpdatePrimaryRegion" {
-		e.about = nil
+		e.affected = nil
 	}
 }

@@ -15,14 +15,13 @@ import (
 	"strings"
 )
 
-// suffix is how the names of files end; before it stands a number of 8 digits.
+// suffix is the extension of audit files, which are named by an 8-digit number.
 const suffix = ".jsonl"
 
-// fileName is the name of a file by its number.
 func fileName(n uint64) string { return fmt.Sprintf("%08d%s", n, suffix) }
 
-// numbers returns the numbers of the files in a folder, in order. A folder that is not there has none.
-func numbers(dir string) ([]uint64, error) {
+// fileNumbers returns the sorted numbers of the audit files in dir. A missing directory has none.
+func fileNumbers(dir string) ([]uint64, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -42,53 +41,54 @@ func numbers(dir string) ([]uint64, error) {
 	return found, nil
 }
 
-// files are the files of a Log, open at the newest.
+// files is a Log's set of rotating files, with the newest open for appending.
 type files struct {
-	dir    string
-	most   int   // files
-	room   int64 // bytes of one
-	logger *slog.Logger
+	dir      string
+	maxFiles int   // number of files to retain
+	maxSize  int64 // size in bytes at which a file is rotated
+	logger   *slog.Logger
 
-	number uint64
-	file   *os.File
-	size   int64
-	end    chain // of what is in the files
-	closed error // why no file is open
-	failed bool  // the last write was not whole
+	number  uint64
+	file    *os.File
+	size    int64
+	end     chain // hash chain tip of the records written so far
+	openErr error // error from the last attempt to open the file
+	failed  bool  // the last write failed
 }
 
-// openFiles opens the newest file of a folder, or the first.
+// openFiles opens the newest audit file in c.Dir, creating the first one if needed.
 func openFiles(c *Config) (*files, error) {
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	there, err := numbers(c.Dir)
+	existing, err := fileNumbers(c.Dir)
 	if err != nil {
 		return nil, err
 	}
-	f := &files{dir: c.Dir, most: c.MaxFiles, room: c.MaxFile, logger: c.Logger, number: 1}
-	if len(there) > 0 {
-		f.number = there[len(there)-1]
+	f := &files{dir: c.Dir, maxFiles: c.MaxFiles, maxSize: c.MaxFile, logger: c.Logger, number: 1}
+	if len(existing) > 0 {
+		f.number = existing[len(existing)-1]
 	}
 	f.chain()
-	return f, f.closed
+	return f, f.openErr
 }
 
-// chain opens the file where that has to be, and returns the end of what is there: what is written next follows it.
+// chain reopens the current file if needed and returns the hash chain tip that the next record must
+// extend.
 func (f *files) chain() chain {
 	if f.file == nil {
-		f.closed = f.open()
-		if f.closed == nil {
-			f.closed = f.look()
+		f.openErr = f.open()
+		if f.openErr == nil {
+			f.openErr = f.loadChain()
 		}
 	}
 	return f.end
 }
 
-// look finds the end of the chain in the newest file that has a line.
-func (f *files) look() error {
+// loadChain recovers the hash chain tip from the newest non-empty file.
+func (f *files) loadChain() error {
 	f.end = chain{}
-	for n := f.number; n > 0 && n+2 > f.number; n-- { // the newest may have been begun and have none yet
+	for n := f.number; n > 0 && n+2 > f.number; n-- { // the newest file may still be empty after a rotation
 		lines, err := tail(filepath.Join(f.dir, fileName(n)))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -98,14 +98,14 @@ func (f *files) look() error {
 		}
 		f.end.last = sha256.Sum256(lines[len(lines)-1])
 		for i := len(lines) - 1; i >= 0 && f.end.number == 0; i-- {
-			f.end.number, _ = place(lines[i])
+			f.end.number, _ = parseLink(lines[i])
 		}
 		return nil
 	}
 	return nil
 }
 
-// tail returns the last whole lines of a file.
+// tail returns the complete lines in the last 2*maxLine bytes of a file.
 func tail(path string) ([][]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -122,14 +122,14 @@ func tail(path string) ([][]byte, error) {
 		return nil, err
 	}
 	lines := bytes.Split(text, []byte("\n"))
-	lines = lines[:len(lines)-1] // behind the last end
+	lines = lines[:len(lines)-1] // drop the fragment after the last newline
 	if from > 0 && len(lines) > 0 {
 		lines = lines[1:]
 	}
 	return lines, nil
 }
 
-// open opens the file with the current number at its end, and ends a line that a dying process left.
+// open opens the current file for appending and terminates any line torn by a crash.
 func (f *files) open() error {
 	file, err := os.OpenFile(filepath.Join(f.dir, fileName(f.number)), os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o600)
 	if err != nil {
@@ -151,18 +151,18 @@ func (f *files) open() error {
 	return nil
 }
 
-// write appends whole lines, which go on with the chain to end. It reports whether they are in the file.
+// write appends complete lines, advances the hash chain tip to end, and reports success.
 func (f *files) write(lines []byte, end chain) bool {
-	err := f.turn(int64(len(lines)))
+	err := f.rotate(int64(len(lines)))
 	if err == nil {
 		var n int
 		n, err = f.file.Write(lines)
 		f.size += int64(n)
 	}
-	if err != nil && !f.failed { // said once, not for each call
+	if err != nil && !f.failed { // log only the first of consecutive failures
 		f.logger.Error("calls cannot be recorded; they are counted", "dir", f.dir, "err", err)
 	}
-	if err != nil && f.file != nil { // what is half written ends where the file is opened again
+	if err != nil && f.file != nil { // reopening the file will terminate a partly written line
 		f.file.Close()
 		f.file = nil
 	}
@@ -172,12 +172,13 @@ func (f *files) write(lines []byte, end chain) bool {
 	return !f.failed
 }
 
-// turn goes to the next file where the current one has no room, and removes the oldest.
-func (f *files) turn(more int64) error {
+// rotate starts a new file if the next write would exceed the size limit, and deletes the oldest
+// files.
+func (f *files) rotate(more int64) error {
 	if f.file == nil {
-		return f.closed
+		return f.openErr
 	}
-	if f.size == 0 || f.size+more <= f.room {
+	if f.size == 0 || f.size+more <= f.maxSize {
 		return nil
 	}
 	if err := f.file.Sync(); err != nil {
@@ -186,14 +187,14 @@ func (f *files) turn(more int64) error {
 	f.file.Close()
 	f.file = nil
 	f.number++
-	if f.closed = f.open(); f.closed != nil {
-		return f.closed
+	if f.openErr = f.open(); f.openErr != nil {
+		return f.openErr
 	}
-	there, err := numbers(f.dir)
+	existing, err := fileNumbers(f.dir)
 	if err != nil {
 		return err
 	}
-	for _, n := range there[:max(len(there)-f.most, 0)] {
+	for _, n := range existing[:max(len(existing)-f.maxFiles, 0)] {
 		if err := os.Remove(filepath.Join(f.dir, fileName(n))); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

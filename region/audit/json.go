@@ -7,18 +7,19 @@ import (
 	"strings"
 )
 
-// dateForm is how dates stand in requestParameters and responseElements.
-const dateForm = "Jan 2, 2006, 3:04:05 PM"
+// dateLayout is CloudTrail's time format in requestParameters and responseElements.
+const dateLayout = "Jan 2, 2006, 3:04:05 PM"
 
-// Records are written by hand: their members have an order, and a record is made for each call.
+// Records are encoded without encoding/json because field order matters and this code runs for
+// every request.
 
-// appendText writes a JSON string. Most are plain and need no escapes.
+// appendText appends s as a JSON string, with a fast path for strings that need no escaping.
 func appendText(b []byte, s string) []byte {
 	for i := range len(s) {
 		if escaped[s[i]] {
 			quoted, err := json.Marshal(s)
 			if err != nil {
-				panic(err) // a string always has a form
+				panic(err) // marshaling a string cannot fail
 			}
 			return append(b, quoted...)
 		}
@@ -28,7 +29,7 @@ func appendText(b []byte, s string) []byte {
 	return append(b, '"')
 }
 
-// escaped are the bytes that do not stand for themselves in a JSON string.
+// escaped marks the bytes that may need escaping in a JSON string.
 var escaped = func() (t [256]bool) {
 	for c := range t {
 		t[c] = c < ' ' || c > '~' || strings.ContainsRune(`"\\<>&`, rune(c))
@@ -40,7 +41,7 @@ func appendBool(b []byte, v bool) []byte { return strconv.AppendBool(b, v) }
 
 func appendInt(b []byte, v int64) []byte { return strconv.AppendInt(b, v, 10) }
 
-// appendMap writes a map of strings by its keys.
+// appendMap appends m as a JSON object with sorted keys.
 func appendMap(b []byte, m map[string]string) []byte {
 	keys := make([]string, 0, 16)
 	for k := range m {
@@ -59,10 +60,10 @@ func appendMap(b []byte, m map[string]string) []byte {
 	return append(b, '}')
 }
 
-// object is a JSON object that is being written.
+// object builds a JSON object incrementally.
 type object struct{ b []byte }
 
-// name begins a member.
+// name writes a field name, preceded by a comma if needed.
 func (o *object) name(name string) {
 	if n := len(o.b); n > 0 && o.b[n-1] != '{' {
 		o.b = append(o.b, ',')
@@ -72,7 +73,7 @@ func (o *object) name(name string) {
 	o.b = append(o.b, '"', ':')
 }
 
-// text writes a member that is left out when empty.
+// text writes a string field, omitting it if value is empty.
 func (o *object) text(name, value string) {
 	if value != "" {
 		o.name(name)
@@ -90,7 +91,7 @@ func (o *object) number(name string, value int64) {
 	o.b = appendInt(o.b, value)
 }
 
-// raw writes a member that is JSON already; nothing is null.
+// raw writes a field whose value is already JSON. An empty value is written as null.
 func (o *object) raw(name string, value []byte) {
 	o.name(name)
 	if len(value) == 0 {
@@ -99,12 +100,12 @@ func (o *object) raw(name string, value []byte) {
 	o.b = append(o.b, value...)
 }
 
-// usual is enough for nearly every part of a record, in bytes.
-const usual = 256
+// initialBufSize is a buffer size in bytes that fits most parts of an audit record.
+const initialBufSize = 256
 
 func (o *object) begin(name string) {
 	if o.b == nil {
-		o.b = make([]byte, 0, usual)
+		o.b = make([]byte, 0, initialBufSize)
 	}
 	if name != "" {
 		o.name(name)

@@ -8,10 +8,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// keysOf returns the keys that a call is about: those that its answer names, else those that its request names, as far
-// as they can be found.
+// keysOf returns the KMS keys that a request affected. It prefers the keys named in the response
+// and falls back to resolving the identifiers in the request.
 func (r *recorder) keysOf(c *Call) (keys []resource) {
-	keys = r.about[:0]
+	keys = r.affected[:0]
 	add := func(name string) {
 		if name == "" {
 			return
@@ -32,7 +32,8 @@ func (r *recorder) keysOf(c *Call) (keys []resource) {
 	if len(keys) > 0 || c.Input == nil {
 		return keys
 	}
-	if blob := kmsapi.Member[[]byte](c.Input, "CiphertextBlob"); blob != nil { // of a Decrypt or ReEncrypt, which need not name its key
+	// Decrypt and ReEncrypt may identify the key only in the ciphertext.
+	if blob := kmsapi.Member[[]byte](c.Input, "CiphertextBlob"); blob != nil {
 		if b, err := ciphertext.Parse(blob); err == nil && r.config.Resolve != nil {
 			key := arn.Key{Partition: arn.PartitionOf(r.config.Region), Region: r.config.Region, Account: b.Key.Account, ID: b.Key.KeyID}
 			add(r.config.Resolve(c.Call.Caller.Account, key.String()))
@@ -46,8 +47,8 @@ func (r *recorder) keysOf(c *Call) (keys []resource) {
 	return keys
 }
 
-// aliasOf returns the alias that a call is about, in the form in which AWS's entries have it: as a key. An alias by which a
-// call names its key is not what the call is about.
+// aliasOf returns the alias that a request manages, with the resource type of a key, as CloudTrail
+// does. An alias used only as a KeyId is not returned.
 func (r *recorder) aliasOf(c *Call) []resource {
 	name := textIn(c.Input, "AliasName")
 	if name == "" {
@@ -57,7 +58,7 @@ func (r *recorder) aliasOf(c *Call) []resource {
 	return []resource{{c.Call.Caller.Account, keyType, a.String()}}
 }
 
-// textIn returns the text of a member of a request or an answer; empty if there is none.
+// textIn returns the named string field of a request or response, or "" if it is absent.
 func textIn(of any, member string) string {
 	if text := kmsapi.Member[*string](of, member); text != nil {
 		return *text

@@ -12,36 +12,36 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/panics"
 )
 
-// Limits unless the Config says otherwise.
+// Default limits for the zero fields of a [Config].
 const (
 	DefaultMaxFile   = 16 << 20 // bytes
 	DefaultMaxFiles  = 8
 	DefaultQueue     = 8192
-	DefaultMaxQueued = 32 << 20 // bytes of requests
+	DefaultMaxQueued = 32 << 20 // bytes of queued requests
 )
 
-// Config is what a Log needs.
+// Config configures an audit [Log].
 type Config struct {
-	Dir    string // is made if it is not there
+	Dir    string // created if missing
 	Region string
 	Node   string
-	// NewID makes the id of an event.
+	// NewID generates a CloudTrail event ID.
 	NewID func() string
-	// Resolve finds the ARN of the key that a caller's account means by an identifier; empty: there is none. Nil: no
-	// key is looked for but in answers.
+	// Resolve maps a key ID or alias in an account to a key ARN, or "" if no such key exists. If
+	// Resolve is nil, key identifiers in requests are not resolved.
 	Resolve func(account, id string) string
-	// Now is the Region time, ms since 1970, for what the Log records of itself.
+	// Now returns Region time in Unix milliseconds, used to timestamp AuditRecordsLost records.
 	Now func() int64
-	// Logger is told of files that cannot be written; nil discards.
+	// Logger receives write errors. If nil, they are discarded.
 	Logger *slog.Logger
 
-	MaxFile   int64 // bytes of one file; 0: DefaultMaxFile
-	MaxFiles  int   // 0: DefaultMaxFiles
-	Queue     int   // calls that wait to be written; 0: DefaultQueue
-	MaxQueued int64 // bytes of their bodies; 0: DefaultMaxQueued
+	MaxFile   int64 // maximum file size in bytes; 0 means DefaultMaxFile
+	MaxFiles  int   // number of files to retain; 0 means DefaultMaxFiles
+	Queue     int   // maximum number of queued requests; 0 means DefaultQueue
+	MaxQueued int64 // maximum bytes of queued requests; 0 means DefaultMaxQueued
 }
 
-func (c *Config) fill() {
+func (c *Config) setDefaults() {
 	if c.MaxFile == 0 {
 		c.MaxFile = DefaultMaxFile
 	}
@@ -62,44 +62,44 @@ func (c *Config) fill() {
 	}
 }
 
-// A Log is the record that one node keeps. Open makes one.
+// A Log is the audit log of one node. Create one with [Open].
 type Log struct {
-	config Config
-	queue  chan *noted
-	held   atomic.Int64          // bytes of the requests in the queue
-	lost   atomic.Int64          // records that were dropped and not reported yet
-	total  atomic.Int64          // records that were dropped
-	end    atomic.Pointer[chain] // of what is in the files
-	synced atomic.Pointer[chain] // of what is on the disk
+	config      Config
+	queue       chan *queueItem
+	queuedBytes atomic.Int64          // estimated memory held by queued requests
+	lost        atomic.Int64          // dropped records not yet reported by an AuditRecordsLost record
+	total       atomic.Int64          // records dropped since Open
+	end         atomic.Pointer[chain] // hash chain tip of the written records
+	synced      atomic.Pointer[chain] // hash chain tip at the last fsync
 
-	closing sync.RWMutex // Note reads, Close writes
+	closing sync.RWMutex // read-locked by Note, write-locked by Close
 	closed  bool
-	done    chan struct{} // the writer has ended
+	done    chan struct{} // closed when the writer goroutine exits
 }
 
-// Open begins a Log. What earlier ones wrote to the folder stays as long as there is room.
+// Open opens the audit log in c.Dir, appending to existing files, and starts the writer goroutine.
 func Open(c Config) (*Log, error) {
-	c.fill()
+	c.setDefaults()
 	files, err := openFiles(&c)
 	if err != nil {
 		return nil, err
 	}
-	l := &Log{config: c, queue: make(chan *noted, c.Queue), done: make(chan struct{})}
+	l := &Log{config: c, queue: make(chan *queueItem, c.Queue), done: make(chan struct{})}
 	l.end.Store(&chain{number: files.end.number, last: files.end.last})
 	l.synced.Store(new(chain))
 	go l.write(files)
 	return l, nil
 }
 
-// noted is what waits to be recorded: a call, one of the Security Token Service, or an event.
-type noted struct {
+// queueItem is a KMS request, an STS request or an event waiting to be recorded.
+type queueItem struct {
 	call  Call
 	event *Event
 	token *TokenCall
-	size  int64 // bytes that it holds on to, about
+	size  int64 // estimated memory retained, in bytes
 }
 
-func (n *noted) requestID() string {
+func (n *queueItem) requestID() string {
 	switch {
 	case n.event != nil:
 		return n.event.Caller.RequestID
@@ -109,13 +109,16 @@ func (n *noted) requestID() string {
 	return n.call.Call.RequestID
 }
 
-// Note has a call recorded. It never waits: a call for which there is no room is counted as lost.
-func (l *Log) Note(c Call) { l.note(&noted{call: c, size: int64(2*len(c.Call.Raw.Body) + 1024)}) }
+// Note queues an audit record for c. It never blocks: if the queue is full, the record is dropped
+// and counted as lost.
+func (l *Log) Note(c Call) {
+	l.enqueue(&queueItem{call: c, size: int64(2*len(c.Call.Raw.Body) + 1024)})
+}
 
-func (l *Log) note(n *noted) {
+func (l *Log) enqueue(n *queueItem) {
 	l.closing.RLock()
 	defer l.closing.RUnlock()
-	if !l.closed && l.held.Add(n.size) <= l.config.MaxQueued {
+	if !l.closed && l.queuedBytes.Add(n.size) <= l.config.MaxQueued {
 		select {
 		case l.queue <- n:
 			return
@@ -123,26 +126,26 @@ func (l *Log) note(n *noted) {
 		}
 	}
 	if !l.closed {
-		l.held.Add(-n.size)
+		l.queuedBytes.Add(-n.size)
 	}
 	l.lost.Add(1)
 	l.total.Add(1)
 }
 
-// Lost is how many records were dropped and are not reported yet.
+// Lost returns the number of dropped records that the audit log has not yet reported.
 func (l *Log) Lost() int64 { return l.lost.Load() }
 
-// Sync brings what was recorded to the disk, so that a power loss leaves it. It may take as long as the disk likes.
+// Sync fsyncs the records written so far, so that they survive a power loss. It has no timeout.
 func (l *Log) Sync() error {
 	end := l.end.Load()
 	if *end == *l.synced.Load() {
 		return nil
 	}
-	there, err := numbers(l.config.Dir)
-	if err != nil || len(there) == 0 {
+	existing, err := fileNumbers(l.config.Dir)
+	if err != nil || len(existing) == 0 {
 		return err
 	}
-	newest, err := os.Open(filepath.Join(l.config.Dir, fileName(there[len(there)-1]))) // those before were synced when they were full
+	newest, err := os.Open(filepath.Join(l.config.Dir, fileName(existing[len(existing)-1]))) // older files were synced on rotation
 	if err != nil {
 		return err
 	}
@@ -154,7 +157,8 @@ func (l *Log) Sync() error {
 	return nil
 }
 
-// Head is where the log ended at the last Sync, for others who remember it; zero: it had no record.
+// Head returns the last record covered by Sync, for other nodes to store. It returns the zero Head
+// if no record has been synced.
 func (l *Log) Head() Head {
 	end := l.synced.Load()
 	if end.number == 0 {
@@ -163,16 +167,16 @@ func (l *Log) Head() Head {
 	return Head{Number: end.number, Hash: hex.EncodeToString(end.last[:])}
 }
 
-// Stats is how a Log fares.
+// Stats holds the counters of an audit [Log].
 type Stats struct {
-	Queued int   // calls and events that wait to be recorded
-	Lost   int64 // records that were dropped since Open, reported or not
+	Queued int   // requests and events waiting to be written
+	Lost   int64 // records dropped since Open
 }
 
-// Stats returns how the Log fares now.
+// Stats returns the current queue length and drop count.
 func (l *Log) Stats() Stats { return Stats{Queued: len(l.queue), Lost: l.total.Load()} }
 
-// Close writes what is in the queue and ends the Log. Calls that are noted afterwards are lost.
+// Close flushes the queue and stops the writer. Later calls to Note are counted as lost.
 func (l *Log) Close() {
 	l.closing.Lock()
 	if !l.closed {
@@ -184,24 +188,26 @@ func (l *Log) Close() {
 }
 
 const (
-	maxBatch = 256 << 10 // bounds what is written at once, in bytes, but for its last record
-	// gather is how long a call waits for others that are written with it: a write of its own costs a busy node more than its record.
-	gather = 5 * time.Millisecond
+	maxBatch = 256 << 10 // soft limit on one write, in bytes; the last record may exceed it
+	// batchDelay is how long the writer waits to batch records. On a busy node, one write per
+	// record would cost more than encoding the record.
+	batchDelay = 5 * time.Millisecond
 )
 
-// write makes the records and writes them until the queue is closed. Whatever waits goes into one write.
+// write is the writer goroutine. It encodes and writes records in batches until the queue is
+// closed.
 func (l *Log) write(files *files) {
 	defer close(l.done)
 	defer files.close()
 	r := newRecorder(&l.config)
 	var batch []byte
-	most := int(min(maxBatch, l.config.MaxFile/4))
+	limit := int(min(maxBatch, l.config.MaxFile/4))
 	for first := range l.queue {
-		time.Sleep(gather)
+		time.Sleep(batchDelay)
 		r.end = files.chain()
 		batch = l.record(batch[:0], r, first)
 		n := int64(1)
-		for len(batch) < most && len(l.queue) > 0 {
+		for len(batch) < limit && len(l.queue) > 0 {
 			next, ok := <-l.queue
 			if !ok {
 				break
@@ -228,9 +234,9 @@ func (l *Log) write(files *files) {
 	}
 }
 
-// record appends the record of a call or of an event. One that cannot be made costs itself alone, and counts as lost.
-func (l *Log) record(b []byte, r *recorder, n *noted) (more []byte) {
-	l.held.Add(-n.size)
+// record appends the audit record for n to b. If encoding panics, only that record is lost.
+func (l *Log) record(b []byte, r *recorder, n *queueItem) (more []byte) {
+	l.queuedBytes.Add(-n.size)
 	end := r.end
 	defer func() {
 		if p := recover(); p != nil {
@@ -249,7 +255,7 @@ func (l *Log) record(b []byte, r *recorder, n *noted) (more []byte) {
 	return r.appendCall(b, &n.call)
 }
 
-// appendLoss records that records are missing.
+// appendLoss appends an AuditRecordsLost record with the number of dropped records.
 func (r *recorder) appendLoss(b []byte, lost int64) []byte {
 	var details object
 	details.begin("")
@@ -262,7 +268,7 @@ func (r *recorder) appendLoss(b []byte, lost int64) []byte {
 	return e.append(b, r, "")
 }
 
-// ownIdentity writes the userIdentity of the service itself.
+// ownIdentity returns the CloudTrail userIdentity for actions taken by KMS itself.
 func ownIdentity(account string) []byte {
 	var o object
 	o.begin("")

@@ -42,8 +42,8 @@ func read(t testing.TB, r *Reader) (records []*Record) {
 	return records
 }
 
-// TestAReaderSeesEachRecordOnce follows a log through many files, and reads it whole afterwards.
-func TestAReaderSeesEachRecordOnce(t *testing.T) {
+// TestReaderSeesEachRecordOnce tails a log through many rotations, then rereads it from the start.
+func TestReaderSeesEachRecordOnce(t *testing.T) {
 	l := open(t, func(c *Config) { c.MaxFile, c.MaxFiles = 4000, 1000 })
 	const calls = 300
 	follower := NewReader(l.config.Dir)
@@ -69,19 +69,18 @@ func TestAReaderSeesEachRecordOnce(t *testing.T) {
 			}
 		}
 	}
-	if files, _ := numbers(l.config.Dir); len(files) < 10 {
+	if files, _ := fileNumbers(l.config.Dir); len(files) < 10 {
 		t.Errorf("all that is in %d files", len(files))
 	}
 }
 
-// TestOldFilesGo keeps the newest files.
-func TestOldFilesGo(t *testing.T) {
+func TestRotationDeletesOldFiles(t *testing.T) {
 	l := open(t, func(c *Config) { c.MaxFile, c.MaxFiles = 2000, 3 })
 	for i := range 100 {
 		l.Note(numbered(i))
 	}
 	l.Close()
-	files, _ := numbers(l.config.Dir)
+	files, _ := fileNumbers(l.config.Dir)
 	if len(files) > 3 || files[0] == 1 {
 		t.Errorf("files are %v", files)
 	}
@@ -97,7 +96,7 @@ func TestOldFilesGo(t *testing.T) {
 	}
 }
 
-// TestLossIsRecorded fills the queue while the writer is held up.
+// TestLossIsRecorded overflows the queue while the writer is blocked.
 func TestLossIsRecorded(t *testing.T) {
 	held, reached := make(chan struct{}), make(chan struct{})
 	var once sync.Once
@@ -113,9 +112,9 @@ func TestLossIsRecorded(t *testing.T) {
 		}
 	})
 	l.Note(numbered(0))
-	<-reached // the writer has taken it
+	<-reached // the writer has dequeued the first request
 	for i := range 10 {
-		l.Note(numbered(1 + i)) // never waits, or this test would
+		l.Note(numbered(1 + i)) // the test would deadlock if Note blocked
 	}
 	if l.Lost() != 6 {
 		t.Errorf("%d lost, want 6: four have room", l.Lost())
@@ -138,8 +137,8 @@ func TestLossIsRecorded(t *testing.T) {
 	}
 }
 
-// TestLargeRequestsDoNotPileUp bounds the memory of what waits.
-func TestLargeRequestsDoNotPileUp(t *testing.T) {
+// TestQueueMemoryIsBounded checks that a request larger than MaxQueued is dropped.
+func TestQueueMemoryIsBounded(t *testing.T) {
 	l := open(t, func(c *Config) { c.MaxQueued = 1 << 20 })
 	c := numbered(1)
 	c.Call.Raw.Body = make([]byte, 1<<20)
@@ -149,8 +148,8 @@ func TestLargeRequestsDoNotPileUp(t *testing.T) {
 	}
 }
 
-// TestAfterACrash goes on after a line that a dying process left half written.
-func TestAfterACrash(t *testing.T) {
+// TestResumeAfterTornWrite opens a log whose last line was cut short by a crash.
+func TestResumeAfterTornWrite(t *testing.T) {
 	dir := t.TempDir()
 	half := `{"eventName":"Encrypt","requestID":"half`
 	if err := os.WriteFile(filepath.Join(dir, fileName(7)), []byte(half), 0o600); err != nil {
@@ -164,14 +163,14 @@ func TestAfterACrash(t *testing.T) {
 	if records := read(t, r); len(records) != 1 || records[0].Event.RequestID != "1" {
 		t.Errorf("%d records", len(records))
 	}
-	l.Note(numbered(2)) // after the end: neither a panic nor a record
+	l.Note(numbered(2)) // Note after Close must not panic
 	if l.Lost() != 1 {
 		t.Error("a call after Close is not counted")
 	}
 }
 
-// TestAFolderThatCannotBeWritten counts, and records the count when it can.
-func TestAFolderThatCannotBeWritten(t *testing.T) {
+// TestFileIsReopenedAfterWriteError checks that the write after a failed one succeeds.
+func TestFileIsReopenedAfterWriteError(t *testing.T) {
 	c := testConfig()
 	c.Dir = filepath.Join(t.TempDir(), "audit")
 	f, err := openFiles(&c)
@@ -179,7 +178,7 @@ func TestAFolderThatCannotBeWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.close()
-	f.file.Close() // what a failing disk looks like
+	f.file.Close() // simulate a disk failure
 	if f.write([]byte("{}\n"), f.chain()) {
 		t.Error("a write to a closed file worked")
 	}
@@ -188,7 +187,7 @@ func TestAFolderThatCannotBeWritten(t *testing.T) {
 	}
 }
 
-// FuzzReader reads files of any content: no panic, and no record that is not a whole line of JSON.
+// FuzzReader checks that Reader never panics and returns only complete lines of the file.
 func FuzzReader(f *testing.F) {
 	f.Add([]byte(`{"eventName":"Encrypt","resources":[{"ARN":"` + key1 + `"}]}` + "\n{}\nx\n{"))
 	f.Add([]byte("\n\n\x00"))
@@ -208,13 +207,14 @@ func FuzzReader(f *testing.F) {
 	})
 }
 
-// TestACallThatCannotBeRecorded costs its own record, and the log says that one is missing.
-func TestACallThatCannotBeRecorded(t *testing.T) {
-	var said strings.Builder
-	l := open(t, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&said, nil)) })
+// TestEncodingPanicLosesOneRecord checks that a panic drops only its own record and that the loss
+// is reported.
+func TestEncodingPanicLosesOneRecord(t *testing.T) {
+	var output strings.Builder
+	l := open(t, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&output, nil)) })
 	l.Note(numbered(1))
 	broken := numbered(2)
-	broken.Input = (*kmsapi.ListKeysRequest)(nil) // a pointer to nothing in an interface is not nil
+	broken.Input = (*kmsapi.ListKeysRequest)(nil) // a typed nil pointer makes the encoder panic
 	l.Note(broken)
 	l.Note(numbered(3))
 	l.Close()
@@ -227,7 +227,7 @@ func TestACallThatCannotBeRecorded(t *testing.T) {
 	if got := strings.Join(names, ", "); got != "ListKeys 1, ListKeys 3, AuditRecordsLost " {
 		t.Errorf("recorded are %s", got)
 	}
-	if !strings.Contains(said.String(), "request=2") || !strings.Contains(said.String(), "record.go") {
-		t.Errorf("the log does not say what it takes to mend it: %s", &said)
+	if !strings.Contains(output.String(), "request=2") || !strings.Contains(output.String(), "record.go") {
+		t.Errorf("the log does not say what it takes to mend it: %s", &output)
 	}
 }

@@ -2,12 +2,12 @@ package audit
 
 import "strings"
 
-// recorded are the names of the members of requests and answers that go into a record. What is not here is withheld: a
-// new member of the service model is, until it is entered here. A blob is never recorded, whatever its name:
-// plaintexts, ciphertexts, signatures, MACs, digests, public keys, key material, import tokens, attestations.
+// recorded is the allowlist of request and response fields that appear in audit records. All other
+// fields are withheld, including any that the service model adds later. Blobs, such as plaintexts,
+// ciphertexts, signatures and key material, are never recorded.
 //
-// Withheld among the texts, on purpose: grant tokens, which allow their holder something; passwords and credentials of
-// key stores.
+// Grant tokens and key store passwords and credentials are deliberately absent, because they grant
+// access.
 const recorded = `
 AWSAccountId AliasName Arn
 BypassPolicyLockoutSafetyCheck
@@ -31,7 +31,7 @@ WrappingAlgorithm WrappingKeySpec
 XksKeyConfiguration XksKeyId XksProxyConnectivity XksProxyUriEndpoint XksProxyUriPath XksProxyVpcEndpointServiceName
 `
 
-// recordedMembers is recorded as a set.
+// recordedMembers returns the allowlist of audit record fields as a set.
 func recordedMembers() map[string]bool {
 	set := map[string]bool{}
 	for name := range strings.FieldsSeq(recorded) {

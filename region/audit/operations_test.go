@@ -13,8 +13,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// filled gives every member of a structure of the service model a value: identifiers mean key1, and everything else says
-// the name of its member, so that it is found wherever it gets.
+// filled sets every field of v. Key identifiers are set to key1 and other strings to their field
+// name, so that tests can trace them in the output.
 func filled(v reflect.Value, name string, depth int) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -49,9 +49,9 @@ func filled(v reflect.Value, name string, depth int) {
 	}
 }
 
-// TestEachOperationsEntry holds, in one table, what the entry of each operation has: whether it only read, and the members of
-// its parts. A request with every member, and its answer, say what is recorded and what never is.
-func TestEachOperationsEntry(t *testing.T) {
+// TestRecordedFieldsByOperation encodes a fully populated request and response for each operation
+// and compares the recorded field names with a golden file.
+func TestRecordedFieldsByOperation(t *testing.T) {
 	var got strings.Builder
 	for op := range kmsapi.Operations() {
 		in := op.New()
@@ -76,7 +76,7 @@ func TestEachOperationsEntry(t *testing.T) {
 		for _, r := range entry.Resources {
 			fmt.Fprintf(&got, "  about %s\n", r.ARN)
 		}
-		// Whatever the operation, these are withheld: they are secrets or what a secret protects.
+		// No operation may record these sensitive fields.
 		for _, secret := range []string{"<Plaintext>", "<GrantToken>", "<GrantTokens>", "<KeyStorePassword>", "<RawSecretAccessKey>", "<AccessKeyId>", "<TrustAnchorCertificate>"} {
 			if strings.Contains(string(line), secret) {
 				t.Errorf("%s records %s", op.Name, secret)
@@ -98,7 +98,7 @@ func TestEachOperationsEntry(t *testing.T) {
 	}
 }
 
-// names are the members of an object.
+// names returns the sorted keys of a JSON object, or "-" if it is empty.
 func names(members map[string]any) string {
 	if len(members) == 0 {
 		return "-"

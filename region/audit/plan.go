@@ -8,7 +8,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// planner knows how the structures of the service model are recorded. It learns a type when it first sees one.
+// planner encodes request and response structs for the audit log, caching one plan per type.
 type planner struct {
 	recorded map[string]bool
 	plans    map[reflect.Type]*plan
@@ -18,26 +18,27 @@ func newPlanner() *planner {
 	return &planner{recorded: recordedMembers(), plans: map[reflect.Type]*plan{}}
 }
 
-// plan is how a structure is recorded.
+// plan lists the recorded and withheld fields of a struct type.
 type plan struct {
 	shown    []member
-	withheld []int // fields whose text is a secret, or may be
+	withheld []int // indexes of fields that may contain secrets
 }
 
-// member is a field of a structure that is recorded.
+// member is a struct field that appears in audit records.
 type member struct {
 	field int
-	name  string // as records spell it
-	// otherwise is recorded where a request leaves the member out: AWS's entries name the encryption algorithm also then.
-	otherwise reflect.Value
+	name  string // JSON name in the record
+	// fallback is recorded if the request omits the field. CloudTrail shows the default encryption
+	// algorithm in that case.
+	fallback reflect.Value
 }
 
 func (p *planner) of(t reflect.Type) *plan {
 	if known, ok := p.plans[t]; ok {
 		return known
 	}
-	made := new(plan)
-	p.plans[t] = made // before the fields, whose types may lead back here
+	built := new(plan)
+	p.plans[t] = built // cache first, in case the type is recursive
 	isRequest := reflect.PointerTo(t).Implements(reflect.TypeFor[kmsapi.Input]())
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -46,26 +47,26 @@ func (p *planner) of(t reflect.Type) *plan {
 		case p.recorded[f.Name]:
 			m := member{field: i, name: strings.ToLower(f.Name[:1]) + f.Name[1:]}
 			if isRequest && f.Type == reflect.TypeFor[*kmsapi.EncryptionAlgorithmSpec]() {
-				m.otherwise = reflect.ValueOf(new(kmsapi.EncryptionAlgorithmSpecSymmetricDefault))
+				m.fallback = reflect.ValueOf(new(kmsapi.EncryptionAlgorithmSpecSymmetricDefault))
 			}
 			if recordable(f.Type) {
-				made.shown = append(made.shown, m)
+				built.shown = append(built.shown, m)
 			}
 		default:
-			made.withheld = append(made.withheld, i)
+			built.withheld = append(built.withheld, i)
 		}
 	}
-	return made
+	return built
 }
 
-// appendStruct writes the recorded members of the structure that v points to or is, those that are there.
+// appendStruct appends the allowlisted, non-zero fields of the struct v as a JSON object.
 func (p *planner) appendStruct(b []byte, v reflect.Value) []byte {
 	b = append(b, '{')
 	first := true
 	for _, m := range p.of(v.Type()).shown {
 		f := v.Field(m.field)
 		if f.IsZero() {
-			f = m.otherwise
+			f = m.fallback
 		}
 		if !f.IsValid() {
 			continue
@@ -82,8 +83,7 @@ func (p *planner) appendStruct(b []byte, v reflect.Value) []byte {
 	return append(b, '}')
 }
 
-// recordable says whether values of a type can be written: no type of the model but those below ever was one, and
-// what is not known is withheld.
+// recordable reports whether appendValue can encode type t. Fields of other types are omitted.
 func recordable(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Pointer:
@@ -124,10 +124,10 @@ func (p *planner) appendValue(b []byte, v reflect.Value) []byte {
 	case reflect.Int32:
 		return appendInt(b, v.Int())
 	}
-	return appendText(b, time.UnixMilli(v.Int()).UTC().Format(dateForm)) // recordable let nothing else through
+	return appendText(b, time.UnixMilli(v.Int()).UTC().Format(dateLayout)) // recordable admits no other type than Timestamp here
 }
 
-// secretsOf appends the texts of a structure that are withheld.
+// secretsOf appends the strings in the withheld fields of the struct v, for redaction.
 func (p *planner) secretsOf(found []string, v reflect.Value) []string {
 	plan := p.of(v.Type())
 	for _, i := range plan.withheld {
@@ -136,7 +136,7 @@ func (p *planner) secretsOf(found []string, v reflect.Value) []string {
 	return found
 }
 
-// textsOf appends every text below v.
+// textsOf appends every string reachable from v.
 func textsOf(found []string, v reflect.Value) []string {
 	switch v.Kind() {
 	case reflect.Pointer:

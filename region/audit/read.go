@@ -11,10 +11,11 @@ import (
 	"strings"
 )
 
-// maxLine bounds a line that is read, in bytes. No record is longer: it holds two structures and a message at most.
+// maxLine is the maximum length of an audit line in bytes. It exceeds the combined limits of a
+// record's request, response and error message.
 const maxLine = 1 << 20
 
-// A Record is a line of an audit file: what readers tell records apart by, and the line itself.
+// A Record is one line of an audit file, with the fields used for filtering decoded.
 type Record struct {
 	Line  string `json:"-"`
 	Event struct {
@@ -49,7 +50,7 @@ type Record struct {
 	}
 }
 
-// About says whether a record is about a key, given by its id or ARN.
+// About reports whether the record concerns the KMS key with the given ID or ARN.
 func (r *Record) About(key string) bool {
 	is := func(arn string) bool { return arn == key || strings.HasSuffix(arn, ":key/"+key) }
 	for _, k := range r.Event.Resources {
@@ -57,10 +58,10 @@ func (r *Record) About(key string) bool {
 			return true
 		}
 	}
-	return is(r.Event.Parameters.KeyID) // an entry of another Region's UpdatePrimaryRegion has no resources
+	return is(r.Event.Parameters.KeyID) // a cross-Region UpdatePrimaryRegion record lists no resources
 }
 
-// Parse reads a line.
+// Parse decodes one line of an audit file.
 func Parse(line string) (*Record, error) {
 	r := &Record{Line: line}
 	if err := json.Unmarshal([]byte(line), &r.Event); err != nil {
@@ -69,21 +70,21 @@ func Parse(line string) (*Record, error) {
 	return r, nil
 }
 
-// A Reader reads the records in a folder, the oldest first, and those that are added.
+// A Reader reads the audit records in a directory, oldest first, and follows file rotation.
 type Reader struct {
 	dir    string
-	number uint64 // of the open file, or the last one that was
+	number uint64 // number of the current or most recently opened file
 	file   *os.File
 	buf    *bufio.Reader
-	part   []byte // of a line without its end
-	long   bool   // the line is longer than a record can be
+	part   []byte // incomplete line read so far
+	long   bool   // the current line exceeds maxLine and is being discarded
 }
 
-// NewReader returns a Reader of a folder, which need not be there yet.
+// NewReader returns a Reader for dir, which need not exist yet.
 func NewReader(dir string) *Reader { return &Reader{dir: dir} }
 
-// Read yields the whole records that were added since the last call, to its first error. A line that is no record, as
-// a dying process may leave, is passed over.
+// Read calls each for every complete record added since the last Read, and stops at the first
+// error. It skips malformed lines, such as those torn by a crash.
 func (r *Reader) Read(each func(*Record) error) error {
 	for {
 		if r.file == nil {
@@ -92,31 +93,31 @@ func (r *Reader) Read(each func(*Record) error) error {
 				return err
 			}
 		}
-		if err := r.rest(each); err != nil {
+		if err := r.readToEOF(each); err != nil {
 			return err
 		}
-		there, err := numbers(r.dir)
+		existing, err := fileNumbers(r.dir)
 		if err != nil {
 			return err
 		}
-		if len(there) == 0 || there[len(there)-1] <= r.number {
+		if len(existing) == 0 || existing[len(existing)-1] <= r.number {
 			return nil
 		}
-		// There is a later file, so nothing is added to this one: what came since it was read is its end.
-		if err := r.rest(each); err != nil {
+		// A newer file exists, so this one is final. Read any records appended before the rotation.
+		if err := r.readToEOF(each); err != nil {
 			return err
 		}
 		r.Close()
 	}
 }
 
-// openNext opens the oldest file after the last one that was read. One that was removed meanwhile is passed over.
+// openNext opens the next audit file, skipping any that rotation has deleted.
 func (r *Reader) openNext() (bool, error) {
-	there, err := numbers(r.dir)
+	existing, err := fileNumbers(r.dir)
 	if err != nil {
 		return false, err
 	}
-	for _, n := range there {
+	for _, n := range existing {
 		if n <= r.number {
 			continue
 		}
@@ -133,8 +134,8 @@ func (r *Reader) openNext() (bool, error) {
 	return false, nil
 }
 
-// rest reads to the end of the open file.
-func (r *Reader) rest(each func(*Record) error) error {
+// readToEOF calls each for the remaining records of the open file.
+func (r *Reader) readToEOF(each func(*Record) error) error {
 	for {
 		piece, err := r.buf.ReadSlice('\n')
 		if r.long = r.long || len(r.part)+len(piece) > maxLine; r.long {
@@ -160,7 +161,7 @@ func (r *Reader) rest(each func(*Record) error) error {
 	}
 }
 
-// Close closes the file that is open.
+// Close closes the current file.
 func (r *Reader) Close() {
 	if r.file != nil {
 		r.file.Close()

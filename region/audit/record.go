@@ -14,7 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// What records say of themselves and of the service.
+// Fixed values of CloudTrail record fields.
 const (
 	eventVersion = "1.08"
 	eventSource  = "kms.amazonaws.com"
@@ -25,37 +25,38 @@ const (
 	serviceEvent = "AwsServiceEvent"
 )
 
-// Limits of what a caller can put into a record, in bytes.
+// Size limits in bytes for the client-controlled parts of an audit record.
 const (
-	maxParameters = 100 << 10 // of requestParameters and of responseElements; more is left out
+	maxParameters = 100 << 10 // larger requestParameters or responseElements are omitted
 	maxMessage    = 4 << 10
 	maxAgent      = 1 << 10
 )
 
-// A Call is what is noted of a call that was answered. What it points to must not change afterwards.
+// A Call is a completed KMS request to be recorded. The values that it points to must not be
+// modified afterwards.
 type Call struct {
 	Operation *kmsapi.Operation
 	Call      *kmsapi.Call
-	Input     kmsapi.Input  // nil: the request could not be read
-	Output    any           // what was answered: a structure of kmsapi, another node's JSON, or nil
-	Fault     *kmsapi.Fault // nil: the call succeeded
-	At        int64         // Region time, ms since 1970
+	Input     kmsapi.Input  // nil if the request could not be parsed
+	Output    any           // a kmsapi response struct, raw JSON from another node, or nil
+	Fault     *kmsapi.Fault // nil on success
+	At        int64         // Region time in Unix milliseconds
 }
 
-// recorder makes records. It is used by one goroutine.
+// recorder encodes audit records. It is not safe for concurrent use.
 type recorder struct {
 	config  *Config
 	members *planner
-	end     chain // of the log with what was made by now
+	end     chain // hash chain tip after the last encoded record
 
-	// The record of a call, and room for its parts. The next call has them again.
-	call                   entry
-	identity, asked, added []byte
-	about                  [4]resource
+	// Scratch space, reused for every record to avoid allocations.
+	call                    entry
+	identity, params, added []byte
+	affected                [4]resource
 }
 
-// Writer returns an encoder of audit records, for callers without a Log: each record ends as a line does. One goroutine
-// uses it.
+// Writer returns a function that encodes a request as newline-terminated audit records, for use
+// without a Log. The function is not safe for concurrent use.
 func Writer(c Config) func(*Call) []byte {
 	r := newRecorder(&c)
 	return func(call *Call) []byte { return r.appendCall(nil, call) }
@@ -63,10 +64,11 @@ func Writer(c Config) func(*Call) []byte {
 
 func newRecorder(c *Config) *recorder { return &recorder{config: c, members: newPlanner()} }
 
-// appendCall appends the record of a call: one line, or one for each account when a key belongs to another one.
+// appendCall appends the audit record for a request. A cross-account request produces one record
+// per account.
 func (r *recorder) appendCall(b []byte, noted *Call) []byte {
 	c := *noted
-	if text, isText := c.Output.(json.RawMessage); isText { // another node answered
+	if text, isText := c.Output.(json.RawMessage); isText { // response forwarded from another node
 		c.Output = c.Operation.ReadOutput(text)
 	}
 	keys := r.keysOf(&c)
@@ -85,7 +87,7 @@ func (r *recorder) appendCall(b []byte, noted *Call) []byte {
 	return b
 }
 
-// ownersOf returns the accounts of keys but the caller's.
+// ownersOf returns the distinct accounts that own keys, excluding the caller's account.
 func ownersOf(keys []resource, caller string) (owners []string) {
 	for _, k := range keys {
 		if k.account != caller && !slices.Contains(owners, k.account) {
@@ -95,10 +97,11 @@ func ownersOf(keys []resource, caller string) (owners []string) {
 	return owners
 }
 
-// denied says whether the caller learned nothing but that it may not: its key's owner is not told.
+// denied reports whether f is AccessDeniedException, which is not logged to the key owner's
+// account.
 func denied(f *kmsapi.Fault) bool { return f != nil && f.Code == kmsapi.AccessDeniedException }
 
-// entry is what a record holds, apart from the account that receives it.
+// entry holds the fields of an audit record, except for the recipient account.
 type entry struct {
 	identity       []byte
 	at             int64
@@ -111,8 +114,8 @@ type entry struct {
 	requestID, id  string
 	shared         string
 	readOnly       bool
-	of             string // event source; empty: the key service
-	about          []resource
+	eventSource    string // eventSource; empty means KMS
+	affected       []resource
 	kind           string
 	serviceDetails []byte
 }
@@ -123,14 +126,14 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 	*e = entry{
 		identity: r.identity, at: c.At, name: c.Operation.Name,
 		source: c.Call.SourceIP, agent: clip(c.Call.UserAgent, maxAgent), requestID: c.Call.RequestID,
-		readOnly: c.Operation.ReadOnly(), about: keys, kind: apiCall,
+		readOnly: c.Operation.ReadOnly(), affected: keys, kind: apiCall,
 	}
 	if c.Input != nil {
-		r.asked = r.structure(r.asked[:0], c.Input)
-		e.parameters, e.about = r.asked, append(keys, r.aliasOf(c)...)
+		r.params = r.structure(r.params[:0], c.Input)
+		e.parameters, e.affected = r.params, append(keys, r.aliasOf(c)...)
 	}
 	if c.Fault == nil && keyengine.TracksUse(c.Operation.Name) && len(keys) > 0 {
-		e.id = keyengine.UseEventID(keys[0].arn, c.Call.RequestID) // GetKeyLastUsage names it
+		e.id = keyengine.UseEventID(keys[0].arn, c.Call.RequestID) // deterministic, because GetKeyLastUsage returns this event ID
 	} else {
 		e.id = r.config.NewID()
 	}
@@ -151,16 +154,18 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 	return e
 }
 
-// structure writes a request or an answer into room that is empty.
-func (r *recorder) structure(room []byte, s any) []byte {
-	b := r.members.appendStruct(slices.Grow(room, usual), reflect.ValueOf(s).Elem())
+// structure encodes a request or response into the empty buffer buf. It returns nil if the result
+// exceeds maxParameters.
+func (r *recorder) structure(buf []byte, s any) []byte {
+	b := r.members.appendStruct(slices.Grow(buf, initialBufSize), reflect.ValueOf(s).Elem())
 	if len(b) > maxParameters {
 		return nil
 	}
 	return b
 }
 
-// elementsOf writes the answer of an operation that changed something. Those that answer nothing name their key.
+// elementsOf returns the responseElements of a mutating operation. If the response is empty, they
+// contain only the key's ARN.
 func (r *recorder) elementsOf(c *Call, keys []resource) []byte {
 	if c.Output != nil {
 		if b := r.structure(nil, c.Output); len(b) > len("{}") {
@@ -177,7 +182,7 @@ func (r *recorder) elementsOf(c *Call, keys []resource) []byte {
 	return o.b
 }
 
-// messageOf is the message of a fault without what is withheld of the request.
+// messageOf returns the API error message with the request's withheld values redacted.
 func (r *recorder) messageOf(c *Call) string {
 	message := clip(c.Fault.Message, maxMessage)
 	if c.Input == nil {
@@ -191,7 +196,8 @@ func (r *recorder) messageOf(c *Call) string {
 	return message
 }
 
-// append writes the record as one line, for the account that receives it.
+// append appends the audit record for the recipient account as one line and advances the hash
+// chain.
 func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	o, config := object{b}, r.config
 	o.begin("")
@@ -200,7 +206,7 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	at := time.UnixMilli(e.at).UTC()
 	o.name("eventTime")
 	o.b = append(at.AppendFormat(append(o.b, '"'), time.RFC3339), '"')
-	o.text("eventSource", orElse(e.of, eventSource))
+	o.text("eventSource", orElse(e.eventSource, eventSource))
 	o.text("eventName", e.name)
 	o.text("awsRegion", config.Region)
 	o.text("sourceIPAddress", e.source)
@@ -240,16 +246,16 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	return append(o.b, '\n')
 }
 
-// resource is what a call is about.
+// resource is an element of a CloudTrail record's resources list.
 type resource struct{ account, kind, arn string }
 
 func (e *entry) resources(o *object) {
-	if len(e.about) == 0 {
+	if len(e.affected) == 0 {
 		return
 	}
 	o.name("resources")
 	o.b = append(o.b, '[')
-	for i, one := range e.about {
+	for i, one := range e.affected {
 		if i > 0 {
 			o.b = append(o.b, ',')
 		}
@@ -262,17 +268,17 @@ func (e *entry) resources(o *object) {
 	o.b = append(o.b, ']')
 }
 
-func orElse(s, otherwise string) string {
+func orElse(s, fallback string) string {
 	if s == "" {
-		return otherwise
+		return fallback
 	}
 	return s
 }
 
-// clip bounds what a caller sent.
-func clip(s string, most int) string {
-	if len(s) <= most {
+// clip truncates s to limit bytes without splitting a UTF-8 sequence.
+func clip(s string, limit int) string {
+	if len(s) <= limit {
 		return s
 	}
-	return strings.ToValidUTF8(s[:most], "")
+	return strings.ToValidUTF8(s[:limit], "")
 }

@@ -39,7 +39,7 @@ func testConfig() Config {
 		}
 		return ""
 	}
-	c.fill()
+	c.setDefaults()
 	return c
 }
 
@@ -56,13 +56,13 @@ func operation(name string) *kmsapi.Operation {
 	return op
 }
 
-func callOf(who kmsapi.Identity) *kmsapi.Call {
+func callOf(caller kmsapi.Identity) *kmsapi.Call {
 	c := &kmsapi.Call{
 		RequestID: "request-1", Caller: alice, SourceIP: "127.0.0.1",
 		UserAgent: `aws-cli/2 "quoted" <é>`,
 	}
-	if who != nil {
-		c.Identity, c.Caller = who, who.Principal()
+	if caller != nil {
+		c.Identity, c.Caller = caller, caller.Principal()
 	}
 	return c
 }
@@ -83,7 +83,7 @@ func session1() *identity.Caller {
 	}
 }
 
-// TestRecords holds whole records against a golden file.
+// TestRecords compares complete audit records with a golden file.
 func TestRecords(t *testing.T) {
 	const at = 1_605_662_958_500 // 2020-11-18T01:29:18.5Z
 	calls := []struct {
@@ -158,7 +158,7 @@ func TestRecords(t *testing.T) {
 	}
 }
 
-// TestLongTextsAreBounded puts long texts wherever a caller can.
+// TestLongTextsAreBounded checks that oversized client input cannot push a record over maxLine.
 func TestLongTextsAreBounded(t *testing.T) {
 	long := strings.Repeat("\x01", 1<<20)
 	call := callOf(user())
@@ -172,7 +172,7 @@ func TestLongTextsAreBounded(t *testing.T) {
 	}
 }
 
-// BenchmarkRecordEncrypt is what the writer does for a call of Encrypt, beside the calls.
+// BenchmarkRecordEncrypt measures the writer goroutine's cost of encoding one Encrypt record.
 func BenchmarkRecordEncrypt(b *testing.B) {
 	r, c := testRecorder(), encryptCall()
 	r.config.NewID = func() string { return "1234abcd-12ab-34cd-56ef-1234567890ab" }
@@ -184,7 +184,7 @@ func BenchmarkRecordEncrypt(b *testing.B) {
 	b.SetBytes(int64(len(line)))
 }
 
-// BenchmarkNote is what a call itself pays.
+// BenchmarkNote measures the cost of audit logging on the request path.
 func BenchmarkNote(b *testing.B) {
 	config := testConfig()
 	config.Dir = b.TempDir()

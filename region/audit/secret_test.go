@@ -12,13 +12,13 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// planted is in every secret of the calls of these tests.
-const planted = "PLANTED-SECRET"
+// canary is the value of every secret field in these tests.
+const canary = "PLANTED-SECRET"
 
-// shown is in every text that may be recorded.
+// shown is the value of every string field that may be recorded.
 const shown = "shown"
 
-// withheldMembers are those members with texts that are kept out of records, on purpose.
+// withheldMembers returns the non-blob fields that are deliberately omitted from audit records.
 func withheldMembers() []string {
 	return []string{
 		"AccessKeyId", "AttestationDocument", "GrantToken", "GrantTokens", "KeyEncryptionAlgorithm", "KeyOrigin", "KeyStorePassword", "RawSecretAccessKey", "Recipient",
@@ -26,7 +26,7 @@ func withheldMembers() []string {
 	}
 }
 
-// fill gives every member below v a value: a secret if it is a blob, or a text that may not be recorded.
+// fill sets every field of v, using the canary for blobs and for strings that must not be recorded.
 func fill(v reflect.Value, recorded map[string]bool, secret bool) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -38,7 +38,7 @@ func fill(v reflect.Value, recorded map[string]bool, secret bool) {
 		}
 	case reflect.Slice:
 		if v.Type().Elem().Kind() == reflect.Uint8 {
-			v.SetBytes([]byte(planted))
+			v.SetBytes([]byte(canary))
 			return
 		}
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
@@ -49,7 +49,7 @@ func fill(v reflect.Value, recorded map[string]bool, secret bool) {
 	case reflect.String:
 		v.SetString(shown)
 		if secret {
-			v.SetString(planted)
+			v.SetString(canary)
 		}
 	case reflect.Bool:
 		v.SetBool(true)
@@ -58,8 +58,8 @@ func fill(v reflect.Value, recorded map[string]bool, secret bool) {
 	}
 }
 
-// TestNoSecretIsRecorded makes a call of every operation, with every member set, answered here, answered by another
-// node, and refused with a message that repeats a secret.
+// TestNoSecretIsRecorded checks every operation with all fields set: served locally, served by
+// another node, and rejected with an error that quotes a secret.
 func TestNoSecretIsRecorded(t *testing.T) {
 	r := testRecorder()
 	for op := range kmsapi.Operations() {
@@ -69,14 +69,14 @@ func TestNoSecretIsRecorded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		call := &kmsapi.Call{Caller: alice, RequestID: "r", Raw: kmsapi.Raw{Body: body, Header: map[string][]string{"Authorization": {planted}}}}
+		call := &kmsapi.Call{Caller: alice, RequestID: "r", Raw: kmsapi.Raw{Body: body, Header: map[string][]string{"Authorization": {canary}}}}
 		calls := map[string]Call{
 			"answered":   {Operation: op, Call: call, Input: in},
 			"refused":    {Operation: op, Call: call, Input: in, Fault: kmsapi.Errorf(kmsapi.ValidationException, "not good")},
 			"unreadable": {Operation: op, Call: call, Fault: kmsapi.Errorf(kmsapi.SerializationException, "no JSON")},
 		}
 		if slices.Contains(slices.Collect(maps.Keys(jsonOf(t, in))), "GrantTokens") {
-			calls["refused for a token"] = Call{Operation: op, Call: call, Input: in, Fault: kmsapi.Errorf(kmsapi.InvalidGrantTokenException, "%s is no token", planted)}
+			calls["refused for a token"] = Call{Operation: op, Call: call, Input: in, Fault: kmsapi.Errorf(kmsapi.InvalidGrantTokenException, "%s is no token", canary)}
 		}
 		if out != nil {
 			fill(reflect.ValueOf(out).Elem(), r.members.recorded, false)
@@ -92,7 +92,7 @@ func TestNoSecretIsRecorded(t *testing.T) {
 		}
 		for how, c := range calls {
 			line := string(r.appendCall(nil, &c))
-			if strings.Contains(line, planted) || strings.Contains(line, base64.StdEncoding.EncodeToString([]byte(planted))) {
+			if strings.Contains(line, canary) || strings.Contains(line, base64.StdEncoding.EncodeToString([]byte(canary))) {
 				t.Errorf("%s, %s: a secret is recorded: %s", op.Name, how, line)
 			}
 			if !json.Valid([]byte(line)) {
@@ -102,8 +102,8 @@ func TestNoSecretIsRecorded(t *testing.T) {
 				t.Errorf("%s, %s: nothing of the request is recorded: %s", op.Name, how, line)
 			}
 		}
-		here, there := calls["answered"], calls["answered elsewhere"]
-		if out != nil && string(testRecorder().appendCall(nil, &here)) != string(testRecorder().appendCall(nil, &there)) {
+		here, existing := calls["answered"], calls["answered elsewhere"]
+		if out != nil && string(testRecorder().appendCall(nil, &here)) != string(testRecorder().appendCall(nil, &existing)) {
 			t.Errorf("%s: what another node answered is recorded differently", op.Name)
 		}
 	}
@@ -122,8 +122,9 @@ func jsonOf(t *testing.T, v any) map[string]any {
 	return out
 }
 
-// TestEveryMemberIsDecidedAbout fails for a member of the service model that is neither recorded nor withheld.
-func TestEveryMemberIsDecidedAbout(t *testing.T) {
+// TestEveryFieldIsClassified fails if a field of the service model is neither allowlisted nor
+// explicitly withheld.
+func TestEveryFieldIsClassified(t *testing.T) {
 	list, seen := recordedMembers(), map[string]bool{}
 	withheld := withheldMembers()
 	var walk func(t reflect.Type)

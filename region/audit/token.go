@@ -8,44 +8,45 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// tokenSource is the event source of the Security Token Service.
+// tokenSource is the CloudTrail eventSource of STS.
 const tokenSource = "sts.amazonaws.com"
 
-// A TokenCall is what is noted of a call of the Security Token Service. It holds no secret: of the credentials that were made
-// it has the access key's id and the date alone.
+// A TokenCall is a completed STS request to be recorded. It holds no secrets: only the access key
+// ID and expiry of issued credentials are kept.
 type TokenCall struct {
 	Name, RequestID     string
 	Caller              *identity.Caller
 	SourceIP, UserAgent string
-	Role                *identity.AssumeRole // the request of AssumeRole; nil: of another operation, or it was not read
-	Seconds             int32                // how long the session was asked to last; 0: as usual
-	AccessKeyID         string               // of the session that was made; empty: none was
-	Expires             time.Time            // its date
-	Became              *identity.Caller     // the caller that acts in it
-	Fault               *kmsapi.Fault        // nil: the call succeeded
-	At                  int64                // Region time, ms since 1970
+	Role                *identity.AssumeRole // nil unless the request is a parsed AssumeRole
+	Seconds             int32                // requested session duration; 0 means the default
+	AccessKeyID         string               // of the issued credentials; empty if none were issued
+	Expires             time.Time            // expiry of the issued credentials
+	Became              *identity.Caller     // principal of the new session
+	Fault               *kmsapi.Fault        // nil on success
+	At                  int64                // Region time in Unix milliseconds
 }
 
-// NoteToken has a call of the Security Token Service recorded, as Note does with calls of the key service.
+// NoteToken queues an audit record for an STS request. Like [Log.Note], it never blocks.
 func (l *Log) NoteToken(c TokenCall) {
 	size := int64(2048)
 	if c.Role != nil {
 		size += int64(2 * len(c.Role.Policy))
 	}
-	l.note(&noted{token: &c, size: size})
+	l.enqueue(&queueItem{token: &c, size: size})
 }
 
-// appendToken appends the record of a call: two, if the role belongs to another account.
+// appendToken appends the audit record for an STS request, and a second one if the role belongs to
+// another account.
 func (r *recorder) appendToken(b []byte, c *TokenCall) []byte {
 	e := &entry{
-		identity: identityOf(nil, c.Caller, ""), at: c.At, name: c.Name, of: tokenSource, source: c.SourceIP, agent: clip(c.UserAgent, maxAgent),
+		identity: identityOf(nil, c.Caller, ""), at: c.At, name: c.Name, eventSource: tokenSource, source: c.SourceIP, agent: clip(c.UserAgent, maxAgent),
 		requestID: c.RequestID, id: r.config.NewID(), readOnly: true, kind: apiCall, parameters: tokenParameters(c),
 	}
 	account, owner := c.Caller.Who.Account, ""
 	if c.Role != nil {
 		if p, err := arn.ParsePrincipal(c.Role.RoleARN); err == nil {
 			owner = p.Account
-			e.about = []resource{{p.Account, "AWS::IAM::Role", clip(c.Role.RoleARN, maxMessage)}}
+			e.affected = []resource{{p.Account, "AWS::IAM::Role", clip(c.Role.RoleARN, maxMessage)}}
 		}
 	}
 	if c.Fault != nil {
@@ -62,7 +63,7 @@ func (r *recorder) appendToken(b []byte, c *TokenCall) []byte {
 	return e.append(b, r, owner)
 }
 
-// tokenParameters writes the request; nothing where there is nothing to say.
+// tokenParameters returns the requestParameters of an STS request, or nil if empty or too large.
 func tokenParameters(c *TokenCall) []byte {
 	var o object
 	o.begin("")
@@ -84,13 +85,13 @@ func tokenParameters(c *TokenCall) []byte {
 	return o.b
 }
 
-// tokenLists writes the lists of an AssumeRole.
+// tokenLists writes the policy ARNs, tags and transitive tag keys of an AssumeRole request.
 func tokenLists(o *object, in *identity.AssumeRole) {
 	if len(in.PolicyARNs) > 0 {
 		o.name("policyArns")
 		o.b = append(o.b, '[')
 		for _, name := range in.PolicyARNs {
-			o.b = append(separated(o.b), `{"arn":`...)
+			o.b = append(appendComma(o.b), `{"arn":`...)
 			o.b = append(appendText(o.b, name), '}')
 		}
 		o.b = append(o.b, ']')
@@ -98,7 +99,7 @@ func tokenLists(o *object, in *identity.AssumeRole) {
 	if len(in.Tags) > 0 {
 		o.begin("principalTags")
 		for _, t := range in.Tags {
-			o.b = append(appendText(separated(o.b), t.Key), ':')
+			o.b = append(appendText(appendComma(o.b), t.Key), ':')
 			o.b = appendText(o.b, t.Value)
 		}
 		o.end()
@@ -107,13 +108,13 @@ func tokenLists(o *object, in *identity.AssumeRole) {
 		o.name("transitiveTagKeys")
 		o.b = append(o.b, '[')
 		for _, key := range in.Transitive {
-			o.b = appendText(separated(o.b), key)
+			o.b = appendText(appendComma(o.b), key)
 		}
 		o.b = append(o.b, ']')
 	}
 }
 
-// tokenElements writes the answer; nothing where it is not recorded.
+// tokenElements returns the responseElements of an STS request, or nil if it issued no credentials.
 func tokenElements(c *TokenCall) []byte {
 	if c.AccessKeyID == "" {
 		return nil
@@ -122,7 +123,7 @@ func tokenElements(c *TokenCall) []byte {
 	o.begin("")
 	o.begin("credentials")
 	o.text("accessKeyId", c.AccessKeyID)
-	o.text("expiration", c.Expires.UTC().Format(dateForm))
+	o.text("expiration", c.Expires.UTC().Format(dateLayout))
 	o.end()
 	if c.Role != nil && c.Became != nil {
 		o.begin("assumedRoleUser")
@@ -135,8 +136,8 @@ func tokenElements(c *TokenCall) []byte {
 	return o.b
 }
 
-// separated ends what was written before in a list or an object.
-func separated(b []byte) []byte {
+// appendComma appends a comma unless b ends at the start of a JSON array or object.
+func appendComma(b []byte) []byte {
 	if last := b[len(b)-1]; last == '[' || last == '{' {
 		return b
 	}

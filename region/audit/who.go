@@ -9,12 +9,12 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// callerIdentity writes the userIdentity of a caller into room that is empty.
-func callerIdentity(room []byte, c *kmsapi.Call) []byte {
-	if who := identity.Of(c); who != nil {
-		return identityOf(room, who, "")
+// callerIdentity encodes the caller's CloudTrail userIdentity into the empty buffer buf.
+func callerIdentity(buf []byte, c *kmsapi.Call) []byte {
+	if caller := identity.Of(c); caller != nil {
+		return identityOf(buf, caller, "")
 	}
-	o := object{room} // no policies are known of it: it calls as its account
+	o := object{buf} // a caller without an IAM identity acts as the account root
 	o.begin("")
 	o.text("type", "Root")
 	o.text("principalId", c.Caller.Account)
@@ -25,22 +25,22 @@ func callerIdentity(room []byte, c *kmsapi.Call) []byte {
 	return o.b
 }
 
-// identityOf writes the userIdentity of a caller. The service invokedBy acts for the caller; empty: the caller acts
-// itself.
-func identityOf(room []byte, who *identity.Caller, invokedBy string) []byte {
-	o := object{room}
+// identityOf encodes a CloudTrail userIdentity. If invokedBy is set, it names the service that acts
+// on the caller's behalf.
+func identityOf(buf []byte, caller *identity.Caller, invokedBy string) []byte {
+	o := object{buf}
 	o.begin("")
-	o.text("type", kindName(who.Who.Kind))
-	o.text("principalId", who.Who.UserID)
-	o.text("arn", who.Who.ARN)
-	o.text("accountId", who.Who.Account)
-	o.text("accessKeyId", who.AccessKeyID)
-	o.text("userName", who.Who.UserName)
+	o.text("type", kindName(caller.Who.Kind))
+	o.text("principalId", caller.Who.UserID)
+	o.text("arn", caller.Who.ARN)
+	o.text("accountId", caller.Who.Account)
+	o.text("accessKeyId", caller.AccessKeyID)
+	o.text("userName", caller.Who.UserName)
 	if invokedBy == "" {
-		invokedBy = who.Who.Service
+		invokedBy = caller.Who.Service
 	}
-	if who.Temporary {
-		session(&o, who)
+	if caller.Temporary {
+		session(&o, caller)
 	}
 	o.text("invokedBy", invokedBy)
 	o.end()
@@ -65,33 +65,34 @@ func kindName(k policy.Kind) string {
 	return "Unknown"
 }
 
-// session writes the sessionContext of temporary credentials.
-func session(o *object, who *identity.Caller) {
+// session writes the CloudTrail sessionContext for temporary credentials.
+func session(o *object, caller *identity.Caller) {
 	o.begin("sessionContext")
 	o.begin("sessionIssuer")
-	if role := who.Who.Role; role != "" {
-		id, _, _ := strings.Cut(who.Who.UserID, ":")
+	if role := caller.Who.Role; role != "" {
+		id, _, _ := strings.Cut(caller.Who.UserID, ":")
 		o.text("type", "Role")
 		o.text("principalId", id)
 		o.text("arn", role)
-		o.text("accountId", who.Who.Account)
+		o.text("accountId", caller.Who.Account)
 		o.text("userName", role[strings.LastIndexByte(role, '/')+1:])
 	}
 	o.end()
 	o.begin("attributes")
-	o.text("creationDate", time.UnixMilli(who.Who.TokenIssued).UTC().Format(time.RFC3339))
-	mfa := who.Who.MFA != nil && *who.Who.MFA
+	o.text("creationDate", time.UnixMilli(caller.Who.TokenIssued).UTC().Format(time.RFC3339))
+	mfa := caller.Who.MFA != nil && *caller.Who.MFA
 	o.text("mfaAuthenticated", map[bool]string{true: "true", false: "false"}[mfa])
 	o.end()
-	o.text("sourceIdentity", who.SourceIdentity)
+	o.text("sourceIdentity", caller.SourceIdentity)
 	o.end()
 }
 
-// foreignIdentity writes what the owner of a key learns of a caller from another account.
-func foreignIdentity(who *identity.Caller, account string) []byte {
+// foreignIdentity returns the reduced userIdentity that a key's owner sees for a cross-account
+// caller.
+func foreignIdentity(caller *identity.Caller, account string) []byte {
 	principal := account
-	if who != nil && who.Who.UserID != "" {
-		principal = who.Who.UserID
+	if caller != nil && caller.Who.UserID != "" {
+		principal = caller.Who.UserID
 	}
 	var o object
 	o.begin("")

@@ -27,24 +27,24 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// maxAnswer bounds an answer, and one line of an answer of lines, in bytes.
-const maxAnswer = 64 << 20 // a key ring grows with the keys that were deleted
+// maxResponse limits the size of a non-streaming admin response, in bytes.
+const maxResponse = 64 << 20 // large because a key ring grows with every deleted key
 
-// MaxShared bounds the files that every node reads, as they are sent to one, in bytes.
+// MaxShared limits the total size in bytes of the shared configuration files sent to a node.
 const MaxShared = 16 << 20
 
-// Client commands one node.
+// Client calls the admin API of one node.
 type Client struct {
 	http        *http.Client
 	addr, token string
 }
 
-// Connect makes a client of the node with that name in the cluster of a folder, over a network; nil: TCP. The node need not run; asking it
-// tells.
+// Connect returns a client for the named node of the cluster in d. A nil network means TCP. Connect
+// does not dial, so the node need not be running.
 func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
-	text, _ := os.ReadFile(d.ClusterFile()) // ReadCluster says what is wrong with it
+	text, _ := os.ReadFile(d.ClusterFile()) // ReadCluster reports any error below
 	to := target{d, name, sha256.Sum256(text)}
-	if c, ok := known.Load(to); ok {
+	if c, ok := clientCache.Load(to); ok {
 		return c.(*Client), nil
 	}
 	file, err := layout.ReadCluster(d)
@@ -63,7 +63,7 @@ func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 		return nil, err
 	}
 	if over == nil {
-		over = &network.TCP{Dialer: net.Dialer{Timeout: dialTime}}
+		over = &network.TCP{Dialer: net.Dialer{Timeout: dialTimeout}}
 	}
 	dial := self.Dialer(over.DialContext, func(string) string { return node.ID })
 	c := &Client{addr: node.Internal, http: &http.Client{Transport: &http.Transport{
@@ -72,27 +72,28 @@ func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 		},
 		IdleConnTimeout: idleTimeout,
 	}}}
-	known.Store(to, c)
+	clientCache.Store(to, c)
 	return c, nil
 }
 
-// known has the clients of this process, by their targets. Some commands ask all nodes many times a second, and the
-// handshake of a new connection takes longer than most answers.
-var known sync.Map
+// clientCache maps targets to Clients. Some commands poll every node many times per second, and a
+// TLS handshake takes longer than most requests.
+var clientCache sync.Map
 
-// idleTimeout is how long a connection waits for the next question.
+// idleTimeout is how long an idle admin connection stays open.
 const idleTimeout = time.Second
 
-// dialTime bounds the way to a node. Most questions wait longer, so that the error tells a machine that is off from a node that is slow.
-const dialTime = 1500 * time.Millisecond
+// dialTimeout is shorter than most request timeouts, so that errors distinguish an unreachable
+// machine from a slow node.
+const dialTimeout = 1500 * time.Millisecond
 
 type target struct {
 	dir     layout.Dir
 	node    string
-	cluster [sha256.Size]byte // of cluster.json, which takes longer to parse than a node to answer
+	cluster [sha256.Size]byte // hash of cluster.json, to avoid parsing the file for each request
 }
 
-// connectPlain finds the admin socket of a node whose cluster has no authority.
+// connectPlain returns a client for the loopback admin socket used by clusters without a CA.
 func connectPlain(d layout.NodeDir) (*Client, error) {
 	f, err := layout.ReadAdmin(d)
 	if err != nil {
@@ -104,71 +105,75 @@ func connectPlain(d layout.NodeDir) (*Client, error) {
 	return &Client{addr: f.Addr, token: f.Token, http: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}, nil
 }
 
-// Status asks for what the node knows about itself.
+// Status returns the node's status.
 func (c *Client) Status(ctx context.Context) (s Status, err error) {
 	return s, c.call(ctx, http.MethodGet, "/v1/status", nil, &s)
 }
 
-// Lag asks for how far other Regions are behind.
+// Lag returns the replication lag to each of the other Regions.
 func (c *Client) Lag(ctx context.Context) (l []relay.Lag, err error) {
 	return l, c.call(ctx, http.MethodGet, "/v1/lag", nil, &l)
 }
 
-// Clock asks for what the Region's clock shows.
+// Clock returns the Region's current time and clock offset.
 func (c *Client) Clock(ctx context.Context) (k Clock, err error) {
 	return k, c.call(ctx, http.MethodGet, "/v1/clock", nil, &k)
 }
 
-// AdvanceClock asks a leader to raise the offset of its Region's time, and returns what the clock shows then.
+// AdvanceClock raises the Region's clock offset and returns the new time. The node must be the
+// leader.
 func (c *Client) AdvanceClock(ctx context.Context, offsetMillis int64) (k Clock, err error) {
 	return k, c.call(ctx, http.MethodPost, "/v1/clock", ClockOffset{OffsetMillis: offsetMillis}, &k)
 }
 
-// SeedKey asks a leader to make a key with an id that is given.
+// SeedKey creates a key with a caller-chosen ID. The node must be the leader.
 func (c *Client) SeedKey(ctx context.Context, k SeedKey) (s Seeded, err error) {
 	return s, c.call(ctx, http.MethodPost, "/v1/seed", k, &s)
 }
 
-// Call asks a leader to make a call of the API. A fault is part of the answer.
+// Call executes a KMS operation on the leader. API errors are returned in the response's Fault
+// field.
 func (c *Client) Call(ctx context.Context, k Call) (a Answer, err error) {
 	return a, c.call(ctx, http.MethodPost, "/v1/call", k, &a)
 }
 
-// SetDials sets how Regions follow each other and returns the version that is in force then.
+// SetReplicationSettings updates the cross-Region replication settings and returns the active
+// version.
 func (c *Client) SetDials(ctx context.Context, d replication.Settings) (uint64, error) {
 	var now replication.Settings
 	err := c.call(ctx, http.MethodPut, "/v1/dials", d, &now)
 	return now.Version, err
 }
 
-// SetFaults puts a table of faults in force and returns the version that is in force then.
+// SetFaults installs a fault injection table and returns the active version.
 func (c *Client) SetFaults(ctx context.Context, t fault.Table) (uint64, error) {
 	var f Faults
 	err := c.call(ctx, http.MethodPut, "/v1/faults", t, &f)
 	return f.Version, err
 }
 
-// ReloadIdentity asks the node to read its identity file again. A file that is wrong is part of the answer.
+// ReloadIdentity makes the node reload its identity file. An invalid file is reported in
+// Identity.Error.
 func (c *Client) ReloadIdentity(ctx context.Context) (i Identity, err error) {
 	return i, c.call(ctx, http.MethodPost, "/v1/identity", nil, &i)
 }
 
-// ReloadLayout asks the node to read cluster.json again, and to use the nodes that it names.
+// ReloadLayout makes the node reload cluster.json and use its list of nodes.
 func (c *Client) ReloadLayout(ctx context.Context) error {
 	return c.call(ctx, http.MethodPost, "/v1/layout", nil, nil)
 }
 
-// SetShared gives a node on another machine the files that every node reads, as they are now.
+// SetShared sends the shared configuration files to a node on another machine.
 func (c *Client) SetShared(ctx context.Context, f layout.Files) error {
 	return c.call(ctx, http.MethodPut, "/v1/shared", f, nil)
 }
 
-// Ring asks for a copy of the node's key ring, under a root key of its own: for a new node of the Region.
+// Ring returns a copy of the node's key ring under a fresh root key, for a new node of the Region.
 func (c *Client) Ring(ctx context.Context) (f layout.Files, err error) {
 	return f, c.call(ctx, http.MethodPost, "/v1/ring", nil, &f)
 }
 
-// Checkpoint asks for a copy of the node's state; the caller removes it.
+// Checkpoint creates a consistent on-disk copy of the node's state. The caller must remove it.
 func (c *Client) Checkpoint(ctx context.Context) (cp Checkpoint, err error) {
 	return cp, c.call(ctx, http.MethodPost, "/v1/checkpoint", nil, &cp)
 }
@@ -179,17 +184,17 @@ func (c *Client) CheckRing(ctx context.Context) (check RingCheck, err error) {
 	return check, err
 }
 
-// RemoveCheckpoint removes such a copy, by its name in the node's folder.
+// RemoveCheckpoint deletes the named checkpoint from the node's directory.
 func (c *Client) RemoveCheckpoint(ctx context.Context, name string) error {
 	return c.call(ctx, http.MethodDelete, "/v1/checkpoint/"+url.PathEscape(name), nil, nil)
 }
 
-// Files lists what others may read in the node's folder.
+// Files lists the files in the node's directory that [Client.ReadFile] can download.
 func (c *Client) Files(ctx context.Context) (f []File, err error) {
 	return f, c.call(ctx, http.MethodGet, "/v1/files/", nil, &f)
 }
 
-// ReadFile writes one of them to w, from a byte on.
+// ReadFile copies a file in the node's directory to w, starting at byte offset from.
 func (c *Client) ReadFile(ctx context.Context, path string, from int64, w io.Writer) error {
 	resp, err := c.do(ctx, http.MethodGet, "/v1/files/"+path+"?from="+strconv.FormatInt(from, 10), nil)
 	if err != nil {
@@ -202,7 +207,8 @@ func (c *Client) ReadFile(ctx context.Context, path string, from int64, w io.Wri
 	return nil
 }
 
-// Kill has the node's process end at once, as a crash would. So there is no answer, and its silence is no error.
+// Kill terminates the node's process immediately, like a crash. The resulting broken connection is
+// not an error.
 func (c *Client) Kill(ctx context.Context) error {
 	err := c.call(ctx, http.MethodPost, "/v1/kill", nil, nil)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
@@ -211,25 +217,25 @@ func (c *Client) Kill(ctx context.Context) error {
 	return err
 }
 
-// Pause has the node's process stand still. It may do so before it has answered: Status says when it does.
+// Pause suspends the node's process, possibly before it responds. Use Status to confirm the pause.
 func (c *Client) Pause(ctx context.Context) error {
-	defer c.http.CloseIdleConnections() // the process answers none of them any more
+	defer c.http.CloseIdleConnections() // a paused process no longer serves existing connections
 	return c.call(ctx, http.MethodPost, "/v1/pause", nil, nil)
 }
 
-// Resume lets a paused node go on.
+// Resume resumes a paused node.
 func (c *Client) Resume(ctx context.Context) error {
 	return c.call(ctx, http.MethodPost, "/v1/resume", nil, nil)
 }
 
-// Backup reads the node's whole state, event log included, as one snapshot. The caller must check it to its end: a node
-// that stops in the middle sends a beginning that is right.
+// Backup streams a snapshot of the node's state, including the event log. The caller must verify
+// the whole stream, because a node that stops midway sends a valid prefix.
 func (c *Client) Backup(ctx context.Context) (io.ReadCloser, error) {
 	return c.state(ctx, "/v1/backup")
 }
 
-// Remains is Backup for a Region that lost its majority. The state has the effect of all entries in the node's log, also of those that it has
-// not applied because nobody told it that they are committed.
+// RecoveryBackup is like Backup, for a Region that has lost quorum. The snapshot reflects every
+// entry in the node's Raft log, including those not known to be committed.
 func (c *Client) Remains(ctx context.Context) (io.ReadCloser, error) {
 	return c.state(ctx, "/v1/backup?log=all")
 }
@@ -242,44 +248,45 @@ func (c *Client) state(ctx context.Context, path string) (io.ReadCloser, error) 
 	return resp.Body, nil
 }
 
-// Members asks for the members of the Region's Raft group; the leader knows best.
+// Members returns the Raft configuration as this node knows it. A follower's view may be stale.
 func (c *Client) Members(ctx context.Context) (m []Member, err error) {
 	return m, c.call(ctx, http.MethodGet, "/v1/members", nil, &m)
 }
 
-// AddMember asks the leader to add a server without a vote, or to give one that has caught up its vote. It may be
-// repeated.
+// AddMember asks the leader to add a non-voter, or to promote one that has caught up. It is
+// idempotent.
 func (c *Client) AddMember(ctx context.Context, m Member) error {
 	return c.call(ctx, http.MethodPost, "/v1/members", m, nil)
 }
 
-// RemoveMember asks the leader to end a membership. It may be repeated.
+// RemoveMember asks the leader to remove a node from the Raft group. It is idempotent.
 func (c *Client) RemoveMember(ctx context.Context, id string) error {
 	return c.call(ctx, http.MethodDelete, "/v1/members/"+url.PathEscape(id), nil, nil)
 }
 
-// Shutdown asks the node to hand its leadership over and end. It answers before it ends.
+// Shutdown asks the node to transfer leadership and exit. It returns before the node exits.
 func (c *Client) Shutdown(ctx context.Context) error {
 	return c.call(ctx, http.MethodPost, "/v1/shutdown", nil, nil)
 }
 
-// Refusal is a node's no.
+// ResponseError is an error response from a node's admin API.
 type Refusal struct {
-	Status int // of HTTP
+	Status int // HTTP status code
 	Reason string
 }
 
 // Error implements error.
 func (r *Refusal) Error() string { return r.Reason }
 
-// EventQuery says which events; the zero value: all there are.
+// EventQuery filters the event log. The zero value selects all events.
 type EventQuery struct {
-	Key    string // key id or ARN; empty: of all keys
-	From   uint64 // the first seq
-	Follow bool   // go on with those to come, until the context ends
+	Key    string // key ID or ARN; empty selects all keys
+	From   uint64 // first sequence number to return
+	Follow bool   // keep streaming new events until the context is canceled
 }
 
-// Events yields events of the node's log in order, and an error at the end if it was not the end of the log.
+// Events yields the node's events in log order. If the stream ends early, the last item is an
+// error.
 func (c *Client) Events(ctx context.Context, q EventQuery) iter.Seq2[Event, error] {
 	v := url.Values{}
 	if q.Key != "" {
@@ -294,31 +301,34 @@ func (c *Client) Events(ctx context.Context, q EventQuery) iter.Seq2[Event, erro
 	return lines[Event](ctx, c, "/v1/events?"+v.Encode())
 }
 
-// Records yields the records of the node's log as they are stored, from a seq to the present end, and an error at the
-// end if it was not the end of the log.
+// Records yields raw event log records from sequence number from to the current end. If the stream
+// ends early, the last item is an error.
 func (c *Client) Records(ctx context.Context, from uint64) iter.Seq2[Record, error] {
 	return lines[Record](ctx, c, "/v1/records?from="+strconv.FormatUint(from, 10))
 }
 
-// Holdings yields what the node's Region holds: its multi-Region keys, and the rest. An error ends it.
+// Holdings yields the Region's multi-Region keys, followed by a summary. It stops at the first
+// error.
 func (c *Client) Holdings(ctx context.Context) iter.Seq2[Holding, error] {
 	return lines[Holding](ctx, c, "/v1/keys")
 }
 
-// EveryKey is Holdings with the keys that are in one Region alone, and with aliases: now, or at a Region time (ms) of the past.
+// EveryKey is like Holdings but includes single-Region keys and aliases. A nonzero atMillis selects
+// the state at that past Region time.
 func (c *Client) EveryKey(ctx context.Context, atMillis int64) iter.Seq2[Holding, error] {
 	return lines[Holding](ctx, c, "/v1/keys?all=1&at="+strconv.FormatInt(atMillis, 10))
 }
 
-// Serves returns when the node would have answered a client's Encrypt, or says why it would not.
+// Serves is a readiness probe. It returns nil if the node could serve an Encrypt request, or the
+// reason why not.
 func (c *Client) Serves(ctx context.Context) error {
 	return c.call(ctx, http.MethodGet, "/v1/serves", nil, nil)
 }
 
-// MissingTrailer says at the end of an answer of lines why it lacks some.
+// MissingTrailer is the HTTP trailer that explains why a JSON Lines response is incomplete.
 const MissingTrailer = "X-Meridian-Missing"
 
-// lines yields the JSON values of an answer, and an error at its end if it broke off, or lacks something.
+// lines yields the values of a JSON Lines response, then an error if the response is incomplete.
 func lines[T any](ctx context.Context, c *Client, path string) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		resp, err := c.do(ctx, http.MethodGet, path, nil)
@@ -346,8 +356,8 @@ func lines[T any](ctx context.Context, c *Client, path string) iter.Seq2[T, erro
 	}
 }
 
-// Key asks what the node's Region knows about a key, now or at a point of the past. A key that it does not know is an
-// answer, too.
+// Key returns the state of a key in the node's Region, now or in the past. An unknown key is not an
+// error; see KeyState.Known.
 func (c *Client) Key(ctx context.Context, id string, at Point) (s KeyState, err error) {
 	v := url.Values{}
 	if at.Account != "" {
@@ -371,14 +381,14 @@ func (c *Client) call(ctx context.Context, method, path string, in, out any) err
 	if out == nil {
 		return nil
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(out); err != nil {
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(out); err != nil {
 		return fmt.Errorf("answer to %s: %w", path, err)
 	}
-	_, _ = io.CopyN(io.Discard, resp.Body, 16) // a connection whose answer has ended can be used again
+	_, _ = io.CopyN(io.Discard, resp.Body, 16) // drain the body so that the connection can be reused
 	return nil
 }
 
-// do sends a request; a refusal is an error.
+// do sends a request and converts an HTTP status of 400 or above into an error.
 func (c *Client) do(ctx context.Context, method, path string, in any) (*http.Response, error) {
 	var body io.Reader
 	if in != nil {
@@ -401,11 +411,11 @@ func (c *Client) do(ctx context.Context, method, path string, in any) (*http.Res
 		return resp, nil
 	}
 	defer resp.Body.Close()
-	var refusal struct {
+	var errBody struct {
 		Error string `json:"error"`
 	}
-	if json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&refusal) != nil || refusal.Error == "" {
-		refusal.Error = resp.Status
+	if json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(&errBody) != nil || errBody.Error == "" {
+		errBody.Error = resp.Status
 	}
-	return nil, &Refusal{Status: resp.StatusCode, Reason: refusal.Error}
+	return nil, &Refusal{Status: resp.StatusCode, Reason: errBody.Error}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// connect writes an admin.json for a server and returns the client that reads it.
+// connect starts a test server, writes its admin.json and returns a client for it.
 func connect(t *testing.T, h http.HandlerFunc) *Client {
 	t.Helper()
 	s := httptest.NewServer(h)
@@ -30,10 +30,10 @@ func connect(t *testing.T, h http.HandlerFunc) *Client {
 	return c
 }
 
-func TestClientAsks(t *testing.T) {
-	var asked []string
+func TestClientRequests(t *testing.T) {
+	var requests []string
 	c := connect(t, func(w http.ResponseWriter, r *http.Request) {
-		asked = append(asked, r.Method+" "+r.URL.RequestURI()+" "+r.Header.Get("Authorization"))
+		requests = append(requests, r.Method+" "+r.URL.RequestURI()+" "+r.Header.Get("Authorization"))
 		switch r.URL.Path {
 		case "/v1/status":
 			fmt.Fprint(w, `{"name":"us-east-1/2","term":7}`)
@@ -78,49 +78,49 @@ func TestClientAsks(t *testing.T) {
 		"POST /v1/members Bearer secret",
 		"DELETE /v1/members/..%2Fa%20b Bearer secret",
 	}
-	if types.String() != "AB" || strings.Join(asked, "\n") != strings.Join(want, "\n") {
-		t.Errorf("events %q; asked\n%s", types.String(), strings.Join(asked, "\n"))
+	if types.String() != "AB" || strings.Join(requests, "\n") != strings.Join(want, "\n") {
+		t.Errorf("events %q; asked\n%s", types.String(), strings.Join(requests, "\n"))
 	}
 }
 
-// TestProfile asks for each profile where net/http/pprof serves it.
+// TestProfile checks that each profile is requested at its net/http/pprof path.
 func TestProfile(t *testing.T) {
-	var asked string
+	var requests string
 	c := connect(t, func(w http.ResponseWriter, r *http.Request) {
-		asked = r.URL.RequestURI() + " " + r.Header.Get("Authorization")
+		requests = r.URL.RequestURI() + " " + r.Header.Get("Authorization")
 		fmt.Fprint(w, "a profile")
 	})
-	for what, path := range map[string]string{
+	for kind, path := range map[string]string{
 		"cpu": "/debug/pprof/profile?seconds=7", "heap": "/debug/pprof/heap?gc=1", "goroutine": "/debug/pprof/goroutine", "trace": "/debug/pprof/trace?seconds=7",
 	} {
 		var out strings.Builder
-		if err := c.Profile(t.Context(), what, 7, &out); err != nil || out.String() != "a profile" || asked != path+" Bearer secret" {
-			t.Errorf("%s: %q from %s, %v", what, out.String(), asked, err)
+		if err := c.Profile(t.Context(), kind, 7, &out); err != nil || out.String() != "a profile" || requests != path+" Bearer secret" {
+			t.Errorf("%s: %q from %s, %v", kind, out.String(), requests, err)
 		}
 	}
-	asked = ""
+	requests = ""
 	for _, bad := range []struct {
 		what    string
 		seconds int
 	}{{"cpu", 0}, {"cpu", MaxProfileSeconds + 1}, {"cmdline", 1}, {"../v1/shutdown", 1}, {"", 1}} {
-		if err := c.Profile(t.Context(), bad.what, bad.seconds, &strings.Builder{}); err == nil || asked != "" {
-			t.Errorf("asked for %q over %d seconds: %q", bad.what, bad.seconds, asked)
+		if err := c.Profile(t.Context(), bad.what, bad.seconds, &strings.Builder{}); err == nil || requests != "" {
+			t.Errorf("asked for %q over %d seconds: %q", bad.what, bad.seconds, requests)
 		}
 	}
 }
 
-func TestRefusalsAndBrokenAnswers(t *testing.T) {
-	for _, tc := range []struct{ answer, says string }{
+func TestErrorAndTruncatedResponses(t *testing.T) {
+	for _, tc := range []struct{ body, wantErr string }{
 		{`{"error":"no such thing"}`, "no such thing"},
 		{`<html>`, "418"},
 	} {
 		c := connect(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(http.StatusTeapot)
-			fmt.Fprint(w, tc.answer)
+			fmt.Fprint(w, tc.body)
 		})
 		var no *Refusal
-		if _, err := c.Checkpoint(t.Context()); !errors.As(err, &no) || no.Status != http.StatusTeapot || !strings.Contains(err.Error(), tc.says) {
-			t.Errorf("%s: %v", tc.answer, err)
+		if _, err := c.Checkpoint(t.Context()); !errors.As(err, &no) || no.Status != http.StatusTeapot || !strings.Contains(err.Error(), tc.wantErr) {
+			t.Errorf("%s: %v", tc.body, err)
 		}
 	}
 	c := connect(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"seq":1}`+"\n"+`{"se`) })
@@ -137,7 +137,7 @@ func TestRefusalsAndBrokenAnswers(t *testing.T) {
 	}
 }
 
-func TestTheTokenStaysOnThisMachine(t *testing.T) {
+func TestTokenIsSentOnlyToLoopback(t *testing.T) {
 	for _, addr := range []string{"192.0.2.1:80", "example.com:80", "127.0.0.1", ""} {
 		d := layout.NodeDir(t.TempDir())
 		if err := layout.WriteFile(d.Admin(), layout.AdminFile{Format: 1, Addr: addr, Token: "x"}, 0o600); err != nil {

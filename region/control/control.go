@@ -1,55 +1,62 @@
-// Package control is the admin protocol of a node: HTTP on its internal port, for clients with an operator's
-// certificate. Where the cluster has no authority it is on a loopback socket of its own, with the bearer token that the
-// node wrote to admin.json.
+// Package control defines the types and the client of a node's admin API. The server is in
+// region/node.
+//
+// The API is HTTP on the node's internal port and requires an operator's client certificate. In a
+// cluster without a CA, it is served on a separate loopback socket and requires the bearer token in
+// admin.json.
 //
 //	GET  /v1/status            Status
 //	GET  /v1/lag               []Lag
 //	GET  /v1/clock             Clock
-//	POST /v1/clock             ClockOffset, at the leader; the answer (Clock) comes when it is applied
-//	POST /v1/fence             Fence, at the leader: a Region is lost for ever (Fenced)
-//	POST /v1/promote           Promote, at the leader: without the old primary's consent (Promoted)
-//	PUT  /v1/faults            fault.Table; the answer (Faults) comes when the table is in force
-//	POST /v1/identity          reads the identity file again; the answer (Identity) says which one is in force then
-//	GET  /v1/dials             replication.Dials: how the synchronisation between Regions is set
-//	PUT  /v1/dials             likewise; the answer comes when this node obeys
-//	GET  /v1/events            JSON lines of Event; query: key, from (seq), follow=1
-//	GET  /v1/records           JSON lines of Record: the log as it is stored; query: from (seq)
-//	GET  /v1/keys              JSON lines of Holding: every multi-Region key, and in the last line the Rest;
-//	                           query: all=1 (single-Region keys and aliases, too), at (ms): as it was, from a replay of the event log
-//	GET  /v1/serves            answers when a client's Encrypt would have been answered; a refusal says why it would not
-//	GET  /v1/keys/{id}         KeyState; query: account, seq, at (ms): as it was, from a replay of the event log
-//	POST /v1/explain           Question: whether a principal may do something, and why (Reasons)
+//	POST /v1/clock             ClockOffset -> Clock, once applied; leader only
+//	POST /v1/fence             Fence -> Fenced: declare a Region permanently lost; leader only
+//	POST /v1/promote           Promote -> Promoted: force a new primary; leader only
+//	PUT  /v1/faults            fault.Table -> Faults, once the table is active
+//	POST /v1/identity          reload the identity file -> Identity
+//	GET  /v1/dials             replication.Settings
+//	PUT  /v1/dials             replication.Settings; responds once they are active on this node
+//	GET  /v1/events            JSON Lines of Event; query: key, from (seq), follow=1
+//	GET  /v1/records           JSON Lines of Record, the raw event log; query: from (seq)
+//	GET  /v1/keys              JSON Lines of Holding: each multi-Region key, then a summary;
+//	                           query: all=1 (add single-Region keys and aliases), at (ms, past state)
+//	GET  /v1/serves            succeeds if the node could serve an Encrypt request
+//	GET  /v1/keys/{id}         KeyState; query: account, seq or at (ms) for a past state
+//	POST /v1/explain           ExplainRequest -> ExplainResponse: explain an authorization decision
 //	POST /v1/checkpoint        Checkpoint: a consistent copy of the state for `verify`
-//	GET  /v1/ring/check        RingCheck: unwraps all key material; nodes of earlier releases respond 404
-//	GET  /v1/backup            the state as a snapshot, event log included
-//	GET  /v1/members           []Member, as the node knows them
-//	POST /v1/members           Member to add without a vote, or, when it has caught up, with one; the leader's to do
-//	DELETE /v1/members/{id}    ends a membership; the leader's to do
-//	GET  /debug/pprof/...      profiles, as package net/http/pprof serves them
-//	POST /v1/shutdown          moves leadership away, then stops; the answer comes first
-//	POST /v1/kill              ends at once
-//	POST /v1/pause             the process stops, as by SIGSTOP; status, kill, shutdown and resume are answered all the same
-//	POST /v1/resume            it goes on
+//	GET  /v1/ring/check        RingCheck: unwrap all key material; earlier releases respond 404
+//	GET  /v1/backup            a snapshot of the state, including the event log
+//	GET  /v1/members           []Member, as this node knows them
+//	POST /v1/members           Member: add a non-voter or promote one; leader only
+//	DELETE /v1/members/{id}    remove a node from the Raft group; leader only
+//	GET  /debug/pprof/...      net/http/pprof profiles
+//	POST /v1/shutdown          respond, transfer leadership, then exit
+//	POST /v1/kill              exit immediately
+//	POST /v1/pause             suspend, like SIGSTOP; status, kill, shutdown and resume still work
+//	POST /v1/resume            resume a paused node
 //
-// A refusal is {"error": "..."} with a status of 400 or more: 409 for what may become possible, 503 where another node
-// leads or none does, 500 where the outcome is unknown.
+// Past states are computed by replaying the event log. Errors have the body {"error": "..."} and a
+// status of 400 or above: 409 if the request may succeed later, 503 if this node is not the leader,
+// and 500 if the outcome is unknown.
 //
-// This package holds the types and the client; the server is in region/node. A Client keeps its
-// connection for a second, with the goroutines that it needs.
+// A Client keeps an idle connection, and its goroutines, for one second.
+//
+// A family is one multi-Region key across all Regions, and a member is its primary or replica in
+// one Region. Region time is the Region's adjustable clock. A Region's life is its recovery epoch,
+// which increases when the Region loses part of its log.
 package control
 
 import (
 	"encoding/json"
 )
 
-// Roles of a node.
+// Raft roles of a node, as reported in [Status].
 const (
 	Leader   = "leader"
 	Follower = "follower"
 	Nonvoter = "nonvoter"
 )
 
-// Status is what a node knows about itself.
+// Status is a node's report of its own state.
 type Status struct {
 	ClusterID    string   `json:"clusterId"`
 	Region       string   `json:"region"`
@@ -58,89 +65,91 @@ type Status struct {
 	PID          int      `json:"pid"`
 	Version      string   `json:"version"`
 	Role         string   `json:"role"`
-	Leader       string   `json:"leader"` // name of the leader's node; empty: unknown
+	Leader       string   `json:"leader"` // name of the leader; empty if unknown
 	Term         uint64   `json:"term"`
 	Ready        bool     `json:"ready"`
-	Paused       bool     `json:"paused,omitempty"` // its process stands still: the rest is not known
+	Paused       bool     `json:"paused,omitempty"` // the process is suspended, and live state is unavailable
 	Seq          uint64   `json:"seq"`
-	Digest       string   `json:"digest"` // of the state, hex
-	Chain        string   `json:"chain"`  // head of the event log's hash chain, hex
+	Digest       string   `json:"digest"` // hex-encoded digest of the state
+	Chain        string   `json:"chain"`  // hex-encoded head of the event log's hash chain
 	Life         uint64   `json:"life"`
-	Archived     uint64   `json:"archived,omitempty"` // the last record that has left the event log
-	FeatureLevel uint32   `json:"featureLevel"`       // of the Region, as this node knows it
-	KnownLevel   uint32   `json:"knownLevel"`         // the newest that the node's program knows
+	Archived     uint64   `json:"archived,omitempty"` // sequence number of the last archived record
+	FeatureLevel uint32   `json:"featureLevel"`       // the Region's feature level, as this node knows it
+	KnownLevel   uint32   `json:"knownLevel"`         // highest feature level that the node's binary supports
 	Endpoint     string   `json:"endpoint"`           // http://host:port
 	FaultVersion uint64   `json:"faultVersion"`
 	Identity     Identity `json:"identity"`
-	StartedAt    int64    `json:"startedAt"` // ms since 1970 UTC, wall clock
-	// Undestroyed is what a leader knows of deleted key material that some nodes could still open with old files.
+	StartedAt    int64    `json:"startedAt"` // wall clock time in Unix milliseconds
+	// Undestroyed is set by the leader while crypto-shredding of deleted key material is
+	// incomplete.
 	Undestroyed *Undestroyed `json:"undestroyed,omitempty"`
 }
 
-// Undestroyed is key material that no key holds any more, and whose keys some nodes have not destroyed.
+// Undestroyed counts deleted key materials and lists the nodes that have not yet destroyed their
+// key-encryption keys.
 type Undestroyed struct {
 	Materials int      `json:"materials"`
 	Nodes     []string `json:"nodes"`
 }
 
-// Identity says which identity file a node uses.
+// Identity describes the identity file that a node has loaded.
 type Identity struct {
-	Digest string `json:"digest"`          // SHA-256, hexadecimal; empty: there is none
-	Error  string `json:"error,omitempty"` // why the newest file is not in force
+	Digest string `json:"digest"`          // hex-encoded SHA-256; empty if no file is loaded
+	Error  string `json:"error,omitempty"` // why the latest file was rejected
 }
 
-// Member is a server of the Region's Raft group.
+// Member is a node in the Region's Raft configuration.
 type Member struct {
 	ID    string `json:"id"`
-	Addr  string `json:"addr"` // internal address of its node
+	Addr  string `json:"addr"` // the node's internal address
 	Voter bool   `json:"voter"`
 }
 
-// Faults says which fault table is in force.
+// Faults reports the version of the active fault injection table.
 type Faults struct {
 	Version uint64 `json:"version"`
 }
 
-// ClockOffset asks a Region to run its time ahead of its nodes' clocks by at least so much.
+// ClockOffset is a request to set Region time at least OffsetMillis ahead of the system clock.
 type ClockOffset struct {
 	OffsetMillis int64 `json:"offsetMillis"`
 }
 
-// Clock is what a Region's clock shows, as its node reckons it. Times are ms since 1970 UTC.
+// Clock is one node's reading of Region time. Times are in Unix milliseconds.
 type Clock struct {
 	Region       string `json:"region"`
 	TimeMillis   int64  `json:"timeMillis"`
 	OffsetMillis int64  `json:"offsetMillis"`
-	Overdue      bool   `json:"overdue"`        // work is due and not done yet
-	Next         *Due   `json:"next,omitempty"` // what falls due next; absent: nothing will
+	Overdue      bool   `json:"overdue"`        // scheduled work is due but not yet done
+	Next         *Due   `json:"next,omitempty"` // next scheduled work, if any
 }
 
-// Due is work that waits for its time.
+// Due is an action scheduled for a key, such as a rotation or deletion.
 type Due struct {
 	AtMillis int64  `json:"atMillis"`
-	Key      string `json:"key"` // key id
+	Key      string `json:"key"` // key ID
 	What     string `json:"what"`
 }
 
-// Event is one event of a Region's log.
+// Event is a decoded event from a Region's event log.
 type Event struct {
 	Region    string          `json:"region"`
 	Seq       uint64          `json:"seq"`
 	I         int             `json:"i"`
-	Time      string          `json:"time"` // RFC 3339, Region time
+	Time      string          `json:"time"` // Region time in RFC 3339 format
 	Type      string          `json:"type"`
-	Key       string          `json:"key,omitempty"` // key id
+	Key       string          `json:"key,omitempty"` // key ID
 	RequestID string          `json:"requestId,omitempty"`
 	Data      json.RawMessage `json:"data"`
 }
 
-// Record is one record of a Region's log as it is stored, for clients that decode it. No record holds a secret.
+// Record is an event log record in its stored encoding. Records never contain key material.
 type Record struct {
 	Seq    uint64 `json:"seq"`
 	Record []byte `json:"record"`
 }
 
-// Checkpoint is a consistent copy of a node's state that `verify` may open.
+// Checkpoint is a consistent copy of a node's state, for `meridian verify` to open.
 type Checkpoint struct {
 	Path string `json:"path"`
 }
@@ -152,27 +161,28 @@ type RingCheck struct {
 	Failed    int `json:"failed"`
 }
 
-// File is a file of a node's folder that others may read.
+// File is a downloadable file in a node's directory.
 type File struct {
-	Path string `json:"path"` // in the folder
+	Path string `json:"path"` // relative to the node's directory
 	Size int64  `json:"size"`
 }
 
-// SeedKey asks a leader to make a key with an id, and perhaps material, that is given.
+// SeedKey is a request to create a key with a given ID and, optionally, given key material.
 type SeedKey struct {
 	Account  string          `json:"account"`
 	KeyID    string          `json:"keyId"`
-	Request  json.RawMessage `json:"request"`            // of CreateKey
-	Material []byte          `json:"material,omitempty"` // as keys of the spec are imported
+	Request  json.RawMessage `json:"request"`            // CreateKey input
+	Material []byte          `json:"material,omitempty"` // in the import format of the key spec
 }
 
-// Seeded is the answer: the key was made, was there already (or was deleted), or cannot be made.
+// Seeded is the response to SeedKey. If Made is false and Fault is nil, the key already exists or
+// was deleted.
 type Seeded struct {
 	Made  bool   `json:"made"`
 	Fault *Fault `json:"fault,omitempty"`
 }
 
-// Call asks a leader to make a call of the API as the root of an account.
+// Call is a request to execute a KMS operation as the root user of an account.
 type Call struct {
 	Account   string          `json:"account"`
 	Operation string          `json:"operation"`
@@ -180,13 +190,13 @@ type Call struct {
 	Seeding   bool            `json:"seeding,omitempty"` // the request comes from a seed file
 }
 
-// Answer is what the API answered with.
+// CallResponse is the output or API error of a [Call].
 type Answer struct {
-	Output json.RawMessage `json:"output,omitempty"` // absent: the operation has none, or there is a fault
+	Output json.RawMessage `json:"output,omitempty"` // omitted on error and for operations without output
 	Fault  *Fault          `json:"fault,omitempty"`
 }
 
-// Fault is an error of the API.
+// Fault is a KMS API error.
 type Fault struct {
 	Code    string `json:"code"`
 	Message string `json:"message,omitempty"`

@@ -8,11 +8,11 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/codec"
 )
 
-// EventsOf says what the events of a Region's record seq are.
+// EventsOf decodes the events in the event log record with sequence number seq.
 func EventsOf(region string, seq uint64, record *eventlog.Record) []Event {
 	at := time.UnixMilli(record.At).UTC().Format("2006-01-02T15:04:05.000Z07:00")
 	events := make([]Event, 0, len(record.Events))
-	command, left := 0, 0 // events of record.Commands[command-1] that are left
+	command, left := 0, 0 // left counts the remaining events of record.Commands[command-1]
 	for i, encoded := range record.Events {
 		for left == 0 && command < len(record.Commands) {
 			left = record.Commands[command].Events

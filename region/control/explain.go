@@ -7,30 +7,30 @@ import (
 	"github.com/meridian-kms/meridian/region"
 )
 
-// Question asks whether a principal may do something, in one Region.
+// ExplainRequest asks whether a principal is authorized for an action in one Region.
 type Question struct {
-	Principal string            `json:"principal"`     // ARN, or the name of a service
-	Action    string            `json:"action"`        // kms:Decrypt
-	Key       string            `json:"key,omitempty"` // id, ARN or alias; empty: the action is about no key
+	Principal string            `json:"principal"`     // ARN or service name
+	Action    string            `json:"action"`        // such as kms:Decrypt
+	Key       string            `json:"key,omitempty"` // key ID, ARN or alias; empty for actions without a key
 	Context   map[string]string `json:"context,omitempty"`
 	Tokens    []string          `json:"tokens,omitempty"` // grant tokens
-	Policy    string            `json:"policy,omitempty"` // counts in place of the key's; alone, it is checked
-	Seq       uint64            `json:"seq,omitempty"`    // as it was behind this record of the event log
-	AtMillis  int64             `json:"at,omitempty"`     // as it was at this Region time
-	// Consistency is how fresh the state must be: strong, or empty, is what the leader had acknowledged; eventual is what the
-	// node knows.
+	Policy    string            `json:"policy,omitempty"` // overrides the key policy; if given alone, it is only validated
+	Seq       uint64            `json:"seq,omitempty"`    // evaluate as of this event log record
+	AtMillis  int64             `json:"at,omitempty"`     // evaluate as of this Region time
+	// Consistency is "strong" (the default) for a linearizable read, or "eventual" to use the
+	// node's local state.
 	Consistency string `json:"consistency,omitempty"`
 }
 
-// Reasons is what a Question is answered with.
+// ExplainResponse is an authorization decision with its reasons.
 type Reasons struct {
 	Region string `json:"region"`
-	Seq    uint64 `json:"seq"` // of the last record that counts
+	Seq    uint64 `json:"seq"` // last event log record reflected in the decision
 	Time   string `json:"time"`
 	region.Explanation
 }
 
-// Explain asks a node whether a principal may do something, and why.
+// Explain evaluates an authorization request and returns the decision with its reasons.
 func (c *Client) Explain(ctx context.Context, q Question) (r Reasons, err error) {
 	return r, c.call(ctx, http.MethodPost, "/v1/explain", q, &r)
 }

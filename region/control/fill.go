@@ -8,7 +8,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// Fill sets what the Region knows about the key.
+// Fill populates s from the key engine's inspection of a key.
 func (s *KeyState) Fill(i *keyengine.Inspection) {
 	s.Known, s.Shared, s.Own = true, sharedState(&i.Local.Shared), ownState(s.Region, i)
 }
@@ -67,20 +67,21 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 			s.Tags = append(s.Tags, t.Key+"="+t.Value)
 		}
 	}
-	messages(region, l, s)
+	fillReplication(region, l, s)
 	return s
 }
 
-// messages says what was heard, what is owed and which hand-overs are known.
-func messages(region string, l *family.Local, s *OwnState) {
+// fillReplication adds the statuses received from other Regions, the pending replication messages
+// and the known primary handoffs to s.
+func fillReplication(region string, l *family.Local, s *OwnState) {
 	for _, v := range l.View {
 		s.Knows = append(s.Knows, KnownStatus{
 			From: v.From, Inc: v.Inc.String(), SV: v.SV, State: v.State.String(), Applied: v.Applied.String(), Held: len(v.Held),
 		})
 	}
-	what := map[family.What]string{family.SendRecord: "record", family.SendStatus: "status", family.SendQuestion: "question"}
+	kind := map[family.What]string{family.SendRecord: "record", family.SendStatus: "status", family.SendQuestion: "question"}
 	for _, o := range family.Obligations(region, l) {
-		s.Owes = append(s.Owes, OwedMessage{To: o.To, What: what[o.What]})
+		s.Owes = append(s.Owes, OwedMessage{To: o.To, What: kind[o.What]})
 	}
 	for _, c := range l.Certificates {
 		s.Handovers = append(s.Handovers, Certificated{Epoch: c.Epoch, From: c.From, To: c.To})
@@ -106,7 +107,7 @@ func idOf(id family.MaterialID) string {
 	return id.String()
 }
 
-// Time formats Region time, ms since 1970 UTC, as RFC 3339; zero means that there is none, and gives "".
+// Time formats Unix milliseconds as RFC 3339. It returns "" for zero.
 func Time(ms int64) string {
 	if ms == 0 {
 		return ""

@@ -1,30 +1,31 @@
 package control
 
-// Point says which state of a key is meant; the zero value: the present one.
+// Point selects a past state of a key. The zero value selects the current state.
 type Point struct {
-	Account  string // needed only if several accounts have keys of that id
-	Seq      uint64 // as it was behind this record of the event log
-	AtMillis int64  // as it was at this Region time, ms since 1970 UTC
+	Account  string // needed only if the key ID exists in several accounts
+	Seq      uint64 // state as of this event log record
+	AtMillis int64  // state as of this Region time, in Unix milliseconds
 }
 
-// KeyState is what one Region knows about a key at one point of its event log. Times are RFC 3339, Region time.
+// KeyState is one Region's view of a key at a point in its event log. Times are Region time in RFC
+// 3339 format.
 type KeyState struct {
 	Region string       `json:"region"`
-	Seq    uint64       `json:"seq"`            // of the last record that counts; 0: before the first
-	Time   string       `json:"time,omitempty"` // of that record
-	Head   uint64       `json:"head"`           // of the newest record there is
+	Seq    uint64       `json:"seq"`            // last applied record; 0 if none
+	Time   string       `json:"time,omitempty"` // timestamp of record Seq
+	Head   uint64       `json:"head"`           // sequence number of the newest record in the log
 	KeyID  string       `json:"keyId"`
-	Known  bool         `json:"known"` // false: no record up to there says anything about the key
+	Known  bool         `json:"known"` // false if no record up to Seq mentions the key
 	Shared *SharedState `json:"shared,omitempty"`
 	Own    *OwnState    `json:"own,omitempty"`
 }
 
-// SharedState is what all members of a key's family are to agree on: the record that the primary writes. Of two that
-// differ the one of the lower version is behind; two of one version never differ.
+// SharedState is the versioned key record that the primary replicates to all replicas. Two copies
+// with the same version are identical.
 type SharedState struct {
 	Version     string         `json:"version"`
 	Writer      string         `json:"writer"`
-	Primary     string         `json:"primary"` // Region
+	Primary     string         `json:"primary"` // Region of the primary key
 	Account     string         `json:"account"`
 	MultiRegion bool           `json:"multiRegion"`
 	Spec        string         `json:"spec"`
@@ -32,22 +33,22 @@ type SharedState struct {
 	Origin      string         `json:"origin"`
 	Members     []ListedMember `json:"members"`
 	Materials   []Material     `json:"materials"`
-	Current     string         `json:"current,omitempty"` // id of the material that encrypts
-	Pending     string         `json:"pending,omitempty"` // id of the material that is being distributed
+	Current     string         `json:"current,omitempty"` // ID of the key material used for encryption
+	Pending     string         `json:"pending,omitempty"` // ID of the key material still being replicated
 	Rotation    *Rotation      `json:"rotation,omitempty"`
-	Handoff     string         `json:"handoff,omitempty"` // Region that the primary wants to give its role to
+	Handoff     string         `json:"handoff,omitempty"` // target Region of a pending primary handoff
 	Ended       bool           `json:"ended,omitempty"`
 }
 
-// ListedMember is a Region's place in a family.
+// ListedMember is one Region's entry in a multi-Region key's member list.
 type ListedMember struct {
 	Region string `json:"region"`
-	Inc    string `json:"inc"` // version of the record that added it
+	Inc    string `json:"inc"` // incarnation: the key record version that added this member
 	Gone   bool   `json:"gone,omitempty"`
 	Fenced bool   `json:"fenced,omitempty"`
 }
 
-// Material is one material of a family, without its secret.
+// Material is the metadata of one key material.
 type Material struct {
 	ID        string `json:"id"`
 	Number    uint32 `json:"number"`
@@ -55,76 +56,76 @@ type Material struct {
 	RotatedAt string `json:"rotatedAt,omitempty"`
 }
 
-// Rotation is the automatic rotation of a family.
+// Rotation is a key's automatic rotation schedule.
 type Rotation struct {
 	PeriodDays uint16 `json:"periodDays"`
 	NextAt     string `json:"nextAt"`
 }
 
-// OwnState is what a Region's member has for itself.
+// OwnState is the Region-local state of a key, as opposed to its replicated [SharedState].
 type OwnState struct {
-	Role        string         `json:"role"` // PRIMARY, REPLICA; SINGLE of a key in one Region; ORPHAN
+	Role        string         `json:"role"` // PRIMARY, REPLICA, SINGLE (single-Region key) or ORPHAN
 	State       string         `json:"state"`
-	Complete    bool           `json:"complete"` // every material was here once
+	Complete    bool           `json:"complete"` // this Region has held every key material at some point
 	Inc         string         `json:"inc"`
-	SV          uint64         `json:"sv"` // number of its newest status
+	SV          uint64         `json:"sv"` // version of the latest status report to the primary
 	Held        []string       `json:"held"`
 	Imports     []Imported     `json:"imports,omitempty"`
-	Handoff     string         `json:"handoff,omitempty"` // what it says to the role of primary: ready or refused, and why
+	Handoff     string         `json:"handoff,omitempty"` // response to a primary handoff: ready, or refused with a reason
 	DeletionAt  string         `json:"deletionAt,omitempty"`
 	WindowDays  uint16         `json:"windowDays,omitempty"`
 	Halted      string         `json:"halted,omitempty"`
-	Awaits      []string       `json:"awaits,omitempty"` // Regions that must be heard first, in a new life
+	Awaits      []string       `json:"awaits,omitempty"` // Regions to hear from before recovery completes
 	CreatedAt   string         `json:"createdAt,omitempty"`
 	Description string         `json:"description,omitempty"`
 	Policy      string         `json:"policy,omitempty"`
 	Tags        []string       `json:"tags,omitempty"` // key=value
 	Aliases     []string       `json:"aliases,omitempty"`
 	Grants      uint64         `json:"grants"`
-	Knows       []KnownStatus  `json:"knows,omitempty"` // at the primary: the newest that each member said
+	Knows       []KnownStatus  `json:"knows,omitempty"` // on the primary, the latest status from each replica
 	Owes        []OwedMessage  `json:"owes,omitempty"`
-	Handovers   []Certificated `json:"handovers,omitempty"` // of the role, as far as they are known here
+	Handovers   []Certificated `json:"handovers,omitempty"` // primary handoffs known to this Region
 }
 
-// Imported is a material that callers brought to this Region.
+// Imported describes key material that was imported into this Region.
 type Imported struct {
 	ID      string `json:"id"`
 	ValidTo string `json:"validTo,omitempty"`
 }
 
-// KnownStatus is what a member said about itself when it was heard last.
+// KnownStatus is the latest status that a replica reported to the primary.
 type KnownStatus struct {
 	From    string `json:"from"`
 	Inc     string `json:"inc"`
 	SV      uint64 `json:"sv"`
 	State   string `json:"state"`
-	Applied string `json:"applied"` // version of its record
-	Held    int    `json:"held"`    // number of materials
+	Applied string `json:"applied"` // key record version that the replica has applied
+	Held    int    `json:"held"`    // number of key materials that the replica holds
 }
 
-// OwedMessage is a message that is sent until its receiver answers.
+// PendingMessage is a replication message that is resent until the peer Region acknowledges it.
 type OwedMessage struct {
 	To   string `json:"to"`
-	What string `json:"what"` // record, status, question
+	What string `json:"what"` // "record", "status" or "question"
 }
 
-// Certificated is one hand-over of the role of primary.
+// HandoffRecord describes one transfer of a key's primary role between Regions.
 type Certificated struct {
 	Epoch uint32 `json:"epoch"`
 	From  string `json:"from"`
 	To    string `json:"to"`
 }
 
-// Holding is a line about what a Region holds: a multi-Region key, or, at the end, the rest. The key's state is without
-// what its member has for itself alone: policy, tags, grants, and aliases unless all was asked for.
+// Holding is one line of a Region's key listing: a key or, on the last line, a summary. Keys omit
+// their policy, tags and grants, and include aliases only with all=1.
 type Holding struct {
 	Key  *KeyState        `json:"key,omitempty"`
 	Rest *HoldingsSummary `json:"rest,omitempty"`
 }
 
-// HoldingsSummary is what a Region holds beside multi-Region keys.
+// HoldingsSummary is the last line of a Region's key listing.
 type HoldingsSummary struct {
 	Region       string `json:"region"`
-	TimeMillis   int64  `json:"timeMillis"`   // the Region's
-	SingleRegion int    `json:"singleRegion"` // number of keys that are in this Region alone
+	TimeMillis   int64  `json:"timeMillis"`   // Region time
+	SingleRegion int    `json:"singleRegion"` // number of single-Region keys
 }

@@ -7,35 +7,35 @@ import (
 	"github.com/meridian-kms/meridian/region"
 )
 
-// Fence asks a leader to declare another Region lost for ever.
+// Fence is a request to declare another Region permanently lost.
 type Fence struct {
 	Lost string `json:"lost"`
 }
 
-// Promote asks a leader to make its Region's member of a key primary without the consent of the old primary.
+// Promote is a request to make this Region's replica the primary without the old primary's consent.
 type Promote struct {
 	Account string `json:"account"`
-	Key     string `json:"key"` // key id
+	Key     string `json:"key"` // key ID
 }
 
-// Fenced answers Fence.
+// Fenced is the response to a [Fence] request.
 type Fenced struct {
 	region.Fencing
 	Fault *Fault `json:"fault,omitempty"`
 }
 
-// Promoted answers Promote.
+// Promoted is the response to a [Promote] request.
 type Promoted struct {
 	region.Declared
 	Fault *Fault `json:"fault,omitempty"`
 }
 
-// FenceLost asks a leader to declare another Region lost for ever. It may be repeated.
+// FenceLost asks the leader to declare another Region permanently lost. It is idempotent.
 func (c *Client) FenceLost(ctx context.Context, lost string) (f Fenced, err error) {
 	return f, c.call(ctx, http.MethodPost, "/v1/fence", Fence{Lost: lost}, &f)
 }
 
-// ForcePromote asks a leader to make its Region's member of a key primary.
+// ForcePromote asks the leader to make its Region's replica of a key the primary.
 func (c *Client) ForcePromote(ctx context.Context, account, key string) (p Promoted, err error) {
 	return p, c.call(ctx, http.MethodPost, "/v1/promote", Promote{Account: account, Key: key}, &p)
 }

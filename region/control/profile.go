@@ -9,24 +9,24 @@ import (
 	"strconv"
 )
 
-// Profiles are what a node can be asked for: cpu over some seconds, the others as things are. They hold names of
-// functions and counts, and no values.
+// Profiles returns the names of the pprof profiles that a node serves. Profiles contain function
+// names and counts, never memory contents.
 func Profiles() []string {
 	return []string{"cpu", "heap", "allocs", "goroutine", "block", "mutex", "trace"}
 }
 
-// MaxProfileSeconds is the longest time over which a node observes itself: an answer of the admin socket may take a
-// minute.
+// MaxProfileSeconds is the longest profiling duration. It stays below the admin server's one-minute
+// response timeout.
 const MaxProfileSeconds = 50
 
-// Profile writes a profile of the node to w, as `go tool pprof` reads it (trace: as `go tool trace` does). Seconds count
-// for cpu and trace alone.
-func (c *Client) Profile(ctx context.Context, what string, seconds int, w io.Writer) error {
-	if !slices.Contains(Profiles(), what) || seconds < 1 || seconds > MaxProfileSeconds {
-		return fmt.Errorf("no profile %q over %d seconds", what, seconds)
+// Profile writes the named profile to w, for `go tool pprof` or `go tool trace`. Only the cpu and
+// trace profiles use seconds.
+func (c *Client) Profile(ctx context.Context, kind string, seconds int, w io.Writer) error {
+	if !slices.Contains(Profiles(), kind) || seconds < 1 || seconds > MaxProfileSeconds {
+		return fmt.Errorf("no profile %q over %d seconds", kind, seconds)
 	}
-	path := "/debug/pprof/" + what
-	switch what {
+	path := "/debug/pprof/" + kind
+	switch kind {
 	case "cpu":
 		path = "/debug/pprof/profile?seconds=" + strconv.Itoa(seconds)
 	case "trace":

@@ -9,30 +9,31 @@ import (
 	"time"
 )
 
-// Bounds of what a connection holds in each direction, and of one chunk of it.
+// Limits in bytes on the data that a connection buffers per direction, and on one buffered chunk.
 const (
 	maxHeld  = 1 << 20
 	maxChunk = 32 << 10
 )
 
-// lastWords bounds each write of late bytes after Close.
-const lastWords = 5 * time.Second
+// flushTimeout limits each write of delayed bytes after Close.
+const flushTimeout = 5 * time.Second
 
-// conn is a connection under rules. It starts direct: calls go to the base connection. The first call
-// that meets a rule starts a pump for its direction, and from then on bytes pass through a queue.
+// conn is a net.Conn subject to fault rules. I/O goes straight to the underlying connection until a
+// rule first applies. From then on, a pump goroutine moves that direction's bytes through a delay
+// queue.
 type conn struct {
-	net.Conn // the base
+	net.Conn // underlying connection
 	layer    *Layer
 	dst      string
-	calls    bool
+	rpc      bool
 
-	out, in   *queue
-	readMu    sync.Mutex // one Read at a time
-	writeMu   sync.Mutex // one Write at a time
-	readDead  *deadline
-	writeDead *deadline
+	out, in       *queue
+	readMu        sync.Mutex // serializes Read
+	writeMu       sync.Mutex // serializes Write
+	readDeadline  *deadline
+	writeDeadline *deadline
 
-	mu      sync.Mutex // guards the fields below, and deadlines of the base
+	mu      sync.Mutex // guards the fields below and the underlying connection's deadlines
 	pumpIn  bool
 	pumpOut bool
 	closed  bool
@@ -41,16 +42,16 @@ type conn struct {
 
 func newConn(l *Layer, base net.Conn, dst string, calls bool) *conn {
 	return &conn{
-		Conn: base, layer: l, dst: dst, calls: calls,
+		Conn: base, layer: l, dst: dst, rpc: calls,
 		out: newQueue(), in: newQueue(),
-		readDead: newDeadline(), writeDead: newDeadline(),
+		readDeadline: newDeadline(), writeDeadline: newDeadline(),
 		done: make(chan struct{}),
 	}
 }
 
 func (c *conn) link() link { return c.layer.state.Load().link(c.layer.self, c.dst) }
 
-// Read reads bytes that have arrived, are due, and are not behind a cut.
+// Read returns received bytes once their delay has elapsed and the link is not partitioned.
 func (c *conn) Read(b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, nil
@@ -63,23 +64,23 @@ func (c *conn) Read(b []byte) (int, error) {
 		if k.clear() || n == 0 && errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}
-		// A rule came while the bytes were on their way: they are its first.
-		c.in.push(b[:n], c.layer.lateness(k.in))
+		// A rule was installed while Read was blocked, so apply it to the bytes just read.
+		c.in.push(b[:n], c.layer.sampleDelay(k.in))
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			c.in.fail(err)
 		}
 	}
 	c.startIn()
-	return c.take(b)
+	return c.readQueued(b)
 }
 
-// take reads from the queue of arrived bytes.
-func (c *conn) take(b []byte) (int, error) {
+// readQueued reads from the inbound delay queue, blocking until data is due.
+func (c *conn) readQueued(b []byte) (int, error) {
 	for {
 		if c.isClosed() {
 			return 0, net.ErrClosed
 		}
-		expired := c.readDead.wait()
+		expired := c.readDeadline.wait()
 		select {
 		case <-expired:
 			return 0, os.ErrDeadlineExceeded
@@ -88,23 +89,23 @@ func (c *conn) take(b []byte) (int, error) {
 		s := c.layer.state.Load()
 		changed := c.in.watch()
 		var wait time.Duration
-		if !s.link(c.layer.self, c.dst).cut {
+		if !s.link(c.layer.self, c.dst).partitioned {
 			n, due, err := c.in.pop(b)
 			if n > 0 || err != nil {
 				return n, err
 			}
 			wait = due
 		}
-		pause(wait, changed, s.over, expired, c.done)
+		waitAny(wait, changed, s.replaced, expired, c.done)
 	}
 }
 
-// Write passes bytes on, or holds them for later.
+// Write sends b directly, or queues it if the link is delayed or partitioned.
 func (c *conn) Write(b []byte) (int, error) {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
 	k := c.link()
-	if c.calls && c.layer.chance(1-(1-k.drop)*(1-k.duplicate)) {
+	if c.rpc && c.layer.chance(1-(1-k.drop)*(1-k.duplicate)) {
 		c.reset()
 		return 0, &net.OpError{Op: "write", Net: "tcp", Err: syscall.ECONNRESET}
 	}
@@ -114,7 +115,7 @@ func (c *conn) Write(b []byte) (int, error) {
 	c.startOut()
 	done := 0
 	for done < len(b) {
-		n, err := c.hold(b[done:])
+		n, err := c.enqueue(b[done:])
 		done += n
 		if err != nil {
 			return done, err
@@ -123,13 +124,13 @@ func (c *conn) Write(b []byte) (int, error) {
 	return done, nil
 }
 
-// hold queues a chunk of b, waiting for room.
-func (c *conn) hold(b []byte) (int, error) {
+// enqueue adds one chunk of b to the outbound queue, blocking while the queue is full.
+func (c *conn) enqueue(b []byte) (int, error) {
 	for {
 		if c.isClosed() {
 			return 0, net.ErrClosed
 		}
-		expired := c.writeDead.wait()
+		expired := c.writeDeadline.wait()
 		select {
 		case <-expired:
 			return 0, os.ErrDeadlineExceeded
@@ -139,12 +140,12 @@ func (c *conn) hold(b []byte) (int, error) {
 		if err := c.out.failed(); err != nil {
 			return 0, err
 		}
-		if c.out.room() {
+		if c.out.hasSpace() {
 			chunk := b[:min(len(b), maxChunk)]
-			c.out.push(chunk, c.layer.lateness(c.link().out))
+			c.out.push(chunk, c.layer.sampleDelay(c.link().out))
 			return len(chunk), nil
 		}
-		pause(0, changed, nil, expired, c.done)
+		waitAny(0, changed, nil, expired, c.done)
 	}
 }
 
@@ -160,7 +161,8 @@ func (c *conn) isClosed() bool {
 	return c.closed
 }
 
-// startIn starts the pump of arriving bytes. The caller holds readMu, so nothing else reads the base.
+// startIn starts the inbound pump. The caller holds readMu, so no other goroutine is reading the
+// underlying connection.
 func (c *conn) startIn() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -168,7 +170,7 @@ func (c *conn) startIn() {
 		return
 	}
 	c.pumpIn = true
-	_ = c.Conn.SetReadDeadline(time.Time{}) // deadlines are the queue's from now on
+	_ = c.Conn.SetReadDeadline(time.Time{}) // readQueued enforces the deadline from now on
 	go c.receive()
 }
 
@@ -183,8 +185,8 @@ func (c *conn) startOut() {
 	go c.send()
 }
 
-// receive moves bytes from the base to the queue. It ends with the base, or with Close when the queue
-// is full.
+// receive is the inbound pump. It fills the queue until the underlying connection fails, or until
+// Close if the queue is full.
 func (c *conn) receive() {
 	if c.in.failed() != nil {
 		return
@@ -193,30 +195,30 @@ func (c *conn) receive() {
 	for {
 		n, err := c.Conn.Read(buf)
 		if n > 0 {
-			c.in.push(buf[:n], c.layer.lateness(c.link().in))
+			c.in.push(buf[:n], c.layer.sampleDelay(c.link().in))
 		}
 		if err != nil {
 			c.in.fail(err)
 			return
 		}
-		for changed := c.in.watch(); !c.in.room(); changed = c.in.watch() {
+		for changed := c.in.watch(); !c.in.hasSpace(); changed = c.in.watch() {
 			if c.isClosed() {
 				return
 			}
-			pause(0, changed, nil, nil, c.done)
+			waitAny(0, changed, nil, nil, c.done)
 		}
 	}
 }
 
-// send moves bytes that are due from the queue to the base. After Close it sends what is late but not
-// what is behind a cut, then closes the base.
+// send is the outbound pump. After Close, it flushes delayed bytes, discards those blocked by a
+// partition, and closes the underlying connection.
 func (c *conn) send() {
 	buf := make([]byte, maxChunk)
 	for {
 		s := c.layer.state.Load()
 		changed := c.out.watch()
 		closed := c.isClosed()
-		cut := s.link(c.layer.self, c.dst).cut
+		cut := s.link(c.layer.self, c.dst).partitioned
 		if closed && (cut || c.out.empty()) {
 			c.Conn.Close()
 			return
@@ -230,7 +232,7 @@ func (c *conn) send() {
 			}
 			if n > 0 {
 				if closed {
-					_ = c.Conn.SetWriteDeadline(time.Now().Add(lastWords))
+					_ = c.Conn.SetWriteDeadline(time.Now().Add(flushTimeout))
 				}
 				if _, err := c.Conn.Write(buf[:n]); err != nil {
 					c.out.fail(err)
@@ -241,13 +243,13 @@ func (c *conn) send() {
 		}
 		done := c.done
 		if closed {
-			done = nil // known already
+			done = nil // already closed; selecting on it would spin
 		}
-		pause(wait, changed, s.over, nil, done)
+		waitAny(wait, changed, s.replaced, nil, done)
 	}
 }
 
-// Close closes the connection; bytes that are only late still arrive.
+// Close closes the connection. Delayed bytes are still delivered unless the link is partitioned.
 func (c *conn) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -256,16 +258,16 @@ func (c *conn) Close() error {
 	}
 	c.closed = true
 	close(c.done)
-	c.readDead.stop()
-	c.writeDead.stop()
+	c.readDeadline.stop()
+	c.writeDeadline.stop()
 	if c.pumpOut {
-		_ = c.Conn.SetWriteDeadline(time.Now().Add(lastWords))
-		return nil // send closes the base
+		_ = c.Conn.SetWriteDeadline(time.Now().Add(flushTimeout))
+		return nil // the outbound pump closes the underlying connection
 	}
 	return c.Conn.Close()
 }
 
-// reset closes the connection so that the other end sees a reset, without last words.
+// reset aborts the connection with a TCP reset, discarding queued bytes.
 func (c *conn) reset() {
 	if t, ok := c.Conn.(interface{ SetLinger(sec int) error }); ok {
 		_ = t.SetLinger(0)
@@ -274,19 +276,19 @@ func (c *conn) reset() {
 	_ = c.Close()
 }
 
-// SetDeadline sets both deadlines.
+// SetDeadline implements [net.Conn].
 func (c *conn) SetDeadline(t time.Time) error {
 	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
 }
 
-// SetReadDeadline sets the deadline of Read.
+// SetReadDeadline implements [net.Conn].
 func (c *conn) SetReadDeadline(t time.Time) error {
-	return c.setDeadline(t, c.readDead, &c.pumpIn, c.Conn.SetReadDeadline)
+	return c.setDeadline(t, c.readDeadline, &c.pumpIn, c.Conn.SetReadDeadline)
 }
 
-// SetWriteDeadline sets the deadline of Write.
+// SetWriteDeadline implements [net.Conn].
 func (c *conn) SetWriteDeadline(t time.Time) error {
-	return c.setDeadline(t, c.writeDead, &c.pumpOut, c.Conn.SetWriteDeadline)
+	return c.setDeadline(t, c.writeDeadline, &c.pumpOut, c.Conn.SetWriteDeadline)
 }
 
 func (c *conn) setDeadline(t time.Time, d *deadline, pump *bool, base func(time.Time) error) error {

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// deadline is a time after which calls give up; it can be moved while calls wait, as in net.Pipe.
+// deadline is an I/O deadline that can be changed while calls are blocked, as in net.Pipe.
 type deadline struct {
 	mu    sync.Mutex
 	timer *time.Timer
-	past  chan struct{} // closed when the deadline is over
+	past  chan struct{} // closed when the deadline expires
 }
 
 func newDeadline() *deadline { return &deadline{past: make(chan struct{})} }
 
-// wait returns a channel that is closed when the deadline is over.
+// wait returns a channel that is closed when the deadline expires.
 func (d *deadline) wait() <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -26,17 +26,17 @@ func (d *deadline) set(t time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.timer != nil && !d.timer.Stop() {
-		<-d.past // its function runs: let it close the channel
+		<-d.past // the timer has fired; wait for its callback to close the channel
 	}
 	d.timer = nil
-	over := false
+	expired := false
 	select {
 	case <-d.past:
-		over = true
+		expired = true
 	default:
 	}
 	if t.IsZero() || time.Until(t) > 0 {
-		if over {
+		if expired {
 			d.past = make(chan struct{})
 		}
 		if past := d.past; !t.IsZero() {
@@ -44,10 +44,10 @@ func (d *deadline) set(t time.Time) {
 		}
 		return
 	}
-	if !over {
+	if !expired {
 		close(d.past)
 	}
 }
 
-// stop frees the timer.
+// stop releases the deadline's timer.
 func (d *deadline) stop() { d.set(time.Time{}) }

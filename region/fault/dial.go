@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// Dialer wraps base: cuts and delays act on what it dials. For NATS, whose messages ask Fate.
+// Dialer wraps base so that its connections are subject to partitions and delays. It is meant for
+// NATS, which handles drops and duplicates per message with [Layer.Fate].
 func (l *Layer) Dialer(base Dial) Dial { return l.dialer(base, false) }
 
-// CallDialer is Dialer for connections that carry calls (Raft, forwarding): loss and duplication
-// reset the connection at a write with their probability, so the call's outcome is unknown to its
-// caller.
+// CallDialer is like Dialer, for RPC connections (Raft and forwarding). Drop and duplicate rules
+// randomly reset the connection on a write, leaving the RPC's outcome unknown to the caller.
 func (l *Layer) CallDialer(base Dial) Dial { return l.dialer(base, true) }
 
 func (l *Layer) dialer(base Dial, calls bool) Dial {
@@ -27,8 +27,8 @@ func (l *Layer) dialer(base Dial, calls bool) Dial {
 		if err != nil {
 			return nil, err
 		}
-		// A cut that came during the dial holds its last step.
-		if _, err := l.passable(ctx, dst); err != nil {
+		// If a partition started during the dial, block until it heals.
+		if _, err := l.awaitHeal(ctx, dst); err != nil {
 			c.Close()
 			return nil, dialError(network, addr, err)
 		}
@@ -36,40 +36,40 @@ func (l *Layer) dialer(base Dial, calls bool) Dial {
 	}
 }
 
-// handshake waits as long as opening a connection takes on the link: there and back once.
+// handshake simulates the TCP handshake by waiting one round-trip time on the link.
 func (l *Layer) handshake(ctx context.Context, dst string) error {
-	k, err := l.passable(ctx, dst)
+	k, err := l.awaitHeal(ctx, dst)
 	if err != nil || k.clear() {
 		return err
 	}
-	t := time.NewTimer(l.lateness(k.out) + l.lateness(k.in))
+	t := time.NewTimer(l.sampleDelay(k.out) + l.sampleDelay(k.in))
 	defer t.Stop()
 	select {
 	case <-t.C:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	_, err = l.passable(ctx, dst)
+	_, err = l.awaitHeal(ctx, dst)
 	return err
 }
 
-// passable waits until the link is not cut.
-func (l *Layer) passable(ctx context.Context, dst string) (link, error) {
+// awaitHeal blocks until the link to dst is not partitioned.
+func (l *Layer) awaitHeal(ctx context.Context, dst string) (link, error) {
 	for {
 		s := l.state.Load()
 		k := s.link(l.self, dst)
-		if !k.cut {
+		if !k.partitioned {
 			return k, nil
 		}
 		select {
-		case <-s.over:
+		case <-s.replaced:
 		case <-ctx.Done():
 			return k, ctx.Err()
 		}
 	}
 }
 
-// addr is an address that could not be dialed.
+// addr implements net.Addr for dial errors.
 type addr struct{ network, s string }
 
 func (a addr) Network() string { return a.network }

@@ -1,19 +1,21 @@
-// Package fault puts faults on the real connections of a cluster: Raft, calls between nodes, and NATS.
+// Package fault injects network faults into a cluster's real connections: Raft, node-to-node RPCs
+// and NATS.
 //
-// Each node has a Layer that wraps the connections which it dials. The side that dials enforces every rule, and the other side
-// does nothing. Processes and in-process tests use the same layer.
+// Each node has a Layer that wraps the connections it dials; the dialing side enforces every rule.
+// Separate processes and in-process tests use the same Layer.
 //
-//   - A cut swallows everything and refuses nothing. Bytes that were written or arrive are held, up to a limit, after which Write
-//     blocks as on a full socket. A new connection waits for the end of the cut. Deadlines keep working. When the cut ends, the
-//     held bytes flow in their order.
-//   - A delay keeps the order of bytes, and a connection's throughput.
-//   - A connection without a rule costs one atomic load for each call.
+//   - A partition is a black hole: it returns no errors. Bytes in both directions are buffered up
+//     to a limit, after which Write blocks as on a full socket. Dials block, and deadlines still
+//     apply. When the partition heals, the buffered bytes are delivered in order.
+//   - A delay preserves byte order and throughput.
+//   - A connection without a rule adds little overhead to each call.
 //
-// TCP never loses or repeats bytes inside a connection, so this package does not either. Loss and repetition concern messages
-// (Fate, for NATS), and calls, whose connections are reset (CallDialer).
+// Like TCP, this package never drops or duplicates bytes within a connection. Drop and duplicate
+// rules apply to whole NATS messages (see Fate) and reset RPC connections (see CallDialer).
 //
-// Make one Layer for each node with New, and Load or Set its rules before the first dial. Use Dialer for NATS, CallDialer for Raft
-// and calls, and Fate for each message.
+// Create one Layer per node with New, and Set its rules before the first dial. Use Dialer for NATS
+// and CallDialer for Raft and RPCs.
 //
-// A connection under a rule has up to two goroutines, which end when it is closed. The Layer has none.
+// A connection affected by a rule has up to two goroutines, which exit when it is closed. A Layer
+// has none.
 package fault

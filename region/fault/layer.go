@@ -14,10 +14,11 @@ import (
 // Dial opens a connection, as net.Dialer.DialContext does.
 type Dial = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// Lookup tells the name of the node that listens on an address; empty: not a node, no fault applies.
+// Lookup returns the name of the node that listens on addr. It returns "" for other addresses,
+// which are exempt from faults.
 type Lookup = func(addr string) string
 
-// Names looks nodes up in cluster.json, by any of their addresses.
+// Names returns a Lookup for the KMS, internal and NATS addresses of the nodes in c.
 func Names(c *layout.Cluster) Lookup {
 	names := make(map[string]string)
 	for _, r := range c.Regions {
@@ -28,40 +29,40 @@ func Names(c *layout.Cluster) Lookup {
 	return func(addr string) string { return names[addr] }
 }
 
-// Layer is the faults of one node. Its methods may be called from any goroutine.
+// Layer injects faults into one node's outgoing connections. It is safe for concurrent use.
 type Layer struct {
 	self  string
 	names atomic.Pointer[Lookup]
 	state atomic.Pointer[state]
 
-	mu     sync.Mutex // orders changes of state; guards expiry
+	mu     sync.Mutex // serializes state changes and guards expiry
 	expiry *time.Timer
 
 	randMu sync.Mutex
 	rand   *rand.Rand
 }
 
-// state is a table in force. It is replaced, never changed.
+// state is an immutable snapshot of the active fault table.
 type state struct {
-	version uint64
-	rules   []Rule
-	over    chan struct{} // closed when the next state is in force
+	version  uint64
+	rules    []Rule
+	replaced chan struct{} // closed when this state is replaced
 }
 
-// New returns the layer of the node called self, without faults. The same seed and the same calls
-// give the same fates.
+// New returns a Layer with no rules for the node named self. The seed makes its random decisions
+// deterministic for a given sequence of calls.
 func New(self string, names Lookup, seed uint64) *Layer {
 	l := &Layer{self: self, rand: rand.New(rand.NewPCG(seed, 0))}
 	l.SetNames(names)
-	l.state.Store(&state{over: make(chan struct{})})
+	l.state.Store(&state{replaced: make(chan struct{})})
 	return l
 }
 
-// SetNames says which node listens on an address from now on: nodes come and go.
+// SetNames replaces the address-to-node mapping after a membership change.
 func (l *Layer) SetNames(names Lookup) { l.names.Store(&names) }
 
-// Set puts a table in force; when it returns, every connection obeys it. A table older than the one
-// in force is passed over, so pushes may overtake each other.
+// Set activates t for all connections before returning. It ignores a table older than the active
+// one, so updates may arrive out of order.
 func (l *Layer) Set(t Table) error {
 	if err := t.Validate(); err != nil {
 		return err
@@ -75,10 +76,10 @@ func (l *Layer) Set(t Table) error {
 	return nil
 }
 
-// install replaces the state by the live rules of t and arms the timer for the first that ends.
+// install activates the unexpired rules of t and schedules a timer for the earliest expiry.
 func (l *Layer) install(t Table) {
 	now := time.Now()
-	next := &state{version: t.Version, rules: t.Live(now), over: make(chan struct{})}
+	next := &state{version: t.Version, rules: t.Live(now), replaced: make(chan struct{})}
 	if l.expiry != nil {
 		l.expiry.Stop()
 		l.expiry = nil
@@ -92,10 +93,10 @@ func (l *Layer) install(t Table) {
 	if !first.IsZero() {
 		l.expiry = time.AfterFunc(first.Sub(now), func() { l.expire(next) })
 	}
-	close(l.state.Swap(next).over)
+	close(l.state.Swap(next).replaced)
 }
 
-// expire drops the rules that are over, if s is still in force.
+// expire removes expired rules, unless s has already been replaced.
 func (l *Layer) expire(s *state) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -104,10 +105,10 @@ func (l *Layer) expire(s *state) {
 	}
 }
 
-// Version is the version of the table in force.
+// Version returns the version of the active fault table.
 func (l *Layer) Version() uint64 { return l.state.Load().version }
 
-// Fate says what happens to one message to the node dst.
+// Fate randomly decides whether to drop or duplicate one message to node dst.
 func (l *Layer) Fate(dst string) (drop, duplicate bool) {
 	k := l.state.Load().link(l.self, dst)
 	return l.chance(k.drop), l.chance(k.duplicate)
@@ -122,8 +123,8 @@ func (l *Layer) chance(p float64) bool {
 	return l.rand.Float64() < p
 }
 
-// lateness draws how late a byte is that is sent now.
-func (l *Layer) lateness(d lateness) time.Duration {
+// sampleDelay returns a delay chosen uniformly from latency ± jitter.
+func (l *Layer) sampleDelay(d delaySpec) time.Duration {
 	if d.jitter <= 0 {
 		return d.latency
 	}
@@ -132,24 +133,25 @@ func (l *Layer) lateness(d lateness) time.Duration {
 	return d.latency - d.jitter + time.Duration(l.rand.Int64N(2*int64(d.jitter)+1))
 }
 
-// link is what the rules do to connections from one node to another.
+// link is the combined effect of all fault rules on connections from one node to another.
 type link struct {
-	cut             bool
-	out, in         lateness
+	partitioned     bool
+	out, in         delaySpec
 	drop, duplicate float64
 }
 
-type lateness struct{ latency, jitter time.Duration }
+type delaySpec struct{ latency, jitter time.Duration }
 
-func (d *lateness) add(r Rule) {
+func (d *delaySpec) add(r Rule) {
 	d.latency += r.Latency
 	d.jitter += r.Jitter
 }
 
-// clear says that bytes pass untouched.
-func (k link) clear() bool { return !k.cut && k.out == lateness{} && k.in == lateness{} }
+// clear reports whether the link is neither partitioned nor delayed.
+func (k link) clear() bool { return !k.partitioned && k.out == delaySpec{} && k.in == delaySpec{} }
 
-// link adds up the rules: delays are summed, probabilities are of independent events.
+// link combines the rules that apply from self to dst. Delays add up, and probabilities are treated
+// as independent.
 func (s *state) link(self, dst string) link {
 	var k link
 	if len(s.rules) == 0 || dst == "" || self == dst {
@@ -159,7 +161,7 @@ func (s *state) link(self, dst string) link {
 		out, in := r.from(self, dst), r.from(dst, self)
 		switch {
 		case r.Kind == Partition && out:
-			k.cut = true
+			k.partitioned = true
 		case r.Kind == Delay:
 			if out {
 				k.out.add(r)

@@ -20,7 +20,7 @@ const (
 	west1 = "eu-west-1/1"
 )
 
-// self is the lookup of these tests: an address is a node's name.
+// self is a Lookup that treats each address as a node name.
 func self(addr string) string { return addr }
 
 func set(t *testing.T, l *Layer, rules ...Rule) {
@@ -45,13 +45,13 @@ func pipe(t *testing.T, dial func(Dial) Dial, dst string) (near, far net.Conn) {
 	return near, far
 }
 
-// arrival is a chunk that came over a connection, and when.
+// arrival is a chunk read from a connection, with its arrival time.
 type arrival struct {
 	s     string
 	after time.Duration
 }
 
-// arrivals reads chunks from a connection until it ends.
+// arrivals streams the chunks read from c until the connection is closed.
 func arrivals(c net.Conn) <-chan arrival {
 	ch := make(chan arrival, 100)
 	start := time.Now()
@@ -71,7 +71,7 @@ func arrivals(c net.Conn) <-chan arrival {
 	return ch
 }
 
-func TestWhoIsCut(t *testing.T) {
+func TestPartitionMatching(t *testing.T) {
 	cases := []struct {
 		name      string
 		rule      Rule
@@ -95,14 +95,14 @@ func TestWhoIsCut(t *testing.T) {
 			tc.rule.Kind = Partition
 			l := New(tc.self, self, 1)
 			set(t, l, tc.rule)
-			if got := l.state.Load().link(l.self, tc.dst).cut; got != tc.cut {
+			if got := l.state.Load().link(l.self, tc.dst).partitioned; got != tc.cut {
 				t.Errorf("cut = %v, want %v", got, tc.cut)
 			}
 		})
 	}
 }
 
-func TestCutHoldsBytesAndHealReleasesThem(t *testing.T) {
+func TestPartitionBuffersBytesUntilHealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := New(east1, self, 1)
 		near, far := pipe(t, l.Dialer, west1)
@@ -113,7 +113,7 @@ func TestCutHoldsBytesAndHealReleasesThem(t *testing.T) {
 		}
 
 		set(t, l, Rule{Kind: Partition, A: "us-east-1", B: "eu-west-1"})
-		for _, s := range []string{"one ", "two"} { // nothing refuses them
+		for _, s := range []string{"one ", "two"} { // writes succeed during a partition
 			if _, err := near.Write([]byte(s)); err != nil {
 				t.Fatal(err)
 			}
@@ -147,7 +147,7 @@ func gather(ch <-chan arrival, n int) string {
 	return s.String()
 }
 
-func TestCutHidesTheEndOfTheConnection(t *testing.T) {
+func TestPartitionHidesPeerClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := New(east1, self, 1)
 		near, far := pipe(t, l.Dialer, west1)
@@ -167,7 +167,7 @@ func TestCutHidesTheEndOfTheConnection(t *testing.T) {
 	})
 }
 
-func TestDeadlinesWorkDuringACut(t *testing.T) {
+func TestDeadlinesApplyDuringPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := New(east1, self, 1)
 		near, far := pipe(t, l.Dialer, west1)
@@ -179,13 +179,13 @@ func TestDeadlinesWorkDuringACut(t *testing.T) {
 		if _, err := near.Read(make([]byte, 9)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(start) != 3*time.Second {
 			t.Errorf("Read: %v after %v", err, time.Since(start))
 		}
-		// Write waits only when what is held has reached its bound.
+		// Write blocks only after maxHeld bytes are buffered.
 		near.SetWriteDeadline(start.Add(5 * time.Second))
 		n, err := near.Write(make([]byte, 2*maxHeld))
 		if !errors.Is(err, os.ErrDeadlineExceeded) || n != maxHeld || time.Since(start) != 5*time.Second {
 			t.Errorf("Write: %d bytes, %v after %v", n, err, time.Since(start))
 		}
-		// A deadline that passed loses nothing.
+		// An expired deadline must not discard buffered data.
 		near.SetReadDeadline(time.Time{})
 		set(t, l)
 		go io.Copy(io.Discard, far)
@@ -205,7 +205,7 @@ func TestDeadlineMovesWhileReadWaits(t *testing.T) {
 		start := time.Now()
 		go func() {
 			time.Sleep(time.Second)
-			near.SetReadDeadline(time.Now().Add(-time.Second)) // as net/http does to free a reader
+			near.SetReadDeadline(time.Now().Add(-time.Second)) // net/http does this to unblock a reader
 		}()
 		if _, err := near.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(start) != time.Second {
 			t.Errorf("Read: %v after %v", err, time.Since(start))
@@ -213,7 +213,7 @@ func TestDeadlineMovesWhileReadWaits(t *testing.T) {
 	})
 }
 
-func TestDialWaitsForTheHeal(t *testing.T) {
+func TestDialBlocksUntilHealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := New(east1, self, 1)
 		set(t, l, Rule{Kind: Partition, A: east1, B: west1, Until: time.Now().Add(time.Minute)})
@@ -231,7 +231,7 @@ func TestDialWaitsForTheHeal(t *testing.T) {
 		}
 
 		start := time.Now()
-		c, err := l.Dialer(base)(t.Context(), "tcp", west1) // the rule ends by itself
+		c, err := l.Dialer(base)(t.Context(), "tcp", west1) // blocks until the rule expires
 		if err != nil || time.Since(start) != 59*time.Second {
 			t.Fatalf("dial: %v after %v", err, time.Since(start))
 		}
@@ -307,7 +307,7 @@ func TestDelayActsOnBytesByDirection(t *testing.T) {
 	}
 }
 
-func TestCloseSendsWhatIsOnlyLate(t *testing.T) {
+func TestCloseFlushesDelayedBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := New(east1, self, 1)
 		set(t, l, Rule{Kind: Delay, A: east1, B: west1, Latency: time.Second})
@@ -327,8 +327,8 @@ func TestCloseSendsWhatIsOnlyLate(t *testing.T) {
 	})
 }
 
-func TestCloseDuringACutEndsEverything(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // the bubble fails if a goroutine stays
+func TestCloseDuringPartitionDiscardsBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // synctest fails the test if a goroutine leaks
 		l := New(east1, self, 1)
 		near, far := pipe(t, l.Dialer, west1)
 		set(t, l, Rule{Kind: Partition, A: east1, B: west1})
@@ -363,7 +363,7 @@ func TestLossResetsCalls(t *testing.T) {
 	if failed < 60 || failed > 140 {
 		t.Errorf("%d of 400 calls failed, want about 100", failed)
 	}
-	near, far := pipe(t, l.Dialer, west1) // NATS asks Fate instead
+	near, far := pipe(t, l.Dialer, west1) // Dialer ignores drop rules; NATS applies them through Fate
 	go io.Copy(io.Discard, far)
 	for range 100 {
 		if _, err := near.Write([]byte("message")); err != nil {
@@ -391,7 +391,7 @@ func TestFateIsDeterministic(t *testing.T) {
 	}
 }
 
-func TestOlderTableIsPassedOver(t *testing.T) {
+func TestOlderTableIsIgnored(t *testing.T) {
 	l := New(east1, self, 1)
 	cut := Rule{Kind: Partition, A: east1, B: west1}
 	newer := Table{Format: Format, Version: 5, Rules: []Rule{cut}}
@@ -406,14 +406,14 @@ func TestOlderTableIsPassedOver(t *testing.T) {
 	}
 }
 
-// A rule that comes and goes over real sockets, while bytes flow, loses and reorders nothing.
-func TestRulesComeAndGoOverTCP(t *testing.T) {
+// Changing rules during a transfer over real sockets must not lose or reorder bytes.
+func TestRuleChangesOverTCP(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	go func() { // echo
+	go func() { // echo server
 		c, err := ln.Accept()
 		if err == nil {
 			io.Copy(c, c)
@@ -464,7 +464,7 @@ func BenchmarkWriteWithoutRules(b *testing.B) {
 	}
 }
 
-// sink is a connection that swallows everything.
+// sink is a net.Conn that discards all writes.
 type sink struct{ net.Conn }
 
 func (sink) Write(b []byte) (int, error) { return len(b), nil }

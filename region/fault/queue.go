@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// queue is bytes on their way, in order, each chunk due at a time, and then perhaps an error.
+// queue is a FIFO of byte chunks, each with a delivery time, optionally terminated by an error.
 type queue struct {
 	mu      sync.Mutex
 	chunks  []chunk
 	size    int
-	last    time.Time // when the last chunk pushed is due: no later one is due before
+	last    time.Time // delivery time of the newest chunk; keeps jitter from reordering chunks
 	err     error
 	errDue  time.Time
-	changed chan struct{} // closed at each change
+	changed chan struct{} // closed and replaced on every change
 }
 
 type chunk struct {
@@ -23,56 +23,57 @@ type chunk struct {
 
 func newQueue() *queue { return &queue{changed: make(chan struct{})} }
 
-// watch returns a channel that is closed at the next change. Watch first, then look.
+// watch returns a channel that is closed on the next change. Call it before inspecting the queue to
+// avoid missing a wakeup.
 func (q *queue) watch() <-chan struct{} {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.changed
 }
 
-func (q *queue) note() {
+func (q *queue) notify() {
 	close(q.changed)
 	q.changed = make(chan struct{})
 }
 
-// push appends a copy of b, due after late but not before what is there.
-func (q *queue) push(b []byte, late time.Duration) {
+// push appends a copy of b, to be delivered after delay but not before earlier chunks.
+func (q *queue) push(b []byte, delay time.Duration) {
 	if len(b) == 0 {
 		return
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.last = q.due(late)
+	q.last = q.due(delay)
 	q.chunks = append(q.chunks, chunk{append([]byte(nil), b...), q.last})
 	q.size += len(b)
-	q.note()
+	q.notify()
 }
 
-func (q *queue) due(late time.Duration) time.Time {
-	if due := time.Now().Add(late); due.After(q.last) {
+func (q *queue) due(delay time.Duration) time.Time {
+	if due := time.Now().Add(delay); due.After(q.last) {
 		return due
 	}
 	return q.last
 }
 
-// fail ends the queue with err, behind what is there.
+// fail terminates the queue with err, which is delivered after the queued chunks.
 func (q *queue) fail(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.err == nil {
 		q.err, q.errDue = err, q.due(0)
-		q.note()
+		q.notify()
 	}
 }
 
-// failed returns the error at the end.
+// failed returns the queue's terminal error, if any.
 func (q *queue) failed() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.err
 }
 
-func (q *queue) room() bool {
+func (q *queue) hasSpace() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.size < maxHeld
@@ -84,8 +85,8 @@ func (q *queue) empty() bool {
 	return len(q.chunks) == 0
 }
 
-// pop moves bytes that are due into b. With none, it returns the error at the end, if that is due, or
-// how long until something is due (0: nothing is there).
+// pop copies bytes that are due into b. If none are due, it returns the terminal error once that is
+// due, or else the time until the next delivery (0 if the queue is empty).
 func (q *queue) pop(b []byte) (n int, wait time.Duration, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -100,7 +101,7 @@ func (q *queue) pop(b []byte) (n int, wait time.Duration, err error) {
 	}
 	if n > 0 {
 		q.size -= n
-		q.note()
+		q.notify()
 		return n, 0, nil
 	}
 	switch {
@@ -114,8 +115,8 @@ func (q *queue) pop(b []byte) (n int, wait time.Duration, err error) {
 	return 0, 0, nil
 }
 
-// pause waits for the first of: a time (0: none), or one of the channels.
-func pause(d time.Duration, a, b, c, e <-chan struct{}) {
+// waitAny blocks until d elapses or one of the channels is ready. A zero d means no timeout.
+func waitAny(d time.Duration, a, b, c, e <-chan struct{}) {
 	var timer <-chan time.Time
 	if d > 0 {
 		t := time.NewTimer(d)

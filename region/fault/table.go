@@ -12,21 +12,21 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Kind is what a Rule does.
+// Kind is the type of fault that a Rule injects.
 type Kind string
 
-// The kinds of a rule.
+// The kinds of network fault.
 const (
-	Partition Kind = "partition" // nothing passes
-	Delay     Kind = "delay"     // bytes take Latency ± Jitter longer
-	Drop      Kind = "drop"      // a message is lost with probability P; a call fails
-	Duplicate Kind = "duplicate" // a message arrives twice with probability P; a call fails
+	Partition Kind = "partition" // all traffic is blocked
+	Delay     Kind = "delay"     // bytes are delayed by Latency ± Jitter
+	Drop      Kind = "drop"      // with probability P, a message is dropped or an RPC fails
+	Duplicate Kind = "duplicate" // with probability P, a message is duplicated or an RPC fails
 )
 
-// Format is the version of the file of a Table.
+// Format is the format version of faults.json.
 const Format = 1
 
-// Limits of a table.
+// Limits on the size and contents of a fault table.
 const (
 	MaxRules   = 256
 	MaxLatency = 10 * time.Minute
@@ -34,10 +34,10 @@ const (
 	maxName    = 128
 )
 
-// Rule is one fault between two places. A and B are names of Regions ("us-east-1") or of nodes
-// ("us-east-1/2"); a node never has a fault to itself. A rule holds both ways unless OneWay, which is
-// A to B: traffic over connections that A dialed, answers included. A Delay looks at bytes instead:
-// one way, those from A to B are late, whichever side dialed.
+// Rule is a network fault between A and B, each a Region ("us-east-1") or a node ("us-east-1/2").
+// It never affects a node's connections to itself. A OneWay rule affects only connections that A
+// dialed to B, including responses. A OneWay Delay instead affects bytes flowing from A to B,
+// whichever side dialed.
 type Rule struct {
 	Kind    Kind          `json:"kind"`
 	A       string        `json:"a"`
@@ -46,19 +46,19 @@ type Rule struct {
 	Latency time.Duration `json:"latencyNanos,omitempty"`
 	Jitter  time.Duration `json:"jitterNanos,omitempty"`
 	P       float64       `json:"p,omitempty"`
-	Until   time.Time     `json:"until,omitzero"` // wall clock; zero: until healed
+	Until   time.Time     `json:"until,omitzero"` // wall clock expiry; zero means until healed
 }
 
-// Table is all faults of a cluster: the file faults.json.
+// Table is the set of fault rules for a cluster, stored in faults.json.
 type Table struct {
-	Format  int    `json:"format"`  // of the file: 1
-	Version uint64 `json:"version"` // grows with each change
+	Format  int    `json:"format"`  // file format version
+	Version uint64 `json:"version"` // incremented on every change
 	Rules   []Rule `json:"rules"`
 }
 
-// Validate says what is wrong with a rule.
+// Validate checks the rule's endpoints, kind and parameters.
 func (r Rule) Validate() error {
-	if err := errors.Join(checkPlace(r.A), checkPlace(r.B)); err != nil {
+	if err := errors.Join(checkEndpoint(r.A), checkEndpoint(r.B)); err != nil {
 		return err
 	}
 	switch r.Kind {
@@ -80,14 +80,14 @@ func (r Rule) Validate() error {
 	return nil
 }
 
-func checkPlace(name string) error {
+func checkEndpoint(name string) error {
 	if name == "" || len(name) > maxName || strings.Count(name, "/") > 1 {
 		return fmt.Errorf("%q is not the name of a Region or a node", name)
 	}
 	return nil
 }
 
-// String says what the rule does, for people.
+// String returns a human-readable description of the rule.
 func (r Rule) String() string {
 	arrow := "<->"
 	if r.OneWay {
@@ -109,19 +109,19 @@ func (r Rule) String() string {
 	return s
 }
 
-// covers says whether a place, a Region or a node, holds the node.
-func covers(place, node string) bool {
-	return place == node ||
-		len(node) > len(place) && node[len(place)] == '/' && node[:len(place)] == place
+// covers reports whether endpoint names node or its Region.
+func covers(endpoint, node string) bool {
+	return endpoint == node ||
+		len(node) > len(endpoint) && node[len(endpoint)] == '/' && node[:len(endpoint)] == endpoint
 }
 
-// from says whether the rule acts on traffic that src originates to dst.
+// from reports whether the rule applies to traffic from src to dst.
 func (r Rule) from(src, dst string) bool {
 	return covers(r.A, src) && covers(r.B, dst) ||
 		!r.OneWay && covers(r.A, dst) && covers(r.B, src)
 }
 
-// Validate says what is wrong with a table.
+// Validate checks the table's format version and rules.
 func (t Table) Validate() error {
 	if err := format.Check("fault table", t.Format, Format); err != nil {
 		return err
@@ -137,15 +137,15 @@ func (t Table) Validate() error {
 	return nil
 }
 
-// Live is the rules that are not over at now.
+// Live returns the rules that have not expired at now.
 func (t Table) Live(now time.Time) []Rule {
 	return slices.DeleteFunc(slices.Clone(t.Rules), func(r Rule) bool {
 		return !r.Until.IsZero() && !now.Before(r.Until)
 	})
 }
 
-// With is the next version of the table: rules that are over are gone, and r replaces a rule of the
-// same kind, places and direction.
+// With returns the next version of the table, with r added and expired rules removed. The rule r
+// replaces any rule with the same kind, endpoints and direction.
 func (t Table) With(r Rule, now time.Time) Table {
 	rules := slices.DeleteFunc(t.Live(now), func(o Rule) bool {
 		return o.Kind == r.Kind && o.OneWay == r.OneWay && samePair(o, r.A, r.B, r.OneWay)
@@ -153,8 +153,8 @@ func (t Table) With(r Rule, now time.Time) Table {
 	return Table{Format: Format, Version: t.Version + 1, Rules: append(rules, r)}
 }
 
-// Without is the next version of the table without the rules between two places, in either order;
-// with two empty names, without any rule.
+// Without returns the next version of the table, without the rules between a and b in either
+// direction. If both are empty, it removes all rules.
 func (t Table) Without(a, b string, now time.Time) Table {
 	rules := slices.DeleteFunc(t.Live(now), func(o Rule) bool {
 		return a == "" && b == "" || samePair(o, a, b, false)
@@ -166,7 +166,7 @@ func samePair(o Rule, a, b string, ordered bool) bool {
 	return o.A == a && o.B == b || !ordered && o.A == b && o.B == a
 }
 
-// Parse reads a table; it trusts nothing.
+// Parse decodes and validates a fault table from untrusted input.
 func Parse(b []byte) (Table, error) {
 	var t Table
 	if len(b) > maxBytes {
@@ -181,7 +181,7 @@ func Parse(b []byte) (Table, error) {
 	return t, nil
 }
 
-// Load reads the file of a table. A file that does not exist is a table without rules.
+// Load reads a fault table from path. A missing file yields an empty table.
 func Load(path string) (Table, error) {
 	return layout.Load(path, maxBytes, Table{Format: Format}, Parse)
 }

@@ -13,7 +13,7 @@ func TestTableChanges(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	cut := Rule{Kind: Partition, A: "a", B: "b"}
 	slow := Rule{Kind: Delay, A: "a", B: "c", Latency: time.Second}
-	over := Rule{Kind: Partition, A: "x", B: "y", Until: now}
+	expired := Rule{Kind: Partition, A: "x", B: "y", Until: now}
 	var tab Table
 	steps := []struct {
 		name string
@@ -21,7 +21,7 @@ func TestTableChanges(t *testing.T) {
 		want []Rule
 	}{
 		{"add", func(t Table) Table { return t.With(cut, now) }, []Rule{cut}},
-		{"add one that ends now", func(t Table) Table { return t.With(over, now) }, []Rule{cut, over}},
+		{"add one that ends now", func(t Table) Table { return t.With(expired, now) }, []Rule{cut, expired}},
 		{"ended rules go", func(t Table) Table { return t.With(slow, now) }, []Rule{cut, slow}},
 		{"the same again, named the other way", func(t Table) Table {
 			return t.With(Rule{Kind: Partition, A: "b", B: "a", Until: now.Add(1)}, now)

@@ -12,24 +12,24 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Client is a keymanager.Manager whose keys a cluster has. Open makes one.
+// Client is a keymanager.Manager backed by a simulated CloudHSM cluster. Create one with [Open].
 type Client struct {
-	folder  string
+	dir     string
 	store   keymanager.Settings
 	cluster *layout.Followed[*Cluster]
 
 	mu     sync.Mutex
-	token  token // nil: not logged in
+	token  token // nil until logged in
 	closed bool
 }
 
 var _ keymanager.Manager = (*Client)(nil)
 
-// token is where keys are. Its errors are keymanager.Errors.
+// token is a key storage backend. Its methods return *keymanager.Error.
 type token interface {
 	newKey(id string) error
 	check(id string) error
-	seal(id string, iv, plaintext, aad []byte) ([]byte, error) // with a tag of 16 bytes at the end
+	seal(id string, iv, plaintext, aad []byte) ([]byte, error) // the result ends with the 16-byte GCM tag
 	open(id string, iv, sealed, aad []byte) ([]byte, error)
 	deleteKey(id string) error
 	random(n int) ([]byte, error)
@@ -38,13 +38,13 @@ type token interface {
 
 const ivBytes = 12
 
-// Open makes a client for a store. It logs in when it has to.
-func Open(folder string, store keymanager.Settings) *Client {
-	read := func() (*Cluster, error) { return Read(folder, store.Cluster) }
-	return &Client{folder: folder, store: store, cluster: layout.Follow(clusterFile(folder, store.Cluster), read)}
+// Open returns a client for a custom key store. The client logs in on first use.
+func Open(dir string, store keymanager.Settings) *Client {
+	read := func() (*Cluster, error) { return Read(dir, store.Cluster) }
+	return &Client{dir: dir, store: store, cluster: layout.Follow(clusterFile(dir, store.Cluster), read)}
 }
 
-// state is the cluster now.
+// state returns the current state of the store's CloudHSM cluster.
 func (c *Client) state() (*Cluster, error) {
 	if !clusterID.MatchString(c.store.Cluster) {
 		return nil, keymanager.Errorf(keymanager.ClusterNotFound, "%.100q is not the id of a cluster", c.store.Cluster)
@@ -56,8 +56,8 @@ func (c *Client) state() (*Cluster, error) {
 	return cluster, nil
 }
 
-// needs makes sure that enough HSMs work, in enough zones.
-func (c *Client) needs(zones int) (*Cluster, error) {
+// requireZones returns an error unless HSMs are active in at least that many Availability Zones.
+func (c *Client) requireZones(zones int) (*Cluster, error) {
 	cluster, err := c.state()
 	if err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func (c *Client) needs(zones int) (*Cluster, error) {
 func (c *Client) Check(_ context.Context, use keymanager.Use) error {
 	switch use.Operation {
 	case keymanager.CreateStore, keymanager.UpdateStore:
-		cluster, err := c.needs(2)
+		cluster, err := c.requireZones(2)
 		if err == nil && strings.TrimSpace(c.store.TrustAnchor) != strings.TrimSpace(cluster.TrustAnchor) {
 			return keymanager.Errorf(keymanager.WrongTrustAnchor, "the certificate is not the customerCA.crt of %s", cluster.ID)
 		}
@@ -84,13 +84,13 @@ func (c *Client) Check(_ context.Context, use keymanager.Use) error {
 		_, err := c.session()
 		return err
 	}
-	_, err := c.needs(1)
+	_, err := c.requireZones(1)
 	return err
 }
 
-// session returns the token, logged in.
+// session returns the token, logging in first if needed.
 func (c *Client) session() (token, error) {
-	if _, err := c.needs(1); err != nil {
+	if _, err := c.requireZones(1); err != nil {
 		return nil, err
 	}
 	c.mu.Lock()
@@ -102,7 +102,7 @@ func (c *Client) session() (token, error) {
 		return c.token, nil
 	}
 	var pin, kind, lineage string
-	err := Change(c.folder, c.store.Cluster, func(cluster *Cluster) (err error) {
+	err := Change(c.dir, c.store.Cluster, func(cluster *Cluster) (err error) {
 		kind, lineage = cluster.Token, cluster.Lineage
 		pin, err = cluster.logIn(c.store.StoreID, c.store.Password)
 		return err
@@ -113,7 +113,7 @@ func (c *Client) session() (token, error) {
 	if kind != tokenKind && kind != fileToken {
 		return nil, keymanager.Errorf(keymanager.ClusterFailed, "the keys of %s are in a token of the kind %s, which this program was built without: build it with -tags %s", c.store.Cluster, kind, kind)
 	}
-	t, err := openToken(kind, c.folder, pin, lineage)
+	t, err := openToken(kind, c.dir, pin, lineage)
 	if err != nil {
 		return nil, failed(err)
 	}
@@ -121,7 +121,7 @@ func (c *Client) session() (token, error) {
 	return t, nil
 }
 
-// failed makes a keymanager.Error of any error.
+// failed converts err to a keymanager.Error, of kind ClusterFailed by default.
 func failed(err error) error {
 	var known *keymanager.Error
 	if errors.As(err, &known) {
@@ -158,9 +158,10 @@ func (c *Client) Key(_ context.Context, use keymanager.Use) error {
 	return t.check(use.Key)
 }
 
-// NewKey implements keymanager.Manager. It needs HSMs in two zones, so that the key outlives one of them.
+// NewKey implements keymanager.Manager. It requires active HSMs in two zones, so that the key
+// survives the loss of one.
 func (c *Client) NewKey(context.Context) (string, error) {
-	if _, err := c.needs(2); err != nil {
+	if _, err := c.requireZones(2); err != nil {
 		return "", err
 	}
 	t, err := c.session()
@@ -180,7 +181,7 @@ func (c *Client) DeleteKey(_ context.Context, id string) error {
 	return t.deleteKey(id)
 }
 
-// Encrypt implements keymanager.Manager. Sealed is IV, ciphertext and tag.
+// Encrypt implements keymanager.Manager. It returns the IV, ciphertext and GCM tag, concatenated.
 func (c *Client) Encrypt(_ context.Context, use keymanager.Use, plaintext, aad []byte) ([]byte, error) {
 	t, err := c.session()
 	if err != nil {

@@ -18,27 +18,28 @@ import (
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
-// Cluster is a CloudHSM cluster as its operators see it.
+// Cluster is the stored state of a simulated CloudHSM cluster.
 type Cluster struct {
 	Format int    `json:"format"` // layout.Format
 	ID     string `json:"id"`
 	Region string `json:"region"`
-	// Lineage is the same in clusters that were made from each other's backups. Here they have the same keys.
+	// Lineage is shared by clusters created from each other's backups. Such clusters share all
+	// keys.
 	Lineage     string `json:"lineage"`
-	Token       string `json:"token"`       // the kind of token that has the keys
+	Token       string `json:"token"`       // key storage backend: "files" or "softhsm"
 	TrustAnchor string `json:"trustAnchor"` // customerCA.crt, in PEM
 	HSMs        []HSM  `json:"hsms"`
-	KMSUser     *User  `json:"kmsuser,omitempty"` // nil: the cluster has no such user
+	KMSUser     *User  `json:"kmsuser,omitempty"` // nil if the cluster has no kmsuser account
 }
 
-// HSM is one of a cluster's.
+// HSM is one hardware security module in a cluster.
 type HSM struct {
 	ID   string `json:"id"`
 	Zone string `json:"zone"` // Availability Zone
 	Down bool   `json:"down,omitempty"`
 }
 
-// Active returns how many HSMs work, and in how many zones.
+// Active returns the number of active HSMs and of the Availability Zones that they span.
 func (c *Cluster) Active() (hsms, zones int) {
 	seen := map[string]bool{}
 	for _, h := range c.HSMs {
@@ -52,24 +53,24 @@ func (c *Cluster) Active() (hsms, zones int) {
 
 var clusterID = regexp.MustCompile(`\Acluster-[2-7a-zA-Z]{11,16}\z`)
 
-func clusterFile(folder, id string) string { return filepath.Join(folder, id+".json") }
+func clusterFile(dir, id string) string { return filepath.Join(dir, id+".json") }
 
-// Read reads a cluster. Without it the error is a keymanager.ClusterNotFound.
-func Read(folder, id string) (*Cluster, error) {
+// Read loads a cluster. If it does not exist, the error has kind keymanager.ClusterNotFound.
+func Read(dir, id string) (*Cluster, error) {
 	if !clusterID.MatchString(id) {
 		return nil, keymanager.Errorf(keymanager.ClusterNotFound, "%.100q is not the id of a cluster", id)
 	}
 	c := new(Cluster)
-	err := layout.ReadFile(clusterFile(folder, id), c)
+	err := layout.ReadFile(clusterFile(dir, id), c)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, keymanager.Errorf(keymanager.ClusterNotFound, "there is no %s", id)
 	}
 	return c, err
 }
 
-// List reads all clusters, ordered by Region.
-func List(folder string) ([]*Cluster, error) {
-	entries, err := os.ReadDir(folder)
+// List returns all clusters in dir, sorted by Region.
+func List(dir string) ([]*Cluster, error) {
+	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -79,7 +80,7 @@ func List(folder string) ([]*Cluster, error) {
 		if !ok || !clusterID.MatchString(id) {
 			continue
 		}
-		c, err := Read(folder, id)
+		c, err := Read(dir, id)
 		if err != nil {
 			return nil, err
 		}
@@ -89,9 +90,9 @@ func List(folder string) ([]*Cluster, error) {
 	return all, nil
 }
 
-// Create makes a cluster in a Region, with so many HSMs, each in a zone of its own, and the user kmsuser. If backupOf names another
-// cluster, the new one has its trust anchor and its keys.
-func Create(folder, region, backupOf, password string, hsms int) (*Cluster, error) {
+// Create creates a cluster with the given number of HSMs, one per Availability Zone, and a kmsuser
+// account. If backupOf names another cluster, the new one shares its trust anchor and keys.
+func Create(dir, region, backupOf, password string, hsms int) (*Cluster, error) {
 	c := &Cluster{Format: layout.Format, ID: "cluster-" + shortID(), Region: region, Lineage: shortID(), Token: tokenKind}
 	if hsms < 1 || hsms > 6 {
 		return nil, fmt.Errorf("a cluster has 1 to 6 HSMs, not %d", hsms)
@@ -103,7 +104,7 @@ func Create(folder, region, backupOf, password string, hsms int) (*Cluster, erro
 		}
 		c.TrustAnchor = string(authority.PEM())
 	} else {
-		from, err := Read(folder, backupOf)
+		from, err := Read(dir, backupOf)
 		if err != nil {
 			return nil, err
 		}
@@ -112,28 +113,28 @@ func Create(folder, region, backupOf, password string, hsms int) (*Cluster, erro
 	for i := range hsms {
 		c.HSMs = append(c.HSMs, HSM{ID: "hsm-" + shortID(), Zone: region + string(rune('a'+i))})
 	}
-	if err := os.MkdirAll(folder, 0o700); err != nil {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	unlock, err := layout.Dir(folder).Lock()
+	unlock, err := layout.Dir(dir).Lock()
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	if err := c.SetPassword(folder, password); err != nil {
+	if err := c.SetPassword(dir, password); err != nil {
 		return nil, err
 	}
-	return c, layout.WriteFile(clusterFile(folder, c.ID), c, 0o600)
+	return c, layout.WriteFile(clusterFile(dir, c.ID), c, 0o600)
 }
 
-// Change changes a cluster. When it returns, every process uses the new state.
-func Change(folder, id string, change func(*Cluster) error) error {
-	unlock, err := layout.Dir(folder).Lock()
+// Change updates a cluster under a file lock. Once it returns, all processes see the new state.
+func Change(dir, id string, change func(*Cluster) error) error {
+	unlock, err := layout.Dir(dir).Lock()
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	c, err := Read(folder, id)
+	c, err := Read(dir, id)
 	if err != nil {
 		return err
 	}
@@ -141,13 +142,13 @@ func Change(folder, id string, change func(*Cluster) error) error {
 	if err != nil {
 		return err
 	}
-	said := change(c)
+	changeErr := change(c)
 	if after, err := json.Marshal(c); err != nil || slices.Equal(before, after) {
-		return errors.Join(said, err)
+		return errors.Join(changeErr, err)
 	}
-	err = layout.WriteFile(clusterFile(folder, id), c, 0o600) // also if change modified c and then failed
-	return errors.Join(said, err)
+	err = layout.WriteFile(clusterFile(dir, id), c, 0o600) // save even if change failed, to count failed logins
+	return errors.Join(changeErr, err)
 }
 
-// shortID is 11 letters and digits of those that ids of AWS CloudHSM have.
+// shortID returns 11 random characters from the alphabet of CloudHSM IDs.
 func shortID() string { return strings.ToLower(rand.Text())[:11] }

@@ -1,15 +1,17 @@
-// Package hsm simulates CloudHSM clusters: their HSMs in zones, their user kmsuser, and the keys in them.
+// Package hsm simulates CloudHSM clusters: their HSMs, the kmsuser account and the keys that they
+// store.
 //
-// Everything is in one folder, which stands for the machines that the HSMs would be. Any number of processes may use it at once:
+// All state is in one directory, which any number of processes may use concurrently:
 //
-//	cluster-ID.json   a cluster: its HSMs, which of them are down, its trust anchor, and kmsuser
-//	token/            the keys of all clusters, and officer.pin, which opens them
+//	cluster-ID.json   one cluster: its HSMs and their health, trust anchor and kmsuser
+//	token/            the keys of all clusters, and officer.pin, which decrypts them
 //
-// [Create] and [Change] are for the operator of the HSMs. [Client] is KMS's side: it logs in as kmsuser and is a
-// keymanager.Manager.
+// [Create] and [Change] are the HSM operator's interface. [Client] is the KMS side: it logs in as
+// kmsuser and implements keymanager.Manager.
 //
-// By default keys are in encrypted files. Built with the tag softhsm, the program keeps them in SoftHSM 2 and talks to it by PKCS#11;
-// then they never leave the token. A cluster stays with the kind of token that it was made with.
+// By default, keys are stored in encrypted files. With the softhsm build tag, they are stored in
+// SoftHSM 2, accessed through PKCS#11, and never leave the token. A cluster keeps the token type
+// that it was created with.
 //
 // The package starts no goroutines.
 package hsm

@@ -14,39 +14,39 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// fileToken is the kind of token that needs nothing but this program.
+// fileToken is the default token type, which needs no external library.
 const fileToken = "files"
 
-// files keeps each key in a file, encrypted with the token's PIN.
+// files is a token that stores each key in a file, encrypted under the token's PIN.
 type files struct {
-	folder string
-	aead   cipher.AEAD
+	dir  string
+	aead cipher.AEAD
 }
 
-func openFiles(folder, pin, lineage string) (token, error) {
-	key := sha256.Sum256([]byte(pin)) // 130 random bits
+func openFiles(dir, pin, lineage string) (token, error) {
+	key := sha256.Sum256([]byte(pin)) // the PIN has 130 random bits, so no key stretching is needed
 	aead, err := gcm(key[:], cipher.NewGCMWithRandomNonce)
 	if err != nil {
 		return nil, err
 	}
-	t := &files{filepath.Join(folder, "token", lineage), aead}
-	if err := os.MkdirAll(t.folder, 0o700); err != nil {
+	t := &files{filepath.Join(dir, "token", lineage), aead}
+	if err := os.MkdirAll(t.dir, 0o700); err != nil {
 		return nil, err
 	}
-	return t, synced(filepath.Dir(t.folder))
+	return t, syncDir(filepath.Dir(t.dir))
 }
 
-// write writes a file that is there after a power loss.
+// write writes a file atomically and durably.
 func write(path, text string) error {
 	if err := layout.WriteText(path, []byte(text), 0o600); err != nil {
 		return err
 	}
-	return synced(filepath.Dir(path))
+	return syncDir(filepath.Dir(path))
 }
 
-// synced has the names in a folder on the disk.
-func synced(folder string) error {
-	d, err := os.Open(folder)
+// syncDir fsyncs a directory, making its entries durable.
+func syncDir(dir string) error {
+	d, err := os.Open(dir)
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func gcm(key []byte, mode func(cipher.Block) (cipher.AEAD, error)) (cipher.AEAD,
 	return mode(block)
 }
 
-func (t *files) path(id string) string { return filepath.Join(t.folder, filepath.Base(id)+".key") }
+func (t *files) path(id string) string { return filepath.Join(t.dir, filepath.Base(id)+".key") }
 
 func (t *files) newKey(id string) error {
 	key := make([]byte, 32)
@@ -72,7 +72,7 @@ func (t *files) newKey(id string) error {
 	return nil
 }
 
-// key is the cipher of a key.
+// key loads the key with the given ID and returns its AES-GCM cipher.
 func (t *files) key(id string) (cipher.AEAD, error) {
 	sealed, err := os.ReadFile(t.path(id))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -16,24 +16,24 @@ import (
 	"github.com/meridian-kms/meridian/region/keymanager"
 )
 
-// The tests run on either kind of token: go test -tags softhsm takes SoftHSM.
+// These tests use the file token by default, and SoftHSM with -tags softhsm.
 
 const password = "kmsuser-1"
 
-// cluster makes a cluster with so many HSMs, and the configuration of a store for it.
+// cluster creates a CloudHSM cluster and returns its directory and matching key store settings.
 func cluster(t *testing.T, hsms int) (string, keymanager.Settings) {
 	t.Helper()
-	folder := filepath.Join(t.TempDir(), "hsm")
-	c, err := hsm.Create(folder, "us-east-1", "", password, hsms)
+	dir := filepath.Join(t.TempDir(), "hsm")
+	c, err := hsm.Create(dir, "us-east-1", "", password, hsms)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return folder, keymanager.Settings{Region: "us-east-1", StoreID: "cks-1", Cluster: c.ID, Password: password, TrustAnchor: c.TrustAnchor}
+	return dir, keymanager.Settings{Region: "us-east-1", StoreID: "cks-1", Cluster: c.ID, Password: password, TrustAnchor: c.TrustAnchor}
 }
 
-func open(t *testing.T, folder string, store keymanager.Settings) *hsm.Client {
+func open(t *testing.T, dir string, store keymanager.Settings) *hsm.Client {
 	t.Helper()
-	m := hsm.Open(folder, store)
+	m := hsm.Open(dir, store)
 	t.Cleanup(func() {
 		if err := m.Close(); err != nil {
 			t.Error(err)
@@ -49,23 +49,23 @@ func want(t *testing.T, what string, err error, kind keymanager.Kind) {
 	}
 }
 
-func change(t *testing.T, folder, id string, do func(*hsm.Cluster)) {
+func change(t *testing.T, dir, id string, do func(*hsm.Cluster)) {
 	t.Helper()
-	if err := hsm.Change(folder, id, func(cluster *hsm.Cluster) error { do(cluster); return nil }); err != nil {
+	if err := hsm.Change(dir, id, func(cluster *hsm.Cluster) error { do(cluster); return nil }); err != nil {
 		t.Fatal(err)
 	}
 }
 
 var (
-	toCreate  = keymanager.Use{Operation: keymanager.CreateStore}
-	toConnect = keymanager.Use{Operation: keymanager.ConnectStore}
-	toSeeIf   = keymanager.Use{Operation: keymanager.HealthCheck}
+	toCreate      = keymanager.Use{Operation: keymanager.CreateStore}
+	toConnect     = keymanager.Use{Operation: keymanager.ConnectStore}
+	toHealthCheck = keymanager.Use{Operation: keymanager.HealthCheck}
 )
 
-func TestAKeyIsMadeUsedAndDestroyed(t *testing.T) {
-	folder, store := cluster(t, 2)
+func TestKeyLifecycle(t *testing.T) {
+	dir, store := cluster(t, 2)
 	ctx := t.Context()
-	leader, follower := open(t, folder, store), open(t, folder, store)
+	leader, follower := open(t, dir, store), open(t, dir, store)
 	want(t, "create", leader.Check(ctx, toCreate), "")
 	want(t, "connect", leader.Check(ctx, toConnect), "")
 	want(t, "connect another node", follower.Check(ctx, toConnect), "")
@@ -103,16 +103,17 @@ func TestAKeyIsMadeUsedAndDestroyed(t *testing.T) {
 	want(t, "key", follower.Key(ctx, use), keymanager.KeyLost)
 }
 
-// TestNodesAreProcesses has another process use a key that this one made, and make one that this one uses.
-func TestNodesAreProcesses(t *testing.T) {
+// TestKeysAreSharedAcrossProcesses checks that a parent and a child process can use each other's
+// keys.
+func TestKeysAreSharedAcrossProcesses(t *testing.T) {
 	const variable = "MERIDIAN_TEST_HSM"
 	plaintext := []byte("plaintext")
-	if told := os.Getenv(variable); told != "" {
+	if payload := os.Getenv(variable); payload != "" {
 		var child struct {
 			Folder, Cluster, Key string
 			Sealed               []byte
 		}
-		if err := json.Unmarshal([]byte(told), &child); err != nil {
+		if err := json.Unmarshal([]byte(payload), &child); err != nil {
 			t.Fatal(err)
 		}
 		m := open(t, child.Folder, keymanager.Settings{Region: "us-east-1", StoreID: "cks-1", Cluster: child.Cluster, Password: password})
@@ -130,8 +131,8 @@ func TestNodesAreProcesses(t *testing.T) {
 		fmt.Printf("made %s %x\n", id, sealed)
 		return
 	}
-	folder, store := cluster(t, 2)
-	m := open(t, folder, store)
+	dir, store := cluster(t, 2)
+	m := open(t, dir, store)
 	id, err := m.NewKey(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -140,12 +141,12 @@ func TestNodesAreProcesses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	told, err := json.Marshal(map[string]any{"Folder": folder, "Cluster": store.Cluster, "Key": id, "Sealed": sealed})
+	payload, err := json.Marshal(map[string]any{"Folder": dir, "Cluster": store.Cluster, "Key": id, "Sealed": sealed})
 	if err != nil {
 		t.Fatal(err)
 	}
-	child := exec.Command(os.Args[0], "-test.run=^TestNodesAreProcesses$")
-	child.Env = append(os.Environ(), variable+"="+string(told))
+	child := exec.Command(os.Args[0], "-test.run=^TestKeysAreSharedAcrossProcesses$")
+	child.Env = append(os.Environ(), variable+"="+string(payload))
 	out, err := child.CombinedOutput()
 	if err != nil {
 		t.Fatalf("the other process: %v\n%s", err, out)
@@ -158,9 +159,9 @@ func TestNodesAreProcesses(t *testing.T) {
 	}
 }
 
-func TestManyCallersAtOnce(t *testing.T) {
-	folder, store := cluster(t, 2)
-	m := open(t, folder, store)
+func TestConcurrentUse(t *testing.T) {
+	dir, store := cluster(t, 2)
+	m := open(t, dir, store)
 	id, err := m.NewKey(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -184,9 +185,9 @@ func TestManyCallersAtOnce(t *testing.T) {
 	all.Wait()
 }
 
-func TestHSMsGoDown(t *testing.T) {
-	folder, store := cluster(t, 2)
-	ctx, m := t.Context(), open(t, folder, store)
+func TestHSMOutages(t *testing.T) {
+	dir, store := cluster(t, 2)
+	ctx, m := t.Context(), open(t, dir, store)
 	id, err := m.NewKey(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -203,7 +204,7 @@ func TestHSMsGoDown(t *testing.T) {
 		{[]bool{true, true}, keymanager.TooFewHSMs, keymanager.TooFewHSMs, keymanager.TooFewHSMs, keymanager.TooFewHSMs},
 		{[]bool{false, false}, "", "", "", ""},
 	} {
-		change(t, folder, store.Cluster, func(c *hsm.Cluster) {
+		change(t, dir, store.Cluster, func(c *hsm.Cluster) {
 			for i, down := range tt.down {
 				c.HSMs[i].Down = down
 			}
@@ -211,25 +212,25 @@ func TestHSMsGoDown(t *testing.T) {
 		want(t, "create a store", m.Check(ctx, toCreate), tt.create)
 		_, err := m.NewKey(ctx)
 		want(t, "create a key", err, tt.newKey)
-		want(t, "see if it works", m.Check(ctx, toSeeIf), tt.connect)
+		want(t, "see if it works", m.Check(ctx, toHealthCheck), tt.connect)
 		want(t, "encrypt", encrypt(), tt.use)
 		want(t, "connect", m.Check(ctx, toConnect), tt.connect)
 	}
-	change(t, folder, store.Cluster, func(c *hsm.Cluster) { c.HSMs[1].Zone = c.HSMs[0].Zone })
+	change(t, dir, store.Cluster, func(c *hsm.Cluster) { c.HSMs[1].Zone = c.HSMs[0].Zone })
 	want(t, "create with one zone", m.Check(ctx, toCreate), keymanager.TooFewHSMs)
 }
 
-func TestWhoMayLogIn(t *testing.T) {
-	folder, store := cluster(t, 2)
+func TestLogin(t *testing.T) {
+	dir, store := cluster(t, 2)
 	ctx := t.Context()
 	connect := func(id, password string) error {
 		s := store
 		s.StoreID, s.Password = id, password
-		return open(t, folder, s).Check(ctx, toConnect)
+		return open(t, dir, s).Check(ctx, toConnect)
 	}
 	setPassword := func(password string) {
 		t.Helper()
-		if err := hsm.Change(folder, store.Cluster, func(c *hsm.Cluster) error { return c.SetPassword(folder, password) }); err != nil {
+		if err := hsm.Change(dir, store.Cluster, func(c *hsm.Cluster) error { return c.SetPassword(dir, password) }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -248,29 +249,29 @@ func TestWhoMayLogIn(t *testing.T) {
 	setPassword("kmsuser-3")
 	want(t, "a new password ends it", connect("cks-1", "kmsuser-3"), "")
 
-	change(t, folder, store.Cluster, func(c *hsm.Cluster) { c.KMSUser.LoggedIn = true })
+	change(t, dir, store.Cluster, func(c *hsm.Cluster) { c.KMSUser.LoggedIn = true })
 	want(t, "somebody is logged in", connect("cks-1", "kmsuser-3"), keymanager.UserLoggedIn)
-	change(t, folder, store.Cluster, func(c *hsm.Cluster) { c.KMSUser = nil })
+	change(t, dir, store.Cluster, func(c *hsm.Cluster) { c.KMSUser = nil })
 	want(t, "no user", connect("cks-1", "kmsuser-3"), keymanager.UserNotFound)
 }
 
-func TestWhichClusterItIs(t *testing.T) {
-	folder, store := cluster(t, 2)
+func TestClusterIdentity(t *testing.T) {
+	dir, store := cluster(t, 2)
 	ctx := t.Context()
 	elsewhere, nowhere, misspelt, distrusted := store, store, store, store
 	elsewhere.Region, nowhere.Cluster, misspelt.Cluster, distrusted.TrustAnchor = "eu-west-1", "cluster-aaaaaaaaaaa", "../x", "-"
-	want(t, "another Region", open(t, folder, elsewhere).Check(ctx, toCreate), keymanager.ClusterNotFound)
-	want(t, "no cluster", open(t, folder, nowhere).Check(ctx, toCreate), keymanager.ClusterNotFound)
-	want(t, "no id", open(t, folder, misspelt).Check(ctx, toCreate), keymanager.ClusterNotFound)
-	want(t, "another certificate", open(t, folder, distrusted).Check(ctx, toCreate), keymanager.WrongTrustAnchor)
+	want(t, "another Region", open(t, dir, elsewhere).Check(ctx, toCreate), keymanager.ClusterNotFound)
+	want(t, "no cluster", open(t, dir, nowhere).Check(ctx, toCreate), keymanager.ClusterNotFound)
+	want(t, "no id", open(t, dir, misspelt).Check(ctx, toCreate), keymanager.ClusterNotFound)
+	want(t, "another certificate", open(t, dir, distrusted).Check(ctx, toCreate), keymanager.WrongTrustAnchor)
 
-	// A cluster from a backup has the keys; another one does not.
-	id, err := open(t, folder, store).NewKey(ctx)
+	// Only a cluster created from a backup shares the original's keys.
+	id, err := open(t, dir, store).NewKey(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, from := range []string{store.Cluster, ""} {
-		c, err := hsm.Create(folder, "us-east-1", from, password, 2)
+		c, err := hsm.Create(dir, "us-east-1", from, password, 2)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -280,22 +281,22 @@ func TestWhichClusterItIs(t *testing.T) {
 		if from != "" {
 			kind, fits = "", ""
 		}
-		want(t, "moving the store to the cluster made from "+from, open(t, folder, next).Check(ctx, keymanager.Use{Operation: keymanager.UpdateStore}), fits)
-		want(t, "the key in the cluster made from "+from, open(t, folder, next).Key(ctx, keymanager.Use{Key: id}), kind)
+		want(t, "moving the store to the cluster made from "+from, open(t, dir, next).Check(ctx, keymanager.Use{Operation: keymanager.UpdateStore}), fits)
+		want(t, "the key in the cluster made from "+from, open(t, dir, next).Key(ctx, keymanager.Use{Key: id}), kind)
 	}
-	if all, err := hsm.List(folder); err != nil || len(all) != 3 {
+	if all, err := hsm.List(dir); err != nil || len(all) != 3 {
 		t.Errorf("listed %d clusters, %v", len(all), err)
 	}
 }
 
-// TestNothingIsInClear looks for passwords in every file of the HSMs.
-func TestNothingIsInClear(t *testing.T) {
-	folder, store := cluster(t, 2)
-	if _, err := open(t, folder, store).NewKey(t.Context()); err != nil {
+// TestFilesArePrivate checks that no HSM file contains the password or is readable by other users.
+func TestFilesArePrivate(t *testing.T) {
+	dir, store := cluster(t, 2)
+	if _, err := open(t, dir, store).NewKey(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	files := 0
-	err := filepath.WalkDir(folder, func(path string, e fs.DirEntry, err error) error {
+	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
 			return err
 		}

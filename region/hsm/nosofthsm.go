@@ -2,7 +2,7 @@
 
 package hsm
 
-// tokenKind is the kind of token that new clusters get.
+// tokenKind is the key storage backend for new clusters.
 const tokenKind = fileToken
 
-func openToken(_, folder, pin, lineage string) (token, error) { return openFiles(folder, pin, lineage) }
+func openToken(_, dir, pin, lineage string) (token, error) { return openFiles(dir, pin, lineage) }

@@ -16,49 +16,49 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// tokenKind is the kind of token that new clusters get.
+// tokenKind is the key storage backend for new clusters.
 const tokenKind = "softhsm"
 
-func openToken(kind, folder, pin, lineage string) (token, error) {
+func openToken(kind, dir, pin, lineage string) (token, error) {
 	if kind == fileToken {
-		return openFiles(folder, pin, lineage)
+		return openFiles(dir, pin, lineage)
 	}
-	return openSoftHSM(folder, pin, lineage)
+	return openSoftHSM(dir, pin, lineage)
 }
 
-// libraries are where distributions put SoftHSM's module.
+// libraries lists the paths at which Linux distributions install the SoftHSM module.
 var libraries = []string{
 	"/usr/lib/softhsm/libsofthsm2.so", "/usr/lib64/pkcs11/libsofthsm2.so", "/usr/lib/pkcs11/libsofthsm2.so", "/usr/local/lib/softhsm/libsofthsm2.so",
 }
 
-// module is SoftHSM in this process. PKCS#11 has one state for each process, so this is one variable: to initialize the
-// module twice is an error, and to finalize it ends all sessions.
+// module is the reference-counted SoftHSM library. It is global because PKCS#11 state is per
+// process: initializing twice is an error, and finalizing closes all sessions.
 var module struct {
 	sync.Mutex
 	*pkcs11.Ctx
-	folder string
-	users  int
-	slot   uint
+	dir   string
+	users int
+	slot  uint
 }
 
-// sessionsEach is how many calls of a store the module carries out at once.
+// sessionsEach is the size of each key store's PKCS#11 session pool.
 const sessionsEach = 8
 
-// softHSM keeps keys in SoftHSM. Nothing of it reads a key.
+// softHSM is a token that stores non-extractable keys in SoftHSM.
 type softHSM struct {
 	*pkcs11.Ctx
 	lineage  string
 	sessions chan pkcs11.SessionHandle
 }
 
-func openSoftHSM(folder, pin, lineage string) (_ token, err error) {
+func openSoftHSM(dir, pin, lineage string) (_ token, err error) {
 	module.Lock()
 	defer module.Unlock()
-	if module.users > 0 && module.folder != folder {
-		return nil, fmt.Errorf("this process uses the token in %s already, and can use one", module.folder)
+	if module.users > 0 && module.dir != dir {
+		return nil, fmt.Errorf("this process uses the token in %s already, and can use one", module.dir)
 	}
 	if module.users == 0 {
-		if err := initialize(folder, pin); err != nil {
+		if err := initialize(dir, pin); err != nil {
 			return nil, err
 		}
 	}
@@ -66,7 +66,7 @@ func openSoftHSM(folder, pin, lineage string) (_ token, err error) {
 	t := &softHSM{module.Ctx, lineage, make(chan pkcs11.SessionHandle, sessionsEach)}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, t.leave())
+			err = errors.Join(err, t.release())
 		}
 	}()
 	for range sessionsEach {
@@ -82,14 +82,14 @@ func openSoftHSM(folder, pin, lineage string) (_ token, err error) {
 	return t, nil
 }
 
-// initialize loads the module, and makes the token if there is none.
-func initialize(folder, pin string) error {
+// initialize loads the SoftHSM module and creates the token if needed.
+func initialize(dir, pin string) error {
 	i := slices.IndexFunc(libraries, func(path string) bool { _, err := os.Stat(path); return err == nil })
 	if i < 0 {
 		return fmt.Errorf("SoftHSM 2 is not installed: none of %q is there", libraries)
 	}
-	place := filepath.Join(folder, "token", "softhsm")
-	conf := filepath.Join(folder, "token", "softhsm2.conf")
+	place := filepath.Join(dir, "token", "softhsm")
+	conf := filepath.Join(dir, "token", "softhsm2.conf")
 	if err := os.MkdirAll(place, 0o700); err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func initialize(folder, pin string) error {
 	if err := os.Setenv("SOFTHSM2_CONF", conf); err != nil {
 		return err
 	}
-	unlock, err := layout.Dir(folder).Lock() // against another process that makes the token, too
+	unlock, err := layout.Dir(dir).Lock() // another process may be creating the token concurrently
 	if err != nil {
 		return err
 	}
@@ -115,13 +115,13 @@ func initialize(folder, pin string) error {
 	if err != nil {
 		return errors.Join(err, ctx.Finalize())
 	}
-	module.Ctx, module.folder, module.slot = ctx, folder, slot
+	module.Ctx, module.dir, module.slot = ctx, dir, slot
 	return nil
 }
 
 const tokenLabel = "meridian"
 
-// findToken returns the slot of the token. SoftHSM has one slot more than tokens, to make another one in.
+// findToken returns the token's slot, creating the token in SoftHSM's spare last slot if needed.
 func findToken(ctx *pkcs11.Ctx, pin string) (uint, error) {
 	slots, err := ctx.GetSlotList(true)
 	if err != nil {
@@ -143,7 +143,7 @@ func findToken(ctx *pkcs11.Ctx, pin string) (uint, error) {
 	if err != nil {
 		return 0, err
 	}
-	for _, slot := range slots { // it has another number now
+	for _, slot := range slots { // InitToken changes the slot number
 		if info, err := ctx.GetTokenInfo(slot); err != nil || info.Label != tokenLabel {
 			continue
 		}
@@ -163,11 +163,11 @@ func (t *softHSM) close() error {
 	for range sessionsEach {
 		_ = t.CloseSession(<-t.sessions)
 	}
-	close(t.sessions) // all sessions are back
-	return t.leave()
+	close(t.sessions) // every session has been returned to the pool
+	return t.release()
 }
 
-// session waits for a session that is free, and returns what gives it back.
+// session takes a PKCS#11 session from the pool, blocking if needed. Call free to return it.
 func (t *softHSM) session() (s pkcs11.SessionHandle, free func(), err error) {
 	s, ok := <-t.sessions
 	if !ok {
@@ -176,8 +176,8 @@ func (t *softHSM) session() (s pkcs11.SessionHandle, free func(), err error) {
 	return s, func() { t.sessions <- s }, nil
 }
 
-// leave ends the module after its last user.
-func (t *softHSM) leave() error {
+// release drops a reference to the PKCS#11 module and finalizes it after the last one.
+func (t *softHSM) release() error {
 	if module.users--; module.users > 0 {
 		return nil
 	}
@@ -186,7 +186,7 @@ func (t *softHSM) leave() error {
 	return err
 }
 
-// with does something with a key in a session that is free.
+// with looks up a key by ID and calls do with a pooled session and the key's handle.
 func (t *softHSM) with(id string, do func(pkcs11.SessionHandle, pkcs11.ObjectHandle) error) error {
 	s, free, err := t.session()
 	if err != nil {
@@ -254,7 +254,7 @@ func (t *softHSM) open(id string, iv, sealed, aad []byte) (plaintext []byte, err
 		if err := t.DecryptInit(s, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_GCM, p)}, key); err != nil {
 			return failed(err)
 		}
-		if plaintext, err = t.Decrypt(s, sealed); err != nil { // SoftHSM says CKR_GENERAL_ERROR for a tag that does not fit
+		if plaintext, err = t.Decrypt(s, sealed); err != nil { // SoftHSM reports a GCM tag mismatch as CKR_GENERAL_ERROR
 			return errCiphertext
 		}
 		return nil

@@ -12,14 +12,15 @@ import (
 	"github.com/meridian-kms/meridian/region/keymanager"
 )
 
-// TestKeysStayInTheToken asks SoftHSM for the bytes of a key, and looks for files that this program could have kept one in.
+// TestKeysStayInTheToken checks that SoftHSM does not export keys and that no key files are
+// written.
 func TestKeysStayInTheToken(t *testing.T) {
-	folder := filepath.Join(t.TempDir(), "hsm")
-	c, err := Create(folder, "us-east-1", "", "kmsuser-1", 2)
+	dir := filepath.Join(t.TempDir(), "hsm")
+	c, err := Create(dir, "us-east-1", "", "kmsuser-1", 2)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := Open(folder, keymanager.Settings{Region: "us-east-1", Cluster: c.ID, Password: "kmsuser-1"})
+	m := Open(dir, keymanager.Settings{Region: "us-east-1", Cluster: c.ID, Password: "kmsuser-1"})
 	defer m.Close()
 	id, err := m.NewKey(t.Context())
 	if err != nil {
@@ -39,7 +40,7 @@ func TestKeysStayInTheToken(t *testing.T) {
 	if !errors.Is(err, pkcs11.Error(pkcs11.CKR_ATTRIBUTE_SENSITIVE)) {
 		t.Errorf("asked for its bytes, the token said %v", err)
 	}
-	if files, err := filepath.Glob(filepath.Join(folder, "token", "*", "*.key")); err != nil || len(files) > 0 {
+	if files, err := filepath.Glob(filepath.Join(dir, "token", "*", "*.key")); err != nil || len(files) > 0 {
 		t.Errorf("key files: %v, %v", files, err)
 	}
 }

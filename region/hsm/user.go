@@ -17,24 +17,24 @@ import (
 	"github.com/meridian-kms/meridian/region/keymanager"
 )
 
-// maxFailures is how many wrong passwords in a row lock a user out.
+// maxFailures is the number of consecutive failed logins that locks a user out.
 const maxFailures = 5
 
-// User is the user of a cluster with which KMS logs in.
+// User is the kmsuser account that KMS uses to log in to a CloudHSM cluster.
 type User struct {
 	Salt     []byte `json:"salt"`
-	Sealed   []byte `json:"sealed"`             // the PIN of the token, encrypted with the password
-	Failures int    `json:"failures,omitempty"` // wrong passwords since the last right one
-	LoggedIn bool   `json:"loggedIn,omitempty"` // by another client, which keeps KMS out
+	Sealed   []byte `json:"sealed"`             // the token's PIN, encrypted under the password
+	Failures int    `json:"failures,omitempty"` // consecutive failed logins
+	LoggedIn bool   `json:"loggedIn,omitempty"` // another client is logged in, which blocks KMS
 }
 
-// SetPassword gives the cluster's kmsuser a new password, which ends a lock-out, or makes the user. It is what a crypto officer does,
-// whose PIN is in the folder.
-func (c *Cluster) SetPassword(folder, password string) error {
+// SetPassword creates kmsuser or resets its password, which clears a lockout. It acts as the crypto
+// officer, whose PIN is stored in dir.
+func (c *Cluster) SetPassword(dir, password string) error {
 	if len(password) < 7 || len(password) > 32 {
 		return errors.New("the password of kmsuser must have 7 to 32 characters")
 	}
-	pin, err := officerPIN(folder)
+	pin, err := officerPIN(dir)
 	if err != nil {
 		return err
 	}
@@ -42,9 +42,10 @@ func (c *Cluster) SetPassword(folder, password string) error {
 	return err
 }
 
-// officerPIN reads the PIN of the token, or makes the first one. The folder is locked.
-func officerPIN(folder string) (string, error) {
-	path := filepath.Join(folder, "token", "officer.pin")
+// officerPIN returns the token's PIN, generating it on first use. The caller must hold the
+// directory lock.
+func officerPIN(dir string) (string, error) {
+	path := filepath.Join(dir, "token", "officer.pin")
 	pin, err := os.ReadFile(path)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return string(pin), err
@@ -56,7 +57,7 @@ func officerPIN(folder string) (string, error) {
 	if err := write(path, fresh); err != nil {
 		return "", err
 	}
-	return fresh, synced(folder)
+	return fresh, syncDir(dir)
 }
 
 func newUser(password, pin string) (*User, error) {
@@ -70,7 +71,7 @@ func newUser(password, pin string) (*User, error) {
 	return u, nil
 }
 
-// pin returns the PIN of the token, if the password is right.
+// pin decrypts the token's PIN and reports whether the password was correct.
 func (u *User) pin(password string) (string, bool) {
 	aead, err := u.cipher(password)
 	if err != nil {
@@ -80,7 +81,7 @@ func (u *User) pin(password string) (string, bool) {
 	return string(pin), err == nil
 }
 
-// cipher is made from the password. Guessing one costs 100,000 hashes.
+// cipher derives an AES-GCM cipher from the password with PBKDF2.
 func (u *User) cipher(password string) (cipher.AEAD, error) {
 	key, err := pbkdf2.Key(sha256.New, password, u.Salt, 100_000, 32)
 	if err != nil {
@@ -93,8 +94,9 @@ func (u *User) cipher(password string) (cipher.AEAD, error) {
 	return cipher.NewGCMWithRandomNonce(block)
 }
 
-// logIn is what KMS does when it connects a store. The first time it gives kmsuser a new password, which only this store knows: then
-// neither the customer nor another store can log in. The new password follows from the old one, so that every node knows it.
+// logIn authenticates kmsuser for a custom key store. Like AWS KMS, it rotates the password on the
+// first login, locking out the customer and other stores. The new password is derived from the old
+// one, so that every node can compute it.
 func (c *Cluster) logIn(store, password string) (pin string, err error) {
 	u := c.KMSUser
 	switch {
@@ -107,8 +109,8 @@ func (c *Cluster) logIn(store, password string) (pin string, err error) {
 	}
 	own := hmac.New(sha256.New, []byte(password))
 	fmt.Fprintf(own, "password of kmsuser for %s", store)
-	ofStore := base64.StdEncoding.EncodeToString(own.Sum(nil))[:32]
-	pin, ok := u.pin(ofStore)
+	rotated := base64.StdEncoding.EncodeToString(own.Sum(nil))[:32]
+	pin, ok := u.pin(rotated)
 	if ok {
 		u.Failures = 0
 		return pin, nil
@@ -117,11 +119,11 @@ func (c *Cluster) logIn(store, password string) (pin string, err error) {
 		u.Failures++
 		return "", keymanager.Errorf(keymanager.WrongPassword, "%s refuses the password of kmsuser, for the %d. time", c.ID, u.Failures)
 	}
-	c.KMSUser, err = newUser(ofStore, pin)
+	c.KMSUser, err = newUser(rotated, pin)
 	return pin, err
 }
 
-// State is how the user is, in a word or two.
+// State returns a short description of the account's status.
 func (u *User) State() string {
 	switch {
 	case u == nil:

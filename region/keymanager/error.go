@@ -5,48 +5,50 @@ import (
 	"fmt"
 )
 
-// Kind is what went wrong in a Manager. It is as fine as the errors of KMS and its ConnectionErrorCodes need.
+// Kind classifies a Manager error, in enough detail to choose a KMS error or ConnectionErrorCode.
 type Kind string
 
-// InvalidCiphertext says that ciphertext, context and key do not belong together. Both sorts of Manager have it, and no other kind.
+// InvalidCiphertext means that the ciphertext, context and key do not match. It is the only Kind
+// shared by CloudHSM and external key stores.
 const InvalidCiphertext Kind = "InvalidCiphertext"
 
-// Kinds of an external key manager and its proxy.
+// Error kinds for an external key manager and its XKS proxy.
 const (
-	Unreachable          Kind = "Unreachable"          // no connection
+	Unreachable          Kind = "Unreachable"          // cannot connect to the proxy
 	VPCServiceNotFound   Kind = "VPCServiceNotFound"   // the store's VPC endpoint service does not exist
-	VPCServiceUnsuitable Kind = "VPCServiceUnsuitable" // the VPC endpoint service cannot lead there
-	InvalidTLS           Kind = "InvalidTLS"           // a connection, but no TLS that can be trusted
-	TimedOut             Kind = "TimedOut"             // no whole answer in time
-	InvalidResponse      Kind = "InvalidResponse"      // an answer that makes no sense, or a complaint about a request that does
-	AuthenticationFailed Kind = "AuthenticationFailed" // the proxy does not know the credential
-	AccessDenied         Kind = "AccessDenied"         // the proxy has rules of its own, and they forbid this
-	InvalidPath          Kind = "InvalidPath"          // there is no proxy at the store's path
-	Internal             Kind = "Internal"             // the proxy cannot use its key manager
-	Unsupported          Kind = "Unsupported"          // the proxy cannot do that
-	Throttled            Kind = "Throttled"            // the proxy got too many requests
-	DependencyTimedOut   Kind = "DependencyTimedOut"   // the key manager did not answer the proxy in time
-	Unavailable          Kind = "Unavailable"          // the proxy works, and none of its key managers does
-	KeyNotFound          Kind = "KeyNotFound"          // there is no such external key
+	VPCServiceUnsuitable Kind = "VPCServiceUnsuitable" // the VPC endpoint service is in another Region
+	InvalidTLS           Kind = "InvalidTLS"           // the TLS handshake or certificate verification failed
+	TimedOut             Kind = "TimedOut"             // no complete response before the deadline
+	InvalidResponse      Kind = "InvalidResponse"      // the response is malformed, or the proxy rejected a valid request
+	AuthenticationFailed Kind = "AuthenticationFailed" // the proxy rejected the credential
+	AccessDenied         Kind = "AccessDenied"         // the proxy's own authorization rules deny the request
+	InvalidPath          Kind = "InvalidPath"          // the proxy does not serve the store's URI path
+	Internal             Kind = "Internal"             // the proxy cannot communicate with its key manager
+	Unsupported          Kind = "Unsupported"          // the proxy does not support the operation
+	Throttled            Kind = "Throttled"            // the proxy is rate limiting requests
+	DependencyTimedOut   Kind = "DependencyTimedOut"   // the proxy timed out waiting for its key manager
+	Unavailable          Kind = "Unavailable"          // the proxy is up, but all its key managers are down
+	KeyNotFound          Kind = "KeyNotFound"          // the external key does not exist
 	KeyDisabled          Kind = "KeyDisabled"          // the external key is disabled
-	KeyUnsuitable        Kind = "KeyUnsuitable"        // the external key is of another spec, or may not be used for this
+	KeyUnsuitable        Kind = "KeyUnsuitable"        // the external key has the wrong spec or usage
 )
 
-// Kinds of a cluster of HSMs.
+// Error kinds for a CloudHSM cluster.
 const (
 	ClusterNotFound  Kind = "ClusterNotFound"
-	ClusterNotActive Kind = "ClusterNotActive" // it has no certificate yet
-	TooFewHSMs       Kind = "TooFewHSMs"       // fewer are active than this needs
-	WrongTrustAnchor Kind = "WrongTrustAnchor" // the store has another certificate than the cluster
-	WrongPassword    Kind = "WrongPassword"    // of the user kmsuser
-	UserLockedOut    Kind = "UserLockedOut"    // too many wrong passwords
-	UserLoggedIn     Kind = "UserLoggedIn"     // another client uses kmsuser
-	UserNotFound     Kind = "UserNotFound"     // the cluster has no kmsuser
-	KeyLost          Kind = "KeyLost"          // the key was in the cluster and is no longer
-	ClusterFailed    Kind = "ClusterFailed"    // the HSMs answer, but not as they should
+	ClusterNotActive Kind = "ClusterNotActive" // the cluster has not been initialized with a certificate
+	TooFewHSMs       Kind = "TooFewHSMs"       // too few active HSMs for the operation
+	WrongTrustAnchor Kind = "WrongTrustAnchor" // the store's certificate does not match the cluster's
+	WrongPassword    Kind = "WrongPassword"    // the kmsuser password is incorrect
+	UserLockedOut    Kind = "UserLockedOut"    // too many failed logins
+	UserLoggedIn     Kind = "UserLoggedIn"     // another client is logged in as kmsuser
+	UserNotFound     Kind = "UserNotFound"     // the cluster has no kmsuser account
+	KeyLost          Kind = "KeyLost"          // the key no longer exists in the cluster
+	ClusterFailed    Kind = "ClusterFailed"    // the HSMs returned an unexpected error
 )
 
-// messages are what callers of KMS read. For external key managers they are the texts of AWS's specification of the proxy API.
+// messages holds the error texts returned to KMS clients. Those for external key managers follow
+// AWS's XKS proxy API specification.
 var messages = map[Kind]string{
 	InvalidCiphertext: "The external key store proxy rejected the request because the specified ciphertext or encryption context is corrupted, missing, or otherwise invalid.",
 
@@ -81,25 +83,25 @@ var messages = map[Kind]string{
 	UserNotFound:     "The CloudHSM cluster has no user kmsuser. Disconnect the custom key store, create the user, update the store with its password, and connect it again.",
 }
 
-// Message is what a caller of KMS reads: what happened, and what to do.
+// Message returns the error text shown to KMS clients.
 func (k Kind) Message() string { return messages[k] }
 
-// Error is an error of a Manager.
+// Error is the error type returned by a [Manager].
 type Error struct {
 	Kind Kind
-	// Detail is for the log of a Region: what exactly was wrong, in at most a few hundred printable characters. Part of it may be in
-	// the words of a foreign proxy.
+	// Detail describes the cause for the server log, in at most a few hundred printable characters.
+	// It may quote an untrusted proxy.
 	Detail string
 }
 
-// Errorf makes an Error.
+// Errorf returns an Error of the given kind with a formatted Detail.
 func Errorf(kind Kind, format string, args ...any) *Error {
 	return &Error{Kind: kind, Detail: fmt.Sprintf(format, args...)}
 }
 
 func (e *Error) Error() string { return string(e.Kind) + ": " + e.Detail }
 
-// KindOf returns the kind of a Manager's error; empty for any other error.
+// KindOf returns the Kind of the [Error] in err's chain, or "" if there is none.
 func KindOf(err error) Kind {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Kind

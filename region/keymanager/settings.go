@@ -2,17 +2,19 @@ package keymanager
 
 import "fmt"
 
-// Settings are what a custom key store says about its Manager. It holds secrets, so it prints as nothing but its store's id.
+// Settings holds the connection settings of a custom key store. Because it contains secrets, it
+// prints only the store ID.
 type Settings struct {
-	Region, StoreID string // StoreID is empty before there is a store
+	Region, StoreID string // StoreID is empty while the store is being created
 
-	// Of a cluster of HSMs: CloudHsmClusterId, KeyStorePassword, TrustAnchorCertificate.
+	// CloudHSM stores only: CloudHsmClusterId, KeyStorePassword and TrustAnchorCertificate.
 	Cluster, Password, TrustAnchor string
 
-	// Of an external key manager: https://host, the path that ends in /kms/xks/v1, and the credential that its proxy knows.
+	// External key stores only: the proxy's https://host, its path ending in /kms/xks/v1, and its
+	// SigV4 credential.
 	Endpoint, Path      string
 	AccessKeyID, Secret string
-	VPCEndpointService  string // empty: the proxy is at a public endpoint
+	VPCEndpointService  string // empty if the proxy has a public endpoint
 }
 
 // Format implements fmt.Formatter.

@@ -10,7 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/region/keymanager"
 )
 
-// TestSecretsAreNotPrinted prints settings in each way that happens by accident.
+// TestSecretsAreNotPrinted checks that fmt, slog and JSON output of Settings omits secrets.
 func TestSecretsAreNotPrinted(t *testing.T) {
 	s := keymanager.Settings{StoreID: "cks-1", Password: "hush-hush", Secret: "hush-hush"}
 	var out bytes.Buffer

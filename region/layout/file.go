@@ -17,10 +17,11 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
 
-// maxFile bounds the files of this package in bytes.
+// maxFile limits the size in bytes of the files that this package reads.
 const maxFile = 1 << 20
 
-// ReadCluster reads and checks cluster.json. Without the file the error is fs.ErrNotExist, wrapped.
+// ReadCluster reads and validates cluster.json. If the file is missing, the error wraps
+// fs.ErrNotExist.
 func ReadCluster(d Dir) (*Cluster, error) {
 	c := new(Cluster)
 	if err := ReadFile(d.ClusterFile(), c); err != nil {
@@ -32,7 +33,7 @@ func ReadCluster(d Dir) (*Cluster, error) {
 	return c, nil
 }
 
-// ParseCluster is ReadCluster for a text.
+// ParseCluster decodes and validates the contents of cluster.json.
 func ParseCluster(text []byte) (*Cluster, error) {
 	c := new(Cluster)
 	if err := decode("cluster.json", text, c); err != nil {
@@ -56,16 +57,17 @@ func ReadNode(d NodeDir) (NodeFile, error) {
 	return f, err
 }
 
-// WriteNode writes a node's node.json. It returns when the file is on the disk: by it a new log is told from a lost one.
+// WriteNode writes node.json durably, because the node relies on that file to distinguish a new
+// Raft log from a lost one.
 func WriteNode(d NodeDir, f NodeFile) error {
 	if err := WriteFile(d.NodeFile(), f, 0o644); err != nil {
 		return err
 	}
-	folder, err := os.Open(string(d))
+	dir, err := os.Open(string(d))
 	if err != nil {
 		return err
 	}
-	return errors.Join(folder.Sync(), folder.Close())
+	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // ReadAdmin reads a node's admin.json.
@@ -75,7 +77,7 @@ func ReadAdmin(d NodeDir) (AdminFile, error) {
 	return f, err
 }
 
-// WriteFile writes v as JSON by rename: the file is there whole, or as it was.
+// WriteFile atomically replaces path with the JSON encoding of v.
 func WriteFile(path string, v any, mode os.FileMode) error {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
@@ -84,13 +86,13 @@ func WriteFile(path string, v any, mode os.FileMode) error {
 	return WriteText(path, append(b, '\n'), mode)
 }
 
-// WriteText writes a file by rename.
+// WriteText atomically replaces path by writing a temporary file and renaming it.
 func WriteText(path string, text []byte, mode os.FileMode) error {
 	temp, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
 	if err != nil {
 		return err
 	}
-	defer os.Remove(temp.Name()) // gone already if all went well
+	defer os.Remove(temp.Name()) // no-op after a successful rename
 	_, err = temp.Write(text)
 	err = errors.Join(err, temp.Chmod(mode), temp.Sync(), temp.Close())
 	if err != nil {
@@ -99,10 +101,10 @@ func WriteText(path string, text []byte, mode os.FileMode) error {
 	return os.Rename(temp.Name(), path)
 }
 
-// Load reads a file of at most so many bytes with a parser that trusts nothing. A file that does not exist is what
-// absent says. Errors name the file.
-func Load[T any](path string, atMost int, absent T, parse func([]byte) (T, error)) (T, error) {
-	b, err := readBounded(path, atMost)
+// Load reads a file of up to limit bytes and decodes it with parse. It returns absent if the file
+// does not exist. Errors include the path.
+func Load[T any](path string, limit int, absent T, parse func([]byte) (T, error)) (T, error) {
+	b, err := readBounded(path, limit)
 	if errors.Is(err, fs.ErrNotExist) {
 		return absent, nil
 	}
@@ -117,7 +119,7 @@ func Load[T any](path string, atMost int, absent T, parse func([]byte) (T, error
 	return v, nil
 }
 
-// ReadFile reads a bounded JSON file with a format that this program knows.
+// ReadFile decodes a size-limited JSON file into v after checking its format version.
 func ReadFile(path string, v any) error {
 	b, err := readBounded(path, maxFile)
 	if err != nil {
@@ -126,19 +128,19 @@ func ReadFile(path string, v any) error {
 	return decode(path, b, v)
 }
 
-// readBounded reads a whole file, if it is not too long.
-func readBounded(path string, atMost int) ([]byte, error) {
+// readBounded reads a whole file, failing if it exceeds limit bytes.
+func readBounded(path string, limit int) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, int64(atMost)+1))
+	b, err := io.ReadAll(io.LimitReader(f, int64(limit)+1))
 	if err != nil {
 		return nil, err
 	}
-	if len(b) > atMost {
-		return nil, fmt.Errorf("%s is damaged: more than %d bytes", path, atMost)
+	if len(b) > limit {
+		return nil, fmt.Errorf("%s is damaged: more than %d bytes", path, limit)
 	}
 	return b, nil
 }
@@ -159,7 +161,7 @@ func decode(path string, b []byte, v any) error {
 	return nil
 }
 
-// CheckRegion says what is wrong with the name of a Region, which is part of paths and host names.
+// CheckRegion validates a Region name, which is used in paths and host names.
 func CheckRegion(name string) error {
 	if !arn.ValidRegion(name) {
 		return fmt.Errorf("%q is not the name of a Region, such as us-east-1", name)
@@ -167,7 +169,8 @@ func CheckRegion(name string) error {
 	return nil
 }
 
-// Validate says what is wrong with cluster.json: nothing in it may lead out of the folder or contradict the rest.
+// Validate checks that cluster.json is consistent and that no name in it can escape the cluster
+// directory.
 func (c *Cluster) Validate() error {
 	if c.Format != Format {
 		return fmt.Errorf("format %d, want %d", c.Format, Format)
@@ -203,7 +206,8 @@ func (c *Cluster) Validate() error {
 	return nil
 }
 
-// validateNodes looks at the nodes of a Region: their numbers grow, and may have gaps where nodes were removed.
+// validateNodes checks a Region's node list. Node numbers must increase, but removed nodes may
+// leave gaps.
 func (r *Region) validateNodes() error {
 	if len(r.Nodes) < 1 || len(r.Nodes) > MaxNodes {
 		return fmt.Errorf("%s has %d nodes, want 1 to %d", r.Name, len(r.Nodes), MaxNodes)
@@ -227,7 +231,7 @@ func (r *Region) validateNodes() error {
 	return nil
 }
 
-// CheckPort says whether all ports of the largest cluster fit above a front door's port.
+// CheckPort checks that the base port leaves room above it for all ports of a maximum-size cluster.
 func CheckPort(port int) error {
 	if last := 65535 - NATSOffset - 10*MaxRegions - MaxNodes; port < 1 || port > last {
 		return fmt.Errorf("port %d is not between 1 and %d: a cluster needs ports above it", port, last)
@@ -235,7 +239,7 @@ func CheckPort(port int) error {
 	return nil
 }
 
-// Addr is host:port.
+// Addr returns host:port for the cluster's host.
 func (c *Cluster) Addr(port int) string { return net.JoinHostPort(c.Host, strconv.Itoa(port)) }
 
 // Region returns a Region by its name.
@@ -260,7 +264,7 @@ func (c *Cluster) Node(name string) (*Node, bool) {
 	return &r.Nodes[i], true
 }
 
-// IDAt returns the ID of the node that listens on an address; empty: none does.
+// IDAt returns the ID of the node that listens on addr, or "" if there is none.
 func (c *Cluster) IDAt(addr string) string {
 	for _, r := range c.Regions {
 		for _, n := range r.Nodes {
@@ -281,14 +285,14 @@ func (c *Cluster) Names() []string {
 	return names
 }
 
-// RegionOf returns the Region in the name of a node.
+// RegionOf returns the Region part of a node name such as "us-east-1/2".
 func RegionOf(node string) string {
 	region, _, _ := strings.Cut(node, "/")
 	return region
 }
 
-// KnownFormat refuses a JSON file that a newer program wrote. It accepts a file that is missing or not JSON: no program
-// uses such a file.
+// KnownFormat returns an error if a newer release wrote the JSON file at path. Missing and
+// malformed files are accepted, since no release can use them.
 func KnownFormat(path string) error {
 	var head struct {
 		Format int `json:"format"`

@@ -52,11 +52,11 @@ func TestClusterFileRoundTrip(t *testing.T) {
 	}
 }
 
-func TestBadClusterFilesAreRefused(t *testing.T) {
+func TestInvalidClusterFilesAreRejected(t *testing.T) {
 	for _, tc := range []struct {
-		name  string
-		spoil func(*Cluster)
-		says  string
+		name    string
+		corrupt func(*Cluster)
+		wantErr string
 	}{
 		{"newer", func(c *Cluster) { c.Format = 2 }, "newer version"},
 		{"no format", func(c *Cluster) { c.Format = 0 }, "no format"},
@@ -81,13 +81,13 @@ func TestBadClusterFilesAreRefused(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			d, c := Dir(t.TempDir()), example()
-			tc.spoil(c)
+			tc.corrupt(c)
 			if err := WriteFile(d.ClusterFile(), c, 0o644); err != nil {
 				t.Fatal(err)
 			}
 			_, err := ReadCluster(d)
-			if err == nil || !strings.Contains(err.Error(), tc.says) || !strings.Contains(err.Error(), "cluster.json") {
-				t.Errorf("%v, want the file and %q", err, tc.says)
+			if err == nil || !strings.Contains(err.Error(), tc.wantErr) || !strings.Contains(err.Error(), "cluster.json") {
+				t.Errorf("%v, want the file and %q", err, tc.wantErr)
 			}
 		})
 	}
@@ -98,8 +98,9 @@ func TestBadClusterFilesAreRefused(t *testing.T) {
 	}
 }
 
-// TestNodesComeAndGo: a node in the middle may be missing, and a read replica is not among the voters.
-func TestNodesComeAndGo(t *testing.T) {
+// TestNodeGapsAndReadReplicas checks that node numbers may have gaps and that Voters excludes read
+// replicas.
+func TestNodeGapsAndReadReplicas(t *testing.T) {
 	d, c := Dir(t.TempDir()), example()
 	r := &c.Regions[0]
 	r.Nodes = append(r.Nodes[:1], r.Nodes[2:]...)
@@ -122,7 +123,7 @@ func TestNodesComeAndGo(t *testing.T) {
 	}
 }
 
-func TestWriteFileKeepsTheOldOneOnFailure(t *testing.T) {
+func TestFailedWriteKeepsOldFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f.json")
 	if err := WriteFile(path, 1, 0o600); err != nil {
 		t.Fatal(err)

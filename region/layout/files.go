@@ -14,17 +14,19 @@ import (
 	"slices"
 )
 
-// Files are files of a cluster's folder: what they hold, by their paths in it.
+// Files maps paths relative to a cluster directory to file contents.
 type Files map[string][]byte
 
-// shared are the files that every node reads, cluster.json last.
+// shared returns the paths of the configuration files that every node reads, with cluster.json
+// last.
 func (d Dir) shared() []string {
 	return []string{
 		d.SessionKey(), d.IdentityFile(), d.ThrottleFile(), d.AttestationRoots(), d.FaultsFile(), d.DialsFile(), d.ClusterFile(),
 	}
 }
 
-// Shared reads the files that every node reads, as far as they are there. Some hold secrets.
+// Shared reads the configuration files shared by all nodes, skipping missing ones. Some contain
+// secrets.
 func (d Dir) Shared() (Files, error) {
 	f := Files{}
 	for _, path := range d.shared() {
@@ -40,7 +42,7 @@ func (d Dir) Shared() (Files, error) {
 	return f, nil
 }
 
-// CheckShared refuses files that are not among those that every node reads.
+// CheckShared checks that f contains cluster.json and only shared configuration files.
 func (d Dir) CheckShared(f Files) error {
 	shared := d.shared()
 	for name := range f {
@@ -54,15 +56,15 @@ func (d Dir) CheckShared(f Files) error {
 	return nil
 }
 
-// Digest is the same for the same files, and for no others.
+// Digest returns a SHA-256 hash of the file names and contents.
 func (f Files) Digest() string {
-	text, _ := json.Marshal(f) // a map of bytes, which has an order there
+	text, _ := json.Marshal(f) // cannot fail, and sorts the keys
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:])
 }
 
-// Take writes files into a folder for its owner alone, each as a whole, and those that every node reads last. Of these it removes
-// what f lacks.
+// Install writes each file in f atomically with mode 0600, shared configuration files last. It
+// deletes shared files that f omits.
 func (d Dir) Take(f Files) error {
 	shared := d.shared()
 	var paths []string
@@ -75,16 +77,16 @@ func (d Dir) Take(f Files) error {
 		}
 	}
 	for _, path := range append(paths, shared...) {
-		name, _ := filepath.Rel(string(d), path) // it is below d
-		if err := d.take(path, f[name]); err != nil {
+		name, _ := filepath.Rel(string(d), path) // cannot fail: path is inside d
+		if err := d.syncFile(path, f[name]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// take writes one file, unless it holds that already. Nil is no file.
-func (d Dir) take(path string, text []byte) error {
+// syncFile writes text to path unless the file is unchanged. A nil text deletes the file.
+func (d Dir) syncFile(path string, text []byte) error {
 	have, err := os.ReadFile(path)
 	switch {
 	case text == nil && errors.Is(err, fs.ErrNotExist), err == nil && text != nil && bytes.Equal(have, text):

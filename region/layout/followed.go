@@ -5,38 +5,39 @@ import (
 	"sync"
 )
 
-// Followed is a file that others replace while this process uses it. Many goroutines may use it.
+// Followed caches the parsed contents of a file and reloads them when the file changes. It is safe
+// for concurrent use.
 type Followed[T any] struct {
 	path string
 	read func() (T, error)
 
-	mu   sync.Mutex
-	seen os.FileInfo // the file that now is from
-	now  T
-	err  error
+	mu    sync.Mutex
+	seen  os.FileInfo // file metadata at the last read
+	value T
+	err   error
 }
 
-// Follow follows the file at path, which read reads.
+// Follow returns a Followed that calls read whenever the file at path has changed.
 func Follow[T any](path string, read func() (T, error)) *Followed[T] {
 	return &Followed[T]{path: path, read: read}
 }
 
-// Now returns what the file says now. That costs a system call, and reading if it is another file than the last time. While the file
-// cannot be read, Now returns what it said before, and the error.
+// Now returns the file's current contents. It calls stat each time and rereads the file only if it
+// changed. On failure, it returns the last good value with the error.
 func (f *Followed[T]) Now() (T, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	info, err := os.Stat(f.path)
 	if err != nil {
 		f.seen = nil
-		return f.now, err
+		return f.value, err
 	}
 	if f.seen == nil || !os.SameFile(f.seen, info) || !f.seen.ModTime().Equal(info.ModTime()) || f.seen.Size() != info.Size() {
 		f.seen = info
 		now, err := f.read()
 		if f.err = err; err == nil {
-			f.now = now
+			f.value = now
 		}
 	}
-	return f.now, f.err
+	return f.value, f.err
 }

@@ -1,9 +1,14 @@
-// Package layout says where a cluster's files and ports are, and what cluster.json and node.json hold.
+// Package layout defines a cluster's directory layout, its port assignments, and the formats of
+// cluster.json and node.json.
 //
-// ReadCluster reads the description of a cluster, Dir gives the paths in its folder, and RegionPort and NodePort the ports.
+// [ReadCluster] loads the cluster configuration, [Dir] provides paths, and [RegionPort] and
+// [NodePort] compute ports.
 //
-// A file appears as a whole or not at all, because it is written under another name first. The package refuses damaged and
-// contradictory files, and those of a newer version. It never repairs one. It starts no goroutine.
+// Files are written atomically, by rename. Corrupt or inconsistent files, and those from a newer
+// release, are rejected and never repaired. The package starts no goroutines.
+//
+// The front door is the gateway that routes client requests to Regions. A Region's life is its
+// recovery epoch, which increases when the Region loses part of its log.
 package layout
 
 import (
@@ -18,7 +23,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 )
 
-// Format is the version of the files of this package.
+// Format is the format version of the JSON files that this package defines.
 const Format = 1
 
 // Offsets of a node's ports from its KMS port.
@@ -27,68 +32,70 @@ const (
 	NATSOffset     = 2000
 )
 
-// Limits of a cluster.
+// Limits on the size of a cluster.
 const (
-	MaxNodes   = 9 // in a Region
+	MaxNodes   = 9 // per Region
 	MaxRegions = 20
 )
 
-// Cluster is cluster.json: what all parts of a cluster agree on, and its anchor of trust. Regions
-// learn each other's public keys from it and from nothing else.
+// Cluster is the contents of cluster.json: the shared configuration and root of trust. It is the
+// only source from which Regions learn each other's public keys.
 type Cluster struct {
 	Format            int    `json:"format"`
 	ID                string `json:"clusterId"`                   // UUID
-	Host              string `json:"host"`                        // every listener binds it, but for what the next two say
-	Listen            string `json:"listen,omitempty"`            // the front door binds this instead: an address, or a name by which callers know it
-	ListenPeers       string `json:"listenPeers,omitempty"`       // nodes bind this for each other, and other machines reach them by it
-	PublicCredentials bool   `json:"publicCredentials,omitempty"` // the access keys of development work although other machines can call
-	// DevelopmentKeysStay: the first release made the cluster, where an identity file had to say so to turn the access keys of development off.
+	Host              string `json:"host"`                        // default bind address, overridden by Listen and ListenPeers
+	Listen            string `json:"listen,omitempty"`            // address or host name on which the front door (gateway) listens
+	ListenPeers       string `json:"listenPeers,omitempty"`       // address for node-to-node traffic, reachable from other machines
+	PublicCredentials bool   `json:"publicCredentials,omitempty"` // accept development access keys even when reachable from other machines
+	// DevelopmentKeysStay marks a cluster created by the first release, in which development access
+	// keys remain valid unless the identity file disables them.
 	DevelopmentKeysStay bool `json:"developmentKeysStay,omitempty"`
-	// Level is the feature level that all Regions had when they were last seen; 0: it was not written down.
+	// Level is the last feature level that all Regions were seen to have, or 0 if not recorded.
 	Level              uint32 `json:"featureLevel,omitempty"`
-	Port               int    `json:"port"` // of the front door
+	Port               int    `json:"port"` // port of the front door (gateway)
 	Consistency        string `json:"consistency,omitempty"`
-	Authorization      string `json:"authorization,omitempty"`    // soft: what policies deny goes on, and is in the log
-	Explain            bool   `json:"explain,omitempty"`          // callers may ask why they are allowed or denied
-	DropIn             bool   `json:"dropIn,omitempty"`           // any access key may call, and tags choose ids and material of new keys
-	GrantDelayMillis   *int64 `json:"grantDelayMillis,omitempty"` // until a grant counts without its token; nil: as the lag profile says
-	RootKey            string `json:"rootKey,omitempty"`          // what keeps the nodes' root keys: see package rootlock; empty: files
-	LogFormat          string `json:"logFormat,omitempty"`        // json; empty: text
-	LogLevel           string `json:"logLevel,omitempty"`         // debug, warn, error; empty: info
+	Authorization      string `json:"authorization,omitempty"`    // "soft" logs policy denials without enforcing them
+	Explain            bool   `json:"explain,omitempty"`          // clients may request explanations of authorization decisions
+	DropIn             bool   `json:"dropIn,omitempty"`           // accept any access key, and let tags set new keys' IDs and material
+	GrantDelayMillis   *int64 `json:"grantDelayMillis,omitempty"` // delay before a grant works without its token; nil uses the lag profile
+	RootKey            string `json:"rootKey,omitempty"`          // root key provider (see package rootlock); empty means plain files
+	LogFormat          string `json:"logFormat,omitempty"`        // "json", or empty for text
+	LogLevel           string `json:"logLevel,omitempty"`         // "debug", "warn" or "error"; empty means info
 	ClockOffsetSeconds int64  `json:"clockOffsetSeconds"`
-	// Backups says where backups of all Regions go by themselves; nil: none are made.
+	// Backups configures scheduled backups of all Regions. Nil disables them.
 	Backups *Backups `json:"backups,omitempty"`
 	// RestoredFrom has the IDs of the clusters that this one descends from by restore.
 	RestoredFrom []string `json:"restoredFrom,omitempty"`
-	// History says when records leave the event logs of the nodes; nil: never.
+	// History configures event log retention. If nil, records are never archived.
 	History   *History `json:"history,omitempty"`
 	Fixed     Fixed    `json:"fixed,omitzero"`
-	Ephemeral bool     `json:"fleeting,omitempty"` // it ends with the process that made it, so its logs need not reach the disk
-	Identity  string   `json:"identity,omitempty"` // where identity.yaml was copied from
-	// Authority is the certificate (DER) by which the cluster's processes know each other; empty: an earlier version
-	// made the cluster, and its processes do not authenticate each other.
+	Ephemeral bool     `json:"fleeting,omitempty"` // the cluster exits with its creating process, so logs skip fsync
+	Identity  string   `json:"identity,omitempty"` // source path of identity.yaml
+	// Authority is the DER certificate of the cluster's CA, used for mutual TLS. It is empty in
+	// clusters created by an earlier release, whose processes do not authenticate each other.
 	Authority []byte `json:"authority,omitempty"`
-	// Certificate is for callers that connect by one of its names; nil: there is only the cluster's own.
+	// Certificate is an optional user-supplied TLS certificate, served to clients that connect by
+	// one of its names.
 	Certificate *Certificate `json:"certificate,omitempty"`
-	Regions     []Region     `json:"regions"` // in the order given; Region i (from 1) has ports Port+10*i…
+	Regions     []Region     `json:"regions"` // Region i (1-based) uses the ports from Port+10*i
 }
 
-// History is how much of a Region's history its nodes keep, and where the rest is.
+// History configures how much of the event log nodes retain and where older records are archived.
 type History struct {
-	Millis  int64  `json:"keepMillis,omitempty"` // age of a record that leaves; 0: none is too old
-	Bytes   int64  `json:"keepBytes,omitempty"`  // of the event log on a node's disk; 0: it is never too large
-	Archive string `json:"archive,omitempty"`    // as package storage names a place; empty: a folder of the cluster's
+	Millis  int64  `json:"keepMillis,omitempty"` // age at which records are archived; 0 means no limit
+	Bytes   int64  `json:"keepBytes,omitempty"`  // maximum event log size per node; 0 means no limit
+	Archive string `json:"archive,omitempty"`    // directory or s3:// URL; empty uses the cluster directory
 }
 
-// Backups is how often all Regions are backed up, and for how long backups are kept.
+// Backups configures the interval and retention of scheduled backups.
 type Backups struct {
-	To      string `json:"to"` // as package storage names a place
+	To      string `json:"to"` // directory or s3:// URL
 	Every   int64  `json:"everyMillis"`
 	Keep    int64  `json:"keepMillis"`
-	Keyring string `json:"keyring,omitempty"` // folder of the key rings' copies; empty: none are made
+	Keyring string `json:"keyring,omitempty"` // directory for key ring copies; empty disables them
 }
 
-// Archive is where records are that have left the event logs.
+// Archive returns the location of archived event log records.
 func (d Dir) Archive(c *Cluster) string {
 	if c.History == nil || c.History.Archive == "" {
 		return filepath.Join(string(d), "archive")
@@ -96,20 +103,21 @@ func (d Dir) Archive(c *Cluster) string {
 	return c.History.Archive
 }
 
-// Fixed is what is the same each time, for tests that compare with a recording.
+// Fixed makes time and IDs deterministic, for tests that compare against recorded output.
 type Fixed struct {
-	Clock *time.Time `json:"clock,omitempty"` // Region time begins here, and only `clock advance` moves it; nil: it follows the nodes' clocks
-	IDs   string     `json:"ids,omitempty"`   // ids follow from this text and the calls before; empty: they are random
+	Clock *time.Time `json:"clock,omitempty"` // initial Region time, moved only by `clock advance`; nil uses the system clock
+	IDs   string     `json:"ids,omitempty"`   // seed for generated IDs; empty means random
 }
 
-// Certificate is a certificate for the front door that another authority made.
+// Certificate is a TLS certificate for the front door (gateway), issued by an external CA.
 type Certificate struct {
-	File  string   `json:"file"`  // absolute path, PEM
-	Key   string   `json:"key"`   // likewise
-	Names []string `json:"names"` // by which callers know the front door
+	File  string   `json:"file"`  // absolute path of the PEM certificate
+	Key   string   `json:"key"`   // absolute path of the PEM private key
+	Names []string `json:"names"` // host names that clients use
 }
 
-// CallerNames are the names by which callers may reach the cluster, beside those that always mean this machine.
+// CallerNames returns the host names by which clients may reach the cluster, in addition to
+// loopback names.
 func (c *Cluster) CallerNames() []string {
 	names := []string{c.Listen, c.ListenPeers}
 	if c.Certificate != nil {
@@ -125,10 +133,11 @@ func (c *Cluster) CallerNames() []string {
 	return names
 }
 
-// KeepsDevelopmentKeys says whether an identity file turns the access keys of development off only by saying so.
+// KeepsDevelopmentKeys reports whether development access keys stay valid unless the identity file
+// explicitly disables them.
 func (c *Cluster) KeepsDevelopmentKeys() bool { return c.DevelopmentKeysStay || len(c.Authority) == 0 }
 
-// Open says whether other machines can call.
+// Open reports whether any KMS endpoint listens on a non-loopback address.
 func (c *Cluster) Open() bool {
 	hosts := []string{c.Host, c.Listen}
 	for _, r := range c.Regions {
@@ -142,7 +151,8 @@ func (c *Cluster) Open() bool {
 	})
 }
 
-// GrantDelay is how long a grant takes to count for those without its token; nil: as long as the lag profile says.
+// GrantDelay returns how long a new grant takes to work without its grant token, or nil to use the
+// lag profile's delay.
 func (c *Cluster) GrantDelay() *time.Duration {
 	if c.GrantDelayMillis == nil {
 		return nil
@@ -154,17 +164,19 @@ func (c *Cluster) GrantDelay() *time.Duration {
 // Region is one Region of a cluster.
 type Region struct {
 	Name       string `json:"name"`
-	Port       int    `json:"port"`       // of its endpoint
+	Port       int    `json:"port"`       // port of the Region's KMS endpoint
 	SigningKey []byte `json:"signingKey"` // Ed25519 public key
 	NKey       string `json:"nkey"`       // NATS public user key
-	// FormerKeys are signing keys that were lost with all nodes of the Region. Older records are signed with them.
+	// FormerKeys are the public halves of signing keys lost with all of the Region's nodes. They
+	// verify older records.
 	FormerKeys   [][]byte `json:"formerKeys,omitempty"`
 	Bootstrapped bool     `json:"bootstrapped"`
-	Life         uint64   `json:"life,omitempty"` // the least life number that the Region must be in; see NewLife
+	Life         uint64   `json:"life,omitempty"` // minimum life (recovery epoch) of the Region; see NewLife
 	Nodes        []Node   `json:"nodes"`
-	// Awaits are nodes that machines are to have which have not joined yet.
+	// Awaits lists nodes reserved for machines that have not joined yet.
 	Awaits []Awaited `json:"awaits,omitempty"`
-	// StandIn is the node that has the Region's state here until the machines in Awaits have it; empty: none.
+	// StandIn is the local node, if any, that holds the Region's state until the machines in Awaits
+	// have joined.
 	StandIn string `json:"standIn,omitempty"`
 	// RingLineage is nil unless the key ring was derived from another by a restore or recovery.
 	RingLineage *RingLineage `json:"ringLineage,omitempty"`
@@ -178,42 +190,43 @@ type RingLineage struct {
 	Ancestors map[string]uint64 `json:"ancestors"`
 }
 
-// Awaited is a node that is no member yet, and the machine that it will run on.
+// Awaited is a node that has not joined yet, with the host that will run it.
 type Awaited struct {
 	Name string `json:"name"`
 	Host string `json:"host"`
 }
 
-// SigningKeys are the public keys with which the Region signed, the present one first.
+// SigningKeys returns the Region's current and former public signing keys, the current one first.
 func (r *Region) SigningKeys() [][]byte { return append([][]byte{r.SigningKey}, r.FormerKeys...) }
 
-// NewLife says that the Region's history was cut short, because it was restored from a backup or formed
-// anew from a node that was behind: seen is the greatest life number that is known of it, from its own files
-// or from another Region. When its nodes start again, the leader begins the new life before it does
-// anything else.
+// NewLife starts a new life (recovery epoch) after the Region lost part of its log, through a
+// restore or a recovery from a lagging node. The argument is the highest life seen in its own files
+// or by any other Region. After a restart, the leader enters the new life before doing anything
+// else.
 func (r *Region) NewLife(seen uint64) { r.Life = max(r.Life, seen, 1) + 1 }
 
 // Node is one node of a Region.
 type Node struct {
-	Name     string `json:"name"` // "us-east-1/2"
-	ID       string `json:"id"`   // Raft server id: a UUID, new whenever a node is replaced
-	KMS      string `json:"kms"`  // addresses host:port
+	Name     string `json:"name"` // such as "us-east-1/2"
+	ID       string `json:"id"`   // Raft server ID: a UUID that changes when the node is replaced
+	KMS      string `json:"kms"`  // host:port, as are Internal and NATS
 	Internal string `json:"internal"`
 	NATS     string `json:"nats"`
-	// ReadReplica says that the node never has a vote: it answers as far as it has followed, and no majority counts it.
+	// ReadReplica marks a permanent Raft non-voter, which serves reads and does not count toward
+	// quorum.
 	ReadReplica bool `json:"readReplica,omitempty"`
-	// Remote says that the node runs on a machine that joined, in a folder of its own there.
+	// Remote marks a node that runs on another machine, with its own directory on that machine.
 	Remote bool `json:"away,omitempty"`
 }
 
-// Host is where other machines reach the node: an address or a name.
+// Host returns the IP address or host name at which other machines reach the node.
 func (n *Node) Host() string {
-	host, _, _ := net.SplitHostPort(n.Internal) // a file that was read has addresses
+	host, _, _ := net.SplitHostPort(n.Internal) // checked by Validate
 	return host
 }
 
-// Bind is where a process listens that others reach at an address. A name may lead to other addresses while the process runs, so it
-// listens on all that its machine has.
+// Bind returns the listen address for an advertised address. For a host name other than localhost,
+// it binds all interfaces, because the name may later resolve differently.
 func Bind(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || host == "localhost" || net.ParseIP(host) != nil {
@@ -222,7 +235,7 @@ func Bind(addr string) string {
 	return net.JoinHostPort("", port)
 }
 
-// Here returns the names of the nodes that run in the cluster's own folder, in order.
+// LocalNodes returns the names of the nodes that run in the cluster's own directory, in order.
 func (c *Cluster) Here() (names []string) {
 	for _, r := range c.Regions {
 		names = append(names, r.Here()...)
@@ -230,7 +243,7 @@ func (c *Cluster) Here() (names []string) {
 	return names
 }
 
-// Here is that of one Region.
+// LocalNodes returns the names of the Region's nodes that are not remote, in order.
 func (r *Region) Here() (names []string) {
 	for _, n := range r.Nodes {
 		if !n.Remote {
@@ -256,7 +269,7 @@ func (r *Region) Names() (names []string) {
 	return names
 }
 
-// Voters are the nodes of a Region that have, or get, a vote.
+// Voters returns the Region's nodes, excluding read replicas.
 func (r *Region) Voters() (voters []Node) {
 	for _, n := range r.Nodes {
 		if !n.ReadReplica {
@@ -266,21 +279,21 @@ func (r *Region) Voters() (voters []Node) {
 	return voters
 }
 
-// NodeFile is node.json in a node's folder: the node that the folder belongs to.
+// NodeFile is the contents of node.json, which identifies the node that owns a directory.
 type NodeFile struct {
 	Format    int    `json:"format"`
 	ClusterID string `json:"clusterId"`
 	Region    string `json:"region"`
 	Name      string `json:"name"`
 	ID        string `json:"id"`
-	// Joining says that the Region does not count on this folder yet: an empty log in it is a new one, not a lost
-	// one. The node takes it away once its log says that it is a member.
+	// Joining means that the node is not yet in the Raft group, so an empty log is expected and
+	// does not indicate data loss. The node clears it once its log shows its membership.
 	Joining bool `json:"joining,omitempty"`
-	// TakenBy is the attempt to join that got the folder of a node on another machine; empty: it still waits for the first one.
+	// TakenBy identifies the join attempt that claimed this remote node. It is empty until then.
 	TakenBy string `json:"takenBy,omitempty"`
 }
 
-// BackupsFile is backups.json.
+// BackupsFile is the contents of backups.json, the index of known backups.
 type BackupsFile struct {
 	Format int               `json:"format"`
 	Newest map[string]Backup `json:"newest"` // by Region
@@ -290,39 +303,40 @@ type BackupsFile struct {
 	Keyrings map[string][]string `json:"keyrings,omitempty"`
 }
 
-// Backup says where a backup is.
+// Backup records the location and time of one backup.
 type Backup struct {
 	File    string `json:"file"`
-	Keyring string `json:"keyring,omitempty"` // the folder with its key ring; empty: not known
-	Time    string `json:"time"`              // when it was made, RFC 3339
+	Keyring string `json:"keyring,omitempty"` // directory of the matching key ring; empty if unknown
+	Time    string `json:"time"`              // creation time in RFC 3339 format
 }
 
-// AdminFile is admin.json in a node's folder: where its admin socket listens, mode 0600.
+// AdminFile is the contents of admin.json (mode 0600): the address and bearer token of a node's
+// admin socket.
 type AdminFile struct {
 	Format int    `json:"format"`
 	Addr   string `json:"addr"` // 127.0.0.1:port
 	Token  string `json:"token"`
 }
 
-// ExitFile is exit.json in a node's folder: how its process ended, as its parent saw it or, where it stopped
-// because it does not trust itself, as it said before.
+// ExitFile is the contents of exit.json, which records how a node's process exited. The parent
+// writes it, or the node itself before a fail-stop.
 type ExitFile struct {
 	Format int    `json:"format"`
 	PID    int    `json:"pid"`
-	Code   int    `json:"code"` // as a shell tells it: 128 + the number of a signal
+	Code   int    `json:"code"` // shell convention: 128+n if killed by signal n
 	At     string `json:"at"`
 }
 
-// RegionPort is the port of Region i's endpoint, i from 1; NodePort that of its node n, n from 1.
+// RegionPort returns the endpoint port of Region i (1-based) for a base port.
 func RegionPort(port, i int) int { return port + 10*i }
 
-// NodePort is the KMS port of node n (from 1) of Region i (from 1).
+// NodePort returns the KMS port of node n in Region i, both 1-based.
 func NodePort(port, i, n int) int { return RegionPort(port, i) + n }
 
-// NodeName is the name of node n of a Region.
+// NodeName returns the name of a Region's node n, such as "us-east-1/2".
 func NodeName(region string, n int) string { return fmt.Sprintf("%s/%d", region, n) }
 
-// NodeNumber is n in the name of node n of a Region; 0: it is not the name of a node.
+// NodeNumber returns the number in a node name such as "us-east-1/2", or 0 if the name is invalid.
 func NodeNumber(name string) int {
 	_, digits, _ := strings.Cut(name, "/")
 	if n, err := strconv.Atoi(digits); err == nil && n >= 1 && n <= MaxNodes && strconv.Itoa(n) == digits {
@@ -331,104 +345,113 @@ func NodeNumber(name string) int {
 	return 0
 }
 
-// Dir is the folder of a cluster.
+// Dir is the data directory of a cluster.
 type Dir string
 
-// ClusterFile is the path of cluster.json.
+// ClusterFile returns the path of cluster.json.
 func (d Dir) ClusterFile() string { return filepath.Join(string(d), "cluster.json") }
 
-// FaultsFile is the path of faults.json.
+// FaultsFile returns the path of faults.json, the fault injection table.
 func (d Dir) FaultsFile() string { return filepath.Join(string(d), "faults.json") }
 
-// DialsFile is the path of dials.json: the lag profile, and for which Regions the synchronisation is paused.
+// DialsFile returns the path of dials.json, which holds the replication settings: configured delays
+// and paused Regions.
 func (d Dir) DialsFile() string { return filepath.Join(string(d), "dials.json") }
 
-// AttestationRoots is the path of the certificates that attestation documents must lead to, in PEM. Without the
-// file none is trusted.
+// AttestationRoots returns the path of the PEM root certificates for attestation documents. Without
+// this file, no document is trusted.
 func (d Dir) AttestationRoots() string { return filepath.Join(string(d), "attestation-roots.pem") }
 
-// IdentityFile is the path of identity.yaml: who may call, mode 0600. Without the file the development access keys may.
+// IdentityFile returns the path of identity.yaml (mode 0600), which defines principals and
+// credentials. Without this file, the development access keys are accepted.
 func (d Dir) IdentityFile() string { return filepath.Join(string(d), "identity.yaml") }
 
-// LastIdentity is the path of the copy of the identity file that was last in force.
+// LastIdentity returns the path of the last known good copy of an identity file.
 func LastIdentity(file string) string { return file + ".last" }
 
-// ConsoleCode is the path of the code that opens the console where not everybody may use it, mode 0600.
+// ConsoleCode returns the path of the web console's access code (mode 0600).
 func (d Dir) ConsoleCode() string { return filepath.Join(string(d), "console.code") }
 
-// SessionKey is the path of the key that seals session tokens, mode 0600. The first node that starts makes it.
+// SessionKey returns the path of the key that encrypts session tokens (mode 0600). The first node
+// to start creates it.
 func (d Dir) SessionKey() string { return filepath.Join(string(d), "session.key") }
 
-// BackupsFile is the path of backups.json: the newest backup of each Region that was made from here.
+// BackupsFile returns the path of backups.json, the index of backups taken from this directory.
 func (d Dir) BackupsFile() string { return filepath.Join(string(d), "backups.json") }
 
-// XKSRoutes is the folder that says where the proxies of external key managers really are.
+// XKSRoutes returns the directory of routes that map XKS proxy host names to addresses.
 func (d Dir) XKSRoutes() string { return filepath.Join(string(d), "xks-routes") }
 
-// XKSProxy is the folder of the proxy for tests that has this host.
+// XKSProxy returns the data directory of the test XKS proxy for host.
 func (d Dir) XKSProxy(host string) string { return filepath.Join(string(d), "xks-proxy", host) }
 
-// HSMs is the folder of the simulated CloudHSM clusters. It belongs to no Region, as real HSMs would not.
+// HSMs returns the directory of the simulated CloudHSM clusters. Like real HSMs, they are outside
+// any Region's state.
 func (d Dir) HSMs() string { return filepath.Join(string(d), "hsm") }
 
-// AuthorityKey is the path of the key that signs the certificates of the cluster's processes, mode 0600.
+// AuthorityKey returns the path of the cluster CA's private key (mode 0600).
 func (d Dir) AuthorityKey() string { return filepath.Join(string(d), "authority.key") }
 
-// AuthorityBundle is the path of the authority's certificate in PEM, by which callers may know the front door.
+// AuthorityBundle returns the path of the cluster CA's PEM certificate, which clients use to verify
+// the server.
 func (d Dir) AuthorityBundle() string { return filepath.Join(string(d), "authority.pem") }
 
-// Joined is the path of the certificate and key of the one node that a folder on a machine that joined is for, mode 0600. The folder of
-// the cluster itself has no such file.
+// Joined returns the path of the certificate and key (mode 0600) issued to a node that joined from
+// another machine. The coordinator host has no such file.
 func (d Dir) Joined() string { return filepath.Join(string(d), "joined.pem") }
 
-// ThrottleFile is the path of the request quotas, in YAML. Without the file calls are not counted.
+// ThrottleFile returns the path of the YAML request quotas. Without this file, requests are not
+// throttled.
 func (d Dir) ThrottleFile() string { return filepath.Join(string(d), "throttle.yaml") }
 
-// RecordFile says what the front door records, while it does.
+// RecordFile returns the path of record.json, which exists while the front door (gateway) records
+// requests.
 func (d Dir) RecordFile() string { return filepath.Join(string(d), "record.json") }
 
-// SupervisorFile is the path of supervisor.json: which process supervises, and which one is the front door.
+// SupervisorFile returns the path of supervisor.json, which identifies the supervisor and front
+// door (gateway) processes.
 func (d Dir) SupervisorFile() string { return filepath.Join(string(d), "supervisor.json") }
 
-// SupervisorLog is the path of what a detached supervisor writes.
+// SupervisorLog returns the path of a detached supervisor's log.
 func (d Dir) SupervisorLog() string { return filepath.Join(string(d), "supervisor.log") }
 
-// FrontPID is the path of the front door's pid file, FrontLog that of its log.
+// FrontPID returns the path of the PID file of the front door (gateway).
 func (d Dir) FrontPID() string { return filepath.Join(string(d), "front.pid") }
 
-// FrontLog is the path of the front door's log.
+// FrontLog returns the path of the log of the front door (gateway).
 func (d Dir) FrontLog() string { return filepath.Join(string(d), "front.log") }
 
-// KeptAudit is the folder of a Region that has the records of calls of nodes that are gone, a folder for each.
+// KeptAudit returns the directory that retains the audit logs of a Region's removed nodes, one
+// subdirectory per node.
 func (d Dir) KeptAudit(region string) string { return filepath.Join(string(d), region, "audit") }
 
-// Node is the folder of the node with that name ("us-east-1/2").
+// Node returns the directory of the named node, such as "us-east-1/2".
 func (d Dir) Node(name string) NodeDir {
 	return NodeDir(filepath.Join(string(d), filepath.FromSlash(name)))
 }
 
-// NodeDir is the folder of a node.
+// NodeDir is the data directory of a node.
 type NodeDir string
 
-// Files and folders of a node.
+// NodeFile returns the path of node.json. The methods below return the node's other paths.
 func (d NodeDir) NodeFile() string { return filepath.Join(string(d), "node.json") }
 func (d NodeDir) Keystore() string { return filepath.Join(string(d), "keystore") }
 func (d NodeDir) Raft() string     { return filepath.Join(string(d), "raft") }
 func (d NodeDir) State() string    { return filepath.Join(string(d), "state") }
 func (d NodeDir) Log() string      { return filepath.Join(string(d), "log") }
 func (d NodeDir) Audit() string    { return filepath.Join(string(d), "audit") }
-func (d NodeDir) Heads() string    { return filepath.Join(string(d), "heads.jsonl") } // what other Regions said of their histories
+func (d NodeDir) Heads() string    { return filepath.Join(string(d), "heads.jsonl") } // signed log heads received from other Regions
 func (d NodeDir) Admin() string    { return filepath.Join(string(d), "admin.json") }
 func (d NodeDir) PID() string      { return filepath.Join(string(d), "pid") }
 func (d NodeDir) Exit() string     { return filepath.Join(string(d), "exit.json") }
 
-// Unseal is the pipe by which a sealed node hears secrets, Sealed the file that says that it is sealed.
+// Unseal returns the path of the named pipe on which a sealed node receives its passphrase or PIN.
 func (d NodeDir) Unseal() string { return filepath.Join(string(d), "unseal") }
 
-// Sealed is there while the node is sealed.
+// Sealed returns the path of the file that exists while the node is sealed.
 func (d NodeDir) Sealed() string { return filepath.Join(string(d), "sealed.json") }
 
-// Ring is where the node keeps its Region's key ring.
+// Ring returns the location of the node's copy of the Region's key ring.
 func (d NodeDir) Ring() keyring.Safe {
 	return keyring.Safe{Root: filepath.Join(string(d), "root.key"), Keystore: d.Keystore()}
 }

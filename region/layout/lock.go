@@ -10,10 +10,11 @@ import (
 	"time"
 )
 
-// lookEvery is between two looks whether the lock is free. A system call that waits for it would stand in the way of virtual time.
-const lookEvery = 5 * time.Millisecond
+// lockPollInterval is the delay between attempts to take the lock. A blocking flock would stall
+// virtual time in tests.
+const lockPollInterval = 5 * time.Millisecond
 
-// Lock keeps other commands from changing the cluster until unlock is called.
+// Lock takes an exclusive file lock on the directory, blocking until it is available.
 func (d Dir) Lock() (unlock func(), err error) {
 	f, err := os.Open(string(d))
 	if err != nil {
@@ -28,6 +29,6 @@ func (d Dir) Lock() (unlock func(), err error) {
 			f.Close()
 			return nil, fmt.Errorf("lock %s: %w", d, err)
 		}
-		time.Sleep(lookEvery)
+		time.Sleep(lockPollInterval)
 	}
 }

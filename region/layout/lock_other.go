@@ -7,7 +7,7 @@ import (
 	"fmt"
 )
 
-// Lock keeps other commands from changing the cluster until unlock is called. This system has no lock that ends with its process.
+// Lock always fails on this platform, which has no flock.
 func (d Dir) Lock() (unlock func(), err error) {
 	return nil, fmt.Errorf("lock %s: %w", d, errors.ErrUnsupported)
 }

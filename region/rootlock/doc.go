@@ -1,12 +1,14 @@
-// Package rootlock keeps the root keys of nodes behind something that is in none of their files: a passphrase, a key of AWS KMS or of
-// another Meridian, or a PKCS#11 token.
+// Package rootlock encrypts a node's root key under a secret that is not stored on the node: a
+// passphrase, a key in AWS KMS or another Meridian cluster, or a PKCS#11 token.
 //
-// A lock is made by what a person asked for, and written down beside each root key in a note, which holds no secret:
+// A lock is the key that wraps root keys. [New] creates one from a provider specification. Its
+// note, a JSON description without secrets, is stored next to each root key so that [Open] can
+// recover the lock:
 //
-//	lock, err := rootlock.New(ctx, "kms:arn:aws:kms:us-east-1:111122223333:key/…", rootlock.Given())
+//	lock, err := rootlock.New(ctx, "kms:arn:aws:kms:us-east-1:111122223333:key/…", rootlock.SecretsFromEnv())
 //	…
-//	lock, err := rootlock.Open(ctx, note, rootlock.Given())
+//	lock, err := rootlock.Open(ctx, note, rootlock.SecretsFromEnv())
 //
-// Once it is open, a lock works without its keeper. A node that cannot open its lock is sealed: Await waits for its
-// secrets. No goroutine outlives a call.
+// An open lock no longer needs its provider. A node that cannot open its lock is sealed and waits
+// for secrets in Await. No goroutine outlives a call.
 package rootlock

@@ -15,27 +15,28 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 )
 
-// Door is how a sealed node receives the secrets that open its lock: two files in its folder. Secrets come through a
-// named pipe, so they are on no disk and in no network. Only users who may read the node's files may write to it.
+// Unsealer delivers a passphrase or PIN to a sealed node through a named pipe, so that the secret
+// touches neither disk nor network. Only the owner of the node's files can write to the pipe.
 type Door struct {
 	Pipe  string
-	State string // the file that says that the node is sealed
+	State string // path of the status file that exists while the node is sealed
 }
 
-// Sealed says that a node waits, and why.
+// Sealed is the status of a node that is waiting to be unsealed.
 type Sealed struct {
 	PID     int    `json:"pid"`
-	Attempt int    `json:"attempt"` // to open the lock, from 1
-	Reason  string `json:"reason"`  // why the newest failed
+	Attempt int    `json:"attempt"` // number of unseal attempts, starting at 1
+	Reason  string `json:"reason"`  // why the latest attempt failed
 }
 
 const (
-	knockEvery = 5 * time.Second // a lock that another machine keeps is tried again by itself
-	answerTime = 30 * time.Second
-	maxSecrets = 4 << 10 // bytes; as many a pipe takes in one piece
+	retryInterval = 5 * time.Second // how often a sealed node retries a KMS provider
+	unsealTimeout = 30 * time.Second
+	maxSecrets    = 4 << 10 // bytes; the largest atomic pipe write
 )
 
-// Await returns when the lock of a note is open: with secrets that Give brings, or because its keeper answers again.
+// Await blocks until it can open the lock that note describes, either with secrets sent by Give or
+// because the KMS provider is reachable again.
 func (d Door) Await(ctx context.Context, note string, reason error) (*keyring.Lock, error) {
 	err := d.close()
 	if err == nil {
@@ -45,32 +46,32 @@ func (d Door) Await(ctx context.Context, note string, reason error) (*keyring.Lo
 		return nil, fmt.Errorf("open a way to unseal this node: %w", err)
 	}
 	defer func() { _ = d.close() }()
-	pipe, err := os.OpenFile(d.Pipe, os.O_RDWR|syscall.O_NONBLOCK, 0) // to write, too: else it ends when a writer closes it
+	pipe, err := os.OpenFile(d.Pipe, os.O_RDWR|syscall.O_NONBLOCK, 0) // O_RDWR avoids EOF when a writer closes the pipe
 	if err != nil {
 		return nil, err
 	}
 	defer pipe.Close()
 	defer context.AfterFunc(ctx, func() { _ = pipe.SetReadDeadline(time.Unix(1, 0)) })()
-	heard := bufio.NewReaderSize(pipe, maxSecrets)
+	reader := bufio.NewReaderSize(pipe, maxSecrets)
 	for attempt := 1; ; attempt++ {
-		if err := d.say(Sealed{PID: os.Getpid(), Attempt: attempt, Reason: reason.Error()}); err != nil {
+		if err := d.writeStatus(Sealed{PID: os.Getpid(), Attempt: attempt, Reason: reason.Error()}); err != nil {
 			return nil, err
 		}
-		given := Given()
-		_ = pipe.SetReadDeadline(time.Now().Add(knockEvery))
-		line, err := heard.ReadSlice('\n')
+		secrets := Given()
+		_ = pipe.SetReadDeadline(time.Now().Add(retryInterval))
+		line, err := reader.ReadSlice('\n')
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
 		if err == nil {
-			err = json.Unmarshal(line, &given)
+			err = json.Unmarshal(line, &secrets)
 			clear(line)
 		}
 		if err != nil && !strings.HasPrefix(note, `{"kms"`) {
-			attempt-- // nothing changed
+			attempt-- // no new secrets arrived, so this is not an attempt
 			continue
 		}
-		lock, err := Open(ctx, note, given)
+		lock, err := Open(ctx, note, secrets)
 		if err == nil {
 			return lock, nil
 		}
@@ -78,7 +79,7 @@ func (d Door) Await(ctx context.Context, note string, reason error) (*keyring.Lo
 	}
 }
 
-func (d Door) say(s Sealed) error {
+func (d Door) writeStatus(s Sealed) error {
 	text, err := json.Marshal(s)
 	if err == nil {
 		err = os.WriteFile(d.State+".new", text, 0o600)
@@ -98,14 +99,14 @@ func (d Door) close() (err error) {
 	return err
 }
 
-// Look says whether a node waits at the door. A node that died there may have left it open: look whether its process
-// still runs.
+// Status reports whether the node is sealed. A crashed node may leave a stale status file, so
+// callers must check that the PID is alive.
 func (d Door) Look() (s Sealed, sealed bool) {
 	text, err := os.ReadFile(d.State)
 	return s, err == nil && json.Unmarshal(text, &s) == nil
 }
 
-// Give gives a sealed node secrets, and returns when it has opened its lock with them.
+// Give sends secrets to a sealed node and waits until the node accepts or rejects them.
 func (d Door) Give(ctx context.Context, s Secrets) error {
 	before, sealed := d.Look()
 	if !sealed {
@@ -128,7 +129,7 @@ func (d Door) Give(ctx context.Context, s Secrets) error {
 	if err := errors.Join(err, pipe.Close()); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, unsealTimeout)
 	defer cancel()
 	for tick := time.NewTicker(20 * time.Millisecond); ; {
 		now, sealed := d.Look()

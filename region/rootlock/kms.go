@@ -14,17 +14,18 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 
-// remoteTime bounds a call to the other key service, its retries included.
-const remoteTime = 15 * time.Second
+// kmsTimeout limits a request to the external KMS, including retries.
+const kmsTimeout = 15 * time.Second
 
-// remote has the key encrypted by a key of AWS KMS, or of another Meridian. Credentials come from where the AWS CLI takes them.
-type remote struct {
+// kmsProvider wraps the lock key with a key in AWS KMS or another Meridian cluster. It uses the
+// default AWS credential chain.
+type kmsProvider struct {
 	Key      string `json:"key"`                // ARN
-	Endpoint string `json:"endpoint,omitempty"` // empty: AWS's
+	Endpoint string `json:"endpoint,omitempty"` // empty means the AWS endpoint
 	Blob     []byte `json:"blob"`
 }
 
-func (r *remote) parse(text string) error {
+func (r *kmsProvider) parse(text string) error {
 	key, rest, more := strings.Cut(text, ",")
 	if more {
 		given, err := settings(rest, "endpoint")
@@ -38,7 +39,7 @@ func (r *remote) parse(text string) error {
 	return err
 }
 
-func (r *remote) region() (string, error) {
+func (r *kmsProvider) region() (string, error) {
 	name, err := arn.Parse(r.Key)
 	if err != nil || name.Region == "" {
 		return "", fmt.Errorf("%.200q is not the ARN of a KMS key", r.Key)
@@ -46,13 +47,14 @@ func (r *remote) region() (string, error) {
 	return name.Region, nil
 }
 
-// context is what the other key service authenticates with the key, and shows in its audit.
-func (r *remote) context() map[string]string {
+// context returns the encryption context, which also appears in the external KMS's audit log.
+func (r *kmsProvider) context() map[string]string {
 	return map[string]string{"meridian": "root key of a node"}
 }
 
-// client calls the key's own Region. Variables that name another endpoint do not count: they may well name this cluster.
-func (r *remote) client(ctx context.Context) (*kms.Client, error) {
+// client returns a KMS client for the key's Region. It ignores endpoint environment variables,
+// which may point to this cluster.
+func (r *kmsProvider) client(ctx context.Context) (*kms.Client, error) {
 	region, err := r.region()
 	if err != nil {
 		return nil, err
@@ -72,15 +74,15 @@ func (r *remote) client(ctx context.Context) (*kms.Client, error) {
 	return kms.NewFromConfig(c, func(o *kms.Options) { o.BaseEndpoint = aws.String(endpoint) }), nil
 }
 
-func (r *remote) make(ctx context.Context, _ Secrets) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, remoteTime)
+func (r *kmsProvider) make(ctx context.Context, _ Secrets) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, kmsTimeout)
 	defer cancel()
 	client, err := r.client(ctx)
 	if err != nil {
 		return nil, err
 	}
 	key := make([]byte, keyBytes)
-	_, _ = rand.Read(key) // it never fails
+	_, _ = rand.Read(key) // crypto/rand.Read never fails
 	out, err := client.Encrypt(ctx, &kms.EncryptInput{KeyId: &r.Key, Plaintext: key, EncryptionContext: r.context()})
 	if err != nil {
 		return nil, err
@@ -89,8 +91,8 @@ func (r *remote) make(ctx context.Context, _ Secrets) ([]byte, error) {
 	return key, nil
 }
 
-func (r *remote) open(ctx context.Context, _ Secrets) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, remoteTime)
+func (r *kmsProvider) open(ctx context.Context, _ Secrets) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, kmsTimeout)
 	defer cancel()
 	client, err := r.client(ctx)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"errors"
 )
 
-// token stands for PKCS#11 in a program that has none: the library needs cgo.
+// token is the PKCS#11 provider stub for builds without the pkcs11 tag, which requires cgo.
 type token struct{}
 
 var errNoTokens = errors.New("this program has no PKCS#11: build one with CGO_ENABLED=1 and -tags pkcs11")

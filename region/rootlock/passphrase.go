@@ -9,18 +9,20 @@ import (
 	"golang.org/x/crypto/argon2"
 )
 
-// keyBytes is the length of a lock's key.
+// keyBytes is the length of the key that wraps root keys.
 const keyBytes = 32
 
-// shortest is the length of the shortest passphrase that is taken: a thief of the file has time to guess.
-const shortest = 12
+// minPassphraseLen is the minimum passphrase length in bytes. A stolen file allows offline
+// guessing.
+const minPassphraseLen = 12
 
-// passphrase derives the key from what a person remembers, by Argon2id with the second of the settings that RFC 9106 recommends.
+// passphrase derives the lock key with Argon2id, using the time and memory costs of RFC 9106's
+// second recommended option.
 type passphrase struct {
 	Salt   []byte `json:"salt"`
 	Passes uint32 `json:"passes"`
 	KiB    uint32 `json:"kib"`
-	// Check tells a wrong passphrase from a damaged file.
+	// Check is a verifier that distinguishes a wrong passphrase from a corrupt file.
 	Check []byte `json:"check"`
 }
 
@@ -32,11 +34,11 @@ func (p *passphrase) parse(text string) error {
 }
 
 func (p *passphrase) make(_ context.Context, s Secrets) ([]byte, error) {
-	if n := len(s.Passphrase); n > 0 && n < shortest {
-		return nil, fmt.Errorf("the passphrase has %d characters, %d at least are needed", n, shortest)
+	if n := len(s.Passphrase); n > 0 && n < minPassphraseLen {
+		return nil, fmt.Errorf("the passphrase has %d characters, %d at least are needed", n, minPassphraseLen)
 	}
 	*p = passphrase{Salt: make([]byte, 16), Passes: 3, KiB: 64 << 10}
-	_, _ = rand.Read(p.Salt) // it never fails
+	_, _ = rand.Read(p.Salt) // crypto/rand.Read never fails
 	key, check, err := p.derive(s)
 	p.Check = check
 	return key, err
@@ -51,11 +53,11 @@ func (p *passphrase) open(_ context.Context, s Secrets) ([]byte, error) {
 }
 
 func (p *passphrase) derive(s Secrets) (key, check []byte, err error) {
-	const most = 1 << 20 // KiB: a forged note must not take the machine's memory
+	const maxKiB = 1 << 20 // memory limit, so that forged Argon2 parameters cannot exhaust RAM
 	switch {
 	case s.Passphrase == "":
 		return nil, nil, fmt.Errorf("%w: the passphrase, in %s", ErrSecret, PassphraseVariable)
-	case len(p.Salt) < 8 || p.Passes == 0 || p.Passes > 100 || p.KiB == 0 || p.KiB > most:
+	case len(p.Salt) < 8 || p.Passes == 0 || p.Passes > 100 || p.KiB == 0 || p.KiB > maxKiB:
 		return nil, nil, errNote
 	}
 	out := argon2.IDKey([]byte(s.Passphrase), p.Salt, p.Passes, p.KiB, 1, keyBytes+16)

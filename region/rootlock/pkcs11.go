@@ -12,13 +12,13 @@ import (
 	"github.com/miekg/pkcs11"
 )
 
-// label is the name of the AES key in the token. The first lock makes it.
+// label names the AES key in the PKCS#11 token. The key is generated on first use.
 const label = "meridian root"
 
-// token has the key encrypted by an AES key that never leaves a PKCS#11 token.
+// token wraps the lock key with a non-extractable AES key in a PKCS#11 token.
 type token struct {
-	Module string `json:"module"` // the library's file
-	Token  string `json:"token"`  // its label
+	Module string `json:"module"` // path of the PKCS#11 library
+	Token  string `json:"token"`  // token label
 	IV     []byte `json:"iv"`
 	Blob   []byte `json:"blob"`
 }
@@ -34,8 +34,8 @@ func (t *token) parse(text string) error {
 	return nil
 }
 
-// use logs in to the token and calls f with its AES key, which is made if it is not there and may be.
-func (t *token) use(s Secrets, makes bool, f func(*pkcs11.Ctx, pkcs11.SessionHandle, pkcs11.ObjectHandle) error) error {
+// use logs in to the token and calls f with its AES key, generating a missing key if create is set.
+func (t *token) use(s Secrets, create bool, f func(*pkcs11.Ctx, pkcs11.SessionHandle, pkcs11.ObjectHandle) error) error {
 	module := pkcs11.New(t.Module)
 	if module == nil {
 		return fmt.Errorf("the library %s cannot be loaded", t.Module)
@@ -63,7 +63,7 @@ func (t *token) use(s Secrets, makes bool, f func(*pkcs11.Ctx, pkcs11.SessionHan
 		if err := module.Login(session, pkcs11.CKU_USER, s.PIN); err != nil && !errors.Is(err, pkcs11.Error(pkcs11.CKR_USER_ALREADY_LOGGED_IN)) {
 			return fmt.Errorf("log in to token %s: %w", t.Token, err)
 		}
-		key, err := findKey(module, session, makes)
+		key, err := findKey(module, session, create)
 		if err != nil {
 			return fmt.Errorf("token %s: %w", t.Token, err)
 		}
@@ -72,7 +72,7 @@ func (t *token) use(s Secrets, makes bool, f func(*pkcs11.Ctx, pkcs11.SessionHan
 	return fmt.Errorf("%s has no token %q", t.Module, t.Token)
 }
 
-func findKey(module *pkcs11.Ctx, session pkcs11.SessionHandle, makes bool) (pkcs11.ObjectHandle, error) {
+func findKey(module *pkcs11.Ctx, session pkcs11.SessionHandle, create bool) (pkcs11.ObjectHandle, error) {
 	named := []*pkcs11.Attribute{pkcs11.NewAttribute(pkcs11.CKA_CLASS, pkcs11.CKO_SECRET_KEY), pkcs11.NewAttribute(pkcs11.CKA_LABEL, label)}
 	if err := module.FindObjectsInit(session, named); err != nil {
 		return 0, err
@@ -84,7 +84,7 @@ func findKey(module *pkcs11.Ctx, session pkcs11.SessionHandle, makes bool) (pkcs
 	switch {
 	case len(found) > 0:
 		return found[0], nil
-	case !makes:
+	case !create:
 		return 0, fmt.Errorf("it has no key %q", label)
 	}
 	return module.GenerateKey(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_KEY_GEN, nil)}, append(named,
@@ -100,20 +100,21 @@ const (
 
 func (t *token) make(_ context.Context, s Secrets) ([]byte, error) {
 	key := make([]byte, keyBytes)
-	_, _ = rand.Read(key) // it never fails
+	_, _ = rand.Read(key) // crypto/rand.Read never fails
 	return key, t.use(s, true, func(module *pkcs11.Ctx, session pkcs11.SessionHandle, by pkcs11.ObjectHandle) error {
 		none := make([]byte, ivBytes)
 		if err := t.seal(module, session, by, none, key); err != nil || !bytes.Equal(t.IV, none) {
 			return err
 		}
-		given := make([]byte, ivBytes) // this token takes the IV that it is given
+		given := make([]byte, ivBytes) // the token used the zero IV as given, so retry with a random one
 		_, _ = rand.Read(given)
 		return t.seal(module, session, by, given, key)
 	})
 }
 
-// seal has the token encrypt a key, and keeps the IV that it has used. Some tokens make the IV themselves: CloudHSM writes it into the
-// buffer, which must hold zeros before, and Luna in FIPS mode puts it behind the ciphertext and its tag.
+// seal encrypts key in the token and stores the IV actually used. Some tokens generate their own
+// IV: CloudHSM writes it to the IV buffer, which must be zeroed, and Luna in FIPS mode appends it
+// after the ciphertext and tag.
 func (t *token) seal(module *pkcs11.Ctx, session pkcs11.SessionHandle, by pkcs11.ObjectHandle, iv, key []byte) error {
 	p := pkcs11.NewGCMParams(iv, nil, 8*tagBytes)
 	defer p.Free()

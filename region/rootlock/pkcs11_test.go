@@ -10,10 +10,10 @@ import (
 	"testing"
 )
 
-// softHSM is the library of SoftHSM 2.
+// softHSM is the path of the SoftHSM 2 library.
 const softHSM = "/usr/lib/softhsm/libsofthsm2.so"
 
-// newToken makes an empty token of SoftHSM that is called root.
+// newToken initializes an empty SoftHSM token labeled "root".
 func newToken(t *testing.T) {
 	t.Helper()
 	tool, err := exec.LookPath("softhsm2-util")
@@ -38,15 +38,16 @@ func run(t *testing.T, name string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// TestToken keeps root keys by a token of SoftHSM.
+// TestToken protects root keys with a SoftHSM token.
 func TestToken(t *testing.T) {
 	newToken(t)
-	for range 2 { // the second lock finds the key that the first has made
+	for range 2 { // the second iteration reuses the token's AES key
 		locksByToken(t, softHSM)
 	}
 }
 
-// locksByToken puts a key ring under a lock that a token keeps, and opens it again with the right PIN alone.
+// locksByToken protects a key ring with a PKCS#11 token and checks that only the correct PIN opens
+// it.
 func locksByToken(t *testing.T, module string) {
 	t.Helper()
 	lock, err := New(t.Context(), "pkcs11:module="+module+",token=root", Secrets{PIN: "1234"})
@@ -68,8 +69,8 @@ func locksByToken(t *testing.T, module string) {
 	}
 }
 
-// TestTokensWithTheirOwnIV: some tokens do not take an IV, and tell in one way or another which they have used. A lock that a broken one
-// keeps is refused before anything is put under it.
+// TestTokensWithTheirOwnIV covers tokens that generate their own IV. New must reject a token that
+// fails to return the IV.
 func TestTokensWithTheirOwnIV(t *testing.T) {
 	newToken(t)
 	headers := run(t, "go", "list", "-m", "-f", "{{.Dir}}", "github.com/miekg/pkcs11")

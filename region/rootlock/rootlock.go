@@ -12,73 +12,74 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 )
 
-// Secrets are what a person gives to open locks.
+// Secrets holds the operator-supplied credentials that unlock root keys.
 type Secrets struct {
 	Passphrase string `json:"passphrase,omitempty"`
-	PIN        string `json:"pin,omitempty"` // of a PKCS#11 token
+	PIN        string `json:"pin,omitempty"` // PKCS#11 user PIN
 }
 
-// Variables of the environment that hold secrets.
+// Environment variables that supply the passphrase and PIN.
 const (
 	PassphraseVariable = "MERIDIAN_ROOT_PASSPHRASE"
 	PINVariable        = "MERIDIAN_ROOT_PIN"
 )
 
-// Given are the secrets that the environment holds.
+// SecretsFromEnv reads the passphrase and PIN from the environment.
 func Given() Secrets {
 	return Secrets{Passphrase: os.Getenv(PassphraseVariable), PIN: os.Getenv(PINVariable)}
 }
 
-// keeper keeps the key of a lock. As JSON it says what it takes to have the key again, apart from secrets.
-type keeper interface {
-	// parse reads what a person asked for, behind the kind.
+// provider protects the key that wraps root keys. Its JSON encoding holds everything needed to
+// recover that key, except secrets.
+type provider interface {
+	// parse reads the options that follow "kind:" in a provider specification.
 	parse(text string) error
-	// make makes a new key.
+	// make generates a new lock key.
 	make(ctx context.Context, s Secrets) ([]byte, error)
-	// open returns the key that make made.
+	// open recovers the lock key that make generated.
 	open(ctx context.Context, s Secrets) ([]byte, error)
 }
 
-// ErrSecret says that a lock needs a secret that was not given.
+// ErrSecret is returned when a required passphrase or PIN was not supplied.
 var ErrSecret = errors.New("a secret is needed")
 
-// errNote says that what is written beside a root key was not written by this package.
+// errNote is returned when the provider metadata stored with a root key is malformed.
 var errNote = errors.New("the note beside the root key is damaged")
 
-// Forms says how people ask for a lock.
+// Forms lists the accepted root key provider specifications, for help and error texts.
 const Forms = "passphrase, kms:KEY-ARN[,endpoint=URL] or pkcs11:module=FILE,token=LABEL"
 
-// keeperOf returns an empty keeper of a kind.
-func keeperOf(kind string) (keeper, error) {
+// newProvider returns an unconfigured root key provider of the given kind.
+func newProvider(kind string) (provider, error) {
 	switch kind {
 	case "passphrase":
 		return new(passphrase), nil
 	case "kms":
-		return new(remote), nil
+		return new(kmsProvider), nil
 	case "pkcs11":
 		return new(token), nil
 	}
 	return nil, fmt.Errorf("%.40q keeps no root keys: there are %s", kind, Forms)
 }
 
-// Check says whether New would understand what a person asked for.
-func Check(asked string) error {
-	_, _, err := parse(asked)
+// Check validates a root key provider specification without contacting the provider.
+func Check(spec string) error {
+	_, _, err := parse(spec)
 	return err
 }
 
-func parse(asked string) (kind string, k keeper, err error) {
-	kind, rest, _ := strings.Cut(asked, ":")
-	if k, err = keeperOf(kind); err == nil {
+func parse(spec string) (kind string, k provider, err error) {
+	kind, rest, _ := strings.Cut(spec, ":")
+	if k, err = newProvider(kind); err == nil {
 		err = k.parse(rest)
 	}
 	return kind, k, err
 }
 
-// New makes a lock that is kept as a person asked for, and opens it once by its note, as every start will: what comes under the lock can
-// then be opened again.
-func New(ctx context.Context, asked string, s Secrets) (*keyring.Lock, error) {
-	kind, k, err := parse(asked)
+// New creates a lock (a key that wraps root keys) from a provider specification. It reopens the
+// lock once, as a restart would, to verify that wrapped keys will be recoverable.
+func New(ctx context.Context, spec string, s Secrets) (*keyring.Lock, error) {
+	kind, k, err := parse(spec)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +88,7 @@ func New(ctx context.Context, asked string, s Secrets) (*keyring.Lock, error) {
 		return nil, fmt.Errorf("lock root keys by %s: %w", kind, err)
 	}
 	defer clear(key)
-	note, err := json.Marshal(map[string]keeper{kind: k})
+	note, err := json.Marshal(map[string]provider{kind: k})
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +103,7 @@ func New(ctx context.Context, asked string, s Secrets) (*keyring.Lock, error) {
 	return keyring.NewLock(string(note), key)
 }
 
-// Open opens the lock that a note describes.
+// Open recovers a root key's lock from note, the provider metadata stored with the root key.
 func Open(ctx context.Context, note string, s Secrets) (*keyring.Lock, error) {
 	key, err := openKey(ctx, note, s)
 	if err != nil {
@@ -112,14 +113,14 @@ func Open(ctx context.Context, note string, s Secrets) (*keyring.Lock, error) {
 	return keyring.NewLock(note, key)
 }
 
-// openKey returns the key of the lock that a note describes.
+// openKey recovers the wrapping key from the provider that note describes.
 func openKey(ctx context.Context, note string, s Secrets) ([]byte, error) {
 	var found map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(note), &found); err != nil || len(found) != 1 {
 		return nil, errNote
 	}
 	for kind, text := range found {
-		k, err := keeperOf(kind)
+		k, err := newProvider(kind)
 		if err != nil {
 			return nil, err
 		}
@@ -135,7 +136,7 @@ func openKey(ctx context.Context, note string, s Secrets) ([]byte, error) {
 	return nil, errNote
 }
 
-// OpenSafe returns where a node keeps its key ring, with the lock opened if there is one.
+// OpenSafe returns s with its Lock set, if the key ring's root key is wrapped.
 func OpenSafe(ctx context.Context, s keyring.Safe, secrets Secrets) (keyring.Safe, error) {
 	note, err := s.Note()
 	if err != nil || note == "" {
@@ -145,7 +146,7 @@ func OpenSafe(ctx context.Context, s keyring.Safe, secrets Secrets) (keyring.Saf
 	return s, err
 }
 
-// ReadRing opens a key ring that is in no file, by what its two files would say.
+// ReadRing decrypts a key ring from the contents of its root key and keystore files.
 func ReadRing(ctx context.Context, root, keystore []byte, secrets Secrets) (r *keyring.Ring, err error) {
 	var lock *keyring.Lock
 	if note := keyring.Note(root); note != "" {
@@ -156,7 +157,7 @@ func ReadRing(ctx context.Context, root, keystore []byte, secrets Secrets) (r *k
 	return keyring.ReadFiles(root, keystore, lock)
 }
 
-// settings reads "name=value,name=value", and refuses names that are not known.
+// settings parses "name=value,name=value" and rejects unknown names.
 func settings(text string, known ...string) (map[string]string, error) {
 	m := map[string]string{}
 	for part := range strings.SplitSeq(text, ",") {

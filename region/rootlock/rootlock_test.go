@@ -31,7 +31,8 @@ func newSafe(t *testing.T, lock *keyring.Lock) keyring.Safe {
 	return keyring.Safe{Root: s.Root, Keystore: s.Keystore}
 }
 
-// TestPassphrase locks a key ring, and opens it with the passphrase alone, also after it was saved anew.
+// TestPassphrase checks that only the correct passphrase opens a key ring, also after it is saved
+// again.
 func TestPassphrase(t *testing.T) {
 	lock, err := New(t.Context(), "passphrase", Secrets{Passphrase: phrase})
 	if err != nil {
@@ -76,11 +77,11 @@ func TestPassphrase(t *testing.T) {
 	}
 }
 
-// TestKeyService has a KMS endpoint keep the lock's key, which sees neither the root key nor anything under it.
+// TestKeyService protects the root key with a fake KMS endpoint.
 func TestKeyService(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "test")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "test")
-	t.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1") // this cluster, perhaps: it must not be asked
+	t.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1") // must be ignored, since it may point to this cluster
 	down := false
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var in struct{ Plaintext, CiphertextBlob []byte }
@@ -88,14 +89,14 @@ func TestKeyService(t *testing.T) {
 			http.Error(w, `{"__type":"AccessDeniedException"}`, http.StatusBadRequest)
 			return
 		}
-		turned := func(b []byte) []byte {
+		xor := func(b []byte) []byte {
 			out := make([]byte, len(b))
 			for i := range b {
 				out[i] = b[i] ^ 0x55
 			}
 			return out
 		}
-		_ = json.NewEncoder(w).Encode(map[string][]byte{"CiphertextBlob": turned(in.Plaintext), "Plaintext": turned(in.CiphertextBlob)})
+		_ = json.NewEncoder(w).Encode(map[string][]byte{"CiphertextBlob": xor(in.Plaintext), "Plaintext": xor(in.CiphertextBlob)})
 	}))
 	defer service.Close()
 	const key = "arn:aws:kms:us-east-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab"
@@ -117,12 +118,12 @@ func TestKeyService(t *testing.T) {
 	}
 }
 
-func TestWhatKeepsNoRootKeys(t *testing.T) {
-	for _, asked := range []string{
+func TestInvalidProvidersAreRejected(t *testing.T) {
+	for _, spec := range []string{
 		"", "paper", "passphrase:" + phrase, "kms:", "kms:alias/x", "kms:arn:aws:kms:us-east-1:111122223333:key/1,speed=1", "pkcs11:",
 	} {
-		if err := Check(asked); err == nil {
-			t.Errorf("%q is taken", asked)
+		if err := Check(spec); err == nil {
+			t.Errorf("%q is taken", spec)
 		}
 	}
 	for _, note := range []string{"", "{}", `{"paper":{}}`, `{"passphrase":{"passes":1,"kib":4000000000,"salt":"AAAAAAAAAAAAAAAA"}}`, `{"passphrase":1}`} {
@@ -132,8 +133,8 @@ func TestWhatKeepsNoRootKeys(t *testing.T) {
 	}
 }
 
-// TestDoor has a sealed node hear a wrong passphrase and then the right one.
-func TestDoor(t *testing.T) {
+// TestUnseal sends a sealed node a wrong passphrase and then the correct one.
+func TestUnseal(t *testing.T) {
 	lock, err := New(t.Context(), "passphrase", Secrets{Passphrase: phrase})
 	if err != nil {
 		t.Fatal(err)
@@ -144,24 +145,24 @@ func TestDoor(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	door := Door{Pipe: filepath.Join(dir, "unseal"), State: filepath.Join(dir, "sealed.json")}
+	unsealer := Door{Pipe: filepath.Join(dir, "unseal"), State: filepath.Join(dir, "sealed.json")}
 	opened := make(chan error, 1)
 	go func() {
 		var err error
-		if safe.Lock, err = door.Await(t.Context(), note, ErrSecret); err == nil {
+		if safe.Lock, err = unsealer.Await(t.Context(), note, ErrSecret); err == nil {
 			_, err = safe.Open()
 		}
 		opened <- err
 	}()
-	for s, sealed := door.Look(); !sealed; s, sealed = door.Look() {
+	for s, sealed := unsealer.Look(); !sealed; s, sealed = unsealer.Look() {
 		if s.Reason != "" {
 			t.Fatal(s)
 		}
 	}
-	if err := door.Give(t.Context(), Secrets{Passphrase: "something else"}); err == nil || !strings.Contains(err.Error(), "another one") {
+	if err := unsealer.Give(t.Context(), Secrets{Passphrase: "something else"}); err == nil || !strings.Contains(err.Error(), "another one") {
 		t.Errorf("a wrong passphrase: %v", err)
 	}
-	if err := door.Give(t.Context(), Secrets{Passphrase: phrase}); err != nil {
+	if err := unsealer.Give(t.Context(), Secrets{Passphrase: phrase}); err != nil {
 		t.Error(err)
 	}
 	if err := <-opened; err != nil {
@@ -171,7 +172,7 @@ func TestDoor(t *testing.T) {
 		t.Errorf("left behind: %v, %v", entries, err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	go func() { _, err := door.Await(ctx, note, ErrSecret); opened <- err }()
+	go func() { _, err := unsealer.Await(ctx, note, ErrSecret); opened <- err }()
 	cancel()
 	if err := <-opened; !errors.Is(err, context.Canceled) {
 		t.Errorf("a node that is told to end while it is sealed: %v", err)

@@ -1,10 +1,11 @@
-// Package scratch makes files and folders that are not to outlive the process that uses them.
+// Package scratch creates temporary files and directories that are cleaned up even after a crash.
 //
-//	folder, remove, err := scratch.Folder(dir, ".state-")
+//	dir, remove, err := scratch.Folder(parent, ".state-")
 //	defer remove()
 //
-// A killed process leaves them behind, but not their locks, which end with it. So the next process that makes one in the same place removes
-// them. Where the file system has no locks, files stay, and there are no such folders.
+// Each one is protected by a file lock, which the kernel releases when the process dies. The next
+// process to use the same parent and prefix deletes any unlocked leftovers. On a file system
+// without locks, leftover files remain and directories cannot be created.
 package scratch
 
 import (
@@ -16,27 +17,28 @@ import (
 	"syscall"
 )
 
-// Folder makes a folder with a name that begins with prefix.
-func Folder(in, prefix string) (path string, remove func() error, err error) {
-	for err = Sweep(in, prefix); err == nil; {
-		if path, err = os.MkdirTemp(in, prefix); err != nil {
+// Folder creates and locks a temporary directory in parent whose name starts with prefix.
+func Folder(parent, prefix string) (path string, remove func() error, err error) {
+	for err = Sweep(parent, prefix); err == nil; {
+		if path, err = os.MkdirTemp(parent, prefix); err != nil {
 			break
 		}
-		release, held := Hold(path)
-		if held == nil {
+		release, holdErr := Hold(path)
+		if holdErr == nil {
 			return path, func() error { return errors.Join(os.RemoveAll(path), release()) }, nil
 		}
-		if !lost(held) {
-			return "", nil, errors.Join(held, os.Remove(path))
+		if !lostRace(holdErr) {
+			return "", nil, errors.Join(holdErr, os.Remove(path))
 		}
 	}
 	return "", nil, err
 }
 
-// File makes a file of mode 0600 with a name that begins with prefix. It may be swept away once it is closed.
-func File(in, prefix string) (f *os.File, err error) {
-	for err = Sweep(in, prefix); err == nil; {
-		if f, err = os.CreateTemp(in, prefix); err != nil || !lost(lock(f)) {
+// File creates and locks a temporary file with mode 0600 whose name starts with prefix. Once it is
+// closed, [Sweep] may delete it.
+func File(parent, prefix string) (f *os.File, err error) {
+	for err = Sweep(parent, prefix); err == nil; {
+		if f, err = os.CreateTemp(parent, prefix); err != nil || !lostRace(lock(f)) {
 			return f, err
 		}
 		f.Close()
@@ -44,23 +46,24 @@ func File(in, prefix string) (f *os.File, err error) {
 	return nil, err
 }
 
-// Sweep removes what killed processes left.
-func Sweep(in, prefix string) error {
+// Sweep deletes the unlocked entries of parent whose names start with prefix.
+func Sweep(parent, prefix string) error {
 	var err error
-	entries, _ := os.ReadDir(in) // a missing or write-only directory has nothing to sweep
+	entries, _ := os.ReadDir(parent) // a missing or write-only directory has nothing to sweep
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), prefix) {
 			continue
 		}
-		path := filepath.Join(in, e.Name())
-		if release, held := Hold(path); held == nil {
+		path := filepath.Join(parent, e.Name())
+		if release, holdErr := Hold(path); holdErr == nil {
 			err = errors.Join(err, os.RemoveAll(path), release())
 		}
 	}
 	return err
 }
 
-// Hold keeps a file or folder from being swept away until release, also one that another process made. An error is that another process holds it, or that it is gone.
+// Hold locks a file or directory so that Sweep skips it until release is called. It fails if the
+// path is already locked or no longer exists.
 func Hold(path string) (release func() error, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -72,16 +75,16 @@ func Hold(path string) (release func() error, err error) {
 	return f.Close, nil
 }
 
-// lock locks an open file that still has its name.
+// lock takes an exclusive flock on f without blocking, then checks that f has not been unlinked.
 func lock(f *os.File) error {
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		return err
 	}
-	_, err := os.Lstat(f.Name()) // no name is drawn twice
+	_, err := os.Lstat(f.Name()) // temporary names are never reused
 	return err
 }
 
-// lost says whether another process was faster, which sweeps.
-func lost(err error) bool {
+// lostRace reports whether err means that a concurrent Sweep locked or deleted the path first.
+func lostRace(err error) bool {
 	return errors.Is(err, syscall.EWOULDBLOCK) || errors.Is(err, fs.ErrNotExist)
 }

@@ -16,16 +16,16 @@ func ok(t *testing.T, err error) {
 	}
 }
 
-// TestSweep: what nobody holds is gone when the next one is made, and nothing else.
+// TestSweep checks that only unlocked entries with a matching prefix are deleted.
 func TestSweep(t *testing.T) {
-	in := t.TempDir()
-	left, held, other := filepath.Join(in, ".x-left"), filepath.Join(in, ".x-held"), filepath.Join(in, ".y-left")
+	parent := t.TempDir()
+	left, held, other := filepath.Join(parent, ".x-left"), filepath.Join(parent, ".x-held"), filepath.Join(parent, ".y-left")
 	for _, path := range []string{left, held, other} {
 		ok(t, os.MkdirAll(filepath.Join(path, "full"), 0o700))
 	}
 	release, err := scratch.Hold(held)
 	ok(t, err)
-	folder, remove, err := scratch.Folder(in, ".x-")
+	folder, remove, err := scratch.Folder(parent, ".x-")
 	ok(t, err)
 	for path, want := range map[string]bool{left: false, held: true, other: true, folder: true} {
 		if _, err := os.Stat(path); (err == nil) != want {
@@ -34,25 +34,26 @@ func TestSweep(t *testing.T) {
 	}
 	ok(t, remove())
 	ok(t, release())
-	f, err := scratch.File(in, ".x-")
+	f, err := scratch.File(parent, ".x-")
 	ok(t, err)
 	ok(t, f.Close())
-	ok(t, scratch.Sweep(in, ".x-"))
-	if all, err := os.ReadDir(in); err != nil || len(all) != 1 {
+	ok(t, scratch.Sweep(parent, ".x-"))
+	if all, err := os.ReadDir(parent); err != nil || len(all) != 1 {
 		t.Errorf("%v is left, %v", all, err)
 	}
 }
 
-// TestManyAtATime: nobody sweeps away what another has just made.
-func TestManyAtATime(t *testing.T) {
-	in := t.TempDir()
+// TestConcurrentSweeps checks that a sweep never deletes an entry that another goroutine just
+// created.
+func TestConcurrentSweeps(t *testing.T) {
+	parent := t.TempDir()
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {
 			for range 50 {
-				folder, remove, err := scratch.Folder(in, ".x-")
+				folder, remove, err := scratch.Folder(parent, ".x-")
 				ok(t, err)
-				f, err := scratch.File(in, ".x-")
+				f, err := scratch.File(parent, ".x-")
 				if err != nil {
 					t.Error(err)
 					return

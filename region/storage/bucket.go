@@ -29,25 +29,28 @@ import (
 )
 
 const (
-	// partBytes is how much of a file is sent at once. Some storages want all parts but the last to be equally long, and 5 MiB at least.
+	// partBytes is the multipart upload part size. Some S3 implementations require all parts but
+	// the last to be equal and at least 5 MiB.
 	partBytes = 8 << 20
-	// maxParts is how many parts storages take.
+	// maxParts is S3's limit on the parts of a multipart upload.
 	maxParts = 10_000
-	// lastCall bounds what is still asked when the caller has given up, or an answer got lost.
-	lastCall = 15 * time.Second
-	// mark is the metadata by which a Put knows its file again.
-	mark = "meridian-put"
+	// cleanupTimeout limits the follow-up requests sent after an upload fails or is canceled.
+	cleanupTimeout = 15 * time.Second
+	// uploadIDKey is the object metadata key that lets Put recognize its own upload after a lost
+	// response.
+	uploadIDKey = "meridian-put"
 )
 
-// bucket is a place in S3-compatible storage.
+// bucket is a Place in S3-compatible storage.
 type bucket struct {
 	*s3.Client
-	name, prefix string // the prefix is empty, or ends with a slash
+	name, prefix string // prefix is empty or ends with a slash
 }
 
-// settings are those of the AWS CLI, but for one case: beside the variables of `meridian env`, which are for the key service, AWS_PROFILE
-// says who calls the storage, and in which Region it is.
-func settings(ctx context.Context) (aws.Config, error) {
+// loadAWSConfig loads the default AWS configuration, with one exception: if the environment holds
+// the development credentials from `meridian env`, AWS_PROFILE overrides the credentials and
+// Region.
+func loadAWSConfig(ctx context.Context) (aws.Config, error) {
 	profile := os.Getenv("AWS_PROFILE")
 	if profile == "" || os.Getenv("AWS_ACCESS_KEY_ID") != sigv4.DevelopmentAccessKeyID {
 		return config.LoadDefaultConfig(ctx)
@@ -62,20 +65,21 @@ func settings(ctx context.Context) (aws.Config, error) {
 }
 
 func openBucket(ctx context.Context, name, prefix string) (*bucket, error) {
-	c, err := settings(ctx)
+	c, err := loadAWSConfig(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("settings for %s%s: %w", scheme, name, err)
 	}
 	region := c.Region
 	client := s3.NewFromConfig(c, func(o *s3.Options) {
-		if o.BaseEndpoint != nil { // other storages need not have a name for each bucket, nor Regions
-			o.UsePathStyle = !wantsHosts(*o.BaseEndpoint)
+		if o.BaseEndpoint != nil { // other S3 implementations may lack virtual-hosted buckets and Regions
+			o.UsePathStyle = !requiresVirtualHost(*o.BaseEndpoint)
 			if region == "" {
 				region = "us-east-1"
 			}
 		}
 		o.Region = region
-		// Checksums that the SDK would add by itself come in a form that older storages refuse. Put sends one that all know.
+		// Older S3 implementations reject the SDK's default checksums, so Put sends Content-MD5
+		// instead.
 		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
 		o.APIOptions = append(o.APIOptions, unsignedEncoding)
@@ -86,15 +90,16 @@ func openBucket(ctx context.Context, name, prefix string) (*bucket, error) {
 	return &bucket{Client: client, name: name, prefix: prefix}, nil
 }
 
-// wantsHosts says whether a storage has a host name for each bucket, and refuses buckets in paths: Alibaba's does
+// requiresVirtualHost reports whether an endpoint rejects path-style requests, as Alibaba OSS does
 // (https://www.alibabacloud.com/help/doc-detail/389025.html, "Request style").
-func wantsHosts(endpoint string) bool {
+func requiresVirtualHost(endpoint string) bool {
 	at, err := url.Parse(endpoint)
 	return err == nil && strings.HasSuffix(at.Hostname(), ".aliyuncs.com")
 }
 
-// unsignedEncoding sends the header Accept-Encoding and does not sign it, as the AWS CLI does: Google's front end adds to it before the
-// storage checks the signature (https://github.com/aws/aws-sdk-go-v2/issues/1816).
+// unsignedEncoding excludes Accept-Encoding from the signature, as the AWS CLI does. Google Cloud
+// Storage modifies that header before verifying the signature
+// (https://github.com/aws/aws-sdk-go-v2/issues/1816).
 func unsignedEncoding(stack *middleware.Stack) error {
 	const header, signing = "Accept-Encoding", "Signing"
 	set := func(name, value string) middleware.FinalizeMiddleware {
@@ -110,7 +115,7 @@ func unsignedEncoding(stack *middleware.Stack) error {
 	}
 	return errors.Join(
 		stack.Finalize.Insert(set("without "+header, ""), signing, middleware.Before),
-		stack.Finalize.Insert(set("with "+header, "identity"), signing, middleware.After), // or files would come packed, and be unpacked
+		stack.Finalize.Insert(set("with "+header, "identity"), signing, middleware.After), // prevents transparent gzip decompression
 	)
 }
 
@@ -134,11 +139,11 @@ func (b *bucket) Put(ctx context.Context, name string, r io.Reader) error {
 	if own := (readError{}); errors.As(err, &own) {
 		return own.error
 	}
-	// The storage may have done it, and only the answer got lost: a second try then finds the file.
-	late, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastCall)
+	// The upload may have succeeded with its response lost, so check whether the object is ours.
+	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if found, e := b.head(late, name); e == nil {
-		if found.Metadata[mark] == u.id {
+	if found, e := b.head(cleanupCtx, name); e == nil {
+		if found.Metadata[uploadIDKey] == u.id {
 			return nil
 		}
 		return b.exists(name)
@@ -149,10 +154,11 @@ func (b *bucket) Put(ctx context.Context, name string, r io.Reader) error {
 func (b *bucket) head(ctx context.Context, name string) (*s3.HeadObjectOutput, error) {
 	key := aws.String(b.prefix + name)
 	out, err := b.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b.name, Key: key})
-	var answer *smithyhttp.ResponseError
-	if errors.As(err, &answer) && answer.HTTPStatusCode() != http.StatusNotFound { // it has no text: the answer to another question says why
-		if read, why := b.GetObject(ctx, &s3.GetObjectInput{Bucket: &b.name, Key: key}); why != nil {
-			err = why
+	var respErr *smithyhttp.ResponseError
+	// HEAD errors have no body, so repeat with GET to learn the reason.
+	if errors.As(err, &respErr) && respErr.HTTPStatusCode() != http.StatusNotFound {
+		if read, getErr := b.GetObject(ctx, &s3.GetObjectInput{Bucket: &b.name, Key: key}); getErr != nil {
+			err = getErr
 		} else {
 			read.Body.Close()
 		}
@@ -164,7 +170,7 @@ func (b *bucket) exists(name string) error {
 	return &fs.PathError{Op: "store", Path: b.String() + name, Err: fs.ErrExist}
 }
 
-// explain names the file, and makes a missing one an fs.ErrNotExist.
+// explain wraps an S3 error in an fs.PathError and maps a missing object to fs.ErrNotExist.
 func (b *bucket) explain(op, name string, err error) error {
 	if err == nil {
 		return nil
@@ -173,26 +179,26 @@ func (b *bucket) explain(op, name string, err error) error {
 	switch status := (interface{ HTTPStatusCode() int })(nil); {
 	case errors.As(err, &api) && (api.ErrorCode() == "NoSuchKey" || api.ErrorCode() == "NotFound"):
 		err = fs.ErrNotExist
-	case errors.As(err, &status) && status.HTTPStatusCode() == http.StatusForbidden: // some answers say no more than that
-		key, _ := b.Options().Credentials.Retrieve(context.Background()) // which it has kept
+	case errors.As(err, &status) && status.HTTPStatusCode() == http.StatusForbidden: // some 403 responses carry no details
+		key, _ := b.Options().Credentials.Retrieve(context.Background()) // cached by the SDK
 		err = fmt.Errorf("the access key %.40q may not, or its secret is wrong: %w", key.AccessKeyID, err)
 	}
 	return &fs.PathError{Op: op, Path: b.String() + name, Err: err}
 }
 
-// readError is what the reader of a Put said: no fault of the storage.
+// readError marks an error from Put's input reader, as opposed to an S3 error.
 type readError struct{ error }
 
-// upload is one Put.
+// upload holds the state of one Put.
 type upload struct {
 	*bucket
 	key *string
-	id  string // in the mark
+	id  string // stored in the object metadata under uploadIDKey
 }
 
 func (u *upload) run(ctx context.Context, r io.Reader) error {
 	var buf bytes.Buffer
-	part, last, err := next(&buf, r)
+	part, last, err := readPart(&buf, r)
 	if err != nil {
 		return err
 	}
@@ -201,23 +207,23 @@ func (u *upload) run(ctx context.Context, r io.Reader) error {
 	}
 	return ifNew(func(none *string) error {
 		_, err := u.PutObject(ctx, &s3.PutObjectInput{
-			Bucket: &u.name, Key: u.key, Body: bytes.NewReader(part), ContentMD5: sum(part), IfNoneMatch: none, Metadata: map[string]string{mark: u.id},
+			Bucket: &u.name, Key: u.key, Body: bytes.NewReader(part), ContentMD5: sum(part), IfNoneMatch: none, Metadata: map[string]string{uploadIDKey: u.id},
 		})
 		return err
 	})
 }
 
-// parts sends a file that is longer than one part. The storage shows nothing of it before the last call.
+// parts performs a multipart upload. The object is invisible until the upload completes.
 func (u *upload) parts(ctx context.Context, part []byte, buf *bytes.Buffer, r io.Reader) (err error) {
-	made, err := u.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &u.name, Key: u.key, Metadata: map[string]string{mark: u.id}})
+	created, err := u.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &u.name, Key: u.key, Metadata: map[string]string{uploadIDKey: u.id}})
 	if err != nil {
 		return err
 	}
 	defer func() {
-		if err != nil { // what was sent would cost money for ever
-			late, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastCall)
+		if err != nil { // abort, or the uploaded parts are billed indefinitely
+			cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 			defer cancel()
-			_, _ = u.AbortMultipartUpload(late, &s3.AbortMultipartUploadInput{Bucket: &u.name, Key: u.key, UploadId: made.UploadId})
+			_, _ = u.AbortMultipartUpload(cleanupCtx, &s3.AbortMultipartUploadInput{Bucket: &u.name, Key: u.key, UploadId: created.UploadId})
 		}
 	}()
 	var done []types.CompletedPart
@@ -227,7 +233,7 @@ func (u *upload) parts(ctx context.Context, part []byte, buf *bytes.Buffer, r io
 			return fmt.Errorf("it is longer than %d GiB", maxParts*partBytes>>30)
 		}
 		sent, err := u.UploadPart(ctx, &s3.UploadPartInput{
-			Bucket: &u.name, Key: u.key, UploadId: made.UploadId, PartNumber: n, Body: bytes.NewReader(part), ContentMD5: sum(part),
+			Bucket: &u.name, Key: u.key, UploadId: created.UploadId, PartNumber: n, Body: bytes.NewReader(part), ContentMD5: sum(part),
 		})
 		if err != nil {
 			return err
@@ -236,20 +242,20 @@ func (u *upload) parts(ctx context.Context, part []byte, buf *bytes.Buffer, r io
 		if last {
 			break
 		}
-		if part, last, err = next(buf, r); err != nil {
+		if part, last, err = readPart(buf, r); err != nil {
 			return err
 		}
 	}
 	return ifNew(func(none *string) error {
 		_, err := u.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
-			Bucket: &u.name, Key: u.key, UploadId: made.UploadId, MultipartUpload: &types.CompletedMultipartUpload{Parts: done}, IfNoneMatch: none,
+			Bucket: &u.name, Key: u.key, UploadId: created.UploadId, MultipartUpload: &types.CompletedMultipartUpload{Parts: done}, IfNoneMatch: none,
 		})
 		return err
 	})
 }
 
-// next reads one part into buf, and says whether r ended in it.
-func next(buf *bytes.Buffer, r io.Reader) (part []byte, last bool, err error) {
+// readPart reads up to partBytes into buf and reports whether r is exhausted.
+func readPart(buf *bytes.Buffer, r io.Reader) (part []byte, last bool, err error) {
 	buf.Reset()
 	n, err := io.CopyN(buf, r, partBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -259,11 +265,12 @@ func next(buf *bytes.Buffer, r io.Reader) (part []byte, last bool, err error) {
 }
 
 func sum(part []byte) *string {
-	s := md5.Sum(part) // against accidents: the signature and TLS are against others
+	s := md5.Sum(part) // detects corruption only; SigV4 and TLS prevent tampering
 	return aws.String(base64.StdEncoding.EncodeToString(s[:]))
 }
 
-// ifNew has the storage refuse a name that was taken meanwhile, if it knows how to.
+// ifNew runs a conditional write with If-None-Match: *, and retries unconditionally if the server
+// does not support that header.
 func ifNew(call func(none *string) error) error {
 	err := call(aws.String("*"))
 	var api smithy.APIError
@@ -284,7 +291,7 @@ func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	return &content{out.Body, func(err error) error { return b.explain("read", name, err) }}, nil
 }
 
-// content is as long as the storage said, or ends with an error that names the file.
+// content wraps an object's body so that read errors include the object's name.
 type content struct {
 	io.ReadCloser
 	explain func(error) error
@@ -313,7 +320,7 @@ func (b *bucket) List(ctx context.Context, after string) iter.Seq2[File, error] 
 			for _, o := range page.Contents {
 				name := strings.TrimPrefix(aws.ToString(o.Key), b.prefix)
 				if check(name) != nil || strings.HasPrefix(name, ".") || name <= after {
-					continue // such as the mark of an empty folder
+					continue // such as the marker object of an empty directory
 				}
 				if !yield(File{Name: name, Bytes: aws.ToInt64(o.Size), Time: aws.ToTime(o.LastModified)}, nil) {
 					return

@@ -16,7 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/region/storage/storagetest"
 )
 
-// WithoutPauses has a bucket repeat its calls at once. The SDK would wait up to seconds.
+// WithoutPauses shortens the SDK's retry backoff to a millisecond, to keep tests fast.
 func WithoutPauses(p Place) Place {
 	if b, is := p.(*bucket); is {
 		b.Client = s3.New(b.Options(), func(o *s3.Options) { o.Retryer = retry.AddWithMaxBackoffDelay(o.Retryer, time.Millisecond) })
@@ -24,8 +24,8 @@ func WithoutPauses(p Place) Place {
 	return p
 }
 
-// TestOtherClouds: Google's storage changes a header on the way, and Alibaba's wants the bucket in the name of the host. Both keep files, and
-// what they refuse is told with their own code.
+// TestOtherClouds covers Google Cloud Storage, which rewrites a header, and Alibaba OSS, which
+// requires virtual-hosted buckets. Errors must include the provider's error code.
 func TestOtherClouds(t *testing.T) {
 	for name, set := range map[string]func(*storagetest.Server){
 		"Google":  func(s *storagetest.Server) { s.Google = true },
@@ -44,7 +44,7 @@ func TestOtherClouds(t *testing.T) {
 			}
 			o := b.Options()
 			o.HTTPClient = &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-				return new(net.Dialer).DialContext(ctx, network, local) // whatever the name of the host
+				return new(net.Dialer).DialContext(ctx, network, local) // dial the test server for every host name
 			}}}
 			b.Client = s3.New(o)
 			WithoutPauses(b)

@@ -13,14 +13,14 @@ import (
 	"github.com/meridian-kms/meridian/region/scratch"
 )
 
-// folder is a place on this machine's disks.
-type folder string
+// localDir is a Place in a local directory.
+type localDir string
 
-func (d folder) String() string { return string(d) }
+func (d localDir) String() string { return string(d) }
 
-func (d folder) path(name string) string { return filepath.Join(string(d), name) }
+func (d localDir) path(name string) string { return filepath.Join(string(d), name) }
 
-func (d folder) Put(ctx context.Context, name string, r io.Reader) error {
+func (d localDir) Put(ctx context.Context, name string, r io.Reader) error {
 	if err := check(name); err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (d folder) Put(ctx context.Context, name string, r io.Reader) error {
 		return err
 	}
 	defer temp.Close()
-	defer os.Remove(temp.Name()) // it has another name too, if all went well
+	defer os.Remove(temp.Name()) // on success, the file remains under its final hard link
 	_, err = io.Copy(temp, r)
 	if err = errors.Join(err, ctx.Err()); err == nil {
 		err = temp.Sync()
@@ -43,26 +43,26 @@ func (d folder) Put(ctx context.Context, name string, r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	if err := os.Link(temp.Name(), d.path(name)); err != nil { // which fails if something came there meanwhile
+	if err := os.Link(temp.Name(), d.path(name)); err != nil { // unlike rename, link fails if the target exists
 		return err
 	}
 	f, err := os.Open(string(d))
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Sync(), f.Close()) // the name is on the disk, too
+	return errors.Join(f.Sync(), f.Close()) // make the directory entry durable
 }
 
-func (d folder) Get(_ context.Context, name string) (io.ReadCloser, error) {
+func (d localDir) Get(_ context.Context, name string) (io.ReadCloser, error) {
 	if err := check(name); err != nil {
 		return nil, err
 	}
 	return os.Open(d.path(name))
 }
 
-func (d folder) List(ctx context.Context, after string) iter.Seq2[File, error] {
+func (d localDir) List(ctx context.Context, after string) iter.Seq2[File, error] {
 	return func(yield func(File, error) bool) {
-		entries, err := os.ReadDir(string(d)) // by name
+		entries, err := os.ReadDir(string(d)) // sorted by name
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			yield(File{}, err)
 			return
@@ -73,7 +73,7 @@ func (d folder) List(ctx context.Context, after string) iter.Seq2[File, error] {
 			}
 			info, err := os.Stat(d.path(e.Name()))
 			if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
-				continue // deleted meanwhile, or no file
+				continue // deleted concurrently, or not a regular file
 			}
 			if err = errors.Join(err, ctx.Err()); err != nil {
 				yield(File{}, err)
@@ -86,7 +86,7 @@ func (d folder) List(ctx context.Context, after string) iter.Seq2[File, error] {
 	}
 }
 
-func (d folder) Delete(_ context.Context, name string) error {
+func (d localDir) Delete(_ context.Context, name string) error {
 	if err := check(name); err != nil {
 		return err
 	}

@@ -1,11 +1,12 @@
-// Package storage keeps files outside of the cluster: in a folder, or in a bucket of S3-compatible storage. Backups go there, and
-// old parts of a Region's event log.
+// Package storage stores backups and archived event log segments in a local directory or an
+// S3-compatible bucket.
 //
-// A file is there whole or not at all, never changes, and is never overwritten. Whatever its size, a Place holds at most two parts
-// of it in memory. What a file holds is its owner's to check: a backup and an archive carry their own digests.
+// Files are written atomically and are immutable. A Place buffers at most two upload parts in
+// memory, whatever the file size. Callers verify file contents: backups and archives carry their
+// own digests.
 //
-// A process that is killed in the middle of Put may leave a temporary file, whose name begins with a dot, or an
-// incomplete multipart upload. List shows neither, and no file takes their place. No goroutine outlives a call.
+// A crash during Put may leave a temporary file whose name starts with a dot, or an incomplete
+// multipart upload. List shows neither. No goroutine outlives a call.
 package storage
 
 import (
@@ -18,37 +19,39 @@ import (
 	"time"
 )
 
-// Place is where files are.
+// Place is a storage location: a local directory or an S3 prefix.
 type Place interface {
-	// Put stores all that r yields, under a name that is new; otherwise the error is an fs.ErrExist. If r ends with another error
-	// than io.EOF, there is no file, and Put returns that error: so r may check what passes, and refuse it at the end.
+	// Put stores the contents of r as a new file, or returns fs.ErrExist if the name is taken. If r
+	// fails, Put stores nothing and returns that error, so r can validate the stream and reject it
+	// at the end.
 	Put(ctx context.Context, name string, r io.Reader) error
-	// Get reads a file; if there is none, the error is an fs.ErrNotExist. Whatever the place says, also while it is read, is an
-	// *fs.PathError, so that callers do not take a broken connection for a damaged file.
+	// Get opens a file, or returns fs.ErrNotExist. Storage errors, including those from Read, are
+	// *fs.PathError, so that callers can distinguish a broken connection from a corrupt file.
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
-	// List yields the files whose names are greater than after, in the order of their names.
+	// List yields the files whose names sort after the given name, in order.
 	List(ctx context.Context, after string) iter.Seq2[File, error]
-	// Delete removes a file, if there is one.
+	// Delete removes a file. A missing file is not an error.
 	Delete(ctx context.Context, name string) error
-	// String names the place as Open takes it.
+	// String returns the location in the form that Open accepts.
 	String() string
 }
 
-// File is what List says of one.
+// File describes a stored file.
 type File struct {
 	Name  string
 	Bytes int64
-	Time  time.Time // when it was stored, by the clock of the place
+	Time  time.Time // time of upload, by the storage's clock
 }
 
-// scheme begins the names of places that are no folders.
+// scheme is the URL prefix of S3 locations.
 const scheme = "s3://"
 
-// Open names a place: a folder, which the first Put makes, or s3://BUCKET/PREFIX. It does not look whether it is there. For a
-// bucket, credentials, Region and endpoint come from where the AWS CLI takes them.
+// Open returns the Place for a directory or an s3://BUCKET/PREFIX URL, without checking that it
+// exists. The first Put creates a directory. S3 credentials, Region and endpoint are resolved as in
+// the AWS CLI.
 func Open(ctx context.Context, place string) (Place, error) {
 	if !Remote(place) {
-		return folder(filepath.Clean(place)), nil
+		return localDir(filepath.Clean(place)), nil
 	}
 	name, prefix, _ := strings.Cut(strings.TrimPrefix(place, scheme), "/")
 	if name == "" {
@@ -60,14 +63,15 @@ func Open(ctx context.Context, place string) (Place, error) {
 	return openBucket(ctx, name, prefix)
 }
 
-// Remote says whether a place, or a file in it, is named by an address and not by a path.
+// Remote reports whether a location is an S3 URL rather than a local path.
 func Remote(place string) bool { return strings.HasPrefix(place, scheme) }
 
-// Split cuts the name of a file into its place and the rest. The rest is empty if the name ends with a slash.
+// Split splits a path or S3 URL into location and file name. The name is empty if file ends with a
+// slash.
 func Split(file string) (place, name string) {
 	i := strings.LastIndexByte(file, '/')
 	switch {
-	case Remote(file) && i < len(scheme): // a bucket
+	case Remote(file) && i < len(scheme): // bucket name only
 		return file, ""
 	case i < 0:
 		return ".", file
@@ -75,12 +79,12 @@ func Split(file string) (place, name string) {
 	return file[:i+1], file[i+1:]
 }
 
-// Join is the name of a file as Split takes it.
+// Join returns the full path or URL of a file in p. It is the inverse of [Split].
 func Join(p Place, name string) string {
 	return strings.TrimSuffix(p.String(), "/") + "/" + name
 }
 
-// check refuses what is no name of one file: it may come from an operator, or from what is in the place.
+// check rejects a name that is not a single path element. Names may come from untrusted input.
 func check(name string) error {
 	if name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00") {
 		return fmt.Errorf("%q is no name of a file", name)

@@ -20,7 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/region/storage/storagetest"
 )
 
-// places are the two kinds.
+// places runs check against a local directory and a fake S3 bucket.
 func places(t *testing.T, check func(t *testing.T, place string)) {
 	t.Run("Folder", func(t *testing.T) { check(t, filepath.Join(t.TempDir(), "made", "at once")) })
 	t.Run("S3", func(t *testing.T) {
@@ -62,7 +62,7 @@ func read(t *testing.T, p storage.Place, name string) []byte {
 	return b
 }
 
-// long is a file of several parts.
+// long is large enough to require a multipart upload.
 var long = bytes.Repeat([]byte("0123456789abcde"), 600_000)
 
 func TestPlaces(t *testing.T) {
@@ -108,14 +108,14 @@ func TestPlaces(t *testing.T) {
 	})
 }
 
-// TestWholeOrNotAtAll: a reader that refuses at the end leaves no file and nothing that costs money, however much it gave.
-func TestWholeOrNotAtAll(t *testing.T) {
-	refused := errors.New("refused")
+// TestPutIsAtomic checks that a read error or cancellation leaves no file behind.
+func TestPutIsAtomic(t *testing.T) {
+	errRead := errors.New("refused")
 	places(t, func(t *testing.T, place string) {
 		p := open(t, place)
 		for _, text := range [][]byte{nil, []byte("short"), long} {
-			err := p.Put(t.Context(), "a", io.MultiReader(bytes.NewReader(text), iotest.ErrReader(refused)))
-			if !errors.Is(err, refused) || len(names(t, p, "")) > 0 {
+			err := p.Put(t.Context(), "a", io.MultiReader(bytes.NewReader(text), iotest.ErrReader(errRead)))
+			if !errors.Is(err, errRead) || len(names(t, p, "")) > 0 {
 				t.Errorf("%d bytes and an error: %v, and there are %v", len(text), err, names(t, p, ""))
 			}
 			ctx, cancel := context.WithCancel(t.Context())
@@ -130,7 +130,7 @@ func TestWholeOrNotAtAll(t *testing.T) {
 	})
 }
 
-// TestPartsAreRemoved: a process was killed while it stored a file. The next one removes what it left.
+// TestPartsAreRemoved checks that Put deletes temporary files left by a crashed process.
 func TestPartsAreRemoved(t *testing.T) {
 	place := t.TempDir()
 	if err := os.WriteFile(filepath.Join(place, ".part-1"), long, 0o600); err != nil {
@@ -144,7 +144,7 @@ func TestPartsAreRemoved(t *testing.T) {
 	}
 }
 
-// stop ends a context when it is read.
+// stop is a reader that cancels a context when read.
 type stop context.CancelFunc
 
 func (s stop) Read([]byte) (int, error) {
@@ -152,14 +152,14 @@ func (s stop) Read([]byte) (int, error) {
 	return 0, io.EOF
 }
 
-// TestAnswersGetLost: a storage that fails for the moment, before or after it did what it was asked for.
-func TestAnswersGetLost(t *testing.T) {
+// TestTransientErrors injects S3 failures both before and after a request takes effect.
+func TestTransientErrors(t *testing.T) {
 	server := storagetest.S3(t)
 	p := open(t, "s3://"+storagetest.Bucket)
 	for _, c := range []struct {
 		name   string
 		text   []byte
-		fails  string // method and query of a request that fails once
+		fails  string // method and query of the request that fails once
 		status int
 	}{
 		{"unasked", []byte("short"), "PUT", http.StatusServiceUnavailable},
@@ -222,8 +222,9 @@ func TestNoRegion(t *testing.T) {
 	}
 }
 
-// TestAProfileBesideTheCluster: in a shell with the variables of `meridian env`, a profile says who calls the storage, and where that is.
-func TestAProfileBesideTheCluster(t *testing.T) {
+// TestProfileOverridesDevelopmentCredentials checks that AWS_PROFILE takes precedence over the
+// variables from `meridian env`.
+func TestProfileOverridesDevelopmentCredentials(t *testing.T) {
 	var signed atomic.Value
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		signed.Store(r.Header.Get("Authorization"))

@@ -2,13 +2,13 @@ package trust
 
 import "testing"
 
-// BenchmarkHandshake is what a new connection costs both sides, and BenchmarkIdentity what a process pays once.
+// BenchmarkHandshake measures both sides of a mutual TLS handshake.
 func BenchmarkHandshake(b *testing.B) {
 	a := newAuthority(b)
-	here, there := a.identity(b, first), a.identity(b, second)
+	local, remote := a.identity(b, first), a.identity(b, second)
 	for b.Loop() {
-		near, far := wire(b)
-		if _, _, err := meet(b, near, far, there, here, first.ID, anybody); err != nil {
+		near, far := connPair(b)
+		if _, _, err := connectTLS(b, near, far, remote, local, first.ID, admitAll); err != nil {
 			b.Fatal(err)
 		}
 		near.Close()

@@ -15,22 +15,23 @@ import (
 	"time"
 )
 
-// handshake is the first byte of a TLS connection. No request in plain HTTP begins with it.
+// handshake is the first byte of a TLS connection. No plain HTTP request starts with it.
 const handshake = 0x16
 
-// Bundle is the authority's certificate in PEM, as AWS_CA_BUNDLE names it to clients.
+// Bundle encodes a DER certificate as PEM, for use as AWS_CA_BUNDLE.
 func Bundle(root []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root})
 }
 
-// Callers makes a listener for callers, which use plain HTTP or TLS, as they like. Callers that connect by a name in
-// the given certificate are shown that one, the others what the Identity makes. Without either there is no TLS.
+// Callers wraps l to accept both plain HTTP and TLS from clients. It serves the given certificate
+// if that matches the requested name, and otherwise one issued by the cluster CA. If both i and
+// given are nil, it returns l.
 func (i *Identity) Callers(l net.Listener, given *Given) net.Listener {
 	if i == nil && given == nil {
 		return l
 	}
 	return &callers{l, &tls.Config{
-		MinVersion: tls.VersionTLS12, // some clients are old
+		MinVersion: tls.VersionTLS12, // for older clients
 		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 			if c := given.find(hello); c != nil {
 				return c, nil
@@ -43,33 +44,35 @@ func (i *Identity) Callers(l net.Listener, given *Given) net.Listener {
 	}}
 }
 
-// Given is a certificate for callers that another authority makes and renews: its files are read again when they
-// change. It must not be copied after its first use.
+// ExternalCert is a server certificate issued by an external CA. Its files are reloaded when they
+// change. It must not be copied after first use.
 type Given struct {
-	Certificate, Key string // paths, PEM
+	Certificate, Key string // paths of PEM files
 	Log              *slog.Logger
 
 	mu      sync.Mutex
-	seen    [2]time.Time // when the files were changed that were read last
+	seen    [2]time.Time // modification times at the last load
 	current *tls.Certificate
 }
 
-// find returns the certificate if it is for what a caller has called; nil: it is not, or there is none.
+// find returns the certificate if it is valid for the client's SNI name or target IP address, or
+// nil.
 func (g *Given) find(hello *tls.ClientHelloInfo) *tls.Certificate {
 	if g == nil {
 		return nil
 	}
-	called := hello.ServerName
-	if at, ok := hello.Conn.LocalAddr().(*net.TCPAddr); ok && called == "" {
-		called = at.IP.String()
+	serverName := hello.ServerName
+	if at, ok := hello.Conn.LocalAddr().(*net.TCPAddr); ok && serverName == "" {
+		serverName = at.IP.String()
 	}
-	if c := g.newest(); c != nil && c.Leaf.VerifyHostname(called) == nil {
+	if c := g.newest(); c != nil && c.Leaf.VerifyHostname(serverName) == nil {
 		return c
 	}
 	return nil
 }
 
-// newest reads the files if they have changed. While they do not fit each other the old ones count.
+// newest reloads the certificate and key if they changed. It keeps the previous pair if the new one
+// is invalid.
 func (g *Given) newest() *tls.Certificate {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -92,8 +95,8 @@ func (g *Given) newest() *tls.Certificate {
 	return g.current
 }
 
-// forCallers makes a certificate for the name that a caller asks for, or the address that it has reached. The authority
-// speaks for no name that could belong to another machine.
+// forCallers issues a server certificate for the client's SNI name or target IP address. It rejects
+// names that could belong to another machine.
 func (i *Identity) forCallers(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	now := time.Now()
 	template := &x509.Certificate{NotAfter: now.Add(lifetime), ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
@@ -103,7 +106,7 @@ func (i *Identity) forCallers(hello *tls.ClientHelloInfo) (*tls.Certificate, err
 		}
 		template.DNSNames = []string{name}
 	} else if at, ok := hello.Conn.LocalAddr().(*net.TCPAddr); ok {
-		template.IPAddresses = []net.IP{at.IP, net.IPv4(127, 0, 0, 1), net.IPv6loopback} // a container's address is another one outside
+		template.IPAddresses = []net.IP{at.IP, net.IPv4(127, 0, 0, 1), net.IPv6loopback} // clients outside a container reach it through loopback
 	}
 	return i.issue(template, now)
 }
@@ -122,10 +125,11 @@ func (l *callers) Accept() (net.Conn, error) {
 	return &callerConn{Conn: conn, config: l.config}, nil
 }
 
-// callerConn finds out with the first byte whether its caller wants TLS. The server writes nothing before.
+// callerConn detects TLS from the first byte that it reads. The server must not write before
+// reading.
 type callerConn struct {
 	net.Conn
-	config *tls.Config // nil: it is known
+	config *tls.Config // nil once the protocol has been detected
 	secure atomic.Pointer[tls.Conn]
 }
 
@@ -142,7 +146,7 @@ func (c *callerConn) Read(p []byte) (int, error) {
 	if c.config = nil; p[0] != handshake {
 		return n, err
 	}
-	s := tls.Server(&begun{Conn: c.Conn, read: slices.Clone(p[:n])}, config)
+	s := tls.Server(&prefixedConn{Conn: c.Conn, read: slices.Clone(p[:n])}, config)
 	c.secure.Store(s)
 	return s.Read(p)
 }
@@ -163,7 +167,7 @@ func (c *callerConn) Close() error {
 	return c.Conn.Close()
 }
 
-// CloseWrite lets the caller read the last answer before the connection is gone.
+// CloseWrite half-closes the connection so that the client can read the final response.
 func (c *callerConn) CloseWrite() error {
 	if s := c.secure.Load(); s != nil {
 		return s.CloseWrite()
@@ -174,14 +178,14 @@ func (c *callerConn) CloseWrite() error {
 	return nil
 }
 
-// begun is a connection whose first bytes were read already.
-type begun struct {
+// prefixedConn replays bytes that were already read before reading from the connection.
+type prefixedConn struct {
 	net.Conn
 	read []byte
 }
 
 // Read implements net.Conn.
-func (b *begun) Read(p []byte) (int, error) {
+func (b *prefixedConn) Read(p []byte) (int, error) {
 	if len(b.read) == 0 {
 		return b.Conn.Read(p)
 	}

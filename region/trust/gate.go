@@ -8,30 +8,31 @@ import (
 	"github.com/meridian-kms/meridian/region/network"
 )
 
-// Gate is the side of connections that listens: it lets in the processes that the cluster knows and admit allows, for
-// as long as admit does. Its methods may be called from any goroutine, and with a nil Gate.
+// Gate is the server side of mutual TLS. It accepts peers that have a certificate from the cluster
+// CA and pass the admit check. It is safe for concurrent use, and a nil Gate accepts plain
+// connections.
 type Gate struct {
 	config *tls.Config
 	admit  func(Name) error
 
 	mu   sync.Mutex
-	open map[net.Conn]Name // some of them have ended
+	open map[net.Conn]Name // may include closed connections
 }
 
-// Gate makes a Gate; nil: the cluster has no authority.
+// Gate returns a Gate that authorizes peers with admit, or nil if the cluster has no CA.
 func (i *Identity) Gate(admit func(Name) error) *Gate {
 	if i == nil {
 		return nil
 	}
 	return &Gate{admit: admit, open: map[net.Conn]Name{}, config: &tls.Config{
 		MinVersion: tls.VersionTLS13, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: i.roots,
-		SessionTicketsDisabled:      true, // connections live long, and a ticket would outlive a membership
+		SessionTicketsDisabled:      true, // connections are long-lived, and a ticket could outlast a node's removal
 		DynamicRecordSizingDisabled: true,
 		GetCertificate:              func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return i.certificate() },
 	}}
 }
 
-// Config is what a server listens with; nil: its connections are plain.
+// Config returns the server's TLS configuration, or nil for plain connections.
 func (g *Gate) Config() *tls.Config {
 	if g == nil {
 		return nil
@@ -41,7 +42,7 @@ func (g *Gate) Config() *tls.Config {
 		own := g.config.Clone()
 		own.VerifyConnection = func(s tls.ConnectionState) error {
 			name := nameIn(s)
-			g.note(hello.Conn, name) // before admit: Review finds a node that is removed between the two
+			g.track(hello.Conn, name) // track before admit, so that a concurrent Review cannot miss the connection
 			return g.admit(name)
 		}
 		return own, nil
@@ -49,7 +50,7 @@ func (g *Gate) Config() *tls.Config {
 	return c
 }
 
-// Wrap makes a listener's connections go through the gate. Their handshake is part of their first Read or Write.
+// Wrap returns a listener that enforces mutual TLS. The handshake runs on the first Read or Write.
 func (g *Gate) Wrap(l net.Listener) net.Listener {
 	if g == nil {
 		return l
@@ -57,8 +58,9 @@ func (g *Gate) Wrap(l net.Listener) net.Listener {
 	return tls.NewListener(l, g.Config())
 }
 
-// note remembers a connection, and forgets those that have ended. It passes over one that cannot tell, for it would be kept for ever.
-func (g *Gate) note(conn net.Conn, name Name) {
+// track registers conn for Review and prunes closed connections. It skips a connection that cannot
+// report being closed, which would leak.
+func (g *Gate) track(conn net.Conn, name Name) {
 	if _, known := network.Closed(conn); !known {
 		return
 	}
@@ -72,7 +74,7 @@ func (g *Gate) note(conn net.Conn, name Name) {
 	g.open[conn] = name
 }
 
-// Review closes the connections of processes that are no longer allowed, such as removed nodes.
+// Review closes the connections of peers that are no longer authorized, such as removed nodes.
 func (g *Gate) Review() {
 	if g == nil {
 		return

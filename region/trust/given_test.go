@@ -12,16 +12,17 @@ import (
 	"time"
 )
 
-// TestAGivenCertificate is shown to callers that connect by its name, also after it was renewed and while its files are
-// damaged. Others are shown the cluster's own.
-func TestAGivenCertificate(t *testing.T) {
+// TestExternalCertificate checks that an external certificate is served for its host name, reloaded
+// on renewal and kept if its files become corrupt. Other names get a certificate from the cluster
+// CA.
+func TestExternalCertificate(t *testing.T) {
 	ours, theirs := newAuthority(t), newAuthority(t)
-	folder := t.TempDir()
-	given := &Given{Certificate: filepath.Join(folder, "kms.crt"), Key: filepath.Join(folder, "kms.key"), Log: slog.New(slog.DiscardHandler)}
+	dir := t.TempDir()
+	given := &Given{Certificate: filepath.Join(dir, "kms.crt"), Key: filepath.Join(dir, "kms.key"), Log: slog.New(slog.DiscardHandler)}
 	changed := time.Now()
 	write := func(path string, block *pem.Block) {
 		t.Helper()
-		changed = changed.Add(time.Second) // file systems have a coarse clock
+		changed = changed.Add(time.Second) // file modification times have coarse resolution
 		if err := os.WriteFile(path, pem.EncodeToMemory(block), 0o600); err != nil || os.Chtimes(path, changed, changed) != nil {
 			t.Fatal(err)
 		}
@@ -29,17 +30,17 @@ func TestAGivenCertificate(t *testing.T) {
 	renew := func() []byte {
 		t.Helper()
 		issuer, now := theirs.identity(t, Name{Role: Operator}), time.Now()
-		made, err := issuer.issue(&x509.Certificate{DNSNames: []string{"kms.example.com"}, NotAfter: now.Add(time.Hour), ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}, now)
+		issued, err := issuer.issue(&x509.Certificate{DNSNames: []string{"kms.example.com"}, NotAfter: now.Add(time.Hour), ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}, now)
 		if err != nil {
 			t.Fatal(err)
 		}
-		key, err := x509.MarshalPKCS8PrivateKey(made.PrivateKey)
+		key, err := x509.MarshalPKCS8PrivateKey(issued.PrivateKey)
 		if err != nil {
 			t.Fatal(err)
 		}
-		write(given.Certificate, &pem.Block{Type: "CERTIFICATE", Bytes: made.Certificate[0]})
+		write(given.Certificate, &pem.Block{Type: "CERTIFICATE", Bytes: issued.Certificate[0]})
 		write(given.Key, &pem.Block{Type: keyBlock, Bytes: key})
-		return made.Certificate[0]
+		return issued.Certificate[0]
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -56,7 +57,7 @@ func TestAGivenCertificate(t *testing.T) {
 			go func() { _, _ = conn.Read(make([]byte, 1)); conn.Close() }()
 		}
 	}()
-	shown := func(name string, by authority) []byte {
+	served := func(name string, by authority) []byte {
 		t.Helper()
 		root, err := x509.ParseCertificate(by.root)
 		if err != nil {
@@ -73,12 +74,12 @@ func TestAGivenCertificate(t *testing.T) {
 		return conn.ConnectionState().PeerCertificates[0].Raw
 	}
 	for range 2 {
-		if made := renew(); string(shown("kms.example.com", theirs)) != string(made) {
+		if issued := renew(); string(served("kms.example.com", theirs)) != string(issued) {
 			t.Error("another certificate than the newest was shown")
 		}
-		shown("localhost", ours)
-		shown("127.0.0.1", ours)
+		served("localhost", ours)
+		served("127.0.0.1", ours)
 	}
 	write(given.Key, &pem.Block{Type: "HALF A KEY"})
-	shown("kms.example.com", theirs)
+	served("kms.example.com", theirs)
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
-// maxPEM bounds a file of certificates in bytes.
+// maxPEM limits the size of a PEM file, in bytes.
 const maxPEM = 1 << 20
 
-// readPEM reads a file of certificates or keys that a person names.
+// readPEM reads a user-supplied PEM file and diagnoses common format mistakes.
 func readPEM(path string) ([]byte, error) {
 	b, err := textfile.ReadFile(os.Open, path, maxPEM)
 	if err != nil {
@@ -33,7 +33,7 @@ func readPEM(path string) ([]byte, error) {
 	return []byte(text), nil
 }
 
-// ReadAuthorities reads the certificates of authorities that a person names, in PEM.
+// ReadAuthorities reads a pool of CA certificates from a user-supplied PEM file.
 func ReadAuthorities(path string) (*x509.CertPool, error) {
 	text, err := readPEM(path)
 	if err != nil {
@@ -46,7 +46,7 @@ func ReadAuthorities(path string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// ReadPair reads a certificate and its key, in PEM.
+// ReadPair loads a certificate and its private key from PEM files.
 func ReadPair(certificate, key string) (c tls.Certificate, err error) {
 	first, err := readPEM(certificate)
 	second, failed := readPEM(key)

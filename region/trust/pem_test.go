@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// TestReadAuthorities: a file of certificates is read as editors save it. What is none is refused with the way to one.
+// TestReadAuthorities checks that common text encodings are accepted and that invalid files get a
+// helpful error.
 func TestReadAuthorities(t *testing.T) {
 	der, err := Create(filepath.Join(t.TempDir(), "authority.key"))
 	if err != nil {
@@ -16,7 +17,7 @@ func TestReadAuthorities(t *testing.T) {
 	}
 	text := string(Bundle(der))
 	utf16 := "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"
-	for what, tt := range map[string]struct{ saved, says string }{
+	for what, tt := range map[string]struct{ saved, wantErr string }{
 		"as it is":                  {text, ""},
 		"with a byte order mark":    {"\ufeff" + strings.ReplaceAll(text, "\n", "\r\n"), ""},
 		"by PowerShell":             {utf16, ""},
@@ -30,7 +31,7 @@ func TestReadAuthorities(t *testing.T) {
 		if err := os.WriteFile(path, []byte(tt.saved), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := ReadAuthorities(path); (err == nil) != (tt.says == "") || err != nil && !(strings.Contains(err.Error(), tt.says) && strings.Contains(err.Error(), path)) {
+		if _, err := ReadAuthorities(path); (err == nil) != (tt.wantErr == "") || err != nil && !(strings.Contains(err.Error(), tt.wantErr) && strings.Contains(err.Error(), path)) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -20,11 +20,12 @@ import (
 	"time"
 )
 
-// Grant makes what a node shows that runs where the authority's key is not: a certificate and the key of that, in PEM. After it comes what
-// the node shows under another name to servers outside of the cluster, as Outside makes it.
+// Grant issues credentials for a node on a machine without the CA key. The PEM result holds the
+// node's certificate and key, followed by a client certificate and key for external servers (see
+// [Identity.Outside]).
 //
-// It is good for as long as the authority. A short life would end nothing sooner: every process asks with each connection whether
-// the node is still in cluster.json, and a thief of the certificate could renew it as the node does.
+// The certificates are valid as long as the CA. A shorter lifetime would not help: every connection
+// is checked against cluster.json, and a thief could renew the certificate just as the node would.
 func (i *Identity) Grant(n Name, outside string) (text []byte, err error) {
 	now := time.Now()
 	own, err := i.certify(n, now, i.root.NotAfter)
@@ -35,18 +36,19 @@ func (i *Identity) Grant(n Name, outside string) (text []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, made := range []*tls.Certificate{own, other} {
-		key, err := x509.MarshalPKCS8PrivateKey(made.PrivateKey)
+	for _, issued := range []*tls.Certificate{own, other} {
+		key, err := x509.MarshalPKCS8PrivateKey(issued.PrivateKey)
 		if err != nil {
 			return nil, err
 		}
-		text = append(text, Bundle(made.Certificate[0])...)
+		text = append(text, Bundle(issued.Certificate[0])...)
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: keyBlock, Bytes: key})...)
 	}
 	return text, nil
 }
 
-// grantedOutside is what a node that joined shows to servers outside; nil: an earlier version made its grant, or there is none.
+// grantedOutside returns a joined node's client certificate for external servers. It returns nil if
+// there is none, as with grants from earlier releases.
 func (i *Identity) grantedOutside() *tls.Certificate {
 	if i == nil {
 		return nil
@@ -54,9 +56,9 @@ func (i *Identity) grantedOutside() *tls.Certificate {
 	return i.outside
 }
 
-// openGranted makes the identity of a node of what Grant made for it.
+// openGranted builds a node's Identity from the PEM output of Grant.
 func openGranted(text, root []byte, self Name) (*Identity, error) {
-	i, err := below(root, self)
+	i, err := newIdentity(root, self)
 	if err != nil {
 		return nil, err
 	}
@@ -86,56 +88,56 @@ func openGranted(text, root []byte, self Name) (*Identity, error) {
 	return i, nil
 }
 
-// Token lets machines in. A token says where the cluster waits, and how to tell that it is the cluster: the key of the
-// server there follows from the secret. So a token can be made before there is a cluster, and not even another process
-// of the cluster can take it.
+// Token is a join token, which authenticates a new machine and the cluster to each other. The join
+// server's TLS key is derived from the secret, so a token can be created before the cluster exists,
+// and no other cluster process can impersonate the server.
 type Token struct {
-	Addr   string // host:port where it is taken
+	Addr   string // host:port of the join server
 	Secret [16]byte
 }
 
-// tokenMark begins the text of a token: it tells its form, and keeps it from looking like a flag.
-const tokenMark = "m2"
+// tokenPrefix versions the join token encoding and keeps a token from looking like a flag.
+const tokenPrefix = "m2"
 
-// maxToken bounds the text of a token.
+// maxToken limits the length of an encoded join token.
 const maxToken = 512
 
-// NewToken makes a token that is taken at an address.
+// NewToken generates a join token for the join server at addr.
 func NewToken(addr string) Token {
 	t := Token{Addr: addr}
-	_, _ = rand.Read(t.Secret[:]) // it does not fail
+	_, _ = rand.Read(t.Secret[:]) // crypto/rand.Read never fails
 	return t
 }
 
-// key is the key of the server that takes the token.
+// key derives the join server's TLS private key from the token's secret.
 func (t Token) key() ed25519.PrivateKey {
 	seed := hmac.New(sha256.New, t.Secret[:])
 	seed.Write([]byte("meridian: the key of who takes this token"))
 	return ed25519.NewKeyFromSeed(seed.Sum(nil))
 }
 
-// Server configures TLS for the server that takes the token.
+// Server returns the TLS configuration of the join server.
 func (t Token) Server() (*tls.Config, error) {
 	now, key := time.Now(), t.key()
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1), NotBefore: now.Add(-skew), NotAfter: now.AddDate(rootLifetime, 0, 0), ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
-	shown, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	served, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
 		return nil, fmt.Errorf("certificate for machines that join: %w", err)
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{{Certificate: [][]byte{shown}, PrivateKey: key}}}, nil
+	return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{{Certificate: [][]byte{served}, PrivateKey: key}}}, nil
 }
 
-// String is the token as people pass it on. It is a secret for as long as the server takes it.
+// String encodes the token. The result is secret for as long as the join server accepts it.
 func (t Token) String() string {
-	return tokenMark + base64.RawURLEncoding.EncodeToString(slices.Concat(t.Secret[:], []byte(t.Addr)))
+	return tokenPrefix + base64.RawURLEncoding.EncodeToString(slices.Concat(t.Secret[:], []byte(t.Addr)))
 }
 
-// ParseToken reads what String wrote.
+// ParseToken decodes a join token encoded by [Token.String].
 func ParseToken(text string) (t Token, err error) {
 	text = strings.TrimSpace(text)
-	inner, ok := strings.CutPrefix(text, tokenMark)
+	inner, ok := strings.CutPrefix(text, tokenPrefix)
 	b, err := base64.RawURLEncoding.DecodeString(inner)
 	if !ok || len(text) > maxToken || err != nil || len(b) <= len(t.Secret) {
 		return t, errors.New("that is no token, or only a part of one")
@@ -147,12 +149,12 @@ func ParseToken(text string) (t Token, err error) {
 	return t, nil
 }
 
-// Client configures TLS for connections to the server that takes the token, and to no other.
+// Client returns a TLS configuration that pins the join server's public key.
 func (t Token) Client() *tls.Config {
 	want := t.key().Public().(ed25519.PublicKey)
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
-		InsecureSkipVerify: true, // for one key is known, and no name
+		InsecureSkipVerify: true, // VerifyConnection pins the public key instead
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if !want.Equal(s.PeerCertificates[0].PublicKey) {
 				return errors.New("the server at that address did not issue this token")
@@ -162,10 +164,11 @@ func (t Token) Client() *tls.Config {
 	}
 }
 
-// Bearer is how the holder of the token shows it, over a connection of Client.
+// Bearer returns the token's Authorization header value. Send it only over a [Token.Client]
+// connection.
 func (t Token) Bearer() string { return "Bearer " + base64.RawURLEncoding.EncodeToString(t.Secret[:]) }
 
-// Shown says whether that was this token.
+// Matches reports, in constant time, whether an Authorization header value carries this token.
 func (t Token) Shown(bearer string) bool {
 	return subtle.ConstantTimeCompare([]byte(bearer), []byte(t.Bearer())) == 1
 }

@@ -1,19 +1,20 @@
-// Package trust gives every process of a cluster an identity, and lets processes know each other by it.
+// Package trust implements mutual TLS between the processes of a cluster.
 //
-// A cluster has an authority of its own, which is made with it: a key that signs certificates. The certificate of a process says
-// what the process is (Name). Every connection between two processes is TLS 1.3 with a certificate on both sides. The
-// side that dials expects one node and no other; the side that listens decides by the name who may come in.
+// Each cluster has its own certificate authority (CA). A process's certificate states its role and
+// node ([Name]). Every internal connection uses TLS 1.3 with certificates on both sides. The client
+// verifies that it reached one specific node, and the server authorizes the client by its Name.
 //
-//	root, err := trust.Create(dir.AuthorityKey())                     // once; root goes into cluster.json
+//	root, err := trust.Create(dir.AuthorityKey())     // once; store root in cluster.json
 //	self, err := trust.Open(dir.AuthorityKey(), root, trust.Name{Role: trust.Front})
-//	dial = self.Dialer(dial, file.IDAt)                               // the side that dials
-//	gate := self.Gate(func(n trust.Name) error { … })                 // the side that listens
+//	dial = self.Dialer(dial, file.IDAt)               // client side
+//	gate := self.Gate(func(n trust.Name) error { … }) // server side
 //	conn = tls.Server(conn, gate.Config())
 //
-// A certificate is good for a day. An Identity makes the next one at the first connection after half of that time, so
-// there is nothing to configure and no goroutine. A node on another machine has no key of the authority and gets one
-// certificate for good (Grant), with a Token that lets it in once. A nil *Identity stands for a cluster without an
-// authority, made by an earlier version: its connections are plain.
+// Certificates are valid for a day. An Identity renews its certificate on the first connection
+// after half that time, without a background goroutine. A node on another machine has no CA key; it
+// joins with a [Token] and receives a long-lived certificate (see [Identity.Grant]). A nil
+// *Identity represents a cluster created by an earlier release, which has no CA and uses plain
+// connections.
 package trust
 
 import (
@@ -41,29 +42,29 @@ import (
 
 const (
 	lifetime     = 24 * time.Hour
-	skew         = time.Hour // between the clocks of machines, at most
-	rootLifetime = 100       // years: as long as the cluster
+	skew         = time.Hour // maximum tolerated clock skew between machines
+	rootLifetime = 100       // in years; the CA is never rotated
 	keyBlock     = "PRIVATE KEY"
 )
 
-// Role is what a process does for its cluster.
+// Role is the type of a cluster process, as stated in its certificate.
 type Role string
 
-// The roles.
+// The roles that a certificate can state.
 const (
 	Node     Role = "node"
-	Front    Role = "front"    // the front door
-	Operator Role = "operator" // a command, or a test
+	Front    Role = "front"    // the gateway that routes client requests
+	Operator Role = "operator" // a CLI command or test
 )
 
-// Name is what a certificate says about its process.
+// Name identifies the process that holds a certificate.
 type Name struct {
 	Role Role
-	Node string // "us-east-1/2"; empty: it is no node
-	ID   string // of the node's membership: `meridian replace` gives a new one
+	Node string // such as "us-east-1/2"; empty for other roles
+	ID   string // Raft server ID, which `meridian replace` changes
 }
 
-// String is the name as errors and logs have it.
+// String formats the name for errors and logs.
 func (n Name) String() string {
 	if n.Role != Node {
 		return string(n.Role)
@@ -71,8 +72,8 @@ func (n Name) String() string {
 	return fmt.Sprintf("node %s (%s)", n.Node, n.ID)
 }
 
-// Create makes an authority: its key goes to the file, for this user alone. It returns the authority's certificate in DER, by
-// which everybody knows it.
+// Create generates a CA, writes its private key to path with mode 0600, and returns its DER
+// certificate.
 func Create(path string) (root []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -95,9 +96,10 @@ func Create(path string) (root []byte, err error) {
 	return root, layout.WriteText(path, pem.EncodeToMemory(&pem.Block{Type: keyBlock, Bytes: text}), 0o600)
 }
 
-// Identity is what a process shows to others. Its methods may be called from any goroutine, and with a nil Identity.
+// Identity holds a process's TLS credentials. It is safe for concurrent use. A nil Identity means
+// that the cluster has no CA.
 type Identity struct {
-	// Lifetime is how long a certificate is good; 0: a day. It is set before the first use.
+	// Lifetime is the validity period of certificates; 0 means one day. Set it before first use.
 	Lifetime time.Duration
 
 	name      Name
@@ -107,11 +109,11 @@ type Identity struct {
 
 	mu      sync.Mutex
 	current *tls.Certificate
-	renewed time.Time        // when current was made
-	outside *tls.Certificate // granted with current; nil: none
+	renewed time.Time        // when current was issued
+	outside *tls.Certificate // a joined node's client certificate for external servers, or nil
 }
 
-// Load opens the identity of a process of the cluster in a folder; nil: the cluster has no authority.
+// Load returns the Identity of a process of the cluster in dir, or nil if the cluster has no CA.
 func Load(dir layout.Dir, c *layout.Cluster, self Name) (*Identity, error) {
 	if len(c.Authority) == 0 {
 		return nil, nil
@@ -125,13 +127,14 @@ func Load(dir layout.Dir, c *layout.Cluster, self Name) (*Identity, error) {
 	return Open(dir.AuthorityKey(), c.Authority, self)
 }
 
-// Open makes the identity of this process with the key of the cluster's authority. Root is the authority's certificate.
+// Open returns an Identity that issues its own certificates, given the path of the CA key and the
+// CA's DER certificate.
 func Open(path string, root []byte, self Name) (*Identity, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("the cluster's authority cannot be used: %w", err)
 	}
-	i, err := below(root, self)
+	i, err := newIdentity(root, self)
 	if err != nil {
 		return nil, err
 	}
@@ -152,8 +155,8 @@ func Open(path string, root []byte, self Name) (*Identity, error) {
 	return i, err
 }
 
-// below makes an identity that trusts an authority, and has no certificate yet.
-func below(root []byte, self Name) (i *Identity, err error) {
+// newIdentity returns an Identity that trusts the CA certificate root but has no certificate yet.
+func newIdentity(root []byte, self Name) (i *Identity, err error) {
 	i = &Identity{name: self, roots: x509.NewCertPool()}
 	if i.root, err = x509.ParseCertificate(root); err != nil {
 		return nil, fmt.Errorf("the certificate of the cluster's authority is damaged: %w", err)
@@ -162,14 +165,14 @@ func below(root []byte, self Name) (i *Identity, err error) {
 	return i, nil
 }
 
-// certificate returns the certificate in force, and makes the next one when it is time.
+// certificate returns the current certificate, renewing it after half its lifetime.
 func (i *Identity) certificate() (*tls.Certificate, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.authority == nil {
 		return i.current, nil
 	}
-	now := time.Now().Round(0) // the wall clock's: a machine may sleep
+	now := time.Now().Round(0) // drop the monotonic reading, which stops while the machine sleeps
 	if age := now.Sub(i.renewed); i.current != nil && age < cmp.Or(i.Lifetime, lifetime)/2 && age > -skew/2 {
 		return i.current, nil
 	}
@@ -181,7 +184,7 @@ func (i *Identity) certificate() (*tls.Certificate, error) {
 	return next, nil
 }
 
-// certify makes a certificate for a process of the cluster.
+// certify issues a certificate for a cluster process.
 func (i *Identity) certify(n Name, now, until time.Time) (*tls.Certificate, error) {
 	template := &x509.Certificate{
 		Subject:     pkix.Name{OrganizationalUnit: []string{string(n.Role)}, CommonName: n.Node},
@@ -189,19 +192,19 @@ func (i *Identity) certify(n Name, now, until time.Time) (*tls.Certificate, erro
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	if n.Role == Node {
-		template.DNSNames = []string{n.ID} // what the dialing side expects
+		template.DNSNames = []string{n.ID} // clients verify the node ID as the TLS server name
 		template.ExtKeyUsage = append(template.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 	}
-	made, err := i.issue(template, now)
+	issued, err := i.issue(template, now)
 	if err != nil {
 		return nil, fmt.Errorf("certificate of %s: %w", n, err)
 	}
-	return made, nil
+	return issued, nil
 }
 
-// Outside makes a certificate with this common name for servers that do not belong to the cluster and want to identify
-// their clients. It names no role, so no process of the cluster lets its holder in. It is good for a year. A nil
-// Identity has none. That of a node that joined has the one that it was granted.
+// Outside issues a one-year client certificate for external servers, such as XKS proxies. It has no
+// role, so cluster processes reject it. A joined node returns the certificate from its Grant, and a
+// nil Identity returns nil.
 func (i *Identity) Outside(name string) (*tls.Certificate, error) {
 	if i == nil || i.authority == nil {
 		return i.grantedOutside(), nil
@@ -216,7 +219,7 @@ func (i *Identity) outsideUntil(name string, now, until time.Time) (*tls.Certifi
 	}, now)
 }
 
-// issue makes a certificate with a key of its own, which never leaves this process.
+// issue generates a key pair and signs a certificate for it with the CA key.
 func (i *Identity) issue(template *x509.Certificate, now time.Time) (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -237,8 +240,9 @@ func (i *Identity) issue(template *x509.Certificate, now time.Time) (*tls.Certif
 // Dial opens a connection, as net.Dialer.DialContext does.
 type Dial = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// Dialer is dial over TLS. The function who returns the ID of the node at an address: a connection is to that node or fails.
-func (i *Identity) Dialer(dial Dial, who func(addr string) (id string)) Dial {
+// Dialer wraps dial with mutual TLS. The connection fails unless the server is the node that nodeID
+// returns for the address.
+func (i *Identity) Dialer(dial Dial, nodeID func(addr string) (id string)) Dial {
 	if i == nil {
 		return dial
 	}
@@ -247,7 +251,7 @@ func (i *Identity) Dialer(dial Dial, who func(addr string) (id string)) Dial {
 		if err != nil {
 			return nil, err
 		}
-		secure := tls.Client(conn, i.client(who(addr)))
+		secure := tls.Client(conn, i.client(nodeID(addr)))
 		if err := secure.HandshakeContext(ctx); err != nil {
 			conn.Close()
 			return nil, fmt.Errorf("verify the node at %s: %w", addr, err)
@@ -256,15 +260,16 @@ func (i *Identity) Dialer(dial Dial, who func(addr string) (id string)) Dial {
 	}
 }
 
-// Client returns the TLS configuration for an address, for code that makes its connections itself; nil: they are plain.
-func (i *Identity) Client(who func(addr string) (id string)) func(addr string) *tls.Config {
+// Client returns a function that builds the TLS configuration for an address, for callers that dial
+// by themselves. It returns nil if the cluster has no CA.
+func (i *Identity) Client(nodeID func(addr string) (id string)) func(addr string) *tls.Config {
 	if i == nil {
 		return nil
 	}
-	return func(addr string) *tls.Config { return i.client(who(addr)) }
+	return func(addr string) *tls.Config { return i.client(nodeID(addr)) }
 }
 
-// client is for a connection to the node with that ID, and to no other.
+// client returns a TLS configuration that accepts only the node with the given ID.
 func (i *Identity) client(id string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, ServerName: cmp.Or(id, "nobody.invalid"), RootCAs: i.roots, DynamicRecordSizingDisabled: true,
@@ -272,8 +277,8 @@ func (i *Identity) client(id string) *tls.Config {
 	}
 }
 
-// Peer returns the name of the process at the other end of a connection; the zero Name: the connection is plain, or its
-// handshake is not done.
+// Peer returns the authenticated name of the remote process. It returns the zero Name for a plain
+// connection or before the handshake completes.
 func Peer(conn net.Conn) Name {
 	c, ok := conn.(*tls.Conn)
 	if !ok {
@@ -282,7 +287,7 @@ func Peer(conn net.Conn) Name {
 	return nameIn(c.ConnectionState())
 }
 
-// nameIn reads the name in the certificate of a peer, which is verified by then.
+// nameIn extracts the Name from the peer's verified certificate.
 func nameIn(s tls.ConnectionState) (n Name) {
 	if len(s.PeerCertificates) == 0 {
 		return n

@@ -17,7 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
 
-// authority is one that tests make.
+// authority is a test CA.
 type authority struct {
 	path string
 	root []byte
@@ -47,10 +47,11 @@ var (
 	second = Name{Role: Node, Node: "us-east-1/2", ID: "b0e6a2f8-9a56-4f3c-8f0e-0a9a8d3a0002"}
 )
 
-func anybody(Name) error { return nil }
+func admitAll(Name) error { return nil }
 
-// wire is a connection in memory. Unlike a pipe it lets both ends speak at a time, as they do when one refuses the other.
-func wire(t testing.TB) (near, far net.Conn) {
+// connPair returns an in-memory connection. Unlike net.Pipe, it lets both ends write at once, as
+// happens in a failed TLS handshake.
+func connPair(t testing.TB) (near, far net.Conn) {
 	t.Helper()
 	n := memnet.New().Host()
 	l, err := n.Listen("127.0.0.1:0")
@@ -67,8 +68,8 @@ func wire(t testing.TB) (near, far net.Conn) {
 	return near, far
 }
 
-// meet connects a dialer to a listener over a and b, and returns what became of both handshakes.
-func meet(t testing.TB, a, b net.Conn, dialer, listener *Identity, expected string, admit func(Name) error) (near, far net.Conn, err error) {
+// connectTLS runs the client and server handshakes over a and b and returns their joined errors.
+func connectTLS(t testing.TB, a, b net.Conn, dialer, listener *Identity, expected string, admit func(Name) error) (near, far net.Conn, err error) {
 	t.Helper()
 	t.Cleanup(func() { a.Close(); b.Close() })
 	server := tls.Server(b, listener.Gate(admit).Config())
@@ -85,8 +86,8 @@ func meet(t testing.TB, a, b net.Conn, dialer, listener *Identity, expected stri
 	return near, server, errors.Join(err, <-admitted)
 }
 
-// TestProcessesKnowEachOther: a connection comes about only between the two that expect each other.
-func TestProcessesKnowEachOther(t *testing.T) {
+// TestMutualAuthentication checks that a handshake succeeds only if both sides accept each other.
+func TestMutualAuthentication(t *testing.T) {
 	ours, theirs := newAuthority(t), newAuthority(t)
 	noFront := func(n Name) error {
 		if n.Role == Front {
@@ -99,23 +100,23 @@ func TestProcessesKnowEachOther(t *testing.T) {
 		dialer, listener *Identity
 		expected         string
 		admit            func(Name) error
-		refused          string // part of the reason; empty: they talk
+		wantErr          string // substring of the expected error; empty for success
 	}{
-		{"a node, and the one it means", ours.identity(t, second), ours.identity(t, first), first.ID, anybody, ""},
-		{"the front door", ours.identity(t, Name{Role: Front}), ours.identity(t, first), first.ID, anybody, ""},
-		{"another node in its place", ours.identity(t, second), ours.identity(t, first), second.ID, anybody, "not " + second.ID},
-		{"an operator in its place", ours.identity(t, second), ours.identity(t, Name{Role: Operator}), first.ID, anybody, "certificate"},
-		{"nobody in particular", ours.identity(t, second), ours.identity(t, first), "", anybody, "nobody.invalid"},
-		{"a node of another cluster", ours.identity(t, second), theirs.identity(t, first), first.ID, anybody, "unknown authority"},
-		{"a visitor from another cluster", theirs.identity(t, second), ours.identity(t, first), first.ID, anybody, "unknown authority"},
+		{"a node, and the one it means", ours.identity(t, second), ours.identity(t, first), first.ID, admitAll, ""},
+		{"the front door", ours.identity(t, Name{Role: Front}), ours.identity(t, first), first.ID, admitAll, ""},
+		{"another node in its place", ours.identity(t, second), ours.identity(t, first), second.ID, admitAll, "not " + second.ID},
+		{"an operator in its place", ours.identity(t, second), ours.identity(t, Name{Role: Operator}), first.ID, admitAll, "certificate"},
+		{"nobody in particular", ours.identity(t, second), ours.identity(t, first), "", admitAll, "nobody.invalid"},
+		{"a node of another cluster", ours.identity(t, second), theirs.identity(t, first), first.ID, admitAll, "unknown authority"},
+		{"a visitor from another cluster", theirs.identity(t, second), ours.identity(t, first), first.ID, admitAll, "unknown authority"},
 		{"a visitor who is not let in", ours.identity(t, Name{Role: Front}), ours.identity(t, first), first.ID, noFront, "no front doors here"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			a, b := wire(t)
-			_, far, err := meet(t, a, b, c.dialer, c.listener, c.expected, c.admit)
-			if c.refused != "" {
-				if err == nil || !strings.Contains(err.Error(), c.refused) {
-					t.Errorf("%v, want something about %q", err, c.refused)
+			a, b := connPair(t)
+			_, far, err := connectTLS(t, a, b, c.dialer, c.listener, c.expected, c.admit)
+			if c.wantErr != "" {
+				if err == nil || !strings.Contains(err.Error(), c.wantErr) {
+					t.Errorf("%v, want something about %q", err, c.wantErr)
 				}
 				return
 			}
@@ -129,14 +130,14 @@ func TestProcessesKnowEachOther(t *testing.T) {
 	}
 }
 
-// TestCertificatesAreRenewed lets a year pass in steps. Both sides of a new connection show a certificate that is good,
-// and an old connection goes on.
+// TestCertificatesAreRenewed advances time by a year. New connections must get valid certificates,
+// and an existing connection must keep working.
 func TestCertificatesAreRenewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newAuthority(t)
-		here, there := a.identity(t, first), a.identity(t, second)
+		local, remote := a.identity(t, first), a.identity(t, second)
 		near, far := net.Pipe()
-		old, far, err := meet(t, near, far, there, here, first.ID, anybody)
+		old, far, err := connectTLS(t, near, far, remote, local, first.ID, admitAll)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -144,13 +145,13 @@ func TestCertificatesAreRenewed(t *testing.T) {
 		for _, later := range []time.Duration{0, time.Hour, 11 * time.Hour, time.Hour, 30 * time.Hour, 360 * 24 * time.Hour} {
 			time.Sleep(later)
 			near, far := net.Pipe()
-			near, _, err := meet(t, near, far, there, here, first.ID, anybody)
+			near, _, err := connectTLS(t, near, far, remote, local, first.ID, admitAll)
 			if err != nil {
 				t.Fatalf("%v later: %v", later, err)
 			}
 			serials[near.(*tls.Conn).ConnectionState().PeerCertificates[0].SerialNumber.String()] = true
 		}
-		if len(serials) != 4 { // at the beginning, after half a day, and after each of the long times
+		if len(serials) != 4 { // the initial one, plus renewals after 12 hours, 30 hours and 360 days
 			t.Errorf("%d certificates were shown", len(serials))
 		}
 		go old.Write([]byte("still here"))
@@ -161,8 +162,8 @@ func TestCertificatesAreRenewed(t *testing.T) {
 	})
 }
 
-// TestARemovedMemberIsShownOut ends the connections of a member that is removed, and no others.
-func TestARemovedMemberIsShownOut(t *testing.T) {
+// TestReviewDisconnectsRemovedNode checks that Review closes only the removed node's connections.
+func TestReviewDisconnectsRemovedNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newAuthority(t)
 		removed := "nobody yet"
@@ -219,7 +220,7 @@ func TestARemovedMemberIsShownOut(t *testing.T) {
 	})
 }
 
-// echo sends a byte and waits for it.
+// echo writes one byte and reads it back.
 func echo(conn net.Conn) error {
 	if _, err := conn.Write([]byte("x")); err != nil {
 		return err
@@ -228,7 +229,7 @@ func echo(conn net.Conn) error {
 	return err
 }
 
-func TestTheAuthoritysKeyIsLookedAt(t *testing.T) {
+func TestOpenValidatesCAKey(t *testing.T) {
 	a, other := newAuthority(t), newAuthority(t)
 	if info, err := os.Stat(a.path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the mode of the key's file: %v, %v", info.Mode(), err)
@@ -238,26 +239,26 @@ func TestTheAuthoritysKeyIsLookedAt(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		path string
-		root []byte
-		says string
+		path    string
+		root    []byte
+		wantErr string
 	}{
 		{other.path, a.root, "is not the key of this cluster's authority"},
 		{damaged, a.root, "is damaged"},
 		{damaged + "x", a.root, "no such file"},
 		{a.path, []byte("x"), "is damaged"},
 	} {
-		if _, err := Open(c.path, c.root, first); err == nil || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%v, want %q", err, c.says)
+		if _, err := Open(c.path, c.root, first); err == nil || !strings.Contains(err.Error(), c.wantErr) {
+			t.Errorf("%v, want %q", err, c.wantErr)
 		}
 	}
 }
 
-// TestNobodyTalksDown offers a listener less than TLS 1.3, and no certificate.
-func TestNobodyTalksDown(t *testing.T) {
+// TestDowngradeIsRejected checks that the server rejects TLS 1.2 and clients without a certificate.
+func TestDowngradeIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newAuthority(t)
-		here, visitor := a.identity(t, first), a.identity(t, second)
+		local, visitor := a.identity(t, first), a.identity(t, second)
 		certificate, err := visitor.certificate()
 		if err != nil {
 			t.Fatal(err)
@@ -268,8 +269,8 @@ func TestNobodyTalksDown(t *testing.T) {
 			"TLS 1.2":        {ServerName: first.ID, RootCAs: roots, MaxVersion: tls.VersionTLS12, Certificates: []tls.Certificate{*certificate}},
 			"no certificate": {ServerName: first.ID, RootCAs: roots},
 		} {
-			near, far := wire(t)
-			server := tls.Server(far, here.Gate(anybody).Config())
+			near, far := connPair(t)
+			server := tls.Server(far, local.Gate(admitAll).Config())
 			go func() {
 				client := tls.Client(near, offer)
 				_ = client.Handshake()

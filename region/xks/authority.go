@@ -13,13 +13,13 @@ import (
 	"time"
 )
 
-// An Authority issues certificates to a proxy for tests. It lives as long as its process.
+// An Authority is an in-memory certificate authority (CA) for test proxies.
 type Authority struct {
 	certificate *x509.Certificate
 	key         crypto.Signer
 }
 
-// NewAuthority makes an authority that is valid at the time now and for ten years.
+// NewAuthority generates a CA that is valid for ten years from now.
 func NewAuthority(name string, now time.Time) (*Authority, error) {
 	a := new(Authority)
 	issued, err := a.Issue(&x509.Certificate{
@@ -33,15 +33,15 @@ func NewAuthority(name string, now time.Time) (*Authority, error) {
 	return a, nil
 }
 
-// Certificate is what others trust.
+// Certificate returns the CA certificate.
 func (a *Authority) Certificate() *x509.Certificate { return a.certificate }
 
-// PEM is the certificate that others trust.
+// PEM returns the CA certificate in PEM format.
 func (a *Authority) PEM() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.certificate.Raw})
 }
 
-// Issue makes a key and a certificate for it, which says what c does.
+// Issue generates a key pair and signs a certificate for it, using c as the template.
 func (a *Authority) Issue(c *x509.Certificate) (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -49,7 +49,7 @@ func (a *Authority) Issue(c *x509.Certificate) (*tls.Certificate, error) {
 	}
 	c.SerialNumber, c.BasicConstraintsValid = new(big.Int).SetBytes([]byte(rand.Text())[:16]), true
 	issuer, signer := a.certificate, a.key
-	if issuer == nil { // it is the authority's own
+	if issuer == nil { // self-sign the CA's own certificate
 		issuer, signer = c, key
 	}
 	der, err := x509.CreateCertificate(rand.Reader, c, issuer, key.Public(), signer)
@@ -60,5 +60,5 @@ func (a *Authority) Issue(c *x509.Certificate) (*tls.Certificate, error) {
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, err
 }
 
-// KMSName is the name in KMS's certificate when it calls from a Region.
+// KMSName returns the common name in the client certificate that KMS presents from a Region.
 func KMSName(region string) string { return "cks.kms." + region + ".amazonaws.com" }

@@ -10,7 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
-// BenchmarkEncrypt is what a client and a proxy manage together, on loopback and with TLS.
+// BenchmarkEncrypt measures the throughput of a client and proxy over loopback TLS.
 func BenchmarkEncrypt(b *testing.B) {
 	p, err := xksproxy.Open(b.TempDir(), host, slog.New(slog.DiscardHandler))
 	if err != nil {

@@ -21,43 +21,44 @@ import (
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// Patience is how long KMS waits for a proxy, connecting included.
+// Timeout is how long KMS waits for an XKS proxy, including connection setup.
 const Patience = 250 * time.Millisecond
 
-// connections is how many a Client has at once: those of a store at its quota of 1800 calls a second whose proxy uses up all its time.
-const connections = 450
+// maxConns limits a Client's connections. It covers a store's quota of 1,800 requests per second
+// when each takes the full 250 ms.
+const maxConns = 450
 
-// whileSilent is how many calls at a time get to a proxy that did not answer the last one. Each takes a new connection, and the
-// processor time for those belongs to callers of other keys.
-const whileSilent = 8
+// maxProbes limits concurrent requests to a proxy whose last request timed out. Each needs a new
+// TLS connection, which would take CPU time from requests for other keys.
+const maxProbes = 8
 
-// Options are what a Client needs to know that no store says.
+// Options holds the Client settings that are not part of the key store's configuration.
 type Options struct {
-	// Routes is the folder that says where hosts really are, see Route; empty: where their names lead.
+	// Routes is the directory of [Route] files. If empty, proxy hosts are resolved through DNS.
 	Routes string
-	// Certificate is what a proxy gets that wants to see one, its name is KMSName of the Region; nil: it gets none.
+	// Certificate is the optional client certificate for mutual TLS, issued to [KMSName].
 	Certificate *tls.Certificate
-	// Roots are the authorities that are trusted where no route says it; nil: those of the system.
+	// Roots are the trusted CAs for hosts whose Route specifies none. Nil means the system roots.
 	Roots *x509.CertPool
-	// Within bounds the time that a proxy has; nil: it is Patience, as on a clock.
+	// Within sets the deadline for a proxy request. If nil, the deadline is [Timeout] from now.
 	Within func(context.Context) (context.Context, context.CancelFunc)
-	// Dial makes connections; nil: as net.Dialer does.
+	// Dial opens connections. If nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Client is a keymanager.Manager whose keys an external key manager has. New makes one.
+// Client is a keymanager.Manager backed by an XKS proxy. Create one with [New].
 type Client struct {
 	store     keymanager.Settings
 	options   Options
 	signer    sigv4.Signer
 	transport *http.Transport
-	silent    atomic.Bool   // the last call got no answer in time
-	places    chan struct{} // one for each call that gets through then
+	timedOut  atomic.Bool   // the last request timed out
+	probes    chan struct{} // semaphore that limits concurrent requests while timedOut is set
 }
 
 var _ keymanager.Manager = (*Client)(nil)
 
-// New makes a client. It connects with the first call.
+// New returns a client for an external key store. It connects on first use.
 func New(store keymanager.Settings, o Options) *Client {
 	if o.Dial == nil {
 		o.Dial = new(net.Dialer).DialContext
@@ -70,20 +71,20 @@ func New(store keymanager.Settings, o Options) *Client {
 	c := &Client{
 		store: store, options: o,
 		signer: sigv4.Signer{AccessKeyID: store.AccessKeyID, Secret: store.Secret, Region: store.Region, Service: Service},
-		places: make(chan struct{}, whileSilent),
+		probes: make(chan struct{}, maxProbes),
 	}
-	c.transport = &http.Transport{ // HTTP/1.1: a call that hangs has a connection of its own
+	c.transport = &http.Transport{ // HTTP/1.1, so that a stalled request blocks only its own connection
 		DialTLSContext:         c.dial,
 		DisableCompression:     true,
-		MaxConnsPerHost:        connections,
-		MaxIdleConnsPerHost:    connections,
+		MaxConnsPerHost:        maxConns,
+		MaxIdleConnsPerHost:    maxConns,
 		IdleConnTimeout:        time.Minute,
 		MaxResponseHeaderBytes: 16 << 10,
 	}
 	return c
 }
 
-// Close implements keymanager.Manager. Calls under way end within Patience.
+// Close implements keymanager.Manager. Requests in flight finish within [Timeout].
 func (c *Client) Close() error {
 	c.transport.CloseIdleConnections()
 	return nil
@@ -95,11 +96,11 @@ func (c *Client) Check(ctx context.Context, use keymanager.Use) error {
 	if err := c.call(ctx, "/health", AboutRequest{Metadata{Operation: use.Operation, Request: use.RequestID}}, &r); err != nil {
 		return err
 	}
-	able := 0
+	healthy := 0
 	for _, m := range r.Managers {
 		switch m.Health {
 		case Active, Degraded:
-			able++
+			healthy++
 		case Unavailable:
 		default:
 			return keymanager.Errorf(keymanager.InvalidResponse, "a key manager has the health %s", quote(m.Health))
@@ -110,7 +111,7 @@ func (c *Client) Check(ctx context.Context, use keymanager.Use) error {
 		return keymanager.Errorf(keymanager.InvalidResponse, "xksProxyFleetSize is %d", r.ProxyFleetSize)
 	case len(r.Managers) < 1 || len(r.Managers) > 10:
 		return keymanager.Errorf(keymanager.InvalidResponse, "ekmFleetDetails has %d entries, not one to ten", len(r.Managers))
-	case able == 0:
+	case healthy == 0:
 		return keymanager.Errorf(keymanager.Unavailable, "every key manager is %s", Unavailable)
 	}
 	return nil
@@ -172,31 +173,31 @@ func (c *Client) Decrypt(ctx context.Context, use keymanager.Use, sealed, aad []
 	return r.Plaintext, nil
 }
 
-// NewKey, DeleteKey and Random implement keymanager.Manager: the protocol has nothing of the kind.
-func (c *Client) NewKey(context.Context) (string, error)      { return "", errNotOfProxies }
-func (c *Client) DeleteKey(context.Context, string) error     { return errNotOfProxies }
-func (c *Client) Random(context.Context, int) ([]byte, error) { return nil, errNotOfProxies }
+// NewKey, DeleteKey and Random return Unsupported, because the XKS API has no such operations.
+func (c *Client) NewKey(context.Context) (string, error)      { return "", errUnsupported }
+func (c *Client) DeleteKey(context.Context, string) error     { return errUnsupported }
+func (c *Client) Random(context.Context, int) ([]byte, error) { return nil, errUnsupported }
 
-var errNotOfProxies = keymanager.Errorf(keymanager.Unsupported, "external key managers are not asked for this")
+var errUnsupported = keymanager.Errorf(keymanager.Unsupported, "external key managers are not asked for this")
 
 func metadataOf(use keymanager.Use) Metadata {
 	return Metadata{Principal: use.Caller, Key: use.KeyARN, Operation: use.Operation, Request: use.RequestID, Service: use.Service}
 }
 
-// call sends a request to the proxy and reads its answer, within Patience.
+// call sends a request to the proxy and decodes the response, within the XKS timeout.
 func (c *Client) call(ctx context.Context, path string, request, response any) error {
 	ctx, cancel := c.options.Within(ctx)
 	defer cancel()
-	if c.silent.Load() {
+	if c.timedOut.Load() {
 		select {
-		case c.places <- struct{}{}:
-			defer func() { <-c.places }()
+		case c.probes <- struct{}{}:
+			defer func() { <-c.probes }()
 		case <-ctx.Done():
 			return failure(ctx, ctx.Err(), keymanager.TimedOut)
 		}
 	}
 	err := c.exchange(ctx, path, request, response)
-	c.silent.Store(keymanager.KindOf(err) == keymanager.TimedOut)
+	c.timedOut.Store(keymanager.KindOf(err) == keymanager.TimedOut)
 	return err
 }
 
@@ -211,20 +212,20 @@ func (c *Client) exchange(ctx context.Context, path string, request, response an
 	}
 	c.signer.Sign(r, body, time.Now())
 	r.Header.Set("Content-Type", "application/json")
-	r.Header["Idempotency-Key"] = nil       // not sent: it lets the transport repeat a call on a new connection if the proxy had closed the old one
-	answer, err := c.transport.RoundTrip(r) // which follows no redirect
+	r.Header["Idempotency-Key"] = nil     // not sent, but lets net/http retry if the proxy closed an idle connection
+	resp, err := c.transport.RoundTrip(r) // RoundTrip does not follow redirects
 	if err != nil {
 		return failure(ctx, err, keymanager.InvalidResponse)
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(answer.Body, MaxBody+1))
+	defer resp.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(resp.Body, MaxBody+1))
 	switch {
-	case err != nil || ctx.Err() != nil: // a proxy that sees KMS go may end its answer in order, and too early
+	case err != nil || ctx.Err() != nil: // after a timeout, the proxy may end a truncated response cleanly
 		return failure(ctx, err, keymanager.InvalidResponse)
 	case len(text) > MaxBody:
 		return keymanager.Errorf(keymanager.InvalidResponse, "the answer is longer than %d bytes", MaxBody)
-	case answer.StatusCode != http.StatusOK:
-		return readError(answer.StatusCode, text)
+	case resp.StatusCode != http.StatusOK:
+		return readError(resp.StatusCode, text)
 	}
 	if err := Decode(text, response); err != nil {
 		return keymanager.Errorf(keymanager.InvalidResponse, "the answer does not follow the protocol: %v", err)
@@ -232,12 +233,13 @@ func (c *Client) exchange(ctx context.Context, path string, request, response an
 	return nil
 }
 
-// dial connects and agrees on TLS. It goes on when its caller has gone, so it has a time of its own.
+// dial connects and completes the TLS handshake. It sets its own deadline because net/http
+// continues a dial after the request is canceled.
 func (c *Client) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	ctx, cancel := c.options.Within(ctx)
 	defer cancel()
 	host := strings.TrimPrefix(c.store.Endpoint, "https://")
-	route, err := routeTo(c.options.Routes, host) // anew for each connection: a proxy that comes back may be elsewhere
+	route, err := routeTo(c.options.Routes, host) // reread for each connection, since a restarted proxy may have moved
 	if err != nil {
 		return nil, keymanager.Errorf(keymanager.Unreachable, "the route to %s: %v", host, err)
 	}
@@ -245,7 +247,7 @@ func (c *Client) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 		switch {
 		case !strings.HasPrefix(service, "com.amazonaws.vpce."+c.store.Region+"."):
 			return nil, keymanager.Errorf(keymanager.VPCServiceUnsuitable, "%s is not in %s", service, c.store.Region)
-		case route.Address == "": // its names lead nowhere outside of a VPC
+		case route.Address == "": // a VPC endpoint service has no public DNS name, so it needs a route
 			return nil, keymanager.Errorf(keymanager.VPCServiceNotFound, "no route to %s stands for %s", host, service)
 		}
 	}
@@ -273,19 +275,20 @@ func (c *Client) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 	return conn, nil
 }
 
-// failure says what kept a call from its answer, if that can be told from err, and is of the kind otherwise if not.
-func failure(ctx context.Context, err error, otherwise keymanager.Kind) error {
+// failure converts a transport error to a keymanager.Error, using the fallback kind if the cause is
+// not recognized.
+func failure(ctx context.Context, err error, fallback keymanager.Kind) error {
 	var known *keymanager.Error
 	var network *net.OpError
 	switch errors.As(err, &network); {
-	case errors.As(err, &known): // by dial
+	case errors.As(err, &known): // already classified by dial
 		return known
 	case ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded):
 		return keymanager.Errorf(keymanager.TimedOut, "no answer within %v", Patience)
-	case network != nil && network.Op == "remote error": // with TLS 1.3 a proxy refuses KMS's certificate after the handshake
+	case network != nil && network.Op == "remote error": // in TLS 1.3, a client certificate is rejected after the handshake
 		return keymanager.Errorf(keymanager.InvalidTLS, "the proxy refused the connection: %v", network.Err)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrClosedPipe), network != nil && (network.Op == "read" || network.Op == "write"):
 		return keymanager.Errorf(keymanager.Unreachable, "the proxy closed the connection: %v", err)
 	}
-	return keymanager.Errorf(otherwise, "%v", err)
+	return keymanager.Errorf(fallback, "%v", err)
 }

@@ -27,19 +27,19 @@ import (
 
 const host = "xks.example.com"
 
-// store is an external key store: a proxy that runs, and KMS's client of it.
+// store is a test fixture: a running XKS proxy and a client for it.
 type store struct {
 	*xks.Client
 	settings keymanager.Settings
 	options  xks.Options
-	folder   string // of the proxy
+	dir      string // the proxy's data directory
 }
 
-// newStore starts a proxy in this test's bubble.
+// newStore starts a proxy inside the current synctest bubble.
 func newStore(t *testing.T) *store {
 	t.Helper()
-	s := &store{folder: filepath.Join(t.TempDir(), "proxy")}
-	p, err := xksproxy.Open(s.folder, host, slog.New(slog.DiscardHandler))
+	s := &store{dir: filepath.Join(t.TempDir(), "proxy")}
+	p, err := xksproxy.Open(s.dir, host, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,10 +66,10 @@ func newStore(t *testing.T) *store {
 	return s
 }
 
-// change changes the proxy's settings while it runs.
+// change updates the running proxy's settings.
 func (s *store) change(t *testing.T, change func(*xksproxy.Settings)) {
 	t.Helper()
-	if err := xksproxy.Change(s.folder, func(settings *xksproxy.Settings) error { change(settings); return nil }); err != nil {
+	if err := xksproxy.Change(s.dir, func(settings *xksproxy.Settings) error { change(settings); return nil }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -78,7 +78,7 @@ func use(operation, key string) keymanager.Use {
 	return keymanager.Use{Operation: operation, RequestID: "4112f4d6", Caller: "arn:aws:iam::111122223333:user/Alice", Key: key}
 }
 
-// want checks the kind of an error; empty: there must be none.
+// want checks that err has the given kind, or is nil if kind is empty.
 func want(t *testing.T, what string, err error, kind keymanager.Kind) {
 	t.Helper()
 	if keymanager.KindOf(err) != kind || (err == nil) != (kind == "") {
@@ -86,7 +86,7 @@ func want(t *testing.T, what string, err error, kind keymanager.Kind) {
 	}
 }
 
-func TestWhatAProxyEncryptsItDecrypts(t *testing.T) {
+func TestEncryptDecryptRoundTrip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, ctx := newStore(t), t.Context()
 		want(t, "check", s.Check(ctx, use(keymanager.ConnectStore, "")), "")
@@ -138,7 +138,7 @@ func TestCredentialsAreRotated(t *testing.T) {
 	})
 }
 
-// TestFaults has a proxy fail in each way, and recover, while KMS goes on with the same client.
+// TestFaults injects each proxy fault and checks the client's errors and its recovery.
 func TestFaults(t *testing.T) {
 	fault := func(f xksproxy.Fault) func(*xksproxy.Settings) { return func(p *xksproxy.Settings) { p.Fault = f } }
 	for _, tt := range []struct {
@@ -184,7 +184,7 @@ func TestFaults(t *testing.T) {
 					before.Keys = append([]*xksproxy.Key{&key}, p.Keys[1:]...)
 					tt.change(p)
 				})
-				for range 2 { // on the connection that there was, and on a new one
+				for range 2 { // first on the existing connection, then on a new one
 					start := time.Now()
 					want(t, "check", s.Check(ctx, use(keymanager.HealthCheck, "")), tt.check)
 					want(t, "encrypt", encrypt(), tt.crypto)
@@ -199,8 +199,8 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// TestAnotherKey shows a fault that does not show before decrypting: KMS encrypts by itself first for this reason.
-func TestAnotherKey(t *testing.T) {
+// TestWrongKeyFailsOnDecrypt shows that a proxy using the wrong key goes undetected until Decrypt.
+func TestWrongKeyFailsOnDecrypt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, ctx := newStore(t), t.Context()
 		s.change(t, func(p *xksproxy.Settings) { p.Fault = xksproxy.OtherKey })
@@ -212,7 +212,7 @@ func TestAnotherKey(t *testing.T) {
 	})
 }
 
-// newCluster is a node of a cluster, and its authority in PEM.
+// newCluster creates a cluster CA and returns a node's identity and the CA certificate in PEM.
 func newCluster(t *testing.T) (*trust.Identity, []byte) {
 	t.Helper()
 	key := filepath.Join(t.TempDir(), "authority.key")
@@ -243,7 +243,7 @@ func TestMutualTLS(t *testing.T) {
 		s.change(t, func(p *xksproxy.Settings) { p.ClientAuthority, p.ClientName = file, "cks.kms.eu-west-1.amazonaws.com" })
 		for _, tt := range []struct {
 			name      string
-			authority *trust.Identity // nil: an old cluster's
+			authority *trust.Identity // nil for a cluster without a CA
 			region    string
 			want      keymanager.Kind
 		}{
@@ -263,16 +263,17 @@ func TestMutualTLS(t *testing.T) {
 	})
 }
 
-// TestAnswersThatAreWrong has a server that authenticates as the proxy and answers anything.
-func TestAnswersThatAreWrong(t *testing.T) {
+// TestMalformedResponses checks that the client rejects invalid responses from an authenticated
+// proxy.
+func TestMalformedResponses(t *testing.T) {
 	const (
 		fleet     = `"ekmFleetDetails":[{"id":"1","model":"m","healthStatus":"ACTIVE"}]`
 		names     = `"xksProxyVendor":"v","xksProxyModel":"m","ekmVendor":"v"`
 		encrypted = `"ciphertext":"AAAA","initializationVector":"AAAAAAAAAAAAAAAA","authenticationTag":"AAAAAAAAAAAAAAAAAAAAAA=="`
 	)
 	for _, tt := range []struct {
-		operation, answer string
-		want              string
+		operation, body string
+		want            string
 	}{
 		{"health", `{"xksProxyFleetSize":1,` + names + `,` + fleet + `,"more":{}}`, ""},
 		{"health", `{"xksProxyFleetSize":0,` + names + `,` + fleet + `}`, "xksProxyFleetSize is 0"},
@@ -309,11 +310,11 @@ func TestAnswersThatAreWrong(t *testing.T) {
 	} {
 		t.Run(tt.operation+" "+tt.want, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				client := answering(t, func(w http.ResponseWriter, _ *http.Request) {
+				client := clientFor(t, func(w http.ResponseWriter, _ *http.Request) {
 					if tt.operation == "error" {
 						w.WriteHeader(http.StatusTeapot)
 					}
-					fmt.Fprint(w, tt.answer)
+					fmt.Fprint(w, tt.body)
 				})
 				var err error
 				switch tt.operation {
@@ -336,11 +337,11 @@ func TestAnswersThatAreWrong(t *testing.T) {
 	}
 }
 
-// integrity is that of 3 + 12 + 16 zero bytes.
+// integrity is the SHA-256 of an all-zero 3-byte ciphertext, 12-byte IV and 16-byte tag.
 const integrity = "/Qi+lXvaB9xSmtgQDfcy+c4Srj5CvNpqyr4SwC39aYk="
 
-// answering is a client of a proxy that answers like this.
-func answering(t *testing.T, answer http.HandlerFunc) *xks.Client {
+// clientFor returns a client connected to a fake proxy that runs handler.
+func clientFor(t *testing.T, handler http.HandlerFunc) *xks.Client {
 	t.Helper()
 	authority, err := xks.NewAuthority("test", time.Now())
 	if err != nil {
@@ -354,18 +355,19 @@ func answering(t *testing.T, answer http.HandlerFunc) *xks.Client {
 	if err := errors.Join(os.WriteFile(file, authority.PEM(), 0o600), xks.Route{Address: "a:1", Authority: file}.Save(routes, host)); err != nil {
 		t.Fatal(err)
 	}
-	w, server := xksproxy.NewWire(), &http.Server{Handler: answer, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0)}
+	w, server := xksproxy.NewWire(), &http.Server{Handler: handler, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0)}
 	go func() { _ = server.Serve(tls.NewListener(w, &tls.Config{Certificates: []tls.Certificate{*leaf}})) }()
 	client := xks.New(keymanager.Settings{Endpoint: "https://" + host, Path: "/kms/xks/v1"}, xks.Options{Routes: routes, Dial: w.Dial})
 	t.Cleanup(func() { client.Close(); server.Close() })
 	return client
 }
 
-// TestAConnectionThatWasClosedMeanwhile is what a proxy does to connections that stood still: no caller may notice.
-func TestAConnectionThatWasClosedMeanwhile(t *testing.T) {
+// TestRetryOnClosedIdleConnection checks that a request succeeds when the proxy closes a reused
+// connection.
+func TestRetryOnClosedIdleConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		calls := 0
-		client := answering(t, func(w http.ResponseWriter, r *http.Request) {
+		client := clientFor(t, func(w http.ResponseWriter, r *http.Request) {
 			if calls++; calls == 2 {
 				_, _ = io.Copy(io.Discard, r.Body)
 				panic(http.ErrAbortHandler)
@@ -375,12 +377,12 @@ func TestAConnectionThatWasClosedMeanwhile(t *testing.T) {
 		for range 3 {
 			_, err := client.Decrypt(t.Context(), use("Decrypt", "k"), append([]byte{1, 0, 12}, make([]byte, 12+16+3)...), nil)
 			want(t, "decrypt", err, "")
-			synctest.Wait() // until the connection is free
+			synctest.Wait() // wait for the connection to return to the idle pool
 		}
 	})
 }
 
-// TestVPCEndpointService: on one's own machine a VPC endpoint service is a route to the proxy.
+// TestVPCEndpointService checks that a VPC endpoint service requires a route and a matching Region.
 func TestVPCEndpointService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t)
@@ -400,15 +402,15 @@ func TestVPCEndpointService(t *testing.T) {
 	})
 }
 
-// TestASilentProxyGetsFewCalls: a hundred callers that wait for it would make a new connection four times a second each. All of them
-// hear in time that it does not answer, and when it does again, all get through.
-func TestASilentProxyGetsFewCalls(t *testing.T) {
+// TestUnresponsiveProxyLimitsConcurrency checks that few of 100 concurrent requests reach a hung
+// proxy, that all time out promptly, and that all succeed once it recovers.
+func TestUnresponsiveProxyLimitsConcurrency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hangs atomic.Bool
-		var most, now atomic.Int64
-		client := answering(t, func(w http.ResponseWriter, r *http.Request) {
+		var limit, now atomic.Int64
+		client := clientFor(t, func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
-			if most.Store(max(most.Load(), now.Add(1))); hangs.Load() {
+			if limit.Store(max(limit.Load(), now.Add(1))); hangs.Load() {
 				<-r.Context().Done()
 			}
 			now.Add(-1)
@@ -435,10 +437,10 @@ func TestASilentProxyGetsFewCalls(t *testing.T) {
 		hangs.Store(true)
 		want(t, "the first one", decrypt(), keymanager.TimedOut)
 		synctest.Wait()
-		most.Store(0)
+		limit.Store(0)
 		all(keymanager.TimedOut)
-		if most.Load() > 20 { // the proxy sees a little late that a caller has gone
-			t.Errorf("%d calls were there at a time", most.Load())
+		if limit.Load() > 20 { // above maxProbes, since the proxy notices disconnects late
+			t.Errorf("%d calls were there at a time", limit.Load())
 		}
 		hangs.Store(false)
 		synctest.Wait()

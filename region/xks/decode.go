@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// Decode reads a message into v, a pointer to one of this package's structs. Members must have exactly the names and types that the
-// specification gives them, and those that are not optional must be there. Other members are passed over: later versions may have more.
+// Decode parses an XKS message into v, a pointer to one of this package's structs. Field names and
+// types must match the specification exactly, and required fields must be present. Unknown fields
+// are ignored for forward compatibility.
 func Decode(message []byte, v any) error {
 	return decodeInto(message, reflect.ValueOf(v).Elem())
 }
@@ -16,11 +17,11 @@ func Decode(message []byte, v any) error {
 func decodeInto(message []byte, v reflect.Value) error {
 	switch {
 	case v.Kind() == reflect.Struct:
-		var members map[string]json.RawMessage // encoding/json would take "KeySpec" for "keySpec"
-		if err := json.Unmarshal(message, &members); err != nil {
+		var fields map[string]json.RawMessage // decoding into the struct would match names case-insensitively
+		if err := json.Unmarshal(message, &fields); err != nil {
 			return fmt.Errorf("no JSON object: %w", err)
 		}
-		return decodeMembers(members, v)
+		return decodeFields(fields, v)
 	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
 		var elements []json.RawMessage
 		if err := json.Unmarshal(message, &elements); err != nil {
@@ -37,17 +38,17 @@ func decodeInto(message []byte, v reflect.Value) error {
 	return json.Unmarshal(message, v.Addr().Interface())
 }
 
-func decodeMembers(members map[string]json.RawMessage, v reflect.Value) error {
+func decodeFields(fields map[string]json.RawMessage, v reflect.Value) error {
 	for i := range v.NumField() {
 		field := v.Type().Field(i)
 		if field.Anonymous {
-			if err := decodeMembers(members, v.Field(i)); err != nil {
+			if err := decodeFields(fields, v.Field(i)); err != nil {
 				return err
 			}
 			continue
 		}
 		name, optional := strings.CutSuffix(field.Tag.Get("json"), ",omitempty")
-		switch member := members[name]; {
+		switch member := fields[name]; {
 		case len(member) > 0 && string(member) != "null":
 			if err := decodeInto(member, v.Field(i)); err != nil {
 				return fmt.Errorf("%s: %w", name, err)

@@ -1,15 +1,17 @@
-// Package xks speaks the protocol between KMS and the proxy of an external key manager: AWS's XKS proxy API, version 1.0.3.
+// Package xks implements the KMS side of AWS's External Key Store (XKS) proxy API, version 1.0.3.
 //
-// [Client] is KMS's side of it, and a keymanager.Manager. It trusts a proxy with what it encrypts and with nothing else:
+// [Client] implements keymanager.Manager and treats the proxy as untrusted:
 //
-//   - A call ends after [Patience], connecting and reading included, and reads a bounded answer.
-//   - A redirect, a member of another type or length, a wrong integrity value are errors of the proxy.
-//   - TLS must be 1.2 or later and the certificate right for the host. There is no way around that, but a [Route] can name the authority.
+//   - Each request, including connecting and reading, is limited to [Timeout], and responses are
+//     limited in size.
+//   - Redirects, fields of the wrong type or length, and wrong integrity values are errors.
+//   - TLS 1.2 or later and a valid certificate are always required. A [Route] can specify a custom
+//     CA.
 //
-// What the client cannot see is a proxy that encrypts with another key, or that does not authenticate. KMS therefore encrypts with
-// material of its own first.
+// The client cannot detect a proxy that uses the wrong key or skips authentication, so KMS first
+// encrypts with its own key material (double encryption).
 //
-// The messages are exported because a proxy needs them, too: see package xksproxy. [Decode] reads them, strictly.
+// The message types are exported for package xksproxy. [Decode] parses them strictly.
 //
-// Many goroutines may use a Client. Its connections have goroutines, which Close ends.
+// A Client is safe for concurrent use. Close stops the goroutines of its idle connections.
 package xks

@@ -8,10 +8,10 @@ import (
 	"github.com/meridian-kms/meridian/region/keymanager"
 )
 
-// ErrorName is how a proxy says what is wrong.
+// ErrorName is the errorName field of an XKS error response.
 type ErrorName string
 
-// The errors that a proxy may answer.
+// The error names that an XKS proxy may return.
 const (
 	ValidationException           ErrorName = "ValidationException"
 	InvalidStateException         ErrorName = "InvalidStateException"
@@ -27,7 +27,7 @@ const (
 	InternalException             ErrorName = "InternalException"
 )
 
-// errorsOf says how each error travels, and what it means to KMS.
+// errorsOf maps each XKS error name to its HTTP status and keymanager.Kind.
 var errorsOf = map[ErrorName]struct {
 	status int
 	kind   keymanager.Kind
@@ -46,16 +46,17 @@ var errorsOf = map[ErrorName]struct {
 	InternalException:             {http.StatusInternalServerError, keymanager.Internal},
 }
 
-// Status is the HTTP status that belongs to an error.
+// Status returns the error's HTTP status, or 0 for an unknown name.
 func (n ErrorName) Status() int { return errorsOf[n].status }
 
-// ErrorResponse is the body of an answer that is no success.
+// ErrorResponse is the body of an XKS error response.
 type ErrorResponse struct {
 	Name    ErrorName `json:"errorName"`
 	Message string    `json:"errorMessage,omitempty"`
 }
 
-// readError says what an answer with another status than 200 means. The name decides, not the status.
+// readError converts a non-200 response to an error, classified by its errorName rather than its
+// status.
 func readError(status int, body []byte) error {
 	var r ErrorResponse
 	if err := Decode(body, &r); err != nil {
@@ -68,11 +69,11 @@ func readError(status int, body []byte) error {
 	return keymanager.Errorf(known.kind, "the proxy answered %s: %s", r.Name, quote(r.Message))
 }
 
-// quote makes a foreign text fit for a log.
+// quote truncates and escapes untrusted text for logging.
 func quote(text string) string {
-	const most = 200
-	if len(text) > most {
-		text = text[:most] + "..."
+	const limit = 200
+	if len(text) > limit {
+		text = text[:limit] + "..."
 	}
 	return fmt.Sprintf("%+q", strings.ToValidUTF8(text, "?"))
 }

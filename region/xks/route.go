@@ -14,15 +14,16 @@ import (
 	"github.com/meridian-kms/meridian/region/trust"
 )
 
-// A Route says where a host really is. Stores name a proxy by a host of the public internet; on one's own machine it is elsewhere, and
-// its certificate has another authority. The zero Route leads to the host itself, port 443, with the authorities that the system trusts.
+// A Route overrides the address and CA of an XKS proxy host, so that a proxy with a public host
+// name can run locally. The zero Route connects to the host on port 443 and trusts the system
+// roots.
 type Route struct {
 	Format    int    `json:"format"`              // layout.Format, set by Save
 	Address   string `json:"address,omitempty"`   // host:port
-	Authority string `json:"authority,omitempty"` // path of the certificates that the proxy's must lead to, in PEM; empty: as the system
+	Authority string `json:"authority,omitempty"` // path of the PEM CA bundle; empty means the system roots
 }
 
-// ParseRoute reads host=address or host=address,authority.pem.
+// ParseRoute parses "host=address" or "host=address,authority.pem".
 func ParseRoute(text string) (host string, r Route, err error) {
 	host, rest, _ := strings.Cut(text, "=")
 	r.Address, r.Authority, _ = strings.Cut(rest, ",")
@@ -34,54 +35,54 @@ func ParseRoute(text string) (host string, r Route, err error) {
 		r.Authority, err = filepath.Abs(r.Authority)
 	}
 	if err == nil {
-		_, err = r.roots() // a call would fail much later
+		_, err = r.roots() // report an invalid CA file now, not on the first request
 	}
 	return host, r, err
 }
 
-// Save makes a route known to all clients that use this folder, from their next connection on.
-func (r Route) Save(folder, host string) error {
+// Save writes the route for host to dir. Clients use it from their next connection.
+func (r Route) Save(dir, host string) error {
 	if err := checkHost(host); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(folder, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	r.Format = layout.Format
-	return layout.WriteFile(routeFile(folder, host), r, 0o644)
+	return layout.WriteFile(routeFile(dir, host), r, 0o644)
 }
 
-// routeTo finds the route to a host.
-func routeTo(folder, host string) (Route, error) {
-	if err := checkHost(host); err != nil || folder == "" {
+// routeTo loads the route for host, or returns the zero Route if none is saved.
+func routeTo(dir, host string) (Route, error) {
+	if err := checkHost(host); err != nil || dir == "" {
 		return Route{}, err
 	}
 	var r Route
-	err := layout.ReadFile(routeFile(folder, host), &r)
+	err := layout.ReadFile(routeFile(dir, host), &r)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Route{}, nil
 	}
 	return r, err
 }
 
-// routeFile is where the route to a host is. Hosts have a file each, so that processes that add one do not disturb each
-// other.
-func routeFile(folder, host string) string {
-	return filepath.Join(folder, strings.ToLower(host)+".json")
+// routeFile returns the path of a host's route. One file per host lets processes add routes
+// concurrently.
+func routeFile(dir, host string) string {
+	return filepath.Join(dir, strings.ToLower(host)+".json")
 }
 
-// checkHost says whether a text may be a host, and thereby part of a path.
+// checkHost validates a host name, which also makes it safe to use in a path.
 func checkHost(host string) error {
-	foreign := func(r rune) bool {
+	invalid := func(r rune) bool {
 		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '-' || r == '.')
 	}
-	if host == "" || len(host) > 253 || strings.ContainsFunc(host, foreign) {
+	if host == "" || len(host) > 253 || strings.ContainsFunc(host, invalid) {
 		return fmt.Errorf("%.200q is no name of a host", host)
 	}
 	return nil
 }
 
-// address is where to connect to for a host.
+// address returns the host:port to dial.
 func (r Route) address(host string) string {
 	if r.Address == "" {
 		return net.JoinHostPort(host, "443")
@@ -89,7 +90,7 @@ func (r Route) address(host string) string {
 	return r.Address
 }
 
-// roots are the authorities that a proxy's certificate must lead to; nil: those of the system.
+// roots returns the CAs that verify the proxy's certificate, or nil if the route specifies none.
 func (r Route) roots() (*x509.CertPool, error) {
 	if r.Authority == "" {
 		return nil, nil

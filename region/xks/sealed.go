@@ -16,7 +16,7 @@ const sealedVersion = 1
 
 var errSealed = errors.New("no ciphertext of an external key")
 
-// check says what is wrong with what a proxy sent, or a caller.
+// check validates the lengths of the metadata, IV and tag.
 func (s *Sealed) check() error {
 	switch {
 	case len(s.Metadata) > MaxMetadataBytes:
@@ -29,12 +29,12 @@ func (s *Sealed) check() error {
 	return nil
 }
 
-// marshal is the form in which KMS's ciphertexts hold it. It needs what check finds right.
+// marshal encodes s for embedding in a KMS ciphertext. It requires that s has passed check.
 func (s *Sealed) marshal() []byte {
 	return slices.Concat([]byte{sealedVersion, byte(len(s.Metadata))}, s.Metadata, []byte{byte(len(s.IV))}, s.IV, s.Tag, s.Ciphertext)
 }
 
-// unmarshalSealed is the way back. The result refers to b.
+// unmarshalSealed reverses marshal. The result aliases b.
 func unmarshalSealed(b []byte) (*Sealed, error) {
 	take := func(n int) (part []byte) {
 		if n > len(b) {

@@ -7,18 +7,19 @@ import (
 	"slices"
 )
 
-// Service is the name that requests are signed for.
+// Service is the SigV4 service name for XKS requests.
 const Service = "kms-xks-proxy"
 
-// Bounds of the protocol, in bytes.
+// Size limits of the XKS protocol, in bytes.
 const (
 	TagBytes         = 16
-	MaxMetadataBytes = 20 // of a ciphertext
-	// MaxBody is more than the longest message: plaintext and aad of the greatest length, in base64, and four ARNs.
+	MaxMetadataBytes = 20 // limit on ciphertextMetadata
+	// MaxBody exceeds the largest valid message: a maximum-size plaintext and AAD in base64, plus
+	// four ARNs.
 	MaxBody = 64 << 10
 )
 
-// Values of the members that have few.
+// Values of the enumerated fields in XKS messages.
 const (
 	AES256       = "AES_256" // keySpec
 	AESGCM       = "AES_GCM" // encryptionAlgorithm
@@ -32,7 +33,7 @@ const (
 	Unavailable  = "UNAVAILABLE"
 )
 
-// Bytes are binary data, in base64 on the wire.
+// Bytes is binary data, encoded as base64 in JSON.
 type Bytes []byte
 
 // MarshalText implements encoding.TextMarshaler.
@@ -44,27 +45,27 @@ func (b *Bytes) UnmarshalText(text []byte) (err error) {
 	return err
 }
 
-// Metadata says on whose behalf KMS asks.
+// Metadata is the requestMetadata field, which describes the KMS request behind an XKS request.
 type Metadata struct {
-	Principal string `json:"awsPrincipalArn,omitempty"` // left out in health checks
-	Key       string `json:"kmsKeyArn,omitempty"`       // left out in health checks and while the key is being made
+	Principal string `json:"awsPrincipalArn,omitempty"` // omitted in health checks
+	Key       string `json:"kmsKeyArn,omitempty"`       // omitted in health checks and during CreateKey
 	Operation string `json:"kmsOperation"`
 	Request   string `json:"kmsRequestId"`
 	Service   string `json:"kmsViaService,omitempty"`
 }
 
-// AboutRequest asks for the health of the proxy, or for what is known about a key.
+// AboutRequest is the body of a GetHealthStatus or GetKeyMetadata request.
 type AboutRequest struct {
 	Metadata Metadata `json:"requestMetadata"`
 }
 
-// HealthResponse says how the key managers are.
+// HealthResponse is the body of a GetHealthStatus response.
 type HealthResponse struct {
 	ProxyFleetSize int          `json:"xksProxyFleetSize"`
 	ProxyVendor    string       `json:"xksProxyVendor"`
 	ProxyModel     string       `json:"xksProxyModel"`
 	ManagerVendor  string       `json:"ekmVendor"`
-	Managers       []KeyManager `json:"ekmFleetDetails"` // one to ten
+	Managers       []KeyManager `json:"ekmFleetDetails"` // 1 to 10 entries
 }
 
 // KeyManager is one of the key managers behind a proxy.
@@ -74,23 +75,23 @@ type KeyManager struct {
 	Health string `json:"healthStatus"`
 }
 
-// KeyResponse describes an external key.
+// KeyResponse is the body of a GetKeyMetadata response.
 type KeyResponse struct {
 	Spec   string   `json:"keySpec"`
 	Usage  []string `json:"keyUsage"`
 	Status string   `json:"keyStatus"`
 }
 
-// EncryptRequest asks to encrypt.
+// EncryptRequest is the body of an XKS Encrypt request.
 type EncryptRequest struct {
 	Metadata  Metadata `json:"requestMetadata"`
 	Plaintext Bytes    `json:"plaintext"`
 	Algorithm string   `json:"encryptionAlgorithm"`
 	AAD       Bytes    `json:"additionalAuthenticatedData,omitempty"`
-	Integrity string   `json:"ciphertextDataIntegrityValueAlgorithm,omitempty"` // empty: no value is wanted
+	Integrity string   `json:"ciphertextDataIntegrityValueAlgorithm,omitempty"` // empty if no integrity value is requested
 }
 
-// Sealed is what encrypting gives, and decrypting needs.
+// Sealed is an AES-GCM ciphertext with the metadata, IV and tag needed to decrypt it.
 type Sealed struct {
 	Ciphertext Bytes `json:"ciphertext"`
 	Metadata   Bytes `json:"ciphertextMetadata,omitempty"`
@@ -98,13 +99,13 @@ type Sealed struct {
 	Tag        Bytes `json:"authenticationTag"`
 }
 
-// EncryptResponse is what encrypting gives.
+// EncryptResponse is the body of an XKS Encrypt response.
 type EncryptResponse struct {
 	Sealed
 	Integrity Bytes `json:"ciphertextDataIntegrityValue,omitempty"`
 }
 
-// DecryptRequest asks to decrypt.
+// DecryptRequest is the body of an XKS Decrypt request.
 type DecryptRequest struct {
 	RequestMetadata Metadata `json:"requestMetadata"`
 	Sealed
@@ -112,18 +113,20 @@ type DecryptRequest struct {
 	AAD       Bytes  `json:"additionalAuthenticatedData,omitempty"`
 }
 
-// DecryptResponse is what decrypting gives.
+// DecryptResponse is the body of an XKS Decrypt response.
 type DecryptResponse struct {
 	Plaintext Bytes `json:"plaintext"`
 }
 
-// Digest is the integrity value: KMS and the proxy both compute it, so that no bit flips on the way. Lengths are not part of it.
+// Digest computes the ciphertextDataIntegrityValue, which detects corruption between the proxy and
+// KMS. The inputs are concatenated without length prefixes.
 func (s *Sealed) Digest(aad []byte) []byte {
 	sum := sha256.Sum256(slices.Concat(aad, s.Metadata, s.IV, s.Ciphertext, s.Tag))
 	return sum[:]
 }
 
-// Authenticated is what the key manager authenticates with a ciphertext. The lengths keep aad and metadata apart.
+// Authenticated returns the AAD that the key manager passes to AES-GCM: aad and metadata, each
+// length-prefixed to keep the encoding unambiguous.
 func Authenticated(aad, metadata []byte) []byte {
 	b := binary.BigEndian.AppendUint16(make([]byte, 0, 3+len(aad)+len(metadata)), uint16(len(aad)))
 	b = append(b, aad...)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestPublishedExample is the example of AWS's specification.
+// TestPublishedExample verifies the integrity value in the example from AWS's XKS specification.
 func TestPublishedExample(t *testing.T) {
 	var r EncryptResponse
 	if err := Decode([]byte(`{
@@ -25,7 +25,7 @@ func TestPublishedExample(t *testing.T) {
 	}
 }
 
-func TestContextAndMetadataAreKeptApart(t *testing.T) {
+func TestAADEncodingIsUnambiguous(t *testing.T) {
 	if got := Authenticated([]byte("aad"), []byte("m")); string(got) != "\x00\x03aad\x01m" {
 		t.Errorf("got %q", got)
 	}
@@ -34,7 +34,7 @@ func TestContextAndMetadataAreKeptApart(t *testing.T) {
 	}
 }
 
-// FuzzDecode reads any bytes as each message. What was read is the same after it was written again.
+// FuzzDecode checks that every message that decodes survives a round trip.
 func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"requestMetadata":{"kmsOperation":"Encrypt","kmsRequestId":"1"},"plaintext":"AAAA","encryptionAlgorithm":"AES_GCM"}`))
 	f.Add([]byte(`{"ekmFleetDetails":[{"id":"1","model":"m","healthStatus":"ACTIVE"}],"xksProxyFleetSize":1,"xksProxyVendor":"","xksProxyModel":"","ekmVendor":""}`))
@@ -63,7 +63,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// FuzzSealed reads any bytes as a stored ciphertext.
+// FuzzSealed checks that every stored ciphertext that decodes survives a round trip.
 func FuzzSealed(f *testing.F) {
 	good := &Sealed{Ciphertext: []byte("c"), Metadata: []byte("metadata"), IV: make([]byte, 12), Tag: make([]byte, TagBytes)}
 	f.Add(good.marshal())

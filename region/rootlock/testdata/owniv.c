@@ -1,6 +1,6 @@
-// A PKCS #11 token that makes the IV of AES-GCM itself; all else is SoftHSM. By default it writes the IV into the caller's buffer, which must
-// hold zeros, as CloudHSM does. With -DAPPENDS it puts the IV behind the ciphertext, as Luna does in FIPS mode. With -DFORGETS it is broken:
-// nobody learns the IV.
+// A PKCS #11 module that wraps SoftHSM but generates the AES-GCM IV itself. By default it writes the IV
+// to the zeroed IV buffer, like CloudHSM. With -DAPPENDS it appends the IV to the ciphertext, like Luna
+// in FIPS mode. With -DFORGETS it simulates a broken token that never returns the IV.
 #include <dlfcn.h>
 #include <string.h>
 #include <sys/random.h>

@@ -1,4 +1,4 @@
-// Package storagetest has S3-compatible storage in memory, for tests.
+// Package storagetest provides an in-memory fake S3 server for tests.
 package storagetest
 
 import (
@@ -18,28 +18,30 @@ import (
 	"time"
 )
 
-// Bucket is the one that S3 has.
+// Bucket is the name of the fake server's only bucket.
 const Bucket = "safe"
 
-// AlibabaHost is the end of the names of Alibaba's buckets. Only a client that was told where the server is reaches it by that.
+// AlibabaHost is the host suffix of Alibaba OSS buckets. Tests that use it need a custom dialer to
+// reach the fake server.
 const AlibabaHost = "s3.oss-cn-hangzhou.aliyuncs.com"
 
-// Server is S3-compatible storage. It has one bucket and knows what package storage asks for.
+// Server is a fake S3 server that implements the operations used by package storage.
 type Server struct {
-	// Env has the AWS settings that name the server, for other processes.
+	// Env holds the AWS environment variables that point a process at the server.
 	Env []string
-	// Before, if set, is asked about each request. A status other than 0 is the answer; a negative one is given after the request
-	// was carried out, as when an answer gets lost.
+	// Before, if set, is called for each request to inject errors. A positive result is returned as
+	// the HTTP status. A negative one is negated and returned after the request takes effect,
+	// simulating a lost response.
 	Before func(r *http.Request) int
 
-	// Google has it refuse signatures of the header Accept-Encoding, and Alibaba buckets that are not in the name of the host, as these
-	// two storages do.
+	// Google makes the server reject signatures that cover Accept-Encoding. Alibaba makes it reject
+	// path-style requests.
 	Google, Alibaba bool
 
-	mutex   sync.Mutex
-	files   map[string]object
-	uploads map[string]*multipart
-	made    int
+	mu           sync.Mutex
+	files        map[string]object
+	uploads      map[string]*multipart
+	lastUploadID int
 }
 
 type object struct {
@@ -52,7 +54,7 @@ type multipart struct {
 	parts map[int][]byte
 }
 
-// S3 starts a server, and sets Env in this process until the test ends.
+// S3 starts a fake server and applies its Env to this process for the duration of the test.
 func S3(t *testing.T) *Server {
 	s := Start(t)
 	for _, v := range s.Env {
@@ -62,7 +64,7 @@ func S3(t *testing.T) *Server {
 	return s
 }
 
-// Start starts a server for other processes, which are given Env.
+// Start starts a fake server without changing the environment. Pass Env to child processes.
 func Start(t *testing.T) *Server {
 	s := &Server{files: map[string]object{}, uploads: map[string]*multipart{}}
 	h := httptest.NewServer(s)
@@ -74,24 +76,24 @@ func Start(t *testing.T) *Server {
 	return s
 }
 
-// Files are the names of what is stored, without the bucket, in order.
+// Files returns the sorted keys of the stored objects.
 func (s *Server) Files() []string {
-	s.mutex.Lock()
-	defer s.mutex.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	return slices.Sorted(maps.Keys(s.files))
 }
 
-// Unfinished is how many multipart uploads were neither completed nor aborted.
+// Unfinished returns the number of multipart uploads that were neither completed nor aborted.
 func (s *Server) Unfinished() int {
-	s.mutex.Lock()
-	defer s.mutex.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	return len(s.uploads)
 }
 
-// Spoil changes a stored file.
+// Corrupt modifies the contents of a stored object.
 func (s *Server) Spoil(name string, change func([]byte) []byte) {
-	s.mutex.Lock()
-	defer s.mutex.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.files[name] = object{bytes: change(slices.Clone(s.files[name].bytes))}
 }
 
@@ -101,7 +103,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		status = s.Before(r)
 	}
 	if status > 0 {
-		refuse(w, status, "SlowDown")
+		writeError(w, status, "SlowDown")
 		return
 	}
 	body, err := io.ReadAll(r.Body)
@@ -113,29 +115,29 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	key, found := strings.CutPrefix(path, "/"+Bucket)
 	switch {
 	case s.Alibaba && !strings.HasSuffix(r.Host, "."+AlibabaHost):
-		refuse(w, http.StatusForbidden, "SecondLevelDomainForbidden")
+		writeError(w, http.StatusForbidden, "SecondLevelDomainForbidden")
 		return
 	case s.Google && strings.Contains(r.Header.Get("Authorization"), "accept-encoding"):
-		refuse(w, http.StatusForbidden, "SignatureDoesNotMatch")
+		writeError(w, http.StatusForbidden, "SignatureDoesNotMatch")
 		return
 	case err != nil:
-		return // the client is gone
+		return // the client disconnected
 	case !strings.HasPrefix(r.Header.Get("Authorization"), "AWS4-HMAC-SHA256 Credential=writer/"):
-		refuse(w, http.StatusForbidden, "AccessDenied")
+		writeError(w, http.StatusForbidden, "AccessDenied")
 		return
 	case !found:
-		refuse(w, http.StatusNotFound, "NoSuchBucket")
+		writeError(w, http.StatusNotFound, "NoSuchBucket")
 		return
 	case r.Method == http.MethodPut && r.Header.Get("Content-MD5") != base64.StdEncoding.EncodeToString(sum[:]):
-		refuse(w, http.StatusBadRequest, "BadDigest")
+		writeError(w, http.StatusBadRequest, "BadDigest")
 		return
 	}
 	if status < 0 {
-		defer refuse(w, -status, "InternalError")
+		defer writeError(w, -status, "InternalError")
 		w = httptest.NewRecorder()
 	}
-	s.mutex.Lock()
-	defer s.mutex.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if key = strings.TrimPrefix(key, "/"); key == "" {
 		s.list(w, r)
 		return
@@ -144,14 +146,14 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.multipart(w, r, key, body)
 		return
 	}
-	switch file, there := s.files[key]; {
+	switch file, exists := s.files[key]; {
 	case r.Method == http.MethodPut:
 		s.store(w, r, key, object{body, r.Header.Get("x-amz-meta-meridian-put")})
 	case r.Method == http.MethodDelete:
 		delete(s.files, key)
 		w.WriteHeader(http.StatusNoContent)
-	case !there:
-		refuse(w, http.StatusNotFound, "NoSuchKey")
+	case !exists:
+		writeError(w, http.StatusNotFound, "NoSuchKey")
 	default:
 		w.Header().Set("x-amz-meta-meridian-put", file.mark)
 		w.Header().Set("Content-Length", strconv.Itoa(len(file.bytes)))
@@ -162,12 +164,12 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) store(w http.ResponseWriter, r *http.Request, key string, o object) {
-	if _, there := s.files[key]; there && r.Header.Get("If-None-Match") == "*" {
-		refuse(w, http.StatusPreconditionFailed, "PreconditionFailed")
+	if _, exists := s.files[key]; exists && r.Header.Get("If-None-Match") == "*" {
+		writeError(w, http.StatusPreconditionFailed, "PreconditionFailed")
 		return
 	}
 	s.files[key] = o
-	answer(w, struct {
+	writeXML(w, struct {
 		XMLName xml.Name `xml:"CompleteMultipartUploadResult"`
 	}{})
 }
@@ -177,15 +179,15 @@ func (s *Server) multipart(w http.ResponseWriter, r *http.Request, key string, b
 	up := s.uploads[id]
 	switch {
 	case r.URL.Query().Has("uploads"):
-		s.made++
-		id = strconv.Itoa(s.made)
+		s.lastUploadID++
+		id = strconv.Itoa(s.lastUploadID)
 		s.uploads[id] = &multipart{r.Header.Get("x-amz-meta-meridian-put"), map[int][]byte{}}
-		answer(w, struct {
+		writeXML(w, struct {
 			XMLName  xml.Name `xml:"InitiateMultipartUploadResult"`
 			UploadId string
 		}{UploadId: id})
 	case up == nil:
-		refuse(w, http.StatusNotFound, "NoSuchUpload")
+		writeError(w, http.StatusNotFound, "NoSuchUpload")
 	case r.Method == http.MethodPut:
 		n, _ := strconv.Atoi(r.URL.Query().Get("partNumber"))
 		up.parts[n] = body
@@ -199,7 +201,7 @@ func (s *Server) multipart(w http.ResponseWriter, r *http.Request, key string, b
 			Part []struct{ PartNumber int }
 		}
 		if xml.Unmarshal(body, &wanted) != nil {
-			refuse(w, http.StatusBadRequest, "MalformedXML")
+			writeError(w, http.StatusBadRequest, "MalformedXML")
 			return
 		}
 		o := object{mark: up.mark}
@@ -211,8 +213,8 @@ func (s *Server) multipart(w http.ResponseWriter, r *http.Request, key string, b
 	}
 }
 
-// page is how many files one answer lists: few, so that tests turn pages.
-const page = 3
+// pageSize is the number of objects per list response. It is small to exercise pagination.
+const pageSize = 3
 
 func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 	type content struct {
@@ -232,22 +234,22 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 		if !ours || key <= after || strings.Contains(rest, q.Get("delimiter")) {
 			continue
 		}
-		if out.IsTruncated = len(out.Contents) == page; out.IsTruncated {
-			out.NextContinuationToken = out.Contents[page-1].Key
+		if out.IsTruncated = len(out.Contents) == pageSize; out.IsTruncated {
+			out.NextContinuationToken = out.Contents[pageSize-1].Key
 			break
 		}
 		out.Contents = append(out.Contents, content{key, time.Unix(0, 0).UTC().Format(time.RFC3339), len(s.files[key].bytes)})
 	}
-	answer(w, out)
+	writeXML(w, out)
 }
 
-func answer(w io.Writer, value any) {
+func writeXML(w io.Writer, value any) {
 	_ = xml.NewEncoder(w).Encode(value)
 }
 
-func refuse(w http.ResponseWriter, status int, code string) {
+func writeError(w http.ResponseWriter, status int, code string) {
 	w.WriteHeader(status)
-	answer(w, struct {
+	writeXML(w, struct {
 		XMLName xml.Name `xml:"Error"`
 		Code    string
 	}{Code: code})

@@ -37,13 +37,13 @@ var faults = []struct {
 	help  string
 }{
 	{Down, "closes every connection"},
-	{Unavailable, "says that its key managers are unavailable"},
-	{Garbage, "answers a web page"},
-	{Endless, "answers without an end"},
-	{Dripping, "answers a byte at a time"},
-	{Redirect, "sends KMS elsewhere"},
-	{Corrupt, "flips a bit in what it encrypted or decrypted"},
-	{OtherKey, "uses another key than the one requested"},
+	{Unavailable, "reports that its key managers are unavailable"},
+	{Garbage, "responds with an HTML page"},
+	{Endless, "sends an endless response"},
+	{Dripping, "responds slowly, one byte at a time"},
+	{Redirect, "responds with an HTTP redirect"},
+	{Corrupt, "flips a bit in the result of Encrypt or Decrypt"},
+	{OtherKey, "uses the wrong key"},
 	{Expired, "has a certificate that has expired"},
 	{Foreign, "has a certificate from an authority that KMS does not trust"},
 	{Misnamed, "has a certificate for another host"},
@@ -55,7 +55,7 @@ func FaultTable() string {
 	for _, f := range faults {
 		fmt.Fprintf(&text, "  %-12s %s\n", f.fault, f.help)
 	}
-	text.WriteString("  or an error of the protocol, which it answers: " + string(xks.ThrottlingException) + ", " + string(xks.InternalException) + ", ...")
+	text.WriteString("  or the name of an XKS error to return: " + string(xks.ThrottlingException) + ", " + string(xks.InternalException) + ", ...")
 	return text.String()
 }
 
@@ -67,7 +67,7 @@ func (f Fault) Check() error {
 		}
 	}
 	if f != "" && xks.ErrorName(f).Status() == 0 {
-		return fmt.Errorf("there is no fault %q, but\n%s", string(f), FaultTable())
+		return fmt.Errorf("unknown fault %q; choose one of:\n%s", string(f), FaultTable())
 	}
 	return nil
 }
@@ -98,7 +98,7 @@ func (f Fault) errorFor(operation string) error {
 	if name.Status() == 0 {
 		return nil
 	}
-	return errorf(name, "the proxy was told to answer this")
+	return errorf(name, "injected fault")
 }
 
 // respond writes a malformed or slow response if the fault requires one, and reports whether it

@@ -98,7 +98,7 @@ func (m *Memory) dial(ctx context.Context, network, address string) (net.Conn, e
 	}
 	k := m.running[host]
 	if k == nil {
-		return nil, fmt.Errorf("there is no proxy %s", host)
+		return nil, fmt.Errorf("no proxy is running for %s", host)
 	}
 	return k.wire.Dial(ctx, network, address)
 }

@@ -76,7 +76,7 @@ func (s *Settings) describe(id string) (*xks.KeyResponse, error) {
 	k := s.Key(id)
 	switch {
 	case k == nil:
-		return nil, errorf(xks.KeyNotFoundException, "there is no key %q", id)
+		return nil, errorf(xks.KeyNotFoundException, "key %q not found", id)
 	case k.Disabled:
 		return &xks.KeyResponse{Spec: xks.AES256, Usage: k.Usage, Status: xks.Disabled}, nil
 	}
@@ -90,13 +90,13 @@ func (s *Settings) usable(id, algorithm string, usages ...string) (*Key, error) 
 	case algorithm != xks.AESGCM:
 		return nil, errorf(xks.ValidationException, "encryptionAlgorithm must be %s", xks.AESGCM)
 	case k == nil:
-		return nil, errorf(xks.KeyNotFoundException, "there is no key %q", id)
+		return nil, errorf(xks.KeyNotFoundException, "key %q not found", id)
 	case k.Disabled:
 		return nil, errorf(xks.InvalidStateException, "the key %q is disabled", id)
 	}
 	for _, usage := range usages {
 		if !slices.Contains(k.Usage, usage) {
-			return nil, errorf(xks.InvalidKeyUsageException, "the key %q is not for %s", id, usage)
+			return nil, errorf(xks.InvalidKeyUsageException, "key %q does not allow %s", id, usage)
 		}
 	}
 	if s.Fault == OtherKey {
@@ -128,7 +128,7 @@ func (s *Settings) encrypt(id string, r *xks.EncryptRequest) (*xks.EncryptRespon
 	if r.Integrity != "" {
 		response.Integrity = sealed.Digest(r.AAD) // compute before the trial decryption, so that later corruption is detected
 		if plaintext, ok := k.open(sealed, r.AAD); !ok || !bytes.Equal(plaintext, r.Plaintext) {
-			return nil, errorf(xks.InternalException, "what was encrypted does not decrypt")
+			return nil, errorf(xks.InternalException, "the new ciphertext failed a trial decryption")
 		}
 	}
 	if s.Fault == Corrupt {
@@ -144,7 +144,7 @@ func (s *Settings) decrypt(id string, r *xks.DecryptRequest) (*xks.DecryptRespon
 	}
 	plaintext, ok := k.open(&r.Sealed, r.AAD)
 	if !ok {
-		return nil, errorf(xks.InvalidCiphertextException, "ciphertext, additional authenticated data and key do not belong together")
+		return nil, errorf(xks.InvalidCiphertextException, "the ciphertext does not match the key or additional authenticated data")
 	}
 	if s.Fault == Corrupt && len(plaintext) > 0 {
 		plaintext[0] ^= 1
@@ -182,5 +182,5 @@ func cipherOf(material []byte) cipher.AEAD {
 			return aead
 		}
 	}
-	panic("xksproxy: a key of another length than its settings allow")
+	panic("xksproxy: invalid key length")
 }

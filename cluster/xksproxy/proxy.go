@@ -76,7 +76,7 @@ func Open(dir, host string, log *slog.Logger) (*Proxy, error) {
 	settings := layout.Follow(settingsFile(dir), func() (*Settings, error) {
 		s, err := Read(dir)
 		if err != nil {
-			log.Warn("the settings are not in force", "err", err)
+			log.Warn("cannot load the settings; keeping the previous ones", "err", err)
 		}
 		return s, err
 	})
@@ -186,7 +186,7 @@ func (s *Settings) route(r *http.Request) (operation, key string, err error) {
 			return parts[2], parts[1], nil
 		}
 	}
-	return "", "", errorf(xks.InvalidURIPathException, "there is nothing at %.200q", r.URL.Path)
+	return "", "", errorf(xks.InvalidURIPathException, "unknown URI path %.200q", r.URL.Path)
 }
 
 // handle reads a request, verifies its SigV4 signature and executes it.
@@ -194,7 +194,7 @@ func (p *Proxy) handle(s *Settings, operation, key string, r *http.Request) (any
 	body, err := io.ReadAll(io.LimitReader(r.Body, xks.MaxBody+1))
 	switch {
 	case err != nil:
-		return nil, xks.Metadata{}, errorf(xks.ValidationException, "the request was cut off")
+		return nil, xks.Metadata{}, errorf(xks.ValidationException, "the request body is truncated")
 	case len(body) > xks.MaxBody:
 		return nil, xks.Metadata{}, errorf(xks.UnsupportedOperationException, "the request is longer than %d bytes", xks.MaxBody)
 	}
@@ -216,7 +216,7 @@ func (p *Proxy) write(ctx context.Context, w http.ResponseWriter, s *Settings, r
 		panic(err) // the response types always marshal
 	}
 	if s.DelayMillis > 0 && p.wait(ctx, time.Duration(s.DelayMillis)*time.Millisecond) != nil {
-		return "nothing: KMS did not wait"
+		return "client disconnected"
 	}
 	if s.Fault.respond(ctx, w, body, p.wait) {
 		return string(s.Fault)

@@ -255,11 +255,11 @@ func TestInvalidSettingsAreRejected(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, change := range map[string]func(*xksproxy.Settings){
-		`no fault "tired"`:          func(s *xksproxy.Settings) { s.Fault = "tired" },
-		"ends in /kms/xks/v1":       func(s *xksproxy.Settings) { s.Path = "/" },
-		"key 2 has no id":           func(s *xksproxy.Settings) { s.Keys[1].ID = s.Keys[0].ID },
-		"key-1 does not have 1 to ": func(s *xksproxy.Settings) { s.Keys[0].Materials[0] = nil },
-		"negative":                  func(s *xksproxy.Settings) { s.DelayMillis = -1 },
+		`unknown fault "tired"`:               func(s *xksproxy.Settings) { s.Fault = "tired" },
+		"ends in /kms/xks/v1":                 func(s *xksproxy.Settings) { s.Path = "/" },
+		"key 2 has a missing or duplicate ID": func(s *xksproxy.Settings) { s.Keys[1].ID = s.Keys[0].ID },
+		"key-1 does not have 1 to ":           func(s *xksproxy.Settings) { s.Keys[0].Materials[0] = nil },
+		"negative":                            func(s *xksproxy.Settings) { s.DelayMillis = -1 },
 	} {
 		err := xksproxy.Change(dir, func(s *xksproxy.Settings) error { change(s); return nil })
 		if err == nil || !strings.Contains(err.Error(), want) {

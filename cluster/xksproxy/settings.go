@@ -89,7 +89,7 @@ func (s *Settings) check() error {
 	seen := map[string]bool{}
 	for i, k := range s.Keys {
 		if k == nil || k.ID == "" || seen[k.ID] {
-			return fmt.Errorf("key %d has no id, or one that another key has", i+1)
+			return fmt.Errorf("key %d has a missing or duplicate ID", i+1)
 		}
 		seen[k.ID] = true
 		if len(k.Materials) < 1 || len(k.Materials) > 255 || slices.ContainsFunc(k.Materials, func(m []byte) bool { return len(m) != keyBytes }) {

@@ -105,7 +105,7 @@ func (s *Settings) requireClient(c *tls.Config) error {
 	c.ClientAuth, c.ClientCAs = tls.RequireAndVerifyClientCert, authorities
 	c.VerifyConnection = func(state tls.ConnectionState) error {
 		if name := state.PeerCertificates[0].Subject.CommonName; name != s.ClientName {
-			return fmt.Errorf("the client is called %q, not %q", name, s.ClientName)
+			return fmt.Errorf("client certificate has the name %q, want %q", name, s.ClientName)
 		}
 		return nil
 	}

@@ -85,7 +85,7 @@ func Check(dir string, heads []Head) (c Checked, err error) {
 	known := map[uint64]string{}
 	for _, h := range heads {
 		if other, twice := known[h.Number]; twice && other != h.Hash {
-			problem("others were told of two records %d", h.Number)
+			problem("other nodes hold conflicting hashes for record %d", h.Number)
 		}
 		known[h.Number] = h.Hash
 	}
@@ -93,26 +93,26 @@ func Check(dir string, heads []Head) (c Checked, err error) {
 	havePrev := false // whether the previous line is available for comparison
 	for i, n := range existing {
 		if i > 0 && n != existing[i-1]+1 {
-			problem("the file %s is missing", fileName(n-1))
+			problem("audit file %s is missing", fileName(n-1))
 			havePrev = false
 		}
 		err := eachLine(filepath.Join(dir, fileName(n)), func(line []byte) {
 			number, previous := parseLink(line)
 			switch {
 			case number == 0 && end.number > 0 && json.Valid(line):
-				problem("a record after record %d has no number", end.number)
+				problem("a record after record %d has no sequence number", end.number)
 			case number == 0: // a torn or pre-chaining record; the next record's hash covers it
 			case end.number > 0 && number != end.number+1:
 				problem("record %d follows record %d", number, end.number)
 			case havePrev && previous != end.previous():
-				problem("record %d follows another line than the one before it: that was changed, or one was dropped", number)
+				problem("hash chain is broken at record %d: the previous line was edited or removed", number)
 			}
 			if c.First == 0 {
 				c.First = number
 			}
 			end, havePrev = end.next(line), true
 			if hash, ok := known[number]; ok && number > 0 && hash != hex.EncodeToString(end.last[:]) {
-				problem("record %d is not the one that others were told of", number)
+				problem("record %d does not match the hash stored by other nodes", number)
 			}
 		})
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // rotation may delete the oldest file concurrently
@@ -122,7 +122,7 @@ func Check(dir string, heads []Head) (c Checked, err error) {
 	c.Last = end.number
 	for _, h := range heads {
 		if h.Number > c.Last {
-			problem("record %d is gone, which others were told of: the log was cut off", h.Number)
+			problem("record %d is missing although other nodes stored its hash: the log was truncated", h.Number)
 			break
 		}
 	}

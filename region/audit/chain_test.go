@@ -46,11 +46,11 @@ func TestCheckDetectsTampering(t *testing.T) {
 		{"changed", func(lines [][]byte) [][]byte {
 			lines[2] = bytes.Replace(lines[2], []byte("Three"), []byte("Thief"), 1)
 			return lines
-		}, "record 4 follows another line"},
+		}, "hash chain is broken at record 4"},
 		{"dropped", func(lines [][]byte) [][]byte { return slices.Delete(lines, 2, 3) }, "record 4 follows record 2"},
 		{"moved", func(lines [][]byte) [][]byte { lines[1], lines[2] = lines[2], lines[1]; return lines }, "record 3 follows record 1"},
-		{"cut off", func(lines [][]byte) [][]byte { return lines[:3] }, "record 5 is gone"},
-		{"a dead process", func(lines [][]byte) [][]byte { return append(lines, []byte("\n{\"eventVer")) }, ""},
+		{"truncated", func(lines [][]byte) [][]byte { return lines[:3] }, "record 5 is missing"},
+		{"torn write", func(lines [][]byte) [][]byte { return append(lines, []byte("\n{\"eventVer")) }, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -76,13 +76,13 @@ func TestCheckDetectsTampering(t *testing.T) {
 			}
 		})
 	}
-	t.Run("written anew", func(t *testing.T) {
+	t.Run("rewritten", func(t *testing.T) {
 		dir, other := t.TempDir(), t.TempDir()
 		record(t, dir, "One", "Two")
 		record(t, other, "One", "Another")
 		sum := sha256.Sum256(linesOf(t, dir)[1])
 		c, err := Check(other, []Head{{Number: 2, Hash: hex.EncodeToString(sum[:])}})
-		if err != nil || len(c.Problems) != 1 || !strings.Contains(c.Problems[0], "record 2 is not the one") {
+		if err != nil || len(c.Problems) != 1 || !strings.Contains(c.Problems[0], "record 2 does not match") {
 			t.Errorf("%+v %v", c, err)
 		}
 	})
@@ -99,7 +99,7 @@ func TestHeadCoversOnlySyncedRecords(t *testing.T) {
 		l.Note(numbered(i))
 	}
 	if l.Head() != (Head{}) {
-		t.Errorf("told before it was synced: %+v", l.Head())
+		t.Errorf("Head before Sync = %+v, want zero", l.Head())
 	}
 	l.Close()
 	if err := l.Sync(); err != nil {

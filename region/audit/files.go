@@ -160,7 +160,7 @@ func (f *files) write(lines []byte, end chain) bool {
 		f.size += int64(n)
 	}
 	if err != nil && !f.failed { // log only the first of consecutive failures
-		f.logger.Error("calls cannot be recorded; they are counted", "dir", f.dir, "err", err)
+		f.logger.Error("cannot write the audit log; dropping and counting records", "dir", f.dir, "err", err)
 	}
 	if err != nil && f.file != nil { // reopening the file will terminate a partly written line
 		f.file.Close()

@@ -229,7 +229,7 @@ func (l *Log) write(files *files) {
 	if lost := l.lost.Swap(0); lost > 0 {
 		r.end = files.chain()
 		if loss := r.appendLoss(nil, lost); !files.write(loss, r.end) {
-			l.config.Logger.Warn("records of calls were lost", "records", lost)
+			l.config.Logger.Warn("audit records were lost", "records", lost)
 		}
 	}
 }
@@ -240,7 +240,7 @@ func (l *Log) record(b []byte, r *recorder, n *queueItem) (more []byte) {
 	end := r.end
 	defer func() {
 		if p := recover(); p != nil {
-			l.config.Logger.Error("a record of the audit log could not be made", "request", n.requestID(), panics.Details(p))
+			l.config.Logger.Error("cannot encode an audit record", "request", n.requestID(), panics.Details(p))
 			more, r.end = b, end
 			l.lost.Add(1)
 			l.total.Add(1)

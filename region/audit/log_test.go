@@ -70,7 +70,7 @@ func TestReaderSeesEachRecordOnce(t *testing.T) {
 		}
 	}
 	if files, _ := fileNumbers(l.config.Dir); len(files) < 10 {
-		t.Errorf("all that is in %d files", len(files))
+		t.Errorf("got %d files, want at least 10", len(files))
 	}
 }
 
@@ -133,7 +133,7 @@ func TestLossIsRecorded(t *testing.T) {
 		}
 	}
 	if calls != 5 || !strings.Contains(lost, `"serviceEventDetails":{"records":6}`) || l.Lost() != 0 {
-		t.Errorf("%d calls are recorded, want 5; of the loss it says %q; %d not reported", calls, lost, l.Lost())
+		t.Errorf("recorded %d requests, want 5; loss record %q; %d unreported", calls, lost, l.Lost())
 	}
 }
 
@@ -183,7 +183,7 @@ func TestFileIsReopenedAfterWriteError(t *testing.T) {
 		t.Error("a write to a closed file worked")
 	}
 	if !f.write([]byte("{}\n"), f.chain()) {
-		t.Error("it did not open the file again")
+		t.Error("file was not reopened after a write error")
 	}
 }
 
@@ -228,6 +228,6 @@ func TestEncodingPanicLosesOneRecord(t *testing.T) {
 		t.Errorf("recorded are %s", got)
 	}
 	if !strings.Contains(output.String(), "request=2") || !strings.Contains(output.String(), "record.go") {
-		t.Errorf("the log does not say what it takes to mend it: %s", &output)
+		t.Errorf("log lacks the request ID or stack trace: %s", &output)
 	}
 }

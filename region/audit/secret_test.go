@@ -153,7 +153,7 @@ func TestEveryFieldIsClassified(t *testing.T) {
 		}
 	}
 	if len(undecided) > 0 {
-		t.Errorf("to be put on the list of what is recorded, or on that of what is withheld: %v", undecided)
+		t.Errorf("fields are neither allowlisted nor withheld: %v", undecided)
 	}
 	for _, name := range append(slices.Sorted(maps.Keys(list)), withheld...) {
 		if !seen[name] {

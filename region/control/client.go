@@ -100,7 +100,7 @@ func connectPlain(d layout.NodeDir) (*Client, error) {
 		return nil, fmt.Errorf("find the admin socket: %w", err)
 	}
 	if host, _, err := net.SplitHostPort(f.Addr); err != nil || !net.ParseIP(host).IsLoopback() {
-		return nil, fmt.Errorf("%s names %q: not an address of this machine alone", d.Admin(), f.Addr)
+		return nil, fmt.Errorf("%s contains %q, which is not a loopback address", d.Admin(), f.Addr)
 	}
 	return &Client{addr: f.Addr, token: f.Token, http: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}, nil
 }
@@ -382,7 +382,7 @@ func (c *Client) call(ctx context.Context, method, path string, in, out any) err
 		return nil
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(out); err != nil {
-		return fmt.Errorf("answer to %s: %w", path, err)
+		return fmt.Errorf("decode response to %s: %w", path, err)
 	}
 	_, _ = io.CopyN(io.Discard, resp.Body, 16) // drain the body so that the connection can be reused
 	return nil

@@ -133,7 +133,7 @@ func TestErrorAndTruncatedResponses(t *testing.T) {
 	}
 	c = connect(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"na`) })
 	if _, err := c.Status(t.Context()); err == nil {
-		t.Error("half an answer was taken")
+		t.Error("truncated response was accepted")
 	}
 }
 

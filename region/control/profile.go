@@ -23,7 +23,7 @@ const MaxProfileSeconds = 50
 // trace profiles use seconds.
 func (c *Client) Profile(ctx context.Context, kind string, seconds int, w io.Writer) error {
 	if !slices.Contains(Profiles(), kind) || seconds < 1 || seconds > MaxProfileSeconds {
-		return fmt.Errorf("no profile %q over %d seconds", kind, seconds)
+		return fmt.Errorf("invalid profile %q or duration of %d seconds", kind, seconds)
 	}
 	path := "/debug/pprof/" + kind
 	switch kind {

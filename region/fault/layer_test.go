@@ -381,7 +381,7 @@ func TestFateIsDeterministic(t *testing.T) {
 			fates += map[bool]string{true: "d", false: "-"}[drop] + map[bool]string{true: "2", false: "1"}[dup]
 		}
 		if drop, dup := l.Fate(east2); drop || dup {
-			t.Error("a fate without a rule")
+			t.Error("message dropped or duplicated without a rule")
 		}
 		return fates
 	}
@@ -402,7 +402,7 @@ func TestOlderTableIsIgnored(t *testing.T) {
 		t.Errorf("version %d, %v", l.Version(), err)
 	}
 	if err := l.Set(Table{Format: Format, Version: 9, Rules: []Rule{{Kind: "melt", A: "a", B: "b"}}}); err == nil || l.Version() != 5 {
-		t.Error("a broken table came into force")
+		t.Error("invalid table was installed")
 	}
 }
 

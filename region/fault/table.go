@@ -65,14 +65,14 @@ func (r Rule) Validate() error {
 	case Partition:
 	case Delay:
 		if r.Latency <= 0 || r.Latency > MaxLatency {
-			return fmt.Errorf("latency %v is not above 0 and at most %v", r.Latency, MaxLatency)
+			return fmt.Errorf("latency %v must be greater than 0 and at most %v", r.Latency, MaxLatency)
 		}
 		if r.Jitter < 0 || r.Jitter > r.Latency {
-			return fmt.Errorf("jitter %v is not between 0 and the latency %v", r.Jitter, r.Latency)
+			return fmt.Errorf("jitter %v must be between 0 and the latency %v", r.Jitter, r.Latency)
 		}
 	case Drop, Duplicate:
 		if !(r.P > 0 && r.P <= 1) {
-			return fmt.Errorf("probability %v is not above 0 and at most 1", r.P)
+			return fmt.Errorf("probability %v must be greater than 0 and at most 1", r.P)
 		}
 	default:
 		return fmt.Errorf("unknown kind of fault %q", r.Kind)

@@ -47,11 +47,11 @@ func Open(dir string, store keymanager.Settings) *Client {
 // state returns the current state of the store's CloudHSM cluster.
 func (c *Client) state() (*Cluster, error) {
 	if !clusterID.MatchString(c.store.Cluster) {
-		return nil, keymanager.Errorf(keymanager.ClusterNotFound, "%.100q is not the id of a cluster", c.store.Cluster)
+		return nil, keymanager.Errorf(keymanager.ClusterNotFound, "%.100q is not a valid CloudHSM cluster ID", c.store.Cluster)
 	}
 	cluster, err := c.cluster.Now()
 	if err != nil || cluster.Region != c.store.Region {
-		return nil, keymanager.Errorf(keymanager.ClusterNotFound, "there is no %s in %s: %v", c.store.Cluster, c.store.Region, err)
+		return nil, keymanager.Errorf(keymanager.ClusterNotFound, "CloudHSM cluster %s not found in %s: %v", c.store.Cluster, c.store.Region, err)
 	}
 	return cluster, nil
 }
@@ -63,7 +63,7 @@ func (c *Client) requireZones(zones int) (*Cluster, error) {
 		return nil, err
 	}
 	if hsms, in := cluster.Active(); in < zones {
-		return nil, keymanager.Errorf(keymanager.TooFewHSMs, "%s has %d active HSMs in %d zones, and this needs %d zones", cluster.ID, hsms, in, zones)
+		return nil, keymanager.Errorf(keymanager.TooFewHSMs, "%s has %d active HSMs in %d zones, but the operation requires %d zones", cluster.ID, hsms, in, zones)
 	}
 	return cluster, nil
 }
@@ -111,7 +111,7 @@ func (c *Client) session() (token, error) {
 		return nil, failed(err)
 	}
 	if kind != tokenKind && kind != fileToken {
-		return nil, keymanager.Errorf(keymanager.ClusterFailed, "the keys of %s are in a token of the kind %s, which this program was built without: build it with -tags %s", c.store.Cluster, kind, kind)
+		return nil, keymanager.Errorf(keymanager.ClusterFailed, "%s stores its keys in a %s token, which this binary does not support: rebuild with -tags %s", c.store.Cluster, kind, kind)
 	}
 	t, err := openToken(kind, c.dir, pin, lineage)
 	if err != nil {
@@ -203,7 +203,7 @@ func (c *Client) Decrypt(_ context.Context, use keymanager.Use, sealed, aad []by
 		return nil, err
 	}
 	if len(sealed) < ivBytes+16 {
-		return nil, keymanager.Errorf(keymanager.InvalidCiphertext, "%d bytes are no ciphertext", len(sealed))
+		return nil, keymanager.Errorf(keymanager.InvalidCiphertext, "ciphertext of %d bytes is too short", len(sealed))
 	}
 	return t.open(use.Key, sealed[:ivBytes], slices.Clone(sealed[ivBytes:]), aad)
 }

@@ -58,12 +58,12 @@ func clusterFile(dir, id string) string { return filepath.Join(dir, id+".json") 
 // Read loads a cluster. If it does not exist, the error has kind keymanager.ClusterNotFound.
 func Read(dir, id string) (*Cluster, error) {
 	if !clusterID.MatchString(id) {
-		return nil, keymanager.Errorf(keymanager.ClusterNotFound, "%.100q is not the id of a cluster", id)
+		return nil, keymanager.Errorf(keymanager.ClusterNotFound, "%.100q is not a valid CloudHSM cluster ID", id)
 	}
 	c := new(Cluster)
 	err := layout.ReadFile(clusterFile(dir, id), c)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, keymanager.Errorf(keymanager.ClusterNotFound, "there is no %s", id)
+		return nil, keymanager.Errorf(keymanager.ClusterNotFound, "CloudHSM cluster %s not found", id)
 	}
 	return c, err
 }

@@ -76,7 +76,7 @@ func (t *files) newKey(id string) error {
 func (t *files) key(id string) (cipher.AEAD, error) {
 	sealed, err := os.ReadFile(t.path(id))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, keymanager.Errorf(keymanager.KeyLost, "there is no key %s", id)
+		return nil, keymanager.Errorf(keymanager.KeyLost, "key %s not found", id)
 	}
 	if err != nil {
 		return nil, failed(err)
@@ -113,7 +113,7 @@ func (t *files) open(id string, iv, sealed, aad []byte) ([]byte, error) {
 	return plaintext, nil
 }
 
-var errCiphertext = keymanager.Errorf(keymanager.InvalidCiphertext, "ciphertext, context and key do not belong together")
+var errCiphertext = keymanager.Errorf(keymanager.InvalidCiphertext, "ciphertext does not match the key or encryption context")
 
 func (t *files) deleteKey(id string) error {
 	if err := os.Remove(t.path(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {

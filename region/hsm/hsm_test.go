@@ -212,7 +212,7 @@ func TestHSMOutages(t *testing.T) {
 		want(t, "create a store", m.Check(ctx, toCreate), tt.create)
 		_, err := m.NewKey(ctx)
 		want(t, "create a key", err, tt.newKey)
-		want(t, "see if it works", m.Check(ctx, toHealthCheck), tt.connect)
+		want(t, "health check", m.Check(ctx, toHealthCheck), tt.connect)
 		want(t, "encrypt", encrypt(), tt.use)
 		want(t, "connect", m.Check(ctx, toConnect), tt.connect)
 	}

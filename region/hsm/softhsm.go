@@ -55,7 +55,7 @@ func openSoftHSM(dir, pin, lineage string) (_ token, err error) {
 	module.Lock()
 	defer module.Unlock()
 	if module.users > 0 && module.dir != dir {
-		return nil, fmt.Errorf("this process uses the token in %s already, and can use one", module.dir)
+		return nil, fmt.Errorf("this process already uses the token in %s and cannot open a second one", module.dir)
 	}
 	if module.users == 0 {
 		if err := initialize(dir, pin); err != nil {
@@ -86,7 +86,7 @@ func openSoftHSM(dir, pin, lineage string) (_ token, err error) {
 func initialize(dir, pin string) error {
 	i := slices.IndexFunc(libraries, func(path string) bool { _, err := os.Stat(path); return err == nil })
 	if i < 0 {
-		return fmt.Errorf("SoftHSM 2 is not installed: none of %q is there", libraries)
+		return fmt.Errorf("SoftHSM 2 is not installed: looked for %q", libraries)
 	}
 	place := filepath.Join(dir, "token", "softhsm")
 	conf := filepath.Join(dir, "token", "softhsm2.conf")
@@ -154,7 +154,7 @@ func findToken(ctx *pkcs11.Ctx, pin string) (uint, error) {
 		err = errors.Join(ctx.Login(s, pkcs11.CKU_SO, pin), ctx.InitPIN(s, pin), ctx.Logout(s), ctx.CloseSession(s))
 		return slot, err
 	}
-	return 0, errors.New("SoftHSM lost the token that it made")
+	return 0, errors.New("SoftHSM token not found after initialization")
 }
 
 func (t *softHSM) close() error {
@@ -203,7 +203,7 @@ func (t *softHSM) with(id string, do func(pkcs11.SessionHandle, pkcs11.ObjectHan
 		return failed(err)
 	}
 	if len(found) == 0 {
-		return keymanager.Errorf(keymanager.KeyLost, "there is no key %s", id)
+		return keymanager.Errorf(keymanager.KeyLost, "key %s not found", id)
 	}
 	return do(s, found[0])
 }

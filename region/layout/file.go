@@ -176,7 +176,7 @@ func (c *Cluster) Validate() error {
 		return fmt.Errorf("format %d, want %d", c.Format, Format)
 	}
 	if c.ID == "" || c.Host == "" {
-		return errors.New("no cluster id or no host")
+		return errors.New("cluster ID or host is missing")
 	}
 	if len(c.Regions) < 1 || len(c.Regions) > MaxRegions {
 		return fmt.Errorf("%d Regions, want 1 to %d", len(c.Regions), MaxRegions)
@@ -185,7 +185,7 @@ func (c *Cluster) Validate() error {
 		return err
 	}
 	if c.ClockOffsetSeconds < 0 {
-		return fmt.Errorf("clock offset %d s: time does not go back", c.ClockOffsetSeconds)
+		return fmt.Errorf("clock offset of %d s must not be negative", c.ClockOffsetSeconds)
 	}
 	seen := make(map[string]bool)
 	for i, r := range c.Regions {
@@ -193,14 +193,14 @@ func (c *Cluster) Validate() error {
 			return err
 		}
 		if seen[r.Name] {
-			return fmt.Errorf("Region %s twice", r.Name)
+			return fmt.Errorf("Region %s is listed twice", r.Name)
 		}
 		seen[r.Name] = true
 		if err := r.validateNodes(); err != nil {
 			return fmt.Errorf("Region %d: %w", i+1, err)
 		}
 		if c.History != nil && c.History.Archive == "" && len(r.Here()) < len(r.Nodes) {
-			return fmt.Errorf("nodes of %s are on other machines, and old records go to a folder of this one: name an archive that all reach, such as s3://bucket/name", r.Name)
+			return fmt.Errorf("%s has nodes on other machines, but the event log archive is a local directory: use an archive that all nodes can reach, such as s3://bucket/name", r.Name)
 		}
 	}
 	return nil
@@ -213,13 +213,13 @@ func (r *Region) validateNodes() error {
 		return fmt.Errorf("%s has %d nodes, want 1 to %d", r.Name, len(r.Nodes), MaxNodes)
 	}
 	if len(r.Voters()) == 0 {
-		return fmt.Errorf("%s has read replicas alone", r.Name)
+		return fmt.Errorf("%s has only read replicas and needs at least one voter", r.Name)
 	}
 	last := 0
 	for i, node := range r.Nodes {
 		n := NodeNumber(node.Name)
 		if n <= last || node.Name != NodeName(r.Name, n) || node.ID == "" {
-			return fmt.Errorf("node %d is called %q", i+1, node.Name)
+			return fmt.Errorf("node %d (%q) has an invalid or out-of-order name, or no ID", i+1, node.Name)
 		}
 		last = n
 		for _, addr := range []string{node.KMS, node.Internal, node.NATS} {

@@ -61,23 +61,23 @@ func TestInvalidClusterFilesAreRejected(t *testing.T) {
 		{"newer", func(c *Cluster) { c.Format = 2 }, "newer version"},
 		{"no format", func(c *Cluster) { c.Format = 0 }, "no format"},
 		{"a name that leads out", func(c *Cluster) { c.Regions[0].Name = "../etc" }, "not the name of a Region"},
-		{"a node of another Region", func(c *Cluster) { c.Regions[0].Nodes[0].Name = "us-gov-west-1/1" }, "is called"},
+		{"a node of another Region", func(c *Cluster) { c.Regions[0].Nodes[0].Name = "us-gov-west-1/1" }, "invalid or out-of-order name"},
 		{"a Region twice", func(c *Cluster) { c.Regions[1] = c.Regions[0] }, "twice"},
 		{"no Regions", func(c *Cluster) { c.Regions = nil }, "0 Regions"},
 		{"too many nodes", func(c *Cluster) { c.Regions[0].Nodes = make([]Node, 10) }, "10 nodes"},
 		{"an address without a port", func(c *Cluster) { c.Regions[0].Nodes[0].NATS = "127.0.0.1" }, "missing port"},
-		{"a number twice", func(c *Cluster) { c.Regions[0].Nodes[1].Name = "us-east-1/1" }, "node 2 is called"},
-		{"numbers that fall", func(c *Cluster) { c.Regions[0].Nodes[0].Name = "us-east-1/9" }, "node 2 is called"},
-		{"a number beyond the last", func(c *Cluster) { c.Regions[0].Nodes[2].Name = "us-east-1/10" }, "is called"},
-		{"a number written twice as long", func(c *Cluster) { c.Regions[0].Nodes[2].Name = "us-east-1/03" }, "is called"},
+		{"a number twice", func(c *Cluster) { c.Regions[0].Nodes[1].Name = "us-east-1/1" }, "node 2 ("},
+		{"numbers that fall", func(c *Cluster) { c.Regions[0].Nodes[0].Name = "us-east-1/9" }, "node 2 ("},
+		{"a number beyond the last", func(c *Cluster) { c.Regions[0].Nodes[2].Name = "us-east-1/10" }, "invalid or out-of-order name"},
+		{"a number written twice as long", func(c *Cluster) { c.Regions[0].Nodes[2].Name = "us-east-1/03" }, "invalid or out-of-order name"},
 		{"nobody who votes", func(c *Cluster) {
 			for i := range c.Regions[0].Nodes {
 				c.Regions[0].Nodes[i].ReadReplica = true
 			}
-		}, "read replicas alone"},
+		}, "only read replicas"},
 		{"ports beyond the last", func(c *Cluster) { c.Port = 65000 }, "port 65000"},
-		{"no id", func(c *Cluster) { c.ID = "" }, "no cluster id"},
-		{"an archive that some nodes cannot reach", func(c *Cluster) { c.History, c.Regions[0].Nodes[0].Remote = &History{Bytes: 1}, true }, "archive that all reach"},
+		{"no id", func(c *Cluster) { c.ID = "" }, "cluster ID or host is missing"},
+		{"an archive that some nodes cannot reach", func(c *Cluster) { c.History, c.Regions[0].Nodes[0].Remote = &History{Bytes: 1}, true }, "archive that all nodes can reach"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			d, c := Dir(t.TempDir()), example()

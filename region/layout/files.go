@@ -47,7 +47,7 @@ func (d Dir) CheckShared(f Files) error {
 	shared := d.shared()
 	for name := range f {
 		if !slices.Contains(shared, filepath.Join(string(d), name)) {
-			return fmt.Errorf("%.100q is no file that every node reads", name)
+			return fmt.Errorf("%.100q is not a shared configuration file", name)
 		}
 	}
 	if f[filepath.Base(d.ClusterFile())] == nil {
@@ -70,7 +70,7 @@ func (d Dir) Take(f Files) error {
 	var paths []string
 	for _, name := range slices.Sorted(maps.Keys(f)) {
 		if !filepath.IsLocal(name) {
-			return fmt.Errorf("%.100q leads out of the folder", name)
+			return fmt.Errorf("path %.100q is outside the cluster directory", name)
 		}
 		if path := filepath.Join(string(d), name); !slices.Contains(shared, path) {
 			paths = append(paths, path)

@@ -10,7 +10,7 @@ import (
 // token is the PKCS#11 provider stub for builds without the pkcs11 tag, which requires cgo.
 type token struct{}
 
-var errNoTokens = errors.New("this program has no PKCS#11: build one with CGO_ENABLED=1 and -tags pkcs11")
+var errNoTokens = errors.New("this binary has no PKCS#11 support: rebuild with CGO_ENABLED=1 and -tags pkcs11")
 
 func (*token) parse(string) error                            { return errNoTokens }
 func (*token) make(context.Context, Secrets) ([]byte, error) { return nil, errNoTokens }

@@ -28,14 +28,14 @@ type passphrase struct {
 
 func (p *passphrase) parse(text string) error {
 	if text != "" {
-		return errors.New("a passphrase is not written on the command line")
+		return errors.New("do not pass the passphrase on the command line: set MERIDIAN_ROOT_PASSPHRASE")
 	}
 	return nil
 }
 
 func (p *passphrase) make(_ context.Context, s Secrets) ([]byte, error) {
 	if n := len(s.Passphrase); n > 0 && n < minPassphraseLen {
-		return nil, fmt.Errorf("the passphrase has %d characters, %d at least are needed", n, minPassphraseLen)
+		return nil, fmt.Errorf("the passphrase has %d characters, but at least %d are required", n, minPassphraseLen)
 	}
 	*p = passphrase{Salt: make([]byte, 16), Passes: 3, KiB: 64 << 10}
 	_, _ = rand.Read(p.Salt) // crypto/rand.Read never fails
@@ -47,7 +47,7 @@ func (p *passphrase) make(_ context.Context, s Secrets) ([]byte, error) {
 func (p *passphrase) open(_ context.Context, s Secrets) ([]byte, error) {
 	key, check, err := p.derive(s)
 	if err == nil && string(check) != string(p.Check) {
-		return nil, errors.New("the passphrase is another one")
+		return nil, errors.New("incorrect passphrase")
 	}
 	return key, err
 }
@@ -56,7 +56,7 @@ func (p *passphrase) derive(s Secrets) (key, check []byte, err error) {
 	const maxKiB = 1 << 20 // memory limit, so that forged Argon2 parameters cannot exhaust RAM
 	switch {
 	case s.Passphrase == "":
-		return nil, nil, fmt.Errorf("%w: the passphrase, in %s", ErrSecret, PassphraseVariable)
+		return nil, nil, fmt.Errorf("%w: set the passphrase in %s", ErrSecret, PassphraseVariable)
 	case len(p.Salt) < 8 || p.Passes == 0 || p.Passes > 100 || p.KiB == 0 || p.KiB > maxKiB:
 		return nil, nil, errNote
 	}

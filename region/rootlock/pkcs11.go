@@ -29,7 +29,7 @@ func (t *token) parse(text string) error {
 		return err
 	}
 	if t.Module, t.Token = given["module"], given["token"]; t.Module == "" || t.Token == "" {
-		return errors.New("a PKCS#11 token is named by module=FILE,token=LABEL")
+		return errors.New("specify a PKCS#11 token as module=FILE,token=LABEL")
 	}
 	return nil
 }
@@ -58,7 +58,7 @@ func (t *token) use(s Secrets, create bool, f func(*pkcs11.Ctx, pkcs11.SessionHa
 		}
 		defer func() { _ = module.CloseSession(session) }()
 		if s.PIN == "" {
-			return fmt.Errorf("%w: the token's PIN, in %s", ErrSecret, PINVariable)
+			return fmt.Errorf("%w: set the token's PIN in %s", ErrSecret, PINVariable)
 		}
 		if err := module.Login(session, pkcs11.CKU_USER, s.PIN); err != nil && !errors.Is(err, pkcs11.Error(pkcs11.CKR_USER_ALREADY_LOGGED_IN)) {
 			return fmt.Errorf("log in to token %s: %w", t.Token, err)
@@ -85,7 +85,7 @@ func findKey(module *pkcs11.Ctx, session pkcs11.SessionHandle, create bool) (pkc
 	case len(found) > 0:
 		return found[0], nil
 	case !create:
-		return 0, fmt.Errorf("it has no key %q", label)
+		return 0, fmt.Errorf("key %q not found", label)
 	}
 	return module.GenerateKey(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_KEY_GEN, nil)}, append(named,
 		pkcs11.NewAttribute(pkcs11.CKA_VALUE_LEN, keyBytes), pkcs11.NewAttribute(pkcs11.CKA_TOKEN, true),

@@ -82,7 +82,7 @@ func TestTokensWithTheirOwnIV(t *testing.T) {
 	for _, kind := range []string{"RETURNS", "APPENDS"} {
 		t.Run(kind, func(t *testing.T) { locksByToken(t, module(kind)) })
 	}
-	if _, err := New(t.Context(), "pkcs11:module="+module("FORGETS")+",token=root", Secrets{PIN: "1234"}); err == nil || !strings.Contains(err.Error(), "not open them again") {
+	if _, err := New(t.Context(), "pkcs11:module="+module("FORGETS")+",token=root", Secrets{PIN: "1234"}); err == nil || !strings.Contains(err.Error(), "could not be decrypted again") {
 		t.Errorf("a token that forgets: %v", err)
 	}
 }

@@ -44,7 +44,7 @@ type provider interface {
 var ErrSecret = errors.New("a secret is needed")
 
 // errNote is returned when the provider metadata stored with a root key is malformed.
-var errNote = errors.New("the note beside the root key is damaged")
+var errNote = errors.New("the provider metadata in the root key file is damaged")
 
 // Forms lists the accepted root key provider specifications, for help and error texts.
 const Forms = "passphrase, kms:KEY-ARN[,endpoint=URL] or pkcs11:module=FILE,token=LABEL"
@@ -59,7 +59,7 @@ func newProvider(kind string) (provider, error) {
 	case "pkcs11":
 		return new(token), nil
 	}
-	return nil, fmt.Errorf("%.40q keeps no root keys: there are %s", kind, Forms)
+	return nil, fmt.Errorf("unknown root key provider %.40q: use %s", kind, Forms)
 }
 
 // Check validates a root key provider specification without contacting the provider.
@@ -85,7 +85,7 @@ func New(ctx context.Context, spec string, s Secrets) (*keyring.Lock, error) {
 	}
 	key, err := k.make(ctx, s)
 	if err != nil {
-		return nil, fmt.Errorf("lock root keys by %s: %w", kind, err)
+		return nil, fmt.Errorf("protect root keys with %s: %w", kind, err)
 	}
 	defer clear(key)
 	note, err := json.Marshal(map[string]provider{kind: k})
@@ -95,10 +95,10 @@ func New(ctx context.Context, spec string, s Secrets) (*keyring.Lock, error) {
 	again, err := openKey(ctx, string(note), s)
 	defer clear(again)
 	if err == nil && !bytes.Equal(again, key) {
-		err = errors.New("it gives another key than it was given")
+		err = errors.New("the recovered key differs from the original")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s would lock root keys and not open them again, so it is not used: %w", kind, err)
+		return nil, fmt.Errorf("cannot use %s, because root keys could not be decrypted again: %w", kind, err)
 	}
 	return keyring.NewLock(string(note), key)
 }
@@ -129,7 +129,7 @@ func openKey(ctx context.Context, note string, s Secrets) ([]byte, error) {
 		}
 		key, err := k.open(ctx, s)
 		if err != nil {
-			return nil, fmt.Errorf("open the root key by %s: %w", kind, err)
+			return nil, fmt.Errorf("decrypt the root key with %s: %w", kind, err)
 		}
 		return key, nil
 	}
@@ -163,7 +163,7 @@ func settings(text string, known ...string) (map[string]string, error) {
 	for part := range strings.SplitSeq(text, ",") {
 		name, value, _ := strings.Cut(part, "=")
 		if value == "" || !strings.Contains(" "+strings.Join(known, " ")+" ", " "+name+" ") {
-			return nil, fmt.Errorf("%.80q is not one of %s, with a value", part, strings.Join(known, ", "))
+			return nil, fmt.Errorf("invalid option %.80q: want NAME=VALUE, where NAME is one of %s", part, strings.Join(known, ", "))
 		}
 		m[name] = value
 	}

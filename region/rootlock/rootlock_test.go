@@ -46,7 +46,7 @@ func TestPassphrase(t *testing.T) {
 		if _, err := OpenSafe(t.Context(), safe, Secrets{}); !errors.Is(err, ErrSecret) {
 			t.Errorf("without the passphrase: %v", err)
 		}
-		if _, err := OpenSafe(t.Context(), safe, Secrets{Passphrase: phrase + "s"}); err == nil || !strings.Contains(err.Error(), "another one") {
+		if _, err := OpenSafe(t.Context(), safe, Secrets{Passphrase: phrase + "s"}); err == nil || !strings.Contains(err.Error(), "incorrect passphrase") {
 			t.Errorf("with another passphrase: %v", err)
 		}
 		opened, err := OpenSafe(t.Context(), safe, Secrets{Passphrase: phrase})
@@ -73,7 +73,7 @@ func TestPassphrase(t *testing.T) {
 		t.Errorf("the file says %q, %v", text, err)
 	}
 	if _, err := New(t.Context(), "passphrase", Secrets{Passphrase: "short"}); err == nil {
-		t.Error("a short passphrase is taken")
+		t.Error("short passphrase was accepted")
 	}
 }
 
@@ -123,12 +123,12 @@ func TestInvalidProvidersAreRejected(t *testing.T) {
 		"", "paper", "passphrase:" + phrase, "kms:", "kms:alias/x", "kms:arn:aws:kms:us-east-1:111122223333:key/1,speed=1", "pkcs11:",
 	} {
 		if err := Check(spec); err == nil {
-			t.Errorf("%q is taken", spec)
+			t.Errorf("%q was accepted", spec)
 		}
 	}
 	for _, note := range []string{"", "{}", `{"paper":{}}`, `{"passphrase":{"passes":1,"kib":4000000000,"salt":"AAAAAAAAAAAAAAAA"}}`, `{"passphrase":1}`} {
 		if _, err := Open(t.Context(), note, Secrets{Passphrase: phrase}); err == nil {
-			t.Errorf("the note %s is taken", note)
+			t.Errorf("note %s was accepted", note)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func TestUnseal(t *testing.T) {
 			t.Fatal(s)
 		}
 	}
-	if err := unsealer.Give(t.Context(), Secrets{Passphrase: "something else"}); err == nil || !strings.Contains(err.Error(), "another one") {
+	if err := unsealer.Give(t.Context(), Secrets{Passphrase: "something else"}); err == nil || !strings.Contains(err.Error(), "incorrect passphrase") {
 		t.Errorf("a wrong passphrase: %v", err)
 	}
 	if err := unsealer.Give(t.Context(), Secrets{Passphrase: phrase}); err != nil {

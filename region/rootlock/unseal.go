@@ -43,7 +43,7 @@ func (d Door) Await(ctx context.Context, note string, reason error) (*keyring.Lo
 		err = syscall.Mkfifo(d.Pipe, 0o600)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open a way to unseal this node: %w", err)
+		return nil, fmt.Errorf("create the unseal pipe: %w", err)
 	}
 	defer func() { _ = d.close() }()
 	pipe, err := os.OpenFile(d.Pipe, os.O_RDWR|syscall.O_NONBLOCK, 0) // O_RDWR avoids EOF when a writer closes the pipe
@@ -123,7 +123,7 @@ func (d Door) Give(ctx context.Context, s Secrets) error {
 	}
 	pipe, err := os.OpenFile(d.Pipe, os.O_WRONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
-		return fmt.Errorf("the node does not listen: %w", err)
+		return fmt.Errorf("the node is not listening on its unseal pipe: %w", err)
 	}
 	_, err = pipe.Write(line)
 	if err := errors.Join(err, pipe.Close()); err != nil {
@@ -142,7 +142,7 @@ func (d Door) Give(ctx context.Context, s Secrets) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("no answer: %w", ctx.Err())
+			return fmt.Errorf("no response from the sealed node: %w", ctx.Err())
 		}
 	}
 }

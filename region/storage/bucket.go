@@ -67,7 +67,7 @@ func loadAWSConfig(ctx context.Context) (aws.Config, error) {
 func openBucket(ctx context.Context, name, prefix string) (*bucket, error) {
 	c, err := loadAWSConfig(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("settings for %s%s: %w", scheme, name, err)
+		return nil, fmt.Errorf("load AWS configuration for %s%s: %w", scheme, name, err)
 	}
 	region := c.Region
 	client := s3.NewFromConfig(c, func(o *s3.Options) {
@@ -85,7 +85,7 @@ func openBucket(ctx context.Context, name, prefix string) (*bucket, error) {
 		o.APIOptions = append(o.APIOptions, unsignedEncoding)
 	})
 	if region == "" {
-		return nil, fmt.Errorf("no Region for %s%s: set AWS_REGION, or AWS_ENDPOINT_URL_S3 for a storage that is not AWS's", scheme, name)
+		return nil, fmt.Errorf("no Region for %s%s: set AWS_REGION, or AWS_ENDPOINT_URL_S3 for other S3-compatible storage", scheme, name)
 	}
 	return &bucket{Client: client, name: name, prefix: prefix}, nil
 }
@@ -163,7 +163,7 @@ func (b *bucket) head(ctx context.Context, name string) (*s3.HeadObjectOutput, e
 			read.Body.Close()
 		}
 	}
-	return out, b.explain("look for", name, err)
+	return out, b.explain("stat", name, err)
 }
 
 func (b *bucket) exists(name string) error {
@@ -181,7 +181,7 @@ func (b *bucket) explain(op, name string, err error) error {
 		err = fs.ErrNotExist
 	case errors.As(err, &status) && status.HTTPStatusCode() == http.StatusForbidden: // some 403 responses carry no details
 		key, _ := b.Options().Credentials.Retrieve(context.Background()) // cached by the SDK
-		err = fmt.Errorf("the access key %.40q may not, or its secret is wrong: %w", key.AccessKeyID, err)
+		err = fmt.Errorf("access key %.40q lacks permission, or its secret is wrong: %w", key.AccessKeyID, err)
 	}
 	return &fs.PathError{Op: op, Path: b.String() + name, Err: err}
 }
@@ -230,7 +230,7 @@ func (u *upload) parts(ctx context.Context, part []byte, buf *bytes.Buffer, r io
 	for last := false; len(part) > 0; {
 		n := aws.Int32(int32(len(done) + 1))
 		if *n > maxParts {
-			return fmt.Errorf("it is longer than %d GiB", maxParts*partBytes>>30)
+			return fmt.Errorf("file exceeds %d GiB", maxParts*partBytes>>30)
 		}
 		sent, err := u.UploadPart(ctx, &s3.UploadPartInput{
 			Bucket: &u.name, Key: u.key, UploadId: created.UploadId, PartNumber: n, Body: bytes.NewReader(part), ContentMD5: sum(part),

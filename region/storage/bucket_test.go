@@ -74,7 +74,7 @@ func TestOtherClouds(t *testing.T) {
 			}
 			server.Before = func(*http.Request) int { return http.StatusForbidden }
 			if err := b.Put(t.Context(), "never", strings.NewReader("")); err == nil || !strings.Contains(err.Error(), "SlowDown") {
-				t.Errorf("the storage's own code is not told: %v", err)
+				t.Errorf("error lacks the provider's code: %v", err)
 			}
 		})
 	}

@@ -55,7 +55,7 @@ func Open(ctx context.Context, place string) (Place, error) {
 	}
 	name, prefix, _ := strings.Cut(strings.TrimPrefix(place, scheme), "/")
 	if name == "" {
-		return nil, fmt.Errorf("%q names no bucket: s3://BUCKET/PREFIX does", place)
+		return nil, fmt.Errorf("%q has no bucket name: use s3://BUCKET/PREFIX", place)
 	}
 	if prefix = strings.TrimRight(prefix, "/"); prefix != "" {
 		prefix += "/"
@@ -87,7 +87,7 @@ func Join(p Place, name string) string {
 // check rejects a name that is not a single path element. Names may come from untrusted input.
 func check(name string) error {
 	if name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00") {
-		return fmt.Errorf("%q is no name of a file", name)
+		return fmt.Errorf("invalid file name %q", name)
 	}
 	return nil
 }

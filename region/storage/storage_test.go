@@ -183,7 +183,7 @@ func TestTransientErrors(t *testing.T) {
 		server.Before = func(r *http.Request) int {
 			return map[bool]int{true: http.StatusForbidden}[strings.HasPrefix(r.Method+" "+r.URL.Query().Encode(), c.fails)]
 		}
-		if err := p.Put(t.Context(), "never", bytes.NewReader(c.text)); err == nil || !strings.Contains(err.Error(), `store s3://safe/never: the access key "writer" may not`) {
+		if err := p.Put(t.Context(), "never", bytes.NewReader(c.text)); err == nil || !strings.Contains(err.Error(), `store s3://safe/never: access key "writer" lacks permission`) {
 			t.Errorf("a storage that refuses: %v", err)
 		}
 	}

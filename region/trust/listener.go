@@ -88,7 +88,7 @@ func (g *Given) newest() *tls.Certificate {
 	g.seen = now
 	next, err := ReadPair(g.Certificate, g.Key)
 	if err != nil {
-		g.Log.Warn("the certificate for callers cannot be read, the last one stays", "file", g.Certificate, "err", err)
+		g.Log.Warn("cannot reload the TLS certificate; keeping the previous one", "file", g.Certificate, "err", err)
 		return g.current
 	}
 	g.current = &next

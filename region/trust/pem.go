@@ -21,14 +21,14 @@ func readPEM(path string) ([]byte, error) {
 		return nil, err
 	}
 	if _, err := x509.ParseCertificates(b); err == nil && len(b) > 0 {
-		return nil, fmt.Errorf("%s is in DER, and PEM is needed: `openssl x509 -inform DER -in %s` prints it", path, path)
+		return nil, fmt.Errorf("%s is in DER format, but PEM is required: convert it with `openssl x509 -inform DER -in %s`", path, path)
 	}
 	text, err := textfile.Decode(b)
 	if err != nil {
 		return nil, fmt.Errorf("%s is not in PEM: %w", path, err)
 	}
 	if !strings.Contains(text, "-----BEGIN ") {
-		return nil, fmt.Errorf("%s is not in PEM, which has a line such as -----BEGIN CERTIFICATE-----", path)
+		return nil, fmt.Errorf("%s is not in PEM format: expected a line such as -----BEGIN CERTIFICATE-----", path)
 	}
 	return []byte(text), nil
 }
@@ -41,7 +41,7 @@ func ReadAuthorities(path string) (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("%s has no certificate, only other things in PEM", path)
+		return nil, fmt.Errorf("%s has no certificate among its PEM blocks", path)
 	}
 	return pool, nil
 }

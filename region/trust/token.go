@@ -72,16 +72,16 @@ func openGranted(text, root []byte, self Name) (*Identity, error) {
 		_, err = granted.Leaf.Verify(x509.VerifyOptions{Roots: i.roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the certificate that this machine was given: %w", err)
+		return nil, fmt.Errorf("invalid node certificate on this machine: %w", err)
 	}
 	if got := nameOf(granted.Leaf); got != self {
-		return nil, fmt.Errorf("this folder is for %s of a cluster that is run from another machine, and not for %s", got, self)
+		return nil, fmt.Errorf("this directory holds credentials for %s of a cluster managed from another machine, not for %s", got, self)
 	}
 	i.current = &granted
 	if len(second) > 0 {
 		outside, err := tls.X509KeyPair(second, second)
 		if err != nil {
-			return nil, fmt.Errorf("the certificate for servers outside that this machine was given: %w", err)
+			return nil, fmt.Errorf("invalid client certificate for external servers: %w", err)
 		}
 		i.outside = &outside
 	}
@@ -124,7 +124,7 @@ func (t Token) Server() (*tls.Config, error) {
 	}
 	served, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("certificate for machines that join: %w", err)
+		return nil, fmt.Errorf("create the join server's certificate: %w", err)
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{{Certificate: [][]byte{served}, PrivateKey: key}}}, nil
 }
@@ -140,11 +140,11 @@ func ParseToken(text string) (t Token, err error) {
 	inner, ok := strings.CutPrefix(text, tokenPrefix)
 	b, err := base64.RawURLEncoding.DecodeString(inner)
 	if !ok || len(text) > maxToken || err != nil || len(b) <= len(t.Secret) {
-		return t, errors.New("that is no token, or only a part of one")
+		return t, errors.New("the join token is invalid or truncated")
 	}
 	t.Addr = string(b[copy(t.Secret[:], b):])
 	if _, _, err := net.SplitHostPort(t.Addr); err != nil {
-		return t, errors.New("the token is damaged: it names no address")
+		return t, errors.New("the join token is damaged: it has no valid address")
 	}
 	return t, nil
 }

@@ -61,7 +61,7 @@ func TestInvalidTokens(t *testing.T) {
 	changed := issued
 	changed.Secret[3] ^= 1
 	if issued.Shown(changed.Bearer()) || issued.Shown("") {
-		t.Error("another secret counts")
+		t.Error("a wrong secret was accepted")
 	}
 }
 

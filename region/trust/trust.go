@@ -77,7 +77,7 @@ func (n Name) String() string {
 func Create(path string) (root []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make the cluster's authority: %w", err)
+		return nil, fmt.Errorf("create the cluster's certificate authority: %w", err)
 	}
 	now := time.Now()
 	template := &x509.Certificate{
@@ -87,11 +87,11 @@ func Create(path string) (root []byte, err error) {
 	}
 	root, err = x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("make the cluster's authority: %w", err)
+		return nil, fmt.Errorf("create the cluster's certificate authority: %w", err)
 	}
 	text, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
-		return nil, fmt.Errorf("make the cluster's authority: %w", err)
+		return nil, fmt.Errorf("create the cluster's certificate authority: %w", err)
 	}
 	return root, layout.WriteText(path, pem.EncodeToMemory(&pem.Block{Type: keyBlock, Bytes: text}), 0o600)
 }
@@ -132,7 +132,7 @@ func Load(dir layout.Dir, c *layout.Cluster, self Name) (*Identity, error) {
 func Open(path string, root []byte, self Name) (*Identity, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("the cluster's authority cannot be used: %w", err)
+		return nil, fmt.Errorf("read the key of the cluster's certificate authority: %w", err)
 	}
 	i, err := newIdentity(root, self)
 	if err != nil {

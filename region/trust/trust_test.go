@@ -208,13 +208,13 @@ func TestReviewDisconnectsRemovedNode(t *testing.T) {
 		removed = second.ID
 		gate.Review()
 		if echo(leaves) == nil {
-			t.Error("the removed member goes on talking")
+			t.Error("removed node's connection is still open")
 		}
 		if err := echo(stays); err != nil {
 			t.Errorf("another one: %v", err)
 		}
 		if _, err := dial(second); err == nil {
-			t.Error("the removed member came back in")
+			t.Error("removed node reconnected")
 		}
 		stays.Close()
 	})
@@ -277,7 +277,7 @@ func TestDowngradeIsRejected(t *testing.T) {
 				_, _ = io.Copy(io.Discard, client)
 			}()
 			if server.Handshake() == nil {
-				t.Errorf("%s is enough", name)
+				t.Errorf("handshake succeeded with %s", name)
 			}
 			near.Close()
 			far.Close()

@@ -103,7 +103,7 @@ func (c *Client) Check(ctx context.Context, use keymanager.Use) error {
 			healthy++
 		case Unavailable:
 		default:
-			return keymanager.Errorf(keymanager.InvalidResponse, "a key manager has the health %s", quote(m.Health))
+			return keymanager.Errorf(keymanager.InvalidResponse, "unknown healthStatus %s", quote(m.Health))
 		}
 	}
 	switch {
@@ -150,7 +150,7 @@ func (c *Client) Encrypt(ctx context.Context, use keymanager.Use, plaintext, aad
 	case len(r.Ciphertext) != len(plaintext):
 		return nil, keymanager.Errorf(keymanager.InvalidResponse, "ciphertext has %d bytes, not the %d of the plaintext", len(r.Ciphertext), len(plaintext))
 	case !hmac.Equal(r.Integrity, r.Digest(aad)):
-		return nil, keymanager.Errorf(keymanager.InvalidResponse, "ciphertextDataIntegrityValue does not fit the ciphertext")
+		return nil, keymanager.Errorf(keymanager.InvalidResponse, "ciphertextDataIntegrityValue does not match the ciphertext")
 	}
 	return r.marshal(), nil
 }
@@ -178,7 +178,7 @@ func (c *Client) NewKey(context.Context) (string, error)      { return "", errUn
 func (c *Client) DeleteKey(context.Context, string) error     { return errUnsupported }
 func (c *Client) Random(context.Context, int) ([]byte, error) { return nil, errUnsupported }
 
-var errUnsupported = keymanager.Errorf(keymanager.Unsupported, "external key managers are not asked for this")
+var errUnsupported = keymanager.Errorf(keymanager.Unsupported, "external key managers do not support this operation")
 
 func metadataOf(use keymanager.Use) Metadata {
 	return Metadata{Principal: use.Caller, Key: use.KeyARN, Operation: use.Operation, Request: use.RequestID, Service: use.Service}
@@ -223,12 +223,12 @@ func (c *Client) exchange(ctx context.Context, path string, request, response an
 	case err != nil || ctx.Err() != nil: // after a timeout, the proxy may end a truncated response cleanly
 		return failure(ctx, err, keymanager.InvalidResponse)
 	case len(text) > MaxBody:
-		return keymanager.Errorf(keymanager.InvalidResponse, "the answer is longer than %d bytes", MaxBody)
+		return keymanager.Errorf(keymanager.InvalidResponse, "the response exceeds %d bytes", MaxBody)
 	case resp.StatusCode != http.StatusOK:
 		return readError(resp.StatusCode, text)
 	}
 	if err := Decode(text, response); err != nil {
-		return keymanager.Errorf(keymanager.InvalidResponse, "the answer does not follow the protocol: %v", err)
+		return keymanager.Errorf(keymanager.InvalidResponse, "invalid XKS response: %v", err)
 	}
 	return nil
 }
@@ -241,14 +241,14 @@ func (c *Client) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 	host := strings.TrimPrefix(c.store.Endpoint, "https://")
 	route, err := routeTo(c.options.Routes, host) // reread for each connection, since a restarted proxy may have moved
 	if err != nil {
-		return nil, keymanager.Errorf(keymanager.Unreachable, "the route to %s: %v", host, err)
+		return nil, keymanager.Errorf(keymanager.Unreachable, "load the route to %s: %v", host, err)
 	}
 	if service := c.store.VPCEndpointService; service != "" {
 		switch {
 		case !strings.HasPrefix(service, "com.amazonaws.vpce."+c.store.Region+"."):
 			return nil, keymanager.Errorf(keymanager.VPCServiceUnsuitable, "%s is not in %s", service, c.store.Region)
 		case route.Address == "": // a VPC endpoint service has no public DNS name, so it needs a route
-			return nil, keymanager.Errorf(keymanager.VPCServiceNotFound, "no route to %s stands for %s", host, service)
+			return nil, keymanager.Errorf(keymanager.VPCServiceNotFound, "no route to %s is configured for VPC endpoint service %s", host, service)
 		}
 	}
 	roots, err := route.roots()
@@ -256,7 +256,7 @@ func (c *Client) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 		roots = c.options.Roots
 	}
 	if err != nil {
-		return nil, keymanager.Errorf(keymanager.InvalidTLS, "the authority of the proxy's certificate: %v", err)
+		return nil, keymanager.Errorf(keymanager.InvalidTLS, "load the proxy's CA certificate: %v", err)
 	}
 	raw, err := c.options.Dial(ctx, network, route.address(host))
 	if err != nil {
@@ -284,7 +284,7 @@ func failure(ctx context.Context, err error, fallback keymanager.Kind) error {
 	case errors.As(err, &known): // already classified by dial
 		return known
 	case ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded):
-		return keymanager.Errorf(keymanager.TimedOut, "no answer within %v", Patience)
+		return keymanager.Errorf(keymanager.TimedOut, "no response within %v", Patience)
 	case network != nil && network.Op == "remote error": // in TLS 1.3, a client certificate is rejected after the handshake
 		return keymanager.Errorf(keymanager.InvalidTLS, "the proxy refused the connection: %v", network.Err)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrClosedPipe), network != nil && (network.Op == "read" || network.Op == "write"):

@@ -19,7 +19,7 @@ func decodeInto(message []byte, v reflect.Value) error {
 	case v.Kind() == reflect.Struct:
 		var fields map[string]json.RawMessage // decoding into the struct would match names case-insensitively
 		if err := json.Unmarshal(message, &fields); err != nil {
-			return fmt.Errorf("no JSON object: %w", err)
+			return fmt.Errorf("not a JSON object: %w", err)
 		}
 		return decodeFields(fields, v)
 	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
@@ -54,7 +54,7 @@ func decodeFields(fields map[string]json.RawMessage, v reflect.Value) error {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 		case !optional:
-			return fmt.Errorf("there is no %s", name)
+			return fmt.Errorf("missing required field %s", name)
 		}
 	}
 	return nil

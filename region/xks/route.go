@@ -29,7 +29,7 @@ func ParseRoute(text string) (host string, r Route, err error) {
 	r.Address, r.Authority, _ = strings.Cut(rest, ",")
 	_, port, err := net.SplitHostPort(r.Address)
 	if err != nil || port == "" || checkHost(host) != nil {
-		return "", Route{}, fmt.Errorf("%.200q says nowhere to go, such as xks.example.com=127.0.0.1:8443,authority.pem", text)
+		return "", Route{}, fmt.Errorf("invalid route %.200q: want HOST=ADDRESS[,CA-FILE], such as xks.example.com=127.0.0.1:8443,authority.pem", text)
 	}
 	if r.Authority != "" {
 		r.Authority, err = filepath.Abs(r.Authority)
@@ -77,7 +77,7 @@ func checkHost(host string) error {
 		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '-' || r == '.')
 	}
 	if host == "" || len(host) > 253 || strings.ContainsFunc(host, invalid) {
-		return fmt.Errorf("%.200q is no name of a host", host)
+		return fmt.Errorf("invalid host name %.200q", host)
 	}
 	return nil
 }

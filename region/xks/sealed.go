@@ -14,7 +14,7 @@ import (
 //	ciphertext         any
 const sealedVersion = 1
 
-var errSealed = errors.New("no ciphertext of an external key")
+var errSealed = errors.New("malformed external key ciphertext")
 
 // check validates the lengths of the metadata, IV and tag.
 func (s *Sealed) check() error {

@@ -133,7 +133,7 @@ func (t *token) seal(module *pkcs11.Ctx, session pkcs11.SessionHandle, by pkcs11
 }
 
 func (t *token) open(_ context.Context, s Secrets) (key []byte, err error) {
-	return key, t.use(s, false, func(module *pkcs11.Ctx, session pkcs11.SessionHandle, by pkcs11.ObjectHandle) (err error) {
+	err = t.use(s, false, func(module *pkcs11.Ctx, session pkcs11.SessionHandle, by pkcs11.ObjectHandle) (err error) {
 		p := pkcs11.NewGCMParams(t.IV, nil, 8*tagBytes)
 		defer p.Free()
 		if err = module.DecryptInit(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_GCM, p)}, by); err == nil {
@@ -141,4 +141,5 @@ func (t *token) open(_ context.Context, s Secrets) (key []byte, err error) {
 		}
 		return err
 	})
+	return key, err
 }

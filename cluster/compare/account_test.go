@@ -25,7 +25,7 @@ const (
 	west = "eu-west-1"
 )
 
-// interceptor is an HTTP transport that is told the KMS operation of each request.
+// interceptor is an HTTP transport that also receives the KMS operation name of each request.
 type interceptor func(r *http.Request, operation string) (*http.Response, error)
 
 func (f interceptor) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -237,7 +237,7 @@ func TestInterruptDuringCreation(t *testing.T) {
 	}
 }
 
-// One transient failure must neither cost a claim nor leave a key.
+// One transient failure must neither fail a claim nor leak a key.
 func TestRunSurvivesTransientFailure(t *testing.T) {
 	a := newAccount(t)
 	for _, tc := range []struct {

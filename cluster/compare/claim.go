@@ -11,67 +11,67 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 )
 
-// Rank is how well the source of a claim knows AWS.
+// Rank is the strength of the evidence for a claim about AWS.
 type Rank string
 
-// The ranks, the best first.
+// Ranks, from the strongest evidence to the weakest.
 const (
-	Measured   Rank = "measured"    // somebody asked AWS, and says so of each answer
-	Recorded   Rank = "recorded"    // an answer of AWS that clients met
-	Documented Rank = "documented"  // AWS's manual says so
-	SecondHand Rank = "second-hand" // notes about recordings that nobody here has seen
+	Measured   Rank = "measured"    // each response was measured against AWS
+	Recorded   Rank = "recorded"    // an AWS response that a client encountered
+	Documented Rank = "documented"  // stated in the AWS documentation
+	SecondHand Rank = "second-hand" // third-party notes on unverified recordings
 )
 
-// Source is where a claim comes from.
+// Source identifies the evidence for a claim.
 type Source struct {
 	Rank Rank   `json:"rank"`
-	Of   string `json:"of,omitempty"` // years, or a page of AWS's documentation
+	Of   string `json:"of,omitempty"` // years, or an AWS documentation page
 }
 
-// String is a source as people read it.
+// String returns the rank and the reference, such as "measured 2026".
 func (s Source) String() string { return strings.TrimSpace(string(s.Rank) + " " + s.Of) }
 
-// Claim is a sentence about AWS KMS that calls can try.
+// Claim is a conformance test case: one stated behavior of AWS KMS and the requests that verify it.
 type Claim struct {
 	ID      string `json:"id"`
 	Title   string `json:"title"`
 	Subject string `json:"subject"`
 	Source  Source `json:"source"`
-	Text    string `json:"-"` // as it is written
+	Text    string `json:"-"` // source text of the steps
 	steps   []step
 	set     *Set
 }
 
-// Set is claims, and the keys that they share.
+// Set holds parsed claims and the keys that they share.
 type Set struct {
 	Claims []*Claim
-	shared map[string]*shared // by the variables that it gives
-	texts  map[string]any     // variables that stand for texts
+	shared map[string]*sharedKey // by variable name
+	texts  map[string]any        // string constants declared with "text"
 }
 
-// shared is a key for several claims.
-type shared struct {
-	name  string // of its variable, without $
-	steps []step
-	gives []string // variables
+// sharedKey is a fixture key that is created on first use and reused by later claims.
+type sharedKey struct {
+	name    string // variable name without the "$"
+	steps   []step
+	defines []string // variables that the steps define
 }
 
-// step is one call, and what is said of its answer.
+// step is one KMS request and the assertions on its response.
 type step struct {
-	line      int
-	text      string
-	away      bool // in the second Region
-	operation string
-	input     map[string]any
-	material  string // of an import; empty: an ordinary call
-	said      []said
-	saved     [][2]string // variable and path
+	line           int
+	text           string
+	inSecondRegion bool // send to the second Region
+	operation      string
+	input          map[string]any
+	material       string // name of the key material to import; empty for other requests
+	assertions     []assertion
+	saved          [][2]string // variable name and response path of each "save"
 }
 
-// variables are those that the call and what is said of its answer name.
+// variables returns the variables that the step's request and assertions refer to.
 func (st *step) variables() []string {
 	names := language.Variables(st.input)
-	for _, s := range st.said {
+	for _, s := range st.assertions {
 		names = append(names, language.Variables(s.Value)...)
 		names = append(names, language.Variables(s.Said)...)
 	}
@@ -80,21 +80,21 @@ func (st *step) variables() []string {
 
 // expectsError reports whether the claim says that the request fails.
 func (st *step) expectsError() bool {
-	return slices.ContainsFunc(st.said, func(s said) bool { return s.Code != "" })
+	return slices.ContainsFunc(st.assertions, func(s assertion) bool { return s.Code != "" })
 }
 
-// said is a line about an answer.
-type said struct {
-	language.Expectation        // of an error: its Code and, in Said, its whole text
-	until                bool   // it may take a while
-	any                  bool   // whatever the error's text is
-	text                 string // as it is written
+// assertion is one "expect", "until" or "refused" line about a response.
+type assertion struct {
+	language.Expectation        // for an error, Code and Said hold the code and message
+	until                bool   // poll until the assertion holds
+	anyMessage           bool   // accept any error message
+	text                 string // source text
 }
 
 //go:embed claims
 var builtin embed.FS
 
-// Builtin returns the claims that come with the package.
+// Builtin returns the claims embedded in the package.
 func Builtin() (*Set, error) {
 	files, err := fs.Sub(builtin, "claims")
 	if err != nil {
@@ -103,17 +103,17 @@ func Builtin() (*Set, error) {
 	return Read(files)
 }
 
-// keysFile declares what claims share.
+// keysFile declares the keys and constants that all claim files share.
 const keysFile = "keys.txt"
 
-// Read reads the claims of a folder.
+// Read parses all *.txt claim files in a directory.
 func Read(files fs.FS) (*Set, error) {
 	names, err := fs.Glob(files, "*.txt")
 	if err != nil {
 		return nil, err
 	}
-	s := &Set{shared: map[string]*shared{}, texts: map[string]any{}}
-	slices.SortFunc(names, func(a, b string) int { // the keys come first
+	s := &Set{shared: map[string]*sharedKey{}, texts: map[string]any{}}
+	slices.SortFunc(names, func(a, b string) int { // keysFile first, because other files use it
 		if (a == keysFile) != (b == keysFile) {
 			if a == keysFile {
 				return -1
@@ -134,7 +134,8 @@ func Read(files fs.FS) (*Set, error) {
 	return s, nil
 }
 
-// Choose returns the claims that names mean: all of a subject, all about an operation, or one by its id.
+// Choose returns the claims that match any of names, without duplicates. A name is a subject, a KMS
+// operation or a claim ID. Without names, it returns all claims.
 func (s *Set) Choose(names ...string) ([]*Claim, error) {
 	if len(names) == 0 {
 		return s.Claims, nil
@@ -143,7 +144,7 @@ func (s *Set) Choose(names ...string) ([]*Claim, error) {
 	for _, name := range names {
 		found := false
 		for _, c := range s.Claims {
-			if c.ID != name && c.Subject != name && !c.about(name) {
+			if c.ID != name && c.Subject != name && !c.tests(name) {
 				continue
 			}
 			if found = true; !slices.Contains(chosen, c) {
@@ -157,12 +158,13 @@ func (s *Set) Choose(names ...string) ([]*Claim, error) {
 	return chosen, nil
 }
 
-// about reports whether the claim says something of an operation's answer, rather than that it only prepares with it.
-func (c *Claim) about(operation string) bool {
-	return slices.ContainsFunc(c.steps, func(st step) bool { return st.operation == operation && len(st.said) > 0 })
+// tests reports whether the claim asserts on a response of operation, as opposed to using it only
+// for setup.
+func (c *Claim) tests(operation string) bool {
+	return slices.ContainsFunc(c.steps, func(st step) bool { return st.operation == operation && len(st.assertions) > 0 })
 }
 
-// names are all subjects, operations and ids.
+// names returns all subjects, operations and claim IDs, for spelling suggestions.
 func (s *Set) names() (names []string) {
 	for _, c := range s.Claims {
 		names = append(names, c.Subject)
@@ -180,7 +182,7 @@ func (s *Set) names() (names []string) {
 	return names
 }
 
-// find returns the claim with an id; nil: there is none.
+// find returns the claim with the given ID, or nil.
 func (s *Set) find(id string) *Claim {
 	i := slices.IndexFunc(s.Claims, func(c *Claim) bool { return c.ID == id })
 	if i < 0 {
@@ -189,5 +191,5 @@ func (s *Set) find(id string) *Claim {
 	return s.Claims[i]
 }
 
-// ErrSyntax is the kind of every error of Parse.
+// ErrSyntax is wrapped by every error from [Set.Parse].
 var ErrSyntax = fmt.Errorf("claims")

@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// prefix begins the name of every run. Eight hexadecimal digits follow.
+// prefix starts every run's name, which marks the run's keys and aliases. Eight hex digits follow.
 const prefix = "meridian-compare-"
 
 // runName matches a description or alias name that begins with the name of a run.
@@ -25,11 +25,11 @@ func Clean(ctx context.Context, e endpoint.Endpoint, o Options) (keys int, err e
 	r := newRunner(e, o)
 	// If Regions are named, the probe only checks that the endpoint responds. All of them are
 	// scanned, so that one that fails is reported instead of skipped.
-	most := 2
+	limit := 2
 	if len(r.Regions) > 0 {
-		most = 1
+		limit = 1
 	}
-	regions, err := r.probe(ctx, most)
+	regions, err := r.probe(ctx, limit)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %s: %w", ErrSilent, e.URL, err)
 	}

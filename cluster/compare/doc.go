@@ -1,30 +1,32 @@
-// Package compare holds claims about AWS KMS, and plays them against any endpoint that speaks its API.
+// Package compare is a conformance suite for the AWS KMS API. A claim is a test case that states
+// one behavior of AWS KMS and cites its source. Claims run against any KMS endpoint.
 //
 //	all, err := compare.Builtin()
 //	report, err := compare.Run(ctx, all.Claims, endpoint.Endpoint{URL: "http://localhost:4566"}, compare.Options{})
 //
-// The claims are text files in the folder claims, one a subject. Each has an id that never changes, because lists of differences name it,
-// a sentence, and a source with its rank:
+// The directory claims has one text file per subject. Each claim has a title, a ranked source and
+// an ID, which must never change because lists of known differences refer to it:
 //
 //	source measured 2026
-//
-//	claim usage-before-state A disabled key of another usage: the usage is looked at first
+//	claim usage-before-state Key usage is checked before key state
 //	Sign KeyId=$macOff Message=text:hello SigningAlgorithm=RSASSA_PSS_SHA_256
 //	refused InvalidKeyUsageException: $macOff key usage is GENERATE_VERIFY_MAC which is not valid for Sign.
 //
-// Calls, values, expect and save are those of scenarios (docs/scenarios.md), without the place. The other lines are:
+// Requests, values, expect and save use the scenario syntax (docs/scenarios.md), without the Region
+// prefix. Claims add these statements:
 //
-//	source RANK WHERE          before a claim: of all that follow; below claim: of this one
-//	refused CODE: TEXT         the call fails so. (none): without a message; only CODE: with any
-//	until PATH = VALUE         as expect, but it may take a while
-//	in $away OPERATION …       the call goes to the second Region
-//	key NAME Field=value …     makes a key of the claim's own, $NAME
-//	import $key material NAME  imports key material. Equal names mean equal bytes
+//	source RANK WHERE          sets the source of later claims or, directly after "claim", of that claim
+//	refused CODE: TEXT         expects an error; TEXT "(none)" means no message, CODE alone any message
+//	until PATH = VALUE         like expect, but polls
+//	in $away OPERATION …       sends the request to the second Region
+//	key NAME Field=value …     creates the key $NAME for this claim only
+//	import $key material NAME  imports key material; equal names mean equal bytes
 //
-// The file keys.txt declares keys that claims share, which are made when a claim first names them. $mac is one of them, $macOff the same
-// when disabled, and $macDying when it waits for its deletion. In a call such a variable is the key's id, in an answer its ARN; .id and
-// .arn choose. $region, $away, $account and $partition are those of the run, $nobody is a key that is not there, and names of aliases
-// begin with $run.
+// The file keys.txt declares shared keys, which are created on first use. For a shared key $mac,
+// $macOff is a disabled variant and $macDying a variant that is pending deletion. A key variable
+// expands to the key ID in requests and to the ARN in expectations; the suffixes .id and .arn
+// override this. $region, $away, $account and $partition describe the endpoint, $nobody is a
+// nonexistent key, and $run is the run's unique name, with which alias names must begin.
 //
 // Run deletes its aliases and schedules the deletion of its keys, even if it is interrupted. Clean
 // does the same for a run that was killed. Clean recognizes a key by its description, or by that of

@@ -103,7 +103,8 @@ func (r *runner) record(region, operation string, input map[string]any, output a
 		}
 		inv.add(replicaResource, endpoint.Text(input, "ReplicaRegion"), keyID)
 	case "CreateAlias":
-		// Without a response, only the name proves that the alias is not somebody else's.
+		// If the response was lost, only the run's name in the alias proves that this run owns the
+		// alias.
 		if !unknown || strings.HasPrefix(alias, "alias/"+r.run) {
 			inv.add(aliasResource, region, alias)
 		}
@@ -128,7 +129,7 @@ func (r *runner) record(region, operation string, input map[string]any, output a
 func (r *runner) finish(ctx context.Context) (left []string) {
 	inv := &r.created
 	if ctx.Err() != nil && len(inv.resources)+len(inv.lostKeys) > 0 {
-		// A second signal kills the process, so name the remedy first.
+		// A second signal kills the process, so print the cleanup command first.
 		r.Note("interrupted; removing this run's keys. If that is cut short, run `%s`", cleanCommand(r.URL, r.Options))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout+r.Patience)
@@ -232,7 +233,8 @@ func (r *runner) remove(ctx context.Context, res *resource) (changed bool, err e
 		return false, err
 	}
 	if res.kind != aliasResource && !res.deletionCanceled {
-		// Endpoints word the error differently, so read the state.
+		// Error messages differ between endpoints, so use DescribeKey to detect a key that is
+		// already pending deletion.
 		d, failed := r.Call(ctx, res.region, "DescribeKey", map[string]any{"KeyId": res.name})
 		if failed == nil && pendingDeletion(d.Output) {
 			return false, nil

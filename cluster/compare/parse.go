@@ -12,35 +12,36 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 
-// Bounds of a file of claims.
+// Size limits of a claim file.
 const (
 	maxBytes = 1 << 20
-	maxSteps = 200 // of a claim
+	maxSteps = 200 // per claim
 )
 
-// Endings of a shared key's name that ask for one in another state.
+// Variable suffixes that select a shared key's disabled or pending-deletion variant.
 const (
-	disabled = "Off"
-	dying    = "Dying"
+	disabledSuffix = "Off"
+	deletingSuffix = "Dying"
 )
 
-// always are the variables that every run has.
-func always() []string {
+// predefinedVariables returns the variables that claims can use without declaring them.
+func predefinedVariables() []string {
 	return []string{"$region", "$away", "$account", "$partition", "$nobody", "$run", "$caller"}
 }
 
-// parser reads a file of claims line by line.
+// parser parses one claim file line by line.
 type parser struct {
 	*Set
 	subject string
 	source  Source
 	claim   *Claim
-	key     *shared         // that is declared; nil: a claim is
-	vars    map[string]bool // that the claim or the key has saved
+	key     *sharedKey      // shared key being parsed, or nil
+	vars    map[string]bool // variables defined by the current claim or key
 	text    strings.Builder
 }
 
-// Parse reads a file of claims. What it declares, later files may use.
+// Parse adds the claims of one file to the set. Files parsed later may use its shared keys and
+// constants.
 func (s *Set) Parse(subject, text string) error {
 	p := &parser{Set: s, subject: subject, vars: map[string]bool{}}
 	if len(text) > maxBytes {
@@ -59,14 +60,14 @@ func (s *Set) Parse(subject, text string) error {
 	return nil
 }
 
-// end completes the claim or the key that was open.
+// end adds the claim or shared key being parsed to the set.
 func (p *parser) end() error {
 	defer func() { p.claim, p.key, p.vars = nil, nil, map[string]bool{} }()
 	switch {
 	case p.key != nil:
-		p.key.gives = slices.Sorted(maps.Keys(p.vars))
-		for _, name := range p.key.gives {
-			for _, state := range []string{"", disabled, dying} {
+		p.key.defines = slices.Sorted(maps.Keys(p.vars))
+		for _, name := range p.key.defines {
+			for _, state := range []string{"", disabledSuffix, deletingSuffix} {
 				if p.shared[name+state] != nil || p.texts[name+state] != nil {
 					return fmt.Errorf("%s is there already", name+state)
 				}
@@ -91,9 +92,9 @@ func (p *parser) line(n int, text string) error {
 	rest = strings.TrimSpace(rest)
 	switch {
 	case verb == "claim":
-		return p.open(rest)
+		return p.startClaim(rest)
 	case verb == "source":
-		return p.from(rest)
+		return p.parseSource(rest)
 	case verb == "text" && p.claim == nil:
 		name, value, ok := strings.Cut(rest, " ")
 		if !ok || !language.IsVariable("$"+name) {
@@ -106,7 +107,7 @@ func (p *parser) line(n int, text string) error {
 			return err
 		}
 		name, _, _ := strings.Cut(rest, " ")
-		p.key = &shared{name: name}
+		p.key = &sharedKey{name: name}
 	case p.claim == nil && p.key == nil:
 		return language.Unknown("word", verb, []string{"claim", "source", "text", "key"})
 	}
@@ -119,13 +120,13 @@ func (p *parser) line(n int, text string) error {
 		if len(*steps) == 0 {
 			return fmt.Errorf("%s belongs to a call, and no call precedes it", verb)
 		}
-		return p.about(&(*steps)[len(*steps)-1], verb, rest)
+		return p.parseAssertion(&(*steps)[len(*steps)-1], verb, rest)
 	}
 	words, err := language.Split(text)
 	if err != nil {
 		return err
 	}
-	st, err := p.call(words)
+	st, err := p.parseRequest(words)
 	if err != nil {
 		return err
 	}
@@ -137,7 +138,7 @@ func (p *parser) line(n int, text string) error {
 	return nil
 }
 
-// steps are those of what is open.
+// steps returns the step list of the claim or shared key being parsed.
 func (p *parser) steps() *[]step {
 	if p.key != nil {
 		return &p.key.steps
@@ -145,8 +146,8 @@ func (p *parser) steps() *[]step {
 	return &p.claim.steps
 }
 
-// open begins a claim: ID SENTENCE.
-func (p *parser) open(rest string) error {
+// startClaim parses the arguments of a "claim ID TITLE" line.
+func (p *parser) startClaim(rest string) error {
 	if err := p.end(); err != nil {
 		return err
 	}
@@ -164,8 +165,9 @@ func (p *parser) open(rest string) error {
 	return nil
 }
 
-// from reads where claims come from: that of one claim, or of all that follow.
-func (p *parser) from(rest string) error {
+// parseSource parses a "source" line. Directly after a "claim" line it applies to that claim only;
+// elsewhere it applies to all later claims.
+func (p *parser) parseSource(rest string) error {
 	rank, of, _ := strings.Cut(rest, " ")
 	s := Source{Rank(rank), strings.TrimSpace(of)}
 	ranks := []string{string(Measured), string(Recorded), string(Documented), string(SecondHand)}
@@ -187,10 +189,14 @@ func (p *parser) from(rest string) error {
 	return nil
 }
 
-// call reads: [in $away] OPERATION Field=value...; key NAME Field=value...; import $key material NAME Field=value...
-func (p *parser) call(words []string) (st step, err error) {
+// parseRequest parses a request line, which may start with "in $away" and has one of these forms:
+//
+//	OPERATION Field=value...
+//	key NAME Field=value...
+//	import $key material NAME Field=value...
+func (p *parser) parseRequest(words []string) (st step, err error) {
 	if len(words) > 2 && words[0] == "in" && words[1] == "$away" {
-		st.away, words = true, words[2:]
+		st.inSecondRegion, words = true, words[2:]
 	}
 	st.operation, st.input = words[0], map[string]any{}
 	words = words[1:]
@@ -214,16 +220,17 @@ func (p *parser) call(words []string) (st step, err error) {
 		err = fmt.Errorf("%q is not Field=value", rest[0])
 	}
 	if err == nil {
-		err = p.variables(st.input)
+		err = p.checkVariables(st.input)
 	}
 	if err == nil {
-		err = harmless(st)
+		err = checkIsolated(st)
 	}
 	return st, err
 }
 
-// harmless refuses a call that could concern what others have made: claims are played in real accounts.
-func harmless(st step) error {
+// checkIsolated rejects a request that could touch keys, aliases or key stores that the run did not
+// create, because claims run in real AWS accounts.
+func checkIsolated(st step) error {
 	if strings.Contains(st.operation, "CustomKeyStore") {
 		return fmt.Errorf("%s is about a key store, which is not for claims", st.operation)
 	}
@@ -237,17 +244,17 @@ func harmless(st step) error {
 	return nil
 }
 
-// about reads a line about the answer of the call before it.
-func (p *parser) about(st *step, verb, rest string) error {
-	s := said{text: rest, until: verb == "until"}
+// parseAssertion parses an "expect", "until", "refused" or "save" line and attaches it to st.
+func (p *parser) parseAssertion(st *step, verb, rest string) error {
+	s := assertion{text: rest, until: verb == "until"}
 	if verb == "refused" {
-		code, text, told := strings.Cut(rest, ":")
-		s.Code, s.Said, s.any = code, strings.TrimSpace(text), !told
+		code, text, hasMessage := strings.Cut(rest, ":")
+		s.Code, s.Said, s.anyMessage = code, strings.TrimSpace(text), !hasMessage
 		if !slices.Contains(language.ErrorCodes(), code) {
 			return language.Unknown("error", code, language.ErrorCodes())
 		}
-		st.said = append(st.said, s)
-		return p.variables(text)
+		st.assertions = append(st.assertions, s)
+		return p.checkVariables(text)
 	}
 	words, err := language.Split(rest)
 	if err != nil {
@@ -268,15 +275,15 @@ func (p *parser) about(st *step, verb, rest string) error {
 	if s.Code != "" {
 		return errors.New("write: refused CODE: TEXT")
 	}
-	st.said = append(st.said, s)
-	return p.variables(s.Value)
+	st.assertions = append(st.assertions, s)
+	return p.checkVariables(s.Value)
 }
 
-// variables checks that those in a value will be there.
-func (p *parser) variables(v any) error {
+// checkVariables returns an error if v refers to an undefined variable.
+func (p *parser) checkVariables(v any) error {
 	for _, name := range language.Variables(v) {
-		if !p.vars[name] && p.shared[name] == nil && p.texts[name] == nil && !slices.Contains(always(), name) {
-			known := slices.Concat(always(), slices.Collect(maps.Keys(p.vars)), slices.Collect(maps.Keys(p.shared)), slices.Collect(maps.Keys(p.texts)))
+		if !p.vars[name] && p.shared[name] == nil && p.texts[name] == nil && !slices.Contains(predefinedVariables(), name) {
+			known := slices.Concat(predefinedVariables(), slices.Collect(maps.Keys(p.vars)), slices.Collect(maps.Keys(p.shared)), slices.Collect(maps.Keys(p.texts)))
 			slices.Sort(known)
 			return language.Unknown("variable", name, known)
 		}

@@ -8,12 +8,12 @@ import (
 	"github.com/meridian-kms/meridian/cluster/compare"
 )
 
-// read reads one file of claims, beside a shared key.
+// read parses text as a claim file, with the shared key $mac available.
 func read(text string) (*compare.Set, error) {
 	return compare.Read(fstest.MapFS{"keys.txt": {Data: []byte("key mac KeySpec=HMAC_256\n")}, "some.txt": {Data: []byte(text)}})
 }
 
-func TestWhatIsNoClaimIsRefused(t *testing.T) {
+func TestParseRejectsInvalidClaims(t *testing.T) {
 	const head = "source measured 2026\nclaim a-b A sentence\n"
 	for text, want := range map[string]string{
 		"claim a-b A sentence":                               "no source",
@@ -37,7 +37,7 @@ func TestWhatIsNoClaimIsRefused(t *testing.T) {
 	}
 }
 
-// TestBuiltinClaims: every claim can be read, and has a source.
+// Every built-in claim parses, and documented claims cite an AWS documentation page.
 func TestBuiltinClaims(t *testing.T) {
 	set, err := compare.Builtin()
 	if err != nil {
@@ -50,7 +50,7 @@ func TestBuiltinClaims(t *testing.T) {
 	}
 }
 
-// TestChoose: what an application calls chooses the claims that say something of it, each once.
+// An operation name selects only the claims that assert on that operation, each once.
 func TestChoose(t *testing.T) {
 	set, err := read("source measured 2026\nclaim a-b A sentence\nEnableKey KeyId=$mac\nDescribeKey KeyId=$mac\nexpect KeyMetadata.Enabled = true\nclaim c-d Another\nEnableKey KeyId=$mac\nexpect KeyId absent")
 	if err != nil {
@@ -68,7 +68,7 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-func TestKnownDifferencesAreClaims(t *testing.T) {
+func TestParseKnownValidatesEntries(t *testing.T) {
 	set, err := read("source measured 2026\nclaim a-b A sentence\nDescribeKey KeyId=$mac")
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +90,7 @@ func TestKnownDifferencesAreClaims(t *testing.T) {
 	}
 }
 
-// FuzzRead looks for files that end the reader otherwise than with an answer.
+// FuzzRead checks that the claim parser never panics or accepts an incomplete claim.
 func FuzzRead(f *testing.F) {
 	f.Add("source measured 2026\nclaim a-b A sentence\nkey k\nin $away DescribeKey KeyId=$k\nuntil KeyMetadata.KeyState = Enabled\nsave $x = A.0.#")
 	f.Add("text a b\nkey x\nimport $x material m\nrefused NotFoundException: $xOff.arn")

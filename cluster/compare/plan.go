@@ -58,7 +58,7 @@ func (p *planner) allow(actions ...string) {
 
 // add counts steps and the shared keys that they use. If the steps create a shared key, own is
 // that key.
-func (p *planner) add(set *Set, steps []step, own *shared) {
+func (p *planner) add(set *Set, steps []step, own *sharedKey) {
 	for _, st := range steps {
 		p.addStep(st)
 		for _, name := range st.variables() {

@@ -10,70 +10,70 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
-// words are the verdicts as people read them.
-func (v Verdict) words() string {
+// label returns the verdict as shown in text reports, such as "as AWS".
+func (v Verdict) label() string {
 	return strings.ReplaceAll(strings.Replace(string(v), "aws", "AWS", 1), "-", " ")
 }
 
-// Otherwise are the results that are not as AWS's.
+// Mismatches returns the results whose verdict is not [AsAWS].
 func (r *Report) Otherwise() (results []Result) {
-	for _, one := range r.Results {
-		if one.Verdict != AsAWS {
-			results = append(results, one)
+	for _, result := range r.Results {
+		if result.Verdict != AsAWS {
+			results = append(results, result)
 		}
 	}
 	return results
 }
 
-// Text writes a report for people: some results, and how many claims of each subject came to what.
+// Text formats the given results, followed by a table of verdict counts for the whole report.
 func (r *Report) Text(results []Result) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, %s: %d claims\n", r.Endpoint, strings.Join(r.Regions, " and "), len(r.Results))
-	for i, one := range results {
+	for i, result := range results {
 		if i == 0 {
 			b.WriteByte('\n')
 		}
-		fmt.Fprintf(&b, "%-15s %s: %s (%s)\n", one.Verdict.words(), one.ID, one.Title, one.Source)
-		if one.Call != "" {
-			fmt.Fprintf(&b, "%16s%s\n", "", shorten(one.Call))
+		fmt.Fprintf(&b, "%-15s %s: %s (%s)\n", result.Verdict.label(), result.ID, result.Title, result.Source)
+		if result.Call != "" {
+			fmt.Fprintf(&b, "%16s%s\n", "", shorten(result.Call))
 		}
-		if one.AWS != "" {
-			fmt.Fprintf(&b, "%16sAWS   %s\n", "", shorten(one.AWS))
+		if result.AWS != "" {
+			fmt.Fprintf(&b, "%16sAWS   %s\n", "", shorten(result.AWS))
 		}
-		if one.Here != "" {
-			fmt.Fprintf(&b, "%16shere  %s\n", "", shorten(one.Here))
+		if result.Here != "" {
+			fmt.Fprintf(&b, "%16shere  %s\n", "", shorten(result.Here))
 		}
 	}
 	return b.String() + "\n" + r.table()
 }
 
-// shorten keeps a line of a report readable.
+// shorten collapses white space and truncates s to fit a report line.
 func shorten(s string) string {
-	const most = 400
+	const limit = 400
 	s = strings.Join(strings.Fields(s), " ")
-	if r := []rune(s); len(r) > most {
-		return string(r[:most]) + "…"
+	if r := []rune(s); len(r) > limit {
+		return string(r[:limit]) + "…"
 	}
 	return s
 }
 
-// table counts the verdicts of each subject.
+// table formats the number of claims per subject and verdict.
 func (r *Report) table() string {
 	var subjects []string
 	all := map[Verdict]int{}
 	counts := map[string]map[Verdict]int{"all": all}
-	for _, one := range r.Results {
-		if counts[one.Subject] == nil {
-			counts[one.Subject] = map[Verdict]int{}
-			subjects = append(subjects, one.Subject)
+	for _, result := range r.Results {
+		if counts[result.Subject] == nil {
+			counts[result.Subject] = map[Verdict]int{}
+			subjects = append(subjects, result.Subject)
 		}
-		counts[one.Subject][one.Verdict]++
-		all[one.Verdict]++
+		counts[result.Subject][result.Verdict]++
+		all[result.Verdict]++
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-14s", "")
 	for _, v := range Verdicts() {
-		fmt.Fprintf(&b, " %14s", v.words())
+		fmt.Fprintf(&b, " %14s", v.label())
 	}
 	for _, subject := range append(subjects, "all") {
 		fmt.Fprintf(&b, "\n%-14s", subject)
@@ -84,16 +84,17 @@ func (r *Report) table() string {
 	return b.String() + "\n"
 }
 
-// Known is a list of differences that somebody knows: a verdict and a reason for each claim.
+// Known is a baseline of accepted differences from AWS, indexed by claim ID.
 type Known map[string]Difference
 
-// Difference is a line of such a list.
+// Difference is the accepted verdict for one claim and the reason for accepting it.
 type Difference struct {
 	Verdict Verdict
 	Reason  string
 }
 
-// ParseKnown reads a list: an id, a verdict and a reason in each line. Lines that begin with # are comments.
+// ParseKnown parses a list of known differences. Each line has a claim ID, a verdict and a reason.
+// Lines that start with # are comments.
 func (s *Set) ParseKnown(text string) (Known, error) {
 	text, err := textfile.Decode([]byte(text))
 	if err != nil {
@@ -117,7 +118,7 @@ func (s *Set) ParseKnown(text string) (Known, error) {
 		case !slices.Contains(Verdicts()[1:], verdict):
 			return nil, fmt.Errorf("line %d: %q is none of %v", n, fields[1], Verdicts()[1:])
 		}
-		if _, twice := known[id]; twice {
+		if _, duplicate := known[id]; duplicate {
 			return nil, fmt.Errorf("line %d: %s is in the list already", n, id)
 		}
 		known[id] = Difference{verdict, strings.Join(fields[2:], " ")}
@@ -125,7 +126,7 @@ func (s *Set) ParseKnown(text string) (Known, error) {
 	return known, nil
 }
 
-// String writes the list, in the order of the alphabet.
+// String formats the list for [Set.ParseKnown], sorted by claim ID.
 func (k Known) String() string {
 	var b strings.Builder
 	b.WriteString("# Known differences from AWS KMS: the id of a claim, a verdict, and a reason. `meridian compare` reads this list.\n")
@@ -135,48 +136,49 @@ func (k Known) String() string {
 	return b.String()
 }
 
-// Counting says what counts as a difference, beside an answer that is otherwise.
+// Strictness selects the optional kinds of mismatch that count as differences from AWS.
 type Counting struct {
-	Words      bool // the same error with other words
-	SecondHand bool // claims of this rank
+	Words      bool // count a matching error code with a different message
+	SecondHand bool // count claims of rank SecondHand
 }
 
-// of is a verdict as it counts.
-func (c Counting) of(source Source, v Verdict) Verdict {
+// effective returns v, or AsAWS if c ignores this kind of mismatch.
+func (c Counting) effective(source Source, v Verdict) Verdict {
 	if source.Rank == SecondHand && !c.SecondHand || v == OtherWords && !c.Words {
 		return AsAWS
 	}
 	return v
 }
 
-// Against holds a report against a list. Worse are differences that the list does not have, or not as bad; better are lines of the list
-// that are no longer so.
+// Against compares the report with a baseline of known differences. It returns the results whose
+// verdict regressed and those whose verdict improved.
 func (r *Report) Against(k Known, c Counting) (worse, better []Result) {
-	for _, one := range r.Results {
-		was, now := AsAWS, c.of(one.Source, one.Verdict)
-		if d, ok := k[one.ID]; ok {
-			was = c.of(one.Source, d.Verdict)
+	for _, result := range r.Results {
+		was, now := AsAWS, c.effective(result.Source, result.Verdict)
+		if d, ok := k[result.ID]; ok {
+			was = c.effective(result.Source, d.Verdict)
 		}
 		switch before, after := slices.Index(Verdicts(), was), slices.Index(Verdicts(), now); {
 		case after > before:
-			worse = append(worse, one)
+			worse = append(worse, result)
 		case after < before:
-			better = append(better, one)
+			better = append(better, result)
 		}
 	}
 	return worse, better
 }
 
-// Differences is the list of a report. Claims that an earlier list has keep their reason, and those that were not played their line.
+// Differences returns the baseline before, updated with the report's verdicts. Existing reasons are
+// kept, as are the entries of claims that were not run.
 func (r *Report) Differences(before Known, c Counting) Known {
 	now := maps.Clone(before)
 	if now == nil {
 		now = Known{}
 	}
-	for _, one := range r.Results {
-		delete(now, one.ID)
-		if v := c.of(one.Source, one.Verdict); v != AsAWS {
-			now[one.ID] = Difference{v, before[one.ID].Reason}
+	for _, result := range r.Results {
+		delete(now, result.ID)
+		if v := c.effective(result.Source, result.Verdict); v != AsAWS {
+			now[result.ID] = Difference{v, before[result.ID].Reason}
 		}
 	}
 	return now

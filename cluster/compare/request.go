@@ -28,32 +28,33 @@ func (r *runner) perform(ctx context.Context, region string, st step, input map[
 			return a, err
 		}
 	}
-	return r.ask(ctx, region, st.operation, input)
+	return r.request(ctx, region, st.operation, input)
 }
 
-// ask sends a request, with backoff while it is throttled or the key is being created or updated.
-// It never repeats a request whose outcome is unknown, because CreateKey is not idempotent.
-func (r *runner) ask(ctx context.Context, region, operation string, input map[string]any) (endpoint.Answer, error) {
+// request sends a request, with backoff while it is throttled or the key is being created or
+// updated. It never repeats a request whose outcome is unknown, because CreateKey is not
+// idempotent.
+func (r *runner) request(ctx context.Context, region, operation string, input map[string]any) (endpoint.Answer, error) {
 	if _, described := input["Description"]; operation == "CreateKey" && !described {
 		input = maps.Clone(input)
 		input["Description"] = r.run
 	}
-	began := time.Now()
+	start := time.Now()
 	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
 		a, err := r.send(ctx, region, operation, input)
 		switch {
 		case ctx.Err() != nil:
 			return a, ctx.Err()
 		case err != nil:
-			if r.silent++; r.silent == maxLostResponses || errors.Is(err, endpoint.ErrNotKMS) && r.region == "" {
+			if r.lostResponses++; r.lostResponses == maxLostResponses || errors.Is(err, endpoint.ErrNotKMS) && r.region == "" {
 				return a, err
 			}
 			return endpoint.Answer{Code: "unavailable", Message: err.Error()}, nil
 		}
-		r.silent = 0
+		r.lostResponses = 0
 		transitional := a.Code == kmsapi.KMSInvalidStateException &&
 			(strings.HasSuffix(a.Message, " is creating.") || strings.HasSuffix(a.Message, " is updating."))
-		if a.Code != kmsapi.ThrottlingException && !transitional || time.Since(began) > r.Patience {
+		if a.Code != kmsapi.ThrottlingException && !transitional || time.Since(start) > r.Patience {
 			return a, nil
 		}
 		if err := client.Wait(ctx, pause); err != nil {

@@ -17,31 +17,31 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Verdict is how an endpoint answers, compared with AWS.
+// Verdict classifies how an endpoint's behavior compares with AWS's for one claim.
 type Verdict string
 
-// The verdicts, the best first.
+// Verdicts, from best to worst.
 const (
 	AsAWS      Verdict = "as-aws"
-	OtherWords Verdict = "in-other-words" // the same error with another text
+	OtherWords Verdict = "in-other-words" // same error code, different message
 	Otherwise  Verdict = "otherwise"
-	NotThere   Verdict = "not-there" // the operation is missing
-	NotAsked   Verdict = "not-asked" // the endpoint cannot have what the claim is about, or the caller may not ask
+	NotThere   Verdict = "not-there" // the operation is not implemented
+	NotAsked   Verdict = "not-asked" // skipped: setup failed or access was denied
 )
 
-// Verdicts are all of them, the best first.
+// Verdicts returns all verdicts, from best to worst.
 func Verdicts() []Verdict { return []Verdict{AsAWS, OtherWords, Otherwise, NotThere, NotAsked} }
 
-// Result is what became of a claim.
+// Result is the outcome of running one claim.
 type Result struct {
 	Claim
 	Verdict Verdict `json:"verdict"`
-	AWS     string  `json:"aws,omitempty"`  // what AWS answers
-	Here    string  `json:"here,omitempty"` // what came instead, or why nothing was asked
-	Call    string  `json:"call,omitempty"` // that it came to
+	AWS     string  `json:"aws,omitempty"`  // expected response
+	Here    string  `json:"here,omitempty"` // actual response, or the reason for skipping
+	Call    string  `json:"call,omitempty"` // the request whose response differed
 }
 
-// Report is what became of claims.
+// Report holds the results of one run against an endpoint.
 type Report struct {
 	Endpoint string    `json:"endpoint"`
 	Date     time.Time `json:"date"`
@@ -77,27 +77,28 @@ const (
 
 const noSecondRegion = "there is no second Region"
 
-// ErrSilent means that nothing could be judged.
+// ErrNoResults means that the run could not finish, for example because the endpoint is
+// unreachable.
 var ErrSilent = errors.New("nothing can be compared")
 
-// runner plays claims.
+// runner holds the state of one run of claims against an endpoint.
 type runner struct {
 	endpoint.Endpoint
 	Options
-	set     *Set
-	run     string
-	region  string
-	away    string         // empty: there is no second Region
-	in, out map[string]any // values of variables in calls, and in what is said of answers
-	unmade  map[string]string
-	ids     map[string]string // of the keys that were made, to their ARNs
-	created inventory
-	silent  int // calls in a row without an answer
+	set           *Set
+	run           string
+	region        string
+	secondRegion  string         // second Region, or "" if there is none
+	in, out       map[string]any // variable values for requests (in) and assertions (out)
+	setupErrors   map[string]string
+	ids           map[string]string // ARNs of created keys, by key ID
+	created       inventory
+	lostResponses int // consecutive requests without a response
 }
 
-// newRunner returns a runner that has met nobody yet.
+// newRunner returns a runner with a fresh run name and default options. It sends no requests.
 func newRunner(e endpoint.Endpoint, o Options) *runner {
-	r := &runner{Endpoint: e, Options: o, run: prefix + uuid.NewString()[:8], unmade: map[string]string{}, ids: map[string]string{}}
+	r := &runner{Endpoint: e, Options: o, run: prefix + uuid.NewString()[:8], setupErrors: map[string]string{}, ids: map[string]string{}}
 	if r.Note == nil {
 		r.Note = func(string, ...any) {}
 	}
@@ -110,9 +111,9 @@ func newRunner(e endpoint.Endpoint, o Options) *runner {
 	return r
 }
 
-// Run plays claims, then deletes the aliases and schedules the deletion of the keys that it
-// created, even if ctx is canceled. It reports whatever may remain through Options.Note and in
-// Report.Leftovers.
+// Run runs claims against e, then deletes the aliases and schedules the deletion of the keys that
+// it created, even if ctx is canceled. It reports resources that may remain through Options.Note
+// and in Report.Leftovers.
 func Run(ctx context.Context, claims []*Claim, e endpoint.Endpoint, o Options) (report *Report, err error) {
 	if len(claims) == 0 {
 		return nil, errors.New("there are no claims")
@@ -127,15 +128,15 @@ func Run(ctx context.Context, claims []*Claim, e endpoint.Endpoint, o Options) (
 			report.Leftovers = left
 		}
 	}()
-	if err := r.meet(ctx); err != nil {
+	if err := r.discover(ctx); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrSilent, e.URL, err)
 	}
 	report = &Report{Endpoint: e.URL, Date: time.Now().UTC().Truncate(time.Second), Regions: []string{r.region}}
-	if r.away != "" {
-		report.Regions = append(report.Regions, r.away)
+	if r.secondRegion != "" {
+		report.Regions = append(report.Regions, r.secondRegion)
 	}
 	for _, c := range claims {
-		result, err := r.judge(ctx, c)
+		result, err := r.runClaim(ctx, c)
 		if err != nil {
 			return nil, fmt.Errorf("%w any more: %s: %w", ErrSilent, e.URL, err)
 		}
@@ -144,18 +145,19 @@ func Run(ctx context.Context, claims []*Claim, e endpoint.Endpoint, o Options) (
 	return report, nil
 }
 
-// meet finds out who answers, and where: the ARN of a first key names the account and the Region.
-func (r *runner) meet(ctx context.Context) error {
-	answering, err := r.probe(ctx, 2)
+// discover selects up to two Regions and sets the predefined variables. It creates one key to learn
+// the account, partition and Region from the key's ARN.
+func (r *runner) discover(ctx context.Context) error {
+	regions, err := r.probe(ctx, 2)
 	if err != nil {
 		return err
 	}
-	r.Regions = answering
+	r.Regions = regions
 	if !r.Here() {
 		r.Note("if this run is killed, remove its keys with `%s`", cleanCommand(r.URL, r.Options))
 	}
-	r.region = answering[0]
-	a, err := r.ask(ctx, r.region, "CreateKey", map[string]any{})
+	r.region = regions[0]
+	a, err := r.request(ctx, r.region, "CreateKey", map[string]any{})
 	if err != nil {
 		return err
 	}
@@ -163,53 +165,57 @@ func (r *runner) meet(ctx context.Context) error {
 	if len(parts) < 6 {
 		return fmt.Errorf("no first key could be made: %s", a)
 	}
-	if len(answering) == 2 && parts[3] == r.region && !r.sees(ctx, answering[1], parts[5]) {
-		r.away = answering[1]
+	if len(regions) == 2 && parts[3] == r.region && !r.keyVisibleIn(ctx, regions[1], parts[5]) {
+		r.secondRegion = regions[1]
 	}
 	r.region = parts[3]
 	nobody := uuid.NewString()
-	r.in = map[string]any{"$region": parts[3], "$away": r.away, "$account": parts[4], "$partition": parts[1], "$run": r.run, "$caller": "…"}
+	r.in = map[string]any{"$region": parts[3], "$away": r.secondRegion, "$account": parts[4], "$partition": parts[1], "$run": r.run, "$caller": "…"}
 	maps.Copy(r.in, r.set.texts)
 	r.out = maps.Clone(r.in)
-	r.name("$nobody", nobody, strings.Join(parts[:5], ":")+":key/"+nobody)
+	r.bindKey("$nobody", nobody, strings.Join(parts[:5], ":")+":key/"+nobody)
 	return nil
 }
 
-// sees says whether another Region has the first key, too: then it is none.
-func (r *runner) sees(ctx context.Context, region, resource string) bool {
+// keyVisibleIn reports whether a key from the first Region is also visible in region, as in
+// emulators that ignore Regions. A failed request also returns true.
+func (r *runner) keyVisibleIn(ctx context.Context, region, resource string) bool {
 	a, err := r.Call(ctx, region, "DescribeKey", map[string]any{"KeyId": strings.TrimPrefix(resource, "key/")})
 	return err != nil || a.Code == ""
 }
 
-// name gives a variable a key: in calls it stands for the id, in answers for the ARN.
-func (r *runner) name(variable, id, name string) {
+// bindKey defines a key variable, which expands to the key ID in requests and to the ARN in
+// assertions.
+func (r *runner) bindKey(variable, id, name string) {
 	r.in[variable], r.in[variable+".id"], r.in[variable+".arn"] = id, id, name
 	r.out[variable], r.out[variable+".id"], r.out[variable+".arn"] = name, id, name
 }
 
-// judge plays a claim. A far endpoint that answers otherwise is asked again later: what was changed a moment ago may not count yet.
-func (r *runner) judge(ctx context.Context, c *Claim) (Result, error) {
-	result, err := r.play(ctx, c)
+// runClaim runs a claim. After a mismatch at a remote endpoint it waits and retries once, because
+// AWS KMS is eventually consistent.
+func (r *runner) runClaim(ctx context.Context, c *Claim) (Result, error) {
+	result, err := r.runOnce(ctx, c)
 	if err != nil || r.Here() || result.Verdict != Otherwise {
 		return result, err
 	}
 	if err := client.Wait(ctx, replayDelay); err != nil {
 		return result, err
 	}
-	return r.play(ctx, c)
+	return r.runOnce(ctx, c)
 }
 
-// play plays a claim once.
-func (r *runner) play(ctx context.Context, c *Claim) (Result, error) {
+// runOnce runs the steps of a claim and stops at the first mismatch that is more than a different
+// error message.
+func (r *runner) runOnce(ctx context.Context, c *Claim) (Result, error) {
 	in, out := maps.Clone(r.in), maps.Clone(r.out)
 	defer func() { r.in, r.out = in, out }()
 	worst := Result{Claim: *c, Verdict: AsAWS}
 	for _, st := range c.steps {
-		reason, err := r.lend(ctx, st)
+		reason, err := r.ensureSharedKeys(ctx, st)
 		if err != nil {
 			return worst, err
 		}
-		for name := range r.in { // what the step was lent stays, what the claim saves does not
+		for name := range r.in { // shared keys outlive the claim; its own variables do not
 			if r.set.shared[base(name)] != nil {
 				in[name], out[name] = r.in[name], r.out[name]
 			}
@@ -227,57 +233,59 @@ func (r *runner) play(ctx context.Context, c *Claim) (Result, error) {
 			worst = found
 		}
 		if found.Verdict != AsAWS && found.Verdict != OtherWords {
-			r.spoil(st, a, in, out)
+			r.discardShared(st, a, in, out)
 			return worst, nil
 		}
 	}
 	return worst, nil
 }
 
-// base is a variable without the part that is meant.
+// base strips the ".id" or ".arn" suffix from a variable name.
 func base(name string) string {
 	name, _, _ = strings.Cut(name, ".")
 	return name
 }
 
-// lend makes the shared keys that a step names, if nobody has. It returns why one cannot be had.
-func (r *runner) lend(ctx context.Context, st step) (reason string, err error) {
+// ensureSharedKeys creates the shared keys that st needs and that do not exist yet. A non-empty
+// reason means that the claim must be skipped.
+func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, err error) {
 	names := st.variables()
-	if r.away == "" && (st.away || slices.Contains(names, "$away")) {
+	if r.secondRegion == "" && (st.inSecondRegion || slices.Contains(names, "$away")) {
 		return noSecondRegion, nil
 	}
 	for _, name := range names {
 		key := r.set.shared[name]
-		if _, there := r.in[name]; key == nil || there {
+		if _, exists := r.in[name]; key == nil || exists {
 			continue
 		}
 		state := key.state(name)
 		made := "$" + key.name + state
-		if _, tried := r.unmade[made]; !tried {
-			why, err := r.make(ctx, key, state)
-			if err == nil && why != "" && why != noSecondRegion && !r.Here() {
+		if _, tried := r.setupErrors[made]; !tried {
+			failure, err := r.createShared(ctx, key, state)
+			if err == nil && failure != "" && failure != noSecondRegion && !r.Here() {
 				// One lost response must not skip every claim that uses the key.
-				why, err = r.make(ctx, key, state)
+				failure, err = r.createShared(ctx, key, state)
 			}
 			if err != nil {
 				return "", err
 			}
-			r.unmade[made] = why
+			r.setupErrors[made] = failure
 		}
-		if why := r.unmade[made]; why != "" {
-			return made + " could not be made: " + why, nil
+		if failure := r.setupErrors[made]; failure != "" {
+			return made + " could not be made: " + failure, nil
 		}
 	}
 	return "", nil
 }
 
-// make makes a shared key in a state. It returns why that did not work.
-func (r *runner) make(ctx context.Context, key *shared, state string) (why string, err error) {
+// createShared creates the variant of a shared key that the suffix state selects, and defines its
+// variables. If a setup step fails, it returns the reason.
+func (r *runner) createShared(ctx context.Context, key *sharedKey, state string) (failure string, err error) {
 	in, out := r.in, r.out
 	r.in, r.out = maps.Clone(in), maps.Clone(out)
 	for _, st := range key.stepsTo(state) {
-		if st.away && r.away == "" {
-			why = noSecondRegion
+		if st.inSecondRegion && r.secondRegion == "" {
+			failure = noSecondRegion
 			break
 		}
 		var found Result
@@ -285,11 +293,11 @@ func (r *runner) make(ctx context.Context, key *shared, state string) (why strin
 			return "", err
 		}
 		if found.Verdict != AsAWS && found.Verdict != OtherWords {
-			why = st.operation + ": " + found.Here
+			failure = st.operation + ": " + found.Here
 			break
 		}
 	}
-	if why == "" && state != "" && !r.Here() {
+	if failure == "" && state != "" && !r.Here() {
 		// Wait until the new state is visible. If it never is, the claims report the difference.
 		if _, _, err := r.step(ctx, key.awaitState(state)); err != nil {
 			return "", err
@@ -297,10 +305,10 @@ func (r *runner) make(ctx context.Context, key *shared, state string) (why strin
 	}
 	made, shown := r.in, r.out
 	r.in, r.out = in, out
-	if why != "" {
-		return why, nil
+	if failure != "" {
+		return failure, nil
 	}
-	for _, name := range key.gives {
+	for _, name := range key.defines {
 		for _, part := range []string{"", ".id", ".arn"} {
 			if v, ok := made[name+part]; ok {
 				r.in[name+state+part], r.out[name+state+part] = v, shown[name+part]
@@ -311,28 +319,29 @@ func (r *runner) make(ctx context.Context, key *shared, state string) (why strin
 }
 
 // stepsTo returns the steps that create the key and put it into a state.
-func (k *shared) stepsTo(state string) []step {
+func (k *sharedKey) stepsTo(state string) []step {
 	steps := slices.Clone(k.steps)
 	switch state {
-	case disabled:
+	case disabledSuffix:
 		steps = append(steps, step{operation: "DisableKey", input: map[string]any{"KeyId": "$" + k.name}})
-	case dying:
+	case deletingSuffix:
 		steps = append(steps, step{operation: "ScheduleKeyDeletion", input: map[string]any{"KeyId": "$" + k.name, "PendingWindowInDays": minWindowDays}})
 	}
 	return steps
 }
 
 // awaitState returns a step that polls until the key is disabled or pending deletion.
-func (k *shared) awaitState(state string) step {
+func (k *sharedKey) awaitState(state string) step {
 	want := language.Expectation{Path: "KeyMetadata.KeyState", Op: "=", Value: "Disabled"}
-	if state == dying {
+	if state == deletingSuffix {
 		want.Value = "Pending…Deletion"
 	}
-	return step{operation: "DescribeKey", input: map[string]any{"KeyId": "$" + k.name}, said: []said{{Expectation: want, until: true}}}
+	return step{operation: "DescribeKey", input: map[string]any{"KeyId": "$" + k.name}, assertions: []assertion{{Expectation: want, until: true}}}
 }
 
-// spoil throws away the shared keys that a call named which went otherwise than at AWS: it may have changed them.
-func (r *runner) spoil(st step, a endpoint.Answer, in, out map[string]any) {
+// discardShared drops the shared keys used by a request that succeeded but did not match AWS,
+// because the request may have modified them. Later claims create new ones.
+func (r *runner) discardShared(st step, a endpoint.Answer, in, out map[string]any) {
 	if a.Code != "" {
 		return
 	}
@@ -342,8 +351,8 @@ func (r *runner) spoil(st step, a endpoint.Answer, in, out map[string]any) {
 			continue
 		}
 		state := key.state(name)
-		delete(r.unmade, "$"+key.name+state)
-		for _, given := range key.gives {
+		delete(r.setupErrors, "$"+key.name+state)
+		for _, given := range key.defines {
 			for _, part := range []string{"", ".id", ".arn"} {
 				delete(in, given+state+part)
 				delete(out, given+state+part)
@@ -352,32 +361,33 @@ func (r *runner) spoil(st step, a endpoint.Answer, in, out map[string]any) {
 	}
 }
 
-// state is the ending of a variable that a shared key gives.
-func (k *shared) state(name string) string {
-	for _, given := range k.gives {
-		if rest, ok := strings.CutPrefix(name, given); ok && slices.Contains([]string{"", disabled, dying}, rest) {
+// state returns the state suffix ("", "Off" or "Dying") of one of the shared key's variables.
+func (k *sharedKey) state(name string) string {
+	for _, given := range k.defines {
+		if rest, ok := strings.CutPrefix(name, given); ok && slices.Contains([]string{"", disabledSuffix, deletingSuffix}, rest) {
 			return rest
 		}
 	}
 	return ""
 }
 
-// step makes a call, and compares the answer with what is said of it.
+// step sends a step's request, checks its assertions and saves its variables. It polls for "until"
+// assertions and on possibly stale reads, for up to Options.Patience.
 func (r *runner) step(ctx context.Context, st step) (a endpoint.Answer, found Result, err error) {
 	region := r.region
-	if st.away {
-		region = r.away
+	if st.inSecondRegion {
+		region = r.secondRegion
 	}
 	input, _ := language.Resolve(st.input, r.in).(map[string]any)
-	waits := slices.ContainsFunc(st.said, func(s said) bool { return s.until })
-	began := time.Now()
+	waits := slices.ContainsFunc(st.assertions, func(s assertion) bool { return s.until })
+	start := time.Now()
 	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
 		if a, err = r.perform(ctx, region, st, input); err != nil {
 			return a, found, err
 		}
 		found = r.compare(st, a)
 		stale := found.Verdict == Otherwise && r.mayBeStale(a, input)
-		if !waits && !stale || found.Verdict == AsAWS || found.Verdict == NotThere || time.Since(began) > r.Patience {
+		if !waits && !stale || found.Verdict == AsAWS || found.Verdict == NotThere || time.Since(start) > r.Patience {
 			break
 		}
 		if err := client.Wait(ctx, pause); err != nil {
@@ -394,33 +404,34 @@ func (r *runner) step(ctx context.Context, st step) (a endpoint.Answer, found Re
 		}
 		r.in[s[0]], r.out[s[0]] = v, v
 		if id, isText := v.(string); isText && r.ids[id] != "" {
-			r.name(s[0], id, r.ids[id])
+			r.bindKey(s[0], id, r.ids[id])
 		}
 	}
 	return a, found, nil
 }
 
-// compare holds an answer against what is said of it. Keys go by the names of their variables, so that two runs say the same.
+// compare checks a response against the step's assertions. It replaces key IDs and ARNs in the
+// result with variable names, so that reports are reproducible.
 func (r *runner) compare(st step, a endpoint.Answer) Result {
-	found := r.judged(st, a)
+	found := r.evaluate(st, a)
 	names := maps.Clone(r.out)
 	maps.DeleteFunc(names, func(name string, _ any) bool { return r.set.texts[name] != nil })
 	found.AWS, found.Here = language.Named(found.AWS, names), language.Named(found.Here, names)
 	return found
 }
 
-func (r *runner) judged(st step, a endpoint.Answer) Result {
-	refusals := st.expectsError()
+func (r *runner) evaluate(st step, a endpoint.Answer) Result {
+	wantError := st.expectsError()
 	switch {
 	case a.Missing():
 		return Result{Verdict: NotThere, AWS: "knows " + st.operation, Here: a.String()}
-	case a.Code == kmsapi.AccessDeniedException && !refusals:
+	case a.Code == kmsapi.AccessDeniedException && !wantError:
 		return Result{Verdict: NotAsked, Here: "the caller may not: " + a.Message}
-	case a.Code != "" && !refusals:
+	case a.Code != "" && !wantError:
 		return Result{Verdict: Otherwise, AWS: "accepted", Here: a.String()}
 	}
 	worst := Result{Verdict: AsAWS}
-	for _, s := range st.said {
+	for _, s := range st.assertions {
 		if s.Code == "" {
 			if m := s.Check(a.Output, r.out); m != nil {
 				return Result{Verdict: Otherwise, AWS: m.Want, Here: m.Got}
@@ -432,13 +443,13 @@ func (r *runner) judged(st step, a endpoint.Answer) Result {
 		switch {
 		case want == "(none)":
 			want, aws = "", aws+", without a message"
-		case !s.any:
+		case !s.anyMessage:
 			aws += ": " + want
 		}
 		switch {
 		case a.Code != s.Code:
 			return Result{Verdict: Otherwise, AWS: aws, Here: a.String()}
-		case !s.any && !language.Like(a.Message, want):
+		case !s.anyMessage && !language.Like(a.Message, want):
 			worst = Result{Verdict: OtherWords, AWS: aws, Here: a.String()}
 		}
 	}

@@ -13,8 +13,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
-// TestNothingStays: a run removes what it made, Clean what a killed run left, and neither touches anything else.
-func TestNothingStays(t *testing.T) {
+// Run deletes its own keys and aliases, Clean deletes those of a killed run, and neither touches
+// other keys.
+func TestRunAndCleanRemoveOwnResources(t *testing.T) {
 	service := kmstest.Start(t, kmstest.Regions("us-east-1", "eu-west-1"))
 	east := kms.NewFromConfig(service.Config("us-east-1"))
 	make := func(description, alias string) string {
@@ -44,17 +45,18 @@ func TestNothingStays(t *testing.T) {
 	if worse, _ := report.Against(nil, compare.Counting{}); len(worse) > 0 || !strings.Contains(report.Text(report.Results), "aliases") {
 		t.Errorf("%s", report.Text(report.Results))
 	}
-	only(t, east, orders)
+	wantOnlyKey(t, east, orders)
 
 	make("meridian-compare-12345678", "alias/meridian-compare-12345678-a")
 	if n, err := compare.Clean(t.Context(), here, quiet); err != nil || n != 1 {
 		t.Errorf("%d keys, %v", n, err)
 	}
-	only(t, east, orders)
+	wantOnlyKey(t, east, orders)
 }
 
-// only fails a test unless a key is the only one that is enabled, and the only one with an alias.
-func only(t *testing.T, client *kms.Client, id string) {
+// wantOnlyKey fails the test unless id is the only key that has an alias or is not pending
+// deletion.
+func wantOnlyKey(t *testing.T, client *kms.Client, id string) {
 	t.Helper()
 	aliases, err := client.ListAliases(t.Context(), &kms.ListAliasesInput{})
 	if err != nil {
@@ -80,7 +82,7 @@ func only(t *testing.T, client *kms.Client, id string) {
 	}
 }
 
-func TestNobodyAnswers(t *testing.T) {
+func TestRunFailsAtUnreachableEndpoint(t *testing.T) {
 	set, err := compare.Builtin()
 	if err != nil {
 		t.Fatal(err)
@@ -91,7 +93,7 @@ func TestNobodyAnswers(t *testing.T) {
 	}
 }
 
-// TestPlan: whoever is about to play claims in a real account is told what for.
+// The plan shows the cost and IAM actions of a run before it starts in a real account.
 func TestPlan(t *testing.T) {
 	set, err := compare.Builtin()
 	if err != nil {
@@ -102,7 +104,7 @@ func TestPlan(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := compare.PlanOf(claims)
-	if p.Keys != 4 { // the first one, $macOff, $family and its replica
+	if p.Keys != 4 { // the discovery key, $macOff, $family and its replica
 		t.Errorf("%d keys", p.Keys)
 	}
 	if text := p.Text("https://kms.us-east-1.amazonaws.com"); !strings.Contains(text, `"kms:ReplicateKey"`) || !strings.Contains(text, "4 US dollars a month") {

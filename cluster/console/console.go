@@ -13,65 +13,66 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Path is where the console's files and answers are; the page itself is one level above.
+// Path is the URL prefix of the console's static files and API. The HTML page is one level above.
 const Path = "/_meridian/console/"
 
-// console serves one cluster.
+// console serves the web console of one cluster.
 type console struct {
-	ctx     context.Context // ends when the front door does
+	ctx     context.Context // canceled when the gateway shuts down
 	dir     layout.Dir
 	program process.Program
 	page    *page.Handler
-	recent  recent
+	recent  historyTail
 }
 
-// New returns the console of the cluster in a folder: whatever is asked is answered until ctx ends.
+// New returns the console's HTTP handler for the cluster in dir. Background work stops when ctx is
+// canceled.
 func New(ctx context.Context, dir layout.Dir, program process.Program) http.Handler {
 	c := &console{ctx: ctx, dir: dir, program: program}
-	c.page = page.New(ctx, atOnce{}, c.open)
+	c.page = page.New(ctx, noopLocker{}, c.open)
 	mux := http.NewServeMux()
 	mux.Handle("GET "+Path, http.StripPrefix(Path, http.FileServerFS(page.Files)))
 	mux.HandleFunc("GET /_meridian/{$}", func(w http.ResponseWriter, r *http.Request) {
 		http.ServeFileFS(w, r, page.Files, "index.html")
 	})
-	mux.HandleFunc("GET "+Path+"live", c.ownPage(c.live))
-	for _, question := range []string{
+	mux.HandleFunc("GET "+Path+"live", c.authorize(c.live))
+	for _, route := range []string{
 		"GET key", "GET moment", "GET calls", "GET lessons", "POST act", "POST try", "POST why", "POST play", "POST next", "POST help", "POST leave",
 	} {
-		method, name, _ := strings.Cut(question, " ")
-		mux.HandleFunc(method+" "+Path+name, c.ownPage(func(w http.ResponseWriter, r *http.Request) {
-			answer, err := c.page.Answer(r.Context(), name, r.URL.Query(), http.MaxBytesReader(w, r.Body, page.MaxBody))
+		method, name, _ := strings.Cut(route, " ")
+		mux.HandleFunc(method+" "+Path+name, c.authorize(func(w http.ResponseWriter, r *http.Request) {
+			result, err := c.page.Answer(r.Context(), name, r.URL.Query(), http.MaxBytesReader(w, r.Body, page.MaxBody))
 			if err != nil {
-				refuseFor(w, err)
+				writeHandlerError(w, err)
 				return
 			}
-			reply(w, http.StatusOK, answer)
+			writeJSON(w, http.StatusOK, result)
 		}))
 	}
-	return sealed(mux)
+	return withSecurityHeaders(mux)
 }
 
-// atOnce is the turn at a running cluster: all have it.
-type atOnce struct{}
+// noopLocker is a sync.Locker that does nothing, because a real cluster is safe for concurrent use.
+type noopLocker struct{}
 
-func (atOnce) Lock()   {}
-func (atOnce) Unlock() {}
+func (noopLocker) Lock()   {}
+func (noopLocker) Unlock() {}
 
-func reply(w http.ResponseWriter, status int, v any) {
+func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(v) // an error means that the page is gone
+	_ = json.NewEncoder(w).Encode(v) // fails only if the client disconnected
 }
 
-func refuse(w http.ResponseWriter, status int, why string) {
-	reply(w, status, map[string]string{"error": why})
+func writeError(w http.ResponseWriter, status int, message string) {
+	writeJSON(w, status, map[string]string{"error": message})
 }
 
-// refuseFor refuses for the reason that an error is.
-func refuseFor(w http.ResponseWriter, err error) {
+// writeHandlerError responds with status 400 for invalid input and 409 for any other error.
+func writeHandlerError(w http.ResponseWriter, err error) {
 	status := http.StatusConflict
 	if errors.Is(err, cluster.ErrUsage) || errors.As(err, new(page.Unclear)) {
 		status = http.StatusBadRequest
 	}
-	refuse(w, status, strings.TrimPrefix(err.Error(), cluster.ErrUsage.Error()+": "))
+	writeError(w, status, strings.TrimPrefix(err.Error(), cluster.ErrUsage.Error()+": "))
 }

@@ -19,10 +19,11 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// host is the Host header of a browser with the console.
+// host is the Host header that a browser sends to the console.
 const host = "localhost:4566"
 
-// newConsole is the console of a cluster of two Regions that does not run: its links can be cut all the same.
+// newConsole returns the console of a stopped two-Region cluster. Faults can be injected without
+// running nodes.
 func newConsole(t *testing.T) (http.Handler, *client.Client) {
 	t.Helper()
 	file := &layout.Cluster{Format: layout.Format, ID: "secret-cluster", Host: "127.0.0.1", Port: 4566}
@@ -40,10 +41,10 @@ func newConsole(t *testing.T) (http.Handler, *client.Client) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return httpserver.Guard(nil, New(t.Context(), dir, process.Program{})), c // as at the front door
+	return httpserver.Guard(nil, New(t.Context(), dir, process.Program{})), c // same middleware as the gateway
 }
 
-// request is one as a browser sends it. Headers alternate names and values.
+// request builds a browser request. The headers alternate between names and values.
 func request(method, host, path, body string, headers ...string) *http.Request {
 	r := httptest.NewRequest(method, path, strings.NewReader(body))
 	r.Host = host
@@ -53,30 +54,30 @@ func request(method, host, path, body string, headers ...string) *http.Request {
 	return r
 }
 
-func answer(h http.Handler, r *http.Request) *httptest.ResponseRecorder {
+func serve(h http.Handler, r *http.Request) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
 	return w
 }
 
-const cut = `{"do":"partition","at":["us-east-1","eu-west-1"]}`
+const partitionAction = `{"do":"partition","at":["us-east-1","eu-west-1"]}`
 
-// TestItsOwnPage cuts a link and sees the cut, with the requests of the console's page.
-func TestItsOwnPage(t *testing.T) {
+// Same-origin requests can inject a partition, observe it and heal it.
+func TestSameOriginRequests(t *testing.T) {
 	h, c := newConsole(t)
 	own := []string{Header, "1", "Sec-Fetch-Site", "same-origin", "Origin", "http://" + host}
-	if w := answer(h, request("POST", host, Path+"act", cut, own...)); w.Code != 200 {
+	if w := serve(h, request("POST", host, Path+"act", partitionAction, own...)); w.Code != 200 {
 		t.Fatalf("cut: %d %s", w.Code, w.Body)
 	}
 	if faults, err := c.Faults(); err != nil || len(faults) != 1 || faults[0].A != "us-east-1" {
 		t.Errorf("in force: %v, %v", faults, err)
 	}
-	w := answer(h, request("GET", host, Path+"live", "", own...))
-	var news map[string]page.Update
-	if err := json.Unmarshal(w.Body.Bytes(), &news); err != nil || !strings.Contains(string(news["status"].Value), `"kind":"partition"`) {
+	w := serve(h, request("GET", host, Path+"live", "", own...))
+	var updates map[string]page.Update
+	if err := json.Unmarshal(w.Body.Bytes(), &updates); err != nil || !strings.Contains(string(updates["status"].Value), `"kind":"partition"`) {
 		t.Errorf("news: %v %s", err, w.Body)
 	}
-	if w := answer(h, request("POST", host, Path+"act", `{"do":"heal","at":[]}`, own...)); w.Code != 200 {
+	if w := serve(h, request("POST", host, Path+"act", `{"do":"heal","at":[]}`, own...)); w.Code != 200 {
 		t.Errorf("heal: %d %s", w.Code, w.Body)
 	}
 	if faults, _ := c.Faults(); len(faults) > 0 {
@@ -84,21 +85,21 @@ func TestItsOwnPage(t *testing.T) {
 	}
 }
 
-// TestAPageOfAnotherOrigin tries what such a page can have a browser send: nothing is done, and nothing is told.
-func TestAPageOfAnotherOrigin(t *testing.T) {
+// Requests that a cross-origin page can trigger must neither change the cluster nor leak its state.
+func TestCrossOriginRequestsAreRejected(t *testing.T) {
 	const evil = "http://evil.example"
 	for name, r := range map[string]*http.Request{
-		"a form":                 request("POST", host, Path+"act", cut, "Origin", evil, "Sec-Fetch-Site", "cross-site", "Content-Type", "text/plain"),
-		"a form, old browser":    request("POST", host, Path+"act", cut, "Origin", evil, "Content-Type", "text/plain"),
-		"a form without origin":  request("POST", host, Path+"act", cut, "Content-Type", "text/plain"),
-		"a sandboxed form":       request("POST", host, Path+"act", cut, "Origin", "null"),
+		"a form":                 request("POST", host, Path+"act", partitionAction, "Origin", evil, "Sec-Fetch-Site", "cross-site", "Content-Type", "text/plain"),
+		"a form, old browser":    request("POST", host, Path+"act", partitionAction, "Origin", evil, "Content-Type", "text/plain"),
+		"a form without origin":  request("POST", host, Path+"act", partitionAction, "Content-Type", "text/plain"),
+		"a sandboxed form":       request("POST", host, Path+"act", partitionAction, "Origin", "null"),
 		"a script":               request("GET", host, Path+"live", "", "Sec-Fetch-Site", "cross-site"),
 		"a script, old browser":  request("GET", host, Path+"live", ""),
 		"a fetch, if allowed":    request("GET", host, Path+"live", "", Header, "1", "Origin", evil, "Sec-Fetch-Site", "cross-site"),
-		"a POST, if allowed":     request("POST", host, Path+"act", cut, Header, "1", "Origin", evil, "Sec-Fetch-Site", "cross-site"),
-		"another port":           request("POST", host, Path+"act", cut, Header, "1", "Origin", "http://localhost:3000", "Sec-Fetch-Site", "same-site"),
+		"a POST, if allowed":     request("POST", host, Path+"act", partitionAction, Header, "1", "Origin", evil, "Sec-Fetch-Site", "cross-site"),
+		"another port":           request("POST", host, Path+"act", partitionAction, Header, "1", "Origin", "http://localhost:3000", "Sec-Fetch-Site", "same-site"),
 		"another port, old":      request("GET", host, Path+"live", "", Header, "1", "Origin", "http://localhost:3000"),
-		"a name that leads here": request("POST", "evil.example:4566", Path+"act", cut, Header, "1", "Origin", evil+":4566"),
+		"a name that leads here": request("POST", "evil.example:4566", Path+"act", partitionAction, Header, "1", "Origin", evil+":4566"),
 		"it reads":               request("GET", "evil.example:4566", Path+"live", "", Header, "1"),
 		"it reads a key":         request("GET", host, Path+"key?id=mrk-1234abcd12ab34cd56ef1234567890ab", ""),
 		"it plays a story":       request("POST", host, Path+"play?name=rolling-restart", "", "Origin", evil, "Sec-Fetch-Site", "cross-site"),
@@ -111,7 +112,7 @@ func TestAPageOfAnotherOrigin(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h, c := newConsole(t)
-			w := answer(h, r)
+			w := serve(h, r)
 			if w.Code < 400 || strings.Contains(w.Body.String(), c.File.ID) || strings.Contains(w.Body.String(), "us-east-1") {
 				t.Errorf("answered %d %s", w.Code, w.Body)
 			}
@@ -127,8 +128,9 @@ func TestAPageOfAnotherOrigin(t *testing.T) {
 	}
 }
 
-// TestIdentities: where a file says who may do what, the console cannot be a way around it.
-func TestIdentities(t *testing.T) {
+// With an identity file, the console requires an unexpired access code, so that it cannot bypass
+// access control.
+func TestIdentityFileRequiresCode(t *testing.T) {
 	h, c := newConsole(t)
 	if err := layout.WriteText(c.Dir.IdentityFile(), []byte("users: []"), 0o600); err != nil {
 		t.Fatal(err)
@@ -136,17 +138,17 @@ func TestIdentities(t *testing.T) {
 	if err := layout.WriteText(c.Dir.ConsoleCode(), []byte("old"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Chtimes(c.Dir.ConsoleCode(), time.Time{}, time.Now().Add(-codeTime-time.Minute)); err != nil {
+	if err := os.Chtimes(c.Dir.ConsoleCode(), time.Time{}, time.Now().Add(-codeTTL-time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	for _, r := range []*http.Request{
 		request("GET", host, Path+"live", "", Header, "old"),
-		request("POST", host, Path+"act", cut, Header, "1"), request("GET", host, Path+"live", "", Header, "1"), request("GET", host, Path+"key", "", Header, "1"),
+		request("POST", host, Path+"act", partitionAction, Header, "1"), request("GET", host, Path+"live", "", Header, "1"), request("GET", host, Path+"key", "", Header, "1"),
 		request("GET", host, Path+"moment?at=1", "", Header, "1"), request("GET", host, Path+"calls", "", Header, "1"),
 		request("POST", host, Path+"try", `{}`, Header, "1"), request("POST", host, Path+"why", `{}`, Header, "1"),
 		request("POST", host, Path+"play?name=rolling-restart", "", Header, "1"),
 	} {
-		if w := answer(h, r); w.Code != http.StatusUnauthorized || !strings.Contains(w.Body.String(), "`meridian console`") {
+		if w := serve(h, r); w.Code != http.StatusUnauthorized || !strings.Contains(w.Body.String(), "`meridian console`") {
 			t.Errorf("%s answers %d %s", r.URL, w.Code, w.Body)
 		}
 	}
@@ -157,51 +159,52 @@ func TestIdentities(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w := answer(h, request("POST", host, Path+"act", cut, Header, code, "Sec-Fetch-Site", "cross-site")); w.Code != http.StatusForbidden {
+	if w := serve(h, request("POST", host, Path+"act", partitionAction, Header, code, "Sec-Fetch-Site", "cross-site")); w.Code != http.StatusForbidden {
 		t.Errorf("another page that has the code: %d %s", w.Code, w.Body)
 	}
-	if w := answer(h, request("POST", host, Path+"act", cut, Header, code)); w.Code != http.StatusOK {
+	if w := serve(h, request("POST", host, Path+"act", partitionAction, Header, code)); w.Code != http.StatusOK {
 		t.Errorf("with the code: %d %s", w.Code, w.Body)
 	}
 }
 
-// TestOtherMachines: where they can call, and the access key test does not work, the console is closed as well.
-func TestOtherMachines(t *testing.T) {
+// A cluster that listens on all interfaces disables the access key "test", so the console requires
+// an access code.
+func TestPublicListenerRequiresCode(t *testing.T) {
 	h, c := newConsole(t)
 	c.File.Listen = "0.0.0.0"
 	if err := layout.WriteCluster(c.Dir, c.File); err != nil {
 		t.Fatal(err)
 	}
-	if w := answer(h, request("POST", host, Path+"act", cut, Header, "1")); w.Code != http.StatusUnauthorized {
+	if w := serve(h, request("POST", host, Path+"act", partitionAction, Header, "1")); w.Code != http.StatusUnauthorized {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
 
-// TestThePageNeedsNothingElse: it works without a network, and no text can become markup in it.
-func TestThePageNeedsNothingElse(t *testing.T) {
+// The page loads no external resources and never turns text into markup.
+func TestPageIsSelfContained(t *testing.T) {
 	h, _ := newConsole(t)
-	w := answer(h, request("GET", host, "/_meridian/", ""))
-	said := w.Header().Get("Content-Security-Policy")
-	if w.Code != 200 || !strings.Contains(w.Body.String(), "<title>Meridian") || !strings.Contains(said, "default-src 'none'") || strings.Contains(said, "unsafe") {
-		t.Errorf("the page: %d, policy %q\n%s", w.Code, said, w.Body)
+	w := serve(h, request("GET", host, "/_meridian/", ""))
+	csp := w.Header().Get("Content-Security-Policy")
+	if w.Code != 200 || !strings.Contains(w.Body.String(), "<title>Meridian") || !strings.Contains(csp, "default-src 'none'") || strings.Contains(csp, "unsafe") {
+		t.Errorf("the page: %d, policy %q\n%s", w.Code, csp, w.Body)
 	}
 	// Without a Trusted Types policy, the browser rejects every assignment to innerHTML.
-	if !strings.Contains(said, "require-trusted-types-for 'script'; trusted-types 'none'") {
-		t.Errorf("policy %q lets scripts turn text into markup", said)
+	if !strings.Contains(csp, "require-trusted-types-for 'script'; trusted-types 'none'") {
+		t.Errorf("policy %q lets scripts turn text into markup", csp)
 	}
 	for _, link := range regexp.MustCompile(`(?:src|href)="([^"#]+)"`).FindAllStringSubmatch(w.Body.String(), -1) {
-		if w := answer(h, request("GET", host, link[1], "")); w.Code != 200 || !strings.HasPrefix(link[1], Path) {
+		if w := serve(h, request("GET", host, link[1], "")); w.Code != 200 || !strings.HasPrefix(link[1], Path) {
 			t.Errorf("%s answers %d", link[1], w.Code)
 		}
 	}
 	outside := regexp.MustCompile(`https?://[^\s"'<>]+|innerHTML|InnerHTML|outerHTML|insertAdjacentHTML|document\.write`)
 	err := fs.WalkDir(page.Files, ".", func(path string, e fs.DirEntry, err error) error {
-		if err != nil || e.IsDir() || path == "preact.js" || strings.HasSuffix(path, ".LICENSE") { // the library makes markup only when told to
+		if err != nil || e.IsDir() || path == "preact.js" || strings.HasSuffix(path, ".LICENSE") { // vendored; uses innerHTML only on request
 			return err
 		}
 		text, err := fs.ReadFile(page.Files, path)
 		for _, found := range outside.FindAllString(string(text), -1) {
-			if found != "http://www.w3.org/2000/svg" { // a name, which no browser loads
+			if found != "http://www.w3.org/2000/svg" { // an XML namespace, never fetched
 				t.Errorf("%s has %s", path, found)
 			}
 		}
@@ -212,7 +215,7 @@ func TestThePageNeedsNothingElse(t *testing.T) {
 	}
 }
 
-func TestActsThatMakeNoSense(t *testing.T) {
+func TestInvalidActionsAreRejected(t *testing.T) {
 	h, c := newConsole(t)
 	for _, act := range []string{
 		``, `[]`, `{"do":"partition"}`, `{"do":"partition","at":["us-east-1","mars-1"]}`, `{"do":"purge","at":[]}`, `{"do":"heal","at":["us-east-1"]}`,
@@ -220,9 +223,9 @@ func TestActsThatMakeNoSense(t *testing.T) {
 		`{"do":"call","call":"Decrypt","at":["us-east-1"],"input":{}}`, `{"do":"call","call":"CreateKey","at":["us-east-1"]}`,
 		`{"do":"kill","at":["--all"]}`, `{"do":"heal","at":[],"more":1}`, `{"do":"` + strings.Repeat("x", page.MaxBody) + `"}`,
 	} {
-		w := answer(h, request("POST", host, Path+"act", act, Header, "1"))
-		var said struct{ Error string }
-		if json.Unmarshal(w.Body.Bytes(), &said) != nil || w.Code != http.StatusBadRequest || said.Error == "" {
+		w := serve(h, request("POST", host, Path+"act", act, Header, "1"))
+		var resp struct{ Error string }
+		if json.Unmarshal(w.Body.Bytes(), &resp) != nil || w.Code != http.StatusBadRequest || resp.Error == "" {
 			t.Errorf("%.80s: %d %s", act, w.Code, w.Body)
 		}
 	}
@@ -231,11 +234,11 @@ func TestActsThatMakeNoSense(t *testing.T) {
 	}
 }
 
-// TestStories lists them, with those that this cluster cannot play, and why.
-func TestStories(t *testing.T) {
+// The scenario list explains why a scenario cannot run on this cluster, and starting one fails.
+func TestUnavailableScenarios(t *testing.T) {
 	h, _ := newConsole(t)
 	var offers []lesson.Offer
-	if w := answer(h, request("GET", host, Path+"lessons", "", Header, "1")); json.Unmarshal(w.Body.Bytes(), &offers) != nil || len(offers) < 30 {
+	if w := serve(h, request("GET", host, Path+"lessons", "", Header, "1")); json.Unmarshal(w.Body.Bytes(), &offers) != nil || len(offers) < 30 {
 		t.Fatalf("%d %s", w.Code, w.Body)
 	}
 	for _, o := range offers {
@@ -247,7 +250,7 @@ func TestStories(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"fence-a-lost-replica", "no-such-story"} {
-		if w := answer(h, request("POST", host, Path+"play?name="+name, "", Header, "1")); w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), `"error":"`) {
+		if w := serve(h, request("POST", host, Path+"play?name="+name, "", Header, "1")); w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), `"error":"`) {
 			t.Errorf("%s: %d %s", name, w.Code, w.Body)
 		}
 	}

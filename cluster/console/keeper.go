@@ -14,19 +14,22 @@ import (
 	"github.com/meridian-kms/meridian/cluster/process"
 )
 
-// keeper asks the console at a cluster's front door: that runs in the process that has the nodes.
-type keeper struct{ cluster *client.Client }
+// remoteRunner starts and stops nodes through the console API of the process that hosts them.
+type remoteRunner struct{ cluster *client.Client }
 
-// Keeper starts and ends nodes of a cluster that runs in another process, all nodes in that one.
-func Keeper(c *client.Client) process.Keeper { return keeper{c} }
+// NodeRunner returns a runner that starts and stops the nodes of a single-process cluster from
+// another process.
+func Keeper(c *client.Client) process.Keeper { return remoteRunner{c} }
 
-func (k keeper) StartNode(ctx context.Context, name string) error { return k.act(ctx, "start", name) }
+func (k remoteRunner) StartNode(ctx context.Context, name string) error {
+	return k.act(ctx, "start", name)
+}
 
-func (k keeper) EndNode(ctx context.Context, name string, _ bool) error {
+func (k remoteRunner) EndNode(ctx context.Context, name string, _ bool) error {
 	return k.act(ctx, "kill", name)
 }
 
-func (k keeper) act(ctx context.Context, do, node string) error {
+func (k remoteRunner) act(ctx context.Context, do, node string) error {
 	code, err := Code(k.cluster.Dir)
 	if err != nil {
 		return err
@@ -48,9 +51,9 @@ func (k keeper) act(ctx context.Context, do, node string) error {
 	if resp.StatusCode == http.StatusOK {
 		return nil
 	}
-	var refusal struct{ Error string }
-	if err := json.NewDecoder(io.LimitReader(resp.Body, page.MaxBody)).Decode(&refusal); err != nil {
+	var failure struct{ Error string }
+	if err := json.NewDecoder(io.LimitReader(resp.Body, page.MaxBody)).Decode(&failure); err != nil {
 		return fmt.Errorf("%s node %s: the front door answers %s", do, node, resp.Status)
 	}
-	return errors.New(refusal.Error)
+	return errors.New(failure.Error)
 }

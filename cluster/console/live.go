@@ -8,37 +8,38 @@ import (
 	"time"
 )
 
-// slowPage is after how long a page is gone that does not take its news.
-const slowPage = 30 * time.Second
+// streamWriteTimeout disconnects a browser that stops reading the event stream.
+const streamWriteTimeout = 30 * time.Second
 
-// live answers with the parts that changed since the marks that the page names, as soon as there are any. Without news the
-// answer is empty after a while. A client that accepts text/event-stream gets one answer after another, until it disconnects.
+// live serves state updates by long polling or, if the client accepts text/event-stream, as
+// server-sent events. The query holds the version (mark) of each part of the state that the client
+// already has.
 func (c *console) live(w http.ResponseWriter, r *http.Request) {
 	marks := r.URL.Query()
 	streams := strings.Contains(r.Header.Get("Accept"), "text/event-stream")
 	for out := http.NewResponseController(w); ; {
-		news := c.page.Next(r.Context(), marks)
+		updates := c.page.Next(r.Context(), marks)
 		switch {
-		case news == nil && !streams:
-			refuse(w, http.StatusServiceUnavailable, "The front door ends.")
+		case updates == nil && !streams:
+			writeError(w, http.StatusServiceUnavailable, "The front door ends.")
 			return
 		case !streams:
-			reply(w, http.StatusOK, news)
+			writeJSON(w, http.StatusOK, updates)
 			return
-		case news == nil:
+		case updates == nil:
 			return
 		}
-		text, err := json.Marshal(news)
+		text, err := json.Marshal(updates)
 		if err != nil {
-			return // what the parts are made of is JSON already
+			return // cannot happen: the values are already valid JSON
 		}
 		w.Header().Set("Content-Type", "text/event-stream")
-		_ = out.SetWriteDeadline(time.Now().Add(slowPage)) // a test's writer has none
+		_ = out.SetWriteDeadline(time.Now().Add(streamWriteTimeout)) // test recorders do not support deadlines
 		if _, err := fmt.Fprintf(w, "data: %s\n\n", text); err != nil || out.Flush() != nil {
 			return
 		}
-		for part, told := range news {
-			marks.Set(part, told.Mark)
+		for part, update := range updates {
+			marks.Set(part, update.Mark)
 		}
 	}
 }

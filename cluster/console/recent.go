@@ -13,40 +13,41 @@ import (
 )
 
 const (
-	// maxRecent is how many events a page gets.
+	// maxRecent is the maximum number of history entries sent to a browser.
 	maxRecent = 10000
-	// idle is for how long the Regions' logs are read on after the last question.
-	idle = time.Minute
+	// idleTimeout is how long the console keeps tailing the Regions' logs after the last request.
+	idleTimeout = time.Minute
 )
 
-// recent is the newest part of the history, in the order of causes.
-type recent struct {
-	mu   sync.Mutex
-	past *page.History
-	end  *time.Timer // ends the reading; nil: it never began
+// historyTail collects recent events of all Regions in causal order.
+type historyTail struct {
+	mu        sync.Mutex
+	history   *page.History
+	idleTimer *time.Timer // stops the tailing when idle; nil before first use
 }
 
-// follow returns the history, and has the logs read until ctx ends or the requests stop.
-func (r *recent) follow(ctx context.Context, c *client.Client) (*page.History, error) {
+// follow returns the history. It tails the event and audit logs in the background until ctx is
+// canceled or follow has not been called for idleTimeout.
+func (r *historyTail) follow(ctx context.Context, c *client.Client) (*page.History, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.end == nil || !r.end.Reset(idle) {
+	if r.idleTimer == nil || !r.idleTimer.Reset(idleTimeout) {
 		ctx, cancel := context.WithCancel(ctx)
-		past := page.NewHistory(maxRecent)
-		r.past, r.end = past, time.AfterFunc(idle, cancel)
+		history := page.NewHistory(maxRecent)
+		r.history, r.idleTimer = history, time.AfterFunc(idleTimeout, cancel)
 		go func() {
 			_ = c.Audit(ctx, client.AuditQuery{Follow: true, Failed: true}, func(a *audit.Record) error {
-				past.Refused(a)
+				history.Refused(a)
 				return ctx.Err()
-			}) // it goes on until ctx ends
+			}) // runs until ctx is canceled
 		}()
 		go func() {
 			defer cancel()
 			_ = c.Events(ctx, nil, control.EventQuery{Follow: true}, func(e *timeline.Entry) error {
-				past.Event(e)
+				history.Event(e)
 				return ctx.Err()
-			}) // it goes on until ctx ends
+			}) // runs until ctx is canceled
 		}()
 	}
-	return r.past, nil
+	return r.history, nil
 }

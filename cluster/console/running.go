@@ -20,99 +20,101 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// tryTime is how long a client would wait.
-const tryTime = 15 * time.Second
+// tryTimeout limits a KMS request that the user sends from the console.
+const tryTimeout = 15 * time.Second
 
-// running is the running cluster as it is now: its nodes come and go.
-type running struct {
+// liveCluster implements page.Cluster for a real cluster. It is reopened for each request, because
+// nodes can be added and removed.
+type liveCluster struct {
 	*client.Client
-	*live.World // stories are played in it
+	*live.World // backend for running scenarios
 	console     *console
 
-	mu   sync.Mutex
-	said []string
+	mu       sync.Mutex
+	messages []string
 }
 
-var _ page.Cluster = (*running)(nil)
+var _ page.Cluster = (*liveCluster)(nil)
 
 func (c *console) open() (page.Cluster, error) {
-	r := &running{console: c}
+	r := &liveCluster{console: c}
 	cl, err := cluster.Open(string(c.dir), c.program, r.note)
 	if err != nil {
 		return nil, err
 	}
-	// No story may give a Region up, for that is for ever and for every key, but where no key stays.
+	// Fencing a Region is permanent and affects every key, so scenarios may do it only in an
+	// ephemeral cluster.
 	r.Client, r.World = cl.Client(), live.Running(cl, cl.File.Ephemeral)
 	return r, nil
 }
 
-// note is called by several goroutines, one for each node that hears of an act.
-func (r *running) note(format string, args ...any) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.said = append(r.said, fmt.Sprintf(format, args...))
+// note records a progress message. It is called concurrently, by one goroutine per affected node.
+func (lc *liveCluster) note(format string, args ...any) {
+	lc.mu.Lock()
+	defer lc.mu.Unlock()
+	lc.messages = append(lc.messages, fmt.Sprintf(format, args...))
 }
 
-func (r *running) RegionTime() int64 { return r.Client.RegionTime().UnixMilli() }
+func (lc *liveCluster) RegionTime() int64 { return lc.Client.RegionTime().UnixMilli() }
 
-func (r *running) Events() (*page.History, error) {
-	return r.console.recent.follow(r.console.ctx, r.Client)
+func (lc *liveCluster) Events() (*page.History, error) {
+	return lc.console.recent.follow(lc.console.ctx, lc.Client)
 }
 
-func (r *running) Keys(ctx context.Context, atMillis int64) (view.Keys, error) {
-	held, silent := r.EveryKey(ctx, atMillis)
-	return view.KeysOf(r.Regions(), silent, held.States), nil
+func (lc *liveCluster) Keys(ctx context.Context, atMillis int64) (view.Keys, error) {
+	held, silent := lc.EveryKey(ctx, atMillis)
+	return view.KeysOf(lc.Regions(), silent, held.States), nil
 }
 
-func (r *running) Key(ctx context.Context, account, id string, atMillis int64) ([]control.KeyState, []string, error) {
+func (lc *liveCluster) Key(ctx context.Context, account, id string, atMillis int64) ([]control.KeyState, []string, error) {
 	name, err := client.ParseKey(id)
 	if err != nil {
 		return nil, nil, err
 	}
 	name.Account = account
-	return r.Client.KeyStates(ctx, nil, name, control.Point{AtMillis: atMillis})
+	return lc.Client.KeyStates(ctx, nil, name, control.Point{AtMillis: atMillis})
 }
 
-// Call calls as the root of an account, also where the access key test does not work.
-func (r *running) Call(ctx context.Context, c world.Call) (a world.Answer, err error) {
-	err = r.Client.Call(ctx, c.Region, c.Account, c.Operation, c.Input, &a.Output)
+// Call sends a KMS request as an account's root, even if the access key "test" is disabled.
+func (lc *liveCluster) Call(ctx context.Context, c world.Call) (a world.Answer, err error) {
+	err = lc.Client.Call(ctx, c.Region, c.Account, c.Operation, c.Input, &a.Output)
 	return a, err
 }
 
-func (r *running) Said() []string { return r.said }
+func (lc *liveCluster) Said() []string { return lc.messages }
 
-func (r *running) Try(ctx context.Context, t *page.Try) (*page.Tried, error) {
-	if _, err := r.Region(t.Region); err != nil {
+func (lc *liveCluster) Try(ctx context.Context, t *page.Try) (*page.Tried, error) {
+	if _, err := lc.Region(t.Region); err != nil {
 		return nil, err
 	}
 	key := aws.Credentials{AccessKeyID: t.Key, SecretAccessKey: t.Secret}
 	if t.Key == "" {
-		if err := r.NeedDevelopmentKeys("The console"); err != nil {
+		if err := lc.NeedDevelopmentKeys("The console"); err != nil {
 			return nil, fmt.Errorf("%w. Name another access key", err)
 		}
 		key = client.DevelopmentKey(t.Account)
 	}
-	ctx, cancel := context.WithTimeout(ctx, tryTime)
+	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
 	defer cancel()
-	request, err := client.Signed(ctx, r.File.Addr(r.File.Port), t.Region, t.Call, t.Input, key, "User-Agent", "meridian-console")
+	request, err := client.Signed(ctx, lc.File.Addr(lc.File.Port), t.Region, t.Call, t.Input, key, "User-Agent", "meridian-console")
 	if err != nil {
 		return nil, err
 	}
 	return page.Send(request, http.DefaultClient.Do)
 }
 
-func (r *running) Records(ctx context.Context, follow bool, show func(*audit.Record) error) error {
-	return r.Audit(ctx, client.AuditQuery{Follow: follow}, show)
+func (lc *liveCluster) Records(ctx context.Context, follow bool, show func(*audit.Record) error) error {
+	return lc.Audit(ctx, client.AuditQuery{Follow: follow}, show)
 }
 
-func (r *running) Offers() ([]lesson.Offer, error) {
-	stage, err := r.Stage(nil)
+func (lc *liveCluster) Offers() ([]lesson.Offer, error) {
+	stage, err := lc.Stage(nil)
 	if err != nil {
 		return nil, err
 	}
 	return lesson.Offers(stage)
 }
 
-func (r *running) Stage([]string) (world.World, error) {
-	return r.World, r.NeedDevelopmentKeys("a story")
+func (lc *liveCluster) Stage([]string) (world.World, error) {
+	return lc.World, lc.NeedDevelopmentKeys("a story")
 }

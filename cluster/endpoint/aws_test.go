@@ -30,7 +30,7 @@ func TestDefaultRegionsStayInPartition(t *testing.T) {
 		"kms.eusc-de-east-1.amazonaws.eu":     {"eusc-de-east-1"},
 		"kms.eu-west-1.amazonaws.com":         {"eu-west-1", "us-east-1", "us-west-2", "eu-central-1", "ap-southeast-2"},
 	} {
-		e := at(200, `{"Keys":[]}`) // the transport responds in memory
+		e := stub(200, `{"Keys":[]}`) // the transport responds in memory
 		e.URL = "https://" + host
 		if got, err := e.Answering(t.Context(), nil, 10); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: got %v, %v; want %v", host, got, err, want)

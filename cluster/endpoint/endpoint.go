@@ -1,7 +1,9 @@
-// Package endpoint calls whatever speaks the API of KMS: an emulator, Meridian, or AWS.
+// Package endpoint is a schemaless client for any server that implements the AWS KMS API: an
+// emulator, Meridian or AWS itself.
 //
-// What does not answer, answers too late or is no KMS is told apart by errors. Nobody but AWS gets credentials that are worth something,
-// unless the caller sets a Key. The package starts no goroutine.
+// Errors distinguish an unreachable server, a timeout and a server that is not KMS. Requests are
+// signed with the dummy access key "test" unless the caller sets [Endpoint.Key]. The package starts
+// no goroutine.
 package endpoint
 
 import (
@@ -26,18 +28,18 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 )
 
-// Bounds of one call.
+// Timeout and response size limit of one HTTP request.
 const (
-	callTime  = 15 * time.Second
-	maxAnswer = 4 << 20
+	requestTimeout   = 15 * time.Second
+	maxResponseBytes = 4 << 20
 )
 
-// Endpoint is what speaks the API of KMS.
+// Endpoint is a client for one server that implements the KMS API.
 type Endpoint struct {
-	URL  string                  // one of AWS's leads to all of AWS's Regions
-	Key  aws.CredentialsProvider // nil: the access key test, which emulators take
-	HTTP *http.Client            // nil: an ordinary one
-	// Heard, if set, is told of every answer: the code of an error, or none.
+	URL  string                  // an AWS URL is rewritten for each request's Region
+	Key  aws.CredentialsProvider // nil uses the dummy access key "test"
+	HTTP *http.Client            // nil uses a client that ignores redirects
+	// Heard, if set, is called after each KMS response with its error code, or "" on success.
 	Heard func(operation, code string)
 	// Retries is how often a Describe, Get or List request is repeated after throttling, a server
 	// error or a broken connection. Other operations are never repeated, because the first attempt
@@ -45,15 +47,15 @@ type Endpoint struct {
 	Retries int
 }
 
-// Answer is what an endpoint answered to a call.
+// Response is a decoded KMS response, either a result or an API error.
 type Answer struct {
 	Status  int
-	Code    string // of the error; empty: it worked
-	Message string // of the error; empty: there is none
+	Code    string // error code; empty on success
+	Message string // error message, if any
 	Output  any
 }
 
-// String shows an error for people.
+// String returns the error code and message, or "accepted" on success.
 func (a Answer) String() string {
 	switch {
 	case a.Code == "":
@@ -64,13 +66,13 @@ func (a Answer) String() string {
 	return a.Code + ": " + a.Message
 }
 
-// Missing says whether the endpoint has no such operation.
+// Missing reports whether the response means that the endpoint does not implement the operation.
 func (a Answer) Missing() bool {
 	return a.Status == http.StatusNotImplemented || strings.Contains(a.Code, "UnknownOperation") || strings.Contains(a.Code, "NotImplemented") ||
 		a.Status != http.StatusBadRequest && regexp.MustCompile(`(?i)not (yet )?(been )?implemented`).MatchString(a.Message)
 }
 
-// CheckURL refuses what is no address of an endpoint.
+// CheckURL returns an error unless text is an HTTP or HTTPS URL without a path, query or user.
 func CheckURL(text string) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
@@ -82,16 +84,16 @@ func CheckURL(text string) error {
 	return nil
 }
 
-// Here says whether the endpoint is on this machine.
+// IsLocal reports whether the endpoint's host is localhost or a loopback address.
 func (e Endpoint) Here() bool {
 	u, err := url.Parse(e.URL)
 	return err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
 }
 
-// direct follows no redirection: a call is signed for one address.
-var direct = http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+// noRedirectClient does not follow redirects, because a SigV4 signature covers the host.
+var noRedirectClient = http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 
-// ErrNotKMS means that something answers, and not as KMS does.
+// ErrNotKMS means that the server responded, but not with the KMS protocol.
 var ErrNotKMS = errors.New("it does not answer as KMS does")
 
 // send makes one attempt at a request.
@@ -100,7 +102,7 @@ func (e Endpoint) send(ctx context.Context, region, operation string, input any)
 	if err != nil {
 		return a, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	key := client.DevelopmentKey("")
 	if e.Key != nil {
@@ -112,7 +114,7 @@ func (e Endpoint) send(ctx context.Context, region, operation string, input any)
 	if err != nil {
 		return a, err
 	}
-	resp, err := cmp.Or(e.HTTP, &direct).Do(r)
+	resp, err := cmp.Or(e.HTTP, &noRedirectClient).Do(r)
 	if err != nil {
 		var wrapped *url.Error
 		if errors.As(err, &wrapped) {
@@ -124,35 +126,36 @@ func (e Endpoint) send(ctx context.Context, region, operation string, input any)
 		return a, err
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
 		return a, err
 	}
-	if a, err = read(resp, text); err == nil && e.Heard != nil {
+	if a, err = parseResponse(resp, text); err == nil && e.Heard != nil {
 		e.Heard(operation, a.Code)
 	}
 	return a, err
 }
 
-// read reads an answer: an error has a code in its body, or in a header.
-func read(resp *http.Response, text []byte) (Answer, error) {
+// parseResponse decodes a KMS response. The error code comes from the body's __type field or from
+// the X-Amzn-ErrorType header.
+func parseResponse(resp *http.Response, text []byte) (Answer, error) {
 	a := Answer{Status: resp.StatusCode}
 	text = bytes.TrimSpace(text)
 	err := json.Unmarshal(text, &a.Output)
 	if a.Status == http.StatusOK && (err == nil || len(text) == 0) {
 		return a, nil
 	}
-	members, _ := a.Output.(map[string]any)
-	code, _ := members["__type"].(string)
+	fields, _ := a.Output.(map[string]any)
+	code, _ := fields["__type"].(string)
 	code = cmp.Or(code, resp.Header.Get("X-Amzn-ErrorType"))
 	code, _, _ = strings.Cut(code, ":")
 	a.Code = code[strings.LastIndex(code, "#")+1:]
 	for _, name := range []string{"message", "Message"} {
-		if said, ok := members[name].(string); ok && a.Message == "" {
-			a.Message = said
+		if message, ok := fields[name].(string); ok && a.Message == "" {
+			a.Message = message
 		}
 	}
-	if a.Code == "" && a.Status >= 500 { // an emulator that stumbles
+	if a.Code == "" && a.Status >= 500 { // for example, an emulator's unhandled exception
 		a.Code = fmt.Sprintf("HTTP %d %s", a.Status, http.StatusText(a.Status))
 		if !bytes.HasPrefix(text, []byte("<")) {
 			a.Message = string(text[:min(len(text), 200)])
@@ -164,8 +167,9 @@ func read(resp *http.Response, text []byte) (Answer, error) {
 	return a, nil
 }
 
-// Answering returns the Regions that answer, most of them at most: of those with names, or of the usual ones.
-func (e Endpoint) Answering(ctx context.Context, names []string, most int) (answering []string, err error) {
+// AvailableRegions probes the named Regions with ListKeys and returns the first limit that succeed.
+// If names is empty, it probes the default Regions of the endpoint's partition.
+func (e Endpoint) Answering(ctx context.Context, names []string, limit int) (available []string, err error) {
 	if len(names) == 0 {
 		names = e.defaultRegions()
 	}
@@ -179,19 +183,19 @@ func (e Endpoint) Answering(ctx context.Context, names []string, most int) (answ
 		case !lists:
 			return nil, ErrNotKMS
 		default:
-			answering = append(answering, name)
+			available = append(available, name)
 		}
-		if len(answering) == most {
+		if len(available) == limit {
 			break
 		}
 	}
-	if len(answering) > 0 {
+	if len(available) > 0 {
 		err = nil
 	}
-	return answering, err
+	return available, err
 }
 
-// maxPages bounds a list whose end never comes.
+// maxPages stops pagination at a server that never returns a last page.
 const maxPages = 10_000
 
 // APIError is an error response to a request.
@@ -207,20 +211,20 @@ func (e *APIError) Error() string {
 
 // List calls do for each item on every page of a list. The list is empty if the endpoint lacks the
 // operation. Any other error response is returned as an [*APIError].
-func (e Endpoint) List(ctx context.Context, region, operation string, input map[string]any, members string, do func(item any) error) error {
+func (e Endpoint) List(ctx context.Context, region, operation string, input map[string]any, field string, do func(item any) error) error {
 	input = maps.Clone(input)
 	for range maxPages {
 		a, err := e.Call(ctx, region, operation, input)
 		if err != nil || a.Missing() {
 			return err
 		}
-		items, _ := language.At(a.Output, members)
+		items, _ := language.At(a.Output, field)
 		list, ok := items.([]any)
 		if a.Code != "" {
 			return &APIError{operation, region, a}
 		}
 		if !ok {
-			return fmt.Errorf("%s in %s: %w: the response has no list %s", operation, region, ErrNotKMS, members)
+			return fmt.Errorf("%s in %s: %w: the response has no list %s", operation, region, ErrNotKMS, field)
 		}
 		for _, item := range list {
 			if err := do(item); err != nil {
@@ -236,7 +240,7 @@ func (e Endpoint) List(ctx context.Context, region, operation string, input map[
 	return fmt.Errorf("%s in %s has no end", operation, region)
 }
 
-// Text is a text in an answer; empty: there is none.
+// Text returns the string at a dotted path in a decoded response, or "" if there is none.
 func Text(v any, path string) string {
 	found, _ := language.At(v, path)
 	text, _ := found.(string)

@@ -11,14 +11,14 @@ import (
 	"github.com/meridian-kms/meridian/cluster/endpoint"
 )
 
-// transport answers each request with a function.
+// transport adapts a function to http.RoundTripper.
 type transport func(*http.Request) (*http.Response, error)
 
 // RoundTrip implements http.RoundTripper.
 func (f transport) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// at is an endpoint whose every answer is this.
-func at(status int, body string, headers ...string) endpoint.Endpoint {
+// stub returns an in-memory endpoint that sends the same response to every request.
+func stub(status int, body string, headers ...string) endpoint.Endpoint {
 	return endpoint.Endpoint{URL: "http://localhost:5000", HTTP: &http.Client{Transport: transport(func(r *http.Request) (*http.Response, error) {
 		h := http.Header{}
 		for i := 0; i < len(headers); i += 2 {
@@ -28,13 +28,13 @@ func at(status int, body string, headers ...string) endpoint.Endpoint {
 	})}}
 }
 
-func TestWhatIsNoKMSIsToldApart(t *testing.T) {
+func TestNonKMSServerIsDetected(t *testing.T) {
 	for name, e := range map[string]endpoint.Endpoint{
-		"a web page":          at(200, "<html>Welcome</html>", "Content-Type", "text/html"),
-		"a page not found":    at(404, "404 page not found", "Content-Type", "text/plain"),
-		"another API":         at(200, `{"hello":"world"}`),
-		"an error of another": at(400, `{"error":"no"}`),
-		"a list":              at(200, `[1]`),
+		"a web page":          stub(200, "<html>Welcome</html>", "Content-Type", "text/html"),
+		"a page not found":    stub(404, "404 page not found", "Content-Type", "text/plain"),
+		"another API":         stub(200, `{"hello":"world"}`),
+		"an error of another": stub(400, `{"error":"no"}`),
+		"a list":              stub(200, `[1]`),
 	} {
 		if _, err := e.Answering(t.Context(), nil, 2); !errors.Is(err, endpoint.ErrNotKMS) {
 			t.Errorf("%s: %v", name, err)
@@ -42,7 +42,7 @@ func TestWhatIsNoKMSIsToldApart(t *testing.T) {
 	}
 }
 
-func TestAnEndpointThatHangsIsBounded(t *testing.T) {
+func TestHangingEndpointTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := endpoint.Endpoint{URL: "http://localhost:5000", HTTP: &http.Client{Transport: transport(func(r *http.Request) (*http.Response, error) {
 			<-r.Context().Done()
@@ -54,19 +54,19 @@ func TestAnEndpointThatHangsIsBounded(t *testing.T) {
 	})
 }
 
-func TestErrorsComeInManyForms(t *testing.T) {
+func TestErrorResponseFormats(t *testing.T) {
 	for _, c := range []struct {
 		e       endpoint.Endpoint
 		want    string
 		missing bool
 	}{
-		{at(400, `{"__type":"NotFoundException","message":"gone"}`), "NotFoundException: gone", false},
-		{at(400, `{"__type":"com.amazonaws.kms#NotFoundException","Message":"gone"}`), "NotFoundException: gone", false},
-		{at(400, `{}`, "X-Amzn-Errortype", "NotFoundException:http://internal.amazon.com/"), "NotFoundException, without a message", false},
-		{at(400, `{"__type":"UnknownOperationException"}`), "UnknownOperationException, without a message", true},
-		{at(501, "not yet"), "HTTP 501 Not Implemented: not yet", true},
-		{at(500, "<html>"), "HTTP 500 Internal Server Error, without a message", false},
-		{at(200, ""), "accepted", false},
+		{stub(400, `{"__type":"NotFoundException","message":"gone"}`), "NotFoundException: gone", false},
+		{stub(400, `{"__type":"com.amazonaws.kms#NotFoundException","Message":"gone"}`), "NotFoundException: gone", false},
+		{stub(400, `{}`, "X-Amzn-Errortype", "NotFoundException:http://internal.amazon.com/"), "NotFoundException, without a message", false},
+		{stub(400, `{"__type":"UnknownOperationException"}`), "UnknownOperationException, without a message", true},
+		{stub(501, "not yet"), "HTTP 501 Not Implemented: not yet", true},
+		{stub(500, "<html>"), "HTTP 500 Internal Server Error, without a message", false},
+		{stub(200, ""), "accepted", false},
 	} {
 		a, err := c.e.Call(t.Context(), "us-east-1", "DescribeKey", map[string]any{})
 		if err != nil || a.String() != c.want || a.Missing() != c.missing {
@@ -75,21 +75,21 @@ func TestErrorsComeInManyForms(t *testing.T) {
 	}
 }
 
-// TestWhereCallsGo: an address of AWS's leads to all Regions, and others get no credentials but test.
-func TestWhereCallsGo(t *testing.T) {
+// Only AWS URLs are rewritten for the request's Region, and the default access key is "test".
+func TestRequestHostAndCredentials(t *testing.T) {
 	for address, want := range map[string]string{
 		"https://kms.us-east-1.amazonaws.com":     "kms.eu-west-1.amazonaws.com",
 		"https://kms.cn-north-1.amazonaws.com.cn": "kms.eu-west-1.amazonaws.com.cn",
 		"http://kms.us-east-1.example.com":        "kms.us-east-1.example.com",
 		"http://localhost:4566":                   "localhost:4566",
 	} {
-		e := at(200, "{}")
-		answer := e.HTTP.Transport
+		e := stub(200, "{}")
+		next := e.HTTP.Transport
 		e.URL, e.HTTP.Transport = address, transport(func(r *http.Request) (*http.Response, error) {
 			if r.URL.Host != want || !strings.Contains(r.Header.Get("Authorization"), "Credential=test/") {
 				t.Errorf("%s led to %s with %s", address, r.URL.Host, r.Header.Get("Authorization"))
 			}
-			return answer.RoundTrip(r)
+			return next.RoundTrip(r)
 		})
 		if _, err := e.Call(t.Context(), "eu-west-1", "ListKeys", map[string]any{}); err != nil {
 			t.Error(err)

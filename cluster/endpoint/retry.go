@@ -54,10 +54,10 @@ func transient(a Answer, err error) bool {
 	return a.Code == "ThrottlingException" || a.Status >= http.StatusInternalServerError && !a.Missing()
 }
 
-// timeoutError reports that one attempt exceeded callTime.
+// timeoutError reports that one attempt exceeded requestTimeout.
 type timeoutError struct{ operation string }
 
 // Error implements error.
 func (e timeoutError) Error() string {
-	return fmt.Sprintf("no answer to %s within %s", e.operation, callTime)
+	return fmt.Sprintf("no answer to %s within %s", e.operation, requestTimeout)
 }

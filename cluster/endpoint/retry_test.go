@@ -24,15 +24,15 @@ func TestRetries(t *testing.T) {
 		e                 endpoint.Endpoint
 		retries, attempts int
 	}{
-		{"off by default", "ListKeys", at(400, throttled), 0, 1},
-		{"throttling", "ListKeys", at(400, throttled), 3, 4},
-		{"throttling by a proxy", "ListKeys", at(429, "slow down"), 3, 4},
-		{"server error", "DescribeKey", at(500, `{"__type":"KMSInternalException"}`), 3, 4},
+		{"off by default", "ListKeys", stub(400, throttled), 0, 1},
+		{"throttling", "ListKeys", stub(400, throttled), 3, 4},
+		{"throttling by a proxy", "ListKeys", stub(429, "slow down"), 3, 4},
+		{"server error", "DescribeKey", stub(500, `{"__type":"KMSInternalException"}`), 3, 4},
 		{"connection reset", "GetKeyPolicy", failing(syscall.ECONNRESET), 3, 4},
 		{"timeout", "GetKeyPolicy", failing(context.DeadlineExceeded), 3, 4},
-		{"write", "CreateKey", at(500, `{"__type":"KMSInternalException"}`), 3, 1},
-		{"access denied", "DescribeKey", at(400, `{"__type":"AccessDeniedException"}`), 3, 1},
-		{"missing operation", "ListGrants", at(501, ""), 3, 1},
+		{"write", "CreateKey", stub(500, `{"__type":"KMSInternalException"}`), 3, 1},
+		{"access denied", "DescribeKey", stub(400, `{"__type":"AccessDeniedException"}`), 3, 1},
+		{"missing operation", "ListGrants", stub(501, ""), 3, 1},
 		{"connection refused", "ListKeys", failing(syscall.ECONNREFUSED), 3, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -53,7 +53,7 @@ func TestCancelInterruptsBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
-		e := at(400, `{"__type":"ThrottlingException"}`)
+		e := stub(400, `{"__type":"ThrottlingException"}`)
 		e.Retries = 100
 		if _, err := e.Call(ctx, "us-east-1", "ListKeys", map[string]any{}); !errors.Is(err, context.Canceled) {
 			t.Errorf("got %v, want context.Canceled", err)

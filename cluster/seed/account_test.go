@@ -115,12 +115,12 @@ func aliasList(name, target string) object {
 	return object{"Aliases": []object{{"AliasName": name, "TargetKeyId": target}}}
 }
 
-// take runs `seed from`.
-func take(t *testing.T, a mockAccount, regions ...string) *seed.Taken {
+// export runs the equivalent of `meridian seed from` against a mock account.
+func export(t *testing.T, a mockAccount, regions ...string) *seed.Taken {
 	t.Helper()
-	taken, err := seed.From(t.Context(), a.endpoint(), regions, "", builtin.Set())
+	exported, err := seed.From(t.Context(), a.endpoint(), regions, "", builtin.Set())
 	kmstest.OK(t, err)
-	return taken
+	return exported
 }
 
 // serve runs `serve --seed-file`.

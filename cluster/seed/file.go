@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
-// Bounds of a file.
+// Size limits of a seed file.
 const (
 	MaxBytes    = 64 << 20
 	maxKeys     = 100_000
@@ -21,45 +21,45 @@ const (
 	maxTags     = keyengine.MaxTagsPerKey
 )
 
-// DefaultAccount is the account of keys that name none.
+// DefaultAccount is the account ID of keys without an accountId field.
 const DefaultAccount = "000000000000"
 
-// File is a seed file.
+// File is a parsed seed file.
 type File struct {
 	Keys  []Key
-	Notes []string // what was read and will not be done as written
+	Notes []string // warnings about settings that are not applied as written
 }
 
-// Key is one key.
+// Key is one key in a seed file, with its replicas.
 type Key struct {
 	Line         int
 	Account      string
-	Region       string // of the primary; empty until Place: the cluster's first
+	Region       string // the primary's Region; AssignRegions fills in the default
 	ID           string
 	Create       *kmsapi.CreateKeyRequest
-	Material     []byte // in the form in which keys of the spec are imported; nil: new material
+	Material     []byte // in the key spec's import format; nil generates material
 	Aliases      []string
-	RotationDays int32 // 0: no automatic rotation
+	RotationDays int32 // 0 disables automatic rotation
 	Disabled     bool
-	Grants       []*kmsapi.CreateGrantRequest // without the key
+	Grants       []*kmsapi.CreateGrantRequest // KeyId is set when the grant is created
 	Replicas     []Replica
 	// PendingImport deletes the imported material from the primary once the key is set up.
 	PendingImport bool
 }
 
-// External says whether the key's material is imported.
+// External reports whether the key's origin is EXTERNAL, which means imported key material.
 func (k *Key) External() bool {
 	return k.Create.Origin != nil && *k.Create.Origin == "EXTERNAL"
 }
 
-// Replica is one replica of a key.
+// Replica is one replica of a multi-Region key in a seed file.
 type Replica struct {
 	Line      int
 	Region    string
 	Replicate *kmsapi.ReplicateKeyRequest
 	Aliases   []string
 	Disabled  bool
-	Grants    []*kmsapi.CreateGrantRequest // without the key
+	Grants    []*kmsapi.CreateGrantRequest // KeyId is set when the grant is created
 	// PendingImport leaves the replica of an imported key without key material.
 	PendingImport bool
 }
@@ -82,7 +82,8 @@ func (x *Replica) member() member {
 	return member{x.Region, x.Replicate.Description, x.Replicate.Policy, x.Replicate.Tags, x.Aliases, x.Grants, x.Disabled, x.PendingImport}
 }
 
-// Parse reads a file. The primitives judge the material that is in it.
+// Parse parses and validates a seed file. It uses primitives to check that key material matches its
+// key spec.
 func Parse(text []byte, primitives primitive.Set) (*File, error) {
 	r := &reader{primitives: primitives, file: new(File), seen: map[string]int{}}
 	root, err := r.Open(text, MaxBytes)
@@ -90,11 +91,12 @@ func Parse(text []byte, primitives primitive.Set) (*File, error) {
 		return nil, err
 	}
 	r.document(root)
-	r.check()
+	r.checkAliases()
 	return r.file, r.Err()
 }
 
-// Place settles in which Region of a cluster each key is, and finds what the cluster cannot have.
+// AssignRegions assigns regions[0] to keys without a Region. It returns an error for Regions that
+// the cluster lacks, unsupported key specs, and replicas in their primary's Region.
 func (f *File) Place(regions []string) error {
 	r := reader{file: f}
 	for i := range f.Keys {
@@ -122,15 +124,15 @@ func (f *File) Place(regions []string) error {
 	return r.Err()
 }
 
-// reader collects what is in a file and what is wrong with it.
+// reader builds a File from YAML nodes and accumulates validation errors.
 type reader struct {
 	strictyaml.Reader
 	primitives primitive.Set
 	file       *File
-	seen       map[string]int // line of each account's key
+	seen       map[string]int // line of each key, by "account/keyID"
 }
 
-// document tells the forms apart.
+// document detects the native or local-kms format and parses the root node.
 func (r *reader) document(n *yaml.Node) {
 	n = strictyaml.Resolve(n)
 	if n.Kind == yaml.MappingNode {

@@ -21,7 +21,7 @@ import (
 // DefaultRetries is the number of retries with which [From] outlasts about a minute of throttling.
 const DefaultRetries = 10
 
-// Taken is the result of [From].
+// Export is the result of [From].
 type Taken struct {
 	File    []byte   // a seed file
 	Keys    int      // the number of keys in File, not counting replicas
@@ -92,7 +92,8 @@ func (t *Taken) header(url string, regions []string) []byte {
 	return e.Bytes()
 }
 
-// verify checks that a cluster can load the file, and that parsing yields the keys encoded in body.
+// verify checks that a cluster can load the generated file, and that parsing it yields the keys
+// encoded in body.
 func (t *Taken) verify(body []byte, primitives primitive.Set) error {
 	if len(t.File) > MaxBytes || t.Keys > maxKeys || len(t.Regions) > layout.MaxRegions {
 		return fmt.Errorf("found %d keys in %d Regions (%d MiB), but a seed file holds at most %d keys in %d Regions (%d MiB): read fewer Regions",

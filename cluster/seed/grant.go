@@ -10,14 +10,15 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
-// Bounds of a key's grants.
+// Limits on the grants of one key.
 const (
 	maxGrants     = keyengine.MaxGrantsPerKey
 	maxOperations = 50
-	maxContext    = 8 // pairs that a grant asks for, as at AWS
+	maxContext    = 8 // encryption context pairs per constraint, as in AWS
 )
 
-// grants reads the grants of a key or a replica: what CreateGrant takes, with its constraints beside the rest.
+// grants returns a parser for a list of grants. A grant has the fields of CreateGrant, with
+// Constraints flattened into the top level.
 func (r *reader) grants(into *[]*kmsapi.CreateGrantRequest) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		r.List(n, "grants", maxGrants, func(n *yaml.Node) {
@@ -47,7 +48,7 @@ func (r *reader) grants(into *[]*kmsapi.CreateGrantRequest) func(*yaml.Node) {
 			if c.EncryptionContextEquals != nil || c.EncryptionContextSubset != nil || c.SourceArn != nil {
 				g.Constraints = c
 			}
-			g.KeyId = new("key") // until there is one
+			g.KeyId = new("key") // placeholder to pass validation
 			if err := kmsapi.Validate(g); err != nil {
 				r.Fail(n, "%s", strings.TrimSpace(err.Error()))
 			}

@@ -14,7 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
-// key reads an item of keys.
+// key parses one entry of the "keys" list.
 func (r *reader) key(n *yaml.Node) {
 	k := Key{Line: n.Line, Account: DefaultAccount, Create: new(kmsapi.CreateKeyRequest)}
 	var material secretText
@@ -40,12 +40,12 @@ func (r *reader) key(n *yaml.Node) {
 	r.add(k)
 }
 
-// secretText is a value whose text is secret: what is wrong with it is told without it.
+// secretText holds a YAML node with key material, whose value must not appear in error messages.
 type secretText struct{ node *yaml.Node }
 
 func (s *secretText) read(n *yaml.Node) { s.node = n }
 
-// replica reads an item of a key's replicas.
+// replica parses one entry of a key's "replicas" list.
 func (r *reader) replica(n *yaml.Node, k *Key) {
 	if strictyaml.Resolve(n).Kind != yaml.MappingNode {
 		r.Fail(n, "a replica is written as {region: eu-west-1}")
@@ -90,7 +90,7 @@ func (r *reader) tags(into *[]kmsapi.Tag) func(*yaml.Node) {
 	})
 }
 
-// policy reads a policy: JSON text, or what is to become it.
+// policy returns a parser for a key policy, written as JSON text or as YAML to convert to JSON.
 func (r *reader) policy(into **string) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		*into = new(string)
@@ -98,7 +98,7 @@ func (r *reader) policy(into **string) func(*yaml.Node) {
 	}
 }
 
-// add takes a key whose members are read and checks it as a whole.
+// add validates a parsed key as a whole and appends it to the file.
 func (r *reader) add(k Key) {
 	defer func() { r.file.Keys = append(r.file.Keys, k) }()
 	if len(k.Account) != 12 || strings.Trim(k.Account, "0123456789") != "" {
@@ -109,7 +109,7 @@ func (r *reader) add(k Key) {
 		return
 	}
 	name := k.Account + "/" + k.ID
-	if first, twice := r.seen[name]; twice {
+	if first, duplicate := r.seen[name]; duplicate {
 		r.FailAt(k.Line, "key %s is in line %d, too", k.ID, first)
 	}
 	r.seen[name] = k.Line
@@ -146,7 +146,7 @@ func (r *reader) add(k Key) {
 	m.Destroy()
 }
 
-// spec is the key spec of a key.
+// spec returns k's key spec, which defaults to SYMMETRIC_DEFAULT.
 func spec(k *Key) string {
 	if k.Create.KeySpec == nil {
 		return keyspec.SymmetricDefault
@@ -154,23 +154,23 @@ func spec(k *Key) string {
 	return string(*k.Create.KeySpec)
 }
 
-// check holds keys against each other.
-func (r *reader) check() {
+// checkAliases reports aliases that are used twice in one account and Region.
+func (r *reader) checkAliases() {
 	type place struct{ account, region, alias string }
 	seen := map[place]int{}
-	take := func(line int, account, region string, aliases []string) {
+	register := func(line int, account, region string, aliases []string) {
 		for _, a := range aliases {
 			p := place{account, region, a}
-			if first, twice := seen[p]; twice {
+			if first, duplicate := seen[p]; duplicate {
 				r.FailAt(line, "%s is the alias of the key in line %d", a, first)
 			}
 			seen[p] = line
 		}
 	}
 	for _, k := range r.file.Keys {
-		take(k.Line, k.Account, k.Region, k.Aliases)
+		register(k.Line, k.Account, k.Region, k.Aliases)
 		for _, x := range k.Replicas {
-			take(x.Line, k.Account, x.Region, x.Aliases)
+			register(x.Line, k.Account, x.Region, x.Aliases)
 		}
 	}
 }

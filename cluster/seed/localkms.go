@@ -9,10 +9,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
-// maxBackingKeys bounds the materials that are named of one key.
+// maxBackingKeys limits the BackingKeys (key material versions) of one local-kms key.
 const maxBackingKeys = 1000
 
-// localKMS reads a file of local-kms.
+// localKMS parses a seed file in the format of the local-kms emulator.
 func (r *reader) localKMS(n *yaml.Node) {
 	var aliases []*yaml.Node
 	r.Fields(n, "the file", strictyaml.Members{
@@ -45,7 +45,7 @@ func (r *reader) localKeys(read func(*yaml.Node)) func(*yaml.Node) {
 	return func(n *yaml.Node) { r.List(n, "the list of keys", maxKeys, read) }
 }
 
-// metadata returns a reader of a key's Metadata.
+// metadata returns a parser for the Metadata field of a local-kms key.
 func (r *reader) metadata(k *Key) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		r.Fields(n, "Metadata", strictyaml.Members{

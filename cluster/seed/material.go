@@ -15,7 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// hex reads the material of a symmetric or HMAC key.
+// hex parses the hex-encoded material of a symmetric or HMAC key.
 func (r *reader) hex(n *yaml.Node, k *Key) {
 	b, err := hex.DecodeString(strings.TrimSpace(n.Value))
 	if n.Kind != yaml.ScalarNode || err != nil || len(b) == 0 {
@@ -25,7 +25,7 @@ func (r *reader) hex(n *yaml.Node, k *Key) {
 	k.Material = b
 }
 
-// pem reads the private key of an asymmetric key, and finds its spec where none is given.
+// pem parses a PEM private key into PKCS #8, and infers the key spec if k has none.
 func (r *reader) pem(n *yaml.Node, k *Key) {
 	block, rest := pem.Decode([]byte(n.Value))
 	if block == nil || strings.TrimSpace(string(rest)) != "" {
@@ -59,7 +59,7 @@ func (r *reader) pem(n *yaml.Node, k *Key) {
 	}
 }
 
-// privateKey is PKCS #8, ecPrivateKey what is in it for elliptic curves.
+// privateKey is the ASN.1 PrivateKeyInfo of PKCS #8. For an EC key, Key holds an ecPrivateKey.
 type privateKey struct {
 	Version   int
 	Algorithm pkix.AlgorithmIdentifier
@@ -75,7 +75,8 @@ type ecPrivateKey struct {
 
 func oidEC() asn1.ObjectIdentifier { return asn1.ObjectIdentifier{1, 2, 840, 10045, 2, 1} }
 
-// fromSEC1 turns the older form of keys on elliptic curves into PKCS #8, for any curve.
+// fromSEC1 converts a SEC 1 EC private key to PKCS #8. Unlike crypto/x509, it supports any named
+// curve.
 func fromSEC1(der []byte) ([]byte, bool) {
 	var key ecPrivateKey
 	if rest, err := asn1.Unmarshal(der, &key); err != nil || len(rest) > 0 || len(key.Curve) == 0 {
@@ -94,7 +95,7 @@ func fromSEC1(der []byte) ([]byte, bool) {
 	return out, err == nil
 }
 
-// fromPKCS1 turns the older form of RSA keys into PKCS #8.
+// fromPKCS1 converts a PKCS #1 RSA private key to PKCS #8.
 func fromPKCS1(der []byte) ([]byte, bool) {
 	key, err := x509.ParsePKCS1PrivateKey(der)
 	if err != nil {
@@ -104,7 +105,7 @@ func fromPKCS1(der []byte) ([]byte, bool) {
 	return out, err == nil
 }
 
-// specOf tells the key spec of a private key in PKCS #8: of an RSA key by its size, of others by their curve.
+// specOf infers the key spec of a PKCS #8 private key from its RSA modulus size or its curve.
 func specOf(der []byte) (string, bool) {
 	var outer privateKey
 	if _, err := asn1.Unmarshal(der, &outer); err != nil {

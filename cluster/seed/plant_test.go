@@ -14,9 +14,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 )
 
-func TestPlantPolicyWithoutRoot(t *testing.T) {
+func TestApplyPolicyWithoutRoot(t *testing.T) {
 	base := replicated("AWS_KMS", "Enabled", "Disabled")
-	taken := take(t, func(region, operation, key string) object {
+	exported := export(t, func(region, operation, key string) object {
 		if response := map[string]object{
 			"GetKeyPolicy": policyFor(ownerRole, nil), "ListAliases": aliasList("alias/orders", sharedKey),
 			"GetKeyRotationStatus": {"KeyRotationEnabled": true},
@@ -25,15 +25,15 @@ func TestPlantPolicyWithoutRoot(t *testing.T) {
 		}
 		return base(region, operation, key)
 	}, east, west)
-	service := serve(t, taken.File, east, west)
+	service := serve(t, exported.File, east, west)
 	for _, region := range []string{east, west} {
 		_, err := service.In(region).As(owner, "test").Describe("alias/orders")
-		kmstest.Refused(t, err, "AccessDeniedException") // the alias exists, and the key's own policy is in force
+		kmstest.Refused(t, err, "AccessDeniedException") // the alias exists, and the key's own policy applies
 	}
 }
 
 // Earlier releases accepted any character in a tag.
-func TestPlantLegacyTags(t *testing.T) {
+func TestApplyLegacyTags(t *testing.T) {
 	service := serve(t, []byte(`keys:
   - keyId: `+sharedKey+`
     tags: {department: R&D (Berlin), team: orders}
@@ -56,7 +56,7 @@ func TestPlantLegacyTags(t *testing.T) {
 
 // A grant that the cluster rejects interrupts the first run. The next run must finish the key, and a
 // third must accept it although the root may then only list its grants.
-func TestPlantResumes(t *testing.T) {
+func TestApplyResumes(t *testing.T) {
 	const file = `keys:
   - keyId: ` + sharedKey + `
     aliases: [alias/orders]

@@ -92,17 +92,17 @@ func TestFromRoundTripsThroughParse(t *testing.T) {
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			want, a := hostileAccount(rand.New(rand.NewPCG(seed, 1)), 25)
-			taken := take(t, a, east)
-			keys := parse(t, taken.File)
+			exported := export(t, a, east)
+			keys := parse(t, exported.File)
 			if len(keys) != len(want) {
-				t.Fatalf("%d of %d keys; left out %q", len(keys), len(want), taken.Left)
+				t.Fatalf("%d of %d keys; left out %q", len(keys), len(want), exported.Left)
 			}
 			for _, k := range keys {
 				got := hostileKey{deref(k.Create.Description), deref(k.Create.Policy), map[string]string{}, k.Grants[0].Constraints.EncryptionContextSubset}
 				for _, tag := range k.Create.Tags {
 					got.tags[*tag.TagKey] = *tag.TagValue
 				}
-				checkKey(t, k.ID, got, want[k.ID], taken.Left)
+				checkKey(t, k.ID, got, want[k.ID], exported.Left)
 			}
 		})
 	}
@@ -110,8 +110,8 @@ func TestFromRoundTripsThroughParse(t *testing.T) {
 
 func TestFromRoundTripsThroughCluster(t *testing.T) {
 	want, a := hostileAccount(rand.New(rand.NewPCG(0, 2)), 60)
-	taken := take(t, a, east)
-	user := serve(t, taken.File, east).In(east).As(owner, "test")
+	exported := export(t, a, east)
+	user := serve(t, exported.File, east).In(east).As(owner, "test")
 	for id := range want {
 		m, err := user.Describe(id)
 		kmstest.OK(t, err)
@@ -125,15 +125,15 @@ func TestFromRoundTripsThroughCluster(t *testing.T) {
 		for _, tag := range tags.Tags {
 			got.tags[*tag.TagKey] = aws.ToString(tag.TagValue)
 		}
-		checkKey(t, id, got, want[id], taken.Left)
+		checkKey(t, id, got, want[id], exported.Left)
 	}
 }
 
 // GetKeyPolicy indents a policy, which can make it longer than PutKeyPolicy allows.
 func TestFromCompactsLongPolicy(t *testing.T) {
 	compact := policyFor(ownerRoot, nil)["Policy"].(string)
-	taken := take(t, responses(map[string]object{"GetKeyPolicy": {"Policy": "{" + strings.Repeat(" ", 40_000) + compact[1:]}}), east)
-	if keys := parse(t, taken.File); len(keys) != 1 || deref(keys[0].Create.Policy) != compact {
-		t.Errorf("want the compact policy in\n%.2000s", taken.File)
+	exported := export(t, responses(map[string]object{"GetKeyPolicy": {"Policy": "{" + strings.Repeat(" ", 40_000) + compact[1:]}}), east)
+	if keys := parse(t, exported.File); len(keys) != 1 || deref(keys[0].Create.Policy) != compact {
+		t.Errorf("want the compact policy in\n%.2000s", exported.File)
 	}
 }

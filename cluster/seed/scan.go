@@ -205,7 +205,7 @@ func (s *scanner) readKey(ctx context.Context, x *source, aliases []string) erro
 	}
 	for _, name := range aliases {
 		in := &kmsapi.CreateAliasRequest{AliasName: &name, TargetKeyId: &x.id}
-		if s.accept(x, name, cmp.Or(room(len(x.aliases), maxAliases), x.engine.try(in, keyengine.CreateAlias{Request: in}))) {
+		if s.accept(x, name, cmp.Or(checkLimit(len(x.aliases), maxAliases), x.engine.try(in, keyengine.CreateAlias{Request: in}))) {
 			x.aliases = append(x.aliases, name)
 		}
 	}
@@ -226,7 +226,7 @@ func (s *scanner) accept(x *source, setting string, err error) bool {
 	return err == nil
 }
 
-func room(used, limit int) error {
+func checkLimit(used, limit int) error {
 	if used >= limit {
 		return fmt.Errorf("over the limit of %d per key", limit)
 	}
@@ -298,7 +298,7 @@ func (s *scanner) readTags(ctx context.Context, x *source) error {
 	for _, tag := range tags {
 		tag.TagValue = new(x.arns(text(tag.TagValue)))
 		in := &kmsapi.TagResourceRequest{KeyId: &x.id, Tags: []kmsapi.Tag{tag}}
-		if s.accept(x, fmt.Sprintf("tag %q", text(tag.TagKey)), cmp.Or(room(len(x.tags), maxTags), x.engine.try(in, keyengine.TagResource{Request: in}))) {
+		if s.accept(x, fmt.Sprintf("tag %q", text(tag.TagKey)), cmp.Or(checkLimit(len(x.tags), maxTags), x.engine.try(in, keyengine.TagResource{Request: in}))) {
 			x.tags = append(x.tags, tag)
 		}
 	}
@@ -312,7 +312,7 @@ func (s *scanner) readGrants(ctx context.Context, x *source) error {
 	}
 	try := func(in *kmsapi.CreateGrantRequest) error {
 		in.KeyId = &x.id
-		return cmp.Or(room(len(x.grants), maxGrants), x.engine.try(in, keyengine.CreateGrant{Request: in, GrantID: strings.Repeat("0", 64)}))
+		return cmp.Or(checkLimit(len(x.grants), maxGrants), x.engine.try(in, keyengine.CreateGrant{Request: in, GrantID: strings.Repeat("0", 64)}))
 	}
 	for i := range grants {
 		in := x.grant(&grants[i])

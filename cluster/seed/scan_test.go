@@ -19,7 +19,7 @@ import (
 // ListGrants shows principals that CreateGrant does not accept.
 func TestFromGrantPrincipals(t *testing.T) {
 	const service, table = "dynamodb.us-east-1.amazonaws.com", "arn:aws:dynamodb:us-east-1:" + owner + ":table/orders"
-	taken := take(t, responses(map[string]object{"ListGrants": grantList(
+	exported := export(t, responses(map[string]object{"ListGrants": grantList(
 		object{"Name": "role", "GranteePrincipal": ownerRole},
 		object{"Name": "service", "GranteePrincipal": service, "RetiringPrincipal": service, "Constraints": object{"SourceArn": table}},
 		object{"Name": "retired-by-service", "GranteePrincipal": ownerRole, "RetiringPrincipal": service},
@@ -29,9 +29,9 @@ func TestFromGrantPrincipals(t *testing.T) {
 		object{"GranteePrincipal": "AWS Internal"},
 		object{"GranteePrincipal": "AROAEXAMPLE123456789A"},
 	)}), east)
-	wantLines(t, taken.Left, "grant for AROAEXAMPLE123456789A", "(2 times)", "grant for "+service)
-	wantLines(t, taken.Changed, `retiring principal "AWS Internal"`)
-	out, err := serve(t, taken.File, east).In(east).As(owner, "test").ListGrants(t.Context(), &kms.ListGrantsInput{KeyId: new(firstKey)})
+	wantLines(t, exported.Left, "grant for AROAEXAMPLE123456789A", "(2 times)", "grant for "+service)
+	wantLines(t, exported.Changed, `retiring principal "AWS Internal"`)
+	out, err := serve(t, exported.File, east).In(east).As(owner, "test").ListGrants(t.Context(), &kms.ListGrantsInput{KeyId: new(firstKey)})
 	kmstest.OK(t, err)
 	var names []string
 	for _, g := range out.Grants {
@@ -43,9 +43,9 @@ func TestFromGrantPrincipals(t *testing.T) {
 
 func TestFromManyGrants(t *testing.T) {
 	const count = 1001
-	taken := take(t, responses(map[string]object{"ListGrants": grantList(slices.Repeat([]object{{"GranteePrincipal": ownerRole}}, count)...)}), east)
+	exported := export(t, responses(map[string]object{"ListGrants": grantList(slices.Repeat([]object{{"GranteePrincipal": ownerRole}}, count)...)}), east)
 	got := 0
-	pages := kms.NewListGrantsPaginator(serve(t, taken.File, east).In(east).As(owner, "test"), &kms.ListGrantsInput{KeyId: new(firstKey)})
+	pages := kms.NewListGrantsPaginator(serve(t, exported.File, east).In(east).As(owner, "test"), &kms.ListGrantsInput{KeyId: new(firstKey)})
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(t.Context())
 		kmstest.OK(t, err)
@@ -78,16 +78,16 @@ func TestFromListsOmissions(t *testing.T) {
 		{"GetKeyRotationStatus", denied, 2, "rotation: GetKeyRotationStatus"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			taken := take(t, func(_, operation, key string) object {
+			exported := export(t, func(_, operation, key string) object {
 				if operation == c.operation && key == secondKey {
 					return c.response
 				}
 				return map[string]object{"ListKeys": keyList(firstKey, secondKey), "ListAliases": aliasList("alias/orders", secondKey)}[operation]
 			}, east)
-			if taken.Keys != c.keys || len(taken.Left) != 1 || !strings.Contains(string(taken.File), "# left out: "+secondKey) {
-				t.Fatalf("%s: want %d keys and one omission in\n%s", c.left, c.keys, taken.File)
+			if exported.Keys != c.keys || len(exported.Left) != 1 || !strings.Contains(string(exported.File), "# left out: "+secondKey) {
+				t.Fatalf("%s: want %d keys and one omission in\n%s", c.left, c.keys, exported.File)
 			}
-			wantLines(t, []string{strings.Replace(taken.Left[0], ", without a message", "", 1)}, c.left)
+			wantLines(t, []string{strings.Replace(exported.Left[0], ", without a message", "", 1)}, c.left)
 		})
 	}
 }
@@ -97,22 +97,23 @@ func TestFromRetries(t *testing.T) {
 		for _, failing := range []string{"DescribeKey", "ListGrants"} {
 			synctest.Test(t, func(t *testing.T) {
 				failures := 0
-				taken := take(t, func(_, operation, _ string) object {
+				exported := export(t, func(_, operation, _ string) object {
 					if operation != failing || failures == 3 {
 						return nil
 					}
 					failures++
 					return apiError(code)
 				}, east)
-				if taken.Keys != 1 || len(taken.Left) > 0 {
-					t.Errorf("%s from %s: %d keys, left out %q", code, failing, taken.Keys, taken.Left)
+				if exported.Keys != 1 || len(exported.Left) > 0 {
+					t.Errorf("%s from %s: %d keys, left out %q", code, failing, exported.Keys, exported.Left)
 				}
 			})
 		}
 	}
 }
 
-// These errors say nothing about the key, so omitting it would hide an incomplete scan.
+// Throttling and expired credentials are not specific to a key, so omitting the key would hide an
+// incomplete scan.
 func TestFromFailsOnLastingErrors(t *testing.T) {
 	for _, code := range []string{"ThrottlingException", "ExpiredTokenException"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -133,32 +134,32 @@ func TestFromStopsWhenCanceled(t *testing.T) {
 			}
 			return nil
 		}).endpoint()
-		if taken, err := seed.From(ctx, e, []string{east}, "", builtin.Set()); taken != nil || !errors.Is(err, context.Canceled) {
-			t.Errorf("canceled during %s: %v, %v", at, taken, err)
+		if exported, err := seed.From(ctx, e, []string{east}, "", builtin.Set()); exported != nil || !errors.Is(err, context.Canceled) {
+			t.Errorf("canceled during %s: %v, %v", at, exported, err)
 		}
 		cancel()
 	}
 }
 
 func TestFromInconsistentLists(t *testing.T) {
-	taken := take(t, responses(map[string]object{
+	exported := export(t, responses(map[string]object{
 		"ListKeys": keyList(firstKey, firstKey), "ListAliases": aliasList("alias/new", secondKey),
 	}), east, east, west)
-	if keys := parse(t, taken.File); len(keys) != 2 || !slices.Equal(keys[1].Aliases, []string{"alias/new"}) {
-		t.Errorf("want each key once, and the alias on the unlisted key:\n%s", taken.File)
+	if keys := parse(t, exported.File); len(keys) != 2 || !slices.Equal(keys[1].Aliases, []string{"alias/new"}) {
+		t.Errorf("want each key once, and the alias on the unlisted key:\n%s", exported.File)
 	}
-	wantLines(t, taken.Left, "same ID is in "+east, "same ID is in "+east)
+	wantLines(t, exported.Left, "same ID is in "+east, "same ID is in "+east)
 }
 
 func TestFromImportedKeys(t *testing.T) {
 	specs := map[string]string{firstKey: "ECC_NIST_P521", secondKey: "RSA_2048", sharedKey: "ECC_NIST_P256"}
-	taken := take(t, func(_, operation, key string) object {
+	exported := export(t, func(_, operation, key string) object {
 		return map[string]object{
 			"ListKeys":    keyList(firstKey, secondKey, sharedKey),
 			"DescribeKey": metadata(object{"Origin": "EXTERNAL", "KeySpec": specs[key], "KeyUsage": "SIGN_VERIFY"}),
 		}[operation]
 	}, east)
-	user := serve(t, taken.File, east).In(east).As(owner, "test")
+	user := serve(t, exported.File, east).In(east).As(owner, "test")
 	for key, spec := range specs {
 		if out, err := user.GetPublicKey(t.Context(), &kms.GetPublicKeyInput{KeyId: &key}); err != nil || string(out.KeySpec) != spec {
 			t.Errorf("%s: %v", spec, err)
@@ -185,7 +186,7 @@ func replicated(origin, primaryState, replicaState string) mockAccount {
 func TestFromImportedReplicas(t *testing.T) {
 	for _, states := range [][]string{{"Enabled", "Enabled"}, {"PendingImport", "Disabled"}, {"Disabled", "PendingImport"}} {
 		t.Run(strings.Join(states, "-"), func(t *testing.T) {
-			service := serve(t, take(t, replicated("EXTERNAL", states[0], states[1]), east, west).File, east, west)
+			service := serve(t, export(t, replicated("EXTERNAL", states[0], states[1]), east, west).File, east, west)
 			for i, region := range []string{east, west} {
 				if m, err := service.In(region).As(owner, "test").Describe(sharedKey); err != nil || m.KeyState != types.KeyState(states[i]) {
 					t.Errorf("%s: %+v, %v; want %s", region, m, err, states[i])
@@ -196,24 +197,24 @@ func TestFromImportedReplicas(t *testing.T) {
 }
 
 func TestFromReplicaOfDeletedPrimary(t *testing.T) {
-	taken := take(t, replicated("AWS_KMS", "PendingReplicaDeletion", "Enabled"), east, west)
-	wantLines(t, taken.Left, east+": it is in the state PendingReplicaDeletion")
-	wantLines(t, taken.Changed, west+": this replica becomes the primary")
-	serve(t, taken.File, taken.Regions...).In(west).As(owner, "test").Seal(sharedKey, "order")
+	exported := export(t, replicated("AWS_KMS", "PendingReplicaDeletion", "Enabled"), east, west)
+	wantLines(t, exported.Left, east+": it is in the state PendingReplicaDeletion")
+	wantLines(t, exported.Changed, west+": this replica becomes the primary")
+	serve(t, exported.File, exported.Regions...).In(west).As(owner, "test").Seal(sharedKey, "order")
 }
 
 func TestFromListsUnreadReplicas(t *testing.T) {
-	wantLines(t, take(t, replicated("AWS_KMS", "Enabled", "Enabled"), east).Left, west+": this replica is in a Region that was not read")
+	wantLines(t, export(t, replicated("AWS_KMS", "Enabled", "Enabled"), east).Left, west+": this replica is in a Region that was not read")
 }
 
 func TestFromOtherPartition(t *testing.T) {
 	const region, root = "cn-north-1", "arn:aws-cn:iam::" + owner + ":root"
-	taken := take(t, responses(map[string]object{
+	exported := export(t, responses(map[string]object{
 		"GetKeyPolicy": policyFor([]string{root, "AROAEXAMPLE123456789A"}, nil), "ListGrants": grantList(object{"GranteePrincipal": root}),
 	}), region)
-	wantLines(t, taken.Left)
-	wantLines(t, taken.Changed, "deleted principal AROAEXAMPLE123456789A")
-	out, err := serve(t, taken.File, region).In(region).As(owner, "test").GetKeyPolicy(t.Context(), &kms.GetKeyPolicyInput{KeyId: new(firstKey)})
+	wantLines(t, exported.Left)
+	wantLines(t, exported.Changed, "deleted principal AROAEXAMPLE123456789A")
+	out, err := serve(t, exported.File, region).In(region).As(owner, "test").GetKeyPolicy(t.Context(), &kms.GetKeyPolicyInput{KeyId: new(firstKey)})
 	kmstest.OK(t, err)
 	wantLines(t, []string{*out.Policy}, "arn:aws-cn:iam::999999999999:user/deleted-AROA")
 }
@@ -227,9 +228,9 @@ func TestFromReplacesOnlyAccountFields(t *testing.T) {
 			"Sid": owner, "Condition": object{"StringEquals": object{"kms:CallerAccount": owner, "kms:EncryptionContext:Account": owner}},
 		}),
 	})
-	taken, err := seed.From(t.Context(), a.endpoint(), []string{east}, other, builtin.Set())
+	exported, err := seed.From(t.Context(), a.endpoint(), []string{east}, other, builtin.Set())
 	kmstest.OK(t, err)
-	k := parse(t, taken.File)[0]
+	k := parse(t, exported.File)[0]
 	got := []string{k.ID, k.Account, k.Aliases[0], *k.Create.Description, *k.Grants[0].GranteePrincipal, *k.Create.Policy}
 	want := []string{
 		id, other, "alias/" + owner, owner, "arn:aws:iam::" + other + ":role/orders" + owner,

@@ -13,8 +13,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 )
 
-// TestFiles reads the files of testdata and shows what is in them, or what is wrong. Run it with -rewrite
-// after a change that is meant.
+// TestFiles checks the parse result or errors of each seed file in testdata/files.txt. Run it with
+// -rewrite to update the expected output.
 func TestFiles(t *testing.T) {
 	datadriven.RunTest(t, "testdata/files.txt", func(t *testing.T, d *datadriven.TestData) string {
 		var regions string
@@ -30,7 +30,7 @@ func TestFiles(t *testing.T) {
 	})
 }
 
-// show writes what a file says.
+// show formats a parsed seed file for golden comparison.
 func show(f *seed.File) string {
 	var b strings.Builder
 	for _, n := range f.Notes {
@@ -76,7 +76,7 @@ func deref[T any](p *T) (v T) {
 	return v
 }
 
-func TestFilesThatAreTooLong(t *testing.T) {
+func TestParseSizeLimits(t *testing.T) {
 	many := "keys:\n" + strings.Repeat("  - {}\n", 100_001)
 	if _, err := seed.Parse([]byte(many), builtin.Set()); err == nil || !strings.Contains(err.Error(), "100001 items") {
 		t.Errorf("too many keys: %v", err)
@@ -90,7 +90,7 @@ func TestFilesThatAreTooLong(t *testing.T) {
 	}
 }
 
-// FuzzParse looks for files that end Parse otherwise than with an answer.
+// FuzzParse checks that Parse never panics or accepts an incomplete key.
 func FuzzParse(f *testing.F) {
 	text, err := os.ReadFile(filepath.Join("testdata", "files.txt"))
 	if err != nil {

@@ -12,9 +12,10 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// Plant acts as the account's root, which a key's own policy need not allow. Such a key is therefore
-// created with a setup policy, and gets its own policy in the last step. The setup policy allows no
-// cryptographic operation, and its Id marks the key as unfinished if the run is interrupted.
+// Seeding acts as the account's root, which a key's own policy need not allow. Such a key is
+// therefore created with a setup policy, and gets its own policy in the last step. The setup policy
+// allows no cryptographic operation, and its Id marks the key as unfinished if the run is
+// interrupted.
 const (
 	setupPolicyID     = `"meridian-seed-in-progress"`
 	setupPolicyFormat = `{"Version": "2012-10-17", "Id": ` + setupPolicyID + `, "Statement": [{
@@ -24,8 +25,8 @@ const (
     "kms:ListGrants", "kms:PutKeyPolicy", "kms:ReplicateKey"]}]}`
 )
 
-func (p planter) setupPolicy(region string) *string {
-	return new(fmt.Sprintf(setupPolicyFormat, arn.PartitionOf(region), p.account))
+func (s seeder) setupPolicy(region string) *string {
+	return new(fmt.Sprintf(setupPolicyFormat, arn.PartitionOf(region), s.account))
 }
 
 // needsSetupPolicy reports whether k has a policy of its own and settings that CreateKey cannot apply.
@@ -41,10 +42,10 @@ func validPolicy(text *string) bool {
 }
 
 // hasSetupPolicy reports whether an earlier run left an existing primary or replica unfinished.
-func (p planter) hasSetupPolicy(ctx context.Context, region, id string) (bool, error) {
+func (s seeder) hasSetupPolicy(ctx context.Context, region, id string) (bool, error) {
 	var out kmsapi.GetKeyPolicyResponse
-	err := p.Call(ctx, region, p.account, "GetKeyPolicy", &kmsapi.GetKeyPolicyRequest{KeyId: &id}, &out)
-	if errors.As(err, new(*control.Fault)) { // the key was deleted, or its own policy is in force
+	err := s.Call(ctx, region, s.account, "GetKeyPolicy", &kmsapi.GetKeyPolicyRequest{KeyId: &id}, &out)
+	if errors.As(err, new(*control.Fault)) { // the key was deleted, or its own policy denies the request
 		return false, nil
 	}
 	return strings.Contains(text(out.Policy), setupPolicyID), err

@@ -1,2 +1,3 @@
-// Package browser holds tests of the console in a real Chromium: `make browser` runs them. Without that build tag they cost nothing.
+// Package browser contains end-to-end tests of the web console in Chromium. They need the build tag
+// "browser"; run them with `make browser`.
 package browser

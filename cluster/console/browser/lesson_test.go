@@ -18,24 +18,24 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
-// visit is a way to use the page.
+// visit is a viewport size, input method and color scheme to test with.
 type visit struct {
 	width, height int
 	keyboard      bool
 	dark          bool
 }
 
-// forMinutes skips a test that takes minutes.
-func forMinutes(t *testing.T) {
+// skipUnlessLessons skips the slow lesson tests unless MERIDIAN_LESSONS is set.
+func skipUnlessLessons(t *testing.T) {
 	t.Helper()
 	if os.Getenv("MERIDIAN_LESSONS") == "" {
 		t.Skip("`make lessons` plays them")
 	}
 }
 
-// TestLessonsOnTheSite plays all lessons one after the other, in which the black button is all that one has to press.
+// TestLessonsOnTheSite completes every lesson on the static site by following the primary button.
 func TestLessonsOnTheSite(t *testing.T) {
-	forMinutes(t)
+	skipUnlessLessons(t)
 	for _, v := range []visit{{width: 1440, height: 900}, {width: 1024, height: 768, keyboard: true}, {width: 390, height: 844, dark: true}, {width: 390, height: 844, keyboard: true}} {
 		t.Run(v.String(), func(t *testing.T) {
 			t.Parallel()
@@ -44,9 +44,10 @@ func TestLessonsOnTheSite(t *testing.T) {
 	}
 }
 
-// TestLessonsOnACluster does so beside somebody's keys, which have the names that lessons use.
+// TestLessonsOnACluster completes every lesson on a real cluster, and checks that an existing key
+// with an alias that the lessons use is unaffected.
 func TestLessonsOnACluster(t *testing.T) {
-	forMinutes(t)
+	skipUnlessLessons(t)
 	for _, v := range []visit{{width: 1024, height: 768}, {width: 1440, height: 900, keyboard: true}, {width: 390, height: 844}} {
 		t.Run(v.String(), func(t *testing.T) {
 			t.Parallel()
@@ -80,7 +81,7 @@ func (v visit) String() string {
 	return fmt.Sprintf("%d-%s", v.width, hand)
 }
 
-// lessons plays them all on one page.
+// lessons completes all lessons in one browser tab.
 func lessons(t *testing.T, v visit, address string) {
 	p := open(t, address, v.width, v.height)
 	p.dark(v.dark)
@@ -90,20 +91,20 @@ func lessons(t *testing.T, v visit, address string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.use(v, `#next`, kb.Enter) // it leads to the next lesson
+		p.use(v, `#next`, kb.Enter) // opens the next lesson
 		p.until(name+" begins", fmt.Sprintf(`state.lesson.name === %q && !state.coming`, name))
 		for n, part := range s.Parts() {
-			p.sees(`#sentence`, part.Says)
-			if !v.keyboard { // which people use to be faster than the story
+			p.waitText(`#sentence`, part.Says)
+			if !v.keyboard { // keyboard runs deliberately outpace the scenario
 				p.until("its step is played", `state.lesson.at >= state.step && state.lesson.waits || !state.lesson.playing`)
 			}
 			if n == 0 || len(part.Answers) > 0 || part.Yours {
-				p.shot(fmt.Sprint(name, "-", n+1))
+				p.screenshot(fmt.Sprint(name, "-", n+1))
 			}
 			if i == 0 {
 				p.accessible(part.Says)
 			}
-			p.oneIsBlack()
+			p.checkOnePrimaryButton()
 			switch {
 			case len(part.Answers) > 0:
 				p.use(v, fmt.Sprintf(`#guesses button:nth-child(%d)`, 1+i%3), fmt.Sprint(1+i%3))
@@ -113,10 +114,10 @@ func lessons(t *testing.T, v visit, address string) {
 				p.use(v, `#next`, kb.ArrowRight)
 			}
 		}
-		p.sees(`#tell pre`, "meridian up --detach")
+		p.waitText(`#tell pre`, "meridian up --detach")
 		p.until("it went as it should", `state.lesson.verdict === 'passed'`)
 		p.accessible("the end of " + name)
-		p.shot(name + "-end")
+		p.screenshot(name + "-end")
 		if v.width == 390 {
 			if wide := value[int](p, `document.documentElement.scrollWidth`); wide > v.width {
 				t.Errorf("the page is %d wide", wide)
@@ -125,8 +126,8 @@ func lessons(t *testing.T, v visit, address string) {
 	}
 }
 
-// oneIsBlack checks that one button at most is black.
-func (p *page) oneIsBlack() {
+// checkOnePrimaryButton checks that at most one action is styled as the primary button.
+func (p *page) checkOnePrimaryButton() {
 	p.Helper()
 	black := value[[]string](p, `[...document.querySelectorAll('.main')].filter((e) => getComputedStyle(e).backgroundColor === getComputedStyle(document.body).color).map((e) => e.textContent)`)
 	if len(slices.Compact(black)) > 1 {
@@ -134,7 +135,8 @@ func (p *page) oneIsBlack() {
 	}
 }
 
-// use uses an element by mouse; by keyboard with a key that does the same anywhere on the page, or where the focus is.
+// use activates an element: by clicking, by pressing the shortcut key, or, if key is empty or
+// Enter, by tabbing to it.
 func (p *page) use(v visit, selector, key string) {
 	p.Helper()
 	switch {

@@ -24,21 +24,22 @@ import (
 	"github.com/chromedp/chromedp/kb"
 )
 
-// patience is how long something may take to show. A busy machine takes long.
-const patience = 60 * time.Second
+// waitTimeout limits each wait for the page. It is generous to tolerate loaded machines.
+const waitTimeout = 60 * time.Second
 
-// page is a page that a person looks at. At its end the test fails if the page asked another host, or if the browser's log has an error.
+// page is a browser tab under test. The test fails if the tab contacts another host or logs an
+// error.
 type page struct {
 	*testing.T
 	ctx  context.Context
 	host string
 
-	mu   sync.Mutex
-	said []string // what should not be
-	deaf bool     // for what it says
+	mu       sync.Mutex
+	problems []string // reported as failures at cleanup
+	muted    bool     // stop collecting problems
 }
 
-// open opens an address in a window of its own. Without a Chromium the test is skipped.
+// open loads address in a new browser. It skips the test if Chromium is not installed.
 func open(t *testing.T, address string, width, height int) *page {
 	t.Helper()
 	u, err := url.Parse(address)
@@ -47,15 +48,15 @@ func open(t *testing.T, address string, width, height int) *page {
 	}
 	allocator, end := chromedp.NewExecAllocator(t.Context(), append(
 		chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(chromium(t)), chromedp.WindowSize(width, height), chromedp.WSURLReadTimeout(patience),
-		chromedp.Flag("no-sandbox", os.Geteuid() == 0), // as root it does not start otherwise
+		chromedp.ExecPath(chromium(t)), chromedp.WindowSize(width, height), chromedp.WSURLReadTimeout(waitTimeout),
+		chromedp.Flag("no-sandbox", os.Geteuid() == 0), // Chromium's sandbox does not run as root
 	)...)
 	t.Cleanup(end)
-	ctx, leave := chromedp.NewContext(allocator, chromedp.WithErrorf(func(string, ...any) {})) // it complains of what newer browsers tell
+	ctx, leave := chromedp.NewContext(allocator, chromedp.WithErrorf(func(string, ...any) {})) // chromedp logs unknown events from newer browsers
 	t.Cleanup(leave)
 	p := &page{T: t, ctx: ctx, host: u.Hostname()}
-	chromedp.ListenTarget(ctx, p.hear)
-	if err := chromedp.Run(ctx); err != nil { // the browser lives as long as the context that it was started with
+	chromedp.ListenTarget(ctx, p.onEvent)
+	if err := chromedp.Run(ctx); err != nil { // start the browser here, so that per-action timeouts do not kill it
 		t.Fatal(err)
 	}
 	p.do("open "+address, log.Enable(), chromedp.EmulateViewport(int64(width), int64(height)), chromedp.Navigate(address))
@@ -63,14 +64,14 @@ func open(t *testing.T, address string, width, height int) *page {
 	t.Cleanup(func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		for _, said := range p.said {
-			t.Error(said)
+		for _, message := range p.problems {
+			t.Error(message)
 		}
 	})
 	return p
 }
 
-// chromium finds the browser: MERIDIAN_CHROMIUM, or what is in PATH.
+// chromium returns the browser's path from MERIDIAN_CHROMIUM or PATH, or skips the test.
 func chromium(t *testing.T) string {
 	t.Helper()
 	for _, name := range []string{os.Getenv("MERIDIAN_CHROMIUM"), "chromium", "chromium-browser", "google-chrome"} {
@@ -82,8 +83,8 @@ func chromium(t *testing.T) string {
 	return ""
 }
 
-// hear notes what the page should not do.
-func (p *page) hear(event any) {
+// onEvent records requests to other hosts, exceptions and log messages as problems.
+func (p *page) onEvent(event any) {
 	text := ""
 	switch e := event.(type) {
 	case *network.EventRequestWillBeSent:
@@ -94,8 +95,8 @@ func (p *page) hear(event any) {
 		text = "an exception: " + e.ExceptionDetails.Error()
 	case *runtime.EventConsoleAPICalled:
 		if e.Type == runtime.APITypeError || e.Type == runtime.APITypeWarning {
-			said, _ := json.Marshal(e.Args)
-			text = "the page's log: " + string(said)
+			message, _ := json.Marshal(e.Args)
+			text = "the page's log: " + string(message)
 		}
 	case *log.EventEntryAdded:
 		text = fmt.Sprintf("the browser's log: %s %s %s", e.Entry.Level, e.Entry.Text, e.Entry.URL)
@@ -103,32 +104,33 @@ func (p *page) hear(event any) {
 	if text != "" {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if !p.deaf {
-			p.said = append(p.said, text)
+		if !p.muted {
+			p.problems = append(p.problems, text)
 		}
 	}
 }
 
-// do does something with the page.
+// do runs browser actions with a timeout. On failure it saves a screenshot and ends the test with
+// the page's state.
 func (p *page) do(what string, actions ...chromedp.Action) {
 	p.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, waitTimeout)
 	defer cancel()
 	if err := chromedp.Run(ctx, actions...); err != nil {
-		p.shot("failed")
+		p.screenshot("failed")
 		var says string
 		_ = chromedp.Run(p.ctx, chromedp.Evaluate(`const { deed, step, back, over, lesson: { at, waits, playing, steps } } = state; document.getElementById('tell').innerText + JSON.stringify({ deed, step, back, over, at, waits, playing, last: steps?.at(-1), focus: document.activeElement.outerHTML.slice(0, 200) })`, &says))
 		p.Fatalf("%s: %v\nThe page says:\n%s", what, err, says)
 	}
 }
 
-// click clicks an element as soon as it can be seen and used.
+// click waits until an element is visible and enabled, then clicks it.
 func (p *page) click(selector string) {
 	p.Helper()
 	p.do("click "+selector, chromedp.WaitEnabled(selector, chromedp.ByQuery), chromedp.Click(selector, chromedp.ByQuery))
 }
 
-// press presses keys, one after another, wherever the focus is.
+// press sends key presses to the focused element.
 func (p *page) press(keys ...string) {
 	p.Helper()
 	for _, key := range keys {
@@ -136,7 +138,7 @@ func (p *page) press(keys ...string) {
 	}
 }
 
-// tab presses the tab key until the focus is on an element.
+// tab presses Tab until the selected element has the focus.
 func (p *page) tab(selector string) {
 	p.Helper()
 	p.do("find "+selector, chromedp.WaitEnabled(selector, chromedp.ByQuery))
@@ -149,19 +151,19 @@ func (p *page) tab(selector string) {
 	p.Fatalf("the tab key does not lead to %s", selector)
 }
 
-// sees waits until an element has a text.
-func (p *page) sees(selector, text string) {
+// waitText waits until the selected element contains text.
+func (p *page) waitText(selector, text string) {
 	p.Helper()
 	p.until(fmt.Sprintf("%s says %q", selector, text), fmt.Sprintf("document.querySelector(%q)?.textContent.includes(%q) ?? false", selector, text))
 }
 
-// until waits until an expression of JavaScript is true.
+// until polls until a JavaScript expression is truthy.
 func (p *page) until(what, expression string) {
 	p.Helper()
-	p.do(what, chromedp.Poll(expression, nil, chromedp.WithPollingInterval(50*time.Millisecond), chromedp.WithPollingTimeout(patience)))
+	p.do(what, chromedp.Poll(expression, nil, chromedp.WithPollingInterval(50*time.Millisecond), chromedp.WithPollingTimeout(waitTimeout)))
 }
 
-// value is what an expression of JavaScript is.
+// value evaluates a JavaScript expression in the page, awaiting it if it is a promise.
 func value[T any](p *page, expression string) (v T) {
 	p.Helper()
 	p.do(expression, chromedp.Evaluate(expression, &v, awaited))
@@ -170,32 +172,33 @@ func value[T any](p *page, expression string) (v T) {
 
 func awaited(e *runtime.EvaluateParams) *runtime.EvaluateParams { return e.WithAwaitPromise(true) }
 
-// dark chooses what the system's colours are.
+// dark emulates a dark or light prefers-color-scheme.
 func (p *page) dark(on bool) {
 	p.Helper()
 	scheme := map[bool]string{true: "dark", false: "light"}[on]
 	p.do(scheme, emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}))
 }
 
-// shot keeps a picture of the whole page in the folder MERIDIAN_SHOTS, if there is one.
-func (p *page) shot(name string) {
-	folder := os.Getenv("MERIDIAN_SHOTS")
-	if folder == "" {
+// screenshot saves a full-page screenshot in the directory MERIDIAN_SHOTS, if that variable is set.
+func (p *page) screenshot(name string) {
+	dir := os.Getenv("MERIDIAN_SHOTS")
+	if dir == "" {
 		return
 	}
 	var picture []byte
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, waitTimeout)
 	defer cancel()
 	err := chromedp.Run(ctx, chromedp.FullScreenshot(&picture, 100))
 	if err == nil {
-		err = os.WriteFile(filepath.Join(folder, strings.ReplaceAll(p.Name()+"-"+name, "/", "-")+".png"), picture, 0o600)
+		err = os.WriteFile(filepath.Join(dir, strings.ReplaceAll(p.Name()+"-"+name, "/", "-")+".png"), picture, 0o600)
 	}
 	if err != nil {
 		p.Logf("picture %s: %v", name, err)
 	}
 }
 
-// accessible looks for what keeps people out, with the file of axe-core that MERIDIAN_AXE names; `make browser` fetches it.
+// accessible runs an accessibility audit with the axe-core script at MERIDIAN_AXE, which `make
+// browser` downloads.
 func (p *page) accessible(when string) {
 	p.Helper()
 	file := os.Getenv("MERIDIAN_AXE")

@@ -15,33 +15,34 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
 )
 
-// site serves the folder of `make site`, and returns its address.
+// site serves the output of `make site` and returns its URL.
 func site(t *testing.T) string {
 	t.Helper()
-	folder := os.Getenv("MERIDIAN_SITE")
-	if folder == "" {
+	dir := os.Getenv("MERIDIAN_SITE")
+	if dir == "" {
 		t.Skip("MERIDIAN_SITE names no folder: `make browser` makes the site first")
 	}
-	s := httptest.NewServer(http.FileServer(http.Dir(folder)))
+	s := httptest.NewServer(http.FileServer(http.Dir(dir)))
 	t.Cleanup(s.Close)
 	return s.URL
 }
 
-// TestFirstVisit reads the page before its engine is there, does without a lesson, and takes along what was done: as a scenario that plays.
+// TestFirstVisit checks that the site renders before the WebAssembly engine loads, and that a
+// user's actions can be copied as a passing scenario.
 func TestFirstVisit(t *testing.T) {
 	p := open(t, site(t), 1440, 900)
-	p.sees(`#sentence`, "What becomes of your keys")
+	p.waitText(`#sentence`, "What becomes of your keys")
 	p.until("it is painted", `performance.getEntriesByName('first-contentful-paint').length > 0`)
 	t.Logf("the page was painted after %.0f ms", value[float64](p, `performance.getEntriesByName('first-contentful-paint')[0].startTime`))
 	p.accessible("at first")
-	p.shot("first")
+	p.screenshot("first")
 	p.click(`[aria-label="Cut the link between Virginia and Sydney"]`)
-	p.sees(`#sentence`, "Virginia and Sydney are cut apart.")
+	p.waitText(`#sentence`, "Virginia and Sydney are cut apart.")
 	third := cell("ap-southeast-2")
 	p.click(third + ` .here`)
-	p.sees(third, "not here yet")
+	p.waitText(third, "not here yet")
 	p.click(`[aria-label="Mend the link between Virginia and Sydney"]`)
-	p.sees(third, "replica")
+	p.waitText(third, "replica")
 	p.until("the clipboard is the test's", `(navigator.clipboard.writeText = (text) => { globalThis.copied = text; }) && true`)
 	p.click(`.deeds button:last-child`)
 	p.until("it is copied", `Boolean(globalThis.copied)`)
@@ -61,26 +62,27 @@ func TestFirstVisit(t *testing.T) {
 	t.Logf("copied:\n%s", text)
 }
 
-// TestBack goes back in a lesson, and sees the Regions as they were then.
+// Stepping back in a lesson shows the Regions' earlier state.
 func TestBack(t *testing.T) {
 	p := open(t, site(t), 1440, 900)
 	p.click(`#next`)
-	p.sees(`#sentence`, "You make a key")
+	p.waitText(`#sentence`, "You make a key")
 	p.until("the lesson has begun", `state.lesson.playing && !state.coming`)
 	p.click(`#next`)
-	p.sees(`#sentence`, "Nothing gets through")
+	p.waitText(`#sentence`, "Nothing gets through")
 	p.until("the link is cut", `state.status.faults.length === 1`)
 	p.click(`.go button`)
-	p.sees(`#sentence`, "You make a key")
+	p.waitText(`#sentence`, "You make a key")
 	p.until("the link is whole", `!document.querySelector('.map .cut')`)
-	p.shot("back")
+	p.screenshot("back")
 	p.click(`#next`)
-	p.sees(`#sentence`, "Nothing gets through")
+	p.waitText(`#sentence`, "Nothing gets through")
 	p.until("the link is cut", `document.querySelector('.map .cut')`)
 }
 
-// TestRefused has a stranger use a key, by keyboard, in a narrow window and in the dark, and asks why it was refused.
-func TestRefused(t *testing.T) {
+// TestAccessDenied uses a key from another account and opens the explanation of the denial, by
+// keyboard in a narrow window in dark mode.
+func TestAccessDenied(t *testing.T) {
 	p := open(t, site(t), 390, 844)
 	p.dark(true)
 	p.until("the engine is there", `state.loading === 1`)
@@ -90,21 +92,21 @@ func TestRefused(t *testing.T) {
 	p.press(kb.Enter)
 	p.tab(`#try [name=access]`)
 	p.press("111122223333", kb.Tab, "test", kb.Enter)
-	p.sees(`#tries`, "Encrypt in Virginia: User: arn:aws:iam::111122223333:root is not authorized")
+	p.waitText(`#tries`, "Encrypt in Virginia: User: arn:aws:iam::111122223333:root is not authorized")
 	p.tab(`.history .refused > a`)
 	p.press(kb.Enter)
 	p.tab(`.records button`)
 	p.press(kb.Enter)
-	p.sees(`.records`, "The caller was told: “User: arn:aws:iam::111122223333:root is not authorized")
-	p.sees(`.records`, "nearly: ")
+	p.waitText(`.records`, "The caller was told: “User: arn:aws:iam::111122223333:root is not authorized")
+	p.waitText(`.records`, "nearly: ")
 	p.accessible("after a refusal")
-	p.shot("refused")
+	p.screenshot("refused")
 }
 
-// TestGallery reads the table of claims.
+// TestGallery checks that the table of conformance claims renders and is accessible.
 func TestGallery(t *testing.T) {
 	p := open(t, site(t)+"/gallery.html", 390, 844)
-	p.sees(`#disabled-encrypt`, "A disabled key does not encrypt")
+	p.waitText(`#disabled-encrypt`, "A disabled key does not encrypt")
 	p.accessible("the gallery")
-	p.shot("gallery")
+	p.screenshot("gallery")
 }

@@ -17,10 +17,10 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
-// frames are how long the pictures of the page took, in ms.
+// frames summarizes animation frame durations in milliseconds.
 type frames struct{ Count, Median, P99, Longest float64 }
 
-// measure watches the page draw for some seconds.
+// measure is a script that samples frame durations for ten seconds.
 const measure = `new Promise((done) => {
   const times = [];
   const next = (t) => {
@@ -32,7 +32,8 @@ const measure = `new Promise((done) => {
   requestAnimationFrame(next);
 })`
 
-// TestSpeed measures how smoothly the page draws with MERIDIAN_CONSOLE_KEYS keys, and while 200 events a second arrive.
+// TestSpeed logs frame durations with MERIDIAN_CONSOLE_KEYS keys, both idle and under up to 250
+// events per second.
 func TestSpeed(t *testing.T) {
 	keys, _ := strconv.Atoi(os.Getenv("MERIDIAN_CONSOLE_KEYS"))
 	if keys == 0 {
@@ -60,7 +61,7 @@ func TestSpeed(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	sent := 0
 	g.Go(func() {
-		for tick := time.NewTicker(4 * time.Millisecond); ctx.Err() == nil; <-tick.C { // no call waits for the one before
+		for tick := time.NewTicker(4 * time.Millisecond); ctx.Err() == nil; <-tick.C { // open-loop load: requests do not wait for each other
 			sent++
 			input := fmt.Appendf(nil, `{"KeyId":%q,"Description":"%d"}`, ids[sent%keys], sent)
 			g.Go(func() { _, _ = w.Call(ctx, world.Call{Region: east, Operation: "UpdateKeyDescription", Input: input}) })
@@ -69,7 +70,7 @@ func TestSpeed(t *testing.T) {
 	began := time.Now()
 	t.Logf("%d keys, while events arrive: %+v", keys, value[frames](p, measure))
 	t.Logf("%.0f events a second", float64(sent)/time.Since(began).Seconds())
-	p.shot("busy")
+	p.screenshot("busy")
 	stop()
 	g.Wait()
 }

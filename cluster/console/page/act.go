@@ -13,51 +13,53 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
 
-// actTime is how long an act may take.
-const actTime = 45 * time.Second
+// actionTimeout limits one console action, such as killing a node.
+const actionTimeout = 45 * time.Second
 
-// Act is what a command of the same name does: see commandLine in acts.js, which is what people would type.
+// Action is a request from the page to change the cluster. Do names the equivalent CLI command; see
+// commandLine in acts.js.
 type Act struct {
 	Do      string   `json:"do"`
-	At      []string `json:"at"`                // Regions or nodes; heal takes none as well
-	Latency string   `json:"latency,omitempty"` // of delay: 300ms
-	P       float64  `json:"p,omitempty"`       // of drop
-	OneWay  bool     `json:"oneWay,omitempty"`  // of partition, delay and drop
+	At      []string `json:"at"`                // target Regions or nodes; optional for "heal"
+	Latency string   `json:"latency,omitempty"` // for "delay", such as "300ms"
+	P       float64  `json:"p,omitempty"`       // loss probability for "drop"
+	OneWay  bool     `json:"oneWay,omitempty"`  // for "partition", "delay" and "drop"
 	latency time.Duration
 
-	// Of a call of the API, which is made as the root of an account.
-	Call    string          `json:"call,omitempty"` // CreateKey
+	// The remaining fields describe the KMS request of a "call" action, sent as Account's root.
+	Call    string          `json:"call,omitempty"` // operation, such as "CreateKey"
 	Account string          `json:"account,omitempty"`
 	Input   json.RawMessage `json:"input,omitempty"`
 }
 
-// Done is the answer to an act.
+// ActionResult is the response to an [Action].
 type Done struct {
 	Said   []string         `json:"said"`
-	Output json.RawMessage  `json:"output,omitempty"` // of a call
-	Says   *scenario.Saying `json:"says,omitempty"`   // the same in plain English
+	Output json.RawMessage  `json:"output,omitempty"` // KMS response of a "call" action
+	Says   *scenario.Saying `json:"says,omitempty"`   // plain-English summary of Output
 }
 
-// calls are those that the page makes. None of them tells a secret, or lets anything be lost.
-func calls() []string {
+// allowedOperations lists the KMS operations that an action may use. None reveals a secret or
+// destroys data.
+func allowedOperations() []string {
 	return []string{"CreateKey", "ReplicateKey", "UpdatePrimaryRegion", "RotateKeyOnDemand", "EnableKey", "DisableKey"}
 }
 
-// readAct reads an act, and refuses one that the page does not have.
-func readAct(in io.Reader) (a Act, err error) {
+// parseAction decodes an action and rejects unknown commands, operations and target counts.
+func parseAction(in io.Reader) (a Act, err error) {
 	d := json.NewDecoder(in)
 	d.DisallowUnknownFields()
 	if err := d.Decode(&a); err != nil {
 		return a, Unclear(fmt.Sprintf("the act cannot be read: %v", err))
 	}
-	places := map[string][2]int{
+	targets := map[string][2]int{
 		"call": {1, 1}, "heal": {0, 2}, "kill": {1, 9}, "start": {1, 9}, "pause": {1, 9}, "resume": {1, 9}, "partition": {2, 2}, "delay": {2, 2}, "drop": {2, 2},
 	}
-	n, known := places[a.Do]
+	n, known := targets[a.Do]
 	switch {
 	case !known || len(a.At) < n[0] || len(a.At) > n[1] || a.Do == "heal" && len(a.At) == 1:
 		return a, Unclear(fmt.Sprintf("the console cannot do %.40q at %d places", a.Do, len(a.At)))
-	case a.Do == "call" && (!slices.Contains(calls(), a.Call) || len(a.Input) == 0):
+	case a.Do == "call" && (!slices.Contains(allowedOperations(), a.Call) || len(a.Input) == 0):
 		return a, Unclear(fmt.Sprintf("the console does not call %.40q", a.Call))
 	case a.Latency != "":
 		if a.latency, err = time.ParseDuration(a.Latency); err != nil {
@@ -67,28 +69,28 @@ func readAct(in io.Reader) (a Act, err error) {
 	return a, nil
 }
 
-// act does one thing, and answers when it is in force.
+// act performs the action in body and returns once it has taken effect.
 func (h *Handler) act(ctx context.Context, c Cluster, body io.Reader) (any, error) {
-	a, err := readAct(body)
+	a, err := parseAction(body)
 	if err != nil {
 		return nil, err
 	}
-	// Half an act is worse than one whose page is gone.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), actTime)
+	// Finish the action even if the browser disconnects, so that it is not left half applied.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), actionTimeout)
 	defer cancel()
 	defer h.Expire()
 	done := Done{}
 	switch a.Do {
 	case "call":
-		var answer world.Answer
-		answer, err = c.Call(ctx, world.Call{Region: a.At[0], Account: a.Account, Operation: a.Call, Input: a.Input})
-		done.Output, done.Says = answer.Output, scenario.SayingOf(a.At[0], a.Call, answer)
-		if err == nil && answer.Code != "" {
-			err = errors.New(answer.Code + ": " + answer.Text)
+		var resp world.Answer
+		resp, err = c.Call(ctx, world.Call{Region: a.At[0], Account: a.Account, Operation: a.Call, Input: a.Input})
+		done.Output, done.Says = resp.Output, scenario.SayingOf(a.At[0], a.Call, resp)
+		if err == nil && resp.Code != "" {
+			err = errors.New(resp.Code + ": " + resp.Text)
 		}
 	case "heal":
-		places := append(a.At, "", "") // none: all links
-		err = c.Heal(ctx, places[0], places[1])
+		targets := append(a.At, "", "") // no targets heals all links
+		err = c.Heal(ctx, targets[0], targets[1])
 	case "kill", "start", "pause", "resume":
 		err = c.Act(ctx, world.Act(a.Do), a.At...)
 	default:

@@ -9,58 +9,59 @@ import (
 	"time"
 )
 
-// Feed is a list that only grows, and of which the newest entries are kept. A part whose question is answered with a Feed tells
-// each page what it does not have yet.
+// Feed is an append-only list that retains its newest entries. When a [Part] returns a Feed, each
+// client receives only the entries that it lacks.
 type Feed struct {
-	most int
+	limit int
 
 	mu    sync.Mutex
-	life  string // tells it from one that was there before
-	first int    // number of list[0]
+	id    string // unique per Feed, to detect cursors from an earlier one
+	first int    // sequence number of list[0]
 	list  []json.RawMessage
 }
 
-// NewFeed returns a Feed that keeps so many entries.
-func NewFeed(most int) *Feed {
-	return &Feed{most: most, life: strconv.FormatInt(time.Now().UnixNano(), 36)}
+// NewFeed returns a Feed that serves the newest limit entries.
+func NewFeed(limit int) *Feed {
+	return &Feed{limit: limit, id: strconv.FormatInt(time.Now().UnixNano(), 36)}
 }
 
-// Add adds an entry.
+// Add appends the JSON encoding of entry.
 func (f *Feed) Add(entry any) {
 	text, err := json.Marshal(entry)
 	if err != nil {
-		return // no entry has anything that JSON cannot say
+		return // all entry types can be marshaled
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(f.list) >= 2*f.most { // not at each one
-		f.first += len(f.list) - f.most
-		f.list = append([]json.RawMessage{}, f.list[len(f.list)-f.most:]...)
+	if len(f.list) >= 2*f.limit { // trim in batches to amortize copying
+		f.first += len(f.list) - f.limit
+		f.list = append([]json.RawMessage{}, f.list[len(f.list)-f.limit:]...)
 	}
 	f.list = append(f.list, text)
 }
 
-// More is what a page is told of a Feed.
+// FeedDelta holds the entries of a [Feed] that a client lacks.
 type More struct {
-	Whole bool              `json:"whole"` // what the page had before is not part of the list any more
+	Whole bool              `json:"whole"` // List replaces the client's entries instead of extending them
 	List  []json.RawMessage `json:"list"`
 }
 
-// since tells what a page does not have that knows a mark.
+// since returns the entries after the cursor mark, or all retained entries if mark is unknown or
+// too old.
 func (f *Feed) since(mark string) Update {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	end := f.first + len(f.list)
-	now := Update{Mark: fmt.Sprint(f.life, ".", end)}
+	now := Update{Mark: fmt.Sprint(f.id, ".", end)}
 	if now.Mark == mark {
 		return now
 	}
-	more := More{Whole: true, List: append([]json.RawMessage{}, f.list[max(0, len(f.list)-f.most):]...)}
-	if life, n, _ := strings.Cut(mark, "."); life == f.life {
+	more := More{Whole: true, List: append([]json.RawMessage{}, f.list[max(0, len(f.list)-f.limit):]...)}
+	if id, n, _ := strings.Cut(mark, "."); id == f.id {
 		if n, err := strconv.Atoi(n); err == nil && n >= end-len(more.List) && n <= end {
 			more = More{List: f.list[n-f.first:]}
 		}
 	}
-	now.Value, _ = json.Marshal(more) // texts that were JSON already
+	now.Value, _ = json.Marshal(more) // the entries are already valid JSON
 	return now
 }

@@ -21,101 +21,111 @@ import (
 )
 
 const (
-	// MaxBody bounds what the page says at once, in bytes.
+	// MaxBody is the maximum size of a console request body, in bytes.
 	MaxBody = 64 << 10
-	// maxPast is how many states of the map and how many pulses are kept: an hour's.
-	maxPast = 3600
+	// maxHistory is the number of status snapshots and health samples retained, about an hour's
+	// worth.
+	maxHistory = 3600
 )
 
-// Cluster is what the page shows and changes: a running cluster, or a world in virtual time. It is opened for each question.
+// Cluster is the backend that the page displays and controls: a real cluster or a virtual-time
+// simulation. The handler opens it anew for each request.
 type Cluster interface {
 	world.World
-	// Said returns what the cluster told people while it was changed.
+	// Said returns the progress messages that the cluster has logged since it was opened.
 	Said() []string
 
-	RegionTime() int64 // ms since 1970 UTC
+	RegionTime() int64 // the cluster's adjustable clock, in Unix milliseconds
 	Status(context.Context) (view.Status, error)
-	// Serves says how long a client waits now for Encrypt in a Region. An error says why the Region refuses the client.
+	// Serves returns a Region's current Encrypt latency, or the reason why the Region cannot serve
+	// clients.
 	Serves(ctx context.Context, region string) (time.Duration, error)
-	// Events returns the history: the newest events of the Regions, and calls that they refused. More is added while pages ask.
+	// Events returns the recent events and rejected requests of all Regions. The history keeps
+	// growing while clients poll.
 	Events() (*History, error)
 
-	// Keys returns what the Regions know of every key, and Key what they know of one: now (0), or at a Region time.
+	// Keys returns each Region's state of all keys, and Key its state of one key. Both read at the
+	// Region time atMillis, or now if it is 0.
 	Keys(ctx context.Context, atMillis int64) (view.Keys, error)
 	Key(ctx context.Context, account, id string, atMillis int64) (states []control.KeyState, silent []string, err error)
 
-	// Try makes a call as a client does. Records shows the records of calls until show returns an error, with follow also those to come.
-	// Explain says whether a principal may do something.
+	// Try sends a signed KMS request like an ordinary client. Records passes audit log records to
+	// show until show returns an error; with follow, it also waits for new ones. Explain evaluates
+	// whether a principal is authorized for a request.
 	Try(context.Context, *Try) (*Tried, error)
 	Records(ctx context.Context, follow bool, show func(*audit.Record) error) error
 	Explain(ctx context.Context, region string, q control.Question) (control.Reasons, error)
 
-	// Offers returns the stories of the library. Stage returns the world for a story that needs these Regions.
+	// Offers lists the built-in scenarios. Stage returns a backend for a scenario that needs the
+	// given Regions.
 	Offers() ([]lesson.Offer, error)
 	Stage(regions []string) (world.World, error)
 }
 
-// Unclear is why a question is refused that makes no sense.
+// BadRequestError reports a malformed or unsupported console request.
 type Unclear string
 
 // Error implements error.
 func (u Unclear) Error() string { return string(u) }
 
-// Handler answers the page's questions about a cluster, and plays stories in it.
+// Handler implements the console's API independently of the transport, and runs scenarios on the
+// cluster.
 type Handler struct {
 	*Updates
 	Lessons *lesson.Player
 
-	turn   sync.Locker
-	open   func() (Cluster, error)
-	pulses *Feed      // of Pulse
-	past   *Snapshots // of the status
-	newest atomic.Pointer[view.Status]
+	lock       sync.Locker
+	open       func() (Cluster, error)
+	health     *Feed      // Health samples
+	snapshots  *Snapshots // earlier cluster statuses
+	lastStatus atomic.Pointer[view.Status]
 }
 
-// New returns a handler that works until ctx ends. It opens the cluster for each question, and has the turn until that is answered.
-func New(ctx context.Context, turn sync.Locker, open func() (Cluster, error)) *Handler {
-	h := &Handler{Lessons: lesson.NewPlayer(turn), turn: turn, open: open}
+// New returns a Handler that works until ctx is canceled. For each request, the handler calls open
+// and holds lock until the request completes.
+func New(ctx context.Context, lock sync.Locker, open func() (Cluster, error)) *Handler {
+	h := &Handler{Lessons: lesson.NewPlayer(lock), lock: lock, open: open}
 	h.Forget()
-	part := func(name string, every time.Duration, ask func(context.Context, Cluster) (any, error)) *Part {
+	part := func(name string, every time.Duration, fn func(context.Context, Cluster) (any, error)) *Part {
 		return &Part{Name: name, Every: every, Ask: func(ctx context.Context) (any, error) {
-			return about(h, func(c Cluster) (any, error) { return ask(ctx, c) })
+			return withCluster(h, func(c Cluster) (any, error) { return fn(ctx, c) })
 		}}
 	}
 	h.Updates = &Updates{ctx, []*Part{
 		part("status", 500*time.Millisecond, h.status),
 		part("keys", time.Second, func(ctx context.Context, c Cluster) (any, error) { return c.Keys(ctx, 0) }),
 		part("events", 300*time.Millisecond, func(_ context.Context, c Cluster) (any, error) {
-			past, err := c.Events()
+			history, err := c.Events()
 			if err != nil {
 				return nil, err
 			}
-			return past.Feed, nil
+			return history.Feed, nil
 		}),
-		part("pulse", time.Second, h.pulse),
+		part("pulse", time.Second, h.probeHealth),
 		{Name: "lesson", Every: 300 * time.Millisecond, Ask: h.Lessons.Show},
 	}}
 	return h
 }
 
-// Forget forgets the past: what is opened from now on is another cluster.
+// Reset discards the status and health history. Call it when open starts to return a different
+// cluster.
 func (h *Handler) Forget() {
-	h.pulses, h.past = NewFeed(maxPast), NewPast(maxPast)
-	h.newest.Store(nil)
+	h.health, h.snapshots = NewFeed(maxHistory), NewPast(maxHistory)
+	h.lastStatus.Store(nil)
 }
 
-// about asks the cluster as it is now.
-func about[T any](h *Handler, ask func(Cluster) (T, error)) (answer T, err error) {
-	h.turn.Lock()
-	defer h.turn.Unlock()
+// withCluster opens the cluster and calls fn while holding the handler's lock.
+func withCluster[T any](h *Handler, fn func(Cluster) (T, error)) (result T, err error) {
+	h.lock.Lock()
+	defer h.lock.Unlock()
 	c, err := h.open()
 	if err != nil {
-		return answer, err
+		return result, err
 	}
-	return ask(c)
+	return fn(c)
 }
 
-// Answer answers a question: its name is its path below the console's address.
+// Handle serves one console API request. The name is the URL path relative to the console's prefix.
 func (h *Handler) Answer(ctx context.Context, name string, q url.Values, body io.Reader) (any, error) {
 	switch name {
 	case "play":
@@ -137,20 +147,20 @@ func (h *Handler) Answer(ctx context.Context, name string, q url.Values, body io
 		h.Lessons.Leave()
 		return nil, nil
 	}
-	return about(h, func(c Cluster) (any, error) {
-		at, _ := strconv.ParseInt(q.Get("at"), 10, 64) // none: now
+	return withCluster(h, func(c Cluster) (any, error) {
+		at, _ := strconv.ParseInt(q.Get("at"), 10, 64) // absent or invalid means now
 		switch name {
 		case "key":
-			ctx, cancel := context.WithTimeout(ctx, askTime)
+			ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 			defer cancel()
 			states, silent, err := c.Key(ctx, q.Get("account"), q.Get("id"), at)
 			return keyOf(states, silent), err
 		case "moment":
-			return h.moment(ctx, c, at)
+			return h.stateAt(ctx, c, at)
 		case "act":
 			return h.act(ctx, c, body)
 		case "try":
-			t, err := read[Try](body)
+			t, err := decodeBody[Try](body)
 			if err != nil {
 				return nil, err
 			}
@@ -158,11 +168,11 @@ func (h *Handler) Answer(ctx context.Context, name string, q url.Values, body io
 		case "calls":
 			return records(ctx, c, q)
 		case "why":
-			asked, err := read[Question](body)
+			query, err := decodeBody[Question](body)
 			if err != nil {
 				return nil, err
 			}
-			return c.Explain(ctx, asked.Region, asked.Question)
+			return c.Explain(ctx, query.Region, query.Question)
 		case "lessons":
 			return c.Offers()
 		}
@@ -170,23 +180,24 @@ func (h *Handler) Answer(ctx context.Context, name string, q url.Values, body io
 	})
 }
 
-// read reads what the page says.
-func read[T any](body io.Reader) (v T, err error) {
+// decodeBody decodes a JSON request body.
+func decodeBody[T any](body io.Reader) (v T, err error) {
 	if err := json.NewDecoder(body).Decode(&v); err != nil {
 		return v, Unclear(fmt.Sprintf("The question cannot be read: %v.", err))
 	}
 	return v, nil
 }
 
-// Play begins a story. The one before ends.
+// Play starts a scenario, replacing any that is running.
 func (h *Handler) Play(s *scenario.Scenario) error {
 	defer h.Expire()
 	return h.Lessons.Play(h.ctx, s, func() (world.World, error) {
-		return about(h, func(c Cluster) (world.World, error) { return c.Stage(s.Regions) })
+		return withCluster(h, func(c Cluster) (world.World, error) { return c.Stage(s.Regions) })
 	})
 }
 
-// status is the map: nodes, links, and what waits.
+// status returns the state of nodes, links and pending replication for the page's map, and records
+// it in the history.
 func (h *Handler) status(ctx context.Context, c Cluster) (any, error) {
 	s, err := c.Status(ctx)
 	if err != nil {
@@ -195,15 +206,15 @@ func (h *Handler) status(ctx context.Context, c Cluster) (any, error) {
 	s.Diagnosis = s.Advice()
 	now := struct {
 		view.Status
-		Places map[string]string `json:"places"` // what people call the Regions
+		Places map[string]string `json:"places"` // display names of Regions, such as "Ireland"
 	}{s, map[string]string{}}
 	for _, r := range s.Regions {
 		now.Places[r.Region] = plain.Place(r.Region)
 	}
-	if past, err := c.Events(); err == nil {
-		past.Changed(c.RegionTime(), &s)
+	if history, err := c.Events(); err == nil {
+		history.Changed(c.RegionTime(), &s)
 	}
-	h.newest.Store(&s)
-	h.past.Add(c.RegionTime(), now)
+	h.lastStatus.Store(&s)
+	h.snapshots.Add(c.RegionTime(), now)
 	return now, nil
 }

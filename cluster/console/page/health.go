@@ -8,29 +8,30 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
-// Health is how the Regions serve their clients at a time.
+// Health is one sample of every Region's availability and latency.
 type Health struct {
-	At    int64      `json:"at"`    // Region time, ms
-	Waits []*float64 `json:"waits"` // for each Region, ms until an Encrypt is answered; null: clients are refused
-	Why   []string   `json:"why"`   // for each Region, why they are; empty: they are not
-	// Broken is what does not work, in the words of its command.
+	At    int64      `json:"at"`    // Region time in Unix milliseconds
+	Waits []*float64 `json:"waits"` // Encrypt latency per Region in ms; null if unavailable
+	Why   []string   `json:"why"`   // error per Region; empty if available
+	// Broken lists the active faults and the nodes that are not running.
 	Broken []string `json:"broken,omitempty"`
 }
 
-// refusedAfter is how long a client's call may take before it counts as refused.
-const refusedAfter = 1500 * time.Millisecond
+// probeTimeout is the latency above which a health probe counts a Region as unavailable.
+const probeTimeout = 1500 * time.Millisecond
 
-// pulse asks each Region whether clients can encrypt and decrypt now.
-func (h *Handler) pulse(ctx context.Context, c Cluster) (any, error) {
-	s := h.newest.Load()
+// probeHealth probes all Regions concurrently and appends a Health sample to the feed that it
+// returns.
+func (h *Handler) probeHealth(ctx context.Context, c Cluster) (any, error) {
+	s := h.lastStatus.Load()
 	if s == nil {
-		return h.pulses, nil // the map is asked for at the same time
+		return h.health, nil // the first status query is still in flight
 	}
 	p := Health{At: c.RegionTime(), Waits: make([]*float64, len(s.Regions)), Why: make([]string, len(s.Regions))}
 	for _, f := range s.Faults {
 		p.Broken = append(p.Broken, f.String())
 	}
-	ctx, cancel := context.WithTimeout(ctx, refusedAfter)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var g sync.WaitGroup
 	for i, r := range s.Regions {
@@ -49,6 +50,6 @@ func (h *Handler) pulse(ctx context.Context, c Cluster) (any, error) {
 		})
 	}
 	g.Wait()
-	h.pulses.Add(p)
-	return h.pulses, nil
+	h.health.Add(p)
+	return h.health, nil
 }

@@ -13,44 +13,47 @@ import (
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
-// News is an entry of the history.
+// HistoryEntry is one entry of the console's [History].
 type News struct {
-	Time   string `json:"time"` // RFC 3339, Region time
+	Time   string `json:"time"` // Region time in RFC 3339 format
 	Region string `json:"region"`
-	Seq    uint64 `json:"seq,omitempty"` // of the record in the Region's log
+	Seq    uint64 `json:"seq,omitempty"` // position in the Region's event log
 	I      int    `json:"i,omitempty"`
 	Key    string `json:"key,omitempty"`
-	// Says is the entry in plain English, with {key} for the key; empty: it confirms another one.
+	// Says describes the entry in plain English, with {key} as a placeholder for the key. It is
+	// empty for events that only acknowledge another.
 	Says    string           `json:"says,omitempty"`
 	Kind    Kind             `json:"kind,omitempty"`
-	What    string           `json:"what,omitempty"` // that is broken or mended: both entries name it alike
-	Ends    []string         `json:"ends,omitempty"` // Regions between which it is broken
-	Record  string           `json:"record"`         // for who asks for details
-	From    *timeline.Origin `json:"from,omitempty"` // what it came from
+	What    string           `json:"what,omitempty"` // outage ID, shared by its Broken and Mended entries
+	Ends    []string         `json:"ends,omitempty"` // Regions affected by the outage
+	Record  string           `json:"record"`         // technical description for the detail view
+	From    *timeline.Origin `json:"from,omitempty"` // the event's cause
 	Request string           `json:"request,omitempty"`
 }
 
-// Kind is what an entry is for people.
+// Kind classifies a history entry for display.
 type Kind string
 
-// The kinds; without one, a key has changed.
+// Kinds of history entry: an outage started, an outage ended, or a request was rejected. Key events
+// have an empty Kind.
 const (
 	Broken  Kind = "broken"
 	Mended  Kind = "mended"
 	Refused Kind = "refused"
 )
 
-// History is what happened, in plain English: events of the Regions' logs, faults, and refused calls.
+// History is the console's timeline of Region events, outages and rejected requests, in plain
+// English.
 type History struct {
 	*Feed
-	teller plain.Teller     // of the events, which one goroutine adds
-	wrong  map[string]wrong // at the last look
+	teller  plain.Teller      // describes events; used by one goroutine only
+	outages map[string]outage // as of the last call to Changed
 }
 
-// NewHistory returns a History that keeps so many entries.
-func NewHistory(most int) *History { return &History{Feed: NewFeed(most)} }
+// NewHistory returns a History that serves the newest limit entries.
+func NewHistory(limit int) *History { return &History{Feed: NewFeed(limit)} }
 
-// Event adds an event of a Region's log. That a key was used is no change.
+// Event adds an event from a Region's log. It skips KeyUsed, which is not a change to the key.
 func (h *History) Event(e *timeline.Entry) {
 	if e.Type == "KeyUsed" {
 		return
@@ -59,7 +62,8 @@ func (h *History) Event(e *timeline.Entry) {
 	h.Add(News{Time: e.Time, Region: e.Region, Seq: e.Seq, I: e.I, Key: e.Key, Says: says, Record: e.Text, From: e.From, Request: e.RequestID})
 }
 
-// Refused adds a call, if a Region refused it to somebody: what the console and stories ask by themselves is no news.
+// AddRejected adds an audit record if its request failed. It skips the background polling of the
+// console and of scenarios.
 func (h *History) Refused(r *audit.Record) {
 	e := &r.Event
 	if e.ErrorCode == "" || e.UserAgent == world.Looks {
@@ -70,60 +74,61 @@ func (h *History) Refused(r *audit.Record) {
 		key = e.Resources[0].ARN
 	}
 	h.Add(News{
-		Time: time.UnixMilli(e.Meridian.TimeMillis).UTC().Format(timeForm), Region: e.Region, Key: key[strings.LastIndexByte(key, '/')+1:], Kind: Refused,
+		Time: time.UnixMilli(e.Meridian.TimeMillis).UTC().Format(timeLayout), Region: e.Region, Key: key[strings.LastIndexByte(key, '/')+1:], Kind: Refused,
 		Says:   fmt.Sprintf("%s refused %s: “%s”", plain.Place(e.Region), e.Name, plain.Refusal(e.ErrorCode)),
 		Record: strings.TrimSpace(fmt.Sprintf("%s %s to %s: %s", e.Name, e.ErrorCode, e.Identity.ARN, e.ErrorText)), Request: e.RequestID,
 	})
 }
 
-const timeForm = "2006-01-02T15:04:05.000Z07:00"
+const timeLayout = "2006-01-02T15:04:05.000Z07:00"
 
-// Changed adds what broke, or was mended, since the last look at the cluster. One goroutine calls it at a time.
+// Changed adds an entry for each outage that started or ended since the previous call. It is not
+// safe for concurrent use.
 func (h *History) Changed(atMillis int64, after *view.Status) {
-	was, is := h.wrong, wrongs(after, h.wrong)
-	h.wrong = is
-	at := time.UnixMilli(atMillis).UTC().Format(timeForm)
-	for what, w := range is {
-		if _, old := was[what]; !old {
-			h.Add(News{Time: at, Region: w.ends[0], Kind: Broken, What: what, Ends: w.ends, Says: w.broken, Record: what})
+	was, is := h.outages, outages(after, h.outages)
+	h.outages = is
+	at := time.UnixMilli(atMillis).UTC().Format(timeLayout)
+	for id, w := range is {
+		if _, old := was[id]; !old {
+			h.Add(News{Time: at, Region: w.ends[0], Kind: Broken, What: id, Ends: w.ends, Says: w.startText, Record: id})
 		}
 	}
-	for what, w := range was {
-		if _, still := is[what]; !still {
-			h.Add(News{Time: at, Region: w.ends[0], Kind: Mended, What: what, Ends: w.ends, Says: w.mended, Record: what})
+	for id, w := range was {
+		if _, still := is[id]; !still {
+			h.Add(News{Time: at, Region: w.ends[0], Kind: Mended, What: id, Ends: w.ends, Says: w.endText, Record: id})
 		}
 	}
 }
 
-// wrong is something that is broken, and what is said when it begins and ends.
-type wrong struct {
-	ends           []string
-	broken, mended string
+// outage is a failed link, node or Region, with the messages to show when it starts and ends.
+type outage struct {
+	ends               []string
+	startText, endText string
 }
 
-// wrongs are what is broken, by a name for each; known is what was broken before.
-func wrongs(s *view.Status, known map[string]wrong) map[string]wrong {
-	all := map[string]wrong{}
+// outages returns the outages in s by ID. The known map holds the previous result.
+func outages(s *view.Status, known map[string]outage) map[string]outage {
+	all := map[string]outage{}
 	for _, f := range s.Faults {
-		all[f.String()] = ofFault(f)
+		all[f.String()] = faultOutage(f)
 	}
 	for _, r := range s.Regions {
-		here := plain.Place(r.Region)
+		place := plain.Place(r.Region)
 		if r.Leader == "" {
-			all[r.Region+" does not answer"] = wrong{[]string{r.Region}, here + " went dark", here + " answers again"}
+			all[r.Region+" does not answer"] = outage{[]string{r.Region}, place + " went dark", place + " answers again"}
 		}
 		for _, n := range r.Nodes {
-			what := n.Name + " is down"
-			if _, told := known[what]; n.State != view.Running && (told || r.Leader != "") { // a dark Region is one piece of news
-				node := "Node " + n.Name[strings.LastIndexByte(n.Name, '/')+1:] + " of " + here
-				all[what] = wrong{[]string{r.Region}, node + " is " + n.State, node + " runs again"}
+			id := n.Name + " is down"
+			if _, reported := known[id]; n.State != view.Running && (reported || r.Leader != "") { // report a Region outage once, not per node
+				node := "Node " + n.Name[strings.LastIndexByte(n.Name, '/')+1:] + " of " + place
+				all[id] = outage{[]string{r.Region}, node + " is " + n.State, node + " runs again"}
 			}
 		}
 	}
 	return all
 }
 
-func ofFault(f fault.Rule) wrong {
+func faultOutage(f fault.Rule) outage {
 	a, _, inside := strings.Cut(f.A, "/")
 	b, _, also := strings.Cut(f.B, "/")
 	link := fmt.Sprintf("the link between %s and %s", plain.Place(a), plain.Place(b))
@@ -142,5 +147,5 @@ func ofFault(f fault.Rule) wrong {
 		ends = ends[:1]
 	}
 	link = "T" + link[1:]
-	return wrong{ends, link + " " + does, link + " is sound again"}
+	return outage{ends, link + " " + does, link + " is sound again"}
 }

@@ -6,14 +6,14 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// Key is one key, with its members side by side.
+// Key compares the state of one key across Regions.
 type Key struct {
 	view.Comparison
-	Silent []string          `json:"silent"` // Regions that do not answer
-	ARNs   map[string]string `json:"arns"`   // by Region: other accounts must name the key so
+	Silent []string          `json:"silent"` // unreachable Regions
+	ARNs   map[string]string `json:"arns"`   // by Region; cross-account requests need the ARN
 }
 
-// keyOf compares what Regions know of a key.
+// keyOf builds the cross-Region comparison from each Region's state of a key.
 func keyOf(states []control.KeyState, silent []string) Key {
 	k := Key{view.Regions(states), append([]string{}, silent...), map[string]string{}}
 	for _, s := range states {

@@ -1,11 +1,12 @@
-// Package page is the console's page: its files, and the Handler that answers it.
+// Package page contains the web console's static files and the [Handler] that implements its API.
 //
-// Package console opens a running cluster for it, package playground a world in the visitor's browser.
+// Package console connects the handler to a real cluster, and package playground to a simulation in
+// the browser. Times are in Region time, the cluster's adjustable clock.
 package page
 
 import "embed"
 
-// Files are the page, as the browser gets it.
+// Files holds the console's static assets.
 //
 //go:embed *.html *.css *.js *.svg *.woff2 *.LICENSE
 var Files embed.FS

@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// TestPast: a time is like the last look before it, unless there was no look for a while.
-func TestPast(t *testing.T) {
+// At returns the last value observed before the given time, unless that observation is too old.
+func TestSnapshots(t *testing.T) {
 	p := NewPast(3)
-	for at, v := range []string{"", "a", "a", "b"} { // seconds
+	for at, v := range []string{"", "a", "a", "b"} { // the index is the time in seconds
 		if v != "" {
 			p.Add(int64(at)*1000, v)
 		}
@@ -23,19 +23,19 @@ func TestPast(t *testing.T) {
 	for at := range int64(100) {
 		p.Add(30_000+at, at)
 	}
-	if len(p.moments) > 6 || string(p.At(30_099)) != "99" || p.At(20_000) != nil {
-		t.Errorf("%d moments are kept, the last %s", len(p.moments), p.At(30_099))
+	if len(p.entries) > 6 || string(p.At(30_099)) != "99" || p.At(20_000) != nil {
+		t.Errorf("%d moments are kept, the last %s", len(p.entries), p.At(30_099))
 	}
 }
 
-// TestFeed: a page gets each entry once, and the whole list if it missed some.
+// A client receives each entry once, or the whole list if it has fallen too far behind.
 func TestFeed(t *testing.T) {
 	f := NewFeed(3)
 	next := func(mark string) (string, string) {
-		told := f.since(mark)
+		update := f.since(mark)
 		var more More
-		if told.Value != nil {
-			if err := json.Unmarshal(told.Value, &more); err != nil {
+		if update.Value != nil {
+			if err := json.Unmarshal(update.Value, &more); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -46,7 +46,7 @@ func TestFeed(t *testing.T) {
 		if more.Whole {
 			text = "whole " + text
 		}
-		return told.Mark, text
+		return update.Mark, text
 	}
 	want := func(got, want string) {
 		t.Helper()

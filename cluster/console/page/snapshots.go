@@ -10,64 +10,65 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
-// Snapshots remembers what something was like, as often as it changed.
+// Snapshots records a value each time it changes, for lookup by time.
 type Snapshots struct {
-	most int
+	limit int
 
 	mu      sync.Mutex
-	moments []moment // by time
+	entries []snapshot // in chronological order
 }
 
-// moment is a time during which nothing changed, in ms of Region time.
-type moment struct {
+// snapshot is a value and the interval in which it was observed, in milliseconds of Region time.
+type snapshot struct {
 	from, until int64
 	value       json.RawMessage
 }
 
-// unseen is how long after the last look, in ms, it is not known any more what something is like.
-const unseen = 3000
+// maxGapMillis is how long a snapshot remains valid after its last observation.
+const maxGapMillis = 3000
 
-// NewPast returns a Past of so many changes.
-func NewPast(most int) *Snapshots { return &Snapshots{most: most} }
+// NewSnapshots returns a Snapshots that retains at least limit changes.
+func NewPast(limit int) *Snapshots { return &Snapshots{limit: limit} }
 
-// Add says what it is like at a time.
-func (p *Snapshots) Add(atMillis int64, v any) {
+// Add records the value v at time atMillis. It ignores observations that arrive out of order.
+func (s *Snapshots) Add(atMillis int64, v any) {
 	text, err := json.Marshal(v)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	last := len(p.moments) - 1
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	last := len(s.entries) - 1
 	switch {
-	case err != nil || last >= 0 && p.moments[last].until > atMillis:
+	case err != nil || last >= 0 && s.entries[last].until > atMillis:
 		return
-	case last >= 0 && bytes.Equal(p.moments[last].value, text) && atMillis-p.moments[last].until <= unseen:
-		p.moments[last].until = atMillis
+	case last >= 0 && bytes.Equal(s.entries[last].value, text) && atMillis-s.entries[last].until <= maxGapMillis:
+		s.entries[last].until = atMillis
 		return
 	}
-	if p.moments = append(p.moments, moment{atMillis, atMillis, text}); len(p.moments) > 2*p.most { // not at each one
-		p.moments = append([]moment{}, p.moments[p.most:]...)
+	if s.entries = append(s.entries, snapshot{atMillis, atMillis, text}); len(s.entries) > 2*s.limit { // trim in batches to amortize copying
+		s.entries = append([]snapshot{}, s.entries[s.limit:]...)
 	}
 }
 
-// At returns what it was like at a time; nil: that is not known.
-func (p *Snapshots) At(atMillis int64) json.RawMessage {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	after := sort.Search(len(p.moments), func(i int) bool { return p.moments[i].from > atMillis })
-	if after == 0 || atMillis-p.moments[after-1].until > unseen {
+// At returns the value at time atMillis, or nil if none was observed shortly before then.
+func (s *Snapshots) At(atMillis int64) json.RawMessage {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	after := sort.Search(len(s.entries), func(i int) bool { return s.entries[i].from > atMillis })
+	if after == 0 || atMillis-s.entries[after-1].until > maxGapMillis {
 		return nil
 	}
-	return p.moments[after-1].value
+	return s.entries[after-1].value
 }
 
-// moment is what the map and the keys were like at a time. The keys come from the Regions' event logs. No log has what nodes and links
-// were like: that is known of times at which a page looked.
-func (h *Handler) moment(ctx context.Context, c Cluster, atMillis int64) (any, error) {
+// stateAt returns the cluster status and keys at a past time. Keys are replayed from the Regions'
+// event logs. Node and link states are not logged, so they are known only for times when a console
+// was open.
+func (h *Handler) stateAt(ctx context.Context, c Cluster, atMillis int64) (any, error) {
 	if atMillis <= 0 {
 		return nil, Unclear("That is no time: ms since 1970 are.")
 	}
 	keys, err := c.Keys(ctx, atMillis)
 	return struct {
-		Status json.RawMessage `json:"status"` // null: not known
+		Status json.RawMessage `json:"status"` // null if unknown
 		Keys   view.Keys       `json:"keys"`
-	}{h.past.At(atMillis), keys}, err
+	}{h.snapshots.At(atMillis), keys}, err
 }

@@ -15,22 +15,23 @@ import (
 )
 
 const (
-	maxAnswer  = 64 << 10        // bytes of an answer that a page gets
-	maxRecords = 50              // of calls that a page gets
-	recordTime = 3 * time.Second // in which a node has recorded a call
+	maxResponseBytes = 64 << 10        // larger KMS responses are truncated
+	maxRecords       = 50              // audit records per response
+	auditTimeout     = 3 * time.Second // maximum wait for an audit record
 )
 
-// Try is a call that the page makes as a client would: signed, and through the front door.
+// Try is a KMS request that the console signs and sends through the gateway, like an ordinary
+// client.
 type Try struct {
 	Region  string          `json:"region"`
 	Call    string          `json:"call"`
 	Input   json.RawMessage `json:"input"`
-	Account string          `json:"account"` // whose root calls; unless there is a key:
+	Account string          `json:"account"` // send as this account's root unless Key is set
 	Key     string          `json:"accessKey"`
 	Secret  string          `json:"secret"`
 }
 
-// Tried is what both sides said.
+// Exchange is the HTTP transcript of a [Try] request and its response.
 type Tried struct {
 	Request   string          `json:"request"`
 	Answer    string          `json:"answer"`
@@ -40,43 +41,44 @@ type Tried struct {
 	Millis    float64         `json:"millis"`
 }
 
-// Send sends a signed request, and writes down what both sides said.
-func Send(r *http.Request, by func(*http.Request) (*http.Response, error)) (*Tried, error) {
-	said, err := httputil.DumpRequestOut(r, true)
+// Send sends a signed request with do and returns the transcript of the request and response.
+func Send(r *http.Request, do func(*http.Request) (*http.Response, error)) (*Tried, error) {
+	requestDump, err := httputil.DumpRequestOut(r, true)
 	if err != nil {
 		return nil, err
 	}
-	began := time.Now()
-	answer, err := by(r)
+	start := time.Now()
+	resp, err := do(r)
 	if err != nil {
 		return nil, err
 	}
-	defer answer.Body.Close()
-	answer.Body = io.NopCloser(io.LimitReader(answer.Body, maxAnswer))
-	heard, err := httputil.DumpResponse(answer, true)
+	defer resp.Body.Close()
+	resp.Body = io.NopCloser(io.LimitReader(resp.Body, maxResponseBytes))
+	responseDump, err := httputil.DumpResponse(resp, true)
 	if err != nil {
 		return nil, err
 	}
 	t := &Tried{
-		Request: string(said), Answer: string(heard), Status: answer.StatusCode, RequestID: answer.Header.Get("X-Amzn-Requestid"),
-		Millis: float64(time.Since(began).Microseconds()) / 1000,
+		Request: string(requestDump), Answer: string(responseDump), Status: resp.StatusCode, RequestID: resp.Header.Get("X-Amzn-Requestid"),
+		Millis: float64(time.Since(start).Microseconds()) / 1000,
 	}
-	if t.Output, err = io.ReadAll(answer.Body); !json.Valid(t.Output) {
+	if t.Output, err = io.ReadAll(resp.Body); !json.Valid(t.Output) {
 		t.Output = nil
 	}
 	return t, err
 }
 
-// Question asks a Region whether a principal may do something.
+// AccessQuery asks a Region whether a principal is authorized for a request.
 type Question struct {
 	control.Question
 	Region string `json:"region"`
 }
 
-// records returns the newest records of calls that a page asks for: of a key, those that failed, or that of one request.
+// records returns the newest audit records that match the filters "key", "failed" and "request" in
+// q. With "request", it waits for that request's record.
 func records(ctx context.Context, c Cluster, q url.Values) ([]json.RawMessage, error) {
 	request, key, failed := q.Get("request"), q.Get("key"), q.Get("failed") == "1"
-	ctx, cancel := context.WithTimeout(ctx, recordTime)
+	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
 	found := []json.RawMessage{}
 	err := c.Records(ctx, request != "", func(r *audit.Record) error {

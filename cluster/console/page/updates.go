@@ -11,95 +11,101 @@ import (
 )
 
 const (
-	// askTime bounds one question for a part.
-	askTime = 20 * time.Second
-	// patience is for how long a page waits for news at most; shorter than a front door lets a connection wait.
-	patience = 20 * time.Second
-	// look is how often it is looked whether there are any.
-	look = 100 * time.Millisecond
-	// share is how much longer than a question took it is not asked again: a large cluster has other things to do.
-	share = 4
+	// fetchTimeout limits one query to the cluster.
+	fetchTimeout = 20 * time.Second
+	// longPollTimeout limits the wait for updates. It must be shorter than the gateway's connection
+	// timeout.
+	longPollTimeout = 20 * time.Second
+	// pollInterval is how often a waiting client checks for updates.
+	pollInterval = 100 * time.Millisecond
+	// cooldownFactor limits the load on a large cluster: after a query that took d, the next one
+	// waits at least cooldownFactor*d.
+	cooldownFactor = 4
 )
 
-// Updates are the parts of a cluster's state that pages show, and follow. While no page asks, nothing is done.
+// Updates serves changes of the cluster's state to long-polling clients. It queries the cluster
+// only while a client is waiting.
 type Updates struct {
-	ctx   context.Context // ends the questions
+	ctx   context.Context // cancels background queries
 	parts []*Part
 }
 
-// Next returns the parts that changed since the marks that a page names, as soon as there are any. Without news it returns none
-// after a while; nil: ctx or the news ended.
-func (n *Updates) Next(ctx context.Context, marks url.Values) map[string]Update {
-	tick := time.NewTicker(look)
+// Next blocks until a part's version differs from the client's version in marks, and returns the
+// changed parts. It returns an empty map on timeout, and nil if ctx is canceled or the handler has
+// shut down.
+func (u *Updates) Next(ctx context.Context, marks url.Values) map[string]Update {
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	for began := time.Now(); ; {
+	for start := time.Now(); ; {
 		changed := map[string]Update{}
-		for _, p := range n.parts {
-			if now := p.newest(n.ctx, marks.Get(p.Name)); now.Mark != "" && now.Mark != marks.Get(p.Name) {
+		for _, p := range u.parts {
+			if now := p.latest(u.ctx, marks.Get(p.Name)); now.Mark != "" && now.Mark != marks.Get(p.Name) {
 				changed[p.Name] = now
 			}
 		}
-		if len(changed) > 0 || time.Since(began) > patience {
+		if len(changed) > 0 || time.Since(start) > longPollTimeout {
 			return changed
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return nil
-		case <-n.ctx.Done():
+		case <-u.ctx.Done():
 			return nil
 		}
 	}
 }
 
-// Expire has all parts asked again at once: the cluster changed.
-func (n *Updates) Expire() {
-	for _, p := range n.parts {
+// Expire invalidates all cached parts, so that the next poll queries the cluster. Call it after
+// changing the cluster.
+func (u *Updates) Expire() {
+	for _, p := range u.parts {
 		p.mu.Lock()
 		p.next = time.Time{}
 		p.mu.Unlock()
 	}
 }
 
-// Part is a part of the cluster's state. All pages share the answers.
+// Part is a separately refreshed section of the cluster's state, cached for all clients.
 type Part struct {
 	Name  string
-	Every time.Duration                      // not asked more often
-	Ask   func(context.Context) (any, error) // a *Feed tells each page what is new to it
+	Every time.Duration                      // minimum refresh interval
+	Ask   func(context.Context) (any, error) // fetches the state; a *Feed is sent incrementally
 
-	mu     sync.Mutex
-	asking bool
-	next   time.Time
-	now    Update
-	feed   *Feed
+	mu         sync.Mutex
+	refreshing bool
+	next       time.Time
+	current    Update
+	feed       *Feed
 }
 
-// Update is the newest state of a part. A page has it already if it knows its mark.
+// Update is the latest state of a [Part]. Mark is an opaque version, like an ETag.
 type Update struct {
 	Mark  string          `json:"mark"`
 	Value json.RawMessage `json:"value,omitempty"`
-	Error string          `json:"error,omitempty"` // why there is none newer
+	Error string          `json:"error,omitempty"` // set if the last refresh failed
 }
 
-// newest returns the newest answer for a page that knows a mark, and sees to it that a newer one comes.
-func (p *Part) newest(ctx context.Context, mark string) Update {
+// latest returns the cached state for a client at version mark, and starts a background refresh if
+// one is due (stale-while-revalidate).
+func (p *Part) latest(ctx context.Context, mark string) Update {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.asking && time.Now().After(p.next) {
-		p.asking = true
-		go p.renew(ctx)
+	if !p.refreshing && time.Now().After(p.next) {
+		p.refreshing = true
+		go p.refresh(ctx)
 	}
 	if p.feed != nil {
 		return p.feed.since(mark)
 	}
-	return p.now
+	return p.current
 }
 
-// renew asks the cluster.
-func (p *Part) renew(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+// refresh queries the cluster, caches the result and schedules the next refresh.
+func (p *Part) refresh(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	began := time.Now()
+	start := time.Now()
 	v, err := p.Ask(ctx)
 	var now Update
 	feed, _ := v.(*Feed)
@@ -113,6 +119,6 @@ func (p *Part) renew(ctx context.Context) {
 	now.Mark = hex.EncodeToString(sum[:8])
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.now, p.feed, p.asking = now, feed, false
-	p.next = time.Now().Add(max(p.Every, share*time.Since(began)))
+	p.current, p.feed, p.refreshing = now, feed, false
+	p.next = time.Now().Add(max(p.Every, cooldownFactor*time.Since(start)))
 }

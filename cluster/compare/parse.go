@@ -45,7 +45,7 @@ type parser struct {
 func (s *Set) Parse(subject, text string) error {
 	p := &parser{Set: s, subject: subject, vars: map[string]bool{}}
 	if len(text) > maxBytes {
-		return fmt.Errorf("%w: %s: %d bytes are more than %d", ErrSyntax, subject, len(text), maxBytes)
+		return fmt.Errorf("%w: %s: file is %d bytes, limit is %d", ErrSyntax, subject, len(text), maxBytes)
 	}
 	n := 0
 	for line := range strings.Lines(text) {
@@ -69,14 +69,14 @@ func (p *parser) end() error {
 		for _, name := range p.key.defines {
 			for _, state := range []string{"", disabledSuffix, deletingSuffix} {
 				if p.shared[name+state] != nil || p.texts[name+state] != nil {
-					return fmt.Errorf("%s is there already", name+state)
+					return fmt.Errorf("variable %s is already defined", name+state)
 				}
 				p.shared[name+state] = p.key
 			}
 		}
 	case p.claim != nil:
 		if len(p.claim.steps) == 0 {
-			return fmt.Errorf("claim %s has no call", p.claim.ID)
+			return fmt.Errorf("claim %s has no requests", p.claim.ID)
 		}
 		p.claim.Text = strings.TrimSpace(p.text.String())
 		p.Claims = append(p.Claims, p.claim)
@@ -98,7 +98,7 @@ func (p *parser) line(n int, text string) error {
 	case verb == "text" && p.claim == nil:
 		name, value, ok := strings.Cut(rest, " ")
 		if !ok || !language.IsVariable("$"+name) {
-			return errors.New("write: text NAME WORDS")
+			return errors.New("invalid text line: expected text NAME WORDS")
 		}
 		p.texts["$"+name] = language.Literal(value)
 		return nil
@@ -118,7 +118,7 @@ func (p *parser) line(n int, text string) error {
 	switch verb {
 	case "expect", "until", "refused", "save":
 		if len(*steps) == 0 {
-			return fmt.Errorf("%s belongs to a call, and no call precedes it", verb)
+			return fmt.Errorf("%s must follow a request", verb)
 		}
 		return p.parseAssertion(&(*steps)[len(*steps)-1], verb, rest)
 	}
@@ -131,7 +131,7 @@ func (p *parser) line(n int, text string) error {
 		return err
 	}
 	if len(*steps) == maxSteps {
-		return fmt.Errorf("more than %d calls", maxSteps)
+		return fmt.Errorf("a claim may have at most %d requests", maxSteps)
 	}
 	st.line, st.text = n, text
 	*steps = append(*steps, st)
@@ -154,11 +154,11 @@ func (p *parser) startClaim(rest string) error {
 	id, title, _ := strings.Cut(rest, " ")
 	switch {
 	case !regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)*$`).MatchString(id) || title == "":
-		return errors.New("write: claim an-id-that-never-changes What AWS does")
+		return errors.New("invalid claim line: expected claim lower-case-id TITLE")
 	case p.find(id) != nil:
-		return fmt.Errorf("claim %s is there already", id)
+		return fmt.Errorf("claim %s is already defined", id)
 	case p.source.Rank == "":
-		return errors.New("no source precedes the claim")
+		return errors.New("claim has no source: add a source line before it")
 	}
 	p.claim = &Claim{ID: id, Title: strings.TrimSpace(title), Subject: p.subject, Source: p.source, set: p.Set}
 	p.text.Reset()
@@ -175,7 +175,7 @@ func (p *parser) parseSource(rest string) error {
 	case !slices.Contains(ranks, rank):
 		return language.Unknown("rank", rank, ranks)
 	case s.Of == "" && s.Rank != SecondHand:
-		return fmt.Errorf("%s needs a year or a page", rank)
+		return fmt.Errorf("source rank %s needs a year or a documentation page", rank)
 	case p.claim != nil && len(p.claim.steps) == 0:
 		p.claim.Source = s
 	case p.claim != nil:
@@ -204,7 +204,7 @@ func (p *parser) parseRequest(words []string) (st step, err error) {
 	case st.operation == "key" && len(words) > 0:
 		name := "$" + words[0]
 		if !language.IsVariable(name) {
-			return st, fmt.Errorf("%q is no name of a key", words[0])
+			return st, fmt.Errorf("invalid key name %q", words[0])
 		}
 		p.vars[name] = true
 		st.operation, st.saved, words = "CreateKey", [][2]string{{name, "KeyMetadata.KeyId"}}, words[1:]
@@ -213,11 +213,11 @@ func (p *parser) parseRequest(words []string) (st step, err error) {
 		st.input["KeyId"], st.input["ExpirationModel"] = words[0], "KEY_MATERIAL_DOES_NOT_EXPIRE"
 		words = words[3:]
 	case st.operation == "key" || st.operation == "import":
-		return st, errors.New("write: key NAME [Field=value...], or import $key material NAME [Field=value...]")
+		return st, errors.New("expected key NAME [Field=value...], or import $key material NAME [Field=value...]")
 	}
 	rest, err := language.Fields(st.operation, st.input, words)
 	if err == nil && len(rest) > 0 {
-		err = fmt.Errorf("%q is not Field=value", rest[0])
+		err = fmt.Errorf("invalid argument %q: expected Field=value", rest[0])
 	}
 	if err == nil {
 		err = p.checkVariables(st.input)
@@ -232,13 +232,13 @@ func (p *parser) parseRequest(words []string) (st step, err error) {
 // create, because claims run in real AWS accounts.
 func checkIsolated(st step) error {
 	if strings.Contains(st.operation, "CustomKeyStore") {
-		return fmt.Errorf("%s is about a key store, which is not for claims", st.operation)
+		return fmt.Errorf("%s is not allowed in claims because it affects custom key stores", st.operation)
 	}
 	for _, field := range []string{"KeyId", "TargetKeyId", "SourceKeyId", "DestinationKeyId", "AliasName"} {
 		name, _ := st.input[field].(string)
 		named := arn.ValidKeyID(name) || strings.HasPrefix(name, "arn:") || strings.HasPrefix(name, "alias/") && name != "alias/"
 		if named && !strings.Contains(name, "$") && (field != "AliasName" || !strings.HasPrefix(name, "alias/aws/")) {
-			return fmt.Errorf("%s=%s may be somebody's; use a variable, such as $nobody, or $run in an alias", field, name)
+			return fmt.Errorf("%s=%s could name an existing resource; use a variable such as $nobody, or $run in an alias", field, name)
 		}
 	}
 	return nil
@@ -273,7 +273,7 @@ func (p *parser) parseAssertion(st *step, verb, rest string) error {
 		return err
 	}
 	if s.Code != "" {
-		return errors.New("write: refused CODE: TEXT")
+		return errors.New("to expect an error, write refused CODE: TEXT")
 	}
 	st.assertions = append(st.assertions, s)
 	return p.checkVariables(s.Value)

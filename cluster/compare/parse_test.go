@@ -19,17 +19,17 @@ func TestParseRejectsInvalidClaims(t *testing.T) {
 		"claim a-b A sentence":                               "no source",
 		"source hearsay 2026":                                `unknown rank "hearsay"`,
 		"source measured":                                    "needs a year",
-		"source measured 2026\nclaim A_B A sentence":         "never-changes",
+		"source measured 2026\nclaim A_B A sentence":         "lower-case-id",
 		head + "DescribeKey KeyID=$mac":                      `did you mean "KeyId"`,
 		head + "DescribKey KeyId=$mac":                       `did you mean "DescribeKey"`,
 		head + "DescribeKey KeyId=$mca":                      `unknown variable "$mca"`,
 		head + "DescribeKey KeyId=$mac\nrefused NotFound: x": `did you mean "NotFoundException"`,
-		head + "refused NotFoundException: x":                "no call precedes it",
-		head + "DescribeKey KeyId=$mac\n" + head:             "a-b is there already",
-		head + "\n" + strings.ReplaceAll(head, "a-b", "c-d"): "claim a-b has no call",
-		head + "DeleteAlias AliasName=alias/production":      "may be somebody's",
-		head + "DisableKey KeyId=" + strings.Repeat("a", 8) + "-1234-1234-1234-123456789012": "may be somebody's",
-		head + "DeleteCustomKeyStore CustomKeyStoreId=cks-1":                                 "about a key store",
+		head + "refused NotFoundException: x":                "must follow a request",
+		head + "DescribeKey KeyId=$mac\n" + head:             "a-b is already defined",
+		head + "\n" + strings.ReplaceAll(head, "a-b", "c-d"): "claim a-b has no requests",
+		head + "DeleteAlias AliasName=alias/production":      "could name an existing resource",
+		head + "DisableKey KeyId=" + strings.Repeat("a", 8) + "-1234-1234-1234-123456789012": "could name an existing resource",
+		head + "DeleteCustomKeyStore CustomKeyStoreId=cks-1":                                 "affects custom key stores",
 	} {
 		if _, err := read(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s\nerror %v, want %s", text, err, want)
@@ -45,7 +45,7 @@ func TestBuiltinClaims(t *testing.T) {
 	}
 	for _, c := range set.Claims {
 		if c.Source.Rank == compare.Documented && !strings.HasSuffix(c.Source.Of, ".html") {
-			t.Errorf("%s: %q is no page of AWS's manual", c.ID, c.Source.Of)
+			t.Errorf("%s: %q is not an AWS documentation page", c.ID, c.Source.Of)
 		}
 	}
 }
@@ -79,10 +79,10 @@ func TestParseKnownValidatesEntries(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"a-c otherwise":                "did you mean",
-		"a-b":                          "write an id",
-		"a-b wrong":                    "is none of",
-		"a-b as-aws":                   "is none of",
-		"a-b otherwise\na-b otherwise": "line 2: a-b is in the list already",
+		"a-b":                          "expected a claim ID",
+		"a-b wrong":                    "invalid verdict",
+		"a-b as-aws":                   "invalid verdict",
+		"a-b otherwise\na-b otherwise": "line 2: duplicate entry for claim a-b",
 	} {
 		if _, err := set.ParseKnown(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v, want %s", text, err, want)

@@ -109,17 +109,17 @@ func (s *Set) ParseKnown(text string) (Known, error) {
 			continue
 		}
 		if len(fields) < 2 {
-			return nil, fmt.Errorf("line %d: write an id, a verdict and a reason", n)
+			return nil, fmt.Errorf("line %d: expected a claim ID, a verdict and a reason", n)
 		}
 		id, verdict := fields[0], Verdict(fields[1])
 		switch {
 		case s.find(id) == nil:
 			return nil, fmt.Errorf("line %d: %w", n, language.Unknown("claim", id, s.names()))
 		case !slices.Contains(Verdicts()[1:], verdict):
-			return nil, fmt.Errorf("line %d: %q is none of %v", n, fields[1], Verdicts()[1:])
+			return nil, fmt.Errorf("line %d: invalid verdict %q: expected one of %v", n, fields[1], Verdicts()[1:])
 		}
 		if _, duplicate := known[id]; duplicate {
-			return nil, fmt.Errorf("line %d: %s is in the list already", n, id)
+			return nil, fmt.Errorf("line %d: duplicate entry for claim %s", n, id)
 		}
 		known[id] = Difference{verdict, strings.Join(fields[2:], " ")}
 	}

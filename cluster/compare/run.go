@@ -79,7 +79,7 @@ const noSecondRegion = "there is no second Region"
 
 // ErrNoResults means that the run could not finish, for example because the endpoint is
 // unreachable.
-var ErrSilent = errors.New("nothing can be compared")
+var ErrSilent = errors.New("cannot run the comparison")
 
 // runner holds the state of one run of claims against an endpoint.
 type runner struct {
@@ -116,7 +116,7 @@ func newRunner(e endpoint.Endpoint, o Options) *runner {
 // and in Report.Leftovers.
 func Run(ctx context.Context, claims []*Claim, e endpoint.Endpoint, o Options) (report *Report, err error) {
 	if len(claims) == 0 {
-		return nil, errors.New("there are no claims")
+		return nil, errors.New("no claims to run")
 	}
 	r := newRunner(e, o)
 	r.set = claims[0].set
@@ -138,7 +138,7 @@ func Run(ctx context.Context, claims []*Claim, e endpoint.Endpoint, o Options) (
 	for _, c := range claims {
 		result, err := r.runClaim(ctx, c)
 		if err != nil {
-			return nil, fmt.Errorf("%w any more: %s: %w", ErrSilent, e.URL, err)
+			return nil, fmt.Errorf("%w to the end: %s: %w", ErrSilent, e.URL, err)
 		}
 		report.Results = append(report.Results, result)
 	}
@@ -163,7 +163,7 @@ func (r *runner) discover(ctx context.Context) error {
 	}
 	parts := strings.SplitN(endpoint.Text(a.Output, "KeyMetadata.Arn"), ":", 6)
 	if len(parts) < 6 {
-		return fmt.Errorf("no first key could be made: %s", a)
+		return fmt.Errorf("cannot create a key to identify the account: %s", a)
 	}
 	if len(regions) == 2 && parts[3] == r.region && !r.keyVisibleIn(ctx, regions[1], parts[5]) {
 		r.secondRegion = regions[1]
@@ -272,7 +272,7 @@ func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, 
 			r.setupErrors[made] = failure
 		}
 		if failure := r.setupErrors[made]; failure != "" {
-			return made + " could not be made: " + failure, nil
+			return made + " could not be created: " + failure, nil
 		}
 	}
 	return "", nil
@@ -426,7 +426,7 @@ func (r *runner) evaluate(st step, a endpoint.Answer) Result {
 	case a.Missing():
 		return Result{Verdict: NotThere, AWS: "knows " + st.operation, Here: a.String()}
 	case a.Code == kmsapi.AccessDeniedException && !wantError:
-		return Result{Verdict: NotAsked, Here: "the caller may not: " + a.Message}
+		return Result{Verdict: NotAsked, Here: "access denied: " + a.Message}
 	case a.Code != "" && !wantError:
 		return Result{Verdict: Otherwise, AWS: "accepted", Here: a.String()}
 	}

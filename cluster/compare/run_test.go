@@ -64,7 +64,7 @@ func wantOnlyKey(t *testing.T, client *kms.Client, id string) {
 	}
 	for _, a := range aliases.Aliases {
 		if a.TargetKeyId != nil && *a.TargetKeyId != id {
-			t.Errorf("%s is still there", *a.AliasName)
+			t.Errorf("alias %s was not deleted", *a.AliasName)
 		}
 	}
 	keys, err := client.ListKeys(t.Context(), &kms.ListKeysInput{Limit: aws.Int32(1000)})

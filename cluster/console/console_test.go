@@ -70,18 +70,18 @@ func TestSameOriginRequests(t *testing.T) {
 		t.Fatalf("cut: %d %s", w.Code, w.Body)
 	}
 	if faults, err := c.Faults(); err != nil || len(faults) != 1 || faults[0].A != "us-east-1" {
-		t.Errorf("in force: %v, %v", faults, err)
+		t.Errorf("active faults: %v, %v", faults, err)
 	}
 	w := serve(h, request("GET", host, Path+"live", "", own...))
 	var updates map[string]page.Update
 	if err := json.Unmarshal(w.Body.Bytes(), &updates); err != nil || !strings.Contains(string(updates["status"].Value), `"kind":"partition"`) {
-		t.Errorf("news: %v %s", err, w.Body)
+		t.Errorf("updates: %v %s", err, w.Body)
 	}
 	if w := serve(h, request("POST", host, Path+"act", `{"do":"heal","at":[]}`, own...)); w.Code != 200 {
 		t.Errorf("heal: %d %s", w.Code, w.Body)
 	}
 	if faults, _ := c.Faults(); len(faults) > 0 {
-		t.Errorf("healed, and in force: %v", faults)
+		t.Errorf("active faults after heal: %v", faults)
 	}
 }
 
@@ -89,32 +89,32 @@ func TestSameOriginRequests(t *testing.T) {
 func TestCrossOriginRequestsAreRejected(t *testing.T) {
 	const evil = "http://evil.example"
 	for name, r := range map[string]*http.Request{
-		"a form":                 request("POST", host, Path+"act", partitionAction, "Origin", evil, "Sec-Fetch-Site", "cross-site", "Content-Type", "text/plain"),
-		"a form, old browser":    request("POST", host, Path+"act", partitionAction, "Origin", evil, "Content-Type", "text/plain"),
-		"a form without origin":  request("POST", host, Path+"act", partitionAction, "Content-Type", "text/plain"),
-		"a sandboxed form":       request("POST", host, Path+"act", partitionAction, "Origin", "null"),
-		"a script":               request("GET", host, Path+"live", "", "Sec-Fetch-Site", "cross-site"),
-		"a script, old browser":  request("GET", host, Path+"live", ""),
-		"a fetch, if allowed":    request("GET", host, Path+"live", "", Header, "1", "Origin", evil, "Sec-Fetch-Site", "cross-site"),
-		"a POST, if allowed":     request("POST", host, Path+"act", partitionAction, Header, "1", "Origin", evil, "Sec-Fetch-Site", "cross-site"),
-		"another port":           request("POST", host, Path+"act", partitionAction, Header, "1", "Origin", "http://localhost:3000", "Sec-Fetch-Site", "same-site"),
-		"another port, old":      request("GET", host, Path+"live", "", Header, "1", "Origin", "http://localhost:3000"),
-		"a name that leads here": request("POST", "evil.example:4566", Path+"act", partitionAction, Header, "1", "Origin", evil+":4566"),
-		"it reads":               request("GET", "evil.example:4566", Path+"live", "", Header, "1"),
-		"it reads a key":         request("GET", host, Path+"key?id=mrk-1234abcd12ab34cd56ef1234567890ab", ""),
-		"it plays a story":       request("POST", host, Path+"play?name=rolling-restart", "", "Origin", evil, "Sec-Fetch-Site", "cross-site"),
-		"it goes back":           request("GET", host, Path+"moment?at=1", ""),
-		"it reads calls":         request("GET", host, Path+"calls", "", "Sec-Fetch-Site", "cross-site"),
-		"it calls":               request("POST", host, Path+"try", `{"region":"us-east-1","call":"ListKeys","input":{}}`, "Origin", evil, "Content-Type", "text/plain"),
-		"it asks who may":        request("POST", host, Path+"why", `{"region":"us-east-1"}`, "Origin", evil, "Content-Type", "text/plain"),
-		"it opens the page":      request("GET", "evil.example:4566", "/_meridian/", ""),
-		"its permission to ask":  request("OPTIONS", host, Path+"act", "", "Origin", evil, "Access-Control-Request-Method", "POST", "Access-Control-Request-Headers", Header),
+		"a form":                request("POST", host, Path+"act", partitionAction, "Origin", evil, "Sec-Fetch-Site", "cross-site", "Content-Type", "text/plain"),
+		"a form, old browser":   request("POST", host, Path+"act", partitionAction, "Origin", evil, "Content-Type", "text/plain"),
+		"a form without origin": request("POST", host, Path+"act", partitionAction, "Content-Type", "text/plain"),
+		"a sandboxed form":      request("POST", host, Path+"act", partitionAction, "Origin", "null"),
+		"a script":              request("GET", host, Path+"live", "", "Sec-Fetch-Site", "cross-site"),
+		"a script, old browser": request("GET", host, Path+"live", ""),
+		"a fetch, if allowed":   request("GET", host, Path+"live", "", Header, "1", "Origin", evil, "Sec-Fetch-Site", "cross-site"),
+		"a POST, if allowed":    request("POST", host, Path+"act", partitionAction, Header, "1", "Origin", evil, "Sec-Fetch-Site", "cross-site"),
+		"another port":          request("POST", host, Path+"act", partitionAction, Header, "1", "Origin", "http://localhost:3000", "Sec-Fetch-Site", "same-site"),
+		"another port, old":     request("GET", host, Path+"live", "", Header, "1", "Origin", "http://localhost:3000"),
+		"DNS rebinding: act":    request("POST", "evil.example:4566", Path+"act", partitionAction, Header, "1", "Origin", evil+":4566"),
+		"DNS rebinding: live":   request("GET", "evil.example:4566", Path+"live", "", Header, "1"),
+		"no header: key":        request("GET", host, Path+"key?id=mrk-1234abcd12ab34cd56ef1234567890ab", ""),
+		"cross-site: play":      request("POST", host, Path+"play?name=rolling-restart", "", "Origin", evil, "Sec-Fetch-Site", "cross-site"),
+		"no header: moment":     request("GET", host, Path+"moment?at=1", ""),
+		"cross-site: calls":     request("GET", host, Path+"calls", "", "Sec-Fetch-Site", "cross-site"),
+		"cross-site: try":       request("POST", host, Path+"try", `{"region":"us-east-1","call":"ListKeys","input":{}}`, "Origin", evil, "Content-Type", "text/plain"),
+		"cross-site: why":       request("POST", host, Path+"why", `{"region":"us-east-1"}`, "Origin", evil, "Content-Type", "text/plain"),
+		"DNS rebinding: page":   request("GET", "evil.example:4566", "/_meridian/", ""),
+		"CORS preflight":        request("OPTIONS", host, Path+"act", "", "Origin", evil, "Access-Control-Request-Method", "POST", "Access-Control-Request-Headers", Header),
 	} {
 		t.Run(name, func(t *testing.T) {
 			h, c := newConsole(t)
 			w := serve(h, r)
 			if w.Code < 400 || strings.Contains(w.Body.String(), c.File.ID) || strings.Contains(w.Body.String(), "us-east-1") {
-				t.Errorf("answered %d %s", w.Code, w.Body)
+				t.Errorf("unexpected response %d %s", w.Code, w.Body)
 			}
 			for header := range w.Header() {
 				if strings.HasPrefix(header, "Access-Control-") {
@@ -122,7 +122,7 @@ func TestCrossOriginRequestsAreRejected(t *testing.T) {
 				}
 			}
 			if faults, err := c.Faults(); err != nil || len(faults) > 0 {
-				t.Errorf("in force: %v, %v", faults, err)
+				t.Errorf("active faults: %v, %v", faults, err)
 			}
 		})
 	}
@@ -149,11 +149,11 @@ func TestIdentityFileRequiresCode(t *testing.T) {
 		request("POST", host, Path+"play?name=rolling-restart", "", Header, "1"),
 	} {
 		if w := serve(h, r); w.Code != http.StatusUnauthorized || !strings.Contains(w.Body.String(), "`meridian console`") {
-			t.Errorf("%s answers %d %s", r.URL, w.Code, w.Body)
+			t.Errorf("%s returned %d %s", r.URL, w.Code, w.Body)
 		}
 	}
 	if faults, _ := c.Faults(); len(faults) > 0 {
-		t.Errorf("in force: %v", faults)
+		t.Errorf("active faults: %v", faults)
 	}
 	code, err := Code(c.Dir)
 	if err != nil {
@@ -194,7 +194,7 @@ func TestPageIsSelfContained(t *testing.T) {
 	}
 	for _, link := range regexp.MustCompile(`(?:src|href)="([^"#]+)"`).FindAllStringSubmatch(w.Body.String(), -1) {
 		if w := serve(h, request("GET", host, link[1], "")); w.Code != 200 || !strings.HasPrefix(link[1], Path) {
-			t.Errorf("%s answers %d", link[1], w.Code)
+			t.Errorf("%s returned %d", link[1], w.Code)
 		}
 	}
 	outside := regexp.MustCompile(`https?://[^\s"'<>]+|innerHTML|InnerHTML|outerHTML|insertAdjacentHTML|document\.write`)
@@ -230,7 +230,7 @@ func TestInvalidActionsAreRejected(t *testing.T) {
 		}
 	}
 	if faults, _ := c.Faults(); len(faults) > 0 {
-		t.Errorf("in force: %v", faults)
+		t.Errorf("active faults: %v", faults)
 	}
 }
 

@@ -82,7 +82,7 @@ func (c *console) authorize(next http.HandlerFunc) http.HandlerFunc {
 		asPost.Method = http.MethodPost // CrossOriginProtection skips GET, but reads need protection too
 		token := r.Header.Get(Header)
 		if token == "" || origin.Check(asPost) != nil {
-			writeError(w, http.StatusForbidden, "Only the console's own page may ask this. A program sends the header "+Header+": 1.")
+			writeError(w, http.StatusForbidden, "Cross-origin requests are not allowed. API clients must send the header "+Header+": 1.")
 			return
 		}
 		cl, err := client.Open(string(c.dir), nil)

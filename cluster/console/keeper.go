@@ -53,7 +53,7 @@ func (k remoteRunner) act(ctx context.Context, do, node string) error {
 	}
 	var failure struct{ Error string }
 	if err := json.NewDecoder(io.LimitReader(resp.Body, page.MaxBody)).Decode(&failure); err != nil {
-		return fmt.Errorf("%s node %s: the front door answers %s", do, node, resp.Status)
+		return fmt.Errorf("%s node %s: the front door responded with %s", do, node, resp.Status)
 	}
 	return errors.New(failure.Error)
 }

@@ -76,10 +76,10 @@ func (a Answer) Missing() bool {
 func CheckURL(text string) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return fmt.Errorf("%.80q is no address such as http://localhost:4566 or https://kms.us-east-1.amazonaws.com", text)
+		return fmt.Errorf("invalid endpoint %.80q: expected a URL such as http://localhost:4566 or https://kms.us-east-1.amazonaws.com", text)
 	}
 	if strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.User != nil {
-		return fmt.Errorf("%.80q has more than a scheme, a host and a port", text)
+		return fmt.Errorf("invalid endpoint %.80q: use only a scheme, a host and a port", text)
 	}
 	return nil
 }
@@ -94,7 +94,7 @@ func (e Endpoint) Here() bool {
 var noRedirectClient = http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 
 // ErrNotKMS means that the server responded, but not with the KMS protocol.
-var ErrNotKMS = errors.New("it does not answer as KMS does")
+var ErrNotKMS = errors.New("the server does not implement the KMS API")
 
 // send makes one attempt at a request.
 func (e Endpoint) send(ctx context.Context, region, operation string, input any) (a Answer, err error) {
@@ -107,7 +107,7 @@ func (e Endpoint) send(ctx context.Context, region, operation string, input any)
 	key := client.DevelopmentKey("")
 	if e.Key != nil {
 		if key, err = e.Key.Retrieve(ctx); err != nil {
-			return a, fmt.Errorf("there are no credentials for it: %w", err)
+			return a, fmt.Errorf("cannot load AWS credentials: %w", err)
 		}
 	}
 	r, err := client.Signed(ctx, e.url(region), region, operation, body, key)
@@ -162,7 +162,7 @@ func parseResponse(resp *http.Response, text []byte) (Answer, error) {
 		}
 	}
 	if a.Code == "" || a.Status == http.StatusOK {
-		return a, fmt.Errorf("%w: HTTP %d, %s", ErrNotKMS, a.Status, cmp.Or(resp.Header.Get("Content-Type"), "without a type"))
+		return a, fmt.Errorf("%w: HTTP %d, %s", ErrNotKMS, a.Status, cmp.Or(resp.Header.Get("Content-Type"), "no Content-Type"))
 	}
 	return a, nil
 }
@@ -179,7 +179,7 @@ func (e Endpoint) Answering(ctx context.Context, names []string, limit int) (ava
 		case failed != nil:
 			return nil, failed
 		case a.Code != "":
-			err = fmt.Errorf("%s refuses ListKeys with %s", name, a)
+			err = fmt.Errorf("ListKeys failed in %s: %s", name, a)
 		case !lists:
 			return nil, ErrNotKMS
 		default:
@@ -237,7 +237,7 @@ func (e Endpoint) List(ctx context.Context, region, operation string, input map[
 		}
 		input["Marker"] = next
 	}
-	return fmt.Errorf("%s in %s has no end", operation, region)
+	return fmt.Errorf("%s in %s returned too many pages", operation, region)
 }
 
 // Text returns the string at a dotted path in a decoded response, or "" if there is none.

@@ -48,7 +48,7 @@ func TestHangingEndpointTimesOut(t *testing.T) {
 			<-r.Context().Done()
 			return nil, r.Context().Err()
 		})}}
-		if _, err := e.Answering(t.Context(), nil, 2); err == nil || !strings.Contains(err.Error(), "no answer to ListKeys within 15s") {
+		if _, err := e.Answering(t.Context(), nil, 2); err == nil || !strings.Contains(err.Error(), "no response to ListKeys within 15s") {
 			t.Error(err)
 		}
 	})
@@ -87,7 +87,7 @@ func TestRequestHostAndCredentials(t *testing.T) {
 		next := e.HTTP.Transport
 		e.URL, e.HTTP.Transport = address, transport(func(r *http.Request) (*http.Response, error) {
 			if r.URL.Host != want || !strings.Contains(r.Header.Get("Authorization"), "Credential=test/") {
-				t.Errorf("%s led to %s with %s", address, r.URL.Host, r.Header.Get("Authorization"))
+				t.Errorf("request for %s went to %s with %s", address, r.URL.Host, r.Header.Get("Authorization"))
 			}
 			return next.RoundTrip(r)
 		})
@@ -97,7 +97,7 @@ func TestRequestHostAndCredentials(t *testing.T) {
 	}
 	for _, address := range []string{"localhost:4566", "ftp://localhost", "http://localhost/kms", "http://a:b@localhost", "%"} {
 		if endpoint.CheckURL(address) == nil {
-			t.Errorf("%s is taken for an address", address)
+			t.Errorf("CheckURL accepted %s", address)
 		}
 	}
 }

@@ -59,5 +59,5 @@ type timeoutError struct{ operation string }
 
 // Error implements error.
 func (e timeoutError) Error() string {
-	return fmt.Sprintf("no answer to %s within %s", e.operation, requestTimeout)
+	return fmt.Sprintf("no response to %s within %s", e.operation, requestTimeout)
 }

@@ -117,7 +117,7 @@ func (f *File) Place(regions []string) error {
 				r.FailAt(replica.Line, "the cluster has no Region %q", replica.Region)
 			}
 			if replica.Region == k.Region {
-				r.FailAt(replica.Line, "the key's primary is in %s", k.Region)
+				r.FailAt(replica.Line, "a replica cannot be in its primary's Region, %s", k.Region)
 			}
 		}
 	}

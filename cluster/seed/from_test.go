@@ -28,7 +28,7 @@ func TestFrom(t *testing.T) {
 	service := kmstest.Start(t, kmstest.Regions("us-east-1", "eu-west-1"), kmstest.SeedFile(account))
 	eastClient, westClient := kms.NewFromConfig(service.Config("us-east-1")), kms.NewFromConfig(service.Config("eu-west-1"))
 
-	t.Run("what one Region encrypts by an alias, the other decrypts", func(t *testing.T) {
+	t.Run("ciphertext decrypts in the other Region", func(t *testing.T) {
 		sealed, err := eastClient.Encrypt(t.Context(), &kms.EncryptInput{KeyId: aws.String("alias/global-0"), Plaintext: []byte("order 1")})
 		if err != nil {
 			t.Fatal(err)
@@ -38,13 +38,13 @@ func TestFrom(t *testing.T) {
 			t.Errorf("%v, %v", opened, err)
 		}
 	})
-	t.Run("a key that production has disabled refuses", func(t *testing.T) {
+	t.Run("disabled key rejects Encrypt", func(t *testing.T) {
 		_, err := eastClient.Encrypt(t.Context(), &kms.EncryptInput{KeyId: aws.String("alias/off"), Plaintext: []byte("order 2")})
 		if disabled := new(types.DisabledException); !errors.As(err, &disabled) {
 			t.Error(err)
 		}
 	})
-	t.Run("the key for invoices signs", func(t *testing.T) {
+	t.Run("signing key signs", func(t *testing.T) {
 		_, err := eastClient.Sign(t.Context(), &kms.SignInput{
 			KeyId: aws.String("alias/ecc-nist-p256-sign"), Message: []byte("invoice"), SigningAlgorithm: types.SigningAlgorithmSpecEcdsaSha256,
 		})
@@ -63,7 +63,7 @@ func TestFrom(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := withoutHeader(exported.File); got != withoutHeader(want) {
-		t.Errorf("the account came back as\n%s", got)
+		t.Errorf("exported file differs:\n%s", got)
 	}
 
 	exported, err = seed.From(t.Context(), from, []string{"eu-west-1"}, "111122223333", builtin.Set())

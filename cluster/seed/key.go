@@ -31,7 +31,7 @@ func (r *reader) key(n *yaml.Node) {
 	})
 	switch {
 	case material.node != nil && pem != nil:
-		r.Fail(pem, "a key has material or privateKeyPem, not both")
+		r.Fail(pem, "set either material or privateKeyPem, not both")
 	case material.node != nil:
 		r.hex(material.node, &k)
 	case pem != nil:
@@ -48,7 +48,7 @@ func (s *secretText) read(n *yaml.Node) { s.node = n }
 // replica parses one entry of a key's "replicas" list.
 func (r *reader) replica(n *yaml.Node, k *Key) {
 	if strictyaml.Resolve(n).Kind != yaml.MappingNode {
-		r.Fail(n, "a replica is written as {region: eu-west-1}")
+		r.Fail(n, "a replica must be a mapping such as {region: eu-west-1}")
 		return
 	}
 	x := Replica{Line: n.Line, Replicate: new(kmsapi.ReplicateKeyRequest)}
@@ -63,7 +63,7 @@ func (r *reader) replica(n *yaml.Node, k *Key) {
 	}
 	for _, other := range k.Replicas {
 		if other.Region == x.Region {
-			r.Fail(n, "a replica in %s is in line %d", x.Region, other.Line)
+			r.Fail(n, "duplicate replica in %s, first defined on line %d", x.Region, other.Line)
 		}
 	}
 	k.Replicas = append(k.Replicas, x)
@@ -76,7 +76,7 @@ func (r *reader) aliases(into *[]string) func(*yaml.Node) {
 			r.Text(&name)(n)
 			in := kmsapi.CreateAliasRequest{AliasName: &name, TargetKeyId: new("key")}
 			if err := kmsapi.Validate(&in); err != nil || !strings.HasPrefix(name, "alias/") {
-				r.Fail(n, "%.40q is not the name of an alias, such as alias/orders", name)
+				r.Fail(n, "invalid alias %.40q: expected a name such as alias/orders", name)
 				return
 			}
 			*into = append(*into, name)
@@ -105,18 +105,18 @@ func (r *reader) add(k Key) {
 		r.FailAt(k.Line, "accountId %.20q is not 12 digits", k.Account)
 	}
 	if !arn.ValidKeyID(k.ID) {
-		r.FailAt(k.Line, "keyId %.60q is not the id of a key: a UUID, or mrk- and 32 hexadecimal digits", k.ID)
+		r.FailAt(k.Line, "invalid keyId %.60q: expected a UUID, or mrk- and 32 hexadecimal digits", k.ID)
 		return
 	}
 	name := k.Account + "/" + k.ID
 	if first, duplicate := r.seen[name]; duplicate {
-		r.FailAt(k.Line, "key %s is in line %d, too", k.ID, first)
+		r.FailAt(k.Line, "duplicate key %s, first defined on line %d", k.ID, first)
 	}
 	r.seen[name] = k.Line
 	if arn.IsMultiRegion(k.ID) {
 		k.Create.MultiRegion = new(true)
 	} else if len(k.Replicas) > 0 {
-		r.FailAt(k.Line, "key %s cannot have replicas: the id of a multi-Region key begins with mrk-", k.ID)
+		r.FailAt(k.Line, "key %s cannot have replicas: a multi-Region key's ID must start with mrk-", k.ID)
 	}
 	if err := kmsapi.Validate(k.Create); err != nil {
 		r.FailAt(k.Line, "%v", err)
@@ -139,9 +139,9 @@ func (r *reader) add(k Key) {
 	m, err := r.primitives.Import(spec(&k), k.Material)
 	switch {
 	case errors.Is(err, primitive.ErrSpec):
-		r.FailAt(k.Line, "there are no keys of spec %.40q", spec(&k))
+		r.FailAt(k.Line, "unknown key spec %.40q", spec(&k))
 	case err != nil:
-		r.FailAt(k.Line, "the material is not that of a key of spec %s", spec(&k))
+		r.FailAt(k.Line, "key material is not valid for key spec %s", spec(&k))
 	}
 	m.Destroy()
 }
@@ -162,7 +162,7 @@ func (r *reader) checkAliases() {
 		for _, a := range aliases {
 			p := place{account, region, a}
 			if first, duplicate := seen[p]; duplicate {
-				r.FailAt(line, "%s is the alias of the key in line %d", a, first)
+				r.FailAt(line, "%s is already used by the key on line %d", a, first)
 			}
 			seen[p] = line
 		}

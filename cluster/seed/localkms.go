@@ -70,11 +70,11 @@ func (r *reader) localAES(n *yaml.Node) {
 		r.hex(last, &k)
 	}
 	if backing > 1 {
-		r.note(k.Line, "key %s: the last of %d BackingKeys is taken; what local-kms encrypted under others cannot be read here anyway", k.ID, backing)
+		r.note(k.Line, "key %s: only the last of %d BackingKeys is used; Meridian cannot decrypt local-kms ciphertexts", k.ID, backing)
 	}
 	if next != "" {
 		k.RotationDays = 365
-		r.note(k.Line, "key %s: NextKeyRotation turns rotation on; the first is a year from now, not on %s", k.ID, next)
+		r.note(k.Line, "key %s: NextKeyRotation enables rotation, but the first rotation is a year from now, not on %s", k.ID, next)
 	}
 	r.add(k)
 }

@@ -29,7 +29,7 @@ func (r *reader) hex(n *yaml.Node, k *Key) {
 func (r *reader) pem(n *yaml.Node, k *Key) {
 	block, rest := pem.Decode([]byte(n.Value))
 	if block == nil || strings.TrimSpace(string(rest)) != "" {
-		r.Fail(n, "must be one private key in PEM")
+		r.Fail(n, "expected exactly one PEM-encoded private key")
 		return
 	}
 	der, ok := block.Bytes, true
@@ -40,18 +40,18 @@ func (r *reader) pem(n *yaml.Node, k *Key) {
 	case "RSA PRIVATE KEY":
 		der, ok = fromPKCS1(der)
 	default:
-		r.Fail(n, "a PEM %.40q is not a private key", block.Type)
+		r.Fail(n, "PEM block type %.40q is not a private key", block.Type)
 		return
 	}
 	if !ok {
-		r.Fail(n, "the private key cannot be read")
+		r.Fail(n, "cannot parse the private key")
 		return
 	}
 	k.Material = der
 	if k.Create.KeySpec == nil {
 		found, ok := specOf(der)
 		if !ok {
-			r.Fail(n, "keySpec is needed: the private key does not tell it")
+			r.Fail(n, "cannot infer the key spec from the private key: set keySpec")
 			k.Material = nil
 			return
 		}

@@ -187,7 +187,7 @@ func (s seeder) exists(ctx context.Context, k *Key) (bool, error) {
 			return true, nil
 		}
 		if !client.IsFault(err, kmsapi.NotFoundException) {
-			return false, fmt.Errorf("look for it in %s: %w", r.Name, err)
+			return false, fmt.Errorf("check whether the key exists in %s: %w", r.Name, err)
 		}
 	}
 	return false, nil
@@ -239,7 +239,7 @@ func (s seeder) importMaterial(ctx context.Context, k *Key, region string) error
 	}
 	public, ok := parsed.(*rsa.PublicKey)
 	if !ok {
-		return fmt.Errorf("wrapping key: a %T", parsed)
+		return fmt.Errorf("wrapping key has type %T, expected an RSA public key", parsed)
 	}
 	aesKey := make([]byte, 32)
 	defer clear(aesKey)
@@ -270,7 +270,7 @@ func (s seeder) alias(ctx context.Context, region, keyID, name string) error {
 		return describeErr
 	}
 	if target := *d.KeyMetadata.KeyId; target != keyID {
-		return fmt.Errorf("%w It leads to key %s; delete it, or take it out of the file", err, target)
+		return fmt.Errorf("%w It points to key %s; delete the alias or remove it from the seed file", err, target)
 	}
 	return nil
 }
@@ -299,7 +299,7 @@ func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 			return err
 		}
 		if client.Wait(ctx, replicaPollInterval) != nil {
-			return fmt.Errorf("%w: its replica in %s is not there yet", client.ErrUnknown, x.Region)
+			return fmt.Errorf("%w: the replica in %s is not available yet", client.ErrUnknown, x.Region)
 		}
 	}
 	if !unfinished {

@@ -86,7 +86,7 @@ func TestParseSizeLimits(t *testing.T) {
 	}
 	some := "keys:\n" + strings.Repeat("  - {}\n", 100)
 	if _, err := seed.Parse([]byte(some), builtin.Set()); err == nil || !strings.HasSuffix(err.Error(), "and 80 more") {
-		t.Errorf("many faults: %v", err)
+		t.Errorf("many errors: %v", err)
 	}
 }
 

@@ -50,7 +50,7 @@ func parseAction(in io.Reader) (a Act, err error) {
 	d := json.NewDecoder(in)
 	d.DisallowUnknownFields()
 	if err := d.Decode(&a); err != nil {
-		return a, Unclear(fmt.Sprintf("the act cannot be read: %v", err))
+		return a, Unclear(fmt.Sprintf("invalid action: %v", err))
 	}
 	targets := map[string][2]int{
 		"call": {1, 1}, "heal": {0, 2}, "kill": {1, 9}, "start": {1, 9}, "pause": {1, 9}, "resume": {1, 9}, "partition": {2, 2}, "delay": {2, 2}, "drop": {2, 2},
@@ -58,9 +58,9 @@ func parseAction(in io.Reader) (a Act, err error) {
 	n, known := targets[a.Do]
 	switch {
 	case !known || len(a.At) < n[0] || len(a.At) > n[1] || a.Do == "heal" && len(a.At) == 1:
-		return a, Unclear(fmt.Sprintf("the console cannot do %.40q at %d places", a.Do, len(a.At)))
+		return a, Unclear(fmt.Sprintf("unsupported action %.40q with %d targets", a.Do, len(a.At)))
 	case a.Do == "call" && (!slices.Contains(allowedOperations(), a.Call) || len(a.Input) == 0):
-		return a, Unclear(fmt.Sprintf("the console does not call %.40q", a.Call))
+		return a, Unclear(fmt.Sprintf("operation %.40q is not allowed as a console action, or has no input", a.Call))
 	case a.Latency != "":
 		if a.latency, err = time.ParseDuration(a.Latency); err != nil {
 			return a, Unclear(err.Error())

@@ -176,14 +176,14 @@ func (h *Handler) Answer(ctx context.Context, name string, q url.Values, body io
 		case "lessons":
 			return c.Offers()
 		}
-		return nil, Unclear("There is nothing at " + name + ".")
+		return nil, Unclear("Unknown console route " + name + ".")
 	})
 }
 
 // decodeBody decodes a JSON request body.
 func decodeBody[T any](body io.Reader) (v T, err error) {
 	if err := json.NewDecoder(body).Decode(&v); err != nil {
-		return v, Unclear(fmt.Sprintf("The question cannot be read: %v.", err))
+		return v, Unclear(fmt.Sprintf("Invalid request body: %v.", err))
 	}
 	return v, nil
 }

@@ -51,7 +51,7 @@ func TestFeed(t *testing.T) {
 	want := func(got, want string) {
 		t.Helper()
 		if got != want {
-			t.Errorf("told %q, want %q", got, want)
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 	f.Add(1)

@@ -64,7 +64,7 @@ func (s *Snapshots) At(atMillis int64) json.RawMessage {
 // was open.
 func (h *Handler) stateAt(ctx context.Context, c Cluster, atMillis int64) (any, error) {
 	if atMillis <= 0 {
-		return nil, Unclear("That is no time: ms since 1970 are.")
+		return nil, Unclear("The time must be a positive number of Unix milliseconds.")
 	}
 	keys, err := c.Keys(ctx, atMillis)
 	return struct {

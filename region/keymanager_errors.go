@@ -77,9 +77,11 @@ func connectionFailure(err error) string {
 
 // unreachableError is the API error for a key manager that this node cannot reach. The request can
 // be retried on the leader, which connected the store.
-type unreachableError struct{ *kmsapi.Fault }
+type unreachableError struct{ apiErr *kmsapi.Fault }
 
-func (e unreachableError) Unwrap() error { return e.Fault }
+func (e unreachableError) Error() string { return e.apiErr.Error() }
+
+func (e unreachableError) Unwrap() error { return e.apiErr }
 
 // cryptoError converts a key manager error to the API error for a cryptographic operation.
 func cryptoError(err error) error {

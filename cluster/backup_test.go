@@ -24,7 +24,7 @@ func TestBackupAndRestore(t *testing.T) {
 		key := us.Make(true)
 		us.Replicate(key, c.KMS(west))
 		blob := us.Seal(key, "before")
-		c.Sound()
+		c.Verify()
 		early, err := c.Client().NodeStatus(ctx, c.Leader(east))
 		must(t, err)
 		late := us.Make(false)
@@ -87,7 +87,7 @@ func TestBackupAndRestore(t *testing.T) {
 		next.KMS(east).Opens(blob, "before")
 		must(t, second(next.KMS(east).Describe(late)))
 		next.KMS(east).Promote(key, next.KMS(west))
-		next.Sound()
+		next.Verify()
 
 		// Restore to the point before the last key was created.
 		dir, result, err = restore(cluster.RestoreOptions{Backups: []string{eastFile}, Keys: []string{string(c.Dir)}, Until: []string{fmt.Sprintf("%s=%d", east, early.Seq)}})
@@ -98,7 +98,7 @@ func TestBackupAndRestore(t *testing.T) {
 		then.KMS(east).Opens(blob, "before")
 		_, err = then.KMS(east).Describe(late)
 		kmstest.Refused(t, err, "NotFoundException")
-		then.Sound()
+		then.Verify()
 
 		// Fence the Region that was not restored, so that key rotation stops waiting for its
 		// replica.

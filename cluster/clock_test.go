@@ -44,7 +44,7 @@ func FuzzParseSpan(f *testing.F) {
 		if d <= 0 || d%time.Second != 0 || d > maxOffset*time.Second {
 			t.Fatalf("%q is %v", text, d)
 		}
-		again, err := ParseSpan(view.Span(int64(d / time.Second)))
+		again, err := ParseSpan(view.FormatSeconds(int64(d / time.Second)))
 		if err != nil || again != d {
 			t.Fatalf("%q is %v, and %v when it is written down: %v", text, d, again, err)
 		}

@@ -33,7 +33,7 @@ var ErrAway = errors.New("could not be reached; the clock will catch up when the
 // replicated over all working links. It calls show for each event, in order.
 //
 // Unreachable Regions are skipped and named in the error. They catch up when they return.
-func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(view.FellDue) error) error {
+func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(view.DueEvent) error) error {
 	s := c.newClockStepper()
 	s.each(ctx, readInitialState)
 	if len(s.unreachable()) == len(s.regions) {
@@ -45,7 +45,7 @@ func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(v
 	}
 	target := base + d.Milliseconds()
 	if target > maxOffset*1000 {
-		return fmt.Errorf("%w: the clock is already %s ahead, and the maximum offset is %s", ErrUsage, view.Span(base/1000), view.Span(maxOffset))
+		return fmt.Errorf("%w: the clock is already %s ahead, and the maximum offset is %s", ErrUsage, view.FormatSeconds(base/1000), view.FormatSeconds(maxOffset))
 	}
 	var timeouts []string
 	awaitIdle := func() {
@@ -276,7 +276,7 @@ func (s *clockStepper) pending() string {
 			keys := l.PendingKeys - l.DelayedKeys - l.SaidKeys // exclude updates that the lag profile delays
 			linkUsable := l.LinkUp || !s.started && !l.Paused && l.OldestMillis < linkStartupGrace.Milliseconds()
 			if keys > 0 && linkUsable && !slices.Contains(unreachable, l.To) {
-				parts = append(parts, view.Untold(l.From, l.To, keys))
+				parts = append(parts, view.PendingText(l.From, l.To, keys))
 			}
 		}
 	}
@@ -284,17 +284,17 @@ func (s *clockStepper) pending() string {
 }
 
 // dueEvents returns the scheduled events that fired since the previous call, in time order.
-func (s *clockStepper) dueEvents(ctx context.Context) (events []view.FellDue) {
+func (s *clockStepper) dueEvents(ctx context.Context) (events []view.DueEvent) {
 	s.each(ctx, readEvents)
 	for _, rc := range s.regions {
 		for _, e := range rc.events {
-			if f, ok := view.Due(e); ok {
+			if f, ok := view.DueEventOf(e); ok {
 				events = append(events, f)
 			}
 		}
 		rc.events = nil
 	}
-	slices.SortStableFunc(events, func(a, b view.FellDue) int { return strings.Compare(a.Time, b.Time) })
+	slices.SortStableFunc(events, func(a, b view.DueEvent) int { return strings.Compare(a.Time, b.Time) })
 	return events
 }
 

@@ -25,7 +25,7 @@ func TestAdvanceClock(t *testing.T) {
 		for _, k := range []string{key, moving} {
 			us.Replicate(k, eu)
 		}
-		c.Sound()
+		c.Verify()
 		for _, member := range []kmstest.User{us, eu} {
 			must(t, second(member.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &key, PendingWindowInDays: aws.Int32(7)})))
 		}
@@ -35,7 +35,7 @@ func TestAdvanceClock(t *testing.T) {
 		advance := func(d time.Duration, want ...string) {
 			t.Helper()
 			var due []string
-			must(t, c.AdvanceClock(ctx, d, func(f view.FellDue) error {
+			must(t, c.AdvanceClock(ctx, d, func(f view.DueEvent) error {
 				due = append(due, f.Region+" "+f.Event)
 				return nil
 			}))
@@ -52,7 +52,7 @@ func TestAdvanceClock(t *testing.T) {
 		}
 
 		must(t, c.Kill(ctx, west+"/1", west+"/2", west+"/3"))
-		err := c.AdvanceClock(ctx, time.Hour, func(view.FellDue) error { return nil })
+		err := c.AdvanceClock(ctx, time.Hour, func(view.DueEvent) error { return nil })
 		if wantError(t, err, cluster.ErrUnknown, west+" could not be reached"); !errors.Is(err, cluster.ErrAway) {
 			t.Error(err)
 		}

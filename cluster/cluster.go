@@ -109,7 +109,7 @@ func (c *Cluster) node(name string) process.Role { return process.Node(c.Dir, na
 func (c *Cluster) running() (names []string) {
 	for _, r := range c.snapshot().Regions {
 		for _, n := range r.Nodes {
-			if n.Remote || c.node(n.Name).Runs() {
+			if n.Remote || c.node(n.Name).Running() {
 				names = append(names, n.Name)
 			}
 		}
@@ -118,4 +118,4 @@ func (c *Cluster) running() (names []string) {
 }
 
 // anyRunning reports whether any local process of the cluster exists.
-func (c *Cluster) anyRunning() bool { return process.Living(c.Dir) > 0 }
+func (c *Cluster) anyRunning() bool { return process.CountAlive(c.Dir) > 0 }

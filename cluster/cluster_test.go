@@ -140,7 +140,7 @@ func eventually(t *testing.T, what string, cond func() bool) {
 }
 
 func lives(pid int) bool {
-	_, ok := process.Look(pid)
+	_, ok := process.Inspect(pid)
 	return ok
 }
 
@@ -365,7 +365,7 @@ func TestUnrelatedProcessIsNotSignaled(t *testing.T) {
 	must(t, other.Start())
 	defer func() { _ = other.Wait() }()
 	defer func() { _ = other.Process.Kill() }()
-	sleeper, _ := process.Look(other.Process.Pid)
+	sleeper, _ := process.Inspect(other.Process.Pid)
 	forge := func(start string) {
 		b, _ := json.Marshal(map[string]any{"format": 1, "pid": other.Process.Pid, "start": start})
 		must(t, os.WriteFile(c.Dir.Node(name).PID(), b, 0o644))
@@ -481,7 +481,7 @@ func TestConcurrentStart(t *testing.T) {
 		people.Go(func() error { return does(own) })
 	}
 	must(t, people.Wait())
-	if n, want := process.Living(c.Dir), len(c.File.Nodes())+2; n != want { // plus the front door and the supervisor
+	if n, want := process.CountAlive(c.Dir), len(c.File.Nodes())+2; n != want { // plus the front door and the supervisor
 		t.Errorf("%d processes live, want %d", n, want)
 	}
 }

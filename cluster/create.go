@@ -87,7 +87,7 @@ func (o *Options) check(regions []string) error {
 // Prepare creates a cluster in dir, or opens the existing one and applies o to it, adding any new
 // Regions. It validates options and ports before it creates anything.
 func Prepare(dir string, o Options, p process.Program, note func(string, ...any)) (*Cluster, error) {
-	d, err := client.Folder(dir)
+	d, err := client.CanonicalDir(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +109,7 @@ func Prepare(dir string, o Options, p process.Program, note func(string, ...any)
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(process.Known(d), client.Whole(d)); err != nil {
+	if err := errors.Join(process.CheckFormat(d), client.RequireCoordinator(d)); err != nil {
 		return nil, err
 	}
 	return c, c.applyOptions(o)

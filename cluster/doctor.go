@@ -33,7 +33,7 @@ type Finding struct {
 // Diagnose checks for common setup problems and changes nothing. dir need not hold a cluster. env
 // looks up environment variables.
 func Diagnose(ctx context.Context, dir string, env func(string) string) []Finding {
-	d, err := client.Folder(dir)
+	d, err := client.CanonicalDir(dir)
 	if err != nil {
 		return []Finding{{Bad, "folder", err.Error()}}
 	}
@@ -89,7 +89,7 @@ func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
 		}
 		return append(f, Finding{Warning, "cluster", "not running: start it with `meridian up --detach`"})
 	}
-	for _, name := range c.snapshot().Here() {
+	for _, name := range c.snapshot().LocalNodes() {
 		if p, ok := c.node(name).Find(); ok && !p.Paused {
 			if _, err := c.Client().NodeStatus(ctx, name); err != nil {
 				f = append(f, Finding{Bad, "node " + name, fmt.Sprintf("runs as process %d but does not respond to admin requests: %v", p.PID, err)})
@@ -113,9 +113,9 @@ func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
 		if a.Stops {
 			grade = Bad
 		}
-		f = append(f, Finding{grade, a.About, a.Answer("meridian")})
+		f = append(f, Finding{grade, a.About, a.Detail("meridian")})
 	}
-	if dials, err := c.Client().Dials(); err == nil && !dials.Lag.Instant() {
+	if dials, err := c.Client().ReplicationSettings(); err == nil && !dials.Lag.Instant() {
 		f = append(f, Finding{Warning, "lag profile", dials.Lag.Name + " delays cross-Region replication: `meridian lag set instant` removes the delay"})
 	}
 	return f

@@ -23,7 +23,7 @@ const supervisorStopTimeout = 40 * time.Second
 // idempotent, needs neither a supervisor nor a readable cluster.json, and succeeds if dir holds no
 // cluster.
 func Down(ctx context.Context, dir string, note func(string, ...any)) (ran bool, err error) {
-	d, err := client.Folder(dir)
+	d, err := client.CanonicalDir(dir)
 	if err != nil {
 		return false, err
 	}
@@ -33,7 +33,7 @@ func Down(ctx context.Context, dir string, note func(string, ...any)) (ran bool,
 	} else if err != nil {
 		return false, err
 	}
-	if err := process.Known(d); err != nil {
+	if err := process.CheckFormat(d); err != nil {
 		return false, err
 	}
 	c := &Cluster{Dir: d, Note: note}
@@ -45,7 +45,7 @@ func Down(ctx context.Context, dir string, note func(string, ...any)) (ran bool,
 			s.Kill(p)
 		}
 	}
-	for _, r := range process.Left(c.Dir) {
+	for _, r := range process.ChildRoles(c.Dir) {
 		_, ok := r.Find()
 		ran = ran || ok
 	}
@@ -56,7 +56,7 @@ func Down(ctx context.Context, dir string, note func(string, ...any)) (ran bool,
 // leadership. It then removes the supervisor's PID file.
 func (c *Cluster) stopAll() error {
 	var g errgroup.Group
-	for _, r := range process.Left(c.Dir) {
+	for _, r := range process.ChildRoles(c.Dir) {
 		g.Go(func() error {
 			p, ok := r.Find()
 			if ok && !r.Terminate(p, termTimeout) && !r.Kill(p) {
@@ -71,7 +71,7 @@ func (c *Cluster) stopAll() error {
 // Purge deletes the data directory of a stopped cluster. It rejects a directory without
 // cluster.json, and succeeds if dir does not exist.
 func Purge(dir string) error {
-	d, err := client.Folder(dir)
+	d, err := client.CanonicalDir(dir)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func Purge(dir string) error {
 		return fmt.Errorf("%s holds no cluster.json: not removed", d)
 	}
 	c := &Cluster{Dir: d}
-	for _, r := range append(process.Left(c.Dir), process.Supervisor(d)) {
+	for _, r := range append(process.ChildRoles(c.Dir), process.Supervisor(d)) {
 		if p, ok := r.Find(); ok {
 			return fmt.Errorf("process %d is still using %s: not removed", p.PID, d)
 		}

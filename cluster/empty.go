@@ -12,7 +12,7 @@ import (
 func (c *Cluster) Empty(fixed layout.Fixed) error {
 	return c.update(func(file *layout.Cluster) error {
 		gone := []string{c.Dir.FaultsFile()}
-		for _, name := range file.Here() {
+		for _, name := range file.LocalNodes() {
 			d := c.Dir.Node(name)
 			gone = append(gone, d.Raft(), d.State(), d.Audit())
 		}

@@ -99,7 +99,7 @@ func (c *Cluster) pushTo(ctx context.Context, name, subject string, send func(co
 		if err == nil {
 			return nil
 		}
-		if errors.Is(err, syscall.ECONNREFUSED) || !c.isRemote(name) && !c.node(name).Lives() || c.paused(ctx, name) {
+		if errors.Is(err, syscall.ECONNREFUSED) || !c.isRemote(name) && !c.node(name).Alive() || c.paused(ctx, name) {
 			return nil
 		}
 		if c.isRemote(name) && isDialError(err) {

@@ -79,7 +79,7 @@ func TestMembershipChangesResume(t *testing.T) {
 				}
 			}
 		}
-		c.Sound()
+		c.Verify()
 	})
 }
 
@@ -161,12 +161,12 @@ func (g *remoteMachine) join(token trust.Token) (name, id string) {
 	req := cluster.JoinRequest{Region: east, Host: "127.0.0.1", Network: g.coordinator.Machines.Net.Host()}
 	ctx, cancel := context.WithTimeout(g.t.Context(), 10*time.Second)
 	defer cancel()
-	d, name, err := cluster.JoinPatiently(ctx, filepath.Join(nodetest.Folder(g.t), "there"), token, req, g.t.Logf)
+	d, name, err := cluster.JoinWithRetry(ctx, filepath.Join(nodetest.TempDir(g.t), "there"), token, req, g.t.Logf)
 	if err != nil {
 		g.t.Logf("join failed: %v", err)
 		return "", ""
 	}
-	on, err := g.coordinator.Machines.Beside(d, "").Start(name)
+	on, err := g.coordinator.Machines.OnSameNetwork(d, "").Start(name)
 	must(g.t, err)
 	config, err := node.Load(d, name, on.Machine, nodetest.Log(g.t))
 	must(g.t, err)

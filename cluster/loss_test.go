@@ -22,7 +22,7 @@ func TestLossReportRanksReplicas(t *testing.T) {
 			c.KMS(east).Replicate(id, c.KMS(west))
 			c.KMS(east).Replicate(id, c.KMS(third))
 		}
-		c.Sound()
+		c.Verify()
 		must(t, c.Kill(t.Context(), third+"/1"))
 		_, err := c.KMS(east).EnableKeyRotation(t.Context(), &kms.EnableKeyRotationInput{KeyId: &key})
 		must(t, err)

@@ -157,7 +157,7 @@ func TestAddAndRemoveNodes(t *testing.T) {
 		must(t, c.Stop(ctx, c.File.Nodes()...))
 		must(t, c.Start(ctx, c.File.Nodes()...))
 		us.Promote(key, c.KMS(west)) // peers must find the Region's new leader
-		c.Sound()
+		c.Verify()
 	})
 }
 
@@ -203,7 +203,7 @@ func TestReadReplica(t *testing.T) {
 		kmstest.Refused(t, err, "KMSInternalException")
 		must(t, c.Heal(ctx, "", ""))
 		c.At(added.Name).Patient().Opens(blob, "read here")
-		c.Sound()
+		c.Verify()
 	})
 }
 

@@ -73,7 +73,7 @@ func Join(ctx context.Context, dir string, token trust.Token, req JoinRequest) (
 
 // JoinWithRetry is an idempotent Join for machines that join at every startup. It retries until the
 // cluster accepts it, and reuses the node already in dir if that is still in the cluster.
-func JoinPatiently(ctx context.Context, dir string, token trust.Token, req JoinRequest, note func(string, ...any)) (d layout.Dir, name string, err error) {
+func JoinWithRetry(ctx context.Context, dir string, token trust.Token, req JoinRequest, note func(string, ...any)) (d layout.Dir, name string, err error) {
 	return membership.JoinWithRetry(ctx, dir, token, req, note)
 }
 
@@ -120,7 +120,7 @@ func (m managedCluster) StopEvicted(ctx context.Context, name string) error {
 		}
 		return nil
 	}
-	if c.node(name).Lives() {
+	if c.node(name).Alive() {
 		return c.Stop(ctx, name)
 	}
 	return c.release(c.node(name))
@@ -131,7 +131,7 @@ func (m managedCluster) StopEvicted(ctx context.Context, name string) error {
 func (c *Cluster) pushLayout(ctx context.Context) {
 	_ = c.push(ctx, c.running(), "the updated cluster.json", func(ctx context.Context, node *control.Client) error {
 		err := node.ReloadLayout(ctx)
-		var rejection *control.Refusal
+		var rejection *control.ResponseError
 		if errors.As(err, &rejection) { // the node keeps its previous copy and logs the reason
 			return nil
 		}

@@ -71,7 +71,7 @@ func (c *Cluster) startOne(ctx context.Context, name string) error {
 	if c.isRemote(name) { // a remote node is started by its own machine
 		return nil
 	}
-	if n, ok := c.snapshot().Node(name); ok && !c.node(name).Lives() {
+	if n, ok := c.snapshot().Node(name); ok && !c.node(name).Alive() {
 		if err := c.checkPorts(nodePorts(*n)); err != nil { // an orphaned process could otherwise pass this node's health check
 			return err
 		}
@@ -167,7 +167,7 @@ func (c *Cluster) spawn(name string) (*exec.Cmd, error) {
 	}
 	defer unlock()
 	r := c.node(name)
-	if r.Lives() {
+	if r.Alive() {
 		return nil, nil
 	}
 	// Re-create a lost directory, so that the node can start and log how to replace it.
@@ -218,7 +218,7 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 	if !ok { // possibly removed by a concurrent call
 		return fmt.Errorf("%w: node %s is not in the cluster", ErrUsage, name)
 	}
-	for pace := client.NewPace(); ; {
+	for pace := client.NewBackoff(); ; {
 		if n.Remote {
 			if s, err := c.Client().NodeStatus(ctx, name); err == nil && s.Ready {
 				return nil
@@ -233,8 +233,8 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 			// Readiness requires a leader and Raft membership, so check only liveness.
 			path = "/_meridian/health"
 		}
-		if !c.node(name).Lives() {
-			return fmt.Errorf("node %s exited during startup:\n%s", name, c.node(name).LastWords())
+		if !c.node(name).Alive() {
+			return fmt.Errorf("node %s exited during startup:\n%s", name, c.node(name).LogTail())
 		}
 		if c.probe(ctx, n.KMS, path) {
 			return nil

@@ -67,7 +67,7 @@ const (
 func (c *Cluster) checkPorts(ports []port) error {
 	var held []port
 	process.Poll(portsGrace, func() bool {
-		held = slices.DeleteFunc(slices.Clone(ports), func(p port) bool { return c.tryListen(p) == nil || c.portOwner(p).Lives() })
+		held = slices.DeleteFunc(slices.Clone(ports), func(p port) bool { return c.tryListen(p) == nil || c.portOwner(p).Alive() })
 		return len(held) == 0
 	})
 	if len(held) == 0 {
@@ -93,7 +93,7 @@ func (c *Cluster) checkPorts(ports []port) error {
 	}
 	reqCtx, cancel := context.WithTimeout(context.Background(), portsGrace) // the program on that port may never respond
 	defer cancel()
-	if o, err := frontdoor.Ask(reqCtx, c.Client()); err == nil && o.Folder != "" && o.Folder != string(c.Dir) {
+	if o, err := frontdoor.FetchOverview(reqCtx, c.Client()); err == nil && o.Folder != "" && o.Folder != string(c.Dir) {
 		return fmt.Errorf("another cluster runs on %s; nothing was changed. Stop it with `meridian down --data %s`, or choose another port: %s",
 			c.snapshot().Addr(c.snapshot().Port), view.Quoted(o.Folder), elsewhere)
 	}
@@ -108,7 +108,7 @@ func (c *Cluster) movePorts(to int) error {
 	if to == 0 || to == c.snapshot().Port {
 		return nil
 	}
-	if c.snapshot().ListenPeers != "" || len(c.snapshot().Here()) < len(c.snapshot().Nodes()) {
+	if c.snapshot().ListenPeers != "" || len(c.snapshot().LocalNodes()) < len(c.snapshot().Nodes()) {
 		return fmt.Errorf("%w: cannot change the ports of the cluster in %s, because other machines depend on them; keep port %d", ErrUsage, c.Dir, c.snapshot().Port)
 	}
 	move := func(f *layout.Cluster) error {

@@ -45,7 +45,7 @@ func TestChangeAddresses(t *testing.T) {
 		}
 		_, err := next.Add(t.Context(), east, false)
 		kmstest.OK(t, err)
-		next.Sound()
+		next.Verify()
 	})
 }
 

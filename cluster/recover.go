@@ -42,7 +42,7 @@ type Recovery struct {
 
 // RecoverOptions selects the state from which RecoverRegion rebuilds a Region. The zero value
 // selects the surviving node with the most recent log.
-type Rescue struct {
+type RecoverOptions struct {
 	Force  bool     // proceed even if a majority or a better source survives
 	Empty  bool     // start without any keys
 	Backup string   // backup file, or a directory for its newest usable backup
@@ -57,7 +57,7 @@ type Rescue struct {
 //
 // It changes nothing if the Region has a leader or, without Force, if a majority of its nodes is
 // still readable. It is safe to retry after an interruption.
-func (c *Cluster) RecoverRegion(ctx context.Context, name string, from Rescue) (Recovery, error) {
+func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOptions) (Recovery, error) {
 	r := &recoverer{Cluster: c, from: from, result: Recovery{Region: name, Aside: []string{}}, stamp: time.Now()}
 	if _, err := c.Client().Region(name); err != nil {
 		return r.result, err
@@ -88,7 +88,7 @@ const stepDownTimeout = 3 * time.Second
 // recoverer holds the state of one RecoverRegion call.
 type recoverer struct {
 	*Cluster
-	from   Rescue
+	from   RecoverOptions
 	region layout.Region
 	result Recovery
 	stamp  time.Time
@@ -107,7 +107,7 @@ func (r *recoverer) run(ctx context.Context) (err error) {
 	voting, voters := 0, len(r.region.Voters())
 	for _, n := range r.region.Nodes {
 		_, statusErr := r.Client().NodeStatus(ctx, n.Name)
-		if n.Remote && statusErr == nil || r.node(n.Name).Lives() {
+		if n.Remote && statusErr == nil || r.node(n.Name).Alive() {
 			if !n.Remote { // remote nodes keep running to serve their state
 				alive = append(alive, n.Name)
 			}
@@ -242,7 +242,7 @@ func (r *recoverer) bestSurvivor(ctx context.Context) (best survivor, readable i
 			readable++
 		}
 		r.Note("node %s has log record %d of life %d (Raft index %d, term %d)", n.Name, s.meta.Seq, s.meta.Life, s.meta.Index, s.meta.Term)
-		if best.name == "" || rebirth.Later(s.meta, best.meta) {
+		if best.name == "" || rebirth.Newer(s.meta, best.meta) {
 			best = s
 		}
 	}
@@ -257,7 +257,7 @@ func (r *recoverer) fetch(ctx context.Context, s *survivor, n layout.Node) (err 
 	if err != nil {
 		return err
 	}
-	state, err := node.Remains(ctx)
+	state, err := node.RecoveryBackup(ctx)
 	if err != nil {
 		return err
 	}
@@ -300,7 +300,7 @@ func (r *recoverer) extract(_ context.Context, s *survivor, n layout.Node) error
 }
 
 // replay writes the initial snapshot of the Region's next life to file.
-func (r *recoverer) replay(s survivor, file string, o keystore.Origin) (done backup.Restored, err error) {
+func (r *recoverer) replay(s survivor, file string, o keystore.RewriteOptions) (done backup.Restored, err error) {
 	o.ClusterID, o.Domain = r.snapshot().ID, rebirth.Domain(r.region.Name)
 	if s.rings != nil {
 		return s.rings.Restore(s.backup, file, o)
@@ -329,7 +329,7 @@ func (c *Cluster) step(name string) error {
 
 // rebuild creates new directories for all local nodes from the chosen state, swaps them in, and
 // records the new node IDs in cluster.json.
-func (r *recoverer) rebuild(best survivor, until keystore.Origin) error {
+func (r *recoverer) rebuild(best survivor, until keystore.RewriteOptions) error {
 	file := filepath.Join(r.temp, "reborn")
 	restored, err := r.replay(best, file, until)
 	if err != nil {
@@ -406,7 +406,7 @@ func writeSeededNodes(d layout.Dir, c *layout.Cluster, r layout.Region, ring *ke
 		if err := datadir.WriteNode(dir, ring, lock, f); err != nil {
 			return err
 		}
-		if err := rebirth.Plant(dir, r, n.ID, file, m); err != nil {
+		if err := rebirth.Install(dir, r, n.ID, file, m); err != nil {
 			return fmt.Errorf("node %s: %w", n.Name, err)
 		}
 	}
@@ -424,7 +424,7 @@ func (r *recoverer) swap(staged, name string) error {
 	}
 	if aside != "" {
 		r.result.Aside = append(r.result.Aside, aside)
-		if err := layout.Dir(aside).Take(r.lostFiles); err != nil { // a failed disk must not stop the recovery
+		if err := layout.Dir(aside).Install(r.lostFiles); err != nil { // a failed disk must not stop the recovery
 			r.Note("warning: the key ring in %s may keep decrypting keys that are deleted later: %v", aside, err)
 		}
 	}
@@ -446,7 +446,7 @@ func (r *recoverer) resume(ctx context.Context) error {
 	for _, old := range r.result.Aside {
 		r.Note("moved an old node directory to %s; delete it when you no longer need it, because its key ring still decrypts keys that have not been deleted", old)
 	}
-	if !process.Supervisor(r.Dir).Lives() {
+	if !process.Supervisor(r.Dir).Alive() {
 		r.Note("the cluster is stopped: start it with `meridian up`")
 		return nil
 	}

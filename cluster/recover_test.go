@@ -33,13 +33,13 @@ func TestRecoverFromMinority(t *testing.T) {
 		key := us.Make(true)
 		us.Replicate(key, eu)
 		shared, private := us.Seal(key, "shared"), us.Seal(us.Make(false), "private")
-		wantError(t, second(c.RecoverRegion(ctx, east, cluster.Rescue{})), nil, "has a leader")
+		wantError(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{})), nil, "has a leader")
 
 		survivor, found := east+"/2", east+"/3"
 		before, _ := c.File.Node(survivor)
 		loseDisk(t, c, east+"/1")
 		old := loseDisk(t, c, found)
-		result, err := c.RecoverRegion(ctx, east, cluster.Rescue{})
+		result, err := c.RecoverRegion(ctx, east, cluster.RecoverOptions{})
 		must(t, err)
 		if now, _ := c.File.Node(survivor); result.Source != survivor || result.Life < 2 || len(result.Unread) != 2 || now.ID == before.ID {
 			t.Errorf("%+v; the survivor was %s and is %s", result, before.ID, now.ID)
@@ -49,7 +49,7 @@ func TestRecoverFromMinority(t *testing.T) {
 		eu.Promote(key, us)
 		eu.Opens(shared, "shared")
 		us.Replicate(us.Make(true), eu)
-		c.Sound()
+		c.Verify()
 
 		must(t, c.Kill(ctx, found))
 		must(t, os.Remove(string(c.Dir.Node(found))))
@@ -64,20 +64,20 @@ func TestRecoverFromRemoteNode(t *testing.T) {
 	withMachines(t, []string{east}, 2, func(t *testing.T, c *bubbletest.Cluster, machines ...*bubbletest.Guest) {
 		us := c.KMS(east)
 		blob := us.Seal(us.Make(false), "kept by one")
-		c.Sound()
+		c.Verify()
 		for _, m := range machines {
 			m.Off()
 		}
 		loseDisk(t, c, east+"/1")
 		machines[0].On()
 		time.Sleep(10 * time.Second)
-		result, err := c.RecoverRegion(t.Context(), east, cluster.Rescue{})
+		result, err := c.RecoverRegion(t.Context(), east, cluster.RecoverOptions{})
 		must(t, err)
 		if result.Seq == 0 {
 			t.Errorf("recovered an empty log: %+v", result)
 		}
 		us.Patient().Opens(blob, "kept by one")
-		c.Sound()
+		c.Verify()
 	})
 }
 
@@ -91,25 +91,25 @@ func TestRecoverFromReadReplica(t *testing.T) {
 		key := us.Make(true)
 		us.Replicate(key, c.KMS(west))
 		blob := us.Seal(key, "kept by one")
-		c.Sound()
+		c.Verify()
 		for _, voter := range []string{east + "/1", east + "/2", east + "/3"} {
 			loseDisk(t, c, voter)
 		}
-		result, err := c.RecoverRegion(ctx, east, cluster.Rescue{})
+		result, err := c.RecoverRegion(ctx, east, cluster.RecoverOptions{})
 		must(t, err)
 		if got := members(t, c); result.Source != replica.Name || got != "1 2 3 (4)" || c.Leader(east) == replica.Name {
 			t.Errorf("nodes %s, led by %s, after %+v", got, c.Leader(east), result)
 		}
 		us.Opens(blob, "kept by one")
 		// Wait for the peer: the lost part of the log may have handed off the primary role.
-		c.Sound()
+		c.Verify()
 		_, err = us.Patient().RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &key})
 		must(t, err)
 		others := followers(c.Leader(east))
 		must(t, c.Kill(ctx, others[0]))
 		wantError(t, second(c.Remove(ctx, others[1], false)), nil, "only 1 reachable")
 		must(t, c.Start(ctx, others[0]))
-		c.Sound()
+		c.Verify()
 	})
 }
 
@@ -127,12 +127,12 @@ func TestRestoreAfterEmptyRecovery(t *testing.T) {
 		// Let the peer record this log's head. The next life's shorter log must not be reported as
 		// lost history.
 		time.Sleep(time.Minute)
-		c.Sound()
+		c.Verify()
 		for _, name := range c.File.Regions[0].Names() {
 			loseDisk(t, c, name)
 		}
-		must(t, second(c.RecoverRegion(ctx, east, cluster.Rescue{Empty: true})))
-		c.Sound()
+		must(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Empty: true})))
+		c.Verify()
 
 		o := cluster.RestoreOptions{Keys: []string{filepath.Join(safe, "rings")}, Port: 5000}
 		for _, region := range regions {
@@ -145,9 +145,9 @@ func TestRestoreAfterEmptyRecovery(t *testing.T) {
 		must(t, err)
 		next := bubbletest.New(t, bubbletest.Options{Folder: dir, Options: cluster.Options{Port: 5000}})
 		next.KMS(east).Patient().Opens(blob, "before all of it")
-		next.Sound()
+		next.Verify()
 		next.KMS(east).Promote(key, next.KMS(west))
-		next.Sound()
+		next.Verify()
 	})
 }
 
@@ -161,7 +161,7 @@ func TestRecoverLostRegion(t *testing.T) {
 		eu.Replicate(theirs, us)
 		blobs := map[string][]byte{shared: us.Seal(shared, "shared"), theirs: eu.Seal(theirs, "theirs")}
 		alone := us.Seal(private, "alone")
-		c.Sound()
+		c.Verify()
 		safe := t.TempDir()
 		file := filepath.Join(safe, "backup")
 		must(t, second(c.Backup(ctx, east, file)))
@@ -175,25 +175,25 @@ func TestRecoverLostRegion(t *testing.T) {
 		}
 		agree := func() {
 			t.Helper()
-			c.Sound() // RecoverRegion does not wait for replication
+			c.Verify() // RecoverRegion does not wait for replication
 			for key, blob := range blobs {
 				us.Patient().Opens(blob, map[string]string{shared: "shared", theirs: "theirs"}[key])
 			}
 			us.Promote(shared, eu)
 			eu.Promote(shared, us)
 			us.Replicate(us.Make(true), eu)
-			c.Sound()
+			c.Verify()
 		}
 		loseAll()
-		wantError(t, second(c.RecoverRegion(ctx, east, cluster.Rescue{})), nil, "can be read", "recover-region "+east+" --accept-data-loss --backup "+file)
-		must(t, second(c.RecoverRegion(ctx, east, cluster.Rescue{Empty: true})))
+		wantError(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{})), nil, "can be read", "recover-region "+east+" --accept-data-loss --backup "+file)
+		must(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Empty: true})))
 		agree()
 		_, err := us.Describe(private)
 		kmstest.Refused(t, err, "NotFoundException")
 
-		wantError(t, second(c.RecoverRegion(ctx, east, cluster.Rescue{Backup: file, Keys: []string{safe}})), nil, "has a leader")
+		wantError(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Backup: file, Keys: []string{safe}})), nil, "has a leader")
 		loseAll()
-		must(t, second(c.RecoverRegion(ctx, east, cluster.Rescue{Backup: file, Keys: []string{safe}})))
+		must(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Backup: file, Keys: []string{safe}})))
 		us.Opens(alone, "alone")
 		agree()
 	})

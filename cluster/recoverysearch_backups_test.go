@@ -88,7 +88,7 @@ type ringUse struct {
 func searchBackups(t *testing.T, r *rand.Rand) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &backupSearch{
-			Rand: r, t: t, store: nodetest.Folder(t),
+			Rand: r, t: t, store: nodetest.TempDir(t),
 			ciphertexts: map[string][]byte{}, deleted: map[regionKey]bool{}, toShred: map[string][]wrappedMaterial{},
 		}
 		s.start()
@@ -105,7 +105,7 @@ func searchBackups(t *testing.T, r *rand.Rand) {
 		s.checkFiles()
 		s.checkLiveKeys()
 		s.deleteShreddedKeys()
-		s.c.Sound()
+		s.c.Verify()
 		must(t, s.c.Close())
 		s.checkRestores()
 	})
@@ -271,7 +271,7 @@ func (s *backupSearch) destroy(key regionKey) {
 	ctx := s.t.Context()
 	s.t.Logf("delete %v", key)
 	must(s.t, second(s.c.KMS(key.region).Patient().ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &key.id, PendingWindowInDays: aws.Int32(7)})))
-	must(s.t, s.c.AdvanceClock(ctx, 9*24*time.Hour, func(view.FellDue) error { return nil }))
+	must(s.t, s.c.AdvanceClock(ctx, 9*24*time.Hour, func(view.DueEvent) error { return nil }))
 	kmstest.Eventually(s.t, "the key material is destroyed", func() error {
 		node, err := control.Connect(s.c.Program.Network, s.c.Dir, s.c.Leader(key.region))
 		if err != nil {
@@ -323,9 +323,9 @@ func (s *backupSearch) damageBackup() {
 // downtime ages the backups. The nodes are stopped meanwhile because running ones cost CPU time.
 func (s *backupSearch) downtime() {
 	s.t.Logf("%s of downtime", searchDowntime)
-	must(s.t, s.c.Stop(s.t.Context(), s.c.File.Here()...))
+	must(s.t, s.c.Stop(s.t.Context(), s.c.File.LocalNodes()...))
 	time.Sleep(searchDowntime)
-	must(s.t, s.c.Start(s.t.Context(), s.c.File.Here()...))
+	must(s.t, s.c.Start(s.t.Context(), s.c.File.LocalNodes()...))
 	s.converge()
 }
 
@@ -383,7 +383,7 @@ func (s *backupSearch) advice(region string) *view.Advice {
 func (s *backupSearch) recoverEmpty() {
 	region := s.loseRegion()
 	s.t.Logf("recover-region %s --empty", region)
-	must(s.t, second(s.c.RecoverRegion(s.t.Context(), region, cluster.Rescue{Empty: true})))
+	must(s.t, second(s.c.RecoverRegion(s.t.Context(), region, cluster.RecoverOptions{Empty: true})))
 	s.recovered(region, nil)
 }
 
@@ -472,7 +472,7 @@ func (s *backupSearch) restoreCluster() {
 	s.t.Log("destroy and restore the cluster")
 	schedule := s.c.File.Backups
 	must(s.t, s.c.Close())
-	parent := nodetest.Folder(s.t)
+	parent := nodetest.TempDir(s.t)
 	dir := filepath.Join(parent, "data")
 	restore := func(beforeStep func(string) error) { s.restore(dir, s.dir("backups"), beforeStep) }
 	if s.IntN(2) == 0 {

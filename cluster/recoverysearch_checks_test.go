@@ -33,7 +33,7 @@ func (s *backupSearch) restore(dir, backup string, beforeStep func(string) error
 // restoreOne restores a single backup into a new directory, and requires that the restored node's
 // key ring unwraps its keys.
 func (s *backupSearch) restoreOne(b *knownBackup) (dir string) {
-	dir = filepath.Join(nodetest.Folder(s.t), "data")
+	dir = filepath.Join(nodetest.TempDir(s.t), "data")
 	s.restore(dir, b.file, nil)
 	must(s.t, s.checkUnwraps(b, findRings(s.t, dir)))
 	return dir

@@ -94,7 +94,7 @@ func findRings(t *testing.T, dir string) (rings []ringCopy) {
 		// The matching root key is normally in the same directory, but a crash may separate the two.
 		sibling := filepath.Join(filepath.Dir(path), names.Root)
 		for _, root := range slices.Concat([]string{sibling}, roots) {
-			if ring, err := (keyring.Safe{Root: root, Keystore: path}).Open(); err == nil {
+			if ring, err := (keyring.Store{Root: root, Keystore: path}).Open(); err == nil {
 				rings = append(rings, ringCopy{ring, path})
 				break
 			}

@@ -47,7 +47,7 @@ func runAdvice(ctx context.Context, c *bubbletest.Cluster, command string) (err 
 	case "heal":
 		return c.Heal(ctx, "", "")
 	case "recover-region":
-		from := cluster.Rescue{Empty: slices.Contains(args, "--empty"), Force: slices.Contains(args, "--force")}
+		from := cluster.RecoverOptions{Empty: slices.Contains(args, "--empty"), Force: slices.Contains(args, "--force")}
 		for i, arg := range args {
 			switch arg {
 			case "--backup":
@@ -133,7 +133,7 @@ func (d *disaster) run(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletes
 		}
 		return err
 	})
-	c.Sound()
+	c.Verify()
 }
 
 // fill creates keys and backups.
@@ -146,7 +146,7 @@ func (d *disaster) fill() {
 		us.Replicate(shared, them)
 		d.blobs[region]["shared"], d.blobs[region]["private"] = us.Seal(shared, "shared"), us.Seal(us.Make(false), "private")
 	}
-	c.Sound()
+	c.Verify()
 	for _, region := range regions {
 		must(d.t, second(c.Backup(d.t.Context(), region, filepath.Join(safe, region+".backup"))))
 		must(d.t, c.BackupRing(region, filepath.Join(safe, region)))
@@ -154,7 +154,7 @@ func (d *disaster) fill() {
 	for _, region := range regions {
 		d.blobs[region]["late"] = c.KMS(region).Seal(c.KMS(region).Make(false), "late") // this key is in no backup
 	}
-	c.Sound()
+	c.Verify()
 }
 
 // injectLosses applies the failures, and drops the ciphertexts whose key has no copy left.
@@ -187,7 +187,7 @@ func (d *disaster) injectLosses() {
 	for _, region := range file.Regions {
 		kept := machines
 		worst := d.IntN(4) // 0: the Region loses every local disk
-		for _, name := range region.Here() {
+		for _, name := range region.LocalNodes() {
 			switch what := d.IntN(6); {
 			case worst == 0 || what == 0:
 				t.Logf("%s loses its disk", name)
@@ -254,7 +254,7 @@ func (d *disaster) followAdvice() {
 func TestAdviceAfterInterruptedRecovery(t *testing.T) {
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		ciphertext := c.KMS(east).Seal(c.KMS(east).Make(false), "kept")
-		c.Sound()
+		c.Verify()
 		loseDisk(t, c, east+"/1")
 		loseDisk(t, c, east+"/2")
 		errCrash := errors.New("injected crash")
@@ -264,7 +264,7 @@ func TestAdviceAfterInterruptedRecovery(t *testing.T) {
 			}
 			return nil
 		})
-		wantError(t, second(c.RecoverRegion(t.Context(), east, cluster.Rescue{})), errCrash)
+		wantError(t, second(c.RecoverRegion(t.Context(), east, cluster.RecoverOptions{})), errCrash)
 		c.SetBeforeStep(nil)
 		time.Sleep(time.Second) // old node directories are named by the time
 		(&disaster{t: t, c: c}).followAdvice()

@@ -64,7 +64,7 @@ func TestRejoinReplacesObsoleteNode(t *testing.T) {
 	machine := layout.Dir(t.TempDir())
 	join := func() (id string) {
 		t.Helper()
-		_, got, err := JoinPatiently(t.Context(), string(machine), token, JoinRequest{Region: "us-east-1", Host: host}, t.Logf)
+		_, got, err := JoinWithRetry(t.Context(), string(machine), token, JoinRequest{Region: "us-east-1", Host: host}, t.Logf)
 		if err != nil || got != name {
 			t.Fatalf("it got %q: %v", got, err)
 		}

@@ -45,7 +45,7 @@ func TestReplaceDamagedNode(t *testing.T) {
 				t.Errorf("%+v; it was %+v and is %+v", got, was, is)
 			}
 		}
-		mixed := keyring.Safe{Root: dir.Ring().Root, Keystore: c.Dir.Node(leader).Keystore()}
+		mixed := keyring.Store{Root: dir.Ring().Root, Keystore: c.Dir.Node(leader).Keystore()}
 		if _, err := mixed.Open(); err == nil {
 			t.Error("the new node's root key opens another node's key store")
 		}
@@ -54,7 +54,7 @@ func TestReplaceDamagedNode(t *testing.T) {
 		c.At(victim).Patient().Opens(blob, "before the loss")
 		must(t, c.Start(ctx, leader))
 		w.Check()
-		c.Sound()
+		c.Verify()
 	})
 }
 
@@ -145,6 +145,6 @@ func TestReplaceIsRepeatable(t *testing.T) {
 		must(t, c.Kill(t.Context(), name))
 		replace()
 		c.At(name).Make(false)
-		c.Sound()
+		c.Verify()
 	})
 }

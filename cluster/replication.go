@@ -39,7 +39,7 @@ func (c *Cluster) PauseSync(ctx context.Context, region string, paused bool) err
 		}
 		names = []string{region}
 	}
-	return c.TurnDials(ctx, func(d *replication.Settings) {
+	return c.UpdateReplicationSettings(ctx, func(d *replication.Settings) {
 		d.Paused = slices.DeleteFunc(slices.Clone(d.Paused), func(r string) bool { return slices.Contains(names, r) })
 		if paused {
 			d.Paused = slices.Sorted(slices.Values(append(d.Paused, names...)))
@@ -50,12 +50,12 @@ func (c *Cluster) PauseSync(ctx context.Context, region string, paused bool) err
 // UpdateReplicationSettings applies change to the replication settings and waits until every
 // running node uses them. It persists the settings first, so that a node that starts concurrently
 // also gets them.
-func (c *Cluster) TurnDials(ctx context.Context, change func(*replication.Settings)) error {
+func (c *Cluster) UpdateReplicationSettings(ctx context.Context, change func(*replication.Settings)) error {
 	unlock, err := c.Dir.Lock()
 	if err != nil {
 		return err
 	}
-	d, err := c.Client().Dials()
+	d, err := c.Client().ReplicationSettings()
 	if err == nil {
 		d.Version++
 		change(&d)
@@ -76,12 +76,12 @@ func (c *Cluster) TurnDials(ctx context.Context, change func(*replication.Settin
 // pushReplicationSettings sends the stored replication settings to the named nodes and waits for
 // their acknowledgments.
 func (c *Cluster) pushReplicationSettings(ctx context.Context, names []string) error {
-	d, err := c.Client().Dials()
+	d, err := c.Client().ReplicationSettings()
 	if err != nil {
 		return err
 	}
 	return c.push(ctx, names, "the replication settings", func(ctx context.Context, node *control.Client) error {
-		version, err := node.SetDials(ctx, d)
+		version, err := node.SetReplicationSettings(ctx, d)
 		if err == nil && version < d.Version {
 			err = fmt.Errorf("the node uses version %d of the replication settings, want %d", version, d.Version)
 		}

@@ -60,7 +60,7 @@ type Restored struct {
 // a new ID, and each Region starts a new life (recovery epoch). The backups and key ring sources
 // are not modified.
 func Restore(ctx context.Context, dir string, o RestoreOptions, p process.Program, note func(string, ...any)) (*Cluster, []Restored, error) {
-	d, err := client.Folder(dir)
+	d, err := client.CanonicalDir(dir)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -127,7 +127,7 @@ func (r *restorer) run(ctx context.Context) error {
 }
 
 // plan selects the backups and lays out the cluster.
-func (r *restorer) plan(ctx context.Context) (backups []backup.Info, points map[string]keystore.Origin, err error) {
+func (r *restorer) plan(ctx context.Context) (backups []backup.Info, points map[string]keystore.RewriteOptions, err error) {
 	if backups, err = r.selectBackups(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -160,7 +160,7 @@ func (r *restorer) plan(ctx context.Context) (backups []backup.Info, points map[
 	if r.original != nil {
 		r.file.RestoredFrom = append([]string{r.original.ID}, r.original.RestoredFrom...)
 		r.inheritSettings()
-		if err := r.staged.Take(settings); err != nil {
+		if err := r.staged.Install(settings); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -284,8 +284,8 @@ func awaitRemoteNodes(c *layout.Cluster, r *layout.Region) {
 }
 
 // parsePoints parses --until values into a restore point for each Region.
-func parsePoints(until, regions []string) (map[string]keystore.Origin, error) {
-	points := map[string]keystore.Origin{}
+func parsePoints(until, regions []string) (map[string]keystore.RewriteOptions, error) {
+	points := map[string]keystore.RewriteOptions{}
 	for _, text := range until {
 		if at, err := time.Parse(time.RFC3339, text); err == nil && at.UnixMilli() > 0 {
 			for _, name := range regions {
@@ -308,7 +308,7 @@ func parsePoints(until, regions []string) (map[string]keystore.Origin, error) {
 }
 
 // restoreRegion restores one backup and creates the Region's node directories from it.
-func (r *restorer) restoreRegion(ctx context.Context, region *layout.Region, b backup.Info, o keystore.Origin) error {
+func (r *restorer) restoreRegion(ctx context.Context, region *layout.Region, b backup.Info, o keystore.RewriteOptions) error {
 	o.ClusterID, o.Domain = r.file.ID, rebirth.Domain(region.Name)
 	if r.options.Archive != "" {
 		past, err := archive.Open(ctx, r.options.Archive, region.Name)

@@ -31,7 +31,7 @@ func restoreElsewhere(t *testing.T, rings string, backups ...string) (*cluster.C
 func destroyKey(t *testing.T, c *bubbletest.Cluster, region, key string) {
 	t.Helper()
 	must(t, second(c.KMS(region).Patient().ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &key, PendingWindowInDays: new(int32(7))})))
-	must(t, c.AdvanceClock(t.Context(), 9*24*time.Hour, func(view.FellDue) error { return nil }))
+	must(t, c.AdvanceClock(t.Context(), 9*24*time.Hour, func(view.DueEvent) error { return nil }))
 	time.Sleep(10 * time.Second)
 }
 
@@ -82,8 +82,8 @@ func TestRetainedRingAfterEmptyRecovery(t *testing.T) {
 		must(t, c.BackupRing(east, rings))
 
 		loseDisk(t, c, east+"/1")
-		must(t, second(c.RecoverRegion(ctx, east, cluster.Rescue{Empty: true})))
-		c.Sound()
+		must(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Empty: true})))
+		c.Verify()
 		destroyKey(t, c, east, shared)
 		must(t, c.BackupRing(east, rings))
 

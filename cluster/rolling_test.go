@@ -56,6 +56,6 @@ func TestRollingRestart(t *testing.T) {
 		if len(before) != 3 || len(now) > 0 {
 			t.Errorf("not restarted: %v of %v", now, before)
 		}
-		c.Sound()
+		c.Verify()
 	})
 }

@@ -44,12 +44,12 @@ func (c *Cluster) changeRootKey(provider string) error {
 		return err
 	}
 	lock, err := datadir.RootLock(c.snapshot())
-	for _, name := range c.snapshot().Here() {
+	for _, name := range c.snapshot().LocalNodes() {
 		if err != nil {
 			break
 		}
-		var safe keyring.Safe
-		if safe, err = rootlock.OpenSafe(context.Background(), c.Dir.Node(name).Ring(), rootlock.Given()); err == nil {
+		var safe keyring.Store
+		if safe, err = rootlock.OpenSafe(context.Background(), c.Dir.Node(name).Ring(), rootlock.SecretsFromEnv()); err == nil {
 			err = safe.Relock(lock)
 		}
 	}
@@ -62,14 +62,14 @@ func (c *Cluster) changeRootKey(provider string) error {
 
 // unsealDoor returns the pipe and state file through which a sealed node receives its unseal
 // secrets.
-func (c *Cluster) unsealDoor(name string) rootlock.Door {
+func (c *Cluster) unsealDoor(name string) rootlock.Unsealer {
 	d := c.Dir.Node(name)
-	return rootlock.Door{Pipe: d.Unseal(), State: d.Sealed()}
+	return rootlock.Unsealer{Pipe: d.Unseal(), State: d.Sealed()}
 }
 
 // sealed reports whether a node's current process is waiting to be unsealed.
 func (c *Cluster) sealed(name string) bool {
-	s, waits := c.unsealDoor(name).Look()
+	s, waits := c.unsealDoor(name).Status()
 	p, lives := c.node(name).Find()
 	return waits && lives && p.PID == s.PID
 }
@@ -81,7 +81,7 @@ func (c *Cluster) Unseal(ctx context.Context, s rootlock.Secrets, names ...strin
 		switch {
 		case c.sealed(name):
 			opened = append(opened, name)
-		case c.isRemote(name) && client.Whole(c.Dir) == nil:
+		case c.isRemote(name) && client.RequireCoordinator(c.Dir) == nil:
 			err = fmt.Errorf("%w: node %s runs on another machine and must be unsealed on that machine", ErrUsage, name)
 		}
 	}

@@ -84,7 +84,7 @@ func (a Access) apply(f *layout.Cluster) error {
 		if err := CheckHost(a.ListenPeers); err != nil {
 			return fmt.Errorf("%w: --listen-peers: %w", ErrUsage, err)
 		}
-		if len(f.Here()) < len(f.Nodes()) {
+		if len(f.LocalNodes()) < len(f.Nodes()) {
 			return fmt.Errorf("%w: --listen-peers %.100s: remote nodes reach this machine as %s. Point that name at this machine, or rebuild the cluster with `meridian restore --listen-peers %[2]s`",
 				ErrUsage, a.ListenPeers, membership.PeersHost(f))
 		}

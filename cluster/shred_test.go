@@ -89,9 +89,9 @@ func TestSupervisorShredsOldNodeDirectories(t *testing.T) {
 				c.KMS(east).Make(false) // after an empty recovery, only the old ring decrypts this key
 				must(t, second(c.Backup(ctx, east, file)))
 				must(t, c.Stop(ctx, east+"/1"))
-				result, err := c.RecoverRegion(ctx, east, cluster.Rescue{Empty: empty, Force: true})
+				result, err := c.RecoverRegion(ctx, east, cluster.RecoverOptions{Empty: empty, Force: true})
 				must(t, err)
-				c.Sound()
+				c.Verify()
 				destroyKey(t, c, east, shared)
 				time.Sleep(shredPoll)
 				wantLost(t, result.Aside[0], file, 1)

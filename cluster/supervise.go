@@ -30,7 +30,7 @@ func (c *Cluster) Supervise(ctx context.Context) error {
 	if err := c.checkStartPorts(); err != nil { // leave running nodes untouched
 		return errors.Join(err, process.Supervisor(c.Dir).Release())
 	}
-	ctx, cancel := process.Supervisor(c.Dir).WhileThere(ctx)
+	ctx, cancel := process.Supervisor(c.Dir).WatchDir(ctx)
 	defer cancel()
 	s := &supervisor{c: c}
 	s.startNodes()
@@ -78,7 +78,7 @@ type supervisor struct {
 // startNodes starts all stopped local nodes and leaves running ones alone. A node that fails to
 // start does not block the others.
 func (s *supervisor) startNodes() {
-	for _, name := range s.c.snapshot().Here() {
+	for _, name := range s.c.snapshot().LocalNodes() {
 		cmd, err := s.c.spawn(name)
 		if err != nil {
 			s.c.Note("cannot start node %s: %v", name, err)
@@ -98,7 +98,7 @@ func (s *supervisor) reap(name string, cmd *exec.Cmd) {
 		code = 128 + int(status.Signal())
 	}
 	s.c.Note("node %s (process %d) exited with code %d", name, cmd.Process.Pid, code)
-	if err := s.c.node(name).NoteEnd(cmd.Process.Pid, code); err != nil {
+	if err := s.c.node(name).RecordExit(cmd.Process.Pid, code); err != nil {
 		s.c.Note("node %s: cannot record its exit status: %v", name, err)
 	}
 }
@@ -110,7 +110,7 @@ func (s *supervisor) runFrontDoor(ctx context.Context) {
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
 	for {
-		if !r.Lives() && time.Since(last) >= restartInterval {
+		if !r.Alive() && time.Since(last) >= restartInterval {
 			if !last.IsZero() {
 				s.c.Note("the front door exited; restarting it")
 			}

@@ -50,8 +50,8 @@ func (c *Cluster) startSupervisor() (existing process.Process, err error) {
 
 // releaseDead removes the stale PID files of processes that have exited.
 func (c *Cluster) releaseDead() error {
-	for _, r := range process.Left(c.Dir) {
-		if !r.Lives() {
+	for _, r := range process.ChildRoles(c.Dir) {
+		if !r.Alive() {
 			if err := r.Release(); err != nil {
 				return err
 			}
@@ -63,8 +63,8 @@ func (c *Cluster) releaseDead() error {
 // startMissing starts the stopped local nodes of a cluster whose supervisor is running.
 func (c *Cluster) startMissing(ctx context.Context) error {
 	var missing []string
-	for _, name := range c.snapshot().Here() {
-		if !c.node(name).Lives() {
+	for _, name := range c.snapshot().LocalNodes() {
+		if !c.node(name).Alive() {
 			missing = append(missing, name)
 		}
 	}
@@ -87,9 +87,9 @@ var ErrIncomplete = errors.New("some Regions are unavailable")
 func (c *Cluster) AwaitReady(ctx context.Context) error {
 	lastMessage := ""
 	lost := map[string]bool{} // exited nodes that were already reported
-	for start, pace := time.Now(), client.NewPace(); ; {
-		if !process.Supervisor(c.Dir).Lives() {
-			return fmt.Errorf("the supervisor exited%s:\n%s", c.diskHint(), process.Supervisor(c.Dir).LastWords())
+	for start, pace := time.Now(), client.NewBackoff(); ; {
+		if !process.Supervisor(c.Dir).Alive() {
+			return fmt.Errorf("the supervisor exited%s:\n%s", c.diskHint(), process.Supervisor(c.Dir).LogTail())
 		}
 		missing, noQuorum, err := c.readiness(ctx, lost)
 		if err != nil {
@@ -109,7 +109,7 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 			lastMessage = now
 			c.Note("waiting for %s", now)
 		}
-		if lastMessage != "" && c.Dir.DiskFull() && !process.Front(c.Dir).Lives() { // the front door cannot write its PID file
+		if lastMessage != "" && c.Dir.DiskFull() && !process.Front(c.Dir).Alive() { // the front door cannot write its PID file
 			return fmt.Errorf("%w: the front door cannot start%s", ErrIncomplete, c.diskHint())
 		}
 		if pace.Wait(ctx) != nil {
@@ -179,7 +179,7 @@ func (c *Cluster) everBootstrapped() bool {
 func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing, noQuorum []string, err error) {
 	ready := "/_meridian/ready"
 	for _, r := range c.snapshot().Regions {
-		if r.Bootstrapped && len(r.Here()) == 0 { // all nodes are remote, and their machines may be off
+		if r.Bootstrapped && len(r.LocalNodes()) == 0 { // all nodes are remote, and their machines may be off
 			ready = "/_meridian/health"
 			continue
 		}
@@ -195,7 +195,7 @@ func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing,
 				continue
 			}
 			lost[n.Name] = true
-			why := fmt.Errorf("node %s exited during startup%s:\n%s", n.Name, c.diskHint(), c.node(n.Name).LastWords())
+			why := fmt.Errorf("node %s exited during startup%s:\n%s", n.Name, c.diskHint(), c.node(n.Name).LogTail())
 			if !c.everBootstrapped() {
 				return nil, nil, why
 			}
@@ -216,7 +216,7 @@ func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing,
 // portConflictHint returns a message suffix if the front door failed because its port was taken
 // after the initial check.
 func (c *Cluster) portConflictHint() string {
-	if !strings.Contains(process.Front(c.Dir).LastWords(), syscall.EADDRINUSE.Error()) {
+	if !strings.Contains(process.Front(c.Dir).LogTail(), syscall.EADDRINUSE.Error()) {
 		return ""
 	}
 	return ", because another program has taken " + c.snapshot().Addr(c.snapshot().Port)

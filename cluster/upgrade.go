@@ -49,7 +49,7 @@ func (c *Cluster) levelOf(ctx context.Context, r *layout.Region) (level uint32) 
 	for _, s := range c.Client().Statuses(ctx, r) {
 		level = max(level, s.FeatureLevel)
 	}
-	for _, name := range r.Here() {
+	for _, name := range r.LocalNodes() {
 		if level > 0 {
 			break
 		}

@@ -12,7 +12,7 @@ type Announcer struct {
 }
 
 // Current returns the most recently announced Leadership.
-func (a *Announcer) Now() Leadership {
+func (a *Announcer) Current() Leadership {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.current

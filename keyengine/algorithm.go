@@ -15,16 +15,16 @@ const (
 )
 
 // KeyOrigin returns the key's origin in the form used in API responses.
-func (u *Usable) KeyOrigin() *kmsapi.OriginType { return new(kmsapi.OriginType(u.Origin)) }
+func (u *UsableKey) KeyOrigin() *kmsapi.OriginType { return new(kmsapi.OriginType(u.Origin)) }
 
 // Symmetric reports whether this is a symmetric encryption key, whose ciphertexts embed the key ID.
-func (u *Usable) Symmetric() bool {
+func (u *UsableKey) Symmetric() bool {
 	spec, _ := keyspec.Lookup(u.Spec)
 	return spec.Class == keyspec.Symmetric
 }
 
 // Algorithm looks up an algorithm by name. It fails if the key's spec and usage do not support it.
-func (u *Usable) Algorithm(name string) (keyspec.Algorithm, error) {
+func (u *UsableKey) Algorithm(name string) (keyspec.Algorithm, error) {
 	spec, _ := keyspec.Lookup(u.Spec)
 	usage, _ := spec.Usage(u.Usage)
 	a, ok := usage.Algorithm(name)
@@ -35,7 +35,7 @@ func (u *Usable) Algorithm(name string) (keyspec.Algorithm, error) {
 }
 
 // CheckPlaintext rejects a plaintext of size bytes if it is too long for the algorithm.
-func (u *Usable) CheckPlaintext(a keyspec.Algorithm, size int) error {
+func (u *UsableKey) CheckPlaintext(a keyspec.Algorithm, size int) error {
 	if size > a.MaxBytes {
 		return apiError(kmsapi.ValidationException, "Algorithm %s and key spec %s cannot encrypt data larger than %d bytes.", a.Name, u.Spec, a.MaxBytes)
 	}
@@ -44,7 +44,7 @@ func (u *Usable) CheckPlaintext(a keyspec.Algorithm, size int) error {
 
 // CheckMessage validates the type and length of a message to be signed or verified with the
 // algorithm. It returns the message type, which defaults to RAW.
-func (u *Usable) CheckMessage(a keyspec.Algorithm, requested *kmsapi.MessageType, size int) (string, error) {
+func (u *UsableKey) CheckMessage(a keyspec.Algorithm, requested *kmsapi.MessageType, size int) (string, error) {
 	kind := string(val(requested))
 	if kind == "" {
 		kind = messageRaw
@@ -77,7 +77,7 @@ func messageSize(a keyspec.Algorithm, kind string) int {
 
 // messageTypeError returns the error for an unsupported message type. The error names the key spec
 // if none of the spec's algorithms accepts the type, and the algorithm otherwise.
-func (u *Usable) messageTypeError(a keyspec.Algorithm, kind string) error {
+func (u *UsableKey) messageTypeError(a keyspec.Algorithm, kind string) error {
 	spec, _ := keyspec.Lookup(u.Spec)
 	usage, _ := spec.Usage(u.Usage)
 	if slices.ContainsFunc(usage.Algorithms, func(other keyspec.Algorithm) bool { return messageSize(other, kind) > 0 }) {
@@ -88,7 +88,7 @@ func (u *Usable) messageTypeError(a keyspec.Algorithm, kind string) error {
 
 // DescribePublicKey builds the GetPublicKey response. PublicKey is filled in only for imported
 // keys; for other keys, the caller derives it from the returned key's material.
-func (v *View) DescribePublicKey(f Facts, in *kmsapi.GetPublicKeyRequest) (*kmsapi.GetPublicKeyResponse, *Usable, error) {
+func (v *View) DescribePublicKey(f Facts, in *kmsapi.GetPublicKeyRequest) (*kmsapi.GetPublicKeyResponse, *UsableKey, error) {
 	t, err := v.resolve(f, "GetPublicKey", val(in.KeyId), byKeyOrAlias)
 	if err != nil {
 		return nil, nil, err

@@ -22,7 +22,7 @@ func TestAlgorithmsMatchKeySpecTable(t *testing.T) {
 	}
 	for _, s := range keyspec.All() {
 		for _, usage := range s.Usages {
-			key := &keyengine.Usable{Spec: s.Name, Usage: usage.Name}
+			key := &keyengine.UsableKey{Spec: s.Name, Usage: usage.Name}
 			if key.Symmetric() != (s.Name == keyspec.SymmetricDefault) {
 				t.Errorf("%s: symmetric %t", s.Name, key.Symmetric())
 			}
@@ -65,7 +65,7 @@ func TestMessages(t *testing.T) {
 		{"ML_DSA_65", "ML_DSA_SHAKE_256", "EXTERNAL_MU", 32, "External mu is invalid length for algorithm ML_DSA_SHAKE_256."},
 		{"ML_DSA_65", "ML_DSA_SHAKE_256", "DIGEST", 64, "Message type DIGEST is incompatible with key spec ML_DSA_65."},
 	} {
-		key := &keyengine.Usable{Spec: c.spec, Usage: keyspec.SignVerify}
+		key := &keyengine.UsableKey{Spec: c.spec, Usage: keyspec.SignVerify}
 		a, err := key.Algorithm(c.algorithm)
 		if err != nil {
 			t.Fatal(err)
@@ -97,7 +97,7 @@ func TestPlaintexts(t *testing.T) {
 		{"RSA_4096", "RSAES_OAEP_SHA_1", 471, "Algorithm RSAES_OAEP_SHA_1 and key spec RSA_4096 cannot encrypt data larger than 470 bytes."},
 		{"SM2", "SM2PKE", 1025, "Algorithm SM2PKE and key spec SM2 cannot encrypt data larger than 1024 bytes."},
 	} {
-		key := &keyengine.Usable{Spec: c.spec, Usage: keyspec.EncryptDecrypt}
+		key := &keyengine.UsableKey{Spec: c.spec, Usage: keyspec.EncryptDecrypt}
 		a, err := key.Algorithm(c.algorithm)
 		if err != nil {
 			t.Fatal(err)
@@ -109,7 +109,7 @@ func TestPlaintexts(t *testing.T) {
 // check asserts that err is a ValidationException with the message want, or nil if want is empty.
 func check(t *testing.T, what string, err error, want string) {
 	t.Helper()
-	var f *kmsapi.Fault
+	var f *kmsapi.Error
 	switch {
 	case want == "" && err != nil:
 		t.Errorf("%s: %v", what, err)
@@ -133,7 +133,7 @@ func TestNewKeySpec(t *testing.T) {
 					}
 					continue
 				}
-				var f *kmsapi.Fault
+				var f *kmsapi.Error
 				if !errors.As(err, &f) || f.Code != kmsapi.UnsupportedOperationException {
 					t.Errorf("%s %s in %s: %s, %v", s.Name, u.Name, p.Region, name, err)
 				}

@@ -51,7 +51,7 @@ func (c CreateAlias) decide(d *draft) (any, error) {
 	if err := checkNewAlias(name); err != nil {
 		return nil, err
 	}
-	if err := d.AuthorizeAlone(d.facts, "CreateAlias", d.place.aliasARN(account, name)); err != nil {
+	if err := d.AuthorizeResource(d.facts, "CreateAlias", d.place.aliasARN(account, name)); err != nil {
 		return nil, err
 	}
 	t, err := d.aliasTarget("CreateAlias", c.Request.TargetKeyId)
@@ -134,7 +134,7 @@ func (c UpdateAlias) decide(d *draft) (any, error) {
 	return nil, nil
 }
 
-func sameKind(a, b *family.Shared) bool {
+func sameKind(a, b *family.Record) bool {
 	x, _ := keyspec.Lookup(a.Spec)
 	y, _ := keyspec.Lookup(b.Spec)
 	return x.Class == y.Class && a.Usage == b.Usage
@@ -157,7 +157,7 @@ func (d *draft) aliasForUpdate(op, account, name string) (*Alias, *target, error
 	if err := checkAliasName(name); err != nil {
 		return nil, nil, err
 	}
-	if err := d.AuthorizeAlone(d.facts, op, d.place.aliasARN(account, name)); err != nil {
+	if err := d.AuthorizeResource(d.facts, op, d.place.aliasARN(account, name)); err != nil {
 		return nil, nil, err
 	}
 	a, ok := d.alias(account, name)
@@ -174,7 +174,7 @@ func (d *draft) aliasForUpdate(op, account, name string) (*Alias, *target, error
 // ListAliases returns a page of the account's aliases in this Region, optionally limited to one
 // key.
 func (v *View) ListAliases(f Facts, in *kmsapi.ListAliasesRequest) (*kmsapi.ListAliasesResponse, error) {
-	if err := v.AuthorizeAlone(f, "ListAliases", "*"); err != nil {
+	if err := v.AuthorizeResource(f, "ListAliases", "*"); err != nil {
 		return nil, err
 	}
 	account := f.Caller.Account

@@ -92,10 +92,10 @@ func (t *target) authorizeRetire(f Facts, id string, g *Grant) error {
 		return err
 	}
 	r := policy.Retirement{
-		Grant: id, Grantee: g.Grantee, Retiring: g.Retiring, ByGrantee: g.Allows("RetireGrant", nil) && a.Who.Is(g.GranteeID),
+		Grant: id, Grantee: g.Grantee, Retiring: g.Retiring, ByGrantee: g.Allows("RetireGrant", nil) && a.Who.MatchesID(g.GranteeID),
 		Issuer: "arn:" + t.view.place.Partition + ":iam::" + g.Issuer + ":root",
 	}
-	if !a.Who.Is(g.RetiringID) {
+	if !a.Who.MatchesID(g.RetiringID) {
 		r.Retiring = ""
 	}
 	d := policy.EvaluateRetire(&i.request, &i.policies, &r)
@@ -104,7 +104,7 @@ func (t *target) authorizeRetire(f Facts, id string, g *Grant) error {
 
 // AuthorizeResource authorizes op on a resource other than a key, so no key policy applies. The
 // resource is an alias ARN, a principal ARN or "*".
-func (v *View) AuthorizeAlone(f Facts, op, resource string) error {
+func (v *View) AuthorizeResource(f Facts, op, resource string) error {
 	a := f.Asker
 	if a == nil {
 		return nil
@@ -179,8 +179,8 @@ func (a *AuthRequest) enforce(q *policy.Request, d policy.Decision, note string)
 
 // authorizeCreate checks that the caller may create a key and, if tags are given, tag it.
 func (v *View) authorizeCreate(f Facts, op string, tags []kmsapi.Tag) error {
-	if err := v.AuthorizeAlone(f, op, "*"); err != nil || len(tags) == 0 {
+	if err := v.AuthorizeResource(f, op, "*"); err != nil || len(tags) == 0 {
 		return err
 	}
-	return v.AuthorizeAlone(f, "TagResource", "*")
+	return v.AuthorizeResource(f, "TagResource", "*")
 }

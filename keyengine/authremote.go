@@ -32,7 +32,7 @@ func (v *View) AuthorizeReplica(f Facts, ref Ref, kind Kind, init family.Init) e
 
 // ReplicaAuditEntry returns the CreateKey request and response that the destination Region writes
 // to its audit log when another Region replicates a key to it.
-func ReplicaCall(p Place, r *family.Shared, init family.Init) (*kmsapi.CreateKeyRequest, *kmsapi.CreateKeyResponse) {
+func ReplicaAuditEntry(p Place, r *family.Record, init family.Init) (*kmsapi.CreateKeyRequest, *kmsapi.CreateKeyResponse) {
 	in := &kmsapi.CreateKeyRequest{
 		BypassPolicyLockoutSafetyCheck: new(init.BypassSafety), Description: new(init.Description), MultiRegion: new(true),
 		KeySpec: new(kmsapi.KeySpec(r.Spec)), KeyUsage: new(kmsapi.KeyUsageType(r.Usage)), Origin: new(kmsapi.OriginType(r.Origin)),
@@ -63,9 +63,9 @@ func (v *View) AuthorizePrimary(f Facts, ref Ref) error {
 // CheckPermission authorizes one permission, given without the "kms:" prefix, on the key keyID. An
 // empty keyID means the resource "*". It returns an API error if access is denied or the key does
 // not exist.
-func (v *View) Judge(f Facts, permission, keyID string) error {
+func (v *View) CheckPermission(f Facts, permission, keyID string) error {
 	if keyID == "" {
-		return v.AuthorizeAlone(f, permission, "*")
+		return v.AuthorizeResource(f, permission, "*")
 	}
 	t, err := v.locate(f, permission, keyID, byKeyOrAlias)
 	if err != nil {
@@ -75,7 +75,7 @@ func (v *View) Judge(f Facts, permission, keyID string) error {
 }
 
 // IsPermission reports whether permission, given without the "kms:" prefix, is a KMS IAM action.
-func Aware(permission string) bool {
+func IsPermission(permission string) bool {
 	_, ok := kmsapi.Lookup(operationOf(permission))
 	return ok && permission != "ReEncrypt"
 }

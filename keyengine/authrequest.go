@@ -63,16 +63,16 @@ type parsedKey struct {
 	*Key
 	tags     map[string]string
 	document *policy.Document // nil if the key policy does not parse
-	backing  Stored           // set only for a key in a custom key store
+	backing  BackingKey       // set only for a key in a custom key store
 }
 
 func parseKey(key, row []byte) any {
 	k := decode[Key](key, row)
-	r := &parsedKey{Key: k, tags: tagMap(k.Tags), backing: Stored{Store: StoreRef{Account: parseRef(key[len(prefixKey):]).Account, ID: k.StoreID}, ManagerKey: k.ManagerKey}}
+	r := &parsedKey{Key: k, tags: tagMap(k.Tags), backing: BackingKey{Store: StoreRef{Account: parseRef(key[len(prefixKey):]).Account, ID: k.StoreID}, ManagerKey: k.ManagerKey}}
 	if doc, err := policy.Parse(k.Policy); err == nil {
 		r.document = doc
 		if len(k.PolicyIDs) > 0 {
-			r.document = doc.For(k.idOf)
+			r.document = doc.BindIDs(k.idOf)
 		}
 	}
 	return r

@@ -45,7 +45,7 @@ type Work struct {
 }
 
 // ScheduledWork yields the actions due at or after from, earliest first.
-func (v *View) Waiting(from int64) iter.Seq[Work] {
+func (v *View) ScheduledWork(from int64) iter.Seq[Work] {
 	after := dueRow(from, Ref{})[:len(prefixDue)+8] // sorts before every row with that timestamp
 	return func(yield func(Work) bool) {
 		for k := range v.rows.Scan([]byte(prefixDue), after) {

@@ -65,7 +65,7 @@ func one(s string) []string {
 
 // keyValues looks up the condition keys that describe the KMS key, such as kms:KeySpec.
 func (c *conditionContext) keyValues(key string) (values []string, ok bool) {
-	var kind family.Shared
+	var kind family.Record
 	switch {
 	case c.target != nil:
 		kind = c.target.local.Shared
@@ -105,12 +105,12 @@ func (c *conditionContext) keyValues(key string) (values []string, ok bool) {
 
 // requestedKind returns the spec, usage, origin and multi-Region flag of the key that a CreateKey
 // request would create. It returns false for other requests.
-func requestedKind(p Place, in kmsapi.Input) (family.Shared, bool) {
+func requestedKind(p Place, in kmsapi.Input) (family.Record, bool) {
 	create, ok := in.(*kmsapi.CreateKeyRequest)
 	if !ok {
-		return family.Shared{}, false
+		return family.Record{}, false
 	}
-	r := family.Shared{Multi: val(create.MultiRegion), Origin: string(val(create.Origin))}
+	r := family.Record{Multi: val(create.MultiRegion), Origin: string(val(create.Origin))}
 	if r.Origin == "" {
 		r.Origin = family.OriginAWS
 	}

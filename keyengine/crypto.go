@@ -11,7 +11,7 @@ import (
 
 // UsableKey describes a key that has passed the authorization, usage and state checks for a
 // cryptographic operation.
-type Usable struct {
+type UsableKey struct {
 	Ref     Ref
 	ARN     string
 	Spec    string
@@ -19,15 +19,15 @@ type Usable struct {
 	Origin  string
 	Current family.MaterialID // material for new ciphertexts and signatures
 	Held    []family.MaterialID
-	Stored  *Stored // backing key in a custom key store, or nil
+	Stored  *BackingKey // backing key in a custom key store, or nil
 }
 
 // Holds reports whether this Region has the key material id for the key.
-func (u *Usable) Holds(id family.MaterialID) bool { return slices.Contains(u.Held, id) }
+func (u *UsableKey) Holds(id family.MaterialID) bool { return slices.Contains(u.Held, id) }
 
 // Use resolves keyID for a cryptographic operation and checks the caller's permission, the key
 // usage and the key state. For ReEncrypt, op must be ReEncryptFrom or ReEncryptTo.
-func (v *View) Use(f Facts, op, keyID string) (*Usable, error) {
+func (v *View) Use(f Facts, op, keyID string) (*UsableKey, error) {
 	t, err := v.resolve(f, op, keyID, byKeyOrAlias)
 	if err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func (v *View) Use(f Facts, op, keyID string) (*Usable, error) {
 // UseForCiphertext is like Use for the key ref that is embedded in a ciphertext. If keyID is not
 // nil, it must identify the same key. Related multi-Region keys share one Ref, so any of them can
 // decrypt.
-func (v *View) UseForCiphertext(f Facts, op string, keyID *string, ref Ref) (*Usable, error) {
+func (v *View) UseForCiphertext(f Facts, op string, keyID *string, ref Ref) (*UsableKey, error) {
 	var named *target
 	var lookupErr error
 	if keyID != nil {
@@ -76,7 +76,7 @@ func (v *View) ciphertextKey(f Facts, op string, ref Ref) (*target, error) {
 }
 
 // useToDecrypt is like use for a key embedded in a ciphertext, which must be symmetric.
-func (t *target) useToDecrypt(f Facts, op string) (*Usable, error) {
+func (t *target) useToDecrypt(f Facts, op string) (*UsableKey, error) {
 	if spec, _ := keyspec.Lookup(t.local.Shared.Spec); spec.Class != keyspec.Symmetric {
 		return nil, apiError(kmsapi.InvalidCiphertextException, "")
 	}
@@ -84,7 +84,7 @@ func (t *target) useToDecrypt(f Facts, op string) (*Usable, error) {
 }
 
 // use checks that the key's usage and then its state allow a cryptographic operation.
-func (t *target) use(f Facts, permission string) (*Usable, error) {
+func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 	op := operationOf(permission)
 	if err := t.checkUsage(op); err != nil {
 		return nil, err
@@ -93,15 +93,15 @@ func (t *target) use(f Facts, permission string) (*Usable, error) {
 		return nil, err
 	}
 	if op != "GetPublicKey" && t.importExpired(f.Now) { // expired, but RunDue has not erased the material yet
-		return nil, t.rejectionError(&family.Refusal{Cause: family.StatePendingImport})
+		return nil, t.rejectionError(&family.Rejection{Cause: family.StatePendingImport})
 	}
 	r := &t.local.Shared
 	stored, _, err := t.backing()
 	if err != nil {
 		return nil, err
 	}
-	return &Usable{
-		Ref: t.ref, ARN: t.arn, Spec: r.Spec, Usage: r.Usage, Origin: r.Origin, Current: t.local.Encrypts(), Held: t.local.Held, Stored: stored,
+	return &UsableKey{
+		Ref: t.ref, ARN: t.arn, Spec: r.Spec, Usage: r.Usage, Origin: r.Origin, Current: t.local.EncryptionMaterial(), Held: t.local.Held, Stored: stored,
 	}, nil
 }
 
@@ -126,7 +126,7 @@ func (t *target) checkPublic() error {
 	case spec.Class == keyspec.Asymmetric:
 		return nil
 	case t.local.State == family.PendingImport: // AWS reports this state before the wrong key type
-		return t.rejectionError(&family.Refusal{Cause: family.StatePendingImport})
+		return t.rejectionError(&family.Rejection{Cause: family.StatePendingImport})
 	}
 	return apiError(kmsapi.UnsupportedOperationException, "")
 }

@@ -188,7 +188,7 @@ func (v *View) CustomStores(account string) iter.Seq2[StoreRef, *CustomStore] {
 }
 
 // TransitioningStores yields the custom key stores that are connecting or disconnecting.
-func (v *View) UnsettledStores() iter.Seq[StoreRef] {
+func (v *View) TransitioningStores() iter.Seq[StoreRef] {
 	return func(yield func(StoreRef) bool) {
 		for k := range v.rows.Scan([]byte(prefixTransitioning), nil) {
 			if !yield(parseStore(k[len(prefixTransitioning):])) {
@@ -221,7 +221,7 @@ func storeNotFound(which string) error {
 // DescribeCustomKeyStores returns a page of the account's custom key stores. It omits XKS proxy
 // access key IDs, which are stored with the encrypted credential.
 func (v *View) DescribeCustomKeyStores(f Facts, in *kmsapi.DescribeCustomKeyStoresRequest) (*kmsapi.DescribeCustomKeyStoresResponse, error) {
-	if err := v.AuthorizeAlone(f, "DescribeCustomKeyStores", "*"); err != nil {
+	if err := v.AuthorizeResource(f, "DescribeCustomKeyStores", "*"); err != nil {
 		return nil, err
 	}
 	if in.CustomKeyStoreId != nil && in.CustomKeyStoreName != nil {

@@ -18,11 +18,11 @@ type CreateCustomKeyStore struct {
 	Request    *kmsapi.CreateCustomKeyStoreRequest
 	StoreID    string
 	Credential NewMaterial
-	Unfit      *kmsapi.Fault // key manager error, returned only if all other checks pass
+	Unfit      *kmsapi.Error // key manager error, returned only if all other checks pass
 }
 
 func (c CreateCustomKeyStore) decide(d *draft) (any, error) {
-	if err := d.AuthorizeAlone(d.facts, c.Operation(), "*"); err != nil {
+	if err := d.AuthorizeResource(d.facts, c.Operation(), "*"); err != nil {
 		return nil, err
 	}
 	manager, kind, err := RequestedManager(d.facts.Caller.Account, c.Request)
@@ -61,7 +61,7 @@ func CredentialOwner(account string) Ref { return Ref{Account: account} }
 // that the decision persists.
 func (d *draft) acceptCredential(ref StoreRef, m NewMaterial) NewMaterial {
 	m.Leaf = max(d.NextLeaf(), d.facts.Leaf)
-	d.materials = append(d.materials, TakenUp{NewMaterial: m, Ref: CredentialOwner(ref.Account), Spec: CredentialSpec})
+	d.materials = append(d.materials, AcceptedMaterial{NewMaterial: m, Ref: CredentialOwner(ref.Account), Spec: CredentialSpec})
 	return m
 }
 
@@ -179,7 +179,7 @@ func checkParams(kind string, required, forbidden []param) error {
 type UpdateCustomKeyStore struct {
 	Request    *kmsapi.UpdateCustomKeyStoreRequest
 	Credential NewMaterial
-	Unfit      *kmsapi.Fault // key manager error, returned only if all other checks pass
+	Unfit      *kmsapi.Error // key manager error, returned only if all other checks pass
 }
 
 func (c UpdateCustomKeyStore) decide(d *draft) (any, error) {
@@ -208,7 +208,7 @@ func (c UpdateCustomKeyStore) decide(d *draft) (any, error) {
 // StoreToUpdate validates an UpdateCustomKeyStore request and returns a copy of the store with all
 // changes applied except the credential.
 func (v *View) StoreToUpdate(f Facts, in *kmsapi.UpdateCustomKeyStoreRequest) (StoreRef, *CustomStore, error) {
-	if err := v.AuthorizeAlone(f, "UpdateCustomKeyStore", "*"); err != nil {
+	if err := v.AuthorizeResource(f, "UpdateCustomKeyStore", "*"); err != nil {
 		return StoreRef{}, nil, err
 	}
 	ref, was, err := v.findStore(f, in.CustomKeyStoreId)
@@ -296,7 +296,7 @@ type DeleteCustomKeyStore struct {
 }
 
 func (c DeleteCustomKeyStore) decide(d *draft) (any, error) {
-	if err := d.AuthorizeAlone(d.facts, c.Operation(), "*"); err != nil {
+	if err := d.AuthorizeResource(d.facts, c.Operation(), "*"); err != nil {
 		return nil, err
 	}
 	ref, store, err := d.findStore(d.facts, c.Request.CustomKeyStoreId)

@@ -10,7 +10,7 @@ import (
 // connects asynchronously and reports the result with [SettleCustomStore].
 type ConnectCustomKeyStore struct {
 	Request *kmsapi.ConnectCustomKeyStoreRequest
-	Unfit   *kmsapi.Fault // error from the preliminary CloudHSM cluster check
+	Unfit   *kmsapi.Error // error from the preliminary CloudHSM cluster check
 }
 
 func (c ConnectCustomKeyStore) decide(d *draft) (any, error) {
@@ -30,7 +30,7 @@ func (c ConnectCustomKeyStore) decide(d *draft) (any, error) {
 // StoreToConnect authorizes a ConnectCustomKeyStore request and returns the store. It fails if the
 // store is FAILED or DISCONNECTING.
 func (v *View) StoreToConnect(f Facts, in *kmsapi.ConnectCustomKeyStoreRequest) (StoreRef, *CustomStore, error) {
-	if err := v.AuthorizeAlone(f, "ConnectCustomKeyStore", "*"); err != nil {
+	if err := v.AuthorizeResource(f, "ConnectCustomKeyStore", "*"); err != nil {
 		return StoreRef{}, nil, err
 	}
 	ref, store, err := v.findStore(f, in.CustomKeyStoreId)
@@ -52,7 +52,7 @@ type DisconnectCustomKeyStore struct {
 }
 
 func (c DisconnectCustomKeyStore) decide(d *draft) (any, error) {
-	if err := d.AuthorizeAlone(d.facts, c.Operation(), "*"); err != nil {
+	if err := d.AuthorizeResource(d.facts, c.Operation(), "*"); err != nil {
 		return nil, err
 	}
 	ref, store, err := d.findStore(d.facts, c.Request.CustomKeyStoreId)
@@ -124,7 +124,7 @@ func (v *View) storeForNewKey(f Facts, in *kmsapi.CreateKeyRequest) (ref StoreRe
 }
 
 // StoreForRandom returns the connected CloudHSM key store named by a GenerateRandom request.
-func (v *View) StoreToDraw(f Facts, id *string) (StoreRef, *CustomStore, error) {
+func (v *View) StoreForRandom(f Facts, id *string) (StoreRef, *CustomStore, error) {
 	ref, s, err := v.findStore(f, id)
 	switch {
 	case err != nil:
@@ -138,14 +138,14 @@ func (v *View) StoreToDraw(f Facts, id *string) (StoreRef, *CustomStore, error) 
 }
 
 // BackingKey identifies the key in a custom key store that backs a KMS key.
-type Stored struct {
+type BackingKey struct {
 	Store      StoreRef
 	ManagerKey string // key ID in the store's key manager
 }
 
 // backing returns the key's backing key and custom key store, or nils if the key is not in a store.
 // It fails if the key was deleted concurrently.
-func (t *target) backing() (*Stored, *CustomStore, error) {
+func (t *target) backing() (*BackingKey, *CustomStore, error) {
 	if !inStore(t.local.Shared.Origin) {
 		return nil, nil, nil
 	}
@@ -162,7 +162,7 @@ func (t *target) backing() (*Stored, *CustomStore, error) {
 
 // BackingKeyOf returns a key's backing key, or nil if the key does not exist or is not in a custom
 // key store.
-func (v *View) StoredKey(ref Ref) *Stored {
+func (v *View) BackingKeyOf(ref Ref) *BackingKey {
 	t, err := v.find(ref)
 	if err != nil {
 		return nil
@@ -199,7 +199,7 @@ func (v *View) StoresOf(account string, in kmsapi.Input) (ids []string) {
 		return []string{*id}
 	}
 	use := func(ref Ref) {
-		if key := v.StoredKey(ref); key != nil {
+		if key := v.BackingKeyOf(ref); key != nil {
 			ids = append(ids, key.Store.ID)
 		}
 	}

@@ -23,14 +23,14 @@ type Decision struct {
 	Reply  any // a kmsapi response, or nil if the operation has no output
 	// Materials lists the command's key materials that the events accepted. The caller must persist
 	// the secrets of these materials only, because nothing would ever delete any others.
-	Materials []TakenUp
+	Materials []AcceptedMaterial
 	// Changes holds the events' row changes as an overlay on the View. A caller that pipelines
 	// commands can decide the next one on this overlay before the events are committed.
 	Changes *rows.Overlay
 }
 
 // AcceptedMaterial is key material that a command supplied and that the key Ref now holds.
-type TakenUp struct {
+type AcceptedMaterial struct {
 	NewMaterial
 	Ref  Ref
 	Spec string // key spec
@@ -54,7 +54,7 @@ type draft struct {
 	facts     Facts
 	state     state
 	events    []Event
-	materials []TakenUp
+	materials []AcceptedMaterial
 }
 
 // emit adds an event to the decision and applies it to the draft's overlay.
@@ -89,16 +89,16 @@ func (d *draft) family(ref Ref, c family.Command, offered ...NewMaterial) error 
 // acceptMaterials assigns consecutive key hierarchy leaves to the offered materials that the key
 // newly holds, and emits MaterialsWrapped. Leaves are assigned in increasing order, so an unused
 // leaf below NextLeaf is never used later.
-func (d *draft) acceptMaterials(ref Ref, before, after *family.Local, offered []NewMaterial) {
+func (d *draft) acceptMaterials(ref Ref, before, after *family.MemberState, offered []NewMaterial) {
 	var taken []NewMaterial
 	leaf := max(d.NextLeaf(), d.facts.Leaf)
 	for _, m := range offered {
 		isNew := slices.Contains(after.Held, m.ID) && !slices.Contains(before.Held, m.ID)
-		if isNew && !slices.ContainsFunc(d.materials, func(t TakenUp) bool { return t.ID == m.ID }) {
+		if isNew && !slices.ContainsFunc(d.materials, func(t AcceptedMaterial) bool { return t.ID == m.ID }) {
 			m.Leaf = leaf
 			leaf++
 			taken = append(taken, m)
-			d.materials = append(d.materials, TakenUp{NewMaterial: m, Ref: ref, Spec: after.Shared.Spec})
+			d.materials = append(d.materials, AcceptedMaterial{NewMaterial: m, Ref: ref, Spec: after.Shared.Spec})
 		}
 	}
 	if len(taken) > 0 {
@@ -109,7 +109,7 @@ func (d *draft) acceptMaterials(ref Ref, before, after *family.Local, offered []
 // runFamily is like family for a client request: it converts a rejection into a KMS API error.
 func (d *draft) runFamily(t *target, c family.Command, offered ...NewMaterial) error {
 	err := d.family(t.ref, c, offered...)
-	var r *family.Refusal
+	var r *family.Rejection
 	if errors.As(err, &r) {
 		return t.rejectionError(r)
 	}

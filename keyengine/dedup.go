@@ -8,7 +8,7 @@ import (
 
 // DedupWindow is how long a command's response is cached to deduplicate retries, in milliseconds of
 // log record time.
-const RememberedFor = 15 * 60 * 1000
+const DedupWindow = 15 * 60 * 1000
 
 // expireBatchSize is the maximum number of expired responses that each command deletes. It exceeds
 // one so that the cache shrinks when the load falls.
@@ -30,10 +30,10 @@ func expiryRow(until int64, dedup []byte) []byte {
 
 // ReplyExpiryPrefix returns the prefix of the deduplication cache's expiry index. Each command
 // scans and deletes from the start of this range.
-func OldestReplies() []byte { return []byte(prefixExpiry) }
+func ReplyExpiryPrefix() []byte { return []byte(prefixExpiry) }
 
 // CommandReply is a command's response, cached so that a retry returns the same result.
-type Answer struct {
+type CommandReply struct {
 	Dedup     []byte // deduplication key; if empty, the response is not cached
 	Operation string
 	Reply     []byte
@@ -42,7 +42,7 @@ type Answer struct {
 // EvolveCommands caches the responses of one log record's commands and performs incremental garbage
 // collection: for each command, it deletes a few expired responses and a few grants of deleted
 // keys. Call it once per log record, after applying the events, with the record's time as at.
-func EvolveCommands(w rows.Writer, at int64, responses []Answer) {
+func EvolveCommands(w rows.Writer, at int64, responses []CommandReply) {
 	s := state{Writer: w}
 	grants, replies := true, true // whether garbage may remain; this loop creates none
 	for _, a := range responses {
@@ -68,17 +68,17 @@ func (s state) expireReplies(at int64) (more bool) {
 	return len(oldest) == expireBatchSize
 }
 
-func (s state) cacheReply(at int64, a Answer) {
+func (s state) cacheReply(at int64, a CommandReply) {
 	if old, ok := load[dedupEntry](s, replyRow(a.Dedup)); ok {
 		s.Delete(expiryRow(old.Until, a.Dedup))
 	}
-	until := at + RememberedFor
+	until := at + DedupWindow
 	s.put(replyRow(a.Dedup), &dedupEntry{Operation: a.Operation, Reply: a.Reply, Until: until})
 	s.mark(expiryRow(until, a.Dedup))
 }
 
 // CachedReply returns the operation name and response cached under a deduplication key.
-func (v *View) Remembered(dedup []byte) (operation string, reply []byte, ok bool) {
+func (v *View) CachedReply(dedup []byte) (operation string, reply []byte, ok bool) {
 	m, ok := load[dedupEntry](v.rows, replyRow(dedup))
 	if !ok {
 		return "", nil, false

@@ -18,7 +18,7 @@ func dedupKey(n int) []byte { return fmt.Appendf(nil, "%032d", n) }
 
 // evolveCommand calls EvolveCommands for a log record with a single command.
 func evolveCommand(w rows.Writer, at int64, dedup []byte, operation string, reply []byte) {
-	keyengine.EvolveCommands(w, at, []keyengine.Answer{{Dedup: dedup, Operation: operation, Reply: reply}})
+	keyengine.EvolveCommands(w, at, []keyengine.CommandReply{{Dedup: dedup, Operation: operation, Reply: reply}})
 }
 
 func TestCachedReplyExpires(t *testing.T) {
@@ -26,23 +26,23 @@ func TestCachedReplyExpires(t *testing.T) {
 	view := keyengine.NewView(&m, keyengine.Place{Partition: "aws", Region: "us-east-1"})
 	evolveCommand(&m, start, dedupKey(1), "CreateKey", []byte("reply"))
 
-	op, reply, ok := view.Remembered(dedupKey(1))
+	op, reply, ok := view.CachedReply(dedupKey(1))
 	if !ok || op != "CreateKey" || !bytes.Equal(reply, []byte("reply")) {
 		t.Fatalf("remembered %q %q %v", op, reply, ok)
 	}
-	if _, _, ok := view.Remembered(dedupKey(2)); ok {
+	if _, _, ok := view.CachedReply(dedupKey(2)); ok {
 		t.Fatal("found a reply for an unknown key")
 	}
-	if _, _, ok := view.Remembered(nil); ok {
+	if _, _, ok := view.CachedReply(nil); ok {
 		t.Fatal("found a reply for an empty key")
 	}
 
-	evolveCommand(&m, start+keyengine.RememberedFor-1, nil, "RunDue", nil)
-	if _, _, ok := view.Remembered(dedupKey(1)); !ok {
+	evolveCommand(&m, start+keyengine.DedupWindow-1, nil, "RunDue", nil)
+	if _, _, ok := view.CachedReply(dedupKey(1)); !ok {
 		t.Fatal("reply expired too early")
 	}
-	evolveCommand(&m, start+keyengine.RememberedFor, nil, "RunDue", nil)
-	if _, _, ok := view.Remembered(dedupKey(1)); ok {
+	evolveCommand(&m, start+keyengine.DedupWindow, nil, "RunDue", nil)
+	if _, _, ok := view.CachedReply(dedupKey(1)); ok {
 		t.Fatal("reply did not expire")
 	}
 	if m.Len() != 0 {
@@ -55,7 +55,7 @@ func TestReplyExpiryIsIncremental(t *testing.T) {
 	for i := range 100 {
 		evolveCommand(&m, start, dedupKey(i), "CreateKey", nil)
 	}
-	late := int64(start + 2*keyengine.RememberedFor)
+	late := int64(start + 2*keyengine.DedupWindow)
 	before := m.Len()
 	evolveCommand(&m, late, nil, "RunDue", nil)
 	if removed := before - m.Len(); removed == 0 || removed > 20 {
@@ -74,8 +74,8 @@ func TestReusedDedupKeyResetsExpiry(t *testing.T) {
 	view := keyengine.NewView(&m, keyengine.Place{Partition: "aws", Region: "us-east-1"})
 	evolveCommand(&m, start, dedupKey(1), "CreateKey", []byte("first"))
 	evolveCommand(&m, start+1000, dedupKey(1), "CreateKey", []byte("second"))
-	evolveCommand(&m, start+keyengine.RememberedFor, nil, "RunDue", nil)
-	if _, reply, _ := view.Remembered(dedupKey(1)); !bytes.Equal(reply, []byte("second")) {
+	evolveCommand(&m, start+keyengine.DedupWindow, nil, "RunDue", nil)
+	if _, reply, _ := view.CachedReply(dedupKey(1)); !bytes.Equal(reply, []byte("second")) {
 		t.Fatalf("remembered %q", reply)
 	}
 	if m.Len() != 2 {
@@ -90,11 +90,11 @@ func TestEvolveCommandsBatch(t *testing.T) {
 		var together, alone rows.Memory
 		at := int64(start)
 		for range rapid.IntRange(1, 8).Draw(t, "records") {
-			at += rapid.Int64Range(0, keyengine.RememberedFor).Draw(t, "later")
-			answers := make([]keyengine.Answer, rapid.IntRange(1, 12).Draw(t, "commands"))
+			at += rapid.Int64Range(0, keyengine.DedupWindow).Draw(t, "later")
+			answers := make([]keyengine.CommandReply, rapid.IntRange(1, 12).Draw(t, "commands"))
 			for i := range answers {
 				if n := rapid.IntRange(0, 20).Draw(t, "command"); n > 0 {
-					answers[i] = keyengine.Answer{Dedup: dedupKey(n), Operation: "CreateKey", Reply: fmt.Append(nil, at, i)}
+					answers[i] = keyengine.CommandReply{Dedup: dedupKey(n), Operation: "CreateKey", Reply: fmt.Append(nil, at, i)}
 				}
 				keyengine.EvolveCommands(&alone, at, answers[i:i+1])
 			}
@@ -105,7 +105,7 @@ func TestEvolveCommandsBatch(t *testing.T) {
 		}
 	})
 	w := &scanCounter{Writer: new(rows.Memory)}
-	keyengine.EvolveCommands(w, start, make([]keyengine.Answer, 100))
+	keyengine.EvolveCommands(w, start, make([]keyengine.CommandReply, 100))
 	if w.n != 1 {
 		t.Errorf("%d scans for a hundred commands", w.n)
 	}

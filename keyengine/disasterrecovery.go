@@ -40,7 +40,7 @@ func (d *draft) runOperatorCommand(ref Ref, c family.Command) error {
 		return err
 	}
 	err := d.family(ref, c)
-	var r *family.Refusal
+	var r *family.Rejection
 	if errors.As(err, &r) {
 		return apiError(kmsapi.KMSInvalidStateException, "%v", r)
 	}

@@ -12,14 +12,14 @@ import (
 const minHandoffTimeout = 30_000
 
 // live reports whether the key exists in this Region and has not been deleted.
-func live(l *family.Local) bool {
+func live(l *family.MemberState) bool {
 	return l != nil && l.State != family.None && l.State != family.Deleted
 }
 
 // putFamily is the only writer of f/ rows. It also maintains the derived state: the pending
 // replication index, the due index and the key count. It cleans up after deleted keys and erased
 // key material.
-func (s state) putFamily(ref Ref, before, after *family.Local) {
+func (s state) putFamily(ref Ref, before, after *family.MemberState) {
 	s.put(familyRow(ref), after)
 	s.updateIndex(obligationRows(s.place, ref, before), obligationRows(s.place, ref, after))
 	s.updateIndex(dueRows(s.place, ref, before), dueRows(s.place, ref, after))
@@ -68,7 +68,7 @@ func (s state) deleteKeyRows(ref Ref) {
 
 // obligationRows returns a key's o/ index rows, one for each Region to which it must send an
 // update.
-func obligationRows(p Place, ref Ref, l *family.Local) [][]byte {
+func obligationRows(p Place, ref Ref, l *family.MemberState) [][]byte {
 	if l.State == family.None {
 		return nil
 	}
@@ -82,7 +82,7 @@ func obligationRows(p Place, ref Ref, l *family.Local) [][]byte {
 }
 
 // dueRows returns a key's t/ index row if the key has scheduled work.
-func dueRows(p Place, ref Ref, l *family.Local) [][]byte {
+func dueRows(p Place, ref Ref, l *family.MemberState) [][]byte {
 	at, ok := dueAt(p, l)
 	if !ok {
 		return nil
@@ -91,14 +91,14 @@ func dueRows(p Place, ref Ref, l *family.Local) [][]byte {
 }
 
 // dueAt returns the earliest time at which RunDue has work for the key.
-func dueAt(p Place, l *family.Local) (at int64, ok bool) {
+func dueAt(p Place, l *family.MemberState) (at int64, ok bool) {
 	consider := func(t int64) {
 		if !ok || t < at {
 			at, ok = t, true
 		}
 	}
 	if l.Suspended {
-		return 0, family.Resumes(p.Region, l)
+		return 0, family.CanResume(p.Region, l)
 	}
 	if !live(l) {
 		return 0, false
@@ -118,10 +118,10 @@ func dueAt(p Place, l *family.Local) (at int64, ok bool) {
 	return at, ok
 }
 
-func isPrimary(p Place, l *family.Local) bool { return l.Shared.Primary == p.Region }
+func isPrimary(p Place, l *family.MemberState) bool { return l.Shared.Primary == p.Region }
 
 // autoRotates reports whether the key's current state allows an automatic rotation to start.
-func autoRotates(p Place, l *family.Local) bool {
+func autoRotates(p Place, l *family.MemberState) bool {
 	return l.State == family.Enabled && !l.Updating && l.Halted == "" && !l.Suspended && isPrimary(p, l) &&
 		l.Shared.Rotation.Enabled && l.Shared.Pending.IsZero()
 }

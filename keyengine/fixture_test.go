@@ -350,7 +350,7 @@ func (w *fixture) sendRecord(from, to *testRegion, ref keyengine.Ref, secrets bo
 	var carried []keyengine.NewMaterial
 	if secrets {
 		o := family.Obligation{To: to.place.Region, What: family.SendRecord}
-		carried = to.rewrap(family.Carries(from.place.Region, l, o))
+		carried = to.rewrap(family.MaterialsToSend(from.place.Region, l, o))
 	}
 	d, err := w.decide(to, "", keyengine.ReceiveRecord{Record: l.Shared, Certificates: l.Certificates, Carried: carried})
 	if err != nil {
@@ -369,7 +369,7 @@ func (w *fixture) sendStatus(from, to *testRegion, ref keyengine.Ref) ([]keyengi
 	o := family.Obligation{To: to.place.Region, What: family.SendStatus}
 	d, err := w.decide(to, "", keyengine.ReceiveStatus{
 		Ref: ref, Status: family.StatusOf(from.place.Region, l),
-		Carried: to.rewrap(family.Carries(from.place.Region, l, o)),
+		Carried: to.rewrap(family.MaterialsToSend(from.place.Region, l, o)),
 	})
 	return d.Events, err
 }
@@ -425,7 +425,7 @@ func (w *fixture) runDue(s *testRegion) ([]keyengine.Event, error) {
 // fail with the ConnectionErrorCode failure unless it is empty.
 func (w *fixture) finishStoreTransitions(s *testRegion, failure string) ([]keyengine.Event, error) {
 	var events []keyengine.Event
-	for _, ref := range slices.Collect(s.view().UnsettledStores()) {
+	for _, ref := range slices.Collect(s.view().TransitioningStores()) {
 		store, _ := s.view().CustomStore(ref)
 		d, err := w.decide(s, "", keyengine.SettleCustomStore{Store: ref, Change: store.Connection.Change, Failure: failure})
 		if err != nil {

@@ -5,7 +5,7 @@ import "slices"
 // CanDelegate reports whether g permits creating the grant child. That requires g to include
 // CreateGrant and all of child's operations, and child's constraints to be at least as strict. A
 // subset constraint may gain pairs or become an equality constraint, but not the reverse.
-func (g *Grant) MayMake(child *Grant) bool {
+func (g *Grant) CanDelegate(child *Grant) bool {
 	if !slices.Contains(g.Operations, "CreateGrant") {
 		return false
 	}

@@ -49,7 +49,7 @@ func TestGrantDelegation(t *testing.T) {
 		{"CreateGrant,Decrypt =a:1", "Decrypt >a:1", false},
 		{"CreateGrant,Decrypt =a:1,b:2 >a:1", "Decrypt =B:2,a:1", true},
 	} {
-		if got := grantOf(c.parent).MayMake(grantOf(c.child)); got != c.want {
+		if got := grantOf(c.parent).CanDelegate(grantOf(c.child)); got != c.want {
 			t.Errorf("%s delegates %s: %t, want %t", c.parent, c.child, got, c.want)
 		}
 	}

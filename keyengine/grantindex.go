@@ -10,7 +10,7 @@ import (
 
 // GrantQuery describes the request that a grant must allow. Child is the grant to be created if the
 // operation is CreateGrant.
-type Fit struct {
+type GrantQuery struct {
 	Operation string
 	Context   map[string]string
 	Source    string // aws:SourceArn of a service caller
@@ -222,7 +222,7 @@ func (x *GrantIndex) inserted(list []uint32, slot uint32) []uint32 {
 }
 
 // Fitting yields the IDs of the grants that may match the query, in ascending order.
-func (x *GrantIndex) Fitting(query Fit) iter.Seq[string] {
+func (x *GrantIndex) Fitting(query GrantQuery) iter.Seq[string] {
 	var with uint32 // operations that a parent grant must include
 	if query.Child != nil {
 		with = operationBits(query.Child.Operations)
@@ -239,7 +239,7 @@ func (x *GrantIndex) Fitting(query Fit) iter.Seq[string] {
 }
 
 // lists returns the contents of every bucket that may hold a grant matching the query.
-func (x *GrantIndex) lists(query Fit) (lists [][]uint32) {
+func (x *GrantIndex) lists(query GrantQuery) (lists [][]uint32) {
 	op, ok := grantOperation(query.Operation)
 	if !ok {
 		return nil

@@ -52,7 +52,7 @@ func TestGrantIndex(t *testing.T) {
 			x.Put(id, g)
 			there[id] = g
 		}
-		query := keyengine.Fit{Operation: rapid.SampledFrom([]string{"Encrypt", "DescribeKey", "CreateGrant", "EnableKey"}).Draw(t, "op"), Context: map[string]string{}}
+		query := keyengine.GrantQuery{Operation: rapid.SampledFrom([]string{"Encrypt", "DescribeKey", "CreateGrant", "EnableKey"}).Draw(t, "op"), Context: map[string]string{}}
 		for _, p := range generatePairs(t, "context") {
 			query.Context[p.Name] = p.Value
 		}
@@ -61,7 +61,7 @@ func TestGrantIndex(t *testing.T) {
 		}
 		var want []string
 		for id, g := range there {
-			if g.Allows(query.Operation, query.Context) && (query.Child == nil || g.MayMake(query.Child)) {
+			if g.Allows(query.Operation, query.Context) && (query.Child == nil || g.CanDelegate(query.Child)) {
 				want = append(want, id)
 			}
 		}
@@ -119,7 +119,7 @@ func TestGrantIndexIsSelective(t *testing.T) {
 			}
 			x.Put(fmt.Sprintf("%03d", n), &g)
 		}
-		query := keyengine.Fit{Operation: "Encrypt", Context: map[string]string{"ID": "77", "tenant": "t"}, Source: orders + "77"}
+		query := keyengine.GrantQuery{Operation: "Encrypt", Context: map[string]string{"ID": "77", "tenant": "t"}, Source: orders + "77"}
 		if got := slices.Collect(x.Fitting(query)); len(got) > 2 || !slices.Contains(got, "077") {
 			t.Errorf("%s: %v", name, got)
 		}
@@ -142,7 +142,7 @@ func TestGrantIndexCoversEveryOperation(t *testing.T) {
 		}
 		var x keyengine.GrantIndex
 		x.Put("1", &keyengine.Grant{Operations: []string{op}})
-		if found := len(slices.Collect(x.Fitting(keyengine.Fit{Operation: op}))) == 1; found != held {
+		if found := len(slices.Collect(x.Fitting(keyengine.GrantQuery{Operation: op}))) == 1; found != held {
 			t.Errorf("%s: found %t, can be held %t", op, found, held)
 		}
 	}

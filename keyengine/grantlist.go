@@ -115,7 +115,7 @@ func (v *View) authorizeRetirable(f Facts, name string) error {
 	if isService(name) {
 		return f.requireService("RetiringServicePrincipal", name, true)
 	}
-	if err := v.AuthorizeAlone(f, "ListRetirableGrants", name); err != nil {
+	if err := v.AuthorizeResource(f, "ListRetirableGrants", name); err != nil {
 		return err
 	}
 	if p, _ := arn.ParsePrincipal(name); p.Account != f.Caller.Account {

@@ -22,7 +22,7 @@ func (g *keyGrants) To(grantee string) iter.Seq2[string, policy.Grant] {
 
 // Fitting implements policy.Grants.
 func (g *keyGrants) Fitting(grantee, op string, context map[string]string) iter.Seq2[string, policy.Grant] {
-	return g.visible(g.t.view.candidateGrants(g.t.ref, grantee, Fit{Operation: op, Context: context, Source: g.source(), Child: g.child}))
+	return g.visible(g.t.view.candidateGrants(g.t.ref, grantee, GrantQuery{Operation: op, Context: context, Source: g.source(), Child: g.child}))
 }
 
 // source returns aws:SourceArn if the caller is an AWS service, and "" otherwise.
@@ -58,7 +58,7 @@ type boundGrant struct {
 
 // Allows implements policy.Grant.
 func (g boundGrant) Allows(op string, context map[string]string) bool {
-	return g.Grant.Allows(op, context) && g.request.a.Who.Is(g.GranteeID) && g.sourceMatches() && (g.request.child == nil || g.MayMake(g.request.child))
+	return g.Grant.Allows(op, context) && g.request.a.Who.MatchesID(g.GranteeID) && g.sourceMatches() && (g.request.child == nil || g.CanDelegate(g.request.child))
 }
 
 // sourceMatches reports whether the caller satisfies the grant's SourceArn constraint, which
@@ -76,11 +76,11 @@ func (g boundGrant) WhyNot(op string, context map[string]string) string {
 	switch why := g.Grant.WhyNot(op, context); {
 	case why != "":
 		return why
-	case !g.request.a.Who.Is(g.GranteeID):
+	case !g.request.a.Who.MatchesID(g.GranteeID):
 		return g.Grantee + " was " + g.GranteeID + " when the grant was created, but has since been re-created"
 	case !g.sourceMatches():
 		return "the service's aws:SourceArn is not " + g.SourceARN
-	case g.request.child != nil && !g.MayMake(g.request.child):
+	case g.request.child != nil && !g.CanDelegate(g.request.child):
 		return "the new grant has more operations or looser constraints than this grant"
 	}
 	return ""
@@ -102,7 +102,7 @@ func (u invisibleGrant) WhyNot(op string, context map[string]string) string {
 
 // candidateGrants yields a superset of the grants on key to grantee that match the query, using the
 // grant index if one is cached.
-func (v *View) candidateGrants(key Ref, grantee string, query Fit) iter.Seq2[string, *Grant] {
+func (v *View) candidateGrants(key Ref, grantee string, query GrantQuery) iter.Seq2[string, *Grant] {
 	switch _, held := grantOperation(query.Operation); {
 	case !held:
 		return func(func(string, *Grant) bool) {}
@@ -130,7 +130,7 @@ func (v *View) candidateGrants(key Ref, grantee string, query Fit) iter.Seq2[str
 
 // candidates yields the sorted IDs of grants that may match, merging the cached index with
 // uncommitted grants in the overlay.
-func (v *View) candidates(key Ref, grantee string, query Fit) iter.Seq[string] {
+func (v *View) candidates(key Ref, grantee string, query GrantQuery) iter.Seq[string] {
 	prefix := granteeRow(key, grantee, "")
 	var drafted []string
 	for row := range v.overlayKeys(prefix) {

@@ -23,7 +23,7 @@ type target struct {
 	ref       Ref
 	arn       string
 	view      *View
-	local     *family.Local
+	local     *family.MemberState
 	parsedRow *parsedKey // cached by parsed
 	op        string     // requested operation; empty for internal lookups
 	other     string     // other Region or key material ID in the request, for error messages

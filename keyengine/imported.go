@@ -24,7 +24,7 @@ type ImportKeyMaterial struct {
 	TokenExpires int64         // Region time, in Unix milliseconds; 0 if the token is invalid
 	Material     NewMaterial   // the ID is a hash of the key ID and the material
 	Public       []byte        // DER public key, for asymmetric keys
-	Unusable     *kmsapi.Fault // token or unwrapping error, returned after the key checks pass
+	Unusable     *kmsapi.Error // token or unwrapping error, returned after the key checks pass
 }
 
 func (c ImportKeyMaterial) decide(d *draft) (any, error) {
@@ -229,7 +229,7 @@ func (t *target) describeImport(e *kmsapi.RotationsListEntry, id family.Material
 	}
 	if id == r.Pending {
 		e.KeyMaterialState = new(kmsapi.KeyMaterialState("PENDING_MULTI_REGION_IMPORT_AND_ROTATION"))
-		if !r.Multi || family.EverywhereHeld(t.view.place.Region, t.local, id) {
+		if !r.Multi || family.HeldByAllMembers(t.view.place.Region, t.local, id) {
 			e.KeyMaterialState = new(kmsapi.KeyMaterialState("PENDING_ROTATION"))
 		}
 	}

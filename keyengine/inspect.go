@@ -5,7 +5,7 @@ import "github.com/meridian-kms/meridian/keyengine/family"
 // Inspection is a Region's stored state for one key, except usage data, for display to operators.
 type Inspection struct {
 	Ref     Ref
-	Local   *family.Local
+	Local   *family.MemberState
 	Key     *Key     // nil if the key is deleted or was never created in this Region
 	Aliases []string // "alias/…", sorted
 	Grants  uint64

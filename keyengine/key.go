@@ -33,7 +33,7 @@ type CreateKey struct {
 	// ManagerKey is the backing key's ID if the key is in a custom key store. Unfit is the key
 	// manager's error if there is no backing key; it is returned only if all other checks pass.
 	ManagerKey string
-	Unfit      *kmsapi.Fault
+	Unfit      *kmsapi.Error
 }
 
 func (c CreateKey) decide(d *draft) (any, error) {
@@ -81,7 +81,7 @@ func (c CreateKey) decide(d *draft) (any, error) {
 	if !externalMaterial && c.Material.ID.IsZero() || inStore(origin) && c.ManagerKey == "" {
 		return nil, apiError(kmsapi.KMSInternalException, "A concurrent change interfered with creating the key. Retry the request.")
 	}
-	record := family.Shared{
+	record := family.Record{
 		Partition: d.place.Partition, Account: ref.Account, KeyID: ref.KeyID,
 		Multi: multi, Spec: spec, Usage: usage, Origin: origin,
 	}

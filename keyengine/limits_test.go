@@ -15,7 +15,7 @@ import (
 func mustFail(t *testing.T, w *fixture, region, op, body string) string {
 	t.Helper()
 	_, _, err := w.call(w.byRegion[region], account, op, w.expand(body))
-	var f *kmsapi.Fault
+	var f *kmsapi.Error
 	if !errors.As(err, &f) {
 		t.Fatalf("%s %s: got %v, want an API error", op, body, err)
 	}

@@ -29,7 +29,7 @@ func FamilyOfRow(key []byte) (Ref, bool) {
 
 // PrecheckPrimary returns nil if this Region's replica could become primary now, and otherwise the
 // error for the UpdatePrimaryRegion caller.
-func (v *View) PrecheckPrimary(ref Ref) *kmsapi.Fault {
+func (v *View) PrecheckPrimary(ref Ref) *kmsapi.Error {
 	err := v.checkRef(ref)
 	if err == nil {
 		var t *target

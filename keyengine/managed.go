@@ -122,7 +122,7 @@ func (c MakeManagedKey) decide(d *draft) (any, error) {
 	if _, made := d.alias(c.Account, c.Alias); made {
 		return nil, nil
 	}
-	record := family.Shared{
+	record := family.Record{
 		Partition: d.place.Partition, Account: ref.Account, KeyID: ref.KeyID,
 		Spec: keyspec.SymmetricDefault, Usage: keyspec.EncryptDecrypt, Origin: family.OriginAWS,
 	}
@@ -139,7 +139,7 @@ func (c MakeManagedKey) decide(d *draft) (any, error) {
 
 // MissingManagedKeys returns the alias/aws/ aliases in a request whose keys must be created first.
 // Only DescribeKey and the encryption operations trigger creation.
-func (v *View) Unmade(f Facts, op string, in kmsapi.Input) (aliases []string) {
+func (v *View) MissingManagedKeys(f Facts, op string, in kmsapi.Input) (aliases []string) {
 	fields := []string{"KeyId"}
 	if op == "ReEncrypt" {
 		fields = []string{"SourceKeyId", "DestinationKeyId"}

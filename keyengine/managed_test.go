@@ -109,14 +109,14 @@ func TestMissingManagedKeys(t *testing.T) {
 		"arn:aws:kms:eu-west-1:111122223333:alias/aws/s3": false, "arn:aws:kms:us-east-1:444455556666:alias/aws/s3": false,
 		"alias/aws/none": false, "alias/aws/": false, "alias/s3": false, "aws/s3": false, "x:alias/aws/s3": false, "": false,
 	} {
-		if got := len(v.Unmade(f, "Encrypt", &kmsapi.EncryptRequest{KeyId: &id})) == 1; got != want {
+		if got := len(v.MissingManagedKeys(f, "Encrypt", &kmsapi.EncryptRequest{KeyId: &id})) == 1; got != want {
 			t.Errorf("%q: %t", id, got)
 		}
 	}
 	if _, err := w.makeManaged(w.byRegion["us-east-1"], "alias/aws/s3"); err != nil {
 		t.Fatal(err)
 	}
-	if got := v.Unmade(f, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new("alias/aws/s3")}); len(got) > 0 {
+	if got := v.MissingManagedKeys(f, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new("alias/aws/s3")}); len(got) > 0 {
 		t.Error("existing key is still reported as missing")
 	}
 }

@@ -57,7 +57,7 @@ func (t *target) apiState() kmsapi.KeyState {
 
 // sharedMetadata builds the KeyMetadata fields that come from the replicated key record, for the
 // key in the given Region.
-func sharedMetadata(p Place, region string, ref Ref, r *family.Shared) *kmsapi.KeyMetadata {
+func sharedMetadata(p Place, region string, ref Ref, r *family.Record) *kmsapi.KeyMetadata {
 	m := &kmsapi.KeyMetadata{
 		AWSAccountId:          new(ref.Account),
 		KeyId:                 new(ref.KeyID),
@@ -80,7 +80,7 @@ func sharedMetadata(p Place, region string, ref Ref, r *family.Shared) *kmsapi.K
 	return m
 }
 
-func describeAlgorithms(m *kmsapi.KeyMetadata, r *family.Shared) {
+func describeAlgorithms(m *kmsapi.KeyMetadata, r *family.Record) {
 	spec, _ := keyspec.Lookup(r.Spec)
 	usage, _ := spec.Usage(r.Usage)
 	for _, name := range usage.Names() {
@@ -101,7 +101,7 @@ func describeAlgorithms(m *kmsapi.KeyMetadata, r *family.Shared) {
 
 // configuration builds a key's MultiRegionConfiguration. Replicas that are pending deletion are
 // still listed.
-func configuration(p Place, region string, ref Ref, r *family.Shared) *kmsapi.MultiRegionConfiguration {
+func configuration(p Place, region string, ref Ref, r *family.Record) *kmsapi.MultiRegionConfiguration {
 	member := func(region string) kmsapi.MultiRegionKey {
 		return kmsapi.MultiRegionKey{Arn: new(p.keyARN(region, ref)), Region: new(region)}
 	}

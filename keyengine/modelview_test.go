@@ -123,7 +123,7 @@ func (k *modelKey) showRotation(out *strings.Builder, region string) {
 
 // outcomeOf returns an API error's code, the text of any other error, or "" for nil.
 func outcomeOf(err error) string {
-	var f *kmsapi.Fault
+	var f *kmsapi.Error
 	switch {
 	case err == nil:
 		return ""

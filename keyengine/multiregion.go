@@ -26,7 +26,7 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	if !isPrimary(d.place, t.local) {
-		return nil, t.rejectionError(&family.Refusal{Cause: family.NotPrimary})
+		return nil, t.rejectionError(&family.Rejection{Cause: family.NotPrimary})
 	}
 	if err := d.checkReplicaRegion(region); err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 		Caller: d.recordableCaller(c.Caller),
 	}
 	if region == d.place.Region {
-		return nil, t.rejectionError(&family.Refusal{Cause: family.AlreadyExists})
+		return nil, t.rejectionError(&family.Rejection{Cause: family.AlreadyExists})
 	}
 	if pendingInit(&t.local.Shared)+initBytes(init) > maxPendingInit {
 		return nil, apiError(kmsapi.LimitExceededException, "%s is being replicated to other Regions with large policies. Try again when those replicas are no longer Creating.", t.arn)
@@ -64,7 +64,7 @@ const maxPendingInit = 8*policy.MaxBytes + 16<<10
 
 // pendingInit returns the size of the initial settings that a key record carries for replicas that
 // have not reported a status yet.
-func pendingInit(r *family.Shared) (bytes int) {
+func pendingInit(r *family.Record) (bytes int) {
 	for _, m := range r.Members {
 		if m.Init != nil {
 			bytes += initBytes(*m.Init)
@@ -83,7 +83,7 @@ func initBytes(i family.Init) int {
 
 // replicaMetadata builds the metadata of a replica in the Creating state, for the ReplicateKey
 // response.
-func (v *View) replicaMetadata(ref Ref, region string, key Key, r *family.Shared) *kmsapi.KeyMetadata {
+func (v *View) replicaMetadata(ref Ref, region string, key Key, r *family.Record) *kmsapi.KeyMetadata {
 	m := sharedMetadata(v.place, region, ref, r)
 	m.CreationDate = timestamp(key.CreatedAt)
 	m.Description = new(key.Description)
@@ -116,7 +116,7 @@ func (d *draft) multiRegionKey(op string, id *string, other string) (*target, er
 	}
 	t.other = other
 	if !t.local.Shared.Multi {
-		return nil, t.rejectionError(&family.Refusal{Cause: family.NotMultiRegion})
+		return nil, t.rejectionError(&family.Rejection{Cause: family.NotMultiRegion})
 	}
 	return t, nil
 }

@@ -218,7 +218,7 @@ func randomMessage(t *rapid.T, w *fixture, from, to *testRegion) {
 // KMSInternalException.
 func checkClientError(t tb, err error) {
 	t.Helper()
-	var f *kmsapi.Fault
+	var f *kmsapi.Error
 	if err != nil && !errors.As(err, &f) {
 		t.Fatalf("not an API error: %v", err)
 	}

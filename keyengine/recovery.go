@@ -45,7 +45,7 @@ func (e LifeBegun) evolve(s state) {
 	}
 	for _, ref := range refs {
 		l := localOrNew(s, ref)
-		if awaits := family.Awaited(s.place.Region, e.Peers, &l.Shared); len(awaits) > 0 || e.Alone {
+		if awaits := family.RecoveryPeers(s.place.Region, e.Peers, &l.Shared); len(awaits) > 0 || e.Alone {
 			FamilyEvent{Ref: ref, Event: family.FamilySuspended{Awaits: awaits}}.evolve(s)
 		}
 	}

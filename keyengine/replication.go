@@ -16,7 +16,7 @@ type (
 	// verified the signature and put the key materials that it could decrypt in Carried. A nonempty
 	// Refuse is this Region's reason for declining to create the replica.
 	ReceiveRecord struct {
-		Record       family.Shared
+		Record       family.Record
 		Signature    []byte
 		Certificates []family.Certificate
 		Carried      []NewMaterial
@@ -73,7 +73,7 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 	if d.staleSender(c.By) {
 		return nil, nil
 	}
-	if d.Level() < Level12 && family.Returns(d.place.Region, localOrNew(d.rows, ref), r) {
+	if d.Level() < Level12 && family.CausesRejoin(d.place.Region, localOrNew(d.rows, ref), r) {
 		return nil, apiError(kmsapi.KMSInternalException, "%s was declared lost by its primary and cannot rejoin until all nodes in %s are upgraded to feature level %d.", ref, d.place.Region, Level12)
 	}
 	init := d.initFor(r)
@@ -98,7 +98,7 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 
 // initFor returns the initial policy, tags and description that a key record carries for this
 // Region's replica.
-func (v *View) initFor(r *family.Shared) family.Init {
+func (v *View) initFor(r *family.Record) family.Init {
 	for _, m := range r.Members {
 		if m.Region == v.place.Region && m.Init != nil {
 			return *m.Init
@@ -126,7 +126,7 @@ func (d *draft) createReplica(ref Ref, init family.Init) error {
 // PrecheckReplica returns nil if this Region would accept a replica of ref with these settings, and
 // otherwise the error for the ReplicateKey caller. The primary's Region requests this check before
 // committing. The quota, policy and tag checks run again when the key record arrives.
-func (v *View) PrecheckReplica(ref Ref, init family.Init) *kmsapi.Fault {
+func (v *View) PrecheckReplica(ref Ref, init family.Init) *kmsapi.Error {
 	if err := v.checkRef(ref); err != nil {
 		return asAPIError(err)
 	}
@@ -137,7 +137,7 @@ func (v *View) PrecheckReplica(ref Ref, init family.Init) *kmsapi.Fault {
 }
 
 // validateReplica checks the account's key quota and a new replica's policy and tags.
-func (v *View) validateReplica(ref Ref, init family.Init) *kmsapi.Fault {
+func (v *View) validateReplica(ref Ref, init family.Init) *kmsapi.Error {
 	err := v.checkKeyQuota(ref.Account)
 	if err == nil {
 		_, err = v.policyText(ref.Account, init.Policy)
@@ -148,8 +148,8 @@ func (v *View) validateReplica(ref Ref, init family.Init) *kmsapi.Fault {
 	return asAPIError(err)
 }
 
-func asAPIError(err error) *kmsapi.Fault {
-	var f *kmsapi.Fault
+func asAPIError(err error) *kmsapi.Error {
+	var f *kmsapi.Error
 	if err == nil || errors.As(err, &f) {
 		return f
 	}

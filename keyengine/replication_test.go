@@ -21,7 +21,7 @@ func replicated(t *testing.T) (w *fixture, us, eu *testRegion, ref keyengine.Ref
 }
 
 func codeOf(err error) string {
-	var f *kmsapi.Fault
+	var f *kmsapi.Error
 	if errors.As(err, &f) {
 		return f.Code
 	}
@@ -33,12 +33,12 @@ func codeOf(err error) string {
 func TestMalformedPeerMessages(t *testing.T) {
 	w, us, eu, ref := replicated(t)
 	l, _ := us.view().Family(ref)
-	for name, corrupt := range map[string]func(*family.Shared){
-		"account":   func(r *family.Shared) { r.Account = "1111" },
-		"slash":     func(r *family.Shared) { r.KeyID = "../" + r.KeyID },
-		"partition": func(r *family.Shared) { r.Partition = "aws-cn" },
-		"version":   func(r *family.Shared) { r.Version = family.Version{} },
-		"members":   func(r *family.Shared) { r.Members = nil },
+	for name, corrupt := range map[string]func(*family.Record){
+		"account":   func(r *family.Record) { r.Account = "1111" },
+		"slash":     func(r *family.Record) { r.KeyID = "../" + r.KeyID },
+		"partition": func(r *family.Record) { r.Partition = "aws-cn" },
+		"version":   func(r *family.Record) { r.Version = family.Version{} },
+		"members":   func(r *family.Record) { r.Members = nil },
 	} {
 		r := l.Shared
 		r.Version.Seq++
@@ -75,8 +75,8 @@ func TestDecisionListsOnlyAcceptedMaterials(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	taken := keyengine.TakenUp{NewMaterial: keyengine.NewMaterial{ID: l.Shared.Pending, Leaf: next}, Ref: ref, Spec: "SYMMETRIC_DEFAULT"}
-	if want := []keyengine.TakenUp{taken}; !slices.Equal(d.Materials, want) {
+	taken := keyengine.AcceptedMaterial{NewMaterial: keyengine.NewMaterial{ID: l.Shared.Pending, Leaf: next}, Ref: ref, Spec: "SYMMETRIC_DEFAULT"}
+	if want := []keyengine.AcceptedMaterial{taken}; !slices.Equal(d.Materials, want) {
 		t.Errorf("accepted materials are %v, want %v", d.Materials, want)
 	}
 	if got := eu.view().NextLeaf(); got != next+1 {
@@ -91,7 +91,7 @@ func TestDecisionListsOnlyAcceptedMaterials(t *testing.T) {
 func TestPrecheck(t *testing.T) {
 	w, us, eu, ref := replicated(t)
 	unknown := keyengine.Ref{Account: account, KeyID: "mrk-00000000000000000000000000000009"}
-	code := func(f *kmsapi.Fault) string {
+	code := func(f *kmsapi.Error) string {
 		if f == nil {
 			return ""
 		}

@@ -74,7 +74,7 @@ func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
 	}
 	r := &t.local.Shared
 	if r.Origin == family.OriginAWS && !r.Pending.IsZero() {
-		return nil, t.rejectionError(&family.Refusal{Cause: family.RotationInProgress})
+		return nil, t.rejectionError(&family.Rejection{Cause: family.RotationInProgress})
 	}
 	if r.Rotation.Enabled && r.Rotation.NextAt-d.facts.Now < rotationBlackout {
 		return nil, apiError(kmsapi.ConflictException, "An automatic rotation of %s begins within 20 minutes.", t.arn)
@@ -88,7 +88,7 @@ func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
 	return &kmsapi.RotateKeyOnDemandResponse{KeyId: new(t.arn)}, nil
 }
 
-func onDemandRotations(r *family.Shared) (n int) {
+func onDemandRotations(r *family.Record) (n int) {
 	for _, m := range r.Materials {
 		if m.Type == family.OnDemand {
 			n++
@@ -116,9 +116,9 @@ func (d *draft) rotatable(op string, id *string) (*target, error) {
 	case isPrimary(d.place, t.local):
 		return t, nil
 	case t.local.Updating: // a primary handoff is in progress
-		return nil, t.rejectionError(&family.Refusal{Cause: family.StateUpdating})
+		return nil, t.rejectionError(&family.Rejection{Cause: family.StateUpdating})
 	}
-	return nil, t.rejectionError(&family.Refusal{Cause: family.NotPrimary})
+	return nil, t.rejectionError(&family.Rejection{Cause: family.NotPrimary})
 }
 
 // checkRotatable rejects a key whose spec does not support rotation.

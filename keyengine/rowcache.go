@@ -15,7 +15,7 @@ type RowCache interface {
 	Row(key []byte, decode func(key, row []byte) any) Decoded
 	// Fitting yields the IDs of the grants on key to grantee that may match the query. See
 	// [GrantIndex].
-	Fitting(key Ref, grantee string, query Fit) iter.Seq[string]
+	Fitting(key Ref, grantee string, query GrantQuery) iter.Seq[string]
 }
 
 // Decoded holds a row's raw bytes and decoded value. Both are shared and must not be modified.
@@ -50,7 +50,7 @@ func (v *View) overlayKeys(prefix []byte) iter.Seq[[]byte] {
 // decoded returns a row's decoded value, from the cache if possible, or nil if the row does not
 // exist. The value may be shared and must not be modified.
 func (v *View) decoded(key []byte, decode func(key, row []byte) any) any {
-	if o, over := v.rows.(*rows.Overlay); v.cache != nil && v.newest && !(over && o.Holds(key)) {
+	if o, over := v.rows.(*rows.Overlay); v.cache != nil && v.newest && !(over && o.Modified(key)) {
 		return v.cache.Row(key, decode).Value
 	}
 	row, ok := v.rows.Get(key)

@@ -117,7 +117,7 @@ func load[T any](r rows.Reader, key []byte) (*T, bool) {
 
 func decode[T any](key, value []byte) *T {
 	v := new(T)
-	if err := canonical.UnmarshalOwn(value, v); err != nil {
+	if err := canonical.UnmarshalTrusted(value, v); err != nil {
 		panic(fmt.Sprintf("keyengine: row %q: %v", key, err))
 	}
 	return v

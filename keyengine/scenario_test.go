@@ -137,7 +137,7 @@ func (s *scenario) do(t *testing.T, d *datadriven.TestData, at *testRegion) stri
 			body = "{}"
 		}
 		reply, events, err := s.w.call(at, acct, op, s.w.expand(body))
-		var f *kmsapi.Fault
+		var f *kmsapi.Error
 		switch {
 		case errors.As(err, &f):
 			fmt.Fprintf(&out, "%s\n", f.Error())
@@ -156,7 +156,7 @@ func (s *scenario) do(t *testing.T, d *datadriven.TestData, at *testRegion) stri
 
 // reply formats a response and saves its NextMarker as $marker.
 func (s *scenario) reply(t *testing.T, reply any) string {
-	if u, ok := reply.(*keyengine.Usable); ok {
+	if u, ok := reply.(*keyengine.UsableKey); ok {
 		return fmt.Sprintf("uses %s with %s, current of %d", u.ARN, u.Current, len(u.Held))
 	}
 	text := asJSON(t, reply)
@@ -228,7 +228,7 @@ func (s *scenario) see(t *testing.T, at *testRegion, prefix string) string {
 func (s *scenario) next(at *testRegion) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "offset %v\n", time.Duration(at.view().ClockOffset())*time.Millisecond)
-	for w := range at.view().Waiting(s.w.time(at)) {
+	for w := range at.view().ScheduledWork(s.w.time(at)) {
 		fmt.Fprintf(&out, "in %v: %s of %s\n", time.Duration(w.At-s.w.time(at))*time.Millisecond, w.What, w.Ref.KeyID)
 	}
 	return out.String()

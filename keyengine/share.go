@@ -43,7 +43,7 @@ func (t *target) sharedPolicy(a *AuthRequest) (text string, document *policy.Doc
 // ListKeys returns a page of the account's keys in this Region and, if requested, the keys shared
 // with it through AWS RAM. Own and shared keys never appear on the same page.
 func (v *View) ListKeys(f Facts, in *kmsapi.ListKeysRequest) (*kmsapi.ListKeysResponse, error) {
-	if err := v.AuthorizeAlone(f, "ListKeys", "*"); err != nil {
+	if err := v.AuthorizeResource(f, "ListKeys", "*"); err != nil {
 		return nil, err
 	}
 	own := len(in.ResourceOwners) == 0 || slices.Contains(in.ResourceOwners, ownersSelf)

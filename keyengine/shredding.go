@@ -75,7 +75,7 @@ func (e LeavesPassed) evolve(s state) { s.raise(RowLeaf, e.Next) }
 
 // erase deletes the secrets of the key materials that are in before but not in after, and marks
 // them for crypto-shredding.
-func (s state) erase(ref Ref, before, after *family.Local) {
+func (s state) erase(ref Ref, before, after *family.MemberState) {
 	var gone, back []family.MaterialID
 	for _, id := range before.Held {
 		if !slices.Contains(after.Held, id) {
@@ -107,7 +107,7 @@ func (s state) eraseSecret(ref Ref, id family.MaterialID) {
 // retireLeavesIfErased retires the unused key hierarchy leaves if a change erased key material. A
 // previous leader may have wrapped that material under one of them in an uncommitted log record, so
 // they must be shredded too.
-func (d *draft) retireLeavesIfErased(before, after *family.Local) {
+func (d *draft) retireLeavesIfErased(before, after *family.MemberState) {
 	erased := slices.ContainsFunc(before.Held, func(id family.MaterialID) bool { return !slices.Contains(after.Held, id) })
 	if erased {
 		d.retireUnusedLeaves()

@@ -19,7 +19,7 @@ func outcomeCode(err error, keyARN, state string) string {
 	if err == nil {
 		return "ok"
 	}
-	var f *kmsapi.Fault
+	var f *kmsapi.Error
 	if !errors.As(err, &f) {
 		return err.Error()
 	}

@@ -25,7 +25,7 @@ func (t *target) check(op string) error {
 	if err == nil {
 		return nil
 	}
-	r := err.(*family.Refusal)
+	r := err.(*family.Rejection)
 	if r.Cause == family.StatePendingImport { // the only state that AWS checks after the key's origin
 		if err := t.checkOriginAllows(op); err != nil {
 			return err
@@ -81,7 +81,7 @@ var rejectionErrors = [family.StateSuspended + 1]struct{ code, format string }{
 
 // rejectionError converts a rejection from the key family state machine into the error that AWS
 // returns.
-func (t *target) rejectionError(r *family.Refusal) error {
+func (t *target) rejectionError(r *family.Rejection) error {
 	cause, key := r.Cause, t.arn
 	switch {
 	case t.other != "" && (cause == family.AlreadyExists || cause == family.TargetNotEnabled):

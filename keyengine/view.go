@@ -26,26 +26,26 @@ func (v *View) Place() Place { return v.place }
 
 // Family returns a key's lifecycle and replication state in this Region, even if the key is
 // deleted. The result may be shared and must not be modified.
-func (v *View) Family(ref Ref) (*family.Local, bool) {
-	l, ok := v.decoded(familyRow(ref), decodeAny[family.Local]).(*family.Local)
+func (v *View) Family(ref Ref) (*family.MemberState, bool) {
+	l, ok := v.decoded(familyRow(ref), decodeAny[family.MemberState]).(*family.MemberState)
 	return l, ok
 }
 
-func localOrNew(r rows.Reader, ref Ref) *family.Local {
-	if l, ok := load[family.Local](r, familyRow(ref)); ok {
+func localOrNew(r rows.Reader, ref Ref) *family.MemberState {
+	if l, ok := load[family.MemberState](r, familyRow(ref)); ok {
 		return l
 	}
-	return new(family.Local)
+	return new(family.MemberState)
 }
 
 // Families yields the state of every key in this Region, including deleted keys, sorted by Ref.
-func (v *View) Families() iter.Seq2[Ref, *family.Local] {
+func (v *View) Families() iter.Seq2[Ref, *family.MemberState] {
 	return v.families(func([]byte) bool { return true })
 }
 
 // SharedFamilies is like Families but skips keys whose row mentions none of regions. It searches
 // the raw bytes to avoid decoding unreplicated keys, so it can yield false positives.
-func (v *View) SharedFamilies(regions iter.Seq[string]) iter.Seq2[Ref, *family.Local] {
+func (v *View) SharedFamilies(regions iter.Seq[string]) iter.Seq2[Ref, *family.MemberState] {
 	return v.families(func(row []byte) bool {
 		for region := range regions {
 			if bytes.Contains(row, []byte(region)) {
@@ -56,10 +56,10 @@ func (v *View) SharedFamilies(regions iter.Seq[string]) iter.Seq2[Ref, *family.L
 	})
 }
 
-func (v *View) families(wanted func(row []byte) bool) iter.Seq2[Ref, *family.Local] {
-	return func(yield func(Ref, *family.Local) bool) {
+func (v *View) families(wanted func(row []byte) bool) iter.Seq2[Ref, *family.MemberState] {
+	return func(yield func(Ref, *family.MemberState) bool) {
 		for k, value := range v.rows.Scan([]byte(prefixFamily), nil) {
-			if wanted(value) && !yield(parseRef(k[len(prefixFamily):]), decode[family.Local](k, value)) {
+			if wanted(value) && !yield(parseRef(k[len(prefixFamily):]), decode[family.MemberState](k, value)) {
 				return
 			}
 		}
@@ -92,7 +92,7 @@ func (v *View) Due(now int64) iter.Seq[Ref] {
 // HandoffDeadline reports whether a key in the due index is only waiting for its primary handoff to
 // time out, and returns the deadline. This happens when timeout exceeds the minimum that the index
 // assumes.
-func (v *View) HandsOver(ref Ref, now, timeout int64) (until int64, ok bool) {
+func (v *View) HandoffDeadline(ref Ref, now, timeout int64) (until int64, ok bool) {
 	l, found := v.Family(ref)
 	if !found || !isPrimary(v.place, l) || l.Shared.Handoff == nil {
 		return 0, false

@@ -11,7 +11,7 @@ import (
 // HeaderExplain is the request header that asks for an explanation of the authorization decision,
 // and the response header that carries it.
 const (
-	HeaderExplain        = "x-meridian-explain"
+	HeaderExplain  = "x-meridian-explain"
 	headerExplainRequest = "X-Meridian-Explain"
 	// maxExplanation limits the explanation header, in bytes, because clients reject longer
 	// headers.
@@ -26,29 +26,29 @@ const (
 
 // Explanation is a human-readable account of an authorization decision.
 type Explanation struct {
-	Action    string   `json:"action"`
-	Resource  string   `json:"resource"`
-	Principal string   `json:"principal"`
-	Allowed   bool     `json:"allowed"`
-	Reason    string   `json:"reason"`            // such as key-policy, identity, root, grant or explicit-deny
-	By        string   `json:"by,omitempty"`      // location of the deciding statement or grant
-	Via       string   `json:"via,omitempty"`     // key policy statement that delegates to IAM
-	Message   string   `json:"message,omitempty"` // error message that a denied caller receives
-	Note      string   `json:"note,omitempty"`    // caveat, such as missing identity information
-	Wrong     []string `json:"wrong,omitempty"`   // problems in the submitted policy, with line numbers
-	Soft      bool     `json:"soft,omitempty"`    // denied, but let through in audit-only mode
-	Near      []Nearly `json:"near,omitempty"`    // statements and grants that nearly matched
+	Action    string     `json:"action"`
+	Resource  string     `json:"resource"`
+	Principal string     `json:"principal"`
+	Allowed   bool       `json:"allowed"`
+	Reason    string     `json:"reason"`            // such as key-policy, identity, root, grant or explicit-deny
+	By        string     `json:"by,omitempty"`      // location of the deciding statement or grant
+	Via       string     `json:"via,omitempty"`     // key policy statement that delegates to IAM
+	Message   string     `json:"message,omitempty"` // error message that a denied caller receives
+	Note      string     `json:"note,omitempty"`    // caveat, such as missing identity information
+	Wrong     []string   `json:"wrong,omitempty"`   // problems in the submitted policy, with line numbers
+	Soft      bool       `json:"soft,omitempty"`    // denied, but let through in audit-only mode
+	Near      []NearMiss `json:"near,omitempty"`    // statements and grants that nearly matched
 }
 
 // NearMiss is a policy statement or grant that matched except for the checks listed in Failed.
-type Nearly struct {
+type NearMiss struct {
 	Where  string   `json:"where"`
 	Deny   bool     `json:"deny,omitempty"`
 	Failed []string `json:"failed"`
 }
 
 // NewExplanation converts an authorization decision to its human-readable form.
-func Explained(j keyengine.AuthDecision) Explanation {
+func NewExplanation(j keyengine.AuthDecision) Explanation {
 	e := Explanation{
 		Action: j.Action, Resource: j.Resource, Principal: j.Principal,
 		Allowed: j.Allowed, Reason: j.Reason.String(), Message: j.Message, Soft: j.Soft,
@@ -60,7 +60,7 @@ func Explained(j keyengine.AuthDecision) Explanation {
 		e.Via = j.Via.String()
 	}
 	for _, n := range j.Near {
-		e.Near = append(e.Near, Nearly{Where: n.String(), Deny: n.Deny, Failed: n.Failed})
+		e.Near = append(e.Near, NearMiss{Where: n.String(), Deny: n.Deny, Failed: n.Failed})
 	}
 	return e
 }
@@ -75,7 +75,7 @@ type decisionLog struct {
 func (l *decisionLog) add(j keyengine.AuthDecision) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e := Explained(j)
+	e := NewExplanation(j)
 	for i := range l.list { // a request can be authorized more than once: keep the latest decision
 		if l.list[i].Action == e.Action && l.list[i].Resource == e.Resource {
 			l.list[i] = e
@@ -89,7 +89,7 @@ func (l *decisionLog) add(j keyengine.AuthDecision) {
 // near misses until the header fits in maxExplanation.
 func setExplainHeader(call *kmsapi.Call) {
 	decisions, ok := call.Judgements.(*decisionLog)
-	if !ok || call.Replied(HeaderExplain) != "" {
+	if !ok || call.ResponseHeader(HeaderExplain) != "" {
 		return
 	}
 	decisions.mu.Lock()

@@ -12,7 +12,7 @@ import (
 )
 
 // AccessQuery asks whether a principal would be allowed to perform an action.
-type Question struct {
+type AccessQuery struct {
 	Principal string            // ARN, unique ID or service name
 	Action    string            // such as kms:Decrypt or kms:ReEncryptFrom
 	Key       string            // any key identifier; empty if the action takes no key
@@ -22,8 +22,8 @@ type Question struct {
 }
 
 // ExplainAccess simulates the authorization of q against the state v at Region time now. It returns
-// a *kmsapi.Fault if the query is invalid.
-func (r *Region) Why(v *keyengine.View, now int64, q Question) (Explanation, error) {
+// a *kmsapi.Error if the query is invalid.
+func (r *Region) ExplainAccess(v *keyengine.View, now int64, q AccessQuery) (Explanation, error) {
 	var override *policy.Document
 	if q.Policy != "" {
 		var e Explanation
@@ -35,10 +35,10 @@ func (r *Region) Why(v *keyengine.View, now int64, q Question) (Explanation, err
 		}
 	}
 	permission, ok := strings.CutPrefix(q.Action, "kms:")
-	if !ok || !keyengine.Aware(permission) {
+	if !ok || !keyengine.IsPermission(permission) {
 		return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException, "%.80q is not a KMS action. Use a name such as kms:Decrypt; for ReEncrypt, use kms:ReEncryptFrom or kms:ReEncryptTo.", q.Action)
 	}
-	caller, status, ok := r.directory().Asked(r.Place.Partition, q.Principal)
+	caller, status, ok := r.directory().LookupPrincipal(r.Place.Partition, q.Principal)
 	switch {
 	case !ok:
 		return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException, "%.256q is not a valid principal. Use the ARN of an account root, user, role or role session, or a service name such as sns.amazonaws.com.", q.Principal)
@@ -68,11 +68,11 @@ func (r *Region) Why(v *keyengine.View, now int64, q Question) (Explanation, err
 	facts := r.systemFacts()
 	facts.Now, facts.Asker = now, a
 	facts.Caller = kmsapi.Principal{Account: account, ARN: caller.Who.ARN}
-	err := v.Judge(facts, permission, q.Key)
+	err := v.CheckPermission(facts, permission, q.Key)
 	if decision == nil {
 		return Explanation{}, err
 	}
-	e := Explained(*decision)
+	e := NewExplanation(*decision)
 	if status == identity.Unlisted && decision.Reason == policy.NoIdentity {
 		e.Note = "the result depends on the IAM policies of " + q.Principal + ", but no identity file has its account " + account
 	}
@@ -124,7 +124,7 @@ func splitContext(context map[string]string) (policy.Values, map[string]string) 
 func (r *Region) validatePolicy(text string) (*policy.Document, Explanation) {
 	doc, err := policy.Parse(text)
 	if err != nil {
-		return nil, Explanation{Reason: InvalidPolicy, Message: err.Error(), Wrong: []string{policy.Defect(text).Error()}}
+		return nil, Explanation{Reason: InvalidPolicy, Message: err.Error(), Wrong: []string{policy.Diagnose(text).Error()}}
 	}
 	var problems []string
 	for s, name := range doc.ARNs() {

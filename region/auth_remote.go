@@ -46,7 +46,7 @@ func (az *authorizer) remoteCaller(call *kmsapi.Call) ([]byte, error) {
 // policies for that caller. It does nothing if the sender is too old to include a caller. A caller
 // encoded in a newer format yields KMSInternalException instead of a denial, so that the sender
 // retries.
-func (az *authorizer) setRemoteCaller(pre replication.Pre, facts *keyengine.Facts) *kmsapi.Fault {
+func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *keyengine.Facts) *kmsapi.Error {
 	caller, conditions := (*identity.Caller)(nil), policy.Context(nil)
 	switch {
 	case len(pre.Init.Caller) > 0:
@@ -77,7 +77,7 @@ func (az *authorizer) setRemoteCaller(pre replication.Pre, facts *keyengine.Fact
 	return nil
 }
 
-func (az *authorizer) unknownPrincipal(name string) *kmsapi.Fault {
+func (az *authorizer) unknownPrincipal(name string) *kmsapi.Error {
 	return kmsapi.Errorf(kmsapi.AccessDeniedException, "User: %.256s is not known in Region %s.", name, az.Place.Region)
 }
 

@@ -73,7 +73,7 @@ func (az *authorizer) grantPending(grant keyengine.GrantRef, age int64) bool {
 	if az.GrantDelay != nil {
 		return age < az.GrantDelay.Milliseconds()
 	}
-	lag := az.Replication.Now().Lag
+	lag := az.Replication.Current().Lag
 	if age >= lag.Grants.Longest().Milliseconds() { // fast path: older than any possible delay
 		return false
 	}
@@ -83,7 +83,7 @@ func (az *authorizer) grantPending(grant keyengine.GrantRef, age int64) bool {
 // aliasPending reports whether an alias created or updated age milliseconds ago is still hidden
 // from clients by the configured propagation delay.
 func (az *authorizer) aliasPending(account, name string, age int64) bool {
-	lag := az.Replication.Now().Lag
+	lag := az.Replication.Current().Lag
 	return age < lag.Aliases.Longest().Milliseconds() && age < lag.AliasDelay(az.Place.Region, account, name).Milliseconds()
 }
 

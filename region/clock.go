@@ -90,7 +90,7 @@ func (r *Region) AdvanceClock(ctx context.Context, offset int64) error {
 }
 
 // ClockStatus reports the Region time and the next scheduled work.
-type Reading struct {
+type ClockStatus struct {
 	Now     int64           // Unix milliseconds
 	Offset  int64           // milliseconds ahead of the nodes' wall clocks
 	Overdue bool            // some scheduled work is due but has not run yet
@@ -98,16 +98,16 @@ type Reading struct {
 }
 
 // ReadClock returns the Region time and the next scheduled work, as seen by this node.
-func (r *Region) ReadClock() (c Reading) {
+func (r *Region) ReadClock() (c ClockStatus) {
 	c.Now = r.Now()
 	r.snapshot(func(v *keyengine.View) {
 		c.Offset = v.ClockOffset()
-		for w := range v.Waiting(c.Now + 1) {
+		for w := range v.ScheduledWork(c.Now + 1) {
 			c.Next = &w
 			break
 		}
 		for ref := range v.Due(c.Now) {
-			until, waits := v.HandsOver(ref, c.Now, r.handoffTimeout())
+			until, waits := v.HandoffDeadline(ref, c.Now, r.handoffTimeout())
 			if !waits {
 				c.Overdue = true
 				break
@@ -124,7 +124,7 @@ func (r *Region) ReadClock() (c Reading) {
 }
 
 // keepEarliest sets c.Next to w if w is due earlier.
-func (c *Reading) keepEarliest(w keyengine.Work) {
+func (c *ClockStatus) keepEarliest(w keyengine.Work) {
 	if c.Next == nil || w.At < c.Next.At {
 		c.Next = &w
 	}

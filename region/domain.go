@@ -40,13 +40,13 @@ func (d Domain) Evolve(w rows.Writer, _ uint64, rec *eventlog.Record) error {
 		}
 		keyengine.Evolve(w, d.Place, e)
 	}
-	responses := make([]keyengine.Answer, len(rec.Commands))
+	responses := make([]keyengine.CommandReply, len(rec.Commands))
 	for i, c := range rec.Commands {
 		reply, err := storedReply(c)
 		if err != nil {
 			return fmt.Errorf("command %s: %w", c.RequestID, err)
 		}
-		responses[i] = keyengine.Answer{Dedup: c.Dedup, Operation: c.Operation, Reply: reply}
+		responses[i] = keyengine.CommandReply{Dedup: c.Dedup, Operation: c.Operation, Reply: reply}
 	}
 	keyengine.EvolveCommands(w, rec.At, responses)
 	return nil
@@ -95,7 +95,7 @@ func (d Domain) Materials(r rows.Reader) iter.Seq[[32]byte] {
 }
 
 // Queue returns the row key prefix of the expiry queue for stored responses, ordered oldest first.
-func (d Domain) Queue() []byte { return keyengine.OldestReplies() }
+func (d Domain) Queue() []byte { return keyengine.ReplyExpiryPrefix() }
 
 // CheckIndexes describes each mismatch between the secondary indexes and the primary rows.
 func (d Domain) CheckIndexes(r rows.Reader) []string { return keyengine.CheckIndexes(r, d.Place) }

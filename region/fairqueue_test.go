@@ -21,7 +21,7 @@ type slotSpy struct {
 
 func newSlotSpy(ctx context.Context) *slotSpy {
 	spy := &slotSpy{Context: ctx}
-	httpserver.Waits(spy) // captures the key
+	httpserver.ReleaseSlot(spy) // captures the key
 	return spy
 }
 
@@ -48,7 +48,7 @@ func TestWaitingRequestReleasesSlot(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ahead, err := region.ParseSession(last.Replied(region.HeaderSession))
+		ahead, err := region.ParseSession(last.ResponseHeader(region.HeaderSession))
 		if err != nil {
 			t.Fatal(err)
 		}

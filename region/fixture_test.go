@@ -100,7 +100,7 @@ func newFixtureWith(t testing.TB, in fixtureConfig, skew ...time.Duration) *fixt
 			Fatal: func(err error) { t.Errorf("store %d: %v", i, err) },
 			OnApply: func(c keystore.Change) {
 				if r := behind[i].Load(); r != nil {
-					r.Changed(c.Keys, c.Erased, c.At, c.All)
+					r.OnApply(c.Keys, c.Erased, c.At, c.All)
 				}
 				if in.applied != nil {
 					in.applied(i, c)
@@ -137,7 +137,7 @@ func newFixtureWith(t testing.TB, in fixtureConfig, skew ...time.Duration) *fixt
 			Logger: in.logger, Able: in.able, NewRelay: in.relay, KeyManagers: in.managers.factory(i),
 		})
 		behind[i].Store(r)
-		r.Changed(nil, nil, 0, true)
+		r.OnApply(nil, nil, 0, true)
 		t.Cleanup(r.Close)
 		fx.nodes = append(fx.nodes, r)
 	}
@@ -298,7 +298,7 @@ func decode(t testing.TB, resp, into any) {
 var errDown = errors.New("the network is down")
 
 // Forward implements region.Peers.
-func (fx *fixture) Forward(_ context.Context, addr string, c forward.Call) (*forward.Answer, error) {
+func (fx *fixture) Forward(_ context.Context, addr string, c forward.Call) (*forward.Response, error) {
 	if fx.down.Load() {
 		return nil, errDown
 	}
@@ -308,11 +308,11 @@ func (fx *fixture) Forward(_ context.Context, addr string, c forward.Call) (*for
 		Raw:    kmsapi.Raw{Header: c.Header, Body: c.Body},
 	}
 	out, err := fx.dispatch(context.Background(), fx.index(addr), c.Header.Get("X-Operation"), call)
-	a := &forward.Answer{Status: http.StatusOK, Header: http.Header{}}
+	a := &forward.Response{Status: http.StatusOK, Header: http.Header{}}
 	for _, h := range call.Reply {
 		a.Header.Set(h.Name, h.Value)
 	}
-	var fault *kmsapi.Fault
+	var fault *kmsapi.Error
 	switch {
 	case errors.As(err, &fault):
 		a.Status = fault.StatusCode()

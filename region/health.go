@@ -11,7 +11,7 @@ const probeKeyID = "00000000-0000-0000-0000-000000000000"
 
 // CheckServing returns nil if this node can serve cryptographic operations now. It runs an Encrypt
 // for a nonexistent key through the normal request path, without writing an audit event.
-func (r *Region) Serves(ctx context.Context, call *kmsapi.Call) error {
+func (r *Region) CheckServing(ctx context.Context, call *kmsapi.Call) error {
 	op, _ := kmsapi.Lookup("Encrypt")
 	call.Forwarded = true // prevent forwarding to another node
 	_, err := r.dispatch(ctx, op, call, &kmsapi.EncryptRequest{KeyId: new(probeKeyID), Plaintext: []byte{0}})

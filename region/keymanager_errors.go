@@ -45,8 +45,8 @@ var managerErrorCodes = map[keymanager.Kind]struct{ create, update, connect, key
 
 // storeError converts a key manager error to the API error for CreateCustomKeyStore,
 // UpdateCustomKeyStore or CreateKey.
-func storeError(operation string, err error) *kmsapi.Fault {
-	var fault *kmsapi.Fault
+func storeError(operation string, err error) *kmsapi.Error {
+	var fault *kmsapi.Error
 	if errors.As(err, &fault) {
 		return fault
 	}
@@ -64,7 +64,7 @@ func storeError(operation string, err error) *kmsapi.Fault {
 	if code == "" {
 		return kmsapi.Errorf(kmsapi.KMSInternalException, "The custom key store's key manager returned an unexpected response. Try again.")
 	}
-	return &kmsapi.Fault{Code: code, Message: kind.Message()}
+	return &kmsapi.Error{Code: code, Message: kind.Message()}
 }
 
 // connectionFailure converts a key manager error to a ConnectionErrorCode.
@@ -77,7 +77,7 @@ func connectionFailure(err error) string {
 
 // unreachableError is the API error for a key manager that this node cannot reach. The request can
 // be retried on the leader, which connected the store.
-type unreachableError struct{ apiErr *kmsapi.Fault }
+type unreachableError struct{ apiErr *kmsapi.Error }
 
 func (e unreachableError) Error() string { return e.apiErr.Error() }
 
@@ -86,7 +86,7 @@ func (e unreachableError) Unwrap() error { return e.apiErr }
 // cryptoError converts a key manager error to the API error for a cryptographic operation.
 func cryptoError(err error) error {
 	kind := keymanager.KindOf(err)
-	fault := &kmsapi.Fault{Code: kmsapi.KMSInvalidStateException, Message: kind.Message()}
+	fault := &kmsapi.Error{Code: kmsapi.KMSInvalidStateException, Message: kind.Message()}
 	switch kind {
 	case "":
 		return err

@@ -17,7 +17,7 @@ import (
 const maxManagerRequests = 450
 
 // errManagerBusy throttles requests beyond maxManagerRequests.
-var errManagerBusy = &kmsapi.Fault{
+var errManagerBusy = &kmsapi.Error{
 	Code:    kmsapi.ThrottlingException,
 	Message: "You have exceeded the rate at which you may use the keys of this custom key store. Reduce the frequency of your calls.",
 }

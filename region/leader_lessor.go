@@ -50,7 +50,7 @@ func (r *Region) newLessor(ctx context.Context, term uint64) *lessor {
 func (l *lessor) expireExitedNode() {
 	for ; l.ctx.Err() == nil; sleep(l.ctx, exitPollInterval) {
 		l.mu.Lock()
-		settled, missing := l.lease.Settled(l.r.ticks()) == 0, l.lease.Missing()
+		settled, missing := l.lease.PriorLeaseWait(l.r.ticks()) == 0, l.lease.Missing()
 		l.mu.Unlock()
 		if settled || l.r.Leases.Gone == nil {
 			return
@@ -84,15 +84,15 @@ func (l *lessor) run() {
 // announce notifies all lease holders of the upcoming log record seq, and waits until each has
 // acknowledged it or lost its lease. An error means that the term has ended.
 func (l *lessor) announce(seq uint64, change lease.Change) error {
-	if err := l.wait(l.lease.Settled); err != nil {
+	if err := l.wait(l.lease.PriorLeaseWait); err != nil {
 		return err
 	}
 	l.mu.Lock()
 	now := l.r.ticks()
 	msg := l.lease.Announce(seq, change, now)
 	if o := l.own; o != nil {
-		o.holder.Take(msg, now)
-		l.lease.Hear(o.stream, o.holder.Ask(false, now), now)
+		o.holder.Receive(msg, now)
+		l.lease.Receive(o.stream, o.holder.Message(false, now), now)
 	}
 	conns := slices.Clone(l.conns)
 	l.mu.Unlock()
@@ -102,7 +102,7 @@ func (l *lessor) announce(seq uint64, change lease.Change) error {
 			_ = conn.Send(frame) // a node that misses the announcement loses its lease
 		}
 	}
-	return l.wait(l.lease.Told)
+	return l.wait(l.lease.AnnounceWait)
 }
 
 // wait blocks until remaining returns zero or the term ends. It allows only one waiter: announce.
@@ -155,7 +155,7 @@ func (l *lessor) serve(conn *forward.LeaseConn, id string) {
 		}
 		l.mu.Lock()
 		now := l.r.ticks()
-		msg, respond := l.lease.Hear(stream, req, now)
+		msg, respond := l.lease.Receive(stream, req, now)
 		l.wakeIfDone(now)
 		l.mu.Unlock()
 		if respond {
@@ -182,7 +182,7 @@ func (l *lessor) watchDisconnected(id string) {
 			l.lease.Gone(last)
 			l.wakeIfDone(now)
 		}
-		remaining := l.lease.Left(last, now)
+		remaining := l.lease.Remaining(last, now)
 		l.mu.Unlock()
 		if remaining == 0 || l.ctx.Err() != nil {
 			return
@@ -196,15 +196,15 @@ func (l *lessor) maintainOwnLease(lessee *lease.Lessee) {
 	now := l.r.ticks()
 	holder := lessee.Open(l.term)
 	stream, msg := l.lease.Open(l.r.Leases.ID, now)
-	holder.Take(msg, now)
+	holder.Receive(msg, now)
 	l.own = &ownLease{holder, stream}
 	l.r.holder.Store(holder)
 	l.mu.Unlock()
 	for d := minRenewDelay; l.ctx.Err() == nil; sleep(l.ctx, d) {
 		l.mu.Lock()
 		now := l.r.ticks()
-		msg, _ := l.lease.Hear(stream, holder.Ask(true, now), now)
-		holder.Take(msg, now)
+		msg, _ := l.lease.Receive(stream, holder.Message(true, now), now)
+		holder.Receive(msg, now)
 		l.wakeIfDone(now)
 		l.mu.Unlock()
 		if d = min(2*d, lease.Renew); msg.Left > 0 {
@@ -223,7 +223,7 @@ func (r *Region) Steady(ctx context.Context) error {
 	if l == nil {
 		return eventlog.ErrNotLeader
 	}
-	return l.poll(ctx, l.lease.Steady)
+	return l.poll(ctx, l.lease.MembershipWait)
 }
 
 // Leave stops granting read leases to a node and waits until its current lease ends, after
@@ -236,7 +236,7 @@ func (r *Region) Leave(ctx context.Context, id string) (undo func(), err error) 
 	undo = func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.lease.Stay(id)
+		l.lease.CancelLeave(id)
 	}
 	if err := l.poll(ctx, func(now time.Duration) time.Duration { return l.lease.Leave(id, now) }); err != nil {
 		undo()

@@ -43,7 +43,7 @@ const (
 )
 
 // errQueueFull throttles a command that arrives when the proposer's queue is full.
-var errQueueFull = &kmsapi.Fault{
+var errQueueFull = &kmsapi.Error{
 	Code:    kmsapi.ThrottlingException,
 	Message: "You have exceeded the rate at which you may call KMS. Reduce the frequency of your calls.",
 }
@@ -108,18 +108,18 @@ type proposer struct {
 // material.
 func (p *proposer) firstLeaf() uint64 { return p.term * keyring.FirstLeaf }
 
-// submit proposes pr and waits for its outcome. A rejection is a *kmsapi.Fault.
+// submit proposes pr and waits for its outcome. A rejection is a *kmsapi.Error.
 // eventlog.ErrNotLeader means that the command was not committed, and eventlog.ErrUnknown that it
 // may have been.
 func (p *proposer) submit(ctx context.Context, pr *proposal) outcome {
 	ctx, span := trace.Start(ctx, "decide")
 	if span.Recording() {
 		pr.traceCtx = trace.Detach(ctx)
-		span.Text("meridian.operation", pr.command.Operation())
-		span.Text("meridian.request_id", pr.facts.RequestID)
+		span.SetString("meridian.operation", pr.command.Operation())
+		span.SetString("meridian.request_id", pr.facts.RequestID)
 	}
 	o := p.await(ctx, pr)
-	span.Number("meridian.seq", int64(o.seq))
+	span.SetInt("meridian.seq", int64(o.seq))
 	span.End(o.err)
 	return o
 }
@@ -230,7 +230,7 @@ type batch struct {
 }
 
 func newBatch(p *proposer) *batch {
-	overlay := rows.NewOverlay(rows.NewOnce(p.state))
+	overlay := rows.NewOverlay(rows.NewCache(p.state))
 	return &batch{
 		p: p, overlay: overlay, view: keyengine.NewestView(overlay, p.place, p.cache), start: time.Now(),
 		replies: map[string][]byte{},
@@ -270,7 +270,7 @@ func (b *batch) decide(pr *proposal) (o outcome) {
 		if reply, ok := b.replies[string(pr.dedup)]; ok {
 			return outcome{reply: json.RawMessage(reply)}
 		}
-		if operation, reply, ok := b.view.Remembered(pr.dedup); ok && operation == pr.command.Operation() {
+		if operation, reply, ok := b.view.CachedReply(pr.dedup); ok && operation == pr.command.Operation() {
 			return outcome{reply: json.RawMessage(reply)}
 		}
 	}
@@ -309,7 +309,7 @@ func (b *batch) include(pr *proposal, d keyengine.Decision) outcome {
 	if err != nil {
 		return outcome{err: err}
 	}
-	b.overlay.Take(d.Changes) // nothing below can fail
+	b.overlay.Merge(d.Changes) // nothing below can fail
 	if pr.dedup != nil {
 		b.replies[string(pr.dedup)] = reply
 	}
@@ -338,7 +338,7 @@ func encodeReply(reply any) ([]byte, error) {
 
 // wrap rewraps each key material that the decision accepted under its assigned key ring leaf.
 // Unused materials are discarded.
-func (b *batch) wrap(secrets []eventlog.Secret, taken []keyengine.TakenUp) (wrapped []eventlog.Secret, err error) {
+func (b *batch) wrap(secrets []eventlog.Secret, taken []keyengine.AcceptedMaterial) (wrapped []eventlog.Secret, err error) {
 	for _, m := range taken {
 		i := slices.IndexFunc(secrets, func(s eventlog.Secret) bool { return s.ID == m.ID })
 		if i < 0 {

@@ -40,7 +40,7 @@ func (r *Region) dueRound(ctx context.Context) {
 	var due []keyengine.Ref
 	view := r.view()
 	for ref := range view.Due(now) {
-		if _, waits := view.HandsOver(ref, now, r.handoffTimeout()); waits {
+		if _, waits := view.HandoffDeadline(ref, now, r.handoffTimeout()); waits {
 			continue
 		}
 		if due = append(due, ref); len(due) == maxDuePerRound {
@@ -61,7 +61,7 @@ func (r *Region) dueRound(ctx context.Context) {
 // handoffTimeout returns the time limit for moving a key's primary Region, in milliseconds. The
 // limit is extended so that configured replication delays cannot trigger it.
 func (st *state) handoffTimeout() int64 {
-	return st.Replication.Handoff(st.HandoffTimeout).Milliseconds()
+	return st.Replication.HandoffTimeout(st.HandoffTimeout).Milliseconds()
 }
 
 func (r *Region) runDue(ctx context.Context, ref keyengine.Ref, now int64) error {
@@ -79,11 +79,11 @@ func (r *Region) runDue(ctx context.Context, ref keyengine.Ref, now int64) error
 		}
 		command.Material, secrets = material, []eventlog.Secret{secret}
 	}
-	stored := r.view().StoredKey(ref)
+	stored := r.view().BackingKeyOf(ref)
 	if err := r.proposeInternal(ctx, p, command, secrets); err != nil {
 		return err
 	}
-	if stored != nil && r.view().StoredKey(ref) == nil {
+	if stored != nil && r.view().BackingKeyOf(ref) == nil {
 		r.background(func() {
 			r.recoverPanic("delete an HSM key", func() { r.deleteHSMKey(stored.Store, stored.ManagerKey) })
 		})

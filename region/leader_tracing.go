@@ -30,9 +30,9 @@ func (b *batch) startAppendSpan(pr *proposal, events []eventlog.Event) {
 // endAppendSpans ends the log append span of every traced command in the batch.
 func (b *batch) endAppendSpans(seq uint64, err error) {
 	for _, span := range b.spans {
-		span.Number("meridian.seq", int64(seq))
-		span.Number("meridian.term", int64(b.p.term))
-		span.Number("meridian.commands", int64(len(b.record.Commands)))
+		span.SetInt("meridian.seq", int64(seq))
+		span.SetInt("meridian.term", int64(b.p.term))
+		span.SetInt("meridian.commands", int64(len(b.record.Commands)))
 		span.End(err)
 	}
 }

@@ -15,7 +15,7 @@ type Manual struct{ *Region }
 // NewManual returns a Manual that is ready to serve. retryWait is called whenever a request would
 // wait for a leader. It should advance virtual time and report whether another attempt could
 // succeed.
-func NewStill(c Config, retryWait func() bool) Manual {
+func NewManual(c Config, retryWait func() bool) Manual {
 	r := assemble(c)
 	r.manual, r.stop = true, func() {}
 	r.retryWait = func(context.Context) bool { return retryWait() }
@@ -33,18 +33,18 @@ func (st *state) withTimeout(ctx context.Context, timeout time.Duration) (contex
 }
 
 // RunDue runs one round of the leader's background work. It does nothing on a follower.
-func (m Manual) Due(ctx context.Context) {
+func (m Manual) RunDue(ctx context.Context) {
 	if m.Log.Leadership().Leader {
 		m.raiseLevel(ctx)
 		m.dueRound(ctx)
-		for ref := range m.view().UnsettledStores() {
+		for ref := range m.view().TransitioningStores() {
 			m.reconcileStore(ctx, ref)
 		}
 	}
 }
 
 // FlushUsage sends all of this node's pending key usage to the leader.
-func (m Manual) Report(ctx context.Context) { m.reportUses(ctx, true) }
+func (m Manual) FlushUsage(ctx context.Context) { m.reportUses(ctx, true) }
 
 // inlineProposer returns the current term's proposer for manual mode, which commits each command on
 // the caller's goroutine.

@@ -92,7 +92,7 @@ func (c *materialCache) evictLocked(ref keyengine.Ref) {
 // OnApply must be called for each applied log record, with its changed row keys, erased key ring
 // leaves and Region time. It invalidates caches, crypto-shreds erased material and notifies the
 // replicator. all means that a restore replaced the whole state. OnApply does not block.
-func (r *Region) Changed(keys [][]byte, erased []uint64, at int64, all bool) {
+func (r *Region) OnApply(keys [][]byte, erased []uint64, at int64, all bool) {
 	if all {
 		r.materials.clear()
 		r.cache.clear()
@@ -132,7 +132,7 @@ func (c *materialCache) clear() {
 // withMaterial calls use with the primitive that prepare builds from key material id. If a
 // concurrent change to the key zeroes the cached material, it unwraps the material again and
 // retries.
-func withMaterial[C any](cr *cryptographer, key *keyengine.Usable, id family.MaterialID, prepare func(primitive.Set, string, primitive.Material) (C, error), use func(C) error) error {
+func withMaterial[C any](cr *cryptographer, key *keyengine.UsableKey, id family.MaterialID, prepare func(primitive.Set, string, primitive.Material) (C, error), use func(C) error) error {
 	for {
 		material, err := cr.material(key.Ref, key.Spec, id)
 		if err != nil {
@@ -164,7 +164,7 @@ func cachedPrimitive[C any](m *unwrapped, prepare func() (C, error)) (C, error) 
 
 // withCurrent is withMaterial for the key's current material. If that material was deleted after
 // the key lookup, it returns the matching API error.
-func withCurrent[C any](cr *cryptographer, key *keyengine.Usable, prepare func(primitive.Set, string, primitive.Material) (C, error), use func(C) error) error {
+func withCurrent[C any](cr *cryptographer, key *keyengine.UsableKey, prepare func(primitive.Set, string, primitive.Material) (C, error), use func(C) error) error {
 	err := withMaterial(cr, key, key.Current, prepare, use)
 	if errors.Is(err, errNoMaterial) && key.Origin != family.OriginAWS { // the imported material was concurrently deleted
 		return kmsapi.Errorf(kmsapi.KMSInvalidStateException, "%s is pending import.", key.ARN)

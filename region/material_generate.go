@@ -17,7 +17,7 @@ import (
 // Generator generates key material. RSA generation takes seconds of CPU time, so implementations
 // limit its concurrency without delaying other key specs.
 type Generator interface {
-	// Generate returns new key material of the given spec. It returns a *kmsapi.Fault for the
+	// Generate returns new key material of the given spec. It returns a *kmsapi.Error for the
 	// client, ctx.Err(), or an internal error.
 	Generate(ctx context.Context, account, spec string) (primitive.Material, error)
 }
@@ -27,7 +27,7 @@ type Generator interface {
 const slowKeyGenTimeout = 22 * time.Second
 
 // errKeyGenTimeout is returned when a request times out while key material is being generated.
-var errKeyGenTimeout = &kmsapi.Fault{
+var errKeyGenTimeout = &kmsapi.Error{
 	Code: kmsapi.DependencyTimeoutException, Message: "The system timed out while generating key material. Try again.",
 }
 
@@ -68,7 +68,7 @@ func (st *state) generate(ctx context.Context, account, spec string) (primitive.
 		m.Destroy()
 		return primitive.Material{}, errKeyGenTimeout
 	}
-	var fault *kmsapi.Fault
+	var fault *kmsapi.Error
 	switch {
 	case errors.As(err, &fault):
 		return primitive.Material{}, fault

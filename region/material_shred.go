@@ -32,7 +32,7 @@ type ringProgress struct {
 	reconciled  atomic.Uint64 // value of requested at the last completed reconciliation
 	saved       atomic.Uint64 // value of Ring.Changes at the last save
 	term        atomic.Uint64 // Raft term of the latest allocated leaf
-	backlog     atomic.Pointer[Undestroyed]
+	backlog     atomic.Pointer[ShredBacklog]
 	erased      atomic.Uint64 // number of times that leaves were erased
 	shreddedSeq atomic.Uint64 // log record up to which shredding is durable
 }
@@ -122,7 +122,7 @@ func (r *Region) syncRing(ctx context.Context) error {
 			return nil
 		}
 		if next > 0 {
-			if err := r.Ring.Keep(leaves, next); err != nil {
+			if err := r.Ring.DestroyExcept(leaves, next); err != nil {
 				return err
 			}
 		}
@@ -158,7 +158,7 @@ func (r *Region) scrubHeap(ctx context.Context) {
 
 // ShreddedSeq returns the log record up to which this node has finished crypto-shredding: its key
 // ring, in memory and on disk, cannot unwrap any material erased by then.
-func (r *Region) DestroyedTo() uint64 {
+func (r *Region) ShreddedSeq() uint64 {
 	seq := r.Store.Applied().Seq
 	if r.rings.requested.Load() == r.rings.reconciled.Load() && r.Ring.Changes() == r.rings.saved.Load() {
 		return seq
@@ -168,14 +168,14 @@ func (r *Region) DestroyedTo() uint64 {
 
 // ShredBacklog counts erased key materials whose crypto-shredding is not confirmed, and lists the
 // nodes that may still be able to unwrap them.
-type Undestroyed struct {
+type ShredBacklog struct {
 	Materials int // capped at 1024
 	Nodes     []string
 }
 
 // ShredBacklog returns the erased key materials that still await crypto-shredding. It returns nil
 // if there are none or this node is not the leader.
-func (r *Region) Undestroyed() *Undestroyed {
+func (r *Region) ShredBacklog() *ShredBacklog {
 	if r.proposer.Load() == nil {
 		return nil
 	}
@@ -196,7 +196,7 @@ func (r *Region) confirmDestroyed(ctx context.Context) {
 		return
 	}
 	names, err := r.Opening(ctx, r.Store.Applied().Seq)
-	r.rings.backlog.Store(&Undestroyed{Materials: len(erased), Nodes: names})
+	r.rings.backlog.Store(&ShredBacklog{Materials: len(erased), Nodes: names})
 	if err != nil || len(names) > 0 {
 		return
 	}

@@ -43,13 +43,13 @@ func TestDeletedKeysAreShredded(t *testing.T) {
 			t.Fatalf("the keys have leaves %d and %d", gone, lives)
 		}
 		for i := range fx.nodes { // wait for the key ring save triggered by the new feature level
-			until(soon(t), func() bool { return fx.nodes[i].DestroyedTo() >= fx.nodes[0].Store.Seq() })
+			until(soon(t), func() bool { return fx.nodes[i].ShreddedSeq() >= fx.nodes[0].Store.Seq() })
 		}
 
 		d.setBroken(2, true)
 		fx.do(0, "ScheduleKeyDeletion", fmt.Sprintf(`{"KeyId":%q,"PendingWindowInDays":7}`, doomed), nil)
 		for i := range fx.nodes {
-			if !d.load(i).Holds(gone) {
+			if !d.load(i).HasLeaf(gone) {
 				t.Errorf("node %d shredded a key that is still pending deletion", i+1)
 			}
 		}
@@ -57,19 +57,19 @@ func TestDeletedKeysAreShredded(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, ring := range d.rings {
-			until(soon(t), func() bool { return !ring.Holds(gone) })
-			if !ring.Holds(lives) {
+			until(soon(t), func() bool { return !ring.HasLeaf(gone) })
+			if !ring.HasLeaf(lives) {
 				t.Errorf("node %d has destroyed the other key", i+1)
 			}
 		}
 		seq := fx.nodes[0].Store.Seq()
 		for i := range 2 {
-			until(soon(t), func() bool { return fx.nodes[i].DestroyedTo() >= seq })
-			if d.load(i).Holds(gone) {
+			until(soon(t), func() bool { return fx.nodes[i].ShreddedSeq() >= seq })
+			if d.load(i).HasLeaf(gone) {
 				t.Errorf("node %d reports the key as shredded, but its saved ring still holds the leaf", i+1)
 			}
 		}
-		if to := fx.nodes[2].DestroyedTo(); to >= seq || !d.load(2).Holds(gone) {
+		if to := fx.nodes[2].ShreddedSeq(); to >= seq || !d.load(2).HasLeaf(gone) {
 			t.Fatalf("test setup: node 3 reports shredding up to record %d of %d despite its broken disk", to, seq)
 		}
 
@@ -80,10 +80,10 @@ func TestDeletedKeysAreShredded(t *testing.T) {
 		c.Ring = d.rings[2]
 		again := region.New(c)
 		defer again.Close()
-		again.Changed(nil, nil, 0, true)
-		until(soon(t), func() bool { return again.DestroyedTo() >= seq })
-		if r := d.load(2); r.Holds(gone) || !r.Holds(lives) {
-			t.Errorf("after a restart the disk of node 3 has the deleted key: %t, the other: %t", r.Holds(gone), r.Holds(lives))
+		again.OnApply(nil, nil, 0, true)
+		until(soon(t), func() bool { return again.ShreddedSeq() >= seq })
+		if r := d.load(2); r.HasLeaf(gone) || !r.HasLeaf(lives) {
+			t.Errorf("after a restart the disk of node 3 has the deleted key: %t, the other: %t", r.HasLeaf(gone), r.HasLeaf(lives))
 		}
 	})
 }

@@ -20,12 +20,12 @@ type cipherKey struct {
 	cr        *cryptographer
 	call      *kmsapi.Call
 	operation string
-	key       *keyengine.Usable
+	key       *keyengine.UsableKey
 	algorithm keyspec.Algorithm
 }
 
 // cipherKey checks that key supports the requested algorithm, which defaults to SYMMETRIC_DEFAULT.
-func (cr *cryptographer) cipherKey(call *kmsapi.Call, op string, key *keyengine.Usable, algorithm *kmsapi.EncryptionAlgorithmSpec) (cipherKey, error) {
+func (cr *cryptographer) cipherKey(call *kmsapi.Call, op string, key *keyengine.UsableKey, algorithm *kmsapi.EncryptionAlgorithmSpec) (cipherKey, error) {
 	name := keyspec.SymmetricDefault
 	if algorithm != nil {
 		name = string(*algorithm)

@@ -151,7 +151,7 @@ func (sw *customStoreWriter) describeCustomKeyStores(_ context.Context, call *km
 // for a retry of a committed request, whose stored response is replayed instead.
 func (w *writer) wouldAccept(call *kmsapi.Call, c keyengine.Command) bool {
 	view := w.view()
-	if _, _, repeated := view.Remembered(dedupKey(call, c.Operation())); repeated {
+	if _, _, repeated := view.CachedReply(dedupKey(call, c.Operation())); repeated {
 		return false
 	}
 	_, err := keyengine.Decide(view, w.facts(call), c)
@@ -203,7 +203,7 @@ func (st *state) credential(ref keyengine.StoreRef, s *keyengine.CustomStore) (c
 // probe validates a custom key store's settings against its key manager and returns an API error if
 // they do not work. If mustReach is false, the key manager need not be reachable yet, and its only
 // errors that count are those about the VPC endpoint service.
-func (st *state) probe(ctx context.Context, call *kmsapi.Call, ref keyengine.StoreRef, m keyengine.KeyManager, c credential, operation string, mustReach bool) *kmsapi.Fault {
+func (st *state) probe(ctx context.Context, call *kmsapi.Call, ref keyengine.StoreRef, m keyengine.KeyManager, c credential, operation string, mustReach bool) *kmsapi.Error {
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()
 	manager, err := st.openManager(ref, m, c)
@@ -252,7 +252,7 @@ func (r *Region) reconcileStores(ctx context.Context) {
 	busy := map[keyengine.StoreRef]bool{}
 	done := make(chan keyengine.StoreRef)
 	for {
-		for ref := range r.view().UnsettledStores() {
+		for ref := range r.view().TransitioningStores() {
 			if busy[ref] || len(busy) >= maxReconciling {
 				continue
 			}
@@ -351,7 +351,7 @@ func (w *writer) createKeyInStore(ctx context.Context, call *kmsapi.Call, p *pro
 		command.Unfit = storeError("CreateKey", err)
 	}
 	out, err := propose[kmsapi.CreateKeyResponse](ctx, w, p, call, command, secrets...)
-	var rejection *kmsapi.Fault
+	var rejection *kmsapi.Error
 	if store.Type == keyengine.StoreHSM && command.Unfit == nil && errors.As(err, &rejection) {
 		w.deleteHSMKey(ref, command.ManagerKey)
 	}

@@ -30,7 +30,7 @@ func (c cipherKey) callManager(ctx context.Context, f func(context.Context, keym
 	if !ok {
 		return kmsapi.Errorf(kmsapi.KMSInvalidStateException, "%s is unavailable.", c.key.ARN)
 	}
-	httpserver.Waits(ctx)
+	httpserver.ReleaseSlot(ctx)
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()
 	err := c.cr.withManager(c.key.Stored.Store, store, func(m keymanager.Manager) error {
@@ -116,18 +116,18 @@ func (dec *decryption) decryptInStore(ctx context.Context, encryptionContext map
 		return err
 	})
 	if errors.Is(err, primitive.ErrOpen) || errors.Is(err, errNoMaterial) { // report it like the key manager's own rejection
-		return nil, &kmsapi.Fault{Code: kmsapi.KMSInvalidStateException, Message: keymanager.InvalidCiphertext.Message()}
+		return nil, &kmsapi.Error{Code: kmsapi.KMSInvalidStateException, Message: keymanager.InvalidCiphertext.Message()}
 	}
 	return plaintext, err
 }
 
 // randomFromStore returns n random bytes from a custom key store's HSM cluster.
 func (cr *cryptographer) randomFromStore(ctx context.Context, call *kmsapi.Call, id *string, n int) (random []byte, err error) {
-	ref, store, err := cr.view().StoreToDraw(cr.facts(call), id)
+	ref, store, err := cr.view().StoreForRandom(cr.facts(call), id)
 	if err != nil {
 		return nil, err
 	}
-	httpserver.Waits(ctx)
+	httpserver.ReleaseSlot(ctx)
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()
 	err = cr.withManager(ref, store, func(m keymanager.Manager) (err error) {
@@ -135,7 +135,7 @@ func (cr *cryptographer) randomFromStore(ctx context.Context, call *kmsapi.Call,
 		return err
 	})
 	if kind := keymanager.KindOf(err); kind != "" {
-		return nil, &kmsapi.Fault{Code: kmsapi.CustomKeyStoreInvalidStateException, Message: kind.Message()}
+		return nil, &kmsapi.Error{Code: kmsapi.CustomKeyStoreInvalidStateException, Message: kind.Message()}
 	}
 	return random, err
 }

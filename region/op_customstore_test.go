@@ -222,7 +222,7 @@ func (fx *fixture) externalKey(store, id string) string {
 func (fx *fixture) code(node int, operation, body string) string {
 	fx.t.Helper()
 	_, _, err := fx.call(node, operation, "", body)
-	var fault *kmsapi.Fault
+	var fault *kmsapi.Error
 	if err != nil && !errors.As(err, &fault) {
 		fx.t.Fatalf("%s: %v", operation, err)
 	}
@@ -432,7 +432,7 @@ func TestKeyManagerConcurrencyLimit(t *testing.T) {
 		}()
 	}
 	for range beyond { // only the throttled requests can return before the gate opens
-		var fault *kmsapi.Fault
+		var fault *kmsapi.Error
 		if err := <-results; !errors.As(err, &fault) || fault.Code != kmsapi.ThrottlingException {
 			t.Errorf("with %d requests in flight: got %v, want ThrottlingException", most, err)
 		}

@@ -37,7 +37,7 @@ func (cr *cryptographer) generateDataKeyWithoutPlaintext(ctx context.Context, ca
 }
 
 func (cr *cryptographer) generateRandom(ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateRandomRequest) (*kmsapi.GenerateRandomResponse, error) {
-	if err := cr.view().AuthorizeAlone(cr.facts(call), "GenerateRandom", "*"); err != nil {
+	if err := cr.view().AuthorizeResource(cr.facts(call), "GenerateRandom", "*"); err != nil {
 		return nil, err
 	}
 	if in.NumberOfBytes == nil {

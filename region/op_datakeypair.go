@@ -56,7 +56,7 @@ func (cr *cryptographer) dataKeyPair(ctx context.Context, call *kmsapi.Call, op,
 	if dryRun(dry) {
 		return nil, errDryRun
 	}
-	httpserver.Waits(ctx)
+	httpserver.ReleaseSlot(ctx)
 	ctx, cancel := cr.withTimeout(ctx, leaderTimeout+slowKeyGenTimeout)
 	defer cancel()
 	material, err := cr.generate(ctx, call.Caller.Account, spec.Name)

@@ -9,7 +9,7 @@ import (
 )
 
 // errPeerPublicKey is returned when the ECDH peer's public key is malformed or on the wrong curve.
-var errPeerPublicKey = &kmsapi.Fault{Code: kmsapi.ValidationException}
+var errPeerPublicKey = &kmsapi.Error{Code: kmsapi.ValidationException}
 
 func (cr *cryptographer) deriveSharedSecret(_ context.Context, call *kmsapi.Call, in *kmsapi.DeriveSharedSecretRequest) (*kmsapi.DeriveSharedSecretResponse, error) {
 	to, err := cr.recipient(in.Recipient)

@@ -10,8 +10,8 @@ import (
 var (
 	// errCiphertext is returned for every ciphertext that fails to decrypt. As in AWS, it has no
 	// message.
-	errCiphertext = &kmsapi.Fault{Code: kmsapi.InvalidCiphertextException}
-	errDryRun     = &kmsapi.Fault{
+	errCiphertext = &kmsapi.Error{Code: kmsapi.InvalidCiphertextException}
+	errDryRun     = &kmsapi.Error{
 		Code: kmsapi.DryRunOperationException, Message: "The request would have succeeded, but the DryRun option is set.",
 	}
 )

@@ -21,7 +21,7 @@ const (
 )
 
 // errGrantToken is returned for any grant token that this Region did not issue.
-var errGrantToken = &kmsapi.Fault{Code: kmsapi.InvalidGrantTokenException, Message: "The grant token is not valid."}
+var errGrantToken = &kmsapi.Error{Code: kmsapi.InvalidGrantTokenException, Message: "The grant token is not valid."}
 
 // grantToken is the plaintext of a grant token. The field order is the wire format.
 type grantToken struct {

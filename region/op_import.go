@@ -54,7 +54,7 @@ func (im *importer) importKeyMaterial(ctx context.Context, call *kmsapi.Call, in
 	// If the key lookup fails, skip unwrapping and let the engine report the error.
 	if ref, spec, err := im.view().ImportTarget(im.facts(call), in); err == nil {
 		secret, err := im.openImport(ref, spec, in, &command)
-		var fault *kmsapi.Fault
+		var fault *kmsapi.Error
 		switch {
 		case errors.As(err, &fault):
 			command.Unusable = fault
@@ -72,7 +72,7 @@ func (im *importer) deleteImportedKeyMaterial(ctx context.Context, call *kmsapi.
 }
 
 // openImport decrypts imported key material and rewraps it under the Region's key ring. Invalid
-// input yields a *kmsapi.Fault; any other error is internal.
+// input yields a *kmsapi.Error; any other error is internal.
 func (im *importer) openImport(ref keyengine.Ref, spec string, in *kmsapi.ImportKeyMaterialRequest, command *keyengine.ImportKeyMaterial) (eventlog.Secret, error) {
 	t, private, err := im.openImportToken(in.ImportToken)
 	if err != nil {

@@ -20,12 +20,12 @@ const (
 // API errors for invalid ImportKeyMaterial input.
 var (
 	// errImportToken is returned for any import token that is invalid or belongs to another key.
-	errImportToken = &kmsapi.Fault{
+	errImportToken = &kmsapi.Error{
 		Code: kmsapi.InvalidImportTokenException, Message: "The import token is not valid or belongs to another KMS key.",
 	}
 	// errWrapped is returned for every failure to unwrap imported material, to avoid a padding
 	// oracle.
-	errWrapped = &kmsapi.Fault{
+	errWrapped = &kmsapi.Error{
 		Code: kmsapi.InvalidCiphertextException, Message: "The encrypted key material cannot be decrypted with this import token.",
 	}
 )

@@ -10,7 +10,7 @@ import (
 )
 
 // errMAC is returned for any MAC that fails verification.
-var errMAC = &kmsapi.Fault{Code: kmsapi.KMSInvalidMacException}
+var errMAC = &kmsapi.Error{Code: kmsapi.KMSInvalidMacException}
 
 func (cr *cryptographer) generateMac(_ context.Context, call *kmsapi.Call, in *kmsapi.GenerateMacRequest) (*kmsapi.GenerateMacResponse, error) {
 	key, err := cr.macKey(call, "GenerateMac", *in.KeyId, *in.MacAlgorithm)
@@ -51,7 +51,7 @@ func (cr *cryptographer) verifyMac(_ context.Context, call *kmsapi.Call, in *kms
 	return &kmsapi.VerifyMacResponse{KeyId: new(key.ARN), KeyOrigin: key.KeyOrigin(), MacValid: new(true), MacAlgorithm: in.MacAlgorithm}, nil
 }
 
-func (cr *cryptographer) macKey(call *kmsapi.Call, op, keyID string, algorithm kmsapi.MacAlgorithmSpec) (*keyengine.Usable, error) {
+func (cr *cryptographer) macKey(call *kmsapi.Call, op, keyID string, algorithm kmsapi.MacAlgorithmSpec) (*keyengine.UsableKey, error) {
 	key, err := cr.view().Use(cr.facts(call), op, keyID)
 	if err != nil {
 		return nil, err

@@ -12,7 +12,7 @@ import (
 // missingManagedKeys returns the alias/aws/* aliases in a request whose AWS managed keys do not
 // exist yet in this node's state.
 func (r *Region) missingManagedKeys(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (aliases []string) {
-	return r.view().Unmade(keyengine.Facts{Caller: call.Caller}, op.Name, in)
+	return r.view().MissingManagedKeys(keyengine.Facts{Caller: call.Caller}, op.Name, in)
 }
 
 // createManagedKeys creates the AWS managed keys that a request refers to, on first use. It must

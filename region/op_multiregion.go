@@ -26,7 +26,7 @@ func (w *writer) replicateKey(ctx context.Context, call *kmsapi.Call, in *kmsapi
 		return nil, err
 	}
 	command := keyengine.ReplicateKey{Request: in, Caller: remoteCaller}
-	pre := replication.Pre{Operation: replication.PreReplicate, Init: replicaInit(call, in)}
+	pre := replication.ConsentRequest{Operation: replication.PreReplicate, Init: replicaInit(call, in)}
 	pre.Init.Caller = remoteCaller
 	if err := w.precheckRemote(ctx, call, command, *in.KeyId, *in.ReplicaRegion, pre); err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (w *writer) updatePrimaryRegion(ctx context.Context, call *kmsapi.Call, in 
 		return err
 	}
 	command := keyengine.UpdatePrimaryRegion{Request: in, Caller: remoteCaller}
-	pre := replication.Pre{Operation: replication.PreUpdatePrimary, Init: family.Init{By: call.Caller.ARN, Caller: remoteCaller}}
+	pre := replication.ConsentRequest{Operation: replication.PreUpdatePrimary, Init: family.Init{By: call.Caller.ARN, Caller: remoteCaller}}
 	if err := w.precheckRemote(ctx, call, command, *in.KeyId, *in.PrimaryRegion, pre); err != nil {
 		return w.suggestForcePromote(call, *in.KeyId, err)
 	}
@@ -70,7 +70,7 @@ func (w *writer) updatePrimaryRegion(ctx context.Context, call *kmsapi.Call, in 
 // suggestForcePromote adds recovery advice to err when UpdatePrimaryRegion was called on a replica
 // whose primary Region is unreachable.
 func (w *writer) suggestForcePromote(call *kmsapi.Call, keyID string, err error) error {
-	var rejection *kmsapi.Fault
+	var rejection *kmsapi.Error
 	if w.relay == nil || !errors.As(err, &rejection) || rejection.Code != kmsapi.UnsupportedOperationException && rejection.Code != kmsapi.KMSInvalidStateException {
 		return err
 	}
@@ -90,12 +90,12 @@ func (w *writer) suggestForcePromote(call *kmsapi.Call, keyID string, err error)
 // precheckRemote asks Region dst whether it would accept command, unless the request is a retry of
 // a committed one. A local rejection is returned immediately: if the command were proposed anyway,
 // it could succeed on newer state without dst having been asked.
-func (w *writer) precheckRemote(ctx context.Context, call *kmsapi.Call, command keyengine.Command, keyID, dst string, pre replication.Pre) error {
+func (w *writer) precheckRemote(ctx context.Context, call *kmsapi.Call, command keyengine.Command, keyID, dst string, pre replication.ConsentRequest) error {
 	if w.relay == nil {
 		return nil
 	}
 	view, facts := w.view(), w.facts(call)
-	if _, _, repeated := view.Remembered(dedupKey(call, command.Operation())); repeated {
+	if _, _, repeated := view.CachedReply(dedupKey(call, command.Operation())); repeated {
 		return nil
 	}
 	ref, spec, err := view.Resolve(facts, command.Operation(), keyID)
@@ -136,7 +136,7 @@ func (a relayAdapter) Propose(ctx context.Context, c keyengine.Command, secrets 
 }
 
 // Precheck implements replication.Region.
-func (a relayAdapter) Precheck(ctx context.Context, pre replication.Pre) (fault *kmsapi.Fault) {
+func (a relayAdapter) Precheck(ctx context.Context, pre replication.ConsentRequest) (fault *kmsapi.Error) {
 	ref := keyengine.Ref{Account: pre.Account, KeyID: pre.KeyID}
 	facts := a.systemFacts()
 	facts.Now = a.Now()
@@ -154,8 +154,8 @@ func (a relayAdapter) Precheck(ctx context.Context, pre replication.Pre) (fault 
 
 // evaluatePrecheck returns the error with which this Region would reject a peer's ReplicateKey or
 // UpdatePrimaryRegion, or nil. It checks authorization before key state.
-func evaluatePrecheck(v *keyengine.View, f keyengine.Facts, ref keyengine.Ref, pre replication.Pre) *kmsapi.Fault {
-	var fault *kmsapi.Fault
+func evaluatePrecheck(v *keyengine.View, f keyengine.Facts, ref keyengine.Ref, pre replication.ConsentRequest) *kmsapi.Error {
+	var fault *kmsapi.Error
 	switch pre.Operation {
 	case replication.PreReplicate:
 		kind := keyengine.Kind{Spec: pre.Spec, Usage: pre.Usage, Origin: pre.Origin}

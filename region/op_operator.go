@@ -57,7 +57,7 @@ func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err err
 	for _, ref := range affected {
 		before, _ := r.view().Family(ref)
 		err := r.proposeInternal(ctx, p, keyengine.FenceLost{Ref: ref, Region: lost}, nil)
-		var fault *kmsapi.Fault
+		var fault *kmsapi.Error
 		if errors.As(err, &fault) { // the key changed concurrently and no longer needs fencing
 			continue
 		}
@@ -73,7 +73,7 @@ func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err err
 }
 
 // waitsFor reports whether a multi-Region key in Region local depends on hearing from Region lost.
-func waitsFor(l *family.Local, local, lost string) bool {
+func waitsFor(l *family.MemberState, local, lost string) bool {
 	if l.Suspended {
 		return family.WaitsFor(local, l, lost)
 	}
@@ -110,7 +110,7 @@ func (r *Region) ForcePromote(ctx context.Context, ref keyengine.Ref) (d Declare
 
 // overrideResult reports a key record's version before and after an operator override. It also
 // returns the current key record.
-func (r *Region) overrideResult(ref keyengine.Ref, before *family.Shared) (Declared, *family.Shared) {
+func (r *Region) overrideResult(ref keyengine.Ref, before *family.Record) (Declared, *family.Record) {
 	now := before
 	if l, ok := r.view().Family(ref); ok {
 		now = &l.Shared

@@ -22,7 +22,7 @@ type SeedKey struct {
 }
 
 // Seed creates a key with a chosen ID and reports whether it did. It does nothing if the ID belongs
-// to an existing or deleted key. It returns eventlog.ErrNotLeader on a follower and a *kmsapi.Fault
+// to an existing or deleted key. It returns eventlog.ErrNotLeader on a follower and a *kmsapi.Error
 // for invalid input.
 func (w *writer) Seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (created bool, err error) {
 	out, err := w.seed(ctx, call, s)
@@ -57,7 +57,7 @@ func (w *writer) seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (*kmsap
 	ref := keyengine.Ref{Account: call.Caller.Account, KeyID: s.KeyID}
 	command := keyengine.CreateKey{Request: s.Request, KeyID: s.KeyID}
 	view := w.view()
-	_, _, repeated := view.Remembered(dedupKey(call, command.Operation())) // a retry gets the original response
+	_, _, repeated := view.CachedReply(dedupKey(call, command.Operation())) // a retry gets the original response
 	if _, known := view.Family(ref); known && !repeated {
 		return nil, nil
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // errSignature is returned for any signature that fails verification.
-var errSignature = &kmsapi.Fault{Code: kmsapi.KMSInvalidSignatureException}
+var errSignature = &kmsapi.Error{Code: kmsapi.KMSInvalidSignatureException}
 
 func (cr *cryptographer) sign(_ context.Context, call *kmsapi.Call, in *kmsapi.SignRequest) (*kmsapi.SignResponse, error) {
 	s, err := cr.signing(call, "Sign", *in.KeyId, *in.SigningAlgorithm, in.MessageType, in.Message)
@@ -54,7 +54,7 @@ func (cr *cryptographer) verify(_ context.Context, call *kmsapi.Call, in *kmsapi
 
 // signing is an authorized Sign or Verify operation that is ready to run.
 type signing struct {
-	key       *keyengine.Usable
+	key       *keyengine.UsableKey
 	algorithm string
 	kind      string // MessageType: RAW, DIGEST or EXTERNAL_MU
 }
@@ -76,7 +76,7 @@ func (cr *cryptographer) signing(call *kmsapi.Call, op, keyID string, algorithm 
 // getPublicKey returns the public key stored at import, or derives it from the private key
 // material.
 func (cr *cryptographer) getPublicKey(_ context.Context, call *kmsapi.Call, in *kmsapi.GetPublicKeyRequest) (out *kmsapi.GetPublicKeyResponse, err error) {
-	var key *keyengine.Usable
+	var key *keyengine.UsableKey
 	facts := cr.facts(call)
 	cr.cachedSnapshot(func(v *keyengine.View) { out, key, err = v.DescribePublicKey(facts, in) })
 	if err != nil || len(out.PublicKey) > 0 {

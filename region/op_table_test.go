@@ -32,7 +32,7 @@ func (fx *fixture) implements(t *testing.T, op *kmsapi.Operation) bool {
 		Account: "000000000000", ARN: "arn:aws:iam::000000000000:root", AccessKeyID: "test",
 	}}
 	_, err := fx.nodes[0].Dispatch(t.Context(), op, call, emptyInput(op))
-	var got *kmsapi.Fault
+	var got *kmsapi.Error
 	return !errors.As(err, &got) || *got != *kmsapi.Errorf(kmsapi.UnsupportedOperationException, "%s is not supported.", op.Name)
 }
 

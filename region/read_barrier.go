@@ -21,7 +21,7 @@ func (r *Region) readBarrier(ctx context.Context, op *kmsapi.Operation, call *km
 	if leased && r.Store.Applied().Seq >= announced { // fast path
 		return true
 	}
-	httpserver.Waits(ctx)
+	httpserver.ReleaseSlot(ctx)
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	return leased && r.waitAnnounced(ctx, h, announced, op, call, in) || r.CatchUp(ctx) == nil

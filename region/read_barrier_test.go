@@ -135,7 +135,7 @@ func TestRequestsReadOnlyTheirSubjects(t *testing.T) {
 		for _, caller := range []kmsapi.Principal{alice, {Account: alice.Account, ARN: "arn:aws:iam::000000000000:root", AccessKeyID: "test"}} {
 			call := &kmsapi.Call{RequestID: "r", Caller: caller}
 			subjects, all := fx.nodes[1].Subjects(op, call, in)
-			fx.nodes[1].Changed(nil, nil, 0, true) // clear the caches, so that every read reaches the store
+			fx.nodes[1].OnApply(nil, nil, 0, true) // clear the caches, so that every read reaches the store
 			read.take()
 			_, err := fx.nodes[1].Dispatch(t.Context(), op, call, in)
 			rowsRead := read.take()

@@ -38,7 +38,7 @@ func (r *Region) serveOnRandomNode(ctx context.Context, seed uint64, call *kmsap
 	if i == len(others) {
 		return nil, nil, false
 	}
-	httpserver.Waits(ctx)
+	httpserver.ReleaseSlot(ctx)
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	return r.forwardTo(ctx, others[i], call)

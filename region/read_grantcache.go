@@ -38,7 +38,7 @@ type grantList struct {
 
 // candidates yields the IDs of the grants that may match query. It first calls load if the index is
 // new or has pending changes.
-func (c *grantCache) candidates(prefix string, query keyengine.Fit, load func(string, *keyengine.GrantIndex, []string)) iter.Seq[string] {
+func (c *grantCache) candidates(prefix string, query keyengine.GrantQuery, load func(string, *keyengine.GrantIndex, []string)) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		l := c.list(prefix)
 		l.mu.RLock()

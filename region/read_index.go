@@ -38,7 +38,7 @@ func (f *follower) catchUp(ctx context.Context) error {
 
 // tryCatchUp makes one traced catchUp attempt, limited to catchUpTimeout.
 func (f *follower) tryCatchUp(ctx context.Context) error {
-	httpserver.Waits(ctx)
+	httpserver.ReleaseSlot(ctx)
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	ctx, span := trace.Start(ctx, "catch up with leader")

@@ -87,7 +87,7 @@ func (r *Region) leaseFrom(ctx context.Context, lessee *lease.Lessee, addr strin
 	defer context.AfterFunc(ctx, leaseConn.Interrupt)()
 	holder := lessee.Open(term)
 	r.holder.Store(holder) // before the handshake, which tells the leader that the old lease has ended
-	if leaseConn.Send(forward.Frame(forward.LineHello{ID: r.Leases.ID, Term: term})) != nil {
+	if leaseConn.Send(forward.Frame(forward.LeaseHello{ID: r.Leases.ID, Term: term})) != nil {
 		return false
 	}
 	next, backoff := r.ticks()+lease.Renew, minRenewDelay
@@ -100,7 +100,7 @@ func (r *Region) leaseFrom(ctx context.Context, lessee *lease.Lessee, addr strin
 			_ = leaseConn.Send(forward.Frame(holder.End(now))) // if this is lost, the leader waits for the lease to expire
 			return granted
 		case err == nil:
-			needsAck = holder.Take(msg, now)
+			needsAck = holder.Receive(msg, now)
 		case !errors.Is(err, os.ErrDeadlineExceeded):
 			return granted
 		}
@@ -111,7 +111,7 @@ func (r *Region) leaseFrom(ctx context.Context, lessee *lease.Lessee, addr strin
 		if renew {
 			next, backoff = now+backoff, min(2*backoff, lease.Renew)
 		}
-		if (renew || needsAck) && leaseConn.Send(forward.Frame(holder.Ask(renew, now))) != nil {
+		if (renew || needsAck) && leaseConn.Send(forward.Frame(holder.Message(renew, now))) != nil {
 			return granted
 		}
 	}
@@ -187,7 +187,7 @@ func (r *Region) acceptLeases(ctx context.Context) {
 			leaseConn := forward.NewLeaseConn(conn)
 			defer leaseConn.Close()
 			defer context.AfterFunc(ctx, func() { leaseConn.Close() })()
-			var hello forward.LineHello
+			var hello forward.LeaseHello
 			if leaseConn.Receive(&hello, time.Now().Add(handshakeTimeout)) != nil {
 				return
 			}

@@ -63,7 +63,7 @@ func (c *rowCache) put(key []byte, d keyengine.Decoded, asOf uint64) {
 func sizeOf(key []byte, d keyengine.Decoded) int { return len(key) + 4*len(d.Row) + 512 }
 
 // Fitting implements keyengine.RowCache.
-func (c *rowCache) Fitting(key keyengine.Ref, grantee string, query keyengine.Fit) iter.Seq[string] {
+func (c *rowCache) Fitting(key keyengine.Ref, grantee string, query keyengine.GrantQuery) iter.Seq[string] {
 	return c.grants.candidates(keyengine.GrantsOf(key, grantee), query, func(prefix string, index *keyengine.GrantIndex, changed []string) {
 		c.loadGrants(key, prefix, index, changed)
 	})

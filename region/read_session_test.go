@@ -46,15 +46,15 @@ func TestSessionTokenWait(t *testing.T) {
 					t.Errorf("took %v, want %v: %v", took, c.took, err)
 				}
 				if err != nil {
-					var f *kmsapi.Fault
+					var f *kmsapi.Error
 					if !errors.As(err, &f) || f.StatusCode() < http.StatusInternalServerError || !strings.Contains(f.Message, "try again") {
 						t.Errorf("error is not retryable: %v", err)
 					}
 					return
 				}
-				s, err := region.ParseSession(call.Replied(region.HeaderSession))
+				s, err := region.ParseSession(call.ResponseHeader(region.HeaderSession))
 				if err != nil || s.Seq < 1 {
-					t.Errorf("response has session token %q, %v", call.Replied(region.HeaderSession), err)
+					t.Errorf("response has session token %q, %v", call.ResponseHeader(region.HeaderSession), err)
 				}
 			})
 		})

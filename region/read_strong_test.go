@@ -73,7 +73,7 @@ func newStrongLoad(t *testing.T, log func(eventlog.Log) eventlog.Log) *strongLoa
 	s.key = *created.KeyMetadata.KeyId
 	s.entries = append(s.entries, history.Entry{
 		Client: "maker", Region: place.Region, Level: "strong", Operation: "CreateKey", Start: s.clock.Add(1), End: s.clock.Add(1),
-		Outcome: history.OK, Answer: history.Answer{Key: s.key, State: "Enabled"},
+		Outcome: history.OK, Answer: history.Response{Key: s.key, State: "Enabled"},
 	})
 	return s
 }
@@ -137,11 +137,11 @@ func (s *strongLoad) write(client string, i int) {
 func (s *strongLoad) call(client string, i int, operation, text, body string) {
 	e := history.Entry{
 		Client: client, Region: place.Region, Level: "strong", Operation: operation, Outcome: history.OK,
-		Ask: history.Ask{Key: s.key, Description: text}, Start: s.clock.Add(1),
+		Ask: history.Request{Key: s.key, Description: text}, Start: s.clock.Add(1),
 	}
 	out, _, err := s.w.callAt(i, operation, "strong", body)
 	e.End = s.clock.Add(1)
-	var fault *kmsapi.Fault
+	var fault *kmsapi.Error
 	switch {
 	case errors.As(err, &fault):
 		e.Outcome, e.Code = history.Unknown, fault.Code // any error here is transient, so the outcome is unknown
@@ -150,7 +150,7 @@ func (s *strongLoad) call(client string, i int, operation, text, body string) {
 	case operation == "DescribeKey":
 		var described kmsapi.DescribeKeyResponse
 		decode(s.t, out, &described)
-		e.Answer = history.Answer{Key: s.key, State: string(*described.KeyMetadata.KeyState), Description: *described.KeyMetadata.Description}
+		e.Answer = history.Response{Key: s.key, State: string(*described.KeyMetadata.KeyState), Description: *described.KeyMetadata.Description}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -23,7 +23,7 @@ func runRead[In, Out any](st *state, call *kmsapi.Call, in In, withView viewFunc
 
 // ResolveKey resolves a key ID, alias or ARN for an account, using this node's possibly stale
 // state.
-func (r *Region) KeyNamed(account, id string) (key arn.Key, ok bool) {
+func (r *Region) ResolveKey(account, id string) (key arn.Key, ok bool) {
 	r.cachedSnapshot(func(v *keyengine.View) { key, ok = v.KeyNamed(account, id) })
 	return key, ok
 }

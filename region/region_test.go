@@ -18,7 +18,7 @@ import (
 )
 
 func code(err error) string {
-	var fault *kmsapi.Fault
+	var fault *kmsapi.Error
 	if errors.As(err, &fault) {
 		return fault.Code
 	}
@@ -204,7 +204,7 @@ func TestConsistencyLevels(t *testing.T) {
 		if _, err := describe("eventual", ""); code(err) != kmsapi.NotFoundException {
 			t.Errorf("eventual on a node that is behind: %v", err)
 		}
-		if call, err := describe("default", ""); code(err) != kmsapi.KMSInternalException || call.Replied(region.HeaderUnready) == "" {
+		if call, err := describe("default", ""); code(err) != kmsapi.KMSInternalException || call.ResponseHeader(region.HeaderUnready) == "" {
 			t.Errorf("default on a node that cannot catch up: %v, headers %v", err, call.Reply)
 		}
 		if _, err := describe("strong", ""); err != nil {
@@ -217,7 +217,7 @@ func TestConsistencyLevels(t *testing.T) {
 			t.Errorf("an unknown level: %v", err)
 		}
 		fx.group.Release(2)
-		if call, err := describe("bounded=60000", ""); err != nil || call.Replied(region.HeaderSession) != "us-east-1.1.1" {
+		if call, err := describe("bounded=60000", ""); err != nil || call.ResponseHeader(region.HeaderSession) != "us-east-1.1.1" {
 			t.Errorf("bounded: %v, headers %v", err, call.Reply)
 		}
 	})
@@ -307,7 +307,7 @@ func TestPartitionedNodeStopsCryptography(t *testing.T) {
 		if code(err) != kmsapi.KMSInternalException || fx.nodes[2].Fresh() {
 			t.Errorf("Encrypt six seconds into a partition returned %v, want KMSInternalException", err)
 		}
-		if call.Replied(region.HeaderUnready) == "" {
+		if call.ResponseHeader(region.HeaderUnready) == "" {
 			t.Error("response lacks HeaderUnready")
 		}
 		fx.down.Store(false)

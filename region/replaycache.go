@@ -39,7 +39,7 @@ type firstUse struct {
 
 // admit records a request's signature and returns an API error if the request is a replay.
 // Forwarding retries are allowed, because they keep their request ID.
-func (c *replayCache) admit(call *kmsapi.Call, now time.Time) *kmsapi.Fault {
+func (c *replayCache) admit(call *kmsapi.Call, now time.Time) *kmsapi.Error {
 	var sign signature
 	if n, err := hex.Decode(sign[:], []byte(call.Signature[:min(len(call.Signature), 2*len(sign))])); err != nil || n < len(sign) {
 		return nil // unsigned, or exempt from replay protection
@@ -53,7 +53,7 @@ func (c *replayCache) admit(call *kmsapi.Call, now time.Time) *kmsapi.Fault {
 		if first.request == seen.request || known && seen.at-first.at <= duplicateWindow.Milliseconds() {
 			return nil
 		}
-		return &kmsapi.Fault{
+		return &kmsapi.Error{
 			Code:    kmsapi.InvalidSignatureException,
 			Message: "This request's signature was used before. Nothing was done; sign the request again and retry.",
 			Status:  http.StatusServiceUnavailable, // makes a legitimate SDK re-sign and retry

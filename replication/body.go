@@ -32,7 +32,7 @@ func newNonce() (n Nonce) {
 // in [Envelope.Sealed].
 type RecordBody struct {
 	Nonce        Nonce                `cbor:"1,keyasint"`
-	Record       family.Shared        `cbor:"2,keyasint"`
+	Record       family.Record        `cbor:"2,keyasint"`
 	Signature    []byte               `cbor:"3,keyasint"` // signature of Record by Region Record.Writer
 	Certificates []family.Certificate `cbor:"4,keyasint,omitempty"`
 }
@@ -51,14 +51,14 @@ type KeyBody struct {
 
 // ConsentBody is the body of a KindPre request, which asks a peer to approve a new replica or a
 // handoff.
-type PreBody struct {
-	Nonce Nonce `cbor:"1,keyasint"`
-	Pre   Pre   `cbor:"2,keyasint"`
+type ConsentBody struct {
+	Nonce Nonce          `cbor:"1,keyasint"`
+	Pre   ConsentRequest `cbor:"2,keyasint"`
 }
 
 // RecoveryQueryBody asks a peer for its record and key material for one key. A Region sends it
 // while recovering from log loss.
-type AskBody struct {
+type RecoveryQueryBody struct {
 	Nonce     Nonce               `cbor:"1,keyasint"`
 	Partition string              `cbor:"2,keyasint"`
 	Account   string              `cbor:"3,keyasint"`
@@ -175,7 +175,7 @@ func (b *StatusBody) validate() error {
 	return b.Status.Validate()
 }
 
-func (b *AskBody) validate() error {
+func (b *RecoveryQueryBody) validate() error {
 	return checkBounds(validName(b.Partition), validName(b.Account), validName(b.KeyID), len(b.Held) <= family.MaxHeld)
 }
 
@@ -188,7 +188,7 @@ func (b *KeyBody) validate() error {
 	return checkBounds(len(b.Public) > 0, len(b.Public) <= maxPublicKey)
 }
 
-func (b *PreBody) validate() error {
+func (b *ConsentBody) validate() error {
 	p := &b.Pre
 	return checkBounds(
 		validName(string(p.Operation)), validName(p.Partition), validName(p.Account), validName(p.KeyID), validName(p.From),

@@ -31,7 +31,7 @@ var (
 	// leader.
 	ErrUnreachable = errors.New("region unreachable")
 	// ErrNoResponse means that the request timed out. It may still have been delivered.
-	ErrNoAnswer = errors.New("no response")
+	ErrNoResponse = errors.New("no response")
 )
 
 // Handler serves a request from Region src and returns the response envelope, or nil to send no

@@ -42,13 +42,13 @@ type statusChange struct {
 
 // note records that key ref reached state l at time at, unless that state is already recorded. If
 // the table is full, it evicts keys last changed before since.
-func (c *changeTimes) note(ref keyengine.Ref, l *family.Local, at, since int64) {
+func (c *changeTimes) note(ref keyengine.Ref, l *family.MemberState, at, since int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.noteLocked(ref, l, at, since)
 }
 
-func (c *changeTimes) noteLocked(ref keyengine.Ref, l *family.Local, at, since int64) *keyHistory {
+func (c *changeTimes) noteLocked(ref keyengine.Ref, l *family.MemberState, at, since int64) *keyHistory {
 	if c.known == nil {
 		c.known = make(map[keyengine.Ref]*keyHistory)
 	}
@@ -84,7 +84,7 @@ func (c *changeTimes) evict(since int64) {
 
 // firstRecordAfter returns the time of the oldest remembered key record newer than version known,
 // or 0 if there is none.
-func (c *changeTimes) firstRecordAfter(ref keyengine.Ref, l *family.Local, known family.Version, now int64) int64 {
+func (c *changeTimes) firstRecordAfter(ref keyengine.Ref, l *family.MemberState, known family.Version, now int64) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f := c.noteLocked(ref, l, now, 0)
@@ -98,7 +98,7 @@ func (c *changeTimes) firstRecordAfter(ref keyengine.Ref, l *family.Local, known
 
 // recordTime returns the time of the oldest remembered key record whose version is at least
 // version, or now if there is none.
-func (c *changeTimes) recordTime(ref keyengine.Ref, l *family.Local, version family.Version, now int64) int64 {
+func (c *changeTimes) recordTime(ref keyengine.Ref, l *family.MemberState, version family.Version, now int64) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f := c.noteLocked(ref, l, now, 0)
@@ -112,7 +112,7 @@ func (c *changeTimes) recordTime(ref keyengine.Ref, l *family.Local, version fam
 
 // firstStatusAfter returns the time of the oldest remembered status that the peer has not
 // acknowledged.
-func (c *changeTimes) firstStatusAfter(ref keyengine.Ref, l *family.Local, known Confirmed, now int64) int64 {
+func (c *changeTimes) firstStatusAfter(ref keyengine.Ref, l *family.MemberState, known Confirmed, now int64) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f := c.noteLocked(ref, l, now, 0)

@@ -14,9 +14,9 @@ import (
 const consentTimeout = time.Second
 
 // requestConsent implements [Relay.Precheck] for a running session.
-func (s *session) requestConsent(ctx context.Context, dst string, p Pre) *kmsapi.Fault {
+func (s *session) requestConsent(ctx context.Context, dst string, p ConsentRequest) *kmsapi.Error {
 	p.From = s.config.Place.Region
-	body := PreBody{Nonce: newNonce(), Pre: p}
+	body := ConsentBody{Nonce: newNonce(), Pre: p}
 	requestCtx, cancel := context.WithTimeout(ctx, consentTimeout)
 	defer cancel()
 	a, _, err := s.request(requestCtx, dst, KindPre, canonical.Marshal(&body), nil)
@@ -35,11 +35,11 @@ func (s *session) requestConsent(ctx context.Context, dst string, p Pre) *kmsapi
 	case a.Code != CodeConsent || a.FaultCode == "":
 		return nil
 	}
-	return &kmsapi.Fault{Code: a.FaultCode, Message: a.Reason}
+	return &kmsapi.Error{Code: a.FaultCode, Message: a.Reason}
 }
 
 // serveConsent responds to a peer's consent request.
-func (s *session) serveConsent(ctx context.Context, src string, b *PreBody) *AnswerBody {
+func (s *session) serveConsent(ctx context.Context, src string, b *ConsentBody) *AnswerBody {
 	if b.Pre.From != src {
 		return rejection("consent request names a Region other than its sender")
 	}
@@ -53,8 +53,8 @@ func (s *session) serveConsent(ctx context.Context, src string, b *PreBody) *Ans
 // ConsentNeeded reports whether received key record r asks region to create a replica or to become
 // the primary, and returns the request that region must authorize. It returns false for a stale
 // record, and for a handoff attempt that already has consent.
-func Asks(region string, l *family.Local, r *family.Shared) (p Pre, needed bool) {
-	p = Pre{
+func ConsentNeeded(region string, l *family.MemberState, r *family.Record) (p ConsentRequest, needed bool) {
+	p = ConsentRequest{
 		Partition: r.Partition, Account: r.Account, KeyID: r.KeyID, From: r.Primary,
 		Spec: r.Spec, Usage: r.Usage, Origin: r.Origin, Arrived: true,
 	}

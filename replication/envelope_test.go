@@ -25,9 +25,9 @@ func id(b byte) (id family.MaterialID) {
 	return id
 }
 
-func sampleRecord() family.Shared {
+func sampleRecord() family.Record {
 	v := family.Version{Epoch: 2, Seq: 3}
-	return family.Shared{
+	return family.Record{
 		Version: v, Partition: "aws", Account: account, KeyID: "mrk-00112233445566778899aabbccddeeff",
 		Primary: west, Writer: west, Multi: true, Spec: "SYMMETRIC_DEFAULT", Usage: "ENCRYPT_DECRYPT", Origin: "AWS_KMS",
 		Members: []family.Member{
@@ -59,7 +59,7 @@ func samples() map[string]any {
 			Applied: family.Version{Gen: 1, GenBy: west, Epoch: 2}, Held: []family.MaterialID{id(1)}, Ready: 2, Reason: "because",
 		}},
 		"key":    key,
-		"pre":    &replication.PreBody{Nonce: nonce, Pre: replication.Pre{Operation: replication.PreReplicate, Partition: "aws", Account: account, KeyID: "mrk-1", From: east, Init: family.Init{By: caller}}},
+		"pre":    &replication.ConsentBody{Nonce: nonce, Pre: replication.ConsentRequest{Operation: replication.PreReplicate, Partition: "aws", Account: account, KeyID: "mrk-1", From: east, Init: family.Init{By: caller}}},
 		"digest": digest,
 		"answer": &replication.AnswerBody{
 			Request: [32]byte{5}, Code: replication.CodeNewer, Version: family.Version{Epoch: 1}, Inc: family.Version{Epoch: 1}, SV: 2,
@@ -87,7 +87,7 @@ func decodeAs(name string, b []byte) (any, error) {
 	case "key":
 		return some(replication.DecodeBody[replication.KeyBody](b))
 	case "pre":
-		return some(replication.DecodeBody[replication.PreBody](b))
+		return some(replication.DecodeBody[replication.ConsentBody](b))
 	case "digest":
 		return some(replication.DecodeBody[replication.DigestBody](b))
 	case "answer":
@@ -172,7 +172,7 @@ func TestBounds(t *testing.T) {
 		{"an impossible state", "status", change("status", func(v any) { v.(*replication.StatusBody).Status.State = 99 })},
 		{"no key", "key", change("key", func(v any) { v.(*replication.KeyBody).Public = nil })},
 		{"a huge key", "key", change("key", func(v any) { v.(*replication.KeyBody).Public = make([]byte, 1<<16) })},
-		{"no operation", "pre", change("pre", func(v any) { v.(*replication.PreBody).Pre.Operation = "" })},
+		{"no operation", "pre", change("pre", func(v any) { v.(*replication.ConsentBody).Pre.Operation = "" })},
 		{"few sums", "digest", digest(func(b *replication.DigestBody) { b.Sums = b.Sums[1:] })},
 		{"buckets out of order", "digest", digest(func(b *replication.DigestBody) { b.Buckets = []byte{2, 1} })},
 		{"many entries", "digest", digest(func(b *replication.DigestBody) {

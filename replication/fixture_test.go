@@ -48,7 +48,7 @@ type fakeRegion struct {
 	life           uint64
 	ahead          time.Duration // offset of Region time from the clock
 	records        int           // number of log records written
-	precheckErr    *kmsapi.Fault // result of every Precheck
+	precheckErr    *kmsapi.Error // result of every Precheck
 	precheckPanics bool          // makes every Precheck panic
 	viewPanics     int           // number of upcoming calls to View that panic
 	proposeErr     error
@@ -110,7 +110,7 @@ func (s *fakeRegion) append(c keyengine.Command, secrets []eventlog.Secret, chan
 	}
 	for _, secret := range secrets {
 		id := family.MaterialID(secret.ID)
-		if slices.ContainsFunc(d.Materials, func(m keyengine.TakenUp) bool { return m.ID == id }) {
+		if slices.ContainsFunc(d.Materials, func(m keyengine.AcceptedMaterial) bool { return m.ID == id }) {
 			s.rows.Put(keyengine.SecretKey(id), canonical.Marshal(keyengine.SecretRow{Leaf: secret.Leaf, Wrapped: secret.Wrapped}))
 		}
 	}
@@ -120,7 +120,7 @@ func (s *fakeRegion) append(c keyengine.Command, secrets []eventlog.Secret, chan
 	return d, nil
 }
 
-func (s *fakeRegion) Precheck(context.Context, replication.Pre) *kmsapi.Fault {
+func (s *fakeRegion) Precheck(context.Context, replication.ConsentRequest) *kmsapi.Error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.precheckPanics {
@@ -175,8 +175,8 @@ func (s *fakeRegion) logged() int {
 	return s.records
 }
 
-func (s *fakeRegion) family(ref keyengine.Ref) *family.Local {
-	out := new(family.Local)
+func (s *fakeRegion) family(ref keyengine.Ref) *family.MemberState {
+	out := new(family.MemberState)
 	s.View(func(v *keyengine.View) {
 		if l, ok := v.Family(ref); ok {
 			out = l

@@ -15,7 +15,7 @@ import (
 // updateSettings changes the replication settings of all Regions.
 func (fx *fixture) updateSettings(change func(*replication.Settings)) {
 	fx.t.Helper()
-	d := fx.settings.Now()
+	d := fx.settings.Current()
 	d.Format, d.Version = replication.SettingsFormat, d.Version+1
 	change(&d)
 	if err := fx.settings.Set(d); err != nil {
@@ -28,7 +28,7 @@ func (fx *fixture) lag(classes map[lagprofile.Class]time.Duration) {
 	fx.updateSettings(func(d *replication.Settings) {
 		d.Lag = lagprofile.Profile{Seed: 7, Classes: map[lagprofile.Class]lagprofile.Dist{}}
 		for c, delay := range classes {
-			d.Lag.Classes[c] = lagprofile.Of(delay)
+			d.Lag.Classes[c] = lagprofile.Fixed(delay)
 		}
 	})
 }
@@ -44,7 +44,7 @@ func (fx *fixture) checkDuration(what string, took, want time.Duration) {
 	}
 }
 
-func (fx *fixture) member(region string, ref keyengine.Ref) *family.Local {
+func (fx *fixture) member(region string, ref keyengine.Ref) *family.MemberState {
 	return fx.regions[region].family(ref)
 }
 

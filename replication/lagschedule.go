@@ -19,17 +19,17 @@ type Confirmed = relay.Confirmed
 // LagSchedule remembers when multi-Region keys changed, and computes when a lag profile (configured
 // replication delays) allows each change to be sent. The zero value is ready to use, and it is safe
 // for concurrent use.
-type Calendar struct{ changes changeTimes }
+type LagSchedule struct{ changes changeTimes }
 
 // Note records that key ref changed to state l at Region time at, in Unix milliseconds.
-func (c *Calendar) Note(p *lagprofile.Profile, ref keyengine.Ref, l *family.Local, at int64) {
+func (c *LagSchedule) Note(p *lagprofile.Profile, ref keyengine.Ref, l *family.MemberState, at int64) {
 	c.changes.note(ref, l, at, at-p.Longest().Milliseconds())
 }
 
 // Dues returns the earliest times at which Region self may send key ref's record, key material and
 // status to Region to, which has acknowledged the status confirmed. Each delay runs from the oldest
 // unacknowledged change, so that frequent changes cannot postpone sending forever.
-func (c *Calendar) Dues(p *lagprofile.Profile, self string, ref keyengine.Ref, l *family.Local, to string, confirmed Confirmed, now int64) (d Dues) {
+func (c *LagSchedule) Dues(p *lagprofile.Profile, self string, ref keyengine.Ref, l *family.MemberState, to string, confirmed Confirmed, now int64) (d Dues) {
 	if p.Instant() {
 		return d
 	}
@@ -59,7 +59,7 @@ func (c *Calendar) Dues(p *lagprofile.Profile, self string, ref keyengine.Ref, l
 }
 
 // recordClass returns the lag class that applies to sending l's key record to member.
-func recordClass(self string, l *family.Local, member *family.Member, status *family.Status) lagprofile.Class {
+func recordClass(self string, l *family.MemberState, member *family.Member, status *family.Status) lagprofile.Class {
 	r := &l.Shared
 	switch {
 	case member != nil && !member.Gone && member.Init != nil && (status == nil || status.Inc != member.Inc):
@@ -86,7 +86,7 @@ func isCreating(member *family.Member, status *family.Status) bool {
 	return !status.Complete
 }
 
-func memberOf(l *family.Local, region string) *family.Member {
+func memberOf(l *family.MemberState, region string) *family.Member {
 	for i := range l.Shared.Members {
 		if l.Shared.Members[i].Region == region {
 			return &l.Shared.Members[i]
@@ -95,7 +95,7 @@ func memberOf(l *family.Local, region string) *family.Member {
 	return nil
 }
 
-func statusOf(l *family.Local, region string) *family.Status {
+func statusOf(l *family.MemberState, region string) *family.Status {
 	for i := range l.View {
 		if l.View[i].From == region {
 			return &l.View[i]

@@ -111,7 +111,7 @@ func TestConsentFallsBackForOlderRegion(t *testing.T) {
 		ref, relay := fx.create(east), fx.regions[east].relay
 		pre := preOf(ref)
 		pre.Init.Caller = make([]byte, family.MaxCaller+1) // over the limit at every feature level
-		no := &kmsapi.Fault{Code: kmsapi.AccessDeniedException, Message: "not this one"}
+		no := &kmsapi.Error{Code: kmsapi.AccessDeniedException, Message: "not this one"}
 		fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = no })
 		if f := relay.Precheck(context.Background(), west, pre); f == nil || *f != *no {
 			t.Errorf("consent from an older Region: got %v, want its denial", f)

@@ -35,7 +35,7 @@ func (s *session) handle(ctx context.Context, src string, kind Kind, raw []byte)
 	ctx, span := s.startReceiveSpan(ctx, src, kind)
 	defer span.End(nil)
 	a, sealed := s.verifyAndServe(ctx, src, kind, raw)
-	span.Number("meridian.answer", int64(a.Code))
+	span.SetInt("meridian.answer", int64(a.Code))
 	a.Request = requestHash(raw)
 	response = s.envelope(src, kindResponse, canonical.Marshal(a), sealed)
 	if len(response) > MaxEnvelope {
@@ -95,7 +95,7 @@ var (
 // isPoison reports whether err means that a message can never be applied, because this package or
 // the key engine found it forged or malformed.
 func isPoison(err error) bool {
-	var f *kmsapi.Fault
+	var f *kmsapi.Error
 	return errors.Is(err, errMalformed) || errors.Is(err, errForged) ||
 		errors.As(err, &f) && f.Code == kmsapi.ValidationException
 }
@@ -194,7 +194,7 @@ func (s *session) serveDirectly(ctx context.Context, e *Envelope) (*AnswerBody, 
 		}
 		return s.serveDigest(e.Src, b), nil
 	}
-	b, err := decodeRequest[PreBody](e.Body)
+	b, err := decodeRequest[ConsentBody](e.Body)
 	if err != nil {
 		return nil, err
 	}
@@ -244,7 +244,7 @@ func (s *session) decodeStatus(ctx context.Context, e *Envelope, m *relay.Messag
 }
 
 func (s *session) decodeRecoveryQuery(e *Envelope, m *relay.Message) error {
-	b, err := decodeRequest[AskBody](e.Body)
+	b, err := decodeRequest[RecoveryQueryBody](e.Body)
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ type Region interface {
 	Propose(ctx context.Context, c keyengine.Command, secrets []eventlog.Secret) error
 	// Precheck returns the API error with which the Region would currently deny p, or nil if it
 	// consents.
-	Precheck(ctx context.Context, p Pre) *kmsapi.Fault
+	Precheck(ctx context.Context, p ConsentRequest) *kmsapi.Error
 	// Now returns the Region time in Unix milliseconds.
 	Now() int64
 	// Life returns the Region's recovery epoch, which starts at 1 and increases each time the
@@ -40,24 +40,24 @@ type Peer struct {
 }
 
 // ConsentOperation is the API operation for which a [ConsentRequest] is made.
-type PreOperation string
+type ConsentOperation string
 
 // Operations that need the consent of another Region.
 const (
-	PreReplicate     PreOperation = "ReplicateKey"
-	PreUpdatePrimary PreOperation = "UpdatePrimaryRegion"
+	PreReplicate     ConsentOperation = "ReplicateKey"
+	PreUpdatePrimary ConsentOperation = "UpdatePrimaryRegion"
 )
 
 // ConsentRequest asks a Region whether it would create a replica, or accept the primary role, for a
 // given client. The primary sends it before committing the operation, so that a denial reaches the
 // client as an API error.
-type Pre struct {
-	Operation PreOperation `cbor:"1,keyasint"`
-	Partition string       `cbor:"2,keyasint"`
-	Account   string       `cbor:"3,keyasint"`
-	KeyID     string       `cbor:"4,keyasint"`
-	From      string       `cbor:"5,keyasint"` // the primary's Region; set by the sending Relay, checked by the receiver
-	Init      family.Init  `cbor:"6,keyasint"` // the client's identity and, for ReplicateKey, the replica's parameters
+type ConsentRequest struct {
+	Operation ConsentOperation `cbor:"1,keyasint"`
+	Partition string           `cbor:"2,keyasint"`
+	Account   string           `cbor:"3,keyasint"`
+	KeyID     string           `cbor:"4,keyasint"`
+	From      string           `cbor:"5,keyasint"` // the primary's Region; set by the sending Relay, checked by the receiver
+	Init      family.Init      `cbor:"6,keyasint"` // the client's identity and, for ReplicateKey, the replica's parameters
 	// Spec, Usage and Origin describe the key to replicate. Older releases omit them.
 	Spec   string `cbor:"7,keyasint,omitempty"`
 	Usage  string `cbor:"8,keyasint,omitempty"`

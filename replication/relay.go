@@ -46,7 +46,7 @@ type Relay struct {
 	counters counters
 	poisons  poisons
 	traces   traces
-	schedule Calendar
+	schedule LagSchedule
 
 	lifecycleMu sync.Mutex // serializes starting and stopping sessions
 	generation  uint64     // number of calls to Start and Stop
@@ -174,7 +174,7 @@ func (r *Relay) Changed(at int64, refs ...keyengine.Ref) {
 
 // noteChangeTimes records when keys changed, if the lag profile has any delays.
 func (r *Relay) noteChangeTimes(at int64, refs []keyengine.Ref) {
-	profile := r.config.Settings.Now().Lag
+	profile := r.config.Settings.Current().Lag
 	if profile.Instant() {
 		return
 	}
@@ -219,7 +219,7 @@ func (r *Relay) Lag() (all []relay.Lag) {
 // Precheck asks Region dst to consent to p, and returns an API error only if dst denies or cannot
 // decode the request. After a one-second timeout or any other failure it returns nil, which is safe
 // because dst checks again when the key record arrives.
-func (r *Relay) Precheck(ctx context.Context, dst string, p Pre) *kmsapi.Fault {
+func (r *Relay) Precheck(ctx context.Context, dst string, p ConsentRequest) *kmsapi.Error {
 	s := r.currentSession()
 	if s == nil || r.peers[dst] == nil {
 		return nil

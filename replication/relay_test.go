@@ -346,7 +346,7 @@ func TestConsent(t *testing.T) {
 		if f := relay.Precheck(context.Background(), west, pre); f != nil {
 			t.Errorf("refused: %v", f)
 		}
-		no := &kmsapi.Fault{Code: kmsapi.LimitExceededException, Message: "too many keys"}
+		no := &kmsapi.Error{Code: kmsapi.LimitExceededException, Message: "too many keys"}
 		fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = no })
 		if f := relay.Precheck(context.Background(), west, pre); f == nil || *f != *no {
 			t.Errorf("consent denial returned %v", f)
@@ -403,7 +403,7 @@ func TestSessionRestartsAfterPanic(t *testing.T) {
 func TestDeclinedReplicaIsMarkedGone(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
 		fx.regions[west].set(func(s *fakeRegion) {
-			s.precheckErr = &kmsapi.Fault{Code: kmsapi.LimitExceededException, Message: "too many keys"}
+			s.precheckErr = &kmsapi.Error{Code: kmsapi.LimitExceededException, Message: "too many keys"}
 		})
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)

@@ -64,7 +64,7 @@ func readMaterials(v *keyengine.View, ids []family.MaterialID) (out []storedMate
 }
 
 // binding returns the associated data that ties wrapped key material to its key.
-func (r *Relay) binding(rec *family.Shared, id family.MaterialID) keyring.Binding {
+func (r *Relay) binding(rec *family.Record, id family.MaterialID) keyring.Binding {
 	return keyring.Binding{
 		Partition: rec.Partition, Account: rec.Account, KeyID: rec.KeyID, ID: id, Spec: rec.Spec,
 	}
@@ -75,7 +75,7 @@ var errNoKey = errors.New("the peer has not announced a sealing key yet")
 
 // seal unwraps the given key materials and encrypts them to Region dst's sealing key. It skips
 // materials that no longer exist, and returns nil if none remain.
-func (s *session) seal(dst string, rec *family.Shared, version family.Version, ids []family.MaterialID) (*Sealed, error) {
+func (s *session) seal(dst string, rec *family.Record, version family.Version, ids []family.MaterialID) (*Sealed, error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
@@ -104,7 +104,7 @@ func (s *session) seal(dst string, rec *family.Shared, version family.Version, i
 	return out, nil
 }
 
-func (r *Relay) box(sealer *keyring.Sealer, rec *family.Shared, version family.Version, m storedMaterial) (Box, error) {
+func (r *Relay) box(sealer *keyring.Sealer, rec *family.Record, version family.Version, m storedMaterial) (Box, error) {
 	material, err := r.config.Ring.Unwrap(m.leaf, r.binding(rec, m.id), m.wrapped)
 	if err != nil {
 		return Box{}, err
@@ -150,7 +150,7 @@ func (s *messageSecrets) pick(ids []family.MaterialID) (materials []keyengine.Ne
 
 // open decrypts the key material in e and rewraps it under the local key ring. Materials in held
 // are discarded, but are still decrypted because an HPKE context must open its messages in order.
-func (r *Relay) open(ctx context.Context, e *Envelope, rec *family.Shared, version family.Version, held []family.MaterialID) (*messageSecrets, error) {
+func (r *Relay) open(ctx context.Context, e *Envelope, rec *family.Record, version family.Version, held []family.MaterialID) (*messageSecrets, error) {
 	out, sealed := &messageSecrets{traced: trace.Detach(ctx)}, e.Sealed
 	if sealed == nil || !slices.ContainsFunc(sealed.Boxes, func(b Box) bool { return !slices.Contains(held, b.ID) }) {
 		return out, nil
@@ -179,7 +179,7 @@ func (r *Relay) open(ctx context.Context, e *Envelope, rec *family.Shared, versi
 	return out, nil
 }
 
-func (r *Relay) rewrap(out *messageSecrets, rec *family.Shared, id family.MaterialID, plain []byte) error {
+func (r *Relay) rewrap(out *messageSecrets, rec *family.Record, id family.MaterialID, plain []byte) error {
 	material := primitive.NewMaterial(plain)
 	defer material.Destroy()
 	wrapped, err := r.config.Ring.Wrap(rand.Reader, keyring.Transit, r.binding(rec, id), material)

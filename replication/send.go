@@ -91,7 +91,7 @@ func (s *session) encodeMessage(m *relay.Message) (kind Kind, _ []byte, sealed *
 		body, err = s.announcement(m.To, b)
 	case relay.Question:
 		kind = KindAsk
-		body = &AskBody{
+		body = &RecoveryQueryBody{
 			Nonce: newNonce(), Partition: s.config.Place.Partition, Account: m.Ref.Account, KeyID: m.Ref.KeyID, Applied: b.Applied, Held: b.Held,
 		}
 	case *family.ReceiveRecord:
@@ -169,8 +169,8 @@ func (s *session) request(ctx context.Context, dst string, kind Kind, body []byt
 		return nil, nil, fmt.Errorf("%w: replication with %s is paused", ErrUnreachable, dst)
 	}
 	ctx, span := trace.Start(ctx, "ask Region")
-	span.Text("meridian.to", dst)
-	span.Text("meridian.kind", string(kind))
+	span.SetString("meridian.to", dst)
+	span.SetString("meridian.kind", string(kind))
 	defer func() { span.End(err) }()
 	request := s.envelope(dst, kind, body, sealed)
 	s.counters.sent.Add(1)

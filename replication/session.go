@@ -193,8 +193,8 @@ func (s *session) submit(p *relay.Proposal) (err error) {
 // denialReason returns why the local Region declines the replica creation or handoff that key
 // record r requests, or "" if there is nothing to decline. If authorization fails temporarily, it
 // returns an error, so that the record is not applied and the peer resends it.
-func (s *session) denialReason(ctx context.Context, ref keyengine.Ref, r *family.Shared) (string, error) {
-	p, needed := Asks(s.config.Place.Region, s.local(ref), r)
+func (s *session) denialReason(ctx context.Context, ref keyengine.Ref, r *family.Record) (string, error) {
+	p, needed := ConsentNeeded(s.config.Place.Region, s.local(ref), r)
 	if !needed {
 		return "", nil
 	}
@@ -209,7 +209,7 @@ func (s *session) denialReason(ctx context.Context, ref keyengine.Ref, r *family
 }
 
 // local returns the local state of a key, which is empty if the key is unknown.
-func (s *session) local(ref keyengine.Ref) (l *family.Local) {
+func (s *session) local(ref keyengine.Ref) (l *family.MemberState) {
 	s.config.Region.View(func(v *keyengine.View) { l = (&state{View: v}).Family(ref) })
 	return l
 }

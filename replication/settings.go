@@ -74,7 +74,7 @@ func (s *LiveSettings) Set(settings Settings) error {
 }
 
 // Current returns the active settings.
-func (s *LiveSettings) Now() Settings {
+func (s *LiveSettings) Current() Settings {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.settings
@@ -89,10 +89,10 @@ func (s *LiveSettings) Pauses(a, b string) bool {
 
 // HandoffTimeout returns the timeout for a primary handoff: usual, extended as needed for the
 // active lag profile.
-func (s *LiveSettings) Handoff(usual time.Duration) time.Duration {
+func (s *LiveSettings) HandoffTimeout(usual time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.settings.Lag.Handoff(usual)
+	return s.settings.Lag.HandoffTimeout(usual)
 }
 
 // subscribe registers r to be notified when the settings change.

@@ -26,7 +26,7 @@ type handoff struct {
 	Certificate family.Certificate // with Signature cleared
 }
 
-func handoffBytes(rec *family.Shared, c family.Certificate) []byte {
+func handoffBytes(rec *family.Record, c family.Certificate) []byte {
 	c.Signature = nil
 	return canonical.Marshal(handoff{Account: rec.Account, KeyID: rec.KeyID, Certificate: c})
 }

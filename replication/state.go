@@ -17,11 +17,11 @@ type state struct {
 var _ relay.State = (*state)(nil)
 
 // Family implements relay.State.
-func (s *state) Family(ref keyengine.Ref) *family.Local {
+func (s *state) Family(ref keyengine.Ref) *family.MemberState {
 	if l, ok := s.View.Family(ref); ok {
 		return l
 	}
-	return new(family.Local)
+	return new(family.MemberState)
 }
 
 // Life implements relay.State.
@@ -37,14 +37,14 @@ func (s *state) Levels(of string) (own, other uint32) { return s.Level(), s.Peer
 
 // Refusal implements relay.State. It never declines, because authorization may block;
 // session.submit does it when the record is proposed.
-func (s *state) Refusal(*family.Shared) (reason string, later bool) { return "", false }
+func (s *state) Refusal(*family.Record) (reason string, later bool) { return "", false }
 
 // Now implements relay.State.
 func (s *state) Now() int64 { return s.now }
 
 // Dues implements relay.State.
 func (s *state) Dues(ref keyengine.Ref, to string, c Confirmed) Dues {
-	profile := s.config.Settings.Now().Lag
+	profile := s.config.Settings.Current().Lag
 	return s.schedule.Dues(&profile, s.config.Place.Region, ref, s.Family(ref), to, c, s.now)
 }
 

@@ -62,7 +62,7 @@ func (t *traces) lookup(now time.Time, key string) string {
 
 // LinkTrace makes upcoming replication messages for the given keys part of the trace that parent, a
 // W3C traceparent value, identifies.
-func (r *Relay) Caused(parent string, keyIDs ...string) {
+func (r *Relay) LinkTrace(parent string, keyIDs ...string) {
 	if r.config.Tracer != nil && parent != "" {
 		r.traces.note(time.Now(), parent, keyIDs)
 	}
@@ -74,13 +74,13 @@ func (s *session) startSendSpan(ctx context.Context, m *relay.Message) (context.
 		return ctx, trace.Span{}
 	}
 	ctx, span := s.config.Tracer.Continue(ctx, "tell Region", s.traces.lookup(time.Now(), m.Ref.KeyID))
-	span.Text("meridian.to", m.To)
-	span.Text("meridian.key", m.Ref.KeyID)
+	span.SetString("meridian.to", m.To)
+	span.SetString("meridian.key", m.Ref.KeyID)
 	switch body := m.Body.(type) {
 	case *family.ReceiveRecord:
-		span.Text("meridian.family_version", body.Record.Version.String())
+		span.SetString("meridian.family_version", body.Record.Version.String())
 	case *family.ReceiveStatus:
-		span.Text("meridian.family_version", body.Status.Applied.String())
+		span.SetString("meridian.family_version", body.Status.Applied.String())
 	}
 	return ctx, span
 }
@@ -88,9 +88,9 @@ func (s *session) startSendSpan(ctx context.Context, m *relay.Message) (context.
 // startReceiveSpan starts a span for a peer's request, if the request carries a trace context.
 func (s *session) startReceiveSpan(ctx context.Context, src string, kind Kind) (context.Context, trace.Span) {
 	ctx, span := s.config.Tracer.Continue(ctx, "hear Region", trace.Incoming(ctx))
-	span.Text("meridian.from", src)
+	span.SetString("meridian.from", src)
 	if slices.Contains(Kinds, kind) {
-		span.Text("meridian.kind", string(kind))
+		span.SetString("meridian.kind", string(kind))
 	}
 	return ctx, span
 }

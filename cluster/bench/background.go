@@ -19,7 +19,7 @@ const otherAccount = "777788889999"
 
 // BackgroundLoads returns the noisy-neighbor workloads by name. The target is that none more than
 // doubles the latency of the measured requests.
-func Troubles() map[string]Beside {
+func BackgroundLoads() map[string]Beside {
 	return map[string]Beside{
 		"flood": flood,
 		"policies": concurrently(16, func(ctx context.Context, s Server) error {

@@ -30,7 +30,7 @@ import (
 // A Baseline is a minimal server that gives a lower bound on the cost of a request. It handles
 // HTTP, commits an entry to a three-node Raft log for each write, and computes a signature for
 // Sign. It does no authentication and stores no KMS keys.
-type Floor struct {
+type Baseline struct {
 	nodes  []*raft.Raft
 	stores []io.Closer
 	rsa    *rsa.PrivateKey
@@ -45,8 +45,8 @@ const (
 )
 
 // NewBaseline starts a baseline server's Raft nodes, with their logs in dir.
-func NewFloor(dir string) (f *Floor, err error) {
-	f = new(Floor)
+func NewBaseline(dir string) (f *Baseline, err error) {
+	f = new(Baseline)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, f.Close())
@@ -94,7 +94,7 @@ func NewFloor(dir string) (f *Floor, err error) {
 
 // leader waits for a Raft leader. An RSA signing benchmark can starve the nodes of CPU for long
 // enough to trigger an election.
-func (f *Floor) leader() (*raft.Raft, error) {
+func (f *Baseline) leader() (*raft.Raft, error) {
 	for began := time.Now(); time.Since(began) < baselineTimeout; time.Sleep(baselineTimeout / 1000) {
 		for _, n := range f.nodes {
 			if n.State() == raft.Leader {
@@ -106,7 +106,7 @@ func (f *Floor) leader() (*raft.Raft, error) {
 }
 
 // Close shuts down the Raft nodes and closes their transports and logs.
-func (f *Floor) Close() (err error) {
+func (f *Baseline) Close() (err error) {
 	for _, n := range f.nodes {
 		err = errors.Join(err, n.Shutdown().Error())
 	}
@@ -117,7 +117,7 @@ func (f *Floor) Close() (err error) {
 }
 
 // ServeHTTP implements http.Handler.
-func (f *Floor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (f *Baseline) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 1<<20))
 	if err == nil {
 		switch r.Header.Get("X-Amz-Target") {
@@ -154,13 +154,13 @@ func (noopFSM) Release()                            {}
 
 // ServeBaseline starts a baseline server, prints its address to stdout and serves until stdin is
 // closed, so that it exits with its parent process.
-func ServeFloor(stdin io.Reader, stdout io.Writer) error {
+func ServeBaseline(stdin io.Reader, stdout io.Writer) error {
 	dir, err := os.MkdirTemp("", "meridian-floor-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	f, err := NewFloor(dir)
+	f, err := NewBaseline(dir)
 	if err != nil {
 		return fmt.Errorf("start the baseline server: %w", err)
 	}
@@ -185,7 +185,7 @@ func ServeFloor(stdin io.Reader, stdout io.Writer) error {
 
 // StartBaseline starts a child process that is expected to call ServeBaseline. The returned
 // function stops the process.
-func StartFloor(ctx context.Context, program string, args ...string) (s Server, end func() error, err error) {
+func StartBaseline(ctx context.Context, program string, args ...string) (s Server, end func() error, err error) {
 	cmd := exec.CommandContext(ctx, program, args...)
 	stdin, err := cmd.StdinPipe()
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 
 // TestBaselineWorkloads runs every workload against the baseline server and renders the HTML page.
 func TestBaselineWorkloads(t *testing.T) {
-	f, err := NewFloor(t.TempDir())
+	f, err := NewBaseline(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

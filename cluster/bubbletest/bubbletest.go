@@ -65,9 +65,9 @@ func New(t testing.TB, o Options) *Cluster {
 	t.Helper()
 	dir := o.Folder
 	if dir == "" {
-		dir = nodetest.Folder(t)
+		dir = nodetest.TempDir(t)
 	}
-	nodetest.Host(t)
+	nodetest.PrepareBubble(t)
 	c := &Cluster{Machines: nodetest.NewMachines(layout.Dir(dir), o.Crashable), t: t, options: o}
 	callers := c.Machines.Net.Host()
 	c.HTTP = &http.Client{Transport: network.HTTP(callers)}
@@ -236,7 +236,7 @@ func (c *Cluster) At(name string) kmstest.User {
 func (c *Cluster) Leader(region string) (name string) {
 	c.t.Helper()
 	kmstest.Eventually(c.t, region+" has a leader", func() (err error) {
-		name, err = c.Client().Place(c.t.Context(), region+"/leader")
+		name, err = c.Client().ResolveLeader(c.t.Context(), region+"/leader")
 		return err
 	})
 	return name
@@ -244,7 +244,7 @@ func (c *Cluster) Leader(region string) (name string) {
 
 // Verify waits for the Regions to converge. It then fails the test if replaying a node's event log
 // does not reproduce its state, or if a protocol invariant was violated.
-func (c *Cluster) Sound() {
+func (c *Cluster) Verify() {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Minute)
 	defer cancel()
@@ -254,7 +254,7 @@ func (c *Cluster) Sound() {
 	if err != nil || !v.OK {
 		c.t.Errorf("verify: %v\n%s", err, v.Text())
 	}
-	report, err := c.Client().NewInspection().Settle(c.t.Context())
+	report, err := c.Client().NewInspection().Finish(c.t.Context())
 	if err != nil || len(report.Findings) > 0 || report.Checked == 0 {
 		c.t.Errorf("verify --invariants: %v, %+v", err, report)
 	}

@@ -46,7 +46,7 @@ func (s *service) setNode(node string) {
 
 // Guest starts a simulated remote machine at addr, which joins the cluster with the given token.
 func (c *Cluster) Guest(addr string, token trust.Token) *Guest {
-	g := &Guest{Addr: addr, coordinator: c, token: token, disk: nodetest.Folder(c.t)}
+	g := &Guest{Addr: addr, coordinator: c, token: token, disk: nodetest.TempDir(c.t)}
 	g.Wipe()
 	c.t.Cleanup(g.Off)
 	g.On()
@@ -68,7 +68,7 @@ func (g *Guest) On() {
 func (g *Guest) serve(ctx context.Context, s *service) {
 	for ctx.Err() == nil {
 		req := cluster.JoinRequest{Region: s.region, Host: g.Addr, Network: g.coordinator.Machines.Net.HostAt(g.Addr)}
-		d, name, err := cluster.JoinPatiently(ctx, s.dir, g.token, req, g.coordinator.logf)
+		d, name, err := cluster.JoinWithRetry(ctx, s.dir, g.token, req, g.coordinator.logf)
 		if err == nil {
 			nodeCtx, stop := context.WithCancel(ctx)
 			_, err = g.coordinator.runOnce(nodeCtx, s.machines, d, name, nodetest.Log(g.coordinator.t), func(config *node.Config) {
@@ -115,6 +115,6 @@ func (g *Guest) Wipe() {
 		if err := os.RemoveAll(dir); err != nil {
 			g.coordinator.t.Error(err)
 		}
-		g.services = append(g.services, &service{region: region, dir: dir, machines: g.coordinator.Machines.Beside(layout.Dir(dir), g.Addr)})
+		g.services = append(g.services, &service{region: region, dir: dir, machines: g.coordinator.Machines.OnSameNetwork(layout.Dir(dir), g.Addr)})
 	}
 }

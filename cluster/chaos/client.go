@@ -41,7 +41,7 @@ func newClientFactory(file *layout.Cluster, over network.Network, rec *history.R
 // connect directly to a node, because the gateway would route around partitioned nodes.
 func (f *clientFactory) address(region string, number int) string {
 	r, _ := f.file.Region(region)
-	here := r.Here()
+	here := r.LocalNodes()
 	if number%2 == 0 || len(here) == 0 {
 		return f.file.Addr(f.file.Port)
 	}

@@ -18,7 +18,7 @@ const (
 )
 
 // ClusterOptions configures the temporary cluster that [StartCluster] creates.
-type Place struct {
+type ClusterOptions struct {
 	Regions []string // nil selects the default Regions
 	Nodes   int      // nodes per Region; 0 selects the default
 	Port    int      // gateway port; 0 picks a free port
@@ -28,7 +28,7 @@ type Place struct {
 
 // StartCluster starts a multi-process cluster in a temporary directory. The returned function stops
 // the cluster and deletes the directory.
-func Own(ctx context.Context, p Place) (c *cluster.Cluster, end func() error, err error) {
+func StartCluster(ctx context.Context, p ClusterOptions) (c *cluster.Cluster, end func() error, err error) {
 	tmpDir, err := os.MkdirTemp("", "meridian-chaos-")
 	if err != nil {
 		return nil, nil, err

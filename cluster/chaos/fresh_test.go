@@ -45,7 +45,7 @@ func TestChangesCountAtOnce(t *testing.T) {
 		x.run.Clients = 4 // the access changes generate most of the load
 		// Omit clock jumps: they expire the request deduplication cache, so a retried request could
 		// execute twice.
-		x.run.Schedule = slices.DeleteFunc(chaos.Draw(seed, chaos.Shape{Regions: x.cluster.Regions, Nodes: x.cluster.Nodes, Shared: true}, x.run.For),
+		x.run.Schedule = slices.DeleteFunc(chaos.GenerateSchedule(seed, chaos.Shape{Regions: x.cluster.Regions, Nodes: x.cluster.Nodes, Shared: true}, x.run.For),
 			func(f chaos.Fault) bool { return f.Kind == chaos.Clock })
 		x.extraChecker = func(ctx context.Context, c *bubbletest.Cluster) clients.Verdict {
 			v := clients.Verdict{Judge: "changes", Unit: "uses"}

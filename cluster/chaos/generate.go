@@ -36,7 +36,7 @@ const quietMargin = 1500 * time.Millisecond
 // lanes of consecutive faults: node faults, so that at most one Region loses nodes at a time, and
 // faults on links between Regions. Each lane uses all its generators, in shuffled order, before
 // repeating any.
-func Draw(seed uint64, s Shape, length time.Duration) Schedule {
+func GenerateSchedule(seed uint64, s Shape, length time.Duration) Schedule {
 	nodes := lane{r: newRand(seed, streamNodes), shape: s, generators: nodeFaults(s)}
 	links := lane{r: newRand(seed, streamLinks), shape: s, generators: linkFaults(s)}
 	all := append(nodes.generate(length), links.generate(length)...)

@@ -28,7 +28,7 @@ func Invariants(ctx context.Context, c *cluster.Cluster) clients.Verdict {
 	}
 	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), inspectTimeout)
 	defer cancel()
-	report, err := inspection.Settle(limit)
+	report, err := inspection.Finish(limit)
 	if err != nil {
 		v.Undecided = err.Error()
 	}

@@ -136,7 +136,7 @@ func (inj *injector) do(f Fault) error {
 		return inj.swizzle(f)
 	case Clock:
 		err := inj.bounded(func(ctx context.Context) error {
-			return inj.c.AdvanceClock(ctx, f.By, func(view.FellDue) error { return nil })
+			return inj.c.AdvanceClock(ctx, f.By, func(view.DueEvent) error { return nil })
 		})
 		if errors.Is(err, cluster.ErrUnknown) { // an unreachable Region's clock advances on recovery
 			return nil
@@ -202,7 +202,7 @@ func (inj *injector) places(f Fault) (found []string, err error) {
 			names, err = inj.c.Client().Resolve(inj.cleanupCtx, p)
 		default:
 			var place string
-			place, err = inj.c.Client().Place(inj.cleanupCtx, p)
+			place, err = inj.c.Client().ResolveLeader(inj.cleanupCtx, p)
 			names = []string{place}
 		}
 		if err != nil {
@@ -220,7 +220,7 @@ func (inj *injector) leader(region string) (name string, err error) {
 	ctx, cancel := context.WithTimeout(inj.cleanupCtx, leaderTimeout)
 	defer cancel()
 	for {
-		if name, err = inj.c.Client().Place(ctx, region+"/leader"); err == nil || ctx.Err() != nil {
+		if name, err = inj.c.Client().ResolveLeader(ctx, region+"/leader"); err == nil || ctx.Err() != nil {
 			return name, err
 		}
 		sleep(ctx, 50*time.Millisecond)

@@ -59,7 +59,7 @@ func (o Options) withDefaults(c *cluster.Cluster) Options {
 		o.Note = func(string, ...any) {}
 	}
 	if o.Schedule == nil {
-		o.Schedule = Draw(o.Seed, ShapeOf(c), o.For)
+		o.Schedule = GenerateSchedule(o.Seed, ShapeOf(c), o.For)
 	}
 	return o
 }
@@ -75,7 +75,7 @@ func ShapeOf(c *cluster.Cluster) Shape {
 			n++
 		}
 		s.Nodes = min(s.Nodes, n)
-		s.Machines = s.Machines || len(r.Here()) < len(r.Nodes)
+		s.Machines = s.Machines || len(r.LocalNodes()) < len(r.Nodes)
 	}
 	return s
 }

@@ -47,7 +47,7 @@ func (r *run) prepare(ctx context.Context) error {
 		}
 	}
 	for { // retry, since leadership may change just after startup
-		if err := r.canary.Sow(ctx, r.c.Client()); err == nil || ctx.Err() != nil {
+		if err := r.canary.Seed(ctx, r.c.Client()); err == nil || ctx.Err() != nil {
 			return err
 		}
 		sleep(ctx, time.Second)

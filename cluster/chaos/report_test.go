@@ -16,15 +16,15 @@ import (
 // sampleRun returns a consistent history of one client and a matching, unchecked report.
 func sampleRun() (*history.History, *Report) {
 	h := &history.History{}
-	call := func(op string, at int64, ask history.Ask, answer history.Answer) {
+	call := func(op string, at int64, ask history.Request, answer history.Response) {
 		h.Entries = append(h.Entries, history.Entry{
 			Client: "c1", Region: "us-east-1", Level: "strong", Operation: op, Start: at * 1e9, End: at*1e9 + 1e7, Outcome: history.OK, Ask: ask, Answer: answer,
 		})
 	}
-	key := history.Answer{Key: "k1", State: "Enabled", Description: "one", Material: "m"}
-	call("CreateKey", 1, history.Ask{Description: "one"}, key)
-	call("DescribeKey", 2, history.Ask{Key: "k1"}, key)
-	call("DescribeKey", 20, history.Ask{Key: "k1"}, key)
+	key := history.Response{Key: "k1", State: "Enabled", Description: "one", Material: "m"}
+	call("CreateKey", 1, history.Request{Description: "one"}, key)
+	call("DescribeKey", 2, history.Request{Key: "k1"}, key)
+	call("DescribeKey", 20, history.Request{Key: "k1"}, key)
 	r := &Report{
 		Seed: 7, Version: "v <1>", Shape: threeRegions(), For: "20s", LoadBegin: 0, Schedule: "1s cut us-east-1 eu-west-1 for 2s\n",
 		Faults: []Applied{
@@ -127,7 +127,7 @@ func TestReportShowsLostWrite(t *testing.T) {
 	h, r := sampleRun()
 	lost := history.Entry{
 		Client: "c2", Region: "us-east-1", Operation: "UpdateKeyDescription", Start: 5e9, End: 6e9, Outcome: history.OK,
-		Ask: history.Ask{Key: "k1", Description: "two"},
+		Ask: history.Request{Key: "k1", Description: "two"},
 	}
 	last := len(h.Entries) - 1
 	h.Entries = append(h.Entries[:last:last], lost, h.Entries[last])

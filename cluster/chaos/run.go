@@ -90,12 +90,12 @@ func (r *run) perform(ctx context.Context) error {
 		return fmt.Errorf("create the initial keys: %w", err)
 	}
 	if r.Lag != nil {
-		settings, err := r.c.Client().Dials()
+		settings, err := r.c.Client().ReplicationSettings()
 		if err != nil {
 			return err
 		}
 		before := settings.Lag
-		if err := r.c.TurnDials(ctx, func(d *replication.Settings) { d.Lag = *r.Lag }); err != nil {
+		if err := r.c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag = *r.Lag }); err != nil {
 			return err
 		}
 		r.Lag = &before

@@ -21,7 +21,7 @@ func threeRegions() Shape {
 // golden file.
 func TestSeedIsDeterministic(t *testing.T) {
 	var b strings.Builder
-	b.WriteString("# seed 7, a minute\n" + Draw(7, threeRegions(), time.Minute).String())
+	b.WriteString("# seed 7, a minute\n" + GenerateSchedule(7, threeRegions(), time.Minute).String())
 	for client := range 2 {
 		script := NewScript(7, client, threeRegions(), DefaultPace)
 		for range 12 {
@@ -42,7 +42,7 @@ func TestSeedIsDeterministic(t *testing.T) {
 	if b.String() != string(want) {
 		t.Errorf("output for seed 7 differs from %s (regenerate with -update):\n%s", file, b.String())
 	}
-	if reflect.DeepEqual(Draw(7, threeRegions(), time.Minute), Draw(8, threeRegions(), time.Minute)) {
+	if reflect.DeepEqual(GenerateSchedule(7, threeRegions(), time.Minute), GenerateSchedule(8, threeRegions(), time.Minute)) {
 		t.Error("seeds 7 and 8 give the same faults")
 	}
 }
@@ -55,7 +55,7 @@ func TestGeneratedSchedules(t *testing.T) {
 		if seed%3 == 1 {
 			shape.Nodes = 1
 		}
-		s := Draw(seed, shape, length)
+		s := GenerateSchedule(seed, shape, length)
 		if shape.Nodes == 3 && s.Kinds() < 5 {
 			t.Errorf("seed %d: only %d kinds of faults in %s:\n%s", seed, s.Kinds(), length, s)
 		}
@@ -141,7 +141,7 @@ func TestParseScheduleErrors(t *testing.T) {
 // FuzzParseSchedule checks that parsing never panics and that accepted schedules round-trip through
 // String.
 func FuzzParseSchedule(f *testing.F) {
-	f.Add(Draw(7, threeRegions(), time.Minute).String())
+	f.Add(GenerateSchedule(7, threeRegions(), time.Minute).String())
 	f.Add("1s drop a b p 0.25 for 3s # a comment\n0s swizzle for 1ms\n")
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := ParseSchedule(text)

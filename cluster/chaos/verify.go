@@ -27,7 +27,7 @@ func (r *run) heal(ctx context.Context) {
 	if err == nil {
 		err = errors.Join(c.Heal(limit, "", ""), startAll(limit, c))
 		if r.Lag != nil {
-			err = errors.Join(err, c.TurnDials(limit, func(d *replication.Settings) { d.Lag = *r.Lag }))
+			err = errors.Join(err, c.UpdateReplicationSettings(limit, func(d *replication.Settings) { d.Lag = *r.Lag }))
 		}
 	}
 	switch {
@@ -102,7 +102,7 @@ func (r *run) injectLostWrite() {
 	region := r.c.File.Names()[0]
 	r.rec.Add(history.Entry{
 		Client: "planted", Region: region, Level: "strong", Operation: "UpdateKeyDescription", Start: now, End: now, Outcome: history.OK,
-		Ask: history.Ask{Key: r.keys.regions[region][Local][0].key, Description: "a write that is lost"},
+		Ask: history.Request{Key: r.keys.regions[region][Local][0].key, Description: "a write that is lost"},
 	})
 }
 

@@ -34,7 +34,7 @@ func TestAuditMergesNodeLogs(t *testing.T) {
 		}
 		logs = append(logs, l)
 	}
-	call := func(l *audit.Log, fault *kmsapi.Fault) {
+	call := func(l *audit.Log, fault *kmsapi.Error) {
 		now++
 		l.Note(audit.Call{
 			Operation: op, Input: op.New(), At: now, Fault: fault,

@@ -33,16 +33,16 @@ type Client struct {
 
 // Open returns a Client for the cluster in dir. The cluster need not be running.
 func Open(dir string, note func(string, ...any)) (*Client, error) {
-	c, err := OpenPart(dir, note)
+	c, err := OpenAny(dir, note)
 	if err != nil {
 		return nil, err
 	}
-	return c, Whole(c.Dir)
+	return c, RequireCoordinator(c.Dir)
 }
 
 // RequireCoordinator returns ErrUsage if d was created by `meridian join`. Such a directory holds a
 // single node and cannot be used to administer the rest of the cluster.
-func Whole(d layout.Dir) error {
+func RequireCoordinator(d layout.Dir) error {
 	if _, err := os.Stat(d.Joined()); err == nil {
 		return fmt.Errorf("%w: %s holds a single node of a cluster that is administered from another host: run this command on that host. On this host, `meridian node --name NODE` starts the node and `meridian down` stops it", ErrUsage, d)
 	}
@@ -51,8 +51,8 @@ func Whole(d layout.Dir) error {
 
 // OpenAny is like [Open], but also accepts the single-node directory of a host that joined the
 // cluster.
-func OpenPart(dir string, note func(string, ...any)) (*Client, error) {
-	d, err := Folder(dir)
+func OpenAny(dir string, note func(string, ...any)) (*Client, error) {
+	d, err := CanonicalDir(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func OpenPart(dir string, note func(string, ...any)) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := process.Known(d); err != nil {
+	if err := process.CheckFormat(d); err != nil {
 		return nil, err
 	}
 	return &Client{Dir: d, File: file, Note: note}, nil
@@ -71,7 +71,7 @@ func OpenPart(dir string, note func(string, ...any)) (*Client, error) {
 
 // CanonicalDir returns the absolute path of dir with symbolic links resolved. A cluster's processes
 // are identified by this path, so it must be unique.
-func Folder(dir string) (layout.Dir, error) {
+func CanonicalDir(dir string) (layout.Dir, error) {
 	path, err := filepath.Abs(dir)
 	if err != nil {
 		return "", err

@@ -147,7 +147,7 @@ func (m *streamMerger) run(ctx context.Context, open int) error {
 	}
 	ticks := 0 // ticks since an event was last shown or the buffers were empty
 	for open > 0 {
-		mode := timeline.Whole
+		mode := timeline.WaitAll
 		select {
 		case a := <-m.arrivals:
 			if a.ended {
@@ -161,10 +161,10 @@ func (m *streamMerger) run(ctx context.Context, open int) error {
 			m.merger.Push(a.event)
 		case <-tick:
 			if ticks++; ticks > 1 { // the buffered event has waited at least one full reorder window
-				mode = timeline.Causes
+				mode = timeline.WaitCauses
 			}
 			if ticks > maxStalledTicks {
-				mode = timeline.None
+				mode = timeline.WaitNone
 			}
 		case <-ctx.Done():
 			return nil
@@ -192,7 +192,7 @@ func (m *streamMerger) waiting() bool {
 
 // drain shows every buffered event that wait mode p allows. With timeline.WaitNone, only the first
 // event is released without its cause; the rest wait for theirs again.
-func (m *streamMerger) drain(p timeline.Patience) (shown bool, err error) {
+func (m *streamMerger) drain(p timeline.WaitMode) (shown bool, err error) {
 	for {
 		e, ok := m.merger.Next(p)
 		if !ok {
@@ -205,8 +205,8 @@ func (m *streamMerger) drain(p timeline.Patience) (shown bool, err error) {
 				return shown, err
 			}
 		}
-		if p == timeline.None {
-			p = timeline.Causes
+		if p == timeline.WaitNone {
+			p = timeline.WaitCauses
 		}
 	}
 }

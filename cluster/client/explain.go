@@ -7,14 +7,14 @@ import (
 )
 
 // Explain queries a Region for an authorization decision and the reasons for it.
-func (c *Client) Explain(ctx context.Context, region string, q control.Question) (control.Reasons, error) {
+func (c *Client) Explain(ctx context.Context, region string, q control.Question) (control.ExplainResponse, error) {
 	r, err := c.Region(region)
 	if err != nil {
-		return control.Reasons{}, err
+		return control.ExplainResponse{}, err
 	}
 	node, err := c.anyNode(ctx, r)
 	if err != nil {
-		return control.Reasons{}, err
+		return control.ExplainResponse{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, replayTimeout)
 	defer cancel()

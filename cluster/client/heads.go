@@ -66,10 +66,10 @@ func (h *signedHeads) read(c *layout.Cluster, path, receiver string) {
 }
 
 // of returns the event log heads that region signed and sent to its peers.
-func (h *signedHeads) of(region string) (heads []keystore.Told) {
+func (h *signedHeads) of(region string) (heads []keystore.ChainWitness) {
 	for _, s := range h.heads {
 		if s.Region == region {
-			heads = append(heads, keystore.Told{Life: s.Life, Seq: s.Seq, Chain: [32]byte(s.Chain)})
+			heads = append(heads, keystore.ChainWitness{Life: s.Life, Seq: s.Seq, Chain: [32]byte(s.Chain)})
 		}
 	}
 	return heads

@@ -45,7 +45,7 @@ func (in *Inspection) Read(ctx context.Context) (protocol.Report, error) {
 
 // Finish reads the event logs until no check is waiting for another Region's events, and returns
 // the final report. Checks that are still waiting are evaluated without the missing events.
-func (in *Inspection) Settle(ctx context.Context) (protocol.Report, error) {
+func (in *Inspection) Finish(ctx context.Context) (protocol.Report, error) {
 	var err error
 	for range maxFinishRounds {
 		var report protocol.Report
@@ -103,7 +103,7 @@ func (in *Inspection) feedAuditor(ctx context.Context, node *control.Client, s c
 	in.auditor.Begin(s.Region)
 	for record, err := range node.Records(ctx, in.auditor.Next(s.Region)) {
 		if err == nil {
-			err = in.auditor.Take(s.Region, record.Seq, record.Record)
+			err = in.auditor.AddRecord(s.Region, record.Seq, record.Record)
 		}
 		if err != nil {
 			return fmt.Errorf("read the log of %s: %w", s.Region, err)

@@ -68,7 +68,7 @@ func (c *Client) eventsAbout(ctx context.Context, region int, lags view.KeyLags)
 // keyLags computes per-key lag from current key states alone. Exact counts and durations need the
 // event logs; KeyLags adds them.
 func (c *Client) keyLags(ctx context.Context, key *KeyName) (lags view.KeyLags, silent []string, err error) {
-	settings, err := c.Dials()
+	settings, err := c.ReplicationSettings()
 	if err != nil {
 		return nil, nil, err
 	}

@@ -61,7 +61,7 @@ func (c *Client) FindKey(ctx context.Context, text string, regions []string) (Ke
 		var out kmsapi.DescribeKeyResponse
 		err := c.Call(ctx, region, name.Account, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: &text}, &out)
 		switch {
-		case IsFault(err, kmsapi.NotFoundException):
+		case IsAPIError(err, kmsapi.NotFoundException):
 			continue
 		case err != nil:
 			lookupErr = err

@@ -35,9 +35,9 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 			if err != nil || len(silent) > 0 {
 				t.Fatal(silent, err)
 			}
-			return view.Regions(all)
+			return view.CompareRegions(all)
 		}
-		c.Sound()
+		c.Verify()
 		if quiet := states(control.Point{}, east, west); len(quiet.Behind)+len(quiet.Violations)+quiet.Differing(view.Shared) > 0 {
 			t.Errorf("Regions differ after convergence: %+v", quiet)
 		}
@@ -66,7 +66,7 @@ func TestKeyHistoryAcrossPartition(t *testing.T) {
 		}
 		kmstest.OK(t, c.PauseSync(ctx, west, false))
 		us.Promote(name.ID, c.KMS(west))
-		c.Sound()
+		c.Verify()
 
 		for _, then := range cut.States { // point-in-time queries return the states seen during the partition
 			if now := states(control.Point{Seq: then.Seq}, then.Region).States[0]; now.Shared.Version != then.Shared.Version || now.Own.State != then.Own.State {

@@ -9,7 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// ProbeRegion checks that a Region can serve Encrypt and Decrypt. It probes all nodes concurrently
+// Serves checks that a Region can serve Encrypt and Decrypt. It probes all nodes concurrently
 // and returns the latency of the first success, or an error if none succeeds.
 func (c *Client) Serves(ctx context.Context, region string) (time.Duration, error) {
 	r, err := c.Region(region)

@@ -24,7 +24,7 @@ const (
 
 // ResolveLeader translates a name such as "us-east-1/leader" to the name of that Region's current
 // leader. Any other Region or node name is validated and returned unchanged.
-func (c *Client) Place(ctx context.Context, name string) (string, error) {
+func (c *Client) ResolveLeader(ctx context.Context, name string) (string, error) {
 	if region, ok := strings.CutSuffix(name, "/leader"); ok {
 		if r, ok := c.File.Region(region); ok {
 			leader, _ := LeaderOf(c.Statuses(ctx, r))
@@ -40,7 +40,7 @@ func (c *Client) Place(ctx context.Context, name string) (string, error) {
 // Resolve expands a target to node names. The target is a node ("us-east-1/2"), a Region's leader
 // ("us-east-1/leader") or a whole Region ("us-east-1").
 func (c *Client) Resolve(ctx context.Context, target string) ([]string, error) {
-	target, err := c.Place(ctx, target)
+	target, err := c.ResolveLeader(ctx, target)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func (c *Client) Statuses(ctx context.Context, r *layout.Region) map[string]cont
 // NodeStatus fetches one node's status. It fails immediately for a local node whose process is not
 // running.
 func (c *Client) NodeStatus(ctx context.Context, name string) (control.Status, error) {
-	if n, ok := c.File.Node(name); (!ok || !n.Remote) && !process.Node(c.Dir, name).Runs() {
+	if n, ok := c.File.Node(name); (!ok || !n.Remote) && !process.Node(c.Dir, name).Running() {
 		return control.Status{}, fmt.Errorf("node %s is not running", name)
 	}
 	node, err := control.Connect(c.Network, c.Dir, name)
@@ -166,7 +166,7 @@ func queryRegions[T any](
 
 // asUsageError converts a node's HTTP 400 response to ErrUsage. Other errors pass through.
 func asUsageError(err error) error {
-	var rejection *control.Refusal
+	var rejection *control.ResponseError
 	if errors.As(err, &rejection) && rejection.Status == http.StatusBadRequest {
 		return fmt.Errorf("%w: %s", ErrUsage, rejection.Reason)
 	}
@@ -210,7 +210,7 @@ func (c *Client) call(ctx context.Context, region string, request control.Call, 
 }
 
 // IsAPIError reports whether err is a KMS API error with the given code.
-func IsFault(err error, code string) bool {
+func IsAPIError(err error, code string) bool {
 	var fault *control.Fault
 	return errors.As(err, &fault) && fault.Code == code
 }
@@ -227,13 +227,13 @@ func Wait(ctx context.Context, d time.Duration) error {
 
 // Backoff is an exponential backoff for polling loops. The delay doubles from 2 ms to at most 50
 // ms.
-type Pace struct{ next time.Duration }
+type Backoff struct{ next time.Duration }
 
 // NewBackoff returns a Backoff at its initial delay.
-func NewPace() *Pace { return &Pace{next: 2 * time.Millisecond} }
+func NewBackoff() *Backoff { return &Backoff{next: 2 * time.Millisecond} }
 
 // Wait sleeps for the current delay and doubles it, or returns ctx's error if ctx is done first.
-func (p *Pace) Wait(ctx context.Context) error {
+func (p *Backoff) Wait(ctx context.Context) error {
 	now := p.next
 	p.next = min(2*now, 50*time.Millisecond)
 	return Wait(ctx, now)

@@ -29,7 +29,7 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 	if err != nil {
 		return view.Status{}, err
 	}
-	settings, err := c.Dials()
+	settings, err := c.ReplicationSettings()
 	if err != nil {
 		return view.Status{}, err
 	}
@@ -165,7 +165,7 @@ func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 			s.State = view.Paused
 		}
 		d := c.Dir.Node(n.Name)
-		if sealed, is := (rootlock.Door{Pipe: d.Unseal(), State: d.Sealed()}).Look(); is && sealed.PID == p.PID {
+		if sealed, is := (rootlock.Unsealer{Pipe: d.Unseal(), State: d.Sealed()}).Status(); is && sealed.PID == p.PID {
 			s.Role, s.Sealed = view.Sealed, sealed.Reason
 		}
 		return s
@@ -215,6 +215,6 @@ func (c *Client) Faults() ([]fault.Rule, error) {
 
 // ReplicationSettings returns the cross-Region replication settings: the lag profile and the paused
 // Regions.
-func (c *Client) Dials() (replication.Settings, error) {
+func (c *Client) ReplicationSettings() (replication.Settings, error) {
 	return replication.LoadSettings(c.Dir.DialsFile())
 }

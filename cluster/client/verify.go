@@ -112,7 +112,7 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 		return view.NodeVerification{}, err
 	}
 	// The state was never flushed; the data is only in the Raft log.
-	if !node.Remote && r.Meta.Seq == 0 && !process.Node(c.Dir, name).Lives() {
+	if !node.Remote && r.Meta.Seq == 0 && !process.Node(c.Dir, name).Alive() {
 		return view.NodeVerification{}, fmt.Errorf("the node was killed before it flushed its state to disk: run `meridian start %s` first", name)
 	}
 	calls, err := audit.Check(c.Dir.Node(name).Audit(), signed.audits[node.ID])
@@ -159,8 +159,8 @@ func (c *Client) checkpoint(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	parent, _ := Folder(filepath.Dir(cp.Path))
-	if nodeDir, _ := Folder(string(c.Dir.Node(name))); parent != nodeDir || !strings.HasPrefix(filepath.Base(cp.Path), "checkpoint-") {
+	parent, _ := CanonicalDir(filepath.Dir(cp.Path))
+	if nodeDir, _ := CanonicalDir(string(c.Dir.Node(name))); parent != nodeDir || !strings.HasPrefix(filepath.Base(cp.Path), "checkpoint-") {
 		return "", fmt.Errorf("the node created its checkpoint in %s, outside its own directory", cp.Path)
 	}
 	return cp.Path, nil

@@ -28,12 +28,12 @@ func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, state
 	node, _ := c.File.Node(n.Name)
 	safe := c.Dir.Node(n.Name).Ring()
 	lockNote, _ := safe.Note() // Open reports an unreadable root key below
-	if node.Remote || lockNote != "" && process.Node(c.Dir, n.Name).Lives() {
+	if node.Remote || lockNote != "" && process.Node(c.Dir, n.Name).Alive() {
 		return c.verifyRingOnNode(ctx, n)
 	}
 	if lockNote != "" {
 		var err error
-		if safe.Lock, err = rootlock.Open(ctx, lockNote, rootlock.Given()); err != nil {
+		if safe.Lock, err = rootlock.Open(ctx, lockNote, rootlock.SecretsFromEnv()); err != nil {
 			c.Note("%s: key material was not checked, because the node is stopped and its root key is locked: %v", n.Name, err)
 			return nil
 		}
@@ -57,7 +57,7 @@ func (c *Client) verifyRingOnNode(ctx context.Context, n *view.NodeVerification)
 	ctx, cancel := context.WithTimeout(ctx, ringCheckTimeout)
 	defer cancel()
 	check, err := node.CheckRing(ctx)
-	if rejection, ok := errors.AsType[*control.Refusal](err); ok && rejection.Status == http.StatusNotFound {
+	if rejection, ok := errors.AsType[*control.ResponseError](err); ok && rejection.Status == http.StatusNotFound {
 		c.Note("%s: key material was not checked, because the node runs an earlier release; verify again after its upgrade", n.Name)
 		return nil
 	}

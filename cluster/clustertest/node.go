@@ -177,7 +177,7 @@ func (n *node) admin() http.Handler {
 			w.WriteHeader(http.StatusBadRequest)
 			return
 		}
-		reply(w, n.settings.Now())
+		reply(w, n.settings.Current())
 	})
 	mux.HandleFunc("GET /v1/events", n.events)
 	mux.HandleFunc("POST /v1/layout", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }) // no-op: the fake rereads cluster.json on each use

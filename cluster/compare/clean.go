@@ -31,7 +31,7 @@ func Clean(ctx context.Context, e endpoint.Endpoint, o Options) (keys int, err e
 	}
 	regions, err := r.probe(ctx, limit)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %s: %w", ErrSilent, e.URL, err)
+		return 0, fmt.Errorf("%w: %s: %w", ErrNoResults, e.URL, err)
 	}
 	if len(r.Regions) == 0 {
 		r.Regions = regions

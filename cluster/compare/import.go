@@ -10,7 +10,7 @@ import (
 )
 
 // wrap fetches import parameters and adds the token and the wrapped key material to input.
-func (r *runner) wrap(ctx context.Context, region, material string, input map[string]any) (endpoint.Answer, error) {
+func (r *runner) wrap(ctx context.Context, region, material string, input map[string]any) (endpoint.Response, error) {
 	a, err := r.request(ctx, region, "GetParametersForImport", map[string]any{
 		"KeyId": input["KeyId"], "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048",
 	})
@@ -23,7 +23,7 @@ func (r *runner) wrap(ctx context.Context, region, material string, input map[st
 	}
 	wrapped, err := language.WrapMaterial(der, material)
 	if err != nil {
-		return endpoint.Answer{Code: "unusable", Message: err.Error()}, nil
+		return endpoint.Response{Code: "unusable", Message: err.Error()}, nil
 	}
 	input["ImportToken"], input["EncryptedKeyMaterial"] = endpoint.Text(a.Output, "ImportToken"), base64.StdEncoding.EncodeToString(wrapped)
 	return a, nil

@@ -261,7 +261,7 @@ func (p *parser) parseAssertion(st *step, verb, rest string) error {
 		return err
 	}
 	if verb == "save" {
-		name, path, err := language.Saving(words)
+		name, path, err := language.ParseSave(words)
 		if err != nil {
 			return err
 		}

@@ -16,7 +16,7 @@ func (v Verdict) label() string {
 }
 
 // Mismatches returns the results whose verdict is not [AsAWS].
-func (r *Report) Otherwise() (results []Result) {
+func (r *Report) Mismatches() (results []Result) {
 	for _, result := range r.Results {
 		if result.Verdict != AsAWS {
 			results = append(results, result)
@@ -137,13 +137,13 @@ func (k Known) String() string {
 }
 
 // Strictness selects the optional kinds of mismatch that count as differences from AWS.
-type Counting struct {
+type Strictness struct {
 	Words      bool // count a matching error code with a different message
 	SecondHand bool // count claims of rank SecondHand
 }
 
 // effective returns v, or AsAWS if c ignores this kind of mismatch.
-func (c Counting) effective(source Source, v Verdict) Verdict {
+func (c Strictness) effective(source Source, v Verdict) Verdict {
 	if source.Rank == SecondHand && !c.SecondHand || v == OtherWords && !c.Words {
 		return AsAWS
 	}
@@ -152,7 +152,7 @@ func (c Counting) effective(source Source, v Verdict) Verdict {
 
 // Against compares the report with a baseline of known differences. It returns the results whose
 // verdict regressed and those whose verdict improved.
-func (r *Report) Against(k Known, c Counting) (worse, better []Result) {
+func (r *Report) Against(k Known, c Strictness) (worse, better []Result) {
 	for _, result := range r.Results {
 		was, now := AsAWS, c.effective(result.Source, result.Verdict)
 		if d, ok := k[result.ID]; ok {
@@ -170,7 +170,7 @@ func (r *Report) Against(k Known, c Counting) (worse, better []Result) {
 
 // Differences returns the baseline before, updated with the report's verdicts. Existing reasons are
 // kept, as are the entries of claims that were not run.
-func (r *Report) Differences(before Known, c Counting) Known {
+func (r *Report) Differences(before Known, c Strictness) Known {
 	now := maps.Clone(before)
 	if now == nil {
 		now = Known{}

@@ -22,7 +22,7 @@ const (
 )
 
 // perform sends the request of a step. An import first fetches its parameters.
-func (r *runner) perform(ctx context.Context, region string, st step, input map[string]any) (endpoint.Answer, error) {
+func (r *runner) perform(ctx context.Context, region string, st step, input map[string]any) (endpoint.Response, error) {
 	if st.material != "" {
 		if a, err := r.wrap(ctx, region, st.material, input); err != nil || a.Code != "" {
 			return a, err
@@ -34,7 +34,7 @@ func (r *runner) perform(ctx context.Context, region string, st step, input map[
 // request sends a request, with backoff while it is throttled or the key is being created or
 // updated. It never repeats a request whose outcome is unknown, because CreateKey is not
 // idempotent.
-func (r *runner) request(ctx context.Context, region, operation string, input map[string]any) (endpoint.Answer, error) {
+func (r *runner) request(ctx context.Context, region, operation string, input map[string]any) (endpoint.Response, error) {
 	if _, described := input["Description"]; operation == "CreateKey" && !described {
 		input = maps.Clone(input)
 		input["Description"] = r.run
@@ -49,7 +49,7 @@ func (r *runner) request(ctx context.Context, region, operation string, input ma
 			if r.lostResponses++; r.lostResponses == maxLostResponses || errors.Is(err, endpoint.ErrNotKMS) && r.region == "" {
 				return a, err
 			}
-			return endpoint.Answer{Code: "unavailable", Message: err.Error()}, nil
+			return endpoint.Response{Code: "unavailable", Message: err.Error()}, nil
 		}
 		r.lostResponses = 0
 		transitional := a.Code == kmsapi.KMSInvalidStateException &&
@@ -66,9 +66,9 @@ func (r *runner) request(ctx context.Context, region, operation string, input ma
 // send sends a request once and records what it created. A request that creates something is not
 // canceled in flight, because only its response identifies the new key. Endpoint.Call still
 // applies its own timeout.
-func (r *runner) send(ctx context.Context, region, operation string, input map[string]any) (endpoint.Answer, error) {
+func (r *runner) send(ctx context.Context, region, operation string, input map[string]any) (endpoint.Response, error) {
 	if err := ctx.Err(); err != nil {
-		return endpoint.Answer{}, err
+		return endpoint.Response{}, err
 	}
 	if slices.Contains([]string{"CreateKey", "ReplicateKey", "CreateAlias"}, operation) {
 		ctx = context.WithoutCancel(ctx)
@@ -81,15 +81,15 @@ func (r *runner) send(ctx context.Context, region, operation string, input map[s
 }
 
 // outcomeUnknown reports whether a failed request may have taken effect.
-func outcomeUnknown(a endpoint.Answer, err error) bool {
+func outcomeUnknown(a endpoint.Response, err error) bool {
 	return err != nil || a.Status >= http.StatusInternalServerError && !a.Missing()
 }
 
 // mayBeStale reports whether a response is a NotFoundException that AWS's eventual consistency
 // explains: the request names a key or alias that the run created recently. Local endpoints are
 // expected to be consistent.
-func (r *runner) mayBeStale(a endpoint.Answer, input map[string]any) bool {
-	if a.Code != kmsapi.NotFoundException || r.Here() {
+func (r *runner) mayBeStale(a endpoint.Response, input map[string]any) bool {
+	if a.Code != kmsapi.NotFoundException || r.IsLocal() {
 		return false
 	}
 	for _, value := range input {
@@ -108,7 +108,7 @@ func (r *runner) mayBeStale(a endpoint.Answer, input map[string]any) bool {
 func (r *runner) probe(ctx context.Context, limit int) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	regions, err := r.reader().Answering(ctx, r.Regions, limit)
+	regions, err := r.reader().AvailableRegions(ctx, r.Regions, limit)
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("ListKeys did not succeed within %s", probeTimeout)
 	}

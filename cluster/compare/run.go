@@ -79,7 +79,7 @@ const noSecondRegion = "there is no second Region"
 
 // ErrNoResults means that the run could not finish, for example because the endpoint is
 // unreachable.
-var ErrSilent = errors.New("cannot run the comparison")
+var ErrNoResults = errors.New("cannot run the comparison")
 
 // runner holds the state of one run of claims against an endpoint.
 type runner struct {
@@ -104,7 +104,7 @@ func newRunner(e endpoint.Endpoint, o Options) *runner {
 	}
 	if r.Patience == 0 {
 		r.Patience = localTimeout
-		if !e.Here() {
+		if !e.IsLocal() {
 			r.Patience = remoteTimeout
 		}
 	}
@@ -122,14 +122,14 @@ func Run(ctx context.Context, claims []*Claim, e endpoint.Endpoint, o Options) (
 	r.set = claims[0].set
 	defer func() {
 		if err != nil && ctx.Err() != nil {
-			err = fmt.Errorf("%w: interrupted: %w", ErrSilent, ctx.Err())
+			err = fmt.Errorf("%w: interrupted: %w", ErrNoResults, ctx.Err())
 		}
 		if left := r.finish(ctx); report != nil {
 			report.Leftovers = left
 		}
 	}()
 	if err := r.discover(ctx); err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrSilent, e.URL, err)
+		return nil, fmt.Errorf("%w: %s: %w", ErrNoResults, e.URL, err)
 	}
 	report = &Report{Endpoint: e.URL, Date: time.Now().UTC().Truncate(time.Second), Regions: []string{r.region}}
 	if r.secondRegion != "" {
@@ -138,7 +138,7 @@ func Run(ctx context.Context, claims []*Claim, e endpoint.Endpoint, o Options) (
 	for _, c := range claims {
 		result, err := r.runClaim(ctx, c)
 		if err != nil {
-			return nil, fmt.Errorf("%w to the end: %s: %w", ErrSilent, e.URL, err)
+			return nil, fmt.Errorf("%w to the end: %s: %w", ErrNoResults, e.URL, err)
 		}
 		report.Results = append(report.Results, result)
 	}
@@ -153,7 +153,7 @@ func (r *runner) discover(ctx context.Context) error {
 		return err
 	}
 	r.Regions = regions
-	if !r.Here() {
+	if !r.IsLocal() {
 		r.Note("if this run is killed, remove its keys with `%s`", cleanCommand(r.URL, r.Options))
 	}
 	r.region = regions[0]
@@ -195,7 +195,7 @@ func (r *runner) bindKey(variable, id, name string) {
 // AWS KMS is eventually consistent.
 func (r *runner) runClaim(ctx context.Context, c *Claim) (Result, error) {
 	result, err := r.runOnce(ctx, c)
-	if err != nil || r.Here() || result.Verdict != Otherwise {
+	if err != nil || r.IsLocal() || result.Verdict != Otherwise {
 		return result, err
 	}
 	if err := client.Wait(ctx, replayDelay); err != nil {
@@ -262,7 +262,7 @@ func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, 
 		made := "$" + key.name + state
 		if _, tried := r.setupErrors[made]; !tried {
 			failure, err := r.createShared(ctx, key, state)
-			if err == nil && failure != "" && failure != noSecondRegion && !r.Here() {
+			if err == nil && failure != "" && failure != noSecondRegion && !r.IsLocal() {
 				// One lost response must not skip every claim that uses the key.
 				failure, err = r.createShared(ctx, key, state)
 			}
@@ -297,7 +297,7 @@ func (r *runner) createShared(ctx context.Context, key *sharedKey, state string)
 			break
 		}
 	}
-	if failure == "" && state != "" && !r.Here() {
+	if failure == "" && state != "" && !r.IsLocal() {
 		// Wait until the new state is visible. If it never is, the claims report the difference.
 		if _, _, err := r.step(ctx, key.awaitState(state)); err != nil {
 			return "", err
@@ -341,7 +341,7 @@ func (k *sharedKey) awaitState(state string) step {
 
 // discardShared drops the shared keys used by a request that succeeded but did not match AWS,
 // because the request may have modified them. Later claims create new ones.
-func (r *runner) discardShared(st step, a endpoint.Answer, in, out map[string]any) {
+func (r *runner) discardShared(st step, a endpoint.Response, in, out map[string]any) {
 	if a.Code != "" {
 		return
 	}
@@ -373,7 +373,7 @@ func (k *sharedKey) state(name string) string {
 
 // step sends a step's request, checks its assertions and saves its variables. It polls for "until"
 // assertions and on possibly stale reads, for up to Options.Patience.
-func (r *runner) step(ctx context.Context, st step) (a endpoint.Answer, found Result, err error) {
+func (r *runner) step(ctx context.Context, st step) (a endpoint.Response, found Result, err error) {
 	region := r.region
 	if st.inSecondRegion {
 		region = r.secondRegion
@@ -412,15 +412,15 @@ func (r *runner) step(ctx context.Context, st step) (a endpoint.Answer, found Re
 
 // compare checks a response against the step's assertions. It replaces key IDs and ARNs in the
 // result with variable names, so that reports are reproducible.
-func (r *runner) compare(st step, a endpoint.Answer) Result {
+func (r *runner) compare(st step, a endpoint.Response) Result {
 	found := r.evaluate(st, a)
 	names := maps.Clone(r.out)
 	maps.DeleteFunc(names, func(name string, _ any) bool { return r.set.texts[name] != nil })
-	found.AWS, found.Here = language.Named(found.AWS, names), language.Named(found.Here, names)
+	found.AWS, found.Here = language.Abbreviate(found.AWS, names), language.Abbreviate(found.Here, names)
 	return found
 }
 
-func (r *runner) evaluate(st step, a endpoint.Answer) Result {
+func (r *runner) evaluate(st step, a endpoint.Response) Result {
 	wantError := st.expectsError()
 	switch {
 	case a.Missing():
@@ -449,7 +449,7 @@ func (r *runner) evaluate(st step, a endpoint.Answer) Result {
 		switch {
 		case a.Code != s.Code:
 			return Result{Verdict: Otherwise, AWS: aws, Here: a.String()}
-		case !s.anyMessage && !language.Like(a.Message, want):
+		case !s.anyMessage && !language.MatchWildcard(a.Message, want):
 			worst = Result{Verdict: OtherWords, AWS: aws, Here: a.String()}
 		}
 	}

@@ -42,7 +42,7 @@ func TestRunAndCleanRemoveOwnResources(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if worse, _ := report.Against(nil, compare.Counting{}); len(worse) > 0 || !strings.Contains(report.Text(report.Results), "aliases") {
+	if worse, _ := report.Against(nil, compare.Strictness{}); len(worse) > 0 || !strings.Contains(report.Text(report.Results), "aliases") {
 		t.Errorf("%s", report.Text(report.Results))
 	}
 	wantOnlyKey(t, east, orders)
@@ -88,7 +88,7 @@ func TestRunFailsAtUnreachableEndpoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = compare.Run(t.Context(), set.Claims, endpoint.Endpoint{URL: "http://127.0.0.1:1"}, compare.Options{})
-	if !errors.Is(err, compare.ErrSilent) {
+	if !errors.Is(err, compare.ErrNoResults) {
 		t.Error(err)
 	}
 }

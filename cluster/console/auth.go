@@ -67,7 +67,7 @@ func readCode(dir layout.Dir) (string, time.Duration) {
 // AllowsAnonymous reports whether the console may be used without an access code. The console acts
 // as every account's root, so this holds only if the access key "test" is accepted and no identity
 // file exists.
-func Open(c *client.Client) bool {
+func AllowsAnonymous(c *client.Client) bool {
 	keys, err := c.DevelopmentKeys()
 	_, statErr := os.Stat(c.Dir.IdentityFile())
 	return err == nil && keys.Work && errors.Is(statErr, fs.ErrNotExist)
@@ -90,7 +90,7 @@ func (c *console) authorize(next http.HandlerFunc) http.HandlerFunc {
 			writeError(w, http.StatusInternalServerError, err.Error())
 			return
 		}
-		if code, _ := readCode(c.dir); !Open(cl) && (code == "" || subtle.ConstantTimeCompare([]byte(code), []byte(token)) != 1) {
+		if code, _ := readCode(c.dir); !AllowsAnonymous(cl) && (code == "" || subtle.ConstantTimeCompare([]byte(code), []byte(token)) != 1) {
 			writeError(w, http.StatusUnauthorized, "Not everybody may use this cluster. Type `meridian console` on its machine: it prints the code for this page.")
 			return
 		}

@@ -76,14 +76,14 @@ func (lc *liveCluster) Key(ctx context.Context, account, id string, atMillis int
 }
 
 // Call sends a KMS request as an account's root, even if the access key "test" is disabled.
-func (lc *liveCluster) Call(ctx context.Context, c world.Call) (a world.Answer, err error) {
+func (lc *liveCluster) Call(ctx context.Context, c world.Call) (a world.Response, err error) {
 	err = lc.Client.Call(ctx, c.Region, c.Account, c.Operation, c.Input, &a.Output)
 	return a, err
 }
 
 func (lc *liveCluster) Said() []string { return lc.messages }
 
-func (lc *liveCluster) Try(ctx context.Context, t *page.Try) (*page.Tried, error) {
+func (lc *liveCluster) Try(ctx context.Context, t *page.Try) (*page.Exchange, error) {
 	if _, err := lc.Region(t.Region); err != nil {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func (lc *liveCluster) Try(ctx context.Context, t *page.Try) (*page.Tried, error
 	}
 	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
 	defer cancel()
-	request, err := client.Signed(ctx, lc.File.Addr(lc.File.Port), t.Region, t.Call, t.Input, key, "User-Agent", "meridian-console")
+	request, err := client.NewSignedRequest(ctx, lc.File.Addr(lc.File.Port), t.Region, t.Call, t.Input, key, "User-Agent", "meridian-console")
 	if err != nil {
 		return nil, err
 	}

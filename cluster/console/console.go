@@ -41,7 +41,7 @@ func New(ctx context.Context, dir layout.Dir, program process.Program) http.Hand
 	} {
 		method, name, _ := strings.Cut(route, " ")
 		mux.HandleFunc(method+" "+Path+name, c.authorize(func(w http.ResponseWriter, r *http.Request) {
-			result, err := c.page.Answer(r.Context(), name, r.URL.Query(), http.MaxBytesReader(w, r.Body, page.MaxBody))
+			result, err := c.page.Handle(r.Context(), name, r.URL.Query(), http.MaxBytesReader(w, r.Body, page.MaxBody))
 			if err != nil {
 				writeHandlerError(w, err)
 				return
@@ -71,7 +71,7 @@ func writeError(w http.ResponseWriter, status int, message string) {
 // writeHandlerError responds with status 400 for invalid input and 409 for any other error.
 func writeHandlerError(w http.ResponseWriter, err error) {
 	status := http.StatusConflict
-	if errors.Is(err, cluster.ErrUsage) || errors.As(err, new(page.Unclear)) {
+	if errors.Is(err, cluster.ErrUsage) || errors.As(err, new(page.BadRequestError)) {
 		status = http.StatusBadRequest
 	}
 	writeError(w, status, strings.TrimPrefix(err.Error(), cluster.ErrUsage.Error()+": "))

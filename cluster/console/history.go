@@ -37,7 +37,7 @@ func (r *historyTail) follow(ctx context.Context, c *client.Client) (*page.Histo
 		r.history, r.idleTimer = history, time.AfterFunc(idleTimeout, cancel)
 		go func() {
 			_ = c.Audit(ctx, client.AuditQuery{Follow: true, Failed: true}, func(a *audit.Record) error {
-				history.Refused(a)
+				history.AddRejected(a)
 				return ctx.Err()
 			}) // runs until ctx is canceled
 		}()

@@ -19,7 +19,7 @@ type remoteRunner struct{ cluster *client.Client }
 
 // NodeRunner returns a runner that starts and stops the nodes of a single-process cluster from
 // another process.
-func Keeper(c *client.Client) process.Keeper { return remoteRunner{c} }
+func NodeRunner(c *client.Client) process.Keeper { return remoteRunner{c} }
 
 func (k remoteRunner) StartNode(ctx context.Context, name string) error {
 	return k.act(ctx, "start", name)
@@ -34,7 +34,7 @@ func (k remoteRunner) act(ctx context.Context, do, node string) error {
 	if err != nil {
 		return err
 	}
-	body, err := json.Marshal(page.Act{Do: do, At: []string{node}})
+	body, err := json.Marshal(page.Action{Do: do, At: []string{node}})
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 // InitDir is LocalStack's init script directory, with one subdirectory per stage, such as ready.d.
-const Folder = "/etc/localstack/init"
+const InitDir = "/etc/localstack/init"
 
 // Stage is a point in the server's lifecycle at which init scripts run.
 type Stage string

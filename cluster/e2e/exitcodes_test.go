@@ -41,7 +41,7 @@ func TestExplainAndLossExitCodes(t *testing.T) {
 		return append([]string{"explain", "--region", east, "--principal", root, "--action", "kms:Encrypt", "--key", key}, more...)
 	}
 
-	var before control.Reasons
+	var before control.ExplainResponse
 	parse(t, c.do(t, ask("-o", "json")...), &before)
 	if !before.Allowed || before.Reason != "root" || !strings.Contains(before.By, "Enable IAM User Permissions") || before.Region != east || before.Seq == 0 {
 		t.Errorf("by the default policy: %+v", before)

@@ -59,6 +59,6 @@ func (c *cluster) seedCanary(t *testing.T) leak.Canary {
 	to, err := client.Open(c.data, t.Logf)
 	ok(t, err)
 	canary := leak.New()
-	ok(t, canary.Sow(context.Background(), to))
+	ok(t, canary.Seed(context.Background(), to))
 	return canary
 }

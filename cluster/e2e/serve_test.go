@@ -134,7 +134,7 @@ func TestServe(t *testing.T) {
 		t.Errorf("after a reset there are keys: %v", keys)
 	}
 
-	door, err := frontdoor.AskAt(t.Context(), "http://"+s.door())
+	door, err := frontdoor.FetchOverviewAt(t.Context(), "http://"+s.door())
 	ok(t, err)
 	ok(t, s.process.Process.Signal(syscall.SIGTERM))
 	if err := s.process.Wait(); err != nil {

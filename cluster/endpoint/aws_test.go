@@ -32,7 +32,7 @@ func TestDefaultRegionsStayInPartition(t *testing.T) {
 	} {
 		e := stub(200, `{"Keys":[]}`) // the transport responds in memory
 		e.URL = "https://" + host
-		if got, err := e.Answering(t.Context(), nil, 10); err != nil || !slices.Equal(got, want) {
+		if got, err := e.AvailableRegions(t.Context(), nil, 10); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: got %v, %v; want %v", host, got, err, want)
 		}
 	}

@@ -48,7 +48,7 @@ type Endpoint struct {
 }
 
 // Response is a decoded KMS response, either a result or an API error.
-type Answer struct {
+type Response struct {
 	Status  int
 	Code    string // error code; empty on success
 	Message string // error message, if any
@@ -56,7 +56,7 @@ type Answer struct {
 }
 
 // String returns the error code and message, or "accepted" on success.
-func (a Answer) String() string {
+func (a Response) String() string {
 	switch {
 	case a.Code == "":
 		return "accepted"
@@ -67,7 +67,7 @@ func (a Answer) String() string {
 }
 
 // Missing reports whether the response means that the endpoint does not implement the operation.
-func (a Answer) Missing() bool {
+func (a Response) Missing() bool {
 	return a.Status == http.StatusNotImplemented || strings.Contains(a.Code, "UnknownOperation") || strings.Contains(a.Code, "NotImplemented") ||
 		a.Status != http.StatusBadRequest && regexp.MustCompile(`(?i)not (yet )?(been )?implemented`).MatchString(a.Message)
 }
@@ -85,7 +85,7 @@ func CheckURL(text string) error {
 }
 
 // IsLocal reports whether the endpoint's host is localhost or a loopback address.
-func (e Endpoint) Here() bool {
+func (e Endpoint) IsLocal() bool {
 	u, err := url.Parse(e.URL)
 	return err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
 }
@@ -97,7 +97,7 @@ var noRedirectClient = http.Client{CheckRedirect: func(*http.Request, []*http.Re
 var ErrNotKMS = errors.New("the server does not implement the KMS API")
 
 // send makes one attempt at a request.
-func (e Endpoint) send(ctx context.Context, region, operation string, input any) (a Answer, err error) {
+func (e Endpoint) send(ctx context.Context, region, operation string, input any) (a Response, err error) {
 	body, err := json.Marshal(input)
 	if err != nil {
 		return a, err
@@ -110,7 +110,7 @@ func (e Endpoint) send(ctx context.Context, region, operation string, input any)
 			return a, fmt.Errorf("cannot load AWS credentials: %w", err)
 		}
 	}
-	r, err := client.Signed(ctx, e.url(region), region, operation, body, key)
+	r, err := client.NewSignedRequest(ctx, e.url(region), region, operation, body, key)
 	if err != nil {
 		return a, err
 	}
@@ -138,8 +138,8 @@ func (e Endpoint) send(ctx context.Context, region, operation string, input any)
 
 // parseResponse decodes a KMS response. The error code comes from the body's __type field or from
 // the X-Amzn-ErrorType header.
-func parseResponse(resp *http.Response, text []byte) (Answer, error) {
-	a := Answer{Status: resp.StatusCode}
+func parseResponse(resp *http.Response, text []byte) (Response, error) {
+	a := Response{Status: resp.StatusCode}
 	text = bytes.TrimSpace(text)
 	err := json.Unmarshal(text, &a.Output)
 	if a.Status == http.StatusOK && (err == nil || len(text) == 0) {
@@ -169,7 +169,7 @@ func parseResponse(resp *http.Response, text []byte) (Answer, error) {
 
 // AvailableRegions probes the named Regions with ListKeys and returns the first limit that succeed.
 // If names is empty, it probes the default Regions of the endpoint's partition.
-func (e Endpoint) Answering(ctx context.Context, names []string, limit int) (available []string, err error) {
+func (e Endpoint) AvailableRegions(ctx context.Context, names []string, limit int) (available []string, err error) {
 	if len(names) == 0 {
 		names = e.defaultRegions()
 	}
@@ -201,7 +201,7 @@ const maxPages = 10_000
 // APIError is an error response to a request.
 type APIError struct {
 	Operation, Region string
-	Answer            Answer
+	Answer            Response
 }
 
 // Error implements error.

@@ -36,7 +36,7 @@ func TestNonKMSServerIsDetected(t *testing.T) {
 		"an error of another": stub(400, `{"error":"no"}`),
 		"a list":              stub(200, `[1]`),
 	} {
-		if _, err := e.Answering(t.Context(), nil, 2); !errors.Is(err, endpoint.ErrNotKMS) {
+		if _, err := e.AvailableRegions(t.Context(), nil, 2); !errors.Is(err, endpoint.ErrNotKMS) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -48,7 +48,7 @@ func TestHangingEndpointTimesOut(t *testing.T) {
 			<-r.Context().Done()
 			return nil, r.Context().Err()
 		})}}
-		if _, err := e.Answering(t.Context(), nil, 2); err == nil || !strings.Contains(err.Error(), "no response to ListKeys within 15s") {
+		if _, err := e.AvailableRegions(t.Context(), nil, 2); err == nil || !strings.Contains(err.Error(), "no response to ListKeys within 15s") {
 			t.Error(err)
 		}
 	})

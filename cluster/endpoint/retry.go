@@ -22,7 +22,7 @@ const (
 
 // Call sends a request, and repeats it as [Endpoint.Retries] allows. An API error is an Answer with
 // a Code; a non-nil error means that no KMS response arrived.
-func (e Endpoint) Call(ctx context.Context, region, operation string, input any) (Answer, error) {
+func (e Endpoint) Call(ctx context.Context, region, operation string, input any) (Response, error) {
 	backoff := minBackoff
 	for attempt := 0; ; attempt++ {
 		a, err := e.send(ctx, region, operation, input)
@@ -31,7 +31,7 @@ func (e Endpoint) Call(ctx context.Context, region, operation string, input any)
 		}
 		// Jitter keeps clients that share a request quota from retrying in step.
 		if client.Wait(ctx, backoff/2+rand.N(backoff/2)) != nil {
-			return Answer{}, ctx.Err()
+			return Response{}, ctx.Err()
 		}
 		backoff = min(2*backoff, maxBackoff)
 	}
@@ -43,7 +43,7 @@ func readOnly(operation string) bool {
 
 // transient reports whether another attempt may succeed. Refused connections and DNS or TLS errors
 // do not count: they usually mean a wrong address, which the user should learn at once.
-func transient(a Answer, err error) bool {
+func transient(a Response, err error) bool {
 	switch {
 	case a.Status == http.StatusTooManyRequests: // a proxy may send this status without a KMS error code
 		return true

@@ -34,7 +34,7 @@ import (
 type Config struct {
 	File    *layout.Cluster      // the Regions and their nodes
 	Network network.Network      // nil means TCP
-	Near    *forward.Near        // nodes in this process, which are reached without a socket; may be nil
+	Near    *forward.LocalNodes  // nodes in this process, which are reached without a socket; may be nil
 	Dir     layout.Dir           // polled for cluster.json and record.json; empty disables reloading and recording
 	Also    func(*http.ServeMux) // registers extra routes on every port; may be nil
 	Version string               // binary version, exported as a metric
@@ -98,9 +98,9 @@ func (d *Door) Run(ctx context.Context) (err error) {
 	if d.trust, err = trust.Load(d.dir, d.file, trust.Name{Role: trust.Front}); err != nil {
 		return fmt.Errorf("the front door cannot load its certificate: %w", err)
 	}
-	var given *trust.Given
+	var given *trust.ExternalCert
 	if c := d.file.Certificate; c != nil {
-		given = &trust.Given{Certificate: c.File, Key: c.Key, Log: d.log}
+		given = &trust.ExternalCert{Certificate: c.File, Key: c.Key, Log: d.log}
 	}
 	host := cmp.Or(d.file.Listen, d.file.Host)
 	var listeners []net.Listener
@@ -159,7 +159,7 @@ func (d *Door) dial(ctx context.Context, n layout.Node, multiplexed bool) (net.C
 	case d.trust != nil:
 		return forward.DialFront(ctx, d.trust.Dialer(d.network.DialContext, func(string) string { return n.ID }), d.file.ID, n, multiplexed)
 	case multiplexed:
-		return nil, forward.ErrNotShared
+		return nil, forward.ErrMuxUnsupported
 	}
 	return d.network.DialContext(ctx, "tcp", n.KMS)
 }
@@ -203,16 +203,16 @@ func (d *Door) Handler(region string) http.Handler {
 	mux.Handle("GET /metrics", metrics.Handler(d.metrics.registry))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		start := time.Now()
-		ctx, span := d.tracer.Arrive(r.Context(), "front door", r.Header)
+		ctx, span := d.tracer.StartRequest(r.Context(), "front door", r.Header)
 		if span.Recording() {
 			r = r.WithContext(ctx)
 		}
 		to, resp := d.serveAPI(w, r, region)
-		span.Text("meridian.region", to)
-		span.Text("meridian.request_id", resp.Header.Get(awsjson.RequestIDHeader))
-		span.Number("http.response.status_code", int64(resp.Status))
+		span.SetString("meridian.region", to)
+		span.SetString("meridian.request_id", resp.Header.Get(awsjson.RequestIDHeader))
+		span.SetInt("http.response.status_code", int64(resp.Status))
 		if resp.Status >= http.StatusInternalServerError {
-			span.Failed("failed")
+			span.SetError("failed")
 		}
 		span.End(nil)
 		if to == "" {
@@ -241,7 +241,7 @@ func (d *Door) serveAPI(w http.ResponseWriter, r *http.Request, region string) (
 	resp := d.proxy(w, r, p, id, body)
 	d.recorder.end(f, resp)
 	if key := sigv4.ScopeAccessKey(r); resp.Status == http.StatusOK {
-		d.queue.Know(key, key)
+		d.queue.SetAccount(key, key)
 	}
 	return p.region, resp
 }

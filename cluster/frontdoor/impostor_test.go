@@ -27,7 +27,7 @@ func TestAttackNodeImpostor(t *testing.T) {
 	url := "http://" + startDoor(t, c)
 	client := kms.New(kms.Options{Region: "us-east-1", BaseEndpoint: &url, Credentials: credentials.NewStaticCredentialsProvider("test", "test", "")})
 	ready := func(want int) bool {
-		o, err := frontdoor.AskAt(t.Context(), url)
+		o, err := frontdoor.FetchOverviewAt(t.Context(), url)
 		return err == nil && len(o.Regions[0].Ready) == want
 	}
 	c.Eventually("the front door knows both nodes", func() bool { return ready(2) })

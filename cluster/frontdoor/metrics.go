@@ -30,7 +30,7 @@ func newProxyMetrics(version string) *proxyMetrics {
 	}, []string{"region", "status"})
 	c.duration = prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "meridian_front_call_duration_seconds", Help: "Latency of requests served by the front door, by Region.",
-		Buckets: metrics.Durations(),
+		Buckets: metrics.DurationBuckets(),
 	}, []string{"region"})
 	c.attempts = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "meridian_front_attempts_total", Help: "Attempts to forward a request to a node, by outcome: answered, unsent (not processed, safe to retry) or unknown (no response).",
@@ -38,6 +38,6 @@ func newProxyMetrics(version string) *proxyMetrics {
 	c.ready = prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "meridian_front_node_ready", Help: "1 if the node passes the front door's readiness probe, otherwise 0.",
 	}, []string{"node"})
-	metrics.Own(c.registry, nil, version).MustRegister(c.calls, c.duration, c.attempts, c.ready)
+	metrics.NewRegisterer(c.registry, nil, version).MustRegister(c.calls, c.duration, c.attempts, c.ready)
 	return c
 }

@@ -18,7 +18,7 @@ import (
 type pool struct {
 	region   string
 	dial     dial
-	near     *forward.Near
+	near     *forward.LocalNodes
 	backends atomic.Pointer[[]*backend] // copy-on-write
 	counter  atomic.Uint64              // round-robin counter
 
@@ -39,7 +39,7 @@ type backend struct {
 // dial opens a connection to a node. A multiplexed connection carries concurrent requests.
 type dial = func(ctx context.Context, n layout.Node, multiplexed bool) (net.Conn, error)
 
-func newPool(r layout.Region, dial dial, near *forward.Near) *pool {
+func newPool(r layout.Region, dial dial, near *forward.LocalNodes) *pool {
 	p := &pool{region: r.Name, dial: dial, near: near, changed: make(chan struct{})}
 	p.backends.Store(new([]*backend))
 	p.set(r.Nodes)
@@ -87,7 +87,7 @@ func (p *pool) set(nodes []layout.Node) (removed []*backend) {
 			b = removed[i]
 			removed = slices.Delete(removed, i, i+1)
 		} else {
-			b.conns.Near = func() *httpserver.Server { return p.near.To(n.Name) }
+			b.conns.Near = func() *httpserver.Server { return p.near.Lookup(n.Name) }
 		}
 		next = append(next, b)
 	}
@@ -193,7 +193,7 @@ func (d *Door) isReady(ctx context.Context, b *backend) bool {
 	if err != nil {
 		return false
 	}
-	resp := &forward.Answer{Header: http.Header{}}
+	resp := &forward.Response{Header: http.Header{}}
 	_, err = b.conns.Exchange(ctx, d.timing.probeTimeout, r, nil, nil, resp)
 	return err == nil && resp.Status == http.StatusOK
 }

@@ -26,7 +26,7 @@ const invocationHeader = "Amz-Sdk-Invocation-Id"
 // response is a fully buffered response. Buffering lets the front door retry on another node if one
 // fails partway through its response. The headers are already set on the ResponseWriter. A zero
 // Status means that the client disconnected.
-type response forward.Answer
+type response forward.Response
 
 // write sends the response to the client, or aborts the connection if Status is zero.
 func (r response) write(w http.ResponseWriter) {
@@ -39,7 +39,7 @@ func (r response) write(w http.ResponseWriter) {
 
 // errorResponse builds a KMS error response that originates in the front door, with id as its
 // request ID.
-func errorResponse(w http.ResponseWriter, id string, apiErr *kmsapi.Fault) response {
+func errorResponse(w http.ResponseWriter, id string, apiErr *kmsapi.Error) response {
 	body, _ := json.Marshal(struct { // marshaling two strings cannot fail
 		Type    string `json:"__type"`
 		Message string `json:"message"`
@@ -64,7 +64,7 @@ func (d *Door) proxy(w http.ResponseWriter, r *http.Request, p *pool, id string,
 		changed := p.watch()
 		b := p.pick(tried, sticky)
 		if b == nil {
-			httpserver.Waits(r.Context())
+			httpserver.ReleaseSlot(r.Context())
 			select {
 			case <-changed:
 				tried = nil // a node that failed earlier may have recovered
@@ -80,7 +80,7 @@ func (d *Door) proxy(w http.ResponseWriter, r *http.Request, p *pool, id string,
 			}
 		}
 		tried = append(tried, b)
-		resp := response{Header: w.Header(), Body: httpserver.Room(w)}
+		resp := response{Header: w.Header(), Body: httpserver.ResponseBuffer(w)}
 		outcome, err := d.attempt(r, b, body, extraHeader, &resp)
 		d.metrics.attempts.WithLabelValues(b.name, outcome).Inc()
 		if outcome == answered {
@@ -125,22 +125,22 @@ func operation(r *http.Request) string {
 // node's error.
 func (d *Door) attempt(r *http.Request, b *backend, body []byte, extraHeader http.Header, resp *response) (outcome string, err error) {
 	ctx, span := trace.Start(r.Context(), "pass to node")
-	span.Text("meridian.node", b.name)
+	span.SetString("meridian.node", b.name)
 	defer func() { span.End(err) }()
 	if r.URL.Path == "" || r.URL.Path[0] != '/' {
 		return unsent, errors.New("the request target is not an absolute path")
 	}
 	if span.Recording() {
-		trace.Depart(ctx, extraHeader)
+		trace.Inject(ctx, extraHeader)
 	}
 	if op, ok := kmsapi.Lookup(operation(r)); !ok || !op.ReadOnly() {
-		httpserver.Waits(ctx)
+		httpserver.ReleaseSlot(ctx)
 	}
 	limit := d.timing.attemptTimeout
 	if region.MayTakeLong(operation(r), body) {
 		limit = d.timing.keygenTimeout
 	}
-	sent, err := b.conns.Exchange(ctx, limit, r, body, extraHeader, (*forward.Answer)(resp))
+	sent, err := b.conns.Exchange(ctx, limit, r, body, extraHeader, (*forward.Response)(resp))
 	switch {
 	case !sent:
 		return unsent, err

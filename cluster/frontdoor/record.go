@@ -65,7 +65,7 @@ type recorder struct {
 // pendingCall is an in-flight request. It is immutable, because stopping a recording reads it while
 // the request is still being served.
 type pendingCall struct {
-	call       history.Seen
+	call       history.Exchange
 	arrived    time.Time
 	invocation string
 	accessKey  string
@@ -99,7 +99,7 @@ func (r *recorder) begin(req *http.Request, region string, body []byte) *pending
 	}
 	pending := &pendingCall{
 		arrived: time.Now(), invocation: req.Header.Get(invocationHeader), accessKey: sigv4.ScopeAccessKey(req),
-		call: history.Seen{Client: client, Region: region, Operation: name, Request: req.Header, Body: body},
+		call: history.Exchange{Client: client, Region: region, Operation: name, Request: req.Header, Body: body},
 	}
 	r.inflight[pending] = struct{}{}
 	return pending

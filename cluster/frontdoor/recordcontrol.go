@@ -60,12 +60,14 @@ func loadRecordConfig(d layout.Dir) (recordConfig, error) {
 }
 
 // FetchOverview fetches the [Overview] from a cluster's front door.
-func Ask(ctx context.Context, c *client.Client) (Overview, error) {
+func FetchOverview(ctx context.Context, c *client.Client) (Overview, error) {
 	return fetchOverview(ctx, c.Network, "http://"+c.File.Addr(c.File.Port))
 }
 
 // FetchOverviewAt fetches the [Overview] from the front door at url.
-func AskAt(ctx context.Context, url string) (Overview, error) { return fetchOverview(ctx, nil, url) }
+func FetchOverviewAt(ctx context.Context, url string) (Overview, error) {
+	return fetchOverview(ctx, nil, url)
+}
 
 func fetchOverview(ctx context.Context, nw network.Network, url string) (cfg Overview, err error) {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
@@ -81,12 +83,12 @@ func fetchOverview(ctx context.Context, nw network.Network, url string) (cfg Ove
 		return cfg, fmt.Errorf("the front door is not responding: %w", err)
 	}
 	defer resp.Body.Close()
-	return cfg, json.NewDecoder(io.LimitReader(resp.Body, forward.MaxAnswer)).Decode(&cfg)
+	return cfg, json.NewDecoder(io.LimitReader(resp.Body, forward.MaxResponse)).Decode(&cfg)
 }
 
 // RequestRecording writes record.json so that the front door records every request to file, now or
 // when it next starts. The file must not exist, because a history file holds exactly one recording.
-func OrderRecording(c *client.Client, file string, maxBytes int64) error {
+func RequestRecording(c *client.Client, file string, maxBytes int64) error {
 	file, err := filepath.Abs(file)
 	if err != nil {
 		return err
@@ -111,10 +113,10 @@ func OrderRecording(c *client.Client, file string, maxBytes int64) error {
 // StartRecording is like [RequestRecording], but requires a running front door and waits until
 // recording has started.
 func StartRecording(ctx context.Context, c *client.Client, file string, maxBytes int64) (Recording, error) {
-	if _, err := Ask(ctx, c); err != nil {
+	if _, err := FetchOverview(ctx, c); err != nil {
 		return Recording{}, fmt.Errorf("cannot start recording: %w", err)
 	}
-	if err := OrderRecording(c, file, maxBytes); err != nil {
+	if err := RequestRecording(c, file, maxBytes); err != nil {
 		return Recording{}, err
 	}
 	return AwaitRecording(ctx, c)
@@ -144,7 +146,7 @@ func CurrentRecording(ctx context.Context, c *client.Client) (Recording, error) 
 	if cfg.File == "" {
 		return Recording{}, errors.New("no recording is active: start one with `meridian record start FILE`")
 	}
-	now, err := Ask(ctx, c)
+	now, err := FetchOverview(ctx, c)
 	if err != nil || now.Recording.File == "" {
 		return Recording{File: cfg.File, Error: "the front door is not responding"}, nil
 	}
@@ -178,7 +180,7 @@ func await(ctx context.Context, c *client.Client, done func(Recording) bool) (Re
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	for {
-		if cfg, err := Ask(ctx, c); err == nil && done(cfg.Recording) {
+		if cfg, err := FetchOverview(ctx, c); err == nil && done(cfg.Recording) {
 			return cfg.Recording, nil
 		}
 		select {

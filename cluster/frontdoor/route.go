@@ -13,7 +13,7 @@ import (
 // route selects a request's Region from, in order of precedence, the port, the SigV4 credential
 // scope and the host name. A request with a malformed signature goes to the first Region, whose
 // node returns the proper error.
-func (d *Door) route(r *http.Request, region string) (*pool, *kmsapi.Fault) {
+func (d *Door) route(r *http.Request, region string) (*pool, *kmsapi.Error) {
 	if region == "" {
 		region = sigv4.ScopeRegion(r)
 	}

@@ -113,7 +113,7 @@ func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, erro
 	if c.Cluster, err = prepare(dataDir); err != nil {
 		return nil, errors.Join(err, c.removeTemp())
 	}
-	if c.settings, err = c.Client().Dials(); err != nil {
+	if c.settings, err = c.Client().ReplicationSettings(); err != nil {
 		return nil, errors.Join(err, c.removeTemp())
 	}
 	c.Program.Keeper = c
@@ -131,7 +131,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := process.Supervisor(c.Dir).Share(); err != nil {
 		return err
 	}
-	if err := c.startNodes(ctx, c.File.Here()); err != nil {
+	if err := c.startNodes(ctx, c.File.LocalNodes()); err != nil {
 		return err
 	}
 	door := c.options.Door
@@ -194,11 +194,11 @@ func (c *Cluster) Reset(ctx context.Context, fixed layout.Fixed) error {
 		return err
 	}
 	c.seedRequestIDs(fixed)
-	err := c.TurnDials(ctx, func(d *replication.Settings) { d.Lag, d.Paused = c.settings.Lag, c.settings.Paused })
+	err := c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag, d.Paused = c.settings.Lag, c.settings.Paused })
 	if err != nil {
 		return err
 	}
-	if err := c.startNodes(ctx, c.File.Here()); err != nil {
+	if err := c.startNodes(ctx, c.File.LocalNodes()); err != nil {
 		return err
 	}
 	return c.fill(ctx)

@@ -30,7 +30,7 @@ func TestResetClearsState(t *testing.T) {
 			us.Replicate(key, c.KMS(west))
 			_, err := us.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &deleted, PendingWindowInDays: aws.Int32(7)})
 			kmstest.OK(t, err)
-			kmstest.OK(t, c.AdvanceClock(ctx, 8*24*time.Hour, func(view.FellDue) error { return nil }))
+			kmstest.OK(t, c.AdvanceClock(ctx, 8*24*time.Hour, func(view.DueEvent) error { return nil }))
 			kmstest.OK(t, c.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
 
 			kmstest.OK(t, c.Reset(ctx, layout.Fixed{}))
@@ -42,6 +42,6 @@ func TestResetClearsState(t *testing.T) {
 				t.Errorf("clock was not reset: new key has creation date %v", made.CreationDate)
 			}
 		}
-		c.Sound()
+		c.Verify()
 	})
 }

@@ -87,7 +87,7 @@ func Start(t testing.TB, opts ...Option) *KMS {
 	k := &KMS{t: t}
 	output := &testOutput{w: t.Output()}
 	t.Cleanup(output.detach)
-	mem, near, quiet := memnet.New(), new(forward.Near), func(string, ...any) {}
+	mem, near, quiet := memnet.New(), new(forward.LocalNodes), func(string, ...any) {}
 	prepare := func(dataDir string) (*cluster.Cluster, error) {
 		port, err := freePort()
 		if err != nil {
@@ -95,7 +95,7 @@ func Start(t testing.TB, opts ...Option) *KMS {
 		}
 		hybrid := hybridNetwork{mem.Host(), fmt.Sprintf("%s:%d", cluster.DefaultHost, port)}
 		k.addr, k.URL = hybrid.addr, "http://"+hybrid.addr
-		return cluster.Prepare(dataDir, cluster.Options{Regions: o.regions, Nodes: 1, Port: port, Fleeting: true, Check: keys.Place}, process.Program{Network: hybrid}, quiet)
+		return cluster.Prepare(dataDir, cluster.Options{Regions: o.regions, Nodes: 1, Port: port, Fleeting: true, Check: keys.AssignRegions}, process.Program{Network: hybrid}, quiet)
 	}
 	k.cluster, err = inprocess.Start(context.Background(), prepare, inprocess.Options{
 		Run: func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
@@ -106,7 +106,7 @@ func Start(t testing.TB, opts ...Option) *KMS {
 			return slog.New(slog.NewTextHandler(output, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		},
 		Fill: func(ctx context.Context, c *cluster.Cluster) error {
-			_, err := keys.Plant(ctx, c.Client())
+			_, err := keys.Apply(ctx, c.Client())
 			return err
 		},
 	})
@@ -251,7 +251,7 @@ func (k *KMS) Advance(d time.Duration) {
 	OK(k.t, err)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	OK(k.t, k.cluster.AdvanceClock(k.t.Context(), d, func(view.FellDue) error { return nil }))
+	OK(k.t, k.cluster.AdvanceClock(k.t.Context(), d, func(view.DueEvent) error { return nil }))
 }
 
 // Cut partitions two Regions from each other until Heal is called. Clients can still reach both.

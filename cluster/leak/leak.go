@@ -51,7 +51,7 @@ func (c Canary) Secret() []byte {
 // Seed creates two keys whose material is a canary secret: a multi-Region key replicated to every
 // Region, and a key with imported material. It then encrypts and decrypts a canary plaintext with
 // each.
-func (c Canary) Sow(ctx context.Context, to *client.Client) error {
+func (c Canary) Seed(ctx context.Context, to *client.Client) error {
 	regions := to.File.Names()
 	shared, imported := arn.NewKeyID(uuid.New(), true), arn.NewKeyID(uuid.New(), false)
 	var text strings.Builder
@@ -64,10 +64,10 @@ func (c Canary) Sow(ctx context.Context, to *client.Client) error {
 	}
 	keys, err := seed.Parse([]byte(text.String()), builtin.Set())
 	if err == nil {
-		err = keys.Place(regions)
+		err = keys.AssignRegions(regions)
 	}
 	if err == nil {
-		_, err = keys.Plant(ctx, to)
+		_, err = keys.Apply(ctx, to)
 	}
 	if err != nil {
 		return fmt.Errorf("seed canary secrets: %w", err)

@@ -61,7 +61,7 @@ func BenchmarkObserved(b *testing.B) {
 		start := time.Now()
 		for range repeats {
 			untraced(none, signed.Header)
-			m.Called("DescribeKey", "", time.Millisecond, false) // not Encrypt, whose latency histogram is read below
+			m.ObserveRequest("DescribeKey", "", time.Millisecond, false) // not Encrypt, whose latency histogram is read below
 		}
 		observing += time.Since(start)
 		observed += repeats
@@ -84,9 +84,9 @@ func BenchmarkObserved(b *testing.B) {
 
 // untraced makes the tracing calls of one request, to measure their cost when tracing is disabled.
 func untraced(t *trace.Tracer, h http.Header) {
-	ctx, root := t.Arrive(context.Background(), "node Encrypt", h)
+	ctx, root := t.StartRequest(context.Background(), "node Encrypt", h)
 	_, span := trace.Start(ctx, "decide")
-	span.Text("meridian.operation", "Encrypt")
+	span.SetString("meridian.operation", "Encrypt")
 	span.End(nil)
 	root.End(nil)
 }

@@ -39,7 +39,7 @@ func TestReference(t *testing.T) {
 	if _, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{}); err != nil {
 		t.Fatal(err)
 	}
-	c.Nodes["us-east-1/1"].Metrics().CalledSTS("AssumeRole", "")
+	c.Nodes["us-east-1/1"].Metrics().ObserveSTSRequest("AssumeRole", "")
 	var served map[string]*dto.MetricFamily
 	c.Eventually("the leader exports replication metrics", func() bool {
 		served = scrape(t, "http://"+c.File.Regions[0].Nodes[0].KMS+"/metrics")
@@ -139,7 +139,7 @@ func TestLabelsContainNoUserData(t *testing.T) {
 			t.Fatal(err)
 		}
 		resp.Body.Close()
-		c.Nodes["us-east-1/1"].Metrics().CalledSTS(fmt.Sprintf("Unheard%d", i), fmt.Sprintf("Code%d", i))
+		c.Nodes["us-east-1/1"].Metrics().ObserveSTSRequest(fmt.Sprintf("Unheard%d", i), fmt.Sprintf("Code%d", i))
 	}
 	text := get(t, kmsAddr+"/metrics")
 	labels := regexp.MustCompile(`(?m) [-+.\de]+$`).ReplaceAllString(text, "") // strip sample values: 0.30000000000000004 would match the account ID

@@ -29,7 +29,7 @@ var _ page.Cluster = consoleCluster{}
 
 func (c consoleCluster) Events() (*page.History, error) {
 	for {
-		e, ok := c.merger.Next(timeline.Causes)
+		e, ok := c.merger.Next(timeline.WaitCauses)
 		if !ok {
 			return c.events, nil
 		}
@@ -53,7 +53,7 @@ func (c consoleCluster) keysAt(atMillis int64) (h keySnapshot, err error) {
 		}
 		return h, err
 	}
-	h.States, h.Silent = c.EveryKey()
+	h.States, h.Silent = c.AllKeyStates()
 	return h, nil
 }
 
@@ -75,7 +75,7 @@ func (c consoleCluster) Said() []string { return nil }
 
 // Try signs and sends a KMS request entered in the console. The simulated node verifies the
 // signature.
-func (c consoleCluster) Try(ctx context.Context, t *page.Try) (*page.Tried, error) {
+func (c consoleCluster) Try(ctx context.Context, t *page.Try) (*page.Exchange, error) {
 	if t.Key == "" {
 		t.Key, t.Secret = cmp.Or(t.Account, sigv4.DevelopmentAccessKeyID), sigv4.DevelopmentSecret
 	}

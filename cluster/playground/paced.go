@@ -26,11 +26,11 @@ type pacedBackend struct {
 // Pass implements world.World.
 func (w *pacedBackend) Pass(ctx context.Context) error {
 	lessons := w.playground.page.Lessons
-	l := lessons.Now()
+	l := lessons.State()
 	if w.ticks++; l.Waits || w.steps != len(l.Steps) {
 		w.steps, w.ticks = len(l.Steps), 0
 	}
-	if !lessons.Hurried() && w.ticks%min(1+w.ticks/realTimeTicks, maxSpeedup) == 0 {
+	if !lessons.ViewerAhead() && w.ticks%min(1+w.ticks/realTimeTicks, maxSpeedup) == 0 {
 		w.playground.mu.Unlock()
 		time.Sleep(tick)
 		w.playground.mu.Lock()

@@ -75,8 +75,8 @@ func (p *Playground) reset(regions []string) (err error) {
 			return err
 		}
 	}
-	p.page.Forget()
-	p.merger, p.events, p.snapshots, p.auditRecords = timeline.New(regions...), page.NewHistory(maxEvents), page.NewPast(maxSnapshots), nil
+	p.page.Reset()
+	p.merger, p.events, p.snapshots, p.auditRecords = timeline.New(regions...), page.NewHistory(maxEvents), page.NewSnapshots(maxSnapshots), nil
 	p.world, err = virtual.New(virtual.Options{Regions: regions, Nodes: nodes, Logged: p.onLogRecord, Recorded: p.onAuditLines})
 	return err
 }
@@ -120,7 +120,7 @@ func (p *Playground) onAuditLines(lines []byte) {
 	for line := range strings.Lines(string(lines)) {
 		if r, err := audit.Parse(strings.TrimSuffix(line, "\n")); err == nil {
 			p.auditRecords = append(p.auditRecords, r)
-			p.events.Refused(r)
+			p.events.AddRejected(r)
 		}
 	}
 	if len(p.auditRecords) > 2*maxAuditRecords { // trim in batches to amortize the copy
@@ -133,7 +133,7 @@ func (p *Playground) onAuditLines(lines []byte) {
 func (p *Playground) Run(ctx context.Context) {
 	for ticker := time.NewTicker(tick); ctx.Err() == nil; <-ticker.C {
 		p.mu.Lock()
-		if !p.page.Lessons.Now().Playing {
+		if !p.page.Lessons.State().Playing {
 			_ = p.step(ctx, p.world) // fails only if ctx is canceled, which ends the loop
 		}
 		p.mu.Unlock()
@@ -145,7 +145,7 @@ func (p *Playground) Run(ctx context.Context) {
 func (p *Playground) step(ctx context.Context, w *virtual.World) error {
 	err := w.Pass(ctx)
 	if p.dirty || w.Now()%(2*time.Second) < tick {
-		states, unreachable := w.EveryKey()
+		states, unreachable := w.AllKeyStates()
 		p.snapshots.Add(w.RegionTime(), keySnapshot{states, unreachable})
 		p.dirty = false
 	}
@@ -154,7 +154,7 @@ func (p *Playground) step(ctx context.Context, w *virtual.World) error {
 
 // Serve handles one console API request and returns the HTTP status and JSON body. The path is
 // relative to the console's URL and includes the query string.
-func (p *Playground) Answer(ctx context.Context, path string, body []byte) (status int, response []byte) {
+func (p *Playground) Serve(ctx context.Context, path string, body []byte) (status int, response []byte) {
 	name, query, _ := strings.Cut(path, "?")
 	values, err := url.ParseQuery(query)
 	var v any
@@ -168,7 +168,7 @@ func (p *Playground) Answer(ctx context.Context, path string, body []byte) (stat
 			err = p.page.Play(s)
 		}
 	default:
-		v, err = p.page.Answer(ctx, name, values, bytes.NewReader(body))
+		v, err = p.page.Handle(ctx, name, values, bytes.NewReader(body))
 	}
 	status = http.StatusOK
 	if err != nil {
@@ -183,15 +183,15 @@ func (p *Playground) Answer(ctx context.Context, path string, body []byte) (stat
 
 // InitialResponses waits until the sample key has replicated, then returns the responses that the
 // console needs for its first render, keyed by request path.
-func (p *Playground) First(ctx context.Context) (map[string]json.RawMessage, error) {
+func (p *Playground) InitialResponses(ctx context.Context) (map[string]json.RawMessage, error) {
 	for {
-		_, live := p.Answer(ctx, "live?", nil)
+		_, live := p.Serve(ctx, "live?", nil)
 		var parts map[string]page.Update
 		if err := json.Unmarshal(live, &parts); err != nil {
 			return nil, err
 		}
 		if keys := string(parts["keys"].Value); len(parts) == 5 && strings.Contains(keys, `"REPLICA"`) && !strings.Contains(keys, `"differs":true`) {
-			_, lessons := p.Answer(ctx, "lessons", nil)
+			_, lessons := p.Serve(ctx, "lessons", nil)
 			return map[string]json.RawMessage{"live?": live, "lessons": lessons}, nil
 		}
 		if err := ctx.Err(); err != nil {

@@ -27,7 +27,7 @@ type visitor struct {
 // unless it is nil.
 func (v visitor) request(path, body string, out any) {
 	v.Helper()
-	status, response := v.Answer(v.Context(), path, []byte(body))
+	status, response := v.Serve(v.Context(), path, []byte(body))
 	if status != http.StatusOK {
 		v.Fatalf("%s %s: %d %s", path, body, status, response)
 	}
@@ -43,7 +43,7 @@ type liveState struct {
 	Status struct{ Value view.Status }
 	Keys   struct{ Value view.Keys }
 	Lesson struct{ Value lesson.Lesson }
-	Events struct{ Value page.More }
+	Events struct{ Value page.FeedDelta }
 }
 
 // waitFor polls the console until cond is true, and fails the test after 600 attempts.
@@ -151,7 +151,7 @@ func TestHistory(t *testing.T) {
 		s := v.waitFor("the scenario has ended", func(s *liveState) bool { return !s.Lesson.Value.Playing && len(s.Status.Value.Faults) == 0 })
 		var got []string
 		for _, line := range s.Events.Value.List {
-			var n page.News
+			var n page.HistoryEntry
 			if err := json.Unmarshal(line, &n); err != nil {
 				t.Fatal(err)
 			}
@@ -200,7 +200,7 @@ func TestInvalidRequests(t *testing.T) {
 		for path, body := range map[string]string{
 			"act": `{"do":"purge","at":[]}`, "play?name=mine": "in nowhere Dance", "key?id=none": "", "elsewhere": "", "live?%": "",
 		} {
-			if status, response := v.Answer(v.Context(), path, []byte(body)); status == http.StatusOK || !strings.Contains(string(response), `"error":"`) {
+			if status, response := v.Serve(v.Context(), path, []byte(body)); status == http.StatusOK || !strings.Contains(string(response), `"error":"`) {
 				t.Errorf("%s %s: %d %s", path, body, status, response)
 			}
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 // try sends a KMS request through the console's "try" endpoint.
-func (v visitor) try(call page.Try) (t page.Tried) {
+func (v visitor) try(call page.Try) (t page.Exchange) {
 	v.Helper()
 	body, err := json.Marshal(call)
 	if err != nil {
@@ -57,12 +57,12 @@ func TestTry(t *testing.T) {
 			t.Errorf("%v %s", err, records[0])
 		}
 		query := fmt.Sprintf(`"region":"eu-west-1","principal":%q,"action":"kms:Decrypt","key":%q`, r.Event.Identity.ARN, r.Event.Resources[0].ARN)
-		var why control.Reasons
+		var why control.ExplainResponse
 		if v.request("why", "{"+query+"}", &why); why.Allowed || len(why.Near) != 1 || !strings.Contains(why.Message, "no resource-based policies allow access") {
 			t.Errorf("why: %+v", why)
 		}
 		past := strings.Replace(query, "111122223333", "000000000000", 1) + `,"seq":1`
-		if status, response := v.Answer(v.Context(), "why", []byte("{"+past+"}")); !strings.Contains(string(response), "does not exist") {
+		if status, response := v.Serve(v.Context(), "why", []byte("{"+past+"}")); !strings.Contains(string(response), "does not exist") {
 			t.Errorf("explanation before the replica existed: %d %s", status, response)
 		}
 	})

@@ -23,7 +23,7 @@ import (
 )
 
 // DefaultDataDir is the data directory used when --data is not given.
-const DefaultFolder = ".meridian"
+const DefaultDataDir = ".meridian"
 
 // killTimeout is how long to wait for a process to exit after SIGKILL.
 const killTimeout = 10 * time.Second
@@ -84,9 +84,9 @@ func Supervisor(d layout.Dir) Role {
 }
 
 // CountAlive counts a cluster's live processes, including the supervisor and the front door.
-func Living(d layout.Dir) (n int) {
-	for _, r := range append(Left(d), Supervisor(d)) {
-		if r.Lives() {
+func CountAlive(d layout.Dir) (n int) {
+	for _, r := range append(ChildRoles(d), Supervisor(d)) {
+		if r.Alive() {
 			n++
 		}
 	}
@@ -95,7 +95,7 @@ func Living(d layout.Dir) (n int) {
 
 // ChildRoles returns the front door and every node that has a pid file, including nodes that
 // cluster.json no longer lists.
-func Left(d layout.Dir) []Role {
+func ChildRoles(d layout.Dir) []Role {
 	roles := []Role{Front(d)}
 	files, _ := fs.Glob(os.DirFS(string(d)), "*/*/pid") // fails only on a malformed pattern
 	for _, f := range files {
@@ -114,7 +114,7 @@ type pidFile struct {
 
 // CheckFormat returns an error if a newer release started the cluster's supervisor or front door.
 // This binary cannot parse their pid files, so it would consider them dead and start duplicates.
-func Known(d layout.Dir) error {
+func CheckFormat(d layout.Dir) error {
 	for _, r := range []Role{Supervisor(d), Front(d)} {
 		if err := layout.KnownFormat(r.pid); err != nil {
 			return err
@@ -144,7 +144,7 @@ func (r Role) Holder() int { return r.read().PID }
 
 // RecordExit writes a node's exit code to its exit status file, unless the pid file already names a
 // different process.
-func (r Role) NoteEnd(pid, code int) error {
+func (r Role) RecordExit(pid, code int) error {
 	unlock, err := r.dir.Lock()
 	if err != nil {
 		return err
@@ -164,7 +164,7 @@ func (r Role) Fail(code int) error {
 	if err := layout.WriteFile(r.pid, ended, 0o644); err != nil {
 		return err
 	}
-	return r.NoteEnd(ended.PID, code)
+	return r.RecordExit(ended.PID, code)
 }
 
 // ExitCode returns the exit code of the role's last process, if its parent recorded one.
@@ -195,7 +195,7 @@ func Removed(ctx context.Context) error {
 // WatchDir returns a child of ctx that is canceled when the cluster's directory, or this node's, is
 // deleted. The process must then exit on its own: its pid file is gone, so no command could find
 // it. The watcher also rotates the role's log.
-func (r Role) WhileThere(ctx context.Context) (context.Context, context.CancelFunc) {
+func (r Role) WatchDir(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	name, isNode := flagValue(r.args, "--name")
 	own, err := layout.ReadNode(r.dir.Node(name))
@@ -265,29 +265,29 @@ func (r Role) find(f pidFile) (Process, bool) {
 
 // inspectCached is Inspect with the result cached for the current process, which a single-process
 // cluster looks up many times per second for each node.
-func inspectCached(pid int) (Sighting, bool) {
+func inspectCached(pid int) (Info, bool) {
 	if pid == os.Getpid() {
 		if self := selfInfo.Load(); self != nil {
 			return *self, true
 		}
 	}
-	p, ok := Look(pid)
+	p, ok := Inspect(pid)
 	if ok && pid == os.Getpid() {
 		selfInfo.Store(&p)
 	}
 	return p, ok
 }
 
-var selfInfo atomic.Pointer[Sighting]
+var selfInfo atomic.Pointer[Info]
 
 // Alive reports whether the role has a live process.
-func (r Role) Lives() bool {
+func (r Role) Alive() bool {
 	_, ok := r.Find()
 	return ok
 }
 
 // Running reports whether the role has a live process that is not paused.
-func (r Role) Runs() bool {
+func (r Role) Running() bool {
 	p, ok := r.Find()
 	return ok && !p.Paused
 }
@@ -295,13 +295,13 @@ func (r Role) Runs() bool {
 // matches reports whether a process's command line names this role and data directory. A process
 // that was just started has no command line yet and matches; the caller has already compared its
 // PID and start time.
-func (r Role) matches(p Sighting) bool {
+func (r Role) matches(p Info) bool {
 	if len(p.Args) == 0 {
 		return true
 	}
 	dataDir, ok := flagValue(p.Args, "--data")
 	if !ok {
-		dataDir = DefaultFolder
+		dataDir = DefaultDataDir
 	}
 	if !filepath.IsAbs(dataDir) && p.Dir != "" { // the kernel hides a node's working directory
 		dataDir = filepath.Join(p.Dir, dataDir)
@@ -342,7 +342,7 @@ func flagValue(args []string, flag string) (string, bool) {
 }
 
 // Info holds the details that the operating system reports about a process.
-type Sighting struct {
+type Info struct {
 	Start  string   // start time, in an OS-specific format
 	Args   []string // command line; empty while exec is still loading the binary
 	Dir    string   // working directory; empty if unavailable
@@ -367,7 +367,7 @@ func (r Role) claim(shared string) error {
 // process may not show its final command line yet. If the process has already exited, the start
 // time is empty and the role counts as ended.
 func (r Role) writePIDFile(pid int, shared string) error {
-	p, _ := Look(pid)
+	p, _ := Inspect(pid)
 	return layout.WriteFile(r.pid, pidFile{Format: layout.Format, PID: pid, Start: p.Start, Shared: shared}, 0o644)
 }
 
@@ -416,7 +416,7 @@ const maxLogBytes = 32 << 20
 // TeeLog returns a writer that copies out to the node's log file if this host joined a cluster
 // remotely, so that `meridian logs` can find the output. On other hosts it returns out, because
 // Start already redirects output to that file.
-func (r Role) KeepLog(out io.Writer) (_ io.Writer, end func(), err error) {
+func (r Role) TeeLog(out io.Writer) (_ io.Writer, end func(), err error) {
 	if _, err := os.Stat(r.dir.Joined()); err != nil {
 		return out, func() {}, nil
 	}
@@ -429,7 +429,7 @@ func (r Role) KeepLog(out io.Writer) (_ io.Writer, end func(), err error) {
 
 // Exec replaces the current process with the role's command (execve), so that its command line
 // matches the role. It returns only on failure.
-func (r Role) Become(p Program) error {
+func (r Role) Exec(p Program) error {
 	args := append(append([]string{p.Name}, r.args...), "--data", string(r.dir))
 	return fmt.Errorf("start %s: %w", strings.Join(r.args, " "), syscall.Exec(p.Path, args, withClobberFree(p.Env)))
 }
@@ -484,7 +484,7 @@ func withClobberFree(env []string) []string {
 }
 
 // LogTail returns the last log lines of the role's most recent run, indented for an error message.
-func (r Role) LastWords() string {
+func (r Role) LogTail() string {
 	const lines = 5
 	b, err := os.ReadFile(r.log)
 	if err != nil {
@@ -516,7 +516,7 @@ func (r Role) Signal(p Process, s syscall.Signal) error {
 // Await waits up to d for p to exit and reports whether it did.
 func (r Role) Await(p Process, d time.Duration) bool {
 	return Poll(d, func() bool {
-		now, ok := Look(p.PID)
+		now, ok := Inspect(p.PID)
 		return !ok || now.Start != p.start
 	})
 }

@@ -22,7 +22,7 @@ func TestRoleMatchesCommandLine(t *testing.T) {
 		t.Fatal(err)
 	}
 	node := Node(layout.Dir(dir), "us-east-1/1")
-	if err := os.MkdirAll(filepath.Join(other, DefaultFolder), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(other, DefaultDataDir), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	for _, tc := range []struct {
@@ -45,9 +45,9 @@ func TestRoleMatchesCommandLine(t *testing.T) {
 		{"front door", Front(layout.Dir(dir)), []string{"meridian", "front", "--data", dir}, "/", true},
 		{"background supervisor", Supervisor(layout.Dir(dir)), []string{"meridian", "supervise", "--data", dir}, "/", true},
 		{"foreground supervisor", Supervisor(layout.Dir(dir)), []string{"meridian", "up", "--data", dir}, "/", true},
-		{"default data directory", Supervisor(layout.Dir(filepath.Join(other, DefaultFolder))), []string{"meridian", "up"}, other, true},
+		{"default data directory", Supervisor(layout.Dir(filepath.Join(other, DefaultDataDir))), []string{"meridian", "up"}, other, true},
 	} {
-		if got := tc.role.matches(Sighting{Args: tc.args, Dir: tc.cwd}); got != tc.fits {
+		if got := tc.role.matches(Info{Args: tc.args, Dir: tc.cwd}); got != tc.fits {
 			t.Errorf("%s: %v", tc.name, got)
 		}
 	}
@@ -60,7 +60,7 @@ func TestExitBeforePIDFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	pid := short.Process.Pid
-	if !Poll(10*time.Second, func() bool { _, alive := Look(pid); return !alive }) {
+	if !Poll(10*time.Second, func() bool { _, alive := Inspect(pid); return !alive }) {
 		t.Fatal("process did not exit")
 	}
 	d := layout.Dir(t.TempDir())
@@ -69,7 +69,7 @@ func TestExitBeforePIDFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !r.Ended() {
-		t.Errorf("Ended() = false, want true (alive: %v, has pid file: %v)", r.Lives(), r.Holder() != 0)
+		t.Errorf("Ended() = false, want true (alive: %v, has pid file: %v)", r.Alive(), r.Holder() != 0)
 	}
 	_ = short.Wait()
 	if err := r.Share(); err != nil || r.Ended() {
@@ -97,7 +97,7 @@ func TestSharedRoleIgnoresCopiedDir(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if Supervisor(copied).Lives() {
+	if Supervisor(copied).Alive() {
 		t.Error("a copy of the data directory has a live supervisor")
 	}
 }
@@ -128,7 +128,7 @@ func TestWatchDirDetectsRemoval(t *testing.T) {
 			); err != nil {
 				t.Fatal(err)
 			}
-			ctx, cancel := tt.role(d).WhileThere(t.Context())
+			ctx, cancel := tt.role(d).WatchDir(t.Context())
 			defer cancel()
 			time.Sleep(time.Hour + watchInterval/2) // wake up between two checks of the watcher
 			if ctx.Err() != nil {

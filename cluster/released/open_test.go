@@ -40,7 +40,7 @@ func forEachRelease(t *testing.T, test func(t *testing.T, releaseDir string)) {
 // events.
 func TestReleasedDataOpens(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, releaseDir string) {
-		dir := nodetest.Folder(t)
+		dir := nodetest.TempDir(t)
 		unpack(t, filepath.Join(releaseDir, "cluster.tar.gz"), dir)
 		checkCluster(t, releaseDir, dir)
 	})
@@ -49,7 +49,7 @@ func TestReleasedDataOpens(t *testing.T) {
 // Each release's backup must restore in the current version with the same responses and events.
 func TestReleasedBackupRestores(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, releaseDir string) {
-		keys, dir := t.TempDir(), filepath.Join(nodetest.Folder(t), "restored")
+		keys, dir := t.TempDir(), filepath.Join(nodetest.TempDir(t), "restored")
 		unpack(t, filepath.Join(releaseDir, "cluster.tar.gz"), keys)
 		o := cluster.RestoreOptions{Backups: []string{filepath.Join(releaseDir, "us.backup")}, Keys: []string{keys}, Nodes: 1}
 		elsewhere := process.Program{Network: memnet.New().Host()} // in-memory network: the backup's ports may be in use on this host
@@ -89,7 +89,7 @@ func checkCluster(t *testing.T, releaseDir, dir string) {
 			t.Errorf("replayed %d requests, want at least 50", sent)
 		}
 		compareEvents(t, c, events)
-		c.Sound()
+		c.Verify()
 	})
 }
 

@@ -42,7 +42,7 @@ func linkFeature(f world.Fault) []world.Feature {
 	a, _, _ := strings.Cut(f.From, "/")
 	b, _, _ := strings.Cut(f.To, "/")
 	if a == b {
-		return []world.Feature{world.Inside}
+		return []world.Feature{world.IntraRegionFaults}
 	}
 	return []world.Feature{world.Links}
 }

@@ -85,13 +85,13 @@ func (s savedCiphertext) decrypt(ctx context.Context, w world.World, place strin
 
 // probe sends one of the runner's own requests to a Region or node. Its User-Agent,
 // [world.ProbeAgent], distinguishes it from the requests written in the scenario.
-func probe(ctx context.Context, w world.World, place, account, operation, consistency string, in map[string]any) (world.Answer, error) {
+func probe(ctx context.Context, w world.World, place, account, operation, consistency string, in map[string]any) (world.Response, error) {
 	body, err := json.Marshal(in)
 	if err != nil {
-		return world.Answer{}, err
+		return world.Response{}, err
 	}
 	region, _, isNode := strings.Cut(place, "/")
-	c := world.Call{Region: region, Account: account, Operation: operation, Input: body, Consistency: consistency, Agent: world.Looks}
+	c := world.Call{Region: region, Account: account, Operation: operation, Input: body, Consistency: consistency, Agent: world.ProbeAgent}
 	if isNode {
 		c.Node = place
 	}

@@ -234,7 +234,7 @@ func (convergedCondition) holds(ctx context.Context, r *runner) (bool, string, e
 				return false, region + ": " + err.Error(), nil
 			}
 			if n > 0 {
-				return false, view.Untold(region, "another Region", n), nil
+				return false, view.PendingText(region, "another Region", n), nil
 			}
 		}
 	}

@@ -56,7 +56,7 @@ func (p *parser) parseLag(words []string) (action, error) {
 		return nil, errUsage
 	}
 	l := &lagAction{class: lagprofile.Class(words[0]), change: true}
-	inside := lagprofile.InsideClasses()
+	inside := lagprofile.LocalClasses()
 	if classes := slices.Concat(lagprofile.Classes(), inside); words[0] == "all" {
 		l.class = ""
 	} else if !slices.Contains(classes, l.class) {
@@ -76,7 +76,7 @@ func (p *parser) parseLag(words []string) (action, error) {
 	if d > lagprofile.MaxDelay {
 		return nil, fmt.Errorf("lag of %v exceeds the maximum of %v", d, lagprofile.MaxDelay)
 	}
-	l.delay = lagprofile.Of(d)
+	l.delay = lagprofile.Fixed(d)
 	switch len(words) {
 	case 4:
 		l.link = lagprofile.Link{From: words[2], To: words[3]}
@@ -160,7 +160,7 @@ func (o *operatorOptions) parse(words []string) error {
 // checkResult checks that the operator command succeeded or was rejected, whichever the step
 // expects. Backend failures are returned unchanged.
 func (o *operatorOptions) checkResult(err error) error {
-	var rejection *world.Refusal
+	var rejection *world.RejectedError
 	switch rejected := errors.As(err, &rejection); {
 	case rejected && !o.wantRejected:
 		return &mismatchError{want: "the command to succeed", got: "rejection: " + rejection.Reason}

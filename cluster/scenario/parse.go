@@ -61,7 +61,7 @@ func Parse(name, text string) (*Scenario, error) {
 	var errs []error
 	for line := range strings.Lines(text) {
 		n++
-		if err := p.parseLine(n, strings.TrimSpace(textfile.Spaced(line))); err != nil {
+		if err := p.parseLine(n, strings.TrimSpace(textfile.NormalizeSpaces(line))); err != nil {
 			errs = append(errs, fmt.Errorf("%w %s: line %d: %w", ErrSyntax, name, n, err))
 		}
 		if len(errs) == maxErrors {

@@ -150,11 +150,11 @@ func lowerFirst(s string) string {
 }
 
 // Summarize describes a Region's response to a KMS request in a few words, for display.
-func SayingOf(region, operation string, a world.Answer) *Saying {
+func Summarize(region, operation string, a world.Response) *ResponseSummary {
 	if a.Code != "" {
-		return &Saying{region, "No. " + plain.Refusal(a.Code), true}
+		return &ResponseSummary{region, "No. " + plain.ErrorText(a.Code), true}
 	}
-	return &Saying{region, summarizeOutput(operation, a.Output), false}
+	return &ResponseSummary{region, summarizeOutput(operation, a.Output), false}
 }
 
 func summarizeOutput(operation string, output []byte) string {

@@ -76,7 +76,7 @@ func (p *parser) parseResponseClause(verb string, words []string) error {
 		return fmt.Errorf("%s must follow a request, but the previous step is %q", verb, last.text)
 	}
 	if verb == "save" {
-		name, path, err := language.Saving(words)
+		name, path, err := language.ParseSave(words)
 		if err != nil {
 			return err
 		}
@@ -123,14 +123,14 @@ func (c *requestAction) send(ctx context.Context, r *runner, req world.Call) err
 	}
 	if r.loseNext {
 		r.loseNext = false
-		a = world.Answer{Code: world.Unavailable, Text: "the response was dropped by `lose the next answer`"}
+		a = world.Response{Code: world.Unavailable, Text: "the response was dropped by `lose the next answer`"}
 	}
 	return c.checkResponse(r, req, a)
 }
 
 // checkResponse checks the response against all expectations, then saves the captured fields.
-func (c *requestAction) checkResponse(r *runner, req world.Call, a world.Answer) error {
-	r.summary = SayingOf(req.Region, req.Operation, a)
+func (c *requestAction) checkResponse(r *runner, req world.Call, a world.Response) error {
+	r.summary = Summarize(req.Region, req.Operation, a)
 	if a.Code != "" && !c.expectsError {
 		return &mismatchError{want: "success", got: formatOutcome(a)}
 	}
@@ -156,7 +156,7 @@ func (c *requestAction) checkResponse(r *runner, req world.Call, a world.Answer)
 }
 
 // checkExpectation returns a *mismatchError if the response does not meet the expectation.
-func checkExpectation(e language.Expectation, r *runner, a world.Answer, out any) error {
+func checkExpectation(e language.Expectation, r *runner, a world.Response, out any) error {
 	if e.Code == "" {
 		if m := e.Check(out, r.vars); m != nil {
 			return &mismatchError{want: m.Want, got: m.Got}
@@ -172,12 +172,12 @@ func checkExpectation(e language.Expectation, r *runner, a world.Answer, out any
 }
 
 // unavailable reports whether the request got no response or a server-side error.
-func unavailable(a world.Answer) bool {
+func unavailable(a world.Response) bool {
 	return a.Code == world.Unavailable || a.Code == kmsapi.KMSInternalException || a.Code == kmsapi.DependencyTimeoutException
 }
 
 // formatOutcome formats a response as "success" or "error CODE MESSAGE".
-func formatOutcome(a world.Answer) string {
+func formatOutcome(a world.Response) string {
 	if a.Code == "" {
 		return "success"
 	}

@@ -30,17 +30,17 @@ const (
 
 // Step is the result of one executed scenario step.
 type Step struct {
-	Line   int     `json:"line"`
-	Text   string  `json:"text"`
-	OK     bool    `json:"ok"`
-	Want   string  `json:"want,omitempty"`
-	Got    string  `json:"got,omitempty"`
-	Second float64 `json:"second"` // completion time, in seconds since the run started
-	Says   *Saying `json:"says,omitempty"`
+	Line   int              `json:"line"`
+	Text   string           `json:"text"`
+	OK     bool             `json:"ok"`
+	Want   string           `json:"want,omitempty"`
+	Got    string           `json:"got,omitempty"`
+	Second float64          `json:"second"` // completion time, in seconds since the run started
+	Says   *ResponseSummary `json:"says,omitempty"`
 }
 
 // ResponseSummary is a short, plain-English description of a Region's response to a request.
-type Saying struct {
+type ResponseSummary struct {
 	Region  string `json:"region"`
 	Text    string `json:"text"`
 	Refused bool   `json:"refused,omitempty"`
@@ -87,7 +87,7 @@ type runner struct {
 	lag        lagprofile.Profile // last profile set; valid only if lagSet
 	lagSet     bool
 	loseNext   bool
-	summary    *Saying // summary of the current step's response
+	summary    *ResponseSummary // summary of the current step's response
 	decrypts   int
 }
 
@@ -124,7 +124,7 @@ func (noAudience) Ended(Step)       {}
 func (noAudience) Helped() bool     { return true }
 
 // RunInteractive executes a scenario on backend w at the pace set by the Audience.
-func Follow(ctx context.Context, s *Scenario, w world.World, a Audience) Report {
+func RunInteractive(ctx context.Context, s *Scenario, w world.World, a Audience) Report {
 	_, report := run(ctx, s, w, io.Discard, a)
 	return report
 }
@@ -136,7 +136,7 @@ func run(ctx context.Context, s *Scenario, w world.World, out io.Writer, a Audie
 		vars:   map[string]any{}, ciphers: map[string]savedCiphertext{}, cipherKeys: map[string]string{},
 	}
 	fmt.Fprintf(out, "%s (%s): %s\n", s.Name, w.Name(), s.Title)
-	if reason := Unable(s, w); reason != "" {
+	if reason := SkipReason(s, w); reason != "" {
 		r.report.Verdict, r.report.Reason = Skipped, reason
 		fmt.Fprintf(out, "skipped: %s\n", reason)
 		return r, *r.report
@@ -154,7 +154,7 @@ func run(ctx context.Context, s *Scenario, w world.World, out io.Writer, a Audie
 }
 
 // SkipReason explains why backend w cannot run the scenario, or returns "" if it can.
-func Unable(s *Scenario, w world.World) string {
+func SkipReason(s *Scenario, w world.World) string {
 	if reason, ok := s.Not[w.Name()]; ok {
 		return reason
 	}
@@ -276,7 +276,7 @@ func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.1fs", d.Secon
 func (r *runner) newInvocationID() string { return uuid.NewString() }
 
 // describe calls DescribeKey in a Region or node for the key in the named variable.
-func (r *runner) describe(ctx context.Context, place, name string) (a world.Answer, out any, err error) {
+func (r *runner) describe(ctx context.Context, place, name string) (a world.Response, out any, err error) {
 	a, err = probe(ctx, r.backend, place, r.accountOf(name), "DescribeKey", "", map[string]any{"KeyId": r.vars[name]})
 	if err == nil && a.Code == "" {
 		err = json.Unmarshal(a.Output, &out)

@@ -74,10 +74,10 @@ func TestUnmetExpectationFails(t *testing.T) {
 // tamperingBackend modifies the responses of the backend that it wraps.
 type tamperingBackend struct {
 	world.World
-	change func(world.Call, *world.Answer)
+	change func(world.Call, *world.Response)
 }
 
-func (l tamperingBackend) Call(ctx context.Context, c world.Call) (world.Answer, error) {
+func (l tamperingBackend) Call(ctx context.Context, c world.Call) (world.Response, error) {
 	a, err := l.World.Call(ctx, c)
 	l.change(c, &a)
 	return a, err
@@ -94,19 +94,19 @@ func TestInvariantViolationsAreDetected(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		got    string
-		change func(world.Call, *world.Answer)
+		change func(world.Call, *world.Response)
 	}{
-		{"two primaries", "primaries in us-east-1 and eu-west-1", func(c world.Call, a *world.Answer) {
+		{"two primaries", "primaries in us-east-1 and eu-west-1", func(c world.Call, a *world.Response) {
 			if c.Operation == "DescribeKey" && c.Region == "eu-west-1" {
 				a.Output = bytes.ReplaceAll(a.Output, []byte(`"REPLICA"`), []byte(`"PRIMARY"`))
 			}
 		}},
-		{"does not decrypt", "$c does not decrypt in eu-west-1", func(c world.Call, a *world.Answer) {
+		{"does not decrypt", "$c does not decrypt in eu-west-1", func(c world.Call, a *world.Response) {
 			if c.Operation == "Decrypt" && c.Region == "eu-west-1" {
-				*a = world.Answer{Code: "InvalidCiphertextException"}
+				*a = world.Response{Code: "InvalidCiphertextException"}
 			}
 		}},
-		{"wrong plaintext", "wrong plaintext", func(c world.Call, a *world.Answer) {
+		{"wrong plaintext", "wrong plaintext", func(c world.Call, a *world.Response) {
 			if c.Operation == "Decrypt" {
 				a.Output = json.RawMessage(`{"Plaintext":"AAAA"}`)
 			}
@@ -123,7 +123,9 @@ func TestInvariantViolationsAreDetected(t *testing.T) {
 // featurelessBackend supports no optional features.
 type featurelessBackend struct{ world.World }
 
-func (featurelessBackend) Can(f world.Feature) error { return fmt.Errorf("%w %s", world.ErrUnable, f) }
+func (featurelessBackend) Can(f world.Feature) error {
+	return fmt.Errorf("%w %s", world.ErrUnsupported, f)
+}
 
 // TestUnsupportedScenarioIsSkipped checks that a skipped scenario reports the reason and runs no
 // steps.
@@ -162,8 +164,8 @@ func TestUnsupportedScenarioIsSkipped(t *testing.T) {
 // failingBackend returns a backend error for every request.
 type failingBackend struct{ world.World }
 
-func (failingBackend) Call(context.Context, world.Call) (world.Answer, error) {
-	return world.Answer{}, errors.New("injected backend failure")
+func (failingBackend) Call(context.Context, world.Call) (world.Response, error) {
+	return world.Response{}, errors.New("injected backend failure")
 }
 
 // TestBackendErrorIsBroken checks that a backend error gives the verdict Broken rather than Passed
@@ -185,9 +187,9 @@ type cancelingBackend struct {
 	stop func()
 }
 
-func (s cancelingBackend) Call(ctx context.Context, _ world.Call) (world.Answer, error) {
+func (s cancelingBackend) Call(ctx context.Context, _ world.Call) (world.Response, error) {
 	s.stop()
-	return world.Answer{}, ctx.Err()
+	return world.Response{}, ctx.Err()
 }
 
 // TestCanceledRunIsStopped checks that cancellation gives the verdict Stopped, with a line number,

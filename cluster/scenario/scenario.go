@@ -41,7 +41,7 @@ type step struct {
 
 // DocURL returns the URL of the AWS documentation page that the scenario cites, or "" if it cites
 // none.
-func (s *Scenario) Page() string {
+func (s *Scenario) DocURL() string {
 	const documentation = "https://docs.aws.amazon.com/kms/latest/"
 	switch page := s.AWS[:max(0, strings.IndexAny(s.AWS, " :"))]; {
 	case strings.HasPrefix(page, "API_"):

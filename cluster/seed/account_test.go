@@ -116,7 +116,7 @@ func aliasList(name, target string) object {
 }
 
 // export runs the equivalent of `meridian seed from` against a mock account.
-func export(t *testing.T, a mockAccount, regions ...string) *seed.Taken {
+func export(t *testing.T, a mockAccount, regions ...string) *seed.Export {
 	t.Helper()
 	exported, err := seed.From(t.Context(), a.endpoint(), regions, "", builtin.Set())
 	kmstest.OK(t, err)

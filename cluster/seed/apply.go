@@ -24,14 +24,14 @@ import (
 const replicaPollInterval = 50 * time.Millisecond
 
 // Summary counts the keys that [File.Apply] created and skipped.
-type Planted struct {
+type Summary struct {
 	Made int `json:"made"` // keys created or completed
 	Left int `json:"left"` // keys skipped because they exist or were deleted
 }
 
 // Apply creates the keys of the file that the cluster does not know. An existing key gets only the
 // aliases and replicas that it lacks, unless an interrupted run left it with the setup policy.
-func (f *File) Plant(ctx context.Context, c *client.Client) (s Planted, err error) {
+func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err error) {
 	for i := range f.Keys {
 		k := &f.Keys[i]
 		created, err := seeder{c, k.Account}.seedKey(ctx, k)
@@ -183,10 +183,10 @@ func (s seeder) exists(ctx context.Context, k *Key) (bool, error) {
 	}
 	for _, r := range s.File.Regions {
 		err := s.Call(ctx, r.Name, s.account, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new(k.ID)}, nil)
-		if err == nil || client.IsFault(err, kmsapi.AccessDeniedException) { // a key policy may exclude the root
+		if err == nil || client.IsAPIError(err, kmsapi.AccessDeniedException) { // a key policy may exclude the root
 			return true, nil
 		}
-		if !client.IsFault(err, kmsapi.NotFoundException) {
+		if !client.IsAPIError(err, kmsapi.NotFoundException) {
 			return false, fmt.Errorf("check whether the key exists in %s: %w", r.Name, err)
 		}
 	}
@@ -262,7 +262,7 @@ func (s seeder) importMaterial(ctx context.Context, k *Key, region string) error
 // an error and is never updated.
 func (s seeder) alias(ctx context.Context, region, keyID, name string) error {
 	err := s.Call(ctx, region, s.account, "CreateAlias", &kmsapi.CreateAliasRequest{AliasName: &name, TargetKeyId: &keyID}, nil)
-	if !client.IsFault(err, kmsapi.AlreadyExistsException) {
+	if !client.IsAPIError(err, kmsapi.AlreadyExistsException) {
 		return err
 	}
 	var d kmsapi.DescribeKeyResponse
@@ -286,16 +286,16 @@ func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 	}
 	err := s.SeedCall(ctx, k.Region, s.account, "ReplicateKey", &request, nil)
 	unfinished := err == nil
-	if err != nil && !client.IsFault(err, kmsapi.AlreadyExistsException) {
+	if err != nil && !client.IsAPIError(err, kmsapi.AlreadyExistsException) {
 		return err
 	}
 	for {
 		var d kmsapi.DescribeKeyResponse
 		err := s.Call(ctx, x.Region, s.account, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new(k.ID)}, &d)
-		if err == nil && *d.KeyMetadata.KeyState != "Creating" || !unfinished && client.IsFault(err, kmsapi.AccessDeniedException) {
+		if err == nil && *d.KeyMetadata.KeyState != "Creating" || !unfinished && client.IsAPIError(err, kmsapi.AccessDeniedException) {
 			break
 		}
-		if err != nil && !client.IsFault(err, kmsapi.NotFoundException) {
+		if err != nil && !client.IsAPIError(err, kmsapi.NotFoundException) {
 			return err
 		}
 		if client.Wait(ctx, replicaPollInterval) != nil {
@@ -310,7 +310,7 @@ func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 	}
 	for _, name := range x.Aliases {
 		err := s.alias(ctx, x.Region, k.ID, name)
-		if !unfinished && client.IsFault(err, kmsapi.AccessDeniedException) { // must not keep the primary from being finished
+		if !unfinished && client.IsAPIError(err, kmsapi.AccessDeniedException) { // must not keep the primary from being finished
 			s.Note("seed: line %d: the replica in %s is left as it is: %v", x.Line, x.Region, err)
 			return nil
 		}

@@ -69,11 +69,11 @@ func TestApplyResumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		regions := []string{east, west}
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: regions, Nodes: 1}})
-		plant := func(operation string) (seed.Planted, error) {
+		plant := func(operation string) (seed.Summary, error) {
 			f, err := seed.Parse([]byte(strings.Replace(file, "OPERATION", operation, 1)), builtin.Set())
 			kmstest.OK(t, err)
-			kmstest.OK(t, f.Place(regions))
-			return f.Plant(t.Context(), c.Client())
+			kmstest.OK(t, f.AssignRegions(regions))
+			return f.Apply(t.Context(), c.Client())
 		}
 		if _, err := plant("Sign"); err == nil {
 			t.Fatal("a symmetric key accepted a grant for Sign")
@@ -81,7 +81,7 @@ func TestApplyResumes(t *testing.T) {
 		_, err := c.KMS(east).Encrypt(t.Context(), &kms.EncryptInput{KeyId: new(sharedKey), Plaintext: []byte("order")})
 		kmstest.Refused(t, err, "AccessDeniedException")
 
-		for _, want := range []seed.Planted{{Made: 1}, {Left: 1}} {
+		for _, want := range []seed.Summary{{Made: 1}, {Left: 1}} {
 			if got, err := plant("Encrypt"); err != nil || got != want {
 				t.Fatalf("got %+v, %v; want %+v", got, err, want)
 			}

@@ -97,7 +97,7 @@ func Parse(text []byte, primitives primitive.Set) (*File, error) {
 
 // AssignRegions assigns regions[0] to keys without a Region. It returns an error for Regions that
 // the cluster lacks, unsupported key specs, and replicas in their primary's Region.
-func (f *File) Place(regions []string) error {
+func (f *File) AssignRegions(regions []string) error {
 	r := reader{file: f}
 	for i := range f.Keys {
 		k := &f.Keys[i]

@@ -22,7 +22,7 @@ import (
 const DefaultRetries = 10
 
 // Export is the result of [From].
-type Taken struct {
+type Export struct {
 	File    []byte   // a seed file
 	Keys    int      // the number of keys in File, not counting replicas
 	Regions []string // the Regions that a cluster needs to load File
@@ -35,7 +35,7 @@ type Taken struct {
 // e.Retries is zero. A non-empty account replaces the account ID in account fields and ARNs.
 //
 // Keys and settings that cannot be read, or that a cluster would reject, are omitted and reported.
-func From(ctx context.Context, e endpoint.Endpoint, regions []string, account string, primitives primitive.Set) (*Taken, error) {
+func From(ctx context.Context, e endpoint.Endpoint, regions []string, account string, primitives primitive.Set) (*Export, error) {
 	if err := e.CheckRegions(regions); err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func From(ctx context.Context, e endpoint.Endpoint, regions []string, account st
 			used[x.Region] = true
 		}
 	}
-	t := &Taken{Keys: len(keys), Left: s.left.lines(), Changed: s.changed.lines()}
+	t := &Export{Keys: len(keys), Left: s.left.lines(), Changed: s.changed.lines()}
 	t.Regions = slices.DeleteFunc(slices.Clone(s.regions), func(region string) bool { return !used[region] })
 	body := encode(keys)
 	t.File = append(t.header(e.URL, s.regions), body...)
@@ -78,7 +78,7 @@ func From(ctx context.Context, e endpoint.Endpoint, regions []string, account st
 	return t, nil
 }
 
-func (t *Taken) header(url string, regions []string) []byte {
+func (t *Export) header(url string, regions []string) []byte {
 	var e encoder
 	e.line(0, "# The keys of an account, read from %s in %s.", printable(url), strings.Join(regions, ", "))
 	e.line(0, "# The key IDs are the same, but the key material is new and cannot decrypt the account's ciphertexts.")
@@ -94,14 +94,14 @@ func (t *Taken) header(url string, regions []string) []byte {
 
 // verify checks that a cluster can load the generated file, and that parsing it yields the keys
 // encoded in body.
-func (t *Taken) verify(body []byte, primitives primitive.Set) error {
+func (t *Export) verify(body []byte, primitives primitive.Set) error {
 	if len(t.File) > MaxBytes || t.Keys > maxKeys || len(t.Regions) > layout.MaxRegions {
 		return fmt.Errorf("found %d keys in %d Regions (%d MiB), but a seed file holds at most %d keys in %d Regions (%d MiB): read fewer Regions",
 			t.Keys, len(t.Regions), len(t.File)>>20, maxKeys, layout.MaxRegions, MaxBytes>>20)
 	}
 	parsed, err := Parse(t.File, primitives)
 	if err == nil {
-		err = parsed.Place(t.Regions)
+		err = parsed.AssignRegions(t.Regions)
 	}
 	if err == nil && !bytes.Equal(encode(parsed.Keys), body) {
 		err = errors.New("a value changes when it is read back")

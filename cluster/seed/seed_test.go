@@ -21,7 +21,7 @@ func TestFiles(t *testing.T) {
 		d.ScanArgs(t, "regions", &regions)
 		f, err := seed.Parse([]byte(d.Input), builtin.Set())
 		if err == nil {
-			err = f.Place(strings.Split(regions, ","))
+			err = f.AssignRegions(strings.Split(regions, ","))
 		}
 		if err != nil {
 			return err.Error() + "\n"
@@ -110,7 +110,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if err := file.Place([]string{"us-east-1", "eu-west-1"}); err != nil {
+		if err := file.AssignRegions([]string{"us-east-1", "eu-west-1"}); err != nil {
 			return
 		}
 		for _, k := range file.Keys {

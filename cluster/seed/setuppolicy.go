@@ -38,7 +38,7 @@ func (k *Key) needsSetupPolicy() bool {
 // validPolicy reports whether text is a key policy. A malformed policy is sent with the request that
 // creates the key, so that the request fails and leaves nothing behind.
 func validPolicy(text *string) bool {
-	return text != nil && policy.Defect(*text) == nil
+	return text != nil && policy.Diagnose(*text) == nil
 }
 
 // hasSetupPolicy reports whether an earlier run left an existing primary or replica unfinished.

@@ -35,13 +35,13 @@ func (w *simulation) converge() {
 // livenessViolations counts the liveness properties that do not hold yet, across all keys.
 func (w *simulation) livenessViolations() (n int) {
 	for k := range w.checkers {
-		n += len(w.checkers[k].Unsettled())
+		n += len(w.checkers[k].LivenessViolations())
 	}
 	return n
 }
 
 func (w *simulation) mustBeConverged() {
 	for k := range w.checkers {
-		w.failOnFindings(k, w.checkers[k].Unsettled())
+		w.failOnFindings(k, w.checkers[k].LivenessViolations())
 	}
 }

@@ -56,7 +56,7 @@ func (w *simulation) changed(r, k int) {
 }
 
 // Family implements relay.State.
-func (l *leader) Family(ref keyengine.Ref) *family.Local { return &l.keys[keyOf(ref)].local }
+func (l *leader) Family(ref keyengine.Ref) *family.MemberState { return &l.keys[keyOf(ref)].local }
 
 // Obligations implements relay.State.
 func (l *leader) Obligations(to string) iter.Seq[keyengine.Ref] {
@@ -97,7 +97,7 @@ func (l *leader) Levels(string) (own, other uint32) { return 1, 1 }
 
 // Refusal implements relay.State. It occasionally rejects a new replica as over quota, or defers
 // the decision.
-func (l *leader) Refusal(r *family.Shared) (reason string, later bool) {
+func (l *leader) Refusal(r *family.Record) (reason string, later bool) {
 	if l == l.w.busy {
 		return "", true
 	}
@@ -133,7 +133,7 @@ func (l *leader) Dues(ref keyengine.Ref, _ string, _ relay.Confirmed) (d relay.D
 }
 
 // families yields this leader's view of each key's state.
-func (l *leader) families(yield func(keyengine.Ref, *family.Local) bool) {
+func (l *leader) families(yield func(keyengine.Ref, *family.MemberState) bool) {
 	for k := range l.keys {
 		if !yield(keyRefs[k], &l.keys[k].local) {
 			return

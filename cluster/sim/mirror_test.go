@@ -135,11 +135,11 @@ func (m *mirror) view(region string) *keyengine.View {
 	return keyengine.NewView(m.rows[region], keyengine.Place{Partition: "aws", Region: region})
 }
 
-func (m *mirror) member(region string, ref keyengine.Ref) *family.Local {
+func (m *mirror) member(region string, ref keyengine.Ref) *family.MemberState {
 	if l, ok := m.view(region).Family(ref); ok {
 		return l
 	}
-	return new(family.Local)
+	return new(family.MemberState)
 }
 
 // evolve applies events caused by clients, operators or timers directly to the engine's state.

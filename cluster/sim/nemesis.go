@@ -102,7 +102,7 @@ func (w *simulation) create(r, k int) {
 		origin = family.OriginExternal
 	}
 	c := family.Create{
-		Record: family.Shared{
+		Record: family.Record{
 			Partition: "meridian", Account: "111122223333", KeyID: string(rune('0' + k)),
 			Multi: k == 0 || w.rng.IntN(16) > 0,
 			Spec:  "SYMMETRIC_DEFAULT", Usage: "ENCRYPT_DECRYPT", Origin: origin,
@@ -209,7 +209,7 @@ func (w *simulation) submit(r, k int, name string, c family.Command) bool {
 		}
 	}
 	if err != nil {
-		if _, ok := errors.AsType[*family.Refusal](err); !ok {
+		if _, ok := errors.AsType[*family.Rejection](err); !ok {
 			w.fail(protocol.NoBrokenPromise, "%s failed with an unexpected error type: %v", name, err)
 		}
 		w.count("refused: " + name)
@@ -254,7 +254,7 @@ func (w *simulation) tickKey(r, k int) {
 	if l.Shared.Version.IsZero() {
 		return
 	}
-	if at, expires := family.Expiry(l); l.State == family.PendingDeletion || expires && w.now >= at || l.Shared.Handoff != nil || l.Ready > 0 || family.Resumes(regionNames[r], l) {
+	if at, expires := family.Expiry(l); l.State == family.PendingDeletion || expires && w.now >= at || l.Shared.Handoff != nil || l.Ready > 0 || family.CanResume(regionNames[r], l) {
 		_ = w.apply(r, k, family.Tick{})
 	}
 	if n := l.Shared.Rotation; n.Enabled && n.NextAt > 0 && w.now >= n.NextAt && w.isPrimary(r, k) && l.State == family.Enabled {

@@ -107,7 +107,7 @@ func (w *simulation) awaitConvergence(timeout time.Duration) bool {
 			continue
 		}
 		for k := range w.checkers {
-			for _, f := range w.checkers[k].Unsettled() {
+			for _, f := range w.checkers[k].LivenessViolations() {
 				w.fail(protocol.SettlesSoon, "after %v, key %d: %s: %s %s", timeout, k, f.Invariant, f.Region, f.Text)
 			}
 		}

@@ -12,7 +12,7 @@ import (
 
 // decide calls family.Decide. For sampled seeds, it also checks that Decide does not modify its
 // input state.
-func (w *simulation) decide(r int, l *family.Local, c family.Command) ([]family.Event, error) {
+func (w *simulation) decide(r int, l *family.MemberState, c family.Command) ([]family.Event, error) {
 	if !w.sampled() {
 		return family.Decide(w.env(r), l, c)
 	}

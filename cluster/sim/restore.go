@@ -5,7 +5,7 @@ import "github.com/meridian-kms/meridian/keyengine/family"
 // A backup is a snapshot of a simulated Region's state.
 type backup struct {
 	seen [regionCount]uint64
-	keys [keyCount]family.Local
+	keys [keyCount]family.MemberState
 }
 
 // restoreOrBackUp randomly either backs up Region r or restores it from its latest backup.
@@ -39,9 +39,9 @@ func (w *simulation) restore(r int) {
 	for k := range g.keys {
 		m := &g.keys[k]
 		*m = member{local: g.backup.keys[k]}
-		w.checkers[k].Reborn(regionNames[r], &m.local, regionNames[:], true)
+		w.checkers[k].Restored(regionNames[r], &m.local, regionNames[:], true)
 		if m.local.Shared.Multi {
-			e := family.FamilySuspended{Awaits: family.Awaited(regionNames[r], regionNames[:], &m.local.Shared)}
+			e := family.FamilySuspended{Awaits: family.RecoveryPeers(regionNames[r], regionNames[:], &m.local.Shared)}
 			w.coverage["FamilySuspended"]++
 			family.Evolve(regionNames[r], &m.local, e)
 		}

@@ -48,7 +48,7 @@ type simulation struct {
 	materials      uint32       // number of key materials generated
 	links          []linkChange // queued link partitions and heals
 	brokerSnapshot []packet     // snapshot of the broker's messages, for rollBack
-	checkers       [keyCount]protocol.Judge
+	checkers       [keyCount]protocol.Checker
 	failure        *Failure
 	coverage       Coverage
 	steps          uint64
@@ -66,7 +66,7 @@ type region struct {
 
 // A member is one Region's copy of a key.
 type member struct {
-	local   family.Local
+	local   family.MemberState
 	changed int64 // time of the last change, in Unix milliseconds
 }
 
@@ -90,7 +90,7 @@ func (w *simulation) reset(seed uint64) {
 	w.net, w.clock, w.posted, w.sent, w.events = w.net[:0], 0, 0, 0, 0
 	w.paused, w.busy, w.free = w.cut, nil, [regionCount][regionCount]time.Duration{}
 	w.faultProfile = w.randomProfile()
-	w.checkers = [keyCount]protocol.Judge{}
+	w.checkers = [keyCount]protocol.Checker{}
 	for r := range w.regions {
 		w.elect(r)
 	}
@@ -179,7 +179,7 @@ func (w *simulation) lives(r int) []family.Life {
 	return g.lives[:]
 }
 
-func (w *simulation) local(r, k int) *family.Local { return &w.regions[r].keys[k].local }
+func (w *simulation) local(r, k int) *family.MemberState { return &w.regions[r].keys[k].local }
 
 func (w *simulation) isPrimary(r, k int) bool { return family.IsPrimary(regionNames[r], w.local(r, k)) }
 

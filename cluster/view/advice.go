@@ -297,10 +297,10 @@ func (a *Advice) Concerns(region string) bool {
 }
 
 // Text formats the advice as one line. The program argument is the binary name to use in commands.
-func (a *Advice) Text(program string) string { return a.About + ": " + a.Answer(program) }
+func (a *Advice) Text(program string) string { return a.About + ": " + a.Detail(program) }
 
 // Detail is like [Advice.Text] without the leading subject (About).
-func (a *Advice) Answer(program string) string {
+func (a *Advice) Detail(program string) string {
 	text := a.Says
 	if a.Next != "" {
 		text += ". Next: `" + program + " " + a.Next + "`" + costClause(a.Cost)

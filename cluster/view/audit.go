@@ -9,7 +9,7 @@ import (
 )
 
 // AuditLine formats an audit log record as one line of `meridian audit` output.
-func Call(r *audit.Record) string {
+func AuditLine(r *audit.Record) string {
 	e := &r.Event
 	key := ""
 	if len(e.Resources) > 0 {

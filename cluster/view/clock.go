@@ -63,7 +63,7 @@ func (c *Clocks) Text() string {
 			if r.Overdue {
 				next = "now"
 			}
-			row("%s\t%s\t%s\t%s", r.Region, r.Time, Span(r.OffsetSeconds), next)
+			row("%s\t%s\t%s\t%s", r.Region, r.Time, FormatSeconds(r.OffsetSeconds), next)
 		}
 	})
 }
@@ -74,7 +74,7 @@ func formatMillis(ms int64) string {
 }
 
 // FormatSeconds formats a duration in days, hours, minutes and seconds, such as "7d12h".
-func Span(seconds int64) string {
+func FormatSeconds(seconds int64) string {
 	var text strings.Builder
 	for _, unit := range []struct {
 		name    string
@@ -92,7 +92,7 @@ func Span(seconds int64) string {
 }
 
 // DueEvent is an event caused, directly or indirectly, by a scheduled time being reached.
-type FellDue struct {
+type DueEvent struct {
 	Time   string `json:"time"` // RFC 3339, in Region time
 	Region string `json:"region"`
 	Key    string `json:"key"`   // key ID
@@ -101,14 +101,14 @@ type FellDue struct {
 }
 
 // Text renders one line of `meridian clock advance` output.
-func (f *FellDue) Text() string {
+func (f *DueEvent) Text() string {
 	return fmt.Sprintf("%s %-15s %-36s %s\n", f.Time, f.Region, f.Key, f.What)
 }
 
 // DueEventOf describes an event for `meridian clock advance`. It returns false for events that
 // result from a client request, concern no key, or are replication bookkeeping.
-func Due(e control.Event) (FellDue, bool) {
-	f := FellDue{Time: e.Time, Region: e.Region, Key: e.Key, Event: e.Type}
+func DueEventOf(e control.Event) (DueEvent, bool) {
+	f := DueEvent{Time: e.Time, Region: e.Region, Key: e.Key, Event: e.Type}
 	if e.RequestID != "" || e.Key == "" || slices.Contains(bookkeepingEvents(), e.Type) {
 		return f, false
 	}

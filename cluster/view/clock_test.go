@@ -42,17 +42,17 @@ func TestDueEventDescriptions(t *testing.T) {
 		{keyengine.PeerSeen{Region: "eu-west-1", Life: 2}, ""},
 	} {
 		e := event(tc.event)
-		f, shown := Due(e)
+		f, shown := DueEventOf(e)
 		if shown != (tc.what != "") || shown && (f.What != tc.what || f.Key != key || f.Region != e.Region || f.Time != e.Time || f.Event != e.Type) {
 			t.Errorf("%s: %v, %+v", e.Type, shown, f)
 		}
 		e.RequestID = "r"
-		if _, shown := Due(e); shown {
+		if _, shown := DueEventOf(e); shown {
 			t.Errorf("%s was caused by a request, but is shown as due", e.Type)
 		}
 	}
 	for _, name := range bookkeepingEvents() {
-		if _, shown := Due(control.Event{Type: name, Key: key}); shown {
+		if _, shown := DueEventOf(control.Event{Type: name, Key: key}); shown {
 			t.Errorf("%s is shown", name)
 		}
 	}

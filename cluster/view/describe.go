@@ -37,14 +37,14 @@ type Comparison struct {
 }
 
 // CompareRegions compares a key's state across Regions. It expects one state per Region.
-func Regions(states []control.KeyState) Comparison {
+func CompareRegions(states []control.KeyState) Comparison {
 	c := compare(states, false, func(s *control.KeyState) string { return s.Region })
 	c.analyze()
 	return c
 }
 
 // ComparePast compares a key's state at two points in one Region's history.
-func Past(before, after control.KeyState) Comparison {
+func ComparePast(before, after control.KeyState) Comparison {
 	return compare([]control.KeyState{before, after}, true, func(s *control.KeyState) string {
 		return fmt.Sprintf("%s seq %d", s.Region, s.Seq)
 	})

@@ -37,7 +37,7 @@ func state(region, version string, change func(*control.KeyState)) control.KeySt
 func rotated(s *control.KeyState) {
 	s.Shared.Materials = append(s.Shared.Materials, control.Material{ID: strings.Repeat("cd", 32), Number: 2})
 	s.Shared.Pending = strings.Repeat("cd", 32)
-	s.Own.Owes = []control.OwedMessage{{To: "eu-west-1", What: "record"}}
+	s.Own.Owes = []control.PendingMessage{{To: "eu-west-1", What: "record"}}
 	s.Own.Knows = []control.KnownStatus{{From: "eu-west-1", Inc: "1.1", SV: 2, State: "Enabled", Applied: "1.2", Held: 1}}
 }
 
@@ -46,22 +46,22 @@ func TestGolden(t *testing.T) {
 		c    Comparison
 		only bool
 	}{
-		"behind": {Regions([]control.KeyState{
+		"behind": {CompareRegions([]control.KeyState{
 			state("us-east-1", "1.3", rotated),
 			state("eu-west-1", "1.2", nil),
 			{Region: "ap-southeast-2", Seq: 3, Head: 3, Time: "2026-01-01T12:00:01.000Z", KeyID: "mrk-1234abcd12ab34cd56ef1234567890ab"},
 		}), false},
-		"lacking": {Regions([]control.KeyState{state("us-east-1", "1.3", nil), {Region: "eu-west-1", Seq: 3, Head: 3, KeyID: "mrk-1234abcd12ab34cd56ef1234567890ab"}}), true},
-		"deleted": {Regions([]control.KeyState{state("us-east-1", "1.3", nil), state("eu-west-1", "1.3", func(s *control.KeyState) {
+		"lacking": {CompareRegions([]control.KeyState{state("us-east-1", "1.3", nil), {Region: "eu-west-1", Seq: 3, Head: 3, KeyID: "mrk-1234abcd12ab34cd56ef1234567890ab"}}), true},
+		"deleted": {CompareRegions([]control.KeyState{state("us-east-1", "1.3", nil), state("eu-west-1", "1.3", func(s *control.KeyState) {
 			s.Own.State, s.Own.Held = "Deleted", nil
 		})}), true},
-		"agree": {Regions([]control.KeyState{state("us-east-1", "1.3", nil), state("eu-west-1", "1.3", func(s *control.KeyState) {
+		"agree": {CompareRegions([]control.KeyState{state("us-east-1", "1.3", nil), state("eu-west-1", "1.3", func(s *control.KeyState) {
 			s.Own.Description = "a description that is much longer than any column of a table can be"
 			s.Own.Tags = []string{"a=1", "b=2"}
 		})}), false},
-		"broken": {Regions([]control.KeyState{state("us-east-1", "1.3", rotated), state("eu-west-1", "1.3", nil)}), true},
-		"made":   {Past(control.KeyState{Region: "us-east-1", Seq: 1, KeyID: "mrk-1234abcd12ab34cd56ef1234567890ab"}, state("us-east-1", "1.3", nil)), true},
-		"past":   {Past(state("us-east-1", "1.2", nil), state("us-east-1", "1.3", rotated)), true},
+		"broken": {CompareRegions([]control.KeyState{state("us-east-1", "1.3", rotated), state("eu-west-1", "1.3", nil)}), true},
+		"made":   {ComparePast(control.KeyState{Region: "us-east-1", Seq: 1, KeyID: "mrk-1234abcd12ab34cd56ef1234567890ab"}, state("us-east-1", "1.3", nil)), true},
+		"past":   {ComparePast(state("us-east-1", "1.2", nil), state("us-east-1", "1.3", rotated)), true},
 	} {
 		text := tc.c.Text(tc.only)
 		file := "testdata/" + name + ".txt"
@@ -89,7 +89,7 @@ func TestViolation(t *testing.T) {
 		{state("eu-west-1", "1.2", rotated), 1, 0},
 		{state("eu-west-1", "1.3", rotated), 0, 2}, // the "materials" and "pending" properties differ
 	} {
-		c := Regions([]control.KeyState{state("us-east-1", "1.3", nil), tc.other})
+		c := CompareRegions([]control.KeyState{state("us-east-1", "1.3", nil), tc.other})
 		if len(c.Behind) != tc.behind || len(c.Violations) != tc.violations {
 			t.Errorf("%s: %q %q", tc.other.Shared.Version, c.Behind, c.Violations)
 		}

@@ -60,7 +60,7 @@ func Quoted(word string) string {
 // They point clients at an invalid host; otherwise the shell would keep its previous endpoint and
 // credentials, which may be real AWS ones. The host name shows up in client errors and explains the
 // failure.
-func NoExports() string {
+func FailureExports() string {
 	const nowhere = "http://meridian-env-failed.invalid"
 	return Exports([][2]string{
 		{"AWS_ENDPOINT_URL_KMS", nowhere},

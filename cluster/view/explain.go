@@ -9,7 +9,7 @@ import (
 )
 
 // Reasons renders the output of `meridian explain`.
-func Reasons(r control.Reasons) string {
+func Reasons(r control.ExplainResponse) string {
 	var b strings.Builder
 	switch r.Reason {
 	case region.ValidPolicy:

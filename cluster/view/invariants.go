@@ -20,7 +20,7 @@ func Findings(findings []protocol.Finding) string {
 }
 
 // InspectionSummary renders the last line of `meridian verify --invariants` output.
-func Inspected(r *protocol.Report) string {
+func InspectionSummary(r *protocol.Report) string {
 	text := "every invariant holds"
 	if !r.OK {
 		text = fmt.Sprintf("VIOLATED: %d findings", len(r.Findings)+r.More)

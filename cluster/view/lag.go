@@ -83,11 +83,11 @@ func (l Lags) Missing(silent []string) string {
 		}
 		switch {
 		case l.LinkUp:
-			parts = append(parts, Untold(l.From, l.To, l.PendingKeys))
+			parts = append(parts, PendingText(l.From, l.To, l.PendingKeys))
 		case l.PendingKeys == 0:
 			parts = append(parts, fmt.Sprintf("%s cannot reach %s (%s)", l.From, l.To, link))
 		default:
-			parts = append(parts, fmt.Sprintf("%s (%s)", Untold(l.From, l.To, l.PendingKeys), link))
+			parts = append(parts, fmt.Sprintf("%s (%s)", PendingText(l.From, l.To, l.PendingKeys), link))
 		}
 	}
 	for _, r := range silent {
@@ -97,7 +97,7 @@ func (l Lags) Missing(silent []string) string {
 }
 
 // PendingText describes the number of keys that one Region has yet to replicate to another.
-func Untold(from, to string, keys int) string {
+func PendingText(from, to string, keys int) string {
 	return fmt.Sprintf("%s has %s waiting to replicate to %s", from, Count(keys, "key"), to)
 }
 
@@ -246,7 +246,7 @@ func (f *keyFamily) statusLags(primary *control.KeyState) (lags []*KeyLag) {
 }
 
 func hasPendingUpdate(s *control.KeyState, to string) bool {
-	return slices.ContainsFunc(s.Own.Owes, func(o control.OwedMessage) bool { return o.To == to })
+	return slices.ContainsFunc(s.Own.Owes, func(o control.PendingMessage) bool { return o.To == to })
 }
 
 // Count sets Records and BehindMillis from the sending Region's events for the key. The now

@@ -11,13 +11,13 @@ import (
 // Profile renders a lag profile for `meridian lag show` and `meridian lag set`.
 func Profile(p *lagprofile.Profile) string {
 	text := fmt.Sprintf("%s, seed %d, at most %v\n", cmp.Or(p.Name, "instant"), p.Seed, p.Longest())
-	if len(p.Classes)+len(p.Links) == 0 && len(p.Inside()) == 0 {
+	if len(p.Classes)+len(p.Links) == 0 && len(p.LocalDelays()) == 0 {
 		return text
 	}
 	return text + Table(func(row func(string, ...any)) {
 		row("LINK\tCLASS\tDELAY")
 		list := func(link string, classes map[lagprofile.Class]lagprofile.Dist) {
-			for _, class := range slices.Concat(lagprofile.Classes(), lagprofile.InsideClasses()) {
+			for _, class := range slices.Concat(lagprofile.Classes(), lagprofile.LocalClasses()) {
 				if d, ok := classes[class]; ok {
 					row("%s\t%s\t%v", link, class, d)
 				}
@@ -31,6 +31,6 @@ func Profile(p *lagprofile.Profile) string {
 			}
 			list(r.From+" "+arrow+" "+r.To, r.Classes)
 		}
-		list("within a Region", p.Inside())
+		list("within a Region", p.LocalDelays())
 	})
 }

@@ -124,13 +124,13 @@ func imported(m control.Imported) string {
 	return ShortID(m.ID) + textIf(m.ValidTo != "", " until "+m.ValidTo)
 }
 
-func formatPending(o control.OwedMessage) string { return o.What + " to " + o.To }
+func formatPending(o control.PendingMessage) string { return o.What + " to " + o.To }
 
 func formatKnownStatus(k control.KnownStatus) string {
 	return fmt.Sprintf("%s: %d\n  %s at %s", k.From, k.SV, k.State, k.Applied)
 }
 
-func handover(c control.Certificated) string { return fmt.Sprintf("%d: to %s", c.Epoch, c.To) }
+func handover(c control.HandoffRecord) string { return fmt.Sprintf("%d: to %s", c.Epoch, c.To) }
 
 // policy returns a short hash of the key policy, because the full text does not fit in a column.
 func policy(s *control.OwnState) string {

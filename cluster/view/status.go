@@ -156,7 +156,7 @@ func (s *Status) Text() string {
 		list("waiting", []string{l.From + " has pending replication to " + l.To + ": " + backlogText(&l)})
 	}
 	if s.ClockOffsetSeconds > 0 {
-		list("time", []string{"moved " + Span(s.ClockOffsetSeconds) + " ahead"})
+		list("time", []string{"moved " + FormatSeconds(s.ClockOffsetSeconds) + " ahead"})
 	}
 	list("sealed", s.sealed())
 	list("deletion", s.undestroyed())
@@ -192,7 +192,7 @@ func hostPort(endpoint string) string { return strings.TrimPrefix(endpoint, "htt
 func (s *Status) program() string { return cmp.Or(s.Program, "meridian") }
 
 // RepairCommands returns the Next command of each [Advice], prefixed with the binary's name.
-func (s *Status) Mending() []string { return s.commands(s.Advice()) }
+func (s *Status) RepairCommands() []string { return s.commands(s.Advice()) }
 
 func (s *Status) commands(advice []Advice) (commands []string) {
 	for _, a := range advice {

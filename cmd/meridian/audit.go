@@ -86,6 +86,6 @@ func (a *app) printRecord(r *audit.Record) error {
 		_, err := fmt.Fprintln(a.out, r.Line)
 		return err
 	}
-	_, err := fmt.Fprint(a.out, view.Call(r))
+	_, err := fmt.Fprint(a.out, view.AuditLine(r))
 	return err
 }

@@ -75,7 +75,7 @@ The benchmark creates keys in each cluster.`,
 	f := cmd.Flags()
 	f.StringSliceVar(&o.against, "against", []string{baselineName}, "servers to compare with: floor (the built-in baseline), data directories of running clusters, or URLs such as http://127.0.0.1:8080")
 	f.StringSliceVar(&o.calls, "calls", nil, "operations to measure (default all: "+strings.Join(kindNames(), ", ")+")")
-	f.StringSliceVar(&o.beside, "beside", nil, "background workloads to run during the benchmark: "+strings.Join(slices.Sorted(maps.Keys(bench.Troubles())), ", "))
+	f.StringSliceVar(&o.beside, "beside", nil, "background workloads to run during the benchmark: "+strings.Join(slices.Sorted(maps.Keys(bench.BackgroundLoads())), ", "))
 	f.BoolVar(&o.front, "front", false, "send requests through the front door gateway and include its cost")
 	f.StringVar(&o.report, "report", "", "write an HTML report with tables and charts to this file")
 	f.IntVar(&o.Connections, "clients", 64, "number of concurrent clients")
@@ -119,13 +119,13 @@ func (a *app) benchTargets(ctx context.Context, o *benchFlags) (servers []bench.
 		return nil, nil, err
 	}
 	if len(o.beside) > 0 {
-		names, err := selectByName("--beside", o.beside, slices.Sorted(maps.Keys(bench.Troubles())), func(s string) string { return s })
+		names, err := selectByName("--beside", o.beside, slices.Sorted(maps.Keys(bench.BackgroundLoads())), func(s string) string { return s })
 		if err != nil {
 			return nil, nil, err
 		}
 		servers = append(servers, own)
 		for _, name := range names {
-			own.Name, own.Beside = "beside "+name, bench.Troubles()[name]
+			own.Name, own.Beside = "beside "+name, bench.BackgroundLoads()[name]
 			servers = append(servers, own)
 		}
 		return servers, cleanup, nil
@@ -135,7 +135,7 @@ func (a *app) benchTargets(ctx context.Context, o *benchFlags) (servers []bench.
 		if err != nil {
 			return bench.Server{}, err
 		}
-		s, stop, err := bench.StartFloor(ctx, program.Path, baselineName)
+		s, stop, err := bench.StartBaseline(ctx, program.Path, baselineName)
 		if err == nil {
 			cleanup = stop
 		}

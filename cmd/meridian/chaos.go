@@ -21,7 +21,7 @@ import (
 // chaosFlags holds the flags of `meridian chaos`.
 type chaosFlags struct {
 	chaos.Options
-	place    chaos.Place
+	place    chaos.ClusterOptions
 	schedule string // path of the fault schedule
 	report   string // path of the HTML report
 	running  bool
@@ -143,7 +143,7 @@ func (a *app) printSchedule(o *chaosFlags) error {
 		if shape.Nodes == 0 {
 			shape.Nodes = cluster.DefaultNodes
 		}
-		s = chaos.Draw(o.Seed, shape, o.For)
+		s = chaos.GenerateSchedule(o.Seed, shape, o.For)
 	}
 	return a.show(s, fmt.Sprintf("# seed %d, for %s\n%s", o.Seed, o.For, s))
 }
@@ -194,5 +194,5 @@ func (a *app) chaosTarget(ctx context.Context, o *chaosFlags) (c *cluster.Cluste
 	if o.place.Program, err = process.ThisProgram(); err != nil {
 		return nil, nil, err
 	}
-	return chaos.Own(ctx, o.place)
+	return chaos.StartCluster(ctx, o.place)
 }

@@ -43,7 +43,7 @@ Exit codes: 1 a violation was found; 2 the file is not a valid recording; 3 a ch
 			if page != "" {
 				var shown string
 				err := writeReport(page, func(w io.Writer) (err error) {
-					shown, err = clients.Picture(w, h, o)
+					shown, err = clients.Visualize(w, h, o)
 					return err
 				})
 				if err != nil {

@@ -63,8 +63,8 @@ TIME is a duration in days, hours, minutes and seconds, such as 30d, 1h30m or 7d
 			if err != nil {
 				return err
 			}
-			due := []view.FellDue{}
-			err = c.AdvanceClock(cmd.Context(), d, func(f view.FellDue) error {
+			due := []view.DueEvent{}
+			err = c.AdvanceClock(cmd.Context(), d, func(f view.DueEvent) error {
 				if a.json {
 					due = append(due, f)
 					return nil
@@ -73,7 +73,7 @@ TIME is a duration in days, hours, minutes and seconds, such as 30d, 1h30m or 7d
 				return err
 			})
 			if err == nil {
-				a.note("Region time is now %s ahead of the system clock", view.Span(c.File.ClockOffsetSeconds))
+				a.note("Region time is now %s ahead of the system clock", view.FormatSeconds(c.File.ClockOffsetSeconds))
 			}
 			if a.json {
 				err = errors.Join(a.printJSON(advanceResult{c.File.ClockOffsetSeconds, due}), err)
@@ -93,6 +93,6 @@ TIME is a duration in days, hours, minutes and seconds, such as 30d, 1h30m or 7d
 
 // advanceResult is the JSON output of `clock advance`.
 type advanceResult struct {
-	OffsetSeconds int64          `json:"offsetSeconds"`
-	Due           []view.FellDue `json:"due"`
+	OffsetSeconds int64           `json:"offsetSeconds"`
+	Due           []view.DueEvent `json:"due"`
 }

@@ -99,7 +99,7 @@ func (a *app) prepare(cmd *cobra.Command, dir string, o *clusterFlags) (*cluster
 		return nil, err
 	}
 	if o.record != "" {
-		return c, frontdoor.OrderRecording(c.Client(), o.record, frontdoor.DefaultRecordBytes)
+		return c, frontdoor.RequestRecording(c.Client(), o.record, frontdoor.DefaultRecordBytes)
 	}
 	return c, nil
 }
@@ -161,7 +161,7 @@ func (o *clusterFlags) load(cmd *cobra.Command) (err error) {
 		return err
 	}
 	o.Check = func(regions []string) error {
-		if err := o.keys.Place(regions); err != nil {
+		if err := o.keys.AssignRegions(regions); err != nil {
 			return fmt.Errorf("--seed-file %s: %w", o.seedFile, err)
 		}
 		return nil
@@ -229,7 +229,7 @@ func (a *app) seed(ctx context.Context, c *cluster.Cluster, keys *seed.File) err
 	for _, n := range keys.Notes {
 		a.note("seed: %s", n)
 	}
-	s, err := keys.Plant(ctx, c.Client())
+	s, err := keys.Apply(ctx, c.Client())
 	if err != nil {
 		return fmt.Errorf("seed: %w", err)
 	}
@@ -259,11 +259,11 @@ func rejectZeroFlags(cmd *cobra.Command, o cluster.Options) error {
 // setLag applies the --lag profile if p is not nil, then warns if replication is delayed or paused.
 func (a *app) setLag(ctx context.Context, c *cluster.Cluster, p *lagprofile.Profile) error {
 	if p != nil {
-		if err := c.TurnDials(ctx, func(d *replication.Settings) { d.Lag = *p }); err != nil {
+		if err := c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag = *p }); err != nil {
 			return err
 		}
 	}
-	d, err := c.Client().Dials()
+	d, err := c.Client().ReplicationSettings()
 	if err != nil {
 		return err
 	}

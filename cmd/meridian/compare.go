@@ -95,7 +95,7 @@ func (a *app) runCompare(ctx context.Context, url string, o compareFlags) error 
 		return err
 	}
 	opts := compare.Options{Regions: o.regions, Patience: o.timeout, Profile: o.profile, Note: a.note}
-	if !e.Here() && !o.yes && !o.clean {
+	if !e.IsLocal() && !o.yes && !o.clean {
 		fmt.Fprint(a.err, compare.PlanOf(claims).Describe(url, opts))
 		return fmt.Errorf("%w: no request was sent; add --yes to proceed", cluster.ErrUsage)
 	}
@@ -118,7 +118,7 @@ func (a *app) runCompare(ctx context.Context, url string, o compareFlags) error 
 
 // classifyCompareError maps an unresponsive endpoint to exit code 3 (outcome unknown).
 func classifyCompareError(err error) error {
-	if errors.Is(err, compare.ErrSilent) {
+	if errors.Is(err, compare.ErrNoResults) {
 		return fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
 	}
 	return err
@@ -169,7 +169,7 @@ func writeKnown(path string, known compare.Known) error {
 // showComparison prints the report of `meridian compare`. It returns an error if the results differ
 // from the known differences, unless --update is set.
 func (a *app) showComparison(report *compare.Report, known compare.Known, o compareFlags) error {
-	worse, better := report.Against(known, compare.Counting{Words: o.words})
+	worse, better := report.Against(known, compare.Strictness{Words: o.words})
 	ids := func(results []compare.Result) []string {
 		list := []string{}
 		for _, r := range results {
@@ -182,7 +182,7 @@ func (a *app) showComparison(report *compare.Report, known compare.Known, o comp
 		Worse  []string `json:"worse"`
 		Better []string `json:"better"`
 	}{report, ids(worse), ids(better)}
-	shown := report.Otherwise()
+	shown := report.Mismatches()
 	if o.known != "" && !o.update { // show only changes, so that known differences do not hide them
 		shown = slices.Concat(worse, better)
 	}
@@ -191,7 +191,7 @@ func (a *app) showComparison(report *compare.Report, known compare.Known, o comp
 	}
 	switch {
 	case o.update:
-		now := report.Differences(known, compare.Counting{Words: o.words})
+		now := report.Differences(known, compare.Strictness{Words: o.words})
 		a.note("%s: %s", o.known, view.Count(len(now), "known difference"))
 		return writeKnown(o.known, now)
 	case len(worse)+len(better) == 0:

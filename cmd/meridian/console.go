@@ -24,7 +24,7 @@ code that is valid for up to 12 hours. Keep it secret: it grants full administra
 			result := struct {
 				Address string `json:"address"`
 			}{"http://" + c.File.Addr(c.File.Port) + "/_meridian/"}
-			if !console.Open(c) {
+			if !console.AllowsAnonymous(c) {
 				code, err := console.Code(c.Dir)
 				if err != nil {
 					return err

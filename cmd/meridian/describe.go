@@ -55,7 +55,7 @@ Sequence numbers and clocks are per Region.`,
 			if err != nil {
 				return err
 			}
-			return a.printComparison(view.Regions(states), unreachable, false)
+			return a.printComparison(view.CompareRegions(states), unreachable, false)
 		},
 	}
 	f := cmd.Flags()

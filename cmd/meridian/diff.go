@@ -41,7 +41,7 @@ KEY is a key ID, alias or ARN. Comparing points requires --region unless KEY is 
 				if err != nil {
 					return err
 				}
-				return a.printComparison(view.Regions(states), unreachable, true)
+				return a.printComparison(view.CompareRegions(states), unreachable, true)
 			}
 			for _, point := range args[1:] {
 				_, bad := a.parsePoint(point)
@@ -86,5 +86,5 @@ func (a *app) diffPast(cmd *cobra.Command, c *client.Client, key client.KeyName,
 		}
 		two = append(two, states...)
 	}
-	return a.printComparison(view.Past(two[0], two[1]), nil, true)
+	return a.printComparison(view.ComparePast(two[0], two[1]), nil, true)
 }

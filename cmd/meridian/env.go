@@ -58,7 +58,7 @@ func (a *app) clientEnv(ctx context.Context, endpoint string, secure bool) ([][2
 	}
 	c, err := a.open()
 	if err != nil {
-		if frontURL, local := a.defaultEndpoint(); local && !secure && a.data == process.DefaultFolder {
+		if frontURL, local := a.defaultEndpoint(); local && !secure && a.data == process.DefaultDataDir {
 			if found, err := clientEnvAt(ctx, frontURL); err == nil {
 				return found, nil
 			}
@@ -82,7 +82,7 @@ func clientEnvAt(ctx context.Context, endpoint string) ([][2]string, error) {
 		return nil, fmt.Errorf("%w: invalid --endpoint %.80q: must be a URL such as http://%s:%d", cluster.ErrUsage, endpoint, cluster.DefaultHost, cluster.DefaultPort)
 	}
 	frontURL := at.Scheme + "://" + at.Host
-	o, err := frontdoor.AskAt(ctx, frontURL)
+	o, err := frontdoor.FetchOverviewAt(ctx, frontURL)
 	if err == nil && len(o.Regions) == 0 {
 		err = errors.New("the server is not Meridian")
 	}

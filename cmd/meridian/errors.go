@@ -47,7 +47,7 @@ func (a *app) unreachableError(unreachable []string) error {
 	if len(unreachable) == 0 {
 		return nil
 	}
-	if d, err := client.Folder(a.dataDir()); err == nil && process.Living(d) == 0 {
+	if d, err := client.CanonicalDir(a.dataDir()); err == nil && process.CountAlive(d) == 0 {
 		return fmt.Errorf("%w: the cluster is not running: start it with `meridian up --detach`", cluster.ErrUnknown)
 	}
 	return fmt.Errorf("%w: no response from %s: run `meridian status` for the cause and next steps", cluster.ErrUnknown, strings.Join(unreachable, ", "))

@@ -241,7 +241,7 @@ func hostileFixture(t *testing.T) (data string, values map[string]string) {
 
 	recording := filepath.Join(dir, "run.jsonl")
 	kms := endpoint.Endpoint{URL: serveInProcess(t, "--data", data, "--regions", "us-east-1", "--record", recording)}
-	call := func(operation string, input object) endpoint.Answer {
+	call := func(operation string, input object) endpoint.Response {
 		resp, err := kms.Call(t.Context(), "us-east-1", operation, input)
 		if err != nil {
 			t.Fatalf("%s: %v", operation, err)

@@ -58,10 +58,10 @@ A and B are Regions (us-east-1), nodes (us-east-1/2) or a Region's current leade
 // resolvePair resolves the two Region or node arguments of a fault. It stops at the first error, so
 // that a name given twice is not reported twice.
 func resolvePair(ctx context.Context, c *cluster.Cluster, args []string) (x, y string, err error) {
-	if x, err = c.Client().Place(ctx, args[0]); err != nil {
+	if x, err = c.Client().ResolveLeader(ctx, args[0]); err != nil {
 		return "", "", err
 	}
-	y, err = c.Client().Place(ctx, args[1])
+	y, err = c.Client().ResolveLeader(ctx, args[1])
 	return x, y, err
 }
 

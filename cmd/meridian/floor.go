@@ -14,6 +14,6 @@ func (a *app) baseline() *cobra.Command {
 		Use:   baselineName,
 		Short: "Run the baseline server for bench until stdin is closed",
 		Args:  exactly(0),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return bench.ServeFloor(cmd.InOrStdin(), a.out) },
+		RunE:  func(cmd *cobra.Command, _ []string) error { return bench.ServeBaseline(cmd.InOrStdin(), a.out) },
 	}
 }

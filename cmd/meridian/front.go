@@ -27,14 +27,14 @@ interrupted. ` + "`meridian up`" + ` normally starts it for you.`,
 				return err
 			}
 			log := cluster.Logger(c.File, a.err)
-			if err := node.KeepMemory(); err != nil {
+			if err := node.DisableCoreDumps(); err != nil {
 				log.Warn("cannot disable core dumps; a core dump could expose plaintext", "err", err)
 			}
 			tracer, shutdown := a.tracer(ctx, otlp.Identity{Instance: "front", Version: buildVersion()}, log)
 			defer shutdown()
-			ctx, cancel := process.Front(c.Dir).WhileThere(ctx)
+			ctx, cancel := process.Front(c.Dir).WatchDir(ctx)
 			defer cancel()
-			go node.CollectGarbage(ctx)
+			go node.TuneGC(ctx)
 			server := frontdoor.New(frontdoor.Config{
 				File: c.File, Dir: c.Dir, Version: buildVersion(), Tracer: tracer, Log: log, Console: console.New(ctx, c.Dir, c.Program),
 			})

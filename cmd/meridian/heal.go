@@ -42,7 +42,7 @@ arguments. The faults are gone when the command returns.`,
 				a.noteStill("down", s.Nodes(view.Stopped, view.Failed))
 				a.noteStill("paused", s.Nodes(view.Paused))
 				a.noteStill("not replicating", s.SyncPaused)
-				for _, command := range s.Mending() {
+				for _, command := range s.RepairCommands() {
 					a.note("next: %s", command)
 				}
 			}

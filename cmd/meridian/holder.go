@@ -25,7 +25,7 @@ and listens on the node's internal port for the request to resume.`,
 			if err != nil {
 				return err
 			}
-			return node.Hold(c.Dir, name, pid, port, cluster.Logger(c.File, a.err))
+			return node.RunPauseHelper(c.Dir, name, pid, port, cluster.Logger(c.File, a.err))
 		}),
 	}
 	cmd.Flags().StringVar(&name, "name", "", "name of the node to pause")

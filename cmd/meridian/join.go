@@ -56,13 +56,13 @@ Run administrative commands on the machine that has the cluster's data directory
 			} else if req.Region == "" {
 				return fmt.Errorf("%w: --region is required when the token comes from %s", cluster.ErrUsage, cluster.TokenVariable)
 			} else {
-				d, name, err = cluster.JoinPatiently(cmd.Context(), a.data, token, req, a.note)
+				d, name, err = cluster.JoinWithRetry(cmd.Context(), a.data, token, req, a.note)
 			}
 			if err != nil {
 				return err
 			}
 			a.note("running as node %s with data in %s", name, d)
-			return process.Node(d, name).Become(p)
+			return process.Node(d, name).Exec(p)
 		},
 	}
 	cmd.Flags().StringVar(&req.Region, "region", "", "Region of the node; not needed with a token from invite")

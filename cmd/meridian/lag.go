@@ -167,7 +167,7 @@ Classes of delay within a Region:
 			if n := len(change.link); n != 0 && n != 2 {
 				return fmt.Errorf("%w: --link takes two Regions, such as us-east-1,eu-west-1", cluster.ErrUsage)
 			}
-			if len(change.link) > 0 && slices.Contains(lagprofile.InsideClasses(), lagprofile.Class(change.class)) {
+			if len(change.link) > 0 && slices.Contains(lagprofile.LocalClasses(), lagprofile.Class(change.class)) {
 				return fmt.Errorf("%w: --class %s applies within a Region and cannot be used with --link", cluster.ErrUsage, change.class)
 			}
 			if l := change.latency; l < 0 || l > lagprofile.MaxDelay {
@@ -194,7 +194,7 @@ func (a *app) changeLag(ctx context.Context, args []string, change lagChange) er
 		if len(change.link) == 2 {
 			l = lagprofile.Link{From: change.link[0], To: change.link[1]}
 		}
-		d.Lag = d.Lag.With(l, !change.oneWay, lagprofile.Class(change.class), lagprofile.Of(change.latency))
+		d.Lag = d.Lag.With(l, !change.oneWay, lagprofile.Class(change.class), lagprofile.Fixed(change.latency))
 	}
 	if len(args) == 1 {
 		p, err := readProfile(args[0])
@@ -203,7 +203,7 @@ func (a *app) changeLag(ctx context.Context, args []string, change lagChange) er
 		}
 		apply = func(d *replication.Settings) { d.Lag = p }
 	}
-	if err := c.TurnDials(ctx, apply); err != nil {
+	if err := c.UpdateReplicationSettings(ctx, apply); err != nil {
 		return err
 	}
 	return a.printProfile(c.Client())
@@ -240,7 +240,7 @@ func (a *app) lagShow() *cobra.Command {
 
 // printProfile prints the active lag profile.
 func (a *app) printProfile(c *client.Client) error {
-	d, err := c.Dials()
+	d, err := c.ReplicationSettings()
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ type app struct {
 	env      func(string) string
 	runNode  func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error
 
-	near *forward.Near // in-process transport to the nodes; nil except under `serve`
+	near *forward.LocalNodes // in-process transport to the nodes; nil except under `serve`
 
 	data string // --data
 	json bool   // -o json
@@ -85,7 +85,7 @@ func (a *app) main(args []string) int {
 		fmt.Fprintln(a.err, "meridian:", indent(a.expandCommands(message(err)+diskAdvice(err))))
 	}
 	if cmd.Name() == "env" && !a.json {
-		fmt.Fprint(a.out, view.NoExports())
+		fmt.Fprint(a.out, view.FailureExports())
 	}
 	switch {
 	case errors.Is(err, cluster.ErrUsage):

@@ -31,12 +31,12 @@ the nodes for you.`,
 			if err := process.Node(c.Dir, name).Claim(); err != nil {
 				return err
 			}
-			out, closeLog, err := process.Node(c.Dir, name).KeepLog(a.err)
+			out, closeLog, err := process.Node(c.Dir, name).TeeLog(a.err)
 			if err != nil {
 				return err
 			}
 			defer closeLog()
-			ctx, cancel := process.Node(c.Dir, name).WhileThere(ctx)
+			ctx, cancel := process.Node(c.Dir, name).WatchDir(ctx)
 			defer cancel()
 			return errors.Join(a.runNode(ctx, c.Dir, name, cluster.Logger(c.File, out)), process.Removed(ctx))
 		}),

@@ -43,7 +43,7 @@ func (a *app) open() (*cluster.Cluster, error) {
 		return nil, a.explainOpenError(err)
 	}
 	if p, _ := process.Supervisor(c.Dir).Find(); p.Shared {
-		c.Program.Keeper = console.Keeper(c.Client())
+		c.Program.Keeper = console.NodeRunner(c.Client())
 	}
 	return c, nil
 }
@@ -56,20 +56,20 @@ func (a *app) client() (*client.Client, error) {
 
 // openPartial is like client, but also accepts the data directory of a machine that joined the
 // cluster, which holds only one node.
-func (a *app) openPartial() (*client.Client, error) { return client.OpenPart(a.dataDir(), a.note) }
+func (a *app) openPartial() (*client.Client, error) { return client.OpenAny(a.dataDir(), a.note) }
 
 // dataDir returns the data directory of the target cluster. If --data has its default value and
 // holds no cluster, dataDir asks the local front door for its directory. This finds the temporary
 // directory of an in-memory `serve` cluster.
 func (a *app) dataDir() string {
-	if _, err := os.Stat(layout.Dir(a.data).ClusterFile()); err == nil || a.data != process.DefaultFolder {
+	if _, err := os.Stat(layout.Dir(a.data).ClusterFile()); err == nil || a.data != process.DefaultDataDir {
 		return a.data
 	}
 	endpoint, local := a.defaultEndpoint()
 	if !local {
 		return a.data
 	}
-	if o, err := frontdoor.AskAt(context.Background(), endpoint); err == nil && o.Folder != "" {
+	if o, err := frontdoor.FetchOverviewAt(context.Background(), endpoint); err == nil && o.Folder != "" {
 		return o.Folder
 	}
 	return a.data

@@ -11,7 +11,7 @@ import (
 
 func (a *app) recoverRegion() *cobra.Command {
 	var accept bool
-	var from cluster.Rescue
+	var from cluster.RecoverOptions
 	cmd := &cobra.Command{
 		Use:   "recover-region REGION --accept-data-loss",
 		Short: "Rebuild a Region that has permanently lost its quorum",

@@ -25,7 +25,7 @@ command is interrupted, run it again to resume.`,
 		Args:              exactly(1),
 		ValidArgsFunction: a.targets(true),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
-			name, err := c.Client().Place(ctx, args[0])
+			name, err := c.Client().ResolveLeader(ctx, args[0])
 			if err != nil {
 				return err
 			}

@@ -40,7 +40,7 @@ error, 3 timeout or unknown outcome.`,
 		},
 	}
 	root.SetFlagErrorFunc(badFlag)
-	root.PersistentFlags().StringVar(&a.data, "data", process.DefaultFolder, "data directory of the cluster")
+	root.PersistentFlags().StringVar(&a.data, "data", process.DefaultDataDir, "data directory of the cluster")
 	root.PersistentFlags().StringVarP(&output, "output", "o", output, "output format: text or json")
 	root.AddGroup(
 		&cobra.Group{ID: "run", Title: "Cluster management:"},

@@ -74,7 +74,7 @@ interrupted, it writes no file.`,
 				regions = []string{awsRegion}
 			}
 			if len(regions) == 0 {
-				if regions, err = e.Answering(cmd.Context(), nil, maxRegions); err != nil {
+				if regions, err = e.AvailableRegions(cmd.Context(), nil, maxRegions); err != nil {
 					return fmt.Errorf("%w: %s: %w", cluster.ErrUnknown, e.URL, err)
 				}
 			}

@@ -49,7 +49,7 @@ and IDs.
 --drop-in enables compatibility with LocalStack and local-kms:
   - any access key is accepted
   - the CreateKey tags _custom_id_ and _custom_key_material_ set a key's ID and material
-  - scripts in ` + dropin.Folder + `/ready.d run at startup
+  - scripts in ` + dropin.InitDir + `/ready.d run at startup
   - /_localstack/health is served
   - variables such as PERSISTENCE and DEBUG provide defaults for unset flags`,
 		Example: `  meridian serve
@@ -64,7 +64,7 @@ and IDs.
 					return err
 				}
 				o.DropIn = &dropIn
-				stages = dropin.NewStages(dropin.Folder, slog.New(slog.NewTextHandler(a.err, nil)))
+				stages = dropin.NewStages(dropin.InitDir, slog.New(slog.NewTextHandler(a.err, nil)))
 				stages.Run(cmd.Context(), dropin.Boot, nil)
 				stages.Run(cmd.Context(), dropin.Start, nil)
 			}
@@ -81,7 +81,7 @@ and IDs.
 					cluster.ErrUsage, inprocess.FixedClock, inprocess.FixedIDs)
 			}
 			o.Nodes, o.Port, o.AnyPort, o.Listen = 1, port, port == 0, &host
-			a.near = new(forward.Near)
+			a.near = new(forward.LocalNodes)
 			opts := inprocess.Options{
 				Console: console.New,
 				Run:     a.runNode, Door: frontdoor.Config{Version: buildVersion(), Near: a.near},

@@ -53,7 +53,7 @@ overwrites them.`,
 				return err
 			}
 			_, err = c.ChangeShares(ctx, func(shares []identity.Share) []identity.Share {
-				rest := identity.Unshared(shares, keys, principals)
+				rest := identity.RemoveFromShares(shares, keys, principals)
 				if unshare {
 					return rest
 				}

@@ -14,7 +14,7 @@ import (
 // commandPrefix returns the shell words that run this binary against this cluster, including --data
 // if needed.
 func (a *app) commandPrefix() string {
-	if a.data == process.DefaultFolder {
+	if a.data == process.DefaultDataDir {
 		return a.executable()
 	}
 	return a.executable() + " --data " + view.Quoted(a.data)

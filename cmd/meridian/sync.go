@@ -48,7 +48,7 @@ func (a *app) syncSubcommand(use, short string, pause bool) *cobra.Command {
 
 // printPaused lists the Regions whose replication is paused.
 func (a *app) printPaused(c *client.Client) error {
-	d, err := c.Dials()
+	d, err := c.ReplicationSettings()
 	if err != nil {
 		return err
 	}

@@ -28,8 +28,8 @@ there with the same --data as ` + "`meridian join`" + `.`,
 		ValidArgsFunction: a.targets(false),
 		RunE: with(a.openPartial, func(ctx context.Context, from *client.Client, args []string) error {
 			c := &cluster.Cluster{Dir: from.Dir, File: from.File, Note: from.Note}
-			names, err := c.File.Here(), error(nil)
-			if client.Whole(c.Dir) != nil { // a joined machine, whose directory holds only its own node
+			names, err := c.File.LocalNodes(), error(nil)
+			if client.RequireCoordinator(c.Dir) != nil { // a joined machine, whose directory holds only its own node
 				names = c.File.Nodes()
 			}
 			if len(args) > 0 {
@@ -41,7 +41,7 @@ there with the same --data as ` + "`meridian join`" + `.`,
 			if err != nil {
 				return err
 			}
-			opened, err := c.Unseal(ctx, rootlock.Given(), names...)
+			opened, err := c.Unseal(ctx, rootlock.SecretsFromEnv(), names...)
 			if err != nil {
 				return err
 			}

@@ -105,7 +105,7 @@ func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.D
 		err = a.finishStartup(ctx, c, keys)
 	}
 	if err != nil {
-		if n := process.Living(c.Dir); n > 0 {
+		if n := process.CountAlive(c.Dir); n > 0 {
 			a.note("%d cluster process(es) still running; stop them with `meridian down`", n)
 		}
 		return err

@@ -62,13 +62,13 @@ func (a *app) checkInvariants(ctx context.Context, inspection *client.Inspection
 	if follow {
 		return a.followInvariants(ctx, inspection)
 	}
-	report, err := inspection.Settle(ctx)
+	report, err := inspection.Finish(ctx)
 	if err != nil {
 		err = fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
 	} else if !report.OK {
 		err = errReported
 	}
-	return errors.Join(a.show(report, view.Findings(report.Findings)+view.Inspected(&report)), err)
+	return errors.Join(a.show(report, view.Findings(report.Findings)+view.InspectionSummary(&report)), err)
 }
 
 // followInvariants checks invariants continuously and prints each violation once. With -o json it
@@ -92,9 +92,9 @@ func (a *app) followInvariants(ctx context.Context, inspection *client.Inspectio
 		return a.showLine(report, view.Findings(fresh))
 	}
 	err := inspection.Follow(ctx, show)
-	report, _ := inspection.Settle(ctx) // the final report skips unreadable logs
+	report, _ := inspection.Finish(ctx) // the final report skips unreadable logs
 	err = errors.Join(err, show(report, nil))
-	err = errors.Join(err, a.showLine(last, view.Inspected(&last)))
+	err = errors.Join(err, a.showLine(last, view.InspectionSummary(&last)))
 	if err == nil && !last.OK {
 		err = errReported
 	}

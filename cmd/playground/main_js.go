@@ -21,7 +21,7 @@ func main() {
 	js.Global().Set("answer", js.FuncOf(func(_ js.Value, args []js.Value) any {
 		path, body, done := args[0].String(), args[1].String(), args[2]
 		go func() {
-			status, text := p.Answer(ctx, path, []byte(body))
+			status, text := p.Serve(ctx, path, []byte(body))
 			done.Invoke(status, string(text))
 		}()
 		return nil

@@ -21,7 +21,7 @@ func main() {
 		log.Fatal(err)
 	}
 	go p.Run(ctx)
-	responses, err := p.First(ctx)
+	responses, err := p.InitialResponses(ctx)
 	if err == nil {
 		err = json.NewEncoder(os.Stdout).Encode(responses)
 	}

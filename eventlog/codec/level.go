@@ -77,7 +77,7 @@ func hasCallerIdentity(event any) bool {
 }
 
 // recordIn returns the multi-Region key record that event carries, if any.
-func recordIn(event any) (r family.Shared, holds bool) {
+func recordIn(event any) (r family.Record, holds bool) {
 	switch e := event.(type) {
 	case family.RecordAccepted:
 		return e.Record, true

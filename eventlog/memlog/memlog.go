@@ -202,7 +202,7 @@ func (g *Group) append(n *Log, entry []byte) (eventlog.Position, error) {
 	switch {
 	case n.closed:
 		return eventlog.Position{}, eventlog.ErrClosed
-	case n.partitioned && n.leader.Now().Leader: // a partitioned leader steps down; its entry never commits
+	case n.partitioned && n.leader.Current().Leader: // a partitioned leader steps down; its entry never commits
 		n.leader.Announce(eventlog.Leadership{})
 		return eventlog.Position{}, eventlog.ErrUnknown
 	case g.leader != n.index:
@@ -212,7 +212,7 @@ func (g *Group) append(n *Log, entry []byte) (eventlog.Position, error) {
 }
 
 // Leadership implements eventlog.Log.
-func (n *Log) Leadership() eventlog.Leadership { return n.leader.Now() }
+func (n *Log) Leadership() eventlog.Leadership { return n.leader.Current() }
 
 // Watch implements eventlog.Log.
 func (n *Log) Watch() <-chan eventlog.Leadership { return n.leader.Watch() }
@@ -235,7 +235,7 @@ func (n *Log) VerifyLeader(ctx context.Context) error {
 // Term implements eventlog.Log. A partitioned leader keeps reporting its own term.
 func (n *Log) Term() uint64 {
 	defer n.group.lock()()
-	if l := n.leader.Now(); n.partitioned && l.Leader {
+	if l := n.leader.Current(); n.partitioned && l.Leader {
 		return l.Term
 	}
 	return n.group.term

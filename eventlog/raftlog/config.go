@@ -20,7 +20,7 @@ type Config struct {
 	// Transport carries Raft RPCs. [Log.Close] closes it.
 	Transport    Transport
 	StateMachine eventlog.StateMachine
-	Where        Where // resolves current node addresses; nil if addresses never change
+	Where        AddressResolver // resolves current node addresses; nil if addresses never change
 
 	// Bootstrap is the initial Raft membership of a new Region and must be identical on all nodes.
 	// It is ignored if the node already has a log.
@@ -55,9 +55,9 @@ type Config struct {
 
 // AddressResolver returns the current address of the node with the given Raft server ID, or "" to
 // use the address stored in the Raft configuration.
-type Where func(id string) string
+type AddressResolver func(id string) string
 
-func (w Where) resolve(id raft.ServerID, stored raft.ServerAddress) raft.ServerAddress {
+func (w AddressResolver) resolve(id raft.ServerID, stored raft.ServerAddress) raft.ServerAddress {
 	if w != nil {
 		return cmp.Or(raft.ServerAddress(w(string(id))), stored)
 	}

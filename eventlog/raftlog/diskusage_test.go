@@ -56,7 +56,7 @@ func TestFilesStopGrowing(t *testing.T) {
 		}
 		for {
 			v := state.View()
-			oldest, ok := v.Oldest(4 << 10)
+			oldest, ok := v.OldestSegment(4 << 10)
 			v.Close()
 			if !ok || oldest.At >= d*day {
 				break

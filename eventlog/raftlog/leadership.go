@@ -10,7 +10,7 @@ import (
 )
 
 // Leadership implements eventlog.Log.
-func (l *Log) Leadership() eventlog.Leadership { return l.leader.Now() }
+func (l *Log) Leadership() eventlog.Leadership { return l.leader.Current() }
 
 // Watch implements eventlog.Log.
 func (l *Log) Watch() <-chan eventlog.Leadership { return l.leader.Watch() }
@@ -42,7 +42,7 @@ func (l *Log) publishLeader() (again bool) {
 		l.leader.Announce(current)
 		return false
 	}
-	if old := l.leader.Now(); !old.Leader || old.Term != term {
+	if old := l.leader.Current(); !old.Leader || old.Term != term {
 		l.leader.Announce(current)
 		if !l.barrier(term) {
 			return l.raft.State() == raft.Leader

@@ -57,7 +57,7 @@ const (
 type Network struct {
 	*raft.NetworkTransport
 	stream   raft.StreamLayer
-	resolver Where
+	resolver AddressResolver
 	log      *slog.Logger
 	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
@@ -65,7 +65,7 @@ type Network struct {
 
 // NewTransport returns a Raft transport over stream that looks up each node's current address with
 // resolver, if it is not nil.
-func NewTransport(stream raft.StreamLayer, resolver Where, log *slog.Logger) *Network {
+func NewTransport(stream raft.StreamLayer, resolver AddressResolver, log *slog.Logger) *Network {
 	n := &Network{stream: stream, resolver: resolver, log: log, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: stream, MaxPool: 4, MaxRPCsInFlight: maxPipelinedRPCs, Timeout: rpcTimeout, Logger: Logger(log),
 	})}

@@ -96,7 +96,7 @@ func TestLargeEntriesOnSlowLink(t *testing.T) {
 		network := memnet.New()
 		leader, _ := transport(t, network)
 		follower, there := transport(t, network)
-		there.Narrow(50_000)
+		there.SetBandwidth(50_000)
 		respondWith(t, follower, raft.AppendEntriesResponse{Success: true})
 		for _, c := range []struct{ each, sent int }{{100, 256}, {8_000, 8}, {60_000, 1}, {4 << 20, 1}} {
 			args, started := &raft.AppendEntriesRequest{Entries: entries(256, c.each)}, time.Now()

@@ -100,34 +100,34 @@ func TestInvalidDocuments(t *testing.T) {
 		value  any // nil encodes as CBOR null
 		want   error
 	}{
-		"no module":                   {"module_id", "", attestation.ErrForm},
-		"module as bytes":             {"module_id", []byte("i-0"), attestation.ErrForm},
-		"another digest":              {"digest", "SHA256", attestation.ErrForm},
-		"no digest":                   {"digest", nil, attestation.ErrForm},
-		"timestamp 0":                 {"timestamp", 0, attestation.ErrForm},
-		"timestamp negative":          {"timestamp", -1, attestation.ErrForm},
-		"timestamp out of range":      {"timestamp", uint64(1) << 63, attestation.ErrForm},
+		"no module":                   {"module_id", "", attestation.ErrMalformed},
+		"module as bytes":             {"module_id", []byte("i-0"), attestation.ErrMalformed},
+		"another digest":              {"digest", "SHA256", attestation.ErrMalformed},
+		"no digest":                   {"digest", nil, attestation.ErrMalformed},
+		"timestamp 0":                 {"timestamp", 0, attestation.ErrMalformed},
+		"timestamp negative":          {"timestamp", -1, attestation.ErrMalformed},
+		"timestamp out of range":      {"timestamp", uint64(1) << 63, attestation.ErrMalformed},
 		"timestamp in future":         {"timestamp", now.Add(6 * time.Minute).UnixMilli(), attestation.ErrUntrusted},
 		"older than its signer":       {"timestamp", now.Add(-2 * time.Hour).UnixMilli(), attestation.ErrUntrusted},
-		"no PCRs":                     {"pcrs", map[uint64][]byte{}, attestation.ErrForm},
-		"PCR 32":                      {"pcrs", map[uint64][]byte{32: make([]byte, 48)}, attestation.ErrForm},
-		"PCR below 0":                 {"pcrs", map[int64][]byte{-1: make([]byte, 48)}, attestation.ErrForm},
-		"PCR by name":                 {"pcrs", map[string][]byte{"0": make([]byte, 48)}, attestation.ErrForm},
-		"short PCR":                   {"pcrs", map[uint64][]byte{0: make([]byte, 47)}, attestation.ErrForm},
-		"PCRs of both kinds":          {"nitrotpm_pcrs", map[uint64][]byte{0: make([]byte, 48)}, attestation.ErrForm},
-		"no certificate":              {"certificate", nil, attestation.ErrForm},
-		"certificate too long":        {"certificate", make([]byte, 1025), attestation.ErrForm},
+		"no PCRs":                     {"pcrs", map[uint64][]byte{}, attestation.ErrMalformed},
+		"PCR 32":                      {"pcrs", map[uint64][]byte{32: make([]byte, 48)}, attestation.ErrMalformed},
+		"PCR below 0":                 {"pcrs", map[int64][]byte{-1: make([]byte, 48)}, attestation.ErrMalformed},
+		"PCR by name":                 {"pcrs", map[string][]byte{"0": make([]byte, 48)}, attestation.ErrMalformed},
+		"short PCR":                   {"pcrs", map[uint64][]byte{0: make([]byte, 47)}, attestation.ErrMalformed},
+		"PCRs of both kinds":          {"nitrotpm_pcrs", map[uint64][]byte{0: make([]byte, 48)}, attestation.ErrMalformed},
+		"no certificate":              {"certificate", nil, attestation.ErrMalformed},
+		"certificate too long":        {"certificate", make([]byte, 1025), attestation.ErrMalformed},
 		"malformed certificate":       {"certificate", []byte("x"), attestation.ErrUntrusted},
 		"certificate from another CA": {"certificate", other.Payload(enclave, now)["certificate"], attestation.ErrUntrusted},
-		"no bundle":                   {"cabundle", [][]byte{}, attestation.ErrForm},
-		"bundle too long":             {"cabundle", make([][]byte, 33), attestation.ErrForm},
+		"no bundle":                   {"cabundle", [][]byte{}, attestation.ErrMalformed},
+		"bundle too long":             {"cabundle", make([][]byte, 33), attestation.ErrMalformed},
 		"bundle from another CA":      {"cabundle", other.Payload(enclave, now)["cabundle"], attestation.ErrUntrusted},
 		"malformed bundle":            {"cabundle", [][]byte{[]byte("x")}, attestation.ErrUntrusted},
-		"long user data":              {"user_data", make([]byte, 1025), attestation.ErrForm},
-		"long nonce":                  {"nonce", make([]byte, 1025), attestation.ErrForm},
-		"unknown field":               {"pcr", 1, attestation.ErrForm},
-		"field in wrong case":         {"Module_ID", "i-0", attestation.ErrForm},
-		"empty public key":            {"public_key", []byte{}, attestation.ErrForm},
+		"long user data":              {"user_data", make([]byte, 1025), attestation.ErrMalformed},
+		"long nonce":                  {"nonce", make([]byte, 1025), attestation.ErrMalformed},
+		"unknown field":               {"pcr", 1, attestation.ErrMalformed},
+		"field in wrong case":         {"Module_ID", "i-0", attestation.ErrMalformed},
+		"empty public key":            {"public_key", []byte{}, attestation.ErrMalformed},
 		"no public key":               {"public_key", nil, attestation.ErrNoKey},
 		"malformed public key":        {"public_key", []byte("x"), attestation.ErrNoKey},
 		"small public key":            {"public_key", spki(&small.PublicKey), attestation.ErrNoKey},
@@ -202,7 +202,7 @@ func TestParseRejectsMalformedInput(t *testing.T) {
 		"another algorithm": {0x84, 0x43, 0xa1, 0x01, 0x26, 0xa0, 0x41, 0xa0, 0x40},
 		"too large":         make([]byte, attestation.MaxDocument+1),
 	} {
-		if _, err := attestation.Parse(b); !errors.Is(err, attestation.ErrForm) {
+		if _, err := attestation.Parse(b); !errors.Is(err, attestation.ErrMalformed) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -287,7 +287,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d, err := attestation.Parse(b)
 		if err != nil {
-			if !errors.Is(err, attestation.ErrForm) {
+			if !errors.Is(err, attestation.ErrMalformed) {
 				t.Errorf("Parse: %v", err)
 			}
 			return

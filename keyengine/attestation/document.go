@@ -21,7 +21,7 @@ const (
 )
 
 // ErrMalformed reports that the input is not a well-formed attestation document.
-var ErrForm = errors.New("not an attestation document")
+var ErrMalformed = errors.New("not an attestation document")
 
 // Document is a parsed attestation document. Its fields are untrusted until Verify succeeds.
 type Document struct {
@@ -89,7 +89,7 @@ func decoder() (cbor.DecMode, error) {
 func Parse(document []byte) (*Document, error) {
 	d, err := parse(document)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrForm, err)
+		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
 	return d, nil
 }

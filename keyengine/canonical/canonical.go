@@ -30,7 +30,7 @@ const (
 )
 
 // ErrNonCanonical means that the input is valid CBOR but not the canonical encoding of its value.
-var ErrForm = errors.New("not the canonical CBOR encoding of the value")
+var ErrNonCanonical = errors.New("not the canonical CBOR encoding of the value")
 
 // Raw is an encoded CBOR value whose decoding is deferred.
 type Raw = cbor.RawMessage
@@ -82,12 +82,12 @@ func Marshal(v any) []byte {
 // The CBOR decoder alone is too lenient: it truncates byte strings to fit Go arrays, accepts null
 // as zero and ignores map key order. Unmarshal detects these cases by re-encoding v and comparing.
 func Unmarshal(b []byte, v any) error {
-	if err := UnmarshalOwn(b, v); err != nil {
+	if err := UnmarshalTrusted(b, v); err != nil {
 		return err
 	}
 	rest := expectWriter(b)
 	if err := encoder.NewEncoder(&rest).Encode(v); err != nil || len(rest) > 0 {
-		return fmt.Errorf("decode %T: %w", v, ErrForm)
+		return fmt.Errorf("decode %T: %w", v, ErrNonCanonical)
 	}
 	return nil
 }
@@ -95,7 +95,7 @@ func Unmarshal(b []byte, v any) error {
 // UnmarshalTrusted is like Unmarshal but skips the canonical encoding check, which halves its cost.
 // Use it only for Marshal's own output from a trusted source, such as the checksummed local
 // database.
-func UnmarshalOwn(b []byte, v any) error {
+func UnmarshalTrusted(b []byte, v any) error {
 	if err := decoder.Unmarshal(b, v); err != nil {
 		return fmt.Errorf("decode %T: %w", v, err)
 	}
@@ -109,7 +109,7 @@ type expectWriter []byte
 // Write implements io.Writer.
 func (w *expectWriter) Write(b []byte) (int, error) {
 	if !bytes.HasPrefix(*w, b) {
-		return 0, ErrForm
+		return 0, ErrNonCanonical
 	}
 	*w = (*w)[len(b):]
 	return len(b), nil

@@ -143,7 +143,7 @@ func TestUnmarshalIsStrict(t *testing.T) {
 
 func TestNonCanonicalError(t *testing.T) {
 	var v value
-	if err := canonical.Unmarshal(unhex("a1 01 45 0102030405"), &v); !errors.Is(err, canonical.ErrForm) {
+	if err := canonical.Unmarshal(unhex("a1 01 45 0102030405"), &v); !errors.Is(err, canonical.ErrNonCanonical) {
 		t.Errorf("%v", err)
 	}
 }
@@ -222,9 +222,9 @@ func TestEqualValuesHaveEqualBytes(t *testing.T) {
 func FuzzUnmarshal(f *testing.F) {
 	f.Add(canonical.Marshal(value{ID: id{1}, Names: []string{"a"}, Next: &value{}, ByID: map[id]int64{{1}: 1}}))
 	f.Add(canonical.Marshal(map[string]any{"a": []any{1, "b", nil, []byte{1}}}))
-	f.Add(canonical.Marshal(family.Shared{KeyID: "k", Members: []family.Member{{Region: "us-east-1"}}}))
+	f.Add(canonical.Marshal(family.Record{KeyID: "k", Members: []family.Member{{Region: "us-east-1"}}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		for _, v := range []any{new(value), new(any), new(family.Shared), new(family.Local)} {
+		for _, v := range []any{new(value), new(any), new(family.Record), new(family.MemberState)} {
 			if canonical.Unmarshal(b, v) == nil && !bytes.Equal(canonical.Marshal(v), b) {
 				t.Fatalf("%T accepted a non-canonical encoding", v)
 			}
@@ -233,7 +233,7 @@ func FuzzUnmarshal(f *testing.F) {
 }
 
 func BenchmarkUnmarshal(b *testing.B) {
-	r := family.Shared{
+	r := family.Record{
 		Partition: "aws", Account: "111122223333", KeyID: "mrk-1234abcd12ab34cd56ef1234567890ab",
 		Spec: "SYMMETRIC_DEFAULT", Usage: "ENCRYPT_DECRYPT", Origin: "AWS_KMS",
 		Members: []family.Member{{Region: "eu-west-1"}, {Region: "us-east-1"}}, Materials: []family.Material{{Number: 1}},
@@ -241,7 +241,7 @@ func BenchmarkUnmarshal(b *testing.B) {
 	encoded := canonical.Marshal(r)
 	b.ReportAllocs()
 	for b.Loop() {
-		var r family.Shared
+		var r family.Record
 		if err := canonical.Unmarshal(encoded, &r); err != nil {
 			b.Fatal(err)
 		}

@@ -35,7 +35,7 @@ const (
 )
 
 // Rejection is the error that [Decide] returns when a client or operator command is not allowed.
-type Refusal struct {
+type Rejection struct {
 	Cause  Cause
 	State  State  // the key state that prevents the command, or None
 	Region string // the Region that State refers to; empty for the local Region
@@ -76,7 +76,7 @@ func (c Cause) String() string {
 }
 
 // Error describes the rejection for logs and tests. API clients get AWS's error texts instead.
-func (r *Refusal) Error() string {
+func (r *Rejection) Error() string {
 	switch {
 	case r.Region != "":
 		return fmt.Sprintf("%v (%s: %v)", r.Cause, r.Region, r.State)

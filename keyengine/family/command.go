@@ -30,7 +30,7 @@ type (
 	// Material is zero for origin EXTERNAL, which starts in PendingImport, and for keys stored in
 	// an HSM.
 	Create struct {
-		Record   Shared
+		Record   Record
 		Material MaterialID
 	}
 	// Replicate adds a replica in Region To to the key record. The replica is created when the
@@ -87,7 +87,7 @@ type (
 	// would create a replica here, or proposes a handoff that this Region has not yet consented to.
 	ReceiveRecord struct {
 		From         string
-		Record       Shared
+		Record       Record
 		Signature    []byte
 		Certificates []Certificate
 		Carried      []MaterialID

@@ -8,7 +8,7 @@ const day int64 = 24 * 60 * 60 * 1000
 // Decide evaluates command c against l, the local Region's state of one key; l is nil if the key is
 // unknown. It returns the events to log and apply in order, no events if nothing changes, or a
 // [*Rejection]. Decide does not modify l.
-func Decide(env Env, l *Local, c Command) ([]Event, error) {
+func Decide(env Env, l *MemberState, c Command) ([]Event, error) {
 	d := decision{env: env}
 	if l != nil {
 		d.local = *l
@@ -30,7 +30,7 @@ func Decide(env Env, l *Local, c Command) ([]Event, error) {
 // shallow copy of the member's state, so that later steps see its effect.
 type decision struct {
 	env    Env
-	local  Local
+	local  MemberState
 	events []Event
 }
 
@@ -93,7 +93,7 @@ func haltedError(c Command) error {
 	case ReceiveRecord, ReceiveStatus, FinishCreate, Hear, Tick:
 		return nil
 	}
-	return &Refusal{Cause: StateHalted}
+	return &Rejection{Cause: StateHalted}
 }
 
 // advanceStatus increments the status version (SV) if the decision changed the member's status. The
@@ -101,11 +101,11 @@ func haltedError(c Command) error {
 //
 // A primary sends no status and does not count its changes. SV is therefore always incremented when
 // a primary becomes a replica.
-func (d *decision) advanceStatus(before *Local) {
+func (d *decision) advanceStatus(before *MemberState) {
 	if d.local.Shared.Primary == d.env.Region || d.local.Shared.Version.IsZero() {
 		return
 	}
-	was := Local{}
+	was := MemberState{}
 	if before != nil {
 		was = *before
 	}
@@ -114,7 +114,7 @@ func (d *decision) advanceStatus(before *Local) {
 	}
 }
 
-func sameStatus(a, b *Local) bool {
+func sameStatus(a, b *MemberState) bool {
 	return a.Inc == b.Inc && a.State == b.State && a.Complete == b.Complete &&
 		a.Shared.Version == b.Shared.Version && slices.Equal(a.Held, b.Held) &&
 		a.Ready == b.Ready && a.Refused == b.Refused && a.Reason == b.Reason
@@ -122,11 +122,11 @@ func sameStatus(a, b *Local) bool {
 
 // Live reports whether the key exists in this Region, that is, was created and not deleted. The
 // receiver may be nil.
-func (l *Local) Live() bool { return l != nil && l.State != None && l.State != Deleted }
+func (l *MemberState) Live() bool { return l != nil && l.State != None && l.State != Deleted }
 
 // IsPrimary reports whether region, whose state of the key is l, may write the key record now. A
 // primary that is suspended for recovery may not.
-func IsPrimary(region string, l *Local) bool {
+func IsPrimary(region string, l *MemberState) bool {
 	return l.Live() && !l.Suspended && l.Shared.Primary == region
 }
 
@@ -134,7 +134,7 @@ func (d *decision) isPrimary() bool { return IsPrimary(d.env.Region, &d.local) }
 
 // nextRecord returns a copy of the key record with the next sequence number and the local Region as
 // writer. The copy is shallow: callers must replace its slices, not modify them.
-func (d *decision) nextRecord() Shared {
+func (d *decision) nextRecord() Record {
 	r := d.local.Shared
 	r.Version.Seq++
 	r.Writer = d.env.Region

@@ -9,11 +9,11 @@ import (
 
 // primaryIn returns Region A's state of a primary key in the given state, with an up-to-date
 // replica in B.
-func primaryIn(state State) *Local {
+func primaryIn(state State) *MemberState {
 	first := Version{Epoch: 1}
-	l := &Local{
+	l := &MemberState{
 		State: state, Complete: state != Creating, Inc: first, Held: []MaterialID{material("m1")},
-		Shared: Shared{
+		Shared: Record{
 			Version: Version{Epoch: 1, Seq: 2}, Account: "111122223333", KeyID: "mrk-1", Primary: "A", Writer: "A", Multi: true, Origin: "AWS_KMS",
 			Members:   []Member{{Region: "A", Inc: first}, {Region: "B", Inc: Version{Epoch: 1, Seq: 1}}},
 			Materials: []Material{{ID: material("m1"), Number: 1}}, Current: material("m1"),
@@ -23,20 +23,20 @@ func primaryIn(state State) *Local {
 	return l
 }
 
-func updating() *Local {
+func updating() *MemberState {
 	l := primaryIn(Enabled)
 	l.Updating = true
 	l.Shared.Handoff, l.Shared.Attempt = &Handoff{To: "B", Attempt: 1}, 1
 	return l
 }
 
-func orphaned() *Local {
+func orphaned() *MemberState {
 	l := primaryIn(Deleted)
 	l.Orphan = true
 	return l
 }
 
-func halted() *Local {
+func halted() *MemberState {
 	l := primaryIn(Enabled)
 	l.Halted = "invariant violated"
 	return l
@@ -46,7 +46,7 @@ func halted() *Local {
 func TestStates(t *testing.T) {
 	states := []struct {
 		name string
-		l    *Local
+		l    *MemberState
 	}{
 		{"Enabled", primaryIn(Enabled)},
 		{"Disabled", primaryIn(Disabled)},
@@ -79,7 +79,7 @@ func TestStates(t *testing.T) {
 		for i, state := range states {
 			_, err := Decide(Env{Region: "A", HandoffTimeout: 1}, state.l, row.command)
 			got := done
-			var refusal *Refusal
+			var refusal *Rejection
 			if errors.As(err, &refusal) {
 				got = refusal.Cause
 			}
@@ -113,7 +113,7 @@ func TestDecideDoesNotModifyState(t *testing.T) {
 }
 
 // spareCapacityIsZero reports whether the unused capacity of l's slices is still zeroed.
-func spareCapacityIsZero(l *Local) bool {
+func spareCapacityIsZero(l *MemberState) bool {
 	for _, m := range l.Shared.Materials[len(l.Shared.Materials):cap(l.Shared.Materials)] {
 		if m != (Material{}) {
 			return false

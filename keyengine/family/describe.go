@@ -63,7 +63,7 @@ func Describe(e Event) string {
 	return name
 }
 
-func describeWrite(e Event, r Shared) string {
+func describeWrite(e Event, r Record) string {
 	s := " " + r.Version.String()
 	switch e := e.(type) {
 	case ReplicaAdded:

@@ -8,8 +8,8 @@ import (
 // TestRecordEqualCoversEveryField changes each field of a record in turn, so that it fails if a new
 // field is not added to Equal.
 func TestRecordEqualCoversEveryField(t *testing.T) {
-	newRecord := func() *Shared {
-		return &Shared{Members: []Member{{Init: &Init{}}}, Materials: []Material{{}}, Handoff: &Handoff{}}
+	newRecord := func() *Record {
+		return &Record{Members: []Member{{Init: &Init{}}}, Materials: []Material{{}}, Handoff: &Handoff{}}
 	}
 	changed, same := newRecord(), newRecord()
 	var walk func(path string, v reflect.Value)

@@ -4,104 +4,104 @@ package family
 // the whole new record, so that it can be interpreted without the earlier log.
 //
 // The Go type names of events appear in logs and output and must not change.
-type Event interface{ written() (Shared, bool) }
+type Event interface{ written() (Record, bool) }
 
 // Events that only the primary emits. Each one except StatusReceived writes a new version of the
 // key record.
 type (
 	// FamilyCreated creates a key with the local Region as its primary and only member.
 	FamilyCreated struct {
-		Record Shared `cbor:"1,keyasint"`
+		Record Record `cbor:"1,keyasint"`
 		State  State  `cbor:"2,keyasint"` // Enabled, or PendingImport for origin EXTERNAL
 	}
 	// ReplicaAdded adds a member to the key record. Region creates the replica on receiving the
 	// record.
 	ReplicaAdded struct {
-		Record Shared `cbor:"1,keyasint"`
+		Record Record `cbor:"1,keyasint"`
 		Region string `cbor:"2,keyasint"`
 	}
 	// ReplicaReported records that Region has confirmed its replica. It drops a new member's
 	// creation parameters (Init), or readmits a fenced member (rule R16).
 	ReplicaReported struct {
-		Record Shared `cbor:"1,keyasint"`
+		Record Record `cbor:"1,keyasint"`
 		Region string `cbor:"2,keyasint"`
 	}
 	// MemberGone marks a member as permanently deleted, or as never created.
 	MemberGone struct {
-		Record Shared `cbor:"1,keyasint"`
+		Record Record `cbor:"1,keyasint"`
 		Region string `cbor:"2,keyasint"`
 		Reason string `cbor:"3,keyasint,omitempty"` // why the Region declined to create the replica, if it did
 	}
 	// MemberFenced marks a member as gone because an operator declared its Region lost.
 	MemberFenced struct {
-		Record Shared `cbor:"1,keyasint"`
+		Record Record `cbor:"1,keyasint"`
 		Region string `cbor:"2,keyasint"`
 	}
 	// HandoffBegun proposes moving the primary role to another Region and starts the handoff
 	// timeout.
 	HandoffBegun struct {
-		Record Shared `cbor:"1,keyasint"`
+		Record Record `cbor:"1,keyasint"`
 		At     int64  `cbor:"2,keyasint"`
 	}
 	// HandoffAborted withdraws a proposed handoff because the target declined, timed out, was
 	// deleted or was fenced.
 	HandoffAborted struct {
-		Record Shared `cbor:"1,keyasint"`
+		Record Record `cbor:"1,keyasint"`
 		Reason string `cbor:"2,keyasint,omitempty"`
 	}
 	// PrimaryRelinquished gives up the primary role and offers it to the handoff's target in a
 	// single write (rule R5).
 	PrimaryRelinquished struct {
-		Record      Shared      `cbor:"1,keyasint"`
+		Record      Record      `cbor:"1,keyasint"`
 		Certificate Certificate `cbor:"2,keyasint"`
 	}
 	// PrimaryTaken completes a handoff with the new primary's first write (rule R3).
 	PrimaryTaken struct {
-		Record Shared `cbor:"1,keyasint"`
+		Record Record `cbor:"1,keyasint"`
 	}
 	// PrimaryForced makes the local key the primary without a handoff, in a new generation. It
 	// follows ForcePromote, or a fenced member's discovery that all other members were deleted.
 	PrimaryForced struct {
-		Record      Shared      `cbor:"1,keyasint"`
+		Record      Record      `cbor:"1,keyasint"`
 		Certificate Certificate `cbor:"2,keyasint"`
 	}
 	// RotationStarted adds pending key material, which the primary already holds.
 	RotationStarted struct {
-		Record Shared `cbor:"1,keyasint"`
+		Record Record `cbor:"1,keyasint"`
 	}
 	// RotationActivated makes the pending key material current, so that it is used to encrypt.
 	RotationActivated struct {
-		Record Shared `cbor:"1,keyasint"`
+		Record Record `cbor:"1,keyasint"`
 	}
 	// RotationSet changes the key's automatic rotation settings.
 	RotationSet struct {
-		Record Shared `cbor:"1,keyasint"`
+		Record Record `cbor:"1,keyasint"`
 	}
 	// MaterialSalvaged adds to the key record key material that a member held but the record did
 	// not list (rule R11).
 	MaterialSalvaged struct {
-		Record    Shared       `cbor:"1,keyasint"`
+		Record    Record       `cbor:"1,keyasint"`
 		Materials []MaterialID `cbor:"2,keyasint"` // sorted; the primary now holds these materials
 	}
 	// MaterialAdded adds imported key material to the key record. A key's first material becomes
 	// current; any later one is pending until a rotation.
 	MaterialAdded struct {
-		Record Shared `cbor:"1,keyasint"`
+		Record Record `cbor:"1,keyasint"`
 	}
 	// MaterialRemoved removes the pending imported key material from the key record.
 	MaterialRemoved struct {
-		Record Shared `cbor:"1,keyasint"`
+		Record Record `cbor:"1,keyasint"`
 	}
 	// PrimaryResumed is a primary's first write after its Region recovered from log loss. It starts
 	// a new generation (rule R13).
 	PrimaryResumed struct {
-		Record      Shared      `cbor:"1,keyasint"`
+		Record      Record      `cbor:"1,keyasint"`
 		Certificate Certificate `cbor:"2,keyasint"`
 	}
 	// FamilyEnded writes the final key record when the primary, the last remaining member, is
 	// deleted.
 	FamilyEnded struct {
-		Record Shared `cbor:"1,keyasint"`
+		Record Record `cbor:"1,keyasint"`
 	}
 	// StatusReceived replaces the primary's copy of a member's status.
 	StatusReceived struct {
@@ -113,13 +113,13 @@ type (
 type (
 	// RecordAccepted replaces the local key record with a newer one from another Region.
 	RecordAccepted struct {
-		Record       Shared        `cbor:"1,keyasint"`
+		Record       Record        `cbor:"1,keyasint"`
 		Signature    []byte        `cbor:"2,keyasint,omitempty"`
 		Certificates []Certificate `cbor:"3,keyasint,omitempty"` // only those not already stored
 	}
 	// ReplicaCreated creates or re-creates the local replica in state Creating.
 	ReplicaCreated struct {
-		Record       Shared        `cbor:"1,keyasint"`
+		Record       Record        `cbor:"1,keyasint"`
 		Signature    []byte        `cbor:"2,keyasint,omitempty"`
 		Certificates []Certificate `cbor:"3,keyasint,omitempty"`
 		Inc          Version       `cbor:"4,keyasint"`
@@ -127,7 +127,7 @@ type (
 	// ReplicaRefused declines to create a replica. It leaves a tombstone, whose status informs the
 	// primary.
 	ReplicaRefused struct {
-		Record       Shared        `cbor:"1,keyasint"`
+		Record       Record        `cbor:"1,keyasint"`
 		Signature    []byte        `cbor:"2,keyasint,omitempty"`
 		Certificates []Certificate `cbor:"3,keyasint,omitempty"`
 		Inc          Version       `cbor:"4,keyasint"`
@@ -177,7 +177,7 @@ type (
 	// declined to re-create it. Unlike KeyDeleted, it keeps the key material, which may be the last
 	// copy, until the primary has salvaged it (rule R11).
 	Orphaned struct {
-		Record       Shared        `cbor:"1,keyasint"`
+		Record       Record        `cbor:"1,keyasint"`
 		Signature    []byte        `cbor:"2,keyasint,omitempty"`
 		Certificates []Certificate `cbor:"3,keyasint,omitempty"`
 		Inc          Version       `cbor:"4,keyasint"`
@@ -187,7 +187,7 @@ type (
 	// another in its place. The member continues as a replica and keeps its key state and other
 	// Region-specific properties (rule R16).
 	Returned struct {
-		Record       Shared        `cbor:"1,keyasint"`
+		Record       Record        `cbor:"1,keyasint"`
 		Signature    []byte        `cbor:"2,keyasint,omitempty"`
 		Certificates []Certificate `cbor:"3,keyasint,omitempty"`
 		Inc          Version       `cbor:"4,keyasint"`
@@ -234,49 +234,49 @@ type (
 
 // WrittenRecord returns the key record that e writes. It returns false unless e is a write by the
 // local Region as primary.
-func WrittenRecord(e Event) (Shared, bool) { return e.written() }
+func WrittenRecord(e Event) (Record, bool) { return e.written() }
 
-func (e FamilyCreated) written() (Shared, bool)        { return e.Record, true }
-func (e ReplicaAdded) written() (Shared, bool)         { return e.Record, true }
-func (e ReplicaReported) written() (Shared, bool)      { return e.Record, true }
-func (e MemberGone) written() (Shared, bool)           { return e.Record, true }
-func (e MemberFenced) written() (Shared, bool)         { return e.Record, true }
-func (e HandoffBegun) written() (Shared, bool)         { return e.Record, true }
-func (e HandoffAborted) written() (Shared, bool)       { return e.Record, true }
-func (e PrimaryRelinquished) written() (Shared, bool)  { return e.Record, true }
-func (e PrimaryTaken) written() (Shared, bool)         { return e.Record, true }
-func (e PrimaryForced) written() (Shared, bool)        { return e.Record, true }
-func (e RotationStarted) written() (Shared, bool)      { return e.Record, true }
-func (e RotationActivated) written() (Shared, bool)    { return e.Record, true }
-func (e RotationSet) written() (Shared, bool)          { return e.Record, true }
-func (e MaterialSalvaged) written() (Shared, bool)     { return e.Record, true }
-func (StatusReceived) written() (Shared, bool)         { return Shared{}, false }
-func (RecordAccepted) written() (Shared, bool)         { return Shared{}, false }
-func (ReplicaCreated) written() (Shared, bool)         { return Shared{}, false }
-func (ReplicaRefused) written() (Shared, bool)         { return Shared{}, false }
-func (ReplicaCompleted) written() (Shared, bool)       { return Shared{}, false }
-func (MaterialImported) written() (Shared, bool)       { return Shared{}, false }
-func (Frozen) written() (Shared, bool)                 { return Shared{}, false }
-func (Thawed) written() (Shared, bool)                 { return Shared{}, false }
-func (HandoffRefused) written() (Shared, bool)         { return Shared{}, false }
-func (KeyEnabled) written() (Shared, bool)             { return Shared{}, false }
-func (KeyDisabled) written() (Shared, bool)            { return Shared{}, false }
-func (DeletionScheduled) written() (Shared, bool)      { return Shared{}, false }
-func (ReplicaDeletionAwaited) written() (Shared, bool) { return Shared{}, false }
-func (DeletionCancelled) written() (Shared, bool)      { return Shared{}, false }
-func (KeyDeleted) written() (Shared, bool)             { return Shared{}, false }
-func (Orphaned) written() (Shared, bool)               { return Shared{}, false }
-func (Returned) written() (Shared, bool)               { return Shared{}, false }
-func (OrphanReleased) written() (Shared, bool)         { return Shared{}, false }
-func (StatusAdvanced) written() (Shared, bool)         { return Shared{}, false }
-func (AlarmRaised) written() (Shared, bool)            { return Shared{}, false }
-func (e MaterialAdded) written() (Shared, bool)        { return e.Record, true }
-func (e MaterialRemoved) written() (Shared, bool)      { return e.Record, true }
-func (MaterialPlaced) written() (Shared, bool)         { return Shared{}, false }
-func (MaterialErased) written() (Shared, bool)         { return Shared{}, false }
-func (ImportAwaited) written() (Shared, bool)          { return Shared{}, false }
-func (e PrimaryResumed) written() (Shared, bool)       { return e.Record, true }
-func (e FamilyEnded) written() (Shared, bool)          { return e.Record, true }
-func (FamilySuspended) written() (Shared, bool)        { return Shared{}, false }
-func (PeerHeard) written() (Shared, bool)              { return Shared{}, false }
-func (FamilyResumed) written() (Shared, bool)          { return Shared{}, false }
+func (e FamilyCreated) written() (Record, bool)        { return e.Record, true }
+func (e ReplicaAdded) written() (Record, bool)         { return e.Record, true }
+func (e ReplicaReported) written() (Record, bool)      { return e.Record, true }
+func (e MemberGone) written() (Record, bool)           { return e.Record, true }
+func (e MemberFenced) written() (Record, bool)         { return e.Record, true }
+func (e HandoffBegun) written() (Record, bool)         { return e.Record, true }
+func (e HandoffAborted) written() (Record, bool)       { return e.Record, true }
+func (e PrimaryRelinquished) written() (Record, bool)  { return e.Record, true }
+func (e PrimaryTaken) written() (Record, bool)         { return e.Record, true }
+func (e PrimaryForced) written() (Record, bool)        { return e.Record, true }
+func (e RotationStarted) written() (Record, bool)      { return e.Record, true }
+func (e RotationActivated) written() (Record, bool)    { return e.Record, true }
+func (e RotationSet) written() (Record, bool)          { return e.Record, true }
+func (e MaterialSalvaged) written() (Record, bool)     { return e.Record, true }
+func (StatusReceived) written() (Record, bool)         { return Record{}, false }
+func (RecordAccepted) written() (Record, bool)         { return Record{}, false }
+func (ReplicaCreated) written() (Record, bool)         { return Record{}, false }
+func (ReplicaRefused) written() (Record, bool)         { return Record{}, false }
+func (ReplicaCompleted) written() (Record, bool)       { return Record{}, false }
+func (MaterialImported) written() (Record, bool)       { return Record{}, false }
+func (Frozen) written() (Record, bool)                 { return Record{}, false }
+func (Thawed) written() (Record, bool)                 { return Record{}, false }
+func (HandoffRefused) written() (Record, bool)         { return Record{}, false }
+func (KeyEnabled) written() (Record, bool)             { return Record{}, false }
+func (KeyDisabled) written() (Record, bool)            { return Record{}, false }
+func (DeletionScheduled) written() (Record, bool)      { return Record{}, false }
+func (ReplicaDeletionAwaited) written() (Record, bool) { return Record{}, false }
+func (DeletionCancelled) written() (Record, bool)      { return Record{}, false }
+func (KeyDeleted) written() (Record, bool)             { return Record{}, false }
+func (Orphaned) written() (Record, bool)               { return Record{}, false }
+func (Returned) written() (Record, bool)               { return Record{}, false }
+func (OrphanReleased) written() (Record, bool)         { return Record{}, false }
+func (StatusAdvanced) written() (Record, bool)         { return Record{}, false }
+func (AlarmRaised) written() (Record, bool)            { return Record{}, false }
+func (e MaterialAdded) written() (Record, bool)        { return e.Record, true }
+func (e MaterialRemoved) written() (Record, bool)      { return e.Record, true }
+func (MaterialPlaced) written() (Record, bool)         { return Record{}, false }
+func (MaterialErased) written() (Record, bool)         { return Record{}, false }
+func (ImportAwaited) written() (Record, bool)          { return Record{}, false }
+func (e PrimaryResumed) written() (Record, bool)       { return e.Record, true }
+func (e FamilyEnded) written() (Record, bool)          { return e.Record, true }
+func (FamilySuspended) written() (Record, bool)        { return Record{}, false }
+func (PeerHeard) written() (Record, bool)              { return Record{}, false }
+func (FamilyResumed) written() (Record, bool)          { return Record{}, false }

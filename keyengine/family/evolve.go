@@ -5,7 +5,7 @@ import "slices"
 // Evolve applies event e to l, region's state of a key. It makes no checks: the rules are in
 // [Decide], so that changing them never changes the result of replaying an old log. Evolve replaces
 // slices and pointers in l instead of modifying them, so shallow copies of l stay valid.
-func Evolve(region string, l *Local, e Event) {
+func Evolve(region string, l *MemberState, e Event) {
 	if r, ok := WrittenRecord(e); ok {
 		l.Shared, l.Signature = r, nil
 		evolvePrimary(region, l, e)
@@ -62,7 +62,7 @@ func Evolve(region string, l *Local, e Event) {
 	}
 }
 
-func evolvePrimary(region string, l *Local, e Event) {
+func evolvePrimary(region string, l *MemberState, e Event) {
 	switch e := e.(type) {
 	case FamilyCreated:
 		l.State, l.Complete = e.State, true
@@ -90,7 +90,7 @@ func evolvePrimary(region string, l *Local, e Event) {
 	}
 }
 
-func evolveState(l *Local, e Event) {
+func evolveState(l *MemberState, e Event) {
 	switch e := e.(type) {
 	case KeyEnabled:
 		l.State = Enabled
@@ -111,7 +111,7 @@ func evolveState(l *Local, e Event) {
 }
 
 // applyPeerHeard removes a Region from the set whose responses recovery is waiting for.
-func applyPeerHeard(l *Local, e PeerHeard) {
+func applyPeerHeard(l *MemberState, e PeerHeard) {
 	l.Awaits = slices.DeleteFunc(slices.Clone(l.Awaits), func(r string) bool { return r == e.Region })
 	l.Known = e.Known
 	if e.Lost {
@@ -119,11 +119,11 @@ func applyPeerHeard(l *Local, e PeerHeard) {
 	}
 }
 
-func clearRecovery(l *Local) { l.Suspended, l.Awaits, l.Lost, l.Known = false, nil, nil, 0 }
+func clearRecovery(l *MemberState) { l.Suspended, l.Awaits, l.Lost, l.Known = false, nil, nil, 0 }
 
 // replaceRecord stores a received key record. If the record names another Region as primary, it
 // also discards the member statuses and handoff timer, which only a primary uses.
-func replaceRecord(region string, l *Local, r Shared, signature []byte, certificates []Certificate) {
+func replaceRecord(region string, l *MemberState, r Record, signature []byte, certificates []Certificate) {
 	if r.Primary != region {
 		l.View, l.HandoffAt = nil, 0
 	}
@@ -134,7 +134,7 @@ func replaceRecord(region string, l *Local, r Shared, signature []byte, certific
 // resetMember sets the key state and clears the fields that belong to one incarnation of a member,
 // when the member is created or deleted. The key record, the held key material and the status
 // version are kept.
-func resetMember(l *Local, state State) {
+func resetMember(l *MemberState, state State) {
 	l.State, l.Updating, l.Complete, l.Orphan = state, false, false, false
 	l.Ready, l.Refused, l.Reason = 0, 0, ""
 	l.DeletionAt, l.WindowDays, l.HandoffAt = 0, 0, 0

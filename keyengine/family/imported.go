@@ -33,15 +33,15 @@ func (i Import) equal(o Import) bool {
 }
 
 // External reports whether the key's material is imported by clients.
-func (r *Shared) External() bool { return r.Origin == OriginExternal }
+func (r *Record) External() bool { return r.Origin == OriginExternal }
 
 // Permanent reports whether material id is permanently associated with the key: the record lists it
 // and it is not pending rotation.
-func (r *Shared) Permanent(id MaterialID) bool { return id != r.Pending && lists(r.Materials, id) }
+func (r *Record) Permanent(id MaterialID) bool { return id != r.Pending && lists(r.Materials, id) }
 
 // holdsPermanent reports whether a key with imported material is usable: r has a current material,
 // and held includes every material that is not pending rotation.
-func holdsPermanent(held []MaterialID, r *Shared) bool {
+func holdsPermanent(held []MaterialID, r *Record) bool {
 	for i := range r.Materials {
 		if id := r.Materials[i].ID; id != r.Pending && !has(held, id) {
 			return false
@@ -52,7 +52,7 @@ func holdsPermanent(held []MaterialID, r *Shared) bool {
 
 // HeldByAllMembers reports whether every member that is not gone has reported holding key material
 // id. It returns false unless region is the primary, which alone receives those reports.
-func EverywhereHeld(region string, l *Local, id MaterialID) bool {
+func HeldByAllMembers(region string, l *MemberState, id MaterialID) bool {
 	d := decision{env: Env{Region: region}, local: *l}
 	return l.Shared.Primary == region && d.allHold(id)
 }
@@ -60,7 +60,7 @@ func EverywhereHeld(region string, l *Local, id MaterialID) bool {
 // Expiry returns the earliest expiry time, in Unix milliseconds, of the imported key material that
 // l holds. It returns false if nothing expires, or if the key is suspended, halted or Updating.
 // Expiry is postponed during a handoff so that the target is still usable when it becomes primary.
-func Expiry(l *Local) (at int64, ok bool) {
+func Expiry(l *MemberState) (at int64, ok bool) {
 	if !l.Live() || l.Updating || l.Suspended || l.Halted != "" {
 		return 0, false
 	}
@@ -73,7 +73,7 @@ func Expiry(l *Local) (at int64, ok bool) {
 }
 
 // ImportOf returns the local import metadata of material id. Only the ID is set if there is none.
-func (l *Local) ImportOf(id MaterialID) Import {
+func (l *MemberState) ImportOf(id MaterialID) Import {
 	for i := range l.Imports {
 		if l.Imports[i].ID == id {
 			return l.Imports[i]
@@ -249,7 +249,7 @@ func without(set, remove []MaterialID) []MaterialID {
 
 // erasedImports returns the import metadata that remains after the materials in ids are erased. A
 // material that r still lists keeps its description and public key.
-func erasedImports(imports []Import, ids []MaterialID, r *Shared) []Import {
+func erasedImports(imports []Import, ids []MaterialID, r *Record) []Import {
 	var out []Import
 	for _, m := range imports {
 		if has(ids, m.ID) {

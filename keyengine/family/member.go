@@ -5,7 +5,7 @@ import "slices"
 // This file implements the commands that concern only the local Region's key: creation, enabling,
 // disabling and deletion.
 
-func reject(c Cause) error { return &Refusal{Cause: c} }
+func reject(c Cause) error { return &Rejection{Cause: c} }
 
 // firstError returns the first non-nil error.
 func firstError(errs ...error) error {
@@ -44,10 +44,10 @@ func (d *decision) enable() error {
 		return err
 	}
 	if !d.local.Complete { // deletion was scheduled during Creating, then cancelled
-		return &Refusal{Cause: StateCreating, State: d.local.State}
+		return &Rejection{Cause: StateCreating, State: d.local.State}
 	}
 	if d.local.Shared.External() && !holdsPermanent(d.local.Held, &d.local.Shared) { // Disabled by a cancelled deletion
-		return &Refusal{Cause: StatePendingImport, State: d.local.State}
+		return &Rejection{Cause: StatePendingImport, State: d.local.State}
 	}
 	if d.local.State != Enabled {
 		d.emit(KeyEnabled{})

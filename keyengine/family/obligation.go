@@ -4,11 +4,11 @@ package family
 // or a leader change cannot lose an update.
 
 // MessageKind is the kind of message that an [Obligation] requires.
-type What uint8
+type MessageKind uint8
 
 // Message kinds.
 const (
-	SendRecord What = iota + 1
+	SendRecord MessageKind = iota + 1
 	SendStatus
 	SendQuestion // a recovery query (rule R13)
 )
@@ -17,7 +17,7 @@ const (
 // key's state makes it unnecessary.
 type Obligation struct {
 	To   string
-	What What
+	What MessageKind
 }
 
 // Obligations returns the messages that region must send for the key whose state is l. An
@@ -25,7 +25,7 @@ type Obligation struct {
 //
 // Ordinary status changes are not included, because a replica's state does not record which status
 // the primary has acknowledged. The relay tracks that in memory; see [SendsStatusTo].
-func Obligations(region string, l *Local) []Obligation {
+func Obligations(region string, l *MemberState) []Obligation {
 	if l == nil || l.Shared.Version.IsZero() || l.Halted != "" {
 		return nil
 	}
@@ -49,7 +49,7 @@ func Obligations(region string, l *Local) []Obligation {
 
 // recoveryQueries returns one query for each Region that a suspended member is waiting for. The
 // member has no other obligations, because its state may be stale.
-func recoveryQueries(l *Local) []Obligation {
+func recoveryQueries(l *MemberState) []Obligation {
 	var out []Obligation
 	for _, region := range l.Awaits {
 		out = append(out, Obligation{To: region, What: SendQuestion})
@@ -60,7 +60,7 @@ func recoveryQueries(l *Local) []Obligation {
 // RecoveryMaterials returns the key material to include in the response to a recovery query from
 // Region requester: the materials in lacks that l both holds and lists in its record. It returns
 // nil for imported material, and if requester is not a current member.
-func Gives(requester string, l *Local, lacks []MaterialID) []MaterialID {
+func RecoveryMaterials(requester string, l *MemberState, lacks []MaterialID) []MaterialID {
 	m := l.Shared.member(requester)
 	if l.Shared.External() || m == nil || m.Gone || !l.Live() && !l.Orphan {
 		return nil
@@ -77,7 +77,7 @@ func Gives(requester string, l *Local, lacks []MaterialID) []MaterialID {
 // needsRecord reports whether the primary must send its key record to member m, because m's last
 // status shows an older record or missing key material. A fenced member is sent the record until it
 // reports its deletion, so that it learns of the fencing if its Region comes back.
-func needsRecord(l *Local, m *Member) bool {
+func needsRecord(l *MemberState, m *Member) bool {
 	s := l.status(m.Region)
 	if m.Gone {
 		return m.Fenced && (s == nil || s.State != Deleted)
@@ -89,7 +89,7 @@ func needsRecord(l *Local, m *Member) bool {
 // memberObligations returns the obligations of a member that is not the primary. Every member that
 // holds a handoff offer (rule R5) forwards it to the new primary, because the old primary may fail
 // before delivering it.
-func memberObligations(region string, l *Local) []Obligation {
+func memberObligations(region string, l *MemberState) []Obligation {
 	var out []Obligation
 	if l.Shared.Writer != l.Shared.Primary {
 		out = append(out, Obligation{To: l.Shared.Primary, What: SendRecord})
@@ -102,7 +102,7 @@ func memberObligations(region string, l *Local) []Obligation {
 }
 
 // StatusOf returns the status that region reports to the primary for the key whose state is l.
-func StatusOf(region string, l *Local) Status {
+func StatusOf(region string, l *MemberState) Status {
 	return Status{
 		From: region, Inc: l.Inc, SV: l.SV, State: l.State, Complete: l.Complete,
 		Applied: l.Shared.Version, Held: l.Held, Ready: l.Ready, Refused: l.Refused, Reason: l.Reason,
@@ -111,7 +111,7 @@ func StatusOf(region string, l *Local) Status {
 
 // SendsStatusTo returns the primary Region to which region reports its status. It returns "" if
 // region is the primary, or if the key is unknown, halted or waiting for recovery responses.
-func SendsStatusTo(region string, l *Local) string {
+func SendsStatusTo(region string, l *MemberState) string {
 	if l == nil || l.Shared.Version.IsZero() || l.Shared.Primary == region || l.Halted != "" || len(l.Awaits) > 0 {
 		return ""
 	}
@@ -121,7 +121,7 @@ func SendsStatusTo(region string, l *Local) string {
 // MaterialsToSend returns the key material to include in the message for obligation o. A record
 // carries the material that the destination has not reported holding. A status carries held
 // material that the record does not list, for salvage. Imported material is never sent.
-func Carries(region string, l *Local, o Obligation) []MaterialID {
+func MaterialsToSend(region string, l *MemberState, o Obligation) []MaterialID {
 	if l.Shared.External() {
 		return nil
 	}
@@ -151,20 +151,20 @@ func Carries(region string, l *Local, o Obligation) []MaterialID {
 // SenderIsStale reports whether a message shows that its sender has an older key record than l, in
 // which case the response must include l's record. Pass the version of a received record, or the
 // Applied field of a received status. It returns false for a halted key.
-func MustTell(l *Local, received Version) bool {
+func SenderIsStale(l *MemberState, received Version) bool {
 	return l != nil && received.Less(l.Shared.Version) && l.Halted == ""
 }
 
 // Completable reports whether FinishCreate would complete the replica without further key material.
 // A replica cannot complete if all of the key's material was lost with a Region's log (rule R13).
-func Completable(l *Local) bool {
+func Completable(l *MemberState) bool {
 	return l.Live() && !l.Complete &&
 		(l.Shared.External() || !l.Shared.Current.IsZero() && holdsAll(l.Held, l.Shared.Materials))
 }
 
 // MissingMaterials returns the key material that l's record lists but the local Region does not
 // hold.
-func Lacks(l *Local) []MaterialID {
+func MissingMaterials(l *MemberState) []MaterialID {
 	var out []MaterialID
 	for i := range l.Shared.Materials {
 		if id := l.Shared.Materials[i].ID; !has(l.Held, id) {

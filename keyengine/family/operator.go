@@ -42,7 +42,7 @@ func (d *decision) forcePromote() error {
 		return reject(AlreadyPrimary)
 	}
 	if !d.local.Complete {
-		return &Refusal{Cause: StateCreating, State: d.local.State}
+		return &Rejection{Cause: StateCreating, State: d.local.State}
 	}
 	d.promote()
 	return nil

@@ -69,9 +69,9 @@ func (d *decision) updatePrimary(c *UpdatePrimary) error {
 		return reject(NoReplica)
 	}
 	if s := d.local.status(to); s == nil || s.Inc != m.Inc {
-		return &Refusal{Cause: TargetNotEnabled, State: Creating, Region: to}
+		return &Rejection{Cause: TargetNotEnabled, State: Creating, Region: to}
 	} else if s.State != Enabled {
-		return &Refusal{Cause: TargetNotEnabled, State: s.State, Region: to}
+		return &Rejection{Cause: TargetNotEnabled, State: s.State, Region: to}
 	}
 	r := d.nextRecord()
 	r.Attempt++
@@ -101,7 +101,7 @@ func (d *decision) relinquish() {
 
 // newCertificate returns an unsigned certificate stating that Region from started the epoch of
 // record r. The replication layer signs it when sending.
-func newCertificate(r Shared, from string) Certificate {
+func newCertificate(r Record, from string) Certificate {
 	v := r.Version
 	return Certificate{Gen: v.Gen, GenBy: v.GenBy, Epoch: v.Epoch, From: from, To: r.Primary}
 }

@@ -64,7 +64,7 @@ func (d *decision) handleUnlisted(c *ReceiveRecord, m *Member) {
 // if it does not (rule R14). The record must be newer than the local one. The usual cause is log
 // loss that the Region was not informed of; writing again could then give two records the same
 // version.
-func (d *decision) invariantViolation(r *Shared) string {
+func (d *decision) invariantViolation(r *Record) string {
 	self, own := d.env.Region, d.local.Shared.Version
 	switch {
 	case r.Writer == self:
@@ -182,7 +182,7 @@ func (d *decision) releaseOrphan() {
 //
 // This keeps recovery responses final (rule R13). Otherwise a replica that had reported lacking a
 // material could then receive the last copy, which the primary would never learn of.
-func (d *decision) admissibleMaterials(from string, r *Shared, carried []MaterialID) []MaterialID {
+func (d *decision) admissibleMaterials(from string, r *Record, carried []MaterialID) []MaterialID {
 	own := &d.local.Shared
 	fromPrimary := from == "" || from == own.Primary
 	if r.Version.sameTerm(own.Version) && (own.Primary == d.env.Region || fromPrimary || !d.primaryRecovering()) {
@@ -207,7 +207,7 @@ func (d *decision) finishCreate(c *FinishCreate) {
 	if !d.local.Live() || d.local.Complete {
 		return
 	}
-	d.importMaterials(d.admissibleMaterials(c.From, &Shared{Version: c.Of}, c.Materials))
+	d.importMaterials(d.admissibleMaterials(c.From, &Record{Version: c.Of}, c.Materials))
 	if !Completable(&d.local) {
 		return
 	}
@@ -242,7 +242,7 @@ func (d *decision) receiveStatus(c *ReceiveStatus) {
 	if !d.isPrimary() {
 		return
 	}
-	if TakesBack(&d.local, s) {
+	if ShouldReadmit(&d.local, s) {
 		d.readmit(s)
 	}
 	d.salvage(s, c.Carried)

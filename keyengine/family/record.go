@@ -140,7 +140,7 @@ type Member struct {
 // Record is the key record: the versioned state that all members of a multi-Region key share. Only
 // the primary writes it, and Version orders all records that the key will ever have. Copies share
 // slices, so a record is replaced, never modified in place.
-type Shared struct {
+type Record struct {
 	Version   Version    `cbor:"1,keyasint"`
 	Partition string     `cbor:"2,keyasint"`
 	Account   string     `cbor:"3,keyasint"`
@@ -164,7 +164,7 @@ type Shared struct {
 
 // Equal reports whether two key records have the same content. It compares fields by hand because
 // reflect.DeepEqual would take a tenth of the simulation's running time.
-func (r *Shared) Equal(o *Shared) bool {
+func (r *Record) Equal(o *Record) bool {
 	return r.Version == o.Version && r.Partition == o.Partition && r.Account == o.Account && r.KeyID == o.KeyID &&
 		r.Primary == o.Primary && r.Writer == o.Writer && r.Multi == o.Multi && r.Spec == o.Spec && r.Usage == o.Usage && r.Origin == o.Origin &&
 		slices.EqualFunc(r.Members, o.Members, sameMember) && slices.Equal(r.Materials, o.Materials) &&
@@ -205,13 +205,13 @@ type Certificate struct {
 }
 
 // MemberState is one Region's complete state of one key. It is stored in the key's "f/" row.
-type Local struct {
+type MemberState struct {
 	State        State         `cbor:"1,keyasint"`
 	Updating     bool          `cbor:"2,keyasint,omitempty"` // in a handoff; cryptographic operations continue
 	Complete     bool          `cbor:"3,keyasint,omitempty"` // has at some point held all material in its record
 	Orphan       bool          `cbor:"4,keyasint,omitempty"` // deleted, but keeps key material for salvage (rule R11)
 	Inc          Version       `cbor:"5,keyasint"`
-	Shared       Shared        `cbor:"6,keyasint"`
+	Shared       Record        `cbor:"6,keyasint"`
 	Signature    []byte        `cbor:"7,keyasint,omitempty"` // the writer's signature of Shared; empty if written locally
 	Held         []MaterialID  `cbor:"8,keyasint,omitempty"` // key material stored in this Region, sorted
 	SV           uint64        `cbor:"9,keyasint,omitempty"`

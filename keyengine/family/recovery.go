@@ -29,7 +29,7 @@ func (d *decision) minStatusVersion() uint64 {
 // advance recovery take effect. Statuses and ticks are ignored, and client commands are rejected.
 func (d *decision) decideSuspended(c Command) error {
 	d.restartRecoveryIfNeeded()
-	if Resumes(d.env.Region, &d.local) { // recovery started with no Region to query
+	if CanResume(d.env.Region, &d.local) { // recovery started with no Region to query
 		d.resume()
 		return d.dispatch(c)
 	}
@@ -72,7 +72,7 @@ func (d *decision) restartRecoveryIfNeeded() {
 // awaitAllPeers discards the recovery responses received so far and waits for every Region again,
 // except those that an operator declared lost.
 func (d *decision) awaitAllPeers() {
-	all := slices.DeleteFunc(Awaited(d.env.Region, d.env.Peers, &d.local.Shared), d.declaredLost)
+	all := slices.DeleteFunc(RecoveryPeers(d.env.Region, d.env.Peers, &d.local.Shared), d.declaredLost)
 	if !slices.Equal(all, d.local.Awaits) {
 		d.emit(FamilySuspended{Awaits: all})
 	}
@@ -115,7 +115,7 @@ func (d *decision) declaredLost(region string) bool { return slices.Contains(d.l
 // forgotFamily reports whether record r proves that the local Region lost a key with its log. That
 // is so if the key is unknown here, yet r names this Region as writer or primary, or lists it as a
 // member added in an earlier life (recovery epoch).
-func (d *decision) forgotFamily(r *Shared) bool {
+func (d *decision) forgotFamily(r *Record) bool {
 	if d.env.Life <= 1 || !d.local.Shared.Version.IsZero() {
 		return false
 	}
@@ -124,14 +124,14 @@ func (d *decision) forgotFamily(r *Shared) bool {
 }
 
 // suspend starts recovery (rule R13) for a key whose lost history is revealed by record r.
-func (d *decision) suspend(r *Shared) {
-	d.emit(FamilySuspended{Awaits: Awaited(d.env.Region, d.env.Peers, r)})
+func (d *decision) suspend(r *Record) {
+	d.emit(FamilySuspended{Awaits: RecoveryPeers(d.env.Region, d.env.Peers, r)})
 }
 
 // RecoveryPeers returns, sorted, the Regions that must respond before region resumes a suspended
 // key: every other cluster Region that r has not fenced, and every other member of r that is not
 // gone. Non-members are included because r may be stale.
-func Awaited(region string, peers []string, r *Shared) []string {
+func RecoveryPeers(region string, peers []string, r *Record) []string {
 	var out []string
 	for _, p := range peers {
 		if m := r.member(p); p != region && (m == nil || !m.Fenced) {
@@ -220,7 +220,7 @@ func (d *decision) primaryRecovering() bool {
 // Region from is in a different primary term than l, or is a member that has no record yet. Such a
 // Region could still accept key material from that term's primary, so it must be sent l's record
 // and queried again.
-func Outdated(l *Local, from string, version Version) bool {
+func Outdated(l *MemberState, from string, version Version) bool {
 	if version.IsZero() {
 		m := l.Shared.member(from)
 		return m != nil && !m.Gone
@@ -246,21 +246,21 @@ func (d *decision) stopAwaiting(region string) error {
 // WaitsFor reports whether the recovery of Region self's key may be blocked on region. That
 // includes a region that has already responded, because other Regions' responses count only once
 // they know its current life (recovery epoch).
-func WaitsFor(self string, l *Local, region string) bool {
+func WaitsFor(self string, l *MemberState, region string) bool {
 	return l.Suspended && region != self && len(l.Awaits) > 0 && !slices.Contains(l.Lost, region)
 }
 
 // CanResume reports whether region's suspended key will resume with the next command, because all
 // Regions have responded. A replica that still lacks key material keeps waiting until the primary
 // either sends the material or drops it from the record.
-func Resumes(region string, l *Local) bool {
+func CanResume(region string, l *MemberState) bool {
 	return l.Suspended && len(l.Awaits) == 0 && (!l.Live() || l.Shared.Primary == region || l.Shared.Ended || l.hasAllMaterials())
 }
 
 // resume ends a key's suspension if recovery is complete. A primary continues in a new generation.
 // A replica takes the steps that were deferred during recovery.
 func (d *decision) resume() {
-	if !Resumes(d.env.Region, &d.local) {
+	if !CanResume(d.env.Region, &d.local) {
 		return
 	}
 	if d.local.Live() && d.local.Shared.Ended && !d.local.Complete { // an incomplete replica cannot outlive its family; see survives
@@ -296,7 +296,7 @@ func unauthorizedReason(h *Handoff) string {
 // needs every material in the record, even a pending one, because the primary may rely on a status
 // sent before the log was lost. A replica that was once complete must also hold at least one
 // material: if the record has none, the primary will salvage the replica's.
-func (l *Local) hasAllMaterials() bool {
+func (l *MemberState) hasAllMaterials() bool {
 	r := &l.Shared
 	return r.External() || holdsAll(l.Held, r.Materials) && !(l.Complete && r.Current.IsZero() && len(l.Held) == 0)
 }

@@ -34,7 +34,7 @@ func (s *fixture) beginLife(name string) {
 	if l.Shared.Version.IsZero() {
 		return
 	}
-	e := FamilySuspended{Awaits: Awaited(name, s.env(name).Peers, &l.Shared)}
+	e := FamilySuspended{Awaits: RecoveryPeers(name, s.env(name).Peers, &l.Shared)}
 	Evolve(name, l, e)
 	s.printf("%s", Describe(e))
 }
@@ -46,10 +46,10 @@ func (s *fixture) query(from, to string, options []string) {
 	missing := without(l.Held, requester.Held)
 	hear := Hear{From: to, Life: s.life(from), Lives: s.env(to).Lives, Version: l.Shared.Version, Held: missing}
 	if l.Live() {
-		hear.Lacks = Lacks(l)
+		hear.Lacks = MissingMaterials(l)
 	}
 	x := message{from: to, to: from, life: s.life(to), command: hear}
-	gives := Gives(from, l, missing)
+	gives := RecoveryMaterials(from, l, missing)
 	if requester.Shared.Version.Less(l.Shared.Version) || len(gives) > 0 {
 		x.command, x.then = ReceiveRecord{From: to, Record: l.Shared, Certificates: l.Certificates, Carried: gives}, hear
 	}

@@ -6,7 +6,7 @@ package family
 // that only it holds is salvaged (rule R11).
 
 // Lists reports whether the record lists incarnation inc in region as a member that is not gone.
-func (r *Shared) Lists(region string, inc Version) bool {
+func (r *Record) Lists(region string, inc Version) bool {
 	m := r.member(region)
 	return m != nil && !m.Gone && m.Inc == inc
 }
@@ -15,7 +15,7 @@ func (r *Shared) Lists(region string, inc Version) bool {
 // current one. A rejoining member may not have that yet. Until it does, it uses the newest
 // non-pending material in the record that it holds, or else an unlisted one, which the primary will
 // salvage.
-func (l *Local) Encrypts() MaterialID {
+func (l *MemberState) EncryptionMaterial() MaterialID {
 	r := &l.Shared
 	if r.External() || len(l.Held) == 0 || has(l.Held, r.Current) {
 		return r.Current
@@ -36,14 +36,14 @@ func (l *Local) Encrypts() MaterialID {
 //   - The replica is incomplete and its family has ended, so no member can supply the missing key
 //     material. During recovery this check is deferred to resume, because the Region may have
 //     forgotten that it was promoted.
-func (d *decision) survives(r *Shared) bool {
+func (d *decision) survives(r *Record) bool {
 	m := r.member(d.env.Region)
 	return d.local.Live() && (m == nil || !m.Gone || m.Fenced || m.Inc.Less(d.local.Inc)) && (d.local.Complete || !r.Ended || d.local.Suspended)
 }
 
 // CausesRejoin reports whether receiving record r would make region's member rejoin its family with
 // a [Returned] event (rule R16).
-func Returns(region string, l *Local, r *Shared) bool {
+func CausesRejoin(region string, l *MemberState, r *Record) bool {
 	d := decision{env: Env{Region: region}, local: *l}
 	_, rejoins := d.rejoins(r)
 	return rejoins && l.Shared.Version.Less(r.Version) && d.survives(r)
@@ -52,7 +52,7 @@ func Returns(region string, l *Local, r *Shared) bool {
 // rejoins reports whether record r excludes the previously listed local member, replaces it as
 // primary without a handoff, or lists it under a new incarnation. It also returns the incarnation
 // to use from then on.
-func (d *decision) rejoins(r *Shared) (inc Version, rejoins bool) {
+func (d *decision) rejoins(r *Record) (inc Version, rejoins bool) {
 	self, inc := d.env.Region, d.local.Inc
 	if m := r.member(self); m != nil && inc.Less(m.Inc) { // replicated to again while it was fenced
 		return m.Inc, true
@@ -94,7 +94,7 @@ func (d *decision) reviveFamily() {
 // ShouldReadmit reports whether the primary, whose state is l, should list the sender of status s
 // as a member again (rule R16). The sender must be live and must have applied the current key
 // record, which shows that it knows it was excluded.
-func TakesBack(l *Local, s *Status) bool {
+func ShouldReadmit(l *MemberState, s *Status) bool {
 	m := l.Shared.member(s.From)
 	if s.Applied.Less(s.Inc) { // invalid: the incarnation is newer than the sender's own record
 		return false

@@ -50,9 +50,9 @@ const hour = int64(60 * 60 * 1000)
 type fixture struct {
 	t          testing.TB
 	now        int64
-	regions    map[string]*Local
+	regions    map[string]*MemberState
 	delayed    map[string]message
-	saved      map[string]Local
+	saved      map[string]MemberState
 	lives      map[string]uint64            // each Region's life (recovery epoch); absent means 1
 	knownLives map[string]map[string]uint64 // for each Region, the lives that it knows of its peers
 	out        strings.Builder
@@ -67,7 +67,7 @@ type message struct {
 
 func newFixture(t testing.TB) *fixture {
 	return &fixture{
-		t: t, now: 1_700_000_000_000, regions: map[string]*Local{}, delayed: map[string]message{}, saved: map[string]Local{},
+		t: t, now: 1_700_000_000_000, regions: map[string]*MemberState{}, delayed: map[string]message{}, saved: map[string]MemberState{},
 		lives: map[string]uint64{}, knownLives: map[string]map[string]uint64{},
 	}
 }
@@ -122,9 +122,9 @@ func (s *fixture) printf(format string, args ...any) {
 	s.out.WriteString("    " + fmt.Sprintf(format, args...) + "\n")
 }
 
-func (s *fixture) local(name string) *Local {
+func (s *fixture) local(name string) *MemberState {
 	if s.regions[name] == nil {
-		s.regions[name] = &Local{}
+		s.regions[name] = &MemberState{}
 	}
 	return s.regions[name]
 }
@@ -215,7 +215,7 @@ func (s *fixture) number(word string) int {
 }
 
 func newKey(arg string, options []string) Create {
-	c := Create{Record: Shared{Partition: "meridian", Account: "111122223333", KeyID: "mrk-1", Multi: true, Origin: "AWS_KMS"}}
+	c := Create{Record: Record{Partition: "meridian", Account: "111122223333", KeyID: "mrk-1", Multi: true, Origin: "AWS_KMS"}}
 	switch {
 	case slices.Contains(options, "external"):
 		c.Record.Origin = "EXTERNAL"
@@ -243,7 +243,7 @@ func (s *fixture) send(from, to, kind string, options []string) {
 	case "record":
 		c := ReceiveRecord{From: from, Record: l.Shared, Certificates: l.Certificates}
 		if !slices.Contains(options, "bare") {
-			c.Carried = Carries(from, l, Obligation{To: to, What: SendRecord})
+			c.Carried = MaterialsToSend(from, l, Obligation{To: to, What: SendRecord})
 		}
 		if slices.Contains(options, "refuse") {
 			c.Refuse = "quota exceeded"
@@ -252,7 +252,7 @@ func (s *fixture) send(from, to, kind string, options []string) {
 	case "status":
 		c := ReceiveStatus{Status: StatusOf(from, l)}
 		if !slices.Contains(options, "bare") {
-			c.Carried = Carries(from, l, Obligation{To: to, What: SendStatus})
+			c.Carried = MaterialsToSend(from, l, Obligation{To: to, What: SendStatus})
 		}
 		x.command = c
 	}
@@ -285,7 +285,7 @@ func (s *fixture) deliver(x message) {
 	case ReceiveStatus:
 		version = c.Status.Applied
 	}
-	if l := s.local(x.to); MustTell(l, version) {
+	if l := s.local(x.to); SenderIsStale(l, version) {
 		s.printf("responds with newer record %v", l.Shared.Version)
 	}
 }
@@ -329,8 +329,8 @@ func (s *fixture) printObligations() {
 	nothing := true
 	for _, name := range names {
 		for _, o := range Obligations(name, s.regions[name]) {
-			kind := map[What]string{SendRecord: "record", SendStatus: "status", SendQuestion: "question"}[o.What]
-			s.printf("%s must send %s its %s with%s", name, o.To, kind, shortIDs(Carries(name, s.regions[name], o)))
+			kind := map[MessageKind]string{SendRecord: "record", SendStatus: "status", SendQuestion: "question"}[o.What]
+			s.printf("%s must send %s its %s with%s", name, o.To, kind, shortIDs(MaterialsToSend(name, s.regions[name], o)))
 			nothing = false
 		}
 	}

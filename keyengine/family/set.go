@@ -83,7 +83,7 @@ func importable(offered, held []MaterialID, materials []Material) []MaterialID {
 }
 
 // member returns the record's entry for region, or nil. Callers must not modify the entry.
-func (r *Shared) member(region string) *Member {
+func (r *Record) member(region string) *Member {
 	for i := range r.Members {
 		if r.Members[i].Region == region {
 			return &r.Members[i]
@@ -116,7 +116,7 @@ func withImport(imports []Import, m Import) []Import {
 }
 
 // status returns the last status received from Region from, or nil. Callers must not modify it.
-func (l *Local) status(from string) *Status {
+func (l *MemberState) status(from string) *Status {
 	for i := range l.View {
 		if l.View[i].From == from {
 			return &l.View[i]

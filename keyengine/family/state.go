@@ -73,22 +73,22 @@ func rejectedIn(op string) stateSet {
 
 // Allows returns a [*Rejection] if the key does not exist or its state forbids operation op, such
 // as "Encrypt", and nil otherwise.
-func (l *Local) Allows(op string) error {
+func (l *MemberState) Allows(op string) error {
 	if err := l.mustExist(); err != nil {
 		return err
 	}
 	switch rejected := rejectedIn(op); {
 	case rejected&(1<<l.State) != 0 && op == "CancelKeyDeletion":
-		return &Refusal{Cause: NotPendingDeletion, State: l.State}
+		return &Rejection{Cause: NotPendingDeletion, State: l.State}
 	case rejected&(1<<l.State) != 0:
-		return &Refusal{Cause: CauseOf(l.State), State: l.State}
+		return &Rejection{Cause: CauseOf(l.State), State: l.State}
 	case rejected&onUpdating != 0 && l.Updating:
 		return reject(StateUpdating)
 	}
 	return nil
 }
 
-func (l *Local) mustExist() error {
+func (l *MemberState) mustExist() error {
 	switch {
 	case l.Orphan:
 		return reject(StateOrphan)

@@ -21,7 +21,7 @@ const (
 // Validate returns an error if a received key record is malformed. [Decide] assumes that records
 // have passed this check. Validate does not check the writer's authority; signatures and the
 // protocol rules do.
-func (r *Shared) Validate() error {
+func (r *Record) Validate() error {
 	v := r.Version
 	switch {
 	case v.Epoch == 0 || (v.Gen == 0) != (v.GenBy == ""):
@@ -41,7 +41,7 @@ func (r *Shared) Validate() error {
 	return r.validateMaterials()
 }
 
-func (r *Shared) validateMembers() error {
+func (r *Record) validateMembers() error {
 	for i := range r.Members {
 		m := &r.Members[i]
 		switch {
@@ -77,7 +77,7 @@ func (r *Shared) validateMembers() error {
 	return nil
 }
 
-func (r *Shared) validateMaterials() error {
+func (r *Record) validateMaterials() error {
 	for i := range r.Materials {
 		m := &r.Materials[i]
 		if m.ID.IsZero() || m.Number > MaxCount {

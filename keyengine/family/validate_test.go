@@ -10,31 +10,31 @@ func TestValidateRecord(t *testing.T) {
 	if r := primaryIn(Enabled).Shared; r.Validate() != nil {
 		t.Fatalf("valid record was rejected: %v", r.Validate())
 	}
-	for name, corrupt := range map[string]func(r *Shared){
-		"no version":                func(r *Shared) { r.Version = Version{} },
-		"generation without Region": func(r *Shared) { r.Version.Gen = 1 },
-		"sequence number too large": func(r *Shared) { r.Version.Seq = MaxCount + 1 },
-		"no key id":                 func(r *Shared) { r.KeyID = "" },
-		"no members":                func(r *Shared) { r.Members = nil },
-		"too many members":          func(r *Shared) { r.Members = make([]Member, MaxMembers+1) },
-		"member without Region":     func(r *Shared) { r.Members[0].Region = "" },
-		"members unsorted":          func(r *Shared) { r.Members[0].Region = "Z" },
-		"member twice":              func(r *Shared) { r.Members[1].Region = "A" },
-		"member from the future":    func(r *Shared) { r.Members[1].Inc.Seq = 9 },
-		"fenced but not gone":       func(r *Shared) { r.Members[1].Fenced = true },
-		"primary gone":              func(r *Shared) { r.Members[0].Gone = true },
-		"primary not a member":      func(r *Shared) { r.Primary = "C" },
-		"writer not a member":       func(r *Shared) { r.Writer = "C" },
-		"writer not primary":        func(r *Shared) { r.Writer = "B" },
-		"handoff to non-member":     func(r *Shared) { r.Handoff = &Handoff{To: "C"} },
-		"handoff to primary":        func(r *Shared) { r.Handoff = &Handoff{To: "A"} },
-		"stale handoff attempt":     func(r *Shared) { r.Handoff, r.Attempt = &Handoff{To: "B", Attempt: 1}, 2 },
-		"material without ID":       func(r *Shared) { r.Materials[0].ID = MaterialID{} },
-		"material twice":            func(r *Shared) { r.Materials = append(r.Materials, Material{ID: r.Materials[0].ID, Number: 2}) },
-		"materials unsorted":        func(r *Shared) { r.Materials = append(r.Materials, Material{ID: material("m2"), Number: 1}) },
-		"too many materials":        func(r *Shared) { r.Materials = make([]Material, MaxMaterials+1) },
-		"unlisted current":          func(r *Shared) { r.Current = material("m2") },
-		"unlisted pending":          func(r *Shared) { r.Pending = material("m2") },
+	for name, corrupt := range map[string]func(r *Record){
+		"no version":                func(r *Record) { r.Version = Version{} },
+		"generation without Region": func(r *Record) { r.Version.Gen = 1 },
+		"sequence number too large": func(r *Record) { r.Version.Seq = MaxCount + 1 },
+		"no key id":                 func(r *Record) { r.KeyID = "" },
+		"no members":                func(r *Record) { r.Members = nil },
+		"too many members":          func(r *Record) { r.Members = make([]Member, MaxMembers+1) },
+		"member without Region":     func(r *Record) { r.Members[0].Region = "" },
+		"members unsorted":          func(r *Record) { r.Members[0].Region = "Z" },
+		"member twice":              func(r *Record) { r.Members[1].Region = "A" },
+		"member from the future":    func(r *Record) { r.Members[1].Inc.Seq = 9 },
+		"fenced but not gone":       func(r *Record) { r.Members[1].Fenced = true },
+		"primary gone":              func(r *Record) { r.Members[0].Gone = true },
+		"primary not a member":      func(r *Record) { r.Primary = "C" },
+		"writer not a member":       func(r *Record) { r.Writer = "C" },
+		"writer not primary":        func(r *Record) { r.Writer = "B" },
+		"handoff to non-member":     func(r *Record) { r.Handoff = &Handoff{To: "C"} },
+		"handoff to primary":        func(r *Record) { r.Handoff = &Handoff{To: "A"} },
+		"stale handoff attempt":     func(r *Record) { r.Handoff, r.Attempt = &Handoff{To: "B", Attempt: 1}, 2 },
+		"material without ID":       func(r *Record) { r.Materials[0].ID = MaterialID{} },
+		"material twice":            func(r *Record) { r.Materials = append(r.Materials, Material{ID: r.Materials[0].ID, Number: 2}) },
+		"materials unsorted":        func(r *Record) { r.Materials = append(r.Materials, Material{ID: material("m2"), Number: 1}) },
+		"too many materials":        func(r *Record) { r.Materials = make([]Material, MaxMaterials+1) },
+		"unlisted current":          func(r *Record) { r.Current = material("m2") },
+		"unlisted pending":          func(r *Record) { r.Pending = material("m2") },
 	} {
 		r := primaryIn(Enabled).Shared
 		corrupt(&r)
@@ -88,14 +88,14 @@ func FuzzReceive(f *testing.F) {
 		f.Add([]byte(nil), canonical.Marshal(s), byte(1))
 	}
 	f.Fuzz(func(t *testing.T, record, status []byte, which byte) {
-		members := []*Local{nil, primaryIn(Enabled), updating(), orphaned(), primaryIn(Creating), primaryIn(PendingReplicaDeletion), primaryIn(Deleted)}
-		l := &Local{}
+		members := []*MemberState{nil, primaryIn(Enabled), updating(), orphaned(), primaryIn(Creating), primaryIn(PendingReplicaDeletion), primaryIn(Deleted)}
+		l := &MemberState{}
 		if m := members[int(which)%len(members)]; m != nil {
 			l = m
 		}
 		region := []string{"A", "B", "C"}[int(which/8)%3]
 		var commands []Command
-		var r Shared
+		var r Record
 		if canonical.Unmarshal(record, &r) == nil && r.Validate() == nil {
 			commands = append(commands, ReceiveRecord{Record: r, Carried: ids(r.Materials)})
 		}

@@ -34,7 +34,7 @@ type AssumeRole struct {
 type Tag struct{ Key, Value string }
 
 // RequestContext holds the Region, time and condition keys for authorizing a request.
-type Moment struct {
+type RequestContext struct {
 	Partition, Region string
 	Now               int64               // Unix milliseconds
 	Context           map[string][]string // transport condition keys, such as aws:SourceIp
@@ -42,7 +42,7 @@ type Moment struct {
 
 // AssumeRole validates and authorizes an STS AssumeRole request. The returned session does not have
 // an access key or timestamps yet.
-func (d *Directory) AssumeRole(m Moment, c *Caller, in AssumeRole) (*Session, *kmsapi.Fault) {
+func (d *Directory) AssumeRole(m RequestContext, c *Caller, in AssumeRole) (*Session, *kmsapi.Error) {
 	session, apiErr := in.check()
 	if apiErr != nil {
 		return nil, apiErr
@@ -70,7 +70,7 @@ func (d *Directory) AssumeRole(m Moment, c *Caller, in AssumeRole) (*Session, *k
 
 // authorize evaluates the caller's policies together with the role's trust policy, which acts as
 // the resource-based policy.
-func (in *AssumeRole) authorize(m Moment, c *Caller, a *account, r *role) *kmsapi.Fault {
+func (in *AssumeRole) authorize(m RequestContext, c *Caller, a *account, r *role) *kmsapi.Error {
 	actions := []string{"sts:AssumeRole"}
 	if len(in.Tags) > 0 {
 		actions = append(actions, "sts:TagSession")
@@ -101,7 +101,7 @@ func (in *AssumeRole) authorize(m Moment, c *Caller, a *account, r *role) *kmsap
 
 // inherit checks the session duration and applies the role chaining rules: it copies the role
 // chain, transitive tags and source identity from the calling session.
-func (s *Session) inherit(c *Caller, a *account, r *role, seconds int32) *kmsapi.Fault {
+func (s *Session) inherit(c *Caller, a *account, r *role, seconds int32) *kmsapi.Error {
 	switch {
 	case seconds > r.maxSeconds:
 		return kmsapi.Errorf(ValidationError, "The requested DurationSeconds exceeds the MaxSessionDuration set for this role.")
@@ -139,7 +139,7 @@ func (s *Session) inherit(c *Caller, a *account, r *role, seconds int32) *kmsapi
 }
 
 // checkSessionPolicies checks that each managed session policy exists in the account.
-func (a *account) checkSessionPolicies(arns []string) *kmsapi.Fault {
+func (a *account) checkSessionPolicies(arns []string) *kmsapi.Error {
 	for _, name := range arns {
 		p := a.policy(name)
 		if p == nil || !strings.HasPrefix(name, "arn:") || trimPartition(p.Name) != trimPartition(name) {
@@ -189,7 +189,7 @@ func parseRole(text string) (account, name string, ok bool) {
 }
 
 // denied returns an AccessDenied error in AWS's format, followed by the reason if there is one.
-func denied(c *Caller, action, resource, reason string) *kmsapi.Fault {
+func denied(c *Caller, action, resource, reason string) *kmsapi.Error {
 	text := "User: " + c.Who.ARN + " is not authorized to perform: " + action + " on resource: " + shorten(resource)
 	if reason != "" {
 		text += " because " + reason

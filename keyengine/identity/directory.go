@@ -131,14 +131,14 @@ func (d *Directory) Counts() (accounts, users, roles, keys int) {
 }
 
 // Credential is the secret and the owner of an active access key.
-type Known struct {
+type Credential struct {
 	Secret Secret
 	Caller *Caller
 }
 
 // AccessKeys returns the active access keys by ID. The callers' ARNs use the given partition.
-func (d *Directory) AccessKeys(partition string) map[string]Known {
-	known := map[string]Known{}
+func (d *Directory) AccessKeys(partition string) map[string]Credential {
+	known := map[string]Credential{}
 	if d == nil {
 		return known
 	}
@@ -147,7 +147,7 @@ func (d *Directory) AccessKeys(partition string) map[string]Known {
 			if k.active {
 				own := *c
 				own.AccessKeyID = k.id
-				known[k.id] = Known{k.secret, &own}
+				known[k.id] = Credential{k.secret, &own}
 			}
 		}
 	}

@@ -214,7 +214,7 @@ func TestAssumeRole(t *testing.T) {
 			if tt.change != nil {
 				tt.change(&in)
 			}
-			s, apiErr := d.AssumeRole(Moment{Partition: "aws", Region: "us-east-1", Now: 1}, tt.caller, in)
+			s, apiErr := d.AssumeRole(RequestContext{Partition: "aws", Region: "us-east-1", Now: 1}, tt.caller, in)
 			switch {
 			case apiErr == nil && tt.want != "":
 				t.Fatalf("allowed, want %s", tt.want)
@@ -244,7 +244,7 @@ func caller(t *testing.T, d *Directory, s *Session) *Caller {
 
 func TestRoleChaining(t *testing.T) {
 	d := example(t)
-	m := Moment{Partition: "aws", Region: "us-east-1", Now: 1}
+	m := RequestContext{Partition: "aws", Region: "us-east-1", Now: 1}
 	alice := d.AccessKeys("aws")["AKIAALICE00000000001"].Caller
 	assume := func(c *Caller, in AssumeRole) (*Session, error) {
 		s, apiErr := d.AssumeRole(m, c, in)
@@ -297,7 +297,7 @@ func TestSessionRevocation(t *testing.T) {
 		t.Error("a session outlives the access key that it was made with")
 	}
 	in := AssumeRole{RoleARN: auditor, SessionName: "s1", PolicyARNs: []string{"arn:aws:iam::111122223333:policy/limits/at-most"}}
-	s, apiErr := d.AssumeRole(Moment{Partition: "aws"}, d.AccessKeys("aws")["AKIAALICE00000000001"].Caller, in)
+	s, apiErr := d.AssumeRole(RequestContext{Partition: "aws"}, d.AccessKeys("aws")["AKIAALICE00000000001"].Caller, in)
 	if apiErr != nil {
 		t.Fatal(apiErr)
 	}

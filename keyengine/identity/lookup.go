@@ -9,13 +9,13 @@ import (
 )
 
 // PrincipalStatus describes whether the identity file defines a principal.
-type Standing uint8
+type PrincipalStatus uint8
 
 // Results of [Directory.LookupPrincipal].
 const (
-	Listed   Standing = iota // all of the principal's policies are known
-	Unlisted                 // the account is not in the file, so the IAM policies are unknown
-	Gone                     // the account is in the file, but the principal was deleted or never existed
+	Listed   PrincipalStatus = iota // all of the principal's policies are known
+	Unlisted                        // the account is not in the file, so the IAM policies are unknown
+	Gone                            // the account is in the file, but the principal was deleted or never existed
 )
 
 // uniqueIDPattern matches the unique IDs of IAM users (AIDA…) and roles (AROA…).
@@ -25,7 +25,7 @@ var uniqueIDPattern = regexp.MustCompile(`^A(IDA|ROA)[A-Z0-9]{12,124}$`)
 // [Directory.Principal], it also accepts principals that are not in the identity file, because key
 // policies can name any principal. It returns false only if name is malformed or in another
 // partition. For an unknown unique ID, it returns a nil caller and Gone.
-func (d *Directory) Asked(partition, name string) (*Caller, Standing, bool) {
+func (d *Directory) LookupPrincipal(partition, name string) (*Caller, PrincipalStatus, bool) {
 	if c, ok := d.service(name); ok {
 		return c, Listed, true
 	}
@@ -65,7 +65,7 @@ func (d *Directory) Asked(partition, name string) (*Caller, Standing, bool) {
 }
 
 // byID finds an IAM user or role by its unique ID.
-func (d *Directory) byID(partition, id string) (*Caller, Standing, bool) {
+func (d *Directory) byID(partition, id string) (*Caller, PrincipalStatus, bool) {
 	if d != nil {
 		for _, a := range d.accounts {
 			for _, u := range a.users {

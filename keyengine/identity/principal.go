@@ -7,7 +7,7 @@ import (
 )
 
 // MayExist reports whether the principal with the given ARN may exist. See [Directory.Identify].
-func (d *Directory) Knows(partition, name string) bool {
+func (d *Directory) MayExist(partition, name string) bool {
 	_, ok := d.Identify(partition, name)
 	return ok
 }
@@ -57,7 +57,7 @@ func (d *Directory) Principal(partition, name string) (*Caller, bool) {
 	switch {
 	case err != nil:
 		return d.service(name)
-	case p.Partition != partition || !d.Knows(partition, name):
+	case p.Partition != partition || !d.MayExist(partition, name):
 		return nil, false
 	case p.Resource == "root":
 		return d.RootCaller(partition, p.Account), true

@@ -31,7 +31,7 @@ var (
 	// ErrRemoteCaller means that an encoded RemoteCaller is malformed.
 	ErrRemoteCaller = errors.New("malformed caller identity from another Region")
 	// ErrUnknownCaller means that this Region's identity file does not define the remote caller.
-	ErrStranger = errors.New("caller is not defined in this Region's identity file")
+	ErrUnknownCaller = errors.New("caller is not defined in this Region's identity file")
 )
 
 // A RemoteCaller describes a caller to another Region, so that the peer can authorize the same
@@ -102,7 +102,7 @@ func DecodeRemoteCaller(b []byte) (*RemoteCaller, error) {
 func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, error) {
 	known, ok := d.Principal(partition, rc.ARN)
 	if !ok || known.Who.ARN != rc.ARN || known.Who.UserID != rc.UserID || known.Who.Account != rc.Account {
-		return nil, ErrStranger
+		return nil, ErrUnknownCaller
 	}
 	c := *known
 	c.AccessKeyID, c.Temporary, c.SourceIdentity = rc.AccessKeyID, rc.Temporary, rc.SourceID
@@ -112,7 +112,7 @@ func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, e
 	}
 	a, _, ok := d.roleOf(&c)
 	if !ok {
-		return nil, ErrStranger
+		return nil, ErrUnknownCaller
 	}
 	if err := c.applySession(a, rc.Tags, rc.Policy, rc.PolicyNames); err != nil {
 		return nil, ErrRemoteCaller
@@ -122,7 +122,7 @@ func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, e
 
 // AuditCaller builds a Caller for audit records without consulting the identity file. The result
 // has no policies and must not be used for authorization.
-func (rc *RemoteCaller) Named() *Caller {
+func (rc *RemoteCaller) AuditCaller() *Caller {
 	c := &Caller{AccessKeyID: rc.AccessKeyID, SourceIdentity: rc.SourceID, Temporary: rc.Temporary}
 	c.Who = policy.Principal{Kind: policy.Root, Account: rc.Account, ARN: rc.ARN, UserID: rc.UserID, Role: rc.Role, TokenIssued: rc.TokenIssued, MFA: rc.MFA}
 	p, err := arn.ParsePrincipal(rc.ARN)

@@ -16,7 +16,7 @@ func TestRemoteCallerRoundTrip(t *testing.T) {
 	d := example(t)
 	alice := d.AccessKeys("aws")["AKIAALICE00000000001"].Caller
 	assume := func(in AssumeRole) *Caller {
-		s, apiErr := d.AssumeRole(Moment{Partition: "aws"}, alice, in)
+		s, apiErr := d.AssumeRole(RequestContext{Partition: "aws"}, alice, in)
 		if apiErr != nil {
 			t.Fatal(apiErr)
 		}
@@ -57,7 +57,7 @@ func TestRemoteCallerRoundTrip(t *testing.T) {
 		if !reflect.DeepEqual(got.Who, c.Who) || got.AccessKeyID != c.AccessKeyID || got.SourceIdentity != c.SourceIdentity || got.SessionName != c.SessionName {
 			t.Errorf("%s: arrived as\n%+v, was\n%+v", name, got, c)
 		}
-		if named := read.Named().Who; named.Kind != c.Who.Kind || named.UserName != c.Who.UserName || named.Role != c.Who.Role || named.Account != c.Who.Account {
+		if named := read.AuditCaller().Who; named.Kind != c.Who.Kind || named.UserName != c.Who.UserName || named.Role != c.Who.Role || named.Account != c.Who.Account {
 			t.Errorf("%s: named %+v", name, named)
 		}
 		if !reflect.DeepEqual(got.Policies, c.Policies) {
@@ -82,7 +82,7 @@ func TestRemoteCallerValidation(t *testing.T) {
 		"no ARN, and no service's": {ARN: "x"},
 		"a role and no session":    {ARN: auditor, UserID: known.Who.UserID},
 	} {
-		if c, err := d.RemoteCaller("aws", &remoteCaller); !errors.Is(err, ErrStranger) {
+		if c, err := d.RemoteCaller("aws", &remoteCaller); !errors.Is(err, ErrUnknownCaller) {
 			t.Errorf("%s: %+v, %v", name, c, err)
 		}
 	}

@@ -114,7 +114,7 @@ func (r *reader) readShare(n *yaml.Node) (s Share, ok bool) {
 	}
 	ok = true
 	for _, action := range s.Actions {
-		if !strings.HasPrefix(action, "kms:") || !policy.AcrossAccounts(action) || action == "kms:CreateGrant" {
+		if !strings.HasPrefix(action, "kms:") || !policy.SupportsCrossAccount(action) || action == "kms:CreateGrant" {
 			r.Fail(n, "a share cannot allow %.64q: use a cross-account action such as kms:Sign", action)
 			ok = false
 		}
@@ -126,7 +126,7 @@ func (r *reader) readShare(n *yaml.Node) (s Share, ok bool) {
 		case err != nil:
 			r.Fail(n, "%.128q is neither an account nor the ARN of a user or role", name)
 			ok = false
-		case !r.d.Knows(p.Partition, name):
+		case !r.d.MayExist(p.Partition, name):
 			r.Fail(n, "unknown principal %.128q", name)
 			ok = false
 		}

@@ -77,7 +77,7 @@ func TestChangeShares(t *testing.T) {
 		{both[1:], []string{"444455556666"}, "[{[1] [4 9] []} {[2] [9] []}]"},
 		{both, nil, "[]"},
 	} {
-		left := fmt.Sprint(Unshared(shares, c.keys, c.principals))
+		left := fmt.Sprint(RemoveFromShares(shares, c.keys, c.principals))
 		left = strings.NewReplacer(key1, "1", key2, "2", "444455556666", "4", "999988887777", "9").Replace(left)
 		if left != c.want {
 			t.Errorf("without %v for %v: %s, want %s", c.keys, c.principals, left, c.want)

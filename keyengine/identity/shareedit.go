@@ -53,7 +53,7 @@ func WithShares(text []byte, shares []Share) ([]byte, error) {
 
 // RemoveFromShares returns the shares that remain after the keys are unshared from the principals.
 // If principals is empty, the keys are unshared from everyone.
-func Unshared(shares []Share, keys, principals []string) (left []Share) {
+func RemoveFromShares(shares []Share, keys, principals []string) (left []Share) {
 	without := func(list, removed []string) []string {
 		return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return slices.Contains(removed, s) })
 	}

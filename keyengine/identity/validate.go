@@ -8,7 +8,7 @@ import (
 
 // check validates the request parameters, using AWS's error messages, and returns a partially
 // filled session.
-func (in *AssumeRole) check() (*Session, *kmsapi.Fault) {
+func (in *AssumeRole) check() (*Session, *kmsapi.Error) {
 	s := &Session{Name: in.SessionName, Policy: in.Policy, PolicyNames: in.PolicyARNs, Transitive: in.Transitive, SourceID: in.SourceID}
 	switch {
 	case len(in.RoleARN) < 20 || len(in.RoleARN) > 2048:
@@ -50,6 +50,6 @@ func (in *AssumeRole) check() (*Session, *kmsapi.Fault) {
 	return s, nil
 }
 
-func invalid(value, field, constraint string) *kmsapi.Fault {
+func invalid(value, field, constraint string) *kmsapi.Error {
 	return kmsapi.Errorf(ValidationError, "1 validation error detected: Value '%s' at '%s' failed to satisfy constraint: %s", shorten(value), field, constraint)
 }

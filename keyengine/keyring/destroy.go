@@ -14,7 +14,7 @@ import (
 //
 // If the ring still has its master key, DestroyExcept first moves the KEKs of the retained leaves
 // below FirstLeaf into the key tree and destroys the master key. Until then, Destroy has no effect.
-func (r *Ring) Keep(leaves []uint64, next uint64) error {
+func (r *Ring) DestroyExcept(leaves []uint64, next uint64) error {
 	r.treeMu.Lock()
 	defer r.treeMu.Unlock()
 	leaves = slices.Sorted(slices.Values(leaves))
@@ -79,7 +79,7 @@ func (r *Ring) destroy(target span) {
 }
 
 // HasLeaf reports whether the ring still has the key-encryption key of a leaf.
-func (r *Ring) Holds(leaf uint64) bool {
+func (r *Ring) HasLeaf(leaf uint64) bool {
 	r.treeMu.RLock()
 	defer r.treeMu.RUnlock()
 	return leaf < FirstLeaf && r.master.Len() > 0 || r.tree.has(allLeaves, span{leaf, leaf})
@@ -93,7 +93,7 @@ func (r *Ring) Changes() uint64 { return r.changes.Load() }
 // earlier state such as a backup. next is the first unused leaf in that state. Leaves from next on
 // get fresh keys, because this ring may have destroyed them or used them for material that the
 // restored state does not contain.
-func (r *Ring) Reborn(clusterID string, next uint64, rand io.Reader) (*Ring, error) {
+func (r *Ring) Fork(clusterID string, next uint64, rand io.Reader) (*Ring, error) {
 	c := r.contents()
 	defer c.clear()
 	c.ClusterID = clusterID

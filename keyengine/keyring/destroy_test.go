@@ -39,8 +39,8 @@ func (w wrapped) decryptable(t testing.TB, r *keyring.Ring) (leaves []uint64) {
 		case !errors.Is(err, keyring.ErrDestroyed):
 			t.Errorf("leaf %d: %v", leaf, err)
 		}
-		if r.Holds(leaf) != (err == nil) {
-			t.Errorf("leaf %d: held is %t, opened %v", leaf, r.Holds(leaf), err)
+		if r.HasLeaf(leaf) != (err == nil) {
+			t.Errorf("leaf %d: held is %t, opened %v", leaf, r.HasLeaf(leaf), err)
 		}
 	}
 	slices.Sort(leaves)
@@ -67,7 +67,7 @@ func TestDestroy(t *testing.T) {
 	root := newRoot(t, 1)
 	rapid.Check(t, func(rt *rapid.T) {
 		ring := newRing(t, "us-east-1", 1)
-		if err := ring.Keep(nil, 0); err != nil {
+		if err := ring.DestroyExcept(nil, 0); err != nil {
 			t.Fatal(err)
 		}
 		leaf := rapid.OneOf(rapid.Uint64Range(keyring.FirstLeaf, keyring.FirstLeaf+20), rapid.Uint64Range(keyring.FirstLeaf, keyring.Transit-1))
@@ -97,7 +97,7 @@ func TestDestroyExcept(t *testing.T) {
 		all.add(t, ring, leaf)
 	}
 	for range 2 {
-		if err := ring.Keep([]uint64{5 * first, first + 1}, 5*first+1); err != nil {
+		if err := ring.DestroyExcept([]uint64{5 * first, first + 1}, 5*first+1); err != nil {
 			t.Fatal(err)
 		}
 		if got, want := all.decryptable(t, ring), []uint64{first + 1, 5 * first, 5*first + 1, 6 * first}; !slices.Equal(got, want) {
@@ -106,7 +106,7 @@ func TestDestroyExcept(t *testing.T) {
 	}
 	changes := ring.Changes()
 	ring.Destroy(first, first)
-	if err := ring.Keep([]uint64{5 * first, first + 1}, 5*first+1); err != nil || ring.Changes() != changes {
+	if err := ring.DestroyExcept([]uint64{5 * first, first + 1}, 5*first+1); err != nil || ring.Changes() != changes {
 		t.Errorf("nothing was to be destroyed, and the ring changed: %v", err)
 	}
 }
@@ -125,7 +125,7 @@ func TestMasterKeyMigration(t *testing.T) {
 		t.Fatalf("before migration, the ring decrypts only %v", got)
 	}
 	before := ring.Changes()
-	if err := ring.Keep([]uint64{7, 0}, 8); err != nil || ring.Changes() == before {
+	if err := ring.DestroyExcept([]uint64{7, 0}, 8); err != nil || ring.Changes() == before {
 		t.Fatalf("nothing changed: %v", err)
 	}
 	if got, want := all.decryptable(t, reload(t, root, ring)), []uint64{0, 7, keyring.FirstLeaf}; !slices.Equal(got, want) {
@@ -140,7 +140,7 @@ func TestMasterKeyMigration(t *testing.T) {
 // TestFork resumes from an earlier state with a ring that has since used and destroyed more leaves.
 func TestFork(t *testing.T) {
 	ring := newRing(t, "us-east-1", 1)
-	if err := ring.Keep(nil, 0); err != nil {
+	if err := ring.DestroyExcept(nil, 0); err != nil {
 		t.Fatal(err)
 	}
 	first := keyring.FirstLeaf
@@ -150,7 +150,7 @@ func TestFork(t *testing.T) {
 	}
 	ring.Destroy(first, first)
 	ring.Destroy(first+2, first+2)
-	next, err := ring.Reborn("another", first+2, rand.Reader) // the restored state has two key materials
+	next, err := ring.Fork("another", first+2, rand.Reader) // the restored state has two key materials
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,10 +172,10 @@ func TestFork(t *testing.T) {
 	for leaf := first + 2; leaf < first+4; leaf++ { // the original ring used both leaves and destroyed one
 		all.add(t, next, leaf)
 	}
-	if _, err := ring.Reborn("", first, rand.Reader); err == nil {
+	if _, err := ring.Fork("", first, rand.Reader); err == nil {
 		t.Error("accepted an empty cluster ID")
 	}
-	if _, err := ring.Reborn("another", first, strings.NewReader("short")); err == nil {
+	if _, err := ring.Fork("another", first, strings.NewReader("short")); err == nil {
 		t.Error("new keys without randomness")
 	}
 }
@@ -203,7 +203,7 @@ func TestRewrap(t *testing.T) {
 // BenchmarkAfterDeletions uses a ring in which a random half of 200,000 leaves are destroyed.
 func BenchmarkAfterDeletions(b *testing.B) {
 	ring := newRing(b, "us-east-1", 1)
-	if err := ring.Keep(nil, 0); err != nil {
+	if err := ring.DestroyExcept(nil, 0); err != nil {
 		b.Fatal(err)
 	}
 	const leaves = 200_000

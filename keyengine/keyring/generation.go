@@ -7,7 +7,7 @@ import (
 )
 
 // Generation identifies the ring's key tree. It stays the same while leaves are destroyed, and
-// changes with the cluster ID and whenever [Ring.Reborn] generates new keys. It is not secret.
+// changes with the cluster ID and whenever [Ring.Fork] generates new keys. It is not secret.
 func (r *Ring) Generation() string {
 	r.treeMu.RLock()
 	defer r.treeMu.RUnlock()

@@ -36,11 +36,11 @@ func TestDestroyMissing(t *testing.T) {
 				materials.add(t, old, leaf)
 			}
 			if !tc.master {
-				check(old.Keep(leaves, first+4))
+				check(old.DestroyExcept(leaves, first+4))
 			}
-			live, err := old.Reborn("cluster", first+2, rand.Reader)
+			live, err := old.Fork("cluster", first+2, rand.Reader)
 			check(err)
-			check(live.Keep([]uint64{2, first + 1}, 2*first))
+			check(live.DestroyExcept([]uint64{2, first + 1}, 2*first))
 
 			check(old.DestroyMissing(live, tc.end))
 			if got := materials.decryptable(t, old); !slices.Equal(got, tc.want) {

@@ -75,7 +75,7 @@ func (l *Lock) parse(text []byte) (*Root, error) {
 }
 
 // Note returns the lock note in the root key file, or "" if the file is not encrypted.
-func (s Safe) Note() (string, error) {
+func (s Store) Note() (string, error) {
 	text, err := readSecretFile(s.Root, maxRootBytes)
 	defer clear(text)
 	return Note(text), err
@@ -92,7 +92,7 @@ func Note(root []byte) string {
 }
 
 // Relock re-encrypts the root key file under a new lock. A nil lock stores the key unencrypted.
-func (s Safe) Relock(lock *Lock) error {
+func (s Store) Relock(lock *Lock) error {
 	root, err := loadRoot(s.Root, s.Lock)
 	if err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 //
 // Each Save ratchets the root key forward with a one-way function. Old keystore data that the file
 // system retains therefore cannot be decrypted with the current root key.
-type Safe struct {
+type Store struct {
 	Root     string // path of the root key file
 	Keystore string // path of the keystore file
 	Lock     *Lock  // encrypts the root key file; nil means unencrypted
@@ -20,7 +20,7 @@ type Safe struct {
 }
 
 // Create writes the ring under a new root key. It fails if either file already exists.
-func (s Safe) Create(r *Ring, rand io.Reader) error {
+func (s Store) Create(r *Ring, rand io.Reader) error {
 	root, keystore, err := r.Files(s.Lock, rand)
 	defer clear(root)
 	if err == nil {
@@ -60,7 +60,7 @@ func ReadFiles(root, keystore []byte, lock *Lock) (*Ring, error) {
 }
 
 // Open loads the ring. It rejects files with group or other permissions.
-func (s Safe) Open() (*Ring, error) {
+func (s Store) Open() (*Ring, error) {
 	for {
 		root, err := loadRoot(s.Root, s.Lock)
 		if err != nil {
@@ -81,7 +81,7 @@ func (s Safe) Open() (*Ring, error) {
 
 // open returns the ring and the root key that decrypted it. That is root, or its successor if a
 // Save was interrupted between writing the keystore and the root key.
-func (s Safe) open(root *Root) (*Ring, *Root, error) {
+func (s Store) open(root *Root) (*Ring, *Root, error) {
 	b, err := readSecretFile(s.Keystore, maxKeystoreBytes)
 	if err != nil {
 		return nil, nil, err
@@ -102,14 +102,14 @@ func (s Safe) open(root *Root) (*Ring, *Root, error) {
 
 // Save replaces the stored ring and ratchets the root key. After a crash, Open returns either the
 // old or the new ring.
-func (s Safe) Save(r *Ring, rand io.Reader) error {
+func (s Store) Save(r *Ring, rand io.Reader) error {
 	if err := s.save(r, rand); err != nil {
 		return fmt.Errorf("save key ring: %w", err)
 	}
 	return nil
 }
 
-func (s Safe) save(r *Ring, rand io.Reader) error {
+func (s Store) save(r *Ring, rand io.Reader) error {
 	root, err := loadRoot(s.Root, s.Lock)
 	if err != nil {
 		return err
@@ -147,7 +147,7 @@ func (s Safe) save(r *Ring, rand io.Reader) error {
 
 // Erase deletes and zeroes a decommissioned node's key ring files, as far as the file system
 // allows. It continues after an error, because erasing either file is enough.
-func (s Safe) Erase() error {
+func (s Store) Erase() error {
 	return errors.Join(eraseFile(s.Root), eraseFile(s.Keystore), s.Sweep())
 }
 
@@ -155,7 +155,7 @@ func (s Safe) Erase() error {
 // all later root keys derive, which would defeat crypto-shredding. Only the owning node may call
 // Sweep, and only before it saves, because another process cannot distinguish leftovers from a
 // write in progress.
-func (s Safe) Sweep() error {
+func (s Store) Sweep() error {
 	if err := errors.Join(eraseTempFiles(s.Root), eraseTempFiles(s.Keystore)); err != nil {
 		return fmt.Errorf("cannot erase temporary files of an interrupted key ring save; delete them manually: %w", err)
 	}

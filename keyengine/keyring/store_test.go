@@ -14,10 +14,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 )
 
-func newStore(t *testing.T, ring *keyring.Ring) keyring.Safe {
+func newStore(t *testing.T, ring *keyring.Ring) keyring.Store {
 	t.Helper()
 	dir := t.TempDir()
-	s := keyring.Safe{Root: filepath.Join(dir, "root.key"), Keystore: filepath.Join(dir, "keystore")}
+	s := keyring.Store{Root: filepath.Join(dir, "root.key"), Keystore: filepath.Join(dir, "keystore")}
 	if err := s.Create(ring, rand.Reader); err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func newStore(t *testing.T, ring *keyring.Ring) keyring.Safe {
 // files is a snapshot of a Store's root key file and keystore.
 type files struct{ root, keystore []byte }
 
-func read(t *testing.T, s keyring.Safe) (f files) {
+func read(t *testing.T, s keyring.Store) (f files) {
 	t.Helper()
 	var errs [2]error
 	f.root, errs[0] = os.ReadFile(s.Root)
@@ -38,7 +38,7 @@ func read(t *testing.T, s keyring.Safe) (f files) {
 	return f
 }
 
-func (f files) write(t *testing.T, s keyring.Safe) {
+func (f files) write(t *testing.T, s keyring.Store) {
 	t.Helper()
 	if err := errors.Join(os.WriteFile(s.Root, f.root, 0o600), os.WriteFile(s.Keystore, f.keystore, 0o600)); err != nil {
 		t.Fatal(err)
@@ -190,7 +190,7 @@ func TestInterruptedSaveIsErased(t *testing.T) {
 			if err := s.Save(ring, rand.Reader); err != nil {
 				t.Fatal(err)
 			}
-			killed := keyring.Safe{Root: filepath.Join(dir, "root.key"), Keystore: filepath.Join(dir, "keystore")}
+			killed := keyring.Store{Root: filepath.Join(dir, "root.key"), Keystore: filepath.Join(dir, "keystore")}
 			parts, err := filepath.Glob(filepath.Join(dir, "*.tmp-*"))
 			if err != nil || len(parts) != 1 {
 				t.Fatalf("killed at %q, it left %q, %v", at, parts, err)
@@ -237,7 +237,7 @@ func TestOpenRejectsLoosePermissions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := (keyring.Safe{Root: s.Root, Keystore: filepath.Dir(s.Root)}).Open(); err == nil {
+	if _, err := (keyring.Store{Root: s.Root, Keystore: filepath.Dir(s.Root)}).Open(); err == nil {
 		t.Error("Open accepted a directory as the keystore")
 	}
 	if err := os.Remove(s.Keystore); err != nil {
@@ -254,7 +254,7 @@ func TestFailedCreateLeavesNoRootKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	s := keyring.Safe{Root: filepath.Join(dir, "root.key"), Keystore: filepath.Join(dir, "missing", "keystore")}
+	s := keyring.Store{Root: filepath.Join(dir, "root.key"), Keystore: filepath.Join(dir, "missing", "keystore")}
 	if err := s.Create(ring, rand.Reader); err == nil {
 		t.Fatal("Create succeeded in a missing directory")
 	}
@@ -266,7 +266,7 @@ func TestFailedCreateLeavesNoRootKey(t *testing.T) {
 
 func TestSweepTreatsNamesLiterally(t *testing.T) {
 	dir := t.TempDir()
-	s := keyring.Safe{Root: filepath.Join(dir, "root[1]"), Keystore: filepath.Join(dir, "keystore")}
+	s := keyring.Store{Root: filepath.Join(dir, "root[1]"), Keystore: filepath.Join(dir, "keystore")}
 	own, other := s.Root+".tmp-1", filepath.Join(dir, "root1.tmp-1")
 	for _, path := range []string{own, other} {
 		if err := os.WriteFile(path, []byte("secret"), 0o600); err != nil {

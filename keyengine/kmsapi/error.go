@@ -3,7 +3,7 @@ package kmsapi
 import "fmt"
 
 // Error is a KMS API error that is returned to the client.
-type Fault struct {
+type Error struct {
 	// Code is the error type, such as NotFoundException.
 	Code string
 	// Message is the human-readable description. It must never contain secrets.
@@ -14,12 +14,12 @@ type Fault struct {
 
 // Errorf returns an API error with the given code and a formatted message. Unlike fmt.Errorf, it
 // does not wrap errors.
-func Errorf(code, format string, args ...any) *Fault {
-	return &Fault{Code: code, Message: fmt.Sprintf(format, args...)}
+func Errorf(code, format string, args ...any) *Error {
+	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
 // Error implements error.
-func (f *Fault) Error() string {
+func (f *Error) Error() string {
 	if f.Message == "" {
 		return f.Code
 	}
@@ -43,7 +43,7 @@ const (
 
 // StatusCode returns the HTTP status of the error: by default 400 for client errors, and 5xx, which
 // SDKs retry, for server errors.
-func (f *Fault) StatusCode() int {
+func (f *Error) StatusCode() int {
 	switch {
 	case f.Status != 0:
 		return f.Status
@@ -56,4 +56,4 @@ func (f *Fault) StatusCode() int {
 }
 
 // Retryable reports whether the service model marks the error code as a server error.
-func (f *Fault) Retryable() bool { return isServerError(f.Code) }
+func (f *Error) Retryable() bool { return isServerError(f.Code) }

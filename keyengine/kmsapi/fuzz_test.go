@@ -62,14 +62,14 @@ func FuzzRequest(f *testing.F) {
 		}
 		in := op.New()
 		if err := in.UnmarshalJSON(body); err != nil {
-			var apiErr *Fault
+			var apiErr *Error
 			if !errors.As(err, &apiErr) || apiErr.Code != SerializationException || apiErr.Message == "" {
 				t.Fatalf("decoding failed with %v", err)
 			}
 			return
 		}
 		if err := Validate(in); err != nil {
-			var apiErr *Fault
+			var apiErr *Error
 			if !errors.As(err, &apiErr) || apiErr.Code != ValidationException || len(apiErr.Message) > 32<<10 {
 				t.Fatalf("validation failed with %v", err)
 			}

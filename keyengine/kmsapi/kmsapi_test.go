@@ -67,7 +67,7 @@ func TestOperations(t *testing.T) {
 
 func TestError(t *testing.T) {
 	for _, tt := range []struct {
-		fault     *Fault
+		fault     *Error
 		status    int
 		retryable bool
 		text      string
@@ -77,7 +77,7 @@ func TestError(t *testing.T) {
 		{Errorf(KMSInternalException, ""), 500, true, "KMSInternalException"},
 		{Errorf(KeyUnavailableException, ""), 500, true, "KeyUnavailableException"},
 		{Errorf(DependencyTimeoutException, ""), 503, true, "DependencyTimeoutException"},
-		{&Fault{Code: "Odd", Status: 413}, 413, false, "Odd"},
+		{&Error{Code: "Odd", Status: 413}, 413, false, "Odd"},
 	} {
 		if got := tt.fault.StatusCode(); got != tt.status {
 			t.Errorf("%v: status %d, want %d", tt.fault, got, tt.status)

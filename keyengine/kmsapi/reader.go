@@ -20,7 +20,7 @@ type reader struct {
 	data  []byte
 	pos   int
 	depth int
-	err   *Fault
+	err   *Error
 }
 
 func (r *reader) fail(format string, args ...any) {

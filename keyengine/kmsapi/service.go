@@ -93,7 +93,7 @@ func (c *Call) Set(name, value string) {
 }
 
 // ResponseHeader returns the value of a header added by Set, or "" if there is none.
-func (c *Call) Replied(name string) string {
+func (c *Call) ResponseHeader(name string) string {
 	for _, h := range c.Reply {
 		if h.Name == name {
 			return h.Value

@@ -16,7 +16,7 @@ type Decision struct {
 	// decision did not depend on delegation.
 	Via Where
 	// Near lists the statements and grants that almost matched. Only Explain sets it.
-	Near []Near
+	Near []NearMiss
 }
 
 // Reason is why a request was allowed or denied.
@@ -64,7 +64,7 @@ type Where struct {
 }
 
 // NearMiss is a statement or grant that almost matched a request.
-type Near struct {
+type NearMiss struct {
 	Where
 	Deny   bool
 	Failed []string // one message per element or condition that did not match

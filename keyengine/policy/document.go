@@ -195,15 +195,15 @@ func (s *Statement) checkTrust() error {
 
 // principalsOf parses a Principal or NotPrincipal element: "*" or an object keyed by principal
 // type.
-func (g grammar) principalsOf(m member) ([]Whom, error) {
+func (g grammar) principalsOf(m member) ([]PrincipalRef, error) {
 	if m.value == "*" {
-		return []Whom{{"AWS", "*"}}, nil
+		return []PrincipalRef{{"AWS", "*"}}, nil
 	}
 	o, ok := m.value.(object)
 	if !ok || len(o) == 0 {
 		return nil, fmt.Errorf("the element %s is neither * nor an object of principals", m.name)
 	}
-	var principals []Whom
+	var principals []PrincipalRef
 	for _, typed := range o {
 		switch typed.name {
 		case "AWS", "Service", "Federated", "CanonicalUser":
@@ -215,7 +215,7 @@ func (g grammar) principalsOf(m member) ([]Whom, error) {
 			return nil, err
 		}
 		for _, name := range names {
-			w := Whom{typed.name, name}
+			w := PrincipalRef{typed.name, name}
 			if !w.valid() {
 				return nil, g.invalidPrincipal(w)
 			}
@@ -227,7 +227,7 @@ func (g grammar) principalsOf(m member) ([]Whom, error) {
 
 // invalidPrincipal returns the error for a malformed principal, in the wording of KMS for key
 // policies and of IAM otherwise.
-func (g grammar) invalidPrincipal(w Whom) error {
+func (g grammar) invalidPrincipal(w PrincipalRef) error {
 	detail := awsMessage(fmt.Sprintf("Invalid principal in policy: %q:%.256q", w.Type, w.Name))
 	switch {
 	case !g.versioned:
@@ -240,14 +240,14 @@ func (g grammar) invalidPrincipal(w Whom) error {
 
 // InvalidPrincipals returns the API error for a key policy that names a nonexistent principal. As
 // in AWS, the error does not identify the principal.
-func InvalidPrincipals() *kmsapi.Fault {
+func InvalidPrincipals() *kmsapi.Error {
 	return kmsapi.Errorf(kmsapi.MalformedPolicyDocumentException, "Policy contains a statement with one or more invalid principals.")
 }
 
 // detailedError pairs a detailed policy error with the less specific API error that AWS returns.
 type detailedError struct {
 	error
-	apiErr *kmsapi.Fault
+	apiErr *kmsapi.Error
 }
 
 func (e *detailedError) Unwrap() error { return e.apiErr }
@@ -262,7 +262,7 @@ var (
 )
 
 // valid reports whether the principal's name is well formed for its type.
-func (ref Whom) valid() bool {
+func (ref PrincipalRef) valid() bool {
 	switch ref.Type {
 	case "AWS":
 		return validPrincipal(ref.Name)

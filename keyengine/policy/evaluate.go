@@ -312,7 +312,7 @@ func (v *verdict) allowedByResource() Decision {
 
 // crossAccount authorizes a request from another account, which both accounts must allow.
 func (v *verdict) crossAccount() Decision {
-	if !AcrossAccounts(v.e.Action) {
+	if !SupportsCrossAccount(v.e.Action) {
 		return Decision{Reason: NoCrossAccount}
 	}
 	d, capped := v.grant()
@@ -398,7 +398,7 @@ func (p *Principal) grantees() []grantee {
 }
 
 // SupportsCrossAccount reports whether principals in other accounts can use the action.
-func AcrossAccounts(action string) bool {
+func SupportsCrossAccount(action string) bool {
 	op, ok := strings.CutPrefix(action, "kms:")
 	if !ok {
 		return true

@@ -32,10 +32,10 @@ func Explain(r *Request, p *Policies) Decision {
 // explanation collects the statements and grants that almost matched a request.
 type explanation struct {
 	e    *evaluation
-	near []Near
+	near []NearMiss
 }
 
-func (x *explanation) add(n Near) {
+func (x *explanation) add(n NearMiss) {
 	if len(x.near) < MaxNear {
 		x.near = append(x.near, n)
 	}
@@ -53,7 +53,7 @@ func (x *explanation) read(l Layer, level int, list []Attached) {
 			}
 			w := a.where(l, a.Name, i)
 			w.Level = level
-			x.add(Near{Where: w, Deny: a.rules[i].deny, Failed: failed})
+			x.add(NearMiss{Where: w, Deny: a.rules[i].deny, Failed: failed})
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (r *rule) failures(e *evaluation, s *Statement) (parts int, failed []string
 // the caller's ARN, and "" otherwise.
 func (r *rule) recreatedHint(p *Principal) string {
 	for _, w := range r.principals {
-		if w.form == formARN && !p.Is(w.id) && (w.name == p.ARN || w.name == p.Role) {
+		if w.form == formARN && !p.MatchesID(w.id) && (w.name == p.ARN || w.name == p.Role) {
 			return fmt.Sprintf(": %s had unique ID %s when the policy was set, and has since been re-created", w.name, w.id)
 		}
 	}
@@ -119,7 +119,7 @@ func (x *explanation) grants() {
 				return
 			}
 			if why := grant.WhyNot(op, x.e.EncryptionContext); why != "" {
-				x.add(Near{Where: Where{Layer: LayerGrant, Grant: id}, Failed: []string{why}})
+				x.add(NearMiss{Where: Where{Layer: LayerGrant, Grant: id}, Failed: []string{why}})
 			}
 		}
 	}
@@ -132,7 +132,7 @@ func listed(these, allBut []string) string {
 	return quoted(these)
 }
 
-func nameAll(list []Whom) []string {
+func nameAll(list []PrincipalRef) []string {
 	if list == nil {
 		return nil
 	}

@@ -51,8 +51,8 @@ type Document struct {
 type Statement struct {
 	Sid           string
 	Deny          bool // true if Effect is Deny, false if Allow
-	Principals    []Whom
-	NotPrincipals []Whom
+	Principals    []PrincipalRef
+	NotPrincipals []PrincipalRef
 	Actions       []string
 	NotActions    []string
 	Resources     []string // empty in key policies and trust policies
@@ -78,7 +78,7 @@ func (d *Document) ARNs() iter.Seq2[*Statement, string] {
 // BindIDs returns a copy of the document in which each principal ARN matches only the user or role
 // with the unique ID id(arn). As in AWS, a re-created principal then loses its access. If id
 // returns "", the ARN alone is matched.
-func (d *Document) For(id func(arn string) string) *Document {
+func (d *Document) BindIDs(id func(arn string) string) *Document {
 	bound := *d
 	bound.rules = slices.Clone(d.rules)
 	for i := range bound.rules {
@@ -94,7 +94,7 @@ func (d *Document) For(id func(arn string) string) *Document {
 }
 
 // PrincipalRef is one entry in a Principal or NotPrincipal element. "*" is represented as {AWS, *}.
-type Whom struct {
+type PrincipalRef struct {
 	Type string // AWS, Service, Federated or CanonicalUser
 	Name string
 }
@@ -137,7 +137,7 @@ func Parse(text string) (*Document, error) {
 	}
 	doc, err := read(text, keyPolicyGrammar)
 	if err != nil {
-		var apiErr *kmsapi.Fault
+		var apiErr *kmsapi.Error
 		if errors.As(err, &apiErr) {
 			return nil, apiErr
 		}
@@ -150,7 +150,7 @@ var keyPolicyGrammar = grammar{versioned: true, principals: true}
 
 // Diagnose validates a key policy like Parse, but returns a detailed error with a location instead
 // of AWS's message. It returns nil for a valid policy.
-func Defect(text string) error {
+func Diagnose(text string) error {
 	if _, err := Parse(text); err == nil {
 		return nil
 	}

@@ -45,7 +45,7 @@ func TestDefault(t *testing.T) {
 	want := []policy.Statement{{
 		Sid:        "Enable IAM User Permissions",
 		Line:       5,
-		Principals: []policy.Whom{{Type: "AWS", Name: "arn:aws-cn:iam::111122223333:root"}},
+		Principals: []policy.PrincipalRef{{Type: "AWS", Name: "arn:aws-cn:iam::111122223333:root"}},
 		Actions:    []string{"kms:*"},
 	}}
 	if doc.Version != "2012-10-17" || doc.ID != "key-default-1" || !reflect.DeepEqual(doc.Statements, want) {
@@ -70,11 +70,11 @@ func TestParse(t *testing.T) {
 	}
 	want := []policy.Statement{
 		{
-			Sid: "with spaces é", Principals: []policy.Whom{{Type: "AWS", Name: "*"}}, Actions: []string{"kms:Decrypt", "kms:Generate*"},
+			Sid: "with spaces é", Principals: []policy.PrincipalRef{{Type: "AWS", Name: "*"}}, Actions: []string{"kms:Decrypt", "kms:Generate*"},
 			Conditions: []policy.Condition{{Operator: "Bool", Key: "kms:GrantIsForAWSResource", Values: []string{"true"}}},
 		},
 		{
-			Deny: true, NotPrincipals: []policy.Whom{{Type: "AWS", Name: "111122223333"}, {Type: "AWS", Name: "arn:aws:iam::111122223333:role/a/b"}},
+			Deny: true, NotPrincipals: []policy.PrincipalRef{{Type: "AWS", Name: "111122223333"}, {Type: "AWS", Name: "arn:aws:iam::111122223333:role/a/b"}},
 			NotActions: []string{"kms:Describe*"},
 			Conditions: []policy.Condition{{Operator: "ForAnyValue:StringLikeIfExists", Key: "kms:EncryptionContext:ab", Values: []string{"x", "7"}}},
 		},
@@ -89,7 +89,7 @@ func TestParse(t *testing.T) {
 
 func TestOneStatementWithoutAList(t *testing.T) {
 	doc, err := policy.Parse(`{"Version":"2008-10-17","Statement":{"Effect":"Allow","Principal":{"Service":"x.amazonaws.com"},"Action":"*","Resource":"*"}}`)
-	if err != nil || len(doc.Statements) != 1 || doc.Statements[0].Principals[0] != (policy.Whom{Type: "Service", Name: "x.amazonaws.com"}) {
+	if err != nil || len(doc.Statements) != 1 || doc.Statements[0].Principals[0] != (policy.PrincipalRef{Type: "Service", Name: "x.amazonaws.com"}) {
 		t.Errorf("%+v, %v", doc, err)
 	}
 }
@@ -172,7 +172,7 @@ func TestSize(t *testing.T) {
 }
 
 func code(err error) string {
-	var f *kmsapi.Fault
+	var f *kmsapi.Error
 	if !errors.As(err, &f) {
 		return ""
 	}

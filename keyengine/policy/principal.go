@@ -44,7 +44,7 @@ type Principal struct {
 // MatchesID reports whether p is the user with the given unique ID, or a session of the role with
 // that ID. It also returns true if either ID is empty, as for an account outside the identity file,
 // so that only the ARN decides.
-func (p *Principal) Is(id string) bool {
+func (p *Principal) MatchesID(id string) bool {
 	own, _, _ := strings.Cut(p.UserID, ":")
 	return id == "" || own == "" || id == own || p.Kind == FederatedUser // a federated user's ID does not contain the issuing user's ID
 }
@@ -79,7 +79,7 @@ const (
 )
 
 // compilePrincipal compiles a principal that has already been validated.
-func compilePrincipal(p Whom) principalPattern {
+func compilePrincipal(p PrincipalRef) principalPattern {
 	switch {
 	case p.Name == "*" && (p.Type == "AWS" || p.Type == "Federated"):
 		return principalPattern{form: formAll}
@@ -133,7 +133,7 @@ func (pp *principalPattern) match(p *Principal) principalMatch {
 		return matchDelegated
 	case formARN:
 		switch {
-		case !p.Is(pp.id):
+		case !p.MatchesID(pp.id):
 		case p.ARN == pp.name:
 			return matchDirect
 		case p.Role == pp.name && p.Kind == RoleSession, p.User == pp.name && p.Kind == FederatedUser:
@@ -170,7 +170,7 @@ func exempts(list []principalPattern, p *Principal) bool {
 			return true
 		}
 		account = account || w.isAccount(p)
-		role = role || w.form == formARN && (w.name == p.Role || w.name == p.User) && p.Is(w.id)
+		role = role || w.form == formARN && (w.name == p.Role || w.name == p.User) && p.MatchesID(w.id)
 		self = self || w.form != formAccount && w.match(p) == matchDirect
 	}
 	switch p.Kind {

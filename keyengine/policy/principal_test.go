@@ -31,7 +31,7 @@ func TestBindIDs(t *testing.T) {
 			t.Fatal(err)
 		}
 		q := &policy.Request{Principal: session(tt.caller), Action: "kms:Decrypt", Resource: policy.Resource{ARN: "arn:aws:kms:us-east-1:111122223333:key/k", Account: "111122223333"}}
-		bound := doc.For(func(arn string) string {
+		bound := doc.BindIDs(func(arn string) string {
 			if arn == role {
 				return "AROAFIRST"
 			}

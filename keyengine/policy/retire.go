@@ -58,6 +58,6 @@ func (v *verdict) matchGrantPrincipal(name string) principalMatch {
 		}
 		return matchNone
 	}
-	w := compilePrincipal(Whom{Type: "AWS", Name: name})
+	w := compilePrincipal(PrincipalRef{Type: "AWS", Name: name})
 	return w.match(p)
 }

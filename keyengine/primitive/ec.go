@@ -41,7 +41,7 @@ type publicKeyInfo struct {
 func (c EC) Parse(raw []byte) ([]byte, error) {
 	var outer pkcs8
 	var inner ecPrivateKey
-	if !OneDER(raw) || decode(raw, &outer) != nil || outer.Version < 0 || outer.Version > 1 || !c.matchesCurve(outer.Algorithm) ||
+	if !IsSingleDER(raw) || decode(raw, &outer) != nil || outer.Version < 0 || outer.Version > 1 || !c.matchesCurve(outer.Algorithm) ||
 		decode(outer.Key, &inner) != nil || inner.Version != 1 || len(inner.Scalar) != c.Bytes {
 		return nil, ErrMaterial
 	}
@@ -76,7 +76,7 @@ func (c EC) Import(raw []byte) (Material, error) {
 
 // PublicKey returns the public key of m as a DER SubjectPublicKeyInfo.
 func (c EC) PublicKey(m Material) ([]byte, error) {
-	return PublicHalf(m, c.publicOf, c.spki)
+	return EncodePublicKey(m, c.publicOf, c.spki)
 }
 
 func (c EC) publicOf(raw []byte) ([]byte, error) {

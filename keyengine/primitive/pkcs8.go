@@ -10,7 +10,7 @@ const maxPKCS8 = 4096
 
 // IsSingleDER reports whether raw is exactly one DER value within the size limit for private keys.
 // The standard library's private key parsers ignore trailing data.
-func OneDER(raw []byte) bool {
+func IsSingleDER(raw []byte) bool {
 	var value asn1.RawValue
 	rest, err := asn1.Unmarshal(raw, &value)
 	return err == nil && len(rest) == 0 && len(raw) <= maxPKCS8
@@ -19,7 +19,7 @@ func OneDER(raw []byte) bool {
 // ParsePKCS8 parses a PKCS #8 private key of the standard library type K, or returns ErrMaterial.
 func ParsePKCS8[K any](raw []byte) (K, error) {
 	var none K
-	if !OneDER(raw) {
+	if !IsSingleDER(raw) {
 		return none, ErrMaterial
 	}
 	parsed, err := x509.ParsePKCS8PrivateKey(raw)

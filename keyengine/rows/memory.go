@@ -156,7 +156,7 @@ func (o *Overlay) Delete(key []byte) {
 }
 
 // Modified reports whether key was written or deleted in this overlay or in one beneath it.
-func (o *Overlay) Holds(key []byte) bool {
+func (o *Overlay) Modified(key []byte) bool {
 	for {
 		_, put := o.changed.Get(key)
 		_, deleted := o.deleted[string(key)]
@@ -189,7 +189,7 @@ func (o *Overlay) Touched() iter.Seq[[]byte] {
 
 // Merge applies the changes of an Overlay that is stacked on o to o itself. The merged Overlay must
 // not be used afterward.
-func (o *Overlay) Take(over *Overlay) {
+func (o *Overlay) Merge(over *Overlay) {
 	for key := range over.deleted {
 		o.Delete([]byte(key))
 	}

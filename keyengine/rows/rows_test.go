@@ -38,7 +38,7 @@ func TestCacheReadsEachRowOnce(t *testing.T) {
 	base := &countingReader{times: map[string]int{}}
 	base.Put([]byte("full"), []byte("value"))
 	base.Put([]byte("empty"), nil)
-	once := rows.NewOnce(base)
+	once := rows.NewCache(base)
 	for range 2 {
 		for _, key := range []string{"full", "empty", "absent"} {
 			want, exists := base.Memory.Get([]byte(key))
@@ -106,10 +106,10 @@ func TestOverlayMatchesDirectWrites(t *testing.T) {
 		if ok != exists || !bytes.Equal(got, want) {
 			t.Fatalf("%q: %q, %t; want %q, %t", k, got, ok, want, exists)
 		}
-		if below, exists := base.Get(k); !o.Holds(k) && (ok != exists || !bytes.Equal(got, below)) {
+		if below, exists := base.Get(k); !o.Modified(k) && (ok != exists || !bytes.Equal(got, below)) {
 			t.Fatalf("unmodified key %q: got %q, %t; base has %q, %t", k, got, ok, below, exists)
 		}
-		lower.Take(o)
+		lower.Merge(o)
 		if got, want := rowstest.All(lower, nil, nil), rowstest.All(changed, nil, nil); !slices.Equal(got, want) {
 			t.Fatalf("after Merge: %q, want %q", got, want)
 		}

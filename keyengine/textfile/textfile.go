@@ -92,7 +92,7 @@ func withoutFence(text string) string {
 func IsNoBreak(r rune) bool { return r == '\u00a0' || r == '\u202f' || r == '\u2007' }
 
 // NormalizeSpaces replaces tabs and no-break spaces with plain spaces, except inside double quotes.
-func Spaced(line string) string {
+func NormalizeSpaces(line string) string {
 	quoted := false
 	return strings.Map(func(r rune) rune {
 		if r == '"' {

@@ -51,7 +51,7 @@ func TestDecode(t *testing.T) {
 }
 
 func TestSpaced(t *testing.T) {
-	if got := Spaced("in\u00a0us-east-1\tCreateKey Description=\"a\u00a0b\""); got != "in us-east-1 CreateKey Description=\"a\u00a0b\"" {
+	if got := NormalizeSpaces("in\u00a0us-east-1\tCreateKey Description=\"a\u00a0b\""); got != "in us-east-1 CreateKey Description=\"a\u00a0b\"" {
 		t.Errorf("%q", got)
 	}
 }

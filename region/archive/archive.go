@@ -116,7 +116,7 @@ func (a *Archive) findSegments(ctx context.Context, archived keystore.Archived, 
 }
 
 // Past returns a keystore.ArchiveReader for this archive that works until ctx is done.
-func (a *Archive) Past(ctx context.Context) keystore.Past {
+func (a *Archive) Past(ctx context.Context) keystore.ArchiveReader {
 	return func(archived keystore.Archived, from uint64) iter.Seq2[keystore.Stored, error] {
 		return func(yield func(keystore.Stored, error) bool) {
 			if err := a.walk(ctx, archived, from, yield); err != nil && !errors.Is(err, errStopIteration) {

@@ -44,7 +44,7 @@ func (r region) archiveOldest(a *Archive) {
 	r.t.Helper()
 	v := r.View()
 	defer v.Close()
-	s, ok := v.Oldest(200)
+	s, ok := v.OldestSegment(200)
 	if !ok {
 		r.t.Fatal("no segment is ready to archive")
 	}

@@ -61,7 +61,7 @@ type Head struct {
 }
 
 // CheckResult is the result of verifying an audit log with [Check].
-type Checked struct {
+type CheckResult struct {
 	First, Last uint64 // range of sequence numbers found; 0 if the log is empty
 	Problems    []string
 }
@@ -72,7 +72,7 @@ const maxProblems = 20
 // Check verifies the hash chain of the audit log in dir and reports edited, dropped or reordered
 // records. It also compares the log with heads, which other nodes stored earlier, to detect
 // truncation or a complete rewrite.
-func Check(dir string, heads []Head) (c Checked, err error) {
+func Check(dir string, heads []Head) (c CheckResult, err error) {
 	existing, err := fileNumbers(dir)
 	if err != nil {
 		return c, err

@@ -28,7 +28,7 @@ type Event struct {
 	// RotationType is set only for RotateKey events.
 	RotationType string
 	// Fault is the API error if the action failed, or nil.
-	Fault *kmsapi.Fault
+	Fault *kmsapi.Error
 }
 
 // NoteEvent queues an audit record for e. Like [Log.Note], it never blocks.
@@ -72,7 +72,7 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 // setRemoteCaller attributes e to the caller and request ID of the originating Region. As in
 // CloudTrail, an UpdatePrimaryRegion record lists no resources.
 func (r *recorder) setRemoteCaller(e *entry, event *Event) {
-	e.identity = identityOf(nil, event.Caller.Named(), service)
+	e.identity = identityOf(nil, event.Caller.AuditCaller(), service)
 	e.requestID, e.source, e.agent = event.Caller.RequestID, service, service
 	if event.Name == "UpdatePrimaryRegion" {
 		e.affected = nil

@@ -39,7 +39,7 @@ type Call struct {
 	Call      *kmsapi.Call
 	Input     kmsapi.Input  // nil if the request could not be parsed
 	Output    any           // a kmsapi response struct, raw JSON from another node, or nil
-	Fault     *kmsapi.Fault // nil on success
+	Fault     *kmsapi.Error // nil on success
 	At        int64         // Region time in Unix milliseconds
 }
 
@@ -99,7 +99,7 @@ func ownersOf(keys []resource, caller string) (owners []string) {
 
 // denied reports whether f is AccessDeniedException, which is not logged to the key owner's
 // account.
-func denied(f *kmsapi.Fault) bool { return f != nil && f.Code == kmsapi.AccessDeniedException }
+func denied(f *kmsapi.Error) bool { return f != nil && f.Code == kmsapi.AccessDeniedException }
 
 // entry holds the fields of an audit record, except for the recipient account.
 type entry struct {

@@ -22,7 +22,7 @@ type TokenCall struct {
 	AccessKeyID         string               // of the issued credentials; empty if none were issued
 	Expires             time.Time            // expiry of the issued credentials
 	Became              *identity.Caller     // principal of the new session
-	Fault               *kmsapi.Fault        // nil on success
+	Fault               *kmsapi.Error        // nil on success
 	At                  int64                // Region time in Unix milliseconds
 }
 

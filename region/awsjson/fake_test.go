@@ -95,7 +95,7 @@ func encrypt(in *kmsapi.EncryptRequest) *kmsapi.EncryptResponse {
 // trustingVerifier treats the Authorization header as the caller's account ID.
 type trustingVerifier struct{}
 
-func (trustingVerifier) VerifyCall(r kmsapi.Raw) (sigv4.Signed, *kmsapi.Fault) {
+func (trustingVerifier) VerifyCall(r kmsapi.Raw) (sigv4.Signed, *kmsapi.Error) {
 	account := http.Header(r.Header).Get("Authorization")
 	if account == "" {
 		return sigv4.Signed{}, kmsapi.Errorf(kmsapi.MissingAuthenticationTokenException, "Missing Authentication Token")

@@ -53,13 +53,13 @@ func TestSDKRetriesWhenOverloaded(t *testing.T) {
 		queue := httpserver.NewFairQueue(1)
 		// Register the key first. Otherwise requests could split between the account's queue and
 		// the unknown-key queue, and neither might overload.
-		queue.Know("111122223333", "111122223333")
+		queue.SetAccount("111122223333", "111122223333")
 		throttled := 0 // guarded by mu
 		var mu sync.Mutex
 		h := New(Config{
 			Dispatch: new(fake).dispatch, RequestID: uuid.NewString,
 			Verifier: &sigv4.Verifier{Credentials: sigv4.Development("aws"), Now: time.Now, Regions: func(string) bool { return true }},
-			Admit: func(*kmsapi.Operation, *kmsapi.Call, kmsapi.Input) *kmsapi.Fault {
+			Admit: func(*kmsapi.Operation, *kmsapi.Call, kmsapi.Input) *kmsapi.Error {
 				time.Sleep(400 * time.Millisecond)
 				return nil
 			},

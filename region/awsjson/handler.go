@@ -22,7 +22,7 @@ const DefaultMaxBody = 1 << 20
 
 // A Verifier authenticates a request and returns its signer and the Region it was signed for.
 type Verifier interface {
-	VerifyCall(kmsapi.Raw) (sigv4.Signed, *kmsapi.Fault)
+	VerifyCall(kmsapi.Raw) (sigv4.Signed, *kmsapi.Error)
 }
 
 // Config configures a Handler.
@@ -32,7 +32,7 @@ type Config struct {
 	// error is logged and reported as a generic KMSInternalException.
 	Dispatch func(ctx context.Context, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (any, error)
 	// Admit, if set, can reject a validated request, for example to enforce a quota.
-	Admit func(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) *kmsapi.Fault
+	Admit func(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) *kmsapi.Error
 	// RequestID generates a request ID, which is a UUID.
 	RequestID func() string
 	// Node is this node's name, sent in the X-Meridian-Node response header.
@@ -61,13 +61,13 @@ type Outcome struct {
 	Input  kmsapi.Input
 	Output any
 	// Fault is the API error returned to the client, or nil on success.
-	Fault *kmsapi.Fault
+	Fault *kmsapi.Error
 }
 
 // AuditRejection returns the audit entry for a request that was rejected before the Region could
 // audit it. ok is false for forwarded requests, which the receiving node audits, and for
 // unauthenticated ones, which could otherwise fill the disk.
-func (o *Outcome) Undecided(now func() int64) (c audit.Call, ok bool) {
+func (o *Outcome) AuditRejection(now func() int64) (c audit.Call, ok bool) {
 	op, known := kmsapi.Lookup(o.Operation)
 	if !known || o.Call.Recorded || o.Call.Forwarded || o.Call.Caller.Account == "" {
 		return c, false
@@ -117,14 +117,14 @@ type Request struct {
 }
 
 // A Response is an API response, independent of its transport.
-type Answer struct {
+type Response struct {
 	Status int
 	Header http.Header
 	Body   []byte
 }
 
 // Handle serves one request. A panic in Dispatch becomes an internal error response.
-func (h *Handler) Handle(ctx context.Context, q Request) Answer {
+func (h *Handler) Handle(ctx context.Context, q Request) Response {
 	start := time.Now()
 	if q.ID == "" {
 		q.ID = h.config.RequestID()
@@ -138,7 +138,7 @@ func (h *Handler) Handle(ctx context.Context, q Request) Answer {
 	if ok {
 		in, out, body, err = h.execute(ctx, op, call, q.Room)
 	} else {
-		op, err = &kmsapi.Operation{}, &kmsapi.Fault{Code: kmsapi.UnknownOperationException}
+		op, err = &kmsapi.Operation{}, &kmsapi.Error{Code: kmsapi.UnknownOperationException}
 	}
 	status := http.StatusOK
 	if err != nil {
@@ -146,7 +146,7 @@ func (h *Handler) Handle(ctx context.Context, q Request) Answer {
 	} else {
 		h.finish(Outcome{Operation: op.Name, Status: status, Took: time.Since(start), Call: call, Input: in, Output: out}, slog.LevelDebug)
 	}
-	return Answer{Status: status, Header: h.header(q.Answer, call), Body: body}
+	return Response{Status: status, Header: h.header(q.Answer, call), Body: body}
 }
 
 // execute validates and dispatches a request and encodes its output. It returns the decoded input
@@ -229,7 +229,7 @@ func (*panicError) Error() string { return "panic" }
 // errorResponse logs a failed request and builds its response. Errors other than API errors become
 // a generic KMSInternalException, so that no internal detail leaks.
 func (h *Handler) errorResponse(call *kmsapi.Call, operation string, in kmsapi.Input, err error, start time.Time) (status int, body []byte) {
-	var apiErr *kmsapi.Fault
+	var apiErr *kmsapi.Error
 	internal := !errors.As(err, &apiErr) || apiErr == nil
 	if internal {
 		apiErr = kmsapi.Errorf(kmsapi.KMSInternalException, "The request was rejected because of an internal failure. The request can be retried.")
@@ -248,7 +248,7 @@ func (h *Handler) errorResponse(call *kmsapi.Call, operation string, in kmsapi.I
 
 // errorBody encodes an API error as AWS does: an empty message is omitted, and
 // AccessDeniedException capitalizes the "Message" key.
-func errorBody(apiErr *kmsapi.Fault) []byte {
+func errorBody(apiErr *kmsapi.Error) []byte {
 	payload := struct {
 		Type    string `json:"__type"`
 		Message string `json:"message,omitempty"`
@@ -279,7 +279,7 @@ func (h *Handler) logFailure(call *kmsapi.Call, operation string, err error) {
 
 // loggableMessage returns the message of a 5xx error. Messages of client errors are omitted from
 // the log because they may echo request data.
-func loggableMessage(f *kmsapi.Fault) string {
+func loggableMessage(f *kmsapi.Error) string {
 	if f == nil || f.StatusCode() < http.StatusInternalServerError {
 		return ""
 	}

@@ -133,13 +133,13 @@ func (c *Client) SeedKey(ctx context.Context, k SeedKey) (s Seeded, err error) {
 
 // Call executes a KMS operation on the leader. API errors are returned in the response's Fault
 // field.
-func (c *Client) Call(ctx context.Context, k Call) (a Answer, err error) {
+func (c *Client) Call(ctx context.Context, k Call) (a CallResponse, err error) {
 	return a, c.call(ctx, http.MethodPost, "/v1/call", k, &a)
 }
 
 // SetReplicationSettings updates the cross-Region replication settings and returns the active
 // version.
-func (c *Client) SetDials(ctx context.Context, d replication.Settings) (uint64, error) {
+func (c *Client) SetReplicationSettings(ctx context.Context, d replication.Settings) (uint64, error) {
 	var now replication.Settings
 	err := c.call(ctx, http.MethodPut, "/v1/dials", d, &now)
 	return now.Version, err
@@ -236,7 +236,7 @@ func (c *Client) Backup(ctx context.Context) (io.ReadCloser, error) {
 
 // RecoveryBackup is like Backup, for a Region that has lost quorum. The snapshot reflects every
 // entry in the node's Raft log, including those not known to be committed.
-func (c *Client) Remains(ctx context.Context) (io.ReadCloser, error) {
+func (c *Client) RecoveryBackup(ctx context.Context) (io.ReadCloser, error) {
 	return c.state(ctx, "/v1/backup?log=all")
 }
 
@@ -270,13 +270,13 @@ func (c *Client) Shutdown(ctx context.Context) error {
 }
 
 // ResponseError is an error response from a node's admin API.
-type Refusal struct {
+type ResponseError struct {
 	Status int // HTTP status code
 	Reason string
 }
 
 // Error implements error.
-func (r *Refusal) Error() string { return r.Reason }
+func (r *ResponseError) Error() string { return r.Reason }
 
 // EventQuery filters the event log. The zero value selects all events.
 type EventQuery struct {
@@ -417,5 +417,5 @@ func (c *Client) do(ctx context.Context, method, path string, in any) (*http.Res
 	if json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(&errBody) != nil || errBody.Error == "" {
 		errBody.Error = resp.Status
 	}
-	return nil, &Refusal{Status: resp.StatusCode, Reason: errBody.Error}
+	return nil, &ResponseError{Status: resp.StatusCode, Reason: errBody.Error}
 }

@@ -118,7 +118,7 @@ func TestErrorAndTruncatedResponses(t *testing.T) {
 			w.WriteHeader(http.StatusTeapot)
 			fmt.Fprint(w, tc.body)
 		})
-		var no *Refusal
+		var no *ResponseError
 		if _, err := c.Checkpoint(t.Context()); !errors.As(err, &no) || no.Status != http.StatusTeapot || !strings.Contains(err.Error(), tc.wantErr) {
 			t.Errorf("%s: %v", tc.body, err)
 		}

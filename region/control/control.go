@@ -21,7 +21,7 @@
 //	                           query: all=1 (add single-Region keys and aliases), at (ms, past state)
 //	GET  /v1/serves            succeeds if the node could serve an Encrypt request
 //	GET  /v1/keys/{id}         KeyState; query: account, seq or at (ms) for a past state
-//	POST /v1/explain           ExplainRequest -> ExplainResponse: explain an authorization decision
+//	POST /v1/explain           Question -> ExplainResponse: explain an authorization decision
 //	POST /v1/checkpoint        Checkpoint: a consistent copy of the state for `verify`
 //	GET  /v1/ring/check        RingCheck: unwrap all key material; earlier releases respond 404
 //	GET  /v1/backup            a snapshot of the state, including the event log
@@ -191,7 +191,7 @@ type Call struct {
 }
 
 // CallResponse is the output or API error of a [Call].
-type Answer struct {
+type CallResponse struct {
 	Output json.RawMessage `json:"output,omitempty"` // omitted on error and for operations without output
 	Fault  *Fault          `json:"fault,omitempty"`
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/meridian-kms/meridian/region"
 )
 
-// ExplainRequest asks whether a principal is authorized for an action in one Region.
+// Question asks whether a principal is authorized for an action in one Region.
 type Question struct {
 	Principal string            `json:"principal"`     // ARN or service name
 	Action    string            `json:"action"`        // such as kms:Decrypt
@@ -23,7 +23,7 @@ type Question struct {
 }
 
 // ExplainResponse is an authorization decision with its reasons.
-type Reasons struct {
+type ExplainResponse struct {
 	Region string `json:"region"`
 	Seq    uint64 `json:"seq"` // last event log record reflected in the decision
 	Time   string `json:"time"`
@@ -31,6 +31,6 @@ type Reasons struct {
 }
 
 // Explain evaluates an authorization request and returns the decision with its reasons.
-func (c *Client) Explain(ctx context.Context, q Question) (r Reasons, err error) {
+func (c *Client) Explain(ctx context.Context, q Question) (r ExplainResponse, err error) {
 	return r, c.call(ctx, http.MethodPost, "/v1/explain", q, &r)
 }

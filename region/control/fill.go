@@ -13,7 +13,7 @@ func (s *KeyState) Fill(i *keyengine.Inspection) {
 	s.Known, s.Shared, s.Own = true, sharedState(&i.Local.Shared), ownState(s.Region, i)
 }
 
-func sharedState(r *family.Shared) *SharedState {
+func sharedState(r *family.Record) *SharedState {
 	s := &SharedState{
 		Version: r.Version.String(), Writer: r.Writer, Primary: r.Primary, Account: r.Account, MultiRegion: r.Multi,
 		Spec: r.Spec, Usage: r.Usage, Origin: r.Origin, Current: idOf(r.Current), Pending: idOf(r.Pending), Ended: r.Ended,
@@ -73,22 +73,22 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 
 // fillReplication adds the statuses received from other Regions, the pending replication messages
 // and the known primary handoffs to s.
-func fillReplication(region string, l *family.Local, s *OwnState) {
+func fillReplication(region string, l *family.MemberState, s *OwnState) {
 	for _, v := range l.View {
 		s.Knows = append(s.Knows, KnownStatus{
 			From: v.From, Inc: v.Inc.String(), SV: v.SV, State: v.State.String(), Applied: v.Applied.String(), Held: len(v.Held),
 		})
 	}
-	kind := map[family.What]string{family.SendRecord: "record", family.SendStatus: "status", family.SendQuestion: "question"}
+	kind := map[family.MessageKind]string{family.SendRecord: "record", family.SendStatus: "status", family.SendQuestion: "question"}
 	for _, o := range family.Obligations(region, l) {
-		s.Owes = append(s.Owes, OwedMessage{To: o.To, What: kind[o.What]})
+		s.Owes = append(s.Owes, PendingMessage{To: o.To, What: kind[o.What]})
 	}
 	for _, c := range l.Certificates {
-		s.Handovers = append(s.Handovers, Certificated{Epoch: c.Epoch, From: c.From, To: c.To})
+		s.Handovers = append(s.Handovers, HandoffRecord{Epoch: c.Epoch, From: c.From, To: c.To})
 	}
 }
 
-func roleOf(region string, l *family.Local) string {
+func roleOf(region string, l *family.MemberState) string {
 	switch {
 	case l.Orphan:
 		return "ORPHAN"

@@ -64,27 +64,27 @@ type Rotation struct {
 
 // OwnState is the Region-local state of a key, as opposed to its replicated [SharedState].
 type OwnState struct {
-	Role        string         `json:"role"` // PRIMARY, REPLICA, SINGLE (single-Region key) or ORPHAN
-	State       string         `json:"state"`
-	Complete    bool           `json:"complete"` // this Region has held every key material at some point
-	Inc         string         `json:"inc"`
-	SV          uint64         `json:"sv"` // version of the latest status report to the primary
-	Held        []string       `json:"held"`
-	Imports     []Imported     `json:"imports,omitempty"`
-	Handoff     string         `json:"handoff,omitempty"` // response to a primary handoff: ready, or refused with a reason
-	DeletionAt  string         `json:"deletionAt,omitempty"`
-	WindowDays  uint16         `json:"windowDays,omitempty"`
-	Halted      string         `json:"halted,omitempty"`
-	Awaits      []string       `json:"awaits,omitempty"` // Regions to hear from before recovery completes
-	CreatedAt   string         `json:"createdAt,omitempty"`
-	Description string         `json:"description,omitempty"`
-	Policy      string         `json:"policy,omitempty"`
-	Tags        []string       `json:"tags,omitempty"` // key=value
-	Aliases     []string       `json:"aliases,omitempty"`
-	Grants      uint64         `json:"grants"`
-	Knows       []KnownStatus  `json:"knows,omitempty"` // on the primary, the latest status from each replica
-	Owes        []OwedMessage  `json:"owes,omitempty"`
-	Handovers   []Certificated `json:"handovers,omitempty"` // primary handoffs known to this Region
+	Role        string           `json:"role"` // PRIMARY, REPLICA, SINGLE (single-Region key) or ORPHAN
+	State       string           `json:"state"`
+	Complete    bool             `json:"complete"` // this Region has held every key material at some point
+	Inc         string           `json:"inc"`
+	SV          uint64           `json:"sv"` // version of the latest status report to the primary
+	Held        []string         `json:"held"`
+	Imports     []Imported       `json:"imports,omitempty"`
+	Handoff     string           `json:"handoff,omitempty"` // response to a primary handoff: ready, or refused with a reason
+	DeletionAt  string           `json:"deletionAt,omitempty"`
+	WindowDays  uint16           `json:"windowDays,omitempty"`
+	Halted      string           `json:"halted,omitempty"`
+	Awaits      []string         `json:"awaits,omitempty"` // Regions to hear from before recovery completes
+	CreatedAt   string           `json:"createdAt,omitempty"`
+	Description string           `json:"description,omitempty"`
+	Policy      string           `json:"policy,omitempty"`
+	Tags        []string         `json:"tags,omitempty"` // key=value
+	Aliases     []string         `json:"aliases,omitempty"`
+	Grants      uint64           `json:"grants"`
+	Knows       []KnownStatus    `json:"knows,omitempty"` // on the primary, the latest status from each replica
+	Owes        []PendingMessage `json:"owes,omitempty"`
+	Handovers   []HandoffRecord  `json:"handovers,omitempty"` // primary handoffs known to this Region
 }
 
 // Imported describes key material that was imported into this Region.
@@ -104,13 +104,13 @@ type KnownStatus struct {
 }
 
 // PendingMessage is a replication message that is resent until the peer Region acknowledges it.
-type OwedMessage struct {
+type PendingMessage struct {
 	To   string `json:"to"`
 	What string `json:"what"` // "record", "status" or "question"
 }
 
 // HandoffRecord describes one transfer of a key's primary role between Regions.
-type Certificated struct {
+type HandoffRecord struct {
 	Epoch uint32 `json:"epoch"`
 	From  string `json:"from"`
 	To    string `json:"to"`

@@ -19,8 +19,8 @@ import (
 
 // Limits on a forwarded request.
 const (
-	MaxAnswer = 4 << 20 // bytes
-	maxWait   = time.Minute
+	MaxResponse = 4 << 20 // bytes
+	maxWait     = time.Minute
 )
 
 // RequestIDHeader carries the request ID assigned by the node that first received the request.
@@ -49,7 +49,7 @@ type Call struct {
 }
 
 // Response is another node's response to a forwarded request.
-type Answer = httpserver.Answer
+type Response = httpserver.Response
 
 // Position is a ReadIndex result: the leader's term and an upper bound on the log records that any
 // client can have seen.
@@ -94,9 +94,9 @@ func (c *Client) Close() {
 
 // Forward sends call to the node at addr, preserving its signed headers and body. After an error,
 // the request may or may not have been executed.
-func (c *Client) Forward(ctx context.Context, addr string, call Call) (*Answer, error) {
+func (c *Client) Forward(ctx context.Context, addr string, call Call) (*Response, error) {
 	extra := http.Header{RequestIDHeader: {call.RequestID}}
-	trace.Depart(ctx, extra)
+	trace.Inject(ctx, extra)
 	return c.roundTrip(ctx, addr, &http.Request{
 		Method: http.MethodPost, URL: &url.URL{Path: "/", RawQuery: call.Query}, Host: call.Host, Header: call.Header, RemoteAddr: call.Source,
 	}, call.Body, extra)
@@ -113,7 +113,7 @@ func (c *Client) Clock(ctx context.Context, addr string) (int64, error) {
 }
 
 // MemberStatus returns the Raft membership status of the node at addr.
-func (c *Client) Standing(ctx context.Context, addr string) (MemberStatus, error) {
+func (c *Client) MemberStatus(ctx context.Context, addr string) (MemberStatus, error) {
 	return get[MemberStatus](ctx, c, addr, pathMemberStatus)
 }
 
@@ -144,7 +144,7 @@ func get[T any](ctx context.Context, c *Client, addr, path string) (v T, err err
 }
 
 // roundTrip sends a request to the node at addr and reads the whole response.
-func (c *Client) roundTrip(ctx context.Context, addr string, r *http.Request, body []byte, extra http.Header) (*Answer, error) {
+func (c *Client) roundTrip(ctx context.Context, addr string, r *http.Request, body []byte, extra http.Header) (*Response, error) {
 	c.mu.Lock()
 	pool := c.pools[addr]
 	if pool == nil && c.pools != nil {
@@ -155,7 +155,7 @@ func (c *Client) roundTrip(ctx context.Context, addr string, r *http.Request, bo
 	if pool == nil {
 		return nil, fmt.Errorf("forward: %w", net.ErrClosed)
 	}
-	a := &Answer{Header: http.Header{}}
+	a := &Response{Header: http.Header{}}
 	if _, err := pool.Exchange(ctx, maxWait, r, body, extra, a); err != nil {
 		return nil, fmt.Errorf("forward: %w", err)
 	}

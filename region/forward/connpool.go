@@ -63,7 +63,7 @@ func NewConnPool(dial func(ctx context.Context, multiplex bool) (net.Conn, error
 }
 
 // ErrMuxUnsupported means that the node did not accept a multiplexed session.
-var ErrNotShared = errors.New("node does not support multiplexed connections")
+var ErrMuxUnsupported = errors.New("node does not support multiplexed connections")
 
 // pooledConn is a connection or mux stream that carries one request at a time.
 type pooledConn struct {
@@ -84,7 +84,7 @@ type pooledConn struct {
 // partial response.
 //
 // If Exchange has to dial, or the response takes over 100 ms, it releases the fair-queue slot of ctx.
-func (p *ConnPool) Exchange(ctx context.Context, limit time.Duration, r *http.Request, body []byte, extra http.Header, a *Answer) (sent bool, err error) {
+func (p *ConnPool) Exchange(ctx context.Context, limit time.Duration, r *http.Request, body []byte, extra http.Header, a *Response) (sent bool, err error) {
 	deadline := time.Now().Add(limit)
 	if ctxDeadline, ok := ctx.Deadline(); ok && ctxDeadline.Before(deadline) {
 		deadline = ctxDeadline
@@ -116,7 +116,7 @@ func (p *ConnPool) localServer() *httpserver.Server {
 }
 
 // roundTrip sends a request on c, reads the response, and then returns c to the pool or closes it.
-func (p *ConnPool) roundTrip(c *pooledConn, r *http.Request, body []byte, extra http.Header, a *Answer) (err error) {
+func (p *ConnPool) roundTrip(c *pooledConn, r *http.Request, body []byte, extra http.Header, a *Response) (err error) {
 	c.out = appendRequest(c.out[:0], r, body, extra)
 	_, err = c.Write(c.out)
 	reusable := false
@@ -150,7 +150,7 @@ func (p *ConnPool) get(ctx context.Context, deadline time.Time, stream bool) (*p
 		c.Close()
 	}
 	conn, err := p.open(ctx, stream)
-	if errors.Is(err, ErrNotShared) {
+	if errors.Is(err, ErrMuxUnsupported) {
 		return p.get(ctx, deadline, false)
 	}
 	if err != nil {
@@ -165,7 +165,7 @@ func (p *ConnPool) get(ctx context.Context, deadline time.Time, stream bool) (*p
 // open dials a dedicated connection or, if stream is true, opens a stream on the mux session.
 func (p *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 	if !stream {
-		httpserver.Waits(ctx)
+		httpserver.ReleaseSlot(ctx)
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
 		return p.dial(ctx, false)
@@ -178,7 +178,7 @@ func (p *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 			return conn, nil
 		}
 	}
-	httpserver.Waits(ctx)
+	httpserver.ReleaseSlot(ctx)
 	// Concurrent requests share one dial of the new session.
 	opened := p.opening.DoChan("", func() (any, error) {
 		p.mu.Lock()
@@ -264,16 +264,16 @@ func (c *pooledConn) Read(p []byte) (int, error) {
 		return n, err
 	}
 	_ = c.SetReadDeadline(c.deadline)
-	httpserver.Waits(c.ctx)
+	httpserver.ReleaseSlot(c.ctx)
 	c.stop = context.AfterFunc(c.ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })
 	return c.Conn.Read(p)
 }
 
 // readResponse reads one response and reports whether the connection can be reused. It cannot if
 // the node sent trailing data.
-func (c *pooledConn) readResponse(r *http.Request, a *Answer) (reusable bool, err error) {
+func (c *pooledConn) readResponse(r *http.Request, a *Response) (reusable bool, err error) {
 	if r.Method == http.MethodPost { // the fast parser would misread a bodiless HEAD response
-		if err := httpserver.ReadAnswer(c.in, a); a.Status != 0 || err != nil {
+		if err := httpserver.ReadResponse(c.in, a); a.Status != 0 || err != nil {
 			return c.in.Buffered() == 0, err
 		}
 	}
@@ -301,14 +301,14 @@ func (c *pooledConn) readResponse(r *http.Request, a *Answer) (reusable bool, er
 
 // readBody reads a response body of at most MaxResponse bytes.
 func readBody(resp *http.Response) ([]byte, error) {
-	if resp.ContentLength >= 0 && resp.ContentLength <= MaxAnswer {
+	if resp.ContentLength >= 0 && resp.ContentLength <= MaxResponse {
 		body := make([]byte, resp.ContentLength)
 		_, err := io.ReadFull(resp.Body, body)
 		return body, err
 	}
-	body, err := io.ReadAll(io.LimitReader(resp.Body, MaxAnswer+1))
-	if err == nil && len(body) > MaxAnswer {
-		err = fmt.Errorf("response body exceeds %d bytes", MaxAnswer)
+	body, err := io.ReadAll(io.LimitReader(resp.Body, MaxResponse+1))
+	if err == nil && len(body) > MaxResponse {
+		err = fmt.Errorf("response body exceeds %d bytes", MaxResponse)
 	}
 	return body, err
 }

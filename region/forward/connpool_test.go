@@ -24,14 +24,14 @@ func TestCancelInterruptsExchange(t *testing.T) {
 	defer close(hopByHop)
 	w := NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
 		if multiplex {
-			return nil, ErrNotShared
+			return nil, ErrMuxUnsupported
 		}
 		return new(net.Dialer).DialContext(ctx, "tcp", node.Listener.Addr().String())
 	})
 	ctx, leave := context.WithCancel(t.Context())
 	go func() { <-arrived; leave() }()
 	r, _ := http.NewRequestWithContext(ctx, http.MethodPost, node.URL+"/", nil)
-	if sent, err := w.Exchange(ctx, time.Hour, r, nil, nil, &Answer{Header: http.Header{}}); !sent || !errors.Is(err, os.ErrDeadlineExceeded) || len(w.idle[false]) > 0 {
+	if sent, err := w.Exchange(ctx, time.Hour, r, nil, nil, &Response{Header: http.Header{}}); !sent || !errors.Is(err, os.ErrDeadlineExceeded) || len(w.idle[false]) > 0 {
 		t.Errorf("sent: %v, %v, kept: %d", sent, err, len(w.idle[false]))
 	}
 }
@@ -50,7 +50,7 @@ func TestClosedPoolLeaksNoConnection(t *testing.T) {
 			return conn, err
 		})
 		r, _ := http.NewRequestWithContext(t.Context(), method, node.URL+"/", nil)
-		_, _ = w.Exchange(t.Context(), time.Minute, r, nil, nil, &Answer{Header: http.Header{}})
+		_, _ = w.Exchange(t.Context(), time.Minute, r, nil, nil, &Response{Header: http.Header{}})
 		if err := conn.Close(); !errors.Is(err, net.ErrClosed) || w.session != nil {
 			t.Errorf("%s: the connection was left open", method)
 		}
@@ -69,7 +69,7 @@ func TestGetRetriesOnStaleConnection(t *testing.T) {
 	defer w.Close()
 	for range 3 {
 		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, node.URL+pathMemberStatus, nil)
-		a := &Answer{Header: http.Header{}}
+		a := &Response{Header: http.Header{}}
 		if _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil, a); err != nil || a.Status != http.StatusNotFound {
 			t.Errorf("%v %v", a, err)
 		}
@@ -86,7 +86,7 @@ type slotSpy struct {
 
 func newSlotSpy(ctx context.Context) *slotSpy {
 	spy := &slotSpy{Context: ctx}
-	httpserver.Waits(spy) // captures the key
+	httpserver.ReleaseSlot(spy) // captures the key
 	return spy
 }
 
@@ -117,7 +117,7 @@ func TestExchangeReleasesSlot(t *testing.T) {
 				delay.Store(int64(step.delay))
 				ctx := newSlotSpy(t.Context())
 				r := httptest.NewRequest(method, "http://node/", nil)
-				if _, err := pool.Exchange(ctx, time.Minute, r, nil, nil, &Answer{Header: http.Header{}}); err != nil {
+				if _, err := pool.Exchange(ctx, time.Minute, r, nil, nil, &Response{Header: http.Header{}}); err != nil {
 					t.Fatal(err)
 				}
 				if got := ctx.released.Load(); got != step.want {

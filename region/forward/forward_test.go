@@ -160,7 +160,7 @@ func TestForwardAndRPCs(t *testing.T) {
 	if pos, err := client.Position(ctx, b.Addr().String()); err != nil || pos != (Position{Term: 3, Seq: 42}) {
 		t.Errorf("position: %v, %v", pos, err)
 	}
-	if s, err := client.Standing(ctx, b.Addr().String()); err != nil || s != (MemberStatus{ID: "n1", Last: 99, Joining: true}) {
+	if s, err := client.MemberStatus(ctx, b.Addr().String()); err != nil || s != (MemberStatus{ID: "n1", Last: 99, Joining: true}) {
 		t.Errorf("standing: %v, %v", s, err)
 	}
 	if ms, err := client.Clock(ctx, b.Addr().String()); err != nil || ms != 1234 {
@@ -179,7 +179,7 @@ func TestRequestsAreMultiplexed(t *testing.T) {
 		var dialed atomic.Int32
 		w := NewConnPool(func(ctx context.Context, multiplex bool) (net.Conn, error) {
 			if older && multiplex {
-				return nil, ErrNotShared
+				return nil, ErrMuxUnsupported
 			}
 			dialed.Add(1)
 			return open(ctx, new(net.Dialer).DialContext, kindByte(kindCall, multiplex), node.self, node.Addr().String())
@@ -188,7 +188,7 @@ func TestRequestsAreMultiplexed(t *testing.T) {
 		for range 8 {
 			calls.Go(func() {
 				r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://node/", nil)
-				a := &Answer{Header: http.Header{}}
+				a := &Response{Header: http.Header{}}
 				if _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil, a); err != nil || a.Status != http.StatusOK {
 					t.Errorf("older: %v: %v %v", older, a, err)
 				}
@@ -199,7 +199,7 @@ func TestRequestsAreMultiplexed(t *testing.T) {
 			t.Errorf("older: %v: %d connections, want %d", older, dialed.Load(), want)
 		}
 		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://node"+pathClock, nil)
-		a := &Answer{Header: http.Header{}}
+		a := &Response{Header: http.Header{}}
 		if _, err := w.Exchange(t.Context(), time.Minute, r, nil, nil, a); err != nil || string(a.Body) != "1234\n" {
 			t.Errorf("clock RPC: %v %v", a, err)
 		}
@@ -225,7 +225,7 @@ func TestMuxUnsupported(t *testing.T) {
 		}
 	}()
 	for _, want := range []bool{true, false} {
-		if _, err := open(t.Context(), new(net.Dialer).DialContext, kindByte(kindCall, true), testHello, l.Addr().String()); errors.Is(err, ErrNotShared) != want {
+		if _, err := open(t.Context(), new(net.Dialer).DialContext, kindByte(kindCall, true), testHello, l.Addr().String()); errors.Is(err, ErrMuxUnsupported) != want {
 			t.Errorf("got %v; want unsupported multiplexing: %v", err, want)
 		}
 		l.Close()

@@ -24,7 +24,7 @@ const sendTimeout = 250 * time.Millisecond
 
 // LeaseHello is the first message on a LeaseConn. It identifies the dialing node and the term of
 // the leader that it expects.
-type LineHello struct {
+type LeaseHello struct {
 	_    struct{} `cbor:",toarray"`
 	ID   string   // Raft server ID
 	Term uint64

@@ -17,16 +17,16 @@ import (
 // LocalNodes is a registry of nodes that run in the front door's process. The front door calls them
 // directly for small requests, which saves 10% of CPU time, or 25% at low concurrency. The zero
 // value is an empty registry.
-type Near struct{ servers sync.Map } // node name to *httpserver.Server
+type LocalNodes struct{ servers sync.Map } // node name to *httpserver.Server
 
 // Register adds a node's server to the registry and returns a function that removes it.
-func (n *Near) Enter(node string, s *httpserver.Server) (unregister func()) {
+func (n *LocalNodes) Register(node string, s *httpserver.Server) (unregister func()) {
 	n.servers.Store(node, s)
 	return func() { n.servers.CompareAndDelete(node, s) }
 }
 
 // Lookup returns a node's server, or nil if the node does not run in this process.
-func (n *Near) To(node string) *httpserver.Server {
+func (n *LocalNodes) Lookup(node string) *httpserver.Server {
 	if n == nil {
 		return nil
 	}
@@ -39,7 +39,7 @@ func (n *Near) To(node string) *httpserver.Server {
 var headerPool = sync.Pool{New: func() any { return http.Header{} }}
 
 // exchangeInProcess implements Exchange for a server in this process.
-func exchangeInProcess(ctx context.Context, s *httpserver.Server, deadline time.Time, r *http.Request, body []byte, extra http.Header, a *Answer) (sent bool, err error) {
+func exchangeInProcess(ctx context.Context, s *httpserver.Server, deadline time.Time, r *http.Request, body []byte, extra http.Header, a *Response) (sent bool, err error) {
 	hopByHop := hopHeaders(r.Header)
 	header := headerPool.Get().(http.Header)
 	defer func() {
@@ -57,6 +57,6 @@ func exchangeInProcess(ctx context.Context, s *httpserver.Server, deadline time.
 		Method: r.Method, URL: r.URL, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RequestURI: r.URL.RequestURI(),
 		Host: r.Host, Header: header, Body: io.NopCloser(bytes.NewReader(body)), ContentLength: int64(len(body)),
 	}
-	err = s.Answer(ctx, call, deadline, a)
+	err = s.ServeInProcess(ctx, call, deadline, a)
 	return !errors.Is(err, http.ErrServerClosed), err
 }

@@ -220,7 +220,7 @@ func open(ctx context.Context, dial DialFunc, kind byte, self Hello, addr string
 	err = writeHello(conn, kind, self)
 	if err == nil && kind&muxFlag != 0 {
 		if _, readErr := conn.Read(make([]byte, 1)); readErr != nil {
-			err = ErrNotShared // if the node is down instead, the fallback dial will fail
+			err = ErrMuxUnsupported // if the node is down instead, the fallback dial will fail
 		}
 	}
 	if err != nil {

@@ -20,7 +20,7 @@ func TestAttackUnfinishedBodies(t *testing.T) {
 	const length, attackers = 1 << 20, 200
 	read := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch _, err := io.ReadAll(r.Body); {
-		case errors.Is(err, httpserver.ErrNoRoom):
+		case errors.Is(err, httpserver.ErrBodyEvicted):
 			w.WriteHeader(http.StatusServiceUnavailable)
 		case err != nil:
 			w.WriteHeader(http.StatusBadRequest)

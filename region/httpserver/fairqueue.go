@@ -30,7 +30,7 @@ const (
 )
 
 // ErrOverloaded is returned by [AcquireSlot] when the account's queue is too slow.
-var ErrTooLate = errors.New("too many requests from this account are queued")
+var ErrOverloaded = errors.New("too many requests from this account are queued")
 
 // FairQueue gives each account an equal share of CPU time, however many requests it sends. A
 // request must hold one of a limited number of slots to run. Several servers can share a queue.
@@ -61,7 +61,7 @@ func NewFairQueue(limit int) *FairQueue {
 
 // SetAccount records the account of an access key whose signature has been verified. Requests with
 // unknown keys all share one queue, so inventing keys does not increase a client's share.
-func (q *FairQueue) Know(accessKey, account string) {
+func (q *FairQueue) SetAccount(accessKey, account string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.keys[accessKey] == account {
@@ -95,7 +95,7 @@ func (q *FairQueue) newSlot() *slot {
 // AcquireSlot blocks until the fair queue lets r run. Call it after reading the whole body. It
 // returns ErrOverloaded immediately if the account's oldest request has been queued for over a
 // second.
-func AwaitTurn(r *http.Request) error {
+func AcquireSlot(r *http.Request) error {
 	sl, _ := r.Context().Value(slotKey{}).(*slot)
 	if sl == nil {
 		return nil // the server has no FairQueue
@@ -110,7 +110,7 @@ func AwaitTurn(r *http.Request) error {
 	sl.queuedAt = time.Now()
 	if first := q.pending.first(name); first != nil && sl.queuedAt.Sub(first.queuedAt) > maxWait {
 		q.mu.Unlock()
-		return ErrTooLate
+		return ErrOverloaded
 	}
 	if name != q.lastAccount {
 		q.lastAccount, q.lastSwitch = name, sl.queuedAt
@@ -176,7 +176,7 @@ type slotKey struct{}
 // ReleaseSlot releases the fair-queue slot of the request that ctx belongs to, if it holds one. The
 // handler continues without a slot. Call it before waiting for another node, the log or an external
 // service; otherwise a few blocked requests can occupy every slot and stall all accounts.
-func Waits(ctx context.Context) {
+func ReleaseSlot(ctx context.Context) {
 	sl, _ := ctx.Value(slotKey{}).(*slot)
 	sl.release()
 }

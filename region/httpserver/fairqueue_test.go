@@ -100,7 +100,7 @@ func TestResponseBatching(t *testing.T) {
 			direct := 0     // responses written before another request was handled
 			queue := httpserver.NewFairQueue(len(accounts))
 			s := httpserver.New(httpserver.Config{Turns: queue, Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-				if err := httpserver.AwaitTurn(r); err != nil {
+				if err := httpserver.AcquireSlot(r); err != nil {
 					t.Error(err)
 				}
 				mu.Lock()
@@ -122,7 +122,7 @@ func TestResponseBatching(t *testing.T) {
 				}}
 			}
 			for i, account := range accounts {
-				queue.Know(fmt.Sprint(i), string(account))
+				queue.SetAccount(fmt.Sprint(i), string(account))
 			}
 			connect("0", 1)
 			time.Sleep(time.Minute) // longer than soloAfter
@@ -153,14 +153,14 @@ func TestFloodDoesNotDelayOtherAccounts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			queue := httpserver.NewFairQueue(1)
-			queue.Know("quiet", "1")
-			queue.Know("flood", "2")
+			queue.SetAccount("quiet", "1")
+			queue.SetAccount("flood", "2")
 			for i := range flood {
-				queue.Know(fmt.Sprint("flood", i), "2")
+				queue.SetAccount(fmt.Sprint("flood", i), "2")
 			}
 			var served strings.Builder // guarded by the queue's single slot
 			handler := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-				if err := httpserver.AwaitTurn(r); err != nil {
+				if err := httpserver.AcquireSlot(r); err != nil {
 					t.Error(err)
 				}
 				if strings.Contains(r.Header.Get("Authorization"), "quiet") {
@@ -201,10 +201,10 @@ func TestFloodDoesNotDelayOtherAccounts(t *testing.T) {
 // TestOverloadedAccountIsRejected queues two seconds of work for one account.
 func TestOverloadedAccountIsRejected(t *testing.T) {
 	queue := httpserver.NewFairQueue(1)
-	queue.Know("flood", "1")
-	queue.Know("quiet", "2")
+	queue.SetAccount("flood", "1")
+	queue.SetAccount("quiet", "2")
 	slow := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if httpserver.AwaitTurn(r) != nil {
+		if httpserver.AcquireSlot(r) != nil {
 			w.WriteHeader(http.StatusTooManyRequests)
 			return
 		}
@@ -246,18 +246,18 @@ func TestSlotIsReleasedExplicitly(t *testing.T) {
 		want  time.Duration // until the second request runs
 	}{
 		"WithTimeout keeps the slot": {wait, blocked},
-		"explicit release":           {func(ctx context.Context) { httpserver.Waits(ctx); wait(ctx) }, 0},
+		"explicit release":           {func(ctx context.Context) { httpserver.ReleaseSlot(ctx); wait(ctx) }, 0},
 		"slow in-process request": {func(ctx context.Context) {
 			inner := httpserver.New(httpserver.Config{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { wait(r.Context()) })})
 			defer inner.Close()
-			_ = inner.Answer(ctx, httptest.NewRequest(http.MethodPost, "http://localhost/", nil), time.Now().Add(time.Hour), &httpserver.Answer{Header: http.Header{}})
+			_ = inner.ServeInProcess(ctx, httptest.NewRequest(http.MethodPost, "http://localhost/", nil), time.Now().Add(time.Hour), &httpserver.Response{Header: http.Header{}})
 		}, 100 * time.Millisecond},
 	} {
 		for _, path := range []string{"fast path", "fallback", "in process"} {
 			t.Run(name+", "+path, func(t *testing.T) {
 				h := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 					_, _ = io.Copy(io.Discard, r.Body)
-					if err := httpserver.AwaitTurn(r); err != nil {
+					if err := httpserver.AcquireSlot(r); err != nil {
 						t.Error(err)
 					}
 					if sigv4.ScopeAccessKey(r) == "first" {
@@ -265,14 +265,14 @@ func TestSlotIsReleasedExplicitly(t *testing.T) {
 					}
 				})
 				queue := httpserver.NewFairQueue(1)
-				queue.Know("first", "1")
+				queue.SetAccount("first", "1")
 				inVirtualTime(t, httpserver.Config{Handler: h, Turns: queue}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
 					send := func(key string) {
 						text := signedWith(key)
 						if path == "in process" {
 							r, err := http.ReadRequest(bufio.NewReader(strings.NewReader(text)))
 							if err == nil {
-								err = s.Answer(t.Context(), r, time.Now().Add(time.Hour), &httpserver.Answer{Header: http.Header{}})
+								err = s.ServeInProcess(t.Context(), r, time.Now().Add(time.Hour), &httpserver.Response{Header: http.Header{}})
 							}
 							if err != nil {
 								t.Error(err)

@@ -15,7 +15,7 @@ const watchDelay = 100 * time.Millisecond
 // ServeInProcess serves r as if it had arrived on a connection, including fair queueing and
 // graceful shutdown. If the deadline cancels the handler, it returns context.DeadlineExceeded and
 // the outcome is unknown. If it returns http.ErrServerClosed, the handler did not run.
-func (s *Server) Answer(ctx context.Context, r *http.Request, deadline time.Time, resp *Answer) (err error) {
+func (s *Server) ServeInProcess(ctx context.Context, r *http.Request, deadline time.Time, resp *Response) (err error) {
 	if !s.beginInProcess() {
 		return http.ErrServerClosed
 	}
@@ -105,7 +105,7 @@ func (c *inProcessContext) onTimer() {
 	case rest <= 0:
 		c.cancel(context.DeadlineExceeded)
 	default:
-		Waits(c.caller) // the caller is blocked on this request
+		ReleaseSlot(c.caller) // the caller is blocked on this request
 		c.stop = context.AfterFunc(c.caller, func() { c.cancel(nil) })
 		c.timer.Reset(rest)
 	}

@@ -20,7 +20,7 @@ func TestServeInProcess(t *testing.T) {
 		var after time.Duration // how long the last handler waited for cancellation
 		s := httpserver.New(httpserver.Config{Turns: httpserver.NewFairQueue(1), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
-			if err := httpserver.AwaitTurn(r); err != nil {
+			if err := httpserver.AcquireSlot(r); err != nil {
 				t.Error(err)
 			}
 			switch string(body) {
@@ -29,7 +29,7 @@ func TestServeInProcess(t *testing.T) {
 				<-r.Context().Done()
 				after = time.Since(start)
 			case "work":
-				httpserver.Waits(r.Context())
+				httpserver.ReleaseSlot(r.Context())
 				time.Sleep(time.Second)
 			case "leave":
 				panic(http.ErrAbortHandler)
@@ -43,8 +43,8 @@ func TestServeInProcess(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			a := httpserver.Answer{Header: http.Header{}}
-			err = s.Answer(r.Context(), r, time.Now().Add(time.Minute), &a)
+			a := httpserver.Response{Header: http.Header{}}
+			err = s.ServeInProcess(r.Context(), r, time.Now().Add(time.Minute), &a)
 			if err == nil && (a.Status != http.StatusOK) != (text == "break") || a.Status != 0 && a.Header.Get("Content-Length") == "" {
 				t.Errorf("%s: got %d %v", text, a.Status, a.Header)
 			}

@@ -61,7 +61,7 @@ func (w *bufferedResponse) Write(p []byte) (int, error) {
 
 // ResponseBuffer returns an empty slice in which a handler can build the body that it will write to
 // w. On the fast path this is the connection's own buffer, which the server zeroes after sending.
-func Room(w http.ResponseWriter) []byte {
+func ResponseBuffer(w http.ResponseWriter) []byte {
 	if buffered, ok := w.(*bufferedResponse); ok {
 		buffered.body = slices.Grow(buffered.body, typicalBody)
 		return buffered.body[len(buffered.body):]
@@ -115,7 +115,7 @@ func (w *bufferedResponse) encode(keepAlive bool) []byte {
 // A Response is a complete response from another server. Functions that fill one expect an empty
 // Header and an empty Body, whose capacity they reuse. A proxy can thus read directly into its own
 // response buffer.
-type Answer struct {
+type Response struct {
 	Status int
 	Header http.Header
 	Body   []byte
@@ -123,7 +123,7 @@ type Answer struct {
 
 // ReadResponse reads a response in the format that the fast path writes. For any other format it
 // consumes no input and leaves Status at 0, so the caller can fall back to net/http.
-func ReadAnswer(in *bufio.Reader, resp *Answer) error {
+func ReadResponse(in *bufio.Reader, resp *Response) error {
 	const prefixLen = len("HTTP/1.1 200 ")
 	var head []byte
 	for head == nil {

@@ -32,8 +32,8 @@ func FuzzReadResponse(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, sent []byte) {
 		in := bufio.NewReader(bytes.NewReader(sent))
-		a := httpserver.Answer{Header: http.Header{}}
-		err := httpserver.ReadAnswer(in, &a)
+		a := httpserver.Response{Header: http.Header{}}
+		err := httpserver.ReadResponse(in, &a)
 		status, header, body := a.Status, a.Header, a.Body
 		if status == 0 {
 			if rest, _ := io.ReadAll(in); err == nil && !bytes.Equal(rest, sent) || len(header) > 0 {

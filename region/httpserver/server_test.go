@@ -181,7 +181,7 @@ func TestSlowHandler(t *testing.T) {
 func TestResponseBufferIsZeroed(t *testing.T) {
 	var buf []byte
 	handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		buf = append(httpserver.Room(w), "sent, and kept back"...)
+		buf = append(httpserver.ResponseBuffer(w), "sent, and kept back"...)
 		_, _ = w.Write(buf[:len("sent")])
 	})
 	inVirtualTime(t, httpserver.Config{Handler: handler}, func(t *testing.T, s *httpserver.Server, dial func() *client) {

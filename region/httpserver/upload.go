@@ -13,7 +13,7 @@ import (
 const maxUploads = 32 << 20
 
 // ErrBodyEvicted is returned from reading a request body that was aborted to free memory.
-var ErrNoRoom = errors.New("too many large requests are in progress, and this upload was the slowest")
+var ErrBodyEvicted = errors.New("too many large requests are in progress, and this upload was the slowest")
 
 // uploads accounts for the memory of request bodies read through net/http.
 type uploads struct {
@@ -40,10 +40,10 @@ type upload struct {
 func (b *upload) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if !b.owner.charge(b, int64(n)) {
-		return 0, ErrNoRoom
+		return 0, ErrBodyEvicted
 	}
 	if err == io.EOF && !b.finish() {
-		return 0, ErrNoRoom
+		return 0, ErrBodyEvicted
 	}
 	return n, err
 }

@@ -53,7 +53,7 @@ type batch struct {
 func (s *Store) begin(g *generation) *batch { return newBatch(g.db, g.liveReader(s.fail), s.Meta()) }
 
 func newBatch(db *pebble.DB, r liveReader, m Meta) *batch {
-	before := rows.NewOnce(r)
+	before := rows.NewCache(r)
 	return &batch{w: &writer{Overlay: rows.NewOverlay(before), before: before, base: r, b: db.NewBatch(), digest: m.Digest}, meta: m, prev: m}
 }
 

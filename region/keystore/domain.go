@@ -32,7 +32,7 @@ type Domain interface {
 
 // LifeReporter is implemented by a [Domain] whose records can increase the Region's life (recovery
 // epoch).
-type Living interface {
+type LifeReporter interface {
 	Life(state rows.Reader) uint64
 }
 
@@ -56,7 +56,7 @@ type Leveled interface {
 // MarkerSupport is implemented by a [Domain] that can allow snapshot markers in place of full local
 // snapshots; see eventlog.Snapshot. Marks must return false while an older build, which cannot read
 // markers, might still open the data.
-type Marking interface {
+type MarkerSupport interface {
 	Marks(r rows.Reader) bool
 }
 

@@ -98,7 +98,7 @@ type Stored struct {
 }
 
 func decodeStored(key, value []byte) (e Stored, err error) {
-	if err := canonical.UnmarshalOwn(value, &e); err != nil {
+	if err := canonical.UnmarshalTrusted(value, &e); err != nil {
 		return Stored{}, fmt.Errorf("decode event log row: %w", err)
 	}
 	e.Seq, err = eventSeq(key)
@@ -115,7 +115,7 @@ type secretRow struct {
 // leafOf returns the key ring leaf recorded in an encoded secretRow.
 func leafOf(value []byte) (uint64, error) {
 	var row secretRow
-	if err := canonical.UnmarshalOwn(value, &row); err != nil {
+	if err := canonical.UnmarshalTrusted(value, &row); err != nil {
 		return 0, fmt.Errorf("decode key material row: %w", err)
 	}
 	return row.Leaf, nil

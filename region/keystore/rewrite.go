@@ -15,7 +15,7 @@ import (
 
 // RewriteOptions configures [Rewrite], which rebuilds the state of a Region that lost its quorum or
 // is restored from a backup.
-type Origin struct {
+type RewriteOptions struct {
 	ClusterID string // new cluster ID; empty keeps the snapshot's
 	Life      uint64 // new recovery epoch; 0 keeps the snapshot's
 	// Seq and At select a point-in-time restore: the last sequence number and the last Region time
@@ -26,7 +26,7 @@ type Origin struct {
 	Domain Domain
 	// Past reads archived records, or is nil if there is no archive. A point-in-time restore needs
 	// it once records have been archived.
-	Past Past
+	Past ArchiveReader
 	// Opens reports whether the key ring still holds the key for a leaf. If nil, all leaves are
 	// assumed to exist.
 	Opens func(leaf uint64) bool
@@ -66,7 +66,7 @@ func Inspect(r io.Reader, visit func(key, value []byte)) (Meta, error) {
 // Rewrite replays a snapshot's event log up to the restore point in o and writes a new snapshot
 // under o's cluster ID and life (recovery epoch). Each replayed record must reproduce its stored
 // digest. The scratch directory must not exist, and is removed afterwards.
-func Rewrite(in io.Reader, scratch string, o Origin, out io.Writer) (done Rewritten, err error) {
+func Rewrite(in io.Reader, scratch string, o RewriteOptions, out io.Writer) (done Rewritten, err error) {
 	defer func() { // convert the panic of a failed read into an error
 		if p := recover(); p != nil {
 			f, ok := p.(readPanic)
@@ -90,7 +90,7 @@ func Rewrite(in io.Reader, scratch string, o Origin, out io.Writer) (done Rewrit
 // rewriter replays the log records of one scratch database into another.
 type rewriter struct {
 	Rewritten
-	origin Origin
+	origin RewriteOptions
 	old    *pebble.DB
 	new    *pebble.DB
 	head   *queueHead // cached queue head of the new database

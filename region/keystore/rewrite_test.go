@@ -14,7 +14,7 @@ import (
 )
 
 // rewrite runs Rewrite on snap and returns the new snapshot.
-func rewrite(t *testing.T, snap []byte, o Origin) (Rewritten, []byte, error) {
+func rewrite(t *testing.T, snap []byte, o RewriteOptions) (Rewritten, []byte, error) {
 	t.Helper()
 	o.Domain = logtest.Counters{}
 	var out bytes.Buffer
@@ -53,7 +53,7 @@ func restoreAndVerify(t *testing.T, snap []byte, m Meta) (*Store, Report) {
 func TestRewrite(t *testing.T) {
 	s := filled(t, vfs.NewMem(), 11, 300)
 	snap, was := stream(t, s), s.Meta()
-	for _, o := range []Origin{{}, {Life: 7}, {ClusterID: "another"}} {
+	for _, o := range []RewriteOptions{{}, {Life: 7}, {ClusterID: "another"}} {
 		done, out, err := rewrite(t, snap, o)
 		if err != nil {
 			t.Fatal(err)
@@ -83,7 +83,7 @@ func TestRewriteToSeq(t *testing.T) {
 	then := s.Meta()
 	s.Apply(entries[150:])
 	snap := stream(t, s)
-	done, out, err := rewrite(t, snap, Origin{Seq: then.Seq})
+	done, out, err := rewrite(t, snap, RewriteOptions{Seq: then.Seq})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +99,7 @@ func TestRewriteToSeq(t *testing.T) {
 	if len(report.Problems) != len(done.Lost) || !report.ChainOK {
 		t.Errorf("problems %q, but %d materials are lost", report.Problems, len(done.Lost))
 	}
-	if _, _, err := rewrite(t, snap, Origin{Seq: s.Meta().Seq + 1}); err == nil || !strings.Contains(err.Error(), "ends with record") {
+	if _, _, err := rewrite(t, snap, RewriteOptions{Seq: s.Meta().Seq + 1}); err == nil || !strings.Contains(err.Error(), "ends with record") {
 		t.Errorf("beyond the end: %v", err)
 	}
 }
@@ -109,7 +109,7 @@ func TestRewriteToTime(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	s.Apply(timedEntries(10, 20, 20, 35))
 	for at, seq := range map[int64]uint64{9: 0, 10: 1, 19: 1, 20: 3, 34: 3, 100: 4} {
-		if done, _, err := rewrite(t, stream(t, s), Origin{At: at}); err != nil || done.Meta.Seq != seq {
+		if done, _, err := rewrite(t, stream(t, s), RewriteOptions{At: at}); err != nil || done.Meta.Seq != seq {
 			t.Errorf("at %d: record %d, %v; want %d", at, done.Meta.Seq, err, seq)
 		}
 	}

@@ -21,7 +21,7 @@ type Segment struct {
 }
 
 // OldestRecordTime returns the Region time of the oldest retained log record, in Unix milliseconds.
-func (v *View) Since() int64 {
+func (v *View) OldestRecordTime() int64 {
 	e, ok := v.Event(v.meta.Archived.Seq + 1)
 	if !ok {
 		return v.meta.At
@@ -45,7 +45,7 @@ func (v *View) HistoryBytes() int64 {
 
 // OldestSegment returns the shortest prefix of the event log with at least size bytes of records.
 // It returns false if no such prefix excludes the newest record, which is never archived.
-func (v *View) Oldest(size int) (s Segment, ok bool) {
+func (v *View) OldestSegment(size int) (s Segment, ok bool) {
 	start := v.meta.start()
 	s = Segment{Behind: eventlog.Link{Seq: start.Seq, Chain: start.Chain}, view: v}
 	for e := range v.Events(start.Seq + 1) {
@@ -109,11 +109,11 @@ func ReadSegment(r io.Reader) iter.Seq2[Stored, error] {
 
 // ArchiveReader yields the consecutive archived records numbered from through archived.Seq. It
 // yields an error if it cannot reach the end, wrapping fs.ErrNotExist if records are missing.
-type Past func(archived Archived, from uint64) iter.Seq2[Stored, error]
+type ArchiveReader func(archived Archived, from uint64) iter.Seq2[Stored, error]
 
 // history yields all records starting at sequence number from, reading the archive first and then
 // the retained event log.
-func (r reader) history(m Meta, past Past, from uint64) iter.Seq2[Stored, error] {
+func (r reader) history(m Meta, past ArchiveReader, from uint64) iter.Seq2[Stored, error] {
 	return func(yield func(Stored, error) bool) {
 		archived := m.Archived
 		if from <= archived.Seq {
@@ -136,7 +136,7 @@ func (r reader) history(m Meta, past Past, from uint64) iter.Seq2[Stored, error]
 
 // History yields all records starting at sequence number from: first the archived ones, then those
 // in the event log at that moment. Errors come only from the archive.
-func (s *Store) History(past Past, from uint64) iter.Seq2[Stored, error] {
+func (s *Store) History(past ArchiveReader, from uint64) iter.Seq2[Stored, error] {
 	if past == nil {
 		past = noArchive
 	}

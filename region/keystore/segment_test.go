@@ -31,7 +31,7 @@ func (a *memArchive) fill(t testing.TB, s *Store, parts int) {
 	t.Helper()
 	for range parts {
 		v := s.View()
-		g, ok := v.Oldest(1 << 10)
+		g, ok := v.OldestSegment(1 << 10)
 		if !ok {
 			t.Fatal("no segment is ready to archive")
 		}
@@ -136,12 +136,12 @@ func TestSegmentsAreDeterministic(t *testing.T) {
 		s := open(t, vfs.NewMem())
 		s.Apply(entries[:n])
 		v := s.View()
-		g, ok := v.Oldest(3000)
+		g, ok := v.OldestSegment(3000)
 		var b bytes.Buffer
 		if _, err := g.WriteTo(&b); err != nil || !ok {
 			t.Fatal(ok, err)
 		}
-		if _, ok := v.Oldest(1 << 20); ok {
+		if _, ok := v.OldestSegment(1 << 20); ok {
 			t.Error("segment includes the newest record")
 		}
 		v.Close()
@@ -170,24 +170,24 @@ func TestRewriteTruncatedLog(t *testing.T) {
 	var a memArchive
 	a.fill(t, s, 2)
 	snap := stream(t, s)
-	done, out, err := rewrite(t, snap, Origin{ClusterID: "another", Life: 3})
+	done, out, err := rewrite(t, snap, RewriteOptions{ClusterID: "another", Life: 3})
 	if err != nil || done.Meta.Life != 3 || done.Meta.Digest != s.Meta().Digest || done.Meta.Archived != s.Meta().Archived {
 		t.Fatalf("%+v, %v", done.Meta, err)
 	}
 	if _, r := restoreAndVerify(t, out, done.Meta); !r.OK() {
 		t.Errorf("verified: %q", r.Problems)
 	}
-	if _, _, err := rewrite(t, snap, Origin{Seq: 7}); !errors.Is(err, fs.ErrNotExist) {
+	if _, _, err := rewrite(t, snap, RewriteOptions{Seq: 7}); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("to record 7 without the archive: %v", err)
 	}
-	done, out, err = rewrite(t, snap, Origin{Seq: 7, Past: a.past})
+	done, out, err = rewrite(t, snap, RewriteOptions{Seq: 7, Past: a.past})
 	if err != nil || done.Meta.Seq != 7 || done.Meta.Archived.Seq != 0 {
 		t.Fatalf("to record 7: %+v, %v", done.Meta, err)
 	}
 	if _, r := restoreAndVerify(t, out, done.Meta); !r.ChainOK {
 		t.Errorf("verified: %q", r.Problems)
 	}
-	done, out, err = rewrite(t, snap, Origin{ClusterID: "another", Seq: s.Meta().Seq, Past: a.past})
+	done, out, err = rewrite(t, snap, RewriteOptions{ClusterID: "another", Seq: s.Meta().Seq, Past: a.past})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -43,7 +43,7 @@ func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
 // Mark implements eventlog.Snapshot. It audits and flushes the local state and returns a
 // header-only snapshot, so its cost does not grow with the length of the event log.
 func (s *snapshot) Mark() ([]byte, error) {
-	if m, ok := s.view.domain.(Marking); !ok || !m.Marks(s.view) {
+	if m, ok := s.view.domain.(MarkerSupport); !ok || !m.Marks(s.view) {
 		return nil, nil
 	}
 	if err := s.view.check(); err != nil {

@@ -54,7 +54,7 @@ func (s *Store) Checkpoint(dir string) error {
 
 // ChainWitness is a hash chain value that the Region reported earlier and another process
 // remembered. [Verify] uses it to detect a rewritten history.
-type Told struct {
+type ChainWitness struct {
 	Life, Seq uint64
 	Chain     [32]byte // hash chain value after record Seq
 }
@@ -64,7 +64,7 @@ type Told struct {
 // Pass a nil past if there is no archive, and a nil disk for the OS file system.
 //
 // An error means that the store could not be read. Inconsistencies are listed in the Report.
-func Verify(disk vfs.FS, dir string, d Domain, past Past, witnesses ...Told) (r Report, err error) {
+func Verify(disk vfs.FS, dir string, d Domain, past ArchiveReader, witnesses ...ChainWitness) (r Report, err error) {
 	err = withReadOnlyDB(disk, dir, func(db *pebble.DB) (err error) {
 		r, err = verify(db, d, past, witnesses)
 		return err
@@ -150,7 +150,7 @@ func (quietLogger) Fatalf(format string, args ...any) {
 	panic(readPanic{fmt.Errorf(format, args...)})
 }
 
-func verify(db *pebble.DB, d Domain, past Past, witnesses []Told) (Report, error) {
+func verify(db *pebble.DB, d Domain, past ArchiveReader, witnesses []ChainWitness) (Report, error) {
 	stored := reader{db, panicOnRead}
 	raw, ok := stored.Get(metaKey())
 	if !ok {
@@ -170,7 +170,7 @@ func verify(db *pebble.DB, d Domain, past Past, witnesses []Told) (Report, error
 	defer empty.Close() // in memory, so the error is irrelevant
 	v := verifier{Report: Report{Meta: m}, domain: d, past: past, stored: stored, replayed: reader{empty, panicOnRead}, head: newQueueHead(d), witnessed: map[uint64][32]byte{}}
 	v.Life = m.Life
-	if l, ok := d.(Living); ok {
+	if l, ok := d.(LifeReporter); ok {
 		v.Life = max(v.Life, l.Life(stored))
 	}
 	for _, t := range witnesses { // witnesses from another life (recovery epoch) describe a different history
@@ -193,7 +193,7 @@ func verify(db *pebble.DB, d Domain, past Past, witnesses []Told) (Report, error
 type verifier struct {
 	Report
 	domain           Domain
-	past             Past
+	past             ArchiveReader
 	stored, replayed reader
 	witnessed        map[uint64][32]byte // witnessed hash chain values by sequence number
 	head             *queueHead          // cached queue head; without it, each replayed record rescans all tombstones

@@ -180,7 +180,7 @@ func golden(what string) string {
 // TestVerifyDetectsRewrittenHistory checks that a forged log with a self-consistent hash chain
 // fails verification against a chain value witnessed earlier.
 func TestVerifyDetectsRewrittenHistory(t *testing.T) {
-	write := func(second string) (vfs.FS, Told) {
+	write := func(second string) (vfs.FS, ChainWitness) {
 		fs := vfs.NewMem()
 		s, err := Open(config(fs))
 		if err != nil {
@@ -193,7 +193,7 @@ func TestVerifyDetectsRewrittenHistory(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
-		return fs, Told{Life: m.Life, Seq: m.Seq, Chain: m.Chain}
+		return fs, ChainWitness{Life: m.Life, Seq: m.Seq, Chain: m.Chain}
 	}
 	fs, witness := write("b")
 	other, _ := write("thief")
@@ -202,7 +202,7 @@ func TestVerifyDetectsRewrittenHistory(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		fs   vfs.FS
-		told Told
+		told ChainWitness
 		ok   bool
 	}{{"original history", fs, witness, true}, {"another", other, witness, false}, {"witness from another life", other, another, true}} {
 		r, err := Verify(tt.fs, "state", logtest.Counters{}, nil, tt.told)

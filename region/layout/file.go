@@ -199,7 +199,7 @@ func (c *Cluster) Validate() error {
 		if err := r.validateNodes(); err != nil {
 			return fmt.Errorf("Region %d: %w", i+1, err)
 		}
-		if c.History != nil && c.History.Archive == "" && len(r.Here()) < len(r.Nodes) {
+		if c.History != nil && c.History.Archive == "" && len(r.LocalNodes()) < len(r.Nodes) {
 			return fmt.Errorf("%s has nodes on other machines, but the event log archive is a local directory: use an archive that all nodes can reach, such as s3://bucket/name", r.Name)
 		}
 	}

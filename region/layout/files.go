@@ -65,7 +65,7 @@ func (f Files) Digest() string {
 
 // Install writes each file in f atomically with mode 0600, shared configuration files last. It
 // deletes shared files that f omits.
-func (d Dir) Take(f Files) error {
+func (d Dir) Install(f Files) error {
 	shared := d.shared()
 	var paths []string
 	for _, name := range slices.Sorted(maps.Keys(f)) {

@@ -28,7 +28,7 @@ func TestSharedFilesSync(t *testing.T) {
 		change()
 		files, err := coordinator.Shared()
 		if err == nil {
-			err = remote.Take(files)
+			err = remote.Install(files)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -41,7 +41,7 @@ func TestSharedFilesSync(t *testing.T) {
 	if entries, _ := os.ReadDir(string(remote)); len(entries) != 2 { // cluster.json and joined.pem
 		t.Errorf("the copy has %v", entries)
 	}
-	if err := remote.Take(Files{filepath.Join("..", "elsewhere"): nil}); err == nil {
+	if err := remote.Install(Files{filepath.Join("..", "elsewhere"): nil}); err == nil {
 		t.Error("a file was written outside of the folder")
 	}
 }

@@ -236,15 +236,15 @@ func Bind(addr string) string {
 }
 
 // LocalNodes returns the names of the nodes that run in the cluster's own directory, in order.
-func (c *Cluster) Here() (names []string) {
+func (c *Cluster) LocalNodes() (names []string) {
 	for _, r := range c.Regions {
-		names = append(names, r.Here()...)
+		names = append(names, r.LocalNodes()...)
 	}
 	return names
 }
 
 // LocalNodes returns the names of the Region's nodes that are not remote, in order.
-func (r *Region) Here() (names []string) {
+func (r *Region) LocalNodes() (names []string) {
 	for _, n := range r.Nodes {
 		if !n.Remote {
 			names = append(names, n.Name)
@@ -452,6 +452,6 @@ func (d NodeDir) Unseal() string { return filepath.Join(string(d), "unseal") }
 func (d NodeDir) Sealed() string { return filepath.Join(string(d), "sealed.json") }
 
 // Ring returns the location of the node's copy of the Region's key ring.
-func (d NodeDir) Ring() keyring.Safe {
-	return keyring.Safe{Root: filepath.Join(string(d), "root.key"), Keystore: d.Keystore()}
+func (d NodeDir) Ring() keyring.Store {
+	return keyring.Store{Root: filepath.Join(string(d), "root.key"), Keystore: d.Keystore()}
 }

@@ -40,7 +40,7 @@ type Holder struct {
 
 // Receive applies a message from the leader and reports whether it announces a new log record. If
 // so, the caller must acknowledge it by sending [Holder.Message].
-func (h *Holder) Take(w LeaderMessage, now time.Duration) (isNew bool) {
+func (h *Holder) Receive(w LeaderMessage, now time.Duration) (isNew bool) {
 	h.lessee.lastContact, h.echo = now, max(h.echo, w.Stamp)
 	known := h.known.Load()
 	if isNew = w.Seq > known; isNew {
@@ -59,7 +59,7 @@ func (h *Holder) Take(w LeaderMessage, now time.Duration) (isNew bool) {
 }
 
 // Message returns an acknowledgment for the leader. If renew is true, it also requests a renewal.
-func (h *Holder) Ask(renew bool, now time.Duration) NodeMessage {
+func (h *Holder) Message(renew bool, now time.Duration) NodeMessage {
 	a := NodeMessage{Echo: h.echo, Known: h.known.Load(), Heard: now - h.lessee.priorTermContact}
 	if renew {
 		a.Sent = now
@@ -73,7 +73,7 @@ const ended = -1
 // is still in flight will be ignored.
 func (h *Holder) End(now time.Duration) NodeMessage {
 	h.until.Store(ended)
-	a := h.Ask(false, now)
+	a := h.Message(false, now)
 	a.Over = true
 	return a
 }

@@ -81,7 +81,7 @@ func (l *Lessor) Open(id string, now time.Duration) (Stream, LeaderMessage) {
 
 // Receive processes a node's message and, for a renewal request, returns a reply to send. The
 // granted lease ends Length after the latest leader message that a majority of voters acknowledged.
-func (l *Lessor) Hear(s Stream, a NodeMessage, now time.Duration) (w LeaderMessage, reply bool) {
+func (l *Lessor) Receive(s Stream, a NodeMessage, now time.Duration) (w LeaderMessage, reply bool) {
 	n := l.node(s.node)
 	if a.Echo < s.opened || a.Echo > l.stamp || s.opened < n.stream {
 		return w, false // unconfirmed or superseded stream
@@ -141,7 +141,7 @@ func (l *Lessor) Announce(seq uint64, c Change, now time.Duration) LeaderMessage
 
 // AnnounceWait returns the time until every node has either acknowledged the latest announcement or
 // lost its lease.
-func (l *Lessor) Told(now time.Duration) (wait time.Duration) {
+func (l *Lessor) AnnounceWait(now time.Duration) (wait time.Duration) {
 	for _, n := range l.nodes {
 		wait = max(wait, n.unackedExpiry-now)
 	}
@@ -150,7 +150,7 @@ func (l *Lessor) Told(now time.Duration) (wait time.Duration) {
 
 // PriorLeaseWait returns the time until all leases from earlier terms have ended. Until then, the
 // leader must not append log records or change the membership.
-func (l *Lessor) Settled(now time.Duration) (wait time.Duration) {
+func (l *Lessor) PriorLeaseWait(now time.Duration) (wait time.Duration) {
 	switch {
 	case l.settled:
 		return 0
@@ -199,8 +199,8 @@ func (l *Lessor) Ended(id string, now time.Duration) {
 
 // MembershipWait returns the time until the membership may change. Quorums are guaranteed to
 // intersect only across a single change, so at most one is allowed per lease duration.
-func (l *Lessor) Steady(now time.Duration) (wait time.Duration) {
-	if wait = l.Settled(now); l.membersChanged > 0 {
+func (l *Lessor) MembershipWait(now time.Duration) (wait time.Duration) {
+	if wait = l.PriorLeaseWait(now); l.membersChanged > 0 {
 		wait = max(wait, l.membersChanged+withDrift(Length)-now)
 	}
 	return wait
@@ -215,14 +215,14 @@ func (l *Lessor) Leave(id string, now time.Duration) (wait time.Duration) {
 }
 
 // CancelLeave undoes Leave, so that the node can get leases again.
-func (l *Lessor) Stay(id string) { l.node(id).leaving = false }
+func (l *Lessor) CancelLeave(id string) { l.node(id).leaving = false }
 
 // Newest returns a node's most recent confirmed stream. The process that opened it may have exited.
 func (l *Lessor) Newest(id string) Stream { return Stream{node: id, opened: l.node(id).stream} }
 
 // Remaining returns an upper bound on the time left on the lease granted over s, or 0 if a newer
 // stream has replaced s.
-func (l *Lessor) Left(s Stream, now time.Duration) time.Duration {
+func (l *Lessor) Remaining(s Stream, now time.Duration) time.Duration {
 	if n := l.node(s.node); n.stream == s.opened {
 		return max(0, n.expiry-now)
 	}

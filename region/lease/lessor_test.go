@@ -35,7 +35,7 @@ func (l *leader) open(id string) (first LeaderMessage) {
 // renew acknowledges w on the node's stream, requests a lease and returns its duration.
 func (l *leader) renew(id string, w LeaderMessage) time.Duration {
 	l.now += time.Millisecond
-	reply, _ := l.Hear(l.streams[id], NodeMessage{Echo: w.Stamp, Known: w.Seq, Sent: time.Second}, l.now)
+	reply, _ := l.Receive(l.streams[id], NodeMessage{Echo: w.Stamp, Known: w.Seq, Sent: time.Second}, l.now)
 	return reply.Left
 }
 
@@ -49,8 +49,8 @@ func TestOldStreamIsIgnored(t *testing.T) {
 	l.Announce(3, Change{All: true}, l.now)
 	l.renew("a", l.open("a"))
 	l.renew("b", l.open("b"))
-	l.Hear(old, NodeMessage{Echo: first.Stamp, Known: 2}, l.now)
-	if l.Told(l.now) == 0 {
+	l.Receive(old, NodeMessage{Echo: first.Stamp, Known: 2}, l.now)
+	if l.AnnounceWait(l.now) == 0 {
 		t.Error("the record can be appended although c has not acknowledged it")
 	}
 }
@@ -62,7 +62,7 @@ func TestNewStreamRequiresAck(t *testing.T) {
 	l.renew("b", l.open("b"))
 	l.open("c")
 	l.renew("c", LeaderMessage{})
-	if l.Told(l.now) == 0 {
+	if l.AnnounceWait(l.now) == 0 {
 		t.Error("the record can be appended although c has not acknowledged it")
 	}
 }
@@ -73,7 +73,7 @@ func TestStaleGoneKeepsNewLease(t *testing.T) {
 	before := l.Newest("c")
 	l.renew("c", l.open("c"))
 	l.Gone(before)
-	if l.Left(l.Newest("c"), l.now) == 0 {
+	if l.Remaining(l.Newest("c"), l.now) == 0 {
 		t.Error("a stale Gone revoked c's new lease")
 	}
 }
@@ -114,11 +114,11 @@ func TestLastMissingMemberIsSkipped(t *testing.T) {
 		t.Errorf("Missing returned %s, but both b and c have not joined", id)
 	}
 	l.renew("b", l.open("b"))
-	if id := l.Missing(); id != "c" || l.Settled(l.now) == 0 {
-		t.Errorf("Missing returned %q, want c; no wait: %t", id, l.Settled(l.now) == 0)
+	if id := l.Missing(); id != "c" || l.PriorLeaseWait(l.now) == 0 {
+		t.Errorf("Missing returned %q, want c; no wait: %t", id, l.PriorLeaseWait(l.now) == 0)
 	}
 	l.Ended("c", l.now)
-	if l.Settled(l.now) > 0 || l.Missing() != "" {
+	if l.PriorLeaseWait(l.now) > 0 || l.Missing() != "" {
 		t.Error("the leader still waits for a dead process")
 	}
 }
@@ -128,12 +128,12 @@ func TestGrantAfterEndIsIgnored(t *testing.T) {
 	h := NewLessee(0).Open(1)
 	msg := LeaderMessage{Stamp: 1, Seq: 1, Sent: time.Second, Left: Length}
 	clock := func() time.Duration { return time.Second }
-	h.Take(msg, time.Second)
+	h.Receive(msg, time.Second)
 	if _, has := h.Known(clock); !has {
 		t.Error("the node has no lease")
 	}
 	h.End(time.Second)
-	h.Take(msg, time.Second)
+	h.Receive(msg, time.Second)
 	if _, has := h.Known(clock); has {
 		t.Error("the node regained its lease after End")
 	}

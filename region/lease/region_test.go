@@ -27,7 +27,7 @@ func (w *simulation) startTerm(p *process) {
 
 // probeMissing makes a new leader poll whether the only member that has not joined is dead.
 func (w *simulation) probeMissing(p *process, r *leaderState) {
-	if p.lead != r || r.lease.Settled(w.clock(p)) == 0 {
+	if p.lead != r || r.lease.PriorLeaseWait(w.clock(p)) == 0 {
 		return
 	}
 	missing := r.lease.Missing()
@@ -49,7 +49,7 @@ func (w *simulation) renew(p *process) {
 
 func (w *simulation) requestLease(p *process) {
 	if l := p.conn; l != nil && !l.broken && l.term == p.term {
-		w.sendToLeader(l, p.holder.Ask(true, w.clock(p)))
+		w.sendToLeader(l, p.holder.Message(true, w.clock(p)))
 		return
 	}
 	if p.leader < 0 || w.nodes[p.leader].down {
@@ -78,7 +78,7 @@ func (w *simulation) requestLease(p *process) {
 func (w *simulation) sendToLeader(l *leaseConn, a NodeMessage) {
 	w.transmit(l, false, func() {
 		if r := l.leader.lead; r != nil && r.term == l.term {
-			if msg, ok := r.lease.Hear(l.stream, a, w.clock(l.leader)); ok {
+			if msg, ok := r.lease.Receive(l.stream, a, w.clock(l.leader)); ok {
 				w.sendToNode(l, msg)
 			}
 		}
@@ -93,8 +93,8 @@ func (w *simulation) sendToNode(l *leaseConn, msg LeaderMessage) {
 			return // the node has opened a newer connection
 		}
 		opens := p.holder.echo == 0
-		if isNew := p.holder.Take(msg, w.clock(p)); isNew || opens {
-			w.sendToLeader(l, p.holder.Ask(opens, w.clock(p)))
+		if isNew := p.holder.Receive(msg, w.clock(p)); isNew || opens {
+			w.sendToLeader(l, p.holder.Message(opens, w.clock(p)))
 		}
 	})
 }
@@ -138,7 +138,7 @@ func (w *simulation) write(p *process, key int) {
 		return
 	}
 	r.busy = true
-	w.wait(p, r, r.lease.Settled, func() { w.propose(p, r, record{key: key}) })
+	w.wait(p, r, r.lease.PriorLeaseWait, func() { w.propose(p, r, record{key: key}) })
 }
 
 // changeMembership adds node id if it is absent, promotes it if it is a non-voter, and otherwise
@@ -149,7 +149,7 @@ func (w *simulation) changeMembership(p *process, id int) {
 		return
 	}
 	r.busy = true
-	w.wait(p, r, r.lease.Steady, func() {
+	w.wait(p, r, r.lease.MembershipWait, func() {
 		next := slices.Clone(w.members)
 		i := slices.IndexFunc(next, func(m Member) bool { return m.ID == name(id) })
 		switch {
@@ -181,7 +181,7 @@ func (w *simulation) propose(p *process, r *leaderState, e record) {
 	for _, l := range r.conns {
 		w.sendToNode(l, msg)
 	}
-	w.wait(p, r, r.lease.Told, func() {
+	w.wait(p, r, r.lease.AnnounceWait, func() {
 		w.append(p, r, e, func() {
 			w.observed, r.busy, w.writes = max(w.observed, e.seq), false, w.writes+1
 			w.checkReads(e.key)

@@ -50,7 +50,7 @@ func (n *Node) adminHandler() http.Handler {
 	mux.HandleFunc("POST /v1/ring", n.copyRing)
 	mux.HandleFunc("GET /v1/ring/check", n.checkRing)
 	mux.HandleFunc("POST /v1/identity", n.reloadIdentity)
-	mux.HandleFunc("GET /v1/dials", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.replicationSettings().Now()) })
+	mux.HandleFunc("GET /v1/dials", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.replicationSettings().Current()) })
 	mux.HandleFunc("PUT /v1/dials", n.putSettings)
 	mux.HandleFunc("GET /v1/events", n.getEvents)
 	mux.HandleFunc("GET /v1/records", n.getRecords)
@@ -108,7 +108,7 @@ func (n *Node) Status() control.Status {
 	if lead.Leader {
 		s.Role = control.Leader
 	}
-	if u := n.region.Undestroyed(); u != nil && len(u.Nodes) > 0 {
+	if u := n.region.ShredBacklog(); u != nil && len(u.Nodes) > 0 {
 		s.Undestroyed = &control.Undestroyed{Materials: u.Materials, Nodes: u.Nodes}
 	}
 	// Match the leader by address, because a replaced node has a new ID that this node may not have

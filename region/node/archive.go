@@ -12,7 +12,7 @@ import (
 )
 
 // ArchivePace controls how old records move from the event log to the archive.
-type Leaving struct {
+type ArchivePace struct {
 	Bytes int           // minimum size of one archived batch; 0 means 16 MiB
 	Every time.Duration // interval between the leader's retention checks; 0 means 10 s
 }
@@ -22,7 +22,7 @@ type Leaving struct {
 type archiver struct {
 	node      *Node
 	retention layout.History
-	pace      Leaving
+	pace      ArchivePace
 	stored    eventlog.Link // the last record that this node archived
 }
 
@@ -35,7 +35,7 @@ func (n *Node) startArchiver() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	pace := n.config.Leaving
-	a := archiver{node: n, retention: *retention, pace: Leaving{cmp.Or(pace.Bytes, 16<<20), cmp.Or(pace.Every, 10*time.Second)}}
+	a := archiver{node: n, retention: *retention, pace: ArchivePace{cmp.Or(pace.Bytes, 16<<20), cmp.Or(pace.Every, 10*time.Second)}}
 	go func() {
 		defer close(done)
 		tick := time.NewTicker(a.pace.Every)
@@ -64,10 +64,10 @@ func (a *archiver) archiveOldest(ctx context.Context) error {
 	view := a.node.store.View()
 	defer view.Close()
 	if a.stored.Seq <= view.Meta().Archived.Seq {
-		if !a.due(view, view.Since()) {
+		if !a.due(view, view.OldestRecordTime()) {
 			return nil
 		}
-		oldest, ok := view.Oldest(a.pace.Bytes)
+		oldest, ok := view.OldestSegment(a.pace.Bytes)
 		if !ok || !a.due(view, oldest.At) {
 			return nil
 		}
@@ -107,7 +107,7 @@ func (n *Node) history(ctx context.Context, from uint64, onMissing func(error)) 
 
 // fullHistory is like history, but yields an error and stops if archived records are unavailable.
 func (n *Node) fullHistory(ctx context.Context, from uint64) iter.Seq2[keystore.Stored, error] {
-	var archived keystore.Past
+	var archived keystore.ArchiveReader
 	if n.config.Archive != nil {
 		archived = n.config.Archive.Past(ctx)
 	}

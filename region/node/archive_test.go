@@ -31,11 +31,11 @@ func TestOldRecordsAreArchived(t *testing.T) {
 		place := t.TempDir()
 		archived := must(archive.Open(t.Context(), place, "us-east-1"))(t)
 		c := nodetest.NewWith(t, func(c *node.Config) {
-			c.Archive, c.Leaving = archived, node.Leaving{Bytes: 8 << 10}
+			c.Archive, c.Leaving = archived, node.ArchivePace{Bytes: 8 << 10}
 			c.Cluster.History = &layout.History{Millis: time.Minute.Milliseconds()}
 		}, 3, "us-east-1")
 		c.Ready()
-		c.Leveled()
+		c.AwaitFeatureLevel()
 		ctx, names := t.Context(), c.File.Regions[0].Names()
 		admin := func(name string) *control.Client { return must(c.Connect(name))(t) }
 		id := *create(c, kms.CreateKeyInput{}).KeyId
@@ -103,7 +103,7 @@ func TestRegionsSavePeerLogHeads(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
 		create(c, kms.CreateKeyInput{})
-		c.Leveled()
+		c.AwaitFeatureLevel()
 		time.Sleep(time.Minute)
 		for by, about := range map[string]string{west: "us-east-1", east: "eu-west-1"} {
 			line, _, _ := bytes.Cut(must(os.ReadFile(c.Dir.Node(by).Heads()))(t), []byte("\n"))

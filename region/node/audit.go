@@ -39,7 +39,7 @@ func (n *Node) startAuditLoops() error {
 // resolveKeyARN resolves a key ID, ARN or alias for a caller in account. It returns the key's ARN,
 // or "" if no key matches.
 func (n *Node) resolveKeyARN(account, id string) string {
-	if key, ok := n.region.KeyNamed(account, id); ok {
+	if key, ok := n.region.ResolveKey(account, id); ok {
 		return key.String()
 	}
 	return ""
@@ -64,7 +64,7 @@ func (n *Node) auditSTSRequest(o sts.Outcome) {
 // auditRejectedRequest writes a KMS request to the audit log if it failed before reaching package
 // region, which logs all other requests.
 func (n *Node) auditRejectedRequest(o awsjson.Outcome) {
-	if c, ok := o.Undecided(n.region.Now); ok {
+	if c, ok := o.AuditRejection(n.region.Now); ok {
 		n.audit.Note(c)
 	}
 }

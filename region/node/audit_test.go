@@ -80,11 +80,11 @@ func TestBothRegionsAuditCrossRegionRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
-		c.Leveled()
+		c.AwaitFeatureLevel()
 		id := replicated(c, kms.CreateKeyInput{})
 		ok(t, movePrimaryToWest(t, c.Client(east), id))
 		c.Eventually("the primary has moved", func() bool { return isPrimary(describeKey(c, west, id)) })
-		c.Settled(west)
+		c.AwaitReplication(west)
 		seen := map[string]int{}     // count by Region, operation and caller
 		requests := map[string]int{} // count by operation and request ID
 		for _, name := range []string{east, west} {

@@ -109,7 +109,7 @@ func (n *Node) eventsOf(stored keystore.Stored) (found []audit.Event) {
 	}
 	i := -1
 	for _, command := range record.Commands {
-		var accepted *family.Shared
+		var accepted *family.Record
 		for range command.Events {
 			if i++; !audited(record.Events[i]) {
 				continue
@@ -151,7 +151,7 @@ func (n *Node) eventID(record *eventlog.Record, seq uint64, i int) string {
 // auditEvent converts a key event to an audit event. It returns false for events that are not
 // audited, including those caused by a request to this Region, which is logged itself. accepted is
 // the key record received in the same command, or nil.
-func (n *Node) auditEvent(command *eventlog.Command, fe keyengine.FamilyEvent, accepted *family.Shared) (audit.Event, bool) {
+func (n *Node) auditEvent(command *eventlog.Command, fe keyengine.FamilyEvent, accepted *family.Record) (audit.Event, bool) {
 	e := audit.Event{Key: n.arnOf(fe.Ref, n.config.Region.Name)}
 	switch event := fe.Event.(type) {
 	case family.ReplicaCreated:
@@ -186,7 +186,7 @@ func (n *Node) auditEvent(command *eventlog.Command, fe keyengine.FamilyEvent, a
 
 // fillCreateKey fills e with the CreateKey event that the replica's Region logs for a ReplicateKey
 // request made in the primary's Region.
-func (n *Node) fillCreateKey(e *audit.Event, r *family.Shared) {
+func (n *Node) fillCreateKey(e *audit.Event, r *family.Record) {
 	e.Name, e.API = "CreateKey", true
 	init := family.Init{}
 	for _, m := range r.Members {
@@ -194,13 +194,13 @@ func (n *Node) fillCreateKey(e *audit.Event, r *family.Shared) {
 			init = *m.Init
 		}
 	}
-	in, out := keyengine.ReplicaCall(n.place(), r, init)
+	in, out := keyengine.ReplicaAuditEntry(n.place(), r, init)
 	e.Input, e.Output, e.Caller = in, out, decodeCaller(init.Caller)
 }
 
 // fillUpdatePrimaryRegion fills e with the event that the new primary's Region logs for an
 // UpdatePrimaryRegion request made in another Region.
-func (n *Node) fillUpdatePrimaryRegion(e *audit.Event, accepted *family.Shared) {
+func (n *Node) fillUpdatePrimaryRegion(e *audit.Event, accepted *family.Record) {
 	e.Name, e.API = "UpdatePrimaryRegion", true
 	e.Input = &kmsapi.UpdatePrimaryRegionRequest{KeyId: new(e.Key.String()), PrimaryRegion: new(n.config.Region.Name)}
 	if accepted != nil && accepted.Handoff != nil {
@@ -220,11 +220,11 @@ func decodeCaller(b []byte) *identity.RemoteCaller {
 
 // rejectionError converts a rejection reason, either "code: message" or a key state, to an API
 // error.
-func rejectionError(reason string) *kmsapi.Fault {
+func rejectionError(reason string) *kmsapi.Error {
 	if code, message, ok := strings.Cut(reason, ": "); ok {
-		return &kmsapi.Fault{Code: code, Message: message}
+		return &kmsapi.Error{Code: code, Message: message}
 	}
-	return &kmsapi.Fault{Code: kmsapi.KMSInvalidStateException, Message: "The key is " + reason + "."}
+	return &kmsapi.Error{Code: kmsapi.KMSInvalidStateException, Message: "The key is " + reason + "."}
 }
 
 func (n *Node) arnOf(ref keyengine.Ref, region string) arn.Key {
@@ -232,7 +232,7 @@ func (n *Node) arnOf(ref keyengine.Ref, region string) arn.Key {
 }
 
 // rotationType returns the KMS rotation type that produced the key's current material.
-func rotationType(r *family.Shared) string {
+func rotationType(r *family.Record) string {
 	for _, m := range r.Materials {
 		if m.ID == r.Current && m.Type == family.OnDemand {
 			return "ON_DEMAND"

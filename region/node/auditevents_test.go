@@ -16,8 +16,8 @@ import (
 func TestEventsOf(t *testing.T) {
 	ref := keyengine.Ref{Account: "111122223333", KeyID: "mrk-1234abcd12ab34cd56ef1234567890ab"}
 	current, next := family.MaterialID{1}, family.MaterialID{2}
-	rotated := family.Shared{Current: next, Materials: []family.Material{{ID: current, Type: family.OnDemand}, {ID: next, Type: family.Automatic}}}
-	byCaller := family.Shared{Current: current, Materials: rotated.Materials}
+	rotated := family.Record{Current: next, Materials: []family.Material{{ID: current, Type: family.OnDemand}, {ID: next, Type: family.Automatic}}}
+	byCaller := family.Record{Current: current, Materials: rotated.Materials}
 	const local, remote = "arn:aws:kms:eu-west-1:111122223333:key/", "arn:aws:kms:us-east-1:111122223333:key/"
 	due := keyengine.RunDue{}.Operation()
 	table := []struct {
@@ -27,7 +27,7 @@ func TestEventsOf(t *testing.T) {
 	}{
 		{"ReceiveRecord", family.ReplicaCreated{}, "CreateKey " + local + "  "},
 		{"ReceiveRecord", family.ReplicaRefused{Reason: "LimitExceededException: too many"}, "CreateKey " + local + "  LimitExceededException"},
-		{"ReceiveRecord", family.RecordAccepted{Record: family.Shared{Primary: "us-east-1"}}, "SynchronizeMultiRegionKey " + remote + "  "},
+		{"ReceiveRecord", family.RecordAccepted{Record: family.Record{Primary: "us-east-1"}}, "SynchronizeMultiRegionKey " + remote + "  "},
 		{"ReceiveRecord", family.PrimaryTaken{}, ""},
 		{"ReceiveRecord", family.Frozen{Attempt: 1}, "UpdatePrimaryRegion " + local + "  "},
 		{"ReceiveRecord", family.HandoffRefused{Attempt: 1, Reason: "AccessDeniedException: no"}, "UpdatePrimaryRegion " + local + "  AccessDeniedException"},

@@ -133,7 +133,7 @@ func TestLagProfileDelaysGrants(t *testing.T) {
 				setProfile := func(version uint64, p lagprofile.Profile) {
 					ok(t, settings.Set(replication.Settings{Format: replication.SettingsFormat, Version: version, Lag: p}))
 				}
-				setProfile(1, lagprofile.Profile{Grants: lagprofile.Of(test.profile)})
+				setProfile(1, lagprofile.Profile{Grants: lagprofile.Fixed(test.profile)})
 				key := create(c, kms.CreateKeyInput{}).KeyId
 				wantCode(t, "with the token", encrypt(c, east, key, *grantToAlice(c, key).GrantToken), "")
 				wantCodes := map[bool]string{true: "AccessDeniedException"}
@@ -150,7 +150,7 @@ func TestLagProfileDelaysGrants(t *testing.T) {
 func TestDestinationRegionAuthorizes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := withCallers(t, func(config *node.Config) { config.Cluster.Explain = true }, 1, "us-east-1", "eu-west-1")
-		c.Leveled() // until the link is up, a denial would be asynchronous
+		c.AwaitFeatureLevel() // until the link is up, a denial would be asynchronous
 		client := clientAs(c, eastOnlyUser, east)
 		id := must(client.CreateKey(t.Context(), &kms.CreateKeyInput{MultiRegion: new(true)}))(t).KeyMetadata.KeyId
 		denied(t, "ReplicateKey", replicateToWest(t, client, id), "kms:CreateKey on resource: *")

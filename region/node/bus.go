@@ -67,7 +67,7 @@ func (n *Node) allRegionsUseTLSFirst() bool {
 func (n *Node) enableTLSFirst() bool {
 	n.reloadLock <- struct{}{}
 	defer func() { <-n.reloadLock }()
-	err := n.natsServer.Silence()
+	err := n.natsServer.RequireTLSFirst()
 	if err != nil {
 		n.config.Logger.Warn("failed to enable TLS-first on the NATS port; it still sends a plaintext greeting", "err", err)
 	}

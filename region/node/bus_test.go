@@ -35,7 +35,7 @@ func TestReplicationResumesAfterNATSOutage(t *testing.T) {
 		c.Stop(west)
 		c.Start(west)
 		c.Ready()
-		c.Settled(east)
+		c.AwaitReplication(east)
 		if !decrypts(c, west, id, encryptOn(c, east, id)) {
 			t.Error("eu-west-1 cannot decrypt")
 		}

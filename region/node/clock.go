@@ -29,7 +29,7 @@ func (n *Node) advanceClock(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	err := n.region.AdvanceClock(r.Context(), req.OffsetMillis)
-	var apiErr *kmsapi.Fault
+	var apiErr *kmsapi.Error
 	switch {
 	case err == nil:
 		writeJSON(w, n.clock())

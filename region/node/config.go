@@ -51,7 +51,7 @@ type Config struct {
 	Admin net.Listener
 	Token string
 
-	Safe        keyring.Safe // on-disk storage for Ring
+	Safe        keyring.Store // on-disk storage for Ring
 	Ring        *keyring.Ring
 	Sessions    *keyring.Sessions  // encrypts STS session tokens
 	Identity    string             // path of the identity file, which may not exist
@@ -73,7 +73,7 @@ type Config struct {
 	Timeouts    raftlog.Timeouts  // zero selects the defaults for a local cluster
 	Snapshots   raftlog.Snapshots // zero selects the defaults
 	Archive     *archive.Archive  // destination for old log records; nil disables archiving
-	Leaving     Leaving           // archiving pace; zero selects the defaults
+	Leaving     ArchivePace       // archiving pace; zero selects the defaults
 	HashEvery   uint64            // log records between state digest checks; 0 selects the default
 	Version     string
 	Tracer      *trace.Tracer // nil disables tracing
@@ -92,7 +92,7 @@ type Config struct {
 // Load builds the Config of the named node from a cluster directory and opens the node's listeners.
 // On error, no listener is left open.
 func Load(dir layout.Dir, name string, machine Machine, log *slog.Logger) (c Config, err error) {
-	safe, err := rootlock.OpenSafe(context.Background(), machine.nodeDir(dir, name).Ring(), rootlock.Given())
+	safe, err := rootlock.OpenSafe(context.Background(), machine.nodeDir(dir, name).Ring(), rootlock.SecretsFromEnv())
 	// For a missing key ring, load gives a better error, since other files may be missing too.
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return c, fmt.Errorf("open the key ring of %s: %w", name, err)
@@ -101,7 +101,7 @@ func Load(dir layout.Dir, name string, machine Machine, log *slog.Logger) (c Con
 }
 
 // load is like Load, but takes key ring storage whose root key is already unsealed.
-func load(dir layout.Dir, name string, machine Machine, safe keyring.Safe, log *slog.Logger) (c Config, err error) {
+func load(dir layout.Dir, name string, machine Machine, safe keyring.Store, log *slog.Logger) (c Config, err error) {
 	cluster, err := layout.ReadCluster(dir)
 	if err != nil {
 		return c, err

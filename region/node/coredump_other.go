@@ -5,4 +5,4 @@ package node
 import "syscall"
 
 // DisableCoreDumps disables core files for this process, since they would contain key material.
-func KeepMemory() error { return syscall.Setrlimit(syscall.RLIMIT_CORE, new(syscall.Rlimit)) }
+func DisableCoreDumps() error { return syscall.Setrlimit(syscall.RLIMIT_CORE, new(syscall.Rlimit)) }

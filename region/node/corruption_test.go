@@ -31,7 +31,7 @@ import (
 // snapshots.
 func populatedDir(t *testing.T) layout.Dir {
 	t.Helper()
-	dir := layout.Dir(nodetest.Folder(t))
+	dir := layout.Dir(nodetest.TempDir(t))
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.NewWith(t, func(c *node.Config) { c.Snapshots.Threshold = 16 }, 1, "us-east-1")
 		c.Ready()
@@ -106,7 +106,7 @@ func domain() keystore.Domain {
 // copyOf copies a cluster directory to a temporary directory.
 func copyOf(t *testing.T, dir layout.Dir) layout.Dir {
 	t.Helper()
-	copied := layout.Dir(nodetest.Folder(t))
+	copied := layout.Dir(nodetest.TempDir(t))
 	copyDir(t, copied, dir)
 	return copied
 }

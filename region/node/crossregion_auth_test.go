@@ -28,7 +28,7 @@ var allowedSession = session{shift: "night", source: "alice"}
 func twoRegions(t *testing.T) *nodetest.Cluster {
 	t.Helper()
 	c := withCallers(t, func(*node.Config) {}, 1, "us-east-1", "eu-west-1")
-	c.Leveled()
+	c.AwaitFeatureLevel()
 	return c
 }
 

@@ -24,7 +24,7 @@ func TestStaleNodeDecryptsAfterRotation(t *testing.T) {
 		if behind == leader {
 			behind = c.File.Regions[0].Nodes[1].Name
 		}
-		c.Leveled()
+		c.AwaitFeatureLevel()
 		created, err := c.Client(leader).CreateKey(t.Context(), &kms.CreateKeyInput{})
 		if err != nil {
 			t.Fatal(err)

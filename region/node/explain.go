@@ -27,7 +27,7 @@ func (n *Node) explain(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	reasons, err := n.reasons(r, q)
-	var apiErr *kmsapi.Fault
+	var apiErr *kmsapi.Error
 	switch {
 	case errors.Is(err, errBehind):
 		writeError(w, http.StatusServiceUnavailable, err)
@@ -40,19 +40,19 @@ func (n *Node) explain(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (n *Node) reasons(r *http.Request, q control.Question) (control.Reasons, error) {
+func (n *Node) reasons(r *http.Request, q control.Question) (control.ExplainResponse, error) {
 	switch q.Consistency {
 	case "", "default", "strong":
 		if err := n.region.CatchUp(r.Context()); err != nil {
-			return control.Reasons{}, fmt.Errorf("%w: %w", errBehind, err)
+			return control.ExplainResponse{}, fmt.Errorf("%w: %w", errBehind, err)
 		}
 	case "eventual":
 	default:
-		return control.Reasons{}, fmt.Errorf("consistency %.32q is neither strong nor eventual", q.Consistency)
+		return control.ExplainResponse{}, fmt.Errorf("consistency %.32q is neither strong nor eventual", q.Consistency)
 	}
 	view := n.store.View()
 	defer view.Close()
-	out := control.Reasons{Region: n.config.Region.Name, Seq: view.Meta().Seq}
+	out := control.ExplainResponse{Region: n.config.Region.Name, Seq: view.Meta().Seq}
 	now, from := n.region.Now(), rows.Reader(view)
 	if q.Seq > 0 || q.AtMillis > 0 {
 		name, err := arn.Parse(q.Key)
@@ -67,7 +67,7 @@ func (n *Node) reasons(r *http.Request, q control.Question) (control.Reasons, er
 	}
 	out.Time = timeOf(now)
 	var err error
-	out.Explanation, err = n.region.Why(keyengine.NewView(from, n.place()), now, region.Question{
+	out.Explanation, err = n.region.ExplainAccess(keyengine.NewView(from, n.place()), now, region.AccessQuery{
 		Principal: q.Principal, Action: q.Action, Key: q.Key, Context: q.Context, Tokens: q.Tokens, Policy: q.Policy,
 	})
 	return out, err

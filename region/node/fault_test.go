@@ -28,7 +28,7 @@ func TestCrashDuringKeyRingSave(t *testing.T) {
 		const victim = "us-east-1/3"
 		c := nodetest.New(t, 3, "us-east-1")
 		c.Ready()
-		c.Leveled()
+		c.AwaitFeatureLevel()
 		client := c.Client("us-east-1/1")
 		created, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{Origin: types.OriginTypeExternal})
 		if err != nil {
@@ -77,7 +77,7 @@ func TestCopyRing(t *testing.T) {
 			t.Fatal(err)
 		}
 		remote := t.TempDir()
-		if err := layout.Dir(remote).Take(files); err != nil {
+		if err := layout.Dir(remote).Install(files); err != nil {
 			t.Fatal(err)
 		}
 		ring, err := layout.NodeDir(remote).Ring().Open()
@@ -161,7 +161,7 @@ func TestCatchUpOverSlowLink(t *testing.T) {
 			change(i)
 		}
 		c.Start(victim)
-		c.Narrow(victim, 100_000)
+		c.LimitBandwidth(victim, 100_000)
 		start := time.Now()
 		for i := 0; c.Nodes[victim].Status().Seq+1 < c.Nodes["us-east-1/1"].Status().Seq; i++ {
 			change(i)

@@ -160,7 +160,7 @@ func replicate(c *nodetest.Cluster, id *string) {
 	from, to := c.File.Regions[0].Nodes[0].Name, c.File.Regions[1]
 	must(c.Client(from).ReplicateKey(c.T.Context(), &kms.ReplicateKeyInput{KeyId: id, ReplicaRegion: &to.Name}))(c.T)
 	c.Eventually("the replica is enabled", func() bool { return describeKey(c, to.Nodes[0].Name, id).KeyState == types.KeyStateEnabled })
-	c.Settled(from)
+	c.AwaitReplication(from)
 }
 
 // gone is the pseudo-state that describeKey returns for a key that does not exist.

@@ -80,7 +80,7 @@ func (g *gcTuner) headroom(base uint64) uint64 {
 
 // TuneGC applies a node's garbage collector tuning to a process that runs no node. It blocks until
 // ctx is done.
-func CollectGarbage(ctx context.Context) { tuneGC(ctx, nodeHeadroom) }
+func TuneGC(ctx context.Context) { tuneGC(ctx, nodeHeadroom) }
 
 // tuneGC adjusts GOGC to the heap size and allocation rate, and releases memory after busy periods,
 // until ctx is done. It does nothing if the user set GOGC. GOMEMLIMIT applies either way.

@@ -27,7 +27,7 @@ func TestRSAQueueIsBounded(t *testing.T) {
 	}
 	throttled := 0
 	for range calls - rsaMaxWaiters - 1 { // one request may be in progress outside the queue
-		var f *kmsapi.Fault
+		var f *kmsapi.Error
 		if err := <-results; errors.As(err, &f) && f.Code == kmsapi.ThrottlingException {
 			throttled++
 		} else if err != nil {

@@ -19,7 +19,7 @@ const joinPollInterval = 50 * time.Millisecond
 // openMembers sets up Raft membership changes. On a joining node it also starts the join goroutine.
 func (n *Node) openMembers() error {
 	c := &n.config
-	n.members = &members{self: c.Node.ID, log: n.log, localStatus: peer{node: n}.Standing, remoteStatus: n.peers.Standing, find: n.findNode}
+	n.members = &members{self: c.Node.ID, log: n.log, localStatus: peer{node: n}.Standing, remoteStatus: n.peers.MemberStatus, find: n.findNode}
 	n.joining.Store(c.Joining)
 	if !c.Joining {
 		return nil
@@ -100,7 +100,7 @@ func (p peer) Standing() forward.MemberStatus {
 	n := p.node
 	s := forward.MemberStatus{ID: n.config.Node.ID, Last: n.log.Status().Last, Joining: n.joining.Load(), Level: keyengine.FeatureLevel, Audit: n.audit.Head()}
 	if r := n.regionRef.Load(); r != nil {
-		s.Destroyed = r.DestroyedTo()
+		s.Destroyed = r.ShreddedSeq()
 	}
 	return s
 }

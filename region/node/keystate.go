@@ -126,7 +126,7 @@ func (n *Node) getHoldings(w http.ResponseWriter, r *http.Request) {
 func (n *Node) serves(w http.ResponseWriter, r *http.Request) {
 	call, err := n.operatorCall(r, "000000000000")
 	if err == nil {
-		err = n.region.Serves(r.Context(), call)
+		err = n.region.CheckServing(r.Context(), call)
 	}
 	if err != nil {
 		writeError(w, http.StatusServiceUnavailable, err)

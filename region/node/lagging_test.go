@@ -99,7 +99,7 @@ func TestExplainOnLaggingNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, key := withLaggingNode(t)
 		client := must(c.Connect(laggingNode))(t)
-		ask := func(consistency string) (control.Reasons, error) {
+		ask := func(consistency string) (control.ExplainResponse, error) {
 			return client.Explain(t.Context(), control.Question{
 				Principal: "arn:aws:iam::111122223333:user/alice", Action: "kms:Encrypt", Key: *key, Consistency: consistency,
 			})
@@ -112,7 +112,7 @@ func TestExplainOnLaggingNode(t *testing.T) {
 		if r, err := ask("eventual"); err != nil || r.Allowed {
 			t.Errorf("eventual, behind: %+v, %v", r, err)
 		}
-		var rejection *control.Refusal
+		var rejection *control.ResponseError
 		if r, err := ask("strong"); !errors.As(err, &rejection) || rejection.Status != http.StatusServiceUnavailable {
 			t.Errorf("strong consistency on a lagging node: %+v, %v; want 503", r, err)
 		}

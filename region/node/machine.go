@@ -11,8 +11,8 @@ import (
 // Machine provides a node's network and disk, so that tests can simulate them. The zero value uses
 // the real ones.
 type Machine struct {
-	Network network.Network // nil means TCP
-	Near    *forward.Near   // in-process link from the front door gateway; may be nil
+	Network network.Network     // nil means TCP
+	Near    *forward.LocalNodes // in-process link from the front door gateway; may be nil
 	// Folder is the node directory. If empty, the default path inside the cluster directory is
 	// used.
 	Folder layout.NodeDir

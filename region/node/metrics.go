@@ -23,7 +23,7 @@ func (n *Node) newRelay(c replication.Config) *replication.Relay {
 
 // observeRequest updates the metrics and the audit log for a completed KMS request.
 func (n *Node) observeRequest(o awsjson.Outcome) {
-	n.metrics.Called(o.Operation, o.Code, o.Took, o.Call.Forwarded)
+	n.metrics.ObserveRequest(o.Operation, o.Code, o.Took, o.Call.Forwarded)
 	n.auditRejectedRequest(o)
 }
 
@@ -33,7 +33,7 @@ func (n *Node) observeSTSRequest(o sts.Outcome) {
 	if o.Fault != nil {
 		code = o.Fault.Code
 	}
-	n.metrics.CalledSTS(o.Operation, code)
+	n.metrics.ObserveSTSRequest(o.Operation, code)
 	n.auditSTSRequest(o)
 }
 

@@ -38,7 +38,7 @@ func TestManInTheMiddle(t *testing.T) {
 			m.proxy(t, c.Machine.Network, l, c.Node.NATS)
 		}, 3, "us-east-1", "eu-west-1")
 		c.Ready()
-		c.Leveled()
+		c.AwaitFeatureLevel()
 		withRetries := func(o *kms.Options) { o.RetryMaxAttempts = 20 }
 		client := c.Client(east)
 		var ids []*string

@@ -46,7 +46,7 @@ type Node struct {
 	log        *raftlog.Log
 	bus        *natsbus.Bus // cross-Region message bus
 	region     *region.Region
-	identities *sessions.Keeper
+	identities *sessions.Store
 	audit      *audit.Log
 	// lastAuditable is an upper bound on the sequence number of the newest applied log record that
 	// contains an auditable event.
@@ -143,7 +143,7 @@ func (n *Node) openStore() (err error) {
 				n.lastAuditable.Store(change.Seq)
 			}
 			if r := n.regionRef.Load(); r != nil {
-				r.Changed(change.Keys, change.Erased, change.At, change.All)
+				r.OnApply(change.Keys, change.Erased, change.At, change.All)
 			}
 		},
 	})
@@ -222,7 +222,7 @@ func (n *Node) openLog() (err error) {
 	n.log, err = raftlog.Open(raftlog.Config{
 		Dir: c.Dir.Raft(), ID: c.Node.ID, Addr: c.Node.Internal, Transport: transport, StateMachine: n.store, Where: n.addrOf,
 		Bootstrap: bootstrap, Join: c.Joining, Logger: c.Logger, Fatal: c.Fatal,
-		NoSync: c.Cluster.Ephemeral, Timeouts: c.Timeouts, Snapshots: c.Snapshots, Wrote: n.metrics.Wrote, OnWrite: c.Machine.OnWrite,
+		NoSync: c.Cluster.Ephemeral, Timeouts: c.Timeouts, Snapshots: c.Snapshots, Wrote: n.metrics.ObserveLogWrite, OnWrite: c.Machine.OnWrite,
 	})
 	if err != nil {
 		transport.Close()
@@ -272,11 +272,11 @@ func (n *Node) openRegion() error {
 				Place: n.place(), ClusterID: c.Cluster.ID, Peers: peers, Keys: n.signingKeys, Region: of, Ring: c.Ring, Bus: n.bus, Settings: c.Replication, Head: n.heads.local, Heard: n.heads.receive, Tracer: c.Tracer, Logger: c.Logger,
 			})
 		},
-		Record: func(call audit.Call) { n.audit.Note(call) }, Observe: n.metrics.Decided, Logger: c.Logger,
+		Record: func(call audit.Call) { n.audit.Note(call) }, Observe: n.metrics.ObserveRound, Logger: c.Logger,
 	})
 	n.members.leases = n.region
 	n.regionRef.Store(n.region)
-	n.region.Changed(nil, nil, 0, true) // invalidate caches: OnApply dropped changes until now
+	n.region.OnApply(nil, nil, 0, true) // invalidate caches: OnApply dropped changes until now
 	n.addCleanup(n.region.Close)
 	return nil
 }

@@ -56,7 +56,7 @@ func (n *Node) pause(w http.ResponseWriter, _ *http.Request) {
 // RunPauseHelper stops the parent node process, pid, with SIGSTOP. It returns when an operator
 // resumes, shuts down or kills the node, or when the node exits. Meanwhile it serves operators on
 // the node's internal port and leaves all other connections hanging.
-func Hold(dir layout.Dir, name string, pid int, port net.Listener, log *slog.Logger) error {
+func RunPauseHelper(dir layout.Dir, name string, pid int, port net.Listener, log *slog.Logger) error {
 	h := &pauseHelper{pid: pid, port: port, done: make(chan struct{})}
 	file, err := layout.ReadCluster(dir)
 	if err != nil {

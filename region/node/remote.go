@@ -28,7 +28,7 @@ func (n *Node) putShared(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("invalid shared cluster files: %w", err))
 		return
 	}
-	if err := errors.Join(n.config.Layout.Take(f), n.reloadLayout()); err != nil {
+	if err := errors.Join(n.config.Layout.Install(f), n.reloadLayout()); err != nil {
 		writeError(w, http.StatusConflict, err)
 		return
 	}

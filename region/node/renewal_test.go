@@ -61,7 +61,7 @@ func TestAttackRemovedMember(t *testing.T) {
 		defer port.Close()
 		client := forward.NewClient(port)
 		defer client.Close()
-		must(client.Standing(t.Context(), victim.Internal))(t) // succeeds while the node is still listed
+		must(client.MemberStatus(t.Context(), victim.Internal))(t) // succeeds while the node is still listed
 		open := must(port.DialLease(t.Context(), victim.Internal))(t)
 		defer open.Close()
 
@@ -70,7 +70,7 @@ func TestAttackRemovedMember(t *testing.T) {
 		next.Regions[0].Nodes = []layout.Node{victim}
 		ok(t, layout.WriteCluster(c.Dir, &next))
 		time.Sleep(time.Minute)
-		if _, err := client.Standing(t.Context(), victim.Internal); err == nil {
+		if _, err := client.MemberStatus(t.Context(), victim.Internal); err == nil {
 			t.Error("the removed member's request succeeded")
 		}
 		_ = open.SetReadDeadline(time.Now().Add(time.Second))

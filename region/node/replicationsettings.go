@@ -29,7 +29,7 @@ func (n *Node) putSettings(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadRequest, err)
 		return
 	}
-	writeJSON(w, n.replicationSettings().Now())
+	writeJSON(w, n.replicationSettings().Current())
 }
 
 // loadSettings reads the replication settings from dials.json, so that they apply from the node's

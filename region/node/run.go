@@ -43,13 +43,13 @@ type Options struct {
 	Tracer  *trace.Tracer // nil disables tracing
 	Logger  *slog.Logger
 	Hold    func(port *os.File) error // see Config.Hold
-	Near    *forward.Near             // see Machine.Near
+	Near    *forward.LocalNodes       // see Machine.Near
 }
 
 // Run runs the named node of the cluster in dir until ctx is done or the admin API requests a
 // shutdown. If the node's files cannot be read or written, the process exits with [ExitFatal].
 func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
-	if err := KeepMemory(); err != nil {
+	if err := DisableCoreDumps(); err != nil {
 		o.Logger.Warn("failed to disable core dumps; a core file would contain key material", "err", err)
 	}
 	safe, err := awaitUnseal(ctx, dir.Node(name), o.Logger)
@@ -111,17 +111,17 @@ func (c *Config) classifyFatal(err error) (code int, reason, advice string) {
 // awaitUnseal returns the node's key ring storage once the root key is unsealed, waiting if
 // necessary for an operator to supply the secret. It ignores corrupt and missing files, which later
 // startup steps report.
-func awaitUnseal(ctx context.Context, d layout.NodeDir, log *slog.Logger) (keyring.Safe, error) {
+func awaitUnseal(ctx context.Context, d layout.NodeDir, log *slog.Logger) (keyring.Store, error) {
 	safe := d.Ring()
 	note, err := safe.Note()
 	if err != nil || note == "" {
 		return safe, nil
 	}
-	if safe.Lock, err = rootlock.Open(ctx, note, rootlock.Given()); err == nil {
+	if safe.Lock, err = rootlock.Open(ctx, note, rootlock.SecretsFromEnv()); err == nil {
 		return safe, nil
 	}
 	log.Warn("node is sealed; run `meridian unseal` to unlock its key ring", "err", err)
-	safe.Lock, err = rootlock.Door{Pipe: d.Unseal(), State: d.Sealed()}.Await(ctx, note, err)
+	safe.Lock, err = rootlock.Unsealer{Pipe: d.Unseal(), State: d.Sealed()}.Await(ctx, note, err)
 	if err == nil {
 		log.Info("this node is unsealed")
 	}

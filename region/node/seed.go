@@ -49,7 +49,7 @@ func (n *Node) callAsRoot(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	out, err := n.dispatch(r, req)
-	var resp control.Answer
+	var resp control.CallResponse
 	if resp.Fault, err = splitAPIError(err); err == nil && resp.Fault == nil && out != nil {
 		resp.Output, err = json.Marshal(out)
 	}
@@ -111,7 +111,7 @@ func readInput(in kmsapi.Input, text json.RawMessage) error {
 // splitAPIError returns err as its first result if it is a KMS API error, and otherwise as its
 // second.
 func splitAPIError(err error) (*control.Fault, error) {
-	var apiErr *kmsapi.Fault
+	var apiErr *kmsapi.Error
 	if errors.As(err, &apiErr) {
 		return &control.Fault{Code: apiErr.Code, Message: apiErr.Message}, nil
 	}

@@ -48,7 +48,7 @@ func (n *Node) serve() error {
 	mux := http.NewServeMux()
 	calls := n.traced("node", api)
 	services := func(w http.ResponseWriter, r *http.Request) {
-		if sts.Claims(r) {
+		if sts.Matches(r) {
 			tokens.ServeHTTP(w, r)
 			return
 		}
@@ -79,7 +79,7 @@ func (n *Node) serve() error {
 	n.startServer("forwarding", n.port.Calls(), forward.Handler(n.traced("leader", forwarded(api)), peer{n.region, n}))
 	front := n.startServer("front door listener", n.port.Front(), fromFront(callers))
 	if c.Machine.Near != nil {
-		n.addCleanup(c.Machine.Near.Enter(c.Node.Name, front))
+		n.addCleanup(c.Machine.Near.Register(c.Node.Name, front))
 	}
 	n.startServer("AWS API listener", c.KMS, callers)
 	return nil
@@ -104,7 +104,7 @@ func fromFront(h http.Handler) http.Handler {
 type credentialLookup = func(accessKeyID, token string, now time.Time) (sigv4.Credential, error)
 
 // credentials adapts the credential store to the SigV4 verifier.
-func credentials(keys *sessions.Keeper) credentialLookup {
+func credentials(keys *sessions.Store) credentialLookup {
 	return func(accessKeyID, token string, now time.Time) (sigv4.Credential, error) {
 		known, err := keys.Find(accessKeyID, token, now)
 		switch {
@@ -139,7 +139,7 @@ func forwarded(api *awsjson.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, apiErr := awsjson.ReadBody(w, r, awsjson.DefaultMaxBody)
 		if apiErr != nil {
-			api.TurnAway(w, apiErr)
+			api.Reject(w, apiErr)
 			return
 		}
 		id, err := uuid.Parse(r.Header.Get(forward.RequestIDHeader))
@@ -153,7 +153,7 @@ func forwarded(api *awsjson.Handler) http.Handler {
 		resp := api.Handle(r.Context(), awsjson.Request{
 			ID: id.String(), Forwarded: true,
 			Raw: kmsapi.Raw{Host: r.Host, Query: r.URL.RawQuery, Header: r.Header, Body: body}, SourceIP: source,
-			Answer: w.Header(), Room: httpserver.Room(w),
+			Answer: w.Header(), Room: httpserver.ResponseBuffer(w),
 		})
 		w.WriteHeader(resp.Status)
 		_, _ = w.Write(resp.Body) // fails only if the forwarding node disconnected

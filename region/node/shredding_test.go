@@ -27,7 +27,7 @@ func TestAttackDeletedKeysInOldFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, "us-east-1")
 		c.Ready()
-		c.Leveled()
+		c.AwaitFeatureLevel()
 		ctx, client := t.Context(), c.Client(east)
 		blobs := map[string][]byte{}
 		use := func(name string, id *string) {
@@ -76,15 +76,15 @@ func TestAttackDeletedKeysInOldFiles(t *testing.T) {
 		}
 
 		var thief nodetest.Thief
-		ok(t, errors.Join(thief.Take(before), thief.Take(string(c.Dir))))
+		ok(t, errors.Join(thief.ScanFiles(before), thief.ScanFiles(string(c.Dir))))
 		for _, name := range c.File.Regions[0].Names() {
-			ok(t, thief.TakeRing(c.Dir.Node(name)))
+			ok(t, thief.AddRing(c.Dir.Node(name)))
 		}
 		for name, blob := range blobs {
 			plaintext, err := thief.Open(blob)
 			switch {
 			case slices.Contains(shredded, name):
-				if !errors.Is(err, nodetest.ErrShut) {
+				if !errors.Is(err, nodetest.ErrCannotDecrypt) {
 					t.Errorf("%s: still decryptable from files: %q, %v", name, plaintext, err)
 				}
 			case err != nil || string(plaintext) != "encrypted under "+name:
@@ -93,7 +93,7 @@ func TestAttackDeletedKeysInOldFiles(t *testing.T) {
 		}
 		earlier := layout.Dir(filepath.Join(before, "nodes")).Node(east)
 		ok(t, errors.Join(os.Chmod(earlier.Ring().Root, 0o600), os.Chmod(earlier.Keystore(), 0o600))) // restore the original modes
-		ok(t, thief.TakeRing(earlier))
+		ok(t, thief.AddRing(earlier))
 		for name, blob := range blobs {
 			if plaintext, err := thief.Open(blob); err != nil || string(plaintext) != "encrypted under "+name {
 				t.Errorf("%s: want decryptable with the old key ring, got %q, %v", name, plaintext, err)
@@ -108,7 +108,7 @@ func TestShreddingWaitsForStoppedNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, "us-east-1")
 		c.Ready()
-		c.Leveled()
+		c.AwaitFeatureLevel()
 		leader := c.Leader("us-east-1")
 		away := c.File.Regions[0].Names()[0]
 		if leader == away {

@@ -32,18 +32,18 @@ func loadThrottle(dir layout.Dir, region string) (throttle.Profile, error) {
 // beforeDispatch runs before each KMS request executes. It resolves the target of a DeleteAlias for
 // the audit log while the alias still exists, tells the fair queue the caller's account, and
 // applies request quotas.
-func (n *Node) beforeDispatch(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) *kmsapi.Fault {
+func (n *Node) beforeDispatch(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) *kmsapi.Error {
 	if deletion, ok := in.(*kmsapi.DeleteAliasRequest); ok && !call.Forwarded {
 		call.Meant = n.resolveKeyARN(call.Caller.Account, *deletion.AliasName)
 	}
-	n.fairQueue.Know(call.Caller.AccessKeyID, call.Caller.Account)
+	n.fairQueue.SetAccount(call.Caller.AccessKeyID, call.Caller.Account)
 	return n.admit(op, call, in)
 }
 
 // admit charges a request to the caller's quota on one node of the Region: a write on the leader,
 // and any other request on the node that received it. A write may be charged twice if the leader
 // changes.
-func (n *Node) admit(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) *kmsapi.Fault {
+func (n *Node) admit(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) *kmsapi.Error {
 	switch {
 	case n.limiter == nil:
 		return nil

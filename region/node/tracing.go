@@ -16,15 +16,15 @@ func (n *Node) traced(prefix string, h http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		operation := operationOf(r)
-		ctx, span := n.config.Tracer.Arrive(r.Context(), prefix+" "+operation, r.Header)
+		ctx, span := n.config.Tracer.StartRequest(r.Context(), prefix+" "+operation, r.Header)
 		recorder := &statusRecorder{ResponseWriter: w, status: http.StatusOK}
 		defer func() {
-			span.Text("meridian.node", n.config.Node.Name)
-			span.Text("meridian.operation", operation)
-			span.Text("meridian.request_id", w.Header().Get(awsjson.RequestIDHeader))
-			span.Number("http.response.status_code", int64(recorder.status))
+			span.SetString("meridian.node", n.config.Node.Name)
+			span.SetString("meridian.operation", operation)
+			span.SetString("meridian.request_id", w.Header().Get(awsjson.RequestIDHeader))
+			span.SetInt("http.response.status_code", int64(recorder.status))
 			if recorder.status >= http.StatusInternalServerError {
-				span.Failed("failed")
+				span.SetError("failed")
 			}
 			span.End(nil)
 		}()

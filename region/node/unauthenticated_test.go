@@ -103,7 +103,7 @@ func TestAttackNATSImpostor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 		c.Ready()
-		c.Leveled()
+		c.AwaitFeatureLevel()
 		c.Stop(west)
 		dead, _ := c.File.Node(west)
 		l := must(c.Network.Listen(dead.NATS))(t)

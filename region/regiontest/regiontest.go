@@ -56,7 +56,7 @@ type LargeRegion struct {
 func New(t testing.TB, config Config) *LargeRegion {
 	c := &LargeRegion{t: t, config: config, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
 	c.Open()
-	c.region.Due(t.Context()) // raise the feature level
+	c.region.RunDue(t.Context()) // raise the feature level
 	return c
 }
 
@@ -68,7 +68,7 @@ func (c *LargeRegion) Open() {
 		c.t.Fatal(err)
 	}
 	c.Store = store
-	c.region = region.NewStill(region.Config{
+	c.region = region.NewManual(region.Config{
 		Place: c.config.Place, Regions: c.config.Regions, Node: c.config.Place.Region + "/1", Nodes: 1, Store: keystore.Reads{Store: c.Store},
 		Log: directLog{owner: c}, Ring: c.config.Ring, Primitives: builtin.Set(), Random: rand.Reader, Wall: func() time.Time { return c.now },
 		Able:   func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },

@@ -25,7 +25,7 @@ const (
 )
 
 // SecretsFromEnv reads the passphrase and PIN from the environment.
-func Given() Secrets {
+func SecretsFromEnv() Secrets {
 	return Secrets{Passphrase: os.Getenv(PassphraseVariable), PIN: os.Getenv(PINVariable)}
 }
 
@@ -137,7 +137,7 @@ func openKey(ctx context.Context, note string, s Secrets) ([]byte, error) {
 }
 
 // OpenSafe returns s with its Lock set, if the key ring's root key is wrapped.
-func OpenSafe(ctx context.Context, s keyring.Safe, secrets Secrets) (keyring.Safe, error) {
+func OpenSafe(ctx context.Context, s keyring.Store, secrets Secrets) (keyring.Store, error) {
 	note, err := s.Note()
 	if err != nil || note == "" {
 		return s, err

@@ -17,18 +17,18 @@ import (
 
 const phrase = "correct horse battery staple"
 
-func newSafe(t *testing.T, lock *keyring.Lock) keyring.Safe {
+func newSafe(t *testing.T, lock *keyring.Lock) keyring.Store {
 	t.Helper()
 	ring, err := keyring.New("cluster", "us-east-1", rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	s := keyring.Safe{Root: filepath.Join(dir, "root.key"), Keystore: filepath.Join(dir, "keystore"), Lock: lock}
+	s := keyring.Store{Root: filepath.Join(dir, "root.key"), Keystore: filepath.Join(dir, "keystore"), Lock: lock}
 	if err := s.Create(ring, rand.Reader); err != nil {
 		t.Fatal(err)
 	}
-	return keyring.Safe{Root: s.Root, Keystore: s.Keystore}
+	return keyring.Store{Root: s.Root, Keystore: s.Keystore}
 }
 
 // TestPassphrase checks that only the correct passphrase opens a key ring, also after it is saved
@@ -145,7 +145,7 @@ func TestUnseal(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	unsealer := Door{Pipe: filepath.Join(dir, "unseal"), State: filepath.Join(dir, "sealed.json")}
+	unsealer := Unsealer{Pipe: filepath.Join(dir, "unseal"), State: filepath.Join(dir, "sealed.json")}
 	opened := make(chan error, 1)
 	go func() {
 		var err error
@@ -154,7 +154,7 @@ func TestUnseal(t *testing.T) {
 		}
 		opened <- err
 	}()
-	for s, sealed := unsealer.Look(); !sealed; s, sealed = unsealer.Look() {
+	for s, sealed := unsealer.Status(); !sealed; s, sealed = unsealer.Status() {
 		if s.Reason != "" {
 			t.Fatal(s)
 		}

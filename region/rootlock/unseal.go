@@ -17,7 +17,7 @@ import (
 
 // Unsealer delivers a passphrase or PIN to a sealed node through a named pipe, so that the secret
 // touches neither disk nor network. Only the owner of the node's files can write to the pipe.
-type Door struct {
+type Unsealer struct {
 	Pipe  string
 	State string // path of the status file that exists while the node is sealed
 }
@@ -37,7 +37,7 @@ const (
 
 // Await blocks until it can open the lock that note describes, either with secrets sent by Give or
 // because the KMS provider is reachable again.
-func (d Door) Await(ctx context.Context, note string, reason error) (*keyring.Lock, error) {
+func (d Unsealer) Await(ctx context.Context, note string, reason error) (*keyring.Lock, error) {
 	err := d.close()
 	if err == nil {
 		err = syscall.Mkfifo(d.Pipe, 0o600)
@@ -57,7 +57,7 @@ func (d Door) Await(ctx context.Context, note string, reason error) (*keyring.Lo
 		if err := d.writeStatus(Sealed{PID: os.Getpid(), Attempt: attempt, Reason: reason.Error()}); err != nil {
 			return nil, err
 		}
-		secrets := Given()
+		secrets := SecretsFromEnv()
 		_ = pipe.SetReadDeadline(time.Now().Add(retryInterval))
 		line, err := reader.ReadSlice('\n')
 		if ctx.Err() != nil {
@@ -79,7 +79,7 @@ func (d Door) Await(ctx context.Context, note string, reason error) (*keyring.Lo
 	}
 }
 
-func (d Door) writeStatus(s Sealed) error {
+func (d Unsealer) writeStatus(s Sealed) error {
 	text, err := json.Marshal(s)
 	if err == nil {
 		err = os.WriteFile(d.State+".new", text, 0o600)
@@ -90,7 +90,7 @@ func (d Door) writeStatus(s Sealed) error {
 	return err
 }
 
-func (d Door) close() (err error) {
+func (d Unsealer) close() (err error) {
 	for _, path := range []string{d.State, d.Pipe} {
 		if e := os.Remove(path); !errors.Is(e, fs.ErrNotExist) {
 			err = errors.Join(err, e)
@@ -101,14 +101,14 @@ func (d Door) close() (err error) {
 
 // Status reports whether the node is sealed. A crashed node may leave a stale status file, so
 // callers must check that the PID is alive.
-func (d Door) Look() (s Sealed, sealed bool) {
+func (d Unsealer) Status() (s Sealed, sealed bool) {
 	text, err := os.ReadFile(d.State)
 	return s, err == nil && json.Unmarshal(text, &s) == nil
 }
 
 // Give sends secrets to a sealed node and waits until the node accepts or rejects them.
-func (d Door) Give(ctx context.Context, s Secrets) error {
-	before, sealed := d.Look()
+func (d Unsealer) Give(ctx context.Context, s Secrets) error {
+	before, sealed := d.Status()
 	if !sealed {
 		return nil
 	}
@@ -132,7 +132,7 @@ func (d Door) Give(ctx context.Context, s Secrets) error {
 	ctx, cancel := context.WithTimeout(ctx, unsealTimeout)
 	defer cancel()
 	for tick := time.NewTicker(20 * time.Millisecond); ; {
-		now, sealed := d.Look()
+		now, sealed := d.Status()
 		switch {
 		case !sealed:
 			return nil

@@ -21,26 +21,26 @@ var (
 
 // Find returns the secret and caller for an access key. A session token, if given, must have been
 // issued for that key.
-func (k *Keeper) Find(accessKeyID, token string, now time.Time) (identity.Known, error) {
+func (k *Store) Find(accessKeyID, token string, now time.Time) (identity.Credential, error) {
 	if token != "" {
 		return k.findSession(accessKeyID, token, now)
 	}
 	known, ok := k.findLongTerm(accessKeyID)
 	if !ok {
-		return identity.Known{}, ErrUnknown
+		return identity.Credential{}, ErrUnknown
 	}
 	return known, nil
 }
 
 // findLongTerm looks up an access key from the identity file, or a development key if enabled.
-func (k *Keeper) findLongTerm(accessKeyID string) (identity.Known, bool) {
+func (k *Store) findLongTerm(accessKeyID string) (identity.Credential, bool) {
 	snap := k.current.Load()
 	if known, ok := snap.keys[accessKeyID]; ok {
 		return known, true
 	}
 	account, ok := sigv4.DevelopmentAccountOf(accessKeyID)
 	if !ok || !snap.development {
-		return identity.Known{}, false
+		return identity.Credential{}, false
 	}
 	c := snap.lastRoot.Load()
 	if c == nil || c.AccessKeyID != accessKeyID {
@@ -48,39 +48,39 @@ func (k *Keeper) findLongTerm(accessKeyID string) (identity.Known, bool) {
 		c.AccessKeyID = strings.Clone(accessKeyID) // avoid retaining the request's memory
 		snap.lastRoot.Store(c)
 	}
-	return identity.Known{Secret: sigv4.DevelopmentSecret, Caller: c}, true
+	return identity.Credential{Secret: sigv4.DevelopmentSecret, Caller: c}, true
 }
 
 // findSession decrypts and validates a session token. It returns ErrExpired only for authentic
 // tokens.
-func (k *Keeper) findSession(accessKeyID, token string, now time.Time) (identity.Known, error) {
+func (k *Store) findSession(accessKeyID, token string, now time.Time) (identity.Credential, error) {
 	if len(token) > base64.StdEncoding.EncodedLen(identity.MaxSessionBytes+64) {
-		return identity.Known{}, ErrUnknown
+		return identity.Credential{}, ErrUnknown
 	}
 	sealed, err := base64.StdEncoding.Strict().DecodeString(token)
 	if err != nil {
-		return identity.Known{}, ErrUnknown
+		return identity.Credential{}, ErrUnknown
 	}
 	plain, err := k.config.Seal.Open(sealed)
 	if err != nil {
-		return identity.Known{}, ErrUnknown
+		return identity.Credential{}, ErrUnknown
 	}
 	defer clear(plain)
 	s, err := identity.DecodeSession(plain)
 	if err != nil || s.AccessKeyID != accessKeyID {
-		return identity.Known{}, ErrUnknown
+		return identity.Credential{}, ErrUnknown
 	}
 	if now.Unix() >= s.Expires {
-		return identity.Known{}, ErrExpired
+		return identity.Credential{}, ErrExpired
 	}
 	caller, err := k.current.Load().directory.Caller(k.config.Partition, s, func(id string) *identity.Caller {
 		known, _ := k.findLongTerm(id)
 		return known.Caller
 	})
 	if err != nil {
-		return identity.Known{}, ErrUnknown
+		return identity.Credential{}, ErrUnknown
 	}
-	return identity.Known{Secret: s.Secret, Caller: caller}, nil
+	return identity.Credential{Secret: s.Secret, Caller: caller}, nil
 }
 
 // Issued holds the credentials of a new session.
@@ -96,7 +96,7 @@ type Issued struct {
 var ErrTooLarge = errors.New("the session does not fit into a token")
 
 // Issue generates an access key for s, sets its validity period and encrypts it into a token.
-func (k *Keeper) Issue(s identity.Session, now time.Time, valid time.Duration) (Issued, error) {
+func (k *Store) Issue(s identity.Session, now time.Time, valid time.Duration) (Issued, error) {
 	var b [40]byte
 	if _, err := io.ReadFull(k.config.Random, b[:]); err != nil {
 		return Issued{}, fmt.Errorf("generate session credentials: %w", err)

@@ -40,7 +40,7 @@ type Config struct {
 }
 
 // A Store resolves access keys to credentials. Create one with Open.
-type Keeper struct {
+type Store struct {
 	config    Config
 	current   atomic.Pointer[snapshot]
 	mu        sync.Mutex // serializes reloads and guards the fields below
@@ -51,7 +51,7 @@ type Keeper struct {
 // snapshot is a loaded version of the identity file.
 type snapshot struct {
 	directory   *identity.Directory // nil if there is no file
-	keys        map[string]identity.Known
+	keys        map[string]identity.Credential
 	development bool // whether development keys are accepted
 	// lastRoot caches the caller of the most recently used development key.
 	lastRoot atomic.Pointer[identity.Caller]
@@ -68,8 +68,8 @@ type fileStamp struct {
 // Open loads the identity file, if it exists. If the file is invalid, Open falls back to the saved
 // copy of the last valid version. Without such a copy it fails, because running with no file could
 // enable the development keys.
-func Open(c Config) (*Keeper, error) {
-	k := &Keeper{config: c}
+func Open(c Config) (*Store, error) {
+	k := &Store{config: c}
 	loadErr := k.Reload()
 	if loadErr == nil {
 		return k, nil
@@ -84,7 +84,7 @@ func Open(c Config) (*Keeper, error) {
 }
 
 // Watch reloads the identity file whenever it changes, until ctx is done.
-func (k *Keeper) Watch(ctx context.Context) {
+func (k *Store) Watch(ctx context.Context) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
@@ -97,7 +97,7 @@ func (k *Keeper) Watch(ctx context.Context) {
 	}
 }
 
-func (k *Keeper) reloadIfChanged() {
+func (k *Store) reloadIfChanged() {
 	k.mu.Lock()
 	same := stampOf(k.config.File) == k.seen
 	k.mu.Unlock()
@@ -112,7 +112,7 @@ func (k *Keeper) reloadIfChanged() {
 }
 
 // Reload loads the identity file immediately. On error, the previous version stays active.
-func (k *Keeper) Reload() error {
+func (k *Store) Reload() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.seen = stampOf(k.config.File)
@@ -135,7 +135,7 @@ func (k *Keeper) Reload() error {
 
 // saveLastValid saves a copy of a valid identity file for Open to fall back on. If text is nil, it
 // removes the copy.
-func (k *Keeper) saveLastValid(text []byte) error {
+func (k *Store) saveLastValid(text []byte) error {
 	path := layout.LastIdentity(k.config.File)
 	if text == nil {
 		if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
@@ -150,7 +150,7 @@ func (k *Keeper) saveLastValid(text []byte) error {
 }
 
 // activate makes next the current identity snapshot.
-func (k *Keeper) activate(next *snapshot) {
+func (k *Store) activate(next *snapshot) {
 	dev := DevelopmentKeys(k.config.Cluster, next.directory)
 	if next.development = dev.Work; dev.Work && dev.Why != "" {
 		k.config.Logger.Warn("the access key " + sigv4.DevelopmentAccessKeyID + " works, although " + dev.Why)
@@ -159,7 +159,7 @@ func (k *Keeper) activate(next *snapshot) {
 }
 
 // read parses an identity file. A missing file yields an empty snapshot.
-func (k *Keeper) read(path string) (snap *snapshot, err error) {
+func (k *Store) read(path string) (snap *snapshot, err error) {
 	defer func() {
 		if p := recover(); p != nil { // a parser panic would crash every node at once
 			k.config.Logger.Error("panic while parsing the identity file", panics.Details(p))
@@ -195,11 +195,11 @@ type State struct {
 }
 
 // State returns the digest of the active identity file and the last reload error.
-func (k *Keeper) State() State {
+func (k *Store) State() State {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return State{k.current.Load().directory.Digest(), k.reloadErr}
 }
 
 // Directory returns the parsed active identity file, or nil if there is none.
-func (k *Keeper) Directory() *identity.Directory { return k.current.Load().directory }
+func (k *Store) Directory() *identity.Directory { return k.current.Load().directory }

@@ -32,7 +32,7 @@ type authorization struct {
 
 // read parses the SigV4 parameters of r. It rejects a request signed in both the header and the
 // query string, because different components could then trust different credentials.
-func (a *authorization) read(r *http.Request) *kmsapi.Fault {
+func (a *authorization) read(r *http.Request) *kmsapi.Error {
 	header, once := single(r, "Authorization")
 	query, apiErr := readQuery(r.URL.RawQuery)
 	switch {
@@ -51,7 +51,7 @@ func (a *authorization) read(r *http.Request) *kmsapi.Fault {
 }
 
 // readHeader parses an Authorization header and the related date, token and payload hash headers.
-func (a *authorization) readHeader(r *http.Request, header string) *kmsapi.Fault {
+func (a *authorization) readHeader(r *http.Request, header string) *kmsapi.Error {
 	scheme, rest, _ := strings.Cut(header, " ")
 	if scheme != algorithm {
 		return incomplete("Unsupported AWS 'algorithm': '%s'.", truncate(scheme))
@@ -98,7 +98,7 @@ func (a *authorization) readHeader(r *http.Request, header string) *kmsapi.Fault
 var parameterNames = [...]string{"Credential", "Signature", "SignedHeaders"}
 
 // readParameters parses a comma-separated name=value list and returns the values of parameterNames.
-func readParameters(list string) (values [len(parameterNames)]string, _ *kmsapi.Fault) {
+func readParameters(list string) (values [len(parameterNames)]string, _ *kmsapi.Error) {
 	var seen [len(parameterNames)]bool
 	var others map[string]bool // unrecognized names; allocated on demand
 	for pair := range strings.SplitSeq(list, ",") {
@@ -123,7 +123,7 @@ func readParameters(list string) (values [len(parameterNames)]string, _ *kmsapi.
 	return values, nil
 }
 
-func (a *authorization) readCredential(credential string) *kmsapi.Fault {
+func (a *authorization) readCredential(credential string) *kmsapi.Error {
 	parts, ok := splitScope(credential)
 	if !ok {
 		return incomplete("Credential must have exactly 5 slash-delimited elements, e.g. keyid/date/region/service/term, got '%s'.", truncate(credential))
@@ -134,7 +134,7 @@ func (a *authorization) readCredential(credential string) *kmsapi.Fault {
 
 // readSignedHeaders parses SignedHeaders. It requires the signature to cover the host, the date and
 // all x-amz-* headers, which include the operation name.
-func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHeader string) *kmsapi.Fault {
+func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHeader string) *kmsapi.Error {
 	if strings.Count(list, ";") >= maxSignedHeaders {
 		return incomplete("SignedHeaders lists more than %d headers.", maxSignedHeaders)
 	}
@@ -160,7 +160,7 @@ func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHead
 	return nil
 }
 
-func (a *authorization) readDate(date string) *kmsapi.Fault {
+func (a *authorization) readDate(date string) *kmsapi.Error {
 	var err error
 	if d := date; len(d) == len(basicTime) { // time.Parse is several times faster for RFC 3339
 		if a.signedAt, err = time.Parse(time.RFC3339, d[:4]+"-"+d[4:6]+"-"+d[6:11]+":"+d[11:13]+":"+d[13:]); err == nil {
@@ -243,7 +243,7 @@ func single(r *http.Request, name string) (value string, once bool) {
 	return "", false
 }
 
-func incomplete(format string, args ...any) *kmsapi.Fault {
+func incomplete(format string, args ...any) *kmsapi.Error {
 	return kmsapi.Errorf(kmsapi.IncompleteSignatureException, format, args...)
 }
 

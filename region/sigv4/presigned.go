@@ -24,7 +24,7 @@ type query map[string]string
 
 // readQuery returns the X-Amz-* parameters, or nil if the request is not presigned. It rejects
 // repeated parameters, since another parser might pick a different value.
-func readQuery(raw string) (query, *kmsapi.Fault) {
+func readQuery(raw string) (query, *kmsapi.Error) {
 	if !strings.Contains(raw, "X-Amz-") && !strings.Contains(raw, "%") { // names may be percent-encoded
 		return nil, nil
 	}
@@ -56,7 +56,7 @@ func readQuery(raw string) (query, *kmsapi.Fault) {
 }
 
 // readPresigned parses the SigV4 parameters of a presigned request.
-func (a *authorization) readPresigned(r *http.Request, q query) *kmsapi.Fault {
+func (a *authorization) readPresigned(r *http.Request, q query) *kmsapi.Error {
 	var missing []string
 	for _, name := range []string{"X-Amz-Algorithm", "X-Amz-Credential", signatureParameter, "X-Amz-SignedHeaders", "X-Amz-Date"} {
 		if q[name] == "" {

@@ -281,7 +281,7 @@ func TestCurlSignatures(t *testing.T) {
 	}
 	v := &Verifier{Credentials: Development("aws"), Now: time.Now, Regions: func(region string) bool { return region == "eu-west-1" }}
 	var by Signed
-	var apiErr *kmsapi.Fault
+	var apiErr *kmsapi.Error
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var body bytes.Buffer
 		if _, err := body.ReadFrom(r.Body); err != nil {

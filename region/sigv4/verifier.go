@@ -70,7 +70,7 @@ type Verifier struct {
 //
 // Headers other than x-amz-* are unauthenticated unless the signer listed them. They may affect how
 // a request is served, but must not grant permissions.
-func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Fault) {
+func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Error) {
 	a := new(authorization)
 	if apiErr := a.read(r); apiErr != nil {
 		return Signed{}, apiErr
@@ -109,7 +109,7 @@ func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Fault) 
 var rootURL = &url.URL{Path: "/"}
 
 // VerifyCall is like Verify for a raw "POST /" request, such as one forwarded by another node.
-func (v *Verifier) VerifyCall(raw kmsapi.Raw) (Signed, *kmsapi.Fault) {
+func (v *Verifier) VerifyCall(raw kmsapi.Raw) (Signed, *kmsapi.Error) {
 	r := http.Request{Method: http.MethodPost, URL: rootURL, Host: raw.Host, Header: raw.Header, ContentLength: int64(len(raw.Body))}
 	if raw.Query != "" {
 		r.URL = &url.URL{Path: "/", RawQuery: raw.Query}
@@ -124,7 +124,7 @@ func (v *Verifier) service() string {
 	return v.Service
 }
 
-func (v *Verifier) checkScope(a *authorization) *kmsapi.Fault {
+func (v *Verifier) checkScope(a *authorization) *kmsapi.Error {
 	switch {
 	case !v.Regions(a.region):
 		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "Credential should be scoped to a valid region.")
@@ -136,7 +136,7 @@ func (v *Verifier) checkScope(a *authorization) *kmsapi.Fault {
 	return nil
 }
 
-func (v *Verifier) credential(a *authorization, now time.Time) (Credential, *kmsapi.Fault) {
+func (v *Verifier) credential(a *authorization, now time.Time) (Credential, *kmsapi.Error) {
 	c, err := v.Credentials(a.accessKeyID, a.token, now)
 	switch {
 	case errors.Is(err, ErrExpired):
@@ -147,12 +147,12 @@ func (v *Verifier) credential(a *authorization, now time.Time) (Credential, *kms
 	return c, nil
 }
 
-func unrecognized() *kmsapi.Fault {
+func unrecognized() *kmsapi.Error {
 	return kmsapi.Errorf(kmsapi.UnrecognizedClientException, "The security token included in the request is invalid.")
 }
 
 // checkDate checks that the signature is currently valid and matches the credential scope's date.
-func (a *authorization) checkDate(now time.Time) *kmsapi.Fault {
+func (a *authorization) checkDate(now time.Time) *kmsapi.Error {
 	window := Skew
 	if a.validFor != 0 {
 		window = a.validFor
@@ -179,7 +179,7 @@ func formatWindow(d time.Duration) string {
 
 // checkPayload checks X-Amz-Content-Sha256, if present, against the body's hash. It rejects
 // unsigned and streaming payloads because, unlike in S3, the body determines what the request does.
-func (a *authorization) checkPayload(payload string) *kmsapi.Fault {
+func (a *authorization) checkPayload(payload string) *kmsapi.Error {
 	switch {
 	case a.payload == "UNSIGNED-PAYLOAD" || strings.HasPrefix(a.payload, "STREAMING-"):
 		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "Unsigned payloads are not supported.")
@@ -189,6 +189,6 @@ func (a *authorization) checkPayload(payload string) *kmsapi.Fault {
 	return nil
 }
 
-func mismatchedPayload() *kmsapi.Fault {
+func mismatchedPayload() *kmsapi.Error {
 	return kmsapi.Errorf(kmsapi.InvalidSignatureException, "The provided 'x-amz-content-sha256' header does not match what was computed.")
 }

@@ -27,9 +27,9 @@ const maxBody = 128 << 10
 type Config struct {
 	// Verifier verifies signatures scoped to the "sts" service.
 	Verifier interface {
-		Verify(r *http.Request, body []byte) (sigv4.Signed, *kmsapi.Fault)
+		Verify(r *http.Request, body []byte) (sigv4.Signed, *kmsapi.Error)
 	}
-	Sessions  *sessions.Keeper
+	Sessions  *sessions.Store
 	Partition string
 	Region    string
 	RequestID func() string
@@ -48,7 +48,7 @@ type Outcome struct {
 	Role                 *identity.AssumeRole // parsed AssumeRole input, if any
 	Seconds              int32                // requested session duration; 0 means the default
 	Issued               *sessions.Issued     // the new session, if any; contains its secret key
-	Fault                *kmsapi.Fault        // API error; nil on success
+	Fault                *kmsapi.Error        // API error; nil on success
 }
 
 // A Handler serves STS requests. Create one with New.
@@ -61,7 +61,7 @@ func New(config Config) *Handler { return &Handler{config} }
 
 // Matches reports whether r is an STS request: it is signed for STS, or it is unsigned and uses the
 // AWS query protocol rather than the JSON protocol of KMS.
-func Claims(r *http.Request) bool {
+func Matches(r *http.Request) bool {
 	switch sigv4.ScopeService(r) {
 	case Service:
 		return true
@@ -76,7 +76,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	id := h.config.RequestID()
 	body, readErr := awsjson.ReadBody(w, r, maxBody)
 	if readErr != nil {
-		Refuse(w, id, readErr)
+		WriteError(w, id, readErr)
 		return
 	}
 	outcome := Outcome{RequestID: id, SourceIP: sourceIP(r), UserAgent: r.UserAgent()}
@@ -89,7 +89,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if action := outcome.Operation; apiErr != nil {
 		h.config.Logger.Debug("request rejected", "request", id, "service", Service, "operation", action, "code", apiErr.Code)
-		Refuse(w, id, apiErr)
+		WriteError(w, id, apiErr)
 	} else {
 		h.config.Logger.Debug("request", "request", id, "service", Service, "operation", action)
 		write(w, id, http.StatusOK, out.envelope(id))
@@ -106,9 +106,9 @@ func sourceIP(r *http.Request) string {
 }
 
 // execute authenticates and runs a request, filling in outcome as details become known.
-func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out result, apiErr *kmsapi.Fault) {
+func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out result, apiErr *kmsapi.Error) {
 	if r.Method != http.MethodPost && r.Method != http.MethodGet || r.URL.Path != "/" && r.URL.Path != "" {
-		return nil, &kmsapi.Fault{Code: "InvalidAction", Message: "STS requests must use GET or POST with the path /.", Status: http.StatusNotFound}
+		return nil, &kmsapi.Error{Code: "InvalidAction", Message: "STS requests must use GET or POST with the path /.", Status: http.StatusNotFound}
 	}
 	signed, apiErr := h.config.Verifier.Verify(r, body)
 	if apiErr != nil {
@@ -145,14 +145,14 @@ func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out r
 }
 
 // assumeRole implements the AssumeRole operation.
-func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Outcome) (result, *kmsapi.Fault) {
+func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Outcome) (result, *kmsapi.Error) {
 	in := identity.AssumeRole{
 		RoleARN: p.text("RoleArn"), SessionName: p.text("RoleSessionName"), Policy: p.text("Policy"),
 		ExternalID: p.text("ExternalId"), SourceID: p.text("SourceIdentity"),
 		PolicyARNs: p.list("PolicyArns", "arn"), Transitive: p.list("TransitiveTagKeys", ""),
 	}
 	keys, values := p.list("Tags", "Key"), p.list("Tags", "Value")
-	var apiErr *kmsapi.Fault
+	var apiErr *kmsapi.Error
 	if in.Seconds, apiErr = p.seconds(); apiErr != nil {
 		return nil, apiErr
 	}
@@ -170,7 +170,7 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 	}
 	outcome.Role, outcome.Seconds = &in, in.Seconds
 	now := h.config.Now()
-	moment := identity.Moment{
+	moment := identity.RequestContext{
 		Partition: h.config.Partition, Region: h.config.Region, Now: now.UnixMilli(), Context: map[string][]string{"aws:SecureTransport": {"true"}},
 	}
 	if outcome.SourceIP != "" {
@@ -195,7 +195,7 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 }
 
 // getSessionToken exchanges the long-term key of an IAM or root user for temporary credentials.
-func (h *Handler) getSessionToken(caller *identity.Caller, p *parameters, outcome *Outcome) (result, *kmsapi.Fault) {
+func (h *Handler) getSessionToken(caller *identity.Caller, p *parameters, outcome *Outcome) (result, *kmsapi.Error) {
 	seconds, apiErr := p.seconds()
 	if apiErr == nil {
 		apiErr = p.rejectMFA()
@@ -229,7 +229,7 @@ func (h *Handler) getSessionToken(caller *identity.Caller, p *parameters, outcom
 }
 
 // issue creates session credentials valid for seconds, or for defaultSeconds if seconds is 0.
-func (h *Handler) issue(s *identity.Session, now time.Time, seconds, defaultSeconds int32) (sessions.Issued, *kmsapi.Fault) {
+func (h *Handler) issue(s *identity.Session, now time.Time, seconds, defaultSeconds int32) (sessions.Issued, *kmsapi.Error) {
 	if seconds == 0 {
 		seconds = defaultSeconds
 	}
@@ -244,6 +244,6 @@ func (h *Handler) issue(s *identity.Session, now time.Time, seconds, defaultSeco
 	return issued, nil
 }
 
-func internalError() *kmsapi.Fault {
-	return &kmsapi.Fault{Code: "InternalFailure", Message: "The request processing has failed because of an unknown error, exception or failure.", Status: http.StatusInternalServerError}
+func internalError() *kmsapi.Error {
+	return &kmsapi.Error{Code: "InternalFailure", Message: "The request processing has failed because of an unknown error, exception or failure.", Status: http.StatusInternalServerError}
 }

@@ -34,7 +34,7 @@ func isForm(r *http.Request) bool {
 }
 
 // readParameters parses parameters from the query string and body, skipping SigV4's X-Amz-* ones.
-func readParameters(r *http.Request, body []byte) (*parameters, *kmsapi.Fault) {
+func readParameters(r *http.Request, body []byte) (*parameters, *kmsapi.Error) {
 	p := &parameters{values: map[string]string{}, used: map[string]bool{}}
 	texts := []string{r.URL.RawQuery}
 	if r.Method == http.MethodPost {
@@ -87,7 +87,7 @@ func (p *parameters) list(name, field string) []string {
 }
 
 // seconds returns the DurationSeconds parameter, or 0 if it is absent.
-func (p *parameters) seconds() (int32, *kmsapi.Fault) {
+func (p *parameters) seconds() (int32, *kmsapi.Error) {
 	text := p.text("DurationSeconds")
 	if text == "" {
 		return 0, nil
@@ -100,7 +100,7 @@ func (p *parameters) seconds() (int32, *kmsapi.Fault) {
 }
 
 // rejectMFA returns an error if the request has MFA parameters, since MFA is not supported.
-func (p *parameters) rejectMFA() *kmsapi.Fault {
+func (p *parameters) rejectMFA() *kmsapi.Error {
 	if p.text("SerialNumber")+p.text("TokenCode") != "" {
 		return kmsapi.Errorf(identity.AccessDenied, "MultiFactorAuthentication failed, unable to validate MFA code: MFA devices are not supported.")
 	}
@@ -109,7 +109,7 @@ func (p *parameters) rejectMFA() *kmsapi.Fault {
 
 // rejectUnused returns an error for unknown parameters. Ignoring a misspelled session policy would
 // grant more access than the caller intended.
-func (p *parameters) rejectUnused() *kmsapi.Fault {
+func (p *parameters) rejectUnused() *kmsapi.Error {
 	var unused []string
 	for name := range p.values {
 		if !p.used[name] {

@@ -80,7 +80,7 @@ type errorResponse struct {
 }
 
 // WriteError writes an API error in the STS XML format.
-func Refuse(w http.ResponseWriter, requestID string, f *kmsapi.Fault) {
+func WriteError(w http.ResponseWriter, requestID string, f *kmsapi.Error) {
 	out := errorResponse{Type: "Sender", Code: f.Code, Message: f.Message, RequestID: requestID}
 	if f.StatusCode() >= http.StatusInternalServerError {
 		out.Type = "Receiver"
@@ -89,7 +89,7 @@ func Refuse(w http.ResponseWriter, requestID string, f *kmsapi.Fault) {
 }
 
 // toSTSError maps a KMS error code and HTTP status to their STS equivalents.
-func toSTSError(f *kmsapi.Fault) *kmsapi.Fault {
+func toSTSError(f *kmsapi.Error) *kmsapi.Error {
 	code, status := f.Code, f.Status
 	switch f.Code {
 	case kmsapi.InvalidSignatureException:
@@ -105,7 +105,7 @@ func toSTSError(f *kmsapi.Fault) *kmsapi.Fault {
 	case identity.AccessDenied:
 		status = http.StatusForbidden
 	}
-	return &kmsapi.Fault{Code: code, Message: f.Message, Status: status}
+	return &kmsapi.Error{Code: code, Message: f.Message, Status: status}
 }
 
 // write sends v as an XML response.

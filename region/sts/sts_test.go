@@ -22,7 +22,7 @@ import (
 // fixedVerifier authenticates every request as the same caller.
 type fixedVerifier struct{ caller *identity.Caller }
 
-func (a fixedVerifier) Verify(*http.Request, []byte) (sigv4.Signed, *kmsapi.Fault) {
+func (a fixedVerifier) Verify(*http.Request, []byte) (sigv4.Signed, *kmsapi.Error) {
 	return sigv4.Signed{Caller: a.caller.Principal(), Identity: a.caller, Region: "us-east-1"}, nil
 }
 
@@ -118,7 +118,7 @@ func TestMatches(t *testing.T) {
 				r.Header.Set(name, value)
 			}
 		}
-		if got := Claims(r); got != tt.want {
+		if got := Matches(r); got != tt.want {
 			t.Errorf("%s: %v", tt.name, got)
 		}
 	}

@@ -49,14 +49,14 @@ func (l *Limiter) SetNodes(nodes int) {
 
 // Admit counts a request against the account's full quota, and returns ThrottlingException if the
 // quota is exhausted. Use it for requests that only the leader serves.
-func (l *Limiter) Admit(id string, op *kmsapi.Operation, in kmsapi.Input) *kmsapi.Fault {
+func (l *Limiter) Admit(id string, op *kmsapi.Operation, in kmsapi.Input) *kmsapi.Error {
 	first, second := QuotasOf(op, in)
 	return l.admit(bucketKey{id, first}, bucketKey{id, second}, false)
 }
 
 // AdmitShare is like Admit but uses this node's share of the quota. stores lists the IDs of the
 // custom key stores, at most two, whose keys the request uses.
-func (l *Limiter) AdmitShare(id string, op *kmsapi.Operation, in kmsapi.Input, stores ...string) *kmsapi.Fault {
+func (l *Limiter) AdmitShare(id string, op *kmsapi.Operation, in kmsapi.Input, stores ...string) *kmsapi.Error {
 	first, second := QuotasOf(op, in)
 	counted := [2]bucketKey{{id, first}, {id, second}}
 	for i, store := range stores {
@@ -68,7 +68,7 @@ func (l *Limiter) AdmitShare(id string, op *kmsapi.Operation, in kmsapi.Input, s
 	return l.admit(counted[0], counted[1], true)
 }
 
-func (l *Limiter) admit(first, second bucketKey, shared bool) *kmsapi.Fault {
+func (l *Limiter) admit(first, second bucketKey, shared bool) *kmsapi.Error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	share := 1.0

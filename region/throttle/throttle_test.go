@@ -26,7 +26,7 @@ func op(name string) *kmsapi.Operation {
 }
 
 // countAdmitted sends up to 1000 requests and returns how many were admitted before throttling.
-func countAdmitted(t *testing.T, call func() *kmsapi.Fault) int {
+func countAdmitted(t *testing.T, call func() *kmsapi.Error) int {
 	t.Helper()
 	for n := range 1000 {
 		f := call()
@@ -44,19 +44,19 @@ func countAdmitted(t *testing.T, call func() *kmsapi.Fault) int {
 func TestRates(t *testing.T) {
 	c := &clock{time.Unix(1000, 0)}
 	l := throttle.New(throttle.Profile{"CreateKey": 5, "ListKeys": 30, "EnableKey": 0, "GetParametersForImport": 0.25}, 3, c.now)
-	create := func(id string) func() *kmsapi.Fault {
-		return func() *kmsapi.Fault { return l.Admit(id, op("CreateKey"), &kmsapi.CreateKeyRequest{}) }
+	create := func(id string) func() *kmsapi.Error {
+		return func() *kmsapi.Error { return l.Admit(id, op("CreateKey"), &kmsapi.CreateKeyRequest{}) }
 	}
-	list := func() *kmsapi.Fault { return l.AdmitShare(me, op("ListKeys"), &kmsapi.ListKeysRequest{}) }
-	enable := func() *kmsapi.Fault { return l.Admit(me, op("EnableKey"), &kmsapi.EnableKeyRequest{}) }
-	parameters := func() *kmsapi.Fault {
+	list := func() *kmsapi.Error { return l.AdmitShare(me, op("ListKeys"), &kmsapi.ListKeysRequest{}) }
+	enable := func() *kmsapi.Error { return l.Admit(me, op("EnableKey"), &kmsapi.EnableKeyRequest{}) }
+	parameters := func() *kmsapi.Error {
 		return l.Admit(me, op("GetParametersForImport"), &kmsapi.GetParametersForImportRequest{})
 	}
-	describe := func() *kmsapi.Fault { return l.AdmitShare(me, op("DescribeKey"), &kmsapi.DescribeKeyRequest{}) }
+	describe := func() *kmsapi.Error { return l.AdmitShare(me, op("DescribeKey"), &kmsapi.DescribeKeyRequest{}) }
 	for _, step := range []struct {
 		name string
 		wait time.Duration
-		call func() *kmsapi.Fault
+		call func() *kmsapi.Error
 		want int
 	}{
 		{"initial burst", 0, create(me), 5},
@@ -89,7 +89,7 @@ func TestCallerAtQuotaIsAdmitted(t *testing.T) {
 				rate := float64(pace.calls*nodes) / float64(pace.seconds)
 				l := throttle.New(throttle.Profile{"ListKeys": rate}, nodes, c.now)
 				for round := range 20 {
-					got := countAdmitted(t, func() *kmsapi.Fault { return l.AdmitShare(me, op("ListKeys"), &kmsapi.ListKeysRequest{}) })
+					got := countAdmitted(t, func() *kmsapi.Error { return l.AdmitShare(me, op("ListKeys"), &kmsapi.ListKeysRequest{}) })
 					if got != pace.calls {
 						t.Errorf("rate %v, %d nodes, round %d: %d calls passed, want %d", rate, nodes, round, got, pace.calls)
 						break
@@ -138,10 +138,10 @@ func TestSharedQuotas(t *testing.T) {
 	// A request that needs two quotas takes a token from both or neither.
 	frozen := time.Now()
 	l := throttle.New(throttle.Profile{throttle.RSA: 1, throttle.Symmetric: 3}, 1, func() time.Time { return frozen })
-	both := func() *kmsapi.Fault {
+	both := func() *kmsapi.Error {
 		return l.Admit(me, op("ReEncrypt"), &kmsapi.ReEncryptRequest{SourceEncryptionAlgorithm: rsa})
 	}
-	one := func() *kmsapi.Fault { return l.Admit(me, op("Encrypt"), &kmsapi.EncryptRequest{}) }
+	one := func() *kmsapi.Error { return l.Admit(me, op("Encrypt"), &kmsapi.EncryptRequest{}) }
 	if n := countAdmitted(t, both); n != 1 {
 		t.Errorf("%d calls of both pools passed, want 1", n)
 	}
@@ -261,7 +261,7 @@ func BenchmarkAdmitShare(b *testing.B) {
 func TestNodesShareTheRate(t *testing.T) {
 	c := &clock{time.Unix(1000, 0)}
 	l := throttle.New(throttle.Profile{"ListKeys": 30}, 3, c.now)
-	list := func() *kmsapi.Fault { return l.AdmitShare(me, op("ListKeys"), &kmsapi.ListKeysRequest{}) }
+	list := func() *kmsapi.Error { return l.AdmitShare(me, op("ListKeys"), &kmsapi.ListKeysRequest{}) }
 	for _, step := range []struct{ nodes, want int }{{3, 10}, {2, 15}, {5, 6}, {1, 30}} {
 		l.SetNodes(step.nodes)
 		c.at = c.at.Add(time.Minute)
@@ -275,12 +275,12 @@ func TestNodesShareTheRate(t *testing.T) {
 func TestCustomKeyStores(t *testing.T) {
 	c := &clock{time.Unix(1000, 0)}
 	l := throttle.New(throttle.Profile{throttle.CustomKeyStore: 6, throttle.Symmetric: 4}, 2, c.now)
-	use := func(name string, in kmsapi.Input, stores ...string) func() *kmsapi.Fault {
-		return func() *kmsapi.Fault { return l.AdmitShare(me, op(name), in, stores...) }
+	use := func(name string, in kmsapi.Input, stores ...string) func() *kmsapi.Error {
+		return func() *kmsapi.Error { return l.AdmitShare(me, op(name), in, stores...) }
 	}
 	for _, step := range []struct {
 		name string
-		call func() *kmsapi.Fault
+		call func() *kmsapi.Error
 		want int
 	}{
 		{"a node's share of the store's rate", use("Encrypt", &kmsapi.EncryptRequest{}, "cks-1"), 3},

@@ -26,7 +26,7 @@ func Bundle(root []byte) []byte {
 // Callers wraps l to accept both plain HTTP and TLS from clients. It serves the given certificate
 // if that matches the requested name, and otherwise one issued by the cluster CA. If both i and
 // given are nil, it returns l.
-func (i *Identity) Callers(l net.Listener, given *Given) net.Listener {
+func (i *Identity) Callers(l net.Listener, given *ExternalCert) net.Listener {
 	if i == nil && given == nil {
 		return l
 	}
@@ -46,7 +46,7 @@ func (i *Identity) Callers(l net.Listener, given *Given) net.Listener {
 
 // ExternalCert is a server certificate issued by an external CA. Its files are reloaded when they
 // change. It must not be copied after first use.
-type Given struct {
+type ExternalCert struct {
 	Certificate, Key string // paths of PEM files
 	Log              *slog.Logger
 
@@ -57,7 +57,7 @@ type Given struct {
 
 // find returns the certificate if it is valid for the client's SNI name or target IP address, or
 // nil.
-func (g *Given) find(hello *tls.ClientHelloInfo) *tls.Certificate {
+func (g *ExternalCert) find(hello *tls.ClientHelloInfo) *tls.Certificate {
 	if g == nil {
 		return nil
 	}
@@ -73,7 +73,7 @@ func (g *Given) find(hello *tls.ClientHelloInfo) *tls.Certificate {
 
 // newest reloads the certificate and key if they changed. It keeps the previous pair if the new one
 // is invalid.
-func (g *Given) newest() *tls.Certificate {
+func (g *ExternalCert) newest() *tls.Certificate {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var now [2]time.Time

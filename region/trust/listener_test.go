@@ -18,7 +18,7 @@ import (
 func TestExternalCertificate(t *testing.T) {
 	ours, theirs := newAuthority(t), newAuthority(t)
 	dir := t.TempDir()
-	given := &Given{Certificate: filepath.Join(dir, "kms.crt"), Key: filepath.Join(dir, "kms.key"), Log: slog.New(slog.DiscardHandler)}
+	given := &ExternalCert{Certificate: filepath.Join(dir, "kms.crt"), Key: filepath.Join(dir, "kms.key"), Log: slog.New(slog.DiscardHandler)}
 	changed := time.Now()
 	write := func(path string, block *pem.Block) {
 		t.Helper()

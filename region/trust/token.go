@@ -169,6 +169,6 @@ func (t Token) Client() *tls.Config {
 func (t Token) Bearer() string { return "Bearer " + base64.RawURLEncoding.EncodeToString(t.Secret[:]) }
 
 // Matches reports, in constant time, whether an Authorization header value carries this token.
-func (t Token) Shown(bearer string) bool {
+func (t Token) Matches(bearer string) bool {
 	return subtle.ConstantTimeCompare([]byte(bearer), []byte(t.Bearer())) == 1
 }

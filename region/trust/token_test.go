@@ -15,7 +15,7 @@ import (
 func TestTokenPinsServer(t *testing.T) {
 	issued := NewToken("home.example:5576")
 	token, err := ParseToken(issued.String() + "\n")
-	if err != nil || token != issued || !token.Shown(issued.Bearer()) {
+	if err != nil || token != issued || !token.Matches(issued.Bearer()) {
 		t.Fatalf("%v became %v, %v", issued, token, err)
 	}
 	foreign := newAuthority(t).identity(t, Name{Role: Node, Node: "us-east-1/1", ID: "1"})
@@ -60,7 +60,7 @@ func TestInvalidTokens(t *testing.T) {
 	}
 	changed := issued
 	changed.Secret[3] ^= 1
-	if issued.Shown(changed.Bearer()) || issued.Shown("") {
+	if issued.Matches(changed.Bearer()) || issued.Matches("") {
 		t.Error("a wrong secret was accepted")
 	}
 }

@@ -22,7 +22,7 @@ import (
 )
 
 // Timeout is how long KMS waits for an XKS proxy, including connection setup.
-const Patience = 250 * time.Millisecond
+const Timeout = 250 * time.Millisecond
 
 // maxConns limits a Client's connections. It covers a store's quota of 1,800 requests per second
 // when each takes the full 250 ms.
@@ -65,7 +65,7 @@ func New(store keymanager.Settings, o Options) *Client {
 	}
 	if o.Within == nil {
 		o.Within = func(ctx context.Context) (context.Context, context.CancelFunc) {
-			return context.WithTimeout(ctx, Patience)
+			return context.WithTimeout(ctx, Timeout)
 		}
 	}
 	c := &Client{
@@ -284,7 +284,7 @@ func failure(ctx context.Context, err error, fallback keymanager.Kind) error {
 	case errors.As(err, &known): // already classified by dial
 		return known
 	case ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded):
-		return keymanager.Errorf(keymanager.TimedOut, "no response within %v", Patience)
+		return keymanager.Errorf(keymanager.TimedOut, "no response within %v", Timeout)
 	case network != nil && network.Op == "remote error": // in TLS 1.3, a client certificate is rejected after the handshake
 		return keymanager.Errorf(keymanager.InvalidTLS, "the proxy refused the connection: %v", network.Err)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrClosedPipe), network != nil && (network.Op == "read" || network.Op == "write"):

@@ -188,7 +188,7 @@ func TestFaults(t *testing.T) {
 					start := time.Now()
 					want(t, "check", s.Check(ctx, use(keymanager.HealthCheck, "")), tt.check)
 					want(t, "encrypt", encrypt(), tt.crypto)
-					if took := time.Since(start); took > 2*xks.Patience {
+					if took := time.Since(start); took > 2*xks.Timeout {
 						t.Errorf("two calls took %v", took)
 					}
 				}
@@ -427,7 +427,7 @@ func TestUnresponsiveProxyLimitsConcurrency(t *testing.T) {
 				callers.Go(func() {
 					began := time.Now()
 					want(t, "decrypt", decrypt(), kind)
-					if waited := time.Since(began); waited > xks.Patience {
+					if waited := time.Since(began); waited > xks.Timeout {
 						t.Errorf("a caller waited for %v", waited)
 					}
 				})

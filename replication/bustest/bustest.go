@@ -187,7 +187,7 @@ func testNoResponse(t *testing.T, f Fixture) {
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
 	_, err := f.A.Request(ctx, b, replication.KindRecord, nil)
-	wantError(t, err, replication.ErrNoAnswer)
+	wantError(t, err, replication.ErrNoResponse)
 }
 
 func testCancellation(t *testing.T, f Fixture) {
@@ -204,7 +204,7 @@ func testCancellation(t *testing.T, f Fixture) {
 		cancel()
 	}()
 	_, err := f.A.Request(ctx, b, replication.KindRecord, nil)
-	wantError(t, err, context.Canceled, replication.ErrNoAnswer)
+	wantError(t, err, context.Canceled, replication.ErrNoResponse)
 }
 
 func testStopWaitsForHandlers(t *testing.T, f Fixture) {
@@ -259,7 +259,7 @@ func testPartitionAndHeal(t *testing.T, f Fixture) {
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	defer cancel()
 	_, err := f.A.Request(ctx, b, replication.KindStatus, nil)
-	wantError(t, err, replication.ErrUnreachable, replication.ErrNoAnswer)
+	wantError(t, err, replication.ErrUnreachable, replication.ErrNoResponse)
 	got, err := request(f.B, a, replication.KindStatus, []byte("the other way"))
 	want(t, got, err, b+" st the other way")
 	f.Cut(false)

@@ -30,7 +30,7 @@ type Dist struct {
 }
 
 // Fixed returns a distribution whose delay is always d.
-func Of(d time.Duration) Dist { return Dist{Shape: Constant, Values: []time.Duration{d}} }
+func Fixed(d time.Duration) Dist { return Dist{Shape: Constant, Values: []time.Duration{d}} }
 
 // numValues returns how many Values the shape requires, or -1 if the number is not fixed.
 func (s Shape) numValues() int {

@@ -126,7 +126,7 @@ func (r *reader) dist(into *Dist) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		n = strictyaml.Resolve(n)
 		if n.Kind == yaml.ScalarNode {
-			*into = Of(r.duration(n))
+			*into = Fixed(r.duration(n))
 			return
 		}
 		var shapes []Shape

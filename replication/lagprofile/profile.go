@@ -32,7 +32,7 @@ const (
 )
 
 // LocalClasses returns the classes that apply within a Region instead of to a link.
-func InsideClasses() []Class { return []Class{Grants, Aliases} }
+func LocalClasses() []Class { return []Class{Grants, Aliases} }
 
 // Classes returns all classes of cross-Region messages, in display order.
 func Classes() []Class {
@@ -102,7 +102,7 @@ func (p *Profile) Delay(l Link, c Class, key, change string) time.Duration {
 }
 
 // LocalDelays returns the nonzero delay distributions that apply within a Region.
-func (p *Profile) Inside() map[Class]Dist {
+func (p *Profile) LocalDelays() map[Class]Dist {
 	late := map[Class]Dist{Grants: p.Grants, Aliases: p.Aliases}
 	maps.DeleteFunc(late, func(_ Class, d Dist) bool { return d.Longest() == 0 })
 	return late
@@ -144,7 +144,7 @@ func (p *Profile) Longest() (longest time.Duration) {
 
 // HandoffTimeout returns the timeout for a primary handoff under this profile: the greater of usual
 // and four times the longest delay.
-func (p *Profile) Handoff(usual time.Duration) time.Duration { return max(usual, 4*p.Longest()) }
+func (p *Profile) HandoffTimeout(usual time.Duration) time.Duration { return max(usual, 4*p.Longest()) }
 
 // With returns a copy of the profile in which class c has distribution d on link l, and on the
 // reverse link if both is set. An empty c means all cross-Region classes, and an empty Region name

@@ -24,7 +24,7 @@ func TestPresets(t *testing.T) {
 		if p.Name != name {
 			t.Errorf("the file of %s is called %q", name, p.Name)
 		}
-		fmt.Fprintf(&b, "%s: at most %v, a hand-off may take %v\n", name, p.Longest(), p.Handoff(30*time.Second))
+		fmt.Fprintf(&b, "%s: at most %v, a hand-off may take %v\n", name, p.Longest(), p.HandoffTimeout(30*time.Second))
 		for _, c := range Classes() {
 			if d, ok := p.Classes[c]; ok {
 				fmt.Fprintf(&b, "  %-10s p1 %-8v p50 %-8v p99 %-9v %v\n", c, d.At(0.01), d.At(0.5), d.At(0.99), d)
@@ -101,20 +101,20 @@ links:
 			t.Errorf("%s -> %s %s: %v, want %v", c.from, c.to, c.class, got, c.want)
 		}
 	}
-	q := p.With(Link{"eu-west-1", "us-east-1"}, false, Properties, Of(time.Minute))
-	q = q.With(Link{"eu-west-1", "us-east-1"}, false, Properties, Of(time.Hour))
+	q := p.With(Link{"eu-west-1", "us-east-1"}, false, Properties, Fixed(time.Minute))
+	q = q.With(Link{"eu-west-1", "us-east-1"}, false, Properties, Fixed(time.Hour))
 	if got := q.Delay(Link{"eu-west-1", "us-east-1"}, Properties, "k", "v"); got != time.Hour || len(q.Links) != 3 || len(p.Links) != 2 {
 		t.Errorf("after a change: %v by %d links; the profile before has %d", got, len(q.Links), len(p.Links))
 	}
-	q = q.With(Link{}, true, "", Of(0))
+	q = q.With(Link{}, true, "", Fixed(0))
 	if q.Delay(Link{"eu-west-1", "us-east-1"}, Properties, "k", "v") != 0 {
 		t.Error("a wildcard rule did not apply to every link")
 	}
 	long := Profile{Name: strings.Repeat("é", maxName/2)}
-	if changed := long.With(Link{}, true, Status, Of(time.Hour)); changed.Validate() != nil {
+	if changed := long.With(Link{}, true, Status, Fixed(time.Hour)); changed.Validate() != nil {
 		t.Errorf("modifying a profile with the longest name: %v", changed.Validate())
 	}
-	if none := new(Profile); none.With(Link{}, true, Status, Of(time.Hour)).Name != "instant (changed)" {
+	if none := new(Profile); none.With(Link{}, true, Status, Fixed(time.Hour)).Name != "instant (changed)" {
 		t.Error("a modified zero profile is not named after the instant preset")
 	}
 }
@@ -184,8 +184,8 @@ func FuzzParse(f *testing.F) {
 				}
 			}
 		}
-		if p.Longest() > MaxDelay || p.Handoff(0) != 4*p.Longest() {
-			t.Fatalf("longest %v, hand-off %v", p.Longest(), p.Handoff(0))
+		if p.Longest() > MaxDelay || p.HandoffTimeout(0) != 4*p.Longest() {
+			t.Fatalf("longest %v, hand-off %v", p.Longest(), p.HandoffTimeout(0))
 		}
 	})
 }

@@ -170,7 +170,7 @@ func (b *Bus) Request(ctx context.Context, dst string, kind replication.Kind, en
 	case a := <-responses:
 		return a.envelope, a.err
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%w from %s: %w", replication.ErrNoAnswer, dst, ctx.Err())
+		return nil, fmt.Errorf("%w from %s: %w", replication.ErrNoResponse, dst, ctx.Err())
 	case <-n.ctx.Done():
 		return nil, fmt.Errorf("%w: %s: the network is closed", replication.ErrUnreachable, dst)
 	}
@@ -235,7 +235,7 @@ type serving struct {
 
 func (s *serving) handle(parent, src string, kind replication.Kind, envelope []byte) []byte {
 	defer s.running.Done()
-	return s.handler(trace.Arrived(s.ctx, parent), src, kind, envelope)
+	return s.handler(trace.WithIncoming(s.ctx, parent), src, kind, envelope)
 }
 
 // Serve implements replication.Bus.

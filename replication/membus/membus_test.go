@@ -54,7 +54,7 @@ func send(t *testing.T, a *membus.Bus, messages int) (answered, timedOut int) {
 		switch err := <-errs; {
 		case err == nil:
 			answered++
-		case errors.Is(err, replication.ErrNoAnswer):
+		case errors.Is(err, replication.ErrNoResponse):
 			timedOut++
 		default:
 			t.Fatal(err)
@@ -105,7 +105,7 @@ func TestWipeDropsMessagesInFlight(t *testing.T) {
 		}()
 		synctest.Wait()
 		network.Wipe()
-		if err := <-done; !errors.Is(err, replication.ErrNoAnswer) {
+		if err := <-done; !errors.Is(err, replication.ErrNoResponse) {
 			t.Errorf("error %v", err)
 		}
 		if a := got(); len(a) > 0 {

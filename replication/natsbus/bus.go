@@ -179,7 +179,7 @@ func (s *serving) receive(m *nats.Msg) {
 	}
 	s.running.Go(func() {
 		defer func() { <-s.slots }()
-		response := s.handler(trace.Arrived(s.ctx, m.Header.Get(trace.Header)), src, kind, m.Data)
+		response := s.handler(trace.WithIncoming(s.ctx, m.Header.Get(trace.Header)), src, kind, m.Data)
 		if response == nil || m.Reply == "" {
 			return
 		}

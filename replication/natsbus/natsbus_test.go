@@ -326,7 +326,7 @@ func TestLeaderSearchResumes(t *testing.T) {
 			}
 		})
 		bustest.Serve(t, b.buses[2], respondWith("here"))
-		if got, err := a.buses[0].Request(ctx, west, replication.KindStatus, nil); !errors.Is(err, replication.ErrNoAnswer) {
+		if got, err := a.buses[0].Request(ctx, west, replication.KindStatus, nil); !errors.Is(err, replication.ErrNoResponse) {
 			t.Errorf("given up at the second node: %q, %v", got, err)
 		}
 		if got, err := request(t, a.buses[0], west); err != nil || got != "here" {
@@ -364,7 +364,7 @@ func TestFateDropsAndDuplicates(t *testing.T) {
 		drop.Store(true)
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 		defer cancel()
-		if _, err := a.buses[0].Request(ctx, west, replication.KindStatus, []byte("x")); !errors.Is(err, replication.ErrNoAnswer) {
+		if _, err := a.buses[0].Request(ctx, west, replication.KindStatus, []byte("x")); !errors.Is(err, replication.ErrNoResponse) {
 			t.Errorf("dropped: %v", err)
 		}
 		if len(arrived) != 0 {

@@ -92,7 +92,7 @@ func (r *route) request(ctx context.Context, subject string, data []byte) ([]byt
 	for tried, failed, start := 0, 0, time.Now(); failed < len(nodes); {
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%w: %w", replication.ErrNoAnswer, errors.Join(ctx.Err(), failures))
+			return nil, fmt.Errorf("%w: %w", replication.ErrNoResponse, errors.Join(ctx.Err(), failures))
 		case <-next.C:
 			if tried == len(nodes) {
 				continue

@@ -154,7 +154,7 @@ func (s *Server) SetUsers(users []User) error {
 
 // RequireTLSFirst stops the server from sending its INFO line before the TLS handshake. It must not
 // be called concurrently with itself or SetUsers.
-func (s *Server) Silence() error {
+func (s *Server) RequireTLSFirst() error {
 	if s.config.Silent {
 		return nil
 	}

@@ -58,7 +58,7 @@ func TestServerSendsNothingBeforeTLS(t *testing.T) {
 		return string(word[:n]), err
 	}
 	connects("before requiring TLS first")
-	if err := server.Silence(); err != nil {
+	if err := server.RequireTLSFirst(); err != nil {
 		t.Fatal(err)
 	}
 	connects("after requiring TLS first")

@@ -32,7 +32,7 @@ type Span struct{ span oteltrace.Span }
 // StartRequest starts a server span for an incoming HTTP request. It continues the trace in
 // [Header] or, failing that, in the standard traceparent header. Without either it starts a new
 // trace.
-func (t *Tracer) Arrive(ctx context.Context, name string, h http.Header) (context.Context, Span) {
+func (t *Tracer) StartRequest(ctx context.Context, name string, h http.Header) (context.Context, Span) {
 	if t == nil {
 		return ctx, Span{}
 	}
@@ -85,7 +85,7 @@ func Parent(ctx context.Context) string {
 
 // WithIncoming returns a context that carries a received message's traceparent value, for
 // [Incoming]. It ignores an empty or oversized value.
-func Arrived(ctx context.Context, parent string) context.Context {
+func WithIncoming(ctx context.Context, parent string) context.Context {
 	if parent == "" || len(parent) > maxParent {
 		return ctx
 	}
@@ -102,7 +102,7 @@ type incoming struct{}
 
 // Inject adds the trace context of ctx to the headers of a request to another process in the
 // cluster.
-func Depart(ctx context.Context, h http.Header) {
+func Inject(ctx context.Context, h http.Header) {
 	if parent := Parent(ctx); parent != "" {
 		h.Set(Header, parent)
 	}
@@ -139,21 +139,21 @@ func withRemoteParent(ctx context.Context, parent string) context.Context {
 func (s Span) Recording() bool { return s.span != nil && s.span.IsRecording() }
 
 // SetString sets a string attribute on the span.
-func (s Span) Text(name, value string) {
+func (s Span) SetString(name, value string) {
 	if s.Recording() {
 		s.span.SetAttributes(attribute.String(name, value))
 	}
 }
 
 // SetInt sets an integer attribute on the span.
-func (s Span) Number(name string, value int64) {
+func (s Span) SetInt(name string, value int64) {
 	if s.Recording() {
 		s.span.SetAttributes(attribute.Int64(name, value))
 	}
 }
 
 // SetError marks the span as failed. The description is exported, so it must not contain secrets.
-func (s Span) Failed(description string) {
+func (s Span) SetError(description string) {
 	if s.Recording() {
 		s.span.SetStatus(codes.Error, description)
 	}
@@ -166,7 +166,7 @@ func (s Span) End(err error) {
 		return
 	}
 	if err != nil {
-		s.Failed("failed")
+		s.SetError("failed")
 	}
 	s.span.End()
 }

@@ -27,13 +27,13 @@ func newTestTracer(t testing.TB) (*trace.Tracer, *tracetest.InMemoryExporter) {
 // do, and checks each span's parent.
 func TestPropagationAcrossProcesses(t *testing.T) {
 	tracer, spans := newTestTracer(t)
-	ctx, door := tracer.Arrive(t.Context(), "door", http.Header{"Traceparent": {"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}})
+	ctx, door := tracer.StartRequest(t.Context(), "door", http.Header{"Traceparent": {"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}})
 	passed := http.Header{"Traceparent": {"signed by the client, and left alone"}}
-	trace.Depart(ctx, passed)
-	arrived, node := tracer.Arrive(context.Background(), "node", passed)
+	trace.Inject(ctx, passed)
+	arrived, node := tracer.StartRequest(context.Background(), "node", passed)
 	inner, decide := trace.Start(arrived, "decide")
 	message := trace.Parent(inner)
-	_, received := tracer.Continue(context.Background(), "heard", trace.Incoming(trace.Arrived(context.Background(), message)))
+	_, received := tracer.Continue(context.Background(), "heard", trace.Incoming(trace.WithIncoming(context.Background(), message)))
 	for _, s := range []trace.Span{received, decide, node, door} {
 		s.End(nil)
 	}
@@ -62,10 +62,10 @@ func TestNilTracerDoesNotAllocate(t *testing.T) {
 	h := http.Header{"Traceparent": {"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}}
 	ctx := t.Context()
 	allocated := testing.AllocsPerRun(100, func() {
-		ctx, root := none.Arrive(ctx, "door", h)
+		ctx, root := none.StartRequest(ctx, "door", h)
 		ctx, span := trace.Start(ctx, "decide")
-		span.Text("meridian.operation", "Encrypt")
-		trace.Depart(ctx, h)
+		span.SetString("meridian.operation", "Encrypt")
+		trace.Inject(ctx, h)
 		if trace.Parent(ctx) != "" || trace.ID(ctx) != "" || span.Recording() {
 			t.Error("a trace without a tracer")
 		}
@@ -84,7 +84,7 @@ func TestNilTracerDoesNotAllocate(t *testing.T) {
 func TestDetach(t *testing.T) {
 	tracer, _ := newTestTracer(t)
 	ended, cancel := context.WithCancel(t.Context())
-	ctx, span := tracer.Arrive(ended, "door", http.Header{})
+	ctx, span := tracer.StartRequest(ended, "door", http.Header{})
 	defer span.End(nil)
 	cancel()
 	if d := trace.Detach(ctx); d.Err() != nil || trace.ID(d) != trace.ID(ctx) || trace.ID(d) == "" {
@@ -106,12 +106,12 @@ func FuzzParent(f *testing.F) {
 	f.Add(strings.Repeat("0", 1000))
 	tracer, _ := newTestTracer(f)
 	f.Fuzz(func(t *testing.T, parent string) {
-		ctx, span := tracer.Continue(t.Context(), "heard", trace.Incoming(trace.Arrived(t.Context(), parent)))
+		ctx, span := tracer.Continue(t.Context(), "heard", trace.Incoming(trace.WithIncoming(t.Context(), parent)))
 		defer span.End(nil)
 		if id := trace.ID(ctx); id != "" && !strings.Contains(strings.ToLower(parent), id) {
 			t.Errorf("%q led to the trace %s", parent, id)
 		}
-		ctx, span = tracer.Arrive(t.Context(), "door", http.Header{trace.Header: {parent}})
+		ctx, span = tracer.StartRequest(t.Context(), "door", http.Header{trace.Header: {parent}})
 		defer span.End(nil)
 		parsed := oteltrace.SpanContextFromContext(propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": parent}))
 		if unsampled := parsed.IsValid() && !parsed.IsSampled(); trace.ID(ctx) == "" && !unsampled {
@@ -126,9 +126,9 @@ func BenchmarkUntraced(b *testing.B) {
 	ctx := b.Context()
 	h := http.Header{}
 	for b.Loop() {
-		ctx, root := none.Arrive(ctx, "node", h)
+		ctx, root := none.StartRequest(ctx, "node", h)
 		_, span := trace.Start(ctx, "decide")
-		span.Text("meridian.operation", "Encrypt")
+		span.SetString("meridian.operation", "Encrypt")
 		span.End(nil)
 		root.End(nil)
 	}

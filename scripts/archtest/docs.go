@@ -143,7 +143,7 @@ var (
 )
 
 // LinksResolve requires every relative Markdown link to point to an existing file and heading.
-func LinksLeadSomewhere(t *Tree) []string {
+func LinksResolve(t *Tree) []string {
 	var violations []string
 	for _, name := range t.Files {
 		if path.Ext(name) != ".md" {

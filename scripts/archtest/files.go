@@ -37,7 +37,7 @@ var nonPortable = regexp.MustCompile(`(?:^|[^\w./-])/(?:` + strings.Join([]strin
 
 // NoLocalPathsOrRegistries rejects machine-specific paths and package registry hosts in any text
 // file.
-func NoMachineWords(t *Tree) []string {
+func NoLocalPathsOrRegistries(t *Tree) []string {
 	var violations []string
 	for _, name := range t.Files {
 		text, err := fs.ReadFile(t.fsys, name)

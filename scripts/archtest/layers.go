@@ -11,7 +11,7 @@ const Module = "github.com/meridian-kms/meridian"
 
 // Layers returns the top-level source directories, highest layer first. A package may import only
 // its own layer and lower ones.
-func Floors() []string {
+func Layers() []string {
 	return []string{
 		"cmd",         // command-line flags and output
 		"cluster",     // multi-node tooling: processes, gateway, checkers, scenarios, chaos
@@ -28,13 +28,13 @@ func Floors() []string {
 func ImportsGoDown(t *Tree) []string {
 	var violations []string
 	for _, p := range t.Packages {
-		fromLayer := slices.Index(Floors(), dirPrefix(p.Folder, 1))
+		fromLayer := slices.Index(Layers(), dirPrefix(p.Folder, 1))
 		for path, at := range p.Imports() {
 			dir, ours := strings.CutPrefix(path, Module+"/")
-			toLayer := slices.Index(Floors(), dirPrefix(dir, 1))
+			toLayer := slices.Index(Layers(), dirPrefix(dir, 1))
 			if ours && fromLayer >= 0 && toLayer < fromLayer {
 				violations = append(violations, fmt.Sprintf("%s: %s imports %s: a package may import only its own or a lower layer (%s)",
-					at, p.Folder, dir, strings.Join(Floors(), " → ")))
+					at, p.Folder, dir, strings.Join(Layers(), " → ")))
 			}
 		}
 	}
@@ -44,7 +44,7 @@ func ImportsGoDown(t *Tree) []string {
 // ComponentsAreAcyclic forbids import cycles between components. A component is a second-level
 // directory, such as region/node, with everything below it. A layer's root package is a component
 // of its own.
-func RoomsHaveNoCircle(t *Tree) []string {
+func ComponentsAreAcyclic(t *Tree) []string {
 	uses := map[string]map[string]string{} // importer → imported component → position of an import
 	for _, p := range t.Packages {
 		for path, at := range p.Imports() {
@@ -91,7 +91,7 @@ func reaches(uses map[string]map[string]string, from, to string, seen map[string
 // dirPrefix returns the first levels elements of a directory path: 1 gives the layer and 2 the
 // component. A package under internal/LAYER or LAYER/internal counts as part of that layer.
 func dirPrefix(dir string, levels int) string {
-	if rest, ok := strings.CutPrefix(dir, "internal/"); ok && slices.Contains(Floors(), strings.Split(rest, "/")[0]) {
+	if rest, ok := strings.CutPrefix(dir, "internal/"); ok && slices.Contains(Layers(), strings.Split(rest, "/")[0]) {
 		dir = rest
 	}
 	dir = strings.Replace(dir, "/internal/", "/", 1)

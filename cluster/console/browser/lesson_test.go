@@ -57,7 +57,7 @@ func TestLessonsOnACluster(t *testing.T) {
 			}
 			t.Cleanup(func() { _ = w.Close() })
 			mine := create(t, w)
-			alias := func(operation, name string) world.Answer {
+			alias := func(operation, name string) world.Response {
 				a, err := w.Call(t.Context(), world.Call{Region: east, Operation: operation, Input: fmt.Appendf(nil, name, mine)})
 				if err != nil {
 					t.Fatal(err)

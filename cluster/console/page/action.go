@@ -18,7 +18,7 @@ const actionTimeout = 45 * time.Second
 
 // Action is a request from the page to change the cluster. Do names the equivalent CLI command; see
 // commandLine in acts.js.
-type Act struct {
+type Action struct {
 	Do      string   `json:"do"`
 	At      []string `json:"at"`                // target Regions or nodes; optional for "heal"
 	Latency string   `json:"latency,omitempty"` // for "delay", such as "300ms"
@@ -33,10 +33,10 @@ type Act struct {
 }
 
 // ActionResult is the response to an [Action].
-type Done struct {
-	Said   []string         `json:"said"`
-	Output json.RawMessage  `json:"output,omitempty"` // KMS response of a "call" action
-	Says   *scenario.Saying `json:"says,omitempty"`   // plain-English summary of Output
+type ActionResult struct {
+	Said   []string                  `json:"said"`
+	Output json.RawMessage           `json:"output,omitempty"` // KMS response of a "call" action
+	Says   *scenario.ResponseSummary `json:"says,omitempty"`   // plain-English summary of Output
 }
 
 // allowedOperations lists the KMS operations that an action may use. None reveals a secret or
@@ -46,11 +46,11 @@ func allowedOperations() []string {
 }
 
 // parseAction decodes an action and rejects unknown commands, operations and target counts.
-func parseAction(in io.Reader) (a Act, err error) {
+func parseAction(in io.Reader) (a Action, err error) {
 	d := json.NewDecoder(in)
 	d.DisallowUnknownFields()
 	if err := d.Decode(&a); err != nil {
-		return a, Unclear(fmt.Sprintf("invalid action: %v", err))
+		return a, BadRequestError(fmt.Sprintf("invalid action: %v", err))
 	}
 	targets := map[string][2]int{
 		"call": {1, 1}, "heal": {0, 2}, "kill": {1, 9}, "start": {1, 9}, "pause": {1, 9}, "resume": {1, 9}, "partition": {2, 2}, "delay": {2, 2}, "drop": {2, 2},
@@ -58,12 +58,12 @@ func parseAction(in io.Reader) (a Act, err error) {
 	n, known := targets[a.Do]
 	switch {
 	case !known || len(a.At) < n[0] || len(a.At) > n[1] || a.Do == "heal" && len(a.At) == 1:
-		return a, Unclear(fmt.Sprintf("unsupported action %.40q with %d targets", a.Do, len(a.At)))
+		return a, BadRequestError(fmt.Sprintf("unsupported action %.40q with %d targets", a.Do, len(a.At)))
 	case a.Do == "call" && (!slices.Contains(allowedOperations(), a.Call) || len(a.Input) == 0):
-		return a, Unclear(fmt.Sprintf("operation %.40q is not allowed as a console action, or has no input", a.Call))
+		return a, BadRequestError(fmt.Sprintf("operation %.40q is not allowed as a console action, or has no input", a.Call))
 	case a.Latency != "":
 		if a.latency, err = time.ParseDuration(a.Latency); err != nil {
-			return a, Unclear(err.Error())
+			return a, BadRequestError(err.Error())
 		}
 	}
 	return a, nil
@@ -79,12 +79,12 @@ func (h *Handler) act(ctx context.Context, c Cluster, body io.Reader) (any, erro
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), actionTimeout)
 	defer cancel()
 	defer h.Expire()
-	done := Done{}
+	done := ActionResult{}
 	switch a.Do {
 	case "call":
-		var resp world.Answer
+		var resp world.Response
 		resp, err = c.Call(ctx, world.Call{Region: a.At[0], Account: a.Account, Operation: a.Call, Input: a.Input})
-		done.Output, done.Says = resp.Output, scenario.SayingOf(a.At[0], a.Call, resp)
+		done.Output, done.Says = resp.Output, scenario.Summarize(a.At[0], a.Call, resp)
 		if err == nil && resp.Code != "" {
 			err = errors.New(resp.Code + ": " + resp.Text)
 		}

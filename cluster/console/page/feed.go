@@ -41,7 +41,7 @@ func (f *Feed) Add(entry any) {
 }
 
 // FeedDelta holds the entries of a [Feed] that a client lacks.
-type More struct {
+type FeedDelta struct {
 	Whole bool              `json:"whole"` // List replaces the client's entries instead of extending them
 	List  []json.RawMessage `json:"list"`
 }
@@ -56,10 +56,10 @@ func (f *Feed) since(mark string) Update {
 	if now.Mark == mark {
 		return now
 	}
-	more := More{Whole: true, List: append([]json.RawMessage{}, f.list[max(0, len(f.list)-f.limit):]...)}
+	more := FeedDelta{Whole: true, List: append([]json.RawMessage{}, f.list[max(0, len(f.list)-f.limit):]...)}
 	if id, n, _ := strings.Cut(mark, "."); id == f.id {
 		if n, err := strconv.Atoi(n); err == nil && n >= end-len(more.List) && n <= end {
-			more = More{List: f.list[n-f.first:]}
+			more = FeedDelta{List: f.list[n-f.first:]}
 		}
 	}
 	now.Value, _ = json.Marshal(more) // the entries are already valid JSON

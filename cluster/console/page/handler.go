@@ -52,9 +52,9 @@ type Cluster interface {
 	// Try sends a signed KMS request like an ordinary client. Records passes audit log records to
 	// show until show returns an error; with follow, it also waits for new ones. Explain evaluates
 	// whether a principal is authorized for a request.
-	Try(context.Context, *Try) (*Tried, error)
+	Try(context.Context, *Try) (*Exchange, error)
 	Records(ctx context.Context, follow bool, show func(*audit.Record) error) error
-	Explain(ctx context.Context, region string, q control.Question) (control.Reasons, error)
+	Explain(ctx context.Context, region string, q control.Question) (control.ExplainResponse, error)
 
 	// Offers lists the built-in scenarios. Stage returns a backend for a scenario that needs the
 	// given Regions.
@@ -63,10 +63,10 @@ type Cluster interface {
 }
 
 // BadRequestError reports a malformed or unsupported console request.
-type Unclear string
+type BadRequestError string
 
 // Error implements error.
-func (u Unclear) Error() string { return string(u) }
+func (u BadRequestError) Error() string { return string(u) }
 
 // Handler implements the console's API independently of the transport, and runs scenarios on the
 // cluster.
@@ -85,7 +85,7 @@ type Handler struct {
 // and holds lock until the request completes.
 func New(ctx context.Context, lock sync.Locker, open func() (Cluster, error)) *Handler {
 	h := &Handler{Lessons: lesson.NewPlayer(lock), lock: lock, open: open}
-	h.Forget()
+	h.Reset()
 	part := func(name string, every time.Duration, fn func(context.Context, Cluster) (any, error)) *Part {
 		return &Part{Name: name, Every: every, Ask: func(ctx context.Context) (any, error) {
 			return withCluster(h, func(c Cluster) (any, error) { return fn(ctx, c) })
@@ -109,8 +109,8 @@ func New(ctx context.Context, lock sync.Locker, open func() (Cluster, error)) *H
 
 // Reset discards the status and health history. Call it when open starts to return a different
 // cluster.
-func (h *Handler) Forget() {
-	h.health, h.snapshots = NewFeed(maxHistory), NewPast(maxHistory)
+func (h *Handler) Reset() {
+	h.health, h.snapshots = NewFeed(maxHistory), NewSnapshots(maxHistory)
 	h.lastStatus.Store(nil)
 }
 
@@ -126,7 +126,7 @@ func withCluster[T any](h *Handler, fn func(Cluster) (T, error)) (result T, err 
 }
 
 // Handle serves one console API request. The name is the URL path relative to the console's prefix.
-func (h *Handler) Answer(ctx context.Context, name string, q url.Values, body io.Reader) (any, error) {
+func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io.Reader) (any, error) {
 	switch name {
 	case "play":
 		s, err := scenario.Find(q.Get("name"))
@@ -138,7 +138,7 @@ func (h *Handler) Answer(ctx context.Context, name string, q url.Values, body io
 		defer h.Expire()
 		part, err := strconv.Atoi(q.Get("part"))
 		if err != nil {
-			part = h.Lessons.Now().At + 1
+			part = h.Lessons.State().At + 1
 		}
 		h.Lessons.Next(part)
 		return nil, nil
@@ -168,7 +168,7 @@ func (h *Handler) Answer(ctx context.Context, name string, q url.Values, body io
 		case "calls":
 			return records(ctx, c, q)
 		case "why":
-			query, err := decodeBody[Question](body)
+			query, err := decodeBody[AccessQuery](body)
 			if err != nil {
 				return nil, err
 			}
@@ -176,14 +176,14 @@ func (h *Handler) Answer(ctx context.Context, name string, q url.Values, body io
 		case "lessons":
 			return c.Offers()
 		}
-		return nil, Unclear("Unknown console route " + name + ".")
+		return nil, BadRequestError("Unknown console route " + name + ".")
 	})
 }
 
 // decodeBody decodes a JSON request body.
 func decodeBody[T any](body io.Reader) (v T, err error) {
 	if err := json.NewDecoder(body).Decode(&v); err != nil {
-		return v, Unclear(fmt.Sprintf("Invalid request body: %v.", err))
+		return v, BadRequestError(fmt.Sprintf("Invalid request body: %v.", err))
 	}
 	return v, nil
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // HistoryEntry is one entry of the console's [History].
-type News struct {
+type HistoryEntry struct {
 	Time   string `json:"time"` // Region time in RFC 3339 format
 	Region string `json:"region"`
 	Seq    uint64 `json:"seq,omitempty"` // position in the Region's event log
@@ -46,7 +46,7 @@ const (
 // English.
 type History struct {
 	*Feed
-	teller  plain.Teller      // describes events; used by one goroutine only
+	teller  plain.Narrator    // describes events; used by one goroutine only
 	outages map[string]outage // as of the last call to Changed
 }
 
@@ -59,23 +59,23 @@ func (h *History) Event(e *timeline.Entry) {
 		return
 	}
 	says := h.teller.Event(e)
-	h.Add(News{Time: e.Time, Region: e.Region, Seq: e.Seq, I: e.I, Key: e.Key, Says: says, Record: e.Text, From: e.From, Request: e.RequestID})
+	h.Add(HistoryEntry{Time: e.Time, Region: e.Region, Seq: e.Seq, I: e.I, Key: e.Key, Says: says, Record: e.Text, From: e.From, Request: e.RequestID})
 }
 
 // AddRejected adds an audit record if its request failed. It skips the background polling of the
 // console and of scenarios.
-func (h *History) Refused(r *audit.Record) {
+func (h *History) AddRejected(r *audit.Record) {
 	e := &r.Event
-	if e.ErrorCode == "" || e.UserAgent == world.Looks {
+	if e.ErrorCode == "" || e.UserAgent == world.ProbeAgent {
 		return
 	}
 	key := e.Parameters.KeyID
 	if len(e.Resources) > 0 {
 		key = e.Resources[0].ARN
 	}
-	h.Add(News{
+	h.Add(HistoryEntry{
 		Time: time.UnixMilli(e.Meridian.TimeMillis).UTC().Format(timeLayout), Region: e.Region, Key: key[strings.LastIndexByte(key, '/')+1:], Kind: Refused,
-		Says:   fmt.Sprintf("%s refused %s: “%s”", plain.Place(e.Region), e.Name, plain.Refusal(e.ErrorCode)),
+		Says:   fmt.Sprintf("%s refused %s: “%s”", plain.Place(e.Region), e.Name, plain.ErrorText(e.ErrorCode)),
 		Record: strings.TrimSpace(fmt.Sprintf("%s %s to %s: %s", e.Name, e.ErrorCode, e.Identity.ARN, e.ErrorText)), Request: e.RequestID,
 	})
 }
@@ -90,12 +90,12 @@ func (h *History) Changed(atMillis int64, after *view.Status) {
 	at := time.UnixMilli(atMillis).UTC().Format(timeLayout)
 	for id, w := range is {
 		if _, old := was[id]; !old {
-			h.Add(News{Time: at, Region: w.ends[0], Kind: Broken, What: id, Ends: w.ends, Says: w.startText, Record: id})
+			h.Add(HistoryEntry{Time: at, Region: w.ends[0], Kind: Broken, What: id, Ends: w.ends, Says: w.startText, Record: id})
 		}
 	}
 	for id, w := range was {
 		if _, still := is[id]; !still {
-			h.Add(News{Time: at, Region: w.ends[0], Kind: Mended, What: id, Ends: w.ends, Says: w.endText, Record: id})
+			h.Add(HistoryEntry{Time: at, Region: w.ends[0], Kind: Mended, What: id, Ends: w.ends, Says: w.endText, Record: id})
 		}
 	}
 }

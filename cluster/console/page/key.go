@@ -15,7 +15,7 @@ type Key struct {
 
 // keyOf builds the cross-Region comparison from each Region's state of a key.
 func keyOf(states []control.KeyState, silent []string) Key {
-	k := Key{view.Regions(states), append([]string{}, silent...), map[string]string{}}
+	k := Key{view.CompareRegions(states), append([]string{}, silent...), map[string]string{}}
 	for _, s := range states {
 		if s.Known {
 			k.ARNs[s.Region] = arn.Key{Partition: arn.PartitionOf(s.Region), Region: s.Region, Account: s.Shared.Account, ID: s.KeyID}.String()

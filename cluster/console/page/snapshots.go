@@ -28,7 +28,7 @@ type snapshot struct {
 const maxGapMillis = 3000
 
 // NewSnapshots returns a Snapshots that retains at least limit changes.
-func NewPast(limit int) *Snapshots { return &Snapshots{limit: limit} }
+func NewSnapshots(limit int) *Snapshots { return &Snapshots{limit: limit} }
 
 // Add records the value v at time atMillis. It ignores observations that arrive out of order.
 func (s *Snapshots) Add(atMillis int64, v any) {
@@ -64,7 +64,7 @@ func (s *Snapshots) At(atMillis int64) json.RawMessage {
 // was open.
 func (h *Handler) stateAt(ctx context.Context, c Cluster, atMillis int64) (any, error) {
 	if atMillis <= 0 {
-		return nil, Unclear("The time must be a positive number of Unix milliseconds.")
+		return nil, BadRequestError("The time must be a positive number of Unix milliseconds.")
 	}
 	keys, err := c.Keys(ctx, atMillis)
 	return struct {

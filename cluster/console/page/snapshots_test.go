@@ -8,7 +8,7 @@ import (
 
 // At returns the last value observed before the given time, unless that observation is too old.
 func TestSnapshots(t *testing.T) {
-	p := NewPast(3)
+	p := NewSnapshots(3)
 	for at, v := range []string{"", "a", "a", "b"} { // the index is the time in seconds
 		if v != "" {
 			p.Add(int64(at)*1000, v)
@@ -33,7 +33,7 @@ func TestFeed(t *testing.T) {
 	f := NewFeed(3)
 	next := func(mark string) (string, string) {
 		update := f.since(mark)
-		var more More
+		var more FeedDelta
 		if update.Value != nil {
 			if err := json.Unmarshal(update.Value, &more); err != nil {
 				t.Fatal(err)

@@ -32,7 +32,7 @@ type Try struct {
 }
 
 // Exchange is the HTTP transcript of a [Try] request and its response.
-type Tried struct {
+type Exchange struct {
 	Request   string          `json:"request"`
 	Answer    string          `json:"answer"`
 	Status    int             `json:"status"`
@@ -42,7 +42,7 @@ type Tried struct {
 }
 
 // Send sends a signed request with do and returns the transcript of the request and response.
-func Send(r *http.Request, do func(*http.Request) (*http.Response, error)) (*Tried, error) {
+func Send(r *http.Request, do func(*http.Request) (*http.Response, error)) (*Exchange, error) {
 	requestDump, err := httputil.DumpRequestOut(r, true)
 	if err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func Send(r *http.Request, do func(*http.Request) (*http.Response, error)) (*Tri
 	if err != nil {
 		return nil, err
 	}
-	t := &Tried{
+	t := &Exchange{
 		Request: string(requestDump), Answer: string(responseDump), Status: resp.StatusCode, RequestID: resp.Header.Get("X-Amzn-Requestid"),
 		Millis: float64(time.Since(start).Microseconds()) / 1000,
 	}
@@ -69,7 +69,7 @@ func Send(r *http.Request, do func(*http.Request) (*http.Response, error)) (*Tri
 }
 
 // AccessQuery asks a Region whether a principal is authorized for a request.
-type Question struct {
+type AccessQuery struct {
 	control.Question
 	Region string `json:"region"`
 }

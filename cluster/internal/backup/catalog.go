@@ -184,7 +184,7 @@ func (c Catalog) decrypts(rings *Rings, b Info) bool {
 	wrongRing := func(err error) bool { return errors.Is(err, rebirth.ErrWrongRing) }
 	_, err = checks.do(rings.ctx, b.File, variant, wrongRing, func() (Info, error) {
 		return b, withScratch(string(c.Dir), func(to string) error {
-			_, err := rings.Restore(b, to, keystore.Origin{Domain: rebirth.Domain(b.Region)})
+			_, err := rings.Restore(b, to, keystore.RewriteOptions{Domain: rebirth.Domain(b.Region)})
 			return err
 		})
 	})

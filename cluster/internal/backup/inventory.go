@@ -60,7 +60,7 @@ func (v *inventory) add(key, value []byte) error {
 
 func (v *inventory) addRecord(row []byte) error {
 	var stored keystore.Stored
-	if err := canonical.UnmarshalOwn(row, &stored); err != nil {
+	if err := canonical.UnmarshalTrusted(row, &stored); err != nil {
 		return err
 	}
 	record, err := codec.DecodeRecord(stored.Record)

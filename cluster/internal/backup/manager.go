@@ -172,7 +172,7 @@ func (m *Manager) snapshot(ctx context.Context) (s snapshot, err error) {
 	}
 	// A node saves its ring some time after it applies a deletion.
 	if s.state.nextLeaf >= keyring.FirstLeaf {
-		if err := s.ring.Keep(s.state.usedLeaves(), s.state.nextLeaf); err != nil {
+		if err := s.ring.DestroyExcept(s.state.usedLeaves(), s.state.nextLeaf); err != nil {
 			return s, err
 		}
 	}
@@ -289,7 +289,7 @@ func (m *Manager) trial(ctx context.Context, b Info, ring *keyring.Ring) error {
 	}
 	return withScratch(string(m.Dir), func(to string) error {
 		return withFile(ctx, b.File, func(in io.Reader) error {
-			begun, err := rebirth.Begin(in, to, ring, keystore.Origin{Domain: rebirth.Domain(b.Region)})
+			begun, err := rebirth.Begin(in, to, ring, keystore.RewriteOptions{Domain: rebirth.Domain(b.Region)})
 			if err == nil && len(begun.Lost) > 0 {
 				m.Logf("%s: %d key materials were deleted during the backup", b.File, len(begun.Lost))
 			}

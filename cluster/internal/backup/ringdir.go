@@ -96,7 +96,7 @@ func readCopies(dir string) (copies []ringCopy, stale []string, err error) {
 
 // openRing opens the ring in a directory, and returns the lock that protects its root key.
 func openRing(ctx context.Context, dir string) (*keyring.Ring, *keyring.Lock, error) {
-	safe, err := rootlock.OpenSafe(ctx, layout.NodeDir(dir).Ring(), rootlock.Given())
+	safe, err := rootlock.OpenSafe(ctx, layout.NodeDir(dir).Ring(), rootlock.SecretsFromEnv())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -245,7 +245,7 @@ func (d *ringDir) write(m manifest, ring *keyring.Ring, lock *keyring.Lock, file
 		if _, err := safe.Open(); err != nil {
 			return fmt.Errorf("cannot open the new key ring copy, so the old one is kept: %w", err)
 		}
-		if err := d.do("write settings", func() error { return layout.Dir(temp).Take(files) }); err != nil {
+		if err := d.do("write settings", func() error { return layout.Dir(temp).Install(files) }); err != nil {
 			return err
 		}
 		return d.do("write manifest", func() error { return layout.WriteFile(filepath.Join(temp, manifestFile), m, 0o600) })
@@ -280,7 +280,7 @@ func (d *ringDir) adopt(ctx context.Context, dir string) error {
 		sum := sha256.Sum256(pair[keystoreFile])
 		maps.Copy(files, pair)
 		return d.commit(fmt.Sprintf("unknown-%x", sum[:8]), func(temp string) error {
-			return d.do("write ring", func() error { return layout.Dir(temp).Take(files) })
+			return d.do("write ring", func() error { return layout.Dir(temp).Install(files) })
 		})
 	}
 	m := describe(ring, parseCluster(files))
@@ -333,7 +333,7 @@ func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error 
 			return err
 		}
 		for _, e := range index {
-			if _, held := live.state.leaves[e.ID]; !held && !live.ring.Holds(e.Leaf) {
+			if _, held := live.state.leaves[e.ID]; !held && !live.ring.HasLeaf(e.Leaf) {
 				live.state.destroyed[e.ID] = math.MaxInt64
 			}
 		}

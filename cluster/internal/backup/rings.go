@@ -52,7 +52,7 @@ func (r *Rings) load(region string) []source {
 	r.byRegion[region] = nil
 	for _, place := range r.places {
 		if files := readPacked(place); files != nil {
-			ring, err := rootlock.ReadRing(r.ctx, files[rootFile], files[keystoreFile], rootlock.Given())
+			ring, err := rootlock.ReadRing(r.ctx, files[rootFile], files[keystoreFile], rootlock.SecretsFromEnv())
 			clear(files[rootFile])
 			r.add(region, source{place: place, ring: ring, settings: files}, err)
 			continue
@@ -214,7 +214,7 @@ type Restored struct {
 }
 
 // Restore replays a backup into the new snapshot file to, with the ring that decrypts most of it.
-func (r *Rings) Restore(b Info, to string, o keystore.Origin) (best Restored, err error) {
+func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Restored, err error) {
 	candidates, err := r.candidates(b)
 	if err != nil {
 		return best, err

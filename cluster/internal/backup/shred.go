@@ -200,7 +200,7 @@ func (live snapshot) destroyIn(ring *keyring.Ring, savedWith *layout.Cluster, in
 		leaves = append(leaves, e.Leaf)
 	}
 	if len(leaves) > 0 && slices.Max(leaves) >= keyring.FirstLeaf {
-		if err := ring.Keep(leaves, keyring.FirstLeaf); err != nil {
+		if err := ring.DestroyExcept(leaves, keyring.FirstLeaf); err != nil {
 			return err
 		}
 	}

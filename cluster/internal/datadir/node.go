@@ -96,13 +96,13 @@ func RootLock(f *layout.Cluster) (*keyring.Lock, error) {
 	if f.RootKey == "" {
 		return nil, nil
 	}
-	return rootlock.New(context.Background(), f.RootKey, rootlock.Given())
+	return rootlock.New(context.Background(), f.RootKey, rootlock.SecretsFromEnv())
 }
 
 // OpenRing opens a node's key ring, taking any secrets needed to decrypt the root key from the
 // environment.
 func OpenRing(d layout.NodeDir) (*keyring.Ring, error) {
-	safe, err := rootlock.OpenSafe(context.Background(), d.Ring(), rootlock.Given())
+	safe, err := rootlock.OpenSafe(context.Background(), d.Ring(), rootlock.SecretsFromEnv())
 	if err != nil {
 		return nil, err
 	}

@@ -69,14 +69,14 @@ func (m *Manager) admit(ctx context.Context, n layout.Node) error {
 		if now > stageUnreachable {
 			at, lastSeen = now, time.Now()
 		}
-		var rejection *control.Refusal
+		var rejection *control.ResponseError
 		switch {
 		case now == stageReady:
 			return nil
 		case errors.As(err, &rejection) && rejection.Status == http.StatusBadRequest:
 			return err
-		case !n.Remote && !m.node(n.Name).Lives():
-			return fmt.Errorf("node %s exited while joining:\n%s", n.Name, m.node(n.Name).LastWords())
+		case !n.Remote && !m.node(n.Name).Alive():
+			return fmt.Errorf("node %s exited while joining:\n%s", n.Name, m.node(n.Name).LogTail())
 		case time.Since(lastSeen) > unresponsiveTimeout, client.Wait(ctx, pollInterval) != nil:
 			return fmt.Errorf("%w: node %s %v (%v)", client.ErrUnknown, n.Name, at, cmp.Or(err, ctx.Err()))
 		case err != nil && time.Since(lastLog) > progressInterval:

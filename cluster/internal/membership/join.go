@@ -23,7 +23,7 @@ import (
 // returns the node's name. dir must be empty or absent, and stays that way if the token is
 // rejected.
 func Join(ctx context.Context, dir string, token trust.Token, req JoinRequest) (d layout.Dir, name string, err error) {
-	if d, err = client.Folder(dir); err != nil {
+	if d, err = client.CanonicalDir(dir); err != nil {
 		return d, "", err
 	}
 	err = datadir.Create(d, func(staged layout.Dir) error {
@@ -32,7 +32,7 @@ func Join(ctx context.Context, dir string, token trust.Token, req JoinRequest) (
 			return err
 		}
 		name = got.Node
-		return staged.Take(got.Files)
+		return staged.Install(got.Files)
 	}, nil)
 	if errors.Is(err, datadir.ErrExists) {
 		err = fmt.Errorf("%w: %s already holds a cluster or a node: choose another directory with --data", client.ErrUsage, d)
@@ -52,7 +52,7 @@ type busyError struct{ error }
 // JoinWithRetry is an idempotent Join for machines that join at every startup. It retries until the
 // cluster accepts it, and reuses the node already in dir if that is still in the cluster.
 func JoinWithRetry(ctx context.Context, dir string, token trust.Token, req JoinRequest, note func(string, ...any)) (d layout.Dir, name string, err error) {
-	if d, err = client.Folder(dir); err != nil {
+	if d, err = client.CanonicalDir(dir); err != nil {
 		return d, "", err
 	}
 	req.Attempt = rand.Text()
@@ -107,7 +107,7 @@ func rejoin(ctx context.Context, d layout.Dir, name string, token trust.Token, r
 				return "", err
 			}
 			note("node %s (%s) is no longer in the cluster. Its files were moved to %s; they contain keys, so delete them when you no longer need them", name, f.ID, aside)
-			return got.Node, datadir.Create(d, func(staged layout.Dir) error { return staged.Take(got.Files) }, nil)
+			return got.Node, datadir.Create(d, func(staged layout.Dir) error { return staged.Install(got.Files) }, nil)
 		case !errors.As(err, new(busyError)) || client.Wait(reqCtx, time.Second) != nil:
 			return name, ctx.Err()
 		}

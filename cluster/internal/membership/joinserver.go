@@ -138,7 +138,7 @@ func (m *Manager) ServeJoins(token trust.Token, handle func(JoinRequest) (JoinRe
 	}
 	known, _, _ := net.SplitHostPort(token.Addr)
 	server := httpserver.New(httpserver.Config{Names: []string{known}, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != joinPath && r.URL.Path != rejoinPath || !token.Shown(r.Header.Get("Authorization")) {
+		if r.URL.Path != joinPath && r.URL.Path != rejoinPath || !token.Matches(r.Header.Get("Authorization")) {
 			http.Error(w, "this token is not valid", http.StatusForbidden)
 			return
 		}

@@ -67,7 +67,7 @@ func (m *Manager) evict(ctx context.Context, n layout.Node) error {
 		if i < 0 {
 			return m.Cluster.StopEvicted(ctx, n.Name)
 		}
-		var rejection *control.Refusal
+		var rejection *control.ResponseError
 		switch err := leader.RemoveMember(changeCtx, list[i].ID); {
 		case err == nil:
 			m.Logf("%s: removed member %s from the Raft group", region, list[i].ID)

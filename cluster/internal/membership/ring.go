@@ -16,7 +16,7 @@ import (
 func (m *Manager) RegionRing(region *layout.Region, except string) (*keyring.Ring, error) {
 	reasons := fmt.Errorf("cannot copy the key ring: no other node of %s is running", region.Name)
 	for _, n := range region.Nodes {
-		if n.Name == except || !n.Remote && !m.node(n.Name).Lives() {
+		if n.Name == except || !n.Remote && !m.node(n.Name).Alive() {
 			continue
 		}
 		ring, err := m.NodeRing(n)
@@ -53,5 +53,5 @@ func (m *Manager) NodeRing(n layout.Node) (*keyring.Ring, error) {
 	names := layout.NodeDir("").Ring()
 	root := files[names.Root]
 	defer clear(root)
-	return rootlock.ReadRing(ctx, root, files[names.Keystore], rootlock.Given())
+	return rootlock.ReadRing(ctx, root, files[names.Keystore], rootlock.SecretsFromEnv())
 }

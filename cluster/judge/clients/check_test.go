@@ -31,32 +31,32 @@ func TestSequentialServicePasses(t *testing.T) {
 // must flag only the invalid cases, with a counterexample no larger than the addition.
 func TestInjectedAnomalies(t *testing.T) {
 	const us = "eu-west-1" // a Region that the generated history does not use
-	key := func(request history.Ask) history.Ask { request.Key = "new"; return request }
-	make1 := call("x", us, "", "CreateKey", 1, 2, history.Ask{Description: "one"}, history.Answer{Key: "new", State: enabled, Material: "m1"})
-	describe := func(start int64, a history.Answer) history.Entry {
+	key := func(request history.Request) history.Request { request.Key = "new"; return request }
+	make1 := call("x", us, "", "CreateKey", 1, 2, history.Request{Description: "one"}, history.Response{Key: "new", State: enabled, Material: "m1"})
+	describe := func(start int64, a history.Response) history.Entry {
 		a.Key = "new"
-		return call("y", us, "strong", "DescribeKey", start, start+1, key(history.Ask{}), a)
+		return call("y", us, "strong", "DescribeKey", start, start+1, key(history.Request{}), a)
 	}
 	do := func(op string, start int64) history.Entry {
-		return call("x", us, "", op, start, start+1, key(history.Ask{Description: "two"}), history.Answer{})
+		return call("x", us, "", op, start, start+1, key(history.Request{Description: "two"}), history.Response{})
 	}
 	lost := do("UpdateKeyDescription", 3)
 	lost.Outcome = history.Unknown
 	dataKey := func(start int64, material string) history.Entry {
-		return call("y", us, "strong", "GenerateDataKey", start, start+1, key(history.Ask{}), history.Answer{Key: "new", Material: material})
+		return call("y", us, "strong", "GenerateDataKey", start, start+1, key(history.Request{}), history.Response{Key: "new", Material: material})
 	}
 	alias := func(op string, start int64) history.Entry {
-		return call("x", us, "", op, start, start+1, history.Ask{Alias: "alias/new", Target: "new"}, history.Answer{})
+		return call("x", us, "", op, start, start+1, history.Request{Alias: "alias/new", Target: "new"}, history.Response{})
 	}
-	grant := history.Answer{Grant: "g"}
+	grant := history.Response{Grant: "g"}
 	replica := func(op string, start int64, code string) history.Entry {
-		e := call("y", us, "strong", op, start, start+1, history.Ask{Key: "mrk-new"}, history.Answer{Key: "mrk-new", State: enabled, MultiRegion: true})
+		e := call("y", us, "strong", op, start, start+1, history.Request{Key: "mrk-new"}, history.Response{Key: "mrk-new", State: enabled, MultiRegion: true})
 		if code != "" {
-			e.Outcome, e.Code, e.Answer = history.Fault, code, history.Answer{}
+			e.Outcome, e.Code, e.Answer = history.Fault, code, history.Response{}
 		}
 		return e
 	}
-	one, two := history.Answer{State: enabled, Description: "one", Material: "m1"}, history.Answer{State: enabled, Description: "two", Material: "m1"}
+	one, two := history.Response{State: enabled, Description: "one", Material: "m1"}, history.Response{State: enabled, Description: "two", Material: "m1"}
 	for _, tc := range []struct {
 		name  string
 		calls []history.Entry
@@ -72,9 +72,9 @@ func TestInjectedAnomalies(t *testing.T) {
 		{"alias created twice", []history.Entry{alias("CreateAlias", 3), alias("CreateAlias", 5)}, true},
 		{"alias created, deleted and re-created", []history.Entry{alias("CreateAlias", 3), alias("DeleteAlias", 5), alias("CreateAlias", 7)}, false},
 		{"a revoked grant that is listed", []history.Entry{
-			call("x", us, "", "CreateGrant", 3, 4, key(history.Ask{}), grant),
-			call("x", us, "", "RevokeGrant", 5, 6, key(history.Ask{Grant: "g"}), history.Answer{}),
-			call("y", us, "strong", "ListGrants", 7, 8, key(history.Ask{}), history.Answer{Grants: []string{"g"}}),
+			call("x", us, "", "CreateGrant", 3, 4, key(history.Request{}), grant),
+			call("x", us, "", "RevokeGrant", 5, 6, key(history.Request{Grant: "g"}), history.Response{}),
+			call("y", us, "strong", "ListGrants", 7, 8, key(history.Request{}), history.Response{Grants: []string{"g"}}),
 		}, true},
 		{"replica appears later", []history.Entry{replica("ScheduleKeyDeletion", 3, kmsapi.NotFoundException), replica("DescribeKey", 5, "")}, false},
 		{"replica deleted and re-created", []history.Entry{
@@ -108,7 +108,7 @@ func historyOf(entries ...history.Entry) *history.History {
 	return &history.History{Header: history.Header{Format: 1}, Entries: entries}
 }
 
-func call(client, region, level, op string, start, end int64, request history.Ask, response history.Answer) history.Entry {
+func call(client, region, level, op string, start, end int64, request history.Request, response history.Response) history.Entry {
 	return history.Entry{
 		Client: client, Region: region, Level: level, Operation: op, Start: start, End: end, Outcome: history.OK, Ask: request, Answer: response,
 	}
@@ -124,19 +124,19 @@ func withTokens(e history.Entry, sent, given string) history.Entry {
 // invalid histories.
 func TestCheckers(t *testing.T) {
 	const us, eu = "us-east-1", "eu-west-1"
-	make1 := call("a", us, "", "CreateKey", 1, 2, history.Ask{Description: "one"}, history.Answer{Key: "k", State: enabled})
-	write2 := call("a", us, "", "UpdateKeyDescription", 3, 4, history.Ask{Key: "k", Description: "two"}, history.Answer{})
+	make1 := call("a", us, "", "CreateKey", 1, 2, history.Request{Description: "one"}, history.Response{Key: "k", State: enabled})
+	write2 := call("a", us, "", "UpdateKeyDescription", 3, 4, history.Request{Key: "k", Description: "two"}, history.Response{})
 	read := func(client, level string, start int64, text string) history.Entry {
-		return call(client, us, level, "DescribeKey", start, start+1, history.Ask{Key: "k"}, history.Answer{Key: "k", State: enabled, Description: text})
+		return call(client, us, level, "DescribeKey", start, start+1, history.Request{Key: "k"}, history.Response{Key: "k", State: enabled, Description: text})
 	}
-	encrypt := call("a", us, "", "Encrypt", 5, 6, history.Ask{Key: "k", Plain: "p"}, history.Answer{Key: "k", Blob: "b"})
-	decrypt := call("b", eu, "", "Decrypt", 7, 8, history.Ask{Blob: "b"}, history.Answer{Key: "k", Plain: "p"})
+	encrypt := call("a", us, "", "Encrypt", 5, 6, history.Request{Key: "k", Plain: "p"}, history.Response{Key: "k", Blob: "b"})
+	decrypt := call("b", eu, "", "Decrypt", 7, 8, history.Request{Blob: "b"}, history.Response{Key: "k", Plain: "p"})
 	other, unrecognised := decrypt, decrypt
 	other.Answer.Plain = "q"
 	unrecognised.Outcome, unrecognised.Code = history.Fault, "InvalidCiphertextException"
 	member := func(region, primary string, at int64) history.Entry {
-		return call("a", region, "", "DescribeKey", at, at+1, history.Ask{Key: "m"},
-			history.Answer{Key: "m", State: enabled, MultiRegion: true, Primary: primary, Replicas: []string{eu}})
+		return call("a", region, "", "DescribeKey", at, at+1, history.Request{Key: "m"},
+			history.Response{Key: "m", State: enabled, MultiRegion: true, Primary: primary, Replicas: []string{eu}})
 	}
 	quiet := func(h *history.History) *history.History {
 		h.Marks = append(h.Marks, history.Mark{Text: history.Quiet, At: 10})
@@ -194,11 +194,11 @@ func TestCheckers(t *testing.T) {
 func TestVisualize(t *testing.T) {
 	h := newFakeService(3).fill(300)
 	var page bytes.Buffer
-	shown, err := Picture(&page, h, Options{})
+	shown, err := Visualize(&page, h, Options{})
 	if err != nil || shown == "" || !strings.Contains(page.String(), "<html") {
 		t.Fatalf("shown %q, %d bytes, %v", shown, page.Len(), err)
 	}
-	if _, err := Picture(&page, historyOf(), Options{}); err == nil {
+	if _, err := Visualize(&page, historyOf(), Options{}); err == nil {
 		t.Error("got no error for an empty history")
 	}
 }

@@ -33,7 +33,7 @@ func newFakeService(seed uint64) *fakeService {
 // fill generates a history of n random requests, a few of which have an unknown outcome.
 func (s *fakeService) fill(n int) *history.History {
 	for i := range 5 {
-		s.call(&history.Entry{Operation: "CreateKey", Ask: history.Ask{Description: fmt.Sprint("first ", i)}})
+		s.call(&history.Entry{Operation: "CreateKey", Ask: history.Request{Description: fmt.Sprint("first ", i)}})
 	}
 	ops := []string{
 		"DescribeKey", "DescribeKey", "EnableKey", "EnableKey", "DisableKey", "ScheduleKeyDeletion", "CancelKeyDeletion", "UpdateKeyDescription",
@@ -42,14 +42,14 @@ func (s *fakeService) fill(n int) *history.History {
 	}
 	for i := len(s.h.Entries); i < n; i++ {
 		key := fmt.Sprint("key-", s.rng.IntN(5))
-		e := &history.Entry{Operation: ops[s.rng.IntN(len(ops))], Ask: history.Ask{Key: key, Description: fmt.Sprint("text ", i)}}
+		e := &history.Entry{Operation: ops[s.rng.IntN(len(ops))], Ask: history.Request{Key: key, Description: fmt.Sprint("text ", i)}}
 		switch e.Operation {
 		case "CreateAlias", "UpdateAlias", "DeleteAlias":
-			e.Ask = history.Ask{Alias: fmt.Sprint("alias/", s.rng.IntN(3)), Target: key}
+			e.Ask = history.Request{Alias: fmt.Sprint("alias/", s.rng.IntN(3)), Target: key}
 		case "RevokeGrant":
 			e.Ask.Grant = fmt.Sprint("grant-", s.rng.IntN(max(1, i/20)))
 		case "ListAliases":
-			e.Ask = history.Ask{}
+			e.Ask = history.Request{}
 		}
 		if op, _ := kmsapi.Lookup(e.Operation); op.ReadOnly() {
 			e.Level = "strong"
@@ -78,7 +78,7 @@ func (s *fakeService) call(e *history.Entry) {
 		e.Outcome, e.Code = history.Fault, code
 	}
 	if lost {
-		e.Outcome, e.Code, e.Answer = history.Unknown, "", history.Answer{}
+		e.Outcome, e.Code, e.Answer = history.Unknown, "", history.Response{}
 	}
 	s.h.Entries = append(s.h.Entries, *e)
 }
@@ -89,7 +89,7 @@ func (s *fakeService) do(n int, e *history.Entry) string {
 	case "CreateKey":
 		id := fmt.Sprint("key-", len(s.keys))
 		s.keys[id] = &fakeKey{state: enabled, text: e.Ask.Description, material: fmt.Sprint("m", n)}
-		e.Answer = history.Answer{Key: id, State: enabled, Description: e.Ask.Description, Material: s.keys[id].material}
+		e.Answer = history.Response{Key: id, State: enabled, Description: e.Ask.Description, Material: s.keys[id].material}
 	case "CreateGrant":
 		e.Answer.Grant = fmt.Sprint("grant-", len(s.grant))
 		s.grant[e.Answer.Grant] = e.Ask.Key
@@ -135,7 +135,7 @@ func (s *fakeService) doKey(n int, e *history.Entry, p *fakeKey) string {
 	e.Answer.Key = e.Ask.Key
 	switch e.Operation {
 	case "DescribeKey":
-		e.Answer = history.Answer{Key: e.Ask.Key, State: p.state, Description: p.text, Material: p.material}
+		e.Answer = history.Response{Key: e.Ask.Key, State: p.state, Description: p.text, Material: p.material}
 		return ""
 	case "CancelKeyDeletion":
 		if !pending {

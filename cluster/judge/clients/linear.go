@@ -97,7 +97,7 @@ func search(steps []step, o Options) porcupine.CheckResult {
 // Visualize writes Porcupine's HTML visualization of one key, alias or grant and returns that
 // object's name. It picks the first object that is not linearizable, or else the one with the most
 // requests.
-func Picture(w io.Writer, h *history.History, o Options) (string, error) {
+func Visualize(w io.Writer, h *history.History, o Options) (string, error) {
 	parts, _ := objects(h)
 	var shown object
 	for _, id := range sorted(parts) {

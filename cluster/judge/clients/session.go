@@ -107,12 +107,12 @@ func forEachRead(h *history.History, do func(e *history.Entry, at keyAt)) {
 // missedByToken returns the first acknowledged write that follows the observed write and is covered
 // by the session token sent with read e.
 func (r *register) missedByToken(observed, e *history.Entry) (*history.Entry, bool) {
-	line, place, ok := history.Place(e.After)
+	line, place, ok := history.ParseSessionToken(e.After)
 	for _, w := range r.order {
 		if !ok || w.End >= e.Start {
 			break
 		}
-		in, seq, known := history.Place(w.Session)
+		in, seq, known := history.ParseSessionToken(w.Session)
 		if w.Start > observed.End && known && in == line && seq <= place {
 			return w, true
 		}

@@ -61,7 +61,7 @@ func prefix(steps []step, n int) []step {
 				continue
 			}
 			e := *s.entry
-			e.Outcome, e.Code, e.Answer = history.Unknown, "", history.Answer{}
+			e.Outcome, e.Code, e.Answer = history.Unknown, "", history.Response{}
 			s.entry = &e
 		}
 		part = append(part, s)

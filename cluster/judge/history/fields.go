@@ -77,8 +77,8 @@ func parseKeyRef(text string) (key, alias string) {
 }
 
 // request extracts the request fields that the consistency checkers need.
-func (d digest) request(op string, f fields) Ask {
-	a := Ask{
+func (d digest) request(op string, f fields) Request {
+	a := Request{
 		Description: f.text("Description"),
 		Blob:        d.of(f.text("CiphertextBlob")),
 		Plain:       d.of(f.text("Plaintext")),
@@ -100,8 +100,8 @@ func (d digest) request(op string, f fields) Ask {
 }
 
 // response extracts the response fields that the consistency checkers need.
-func (d digest) response(f fields) Answer {
-	a := Answer{
+func (d digest) response(f fields) Response {
+	a := Response{
 		Material: f.text("KeyMaterialId"),
 		Grant:    f.text("GrantId"),
 		Blob:     d.of(f.text("CiphertextBlob")),
@@ -129,7 +129,7 @@ func (d digest) response(f fields) Answer {
 }
 
 // setMetadata copies the relevant fields of a KMS KeyMetadata object into a.
-func (a *Answer) setMetadata(m fields) {
+func (a *Response) setMetadata(m fields) {
 	a.Key, a.State, a.Description = m.text("KeyId"), m.text("KeyState"), m.text("Description")
 	a.Material, a.MultiRegion = m.text("CurrentKeyMaterialId"), m.flag("MultiRegion")
 	regions := m.object("MultiRegionConfiguration")

@@ -47,24 +47,24 @@ const (
 
 // An Entry records one KMS request, including all its retries.
 type Entry struct {
-	Client    string  `json:"client"`            // client name; one client's requests never overlap
-	Region    string  `json:"region"`            // Region that the request was sent to
-	Node      string  `json:"node,omitempty"`    // node that served the request
-	Account   string  `json:"account,omitempty"` // caller's account; empty if default or unknown
-	Level     string  `json:"level,omitempty"`   // requested consistency level; empty for the default
-	Session   string  `json:"session,omitempty"` // session token in the response
-	After     string  `json:"after,omitempty"`   // session token sent with the request
-	Operation string  `json:"op"`
-	Start     int64   `json:"start"` // monotonic nanoseconds since recording began
-	End       int64   `json:"end"`
-	Outcome   Outcome `json:"outcome"`
-	Code      string  `json:"code,omitempty"` // API error code
-	Ask       Ask     `json:"ask,omitzero"`
-	Answer    Answer  `json:"answer,omitzero"`
+	Client    string   `json:"client"`            // client name; one client's requests never overlap
+	Region    string   `json:"region"`            // Region that the request was sent to
+	Node      string   `json:"node,omitempty"`    // node that served the request
+	Account   string   `json:"account,omitempty"` // caller's account; empty if default or unknown
+	Level     string   `json:"level,omitempty"`   // requested consistency level; empty for the default
+	Session   string   `json:"session,omitempty"` // session token in the response
+	After     string   `json:"after,omitempty"`   // session token sent with the request
+	Operation string   `json:"op"`
+	Start     int64    `json:"start"` // monotonic nanoseconds since recording began
+	End       int64    `json:"end"`
+	Outcome   Outcome  `json:"outcome"`
+	Code      string   `json:"code,omitempty"` // API error code
+	Ask       Request  `json:"ask,omitzero"`
+	Answer    Response `json:"answer,omitzero"`
 }
 
 // Request holds the request parameters that the consistency checkers need.
-type Ask struct {
+type Request struct {
 	Key         string `json:"key,omitempty"`   // key ID
 	Alias       string `json:"alias,omitempty"` // alias that names the key or is being modified
 	Target      string `json:"target,omitempty"`
@@ -79,7 +79,7 @@ type Ask struct {
 }
 
 // Response holds the response fields that the consistency checkers need.
-type Answer struct {
+type Response struct {
 	Key         string            `json:"key,omitempty"` // key ID
 	State       string            `json:"state,omitempty"`
 	Description string            `json:"description,omitempty"`

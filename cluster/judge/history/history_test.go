@@ -139,7 +139,7 @@ func recordedToken(t *testing.T, token string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Observe(Seen{Client: "c", Region: "us-east-1", Operation: "DescribeKey", Status: 200, Request: http.Header{"X-Meridian-Session": {token}}, Answer: []byte(`{}`)})
+	r.Observe(Exchange{Client: "c", Region: "us-east-1", Operation: "DescribeKey", Status: 200, Request: http.Header{"X-Meridian-Session": {token}}, Answer: []byte(`{}`)})
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -158,7 +158,7 @@ func TestObservedCalls(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	request := Seen{Client: "c", Region: "us-east-1", Operation: "UpdateKeyDescription", Request: http.Header{}, Body: []byte(`{"KeyId":"k","Description":"d"}`)}
+	request := Exchange{Client: "c", Region: "us-east-1", Operation: "UpdateKeyDescription", Request: http.Header{}, Body: []byte(`{"KeyId":"k","Description":"d"}`)}
 	token := map[string]string{"": "", "us-east-1.1.42": "us-east-1.1.42", "nonsense": "", strings.Repeat("a", 5000) + ".1": ""}
 	for sent, want := range token {
 		if got := recordedToken(t, sent); got != want {

@@ -100,8 +100,8 @@ func (*session) ID() string { return "MeridianSession" }
 func (s *session) observe(token string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, seq, ok := Place(token); ok {
-		if _, had, ok := Place(s.token); !ok || seq > had {
+	if _, seq, ok := ParseSessionToken(token); ok {
+		if _, had, ok := ParseSessionToken(s.token); !ok || seq > had {
 			s.token = token
 		}
 	}
@@ -130,7 +130,7 @@ const maxToken = 200
 // malformed.
 func requestToken(h http.Header) string {
 	token := h.Get("X-Meridian-Session")
-	if _, _, ok := Place(token); !ok || len(token) > maxToken {
+	if _, _, ok := ParseSessionToken(token); !ok || len(token) > maxToken {
 		return ""
 	}
 	return token
@@ -138,7 +138,7 @@ func requestToken(h http.Header) string {
 
 // ParseSessionToken splits a session token into a prefix that identifies a Region's log and a
 // sequence number in that log.
-func Place(token string) (logID string, seq uint64, ok bool) {
+func ParseSessionToken(token string) (logID string, seq uint64, ok bool) {
 	dot := strings.LastIndexByte(token, '.')
 	if dot < 0 {
 		return "", 0, false

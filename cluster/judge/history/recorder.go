@@ -89,7 +89,7 @@ func (r *Recorder) Close() error {
 
 // An Exchange is an HTTP request and its response, as seen by a proxy between the client and the
 // service.
-type Seen struct {
+type Exchange struct {
 	Client    string
 	Account   string // caller's account; empty if unknown
 	Region    string
@@ -103,7 +103,7 @@ type Seen struct {
 }
 
 // Observe records a proxied request and returns its outcome from the client's point of view.
-func (r *Recorder) Observe(s Seen) Outcome {
+func (r *Recorder) Observe(s Exchange) Outcome {
 	e := Entry{
 		Client: s.Client, Account: omitDefaultAccount(s.Account), Region: s.Region, Operation: s.Operation, Start: s.Start, End: r.Now(),
 		Level: s.Request.Get("X-Meridian-Consistency"),

@@ -89,7 +89,7 @@ func (a *Auditor) Restart() {
 
 // AddRecord decodes and checks the next record of the named Region's event log. If decoding fails,
 // it returns an error and leaves the Auditor unchanged.
-func (a *Auditor) Take(name string, seq uint64, stored []byte) error {
+func (a *Auditor) AddRecord(name string, seq uint64, stored []byte) error {
 	record, err := codec.DecodeRecord(stored)
 	if err != nil {
 		return fmt.Errorf("%s, seq %d: %w", name, seq, err)

@@ -11,10 +11,10 @@ import (
 // A Checker checks the protocol invariants for one multi-Region key by tracking its state in every
 // Region. Decisions must be reported in causal order, with each send before its effects. The zero
 // value is ready to use.
-type Judge struct {
+type Checker struct {
 	members  []*member
-	records  []*family.Shared    // every key record written, sorted by version
-	newest   family.Shared       // newest key record in any Region
+	records  []*family.Record    // every key record written, sorted by version
+	newest   family.Record       // newest key record in any Region
 	used     []family.MaterialID // key materials that were ever current and may protect ciphertexts
 	forced   bool                // an operator force-promoted a replica
 	diverged bool                // two forced promotions happened independently
@@ -25,7 +25,7 @@ type Judge struct {
 // member is the checker's view of the key in one Region.
 type member struct {
 	region    string
-	local     family.Local
+	local     family.MemberState
 	statuses  []family.Status     // every status of this replica, by status number
 	lost      []family.MaterialID // key materials lost in a restore and not yet recovered
 	fenced    bool                // an operator has declared the Region lost at some point
@@ -33,7 +33,7 @@ type member struct {
 	logGap    bool                // the Region's log is truncated or unreadable
 }
 
-func (c *Judge) member(region string) *member {
+func (c *Checker) member(region string) *member {
 	for _, m := range c.members {
 		if m.region == region {
 			return m
@@ -47,11 +47,11 @@ func (c *Judge) member(region string) *member {
 func (m *member) holds(id family.MaterialID) bool { return slices.Contains(m.local.Held, id) }
 
 // State returns the key's state in a Region, as rebuilt from the events reported so far.
-func (c *Judge) State(region string) *family.Local { return &c.member(region).local }
+func (c *Checker) State(region string) *family.MemberState { return &c.member(region).local }
 
 // Decided applies the events that one command produced in a Region and returns any invariant
 // violations.
-func (c *Judge) Decided(region, operation string, events []family.Event) []Finding {
+func (c *Checker) Decided(region, operation string, events []family.Event) []Finding {
 	c.findings = nil
 	m, used := c.member(region), len(c.used)
 	before, fromMessage := m.local, isMessage(operation)
@@ -80,20 +80,20 @@ func isMessage(operation string) bool {
 // Restored records that a Region lost the end of its log and restarted from the earlier key state
 // kept. A nil kept means that the checker already has that state and never saw the lost events. The
 // peers and alone arguments come from keyengine.LifeBegun.
-func (c *Judge) Reborn(region string, kept *family.Local, peers []string, alone bool) {
+func (c *Checker) Restored(region string, kept *family.MemberState, peers []string, alone bool) {
 	c.restored = true
 	m := c.member(region)
 	if m.logGap = kept == nil; !m.logGap {
 		c.rollBack(m, *kept)
 	}
-	if awaits := family.Awaited(region, peers, &m.local.Shared); m.local.Shared.Multi && (len(awaits) > 0 || alone) {
+	if awaits := family.RecoveryPeers(region, peers, &m.local.Shared); m.local.Shared.Multi && (len(awaits) > 0 || alone) {
 		family.Evolve(region, &m.local, family.FamilySuspended{Awaits: awaits})
 	}
 }
 
 // rollBack resets a Region's copy of the key to the restored state and records the key materials
 // that were lost.
-func (c *Judge) rollBack(m *member, kept family.Local) {
+func (c *Checker) rollBack(m *member, kept family.MemberState) {
 	for _, id := range m.local.Held {
 		if !slices.Contains(kept.Held, id) && !slices.Contains(m.lost, id) {
 			m.lost = append(m.lost, id)
@@ -101,9 +101,9 @@ func (c *Judge) rollBack(m *member, kept family.Local) {
 	}
 	m.local = kept
 	if v := kept.Shared.Version; !v.IsZero() && !kept.Shared.Multi { // a single-Region key may reuse version numbers
-		c.records = slices.DeleteFunc(c.records, func(r *family.Shared) bool { return v.Less(r.Version) })
+		c.records = slices.DeleteFunc(c.records, func(r *family.Record) bool { return v.Less(r.Version) })
 	}
-	c.newest = family.Shared{}
+	c.newest = family.Record{}
 	for _, o := range c.members {
 		c.updateNewest(&o.local.Shared)
 	}
@@ -112,17 +112,17 @@ func (c *Judge) rollBack(m *member, kept family.Local) {
 
 // pruneUsed stops tracking key materials that no Region holds, as when a restore loses one copy and
 // clients delete the rest.
-func (c *Judge) pruneUsed() {
+func (c *Checker) pruneUsed() {
 	c.used = slices.DeleteFunc(c.used, func(id family.MaterialID) bool { return !c.someHold(id) })
 }
 
-func (c *Judge) updateNewest(r *family.Shared) {
+func (c *Checker) updateNewest(r *family.Record) {
 	if c.newest.Version.Less(r.Version) {
 		c.newest = *r
 	}
 }
 
-func (c *Judge) fail(i Invariant, m *member, format string, args ...any) {
+func (c *Checker) fail(i Invariant, m *member, format string, args ...any) {
 	c.findings = append(c.findings, Finding{Invariant: i, Region: m.region, Text: fmt.Sprintf(format, args...)})
 }
 
@@ -132,7 +132,7 @@ func short(id family.MaterialID) string { return id.String()[:8] }
 
 // split reports whether operators caused a split brain by fencing or promoting on both sides of a
 // partition. DecryptAnywhere then holds only after the partition heals.
-func (c *Judge) split() bool {
+func (c *Checker) split() bool {
 	fenced := 0
 	for _, m := range c.members {
 		if m.fenced {
@@ -145,23 +145,23 @@ func (c *Judge) split() bool {
 // restoredWithFencedPeer reports whether a restored Region may have resumed without key material
 // held by a fenced peer, since recovery does not wait for fenced Regions. DecryptAnywhere then
 // holds only after the two have synchronized.
-func (c *Judge) restoredWithFencedPeer() bool {
+func (c *Checker) restoredWithFencedPeer() bool {
 	return c.restored && slices.ContainsFunc(c.members, func(m *member) bool { return m.fenced })
 }
 
 // hasLogGaps reports whether any Region's log is incomplete, in which case the simultaneous state
 // of all Regions is unknown.
-func (c *Judge) hasLogGaps() bool {
+func (c *Checker) hasLogGaps() bool {
 	return slices.ContainsFunc(c.members, func(m *member) bool { return m.logGap })
 }
 
-func (c *Judge) someHold(id family.MaterialID) bool {
+func (c *Checker) someHold(id family.MaterialID) bool {
 	return slices.ContainsFunc(c.members, func(m *member) bool { return m.holds(id) })
 }
 
 // addRecord stores a key record, checks it for conflicts with known records, and reports whether
 // its version was already known.
-func (c *Judge) addRecord(m *member, r *family.Shared) bool {
+func (c *Checker) addRecord(m *member, r *family.Record) bool {
 	i, known := c.find(r.Version)
 	if known {
 		if !c.records[i].Equal(r) {
@@ -182,13 +182,13 @@ func (c *Judge) addRecord(m *member, r *family.Shared) bool {
 	return false
 }
 
-func (c *Judge) find(v family.Version) (int, bool) {
-	return slices.BinarySearchFunc(c.records, v, func(r *family.Shared, v family.Version) int { return r.Version.Compare(v) })
+func (c *Checker) find(v family.Version) (int, bool) {
+	return slices.BinarySearchFunc(c.records, v, func(r *family.Record, v family.Version) int { return r.Version.Compare(v) })
 }
 
 // term returns the record's version without its sequence number, which identifies one primary's
 // term.
-func term(r *family.Shared) family.Version {
+func term(r *family.Record) family.Version {
 	v := r.Version
 	v.Seq = 0
 	return v
@@ -206,7 +206,7 @@ func (m *member) status(inc family.Version, sv uint64) *family.Status {
 
 // unseenSender returns the Region that sent the key record or status in e if the checker has not
 // yet seen that Region produce it, and otherwise "".
-func (c *Judge) unseenSender(e family.Event) string {
+func (c *Checker) unseenSender(e family.Event) string {
 	by, seen := "", true
 	if r := accepted(e); r != nil {
 		by = r.Writer
@@ -222,7 +222,7 @@ func (c *Judge) unseenSender(e family.Event) string {
 }
 
 // accepted returns the key record that an event received from another Region, or nil.
-func accepted(e family.Event) *family.Shared {
+func accepted(e family.Event) *family.Record {
 	switch e := e.(type) {
 	case family.RecordAccepted:
 		return &e.Record

@@ -8,7 +8,7 @@ import (
 )
 
 // event applies one event to a Region's copy of the key and checks the per-event invariants.
-func (c *Judge) event(m *member, fromMessage bool, e family.Event) {
+func (c *Checker) event(m *member, fromMessage bool, e family.Event) {
 	l, was := &m.local, m.local
 	c.noteOperatorAction(&was, e)
 	if record, ok := family.WrittenRecord(e); ok {
@@ -53,7 +53,7 @@ func (c *Judge) event(m *member, fromMessage bool, e family.Event) {
 
 // noteOperatorAction records fencing and forced promotion. It runs before the invariant checks,
 // because the exemptions that these actions grant apply to the same event.
-func (c *Judge) noteOperatorAction(was *family.Local, e family.Event) {
+func (c *Checker) noteOperatorAction(was *family.MemberState, e family.Event) {
 	switch e := e.(type) {
 	case family.MemberFenced:
 		c.member(e.Region).fenced = true
@@ -65,7 +65,7 @@ func (c *Judge) noteOperatorAction(was *family.Local, e family.Event) {
 
 // checkWrite checks a new version of the replicated key record, before the writing Region m applies
 // it.
-func (c *Judge) checkWrite(m *member, e family.Event, r *family.Shared) {
+func (c *Checker) checkWrite(m *member, e family.Event, r *family.Record) {
 	if err := r.Validate(); err != nil {
 		c.fail(RecordIsValid, m, "wrote invalid key record %v: %v", r.Version, err)
 	}
@@ -113,7 +113,7 @@ func forbiddenWhileUpdating(m *member, e family.Event) bool {
 
 // replicationMayCause reports whether a replication message may legally change a live key's state
 // through event e.
-func replicationMayCause(was *family.Local, e family.Event) bool {
+func replicationMayCause(was *family.MemberState, e family.Event) bool {
 	switch e := e.(type) {
 	case family.ReplicaCreated, family.ReplicaRefused: // a restored Region learns of deletion or re-creation
 		return was.Suspended
@@ -133,7 +133,7 @@ func replicationMayCause(was *family.Local, e family.Event) bool {
 
 // checkPrimaryDeletion checks that a primary key is deleted only after all its replicas, according
 // to both its key record and the replicas' actual states.
-func (c *Judge) checkPrimaryDeletion(m *member) {
+func (c *Checker) checkPrimaryDeletion(m *member) {
 	r := &m.local.Shared
 	if r.Primary != m.region {
 		return
@@ -152,7 +152,7 @@ func (c *Judge) checkPrimaryDeletion(m *member) {
 
 // checkGone checks that a replica that the primary marks as gone really was deleted. It consults
 // past statuses, because the replica's Region may since have been restored.
-func (c *Judge) checkGone(m *member, region string) {
+func (c *Checker) checkGone(m *member, region string) {
 	o := c.member(region)
 	for _, listed := range m.local.Shared.Members {
 		if listed.Region == region && !o.fenced && !o.logGap && !slices.ContainsFunc(o.statuses, func(s family.Status) bool {
@@ -166,7 +166,7 @@ func (c *Judge) checkGone(m *member, region string) {
 // checkActivation checks that key material becomes current only after every remaining replica has
 // reported it and still holds it. Imported material need not still be held, because clients may
 // delete it.
-func (c *Judge) checkActivation(m *member) {
+func (c *Checker) checkActivation(m *member) {
 	r := &m.local.Shared
 	if !m.holds(r.Current) {
 		c.fail(MaterialBeforeUse, m, "activated key material %s without holding it", short(r.Current))
@@ -190,7 +190,7 @@ func (c *Judge) checkActivation(m *member) {
 
 // checkReceivedStatus checks that a replica status received by the primary matches one that the
 // replica actually had.
-func (c *Judge) checkReceivedStatus(m *member, s *family.Status) {
+func (c *Checker) checkReceivedStatus(m *member, s *family.Status) {
 	o := c.member(s.From)
 	if actual := o.status(s.Inc, s.SV); actual == nil && !o.logGap || actual != nil && !sameStatus(actual, s) {
 		c.fail(StatusIsTrue, m, "accepted status %d from %s, which that replica never had: %v", s.SV, s.From, s)

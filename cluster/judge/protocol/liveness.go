@@ -9,7 +9,7 @@ import (
 
 // LivenessViolations returns the liveness properties that do not hold yet. An empty result means
 // that the key has converged across Regions.
-func (c *Judge) Unsettled() []Finding {
+func (c *Checker) LivenessViolations() []Finding {
 	c.findings = nil
 	var primaries []*member
 	for _, m := range c.members {
@@ -43,7 +43,7 @@ func (c *Judge) Unsettled() []Finding {
 }
 
 // checkConverged checks that a live copy of the key has caught up with the primary's state p.
-func (c *Judge) checkConverged(m *member, p *family.Local) {
+func (c *Checker) checkConverged(m *member, p *family.MemberState) {
 	l := &m.local
 	switch {
 	case l.Suspended:
@@ -63,6 +63,6 @@ func (c *Judge) checkConverged(m *member, p *family.Local) {
 
 // allMaterialLost reports whether the key has no current material and no Region holds any to
 // recover.
-func (c *Judge) allMaterialLost(p *family.Local) bool {
+func (c *Checker) allMaterialLost(p *family.MemberState) bool {
 	return p.Shared.Current.IsZero() && !slices.ContainsFunc(c.members, func(m *member) bool { return m.local.Shared.External() || len(m.local.Held) > 0 })
 }

@@ -14,7 +14,7 @@ import (
 // keyAudit holds one key's checker and its per-Region queues of unchecked decisions.
 type keyAudit struct {
 	ref     keyengine.Ref
-	checker Judge
+	checker Checker
 	queues  []*queue
 }
 
@@ -120,7 +120,7 @@ func (q *queue) hasCause(received family.Event) bool {
 func (a *Auditor) check(k *keyAudit, region string, d *decision) {
 	a.checked++
 	if d.restored {
-		k.checker.Reborn(region, nil, d.peers, d.alone)
+		k.checker.Restored(region, nil, d.peers, d.alone)
 	}
 	for _, f := range k.checker.Decided(region, d.operation, d.events) {
 		f.Seq, f.Key = d.seq, k.ref.String()

@@ -88,7 +88,7 @@ func (r *reader) read(regions ...string) {
 	for _, region := range regions {
 		r.Begin(region)
 		for log := r.logs.regions[region]; r.Next(region) <= uint64(len(log)); {
-			if err := r.Take(region, r.Next(region), log[r.Next(region)-1]); err != nil {
+			if err := r.AddRecord(region, r.Next(region), log[r.Next(region)-1]); err != nil {
 				r.t.Fatal(err)
 			}
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // state checks the invariants on a Region's key state after a command, given the state before it.
-func (c *Judge) state(m *member, before *family.Local, fromMessage bool) {
+func (c *Checker) state(m *member, before *family.MemberState, fromMessage bool) {
 	l := &m.local
 	if l.Shared.Version.Less(before.Shared.Version) || l.Inc.Less(before.Inc) || l.SV < before.SV {
 		c.fail(VersionMonotone, m, "record version, incarnation or status number decreased from %v, %v, %d to %v, %v, %d",
@@ -22,8 +22,8 @@ func (c *Judge) state(m *member, before *family.Local, fromMessage bool) {
 	if l.Updating && !enabled {
 		c.fail(UpdatingIsFrozen, m, "the key is Updating while in state %v", l.State)
 	}
-	if enabled && !l.Suspended && !m.holds(l.Encrypts()) && !c.split() && l.Shared.Origin != keyengine.StoreHSM { // CloudHSM keys hold no local key material
-		c.fail(CryptoContinuity, m, "the key is enabled but lacks its encryption key material %s", short(l.Encrypts()))
+	if enabled && !l.Suspended && !m.holds(l.EncryptionMaterial()) && !c.split() && l.Shared.Origin != keyengine.StoreHSM { // CloudHSM keys hold no local key material
+		c.fail(CryptoContinuity, m, "the key is enabled but lacks its encryption key material %s", short(l.EncryptionMaterial()))
 	}
 	if m.local.Shared.External() {
 		c.checkImported(m)
@@ -31,12 +31,12 @@ func (c *Judge) state(m *member, before *family.Local, fromMessage bool) {
 		c.checkErasure(m, before, fromMessage)
 	}
 	m.lost = slices.DeleteFunc(m.lost, m.holds)
-	m.rejoining = m.rejoining && (!l.Shared.Lists(m.region, l.Inc) || len(family.Lacks(l)) > 0)
+	m.rejoining = m.rejoining && (!l.Shared.Lists(m.region, l.Inc) || len(family.MissingMaterials(l)) > 0)
 	c.recordStatus(m)
 }
 
 // onePrimary checks that no other Region is primary at the same time as m.
-func (c *Judge) onePrimary(m *member) {
+func (c *Checker) onePrimary(m *member) {
 	if c.forced || c.hasLogGaps() || !family.IsPrimary(m.region, &m.local) {
 		return
 	}
@@ -49,7 +49,7 @@ func (c *Judge) onePrimary(m *member) {
 
 // checkImported checks that a key with imported material holds only listed materials, and holds all
 // non-pending ones while enabled.
-func (c *Judge) checkImported(m *member) {
+func (c *Checker) checkImported(m *member) {
 	l := &m.local
 	if !l.Live() {
 		return
@@ -71,7 +71,7 @@ func (c *Judge) checkImported(m *member) {
 
 // decrypts checks that a Region listed in the newest key record holds all key material that has
 // ever been current.
-func (c *Judge) decrypts(m *member) {
+func (c *Checker) decrypts(m *member) {
 	l := &m.local
 	if !l.Live() || !l.Complete || l.Suspended || m.rejoining || m.local.Shared.External() || c.split() || c.restoredWithFencedPeer() || c.hasLogGaps() {
 		return
@@ -88,7 +88,7 @@ func (c *Judge) decrypts(m *member) {
 // side used, and after a restore, clients may delete the remaining copies before the restored
 // Region recovers them. Material that no Region holds is not checked again, even when a fenced
 // Region returns.
-func (c *Judge) checkErasure(m *member, before *family.Local, fromMessage bool) {
+func (c *Checker) checkErasure(m *member, before *family.MemberState, fromMessage bool) {
 	if len(m.local.Held) >= len(before.Held) || c.hasLogGaps() {
 		return
 	}
@@ -103,14 +103,14 @@ func (c *Judge) checkErasure(m *member, before *family.Local, fromMessage bool) 
 }
 
 // wasLost reports whether some Region lost the key material in a restore and has not recovered it.
-func (c *Judge) wasLost(id family.MaterialID) bool {
+func (c *Checker) wasLost(id family.MaterialID) bool {
 	return slices.ContainsFunc(c.members, func(m *member) bool { return slices.Contains(m.lost, id) })
 }
 
 // someLive reports whether the key still exists in any Region. Unless evenFenced is set, it ignores
 // fenced replicas and incomplete replicas started by a fenced primary: these may never have
 // received key material, and they are deleted once they learn of the key's deletion.
-func (c *Judge) someLive(evenFenced bool) bool {
+func (c *Checker) someLive(evenFenced bool) bool {
 	return slices.ContainsFunc(c.members, func(m *member) bool {
 		counts := !m.fenced && (m.local.Complete || !c.forced || c.newest.Lists(m.region, m.local.Inc))
 		return m.local.Live() && (evenFenced || counts)
@@ -119,7 +119,7 @@ func (c *Judge) someLive(evenFenced bool) bool {
 
 // recordStatus saves the replica's current status and checks that it did not change without a new
 // status number.
-func (c *Judge) recordStatus(m *member) {
+func (c *Checker) recordStatus(m *member) {
 	if family.SendsStatusTo(m.region, &m.local) == "" {
 		return
 	}

@@ -17,8 +17,8 @@ import (
 type fixture struct {
 	t *testing.T
 	*logs
-	locals  map[string]*family.Local
-	checker protocol.Judge // receives each decision immediately
+	locals  map[string]*family.MemberState
+	checker protocol.Checker // receives each decision immediately
 }
 
 const day = 24 * 60 * 60 * 1000
@@ -26,7 +26,7 @@ const day = 24 * 60 * 60 * 1000
 func newFixture(t *testing.T) *fixture {
 	g := newLogs("A", "B", "C")
 	g.now = 1_700_000_000_000
-	return &fixture{t: t, logs: g, locals: map[string]*family.Local{"A": {}, "B": {}, "C": {}}}
+	return &fixture{t: t, logs: g, locals: map[string]*family.MemberState{"A": {}, "B": {}, "C": {}}}
 }
 
 // do runs a protocol command in a Region and logs the resulting events.
@@ -80,7 +80,7 @@ func material(n byte) family.MaterialID { return family.MaterialID{n} }
 // createReplicated creates a key in Region A with an enabled replica in Region B.
 func (s *fixture) createReplicated() {
 	s.do("A", family.Create{
-		Record:   family.Shared{Partition: "aws", Account: account, KeyID: ref.KeyID, Multi: true, Spec: "SYMMETRIC_DEFAULT", Usage: "ENCRYPT_DECRYPT", Origin: "AWS_KMS"},
+		Record:   family.Record{Partition: "aws", Account: account, KeyID: ref.KeyID, Multi: true, Spec: "SYMMETRIC_DEFAULT", Usage: "ENCRYPT_DECRYPT", Origin: "AWS_KMS"},
 		Material: material(1),
 	})
 	s.do("A", family.Replicate{To: "B"})
@@ -91,7 +91,7 @@ func (s *fixture) createReplicated() {
 }
 
 // next returns the next version of Region A's key record, modified by change if that is non-nil.
-func (s *fixture) next(change func(*family.Shared)) family.Shared {
+func (s *fixture) next(change func(*family.Record)) family.Record {
 	r := s.locals["A"].Shared
 	r.Version.Seq++
 	r.Writer = "A"
@@ -151,7 +151,7 @@ func TestReturnAfterDeletion(t *testing.T) {
 	if !family.IsPrimary("B", b) || b.State != family.Enabled || b.Shared.Current != material(1) || !s.locals["A"].Shared.Lists("B", b.Inc) {
 		t.Errorf("B is %v and encrypts with %v", b.State, b.Shared.Current)
 	}
-	if found := s.checker.Unsettled(); len(found) > 0 {
+	if found := s.checker.LivenessViolations(); len(found) > 0 {
 		t.Errorf("%+v", found)
 	}
 	if r := s.audit(t); !r.OK {
@@ -162,7 +162,7 @@ func TestReturnAfterDeletion(t *testing.T) {
 // A CloudHSM key holds no local key material, which must not be reported as a violation.
 func TestCloudHSMKey(t *testing.T) {
 	s := newFixture(t)
-	s.do("A", family.Create{Record: family.Shared{
+	s.do("A", family.Create{Record: family.Record{
 		Partition: "aws", Account: account, KeyID: ref.KeyID, Spec: "SYMMETRIC_DEFAULT", Usage: "ENCRYPT_DECRYPT", Origin: keyengine.StoreHSM,
 	}})
 	if r := s.audit(t); !r.OK || s.locals["A"].State != family.Enabled {
@@ -190,13 +190,13 @@ func TestInjectedViolations(t *testing.T) {
 			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: r})
 		}},
 		{"a write in another Region's name", protocol.SingleWriter, func(s *fixture) {
-			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Shared) { r.Writer = "B" })})
+			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Record) { r.Writer = "B" })})
 		}},
 		{"a write by a replica", protocol.AtMostOnePrimary, func(s *fixture) {
-			s.inject("B", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Shared) { r.Writer = "B" })})
+			s.inject("B", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Record) { r.Writer = "B" })})
 		}},
 		{"two primaries in an epoch", protocol.AtMostOnePrimaryPerEpoch, func(s *fixture) {
-			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Shared) { r.Primary = "B" })})
+			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Record) { r.Primary = "B" })})
 		}},
 		{"a record that its writer never wrote", protocol.RecordHasWriter, func(s *fixture) {
 			s.inject("B", "ReceiveRecord", family.RecordAccepted{Record: s.next(nil)})
@@ -211,7 +211,7 @@ func TestInjectedViolations(t *testing.T) {
 			s.inject("B", "ReceiveRecord", family.StatusAdvanced{SV: s.locals["B"].SV - 1})
 		}},
 		{"an impossible record", protocol.RecordIsValid, func(s *fixture) {
-			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Shared) { r.Members = nil })})
+			s.inject("A", "EnableKeyRotation", family.RotationSet{Record: s.next(func(r *family.Record) { r.Members = nil })})
 		}},
 		{"a material that the replica did not report", protocol.MaterialBeforeUse, func(s *fixture) {
 			s.do("A", family.Rotate{Material: material(2), Type: family.OnDemand})
@@ -232,7 +232,7 @@ func TestInjectedViolations(t *testing.T) {
 			s.inject("B", "DisableKey", family.KeyDisabled{})
 		}},
 		{"a live member marked as gone", protocol.GoneIsDead, func(s *fixture) {
-			s.inject("A", "ReceiveStatus", family.MemberGone{Region: "B", Record: s.next(func(r *family.Shared) { r.Members[1].Gone = true })})
+			s.inject("A", "ReceiveStatus", family.MemberGone{Region: "B", Record: s.next(func(r *family.Record) { r.Members[1].Gone = true })})
 		}},
 		{"a primary deleted before its replica", protocol.NoLostReplica, func(s *fixture) {
 			s.inject("A", "RunDue", family.KeyDeleted{})
@@ -298,7 +298,7 @@ func TestInjectedViolations(t *testing.T) {
 	}
 }
 
-func activate(r *family.Shared) { r.Current, r.Pending = r.Pending, family.MaterialID{} }
+func activate(r *family.Record) { r.Current, r.Pending = r.Pending, family.MaterialID{} }
 
 // expectViolation fails the test unless auditing the logs reports the given invariant.
 func (s *fixture) expectViolation(want protocol.Invariant) {
@@ -315,16 +315,16 @@ func TestLogGap(t *testing.T) {
 	s := newFixture(t)
 	s.createReplicated()
 	a := protocol.New()
-	if err := a.Take("A", 1, s.regions["A"][0]); err != nil {
+	if err := a.AddRecord("A", 1, s.regions["A"][0]); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.Take("A", 3, s.regions["A"][2]); err != nil {
+	if err := a.AddRecord("A", 3, s.regions["A"][2]); err != nil {
 		t.Fatal(err)
 	}
 	if r := a.Report(); len(r.Findings) == 0 || r.Findings[0].Invariant != protocol.SeqDense || r.Findings[0].Seq != 3 {
 		t.Errorf("%+v", r)
 	}
-	if err := a.Take("A", 4, []byte("no record")); err == nil || a.Report().Seqs["A"] != 3 {
+	if err := a.AddRecord("A", 4, []byte("no record")); err == nil || a.Report().Seqs["A"] != 3 {
 		t.Errorf("accepted an undecodable record: %v", err)
 	}
 }
@@ -340,7 +340,7 @@ func TestAuditorWaitsForSenderLog(t *testing.T) {
 	read := func(region string) {
 		a.Begin(region)
 		for seq := a.Next(region); seq <= uint64(len(s.regions[region])); seq++ {
-			if err := a.Take(region, seq, s.regions[region][seq-1]); err != nil {
+			if err := a.AddRecord(region, seq, s.regions[region][seq-1]); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -362,7 +362,7 @@ func TestManyFindings(t *testing.T) {
 	a := protocol.New()
 	for seq := range uint64(300) {
 		record := canonical.Marshal(eventlog.Record{Version: eventlog.RecordVersion, Term: 1, At: int64(1000 - seq)})
-		if err := a.Take("A", seq+1, record); err != nil {
+		if err := a.AddRecord("A", seq+1, record); err != nil {
 			t.Fatal(err)
 		}
 	}

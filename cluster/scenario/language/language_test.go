@@ -42,7 +42,7 @@ func TestEllipsisWildcard(t *testing.T) {
 		{"ab", "ab…b", false},
 		{"", "…", true},
 	} {
-		if got := language.Like(c.text, c.want); got != c.like {
+		if got := language.MatchWildcard(c.text, c.want); got != c.like {
 			t.Errorf("wildcard match of %q against %q = %v", c.text, c.want, got)
 		}
 	}

@@ -49,7 +49,7 @@ func IsVariable(word string) bool {
 }
 
 // ParseSave parses the words after "save", which have the form "$name = PATH".
-func Saving(words []string) (name, path string, err error) {
+func ParseSave(words []string) (name, path string, err error) {
 	if len(words) != 3 || words[1] != "=" || !IsVariable(words[0]) {
 		return "", "", errors.New("usage: save $name = Path.In.Response")
 	}
@@ -159,7 +159,7 @@ func Equal(v, want any) bool {
 	switch want := want.(type) {
 	case string:
 		text, ok := v.(string)
-		return ok && Like(text, want)
+		return ok && MatchWildcard(text, want)
 	case []any:
 		list, ok := v.([]any)
 		return ok && slices.EqualFunc(list, want, Equal)
@@ -172,7 +172,7 @@ func Equal(v, want any) bool {
 
 // MatchWildcard reports whether text matches want, in which "…" matches any sequence of
 // characters.
-func Like(text, want string) bool {
+func MatchWildcard(text, want string) bool {
 	parts := strings.Split(want, "…")
 	last := len(parts) - 1
 	text, ok := strings.CutPrefix(text, parts[0])
@@ -194,7 +194,7 @@ func Show(v any, vars map[string]any) string {
 	if err != nil {
 		return fmt.Sprint(v)
 	}
-	s := Named(string(b), vars)
+	s := Abbreviate(string(b), vars)
 	if u := Unquote(s); !strings.ContainsAny(u, " \t\n") {
 		s = u
 	}
@@ -206,7 +206,7 @@ func Show(v any, vars map[string]any) string {
 
 // Abbreviate replaces occurrences of variable values in s with the variable names, longest value
 // first.
-func Named(s string, vars map[string]any) string {
+func Abbreviate(s string, vars map[string]any) string {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(vars)), func(name string) bool {
 		text, ok := vars[name].(string)
 		return !ok || len(text) < 8 // a short value could match by coincidence

@@ -42,7 +42,7 @@ func Offers(w world.World) (all []Offer, err error) {
 	rank := func(name string) int { return (slices.Index(lessons, name) + len(lessons) + 1) % (len(lessons) + 1) }
 	slices.SortStableFunc(library, func(a, b *scenario.Scenario) int { return rank(a.Name) - rank(b.Name) })
 	for _, s := range library {
-		all = append(all, Offer{s.Name, s.Title, slices.Contains(lessons, s.Name), len(s.Parts()), s.Parts()[0].Says, scenario.Unable(s, w)})
+		all = append(all, Offer{s.Name, s.Title, slices.Contains(lessons, s.Name), len(s.Parts()), s.Parts()[0].Says, scenario.SkipReason(s, w)})
 	}
 	return all, err
 }
@@ -68,7 +68,7 @@ type Lesson struct {
 // newLesson returns the state of a run before its first step.
 func newLesson(s *scenario.Scenario) Lesson {
 	return Lesson{
-		Name: s.Name, Title: s.Title, Teaches: s.Teaches, AWS: s.AWS, Page: s.Page(), Parts: s.Parts(), Script: s.Script(), Steps: []scenario.Step{}, Playing: true,
+		Name: s.Name, Title: s.Title, Teaches: s.Teaches, AWS: s.AWS, Page: s.DocURL(), Parts: s.Parts(), Script: s.Script(), Steps: []scenario.Step{}, Playing: true,
 	}
 }
 
@@ -92,7 +92,7 @@ func NewPlayer(backendMu sync.Locker) *Player {
 }
 
 // State returns a snapshot of the current run.
-func (p *Player) Now() Lesson {
+func (p *Player) State() Lesson {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.state
@@ -115,7 +115,7 @@ func (p *Player) Next(part int) {
 }
 
 // ViewerAhead reports whether a viewer has requested a page that the scenario has not reached yet.
-func (p *Player) Hurried() bool {
+func (p *Player) ViewerAhead() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.requested > p.state.At
@@ -131,7 +131,7 @@ func (p *Player) Play(ctx context.Context, s *scenario.Scenario, open func() (wo
 	if err != nil {
 		return err
 	}
-	if reason := scenario.Unable(s, w); reason != "" {
+	if reason := scenario.SkipReason(s, w); reason != "" {
 		return errors.Join(errors.New("this scenario cannot run on this cluster: "+reason), w.Close())
 	}
 	ctx, p.stop = context.WithCancel(ctx)
@@ -168,7 +168,7 @@ func (p *Player) run(ctx context.Context, s *scenario.Scenario, w world.World) {
 	defer p.backendMu.Unlock()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	r := scenario.Follow(ctx, s, w, &audience{p, ctx, stop})
+	r := scenario.RunInteractive(ctx, s, w, &audience{p, ctx, stop})
 	err := w.Close()
 	p.update(func(l *Lesson) {
 		l.Playing, l.Waits, l.Verdict, l.Reason = false, false, r.Verdict, r.Reason

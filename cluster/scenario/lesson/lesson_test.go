@@ -33,10 +33,10 @@ func TestViewerAheadOfScenario(t *testing.T) {
 				for part := range s.Parts() {
 					p.Next(part + 1)
 				}
-				for p.Now().Playing {
+				for p.State().Playing {
 					time.Sleep(time.Second)
 				}
-				if now := p.Now(); now.Verdict != scenario.Passed || now.At != len(s.Parts())-1 {
+				if now := p.State(); now.Verdict != scenario.Passed || now.At != len(s.Parts())-1 {
 					t.Errorf("%s at part %d of %d: %s", now.Verdict, now.At+1, len(s.Parts()), now.Reason)
 				}
 			})
@@ -59,7 +59,7 @@ func TestScenarioWithoutPages(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if got := p.Now(); got.Verdict != scenario.Passed {
+		if got := p.State(); got.Verdict != scenario.Passed {
 			t.Errorf("verdict %q (%s), want passed", got.Verdict, got.Reason)
 		}
 	})

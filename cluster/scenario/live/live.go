@@ -89,10 +89,10 @@ func (w *World) Nodes(region string) (names []string) {
 // Can implements world.World.
 func (w *World) Can(f world.Feature) error {
 	if f == world.Fencing && !w.fencing {
-		return fmt.Errorf("%w %s: fencing permanently affects every key in the cluster; pass --fencing to allow it", world.ErrUnable, f)
+		return fmt.Errorf("%w %s: fencing permanently affects every key in the cluster; pass --fencing to allow it", world.ErrUnsupported, f)
 	}
 	if p, _ := process.Supervisor(w.c.Dir).Find(); p.Shared && f == world.Pauses {
-		return fmt.Errorf("%w %s: all nodes share one process; use `meridian up` to run each node in its own process", world.ErrUnable, f)
+		return fmt.Errorf("%w %s: all nodes share one process; use `meridian up` to run each node in its own process", world.ErrUnsupported, f)
 	}
 	return nil
 }
@@ -159,7 +159,7 @@ func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error
 
 // Advance implements world.World.
 func (w *World) Advance(ctx context.Context, d time.Duration) error {
-	err := w.c.AdvanceClock(ctx, d, func(view.FellDue) error { return nil })
+	err := w.c.AdvanceClock(ctx, d, func(view.DueEvent) error { return nil })
 	if errors.Is(err, cluster.ErrAway) { // scenarios may advance the clock while a Region is down
 		return nil
 	}
@@ -220,7 +220,7 @@ func (w *World) Close() error {
 		err = errors.Join(err, w.c.Heal(ctx, ends[0], ends[1]))
 	}
 	if saved := w.savedSettings; saved != nil {
-		err = errors.Join(err, w.c.TurnDials(ctx, func(d *replication.Settings) { d.Lag, d.Paused = saved.Lag, saved.Paused }))
+		err = errors.Join(err, w.c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag, d.Paused = saved.Lag, saved.Paused }))
 	}
 	slices.Sort(w.stoppedNodes)
 	if nodes := slices.Compact(w.stoppedNodes); len(nodes) > 0 {

@@ -17,7 +17,7 @@ func (w *World) SetLag(ctx context.Context, p lagprofile.Profile) error {
 	if err := w.saveSettings(); err != nil {
 		return err
 	}
-	return w.c.TurnDials(ctx, func(d *replication.Settings) { d.Lag = p })
+	return w.c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag = p })
 }
 
 // PauseSync implements world.World.
@@ -34,7 +34,7 @@ func (w *World) saveSettings() error {
 	if w.savedSettings != nil {
 		return nil
 	}
-	saved, err := w.c.Client().Dials()
+	saved, err := w.c.Client().ReplicationSettings()
 	if err == nil {
 		w.savedSettings = &saved
 	}
@@ -58,7 +58,7 @@ func (w *World) ForcePromote(ctx context.Context, account, key, region string, f
 func asRejection(err error) error {
 	var fault *control.Fault
 	if errors.As(err, &fault) || errors.Is(err, cluster.ErrNotLost) {
-		return &world.Refusal{Reason: err.Error()}
+		return &world.RejectedError{Reason: err.Error()}
 	}
 	return err
 }

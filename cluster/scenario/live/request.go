@@ -14,31 +14,31 @@ const maxResponseBytes = 4 << 20
 
 // Call implements world.World. It sends a SigV4-signed HTTP request to the cluster's gateway, or
 // directly to c.Node if that is set.
-func (w *World) Call(ctx context.Context, c world.Call) (world.Answer, error) {
+func (w *World) Call(ctx context.Context, c world.Call) (world.Response, error) {
 	addr := w.file.Addr(w.file.Port)
 	if c.Node != "" {
 		n, ok := w.file.Node(c.Node)
 		if !ok {
-			return world.Answer{}, fmt.Errorf("unknown node %q", c.Node)
+			return world.Response{}, fmt.Errorf("unknown node %q", c.Node)
 		}
 		addr = n.KMS
 	}
-	r, err := client.Signed(ctx, addr, c.Region, c.Operation, c.Input, client.DevelopmentKey(c.Account),
+	r, err := client.NewSignedRequest(ctx, addr, c.Region, c.Operation, c.Input, client.DevelopmentKey(c.Account),
 		"Amz-Sdk-Invocation-Id", c.Invocation, "X-Meridian-Consistency", c.Consistency, "User-Agent", c.Agent)
 	if err != nil {
-		return world.Answer{}, err
+		return world.Response{}, err
 	}
 	resp, err := w.client.Do(r)
 	if err != nil {
 		if ctx.Err() != nil {
-			return world.Answer{}, ctx.Err()
+			return world.Response{}, ctx.Err()
 		}
-		return world.Answer{Code: world.Unavailable, Text: err.Error()}, nil
+		return world.Response{Code: world.Unavailable, Text: err.Error()}, nil
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
-		return world.Answer{Code: world.Unavailable, Text: err.Error()}, ctx.Err()
+		return world.Response{Code: world.Unavailable, Text: err.Error()}, ctx.Err()
 	}
-	return world.AnswerOf(resp.StatusCode, body), nil
+	return world.ParseResponse(resp.StatusCode, body), nil
 }

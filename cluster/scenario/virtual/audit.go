@@ -36,7 +36,7 @@ func (n *node) auditRecorder() func(audit.Call) {
 
 // Explain reports whether a principal may perform an action on a key in the named Region, and why.
 // If q specifies a log position or time, Explain evaluates the Region's state at that point.
-func (w *World) Explain(_ context.Context, name string, q control.Question) (out control.Reasons, err error) {
+func (w *World) Explain(_ context.Context, name string, q control.Question) (out control.ExplainResponse, err error) {
 	s := w.region(name)
 	if s == nil || s.leader() == nil {
 		return out, fmt.Errorf("Region %q does not exist or has no leader", name)
@@ -50,7 +50,7 @@ func (w *World) Explain(_ context.Context, name string, q control.Question) (out
 		now = state.at
 	}
 	out.Region, out.Seq, out.Time = name, state.Seq(), control.Time(now)
-	out.Explanation, err = l.core.Why(keyengine.NewView(state, s.place), now, region.Question{
+	out.Explanation, err = l.core.ExplainAccess(keyengine.NewView(state, s.place), now, region.AccessQuery{
 		Principal: q.Principal, Action: q.Action, Key: q.Key, Context: q.Context, Tokens: q.Tokens, Policy: q.Policy,
 	})
 	return out, err

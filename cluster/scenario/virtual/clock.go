@@ -35,7 +35,7 @@ func (w *World) Advance(ctx context.Context, d time.Duration) error {
 			if err := l.core.AdvanceClock(ctx, w.offset); err != nil {
 				return err
 			}
-			l.core.Due(ctx)
+			l.core.RunDue(ctx)
 		}
 		w.drain(ctx)
 	}

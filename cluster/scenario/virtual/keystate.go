@@ -9,6 +9,6 @@ import (
 
 // KeyStates returns the state of every multi-Region key in each Region that has a leader.
 func (w *World) KeyStates(context.Context) ([]control.KeyState, error) {
-	all, _ := w.EveryKey()
+	all, _ := w.AllKeyStates()
 	return slices.DeleteFunc(all, func(s control.KeyState) bool { return !s.Shared.MultiRegion }), nil
 }

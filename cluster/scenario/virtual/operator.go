@@ -53,7 +53,7 @@ func (w *World) ForcePromote(ctx context.Context, account, key, region string, f
 func (s *simRegion) checkDown(force bool) error {
 	for _, n := range s.nodes {
 		if !force && !n.inactive() {
-			return &world.Refusal{Reason: fmt.Sprintf("node %s of %s is running, so the Region is not lost", n.name, s.name)}
+			return &world.RejectedError{Reason: fmt.Sprintf("node %s of %s is running, so the Region is not lost", n.name, s.name)}
 		}
 	}
 	return nil
@@ -62,9 +62,9 @@ func (s *simRegion) checkDown(force bool) error {
 // asRejection converts a KMS API error from an operator command to a *world.RejectedError. Other
 // errors are returned unchanged.
 func asRejection(err error) error {
-	var apiErr *kmsapi.Fault
+	var apiErr *kmsapi.Error
 	if errors.As(err, &apiErr) {
-		return &world.Refusal{Reason: apiErr.Error()}
+		return &world.RejectedError{Reason: apiErr.Error()}
 	}
 	return err
 }

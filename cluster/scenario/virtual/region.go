@@ -41,7 +41,7 @@ type node struct {
 	core     region.Manual
 	api      *awsjson.Handler   // KMS API handler
 	repl     replication.Region // the node's interface for cross-Region replication
-	dates    replication.Calendar
+	dates    replication.LagSchedule
 	down     bool // the process has been killed
 	paused   bool // the process is suspended
 	isolated bool // disconnected from the replicated log
@@ -55,7 +55,7 @@ func newSimRegion(w *World, name string, ring *keyring.Ring) *simRegion {
 		n := &node{region: s, index: i, name: fmt.Sprintf("%s/%d", name, i+1)}
 		n.store = &store{domain: region.Domain{Place: s.place}, changed: func(keys [][]byte, seq uint64, record *eventlog.Record) {
 			if n.core.Region != nil {
-				n.core.Changed(keys, nil, record.At, false)
+				n.core.OnApply(keys, nil, record.At, false)
 			}
 			if logged := w.options.Logged; logged != nil && seq > s.loggedSeq {
 				s.loggedSeq = seq
@@ -82,7 +82,7 @@ func (n *node) boot() {
 		}
 	}
 	record := n.auditRecorder()
-	n.core = region.NewStill(region.Config{
+	n.core = region.NewManual(region.Config{
 		Place: s.place, Regions: s.world.Regions(), Node: n.name, Nodes: len(s.nodes), OtherNodes: others,
 		Store: n.store, Log: s.group.Node(n.index), Ring: s.ring, Peers: peers{n},
 		Primitives: builtin.Set(), Generator: s.world.options.Generator, Random: s.world.ids, Wall: s.world.wall, Logger: slog.New(slog.DiscardHandler),
@@ -95,7 +95,7 @@ func (n *node) boot() {
 	n.api = awsjson.New(awsjson.Config{
 		Dispatch: n.core.Dispatch, RequestID: s.world.requestID, Node: n.name, Verifier: s.verifier,
 		Observe: func(o awsjson.Outcome) {
-			if c, ok := o.Undecided(n.core.Now); ok && record != nil {
+			if c, ok := o.AuditRejection(n.core.Now); ok && record != nil {
 				record(c)
 			}
 		},
@@ -174,7 +174,7 @@ func (s *simRegion) applyFaults() {
 // runDue runs the leader's scheduled work, such as key rotations and deletions.
 func (s *simRegion) runDue(ctx context.Context) {
 	if l := s.leader(); l != nil {
-		l.core.Due(ctx)
+		l.core.RunDue(ctx)
 	}
 }
 
@@ -182,7 +182,7 @@ func (s *simRegion) runDue(ctx context.Context) {
 func (s *simRegion) flushUsage(ctx context.Context) {
 	for _, n := range s.nodes {
 		if !n.inactive() {
-			n.core.Report(ctx)
+			n.core.FlushUsage(ctx)
 		}
 	}
 }

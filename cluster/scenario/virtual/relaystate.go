@@ -16,8 +16,8 @@ import (
 
 // family returns the node's state for a key family (a primary and its replicas), or an empty state
 // if the key is unknown.
-func (n *node) family(ref keyengine.Ref) *family.Local {
-	l := new(family.Local)
+func (n *node) family(ref keyengine.Ref) *family.MemberState {
+	l := new(family.MemberState)
 	n.repl.View(func(v *keyengine.View) {
 		if found, ok := v.Family(ref); ok {
 			l = found
@@ -35,7 +35,7 @@ type relayState struct {
 var _ relay.State = relayState{}
 
 // Family implements relay.State.
-func (a relayState) Family(ref keyengine.Ref) *family.Local { return a.family(ref) }
+func (a relayState) Family(ref keyengine.Ref) *family.MemberState { return a.family(ref) }
 
 // Obligations implements relay.State.
 func (a relayState) Obligations(to string) iter.Seq[keyengine.Ref] {
@@ -66,8 +66,8 @@ func (a relayState) Levels(of string) (own, other uint32) {
 }
 
 // Refusal implements relay.State.
-func (a relayState) Refusal(r *family.Shared) (reason string, retryable bool) {
-	p, needsCheck := replication.Asks(a.simRegion.name, a.family(keyengine.Ref{Account: r.Account, KeyID: r.KeyID}), r)
+func (a relayState) Refusal(r *family.Record) (reason string, retryable bool) {
+	p, needsCheck := replication.ConsentNeeded(a.simRegion.name, a.family(keyengine.Ref{Account: r.Account, KeyID: r.KeyID}), r)
 	if !needsCheck {
 		return "", false
 	}
@@ -83,7 +83,7 @@ func (a relayState) Now() int64 { return a.repl.Now() }
 
 // Dues implements relay.State.
 func (a relayState) Dues(ref keyengine.Ref, to string, c relay.Confirmed) relay.Dues {
-	profile := a.world.settings.Now().Lag
+	profile := a.world.settings.Current().Lag
 	if profile.Instant() {
 		return relay.Dues{}
 	}
@@ -123,7 +123,7 @@ func (r relayNotifier) LevelRaised() { r.region.settingsChanged = true }
 
 // Precheck implements region.Relay. It fails open: if Region dst is unreachable or too slow, the
 // request proceeds.
-func (r relayNotifier) Precheck(ctx context.Context, dst string, pre replication.Pre) *kmsapi.Fault {
+func (r relayNotifier) Precheck(ctx context.Context, dst string, pre replication.ConsentRequest) *kmsapi.Error {
 	w, src := r.region.world, r.region.name
 	other := w.region(dst)
 	if other == nil || w.partitioned(src, dst) || w.settings.Pauses(src, dst) || w.latency(src, dst)+w.latency(dst, src) > precheckTimeout {

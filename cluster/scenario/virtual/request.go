@@ -18,21 +18,21 @@ import (
 
 // Call implements world.World. It signs the request and passes it to a node's production API
 // handler.
-func (w *World) Call(ctx context.Context, c world.Call) (world.Answer, error) {
+func (w *World) Call(ctx context.Context, c world.Call) (world.Response, error) {
 	s := w.region(c.Region)
 	if s == nil {
-		return world.Answer{}, fmt.Errorf("unknown Region %q", c.Region)
+		return world.Response{}, fmt.Errorf("unknown Region %q", c.Region)
 	}
 	n := s.pickNode(c.Node)
 	if n == nil {
-		return world.Answer{Code: world.Unavailable, Text: "no node of " + c.Region + " is available"}, nil
+		return world.Response{Code: world.Unavailable, Text: "no node of " + c.Region + " is available"}, nil
 	}
 	r, err := w.Signed(ctx, s.rootSigner(c.Account), c.Operation, c.Input, "Amz-Sdk-Invocation-Id", c.Invocation, awsjson.ConsistencyHeader, c.Consistency, "User-Agent", c.Agent)
 	if err != nil {
-		return world.Answer{}, err
+		return world.Response{}, err
 	}
 	a := n.api.Handle(ctx, awsjson.Request{Raw: kmsapi.Raw{Host: r.Host, Header: r.Header, Body: c.Input}})
-	return world.AnswerOf(a.Status, a.Body), nil
+	return world.ParseResponse(a.Status, a.Body), nil
 }
 
 // rootSigner returns the cached SigV4 signer for an account's root user.
@@ -113,7 +113,7 @@ func (p peers) lookup(addr string) (*node, error) {
 }
 
 // Forward implements region.Peers.
-func (p peers) Forward(ctx context.Context, addr string, c forward.Call) (*forward.Answer, error) {
+func (p peers) Forward(ctx context.Context, addr string, c forward.Call) (*forward.Response, error) {
 	n, err := p.lookup(addr)
 	if err != nil {
 		return nil, err
@@ -121,7 +121,7 @@ func (p peers) Forward(ctx context.Context, addr string, c forward.Call) (*forwa
 	a := n.api.Handle(ctx, awsjson.Request{
 		ID: c.RequestID, Forwarded: true, Raw: kmsapi.Raw{Host: c.Host, Query: c.Query, Header: c.Header, Body: c.Body}, SourceIP: c.Source,
 	})
-	return &forward.Answer{Status: a.Status, Header: a.Header, Body: a.Body}, nil
+	return &forward.Response{Status: a.Status, Header: a.Header, Body: a.Body}, nil
 }
 
 // Position implements region.Peers.

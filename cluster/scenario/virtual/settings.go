@@ -32,7 +32,7 @@ func (w *World) PauseSync(_ context.Context, region string, paused bool) error {
 }
 
 func (w *World) updateSettings(change func(*replication.Settings)) error {
-	d := w.settings.Now()
+	d := w.settings.Current()
 	d.Format, d.Version = replication.SettingsFormat, d.Version+1
 	change(&d)
 	for _, s := range w.regions {
@@ -44,7 +44,7 @@ func (w *World) updateSettings(change func(*replication.Settings)) error {
 // recordChanges records when multi-Region keys changed, because the lag profile's delays count from
 // that time.
 func (n *node) recordChanges(at int64, refs []keyengine.Ref) {
-	profile := n.region.world.settings.Now().Lag
+	profile := n.region.world.settings.Current().Lag
 	if profile.Instant() {
 		return
 	}

@@ -14,7 +14,7 @@ import (
 // Status returns the simulation's state in the format of `meridian status`.
 func (w *World) Status(context.Context) (view.Status, error) {
 	s := view.Status{ClusterID: clusterID, ClockOffsetSeconds: w.offset / 1000, SupervisorPID: 1, FrontPID: 1, Faults: []fault.Rule{}, Waiting: view.Lags{}}
-	settings := w.settings.Now()
+	settings := w.settings.Current()
 	s.LagProfile, s.SyncPaused = settings.Lag.Name, settings.Paused
 	for _, f := range w.faults {
 		s.Faults = append(s.Faults, fault.Rule{Kind: fault.Kind(f.Kind), A: f.From, B: f.To, OneWay: f.OneWay, Latency: f.Latency, P: f.P})
@@ -56,7 +56,7 @@ func (w *World) Serves(_ context.Context, region string) (time.Duration, error) 
 
 // AllKeyStates returns the state of every key, including its aliases, in each Region that has a
 // running leader. It also returns the names of the other Regions.
-func (w *World) EveryKey() (all []control.KeyState, unreachable []string) {
+func (w *World) AllKeyStates() (all []control.KeyState, unreachable []string) {
 	for _, s := range w.regions {
 		l := s.leader()
 		if l == nil || l.inactive() {

@@ -112,7 +112,7 @@ func New(o Options) (*World, error) {
 // Options.Remember is set.
 func (w *World) Events(_ context.Context, visit func(*timeline.Entry) error) error {
 	for w.events != nil {
-		e, ok := w.events.Next(timeline.None)
+		e, ok := w.events.Next(timeline.WaitNone)
 		if !ok {
 			break
 		}

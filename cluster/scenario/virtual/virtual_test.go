@@ -39,7 +39,7 @@ func newFixture(t *testing.T, nodes int) fixture {
 }
 
 // request sends a KMS request to a Region or node and fails the test on a backend error.
-func (w fixture) request(place, operation, consistency, input string) world.Answer {
+func (w fixture) request(place, operation, consistency, input string) world.Response {
 	w.t.Helper()
 	c := world.Call{Region: place, Operation: operation, Input: json.RawMessage(input), Consistency: consistency}
 	if region, _, ok := strings.Cut(place, "/"); ok {

@@ -36,10 +36,10 @@ type Call struct {
 
 // ProbeAgent is the User-Agent of requests that the scenario runner sends to inspect state, as
 // opposed to requests written in the scenario.
-const Looks = "meridian-looks"
+const ProbeAgent = "meridian-looks"
 
 // Response is the result of a KMS API request.
-type Answer struct {
+type Response struct {
 	Output json.RawMessage // JSON body; nil if the request failed or has no output
 	Code   string          // error code; empty on success
 	Text   string          // error message
@@ -47,18 +47,18 @@ type Answer struct {
 
 // ParseResponse converts an HTTP status and body to a Response. A failure without a KMS error body
 // gets the code Unavailable.
-func AnswerOf(status int, body []byte) Answer {
+func ParseResponse(status int, body []byte) Response {
 	if status == http.StatusOK {
-		return Answer{Output: body}
+		return Response{Output: body}
 	}
 	var apiErr struct {
 		Type    string `json:"__type"`
 		Message string `json:"message"`
 	}
 	if json.Unmarshal(body, &apiErr) != nil || apiErr.Type == "" {
-		return Answer{Code: Unavailable, Text: http.StatusText(status)}
+		return Response{Code: Unavailable, Text: http.StatusText(status)}
 	}
-	return Answer{Code: apiErr.Type, Text: apiErr.Message}
+	return Response{Code: apiErr.Type, Text: apiErr.Message}
 }
 
 // Unavailable is the error code for a request that timed out or failed with a server-side error.
@@ -101,17 +101,17 @@ type Feature string
 
 // Optional backend capabilities.
 const (
-	Processes Feature = "kill and start nodes"
-	Pauses    Feature = "pause nodes"
-	Links     Feature = "faults between Regions"
-	Inside    Feature = "faults between the nodes of a Region"
-	Brokers   Feature = "wipe the broker"
-	Clock     Feature = "move the time ahead"
-	Syncs     Feature = "pause synchronisation"
-	Lags      Feature = "hold back what Regions tell each other"
-	Fencing   Feature = "declare a Region lost for ever"
-	Promoting Feature = "promote without the old primary's consent"
-	Proxies   Feature = "run a proxy of an external key manager"
+	Processes         Feature = "kill and start nodes"
+	Pauses            Feature = "pause nodes"
+	Links             Feature = "faults between Regions"
+	IntraRegionFaults Feature = "faults between the nodes of a Region"
+	Brokers           Feature = "wipe the broker"
+	Clock             Feature = "move the time ahead"
+	Syncs             Feature = "pause synchronisation"
+	Lags              Feature = "hold back what Regions tell each other"
+	Fencing           Feature = "declare a Region lost for ever"
+	Promoting         Feature = "promote without the old primary's consent"
+	Proxies           Feature = "run a proxy of an external key manager"
 )
 
 // World is a backend that scenarios run on. A returned error means that the backend itself failed;
@@ -127,7 +127,7 @@ type World interface {
 	Can(f Feature) error
 
 	// Call sends a KMS API request and waits for the response.
-	Call(ctx context.Context, c Call) (Answer, error)
+	Call(ctx context.Context, c Call) (Response, error)
 
 	// Fault injects a network fault. Heal removes the faults between a and b, or all faults if both
 	// are empty. Both return once every node has applied the change.
@@ -176,10 +176,10 @@ type World interface {
 
 // RejectedError reports that the backend or a Region rejected an operator command, such as fencing
 // or a forced promotion.
-type Refusal struct{ Reason string }
+type RejectedError struct{ Reason string }
 
 // Error implements error.
-func (r *Refusal) Error() string { return r.Reason }
+func (r *RejectedError) Error() string { return r.Reason }
 
 // ErrUnsupported is wrapped by the errors that World.Can returns.
-var ErrUnable = errors.New("this backend cannot")
+var ErrUnsupported = errors.New("this backend cannot")

@@ -23,7 +23,7 @@ var errorTexts = map[string]string{
 }
 
 // ErrorText returns a short explanation of a KMS error code, phrased as the Region's reply.
-func Refusal(code string) string {
+func ErrorText(code string) string {
 	if text := errorTexts[code]; text != "" {
 		return text
 	}

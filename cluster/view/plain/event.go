@@ -10,7 +10,7 @@ import (
 
 // Narrator turns events into sentences. It tracks pending replica creations, so that it can link
 // each completion to its request. The zero value is ready to use.
-type Teller struct {
+type Narrator struct {
 	pending map[[2]string]timeline.Origin // ReplicaAdded events of pending replicas, by key ID and destination Region
 }
 
@@ -40,7 +40,7 @@ type payload struct {
 
 // Event returns a sentence that describes e, or "" for internal events such as acknowledgments. If
 // e completes a replica, Event also points e.From at the event that requested the replica.
-func (t *Teller) Event(e *timeline.Entry) string {
+func (t *Narrator) Event(e *timeline.Entry) string {
 	var data payload
 	if json.Unmarshal(e.Data, &data) != nil {
 		return ""
@@ -76,7 +76,7 @@ func (t *Teller) Event(e *timeline.Entry) string {
 	return strings.ReplaceAll(sentences[e.Type], "{here}", local)
 }
 
-func (t *Teller) addPending(e *timeline.Entry, to string) {
+func (t *Narrator) addPending(e *timeline.Entry, to string) {
 	if t.pending == nil || len(t.pending) > maxPendingReplicas {
 		t.pending = map[[2]string]timeline.Origin{}
 	}

@@ -32,13 +32,13 @@ type Origin struct {
 }
 
 // WaitMode selects the ordering guarantee that [Merger.Next] waits for before it returns an event.
-type Patience int
+type WaitMode int
 
 // Wait modes, from strictest to weakest.
 const (
-	Whole  Patience = iota // wait until every open Region has a buffered event
-	Causes                 // wait only for an event's cause, while the sender's log may still deliver it
-	None                   // return the oldest buffered event immediately
+	WaitAll    WaitMode = iota // wait until every open Region has a buffered event
+	WaitCauses                 // wait only for an event's cause, while the sender's log may still deliver it
+	WaitNone                   // return the oldest buffered event immediately
 )
 
 // Merger merges the event logs of several Regions in causal order.
@@ -115,7 +115,7 @@ func (m *Merger) Waiting(region string) int {
 // Next returns the next event in causal order. It returns false if no event is buffered or wait
 // mode p requires more input. A causal cycle, which valid logs never contain, is broken by
 // returning the oldest event.
-func (m *Merger) Next(p Patience) (Entry, bool) {
+func (m *Merger) Next(p WaitMode) (Entry, bool) {
 	name, ok := m.choose(p)
 	if !ok {
 		return Entry{}, false
@@ -127,7 +127,7 @@ func (m *Merger) Next(p Patience) (Entry, bool) {
 }
 
 // choose returns the Region whose first buffered event should be merged next.
-func (m *Merger) choose(p Patience) (string, bool) {
+func (m *Merger) choose(p WaitMode) (string, bool) {
 	first, blocked, missing := "", "", false
 	for _, name := range m.names {
 		q := m.queues[name]
@@ -136,7 +136,7 @@ func (m *Merger) choose(p Patience) (string, bool) {
 			continue
 		}
 		best := &first
-		if p != None && m.awaitsCause(&q.events[0]) {
+		if p != WaitNone && m.awaitsCause(&q.events[0]) {
 			best = &blocked
 		}
 		if *best == "" || strings.Compare(q.events[0].Time, m.queues[*best].events[0].Time) < 0 {
@@ -144,7 +144,7 @@ func (m *Merger) choose(p Patience) (string, bool) {
 		}
 	}
 	switch {
-	case p == Whole && missing:
+	case p == WaitAll && missing:
 		return "", false
 	case first == "" && !missing:
 		first = blocked

@@ -51,7 +51,7 @@ func merge(t testing.TB, events []control.Event, regions []string) (entries []En
 		m.Close(r)
 	}
 	for {
-		e, ok := m.Next(Whole)
+		e, ok := m.Next(WaitAll)
 		if !ok {
 			break
 		}
@@ -244,7 +244,7 @@ func TestOrderIsALinearExtension(t *testing.T) {
 				m.Close(r)
 				delete(left, r)
 			}
-			for mode := []Patience{Whole, Causes}[seed%2]; ; {
+			for mode := []WaitMode{WaitAll, WaitCauses}[seed%2]; ; {
 				e, ok := m.Next(mode)
 				if !ok {
 					break
@@ -256,7 +256,7 @@ func TestOrderIsALinearExtension(t *testing.T) {
 			m.Close(r)
 		}
 		for {
-			e, ok := m.Next(Whole)
+			e, ok := m.Next(WaitAll)
 			if !ok {
 				break
 			}
@@ -323,20 +323,20 @@ func TestMissingSenderLog(t *testing.T) {
 	}
 	m := New("a", "b")
 	m.Push(accept(1, "1.7"))
-	if e, ok := m.Next(Causes); ok {
+	if e, ok := m.Next(WaitCauses); ok {
 		t.Errorf("did not wait for its cause: %+v", e)
 	}
-	if e, ok := m.Next(None); !ok || e.From == nil || e.From.Region != "a" || e.From.Seq != 0 {
+	if e, ok := m.Next(WaitNone); !ok || e.From == nil || e.From.Region != "a" || e.From.Seq != 0 {
 		t.Errorf("%+v %v", e, ok)
 	}
 	m.Push(accept(2, "1.8"))
 	m.Close("a")
-	if e, ok := m.Next(Causes); !ok || e.Seq != 2 {
+	if e, ok := m.Next(WaitCauses); !ok || e.Seq != 2 {
 		t.Errorf("still waiting for a closed log: %+v %v", e, ok)
 	}
 	m = New("b") // the sender, Region a, is not part of this merge
 	m.Push(accept(3, "1.9"))
-	if e, ok := m.Next(Whole); !ok || e.From == nil {
+	if e, ok := m.Next(WaitAll); !ok || e.From == nil {
 		t.Errorf("still waiting for a Region outside the merge: %+v %v", e, ok)
 	}
 }
@@ -354,7 +354,7 @@ func TestFrom(t *testing.T) {
 	}
 	first := map[string]bool{}
 	for {
-		e, ok := m.Next(Whole)
+		e, ok := m.Next(WaitAll)
 		if !ok {
 			break
 		}
@@ -380,7 +380,7 @@ func FuzzDraw(f *testing.F) {
 		m := New("a", "b")
 		m.Push(control.Event{Region: "b", Seq: 1, Type: name, Key: key, Time: at, Data: json.RawMessage(data)})
 		m.Close("a")
-		e, ok := m.Next(Whole)
+		e, ok := m.Next(WaitAll)
 		if !ok {
 			t.Fatal("Next did not return the event")
 		}

@@ -33,7 +33,7 @@ func TestSpansReachConfiguredEndpoint(t *testing.T) {
 	if err != nil || tracer == nil {
 		t.Fatalf("%v, %v", tracer, err)
 	}
-	ctx, span := tracer.Arrive(t.Context(), "node DescribeKey", http.Header{})
+	ctx, span := tracer.StartRequest(t.Context(), "node DescribeKey", http.Header{})
 	_, below := trace.Start(ctx, "catch up with leader")
 	below.End(nil)
 	span.End(nil)

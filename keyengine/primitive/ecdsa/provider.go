@@ -61,7 +61,7 @@ func (p Provider) Import(raw []byte) (primitive.Material, error) {
 
 // PublicKey implements primitive.PublicKeys.
 func (p Provider) PublicKey(m primitive.Material) ([]byte, error) {
-	return primitive.PublicHalf(m, p.parse, func(key *ecdsa.PrivateKey) ([]byte, error) {
+	return primitive.EncodePublicKey(m, p.parse, func(key *ecdsa.PrivateKey) ([]byte, error) {
 		return x509.MarshalPKIXPublicKey(&key.PublicKey)
 	})
 }

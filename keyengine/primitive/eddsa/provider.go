@@ -52,7 +52,7 @@ func (Provider) Import(raw []byte) (primitive.Material, error) {
 
 // PublicKey implements primitive.PublicKeys.
 func (Provider) PublicKey(m primitive.Material) ([]byte, error) {
-	return primitive.PublicHalf(m, primitive.ParsePKCS8[ed25519.PrivateKey], func(key ed25519.PrivateKey) ([]byte, error) {
+	return primitive.EncodePublicKey(m, primitive.ParsePKCS8[ed25519.PrivateKey], func(key ed25519.PrivateKey) ([]byte, error) {
 		return x509.MarshalPKIXPublicKey(key.Public())
 	})
 }

@@ -64,13 +64,13 @@ func (p Provider) Import(raw []byte) (primitive.Material, error) {
 
 // PublicKey implements primitive.PublicKeys.
 func (p Provider) PublicKey(m primitive.Material) ([]byte, error) {
-	return primitive.PublicHalf(m, p.parse, func(key *mldsa.PrivateKey) ([]byte, error) {
+	return primitive.EncodePublicKey(m, p.parse, func(key *mldsa.PrivateKey) ([]byte, error) {
 		return x509.MarshalPKIXPublicKey(key.PublicKey())
 	})
 }
 
 func (p Provider) parse(raw []byte) (*mldsa.PrivateKey, error) {
-	if !primitive.OneDER(raw) {
+	if !primitive.IsSingleDER(raw) {
 		return nil, primitive.ErrMaterial
 	}
 	parsed, err := x509.ParsePKCS8PrivateKey(raw)

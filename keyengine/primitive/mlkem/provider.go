@@ -124,7 +124,7 @@ func (p Provider) parse(raw []byte) (keyPair, error) {
 
 // PublicKey implements primitive.PublicKeys.
 func (p Provider) PublicKey(m primitive.Material) ([]byte, error) {
-	return primitive.PublicHalf(m, p.parse, func(key keyPair) ([]byte, error) {
+	return primitive.EncodePublicKey(m, p.parse, func(key keyPair) ([]byte, error) {
 		public, err := key.public.MarshalBinary()
 		if err != nil {
 			return nil, err

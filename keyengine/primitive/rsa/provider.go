@@ -63,7 +63,7 @@ func (p Provider) Import(raw []byte) (primitive.Material, error) {
 
 // PublicKey implements primitive.PublicKeys.
 func (p Provider) PublicKey(m primitive.Material) ([]byte, error) {
-	return primitive.PublicHalf(m, p.parse, func(key *rsa.PrivateKey) ([]byte, error) {
+	return primitive.EncodePublicKey(m, p.parse, func(key *rsa.PrivateKey) ([]byte, error) {
 		return x509.MarshalPKIXPublicKey(&key.PublicKey)
 	})
 }

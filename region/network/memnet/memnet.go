@@ -61,7 +61,7 @@ func (n *Net) HostAt(addr string) *Host {
 }
 
 // Restart returns a new host with the same network and address as h.
-func (h *Host) Again() *Host { return h.net.HostAt(h.ip) }
+func (h *Host) Restart() *Host { return h.net.HostAt(h.ip) }
 
 // resolve maps a loopback address to the host's own IP address, if it has one.
 func (h *Host) resolve(addr string) string {
@@ -79,7 +79,7 @@ func (h *Host) Ended() bool {
 }
 
 // SetBandwidth limits the inbound rate of each of the host's connections. Zero means unlimited.
-func (h *Host) Narrow(bytesPerSecond int64) { h.rate.Store(bytesPerSecond) }
+func (h *Host) SetBandwidth(bytesPerSecond int64) { h.rate.Store(bytesPerSecond) }
 
 // Listen implements network.Network.
 func (h *Host) Listen(addr string) (net.Listener, error) {
@@ -122,7 +122,7 @@ func (n *Net) ephemeralPort() int {
 }
 
 // ConnectTimeout is how long dialing a powered-off host takes to fail with ETIMEDOUT.
-const Unreachable = 2 * time.Minute
+const ConnectTimeout = 2 * time.Minute
 
 // DialContext implements network.Network.
 func (h *Host) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
@@ -137,7 +137,7 @@ func (h *Host) DialContext(ctx context.Context, _, addr string) (net.Conn, error
 		select {
 		case <-ctx.Done():
 			return nil, opError("dial", addr, ctx.Err())
-		case <-time.After(Unreachable):
+		case <-time.After(ConnectTimeout):
 			return nil, opError("dial", addr, syscall.ETIMEDOUT)
 		}
 	}

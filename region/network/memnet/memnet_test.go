@@ -115,7 +115,7 @@ func TestPowerOff(t *testing.T) {
 		if _, err := near.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("read: %v", err)
 		}
-		back := server.Again()
+		back := server.Restart()
 		if _, err := back.Listen(addr); err != nil {
 			t.Fatal(err)
 		}
@@ -132,7 +132,7 @@ func TestPowerOff(t *testing.T) {
 func TestBandwidthLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far, _, server := pair(t)
-		server.Narrow(1000)
+		server.SetBandwidth(1000)
 		if _, err := near.Write(make([]byte, 60_000)); err != nil {
 			t.Fatal(err)
 		}

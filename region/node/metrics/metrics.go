@@ -39,7 +39,7 @@ type Node struct {
 // New returns the metrics for a node, in a new registry.
 func New(id Identity) *Node {
 	n := &Node{registry: prometheus.NewRegistry()}
-	n.registerer = Own(n.registry, prometheus.Labels{"region": id.Region, "node": id.Node}, id.Version)
+	n.registerer = NewRegisterer(n.registry, prometheus.Labels{"region": id.Region, "node": id.Node}, id.Version)
 	n.initRequestMetrics()
 	n.initLogMetrics()
 	n.registerer.MustRegister(n.calls, n.duration, n.sts, n.rounds, n.batches, n.commands, n.writes, n.writtenLogs)
@@ -48,7 +48,7 @@ func New(id Identity) *Node {
 
 // NewRegisterer returns a Registerer that adds labels to every metric it registers in r. It also
 // registers the build info, Go runtime and process collectors.
-func Own(r *prometheus.Registry, labels prometheus.Labels, version string) prometheus.Registerer {
+func NewRegisterer(r *prometheus.Registry, labels prometheus.Labels, version string) prometheus.Registerer {
 	registerer := prometheus.WrapRegistererWith(labels, r)
 	info := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "meridian_build_info", Help: "Always 1. The labels give the Meridian and Go versions.",
@@ -77,7 +77,7 @@ func (n *Node) Registry() *prometheus.Registry { return n.registry }
 func (n *Node) initLogMetrics() {
 	n.rounds = prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: "meridian_proposer_round_duration_seconds", Help: "Duration of one group commit on the leader: evaluating commands, then appending and applying one log record.",
-		Buckets: Durations(),
+		Buckets: DurationBuckets(),
 	})
 	n.batches = prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: "meridian_proposer_round_commands", Help: "Number of commands in one group commit on the leader.",
@@ -88,7 +88,7 @@ func (n *Node) initLogMetrics() {
 	}, []string{"outcome"})
 	n.writes = prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: "meridian_raft_log_write_duration_seconds", Help: "Duration of one synced write to this node's Raft log.",
-		Buckets: Durations(),
+		Buckets: DurationBuckets(),
 	})
 	n.writtenLogs = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "meridian_raft_log_written_entries_total", Help: "Entries written to this node's Raft log.",
@@ -99,7 +99,7 @@ func (n *Node) initLogMetrics() {
 }
 
 // ObserveRound records the duration, size and outcome of one group commit by the leader's proposer.
-func (n *Node) Decided(r region.Round) {
+func (n *Node) ObserveRound(r region.Round) {
 	n.rounds.Observe(r.Took.Seconds())
 	n.batches.Observe(float64(r.Commands))
 	if r.Err != nil {
@@ -111,13 +111,13 @@ func (n *Node) Decided(r region.Round) {
 }
 
 // ObserveLogWrite records one synced write to the Raft log.
-func (n *Node) Wrote(entries int, took time.Duration) {
+func (n *Node) ObserveLogWrite(entries int, took time.Duration) {
 	n.writes.Observe(took.Seconds())
 	n.writtenLogs.Add(float64(entries))
 }
 
 // DurationBuckets returns the bucket bounds for latency histograms, in seconds: from 250 µs to 10
 // s, by when clients have timed out.
-func Durations() []float64 {
+func DurationBuckets() []float64 {
 	return []float64{.00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}
 }

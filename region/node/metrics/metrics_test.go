@@ -20,11 +20,11 @@ func newNode() *metrics.Node {
 // TestObserveRequestDoesNotAllocate guards the hot path that every API request takes.
 func TestObserveRequestDoesNotAllocate(t *testing.T) {
 	n := newNode()
-	n.Called("Encrypt", "", time.Millisecond, false) // creates the series
-	n.Called("Encrypt", "NotFoundException", time.Millisecond, true)
+	n.ObserveRequest("Encrypt", "", time.Millisecond, false) // creates the series
+	n.ObserveRequest("Encrypt", "NotFoundException", time.Millisecond, true)
 	allocated := testing.AllocsPerRun(200, func() {
-		n.Called("Encrypt", "", time.Millisecond, false)
-		n.Called("Encrypt", "NotFoundException", time.Millisecond, true)
+		n.ObserveRequest("Encrypt", "", time.Millisecond, false)
+		n.ObserveRequest("Encrypt", "NotFoundException", time.Millisecond, true)
 	})
 	if allocated != 0 {
 		t.Errorf("%v allocations for two calls", allocated)
@@ -35,10 +35,10 @@ func TestObserveRequestDoesNotAllocate(t *testing.T) {
 // separately.
 func TestRequestCounters(t *testing.T) {
 	n := newNode()
-	n.Called("Encrypt", "", 3*time.Millisecond, false)
-	n.Called("Encrypt", "DisabledException", time.Millisecond, false)
-	n.Called("CreateKey", "", time.Second, true)
-	n.Called("Unheard", "UnknownOperationException", time.Millisecond, false)
+	n.ObserveRequest("Encrypt", "", 3*time.Millisecond, false)
+	n.ObserveRequest("Encrypt", "DisabledException", time.Millisecond, false)
+	n.ObserveRequest("CreateKey", "", time.Second, true)
+	n.ObserveRequest("Unheard", "UnknownOperationException", time.Millisecond, false)
 	want := `
 # HELP meridian_calls_total KMS API requests served by this node, by operation, error code (OK on success) and source (a client, or a node that forwarded the request).
 # TYPE meridian_calls_total counter
@@ -60,8 +60,8 @@ meridian_calls_total{code="UnknownOperationException",from="client",node="us-eas
 func TestSeriesAreBounded(t *testing.T) {
 	n := newNode()
 	for i := range 500 {
-		n.Called(fmt.Sprintf("Operation%d", i), fmt.Sprintf("Code%d", i), time.Millisecond, false)
-		n.CalledSTS(fmt.Sprintf("Operation%d", i), fmt.Sprintf("Code%d", i))
+		n.ObserveRequest(fmt.Sprintf("Operation%d", i), fmt.Sprintf("Code%d", i), time.Millisecond, false)
+		n.ObserveSTSRequest(fmt.Sprintf("Operation%d", i), fmt.Sprintf("Code%d", i))
 	}
 	for _, name := range []string{"meridian_calls_total", "meridian_sts_calls_total"} {
 		if n, err := testutil.GatherAndCount(n.Registry(), name); n != 101 || err != nil {
@@ -73,9 +73,9 @@ func TestSeriesAreBounded(t *testing.T) {
 // TestRounds checks that the proposer's commands are counted by outcome.
 func TestRounds(t *testing.T) {
 	n := newNode()
-	n.Decided(region.Round{Commands: 5, Appended: 3, Took: time.Millisecond})
-	n.Decided(region.Round{Commands: 2, Appended: 2, Took: time.Second, Err: errors.New("not the leader")})
-	n.Wrote(4, time.Millisecond)
+	n.ObserveRound(region.Round{Commands: 5, Appended: 3, Took: time.Millisecond})
+	n.ObserveRound(region.Round{Commands: 2, Appended: 2, Took: time.Second, Err: errors.New("not the leader")})
+	n.ObserveLogWrite(4, time.Millisecond)
 	want := `
 # HELP meridian_proposer_commands_total Commands processed by the leader, by outcome: logged, answered (rejected or duplicate) or failed (the append failed or its result is unknown).
 # TYPE meridian_proposer_commands_total counter
@@ -95,6 +95,6 @@ meridian_raft_log_written_entries_total{node="us-east-1/1",region="us-east-1"} 4
 func BenchmarkObserveRequest(b *testing.B) {
 	n := newNode()
 	for b.Loop() {
-		n.Called("Encrypt", "", time.Millisecond, false)
+		n.ObserveRequest("Encrypt", "", time.Millisecond, false)
 	}
 }

@@ -24,7 +24,7 @@ func (n *Node) initRequestMetrics() {
 	}, []string{"operation", "code", "from"})
 	n.duration = prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "meridian_call_duration_seconds", Help: "Latency of KMS API requests that clients sent to this node, including any forwarding to the leader.",
-		Buckets: Durations(),
+		Buckets: DurationBuckets(),
 	}, []string{"operation"})
 	n.sts = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "meridian_sts_calls_total", Help: "STS requests served by this node, by operation and error code.",
@@ -33,7 +33,7 @@ func (n *Node) initRequestMetrics() {
 
 // ObserveRequest counts a KMS request and, unless another node forwarded it, records its latency.
 // An empty code means success. Unknown operations are labeled "other".
-func (n *Node) Called(operation, code string, took time.Duration, forwarded bool) {
+func (n *Node) ObserveRequest(operation, code string, took time.Duration, forwarded bool) {
 	if _, known := kmsapi.Lookup(operation); !known {
 		operation = other
 	}
@@ -47,7 +47,7 @@ func (n *Node) Called(operation, code string, took time.Duration, forwarded bool
 }
 
 // ObserveSTSRequest counts an STS request. An empty code means success.
-func (n *Node) CalledSTS(operation, code string) {
+func (n *Node) ObserveSTSRequest(operation, code string) {
 	switch operation {
 	case "GetCallerIdentity", "AssumeRole", "GetSessionToken":
 	default:

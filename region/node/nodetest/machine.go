@@ -40,7 +40,7 @@ func NewMachines(dir layout.Dir, crashable bool) *Machines {
 // OnSameNetwork returns machines that share the network of s but use another directory, such as
 // that of a second cluster or a joined host. addr is their IP address; if empty, they share
 // 127.0.0.1.
-func (s *Machines) Beside(dir layout.Dir, addr string) *Machines {
+func (s *Machines) OnSameNetwork(dir layout.Dir, addr string) *Machines {
 	other := NewMachines(dir, s.crashable)
 	other.Net, other.swapLock, other.addr = s.Net, s.swapLock, addr
 	return other
@@ -278,4 +278,6 @@ func (s *Machines) Disarm(name string) {
 
 // LimitBandwidth limits each connection into a node to bytesPerSecond until the node exits. Zero
 // means unlimited.
-func (s *Machines) Narrow(name string, bytesPerSecond int64) { s.Of(name).host.Narrow(bytesPerSecond) }
+func (s *Machines) LimitBandwidth(name string, bytesPerSecond int64) {
+	s.Of(name).host.SetBandwidth(bytesPerSecond)
+}

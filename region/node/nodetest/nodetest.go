@@ -105,7 +105,7 @@ var prepared sync.Map
 
 // PrepareBubble prepares a synctest bubble for running clusters. Call it before starting one; later
 // calls do nothing.
-func Host(t testing.TB) {
+func PrepareBubble(t testing.TB) {
 	if _, second := prepared.LoadOrStore(t, true); second {
 		return
 	}
@@ -116,18 +116,18 @@ func Host(t testing.TB) {
 		// Sleep so that idle connections, dials to powered-off machines and Raft timers expire
 		// first. Do this once, after all clusters have stopped, because simulating minutes of a
 		// running cluster takes seconds.
-		time.Sleep(memnet.Unreachable + 30*time.Second)
+		time.Sleep(memnet.ConnectTimeout + 30*time.Second)
 	})
 }
 
 func newCluster(t testing.TB, crashable bool, configure func(*node.Config), nodes int, regions ...string) *Cluster {
 	t.Helper()
 	c := &Cluster{
-		T: t, Dir: layout.Dir(Folder(t)), Nodes: map[string]*node.Node{}, Network: new(network.TCP), HTTP: http.DefaultClient,
+		T: t, Dir: layout.Dir(TempDir(t)), Nodes: map[string]*node.Node{}, Network: new(network.TCP), HTTP: http.DefaultClient,
 		Caller: credentials.NewStaticCredentialsProvider("test", "test", ""), configure: configure, reserved: map[string][]net.Listener{}, closing: new(sync.WaitGroup),
 	}
 	if inBubble() {
-		Host(t)
+		PrepareBubble(t)
 		c.Machines = NewMachines(c.Dir, crashable)
 		c.Network = c.Net.Host()
 		c.HTTP = &http.Client{Transport: network.HTTP(c.Network)}
@@ -157,7 +157,7 @@ func newCluster(t testing.TB, crashable bool, configure func(*node.Config), node
 
 // TempDir returns a temporary directory for the test, on tmpfs if available, because nodes fsync
 // constantly.
-func Folder(t testing.TB) string {
+func TempDir(t testing.TB) string {
 	dir, err := os.MkdirTemp("/dev/shm", "nodetest-")
 	if err != nil {
 		return t.TempDir()
@@ -314,7 +314,7 @@ func (c *Cluster) Leader(region string) string {
 
 // AwaitFeatureLevel waits until every Region has reached the newest feature level, is connected to
 // the other Regions, and knows that they have reached it too.
-func (c *Cluster) Leveled() {
+func (c *Cluster) AwaitFeatureLevel() {
 	c.T.Helper()
 	c.Eventually("every Region has the newest feature level and is connected to its peers", func() bool {
 		for name, n := range c.Nodes {
@@ -339,7 +339,7 @@ func (c *Cluster) lags(name string) []relay.Lag {
 
 // AwaitReplication waits until the named node, which must be its Region's leader, has no pending
 // replication to any other Region.
-func (c *Cluster) Settled(name string) {
+func (c *Cluster) AwaitReplication(name string) {
 	c.T.Helper()
 	c.Eventually("replication from "+name+" is complete", func() bool {
 		lags := c.lags(name)

@@ -25,7 +25,7 @@ type Thief struct {
 
 // ScanFiles collects candidates for wrapped key material from a file, or from all files under a
 // directory.
-func (t *Thief) Take(path string) error {
+func (t *Thief) ScanFiles(path string) error {
 	if t.wrapped == nil {
 		t.wrapped = map[string]bool{}
 	}
@@ -50,14 +50,14 @@ func (t *Thief) Take(path string) error {
 }
 
 // AddRing adds a node's key ring to those that Open tries.
-func (t *Thief) TakeRing(d layout.NodeDir) error {
+func (t *Thief) AddRing(d layout.NodeDir) error {
 	ring, err := d.Ring().Open()
 	t.rings = append(t.rings, ring)
 	return err
 }
 
 // ErrCannotDecrypt indicates that the collected files and key rings cannot decrypt a ciphertext.
-var ErrShut = errors.New("cannot decrypt the ciphertext with the collected files and key rings")
+var ErrCannotDecrypt = errors.New("cannot decrypt the ciphertext with the collected files and key rings")
 
 // Open decrypts a ciphertext with the collected key material, or returns [ErrCannotDecrypt].
 func (t *Thief) Open(blob []byte) ([]byte, error) {
@@ -69,7 +69,7 @@ func (t *Thief) Open(blob []byte) ([]byte, error) {
 	for _, ring := range t.rings {
 		binding := keyring.Binding{Partition: arn.PartitionOf(ring.Region()), Account: b.Key.Account, KeyID: b.Key.KeyID, ID: b.Key.Material, Spec: spec}
 		for _, leaf := range leaves() {
-			if !ring.Holds(leaf) {
+			if !ring.HasLeaf(leaf) {
 				continue
 			}
 			for wrapped := range t.wrapped {
@@ -85,7 +85,7 @@ func (t *Thief) Open(blob []byte) ([]byte, error) {
 			}
 		}
 	}
-	return nil, ErrShut
+	return nil, ErrCannotDecrypt
 }
 
 // leaves returns the key-tree leaves that can wrap a test's keys: the first 24 of each early Raft

@@ -35,7 +35,7 @@ type Begun struct {
 // Begin unwraps every key material with ring, the key ring of the old history, and fails with
 // [ErrWrongRing] if one does not decrypt. Material whose key-encryption key the ring has destroyed
 // was deleted after the snapshot and is reported in Lost.
-func Begin(in io.Reader, to string, ring *keyring.Ring, o keystore.Origin) (Begun, error) {
+func Begin(in io.Reader, to string, ring *keyring.Ring, o keystore.RewriteOptions) (Begun, error) {
 	return BeginWithSavedRing(in, to, ring, o, nil)
 }
 
@@ -44,7 +44,7 @@ func Begin(in io.Reader, to string, ring *keyring.Ring, o keystore.Origin) (Begu
 // An unrelated ring may have destroyed the same leaves, so unwrapping proves nothing if all
 // material is lost. In that case savedWith decides whether the ring belongs to the snapshot's
 // history. It is ignored if it is nil or describes another ring.
-func BeginWithSavedRing(in io.Reader, to string, ring *keyring.Ring, o keystore.Origin, savedWith *layout.Cluster) (b Begun, err error) {
+func BeginWithSavedRing(in io.Reader, to string, ring *keyring.Ring, o keystore.RewriteOptions, savedWith *layout.Cluster) (b Begun, err error) {
 	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return b, err
@@ -60,7 +60,7 @@ func BeginWithSavedRing(in io.Reader, to string, ring *keyring.Ring, o keystore.
 		destroyed int // Rewrite drops these materials before it calls Look
 	)
 	o.Opens = func(leaf uint64) bool {
-		held := ring.Holds(leaf)
+		held := ring.HasLeaf(leaf)
 		if !held {
 			destroyed++
 		}
@@ -78,7 +78,7 @@ func BeginWithSavedRing(in io.Reader, to string, ring *keyring.Ring, o keystore.
 	if err := b.acceptRing(ring, check, savedWith); err != nil {
 		return b, err
 	}
-	if b.Ring, err = ring.Reborn(b.Meta.ClusterID, nextLeaf, rand.Reader); err != nil {
+	if b.Ring, err = ring.Fork(b.Meta.ClusterID, nextLeaf, rand.Reader); err != nil {
 		return b, err
 	}
 	return b, out.Sync()

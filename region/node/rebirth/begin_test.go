@@ -42,8 +42,8 @@ func TestBeginChecksRing(t *testing.T) {
 
 	// keeping returns a copy of r that has destroyed all used leaves except the given ones.
 	keeping := func(r *keyring.Ring, kept ...uint64) *keyring.Ring {
-		c := must(r.Reborn(clusterID, next, rand.Reader))
-		if err := c.Keep(kept, next); err != nil {
+		c := must(r.Fork(clusterID, next, rand.Reader))
+		if err := c.DestroyExcept(kept, next); err != nil {
 			t.Fatal(err)
 		}
 		return c
@@ -70,7 +70,7 @@ func TestBeginChecksRing(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
-			b, err := rebirth.BeginWithSavedRing(bytes.NewReader(backup.Bytes()), filepath.Join(dir, "state"), c.ring, keystore.Origin{Domain: rebirth.Domain(east)}, c.savedWith)
+			b, err := rebirth.BeginWithSavedRing(bytes.NewReader(backup.Bytes()), filepath.Join(dir, "state"), c.ring, keystore.RewriteOptions{Domain: rebirth.Domain(east)}, c.savedWith)
 			if c.wrong {
 				if left := must(os.ReadDir(dir)); !errors.Is(err, rebirth.ErrWrongRing) || len(left) > 0 {
 					t.Errorf("got error %v and files %v, want ErrWrongRing and no files", err, left)

@@ -121,7 +121,7 @@ func (f *firstError) get() error {
 
 // Newer reports whether state a is more up to date than b. It compares the life (recovery epoch),
 // then the Raft term, then the Raft index.
-func Later(a, b keystore.Meta) bool {
+func Newer(a, b keystore.Meta) bool {
 	switch {
 	case a.Life != b.Life:
 		return a.Life > b.Life
@@ -133,7 +133,7 @@ func Later(a, b keystore.Meta) bool {
 
 // Install initializes the Raft log in a new node directory from the snapshot in file, with all
 // nodes of r as the Raft configuration.
-func Plant(d layout.NodeDir, r layout.Region, id, file string, m keystore.Meta) error {
+func Install(d layout.NodeDir, r layout.Region, id, file string, m keystore.Meta) error {
 	in, err := os.Open(file)
 	if err != nil {
 		return err

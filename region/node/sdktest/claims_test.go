@@ -31,7 +31,7 @@ func claims(t *testing.T, fx *fixture) {
 		URL: "http://127.0.0.1", Key: fx.cluster.Caller, HTTP: &http.Client{Transport: byRegion{fx}}, Heard: fx.recorder.recordError,
 	}, compare.Options{Regions: []string{"us-east-1", "eu-west-1"}, Patience: time.Minute, Note: t.Errorf})
 	ok(t, err)
-	all := compare.Counting{Words: true, SecondHand: true}
+	all := compare.Strictness{Words: true, SecondHand: true}
 	if *rewrite {
 		ok(t, os.WriteFile(knownDifferences, []byte(report.Differences(known, all).String()), 0o644))
 		return

@@ -23,7 +23,7 @@ func (fx *fixture) replicate(t *testing.T, in kms.ReplicateKeyInput, state types
 	in.ReplicaRegion = new(west)
 	out := must[kms.ReplicateKeyOutput](t)(fx.east.ReplicateKey(t.Context(), &in))
 	fx.cluster.Eventually("the replica is "+string(state), func() bool { return fx.stateOf(t, fx.west, in.KeyId) == state })
-	fx.cluster.Settled(west + "/1") // wait until the primary's Region has the replica's status
+	fx.cluster.AwaitReplication(west + "/1") // wait until the primary's Region has the replica's status
 	return out
 }
 
@@ -95,8 +95,8 @@ func partitioned(t *testing.T, fx *fixture) {
 	fx.replicate(t, kms.ReplicateKeyInput{KeyId: imported.KeyId}, types.KeyStatePendingImport)
 	must[kms.ImportKeyMaterialOutput](t)(fx.west.ImportKeyMaterial(ctx, oaepImportInput(t, fx.west, kms.ImportKeyMaterialInput{KeyId: imported.KeyId}, bytes.Repeat([]byte{7}, 32))))
 
-	fx.cluster.Settled(east + "/1")
-	fx.cluster.Settled(west + "/1")
+	fx.cluster.AwaitReplication(east + "/1")
+	fx.cluster.AwaitReplication(west + "/1")
 	fx.cluster.Faults(fault.Rule{Kind: fault.Partition, A: east, B: west})
 	must[kms.RotateKeyOnDemandOutput](t)(fx.east.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: rotates.KeyId}))
 	status := must[kms.GetKeyRotationStatusOutput](t)(fx.east.GetKeyRotationStatus(ctx, &kms.GetKeyRotationStatusInput{KeyId: rotates.KeyId}))

@@ -91,7 +91,7 @@ func (s *Server) Unfinished() int {
 }
 
 // Corrupt modifies the contents of a stored object.
-func (s *Server) Spoil(name string, change func([]byte) []byte) {
+func (s *Server) Corrupt(name string, change func([]byte) []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.files[name] = object{bytes: change(slices.Clone(s.files[name].bytes))}

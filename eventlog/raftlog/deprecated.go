@@ -1,0 +1,6 @@
+package raftlog
+
+// Where is the former name of [AddressResolver].
+//
+// Deprecated: Use [AddressResolver].
+type Where = AddressResolver

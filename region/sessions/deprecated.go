@@ -1,0 +1,6 @@
+package sessions
+
+// Keeper is the former name of [Store].
+//
+// Deprecated: Use [Store].
+type Keeper = Store

@@ -1,0 +1,6 @@
+package xks
+
+// Patience is the former name of [Timeout].
+//
+// Deprecated: Use [Timeout].
+const Patience = Timeout

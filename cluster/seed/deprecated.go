@@ -29,3 +29,8 @@ type Planted = Summary
 //
 // Deprecated: Use [Export].
 type Taken = Export
+
+// MaxBytes is the size limit that seed files had in earlier releases.
+//
+// Deprecated: Use [MaxFileBytes].
+const MaxBytes = 4 << 20

@@ -14,11 +14,11 @@ import (
 
 // Size limits of a seed file.
 const (
-	MaxBytes    = 64 << 20
-	maxKeys     = 100_000
-	maxAliases  = keyengine.MaxAliasesPerKey
-	maxReplicas = 20
-	maxTags     = keyengine.MaxTagsPerKey
+	MaxFileBytes = 64 << 20
+	maxKeys      = 100_000
+	maxAliases   = keyengine.MaxAliasesPerKey
+	maxReplicas  = 20
+	maxTags      = keyengine.MaxTagsPerKey
 )
 
 // DefaultAccount is the account ID of keys without an accountId field.
@@ -86,7 +86,7 @@ func (x *Replica) member() member {
 // key spec.
 func Parse(text []byte, primitives primitive.Set) (*File, error) {
 	r := &reader{primitives: primitives, file: new(File), seen: map[string]int{}}
-	root, err := r.Open(text, MaxBytes)
+	root, err := r.Open(text, MaxFileBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -95,9 +95,9 @@ func (t *Export) header(url string, regions []string) []byte {
 // verify checks that a cluster can load the generated file, and that parsing it yields the keys
 // encoded in body.
 func (t *Export) verify(body []byte, primitives primitive.Set) error {
-	if len(t.File) > MaxBytes || t.Keys > maxKeys || len(t.Regions) > layout.MaxRegions {
+	if len(t.File) > MaxFileBytes || t.Keys > maxKeys || len(t.Regions) > layout.MaxRegions {
 		return fmt.Errorf("found %d keys in %d Regions (%d MiB), but a seed file holds at most %d keys in %d Regions (%d MiB): read fewer Regions",
-			t.Keys, len(t.Regions), len(t.File)>>20, maxKeys, layout.MaxRegions, MaxBytes>>20)
+			t.Keys, len(t.Regions), len(t.File)>>20, maxKeys, layout.MaxRegions, MaxFileBytes>>20)
 	}
 	parsed, err := Parse(t.File, primitives)
 	if err == nil {

@@ -81,7 +81,7 @@ func TestParseSizeLimits(t *testing.T) {
 	if _, err := seed.Parse([]byte(many), builtin.Set()); err == nil || !strings.Contains(err.Error(), "100001 items") {
 		t.Errorf("too many keys: %v", err)
 	}
-	if _, err := seed.Parse(make([]byte, seed.MaxBytes+1), builtin.Set()); err == nil {
+	if _, err := seed.Parse(make([]byte, seed.MaxFileBytes+1), builtin.Set()); err == nil {
 		t.Error("too many bytes: no error")
 	}
 	some := "keys:\n" + strings.Repeat("  - {}\n", 100)

@@ -210,7 +210,7 @@ func readSeeds(path string) (*seed.File, error) {
 	if path == "" {
 		return nil, nil
 	}
-	text, err := textfile.ReadFile(os.Open, path, seed.MaxBytes)
+	text, err := textfile.ReadFile(os.Open, path, seed.MaxFileBytes)
 	if err != nil {
 		return nil, fmt.Errorf("%w: --seed-file: %w", cluster.ErrUsage, err)
 	}

@@ -273,7 +273,7 @@ func (m *Manager) write(ctx context.Context, file string) (info Info, err error)
 		case err == nil || errors.As(err, new(nodeError)):
 			return err
 		case errors.Is(err, fs.ErrExist):
-			return usagef("%s is there already: it is left as it is", file)
+			return usagef("%s already exists and was not changed", file)
 		default:
 			return fmt.Errorf("backup of %s: %w: nothing was left there; make room, or name another place", m.Name, err)
 		}

@@ -1,286 +1,67 @@
-# `make` alone lists what there is to make. Everything is pure Go, so cgo is off, except for the race
-# detector, which needs it.
+# Run `make` to list the targets. Meridian is pure Go, so cgo is disabled except for the race
+# detector and the PKCS #11 tests.
 
 SHELL       := bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 
 export CGO_ENABLED ?= 0
-# So the image, releases and other clones find in Go's cache what was compiled once.
+# With -trimpath, the image, releases and other clones share one build cache.
 export GOFLAGS ?= -trimpath
-# Property tests draw the same cases each time: some also check that their cases were varied enough. 0 draws new ones.
+# A fixed seed keeps property tests reproducible, which matters because some of them also assert
+# that their cases were varied enough. RAPID_SEED=0 picks a random seed.
 export RAPID_SEED ?= 1
 
 GO      ?= go
 TOOL    := $(GO) tool -modfile=scripts/tools/go.mod
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 
-# How long `make sim` looks for a seed that breaks the protocol, in seconds, and how long each fuzz target runs.
-SIM_SECONDS  ?= 60
-FUZZ_TIME    ?= 10s
-HOSTILE_TIME ?= 60s
-SEARCH_TIME  ?= 10m
-SEARCH_SEED  ?= $(shell date +%s)
-LINEAR_CALLS ?= 100000
+# Durations and sizes of the long-running targets.
+SIM_SECONDS   ?= 60
+FUZZ_TIME     ?= 10s
+HOSTILE_TIME  ?= 60s
+SEARCH_TIME   ?= 10m
+SEARCH_SEED   ?= $(shell date +%s)
+LINEAR_CALLS  ?= 100000
 FRESH_CHANGES ?= 10000
-FAILOVERS    ?= 50
-PLUGINS      ?=
-# The program of an earlier version, for `make upgrade` and `make replicas`.
-BEFORE       ?=
-REPLICAS     ?= 10000
-KEYS         ?= 1000000
-# How long `make chaos` breaks a cluster, the page it leaves, and what else it is told, such as --seed 7.
+FAILOVERS     ?= 50
+REPLICAS      ?= 10000
+KEYS          ?= 1000000
+# A Terraform filesystem mirror that contains hashicorp/aws.
+PLUGINS ?=
+# The binary of an earlier release, for upgrade tests and as a benchmark baseline.
+BEFORE ?=
+# The duration, HTML report and extra flags (such as --seed 7) of `make chaos`.
 CHAOS_TIME   ?= 3m
 CHAOS_REPORT ?= bin/chaos.html
 CHAOS_FLAGS  ?=
-# The page that `make bench` leaves, the port of its cluster, and what else it is told, such as --calls Encrypt.
+# The HTML report, cluster port and extra flags (such as --calls Encrypt) of `make bench`.
 BENCH_REPORT ?= bin/bench.html
 BENCH_PORT   ?= 9300
 BENCH_FLAGS  ?=
-# A package that runs longer than this hangs.
+# A package whose tests run longer than this is assumed to hang.
 TEST_TIMEOUT ?= 12m
 E2E          := ./cluster/e2e
 
-.PHONY: help
-help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z][a-z0-9-]*:.*## / {printf "  make %-10s %s\n", $$1, $$2}' Makefile
+##@ Everyday
 
 .PHONY: build
-build: ## compile everything, and the program to bin/meridian
+build: ## compile all packages and build bin/meridian
 	$(GO) build ./...
 	$(GO) build -ldflags '-X main.version=$(VERSION)' -o bin/ ./cmd/meridian
 
-# How programs are built that others get: the same source gives the same bytes.
-FOR_OTHERS := -trimpath -buildvcs=false -ldflags '-s -w -buildid= -X main.version=$(VERSION)'
-
-# $(call distributable,SYSTEM,DIR) builds DIR/meridian for a system such as linux-amd64, with its licence notices.
-distributable = GOOS=$(word 1,$(subst -, ,$(1))) GOARCH=$(word 2,$(subst -, ,$(1))) $(GO) build $(FOR_OTHERS) -o $(2)/meridian ./cmd/meridian \
-	&& $(GO) run ./scripts/notices -system $(1) -o $(2) ./cmd/meridian
-
-# What image holds: linux on these processors, such as "amd64 arm64"; the first has the plain tag.
-IMAGE      ?= meridian:latest
-IMAGE_ARCH ?= $(shell $(GO) env GOARCH)
-
-.PHONY: image
-image: ## the container image bin/image/meridian.tar, with no engine; `docker load` and `podman load` read it
-	$(foreach arch,$(IMAGE_ARCH),$(call distributable,linux-$(arch),bin/image/$(arch)) &&) true
-	$(GO) run ./scripts/image -o bin/image/meridian.tar -tag $(IMAGE) $(foreach arch,$(IMAGE_ARCH),$(arch)=bin/image/$(arch)/meridian)
-
-# The systems that release has archives for.
-RELEASE ?= linux-amd64 linux-arm64 darwin-amd64 darwin-arm64
-
-.PHONY: release
-release: build ## an archive for each system of RELEASE in bin/release, with checksums, an SBOM, licence notices and shell completions
-	rm -rf bin/release && mkdir -p bin/release/common/completions
-	cp -r CHANGELOG.md ARCHITECTURE.md docs bin/release/common
-	sed 's|](../../|](|g' scripts/release/README.md >bin/release/common/README.md
-	mkdir bin/release/common/cluster && cp -r cluster/examples cluster/deploy cluster/packages bin/release/common/cluster # which the manual shows
-	for shell in bash zsh fish; do bin/meridian completion $$shell >bin/release/common/completions/meridian.$$shell; done
-	$(foreach system,$(RELEASE),$(call distributable,$(system),bin/release/$(system)) &&) true
-	$(GO) run ./scripts/release -version $(VERSION) $(RELEASE)
-
-# The system that packages are for: one of those of RELEASE.
-PACKAGES ?= $(shell $(GO) env GOOS)-$(shell $(GO) env GOARCH)
-
-.PHONY: packages
-packages: ## a wheel with a pytest fixture and an npm package, with the program, in bin/packages; pip and npm install them from these files
-	rm -rf bin/packages
-	$(call distributable,$(PACKAGES),bin/packages/build)
-	$(GO) run ./scripts/packages -version $(VERSION) -system $(PACKAGES) -program bin/packages/build/meridian
-	rm -r bin/packages/build
-
-SITE := bin/site
-# Without inlining the program is an eighth smaller.
-SMALL := -trimpath -gcflags=all=-l -ldflags '-s -w'
-
-.PHONY: site
-site: ## the console and the stories as a static page, bin/site, that runs the engine in the visitor's browser (needs xz)
-	rm -rf $(SITE) && mkdir -p $(SITE)
-	cp cluster/console/page/*.{js,css,svg,woff2,LICENSE} cluster/playground/page/* "$$($(GO) env GOROOT)/lib/wasm/wasm_exec.js" $(SITE)
-	sed -e 's|/_meridian/console/||' -e 's|^\(<script type="module" src="\)console.js|\1world.js"></script>\n&|' cluster/console/page/index.html >$(SITE)/index.html
-	GOOS=js GOARCH=wasm $(GO) build $(SMALL) -o $(SITE)/playground ./cmd/playground
-	$(GO) run ./scripts/notices -system js-wasm -o $(SITE) ./cmd/playground
-	$(GO) run ./cmd/playground >$(SITE)/first.json
-	xz --lzma2=dict=32MiB --check=crc32 <$(SITE)/playground >$(SITE)/playground.bin && rm $(SITE)/playground
-
-# No result comes from Go's cache, which does not see that the program changed that the end-to-end tests build.
+# -count=1 disables the test cache, which cannot detect a change to the binary that the end-to-end
+# tests build.
 .PHONY: test
-test: ## the tests, with the end-to-end tests but for the drills: about four minutes on two cores, once they are compiled
+test: ## run the unit, integration and end-to-end tests
 	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./...
-
-# The judge of what keeps people out of a page; without npm it is left out.
-AXE := bin/axe/node_modules/axe-core/axe.min.js
-
-.PHONY: browser
-browser: site ## the console and the site in a real Chromium, by mouse, by keyboard, and judged by axe-core (needs Chromium, or says that it was skipped)
-	@[ -e $(AXE) ] || npm install --prefix bin/axe --no-audit --no-fund --silent axe-core@4.14.1 || echo "left out: axe-core, which npm cannot install here"
-	MERIDIAN_SITE=$(CURDIR)/$(SITE) MERIDIAN_AXE=$$(realpath -qe $(AXE)) $(GO) test -count=1 -v -parallel 4 -tags browser ./cluster/console/browser | grep -v '^=== '
-
-.PHONY: lessons
-lessons: ## make browser, and every lesson at three widths, by mouse and by keyboard, and typed with the AWS CLI: some minutes
-	MERIDIAN_LESSONS=all $(MAKE) --no-print-directory browser
-	MERIDIAN_LESSONS=all $(GO) test -count=1 -run '^TestLessonsTyped$$' $(E2E)
-
-.PHONY: examples
-examples: packages ## the examples of tests that use Meridian: Go, pytest and Node.js, as far as they are installed
-	cluster/examples/run.sh
-
-.PHONY: container
-container: ## the image under podman, killed and started again (root, podman and runc, or says that it was skipped)
-	MERIDIAN_CONTAINER=1 $(GO) test -count=1 -v -run '^TestContainer$$' ./scripts/image
-
-.PHONY: hosts
-hosts: ## three Regions on nine machines, each a network namespace: cut, lost, replaced, upgraded (from BEFORE) and in chaos (root on Linux, iproute2, iptables)
-	MERIDIAN_HOSTS=9 MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GO) test -count=1 -v -run '^TestNineMachines$$' $(E2E)
-
-.PHONY: e2e
-e2e: ## the end-to-end tests of make test alone: real processes on loopback, killed, cut off and started again
-	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) $(E2E)
-
-.PHONY: drills
-drills: ## the long stories on real processes: the loss of a Region as the manual types it, an upgrade, chaos, sealed nodes
-	MERIDIAN_DRILLS=1 $(GO) test -count=1 -run '^Test(Drill|MixedVersions|Chaos|SealedNodes|ServeWithAWSCLI)$$' -timeout $(TEST_TIMEOUT) $(E2E)
-
-# With more processors the detector of Go 1.26 can crash in virtual time; golang/go#78156 reports the like.
-.PHONY: race
-race: ## all tests under the race detector (needs a C compiler, slow)
-	CGO_ENABLED=1 $(GO) test -race -cpu 1 -timeout 30m ./...
-
-.PHONY: sim
-sim: build ## SIM_SECONDS of simulated seeds of the protocol between Regions, new ones each time
-	first=$$(date +%s)000000; \
-	bin/meridian sim --seed $$first --for $$(($(SIM_SECONDS) * 500))ms; \
-	bin/meridian sim --seed $$first --for $$(($(SIM_SECONDS) * 500))ms --hostile
-
-.PHONY: scenarios
-scenarios: ## every scenario of the library in all three worlds; prints which ran where: some minutes
-	MERIDIAN_SCENARIOS=all $(GO) test -count=1 -v -run '^(TestLibraryInTheSimulation|TestInThisProcess)$$' -timeout 20m ./cluster/scenario
-	MERIDIAN_SCENARIOS=all $(GO) test -count=1 -v -run '^TestScenarios$$' -timeout 20m $(E2E)
-
-.PHONY: slowlink
-slowlink: ## a hand-off on a link of twelve seconds each way, on real processes: two minutes
-	MERIDIAN_SCENARIOS=a-hand-off-over-a-slow-link $(GO) test -count=1 -v -run '^TestScenarios$$' $(E2E)
-
-.PHONY: terraform
-terraform: ## the life of keys under Terraform (PLUGINS: a folder that mirrors hashicorp/aws): minutes
-	MERIDIAN_TERRAFORM_PLUGINS=$(PLUGINS) $(GO) test -count=1 -v -run '^TestTerraform' -timeout 40m $(E2E)
-
-# Tests of whole clusters in virtual time. What each node says is in bin/nodes.log, and the rest on the terminal.
-virtually = MERIDIAN_SEARCH_SEED=$(SEARCH_SEED) $(GO) test -count=1 -v -timeout 0 -run '^$(1)$$' ./cluster/chaos \
-	| { mkdir -p bin; tee bin/nodes.log; } | grep -v '^=== \| nodetest.go:'
-
-.PHONY: search
-search: ## SEARCH_TIME of clusters that are drawn, and broken in every way, in virtual time (SEARCH_SEED: the first one)
-	MERIDIAN_SEARCH_FOR=$(SEARCH_TIME) $(call virtually,TestSearch)
-
-.PHONY: linear
-linear: ## LINEAR_CALLS calls of one Region through kills, cuts and nodes that come and go, judged with porcupine, in virtual time
-	MERIDIAN_LINEAR_CALLS=$(LINEAR_CALLS) $(call virtually,TestLinearizable)
-
-.PHONY: fresh
-fresh: ## FRESH_CHANGES changes of each of six kinds, each used at once at every node, through the same, in virtual time
-	MERIDIAN_FRESH_CHANGES=$(FRESH_CHANGES) $(call virtually,TestChangesCountAtOnce)
-
-.PHONY: failover
-failover: ## FAILOVERS times kill -9 of a leader: how long there is no leader, and no write can be made
-	MERIDIAN_FAILOVERS=$(FAILOVERS) $(GO) test -count=1 -v -run '^TestFailover$$' -timeout 0 $(E2E)
-
-.PHONY: stores
-stores: ## Encrypt with an external key beside what its proxy can do, and with ordinary keys while the proxy hangs
-	MERIDIAN_STORE_TURN=3s $(GO) test -count=1 -v -run '^TestKeyStoreSpeed$$' $(E2E)
-
-.PHONY: upgrade
-upgrade: ## a cluster under load goes over from an earlier version, the program BEFORE, to this one: no call may fail
-	MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GO) test -count=1 -v -run '^TestUpgrade$$' $(E2E)
-
-# $(call apicheck,FLAGS) runs scripts/apicheck on both importable modules.
-apicheck = $(GO) -C scripts/apicheck run . $(1) ../.. released/meridian.txt \
-	&& $(GO) -C scripts/apicheck run . $(1) ../../cluster/testcontainers released/testcontainers.txt
-
-.PHONY: api
-api: ## fail if the exported Go API is incompatible with the last release
-	$(GO) -C scripts/apicheck test ./...
-	$(call apicheck)
-
-.PHONY: released
-released: api ## at a release: record the data, responses and command line of the binary BEFORE under the name NAME, and the Go API of this tree
-	MERIDIAN_BEFORE=$(abspath $(BEFORE)) MERIDIAN_RELEASE=$(NAME) $(GO) test -count=1 -v -run '^TestKeep$$' ./cluster/released
-	$(GO) test -count=1 -run '^TestReleasedInterfaceIsPreserved$$' ./cmd/meridian -release $(NAME)
-	$(call apicheck,-write)
-
-.PHONY: replicas
-replicas: ## REPLICAS keys with a replica each: how far behind the last one is, messages and CPU a key; with BEFORE also of that program
-	MERIDIAN_REPLICAS=$(REPLICAS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GO) test -count=1 -v -run '^TestReplicasKeepUp$$' -timeout 0 $(E2E)
-
-.PHONY: keys
-keys: ## a Region of KEYS keys: start after kill -9, lists, memory, disk; then REPLICAS of them in a new Region (KEYS_IN: a folder to keep the cluster in)
-	MERIDIAN_KEYS=$(KEYS) MERIDIAN_REPLICAS=$(REPLICAS) MERIDIAN_KEYS_IN=$(abspath $(KEYS_IN)) $(GO) test -count=1 -v -run '^TestManyKeys$$' -timeout 0 $(E2E)
-
-.PHONY: powerloss
-powerloss: ## 500 histories of power losses in virtual time, twice, and 900 damaged files: about 35 minutes
-	MERIDIAN_CRASH_SEEDS=500 $(GO) test -count=1 -v -run '^TestPowerLoss' -timeout 0 ./eventlog/raftlog
-	MERIDIAN_CRASH_SEEDS=900 $(GO) test -count=1 -v -run '^TestDamage$$' -timeout 0 ./eventlog/raftlog
-
-.PHONY: snapshots
-snapshots: ## time, size and memory of snapshots of 10^4, 10^5 and 10^6 keys: ten minutes of a core, 10 GB of disk
-	MERIDIAN_SNAPSHOT_KEYS=10000,100000,1000000 $(GO) test -count=1 -v -run '^TestSizes$$' -timeout 0 ./region
-
-.PHONY: powerloss-real
-powerloss-real: ## 50 power losses of a node on a file system of its own (Linux, root)
-	MERIDIAN_POWER_LOSSES=50 $(GO) test -count=1 -v -run '^TestRealPowerLoss$$' -timeout 0 $(E2E)
-
-.PHONY: mutants
-mutants: ## every planted fault of the protocol must be found by a test
-	MERIDIAN_MUTANTS=1 $(GO) test -count=1 -v -run '^TestMutants$$' -timeout 60m ./keyengine/family ./replication/relay ./region/lease
-
-.PHONY: levels
-levels: ## the tests of feature levels by a program that knows one level more
-	$(GO) test -tags nextlevel -run 'Level' ./eventlog/codec ./replication ./region
-
-.PHONY: softhsm
-softhsm: ## the tests of CloudHSM clusters, and of root keys in tokens, with SoftHSM 2 (needs it and a C compiler, or says that it was skipped)
-	@if command -v softhsm2-util && command -v cc; then CGO_ENABLED=1 $(GO) test -tags softhsm,pkcs11 ./region/hsm ./region/rootlock; \
-	else echo "softhsm: skipped, because SoftHSM 2 or a C compiler is not installed"; fi
-
-.PHONY: fuzz
-fuzz: ## FUZZ_TIME for every fuzz target
-	scripts/fuzz.sh $(FUZZ_TIME)
-
-.PHONY: hostile
-hostile: ## HOSTILE_TIME of hostile requests, drawn from a seed that is printed, against a whole Region
-	MERIDIAN_HOSTILE=$(HOSTILE_TIME) $(GO) test -count=1 -v -timeout 0 -run '^TestHostileMixtures$$' ./region
-
-.PHONY: chaos
-chaos: build ## CHAOS_TIME of faults on a cluster under load, judged; leaves the page CHAOS_REPORT
-	bin/meridian chaos --for $(CHAOS_TIME) --report $(CHAOS_REPORT) --record bin/chaos.jsonl $(CHAOS_FLAGS)
-
-.PHONY: bench
-bench: build ## what a call costs a new cluster, beside a server that does only what must be done; leaves the page BENCH_REPORT
-	dir=$$(mktemp -d); trap 'bin/meridian down --purge --data "$$dir"; rm -rf "$$dir"' EXIT; \
-	bin/meridian up --detach --data "$$dir" --port $(BENCH_PORT); \
-	bin/meridian bench --data "$$dir" --report $(BENCH_REPORT) $(BENCH_FLAGS)
-
-.PHONY: microbench
-microbench: ## the benchmarks of single packages, six times, to compare with benchstat
-	$(GO) test -run '^$$' -bench . -benchmem -count 6 ./...
-
-.PHONY: cover
-cover: ## statement coverage, with a page in coverage/index.html
-	mkdir -p coverage
-	$(GO) test -coverpkg=./... -coverprofile=coverage/all.out $$($(GO) list ./... | grep -v '/cluster/e2e$$')
-	$(GO) tool cover -html=coverage/all.out -o coverage/index.html
-	$(GO) tool cover -func=coverage/all.out | tail -n 1
-
-.PHONY: generate
-generate: ## write the generated files again
-	$(GO) generate ./...
 
 .PHONY: format
 format: ## format all Go files
 	$(TOOL) gofumpt -l -w .
 
 .PHONY: lint
-lint: ## formatting, vet, staticcheck, outdated idioms, the floors, what must compile for a browser
+lint: ## run gofumpt, vet, staticcheck, go fix and the architecture rules, and compile for WebAssembly
 	scripts/unformatted.sh
 	$(GO) vet ./...
 	$(GO) -C scripts/apicheck vet ./...
@@ -289,22 +70,270 @@ lint: ## formatting, vet, staticcheck, outdated idioms, the floors, what must co
 	$(GO) test -count=1 ./scripts/archtest
 	GOOS=js GOARCH=wasm $(GO) build $(SMALL) -o /dev/null ./cmd/playground
 
-.PHONY: tidy
-tidy: ## go.mod and go.sum say what the code needs, no more and no less
-	$(GO) mod tidy -diff
-	$(GO) -C scripts/apicheck mod tidy -diff
-	$(GO) mod verify
-
-# `make check TESTED=1` leaves out the tests, for who has just run them. With FUZZ_TIME=0 no new inputs are tried; the tests have those that are known.
+# TESTED=1 skips `make test`. FUZZ_TIME=0 skips fuzzing; the tests still run the seed corpora.
 .PHONY: check
-check: lint tidy api ## everything that must hold before a change goes in: lint, API compatibility, generated files, tests, mutants, drills, fuzz
+check: lint tidy api ## run everything that must pass before a change is merged
 	scripts/unchanged.sh $(MAKE) --no-print-directory generate
 	$(if $(TESTED),,$(MAKE) --no-print-directory test)
 	$(MAKE) --no-print-directory mutants
 	$(MAKE) --no-print-directory levels
 	$(MAKE) --no-print-directory drills
+	$(MAKE) --no-print-directory race-core
 	$(if $(filter 0,$(FUZZ_TIME)),,$(MAKE) --no-print-directory fuzz)
 
+.PHONY: help
+help: ## list the targets
+	@awk -F ':.*## ' '/^##@ / {printf "\n%s\n", substr($$0, 5)} /^[a-z][a-z0-9-]*:.*## / {printf "  make %-15s %s\n", $$1, $$2}' Makefile
+
 .PHONY: clean
-clean: ## remove what was built here; a cluster's data in .meridian stays
+clean: ## remove build output (cluster data in .meridian is kept)
 	rm -rf bin coverage
+
+##@ Parts of make check
+
+.PHONY: tidy
+tidy: ## check that go.mod and go.sum are tidy
+	$(GO) mod tidy -diff
+	$(GO) -C scripts/apicheck mod tidy -diff
+	$(GO) mod verify
+
+# $(call apicheck,FLAGS) runs scripts/apicheck on both importable modules.
+apicheck = $(GO) -C scripts/apicheck run . $(1) ../.. released/meridian.txt \
+	&& $(GO) -C scripts/apicheck run . $(1) ../../cluster/testcontainers released/testcontainers.txt
+
+.PHONY: api
+api: ## check that the exported Go API is compatible with the last release
+	$(GO) -C scripts/apicheck test ./...
+	$(call apicheck)
+
+.PHONY: generate
+generate: ## regenerate the generated files
+	$(GO) generate ./...
+
+.PHONY: e2e
+e2e: ## run only the end-to-end tests: real processes on loopback
+	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) $(E2E)
+
+.PHONY: mutants
+mutants: ## check that the tests detect every injected protocol defect
+	MERIDIAN_MUTANTS=1 $(GO) test -count=1 -v -run '^TestMutants$$' -timeout 60m ./keyengine/family ./replication/relay ./region/lease
+
+.PHONY: levels
+levels: ## run the feature level tests with a build that supports one more level
+	$(GO) test -tags nextlevel -run 'Level' ./eventlog/codec ./replication ./region
+
+.PHONY: drills
+drills: ## run the slow end-to-end tests: Region loss, upgrade, chaos, sealed nodes
+	MERIDIAN_DRILLS=1 $(GO) test -count=1 -run '^Test(Drill|MixedVersions|Chaos|SealedNodes|ServeWithAWSCLI)$$' -timeout $(TEST_TIMEOUT) $(E2E)
+
+RACE_PACKAGES := ./eventlog/memlog ./eventlog/raftlog ./eventlog/seldom ./replication/membus ./replication/natsbus \
+	./region/audit ./region/fault ./region/forward ./region/httpserver ./region/mux ./region/network/memnet \
+	./region ./cluster/frontdoor ./cluster/inprocess ./cluster/kmstest
+
+# With more than one processor, Go 1.26's race detector can crash under testing/synctest. See
+# golang/go#78156 for a similar report.
+.PHONY: race-core
+race-core: ## run the tests of the concurrent packages under the race detector (needs a C compiler)
+	CGO_ENABLED=1 $(GO) test -race -cpu 1 -count=1 -timeout 20m $(RACE_PACKAGES)
+	CGO_ENABLED=1 $(GO) test -race -cpu 1 -count=1 -run Concurrent ./cluster
+
+.PHONY: fuzz
+fuzz: ## run every fuzz target for FUZZ_TIME
+	scripts/fuzz.sh $(FUZZ_TIME)
+
+##@ Tests that need other tools
+
+.PHONY: examples
+examples: packages ## run the Go, pytest and Node.js examples against the built packages
+	cluster/examples/run.sh
+
+# The accessibility checker. Its checks are skipped if npm cannot install it.
+AXE := bin/axe/node_modules/axe-core/axe.min.js
+
+.PHONY: browser
+browser: site ## test the console and the site in Chromium, with axe-core
+	@[ -e $(AXE) ] || npm install --prefix bin/axe --no-audit --no-fund --silent axe-core@4.14.1 || echo "skipped: accessibility checks, because npm cannot install axe-core"
+	MERIDIAN_SITE=$(CURDIR)/$(SITE) MERIDIAN_AXE=$$(realpath -qe $(AXE)) $(GO) test -count=1 -v -parallel 4 -tags browser ./cluster/console/browser | grep -v '^=== '
+
+.PHONY: lessons
+lessons: ## run every lesson in the browser at three widths, and with the AWS CLI
+	MERIDIAN_LESSONS=all $(MAKE) --no-print-directory browser
+	MERIDIAN_LESSONS=all $(GO) test -count=1 -run '^TestLessonsTyped$$' $(E2E)
+
+.PHONY: softhsm
+softhsm: ## test CloudHSM key stores and PKCS #11 root keys with SoftHSM 2
+	@if command -v softhsm2-util && command -v cc; then CGO_ENABLED=1 $(GO) test -tags softhsm,pkcs11 ./region/hsm ./region/rootlock; \
+	else echo "softhsm: skipped, because SoftHSM 2 or a C compiler is not installed"; fi
+
+.PHONY: terraform
+terraform: ## run the key lifecycle under Terraform (set PLUGINS)
+	MERIDIAN_TERRAFORM_PLUGINS=$(PLUGINS) $(GO) test -count=1 -v -run '^TestTerraform' -timeout 40m $(E2E)
+
+.PHONY: container
+container: ## kill and restart the image under podman (needs root and runc)
+	MERIDIAN_CONTAINER=1 $(GO) test -count=1 -v -run '^TestContainer$$' ./scripts/image
+
+.PHONY: hosts
+hosts: ## test three Regions in nine network namespaces (needs root, iproute2, iptables)
+	MERIDIAN_HOSTS=9 MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GO) test -count=1 -v -run '^TestNineMachines$$' $(E2E)
+
+.PHONY: powerloss-real
+powerloss-real: ## simulate 50 power losses of a node on a real file system (needs root)
+	MERIDIAN_POWER_LOSSES=50 $(GO) test -count=1 -v -run '^TestRealPowerLoss$$' -timeout 0 $(E2E)
+
+.PHONY: vuln
+vuln: ## scan for known vulnerabilities (needs access to the Go vulnerability database)
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
+
+##@ Long-running tests
+
+.PHONY: race
+race: ## run all tests under the race detector (needs a C compiler)
+	CGO_ENABLED=1 $(GO) test -race -cpu 1 -timeout 30m ./...
+
+.PHONY: sim
+sim: build ## simulate the replication protocol with fresh seeds for SIM_SECONDS
+	first=$$(date +%s)000000; \
+	bin/meridian sim --seed $$first --for $$(($(SIM_SECONDS) * 500))ms; \
+	bin/meridian sim --seed $$first --for $$(($(SIM_SECONDS) * 500))ms --hostile
+
+.PHONY: scenarios
+scenarios: ## run every scenario of the library on all three backends
+	MERIDIAN_SCENARIOS=all $(GO) test -count=1 -v -run '^(TestLibraryInTheSimulation|TestInThisProcess)$$' -timeout 20m ./cluster/scenario
+	MERIDIAN_SCENARIOS=all $(GO) test -count=1 -v -run '^TestScenarios$$' -timeout 20m $(E2E)
+
+.PHONY: slowlink
+slowlink: ## hand off a primary over a link with 12 s of latency, on real processes
+	MERIDIAN_SCENARIOS=a-hand-off-over-a-slow-link $(GO) test -count=1 -v -run '^TestScenarios$$' $(E2E)
+
+# $(call in_virtual_time,TEST) runs a whole-cluster test in virtual time. Node logs go to bin/nodes.log.
+in_virtual_time = MERIDIAN_SEARCH_SEED=$(SEARCH_SEED) $(GO) test -count=1 -v -timeout 0 -run '^$(1)$$' ./cluster/chaos \
+	| { mkdir -p bin; tee bin/nodes.log; } | grep -v '^=== \| nodetest.go:'
+
+.PHONY: search
+search: ## run random clusters and faults in virtual time for SEARCH_TIME, from SEARCH_SEED
+	MERIDIAN_SEARCH_FOR=$(SEARCH_TIME) $(call in_virtual_time,TestSearch)
+
+.PHONY: linear
+linear: ## check LINEAR_CALLS requests under faults for linearizability, in virtual time
+	MERIDIAN_LINEAR_CALLS=$(LINEAR_CALLS) $(call in_virtual_time,TestLinearizable)
+
+.PHONY: fresh
+fresh: ## check read-your-writes at every node for FRESH_CHANGES changes of each kind, in virtual time
+	MERIDIAN_FRESH_CHANGES=$(FRESH_CHANGES) $(call in_virtual_time,TestChangesCountAtOnce)
+
+.PHONY: hostile
+hostile: ## send random malformed requests to a Region for HOSTILE_TIME
+	MERIDIAN_HOSTILE=$(HOSTILE_TIME) $(GO) test -count=1 -v -timeout 0 -run '^TestHostileMixtures$$' ./region
+
+.PHONY: chaos
+chaos: build ## inject faults into a cluster under load for CHAOS_TIME and write CHAOS_REPORT
+	bin/meridian chaos --for $(CHAOS_TIME) --report $(CHAOS_REPORT) --record bin/chaos.jsonl $(CHAOS_FLAGS)
+
+.PHONY: powerloss
+powerloss: ## simulate 1,000 power-loss histories and 900 damaged files (about 35 minutes)
+	MERIDIAN_CRASH_SEEDS=500 $(GO) test -count=1 -v -run '^TestPowerLoss' -timeout 0 ./eventlog/raftlog
+	MERIDIAN_CRASH_SEEDS=900 $(GO) test -count=1 -v -run '^TestDamage$$' -timeout 0 ./eventlog/raftlog
+
+.PHONY: upgrade
+upgrade: ## upgrade a cluster under load from the binary BEFORE; no request may fail
+	MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GO) test -count=1 -v -run '^TestUpgrade$$' $(E2E)
+
+.PHONY: cover
+cover: ## write statement coverage to coverage/index.html
+	mkdir -p coverage
+	$(GO) test -coverpkg=./... -coverprofile=coverage/all.out $$($(GO) list ./... | grep -v '/cluster/e2e$$')
+	$(GO) tool cover -html=coverage/all.out -o coverage/index.html
+	$(GO) tool cover -func=coverage/all.out | tail -n 1
+
+##@ Benchmarks
+
+.PHONY: bench
+bench: build ## benchmark a new cluster against a minimal baseline server and write BENCH_REPORT
+	dir=$$(mktemp -d); trap 'bin/meridian down --purge --data "$$dir"; rm -rf "$$dir"' EXIT; \
+	bin/meridian up --detach --data "$$dir" --port $(BENCH_PORT); \
+	bin/meridian bench --data "$$dir" --report $(BENCH_REPORT) $(BENCH_FLAGS)
+
+.PHONY: microbench
+microbench: ## run the package benchmarks six times, for benchstat
+	$(GO) test -run '^$$' -bench . -benchmem -count 6 ./...
+
+.PHONY: failover
+failover: ## measure the leaderless and write-unavailable time over FAILOVERS leader kills
+	MERIDIAN_FAILOVERS=$(FAILOVERS) $(GO) test -count=1 -v -run '^TestFailover$$' -timeout 0 $(E2E)
+
+.PHONY: replicas
+replicas: ## measure lag, messages and CPU for REPLICAS replicated keys (and for BEFORE, if set)
+	MERIDIAN_REPLICAS=$(REPLICAS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GO) test -count=1 -v -run '^TestReplicasKeepUp$$' -timeout 0 $(E2E)
+
+.PHONY: keys
+keys: ## measure a Region with KEYS keys: restart, lists, memory, disk (KEYS_IN keeps the data)
+	MERIDIAN_KEYS=$(KEYS) MERIDIAN_REPLICAS=$(REPLICAS) MERIDIAN_KEYS_IN=$(abspath $(KEYS_IN)) $(GO) test -count=1 -v -run '^TestManyKeys$$' -timeout 0 $(E2E)
+
+.PHONY: snapshots
+snapshots: ## measure snapshots of 10^4 to 10^6 keys (ten minutes, 10 GB of disk)
+	MERIDIAN_SNAPSHOT_KEYS=10000,100000,1000000 $(GO) test -count=1 -v -run '^TestSizes$$' -timeout 0 ./region
+
+.PHONY: stores
+stores: ## measure Encrypt with external keys, and with ordinary keys while the proxy hangs
+	MERIDIAN_STORE_TURN=3s $(GO) test -count=1 -v -run '^TestKeyStoreSpeed$$' $(E2E)
+
+##@ Distribution
+
+# Flags for reproducible builds of distributed binaries.
+DIST_FLAGS := -trimpath -buildvcs=false -ldflags '-s -w -buildid= -X main.version=$(VERSION)'
+
+# $(call distributable,SYSTEM,DIR) builds DIR/meridian for a system such as linux-amd64, with its licence notices.
+distributable = GOOS=$(word 1,$(subst -, ,$(1))) GOARCH=$(word 2,$(subst -, ,$(1))) $(GO) build $(DIST_FLAGS) -o $(2)/meridian ./cmd/meridian \
+	&& $(GO) run ./scripts/notices -system $(1) -o $(2) ./cmd/meridian
+
+# IMAGE_ARCH lists the image's architectures, such as "amd64 arm64". The first gets the plain tag.
+IMAGE      ?= meridian:latest
+IMAGE_ARCH ?= $(shell $(GO) env GOARCH)
+
+.PHONY: image
+image: ## build the container image bin/image/meridian.tar (needs no container engine)
+	$(foreach arch,$(IMAGE_ARCH),$(call distributable,linux-$(arch),bin/image/$(arch)) &&) true
+	$(GO) run ./scripts/image -o bin/image/meridian.tar -tag $(IMAGE) $(foreach arch,$(IMAGE_ARCH),$(arch)=bin/image/$(arch)/meridian)
+
+RELEASE ?= linux-amd64 linux-arm64 darwin-amd64 darwin-arm64
+
+.PHONY: release
+release: build ## build archives for the systems in RELEASE, with checksums, an SBOM and licence notices
+	rm -rf bin/release && mkdir -p bin/release/common/completions
+	cp -r CHANGELOG.md ARCHITECTURE.md CONTRIBUTING.md docs bin/release/common
+	sed 's|](../../|](|g' scripts/release/README.md >bin/release/common/README.md
+	mkdir bin/release/common/cluster && cp -r cluster/examples cluster/deploy cluster/packages bin/release/common/cluster # the manual links to these
+	for shell in bash zsh fish; do bin/meridian completion $$shell >bin/release/common/completions/meridian.$$shell; done
+	$(foreach system,$(RELEASE),$(call distributable,$(system),bin/release/$(system)) &&) true
+	$(GO) run ./scripts/release -version $(VERSION) $(RELEASE)
+
+# The system whose binary the packages contain, in the format of RELEASE.
+PACKAGES ?= $(shell $(GO) env GOOS)-$(shell $(GO) env GOARCH)
+
+.PHONY: packages
+packages: ## build the Python wheel and the npm package in bin/packages
+	rm -rf bin/packages
+	$(call distributable,$(PACKAGES),bin/packages/build)
+	$(GO) run ./scripts/packages -version $(VERSION) -system $(PACKAGES) -program bin/packages/build/meridian
+	rm -r bin/packages/build
+
+SITE := bin/site
+# Disabling inlining makes the WebAssembly binary an eighth smaller.
+SMALL := -trimpath -gcflags=all=-l -ldflags '-s -w'
+
+.PHONY: site
+site: ## build the static site bin/site, which runs the engine as WebAssembly (needs xz)
+	rm -rf $(SITE) && mkdir -p $(SITE)
+	cp cluster/console/page/*.{js,css,svg,woff2,LICENSE} cluster/playground/page/* "$$($(GO) env GOROOT)/lib/wasm/wasm_exec.js" $(SITE)
+	sed -e 's|/_meridian/console/||' -e 's|^\(<script type="module" src="\)console.js|\1world.js"></script>\n&|' cluster/console/page/index.html >$(SITE)/index.html
+	GOOS=js GOARCH=wasm $(GO) build $(SMALL) -o $(SITE)/playground ./cmd/playground
+	$(GO) run ./scripts/notices -system js-wasm -o $(SITE) ./cmd/playground
+	$(GO) run ./cmd/playground >$(SITE)/first.json
+	xz --lzma2=dict=32MiB --check=crc32 <$(SITE)/playground >$(SITE)/playground.bin && rm $(SITE)/playground
+
+.PHONY: released
+released: api ## record the data, responses and CLI of the binary BEFORE as release NAME, and the Go API
+	MERIDIAN_BEFORE=$(abspath $(BEFORE)) MERIDIAN_RELEASE=$(NAME) $(GO) test -count=1 -v -run '^TestKeep$$' ./cluster/released
+	$(GO) test -count=1 -run '^TestReleasedInterfaceIsPreserved$$' ./cmd/meridian -release $(NAME)
+	$(call apicheck,-write)

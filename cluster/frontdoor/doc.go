@@ -4,6 +4,7 @@
 //	route.go          selects the Region
 //	pool.go           load balancing and readiness probes
 //	proxy.go          forwarding and safe retries
+//	faults.go         applies fault rules and logs requests
 //	record.go         records requests as a history for the consistency checkers
 //	recordcontrol.go  starts and stops a recording in a running front door
 //	metrics.go        Prometheus metrics

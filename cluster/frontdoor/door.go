@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/meridian-kms/meridian/eventlog/seldom"
+	"github.com/meridian-kms/meridian/internal/cluster/rules"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/httpserver"
@@ -43,6 +44,11 @@ type Config struct {
 	RequestID func() string
 	Console   http.Handler // serves /_meridian/console/, and /_meridian/ to browsers; may be nil
 	Log       *slog.Logger // repeated lines are rate-limited, so that clients cannot flood the log
+	// Rules holds the fault rules, and Calls receives the request log. New creates them if they are nil.
+	Rules *rules.Set
+	Calls *rules.Log
+	// Intercept wraps every KMS request. It may be nil.
+	Intercept rules.Interceptor
 }
 
 // Door is the front door, a reverse proxy for a cluster's nodes. It listens on one port for all
@@ -61,6 +67,9 @@ type Door struct {
 	regions      map[string]*pool
 	metrics      *proxyMetrics
 	recorder     *recorder
+	rules        *rules.Set
+	calls        *rules.Log
+	intercept    rules.Interceptor
 	queue        *httpserver.FairQueue
 	rotateNodes  atomic.Bool // rotate nodes on every request, so that clients can observe stale reads
 }
@@ -84,6 +93,7 @@ func New(c Config) *Door {
 		queue:  httpserver.NewFairQueue(8 * runtime.GOMAXPROCS(0)), // many slots per CPU, because a request mostly waits for a node
 		timing: timing{probeInterval: 150 * time.Millisecond, reloadInterval: 250 * time.Millisecond, probeTimeout: time.Second, attemptTimeout: 6 * time.Second, keygenTimeout: 28 * time.Second, readyWait: 3 * time.Second, sticky: 100 * time.Millisecond},
 	}
+	d.initFaults(c)
 	if d.newRequestID == nil {
 		d.newRequestID = uuid.NewString
 	}
@@ -237,9 +247,7 @@ func (d *Door) serveAPI(w http.ResponseWriter, r *http.Request, region string) (
 	if apiErr != nil {
 		return "", errorResponse(w, id, apiErr)
 	}
-	f := d.recorder.begin(r, p.region, body)
-	resp := d.proxy(w, r, p, id, body)
-	d.recorder.end(f, resp)
+	resp := d.serveRouted(w, r, p, id, body)
 	if key := sigv4.ScopeAccessKey(r); resp.Status == http.StatusOK {
 		d.queue.SetAccount(key, key)
 	}

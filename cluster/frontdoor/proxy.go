@@ -50,10 +50,11 @@ func errorResponse(w http.ResponseWriter, id string, apiErr *kmsapi.Error) respo
 }
 
 // proxy forwards a request to a ready node, and fails over to another node when a retry is safe. If
-// no node is ready, it waits briefly for one.
-func (d *Door) proxy(w http.ResponseWriter, r *http.Request, p *pool, id string, body []byte) response {
+// no node is ready, it waits briefly for one. directives instruct the node to inject a fault; see
+// package inject.
+func (d *Door) proxy(w http.ResponseWriter, r *http.Request, p *pool, id string, body []byte, directives ...string) response {
 	start := time.Now()
-	extraHeader := http.Header{forward.RequestIDHeader: {id}} // lets the Region recognize a retry through another node
+	extraHeader := http.Header{forward.RequestIDHeader: append([]string{id}, directives...)} // the ID lets the Region recognize a retry through another node
 	sticky := d.timing.sticky
 	if d.rotateNodes.Load() || r.Header.Get(awsjson.ConsistencyHeader) != "" {
 		sticky = 0

@@ -71,6 +71,19 @@ func Parse(text []byte) (Profile, error) {
 	return p, p.Validate()
 }
 
+// ParseDist parses one distribution in the syntax of a lag profile, such as "200ms" or
+// "{uniform: [10ms, 50ms]}".
+func ParseDist(text string) (Dist, error) {
+	r := &reader{}
+	root, err := r.Open([]byte(text), MaxBytes)
+	if err != nil {
+		return Dist{}, err
+	}
+	var d Dist
+	r.dist(&d)(root)
+	return d, r.Err()
+}
+
 type reader struct{ strictyaml.Reader }
 
 func (r *reader) seed(into *uint64) func(*yaml.Node) {

@@ -1,0 +1,147 @@
+package frontdoor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/internal/cluster/rules"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/awsjson"
+	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/sigv4"
+	"github.com/meridian-kms/meridian/region/sts"
+)
+
+// Rules returns the front door's fault rules.
+func (d *Door) Rules() *rules.Set { return d.rules }
+
+// Calls returns the front door's request log.
+func (d *Door) Calls() *rules.Log { return d.calls }
+
+func (d *Door) initFaults(c Config) {
+	d.rules, d.calls, d.intercept = cmp.Or(c.Rules, new(rules.Set)), cmp.Or(c.Calls, new(rules.Log)), c.Intercept
+	d.rules.Check = d.checkRule
+}
+
+// checkRule rejects a rule that this cluster cannot apply.
+func (d *Door) checkRule(r rules.Rule) error {
+	if r.Region != "" && d.regions[r.Region] == nil {
+		return fmt.Errorf("unknown Region %.40q: this cluster serves %s", r.Region, strings.Join(d.file.Names(), ", "))
+	}
+	return nil
+}
+
+// exchange is a KMS request on its way through the fault rules.
+type exchange struct {
+	rules.Request
+	w        http.ResponseWriter
+	r        *http.Request
+	pool     *pool
+	start    time.Time
+	injected rules.Effect // the fault that determined the outcome, if any
+	logged   bool
+}
+
+// serveRouted serves a request whose Region is known. Only KMS operations are subject to fault
+// rules, recorded and logged.
+func (d *Door) serveRouted(w http.ResponseWriter, r *http.Request, p *pool, id string, body []byte) response {
+	op, ok := kmsapi.Lookup(operation(r))
+	if !ok || sigv4.ScopeService(r) == sts.Service {
+		return d.proxy(w, r, p, id, body)
+	}
+	x := exchange{w: w, r: r, pool: p, start: time.Now(), Request: rules.Request{
+		Operation: op.Name, Region: p.region, RequestID: id, InvocationID: r.Header.Get(invocationHeader), Body: body,
+	}}
+	if d.intercept != nil {
+		return d.serveIntercepted(x)
+	}
+	return d.serveKMS(&x)
+}
+
+// serveIntercepted takes x by value, so that x escapes to the heap only if there is an interceptor.
+func (d *Door) serveIntercepted(x exchange) (resp response) {
+	httpserver.ReleaseSlot(x.r.Context()) // the interceptor may block
+	d.intercept(x.r.Context(), &x.Request, func() rules.Response {
+		resp = d.serveKMS(&x)
+		return rules.Response{Status: resp.Status, Body: resp.Body, Injected: x.injected}
+	})
+	return resp
+}
+
+func (d *Door) serveKMS(x *exchange) (resp response) {
+	pending := d.recorder.begin(x.r, x.Region, x.Body)
+	if d.rules.Empty() {
+		resp = d.forward(x)
+	} else {
+		faulty := *x // keeps x off the heap while there are no rules
+		resp = d.applyRules(&faulty)
+		*x = faulty
+	}
+	d.recorder.end(pending, resp)
+	d.logCall(x, resp)
+	return resp
+}
+
+// forward sends the request to a node, and notes the account that the node authenticated.
+func (d *Door) forward(x *exchange, directives ...string) response {
+	resp := d.proxy(x.w, x.r, x.pool, x.RequestID, x.Body, directives...)
+	x.Account = cmp.Or(resp.Header.Get(awsjson.AccountHeader), x.Account)
+	return resp
+}
+
+func (d *Door) logCall(x *exchange, resp response) {
+	if !x.logged {
+		x.logged = true
+		d.calls.Append(&x.Request, rules.Response{Status: resp.Status, Body: resp.Body, Injected: x.injected}, x.start)
+	}
+}
+
+// applyRules serves a request with the faults that the rules select.
+func (d *Door) applyRules(x *exchange) response {
+	if account, ok := sigv4.DevelopmentAccountOf(sigv4.ScopeAccessKey(x.r)); ok {
+		x.Account = account
+	}
+	decision := d.rules.Decide(&x.Request)
+	for _, hit := range decision.Delays {
+		x.injected = rules.Latency
+		if !wait(x.r.Context(), time.After(hit.Delay), hit.Removed) {
+			return response{}
+		}
+	}
+	if len(decision.Stale) > 0 {
+		return d.forwardStale(x, decision.Stale)
+	}
+	hit := decision.Fault
+	if hit == nil {
+		return d.forward(x)
+	}
+	x.injected = hit.Rule.Effect
+	if apiErr := hit.Rule.APIError(&x.Request); apiErr != nil {
+		return errorResponse(x.w, x.RequestID, apiErr)
+	}
+	switch {
+	case hit.Rule.Effect == rules.LostResponse:
+		d.forward(x)
+	case hit.Rule.Mode == rules.ModeHang:
+		d.logCall(x, response{}) // now, so that a client that times out finds its request in the log
+		wait(x.r.Context(), nil, hit.Removed)
+	}
+	return response{}
+}
+
+// wait blocks until the timer fires or the rule is removed. It returns false if the client
+// disconnects first.
+func wait(ctx context.Context, timer <-chan time.Time, removed <-chan struct{}) bool {
+	httpserver.ReleaseSlot(ctx)
+	select {
+	case <-timer:
+	case <-removed:
+	case <-ctx.Done():
+		return false
+	}
+	return true
+}

@@ -1,0 +1,81 @@
+package rules
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// messages holds the default message of each error that applications commonly handle, and of every
+// common error, which the service model does not list. {key} stands for the key's ARN.
+var messages = map[string]string{
+	kmsapi.AccessDeniedException:               "User: arn:{partition}:iam::{account}:root is not authorized to perform: kms:{operation} on resource: {key} because no resource-based policy allows the kms:{operation} action",
+	kmsapi.AlreadyExistsException:              "{key} already exists",
+	kmsapi.DependencyTimeoutException:          "The system timed out while trying to fulfill the request. You can retry the request.",
+	kmsapi.DisabledException:                   "{key} is disabled.",
+	kmsapi.DryRunOperationException:            "The request would have succeeded, but the DryRun option is set.",
+	kmsapi.ExpiredTokenException:               "The security token included in the request is expired",
+	kmsapi.IncompleteSignatureException:        "The request signature does not conform to AWS standards.",
+	kmsapi.IncorrectKeyException:               "The key ID in the request does not identify a CMK that can perform this operation.",
+	kmsapi.InvalidCiphertextException:          "", // AWS sends no message
+	kmsapi.InvalidSignatureException:           "The request signature we calculated does not match the signature you provided. Check your AWS Secret Access Key and signing method. Consult the service documentation for details.",
+	kmsapi.KMSInternalException:                "The request was rejected because of an internal failure. The request can be retried.",
+	kmsapi.KMSInvalidStateException:            "{key} is pending deletion.",
+	kmsapi.KeyUnavailableException:             "The request was rejected because the specified KMS key was not available. You can retry the request.",
+	kmsapi.LimitExceededException:              "The request was rejected because a quota was exceeded.",
+	kmsapi.MissingAuthenticationTokenException: "Missing Authentication Token",
+	kmsapi.NotAuthorizedException:              "You do not have permission to perform this action.",
+	kmsapi.NotFoundException:                   "Key '{key}' does not exist",
+	kmsapi.SerializationException:              "",
+	kmsapi.ThrottlingException:                 "You have exceeded the rate at which you may call KMS. Reduce the frequency of your calls.",
+	kmsapi.UnknownOperationException:           "",
+	kmsapi.UnrecognizedClientException:         "The security token included in the request is invalid.",
+	kmsapi.ValidationException:                 "The input fails to satisfy the constraints specified by an AWS service.",
+}
+
+// knownError reports whether code is a common error or an error of any operation.
+func knownError(code string) bool {
+	for op := range kmsapi.Operations() {
+		if slices.Contains(op.Errors, code) {
+			return true
+		}
+	}
+	_, ok := messages[code]
+	return ok
+}
+
+// APIError returns the error with which the rule responds to req, or nil if its effect is not an
+// error response.
+func (r *Rule) APIError(req *Request) *kmsapi.Error {
+	code := cmp.Or(r.Error, kmsapi.KMSInternalException)
+	switch {
+	case r.Effect == Throttle:
+		code = kmsapi.ThrottlingException
+	case r.Effect == Error, r.Effect == Outage && cmp.Or(r.Mode, ModeFail) == ModeFail:
+	default:
+		return nil
+	}
+	return &kmsapi.Error{Code: code, Message: cmp.Or(r.Message, defaultMessage(code, req))}
+}
+
+func defaultMessage(code string, req *Request) string {
+	message, ok := messages[code]
+	if !ok {
+		return "The request was rejected with " + code + "."
+	}
+	partition, account := arn.PartitionOf(req.Region), cmp.Or(req.Account, "000000000000")
+	resource := "*"
+	if keys := namedKeys(req.Body); len(keys) > 0 {
+		k := keys[0]
+		if !k.isAlias() {
+			k.name = "key/" + k.name
+		} else if code == kmsapi.NotFoundException {
+			message = "Alias {key} is not found."
+		}
+		resource = strings.Join([]string{"arn", partition, "kms", cmp.Or(k.region, req.Region), cmp.Or(k.account, account), k.name}, ":")
+	}
+	return strings.NewReplacer("{key}", resource, "{partition}", partition, "{account}", account, "{operation}", req.Operation).Replace(message)
+}

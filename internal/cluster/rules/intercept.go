@@ -1,0 +1,18 @@
+package rules
+
+import "context"
+
+// A Response is the outcome of one attempt, as the client sees it.
+type Response struct {
+	Status   int // 0 if the connection closes without a response
+	Body     []byte
+	Injected Effect // empty if no rule changed the outcome
+}
+
+// An Interceptor wraps every KMS request in the front door. It must call next exactly once; next
+// applies the rules, serves the request and fills in req.Account. An Interceptor holds a request by
+// blocking before next, and its response by blocking afterwards. ctx is done when the client
+// disconnects.
+//
+// Bodies contain plaintext, and their memory is reused after the Interceptor returns.
+type Interceptor func(ctx context.Context, req *Request, next func() Response)

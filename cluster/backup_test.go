@@ -36,7 +36,7 @@ func TestBackupAndRestore(t *testing.T) {
 			for range 2 { // the second copy replaces the first
 				must(t, c.BackupRing(region, filepath.Join(safe, region)))
 			}
-			wantError(t, second(c.Backup(ctx, east, filepath.Join(files, region))), cluster.ErrUsage, "is there already")
+			wantError(t, second(c.Backup(ctx, east, filepath.Join(files, region))), cluster.ErrUsage, "already exists")
 		}
 		wantError(t, second(c.Backup(ctx, east, filepath.Join(files, east, "below"))), nil, "not a directory: nothing was left there")
 		w.Check()

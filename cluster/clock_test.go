@@ -98,7 +98,7 @@ func TestPendingWork(t *testing.T) {
 	}{
 		{"all is done", []*regionClock{at("us-east-1", false, nil, relay.Lag{LinkUp: true})}, ""},
 		{"due work", []*regionClock{at("us-east-1", true, nil)}, "us-east-1 has overdue scheduled work"},
-		{"a link that is up", []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", true))}, "us-east-1 has news of 2 keys for eu-west-1"},
+		{"a link that is up", []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", true))}, "us-east-1 has 2 keys waiting to replicate to eu-west-1"},
 		{"a link that is down", []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", false))}, ""},
 		{"pending updates from an unreachable Region", []*regionClock{at("us-east-1", true, away, owes("us-east-1", "eu-west-1", true))}, ""},
 		{

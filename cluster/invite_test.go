@@ -89,8 +89,8 @@ func TestTokenAdmitsOneNode(t *testing.T) {
 		t.Errorf("the cluster has %+v", n)
 	}
 	wantError(t, second(join(token)), nil, "already used")
-	wantError(t, second(cluster.Open(dir, program(t), t.Logf)), cluster.ErrUsage, "another machine")
-	wantError(t, second(cluster.Prepare(dir, cluster.Options{}, program(t), t.Logf)), cluster.ErrUsage, "another machine")
+	wantError(t, second(cluster.Open(dir, program(t), t.Logf)), cluster.ErrUsage, "another host")
+	wantError(t, second(cluster.Prepare(dir, cluster.Options{}, program(t), t.Logf)), cluster.ErrUsage, "another host")
 
 	cancel()
 	wantError(t, <-ended, nil, "removed from the cluster")

@@ -36,7 +36,7 @@ func TestReplaceDamagedNode(t *testing.T) {
 			w.More(5)
 			must(t, c.Kill(ctx, victim))
 			corrupt(t, files)
-			wantError(t, c.Start(ctx, victim), nil, east+" goes on with its other nodes", " replace "+victim+"`")
+			wantError(t, c.Start(ctx, victim), nil, east+" keeps serving from its other nodes", " replace "+victim+"`")
 			was, _ := c.File.Node(victim)
 			got, err := c.Replace(ctx, victim, false)
 			must(t, err)

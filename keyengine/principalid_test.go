@@ -109,7 +109,7 @@ func TestRecreatedRoleLosesPolicyAccess(t *testing.T) {
 	var decisions keyengine.AuthDecision
 	why.Asker.Explain, why.Asker.Decided = true, func(d keyengine.AuthDecision) { decisions = d }
 	_ = w.try(t, w.s, why, "DisableKey", `{"KeyId":"$k1"}`)
-	if len(decisions.Near) != 1 || !strings.Contains(decisions.Near[0].Failed[0], app+" was "+first+" when the policy was put, and is another one now") {
+	if len(decisions.Near) != 1 || !strings.Contains(decisions.Near[0].Failed[0], app+" had unique ID "+first+" when the policy was set, and has since been re-created") {
 		t.Errorf("explained as %+v", decisions.Near)
 	}
 

@@ -15,7 +15,7 @@ func TestNeedDevelopmentKeys(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                     "",
 		"accounts: []\n":                       "",
-		"developmentKeys: false\naccounts: []": "chaos needs the access key test, which is disabled: the identity file",
+		"developmentKeys: false\naccounts: []": "chaos needs the access key test, which is disabled: the active identity file",
 		"accounts: 7":                          "identity.yaml",
 	} {
 		if text != "" {

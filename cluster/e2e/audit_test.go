@@ -32,7 +32,7 @@ func TestAttackAuditLogTampering(t *testing.T) {
 	copy(text[i:], `"eventName":"CreateLey"`)
 	ok(t, os.WriteFile(path, text, 0o600))
 	output, err := c.run("verify")
-	if err == nil || !strings.Contains(output, "record of calls: record") {
+	if err == nil || !strings.Contains(output, "audit log: hash chain is broken") {
 		t.Errorf("verify: %v\n%s", err, output)
 	}
 	c.do(t, "up", "--detach")

@@ -56,7 +56,7 @@ func TestExplainAndLossExitCodes(t *testing.T) {
 	if code := exitCode(t, err); code != 1 {
 		t.Errorf("exit code %d of a denial: %v", code, err)
 	}
-	for _, words := range []string{"denied (", "NoEncrypt", "told: User: " + root + " is not authorized to perform: kms:Encrypt"} {
+	for _, words := range []string{"denied (", "NoEncrypt", "error: User: " + root + " is not authorized to perform: kms:Encrypt"} {
 		if !strings.Contains(after, words) {
 			t.Errorf("%q lacks %q", after, words)
 		}

@@ -135,7 +135,7 @@ func (u *upgrade) checkOldBinaryRejected(node string) {
 	if err != nil {
 		message = err.Error()
 	}
-	if !strings.Contains(message, fmt.Sprintf("feature level %d, this program knows %d", nextLevel, oldLevel)) || !strings.Contains(message, "with the program that the other nodes of "+layout.RegionOf(node)+" run") {
+	if !strings.Contains(message, fmt.Sprintf("feature level %d, but this build supports up to %d", nextLevel, oldLevel)) || !strings.Contains(message, "with the program that the other nodes of "+layout.RegionOf(node)+" run") {
 		u.t.Errorf("%s with the old program: %v", node, err)
 	}
 	u.next.do(u.t, "start", node)

@@ -47,7 +47,7 @@ func TestREADME(t *testing.T) {
 		t.Fatalf("%s%v", out, err)
 	}
 	rest := string(out)
-	for _, want := range []string{"hello\n", "in force: partition", "\"Creating\"\n", "\u2260", "healed", "\"Enabled\"\n", "ReplicaCreated"} {
+	for _, want := range []string{"hello\n", "injected: partition", "\"Creating\"\n", "\u2260", "healed", "\"Enabled\"\n", "ReplicaCreated"} {
 		_, after, found := strings.Cut(rest, want)
 		if !found {
 			t.Fatalf("%q is missing or out of order:\n%s", want, out)

@@ -43,7 +43,7 @@ func TestSealedNodes(t *testing.T) {
 	}
 	opens()
 	c.env = []string{rootlock.PassphraseVariable + "=another passphrase"}
-	if _, err := c.run("unseal"); err == nil || !strings.Contains(err.Error(), "another one") {
+	if _, err := c.run("unseal"); err == nil || !strings.Contains(err.Error(), "incorrect passphrase") {
 		t.Errorf("unseal with another passphrase: %v", err)
 	}
 	c.env = passphraseEnv

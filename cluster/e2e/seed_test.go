@@ -126,7 +126,7 @@ func TestSeedFileAndRecipient(t *testing.T) {
 	taken := filepath.Join(t.TempDir(), "taken.yaml")
 	ok(t, os.WriteFile(taken, []byte("keys:\n  - keyId: 1234abcd-12ab-34cd-56ef-00000000dead\n    region: us-east-1\n    aliases: [alias/orders]\n"), 0o600))
 	if _, err := c.run("up", "--detach", "--seed-file", taken); err == nil ||
-		!strings.Contains(err.Error(), "line 2: key 1234abcd-12ab-34cd-56ef-00000000dead") || !strings.Contains(err.Error(), "It leads to key "+seededOrders) {
+		!strings.Contains(err.Error(), "line 2: key 1234abcd-12ab-34cd-56ef-00000000dead") || !strings.Contains(err.Error(), "It points to key "+seededOrders) {
 		t.Errorf("an alias that another key has: %v", err)
 	}
 
@@ -135,7 +135,7 @@ func TestSeedFileAndRecipient(t *testing.T) {
 	}
 	other := filepath.Join(t.TempDir(), "other.pem")
 	ok(t, os.WriteFile(other, attestationtest.NewAuthority(time.Now()).Root(), 0o600))
-	if _, err := c.run("up", "--detach", "--attestation-roots", other); err == nil || !strings.Contains(err.Error(), "runs with other attestation roots") {
+	if _, err := c.run("up", "--detach", "--attestation-roots", other); err == nil || !strings.Contains(err.Error(), "is running with different attestation roots") {
 		t.Errorf("other roots for a running cluster: %v", err)
 	}
 }
@@ -152,9 +152,9 @@ func TestUpRejectsInvalidFiles(t *testing.T) {
 		return path
 	}
 	for what, test := range map[string]struct{ option, text, wantMessage string }{
-		"keys":            {"--seed-file", "keys:\n  - keyId: orders\n", `line 2: keyId "orders" is not the id of a key`},
+		"keys":            {"--seed-file", "keys:\n  - keyId: orders\n", `line 2: invalid keyId "orders"`},
 		"a key elsewhere": {"--seed-file", "keys:\n  - keyId: " + seededOrders + "\n    region: us-west-2\n", `line 2: the cluster has no Region "us-west-2"`},
-		"roots":           {"--attestation-roots", "root", "something else than a PEM CERTIFICATE"},
+		"roots":           {"--attestation-roots", "root", "want only PEM CERTIFICATE blocks"},
 	} {
 		if _, err := c.run("up", "--detach", test.option, file(test.text)); err == nil || !strings.Contains(err.Error(), test.wantMessage) {
 			t.Errorf("%s: %v, want %q", what, err, test.wantMessage)

@@ -53,7 +53,7 @@ func TestParseErrors(t *testing.T) {
 		withKey + "check losing us-east-1":                      `usage: losing REGION costs`,
 		withKey + "check eu-west-1 is behind us-east-1 in $c":   `unknown variable "$c"`,
 		withKey + "proxy xks.example.com":                       `usage: proxy HOST accepts $credential`,
-		withKey + "proxy xks.example.com fails tired":           `there is no fault "tired"`,
+		withKey + "proxy xks.example.com fails tired":           `unknown fault "tired"`,
 		withKey + "proxy xks.example.com takes long":            `invalid duration "long"`,
 		withKey + "meanwhile decrypt in us-east-1":              `usage: meanwhile decrypt`,
 		"title t":                `contains no steps`,

@@ -270,7 +270,7 @@ func (s seeder) alias(ctx context.Context, region, keyID, name string) error {
 		return describeErr
 	}
 	if target := *d.KeyMetadata.KeyId; target != keyID {
-		return fmt.Errorf("%w It points to key %s; delete the alias or remove it from the seed file", err, target)
+		return fmt.Errorf("%w. It points to key %s; delete the alias or remove it from the seed file", err, target)
 	}
 	return nil
 }

@@ -88,10 +88,10 @@ func TestOldRecordsAreArchived(t *testing.T) {
 
 		ok(t, os.Remove(must(filepath.Glob(filepath.Join(place, "us-east-1", "*.gz")))(t)[0]))
 		first, last, err := eventRange(east)
-		if seen := fmt.Sprint(err); !strings.Contains(seen, "lacks the file that ends with record") || first < 2 || last <= first {
+		if seen := fmt.Sprint(err); !strings.Contains(seen, "is missing the file that ends with record") || first < 2 || last <= first {
 			t.Errorf("without a file: records %d to %d, %s", first, last, seen)
 		}
-		if _, err := admin(east).Key(ctx, id, control.Point{Seq: then.Seq}); err == nil || !strings.Contains(err.Error(), "lacks the file") {
+		if _, err := admin(east).Key(ctx, id, control.Point{Seq: then.Seq}); err == nil || !strings.Contains(err.Error(), "is missing the file") {
 			t.Errorf("replay with a missing archive file: %v", err)
 		}
 	})

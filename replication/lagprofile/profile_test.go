@@ -50,11 +50,11 @@ func TestPresets(t *testing.T) {
 func TestParseErrorsIncludeLine(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"", "line 1: the file is empty"},
-		{"name: x\nclases: {}\n", "line 2: a lag profile has no member \"clases\" (did you mean classes?)"},
+		{"name: x\nclases: {}\n", "line 2: a lag profile has no field \"clases\" (did you mean classes?)"},
 		{"classes:\n  creation: soon\n", "line 2: must be a delay such as"},
 		{"classes:\n  creation: -3s\n", "line 2: must be a delay such as"},
 		{"classes:\n  creation: 200h\n", "line 2: must be a delay such as"},
-		{"classes:\n  birth: 3s\n", "line 2: classes has no member \"birth\""},
+		{"classes:\n  birth: 3s\n", "line 2: classes has no field \"birth\""},
 		{"classes:\n  creation: {uniform: [3s, 1s]}\n", "line 2: uniform: delays must be in increasing order"},
 		{"classes:\n  creation: {uniform: [3s]}\n", "line 2: uniform takes 2 delay(s), got 1"},
 		{"classes:\n  creation: {uniform: [1s, 2s], constant: 3s}\n", "line 2: a distribution must have exactly one shape, got 2"},

@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
@@ -39,6 +40,7 @@ type Options struct {
 	Folder    string             // existing cluster directory; empty creates a new one
 	Crashable bool               // use in-memory disks that can simulate power loss
 	Change    func(*node.Config) // optional hook to edit each node's config before it starts
+	Door      frontdoor.Config   // see inprocess.Options.Door
 	// Rough, if non-nil, makes killed nodes crash in the middle of a write instead of immediately.
 	Rough *Rough
 	// Failed is called when a node hits a fatal error, before the node restarts. If nil, a fatal
@@ -80,7 +82,7 @@ func New(t testing.TB, o Options) *Cluster {
 	}
 	var err error
 	c.Cluster, err = inprocess.Start(context.Background(), prepare, inprocess.Options{
-		Folder: dir, Run: c.run, Kill: c.kill, Ended: c.recordStartFailure, Log: func(*layout.Cluster) *slog.Logger { return nodetest.Log(t) },
+		Folder: dir, Door: o.Door, Run: c.run, Kill: c.kill, Ended: c.recordStartFailure, Log: func(*layout.Cluster) *slog.Logger { return nodetest.Log(t) },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -3,14 +3,18 @@ package frontdoor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/internal/cluster/rules"
+	"github.com/meridian-kms/meridian/internal/region/inject"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/awsjson"
+	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/region/sigv4"
 	"github.com/meridian-kms/meridian/region/sts"
@@ -31,6 +35,9 @@ func (d *Door) initFaults(c Config) {
 func (d *Door) checkRule(r rules.Rule) error {
 	if r.Region != "" && d.regions[r.Region] == nil {
 		return fmt.Errorf("unknown Region %.40q: this cluster serves %s", r.Region, strings.Join(d.file.Names(), ", "))
+	}
+	if r.Effect == rules.LostResponse && len(d.file.Authority) == 0 {
+		return errors.New("lost-response needs authenticated connections to the nodes, but this cluster has no certificate authority: create a new cluster")
 	}
 	return nil
 }
@@ -81,13 +88,19 @@ func (d *Door) serveKMS(x *exchange) (resp response) {
 		resp = d.applyRules(&faulty)
 		*x = faulty
 	}
-	d.recorder.end(pending, resp)
+	d.recorder.end(pending, resp, x.injected) // a lost response is recorded as the node sent it
+	if x.injected == rules.LostResponse {
+		resp = response{}
+	}
 	d.logCall(x, resp)
 	return resp
 }
 
 // forward sends the request to a node, and notes the account that the node authenticated.
 func (d *Door) forward(x *exchange, directives ...string) response {
+	if x.injected != "" && len(directives) == 0 {
+		directives = []string{inject.Directive{Effect: string(x.injected)}.String()}
+	}
 	resp := d.proxy(x.w, x.r, x.pool, x.RequestID, x.Body, directives...)
 	x.Account = cmp.Or(resp.Header.Get(awsjson.AccountHeader), x.Account)
 	return resp
@@ -102,9 +115,7 @@ func (d *Door) logCall(x *exchange, resp response) {
 
 // applyRules serves a request with the faults that the rules select.
 func (d *Door) applyRules(x *exchange) response {
-	if account, ok := sigv4.DevelopmentAccountOf(sigv4.ScopeAccessKey(x.r)); ok {
-		x.Account = account
-	}
+	d.identify(x)
 	decision := d.rules.Decide(&x.Request)
 	for _, hit := range decision.Delays {
 		x.injected = rules.Latency
@@ -116,21 +127,55 @@ func (d *Door) applyRules(x *exchange) response {
 		return d.forwardStale(x, decision.Stale)
 	}
 	hit := decision.Fault
-	if hit == nil {
+	if hit != nil {
+		x.injected = hit.Rule.Effect
+	}
+	if hit == nil || x.injected == rules.LostResponse {
 		return d.forward(x)
 	}
-	x.injected = hit.Rule.Effect
 	if apiErr := hit.Rule.APIError(&x.Request); apiErr != nil {
+		if x.injected != rules.Outage { // an unavailable Region writes no audit records
+			d.dryRun(x, inject.Directive{Effect: string(x.injected), Code: apiErr.Code, Message: apiErr.Message})
+		}
 		return errorResponse(x.w, x.RequestID, apiErr)
 	}
-	switch {
-	case hit.Rule.Effect == rules.LostResponse:
-		d.forward(x)
-	case hit.Rule.Mode == rules.ModeHang:
+	if hit.Rule.Mode == rules.ModeHang {
 		d.logCall(x, response{}) // now, so that a client that times out finds its request in the log
 		wait(x.r.Context(), nil, hit.Removed)
 	}
 	return response{}
+}
+
+// identify sets x.Account. Only nodes can resolve identity-file keys and session credentials, so it
+// queries one, unless the access key is known and no rule depends on the account being current.
+func (d *Door) identify(x *exchange) {
+	key := sigv4.ScopeAccessKey(x.r)
+	x.Account = d.recorder.account(key)
+	if x.Account == "" || d.rules.NeedsAccount(&x.Request) {
+		x.Account = cmp.Or(d.dryRun(x, inject.Directive{}), x.Account)
+	}
+	if account, ok := sigv4.DevelopmentAccountOf(key); ok && x.Account == "" { // no node is ready
+		x.Account = account
+	}
+}
+
+// dryRun has a node authenticate the request and audit the error in directive, if any, without
+// executing the request. It returns the caller's account, or "" if the signature is invalid or no
+// node responds. It does not wait for a node to become ready.
+func (d *Door) dryRun(x *exchange, directive inject.Directive) (account string) {
+	directive.DryRun = true
+	r := x.r.WithContext(x.r.Context())
+	r.URL = &url.URL{Path: inject.DryRunPath, RawQuery: r.URL.RawQuery}
+	extraHeader := http.Header{forward.RequestIDHeader: {x.RequestID, directive.String()}}
+	var tried []*backend
+	for b := x.pool.pick(nil, 0); b != nil; b = x.pool.pick(tried, 0) {
+		resp := forward.Response{Header: http.Header{}}
+		if _, err := b.conns.Exchange(r.Context(), d.timing.attemptTimeout, r, x.Body, extraHeader, &resp); err == nil {
+			return resp.Header.Get(awsjson.AccountHeader)
+		}
+		tried = append(tried, b)
+	}
+	return ""
 }
 
 // wait blocks until the timer fires or the rule is removed. It returns false if the client

@@ -10,10 +10,9 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/judge/history"
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/internal/cluster/rules"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/sigv4"
-	"github.com/meridian-kms/meridian/region/sts"
 )
 
 // Markers written to the history file when a recording ends.
@@ -78,13 +77,8 @@ func newRecorder(cluster string) *recorder {
 	}
 }
 
-// begin registers an in-flight request. It returns nil for STS requests and unknown operations,
-// which are not recorded.
+// begin registers an in-flight KMS request.
 func (r *recorder) begin(req *http.Request, region string, body []byte) *pendingCall {
-	name := operation(req)
-	if _, ok := kmsapi.Lookup(name); !ok || sigv4.ScopeService(req) == sts.Service {
-		return nil
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	client := r.clients[req.RemoteAddr]
@@ -99,17 +93,14 @@ func (r *recorder) begin(req *http.Request, region string, body []byte) *pending
 	}
 	pending := &pendingCall{
 		arrived: time.Now(), invocation: req.Header.Get(invocationHeader), accessKey: sigv4.ScopeAccessKey(req),
-		call: history.Exchange{Client: client, Region: region, Operation: name, Request: req.Header, Body: body},
+		call: history.Exchange{Client: client, Region: region, Operation: operation(req), Request: req.Header, Body: body},
 	}
 	r.inflight[pending] = struct{}{}
 	return pending
 }
 
 // end records a request's response, and stops the recording if it has reached its size limit.
-func (r *recorder) end(pending *pendingCall, resp response) {
-	if pending == nil {
-		return
-	}
+func (r *recorder) end(pending *pendingCall, resp response, injected rules.Effect) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.inflight, pending)
@@ -119,7 +110,7 @@ func (r *recorder) end(pending *pendingCall, resp response) {
 		}
 		r.accounts[pending.accessKey] = account
 	}
-	r.write(pending, resp)
+	r.write(pending, resp, injected)
 	if r.rec != nil && r.rec.Written() >= r.config.MaxBytes {
 		r.status.Full = true
 		r.close(markFull)
@@ -127,7 +118,7 @@ func (r *recorder) end(pending *pendingCall, resp response) {
 }
 
 // write appends a request and its response to the history, if recording is enabled.
-func (r *recorder) write(pending *pendingCall, resp response) {
+func (r *recorder) write(pending *pendingCall, resp response, injected rules.Effect) {
 	if r.rec == nil {
 		return
 	}
@@ -138,7 +129,7 @@ func (r *recorder) write(pending *pendingCall, resp response) {
 		}
 	}
 	call := pending.call
-	call.Status, call.Header, call.Answer = resp.Status, resp.Header, resp.Body
+	call.Status, call.Header, call.Answer, call.Injected = resp.Status, resp.Header, resp.Body, string(injected)
 	call.Account = r.accounts[pending.accessKey] // use the cached account, because this request may have no response
 	now := r.rec.Now()                           // read before time.Since, so that the start time errs early and never late
 	call.Start = max(now-time.Since(arrived).Nanoseconds(), 0)
@@ -200,7 +191,7 @@ func (r *recorder) close(mark string) {
 		return
 	}
 	for pending := range r.inflight {
-		r.write(pending, response{})
+		r.write(pending, response{}, "")
 	}
 	r.rec.Mark(mark)
 	r.status.Bytes = r.rec.Written()
@@ -208,6 +199,13 @@ func (r *recorder) close(mark string) {
 		r.status.Error = err.Error()
 	}
 	r.rec, r.file = nil, nil
+}
+
+// account returns the account of the latest authenticated request with this access key, or "".
+func (r *recorder) account(accessKey string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.accounts[accessKey]
 }
 
 // forget drops the client name of a closed connection.

@@ -56,19 +56,16 @@ func TestRecorderInFlightAndRetries(t *testing.T) {
 	body := []byte(`{"KeyId":"k","Description":"d"}`)
 	before := r.begin(newRequest("a", "UpdateKeyDescription", "test"), "us-east-1", body)
 	file := record(t, r, 1<<20)
-	r.end(before, response{200, http.Header{}, nil})
+	r.end(before, response{200, http.Header{}, nil}, "")
 	first := r.begin(newRequest("a", "DisableKey", "test", invocationHeader, "i1"), "us-east-1", body)
-	r.end(first, response{500, http.Header{}, []byte(`{"__type":"KMSInternalException"}`)})
+	r.end(first, response{500, http.Header{}, []byte(`{"__type":"KMSInternalException"}`)}, "")
 	between := r.begin(newRequest("b", "DescribeKey", "test", "X-Meridian-Consistency", "session"), "us-east-1", body)
-	r.end(between, response{200, http.Header{}, []byte(`{}`)})
+	r.end(between, response{200, http.Header{}, []byte(`{}`)}, "")
 	again := r.begin(newRequest("b", "DisableKey", "test", invocationHeader, "i1"), "us-east-1", body)
-	r.end(again, response{200, http.Header{}, nil})
-	if r.begin(newRequest("a", "NoSuchOperation", "test"), "us-east-1", body) != nil {
-		t.Error("an unknown operation was tracked as in flight")
-	}
+	r.end(again, response{200, http.Header{}, nil}, "")
 	open := r.begin(newRequest("c", "EnableKey", "AKIAOTHER", invocationHeader, "i2"), "eu-west-1", body)
 	r.apply(recordConfig{})
-	r.end(open, response{200, http.Header{}, nil})
+	r.end(open, response{200, http.Header{}, nil}, "")
 	if r.state().File != "" {
 		t.Errorf("still recording: %+v", r.state())
 	}
@@ -99,7 +96,7 @@ func TestPendingCallIsImmutable(t *testing.T) {
 	r := newRecorder("cluster")
 	f := r.begin(newRequest("a", "DescribeKey", "test"), "us-east-1", []byte(`{"KeyId":"k"}`))
 	before := *f
-	r.end(f, response{200, http.Header{}, []byte(`{}`)})
+	r.end(f, response{200, http.Header{}, []byte(`{}`)}, "")
 	if !reflect.DeepEqual(*f, before) {
 		t.Errorf("end modified the pendingCall: got %+v, want %+v", *f, before)
 	}
@@ -111,7 +108,7 @@ func TestRecorderIsBounded(t *testing.T) {
 	r := newRecorder("cluster")
 	file := record(t, r, 4096)
 	for range 200 {
-		r.end(r.begin(newRequest("a", "DescribeKey", "test"), "us-east-1", []byte(`{"KeyId":"k"}`)), response{200, http.Header{}, []byte(`{}`)})
+		r.end(r.begin(newRequest("a", "DescribeKey", "test"), "us-east-1", []byte(`{"KeyId":"k"}`)), response{200, http.Header{}, []byte(`{}`)}, "")
 	}
 	s := r.state()
 	if !s.Full || s.Calls >= 200 || s.Bytes < 4096 || s.Bytes > 8192 {
@@ -138,9 +135,9 @@ func TestRecorderCachesAccounts(t *testing.T) {
 	r := newRecorder("cluster")
 	file := record(t, r, 1<<20)
 	answered := http.Header{awsjson.AccountHeader: {"111122223333"}}
-	r.end(r.begin(newRequest("a", "CreateAlias", "AKIAALICE"), "us-east-1", []byte(`{}`)), response{200, answered, nil})
-	r.end(r.begin(newRequest("a", "DeleteAlias", "AKIAALICE"), "us-east-1", []byte(`{}`)), response{0, http.Header{}, nil})
-	r.end(r.begin(newRequest("a", "CreateAlias", "test"), "us-east-1", []byte(`{}`)), response{200, http.Header{awsjson.AccountHeader: {"000000000000"}}, nil})
+	r.end(r.begin(newRequest("a", "CreateAlias", "AKIAALICE"), "us-east-1", []byte(`{}`)), response{200, answered, nil}, "")
+	r.end(r.begin(newRequest("a", "DeleteAlias", "AKIAALICE"), "us-east-1", []byte(`{}`)), response{0, http.Header{}, nil}, "")
+	r.end(r.begin(newRequest("a", "CreateAlias", "test"), "us-east-1", []byte(`{}`)), response{200, http.Header{awsjson.AccountHeader: {"000000000000"}}, nil}, "")
 	r.apply(recordConfig{})
 	h := recorded(t, file)
 	if h.Entries[0].Account != "111122223333" || h.Entries[1].Account != "111122223333" || h.Entries[2].Account != "" {

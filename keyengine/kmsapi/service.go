@@ -53,6 +53,8 @@ type Call struct {
 	UserAgent, SourceARN, SourceAccount string
 	// Forwarded is set if another node forwarded the request.
 	Forwarded bool
+	// Injected names the effect of the fault rule that applies to the request, if any.
+	Injected string
 	// Seeding is set on operator requests that come from a seed file.
 	Seeding bool
 	// Raw is the request as received. It is forwarded unchanged so that its signature stays valid.

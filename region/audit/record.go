@@ -118,6 +118,7 @@ type entry struct {
 	affected       []resource
 	kind           string
 	serviceDetails []byte
+	injected       string // effect of the fault rule that applied to the request
 }
 
 func (r *recorder) entryOf(c *Call, keys []resource) *entry {
@@ -126,7 +127,7 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 	*e = entry{
 		identity: r.identity, at: c.At, name: c.Operation.Name,
 		source: c.Call.SourceIP, agent: clip(c.Call.UserAgent, maxAgent), requestID: c.Call.RequestID,
-		readOnly: c.Operation.ReadOnly(), affected: keys, kind: apiCall,
+		readOnly: c.Operation.ReadOnly(), affected: keys, kind: apiCall, injected: c.Call.Injected,
 	}
 	if c.Input != nil {
 		r.params = r.structure(r.params[:0], c.Input)
@@ -233,6 +234,7 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	o.name("meridian")
 	o.begin("")
 	o.text("node", config.Node)
+	o.text("injected", e.injected)
 	o.number("timeMillis", e.at)
 	r.end.number++
 	o.number("number", int64(r.end.number))

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/panics"
+	"github.com/meridian-kms/meridian/internal/region/inject"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/sigv4"
@@ -131,6 +132,11 @@ func (h *Handler) Handle(ctx context.Context, q Request) Response {
 	}
 	call := &kmsapi.Call{RequestID: q.ID, Forwarded: q.Forwarded, SourceIP: q.SourceIP, Raw: q.Raw}
 	op, ok := kmsapi.Lookup(operationName(q.Raw.Header))
+	directive := inject.From(ctx)
+	call.Injected = directive.Effect
+	if ok && directive.DryRun {
+		return h.dryRun(op, call, directive, q.Answer)
+	}
 	var in kmsapi.Input
 	var out any
 	var body []byte
@@ -157,8 +163,13 @@ func (h *Handler) execute(ctx context.Context, op *kmsapi.Operation, call *kmsap
 			out, err = nil, &panicError{panics.Details(p)}
 		}
 	}()
-	if in, err = h.admit(op, call); err != nil {
+	if in, err = h.decode(op, call); err != nil {
 		return in, nil, nil, err
+	}
+	if h.config.Admit != nil {
+		if apiErr := h.config.Admit(op, call, in); apiErr != nil {
+			return in, nil, nil, apiErr
+		}
 	}
 	if out, err = h.config.Dispatch(ctx, op, call, in); err == nil && out != nil {
 		body, err = encode(buf, out)
@@ -166,9 +177,9 @@ func (h *Handler) execute(ctx context.Context, op *kmsapi.Operation, call *kmsap
 	return in, out, body, err
 }
 
-// admit authenticates, decodes and validates a request, in the same order as AWS. It returns the
+// decode authenticates, decodes and validates a request, in the same order as AWS. It returns the
 // decoded input even if a later check fails.
-func (h *Handler) admit(op *kmsapi.Operation, call *kmsapi.Call) (in kmsapi.Input, err error) {
+func (h *Handler) decode(op *kmsapi.Operation, call *kmsapi.Call) (in kmsapi.Input, err error) {
 	signed, apiErr := h.config.Verifier.VerifyCall(call.Raw)
 	if apiErr != nil {
 		return nil, apiErr
@@ -185,12 +196,19 @@ func (h *Handler) admit(op *kmsapi.Operation, call *kmsapi.Call) (in kmsapi.Inpu
 	if err := kmsapi.Validate(decoded); err != nil {
 		return decoded, err
 	}
-	if h.config.Admit != nil {
-		if apiErr := h.config.Admit(op, call, decoded); apiErr != nil {
-			return decoded, apiErr
-		}
-	}
 	return decoded, nil
+}
+
+// dryRun authenticates a request without executing it, so that the front door learns the caller's
+// account from the response header. An injected error is reported as the request's outcome, which
+// puts it in the audit log.
+func (h *Handler) dryRun(op *kmsapi.Operation, call *kmsapi.Call, d inject.Directive, header http.Header) Response {
+	in, _ := h.decode(op, call) // the injected error takes precedence over the request's own
+	if d.Code != "" {
+		apiErr := &kmsapi.Error{Code: d.Code, Message: d.Message}
+		h.finish(Outcome{Operation: op.Name, Code: d.Code, Status: apiErr.StatusCode(), Call: call, Input: in, Fault: apiErr}, slog.LevelDebug)
+	}
+	return Response{Status: http.StatusOK, Header: h.header(header, call)}
 }
 
 // operationName returns the operation named by the X-Amz-Target header, or "".

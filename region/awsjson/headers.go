@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/meridian-kms/meridian/internal/region/inject"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -74,7 +75,7 @@ func readHeaders(call *kmsapi.Call) error {
 	}
 	// Ignore a malformed invocation ID, since non-SDK clients may send anything. Their retries are
 	// then not deduplicated.
-	if ids := call.Raw.Header["Amz-Sdk-Invocation-Id"]; len(ids) == 1 && isUUID(ids[0]) {
+	if ids := call.Raw.Header["Amz-Sdk-Invocation-Id"]; len(ids) == 1 && isUUID(ids[0]) && call.Injected != inject.LostResponse {
 		call.InvocationID = ids[0]
 	}
 	return nil

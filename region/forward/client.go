@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/region/inject"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/httpserver"
@@ -46,6 +47,7 @@ type Call struct {
 	Body      []byte
 	RequestID string
 	Source    string // client address; empty if unknown
+	Injected  string // see kmsapi.Call.Injected
 }
 
 // Response is another node's response to a forwarded request.
@@ -96,6 +98,9 @@ func (c *Client) Close() {
 // the request may or may not have been executed.
 func (c *Client) Forward(ctx context.Context, addr string, call Call) (*Response, error) {
 	extra := http.Header{RequestIDHeader: {call.RequestID}}
+	if call.Injected != "" {
+		extra.Add(RequestIDHeader, inject.Directive{Effect: call.Injected}.String())
+	}
 	trace.Inject(ctx, extra)
 	return c.roundTrip(ctx, addr, &http.Request{
 		Method: http.MethodPost, URL: &url.URL{Path: "/", RawQuery: call.Query}, Host: call.Host, Header: call.Header, RemoteAddr: call.Source,

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/meridian-kms/meridian/internal/region/inject"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/forward"
@@ -95,6 +96,7 @@ func fromFront(h http.Handler) http.Handler {
 		if id, err := uuid.Parse(r.Header.Get(forward.RequestIDHeader)); err == nil {
 			w.Header()[awsjson.RequestIDHeader] = []string{id.String()}
 		}
+		r = inject.Accept(r, r.Header[forward.RequestIDHeader])
 		r.Header.Del(forward.RequestIDHeader)
 		h.ServeHTTP(w, r)
 	})
@@ -147,6 +149,7 @@ func forwarded(api *awsjson.Handler) http.Handler {
 			http.Error(w, "forwarded request has no valid request ID", http.StatusBadRequest)
 			return
 		}
+		r = inject.Accept(r, r.Header[forward.RequestIDHeader])
 		r.Header.Del(forward.RequestIDHeader)
 		source := r.Header.Get(forward.SourceHeader)
 		r.Header.Del(forward.SourceHeader)

@@ -24,6 +24,9 @@ type History struct {
 	Header  Header
 	Entries []Entry // in order of completion
 	Marks   []Mark
+	// Injected holds the requests whose response came from a fault rule. They changed nothing and
+	// say nothing about the server, so they are not in Entries.
+	Injected []Entry
 }
 
 // Header is the first line of a history file.
@@ -58,7 +61,8 @@ type Entry struct {
 	Start     int64    `json:"start"` // monotonic nanoseconds since recording began
 	End       int64    `json:"end"`
 	Outcome   Outcome  `json:"outcome"`
-	Code      string   `json:"code,omitempty"` // API error code
+	Code      string   `json:"code,omitempty"`     // API error code
+	Injected  string   `json:"injected,omitempty"` // effect of the fault rule that applied, if any
 	Ask       Request  `json:"ask,omitzero"`
 	Answer    Response `json:"answer,omitzero"`
 }
@@ -134,7 +138,7 @@ func (h *History) add(text []byte) error {
 	if h.Header.Format == 0 {
 		return h.parseHeader(text)
 	}
-	if len(h.Entries)+len(h.Marks) >= maxEntries {
+	if len(h.Entries)+len(h.Injected)+len(h.Marks) >= maxEntries {
 		return fmt.Errorf("more than the limit of %d calls and marks: record a shorter run", maxEntries)
 	}
 	var l line
@@ -153,8 +157,18 @@ func (h *History) add(text []byte) error {
 	if err := l.Entry.validate(); err != nil {
 		return err
 	}
-	h.Entries = append(h.Entries, *l.Entry)
+	if l.Entry.synthetic() {
+		h.Injected = append(h.Injected, *l.Entry)
+	} else {
+		h.Entries = append(h.Entries, *l.Entry)
+	}
 	return nil
+}
+
+// synthetic reports whether a fault rule replaced the server's response. A delayed request and one
+// whose response was lost were executed, and are recorded with the server's real response.
+func (e *Entry) synthetic() bool {
+	return e.Injected != "" && e.Injected != "latency" && e.Injected != "lost-response"
 }
 
 // parseHeader parses the first line of a history file and checks its format version.

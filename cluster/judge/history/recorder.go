@@ -100,6 +100,7 @@ type Exchange struct {
 	Status    int // HTTP status; 0 if there was no response
 	Header    http.Header
 	Answer    []byte
+	Injected  string // effect of the fault rule that applied, if any
 }
 
 // Observe records a proxied request and returns its outcome from the client's point of view.
@@ -109,6 +110,7 @@ func (r *Recorder) Observe(s Exchange) Outcome {
 		Level: s.Request.Get("X-Meridian-Consistency"),
 		Ask:   r.digest.request(s.Operation, parse(s.Body)),
 	}
+	e.Injected = s.Injected
 	e.After = requestToken(s.Request)
 	e.setResponseHeaders(s.Header)
 	switch {

@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/internal/region/inject"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -28,12 +29,12 @@ type Effect string
 
 // Effects of a rule.
 const (
-	Error        Effect = "error"         // respond with Rule.Error without executing the request
-	Throttle     Effect = "throttle"      // respond with ThrottlingException
-	Latency      Effect = "latency"       // delay the request by Rule.Latency
-	LostResponse Effect = "lost-response" // execute the request, then close the connection
-	StaleRead    Effect = "stale-read"    // respond from an earlier state
-	Outage       Effect = "outage"        // act as an unavailable Region; see Rule.Mode
+	Error        Effect = "error"             // respond with Rule.Error without executing the request
+	Throttle     Effect = "throttle"          // respond with ThrottlingException
+	Latency      Effect = "latency"           // delay the request by Rule.Latency
+	LostResponse Effect = inject.LostResponse // execute the request, then close the connection
+	StaleRead    Effect = "stale-read"        // respond from an earlier state
+	Outage       Effect = "outage"            // act as an unavailable Region; see Rule.Mode
 )
 
 // Effects returns all effects.

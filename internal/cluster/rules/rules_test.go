@@ -1,0 +1,222 @@
+package rules
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/ciphertext"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+const (
+	keyID   = "1234abcd-12ab-34cd-56ef-1234567890ab"
+	account = "111122223333"
+	keyARN  = "arn:aws:kms:us-east-1:" + account + ":key/" + keyID
+)
+
+func newSet(t *testing.T, list ...Rule) *Set {
+	t.Helper()
+	s := new(Set)
+	for _, r := range list {
+		if _, err := s.Add(r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return s
+}
+
+func request(body string) *Request {
+	return &Request{Operation: "Decrypt", Region: "us-east-1", Account: account, Body: []byte(body)}
+}
+
+// pattern sends one request for each byte of invocations, and returns "x" for each hit and "." for
+// each miss.
+func pattern(s *Set, invocations string) (p string) {
+	for _, id := range invocations {
+		req := request("{}")
+		req.InvocationID = strings.TrimSpace(string(id))
+		p += map[bool]string{true: "x", false: "."}[s.Decide(req).Fault != nil]
+	}
+	return p
+}
+
+func TestInvalidRules(t *testing.T) {
+	for text, want := range map[string]string{
+		`{}`: "unknown effect",
+		`{"effect":"error","operation":"decrypt"}`:        "unknown operation",
+		`{"effect":"error","account":"test"}`:             "12 digits",
+		`{"effect":"error","key":"app"}`:                  "alias/app",
+		`{"effect":"error","count":-1}`:                   "negative",
+		`{"effect":"error","probability":0}`:              "probability",
+		`{"effect":"error","probability":1.5}`:            "probability",
+		`{"effect":"error","attempts":"two"}`:             "one or all",
+		`{"effect":"error","error":"Oops"}`:               "unknown error",
+		`{"effect":"throttle","latency":"1s"}`:            "does not apply",
+		`{"effect":"latency"}`:                            "needs a latency",
+		`{"effect":"latency","latency":5}`:                "200ms",
+		`{"effect":"latency","latency":"soon"}`:           "200ms",
+		`{"effect":"latency","latency":{"uniform":"1s"}}`: "takes 2",
+		`{"effect":"stale-read","after":"ListKeys"}`:      "changes state",
+		`{"effect":"outage","mode":"slow"}`:               "fail, refuse or hang",
+	} {
+		var r Rule
+		err := json.Unmarshal([]byte(text), &r)
+		if err == nil {
+			_, err = new(Set).Add(r)
+		}
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got error %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestMatching(t *testing.T) {
+	blob := ciphertext.Blob{Header: ciphertext.Header{Algorithm: ciphertext.AES256GCM, Key: ciphertext.Key{Account: account, KeyID: keyID}}, Sealed: make([]byte, 32)}
+	decrypt := `{"CiphertextBlob":"` + base64.StdEncoding.EncodeToString(blob.Append(nil)) + `"}`
+	for _, c := range []struct {
+		rule Rule
+		body string
+		want bool
+	}{
+		{Rule{Operation: "Decrypt", Region: "us-east-1", Account: account}, `{}`, true},
+		{Rule{Operation: "Encrypt"}, `{}`, false},
+		{Rule{Region: "eu-west-1"}, `{}`, false},
+		{Rule{Account: "000000000000"}, `{}`, false},
+		{Rule{Key: keyID}, `{"KeyId":"` + keyARN + `"}`, true},
+		{Rule{Key: keyARN}, `{"TargetKeyId":"` + keyID + `"}`, true},
+		{Rule{Key: keyARN}, decrypt, true},
+		{Rule{Key: strings.Replace(keyARN, "us-east-1", "eu-west-1", 1)}, decrypt, false},
+		{Rule{Key: "alias/app"}, `{"KeyId":"alias\/app"}`, true},
+		{Rule{Key: "alias/app"}, decrypt, false},
+		{Rule{Key: "arn:aws:kms:us-east-1:000000000000:alias/app"}, `{"KeyId":"alias/app"}`, false},
+		{Rule{Key: keyID}, `{"EncryptionContext":{"KeyId":"` + keyID + `"}}`, false},
+	} {
+		c.rule.Effect = Error
+		if got := newSet(t, c.rule).Decide(request(c.body)).Fault != nil; got != c.want {
+			t.Errorf("%v with %s: hit = %v", c.rule, c.body, got)
+		}
+	}
+}
+
+func TestCounting(t *testing.T) {
+	for _, c := range []struct {
+		rule              Rule
+		invocations, want string
+		hits              int
+	}{
+		{Rule{}, "abc", "xxx", 3},
+		{Rule{Skip: 1, Count: 2}, "aaaa", ".xx.", 2},
+		{Rule{Count: 1, Attempts: AttemptsAll}, "abab", "x.x.", 1},
+		{Rule{Count: 1, Attempts: AttemptsAll}, "  ", "x.", 1}, // no invocation ID
+		{Rule{Skip: 1, Count: 1, Attempts: AttemptsAll}, "abbc", ".xx.", 1},
+	} {
+		c.rule.Effect = Throttle
+		s := newSet(t, c.rule)
+		got := pattern(s, c.invocations)
+		if r, _ := s.Remove("r1"); got != c.want || r.Hits != c.hits || !s.Empty() {
+			t.Errorf("%v: got %s with %d hits, want %s with %d", c.rule, got, r.Hits, c.want, c.hits)
+		}
+	}
+}
+
+func TestProbabilityIsSeeded(t *testing.T) {
+	run := func(seed uint64) string {
+		return pattern(newSet(t, Rule{Effect: Error, Probability: 0.25, Seed: seed}), strings.Repeat(" ", 400))
+	}
+	first, again, other := run(1), run(1), run(2)
+	if hits := strings.Count(first, "x"); first != again || first == other || hits < 70 || hits > 130 {
+		t.Errorf("seed 1: %s\nagain:  %s\nseed 2: %s", first, again, other)
+	}
+}
+
+func TestRulesCombine(t *testing.T) {
+	s := newSet(t, Rule{Effect: StaleRead, Count: 1}, Rule{Effect: Throttle, Count: 1}, Rule{Effect: Error, Count: 1}, Rule{Effect: Latency, Latency: "1s"})
+	req := request("{}")
+	for _, want := range []Effect{Throttle, Error} {
+		if d := s.Decide(req); d.Fault == nil || d.Fault.Rule.Effect != want || len(d.Delays) != 1 || d.Delays[0].Delay != time.Second || len(d.Stale) != 0 {
+			t.Fatalf("got %+v, want %s after a delay", d, want)
+		}
+	}
+	s.Decide(req) // a stale-read rule counts only in Fire
+	if d := s.Decide(req); len(d.Stale) != 1 || !s.Fire(d.Stale[0], req) || s.Fire(d.Stale[0], req) {
+		t.Errorf("the stale-read rule did not fire exactly once: %+v", d)
+	}
+}
+
+func TestEveryModelErrorCanBeInjected(t *testing.T) {
+	req := request(`{"KeyId":"` + keyID + `"}`)
+	for op := range kmsapi.Operations() {
+		for _, code := range op.Errors {
+			r := Rule{Effect: Error, Error: code}
+			if got := r.APIError(req); r.Validate() != nil || got.Code != code || strings.Contains(got.Message, "{") {
+				t.Errorf("%s: %v, %v", code, got, r.Validate())
+			}
+		}
+	}
+	if got := (&Rule{Effect: Error, Error: kmsapi.DisabledException}).APIError(req).Message; got != keyARN+" is disabled." {
+		t.Errorf("message = %q", got)
+	}
+}
+
+func TestLogIsBounded(t *testing.T) {
+	var l Log
+	req, resp := request(`{"KeyId":"alias/app","Plaintext":"c2VjcmV0"}`), Response{Status: 400, Body: []byte(`{"__type":"NotFoundException"}`)}
+	appendOne := func() { l.Append(req, resp, time.Now()) }
+	for range LogSize + 5 {
+		appendOne()
+	}
+	calls, dropped := l.Calls(Filter{Account: account, After: 2})
+	if len(calls) != LogSize || dropped != 3 || calls[0].Seq != 6 || calls[0].KeyID != "alias/app" || calls[0].Error != "NotFoundException" {
+		t.Errorf("got %d calls and %d dropped, starting with %+v", len(calls), dropped, calls[0])
+	}
+	if n := testing.AllocsPerRun(100, appendOne); n != 0 {
+		t.Errorf("Append allocates %v times", n)
+	}
+	l.Clear()
+	appendOne()
+	for f, want := range map[Filter]int{{}: 1, {Region: "eu-west-1"}: 0, {Operation: "Sign"}: 0, {Account: "0"}: 0, {After: 1 << 63}: 0} {
+		if calls, dropped := l.Calls(f); len(calls) != want || dropped != 0 || slices.ContainsFunc(calls, func(c Call) bool { return c.Seq <= LogSize }) {
+			t.Errorf("after Clear, %+v selects %+v with %d dropped", f, calls, dropped)
+		}
+	}
+}
+
+// FuzzStringField compares stringField with encoding/json.
+func FuzzStringField(f *testing.F) {
+	for _, seed := range []string{`{"KeyId":"a"}`, `{"a":{"KeyId":"x"},"b":["KeyId","\\"],"K\u0065yId" : "\"y"}`, `{"KeyId":{"a":"b"},"c":"KeyId"}`, `{"KeyId":"`} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		stringField([]byte(text), "KeyId") // must not panic on invalid JSON
+		var object map[string]any
+		if json.Unmarshal([]byte(text), &object) != nil {
+			return
+		}
+		canonical, _ := json.Marshal(object) // without duplicate fields and invalid UTF-8
+		want, _ := object["KeyId"].(string)
+		if got := string(stringField(canonical, "KeyId")); got != want {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	})
+}
+
+// FuzzRule checks that a valid rule survives a JSON round trip and can be applied.
+func FuzzRule(f *testing.F) {
+	f.Add(`{"effect":"latency","latency":{"lognormal":["10ms","1s"],"most":"2s"},"probability":0.5}`)
+	f.Add(`{"effect":"error","key":"alias/app","error":"NotFoundException"}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		var r, again Rule
+		if json.Unmarshal([]byte(text), &r) != nil || r.Validate() != nil {
+			return
+		}
+		encoded, err := json.Marshal(r)
+		if err != nil || json.Unmarshal(encoded, &again) != nil || again.Effect != r.Effect {
+			t.Fatal(r, err)
+		}
+		newSet(t, again).Decide(request(text))
+	})
+}

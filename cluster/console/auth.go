@@ -1,15 +1,13 @@
 package console
 
 import (
-	"crypto/rand"
-	"crypto/subtle"
 	"errors"
 	"io/fs"
 	"net/http"
 	"os"
-	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/internal/cluster/accesscode"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -37,32 +35,10 @@ func withSecurityHeaders(next http.Handler) http.Handler {
 	})
 }
 
-// codeTTL is the lifetime of a console access code.
-const codeTTL = 12 * time.Hour
-
 // Code returns the access code for a console that requires authentication, and rotates it after
 // half its lifetime. The code is stored in the cluster directory, whose owner already has all the
 // console's privileges.
-func Code(dir layout.Dir) (string, error) {
-	if code, age := readCode(dir); code != "" && age < codeTTL/2 {
-		return code, nil
-	}
-	code := rand.Text()
-	return code, layout.WriteText(dir.ConsoleCode(), []byte(code), 0o600)
-}
-
-// readCode returns the stored access code and its age, or "" if it is missing or expired.
-func readCode(dir layout.Dir) (string, time.Duration) {
-	file, err := os.Stat(dir.ConsoleCode())
-	if err != nil || time.Since(file.ModTime()) > codeTTL {
-		return "", 0
-	}
-	code, err := os.ReadFile(dir.ConsoleCode())
-	if err != nil {
-		return "", 0
-	}
-	return string(code), time.Since(file.ModTime())
-}
+func Code(dir layout.Dir) (string, error) { return accesscode.Issue(dir) }
 
 // AllowsAnonymous reports whether the console may be used without an access code. The console acts
 // as every account's root, so this holds only if the access key "test" is accepted and no identity
@@ -90,7 +66,7 @@ func (c *console) authorize(next http.HandlerFunc) http.HandlerFunc {
 			writeError(w, http.StatusInternalServerError, err.Error())
 			return
 		}
-		if code, _ := readCode(c.dir); !AllowsAnonymous(cl) && (code == "" || subtle.ConstantTimeCompare([]byte(code), []byte(token)) != 1) {
+		if !AllowsAnonymous(cl) && !accesscode.Valid(c.dir, token) {
 			writeError(w, http.StatusUnauthorized, "Not everybody may use this cluster. Type `meridian console` on its machine: it prints the code for this page.")
 			return
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/console/page"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/scenario/lesson"
+	"github.com/meridian-kms/meridian/internal/cluster/accesscode"
 	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -138,7 +139,7 @@ func TestIdentityFileRequiresCode(t *testing.T) {
 	if err := layout.WriteText(c.Dir.ConsoleCode(), []byte("old"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Chtimes(c.Dir.ConsoleCode(), time.Time{}, time.Now().Add(-codeTTL-time.Minute)); err != nil {
+	if err := os.Chtimes(c.Dir.ConsoleCode(), time.Time{}, time.Now().Add(-accesscode.TTL-time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	for _, r := range []*http.Request{

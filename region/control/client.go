@@ -158,6 +158,11 @@ func (c *Client) ReloadIdentity(ctx context.Context) (i Identity, err error) {
 	return i, c.call(ctx, http.MethodPost, "/v1/identity", nil, &i)
 }
 
+// ReloadThrottle makes the node reload its request quotas.
+func (c *Client) ReloadThrottle(ctx context.Context) error {
+	return c.call(ctx, http.MethodPost, "/v1/throttle", nil, nil)
+}
+
 // ReloadLayout makes the node reload cluster.json and use its list of nodes.
 func (c *Client) ReloadLayout(ctx context.Context) error {
 	return c.call(ctx, http.MethodPost, "/v1/layout", nil, nil)

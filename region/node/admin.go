@@ -45,6 +45,7 @@ func (n *Node) adminHandler() http.Handler {
 	mux.HandleFunc("POST /v1/fence", n.fenceLost)
 	mux.HandleFunc("POST /v1/promote", n.forcePromote)
 	mux.HandleFunc("PUT /v1/faults", n.putFaults)
+	mux.HandleFunc("POST /v1/throttle", n.reloadThrottle)
 	mux.HandleFunc("POST /v1/layout", n.postLayout)
 	mux.HandleFunc("PUT /v1/shared", n.putShared)
 	mux.HandleFunc("POST /v1/ring", n.copyRing)

@@ -124,8 +124,8 @@ func (n *Node) applyLayout(next *layout.Cluster) {
 	for _, r := range next.Regions {
 		if r.Name == n.config.Region.Name {
 			n.region.SetNeighbours(neighbours(&r, n.config.Node.Name))
-			if n.limiter != nil {
-				n.limiter.SetNodes(len(r.Nodes))
+			if limiter := n.limiter.Load(); limiter != nil {
+				limiter.SetNodes(len(r.Nodes))
 			}
 			continue
 		}

@@ -55,8 +55,8 @@ type Node struct {
 	// natsServer is the embedded NATS server that other Regions connect to.
 	natsServer *natsbus.Server
 	metrics    *metrics.Node
-	// limiter enforces request quotas. It is nil if throttling is disabled.
-	limiter   *throttle.Limiter
+	// limiter enforces request quotas. It holds nil if throttling is disabled.
+	limiter   atomic.Pointer[throttle.Limiter]
 	fairQueue *httpserver.FairQueue         // shared by all of the node's HTTP servers
 	regionRef atomic.Pointer[region.Region] // region, for the store's OnApply callback, which starts earlier
 
@@ -80,7 +80,7 @@ func Start(c Config) (*Node, error) {
 	n.layout.Store(&n.config.Cluster)
 	n.metrics = metrics.New(metrics.Identity{Region: c.Region.Name, Node: c.Node.Name, Version: c.Version})
 	if c.Throttle != nil {
-		n.limiter = throttle.New(c.Throttle, len(c.Region.Nodes), time.Now)
+		n.limiter.Store(throttle.New(c.Throttle, len(c.Region.Nodes), time.Now))
 	}
 	for _, l := range []net.Listener{c.KMS, c.Internal, c.Admin} {
 		if l != nil {

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"os"
+	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
@@ -29,6 +31,23 @@ func loadThrottle(dir layout.Dir, region string) (throttle.Profile, error) {
 	return p, nil
 }
 
+// reloadThrottle replaces the node's request quotas with those in the cluster directory.
+func (n *Node) reloadThrottle(w http.ResponseWriter, _ *http.Request) {
+	n.reloadLock <- struct{}{}
+	defer func() { <-n.reloadLock }()
+	p, err := loadThrottle(n.config.Layout, n.config.Region.Name)
+	if err != nil {
+		writeError(w, http.StatusBadRequest, err)
+		return
+	}
+	var limiter *throttle.Limiter
+	if p != nil {
+		limiter = throttle.New(p, len(n.currentRegion().Nodes), time.Now)
+	}
+	n.limiter.Store(limiter)
+	writeJSON(w, struct{}{})
+}
+
 // beforeDispatch runs before each KMS request executes. It resolves the target of a DeleteAlias for
 // the audit log while the alias still exists, tells the fair queue the caller's account, and
 // applies request quotas.
@@ -44,11 +63,12 @@ func (n *Node) beforeDispatch(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi
 // and any other request on the node that received it. A write may be charged twice if the leader
 // changes.
 func (n *Node) admit(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) *kmsapi.Error {
+	limiter := n.limiter.Load()
 	switch {
-	case n.limiter == nil:
+	case limiter == nil:
 		return nil
 	case op.Mutating() && n.log.Leadership().Leader:
-		return n.limiter.Admit(call.Caller.Account, op, in)
+		return limiter.Admit(call.Caller.Account, op, in)
 	case op.Mutating() || call.Forwarded:
 		return nil
 	}
@@ -56,5 +76,5 @@ func (n *Node) admit(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) *
 	if op.Kind == kmsapi.DataPlane {
 		stores = n.region.StoresOf(call.Caller.Account, in)
 	}
-	return n.limiter.AdmitShare(call.Caller.Account, op, in, stores...)
+	return limiter.AdmitShare(call.Caller.Account, op, in, stores...)
 }

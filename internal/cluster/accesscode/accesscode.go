@@ -1,0 +1,44 @@
+// Package accesscode manages the short-lived code that grants access to a cluster's console and
+// control API. The code is stored in the cluster directory, whose owner already has all the
+// privileges that the code grants.
+package accesscode
+
+import (
+	"crypto/rand"
+	"crypto/subtle"
+	"os"
+	"time"
+
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// TTL is the lifetime of an access code.
+const TTL = 12 * time.Hour
+
+// Issue returns the cluster's access code, and rotates it after half its lifetime.
+func Issue(dir layout.Dir) (string, error) {
+	if code, age := read(dir); code != "" && age < TTL/2 {
+		return code, nil
+	}
+	code := rand.Text()
+	return code, layout.WriteText(dir.ConsoleCode(), []byte(code), 0o600)
+}
+
+// Valid reports whether token is the cluster's current access code.
+func Valid(dir layout.Dir, token string) bool {
+	code, _ := read(dir)
+	return code != "" && subtle.ConstantTimeCompare([]byte(code), []byte(token)) == 1
+}
+
+// read returns the stored access code and its age, or "" if it is missing or expired.
+func read(dir layout.Dir) (string, time.Duration) {
+	file, err := os.Stat(dir.ConsoleCode())
+	if err != nil || time.Since(file.ModTime()) > TTL {
+		return "", 0
+	}
+	code, err := os.ReadFile(dir.ConsoleCode())
+	if err != nil {
+		return "", 0
+	}
+	return string(code), time.Since(file.ModTime())
+}

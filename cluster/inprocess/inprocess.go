@@ -31,6 +31,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/internal/cluster/controlapi"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication"
@@ -66,6 +67,7 @@ type Cluster struct {
 	settings   replication.Settings // replication settings at startup, restored by Reset
 	fixed      layout.Fixed         // fixed clock and ID seed at startup
 	resetMu    sync.Mutex           // serializes Reset
+	api        *controlapi.Server   // nil until the front door starts
 
 	requestIDs atomic.Pointer[func(string, []byte)] // seeded request ID generator; nil for random IDs
 
@@ -142,13 +144,20 @@ func (c *Cluster) start(ctx context.Context) error {
 			c.options.Door.Also(mux)
 		}
 	}
-	err := c.startComponent(frontDoor, process.Front(c.Dir), func(ctx context.Context) error {
-		if c.options.Console != nil {
-			door.Console = c.options.Console(ctx, c.Dir, c.Program)
-		}
-		return frontdoor.New(door).Run(ctx)
-	})
+	consoleCtx, stopConsole := context.WithCancel(context.WithoutCancel(c.runCtx))
+	if c.options.Console != nil {
+		door.Console = c.options.Console(consoleCtx, c.Dir, c.Program)
+	}
+	server, api, err := controlapi.NewDoor(door, c.Program, c.resetOnRequest)
+	if err == nil {
+		c.api = api
+		err = c.startComponent(frontDoor, process.Front(c.Dir), func(ctx context.Context) error {
+			context.AfterFunc(ctx, stopConsole)
+			return server.Run(ctx)
+		})
+	}
 	if err != nil {
+		stopConsole()
 		return err
 	}
 	return c.fill(ctx)
@@ -193,6 +202,9 @@ func (c *Cluster) Reset(ctx context.Context, fixed layout.Fixed) error {
 	if err := c.Empty(fixed); err != nil {
 		return err
 	}
+	if err := c.api.Forget(ctx, c.Cluster); err != nil {
+		return err
+	}
 	c.seedRequestIDs(fixed)
 	err := c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag, d.Paused = c.settings.Lag, c.settings.Paused })
 	if err != nil {
@@ -233,22 +245,28 @@ func (c *Cluster) parseResetQuery(q url.Values) (layout.Fixed, error) {
 }
 
 func (c *Cluster) serveReset(w http.ResponseWriter, r *http.Request) {
-	if c.options.Folder != "" {
-		http.Error(w, "Nothing was reset: this cluster stores its data in "+c.options.Folder+". Only a cluster started without --data can be reset.", http.StatusConflict)
-		return
-	}
-	fixed, err := c.parseResetQuery(r.URL.Query())
-	if err != nil {
-		http.Error(w, "Nothing was reset: "+err.Error(), http.StatusBadRequest)
-		return
-	}
-	// An interrupted reset would leave the cluster unusable, so ignore client disconnects.
-	if err := c.Reset(context.WithoutCancel(r.Context()), fixed); err != nil {
-		c.fail(fmt.Errorf("reset: %w", err))
-		http.Error(w, "The reset failed and the cluster is shutting down: "+err.Error(), http.StatusInternalServerError)
+	if err, ok := errors.AsType[*controlapi.Error](c.resetOnRequest(r.Context(), r.URL.Query())); ok {
+		http.Error(w, err.Message, err.Status)
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
+}
+
+// resetOnRequest serves ResetPath and the control API's reset. Every error is a [*controlapi.Error].
+func (c *Cluster) resetOnRequest(ctx context.Context, query url.Values) error {
+	if c.options.Folder != "" {
+		return &controlapi.Error{Status: http.StatusConflict, Message: "Nothing was reset: this cluster stores its data in " + c.options.Folder + ". Only a cluster started without --data can be reset."}
+	}
+	fixed, err := c.parseResetQuery(query)
+	if err != nil {
+		return &controlapi.Error{Status: http.StatusBadRequest, Message: "Nothing was reset: " + err.Error()}
+	}
+	// An interrupted reset would leave the cluster unusable, so ignore client disconnects.
+	if err := c.Reset(context.WithoutCancel(ctx), fixed); err != nil {
+		c.fail(fmt.Errorf("reset: %w", err))
+		return &controlapi.Error{Status: http.StatusInternalServerError, Message: "The reset failed and the cluster is shutting down: " + err.Error()}
+	}
+	return nil
 }
 
 // startNodes starts the named nodes and waits until each one responds.

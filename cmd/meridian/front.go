@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cmd/meridian/otlp"
+	"github.com/meridian-kms/meridian/internal/cluster/controlapi"
 	"github.com/meridian-kms/meridian/region/node"
 )
 
@@ -35,9 +36,12 @@ interrupted. ` + "`meridian up`" + ` normally starts it for you.`,
 			ctx, cancel := process.Front(c.Dir).WatchDir(ctx)
 			defer cancel()
 			go node.TuneGC(ctx)
-			server := frontdoor.New(frontdoor.Config{
+			server, _, err := controlapi.NewDoor(frontdoor.Config{
 				File: c.File, Dir: c.Dir, Version: buildVersion(), Tracer: tracer, Log: log, Console: console.New(ctx, c.Dir, c.Program),
-			})
+			}, c.Program, nil)
+			if err != nil {
+				return err
+			}
 			return errors.Join(server.Run(ctx), process.Removed(ctx))
 		}),
 	}

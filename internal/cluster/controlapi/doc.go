@@ -1,0 +1,7 @@
+// Package controlapi implements the HTTP control API under /_meridian/v1, and a Go client for it.
+// Tests in any language use the API to inject faults, move the clock and list the requests that the
+// cluster received.
+//
+// The front door serves the API; see [NewDoor]. The table in routes.go defines the routes, and a
+// test generates openapi.json from it. The manual is docs/control-api.md.
+package controlapi

@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
 
@@ -28,7 +29,7 @@ func TestBackupAndRestore(t *testing.T) {
 		early, err := c.Client().NodeStatus(ctx, c.Leader(east))
 		must(t, err)
 		late := us.Make(false)
-		w := kmstest.Write(us.Patient(), 1)
+		w := testkit.Write(us.Trying(testkit.ElectionAttempts), 1)
 		w.More(5)
 		files, safe := t.TempDir(), t.TempDir()
 		for _, region := range []string{east, west} {
@@ -104,7 +105,7 @@ func TestBackupAndRestore(t *testing.T) {
 		// replica.
 		wantError(t, second(then.FenceLost(ctx, "sa-east-1", false)), cluster.ErrUsage, "sa-east-1")
 		must(t, second(then.FenceLost(ctx, west, false)))
-		_, err = then.KMS(east).Patient().RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &key})
+		_, err = then.KMS(east).Trying(testkit.ElectionAttempts).RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &key})
 		must(t, err)
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/xksproxy"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/region/hsm"
 )
 
@@ -29,7 +30,7 @@ func externalKeyStore(t *testing.T, c *bubbletest.Cluster) (store string, change
 		must(t, proxies.Change(host, func(s *xksproxy.Settings) error { change(s); return nil }))
 	}
 	change(func(*xksproxy.Settings) {})
-	return c.KMS(east).ExternalStore(c.Dir.XKSProxy(host)), change, func() { must(t, proxies.Close()) }
+	return testkit.CreateExternalStore(c.KMS(east), c.Dir.XKSProxy(host)), change, func() { must(t, proxies.Close()) }
 }
 
 // TestFlappingKeyStore encrypts while an XKS proxy repeatedly fails and recovers. All ciphertexts
@@ -39,9 +40,9 @@ func TestFlappingKeyStore(t *testing.T) {
 		us := c.KMS(east)
 		store, change, end := externalKeyStore(t, c)
 		defer end()
-		us.Connect(store)
-		us.Connected(store)
-		external, ordinary := us.MakeExternal(store, "key-1"), us.Make(false)
+		testkit.ConnectStore(us, store)
+		testkit.AwaitConnected(us, store)
+		external, ordinary := testkit.CreateExternalKey(us, store, "key-1"), us.Make(false)
 		var mu sync.Mutex
 		blobs, refused, others := map[string][]byte{}, 0, 0
 		over := make(chan struct{})
@@ -113,13 +114,13 @@ func TestLeaderKilledDuringKeyStoreConnect(t *testing.T) {
 		store, change, end := externalKeyStore(t, c)
 		defer end()
 		change(func(s *xksproxy.Settings) { s.DelayMillis = 200 }) // kill the leader before the proxy responds
-		us.Connect(store)
+		testkit.ConnectStore(us, store)
 		leader := c.Leader(east)
 		must(t, c.Kill(t.Context(), leader))
 		change(func(s *xksproxy.Settings) { s.DelayMillis = 0 })
-		us.Patient().Connected(store)
+		testkit.AwaitConnected(us.Trying(testkit.ElectionAttempts), store)
 		must(t, c.Start(t.Context(), leader))
-		blob := us.Seal(us.MakeExternal(store, "key-1"), "hello")
+		blob := us.Seal(testkit.CreateExternalKey(us, store, "key-1"), "hello")
 		for _, name := range append(followers(leader), leader) {
 			c.At(name).Opens(blob, "hello")
 		}
@@ -136,8 +137,8 @@ func TestKeysStayInHSMs(t *testing.T) {
 			CustomKeyStoreName: &made.ID, CloudHsmClusterId: &made.ID, KeyStorePassword: &password, TrustAnchorCertificate: &made.TrustAnchor,
 		})
 		must(t, err)
-		us.Connect(*out.CustomKeyStoreId)
-		us.Connected(*out.CustomKeyStoreId)
+		testkit.ConnectStore(us, *out.CustomKeyStoreId)
+		testkit.AwaitConnected(us, *out.CustomKeyStoreId)
 		key, err := us.CreateKey(ctx, &kms.CreateKeyInput{Origin: types.OriginTypeAwsCloudhsm, CustomKeyStoreId: out.CustomKeyStoreId})
 		must(t, err)
 		blob := us.Seal(*key.KeyMetadata.KeyId, "hello")

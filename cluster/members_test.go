@@ -19,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -109,7 +110,7 @@ func TestAddAndRemoveNodes(t *testing.T) {
 		key := us.Make(true)
 		us.Replicate(key, c.KMS(west))
 		blob := us.Seal(key, "through all of it")
-		w := kmstest.Write(us.Patient(), 2)
+		w := testkit.Write(us.Trying(testkit.ElectionAttempts), 2)
 
 		added, err := c.Add(ctx, east, false)
 		must(t, err)
@@ -202,7 +203,7 @@ func TestReadReplica(t *testing.T) {
 		_, err = c.At(added.Name).Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: blob})
 		kmstest.Refused(t, err, "KMSInternalException")
 		must(t, c.Heal(ctx, "", ""))
-		c.At(added.Name).Patient().Opens(blob, "read here")
+		c.At(added.Name).Trying(testkit.ElectionAttempts).Opens(blob, "read here")
 		c.Verify()
 	})
 }

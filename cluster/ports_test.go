@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
@@ -41,7 +42,7 @@ func TestChangeAddresses(t *testing.T) {
 		next.KMS(east).Replicate(key, next.KMS(west))
 		for range 2 { // each new leader must reach its peers
 			kmstest.OK(t, next.Restart(t.Context(), next.Leader(east)))
-			next.KMS(east).Patient().Make(false)
+			next.KMS(east).Trying(testkit.ElectionAttempts).Make(false)
 		}
 		_, err := next.Add(t.Context(), east, false)
 		kmstest.OK(t, err)

@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 )
 
 // loseDisk kills a node, moves its directory away, and returns the new path.
@@ -76,7 +77,7 @@ func TestRecoverFromRemoteNode(t *testing.T) {
 		if result.Seq == 0 {
 			t.Errorf("recovered an empty log: %+v", result)
 		}
-		us.Patient().Opens(blob, "kept by one")
+		us.Trying(testkit.ElectionAttempts).Opens(blob, "kept by one")
 		c.Verify()
 	})
 }
@@ -103,7 +104,7 @@ func TestRecoverFromReadReplica(t *testing.T) {
 		us.Opens(blob, "kept by one")
 		// Wait for the peer: the lost part of the log may have handed off the primary role.
 		c.Verify()
-		_, err = us.Patient().RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &key})
+		_, err = us.Trying(testkit.ElectionAttempts).RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &key})
 		must(t, err)
 		others := followers(c.Leader(east))
 		must(t, c.Kill(ctx, others[0]))
@@ -144,7 +145,7 @@ func TestRestoreAfterEmptyRecovery(t *testing.T) {
 		_, _, err := cluster.Restore(ctx, dir, o, c.Program, t.Logf)
 		must(t, err)
 		next := bubbletest.New(t, bubbletest.Options{Folder: dir, Options: cluster.Options{Port: 5000}})
-		next.KMS(east).Patient().Opens(blob, "before all of it")
+		next.KMS(east).Trying(testkit.ElectionAttempts).Opens(blob, "before all of it")
 		next.Verify()
 		next.KMS(east).Promote(key, next.KMS(west))
 		next.Verify()
@@ -177,7 +178,7 @@ func TestRecoverLostRegion(t *testing.T) {
 			t.Helper()
 			c.Verify() // RecoverRegion does not wait for replication
 			for key, blob := range blobs {
-				us.Patient().Opens(blob, map[string]string{shared: "shared", theirs: "theirs"}[key])
+				us.Trying(testkit.ElectionAttempts).Opens(blob, map[string]string{shared: "shared", theirs: "theirs"}[key])
 			}
 			us.Promote(shared, eu)
 			eu.Promote(shared, us)

@@ -21,6 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -131,7 +132,7 @@ func (s *backupSearch) start() {
 }
 
 func (s *backupSearch) createKey(region string, multiRegion bool) string {
-	user := s.c.KMS(region).Patient()
+	user := s.c.KMS(region).Trying(testkit.ElectionAttempts)
 	id := user.Make(multiRegion)
 	s.ciphertexts[id] = user.Seal(id, id)
 	s.live = append(s.live, regionKey{region, id})
@@ -258,7 +259,7 @@ func (s *backupSearch) deleteKey() {
 func (s *backupSearch) deleteShreddedKeys() {
 	for key := range s.deleted {
 		user := s.c.KMS(key.region)
-		if _, err := user.Patient().Describe(key.id); kmstest.Code(err) == "NotFoundException" {
+		if _, err := user.Trying(testkit.ElectionAttempts).Describe(key.id); kmstest.Code(err) == "NotFoundException" {
 			continue
 		}
 		if _, err := user.Decrypt(s.t.Context(), &kms.DecryptInput{CiphertextBlob: s.ciphertexts[key.id]}); err != nil {
@@ -270,7 +271,7 @@ func (s *backupSearch) deleteShreddedKeys() {
 func (s *backupSearch) destroy(key regionKey) {
 	ctx := s.t.Context()
 	s.t.Logf("delete %v", key)
-	must(s.t, second(s.c.KMS(key.region).Patient().ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &key.id, PendingWindowInDays: aws.Int32(7)})))
+	must(s.t, second(s.c.KMS(key.region).Trying(testkit.ElectionAttempts).ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &key.id, PendingWindowInDays: aws.Int32(7)})))
 	must(s.t, s.c.AdvanceClock(ctx, 9*24*time.Hour, func(view.DueEvent) error { return nil }))
 	kmstest.Eventually(s.t, "the key material is destroyed", func() error {
 		node, err := control.Connect(s.c.Program.Network, s.c.Dir, s.c.Leader(key.region))

@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/region/network/memnet"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
@@ -56,7 +57,7 @@ func (s *backupSearch) checkRestores() {
 
 func (s *backupSearch) decrypt(c *bubbletest.Cluster, keys []regionKey) error {
 	for _, key := range keys {
-		out, err := c.KMS(key.region).Patient().Decrypt(s.t.Context(), &kms.DecryptInput{CiphertextBlob: s.ciphertexts[key.id]})
+		out, err := c.KMS(key.region).Trying(testkit.ElectionAttempts).Decrypt(s.t.Context(), &kms.DecryptInput{CiphertextBlob: s.ciphertexts[key.id]})
 		if err != nil {
 			return fmt.Errorf("decrypt with %v: %w", key, err)
 		}

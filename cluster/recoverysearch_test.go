@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/clustertest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -123,7 +124,7 @@ func (d *disaster) run(t *testing.T, c *bubbletest.Cluster, guests ...*bubbletes
 	}
 	for region, texts := range d.blobs {
 		for text, blob := range texts {
-			c.KMS(region).Patient().Opens(blob, text)
+			c.KMS(region).Trying(testkit.ElectionAttempts).Opens(blob, text)
 		}
 	}
 	kmstest.Eventually(t, "all stand-in nodes are removed", func() (err error) {
@@ -268,6 +269,6 @@ func TestAdviceAfterInterruptedRecovery(t *testing.T) {
 		c.SetBeforeStep(nil)
 		time.Sleep(time.Second) // old node directories are named by the time
 		(&disaster{t: t, c: c}).followAdvice()
-		c.KMS(east).Patient().Opens(ciphertext, "kept")
+		c.KMS(east).Trying(testkit.ElectionAttempts).Opens(ciphertext, "kept")
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/clustertest"
-	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -28,7 +28,7 @@ func TestReplaceDamagedNode(t *testing.T) {
 	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
 		ctx, us := t.Context(), c.KMS(east)
 		blob := us.Seal(us.Make(false), "before the loss")
-		w := kmstest.Write(us.Patient(), 2)
+		w := testkit.Write(us.Trying(testkit.ElectionAttempts), 2)
 		leader := c.Leader(east)
 		victim := followers(leader)[0]
 		dir := c.Dir.Node(victim)
@@ -51,7 +51,7 @@ func TestReplaceDamagedNode(t *testing.T) {
 		}
 		must(t, c.Kill(ctx, leader))
 		w.More(5)
-		c.At(victim).Patient().Opens(blob, "before the loss")
+		c.At(victim).Trying(testkit.ElectionAttempts).Opens(blob, "before the loss")
 		must(t, c.Start(ctx, leader))
 		w.Check()
 		c.Verify()

@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network/memnet"
 )
@@ -30,7 +31,7 @@ func restoreElsewhere(t *testing.T, rings string, backups ...string) (*cluster.C
 // destroyKey deletes a key, and waits until the Region has destroyed its material.
 func destroyKey(t *testing.T, c *bubbletest.Cluster, region, key string) {
 	t.Helper()
-	must(t, second(c.KMS(region).Patient().ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &key, PendingWindowInDays: new(int32(7))})))
+	must(t, second(c.KMS(region).Trying(testkit.ElectionAttempts).ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &key, PendingWindowInDays: new(int32(7))})))
 	must(t, c.AdvanceClock(t.Context(), 9*24*time.Hour, func(view.DueEvent) error { return nil }))
 	time.Sleep(10 * time.Second)
 }

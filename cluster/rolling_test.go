@@ -10,7 +10,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
-	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/region/node"
 )
 
@@ -32,7 +32,7 @@ func TestRollingRestart(t *testing.T) {
 			return at
 		}
 		before := started()
-		w := kmstest.Write(us, 2)
+		w := testkit.Write(us, 2)
 		over, read := make(chan struct{}), make(chan int)
 		go func() {
 			for calls := 0; ; calls++ {

@@ -23,6 +23,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/clustertest"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 )
 
 // TestChangesCountAtOnce checks that revoking or restoring another account's access to a key takes
@@ -169,7 +170,7 @@ type accessProbe struct {
 
 func newAccessProbe(t *testing.T, c *bubbletest.Cluster) *accessProbe {
 	region := c.File.Regions[0]
-	d := &accessProbe{Client: c.KMS(region.Name).Patient().Client}
+	d := &accessProbe{Client: c.KMS(region.Name).Trying(testkit.ElectionAttempts).Client}
 	at := []kmstest.User{c.KMS(region.Name).Trying(1)}
 	for _, n := range region.Nodes {
 		at = append(at, c.At(n.Name))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 )
 
 // ok stops the test if an error is not nil.
@@ -33,7 +34,7 @@ func (c *cluster) client(region string) kmstest.User { return c.defaultClient(re
 
 // retryingClient returns a client that retries long enough to outlast a leader election.
 func (c *cluster) retryingClient(region string) kmstest.User {
-	return c.defaultClient(region).Patient()
+	return c.defaultClient(region).Trying(testkit.ElectionAttempts)
 }
 
 func (c *cluster) clientAt(region, address string, attempts int) kmstest.User {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -52,7 +53,7 @@ func TestDiskFails(t *testing.T) {
 				t.Errorf("after %s, %s has ID %s; previous ID %s", f.cure, victim, is.ID, was.ID)
 			}
 			for _, key := range []string{before, during} {
-				if _, err := c.clientAt(east, c.node(east, layout.NodeNumber(victim)), 1).Patient().Describe(key); err != nil {
+				if _, err := c.clientAt(east, c.node(east, layout.NodeNumber(victim)), 1).Trying(testkit.ElectionAttempts).Describe(key); err != nil {
 					t.Errorf("key %s at %s after it came back: %v", key, victim, err)
 				}
 			}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -25,7 +26,7 @@ func TestFailover(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	c := start(t, []string{east}, nodes)
-	load := kmstest.Write(c.retryingClient(east), 2)
+	load := testkit.Write(c.retryingClient(east), 2)
 	var elected, written []time.Duration
 	for range setting(t, "MERIDIAN_FAILOVERS", 1) {
 		load.More(30)

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -97,9 +98,9 @@ func TestNineMachines(t *testing.T) {
 	hosts[lost].startService(t, c.env, "join", "--region", east, "--address", hosts[lost].address, "--data", filepath.Join(dataRoot, lost))
 	c.allReady(t, "")
 
-	var load []*kmstest.Writers
+	var load []*testkit.Writers
 	for _, region := range regions() {
-		load = append(load, kmstest.Write(kmstest.At(t, httpClient, region, door), 2))
+		load = append(load, testkit.Write(kmstest.At(t, httpClient, region, door), 2))
 	}
 	ok(t, os.Rename(next, n.program))
 	c.do(t, "restart", "--rolling")

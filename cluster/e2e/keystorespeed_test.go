@@ -17,6 +17,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/xksproxy"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/region/keymanager"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/xks"
@@ -36,10 +37,10 @@ func TestKeyStoreSpeed(t *testing.T) {
 	c := start(t, []string{east}, nodes)
 	c.startProxy(t, host)
 	us := c.retryingClient(east)
-	store := us.ExternalStore(layout.Dir(c.data).XKSProxy(host))
-	us.Connect(store)
-	us.Connected(store)
-	external, ordinary := us.MakeExternal(store, "key-1"), us.Make(false)
+	store := testkit.CreateExternalStore(us, layout.Dir(c.data).XKSProxy(host))
+	testkit.ConnectStore(us, store)
+	testkit.AwaitConnected(us, store)
+	external, ordinary := testkit.CreateExternalKey(us, store, "key-1"), us.Make(false)
 
 	settings, err := xksproxy.Read(layout.Dir(c.data).XKSProxy(host))
 	ok(t, err)

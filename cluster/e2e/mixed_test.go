@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -86,7 +87,7 @@ func startPair(t *testing.T, binary string) *cluster {
 // load starts a write workload in both Regions. The returned function stops it and checks that no
 // write was lost.
 func (u *upgrade) load() (end func()) {
-	local, remote := kmstest.Write(u.defaultClient(east), 1), kmstest.Write(u.defaultClient(west), 1)
+	local, remote := testkit.Write(u.defaultClient(east), 1), testkit.Write(u.defaultClient(west), 1)
 	return func() { local.Check(); remote.Check() }
 }
 
@@ -114,7 +115,7 @@ func (u *upgrade) checkDescriptionMark(region, mark string) {
 	client := u.defaultClient(region)
 	key := client.Make(false)
 	for range 3 {
-		text := kmstest.Unique("text")
+		text := testkit.Unique("text")
 		_, err := client.UpdateKeyDescription(u.t.Context(), &kms.UpdateKeyDescriptionInput{KeyId: &key, Description: &text})
 		ok(u.t, err)
 		m, err := client.Describe(key)

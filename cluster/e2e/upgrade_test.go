@@ -16,7 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
-	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -44,7 +44,7 @@ func TestUpgrade(t *testing.T) {
 	next := *c
 	next.binary = program
 	u := &upgrade{c, &next}
-	load, all := u.load(), kmstest.Write(c.defaultClient(east).As(namedKey, namedSecret), 1)
+	load, all := u.load(), testkit.Write(c.defaultClient(east).As(namedKey, namedSecret), 1)
 	for _, region := range []string{east, west} {
 		u.next.do(t, "restart", region, "--rolling")
 		u.checkReplication(east, west)

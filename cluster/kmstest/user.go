@@ -14,7 +14,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/aws/smithy-go"
-	"github.com/google/uuid"
+
+	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 )
 
 // User is an AWS SDK KMS client for one Region, extended with test helpers.
@@ -45,9 +46,6 @@ func (u User) Trying(attempts int) User {
 	})
 }
 
-// Patient returns a copy of the client that retries long enough to outlast a leader election.
-func (u User) Patient() User { return u.Trying(60) }
-
 // As returns a copy of the client that signs with a different access key.
 func (u User) As(id, secret string) User {
 	return u.With(func(o *kms.Options) { o.Credentials = credentials.NewStaticCredentialsProvider(id, secret, "") })
@@ -63,13 +61,10 @@ func (u User) With(change func(*kms.Options)) User {
 // Make creates a symmetric key and returns its ID.
 func (u User) Make(multiRegion bool) string {
 	u.T.Helper()
-	out, err := u.CreateKey(u.T.Context(), &kms.CreateKeyInput{MultiRegion: &multiRegion, Description: aws.String(Unique(u.T.Name()))})
+	out, err := u.CreateKey(u.T.Context(), &kms.CreateKeyInput{MultiRegion: &multiRegion, Description: aws.String(testkit.Unique(u.T.Name()))})
 	OK(u.T, err)
 	return *out.KeyMetadata.KeyId
 }
-
-// Unique appends a random UUID to a prefix, for use as a unique key description.
-func Unique(prefix string) string { return prefix + " " + uuid.NewString() }
 
 // Describe calls DescribeKey for a key ID, ARN or alias.
 func (u User) Describe(key string) (*types.KeyMetadata, error) {
@@ -150,17 +145,7 @@ func (u User) Opens(blob []byte, text string) {
 // Keys returns the description of every key in the account and Region, by key ID.
 func (u User) Keys() map[string]string {
 	u.T.Helper()
-	all := map[string]string{}
-	for page := kms.NewListKeysPaginator(u, &kms.ListKeysInput{}); page.HasMorePages(); {
-		out, err := page.NextPage(u.T.Context())
-		OK(u.T, err)
-		for _, k := range out.Keys {
-			m, err := u.Describe(*k.KeyId)
-			OK(u.T, err)
-			all[*k.KeyId] = aws.ToString(m.Description)
-		}
-	}
-	return all
+	return testkit.Keys(u)
 }
 
 // Code returns the AWS API error code in err, or "" if err is not an API error.
@@ -187,22 +172,9 @@ func OK(t testing.TB, err error) {
 	}
 }
 
-// waitTimeout bounds Eventually. It is long enough that only a hung test reaches it.
-const waitTimeout = 5 * time.Minute
-
 // Eventually polls a condition until it returns nil. After five minutes it fails the test with the
 // condition's last error.
 func Eventually(t testing.TB, what string, condition func() error) {
 	t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for start := time.Now(); ; <-tick.C {
-		err := condition()
-		if err == nil {
-			return
-		}
-		if time.Since(start) > waitTimeout {
-			t.Fatalf("timed out waiting until %s: %v", what, err)
-		}
-	}
+	testkit.Eventually(t, what, condition)
 }

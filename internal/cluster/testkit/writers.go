@@ -1,4 +1,4 @@
-package kmstest
+package testkit
 
 import (
 	"fmt"
@@ -38,7 +38,7 @@ func Write(u User, n int) *Writers {
 				case <-time.After(writeInterval):
 				}
 				description := Unique("written")
-				id, err := u.write(description)
+				id, err := write(u, description)
 				if err != nil {
 					u.T.Errorf("request failed after all retries: %v", err)
 					return
@@ -53,7 +53,7 @@ func Write(u User, n int) *Writers {
 }
 
 // write creates a key and immediately checks an encrypt and decrypt round trip with it.
-func (u User) write(description string) (id string, err error) {
+func write(u User, description string) (id string, err error) {
 	created, err := u.CreateKey(u.T.Context(), &kms.CreateKeyInput{Description: &description})
 	if err != nil {
 		return "", err
@@ -95,7 +95,7 @@ func (w *Writers) Check() {
 	u.T.Helper()
 	w.stop()
 	w.wg.Wait()
-	existing := u.Keys()
+	existing := Keys(u)
 	ids := map[string][]string{}
 	for id, description := range existing {
 		ids[description] = append(ids[description], id)

@@ -63,8 +63,10 @@ type Options struct {
 	Access
 	Retention
 	Schedule
-	Fixed    layout.Fixed // deterministic clock and IDs; new clusters only
-	Fleeting bool         // ephemeral: a new cluster stops with this process
+	Fixed layout.Fixed // deterministic clock and IDs; new clusters only
+	// StaleReads replaces the stored setting, even if it is zero, unless the cluster is running.
+	StaleReads layout.StaleReads
+	Fleeting   bool // ephemeral: a new cluster stops with this process
 	// AttestationRoots holds the PEM root certificates for verifying attestation documents.
 	AttestationRoots []byte
 	// Identity replaces the cluster's identity file. Nil keeps the stored file, if any.
@@ -181,7 +183,7 @@ func plan(o Options) (*layout.Cluster, error) {
 	}
 	c := &layout.Cluster{
 		Format: layout.Format, ID: uuid.NewString(), Host: DefaultHost, Port: o.Port, Consistency: o.Consistency, Fixed: o.Fixed, Ephemeral: o.Fleeting,
-		Level: keyengine.FeatureLevel,
+		Level: keyengine.FeatureLevel, StaleReads: o.StaleReads,
 	}
 	if err := errors.Join(o.Logging.apply(c), applyRootKey(o.RootKey)(c)); err != nil {
 		return nil, err
@@ -282,6 +284,7 @@ func (c *Cluster) applyOptions(o Options) error {
 			return c.changeStopped("--consistency", func(f *layout.Cluster) error { f.Consistency = cmp.Or(o.Consistency, f.Consistency); return nil })
 		},
 		func() error { return c.changeStopped("--log-format or --log-level", o.Logging.apply) },
+		func() error { return c.changeStaleReads(o.StaleReads) },
 		func() error { return c.movePorts(o.Port) },
 		func() error { return c.changeAccess(o.Access) },
 		func() error { return c.changeStopped("--keep-events or --event-archive", o.Retention.apply) },

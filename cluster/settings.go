@@ -164,6 +164,15 @@ func (d Decisions) apply(f *layout.Cluster) error {
 	return nil
 }
 
+// changeStaleReads stores the stale read settings for this start. They do not carry over from an
+// earlier start, because they weaken DisableKey and RevokeGrant.
+func (c *Cluster) changeStaleReads(s layout.StaleReads) error {
+	if s == (layout.StaleReads{}) && (c.snapshot().StaleReads == s || c.anyRunning()) {
+		return nil
+	}
+	return c.changeStopped("--allow-stale-reads or --eventual-consistency", func(f *layout.Cluster) error { f.StaleReads = s; return nil })
+}
+
 // changeStopped applies a settings change to cluster.json. If the change has any effect, the
 // cluster must be stopped; flags names the settings in that error.
 func (c *Cluster) changeStopped(flags string, apply func(*layout.Cluster) error) error {

@@ -31,6 +31,9 @@ func dedupKey(call *kmsapi.Call, operation string) []byte {
 
 // activeProposer returns the current term's proposer, or eventlog.ErrNotLeader on a follower.
 func (w *writer) activeProposer() (*proposer, error) {
+	if w.past {
+		return new(proposer), nil // never used; see proposeWithSeq
+	}
 	if w.manual {
 		return w.inlineProposer()
 	}
@@ -59,6 +62,9 @@ func propose[Reply any](ctx context.Context, w *writer, p *proposer, call *kmsap
 
 // proposeWithSeq is like propose, but also returns a log sequence number that covers the command.
 func proposeWithSeq[Reply any](ctx context.Context, w *writer, p *proposer, call *kmsapi.Call, c keyengine.Command, secrets ...eventlog.Secret) (reply *Reply, seq uint64, err error) {
+	if w.past {
+		return nil, 0, w.decideInPast(call, c)
+	}
 	o := p.submit(ctx, &proposal{
 		dedup: dedupKey(call, c.Operation()), command: c, secrets: secrets,
 		facts: keyengine.Facts{

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/cluster/eventual"
 	"github.com/meridian-kms/meridian/keyengine/attestation"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
@@ -34,6 +36,7 @@ type clusterFlags struct {
 	roots, throttle, seedFile, identityFile, lag, record string
 	certificate, key                                     string
 	proxies                                              []string
+	window                                               time.Duration // of --eventual-consistency
 
 	// The load method fills these fields from the flags. Each is empty if its flag is not set.
 	keys    *seed.File
@@ -46,6 +49,10 @@ func (o *clusterFlags) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringSliceVar(&o.Regions, "regions", nil, "Regions to run, in port order (default "+strings.Join(cluster.DefaultRegions(), ",")+")")
 	f.StringVar(&o.Consistency, "consistency", "", "consistency level for reads that do not specify one: default, eventual, session, bounded=<ms>, strong, flapping[=<seed>]")
+	f.DurationVar(&o.window, "eventual-consistency", 0, "as at AWS, let requests see the earlier state for up to this long after a change; write the value with =, as in --eventual-consistency=5s")
+	f.Lookup("eventual-consistency").NoOptDefVal = eventual.DefaultWindow.String()
+	f.Uint64Var(&o.StaleReads.Seed, "eventual-consistency-seed", 0, "seed for the lag of each request under --eventual-consistency")
+	f.BoolVar(&o.StaleReads.Allow, "allow-stale-reads", false, "allow stale-read rules and eventual consistency on a persistent cluster until it is next started; implied by --eventual-consistency")
 	f.StringVar(&o.record, "record", "", "record every request through the front door gateway to this new file (see the record command)")
 	f.StringVar(&o.lag, "lag", "", "lag profile that delays cross-Region replication: "+strings.Join(lagprofile.Presets(), ", ")+", or a file; persists across restarts")
 	f.StringVar(&o.Authorization, "authorization", "", "authorization mode: enforce, or soft to log policy denials but allow the requests (default enforce)")
@@ -118,6 +125,14 @@ func checkUsableCredentials(c *cluster.Cluster) error {
 func (o *clusterFlags) load(cmd *cobra.Command) (err error) {
 	if _, err := region.ParseConsistency(o.Consistency); err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	if err := (eventual.Settings{Window: o.window}).Validate(); err != nil {
+		return fmt.Errorf("%w: --eventual-consistency: %w", cluster.ErrUsage, err)
+	}
+	if o.window > 0 {
+		o.StaleReads.Allow, o.StaleReads.WindowMillis = true, o.window.Milliseconds()
+	} else if cmd.Flags().Changed("eventual-consistency-seed") {
+		return fmt.Errorf("%w: --eventual-consistency-seed requires --eventual-consistency", cluster.ErrUsage)
 	}
 	if cmd.Flags().Changed("explain") {
 		o.Explain = &o.explain

@@ -35,6 +35,7 @@ func (s *Store) Apply(entries []eventlog.Entry) []eventlog.Result {
 // position advanced. Any other error is fatal.
 func (s *Store) apply(g *generation, e eventlog.Entry) error {
 	b := s.begin(g)
+	b.w.beforeImages = s.cfg.BeforeImages
 	err := b.apply(s.cfg.Domain, e)
 	if err != nil && !errors.Is(err, eventlog.ErrStale) {
 		s.fail(fmt.Sprintf("apply entry %d of term %d as record %d", e.Index, e.Term, b.prev.Seq+1), err)
@@ -45,9 +46,10 @@ func (s *Store) apply(g *generation, e eventlog.Entry) error {
 
 // batch accumulates the row changes and the new metadata for one log entry.
 type batch struct {
-	w    *writer
-	meta Meta
-	prev Meta
+	w       *writer
+	meta    Meta
+	prev    Meta
+	applied *eventlog.Record // for Change.Record
 }
 
 func (s *Store) begin(g *generation) *batch { return newBatch(g.db, g.liveReader(s.fail), s.Meta()) }
@@ -144,6 +146,9 @@ func (b *batch) record(d Domain, raw []byte, record *eventlog.Record) error {
 		return fmt.Errorf("apply events: %w", err)
 	}
 	b.w.flush()
+	if b.w.beforeImages {
+		b.applied = record
+	}
 	b.meta.Seq, b.meta.At = seq, record.At
 	b.meta.Chain = ChainNext(b.meta.Chain, raw)
 	b.meta.Digest = b.w.digest
@@ -168,7 +173,7 @@ func (s *Store) commit(b *batch) {
 	}
 	s.counters.batches.Add(1)
 	if s.cfg.OnApply != nil {
-		s.cfg.OnApply(Change{Seq: b.meta.Seq, At: b.meta.At, Keys: b.w.changed, Erased: b.w.erased})
+		s.cfg.OnApply(Change{Seq: b.meta.Seq, At: b.meta.At, Keys: b.w.changed, Erased: b.w.erased, Record: b.applied, Before: b.w.previous})
 	}
 	s.meta.Store(&b.meta)
 	s.applied.broadcast()
@@ -194,6 +199,9 @@ type writer struct {
 	changed  [][]byte
 	erased   []uint64
 	dequeued bool // the batch deletes rows from the domain's queue
+
+	beforeImages bool
+	previous     [][]byte // parallel to changed, if beforeImages is set
 }
 
 var _ rows.Writer = (*writer)(nil)
@@ -245,6 +253,12 @@ func (w *writer) flush() {
 		}
 		if key[0] != secrets {
 			w.changed = append(w.changed, key)
+			if w.beforeImages {
+				if had && old == nil { // distinguish an empty index row from a missing one
+					old = []byte{}
+				}
+				w.previous = append(w.previous, old)
+			}
 		}
 	}
 }

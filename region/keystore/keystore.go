@@ -33,6 +33,8 @@ type Config struct {
 	// OnApply, if set, is called for each batch after its rows become readable and before Applied
 	// advances. Calls are serialized, in log order, and must not block.
 	OnApply func(Change)
+	// BeforeImages adds the record and the rows' previous values to each Change.
+	BeforeImages bool
 	// Fatal is called on a disk error or on a record that this build cannot apply. It must exit the
 	// process, and may be called from any goroutine.
 	Fatal  func(error)
@@ -49,6 +51,10 @@ type Change struct {
 	Keys   [][]byte // keys put or deleted, excluding the prefixes e/, m/ and x/
 	Erased []uint64 // key ring leaves of the key material that was deleted
 	All    bool     // a snapshot restore replaced all rows; Keys is empty
+
+	// Record and Before are set only with Config.BeforeImages, and only if a record was applied.
+	Record *eventlog.Record
+	Before [][]byte // previous value of each of Keys; nil if the row did not exist
 }
 
 // Store holds a Region's state on this node. It is safe for concurrent use, except that the

@@ -67,10 +67,11 @@ type Cluster struct {
 	// RestoredFrom has the IDs of the clusters that this one descends from by restore.
 	RestoredFrom []string `json:"restoredFrom,omitempty"`
 	// History configures event log retention. If nil, records are never archived.
-	History   *History `json:"history,omitempty"`
-	Fixed     Fixed    `json:"fixed,omitzero"`
-	Ephemeral bool     `json:"fleeting,omitempty"` // the cluster exits with its creating process, so logs skip fsync
-	Identity  string   `json:"identity,omitempty"` // source path of identity.yaml
+	History    *History   `json:"history,omitempty"`
+	Fixed      Fixed      `json:"fixed,omitzero"`
+	StaleReads StaleReads `json:"staleReads,omitzero"`
+	Ephemeral  bool       `json:"fleeting,omitempty"` // the cluster exits with its creating process, so logs skip fsync
+	Identity   string     `json:"identity,omitempty"` // source path of identity.yaml
 	// Authority is the DER certificate of the cluster's CA, used for mutual TLS. It is empty in
 	// clusters created by an earlier release, whose processes do not authenticate each other.
 	Authority []byte `json:"authority,omitempty"`

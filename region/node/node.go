@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/internal/region/stale"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
@@ -41,6 +42,7 @@ type Node struct {
 	started time.Time
 
 	store      *keystore.Store
+	journal    *stale.Journal // nil unless stale reads are allowed
 	port       *forward.Port
 	peers      *forward.Client
 	log        *raftlog.Log
@@ -135,10 +137,15 @@ func (n *Node) place() keyengine.Place {
 func (n *Node) openStore() (err error) {
 	c := &n.config
 	disk, dir := c.Machine.state(c.Dir)
+	if c.Cluster.AllowsStaleReads() {
+		n.journal = new(stale.Journal)
+	}
 	n.store, err = keystore.Open(keystore.Config{
 		FS: disk, Dir: dir, ClusterID: c.Cluster.ID, Region: c.Region.Name,
 		Domain: auditTracker{region.Domain{Place: n.place()}, &n.lastAuditable}, Fatal: c.Fatal, Logger: c.Logger,
+		BeforeImages: n.journal != nil,
 		OnApply: func(change keystore.Change) {
+			n.journalChange(change)
 			if change.All {
 				n.lastAuditable.Store(change.Seq)
 			}
@@ -272,7 +279,8 @@ func (n *Node) openRegion() error {
 				Place: n.place(), ClusterID: c.Cluster.ID, Peers: peers, Keys: n.signingKeys, Region: of, Ring: c.Ring, Bus: n.bus, Settings: c.Replication, Head: n.heads.local, Heard: n.heads.receive, Tracer: c.Tracer, Logger: c.Logger,
 			})
 		},
-		Record: func(call audit.Call) { n.audit.Note(call) }, Observe: n.metrics.ObserveRound, Logger: c.Logger,
+		Journal: n.journal,
+		Record:  func(call audit.Call) { n.audit.Note(call) }, Observe: n.metrics.ObserveRound, Logger: c.Logger,
 	})
 	n.members.leases = n.region
 	n.regionRef.Store(n.region)

@@ -1,0 +1,165 @@
+package stale
+
+import (
+	"bytes"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/rows"
+)
+
+// MaxAge is the age at which a change can no longer be hidden.
+const MaxAge = 5 * time.Minute
+
+// Size limits of a Journal. The oldest entries are dropped first.
+const (
+	maxEntries = 1024
+	maxBytes   = 4 << 20
+)
+
+// An Entry holds what is needed to undo one log record. It never holds key material.
+type Entry struct {
+	Seq        uint64
+	Operations []string
+	Erased     bool // the record destroyed key material
+
+	at      int64     // Region time of the record, in Unix milliseconds
+	applied time.Time // wall time at which this node applied it
+	undo    []beforeImage
+	size    int
+	keys    []*MultiRegionKey
+}
+
+// beforeImage is a row's value before a record changed it.
+type beforeImage struct {
+	key   []byte
+	value []byte // nil if the row did not exist
+}
+
+// MultiRegionKey is a multi-Region key that an Entry changed.
+type MultiRegionKey struct {
+	Ref keyengine.Ref
+	// Settled is set once DescribeKey has shown the key, as of this record or a later one, in a
+	// state other than Creating and Updating.
+	Settled atomic.Bool
+}
+
+// Age returns the time since the record was applied. It is the larger of the elapsed wall time and
+// Region time, so entries expire with a frozen clock as well as when the clock is advanced.
+func (e *Entry) Age(wall time.Time, regionTime int64) time.Duration {
+	return max(wall.Sub(e.applied), time.UnixMilli(regionTime).Sub(time.UnixMilli(e.at)))
+}
+
+// Undo restores the rows that the record changed. Entries must be undone newest first.
+func (e *Entry) Undo(w rows.Writer) {
+	for _, row := range e.undo {
+		if row.value == nil {
+			w.Delete(row.key)
+		} else {
+			w.Put(row.key, row.value)
+		}
+	}
+}
+
+// Touches reports whether the record changed a key or alias for which match returns true.
+func (e *Entry) Touches(match func(keyengine.Subject) bool) bool {
+	return slices.ContainsFunc(e.undo, func(row beforeImage) bool {
+		subject, _ := keyengine.SubjectOfRow(row.key)
+		return subject != "" && match(subject)
+	})
+}
+
+// MultiRegionKeys returns the multi-Region keys that the record changed.
+func (e *Entry) MultiRegionKeys() []*MultiRegionKey { return e.keys }
+
+// A Journal is an in-memory undo log of a node's latest log records. It is safe for concurrent use,
+// and the zero value is empty.
+type Journal struct {
+	mu      sync.Mutex
+	entries []*Entry // consecutive records, oldest first
+	size    int      // estimated bytes in entries
+}
+
+// A Change describes an applied log record.
+type Change struct {
+	Seq    uint64
+	Record *eventlog.Record
+	Keys   [][]byte // changed rows, excluding key material
+	Before [][]byte // their previous values; nil for a new row
+	Erased bool     // the record destroyed key material
+}
+
+// Append adds a record that was applied at wall time now. It retains the keys and values in c.
+func (j *Journal) Append(c Change, now time.Time) {
+	e := &Entry{Seq: c.Seq, Erased: c.Erased, at: c.Record.At, applied: now}
+	for _, command := range c.Record.Commands {
+		if !slices.Contains(e.Operations, command.Operation) {
+			e.Operations = append(e.Operations, command.Operation)
+		}
+	}
+	for i, key := range c.Keys {
+		if bytes.HasPrefix(key, []byte("d/")) { // stored responses for retries are never read in the past
+			continue
+		}
+		e.undo = append(e.undo, beforeImage{key, c.Before[i]})
+		e.size += len(key) + len(c.Before[i]) + 48
+		ref, ok := keyengine.FamilyOfRow(key)
+		if ok && arn.IsMultiRegion(ref.KeyID) && !slices.ContainsFunc(e.keys, func(k *MultiRegionKey) bool { return k.Ref == ref }) {
+			e.keys = append(e.keys, &MultiRegionKey{Ref: ref})
+		}
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.entries, j.size = append(j.entries, e), j.size+e.size
+	for len(j.entries) > maxEntries || j.size > maxBytes || len(j.entries) > 0 && j.entries[0].Age(now, e.at) >= MaxAge {
+		j.size -= j.entries[0].size
+		j.entries[0], j.entries = nil, j.entries[1:]
+	}
+}
+
+// Clear makes all states before the current one unreachable. It does nothing on a nil Journal.
+func (j *Journal) Clear() {
+	if j == nil {
+		return
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.entries, j.size = nil, 0
+}
+
+// Newest returns the latest entry, or nil if there is none.
+func (j *Journal) Newest() *Entry {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if len(j.entries) == 0 {
+		return nil
+	}
+	return j.entries[len(j.entries)-1]
+}
+
+// Entries returns the entries, newest first.
+func (j *Journal) Entries() []*Entry {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	entries := slices.Clone(j.entries)
+	slices.Reverse(entries)
+	return entries
+}
+
+// Settle sets [MultiRegionKey.Settled] for ref in the records up to seq.
+func (j *Journal) Settle(ref keyengine.Ref, seq uint64) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, e := range j.entries {
+		for _, k := range e.keys {
+			if e.Seq <= seq && k.Ref == ref {
+				k.Settled.Store(true)
+			}
+		}
+	}
+}

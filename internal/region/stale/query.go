@@ -1,0 +1,73 @@
+// Package stale lets a node serve a request from the state at an earlier position of its event log.
+//
+// A node keeps a [Journal], a bounded undo log of its latest records. Undoing records on top of a
+// snapshot reconstructs an earlier state at a cost that is independent of the log's length.
+//
+// The front door (the gateway that routes requests to Regions) selects the state with a [Query]. A
+// node accepts a query only on the front door's authenticated connection, and the front door removes
+// the header from client requests. Otherwise any client could use a key that has been disabled.
+package stale
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+)
+
+// HTTP headers between the front door and a node.
+const (
+	// QueryHeader carries an encoded Query to the node.
+	QueryHeader = "X-Meridian-Stale-Query"
+	// PositionHeader marks a stale response. Its value is the sequence number of the last log
+	// record that the response reflects.
+	PositionHeader = "X-Meridian-Stale-Position"
+)
+
+// Effect is the name under which stale responses are marked as injected.
+const Effect = "stale-read"
+
+// A Query selects an earlier state for one request. Exactly one field is set. If the state is out
+// of reach or does not change the response, the node serves the request normally.
+type Query struct {
+	// Probe returns the request's Alternatives as a JSON array instead of executing it.
+	Probe bool `json:"probe,omitempty"`
+	// Before selects the state just before the log record with this sequence number.
+	Before uint64 `json:"before,omitempty"`
+	// Lag selects the state of this long ago, or the oldest reachable one that is newer.
+	Lag time.Duration `json:"lag,omitempty"`
+}
+
+// Encode returns the value for QueryHeader.
+func (q Query) Encode() string {
+	b, _ := json.Marshal(q) // numbers and booleans always encode
+	return string(b)
+}
+
+// An Alternative is a response that differs from the current one, and that a request would have
+// received just before a log record was applied.
+type Alternative struct {
+	// Before is the record's sequence number.
+	Before uint64 `json:"before"`
+	// Causes lists the operations in the record, which are several after a group commit. The steps
+	// of creating a replica or moving a primary count as ReplicateKey or UpdatePrimaryRegion in
+	// every Region.
+	Causes []string `json:"causes"`
+	// Age is how far the state lags behind, in nanoseconds.
+	Age time.Duration `json:"age"`
+	// Error and Message describe the API error. They are empty if the request would have succeeded.
+	Error   string `json:"error,omitempty"`
+	Message string `json:"message,omitempty"`
+}
+
+type queryKey struct{}
+
+// WithQuery returns a context that carries q.
+func WithQuery(ctx context.Context, q Query) context.Context {
+	return context.WithValue(ctx, queryKey{}, q)
+}
+
+// QueryFrom returns the query in ctx, if any.
+func QueryFrom(ctx context.Context) (Query, bool) {
+	q, ok := ctx.Value(queryKey{}).(Query)
+	return q, ok
+}

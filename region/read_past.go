@@ -1,0 +1,103 @@
+package region
+
+import (
+	"context"
+	"errors"
+	"iter"
+
+	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/internal/region/stale"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/primitive"
+	"github.com/meridian-kms/meridian/keyengine/rows"
+)
+
+// errNotExecuted means that a request was accepted on an earlier state, and was stopped before it
+// could change anything or generate key material.
+var errNotExecuted = errors.New("accepted on an earlier state, but not executed")
+
+// pastState is the Region's state at an earlier log position: a snapshot with the latest records
+// undone. Key material is never restored, so material that has been destroyed stays unusable.
+type pastState struct {
+	live    *Region
+	rows    *rows.Overlay
+	seq     uint64         // last log record that rows reflects
+	entries []*stale.Entry // records that can still be undone, newest first
+}
+
+// withPast calls f with a pastState at the applied position, unless the journal does not reach it.
+func (r *Region) withPast(ctx context.Context, f func(*pastState)) {
+	applied := r.Store.Applied().Seq
+	r.Store.View(func(snapshot rows.Reader) {
+		// The snapshot may include records after applied. Wait until they are in the journal, and
+		// undo them to reach a known position.
+		if !r.awaitApplied(ctx, r.Store.Seq(), false) {
+			return
+		}
+		p := &pastState{live: r, rows: rows.NewOverlay(snapshot), seq: applied, entries: r.Journal.Entries()}
+		for len(p.entries) > 0 && p.entries[0].Seq > applied {
+			p.undo()
+		}
+		if len(p.entries) > 0 {
+			f(p)
+		}
+	})
+}
+
+// undo steps back by one log record.
+func (p *pastState) undo() {
+	p.entries[0].Undo(p.rows)
+	p.seq, p.entries = p.entries[0].Seq-1, p.entries[1:]
+}
+
+// run executes a request with the usual handler on a throwaway Region that sees only this state. A
+// write that the state would accept returns errNotExecuted.
+func (p *pastState) run(ctx context.Context, generator Generator, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (any, error) {
+	c := p.live.Config
+	c.Store, c.Generator = pastStore{p.live.Store, p}, generator
+	c.NewRelay, c.KeyManagers, c.DrawID, c.Record, c.Journal = nil, nil, nil, nil, nil
+	r := assemble(c)
+	r.clock, r.past = p.live.clock, true
+	defer r.materials.clear()
+
+	// Leave the real request's response headers and authorization decisions untouched.
+	copied, auth := *call, *r.authRequestOf(call)
+	auth.Decided = nil
+	copied.Reply, copied.Asker = nil, &auth
+	return r.serveHere(ctx, op, &copied, in)
+}
+
+// decideInPast stands in for a proposal on an earlier state. It returns the engine's rejection or
+// errNotExecuted.
+func (w *writer) decideInPast(call *kmsapi.Call, c keyengine.Command) error {
+	facts := w.facts(call)
+	facts.HandoffTimeout = w.handoffTimeout()
+	if _, err := keyengine.Decide(w.view(), facts, c); err != nil {
+		return err
+	}
+	return errNotExecuted
+}
+
+// pastStore presents a pastState as a Store.
+type pastStore struct {
+	Store
+	past *pastState
+}
+
+func (s pastStore) Get(key []byte) ([]byte, bool) { return s.past.rows.Get(key) }
+
+func (s pastStore) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
+	return s.past.rows.Scan(prefix, after)
+}
+
+func (s pastStore) View(f func(rows.Reader))   { f(s) }
+func (s pastStore) Seq() uint64                { return s.past.seq }
+func (s pastStore) Applied() eventlog.Position { return eventlog.Position{Seq: s.past.seq} }
+
+// noGenerator stops a request where it would generate key material, which can take seconds.
+type noGenerator struct{}
+
+func (noGenerator) Generate(context.Context, string, string) (primitive.Material, error) {
+	return primitive.Material{}, errNotExecuted
+}

@@ -1,0 +1,272 @@
+package region
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/internal/region/stale"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/rows"
+)
+
+// maxProbedStates limits the number of earlier states on which one probe runs its request.
+const maxProbedStates = 64
+
+// serveStale serves a request as the front door's query q demands. done is false if the request
+// must be served normally. seen is the log position of the request's session and grant tokens.
+func (r *Region) serveStale(ctx context.Context, q stale.Query, want Consistency, seen uint64, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (out any, err error, done bool) {
+	maxAge := stale.MaxAge
+	if q.Lag > 0 {
+		maxAge = min(maxAge, q.Lag, maxLag(want, call))
+	} else if r.tryCatchUp(ctx) != nil { // this node may not have applied the change to hide
+		return nil, nil, false
+	}
+	if e := r.Journal.Newest(); e == nil || e.Age(r.Wall(), r.Now()) >= maxAge || !r.mayBeStale(op, call, in) {
+		return nil, nil, false
+	}
+	if retire, ok := in.(*kmsapi.RetireGrantRequest); ok && retire.GrantToken != nil {
+		if t, err := r.openGrantToken(*retire.GrantToken); err == nil && t.Life == r.life() {
+			seen = max(seen, t.Seq)
+		}
+	}
+	r.withPast(ctx, func(p *pastState) {
+		w := &rewinder{pastState: p, op: op, call: call, in: in, floor: seen, maxAge: maxAge}
+		if q.Probe {
+			out, done = w.alternatives(ctx), true
+		} else {
+			out, err, done = w.serve(ctx, q.Before)
+		}
+	})
+	return out, err, done
+}
+
+// maxLag returns the staleness that a request's consistency level permits under the eventual
+// consistency switch. The switch replaces the default level only if the client did not ask for it.
+func maxLag(want Consistency, call *kmsapi.Call) time.Duration {
+	switch {
+	case want.Level == Strong, want.Level == Default && call.Consistency != "":
+		return 0
+	case want.Level == Bounded:
+		return want.Age
+	}
+	return stale.MaxAge
+}
+
+// mayBeStale reports whether a request can be tried on an earlier state. It cannot if that would
+// contact a custom key store or skip the creation of an AWS managed key, or if the request is the
+// retry of a committed write, which must get its original response.
+func (r *Region) mayBeStale(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) bool {
+	if op.Name == "CreateKey" || strings.Contains(op.Name, "CustomKeyStore") ||
+		len(r.StoresOf(call.Caller.Account, in)) > 0 || len(r.missingManagedKeys(op, call, in)) > 0 {
+		return false
+	}
+	_, _, repeated := r.view().CachedReply(dedupKey(call, op.Name))
+	return !repeated
+}
+
+// probe returns the responses that a request would have received at earlier log positions, newest
+// first, as a []stale.Alternative. It has no side effects.
+func (r *Region) probe(ctx context.Context, want Consistency, seen uint64, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) any {
+	if out, _, done := r.serveStale(ctx, stale.Query{Probe: true}, want, seen, op, call, in); done {
+		return out
+	}
+	return []stale.Alternative{}
+}
+
+// noteSettled records that a DescribeKey response has shown the end of a multi-Region key's Creating
+// or Updating state. AWS advises clients to wait for this, so those states must not return.
+func (r *Region) noteSettled(call *kmsapi.Call, out any) {
+	described, ok := out.(*kmsapi.DescribeKeyResponse)
+	if !ok || !arn.IsMultiRegion(*described.KeyMetadata.KeyId) {
+		return
+	}
+	m := described.KeyMetadata
+	if *m.KeyState == kmsapi.KeyStateCreating || *m.KeyState == kmsapi.KeyStateUpdating {
+		return
+	}
+	if s, err := ParseSession(call.ResponseHeader(HeaderSession)); err == nil {
+		r.Journal.Settle(keyengine.Ref{Account: *m.AWSAccountId, KeyID: *m.KeyId}, s.Seq)
+	}
+}
+
+// A rewinder steps one request back through the earlier states that it may see.
+type rewinder struct {
+	*pastState
+	op     *kmsapi.Operation
+	call   *kmsapi.Call
+	in     kmsapi.Input
+	floor  uint64        // records up to this one stay visible
+	maxAge time.Duration // so do records of at least this age
+}
+
+// serve runs the request on the state before the given log record, or on the oldest reachable state
+// if before is 0. done is false unless that changes the response.
+func (w *rewinder) serve(ctx context.Context, before uint64) (out any, err error, done bool) {
+	current := w.try(ctx)
+	var oldest uint64
+	for oldest == 0 || oldest > before {
+		change, ok := w.back()
+		if !ok {
+			break
+		}
+		oldest = change.Before
+	}
+	if oldest == 0 || before != 0 && oldest != before {
+		return nil, nil, false
+	}
+	past := w.try(ctx)
+	if !w.differs(past, current) {
+		return nil, nil, false
+	}
+	if errors.Is(past.err, errNotExecuted) {
+		past.out, past.err = w.run(ctx, w.live.Generator, w.op, w.call, w.in)
+	}
+	w.live.setSession(w.call, w.seq)
+	w.call.Set(stale.PositionHeader, strconv.FormatUint(w.seq, 10))
+	return past.out, past.err, true
+}
+
+// alternatives lists the log records at which the response changed, newest first.
+func (w *rewinder) alternatives(ctx context.Context) []stale.Alternative {
+	list := []stale.Alternative{}
+	current := w.try(ctx)
+	newer := current
+	for range maxProbedStates {
+		change, ok := w.back()
+		if !ok {
+			break
+		}
+		past := w.try(ctx)
+		if past.summary != newer.summary && w.differs(past, current) {
+			if apiErr, ok := errors.AsType[*kmsapi.Error](past.err); ok {
+				change.Error, change.Message = apiErr.Code, apiErr.Message
+			}
+			list = append(list, change)
+		}
+		newer = past
+	}
+	return list
+}
+
+// back undoes log records up to and including the next one that affects the request, and describes
+// that record. If there is none, or it must stay visible, back returns false and leaves a state
+// that is equivalent for the request.
+func (w *rewinder) back() (change stale.Alternative, ok bool) {
+	affects := w.readSet()
+	for len(w.entries) > 0 {
+		e := w.entries[0]
+		age := e.Age(w.live.Wall(), w.live.Now())
+		if e.Seq <= w.floor || age >= w.maxAge {
+			break
+		}
+		if !e.Touches(affects) {
+			w.undo()
+			continue
+		}
+		causes, settled := w.transitions(e)
+		if e.Erased || settled {
+			break
+		}
+		w.undo()
+		return stale.Alternative{Before: e.Seq, Causes: causes, Age: age}, true
+	}
+	return change, false
+}
+
+// readSet returns a predicate for the keys and aliases that the request depends on in the current
+// state of the rewinder.
+func (w *rewinder) readSet() func(keyengine.Subject) bool {
+	view, facts := keyengine.NewView(w.rows, w.live.Place), keyengine.Facts{Caller: w.call.Caller}
+	subjects, all := view.Subjects(facts, w.op.Name, w.in)
+	if id := kmsapi.Member[*string](w.in, "KeyId"); all && id != nil { // the key may be in another account
+		subjects, _ = view.Subjects(facts, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: id})
+	}
+	account, anyAccount := w.call.Caller.Account+"/", w.op.Name == "ListRetirableGrants"
+	return func(s keyengine.Subject) bool {
+		return slices.Contains(subjects, s) || all && (anyAccount || strings.HasPrefix(strings.TrimPrefix(string(s), "key/"), account))
+	}
+}
+
+// transitions returns the operations that caused e, the next record to undo. The replication
+// messages that create a replica or move a primary count as the operation that started them.
+// settled is true if DescribeKey has shown the end of such a transition.
+func (w *rewinder) transitions(e *stale.Entry) (causes []string, settled bool) {
+	causes = slices.Clone(e.Operations)
+	for _, key := range e.MultiRegionKeys() {
+		earlier := rows.NewOverlay(w.rows)
+		e.Undo(earlier)
+		before, existed := keyengine.NewView(earlier, w.live.Place).Family(key.Ref)
+		after, exists := keyengine.NewView(w.rows, w.live.Place).Family(key.Ref)
+		var cause string
+		switch {
+		case !exists || !after.Live():
+			continue
+		case !existed && slices.Contains(e.Operations, "CreateKey") && after.Shared.Primary == w.live.Place.Region:
+			continue
+		case !existed || !before.Live() || before.State == family.Creating:
+			cause = "ReplicateKey"
+		case before.Updating || after.Updating || before.Shared.Primary != after.Shared.Primary:
+			cause = "UpdatePrimaryRegion"
+		default:
+			continue
+		}
+		if !slices.Contains(causes, cause) {
+			causes = append(causes, cause)
+		}
+		settled = settled || key.Settled.Load()
+	}
+	return causes, settled
+}
+
+// A trial is the result of running a request on one state without side effects.
+type trial struct {
+	out     any
+	err     error
+	summary string // equal for responses that differ only in random data
+}
+
+// try runs the request on the rewinder's current state.
+func (w *rewinder) try(ctx context.Context) (t trial) {
+	t.out, t.err = w.run(ctx, noGenerator{}, w.op, w.call, w.in)
+	var compared any
+	switch {
+	case errors.Is(t.err, errNotExecuted):
+	case t.err != nil:
+		compared = t.err.Error()
+	case w.op.Kind == kmsapi.DataPlane:
+		var ids []*string
+		for _, field := range [...]string{"KeyId", "SourceKeyId", "KeyMaterialId", "DestinationKeyMaterialId"} {
+			ids = append(ids, kmsapi.Member[*string](t.out, field))
+		}
+		compared = ids
+	default:
+		compared = t.out
+	}
+	summary, _ := json.Marshal(compared) // API responses always encode
+	t.summary = string(summary)
+	return t
+}
+
+// differs reports whether past is a stale response that the client may receive instead of current.
+// A write never takes effect on an earlier state, so it can only be rejected there, and only with
+// the errors that AWS documents for eventual consistency.
+func (w *rewinder) differs(past, current trial) bool {
+	apiErr, rejected := errors.AsType[*kmsapi.Error](past.err)
+	switch {
+	case past.summary == current.summary:
+		return false
+	case w.op.Mutating():
+		return isFault(past.err, kmsapi.NotFoundException) || isFault(past.err, kmsapi.KMSInvalidStateException) || isFault(past.err, kmsapi.DisabledException)
+	case rejected:
+		return apiErr.StatusCode() < 500
+	}
+	return past.err == nil || errors.Is(past.err, errNotExecuted)
+}

@@ -26,7 +26,6 @@ type SeedKey struct {
 // for invalid input.
 func (w *writer) Seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (created bool, err error) {
 	out, err := w.seed(ctx, call, s)
-	w.Journal.Clear() // seeded data is never hidden by a stale read
 	op, _ := kmsapi.Lookup("CreateKey")
 	switch created = out != nil; {
 	case err != nil:

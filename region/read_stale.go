@@ -130,6 +130,7 @@ func (w *rewinder) serve(ctx context.Context, before uint64) (out any, err error
 		past.out, past.err = w.run(ctx, w.live.Generator, w.op, w.call, w.in)
 	}
 	w.live.setSession(w.call, w.seq)
+	w.call.Injected = stale.Effect
 	w.call.Set(stale.PositionHeader, strconv.FormatUint(w.seq, 10))
 	return past.out, past.err, true
 }

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/meridian-kms/meridian/eventlog/seldom"
+	"github.com/meridian-kms/meridian/internal/cluster/eventual"
 	"github.com/meridian-kms/meridian/internal/cluster/rules"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/forward"
@@ -70,6 +71,7 @@ type Door struct {
 	rules        *rules.Set
 	calls        *rules.Log
 	intercept    rules.Interceptor
+	eventual     *eventual.Switch
 	queue        *httpserver.FairQueue
 	rotateNodes  atomic.Bool // rotate nodes on every request, so that clients can observe stale reads
 }

@@ -10,8 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/cluster/eventual"
 	"github.com/meridian-kms/meridian/internal/cluster/rules"
 	"github.com/meridian-kms/meridian/internal/region/inject"
+	"github.com/meridian-kms/meridian/internal/region/stale"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/forward"
@@ -28,11 +30,14 @@ func (d *Door) Calls() *rules.Log { return d.calls }
 
 func (d *Door) initFaults(c Config) {
 	d.rules, d.calls, d.intercept = cmp.Or(c.Rules, new(rules.Set)), cmp.Or(c.Calls, new(rules.Log)), c.Intercept
-	d.rules.Check = d.checkRule
+	d.rules.Check, d.eventual = d.checkRule, eventual.New(c.File)
 }
 
 // checkRule rejects a rule that this cluster cannot apply.
 func (d *Door) checkRule(r rules.Rule) error {
+	if r.Effect == rules.StaleRead && !d.file.AllowsStaleReads() {
+		return eventual.ErrNotAllowed
+	}
 	if r.Region != "" && d.regions[r.Region] == nil {
 		return fmt.Errorf("unknown Region %.40q: this cluster serves %s", r.Region, strings.Join(d.file.Names(), ", "))
 	}
@@ -72,6 +77,7 @@ func (d *Door) serveRouted(w http.ResponseWriter, r *http.Request, p *pool, id s
 // serveIntercepted takes x by value, so that x escapes to the heap only if there is an interceptor.
 func (d *Door) serveIntercepted(x exchange) (resp response) {
 	httpserver.ReleaseSlot(x.r.Context()) // the interceptor may block
+	x.Alternatives = func() ([]stale.Alternative, error) { return d.probe(&x) }
 	d.intercept(x.r.Context(), &x.Request, func() rules.Response {
 		resp = d.serveKMS(&x)
 		return rules.Response{Status: resp.Status, Body: resp.Body, Injected: x.injected}
@@ -82,7 +88,7 @@ func (d *Door) serveIntercepted(x exchange) (resp response) {
 func (d *Door) serveKMS(x *exchange) (resp response) {
 	pending := d.recorder.begin(x.r, x.Region, x.Body)
 	if d.rules.Empty() {
-		resp = d.forward(x)
+		resp = d.forwardLagged(x)
 	} else {
 		faulty := *x // keeps x off the heap while there are no rules
 		resp = d.applyRules(&faulty)
@@ -127,10 +133,10 @@ func (d *Door) applyRules(x *exchange) response {
 		return d.forwardStale(x, decision.Stale)
 	}
 	hit := decision.Fault
-	if hit != nil {
-		x.injected = hit.Rule.Effect
+	if hit == nil {
+		return d.forwardLagged(x)
 	}
-	if hit == nil || x.injected == rules.LostResponse {
+	if x.injected = hit.Rule.Effect; x.injected == rules.LostResponse {
 		return d.forward(x)
 	}
 	if apiErr := hit.Rule.APIError(&x.Request); apiErr != nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"math"
 	"net/http"
 	"strings"
 	"time"
@@ -58,6 +59,8 @@ func (d *Door) proxy(w http.ResponseWriter, r *http.Request, p *pool, id string,
 	sticky := d.timing.sticky
 	if d.rotateNodes.Load() || r.Header.Get(awsjson.ConsistencyHeader) != "" {
 		sticky = 0
+	} else if d.pinsNode() {
+		sticky = math.MaxInt64
 	}
 	var tried []*backend
 	var unready response // the last "not ready" response, returned if no other node succeeds

@@ -1,8 +1,75 @@
 package frontdoor
 
-import "github.com/meridian-kms/meridian/internal/cluster/rules"
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
 
-// forwardStale serves a request that stale-read rules match.
-func (d *Door) forwardStale(x *exchange, _ []rules.Hit) response {
+	"github.com/meridian-kms/meridian/internal/cluster/eventual"
+	"github.com/meridian-kms/meridian/internal/cluster/rules"
+	"github.com/meridian-kms/meridian/internal/region/stale"
+)
+
+// EventualConsistency returns the switch for eventual consistency inside a Region.
+func (d *Door) EventualConsistency() *eventual.Switch { return d.eventual }
+
+// forwardStale serves a request that stale-read rules match. The first rule that would change the
+// response, and then hits, selects the state.
+func (d *Door) forwardStale(x *exchange, matches []rules.Hit) response {
+	alternatives, _ := d.probe(x) // if the probe fails, the request itself reports the cause
+	for _, hit := range matches {
+		i := slices.IndexFunc(alternatives, func(a stale.Alternative) bool {
+			return (hit.Rule.After == "" || slices.Contains(a.Causes, hit.Rule.After)) && (hit.Rule.Error == "" || hit.Rule.Error == a.Error)
+		})
+		if i >= 0 && d.rules.Fire(hit, &x.Request) {
+			return d.forwardQuery(x, stale.Query{Before: alternatives[i].Before})
+		}
+	}
+	return d.forwardLagged(x)
+}
+
+// forwardLagged serves a request under the eventual consistency switch, if that is on.
+func (d *Door) forwardLagged(x *exchange) response {
+	if lag := d.eventual.NextLag(); lag > 0 {
+		return d.forwardQuery(x, stale.Query{Lag: lag})
+	}
 	return d.forward(x)
 }
+
+func (d *Door) forwardQuery(x *exchange, q stale.Query) response {
+	resp := d.forward(x, q.Directive())
+	if resp.Header[stale.PositionHeader] != nil {
+		x.injected = rules.StaleRead
+	}
+	return resp
+}
+
+// probe asks a node what the request would have received at earlier log positions. It has no side
+// effects.
+func (d *Door) probe(x *exchange) (alternatives []stale.Alternative, err error) {
+	if !d.file.AllowsStaleReads() {
+		return nil, eventual.ErrNotAllowed
+	}
+	resp := d.proxy(scratchWriter{header: http.Header{}}, x.r, x.pool, x.RequestID, x.Body, stale.Query{Probe: true}.Directive())
+	if resp.Status != http.StatusOK {
+		return nil, fmt.Errorf("probe earlier states: status %d: %.200s", resp.Status, resp.Body)
+	}
+	if err := json.Unmarshal(resp.Body, &alternatives); err != nil {
+		return nil, fmt.Errorf("probe earlier states: %w", err)
+	}
+	return alternatives, nil
+}
+
+// scratchWriter receives the headers of a response that the client must not see. Door.proxy calls
+// no other method.
+type scratchWriter struct {
+	http.ResponseWriter
+	header http.Header
+}
+
+func (w scratchWriter) Header() http.Header { return w.header }
+
+// pinsNode reports whether a Region's requests should all go to one node. Only the node that served
+// a DescribeKey knows that Creating or Updating has been seen to end and must not return.
+func (d *Door) pinsNode() bool { return d.eventual.On() || d.rules.HasStaleReads() }

@@ -8,4 +8,7 @@ type StaleReads struct {
 }
 
 // AllowsStaleReads reports whether the front door may have requests served from an earlier state.
-func (c *Cluster) AllowsStaleReads() bool { return c.Ephemeral || c.StaleReads.Allow }
+// That requires a certificate authority, with which nodes authenticate the front door.
+func (c *Cluster) AllowsStaleReads() bool {
+	return (c.Ephemeral || c.StaleReads.Allow) && len(c.Authority) > 0
+}

@@ -32,6 +32,7 @@ func (n *Node) seedKey(w http.ResponseWriter, r *http.Request) {
 	var seeded control.Seeded
 	if err == nil {
 		call.Seeding = true
+		defer n.journal.Clear() // stale reads must not hide seeded data
 		seeded.Made, err = n.region.Seed(r.Context(), call, region.SeedKey{Request: in, KeyID: req.KeyID, Material: req.Material})
 	}
 	if seeded.Fault, err = splitAPIError(err); err != nil {
@@ -76,6 +77,9 @@ func (n *Node) dispatch(r *http.Request, req control.Call) (any, error) {
 	}
 	if op.Mutating() && !n.log.Leadership().Leader { // an unsigned request cannot be forwarded to the leader
 		return nil, eventlog.ErrNotLeader
+	}
+	if op.Mutating() || op.Name == "DescribeKey" { // with which a seed file waits for a replica
+		defer n.journal.Clear() // stale reads must not hide seeded data
 	}
 	return n.region.Dispatch(r.Context(), op, call, in)
 }

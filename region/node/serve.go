@@ -78,7 +78,7 @@ func (n *Node) serve() error {
 		}
 	}
 	n.startServer("forwarding", n.port.Calls(), forward.Handler(n.traced("leader", forwarded(api)), peer{n.region, n}))
-	front := n.startServer("front door listener", n.port.Front(), fromFront(n.acceptStaleQueries(callers, verifier)))
+	front := n.startServer("front door listener", n.port.Front(), n.acceptStaleQueries(fromFront(callers), verifier))
 	if c.Machine.Near != nil {
 		n.addCleanup(c.Machine.Near.Register(c.Node.Name, front))
 	}

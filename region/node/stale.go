@@ -1,13 +1,13 @@
 package node
 
 import (
-	"encoding/json"
 	"net/http"
 
 	"github.com/google/uuid"
 
 	"github.com/meridian-kms/meridian/internal/region/stale"
 	"github.com/meridian-kms/meridian/region/awsjson"
+	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
@@ -25,25 +25,23 @@ func (n *Node) journalChange(c keystore.Change) {
 // acceptStaleQueries wraps the handler of the front door's connection. No other listener may use
 // it, because a query lets its sender bypass DisableKey or RevokeGrant.
 func (n *Node) acceptStaleQueries(next http.Handler, verifier awsjson.Verifier) http.Handler {
+	if n.journal == nil {
+		return next
+	}
 	// Probes are authenticated like requests, but are not throttled, audited or counted.
-	probes := awsjson.New(awsjson.Config{Dispatch: n.region.Dispatch, Verifier: verifier, RequestID: uuid.NewString, Node: n.config.Node.Name})
+	probes := fromFront(awsjson.New(awsjson.Config{Dispatch: n.region.Dispatch, Verifier: verifier, RequestID: uuid.NewString, Node: n.config.Node.Name}))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		values := r.Header[stale.QueryHeader]
-		if len(values) == 0 {
-			next.ServeHTTP(w, r)
-			return
+		for _, directive := range r.Header[forward.RequestIDHeader] {
+			q, ok := stale.ParseDirective(directive)
+			if !ok {
+				continue
+			}
+			r = r.WithContext(stale.WithQuery(r.Context(), q))
+			if q.Probe {
+				probes.ServeHTTP(w, r)
+				return
+			}
 		}
-		delete(r.Header, stale.QueryHeader)
-		var q stale.Query
-		if n.journal == nil || json.Unmarshal([]byte(values[0]), &q) != nil {
-			http.Error(w, "stale reads are not allowed on this node, or the query is malformed", http.StatusBadRequest)
-			return
-		}
-		r = r.WithContext(stale.WithQuery(r.Context(), q))
-		if q.Probe {
-			probes.ServeHTTP(w, r)
-		} else {
-			next.ServeHTTP(w, r)
-		}
+		next.ServeHTTP(w, r)
 	})
 }

@@ -73,7 +73,7 @@ type Rule struct {
 	Seed        uint64      `json:"seed,omitempty"`        // seeds Probability and Latency
 	Attempts    string      `json:"attempts,omitempty"`    // empty means AttemptsOne
 
-	Error   string `json:"error,omitempty"`   // error code; empty means KMSInternalException
+	Error   string `json:"error,omitempty"`   // error code; empty means KMSInternalException, or any response for StaleRead
 	Message string `json:"message,omitempty"` // empty means a message typical of the error
 	Latency Delay  `json:"latency,omitempty"`
 	After   string `json:"after,omitempty"` // StaleRead: the operation whose latest change is hidden
@@ -154,7 +154,7 @@ func (r *Rule) validateEffect() error {
 		name, value string
 		effects     []Effect
 	}{
-		{"error", r.Error, []Effect{Error}},
+		{"error", r.Error, []Effect{Error, StaleRead}},
 		{"message", r.Message, []Effect{Error, Throttle, Outage}},
 		{"latency", string(r.Latency), []Effect{Latency}},
 		{"after", r.After, []Effect{StaleRead}},

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/region/stale"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
@@ -28,6 +29,10 @@ type Request struct {
 	RequestID    string
 	InvocationID string // shared by an SDK's retries; may be empty
 	Body         []byte
+	// Alternatives returns the different responses that the request would have received at earlier
+	// log positions, newest first, without side effects. It is set only for an Interceptor, which
+	// should call it before next.
+	Alternatives func() ([]stale.Alternative, error)
 }
 
 // A Set holds the active rules, oldest first. It is safe for concurrent use. The zero value is an
@@ -125,6 +130,16 @@ func (s *Set) removeIf(match func(*Rule) bool) (removed []Rule) {
 	})
 	s.size.Store(int32(len(s.active)))
 	return removed
+}
+
+// HasStaleReads reports whether the set has a stale-read rule.
+func (s *Set) HasStaleReads() bool {
+	if s.Empty() {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.active, func(a *activeRule) bool { return a.Effect == StaleRead })
 }
 
 // Empty reports whether the set has no rules. It takes no lock.

@@ -4,24 +4,23 @@
 // snapshot reconstructs an earlier state at a cost that is independent of the log's length.
 //
 // The front door (the gateway that routes requests to Regions) selects the state with a [Query]. A
-// node accepts a query only on the front door's authenticated connection, and the front door removes
-// the header from client requests. Otherwise any client could use a key that has been disabled.
+// node accepts a query only on the front door's authenticated connection, in a header that the
+// front door always overwrites. Otherwise any client could use a key that has been disabled.
 package stale
 
 import (
 	"context"
 	"encoding/json"
+	"strings"
 	"time"
 )
 
-// HTTP headers between the front door and a node.
-const (
-	// QueryHeader carries an encoded Query to the node.
-	QueryHeader = "X-Meridian-Stale-Query"
-	// PositionHeader marks a stale response. Its value is the sequence number of the last log
-	// record that the response reflects.
-	PositionHeader = "X-Meridian-Stale-Position"
-)
+// PositionHeader marks a stale response. Its value is the sequence number of the last log record
+// that the response reflects.
+const PositionHeader = "X-Meridian-Stale-Position"
+
+// directivePrefix distinguishes a Query from the front door's other directives.
+const directivePrefix = "stale-query="
 
 // Effect is the name under which stale responses are marked as injected.
 const Effect = "stale-read"
@@ -37,10 +36,19 @@ type Query struct {
 	Lag time.Duration `json:"lag,omitempty"`
 }
 
-// Encode returns the value for QueryHeader.
-func (q Query) Encode() string {
+// Directive encodes q as an additional value of the request ID header.
+func (q Query) Directive() string {
 	b, _ := json.Marshal(q) // numbers and booleans always encode
-	return string(b)
+	return directivePrefix + string(b)
+}
+
+// ParseDirective decodes the result of [Query.Directive]. ok is false for any other text.
+func ParseDirective(directive string) (q Query, ok bool) {
+	text, ok := strings.CutPrefix(directive, directivePrefix)
+	if !ok || json.Unmarshal([]byte(text), &q) != nil {
+		return Query{}, false
+	}
+	return q, true
 }
 
 // An Alternative is a response that differs from the current one, and that a request would have
